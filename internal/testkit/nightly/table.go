@@ -148,6 +148,7 @@ func slipsSteps() []step {
 
 	seeds := each([]string{"1", "2"}, step{"slips/%", 8 * minute, "", "make slips SEED=$((SEED + 100 * %)) ROUNDS=100"})
 	seeds = append(seeds, finds(mutant.SilentPeerIsEmpty, "one cluster"))
+	seeds = append(seeds, finds(mutant.GapIsDeletion, "last copy"), finds(mutant.TrustRestartedBroker, "last value"))
 	return append(seeds, finds(mutant.CountNoReplicas, "tolerance"), finds(mutant.RebuildWithoutSaving, "last copy"))
 }
 
@@ -184,6 +185,7 @@ var longer = map[string]time.Duration{
 	"TestBank": 8, "TestKindsOfTopics": 4, "TestSmallDisks": 5, "TestStreamsAfterAllMachinesAreLost": 5, "TestClientsThroughARestore": 6,
 	"TestKillAtEveryStepOfARestore": 5, "TestUpgradeContinuesTheBackup": 4, "TestLostSiteAfterADrill": 4, "TestRollingUpgradeOfTheFourthRelease": 4,
 	"TestRollingUpgradeOfTheFifthRelease": 4, "TestEveryRepairLoadsSegments": 5, "TestKillsDuringALoad": 12, "TestPowerCutDuringALoad": 6,
+	"TestCleanersRaiseNoAlarm": 12, "TestHoleInACompactedLog": 3,
 }
 
 func (t *tree) e2eSteps() (steps []step) {

@@ -94,10 +94,21 @@ func (r *round) leader(p partition) *machine {
 // write sends a new record through the cluster, and reports whether it was acknowledged.
 func (r *round) write(p partition, size int) bool {
 	m := r.leader(p)
-	if m == nil || m.produce(kafkaPort, r.newRecord(p, size)) != nil {
+	if m == nil {
 		return false
 	}
 
+	rec := r.newRecord(p, size)
+	if p == table {
+		r.assignKey(rec)
+	}
+	if m.produce(kafkaPort, rec) != nil {
+		return false
+	}
+
+	if p == table {
+		rec.state.unsure = false
+	}
 	r.counts.Acknowledged++
 	return true
 }

@@ -39,6 +39,9 @@ type machine struct {
 	settings  map[string]string // where its file differs from the other brokers'
 
 	ordered map[string]time.Time // when the operator last ordered the rebuild of a topic
+
+	cleaned       time.Time // when the broker's log cleaner last ran
+	conflictSince time.Time // zero while the operator sees no conflict of keys
 }
 
 // disk holds a broker's files.
@@ -170,6 +173,7 @@ func (m *machine) stopBroker() {
 func (m *machine) tick() {
 	if m.broker != nil {
 		m.broker.Cluster.ApplyRetention()
+		m.clean()
 	}
 	if m.node != nil {
 		m.r.must(m.node.Err())

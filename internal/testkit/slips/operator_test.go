@@ -63,6 +63,7 @@ func (r *round) heal() {
 		for _, m := range r.machines {
 			st := m.node.Status()
 			r.orderRebuilds(m, st.Rebuilds)
+			r.decideConflicts(m, &st)
 			all = all && st.Healthy && st.Tolerance().Spare >= min(1, len(r.machines)-1) && !slices.ContainsFunc(st.Nodes, copies)
 		}
 		return all

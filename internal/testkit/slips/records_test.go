@@ -25,11 +25,12 @@ const (
 	retention = 40 * time.Second // of that topic
 )
 
-// topics are those of every round. No key is written twice, so compaction may delete nothing.
+// topics are those of every round. Only in the table is a key written twice.
 var topics = []topic{
 	{"plain", 2, nil},
 	{"compacted", 1, map[string]string{"cleanup.policy": "compact"}},
 	{expiring, 1, map[string]string{"retention.ms": fmt.Sprint(retention.Milliseconds())}},
+	{table.topic, 1, map[string]string{"cleanup.policy": "compact", "delete.retention.ms": fmt.Sprint(tombstonesStay.Milliseconds())}},
 }
 
 type partition struct {
@@ -60,17 +61,19 @@ const (
 	largeValue = 32 << 10
 )
 
-// record is one that a client has sent. Its key is its number.
+// record is one that a client has sent. Its header has its number.
 type record struct {
 	number    int
 	partition partition
-	value     []byte
+	key       string
+	state     *keyState // nil unless the key is one of the table
+	value     []byte    // nil: a tombstone
 	sent      time.Time
 	past      *machine // whose broker got it directly; nil if it went through the cluster
 
 	acknowledged bool
 	offset       int64
-	released     bool // a client has asked for its deletion
+	released     bool // a client has asked for its deletion, or has written its key again
 	destroyed    bool // the operator has discarded the disk with its last copy
 }
 
@@ -88,7 +91,7 @@ func (o offsets) has(t topic) bool {
 
 func (r *round) newRecord(p partition, size int) *record {
 	number := len(r.records)
-	rec := &record{number: number, partition: p, value: bytes.Repeat([]byte{byte(number)}, size), sent: time.Now()}
+	rec := &record{number: number, partition: p, key: strconv.Itoa(number), value: bytes.Repeat([]byte{byte(number)}, size), sent: time.Now()}
 	r.records = append(r.records, rec)
 	return rec
 }
@@ -108,12 +111,14 @@ func (rec *record) mustStay() bool {
 }
 
 // mustBeServed reports whether consumers can expect the record from the cluster.
-func (rec *record) mustBeServed() bool { return rec.mustStay() && rec.past == nil }
+func (rec *record) mustBeServed() bool {
+	return rec.mustStay() && rec.past == nil && (rec.state == nil || !rec.state.unsure)
+}
 
 func (rec *record) batch() []byte {
 	const lengthEnd, crcEnd = 12, 21
 
-	one := kmsg.Record{Key: []byte(strconv.Itoa(rec.number)), Value: rec.value}
+	one := kmsg.Record{Key: []byte(rec.key), Value: rec.value, Headers: []kmsg.Header{{Key: "number", Value: []byte(strconv.Itoa(rec.number))}}}
 	one.Length = int32(len(one.AppendTo(nil)) - 1)
 
 	at := rec.sent.UnixMilli()
@@ -134,13 +139,21 @@ func (r *round) find(batches []byte, found offsets) (next int64) {
 		}
 		batches, next = rest, raw.BaseOffset()+int64(raw.LastOffsetDelta())+1
 
+		if raw.IsFiller() {
+			continue
+		}
+
 		var b kmsg.RecordBatch
 		r.must(b.ReadFrom(raw))
 		records, err := kfake.BatchRecords(b)
 		r.must(err)
 
 		for _, one := range records {
-			number, err := strconv.Atoi(string(one.Key)) // fails for a filler
+			if len(one.Headers) == 0 { // what a cleaner has left of a filler
+				continue
+			}
+
+			number, err := strconv.Atoi(string(one.Headers[0].Value))
 			if err == nil && bytes.Equal(one.Value, r.records[number].value) {
 				found[r.records[number]] = b.FirstOffset + int64(one.OffsetDelta)
 			}

@@ -61,9 +61,10 @@ type round struct {
 	began time.Time
 
 	machines []*machine
-	records  []*record // by number
-	copies   census    // the latest
-	writing  bool      // clients write while time passes
+	records  []*record   // by number
+	keys     []*keyState // of the table, by number
+	copies   census      // the latest
+	writing  bool        // clients write while time passes
 
 	story  []string
 	log    hclog.Logger
@@ -76,6 +77,7 @@ type counts struct {
 	Acknowledged, WrittenPast, Saved int // records
 	Claims, Stops                    int // settled statuses that were tried; those for which nodes were stopped
 	NewDisks, Rebuilds               int // by the operator
+	Holes, Decisions                 int // of conflicts
 }
 
 func newRound(t *testing.T, seed uint64, p plan, dir string) *round {
@@ -107,6 +109,7 @@ func (r *round) play() {
 	for _, e := range r.plan.episodes {
 		r.playEpisode(e)
 	}
+	r.loseMiddle()
 	r.startEmptyMachines()
 	r.tryEveryFailure()
 	r.produceSaved()
@@ -155,6 +158,7 @@ func (r *round) pass(d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		if r.writing {
 			r.write(r.anyPartition(), smallValue)
+			r.writeTable(1)
 		}
 		for _, m := range r.machines {
 			m.tick()

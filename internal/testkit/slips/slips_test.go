@@ -33,7 +33,7 @@ func (r *round) playEpisode(e episode) {
 	r.heal()
 	r.tell("healthy")
 
-	r.checkLastCopies()
+	r.checkLastValues()
 	if err := r.awaitReadable(); err != nil {
 		r.fail("tolerance", "the cluster is healthy, but %v", err)
 	}
@@ -57,6 +57,7 @@ func (r *round) fill() {
 		for _, p := range partitions() {
 			r.mustWrite(p)
 		}
+		r.writeTable(4)
 		r.pass(3 * tick)
 	}
 	r.checkLastCopies()

@@ -160,5 +160,11 @@ func (r *round) read(p partition) error {
 			return fmt.Errorf("node %s does not serve %s", m, rec)
 		}
 	}
+	if p != table {
+		return nil
+	}
+	if wrong := r.wrongKey(found); wrong != "" {
+		return fmt.Errorf("through node %s %s", m, wrong)
+	}
 	return nil
 }
