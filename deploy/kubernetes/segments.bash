@@ -6,6 +6,13 @@ write_lines() { kcat -P -E -b "$(address 1):9092" -t ballast -p 0 -X enable.idem
 empty_broker() { lose_volumes 2 broker; }
 restart_broker() { kubectl delete pod "$release-2" >/dev/null; }
 
+as_root_in_log_dir() {
+  kubectl scale statefulset "$release" --replicas 1 >/dev/null
+  kubectl wait --for delete --timeout 3m "pod/$release-2" >/dev/null
+  (cd "$(volume_dir "broker-$release-2")/log" && sh -c "$1") || fail "this has failed: $1"
+  kubectl scale statefulset "$release" --replicas 2 >/dev/null
+}
+
 # The volumes begin as a release without segment files leaves them. Then one is new, as in a new release.
 scenario_segments() {
   use files replicas=2,config.raft.snapshot_bytes=2MiB,config.recovery.write_segments=false
@@ -17,6 +24,7 @@ scenario_segments() {
   eventually "both nodes can write segment files" usable_on 2
 
   check_segments
+  check_access
 }
 
 usable_on() { (($(on_node status -o json | grep -o '"usable": *true' | wc -l) == $1)); }
