@@ -31,7 +31,8 @@ func guard(t *testing.T, dataDir string, dirs ...string) (_ *Guard, stop func())
 func harm(t *testing.T, d loadedtest.Dir, script string) {
 	t.Helper()
 	before := d.BrokerMayWrite()
-	if d.Run(script); !before || d.BrokerMayWrite() {
+	d.Run(script)
+	if !before || d.BrokerMayWrite() {
 		t.Fatalf("%s has not taken a right that the broker had (%t)", script, before)
 	}
 }
@@ -82,7 +83,8 @@ func TestGuardNeedsNoRunningBroker(t *testing.T) {
 		stop()
 
 		harm(t, d, loadedtest.Chmod)
-		if guard(t, dataDir); !d.BrokerMayWrite() {
+		guard(t, dataDir)
+		if !d.BrokerMayWrite() {
 			t.Error("after its restart, the node does not find the log directory")
 		}
 	})
