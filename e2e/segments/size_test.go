@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
-	"lockstep/kafkawire"
 )
 
 // changelog is what an exactly-once application keeps its state in.
@@ -124,10 +123,12 @@ func (s *site) logOf(n *harness.Node) (size logSize) {
 
 	for _, file := range files {
 		raw, _ := os.ReadFile(file) // the cleaner may have replaced it
-		for b, rest, err := kafkawire.ParseBatch(raw); err == nil; b, rest, err = kafkawire.ParseBatch(rest) {
-			size.bytes, size.batches = size.bytes+len(b), size.batches+1
-			if b.IsFiller() {
-				size.bytesOfFillers += len(b)
+		for b := (kmsg.RecordBatch{}); b.ReadFrom(raw) == nil; {
+			const beforeLength, fillerTime = 12, 1
+			bytes := beforeLength + int(b.Length)
+			size.bytes, size.batches, raw = size.bytes+bytes, size.batches+1, raw[bytes:]
+			if b.MaxTimestamp == fillerTime {
+				size.bytesOfFillers += bytes
 			}
 		}
 	}

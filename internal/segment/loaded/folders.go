@@ -177,7 +177,7 @@ func HandOver(dir string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer root.Close()
+	defer func() { _ = root.Close() }() // nothing was written through it
 
 	folders, err := foldersIn(dir)
 	for i, f := range folders {

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/internal/sys/acl"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/loadedtest"
 )
 
@@ -37,8 +37,8 @@ func harm(t *testing.T, d loadedtest.Dir, script string) {
 	}
 }
 
-func awaitLook() {
-	time.Sleep(shortestPause)
+func awaitLook(t *testing.T) {
+	watch.Pause(t.Context(), shortestPause)
 	synctest.Wait()
 }
 
@@ -50,7 +50,7 @@ func TestGuardRestoresTheBrokersRight(t *testing.T) {
 				g, _ := guard(t, t.TempDir(), d.Path)
 				harm(t, d, script)
 
-				awaitLook()
+				awaitLook(t)
 				if problems, warnings := g.Findings(); !d.BrokerMayWrite() || problems != nil || warnings != nil {
 					t.Errorf("the broker may write: %t; %q, %q", d.BrokerMayWrite(), problems, warnings)
 				}
@@ -79,7 +79,7 @@ func TestGuardNeedsNoRunningBroker(t *testing.T) {
 		d, dataDir := loadedtest.New(t, thisNode), t.TempDir()
 		g, stop := guard(t, dataDir)
 		g.Watch([]string{d.Path})
-		awaitLook()
+		awaitLook(t)
 		stop()
 
 		harm(t, d, loadedtest.Chmod)
@@ -101,7 +101,7 @@ func TestGuardNamesWhatItCannotMend(t *testing.T) {
 				}
 
 				harm(t, d, script)
-				awaitLook()
+				awaitLook(t)
 				problems, _ := g.Findings()
 				what, command, _ := strings.Cut(strings.Join(problems, "\n"), "run ")
 				if !strings.Contains(what, "write orders-0 in "+d.Path) {
@@ -109,7 +109,7 @@ func TestGuardNamesWhatItCannotMend(t *testing.T) {
 				}
 
 				d.Run(command)
-				awaitLook()
+				awaitLook(t)
 				if problems, _ := g.Findings(); problems != nil || !d.BrokerMayWrite() {
 					t.Errorf("after %s: %q", command, problems)
 				}

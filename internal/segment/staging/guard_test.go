@@ -5,13 +5,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/loadedtest"
 )
 
 func TestLoadedFoldersAreGuardedFromTheLoadOn(t *testing.T) {
 	run(t, func(r *rig) {
 		r.key.Name = "payments"
-		time.Sleep(5 * time.Second)
+		watch.Pause(r.Context(), 5*time.Second)
 
 		// This test's broker is the node's user, so it needs a folder of another.
 		d := loadedtest.At(r.T, r.broker.Dirs[0], 0)
@@ -19,7 +20,7 @@ func TestLoadedFoldersAreGuardedFromTheLoadOn(t *testing.T) {
 		r.fill()
 		r.seal()
 		r.create()
-		time.Sleep(time.Second)
+		watch.Pause(r.Context(), time.Second)
 		synctest.Wait()
 
 		if !d.BrokerMayWrite() || r.area.LoadedFolders() != 1 {
