@@ -253,6 +253,8 @@ func (in *installer) place(name string, data []byte) error {
 	case replace == nil:
 	case in.Certificates:
 		in.changes = append(in.changes, replace[1]) // an old key is not worth a copy
+	case name == configFile && onlyGainsPeers(c.path, data):
+		in.changes = append(in.changes, replace[1])
 	case in.NewBroker.Kafka != "" && in.installed(): // a new broker for an installed node: Force covers only the broker's files
 		in.notes = append(in.notes, c.path+" has changed since it was installed, and those changes stay.")
 	case in.Force || name == configFile && unfilled(c.path):

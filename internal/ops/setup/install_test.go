@@ -109,7 +109,7 @@ func TestAdd(t *testing.T) {
 	must(Add(s.Dir, "small.example", true, s.Certificates))
 	after := contents(s.Dir)
 	for path, text := range before {
-		if after[path] != text && filepath.Base(path) != planFile {
+		if after[path] != text && filepath.Base(path) != planFile && path != s.file(1, configFile) {
 			t.Errorf("%s has changed", path)
 		}
 	}

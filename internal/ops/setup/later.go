@@ -109,7 +109,9 @@ func Add(dir, name string, witness bool, c Certificates) (string, error) {
 	if err := folder.create(place, func(staged string) error { return p.checkConfig(n, staged) }); err != nil {
 		return "", err
 	}
-	if err := apply(append(tree{planFile: plan}.changes(dir), ignoreKeys(dir)...), 0o700); err != nil {
+	edited := p.tellFounders(dir, folder[configFile])
+	edited[planFile] = plan
+	if err := apply(append(edited.changes(dir), ignoreKeys(dir)...), 0o700); err != nil {
 		return "", errors.Join(err, os.RemoveAll(place))
 	}
 	return p.addSteps(dir, n, folder, notes), nil

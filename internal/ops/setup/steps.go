@@ -212,10 +212,7 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 	w.command("%s members add %d --address %s%s", p.sudo()+p.program(p.Nodes[0]), n.ID, shellWord(p.raftAddress(n)), flag)
 	w.command("%s status --wait 24h", p.sudo()+p.program(p.Nodes[0]))
 
-	if len(p.Nodes) == 2 {
-		notes = append(notes, fmt.Sprintf("Add this node to raft.peers of node %d. If that one loses its data_dir, it finds the cluster only there.", p.Nodes[0].ID))
-	}
-	w.notes(notes)
+	w.notes(append(notes, p.peerNote(n)))
 	return w.String()
 }
 
