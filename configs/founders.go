@@ -26,6 +26,17 @@ func (c *Config) defaultQuorum(text []byte, from origins) {
 	}
 }
 
+// MayFound reports whether this node may bootstrap a cluster.
+func (c Config) MayFound() bool { return !c.Raft.Join && slices.Contains(c.founders(), c.Node.ID) }
+
+// BootstrapNodes returns how many nodes with empty disks start a cluster. A takeover of an empty broker waits for all.
+func (c Config) BootstrapNodes() int {
+	if c.Raft.BootstrapQuorum == QuorumAll || c.TakesOver() {
+		return len(c.Raft.Peers)
+	}
+	return len(c.founders())/2 + 1
+}
+
 // NewClusterFile returns the file by which an operator confirms that no older cluster is left, and whether it
 // exists. It is not a setting, because it must disappear with data_dir.
 func (c Config) NewClusterFile() (path string, exists bool) {

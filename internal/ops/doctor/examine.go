@@ -72,6 +72,7 @@ func nodeChecks(cfg configs.Config, l *topicLister) []Check {
 	checks = append(checks, sameSettingsCheck(l.differences))
 	checks = append(checks, topicChecks(l.own.Admin, l.list, int64(cfg.Raft.MaxEntryBytes))...)
 	checks = append(checks, machineChecks(cfg, l.own.Admin)...)
+	checks = append(checks, secondClusterCheck(cfg))
 	checks = append(checks, accessChecks(cfg, l)...)
 	if cfg.Admin.ReadableToken() {
 		checks = append(checks, readableTokenCheck(cfg.Admin.Listen))

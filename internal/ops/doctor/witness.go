@@ -80,7 +80,7 @@ func witnessFindings(nodes []status.Node) (out []Finding) {
 // ExamineWitness is Examine for a node without a broker and without clients.
 func ExamineWitness(ctx context.Context, cfg configs.Config) []Finding {
 	limit := int64(cfg.Raft.Log.LogLimitBytes)
-	checks := []Check{noticeCheck(cfg.Notices(os.Environ())), ownNameCheck(whereis.This(), cfg)}
+	checks := []Check{noticeCheck(cfg.Notices(os.Environ())), ownNameCheck(whereis.This(), cfg), secondClusterCheck(cfg)}
 	checks = append(checks, diskChecks(cfg.DataDir, nil, cfg.Raft.Log.StoreTimeout, limit)...)
 	checks = append(checks, witnessChecks(otherPeers(cfg), limit, cfg.Raft.Groups)...)
 	checks = append(checks, certificateChecks(configs.Config{Raft: cfg.Raft, Admin: cfg.Admin})...)
