@@ -37,7 +37,7 @@ drained in both cases. A cluster of two needs both votes: there 0 says only that
 				return fmt.Errorf("--wait %s: must be above 0 and at most %s", wait, maxStatusWait)
 			}
 			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
-				warnings, err := client.ChangeMember(ctx, addr, admin.MemberDrain, id, "")
+				warnings, err := client.ChangeMember(ctx, addr, admin.MemberChange{Action: admin.MemberDrain, Node: id})
 				if err != nil {
 					return err
 				}

@@ -231,3 +231,28 @@ func TestFoundersWaitAfterTheLossOfAllDataDirs(t *testing.T) {
 		})
 	}
 }
+
+// The nodes of a chart or of lockstep init --new. The first start waits too, and the operator's file ends that.
+func TestAllPeersOrTheFileStartACluster(t *testing.T) {
+	c := newFounderCluster(t, 3, []string{"raft.bootstrap_quorum=all"})
+	c.startBroker(2, c.nodes[2].cfg.DataDir+"-broker")
+	c.start(1)
+	c.start(2)
+	c.waits("waiting for node 3, which may have the state of a cluster")
+
+	c.allowFounding()
+	c.waits("node 2 says: waiting for node 3")
+	file, _ := c.nodes[2].cfg.NewClusterFile()
+	writeFile(t, file, nil)
+	c.founds()
+}
+
+// With the files of lockstep init, node 1 takes over while the others do not run. After the loss of its machine it waits for them.
+func TestTakeoverStartsAloneOnlyOnce(t *testing.T) {
+	c := newFounderCluster(t, 3, slices.Concat(moveSettings, []string{"raft.bootstrap_quorum=all"}))
+	c.move()
+
+	c.stop(1)
+	c.startEmpty(1, "new")
+	c.waits("no topic to take over")
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"syscall"
 
@@ -47,7 +48,10 @@ The command is refused unless the other brokers have all of the cluster's record
 still have the only copy of topics that wait for adoption or are kept aside. The output names those
 that the cluster knows of. So move the broker's data aside, and do not delete it. Start the node with
 raft.join: true and a broker without data: the other nodes refill it. Without the old data_dir nobody
-can tell whether the broker's records are the cluster's, so such topics would be quarantined.`,
+can tell whether the broker's records are the cluster's, so such topics would be quarantined.
+
+A member of another cluster with the same cluster.id is refused without --discard: see
+docs/operating/members.md#if-there-are-two-clusters.`,
 			Example: `  lockstep members replace 2`,
 		}, admin.MemberReplace, "accepted: the old node %d is leaving the Raft groups; "+
 			"keep its data, and start the new one as in docs/operating/lost-machine.md\n"))
@@ -94,6 +98,7 @@ everything. With raft.excuse_at_limit: true, the cluster gives this command at t
 // memberRequest makes cmd send a membership request about one node. done is the format of the success message.
 func memberRequest(cmd *cobra.Command, action, done string) *cobra.Command {
 	var f adminFlags
+	var discard bool
 	cmd.Args = cobra.ExactArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		id, err := nodeArg(args[0])
@@ -115,7 +120,7 @@ func memberRequest(cmd *cobra.Command, action, done string) *cobra.Command {
 			done = "accepted: node %d may join; start it with node.witness: true if it does not run yet: see docs/operating/add-node.md\n"
 		}
 		return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
-			warnings, err := client.ChangeMember(ctx, addr, action, id, address)
+			warnings, err := client.ChangeMember(ctx, addr, admin.MemberChange{Action: action, Node: id, Address: address, Discard: discard})
 			if err != nil {
 				return err
 			}
@@ -126,6 +131,9 @@ func memberRequest(cmd *cobra.Command, action, done string) *cobra.Command {
 	}
 	f.add(cmd)
 	needsToken(cmd)
+	if slices.Contains([]string{admin.MemberAdd, admin.MemberRemove, admin.MemberReplace}, action) {
+		cmd.Flags().BoolVar(&discard, "discard", false, "give up the node's records if it is a member of another cluster")
+	}
 	return cmd
 }
 

@@ -45,8 +45,7 @@ func raftConfig(cfg configs.Config, version string, certs certificates, log hclo
 	}
 	return raftnode.Config{
 		ClusterID: cfg.Cluster.ID, NodeID: cfg.Node.ID, DataDir: cfg.DataDir, Version: version,
-		Listen: cfg.Raft.Listen, Peers: peers, TLS: secure, Join: cfg.Raft.Join, Founders: cfg.Raft.Founders,
-		AllPeers: cfg.Raft.BootstrapQuorum == configs.QuorumAll, MayStartEarly: func() bool { return mayStartEarly(cfg) },
+		Listen: cfg.Raft.Listen, Peers: peers, TLS: secure, Join: cfg.Raft.Join, Bootstrap: bootstrap(cfg),
 		Groups: uint32(cfg.Raft.Groups), LogStore: cfg.Raft.LogStore,
 		Appends:            raftnode.AppendLimits{Entries: cfg.Raft.MaxAppendEntries, FillBytes: cfg.FillAppendBytes(), PadAbove: cfg.PadAboveBytes()},
 		EntryBytes:         int(min(cfg.Raft.BatchBytes, cfg.Raft.MaxEntryBytes)),

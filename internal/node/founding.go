@@ -6,16 +6,20 @@ import (
 	"fmt"
 
 	"lockstep/configs"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/foreigntopics"
 )
 
 var errAwaitingBroker = errors.New("waiting for the broker, which shows whether this node had a cluster before")
 
-// mayStartEarly reports whether a new cluster need not wait for every peer. A takeover cannot, because clients wait for it; it
-// has the check of Objection instead.
-func mayStartEarly(cfg configs.Config) bool {
-	_, allowed := cfg.NewClusterFile()
-	return allowed || cfg.TakesOver()
+// bootstrap says who starts a new cluster. A takeover cannot wait for every peer, because clients wait for it; it has the check
+// of Objection instead.
+func bootstrap(cfg configs.Config) raftnode.Bootstrap {
+	early := func() bool {
+		_, allowed := cfg.NewClusterFile()
+		return allowed || cfg.TakesOver()
+	}
+	return raftnode.Bootstrap{Founders: cfg.Raft.Founders, AllPeers: cfg.Raft.BootstrapQuorum == configs.QuorumAll, MayStartEarly: early}
 }
 
 // Objection implements raftnode.LocalBroker. It returns why this node must not bootstrap a new cluster, or "". Only the broker's

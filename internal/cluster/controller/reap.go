@@ -147,6 +147,9 @@ func (r *reaper) logWaiting(c *Controller, dead int32, why string, more ...any) 
 // reject is truncated, although the removed node may have acknowledged it as leader. So every remaining broker must first
 // store all entries that were applied when the member timed out. A manual removal skips this check.
 func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*monitor.Announcement) string {
+	if why := c.otherCluster(dead); why != "" {
+		return why
+	}
 	if nodes[dead].Witness {
 		return "" // a witness has no broker, and never acknowledges a write
 	}

@@ -13,6 +13,8 @@ import (
 func (n *Node) StateText() string {
 	text := "up"
 	switch {
+	case n.inOtherCluster():
+		text = "in another cluster"
 	case n.Membership == string(fsm.NodeAwaited):
 		return n.Membership
 	case n.isOutside():

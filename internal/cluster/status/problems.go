@@ -14,7 +14,7 @@ import (
 
 func (s *Cluster) addProblems(n *Node) {
 	switch {
-	case n.Membership == string(fsm.NodeAwaited):
+	case n.Membership == string(fsm.NodeAwaited) && !n.inOtherCluster():
 		s.Problems = append(s.Problems, "node "+itoa(n.ID)+" has not joined yet: start it with an empty data_dir")
 	case n.Problem != "":
 		s.Problems = append(s.Problems, "node "+itoa(n.ID)+": "+n.Problem)

@@ -184,6 +184,7 @@ func (r *Reporter) Status() Cluster {
 		out.addSegments(&n)
 	}
 	out.addKeyConflicts()
+	out.addOtherCluster(rejectedPeers, listed)
 	out.Problems = slices.Concat(out.Problems, sharedBrokers(announced), brokenLinks(announced, r.self))
 	out.Warnings = append(out.Warnings, differentSettings(announced)...)
 	out.addAuthorizers(r.node.Authorizer(), monitor.CompareAuthorizers(r.node, announced))
@@ -221,10 +222,18 @@ func (r *Reporter) Status() Cluster {
 // rejectedPeers returns the nodes that any live node rejects, with the reason.
 func (r *Reporter) rejectedPeers(announced map[int32]*monitor.Announcement) map[int32]string {
 	out := make(map[int32]string)
-	for _, a := range announced {
-		maps.Copy(out, a.RejectedPeers)
+	add := func(rejected map[int32]string) {
+		for id, why := range rejected {
+			if TellsOfTwoClusters(why) || !TellsOfTwoClusters(out[id]) { // a node that does not know yet advises a replacement
+				out[id] = why
+			}
+		}
 	}
-	maps.Copy(out, r.node.RejectedPeers())
+
+	for _, a := range announced {
+		add(a.RejectedPeers)
+	}
+	add(r.node.RejectedPeers())
 	return out
 }
 

@@ -44,6 +44,9 @@ type Summary struct {
 
 // Summary reads only what the JSON has, so the command line and the page agree. It also reads the status of an older node.
 func (s *Cluster) Summary() Summary {
+	if summary, ok := s.twoClustersSummary(); ok {
+		return summary
+	}
 	return Summary{Records: s.unlessSilent(s.records()), Clients: s.unlessSilent(s.clients()), Causes: s.causes()}
 }
 

@@ -8,7 +8,9 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -63,21 +65,52 @@ func (s *Server) changeMember(ctx context.Context, q url.Values) ([]string, erro
 		return nil, err
 	}
 	s.cfg.Logger.Info("membership command", "order", q.Get("order"), "node", id)
+
+	given, err := s.checkOtherCluster(ctx, int32(id), q)
+	if err != nil {
+		return nil, err
+	}
+	warnings, err := s.orderMember(ctx, int32(id), q)
+	return append(given, warnings...), err
+}
+
+// checkOtherCluster refuses an order that gives up the records of another cluster, unless it says discard. Both the refusal and
+// the warning name them.
+func (s *Server) checkOtherCluster(ctx context.Context, id int32, q url.Values) (warnings []string, err error) {
+	order := q.Get("order")
+	if !slices.Contains([]string{MemberAdd, MemberAddWitness, MemberRemove, MemberReplace}, order) {
+		return nil, nil
+	}
+
+	why := s.cluster.OtherCluster(ctx, id)
+	if why == "" {
+		return nil, nil
+	}
+	if q.Get("discard") != "true" {
+		return nil, fmt.Errorf("nothing was changed: %s. This would give up the records of node %d: to do that, run lockstep members %s %[2]d with --discard",
+			why, id, strings.TrimSuffix(order, "-witness"))
+	}
+
+	s.cfg.Logger.Warn("an operator gives up a member of another cluster", "node", id, "reason", why)
+	return []string{fmt.Sprintf("the records of node %d are given up, and stay only on its own disks: %s", id, why)}, nil
+}
+
+func (s *Server) orderMember(ctx context.Context, id int32, q url.Values) ([]string, error) {
 	switch q.Get("order") {
 	case MemberAdd:
-		return nil, s.cluster.AddNode(ctx, int32(id), q.Get("address"))
+		return nil, s.cluster.AddNode(ctx, id, q.Get("address"))
 	case MemberAddWitness:
-		return nil, s.cluster.AddWitness(ctx, int32(id), q.Get("address"))
+		return nil, s.cluster.AddWitness(ctx, id, q.Get("address"))
 	case MemberExcuse:
-		return s.cluster.Excuse(ctx, int32(id))
+		return s.cluster.Excuse(ctx, id)
 	case MemberDrain:
-		return s.cluster.Drain(ctx, int32(id), true)
+		return s.cluster.Drain(ctx, id, true)
 	case MemberUndrain:
-		return s.cluster.Drain(ctx, int32(id), false)
+		return s.cluster.Drain(ctx, id, false)
 	case MemberRemove:
-		return s.cluster.RemoveNode(ctx, int32(id), false)
+		return s.cluster.RemoveNode(ctx, id, false)
 	case MemberReplace:
-		return s.cluster.RemoveNode(ctx, int32(id), true)
+		return s.cluster.RemoveNode(ctx, id, true)
 	}
 	return nil, fmt.Errorf("%w: ?order= is %s, %s, %s, %s, %s, %s or %s", errBadRequest,
 		MemberAdd, MemberAddWitness, MemberDrain, MemberUndrain, MemberExcuse, MemberRemove, MemberReplace)
@@ -112,10 +145,21 @@ func (c *Client) Members(ctx context.Context, addr string) (ms []status.Member, 
 	return ms, raw, err
 }
 
-// ChangeMember requests an action for a node. address is for MemberAdd and MemberAddWitness. It returns the
-// node's warnings.
-func (c *Client) ChangeMember(ctx context.Context, addr, action string, node int32, address string) (warnings []string, err error) {
-	return c.postWithWarnings(ctx, addr, "/members", url.Values{"order": {action}, "node": {strconv.Itoa(int(node))}, "address": {address}})
+// MemberChange is an action for a node.
+type MemberChange struct {
+	Action  string
+	Node    int32
+	Address string // for MemberAdd and MemberAddWitness
+	Discard bool   // even if the node is a member of another cluster
+}
+
+// ChangeMember requests a change, and returns the node's warnings.
+func (c *Client) ChangeMember(ctx context.Context, addr string, m MemberChange) (warnings []string, err error) {
+	q := url.Values{"order": {m.Action}, "node": {strconv.Itoa(int(m.Node))}, "address": {m.Address}}
+	if m.Discard {
+		q.Set("discard", "true")
+	}
+	return c.postWithWarnings(ctx, addr, "/members", q)
 }
 
 // Transfer hands a Raft group's leadership to a node, 0 for the best follower.

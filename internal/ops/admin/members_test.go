@@ -16,7 +16,7 @@ func TestOrderAnswerHasWarnings(t *testing.T) {
 	defer srv.Close()
 	c := NewClient(nil)
 	defer c.Close()
-	got, err := c.ChangeMember(t.Context(), strings.TrimPrefix(srv.URL, "http://"), MemberRemove, 3, "")
+	got, err := c.ChangeMember(t.Context(), strings.TrimPrefix(srv.URL, "http://"), MemberChange{Action: MemberRemove, Node: 3})
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("answered %q, %v", got, err)
 	}

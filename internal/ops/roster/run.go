@@ -68,7 +68,7 @@ type goalError struct{ error }
 // isPermanent reports whether an error is permanent, so that retrying is pointless.
 func isPermanent(err error) bool {
 	if resp, ok := errors.AsType[*admin.ResponseError](err); ok {
-		return resp.Status == http.StatusUnauthorized || resp.Status == http.StatusForbidden
+		return resp.Status == http.StatusUnauthorized || resp.Status == http.StatusForbidden || status.TellsOfTwoClusters(resp.Error())
 	}
 	_, ofGoal := errors.AsType[goalError](err)
 	return ofGoal || slices.ContainsFunc([]error{admin.ErrWantsTLS, admin.ErrSpeaksPlain, admin.ErrUntrustedNode, admin.ErrRefusedCertificate},
@@ -115,7 +115,7 @@ func send(ctx context.Context, client *admin.Client, addr string, s Step) (warni
 	case s.Node.Witness:
 		s.Action = admin.MemberAddWitness
 	}
-	return client.ChangeMember(ctx, addr, s.Action, s.Node.ID, s.Node.Address)
+	return client.ChangeMember(ctx, addr, admin.MemberChange{Action: s.Action, Node: s.Node.ID, Address: s.Node.Address})
 }
 
 // Members returns the member list from the first node that knows the leader of the catalog. The list of a joining, removed or

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -11,10 +12,14 @@ import (
 
 var errNotRegistered = errors.New("not registered yet")
 
+// otherIsRegistered is in the refusal of an unknown incarnation. It is all that an older build says of another cluster.
+const otherIsRegistered = " is registered: its data_dir is new"
+
 // Admit implements transport.Gate. It checks a peer's incarnation, and its recovery number.
 func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 	member := n.Member()
-	if member && peer.Recovery > n.identity.Load().Recovery {
+	// A node of another cluster may call whatever its number, so that both compare their clusters.
+	if member && peer.Recovery > n.identity.Load().Recovery && (raftStream || n.mayBeRecoveredFromHere(peer)) {
 		if why := n.removalReason(peer.NodeID, peer.Incarnation); why != "" {
 			return errors.New(why) // the removed node was recovered into a cluster of its own
 		}
@@ -26,7 +31,7 @@ func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 	if !member {
 		return errors.New("this node is not a member yet")
 	}
-	err := n.rejectedPeers.keepOutReason(peer.NodeID)
+	err := cmp.Or(n.checkCluster(peer.NodeID, peer.Incarnation), n.rejectedPeers.keepOutReason(peer.NodeID))
 	if err == nil {
 		err = n.checkRecovery(peer)
 	}
@@ -60,7 +65,7 @@ func (n *Node) checkIdentity(id int32, incarnation string) error {
 	case !ok:
 		return fmt.Errorf("node %d is %w", id, errNotRegistered)
 	}
-	return fmt.Errorf("node %[1]d has incarnation %.8[2]s, but %.8[3]s is registered: its data_dir is new, belongs to another node, or predates its replacement; it neither votes nor counts until it is replaced: if its former data_dir is lost, not just unmounted, and no other machine runs as node %[1]d, stop it, and run `lockstep members replace %[1]d`", id, incarnation, want)
+	return fmt.Errorf("node %[1]d has incarnation %.8[2]s, but %.8[3]s"+otherIsRegistered+", belongs to another node, or predates its replacement; it neither votes nor counts until it is replaced: if its former data_dir is lost, not just unmounted, and no other machine runs as node %[1]d, stop it, and run `lockstep members replace %[1]d`", id, incarnation, want)
 }
 
 // inConfiguration reports whether an incarnation is in the newest configuration of the catalog's Raft group. This node may not

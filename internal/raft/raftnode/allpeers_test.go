@@ -9,7 +9,7 @@ import (
 
 const waitsForOne = "waiting for node 1, which may have the state of a cluster"
 
-func allPeers(cfg *Config) { cfg.AllPeers = true }
+func allPeers(cfg *Config) { cfg.Bootstrap.AllPeers = true }
 
 // loseDataDirs stops all nodes, and starts some of them with an empty data_dir.
 func (c *testCluster) loseDataDirs(ids ...int32) {
@@ -30,8 +30,8 @@ func TestEmptyNodesWaitForASilentMember(t *testing.T) {
 	t.Parallel()
 	for name, edit := range map[string]func(*Config){
 		"all have the setting": allPeers,
-		"only one has it":      func(cfg *Config) { cfg.AllPeers = cfg.NodeID == 3 },
-		"only the witness":     func(cfg *Config) { cfg.AllPeers, cfg.Self.Witness = cfg.NodeID == 3, cfg.NodeID == 3 },
+		"only one has it":      func(cfg *Config) { cfg.Bootstrap.AllPeers = cfg.NodeID == 3 },
+		"only the witness":     func(cfg *Config) { cfg.Bootstrap.AllPeers, cfg.Self.Witness = cfg.NodeID == 3, cfg.NodeID == 3 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -54,7 +54,7 @@ func TestEmptyNodesWaitForASilentMember(t *testing.T) {
 func TestFoundersWaitForALaterMember(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, func(cfg *Config) { cfg.AllPeers, cfg.Founders = true, []int32{2, 3} })
+		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Bootstrap.AllPeers, cfg.Bootstrap.Founders = true, []int32{2, 3} })
 		c.start(1, 2, 3)
 		c.admits(c.leader(0), 1)
 
@@ -68,7 +68,7 @@ func TestAllPeersIncludesTheirBrokers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var up [4]atomic.Bool
-		c := newTestCluster(t, 3, func(cfg *Config) { cfg.AllPeers, cfg.Broker = true, slowlyKnownBroker{up: &up[cfg.NodeID]} })
+		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Bootstrap.AllPeers, cfg.Broker = true, slowlyKnownBroker{up: &up[cfg.NodeID]} })
 		up[2].Store(true)
 		up[3].Store(true)
 		c.start(1, 2, 3)
@@ -83,7 +83,9 @@ func TestOperatorLetsAMajorityStart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var allowed [4]atomic.Bool
-		c := newTestCluster(t, 3, func(cfg *Config) { cfg.AllPeers, cfg.MayStartEarly = true, allowed[cfg.NodeID].Load })
+		c := newTestCluster(t, 3, func(cfg *Config) {
+			cfg.Bootstrap.AllPeers, cfg.Bootstrap.MayStartEarly = true, allowed[cfg.NodeID].Load
+		})
 		c.start(2, 3)
 		allowed[2].Store(true)
 		c.foundsNothing(waitsForOne, 2, 3)
@@ -98,7 +100,7 @@ func TestWaitingJoinerDoesNotHoldUpATakeover(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, func(cfg *Config) {
-			cfg.AllPeers, cfg.Founders, cfg.MayStartEarly = true, []int32{1}, func() bool { return cfg.NodeID == 1 }
+			cfg.Bootstrap.AllPeers, cfg.Bootstrap.Founders, cfg.Bootstrap.MayStartEarly = true, []int32{1}, func() bool { return cfg.NodeID == 1 }
 		})
 		c.start(2)
 		c.foundsNothing("raft.founders", 2)

@@ -27,12 +27,7 @@ type Config struct {
 	TLS    func() *tls.Config // nil: plaintext
 	Join   bool               // only join an existing cluster, never bootstrap one
 
-	// Founders are the peers that bootstrap the cluster; empty means all. The others only join.
-	Founders []int32
-	// AllPeers makes a bootstrap wait for every peer, and not only for a majority of the founders. MayStartEarly, which may
-	// be nil, lifts that while it returns true.
-	AllPeers      bool
-	MayStartEarly func() bool
+	Bootstrap Bootstrap
 
 	Groups   uint32
 	LogStore string // StoreWAL or StoreBoltDB
@@ -52,6 +47,16 @@ type Config struct {
 	Broker LocalBroker
 
 	Logger hclog.Logger
+}
+
+// Bootstrap says who starts a new cluster. The zero value is a majority of the peers.
+type Bootstrap struct {
+	// Founders are the peers that bootstrap the cluster; empty means all. The others only join.
+	Founders []int32
+	// AllPeers makes a bootstrap wait for every peer, and not only for a majority of the founders. MayStartEarly, which may
+	// be nil, lifts that while it returns true.
+	AllPeers      bool
+	MayStartEarly func() bool
 }
 
 // AppendLimits bound one AppendEntries.

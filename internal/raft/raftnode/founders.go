@@ -15,10 +15,10 @@ import (
 
 // founders returns the nodes that bootstrap the cluster, by ascending id.
 func (n *Node) founders() []int32 {
-	if len(n.cfg.Founders) == 0 {
+	if len(n.cfg.Bootstrap.Founders) == 0 {
 		return slices.Sorted(maps.Keys(n.cfg.Peers))
 	}
-	return slices.Sorted(slices.Values(n.cfg.Founders))
+	return slices.Sorted(slices.Values(n.cfg.Bootstrap.Founders))
 }
 
 // onlyJoins returns the setting that keeps this node from founding a cluster, empty if none does.
@@ -62,24 +62,24 @@ const whoMayStart = "docs/operating/members.md#who-may-start-a-cluster"
 func (n *Node) silentPeers(responses map[int32]joinResponse) []int32 {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(n.cfg.Peers)), func(id int32) bool {
 		a, responded := responses[id]
-		return id == n.cfg.NodeID || responded && (!a.Unsure || !n.cfg.AllPeers)
+		return id == n.cfg.NodeID || responded && (!a.Unsure || !n.cfg.Bootstrap.AllPeers)
 	})
 }
 
 // needsAllPeers reports whether a silent peer keeps this node from founding a cluster. A node that only joins holds nobody
 // up: a takeover begins before all machines run.
 func (n *Node) needsAllPeers() bool {
-	early := n.cfg.MayStartEarly != nil && n.cfg.MayStartEarly()
-	return n.cfg.AllPeers && !early && n.onlyJoins() == "" && !mutant.On(mutant.SilentPeerIsEmpty)
+	early := n.cfg.Bootstrap.MayStartEarly != nil && n.cfg.Bootstrap.MayStartEarly()
+	return n.cfg.Bootstrap.AllPeers && !early && n.onlyJoins() == "" && !mutant.On(mutant.SilentPeerIsEmpty)
 }
 
 // outsider reports whether a node is in raft.peers, but is neither a founder nor added yet. The cluster ignores it.
 func (n *Node) outsider(id int32) bool {
 	own := n.identity.Load()
-	if len(n.cfg.Founders) == 0 || own == nil || !own.Member || id == n.cfg.NodeID {
+	if len(n.cfg.Bootstrap.Founders) == 0 || own == nil || !own.Member || id == n.cfg.NodeID {
 		return false
 	}
-	return n.cfg.Peers[id] != "" && !slices.Contains(n.cfg.Founders, id) && own.Known[id] == "" && own.Peers[id] == ""
+	return n.cfg.Peers[id] != "" && !slices.Contains(n.cfg.Bootstrap.Founders, id) && own.Known[id] == "" && own.Peers[id] == ""
 }
 
 // isRefusal reports whether a call failed because one side rejected the other's handshake. That node may be a

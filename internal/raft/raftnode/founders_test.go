@@ -67,7 +67,7 @@ func TestSilentMemberStopsAFounding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, func(cfg *Config) {
 			if cfg.NodeID == 1 {
-				cfg.Founders = []int32{1}
+				cfg.Bootstrap.Founders = []int32{1}
 			}
 		})
 		c.start(1)
@@ -102,7 +102,7 @@ func TestFoundingGoesOnAfterARefusal(t *testing.T) {
 func TestOnlyFoundersFound(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Founders = []int32{1} })
+		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Bootstrap.Founders = []int32{1} })
 		c.start(2, 3)
 		c.foundsNothing("raft.founders", 2, 3)
 		c.start(1)
@@ -125,7 +125,7 @@ func TestFoundersMustAgree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, func(cfg *Config) {
 			if cfg.NodeID == 1 {
-				cfg.Founders = []int32{1, 2}
+				cfg.Bootstrap.Founders = []int32{1, 2}
 			}
 		})
 		c.start(1, 2)

@@ -20,7 +20,7 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A node without state asks every peer. The founders bootstrap a cluster if all peers respond (or, without Config.AllPeers, a
+// A node without state asks every peer. The founders bootstrap a cluster if all peers respond (or, without AllPeers, a
 // majority of the founders), no peer has state, none rejects the handshake and no broker objects. If a peer is already a
 // member, this node waits until the cluster knows its incarnation: from the bootstrap, or from a committed registration.
 //
@@ -42,6 +42,9 @@ type joinRequest struct {
 	EnterAsWitness bool `json:"enter_as_witness,omitempty"`
 	// Served is set if this data_dir has belonged to a member before.
 	Served bool `json:"served,omitempty"`
+	// Compares is set by a member that only asks for Cluster.
+	Compares bool           `json:"compares,omitempty"`
+	Cluster  clusterSummary `json:"cluster,omitzero"`
 }
 
 type joinResponse struct {
@@ -71,6 +74,8 @@ type joinResponse struct {
 	Objection string `json:"objection,omitempty"`
 	Waits     bool   `json:"waits,omitempty"`
 	Unsure    bool   `json:"unsure,omitempty"`
+
+	Cluster clusterSummary `json:"cluster,omitzero"`
 }
 
 // founding is the bootstrap state: what an empty node knows about the other empty nodes.
@@ -240,6 +245,7 @@ func (n *Node) askAll(ctx context.Context, enter bool) map[int32]joinResponse {
 }
 
 func (n *Node) ask(ctx context.Context, id int32, request joinRequest) (joinResponse, error) {
+	request.Cluster = n.summaryFor(id, false)
 	a, err := peercall.Ask[joinResponse](ctx, n.transport, id, transport.MethodJoin, request)
 	n.noteOutcome(id, a, err)
 	if err == nil && !a.Member {

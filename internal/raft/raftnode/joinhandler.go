@@ -33,13 +33,19 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 			return nil, err
 		}
 		own := n.founding.objection.Load()
-		if response.Changed, response.Unsure = s.changed, own == nil && (n.cfg.Broker != nil || n.cfg.AllPeers); own != nil {
+		if response.Changed, response.Unsure = s.changed, own == nil && (n.cfg.Broker != nil || n.cfg.Bootstrap.AllPeers); own != nil {
 			response.Objection, response.Waits = cmp.Or(own.broker, own.silence), own.broker == "" && own.silence != ""
 		}
 		return json.Marshal(response)
 	}
 	response.Member, response.Recovery, response.Catalog = true, n.identity.Load().Recovery, n.catalogVersion()
 	response.HasMajority = n.hasMajority()
+	response.Cluster = n.summaryFor(from.NodeID, req.Compares && (req.Cluster.Seed == 0 || req.Cluster.Seed != n.seed()))
+	if n.seedDiffers(from.NodeID, from.Incarnation, req.Cluster) {
+		response.Refused, response.Problem = true, n.noteOtherCluster(from.NodeID, from.Incarnation, req.Cluster.Holds)
+		return json.Marshal(response)
+	}
+	req.Enter = req.Enter && from.Recovery <= response.Recovery && n.checkCluster(from.NodeID, from.Incarnation) == nil
 	err := n.checkIdentity(from.NodeID, from.Incarnation)
 	if errors.Is(err, errNotRegistered) && req.Enter {
 		err = n.registerPeer(ctx, from, req)
@@ -48,7 +54,7 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 	}
 	if errors.Is(err, errChangeInProgress) {
 		n.rejectedPeers.note(from.NodeID, nil)
-	} else {
+	} else if !req.Compares {
 		n.rejectedPeers.note(from.NodeID, err)
 	}
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/proposer"
+	"lockstep/internal/raft/raftnode/othercluster"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
@@ -39,6 +40,8 @@ type Node struct {
 	peers         peerList
 	rejectedPeers rejectedPeers
 	problems      problems
+	otherCluster  othercluster.Notes
+	logged        atomic.Pointer[loggedState] // nil on a witness
 
 	reportedWitness atomic.Int32 // the peer that last reported being the witness
 
@@ -93,6 +96,7 @@ func (n *Node) Init() error {
 	if id.Member {
 		n.setMemberProblem("")
 	}
+	n.loadOtherCluster()
 	n.cfg.Self.ID, n.cfg.Self.Incarnation = n.cfg.NodeID, id.Incarnation
 	n.transport = transport.New(n.transportConfig(id), n)
 	n.transport.Handle(transport.MethodJoin, n.handleJoin)
@@ -167,6 +171,7 @@ func (n *Node) Open() error {
 		if n.Catalog().Raft() != nil {
 			n.watchPeers()
 			n.spawn(func() { n.followCatalog(n.life.ctx) })
+			n.spawn(func() { n.compareClusters(n.life.ctx) })
 			n.register(n.life.ctx)
 		}
 	})

@@ -161,7 +161,7 @@ func (n *Node) mergeCatalogNodes(old *identity, nodes map[int32]*fsm.CatalogNode
 	return next, moved
 }
 
-// warnOfUnlistedMembers warns once about each set of members that raft.peers lacks. Bootstrapping needs a majority of
+// warnOfUnlistedMembers warns once about each set of members that raft.peers lacks. A bootstrap waits only for
 // raft.peers, so a node that lists only itself and loses its data_dir would start a second cluster.
 func (n *Node) warnOfUnlistedMembers(nodes map[int32]*fsm.CatalogNode) {
 	var unlisted []int32

@@ -78,6 +78,10 @@ func (n *Node) Recover() (*Recovered, error) {
 	if err := recovery.CheckPeers(peers, cmp.Or(voters, len(peers.Peers))); err != nil {
 		return nil, err
 	}
+	n.loadOtherCluster()
+	for peer, note := range n.otherCluster.All() {
+		n.log.Warn("the recovery gives up a member of another cluster: its records stay only on its own disks", "node", peer, "reason", note.Message)
+	}
 	next := *id
 	next.Recovery++
 	if err := next.save(cfg.DataDir); err != nil {

@@ -39,6 +39,9 @@ func (n *Node) RejectedPeers() map[int32]string {
 			out[id] = s.why
 		}
 	}
+	for id, note := range n.otherCluster.All() {
+		out[id] = note.Message
+	}
 	return out
 }
 

@@ -51,6 +51,7 @@ func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 	if err != nil {
 		return err
 	}
+	n.noteLoggedState(states)
 	ahead, err := n.askBroker(ctx, states)
 	switch {
 	case ahead != "":

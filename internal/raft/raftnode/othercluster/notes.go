@@ -1,0 +1,112 @@
+// Package othercluster remembers the peers that are members of another cluster with the same cluster.id, and puts what each
+// cluster has into words.
+package othercluster
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"lockstep/internal/sys/durable"
+)
+
+// file is in data_dir while there are notes. They outlive a restart, because the other node may be stopped by then.
+const file = "other-cluster.json"
+
+// Note is about one member of another cluster.
+type Note struct {
+	Incarnation string `json:"incarnation"`
+	Expected    string `json:"expected,omitempty"` // the incarnation that this cluster has for its id
+	Holds       string `json:"holds,omitempty"`    // see Topics; empty if it has not said
+	Message     string `json:"message"`
+}
+
+// Notes are a node's notes, by peer. The zero value has none, and must be loaded before it is changed. Any goroutine.
+type Notes struct {
+	saving sync.Mutex // held while the notes change, so that readers do not wait for the disk
+
+	mu    sync.Mutex // guards what follows
+	path  string
+	notes map[int32]Note // replaced, never modified
+}
+
+// Load reads the notes of a data_dir. After an error there are none.
+func (s *Notes) Load(dataDir string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.path = filepath.Join(dataDir, file)
+
+	raw, err := os.ReadFile(s.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+
+	var notes map[int32]Note
+	if err == nil {
+		err = json.Unmarshal(raw, &notes)
+	}
+	if err != nil {
+		return fmt.Errorf("read %s: %w", s.path, err)
+	}
+
+	s.notes = notes
+	return nil
+}
+
+// All returns the notes. The caller must not change them.
+func (s *Notes) All() map[int32]Note {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.notes
+}
+
+// Nodes returns the peers that have a note.
+func (s *Notes) Nodes() []int32 { return slices.Collect(maps.Keys(s.All())) }
+
+// Get returns the note about a peer.
+func (s *Notes) Get(peer int32) (Note, bool) {
+	note, ok := s.All()[peer]
+	return note, ok
+}
+
+// Set adds or replaces a note. It counts even if it cannot be saved.
+func (s *Notes) Set(peer int32, note Note) error {
+	return s.change(func(notes map[int32]Note) { notes[peer] = note })
+}
+
+// Forget removes a note.
+func (s *Notes) Forget(peer int32) error {
+	return s.change(func(notes map[int32]Note) { delete(notes, peer) })
+}
+
+func (s *Notes) change(edit func(map[int32]Note)) error {
+	s.saving.Lock()
+	defer s.saving.Unlock()
+
+	next := make(map[int32]Note)
+	maps.Copy(next, s.All())
+	edit(next)
+	if maps.Equal(next, s.All()) {
+		return nil
+	}
+
+	s.mu.Lock()
+	s.notes = next
+	path := s.path
+	s.mu.Unlock()
+
+	if len(next) == 0 {
+		return os.Remove(path)
+	}
+	raw, err := json.MarshalIndent(next, "", "  ")
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(path, raw)
+}

@@ -1,0 +1,203 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode/othercluster"
+	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// Empty nodes that did not wait for a member have started a second cluster, with the same cluster.id and certificates. To each
+// side the other looks like nodes that must be replaced. So members compare their catalogs' seeds, which are random.
+
+// compareEvery is the pause between two comparisons with a peer.
+const compareEvery = 2 * time.Second
+
+// clusterSummary is what a member tells a peer about its cluster. Older builds send none.
+type clusterSummary struct {
+	Seed  fsm.TopicSeed `json:"seed,omitempty"`  // 0 if it is not known yet
+	Knows string        `json:"knows,omitempty"` // the incarnation that it has for the receiver
+	Holds string        `json:"holds,omitempty"` // its topics in words, unless the receiver seems to be of its cluster
+}
+
+// loggedState is what the logs held when the node started. Without a majority it applies none of them.
+type loggedState struct {
+	index uint64 // of the catalog's group
+	seed  fsm.TopicSeed
+	holds string
+}
+
+func (n *Node) noteLoggedState(states []*fsm.Group) {
+	var topics othercluster.Topics
+	for _, s := range states {
+		topics.Add(s)
+	}
+
+	catalog := states[fsm.CatalogGroup]
+	n.logged.Store(&loggedState{catalog.Index, catalog.Catalog.TopicSeed, topics.String()})
+}
+
+func (n *Node) seed() (seed fsm.TopicSeed) {
+	n.Catalog().Read(func(g *fsm.Group) { seed = g.Catalog.TopicSeed })
+	if logged := n.logged.Load(); seed == 0 && logged != nil {
+		return logged.seed
+	}
+	return seed
+}
+
+// holds describes the topics of this node's cluster, "" if it cannot know them.
+func (n *Node) holds() string {
+	applied := n.Catalog().Log().Applied().Get()
+	if logged := n.logged.Load(); logged != nil && applied <= logged.index && !n.hasMajority() {
+		return logged.holds
+	}
+	if applied == 0 {
+		return ""
+	}
+
+	var topics othercluster.Topics
+	for _, g := range n.groups {
+		g.Read(topics.Add)
+	}
+	return topics.String()
+}
+
+func (n *Node) summaryFor(peer int32, withTopics bool) clusterSummary {
+	if !n.Member() {
+		return clusterSummary{}
+	}
+
+	s := clusterSummary{Seed: n.seed()}
+	s.Knows, _ = n.knownIncarnation(peer)
+	if withTopics {
+		s.Holds = n.holds()
+	}
+	return s
+}
+
+// seedDiffers reports whether a peer's summary is that of another cluster. Nodes that know each other are of one cluster: a log
+// may hold a seed that was never committed.
+func (n *Node) seedDiffers(peer int32, incarnation string, s clusterSummary) bool {
+	own := n.seed()
+	return own != 0 && s.Seed != 0 && s.Seed != own && (s.Knows != n.Incarnation() || n.checkIdentity(peer, incarnation) != nil)
+}
+
+// isOfOtherCluster judges a peer's response. An older build tells no seed, so incarnations decide: within one cluster, a
+// founder has no predecessor, and a replacement knows its own.
+func (n *Node) isOfOtherCluster(peer int32, a joinResponse) bool {
+	own := n.identity.Load()
+	switch {
+	case !a.Member:
+		return false
+	case a.Cluster.Seed != 0 && n.seed() != 0:
+		return n.seedDiffers(peer, a.Incarnation, a.Cluster)
+	case a.Recovery != own.Recovery:
+		return false
+	case a.Refused:
+		return own.Server == "" && strings.Contains(a.Problem, otherIsRegistered)
+	}
+
+	known, ok := n.knownIncarnation(peer)
+	unexpected := ok && n.checkIdentity(peer, a.Incarnation) != nil && n.removalReason(peer, a.Incarnation) == ""
+	if a.Admitted {
+		return unexpected && !slices.Contains(a.Former[peer], known)
+	}
+	return unexpected && strings.HasSuffix(a.Problem, errNotRegistered.Error())
+}
+
+func (n *Node) loadOtherCluster() {
+	if err := n.otherCluster.Load(n.cfg.DataDir); err != nil {
+		n.log.Warn("what was known of another cluster is lost", "error", err, "next", "remove the file")
+	}
+}
+
+// mayBeRecoveredFromHere is false for a node that this cluster has never met, or knows to be of another one.
+func (n *Node) mayBeRecoveredFromHere(peer transport.Hello) bool {
+	return n.HasMet(peer.NodeID) && n.checkCluster(peer.NodeID, peer.Incarnation) == nil
+}
+
+// noteOtherCluster remembers a member of another cluster, and returns the message for both sides.
+func (n *Node) noteOtherCluster(peer int32, incarnation, holds string) string {
+	old, seen := n.otherCluster.Get(peer)
+	note := othercluster.Note{Incarnation: incarnation, Holds: holds}
+	note.Expected, _ = n.knownIncarnation(peer)
+	if seen = seen && old.Incarnation == incarnation; seen && holds == "" {
+		note.Holds = old.Holds
+	}
+	note.Message = othercluster.Message(peer, note.Holds, n.cfg.NodeID, n.holds())
+
+	if !seen || old.Holds == "" && note.Holds != "" {
+		n.log.Error("a peer is a member of another cluster", "node", peer, "reason", note.Message)
+	}
+	if err := n.otherCluster.Set(peer, note); err != nil {
+		n.log.Warn("cannot save what is known of the other cluster", "error", err)
+	}
+	return note.Message
+}
+
+// compareClusters compares this node's cluster with every peer's until the context ends.
+func (n *Node) compareClusters(ctx context.Context) {
+	for {
+		peers := slices.Concat(n.Peers(), n.otherCluster.Nodes())
+		slices.Sort(peers)
+
+		var wg sync.WaitGroup
+		for _, peer := range Without(slices.Compact(peers), n.cfg.NodeID) {
+			wg.Go(func() { n.CompareCluster(ctx, peer) })
+		}
+		wg.Wait()
+
+		if !watch.Pause(ctx, compareEvery) {
+			return
+		}
+	}
+}
+
+// CompareCluster asks a peer now whether it is a member of another cluster. RejectedPeers has the result. Silence changes
+// nothing: a node that is stopped still has its records. Any goroutine.
+func (n *Node) CompareCluster(ctx context.Context, peer int32) {
+	if !n.Member() || peer == n.cfg.NodeID {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+
+	note, noted := n.otherCluster.Get(peer)
+	request := joinRequest{Node: n.cfg.Self, Served: true, Compares: true, Cluster: n.summaryFor(peer, noted)}
+	a, err := peercall.Ask[joinResponse](ctx, n.transport, peer, transport.MethodJoin, request)
+	if err == nil && n.isOfOtherCluster(peer, a) {
+		n.noteOtherCluster(peer, a.Incarnation, a.Cluster.Holds)
+		return
+	}
+
+	ours := err == nil && a.Admitted && n.checkIdentity(peer, a.Incarnation) == nil
+	if noted && (ours || n.wasGivenUp(peer, note)) {
+		n.log.Info("a peer no longer counts as a member of another cluster", "node", peer)
+		n.rejectedPeers.note(peer, nil)
+		if err := n.otherCluster.Forget(peer); err != nil {
+			n.log.Warn("cannot save what is known of the other cluster", "error", err)
+		}
+	}
+}
+
+// wasGivenUp reports whether an operator has removed, replaced or added the node of a note.
+func (n *Node) wasGivenUp(peer int32, note othercluster.Note) bool {
+	c := n.catalogNode(peer)
+	return c != nil && (!c.BelongsInGroups() || c.Incarnation != note.Expected && c.Incarnation != note.Incarnation)
+}
+
+// checkCluster rejects an incarnation that is a member of another cluster.
+func (n *Node) checkCluster(peer int32, incarnation string) error {
+	if note, ok := n.otherCluster.Get(peer); ok && note.Incarnation == incarnation {
+		return errors.New(note.Message)
+	}
+	return nil
+}
