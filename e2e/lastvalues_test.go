@@ -234,7 +234,11 @@ func wantNoLines(c *harness.Cluster, texts ...string) {
 // TestHoleInACompactedLog takes a segment from one of two brokers, whose cleaners have left gaps everywhere. If the other broker
 // has kept running, it is right. If both have restarted, the operator decides.
 func TestHoleInACompactedLog(t *testing.T) {
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Witness: true, Prepare: compactsAtOnce})
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Witness: true, Prepare: func(t *testing.T, n *harness.Node) {
+		if n.Broker != nil {
+			compactsAtOnce(t, n)
+		}
+	}})
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 

@@ -90,7 +90,7 @@ func (s *Scrubber) scrubKeys(ctx context.Context, c *Fetcher, p ScrubTarget, k *
 	}
 
 	peers := slices.Sorted(slices.Values(c.cfg.Peers.Complete(p.TP())))
-	if time.Since(k.tooFewAt) < s.cfg.Interval && slices.Equal(peers, k.tooFew) {
+	if time.Since(k.tooFewAt) < s.cfg.Interval && slices.Equal(peers, k.tooFew) || mutant.On(mutant.OverlookHoles) && len(peers) < 2 {
 		return
 	}
 	maps.DeleteFunc(k.results, func(node int32, _ keyResult) bool { return !slices.Contains(peers, node) })

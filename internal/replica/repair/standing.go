@@ -60,7 +60,7 @@ func (s *Standing) Connected(empty bool) error {
 	if empty {
 		return s.beginPeriod(true)
 	}
-	if mutant.On(mutant.TrustRestartedBroker) {
+	if mutant.On(mutant.OverlookHoles) {
 		return nil
 	}
 

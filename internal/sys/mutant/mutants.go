@@ -80,8 +80,8 @@ const (
 	RebuildWithoutSaving Mutant = "rebuild-without-saving"
 	// GapIsDeletion deletes a compacted replica with the last values that a peer lacks.
 	GapIsDeletion Mutant = "gap-is-deletion"
-	// TrustRestartedBroker does not compare keys after a broker's restart.
-	TrustRestartedBroker Mutant = "trust-restarted-broker"
+	// OverlookHoles compares keys neither after a broker's restart, nor with a single peer.
+	OverlookHoles Mutant = "overlook-holes"
 	// SilentPeerIsEmpty lets a majority of empty nodes start a cluster, whatever raft.bootstrap_quorum says.
 	SilentPeerIsEmpty Mutant = "silent-peer-is-empty"
 )
@@ -112,7 +112,7 @@ func Simulated() []Mutant {
 
 // OfSlips returns the mutants that the simulator of slips must find.
 func OfSlips() []Mutant {
-	return []Mutant{CountNoReplicas, RebuildWithoutSaving, GapIsDeletion, TrustRestartedBroker, SilentPeerIsEmpty}
+	return []Mutant{CountNoReplicas, RebuildWithoutSaving, GapIsDeletion, OverlookHoles, SilentPeerIsEmpty}
 }
 
 // List returns every other mutant.

@@ -148,7 +148,7 @@ func slipsSteps() []step {
 
 	seeds := each([]string{"1", "2"}, step{"slips/%", 8 * minute, "", "make slips SEED=$((SEED + 100 * %)) ROUNDS=100"})
 	seeds = append(seeds, finds(mutant.SilentPeerIsEmpty, "one cluster"))
-	seeds = append(seeds, finds(mutant.GapIsDeletion, "last copy"), finds(mutant.TrustRestartedBroker, "last value"))
+	seeds = append(seeds, finds(mutant.GapIsDeletion, "last copy"), finds(mutant.OverlookHoles, "last value"))
 	return append(seeds, finds(mutant.CountNoReplicas, "tolerance"), finds(mutant.RebuildWithoutSaving, "last copy"))
 }
 
