@@ -35,6 +35,9 @@ func newExpiryRig(t *testing.T, store string, witness bool, maxAge time.Duration
 	} else {
 		r.Start(1, 2, 3)
 	}
+	for group := range uint32(clustertest.Groups) {
+		r.LeaderOf(group) // until then only the first founder may have the group's configuration
+	}
 	r.Holds(r.Members[1], fsm.CatalogGroup, "three members", func(g *fsm.Group) bool { return len(g.Catalog.Nodes) == 3 })
 	r.LevelIs(r.Members[1], fsm.FeatureLevel)
 	r.Create(r.Members[1], "t", 2)
