@@ -37,6 +37,11 @@ func TestRollingUpgradeOfTheFifthRelease(t *testing.T) {
 	upgradeKeepsEverything(t, harness.FifthRelease, harness.FifthReleaseLevel)
 }
 
+// TestRollingUpgradeOfTheSixthRelease is the same from harness.SixthRelease.
+func TestRollingUpgradeOfTheSixthRelease(t *testing.T) {
+	upgradeKeepsEverything(t, harness.SixthRelease, harness.SixthReleaseLevel)
+}
+
 // remembersProducersFor waits until a node's broker has this producer.id.expiration.ms as a dynamic default; "": none.
 func remembersProducersFor(t *testing.T, n *harness.Node, want string) {
 	t.Helper()
@@ -107,7 +112,9 @@ func upgradeKeepsEverything(t *testing.T, release string, level int) {
 	for _, n := range c.Nodes {
 		waitLevel(n, t, level)
 		offersStreams(t, c, ledger, level >= harness.FifthReleaseLevel)
-		remembersProducersFor(t, n, "2147483647")
+		if level < harness.SixthReleaseLevel {
+			remembersProducersFor(t, n, "2147483647")
+		}
 		restartWith(n, t, harness.LockstepBinary(t))
 		c.WaitHealthy()
 		remembersProducersFor(t, n, "")

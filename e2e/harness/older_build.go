@@ -16,12 +16,14 @@ const (
 	ThirdRelease  = "296306fe618f506f59f2883bd2744f0bcd5e396e"
 	FourthRelease = "fd15d7a9a6da5f12a5b3f7f7a41b64a94a811b3e"
 	FifthRelease  = "678b96a5d7cc3bd791b785be7a575b177fb451d6"
+	SixthRelease  = "36b4554f260a7bff0c3ee7d60c0a9a7a1c6163a8"
 
 	// The newest feature levels that they know.
 	SecondReleaseLevel = 3
 	ThirdReleaseLevel  = 8
 	FourthReleaseLevel = 9
 	FifthReleaseLevel  = 10
+	SixthReleaseLevel  = 11
 )
 
 // OlderBinary builds lockstep as it was at a commit of this repository.

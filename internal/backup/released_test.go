@@ -24,9 +24,9 @@ import (
 //     lockstep recover. It has only the first 10, and ends before generation 1 does. The operator must choose.
 const released = "testdata/fd15d7a/"
 
-// TestStoreOfTheRelease reads the stores of 0.4.0 and 1.0.0, whose clusters were given the same writes.
+// TestStoreOfTheRelease reads the stores of 0.4.0, 1.0.0 and 1.1.0, whose clusters were given the same writes.
 func TestStoreOfTheRelease(t *testing.T) {
-	for release, dir := range map[string]string{"0.4.0": released, "1.0.0": "testdata/678b96a/"} {
+	for release, dir := range map[string]string{"0.4.0": released, "1.0.0": "testdata/678b96a/", "1.1.0": "testdata/36b4554/"} {
 		t.Run(release, func(t *testing.T) { checkReleasedStore(t, dir) })
 	}
 }
