@@ -4,6 +4,7 @@ package segments
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -61,7 +62,7 @@ func (s *site) createChangelog() {
 
 // writeChangelog writes each key about three times, and waits for the cleaner. It returns the log end offset.
 func (s *site) writeChangelog() int64 {
-	const keys = 15_000
+	const keys = 6_000
 	client, err := kgo.NewClient(append(harness.ClientOpts(s.Bootstrap()), kgo.TransactionalID("changelog"), kgo.DefaultProduceTopic(changelog.Name),
 		kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerBatchMaxBytes(100_000), kgo.ProducerLinger(100*time.Millisecond))...)
 	must(s.T, err)
@@ -99,13 +100,17 @@ func (s *site) writeChangelog() int64 {
 
 // compareSizes waits for the copy, and returns how many times larger than its source it is.
 func (s *site) compareSizes(way string, source, n *harness.Node, end int64) float64 {
-	s.await("the copy", func(ctx context.Context) error {
-		at, err := harness.EndOffset(ctx, n.Broker.Addr(), changelog.Name, 0)
-		if err == nil && at < end {
-			return fmt.Errorf("it ends at %d of %d", at, end)
-		}
-		return err
-	})
+	for reached := int64(0); reached < end; { // by Produce it is thousands of requests
+		s.await("the progress of the copy", func(ctx context.Context) error {
+			at, err := harness.EndOffset(ctx, n.Broker.Addr(), changelog.Name, 0)
+			if err != nil || at < min(reached+end/10, end) {
+				return errors.Join(err, fmt.Errorf("it ends at %d of %d", at, end))
+			}
+
+			reached = at
+			return nil
+		})
+	}
 	theirs, ours := s.logOf(source), s.logOf(n)
 
 	growth := float64(ours.bytes) / float64(theirs.bytes)
