@@ -95,6 +95,7 @@ func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warn
 	refused := c.refusedPartitions(id)
 	warnings = c.ownTopicsWarnings(id)
 	warnings = append(warnings, unreplicatedWarnings(c.view.LastKnown(id))...)
+	warnings = append(warnings, keyConflictWarnings(c.view.Announcements())...)
 	if err := c.proposeRequest(ctx, fsm.KindRemoveNode, fsm.RemoveNode{ID: id, Replace: again}); err != nil {
 		return nil, err
 	}

@@ -156,6 +156,9 @@ func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.Catalo
 	if refused := c.applier.Refusals(); len(refused) > 0 {
 		return partitionIs(refused[0].Topic, refused[0].TP.Partition, string(apply.StateRefused), c.cfg.Self)
 	}
+	if why := keyConflict(announced); why != "" {
+		return why
+	}
 	groups := c.node.Groups()
 	if r.markedNode != dead {
 		r.requiredIndexes = make(map[uint32]uint64)

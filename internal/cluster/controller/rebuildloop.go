@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -112,8 +113,8 @@ func (jobs *rebuildJobs) close() {
 
 func (r *rebuilder) startIfDue(ctx context.Context, d apply.Damage, jobs *rebuildJobs) {
 	o, requested := r.rebuilds.request(d.Topic)
-	if !r.cfg.AutoRebuild && !requested && !d.Begun {
-		if r.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, "recovery.rebuild is manual") {
+	if (!r.cfg.AutoRebuild || d.Conflict != "") && !requested && !d.Begun {
+		if r.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, cmp.Or(d.Conflict, "recovery.rebuild is manual")) {
 			r.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions))
 		}
 		return

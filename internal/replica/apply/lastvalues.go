@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"slices"
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/repair"
@@ -24,11 +25,36 @@ func (a *Applier) OnlyHere(ctx context.Context, tp fsm.TP) (*repair.Offsets, err
 	return a.fetcher.OnlyHere(ctx, repairLane{l}, stale)
 }
 
-// YieldConflicts is repair.Scrubber.YieldConflicts. Any goroutine may call it after Open.
+// conflicts returns those of the partitions that this node holds.
+func (a *Applier) conflicts() (all []repair.KeyConflict) {
+	if a.notes.conflicts == nil { // status is read before Open too
+		return nil
+	}
+
+	for _, c := range a.notes.conflicts.All() {
+		all = append(all, c.KeyConflict)
+	}
+	return slices.DeleteFunc(all, func(c repair.KeyConflict) bool {
+		return a.lane(c.TP()) == nil || a.cfg.Away != nil && a.cfg.Away(c.TP())
+	})
+}
+
+// conflictOf says why only an operator may rebuild a topic. It is empty if the topic has no conflict.
+func (a *Applier) conflictOf(topic uint64) string {
+	if !slices.ContainsFunc(a.conflicts(), func(c repair.KeyConflict) bool { return c.TopicID == topic }) {
+		return ""
+	}
+	return "the brokers differ in the last values of its keys, and a rebuild would decide against this one: see docs/operating/key-conflicts.md"
+}
+
+// YieldConflicts decides a topic's conflicts against this broker, and quarantines those replicas. It returns the topic's id if
+// it has done so. Any goroutine may call it after Open.
 func (a *Applier) YieldConflicts(topic string) (id uint64, yielded bool) {
 	copies, _ := a.fetcher.(*repair.Fetcher)
-	if a.scrubber == nil || copies == nil {
-		return 0, false
+	for _, c := range a.conflicts() {
+		if l := a.lane(c.TP()); c.Topic == topic && l != nil && copies != nil && copies.Yield(repairLane{l}) {
+			id, yielded = c.TopicID, true
+		}
 	}
-	return a.scrubber.YieldConflicts(copies, topic)
+	return id, yielded
 }

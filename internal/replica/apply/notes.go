@@ -8,6 +8,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/apply/store"
+	"lockstep/internal/replica/repair"
 )
 
 // notes are the tables in bindings.db: the per-partition state that must survive a restart.
@@ -30,8 +31,9 @@ type notes struct {
 	attempts *store.Table[fsm.TP, storedAttempt]
 	// returned are the partitions whose replica was away; see returned.go.
 	returned *store.Table[fsm.TP, storedReturn]
-	// independent says which compacted replicas are no mere copies; see repair.Standing.
+	// independent and conflicts are what is known of compacted replicas; see repair.Standing.
 	independent *store.Table[fsm.TP, bool]
+	conflicts   *store.Table[fsm.TP, repair.StoredConflict]
 	// unproved are the partitions whose keys must be compared with a peer's; see keyproof.go.
 	unproved *store.Table[fsm.TP, struct{}]
 	proving  sync.Mutex // held while a lane's keyProof and unproved change together
@@ -66,6 +68,9 @@ func (n *notes) open(path string) (err error) {
 	if n.independent, err = store.OpenTable[fsm.TP](n.file, "independent", store.JSON[bool]()); err != nil {
 		return err
 	}
+	if n.conflicts, err = store.OpenTable[fsm.TP](n.file, "conflicts", store.JSON[repair.StoredConflict]()); err != nil {
+		return err
+	}
 	n.quarantines, err = store.OpenQuarantines(n.file)
 	return err
 }
@@ -73,5 +78,5 @@ func (n *notes) open(path string) (err error) {
 // forgetClosed deletes the rows of deleted partitions, in one write for each table.
 func (n *notes) forgetClosed(tps []fsm.TP) error {
 	return errors.Join(n.truncations.Delete(tps...), n.refusals.Delete(tps...), n.copied.Delete(tps...), n.unproved.Delete(tps...),
-		n.attempts.Delete(tps...), n.flat.Delete(tps...), n.returned.Delete(tps...), n.independent.Delete(tps...))
+		n.attempts.Delete(tps...), n.flat.Delete(tps...), n.returned.Delete(tps...), n.independent.Delete(tps...), n.conflicts.Delete(tps...))
 }

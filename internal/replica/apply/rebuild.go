@@ -36,6 +36,7 @@ type Damage struct {
 	Name       string
 	Partitions []PartitionStatus // quarantined
 	Begun      bool              // a rebuild began, so the old replica may be gone
+	Conflict   string            // why the rebuild needs an operator's request; empty if it does not
 }
 
 // Damaged lists the topics with quarantined partitions or an unfinished rebuild. Any goroutine
@@ -62,6 +63,7 @@ func (a *Applier) Damaged() []Damage {
 	a.mu.RUnlock()
 	out := make([]Damage, 0, len(by))
 	for _, d := range by {
+		d.Conflict = a.conflictOf(d.Topic)
 		slices.SortFunc(d.Partitions, func(a, b PartitionStatus) int { return cmp.Compare(a.Partition, b.Partition) })
 		out = append(out, *d)
 	}
@@ -103,6 +105,11 @@ func (a *Applier) Rebuild(ctx context.Context, topic uint64, o RebuildOptions) e
 		if err := o.Confirm(ctx); err != nil {
 			return err
 		}
+	}
+
+	// A conflict may have been found during the search.
+	if why := a.conflictOf(topic); why != "" && !o.Requested && !a.notes.quarantines.Rebuilding(topic) {
+		return errors.New(why)
 	}
 
 	held, err := a.holdToRebuild(ctx, topic, o.Force)

@@ -3,6 +3,7 @@ package apply
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/loading"
@@ -76,5 +77,8 @@ func (a *Applier) Scrub() repair.ScrubStatus {
 	if a.scrubber == nil {
 		return repair.ScrubStatus{}
 	}
-	return a.scrubber.Status()
+
+	status := a.scrubber.Status()
+	status.ListConflicts(slices.Values(a.conflicts()))
+	return status
 }

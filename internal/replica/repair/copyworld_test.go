@@ -45,7 +45,7 @@ func newCopyWorld(t *testing.T, compacted bool) *copyWorld {
 	open := &fsm.Open{CatalogIndex: 1, Topic: copyTP.Topic, Name: "copied", Total: 4, Partitions: []int32{copyTP.Partition}, Config: config}
 	w.apply(fsm.Control(fsm.KindOpen, open))
 	w.c = NewFetcher(context.Background(), CopyConfig{Peers: w.peers, Broker: w.local, Method: 17}, hclog.NewNullLogger())
-	w.p = &memPartition{w: w, standing: NewStanding(copyTP, make(memReplicas))}
+	w.p = &memPartition{w: w, standing: NewStanding(copyTP, newStandingStore())}
 	w.p.compacted.Store(compacted)
 	return w
 }

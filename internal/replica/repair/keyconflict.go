@@ -3,16 +3,21 @@ package repair
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"iter"
 	"slices"
 
 	"lockstep/fsm"
 )
 
+// A conflict is a difference in last values for which the local replica is not known to be at fault. It is stored, because
+// the peer that differs may go down, and may then have the only copy. It ends when that peer agrees or is no replica any more,
+// and when the local replica is empty.
+
 // maxListedConflicts bounds ScrubStatus.KeyConflicts, which is a part of each announcement.
 const maxListedConflicts = 8
 
-// KeyConflict is a served partition whose last values differ from those on a peer's broker, and whose replica on this broker is
-// not known to be the wrong one.
+// KeyConflict describes a partition's conflict.
 type KeyConflict struct {
 	Topic     string `json:"topic"`
 	TopicID   uint64 `json:"topic_id"`
@@ -28,91 +33,110 @@ type KeyConflict struct {
 // TP returns the partition.
 func (c KeyConflict) TP() fsm.TP { return fsm.TP{Topic: c.TopicID, Partition: c.Partition} }
 
-// LacksKeys reports whether a listed conflict says that the broker lacks a last record of the partition.
+// StoredConflict is a KeyConflict with all peers that differ.
+type StoredConflict struct {
+	KeyConflict
+	Nodes []int32 `json:"nodes"`
+}
+
+// Conflicts stores the conflicts of a node. Any goroutine may call its methods.
+type Conflicts interface {
+	Get(fsm.TP) (StoredConflict, bool)
+	Put(fsm.TP, StoredConflict) error
+	Delete(...fsm.TP) error
+}
+
+// ListConflicts sets the conflicts of a status. It begins with the replicas that lack something, because they do not count
+// as complete.
+func (s *ScrubStatus) ListConflicts(conflicts iter.Seq[KeyConflict]) {
+	all := slices.SortedFunc(conflicts, func(a, b KeyConflict) int {
+		return cmp.Or(cmp.Compare(flagByte(b.Lacks), flagByte(a.Lacks)), a.TP().Compare(b.TP()))
+	})
+	s.KeyConflictCount, s.KeyConflicts = len(all), all[:min(len(all), maxListedConflicts)]
+}
+
+// LacksKeys reports whether the broker may lack a last record of the partition. If the list is too short to name all that do,
+// any may.
 func (s *ScrubStatus) LacksKeys(tp fsm.TP) bool {
+	if n := len(s.KeyConflicts); 0 < n && n < s.KeyConflictCount && s.KeyConflicts[n-1].Lacks {
+		return true
+	}
 	return slices.ContainsFunc(s.KeyConflicts, func(c KeyConflict) bool { return c.Lacks && c.TP() == tp })
 }
 
-// conflict is a KeyConflict, with all peers that differ.
-type conflict struct {
-	KeyConflict
-	nodes []int32
+// Conflict returns the replica's conflict, if it has one.
+func (s *Standing) Conflict() (StoredConflict, bool) { return s.stored.Conflicts.Get(s.tp) }
+
+// setConflict stores a conflict that was found in a period, or ends it if c has no nodes.
+func (s *Standing) setConflict(period uint64, c StoredConflict) error {
+	s.storing.Lock()
+	defer s.storing.Unlock()
+
+	before, _ := s.Conflict()
+	switch {
+	case s.report().period != period, before.KeyConflict == c.KeyConflict && slices.Equal(before.Nodes, c.Nodes):
+		return nil
+	case len(c.Nodes) == 0:
+		return s.stored.Conflicts.Delete(s.tp)
+	}
+	return s.stored.Conflicts.Put(s.tp, c)
 }
 
-// showConflict tells status and the peers. They may have no reason to compare before the next day.
-func (s *Scrubber) showConflict(ctx context.Context, c *Fetcher, p ScrubTarget, differing []comparedPeer) {
-	shown := differing[0]
-	if i := slices.IndexFunc(differing, func(peer comparedPeer) bool { return peer.found.lacking() != nil }); i >= 0 {
-		shown = differing[i]
+// conflictAfter returns what a vote leaves of a partition's conflict, and adds to it. It has no nodes if there is none.
+func (f *Fetcher) conflictAfter(p KeySource, vote keyVote) StoredConflict {
+	c, _ := p.Standing().Conflict()
+	others, known := f.others(p)
+	c.Nodes = slices.DeleteFunc(slices.Clone(c.Nodes), func(node int32) bool {
+		return slices.Contains(nodesOf(vote.peers), node) || known && !slices.Contains(others, node)
+	})
+	if len(c.Nodes) == 0 {
+		c = StoredConflict{}
 	}
 
-	found := shown.found
-	d := cmp.Or(found.lacking(), found.first())
-	now := conflict{nodes: nodesOf(differing), KeyConflict: KeyConflict{Topic: p.Topic(), TopicID: p.TP().Topic, Partition: p.TP().Partition,
-		Node: shown.node, KeyDifference: *d, Lacks: found.lacking() != nil, PeerIsWrong: found.wrong[remote] != nil && found.wrong[local] == nil}}
+	for _, peer := range vote.differing() {
+		found := peer.found
+		if len(c.Nodes) == 0 || !c.Lacks && found.lacking() != nil {
+			c.KeyConflict = KeyConflict{Topic: p.Topic(), TopicID: p.TP().Topic, Partition: p.TP().Partition, Node: peer.node,
+				KeyDifference: *cmp.Or(found.lacking(), found.first()), Lacks: found.lacking() != nil,
+				PeerIsWrong: found.wrong[remote] != nil && found.wrong[local] == nil}
+		}
+		c.Nodes = append(c.Nodes, peer.node)
+	}
 
-	p.Standing().setDisputed(true)
-	if isNew := s.setConflict(p, &now); isNew {
+	slices.Sort(c.Nodes)
+	return c
+}
+
+// noteConflict stores the outcome of a vote, and reports whether there is a conflict. It tells the peers that differ, which
+// may have no reason to compare before the next day.
+func (s *Scrubber) noteConflict(ctx context.Context, c *Fetcher, p ScrubTarget, period uint64, vote keyVote) (open bool, err error) {
+	now := c.conflictAfter(p, vote)
+	if _, known := p.Standing().Conflict(); !known && len(now.Nodes) > 0 {
 		s.log.Warn("the last values of a partition's keys differ from those on another broker", "topic", p.Topic(), "partition", p.TP().Partition,
-			"reason", d.against(shown.node), "next", "lockstep status")
+			"reason", now.against(now.Node), "next", "lockstep status")
+	}
+	if err := p.Standing().setConflict(period, now); err != nil {
+		return true, fmt.Errorf("store a conflict of keys (check the disk of data_dir): %w", err)
 	}
 
-	for _, peer := range differing {
+	for _, peer := range vote.differing() {
 		if !peer.disputed {
 			c.askStanding(ctx, peer.node, p.TP(), true)
 		}
 	}
+	return len(now.Nodes) > 0, nil
 }
 
-// setConflict ends the partition's conflict if c is nil. It reports whether there was none before.
-func (s *Scrubber) setConflict(p ScrubTarget, c *conflict) (isNew bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-
-	_, had := s.conflicts[p]
-	if c == nil {
-		delete(s.conflicts, p)
-	} else {
-		s.conflicts[p] = *c
-	}
-	return !had
-}
-
-// listConflicts begins with the replicas that lack something, because they do not count as complete. s.mu is held.
-func (s *Scrubber) listConflicts() (all []KeyConflict) {
-	for _, c := range s.conflicts {
-		all = append(all, c.KeyConflict)
+// Yield decides a partition's conflict against this broker, on an operator's word: it quarantines the replica. It spares one
+// that none of the differing peers serves, because it may have been given up there. Any goroutine may call it.
+func (f *Fetcher) Yield(p ScrubTarget) (yielded bool) {
+	c, _ := p.Standing().Conflict()
+	serving := f.cfg.Peers.Complete(p.TP())
+	if !slices.ContainsFunc(c.Nodes, func(node int32) bool { return slices.Contains(serving, node) }) {
+		return false
 	}
 
-	slices.SortFunc(all, func(a, b KeyConflict) int {
-		return cmp.Or(cmp.Compare(flagByte(b.Lacks), flagByte(a.Lacks)), a.TP().Compare(b.TP()))
-	})
-	return all[:min(len(all), maxListedConflicts)]
-}
-
-// YieldConflicts decides a topic's conflicts against this broker, on an operator's word: it quarantines those replicas. It spares
-// a partition that none of the differing peers serves any more, because it may have been given up there. It returns the topic's
-// id, and whether it has quarantined anything. Any goroutine may call it.
-func (s *Scrubber) YieldConflicts(c *Fetcher, topic string) (id uint64, yielded bool) {
-	ofTopic := make(map[ScrubTarget]conflict)
-	s.mu.Lock()
-	for p, found := range s.conflicts {
-		if found.Topic == topic {
-			ofTopic[p] = found
-		}
-	}
-	s.mu.Unlock()
-
-	for p, found := range ofTopic {
-		serving := c.cfg.Peers.Complete(p.TP())
-		if !slices.ContainsFunc(found.nodes, func(node int32) bool { return slices.Contains(serving, node) }) {
-			continue
-		}
-
-		s.setConflict(p, nil)
-		p.Standing().giveUpFor(found.nodes)
-		p.Quarantine(CauseDivergent.Reasonf("offset %d: %s, and an operator has asked for a rebuild", found.Offset(), found.against(found.Node)))
-		id, yielded = found.TopicID, true
-	}
-	return id, yielded
+	p.Standing().giveUpFor(c.Nodes)
+	p.Quarantine(CauseDivergent.Reasonf("offset %d: %s, and an operator has asked for a rebuild", c.Offset(), c.against(c.Node)))
+	return true
 }

@@ -48,6 +48,8 @@ type keyDifferences struct {
 	wrong [2]*KeyDifference
 	// more is by side: it has a value of which the other has no trace. Either log may be the wrong one.
 	more [2]*KeyDifference
+
+	end int64 // the logs were compared below it
 }
 
 // first returns the difference to show, nil if the logs agree. It prefers one that speaks against the local log.

@@ -150,6 +150,9 @@ func (f *Fetcher) ProveKeys(ctx context.Context, p CopyTarget) error {
 // problem says why a peer is not in the vote.
 func (f *Fetcher) compareCopy(ctx context.Context, p CopyTarget, peers []int32) (vote keyVote, problem string) {
 	problem = noCompletePeer
+	end, _ := p.ServedEnd()
+
+	var partly []comparedPeer
 	for _, node := range matchingFirst(peers, func(node int32) bool { return !p.Standing().isSource(node) }) {
 		before := f.askStanding(ctx, node, p.TP(), false)
 		found, err := f.compareInTurn(ctx, localKeys{f.cfg.Broker, p, f.limiter, true}, node)
@@ -158,10 +161,20 @@ func (f *Fetcher) compareCopy(ctx context.Context, p CopyTarget, peers []int32) 
 			continue
 		}
 
-		vote.peers = append(vote.peers, f.comparedWith(ctx, p, peerStanding{node, before}, found))
+		peer := f.comparedWith(ctx, p, peerStanding{node, before}, found)
+		if peer.agrees() && found.end < end { // it lags, or a transaction is open
+			partly = append(partly, peer)
+			continue
+		}
+
+		vote.peers = append(vote.peers, peer)
 		if len(vote.differing()) == 0 {
 			break
 		}
+	}
+
+	if len(vote.peers) == 0 {
+		vote.peers = partly
 	}
 	return vote, problem
 }

@@ -23,22 +23,23 @@ func (v keyVote) differing() []comparedPeer {
 	return slices.DeleteFunc(slices.Clone(v.peers), comparedPeer.agrees)
 }
 
-// confirms reports whether no peer differs, and two independent replicas agree, or all that there are. others are the nodes that
-// should have a replica, if known.
+// confirms reports whether no peer differs, and either all replicas agree, or a confirmed one agrees with this independent one.
+// Two that have both restarted confirm nothing while a third is away: somebody may have removed the same segment on both.
+// others are the nodes that should have a replica, if known.
 func (v keyVote) confirms(others []int32, known bool) bool {
 	if len(v.differing()) > 0 {
 		return false
 	}
 
-	independent := min(v.own, 1)
+	highest := weightNone
 	for _, peer := range v.peers {
-		independent += min(peer.weight, 1)
+		highest = max(highest, peer.weight)
 	}
 
 	absent := func(node int32) bool {
 		return !slices.ContainsFunc(v.peers, func(peer comparedPeer) bool { return peer.node == node })
 	}
-	return independent >= 2 || known && !slices.ContainsFunc(others, absent)
+	return v.own+highest > weightConfirmed || known && !slices.ContainsFunc(others, absent)
 }
 
 // against returns the nodes whose replicas show that the local one is wrong, and how. It returns nil if that is not certain.

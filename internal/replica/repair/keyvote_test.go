@@ -31,6 +31,27 @@ func (m memReplicas) PutTogether(tp fsm.TP, independent bool) error {
 	return nil
 }
 
+type memConflicts map[fsm.TP]StoredConflict
+
+func (m memConflicts) Get(tp fsm.TP) (StoredConflict, bool) {
+	c, found := m[tp]
+	return c, found
+}
+
+func (m memConflicts) Put(tp fsm.TP, c StoredConflict) error {
+	m[tp] = c
+	return nil
+}
+
+func (m memConflicts) Delete(tps ...fsm.TP) error {
+	for _, tp := range tps {
+		delete(m, tp)
+	}
+	return nil
+}
+
+func newStandingStore() StandingStore { return StandingStore{make(memReplicas), make(memConflicts)} }
+
 func compareKeys(ctx context.Context, here, there keyLog, limit int) (*KeyDifference, error) {
 	found, err := newKeyComparison(here, there, limit).differences(ctx)
 	return found.first(), err
@@ -126,13 +147,13 @@ func oneRound(s *Scrubber) {
 }
 
 // outcome is the cause of a quarantine, "lacks" or "has more" for a conflict, and otherwise the replica's weight.
-func (w *keyedWorld) outcome(s *Scrubber) string {
-	switch conflicts := s.Status().KeyConflicts; {
+func (w *keyedWorld) outcome() string {
+	switch conflict, open := w.p.Standing().Conflict(); {
 	case len(w.p.findings) > 0:
 		return string(CauseOf(w.p.findings[0]))
-	case len(conflicts) > 0 && conflicts[0].Lacks:
+	case conflict.Lacks:
 		return "lacks"
-	case len(conflicts) > 0:
+	case open:
 		return "has more"
 	}
 	return fmt.Sprint("weight ", w.p.Standing().report().weight)
@@ -158,13 +179,15 @@ func TestWhoIsRightAboutAKey(t *testing.T) {
 		"two restarted brokers cannot tell":     {[]replicaOf{{value, independent}, {nil, independent}}, "lacks"},
 		"an older value needs no vote":          {[]replicaOf{{update, confirmed}, {nil, none}}, "divergent"},
 		"all agree":                             {[]replicaOf{{nil, none}, {nil, none}, {nil, none}}, "weight 2"},
-		"two independent replicas agree":        {[]replicaOf{{nil, independent}, {nil, independent}, {value, none}}, "weight 2"},
+		"a confirmed replica agrees":            {[]replicaOf{{nil, independent}, {nil, confirmed}, {value, none}}, "weight 2"},
+		"two that have restarted ask the third": {[]replicaOf{{value, independent}, {value, independent}, {nil, independent}}, "lacks"},
 		"a copy is not confirmed by its source": {[]replicaOf{{value, none}, {value, confirmed}, {nil, independent}}, "lacks"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newVoters(t, c.replicas...)
-				if got := w.outcome(w.scrubKeys()); got != c.want {
+				w.scrubKeys()
+				if got := w.outcome(); got != c.want {
 					t.Errorf("%s, want %s; %q", got, c.want, w.p.findings)
 				}
 			})
@@ -180,7 +203,8 @@ func TestHoleInALogThatWasNeverCleaned(t *testing.T) {
 		w.local.become(w.full, w.full.end)
 		w.local.compact(t, w.rng, func(offset int64) bool { return offset != onlyValue })
 
-		if got := w.outcome(w.scrubKeys()); got != "divergent" {
+		w.scrubKeys()
+		if got := w.outcome(); got != "divergent" {
 			t.Error(got)
 		}
 	})
@@ -195,7 +219,8 @@ func TestReplicasThatAreAllWrongStayServed(t *testing.T) {
 		w.peers.logs[2].become(w.full, w.full.end)
 		w.peers.logs[2].compact(t, w.rng, func(offset int64) bool { return offset != 7 })
 
-		if got := w.outcome(w.scrubKeys()); got != "lacks" {
+		w.scrubKeys()
+		if got := w.outcome(); got != "lacks" {
 			t.Error(got)
 		}
 	})
@@ -206,7 +231,7 @@ func TestCopyIsNoWitnessWhileAReplicaIsAway(t *testing.T) {
 		w := newVoters(t, replicaOf{nil, weightNone}, replicaOf{nil, weightConfirmed}, replicaOf{nil, weightIndependent})
 		w.peers.order = []int32{2}
 		s := w.scrubKeys()
-		if got := w.outcome(s); got != "weight 0" {
+		if got := w.outcome(); got != "weight 0" {
 			t.Fatalf("beside one peer: %s", got)
 		}
 
@@ -218,8 +243,8 @@ func TestCopyIsNoWitnessWhileAReplicaIsAway(t *testing.T) {
 
 		w.peers.order = []int32{2, 3}
 		oneRound(s)
-		if w.outcome(s) != "weight 2" || w.peers.calls[2] != calls {
-			t.Errorf("beside both: %s, after %d more reads of the first", w.outcome(s), w.peers.calls[2]-calls)
+		if w.outcome() != "weight 2" || w.peers.calls[2] != calls {
+			t.Errorf("beside both: %s, after %d more reads of the first", w.outcome(), w.peers.calls[2]-calls)
 		}
 	})
 }
@@ -257,39 +282,110 @@ func TestConflictIsToldAndEnds(t *testing.T) {
 		w := newVoters(t, replicaOf{nil, weightIndependent}, replicaOf{[]int64{onlyValue}, weightIndependent})
 		s := w.scrubKeys()
 		want := KeyConflict{Topic: "copied", TopicID: copyTP.Topic, Partition: copyTP.Partition, Node: 2, KeyDifference: KeyDifference{onlyValue, -1}}
-		if got := s.Status(); got.KeyConflictCount != 1 || got.KeyConflicts[0] != want || !w.peers.standings[2].disputed {
+		if got, _ := w.p.Standing().Conflict(); got.KeyConflict != want || !w.peers.standings[2].disputed {
 			t.Fatalf("%+v, and the peer has %+v", got, w.peers.standings[2])
 		}
 
 		calls := w.peers.calls[2]
 		oneRound(s)
-		if w.peers.calls[2] != calls || w.outcome(s) != "has more" {
-			t.Errorf("%s, after %d more reads", w.outcome(s), w.peers.calls[2]-calls)
+		if w.peers.calls[2] != calls || w.outcome() != "has more" {
+			t.Errorf("%s, after %d more reads", w.outcome(), w.peers.calls[2]-calls)
 		}
 
+		w.peers.order = nil
+		oneRound(s)
+		if w.outcome() != "has more" {
+			t.Errorf("while the peer is down: %s", w.outcome())
+		}
+
+		w.peers.order = []int32{2}
 		w.peers.logs[2].become(w.local, w.local.end)
 		w.peers.standings[2] = standingReport{period: 2, disputed: true}
 		oneRound(s)
-		if w.outcome(s) != "weight 2" || !w.p.Standing().report().trusted() {
-			t.Errorf("after the peer's rebuild: %s", w.outcome(s))
+		if w.outcome() != "weight 2" || !w.p.Standing().report().trusted() {
+			t.Errorf("after the peer's rebuild: %s", w.outcome())
 		}
 	})
+}
+
+func TestConflictEndsWithThePeersMembership(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newVoters(t, replicaOf{[]int64{onlyValue}, weightIndependent}, replicaOf{nil, weightIndependent})
+		s := w.scrubKeys()
+
+		w.peers.order = nil
+		oneRound(s)
+		if w.outcome() != "lacks" {
+			t.Fatalf("while the peer is down: %s", w.outcome())
+		}
+
+		w.c.cfg.Others = func(fsm.TP) ([]int32, bool) { return nil, true }
+		oneRound(s)
+		if w.outcome() != "weight 2" {
+			t.Errorf("after its removal: %s", w.outcome())
+		}
+	})
+}
+
+func TestPeerThatLagsConfirmsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newVoters(t, replicaOf{[]int64{onlyValue}, weightIndependent}, replicaOf{nil, weightConfirmed})
+		w.peers.logs[2].become(w.full, 1)
+		s := w.scrubKeys()
+		if w.outcome() != "weight 1" {
+			t.Fatalf("while the peer lags: %s", w.outcome())
+		}
+
+		w.peers.logs[2].become(w.full, w.full.end)
+		oneRound(s)
+		if w.outcome() != "divergent" {
+			t.Errorf("when it has caught up: %s", w.outcome())
+		}
+	})
+}
+
+func TestCopyIsNotProvedByAPeerThatLags(t *testing.T) {
+	w := missTombstone(t)
+	w.peer(3).become(w.full, 2)
+
+	if err := w.c.ProveKeys(t.Context(), w.p); err == nil {
+		t.Error("a deleted key is served")
+	}
+}
+
+func TestConflictsBeyondTheListCountToo(t *testing.T) {
+	var all []KeyConflict
+	for n := range int32(maxListedConflicts + 1) {
+		all = append(all, KeyConflict{Partition: n, Lacks: n > 0})
+	}
+
+	var s ScrubStatus
+	s.ListConflicts(slices.Values(all[:maxListedConflicts]))
+	if s.LacksKeys(all[0].TP()) || !s.LacksKeys(all[1].TP()) {
+		t.Errorf("%+v", s)
+	}
+
+	all[0].Lacks = true
+	s.ListConflicts(slices.Values(all))
+	if !s.LacksKeys(all[maxListedConflicts].TP()) {
+		t.Errorf("%+v", s)
+	}
 }
 
 func TestOperatorDecidesAConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hole := []int64{onlyValue}
 		w := newVoters(t, replicaOf{hole, weightIndependent}, replicaOf{hole, weightNone}, replicaOf{nil, weightIndependent})
-		s := w.scrubKeys()
+		w.scrubKeys()
 
 		w.peers.order = []int32{2}
-		if _, yielded := s.YieldConflicts(w.c, "copied"); yielded {
+		if w.c.Yield(w.p) {
 			t.Fatal("the replica is given up, although the one that differs is not served")
 		}
 
 		w.peers.order = []int32{2, 3}
-		if id, yielded := s.YieldConflicts(w.c, "copied"); !yielded || id != copyTP.Topic || len(w.p.findings) != 1 {
-			t.Fatalf("topic %d, %t: %q", id, yielded, w.p.findings)
+		if !w.c.Yield(w.p) || len(w.p.findings) != 1 {
+			t.Fatalf("quarantines: %q", w.p.findings)
 		}
 
 		w.local.empty()
@@ -363,6 +459,13 @@ func TestGapOfAPeerCountsAsADeletionOnlyForTwoReasons(t *testing.T) {
 	}
 }
 
+func TestConfirmedPeerWithAnOlderValueIsNotBelieved(t *testing.T) {
+	w := newVoters(t, replicaOf{}, replicaOf{[]int64{onlyValue, newerValue}, weightConfirmed})
+	if got := w.onlyHere(quarantined{w.p}, true); !slices.Equal(got, []int64{onlyValue, newerValue}) {
+		t.Errorf("offsets %v", got)
+	}
+}
+
 func TestOnlyHereHasLastRecordsAlone(t *testing.T) {
 	// The local broker has not cleaned anything.
 	w := newVoters(t, replicaOf{}, replicaOf{[]int64{onlyValue, tombstone, newerValue}, weightNone})
@@ -416,7 +519,7 @@ func TestTooManyOffsetsBecomeOneRange(t *testing.T) {
 }
 
 func TestStandingOutlastsARestartButNoCopy(t *testing.T) {
-	stored := make(memReplicas)
+	stored := newStandingStore()
 	restarted := func() int { return NewStanding(copyTP, stored).report().weight }
 
 	s := NewStanding(copyTP, stored)

@@ -65,11 +65,12 @@ type keyComparison struct {
 	mask, part uint64      // hash & mask == part
 	rest       [][2]uint64 // masks and parts that are still to compare
 	keys       map[uint64]lastRecords
+	end        int64 // the lowest at which a part's comparison has ended
 	lastGap    int64 // the highest offset that was read, and at which neither log has a record
 }
 
 func newKeyComparison(here, there keyLog, limit int) *keyComparison {
-	return &keyComparison{logs: [2]keyLog{here, there}, seed: maphash.MakeSeed(), limit: limit, rest: [][2]uint64{{}}, lastGap: -1}
+	return &keyComparison{logs: [2]keyLog{here, there}, seed: maphash.MakeSeed(), limit: limit, rest: [][2]uint64{{}}, end: beyondEveryLog, lastGap: -1}
 }
 
 // differences takes all four steps.
@@ -84,6 +85,8 @@ func (c *keyComparison) differences(ctx context.Context) (found keyDifferences, 
 		}
 		return c.confirm(ctx, &found)
 	})
+
+	found.end = c.end
 	return found, err
 }
 
@@ -108,6 +111,7 @@ func (c *keyComparison) narrow(ctx context.Context) (end int64, err error) {
 	c.keys = make(map[uint64]lastRecords)
 	start, end, _, err := c.bounds(ctx)
 	if err == nil {
+		c.end = min(c.end, end)
 		err = c.merge(ctx, start, end, c.remember)
 	}
 	if err != nil || len(c.keys) == 0 {

@@ -84,9 +84,10 @@ func (f *Fetcher) OnlyHere(ctx context.Context, p KeySource, stale bool) (*Offse
 		return nil, errors.New(noCompletePeer)
 	}
 
-	// The peer's word is not enough. This replica must have a reason to be wrong, or be known to be the same.
+	// The peer's word is not enough. This replica must be known to be the same, or have a reason to be wrong.
 	_, serves := p.ServedEnd()
-	if peers[0].trusted() && (stale || serves && p.Standing().report().trusted()) {
+	own := p.Standing().report()
+	if peers[0].trusted() && serves && own.trusted() {
 		return new(Offsets), nil
 	}
 
@@ -96,26 +97,36 @@ func (f *Fetcher) OnlyHere(ctx context.Context, p KeySource, stale bool) (*Offse
 		here = &unservedKeys{broker: f.cfg.Broker, p: p, limiter: f.limiter, unread: found}
 	}
 
+	var peerIsWrong bool
 	err := f.comparing.run(ctx, here, peerKeys{f, p.TP(), peers[0].node, f.limiter}, func(c *keyComparison) error {
-		return c.eachPart(ctx, func(int64) error { return c.addOnlyHere(ctx, found) })
+		return c.eachPart(ctx, func(int64) error {
+			older, err := c.addOnlyHere(ctx, found)
+			peerIsWrong = peerIsWrong || older
+			return err
+		})
 	})
+	if stale && peers[0].trusted() && !own.disputed && !peerIsWrong {
+		return new(Offsets), err
+	}
+
 	found.sort()
 	return found, err
 }
 
-// addOnlyHere adds the last records that only the local log has.
-func (c *keyComparison) addOnlyHere(ctx context.Context, to *Offsets) error {
+// addOnlyHere adds the last records that only the local log has. It reports whether the peer still has an older value of such a key.
+func (c *keyComparison) addOnlyHere(ctx context.Context, to *Offsets) (older bool, err error) {
 	start, _, _, err := c.bounds(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
 
 	for _, last := range c.keys {
 		if last = last.from(start); last.differ() && last.newer() == local {
 			to.Add(last.offset[local], last.offset[local]+1)
+			older = older || last.value(remote) >= 0
 		}
 	}
-	return nil
+	return older, nil
 }
 
 // unservedKeys is a local log that may be damaged, or have another program's batches. It has the keys of the nodes' batches.

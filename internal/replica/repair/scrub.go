@@ -135,8 +135,6 @@ type Scrubber struct {
 	stored  map[fsm.TP]bookmark // by the last process, for logs that this one has not seen yet
 	stats   ScrubStatus
 	oldest  time.Time // of the served partitions' last passes; zero: none is served
-
-	conflicts map[ScrubTarget]conflict
 }
 
 // scrubbedLog is one partition's log, with the progress of its scrub. The token in busy guards its fields.
@@ -209,8 +207,7 @@ func NewScrubber(host ScrubHost, cfg ScrubConfig, log hclog.Logger) *Scrubber {
 		cfg.AwaitLost = func(context.Context) error { return nil }
 	}
 	return &Scrubber{host: host, cfg: cfg, log: log, limiter: newRateLimiter(cfg.BytesPerSecond),
-		reading: make(chan struct{}, VerifiedAtOnce), logs: make(map[ScrubTarget]*scrubbedLog), awaited: make(map[ScrubTarget]*scrubbedLog),
-		conflicts: make(map[ScrubTarget]conflict)}
+		reading: make(chan struct{}, VerifiedAtOnce), logs: make(map[ScrubTarget]*scrubbedLog), awaited: make(map[ScrubTarget]*scrubbedLog)}
 }
 
 // Run scrubs until the context ends. It begins a pass over each log once per interval
@@ -340,7 +337,7 @@ type ScrubStatus struct {
 	// Awaited is nil unless a rebuild or an exchange waits for this node to verify its replicas.
 	Awaited *VerifyProgress `json:"awaited,omitempty"`
 
-	// KeyConflictCount counts the served partitions whose keys differ from a peer's. KeyConflicts lists some of them.
+	// KeyConflictCount counts the partitions whose keys differ from a peer's. KeyConflicts lists some of them.
 	KeyConflictCount int           `json:"key_conflict_count,omitempty"`
 	KeyConflicts     []KeyConflict `json:"key_conflicts,omitempty"`
 }
@@ -352,7 +349,6 @@ func (s *Scrubber) Status() ScrubStatus {
 
 	stats := s.stats
 	stats.Awaited = s.waits.current()
-	stats.KeyConflictCount, stats.KeyConflicts = len(s.conflicts), s.listConflicts()
 
 	// The age also grows while the scrub hangs.
 	if !s.oldest.IsZero() {

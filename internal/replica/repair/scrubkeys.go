@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -16,10 +17,11 @@ const keysEvery = 24
 
 // keyCheck is the comparison of one partition's keys with the peers', within one period of its standing.
 type keyCheck struct {
-	period  uint64
-	began   time.Time
-	withAll bool // a peer has found a difference, so the first that agrees is not enough
-	done    bool // the replica is confirmed
+	period uint64
+	doubts uint64 // of the standing, when it began
+	began  time.Time
+	end    int64 // a comparison must reach it; −1 until the replica is served
+	done   bool  // the replica is confirmed
 
 	results map[int32]keyResult
 
@@ -51,80 +53,95 @@ func (s *Scrubber) RunKeys(ctx context.Context, c *Fetcher) {
 	}
 
 	checks := make(map[ScrubTarget]*keyCheck)
-	for watch.Pause(ctx, s.pace()) {
-		before := checks
-		checks = make(map[ScrubTarget]*keyCheck)
-
-		for _, p := range s.host.Partitions() {
-			if p.Gaps().Anywhere {
-				checks[p] = s.currentCheck(p, before[p])
-				s.scrubKeys(ctx, c, p, checks[p])
-			}
+	check := func(p ScrubTarget) {
+		checks[p] = s.currentCheck(p, checks[p])
+		if err := s.scrubKeys(ctx, c, p, checks[p]); err != nil {
+			s.log.Warn("cannot note the outcome of a comparison of keys", "topic", p.Topic(), "partition", p.TP().Partition, "error", err)
 		}
-
-		s.mu.Lock()
-		maps.DeleteFunc(s.conflicts, func(p ScrubTarget, _ conflict) bool { return checks[p] == nil })
-		s.mu.Unlock()
 	}
+
+	for watch.Pause(ctx, s.pace()) {
+		compacted := slices.DeleteFunc(s.host.Partitions(), func(p ScrubTarget) bool { return !p.Gaps().Anywhere })
+		checks = checksOf(compacted, checks)
+
+		// A round may take days, which a known difference does not wait for.
+		attended := time.Now()
+		for _, p := range compacted {
+			check(p)
+			if time.Since(attended) < s.pace() {
+				continue
+			}
+
+			for _, other := range compacted {
+				if other.Standing().report().disputed {
+					check(other)
+				}
+			}
+			attended = time.Now()
+		}
+	}
+}
+
+// checksOf drops the checks of other partitions.
+func checksOf(partitions []ScrubTarget, checks map[ScrubTarget]*keyCheck) map[ScrubTarget]*keyCheck {
+	kept := make(map[ScrubTarget]*keyCheck, len(partitions))
+	for _, p := range partitions {
+		kept[p] = checks[p]
+	}
+	return kept
 }
 
 // currentCheck returns k, or a new check if one is due.
 func (s *Scrubber) currentCheck(p ScrubTarget, k *keyCheck) *keyCheck {
-	doubted := p.Standing().takeDoubt()
-	own := p.Standing().report()
+	period, doubts := p.Standing().report().period, p.Standing().doubtCount()
 
-	if k == nil || doubted || k.period != own.period || time.Since(k.began)/keysEvery >= s.cfg.Interval {
-		return &keyCheck{period: own.period, began: time.Now(), withAll: own.disputed, results: make(map[int32]keyResult)}
+	if k == nil || k.doubts != doubts || k.period != period || time.Since(k.began)/keysEvery >= s.cfg.Interval {
+		return &keyCheck{period: period, doubts: doubts, began: time.Now(), end: -1, results: make(map[int32]keyResult)}
 	}
 	return k
 }
 
-// scrubKeys continues a check. It confirms the replica, quarantines it, or shows the conflict.
-func (s *Scrubber) scrubKeys(ctx context.Context, c *Fetcher, p ScrubTarget, k *keyCheck) {
-	if k.done {
-		return
+// scrubKeys continues a check. It confirms the replica, quarantines it, or notes a conflict.
+func (s *Scrubber) scrubKeys(ctx context.Context, c *Fetcher, p ScrubTarget, k *keyCheck) error {
+	_, acked, serves := p.View()
+	if k.done || !serves {
+		return nil
 	}
-	if _, _, serves := p.View(); !serves {
-		s.setConflict(p, nil)
-		return
+	if k.end < 0 {
+		k.end = acked
 	}
 
 	peers := slices.Sorted(slices.Values(c.cfg.Peers.Complete(p.TP())))
-	if time.Since(k.tooFewAt) < s.cfg.Interval && slices.Equal(peers, k.tooFew) || mutant.On(mutant.OverlookHoles) && len(peers) < 2 {
-		return
+	if time.Since(k.tooFewAt) < s.cfg.Interval && slices.Equal(peers, k.tooFew) {
+		return nil
 	}
 	maps.DeleteFunc(k.results, func(node int32, _ keyResult) bool { return !slices.Contains(peers, node) })
 
 	vote, whole := s.compareWithPeers(ctx, c, p, k, peers)
-	if _, _, serves := p.View(); !serves || p.Standing().report().period != k.period || ctx.Err() != nil {
-		return
+	if _, _, serves := p.View(); !serves || p.Standing().report().period != k.period {
+		return nil
 	}
-
 	if against, why := vote.against(); against != nil {
-		s.giveUp(p, vote.own, against, why)
-		return
-	}
-	if differing := vote.differing(); len(differing) > 0 {
-		s.showConflict(ctx, c, p, differing)
-		return
-	}
-	if !whole {
-		return
+		return s.giveUp(p, k, vote.own, against, why)
 	}
 
-	s.setConflict(p, nil)
-	p.Standing().setDisputed(false)
+	conflict, err := s.noteConflict(ctx, c, p, k.period, vote)
+	if err != nil || !whole {
+		return err
+	}
+
+	p.Standing().resolve(k.doubts)
+	if conflict {
+		k.tooFewAt = time.Time{}
+		return nil
+	}
 
 	k.done = vote.confirms(c.others(p))
-	if !k.done {
-		k.tooFew, k.tooFewAt = peers, time.Now()
-	}
+	k.tooFew, k.tooFewAt = peers, time.Now()
 	if !k.done && vote.own != weightConfirmed { // one that began empty is confirmed already, but not yet stored as independent
-		return
+		return nil
 	}
-	if err := p.Standing().confirm(k.period); err != nil {
-		s.log.Warn("cannot note that the keys of a replica are confirmed", "topic", p.Topic(), "partition", p.TP().Partition, "error", err)
-	}
+	return p.Standing().confirm(k.period)
 }
 
 func (f *Fetcher) others(p Partition) (nodes []int32, known bool) {
@@ -134,18 +151,18 @@ func (f *Fetcher) others(p Partition) (nodes []int32, known bool) {
 	return f.cfg.Others(p.TP())
 }
 
-// compareWithPeers begins with the peer of the highest weight, and ends when the replica is confirmed. whole is false if a
-// comparison has failed.
+// compareWithPeers begins with the peer of the highest weight. Unless a difference is known, it ends when the replica is
+// confirmed. whole is false if a comparison has failed.
 func (s *Scrubber) compareWithPeers(ctx context.Context, c *Fetcher, p ScrubTarget, k *keyCheck, peers []int32) (vote keyVote, whole bool) {
-	vote.own, whole = p.Standing().report().weight, true
+	own := p.Standing().report()
+	vote.own, whole = own.weight, true
 
 	for _, peer := range c.standings(ctx, p.TP(), peers) {
 		r, known := k.results[peer.node]
 		if known && r.holds(peer, s.cfg.Interval) {
 			r.peerStanding = peer
 		} else {
-			here := localKeys{c.cfg.Broker, p, s.limiter, false}
-			found, err := newKeyComparison(here, peerKeys{c, p.TP(), peer.node, s.limiter}, maxKeys).differences(ctx)
+			found, err := s.compareUpTo(ctx, c, p, peer.node, k.end)
 			if err != nil {
 				s.log.Trace("cannot compare the keys of a partition now", "topic", p.Topic(), "partition", p.TP().Partition, "reason", err)
 				whole = false
@@ -156,22 +173,39 @@ func (s *Scrubber) compareWithPeers(ctx context.Context, c *Fetcher, p ScrubTarg
 
 		k.results[peer.node] = r
 		vote.peers = append(vote.peers, r.comparedPeer)
-		if !k.withAll && vote.confirms(nil, false) {
+		if !own.disputed && vote.confirms(nil, false) {
 			return vote, true
 		}
 	}
 	return vote, whole
 }
 
-// giveUp quarantines a replica whose keys are wrong. One without weight has no say in the rebuilds of others, like any that is
-// outdated. So a replica with a hole and its copy are rebuilt in turn.
-func (s *Scrubber) giveUp(p ScrubTarget, weight int, against []int32, why string) {
+var errEndsTooEarly = errors.New("the peer lags, or a transaction is still open")
+
+// compareUpTo compares the keys if both logs reach an offset. Agreement below a hole would confirm it.
+func (s *Scrubber) compareUpTo(ctx context.Context, c *Fetcher, p ScrubTarget, node int32, end int64) (keyDifferences, error) {
+	comparison := newKeyComparison(localKeys{c.cfg.Broker, p, s.limiter, false}, peerKeys{c, p.TP(), node, s.limiter}, maxKeys)
+
+	_, reached, _, err := comparison.bounds(ctx)
+	if err == nil && reached < end {
+		err = errEndsTooEarly
+	}
+	if err != nil {
+		return keyDifferences{}, err
+	}
+	return comparison.differences(ctx)
+}
+
+// giveUp quarantines a replica whose keys are wrong, which also decides its conflict. One without weight has no say in the
+// rebuilds of others, like any that is outdated. So a replica with a hole and its copy are rebuilt in turn.
+func (s *Scrubber) giveUp(p ScrubTarget, k *keyCheck, weight int, against []int32, why string) error {
 	cause := CauseDivergent
 	if weight == weightNone {
 		cause = CauseOutdated
 	}
 
-	s.setConflict(p, nil)
+	err := p.Standing().setConflict(k.period, StoredConflict{})
 	p.Standing().giveUpFor(against)
 	s.report(p, cause.Reasonf("%s", why))
+	return err
 }

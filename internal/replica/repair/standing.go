@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -34,31 +35,37 @@ type IndependentReplicas interface {
 	PutTogether(fsm.TP, bool) error
 }
 
+// StandingStore has what the standings of a node keep through a restart.
+type StandingStore struct {
+	Independent IndependentReplicas
+	Conflicts   Conflicts
+}
+
 // Standing is what is known of the last values in one local replica. Any goroutine may call its methods.
 type Standing struct {
 	tp     fsm.TP
-	stored IndependentReplicas
+	stored StandingStore
 
 	storing sync.Mutex // held while stored changes, before mu
 
 	mu        sync.Mutex // guards what follows
 	period    uint64     // changes whenever the log may have changed by other means than appends from the Raft log
 	confirmed bool
-	disputed  bool    // it differs from a peer's replica
-	doubted   bool    // a peer has said so, and this node has not looked yet
+	doubts    uint64  // how often a peer has said that it differs
+	resolved  uint64  // of those, the ones that this node has looked into
 	sources   []int32 // the nodes that it was copied from
 	preferred []int32 // the nodes whose replicas it was given up for
 }
 
 // NewStanding returns the standing of a replica that this process has not seen yet.
-func NewStanding(tp fsm.TP, stored IndependentReplicas) *Standing {
+func NewStanding(tp fsm.TP, stored StandingStore) *Standing {
 	return &Standing{tp: tp, stored: stored, period: rand.Uint64()}
 }
 
 // Connected notes a new connection to the broker, which may have restarted. An empty log lacks nothing so far.
 func (s *Standing) Connected(empty bool) error {
 	if empty {
-		return s.beginPeriod(true)
+		return errors.Join(s.beginPeriod(true), s.stored.Conflicts.Delete(s.tp))
 	}
 	if mutant.On(mutant.OverlookHoles) {
 		return nil
@@ -104,11 +111,11 @@ func (s *Standing) confirm(period uint64) error {
 }
 
 func (s *Standing) store(independent bool) error {
-	if before, _ := s.stored.Get(s.tp); before == independent {
+	if before, _ := s.stored.Independent.Get(s.tp); before == independent {
 		return nil
 	}
 
-	if err := s.stored.PutTogether(s.tp, independent); err != nil {
+	if err := s.stored.Independent.PutTogether(s.tp, independent); err != nil {
 		return fmt.Errorf("store whether a replica is a copy (check the disk of data_dir): %w", err)
 	}
 	return nil
@@ -118,8 +125,9 @@ func (s *Standing) report() standingReport {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	r := standingReport{period: s.period, disputed: s.disputed || s.doubted}
-	if independent, _ := s.stored.Get(s.tp); independent {
+	_, conflict := s.Conflict()
+	r := standingReport{period: s.period, disputed: conflict || s.doubts > s.resolved}
+	if independent, _ := s.stored.Independent.Get(s.tp); independent {
 		r.weight = weightIndependent
 	}
 	if s.confirmed {
@@ -128,27 +136,24 @@ func (s *Standing) report() standingReport {
 	return r
 }
 
-// doubt notes that a peer has found a difference. Two nodes that both know of it do not make each other read again.
+// doubt notes that a peer has found a difference.
 func (s *Standing) doubt() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.doubted = !s.disputed
+	s.doubts++
 }
 
-// takeDoubt reports whether a peer has found a difference since the last call. The replica is then disputed.
-func (s *Standing) takeDoubt() bool {
+// resolve notes that a comparison which began after that many doubts has ended.
+func (s *Standing) resolve(doubts uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-
-	doubted := s.doubted
-	s.doubted, s.disputed = false, s.disputed || doubted
-	return doubted
+	s.resolved = doubts
 }
 
-func (s *Standing) setDisputed(disputed bool) {
+func (s *Standing) doubtCount() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.disputed = disputed
+	return s.doubts
 }
 
 func (s *Standing) noteSource(node int32) {

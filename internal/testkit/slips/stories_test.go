@@ -67,33 +67,53 @@ func TestWritesPastANodeToAnEmptiedTopic(t *testing.T) {
 	})
 }
 
-// holeThatNeedsAVote makes a broker lose the only value of a key, below a gap that could have been its tombstone.
-func (r *round) holeThatNeedsAVote(m *machine) {
+// holesThatNeedAVote stops all machines. Some lose the only value of a key, below a gap that could have been its tombstone.
+func (r *round) holesThatNeedAVote(damaged ...*machine) {
+	r.writeTable(30)
+	r.fill()
 	r.pass(noticeTime) // the replicas confirm each other
-	r.checkLastCopies()
 
-	served := r.served(table)
-	lost := served[1]
-	for _, other := range r.machines {
-		other.broker.Cluster.Compact()
+	for _, m := range r.machines {
+		m.broker.Cluster.Compact()
+		m.stop()
 	}
 
-	for _, other := range r.machines {
-		other.stop()
+	lost := r.served(table)[1]
+	for _, m := range damaged {
+		m.cutOut(table, func(batches []kafkawire.Batch) (from, to int) {
+			from = slices.IndexFunc(batches, func(b kafkawire.Batch) bool { return b.BaseOffset() == lost.offset })
+			return from, from + 1
+		})
 	}
-	m.cutOut(table, func(batches []kafkawire.Batch) (from, to int) {
-		from = slices.IndexFunc(batches, func(b kafkawire.Batch) bool { return b.BaseOffset() == lost.offset })
-		return from, from + 1
-	})
 }
 
-// After a power cut one broker has a hole, and the next copies it. The nodes cannot tell who is right, and say so.
+// passLogOf lets the Raft logs and the cleaners pass a stopped machine, which then returns.
+func (r *round) passLogOf(away *machine) {
+	r.writeTable(30)
+	r.fill()
+	r.fill()
+	for _, m := range r.running() {
+		m.broker.Cluster.Compact()
+	}
+
+	away.start()
+	r.pass(noticeTime)
+}
+
+func (r *round) wantConflict(asked *machine) {
+	st := asked.status()
+	causes := fmt.Sprint(st.Summary().Causes)
+	if st.Healthy || st.Tolerance().Spare > 0 || !strings.Contains(causes, "cannot tell which is right") || strings.Contains(causes, "lost-machine.md") {
+		r.fail("last value", "the status of node %s tolerates %d, and says %s", asked, st.Tolerance().Spare, causes)
+	}
+}
+
+// After a power cut one broker has a hole, and the next copies it. The nodes cannot tell who is right, and say so. Neither a
+// restart nor an absence decides that.
 func TestHoleAndItsCopyDoNotOutvote(t *testing.T) {
 	playStory(t, func(r *round) {
 		intact, damaged, copied := r.machines[0], r.machines[1], r.machines[2]
-		r.writeTable(30)
-		r.fill()
-		r.holeThatNeedsAVote(damaged)
+		r.holesThatNeedAVote(damaged)
 
 		r.replaceDisk(copied, copied.newDisk())
 		damaged.start()
@@ -101,19 +121,37 @@ func TestHoleAndItsCopyDoNotOutvote(t *testing.T) {
 		r.pass(noticeTime)
 		intact.start()
 		r.pass(noticeTime)
+		r.wantConflict(intact)
 
-		st := intact.status()
-		causes := fmt.Sprint(st.Summary().Causes)
-		if st.Healthy || st.Tolerance().Spare > 0 || !strings.Contains(causes, "cannot tell which is right") || strings.Contains(causes, "caught up") {
-			r.fail("last value", "status tolerates %d, and says %s", st.Tolerance().Spare, causes)
-		}
+		intact.stop()
+		damaged.stopNode()
+		damaged.start()
+		r.pass(noticeTime)
+		r.wantConflict(damaged)
+
+		r.passLogOf(intact)
+		r.wantConflict(intact)
 		r.checkLastCopies()
-		if r.wrongKey(intact.disk.records) != "" || r.wrongKey(copied.disk.records) == "" {
-			r.fail("last value", "the first broker is not intact, or the third has not copied the hole")
+		if r.counts.Saved > 0 {
+			r.fail("last value", "the intact replica was rebuilt without an operator")
 		}
 
-		r.counts.Decisions++ // the operator errs only in the first
-		r.heal()
-		r.checkLastValues()
+		r.distrustKeysOf(damaged) // the operator can only give up the replica that is quarantined
+	})
+}
+
+// Somebody removes the same records on two brokers while the third is away, and that one must then copy.
+func TestTwoBrokersWithTheSameHoleConfirmNothing(t *testing.T) {
+	playStory(t, func(r *round) {
+		r.holesThatNeedAVote(r.machines[1], r.machines[2])
+		r.machines[1].start()
+		r.machines[2].start()
+		r.pass(noticeTime)
+
+		r.passLogOf(r.machines[0])
+		r.checkLastCopies()
+		if r.counts.Saved == 0 {
+			r.fail("last value", "the intact replica was not rebuilt")
+		}
 	})
 }
