@@ -53,6 +53,21 @@ func appendRecords(dst []byte, codec int8, records []Record, producerID int64, e
 	}), nil
 }
 
+// WithRecords returns a batch of b's producer and transaction that has only some of its records. They get consecutive offsets,
+// from that of the first on.
+func WithRecords(b Batch, records []Record) (Batch, error) {
+	part, err := AppendBatch(nil, b.Codec(), records, b.ProducerID(), b.ProducerEpoch(), b.BaseSequence())
+	if err != nil {
+		return nil, err
+	}
+	if b.IsTransactional() {
+		MarkTransactional(part)
+	}
+
+	binary.BigEndian.PutUint64(part[offBaseOffset:], uint64(b.BaseOffset()+int64(records[0].OffsetDelta)))
+	return part, nil
+}
+
 // appendNewBatch appends b as from a producer. It fills in the fields that are constant or
 // follow from the others.
 func appendNewBatch(dst []byte, b kmsg.RecordBatch) []byte {

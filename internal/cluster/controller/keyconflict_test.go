@@ -1,30 +1,39 @@
-package controller
+package controller_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
-	"lockstep/fsm"
+	"github.com/hashicorp/go-hclog"
+
 	"lockstep/internal/cluster/monitor"
-	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/testkit/clustertest"
 )
 
-type withoutRefusals struct{ Applier }
-
-func (withoutRefusals) Refusals() []apply.Refusal { return nil }
-
-// Node 1 is gone, and node 2 has said that it lacks a value which that broker has.
+// Node 3 is gone, and the others have said that they lack a value which its broker has.
 func TestConflictOfKeysKeepsANodesBroker(t *testing.T) {
-	conflicts := []repair.KeyConflict{{Topic: "accounts", Node: 1, Lacks: true}}
-	announced := map[int32]*monitor.Announcement{2: {Recovery: &monitor.RecoveryReport{Scrub: repair.ScrubStatus{KeyConflicts: conflicts}}}, 3: {}}
-	const want = "nodes 2 and 1 differ in the last values of keys of accounts/0"
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const conflict = "and 3 differ in the last values of keys of accounts/0"
 
-	c := &Controller{links: links{applier: withoutRefusals{}}}
-	if why := c.onlyCopy(new(reaper), 1, map[int32]*fsm.CatalogNode{1: {ID: 1}}, announced); !strings.Contains(why, want) {
-		t.Errorf("it may be removed automatically: %q", why)
-	}
-	if warnings := keyConflictWarnings(announced); len(warnings) != 1 || !strings.Contains(warnings[0], want) {
-		t.Errorf("warnings %q", warnings)
-	}
+		var said logLines
+		r := clustertest.Running(t, func(cfg *clustertest.Config) {
+			cfg.Auto.ReapAfter = reapSoon
+			cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
+			cfg.Recovery = func() monitor.RecoveryReport {
+				return monitor.RecoveryReport{Scrub: repair.ScrubStatus{KeyConflicts: []repair.KeyConflict{{Topic: "accounts", Node: 3, Lacks: true}}}}
+			}
+		})
+
+		r.Stop(3)
+		awaitLog(r, &said, "cannot remove an unreachable member yet", conflict)
+
+		warnings, err := r.Members[1].Cluster.RemoveNode(t.Context(), 3, false)
+		if err != nil || !slices.ContainsFunc(warnings, func(w string) bool { return strings.Contains(w, conflict) }) {
+			t.Errorf("a removal warns %q: %v", warnings, err)
+		}
+	})
 }

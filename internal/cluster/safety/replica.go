@@ -47,14 +47,7 @@ func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *
 		}
 	}
 
-	v.lacksKeys = make(map[fsm.TP]bool)
-	if a.Recovery != nil && len(a.Recovery.Scrub.KeyConflicts) > 0 {
-		for _, p := range v.group.Partitions {
-			if a.Recovery.Scrub.LacksKeys(p.TP) {
-				v.lacksKeys[p.TP] = true
-			}
-		}
-	}
+	v.lacksKeys = lackedKeys(c, v.group, n.ID)
 
 	// The report is from before an adoption or a restore, and it is not known which one.
 	if v.report.Missing != nil && !n.Witness && v.report.Adopted < len(v.group.Adopted) {
@@ -63,6 +56,24 @@ func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *
 		}
 	}
 	return v
+}
+
+// lackedKeys returns the partitions in which a node's broker lacks a last record, by its own word or a peer's.
+func lackedKeys(c *Cluster, g *Group, id int32) map[fsm.TP]bool {
+	lacked := make(map[fsm.TP]bool)
+	for reporter, a := range c.Announced {
+		if a.Recovery == nil || len(a.Recovery.Scrub.KeyConflicts) == 0 {
+			continue
+		}
+
+		scrub := &a.Recovery.Scrub
+		for _, p := range g.Partitions {
+			if reporter == id && scrub.LacksKeys(p.TP) || scrub.PeerLacksKeys(id, p.TP) {
+				lacked[p.TP] = true
+			}
+		}
+	}
+	return lacked
 }
 
 // votes reports whether the node counts towards a majority. A witness that is behind would hold up every commit.

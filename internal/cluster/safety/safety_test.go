@@ -68,9 +68,9 @@ func state(id int32, s fsm.NodeState) fault { return func(c *Cluster) { c.Nodes[
 func deaf(id int32, to ...int32) fault { return func(c *Cluster) { c.Nodes[id-1].Unheard = to } }
 
 // conflict makes a node report that its keys of the first partition differ from a peer's.
-func conflict(id int32, lacks bool) fault {
+func conflict(id, peer int32, lacks bool) fault {
 	return func(c *Cluster) {
-		c.Announced[id].Recovery = &monitor.RecoveryReport{Scrub: repair.ScrubStatus{KeyConflicts: []repair.KeyConflict{{TopicID: 7, Lacks: lacks}}}}
+		c.Announced[id].Recovery = &monitor.RecoveryReport{Scrub: repair.ScrubStatus{KeyConflicts: []repair.KeyConflict{{TopicID: 7, Node: peer, Lacks: lacks}}}}
 	}
 }
 
@@ -113,7 +113,7 @@ func TestCount(t *testing.T) {
 		"a witness":            {3, []fault{witness(3)}, 1, 0, nil},
 		"it is behind":         {3, []fault{witness(3), behind(3)}, 0, 0, []int32{1, 2}},
 		"a witness, one copy":  {3, []fault{witness(3), copies(2, 0, 1)}, 0, 1, []int32{1}},
-		"two lack a key":       {3, []fault{conflict(1, false), conflict(2, true), conflict(3, true)}, 0, 1, []int32{1}},
+		"two lack a key":       {3, []fault{conflict(1, 2, false), conflict(3, 1, true)}, 0, 1, []int32{1}},
 		"excused":              {3, []fault{witness(3), excused(2)}, 0, partitions, []int32{1}},
 		"placed":               {5, []fault{placed(1, 2, 3), behind(4), behind(5)}, 1, 0, nil},
 		"placed, two copy":     {5, []fault{placed(1, 2, 3), copies(2, 0, 1), copies(3, 0, 1)}, 0, 1, []int32{1}},
@@ -127,7 +127,7 @@ func TestCount(t *testing.T) {
 
 // Readiness goes by Lacks. Both sides of a conflict may lack something, and then no pod would be left for clients.
 func TestConflictOfKeysLeavesANodeReady(t *testing.T) {
-	if why := Count(with(3, []fault{conflict(2, true)})).Lacks(2); why != "" {
+	if why := Count(with(3, []fault{conflict(2, 1, true)})).Lacks(2); why != "" {
 		t.Errorf("node 2 %s", why)
 	}
 }

@@ -166,7 +166,7 @@ func (s *Cluster) lagCauses(n *Node) []Cause {
 		return []Cause{{LevelWarn, broker + " is being refilled: " + whyCopied(n.Recovery.Paths), next}}
 	case slices.ContainsFunc(s.replicasOf(n), func(m *Replica) bool { return m.Slow && m.CatchUpSeconds == 0 }):
 		return []Cause{{LevelWarn, broker + " does not keep up", "check its disk, its CPU and Kafka's log"}}
-	case slices.ContainsFunc(counted.Partitions, lacks) && (n.Recovery == nil || n.Recovery.Scrub.KeyConflictCount == 0):
+	case slices.ContainsFunc(counted.Partitions, lacks) && s.keyConflicts() == nil:
 		return []Cause{{LevelWarn, broker + " has not caught up", next + "; if it does not gain, check its disk and Kafka's log"}}
 	}
 	return nil

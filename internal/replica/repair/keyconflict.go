@@ -64,6 +64,11 @@ func (s *ScrubStatus) LacksKeys(tp fsm.TP) bool {
 	return slices.ContainsFunc(s.KeyConflicts, func(c KeyConflict) bool { return c.Lacks && c.TP() == tp })
 }
 
+// PeerLacksKeys reports whether a listed conflict says that only a peer's broker lacks a last record of the partition.
+func (s *ScrubStatus) PeerLacksKeys(node int32, tp fsm.TP) bool {
+	return slices.ContainsFunc(s.KeyConflicts, func(c KeyConflict) bool { return !c.Lacks && c.Node == node && c.TP() == tp })
+}
+
 // Conflict returns the replica's conflict, if it has one.
 func (s *Standing) Conflict() (StoredConflict, bool) { return s.stored.Conflicts.Get(s.tp) }
 

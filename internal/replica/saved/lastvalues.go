@@ -2,7 +2,6 @@ package saved
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -37,24 +36,16 @@ func (c *comparison) lastValuesOf(ctx context.Context, stored kafkawire.Batch, i
 		return nil, err
 	}
 
-	offsetOf := func(r kafkawire.Record) int64 { return stored.BaseOffset() + int64(r.OffsetDelta) }
-	last := slices.DeleteFunc(inGap, func(r kafkawire.Record) bool { return !c.lastValues.Has(offsetOf(r)) })
+	last := slices.DeleteFunc(inGap, func(r kafkawire.Record) bool {
+		return !c.lastValues.Has(stored.BaseOffset() + int64(r.OffsetDelta))
+	})
 	switch len(last) {
 	case 0:
 		return nil, nil
 	case int(stored.Count()):
 		return stored, nil
 	}
-
-	b, err := kafkawire.AppendBatch(nil, stored.Codec(), last, stored.ProducerID(), stored.ProducerEpoch(), stored.BaseSequence())
-	if err != nil {
-		return nil, err
-	}
-	if stored.IsTransactional() {
-		kafkawire.MarkTransactional(b)
-	}
-	binary.BigEndian.PutUint64(b, uint64(offsetOf(last[0])))
-	return b, nil
+	return kafkawire.WithRecords(stored, last)
 }
 
 // unverifiedFrom returns the offset from which a partition must be read. A replica that is served is the committed log, but the

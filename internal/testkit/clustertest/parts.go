@@ -32,6 +32,7 @@ type Config struct {
 
 	Broker        func() monitor.BrokerReport
 	BrokerChanged func() <-chan struct{}
+	Recovery      func() monitor.RecoveryReport
 	Lease         time.Duration
 	Clock         func() time.Time
 	UnknownLevels int // how many of the newest feature levels the node pretends not to know
@@ -89,7 +90,7 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 	}
 	return parts.Connect(parts.Config{
 		Transactions: cfg.Transactions, SharePartitions: cfg.Offsets.SharePartitions, StateLimits: cfg.StateLimits,
-		Monitor: monitor.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker,
+		Monitor: monitor.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker, Recovery: cfg.Recovery,
 			BrokerChanged: cfg.BrokerChanged, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter, Logger: cfg.Logger,
 			Clock: cfg.Clock, UnknownLevels: cfg.UnknownLevels},
 		Requests: requests.Config{Self: cfg.Self, Groups: cfg.Groups, MaxBatchBytes: cfg.MaxBatchBytes,

@@ -66,7 +66,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} records that the cluster lacks"
-          description: "Mostly applications wrote them directly to its broker. lockstep status names the topics and the next step."
+          description: "They are saved in its data_dir, or still on its broker. lockstep status names the topics and the next step."
       - alert: LockstepBrokerLags
         expr: lockstep_broker_lag_seconds > 30 or lockstep_broker_lag_entries > 10000
         for: 2m
