@@ -41,7 +41,6 @@ type Config struct {
 	UnreachableAfter time.Duration
 	RebalanceDelay   time.Duration
 
-	MaxBatchBytes int
 	GroupBroker   adopt.OffsetBroker
 	GroupSettings func() coordinator.Settings
 	Offsets       Offsets
@@ -50,6 +49,8 @@ type Config struct {
 
 	Transactions transactions.Config // without Self and Logger
 }
+
+const maxBatchBytes = 1 << 20
 
 // Offsets has the settings for committed offsets and share-partitions.
 type Offsets struct {
@@ -93,7 +94,7 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 		Monitor: monitor.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker, Recovery: cfg.Recovery,
 			BrokerChanged: cfg.BrokerChanged, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter, Logger: cfg.Logger,
 			Clock: cfg.Clock, UnknownLevels: cfg.UnknownLevels},
-		Requests: requests.Config{Self: cfg.Self, Groups: cfg.Groups, MaxBatchBytes: cfg.MaxBatchBytes,
+		Requests: requests.Config{Self: cfg.Self, Groups: cfg.Groups, MaxBatchBytes: maxBatchBytes,
 			GroupSettings: cfg.GroupSettings, OffsetsRetention: cfg.Offsets.Retention,
 			AccessApplied: cfg.AccessApplied, Logger: cfg.Logger, IdleAfter: cfg.Offsets.IdleAfter},
 		Controller: controller.Config{Self: cfg.Self, AutoRebuild: cfg.Auto.AutoRebuild, ReplicationFactor: cfg.Auto.ReplicationFactor,

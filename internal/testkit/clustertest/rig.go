@@ -156,7 +156,7 @@ func (r *Rig) Join(id int32, n *raftnode.Node) *Member {
 	if id == r.Witness {
 		m.Broker.Set(monitor.BrokerReport{Witness: true})
 	}
-	cfg := Config{Self: id, ClusterID: "test", Version: "test", Groups: Groups, MaxBatchBytes: 1 << 20,
+	cfg := Config{Self: id, ClusterID: "test", Version: "test", Groups: Groups,
 		Lease:  time.Minute, // so that a loaded machine does not count as suspended
 		Broker: m.Broker.Get, BrokerChanged: func() <-chan struct{} { _, c := m.Broker.Changed(); return c },
 		GroupSettings: func() coordinator.Settings {
