@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,8 +21,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"lockstep/e2e/harness"
-	"lockstep/internal/sys/watch"
-	"lockstep/kafkawire"
 )
 
 const tablePartitions = 2
@@ -43,8 +43,8 @@ func newTable(ctx context.Context, c *harness.Cluster, topic string, transaction
 	return &table{topic: topic, transactions: transactions, rnd: rand.New(rand.NewPCG(1, 2)), values: make(map[string]string)}
 }
 
-// write sends ten records five times a second, until stop is closed.
-func (tb *table) write(ctx context.Context, bootstrap []string, stop <-chan struct{}) error {
+// write sends ten records five times a second, until it is stopped.
+func (tb *table) write(ctx context.Context, bootstrap []string, stopped *atomic.Bool) error {
 	opts := append(harness.ClientOpts(bootstrap), kgo.DefaultProduceTopic(tb.topic))
 	if tb.transactions {
 		opts = append(opts, kgo.TransactionalID(tb.topic), kgo.TransactionTimeout(5*time.Minute))
@@ -55,7 +55,7 @@ func (tb *table) write(ctx context.Context, bootstrap []string, stop <-chan stru
 	}
 	defer cl.Close()
 
-	for !watch.Closed(stop) && watch.Pause(ctx, 200*time.Millisecond) {
+	for !stopped.Load() && harness.Pause(ctx, 200*time.Millisecond) {
 		if err := tb.writeSome(ctx, cl); err != nil {
 			return fmt.Errorf("write to %s: %w", tb.topic, err)
 		}
@@ -108,14 +108,14 @@ func applyRecord(values map[string]string, r *kgo.Record) int {
 
 // whileWriting writes to the tables until do returns.
 func whileWriting(ctx context.Context, c *harness.Cluster, tables []*table, do func()) {
-	stop := make(chan struct{})
+	var stopped atomic.Bool
 	var writers errgroup.Group
 	for _, tb := range tables {
-		writers.Go(func() error { return tb.write(ctx, c.Bootstrap(), stop) })
+		writers.Go(func() error { return tb.write(ctx, c.Bootstrap(), &stopped) })
 	}
 
 	do()
-	close(stop)
+	stopped.Store(true)
 	if err := writers.Wait(); err != nil {
 		c.T.Fatal(err)
 	}
@@ -199,11 +199,11 @@ func TestCleanersRaiseNoAlarm(t *testing.T) {
 	whileWriting(ctx, c, tables, func() {
 		began, step := time.Now(), length/time.Duration(len(faults)+1)
 		for i, fault := range faults {
-			watch.Pause(ctx, time.Until(began.Add(time.Duration(i+1)*step)))
+			harness.Pause(ctx, time.Until(began.Add(time.Duration(i+1)*step)))
 			fault(1 + i%3)
 			c.WaitHealthy()
 		}
-		watch.Pause(ctx, time.Until(began.Add(length)))
+		harness.Pause(ctx, time.Until(began.Add(length)))
 	})
 	c.WaitHealthy()
 	c.Verify()
@@ -231,7 +231,7 @@ func wantNoLines(c *harness.Cluster, texts ...string) {
 	}
 }
 
-// TestHoleInACompactedLog takes a segment from one of two brokers, whose cleaners have left gaps everywhere. If the other broker
+// TestHoleInACompactedLog takes records from one of two brokers, whose cleaners have left gaps everywhere. If the other broker
 // has kept running, it is right. If both have restarted, the operator decides.
 func TestHoleInACompactedLog(t *testing.T) {
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Witness: true, Prepare: func(t *testing.T, n *harness.Node) {
@@ -243,7 +243,7 @@ func TestHoleInACompactedLog(t *testing.T) {
 	defer cancel()
 
 	tb := newTable(ctx, c, "accounts", false, time.Hour)
-	whileWriting(ctx, c, []*table{tb}, func() { watch.Pause(ctx, 20*time.Second) })
+	whileWriting(ctx, c, []*table{tb}, func() { harness.Pause(ctx, 20*time.Second) })
 	damaged := c.Node(2)
 
 	cutHole(t, damaged, tb.topic)
@@ -293,9 +293,9 @@ func cutHole(t *testing.T, n *harness.Node, topic string) {
 		t.Fatal(err)
 	}
 
-	batches := splitBatches(t, raw)
+	batches := batchesOf(raw)
 	from := len(batches) / 4
-	left := append(batches[:from:from], batches[from+len(batches)/4:]...)
+	left := slices.Delete(batches, from, 2*from)
 
 	name := strings.TrimSuffix(logs[0], ".log")
 	err = errors.Join(os.WriteFile(logs[0], slices.Concat(left...), 0o644), os.Remove(name+".index"), os.Remove(name+".timeindex"))
@@ -304,14 +304,11 @@ func cutHole(t *testing.T, n *harness.Node, topic string) {
 	}
 }
 
-func splitBatches(t *testing.T, raw []byte) (batches []kafkawire.Batch) {
-	t.Helper()
+// batchesOf splits a segment. Each batch begins with its offset and the length of its rest.
+func batchesOf(raw []byte) (batches [][]byte) {
 	for len(raw) > 0 {
-		b, rest, err := kafkawire.ParseBatch(raw)
-		if err != nil {
-			t.Fatal(err)
-		}
-		batches, raw = append(batches, b), rest
+		size := 12 + binary.BigEndian.Uint32(raw[8:])
+		batches, raw = append(batches, raw[:size]), raw[size:]
 	}
 	return batches
 }
