@@ -35,7 +35,7 @@ func TestLoadedFilesOfAStoppedBroker(t *testing.T) {
 	d.Run(loadedtest.Chmod)
 	found := check.Run(t.Context())
 	has(t, found, Error, "may not write orders-0 in "+d.Path)
-	if want := fmt.Sprintf("as root, run chown -R %d %s", loadedtest.Broker, d.Path); found[0].Next != want {
+	if want := fmt.Sprintf("as root, run chown -R %d %s/", loadedtest.Broker, d.Path); found[0].Next != want {
 		t.Errorf("%+v", found)
 	}
 }

@@ -29,8 +29,11 @@ ReadWritePaths=-%s
 const handOverText = `# Written by lockstep init install. Gives the broker the folders that it has loaded from its node,
 # so that no chmod or copy keeps it from starting: docs/operating/loaded-files.md.
 [Service]
-ExecStartPre=-+/usr/bin/find %s/ -mindepth 1 -maxdepth 1 -type d ! -user %s \
-  -exec test -f {}/partition.metadata \; -exec chown -hR --reference={}/partition.metadata {} \;
+# It starts one process for each such folder, once.
+TimeoutStartSec=15min
+ExecStartPre=-+/usr/bin/find %[1]s/ -mindepth 1 -maxdepth 2 -type d -user %[2]s -prune \
+  -o -name partition.metadata -type f ! -user root ! -path %[1]s/partition.metadata \
+  -execdir chown -hR --reference={} . \;
 `
 
 // segmentsChoice reports whether a configuration sets segmentsKey, and to what. The node's own reader decides that, because it

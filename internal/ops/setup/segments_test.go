@@ -149,6 +149,9 @@ func TestBrokersUnitGivesItTheLoadedFolders(t *testing.T) {
 	d := loadedtest.At(t, s.onMachine(2, newLogDir), loadedtest.OtherNode)
 	d.Run(loadedtest.Chmod)
 	_, command, _ := strings.Cut(string(must(os.ReadFile(dropIn))), "ExecStartPre=-+")
+
+	// Neither a link nor a file outside a partition's folder says whose something is.
+	d.Run(fmt.Sprintf("ln -s /etc/passwd waiting-0/partition.metadata && install -o %d /dev/null partition.metadata", loadedtest.OtherNode))
 	d.Run(command)
 	if !d.BrokerMayWrite() || d.Owner("waiting-0") != loadedtest.OtherNode {
 		t.Errorf("the broker has not got just the loaded folder from %s", command)

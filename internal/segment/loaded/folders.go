@@ -158,7 +158,7 @@ func (r Report) Names() string {
 
 // Command gives the broker its files for good. It needs root, and the broker may run.
 func (r Report) Command() string {
-	dir := r.Dir
+	dir := strings.TrimSuffix(r.Dir, "/") + "/" // or chown would change only a link
 	if strings.ContainsFunc(dir, needsQuotes) {
 		dir = "'" + strings.ReplaceAll(dir, "'", `'\''`) + "'"
 	}

@@ -140,7 +140,7 @@ func TestHandOverEndsTheNeedForAnACL(t *testing.T) {
 }
 
 func TestCommandTakesAnyPathAsText(t *testing.T) {
-	if got := (Report{Dir: "/a b/it's", Broker: 7}).Command(); got != `chown -R 7 '/a b/it'\''s'` {
+	if got := (Report{Dir: "/a b/it's", Broker: 7}).Command(); got != `chown -R 7 '/a b/it'\''s/'` {
 		t.Error(got)
 	}
 }
