@@ -92,6 +92,11 @@ func (r *round) afterDamage(holders []*machine, p partition, rnd *rand.Rand) {
 	case n < 3 && p == table:
 		// Its rebuild may rest on the replica with the hole. If no other is left, only the saved records are right.
 		intact.stopNode()
+		r.pass(2 * tick)
+		if len(holders) == 2 && len(holders[0].status().Rebuilds) > 0 {
+			break // the hole was noticed, so both replicas would be quarantined
+		}
+
 		intact.writeDirectly(table, 2)
 		if len(holders) == 2 {
 			r.distrustKeysOf(holders[0])
