@@ -75,12 +75,24 @@ func TestRefusedUpgradeCanBeRepeated(t *testing.T) {
 	}
 }
 
-func TestStoppedClusterIsUpgradedWithoutAMajority(t *testing.T) {
+func TestScaledClusterIsUpgradedWithoutAMajority(t *testing.T) {
 	t.Parallel()
-	r := render(t, chart, withSecret)
-	r["StatefulSet/kafka"].at("spec").value.(map[string]any)["replicas"] = 0
+	const repair = withSecret + "upgrade: {requireHealthy: false}"
+	r := render(t, chart, withSecret).with("Pod/kafka-2") // its machine is dead
+	set := r["StatefulSet/kafka"]
 
-	equal(t, "steps", render(t, after(t, r), withSecret+"upgrade: {requireHealthy: false}").steps("pre-upgrade"), "")
+	set.at("spec").value.(map[string]any)["replicas"] = 1
+	equal(t, "scaled to 1", render(t, after(t, r), repair).steps("pre-upgrade"), "")
+
+	set.at("spec").value.(map[string]any)["replicas"] = 0
+	delete(set.at("metadata").value.(map[string]any), "annotations")
+	equal(t, "a release of 1.1.0, scaled to 0", render(t, after(t, r), repair).steps("pre-upgrade"), "")
+}
+
+// The chart of 1.1.0 takes a release without this note for a new one, and would remove a pod that is still a member.
+func TestOlderChartFindsTheMembers(t *testing.T) {
+	t.Parallel()
+	equal(t, "note", render(t, chart, withWitness)["ConfigMap/kafka"].at("metadata", "annotations", "lockstep/members"), "1,2,100")
 }
 
 func TestSecretsLiveAsLongAsTheVolumes(t *testing.T) {

@@ -132,6 +132,8 @@ scenario_majority() {
   step "beside a majority the recovery is refused, and no volume goes"
   before=$(volume_of broker-kafka-1)
   runbook lost-majority 1 2
+  printed "nothing was changed: a pod is ready"
+  blocks lost-majority 1 | sed 's/^n=1$/n=2/; s/"Ready"/"Never"/' | enter # as if the majority returned just after that look
   printed "a majority of its 3 voters"
   if (runbook lost-majority 2 2) 2>/dev/null; then fail "the commands went on after the refusal"; fi
   printed false
@@ -142,6 +144,7 @@ scenario_majority() {
   lose_volumes 1 node broker
   lose_volumes witness-0 node
   before=$(volume_of broker-kafka-1)
+  await 120 "no pod is ready" kubectl wait --for=condition=Ready=false pod/kafka-2 --timeout 5s
   runbook lost-majority 1 2
   printed "node 2 is a cluster of its own now"
   runbook lost-majority 2 2

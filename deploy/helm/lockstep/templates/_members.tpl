@@ -36,13 +36,14 @@ From the first change of the members on, every pod only joins. A takeover needs 
 
 {{/*
 The ids of the members that have a pod, each followed by a space. The StatefulSets say so, because Kubernetes may
-have refused them in the last upgrade. One that was deleted to change its claims has left its pods. If there are
-none, the cluster is stopped, and no change can be seen.
+have refused them in the last upgrade. Their note does not change with kubectl scale. One that was deleted to change
+its claims has left its pods. If there are none, the cluster is stopped, and no change can be seen.
 */}}
 {{- define "lockstep.presentMembers" -}}
 {{- $name := .Release.Name }}
-{{- $nodes := include "lockstep.existing" (list . "StatefulSet" $name) | fromJson | dig "spec" "replicas" 0 }}
-{{- if not $nodes }}
+{{- $set := include "lockstep.existing" (list . "StatefulSet" $name) | fromJson }}
+{{- $nodes := dig "metadata" "annotations" "lockstep/replicas" (dig "spec" "replicas" 0 $set) $set | int }}
+{{- if not $set }}
 {{- range untilStep 1 16 1 }}
 {{- if include "lockstep.existing" (list $ "Pod" (printf "%s-%d" $name .)) | fromJson }}{{ $nodes = . }}{{ end }}
 {{- end }}

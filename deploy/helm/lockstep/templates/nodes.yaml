@@ -5,6 +5,8 @@ metadata:
   name: {{ quote .Release.Name }}
   namespace: {{ quote .Release.Namespace }}
   labels: {{- include "lockstep.labels" . | nindent 4 }}
+  annotations:
+    lockstep/replicas: {{ int .Values.replicas | quote }}
 spec:
   serviceName: {{ .Release.Name }}-nodes
   replicas: {{ int .Values.replicas }}
