@@ -18,7 +18,7 @@ const quorumKey = "raft.bootstrap_quorum"
 // initHeader is the first line of a file that lockstep init wrote.
 var initHeader = regexp.MustCompile(`(?m)^# Node \d+ on \S+, written by lockstep init\.`)
 
-// defaultQuorum gives the files of lockstep init the quorum that it writes today. Those of 1.1.0 and earlier lack the key, and
+// defaultQuorum gives the files of lockstep init the quorum all. They lack the key, which 1.1.0 refuses, and
 // only their header tells them from hand-written ones, which may rely on a majority.
 func (c *Config) defaultQuorum(text []byte, from origins) {
 	if _, set := from[quorumKey]; !set && initHeader.MatchString(decodeText(text)) {

@@ -188,8 +188,9 @@ func (p *Plan) setRaft(d *document, n Node) {
 	d.set("raft.peers", peers)
 	founders := list(p.Founders...)
 	founders.Style = yaml.FlowStyle
-	d.set("raft.founders", founders).HeadComment = "Every other node only joins."
-	d.set("raft.bootstrap_quorum", configs.QuorumAll).HeadComment = "Empty nodes start no second cluster while a peer is away."
+	// 1.1.0 refuses the key bootstrap_quorum, and a node may have to run it during an upgrade.
+	d.set("raft.founders", founders).HeadComment = "Keep the first line of this file: it implies bootstrap_quorum: all,\n" +
+		"so empty nodes start no second cluster while a peer is away.\nEvery node but these only joins."
 	d.set("raft.tls.cert_file", p.installed(n, nodeCert))
 	d.set("raft.tls.key_file", p.installed(n, nodeKey))
 	d.set("raft.tls.ca_file", p.installed(n, caFile))

@@ -29,15 +29,13 @@ func TestFounderWaitsForAddedNodes(t *testing.T) {
 	}
 }
 
-// The header decides in the files of 1.1.0, which lack the key.
-func TestEarlierFilesWaitForAllPeers(t *testing.T) {
-	s := newSite(t, plainBroker).create()
-	file := s.file(1, configFile)
-	before, after, found := strings.Cut(string(must(os.ReadFile(file))), "  bootstrap_quorum: all\n")
-	write(t, file, before+after)
+// 1.1.0 refuses the key, so the header decides.
+func TestFilesWaitForAllPeersWithoutTheKey(t *testing.T) {
+	file := newSite(t, plainBroker).create().file(1, configFile)
+	written := strings.Contains(string(must(os.ReadFile(file))), "\n  bootstrap_quorum:")
 
-	if got := must(configs.Load(file, nil, nil)).Raft.BootstrapQuorum; !found || got != configs.QuorumAll {
-		t.Errorf("the key was written: %t; without it the quorum is %s", found, got)
+	if got := must(configs.Load(file, nil, nil)).Raft.BootstrapQuorum; written || got != configs.QuorumAll {
+		t.Errorf("the key was written: %t; the quorum is %s", written, got)
 	}
 }
 
