@@ -124,7 +124,7 @@ func (t *Transport) checkOpening(c *conn, o opening, secured *tls.Conn) error {
 	if o.protocol != protocolVersion {
 		return fmt.Errorf("internode protocol version %d is not known, this node speaks %d; upgrade one node at a time", o.protocol, protocolVersion)
 	}
-	if err := t.checkHello(o.hello); err != nil {
+	if err := t.checkHello(o.hello); err != nil && (!errors.Is(err, errUnlisted) || !t.admitsUnlisted(o, secured)) {
 		return err
 	}
 	if secured != nil {
@@ -173,10 +173,7 @@ func (t *Transport) checkHello(h Hello) error {
 	case h.NodeID == self.NodeID:
 		return fmt.Errorf("both sides are node %d: two nodes share an id, or raft.peers leads back to its own node", self.NodeID)
 	}
-	if _, err := t.peerAddr(h.NodeID); err != nil {
-		return fmt.Errorf("node %d is not in raft.peers of node %d", h.NodeID, self.NodeID)
-	}
-	return nil
+	return t.checkListed(h.NodeID)
 }
 
 // dial connects to a node and opens a stream.

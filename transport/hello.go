@@ -62,6 +62,10 @@ type Hello struct {
 
 	// Recovery counts the cluster's forced recoveries after a lost quorum; checked by the Gate.
 	Recovery int16 `json:"recovery,omitempty"`
+	// Empty says that the node is a member of no cluster, and Seed tells a member's cluster from others with its ClusterID.
+	// Older builds send neither. See Config.Unlisted.
+	Empty bool   `json:"empty,omitempty"`
+	Seed  uint64 `json:"seed,omitempty"`
 	// LargeResponses says that the node reads responses of up to MaxResponse. Others would close the connection.
 	LargeResponses bool `json:"large_answers,omitempty"`
 	// RaftProgress says that the node reads reports of progress before a Raft response. See raftprogress.go.

@@ -8,6 +8,7 @@ const (
 	MethodTransferNote uint8 = 3 // a leader says why it transfers leadership
 	MethodWatch        uint8 = 4 // stays open until one of the two processes ends
 	MethodLeaderGone   uint8 = 5 // whether a follower has seen its leader's process end
+	MethodDiscard      uint8 = 6 // an operator has given up a member of another cluster
 
 	MethodAnnounce       uint8 = 16 // what a node leads, and its state
 	MethodCopyBatches    uint8 = 17 // batches from a peer's broker

@@ -84,6 +84,10 @@ func (s *server) read(c *conn) error {
 
 // start runs the handler of a request, or responds with why it does not.
 func (s *server) start(m message) error {
+	if err := s.t.checkListed(s.from.NodeID); err != nil && m.method != MethodJoin {
+		s.send(message{id: m.id, kind: frameError, payload: []byte(err.Error())})
+		return nil
+	}
 	s.t.mu.Lock()
 	h := s.t.handlers[m.method]
 	s.t.mu.Unlock()

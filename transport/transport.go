@@ -25,6 +25,13 @@ type Config struct {
 	// Self is what this node sends in every handshake.
 	Self Hello
 
+	// Describe, which may be nil, adds to Self what changes while the node runs.
+	Describe func(*Hello)
+
+	// Unlisted, which may be nil, hears of a caller that lacks only an entry in Peers. If it returns true, and the Gate
+	// agrees, the caller reaches MethodJoin and nothing else. It must not block.
+	Unlisted func(Hello) bool
+
 	// Listen is the address to bind, host:port.
 	Listen string
 
@@ -254,6 +261,9 @@ func (t *Transport) peerAddr(node int32) (string, error) {
 func (t *Transport) self() Hello {
 	h := t.cfg.Self
 	h.Recovery = max(h.Recovery, int16(t.recovery.Load()))
+	if t.cfg.Describe != nil {
+		t.cfg.Describe(&h)
+	}
 	return h
 }
 

@@ -119,6 +119,9 @@ func memberRequest(cmd *cobra.Command, action, done string) *cobra.Command {
 			action = admin.MemberAddWitness
 			done = "accepted: node %d may join; start it with node.witness: true if it does not run yet: see docs/operating/add-node.md\n"
 		}
+		if discard && action == admin.MemberRemove { // the cluster may never have had the node
+			done = "accepted: node %d is given up; stop it when lockstep members list lacks it, or shows it as gone\n"
+		}
 		return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 			warnings, err := client.ChangeMember(ctx, addr, admin.MemberChange{Action: action, Node: id, Address: address, Discard: discard})
 			if err != nil {

@@ -110,3 +110,31 @@ func TestOlderClusterGetsItsDisksBack(t *testing.T) {
 		t.Errorf("a consumer gets %q", got)
 	}
 }
+
+// The younger cluster does not list node 3, which calls it, and is then switched off for good.
+func TestUnlistedMemberIsDiscarded(t *testing.T) {
+	c := newFounderCluster(t, 3, []string{"raft.bootstrap_quorum=all"})
+	for id := int32(1); id <= 3; id++ {
+		if id > 1 {
+			c.startBroker(id, c.nodes[id].cfg.DataDir+"-broker")
+		}
+		c.start(id)
+	}
+	c.awaitOutput(3, statusCommand, nil, 0, "3/3 nodes")
+	c.createTopic(3, "orders", 1)
+
+	for id := int32(1); id <= 3; id++ {
+		c.stop(id)
+	}
+	c.nodes[1].cfg.Raft.Peers = c.nodes[1].cfg.Raft.Peers[:1]
+	c.startEmpty(1, "second")
+	c.founds()
+
+	c.start(3)
+	c.awaitOutput(1, statusCommand, nil, 1, "there are two clusters", "that of node 3 has topic orders")
+	c.awaitOutput(3, membersCommand, []string{"replace", "1"}, 1, "nothing was changed", "--discard")
+
+	c.stop(3)
+	c.mustRun(1, "members", "remove", "3", "--discard")
+	c.awaitOutput(1, statusCommand, nil, 0, "healthy")
+}

@@ -2,6 +2,8 @@ package controller
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"lockstep/internal/raft/raftnode/othercluster"
 )
@@ -25,4 +27,23 @@ func (c *Controller) otherCluster(id int32) string {
 		}
 	}
 	return ""
+}
+
+// DiscardNode removes a node that is a member of another cluster. If this cluster never had it, only the members' notes go.
+func (c *Controller) DiscardNode(ctx context.Context, id int32) (warnings []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)
+	}
+
+	_, nodes := c.node.CatalogNodes()
+	if nodes[id] != nil || slices.Contains(c.node.Catalog().Voters(), id) {
+		return c.RemoveNode(ctx, id, false)
+	}
+
+	if err := c.node.Discard(ctx, id); err != nil {
+		warnings = append(warnings, fmt.Sprintf("%v; repeat the command if lockstep status names two clusters again", err))
+	}
+	return warnings, nil
 }

@@ -70,7 +70,7 @@ func (s *Server) changeMember(ctx context.Context, q url.Values) ([]string, erro
 	if err != nil {
 		return nil, err
 	}
-	warnings, err := s.orderMember(ctx, int32(id), q)
+	warnings, err := s.orderMember(ctx, int32(id), q, len(given) > 0)
 	return append(given, warnings...), err
 }
 
@@ -95,7 +95,7 @@ func (s *Server) checkOtherCluster(ctx context.Context, id int32, q url.Values) 
 	return []string{fmt.Sprintf("the records of node %d are given up, and stay only on its own disks: %s", id, why)}, nil
 }
 
-func (s *Server) orderMember(ctx context.Context, id int32, q url.Values) ([]string, error) {
+func (s *Server) orderMember(ctx context.Context, id int32, q url.Values, discards bool) ([]string, error) {
 	switch q.Get("order") {
 	case MemberAdd:
 		return nil, s.cluster.AddNode(ctx, id, q.Get("address"))
@@ -108,6 +108,9 @@ func (s *Server) orderMember(ctx context.Context, id int32, q url.Values) ([]str
 	case MemberUndrain:
 		return s.cluster.Drain(ctx, id, false)
 	case MemberRemove:
+		if discards {
+			return s.cluster.DiscardNode(ctx, id)
+		}
 		return s.cluster.RemoveNode(ctx, id, false)
 	case MemberReplace:
 		return s.cluster.RemoveNode(ctx, id, true)

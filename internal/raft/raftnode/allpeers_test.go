@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 const waitsForOne = "waiting for node 1, which may have the state of a cluster"
@@ -17,7 +18,11 @@ func (c *testCluster) loseDataDirs(ids ...int32) {
 	for id := range c.nodes {
 		c.stop(id)
 	}
+	c.startEmpty(ids...)
+}
 
+func (c *testCluster) startEmpty(ids ...int32) {
+	c.t.Helper()
 	for _, id := range ids {
 		if err := os.RemoveAll(c.dataDir(id)); err != nil {
 			c.t.Fatal(err)
@@ -73,6 +78,8 @@ func TestAllPeersIncludesTheirBrokers(t *testing.T) {
 		up[3].Store(true)
 		c.start(1, 2, 3)
 		c.foundsNothing(waitsForOne, 2, 3)
+		<-time.After(2 * joinPause)
+		c.foundsNothing("the broker is down", 1)
 
 		up[1].Store(true)
 		c.waitReady()

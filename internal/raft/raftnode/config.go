@@ -84,7 +84,8 @@ type Timing struct {
 
 	StoreTimeout time.Duration // if a write to disk takes longer, the node stops
 
-	// JoinGrace is how long a majority of empty nodes waits for the other peers before it bootstraps (default 2 s).
+	// JoinGrace is how long a majority of empty nodes waits for the other peers before it bootstraps (default 2 s). With
+	// AllPeers, it is how long a node that has just started waits for calls of unlisted members.
 	JoinGrace time.Duration
 	// BrokerWait is how long a starting member waits for the broker to confirm that the Raft log is not stale (default 0).
 	BrokerWait time.Duration

@@ -104,9 +104,6 @@ func (n *Node) noteOutcome(id int32, a joinResponse, err error) {
 	f := &n.founding
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.obstacles == nil {
-		f.obstacles = make(map[int32]obstacle)
-	}
 	var busy *transport.RemoteError
 	switch {
 	case err == nil && a.Member:

@@ -88,6 +88,7 @@ type founding struct {
 	introduced map[int32]string // incarnations; see introduced.go
 
 	objection atomic.Pointer[objection] // this node's own, nil until its broker has responded
+	opened    time.Time                 // since when peers can call; set by Open
 }
 
 // sighting is what was seen of a node before the cluster was founded.
@@ -136,7 +137,11 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 		}
 	}
 	own, unsure := n.ownObjection(ctx, responses)
-	if why := cmp.Or(own.broker, n.founding.firstObstacle(false), own.silence, n.founding.firstObstacle(true)); why != "" {
+	waiting := n.founding.firstObstacle(true)
+	if waiting != "" && unsure != nil {
+		waiting = unsure.Error() // the peer may wait for this node
+	}
+	if why := cmp.Or(own.broker, n.founding.firstObstacle(false), own.silence, waiting); why != "" {
 		*majoritySince = time.Time{}
 		n.setJoinProblem(why)
 		return false, nil
@@ -163,6 +168,9 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 	}
 	if silent > 0 && time.Since(*majoritySince) < n.cfg.Timing.JoinGrace {
 		return false, nil
+	}
+	if n.needsAllPeers() && time.Since(n.founding.opened) < n.cfg.Timing.JoinGrace {
+		return false, nil // members that raft.peers lacks get time to call
 	}
 	return n.foundCluster(ctx, responses)
 }

@@ -55,7 +55,7 @@ func New(cfg Config) *Node {
 	cfg.Timing.JoinGrace = cmp.Or(cfg.Timing.JoinGrace, 2*time.Second)
 	cfg.Retention.defaults()
 	n := &Node{cfg: cfg, log: cfg.Logger, life: newLifecycle(), queued: newQueued(),
-		founding:      founding{sightings: make(map[int32]sighting)},
+		founding:      founding{sightings: make(map[int32]sighting), obstacles: make(map[int32]obstacle)},
 		peers:         peerList{addresses: maps.Clone(cfg.Peers), watched: make(map[int32]context.CancelFunc)},
 		rejectedPeers: rejectedPeers{seen: make(map[int32]rejection), keptOut: make(map[int32]rejection), messages: make(map[int32]rejection)},
 		problems:      problems{noVote: askingPeers, removal: make(map[int32]string)}}
@@ -104,6 +104,7 @@ func (n *Node) Init() error {
 	n.Handle(transport.MethodTransferNote, peercall.HandlerFrom("a transfer note", n.handleTransferNote))
 	n.transport.Handle(transport.MethodWatch, n.handleWatch)
 	n.Handle(transport.MethodLeaderGone, peercall.Handler("a request about a dead leader", n.handleLeaderGone))
+	n.Handle(transport.MethodDiscard, peercall.Handler("a request to discard a node", n.handleDiscard))
 	return nil
 }
 
@@ -112,6 +113,7 @@ func (n *Node) transportConfig(id *identity) transport.Config {
 		Self: transport.Hello{ClusterID: n.cfg.ClusterID, NodeID: n.cfg.NodeID, Incarnation: id.Incarnation, LargeResponses: true, RaftProgress: true,
 			Groups: int(n.cfg.Groups), Version: n.cfg.Version, Recovery: id.Recovery,
 			HeartbeatTimeout: n.cfg.Timing.HeartbeatTimeout, ReadLease: n.cfg.Timing.readLease()},
+		Describe: n.describe, Unlisted: n.meetUnlisted,
 		Listen: n.cfg.Listen, Peers: n.peers.restore(id), TLS: n.cfg.TLS, Network: n.network, Logger: n.log.Named("transport"),
 	}
 	if n.hooks.hello != nil {
@@ -153,6 +155,7 @@ func (n *Node) Open() error {
 	if err := n.transport.Open(); err != nil {
 		return err
 	}
+	n.founding.opened = time.Now()
 	waitForBroker := n.cfg.Broker != nil && (n.dataDirMoved() || n.cfg.Timing.BrokerWait > 0)
 	if n.Member() && !waitForBroker {
 		if err := n.startGroups(); err != nil {

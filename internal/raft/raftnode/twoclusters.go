@@ -180,9 +180,7 @@ func (n *Node) CompareCluster(ctx context.Context, peer int32) {
 
 	ours := err == nil && a.Admitted && n.checkIdentity(peer, a.Incarnation) == nil
 	if noted && (ours || n.wasGivenUp(peer, note)) {
-		n.log.Info("a peer no longer counts as a member of another cluster", "node", peer)
-		n.rejectedPeers.note(peer, nil)
-		if err := n.otherCluster.Forget(peer); err != nil {
+		if err := n.forgetOtherCluster(peer); err != nil {
 			n.log.Warn("cannot save what is known of the other cluster", "error", err)
 		}
 	}

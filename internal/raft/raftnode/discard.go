@@ -1,0 +1,52 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// Discard makes all members forget that a node is a member of another cluster. It is for a node that the catalog lacks, so
+// that no command can record it. The error names the members that were not told. Any goroutine.
+func (n *Node) Discard(ctx context.Context, id int32) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+
+	members := n.Peers()
+	errs := make([]error, len(members))
+	var wg sync.WaitGroup
+	for i, member := range members {
+		wg.Go(func() {
+			var err error
+			if member == n.cfg.NodeID {
+				err = n.forgetOtherCluster(id)
+			} else {
+				_, err = peercall.Ask[peercall.None](ctx, n.transport, member, transport.MethodDiscard, id)
+			}
+
+			if err != nil && !errors.Is(err, transport.ErrUnknownMethod) { // an older build has no notes
+				errs[i] = fmt.Errorf("node %d was not told: %w", member, err)
+			}
+		})
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+func (n *Node) handleDiscard(_ context.Context, id int32) (peercall.None, error) {
+	return peercall.None{}, n.forgetOtherCluster(id)
+}
+
+func (n *Node) forgetOtherCluster(peer int32) error {
+	if _, noted := n.otherCluster.Get(peer); !noted {
+		return nil
+	}
+
+	n.log.Info("a peer no longer counts as a member of another cluster", "node", peer)
+	n.rejectedPeers.note(peer, nil)
+	return n.otherCluster.Forget(peer)
+}

@@ -1,0 +1,29 @@
+package transport
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+)
+
+// errUnlisted is in the refusal of a node for which this one has no address.
+var errUnlisted = errors.New("is not in raft.peers")
+
+func (t *Transport) checkListed(node int32) error {
+	if _, err := t.peerAddr(node); err != nil {
+		return fmt.Errorf("node %d %w of node %d", node, errUnlisted, t.cfg.Self.NodeID)
+	}
+	return nil
+}
+
+// admitsUnlisted reports whether a caller without an address may open a connection for MethodJoin. Only one whose certificate
+// names its id is heard, because its host is not known.
+func (t *Transport) admitsUnlisted(o opening, secured *tls.Conn) bool {
+	if t.cfg.Unlisted == nil || o.kind != kindCalls {
+		return false
+	}
+	if secured != nil && t.checkCertificate(secured, o.hello.NodeID) != nil {
+		return false
+	}
+	return t.cfg.Unlisted(o.hello)
+}
