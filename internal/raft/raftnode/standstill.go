@@ -22,8 +22,12 @@ func (t Timing) standstillLimit() time.Duration { return max(t.StoreTimeout, t.E
 // the loop from outside, and adds no cost to the write path.
 func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *transport.GroupTransport) {
 	limit := g.n.cfg.Timing.standstillLimit()
+	var since [2]uint64 // read once for all missed steps, so that progress between two of them counts
 	for missed := 0; ctx.Err() == nil; {
-		if !mainLoopMoves(ctx, r, trans, limit/standstillSteps) {
+		if missed == 0 {
+			since = indexesOf(r)
+		}
+		if !mainLoopMoves(ctx, r, trans, since, limit/standstillSteps) {
 			missed++
 			if missed == standstillSteps && ctx.Err() == nil {
 				trans.SetStandsStill(true)
@@ -43,13 +47,13 @@ func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *transpor
 // mainLoopMoves reports whether the loop makes progress in time. The loop selects its next task at random, so on a slow disk
 // it may skip the probe many times; advancing indexes count as progress too. So does receiving a snapshot, which blocks a
 // follower's loop for the whole transfer.
-func mainLoopMoves(ctx context.Context, r *raft.Raft, trans *transport.GroupTransport, within time.Duration) bool {
+func mainLoopMoves(ctx context.Context, r *raft.Raft, trans *transport.GroupTransport, since [2]uint64, within time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	last, commit := r.LastIndex(), r.CommitIndex()
-	return trans.ReachMainLoop(ctx) || r.LastIndex() != last || r.CommitIndex() != commit ||
-		trans.ReceivesSnapshot() && r.State() != raft.Leader
+	return trans.ReachMainLoop(ctx) || indexesOf(r) != since || trans.ReceivesSnapshot() && r.State() != raft.Leader
 }
+
+func indexesOf(r *raft.Raft) [2]uint64 { return [2]uint64{r.LastIndex(), r.CommitIndex()} }
 
 // StandsStill reports whether Raft's main loop has done nothing for too long. What Raft says of leader and
 // term is then out of date.
