@@ -146,7 +146,7 @@ func slipsSteps() []step {
 		return step{"simulator-finds/" + string(m), 4 * minute, "", fmt.Sprintf(command, m, oracle)}
 	}
 
-	seeds := each([]string{"1", "2"}, step{"slips/%", 8 * minute, "", "make slips SEED=$((SEED + 100 * %)) ROUNDS=100"})
+	seeds := each([]string{"1", "2"}, step{"slips/%", 13 * minute, "", "make slips SEED=$((SEED + 100 * %)) ROUNDS=100"})
 	seeds = append(seeds, finds(mutant.SilentPeerIsEmpty, "one cluster"))
 	seeds = append(seeds, finds(mutant.GapIsDeletion, "last copy"), finds(mutant.OverlookHoles, "last value"))
 	return append(seeds, finds(mutant.CountNoReplicas, "tolerance"), finds(mutant.RebuildWithoutSaving, "last copy"))

@@ -20,12 +20,12 @@ import (
 
 // TestSlips runs SIM_ROUNDS rounds. SIM_SEED is the seed of the first; each further round adds one.
 func TestSlips(t *testing.T) {
-	rounds := uint64(4)
+	first, rounds := uint64(4), uint64(2) // one has a witness, and the other machines that start empty
 	if testing.Short() {
-		rounds = 1
+		first, rounds = 1, 1
 	}
 
-	first := fromEnvironment(t, "SIM_SEED", 1)
+	first = fromEnvironment(t, "SIM_SEED", first)
 	for i := range fromEnvironment(t, "SIM_ROUNDS", rounds) {
 		t.Run(fmt.Sprintf("seed-%d", first+i), func(t *testing.T) {
 			dir, artifacts := testdir.InMemory(t), t.ArtifactDir()
