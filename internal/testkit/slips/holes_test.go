@@ -3,6 +3,7 @@ package slips
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -168,7 +169,7 @@ func (r *round) readFile(path string) []byte {
 	return raw
 }
 
-// decideConflicts rebuilds a replica whose conflict has lasted. The operator knows which is right, but errs in one round of three.
+// decideConflicts rebuilds a replica whose conflict has lasted. The operator chooses one side, and keeps to it.
 func (r *round) decideConflicts(m *machine, st *status.Cluster) {
 	i := slices.IndexFunc(st.Nodes, func(n status.Node) bool { return n.ID == m.id })
 	if i < 0 || st.Nodes[i].Recovery == nil || st.Nodes[i].Recovery.Scrub.KeyConflictCount == 0 {
@@ -183,14 +184,11 @@ func (r *round) decideConflicts(m *machine, st *status.Cluster) {
 	}
 
 	r.checkLastCopies()
-	peer := r.machines[st.Nodes[i].Recovery.Scrub.KeyConflicts[0].Node-1]
-	isRight, peerIsRight := r.wrongKey(m.disk.records) == "", r.wrongKey(peer.disk.records) == ""
-	errs := r.seed%3 == 0 && r.counts.Decisions == 0
-	if isRight != peerIsRight && isRight != errs {
+	if r.chosen == nil && !r.choose(m, r.machines[st.Nodes[i].Recovery.Scrub.KeyConflicts[0].Node-1]) {
 		return
 	}
-	if isRight {
-		r.distrustKeysOf(peer)
+	if maps.Equal(lastValues(m.disk.records), lastValues(r.chosen.disk.records)) {
+		return
 	}
 
 	said := m.admin(http.MethodPost, "/rebuild?topic="+table.topic)
@@ -199,4 +197,19 @@ func (r *round) decideConflicts(m *machine, st *status.Cluster) {
 	for _, other := range r.machines {
 		other.conflictSince = time.Time{}
 	}
+}
+
+// choose reports whether the operator prefers the peer's replica. The operator knows which is right, but errs in one round of three.
+func (r *round) choose(m, peer *machine) bool {
+	isRight, peerIsRight := r.wrongKey(m.disk.records) == "", r.wrongKey(peer.disk.records) == ""
+	errs := r.seed%3 == 0 && r.counts.Decisions == 0
+	if isRight != peerIsRight && isRight != errs {
+		return false
+	}
+
+	if isRight {
+		r.distrustKeysOf(peer)
+	}
+	r.chosen = peer
+	return true
 }

@@ -63,6 +63,7 @@ type round struct {
 	machines []*machine
 	records  []*record   // by number
 	keys     []*keyState // of the table, by number
+	chosen   *machine    // whose replica the operator prefers in conflicts; nil before the first
 	copies   census      // the latest
 	writing  bool        // clients write while time passes
 

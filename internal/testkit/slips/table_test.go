@@ -80,8 +80,8 @@ func (m *machine) clean() {
 	}
 }
 
-// wrongKey describes a key whose last value among some records is not the one that was written last. It is empty if there is none.
-func (r *round) wrongKey(found offsets) string {
+// lastValues returns the table that some records make.
+func lastValues(found offsets) map[*keyState]*record {
 	values := make(map[*keyState]*record)
 	for _, rec := range slices.SortedFunc(maps.Keys(found), func(a, b *record) int { return int(found[a] - found[b]) }) {
 		if rec.value == nil {
@@ -90,7 +90,12 @@ func (r *round) wrongKey(found offsets) string {
 			values[rec.state] = rec
 		}
 	}
+	return values
+}
 
+// wrongKey describes a key whose last value among some records is not the one that was written last. It is empty if there is none.
+func (r *round) wrongKey(found offsets) string {
+	values := lastValues(found)
 	for _, key := range r.keys {
 		switch got := values[key]; {
 		case key.unsure, got == key.last, got == nil && key.last.value == nil:
