@@ -18,8 +18,13 @@ func describeRecord(r *kgo.Record) string {
 }
 
 // writePastNode stops node 1, and writes two records to each partition of its broker. Each had one before.
-func writePastNode(t *testing.T, saveBytes configs.Size) (c *inCluster, written []string) {
-	c = startConfigured(t, 0, func(cfg *configs.Config) { cfg.Recovery.SaveBytes = saveBytes })
+func writePastNode(t *testing.T, saveBytes configs.Size, edits ...func(*configs.Config)) (c *inCluster, written []string) {
+	c = startConfigured(t, 0, func(cfg *configs.Config) {
+		cfg.Recovery.SaveBytes = saveBytes
+		for _, edit := range edits {
+			edit(cfg)
+		}
+	})
 	c.createTopic(1, "orders", 3)
 	c.produce(c.client(c.kafka(1)), "orders", "before", 3, 1)
 	c.identical()

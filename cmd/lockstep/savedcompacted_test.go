@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -41,7 +42,8 @@ func (c *inCluster) produceSavedAsOlderCommand(query string) string {
 }
 
 func TestSavedRecordsReplaceNoNewerValuesUnasked(t *testing.T) {
-	c, _ := writePastNode(t, configs.MiB)
+	// Otherwise the catalog returns to node 1 in the middle of the test, and a request fails with NOT_CONTROLLER.
+	c, _ := writePastNode(t, configs.MiB, func(cfg *configs.Config) { cfg.Raft.LeaderRebalanceDelay = time.Hour })
 	c.start(1)
 	c.awaitOutput(2, statusCommand, nil, 0, `node 1: 6 records`)
 
