@@ -133,13 +133,30 @@ func (w *keyedWorld) setWeight(weight int) {
 
 // scrubKeys runs the scrub of keys until the test ends.
 func (w *keyedWorld) scrubKeys() *Scrubber {
-	s := NewScrubber(onePartition{p: w.p}, ScrubConfig{Broker: w.local, Interval: time.Hour}, hclog.NewNullLogger())
+	host := pacedHost{onePartition: onePartition{p: w.p}, rounds: make(chan struct{}, 1)}
+	s := NewScrubber(host, ScrubConfig{Broker: w.local, Interval: time.Hour}, hclog.NewNullLogger())
 	go s.RunKeys(w.t.Context(), w.c)
 	oneRound(s)
 	return s
 }
 
+// pacedHost orders the test's changes of the fakes before the next round, which the clock alone does not.
+type pacedHost struct {
+	onePartition
+	rounds chan struct{}
+}
+
+func (h pacedHost) Partitions() []ScrubTarget {
+	select {
+	case <-h.rounds:
+	default:
+	}
+
+	return h.onePartition.Partitions()
+}
+
 func oneRound(s *Scrubber) {
+	s.host.(pacedHost).rounds <- struct{}{}
 	<-time.After(s.pace() + s.pace()/2)
 	synctest.Wait()
 }
