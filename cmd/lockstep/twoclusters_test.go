@@ -23,15 +23,20 @@ func (c founderCluster) startEmpty(id int32, disks string) {
 	c.start(id)
 }
 
-// twoClusters lets nodes 2 and 3, whose hand-written files allow it, start a second cluster while node 1 is away. Then node 1 returns.
-func twoClusters(t *testing.T) founderCluster {
-	c := newFounderCluster(t, 3, nil)
+// startThree starts the nodes, and the brokers of nodes 2 and 3. That of node 1 runs already.
+func (c founderCluster) startThree() {
 	for id := int32(1); id <= 3; id++ {
 		if id > 1 {
 			c.startBroker(id, c.nodes[id].cfg.DataDir+"-broker")
 		}
 		c.start(id)
 	}
+}
+
+// twoClusters lets nodes 2 and 3, whose hand-written files allow it, start a second cluster while node 1 is away. Then node 1 returns.
+func twoClusters(t *testing.T) founderCluster {
+	c := newFounderCluster(t, 3, nil)
+	c.startThree()
 	c.awaitOutput(1, statusCommand, nil, 0, "3/3 nodes")
 	c.createTopic(1, "orders", 1)
 	c.produce(c.client(c.kafka(1)), "orders", "older", 1, 20)
@@ -114,12 +119,7 @@ func TestOlderClusterGetsItsDisksBack(t *testing.T) {
 // The younger cluster does not list node 3, which calls it, and is then switched off for good.
 func TestUnlistedMemberIsDiscarded(t *testing.T) {
 	c := newFounderCluster(t, 3, []string{"raft.bootstrap_quorum=all"})
-	for id := int32(1); id <= 3; id++ {
-		if id > 1 {
-			c.startBroker(id, c.nodes[id].cfg.DataDir+"-broker")
-		}
-		c.start(id)
-	}
+	c.startThree()
 	c.awaitOutput(3, statusCommand, nil, 0, "3/3 nodes")
 	c.createTopic(3, "orders", 1)
 
