@@ -251,12 +251,12 @@ func printCost(w io.Writer, p *restore.Plan) {
 	if p.Seconds == 0 { // an older node does not report it
 		return
 	}
-	fmt.Fprintf(w, "about %s until all is served", copytime.About(p.Seconds))
+	fmt.Fprintf(w, "about %s until all is served", progress.Estimate(p.Seconds))
 	if p.CopySeconds > 0 {
-		fmt.Fprintf(w, ", and %s more until every broker has it", copytime.About(p.CopySeconds))
+		fmt.Fprintf(w, ", and %s more until every broker has it", progress.Estimate(p.CopySeconds))
 	}
 	if throttled, longer := copytime.Throttled(p.Space, p.Seconds); longer {
-		fmt.Fprintf(w, "; each step takes %s if it is slowed for the clients", copytime.About(throttled))
+		fmt.Fprintf(w, "; each step takes %s if it is slowed for the clients", progress.Estimate(throttled))
 	}
 	fmt.Fprintln(w)
 }

@@ -6,6 +6,7 @@ import (
 
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )
 
@@ -17,7 +18,7 @@ func scrubText(s repair.ScrubStatus) string {
 
 	text := fmt.Sprintf("%d/%d partitions", s.Verified, s.Partitions)
 	if s.OldestPassSeconds > 0 {
-		text += fmt.Sprintf(", oldest pass %s ago", time.Duration(s.OldestPassSeconds)*time.Second)
+		text += fmt.Sprintf(", oldest pass %s ago", progress.Seconds(float64(s.OldestPassSeconds)))
 	}
 	return text
 }

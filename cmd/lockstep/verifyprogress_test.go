@@ -16,11 +16,11 @@ func TestProgressOfVerification(t *testing.T) {
 		return status.Node{ID: id, Recovery: &monitor.RecoveryReport{Scrub: repair.ScrubStatus{Awaited: awaited}}}
 	}
 	st := status.Cluster{NodeID: 1, Nodes: []status.Node{{ID: 1}, node(2, 90), node(3, 10)}}
-	if _, got := exchangeProgress(&st); got != "node 2 verifies its replicas: 25%, 4 partitions to go, 32.0MiB/s, 1m30s left" {
+	if _, got := exchangeProgress(&st); got != "node 2 verifies its replicas: 25%, 4 partitions to go, 32.0MiB/s, about 90 s left" {
 		t.Error(got)
 	}
 
-	if got := scrubText(repair.ScrubStatus{Partitions: 9, Verified: 4, OldestPassSeconds: 7200}); got != "4/9 partitions, oldest pass 2h0m0s ago" {
+	if got := scrubText(repair.ScrubStatus{Partitions: 9, Verified: 4, OldestPassSeconds: 7200}); got != "4/9 partitions, oldest pass 2 h ago" {
 		t.Error(got)
 	}
 }

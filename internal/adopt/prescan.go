@@ -96,5 +96,5 @@ func (a *Adopter) takeOverProgress() string {
 	if p.Left() == 0 {
 		return step
 	}
-	return fmt.Sprintf("%s (%s of %s, about %s left)", step, progress.Bytes(p.Read), progress.Bytes(p.Expected), p.Left().Round(time.Second))
+	return fmt.Sprintf("%s (%s of %s, %s)", step, progress.Bytes(p.Read), progress.Bytes(p.Expected), progress.TimeLeft(p.Left().Seconds()))
 }

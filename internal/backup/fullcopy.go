@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/internal/backup/archive"
+	meter "lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )
 
@@ -58,9 +59,8 @@ func (t *copyTrend) note(now remainder) (f forecast) {
 		t.gained = now
 	}
 
-	if done := t.first.backlog - now.backlog; done > 0 {
-		f.seconds = now.at.Sub(t.first.at).Seconds() * float64(now.backlog) / float64(done)
-	}
+	left, _ := meter.Left(now.at.Sub(t.first.at), float64(t.first.backlog-now.backlog), float64(now.backlog))
+	f.seconds = left.Seconds()
 	f.losing = now.at.Sub(t.gained.at) > gainWithin
 	return f
 }
@@ -80,7 +80,7 @@ func sizeWarnings(s *session, f forecast) (all []string) {
 	}
 	if s != nil && s.objects > manyObjects {
 		all = append(all, fmt.Sprintf("has %d objects, whose listing takes the uploader's memory and delays points by %s: lower backup.keep",
-			s.objects, s.took.Round(time.Second)))
+			s.objects, meter.Span(s.took)))
 	}
 	return all
 }

@@ -149,7 +149,7 @@ func (p *Plan) count(s *format.State, here Setting) {
 	everywhere := p.Segments && (p.CopySegments || !here.OtherBrokers)
 	if !everywhere && padding.ByProduce() > longAfter {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("not every node writes segment files (recovery.write_segments), so up to %d offsets without a record are filled: "+
-			"that takes each such broker about %s and %s", padding.Fillers, copytime.About(padding.ByProduce().Seconds()), progress.Bytes(padding.Fillers/fillersPerByte)))
+			"that takes each such broker about %s and %s", padding.Fillers, progress.Estimate(padding.ByProduce().Seconds()), progress.Bytes(padding.Fillers/fillersPerByte)))
 	}
 
 	p.Space = spaceOf(p.Topics, everywhere)

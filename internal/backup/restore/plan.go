@@ -19,7 +19,6 @@ import (
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/kafkaconfig/topicsettings"
-	"lockstep/internal/replica/copytime"
 	"lockstep/internal/sys/progress"
 )
 
@@ -303,7 +302,7 @@ func (p *Plan) warn(here Setting) {
 	if p.CopySeconds > longAfter.Seconds() {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the restored records are on one broker for about %s, until the others have copied them; "+
 			"if the restored topics get more than about %s meanwhile (recovery.spool_bytes), their producers wait for the copy; other topics do not",
-			copytime.About(p.CopySeconds), progress.Bytes(here.Spool)))
+			progress.Estimate(p.CopySeconds), progress.Bytes(here.Spool)))
 	}
 	if p.Request.As == "" && p.Request.SkipOffsets == 0 {
 		p.Warnings = append(p.Warnings, "offsets beyond the point are given out again: restart the clients, and pass --skip-offsets if one keeps its position outside Kafka")

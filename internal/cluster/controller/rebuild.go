@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/saved"
 	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
@@ -276,7 +277,7 @@ func (r *rebuilder) searchProgress(d apply.Damage) func(share float64, left time
 	return func(share float64, left time.Duration) {
 		text := ""
 		if share < 1 {
-			text = fmt.Sprintf("after a search for records to save: %.0f%%, %s left", 100*share, left.Round(time.Second))
+			text = fmt.Sprintf("after a search for records to save: %.0f%%, %s", 100*share, progress.TimeLeft(left.Seconds()))
 		}
 		r.rebuilds.showProgress(d.Topic, text)
 	}

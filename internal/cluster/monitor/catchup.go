@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/progress"
 )
 
 const (
@@ -52,7 +53,9 @@ func (p *catchUpPace) secondsLeft(now time.Time, lag uint64) float64 {
 	if now.Sub(first.at) < catchUpKnown {
 		return 0
 	}
-	return math.Ceil(float64(lag) * now.Sub(first.at).Seconds() / float64(first.entries-lag))
+
+	left, _ := progress.Left(now.Sub(first.at), float64(first.entries-lag), float64(lag))
+	return math.Ceil(left.Seconds())
 }
 
 // TimeLeft returns CatchUpSeconds as the end of a sentence, empty if it is not known.
@@ -60,5 +63,5 @@ func (r LagReport) TimeLeft() string {
 	if r.CatchUpSeconds <= 0 {
 		return ""
 	}
-	return ", " + (time.Duration(r.CatchUpSeconds) * time.Second).String() + " left"
+	return ", " + progress.TimeLeft(r.CatchUpSeconds)
 }

@@ -14,7 +14,7 @@ func TestTimeLeftOfACatchUp(t *testing.T) {
 		seconds int
 		rate    uint64 // of the broker; producers write 100 entries a second
 		want    string
-	}{{100, 0, ""}, {40, 200, ", 1m0s left"}, {40, 100, ""}, {10, 400, ", 10s left"}, {10, 400, ""}} {
+	}{{100, 0, ""}, {40, 200, ", about 60 s left"}, {40, 100, ""}, {10, 400, ", about 10 s left"}, {10, 400, ""}} {
 		var rep LagReport
 		for range step.seconds {
 			now, onBroker, due = now.Add(time.Second), onBroker+step.rate, due+100

@@ -12,6 +12,7 @@ import (
 	g "maragu.dev/gomponents"
 
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/sys/progress"
 )
 
 // partitionName returns TOPIC/PARTITION.
@@ -82,33 +83,24 @@ func count[N int | int64 | uint64](n N) string {
 	return s
 }
 
-// shortSpan formats a duration with about two significant digits.
-func shortSpan(d time.Duration) string {
+// fineSpan is progress.Span for what often takes less than a second: an election, or a replica's lag.
+func fineSpan(d time.Duration) string {
 	switch {
 	case d < time.Second:
 		return fmt.Sprintf("%d ms", d.Milliseconds())
 	case d < 10*time.Second:
 		return fmt.Sprintf("%.1f s", d.Seconds())
-	case d < time.Minute:
-		return fmt.Sprintf("%.0f s", d.Seconds())
-	case d < time.Hour:
-		return fmt.Sprintf("%d min", int(d.Minutes()))
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%d h", int(d.Hours()))
 	}
-	return fmt.Sprintf("%d days", int(d.Hours()/24))
+	return progress.Span(d)
 }
 
 // ago formats how long ago something happened. Nodes' clocks differ a little, so a time
 // in the future counts as now.
 func ago(d time.Duration) string {
-	switch {
-	case d < time.Second:
+	if d < time.Second {
 		return "just now"
-	case d < time.Minute:
-		return fmt.Sprintf("%d s ago", int(d.Seconds()))
 	}
-	return shortSpan(d) + " ago"
+	return progress.Span(d) + " ago"
 }
 
 // KafkaAddresses returns a node's advertised addresses, sorted. If there are several, each

@@ -11,6 +11,7 @@ import (
 
 	"lockstep/internal/cluster/lasthour"
 	"lockstep/internal/ops/chart"
+	"lockstep/internal/sys/progress"
 )
 
 // hourRange is a length of time that the charts can show.
@@ -57,7 +58,7 @@ func (p *page) hourCard() g.Node {
 	}
 
 	c.tools = h.Nav(h.Class("ranges"), h.Aria("label", "Time shown"), g.Map(hourRanges, func(r hourRange) g.Node {
-		return h.A(h.Href(pageURL("last", r.key)+"#hour"), g.If(r == shown, h.Aria("current", "true")), g.Text(shortSpan(r.length)))
+		return h.A(h.Href(pageURL("last", r.key)+"#hour"), g.If(r == shown, h.Aria("current", "true")), g.Text(progress.Span(r.length)))
 	}))
 
 	w := newHourWindow(p.Hour, p.Now, shown.length)

@@ -117,7 +117,7 @@ func newPage(st status.Cluster, now time.Time) *page {
 			move = fmt.Sprintf("node %d again", l.To)
 		}
 		p.Changes = append(p.Changes, pageChange{At: l.At.UTC().Format(time.RFC3339Nano), Clock: l.At.UTC().Format("15:04:05"),
-			Ago: ago(now.Sub(l.At)), Group: l.Group, Move: move, Why: l.Why, Term: l.Term, Gap: shortSpan(l.Gap)})
+			Ago: ago(now.Sub(l.At)), Group: l.Group, Move: move, Why: l.Why, Term: l.Term, Gap: fineSpan(l.Gap)})
 	}
 
 	p.judge()
@@ -151,7 +151,7 @@ func newPageGroup(g *status.Group, nodes []status.Node) pageGroup {
 				m.Chip = plain(s.Role)
 			}
 			if s.LagSeconds >= 1 {
-				m.Behind = shortSpan(time.Duration(s.LagSeconds*float64(time.Second))) + " behind · " + progress.Bytes(s.LagBytes) + s.TimeLeft()
+				m.Behind = fineSpan(time.Duration(s.LagSeconds*float64(time.Second))) + " behind · " + progress.Bytes(s.LagBytes) + s.TimeLeft()
 			}
 			if s.Lag > fitness.FarBehind {
 				m.Chip = warn(s.Role + ", far behind")

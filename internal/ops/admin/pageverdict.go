@@ -3,12 +3,12 @@ package admin
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/sys/progress"
 )
 
 // judge sets the headline.
@@ -139,6 +139,5 @@ func backupTile(b *status.Backup, allUp bool) tile {
 		return tile{name, g.Text("none"), "yet", "warn"}
 	}
 
-	age := time.Duration(b.Age * float64(time.Second))
-	return tile{name, g.Text(shortSpan(age)), "ago", toneIf(b.Problem != "", "warn")}
+	return tile{name, g.Text(progress.Seconds(b.Age)), "ago", toneIf(b.Problem != "", "warn")}
 }

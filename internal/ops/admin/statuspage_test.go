@@ -91,10 +91,10 @@ func TestStatusPageShowsEachState(t *testing.T) {
 		"3.0 GiB 5.0 MiB of 4.0 GiB retained",                                                                                               // disk
 		"group 0 ★ node 2 8", "▲ follower, far behind commit 1\u202f234\u202f567", "lag 560 12 s behind · 7.0 MiB", "✕ none", "unreachable", // groups
 		"42.5 % · 3.0 MiB/s · 1m15s left", "orders/4", "12\u202f200", "2.0 MiB", "no peer has it", // copies
-		"pay/2 node 1 ✕ quarantined 1 h ago checksum differs", "old node 1 ✕ rebuild: frozen", "no majority of copies", // trouble
+		"pay/2 node 1 ✕ quarantined 60 min ago checksum differs", "old node 1 ✕ rebuild: frozen", "no majority of copies", // trouble
 		"3 s ago group 0 node 3 → node 2 the process of node 3 is gone: killed or crashed 8 640 ms", // changes
-		"1 h ago group 0 node 3 first leader seen",
-		"Not ready 3 of 12 partitions", "Under-replicated 11 of 12 partitions", "Last backup 1 min ago",
+		"60 min ago group 0 node 3 first leader seen",
+		"Not ready 3 of 12 partitions", "Under-replicated 11 of 12 partitions", "Last backup 90 s ago",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page does not show %q:\n%s", want, text)
@@ -302,8 +302,8 @@ func TestWords(t *testing.T) {
 	for got, want := range map[string]string{
 		count(0): "0", count(999): "999", count(1000): "1\u202f000", count(-1234567): "-1\u202f234\u202f567", count(-123): "-123",
 		progress.Bytes(0): "0 B", progress.Bytes(1023): "1023 B", progress.Bytes(1536): "1.5 KiB", progress.Bytes(200 << 20): "200 MiB", progress.Bytes(5 << 40): "5.0 TiB",
-		shortSpan(0): "0 ms", shortSpan(1500 * time.Millisecond): "1.5 s", shortSpan(59 * time.Second): "59 s", shortSpan(61 * time.Minute): "1 h",
-		shortSpan(72 * time.Hour): "3 days", ago(-time.Second): "just now", ago(1500 * time.Millisecond): "1 s ago", ago(2 * time.Minute): "2 min ago",
+		fineSpan(0): "0 ms", fineSpan(1500 * time.Millisecond): "1.5 s", fineSpan(59 * time.Second): "59 s", fineSpan(61 * time.Minute): "61 min",
+		ago(-time.Second): "just now", ago(101 * time.Second): "101 s ago", ago(2 * time.Minute): "2 min ago",
 		plural(1, "topic"): "1 topic", plural(2, "topic"): "2 topics",
 	} {
 		if got != want {

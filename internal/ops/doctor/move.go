@@ -12,6 +12,7 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/sys/progress"
 	"lockstep/kafkawire"
 )
 
@@ -117,7 +118,7 @@ func (m *Move) pause() Finding {
 	}
 
 	f := Finding{Severity: OK, What: fmt.Sprintf("%s, read in advance: if the broker restarts now, clients wait about %s longer than that takes; "+
-		"if it restarts later, run doctor again just before, which reads only what is new", read, max(time.Second, wait.Round(time.Second)))}
+		"if it restarts later, run doctor again just before, which reads only what is new", read, progress.Estimate(wait.Seconds()))}
 	if wait > longPause {
 		f.Severity = Warning
 		f.Why = "the node reads what is new, and opens each partition, before it serves; producers fail what is not sent within delivery.timeout.ms"

@@ -79,7 +79,7 @@ func TestEveryObstacleOfTheMoveHasARemedy(t *testing.T) {
 		"a transaction is open": {topic(MovedTopic{Open: true}), Warning},
 		"transactions.enabled":  {topic(MovedTopic{Transactions: true}), Error},
 		"not saved":             {func(m *Move) { m.Unsaved = errors.New("denied") }, Warning},
-		"about 1m0s longer":     {func(m *Move) { m.Reading = time.Minute }, Warning},
+		"about 60 s longer":     {func(m *Move) { m.Reading = time.Minute }, Warning},
 		"Lockstep gives": {topic(MovedTopic{Config: map[string]string{"compression.type": "producer", "max.message.bytes": "2147483647",
 			"message.timestamp.type": "CreateTime", "min.insync.replicas": "1", "segment.jitter.ms": "0"}}), Error},
 		"cannot hold": {func(m *Move) {

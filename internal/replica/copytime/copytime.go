@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/internal/replica/throttle"
+	"lockstep/internal/sys/progress"
 )
 
 // The assumed rates, per second.
@@ -66,9 +67,9 @@ func (w Work) Time(asSegments bool, limit int64) time.Duration {
 func (w Work) BothWays(limit int64) string {
 	seconds, slowed := w.Time(true, limit).Seconds(), ""
 	if throttled, longer := Throttled(w.Bytes, seconds); longer {
-		slowed = fmt.Sprintf(" (%s if it is slowed for the clients)", About(throttled))
+		slowed = fmt.Sprintf(" (%s if it is slowed for the clients)", progress.Estimate(throttled))
 	}
-	return fmt.Sprintf("about %s as segment files%s, or %s by Produce", About(seconds), slowed, About(w.Time(false, limit).Seconds()))
+	return fmt.Sprintf("about %s as segment files%s, or %s by Produce", progress.Estimate(seconds), slowed, progress.Estimate(w.Time(false, limit).Seconds()))
 }
 
 // Throttled returns the seconds that bytes take at the throttle's minimum, and whether that is notably longer than an estimate.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/sys/progress"
 )
 
 // Sizes tells how large a broker's logs are on disk (broker.Admin).
@@ -146,10 +147,8 @@ type Progress struct {
 
 // Left estimates the time that is left, 0 if it is not known.
 func (p Progress) Left() time.Duration {
-	if p.Read == 0 || p.Read >= p.Expected {
-		return 0
-	}
-	return time.Duration(float64(p.Took) * float64(p.Expected-p.Read) / float64(p.Read))
+	left, _ := progress.Left(p.Took, float64(p.Read), float64(p.Expected-p.Read))
+	return left
 }
 
 // Progress returns the progress since Begin.

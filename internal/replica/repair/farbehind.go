@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/internal/replica/copytime"
+	"lockstep/internal/sys/progress"
 )
 
 // Only an empty topic can be loaded from segment files. So a replica that is far behind is given up, and its topic is rebuilt,
@@ -76,7 +77,7 @@ func (r *copyRun) weighRebuild(ctx context.Context) error {
 	}
 
 	return CauseOutdated.Errorf("offset %d: the other brokers have deleted or compacted so much of what follows that fillers would take %s: a new copy of the topic is quicker",
-		r.at.Offset, fillers.Round(time.Second))
+		r.at.Offset, progress.Span(fillers))
 }
 
 func (r *copyRun) warnOfFillers(left time.Duration) {
@@ -86,7 +87,7 @@ func (r *copyRun) warnOfFillers(left time.Duration) {
 
 	r.warned = true
 	r.fetcher.log.Warn("a copy writes fillers for a long time, which a rebuild from segment files would save",
-		"topic", r.p.Topic(), "partition", r.p.TP().Partition, "left", copytime.About(left.Seconds()),
+		"topic", r.p.Topic(), "partition", r.p.TP().Partition, "left", progress.Estimate(left.Seconds()),
 		"next", "set recovery.write_segments: true and recovery.rebuild: auto on this node, upgrade all nodes, and see lockstep status")
 }
 

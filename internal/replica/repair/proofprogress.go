@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/progress"
 )
 
 // abandonedAfter is the time without a request after which nobody seems to wait for a log any more.
@@ -20,11 +21,7 @@ type VerifyProgress struct {
 }
 
 func (p *VerifyProgress) String() string {
-	left := "time left unknown"
-	if p.Seconds >= 0 {
-		left = (time.Duration(p.Seconds) * time.Second).String() + " left"
-	}
-	return fmt.Sprintf("%.0f%%, %d partitions to go, %.1fMiB/s, %s", p.Percent, p.Partitions, p.BytesPerSecond/(1<<20), left)
+	return fmt.Sprintf("%.0f%%, %d partitions to go, %.1fMiB/s, %s", p.Percent, p.Partitions, p.BytesPerSecond/(1<<20), progress.TimeLeft(p.Seconds))
 }
 
 // unread is what a verification has left of a log.
@@ -78,11 +75,11 @@ func (m *verifyMeter) note(results []*verified, began time.Time) {
 	maps.DeleteFunc(m.pending, func(_ fsm.TP, u unread) bool { return m.last.Sub(u.asked) > abandonedAfter })
 
 	m.progress = VerifyProgress{Partitions: len(m.pending), Seconds: -1}
-	if took := m.last.Sub(m.began).Seconds(); m.read > 0 && took > 0 {
-		read, left := float64(m.read), m.bytesLeft()
-		m.progress.Percent = 100 * read / (read + left)
-		m.progress.BytesPerSecond = read / took
-		m.progress.Seconds = min(took*left/read, 1e9)
+	took, read, rest := m.last.Sub(m.began), float64(m.read), m.bytesLeft()
+	if left, known := progress.Left(took, read, rest); known {
+		m.progress.Percent = 100 * read / (read + rest)
+		m.progress.BytesPerSecond = read / took.Seconds()
+		m.progress.Seconds = left.Seconds()
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/progress"
 )
 
 // Broker is the local broker.
@@ -152,7 +153,8 @@ func (s *Search) readPartitions(ctx context.Context) error {
 		done += offsets
 		if s.Progress != nil && done > 0 {
 			share := float64(done) / float64(total)
-			s.Progress(share, time.Duration(min(time.Since(began).Seconds()*(1-share)/share, 1e9))*time.Second)
+			left, _ := progress.Left(time.Since(began), share, 1-share)
+			s.Progress(share, left)
 		}
 	}
 

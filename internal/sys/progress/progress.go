@@ -200,10 +200,11 @@ func (s state) words(name string, elapsed time.Duration) []string {
 	if s.what != "" {
 		out = append(out, strings.Map(printable, s.what))
 	}
-	out = append(out, elapsed.Round(time.Second).String())
+	out = append(out, Span(elapsed))
 	if s.total > 0 && !s.steps && !s.uneven && s.share() >= minForETA && s.done < s.total {
-		left := time.Duration(float64(elapsed) * (1 - s.share()) / s.share())
-		out = append(out, "about "+left.Round(time.Second).String()+" left")
+		if left, known := Left(elapsed, s.share(), 1-s.share()); known {
+			out = append(out, TimeLeft(left.Seconds()))
+		}
 	}
 	return out
 }

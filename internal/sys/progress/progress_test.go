@@ -37,7 +37,7 @@ func TestRunDrawsAtEachTick(t *testing.T) {
 		tick <- time.Time{} // taken when the one before is drawn
 	}
 	b.Done()
-	if n := strings.Count(out.String(), "verify, 0s\n"); n != 3 {
+	if n := strings.Count(out.String(), "verify, 0 s\n"); n != 3 {
 		t.Errorf("%d lines of 3:\n%s", n, &out)
 	}
 }
@@ -48,10 +48,10 @@ func terminal(width int, color bool) style {
 
 func TestPlainLines(t *testing.T) {
 	got := shown(t, style{}, nil, state{what: "waiting"}, state{done: 0, total: 100, what: "orders/0"}, state{done: 50, total: 100, what: "orders/1"}, state{done: 200, total: 100, what: ""})
-	want := `verify, waiting, 10s
-verify, 0%, orders/0, 20s
-verify, 50%, orders/1, 30s, about 30s left
-verify, 100%, 40s
+	want := `verify, waiting, 10 s
+verify, 0%, orders/0, 20 s
+verify, 50%, orders/1, 30 s, about 30 s left
+verify, 100%, 40 s
 `
 	if got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
@@ -60,8 +60,8 @@ verify, 100%, 40s
 
 func TestBarOnTerminal(t *testing.T) {
 	got := shown(t, terminal(80, false), nil, state{what: "waiting"}, state{done: 50, total: 100, what: "orders/1"})
-	want := clearLine + "verify ... waiting  10s" +
-		clearLine + "verify [############------------] 50%  orders/1  20s  about 20s left" +
+	want := clearLine + "verify ... waiting  10 s" +
+		clearLine + "verify [############------------] 50%  orders/1  20 s  about 20 s left" +
 		clearLine
 	if got != want {
 		t.Errorf("got  %q\nwant %q", got, want)
@@ -83,7 +83,7 @@ func TestSteps(t *testing.T) {
 		b.SetStep(4, 6, "reading")
 		b.show()
 	}, state{})
-	if want := clearLine + "kill [############------------] step 4 of 6  reading  10s" + clearLine; !strings.HasSuffix(strings.ReplaceAll(got, "verify", "kill"), want) {
+	if want := clearLine + "kill [############------------] step 4 of 6  reading  10 s" + clearLine; !strings.HasSuffix(strings.ReplaceAll(got, "verify", "kill"), want) {
 		t.Errorf("%q does not end in %q", got, want)
 	}
 }
@@ -96,7 +96,7 @@ func TestPrintfAboveTheBar(t *testing.T) {
 			t.Errorf("wrote %d: %v", n, err)
 		}
 	}, state{what: "a"}, state{what: "b"})
-	want := clearLine + "verify ... a  10s" + clearLine + "node 2\nline\n" + clearLine + "verify ... b  20s" + clearLine + "node 2\nline\n"
+	want := clearLine + "verify ... a  10 s" + clearLine + "node 2\nline\n" + clearLine + "verify ... b  20 s" + clearLine + "node 2\nline\n"
 	if got != want {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
@@ -105,7 +105,7 @@ func TestPrintfAboveTheBar(t *testing.T) {
 // Whatever a topic or an error is called, it commands no terminal.
 func TestControlCharacters(t *testing.T) {
 	got := shown(t, style{}, nil, state{what: "a\x1b[2Jb\nc\u009bd"})
-	if got != "verify, a [2Jb c d, 10s\n" {
+	if got != "verify, a [2Jb c d, 10 s\n" {
 		t.Errorf("%q", got)
 	}
 }
@@ -132,10 +132,10 @@ func TestFileIsNoTerminal(t *testing.T) {
 
 func TestUnevenWorkGetsNoEstimate(t *testing.T) {
 	got := shown(t, style{}, func(b *Bar) {
-		b.SetPercent(50, "5m0s left")
+		b.SetPercent(50, "about 5 min left")
 		b.show()
 	}, state{})
-	if !strings.HasSuffix(got, "verify, 50%, 5m0s left, 10s\n") {
+	if !strings.HasSuffix(got, "verify, 50%, about 5 min left, 10 s\n") {
 		t.Error(got)
 	}
 }
