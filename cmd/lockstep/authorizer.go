@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
 )
 
@@ -23,40 +25,95 @@ in their files. They change no broker. Each of them cancels the other.`,
 		Args:    cobra.NoArgs,
 	}
 
-	cmd.AddCommand(authorizerRequest(&cobra.Command{
+	cmd.AddCommand(authorizerAddCommand(), authorizerRemoveCommand())
+	return cmd
+}
+
+func authorizerAddCommand() *cobra.Command {
+	var f adminFlags
+	cmd := &cobra.Command{
 		Use:   "add",
 		Short: "Let all nodes serve until every broker has an authorizer",
 		Long: `Let all nodes serve until every broker has an authorizer. From then on the cluster requires it.
 Run this before you change the first broker. It changes nothing if an authorizer is required already.`,
 		Example: `  lockstep authorizer add`,
-	}, fsm.AuthorizerAdding, "accepted: set authorizer.class.name on each broker that lacks it, and restart one at a time"))
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
+				warnings, err := client.ChangeAuthorizer(ctx, addr, fsm.AuthorizerAdding)
+				if err != nil {
+					return err
+				}
 
-	cmd.AddCommand(authorizerRequest(&cobra.Command{
-		Use:   "remove",
-		Short: "Stop requiring an authorizer",
-		Long: `Stop requiring an authorizer. A node whose broker has none serves clients at once, and through it
-every client may read, write and delete every topic. The cluster keeps its ACLs.`,
-		Example: `  lockstep authorizer remove`,
-	}, fsm.AuthorizerRemoving, "accepted: delete authorizer.class.name on each broker that has it, and restart one at a time"))
-	return cmd
-}
-
-func authorizerRequest(cmd *cobra.Command, to fsm.Authorizer, done string) *cobra.Command {
-	var f adminFlags
-	cmd.Args = cobra.NoArgs
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
-			warnings, err := client.ChangeAuthorizer(ctx, addr, to)
-			if err != nil {
+				printWarnings(cmd, warnings)
+				_, err = fmt.Fprintln(cmd.OutOrStdout(), "accepted: set authorizer.class.name on each broker that lacks it, and restart one at a time")
 				return err
-			}
-
-			printWarnings(cmd, warnings)
-			_, err = fmt.Fprintln(cmd.OutOrStdout(), done)
-			return err
-		})
+			})
+		},
 	}
 	f.add(cmd)
 	needsToken(cmd)
 	return cmd
+}
+
+func authorizerRemoveCommand() *cobra.Command {
+	var f adminFlags
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "remove",
+		Short: "Stop requiring an authorizer",
+		Long: `Stop requiring an authorizer. A node whose broker has none serves clients at once, and through it
+every client may read, write and delete every topic. The cluster keeps its ACLs.
+
+The command names those nodes, and asks first if its input is a terminal.`,
+		Example: `  lockstep authorizer remove`,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
+				return removeAuthorizer(ctx, cmd, client, addr, yes)
+			})
+		},
+	}
+	f.add(cmd)
+	yesFlag(cmd, &yes)
+	needsToken(cmd)
+	return cmd
+}
+
+func removeAuthorizer(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string, yes bool) error {
+	st, _, err := client.Status(ctx, addr)
+	if err != nil {
+		return err
+	}
+
+	printWarnings(cmd, openedByRemoval(&st))
+	if declined(ctx, cmd, yes, "Turn authorization off?") {
+		return errors.New("nothing was changed: answer yes, or pass --yes")
+	}
+
+	warnings, err := client.ChangeAuthorizer(ctx, addr, fsm.AuthorizerRemoving)
+	if err != nil {
+		return err
+	}
+
+	printWarnings(cmd, warnings)
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), "accepted: delete authorizer.class.name on each broker that has it, and restart one at a time")
+	return err
+}
+
+// openedByRemoval says which nodes no longer protect the cluster once it requires no authorizer.
+func openedByRemoval(st *status.Cluster) []string {
+	warnings := []string{"this turns authorization off: through a node whose broker has no authorizer, every client may read, write and delete every topic"}
+	for i := range st.Nodes {
+		switch n := &st.Nodes[i]; {
+		case st.RefusesClients(n):
+			warnings = append(warnings, fmt.Sprintf("node %d opens at once, because its broker has no authorizer. "+
+				"To keep authorization, set authorizer.class.name on that broker instead, and restart it", n.ID))
+		case n.Broker.LacksAuthorizer:
+			warnings = append(warnings, fmt.Sprintf("node %d is open already, because its broker has no authorizer", n.ID))
+		case !n.Witness && n.Broker.State != "up":
+			warnings = append(warnings, fmt.Sprintf("node %d opens if its broker comes back without an authorizer", n.ID))
+		}
+	}
+	return warnings
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -82,7 +81,7 @@ node that it asks does the work, and goes on after a restart, also if the comman
 	set.Int64Var(&o.SkipOffsets, "skip-offsets", 0, "leave this many offsets unused at the end of each partition")
 	set.BoolVar(&o.WithoutUsers, "without-users", false, "with --all: leave out the SCRAM users, which need the old scram.key_file")
 	set.BoolVar(&o.Incomplete, "incomplete", false, "with --all: take a point that is not complete, without the topics that it lacks")
-	set.BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	yesFlag(cmd, &f.yes)
 	set.BoolVar(&f.dryRun, "dry-run", false, "only print the plan")
 	cmd.MarkFlagsMutuallyExclusive("topic", "all", "cancel")
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "cancel")
@@ -150,7 +149,7 @@ func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admi
 	if err := plan.Refusal(); err != nil || f.dryRun {
 		return err
 	}
-	if !f.yes && !confirmed(ctx, cmd.InOrStdin(), stderr) {
+	if !f.yes && !confirmed(ctx, cmd, "Restore?") {
 		return errors.New("nothing was restored: answer yes, or pass --yes")
 	}
 	if err := client.StartRestore(ctx, addr, plan.ID); err != nil {
@@ -184,21 +183,6 @@ func checkOlderNode(o restore.Request, p *restore.Plan) error {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("node %d runs an older build, which overwrites the cluster's passwords and quotas with those of the point: %s", p.Node, next))
 	}
 	return nil
-}
-
-func confirmed(ctx context.Context, in io.Reader, stderr io.Writer) bool {
-	fmt.Fprint(stderr, "Restore? [y/N] ")
-	answer := make(chan string, 1)
-	go func() { // ends with the program
-		line, _ := bufio.NewReader(in).ReadString('\n')
-		answer <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case a := <-answer:
-		return a == "y" || a == "yes"
-	case <-ctx.Done():
-		return false
-	}
 }
 
 func printPlan(w io.Writer, p *restore.Plan) error {

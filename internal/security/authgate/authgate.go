@@ -103,7 +103,7 @@ func (g *Gate) enter(next state) {
 		return
 	case next == refusing:
 		g.cfg.Logger.Error("this node serves no client: the cluster requires an authorizer, and its broker has none",
-			"next", "set authorizer.class.name on the broker, and restart it; to turn authorization off, run lockstep authorizer remove")
+			"next", "set authorizer.class.name on the broker, and restart it")
 	case old == refusing:
 		g.cfg.Logger.Info("this node serves clients again")
 	}
