@@ -16,6 +16,23 @@ var (
 	afterAcceptance = regexp.MustCompile(`(?i)\bonce [\w ]+ is accepted`)
 )
 
+// Status tolerates a failure while a broker is down and empty, and verify calls two brokers of three identical.
+func TestRunbooksAreDoneOnlyWhenHealthy(t *testing.T) {
+	done, found := regexp.MustCompile(`You are done when[^*\n]*`), 0
+	for name, text := range pages(t) {
+		for _, sentence := range done.FindAllString(text, -1) {
+			found++
+			if !strings.Contains(sentence, "`healthy`") {
+				t.Errorf("%s says %q: have the reader wait for `healthy`", name, sentence)
+			}
+		}
+	}
+
+	if found == 0 {
+		t.Error("no runbook says when it is done")
+	}
+}
+
 // A broker may have the only copy. Only an accepted replacement shows that the others have everything.
 func TestNoAdviceEmptiesTheOnlyCopy(t *testing.T) {
 	for _, s := range sources(t) {
