@@ -21,7 +21,8 @@ type releaseStep struct {
 var releaseSteps = []releaseStep{
 	{"lint", nil},
 	{"test", nil},
-	{"test-full", []string{"With `reads: linearizable`", "A client may do what", "Committed offsets never"}},
+	{"test-full", []string{"With `reads: linearizable`", "A client may do what", "Committed offsets never",
+		"A rebuild first", "A node is removed or replaced", "A complete point", "No point within"}},
 	{"rules-and-chart", nil},
 	{"macos", nil},
 	{"dist-check", []string{"package", "archive"}},
