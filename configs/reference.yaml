@@ -364,12 +364,12 @@ recovery:
   scrub_interval: 1h
 
   # How many bytes a second the scrub may read. Rebuilds
-  # and exchanges verify at the rate of copies instead.
+  # and exchanges scrub at the rate of copies instead.
   scrub_bytes_per_second: 8MiB
 
   # What happens if this node's broker has a replica that differs from what was
   # committed. auto: the node copies the topic again, as soon as a majority of the other
-  # nodes is verified to be complete. manual: it waits for lockstep rebuild. The bad
+  # nodes has scrubbed a complete one. manual: it waits for lockstep rebuild. The bad
   # replica is not served either way.
   rebuild: auto
 

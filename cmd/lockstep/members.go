@@ -47,7 +47,7 @@ one that starts with an empty data_dir takes its place.
 The command is refused unless the other brokers have all of the cluster's records. The broker may
 still have the only copy of topics that wait for adoption or are kept aside. The output names those
 that the cluster knows of. So move the broker's data aside, and do not delete it. Start the node with
-raft.join: true and a broker without data: the other nodes refill it. Without the old data_dir nobody
+raft.join: true and a broker without data: it copies from the others. Without the old data_dir nobody
 can tell whether the broker's records are the cluster's, so such topics would be quarantined.
 
 A member of another cluster with the same cluster.id is refused without --discard: see

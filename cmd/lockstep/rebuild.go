@@ -20,7 +20,7 @@ func rebuildCommand() *cobra.Command {
 
 If a broker's replica of a topic is bad, the node quarantines the topic and does not serve
 it. A rebuild deletes the replica and copies the topic from the other nodes' brokers. Before
-that, a majority of the other nodes must have read and verified their own replicas;
+that, a majority of the other nodes must have scrubbed their own replicas;
 replicas that are outdated or empty are not counted, and need only one other. With
 recovery.rebuild: auto the node starts the rebuild by itself.
 
@@ -39,7 +39,7 @@ replaced too.`,
 				if err := client.Rebuild(ctx, addr, args[0], o); err != nil {
 					return fmt.Errorf("%w (lockstep status names what is quarantined, and on which node)", err)
 				}
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "accepted: topic %s is rebuilt as soon as the other nodes' replicas are verified; lockstep status --wait 1h shows the progress\n", args[0])
+				_, err := fmt.Fprintf(cmd.OutOrStdout(), "accepted: topic %s is rebuilt as soon as the other nodes' replicas are scrubbed; lockstep status --wait 1h shows the progress\n", args[0])
 				return err
 			})
 		},

@@ -108,13 +108,13 @@ func readBrokers(file string, v *kubemove.Values) error {
 // showCheck returns an error if the installation is to stop.
 func showCheck(w io.Writer, found []doctor.Finding, obstacles error, checkOnly bool) error {
 	if obstacles != nil {
-		return fmt.Errorf("the broker is not taken over, and serves its clients as before:\n%w", obstacles)
+		return fmt.Errorf("the broker is not moved, and serves its clients as before:\n%w", obstacles)
 	}
 	switch err := printFindings(w, found); {
 	case err != nil:
 		return err
 	case doctor.Bad(found):
-		return errors.New("the broker is not taken over: follow the lines that begin with next, and install again")
+		return errors.New("the broker is not moved: follow the lines that begin with next, and install again")
 	case checkOnly:
 		return errors.New("nothing stands in the way: install again without takeover.checkOnly")
 	}

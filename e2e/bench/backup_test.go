@@ -222,7 +222,7 @@ func (b *backupBench) restore() {
 		served = b.timed(func() { b.c.Node(1).Must(b.t, "restore", "--topic", l.name, "--yes") })
 		b.held(l)
 	})
-	b.row(fmt.Sprintf("A restore of %d MiB", mib), "≤ 2 × the time to refill a broker", "%.0f s, and %.0f s until three brokers have it; a refill takes %.0f s",
+	b.row(fmt.Sprintf("A restore of %d MiB", mib), "≤ 2 × the time to fill a broker", "%.0f s, and %.0f s until three brokers have it; a copy takes %.0f s",
 		served.Seconds(), restore.Seconds(), refill.Seconds())
 }
 

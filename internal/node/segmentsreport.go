@@ -35,7 +35,7 @@ func (n *Node) othersWriteSegments() bool {
 func (n *Node) refillForecast(ctx context.Context) string {
 	work, err := copytime.Survey(ctx, copiedBroker{n.broker})
 	if err != nil {
-		n.log.Debug("cannot estimate the time of a refill", "error", err)
+		n.log.Debug("cannot estimate the time of a copy", "error", err)
 		return ""
 	}
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Stored is the topic that a refill or a restore copies.
+// Stored is the topic that a copy or a restore copies.
 type Stored struct {
 	MiB int // of values
 	// BatchRecords is 0 for what LargeLoad's producers write. The other fields are then unused.
@@ -42,23 +42,23 @@ func refillRows(span int) []Row {
 	}
 	large := Stored{MiB: 512 * span}
 	idle := refill("refill", "bco", large,
-		rate(fmt.Sprintf("A wiped broker is refilled with %d MiB, without clients", large.MiB), "refilling a broker", 1.5), forecast("status"))
+		rate(fmt.Sprintf("A wiped broker is filled again with %d MiB, without clients", large.MiB), "filling a broker", 1.5), forecast("status"))
 
-	loaded := refill("refill-load", "bco", large, rate("That refill beside 1,000 single records a second", "", 0),
-		Line{Title: "Their p99 meanwhile", Short: "p99 during a refill", Figure: P99, Unit: "ms", Against: Native, AtMost: 0.5},
-		Line{Title: "The same, over that without a refill", Figure: P99, Unit: "ms", Over: "latency", AtMost: 2})
+	loaded := refill("refill-load", "bco", large, rate("That copy beside 1,000 single records a second", "", 0),
+		Line{Title: "Their p99 meanwhile", Short: "p99 during a copy", Figure: P99, Unit: "ms", Against: Native, AtMost: 0.5},
+		Line{Title: "The same, over that without a copy", Figure: P99, Unit: "ms", Over: "latency", AtMost: 2})
 	loaded.Load = busy
 
 	produce := refill("refill-produce", "b", large,
-		Line{Title: "A refill by Produce, over one by segment files", Figure: MiB, Unit: "MiB/s", Over: idle.ID}, forecast("status"))
+		Line{Title: "A copy by Produce, over one by segment files", Figure: MiB, Unit: "MiB/s", Over: idle.ID}, forecast("status"))
 	produce.ByProduce, produce.Rounds = true, 1
 
-	apart := refill("refill-apart", "bco", large, rate("A refill with machines 2 ms apart", "2 ms apart, a refill", 0))
+	apart := refill("refill-apart", "bco", large, rate("A copy with machines 2 ms apart", "2 ms apart, a copy", 0))
 	apart.Apart, apart.Rounds = near, 2
 
 	stored := Stored{MiB: 128 * span, Partitions: 6, BatchRecords: 10, Record: 100}
 	small := refill("refill-small", "bc", stored,
-		rate(fmt.Sprintf("A refill of %d MiB in batches of 10 records of 100 B", stored.MiB), "a refill of small batches", 0))
+		rate(fmt.Sprintf("A copy of %d MiB in batches of 10 records of 100 B", stored.MiB), "a copy of small batches", 0))
 	small.Rounds = 2
 
 	return []Row{idle, loaded, produce, apart, small}
@@ -71,7 +71,7 @@ func oldRows() []Row {
 		old := young
 		old.Start = highOffset
 		return []Row{
-			refill(id, "b", young, Line{Title: "A refill of 100 MiB in 100 " + partitions + " at offset 0", Figure: Wait, Unit: "s"}),
+			refill(id, "b", young, Line{Title: "A copy of 100 MiB in 100 " + partitions + " at offset 0", Figure: Wait, Unit: "s"}),
 			refill(id+"-old", "b", old, Line{Title: "The same at offset 10¹², over that", Figure: Wait, Unit: "s", Over: id, AtMost: 1}),
 		}
 	}
@@ -86,7 +86,7 @@ func oldRows() []Row {
 
 func restoreRows(span int) []Row {
 	stored := Stored{MiB: 1024 * span / 3, Partitions: 6, BatchRecords: 64, Record: 1024, Start: highOffset}
-	same := refill("restore-refill", "b", stored, Line{Title: fmt.Sprintf("A refill of %d MiB at offset 10¹²", stored.MiB), Figure: Wait, Unit: "s"})
+	same := refill("restore-refill", "b", stored, Line{Title: fmt.Sprintf("A copy of %d MiB at offset 10¹²", stored.MiB), Figure: Wait, Unit: "s"})
 	same.Rounds = 2
 	return []Row{same, {ID: "restore", Kind: Restore, Sides: "b", Rounds: same.Rounds, Stored: stored, Lines: []Line{
 		{Title: "A restore of the same until it is served, over that", Figure: Wait, Unit: "s", Over: same.ID, AtMost: 1}, forecast("the plan")}}}

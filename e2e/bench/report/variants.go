@@ -51,7 +51,7 @@ func (v Variant) Fits(row Row) error {
 	if slices.Contains([]Kind{Throughput, PerfTest, Latency, SlowFollower, Transactions, Refill}, row.Kind) || row.Kind == Restore && !v.BrokersOnTmpfs {
 		return nil
 	}
-	return fmt.Errorf("the row %s cannot run with TRY=%s: choose rows of producers or refills with ROWS", row.ID, v.Name)
+	return fmt.Errorf("the row %s cannot run with TRY=%s: choose rows of producers or copies (refill) with ROWS", row.ID, v.Name)
 }
 
 // Variants sets each variant beside the sides as they are. It is empty for a run without any.

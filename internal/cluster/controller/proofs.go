@@ -115,9 +115,9 @@ func judgeProof(proofs map[int32]repair.PartitionProof, want localPartition) pee
 	case !has:
 		return peerCopy{why: fmt.Errorf("partition %d: it does not have it yet", want.number)}
 	case p.Pending:
-		return peerCopy{why: fmt.Errorf("partition %d: not verified: %s", want.number, p.Reason)}
+		return peerCopy{why: fmt.Errorf("partition %d: not scrubbed: %s", want.number, p.Reason)}
 	case p.Ready && p.Verified < want.end:
-		return peerCopy{why: fmt.Errorf("partition %d: verified up to offset %d of %d", want.number, p.Verified, want.end)}
+		return peerCopy{why: fmt.Errorf("partition %d: scrubbed up to offset %d of %d", want.number, p.Verified, want.end)}
 	case p.Ready:
 		return peerCopy{is: copyVerified, start: p.Start}
 	}

@@ -43,9 +43,9 @@ func segmentsCheck(cfg configs.Config, own brokerLists) Check {
 }
 
 func (f segmentFacts) findings() []Finding {
-	cost, saved := "a refill by Produce is slower, and takes minutes for every billion offsets that the topics ever had", time.Duration(0)
+	cost, saved := "a copy by Produce is slower, and takes minutes for every billion offsets that the topics ever had", time.Duration(0)
 	if f.work != nil {
-		cost = "a refill of this broker takes " + f.work.BothWays(f.copyRate)
+		cost = "a copy onto this broker takes " + f.work.BothWays(f.copyRate)
 		saved = f.work.Time(false, f.copyRate) - f.work.Time(true, f.copyRate)
 	}
 	warn := func(what, next string) []Finding {

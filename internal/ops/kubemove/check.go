@@ -184,7 +184,7 @@ func (t *Takeover) runningPods(ctx context.Context, selector labels) ([]pod, err
 	return slices.DeleteFunc(pods, func(p pod) bool { return p.Status.Phase != "Running" }), err
 }
 
-var errNotSingle = errors.New("only a cluster of one broker can be taken over")
+var errNotSingle = errors.New("only a cluster of one broker can be moved")
 
 func (inv *inventory) askBroker(ctx context.Context, bc broker.Config) (err error) {
 	admin := broker.NewAdmin(bc)

@@ -52,7 +52,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partitions are under-replicated"
-          description: "A broker is down, behind, or being refilled. lockstep status names it, and says how many failures the cluster still tolerates. Stop no other node until that has ended."
+          description: "A broker is down, behind, or being filled. lockstep status names it, and says how many failures the cluster still tolerates. Stop no other node until that has ended."
       - alert: LockstepQuarantine
         expr: lockstep_partitions_quarantined > 0
         for: 1m
@@ -101,7 +101,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "acknowledged records are on one broker only"
-          description: "The other brokers are being refilled, quarantined, excused or missing. lockstep status names the reason. Leave the complete broker alone until that has ended."
+          description: "The other brokers are being filled, quarantined, excused or missing. lockstep status names the reason. Leave the complete broker alone until that has ended."
       - alert: LockstepLeadersFlap
         expr: max by (group) (changes(lockstep_raft_term[10m])) > 5
         labels: {severity: warning}

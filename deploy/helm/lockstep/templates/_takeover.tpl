@@ -56,7 +56,7 @@ sasl: {mechanism: {{ .login.mechanism }}, username: {{ quote .login.username }},
 {{- fail "takeover.exchanged and takeover.checkOnly need takeover.service: name the Service of the old broker's clients" }}
 {{- end }}
 {{- if and $now $members.installed (not $before) }}
-{{- fail "takeover.service: this release has begun a cluster of its own, and only a new one can take over a broker: install it under another name" }}
+{{- fail "takeover.service: this release has begun a cluster of its own, and only a new one can move a broker: install it under another name" }}
 {{- end }}
 {{- if and $t.checkOnly (or $members.installed $members.join) }}
 {{- fail "takeover.checkOnly is for the installation, and would not stop this upgrade: set it to false" }}
