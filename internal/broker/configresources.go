@@ -54,7 +54,8 @@ func (a *Admin) unlistedGroupConfigs(ctx context.Context) (map[string]map[string
 	return all, err
 }
 
-// QuotaKeys returns the keys of all quotas, those of IP addresses included.
+// QuotaKeys returns the keys of all quotas, those of IP addresses included. It leaves out the quotas with which a node
+// exempts its own connections.
 func (a *Admin) QuotaKeys(ctx context.Context) (map[string]bool, error) {
 	resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, a.caller)
 	if err != nil {
@@ -63,8 +64,13 @@ func (a *Admin) QuotaKeys(ctx context.Context) (map[string]bool, error) {
 
 	keys := make(map[string]bool)
 	for _, e := range resp.Entries {
+		ofNode := slices.ContainsFunc(e.Entity, func(part kmsg.DescribeClientQuotasResponseEntryEntity) bool {
+			return part.Type == "client-id" && part.Name != nil && *part.Name == ClientID
+		})
 		for _, v := range e.Values {
-			keys[v.Key] = true
+			if !ofNode || v.Value < NoLimit {
+				keys[v.Key] = true
+			}
 		}
 	}
 	return keys, codeError(resp.ErrorCode, resp.ErrorMessage)

@@ -29,3 +29,23 @@ func TestGroupConfigsOfABrokerThatCannotListThem(t *testing.T) {
 		}
 	}
 }
+
+func TestQuotaKeysLeaveOutTheExemptionOfNodes(t *testing.T) {
+	quota := func(client, key string, value float64) kmsg.DescribeClientQuotasResponseEntry {
+		return kmsg.DescribeClientQuotasResponseEntry{
+			Entity: []kmsg.DescribeClientQuotasResponseEntryEntity{{Type: "user"}, {Type: "client-id", Name: &client}},
+			Values: []kmsg.DescribeClientQuotasResponseEntryValue{{Key: key, Value: value}},
+		}
+	}
+	c, addr := brokertest.New(t)
+	c.ControlKey(int16(kmsg.DescribeClientQuotas), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		return &kmsg.DescribeClientQuotasResponse{Version: req.GetVersion(), Entries: []kmsg.DescribeClientQuotasResponseEntry{
+			quota(ClientID, "exemption", NoLimit), quota(ClientID, "limit", 5), quota("billing", "other", NoLimit),
+		}}, nil, true
+	})
+
+	got, err := newAdmin(t, addr).QuotaKeys(brokertest.Context(t))
+	if err != nil || fmt.Sprint(got) != "map[limit:true other:true]" {
+		t.Errorf("%v, %v", got, err)
+	}
+}
