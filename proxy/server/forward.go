@@ -16,7 +16,9 @@ import (
 	"lockstep/proxy"
 )
 
-const forwardDialTimeout = 5 * time.Second
+// forwardLifetime is enough to bootstrap. The other node does not see the client's address, so the connection must end within
+// the 5 s in which a new ACL that names a host takes effect.
+const forwardLifetime = 4 * time.Second
 
 // forwardTarget returns the node to which a new connection is passed on. Without its broker a node can check no login and no
 // permission, so a client that knows only this node would never learn of the others.
@@ -41,13 +43,13 @@ func (s *Server) forwardTarget(client net.Addr, l Listener) (to proxy.Endpoint, 
 	return others[rand.IntN(len(others))], true
 }
 
-// forward passes a connection's bytes to another node, which does all checks. It ends when this node serves again, because the
-// client may take the connection for one to this node.
+// forward passes a connection's bytes to another node, which does all checks. It ends early if this node serves again, because
+// the client may take the connection for one to this node.
 func (s *Server) forward(client net.Conn, l Listener, to proxy.Endpoint) {
 	var parts sync.WaitGroup
 	defer parts.Wait()
 
-	ctx, cancel := context.WithCancel(s.stopCtx)
+	ctx, cancel := context.WithTimeout(s.stopCtx, forwardLifetime)
 	defer cancel()
 	parts.Go(func() {
 		s.awaitServing(ctx, l)
@@ -61,9 +63,7 @@ func (s *Server) forward(client net.Conn, l Listener, to proxy.Endpoint) {
 	}
 
 	addr := net.JoinHostPort(to.Host, strconv.Itoa(int(to.Port)))
-	dialling, stop := context.WithTimeout(ctx, forwardDialTimeout)
-	defer stop()
-	node, err := l.on().Dial(dialling, addr)
+	node, err := l.on().Dial(ctx, addr)
 	if err != nil {
 		s.notices.warn("", "forward", "cannot forward a client to another node", "listener", l.Name, "address", addr, "error", err)
 		return

@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"lockstep/proxy"
 )
@@ -47,6 +48,21 @@ func TestLocalClientsAreForwardedWhileTheBrokerIsDown(t *testing.T) {
 	}
 
 	f.cluster.update(func(v *proxy.View) { v.Nodes[0].Alive = true })
+	client.closed()
+}
+
+func TestForwardedConnectionEndsBeforeANewACLCounts(t *testing.T) {
+	t.Parallel()
+	other := newFixture(t, nil)
+	f := newFixture(t, func(c *Config) {
+		c.Admission.Forwards = func(net.Addr) bool { return true }
+		c.BrokerAuthorizes = func() bool { return true }
+	})
+	f.loseBroker("one.example", other.addr)
+
+	client := f.dial()
+	client.alive()
+	_ = client.nc.SetDeadline(time.Now().Add(2 * forwardLifetime)) // the read reports a failure
 	client.closed()
 }
 
