@@ -167,7 +167,8 @@ broker:
   # this node cannot bootstrap. These clients are then forwarded to another node: none,
   # loopback, or local (the networks of this node's interfaces). That node sees this
   # machine's address, so use local only in a container's own networks. Nobody is
-  # forwarded while an ACL names a host.
+  # forwarded while an ACL names a host. With local, connections from the broker's address
+  # count as those of the relay in its container.
   forward_clients: none
 
   # The broker's log directories (log.dirs), as this node sees them. The node flushes

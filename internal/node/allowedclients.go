@@ -19,6 +19,7 @@ func (n *Node) limitClients(cfg *server.Config) {
 		}
 	}
 	cfg.Admission.Forwards = forwarding(n.cfg.Broker.ForwardClients, n.allowed, n.raft.Catalog().Read)
+	cfg.Admission.IsRelay = relayAt(n.cfg.Broker.RelayHost())
 	opening := cfg.Admission.AwaitOpening
 	cfg.Admission.AwaitOpening = func(ctx context.Context) {
 		n.allowed.AwaitFirst(ctx)

@@ -49,7 +49,24 @@ func (c Checker) Hosts(ctx context.Context) Hosts {
 	if err != nil {
 		return Hosts{cause: c.unknown(err).cause}
 	}
-	return Hosts{rules: rules, client: hostrules.Client{Addr: c.Addr, Principal: principal}}
+
+	relayed, err := c.isRelayed(ctx)
+	if err != nil {
+		return Hosts{cause: c.unknown(err).cause}
+	}
+	return Hosts{rules: rules, client: hostrules.Client{Addr: c.Addr, Principal: principal, Relayed: relayed}}
+}
+
+// isRelayed asks once for each connection.
+func (c Checker) isRelayed(ctx context.Context) (bool, error) {
+	if c.relayed == nil && c.IsRelay != nil {
+		is, err := c.IsRelay(ctx, c.Addr)
+		if err != nil {
+			return false, fmt.Errorf("%w: %w", upstream.ErrLost, err)
+		}
+		c.relayed = &is
+	}
+	return c.relayed != nil && *c.relayed, nil
 }
 
 // Principal returns who the client is to the broker's authorizer, such as User:alice, by the

@@ -58,6 +58,8 @@ type Broker interface {
 // Client is a client's connection, with the cached results of its probes. The connection's reader owns it.
 type Client struct {
 	Addr netip.Addr
+	// IsRelay, if not nil, reports whether connections from an address may come through lockstep relay.
+	IsRelay func(context.Context, netip.Addr) (bool, error)
 
 	// HostRules returns the broker's ACLs, nil if the node does not know them before ctx ends.
 	HostRules func(ctx context.Context) *hostrules.Rules
@@ -228,6 +230,7 @@ type memory struct {
 	transactions ttlCache[[sha256.Size]byte, struct{}] // ids on which it has WRITE
 	cluster      ttlCache[struct{}, Operations]
 	principal    *string // nil until the broker was asked
+	relayed      *bool   // nil until IsRelay was asked
 }
 
 // Forget clears the cache. It is called when the client's principal may have changed.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -95,6 +96,9 @@ type Admission struct {
 
 	// Forwards, if not nil, says whether a client may be passed to another node while this one's broker is down. It must not wait.
 	Forwards func(client net.Addr) bool
+
+	// IsRelay is rights.Client.IsRelay.
+	IsRelay func(context.Context, netip.Addr) (bool, error)
 }
 
 // ReadDefects are bugs of the local broker that the node hides from consumers.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/configs"
 	"lockstep/internal/broker"
 	"lockstep/internal/security/aclsync"
 	"lockstep/internal/security/hostrules"
@@ -30,7 +31,7 @@ const maxListed = 20
 
 // hostACLCheck reports the broker's host-specific ACLs. Before the broker is put behind a node, an ACL that would lock out a
 // working client is an error.
-func hostACLCheck(b Authorizer, beforeMove bool) Check {
+func hostACLCheck(b Authorizer, cfg configs.Broker, beforeMove bool) Check {
 	return Check{"hosts in ACLs", func(ctx context.Context) (out []Finding) {
 		if class, err := b.Authorizer(ctx); err == nil && class == "" {
 			return ok("the broker has no authorizer")
@@ -50,7 +51,7 @@ func hostACLCheck(b Authorizer, beforeMove bool) Check {
 				}
 				out = append(out, f)
 			} else if hostrules.NamesHost(acl) {
-				out = append(out, ok("the node enforces %s, also for super users", acl)...)
+				out = append(out, deniedHost(acl, cfg.RelayHost() != "")...)
 			}
 		}
 		slices.SortFunc(out, func(a, b Finding) int {
@@ -64,6 +65,20 @@ func hostACLCheck(b Authorizer, beforeMove bool) Check {
 		}
 		return out
 	}}
+}
+
+// deniedHost says how far a DENY holds. The relay hides a client's address, and clients need DESCRIBE to bootstrap through it.
+func deniedHost(acl kafkawire.ACL, relay bool) []Finding {
+	op := kmsg.ACLOperation(acl.Operation)
+	switch {
+	case !relay:
+		return ok("the node enforces %s, also for super users", acl)
+	case op != kmsg.ACLOperationAll && op != kmsg.ACLOperationDescribe:
+		return ok("the node enforces %s, also for super users; through the relay in the broker's container, for every host", acl)
+	}
+	return []Finding{{Severity: Warning, What: fmt.Sprintf("%s does not deny DESCRIBE through the relay in the broker's container", acl),
+		Why:  "a client that reaches that container can see names and offsets from any host; the other operations are denied there for every host",
+		Next: "keep that host out of the project's networks, or deny the principal; see docs/reference/containers.md"}}
 }
 
 var worst = map[Severity]int{Warning: 1, Error: 2}

@@ -17,7 +17,7 @@ import (
 func accessChecks(cfg configs.Config, l *topicLister) (checks []Check) {
 	b := cfg.Broker
 	if b.AuthorizerHasACLs {
-		checks = append(checks, hostACLCheck(l.own.Admin, false))
+		checks = append(checks, hostACLCheck(l.own.Admin, b, false))
 	}
 	if open := mostOpen(cfg); open != "" {
 		checks = append(checks, withAllowedClients(cfg, open, anonymousCheck(l.own.Admin, open, func(ctx context.Context) (broker.ConnAuth, error) {

@@ -126,7 +126,7 @@ func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config
 		moved = append(moveChecks(m), ignoredCheck(ignoredCheckName, own.Admin), deadLettersCheck(own.Admin))
 		checks = append(checks, settingsAtRestart(own.Admin, int64(cfg.Raft.MaxEntryBytes)), profileCheck(examined))
 		if cfg.Broker.AuthorizerHasACLs {
-			checks = append(checks, hostACLCheck(own.Admin, true))
+			checks = append(checks, hostACLCheck(own.Admin, cfg.Broker, true))
 		}
 	}
 	if cfg.Topics.Adopt != configs.AdoptAll {

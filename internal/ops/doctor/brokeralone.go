@@ -37,7 +37,7 @@ func ExamineBroker(ctx context.Context, cfg configs.Config, bc broker.Config, us
 		deadLettersCheck(own.Admin),
 		profileCheck(examined))
 	if cfg.Broker.AuthorizerHasACLs {
-		checks = append(checks, hostACLCheck(own.Admin, true))
+		checks = append(checks, hostACLCheck(own.Admin, cfg.Broker, true))
 	}
 	return runChecks(ctx, checks), nil
 }

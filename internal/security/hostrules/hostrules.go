@@ -30,6 +30,7 @@ const (
 type Client struct {
 	Addr      netip.Addr
 	Principal string // such as User:alice; empty if unknown, which matches every principal
+	Relayed   bool   // Addr is the relay's, so the client may be at any host
 }
 
 // Rules are a broker's ACLs. They are immutable. The zero value has none that names a host.
@@ -129,8 +130,18 @@ func javaText(addr netip.Addr) string {
 func (r *Rules) None() bool { return r.byResource == nil }
 
 // Barred returns the operations on a resource that are denied even if the broker allows them, as bits of Kafka's
-// authorized operations.
-func (r *Rules) Barred(c Client, kind kmsg.ACLResourceType, name string) (barred int32) {
+// authorized operations. A relayed client may only do what it may do from every host, except DESCRIBE: it needs that to
+// bootstrap, and then connects to the advertised addresses.
+func (r *Rules) Barred(c Client, kind kmsg.ACLResourceType, name string) int32 {
+	barred := r.barredAtAddr(c, kind, name)
+	if c.Relayed {
+		barred |= r.barredAtAddr(Client{Principal: c.Principal}, kind, name) &^ bit(kmsg.ACLOperationDescribe)
+	}
+	return barred
+}
+
+// barredAtAddr takes an address that is not valid for any host.
+func (r *Rules) barredAtAddr(c Client, kind kmsg.ACLResourceType, name string) (barred int32) {
 	addr := plain(c.Addr)
 	host := javaText(addr)
 	var elsewhere []*rule
@@ -188,19 +199,19 @@ func producing(kind kmsg.ACLResourceType) int32 {
 }
 
 // BarsProducerID reports whether a producer id is denied even if the broker allows it. It needs IDEMPOTENT_WRITE on the
-// cluster, or WRITE on any topic.
+// cluster, or WRITE on any topic. Clients may ask while they bootstrap, and an id writes nothing, so the relay makes no difference.
 func (r *Rules) BarsProducerID(c Client) bool {
 	granted := false
 	for _, u := range r.writers {
 		if c.mayBe(u.principal) {
-			if r.Barred(c, u.kind, u.name)&producing(u.kind) == 0 {
+			if r.barredAtAddr(c, u.kind, u.name)&producing(u.kind) == 0 {
 				return false
 			}
 			granted = true
 		}
 	}
 	// Without any grant the client is a super user, or the broker allows what has no ACL.
-	return granted || r.Barred(c, kmsg.ACLResourceTypeTopic, anyName)&bit(kmsg.ACLOperationWrite) != 0
+	return granted || r.barredAtAddr(c, kmsg.ACLResourceTypeTopic, anyName)&bit(kmsg.ACLOperationWrite) != 0
 }
 
 // Problem returns why a host ACL cannot be enforced behind a node, or "".

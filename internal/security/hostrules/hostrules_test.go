@@ -94,14 +94,14 @@ func TestAddressesInEveryNotation(t *testing.T) {
 		{"db.example", "10.0.0.1", false},
 	} {
 		rules := New([]kafkawire.ACL{acl(deny, "User:a", c.host, read, "t")})
-		if got := rules.Barred(Client{netip.MustParseAddr(c.client), "User:a"}, topic, "t") != 0; got != c.denied {
+		if got := rules.Barred(Client{Addr: netip.MustParseAddr(c.client), Principal: "User:a"}, topic, "t") != 0; got != c.denied {
 			t.Errorf("%+v: denied %t", c, got)
 		}
 	}
 	// Kafka never matches the short form, so it grants nothing.
 	for host, counts := range map[string]bool{"2001:db8:0:0:0:0:0:1": true, "2001:db8::1": false} {
 		rules := New([]kafkawire.ACL{acl(allow, "User:a", "127.0.0.1", read, "t"), acl(allow, "User:a", host, read, "t")})
-		if got := rules.Barred(Client{netip.MustParseAddr("2001:db8::1"), "User:a"}, topic, "t") == 0; got != counts {
+		if got := rules.Barred(Client{Addr: netip.MustParseAddr("2001:db8::1"), Principal: "User:a"}, topic, "t") == 0; got != counts {
 			t.Errorf("an ALLOW for %s counts: %t", host, got)
 		}
 	}
@@ -120,7 +120,7 @@ func TestProducerIDs(t *testing.T) {
 		"no grant, every topic denied":  {[]kafkawire.ACL{acl(deny, "User:*", here, write, "*")}, true},
 		"somebody else is denied there": {[]kafkawire.ACL{acl(allow, "User:*", "*", write, "t"), acl(deny, "User:b", here, write, "*")}, false},
 	} {
-		if got := New(c.acls).BarsProducerID(Client{netip.MustParseAddr(here), "User:a"}); got != c.barred {
+		if got := New(c.acls).BarsProducerID(Client{Addr: netip.MustParseAddr(here), Principal: "User:a"}); got != c.barred {
 			t.Errorf("%s: barred %t", name, got)
 		}
 	}
