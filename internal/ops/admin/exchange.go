@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
-	"strings"
 
 	"lockstep/internal/adopt/exchange"
 )
@@ -33,7 +31,7 @@ var ErrNoExchange = errors.New("the node is of a release without lockstep exchan
 // Exchange has the node check the step's preconditions once, and execute the step if they hold.
 func (c *Client) Exchange(ctx context.Context, addr, step string, leaveBehind []string) (*exchange.Result, error) {
 	a, err := askLong[exchange.Result](ctx, c, addr, "/exchange", url.Values{"step": {step}, "leave_behind": leaveBehind})
-	if err != nil && strings.Contains(err.Error(), fmt.Sprint("HTTP ", http.StatusNotFound)) {
+	if errors.Is(err, errNoRoute) {
 		err = ErrNoExchange
 	}
 	return a, err

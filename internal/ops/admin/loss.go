@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/logrescue"
@@ -58,7 +57,7 @@ func (c *Client) SaveLosses(ctx context.Context, addr string, losses []controlle
 		}
 
 		r, err := askLong[logrescue.Report](ctx, c, addr, "/saved/losses", url.Values{"losses": {string(raw)}})
-		if err != nil && strings.Contains(err.Error(), "HTTP 404 ") {
+		if errors.Is(err, errNoRoute) {
 			return logrescue.Report{Warnings: []string{addr + " runs an older release, so no Raft log was read"}}, nil
 		}
 		if err != nil {
