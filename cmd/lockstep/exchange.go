@@ -46,7 +46,7 @@ func exchangeBeginCommand() *cobra.Command {
 		Long: `Check that the other brokers have everything that this node's broker has, and drain the node.
 The exit code is 0 when the broker may be stopped, and else 1. The command may be repeated.
 
-All other members must be healthy, and none drained. Their brokers verify their replicas, which
+All other members must be healthy, and none drained. Their nodes scrub their replicas, which
 takes as long as reading them if they have not done so lately. This broker must have no topic
 that is unadopted or quarantined, and no SCRAM user, ACL or quota that was not set through a
 node. Kafka cannot list its users before 2.7, or its quotas before 2.6: --leave-behind says that
@@ -64,7 +64,7 @@ func exchangeFinishCommand() *cobra.Command {
 	return step.command(&cobra.Command{
 		Use:   "finish",
 		Short: "Wait until the new broker has everything, and undrain the node",
-		Long: `Wait until the new broker has verified replicas of everything, and the cluster's SCRAM users, ACLs
+		Long: `Wait until the new broker has scrubbed replicas of everything, and the cluster's SCRAM users, ACLs
 and quotas. Then undrain the node. The exit code is 1 if the old broker still runs, or after
 --wait. The node then stays drained and goes on copying, and the command may be repeated.`,
 		Example: `  lockstep exchange finish`,
@@ -152,7 +152,7 @@ func (s *exchangeStep) await(ctx context.Context, cmd *cobra.Command, client *ad
 	defer bar.Done()
 
 	var waiting watch.Value[string]
-	waiting.Set("the brokers verify their replicas")
+	waiting.Set("the nodes scrub their replicas")
 	bar.Set(0, 0, waiting.Get())
 
 	ctx, cancel := context.WithCancel(ctx)
@@ -175,7 +175,7 @@ func (s *exchangeStep) await(ctx context.Context, cmd *cobra.Command, client *ad
 	}
 }
 
-// showProgress follows the status until ctx ends, because one request lasts as long as the verification.
+// showProgress follows the status until ctx ends, because one request lasts as long as the scrub.
 func (s *exchangeStep) showProgress(ctx context.Context, client *admin.Client, bar *progress.Bar, waiting func() string, deadline *waitDeadline) {
 	for watch.Pause(ctx, statusAskEvery) {
 		st, _, err := client.Status(ctx, s.addr)

@@ -10,10 +10,10 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// scrubText returns how much of a node's replicas is verified.
+// scrubText returns how much of a node's replicas is scrubbed.
 func scrubText(s repair.ScrubStatus) string {
 	if s.Awaited != nil {
-		return "verifying: " + s.Awaited.String()
+		return "scrubbing: " + s.Awaited.String()
 	}
 
 	text := fmt.Sprintf("%d/%d partitions", s.Verified, s.Partitions)
@@ -23,7 +23,7 @@ func scrubText(s repair.ScrubStatus) string {
 	return text
 }
 
-// exchangeProgress describes the copy or else the slowest verification. what is empty if there is neither.
+// exchangeProgress describes the copy or else the slowest scrub. what is empty if there is neither.
 func exchangeProgress(st *status.Cluster) (percent float64, what string) {
 	if n := ownNode(st); n != nil && n.Recovery != nil && n.Recovery.Copy != nil {
 		return n.Recovery.Copy.Percent, "the broker copies " + copyText(n.Recovery.Copy)
@@ -36,7 +36,7 @@ func exchangeProgress(st *status.Cluster) (percent float64, what string) {
 		}
 		if p := n.Recovery.Scrub.Awaited; p != nil && (slowest == nil || p.Seconds > slowest.Seconds) {
 			slowest = p
-			percent, what = p.Percent, fmt.Sprintf("node %d verifies its replicas: %s", n.ID, p)
+			percent, what = p.Percent, fmt.Sprintf("node %d scrubs its replicas: %s", n.ID, p)
 		}
 	}
 	return percent, what

@@ -16,7 +16,7 @@ func TestProgressOfVerification(t *testing.T) {
 		return status.Node{ID: id, Recovery: &monitor.RecoveryReport{Scrub: repair.ScrubStatus{Awaited: awaited}}}
 	}
 	st := status.Cluster{NodeID: 1, Nodes: []status.Node{{ID: 1}, node(2, 90), node(3, 10)}}
-	if _, got := exchangeProgress(&st); got != "node 2 verifies its replicas: 25%, 4 partitions to go, 32.0MiB/s, about 90 s left" {
+	if _, got := exchangeProgress(&st); got != "node 2 scrubs its replicas: 25%, 4 partitions to go, 32.0MiB/s, about 90 s left" {
 		t.Error(got)
 	}
 

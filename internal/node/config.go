@@ -133,6 +133,7 @@ func (n *Node) announce(a *monitor.Announcement) {
 	n.safe.announce(a)
 	n.announceAllowed(a)
 	a.Segments = n.segmentsReport()
+	a.Exchange = new(n.exchange.Running())
 }
 
 func (n *Node) partsConfig(groups uint32, output LogOutput) parts.Config {

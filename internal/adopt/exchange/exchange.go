@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -75,16 +76,28 @@ type Config struct {
 	Defaults func() *topicdefaults.State
 	// Drained reports whether the node is drained. The channel is closed when the catalog changes.
 	Drained func() (drained bool, changed <-chan struct{})
+	// Changed is called when the result of Running has changed. It must not block.
+	Changed func()
 }
 
 // Exchange belongs to one node. Any goroutine may call its methods.
 type Exchange struct {
 	cfg Config
 	mu  sync.Mutex // held while exchange.json and the drain change
+
+	running atomic.Bool // exchange.json exists
 }
 
 // New returns an Exchange. It runs nothing by itself.
-func New(cfg Config) *Exchange { return &Exchange{cfg: cfg} }
+func New(cfg Config) *Exchange {
+	e := &Exchange{cfg: cfg}
+	old, err := readNote(cfg.DataDir)
+	e.running.Store(old != nil || err != nil) // a damaged note was written by Begin too
+	return e
+}
+
+// Running reports whether an exchange has begun, and is neither finished nor cancelled. It does not block.
+func (e *Exchange) Running() bool { return e.running.Load() }
 
 // Result is the outcome of Begin or Finish. The step was taken if it has neither Refusals nor Waiting.
 type Result struct {
@@ -117,7 +130,7 @@ func (e *Exchange) Begin(ctx context.Context, leave []string) (a Result, _ error
 	if err != nil {
 		return a, err
 	}
-	if !s.Drained { // an earlier exchange was called off
+	if !s.Drained { // an earlier exchange was cancelled
 		old = nil
 	}
 	if h := e.cfg.Health(); !h.Up {
@@ -250,7 +263,7 @@ func (e *Exchange) foreignTopics(ctx context.Context) (string, error) {
 func (e *Exchange) drain(ctx context.Context, a *Result, old *note) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if err := writeNote(e.cfg.DataDir, old); err != nil {
+	if err := e.writeNote(old); err != nil {
 		return err
 	}
 	if _, err := e.cfg.Cluster.Drain(ctx, e.cfg.Self, true); err != nil {
@@ -303,5 +316,5 @@ func (e *Exchange) Finish(ctx context.Context) (a Result, _ error) {
 	}
 	a.Warnings = append(a.Warnings, e.checkLogDirs(ctx)...)
 	e.cfg.Logger.Info("the broker was exchanged", "old", old.Kind, "new", h.Kind)
-	return a, removeNote(e.cfg.DataDir)
+	return a, e.removeNote()
 }

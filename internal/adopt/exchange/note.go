@@ -81,7 +81,7 @@ func (e *Exchange) Run(ctx context.Context) {
 		var again <-chan time.Time
 		if !drained {
 			if err := e.callOff(ctx); err != nil {
-				e.cfg.Logger.Debug("cannot end an exchange that was called off", "error", err)
+				e.cfg.Logger.Debug("cannot end an exchange that was cancelled", "error", err)
 				again = time.After(callOffAgain)
 			}
 		}
@@ -97,15 +97,15 @@ func (e *Exchange) Run(ctx context.Context) {
 func (e *Exchange) callOff(ctx context.Context) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if old, err := readNote(e.cfg.DataDir); old == nil && err == nil {
+	if old, err := readNote(e.cfg.DataDir); old == nil && err == nil && !e.Running() {
 		return nil
 	}
 	// Confirm with the leader: the local metadata is stale after a restart.
 	if s, err := e.cfg.Cluster.Standing(ctx); err != nil || s.Drained {
 		return err
 	}
-	e.cfg.Logger.Info("the exchange is called off, because the node is not drained")
-	return removeNote(e.cfg.DataDir)
+	e.cfg.Logger.Info("the exchange is cancelled, because the node is not drained")
+	return e.removeNote()
 }
 
 // readNote returns nil if there is none.
@@ -124,18 +124,27 @@ func readNote(dir string) (*note, error) {
 	return n, nil
 }
 
-func writeNote(dir string, n *note) error {
+func (e *Exchange) writeNote(n *note) error {
 	raw, err := json.Marshal(n)
 	if err != nil {
 		return err
 	}
-	return durable.WriteFile(filepath.Join(dir, noteFile), raw)
+	if err := durable.WriteFile(filepath.Join(e.cfg.DataDir, noteFile), raw); err != nil {
+		return err
+	}
+
+	e.running.Store(true)
+	e.cfg.Changed()
+	return nil
 }
 
 // removeNote need not be durable: a note of a node that is not drained is removed again.
-func removeNote(dir string) error {
-	if err := os.Remove(filepath.Join(dir, noteFile)); !errors.Is(err, fs.ErrNotExist) {
+func (e *Exchange) removeNote() error {
+	if err := os.Remove(filepath.Join(e.cfg.DataDir, noteFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
+	e.running.Store(false)
+	e.cfg.Changed()
 	return nil
 }

@@ -49,6 +49,7 @@ func (m *Monitor) ownAnnouncement() *Announcement {
 	if m.cfg.Reports != nil {
 		m.cfg.Reports(a)
 	}
+	a.HeardExchanges = heardExchanges(m.LastAnnouncements())
 	m.addClock(a)
 	a.Place, a.Moved = m.node.Place()
 	if former := m.own.formerTopics.Load(); former != nil {

@@ -168,6 +168,11 @@ type Announcement struct {
 	Restore  *RestoreReport    `json:"restore,omitempty"`
 	Segments *SegmentsReport   `json:"segments,omitempty"`
 
+	// Exchange says whether the node's broker is being exchanged. Older builds and witnesses send none.
+	Exchange *bool `json:"exchange,omitempty"`
+	// HeardExchanges lets a node that has restarted learn of the exchange of a node that is down.
+	HeardExchanges []int32 `json:"heard_exchanges,omitempty"`
+
 	ShareGroups []ShareGroupReport `json:"share_groups,omitempty"`
 	Backlogs    []Backlog          `json:"backlogs,omitempty"`
 
