@@ -23,3 +23,12 @@ func (a *Admin) HiddenSettings(ctx context.Context, node int32) (names []string,
 	}
 	return names, err
 }
+
+// OwnHiddenSettings is HiddenSettings for a broker that is alone in its cluster.
+func (a *Admin) OwnHiddenSettings(ctx context.Context) ([]string, error) {
+	node, err := a.nodeID(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return a.HiddenSettings(ctx, node)
+}

@@ -19,7 +19,8 @@ import (
 type authorization struct {
 	noAuthorizer    atomic.Bool // the broker has reported no authorizer since it last came up
 	authorizer      watch.Value[authgate.Answer]
-	knowsPrincipals bool // see clientsHavePrincipals; set before Open
+	settings        watch.Value[map[string]bool] // see monitor.BrokerReport.AuthorizerSettings
+	knowsPrincipals bool                         // see clientsHavePrincipals; set before Open
 }
 
 // newGate returns the part that keeps clients away from a broker without the cluster's authorizer.
@@ -37,6 +38,8 @@ func clientsHavePrincipals(cfg configs.Config) bool {
 
 // readAuthorizer asks the broker whether it has an authorizer. run is closed when that broker goes down.
 func (b *localBroker) readAuthorizer(ctx context.Context, run <-chan struct{}) error {
+	b.auth.settings.Set(nil) // they are of the broker's last run
+
 	name, err := b.Authorizer(ctx)
 	has := new(name != "")
 	if err == nil && name == "" && b.auth.knowsPrincipals {
@@ -59,5 +62,23 @@ func (b *localBroker) readAuthorizer(ctx context.Context, run <-chan struct{}) e
 
 	b.auth.noAuthorizer.Store(has != nil && !*has)
 	b.auth.authorizer.Set(authgate.Answer{Has: has, Run: run})
+	if name != "" {
+		return b.readAuthorizerSettings(ctx)
+	}
+	return nil
+}
+
+// readAuthorizerSettings finds out which of the settings that grant rights without an ACL are in the broker's file.
+func (b *localBroker) readAuthorizerSettings(ctx context.Context) error {
+	names, err := b.OwnHiddenSettings(ctx)
+	if err != nil {
+		return fmt.Errorf("ask for the authorizer's settings: %w", err)
+	}
+
+	set := make(map[string]bool)
+	for _, key := range []string{"allow.everyone.if.no.acl.found", "super.users"} {
+		set[key] = slices.Contains(names, key)
+	}
+	b.auth.settings.Set(set)
 	return nil
 }

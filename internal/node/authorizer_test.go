@@ -13,6 +13,27 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
+func TestAuthorizerSettingsAreAnnouncedWithoutValues(t *testing.T) {
+	k := startKfake(t, anyPort, func(k *kfake.Cluster) {
+		k.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			k.KeepControl()
+			asked := req.(*kmsg.DescribeConfigsRequest).Resources[0]
+			return &kmsg.DescribeConfigsResponse{Version: req.GetVersion(), Resources: []kmsg.DescribeConfigsResponseResource{{
+				ResourceType: asked.ResourceType, ResourceName: asked.ResourceName, Configs: []kmsg.DescribeConfigsResponseResourceConfig{
+					{Name: "authorizer.class.name", Value: new("StandardAuthorizer"), Source: kmsg.ConfigSourceStaticBrokerConfig},
+					{Name: "allow.everyone.if.no.acl.found", IsSensitive: true, Source: kmsg.ConfigSourceStaticBrokerConfig},
+				}}}}, nil, asked.ResourceType == kmsg.ConfigResourceTypeBroker
+		})
+	})
+	b := opened(t, newLocalBroker(broker.Config{BootstrapServer: k.ListenAddrs()[0], Logger: hclog.NewNullLogger()}))
+
+	b.await("the settings", func() bool { return b.Report().AuthorizerSettings != nil })
+	want := map[string]bool{"allow.everyone.if.no.acl.found": true, "super.users": false}
+	if got := b.Report().AuthorizerSettings; !reflect.DeepEqual(got, want) {
+		t.Errorf("%v", got)
+	}
+}
+
 // Of two brokers that name no authorizer, one may still keep ACLs. Either answer ends with its broker.
 func TestBrokerThatNamesNoAuthorizer(t *testing.T) {
 	for code, want := range map[int16]*bool{kerr.SecurityDisabled.Code: new(false), 0: nil} {

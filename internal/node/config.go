@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"net"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -132,8 +133,23 @@ func controllerConfig(cfg configs.Config, broker func() monitor.BrokerReport, lo
 func (n *Node) announce(a *monitor.Announcement) {
 	n.safe.announce(a)
 	n.announceAllowed(a)
-	a.Segments = n.segmentsReport()
+	a.Segments, a.Ports = n.segmentsReport(), ports(&n.cfg)
 	a.Exchange = new(n.exchange.Running())
+}
+
+// ports lets status tell an advertised address that leads to another node, or to a broker.
+func ports(cfg *configs.Config) monitor.Ports {
+	b := &cfg.Broker
+	p := monitor.Ports{Listeners: make(map[string]string), Broker: []string{b.BootstrapServer, b.ClientServer, b.ClientCertificates.Server}}
+	for _, l := range cfg.Listeners {
+		p.Listeners[l.Name] = l.Address()
+	}
+	for _, l := range b.Listeners {
+		p.Broker = append(p.Broker, l.Address())
+	}
+
+	p.Broker = slices.DeleteFunc(p.Broker, func(addr string) bool { return addr == "" })
+	return p
 }
 
 func (n *Node) partsConfig(groups uint32, output LogOutput) parts.Config {

@@ -274,7 +274,7 @@ func (b *localBroker) Session(ctx context.Context) (apply.Session, error) {
 func (b *localBroker) Report() monitor.BrokerReport {
 	s := b.health.State()
 	r := monitor.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, Authorizer: b.auth.authorizer.Get().Has, APIs: b.apis.Get(),
-		MetadataVersion: b.metadata.Get()}
+		AuthorizerSettings: b.auth.settings.Get(), MetadataVersion: b.metadata.Get()}
 	if known := b.profile.Get(); known != nil {
 		p := *known
 		p.Limitations, p.Transactions = b.limitations.Get(), b.transactions.found.Get()

@@ -27,6 +27,9 @@ type BrokerReport struct {
 	Authorizer *bool `json:"authorizer,omitempty"`
 	// LacksAuthorizer says that it has none, and the cluster requires one. It is still a replica, but serves no client.
 	LacksAuthorizer bool `json:"lacks_authorizer,omitempty"`
+	// AuthorizerSettings says which of the authorizer's settings the broker has. Kafka hides their values. It is nil if
+	// that is not known, as on older builds.
+	AuthorizerSettings map[string]bool `json:"authorizer_settings,omitempty"`
 	// Profile is nil until the broker has been up once.
 	Profile *broker.Profile `json:"profile,omitempty"`
 	// APIs are the broker's API keys, each with its lowest and highest version.
@@ -162,6 +165,7 @@ type Announcement struct {
 	Settings string `json:"settings,omitempty"`
 	// MemberAddresses are what the members' hosts resolve to at this node, if allowed_clients needs them.
 	MemberAddresses []netip.Addr `json:"member_addresses,omitempty"`
+	Ports           Ports        `json:"ports,omitzero"`
 
 	Disk     *diskspace.Report `json:"disk,omitempty"`
 	Backup   *BackupReport     `json:"backup,omitempty"`
@@ -178,6 +182,12 @@ type Announcement struct {
 
 	receivedAt time.Time // owned by the store
 	noted      receipt   // owned by the store
+}
+
+// Ports are the Kafka ports of a node and its broker, as the node's configuration has them. Older builds send none.
+type Ports struct {
+	Listeners map[string]string `json:"listeners,omitempty"` // the address that each listener binds
+	Broker    []string          `json:"broker,omitempty"`    // the addresses at which the node reaches its broker
 }
 
 // receipt is the receiver's local metadata for an announcement.
