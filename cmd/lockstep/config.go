@@ -62,7 +62,7 @@ lockstep doctor also checks the broker, the machine and the network.`,
 
 // checkConfig returns a report also with an error.
 func checkConfig(cmd *cobra.Command, sets []string, onlyChanged bool) (configReport, error) {
-	effective, err := loadEffective(cmd, sets)
+	effective, err := loadToCheck(cmd, sets)
 	report := configReport{File: effective.File, Settings: []configs.Setting{}}
 	if err == nil {
 		report.Warnings, err = node.Check(effective.Config)
@@ -81,7 +81,7 @@ func checkConfig(cmd *cobra.Command, sets []string, onlyChanged bool) (configRep
 	}
 
 	for _, s := range effective.Settings() {
-		if !onlyChanged || s.Source != configs.FromDefault && s.Source != configs.Derived {
+		if !onlyChanged || isChanged(s) {
 			report.Settings = append(report.Settings, s)
 		}
 	}

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
+	"lockstep/internal/demo"
 )
 
 // configVariable names the configuration file of this machine's node.
@@ -65,6 +67,27 @@ func loadEffective(cmd *cobra.Command, sets []string) (configs.Effective, error)
 		return effective, fmt.Errorf("configuration: %w", err)
 	}
 	return effective, nil
+}
+
+// loadToCheck is loadEffective for config and doctor. Where nothing is configured, as beside the demo, it says which file
+// to name, and not that each required setting is missing.
+func loadToCheck(cmd *cobra.Command, sets []string) (configs.Effective, error) {
+	effective, err := loadEffective(cmd, sets)
+	_, unreadable := configs.Read("", sets, os.Environ())
+	if err == nil || unreadable != nil || effective.File != "" || slices.ContainsFunc(effective.Settings(), isChanged) {
+		return effective, err
+	}
+
+	next := "name a node's file with --config; a demo has one for each node in its --data-dir"
+	ofDemo := demo.ConfigFile(demo.DefaultDir, 1)
+	if _, err := os.Stat(ofDemo); err == nil {
+		next = fmt.Sprintf("for node 1 of the demo, run %s --config %s", cmd.CommandPath(), ofDemo)
+	}
+	return effective, fmt.Errorf("configuration: no file is given, and %s does not exist: %s", installedConfig, next)
+}
+
+func isChanged(s configs.Setting) bool {
+	return s.Source != configs.FromDefault && s.Source != configs.Derived
 }
 
 // ownConfig returns the settings of this machine's node, unchecked. node.id is 0 if there is none.

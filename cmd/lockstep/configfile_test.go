@@ -74,3 +74,27 @@ func TestWholeSettingsNeedNoFile(t *testing.T) {
 		t.Errorf("one setting: level %s, data_dir %s, %v", cfg.Log.Level, cfg.DataDir, err)
 	}
 }
+
+func TestChecksBesideTheDemoNameItsFile(t *testing.T) {
+	installAt(t)
+	t.Setenv(configVariable, "")
+	t.Chdir(t.TempDir())
+	says := func(want string, oneLine bool, args ...string) {
+		t.Helper()
+		_, _, err := runCommand(rootCommand(), args...)
+		if err == nil || !strings.Contains(err.Error(), want) || (strings.Count(err.Error(), "\n") == 0) != oneLine {
+			t.Errorf("%v: want %q, got %v", args, want, err)
+		}
+	}
+	says("a demo has one for each node", true, "config")
+
+	if err := os.MkdirAll("data/demo/node1", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	writeFile(t, "data/demo/node1/lockstep.yaml", nil)
+	for _, command := range []string{"config", "doctor"} {
+		says("run lockstep "+command+" --config data/demo/node1/lockstep.yaml", true, command)
+		says("cluster.id", false, command, "--set", "node.id=1") // somebody configures a node, and learns what it lacks
+		says("node.idd", true, command, "--set", "node.idd=1")
+	}
+}

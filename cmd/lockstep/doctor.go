@@ -60,10 +60,11 @@ func doctorCommand() *cobra.Command {
 			if err := checkOutput(output); err != nil {
 				return err
 			}
-			cfg, err := loadConfig(cmd, sets)
+			effective, err := loadToCheck(cmd, sets)
 			if err != nil {
 				return err
 			}
+			cfg := effective.Config
 			ctx, cancel := interruptible()
 			defer cancel()
 			if found := doctor.WithoutPermissions(ctx, cfg); found != nil {

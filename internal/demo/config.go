@@ -171,11 +171,17 @@ func (c *Config) checkPorts(own demoPorts) error {
 	return nil
 }
 
+// ConfigFile returns the file of a node of the demo in dir. The node's other files lie beside it.
+func ConfigFile(dir string, id int) string {
+	return filepath.Join(dir, "node"+strconv.Itoa(id), "lockstep.yaml")
+}
+
 // node describes one node of the demo.
 func (c *Config) node(i int, own demoPorts) demoNode {
-	dir := filepath.Join(c.Dir, "node"+strconv.Itoa(i+1))
+	config := ConfigFile(c.Dir, i+1)
+	dir := filepath.Dir(config)
 	n := demoNode{id: i + 1, admin: loopback(c.AdminPorts[i]), raft: loopback(own.Raft[i]), dir: dir,
-		config: filepath.Join(dir, "lockstep.yaml"), log: filepath.Join(dir, "lockstep.log"), witness: i >= c.brokers()}
+		config: config, log: filepath.Join(dir, "lockstep.log"), witness: i >= c.brokers()}
 	if !n.witness {
 		n.kafka, n.broker = loopback(c.KafkaPorts[i]), loopback(own.Broker[i])
 		n.brokerDir, n.brokerLog = filepath.Join(dir, "broker"), filepath.Join(dir, "broker.log")
