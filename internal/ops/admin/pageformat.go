@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -45,8 +44,15 @@ func rate(perSecond float64) string {
 	return count(int64(math.Round(perSecond)))
 }
 
-// idList lists the first ids of nodes or Raft groups.
-func idList[N int32 | uint32](ids []N) string {
+// namedIDs lists the first ids of nodes or Raft groups. Without the noun, a single id would read as a count.
+func namedIDs[N int32 | uint32](noun string, ids []N) string {
+	if len(ids) == 0 {
+		return "none"
+	}
+	if len(ids) > 1 {
+		noun += "s"
+	}
+
 	shown, more := atMost(ids, 7)
 
 	var words []string
@@ -54,7 +60,7 @@ func idList[N int32 | uint32](ids []N) string {
 		words = append(words, fmt.Sprint(id))
 	}
 
-	text := cmp.Or(strings.Join(words, ", "), "none")
+	text := noun + " " + strings.Join(words, ", ")
 	if more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
 	}

@@ -197,13 +197,10 @@ func (w hourWindow) missing() []int32 {
 }
 
 func withoutNodes(ids []int32) string {
-	switch len(ids) {
-	case 0:
+	if len(ids) == 0 {
 		return ""
-	case 1:
-		return "no figures from " + nodeLabel(ids[0])
 	}
-	return "no figures from nodes " + idList(ids)
+	return "no figures from " + namedIDs("node", ids)
 }
 
 func bullets(lines []string) g.Node {

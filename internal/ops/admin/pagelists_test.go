@@ -52,7 +52,7 @@ func TestPageListsAreCutIntoPages(t *testing.T) {
 		"view=topics&sort=Size":                        {"Complete t989"},
 		"view=topics&sort=Size&q=+T1":                  {"Complete t199", "1 to 25 of 100"},
 		"view=topics&q=x":                              {"No name has this text"},
-		"topic=t":                                      {"Complete 0 – – – – 0 ✕ none", "1 to 25 of 990"},
+		"topic=t":                                      {"Complete 0 – – – – group 0 ✕ none", "1 to 25 of 990"},
 		"group=&members-page=2":                        {"1 to 25 of 990", "26 to 50 of 990"},
 	} {
 		body := renderedView(t, pageOfLists(l), query)
@@ -74,8 +74,8 @@ func TestPageListsGuessNothingWithoutAMajority(t *testing.T) {
 	l.topic.Stale = true
 	l.topic.Partitions = []inventory.Partition{{RaftGroup: 2}}
 
-	wantText(t, renderedView(t, pageOfLists(l), "view=topics"), "may be outdated", "t 1 – – 2 – –")
-	wantText(t, renderedView(t, pageOfLists(l), "topic=t"), "Under-replicated – Without a leader –", "– 2 – –")
+	wantText(t, renderedView(t, pageOfLists(l), "view=topics"), "may be outdated", "t 1 – – group 2 – –")
+	wantText(t, renderedView(t, pageOfLists(l), "topic=t"), "Under-replicated – Without a leader –", "– group 2 – –")
 }
 
 func TestPageMarksTopicsThatRefuseProducers(t *testing.T) {

@@ -126,7 +126,7 @@ func (p *page) leadsCell(n status.Node) g.Node {
 			led = append(led, group.Group)
 		}
 	}
-	return g.Group{g.If(len(led) == 1, g.Text("group ")), g.If(len(led) > 1, g.Text("groups ")), g.Text(idList(led))}
+	return g.Text(namedIDs("group", led))
 }
 
 func logCell(n status.Node) g.Node {

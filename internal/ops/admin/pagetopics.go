@@ -19,7 +19,7 @@ var topicListing = listing[inventory.Topic]{
 		{"Partitions", "num", func(t inventory.Topic) g.Node { return g.Text(count(t.PartitionCount)) }},
 		{"Size", "num", func(t inventory.Topic) g.Node { return known(t.SizeBytes, progress.Bytes) }},
 		{"Records/s", "num", func(t inventory.Topic) g.Node { return known(t.RecordsPerSecond, rate) }},
-		{"Raft groups", "", func(t inventory.Topic) g.Node { return g.Text(idList(t.RaftGroups)) }},
+		{"Raft groups", "", func(t inventory.Topic) g.Node { return g.Text(namedIDs("group", t.RaftGroups)) }},
 		{"Leaders", "", leadersCell},
 		{"Complete", "", func(t inventory.Topic) g.Node { return completeCell(t.CompleteCount, t.ReplicaCount) }},
 	},
@@ -39,10 +39,10 @@ var partitionListing = listing[inventory.Partition]{
 		{"End offset", "num", func(p inventory.Partition) g.Node { return known(p.EndOffset, count) }},
 		{"Size", "num", func(p inventory.Partition) g.Node { return known(p.SizeBytes, progress.Bytes) }},
 		{"Records/s", "num", func(p inventory.Partition) g.Node { return known(p.RecordsPerSecond, rate) }},
-		{"Raft group", "", func(p inventory.Partition) g.Node { return g.Textf("%d", p.RaftGroup) }},
+		{"Raft group", "", func(p inventory.Partition) g.Node { return g.Textf("group %d", p.RaftGroup) }},
 		{"Leader", "", leaderCell},
 		{"Complete", "double", func(p inventory.Partition) g.Node {
-			return g.Group{completeCell(len(p.Complete), len(p.Replicas)), span("soft small", " on "+idList(p.Complete))}
+			return g.Group{completeCell(len(p.Complete), len(p.Replicas)), span("soft small", " on "+namedIDs("node", p.Complete))}
 		}},
 	},
 	weights: map[string]func(inventory.Partition) float64{
@@ -90,7 +90,7 @@ func leadersCell(t inventory.Topic) g.Node {
 	}
 
 	return g.Group{
-		g.Text(idList(t.Leaders) + " "),
+		g.Text(namedIDs("node", t.Leaders) + " "),
 		g.If(t.Leaderless > 0, bad("none for "+count(t.Leaderless)).html()),
 		g.If(t.DisksFull, bad("disks full").html()),
 	}
