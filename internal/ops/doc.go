@@ -1,9 +1,9 @@
 // Package ops holds what operators use. admin is the node's HTTP port, with the metrics and the status page. setup is lockstep
 // init, with kafkaconf, brokersettings, container, relay, kubemove and whereis. doctor and verify implement the commands of the
 // same name, roster implements members set, and fillers leave --log-dir. ignored finds the configs that a cluster will not obey.
-// inventory lists topics and groups, and chart draws the page's charts.
+// inventory lists topics and groups, chart draws the page's charts, and manual renders the manual for it.
 // kafkaclient is the ordinary Kafka client of doctor and the demo.
 //
-// This folder may import adopt, backup, broker, cluster, configs, fsm, groups, kafkaconfig, kafkawire, node, proxy, raft, replica,
+// This folder may import adopt, backup, broker, cluster, configs, docs, fsm, groups, kafkaconfig, kafkawire, node, proxy, raft, replica,
 // security, segment, sys, transport.
 package ops

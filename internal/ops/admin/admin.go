@@ -123,6 +123,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /readyz", s.readyz)
 	mux.HandleFunc("GET /status", serveJSON(func() status.Cluster { return c.Status() }))
 	mux.HandleFunc("GET /{$}", s.page)
+	mux.HandleFunc("GET /docs/{page...}", s.manualPage)
 	mux.HandleFunc("GET /topics", s.serveInventory(selectTopics))
 	mux.HandleFunc("GET /groups", s.serveInventory(selectGroups))
 	mux.HandleFunc("GET /digest", s.needsBroker(s.digest))

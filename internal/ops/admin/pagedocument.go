@@ -13,21 +13,26 @@ import (
 // page's own style and script are raw.
 func (p *page) document() g.Node {
 	return h.Doctype(h.HTML(h.Lang("en"),
-		h.Head(
-			h.Meta(h.Charset("utf-8")),
-			h.Meta(h.Name("viewport"), h.Content("width=device-width, initial-scale=1")),
-			h.TitleEl(g.Textf("%s · %s · Lockstep", p.Verdict.Text, p.Status.ClusterID)),
-			h.Link(h.Rel("icon"), h.Href("data:,")),
-			h.NoScript(h.Meta(g.Attr("http-equiv", "refresh"), h.Content("5"))),
-			h.StyleEl(g.Raw(pageCSS))),
+		documentHead(p.Verdict.Text+" · "+p.Status.ClusterID+" · Lockstep",
+			h.NoScript(h.Meta(g.Attr("http-equiv", "refresh"), h.Content("5")))),
 		// data-build lets the script detect an upgraded node, and reload the whole page.
 		h.Body(h.Data("node", nodeLabel(p.Status.NodeID)), h.Data("build", cspHash(p.Version+pagePolicy)),
 			h.Div(h.ID("stale"), h.Class("stale"), h.Role("alert"), g.Attr("hidden")),
 			h.Div(h.ID("live"), p.top(), h.Main(h.Class("wrap"), p.content())),
 			h.Footer(h.Class("wrap"),
 				h.Span(g.Text("Read-only. Times are in UTC.")),
-				link("status", "status (JSON)"), link("readyz", "readyz"), link("livez", "livez"), link("metrics", "metrics")),
+				link(manualRoute, "manual"), link("status", "status (JSON)"), link("readyz", "readyz"), link("livez", "livez"), link("metrics", "metrics")),
 			h.Script(g.Raw(pageJS)))))
+}
+
+func documentHead(title string, more ...g.Node) g.Node {
+	return h.Head(
+		h.Meta(h.Charset("utf-8")),
+		h.Meta(h.Name("viewport"), h.Content("width=device-width, initial-scale=1")),
+		h.TitleEl(g.Text(title)),
+		h.Link(h.Rel("icon"), h.Href("data:,")),
+		g.Group(more),
+		h.StyleEl(g.Raw(pageCSS)))
 }
 
 func (p *page) top() g.Node {

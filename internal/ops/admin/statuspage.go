@@ -7,6 +7,8 @@ import (
 	"encoding/base64"
 	"net/http"
 	"time"
+
+	g "maragu.dev/gomponents"
 )
 
 // The status page is one document with its own style and script. It needs neither the internet nor JavaScript. The script
@@ -39,28 +41,24 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) {
 	p.Query = query
 	p.Lists = lists
 	p.Hour = s.cluster.LastHour.Hour()
-	s.writePage(w, p)
+	s.writeDocument(w, http.StatusOK, p.document())
 }
 
-func (s *Server) writePage(w http.ResponseWriter, p *page) {
-	body, err := p.render()
-	if err != nil {
+// writeDocument renders the whole document first, so that an error never leaves half a page.
+func (s *Server) writeDocument(w http.ResponseWriter, code int, document g.Node) {
+	var body bytes.Buffer
+	if err := document.Render(&body); err != nil {
 		s.cfg.Logger.Error("cannot make the status page", "error", err)
 		http.Error(w, "the status page could not be made: see the node's log", http.StatusInternalServerError)
 		return
 	}
+
 	h := w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("Content-Security-Policy", pagePolicy)
 	h.Set("Cache-Control", "no-store")
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("X-Content-Type-Options", "nosniff")
-	_, _ = w.Write(body) // fails if the client is gone
-}
-
-// render returns the whole document, so that an error never leaves half a page.
-func (p *page) render() ([]byte, error) {
-	var b bytes.Buffer
-	err := p.document().Render(&b)
-	return b.Bytes(), err
+	w.WriteHeader(code)
+	_, _ = w.Write(body.Bytes()) // fails if the client is gone
 }

@@ -8,9 +8,8 @@
 
   const span = (ms) => {
     const s = Math.max(0, Math.round(ms / 1000));
-    if (s < 60) return s + " s";
-    const m = Math.floor(s / 60);
-    return m < 60 ? m + " min " + (s % 60) + " s" : Math.floor(m / 60) + " h " + (m % 60) + " min";
+    if (s < 120) return s + " s";
+    return s < 7200 ? Math.round(s / 60) + " min" : Math.round(s / 3600) + " h";
   };
 
   const tell = () => {

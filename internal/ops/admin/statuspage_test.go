@@ -65,11 +65,11 @@ func renderedView(t *testing.T, p *page, query string) string {
 	t.Helper()
 	p.Query = pageQuery{mustRequest(t, http.MethodGet, "/?"+query).URL.Query()}
 
-	body, err := p.render()
-	if err != nil {
+	var body strings.Builder
+	if err := p.document().Render(&body); err != nil {
 		t.Fatal(err)
 	}
-	return string(body)
+	return body.String()
 }
 
 var (
@@ -266,7 +266,7 @@ func TestStatusPageIsBounded(t *testing.T) {
 // nothing else in.
 func TestStatusPagePolicy(t *testing.T) {
 	w := httptest.NewRecorder()
-	new(Server).writePage(w, newPage(offlineStatus(), pageNow))
+	new(Server).writeDocument(w, http.StatusOK, newPage(offlineStatus(), pageNow).document())
 	for name, want := range map[string]string{"Content-Security-Policy": pagePolicy, "Content-Type": "text/html; charset=utf-8",
 		"Cache-Control": "no-store", "Referrer-Policy": "no-referrer", "X-Content-Type-Options": "nosniff"} {
 		if got := w.Header().Get(name); w.Code != http.StatusOK || got != want {

@@ -1,0 +1,131 @@
+// Package manual renders the embedded manual as HTML. A page is served under its own path, such as docs/operating/full-disk.md,
+// so its relative links need no change.
+package manual
+
+import (
+	"encoding/base64"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"path"
+	"regexp"
+	"strings"
+
+	"github.com/yuin/goldmark"
+	"github.com/yuin/goldmark/ast"
+	"github.com/yuin/goldmark/extension"
+	"github.com/yuin/goldmark/renderer/html"
+	"github.com/yuin/goldmark/text"
+
+	"lockstep/docs"
+)
+
+// Index is the page that lists all others.
+const Index = "README.md"
+
+// Page is one rendered page.
+type Page struct {
+	Title string
+	// HTML has no script and no style, and loads nothing: pictures are part of it.
+	HTML string
+}
+
+// Render returns the page with that path below docs/. The error is fs.ErrNotExist if there is none.
+func Render(name string) (Page, error) { return render(docs.Files, name) }
+
+func render(files fs.FS, name string) (Page, error) {
+	if path.Ext(name) != ".md" || !fs.ValidPath(name) {
+		return Page{}, fs.ErrNotExist
+	}
+	source, err := fs.ReadFile(files, name)
+	if err != nil {
+		return Page{}, err
+	}
+
+	markdown := goldmark.New(
+		// By default a column is aligned by a style attribute, which the content security policy forbids.
+		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
+		// The safe mode drops SVG pictures. All input is part of the binary.
+		goldmark.WithRendererOptions(html.WithUnsafe()))
+	tree := markdown.Parser().Parse(text.NewReader(source))
+
+	title := addAnchors(tree, source)
+	unlinkMissing(tree, files, path.Dir(name))
+	if err := inlinePictures(tree, files, path.Dir(name)); err != nil {
+		return Page{}, err
+	}
+
+	var out strings.Builder
+	err = markdown.Renderer().Render(&out, source, tree)
+	return Page{Title: title, HTML: out.String()}, err
+}
+
+// find returns the nodes of one type, in the order of the text.
+func find[N ast.Node](parent ast.Node) (all []N) {
+	for child := parent.FirstChild(); child != nil; child = child.NextSibling() {
+		if n, ok := child.(N); ok {
+			all = append(all, n)
+		}
+		all = append(all, find[N](child)...)
+	}
+	return all
+}
+
+var notInAnchor = regexp.MustCompile(`[^\w -]`)
+
+// addAnchors gives headings the ids that GitHub gives them, because the manual's links use those. It returns the first heading.
+func addAnchors(tree ast.Node, source []byte) (title string) {
+	seen := make(map[string]int)
+	for i, heading := range find[*ast.Heading](tree) {
+		var words strings.Builder
+		for _, t := range find[*ast.Text](heading) {
+			words.Write(t.Value(source))
+		}
+		if i == 0 {
+			title = words.String()
+		}
+
+		anchor := strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(words.String()), ""), " ", "-")
+		id := anchor
+		if n := seen[anchor]; n > 0 {
+			id = fmt.Sprintf("%s-%d", anchor, n)
+		}
+		seen[anchor]++
+		heading.SetAttributeString("id", []byte(id))
+	}
+	return title
+}
+
+// unlinkMissing turns links to the source tree's other files, such as the changelog, into their text.
+func unlinkMissing(tree ast.Node, files fs.FS, dir string) {
+	for _, link := range find[*ast.Link](tree) {
+		target, err := url.Parse(string(link.Destination))
+		if err != nil || target.IsAbs() || target.Path == "" {
+			continue
+		}
+		if _, err := fs.Stat(files, path.Join(dir, target.Path)); err == nil && path.Ext(target.Path) == ".md" {
+			continue
+		}
+
+		parent := link.Parent()
+		for link.HasChildren() {
+			parent.InsertBefore(parent, link, link.FirstChild())
+		}
+		parent.RemoveChild(parent, link)
+	}
+}
+
+var pictureTypes = map[string]string{".png": "image/png", ".svg": "image/svg+xml"}
+
+// inlinePictures makes pictures data URLs, the only ones that the content security policy allows.
+func inlinePictures(tree ast.Node, files fs.FS, dir string) error {
+	for _, picture := range find[*ast.Image](tree) {
+		name := path.Join(dir, string(picture.Destination))
+		data, err := fs.ReadFile(files, name)
+		if err != nil {
+			return fmt.Errorf("read a picture: %w", err)
+		}
+		picture.Destination = []byte("data:" + pictureTypes[path.Ext(name)] + ";base64," + base64.StdEncoding.EncodeToString(data))
+	}
+	return nil
+}

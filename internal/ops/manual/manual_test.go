@@ -1,0 +1,91 @@
+package manual
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+var (
+	localLink = regexp.MustCompile(`<a href="([^":#]*)#?([^":]*)"`)
+	ownTag    = regexp.MustCompile(`<!--|</?(h\d|p|a|em|strong|code|pre|[ou]l|li|table|thead|tbody|t[rhd]|img|br|hr|blockquote)[ >]`)
+	picture   = regexp.MustCompile(`<img src="([^,"]*)`)
+)
+
+// The pages are listed from the disk, so that one which is not embedded fails too.
+func TestEveryPageRendersWithWorkingLinks(t *testing.T) {
+	pages := make(map[string]string)
+	err := fs.WalkDir(os.DirFS("../../../docs"), ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || path.Ext(name) != ".md" {
+			return err
+		}
+
+		p, err := Render(name)
+		if err != nil || p.Title == "" {
+			t.Errorf("%s: title %q, %v", name, p.Title, err)
+		}
+		pages[name] = p.HTML
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var anchors, pictures int
+	for name, html := range pages {
+		if _, tag, found := strings.Cut(ownTag.ReplaceAllString(html, ""), "<"); found {
+			t.Errorf("%s has HTML of its own, <%.20s: put it into backticks", name, tag)
+		}
+
+		for _, m := range localLink.FindAllStringSubmatch(html, -1) {
+			target := name
+			if m[1] != "" {
+				target = path.Join(path.Dir(name), m[1])
+			}
+			if pages[target] == "" || m[2] != "" && !strings.Contains(pages[target], ` id="`+m[2]+`"`) {
+				t.Errorf("%s has a dead link to %s#%s", name, target, m[2])
+			}
+			anchors += min(len(m[2]), 1)
+		}
+
+		for _, m := range picture.FindAllStringSubmatch(html, -1) {
+			if !strings.HasPrefix(m[1], "data:image/") {
+				t.Errorf("%s has a picture from %q", name, m[1])
+			}
+			pictures++
+		}
+	}
+
+	if anchors == 0 || pictures == 0 {
+		t.Errorf("%d anchors and %d pictures were checked", anchors, pictures)
+	}
+}
+
+func TestRender(t *testing.T) {
+	files := fstest.MapFS{"b.md": {}, "in/a.md": {Data: []byte("# Set `data_dir`, now\n## Steps\n## Steps\n" +
+		"[the *change*log](../../CHANGELOG.md), [b](../b.md#x), [Kafka](https://kafka.example/)\n\n| n |\n|--:|\n| 1 |\n")}}
+
+	p, err := render(files, "in/a.md")
+	if err != nil || p.Title != "Set data_dir, now" {
+		t.Fatalf("%+v, %v", p, err)
+	}
+	for _, want := range []string{`id="set-data_dir-now"`, `id="steps"`, `id="steps-1"`, "<p>the <em>change</em>log, ", `href="../b.md#x"`,
+		`href="https://kafka.example/"`, `<td align="right">`} {
+		if !strings.Contains(p.HTML, want) {
+			t.Errorf("no %s in %s", want, p.HTML)
+		}
+	}
+}
+
+func TestOnlyPagesAreRendered(t *testing.T) {
+	for _, name := range []string{"", "operating", "docs.go", "images/deployment.svg", "../README.md", "/README.md", "none.md", "\xff.md"} {
+		if _, err := Render(name); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("%q: %v", name, err)
+		}
+	}
+}
