@@ -18,6 +18,10 @@ GOVULNCHECK_VERSION := v1.11.0
 HELM_VERSION := 4.2.0
 HELM ?= $(or $(shell command -v helm 2>/dev/null),$(CURDIR)/.cache/helm-$(HELM_VERSION)/bin/helm)
 
+# lint takes the machine's shellcheck, or else one from conda-forge.
+SHELLCHECK_VERSION := 0.10.0
+SHELLCHECK ?= $(or $(shell command -v shellcheck 2>/dev/null),$(CURDIR)/.cache/shellcheck-$(SHELLCHECK_VERSION)/bin/shellcheck)
+
 # image: its name, without a tag. ENGINE=podman builds with that.
 IMAGE ?= lockstep
 
@@ -87,10 +91,15 @@ nightly release-check:
 	$(GO) build -o bin/nightly ./internal/testkit/nightly
 	exec bin/nightly $(if $(filter release-check,$@),-release) -budget '$(BUDGET)' -steps "$$STEPS" -seed '$(SEED)' -record '$(RECORD)'
 
-lint: $(GOLANGCI) ## gofmt, then the linters and the import table of .golangci.yml
+lint: $(GOLANGCI) $(SHELLCHECK) ## gofmt, shellcheck on the scripts of init, then the linters and the import table of .golangci.yml
 	@unformatted=$$(gofmt -l .); \
 	if [ -n "$$unformatted" ]; then echo "not formatted, run make fmt:"; echo "$$unformatted"; exit 1; fi
+	'$(SHELLCHECK)' internal/ops/container/*.sh
 	$(AS_BUILT) $(GOLANGCI) run ./...
+
+$(CURDIR)/.cache/shellcheck-$(SHELLCHECK_VERSION)/bin/shellcheck:
+	micromamba create -qy -p '$(@D)/..' -c conda-forge --override-channels shellcheck=$(SHELLCHECK_VERSION) || \
+	  { echo 'make lint needs shellcheck: install it (Debian: shellcheck)'; exit 1; }
 
 # Renamed in one step, so that a build that was interrupted is not taken for
 # the linter.

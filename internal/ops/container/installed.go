@@ -274,11 +274,7 @@ func (in *Installed) Register(ctx context.Context) (string, error) {
 		envLine = p.envLine(in.Path)
 	}
 
-	w := new(script)
-	w.line("file=%s", in.Path)
-	w.register(envLine)
-
-	cmd := exec.CommandContext(ctx, "sh", "-euc", w.String())
+	cmd := exec.CommandContext(ctx, "sh", "-euc", registerScript(in.Path, envLine))
 	cmd.Dir = p.Dir
 	said, err := cmd.CombinedOutput()
 	if err != nil {

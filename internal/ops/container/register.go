@@ -76,31 +76,9 @@ func missing(file string) bool {
 	return err != nil
 }
 
-// register writes commands that make Compose read $file, and keep it out of git. They say what they change. envLine may be empty.
-func (w *script) register(envLine string) {
-	if envLine != "" {
-		w.line("  entry=%s", envLine)
-		w.WriteString(addToEnv)
-	}
-	w.WriteString(excludeFromGit)
+var registerFunction = regexp.MustCompile(`(?ms)^register\(\) \{$.*?^\}$`)
+
+// registerScript returns the commands of move.sh that make Compose read a file, and keep it out of git. envLine may be empty.
+func registerScript(file, envLine string) string {
+	return "file=" + Command(file) + "\nentry=" + Command(envLine) + "\n" + registerFunction.FindString(moveScript) + "\nregister\n"
 }
-
-const addToEnv = `  if [ "$(grep -s '^COMPOSE_FILE=' .env | tail -n 1)" != "$entry" ]; then
-    printf '\n%s\n' "$entry" >>.env
-    printf '%s\n' "added to $PWD/.env: $entry"
-    if git ls-files --error-unmatch .env >/dev/null 2>&1; then
-      echo "warning: git tracks .env, and without that line clients write past the node. Run lockstep init update after each checkout or stash."
-    fi
-  fi
-`
-
-const excludeFromGit = `  if list=$(git rev-parse --git-path info/exclude 2>/dev/null); then
-    pattern="/$(git rev-parse --show-prefix | sed 's/[][*?\\]/\\&/g')${file##*/}*"
-    if ! grep -Fqsx -e "$pattern" "$list" && mkdir -p "${list%/*}" && printf '\n%s\n' "$pattern" >>"$list"; then
-      printf '%s\n' "added to $list, because the file may hold passwords: $pattern"
-    fi
-    if git ls-files --error-unmatch "${file##*/}" >/dev/null 2>&1; then
-      echo "warning: git tracks ${file##*/}, which may hold passwords. git rm --cached ends that."
-    fi
-  fi
-`

@@ -5,6 +5,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -235,5 +237,30 @@ func TestMoveTellsOfEnvAndHidesTheOverrideFromGit(t *testing.T) {
 	git("add", "--all")
 	if files := git("ls-files"); strings.Contains(files, namedFile) {
 		t.Errorf("git takes\n%s", files)
+	}
+}
+
+func TestScriptsGetAllTheirValues(t *testing.T) {
+	s := newScripted(t, withoutVolume)
+	for _, script := range [][]byte{s.b.MoveScript(s.m), s.b.ExchangeScript(s.m)} {
+		if left := regexp.MustCompile(`@[a-z_]+@`).FindAll(script, -1); left != nil {
+			t.Errorf("%s is not filled in", left)
+		}
+	}
+
+	// The scripts repeat these, and the files that Go writes or reads must agree.
+	for _, word := range []string{runMark, movedMark, oldHostname, BackFile, notOneOff, labelProject, labelService, exchangeMark, ExchangeFile} {
+		if !strings.Contains(moveScript+exchangeScript, word) {
+			t.Errorf("no script has %q", word)
+		}
+	}
+}
+
+func TestUsersTextStaysTextInTheScript(t *testing.T) {
+	const dir = `/tmp/it's "$(false)" * @file@;`
+	s := newScripted(t, "services: {bus: {image: apache/kafka, environment: {KAFKA_LOG_DIRS: "+strconv.Quote(strings.ReplaceAll(dir, "$", "$$"))+"}}}")
+	asked, _ := s.run(MoveScript, "nothing", true)
+	if copied, _ := os.ReadFile(s.m.Copies + dir + "/0.log"); string(copied) != "records" || !strings.Contains(asked, "cp bus:"+dir+"/. -\n") {
+		t.Errorf("%q was copied by\n%s", copied, asked)
 	}
 }
