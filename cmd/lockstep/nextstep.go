@@ -32,8 +32,14 @@ var nextSteps = []struct {
 		"stop the process that listens there (ss -ltnp names it; another lockstep?), or set another address in the configuration or with --set"},
 	{[]error{syscall.EADDRNOTAVAIL},
 		"use an address that this machine has (ip address lists them), or 0.0.0.0 for all"},
-	{[]error{syscall.EROFS, fs.ErrPermission},
-		"check the path's permissions, or use another path"},
+	// None of these advises another path: that would be an empty data_dir, and the node would have forgotten its votes.
+	{[]error{syscall.EROFS},
+		"the disk of that path is read-only (findmnt --target PATH names it). If dmesg shows errors, repair it and mount it again, " +
+			"or replace it: docs/operating/lost-machine.md. Otherwise make the mount writable, or add the path to ReadWritePaths of the systemd unit"},
+	{[]error{syscall.EIO},
+		"the disk of that path fails (findmnt --target PATH names it, and dmesg says why): repair it, or replace it: docs/operating/lost-machine.md"},
+	{[]error{fs.ErrPermission},
+		"check the path's permissions and owner, and run the command as a user who may use it"},
 	{[]error{syscall.ENOTDIR, syscall.EISDIR, fs.ErrExist},
 		"use the correct kind of path: a directory for data_dir and --data-dir, a file for --config"},
 	{[]error{fs.ErrNotExist}, "check the path's spelling, and that it exists on this machine"},

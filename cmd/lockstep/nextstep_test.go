@@ -162,7 +162,7 @@ func TestNextStep(t *testing.T) {
 		err  error
 		says string
 	}{
-		{fmt.Errorf("a: %w", &os.PathError{Op: "open", Path: "x", Err: syscall.EROFS}), "the path's permissions"},
+		{fmt.Errorf("a: %w", &os.PathError{Op: "open", Path: "x", Err: syscall.EROFS}), "is read-only"},
 		{&os.PathError{Op: "open", Path: "x", Err: syscall.EACCES}, "the path's permissions"},
 		{fmt.Errorf("a: %w", syscall.ENOSPC), "free space"},
 		{fmt.Errorf("a: %w", syscall.EMFILE), "open files"},
@@ -206,3 +206,13 @@ func TestReadOnlyDirectory(t *testing.T) {
 }
 
 const nobody = 65534 // the user and the group without rights
+
+// Another path would be an empty data_dir.
+func TestFailedDiskIsNamedAndNoOtherPathAdvised(t *testing.T) {
+	for cause, want := range map[error]string{syscall.EROFS: "disk", syscall.EIO: "disk", syscall.EACCES: "permissions"} {
+		next := nextStep(&os.PathError{Op: "open", Path: "/var/lib/lockstep/lock", Err: cause})
+		if !strings.Contains(next, want) || strings.Contains(next, "another path") {
+			t.Errorf("%v: %q", cause, next)
+		}
+	}
+}
