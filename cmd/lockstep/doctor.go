@@ -74,7 +74,7 @@ func doctorCommand() *cobra.Command {
 				return failed(showFindings(cmd.OutOrStdout(), output, cfg, doctor.ExamineWitness(ctx, cfg)))
 			}
 			if _, err := exec.LookPath("docker"); err == nil && running.Addr == "" { // absent inside the node's container
-				if running.Addr, running.Name, err = setup.FindContainer(ctx, container.Docker, cfg, running.CommandConfig); err != nil {
+				if running.Addr, running.Name, err = setup.FindContainer(ctx, container.Docker, cfg, effective.File, running.CommandConfig); err != nil {
 					return failed(err)
 				}
 			}

@@ -23,6 +23,9 @@ unit lockstep-kafka. A broker that the machine has already is not touched, so th
 first step of lockstep exchange. The node may create files in the new broker's log directory
 (recovery.write_segments).
 
+If that broker is installed already, --kafka with another directory upgrades it, or goes back. That
+changes only the unit, and needs no FOLDER: docs/operating/reboot.md has the steps.
+
 With --broker-config it adds the broker's lines to that file instead, and keeps a copy whose name
 ends with .before-lockstep. If that broker's storage is empty, it is formatted.
 
@@ -32,8 +35,8 @@ replaced: docs/operating/lost-machine.md has the steps.
 It replaces the package's empty configuration. If any other file exists and differs, it changes
 nothing.
 
-For a node in a container it makes the image from this program. Without FOLDER it does only
-that, for the installed node: the first step of an upgrade.`
+For a node in a container it makes the image from this program. Without FOLDER and --kafka it
+does only that, for the installed node: the first step of an upgrade.`
 
 func initInstallCommand() *cobra.Command {
 	o := setup.InstallOptions{Program: ownProgram, Engine: container.Docker}
@@ -44,9 +47,13 @@ func initInstallCommand() *cobra.Command {
 		Short: "Put a node's folder in place on its machine",
 		Long:  installHelp,
 		Example: `  sudo lockstep init install lockstep-cluster/node-1 --broker-config /etc/kafka/server.properties
-  sudo lockstep init install node-2 --kafka /opt/kafka_2.13-4.3.1`,
+  sudo lockstep init install node-2 --kafka /opt/kafka_2.13-4.3.1
+  sudo lockstep init install --kafka /opt/kafka_2.13-4.4.0`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 && o.NewBroker.Kafka != "" {
+				return upgradeKafka(cmd, o)
+			}
 			if len(args) == 0 {
 				return installProgram(cmd, o)
 			}
@@ -92,6 +99,15 @@ func initInstallCommand() *cobra.Command {
 	return cmd
 }
 
+func upgradeKafka(cmd *cobra.Command, o setup.InstallOptions) error {
+	if slices.ContainsFunc([]string{"broker-config", "force", "join", "group", "log-dir", "user"}, cmd.Flags().Changed) {
+		return errors.New("without a folder, --kafka only changes the Kafka of the installed broker, and takes no flag but --unit and --config: name the node's folder to prepare a new one")
+	}
+
+	config, _ := configFile(cmd)
+	return printSteps(cmd.OutOrStdout())(setup.UpgradeKafka(config, o))
+}
+
 func installProgram(cmd *cobra.Command, o setup.InstallOptions) error {
 	config, _ := configFile(cmd)
 	if config == "" || slices.ContainsFunc([]string{"kafka", "broker-config", "certificates", "force", "join", "group", "unit", "log-dir", "user"}, cmd.Flags().Changed) {
@@ -106,7 +122,7 @@ func installProgram(cmd *cobra.Command, o setup.InstallOptions) error {
 }
 
 func newBrokerFlags(cmd *cobra.Command, b *setup.NewBroker) {
-	cmd.Flags().StringVar(&b.Kafka, "kafka", "", "the directory of an unpacked Apache Kafka, to prepare a new broker with")
+	cmd.Flags().StringVar(&b.Kafka, "kafka", "", "the directory of an unpacked Apache Kafka, to prepare a new broker with, or to upgrade it to")
 	cmd.Flags().StringVar(&b.Unit, "unit", setup.DefaultUnit, "the name of that broker's systemd unit, file and directories")
 	cmd.Flags().StringVar(&b.LogDir, "log-dir", "", "a new or empty directory for its records; default: /var/lib/UNIT")
 	cmd.Flags().StringVar(&b.User, "user", "kafka", "the Unix user of that broker, who is created if needed")

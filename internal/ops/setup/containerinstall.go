@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"lockstep/configs"
 	"lockstep/internal/ops/container"
@@ -81,9 +80,13 @@ func staticProgram(file string) ([]byte, error) {
 var ErrInContainer = errors.New("the node runs in a container, and only that reaches the broker: run docker compose exec lockstep lockstep doctor in its project")
 
 // FindContainer returns the address and TLS host name of a broker that is not behind its node yet. The address is empty unless
-// the broker runs in a container on this machine.
-func FindContainer(ctx context.Context, e container.Engine, cfg configs.Config, commandConfig string) (addr, name string, err error) {
-	m, err := readMachine(strings.TrimSuffix(cfg.Raft.TLS.CAFile, "/"+caFile))
+// the broker runs in a container on this machine. cfg was read from file, which may be empty.
+func FindContainer(ctx context.Context, e container.Engine, cfg configs.Config, file, commandConfig string) (addr, name string, err error) {
+	dir := installedDir(cfg, file)
+	if dir == "" {
+		return "", "", nil
+	}
+	m, err := readMachine(dir)
 	if m == nil || m.Broker == nil {
 		return "", "", err
 	}

@@ -70,6 +70,15 @@ func Install(o InstallOptions) (string, error) {
 	if err := in.checkMachine(); err != nil {
 		return "", err
 	}
+	if err := in.checkNewBroker(); err != nil {
+		return "", err
+	}
+	if u, err := in.toUpgrade(o.NewBroker.LogDir != ""); err != nil {
+		return "", err
+	} else if u != nil {
+		return in.upgradeKafka(u)
+	}
+
 	files, err := in.readFolder()
 	if err != nil {
 		return "", err
@@ -108,11 +117,6 @@ func Install(o InstallOptions) (string, error) {
 }
 
 func (in *installer) planBroker() error {
-	if in.NewBroker.Kafka != "" {
-		if err := in.checkNewBroker(); err != nil {
-			return err
-		}
-	}
 	switch {
 	case in.BrokerFile != "":
 		return in.editBroker()

@@ -67,11 +67,15 @@ func (in *installer) root() string { return filepath.Dir(filepath.Dir(in.dir)) }
 // checkNewBroker fills in defaults and validates the options. Paths must need no quoting, which Kafka's scripts lack.
 func (in *installer) checkNewBroker() (err error) {
 	b := &in.NewBroker
+	if b.Kafka == "" {
+		return nil
+	}
+
 	b.Unit = cmp.Or(b.Unit, DefaultUnit)
 	switch {
 	case in.cfg.Node.Witness:
 		return errors.New("a witness has no broker: leave out --kafka")
-	case IsForCompose(in.Folder):
+	case IsForCompose(cmp.Or(in.Folder, in.dir)):
 		return errors.New("the folder's Compose file has the broker: leave out --kafka")
 	case !unitName.MatchString(b.Unit) || b.Unit == "lockstep":
 		return fmt.Errorf("--unit %q: write a name such as %s, without .service", b.Unit, DefaultUnit)
@@ -99,8 +103,8 @@ func (in *installer) checkNewBroker() (err error) {
 // planNewBroker plans the file, the storage and the unit of a broker from the folder's settings.
 func (in *installer) planNewBroker() error {
 	b := in.NewBroker
-	if release := releaseOf(b.Kafka); release > 0 && release < 4 {
-		return fmt.Errorf("--kafka %s is Kafka %d, and the folder's settings are for Kafka 4: unpack that, or add --broker-config with a file of your own", b.Kafka, release)
+	if err := checkRelease(b.Kafka); err != nil {
+		return err
 	}
 	text, err := kafkaconf.ReadFile(filepath.Join(in.Folder, freshFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -108,7 +112,7 @@ func (in *installer) planNewBroker() error {
 	} else if err != nil {
 		return err
 	}
-	file := filepath.Join(in.dir, b.Unit+".properties")
+	file := in.brokerProperties()
 	own := dirsIn(file)
 	text = append(bytes.TrimPrefix(text, []byte(freshFileHead)), "\n"+kafkaconf.Line("log.dirs", b.LogDir)+"\n"...)
 	if text, err = in.placeBrokerFile(file, text); err != nil {
@@ -151,7 +155,7 @@ func (in *installer) placeBrokerFile(file string, text []byte) ([]byte, error) {
 		in.changes = append(in.changes, replace...)
 		return text, nil
 	}
-	return nil, fmt.Errorf("%s exists and differs, so nothing is changed: --unit NAME prepares another broker beside that one; --force replaces it, and keeps a copy", file)
+	return nil, fmt.Errorf("%s exists and differs, so nothing is changed: --unit NAME prepares another broker beside that one; without the folder, only its Kafka is changed; --force replaces it, and keeps a copy", file)
 }
 
 func (in *installer) unitFile() string {
@@ -160,23 +164,33 @@ func (in *installer) unitFile() string {
 
 func (b NewBroker) unitUser() string { return cmp.Or(b.User, strconv.Itoa(os.Geteuid())) }
 
-// placeUnit plans the broker's systemd unit, unless it exists.
+// placeUnit plans the broker's systemd unit. In one that exists it only changes the Kafka.
 func (in *installer) placeUnit(file string) error {
 	b := in.NewBroker
-	path := in.unitFile()
 	text := fmt.Appendf(nil, unitText, b.Unit, b.unitUser(), b.Kafka, file, b.LogDir)
-	for _, dir := range []string{"etc", "usr/lib", "lib"} {
-		at := filepath.Join(in.root(), dir, "systemd/system", b.Unit+".service")
-		if old, err := os.ReadFile(at); err == nil && !bytes.Contains(old, []byte(file)) {
-			return fmt.Errorf("%s starts another broker, so nothing is changed: choose another --unit, or pass that broker's file as --broker-config", at)
-		} else if err == nil {
-			if !bytes.Equal(old, text) {
-				in.notes = append(in.notes, fmt.Sprintf("%s differs from what would be written, and stays. Check that it starts the Kafka in %s.", at, b.Kafka))
-			}
-			return nil
-		}
+	u, err := readUnit(in.root(), b.Unit)
+	switch {
+	case err != nil:
+		return err
+	case u == nil:
+		in.changes = append(in.changes, change{path: in.unitFile(), data: text, mode: 0o644, uid: -1, gid: -1})
+	case !bytes.Contains(u.files[0].text, []byte(file)):
+		return fmt.Errorf("%s starts another broker, so nothing is changed: choose another --unit, or pass that broker's file as --broker-config", u.files[0].path)
+	case u.kafka() == "":
+		in.notes = append(in.notes, fmt.Sprintf("%s has a command of your own, which stays. Make it start the Kafka in %s.", b.Unit, b.Kafka))
+	case u.kafka() != b.Kafka:
+		in.notes = append(in.notes, fmt.Sprintf("Run systemctl daemon-reload first, so that %s starts the Kafka in %s.", b.Unit, b.Kafka))
+		return in.planKafka(u)
+	case !bytes.Equal(u.files[0].text, text):
+		in.notes = append(in.notes, u.files[0].path+" differs from what would be written, and stays.")
 	}
-	in.changes = append(in.changes, change{path: path, data: text, mode: 0o644, uid: -1, gid: -1})
+	return nil
+}
+
+func checkRelease(kafka string) error {
+	if release := releaseOf(kafka); release > 0 && release < 4 {
+		return fmt.Errorf("--kafka %s is Kafka %d, and the settings of init are for Kafka 4: unpack that, or add --broker-config with a file of your own", kafka, release)
+	}
 	return nil
 }
 

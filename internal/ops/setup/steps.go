@@ -250,7 +250,7 @@ func (in *installer) steps() string {
 	case in.Folder == "" || IsForCompose(in.Folder):
 		w.line("Nothing is started or restarted yet.")
 	case in.brokerFile != "" && !in.newDisk && (in.inService() || in.hasRun()):
-		w.head("Nothing is stopped or started yet. Next, with the name of the old broker's unit:")
+		w.head("Nothing is stopped or started yet. Unless %s is in service already, next, with the name of the old broker's unit:", in.NewBroker.Unit)
 		w.swapBroker(program, "kafka", in.NewBroker.Unit)
 	case in.newDisk && in.hasRun():
 		w.head("Nothing is restarted yet. Next, so that the node refills its broker:")

@@ -24,18 +24,12 @@ type UpdateOptions struct {
 	Engine  container.Engine
 }
 
-var errNoNode = errors.New("no node is installed on this machine: run lockstep init install with its folder, or name its file with --config")
-
 // Update writes the override of the moved project in the current directory again, and returns what it did.
 func Update(ctx context.Context, o UpdateOptions) (string, error) {
-	if o.Config == "" {
-		return "", errNoNode
-	}
-	cfg, err := configs.Load(o.Config, nil, nil)
+	cfg, dir, err := loadInstalled(o.Config)
 	if err != nil {
 		return "", err
 	}
-	dir := strings.TrimSuffix(cfg.Raft.TLS.CAFile, "/"+caFile)
 
 	in, err := container.ReadInstalled(ctx, o.Engine, o.Config, o.Service)
 	if err != nil {

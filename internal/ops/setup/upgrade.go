@@ -7,25 +7,20 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 
-	"lockstep/configs"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
 )
 
 // InstallProgram gives the containers of an installed node o.Program, and returns what it did. It needs no folder.
 func InstallProgram(config string, o InstallOptions) (string, error) {
-	if config == "" {
-		return "", errNoNode
-	}
-	cfg, err := configs.Load(config, nil, nil)
+	cfg, dir, err := loadInstalled(config)
 	if err != nil {
 		return "", err
 	}
 
-	in := &installer{InstallOptions: o, cfg: cfg, dir: strings.TrimSuffix(cfg.Raft.TLS.CAFile, "/"+caFile)}
+	in := &installer{InstallOptions: o, cfg: cfg, dir: dir}
 	m, err := readMachine(in.dir)
 	if err != nil {
 		return "", err
