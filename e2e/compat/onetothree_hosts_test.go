@@ -56,6 +56,7 @@ type host struct {
 	addr      string
 	pid       int                         // of the process that keeps the namespaces
 	units     map[string]*harness.Process // what systemctl has started
+	enabled   map[string]bool             // what starts at a reboot
 	old       *harness.KafkaDist          // the release of the unit kafka, if it uses ZooKeeper
 	stopped   []time.Time                 // when the broker was told to stop
 }
@@ -73,7 +74,7 @@ func newHosts(t *testing.T, dir string, n int) map[string]*host {
 	check(t, err)
 	// A copy, because the real programs would run if the checkout lost them meanwhile.
 	check(t, os.CopyFS(filepath.Join(dir, "standins"), os.DirFS("compat/standins")))
-	packKafka(t, dir)
+	packKafka(t, dir, harness.Kafka(t), "/opt/jars")
 	hosts := map[string]*host{}
 	for id := 1; id <= n; id++ {
 		h := &host{t: t, name: hostName(id), dir: filepath.Join(dir, hostName(id)), addr: machines[id].Host, units: map[string]*harness.Process{}}
@@ -93,6 +94,7 @@ func check(t *testing.T, err error) {
 
 func (h *host) boot() {
 	check(h.t, os.MkdirAll(filepath.Join(h.dir, "home"), 0o755))
+	h.enabled = map[string]bool{}
 	said := harness.NewLines()
 	cmd := h.machine.Command("unshare", "--mount", "--propagation", "private", "--uts", "sh", "-ec", ownFiles, "sh", h.dir, h.name, filepath.Dir(harness.Kafka(h.t).Libs))
 	cmd.Stdout, cmd.Stderr = said, said
@@ -208,11 +210,20 @@ var unitOrder = regexp.MustCompile(`^(start|enable --now|restart|stop|disable --
 
 // systemctl stops the units in reverse order and starts them in order, as After= makes systemd do.
 func (h *host) systemctl(ctx context.Context, order string) error {
+	if order == "reboot" {
+		return h.reboot(ctx)
+	}
+
 	m := unitOrder.FindStringSubmatch(order)
 	if m == nil {
 		return fmt.Errorf("the stand-in does not know %q", order)
 	}
 	all, named, stops := []string{"zookeeper", "kafka", "lockstep-kafka", "lockstep"}, strings.Fields(m[2]), m[1] == "stop" || m[1] == "disable --now"
+	if strings.HasSuffix(m[1], "--now") {
+		for _, unit := range named {
+			h.enabled[unit] = !stops
+		}
+	}
 	for _, unit := range slices.Backward(all) {
 		if p := h.units[unit]; p != nil && slices.Contains(named, unit) && (m[1] == "restart" || stops) {
 			if unit == "kafka" {
@@ -232,6 +243,21 @@ func (h *host) systemctl(ctx context.Context, order string) error {
 		}
 	}
 	return nil
+}
+
+// reboot returns when the machine is back. Its files and mounts stay.
+func (h *host) reboot(ctx context.Context) error {
+	if err := h.systemctl(ctx, "stop zookeeper kafka lockstep-kafka lockstep"); err != nil {
+		return err
+	}
+
+	order := "start"
+	for unit, enabled := range h.enabled {
+		if enabled {
+			order += " " + unit
+		}
+	}
+	return h.systemctl(ctx, order)
 }
 
 // start returns at once for the broker, and for the node when it listens, as Type=notify does.

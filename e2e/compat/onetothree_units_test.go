@@ -21,20 +21,19 @@ var kafkaScripts = map[string]string{
 	"kafka-configs.sh":      "kafka.admin.ConfigCommand",
 }
 
-// packKafka prepares what the stand-in for curl packs. The machines have the jars in /opt/jars, where
-// the broker's user can read them.
-func packKafka(t *testing.T, dir string) {
-	dist := harness.Kafka(t)
+// packKafka prepares what the stand-in for curl packs. A machine must mount the release's cache at jars, where
+// the broker's user can read it.
+func packKafka(t *testing.T, dir string, dist *harness.KafkaDist, jars string) {
 	home := filepath.Join(dir, "download", "kafka_2.13-"+dist.Version)
 	java, err := filepath.EvalSymlinks(dist.Java)
 	check(t, err)
 	logging, err := os.ReadFile(dist.Conf)
 	check(t, err)
-	flags := strings.NewReplacer(filepath.Dir(dist.Libs), "/opt/jars", dist.Conf, "$home/log4j2.properties").
+	flags := strings.NewReplacer(filepath.Dir(dist.Libs), jars, dist.Conf, "$home/log4j2.properties").
 		Replace(`"` + strings.Join(dist.JVMFlags(512, "${LOG_DIR:-/var/log}/server.log"), `" "`) + `"`)
 	check(t, os.MkdirAll(filepath.Join(home, "bin"), 0o755))
 	check(t, os.WriteFile(filepath.Join(home, "log4j2.properties"), logging, 0o644))
-	check(t, os.Symlink("/opt/jars/"+filepath.Base(dist.Libs), filepath.Join(home, "libs")))
+	check(t, os.Symlink(jars+"/"+filepath.Base(dist.Libs), filepath.Join(home, "libs")))
 	for name, class := range kafkaScripts {
 		script := fmt.Sprintf("#!/bin/sh\nhome=$(dirname \"$0\")/..\nexec %s %s %s \"$@\"\n", java, flags, class)
 		check(t, os.WriteFile(filepath.Join(home, "bin", name), []byte(script), 0o755))

@@ -4,6 +4,8 @@ package compat
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -37,6 +39,35 @@ func (s *site) loseMajority() {
 	s.replaceMachine(2)
 	s.replaceMachine(3)
 	s.awaitAlarm()
+}
+
+// upgradeKafka follows the page to the newest release, from which the case then goes back.
+func (s *site) upgradeKafka() {
+	newest := harness.KafkaRelease(s.t, harness.NewestKafka)
+	packKafka(s.t, s.dir, newest, "/opt/new-jars")
+	s.do(2, "mkdir /opt/new-jars; mount --bind '"+filepath.Dir(newest.Libs)+"' /opt/new-jars")
+
+	s.follow(s.pages["reboot"], "Upgrade the Kafka")
+	check(s.t, s.healed())
+	s.wantKafka(2, newest.Version)
+}
+
+// wantKafka checks the release that a broker has logged at its last start.
+func (s *site) wantKafka(id int, version string) {
+	s.do(id, "grep -h 'Kafka version: ' /var/log/lockstep-kafka/server.log | tail -n 1 | tee /dev/stderr | grep -F 'Kafka version: "+version+"'")
+}
+
+// loseAllButAnArchive leaves the archive of one broker, and a new cluster that has never run.
+func (s *site) loseAllButAnArchive() {
+	s.follow(s.pages["broker-backup"], "Back up one")
+	kept := filepath.Join(s.dir, "kafka.tar")
+	check(s.t, os.Rename(filepath.Join(s.host(2).dir, "home/kafka.tar"), kept))
+
+	for id := 1; id <= 4; id++ {
+		s.replaceMachine(id)
+	}
+	s.install("", "")
+	check(s.t, os.Rename(kept, filepath.Join(s.host(1).dir, "home/kafka.tar")))
 }
 
 func (s *site) cutLink() {

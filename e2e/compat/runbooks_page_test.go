@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-var runbookPages = []string{"lost-machine", "full-disk", "deleted-topic", "lost-majority", "add-node"}
+var runbookPages = []string{"lost-machine", "full-disk", "deleted-topic", "lost-majority", "add-node", "reboot", "broker-backup"}
 
 // shownCommand is a command of a runbook on one machine, with the lines that the page shows below it.
 type shownCommand struct {

@@ -27,11 +27,12 @@ const (
 )
 
 // site is a cluster with a backup on kafka-1 to kafka-3, and the empty machine kafka-4. The operator's files are on kafka-1,
-// which no fault takes away.
+// which only the loss of all machines takes away.
 type site struct {
 	t     *testing.T // the test or subtest that is running
 	dir   string
 	hosts map[string]*host
+	pages map[string][]*shownCommand
 	acked map[recordPlace]string // the values of the topic orders
 }
 
@@ -56,10 +57,19 @@ func newSite(t *testing.T) *site {
 		s.mountDisks(id)
 	}
 
+	s.install("--set backup.to=/var/lib/backup", "systemctl enable --now lockstep-kafka lockstep")
+	s.do(1, "lockstep status --wait 100s")
+	createAlone(t, firstBroker, "orders", sitePartitions, nil)
+	check(t, s.healed())
+	return s
+}
+
+// install puts a new cluster on the empty machines kafka-1 to kafka-3, and then runs a command on each.
+func (s *site) install(flags, then string) {
 	// Kafka would keep a deleted topic's files for a minute.
 	s.do(1, `make dist
 		mv dist/*.deb .
-		"$BINARY" init --new kafka-1.example kafka-2.example kafka-3.example --set backup.to=/var/lib/backup
+		"$BINARY" init --new kafka-1.example kafka-2.example kafka-3.example `+flags+`
 		printf '\nlog.segment.delete.delay.ms=1000\nlog.initial.task.delay.ms=1000\n' | tee -a lockstep-cluster/node-?/server.properties
 		for n in 1 2 3; do scp -r lockstep-cluster/node-$n kafka-$n.example:; done
 		for n in 2 3; do scp *.deb kafka-$n.example:; done`)
@@ -72,16 +82,11 @@ func newSite(t *testing.T) *site {
 				curl -fL `+siteKafka+`.tgz | tar -xz -C /opt
 				lockstep init install node-? --kafka `+siteKafka+`
 				rm -r node-?
-				systemctl enable --now lockstep-kafka lockstep`)
+				`+then)
 		})
 	}
 	wg.Wait()
-	check(t, errors.Join(errs...))
-
-	s.do(1, "lockstep status --wait 100s")
-	createAlone(t, firstBroker, "orders", sitePartitions, nil)
-	check(t, s.healed())
-	return s
+	check(s.t, errors.Join(errs...))
 }
 
 func (s *site) host(id int) *host { return s.hosts[hostName(id)] }

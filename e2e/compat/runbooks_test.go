@@ -23,12 +23,16 @@ var runbookCases = []struct {
 	{"deleted-topic", (*site).deleteOrders, "deleted-topic", []string{"2.", "3.", "4."}},
 	{"full-disk", (*site).fillDisks, "full-disk", []string{"1.", "3.", "4."}},
 	{"one-retention", (*site).createClicks, "full-disk", []string{"Or keep its newer records"}},
+	{"reboot", func(*site) {}, "reboot", []string{"Which broker", "Reboot"}},
+	{"upgrade-kafka", (*site).upgradeKafka, "reboot", []string{"Go back"}},
+	{"broker-backup", func(*site) {}, "broker-backup", []string{"Back up one"}},
 	{"lost-machine", (*site).loseMachine, "lost-machine", []string{"1.", "2.", "3.", "4.", "5."}},
 	{"lost-data-dir", (*site).loseDataDir, "lost-machine", []string{"If only `data_dir`", "4.", "5."}},
 	{"lost-broker-disk", (*site).loseBrokersDisk, "lost-machine", []string{"If only the broker's", "5."}},
 	{"lost-majority", (*site).loseMajority, "lost-majority", []string{"1.", "3.", "4.", "5."}},
 	{"add-node", func(*site) {}, "add-node", []string{"1.", "2.", "3.", "4."}},
 	{"another-name", (*site).loseMachine, "lost-machine", []string{"If the new machine has another name"}},
+	{"broker-restore", (*site).loseAllButAnArchive, "broker-backup", []string{"Restore it"}}, // the last: it ends that cluster
 }
 
 // TestRunbooks is make runbooks: it breaks a cluster of Kafka brokers, and heals it with the commands of a runbook as they
@@ -42,11 +46,13 @@ func TestRunbooks(t *testing.T) {
 		pages[page] = readRunbook(t, page)
 	}
 
+	harness.KafkaRelease(t, harness.NewestKafka) // the machines have no way to fetch it
 	s := newSite(t)
 	if s == nil {
 		return
 	}
 
+	s.pages = pages
 	ran := 0
 	for _, c := range runbookCases {
 		if !only.MatchString(c.name) {
@@ -64,6 +70,9 @@ func TestRunbooks(t *testing.T) {
 				s.follow(pages["add-node"], "1.", "2.", "3.")
 			}
 			check(t, s.healed())
+			if c.name == "upgrade-kafka" {
+				s.wantKafka(2, harness.Kafka(t).Version)
+			}
 			s.resizeDisks("8g")
 			healed = true
 		})
