@@ -63,7 +63,7 @@ func (s *site) loseAllButAnArchive() {
 	kept := filepath.Join(s.dir, "kafka.tar")
 	check(s.t, os.Rename(filepath.Join(s.host(2).dir, "home/kafka.tar"), kept))
 
-	for id := 1; id <= 4; id++ {
+	for id := 1; id <= 3; id++ {
 		s.replaceMachine(id)
 	}
 	s.install("", "")

@@ -30,9 +30,9 @@ var runbookCases = []struct {
 	{"lost-data-dir", (*site).loseDataDir, "lost-machine", []string{"If only `data_dir`", "4.", "5."}},
 	{"lost-broker-disk", (*site).loseBrokersDisk, "lost-machine", []string{"If only the broker's", "5."}},
 	{"lost-majority", (*site).loseMajority, "lost-majority", []string{"1.", "3.", "4.", "5."}},
+	{"broker-restore", (*site).loseAllButAnArchive, "broker-backup", []string{"Restore it"}}, // the new cluster has no backup
 	{"add-node", func(*site) {}, "add-node", []string{"1.", "2.", "3.", "4."}},
 	{"another-name", (*site).loseMachine, "lost-machine", []string{"If the new machine has another name"}},
-	{"broker-restore", (*site).loseAllButAnArchive, "broker-backup", []string{"Restore it"}}, // the last: it ends that cluster
 }
 
 // TestRunbooks is make runbooks: it breaks a cluster of Kafka brokers, and heals it with the commands of a runbook as they
@@ -68,6 +68,10 @@ func TestRunbooks(t *testing.T) {
 			// The page goes on with a new node, which an earlier case may have added.
 			if c.name == "another-name" && !s.host(4).runs("lockstep") {
 				s.follow(pages["add-node"], "1.", "2.", "3.")
+			}
+			// The other pages count the partitions of orders alone.
+			if c.name == "one-retention" {
+				s.do(1, siteKafka+"/bin/kafka-topics.sh --bootstrap-server "+firstBroker+" --delete --topic clicks")
 			}
 			check(t, s.healed())
 			if c.name == "upgrade-kafka" {
