@@ -93,9 +93,14 @@ func writePrintableJSON(w io.Writer, v any) error {
 		return err
 	}
 
+	return writePrintable(w, append(raw, '\n'))
+}
+
+// writePrintable is for text that is JSON already. Its line breaks and tabs stand between the values.
+func writePrintable(w io.Writer, raw []byte) error {
 	var text strings.Builder
 	for _, r := range string(raw) {
-		if strconv.IsPrint(r) {
+		if strconv.IsPrint(r) || r < ' ' {
 			text.WriteRune(r)
 			continue
 		}
@@ -105,7 +110,7 @@ func writePrintableJSON(w io.Writer, v any) error {
 		}
 	}
 
-	_, err = fmt.Fprintln(w, text.String())
+	_, err := io.WriteString(w, text.String())
 	return err
 }
 

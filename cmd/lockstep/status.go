@@ -67,9 +67,9 @@ type statusFlags struct {
 
 func (f *statusFlags) add(cmd *cobra.Command) {
 	f.adminFlags.add(cmd)
-	cmd.Flags().DurationVar(&f.wait, "wait", 0, "wait until the cluster is healthy and every replica is complete, and fail after this time")
+	cmd.Flags().DurationVar(&f.wait, "wait", 0, "wait until every node is well and every replica is complete, and fail after this time")
 	cmd.Flags().BoolVar(&f.ignoreLimits, "ignore-limits", os.Getenv(ignoreLimitsVariable) == "true",
-		"succeed although a limit refuses clients, for the restarts that raise it; or $"+ignoreLimitsVariable+"=true")
+		"succeed although a limit refuses clients; the default with --wait, or with $"+ignoreLimitsVariable+"=true")
 }
 
 func statusCommand() *cobra.Command {
@@ -81,8 +81,11 @@ func statusCommand() *cobra.Command {
 		Long: `Show whether records are safe and clients are served, what is wrong, and what to do next, as
 one node sees it. docs/operating/status.md explains each line and column.
 
-The exit code is 1 if the cluster is not healthy, or if --wait runs out. A cluster is not
-healthy while a replica is incomplete, or while a limit refuses clients.
+The exit code is 1 if the cluster is not healthy: while a node fails, a replica is
+incomplete, or a limit refuses clients.
+
+--wait answers whether a node may stop. It waits for nodes and replicas, and not for what
+applications cause. With --ignore-limits=false it also waits until no client is refused.
 
 With --ready it asks one node whether clients can use that node: it is a member, its
 broker is up, and every Raft group has a leader. A witness must vote in every Raft group
@@ -115,6 +118,7 @@ of the other nodes: before you stop one, ask them all, or use --wait.`,
 				return failed(showReady(ctx, client, f.addrs[0], strict, cmd.OutOrStdout()))
 			}
 			if f.wait > 0 {
+				f.ignoreLimits = f.ignoreLimits || !cmd.Flags().Changed("ignore-limits")
 				return failed(f.awaitHealthy(ctx, client, cmd.OutOrStdout(), cmd.ErrOrStderr()))
 			}
 			return failed(f.showStatus(ctx, client, cmd.OutOrStdout()))
@@ -193,12 +197,6 @@ func printStatus(w io.Writer, st *status.Cluster) error {
 		return err
 	}
 
-	for _, p := range st.Problems {
-		fmt.Fprintf(w, "  ! %s\n", p)
-	}
-	for _, warning := range st.Warnings {
-		fmt.Fprintf(w, "  warning: %s\n", warning)
-	}
 	printUnderReplicated(w, st.Counted())
 	printProfiles(w, st)
 	printTransactions(w, st.Transactions)
@@ -212,7 +210,7 @@ func printStatus(w io.Writer, st *status.Cluster) error {
 	t := newTable(w, "NODE\tKAFKA\tRAFT\tBROKER\tSTATE\tINCARNATION\tPROBLEM")
 	for _, n := range st.Nodes {
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n", n.ID, dash(listeners(&n)), dash(n.Raft),
-			brokerText(n.Broker), nodeState(&n), dash(shortID(n.Incarnation)), dash(n.Problem))
+			brokerText(n.Broker), nodeState(&n), dash(shortID(n.Incarnation)), dash(withoutControls(n.Problem)))
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -364,7 +362,7 @@ func brokerText(b status.Broker) string {
 		text += " (" + b.Kind + ")"
 	}
 	if b.Error != "" {
-		text += ": " + b.Error
+		text += ": " + withoutControls(b.Error)
 	}
 	return text
 }

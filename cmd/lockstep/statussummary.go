@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/sys/finding"
 )
 
 // printSummary writes the lines below the headline.
@@ -21,15 +22,15 @@ func printSummary(w io.Writer, st *status.Cluster) error {
 	line("records", summary.Records.String())
 	line("clients", summary.Clients.String())
 
-	for _, c := range summary.Causes {
-		line("cause", c.What)
-		line("next", c.Next)
+	for _, f := range summary.Findings {
+		label := "cause"
+		if f.Level == finding.Warning {
+			label = "warning"
+		}
+		line(label, f.What)
+		line("next", f.Step())
 	}
-	switch {
-	case len(summary.Causes) > 0:
-	case len(st.Warnings) > 0:
-		line("next", "read the warnings below")
-	default:
+	if len(summary.Findings) == 0 {
 		line("next", "nothing to do")
 	}
 
@@ -72,5 +73,8 @@ func nodeFacts(st *status.Cluster, n *status.Node) []string {
 
 // withoutControls keeps a peer's or a broker's words on their line, and from steering the terminal.
 func withoutControls(text string) string {
-	return strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
+	return strings.Join(strings.FieldsFunc(text, steers), " ")
 }
+
+// steers is true of control characters, and of those that are not seen and change how their neighbours are shown.
+func steers(r rune) bool { return unicode.In(r, unicode.Cc, unicode.Cf, unicode.Zl, unicode.Zp) }

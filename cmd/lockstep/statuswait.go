@@ -55,13 +55,12 @@ func (s *seenStatus) print(w io.Writer, output string) error {
 	case s.err != nil:
 		return s.err
 	case output == outputJSON:
-		_, err := w.Write(s.raw)
-		return err
+		return writePrintable(w, s.raw)
 	}
 	return printStatus(w, &s.Cluster)
 }
 
-// awaitHealthy waits until the cluster is healthy and nothing is copied, and prints the status. It fails when the wait is over.
+// awaitHealthy waits until nodes and replicas are well and nothing is copied, and prints the status. It fails when the wait is over.
 func (f *statusFlags) awaitHealthy(ctx context.Context, client *admin.Client, w, errs io.Writer) error {
 	bar := progress.Start(errs, "status")
 	seen, left := awaitStatus(ctx, client, f.addrs, f.wait, func(s *seenStatus) string {

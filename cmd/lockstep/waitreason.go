@@ -31,12 +31,12 @@ func explainWait(ctx context.Context, client *admin.Client, addr, what string, s
 }
 
 func withReason(what string, st *status.Cluster) string {
-	summary := st.Summary()
+	problem := st.FirstProblem(false)
 	unavailable := st.NotReady > 0 || st.Counted().Tolerates < 0
 
 	switch {
-	case unavailable && !st.Healthy:
-		return what + ": " + summary.Causes[0].What
+	case unavailable && problem != "":
+		return what + ": " + problem
 	case st.Backup != nil && st.Backup.Problem != "":
 		return what + ": " + st.Backup.Problem
 	}

@@ -7,6 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/finding"
 )
 
 // A broker keeps a deleted topic if its node lost data_dir before it applied the deletion. The topic then looks like one from
@@ -38,16 +39,17 @@ func (a *Adopter) refuseDeleted(ctx context.Context, o AdoptRequest) error {
 }
 
 // deletedWarnings warns of deleted topics that brokers still hold, and of the limit on remembered names.
-func (a *Adopter) deletedWarnings() (warnings []string) {
+func (a *Adopter) deletedWarnings() (warnings []finding.Finding) {
 	if names := a.deleted.Get(); len(names) > 0 {
-		warnings = append(warnings, fmt.Sprintf("brokers hold %d topics that may have been deleted, such as %s: `lockstep adopt` lists them; "+
-			"delete each directly on its broker, or bring it back with `lockstep adopt NAME`", len(names), names[0]))
+		warnings = append(warnings, finding.New(finding.Unadopted, "brokers hold %d topics that may have been deleted, such as %s", len(names), names[0]).
+			WithNext("run lockstep adopt, which lists them, and ask their owners whether they are needed"))
 	}
+
 	var names int
 	a.node.Catalog().Read(func(g *fsm.Group) { names = g.Catalog.DeletedNames() })
 	if a.cfg.AutoAdopt && names >= warnAtDeletedNames {
-		warnings = append(warnings, fmt.Sprintf("the catalog has %d of at most %d names of deleted topics; from that limit on, "+
-			"topics on the brokers are adopted only by `lockstep adopt NAME`: set topics.adopt to ask", names, fsm.MaxDeletedNames))
+		warnings = append(warnings, finding.New(finding.DeletedNames, "the catalog has %d of at most %d names of deleted topics, and from that limit on "+
+			"topics on the brokers are adopted only by `lockstep adopt NAME`", names, fsm.MaxDeletedNames))
 	}
 	return warnings
 }

@@ -12,6 +12,7 @@ import (
 	"lockstep/fsm/consumers"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/sys/finding"
 )
 
 // A restore writes topics to one broker, and then adopts them: enters them in the catalog. Until then its node lists them as
@@ -33,13 +34,16 @@ func restoreOf(byNode map[int32][]foreigntopics.ForeignTopic) (why string) {
 }
 
 func unfinishedOn(node int32, name string) string {
-	return fmt.Sprintf("the broker of node %d holds a part of topic %q, from a restore that was not finished: restore it again, or run lockstep restore --cancel at that node", node, name)
+	return fmt.Sprintf(holdsAPart+": restore it again, or run lockstep restore --cancel at that node", node, name)
 }
 
-func unfinishedWarning(all []ForeignTopic) string {
+func unfinishedWarning(all []ForeignTopic) finding.Finding {
 	first := all[0].Copies[slices.IndexFunc(all[0].Copies, func(c ForeignCopy) bool { return c.topic.Unfinished })]
-	return fmt.Sprintf("clients wait for %d topics that `lockstep adopt` lists as unfinished; %s", len(all), unfinishedOn(first.Node, all[0].Name))
+	return finding.New(finding.Restoring, "clients wait for %d topics that `lockstep adopt` lists as unfinished: "+holdsAPart, len(all), first.Node, all[0].Name).
+		WithNext("restore them again")
 }
+
+const holdsAPart = "the broker of node %d holds a part of topic %q, from a restore that was not finished"
 
 // Restored is a topic that a restore has written onto the local broker.
 type Restored struct {

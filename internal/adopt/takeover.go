@@ -137,7 +137,7 @@ func (a *Adopter) takeEverything(ctx context.Context) error {
 	defer cancel()
 	if err := a.cfg.TakeOver.Access(access); isPermanent(err) {
 		a.log.Error("the broker's ACLs or quotas were not adopted", "error", err)
-		a.unadoptedACLs.Set(fmt.Sprintf("its broker's ACLs or quotas were not adopted, and other brokers would lack them (%v): set them through this node, and restart it", err))
+		a.unadoptedACLs.Set(err.Error())
 	} else if err != nil {
 		return fmt.Errorf("adopt ACLs and quotas: %w", err)
 	}

@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/sys/finding"
 	"lockstep/proxy"
 )
 
@@ -142,26 +144,30 @@ func (b *BrokerTopics) refuseUntilListed(name string, silent map[int32]string) *
 }
 
 // Findings reports pending adoptions for lockstep status. Only the catalog's leader does, so that they appear once.
-func (a *Adopter) Findings() (problems, warnings []string) {
+func (a *Adopter) Findings() []finding.Finding {
 	if why := a.unadoptedACLs.Get(); why != "" {
-		return []string{why}, nil
+		return []finding.Finding{finding.New(finding.AccessDiffers, "its broker's ACLs or quotas were not adopted, and other brokers would lack them (%s)", why).
+			As(finding.Problem).WithNext("set them through this node, and restart it")}
 	}
 	if a.brokers == nil || a.node.Catalog().Leading.Get() == nil {
-		return nil, nil
+		return nil
 	}
+
 	unfinished := a.unfinished.Get()
 	switch known, awaited := topicListing(a.node); {
 	case awaited && a.cfg.TakeOver != nil:
-		return []string{"clients wait until it has taken over from its broker: " + a.takeOverProgress()}, nil
+		return []finding.Finding{finding.New(finding.TakingOver, "clients wait until it has taken over from its broker: %s", a.takeOverProgress())}
 	case awaited:
-		return []string{strings.TrimSuffix("no topic is created before every broker has been asked for its own: "+a.unlisted.Get(), ": ")}, nil
+		return []finding.Finding{finding.New(finding.TakingOver, "no topic is created before every broker has been asked for its own: %s",
+			cmp.Or(a.unlisted.Get(), "that is under way"))}
 	case len(unfinished) > 0 && len(known.Waiting) > 0:
-		return nil, append(a.deletedWarnings(), unfinishedWarning(unfinished))
+		return append(a.deletedWarnings(), unfinishedWarning(unfinished))
 	case len(known.Waiting) == 0, a.anyRestores():
-		return nil, a.deletedWarnings()
+		return a.deletedWarnings()
 	case a.cfg.TakeOver != nil:
-		return []string{fmt.Sprintf("clients wait for %d topics that are not adopted: `lockstep adopt %s` says why", len(known.Waiting), known.Waiting[0])}, a.deletedWarnings()
+		return append(a.deletedWarnings(), finding.New(finding.TakingOver, "clients wait for %d topics that are not adopted, such as %s", len(known.Waiting), known.Waiting[0]).
+			WithNext("run lockstep adopt with the topic's name, which says why"))
 	default:
-		return nil, append(a.deletedWarnings(), fmt.Sprintf("%d topics from before lockstep wait for adoption, such as %s: `lockstep adopt` lists them", len(known.Waiting), known.Waiting[0]))
+		return append(a.deletedWarnings(), finding.New(finding.Unadopted, "%d topics from before lockstep wait for adoption, such as %s", len(known.Waiting), known.Waiting[0]))
 	}
 }

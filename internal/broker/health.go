@@ -2,10 +2,14 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"sync"
+	"syscall"
 	"time"
 
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )
 
@@ -18,9 +22,10 @@ const (
 // HealthState is the state of the broker. Compare Since to distinguish two states.
 type HealthState struct {
 	Up    bool
-	Since time.Time // of the last change of Up
-	Err   string    // why it is down, empty when up
-	Kind  string    // what Describe returned when the broker was last up
+	Since time.Time    // of the last change of Up
+	Err   string       // why it is down, empty when up
+	Fault finding.Kind // the kind of Err
+	Kind  string       // what Describe returned when the broker was last up
 }
 
 // Health keeps one connection to the broker and probes it. It notices a lost connection
@@ -38,7 +43,7 @@ type Health struct {
 // Health calls prepare and reports up once that succeeds. prepare may be nil.
 func NewHealth(cfg Config, prepare func(context.Context) error) *Health {
 	h := &Health{cfg: cfg.WithDefaults(), prepare: prepare}
-	h.state.Set(HealthState{Since: time.Now(), Err: "not connected yet"})
+	h.state.Set(HealthState{Since: time.Now(), Err: "not connected yet", Fault: finding.BrokerUnusable})
 	return h
 }
 
@@ -90,15 +95,25 @@ func (h *Health) setUp(kind string) {
 	h.state.Set(HealthState{Up: true, Since: time.Now(), Kind: kind})
 }
 
-func (h *Health) setDown(reason string) {
-	s := h.state.Get()
+func (h *Health) setDown(cause error) {
+	s, reason := h.state.Get(), cause.Error()
 	if s.Up {
 		h.cfg.Logger.Warn("broker health changed", "up", false, "kind", s.Kind, "error", reason)
-		h.state.Set(HealthState{Since: time.Now(), Err: reason, Kind: s.Kind})
+		h.state.Set(HealthState{Since: time.Now(), Err: reason, Fault: faultOf(cause), Kind: s.Kind})
 	} else if s.Err != reason {
-		s.Err = reason
+		s.Err, s.Fault = reason, faultOf(cause)
 		h.state.Set(s)
 	}
+}
+
+func faultOf(err error) finding.Kind {
+	switch {
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return finding.BrokerDown
+	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
+		return finding.BrokerHangs
+	}
+	return finding.BrokerUnusable
 }
 
 func (h *Health) run(ctx context.Context) {
@@ -118,7 +133,7 @@ func (h *Health) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		h.setDown(err.Error())
+		h.setDown(err)
 		if !watch.Pause(ctx, backoff) {
 			return
 		}

@@ -9,6 +9,7 @@ import (
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/store"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/finding"
 	"lockstep/proxy/server"
 )
 
@@ -32,7 +33,7 @@ func Check(cfg configs.Config) (warnings []string, err error) {
 
 	certs.Open()
 	defer certs.Close()
-	expired, warnings := certs.Findings()
+	expired, warnings := finding.Messages(certs.Findings())
 	for _, problem := range expired {
 		errs = append(errs, errors.New(problem))
 	}

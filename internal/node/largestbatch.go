@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/kafkaconfig/topicsettings"
+	"lockstep/internal/sys/finding"
 )
 
 // requestHeadroom is what a request to a broker may have beside its largest batch.
@@ -64,7 +65,7 @@ func clusterBatchLimit(cfg configs.Config, featureLevel int, brokers map[int32]m
 }
 
 // warnings names the topics that allow more than the limit. byDefault is the brokers' message.max.bytes.
-func (l batchLimit) warnings(topics map[uint64]*fsm.CatalogTopic, byDefault string) []string {
+func (l batchLimit) warnings(topics map[uint64]*fsm.CatalogTopic, byDefault string) []finding.Finding {
 	var names []string
 	for _, t := range topics {
 		allowed, err := strconv.Atoi(strings.TrimSpace(cmp.Or(t.Config[kafkaconfig.MaxMessageBytes], byDefault)))
@@ -80,7 +81,8 @@ func (l batchLimit) warnings(topics map[uint64]*fsm.CatalogTopic, byDefault stri
 	if len(names) > 1 {
 		which += fmt.Sprintf(" and %d more", len(names)-1)
 	}
-	return []string{fmt.Sprintf("batches above %d bytes are refused, although max.message.bytes of topic %s allows them: %s; or lower that config", l.bytes, which, l.advice)}
+	return []finding.Finding{finding.New(finding.LimitNear, "batches above %d bytes are refused, although max.message.bytes of topic %s allows them", l.bytes, which).
+		WithNext("%s; or lower that config", l.advice).WithPage("docs/reference/broker-settings.md#size-limits")}
 }
 
 func (n *Node) batchLimit() batchLimit {
@@ -94,11 +96,11 @@ func (n *Node) largestBatch() (bytes int, advice string) {
 	return int(limit.bytes), limit.advice
 }
 
-func (n *Node) batchFindings() (problems, warnings []string) {
+func (n *Node) batchFindings() (warnings []finding.Finding) {
 	limit := n.batchLimit()
 	settings := topicsettings.Effective{Brokers: brokerSettings{defaults: n.topics}, MaxMessageBytes: int(n.cfg.Topics.MaxMessageBytes)}
 	byDefault := settings.Default(kafkaconfig.MaxMessageBytes)
 
 	n.raft.Catalog().Read(func(g *fsm.Group) { warnings = limit.warnings(g.Catalog.Topics, byDefault) })
-	return nil, warnings
+	return warnings
 }

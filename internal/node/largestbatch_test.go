@@ -45,8 +45,8 @@ func TestTopicsThatAllowMoreThanTheNodesAreNamed(t *testing.T) {
 		3: {Name: "plain"},
 	}
 
-	for byDefault, want := range map[string]string{"100": "topic large allows them: do this", "101": "topic large and 1 more"} {
-		if got := (batchLimit{100, "do this"}).warnings(topics, byDefault); len(got) != 1 || !strings.Contains(got[0], want) {
+	for byDefault, want := range map[string]string{"100": "topic large allows them; do this", "101": "topic large and 1 more"} {
+		if got := (batchLimit{100, "do this"}).warnings(topics, byDefault); len(got) != 1 || !strings.Contains(got[0].String(), want) {
 			t.Errorf("with a default of %s: %q", byDefault, got)
 		}
 	}

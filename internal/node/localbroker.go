@@ -273,7 +273,7 @@ func (b *localBroker) Session(ctx context.Context) (apply.Session, error) {
 // Report returns what this node announces about its broker.
 func (b *localBroker) Report() monitor.BrokerReport {
 	s := b.health.State()
-	r := monitor.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, Authorizer: b.auth.authorizer.Get().Has, APIs: b.apis.Get(),
+	r := monitor.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Fault: s.Fault, Kind: s.Kind, Authorizer: b.auth.authorizer.Get().Has, APIs: b.apis.Get(),
 		AuthorizerSettings: b.auth.settings.Get(), MetadataVersion: b.metadata.Get()}
 	if known := b.profile.Get(); known != nil {
 		p := *known

@@ -1,6 +1,9 @@
 package node
 
-import "lockstep/internal/sys/logqueue"
+import (
+	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/logqueue"
+)
 
 // LogOutput is where a node's log goes.
 type LogOutput struct {
@@ -10,9 +13,9 @@ type LogOutput struct {
 	Queue *logqueue.Queue
 }
 
-func (o LogOutput) findings() (problems, warnings []string) {
+func (o LogOutput) findings() []finding.Finding {
 	if o.Queue == nil {
-		return nil, nil
+		return nil
 	}
 	return o.Queue.Findings()
 }

@@ -5,6 +5,7 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/retention"
+	"lockstep/internal/sys/finding"
 )
 
 func (n *Node) newRetention() *retention.Enforcer {
@@ -19,8 +20,8 @@ func (n *Node) newRetention() *retention.Enforcer {
 }
 
 // These two wrappers resolve n.retention on each call: the monitor and the adopter are created before it.
-func (n *Node) retentionFindings() (problems, warnings []string) { return n.retention.Findings() }
-func (n *Node) handBackRetention(ctx context.Context) error      { return n.retention.HandBack(ctx) }
+func (n *Node) retentionFindings() []finding.Finding        { return n.retention.Findings() }
+func (n *Node) handBackRetention(ctx context.Context) error { return n.retention.HandBack(ctx) }
 
 func (b *localBroker) keepsDeletedRecords() bool {
 	return broker.KeepsDeletedRecords(b.limitations.Get())

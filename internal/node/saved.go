@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/saved"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 	"lockstep/transport"
@@ -75,7 +76,7 @@ func (s savedRecords) announce(a *monitor.Announcement) {
 	a.Recovery.Saved, a.Recovery.Unsaved = s.Records()
 }
 
-func (n *Node) savedFindings() (problems, warnings []string) { return n.safe.saved.Findings() }
+func (n *Node) savedFindings() []finding.Finding { return n.safe.saved.Findings() }
 
 // Produce implements admin.Saved.
 func (s savedRecords) Produce(ctx context.Context, topic, to string, overwrite bool) (saved.Result, error) {

@@ -10,6 +10,7 @@ import (
 	"lockstep/internal/node/prescanfile"
 	"lockstep/internal/ops/ignored"
 	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/sys/finding"
 )
 
 // scanReaders is how many logs are read concurrently to adopt a broker's existing topics.
@@ -29,7 +30,7 @@ func (n *Node) connectParts(cfg parts.Config) {
 	cfg.Adopter.NeedsLogDir = func() (int, int) { return n.applier.WithFillers(), n.segments.LoadedFolders() }
 	cfg.Adopter.Ignored = func(ctx context.Context, topic string) []string { return ignored.Lines(ctx, n.broker.Admin, topic) }
 	// The proxy is created after the monitor.
-	cfg.Monitor.Limits = append(cfg.Monitor.Limits, func() (problems, warnings []string) { return n.proxy.LimitsReached() })
+	cfg.Monitor.Findings = append(cfg.Monitor.Findings, func() []finding.Finding { return n.proxy.LimitsReached() })
 	n.parts = parts.Connect(cfg, n.raft, n.applier, own)
 	n.topics.KeepIn(catalogDefaults{n})
 }

@@ -12,6 +12,7 @@ import (
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/finding"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/transport"
@@ -59,9 +60,7 @@ func (c catalogDefaults) Replace(ctx context.Context, d fsm.Defaults) error {
 	return &broker.CodeError{Code: r.Code, Message: r.Message}
 }
 
-func (n *Node) topicFindings() (problems, warnings []string) {
-	return nil, n.topics.Warnings()
-}
+func (n *Node) topicFindings() []finding.Finding { return n.topics.Findings() }
 
 // exchangeDefaults creates a topicdefaults.Defaults, and connects it to its peers on the other nodes.
 func exchangeDefaults(create func(topicdefaults.Config) *topicdefaults.Defaults, n *raftnode.Node, log hclog.Logger, cfg topicdefaults.Config) *topicdefaults.Defaults {

@@ -19,6 +19,7 @@ import (
 	"lockstep/internal/ops/inventory"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/requests"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/transactions"
 	"lockstep/transport"
 )
@@ -98,7 +99,7 @@ func (w *witness) partsConfig(groups uint32, output LogOutput) parts.Config {
 		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: w.version, Settings: cfg.Shared(),
 			Broker: noBroker, BrokerChanged: func() <-chan struct{} { return nil },
 			Recovery: func() monitor.RecoveryReport { return monitor.RecoveryReport{Log: logReport(w.raft)} },
-			Findings: []func() (problems, warnings []string){w.certs.Findings, output.findings},
+			Findings: []func() []finding.Finding{w.certs.Findings, output.findings},
 			Lease:    cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: w.log},
 		Requests: requests.Config{Self: self, Groups: groups, MaxBatchBytes: largest, OffsetsRetention: cfg.Groups.OffsetsRetention,
 			GroupSettings: func() coordinator.Settings { return groupSettings(nil, largest) }, Logger: w.log},

@@ -2,7 +2,6 @@ package transactions
 
 import (
 	"cmp"
-	"fmt"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -13,6 +12,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/fsm/txnids"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )
 
@@ -106,23 +106,21 @@ func (c *Transactions) slowestEnd() (slowest prepared, took time.Duration) {
 }
 
 // Findings are for monitor.Config.Findings.
-func (c *Transactions) Findings() (problems, warnings []string) {
+func (c *Transactions) Findings() (all []finding.Finding) {
 	if e, took := c.slowestEnd(); took > cmp.Or(c.cfg.StuckAfter, stuckAfter) {
-		problems = append(problems, fmt.Sprintf("a transaction of %.200q is decided and does not end, so consumers with read_committed wait: %s", e.id, e.lastError))
+		all = append(all, finding.New(finding.TransactionStuck, "a transaction of %.200q is decided and does not end, so consumers with read_committed wait: %s", e.id, e.lastError))
 	}
-	if c.counts.lastForgotten.Within(forgottenFor) {
-		warnings = append(warnings, fmt.Sprintf("transactional ids are forgotten early, because there are transactions.max_ids (%d): raise it, or let Flink reuse its ids (POOLING)", c.cfg.MaxIDs))
-	}
-	return problems, warnings
-}
 
-// LimitsReached is for monitor.Config.Limits.
-func (c *Transactions) LimitsReached() (problems, warnings []string) {
-	if c.counts.lastRefused.Within(watch.RecentFor) {
-		problems = append(problems, fmt.Sprintf("new transactional ids are refused, because there is no room within transactions.max_ids (%d): raise it, or end open transactions",
-			c.view.Keeping().TransactionalIDs))
+	if c.counts.lastForgotten.Within(forgottenFor) {
+		all = append(all, finding.New(finding.LimitNear, "transactional ids are forgotten early, because there are transactions.max_ids (%d)", c.cfg.MaxIDs).
+			WithNext("raise it, or let Flink reuse its ids (POOLING)"))
 	}
-	return problems, nil
+
+	if c.counts.lastRefused.Within(watch.RecentFor) {
+		all = append(all, finding.New(finding.LimitReached, "new transactional ids are refused, because there is no room within transactions.max_ids (%d)", c.view.Keeping().TransactionalIDs).
+			WithNext("raise it on all nodes, or let the applications end their open transactions"))
+	}
+	return all
 }
 
 func desc(name, help string, labels ...string) *prometheus.Desc {

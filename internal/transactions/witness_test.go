@@ -8,6 +8,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -32,7 +33,7 @@ func TestTransactionsWithAWitness(t *testing.T) {
 		r.LetWitnessLead()
 		witness := r.Members[3]
 		r.Submit(witness.Node, fsm.CatalogGroup, fsm.KindTouchGroups, consumers.TouchGroups{})
-		if problems, _ := witness.Cluster.Transactions.Findings(); problems != nil {
+		if problems, _ := finding.Messages(witness.Cluster.Transactions.Findings()); problems != nil {
 			t.Errorf("the witness coordinates: %q", problems)
 		}
 		r.Stop(slow.ID)

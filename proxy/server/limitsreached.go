@@ -1,8 +1,7 @@
 package server
 
 import (
-	"fmt"
-
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy/fetchsession"
 	"lockstep/proxy/shareapi"
@@ -17,10 +16,10 @@ type clientSlots struct {
 }
 
 // LimitsReached names the limits at which this node has refused a client lately, for lockstep status. It does not block.
-func (s *Server) LimitsReached() (problems, warnings []string) {
+func (s *Server) LimitsReached() (all []finding.Finding) {
 	if s.slots.refusedConnection.Within(watch.RecentFor) {
-		problems = append(problems, fmt.Sprintf("clients are refused, because the node has limits.max_connections (%d): raise it, or stop the clients that hold too many",
-			s.cfg.Limits.MaxConnections))
+		all = append(all, finding.New(finding.LimitReached, "clients are refused, because the node has limits.max_connections (%d)", s.cfg.Limits.MaxConnections).
+			WithNext("raise it, or stop the clients that hold too many"))
 	}
-	return append(problems, s.slots.shares.LimitsReached()...), nil
+	return append(all, s.slots.shares.LimitsReached()...)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
@@ -123,14 +124,16 @@ var (
 )
 
 // LimitsReached names the limits at which a session was refused lately.
-func (a *API) LimitsReached() (problems []string) {
+func (a *API) LimitsReached() (all []finding.Finding) {
 	if a.tooMany.Within(watch.RecentFor) {
-		problems = append(problems, "share consumers are refused, because the node has group.share.max.share.sessions: raise it on the brokers, or stop some consumers")
+		all = append(all, finding.New(finding.LimitReached, "share consumers are refused, because the node has group.share.max.share.sessions").
+			WithNext("raise it on the brokers, or stop some consumers"))
 	}
 	if a.tooLarge.Within(watch.RecentFor) {
-		problems = append(problems, "share consumers are refused, because their sessions have used up their part of limits.memory_budget: raise it, or stop some consumers")
+		all = append(all, finding.New(finding.LimitReached, "share consumers are refused, because their sessions have used up their part of limits.memory_budget").
+			WithNext("raise it, or stop some consumers"))
 	}
-	return problems
+	return all
 }
 
 // The memory of a session, here and in its share-partitions, with one waiting request.

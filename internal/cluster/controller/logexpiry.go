@@ -7,6 +7,7 @@ import (
 
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )
 
@@ -44,11 +45,11 @@ func (c *Controller) logExpiryLoop(ctx context.Context, g *raftnode.Group) {
 }
 
 // LogAgeFindings returns the warnings for lockstep status. Any goroutine.
-func (c *Controller) LogAgeFindings() (problems, warnings []string) {
+func (c *Controller) LogAgeFindings() []finding.Finding {
 	if c.overdueLogs.Load() == 0 {
-		return nil, nil
+		return nil
 	}
-	return nil, []string{"its Raft logs have records that are older than raft.log_max_age: they stay until every broker is up and has them"}
+	return []finding.Finding{finding.New(finding.LogTooOld, "its Raft logs have records that are older than raft.log_max_age: they stay until every broker is up and has them")}
 }
 
 func (l *links) padLog(ctx context.Context, g *raftnode.Group) {

@@ -14,6 +14,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/raft/raftnode/othercluster"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -46,8 +48,8 @@ func TestNoAutomationGivesUpAnotherCluster(t *testing.T) {
 		r.Start(1, 2)
 		for _, m := range r.Members {
 			r.Reports(m, "both clusters", func(s status.Cluster) bool {
-				return slices.ContainsFunc(s.Problems, func(p string) bool {
-					return status.TellsOfTwoClusters(p) && strings.Contains(p, "topic older") && strings.Contains(p, "topic younger")
+				return slices.ContainsFunc(s.Shown(), func(f finding.Finding) bool {
+					return f.Kind == finding.TwoClusters && strings.Contains(f.What, "topic older") && strings.Contains(f.What, "topic younger")
 				})
 			})
 		}
@@ -84,9 +86,11 @@ func TestDiscardANodeThatTheCatalogLacks(t *testing.T) {
 		r.Start(1, 2)
 		r.Until("a catalog", func() bool { return r.Members[1].Node.FeatureLevel() > 0 })
 		r.Start(3)
-		two := func(s status.Cluster) bool { return slices.ContainsFunc(s.Problems, status.TellsOfTwoClusters) }
+		two := func(s status.Cluster) bool {
+			return slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return f.Kind == finding.TwoClusters })
+		}
 		r.Until("both have a note", func() bool {
-			return status.TellsOfTwoClusters(r.Members[1].Node.RejectedPeers()[3]) && status.TellsOfTwoClusters(r.Members[2].Node.RejectedPeers()[3])
+			return othercluster.Mentioned(r.Members[1].Node.RejectedPeers()[3]) && othercluster.Mentioned(r.Members[2].Node.RejectedPeers()[3])
 		})
 		r.Stop(3)
 

@@ -67,20 +67,6 @@ func (m *Monitor) ownAnnouncement() *Announcement {
 	return a
 }
 
-func (m *Monitor) ownFindings() (f Findings) {
-	collect := func(sources []func() (problems, warnings []string)) (all []string) {
-		for _, find := range sources {
-			problems, warnings := find()
-			all, f.Warnings = append(all, problems...), append(f.Warnings, warnings...)
-		}
-		return all
-	}
-
-	others, limits := collect(m.cfg.Findings), collect(m.cfg.Limits)
-	f.Problems, f.Limits = append(others, limits...), limits
-	return f
-}
-
 func (m *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	rep := GroupReport{Group: g.ID, Role: "none", AppliedIndex: g.Log().Applied().Get(), Missing: &MissingReport{All: true}}
 	r := g.Raft()

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/sys/finding"
 )
 
 // BrokerReport is a node's report on its broker.
@@ -21,6 +22,8 @@ type BrokerReport struct {
 	Since time.Time `json:"since"`
 	Error string    `json:"error,omitempty"`
 	Kind  string    `json:"kind,omitempty"`
+	// Fault is the kind of Error. Older releases send none.
+	Fault finding.Kind `json:"fault,omitempty"`
 	// Witness is set on a voter that has no broker by design. Up is then always false.
 	Witness bool `json:"witness,omitempty"`
 	// Authorizer says whether the broker has an ACL authorizer, nil if that is not known yet.
@@ -38,13 +41,6 @@ type BrokerReport struct {
 	MetadataVersion int16 `json:"metadata_version,omitempty"`
 	// Topics are some of Lockstep's topics on the broker, with the broker's own topic ids.
 	Topics []topics.Bound `json:"topics,omitempty"`
-}
-
-// Findings are problems and warnings that other components report for status. They do not affect leadership.
-type Findings struct {
-	Problems []string `json:"problems,omitempty"` // the cluster is not healthy
-	Limits   []string `json:"limits,omitempty"`   // those of Problems that are limits which refuse clients
-	Warnings []string `json:"warnings,omitempty"`
 }
 
 // GroupReport is a node's report on its instance of a Raft group.

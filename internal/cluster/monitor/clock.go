@@ -2,13 +2,13 @@ package monitor
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
@@ -98,22 +98,24 @@ func (m *Monitor) addClock(a *Announcement) {
 	for g := range a.Groups { // older builds ignore Clock, but do not transfer leadership to a node that backs off
 		a.Groups[g].Pace.BackingOff = a.Groups[g].Pace.BackingOff || judged.Wrong()
 	}
-	if p := clockProblem(judged); p != "" {
-		a.Findings.Problems = append(a.Findings.Problems, p)
-	}
+	a.Findings.add(clockFindings(judged))
 }
 
-func clockProblem(c fitness.Clock) string {
+func clockFindings(c fitness.Clock) []finding.Finding {
+	var f finding.Finding
 	switch {
 	case c.Wrong() && c.Agreed:
-		return fmt.Sprintf("its clock is %s, compared with the majority's: set the clock; until then the node leads only what no other can", fitness.AheadOrBehind(c.Offset))
+		f = finding.New(finding.ClockWrong, "its clock is %s, compared with the majority's, so it leads only what no other node can", fitness.AheadOrBehind(c.Offset)).
+			WithNext("set the clock")
 	case c.Wrong():
-		return fmt.Sprintf("its clock is %s, and no majority confirms that time, so retention goes by the earlier one: set the clock, or restart the node if the clock is right",
-			fitness.AheadOrBehind(c.Offset))
+		f = finding.New(finding.ClockWrong, "its clock is %s, and no majority confirms that time, so retention goes by the earlier one", fitness.AheadOrBehind(c.Offset)).
+			WithNext("set the clock, or restart the node if the clock is right")
 	case !c.Agreed && c.Spread > fitness.MaxClockOff:
-		return fmt.Sprintf("no majority of the clocks agrees, and the latest is %s, so retention goes by the earliest: set the clocks", fitness.AheadOrBehind(c.Spread))
+		f = finding.New(finding.ClockWrong, "no majority of the clocks agrees, and the latest is %s, so retention goes by the earliest", fitness.AheadOrBehind(c.Spread))
+	default:
+		return nil
 	}
-	return ""
+	return []finding.Finding{f}
 }
 
 // DeleteByMs returns the current time for retention. It is unknown without a majority's clocks. Any goroutine.

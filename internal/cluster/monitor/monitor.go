@@ -17,6 +17,7 @@ import (
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
@@ -36,10 +37,8 @@ type Config struct {
 	// four times a second, from one goroutine.
 	Recovery func() RecoveryReport
 
-	// Findings return problems and warnings for status. They are called for each announcement, and must not block.
-	Findings []func() (problems, warnings []string)
-	// Limits are like Findings. Their problems are limits that refuse clients.
-	Limits []func() (problems, warnings []string)
+	// Findings are for status. They are called for each announcement, and must not block.
+	Findings []func() []finding.Finding
 
 	// Reports adds the disk and backup reports to each announcement. It may be nil.
 	Reports func(*Announcement)

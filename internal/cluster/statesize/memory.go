@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/finding"
 )
 
 // usage compares the state's memory with a limit. Each room is the growth in bytes after which something is refused. A
@@ -52,23 +53,23 @@ func (u usage) excessProducers() int {
 }
 
 // findings warns by the node's own limit, which may be below the one that it enforces.
-func (u usage) findings(ownLimit int) (problems, warnings []string) {
+func (u usage) findings(ownLimit int) []finding.Finding {
 	if 2*u.Total() < ownLimit {
-		return nil, nil
+		return nil
 	}
 
-	next := "delete unused topics and consumer groups"
-	if u.Producers > u.others() {
-		next = "let applications reuse their producers"
-	}
-	text := fmt.Sprintf("the replicated state takes %d MiB of memory (producers %d, groups %d, transactions %d, topics %d), "+
-		"and the limit is %d MiB; %s: raise limits.memory_budget on all nodes, or %s",
-		u.Total()>>20, u.Producers>>20, u.Groups>>20, u.Transactions>>20, u.Topics>>20, ownLimit>>20, u.consequence(ownLimit), next)
-
+	kind := finding.LimitNear
 	if u.Total() >= u.limit && !u.upgrading {
-		return []string{text}, nil
+		kind = finding.LimitReached
 	}
-	return nil, []string{text}
+
+	next := "raise limits.memory_budget on all nodes"
+	if u.Producers > u.others() {
+		next += ", or let applications reuse their producers"
+	}
+
+	return []finding.Finding{finding.New(kind, "the replicated state takes %d MiB of memory (producers %d, groups %d, transactions %d, topics %d), and the limit is %d MiB: %s",
+		u.Total()>>20, u.Producers>>20, u.Groups>>20, u.Transactions>>20, u.Topics>>20, ownLimit>>20, u.consequence(ownLimit)).WithNext("%s", next)}
 }
 
 func (u usage) consequence(ownLimit int) string {

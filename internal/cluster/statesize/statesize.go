@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )
 
@@ -170,33 +171,33 @@ func (m *Meter) CatalogFull() bool {
 	return len(m.states) > 0 && m.states[fsm.CatalogGroup] >= m.limits.State || m.memory.roomInCatalog() <= 0
 }
 
-// Findings returns status messages: a warning from half of a limit, a problem from the limit on.
-func (m *Meter) Findings() (problems, warnings []string) {
+// Findings warns from half of a limit, and reports the refusals from the limit on.
+func (m *Meter) Findings() []finding.Finding {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	problems, warnings = m.memory.findings(m.limits.Memory)
+	all := m.memory.findings(m.limits.Memory)
 	judge := func(what string, size, limit int, atLimit, next string) {
 		if 2*size < limit {
 			return
 		}
-		text := fmt.Sprintf("%s %d MiB, and the limit is %d MiB, from which on %s: %s", what, size>>20, limit>>20, atLimit, next)
+
+		kind := finding.LimitNear
 		if size >= limit {
-			problems = append(problems, text)
-		} else {
-			warnings = append(warnings, text)
+			kind = finding.LimitReached
 		}
+		all = append(all, finding.New(kind, "%s %d MiB, and the limit is %d MiB, from which on %s", what, size>>20, limit>>20, atLimit).WithNext("%s", next))
 	}
 	judge("consumer groups take", m.consumerGroups, m.limits.ConsumerGroups, "new ones are refused",
-		"delete unused consumer groups, or lower groups.offsets_retention")
+		"ask the owners which consumer groups are unused, and delete those")
 	for group, size := range m.states {
 		atLimit := "snapshots may fail and the Raft log grows"
 		if group == int(fsm.CatalogGroup) {
 			atLimit = "new topics, members, offsets and transactions are refused, and " + atLimit
 		}
 		judge(fmt.Sprintf("the state of Raft group %d takes", group), size, m.limits.State, atLimit,
-			"delete unused topics and consumer groups")
+			"ask the owners which topics and consumer groups are unused, and delete those")
 	}
-	return problems, warnings
+	return all
 }
 
 var (

@@ -10,6 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
+	"lockstep/internal/sys/finding"
 )
 
 type catalog struct {
@@ -46,7 +47,7 @@ func TestWarnsAtHalfAndFillsAtTheLimit(t *testing.T) {
 			full                       bool
 		}{{300, 0, 0, false}, {400, 0, 1, false}, {600, 0, 2, false}, {800, 1, 1, true}, {1100, 2, 0, true}, {1, 0, 0, false}} {
 			c.hold(want.groups)
-			problems, warnings := m.Findings()
+			problems, warnings := finding.Messages(m.Findings())
 			if len(problems) != want.problems || len(warnings) != want.warnings || m.ConsumerGroupsFull() != want.full || m.CatalogFull() != (want.problems == 2) {
 				t.Errorf("want %+v: problems %q, warnings %q, full %t", want, problems, warnings, m.ConsumerGroupsFull())
 			}

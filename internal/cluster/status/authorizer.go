@@ -5,6 +5,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
 )
 
 // addAuthorizers names the brokers that lack an authorizer which the cluster requires, or which another broker has.
@@ -12,9 +13,11 @@ func (s *Cluster) addAuthorizers(state fsm.Authorizer, brokers monitor.BrokerAut
 	s.Authorizer = state
 	switch state {
 	case fsm.AuthorizerAdding:
-		s.Warnings = append(s.Warnings, "an authorizer is being added: set authorizer.class.name on every broker, or go back with lockstep authorizer remove")
+		s.add(finding.New(finding.AuthorizerChanging, "an authorizer is being added").
+			WithNext("set authorizer.class.name on every broker, one at a time"))
 	case fsm.AuthorizerRemoving:
-		s.Warnings = append(s.Warnings, "the authorizer is being removed: delete authorizer.class.name on every broker, or go back with lockstep authorizer add")
+		s.add(finding.New(finding.AuthorizerChanging, "the authorizer is being removed, so clients may do everything through a broker without it").
+			WithNext("if that was not planned, run lockstep authorizer add; otherwise finish it on every broker"))
 	default:
 	}
 
@@ -29,20 +32,20 @@ func (s *Cluster) addAuthorizers(state fsm.Authorizer, brokers monitor.BrokerAut
 
 func (s *Cluster) addLackingBroker(id int32, with []int32) {
 	if s.Authorizer == fsm.AuthorizerRequired {
-		s.Problems = append(s.Problems, "node "+itoa(id)+" serves no client, because the cluster requires an authorizer and its broker has none: "+
-			"set authorizer.class.name there, and restart that broker; to turn authorization off, run lockstep authorizer remove")
+		s.add(finding.New(finding.AuthorizerMissing, "node %d serves no client, because the cluster requires an authorizer and its broker has none", id).At(id))
 		return
 	}
 
-	open := "clients may do everything through node " + itoa(id) + ", because its broker lacks the authorizer that the broker of node " + itoa(with[0]) + " has"
-	const next = ": give every broker the same authorizer.class.name"
+	open := finding.New(finding.AuthorizerMissing, "clients may do everything through node %d, because its broker lacks the authorizer that the broker of node %d has",
+		id, with[0]).At(id)
 	switch {
-	case s.Authorizer.Changing():
-		s.Warnings = append(s.Warnings, open)
-	case s.FeatureLevel < fsm.AuthorizerLevel: // a problem would stop the rolling upgrade
-		s.Warnings = append(s.Warnings, open+next)
+	case s.Authorizer == fsm.AuthorizerRemoving:
+		open.ExplainedBy = finding.AuthorizerChanging
+		s.add(open.As(finding.Warning).WithNext("finish the removal of the authorizer, or go back with lockstep authorizer add"))
+	case s.Authorizer.Changing(), s.FeatureLevel < fsm.AuthorizerLevel: // a problem would stop the rolling restart
+		s.add(open.As(finding.Warning))
 	default:
-		s.Problems = append(s.Problems, open+next+"; to turn authorization on node by node, run lockstep authorizer add")
+		s.add(open)
 	}
 }
 

@@ -9,11 +9,9 @@ import (
 	"time"
 
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/progress"
 )
-
-// OfBackup is the prefix of all backup warnings.
-const OfBackup = "the backup "
 
 // lateAfter is how much older than backup.interval the last complete point may be.
 const lateAfter = 5 * time.Minute
@@ -117,41 +115,59 @@ func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader 
 		b.Oldest = time.UnixMilli(newest.OldestMs).UTC()
 	}
 	for _, warning := range slices.Concat(b.warnings(newest), nodeBackupWarnings(reports, b.Problem == "")) {
-		s.Warnings = append(s.Warnings, OfBackup+oneLine(warning))
+		warning.What = "the backup " + oneLine(warning.What)
+		s.add(warning)
 	}
 }
 
-// warnings returns the warnings in the uploading node's report.
-func (b *Backup) warnings(r monitor.BackupReport) (all []string) {
+// warnings returns the warnings in the uploading node's report. Each continues the words "the backup ".
+func (b *Backup) warnings(r monitor.BackupReport) (all []finding.Finding) {
 	switch late := b.Age > (lateAfter + time.Duration(r.IntervalMs)*time.Millisecond).Seconds(); {
 	case late && !b.ReadOnly:
-		all = append(all, "has had no complete point for "+about(b.Age)+": "+cmp.Or(b.Problem, "the store is too slow, or does not respond"))
+		all = append(all, finding.New(finding.BackupFailing, "has had no complete point for %s: %s", about(b.Age), cmp.Or(b.Problem, "the store is too slow, or does not respond")))
 	case b.Problem != "":
-		all = append(all, "has no new complete point: "+b.Problem)
+		all = append(all, finding.New(finding.BackupFailing, "has no new complete point: %s", b.Problem))
 	}
+
 	for _, damage := range r.Damage {
-		all = append(all, "is damaged in "+damage+"; a newer full copy replaces it, and lockstep backup verify says which earlier points are intact")
+		all = append(all, finding.New(finding.BackupDamaged, "is damaged in %s, and a newer full copy replaces it", damage))
 	}
+
 	switch {
 	case r.Unverified != "":
-		all = append(all, "cannot be read back: "+r.Unverified)
+		all = append(all, finding.New(finding.BackupUnverified, "cannot be read back: %s", r.Unverified))
 	case b.Verified != nil && *b.Verified > unverifiedAfter.Seconds():
-		all = append(all, "has not been read back for two days: the store must deliver backup.bytes_per_second more than producers write; run lockstep backup verify")
+		all = append(all, finding.New(finding.BackupUnverified, "has not been read back for two days"))
 	}
+
+	all = append(all, storeWarnings(r)...)
+	for i := range all {
+		all[i].Node = b.Uploader
+	}
+	return all
+}
+
+func storeWarnings(r monitor.BackupReport) (all []finding.Finding) {
+	const keep = "keep that folder while somebody may need it, and then remove it from the store"
 	if r.Undeleted != "" {
-		all = append(all, "cannot delete its old generations: "+r.Undeleted)
+		all = append(all, finding.New(finding.BackupStore, "cannot delete its old generations: %s", r.Undeleted))
 	}
 	for _, folder := range r.Others {
-		all = append(all, "has a generation from another history, of a drill or from before a lockstep recover, and never deletes it: remove "+folder+" from the store when nobody needs it")
+		all = append(all, finding.New(finding.BackupStore, "has a generation from another history, of a drill or from before a lockstep recover, and never deletes it: %s", folder).
+			WithNext(keep))
 	}
 	if r.Forked != "" {
-		all = append(all, r.Forked)
+		all = append(all, finding.New(finding.BackupStore, "%s", r.Forked).WithNext("keep the former folder while somebody may need it"))
 	}
-	return slices.Concat(all, r.OfStore, r.OfSize)
+
+	for _, concern := range slices.Concat(r.OfStore, r.OfSize) {
+		all = append(all, finding.New(finding.BackupStore, "%s", concern))
+	}
+	return all
 }
 
 // nodeBackupWarnings returns per-node warnings. A node that cannot reach the store is named only if the uploader can.
-func nodeBackupWarnings(reports map[int32]monitor.BackupReport, reached bool) (all []string) {
+func nodeBackupWarnings(reports map[int32]monitor.BackupReport, reached bool) (all []finding.Finding) {
 	var keys []string
 	distinct := make(map[string]bool)
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
@@ -160,14 +176,16 @@ func nodeBackupWarnings(reports map[int32]monitor.BackupReport, reached bool) (a
 			keys, distinct[r.Key] = append(keys, fmt.Sprintf("node %d has %s", id, r.Key)), true
 		}
 		if r.Unstored > 0 {
-			all = append(all, fmt.Sprintf("lacks %d offsets that were deleted before node %d could store them", r.Unstored, id))
+			all = append(all, finding.New(finding.BackupDamaged, "lacks %d offsets that were deleted before node %d could store them", r.Unstored, id).At(id))
 		}
 		if r.Unreached != "" && reached {
-			all = append(all, fmt.Sprintf("is out of the reach of node %d, which could not take it over: %s", id, r.Unreached))
+			all = append(all, finding.New(finding.BackupNode, "is out of the reach of node %d, which could not take it over: %s", id, r.Unreached).At(id))
 		}
 	}
+
 	if len(distinct) > 1 {
-		all = append(all, "is encrypted with different keys ("+strings.Join(keys, ", ")+"): give every node the same backup.key_file, with all of these keys in it and the same one first")
+		all = append(all, finding.New(finding.BackupNode, "is encrypted with different keys (%s)", strings.Join(keys, ", ")).
+			WithNext("give every node the same backup.key_file, with all of these keys in it and the same one first"))
 	}
 	return all
 }
@@ -176,15 +194,18 @@ func (s *Cluster) addRestore(id int32, r *monitor.RestoreReport) {
 	if r == nil {
 		return
 	}
+
 	what := fmt.Sprintf("%d topics", r.Topics)
 	if r.Topic != "" {
 		what = "topic " + r.Topic
 	}
-	text := fmt.Sprintf(OfBackup+"is being restored by node %d: %s, %s of %s", id, what, progress.Bytes(r.Bytes), progress.Bytes(r.Total))
+
+	f := finding.New(finding.Restoring, "the backup is being restored by node %d: %s, %s of %s", id, what, progress.Bytes(r.Bytes), progress.Bytes(r.Total)).At(id)
 	if r.Problem != "" {
-		text += "; it stands still, and lockstep restore --cancel removes it: " + r.Problem
+		f.What += "; it stands still: " + r.Problem
+		f = f.WithNext("remove that obstacle, and the restore goes on by itself")
 	}
-	s.Warnings = append(s.Warnings, text)
+	s.add(f)
 }
 
 // oneLine puts joined errors on one line, and leaves out those that repeat an earlier one.

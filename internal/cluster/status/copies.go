@@ -1,9 +1,8 @@
 package status
 
 import (
-	"fmt"
-
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/progress"
 )
 
@@ -36,21 +35,17 @@ func (s *Cluster) addSpool(a *monitor.Announcement, announced map[int32]*monitor
 			continue
 		}
 
-		next := "wait for the copy, or raise recovery.spool_bytes"
-		if rep.Log.Floor != nil {
-			next += fmt.Sprintf(", or go on with one copy: lockstep members excuse %d", a.Node)
-		}
-
 		switch held := len(monitor.HeldForSpool(rep.Group, a.Node, announced)); {
 		case spool.Error != "":
-			s.Problems = append(s.Problems, fmt.Sprintf("node %d cannot write its spool, so the log of Raft group %d grows until its copies end (%s): %s; check the disk of data_dir",
-				a.Node, rep.Group, copyTimeLeft(a), spool.Error))
+			s.add(finding.New(finding.SpoolFails, "node %d cannot write its spool, so the log of Raft group %d grows until its copies end (%s): %s",
+				a.Node, rep.Group, copyTimeLeft(a), spool.Error).At(a.Node))
 		case held > 0:
-			s.Problems = append(s.Problems, fmt.Sprintf("producers of %d partitions of Raft group %d wait until node %d has copied them (%s): their new records "+filledSpool+" of %s; %s",
-				held, rep.Group, a.Node, copyTimeLeft(a), progress.Bytes(spool.Limit), next))
+			s.add(finding.New(finding.ProducersSlowed, "producers of %d partitions of Raft group %d wait until node %d has copied them (%s): their new records have filled its spool of %s",
+				held, rep.Group, a.Node, copyTimeLeft(a), progress.Bytes(spool.Limit)).At(a.Node).
+				WithNext("wait for the refill, or raise recovery.spool_bytes"))
 		case spool.Limit > 0 && spool.Bytes > spool.Limit/2 && rep.Copies():
-			s.Warnings = append(s.Warnings, fmt.Sprintf("node %d copies partitions of Raft group %d (%s), whose new records take %s of its spool of %s: at recovery.spool_bytes their producers may have to wait",
-				a.Node, rep.Group, copyTimeLeft(a), progress.Bytes(spool.Bytes), progress.Bytes(spool.Limit)))
+			s.add(finding.New(finding.SpoolFilling, "node %d copies partitions of Raft group %d (%s), whose new records take %s of its spool of %s: at recovery.spool_bytes their producers may have to wait",
+				a.Node, rep.Group, copyTimeLeft(a), progress.Bytes(spool.Bytes), progress.Bytes(spool.Limit)).At(a.Node))
 		}
 	}
 }

@@ -8,10 +8,9 @@ import (
 
 	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/progress"
 )
-
-const freeSpace = "; delete a topic, lower a retention or add space"
 
 // addDisks reports the disks that have reached disk.reserve, or will within a day.
 func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
@@ -21,7 +20,7 @@ func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		d := announced[id].Disk
 		if r := announced[id].Recovery; d != nil && d.CopiesWait && r != nil && r.Copy != nil { // restores: see addRestore
-			s.Problems = append(s.Problems, fmt.Sprintf("copies onto the broker of node %d wait, because its disk has reached disk.reserve%s%s", id, largest(d), freeSpace))
+			s.add(finding.New(finding.CopiesWait, "copies onto the broker of node %d wait, because its disk has reached disk.reserve%s", id, largest(d)).At(id))
 		}
 		switch {
 		case d == nil:
@@ -37,19 +36,16 @@ func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 			first = d
 		}
 	}
-	next := freeSpace
-	if first != nil && first.InDataDir {
-		next = "; add space"
-	}
+
 	lowText := fmt.Sprintf("%d of %d disks have reached disk.reserve (%s)", len(low), disks, strings.Join(low, ", "))
 	switch {
 	case first == nil:
 	case monitor.DisksFull(announced):
-		s.addLimit(producersRefused + ": " + lowText + largest(first) + next)
+		s.add(finding.New(finding.ProducersRefused, "producers are refused: %s%s", lowText, largest(first)))
 	case len(low) > 0:
-		s.Warnings = append(s.Warnings, lowText+largest(first)+next)
+		s.add(finding.New(finding.DisksFilling, "%s%s", lowText, largest(first)))
 	default:
-		s.Warnings = append(s.Warnings, fmt.Sprintf("%d of %d disks fill in about %s%s", soon, disks, about(first.FullIn), largest(first)))
+		s.add(finding.New(finding.DisksFilling, "%d of %d disks fill in about %s%s", soon, disks, about(first.FullIn), largest(first)))
 	}
 }
 

@@ -49,7 +49,7 @@ func (r *Reporter) Members() []Member {
 	rejectedPeers := r.rejectedPeers(announced)
 	var out []Member
 	for _, id := range r.node.KnownNodes(nodes) {
-		m := Member{ID: id, State: "member", Raft: r.node.Address(id), Witness: r.node.IsWitness(id), Problem: rejectedPeers[id]}
+		m := Member{ID: id, State: "member", Raft: r.node.Address(id), Witness: r.node.IsWitness(id), Problem: rejectedPeers[id].Text}
 		if n := nodes[id]; n != nil {
 			m.Raft, m.Incarnation, m.Witness, m.Excused, m.Drained = n.Raft, n.Incarnation, n.Witness, n.Excused, n.Drained
 			if n.State != fsm.NodeMember {

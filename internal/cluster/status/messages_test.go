@@ -14,7 +14,7 @@ func TestJoinedErrorsOfTheBackupStayOnOneLine(t *testing.T) {
 	report := &monitor.BackupReport{IntervalMs: 1000, Problem: "read: no leader\nno leader\nno store"}
 	s.addBackup(map[int32]*monitor.Announcement{1: {Backup: report}}, 1, time.Now())
 
-	if !slices.Contains(s.Warnings, "the backup has no new complete point: read: no leader; no store") {
+	if !slices.ContainsFunc(s.noted, func(n noted) bool { return n.What == "the backup has no new complete point: read: no leader; no store" }) {
 		t.Errorf("%q", s.Warnings)
 	}
 }

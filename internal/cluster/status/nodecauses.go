@@ -1,45 +1,54 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/replica/apply"
-	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
 
-const lostMachine = "docs/operating/lost-machine.md"
+const (
+	troubleshooting = "docs/operating/troubleshooting.md"
+	lostMachine     = "docs/operating/lost-machine.md"
+)
 
 // LostBrokerDisk is the runbook for a broker that has lost its files.
 const LostBrokerDisk = lostMachine + "#if-only-the-brokers-disk-is-lost"
 
 // nodeCauses returns the first thing that is wrong with a node, if any. The rest usually follows from it.
-func (s *Cluster) nodeCauses(n *Node) []Cause {
-	name := "node " + itoa(n.ID)
+func (s *Cluster) nodeCauses(n *Node) []finding.Finding {
+	all := s.firstCause(n)
+	for i := range all {
+		all[i].Node = n.ID
+	}
+	return all
+}
+
+func (s *Cluster) firstCause(n *Node) []finding.Finding {
 	switch {
 	case n.Membership == string(fsm.NodeAwaited) && !n.absence().rejected():
-		return []Cause{{LevelWarn, name + " was added or replaced, and the new node has not joined",
-			"start it with raft.join: true; see docs/operating/add-node.md or " + lostMachine}}
+		return one(finding.New(finding.NodeAwaited, "node %d was added or replaced, and the new node has not joined", n.ID))
 	case n.isOutside():
-		return []Cause{outsideCause(n)}
+		return one(finding.New(n.problemKind(), "node %d runs, but does not vote: %s", n.ID, n.Problem))
 	case s.isHidden(n):
 		return nil
 	case !n.Alive:
-		return []Cause{s.absenceCause(n)}
+		return one(s.absenceCause(n))
 	case n.State == NodeStopping:
-		return []Cause{{LevelWarn, name + " was told to stop", "start it again when it has stopped"}}
+		return one(finding.New(finding.NodeStopping, "node %d was told to stop", n.ID))
 	case s.isSilent(n):
-		return []Cause{{LevelWarn, name + " has been " + s.StateOf(n) + ": it is busy, or has just failed", "run lockstep status again in a few seconds"}}
+		return one(finding.New(finding.NodeSilent, "node %d has been %s: it is busy, or has just failed", n.ID, s.StateOf(n)))
 	case n.Witness:
 		return nil
 	case n.Broker.State != "up":
-		return []Cause{brokerCause(n)}
+		return one(brokerCause(n))
 	}
 
 	if causes := s.quarantineCauses(n); causes != nil {
@@ -48,100 +57,111 @@ func (s *Cluster) nodeCauses(n *Node) []Cause {
 	return s.lagCauses(n)
 }
 
-func outsideCause(n *Node) Cause {
-	c := causeFromText(n.Problem, troubleshooting)
-	c.What = fmt.Sprintf("node %d runs, but does not vote: %s", n.ID, c.What)
-
-	if n.MustBeReplaced() {
-		c.Next = "check that its data_dir is the right one, and mounted; if that is lost, keep the broker's data: " + lostMachine
-	}
-	return c
-}
-
-func (s *Cluster) absenceCause(n *Node) Cause {
+func (s *Cluster) absenceCause(n *Node) finding.Finding {
 	a := n.absence()
-	var why, next string
+	say := func(kind finding.Kind, why string) finding.Finding {
+		if a.DiskWasLow {
+			why += "; its disk was full when it was last heard"
+		}
+		return finding.New(kind, "node %d is %s: %s", n.ID, a, why)
+	}
+
 	switch {
 	case a.Fault == transport.FaultCertificate:
-		why = "it runs, but a certificate is not accepted: " + a.Reason
-		next = fmt.Sprintf("check raft.tls with lockstep doctor on nodes %d and %d: docs/operating/certificates.md", n.ID, s.NodeID)
+		return say(finding.CertificateRefused, "it runs, but a certificate is not accepted: "+a.Reason).
+			WithNext("check raft.tls with lockstep doctor on nodes %d and %d", n.ID, s.NodeID)
 	case a.Fault == transport.FaultRefused:
-		why = "it runs, but the handshake is refused: " + a.Reason
-		next = "correct that on the node that differs from the others, and restart it"
+		return say(finding.HandshakeRefused, "it runs, but the handshake is refused: "+a.Reason)
 	case a.HeardBy != 0:
-		why = fmt.Sprintf("node %d hears it, and node %d does not", a.HeardBy, s.NodeID)
-		next = fmt.Sprintf("check the network and firewalls between nodes %d and %d", s.NodeID, n.ID)
+		return say(finding.LinkCut, fmt.Sprintf("node %d hears it, and node %d does not", a.HeardBy, s.NodeID)).
+			WithNext("check the network and firewalls between nodes %d and %d", s.NodeID, n.ID)
 	case a.Fault == transport.FaultNoListener:
-		why = "nothing listens at " + n.Raft
-		next = "start Lockstep there, and read its log if it fails" + s.ifLost(n)
+		return s.ifLost(n, say(finding.NodeDown, "nothing listens at "+n.Raft).
+			WithNext("start Lockstep there, and read its log if it fails"))
 	case a.Fault == transport.FaultName:
-		why = "the host of " + n.Raft + " does not resolve"
-		next = "start that machine or container, or correct its name in DNS" + s.ifLost(n)
+		return s.ifLost(n, say(finding.NodeDown, "the host of "+n.Raft+" does not resolve").
+			WithNext("start that machine or container, or correct its name in DNS"))
 	case a.Fault == transport.FaultOther:
-		why = "connections to " + n.Raft + " fail: " + a.Reason
-		next = "check what listens there, and read that node's log"
-	default:
-		why = n.Raft + " does not respond, so its machine is off, hangs or is cut off"
-		next = "check that machine, its Lockstep and the network" + s.ifLost(n)
+		return say(finding.NodeDown, "connections to "+n.Raft+" fail: "+a.Reason).
+			WithNext("check what listens there, and read that node's log")
 	}
-
-	if a.DiskWasLow {
-		why += "; its disk was full when it was last heard"
-	}
-	return Cause{LevelBad, fmt.Sprintf("node %d is %s: %s", n.ID, a, why), next}
+	return s.ifLost(n, say(finding.NodeDown, n.Raft+" does not respond, so its machine is off, hangs or is cut off"))
 }
 
 // ifLost offers a replacement only if the running brokers are known to have all its records.
-func (s *Cluster) ifLost(n *Node) string {
+func (s *Cluster) ifLost(n *Node, f finding.Finding) finding.Finding {
 	if s.whyUncounted() != "" || s.lacksLastReplica() || s.hidesTopics() || n.hasStrayRecords() {
-		return "; keep its disks, which may have the only copy"
+		return f.WithNext("%s; keep its disks, which may have the only copy", f.Next)
 	}
-	return "; if the machine or its disk is lost: " + lostMachine
+	return f.WithNext("%s; replace it only if the machine or its disk is lost", f.Next).WithPage(lostMachine)
 }
 
-func brokerCause(n *Node) Cause {
-	if strings.Contains(n.Broker.Error, "connection refused") {
-		return Cause{LevelBad,
-			fmt.Sprintf("node %d runs, but its broker does not: nothing listens at its broker.bootstrap_server", n.ID),
-			"start Kafka there with its files, and the node fills in what it lacks; if Kafka runs, correct that setting; " +
-				"if it does not start, run lockstep doctor there; if its files are lost: " + LostBrokerDisk}
+func brokerCause(n *Node) finding.Finding {
+	switch cmp.Or(n.Broker.Fault, finding.OfOlderBrokerError(n.Broker.Error)) {
+	case finding.BrokerDown:
+		return finding.New(finding.BrokerDown, "node %d runs, but its broker does not: nothing listens at its broker.bootstrap_server", n.ID)
+	case finding.BrokerHangs:
+		return finding.New(finding.BrokerHangs, "node %d runs, but its broker accepts connections and does not respond, or is out of reach: %s", n.ID, n.Broker.Error)
+	default:
+		return finding.New(finding.BrokerUnusable, "node %d runs, but cannot use its broker: %s", n.ID, n.Broker.Error)
 	}
-
-	return Cause{LevelBad,
-		fmt.Sprintf("node %d runs, but cannot use its broker: %s", n.ID, n.Broker.Error),
-		"read Kafka's log there, and run lockstep doctor, which checks the broker's address, password and certificates"}
 }
 
-func (s *Cluster) quarantineCauses(n *Node) []Cause {
-	next := "keep that broker's data, and see docs/operating/quarantine.md"
-	if len(n.Rebuilds) > 0 && !slices.ContainsFunc(n.Rebuilds, needsOperator) {
-		next = "the node rebuilds the topic by itself: " + waitForIt
+func (s *Cluster) quarantineCauses(n *Node) []finding.Finding {
+	var f finding.Finding
+	switch quarantined := s.quarantinedOn(n); {
+	case quarantined != nil:
+		f = quarantineCause(n.ID, quarantined)
+	case len(n.Rebuilds) > 0:
+		f = finding.New(finding.BadReplica, "the broker of node %d had a bad replica of topic %s", n.ID, n.Rebuilds[0].Topic)
+	default:
+		return nil
 	}
 
+	if len(n.Rebuilds) == 0 {
+		return one(f)
+	}
+
+	f.What += "; rebuild of " + n.Rebuilds[0].Topic + ": " + rebuildText(n.Rebuilds[0])
+	if slices.ContainsFunc(n.Rebuilds, needsOperator) {
+		return one(f)
+	}
+
+	next := "the node rebuilds the topic by itself: wait with lockstep status --wait 24h"
+	if f.Kind == finding.DirectWrite {
+		next = "point every application at the nodes; " + next
+	}
+	return one(f.WithNext("%s", next))
+}
+
+// quarantinedOn returns the quarantined partitions that a node has announced. Those lists are capped.
+func (s *Cluster) quarantinedOn(n *Node) (all []apply.PartitionStatus) {
 	for _, m := range s.replicasOf(n) {
-		if len(m.Quarantined) == 0 {
-			continue
-		}
-
-		partition, reason, _ := strings.Cut(m.Quarantined[0], ": ")
-		switch cause := repair.CauseOf(reason); {
-		case cause == repair.CauseForeign && topics.IsAboutUnboundTopic(reason):
-			return []Cause{{LevelBad,
-				fmt.Sprintf("the broker of node %d has records in %s that its node did not write: they are from before this data_dir, or from another program", n.ID, partition),
-				"if a program wrote them, point it at the nodes; " + next}}
-		case cause == repair.CauseForeign, cause == repair.CauseBaseOffset, cause == repair.CauseTooLong:
-			return []Cause{{LevelBad,
-				fmt.Sprintf("the broker of node %d has records in %s that were written directly to it, past the cluster", n.ID, partition),
-				"point every application at the nodes; " + next}}
-		default:
-			return []Cause{{LevelBad, fmt.Sprintf("the replica of %s on the broker of node %d is %s", partition, n.ID, cause), next}}
+		for _, p := range m.Offline {
+			if p.State == string(apply.StateQuarantined) {
+				all = append(all, p)
+			}
 		}
 	}
+	return all
+}
 
-	if len(n.Rebuilds) > 0 {
-		return []Cause{{LevelWarn, fmt.Sprintf("the broker of node %d had a bad replica of topic %s", n.ID, n.Rebuilds[0].Topic), next}}
+func quarantineCause(node int32, quarantined []apply.PartitionStatus) finding.Finding {
+	first := quarantined[0]
+	where := fmt.Sprintf("%s/%d", first.Topic, first.Partition)
+	if len(quarantined) > 1 {
+		where += " and other partitions"
 	}
-	return nil
+
+	switch repair.CauseOf(first.Reason) {
+	case repair.CauseForeign:
+		return finding.New(finding.DirectWrite, "the broker of node %d has records in %s that its node did not write: they were written directly to it, "+
+			"or are from before this data_dir (%s)", node, where, first.Reason)
+	case repair.CauseBaseOffset, repair.CauseTooLong:
+		return finding.New(finding.DirectWrite, "the broker of node %d has records in %s that were written directly to it, past the cluster (%s)", node, where, first.Reason)
+	default:
+		return finding.New(finding.BadReplica, "node %d quarantines %s: %s", node, where, first.Reason)
+	}
 }
 
 func needsOperator(r monitor.RebuildStatus) bool {
@@ -149,25 +169,22 @@ func needsOperator(r monitor.RebuildStatus) bool {
 }
 
 // lagCauses explains a running broker that lacks records.
-func (s *Cluster) lagCauses(n *Node) []Cause {
+func (s *Cluster) lagCauses(n *Node) []finding.Finding {
 	counted := s.Counted()
-	if counted.Tolerates < 0 || s.lacksLastReplica() || n.diskIsFull() || s.hasProblem("node "+itoa(n.ID)+" "+cannotOpen) {
+	if counted.Tolerates < 0 || s.lacksLastReplica() || n.diskIsFull() || s.hasAt(n.ID, finding.BrokerStuck) {
 		return nil // waiting may not help, and another cause says why
 	}
 
-	broker := "the broker of node " + itoa(n.ID)
-	next := "stop no other node, and " + waitForIt
 	lacks := func(p safety.UnderReplicated) bool { return slices.Contains(p.Incomplete, n.ID) }
-
 	switch {
-	case n.Problem == stillJoining:
-		return []Cause{{LevelWarn, "node " + itoa(n.ID) + " is joining, and votes when its broker has everything", next}}
+	case n.problemKind() == finding.NodeJoining:
+		return one(finding.New(finding.NodeJoining, "node %d is joining, and votes when its broker has everything", n.ID))
 	case n.copies():
-		return []Cause{{LevelWarn, broker + " is being refilled: " + whyCopied(n.Recovery.Paths), next}}
+		return one(finding.New(finding.Refilling, "the broker of node %d is being refilled: %s", n.ID, whyCopied(n.Recovery.Paths)))
 	case slices.ContainsFunc(s.replicasOf(n), func(m *Replica) bool { return m.Slow && m.CatchUpSeconds == 0 }):
-		return []Cause{{LevelWarn, broker + " does not keep up", "check its disk, its CPU and Kafka's log"}}
-	case slices.ContainsFunc(counted.Partitions, lacks) && s.keyConflicts() == nil:
-		return []Cause{{LevelWarn, broker + " has not caught up", next + "; if it does not gain, check its disk and Kafka's log"}}
+		return one(finding.New(finding.BrokerSlow, "the broker of node %d is slow, and does not keep up", n.ID))
+	case slices.ContainsFunc(counted.Partitions, lacks) && !s.has(finding.KeyConflict):
+		return one(finding.New(finding.CatchingUp, "the broker of node %d has not caught up", n.ID))
 	}
 	return nil
 }

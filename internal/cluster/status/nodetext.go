@@ -6,6 +6,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/progress"
 )
 
@@ -40,7 +41,8 @@ func (n *Node) StateText() string {
 // isOutside reports whether a node runs, and takes no part in the cluster. The catalog is no evidence: a node that restarts
 // without a majority may have read none of it.
 func (n *Node) isOutside() bool {
-	return n.Problem != "" && n.Problem != stillJoining && n.Problem != notInCatalog
+	kind := n.problemKind()
+	return kind != "" && kind != finding.NodeJoining && kind != finding.NodeUnavailable
 }
 
 // absence also works for the status of an older node.

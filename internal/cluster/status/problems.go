@@ -5,75 +5,73 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/sys/finding"
 )
 
 func (s *Cluster) addProblems(n *Node) {
+	unavailable := func(format string, args ...any) {
+		s.add(finding.New(finding.NodeUnavailable, format, args...).At(n.ID))
+	}
 	switch {
 	case n.Membership == string(fsm.NodeAwaited) && !n.inOtherCluster():
-		s.Problems = append(s.Problems, "node "+itoa(n.ID)+" has not joined yet: start it with an empty data_dir")
+		unavailable("node %d has not joined yet: start it with an empty data_dir", n.ID)
 	case n.Problem != "":
-		s.Problems = append(s.Problems, "node "+itoa(n.ID)+": "+n.Problem)
+		s.add(n.problemFinding())
 	case !n.Alive:
-		s.Problems = append(s.Problems, "node "+itoa(n.ID)+" is unreachable")
+		unavailable("node %d is unreachable", n.ID)
 	case n.State == NodeStopping:
-		s.Problems = append(s.Problems, "node "+itoa(n.ID)+" is stopping")
+		unavailable("node %d is stopping", n.ID)
 	case n.Broker.State != "up" && !n.Witness:
-		s.Problems = append(s.Problems, "the broker of node "+itoa(n.ID)+" is down: "+n.Broker.Error)
+		unavailable("the broker of node %d is down: %s", n.ID, n.Broker.Error)
 	}
+
 	if n.Drained {
-		s.Warnings = append(s.Warnings, "node "+itoa(n.ID)+" is drained, and leads only if no other node can: lockstep undrain "+itoa(n.ID)+" ends that")
+		s.add(finding.New(finding.Drained, "node %d is drained, and leads only if no other node can", n.ID).At(n.ID).
+			WithNext("when its maintenance is over, run lockstep undrain %d", n.ID))
 	}
 }
 
-// addFindings adds the problems and warnings in a node's announcement. a is nil if the node is unreachable.
+// addFindings adds the findings in a node's announcement. a is nil if the node is unreachable.
 func (s *Cluster) addFindings(a *monitor.Announcement) {
 	if a == nil {
 		return
 	}
 
-	// A node that has lost its data_dir takes the topics of its own cluster for those of an earlier one.
-	if len(a.FormerTopics) > 0 && !asksForReplacement(a.Problem) {
-		s.Problems = append(s.Problems, formerTopicsProblem(a.Node, a.FormerTopics))
+	// A node with a lost or wrong data_dir begins a new cluster beside its topics. One that its cluster refuses takes the topics of
+	// that cluster for those of an earlier one.
+	if len(a.FormerTopics) > 0 && finding.ReasonOf("", a.Problem).Kind != finding.WrongDataDir {
+		s.add(finding.New(finding.EarlierCluster, "the broker of node %d holds %d topics that an earlier lockstep cluster wrote and this one does not know (%s)",
+			a.Node, len(a.FormerTopics), a.FormerTopics[0]).At(a.Node))
 	}
-	for _, p := range a.Findings.Problems {
-		s.Problems = append(s.Problems, "node "+itoa(a.Node)+": "+p)
-	}
-	for _, p := range a.Findings.Limits {
-		s.Limits = append(s.Limits, "node "+itoa(a.Node)+": "+p)
-	}
-	for _, w := range a.Findings.Warnings {
-		s.Warnings = append(s.Warnings, "node "+itoa(a.Node)+": "+w)
-	}
-}
 
-// formerTopicsProblem describes the topics of a node's broker that an earlier cluster wrote.
-// A node with a lost or wrong data_dir begins a new cluster beside them.
-func formerTopicsProblem(node int32, names []string) string {
-	return fmt.Sprintf("the broker of node %d holds %d topics "+earlierCluster+" and this one does not know (%s): if the nodes ran with another data_dir before, stop them all and correct data_dir; otherwise adopt the topics with lockstep adopt",
-		node, len(names), names[0])
+	for _, f := range a.Findings.Values() {
+		s.addOwn(a.Node, f)
+	}
 }
 
 func (s *Cluster) addGroupProblems(g *Group) {
 	if g.Leader == 0 {
-		s.Problems = append(s.Problems, "group "+itoa(int32(g.Group))+" has no leader"+g.witnessLeads())
+		s.add(finding.New(finding.NoLeader, "group %d has no leader%s", g.Group, g.witnessLeads()))
 	}
+
 	for _, m := range g.Members {
 		for _, q := range m.Quarantined {
-			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" quarantines "+q)
+			s.add(finding.New(finding.ReplicaIncomplete, "node %d quarantines %s", m.Node, q).At(m.Node))
 		}
 		if m.stuck != "" {
-			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" "+cannotOpen+" "+m.stuck)
+			s.add(finding.New(finding.BrokerStuck, "node %d cannot open or connect %s", m.Node, m.stuck).At(m.Node))
 		}
 		if g.Leader > 0 && m.Role != "leader" && m.Role != "follower" {
-			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" does not follow Raft group "+itoa(int32(g.Group))+": its role is "+m.Role)
+			s.add(finding.New(finding.NotFollowing, "node %d does not follow Raft group %d: its role is %s", m.Node, g.Group, m.Role).At(m.Node))
 		}
-		if p := m.lagProblem(g.Group); p != "" {
-			s.Problems = append(s.Problems, p)
+		if lag := m.lagProblem(g.Group); lag != "" {
+			s.add(finding.New(finding.Lagging, "%s", lag).At(m.Node))
 		}
 	}
 }
@@ -82,9 +80,9 @@ func (s *Cluster) addGroupProblems(g *Group) {
 func (r *Replica) lagProblem(group uint32) string {
 	switch {
 	case r.Witness && r.overdue:
-		return fmt.Sprintf("the witness, node %d, lags in Raft group %d: check its disk and its network", r.Node, group)
+		return fmt.Sprintf("the witness, node %d, lags in Raft group %d", r.Node, group)
 	case r.Slow:
-		return fmt.Sprintf("the broker of node %d is slow: it lags in Raft group %d by %.1f s; check its disk, its CPU and its log", r.Node, group, r.recentLag.Seconds())
+		return fmt.Sprintf("the broker of node %d is slow: it lags in Raft group %d by %.1f s", r.Node, group, r.recentLag.Seconds())
 	case r.overdue && r.copying != "":
 		return fmt.Sprintf("the broker of node %d lags in Raft group %d: %s", r.Node, group, r.copying)
 	case r.overdue:
@@ -93,12 +91,12 @@ func (r *Replica) lagProblem(group uint32) string {
 	return ""
 }
 
-// fullLogProblem describes a node with a full Raft log, and says whether producers wait for it.
-// It is empty if all its logs have room. a is nil if the node is silent.
-func fullLogProblem(a *monitor.Announcement, announced map[int32]*monitor.Announcement) string {
+// addFullLog reports a node with a full Raft log, and says whether producers wait for it. a is nil if the node is silent.
+func (s *Cluster) addFullLog(a *monitor.Announcement, announced map[int32]*monitor.Announcement) {
 	if a == nil {
-		return ""
+		return
 	}
+
 	var full, leads, needed bool
 	var copying string
 	for i := range a.Groups {
@@ -111,27 +109,27 @@ func fullLogProblem(a *monitor.Announcement, announced map[int32]*monitor.Announ
 		full, leads = true, leads || rep.Leading
 		needed = needed || leader != nil && slices.Contains(leader.Log.FullFollowers, a.Node)
 	}
+
 	const cause = "its raft log has reached raft.log_limit_bytes and the data is not yet durable on its broker"
+	slows := finding.New(finding.ProducersSlowed, "node %d slows producers: %s", a.Node, cause).At(a.Node)
 	switch {
 	case copying != "" && (needed || leads):
-		return fmt.Sprintf("node %d "+slowsProducers+": %s; %s", a.Node, cause, copying)
+		slows.What += "; " + copying
+		s.add(slows.WithNext("wait for that, or raise raft.log_limit_bytes"))
 	case needed:
-		return fmt.Sprintf("node %d "+slowsProducers+": %s; there is no majority without it: bring back its broker, or the nodes that are away", a.Node, cause)
+		slows.What += "; there is no majority without it"
+		s.add(slows.WithNext("bring back its broker, or the nodes that are away"))
 	case leads:
-		return fmt.Sprintf("node %d "+slowsProducers+": %s", a.Node, cause)
+		s.add(slows)
 	case full:
-		return fmt.Sprintf("node %d: %s; producers are not slowed, so the log grows until a majority of the other brokers has the data: check its broker and theirs", a.Node, cause)
+		s.addOwn(a.Node, finding.New(finding.LogGrowing, "%s; producers are not slowed, so the log grows until a majority of the other brokers has the data", cause))
 	}
-	return ""
 }
 
 // addRecovery reports a node that fails to fsync its broker's logs.
 func (s *Cluster) addRecovery(id int32, r *monitor.RecoveryReport) {
-	if r == nil {
-		return
-	}
-	if r.Unflushed {
-		s.Problems = append(s.Problems, "node "+itoa(id)+" cannot flush its broker's log directories, and trusts what is old enough: see its log")
+	if r != nil && r.Unflushed {
+		s.add(finding.New(finding.FlushFails, "node %d cannot flush its broker's log directories, and trusts what is old enough", id).At(id))
 	}
 }
 
@@ -140,38 +138,38 @@ func (s *Cluster) addLevelProblem(n *raftnode.Node, nodes map[int32]*fsm.Catalog
 	if s.FeatureLevel >= fsm.CoordinatorLevel {
 		return
 	}
-	problem := "this build serves no consumer groups until the cluster has feature level " + itoa(fsm.CoordinatorLevel)
+
+	f := finding.New(finding.OldRelease, "this build serves no consumer groups until the cluster has feature level %d", fsm.CoordinatorLevel).
+		WithNext("wait: the level rises by itself once a majority is up, and every node that is up runs this build")
 	if level, why := monitor.CommonFeatureLevel(n, nodes, announced); level < fsm.CoordinatorLevel {
-		problem += ": " + why + "; the level rises by itself once a majority is up, and every node that is up runs this build"
+		f.What += ": " + why
 	}
-	s.Problems = append(s.Problems, problem)
+	s.add(f)
 }
 
-// brokenLinks describes pairs of running nodes in which one gets no announcements from the other.
-func brokenLinks(announced map[int32]*monitor.Announcement, self int32) (problems []string) {
+// addBrokenLinks reports pairs of running nodes in which one gets no announcements from the other.
+func (s *Cluster) addBrokenLinks(announced map[int32]*monitor.Announcement) {
 	ids := slices.Sorted(maps.Keys(announced))
 	for _, id := range ids {
 		for _, other := range ids {
-			if id != self && announced[id].FailsToHear(announced[other]) {
-				problems = append(problems, fmt.Sprintf("node %d does not hear node %d, which is up: check the network between them", id, other))
+			if id != s.NodeID && announced[id].FailsToHear(announced[other]) {
+				s.add(finding.New(finding.LinkCut, "node %d does not hear node %d, which is up", id, other).At(id))
 			}
 		}
 	}
-	return problems
 }
 
-// sharedBrokers detects nodes that are configured with the same broker. It compares the brokers' topic ids, which are random;
+// addSharedBrokers detects nodes that are configured with the same broker. It compares the brokers' topic ids, which are random;
 // topic names and cluster ids may be equal on different brokers.
-func sharedBrokers(announced map[int32]*monitor.Announcement) (problems []string) {
+func (s *Cluster) addSharedBrokers(announced map[int32]*monitor.Announcement) {
 	ids := slices.Sorted(maps.Keys(announced))
 	for i, a := range ids {
 		for _, b := range ids[i+1:] {
 			if t := commonTopic(announced[a].Broker.Topics, announced[b].Broker.Topics); t != "" {
-				problems = append(problems, fmt.Sprintf("nodes %d and %d "+sameBroker+" (topic %s has one id in both), so there is one replica fewer than it seems: give each node a broker of its own (broker.bootstrap_server); if they are two that were copied from one disk, create any topic to show it", a, b, t))
+				s.add(finding.New(finding.SharedBroker, "nodes %d and %d have the same broker (topic %s has one id in both), so there is one replica fewer than it seems", a, b, t).At(b))
 			}
 		}
 	}
-	return problems
 }
 
 // commonTopic returns a topic that has the same id on both brokers, or "" if any topic has different ids: brokers cloned from
@@ -199,3 +197,7 @@ var stageWords = map[string]string{
 
 // StageWords returns the stage of a rebuild as it is shown.
 func StageWords(r monitor.RebuildStatus) string { return cmp.Or(stageWords[r.Stage], r.Stage) }
+
+func rebuildText(r monitor.RebuildStatus) string {
+	return strings.TrimSpace(StageWords(r) + " " + r.Detail())
+}

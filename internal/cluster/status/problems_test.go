@@ -14,6 +14,12 @@ func TestNodesWithOneBroker(t *testing.T) {
 	with := func(topics ...topics.Bound) *monitor.Announcement {
 		return &monitor.Announcement{Broker: monitor.BrokerReport{Topics: topics}}
 	}
+	sharedBrokers := func(announced map[int32]*monitor.Announcement) []string {
+		var s Cluster
+		s.addSharedBrokers(announced)
+		return s.Problems
+	}
+
 	a, b := topics.Bound{ID: 1, Name: "orders", UUID: "aa"}, topics.Bound{ID: 1, Name: "orders", UUID: "bb"}
 	other := topics.Bound{ID: 2, Name: "other", UUID: "cc"}
 	if got := sharedBrokers(map[int32]*monitor.Announcement{1: with(a), 2: with(b), 3: with()}); len(got) != 0 {

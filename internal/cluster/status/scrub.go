@@ -1,9 +1,8 @@
 package status
 
 import (
-	"fmt"
-
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
 )
 
 // addScrub warns of a node whose scrub does not get through its logs.
@@ -13,6 +12,6 @@ func (s *Cluster) addScrub(id int32, r *monitor.RecoveryReport) {
 	}
 
 	const day = 24 * 60 * 60
-	s.Warnings = append(s.Warnings, fmt.Sprintf("node %d has a partition that its scrub has not read in full for %d days, so damage may go unnoticed: "+
-		"raise recovery.scrub_bytes_per_second", id, r.Scrub.OldestPassSeconds/day))
+	s.add(finding.New(finding.ScrubOverdue, "node %d has a partition that its scrub has not read in full for %d days, so damage may go unnoticed",
+		id, r.Scrub.OldestPassSeconds/day).At(id))
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"lockstep/internal/replica/copytime"
+	"lockstep/internal/sys/finding"
 )
 
 // worthSaying is how many seconds segment files must save before status suggests them to an owner who has not allowed them.
@@ -31,5 +32,5 @@ func (s *Cluster) addSegments(n *Node) {
 			copytime.About(records.ByProduce().Seconds()), copytime.About(records.AsSegments().Seconds()), copytime.About(fillers.ByProduce().Seconds()))
 	}
 
-	s.Warnings = append(s.Warnings, fmt.Sprintf("node %d copies by Produce, not as segment files: %s; %s (docs/operating/segment-files.md)", n.ID, why, cost))
+	s.add(finding.New(finding.SlowCopies, "node %d copies by Produce, not as segment files: %s; %s", n.ID, why, cost).At(n.ID))
 }

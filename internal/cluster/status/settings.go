@@ -6,11 +6,12 @@ import (
 	"strings"
 
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
 )
 
-// differentSettings names the settings that should be the same on all nodes, and are not. A node that
+// addDifferentSettings names the settings that should be the same on all nodes, and are not. A node that
 // does not announce a setting is not compared.
-func differentSettings(announced map[int32]*monitor.Announcement) (warnings []string) {
+func (s *Cluster) addDifferentSettings(announced map[int32]*monitor.Announcement) {
 	values, first, differs := map[string][]string{}, map[string]string{}, map[string]bool{}
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		for line := range strings.SplitSeq(announced[id].Settings, "\n") {
@@ -27,7 +28,6 @@ func differentSettings(announced map[int32]*monitor.Announcement) (warnings []st
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(differs)) {
-		warnings = append(warnings, key+" differs ("+strings.Join(values[key], ", ")+"): give every node the same value, and restart one at a time")
+		s.add(finding.New(finding.SettingsDiffer, "%s differs (%s)", key, strings.Join(values[key], ", ")))
 	}
-	return warnings
 }

@@ -1,8 +1,9 @@
 package status
 
 import (
-	"strings"
 	"time"
+
+	"lockstep/internal/sys/finding"
 )
 
 // silentAfter is the age at which two announcements in a row are missing. Health waits until the last one expires, so that it
@@ -32,9 +33,7 @@ func (s *Cluster) unlessSilent(a Answer) Answer {
 }
 
 // MustBeReplaced reports whether a node runs with a data_dir that the cluster does not accept.
-func (n *Node) MustBeReplaced() bool { return asksForReplacement(n.Problem) }
-
-func asksForReplacement(problem string) bool { return strings.Contains(problem, "members replace") }
+func (n *Node) MustBeReplaced() bool { return n.problemKind() == finding.WrongDataDir }
 
 // isHidden reports whether the asked node cannot tell if n runs. Members send no announcements to an outsider.
 func (s *Cluster) isHidden(n *Node) bool {

@@ -3,7 +3,6 @@
 package status
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -17,6 +16,7 @@ import (
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/finding"
 )
 
 func itoa(n int32) string { return strconv.Itoa(int(n)) }
@@ -45,10 +45,12 @@ type Cluster struct {
 	Healthy   bool     `json:"healthy"`
 	Problems  []string `json:"problems,omitempty"`
 	Warnings  []string `json:"warnings,omitempty"` // they do not affect Healthy
-	Limits    []string `json:"limits,omitempty"`   // those of Problems that are limits which refuse clients
-	Nodes     []Node   `json:"nodes"`
-	Groups    []Group  `json:"groups"`
-	Topics    int      `json:"topics"`
+	Limits    []string `json:"limits,omitempty"`   // those of Problems that only concern clients
+	// Findings are nil in the status of an older node; see Shown. The three lists above have their messages.
+	Findings []finding.Finding `json:"findings"`
+	Nodes    []Node            `json:"nodes"`
+	Groups   []Group           `json:"groups"`
+	Topics   int               `json:"topics"`
 	// FeatureLevel is the feature level that every member knows.
 	FeatureLevel int `json:"feature_level"`
 	// Authorizer is required, adding or removing. It is absent if the brokers need none.
@@ -75,7 +77,7 @@ type Cluster struct {
 	// LeaderChanges are the latest changes that this node has seen since it started, newest first.
 	LeaderChanges []raftnode.LeaderChange `json:"leader_changes,omitempty"`
 
-	incomplete int // how many of Problems say that a node's replicas are incomplete
+	noted []noted // until conclude
 }
 
 // Node is one member.
@@ -92,6 +94,7 @@ type Node struct {
 	Excused     bool                    `json:"excused,omitempty"` // the Raft logs do not wait for its broker
 	Drained     bool                    `json:"drained,omitempty"` // it leads only if no other node can
 	Problem     string                  `json:"problem,omitempty"`
+	ProblemKind finding.Kind            `json:"problem_kind,omitempty"`
 	Broker      Broker                  `json:"broker"`
 	Recovery    *monitor.RecoveryReport `json:"recovery,omitempty"`
 	Disk        *diskspace.Report       `json:"disk,omitempty"`
@@ -113,9 +116,10 @@ type Node struct {
 
 // Broker is a member's broker.
 type Broker struct {
-	State string `json:"state"` // up, down, unknown or BrokerWitness
-	Kind  string `json:"kind,omitempty"`
-	Error string `json:"error,omitempty"`
+	State string       `json:"state"` // up, down, unknown or BrokerWitness
+	Kind  string       `json:"kind,omitempty"`
+	Error string       `json:"error,omitempty"`
+	Fault finding.Kind `json:"fault,omitempty"` // the kind of Error
 	// LacksAuthorizer says that it has no authorizer, although the cluster requires one or another broker has one.
 	LacksAuthorizer bool `json:"lacks_authorizer,omitempty"`
 	// Profile is nil until the broker has been up once, and on builds that do not probe their broker.
@@ -168,15 +172,17 @@ func (r *Reporter) Status() Cluster {
 	listed, places := r.node.ListedNodes(registered), r.node.Placements()
 	for _, id := range listed {
 		n := r.nodeStatus(id, announced[id], registered[id])
-		n.Problem = cmp.Or(n.Problem, rejectedPeers[id])
+		if why := rejectedPeers[id]; n.Problem == "" {
+			n.Problem, n.ProblemKind = why.Text, why.Kind
+		}
 		r.addRole(&n, registered[id])
 		r.addState(&n, announced[id], s.View.Coordinator)
 		n.Absence = r.absence(id, announced)
 		out.Nodes = append(out.Nodes, n)
 		out.addProblems(&n)
 		out.addFindings(announced[id])
-		if p := fullLogProblem(announced[id], announced); p != "" && r.node.Witness() == 0 { // else see addLogWait
-			out.Problems = append(out.Problems, p)
+		if r.node.Witness() == 0 { // else see addLogWait
+			out.addFullLog(announced[id], announced)
 		}
 		out.addSpool(announced[id], announced)
 		out.addRecovery(id, n.Recovery)
@@ -185,8 +191,9 @@ func (r *Reporter) Status() Cluster {
 	}
 	out.addKeyConflicts()
 	out.addOtherCluster(rejectedPeers, listed)
-	out.Problems = slices.Concat(out.Problems, sharedBrokers(announced), brokenLinks(announced, r.self))
-	out.Warnings = append(out.Warnings, differentSettings(announced)...)
+	out.addSharedBrokers(announced)
+	out.addBrokenLinks(announced)
+	out.addDifferentSettings(announced)
 	out.addAuthorizers(r.node.Authorizer(), monitor.CompareAuthorizers(r.node, announced))
 	if r.node.Witness() != 0 {
 		out.addLogWait(announced)
@@ -213,18 +220,20 @@ func (r *Reporter) Status() Cluster {
 	out.LeaderChanges = r.node.LeaderChanges()
 	out.Rebuilds = r.rebuilds()
 	for _, rebuild := range out.Rebuilds {
-		out.Problems = append(out.Problems, "topic "+rebuild.Topic+" is incomplete on node "+itoa(r.self)+": rebuild: "+StageWords(rebuild)+" "+rebuild.Detail())
+		out.add(finding.New(finding.ReplicaIncomplete, "topic %s is incomplete on node %d: rebuild: %s", rebuild.Topic, r.self, rebuildText(rebuild)).At(r.self))
 	}
 	out.Healthy = len(out.Problems) == 0
+	out.conclude()
 	return out
 }
 
 // rejectedPeers returns the nodes that any live node rejects, with the reason.
-func (r *Reporter) rejectedPeers(announced map[int32]*monitor.Announcement) map[int32]string {
-	out := make(map[int32]string)
+func (r *Reporter) rejectedPeers(announced map[int32]*monitor.Announcement) map[int32]finding.Reason {
+	out := make(map[int32]finding.Reason)
 	add := func(rejected map[int32]string) {
-		for id, why := range rejected {
-			if TellsOfTwoClusters(why) || !TellsOfTwoClusters(out[id]) { // a node that does not know yet advises a replacement
+		for id, text := range rejected {
+			why := finding.ReasonOf("", text)
+			if why.Kind == finding.TwoClusters || out[id].Kind != finding.TwoClusters { // a node that does not know yet advises a replacement
 				out[id] = why
 			}
 		}
@@ -247,17 +256,18 @@ func (r *Reporter) nodeStatus(id int32, a *monitor.Announcement, reg *fsm.Catalo
 		return n
 	}
 	n.Alive, n.Version, n.Problem, n.Recovery, n.Rebuilds = true, a.Version, a.Problem, a.Recovery, a.Rebuilds
+	n.ProblemKind = finding.ReasonOf("", a.Problem).Kind
 	n.Disk, n.Restore, n.Segments = a.Disk, a.Restore, a.Segments
 	if a.Clock.WallMs != 0 {
 		n.ClockOffset = new(a.Clock.OffsetSeconds)
 	}
 	if reg == nil && n.Problem == "" {
-		n.Problem = notInCatalog
+		n.Problem, n.ProblemKind = "not in the catalog yet: clients are not told of it", finding.NodeUnavailable
 	}
 	if n.Membership == string(fsm.NodeJoining) && n.Problem == "" {
-		n.Problem = stillJoining
+		n.Problem, n.ProblemKind = "joining: not a voter in every Raft group yet", finding.NodeJoining
 	}
-	n.Broker = Broker{State: "down", Kind: a.Broker.Kind, Error: a.Broker.Error, Profile: a.Broker.Profile}
+	n.Broker = Broker{State: "down", Kind: a.Broker.Kind, Error: a.Broker.Error, Fault: a.Broker.Fault, Profile: a.Broker.Profile}
 	if a.Broker.Up {
 		n.Broker.State = "up"
 	}

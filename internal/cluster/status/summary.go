@@ -5,10 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
 
-// Level says how urgent an answer or a cause is.
+// Level says how urgent an answer is.
 type Level string
 
 const (
@@ -37,17 +38,18 @@ func (a Answer) String() string { return a.Verdict + ": " + a.Detail }
 // Scripts search the output of lockstep status for the words of its headline and tables, such as healthy, alive, unreachable and
 // leader. So the summary's own texts do without them.
 type Summary struct {
-	Records Answer
-	Clients Answer
-	Causes  []Cause // the worst first
+	Records  Answer
+	Clients  Answer
+	Findings []finding.Finding // as of Cluster.Shown
 }
 
 // Summary reads only what the JSON has, so the command line and the page agree. It also reads the status of an older node.
 func (s *Cluster) Summary() Summary {
-	if summary, ok := s.twoClustersSummary(); ok {
-		return summary
+	s = s.withFindings()
+	if s.has(finding.TwoClusters) {
+		return s.twoClustersSummary()
 	}
-	return Summary{Records: s.unlessSilent(s.records()), Clients: s.unlessSilent(s.clients()), Causes: s.causes()}
+	return Summary{Records: s.unlessSilent(s.records()), Clients: s.unlessSilent(s.clients()), Findings: s.Shown()}
 }
 
 // Partitions counts the partitions of all topics. An older node reports only those that are not ready.
@@ -95,7 +97,7 @@ func (s *Cluster) replicatedRecords() Answer {
 		return Answer{LevelGood, "none", "the cluster has no partitions"}
 	case r.Fewest == 0:
 		return Answer{LevelBad, atRisk, count + "; some have no complete replica on a running broker"}
-	case s.hasProblem(sameBroker):
+	case s.has(finding.SharedBroker):
 		return Answer{LevelBad, atRisk, "nodes share a broker, so there are fewer replicas than it seems"}
 	case r.Fewest == 1 && r.UnderReplicated == 0:
 		return Answer{LevelWarn, atRisk, "partitions have only 1 replica, so one lost disk loses their records"}
@@ -149,7 +151,7 @@ func (s *Cluster) clients() Answer {
 		online = fmt.Sprintf("%d partitions are offline", s.NotReady)
 	}
 
-	offline := s.hasProblem(unserved)
+	offline := s.has(finding.PartitionsOffline)
 	obstacles := s.obstacles()
 	switch {
 	case offline && s.NotReady == total && s.Safety != nil:
@@ -160,7 +162,7 @@ func (s *Cluster) clients() Answer {
 		return Answer{LevelBad, "partly served", strings.Join(append(obstacles, online), "; ")}
 	case s.NotReady > 0:
 		return Answer{LevelGood, "served", online + "; the others are being created"}
-	case s.otherProblems() != nil:
+	case slices.ContainsFunc(s.Findings, mayAffectClients):
 		return Answer{LevelWarn, "served", online + ", but the problems below may affect clients"}
 	}
 	return Answer{LevelGood, "served", online}
@@ -177,13 +179,16 @@ func (s *Cluster) clientsWithoutMajority() Answer {
 
 // obstacles lists what stops clients of partitions that are online.
 func (s *Cluster) obstacles() (all []string) {
-	if s.hasProblem(producersRefused) {
-		all = append(all, producersRefused)
-	} else if len(s.Limits) > 0 {
+	if s.has(finding.ProducersRefused) {
+		all = append(all, "producers are refused")
+	} else if s.has(finding.LimitReached) {
 		all = append(all, "a limit refuses some")
 	}
 
-	if s.hasProblem(slowsProducers) || s.hasProblem(filledSpool) {
+	if s.has(finding.TransactionStuck, finding.QueueStuck) {
+		all = append(all, "some consumers have to wait")
+	}
+	if s.has(finding.ProducersSlowed) {
 		all = append(all, "producers have to wait")
 	}
 	if s.UnderMinInSync > 0 {
@@ -200,7 +205,7 @@ func (s *Cluster) obstacles() (all []string) {
 
 // hidesTopics reports whether a broker has topics that wait for adoption.
 func (s *Cluster) hidesTopics() bool {
-	return s.Unadopted > 0 || s.hasProblem(earlierCluster) || s.hasProblem(takesOver)
+	return s.Unadopted > 0 || s.has(finding.EarlierCluster, finding.TakingOver)
 }
 
 // catalogIsStale is false in a healthy cluster, where the asked node is at most a moment behind.
@@ -218,20 +223,13 @@ func (n *Node) hasStrayRecords() bool {
 	return n.absence().StrayRecords > 0 || n.Recovery != nil && n.Recovery.Saved+n.Recovery.Unsaved > 0
 }
 
-// The summary knows these problems by a part of their text, because that is all that an older node sends.
-const (
-	sameBroker       = "have the same broker"
-	unserved         = "partitions have no leader that can serve them"
-	producersRefused = "producers are refused"
-	slowsProducers   = "slows producers"
-	filledSpool      = "have filled its spool"
-	cannotOpen       = "cannot open or connect"
-	notInCatalog     = "not in the catalog yet: clients are not told of it"
-	earlierCluster   = "that an earlier lockstep cluster wrote"
-	takesOver        = "clients wait until it has taken over"
-	stillJoining     = "joining: not a voter in every Raft group yet"
-)
-
-func (s *Cluster) hasProblem(part string) bool {
-	return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, part) })
+// mayAffectClients is true of the problems whose effect the summary cannot count.
+func mayAffectClients(f finding.Finding) bool {
+	switch f.Kind {
+	case finding.CertificateExpired, finding.ACLsUnconfirmed, finding.AccessRefused, finding.AccessDiffers, finding.AuthorizerMissing,
+		finding.OldRelease, finding.BrokerStuck, finding.ClockWrong, finding.Other:
+		return f.Level != finding.Warning
+	default:
+		return false
+	}
 }

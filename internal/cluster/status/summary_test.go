@@ -36,9 +36,9 @@ func summarizes(t *testing.T, s status.Cluster, patterns ...string) {
 	}
 
 	summary := sent.Summary()
-	text := fmt.Sprintf("records: %s\nclients: %s\n%d causes\n", summary.Records, summary.Clients, len(summary.Causes))
-	for _, c := range summary.Causes {
-		text += c.What + " => " + c.Next + "\n"
+	text := fmt.Sprintf("records: %s\nclients: %s\n%d causes\n", summary.Records, summary.Clients, len(summary.Findings))
+	for _, c := range summary.Findings {
+		text += c.What + " => " + c.Step() + "\n"
 		if c.Next == "" || destructive.MatchString(c.Next) {
 			t.Errorf("the next step for %q is %q", c.What, c.Next)
 		}
@@ -123,7 +123,7 @@ func TestSummaryOfAWritePastTheCluster(t *testing.T) {
 		for _, c := range []struct{ reason, want string }{
 			{"too-long: by 6 records", "node 2 has records in t/0 that were written directly"},
 			// An old broker behind a new data_dir looks the same.
-			{`foreign-write: the broker already has a topic "t"`, "node 2 has records in t/0 that its node did not write: they are from before"},
+			{`foreign-write: the broker already has a topic "t"`, "node 2 has records in t/0 that its node did not write: .*from before"},
 		} {
 			applier.Edit(func() {
 				applier.Trouble[clustertest.TopicGroup(topic, 0)] = []apply.PartitionStatus{
@@ -177,7 +177,7 @@ func TestSummaryNamesTheCause(t *testing.T) {
 		"cut link": {func(s *status.Cluster) { s.Nodes[1] = status.Node{ID: 2, Absence: &status.Absence{HeardBy: 3}} },
 			[]string{"as node 1 sees it, which cannot count the replicas of node 2"}},
 		"stopped broker": {func(s *status.Cluster) { s.Nodes[1].Broker = status.Broker{State: "down", Error: "connection refused"} },
-			[]string{"if its files are lost: .*lost-machine.md#"}},
+			[]string{"start Kafka there with its files"}},
 		"another's certificate": {func(s *status.Cluster) { s.Nodes[1] = absentNode(2, transport.FaultCertificate) },
 			[]string{"certificate is not accepted: REASON", "!lost-machine.md"}},
 		"own setting": {func(s *status.Cluster) {
@@ -189,7 +189,7 @@ func TestSummaryNamesTheCause(t *testing.T) {
 			s.Nodes[0].Problem = "its data_dir is new; run `lockstep members replace 1`"
 			s.Nodes[1] = absentNode(2, "")
 			s.Safety = &safety.Report{Tolerates: -1}
-		}, []string{"records: unknown.*ask another node", "1 causes", "its data_dir is new => .*keep the broker's data"}},
+		}, []string{"records: unknown.*ask another node", "1 causes", "its data_dir is new.* => .*keep the broker's data"}},
 		"broker's password": {func(s *status.Cluster) { s.Nodes[1].Broker = status.Broker{State: "down", Error: "SASL failed"} },
 			[]string{"cannot use its broker: SASL failed"}},
 		"wiped broker": {func(s *status.Cluster) { s.Nodes[1].Recovery = refilled },
@@ -207,8 +207,9 @@ func TestSummaryNamesTheCause(t *testing.T) {
 		}, []string{"partly served: producers are refused", "1 causes", "nodes 1 and 3 are full.*full-disk.md"}},
 		"a drain hides nothing": {func(s *status.Cluster) {
 			s.Nodes[1].Drained = true
-			s.Problems = []string{"node 3: a certificate has expired; renew it"}
-		}, []string{"may affect clients", "has expired => renew it.*\n.*lockstep undrain 2"}},
+			s.Warnings = []string{"node 2 is drained, and leads only if no other node can: lockstep undrain 2 ends that"}
+			s.Problems = []string{`node 3: the certificate "CN=3" of raft.tls expired on 2020-01-01 00:00:00 UTC: replace it`}
+		}, []string{"may affect clients", "expired on .* => renew it.*\n.*lockstep undrain 2"}},
 		"only a symptom": {func(s *status.Cluster) { s.Problems = []string{"group 1 has no leader"} },
 			[]string{"1 causes"}},
 		"shared broker": {func(s *status.Cluster) { s.Problems = []string{"nodes 1 and 2 have the same broker"} },
@@ -221,8 +222,8 @@ func TestSummaryNamesTheCause(t *testing.T) {
 			[]string{"records: not all safe", "clients: partly served"}},
 		"every data_dir is new": {func(s *status.Cluster) {
 			s.Safety.Total = 0
-			s.Problems = []string{"topics that an earlier lockstep cluster wrote: if it moved, correct data_dir; otherwise adopt"}
-		}, []string{"records: not all safe", "clients: NOT SERVED", "=> if it moved"}},
+			s.Problems = []string{"the broker of node 1 holds 2 topics that an earlier lockstep cluster wrote and this one does not know (t): correct data_dir"}
+		}, []string{"records: not all safe", "clients: NOT SERVED", "=> if the nodes ran with another data_dir"}},
 		"saved records on a node that is down": {func(s *status.Cluster) {
 			s.Nodes[1] = absentNode(2, transport.FaultNoResponse)
 			s.Nodes[1].Absence.StrayRecords = 6

@@ -1,16 +1,13 @@
 package status
 
 import (
-	"fmt"
 	"slices"
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
+	"lockstep/internal/sys/finding"
 )
-
-// OneCopy is the prefix of the messages that Cluster.OneCopy causes.
-const OneCopy = "one copy: "
 
 // Tolerance says how many failures a cluster survives.
 type Tolerance struct {
@@ -36,29 +33,25 @@ func (s *Cluster) addSafety(c safety.Cluster, last map[int32]*monitor.Announceme
 	s.Safety = safety.Count(c)
 	for i := range s.Nodes {
 		if why := s.Safety.Lacks(s.Nodes[i].ID); why != "" {
-			s.Problems = append(s.Problems, fmt.Sprintf("node %d %s", s.Nodes[i].ID, why))
-			s.incomplete++
+			s.add(finding.New(finding.ReplicaIncomplete, "node %d %s", s.Nodes[i].ID, why).At(s.Nodes[i].ID))
 		}
 	}
 
 	s.OneCopy = safety.OneCopy(c, last)
 	for _, why := range s.OneCopy {
-		s.Problems = append(s.Problems, OneCopy+why)
+		s.add(finding.New(finding.OneCopy, "one copy: %s", why))
 	}
 	for _, n := range c.Nodes {
 		if n.Excused && len(s.OneCopy) == 0 {
-			s.Problems = append(s.Problems, fmt.Sprintf("node %d is excused, so its replicas do not count until its broker has everything again", n.ID))
+			s.add(finding.New(finding.Excused, "node %d is excused, so its replicas do not count until its broker has everything again", n.ID).At(n.ID))
 		}
 	}
 
 	if len(c.Nodes) == 2 && slices.ContainsFunc(c.Nodes, func(n safety.Node) bool { return n.Witness }) {
-		s.OneCopy = []string{"there is only one broker, and the witness keeps no history: add a node with a broker"}
-		s.Warnings = append(s.Warnings, OneCopy+s.OneCopy[0])
+		s.OneCopy = []string{"there is only one broker, and the witness keeps no history"}
+		s.add(finding.New(finding.SingleBroker, "one copy: %s", s.OneCopy[0]))
 	}
 }
-
-// OnlyIncomplete reports whether incomplete replicas are the only problem. It is known only on the node that made the status.
-func (s *Cluster) OnlyIncomplete() bool { return len(s.Problems) == s.incomplete }
 
 // Counted returns s.Safety. An older node sends none, so its replicas are counted from the rest of its status. That does not
 // list the partitions, so none is reported as under-replicated.

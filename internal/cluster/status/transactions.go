@@ -2,6 +2,7 @@ package status
 
 import (
 	"lockstep/fsm"
+	"lockstep/internal/sys/finding"
 )
 
 // Transactions summarizes the transaction state in the local catalog.
@@ -20,7 +21,7 @@ func (r *Reporter) addTransactions(s *Cluster) {
 		t.On, t.Reason = ts.On, ts.WhyOff
 		t.IDs, t.Open = ts.Count()
 		for _, d := range ts.Differences {
-			s.Warnings = append(s.Warnings, "after the recovery "+d)
+			s.add(finding.New(finding.RecoveredTransaction, "after the recovery %s", d))
 		}
 	})
 	if !t.On && t.Reason == "" {

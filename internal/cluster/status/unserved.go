@@ -8,6 +8,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/sys/finding"
 	"lockstep/proxy"
 )
 
@@ -18,7 +19,7 @@ func (r *Reporter) addUnserved(s *Cluster, published *monitor.Published) {
 
 	s.NotReady = published.Unserved()
 	if s.NotReady > published.BeingCreated() {
-		s.Problems = append(s.Problems, strconv.Itoa(s.NotReady)+" "+unserved)
+		s.add(finding.New(finding.PartitionsOffline, "%d partitions have no leader that can serve them", s.NotReady))
 	}
 }
 

@@ -2,7 +2,6 @@ package status
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -10,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
 )
 
 // BrokerWitness is the Broker.State of a witness, which is a voter without a broker.
@@ -42,31 +42,32 @@ func (g *Group) witnessLeads() string {
 	return ""
 }
 
-// addLogWait takes the place of fullLogProblem: with a witness all logs are full for the same broker.
+// addLogWait takes the place of addFullLog: with a witness all logs are full for the same broker.
 func (s *Cluster) addLogWait(announced map[int32]*monitor.Announcement) {
 	w := tightestWait(announced)
 	if w == nil {
 		return
 	}
 	s.LogWait = w
+
+	const page = "docs/operating/witness-failures.md#at-the-limit"
 	next := "bring that broker up to date"
 	if cause := copyCause(announced[w.Node], w.Group); cause != "" {
 		next = cause + ": wait for that"
 	}
-	if slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.ID != w.Node && !n.Witness && !n.Excused && n.Membership == "" }) {
-		next += fmt.Sprintf(", or go on with one copy: lockstep members excuse %d", w.Node)
-	}
+
 	if w.Seconds == 0 {
-		s.Problems = append(s.Problems, fmt.Sprintf("node %d "+slowsProducers+": the log of Raft group %d has reached raft.log_limit_bytes, and keeps what is not yet durable on that node's broker; %s",
-			w.Node, w.Group, next))
+		s.add(finding.New(finding.ProducersSlowed, "node %d slows producers: the log of Raft group %d has reached raft.log_limit_bytes, and keeps what is not yet durable on that node's broker",
+			w.Node, w.Group).At(w.Node).WithNext("%s", next).WithPage(page))
 		return
 	}
+
 	left := "nothing is written now"
 	if w.Seconds > 0 {
 		left = "producers will wait in about " + roughly(w.Seconds).String()
 	}
-	s.Problems = append(s.Problems, fmt.Sprintf("the Raft logs keep what the broker of node %d lacks: Raft group %d is at %.0f%% of its limit, and %s; %s",
-		w.Node, w.Group, w.Percent, left, next))
+	s.add(finding.New(finding.LogGrowing, "the Raft logs keep what the broker of node %d lacks: Raft group %d is at %.0f%% of its limit, and %s",
+		w.Node, w.Group, w.Percent, left).At(w.Node).WithNext("%s", next).WithPage(page))
 }
 
 // tightestWait returns the log that will fill first; nil if none is full, and all brokers keep up.

@@ -47,14 +47,8 @@ func TestLogWait(t *testing.T) {
 		if c.want == nil && (s.LogWait != nil || report != "") {
 			t.Errorf("%s: %+v, %q", name, s.LogWait, report)
 		}
-		if c.want != nil && (s.LogWait == nil || *s.LogWait != *c.want || !strings.Contains(report, c.words) || !strings.Contains(report, "members excuse 2")) {
+		if c.want != nil && (s.LogWait == nil || *s.LogWait != *c.want || !strings.Contains(report, c.words) || strings.Contains(report, "excuse")) {
 			t.Errorf("%s: %+v, %q", name, s.LogWait, report)
-		}
-		// The last broker that the logs wait for cannot be excused.
-		s = Cluster{Nodes: []Node{{ID: 1, Excused: true}, {ID: 2}, {ID: 3, Witness: true}}}
-		s.addLogWait(announced)
-		if strings.Contains(strings.Join(s.Problems, ""), "excuse") {
-			t.Errorf("%s, with node 1 excused: %q", name, s.Problems)
 		}
 	}
 }

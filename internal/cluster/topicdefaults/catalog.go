@@ -11,6 +11,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
@@ -165,14 +166,15 @@ func (d *Defaults) knownHere(set map[string]string) map[string]string {
 	return set
 }
 
-// Warnings returns the messages for lockstep status. Any goroutine.
-func (d *Defaults) Warnings() (warnings []string) {
+// Findings returns the messages for lockstep status. Any goroutine.
+func (d *Defaults) Findings() (warnings []finding.Finding) {
 	if refused := d.refused.Get(); refused != "" {
-		warnings = append(warnings, "its broker refuses defaults of the cluster: "+refused+": change or delete them with kafka-configs.sh --entity-type brokers --entity-default")
+		warnings = append(warnings, finding.New(finding.TopicDefaults, "its broker refuses defaults of the cluster: %s", refused).
+			WithNext("change them with kafka-configs.sh --entity-type brokers --entity-default"))
 	}
 	if s := d.State(); s.Complete && len(s.Deferred) > 0 {
-		warnings = append(warnings, "topics keep their earlier "+strings.Join(s.Deferred, ", ")+", because no majority of the brokers has told another value: "+
-			"start the other brokers, or set it with kafka-configs.sh --entity-type brokers --entity-default")
+		warnings = append(warnings, finding.New(finding.TopicDefaults, "topics keep their earlier %s, because no majority of the brokers has told another value", strings.Join(s.Deferred, ", ")).
+			WithNext("start the other brokers, or set it with kafka-configs.sh --entity-type brokers --entity-default"))
 	}
 	return warnings
 }

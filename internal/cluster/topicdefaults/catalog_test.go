@@ -2,6 +2,7 @@ package topicdefaults
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"strings"
 	"sync"
@@ -225,7 +226,7 @@ func TestDefaultsOutliveTheBrokersDisks(t *testing.T) {
 	c.await("restored without the secret", func(kept fsm.Defaults) bool {
 		return maps.Equal(kept.Set, want) && maps.Equal(c.dynamic[1], want) && maps.Equal(c.dynamic[2], want)
 	})
-	c.await("warned of", func(fsm.Defaults) bool { return strings.Contains(strings.Join(c.nodes[3].Warnings(), ""), retention) })
+	c.await("warned of", func(fsm.Defaults) bool { return strings.Contains(fmt.Sprint(c.nodes[3].Findings()), retention) })
 
 	c.locked(func() { c.refuses = 0 })
 	c.alter(broker.SettingEdit{Name: retention, Op: kmsg.IncrementalAlterConfigOpDelete})
@@ -242,7 +243,7 @@ func TestOneBrokersFileShortensNothing(t *testing.T) {
 	c.goesBy(1, "-1")
 	c.node(1).record(t.Context())
 	c.goesBy(1, "-1")
-	if w := c.node(1).Warnings(); len(w) != 1 || !strings.Contains(w[0], retention) {
+	if w := c.node(1).Findings(); len(w) != 1 || !strings.Contains(w[0].What, retention) {
 		t.Errorf("warnings: %q", w)
 	}
 	c.start(2)

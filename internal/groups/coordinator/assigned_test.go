@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/finding"
 )
 
 // subscriberOf is a member with its own group and one topic. It never reports its partitions.
@@ -296,7 +297,7 @@ func TestGroupCannotPileUpPartitionsThatItDoesNotRevoke(t *testing.T) {
 func TestStatusAndLogTellOfTheLimit(t *testing.T) {
 	forEachType(t, "orders", func(w *world, m []*subscriberOf) {
 		for i, want := range []string{"0 0", "0 1", "1 0", "1 0", "1 0"} {
-			if problems, warnings := w.coordinator().Findings(); fmt.Sprint(len(problems), len(warnings)) != want {
+			if problems, warnings := finding.Messages(w.coordinator().Findings()); fmt.Sprint(len(problems), len(warnings)) != want {
 				w.t.Errorf("after %d joins: problems %q, warnings %q", i, problems, warnings)
 			}
 			m[i%len(m)].beat()

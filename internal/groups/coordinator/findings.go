@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/fsm/consumers"
+	"lockstep/internal/sys/finding"
 )
 
 // refusalShownFor is how long status reports that a group found no room. Most clients do not retry, so an operator needs the
@@ -28,25 +29,26 @@ func (t *turnedAway) noteShareGroup()           { t.shareGroup.Store(&pastRefusa
 
 func (r *pastRefusal) recent() bool { return r != nil && time.Since(r.at) < refusalShownFor }
 
-// Findings returns status messages: a problem for each limit that refuses groups, and a warning from half of the limit on the
-// assignments of new groups. It does not block.
-func (c *Coordinator) Findings() (problems, warnings []string) {
+// Findings reports each limit that refuses groups, and warns from half of the limit on the assignments of new groups. It does not
+// block.
+func (c *Coordinator) Findings() (all []finding.Finding) {
 	has, limit := int(c.assigned.Load()), c.settings().MaxAssigned
-	text := fmt.Sprintf("the members of all groups have %d partitions and tasks; beyond %d new groups are refused, and beyond %d running ones that grow: "+
-		"raise limits.memory_budget on all nodes", has, limit/2, limit)
+	text := fmt.Sprintf("the members of all groups have %d partitions and tasks; beyond %d new groups are refused, and beyond %d running ones that grow",
+		has, limit/2, limit)
+	const next = "raise limits.memory_budget on all nodes"
 
 	switch last := c.turnedAway.assignment.Load(); {
 	case last.recent() && has > last.fitsAt:
-		problems = append(problems, "a group was refused, and the log names it: "+text)
+		all = append(all, finding.New(finding.LimitReached, "a group was refused, and the log names it: %s", text).WithNext(next))
 	case has >= limit/2:
-		problems = append(problems, text)
+		all = append(all, finding.New(finding.LimitReached, "%s", text).WithNext(next))
 	case has >= limit/4:
-		warnings = append(warnings, text)
+		all = append(all, finding.New(finding.LimitNear, "%s", text).WithNext(next))
 	}
 
 	if c.turnedAway.shareGroup.Load().recent() {
-		problems = append(problems, fmt.Sprintf("a share group was refused, because share groups would read more than %d partitions together: delete unused share groups",
-			consumers.MaxSharePartitions))
+		all = append(all, finding.New(finding.LimitReached, "a share group was refused, because share groups would read more than %d partitions together",
+			consumers.MaxSharePartitions).WithNext("ask the owners which share groups are unused, and delete those"))
 	}
-	return problems, warnings
+	return all
 }

@@ -1,10 +1,14 @@
 package coordinator
 
-import "testing"
+import (
+	"testing"
+
+	"lockstep/internal/sys/finding"
+)
 
 func (w *world) expectProblems(when string, want int) {
 	w.t.Helper()
-	if problems, _ := w.coordinator().Findings(); len(problems) != want {
+	if problems, _ := finding.Messages(w.coordinator().Findings()); len(problems) != want {
 		w.t.Errorf("%s: problems %q", when, problems)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"lockstep/internal/groups/deadletter"
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )
 
@@ -241,9 +242,9 @@ func (w *letterWriter) warn(from deadletter.Source, event string, letters []dead
 	}
 }
 
-// stuckDeadLetters counts the letters that do not advance by the share group's shown name, and returns a problem for each group.
+// stuckDeadLetters counts the letters that do not advance by the share group's shown name, and returns a warning for each group.
 // It logs new ones. The Manager's lock is held.
-func (m *Manager) stuckDeadLetters() (waiting map[string]int64, problems []string) {
+func (m *Manager) stuckDeadLetters() (waiting map[string]int64, found []finding.Finding) {
 	waiting = make(map[string]int64)
 	causes := make(map[string]error)
 	for _, k := range slices.SortedFunc(maps.Keys(m.writers), sharestate.Key.Compare) {
@@ -267,10 +268,10 @@ func (m *Manager) stuckDeadLetters() (waiting map[string]int64, problems []strin
 
 	for i, group := range slices.Sorted(maps.Keys(waiting)) {
 		if i == maxStuckGroups {
-			return waiting, append(problems, fmt.Sprintf("the dead letters of %d more share groups are stuck", len(waiting)-i))
+			return waiting, append(found, finding.New(finding.DeadLettersStuck, "the dead letters of %d more share groups are stuck", len(waiting)-i))
 		}
-		problems = append(problems, fmt.Sprintf("%d dead letters of share group %q are stuck, and its deliveries stop at %s: %v",
+		found = append(found, finding.New(finding.DeadLettersStuck, "%d dead letters of share group %q are stuck, and its deliveries stop at %s: %v",
 			waiting[group], group, groupconfig.MaxLocks, causes[group]))
 	}
-	return waiting, problems
+	return waiting, found
 }

@@ -1,7 +1,6 @@
 package sharepartition
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"lockstep/fsm/sharestate"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )
 
@@ -24,7 +24,7 @@ const (
 // report is what upkeep has last seen of the share-partitions that this node leads.
 type report struct {
 	groups   []monitor.ShareGroupReport // sorted
-	problems []string
+	findings []finding.Finding
 
 	// stuckLetters has all of groups, and the deleted share groups whose dead letters are stuck.
 	stuckLetters map[string]int64
@@ -139,13 +139,13 @@ func (m *Manager) newReport(lag map[string]int64) (r report) {
 	}
 	for _, tp := range slices.SortedFunc(maps.Keys(m.partitions), fsm.TP.Compare) {
 		if p := m.partitions[tp]; p.stuck.err != nil && p.stuck.last.Sub(p.stuck.since) > stuckAfter && time.Since(p.stuck.last) < stuckAfter {
-			r.problems = []string{fmt.Sprintf("share groups get no records of %s/%d: %v; run lockstep verify", p.committedLog(false).topic, tp.Partition, p.stuck.err)}
+			r.findings = []finding.Finding{finding.New(finding.QueueStuck, "share groups get no records of %s/%d: %v", p.committedLog(false).topic, tp.Partition, p.stuck.err)}
 			break
 		}
 	}
 
-	stuck, problems := m.stuckDeadLetters()
-	r.problems = append(r.problems, problems...)
+	stuck, found := m.stuckDeadLetters()
+	r.findings = append(r.findings, found...)
 
 	r.stuckLetters = make(map[string]int64, len(lag))
 	for name := range lag {
@@ -162,5 +162,5 @@ func (m *Manager) Announce(a *monitor.Announcement) {
 	a.Backlogs = m.backlogs()
 }
 
-// Findings returns the problems for lockstep status.
-func (m *Manager) Findings() (problems, warnings []string) { return m.report.Get().problems, nil }
+// Findings are for lockstep status.
+func (m *Manager) Findings() []finding.Finding { return m.report.Get().findings }

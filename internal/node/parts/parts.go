@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/requests"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/transactions"
 )
 
@@ -65,12 +66,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	}
 	cfg.Monitor.Keeping = monitor.Keeping{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs),
 		StateMemory: p.StateSize.MemoryLimit()}
-	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), func() (problems, warnings []string) { return p.Transactions.Findings() },
-		func() (problems, warnings []string) { return p.Adopter.Findings() }, n.Findings,
-		func() (problems, warnings []string) { return p.LogAgeFindings() },
-		func() (problems, warnings []string) { return p.SharePartitions.Findings() })
-	cfg.Monitor.Limits = append(slices.Clone(cfg.Monitor.Limits), p.StateSize.Findings, p.coordinatorFindings,
-		func() (problems, warnings []string) { return p.Transactions.LimitsReached() })
+	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), n.Findings, p.findings)
 	ofNode := cfg.Monitor.Reports
 	cfg.Monitor.Reports = func(a *monitor.Announcement) {
 		p.SharePartitions.Announce(a)
@@ -120,11 +116,12 @@ func (p *Parts) limitState(cfg *requests.Config, n *raftnode.Node) {
 	p.evictor = &statesize.Evictor{Meter: p.StateSize, Node: n, Away: p.Monitor.Away, Logger: cfg.Logger}
 }
 
-func (p *Parts) coordinatorFindings() (problems, warnings []string) {
+func (p *Parts) findings() []finding.Finding {
+	all := slices.Concat(p.Transactions.Findings(), p.Adopter.Findings(), p.LogAgeFindings(), p.SharePartitions.Findings(), p.StateSize.Findings())
 	if c := p.Requests.GroupCoordinator(); c != nil {
-		return c.Findings()
+		all = append(all, c.Findings()...)
 	}
-	return nil, nil
+	return all
 }
 
 // Open starts all parts.

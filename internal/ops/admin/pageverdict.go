@@ -8,8 +8,12 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/progress"
 )
+
+// catchingUp are the kinds that end by themselves.
+var catchingUp = []finding.Kind{finding.Refilling, finding.CatchingUp, finding.NodeJoining, finding.ReplicaIncomplete}
 
 // judge sets the headline.
 func (p *page) judge() {
@@ -18,8 +22,9 @@ func (p *page) judge() {
 	up := fmt.Sprintf("%d of %d nodes are up", t.Up, len(st.Nodes))
 	leaderless := slices.ContainsFunc(st.Groups, func(group status.Group) bool { return group.Leader == 0 })
 
-	// Under load a broker that is refilled also lags. That is a further problem, but no further cause.
-	oneMildCause := len(p.Summary.Causes) == 1 && p.Summary.Causes[0].Level == status.LevelWarn
+	onlyRefills := !slices.ContainsFunc(p.Summary.Findings, func(f finding.Finding) bool {
+		return f.Level != finding.Warning && !slices.Contains(catchingUp, f.Kind)
+	})
 
 	p.Tolerance = fmt.Sprintf("%s; the cluster survives the loss of %d more", up, t.Spare)
 	if t.Spare <= 0 {
@@ -47,7 +52,7 @@ func (p *page) judge() {
 		p.Verdict = bad("Records at risk")
 	case len(st.OneCopy) > 0:
 		p.Verdict = warn("One copy")
-	case len(p.Copies) > 0 && (st.OnlyIncomplete() || oneMildCause):
+	case len(p.Copies) > 0 && onlyRefills:
 		p.Verdict = warn("Catching up")
 	default:
 		p.Verdict = warn("Needs attention")
@@ -56,7 +61,7 @@ func (p *page) judge() {
 
 // verdictBox has the answers of lockstep status.
 func (p *page) verdictBox() g.Node {
-	causes, more := atMost(p.Summary.Causes, maxPageCauses)
+	causes, more := atMost(p.Summary.Findings, maxPageCauses)
 	otherwise := "nothing to do"
 	if len(p.Status.Warnings) > 0 {
 		otherwise = "read the warnings below"
@@ -84,8 +89,8 @@ func answerRow(name string, a status.Answer) g.Node {
 	return g.Group{h.Dt(g.Text(name)), h.Dd(verdict.html(), g.Text(" "+a.Detail))}
 }
 
-func causeRows(c status.Cause) g.Node {
-	return g.Group{h.Dt(g.Text("Cause")), h.Dd(h.B(g.Text(c.What))), nextRow(c.Next)}
+func causeRows(c finding.Finding) g.Node {
+	return g.Group{h.Dt(g.Text("Cause")), h.Dd(h.B(g.Text(c.What))), nextRow(c.Step())}
 }
 
 func nextRow(step string) g.Node { return g.Group{h.Dt(g.Text("Next")), h.Dd(g.Text(step))} }

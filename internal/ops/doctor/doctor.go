@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"lockstep/internal/sys/finding"
 )
 
 // Severity of a finding.
@@ -25,11 +27,12 @@ const (
 
 // Finding is one result of a check.
 type Finding struct {
-	Check    string   `json:"check"`
-	Severity Severity `json:"severity"`
-	What     string   `json:"what"`
-	Why      string   `json:"why,omitempty"`
-	Next     string   `json:"next,omitempty"`
+	Check    string       `json:"check"`
+	Severity Severity     `json:"severity"`
+	Kind     finding.Kind `json:"kind,omitempty"` // of a finding that lockstep status has too
+	What     string       `json:"what"`
+	Why      string       `json:"why,omitempty"`
+	Next     string       `json:"next,omitempty"`
 }
 
 // Check is one check. Run returns soon after its context has ended.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/testaddr"
 )
 
@@ -140,7 +141,7 @@ func TestNetwork(t *testing.T) {
 	has(t, running(nil, syscall.ECONNREFUSED, map[string]string{"raft.listen": closed}), OK, "does not run")
 	has(t, running(nil, syscall.ECONNREFUSED, map[string]string{"raft.listen": taken}), Error, "raft.listen")
 	has(t, running(nil, errors.New("odd"), nil), Unknown, "odd")
-	has(t, running(&Running{Problems: []string{"group 1 has no leader"}}, nil, nil), Error, "group 1 has no leader")
+	has(t, running(&Running{Findings: []finding.Finding{finding.New(finding.NoLeader, "group 1 has no leader")}}, nil, nil), Error, "group 1 has no leader")
 	has(t, running(&Running{Versions: map[int32]string{1: "a", 2: "b"}}, nil, nil), Warning, "2 versions")
 	has(t, running(&Running{Versions: map[int32]string{1: "a", 2: "a"}}, nil, nil), OK, "healthy")
 	has(t, running(&Running{ReachError: "404"}, nil, nil), Unknown, "404")

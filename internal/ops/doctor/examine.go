@@ -155,7 +155,7 @@ func askRunning(ctx context.Context, cfg configs.Admin) (*Running, error) {
 }
 
 func runningOf(st *status.Cluster) *Running {
-	out := &Running{Problems: st.Problems, Warnings: st.Warnings, Nodes: st.Nodes, Versions: make(map[int32]string), NoMajority: st.MajorityCauses()}
+	out := &Running{Findings: st.Shown(), Nodes: st.Nodes, Versions: make(map[int32]string)}
 	for _, n := range st.Nodes {
 		if n.Alive {
 			out.Versions[n.ID] = n.Version

@@ -7,12 +7,12 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/sys/finding"
 )
 
 const (
@@ -94,14 +94,12 @@ func readableTokenCheck(listen string) Check {
 
 // Running is what a running node reports.
 type Running struct {
-	Problems   []string
-	Warnings   []string
+	Findings   []finding.Finding
 	Nodes      []status.Node
 	Versions   map[int32]string            // of the nodes that are alive
 	Peers      map[int32]monitor.PeerReach // how other nodes see this one
 	ReachError string                      // why the node did not ask its peers
 	Rejected   string                      // why the cluster does not accept its data_dir
-	NoMajority []status.Cause
 }
 
 // runningCheck asks the node. If the node does not run, its ports must be free.
@@ -119,14 +117,8 @@ func runningCheck(ask func(ctx context.Context) (*Running, error), ports map[str
 		}
 
 		var out []Finding
-		for _, c := range st.NoMajority {
-			out = append(out, Finding{Severity: Error, What: c.What, Why: "nothing is acknowledged without a majority", Next: c.Next})
-		}
-		for _, p := range st.Problems {
-			out = append(out, Finding{Severity: Error, What: p, Why: "the cluster is not healthy", Next: "see docs/operating/troubleshooting.md, and lockstep status"})
-		}
-		for _, w := range st.Warnings {
-			out = append(out, Finding{Severity: Warning, What: w, Why: "lockstep status warns of it", Next: "see " + pageOn(w)})
+		for _, f := range st.Findings {
+			out = append(out, ofStatus(f))
 		}
 		seen := make(map[string]int32)
 		for id, v := range st.Versions {
@@ -194,21 +186,10 @@ func reachFindings(views map[int32]monitor.PeerReach) (out []Finding) {
 	return out
 }
 
-// pageOn returns the manual page for a warning of lockstep status.
-func pageOn(warning string) string {
-	switch {
-	case strings.HasPrefix(warning, status.OneCopy):
-		return "docs/operating/witness-failures.md"
-	case strings.HasPrefix(warning, status.OfBackup):
-		return "docs/operating/backup.md"
-	case strings.Contains(warning, " differs ("):
-		return "docs/reference/shared-settings.md"
-	case strings.Contains(warning, "authorizer"):
-		return "docs/operating/authorizer.md"
-	case strings.Contains(warning, "certificate"):
-		return "docs/operating/certificates.md"
-	case strings.Contains(warning, "undrain"):
-		return "docs/operating/reboot.md"
+// ofStatus returns a finding of the running cluster as one of the doctor.
+func ofStatus(f finding.Finding) Finding {
+	if f.Level == finding.Warning {
+		return Finding{Severity: Warning, Kind: f.Kind, What: f.What, Why: "lockstep status warns of it", Next: f.Step()}
 	}
-	return "docs/operating/troubleshooting.md"
+	return Finding{Severity: Error, Kind: f.Kind, What: f.What, Why: "the cluster is not healthy", Next: f.Step()}
 }

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/stall"
 )
 
@@ -68,7 +69,7 @@ type goalError struct{ error }
 // isPermanent reports whether an error is permanent, so that retrying is pointless.
 func isPermanent(err error) bool {
 	if resp, ok := errors.AsType[*admin.ResponseError](err); ok {
-		return resp.Status == http.StatusUnauthorized || resp.Status == http.StatusForbidden || status.TellsOfTwoClusters(resp.Error())
+		return resp.Status == http.StatusUnauthorized || resp.Status == http.StatusForbidden || finding.OfOlderProblem(resp.Error()) == finding.TwoClusters
 	}
 	_, ofGoal := errors.AsType[goalError](err)
 	return ofGoal || slices.ContainsFunc([]error{admin.ErrWantsTLS, admin.ErrSpeaksPlain, admin.ErrUntrustedNode, admin.ErrRefusedCertificate},

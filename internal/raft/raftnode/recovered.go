@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"lockstep/internal/raft/raftnode/recovery"
+	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
 
 // Findings returns status warnings about rejected peers on which lockstep recover was run.
-func (n *Node) Findings() (problems, warnings []string) { return n.rejectedPeers.recovered.Findings() }
+func (n *Node) Findings() []finding.Finding { return n.rejectedPeers.recovered.Findings() }
 
 // patience is the grace period in which a cluster without a leader still counts as running.
 func (n *Node) patience() time.Duration { return 10 * n.cfg.Timing.ElectionTimeout }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/simnet"
 )
 
@@ -39,7 +40,7 @@ func (c *testCluster) refusesRecovered(ids ...int32) {
 	c.t.Helper()
 	for _, id := range ids {
 		c.eventually("the recovered node is shown", func() (bool, string) {
-			_, warnings := c.nodes[id].Findings()
+			_, warnings := finding.Messages(c.nodes[id].Findings())
 			return len(warnings) == 1 && strings.Contains(warnings[0], "refused a recovered node 1"), fmt.Sprint(warnings)
 		})
 	}
@@ -96,7 +97,7 @@ func TestRecoveredCopyIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer drill.stop(1)
-		c.eventually("the copy knocks", func() (bool, string) { _, w := c.nodes[2].Findings(); return len(w) > 0, "" })
+		c.eventually("the copy knocks", func() (bool, string) { _, w := finding.Messages(c.nodes[2].Findings()); return len(w) > 0, "" })
 		c.start(1, 3)
 		c.refusesRecovered(2)
 		if rejectedPeers := c.nodes[2].RejectedPeers(); len(rejectedPeers) > 0 {

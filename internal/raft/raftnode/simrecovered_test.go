@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/simnet"
 )
 
@@ -49,7 +50,7 @@ func (w *simWorld) knock(ctx context.Context, m *simMachine, e simEvent) {
 	}
 	for _, other := range w.machines {
 		if n := other.running(); n != nil {
-			_, warnings := n.Findings()
+			_, warnings := finding.Messages(n.Findings())
 			w.mu.Lock()
 			w.counts.RefusedCopies += len(warnings)
 			w.mu.Unlock()

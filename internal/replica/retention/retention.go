@@ -18,6 +18,7 @@ import (
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
@@ -124,12 +125,12 @@ func (e *Enforcer) Open() {
 }
 
 // Findings returns the warnings for lockstep status. Any goroutine may call it.
-func (e *Enforcer) Findings() (problems, warnings []string) {
+func (e *Enforcer) Findings() (warnings []finding.Finding) {
 	if defaults, known := e.cfg.Defaults(); known && defaults[kafkaconfig.RetentionMs] == "" && e.cfg.Limitations() != nil && !broker.DeletesByItself(e.cfg.Limitations()) {
-		warnings = append(warnings, "no broker tells its log.retention.ms, so topics without their own retention.ms keep their records for ever: "+
-			"allow lockstep's user to describe the broker's configs")
+		warnings = append(warnings, finding.New(finding.TopicDefaults, "no broker tells its log.retention.ms, so topics without their own retention.ms keep their records for ever").
+			WithNext("allow lockstep's user to describe the broker's configs"))
 	}
-	return nil, warnings
+	return warnings
 }
 
 // Close returns when all goroutines have ended.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/internal/sys/finding"
 	"lockstep/kafkawire"
 )
 
@@ -134,7 +135,7 @@ func TestDamagedFilesAreNamedAndKept(t *testing.T) {
 
 		s.restart()
 		_, err := s.store.Produce(t.Context(), newCluster(t), "orders", "orders")
-		_, warnings := s.store.Findings()
+		_, warnings := finding.Messages(s.store.Findings())
 		if _, gone := os.Stat(path); gone != nil || !strings.Contains(fmt.Sprint(err, warnings), want) {
 			t.Error(file, gone, err, warnings)
 		}

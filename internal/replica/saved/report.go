@@ -11,6 +11,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )
 
@@ -99,22 +100,24 @@ func (s *Store) Records() (inFiles, onBroker int64) {
 }
 
 // Findings returns the warnings for lockstep status.
-func (s *Store) Findings() (problems, warnings []string) {
+func (s *Store) Findings() (warnings []finding.Finding) {
 	inFiles, onBroker := s.counts()
 	if len(inFiles) > 0 {
-		warnings = append(warnings, fmt.Sprintf("%d records that no broker has are saved in its data_dir (%s): "+
-			"lockstep saved produce TOPIC at that node appends them; for a compacted topic add --to OTHER, since they may be older than its values",
-			sum(inFiles), names(inFiles)))
+		warnings = append(warnings, finding.New(finding.SavedRecords, "%d records that no broker has are saved in its data_dir (%s)", sum(inFiles), names(inFiles)).
+			WithNext("run lockstep saved on that machine, which lists them; lockstep saved produce TOPIC appends them; "+
+				"for a compacted topic add --to OTHER, since they may be older than its values"))
 	}
+
 	if len(onBroker) > 0 {
-		warnings = append(warnings, fmt.Sprintf("its broker has %d records that no other broker has (%s): keep its data; "+
-			"lockstep rebuild TOPIC at that node saves them first, if other brokers have the topic (docs/operating/saved-records.md)", sum(onBroker), names(onBroker)))
+		warnings = append(warnings, finding.New(finding.SavedRecords, "its broker has %d records that no other broker has (%s)", sum(onBroker), names(onBroker)).
+			WithNext("keep that broker's data until they are saved, which a rebuild does first"))
 	}
+
 	if len(s.unreadable) > 0 {
-		warnings = append(warnings, fmt.Sprintf("it cannot read %d folders of saved records, such as %q: "+
-			"move them out of data_dir, read them with kafka-dump-log.sh, and restart the node", len(s.unreadable), s.path(s.unreadable[0])))
+		warnings = append(warnings, finding.New(finding.SavedRecords, "it cannot read %d folders of saved records, such as %q", len(s.unreadable), s.path(s.unreadable[0])).
+			WithNext("move them out of data_dir, read them with kafka-dump-log.sh, and restart the node"))
 	}
-	return nil, warnings
+	return warnings
 }
 
 func sum(byTopic map[string]int64) (total int64) {

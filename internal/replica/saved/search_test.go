@@ -19,6 +19,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/testdir"
 	"lockstep/kafkawire"
@@ -307,7 +308,7 @@ func TestRecordsOnTheBrokerAreCountedWithoutPeers(t *testing.T) {
 		go s.store.CountWaiting(t.Context(), damaged.Get, func(uint64) (Topic, bool) { return s.topic(), true })
 
 		<-time.After(5 * time.Second)
-		if _, warnings := s.store.Findings(); !strings.Contains(fmt.Sprint(warnings), "has 2 records that no other broker has (orders)") {
+		if _, warnings := finding.Messages(s.store.Findings()); !strings.Contains(fmt.Sprint(warnings), "has 2 records that no other broker has (orders)") {
 			t.Error(warnings)
 		}
 
@@ -319,7 +320,7 @@ func TestRecordsOnTheBrokerAreCountedWithoutPeers(t *testing.T) {
 
 		damaged.Set(nil)
 		<-time.After(countEvery)
-		if problems, warnings := s.store.Findings(); len(slices.Concat(problems, warnings)) > 0 {
+		if problems, warnings := finding.Messages(s.store.Findings()); len(slices.Concat(problems, warnings)) > 0 {
 			t.Error(problems, warnings)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/security/hostrules"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
@@ -77,12 +78,12 @@ func (e *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *compari
 		if slices.ContainsFunc(slices.Collect(maps.Values(want.ACLs)), func(r fsm.Rule) bool { return !r.Deleted }) {
 			const next = "give every broker the same authorizer (authorizer.class.name)"
 			e.warnOnce("this node's broker does not accept ACLs, but other brokers do", "error", err, "next", next)
-			s.warn("its broker does not accept ACLs, and the cluster has some: %s", next)
+			s.report(finding.New(finding.AuthorizerMissing, "its broker does not accept ACLs, and the cluster has some").As(finding.Warning))
 		}
 	case err != nil:
 		if broker.IsPermanent(err) && !e.acls.Get().valid() {
-			s.problem("it serves no client, because it cannot read its broker's ACLs (%v): "+
-				"make Lockstep's user one of the broker's super.users, or set broker.authorizer_has_acls to false", err)
+			s.report(finding.New(finding.AccessRefused, "it serves no client, because it cannot read its broker's ACLs (%v)", err).
+				WithNext("make Lockstep's user one of the broker's super.users"))
 		}
 		return err
 	default:
@@ -92,7 +93,7 @@ func (e *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *compari
 		s.ACLs = direct(slices.Values(acls), want.ACLs, kafkawire.ACL.String)
 	}
 	if named := unenforceable(acls); named != "" {
-		s.warn("its broker sees every client at the node's address, so these ACLs do not work as written and may lock clients out: %s; replace them with ACLs for host *", named)
+		s.report(finding.New(finding.HostACLs, "its broker sees every client at the node's address, so these ACLs do not work as written and may lock clients out: %s", named))
 	}
 	e.acls.Set(&knownACLs{hosts: e.hostACLs.rules(acls, want, asked, time.Now()), read: read, run: s.run})
 	return nil
@@ -140,7 +141,7 @@ func (e *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafk
 		}
 	}
 	if len(refusals) > 0 {
-		s.problem("its broker refuses to create or delete these ACLs: %s; make Lockstep's user one of its super.users, and compare the brokers' releases", joinFirst(refusals))
+		s.report(finding.New(finding.AccessRefused, "its broker refuses to create or delete these ACLs: %s", joinFirst(refusals)))
 	}
 	if len(create)+len(remove) > len(refusals) {
 		e.log.Info("changed the broker's ACLs", "created", len(create), "deleted", len(remove), "revision", want.Revision)

@@ -12,6 +12,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/security/hostrules"
 	"lockstep/internal/security/quota"
+	"lockstep/internal/sys/finding"
 	"lockstep/kafkawire"
 )
 
@@ -31,7 +32,7 @@ func TestHostRules(t *testing.T) {
 			t.Errorf("topic %s is barred: %t", name, got)
 		}
 	}
-	if problems, warnings := w.access.Findings(); len(problems) > 0 || len(warnings) != 1 || !strings.Contains(warnings[0], `"direct"`) || strings.Contains(warnings[0], `"through"`) {
+	if problems, warnings := finding.Messages(w.access.Findings()); len(problems) > 0 || len(warnings) != 1 || !strings.Contains(warnings[0], `"direct"`) || strings.Contains(warnings[0], `"through"`) {
 		t.Errorf("problems %q, warnings %q", problems, warnings)
 	}
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )
 
@@ -84,9 +85,9 @@ func (e *Enforcer) awaitConfirmation(ctx context.Context) bool {
 }
 
 // unconfirmed returns the problem of a node whose ACLs and users have expired for lack of a confirmation.
-func (e *Enforcer) unconfirmed() []string {
+func (e *Enforcer) unconfirmed() []finding.Finding {
 	if c := e.confirmed.Get(); c == nil || time.Since(c.asked) < e.cfg.CurrentFor || !e.checksClients() {
 		return nil
 	}
-	return []string{"it authorizes no request and no SCRAM login, because its catalog may lack changes of ACLs and users: check the network between it and the catalog's leader"}
+	return []finding.Finding{finding.New(finding.ACLsUnconfirmed, "it authorizes no request and no SCRAM login, because its catalog may lack changes of ACLs and users")}
 }

@@ -12,6 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/security/hostrules"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )
 
@@ -41,7 +42,7 @@ func TestRightsEndWithoutACurrentCatalog(t *testing.T) {
 			acls := a.HostRules(soon) != nil
 			_, users := a.OutdatedUsers(soon)
 			cancel()
-			if problems, _ := a.Findings(); acls == grants && users == grants && (len(problems) == 0) == grants {
+			if problems, _ := finding.Messages(a.Findings()); acls == grants && users == grants && (len(problems) == 0) == grants {
 				return
 			}
 			if !watch.Pause(ctx, time.Millisecond) {

@@ -10,6 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/sys/finding"
 	"lockstep/kafkawire"
 )
 
@@ -56,8 +57,8 @@ func (e *Enforcer) Complete() error {
 	if !s.current() || !s.whole || e.applied.Get() < e.revision() {
 		return errors.New("the broker does not have the cluster's ACLs, quotas and SCRAM users yet")
 	}
-	if len(s.problems) > 0 {
-		return fmt.Errorf("this node says: %s", strings.Join(s.problems, "; "))
+	if problems, _ := finding.Messages(s.found); len(problems) > 0 {
+		return fmt.Errorf("this node says: %s", strings.Join(problems, "; "))
 	}
 	inForce := false
 	e.cfg.Catalog.Read(func(g *fsm.Group) {

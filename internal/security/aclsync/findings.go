@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
@@ -13,16 +14,10 @@ import (
 // maxNamed is how many ACLs, quotas or users a finding names.
 const maxNamed = 5
 
-// findings are shown by lockstep status: problems must be fixed, warnings should be.
-type findings struct{ problems, warnings []string }
+// findings are shown by lockstep status.
+type findings struct{ found []finding.Finding }
 
-func (f *findings) problem(format string, args ...any) {
-	f.problems = append(f.problems, fmt.Sprintf(format, args...))
-}
-
-func (f *findings) warn(format string, args ...any) {
-	f.warnings = append(f.warnings, fmt.Sprintf(format, args...))
-}
+func (f *findings) report(found finding.Finding) { f.found = append(f.found, found) }
 
 // comparison is the result of comparing the broker with the catalog once.
 type comparison struct {
@@ -36,13 +31,14 @@ type comparison struct {
 func (c *comparison) current() bool { return c != nil && !watch.Closed(c.run) }
 
 // Findings returns the problems and warnings for lockstep status.
-func (e *Enforcer) Findings() (problems, warnings []string) {
+func (e *Enforcer) Findings() []finding.Finding {
 	s := e.compared.Load()
 	if !s.current() {
-		return nil, nil
+		return nil
 	}
+
 	lacking := cmp.Or(e.lacking.Load(), new(findings))
-	return slices.Concat(e.unconfirmed(), s.problems, lacking.problems), slices.Concat(s.warnings, lacking.warnings)
+	return slices.Concat(e.unconfirmed(), s.found, lacking.found)
 }
 
 // joinFirst joins the first maxNamed names, and counts the rest.

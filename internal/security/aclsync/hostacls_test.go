@@ -10,6 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/security/hostrules"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
@@ -67,7 +68,7 @@ func TestRefusedChangesGrantNothing(t *testing.T) {
 	if rules := w.access.HostRules(t.Context()); !barred(rules, "bad") || barred(rules, "good") {
 		t.Error("a DENY that the broker refuses denies nothing, or too much")
 	}
-	if problems, _ := w.access.Findings(); len(problems) != 1 || !strings.Contains(problems[0], `"bad"`) {
+	if problems, _ := finding.Messages(w.access.Findings()); len(problems) != 1 || !strings.Contains(problems[0], `"bad"`) {
 		t.Errorf("problems %q", problems)
 	}
 	kept := readACL("kept")

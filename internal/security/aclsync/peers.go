@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
@@ -128,17 +129,19 @@ func (e *Enforcer) findLacking(peers map[int32]*Holdings) *findings {
 	for _, id := range slices.Sorted(maps.Keys(peers)) {
 		users, acls, quotas := own.Lacks(peers[id])
 		if users != "" {
-			f.problem("its broker lacks SCRAM users that node %d has, who cannot log in there: %s; set their passwords through a node, or delete them there", id, users)
+			f.report(finding.New(finding.AccessDiffers, "its broker lacks SCRAM users that node %d has, who cannot log in there: %s", id, users).
+				As(finding.Problem).WithNext("set their passwords through a node"))
 		}
 		if acls != "" {
-			f.warn("its broker lacks ACLs that node %d has: %s; create them through a node, or delete them on that broker", id, acls)
+			f.report(finding.New(finding.AccessDiffers, "its broker lacks ACLs that node %d has: %s", id, acls).
+				WithNext("find out who made them; if they are wanted, create them through a node"))
 		}
 		if quotas != "" {
-			f.warn("its broker lacks quotas that node %d has: %s; set or delete them through a node", id, quotas)
+			f.report(finding.New(finding.AccessDiffers, "its broker lacks quotas that node %d has: %s", id, quotas))
 		}
 	}
-	if why := e.keyProblem(peers); why != "" && len(e.cfg.Keys) > 0 {
-		f.warn("%s", why)
+	if id := e.lacksFirstKey(peers); id != 0 {
+		f.report(finding.New(finding.AccessDiffers, lacksKey, id).WithNext(sameKeyFile))
 	}
 	return f
 }

@@ -10,6 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/sys/finding"
 	"lockstep/kafkawire"
 )
 
@@ -38,7 +39,8 @@ func (e *Enforcer) enforceUsers(ctx context.Context, want *fsm.Access, s *compar
 		for u := range want.Users {
 			s.outdated[u] = true
 		}
-		s.problem("its broker does not accept SCRAM users, and the cluster has some: %v; those who were set or deleted through a node cannot log in there until the broker is upgraded or exchanged", err)
+		s.report(finding.New(finding.AccessRefused, "its broker does not accept SCRAM users, so those who were set or deleted through a node cannot log in there: %v", err).
+			WithNext("upgrade that broker, or exchange it"))
 		return nil
 	}
 	return err
@@ -50,7 +52,8 @@ func (e *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []ka
 	}
 	changes, undecryptable := e.userChanges(want, users)
 	if len(undecryptable) > 0 {
-		s.problem("scram.key_file lacks the key of these users, who cannot log in there: %s; copy the file of another node and restart this one, or set their passwords again", joinFirst(undecryptable))
+		s.report(finding.New(finding.AccessDiffers, "scram.key_file lacks the key of these users, who cannot log in there: %s", joinFirst(undecryptable)).
+			As(finding.Problem).WithNext("add the keys of another node's file and restart this one, or set their passwords again"))
 	}
 	if len(changes) == 0 {
 		return nil
@@ -70,7 +73,7 @@ func (e *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []ka
 		}
 	}
 	if len(names) > 0 {
-		s.problem("its broker refuses SCRAM users of the cluster: %s", joinFirst(names))
+		s.report(finding.New(finding.AccessRefused, "its broker refuses SCRAM users of the cluster: %s", joinFirst(names)))
 	}
 	if len(changes) > len(names) {
 		e.log.Info("changed the broker's SCRAM users", "changed", len(changes)-len(names), "revision", want.Revision)
@@ -169,10 +172,23 @@ func (e *Enforcer) keyProblem(peers map[int32]*Holdings) string {
 	if len(e.cfg.Keys) == 0 {
 		return "passwords are replicated only when encrypted: give every node the same scram.key_file (openssl rand -hex 32 makes one)"
 	}
-	for _, id := range slices.Sorted(maps.Keys(peers)) {
-		if !slices.Contains(peers[id].Keys, e.cfg.Keys.ids()[0]) {
-			return fmt.Sprintf("node %d lacks the first key of this node's scram.key_file: give every node the same file", id)
-		}
+	if id := e.lacksFirstKey(peers); id != 0 {
+		return fmt.Sprintf(lacksKey+": "+sameKeyFile, id)
 	}
 	return ""
+}
+
+const (
+	lacksKey    = "node %d lacks the first key of this node's scram.key_file"
+	sameKeyFile = "give every node the same file"
+)
+
+// lacksFirstKey returns a peer that could not read what this node encrypts, or 0.
+func (e *Enforcer) lacksFirstKey(peers map[int32]*Holdings) int32 {
+	for _, id := range slices.Sorted(maps.Keys(peers)) {
+		if len(e.cfg.Keys) > 0 && !slices.Contains(peers[id].Keys, e.cfg.Keys.ids()[0]) {
+			return id
+		}
+	}
+	return 0
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
@@ -115,7 +116,7 @@ func (w *accessWorld) finds(words ...string) {
 	ctx, cancel := context.WithTimeout(w.t.Context(), 10*time.Second)
 	defer cancel()
 	for {
-		problems, warnings := w.access.Findings()
+		problems, warnings := finding.Messages(w.access.Findings())
 		text := fmt.Sprintf("problems %s warnings %s", problems, warnings)
 		if len(words) == 0 && len(problems)+len(warnings) == 0 || len(words) > 0 && !slices.ContainsFunc(words, func(s string) bool { return !strings.Contains(text, s) }) {
 			return

@@ -5,13 +5,13 @@ package certwatch
 import (
 	"context"
 	"crypto/x509"
-	"fmt"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )
 
@@ -47,8 +47,8 @@ type Watch struct {
 
 // checkResult is immutable.
 type checkResult struct {
-	ends               map[string]time.Time // by Source.Name
-	problems, warnings []string
+	ends     map[string]time.Time // by Source.Name
+	findings []finding.Finding
 }
 
 // New returns a Watch without sources.
@@ -87,13 +87,15 @@ func (w *Watch) check(now time.Time) {
 		if s.ends[source.Name] = cert.NotAfter; cert.NotAfter.Sub(now) > Notice {
 			continue
 		}
-		list, level, event, verb := &s.warnings, hclog.Warn, "a certificate expires soon", "expires"
+		kind, level, event, verb := finding.CertificateExpires, hclog.Warn, "a certificate expires soon", "expires"
 		if now.After(cert.NotAfter) {
-			list, level, event, verb = &s.problems, hclog.Error, "a certificate has expired; new connections fail", "expired"
+			kind, level, event, verb = finding.CertificateExpired, hclog.Error, "a certificate has expired; new connections fail", "expired"
 		}
 		end := cert.NotAfter.UTC().Format(time.DateTime) + " UTC"
-		text := fmt.Sprintf("the certificate %.100q of %s %s on %s: %s", cert.Subject, source.Name, verb, end, source.Next)
-		*list = append(*list, text)
+		found := finding.New(kind, "the certificate %.100q of %s %s on %s", cert.Subject, source.Name, verb, end).WithNext("%s", source.Next)
+		s.findings = append(s.findings, found)
+
+		text := found.What
 		if logged[text] = w.logged[text]; now.Sub(logged[text]) >= logEvery {
 			logged[text] = now
 			w.log.Log(level, event, "of", source.Name, "subject", cert.Subject.String(), "end", end, "next", source.Next)
@@ -104,10 +106,7 @@ func (w *Watch) check(now time.Time) {
 }
 
 // Findings names the certificates that have expired, and those that will within Notice.
-func (w *Watch) Findings() (problems, warnings []string) {
-	s := w.seen.Get()
-	return s.problems, s.warnings
-}
+func (w *Watch) Findings() []finding.Finding { return w.seen.Get().findings }
 
 // Describe implements prometheus.Collector.
 func (w *Watch) Describe(ch chan<- *prometheus.Desc) { ch <- endDesc }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"lockstep/internal/sys/finding"
 )
 
 func TestFromNoticeToRenewal(t *testing.T) {
@@ -19,7 +21,7 @@ func TestFromNoticeToRenewal(t *testing.T) {
 	expect := func(at time.Time, problems, warnings, lines int) {
 		t.Helper()
 		w.check(at)
-		if p, ws := w.Findings(); len(p) != problems || len(ws) != warnings || strings.Count(log.String(), "\n") != lines {
+		if p, ws := finding.Messages(w.Findings()); len(p) != problems || len(ws) != warnings || strings.Count(log.String(), "\n") != lines {
 			t.Fatalf("at %s: problems %q, warnings %q, log:\n%s", at, p, ws, &log)
 		}
 	}

@@ -3,7 +3,6 @@ package loaded
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"lockstep/internal/segment"
 	"lockstep/internal/sys/acl"
 	"lockstep/internal/sys/durable"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )
 
@@ -157,15 +157,16 @@ func (g *Guard) Folders() (n int) {
 }
 
 // Findings are for lockstep status. A denied folder is a problem, because a rolling restart would not get that broker back.
-func (g *Guard) Findings() (problems, warnings []string) {
+func (g *Guard) Findings() (all []finding.Finding) {
 	for _, r := range g.reports.Get() {
 		switch {
 		case len(r.Denied) > 0:
-			problems = append(problems, fmt.Sprintf("its broker may not write %s, so it will exit and not start again; as root there, run %s", r.Names(), r.Command()))
+			all = append(all, finding.New(finding.FilesDenied, "its broker may not write %s, so it will exit and not start again", r.Names()).
+				WithNext("as root there, run %s", r.Command()))
 		case r.Err != nil:
-			warnings = append(warnings, fmt.Sprintf("it cannot see whether its broker may still write loaded segment files (%v): "+
-				"run lockstep doctor there as root, and let the node read %s", r.Err, r.Dir))
+			all = append(all, finding.New(finding.FilesUnchecked, "it cannot see whether its broker may still write loaded segment files (%v)", r.Err).
+				WithNext("run lockstep doctor there as root, and let the node read %s", r.Dir))
 		}
 	}
-	return problems, warnings
+	return all
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/internal/sys/acl"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/loadedtest"
 )
@@ -51,7 +52,7 @@ func TestGuardRestoresTheBrokersRight(t *testing.T) {
 				harm(t, d, script)
 
 				awaitLook(t)
-				if problems, warnings := g.Findings(); !d.BrokerMayWrite() || problems != nil || warnings != nil {
+				if problems, warnings := finding.Messages(g.Findings()); !d.BrokerMayWrite() || problems != nil || warnings != nil {
 					t.Errorf("the broker may write: %t; %q, %q", d.BrokerMayWrite(), problems, warnings)
 				}
 			})
@@ -96,13 +97,13 @@ func TestGuardNamesWhatItCannotMend(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := loadedtest.New(t, loadedtest.OtherNode)
 				g, _ := guard(t, t.TempDir(), d.Path)
-				if problems, warnings := g.Findings(); problems != nil || warnings != nil {
+				if problems, warnings := finding.Messages(g.Findings()); problems != nil || warnings != nil {
 					t.Fatalf("before: %q, %q", problems, warnings)
 				}
 
 				harm(t, d, script)
 				awaitLook(t)
-				problems, _ := g.Findings()
+				problems, _ := finding.Messages(g.Findings())
 				what, command, _ := strings.Cut(strings.Join(problems, "\n"), "run ")
 				if !strings.Contains(what, "write orders-0 in "+d.Path) {
 					t.Fatalf("%q", problems)
@@ -110,7 +111,7 @@ func TestGuardNamesWhatItCannotMend(t *testing.T) {
 
 				d.Run(command)
 				awaitLook(t)
-				if problems, _ := g.Findings(); problems != nil || !d.BrokerMayWrite() {
+				if problems, _ := finding.Messages(g.Findings()); problems != nil || !d.BrokerMayWrite() {
 					t.Errorf("after %s: %q", command, problems)
 				}
 			})

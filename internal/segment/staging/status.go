@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"lockstep/internal/sys/finding"
 )
 
 // Status says whether new replicas are written as segment files.
@@ -64,7 +66,7 @@ func (a *Area) Status() Status {
 }
 
 // Findings name the loaded folders that the broker may not write. It never blocks.
-func (a *Area) Findings() (problems, warnings []string) { return a.guard.Findings() }
+func (a *Area) Findings() []finding.Finding { return a.guard.Findings() }
 
 // LoadedFolders counts the partitions' folders that still belong to the node's user.
 func (a *Area) LoadedFolders() int { return a.guard.Folders() }

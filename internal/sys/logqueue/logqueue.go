@@ -4,13 +4,13 @@ package logqueue
 
 import (
 	"bytes"
-	"fmt"
 	"io"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )
 
@@ -139,15 +139,14 @@ func (q *Queue) Close() {
 }
 
 // Findings are for monitor.Config.Findings. The node works without its log, so they are warnings.
-func (q *Queue) Findings() (problems, warnings []string) {
-	const next = ": check what reads its standard error, or the disk of its log file; lockstep bundle has the newest lines"
+func (q *Queue) Findings() []finding.Finding {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
 	case !q.writeBegan.IsZero() && time.Since(q.writeBegan) >= blockedAfter:
-		return nil, []string{fmt.Sprintf("the output of its log is blocked, and %d lines were dropped so far%s", q.dropped, next)}
+		return []finding.Finding{finding.New(finding.LogOutputBlocked, "the output of its log is blocked, and %d lines were dropped so far", q.dropped)}
 	case q.dropped > 0 && time.Since(q.droppedAt) < shownFor:
-		return nil, []string{fmt.Sprintf("the output of its log did not take %d lines, which were dropped%s", q.dropped, next)}
+		return []finding.Finding{finding.New(finding.LogOutputBlocked, "the output of its log did not take %d lines, which were dropped", q.dropped)}
 	}
-	return nil, nil
+	return nil
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lockstep/internal/sys/finding"
 )
 
 // output takes nothing until open is closed, and refuses its first writes.
@@ -33,7 +35,7 @@ func newQueue() (*Queue, *output) {
 }
 
 func warning(q *Queue) string {
-	_, warnings := q.Findings()
+	_, warnings := finding.Messages(q.Findings())
 	return strings.Join(warnings, "\n")
 }
 

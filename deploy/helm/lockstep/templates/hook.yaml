@@ -45,7 +45,7 @@ wait until afterwards, because helm --wait would first wait for pods that the cl
 {{- range $steps }}
 {{- $container := merge (dict) . (include "lockstep.containerBasics" $ | fromYaml) }}
 {{- $_ := set $container "env" (list (dict "name" "LOCKSTEP_ADMIN_CA" "value" "/etc/lockstep/ca.crt") (dict "name" "LOCKSTEP_ADMIN_TOKEN_FILE" "value" "/etc/lockstep/admin.token")) }}
-{{- /* The upgrade may be the one that raises a limit. */}}
+{{- /* The upgrade may be the one that raises a limit. An older image waits for limits unless it is told not to. */}}
 {{- if eq .name "healthy" }}{{ $_ = set $container "env" (append $container.env (dict "name" "LOCKSTEP_IGNORE_LIMITS" "value" "true")) }}{{ end }}
 {{- $_ = set $container "volumeMounts" (list (dict "name" "access" "mountPath" "/etc/lockstep" "readOnly" true)) }}
 {{- $_ = set $container "resources" (include "lockstep.jobResources" (list $ "64Mi" "256Mi") | fromJson) }}

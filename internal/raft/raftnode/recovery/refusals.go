@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/internal/sys/advice"
+	"lockstep/internal/sys/finding"
 )
 
 // A higher recovery number is only one node's claim. It may come from a drill, or from an operator who could not see the
@@ -81,14 +82,13 @@ func (r *Refusals) Outvoted(patience time.Duration) bool {
 }
 
 // Findings names the recovered nodes that were refused lately. They do the cluster no harm.
-func (r *Refusals) Findings() (problems, warnings []string) {
+func (r *Refusals) Findings() (warnings []finding.Finding) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(r.last)) {
 		if l := r.last[id]; time.Since(l.at) < shownFor {
-			warnings = append(warnings, fmt.Sprintf("refused a recovered node %[1]d (recovery number %[2]d), which is a cluster of its own: "+
-				"stop it, or keep clients away from it; if it is node %[1]d itself, %[3]s", id, l.number, advice.Rejoin(fmt.Sprint("replace ", id))))
+			warnings = append(warnings, finding.New(finding.RecoveredNodeRefused, "refused a recovered node %d (recovery number %d), which is a cluster of its own", id, l.number))
 		}
 	}
-	return nil, warnings
+	return warnings
 }

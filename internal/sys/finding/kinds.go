@@ -1,0 +1,56 @@
+package finding
+
+import "slices"
+
+// Kind says what a finding is about. Scripts rely on kinds, so a released one keeps its name and its meaning.
+type Kind string
+
+// Other is a message of an older release that this one does not know.
+const Other Kind = "other"
+
+const (
+	troubleshooting = "docs/operating/troubleshooting.md"
+	waitForIt       = "stop no other node, and wait with lockstep status --wait 24h"
+)
+
+// Description is what all findings of a kind have in common. A finding may have another level, and a more exact step or page.
+type Description struct {
+	Kind    Kind
+	Level   Level
+	Meaning string // for the manual, in Markdown
+	Next    string
+	Page    string
+}
+
+var other = Description{Other, Problem, "A node of an older release reports something that has no kind.",
+	"if it lasts, run lockstep doctor on each machine that is affected",
+	troubleshooting}
+
+// Section is a part of the manual's table of kinds.
+type Section struct {
+	Title string
+	Kinds []Description
+}
+
+// Sections returns every kind.
+func Sections() []Section {
+	return []Section{
+		{"Nodes", ofNodes},
+		{"Brokers and replicas", ofReplicas},
+		{"Disks and Raft logs", ofDisks},
+		{"Access", ofAccess},
+		{"Applications", ofClients},
+		{"The backup", ofBackup},
+		{"Older releases", []Description{other}},
+	}
+}
+
+// Describe returns the description of a kind, and that of Other for a kind of a newer release.
+func Describe(kind Kind) Description {
+	for _, s := range Sections() {
+		if i := slices.IndexFunc(s.Kinds, func(d Description) bool { return d.Kind == kind }); i >= 0 {
+			return s.Kinds[i]
+		}
+	}
+	return other
+}

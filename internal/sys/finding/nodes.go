@@ -1,0 +1,92 @@
+package finding
+
+// Kinds of findings about nodes and their elections.
+const (
+	TwoClusters          Kind = "two-clusters"
+	NoMajority           Kind = "no-majority"
+	NodeDown             Kind = "node-down"
+	CertificateRefused   Kind = "certificate-refused"
+	HandshakeRefused     Kind = "handshake-refused"
+	LinkCut              Kind = "link-cut"
+	WrongDataDir         Kind = "wrong-data-dir"
+	NotVoting            Kind = "not-voting"
+	NodeAwaited          Kind = "node-awaited"
+	NodeStopping         Kind = "node-stopping"
+	NodeSilent           Kind = "node-silent"
+	NodeJoining          Kind = "node-joining"
+	NodeUnavailable      Kind = "node-unavailable"
+	NoLeader             Kind = "no-leader"
+	NotFollowing         Kind = "not-following"
+	ClockWrong           Kind = "clock-wrong"
+	OldRelease           Kind = "old-release"
+	SettingsDiffer       Kind = "settings-differ"
+	RecoveredNodeRefused Kind = "recovered-node-refused"
+	Drained              Kind = "drained"
+	LogOutputBlocked     Kind = "log-output-blocked"
+)
+
+var ofNodes = []Description{
+	{TwoClusters, Problem, "Two clusters have one `cluster.id`, and neither has the other's records.",
+		"stop the clients, keep all disks, and choose the cluster that stays",
+		"docs/operating/members.md#if-there-are-two-clusters"},
+	{NoMajority, Problem, "Some or all Raft groups have no majority, so nothing is acknowledged there.",
+		"run lockstep status on those machines, and start what is down; recover only if their disks are gone for good",
+		"docs/operating/lost-majority.md"},
+	{NodeDown, Problem, "A node does not run, or its machine is off, hangs or cannot be reached.",
+		"check that machine, its Lockstep and the network",
+		troubleshooting + "#a-node-or-a-machine-is-down"},
+	{CertificateRefused, Problem, "One of two nodes has a wrong or expired certificate, or another CA.",
+		"check raft.tls with lockstep doctor on both nodes",
+		"docs/operating/certificates.md"},
+	{HandshakeRefused, Problem, "Two nodes differ in a setting that must agree.",
+		"correct that on the node that differs from the others, and restart it",
+		"docs/reference/shared-settings.md#the-nodes-refuse-each-other"},
+	{LinkCut, Problem, "Two nodes run, and one does not hear the other.",
+		"check the routes and firewalls of both machines: each must reach the other's Raft port",
+		troubleshooting + "#the-network-is-cut"},
+	{WrongDataDir, Problem, "A node runs with a `data_dir` that is new, old or another node's.",
+		"check that its data_dir is the right one, and mounted; if that is lost, keep the broker's data",
+		"docs/operating/lost-machine.md"},
+	{NotVoting, Problem, "A node runs and takes no part for another reason, such as a wait for its peers.",
+		"keep its disks, and remove that reason; the node's log has more",
+		troubleshooting},
+	{NodeAwaited, Problem, "A node was added or replaced, and the new one has not joined.",
+		"start the new node with raft.join: true",
+		"docs/operating/add-node.md"},
+	{NodeStopping, Problem, "A node was told to stop.",
+		"start it again when it has stopped",
+		"docs/operating/reboot.md"},
+	{NodeSilent, Warning, "A node's last report is over 0.6 s old.",
+		"run lockstep status again in a few seconds",
+		"docs/operating/status.md#a-nodes-line"},
+	{NodeJoining, Problem, "A new node votes when its broker has everything.",
+		waitForIt,
+		"docs/operating/add-node.md"},
+	{NodeUnavailable, Problem, "A node or its broker cannot do its part, for whatever reason.",
+		"wait a minute with lockstep status --wait 1m; if it lasts, run lockstep doctor on that machine",
+		troubleshooting},
+	{NoLeader, Problem, "A Raft group has no leader that serves clients.",
+		"wait for the election with lockstep status --wait 1m; if it lasts, read the nodes' logs",
+		troubleshooting},
+	{NotFollowing, Problem, "A node does not follow the leader of a Raft group.",
+		"wait with lockstep status --wait 1m; if it lasts, read that node's log",
+		troubleshooting},
+	{ClockWrong, Problem, "A node's clock is far from the majority's, or no majority agrees.",
+		"set the clocks, and synchronize them with chrony or ntpd",
+		"docs/operating/retention.md#clocks"},
+	{OldRelease, Problem, "A node's release is too old to serve consumer groups.",
+		"upgrade every node; the feature level then rises by itself",
+		"docs/operating/upgrade.md"},
+	{SettingsDiffer, Warning, "Nodes differ in a setting that should be the same.",
+		"give every node the same value, and restart one at a time",
+		"docs/reference/shared-settings.md"},
+	{RecoveredNodeRefused, Warning, "A node that was recovered into a cluster of its own calls this one.",
+		"stop it, or keep clients away from it, and keep its disks",
+		"docs/operating/lost-majority.md#if-the-wrong-node-was-recovered"},
+	{Drained, Warning, "A node leads only if no other node can.",
+		"when its maintenance is over, run lockstep undrain with its id",
+		"docs/operating/reboot.md"},
+	{LogOutputBlocked, Warning, "A node drops lines of its log.",
+		"check what reads its standard error, or the disk of its log file; lockstep bundle has the newest lines",
+		"docs/operating/monitoring.md"},
+}

@@ -1,0 +1,184 @@
+package finding
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// Releases up to 1.1.0 send messages in place of findings. This file is the only one that searches a message's text. The patterns
+// are of released wording, and do not change with today's.
+
+// olderMessage knows a message by its beginning, so that a name further on cannot change its kind. The first group of the pattern,
+// if any, is the message without its advice.
+type olderMessage struct {
+	kind    Kind
+	pattern *regexp.Regexp
+}
+
+func older(kind Kind, pattern string) olderMessage {
+	return olderMessage{kind, regexp.MustCompile(`(?s)^(?:` + pattern + `)`)}
+}
+
+// olderOwn are the messages that a node announces of itself.
+var olderOwn = []olderMessage{
+	older(DeadLettersStuck, `\d+ dead letters of share group |the dead letters of \d+ more`),
+	older(QueueStuck, `(share groups get no records of .*); run lockstep verify$`),
+	older(TransactionStuck, `a transaction of "`),
+	older(ClockWrong, `((?:its clock is|no majority of the clocks agrees).*?): set the clock`),
+	older(CertificateExpired, `(the certificate "(?:[^"\\]|\\.)*" of \S+ expired on .*? UTC)`),
+	older(CertificateExpires, `(the certificate "(?:[^"\\]|\\.)*" of \S+ expires on .*? UTC)`),
+	older(ACLsUnconfirmed, `(it authorizes no request [^:]*)`),
+	older(AccessRefused, `(it serves no client, because it cannot read .*): make Lockstep's user`),
+	older(AccessRefused, `(its broker refuses to create or delete .*); make Lockstep's user`),
+	older(AccessRefused, `its broker (?:refuses|does not accept) SCRAM users`),
+	older(AuthorizerMissing, `(its broker does not accept ACLs[^:]*)`),
+	older(AccessDiffers, `((?:its broker lacks|scram.key_file lacks) .*); `),
+	older(HostACLs, `(its broker sees every client .*); replace them`),
+	older(SavedRecords, `(\d+ records that no broker has are saved [^:]*|its broker has \d+ records that no other [^:]*)`),
+	older(SavedRecords, `(it cannot read \d+ folders of saved records)`),
+	older(LogGrowing, `(its raft log has reached raft.log_limit_bytes[^;]*)`),
+	older(FilesDenied, `its broker may not write `),
+	older(LogOutputBlocked, `(the output of its log [^:]*)`),
+	older(LogTooOld, `its Raft logs have records that are older`),
+	older(RecoveredNodeRefused, `(refused a recovered node [^:]*)`),
+	older(Restoring, `(clients wait for \d+ topics that .lockstep adopt. lists as unfinished)`),
+	older(TakingOver, `clients wait |no topic is created before`),
+	older(Unadopted, `((?:\d+ topics from before lockstep|brokers hold \d+ topics) [^:]*)`),
+	older(LimitNear, `((?:the replicated state|consumer groups|the state of Raft group \d+) takes? .*): (?:raise|delete) `),
+	older(LimitNear, `((?:a group was refused|the members of all groups).*): raise `),
+	older(LimitNear, `transactional ids are forgotten|batches above \d+ bytes`),
+	older(TopicDefaults, `((?:its broker refuses defaults|topics keep their earlier|no broker tells its) .*): `),
+}
+
+// olderStatus are the messages that the asked node makes. The first number in one is the node that it is about, if it names one.
+var olderStatus = []olderMessage{
+	older(NodeUnavailable, `node \d+ (?:is unreachable|is stopping|has not joined)|the broker of node \d+ is down`),
+	older(ReplicaIncomplete, `node \d+ (?:quarantines|has not caught up|has no complete replica)|topic \S+ is incomplete on node`),
+	older(Excused, `node \d+ is excused`),
+	older(KeyConflict, `(the brokers differ in the last values of keys[^;]*)`),
+	older(NotFollowing, `node \d+ does not follow`),
+	older(Lagging, `the broker of node \d+ (?:is slow|lags)|the witness, node \d+, lags`),
+	older(NoLeader, `group \d+ has no leader`),
+	older(PartitionsOffline, `\d+ partitions have no leader that can serve them`),
+	older(SingleBroker, `(one copy: there is only one broker[^:]*)`),
+	older(OneCopy, `one copy: `),
+	older(LinkCut, `(node \d+ does not hear node [^:]*)`),
+	older(BrokerStuck, `node \d+ cannot open or connect`),
+	older(SharedBroker, `(nodes \d+ and \d+ have the same broker[^:]*)`),
+	older(EarlierCluster, `(the broker of node \d+ holds \d+ topics that an earlier lockstep cluster wrote[^:]*)`),
+	older(AuthorizerMissing, `(node \d+ serves no client, because the cluster requires [^:]*|clients may do everything through node [^:]*)`),
+	older(AuthorizerChanging, `(an authorizer is being added|the authorizer is being removed)`),
+	older(Drained, `(node \d+ is drained[^:]*)`),
+	older(ProducersRefused, `(producers are refused.*?)(?:; (?:delete a topic|add space).*)?$`),
+	older(CopiesWait, `(copies onto the broker of node .*); delete a topic`),
+	older(DisksFilling, `(\d+ of \d+ disks .*?)(?:; (?:delete a topic|add space).*)?$`),
+	older(ProducersSlowed, `(node \d+ slows producers[^;]*|producers of \d+ partitions of Raft group [^;]*)`),
+	older(LogGrowing, `(the Raft logs keep what the broker of node [^;]*)`),
+	older(SpoolFails, `(node \d+ cannot write its spool.*); check the disk`),
+	older(SpoolFilling, `node \d+ copies partitions of Raft group`),
+	older(FlushFails, `(node \d+ cannot flush [^:]*)`),
+	older(ScrubOverdue, `(node \d+ has a partition that its scrub [^:]*)`),
+	older(SlowCopies, `node \d+ copies by Produce`),
+	older(OldRelease, `this build serves no consumer groups`),
+	older(RecoveredTransaction, `after the recovery `),
+	older(SettingsDiffer, `(\S+ differs \(.*\)): give every node`),
+	older(Restoring, `(the backup is being restored by node [^;]*)`),
+	older(BackupFailing, `the backup has (?:had no complete point|no new complete point|a full copy that has come no closer)`),
+	older(BackupDamaged, `the backup (?:is damaged|lacks)`),
+	older(BackupUnverified, `the backup (?:cannot be read back|has not been read back)`),
+	older(BackupNode, `the backup is (?:out of the reach|encrypted with different keys)`),
+	older(BackupStore, `the backup `),
+}
+
+const twoClusters = "there are two clusters with one cluster.id"
+
+var (
+	olderOwnPrefix = regexp.MustCompile(`^node (\d+): `)
+	olderNode      = regexp.MustCompile(`\bnode (\d+)`)
+)
+
+// OfOlderNode reads a message that an older node announces of itself. level is that of the list in which it stands.
+func OfOlderNode(message string, level Level) Finding {
+	f := classify(olderOwn, message, level)
+	if level == Clients && (f.Kind == Other || f.Kind == LimitNear) {
+		return New(LimitReached, "%s", f.What)
+	}
+	return f
+}
+
+// OfOlderStatus reads a message in the status of an older node. own says that Node has announced it, and that What lacks its name.
+func OfOlderStatus(message string, level Level) (f Finding, own bool) {
+	if m := olderOwnPrefix.FindStringSubmatch(message); m != nil {
+		if strings.HasPrefix(message[len(m[0]):], twoClusters) {
+			return New(TwoClusters, "%s", message).At(nodeID(m[1])), false
+		}
+		return OfOlderNode(message[len(m[0]):], level).At(nodeID(m[1])), true
+	}
+
+	f = classify(olderStatus, message, level)
+	if m := olderNode.FindStringSubmatch(f.What); m != nil {
+		f = f.At(nodeID(m[1]))
+	}
+	if f.Kind == Drained {
+		// Such a node does not say whether an exchange has drained it.
+		f = f.WithNext("when its maintenance is over, and unless its broker is being exchanged, run lockstep undrain %d", f.Node)
+	}
+	return f, false
+}
+
+// classify keeps the level of the message's list, unless today's level of the kind is milder and never holds maintenance.
+func classify(known []olderMessage, message string, level Level) Finding {
+	for _, k := range known {
+		m := k.pattern.FindStringSubmatch(message)
+		if m == nil {
+			continue
+		}
+		if len(m) > 1 && m[1] != "" {
+			message = m[1]
+		}
+
+		f := New(k.kind, "%s", message)
+		if k.kind == DeadLettersStuck || f.Level == Clients {
+			return f
+		}
+		return f.As(level)
+	}
+	return New(Other, "%s", message).As(level)
+}
+
+func nodeID(digits string) int32 {
+	id, err := strconv.ParseInt(digits, 10, 32)
+	if err != nil {
+		return 0
+	}
+	return int32(id)
+}
+
+// OfOlderProblem returns the kind of the reason why a node takes no part, as an older node words it.
+func OfOlderProblem(reason string) Kind {
+	switch {
+	case reason == "":
+		return ""
+	case strings.Contains(reason, twoClusters):
+		return TwoClusters
+	case strings.HasPrefix(reason, "joining: "):
+		return NodeJoining
+	case strings.HasPrefix(reason, "not in the catalog yet"):
+		return NodeUnavailable
+	case strings.Contains(reason, "members replace"):
+		return WrongDataDir
+	}
+	return NotVoting
+}
+
+// OfOlderBrokerError returns the kind of the reason why a broker is down, as an older node words it.
+func OfOlderBrokerError(reason string) Kind {
+	switch {
+	case strings.Contains(reason, "connection refused"):
+		return BrokerDown
+	case strings.Contains(reason, "i/o timeout"), strings.Contains(reason, "deadline exceeded"):
+		return BrokerHangs
+	}
+	return BrokerUnusable
+}
