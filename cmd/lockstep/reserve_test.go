@@ -47,7 +47,7 @@ func (c *inCluster) withDisk(id int32) (free *atomic.Int64) {
 func TestProducersAreRefusedAtTheReserve(t *testing.T) {
 	c := startInCluster(t)
 	c.withDisk(1).Store(0)
-	c.awaitOutput(2, statusCommand, nil, 0, `warning: 1 of 3 disks have reached disk.reserve \(node 1 has`)
+	c.awaitOutput(2, statusCommand, nil, 0, `warning: the disk of node 1 is full`)
 	c.createTopic(1, "t", 1)
 	c.produce(c.client(c.kafka(1)), "t", "one low broker of three", 1, 1)
 	c.stop(3)

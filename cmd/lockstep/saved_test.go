@@ -44,7 +44,7 @@ func writePastNode(t *testing.T, saveBytes configs.Size, edits ...func(*configs.
 
 func (c *inCluster) wantProduced(want []string) {
 	c.t.Helper()
-	c.awaitOutput(2, statusCommand, nil, 0, `node 1: 6 records that no broker has are saved`, `cause: +node 1 has saved 6 records`)
+	c.awaitOutput(2, statusCommand, nil, 0, `warning: node 1: 6 records that no broker has are saved`, `next: +run lockstep saved `)
 	c.prints(1, savedCommand, nil, 0, `orders/2 +2 +0 `)
 	c.prints(1, savedCommand, []string{"produce", "orders", "--to", "typo"}, 1, `no topic "typo"`)
 	c.prints(1, savedCommand, []string{"produce", "orders"}, 0, `produced 6 records`)

@@ -168,29 +168,10 @@ func (r *Reporter) Status() Cluster {
 	out := Cluster{ClusterID: r.clusterID, NodeID: r.self, Topics: len(s.View.Topics), FeatureLevel: r.node.FeatureLevel()}
 	announced := r.monitor.Announcements()
 	_, registered := r.node.CatalogNodes()
-	rejectedPeers := r.rejectedPeers(announced)
 	listed, places := r.node.ListedNodes(registered), r.node.Placements()
-	for _, id := range listed {
-		n := r.nodeStatus(id, announced[id], registered[id])
-		if why := rejectedPeers[id]; n.Problem == "" {
-			n.Problem, n.ProblemKind = why.Text, why.Kind
-		}
-		r.addRole(&n, registered[id])
-		r.addState(&n, announced[id], s.View.Coordinator)
-		n.Absence = r.absence(id, announced)
-		out.Nodes = append(out.Nodes, n)
-		out.addProblems(&n)
-		out.addFindings(announced[id])
-		if r.node.Witness() == 0 { // else see addLogWait
-			out.addFullLog(announced[id], announced)
-		}
-		out.addSpool(announced[id], announced)
-		out.addRecovery(id, n.Recovery)
-		out.addScrub(id, n.Recovery)
-		out.addSegments(&n)
-	}
+
+	r.addNodes(&out, listed, registered, announced, s.View.Coordinator)
 	out.addKeyConflicts()
-	out.addOtherCluster(rejectedPeers, listed)
 	out.addSharedBrokers(announced)
 	out.addBrokenLinks(announced)
 	out.addDifferentSettings(announced)
@@ -225,6 +206,32 @@ func (r *Reporter) Status() Cluster {
 	out.Healthy = len(out.Problems) == 0
 	out.conclude()
 	return out
+}
+
+// addNodes adds each member, and what is wrong with it alone.
+func (r *Reporter) addNodes(out *Cluster, listed []int32, registered map[int32]*fsm.CatalogNode, announced map[int32]*monitor.Announcement, coordinator int32) {
+	rejectedPeers := r.rejectedPeers(announced)
+	for _, id := range listed {
+		n := r.nodeStatus(id, announced[id], registered[id])
+		if why := rejectedPeers[id]; n.Problem == "" {
+			n.Problem, n.ProblemKind = why.Text, why.Kind
+		}
+		r.addRole(&n, registered[id])
+		r.addState(&n, announced[id], coordinator)
+		n.Absence = r.absence(id, announced)
+		out.Nodes = append(out.Nodes, n)
+		out.addProblems(&n)
+		out.addFindings(announced[id])
+		if r.node.Witness() == 0 { // else see addLogWait
+			out.addFullLog(announced[id], announced)
+		}
+		out.addSpool(announced[id], announced)
+		out.addRecovery(id, n.Recovery)
+		out.addScrub(id, n.Recovery)
+		out.addSegments(&n)
+	}
+
+	out.addOtherCluster(rejectedPeers, listed)
 }
 
 // rejectedPeers returns the nodes that any live node rejects, with the reason.
