@@ -29,7 +29,7 @@ import (
 func tlsNode(t *testing.T) (addr, cert, key string) {
 	t.Helper()
 	st := sampleStatus()
-	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s := httptest.NewUnstartedServer(withoutMembers(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.URL.Path == "/status":
 			_ = json.NewEncoder(w).Encode(&st)

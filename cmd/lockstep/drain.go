@@ -85,7 +85,10 @@ func undrainCommand() *cobra.Command {
 		Use:   "undrain NODE",
 		Short: "Let a drained node lead again",
 		Long: `Let a drained node lead again. It gets its Raft groups back when it has been healthy for
-raft.leader_rebalance_delay, and its broker has caught up.`,
+raft.leader_rebalance_delay, and its broker has caught up.
+
+If the node was drained by lockstep exchange begin, this cancels the exchange. The command says
+so, and asks on a terminal. To complete an exchange, run lockstep exchange finish instead.`,
 		Example: `  lockstep undrain 2`,
 	}, admin.MemberUndrain, "accepted: node %d may lead again\n")
 }

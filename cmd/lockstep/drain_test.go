@@ -15,7 +15,7 @@ import (
 // leadersNode accepts every request, and reports one leader of group 1 after the other. The last one stays.
 func leadersNode(t *testing.T, leaders ...int32) (addr string, orders *[]string) {
 	orders = new([]string)
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s := httptest.NewServer(withoutMembers(func(w http.ResponseWriter, r *http.Request) {
 		var answer any = map[string]any{"ordered": true}
 		if r.Method == http.MethodPost {
 			*orders = append(*orders, r.URL.RawQuery)

@@ -221,3 +221,32 @@ func TestExchangeLooksAfresh(t *testing.T) {
 	}
 	c.prints(1, exchangeCommand, beginNow, exitFailed, "node 2") // lacks offsets, or has noticed that itself
 }
+
+func TestEveryNodeKnowsOfAnExchange(t *testing.T) {
+	c := startInCluster(t)
+	c.awaitCatalog(1)
+	knows := func(id int32, state string) {
+		t.Helper()
+		c.awaitOutput(id, membersCommand, []string{"list", "-o", "json"}, 0, `"exchange": ?"`+state+`"`)
+	}
+
+	c.awaitOutput(2, exchangeCommand, beginNow, 0, "node 2 is drained")
+	knows(1, "running")
+	knows(3, "running")
+
+	c.stop(2)
+	c.stop(1)
+	c.start(1)
+	knows(1, "running") // from node 3
+
+	c.stop(3)
+	c.start(2)
+	c.start(3)
+	knows(2, "running") // from its disk
+
+	c.awaitOutput(1, undrainCommand, []string{"2"}, 0)
+	c.awaitOutput(2, exchangeCommand, finishNow, exitFailed, "no exchange is under way")
+	c.awaitOutput(1, drainCommand, []string{"2"}, 0)
+	knows(1, "none")
+	knows(3, "none")
+}

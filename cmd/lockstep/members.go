@@ -98,7 +98,7 @@ everything. With raft.excuse_at_limit: true, the cluster gives this command at t
 // memberRequest makes cmd send a membership request about one node. done is the format of the success message.
 func memberRequest(cmd *cobra.Command, action, done string) *cobra.Command {
 	var f adminFlags
-	var discard bool
+	var discard, yes bool
 	cmd.Args = cobra.ExactArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		id, err := nodeArg(args[0])
@@ -123,7 +123,16 @@ func memberRequest(cmd *cobra.Command, action, done string) *cobra.Command {
 			done = "accepted: node %d is given up; stop it when lockstep members list lacks it, or shows it as gone\n"
 		}
 		return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
-			warnings, err := client.ChangeMember(ctx, addr, admin.MemberChange{Action: action, Node: id, Address: address, Discard: discard})
+			change := admin.MemberChange{Action: action, Node: id, Address: address, Discard: discard}
+			members, _, err := client.Members(ctx, addr)
+			if err != nil {
+				return err
+			}
+			if err := confirmCancel(ctx, cmd, yes, cancelledBy(change, members)); err != nil {
+				return err
+			}
+
+			warnings, err := client.ChangeMember(ctx, addr, change)
 			if err != nil {
 				return err
 			}
@@ -136,6 +145,9 @@ func memberRequest(cmd *cobra.Command, action, done string) *cobra.Command {
 	needsToken(cmd)
 	if slices.Contains([]string{admin.MemberAdd, admin.MemberRemove, admin.MemberReplace}, action) {
 		cmd.Flags().BoolVar(&discard, "discard", false, "give up the node's records if it is a member of another cluster")
+	}
+	if action != admin.MemberExcuse {
+		yesFlag(cmd, &yes)
 	}
 	return cmd
 }

@@ -11,11 +11,22 @@ import (
 	"lockstep/internal/ops/admin"
 )
 
+// withoutMembers responds to the request by which a command looks for planned work, and passes on all others.
+func withoutMembers(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet || r.URL.Path != "/members" {
+			next(w, r)
+			return
+		}
+		_, _ = w.Write([]byte("[]")) // the command fails without it
+	}
+}
+
 // A command prints the warnings of an accepted request apart from its output; older nodes send none.
 func TestOrdersWarn(t *testing.T) {
 	warnings := []string{"node 2 is away", "t/0 is refused"}
 	var got []string
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s := httptest.NewServer(withoutMembers(func(w http.ResponseWriter, r *http.Request) {
 		got = append(got, r.Method+" "+r.URL.Path+" "+r.URL.Query().Get("order")+" "+r.URL.Query().Get("node"))
 		answer := map[string]any{"ordered": true}
 		if warnings != nil {
@@ -54,7 +65,7 @@ func TestOrdersWarn(t *testing.T) {
 // An older node refuses these actions, and would ignore a parameter of another one.
 func TestOrdersAboutAWitness(t *testing.T) {
 	var got []string
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s := httptest.NewServer(withoutMembers(func(w http.ResponseWriter, r *http.Request) {
 		got = append(got, r.URL.RawQuery)
 		_ = json.NewEncoder(w).Encode(map[string]any{"ordered": true})
 	}))

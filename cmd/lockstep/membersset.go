@@ -25,7 +25,7 @@ type membersSet struct {
 	witness                                   int32
 	wait                                      time.Duration
 	remove, onlyRemove, noWait, noNew, dryRun bool
-	keepMembers                               bool
+	keepMembers, yes                          bool
 }
 
 func membersSetCommand() *cobra.Command {
@@ -48,6 +48,10 @@ that do not respond yet. The exit code is 0 when all is done, and 1 after --wait
 				return err
 			}
 			return f.withClient(cmd, func(ctx context.Context, client *admin.Client) error {
+				if err := f.confirmRemovals(ctx, cmd, client, goal); err != nil {
+					return err
+				}
+
 				withTimeout := stall.WithTimeout
 				if cmd.Flags().Changed("wait") {
 					withTimeout = context.WithTimeout
@@ -72,6 +76,7 @@ that do not respond yet. The exit code is 0 when all is done, and 1 after --wait
 	cmd.Flags().BoolVar(&f.noNew, "no-new", false, "fail, and change nothing, if a node of the list is not in the cluster")
 	cmd.Flags().BoolVar(&f.keepMembers, "keep-members", false, "fail, and change nothing, if the list lacks a member or a node that is joining")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only print the changes")
+	yesFlag(cmd, &f.yes)
 	cmd.MarkFlagsMutuallyExclusive("no-wait", "remove")
 	cmd.MarkFlagsMutuallyExclusive("no-wait", "only-remove")
 	return cmd
@@ -126,6 +131,23 @@ func listedPeers(cmd *cobra.Command, args []string) (peers []configs.Peer, clust
 		peers = append(peers, p)
 	}
 	return peers, "", nil
+}
+
+// confirmRemovals names the planned work of the nodes that the goal removes.
+func (f *membersSet) confirmRemovals(ctx context.Context, cmd *cobra.Command, client *admin.Client, goal roster.Goal) error {
+	if !goal.Remove {
+		return nil
+	}
+
+	asking, cancel := context.WithTimeout(ctx, f.wait)
+	defer cancel()
+	_, members, _ := goal.Members(asking, client, f.addrs) // the run waits for a response, and reports errors
+
+	var work []string
+	for _, m := range goal.Unlisted(members) {
+		work = append(work, cancelledBy(admin.MemberChange{Action: admin.MemberRemove, Node: m.ID}, members)...)
+	}
+	return confirmCancel(ctx, cmd, f.yes || f.dryRun, work)
 }
 
 func (f *membersSet) printRequests(ctx context.Context, cmd *cobra.Command, client *admin.Client, goal roster.Goal) error {

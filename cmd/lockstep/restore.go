@@ -126,11 +126,7 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string) error {
 	out, stderr := cmd.OutOrStdout(), cmd.ErrOrStderr()
 	if f.cancel {
-		err := client.CancelRestore(ctx, addr)
-		if err == nil {
-			fmt.Fprintln(stderr, "what was unfinished is removed; topics that clients can see stay")
-		}
-		return err
+		return f.cancelRestore(ctx, cmd, client, addr)
 	}
 	bar := progress.Start(stderr, "restore")
 	stop := explainWait(ctx, client, addr, "reading the store", bar.Set)
@@ -164,6 +160,28 @@ func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admi
 	}
 	_, err = fmt.Fprintf(out, "restored; until the other brokers have copied it, only that of node %d has it\nnext: lockstep status --wait 1h\n", plan.Node)
 	return err
+}
+
+func (f *restoreFlags) cancelRestore(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string) error {
+	p, err := client.RestoreProgress(ctx, addr)
+	if err != nil {
+		return err
+	}
+
+	var work []string
+	if p.Plan != "" && !p.Ended {
+		work = append(work, fmt.Sprintf("this cancels the restore, which has written %s of %s, and removes its unfinished topics from the broker",
+			progress.Bytes(p.Bytes), progress.Bytes(p.Total)))
+	}
+	if err := confirmCancel(ctx, cmd, f.yes, work); err != nil {
+		return err
+	}
+
+	if err := client.CancelRestore(ctx, addr); err != nil {
+		return err
+	}
+	fmt.Fprintln(cmd.ErrOrStderr(), "what was unfinished is removed; topics that clients can see stay")
+	return nil
 }
 
 // checkOlderNode rejects a plan from an older build that ignored a flag, and warns if that build would overwrite users or quotas.

@@ -17,6 +17,8 @@ type Member struct {
 	Witness     bool   `json:"witness,omitempty"`
 	Excused     bool   `json:"excused,omitempty"`
 	Drained     bool   `json:"drained,omitempty"`
+	// Exchange is empty unless the node is drained, and in the response of an older node.
+	Exchange monitor.ExchangeState `json:"exchange,omitempty"`
 	// Leads, Votes and Learns are the groups in which the node is the leader, a voter or a
 	// learner.
 	Leads  []uint32 `json:"leads,omitempty"`
@@ -55,6 +57,9 @@ func (r *Reporter) Members() []Member {
 			if n.State != fsm.NodeMember {
 				m.State = string(n.State)
 			}
+		}
+		if m.Drained {
+			m.Exchange = monitor.ExchangeOf(id, r.monitor.LastAnnouncements())
 		}
 		if a := announced[id]; a != nil {
 			m.Alive = true
