@@ -69,7 +69,7 @@ func TestStatusHasOneLineForTheBackup(t *testing.T) {
 		st := sampleStatus()
 		st.Backup = b
 		out, code, err := runCommand(statusCommand(), "--admin", serveStatus(t, &st))
-		if code != 0 || strings.Count(out, "backup: ") != 1 || !strings.Contains(out, want) || strings.Contains(out, "warning") {
+		if code != 0 || strings.Count(out, "backup: ") != 1 || !strings.Contains(out, want) || strings.Contains(out, "warning: the backup") {
 			t.Errorf("exit %d, %v:\n%s", code, err, out)
 		}
 	}

@@ -34,5 +34,5 @@ func TestStatusOfRunningNodesCountsReplicasAndLimits(t *testing.T) {
 		defer conn.Close()
 	}
 	c.awaitOutput(1, statusCommand, nil, exitFailed, fmt.Sprintf(`node 2: clients are refused.*max_connections \(%d\)`, maxConnections))
-	c.prints(1, statusCommand, []string{"--wait", "30s", "--ignore-limits"}, 0, "NOT HEALTHY")
+	c.prints(1, statusCommand, []string{"--wait", "30s"}, 0, "NOT HEALTHY")
 }

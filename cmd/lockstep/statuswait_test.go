@@ -102,10 +102,14 @@ func TestStatusCanIgnoreLimits(t *testing.T) {
 	}
 
 	for _, wait := range []string{"--wait=0", "--wait=10ms"} {
-		got := [...]int{exit([]string{"full"}, wait), exit([]string{"full"}, wait, "--ignore-limits"), exit([]string{"full", "down"}, wait, "--ignore-limits")}
+		got := [...]int{exit([]string{"full"}, wait, "--ignore-limits=false"), exit([]string{"full"}, wait, "--ignore-limits"), exit([]string{"full", "down"}, wait, "--ignore-limits")}
 		if got != [...]int{exitFailed, 0, exitFailed} {
 			t.Errorf("%s: exit codes %v", wait, got)
 		}
+	}
+
+	if now, waited := exit([]string{"full"}), exit([]string{"full"}, "--wait=10ms"); now != exitFailed || waited != 0 {
+		t.Errorf("by default: exit %d, and %d with --wait", now, waited)
 	}
 
 	t.Setenv(ignoreLimitsVariable, "true")
