@@ -99,7 +99,7 @@ func (t *tree) shippedSteps() []step {
 		{"clone-check", 8 * minute, "root", "make clone-check ARCHES=$(go env GOHOSTARCH)"},
 		{"macos", 4 * minute, "", "make macos-check"},
 		{"one-to-three", 12 * minute, "root python3 " + kafka, "make one-to-three"},
-		{"runbooks", 6 * minute, "root " + kafka, "make runbooks"},
+		{"runbooks", 4 * minute, "root " + kafka, "make runbooks"},
 		{"drill", 2 * minute, "root curl " + kafka, `make drill RUN='e2e/compat/drill kafka-3 nft flush ruleset; e2e/compat/drill check | grep "1 is healed"'`},
 		{"segmentfiles/releases", 6 * minute, "root setpriv " + kafka, e2e("segmentfiles", "TestReleases")},
 		{"segmentfiles/zookeeper", 2 * minute, "root setpriv " + kafka, e2e("segmentfiles", "TestZooKeeperGetsNoFiles")},
