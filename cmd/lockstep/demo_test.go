@@ -327,7 +327,7 @@ func (d *runningDemo) statusSays(healthy bool) {
 	} else { // clients fail over sooner than a silent node counts as down
 		d.eventually("status reports a node as unreachable", func() bool {
 			out, _ := d.run(args...)
-			return strings.Contains(out, " is unreachable")
+			return strings.Contains(out, " is down for ")
 		})
 	}
 

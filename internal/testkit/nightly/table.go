@@ -185,7 +185,7 @@ var longer = map[string]time.Duration{
 	"TestBank": 8, "TestKindsOfTopics": 4, "TestSmallDisks": 5, "TestStreamsAfterAllMachinesAreLost": 5, "TestClientsThroughARestore": 6,
 	"TestKillAtEveryStepOfARestore": 5, "TestUpgradeContinuesTheBackup": 4, "TestLostSiteAfterADrill": 4, "TestRollingUpgradeOfTheFourthRelease": 4,
 	"TestRollingUpgradeOfTheFifthRelease": 4, "TestEveryRepairLoadsSegments": 5, "TestKillsDuringALoad": 12, "TestPowerCutDuringALoad": 6,
-	"TestRollingUpgradeOfTheSixthRelease": 4, "TestCleanersRaiseNoAlarm": 12, "TestHoleInACompactedLog": 3,
+	"TestRollingUpgradeOfTheSixthRelease": 4, "TestCleanersRaiseNoAlarm": 12, "TestHoleInACompactedLog": 3, "TestAdviceBesideTheSixthRelease": 4,
 }
 
 func (t *tree) e2eSteps() (steps []step) {
