@@ -178,7 +178,7 @@ func TestDoctorAmongPeers(t *testing.T) {
 		return nil
 	}})
 	found := c.Node(2).Findings(ctx, t, 1)
-	harness.Says(t, found, "error", "node 1 does not reach "+wrong)
-	harness.Says(t, found, "error", "node 3 does not reach "+wrong)
+	harness.Says(t, found, "warning", "node 1 does not reach "+wrong)
+	harness.Says(t, found, "warning", "node 3 does not reach "+wrong)
 	harness.Says(t, c.Node(3).Findings(ctx, t, 0), "ok", "2 other nodes reach what it advertises")
 }

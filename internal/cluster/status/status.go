@@ -174,7 +174,9 @@ func (r *Reporter) Status() Cluster {
 	out.addKeyConflicts()
 	out.addSharedBrokers(announced)
 	out.addBrokenLinks(announced)
+	out.addWrongAddresses(announced)
 	out.addDifferentSettings(announced)
+	out.addAuthorizerSettings(announced)
 	out.addAuthorizers(r.node.Authorizer(), monitor.CompareAuthorizers(r.node, announced))
 	if r.node.Witness() != 0 {
 		out.addLogWait(announced)

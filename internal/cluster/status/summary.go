@@ -185,6 +185,9 @@ func (s *Cluster) obstacles() (all []string) {
 		all = append(all, "a limit refuses some")
 	}
 
+	if s.has(finding.WrongAddress) {
+		all = append(all, "a node advertises a wrong address")
+	}
 	if s.has(finding.TransactionStuck, finding.QueueStuck) {
 		all = append(all, "some consumers have to wait")
 	}

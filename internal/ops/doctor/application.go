@@ -120,7 +120,7 @@ func (a *application) tryListener(ctx context.Context, name string, addrs map[in
 	var wg sync.WaitGroup
 	for i, n := range a.cluster.Nodes {
 		if addrs[n.ID] != "" {
-			wg.Go(func() { found[i] = l.try(ctx, n) })
+			wg.Go(func() { found[i] = l.try(ctx, n, a.cluster.Nodes) })
 		}
 	}
 	wg.Wait()
@@ -135,18 +135,16 @@ type clusterListener struct {
 	client    kafkaconf.Properties
 }
 
-func (l clusterListener) try(ctx context.Context, n status.Node) []Finding {
+func (l clusterListener) try(ctx context.Context, n status.Node, nodes []status.Node) []Finding {
 	addr := l.addrs[n.ID]
 	where := fmt.Sprintf("node %d at %s://%s", n.ID, l.name, addr)
 	if !n.Alive {
 		return unknown("run doctor again when it is up", "not checked: %s is down", where)
 	}
 
-	// Metadata does not say which node has responded.
-	for _, other := range slices.Sorted(maps.Keys(l.addrs)) {
-		if other != n.ID && l.addrs[other] == addr {
-			return misdirected("%s: node %d advertises the same address", where, other)
-		}
+	// Metadata does not say which node has responded. The check of the node reports this as an error.
+	if i := slices.IndexFunc(nodes, func(o status.Node) bool { return o.Alive && o.ID != n.ID && l.addrs[o.ID] == addr }); i >= 0 {
+		return unknown("run doctor again when each node has its own", "not checked: %s: node %d advertises the same address", where, nodes[i].ID)
 	}
 
 	m, err := l.metadata(ctx, addr)

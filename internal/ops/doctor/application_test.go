@@ -74,7 +74,7 @@ func TestApplicationWithoutAFileFindsNoError(t *testing.T) {
 		{Unknown, "protocol=SSL", func(a *advertising) { a.cfg.Listeners[0].Protocol = "SSL" }},
 		{Unknown, "protocol=SASL_PLAINTEXT", func(a *advertising) { a.cfg.Broker.SecurityProtocol = "SASL_SSL" }},
 		{Warning, "cannot connect", func(a *advertising) { a.cluster.Nodes[1].Kafka["APPS"] = closed }},
-		{Warning, "the same address", func(a *advertising) { a.cluster.Nodes[1].Kafka = a.cluster.Nodes[0].Kafka }},
+		{Unknown, "the same address", func(a *advertising) { a.cluster.Nodes[1].Kafka = a.cluster.Nodes[0].Kafka }},
 		{Warning, `"ours" responds there`, func(a *advertising) { a.cluster.ClusterID = "other" }},
 		{Warning, "a broker or another listener", func(a *advertising) { a.cluster.Nodes[1].ID = 7 }},
 	} {

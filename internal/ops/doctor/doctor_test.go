@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/testaddr"
 )
@@ -151,11 +152,13 @@ func TestPeers(t *testing.T) {
 	t.Parallel()
 	peers := func(v monitor.PeerReach) []Finding {
 		return runChecks(t.Context(), []Check{runningCheck(func(context.Context) (*Running, error) {
-			return &Running{Peers: map[int32]monitor.PeerReach{2: v, 3: {Dialed: map[string]string{"here:9092": ""}}}}, nil
+			return &Running{Nodes: []status.Node{{ID: 1, Kafka: map[string]string{"APPS": "here:9092"}}},
+				Peers: map[int32]monitor.PeerReach{2: v, 3: {Dialed: map[string]string{"here:9092": ""}}}}, nil
 		}, nil)})
 	}
 	has(t, peers(monitor.PeerReach{Dialed: map[string]string{"here:9092": ""}, Clock: 20 * time.Millisecond}), OK, "2 other nodes reach")
-	has(t, peers(monitor.PeerReach{Dialed: map[string]string{"here:9092": "connection refused"}}), Error, "node 2 does not reach here:9092")
+	has(t, peers(monitor.PeerReach{Dialed: map[string]string{"here:9092": "connection refused"}}), Warning, "node 2 does not reach here:9092")
+	has(t, peers(monitor.PeerReach{Dialed: map[string]string{"here:7400": "connection refused"}}), Error, "node 2 does not reach here:7400")
 	has(t, peers(monitor.PeerReach{Dialed: map[string]string{"127.0.0.1:9092": "connection refused"}}), Warning, "node 2 does not reach 127.0.0.1:9092")
 	has(t, peers(monitor.PeerReach{Clock: -3 * time.Second}), Warning, "the clock of node 2 is -3s off")
 	has(t, peers(monitor.PeerReach{Error: "no such method"}), Unknown, "no such method")

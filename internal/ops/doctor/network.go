@@ -128,7 +128,7 @@ func runningCheck(ask func(ctx context.Context) (*Running, error), ports map[str
 			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the nodes run %d versions: %v", len(seen), st.Versions),
 				Why: "an older node stops at the first command that it does not know", Next: "finish the upgrade"})
 		}
-		out = slices.Concat(out, reachFindings(st.Peers), witnessFindings(st.Nodes))
+		out = slices.Concat(out, reachFindings(st.Peers, st.Nodes), witnessFindings(st.Nodes))
 		if st.ReachError != "" {
 			out = append(out, unknown("upgrade the node", "whether other nodes reach this one is not known: %s", st.ReachError)...)
 		}
@@ -159,8 +159,24 @@ func portsFree(ctx context.Context, ports map[string]string) []Finding {
 	return out
 }
 
+// unreached is an error only for an address that the nodes need themselves.
+func unreached(what, addr string, nodes []status.Node) Finding {
+	f := Finding{Severity: Warning, What: what, Next: "correct advertised_listeners or raft.advertise, DNS, or the firewall between them"}
+	isListener := func(n status.Node) bool { return slices.Contains(slices.Collect(maps.Values(n.Kafka)), addr) }
+
+	switch {
+	case local(addr):
+		f.Why = "only clients on this machine can use such an address, which may be intended"
+	case slices.ContainsFunc(nodes, isListener):
+		f.Why = "clients on that machine cannot use this listener, which may be intended; those elsewhere were not checked"
+	default:
+		f.Severity, f.Why = Error, "that node cannot connect to this one"
+	}
+	return f
+}
+
 // reachFindings reports whether the other nodes reach this one, and how far their clocks differ.
-func reachFindings(views map[int32]monitor.PeerReach) (out []Finding) {
+func reachFindings(views map[int32]monitor.PeerReach, nodes []status.Node) (out []Finding) {
 	for _, id := range slices.Sorted(maps.Keys(views)) {
 		v := views[id]
 		if v.Error != "" {
@@ -169,13 +185,7 @@ func reachFindings(views map[int32]monitor.PeerReach) (out []Finding) {
 		}
 		for _, addr := range slices.Sorted(maps.Keys(v.Dialed)) {
 			if why := v.Dialed[addr]; why != "" {
-				f := Finding{Severity: Error, What: fmt.Sprintf("node %d does not reach %s, which this node advertises: %s", id, addr, why),
-					Why:  "clients there, or that node itself, cannot connect to this node",
-					Next: "correct advertised_listeners or raft.advertise, DNS, or the firewall between them"}
-				if local(addr) {
-					f.Severity, f.Why = Warning, "only clients on this machine can use such an address, which may be intended"
-				}
-				out = append(out, f)
+				out = append(out, unreached(fmt.Sprintf("node %d does not reach %s, which this node advertises: %s", id, addr, why), addr, nodes))
 			}
 		}
 		if v.Clock.Abs() > clockWarn+v.Within {

@@ -4,6 +4,7 @@ package finding
 const (
 	AuthorizerMissing  Kind = "authorizer-missing"
 	AuthorizerChanging Kind = "authorizer-changing"
+	AuthorizersDiffer  Kind = "authorizers-differ"
 	CertificateExpired Kind = "certificate-expired"
 	CertificateExpires Kind = "certificate-expires"
 	ACLsUnconfirmed    Kind = "acls-unconfirmed"
@@ -19,6 +20,9 @@ var ofAccess = []Description{
 	{AuthorizerChanging, Warning, "An authorizer is being added or removed.",
 		"finish that on every broker, one at a time",
 		"docs/operating/authorizer.md"},
+	{AuthorizersDiffer, Warning, "Only some brokers have `allow.everyone.if.no.acl.found` or `super.users`.",
+		"create the ACLs that clients need, first one on the cluster; then delete that setting from the brokers that have it, and restart one at a time",
+		"docs/operating/authorizer.md#brokers-whose-settings-differ"},
 	{CertificateExpired, Problem, "A certificate has expired, so new connections fail.",
 		"renew it",
 		"docs/operating/certificates.md#renew-them"},

@@ -1,0 +1,119 @@
+package status
+
+import (
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
+)
+
+// addWrongAddresses compares the addresses of the live nodes. It dials none: clients may find something else at an address than
+// a node does. A node that is down does not count, because its successor may have its address.
+func (s *Cluster) addWrongAddresses(announced map[int32]*monitor.Announcement) {
+	var live []advertiser
+	for i := range s.Nodes {
+		if a := announced[s.Nodes[i].ID]; a != nil {
+			live = append(live, advertiser{&s.Nodes[i], a.Ports})
+		}
+	}
+
+	for _, n := range live {
+		for _, name := range slices.Sorted(maps.Keys(n.Kafka)) {
+			if why := n.whyWrong(name, live); why != "" {
+				s.add(finding.New(finding.WrongAddress, "node %d advertises %s://%s, %s", n.ID, name, n.Kafka[name], why).At(n.ID))
+			}
+		}
+	}
+}
+
+// advertiser is a live node, with the ports that it announces.
+type advertiser struct {
+	*Node
+	ports monitor.Ports
+}
+
+// whyWrong says what else has the advertised address of a listener, "" if nothing is known to.
+func (n advertiser) whyWrong(listener string, live []advertiser) string {
+	addr := parseAddress(n.Kafka[listener])
+	for _, other := range live {
+		if what := n.finds(listener, other); what != "" {
+			return "which is " + what + " node " + itoa(other.ID)
+		}
+	}
+
+	// A shared address is named once: at the node that is known to be wrong, or else at the last.
+	for _, other := range live {
+		if other.ID == n.ID {
+			break
+		}
+		for name, theirs := range other.Kafka {
+			if parseAddress(theirs) == addr && other.finds(name, n) == "" {
+				return "and so does node " + itoa(other.ID)
+			}
+		}
+	}
+	return ""
+}
+
+// finds returns which port of a node, perhaps of n itself, the clients of n's listener are sent to. It is "" for a listener of n.
+func (n advertiser) finds(listener string, other advertiser) string {
+	addr, bound := parseAddress(n.Kafka[listener]), parseAddress(n.ports.Listeners[listener])
+	own, theirs := parseAddress(n.Raft), parseAddress(other.Raft)
+	is := func(text string) bool { return parseAddress(text) == addr }
+
+	// A client's loopback is only the node's if the node has no other clients. Otherwise it may be a published port or a tunnel.
+	sameLoopback := bound.isLoopback() && (other.ID == n.ID || own.isLoopback() && theirs.isLoopback())
+	if addr == bound || addr.isLoopback() && !sameLoopback {
+		return ""
+	}
+
+	switch {
+	case slices.ContainsFunc(other.ports.Broker, is):
+		return "the broker of"
+	case is(other.Raft):
+		return "the internode port of"
+	case is(strings.TrimPrefix(other.Admin, "https://")):
+		return "the admin port of"
+	case other.ID == n.ID:
+		return ""
+	}
+
+	for _, text := range other.ports.Listeners {
+		at := parseAddress(text)
+		if at.host == "" && theirs.host != own.host { // containers of one machine may publish each other's port numbers
+			at.host = theirs.host
+		}
+		if at == addr {
+			return "a listener of"
+		}
+	}
+	return ""
+}
+
+// address is a host and a port in one spelling. The host is empty for all interfaces.
+type address struct{ host, port string }
+
+func parseAddress(text string) address {
+	host, port, _ := net.SplitHostPort(text) // both are empty if a node has not reported it
+	host = strings.TrimSuffix(strings.ToLower(host), ".")
+
+	switch ip, err := netip.ParseAddr(host); {
+	case host == "localhost":
+		host = "127.0.0.1"
+	case err != nil:
+	case ip.IsUnspecified():
+		host = ""
+	default:
+		host = ip.Unmap().String()
+	}
+	return address{host, port}
+}
+
+func (a address) isLoopback() bool {
+	ip, err := netip.ParseAddr(a.host)
+	return err == nil && ip.IsLoopback()
+}

@@ -1,0 +1,55 @@
+package status
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
+)
+
+// addAuthorizerSettings compares the running brokers that have an authorizer. The most lenient of them decides for all, because
+// its node commits what it allows. A node that announces no settings is not compared.
+//
+// It is only a warning: the values are hidden, and the brokers must differ while one after the other is changed.
+func (s *Cluster) addAuthorizerSettings(announced map[int32]*monitor.Announcement) {
+	with, without := make(map[string][]int32), make(map[string][]int32)
+	for _, id := range slices.Sorted(maps.Keys(announced)) {
+		b := announced[id].Broker
+		for key, set := range b.AuthorizerSettings {
+			switch {
+			case !b.Up: // it may come back with another file
+			case set:
+				with[key] = append(with[key], id)
+			default:
+				without[key] = append(without[key], id)
+			}
+		}
+	}
+
+	for _, key := range slices.Sorted(maps.Keys(with)) {
+		if without[key] == nil {
+			continue
+		}
+
+		f := finding.New(finding.AuthorizersDiffer, "%s is set on %s, and not on %s: the most lenient broker decides for the whole cluster",
+			key, brokersOf(with[key]), brokersOf(without[key]))
+		if key == "super.users" { // the nodes need it
+			f = f.WithNext("give every broker the same super.users, and restart one at a time")
+		}
+		s.add(f)
+	}
+}
+
+func brokersOf(nodes []int32) string {
+	if len(nodes) == 1 {
+		return "the broker of node " + itoa(nodes[0])
+	}
+
+	var ids []string
+	for _, id := range nodes {
+		ids = append(ids, itoa(id))
+	}
+	return "the brokers of nodes " + strings.Join(ids, ", ")
+}
