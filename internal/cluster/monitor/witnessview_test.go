@@ -103,7 +103,7 @@ func TestStatusWithAWitness(t *testing.T) {
 		}
 		r.Members[2].Broker.Set(monitor.BrokerReport{})
 		r.Reports(r.Members[3], "that the logs wait for node 2", func(s status.Cluster) bool {
-			return s.LogWait != nil && s.LogWait.Node == 2 && hasProblem(s, "lockstep members excuse 2") && s.OneCopy == nil && s.Tolerance().Spare == 0
+			return s.LogWait != nil && s.LogWait.Node == 2 && hasProblem(s, "bring that broker up to date") && s.OneCopy == nil && s.Tolerance().Spare == 0
 		})
 		r.Stop(3)
 		r.Reports(r.Members[1], "that the witness is away", func(s status.Cluster) bool {

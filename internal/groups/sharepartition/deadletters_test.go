@@ -63,8 +63,8 @@ func TestDeadLettersThatAreStuckStopDeliveries(t *testing.T) {
 		m.gets(1, "")
 
 		stuck := func(s status.Cluster) bool {
-			said := fmt.Sprint(s.Problems)
-			return strings.Contains(said, `2 dead letters of share group "g" are stuck`) && strings.Contains(said, "no room")
+			said := fmt.Sprint(s.Warnings)
+			return s.Healthy && strings.Contains(said, `2 dead letters of share group "g" are stuck`) && strings.Contains(said, "no room")
 		}
 		w.Reports(w.Members[1], "the stuck letters", stuck)
 		w.counted("lockstep_share_dead_letters_stuck", 2)
