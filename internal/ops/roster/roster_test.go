@@ -123,7 +123,12 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var answer any = n.members
 	switch {
 	case r.URL.Path == "/status":
-		answer = status.Cluster{NodeID: 1, Nodes: append([]status.Node{{ID: 1}}, n.others...), Healthy: n.sick.Add(-1) < 0, Problems: []string{"it adopts"}}
+		var problems []string
+		if n.sick.Add(-1) >= 0 {
+			problems = []string{"it adopts"}
+		}
+		up := status.Node{ID: 1, Alive: true, Broker: status.Broker{State: "up"}}
+		answer = status.Cluster{NodeID: 1, Nodes: append([]status.Node{up}, n.others...), Healthy: problems == nil, Problems: problems}
 	case r.Method == http.MethodPost && n.refuse != 0:
 		w.WriteHeader(n.refuse)
 		answer = map[string]string{"error": "refused"}
@@ -184,7 +189,7 @@ func TestBarShowsTheCopy(t *testing.T) {
 	if _, _, err := cfg.round(t.Context(), client); err != nil || shown != 30 {
 		t.Errorf("one of two new nodes has 60 %%, and the bar shows %d: %v", shown, err)
 	}
-	if !strings.HasPrefix(said, "1m30s left, slowed for the clients, then node 3 copies too: ") {
+	if !strings.HasPrefix(said, "about 90 s left, slowed for the clients, then node 3 copies too: ") {
 		t.Errorf("it says %q", said)
 	}
 }
