@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/configs"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/weakbroker"
 )
 
@@ -228,6 +229,12 @@ func TestEveryNodeKnowsOfAnExchange(t *testing.T) {
 	knows := func(id int32, state string) {
 		t.Helper()
 		c.awaitOutput(id, membersCommand, []string{"list", "-o", "json"}, 0, `"exchange": ?"`+state+`"`)
+
+		st := c.nodes[id].app.Status()
+		named := slices.ContainsFunc(st.Findings, func(f finding.Finding) bool { return f.Kind == finding.Exchanging && f.Node == 2 })
+		if named != (state == "running") {
+			t.Errorf("node %d, exchange %s: %+v", id, state, st.Findings)
+		}
 	}
 
 	c.awaitOutput(2, exchangeCommand, beginNow, 0, "node 2 is drained")

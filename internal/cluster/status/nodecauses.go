@@ -26,7 +26,7 @@ const LostBrokerDisk = lostMachine + "#if-only-the-brokers-disk-is-lost"
 func (s *Cluster) nodeCauses(n *Node) []finding.Finding {
 	all := s.firstCause(n)
 	for i := range all {
-		all[i].Node = n.ID
+		all[i] = duringExchange(n, all[i].At(n.ID))
 	}
 	return all
 }

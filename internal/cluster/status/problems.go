@@ -32,8 +32,7 @@ func (s *Cluster) addProblems(n *Node) {
 	}
 
 	if n.Drained {
-		s.add(finding.New(finding.Drained, "node %d is drained, and leads only if no other node can", n.ID).At(n.ID).
-			WithNext("when its maintenance is over, run lockstep undrain %d", n.ID))
+		s.add(drainedFinding(n))
 	}
 }
 

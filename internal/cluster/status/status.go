@@ -102,6 +102,8 @@ type Node struct {
 	Segments    *monitor.SegmentsReport `json:"segments,omitempty"`
 	Rack        string                  `json:"rack,omitempty"`
 	State       NodeState               `json:"state"`
+	// Exchange is empty unless the node is drained, and in the status of an older node.
+	Exchange monitor.ExchangeState `json:"exchange,omitempty"`
 	// Silent is the time since the node's last announcement, -1 if there was none.
 	Silent time.Duration `json:"silent_ns"`
 	// Absence is nil for a node that is alive, and in the status of an older node.
@@ -260,6 +262,9 @@ func (r *Reporter) nodeStatus(id int32, a *monitor.Announcement, reg *fsm.Catalo
 	if reg != nil {
 		n.Kafka, n.Admin, n.Incarnation, n.Rack, n.Membership = reg.Listeners, reg.Admin, reg.Incarnation, reg.Rack, string(reg.State)
 		n.Drained = reg.Drained
+	}
+	if n.Drained {
+		n.Exchange = monitor.ExchangeOf(id, r.monitor.LastAnnouncements())
 	}
 	if a == nil {
 		return n

@@ -62,6 +62,8 @@ func (s *Cluster) explains(cause, f *finding.Finding) bool {
 		return cause.Kind == f.Kind && cause.Node == f.Node
 	case cause.Kind == finding.SingleBroker:
 		return false
+	case f.Kind == finding.Exchanging:
+		return cause.Node == f.Node && slices.Contains(partsOfAnExchange, cause.Kind) // see duringExchange
 	case slices.Contains(symptomsOfDisks, f.Kind):
 		return cause.Kind == finding.DiskFull
 	case slices.Contains(symptomsOfNoMajority, f.Kind):

@@ -23,6 +23,7 @@ const (
 	SettingsDiffer       Kind = "settings-differ"
 	RecoveredNodeRefused Kind = "recovered-node-refused"
 	Drained              Kind = "drained"
+	Exchanging           Kind = "exchanging"
 	LogOutputBlocked     Kind = "log-output-blocked"
 )
 
@@ -90,6 +91,10 @@ var ofNodes = []Description{
 	{Drained, Warning, "A node leads only if no other node can.",
 		"when its maintenance is over, run lockstep undrain with its id",
 		"docs/operating/reboot.md"},
+	{Exchanging, Warning, "A node's broker is being exchanged: `lockstep exchange finish` has not succeeded yet.",
+		"if the old broker still runs, repeat lockstep exchange begin on that machine, which says when it may stop; " +
+			"once the new one runs, run lockstep exchange finish there",
+		"docs/operating/exchange.md"},
 	{LogOutputBlocked, Warning, "A node drops lines of its log.",
 		"check what reads its standard error, or the disk of its log file; lockstep bundle has the newest lines",
 		"docs/operating/monitoring.md"},

@@ -1,0 +1,50 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
+)
+
+// partsOfAnExchange are the causes that every exchange has for a while.
+var partsOfAnExchange = []finding.Kind{finding.BrokerDown, finding.Refilling, finding.CatchingUp}
+
+// drainedFinding advises lockstep undrain only for a node that is known to have no exchange, which that would cancel.
+func drainedFinding(n *Node) finding.Finding {
+	if n.Exchange == monitor.ExchangeRunning {
+		return finding.New(finding.Exchanging, "node %d is drained, because its broker is being exchanged", n.ID).At(n.ID)
+	}
+
+	f := finding.New(finding.Drained, "node %d is drained, and leads only if no other node can", n.ID).At(n.ID)
+	if n.Exchange == monitor.ExchangeNone {
+		return f.WithNext("when its maintenance is over, run lockstep undrain %d", n.ID)
+	}
+
+	f.What += "; whether its broker is being exchanged is not known here"
+	return f.WithNext("when its maintenance is over, run lockstep exchange finish on that machine; "+
+		"only if that says that no exchange is under way, run lockstep undrain %d", n.ID)
+}
+
+// duringExchange gives a cause the words and the step of the node's exchange, if it is a part of that. Otherwise status would
+// advise starting the old broker again.
+func duringExchange(n *Node, f finding.Finding) finding.Finding {
+	if n.Exchange != monitor.ExchangeRunning || !slices.Contains(partsOfAnExchange, f.Kind) {
+		return f
+	}
+
+	exchange := finding.Describe(finding.Exchanging)
+	state, next := "it has not caught up", exchange.Next
+	switch f.Kind {
+	case finding.BrokerDown:
+		state = "none listens at its broker.bootstrap_server"
+		next = "start the new broker there, keep the old one's files, and run lockstep exchange finish on that machine"
+	case finding.Refilling:
+		state = "the node fills it"
+		next = "stop no other node, and run lockstep exchange finish on that machine, which waits until the broker has everything"
+	}
+
+	f.What = fmt.Sprintf("the broker of node %d is being exchanged, and %s", n.ID, state)
+	return f.WithNext("%s", next).WithPage(exchange.Page)
+}

@@ -1,0 +1,66 @@
+package status
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
+)
+
+func TestAdviceForADrainedNode(t *testing.T) {
+	brokerDown := func(n *Node) { n.Broker = Broker{State: "down", Fault: finding.BrokerDown} }
+	filled := func(n *Node) { n.Recovery = &monitor.RecoveryReport{Copy: &monitor.CopyReport{}} }
+	nodeDown := func(n *Node) {
+		n.Alive = false
+		n.Absence = &Absence{Seconds: 30}
+	}
+
+	for name, c := range map[string]struct {
+		exchange monitor.ExchangeState
+		state    func(*Node)
+		shown    []finding.Kind
+		next     string // of the last one
+	}{
+		"maintenance":      {monitor.ExchangeNone, nil, []finding.Kind{finding.Drained}, "is over, run lockstep undrain 2"},
+		"and no broker":    {monitor.ExchangeNone, brokerDown, []finding.Kind{finding.BrokerDown, finding.Drained}, "undrain 2"},
+		"an older release": {monitor.ExchangeUnknown, nil, []finding.Kind{finding.Drained}, "is over, run lockstep exchange finish"},
+		"begun":            {monitor.ExchangeRunning, nil, []finding.Kind{finding.Exchanging}, "repeat lockstep exchange begin"},
+		"between brokers":  {monitor.ExchangeRunning, brokerDown, []finding.Kind{finding.BrokerDown}, "start the new broker"},
+		"being filled":     {monitor.ExchangeRunning, filled, []finding.Kind{finding.Refilling}, "run lockstep exchange finish"},
+		"the node is down": {monitor.ExchangeRunning, nodeDown, []finding.Kind{finding.NodeDown, finding.Exchanging}, "run lockstep exchange finish"},
+	} {
+		s := Cluster{NodeID: 1}
+		for id := range int32(3) {
+			s.Nodes = append(s.Nodes, Node{ID: id + 1, Alive: true, State: NodeUp, Broker: Broker{State: "up"}})
+		}
+
+		n := &s.Nodes[1]
+		n.Drained = true
+		n.Exchange = c.exchange
+		if c.state != nil {
+			c.state(n)
+		}
+		s.addProblems(n)
+		s.conclude()
+
+		shown := s.Shown()
+		isOfKind := func(f finding.Finding, kind finding.Kind) bool { return f.Kind == kind }
+		if !slices.EqualFunc(shown, c.shown, isOfKind) || !strings.Contains(shown[len(shown)-1].Next, c.next) {
+			t.Fatalf("%s: %+v", name, shown)
+		}
+		if c.exchange != monitor.ExchangeRunning {
+			continue
+		}
+
+		if !s.hasAt(2, finding.Exchanging) || !strings.Contains(shown[len(shown)-1].What, "is being exchanged") {
+			t.Errorf("%s: the exchange is not named: %+v", name, shown)
+		}
+		for _, f := range s.Findings {
+			if strings.Contains(f.String(), "undrain") {
+				t.Errorf("%s: %s", name, f)
+			}
+		}
+	}
+}
