@@ -17,7 +17,6 @@ import (
 
 // Limits of the page. /status has everything.
 const (
-	maxPageCauses   = 4
 	maxPageProblems = 12
 	maxPageGroups   = 64
 	maxPageOffline  = 50

@@ -35,8 +35,11 @@ func (p *page) judge() {
 	}
 
 	switch {
-	case st.Healthy && len(p.Copies) == 0:
+	case st.Healthy && len(p.Copies) == 0 && len(p.Summary.Findings) == 0:
 		p.Verdict = good("Healthy")
+	case st.Healthy && len(p.Copies) == 0:
+		p.Verdict = warn("Healthy")
+		p.Tolerance += "; " + plural(len(p.Summary.Findings), "warning")
 	case t.Spare < 0 && st.AskedIsOutside():
 		p.Verdict = bad("This node takes no part")
 		p.Tolerance = "open the page of another node"
@@ -61,21 +64,16 @@ func (p *page) judge() {
 
 // verdictBox has the answers of lockstep status.
 func (p *page) verdictBox() g.Node {
-	causes, more := atMost(p.Summary.Findings, maxPageCauses)
-	otherwise := "nothing to do"
-	if len(p.Status.Warnings) > 0 {
-		otherwise = "read the warnings below"
-	}
+	findings, more := atMost(p.Summary.Findings, maxPageProblems)
 
 	return h.Section(h.Class("card"), h.ID("verdict"),
 		h.Div(h.Class("headline "+p.Verdict.Tone), h.Role("status"), h.H2(g.Text(p.Verdict.Text)), h.P(g.Text(p.Tolerance))),
 		h.Dl(h.Class("answers"),
 			answerRow("Records", p.Summary.Records),
 			answerRow("Clients", p.Summary.Clients),
-			g.Map(causes, causeRows),
-			g.If(len(causes) == 0, nextRow(otherwise))),
-		g.If(more > 0, h.P(h.Class("soft"), h.Code(g.Text("lockstep status")), g.Textf(" has %d more.", more))),
-		p.findings())
+			g.Map(findings, findingRows),
+			g.If(len(findings) == 0, nextRow(g.Text("nothing to do")))),
+		g.If(more > 0, h.P(h.Class("soft"), h.Code(g.Text("lockstep status")), g.Textf(" has %d more.", more))))
 }
 
 func answerRow(name string, a status.Answer) g.Node {
@@ -87,25 +85,6 @@ func answerRow(name string, a status.Answer) g.Node {
 		verdict = bad(a.Verdict)
 	}
 	return g.Group{h.Dt(g.Text(name)), h.Dd(verdict.html(), g.Text(" "+a.Detail))}
-}
-
-func causeRows(c finding.Finding) g.Node {
-	return g.Group{h.Dt(g.Text("Cause")), h.Dd(h.B(g.Text(c.What))), nextRow(c.Step())}
-}
-
-func nextRow(step string) g.Node { return g.Group{h.Dt(g.Text("Next")), h.Dd(g.Text(step))} }
-
-// findings lists the problems, which are folded because the causes sum them up, and the warnings.
-func (p *page) findings() g.Node {
-	list := func(word string, all []string, open bool) g.Node {
-		shown, more := atMost(all, maxPageProblems)
-		return g.If(len(all) > 0, h.Details(h.ID(word+"s"), g.If(open, g.Attr("open")),
-			h.Summary(g.Text(plural(len(all), word)+" in detail")),
-			h.Ul(
-				g.Map(shown, func(s string) g.Node { return h.Li(g.Text(s)) }),
-				g.If(more > 0, h.Li(g.Textf("and %d more: see ", more), link("status", "/status"))))))
-	}
-	return g.Group{list("problem", p.Status.Problems, false), list("warning", p.Status.Warnings, true)}
 }
 
 func (p *page) clusterTiles() g.Node {

@@ -85,12 +85,12 @@ func visible(body string) string {
 func TestStatusPageShowsEachState(t *testing.T) {
 	text := visible(rendered(t, offlineStatus()))
 	for _, want := range []string{
-		"prod", "as node 1 sees it", "No majority", "node 3 is unreachable", // the verdict
+		"prod", "as node 1 sees it", "No majority", "Cause node 3 is down for 58 s", // the verdict
 		"● up ● up", "▲ stopping", "✕ down for 58 s", "▲ down for 2 s", // nodes
 		"rack east", "kafka-1:9092 v1 ✕ 2.0 GiB", " 01234567 ", "✕ down connection refused", // addresses, brokers
 		"3.0 GiB 5.0 MiB of 4.0 GiB retained",                                                                                               // disk
 		"group 0 ★ node 2 8", "▲ follower, far behind commit 1\u202f234\u202f567", "lag 560 12 s behind · 7.0 MiB", "✕ none", "unreachable", // groups
-		"42.5 % · 3.0 MiB/s · 1m15s left", "orders/4", "12\u202f200", "2.0 MiB", "no peer has it", // copies
+		"42.5 % · 3.0 MiB/s · about 75 s left", "orders/4", "12\u202f200", "2.0 MiB", "no peer has it", // copies
 		"pay/2 node 1 ✕ quarantined 60 min ago checksum differs", "old node 1 ✕ rebuild: frozen", "no majority of copies", // trouble
 		"3 s ago group 0 node 3 → node 2 the process of node 3 is gone: killed or crashed 8 640 ms", // changes
 		"60 min ago group 0 node 3 first leader seen",
@@ -257,7 +257,7 @@ func TestStatusPageIsBounded(t *testing.T) {
 	if len(body) > 512<<10 {
 		t.Errorf("a page of %d bytes", len(body))
 	}
-	if text := visible(body); !strings.Contains(text, "1\u202f989 more: see /status") && !strings.Contains(text, "and 1989 more") {
+	if text := visible(body); !regexp.MustCompile(`lockstep status has 19\d\d more`).MatchString(text) {
 		t.Errorf("the page does not say that there is more:\n%s", text)
 	}
 }

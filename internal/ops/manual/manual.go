@@ -33,8 +33,16 @@ type Page struct {
 // Render returns the page with that path below docs/. The error is fs.ErrNotExist if there is none.
 func Render(name string) (Page, error) { return render(docs.Files, name) }
 
+// Has reports whether the manual has a page with that path below docs/.
+func Has(name string) bool { return has(docs.Files, name) }
+
+func has(files fs.FS, name string) bool {
+	_, err := fs.Stat(files, name)
+	return err == nil && path.Ext(name) == ".md"
+}
+
 func render(files fs.FS, name string) (Page, error) {
-	if path.Ext(name) != ".md" || !fs.ValidPath(name) {
+	if !has(files, name) {
 		return Page{}, fs.ErrNotExist
 	}
 	source, err := fs.ReadFile(files, name)
@@ -100,10 +108,7 @@ func addAnchors(tree ast.Node, source []byte) (title string) {
 func unlinkMissing(tree ast.Node, files fs.FS, dir string) {
 	for _, link := range find[*ast.Link](tree) {
 		target, err := url.Parse(string(link.Destination))
-		if err != nil || target.IsAbs() || target.Path == "" {
-			continue
-		}
-		if _, err := fs.Stat(files, path.Join(dir, target.Path)); err == nil && path.Ext(target.Path) == ".md" {
+		if err != nil || target.IsAbs() || target.Path == "" || has(files, path.Join(dir, target.Path)) {
 			continue
 		}
 
