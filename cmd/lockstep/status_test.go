@@ -82,7 +82,7 @@ func TestStatusTable(t *testing.T) {
   next:    stop no other node, and wait with lockstep status --wait 24h; see docs/operating/sizing.md#how-long-repairs-take
   node 1:  up  version 1.1.0  broker up  disk free 72.0 GiB
   node 2:  up  version -      broker up  disk free -  12 s behind
-  node 3:  up  version -      broker up  disk free -  copying, 42%, 1m15s left
+  node 3:  up  version -      broker up  disk free -  copying, 42%, about 75 s left
   backup: none, no node that is up has backup.to
 
 NODE  KAFKA              RAFT    BROKER      STATE  INCARNATION  PROBLEM
@@ -95,10 +95,10 @@ GROUP  LEADER  TERM  NODE  ROLE      COMMIT  APPLIED  BROKER  LAG  BEHIND
                      2     follower  90      90       90      9    12.3s 5MiB
 1      -       3     -     -         -       -        -       -    -
 
-NODE  RAFT LOG  UNFLUSHED/LIMIT  DISK    COPYING                                     VERIFIED
-1     -         -                -       -                                           -
-2     -         -                -       -                                           -
-3     700MiB    3MiB/4096MiB     900MiB  42% of 5 partitions, 32.0MiB/s, 1m15s left  4/9 partitions
+NODE  RAFT LOG  UNFLUSHED/LIMIT  DISK    COPYING                                          VERIFIED
+1     -         -                -       -                                                -
+2     -         -                -       -                                                -
+3     700MiB    3MiB/4096MiB     900MiB  42% of 5 partitions, 32.0MiB/s, about 75 s left  4/9 partitions
 `
 	if out != want {
 		t.Errorf("got\n%s\nwant\n%s", out, want)

@@ -1,11 +1,10 @@
 package monitor
 
 import (
-	"time"
-
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/throttle"
+	"lockstep/internal/sys/progress"
 )
 
 // RecoveryReport is a node's report on its Raft logs, on copies from peers and on damage that
@@ -53,10 +52,7 @@ type CopyReport struct {
 
 // TimeLeft returns Seconds in words.
 func (c *CopyReport) TimeLeft() string {
-	left := "time left unknown"
-	if c.Seconds >= 0 {
-		left = (time.Duration(c.Seconds) * time.Second).String() + " left"
-	}
+	left := progress.TimeLeft(c.Seconds)
 	if c.Throttled {
 		left += ", slowed for the clients"
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/progress"
 	"lockstep/transport"
 )
 
@@ -82,7 +83,7 @@ func (a *Absence) String() string {
 	case a.Seconds <= 0:
 		return state
 	case a.AtLeast:
-		return state + " for at least " + about(a.Seconds)
+		return state + " for at least " + progress.Seconds(a.Seconds)
 	}
-	return state + " for " + about(a.Seconds)
+	return state + " for " + progress.Seconds(a.Seconds)
 }

@@ -46,10 +46,10 @@ func (b *Backup) String() string {
 	case b.Damaged:
 		text = "its last point is damaged or gone"
 	case b.Age >= 0:
-		text = "complete " + about(b.Age) + " ago"
+		text = "complete " + progress.Seconds(b.Age) + " ago"
 	}
 	if b.Verified != nil {
-		text += ", verified " + about(*b.Verified) + " ago"
+		text += ", verified " + progress.Seconds(*b.Verified) + " ago"
 	} else if !b.Oldest.IsZero() && !b.Damaged {
 		text += ", not verified yet"
 	}
@@ -60,23 +60,12 @@ func (b *Backup) String() string {
 		text += ", making a full copy"
 	}
 	if b.CopySeconds > 0 {
-		text += ", about " + about(b.CopySeconds) + " left"
+		text += ", " + progress.TimeLeft(b.CopySeconds)
 	}
 	if b.Uploader == 0 {
 		return text + " (no node can upload)"
 	}
 	return fmt.Sprintf("%s (node %d)", text, b.Uploader)
-}
-
-// about formats seconds in the unit that suits them.
-func about(seconds float64) string {
-	switch {
-	case seconds < 120:
-		return fmt.Sprintf("%.0f s", seconds)
-	case seconds < 2*3600:
-		return fmt.Sprintf("%.0f min", seconds/60)
-	}
-	return fmt.Sprintf("%.0f h", seconds/3600)
 }
 
 // addBackup adds only warnings, never problems: an unreachable store must not block a rolling restart.
@@ -124,7 +113,7 @@ func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader 
 func (b *Backup) warnings(r monitor.BackupReport) (all []finding.Finding) {
 	switch late := b.Age > (lateAfter + time.Duration(r.IntervalMs)*time.Millisecond).Seconds(); {
 	case late && !b.ReadOnly:
-		all = append(all, finding.New(finding.BackupFailing, "has had no complete point for %s: %s", about(b.Age), cmp.Or(b.Problem, "the store is too slow, or does not respond")))
+		all = append(all, finding.New(finding.BackupFailing, "has had no complete point for %s: %s", progress.Seconds(b.Age), cmp.Or(b.Problem, "the store is too slow, or does not respond")))
 	case b.Problem != "":
 		all = append(all, finding.New(finding.BackupFailing, "has no new complete point: %s", b.Problem))
 	}

@@ -11,9 +11,9 @@ import (
 
 func TestCopyIsNamedAsTheCause(t *testing.T) {
 	for want, spool := range map[string]apply.SpoolStatus{
-		"copies partitions of Raft group 0 (1m30s left)": {Bytes: 6, Limit: 10},
-		"wait until node 2 has copied them (1m30s left)": {Bytes: 11, Limit: 10, Full: []fsm.TP{{Topic: 1}}},
-		"until its copies end (1m30s left): no space":    {Error: "no space"},
+		"copies partitions of Raft group 0 (about 90 s left)": {Bytes: 6, Limit: 10},
+		"wait until node 2 has copied them (about 90 s left)": {Bytes: 11, Limit: 10, Full: []fsm.TP{{Topic: 1}}},
+		"until its copies end (about 90 s left): no space":    {Error: "no space"},
 	} {
 		copies := monitor.GroupReport{Offline: []apply.PartitionStatus{{State: string(apply.StateCopying)}}, Log: monitor.GroupLogReport{Spool: &spool}}
 		announced := map[int32]*monitor.Announcement{

@@ -45,7 +45,7 @@ func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 	case len(low) > 0:
 		s.add(finding.New(finding.DisksFilling, "%s%s", lowText, largest(first)))
 	default:
-		s.add(finding.New(finding.DisksFilling, "%d of %d disks fill in about %s%s", soon, disks, about(first.FullIn), largest(first)))
+		s.add(finding.New(finding.DisksFilling, "%d of %d disks fill in about %s%s", soon, disks, progress.Seconds(first.FullIn), largest(first)))
 	}
 }
 

@@ -91,7 +91,7 @@ func (s *Cluster) Behind(n *Node) string {
 	if worst.LagSeconds < 1 {
 		return ""
 	}
-	return about(worst.LagSeconds) + " behind" + worst.TimeLeft()
+	return progress.Seconds(worst.LagSeconds) + " behind" + worst.TimeLeft()
 }
 
 func (s *Cluster) replicasOf(n *Node) (all []*Replica) {

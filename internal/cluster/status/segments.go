@@ -5,6 +5,7 @@ import (
 
 	"lockstep/internal/replica/copytime"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/progress"
 )
 
 // worthSaying is how many seconds segment files must save before status suggests them to an owner who has not allowed them.
@@ -25,11 +26,11 @@ func (s *Cluster) addSegments(n *Node) {
 		why = "recovery.write_segments is off"
 	}
 
-	cost := fmt.Sprintf("what is left takes about %s instead of %s", copytime.About(r.ProduceSeconds), copytime.About(r.SegmentsSeconds))
+	cost := fmt.Sprintf("what is left takes about %s instead of %s", progress.Estimate(r.ProduceSeconds), progress.Estimate(r.SegmentsSeconds))
 	if r.ProduceSeconds < r.SegmentsSeconds+1 {
 		records, fillers := copytime.Work{Bytes: 100 << 30}, copytime.Work{Fillers: 1e9}
 		cost = fmt.Sprintf("100 GiB take about %s instead of %s, and every billion offsets without a record %s more",
-			copytime.About(records.ByProduce().Seconds()), copytime.About(records.AsSegments().Seconds()), copytime.About(fillers.ByProduce().Seconds()))
+			progress.Estimate(records.ByProduce().Seconds()), progress.Estimate(records.AsSegments().Seconds()), progress.Estimate(fillers.ByProduce().Seconds()))
 	}
 
 	s.add(finding.New(finding.SlowCopies, "node %d copies by Produce, not as segment files: %s; %s", n.ID, why, cost).At(n.ID))

@@ -18,7 +18,7 @@ func TestOneLineSaysWhyANodeCopiesByProduce(t *testing.T) {
 		"being examined":       {&monitor.SegmentsReport{Enabled: true}, `^$`},
 		"off":                  {&monitor.SegmentsReport{Reason: "off"}, `^$`},
 		"off, short copy":      {&monitor.SegmentsReport{ProduceSeconds: 60, SegmentsSeconds: 20}, `^$`},
-		"off, long copy":       {&monitor.SegmentsReport{ProduceSeconds: 14400, SegmentsSeconds: 20}, `^node 2 .*write_segments is off; .* 4.0 h instead of 20 s.*$`},
+		"off, long copy":       {&monitor.SegmentsReport{ProduceSeconds: 14400, SegmentsSeconds: 20}, `^node 2 .*write_segments is off; .* 4 h instead of 20 s.*$`},
 		"unusable":             {&monitor.SegmentsReport{Enabled: true, Reason: "read-only"}, `^node 2 .*: read-only; 100 GiB take .* every billion offsets.*$`},
 		"unusable, short copy": {&monitor.SegmentsReport{Enabled: true, Reason: "read-only", ProduceSeconds: 60, SegmentsSeconds: 20}, `^.*: read-only; .* 60 s instead of 20 s.*$`},
 	} {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/progress"
 )
 
 // silentAfter is the age at which two announcements in a row are missing. Health waits until the last one expires, so that it
@@ -47,7 +48,7 @@ func (s *Cluster) StateOf(n *Node) string {
 	case s.isHidden(n):
 		return "not known to node " + itoa(s.NodeID)
 	case s.isSilent(n):
-		return "silent for " + about(n.Silent.Seconds())
+		return "silent for " + progress.Seconds(n.Silent.Seconds())
 	}
 	return n.StateText()
 }

@@ -5,11 +5,11 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/progress"
 )
 
 // BrokerWitness is the Broker.State of a witness, which is a voter without a broker.
@@ -64,7 +64,7 @@ func (s *Cluster) addLogWait(announced map[int32]*monitor.Announcement) {
 
 	left := "nothing is written now"
 	if w.Seconds > 0 {
-		left = "producers will wait in about " + roughly(w.Seconds).String()
+		left = "producers will wait in about " + progress.Estimate(w.Seconds)
 	}
 	s.add(finding.New(finding.LogGrowing, "the Raft logs keep what the broker of node %d lacks: Raft group %d is at %.0f%% of its limit, and %s",
 		w.Node, w.Group, w.Percent, left).At(w.Node).WithNext("%s", next).WithPage(page))
@@ -115,16 +115,4 @@ func spools(rep *monitor.GroupReport) bool {
 // because the other node may have started from a snapshot at a barrier, which moves no applied index.
 func keepsUp(rep, other *monitor.GroupReport) bool {
 	return rep.LagSeconds < monitor.SlowAfter.Seconds() && max(rep.AppliedIndex, rep.CommitIndex) >= other.Pace.AppliedBefore
-}
-
-// roughly rounds a time that was estimated from a rate.
-func roughly(seconds float64) time.Duration {
-	d := time.Duration(min(seconds, 1e9) * float64(time.Second))
-	switch {
-	case d >= 10*time.Hour:
-		return d.Round(time.Hour)
-	case d >= 10*time.Minute:
-		return d.Round(time.Minute)
-	}
-	return d.Round(time.Second)
 }

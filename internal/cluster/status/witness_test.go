@@ -27,9 +27,9 @@ func TestLogWait(t *testing.T) {
 		"it keeps up":       {[2]*monitor.FloorReport{filling(1, 9), filling(50, 5)}, at(700, 0.3), nil, ""},
 		"lacks no command":  {[2]*monitor.FloorReport{nil, filling(0, -1)}, onlyBarriers, nil, ""},
 		"no floor yet":      {[2]*monitor.FloorReport{}, nil, nil, ""},
-		"away":              {[2]*monitor.FloorReport{filling(50, 9000), filling(12, 1271)}, nil, &LogWait{2, 1, 12, 1271}, "group 1 is at 12% of its limit, and producers will wait in about 21m0s"},
-		"far behind":        {[2]*monitor.FloorReport{filling(90, -1), filling(2, 0.2)}, at(5, 0), &LogWait{2, 1, 2, 1}, "in about 1s"},
-		"a slow broker":     {[2]*monitor.FloorReport{filling(3, 70), nil}, at(1000, 8), &LogWait{2, 0, 3, 70}, "in about 1m10s"},
+		"away":              {[2]*monitor.FloorReport{filling(50, 9000), filling(12, 1271)}, nil, &LogWait{2, 1, 12, 1271}, "group 1 is at 12% of its limit, and producers will wait in about 21 min"},
+		"far behind":        {[2]*monitor.FloorReport{filling(90, -1), filling(2, 0.2)}, at(5, 0), &LogWait{2, 1, 2, 1}, "in about 1 s"},
+		"a slow broker":     {[2]*monitor.FloorReport{filling(3, 70), nil}, at(1000, 8), &LogWait{2, 0, 3, 70}, "in about 70 s"},
 		"nobody writes":     {[2]*monitor.FloorReport{filling(1, -1), filling(2, -1)}, nil, &LogWait{2, 1, 2, -1}, "nothing is written now"},
 		"full, and in step": {[2]*monitor.FloorReport{filling(1, 9), full}, at(1000, 0), &LogWait{2, 1, 101, 0}, "node 2 slows producers"},
 	} {

@@ -83,18 +83,3 @@ func Throttled(bytes int64, estimate float64) (seconds float64, longer bool) {
 func duration(seconds float64) time.Duration {
 	return time.Duration(min(seconds, longest.Seconds()) * float64(time.Second))
 }
-
-// About writes an estimate of seconds in the unit that suits it.
-func About(seconds float64) string {
-	const hour, day = 3600, 24 * 3600
-
-	switch {
-	case seconds < 120:
-		return fmt.Sprintf("%.0f s", max(1, seconds))
-	case seconds < 2*hour:
-		return fmt.Sprintf("%.0f min", seconds/60)
-	case seconds < 4*day:
-		return fmt.Sprintf("%.1f h", seconds/hour)
-	}
-	return fmt.Sprintf("%.0f days", seconds/day)
-}
