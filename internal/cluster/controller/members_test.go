@@ -173,8 +173,8 @@ func TestRemoveANode(t *testing.T) {
 			}
 			return len(s.View.Nodes) == 2 && s.View.Coordinator != 1
 		})
-		if one := r.Members[1].Node; !r.Poll(func() bool { return strings.Contains(one.Problem(), "was removed") }) {
-			t.Fatalf("the node that was removed says %q", one.Problem())
+		if one := r.Members[1].Node; !r.Poll(func() bool { return strings.Contains(one.Problem().Text, "was removed") }) {
+			t.Fatalf("the node that was removed says %q", one.Problem().Text)
 		}
 	})
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"lockstep/internal/raft/raftnode/othercluster"
+	"lockstep/internal/sys/finding"
 )
 
 // OtherCluster returns what is known of a node that is a member of another cluster, with the topics of both, or "". Removing,
@@ -17,13 +17,13 @@ func (c *Controller) OtherCluster(ctx context.Context, id int32) string {
 
 // otherCluster also takes the word of the peers, because this node may have been down while that one ran.
 func (c *Controller) otherCluster(id int32) string {
-	if why := c.node.RejectedPeers()[id]; othercluster.Mentioned(why) {
-		return why
+	if why := c.node.RejectedPeers()[id]; why.Kind == finding.TwoClusters {
+		return why.Text
 	}
 
 	for _, a := range c.view.Announcements() {
-		if why := a.RejectedPeers[id]; othercluster.Mentioned(why) {
-			return why
+		if why := a.Rejection(id); why.Kind == finding.TwoClusters {
+			return why.Text
 		}
 	}
 	return ""

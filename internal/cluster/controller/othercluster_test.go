@@ -14,7 +14,6 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/raft/raftnode"
-	"lockstep/internal/raft/raftnode/othercluster"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -90,7 +89,7 @@ func TestDiscardANodeThatTheCatalogLacks(t *testing.T) {
 			return slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return f.Kind == finding.TwoClusters })
 		}
 		r.Until("both have a note", func() bool {
-			return othercluster.Mentioned(r.Members[1].Node.RejectedPeers()[3]) && othercluster.Mentioned(r.Members[2].Node.RejectedPeers()[3])
+			return r.Members[1].Node.RejectedPeers()[3].Kind == finding.TwoClusters && r.Members[2].Node.RejectedPeers()[3].Kind == finding.TwoClusters
 		})
 		r.Stop(3)
 

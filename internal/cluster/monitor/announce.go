@@ -36,7 +36,9 @@ const maxRebuilds = 8
 
 func (m *Monitor) ownAnnouncement() *Announcement {
 	a := &Announcement{Node: m.cfg.Self, Process: m.own.process, Number: m.own.number.Add(1), Incarnation: m.node.Incarnation(), Version: m.cfg.Version,
-		Stopping: m.own.stopping.Load(), Problem: m.node.Problem(), RejectedPeers: m.node.RejectedPeers(), Broker: m.ownBroker(), FeatureLevel: fsm.FeatureLevel - m.cfg.UnknownLevels}
+		Stopping: m.own.stopping.Load(), Broker: m.ownBroker(), FeatureLevel: fsm.FeatureLevel - m.cfg.UnknownLevels}
+	a.setReason(m.node.Problem())
+	a.setRejections(m.node.RejectedPeers())
 	for _, g := range m.node.Groups() {
 		a.Groups = append(a.Groups, m.ownGroupReport(g))
 	}
@@ -59,7 +61,7 @@ func (m *Monitor) ownAnnouncement() *Announcement {
 	announced := m.Announcements()
 	announced[m.cfg.Self] = a // the store has none before the first announcement and after a suspension
 	if a.Problem == "" {
-		a.Problem = m.outdatedProblem(announced)
+		a.setReason(m.outdatedProblem(announced))
 	}
 	a.Hears, a.Misses = slices.Sorted(maps.Keys(announced)), m.missedPeers(announced)
 	rebuilds := m.changes.Rebuilds()

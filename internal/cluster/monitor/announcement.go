@@ -146,6 +146,10 @@ type Announcement struct {
 	Groups        []GroupReport    `json:"groups"`
 	Recovery      *RecoveryReport  `json:"recovery,omitempty"`
 	Rebuilds      []RebuildStatus  `json:"rebuilds,omitempty"` // at most maxRebuilds
+	// ProblemKind and RejectedKinds go with Problem and RejectedPeers. Older builds send none, and drop them when they relay: read
+	// them through Reason and Rejection.
+	ProblemKind   finding.Kind           `json:"problem_kind,omitempty"`
+	RejectedKinds map[int32]finding.Kind `json:"stranger_kinds,omitempty"`
 	// Hears are the nodes from which the sender has an unexpired announcement, including itself.
 	Hears []int32 `json:"hears,omitempty"`
 	// Misses are the nodes whose announcements the receiver is asked to relay.

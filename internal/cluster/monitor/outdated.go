@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/finding"
 )
 
 // Builds below feature level fsm.CoordinatorLevel let their brokers coordinate consumer groups, which this build cannot
@@ -58,14 +59,14 @@ func (m *Monitor) tellIfOutdated(a *Announcement) {
 
 // outdatedProblem returns the problem that this node announces while an older build blocks the feature level. The older build
 // shows it in its status, and assigns this node no consumer groups.
-func (m *Monitor) outdatedProblem(announced map[int32]*Announcement) string {
+func (m *Monitor) outdatedProblem(announced map[int32]*Announcement) finding.Reason {
 	if m.node.FeatureLevel() >= fsm.CoordinatorLevel {
-		return ""
+		return finding.Reason{}
 	}
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		if why := m.outdatedReason(announced[id]); why != "" {
-			return why
+			return finding.Because(finding.OldRelease, why)
 		}
 	}
-	return ""
+	return finding.Reason{}
 }

@@ -52,7 +52,7 @@ func (m *Monitor) relay(to *Announcement) ([]byte, error) {
 // relayed copy never expires later than the original.
 func (m *Monitor) takeRelayed(from int32, asked time.Time, response []byte) error {
 	rejectedPeers := m.node.RejectedPeers()
-	if len(response) == 0 || rejectedPeers[from] != "" {
+	if len(response) == 0 || rejectedPeers[from].Text != "" {
 		return nil
 	}
 	var all []relayedAnnouncement
@@ -62,7 +62,7 @@ func (m *Monitor) takeRelayed(from int32, asked time.Time, response []byte) erro
 	others := raftnode.Without(m.node.Peers(), m.cfg.Self)
 	for _, r := range all {
 		a := r.Announcement
-		if a == nil || r.Age < 0 || !slices.Contains(others, a.Node) || rejectedPeers[a.Node] != "" {
+		if a == nil || r.Age < 0 || !slices.Contains(others, a.Node) || rejectedPeers[a.Node].Text != "" {
 			continue
 		}
 		if err := a.check(a.Node, len(m.node.Groups())); err != nil {

@@ -52,7 +52,7 @@ func Observe(n *raftnode.Node, announced map[int32]*monitor.Announcement, curren
 	rejected := n.RejectedPeers()
 
 	for _, id := range n.ListedNodes(registered) {
-		node := Node{ID: id, Witness: n.IsWitness(id), KeptOut: rejected[id] != ""}
+		node := Node{ID: id, Witness: n.IsWitness(id), KeptOut: rejected[id].Text != ""}
 		if reg := registered[id]; reg != nil {
 			node.Incarnation, node.State, node.Excused = reg.Incarnation, reg.State, reg.Excused
 			node.Witness = node.Witness || reg.Witness

@@ -24,6 +24,8 @@ func (n *Node) StateText() string {
 		text = n.absence().String()
 	case n.State == NodeStopping:
 		text = "stopping"
+	case n.problemKind() == finding.StandsStill:
+		text = "stalled"
 	}
 
 	if n.Membership != "" {
@@ -42,7 +44,7 @@ func (n *Node) StateText() string {
 // without a majority may have read none of it.
 func (n *Node) isOutside() bool {
 	kind := n.problemKind()
-	return kind != "" && kind != finding.NodeJoining && kind != finding.NodeUnavailable
+	return kind != "" && kind != finding.NodeJoining && kind != finding.NodeUnavailable && kind != finding.StandsStill
 }
 
 // absence also works for the status of an older node.

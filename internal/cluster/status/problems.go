@@ -44,7 +44,7 @@ func (s *Cluster) addFindings(a *monitor.Announcement) {
 
 	// A node with a lost or wrong data_dir begins a new cluster beside its topics. One that its cluster refuses takes the topics of
 	// that cluster for those of an earlier one.
-	if len(a.FormerTopics) > 0 && finding.ReasonOf("", a.Problem).Kind != finding.WrongDataDir {
+	if len(a.FormerTopics) > 0 && a.Reason().Kind != finding.WrongDataDir {
 		s.add(finding.New(finding.EarlierCluster, "the broker of node %d holds %d topics that an earlier lockstep cluster wrote and this one does not know (%s)",
 			a.Node, len(a.FormerTopics), a.FormerTopics[0]).At(a.Node))
 	}

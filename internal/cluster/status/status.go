@@ -241,19 +241,20 @@ func (r *Reporter) addNodes(out *Cluster, listed []int32, registered map[int32]*
 // rejectedPeers returns the nodes that any live node rejects, with the reason.
 func (r *Reporter) rejectedPeers(announced map[int32]*monitor.Announcement) map[int32]finding.Reason {
 	out := make(map[int32]finding.Reason)
-	add := func(rejected map[int32]string) {
-		for id, text := range rejected {
-			why := finding.ReasonOf("", text)
-			if why.Kind == finding.TwoClusters || out[id].Kind != finding.TwoClusters { // a node that does not know yet advises a replacement
-				out[id] = why
-			}
+	add := func(id int32, why finding.Reason) {
+		if why.Kind == finding.TwoClusters || out[id].Kind != finding.TwoClusters { // a node that does not know yet advises a replacement
+			out[id] = why
 		}
 	}
 
 	for _, a := range announced {
-		add(a.RejectedPeers)
+		for id := range a.RejectedPeers {
+			add(id, a.Rejection(id))
+		}
 	}
-	add(r.node.RejectedPeers())
+	for id, why := range r.node.RejectedPeers() {
+		add(id, why)
+	}
 	return out
 }
 
@@ -270,7 +271,7 @@ func (r *Reporter) nodeStatus(id int32, a *monitor.Announcement, reg *fsm.Catalo
 		return n
 	}
 	n.Alive, n.Version, n.Problem, n.Recovery, n.Rebuilds = true, a.Version, a.Problem, a.Recovery, a.Rebuilds
-	n.ProblemKind = finding.ReasonOf("", a.Problem).Kind
+	n.ProblemKind = a.Reason().Kind
 	n.Disk, n.Restore, n.Segments = a.Disk, a.Restore, a.Segments
 	if a.Clock.WallMs != 0 {
 		n.ClockOffset = new(a.Clock.OffsetSeconds)

@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
@@ -172,6 +173,8 @@ func TestSummaryNamesTheCause(t *testing.T) {
 		}, []string{"records: AT RISK"}},
 		"report of a former data_dir": {func(s *status.Cluster) { s.Nodes[1].Problem = "its data_dir is new; run `lockstep members replace 2`" },
 			[]string{"records: unknown.*node 2", "lost-machine.md"}},
+		"standstill": {func(s *status.Cluster) { s.Nodes[1].Problem, s.Nodes[1].ProblemKind = "WORDS", finding.StandsStill },
+			[]string{"node 2 runs, but a Raft group stands still.* => check the disk and the CPU", "!does not vote"}},
 		"single replica": {func(s *status.Cluster) { s.Safety.Fewest = 1 },
 			[]string{"AT RISK: partitions have only 1 replica", "!under-replicated"}},
 		"cut link": {func(s *status.Cluster) { s.Nodes[1] = status.Node{ID: 2, Absence: &status.Absence{HeardBy: 3}} },

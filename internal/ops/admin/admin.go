@@ -31,6 +31,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/finding"
 )
 
 type Config struct {
@@ -214,7 +215,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	}
 	st := s.cluster.Status()
 	cs := checks{{"member", nil}, {"broker", nil}, {"groups", nil}}
-	if p := s.node.Problem(); p != "" || !s.node.Member() {
+	if p := s.node.Problem().Text; p != "" || !s.node.Member() {
 		cs[0].err = errors.New(cmp.Or(p, "not a member yet"))
 	}
 	for _, n := range st.Nodes {
@@ -301,6 +302,12 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 	_ = json.NewEncoder(w).Encode(v) // fails if the client is gone
 }
 
+// errorBody is the body of an error response.
+type errorBody struct {
+	Error string       `json:"error"`
+	Kind  finding.Kind `json:"kind,omitempty"` // of the finding that is the cause, if one is
+}
+
 func writeError(w http.ResponseWriter, code int, err error) {
-	writeJSON(w, code, map[string]string{"error": err.Error()})
+	writeJSON(w, code, errorBody{err.Error(), finding.KindOf(err)})
 }

@@ -3,6 +3,7 @@ package admin
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -22,6 +23,7 @@ import (
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/finding"
 )
 
 const (
@@ -44,6 +46,7 @@ var errNoRoute = errors.New("HTTP 404 Not Found")
 type ResponseError struct {
 	Status int // of HTTP
 	Text   string
+	Kind   finding.Kind // of the finding that is the cause, if one is
 }
 
 func (e *ResponseError) Error() string { return e.Text }
@@ -209,11 +212,9 @@ func (c *Client) send(ctx context.Context, method, addr, path string, q url.Valu
 	}
 	defer resp.Body.Close()
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxLine)) // as much as arrived
-	var body struct {
-		Error string `json:"error"`
-	}
+	var body errorBody
 	if json.Unmarshal(text, &body) == nil && body.Error != "" {
-		return nil, &ResponseError{Status: resp.StatusCode, Text: body.Error}
+		return nil, &ResponseError{Status: resp.StatusCode, Text: body.Error, Kind: cmp.Or(body.Kind, finding.OfOlderRefusal(body.Error))}
 	}
 	if u.Scheme == "http" && resp.StatusCode == http.StatusBadRequest && bytes.Contains(text, []byte("HTTPS server")) { // net/http's text
 		return nil, ErrWantsTLS

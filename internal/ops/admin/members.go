@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/sys/finding"
 )
 
 // The actions of POST /members, which any node accepts. Excusing a node stops the Raft logs from waiting for its broker.
@@ -87,8 +88,9 @@ func (s *Server) checkOtherCluster(ctx context.Context, id int32, q url.Values) 
 		return nil, nil
 	}
 	if q.Get("discard") != "true" {
-		return nil, fmt.Errorf("nothing was changed: %s. This would give up the records of node %d: to do that, run lockstep members %s %[2]d with --discard",
+		err := fmt.Errorf("nothing was changed: %s. This would give up the records of node %d: to do that, run lockstep members %s %[2]d with --discard",
 			why, id, strings.TrimSuffix(order, "-witness"))
+		return nil, finding.Mark(finding.TwoClusters, err)
 	}
 
 	s.cfg.Logger.Warn("an operator gives up a member of another cluster", "node", id, "reason", why)

@@ -2,11 +2,14 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"net/http/httptest"
 	"net/url"
 	"slices"
 	"strings"
 	"testing"
+
+	"lockstep/internal/sys/finding"
 )
 
 // An accepted request returns its warnings.
@@ -19,5 +22,23 @@ func TestOrderAnswerHasWarnings(t *testing.T) {
 	got, err := c.ChangeMember(t.Context(), strings.TrimPrefix(srv.URL, "http://"), MemberChange{Action: MemberRemove, Node: 3})
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("answered %q, %v", got, err)
+	}
+}
+
+func TestRefusalHasTheKindOfItsCause(t *testing.T) {
+	for want, refusals := range map[finding.Kind][]error{
+		finding.TwoClusters: {finding.Mark(finding.TwoClusters, errors.New("any words")),
+			errors.New("nothing was changed: there are two clusters with one cluster.id")}, // as an older node says it
+		"": {errors.New("no majority")},
+	} {
+		for _, refusal := range refusals {
+			s := httptest.NewServer(handleChange(func(context.Context, url.Values) ([]string, error) { return nil, refusal }))
+			_, _, err := NewClient(nil).Status(t.Context(), s.Listener.Addr().String())
+			s.Close()
+
+			if got, ok := errors.AsType[*ResponseError](err); !ok || got.Kind != want {
+				t.Errorf("%q arrives as %#v", refusal, err)
+			}
+		}
 	}
 }

@@ -69,7 +69,7 @@ type goalError struct{ error }
 // isPermanent reports whether an error is permanent, so that retrying is pointless.
 func isPermanent(err error) bool {
 	if resp, ok := errors.AsType[*admin.ResponseError](err); ok {
-		return resp.Status == http.StatusUnauthorized || resp.Status == http.StatusForbidden || finding.OfOlderProblem(resp.Error()) == finding.TwoClusters
+		return resp.Status == http.StatusUnauthorized || resp.Status == http.StatusForbidden || resp.Kind == finding.TwoClusters
 	}
 	_, ofGoal := errors.AsType[goalError](err)
 	return ofGoal || slices.ContainsFunc([]error{admin.ErrWantsTLS, admin.ErrSpeaksPlain, admin.ErrUntrustedNode, admin.ErrRefusedCertificate},

@@ -7,13 +7,15 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/sys/advice"
+	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
 
 var errNotRegistered = errors.New("not registered yet")
 
-// otherIsRegistered is in the refusal of an unknown incarnation. It is all that an older build says of another cluster.
-const otherIsRegistered = " is registered: its data_dir is new"
+// errOtherRegistered is in the refusal of an unknown incarnation. Older builds search for its words, and for those of
+// errNotRegistered.
+var errOtherRegistered = finding.Mark(finding.WrongDataDir, errors.New("is registered: its data_dir is new"))
 
 // Admit implements transport.Gate. It checks a peer's incarnation, and its recovery number.
 func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
@@ -65,7 +67,7 @@ func (n *Node) checkIdentity(id int32, incarnation string) error {
 	case !ok:
 		return fmt.Errorf("node %d is %w", id, errNotRegistered)
 	}
-	return fmt.Errorf("node %[1]d has incarnation %.8[2]s, but %.8[3]s"+otherIsRegistered+", belongs to another node, or predates its replacement; it neither votes nor counts until it is replaced: if its former data_dir is lost, not just unmounted, and no other machine runs as node %[1]d, stop it, and run `lockstep members replace %[1]d`", id, incarnation, want)
+	return fmt.Errorf("node %[1]d has incarnation %.8[2]s, but %.8[3]s %[4]w, belongs to another node, or predates its replacement; it neither votes nor counts until it is replaced: if its former data_dir is lost, not just unmounted, and no other machine runs as node %[1]d, stop it, and run `lockstep members replace %[1]d`", id, incarnation, want, errOtherRegistered)
 }
 
 // inConfiguration reports whether an incarnation is in the newest configuration of the catalog's Raft group. This node may not

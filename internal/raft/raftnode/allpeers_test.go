@@ -43,7 +43,7 @@ func TestEmptyNodesWaitForASilentMember(t *testing.T) {
 				c := newTestCluster(t, 3, edit)
 				c.start(1, 2, 3)
 				c.createTopic(c.leader(0), "t")
-				c.eventually("node 1 is a member", func() (bool, string) { return c.nodes[1].Member(), c.nodes[1].Problem() })
+				c.eventually("node 1 is a member", func() (bool, string) { return c.nodes[1].Member(), c.nodes[1].Problem().Text })
 
 				c.loseDataDirs(2, 3)
 				c.foundsNothing(waitsForOne, 2, 3)

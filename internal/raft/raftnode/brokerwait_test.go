@@ -48,7 +48,7 @@ func TestNodeWaitsForItsBrokerAtStart(t *testing.T) {
 		wait = 50 * time.Millisecond
 		n = restart()
 		c.waitState(n.Catalog(), "it takes part beside a broken broker", takesPart)
-		if why := n.Problem(); why != "" {
+		if why := n.Problem().Text; why != "" {
 			t.Errorf("a problem is left: %s", why)
 		}
 	})

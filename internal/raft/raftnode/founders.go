@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/mutant"
 	"lockstep/transport"
 )
@@ -34,8 +35,8 @@ func (n *Node) onlyJoins() string {
 
 // objection is why this node forbids a new cluster. Its peers obey it, whatever their settings and their build.
 type objection struct {
-	broker  string // its broker shows that there was a cluster
-	silence string // a peer that may have state does not respond
+	broker  finding.Reason // its broker shows that there was a cluster
+	silence finding.Reason // a peer that may have state does not respond
 }
 
 // ownObjection checks the broker and the peers' responses, and keeps the result for the peers. If all nodes have lost their
@@ -43,14 +44,16 @@ type objection struct {
 func (n *Node) ownObjection(ctx context.Context, responses map[int32]joinResponse) (own objection, err error) {
 	silent := n.silentPeers(responses)
 	if n.cfg.Broker != nil {
-		if own.broker, err = n.cfg.Broker.Objection(ctx, len(silent) > 0); err != nil {
+		why, err := n.cfg.Broker.Objection(ctx, len(silent) > 0)
+		if err != nil {
 			return objection{}, err
 		}
+		own.broker = finding.Because(finding.WrongDataDir, why)
 	}
 
 	if len(silent) > 0 && n.needsAllPeers() {
-		own.silence = fmt.Sprintf("waiting for node %d, which may have the state of a cluster: a new cluster needs a response from "+
-			"every node of raft.peers and its broker (raft.bootstrap_quorum); start them. If one is lost for good, see %s", silent[0], whoMayStart)
+		own.silence = notVoting(fmt.Sprintf("waiting for node %d, which may have the state of a cluster: a new cluster needs a response from "+
+			"every node of raft.peers and its broker (raft.bootstrap_quorum); start them. If one is lost for good, see %s", silent[0], whoMayStart))
 	}
 	n.founding.objection.Store(&own)
 	return own, nil
@@ -93,7 +96,7 @@ func isRefusal(err error) bool {
 
 // obstacle is why a peer keeps this node from founding a cluster.
 type obstacle struct {
-	why     string
+	why     finding.Reason
 	passing bool // cleared when the peer stops responding
 	waits   bool // the peer only waits for another one
 }
@@ -107,25 +110,25 @@ func (n *Node) noteOutcome(id int32, a joinResponse, err error) {
 	var busy *transport.RemoteError
 	switch {
 	case err == nil && a.Member:
-		f.obstacles[id] = obstacle{why: fmt.Sprintf("node %d is a member of a cluster, and no longer responds: start it again; this node does not found another cluster", id)}
+		f.obstacles[id] = obstacle{why: notVoting(fmt.Sprintf("node %d is a member of a cluster, and no longer responds: start it again; this node does not found another cluster", id))}
 	case err == nil && a.Objection != "":
-		f.obstacles[id] = obstacle{why: fmt.Sprintf("node %d says: %s", id, a.Objection), waits: a.Waits}
+		f.obstacles[id] = obstacle{why: finding.ReasonOf(a.ObjectionKind, a.Objection).After(fmt.Sprintf("node %d says: ", id)), waits: a.Waits}
 	case isRefusal(err):
 		if refused := (*transport.RefusedError)(nil); errors.As(err, &refused) {
 			err = refused
 		}
-		f.obstacles[id] = obstacle{why: fmt.Sprintf("%v; node %d may belong to a cluster already, so none is founded until it accepts this node: "+
-			"to join its cluster, run `lockstep members add %d --address %s` there; otherwise correct the settings that differ", err, id, n.cfg.NodeID, n.cfg.Peers[n.cfg.NodeID])}
+		f.obstacles[id] = obstacle{why: notVoting(fmt.Sprintf("%v; node %d may belong to a cluster already, so none is founded until it accepts this node: "+
+			"to join its cluster, run `lockstep members add %d --address %s` there; otherwise correct the settings that differ", err, id, n.cfg.NodeID, n.cfg.Peers[n.cfg.NodeID]))}
 	case errors.As(err, &busy):
-		f.obstacles[id] = obstacle{why: busy.Error(), passing: true}
+		f.obstacles[id] = obstacle{why: notVoting(busy.Error()), passing: true}
 	case err == nil, f.obstacles[id].passing:
 		delete(f.obstacles, id)
 	}
 }
 
-// firstObstacle returns why a peer keeps this node from founding a cluster, empty if none does. waits selects the peers that only
-// wait themselves, which say the least about the cause.
-func (f *founding) firstObstacle(waits bool) string {
+// firstObstacle returns why a peer keeps this node from founding a cluster, the zero value if none does. waits selects the peers
+// that only wait themselves, which say the least about the cause.
+func (f *founding) firstObstacle(waits bool) finding.Reason {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(f.obstacles)) {
@@ -133,5 +136,5 @@ func (f *founding) firstObstacle(waits bool) string {
 			return o.why
 		}
 	}
-	return ""
+	return finding.Reason{}
 }

@@ -24,7 +24,7 @@ func (c *testCluster) foundsNothing(reason string, ids ...int32) {
 		c.waitProblem(n, reason)
 		since := time.Now().Add(-time.Hour)
 		if done, err := n.joinRound(c.ctx(), &since); done || err != nil || n.Member() {
-			c.t.Fatalf("node %d: member %v, error %v, problem %q", id, n.Member(), err, n.Problem())
+			c.t.Fatalf("node %d: member %v, error %v, problem %q", id, n.Member(), err, n.Problem().Text)
 		}
 	}
 }
@@ -33,7 +33,7 @@ func (c *testCluster) foundsNothing(reason string, ids ...int32) {
 func (c *testCluster) admits(via *Node, id int32) {
 	c.t.Helper()
 	c.submit(via, fsm.KindAddNode, fsm.AddNode{ID: id, Raft: c.peers[id]})
-	c.eventually("the added node is a member", func() (bool, string) { return c.nodes[id].Member(), c.nodes[id].Problem() })
+	c.eventually("the added node is a member", func() (bool, string) { return c.nodes[id].Member(), c.nodes[id].Problem().Text })
 	c.waitState(via.Catalog(), "it joined this cluster", func(s *fsm.Group) bool {
 		return s.Catalog.Nodes[id].Incarnation == c.nodes[id].Incarnation()
 	})

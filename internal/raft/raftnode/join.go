@@ -15,6 +15,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/proposer"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
@@ -56,9 +57,14 @@ type joinResponse struct {
 	// Changed is set if the caller was seen with another incarnation before the cluster was founded.
 	Changed bool `json:"changed,omitempty"`
 	// Refused: the cluster knows another incarnation of the caller.
-	Refused bool             `json:"refused,omitempty"`
-	Problem string           `json:"problem,omitempty"`
-	Known   map[int32]string `json:"known,omitempty"`
+	Refused     bool         `json:"refused,omitempty"`
+	Problem     string       `json:"problem,omitempty"`
+	ProblemKind finding.Kind `json:"problem_kind,omitempty"`
+	// KnowsOther and KnowsNone are set if the Problem is that the member has another incarnation of the caller, or none.
+	KnowsOther bool `json:"knows_other,omitempty"`
+	KnowsNone  bool `json:"knows_none,omitempty"`
+
+	Known map[int32]string `json:"known,omitempty"`
 	// Catalog is the responder's catalog version. If two responses disagree, the newer one wins.
 	Catalog uint64 `json:"catalog,omitempty"`
 	// Former are the removed incarnations that the member remembers, by node.
@@ -71,9 +77,10 @@ type joinResponse struct {
 	HasMajority bool `json:"has_majority,omitempty"`
 	// Objection is why a node without state forbids a new cluster. Waits: only because a peer is silent. Unsure: the
 	// node has not checked its broker and its peers yet.
-	Objection string `json:"objection,omitempty"`
-	Waits     bool   `json:"waits,omitempty"`
-	Unsure    bool   `json:"unsure,omitempty"`
+	Objection     string       `json:"objection,omitempty"`
+	ObjectionKind finding.Kind `json:"objection_kind,omitempty"`
+	Waits         bool         `json:"waits,omitempty"`
+	Unsure        bool         `json:"unsure,omitempty"`
 
 	Cluster clusterSummary `json:"cluster,omitzero"`
 }
@@ -138,20 +145,20 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 	}
 	own, unsure := n.ownObjection(ctx, responses)
 	waiting := n.founding.firstObstacle(true)
-	if waiting != "" && unsure != nil {
-		waiting = unsure.Error() // the peer may wait for this node
+	if waiting.Text != "" && unsure != nil {
+		waiting = notVoting(unsure.Error()) // the peer may wait for this node
 	}
-	if why := cmp.Or(own.broker, n.founding.firstObstacle(false), own.silence, waiting); why != "" {
+	if why := cmp.Or(own.broker, n.founding.firstObstacle(false), own.silence, waiting); why.Text != "" {
 		*majoritySince = time.Time{}
 		n.setJoinProblem(why)
 		return false, nil
 	}
 	if setting := n.onlyJoins(); setting != "" {
-		n.setJoinProblem("waiting for a member of the cluster: " + setting + " this node does not start a new cluster")
+		n.setJoinProblem(notVoting("waiting for a member of the cluster: " + setting + " this node does not start a new cluster"))
 		return false, nil
 	}
 	if unsure != nil {
-		n.setJoinProblem(unsure.Error())
+		n.setJoinProblem(notVoting(unsure.Error()))
 		return false, nil
 	}
 	maps.DeleteFunc(responses, func(_ int32, a joinResponse) bool { return a.Unsure })
@@ -160,7 +167,7 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 	reached := len(responses) + 1
 	if 2*reached <= len(founders) {
 		*majoritySince = time.Time{}
-		n.setJoinProblem(fmt.Sprintf("waiting for a majority of the peers that found the cluster: %d of %d are reached, with their brokers", reached, len(founders)))
+		n.setJoinProblem(notVoting(fmt.Sprintf("waiting for a majority of the peers that found the cluster: %d of %d are reached, with their brokers", reached, len(founders))))
 		return false, nil
 	}
 	if majoritySince.IsZero() {
@@ -178,7 +185,7 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 // enterExisting enters a cluster that was founded, if no member objects.
 func (n *Node) enterExisting(ctx context.Context, responses map[int32]joinResponse) (done bool, err error) {
 	admission, problem := admissionFrom(responses)
-	if admission == nil && problem == "" {
+	if admission == nil && problem.Text == "" {
 		admission, problem = admissionFrom(n.askAll(ctx, true))
 	}
 	if admission == nil {
@@ -186,7 +193,7 @@ func (n *Node) enterExisting(ctx context.Context, responses map[int32]joinRespon
 		if n.cfg.Self.Witness {
 			silent += ", or a node's build is too old for a witness"
 		}
-		n.setJoinProblem("the cluster does not let this node in: " + cmp.Or(problem, silent))
+		n.setJoinProblem(cmp.Or(problem, notVoting(silent)).After("the cluster does not let this node in: "))
 		return false, nil
 	}
 	n.founding.mu.Lock()
@@ -198,7 +205,7 @@ func (n *Node) enterExisting(ctx context.Context, responses map[int32]joinRespon
 // admissionFrom returns the response that admits this node, or the newest rejection. A removed or lagging member may reject a
 // node that was admitted meanwhile, so the newest response wins; on a tie the rejection does. A rejection from a member
 // without a catalog always wins, because it concerns the set of founders.
-func admissionFrom(responses map[int32]joinResponse) (admission *joinResponse, problem string) {
+func admissionFrom(responses map[int32]joinResponse) (admission *joinResponse, problem finding.Reason) {
 	var refusal *joinResponse
 	var refusedBy int32
 	for id, a := range responses {
@@ -214,10 +221,12 @@ func admissionFrom(responses map[int32]joinResponse) (admission *joinResponse, p
 		}
 	}
 	if refusal == nil || admission != nil && refusal.Catalog != 0 && admission.newerThan(refusal) {
-		return admission, ""
+		return admission, finding.Reason{}
 	}
-	return nil, fmt.Sprintf("node %d says: %s", refusedBy, refusal.Problem)
+	return nil, finding.ReasonOf(refusal.ProblemKind, refusal.Problem).After(fmt.Sprintf("node %d says: ", refusedBy))
 }
+
+func (r *joinResponse) setProblem(why finding.Reason) { r.ProblemKind, r.Problem = why.Kind, why.Text }
 
 // newerThan reports whether a response is from a newer catalog than another one.
 func (r *joinResponse) newerThan(other *joinResponse) bool {
@@ -254,10 +263,19 @@ func (n *Node) askAll(ctx context.Context, enter bool) map[int32]joinResponse {
 
 func (n *Node) ask(ctx context.Context, id int32, request joinRequest) (joinResponse, error) {
 	request.Cluster = n.summaryFor(id, false)
-	a, err := peercall.Ask[joinResponse](ctx, n.transport, id, transport.MethodJoin, request)
+	a, err := n.callJoin(ctx, id, request)
 	n.noteOutcome(id, a, err)
 	if err == nil && !a.Member {
 		_, _ = n.founding.see(id, a.Incarnation) // once this node enters, sightings do not matter
+	}
+	return a, err
+}
+
+// callJoin sends a join request, and fills in what an older member says only in words.
+func (n *Node) callJoin(ctx context.Context, id int32, request joinRequest) (joinResponse, error) {
+	a, err := peercall.Ask[joinResponse](ctx, n.transport, id, transport.MethodJoin, request)
+	if a.ProblemKind == "" {
+		a.KnowsOther, a.KnowsNone = finding.OfOlderJoinProblem(a.Problem)
 	}
 	return a, err
 }
@@ -267,17 +285,17 @@ func (n *Node) foundCluster(ctx context.Context, responses map[int32]joinRespons
 	founders := n.founders()
 	for id, a := range responses {
 		if !slices.Equal(a.Peers, founders) {
-			n.setJoinProblem(fmt.Sprintf("raft.founders or raft.peers differ: nodes %v would found the cluster here, %v on node %d; make them equal on all nodes", founders, a.Peers, id))
+			n.setJoinProblem(notVoting(fmt.Sprintf("raft.founders or raft.peers differ: nodes %v would found the cluster here, %v on node %d; make them equal on all nodes", founders, a.Peers, id)))
 			return false, nil
 		}
 	}
 	if problem := n.foundingRoles(responses); problem != "" {
-		n.setJoinProblem(problem)
+		n.setJoinProblem(notVoting(problem))
 		return false, nil
 	}
 	known, problem := n.freezeFounders(responses)
 	if problem != "" {
-		n.setJoinProblem(problem)
+		n.setJoinProblem(notVoting(problem))
 		return false, nil
 	}
 	conf := &raft.Configuration{}
@@ -354,7 +372,7 @@ func (n *Node) enter(ctx context.Context, admission joinResponse, founders *raft
 		n.transport.SetRecovery(member.Recovery) // closes connections: do it before Member changes
 	}
 	n.identity.Store(member)
-	n.setMemberProblem("")
+	n.setMemberProblem(finding.Reason{})
 	err = n.startGroups()
 	if errors.Is(err, proposer.ErrStopped) {
 		return false, nil

@@ -96,7 +96,7 @@ func TestJoinThroughOneReachablePeer(t *testing.T) {
 			}
 		}
 		start(3, 1)
-		c.eventually("node 3 is a member", func() (bool, string) { return c.nodes[3].Member(), c.nodes[3].Problem() })
+		c.eventually("node 3 is a member", func() (bool, string) { return c.nodes[3].Member(), c.nodes[3].Problem().Text })
 		c.waitState(c.nodes[2].Catalog(), "node 3 is registered", func(s *fsm.Group) bool {
 			r := s.Catalog.Nodes[3]
 			return r != nil && r.Incarnation == c.nodes[3].Incarnation()
@@ -187,7 +187,7 @@ func TestWipedNodeStaysOut(t *testing.T) {
 		c.waitProblem(c.nodes[3], "members replace")
 		for _, named := range []int32{1, 2} {
 			c.eventually("node 3 is named", func() (bool, string) {
-				why := c.nodes[named].RejectedPeers()[3]
+				why := c.nodes[named].RejectedPeers()[3].Text
 				return strings.Contains(why, "neither votes nor counts"), why
 			})
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 )
@@ -34,7 +35,9 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 		}
 		own := n.founding.objection.Load()
 		if response.Changed, response.Unsure = s.changed, own == nil && (n.cfg.Broker != nil || n.cfg.Bootstrap.AllPeers); own != nil {
-			response.Objection, response.Waits = cmp.Or(own.broker, own.silence), own.broker == "" && own.silence != ""
+			why := cmp.Or(own.broker, own.silence)
+			response.Objection, response.ObjectionKind = why.Text, why.Kind
+			response.Waits = own.broker.Text == "" && own.silence.Text != ""
 		}
 		return json.Marshal(response)
 	}
@@ -42,7 +45,8 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 	response.HasMajority = n.hasMajority()
 	response.Cluster = n.summaryFor(from.NodeID, req.Compares && (req.Cluster.Seed == 0 || req.Cluster.Seed != n.seed()))
 	if n.seedDiffers(from.NodeID, from.Incarnation, req.Cluster) {
-		response.Refused, response.Problem = true, n.noteOtherCluster(from.NodeID, from.Incarnation, req.Cluster.Holds)
+		response.Refused = true
+		response.setProblem(n.noteOtherCluster(from.NodeID, from.Incarnation, req.Cluster.Holds))
 		return json.Marshal(response)
 	}
 	req.Enter = req.Enter && from.Recovery <= response.Recovery && n.checkCluster(from.NodeID, from.Incarnation) == nil
@@ -58,11 +62,13 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 		n.rejectedPeers.note(from.NodeID, err)
 	}
 	if err != nil {
-		response.Problem, response.Refused = err.Error(), !errors.Is(err, errNotRegistered)
+		response.setProblem(finding.ReasonFrom(err))
+		response.KnowsOther, response.KnowsNone = errors.Is(err, errOtherRegistered), errors.Is(err, errNotRegistered)
+		response.Refused = !response.KnowsNone
 		return json.Marshal(response)
 	}
 	if response.Server = n.serverIDOf(from.NodeID, from.Incarnation); response.Server == "" {
-		response.Problem = "registered, but this node has not read it yet: the next response lets the node in"
+		response.setProblem(notVoting("registered, but this node has not read it yet: the next response lets the node in"))
 		return json.Marshal(response)
 	}
 	response.Admitted, response.Former = true, n.identity.Load().Former
@@ -130,10 +136,13 @@ func (n *Node) mayRegister(node *fsm.CatalogNode, served bool) error {
 	}
 	why := ""
 	n.Catalog().Read(func(g *fsm.Group) { why = g.Catalog.RoleRefusal(node) })
-	if why != "" {
-		return errors.New(why) // the catalog would refuse it, too
-	}
 	c := nodes[id]
+	switch { // the catalog would refuse it, too
+	case why != "" && c != nil && c.State != fsm.NodeAwaited:
+		return finding.Mark(finding.WrongDataDir, errors.New(why)) // a member has another role only with another data_dir
+	case why != "":
+		return errors.New(why)
+	}
 	if c == nil {
 		if _, founder := serverOf(n.Catalog().Servers(), id); founder {
 			return nil

@@ -244,7 +244,7 @@ func TestUnexpectedNodeIsRefused(t *testing.T) {
 		c.start(1)
 		c.leader(0)
 		c.submit(c.nodes[1], fsm.KindAddNode, fsm.AddNode{ID: 2, Raft: c.peers[2]})
-		c.eventually("node 2 is a member", func() (bool, string) { return c.nodes[2].Member(), c.nodes[2].Problem() })
+		c.eventually("node 2 is a member", func() (bool, string) { return c.nodes[2].Member(), c.nodes[2].Problem().Text })
 		if n := c.nodes[1].catalogNode(2); n.State != fsm.NodeJoining || n.Incarnation != c.nodes[2].Incarnation() {
 			t.Errorf("the catalog has %+v", n)
 		}
@@ -279,7 +279,7 @@ func TestWaitingNodeIsNoStranger(t *testing.T) {
 			return a
 		}
 		req := joinRequest{Enter: true, Served: true, Node: fsm.CatalogNode{ID: 4, Incarnation: "later"}}
-		if a := ask(req); !strings.Contains(a.Problem, "move it aside") || !strings.Contains(one.RejectedPeers()[4], "move it aside") {
+		if a := ask(req); !strings.Contains(a.Problem, "move it aside") || !strings.Contains(one.RejectedPeers()[4].Text, "move it aside") {
 			t.Errorf("the node gets the answer %q, and the strangers are %v", a.Problem, one.RejectedPeers())
 		}
 		req.Served = false

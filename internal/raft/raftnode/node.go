@@ -20,6 +20,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/raft/proposer"
 	"lockstep/internal/raft/raftnode/othercluster"
+	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
@@ -58,7 +59,7 @@ func New(cfg Config) *Node {
 		founding:      founding{sightings: make(map[int32]sighting), obstacles: make(map[int32]obstacle)},
 		peers:         peerList{addresses: maps.Clone(cfg.Peers), watched: make(map[int32]context.CancelFunc)},
 		rejectedPeers: rejectedPeers{seen: make(map[int32]rejection), keptOut: make(map[int32]rejection), messages: make(map[int32]rejection)},
-		problems:      problems{noVote: askingPeers, removal: make(map[int32]string)}}
+		problems:      problems{noVote: notVoting(askingPeers), removal: make(map[int32]string)}}
 	for id := range cfg.Groups {
 		n.groups = append(n.groups, newGroup(n, id))
 	}
@@ -94,7 +95,7 @@ func (n *Node) Init() error {
 	}
 	n.identity.Store(id)
 	if id.Member {
-		n.setMemberProblem("")
+		n.setMemberProblem(finding.Reason{})
 	}
 	n.loadOtherCluster()
 	n.cfg.Self.ID, n.cfg.Self.Incarnation = n.cfg.NodeID, id.Incarnation
@@ -204,7 +205,7 @@ func (n *Node) startGroups() (err error) {
 		}
 	}()
 	if err := n.checkSetBack(n.life.ctx, opened); errors.Is(err, errSetBack) || errors.Is(err, errMovedWitness) {
-		n.setMemberProblem(err.Error())
+		n.setMemberProblem(finding.Because(finding.WrongDataDir, err.Error()))
 		return nil
 	} else if err != nil && n.life.ctx.Err() == nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
 
@@ -189,7 +190,7 @@ func (n *Node) checkServerID(c *fsm.CatalogNode) {
 		why = fmt.Sprintf("this node calls itself %[1]s in the Raft groups, and the catalog calls it %[2]s: it cannot lead, whatever it votes; stop it, run lockstep members replace %[3]d, and once that is accepted move its data_dir aside",
 			n.serverID(), c.RaftServer(), c.ID)
 	}
-	n.setProblem(&n.problems.serverID, "this member cannot lead", why)
+	n.setProblem(&n.problems.serverID, "this member cannot lead", finding.Because(finding.WrongDataDir, why))
 }
 
 // dropRemovedPeers closes the connections of removed incarnations, which were admitted before the removal.

@@ -5,43 +5,50 @@ import (
 	"maps"
 	"slices"
 	"sync"
+
+	"lockstep/internal/sys/finding"
 )
 
 // problems are the reasons why this node does not vote or cannot lead.
 type problems struct {
 	mu       sync.Mutex       // guards what follows
-	noVote   string           // why this node is no member, or does not vote
-	serverID string           // why this member cannot lead
+	noVote   finding.Reason   // why this node is no member, or does not vote
+	serverID finding.Reason   // why this member cannot lead
 	removal  map[int32]string // by peer that claims that this node was removed
 }
 
-// Problem returns why this node does not vote or cannot lead, or "".
-func (n *Node) Problem() string {
+// Problem returns why this node does not vote or cannot lead, or the zero value.
+func (n *Node) Problem() finding.Reason {
 	p := &n.problems
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if why := cmp.Or(p.noVote, p.serverID, n.standstillProblem()); why != "" || len(p.removal) == 0 {
+	if why := cmp.Or(p.noVote, p.serverID, n.standstillProblem()); why.Text != "" || len(p.removal) == 0 {
 		return why
 	}
-	return p.removal[slices.Min(slices.Collect(maps.Keys(p.removal)))]
+	return notVoting(p.removal[slices.Min(slices.Collect(maps.Keys(p.removal)))])
 }
 
-func (n *Node) setJoinProblem(why string) { n.setProblem(&n.problems.noVote, "not a member yet", why) }
+// notVoting returns a reason that has no kind of its own.
+func notVoting(why string) finding.Reason { return finding.Because(finding.NotVoting, why) }
+
+func (n *Node) setJoinProblem(why finding.Reason) {
+	n.setProblem(&n.problems.noVote, "not a member yet", why)
+}
 
 // setMemberProblem is for a node that is a member and yet does not vote.
-func (n *Node) setMemberProblem(why string) {
+func (n *Node) setMemberProblem(why finding.Reason) {
 	n.setProblem(&n.problems.noVote, "this member does not vote", why)
 }
 
 // setProblem sets a field of n.problems, and logs message if the reason is new. An empty
 // reason ends the problem.
-func (n *Node) setProblem(field *string, message, why string) {
+func (n *Node) setProblem(field *finding.Reason, message string, why finding.Reason) {
 	n.problems.mu.Lock()
 	changed := *field != why
 	*field = why
 	n.problems.mu.Unlock()
-	if changed && why != "" {
-		n.log.Warn(message, "reason", why)
+	if changed && why.Text != "" {
+		n.log.Warn(message, "reason", why.Text)
 	}
 }
 

@@ -21,7 +21,7 @@ func (c *testCluster) wantStopAfterRecovery(old, recovered *Node) {
 		c.t.Error(err)
 	}
 	c.eventually("the old node is named", func() (bool, string) {
-		why := recovered.RejectedPeers()[old.cfg.NodeID]
+		why := recovered.RejectedPeers()[old.cfg.NodeID].Text
 		return strings.Contains(why, "recovery 1"), why
 	})
 }
@@ -137,13 +137,13 @@ func TestJoinAfterRecovery(t *testing.T) {
 		c.start(3)
 		c.waitRegistered(1)
 		c.eventually("node 3 is refused, because no operator added it", func() (bool, string) {
-			return strings.Contains(c.nodes[3].Problem(), "members add 3"), c.nodes[3].Problem()
+			return strings.Contains(c.nodes[3].Problem().Text, "members add 3"), c.nodes[3].Problem().Text
 		})
 		if r, err := c.nodes[1].Submit(c.ctx(), fsm.CatalogGroup, fsm.Control(fsm.KindAddNode, fsm.AddNode{ID: 3, Raft: c.nodes[1].Address(3)})); err != nil || r.Verdict != fsm.Done {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		c.waitState(c.nodes[1].Catalog(), "node 3 is registered", func(s *fsm.Group) bool { return s.Catalog.Nodes[3] != nil })
-		c.eventually("node 3 is a member", func() (bool, string) { return c.nodes[3].Member(), c.nodes[3].Problem() })
+		c.eventually("node 3 is a member", func() (bool, string) { return c.nodes[3].Member(), c.nodes[3].Problem().Text })
 		if got := c.nodes[3].identity.Load().Recovery; got != 1 {
 			t.Errorf("the new node is of recovery %d", got)
 		}

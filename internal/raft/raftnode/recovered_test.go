@@ -46,8 +46,8 @@ func (c *testCluster) refusesRecovered(ids ...int32) {
 	}
 	c.load(64<<10, 8<<10)
 	for id, n := range c.nodes {
-		if err := n.Err(); err != nil || n.Problem() != "" {
-			c.t.Fatalf("node %d: error %v, problem %q", id, err, n.Problem())
+		if err := n.Err(); err != nil || n.Problem().Text != "" {
+			c.t.Fatalf("node %d: error %v, problem %q", id, err, n.Problem().Text)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/internal/raft/raftnode/recovery"
+	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
 
@@ -23,24 +24,24 @@ type rejectedPeers struct {
 }
 
 type rejection struct {
-	why  string
+	why  finding.Reason
 	seen time.Time
 }
 
 func (r rejection) expired() bool { return time.Since(r.seen) >= rejectionTimeout }
 
 // RejectedPeers returns the peers that get no Raft stream, with the reason.
-func (n *Node) RejectedPeers() map[int32]string {
+func (n *Node) RejectedPeers() map[int32]finding.Reason {
 	n.rejectedPeers.mu.Lock()
 	defer n.rejectedPeers.mu.Unlock()
-	out := make(map[int32]string, len(n.rejectedPeers.seen))
+	out := make(map[int32]finding.Reason, len(n.rejectedPeers.seen))
 	for id, s := range n.rejectedPeers.seen {
 		if !s.expired() {
 			out[id] = s.why
 		}
 	}
 	for id, note := range n.otherCluster.All() {
-		out[id] = note.Message
+		out[id] = finding.Because(finding.TwoClusters, note.Message)
 	}
 	return out
 }
@@ -53,7 +54,7 @@ func (p *rejectedPeers) note(id int32, err error) {
 	case err == nil:
 		delete(p.seen, id)
 	case !errors.Is(err, errNotRegistered):
-		p.seen[id] = rejection{err.Error(), time.Now()}
+		p.seen[id] = rejection{finding.ReasonFrom(err), time.Now()}
 	}
 }
 
@@ -62,7 +63,7 @@ func (p *rejectedPeers) note(id int32, err error) {
 func (n *Node) KeepOut(id int32, why string) {
 	n.rejectedPeers.mu.Lock()
 	old, known := n.rejectedPeers.keptOut[id]
-	n.rejectedPeers.keptOut[id] = rejection{why, time.Now()}
+	n.rejectedPeers.keptOut[id] = rejection{notVoting(why), time.Now()}
 	n.rejectedPeers.mu.Unlock()
 	n.rejectedPeers.note(id, errors.New(why))
 	if !known || old.expired() {
@@ -76,7 +77,7 @@ func (p *rejectedPeers) keepOutReason(id int32) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if k, ok := p.keptOut[id]; ok && !k.expired() {
-		return errors.New(k.why)
+		return errors.New(k.why.Text)
 	}
 	return nil
 }
@@ -88,7 +89,7 @@ const tellFor = time.Second
 // the peer's connections and briefly rejects its RPC handshakes with the message.
 func (n *Node) Tell(id int32, message string) {
 	n.rejectedPeers.mu.Lock()
-	n.rejectedPeers.messages[id] = rejection{message, time.Now()}
+	n.rejectedPeers.messages[id] = rejection{notVoting(message), time.Now()}
 	n.rejectedPeers.mu.Unlock()
 	n.transport.DropPeer(id)
 }
@@ -98,7 +99,7 @@ func (p *rejectedPeers) message(id int32) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if m, ok := p.messages[id]; ok && time.Since(m.seen) < tellFor {
-		return errors.New(m.why)
+		return errors.New(m.why.Text)
 	}
 	return nil
 }

@@ -30,17 +30,17 @@ func TestRemovalClaimOfStrangerIsIgnored(t *testing.T) {
 		one.transport.DropPeer(3) // it connects again
 		c.waitProblem(one, "node 3 says")
 		setRemoved(three, one, false)
-		c.eventually("node 1 has no problem", func() (bool, string) { return one.Problem() == "", one.Problem() })
+		c.eventually("node 1 has no problem", func() (bool, string) { return one.Problem().Text == "", one.Problem().Text })
 
 		refusal := &transport.RemoteError{Node: 3, Message: "removed", From: transport.Hello{NodeID: 3, Incarnation: three.Incarnation()}}
 		setRemoved(one, three, true)
 		one.noteRemovalClaim(3, refusal)
-		if got := one.Problem(); got != "" {
+		if got := one.Problem().Text; got != "" {
 			t.Errorf("a claim of a removed node counts: %s", got)
 		}
 		setRemoved(one, three, false)
 		one.noteRemovalClaim(3, refusal)
-		if got := one.Problem(); !strings.Contains(got, "removed") {
+		if got := one.Problem().Text; !strings.Contains(got, "removed") {
 			t.Errorf("a claim of a member does not count: %q", got)
 		}
 		one.noteRemovalClaim(3, nil)
@@ -89,7 +89,7 @@ func TestNodeKeptOut(t *testing.T) {
 		}
 		c.load(64<<10, 8<<10)
 		leader := c.leader(1)
-		if got := leader.RejectedPeers()[other]; got != "it runs twice" {
+		if got := leader.RejectedPeers()[other].Text; got != "it runs twice" {
 			t.Errorf("node %d is listed as %q", other, got)
 		}
 		if ends := c.loadEnds(); ends[0] == ends[2] {

@@ -10,6 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/sys/advice"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/stall"
 	"lockstep/internal/sys/watch"
@@ -59,7 +60,7 @@ func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 	case err != nil:
 		return fmt.Errorf("compare a copied or moved data_dir with the broker: %w", err)
 	}
-	n.setMemberProblem("")
+	n.setMemberProblem(finding.Reason{})
 	return nil
 }
 
@@ -81,9 +82,9 @@ func (n *Node) askBroker(ctx context.Context, states []*fsm.Group) (ahead string
 		return ahead, nil
 	}
 	if copied {
-		n.setMemberProblem(waitsForBroker)
+		n.setMemberProblem(notVoting(waitsForBroker))
 	} else if wait > 0 {
-		n.setMemberProblem(waitsAtStart)
+		n.setMemberProblem(notVoting(waitsAtStart))
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, wait)
 		defer cancel()

@@ -112,7 +112,7 @@ func TestOldDataDirDoesNotVote(t *testing.T) {
 
 		c.start(1, 3)
 		c.waitProblem(c.nodes[1], "older than what this node's broker holds")
-		if why := c.nodes[1].Problem(); !strings.Contains(why, "members replace") {
+		if why := c.nodes[1].Problem().Text; !strings.Contains(why, "members replace") {
 			t.Errorf("no next step: %s", why)
 		}
 		if c.nodes[1].Group(1).Raft() != nil || c.nodes[1].Catalog().Raft() != nil {
@@ -143,7 +143,7 @@ func TestCopiedDataDirWaitsForItsBroker(t *testing.T) {
 		brokers[1].up.Set(false)
 		c.start(1)
 		if c.nodes[1].Group(1).Raft() == nil {
-			t.Fatalf("a node whose data_dir did not move waits for its broker: %s", c.nodes[1].Problem())
+			t.Fatalf("a node whose data_dir did not move waits for its broker: %s", c.nodes[1].Problem().Text)
 		}
 		for range 2 { // a node that did not start still knows that its data_dir was copied
 			c.stop(1)
@@ -158,7 +158,7 @@ func TestCopiedDataDirWaitsForItsBroker(t *testing.T) {
 		}
 		brokers[1].up.Set(true)
 		c.waitState(c.nodes[1].Catalog(), "node 1 takes part", func(s *fsm.Group) bool { return len(s.Catalog.Nodes) == 3 })
-		if why := c.nodes[1].Problem(); why != "" {
+		if why := c.nodes[1].Problem().Text; why != "" {
 			t.Errorf("a problem is left: %s", why)
 		}
 		c.stop(1)

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
 
@@ -183,7 +184,7 @@ func TestNewestJoinAnswerWins(t *testing.T) {
 		for i, a := range tc.responses {
 			byID[int32(i)] = a
 		}
-		if in, problem := admissionFrom(byID); (in != nil) != tc.in || !strings.HasSuffix(problem, tc.problem) || (problem == "") != (tc.problem == "") {
+		if in, problem := admissionFrom(byID); (in != nil) != tc.in || !strings.HasSuffix(problem.Text, tc.problem) || (problem.Text == "") != (tc.problem == "") {
 			t.Errorf("%s: %+v, %q", name, in, problem)
 		}
 	}
@@ -194,20 +195,20 @@ func TestWrongServerIDIsReported(t *testing.T) {
 	t.Parallel()
 	n := New(Config{NodeID: 3, Groups: 1, Self: fsm.CatalogNode{Incarnation: "aaaabbbbccccdddd"}, Logger: hclog.NewNullLogger()})
 	n.identity.Store(&identity{NodeID: 3})
-	n.setMemberProblem("")
+	n.setMemberProblem(finding.Reason{})
 	for _, fine := range []*fsm.CatalogNode{nil, {ID: 3, Incarnation: "aaaabbbbccccdddd"}, {ID: 3, Incarnation: "another", JoinedLater: true}} {
 		n.checkServerID(fine)
-		if n.Problem() != "" {
-			t.Errorf("%+v: %s", fine, n.Problem())
+		if n.Problem().Text != "" {
+			t.Errorf("%+v: %s", fine, n.Problem().Text)
 		}
 	}
 	n.checkServerID(&fsm.CatalogNode{ID: 3, Incarnation: "aaaabbbbccccdddd", JoinedLater: true})
-	if got := n.Problem(); !strings.Contains(got, "calls itself 3 in the Raft groups") || !strings.Contains(got, "3.aaaabbbbccccdddd") {
+	if got := n.Problem().Text; !strings.Contains(got, "calls itself 3 in the Raft groups") || !strings.Contains(got, "3.aaaabbbbccccdddd") {
 		t.Errorf("the problem is %q", got)
 	}
 	n.checkServerID(&fsm.CatalogNode{ID: 3, Incarnation: "aaaabbbbccccdddd"})
-	if n.Problem() != "" {
-		t.Errorf("the server ids match, and the problem is still %q", n.Problem())
+	if n.Problem().Text != "" {
+		t.Errorf("the server ids match, and the problem is still %q", n.Problem().Text)
 	}
 }
 
@@ -233,11 +234,11 @@ func TestRecoveryNumberOfNewNode(t *testing.T) {
 		c.eventually("node 3 is admitted", func() (bool, string) {
 			responses = n.askAll(c.ctx(), true)
 			in, problem := admissionFrom(responses)
-			return in != nil, problem
+			return in != nil, problem.Text
 		})
 		responses[9] = joinResponse{Member: true, Recovery: 4, Incarnation: "of another cluster"}
 		if done, err := n.enterExisting(c.ctx(), responses); !done || err != nil {
-			t.Fatalf("it does not enter: %v; %s", err, n.Problem())
+			t.Fatalf("it does not enter: %v; %s", err, n.Problem().Text)
 		}
 		if got := n.identity.Load().Recovery; got != 0 {
 			t.Errorf("it enters as of recovery %d", got)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 )
@@ -64,13 +65,13 @@ func (g *Group) StandsStill() bool {
 
 const standstillAdvice = "check the disk and the CPU of this node; if it lasts, run lockstep bundle and restart the node"
 
-// standstillProblem is empty if all groups move.
-func (n *Node) standstillProblem() string {
+// standstillProblem is the zero value if all groups move.
+func (n *Node) standstillProblem() finding.Reason {
 	for _, g := range n.groups {
 		if g.StandsStill() {
-			return fmt.Sprintf("Raft group %d has stood still on this node for more than %s, so it sends no heartbeats: %s",
-				g.ID, n.cfg.Timing.standstillLimit(), standstillAdvice)
+			return finding.Because(finding.StandsStill, fmt.Sprintf("Raft group %d has stood still on this node for more than %s, so it sends no heartbeats: %s",
+				g.ID, n.cfg.Timing.standstillLimit(), standstillAdvice))
 		}
 	}
-	return ""
+	return finding.Reason{}
 }

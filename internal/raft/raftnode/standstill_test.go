@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
 
@@ -51,7 +52,7 @@ func TestLeaderThatStandsStillStepsAside(t *testing.T) {
 			once.Store(int64(4 * testStandstill))
 			old.Group(1).Raft().Barrier(0)
 			<-time.After(3 * testStandstill)
-			if got := old.Problem(); !strings.Contains(got, "Raft group 1 has stood still") {
+			if got := old.Problem(); got.Kind != finding.StandsStill || !strings.Contains(got.Text, "Raft group 1 has stood still") {
 				t.Errorf("its problem is %q", got)
 			}
 			for _, n := range c.nodes {
@@ -60,7 +61,7 @@ func TestLeaderThatStandsStillStepsAside(t *testing.T) {
 				}
 			}
 			<-time.After(2 * testStandstill)
-			if got := old.Problem(); got != "" {
+			if got := old.Problem().Text; got != "" {
 				t.Errorf("it moves again, and its problem is %q", got)
 			}
 			c.waitState(old.Catalog(), "a new topic", hasTopic(c.createTopic(old, "after"), "after"))

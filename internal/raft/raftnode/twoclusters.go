@@ -4,15 +4,14 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode/othercluster"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
-	"lockstep/transport/peercall"
 )
 
 // Empty nodes that did not wait for a member have started a second cluster, with the same cluster.id and certificates. To each
@@ -102,7 +101,7 @@ func (n *Node) isOfOtherCluster(peer int32, a joinResponse) bool {
 	case a.Recovery != own.Recovery:
 		return false
 	case a.Refused:
-		return own.Server == "" && strings.Contains(a.Problem, otherIsRegistered)
+		return own.Server == "" && a.KnowsOther
 	}
 
 	known, ok := n.knownIncarnation(peer)
@@ -110,7 +109,7 @@ func (n *Node) isOfOtherCluster(peer int32, a joinResponse) bool {
 	if a.Admitted {
 		return unexpected && !slices.Contains(a.Former[peer], known)
 	}
-	return unexpected && strings.HasSuffix(a.Problem, errNotRegistered.Error())
+	return unexpected && a.KnowsNone
 }
 
 func (n *Node) loadOtherCluster() {
@@ -124,8 +123,8 @@ func (n *Node) mayBeRecoveredFromHere(peer transport.Hello) bool {
 	return n.HasMet(peer.NodeID) && n.checkCluster(peer.NodeID, peer.Incarnation) == nil
 }
 
-// noteOtherCluster remembers a member of another cluster, and returns the message for both sides.
-func (n *Node) noteOtherCluster(peer int32, incarnation, holds string) string {
+// noteOtherCluster remembers a member of another cluster, and returns the reason for both sides.
+func (n *Node) noteOtherCluster(peer int32, incarnation, holds string) finding.Reason {
 	old, seen := n.otherCluster.Get(peer)
 	note := othercluster.Note{Incarnation: incarnation, Holds: holds}
 	note.Expected, _ = n.knownIncarnation(peer)
@@ -140,7 +139,7 @@ func (n *Node) noteOtherCluster(peer int32, incarnation, holds string) string {
 	if err := n.otherCluster.Set(peer, note); err != nil {
 		n.log.Warn("cannot save what is known of the other cluster", "error", err)
 	}
-	return note.Message
+	return finding.Because(finding.TwoClusters, note.Message)
 }
 
 // compareClusters compares this node's cluster with every peer's until the context ends.
@@ -172,7 +171,7 @@ func (n *Node) CompareCluster(ctx context.Context, peer int32) {
 
 	note, noted := n.otherCluster.Get(peer)
 	request := joinRequest{Node: n.cfg.Self, Served: true, Compares: true, Cluster: n.summaryFor(peer, noted)}
-	a, err := peercall.Ask[joinResponse](ctx, n.transport, peer, transport.MethodJoin, request)
+	a, err := n.callJoin(ctx, peer, request)
 	if err == nil && n.isOfOtherCluster(peer, a) {
 		n.noteOtherCluster(peer, a.Incarnation, a.Cluster.Holds)
 		return
@@ -195,7 +194,7 @@ func (n *Node) wasGivenUp(peer int32, note othercluster.Note) bool {
 // checkCluster rejects an incarnation that is a member of another cluster.
 func (n *Node) checkCluster(peer int32, incarnation string) error {
 	if note, ok := n.otherCluster.Get(peer); ok && note.Incarnation == incarnation {
-		return errors.New(note.Message)
+		return finding.Mark(finding.TwoClusters, errors.New(note.Message))
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/internal/raft/raftnode/othercluster"
+	"lockstep/internal/sys/finding"
 )
 
 func (c *testCluster) tellsOfTwoClusters(id int32, peers ...int32) {
@@ -17,7 +17,7 @@ func (c *testCluster) tellsOfTwoClusters(id int32, peers ...int32) {
 	for _, peer := range peers {
 		c.eventually("two clusters", func() (bool, string) {
 			why := c.nodes[id].RejectedPeers()[peer]
-			return othercluster.Mentioned(why), why
+			return why.Kind == finding.TwoClusters, why.Text
 		})
 	}
 }
@@ -41,7 +41,7 @@ func TestTwoClustersWithoutSeeds(t *testing.T) {
 		var said strings.Builder
 		cfg := c.config(2)
 		cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: &said})
-		if _, err := c.newNode(cfg).Recover(); err != nil || !othercluster.Mentioned(said.String()) {
+		if _, err := c.newNode(cfg).Recover(); err != nil || !strings.Contains(said.String(), "there are two clusters") {
 			t.Errorf("recover: %v; it says: %s", err, &said)
 		}
 	})
@@ -93,7 +93,7 @@ func TestEmptyNodeIsNoSecondCluster(t *testing.T) {
 		c.waitProblem(c.nodes[3], "members replace 3")
 
 		c.nodes[1].CompareCluster(c.ctx(), 3)
-		if why := c.nodes[1].RejectedPeers()[3]; why == "" || othercluster.Mentioned(why) {
+		if why := c.nodes[1].RejectedPeers()[3]; why.Kind != finding.WrongDataDir {
 			t.Errorf("node 1 says: %q", why)
 		}
 	})

@@ -11,6 +11,7 @@ const (
 	LinkCut              Kind = "link-cut"
 	WrongDataDir         Kind = "wrong-data-dir"
 	NotVoting            Kind = "not-voting"
+	StandsStill          Kind = "stands-still"
 	NodeAwaited          Kind = "node-awaited"
 	NodeStopping         Kind = "node-stopping"
 	NodeSilent           Kind = "node-silent"
@@ -54,6 +55,9 @@ var ofNodes = []Description{
 		"docs/operating/lost-machine.md"},
 	{NotVoting, Problem, "A node runs and takes no part for another reason, such as a wait for its peers.",
 		"keep its disks, and remove that reason; the node's log has more",
+		troubleshooting},
+	{StandsStill, Problem, "A Raft group has done nothing on a node for too long, so that node sends no heartbeats in it.",
+		"check the disk and the CPU of that node; if it lasts, run lockstep bundle and restart the node",
 		troubleshooting},
 	{NodeAwaited, Problem, "A node was added or replaced, and the new one has not joined.",
 		"start the new node with raft.join: true",

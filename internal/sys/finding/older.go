@@ -96,6 +96,9 @@ const twoClusters = "there are two clusters with one cluster.id"
 var (
 	olderOwnPrefix = regexp.MustCompile(`^node (\d+): `)
 	olderNode      = regexp.MustCompile(`\bnode (\d+)`)
+
+	olderStandstill = regexp.MustCompile(`^Raft group \d+ has stood still `)
+	olderOutdated   = regexp.MustCompile(`^node \d+ runs a build that is too old `)
 )
 
 // OfOlderNode reads a message that an older node announces of itself. level is that of the list in which it stands.
@@ -166,10 +169,27 @@ func OfOlderProblem(reason string) Kind {
 		return NodeJoining
 	case strings.HasPrefix(reason, "not in the catalog yet"):
 		return NodeUnavailable
+	case olderStandstill.MatchString(reason):
+		return StandsStill
+	case olderOutdated.MatchString(reason):
+		return OldRelease
 	case strings.Contains(reason, "members replace"):
 		return WrongDataDir
 	}
 	return NotVoting
+}
+
+// OfOlderJoinProblem reads why an older member does not admit a node: it has another incarnation of that node, or none.
+func OfOlderJoinProblem(reason string) (knowsOther, knowsNone bool) {
+	return strings.Contains(reason, " is registered: its data_dir is new"), strings.HasSuffix(reason, "not registered yet")
+}
+
+// OfOlderRefusal returns the kind of an error response from an older node's admin port, "" if it has none.
+func OfOlderRefusal(message string) Kind {
+	if strings.Contains(message, twoClusters) {
+		return TwoClusters
+	}
+	return ""
 }
 
 // OfOlderBrokerError returns the kind of the reason why a broker is down, as an older node words it.

@@ -13,7 +13,7 @@ import (
 // Page says what an operator does about two clusters.
 const Page = "docs/operating/members.md#if-there-are-two-clusters"
 
-// opening begins every Message. Peers and commands know one by it.
+// opening begins every Message. Older peers and commands know one by it.
 const opening = "there are two clusters with one cluster.id"
 
 // Message describes two clusters by one node of each. It is true on both sides, because a refused peer shows it too.
@@ -22,9 +22,6 @@ func Message(peer int32, theirs string, self int32, ours string) string {
 	return fmt.Sprintf("%s: that of node %d has %s, and that of node %d has %s; keep all disks, and see %s",
 		opening, peer, cmp.Or(theirs, unknown), self, cmp.Or(ours, unknown), Page)
 }
-
-// Mentioned reports whether a text has a Message.
-func Mentioned(text string) bool { return strings.Contains(text, opening) }
 
 // maxNamed keeps a Message within the reason of a refused handshake, unless the names are very long.
 const maxNamed = 8

@@ -1,0 +1,21 @@
+package monitor
+
+import "lockstep/internal/sys/finding"
+
+// Reason returns why the node takes no part, or the zero value.
+func (a *Announcement) Reason() finding.Reason { return finding.ReasonOf(a.ProblemKind, a.Problem) }
+
+// Rejection returns why the node rejects a peer, or the zero value.
+func (a *Announcement) Rejection(peer int32) finding.Reason {
+	return finding.ReasonOf(a.RejectedKinds[peer], a.RejectedPeers[peer])
+}
+
+func (a *Announcement) setReason(why finding.Reason) { a.ProblemKind, a.Problem = why.Kind, why.Text }
+
+func (a *Announcement) setRejections(rejected map[int32]finding.Reason) {
+	a.RejectedKinds = make(map[int32]finding.Kind, len(rejected))
+	a.RejectedPeers = make(map[int32]string, len(rejected))
+	for id, why := range rejected {
+		a.RejectedKinds[id], a.RejectedPeers[id] = why.Kind, why.Text
+	}
+}
