@@ -121,7 +121,7 @@ func brokerSettings(ctx context.Context, b Broker, maxMessage int64) (out []Find
 		for _, s := range settings(maxMessage) {
 			if v, reported := have[s.name]; reported && s.bad(v) {
 				f := s.Finding
-				f.What = fmt.Sprintf("%s is %s", s.name, v)
+				f.What, f.setting = fmt.Sprintf("%s is %s", s.name, v), s.name
 				out = append(out, f)
 			}
 		}

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"lockstep/configs"
 	"lockstep/internal/cluster/status"
@@ -14,6 +13,14 @@ import (
 
 // installedBrokerFile is the file that lockstep init install writes for a new broker, beside the node's secrets.
 const installedBrokerFile = "lockstep-kafka.properties"
+
+// wantingLogDirs marks findings whose next step is to set broker.log_dirs.
+func wantingLogDirs(found []Finding) []Finding {
+	for i := range found {
+		found[i].wantsLogDirs = true
+	}
+	return found
+}
 
 // explainStoppedBroker amends the findings if the broker does not respond. Only a running broker names its log directories, so
 // the advice to set them would mislead. An empty one may be why it does not run.
@@ -24,7 +31,7 @@ func explainStoppedBroker(found []Finding, cfg configs.Config) []Finding {
 	}
 
 	for i, f := range found {
-		if strings.Contains(f.Next, "set broker.log_dirs") {
+		if f.wantsLogDirs {
 			found[i] = Finding{Check: f.Check, Severity: Unknown, What: "this check needs the broker", Next: "start the broker, then run doctor again"}
 		}
 	}

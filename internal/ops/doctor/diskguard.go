@@ -32,9 +32,9 @@ func diskGuardCheck(cfg configs.Config, disks func(context.Context) ([]broker.Di
 		case len(cfg.Broker.LogDirs) > 0:
 			return unknown("run doctor as the node's user", "the broker does not tell its free space, and broker.log_dirs cannot be measured")
 		case err != nil:
-			return unknown("if the broker does not know DescribeLogDirs, set broker.log_dirs", "%v", err)
+			return wantingLogDirs(unknown("if the broker does not know DescribeLogDirs, set broker.log_dirs", "%v", err))
 		}
-		return []Finding{{Severity: Warning, What: fmt.Sprintf("the broker does not tell its free space, so only %s is watched", cfg.DataDir), Why: why, Next: "set broker.log_dirs"}}
+		return []Finding{{Severity: Warning, What: fmt.Sprintf("the broker does not tell its free space, so only %s is watched", cfg.DataDir), Why: why, Next: "set broker.log_dirs", wantsLogDirs: true}}
 	}}
 }
 

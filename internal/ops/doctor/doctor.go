@@ -33,6 +33,9 @@ type Finding struct {
 	What     string       `json:"what"`
 	Why      string       `json:"why,omitempty"`
 	Next     string       `json:"next,omitempty"`
+
+	setting      string // the broker's setting that it is about, if any
+	wantsLogDirs bool   // Next is to set broker.log_dirs
 }
 
 // Check is one check. Run returns soon after its context has ended.

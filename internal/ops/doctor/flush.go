@@ -16,10 +16,10 @@ func flushCheck(flushed func(ctx context.Context) bool, after, kernel time.Durat
 			return ok("this node can flush them")
 		case after < kernel:
 			return []Finding{{Severity: Warning, What: fmt.Sprintf("broker.trust_after is %s, and the kernel writes back after %s", after, kernel),
-				Why: "a power cut of all machines can lose records that were acknowledged", Next: next + ", or leave broker.trust_after out"}}
+				Why: "a power cut of all machines can lose records that were acknowledged", Next: next + ", or leave broker.trust_after out", wantsLogDirs: true}}
 		case after > 2*time.Minute:
 			return []Finding{{Severity: Warning, What: fmt.Sprintf("the node waits %s until they count as durable, because the kernel writes late (vm.dirty_expire_centisecs)", after),
-				Why: "the Raft log keeps all records of that time, and slows producers down when it is full", Next: next}}
+				Why: "the Raft log keeps all records of that time, and slows producers down when it is full", Next: next, wantsLogDirs: true}}
 		}
 		return ok("they count as written after %s", after)
 	}}

@@ -42,7 +42,7 @@ func reportedLogDirs(ctx context.Context, own *broker.Admin) (dirs []string) {
 // loadedFindings says that it could not look only if loaded folders are expected.
 func loadedFindings(dirs []string, expected bool) (found []Finding) {
 	if len(dirs) == 0 && expected {
-		return unknown("run doctor again with --set broker.log_dirs=DIR", "the broker's log directories are not known, so it is not known whether it may write them")
+		return wantingLogDirs(unknown("run doctor again with --set broker.log_dirs=DIR", "the broker's log directories are not known, so it is not known whether it may write them"))
 	}
 
 	for _, dir := range segment.LogDirsAt(dirs) {

@@ -12,6 +12,7 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/sys/progress"
 	"lockstep/kafkawire"
 )
@@ -56,10 +57,11 @@ type MovedTopic struct {
 	Partitions int
 	Bytes      int64
 	Batches    int64
-	Fillers    int64             // offsets that no record has
-	Config     map[string]string // topic-level configs
-	Problem    string            // why it cannot be adopted
-	Err        error             // why it could not be read
+	Fillers    int64               // offsets that no record has
+	Config     map[string]string   // topic-level configs
+	Problem    string              // why it cannot be adopted
+	Cause      foreigntopics.Cause // of Problem
+	Err        error               // why it could not be read
 
 	Transactions, Open bool // it has had transactions; a transaction is open now
 }
@@ -137,9 +139,9 @@ func (m *Move) obstacles(t *MovedTopic) (out []Finding) {
 		add(Error, fmt.Sprintf("it cannot be read: %v", t.Err), "what stands in its way is not known", "run doctor again, with --command-config of a super user")
 	case t.Partitions > m.MaxPartitions:
 		add(Error, fmt.Sprintf("it has %d partitions, above %d", t.Partitions, m.MaxPartitions), waits, "copy it to a topic with fewer, and delete it")
-	case strings.Contains(t.Problem, "not compacted"):
+	case t.Cause == foreigntopics.CauseGap:
 		add(Error, t.Problem, waits, "if it was compacted once, set cleanup.policy=compact,delete; or delete the records up to its last offset gap with kafka-delete-records.sh")
-	case strings.Contains(t.Problem, "hanging transaction"):
+	case t.Cause == foreigntopics.CauseHangingTransaction:
 		add(Error, t.Problem, waits, "upgrade the broker to 2.8 or later, or copy the topic to a new one with read_uncommitted")
 	case t.Problem != "":
 		add(Error, t.Problem, waits, "delete the records up to there with kafka-delete-records.sh, or copy the topic to a new one")
@@ -275,7 +277,7 @@ func (m *Move) users(ctx context.Context) []Finding {
 func settingsAtRestart(b Broker, maxMessage int64) Check {
 	return Check{"broker's settings", func(ctx context.Context) (out []Finding) {
 		for _, f := range brokerSettings(ctx, b, maxMessage) {
-			if name, _, _ := strings.Cut(f.What, " "); !slices.Contains(writtenByInit, name) {
+			if !slices.Contains(writtenByInit, f.setting) {
 				out = append(out, f)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/replica/foreigntopics"
 	"lockstep/kafkawire"
 )
 
@@ -105,6 +106,17 @@ func TestEveryObstacleOfTheMoveHasARemedy(t *testing.T) {
 		found := slices.DeleteFunc(runChecks(t.Context(), moveChecks(m)), func(f Finding) bool { return f.Severity == OK && !strings.Contains(f.What, words) })
 		if len(found) != 1 || found[0].Severity != c.want || !strings.Contains(found[0].What, words) || (found[0].Next == "") != (c.want == OK) {
 			t.Errorf("%s: %+v", words, found)
+		}
+	}
+}
+
+func TestRemedyFollowsTheCause(t *testing.T) {
+	for cause, want := range map[foreigntopics.Cause]string{
+		foreigntopics.CauseGap: "cleanup.policy", foreigntopics.CauseHangingTransaction: "upgrade the broker", 0: "delete the records up to there",
+	} {
+		found := new(Move).obstacles(&MovedTopic{Problem: "is not compacted, and has a hanging transaction", Cause: cause})
+		if len(found) != 1 || !strings.Contains(found[0].Next, want) {
+			t.Errorf("cause %d: %+v", cause, found)
 		}
 	}
 }

@@ -162,6 +162,7 @@ func inspect(ctx context.Context, s *foreigntopics.Scanner, info broker.TopicInf
 	}
 
 	t.Config, t.Problem, t.Transactions, t.Open = content.Config, content.Problem, content.Transactions, content.Open != ""
+	t.Cause = content.Cause
 	t.Bytes, t.Batches, t.Fillers = content.Bytes, content.Batches, content.Fillers
 	return t
 }

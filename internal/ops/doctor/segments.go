@@ -57,7 +57,7 @@ func (f segmentFacts) findings() []Finding {
 	case r != nil && r.Enabled != f.allowed:
 		return warn(fmt.Sprintf("recovery.write_segments is %t, but the node runs with %t", f.allowed, r.Enabled), "restart the node")
 	case !f.allowed && saved >= worthAWarning:
-		return warn(off, allowSegments)
+		return wantingLogDirs(warn(off, allowSegments))
 	case !f.allowed:
 		return ok("%s; %s; docs/operating/segment-files.md says how to allow them", off, cost)
 	case r != nil && r.Usable:
@@ -65,7 +65,7 @@ func (f segmentFacts) findings() []Finding {
 	case r != nil && r.Reason != "":
 		return warn("they are allowed, but this node copies by Produce: "+r.Reason, "remove that cause: see docs/operating/segment-files.md")
 	case f.noDirs:
-		return warn("they are allowed, but the broker's log directories are not found", "set broker.log_dirs to the broker's log.dirs, as this node sees them")
+		return wantingLogDirs(warn("they are allowed, but the broker's log directories are not found", "set broker.log_dirs to the broker's log.dirs, as this node sees them"))
 	}
 	return ok("they are allowed, and the running node examines whether its broker loads them; %s", cost)
 }

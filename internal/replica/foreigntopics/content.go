@@ -12,6 +12,15 @@ import (
 	"lockstep/kafkawire"
 )
 
+// Cause tells apart those problems of a topic that have a remedy of their own. It is 0 for any other.
+type Cause int
+
+// The causes.
+const (
+	CauseGap                Cause = iota + 1 // offsets are missing in a topic that is not compacted
+	CauseHangingTransaction                  // a transaction is open, and the broker does not name its producer
+)
+
 // Content is the result of scanning a whole topic on a broker for its adoption.
 type Content struct {
 	CopyID       string                  `json:"uuid"`               // see CopyID
@@ -35,6 +44,7 @@ type Content struct {
 	IDTaken bool `json:"id_taken,omitempty"`
 	// Problem is why the topic cannot be adopted, empty if it can.
 	Problem string `json:"problem,omitempty"`
+	Cause   Cause  `json:"-"` // of Problem; it is not sent to other nodes
 
 	KnownAs      fsm.KnownAs `json:"known_as,omitzero"`
 	LastProducer int64       `json:"last_producer,omitempty"` // the highest producer id of a client
@@ -145,7 +155,7 @@ func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic ui
 		out.LogAppendTime, out.sameID = out.LogAppendTime || r.logAppendTime, out.sameID || r.sameID
 		out.Transactions, out.IDTaken = out.Transactions || r.transactions, out.IDTaken || r.idTaken
 		if out.LastProducer = max(out.LastProducer, r.senders.highest); r.problem != "" {
-			out.Problem = fmt.Sprintf("partition %d %s", n, r.problem)
+			out.Problem, out.Cause = fmt.Sprintf("partition %d %s", n, r.problem), r.cause
 			return out, nil
 		}
 	}
@@ -187,6 +197,7 @@ type partitionScan struct {
 	batches, records int64
 	senders          senders
 	problem          string
+	cause            Cause // of problem
 
 	trail trail
 
@@ -211,6 +222,7 @@ func (s *partitionScan) take(raw []byte) string {
 	case partlog.LastOffset(b) >= s.p.End || b.LastOffsetDelta() < 0:
 		return fmt.Sprintf("has a batch at offset %d that ends beyond its log end offset %d: something writes to it", b.BaseOffset(), s.p.End)
 	case !s.compacted && (!partlog.IsComplete(b) && !emptiedFiller(b) || b.BaseOffset() != s.pos && s.bytes+s.spacing > 0 || b.BaseOffset() > s.pos):
+		s.cause = CauseGap
 		return fmt.Sprintf("has an offset gap at offset %d, though it is not compacted", s.pos)
 	}
 	if !s.compacted && s.spacing == 0 { // the first batch

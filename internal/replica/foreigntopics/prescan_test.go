@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -134,6 +135,9 @@ func inFlight(c *Content, sent int32) *Content {
 // compare requires the result of a whole reading. Only the hash may begin at records that are gone, and count them.
 func (b *memoryBroker) compare(got, want *Content) {
 	b.t.Helper()
+	if strings.Contains(got.Problem, "offset gap") != (got.Cause == CauseGap) {
+		b.t.Errorf("%q has the cause %d", got.Problem, got.Cause)
+	}
 	if b.policy == "delete" && got.Problem == "" {
 		b.checkHashes(got)
 	}

@@ -121,7 +121,7 @@ func TestTransactionsOnABrokerThatDoesNotDescribeProducers(t *testing.T) {
 	}{{nil, false, false}, {[]broker.Producer{{ID: 7, OpenFrom: 3}}, true, false}, {[]broker.Producer{{ID: broker.UnknownProducer, OpenFrom: 3}}, true, true}} {
 		out := &Content{Partitions: make([]fsm.AdoptedPartition, 1), Transactions: true}
 		err := New(1, nil, kafka25{open: c.producers}).noteProducers(t.Context(), "t", 1, out, []*partitionScan{{}})
-		if err != nil || (out.Open != "") != c.open || (out.Problem != "") != c.problem {
+		if err != nil || (out.Open != "") != c.open || (out.Problem != "") != c.problem || (out.Cause == CauseHangingTransaction) != c.problem {
 			t.Errorf("%+v: %+v, %v", c.producers, out, err)
 		}
 	}

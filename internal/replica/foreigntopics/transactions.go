@@ -51,6 +51,7 @@ func (s *Scanner) noteProducers(ctx context.Context, name string, topic uint64, 
 	if len(coordinated) > 0 {
 		out.Open = fmt.Sprintf("the transactional id %q has an open transaction in it", coordinated[0].ID)
 	} else if i := slices.IndexFunc(producers, func(p broker.Producer) bool { return p.ID == broker.UnknownProducer }); i >= 0 {
+		out.Cause = CauseHangingTransaction
 		out.Problem = fmt.Sprintf("partition %d has a hanging transaction below offset %d, whose producer only Kafka 2.8 or later would name", producers[i].Partition, producers[i].OpenFrom)
 	}
 	return ctx.Err()
