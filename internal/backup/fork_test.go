@@ -96,7 +96,7 @@ func TestClusterThatFindsAnothersObjectsLeavesTheFolder(t *testing.T) {
 	before := m.in(testFolder)
 	w.write(plain, nil)
 	p := w.tend(u).point
-	if r := u.Report(); !strings.HasPrefix(p.Generation.Cluster, testFolder+".copy-") || !slices.Equal(m.in(testFolder), before) || !strings.Contains(r.Forked, "another cluster has written") {
+	if r := u.Report(); !strings.HasPrefix(p.Generation.Cluster, testFolder+".copy-") || !slices.Equal(m.in(testFolder), before) || len(r.ForkFindings) != 1 || !strings.Contains(r.Forked, "another cluster has written") {
 		t.Errorf("%s, %+v", p, r)
 	}
 }

@@ -2,10 +2,10 @@ package backup
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"lockstep/internal/backup/archive"
+	"lockstep/internal/sys/finding"
 	meter "lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )
@@ -73,14 +73,14 @@ func countObjects(generations []*archive.Generation) (n int) {
 }
 
 // sizeWarnings says where the cluster outgrows its backup. s may be nil.
-func sizeWarnings(s *session, f forecast) (all []string) {
+func sizeWarnings(s *session, f forecast) (all []finding.Finding) {
 	if f.losing {
-		all = append(all, "has a full copy that has come no closer to its end for an hour: "+
-			"the uploader and the store must take more than twice what producers write")
+		all = append(all, finding.New(finding.BackupFailing, "has a full copy that has come no closer to its end for an hour").
+			WithNext("let the uploader and the store take more than twice what producers write"))
 	}
 	if s != nil && s.objects > manyObjects {
-		all = append(all, fmt.Sprintf("has %d objects, whose listing takes the uploader's memory and delays points by %s: lower backup.keep",
-			s.objects, meter.Span(s.took)))
+		all = append(all, finding.New(finding.BackupStore, "has %d objects, whose listing takes the uploader's memory and delays points by %s", s.objects, meter.Span(s.took)).
+			WithNext("if nobody needs the oldest restore points, lower backup.keep").WithPage("docs/operating/backup.md"))
 	}
 	return all
 }

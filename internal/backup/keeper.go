@@ -12,6 +12,7 @@ import (
 
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/store"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )
 
@@ -126,9 +127,15 @@ func (k *keeper) inspect(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	warnings := store.Inspect(ctx, k.u.archive.Store)
+
+	var warnings []string
+	var findings []finding.Finding
+	for _, c := range store.Concerns(ctx, k.u.archive.Store) {
+		warnings, findings = append(warnings, c.String()), append(findings, c.Finding())
+	}
+
 	k.inspected = time.Now()
-	k.u.update(func(r *Report) { r.OfStore = warnings })
+	k.u.update(func(r *Report) { r.OfStore, r.StoreFindings = warnings, findings })
 }
 
 // recheckDamage clears a damage record if its object is readable again, as after fixing a key or removing a delete marker.

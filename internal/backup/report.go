@@ -8,6 +8,7 @@ import (
 
 	"lockstep/internal/backup/format"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
 )
 
 // Report is the backup status that a node announces to its peers.
@@ -43,7 +44,8 @@ func (u *Uploader) announce(o *outcome) {
 			u.log.Warn("the backup has no new complete point", "error", problem)
 		}
 		r.Problem, r.Copying, r.Unstored, r.Others = problem, o.copying, r.Unstored+o.unstored, others
-		r.CopySeconds, r.OfSize = o.forecast.seconds, sizeWarnings(u.session, o.forecast)
+		r.CopySeconds, r.SizeFindings = o.forecast.seconds, sizeWarnings(u.session, o.forecast)
+		_, r.OfSize = finding.Messages(r.SizeFindings)
 		if o.complete {
 			r.CompleteMs, r.Point, r.Incomplete = o.at.UnixMilli(), "", false
 		}
@@ -74,9 +76,11 @@ func (u *Uploader) announceNotes(at time.Time) {
 			r.VerifiedMs = 0
 		}
 		if f := n.Fork; f.From == "" || at.Sub(time.UnixMilli(f.AtMs)) >= u.cfg.Keep {
-			r.Forked = ""
+			r.Forked, r.ForkFindings = "", nil
 		} else if !at.IsZero() {
-			r.Forked = fmt.Sprintf("has taken the folder %s, because %s; this cluster no longer writes or deletes in %s, and lockstep restore --cluster reads it", folder, f.Why, f.From)
+			moved := finding.New(finding.BackupStore, "has taken the folder %s, because %s; this cluster no longer writes or deletes in %s", folder, f.Why, f.From).
+				WithNext("keep the former folder while somebody may need it: lockstep restore reads it with --cluster").WithPage("docs/operating/backup.md#when-something-fails")
+			r.Forked, r.ForkFindings = moved.What+", and lockstep restore --cluster reads it", []finding.Finding{moved}
 		}
 	})
 }
@@ -94,6 +98,7 @@ func (u *Uploader) noteOthers(uploader int32, reports map[int32]Report) {
 		} else {
 			r.Problem, r.Undeleted, r.Unverified, r.Copying, r.OfStore, r.Others, r.Forked = "", "", "", false, nil, nil, ""
 			r.CopySeconds, r.OfSize = 0, nil
+			r.StoreFindings, r.SizeFindings, r.ForkFindings = nil, nil, nil
 		}
 		if other := reports[uploader]; !r.Uploading && other.CompleteMs != 0 {
 			r.CompleteMs, r.OldestMs, r.Point, r.VerifiedMs, r.Incomplete, r.Damage = other.CompleteMs, other.OldestMs, other.Point, other.VerifiedMs, other.Incomplete, other.Damage

@@ -12,6 +12,7 @@ import (
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )
 
@@ -84,6 +85,9 @@ func TestFullCopyThatFallsBehindWarns(t *testing.T) {
 		}
 		if got := u.Report().OfSize; len(got) != 1 || !strings.Contains(got[0], "no closer") {
 			t.Errorf("while producers are faster: %q", got)
+		}
+		if got := u.Report().SizeFindings; len(got) != 1 || got[0].Kind != finding.BackupFailing || !strings.Contains(got[0].Next, "more than twice") {
+			t.Errorf("while producers are faster: %+v", got)
 		}
 
 		w.meanwhile = nil

@@ -9,6 +9,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"lockstep/internal/sys/finding"
 )
 
 const (
@@ -21,7 +23,15 @@ const (
 // Concern is a bucket setting that harms the backup. What completes a sentence that starts with "the backup ".
 type Concern struct{ What, Why, Next string }
 
-func (c Concern) String() string { return c.What + ": " + c.Why + "; " + c.Next }
+func (c Concern) String() string { return c.What + ": " + c.Why + "; " + c.Step() }
+
+// Step returns the next step with its page.
+func (c Concern) Step() string { return c.Next + ", " + manual }
+
+// Finding returns the concern as status shows it.
+func (c Concern) Finding() finding.Finding {
+	return finding.New(finding.BackupStore, "%s: %s", c.What, c.Why).WithNext("%s", c.Next)
+}
 
 // Inspect returns the store's concerns as warnings, each of which continues the words "the backup ".
 func Inspect(ctx context.Context, s Store) (warnings []string) {
@@ -41,14 +51,14 @@ func Concerns(ctx context.Context, s Store) (all []Concern) {
 	defer cancel()
 	if b.hidden(ctx) {
 		all = append(all, Concern{"is hidden by delete markers in the bucket " + b.name,
-			"the bucket lists no object, but has older versions of some", "remove the markers, " + manual})
+			"the bucket lists no object, but has older versions of some", "remove the markers"})
 	}
 	rules := b.lifecycle(ctx)
 	if keeps := b.keeps(ctx); keeps != "" && !rules.freeVersions {
 		c := Concern{"is in a bucket that keeps " + keeps, "a deletion frees no space, and expired records stay readable",
-			"add a lifecycle rule that expires noncurrent versions, " + manual}
+			"add a lifecycle rule that expires noncurrent versions"}
 		if !rules.read {
-			c.Next = "add a lifecycle rule that expires noncurrent versions, and allow the key to read the rules, " + manual
+			c.Next = "add a lifecycle rule that expires noncurrent versions, and allow the key to read the rules"
 		}
 		all = append(all, c)
 	}

@@ -124,6 +124,11 @@ func TestInspect(t *testing.T) {
 			if err != nil || len(got) != min(len(c.want), 1) || !strings.Contains(strings.Join(got, ""), c.want) {
 				t.Errorf("%q, %v; want %q", got, err, c.want)
 			}
+			for _, concern := range Concerns(ctx, s) {
+				if f := concern.Finding(); strings.Contains(f.What, f.Next) || strings.Contains(f.Next, f.Page) {
+					t.Errorf("%+v says something twice", f)
+				}
+			}
 		})
 	}
 	if got := Inspect(t.Context(), NewDirectory(t.TempDir())); got != nil {

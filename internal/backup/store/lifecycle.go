@@ -55,7 +55,7 @@ func judge(rules []types.LifecycleRule, below string) lifecycle {
 		}
 		if slices.ContainsFunc(r.Transitions, archives) {
 			l.harms = append(l.harms, Concern{"is in a bucket where " + name + " moves objects to an archive class",
-				"they cannot be read there, nor can any point that needs them", "exclude the backup from that rule, " + manual})
+				"they cannot be read there, nor can any point that needs them", "exclude the backup from that rule"})
 		}
 	}
 	l.harms = l.harms[:min(len(l.harms), maxHarms)]
@@ -64,7 +64,7 @@ func judge(rules []types.LifecycleRule, below string) lifecycle {
 
 func expires(rule string) Concern {
 	return Concern{"is in a bucket where " + rule + " expires current objects",
-		"the newest point needs the oldest object of its generation", "exclude the backup from that rule, " + manual}
+		"the newest point needs the oldest object of its generation", "exclude the backup from that rule"}
 }
 
 func archives(t types.Transition) bool {

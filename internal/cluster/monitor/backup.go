@@ -3,6 +3,8 @@ package monitor
 import (
 	"maps"
 	"slices"
+
+	"lockstep/internal/sys/finding"
 )
 
 // BackupReport is the backup state that a node with backup.to sends to its peers. Times are cluster time. A point is a restore
@@ -35,8 +37,14 @@ type BackupReport struct {
 	Unverified string   `json:"unproven,omitempty"`
 	Damage     []string `json:"damage,omitempty"`   // one message per damaged generation
 	Others     []string `json:"others,omitempty"`   // generations from another history (a drill, or before a recover)
-	OfStore    []string `json:"of_store,omitempty"` // findings about the store; see store.Inspect
+	OfStore    []string `json:"of_store,omitempty"` // warnings about the store; see store.Inspect
 	Forked     string   `json:"forked,omitempty"`   // set for a while after the backup moved to a new folder
+
+	// These say the same as OfStore, OfSize and Forked, and each What continues the words "the backup ". Older builds send none,
+	// and drop them when they relay.
+	StoreFindings []finding.Finding `json:"store_findings,omitempty"`
+	SizeFindings  []finding.Finding `json:"size_findings,omitempty"`
+	ForkFindings  []finding.Finding `json:"fork_findings,omitempty"`
 }
 
 // BackupLoad is how the uploader keeps up with the cluster's size.

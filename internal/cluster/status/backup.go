@@ -145,6 +145,19 @@ func storeWarnings(r monitor.BackupReport) (all []finding.Finding) {
 		all = append(all, finding.New(finding.BackupStore, "has a generation from another history, of a drill or from before a lockstep recover, and never deletes it: %s", folder).
 			WithNext(keep))
 	}
+
+	announced := slices.Concat(r.ForkFindings, r.StoreFindings, r.SizeFindings)
+	if len(announced) == 0 {
+		announced = olderStoreWarnings(r)
+	}
+	for _, f := range announced {
+		all = append(all, f.As(finding.Warning))
+	}
+	return all
+}
+
+// olderStoreWarnings returns what an older uploader says only in words, with its advice inside.
+func olderStoreWarnings(r monitor.BackupReport) (all []finding.Finding) {
 	if r.Forked != "" {
 		all = append(all, finding.New(finding.BackupStore, "%s", r.Forked).WithNext("keep the former folder while somebody may need it"))
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
 )
 
 func TestBackup(t *testing.T) {
@@ -23,6 +24,9 @@ func TestBackup(t *testing.T) {
 		{func(u, _ *monitor.BackupReport) { u.Incomplete, u.Damage = true, []string{"generation 1: x"} }, "its last point is damaged or gone, back", "is damaged in generation 1: x"},
 		{func(u, _ *monitor.BackupReport) { u.OfStore = []string{"is in a bucket"} }, "complete", "the backup is in a bucket"},
 		{func(u, _ *monitor.BackupReport) { u.OfSize = []string{"has many"} }, "complete", "the backup has many"},
+		{func(u, _ *monitor.BackupReport) {
+			u.OfSize, u.SizeFindings = []string{"has many: lower it"}, []finding.Finding{finding.New(finding.BackupStore, "has many").WithNext("lower it")}
+		}, "complete", "the backup has many; lower it"},
 		{func(u, _ *monitor.BackupReport) { u.Copying, u.CopySeconds, u.OldestMs = true, 600, 0 },
 			"complete 4 s ago, verified 3 h ago, making a full copy, about 10 min left", ""},
 		{func(_, o *monitor.BackupReport) { o.Key = "b" }, "complete", "different keys (node 1 has a, node 2 has b)"},

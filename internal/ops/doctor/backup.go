@@ -25,7 +25,7 @@ func backupCheck(cfg configs.Config) Check {
 		}
 		found := storeFindings(ctx, a, b.To)
 		for _, c := range store.Concerns(ctx, a.Store) { // after the reading, whose responses it uses
-			found = append(found, Finding{Severity: Warning, What: "the backup " + c.What, Why: c.Why, Next: c.Next})
+			found = append(found, Finding{Severity: Warning, What: "the backup " + c.What, Why: c.Why, Next: c.Step()})
 		}
 		if filepath.IsAbs(b.To) && sameDisk(b.To, cfg.DataDir) {
 			found = append(found, Finding{Severity: Warning, What: b.To + " is on the disk of data_dir", Why: "it fills that disk, and is lost with it",
