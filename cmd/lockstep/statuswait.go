@@ -17,6 +17,8 @@ const (
 	statusAskEvery = 500 * time.Millisecond
 
 	currentReportsWait = 3 * time.Second
+	// creationWait bounds the wait for new partitions. They are no fault, and a client may create topics without pause.
+	creationWait = 30 * time.Second
 )
 
 func checkStatusWait(wait time.Duration) error {
@@ -63,10 +65,16 @@ func (s *seenStatus) print(w io.Writer, output string) error {
 // awaitHealthy waits until nodes and replicas are well and nothing is copied, and prints the status. It fails when the wait is over.
 func (f *statusFlags) awaitHealthy(ctx context.Context, client *admin.Client, w, errs io.Writer) error {
 	bar := progress.Start(errs, "status")
+	var creation creationTimer
+	var creating bool
 	seen, left := awaitStatus(ctx, client, f.addrs, f.wait, func(s *seenStatus) string {
 		percent, what := int64(0), "no node responds"
 		if s.err == nil {
 			percent, what = f.unfinished(&s.Cluster)
+		}
+		creating = what == "" && s.NotReady > 0 && creation.runs(time.Now())
+		if creating {
+			what = fmt.Sprintf("%d partitions are being created", s.NotReady)
 		}
 		if what != "" {
 			bar.SetPercent(percent, what)
@@ -75,6 +83,9 @@ func (f *statusFlags) awaitHealthy(ctx context.Context, client *admin.Client, w,
 	})
 	bar.Done()
 
+	if creating && seen.err == nil {
+		left = ""
+	}
 	if left == "" && f.output != outputJSON && seen.SilentPeers() != nil {
 		seen = f.withCurrentReports(ctx, client, seen)
 	}
@@ -83,6 +94,16 @@ func (f *statusFlags) awaitHealthy(ctx context.Context, client *admin.Client, w,
 		return err
 	}
 	return fmt.Errorf("%w after --wait %s: %s", errNotHealthy, f.wait, left)
+}
+
+// creationTimer runs for creationWait from its first use.
+type creationTimer struct{ end time.Time }
+
+func (t *creationTimer) runs(now time.Time) bool {
+	if t.end.IsZero() {
+		t.end = now.Add(creationWait)
+	}
+	return now.Before(t.end)
 }
 
 // withCurrentReports gives busy nodes a moment to report, so that a wait seldom ends with unknown answers. The exit code is
@@ -117,9 +138,6 @@ func (f *statusFlags) unfinished(st *status.Cluster) (percent int64, what string
 
 	if what = st.FirstProblem(f.ignoreLimits); what != "" {
 		return 0, what
-	}
-	if st.NotReady > 0 {
-		return 0, fmt.Sprintf("%d partitions are being created", st.NotReady)
 	}
 
 	// An older node calls the cluster healthy although a node is stopping, or replicas are incomplete.

@@ -117,3 +117,20 @@ func TestStatusCanIgnoreLimits(t *testing.T) {
 		t.Errorf("with the variable: exit %d", code)
 	}
 }
+
+// A client that creates topics without pause delays maintenance, and does not block it.
+func TestStatusWaitOutlastsNewPartitions(t *testing.T) {
+	st := sampleStatus()
+	st.Nodes[2].Recovery, st.NotReady = nil, 3
+
+	began := time.Now()
+	out, code, err := runCommand(statusCommand(), "--admin", serveStatus(t, &st), "--wait", "700ms")
+	if code != 0 || time.Since(began) < 700*time.Millisecond {
+		t.Errorf("exit %d after %s, %v\n%s", code, time.Since(began), err, out)
+	}
+
+	var timer creationTimer
+	if !timer.runs(began) || !timer.runs(began.Add(creationWait/2)) || timer.runs(began.Add(creationWait)) {
+		t.Errorf("a longer --wait does not end after %s", creationWait)
+	}
+}
