@@ -106,7 +106,7 @@ func TestManyObjectsWarn(t *testing.T) {
 	}
 
 	s.objects += manyObjects
-	if got := sizeWarnings(s, forecast{}); len(got) != 1 || !strings.Contains(got[0], "lower backup.keep") {
+	if got := sizeWarnings(s, forecast{}); len(got) != 1 || !strings.Contains(got[0].String(), "lower backup.keep") {
 		t.Errorf("%q", got)
 	}
 }
