@@ -173,7 +173,7 @@ func TestTakeOver(t *testing.T) {
 			}
 		}
 		r.Reports(m, "what is left", func(s status.Cluster) bool {
-			return strings.Contains(strings.Join(s.Problems, ""), "lockstep adopt damaged")
+			return strings.Contains(strings.Join(s.Problems, ""), "such as damaged; run lockstep adopt")
 		})
 	})
 }

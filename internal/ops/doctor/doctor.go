@@ -29,10 +29,10 @@ const (
 type Finding struct {
 	Check    string       `json:"check"`
 	Severity Severity     `json:"severity"`
-	Kind     finding.Kind `json:"kind,omitempty"` // of a finding that lockstep status has too
 	What     string       `json:"what"`
 	Why      string       `json:"why,omitempty"`
 	Next     string       `json:"next,omitempty"`
+	Kind     finding.Kind `json:"kind,omitempty"` // of a finding that lockstep status has too
 
 	setting      string // the broker's setting that it is about, if any
 	wantsLogDirs bool   // Next is to set broker.log_dirs
