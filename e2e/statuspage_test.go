@@ -101,11 +101,30 @@ func (w *statusPage) nodeDown(c *harness.Cluster) {
 	w.waitText("#tiles", "Under-replicated 9 of 9 partitions", "Not ready 0 of 9 partitions")
 	w.agreesWithStatus()
 	w.look("status-failover")
+	w.followNextStep()
 
 	w.click("#tab-raft")
 	w.waitMatch("#changes", "group 1 "+lossOfNode2)
 	w.waitMatch("#groups", `group 1 ★ node [13] `)
 	w.click("#tab-overview")
+}
+
+// followNextStep opens the page of the manual that the next step names, then a heading of it, and returns.
+func (w *statusPage) followNextStep() {
+	w.click("#verdict a")
+	w.waitText("article", "lockstep members replace")
+	w.narrow("manual-phone")
+
+	w.visit("docs/operating/lost-machine.md#if-only-the-brokers-disk-is-lost")
+	var seen bool
+	w.run(`const box = document.querySelector(":target").getBoundingClientRect(); return box.top >= 0 && box.bottom < innerHeight && scrollY > 0`, &seen)
+	if !seen {
+		w.t.Error("the link does not lead to its heading")
+	}
+	w.shot("manual")
+
+	w.click(".top nav a")
+	w.waitText("#verdict", "Needs attention")
 }
 
 func (w *statusPage) copying(c *harness.Cluster) {
@@ -181,7 +200,8 @@ func (w *statusPage) agreesWithStatus() {
 
 		shown := strings.ReplaceAll(w.text("#verdict"), ":", "")
 		for _, line := range lines {
-			if !strings.Contains(shown, strings.ReplaceAll(line[1], ":", "")) {
+			said, _, _ := strings.Cut(line[1], "#") // the text of a link has no anchor
+			if !strings.Contains(shown, strings.ReplaceAll(said, ":", "")) {
 				return fmt.Errorf("%q is not in %q", line[1], shown)
 			}
 		}
@@ -293,7 +313,7 @@ func (w *statusPage) narrow(name string) {
 	w.t.Helper()
 	w.screen(390, true)
 	var wide []string
-	w.run(`return [...document.querySelectorAll("body *")].filter((e) => e.getBoundingClientRect().right > 391 && !e.closest("caption")).map((e) => e.tagName + " " + e.className)`, &wide)
+	w.run(`return [...document.querySelectorAll("body *")].filter((e) => e.getBoundingClientRect().right > 391 && !e.closest("caption, pre *, article table *")).map((e) => e.tagName + " " + e.className)`, &wide)
 	if len(wide) > 0 {
 		w.t.Errorf("wider than the screen: %v", wide)
 	}

@@ -28,9 +28,9 @@ func (w *statusPage) lists(c *harness.Cluster) {
 	w.look("status-raft")
 
 	w.click("#tab-topics")
-	w.waitMatch("#topics", `orders 6 24\.\d MiB \S+ 0, 1, 2 1, 2, 3 ● 3 of 3`, `payments 3 \S+ \S+ [1-9]`)
+	w.waitMatch("#topics", `orders 6 24\.\d MiB \S+ groups 0, 1, 2 nodes 1, 2, 3 ● 3 of 3`, `payments 3 \S+ \S+ [1-9]`)
 	w.click("#topics tbody a")
-	w.waitMatch("#partitions", `5 0 256 4\.\d MiB \S+ \d node \d ● 3 of 3 on 1, 2, 3`)
+	w.waitMatch("#partitions", `5 0 256 4\.\d MiB \S+ group \d node \d ● 3 of 3 on nodes 1, 2, 3`)
 	w.look("status-topic")
 
 	w.click("#tab-groups")
