@@ -253,7 +253,7 @@ func (in *installer) steps() string {
 		w.head("Nothing is stopped or started yet. Unless %s is in service already, next, with the name of the old broker's unit:", in.NewBroker.Unit)
 		w.swapBroker(program, "kafka", in.NewBroker.Unit)
 	case in.newDisk && in.hasRun():
-		w.head("Nothing is restarted yet. Next, so that the node refills its broker:")
+		w.head("Nothing is restarted yet. Next, so that the node fills its broker:")
 		w.command("systemctl restart %s lockstep", in.NewBroker.Unit)
 	case in.brokerFile != "":
 		w.head("Nothing is started yet. Next:")
