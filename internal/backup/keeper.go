@@ -131,7 +131,8 @@ func (k *keeper) inspect(ctx context.Context) {
 	var warnings []string
 	var findings []finding.Finding
 	for _, c := range store.Concerns(ctx, k.u.archive.Store) {
-		warnings, findings = append(warnings, c.String()), append(findings, c.Finding())
+		warnings = append(warnings, c.String())
+		findings = append(findings, finding.New(finding.BackupStore, "%s: %s", c.What, c.Why).WithNext("%s", c.Next))
 	}
 
 	k.inspected = time.Now()

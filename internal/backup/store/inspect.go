@@ -9,8 +9,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
-
-	"lockstep/internal/sys/finding"
 )
 
 const (
@@ -27,11 +25,6 @@ func (c Concern) String() string { return c.What + ": " + c.Why + "; " + c.Step(
 
 // Step returns the next step with its page.
 func (c Concern) Step() string { return c.Next + ", " + manual }
-
-// Finding returns the concern as status shows it.
-func (c Concern) Finding() finding.Finding {
-	return finding.New(finding.BackupStore, "%s: %s", c.What, c.Why).WithNext("%s", c.Next)
-}
 
 // Inspect returns the store's concerns as warnings, each of which continues the words "the backup ".
 func Inspect(ctx context.Context, s Store) (warnings []string) {

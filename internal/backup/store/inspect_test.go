@@ -125,8 +125,8 @@ func TestInspect(t *testing.T) {
 				t.Errorf("%q, %v; want %q", got, err, c.want)
 			}
 			for _, concern := range Concerns(ctx, s) {
-				if f := concern.Finding(); strings.Contains(f.What, f.Next) || strings.Contains(f.Next, f.Page) {
-					t.Errorf("%+v says something twice", f)
+				if strings.Contains(concern.Next, "docs/") {
+					t.Errorf("%q has a page, which a finding names by itself", concern.Next)
 				}
 			}
 		})
