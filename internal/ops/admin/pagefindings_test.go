@@ -37,7 +37,7 @@ func TestPageShowsAFindingOnceWithItsLink(t *testing.T) {
 func TestPageLinksOnlyToItsOwnManual(t *testing.T) {
 	own := captured(`href="([^"]*)"`, pageWith(t))
 
-	for _, page := range []string{"docs/operating/of-a-newer-release.md", "https://other.example/README.md", "//other.example/docs/README.md",
+	for _, page := range []string{manualRoute + "operating/of-a-newer-release.md", "https://other.example/README.md", "//other.example/docs/README.md",
 		"javascript:1", "docs/../README.md", "README.md", "docs/images/deployment.svg"} {
 		body := pageWith(t, finding.New(finding.BackupFailing, "it fails").WithPage(page))
 		if links := captured(`href="([^"]*)"`, body); !slices.Equal(links, own) || !strings.Contains(visible(body), "; see "+page) {
