@@ -56,6 +56,26 @@ func useOwnNode(cmd *cobra.Command) (ownAccess, error) {
 	return own, flag.Value.Set(net.JoinHostPort(host, port))
 }
 
+// namePeers adds the other machines to the error that this machine's node does not respond. They can say what became of it.
+func namePeers(cmd *cobra.Command, err error) error {
+	if !errors.Is(err, errNoNode) || cmd.Flags().Changed("admin") {
+		return err
+	}
+
+	cfg, unread := ownConfig(cmd)
+	var hosts []string
+	for _, p := range cfg.Raft.Peers {
+		if host, _, err := net.SplitHostPort(p.Address); err == nil && p.ID != cfg.Node.ID && !slices.Contains(hosts, host) {
+			hosts = append(hosts, host)
+		}
+	}
+	if unread != nil || hosts == nil {
+		return err
+	}
+
+	return fmt.Errorf("%w\nonly this machine's node was asked, and the others may still serve: run lockstep status on %s", err, strings.Join(hosts, " or "))
+}
+
 // isPeerAdmin reports whether addr is the admin port of a node in raft.peers.
 func isPeerAdmin(cfg configs.Config, addr string) bool {
 	if cfg.Admin.TLS.Enabled() {

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"lockstep/internal/testkit/testaddr"
 )
 
 // The token of this machine's node goes to its peers, and to no other address.
@@ -45,5 +47,19 @@ func TestCommandsUseTheOwnNode(t *testing.T) {
 		if got := fmt.Sprint(strings.Join(adminAddrs(cmd), " "), " ", client.Token != ""); got != tt.want {
 			t.Errorf("%+v: %s", tt, got)
 		}
+	}
+}
+
+func TestStatusOnADeadNodesMachineNamesTheOthers(t *testing.T) {
+	installAt(t)
+	dead := testaddr.Local().Free(t)
+	writeFile(t, installedConfig, fmt.Appendf(nil, "{node: {id: 1}, raft: {peers: '1=a.example:7400,2=b.example:7400,3=c.example:7400'}, admin: {listen: %q}}", dead))
+
+	const advice = "run lockstep status on b.example or c.example"
+	if _, code, err := runCommand(statusCommand()); code != exitFailed || !strings.Contains(fmt.Sprint(err), advice) {
+		t.Errorf("exit %d: %v", code, err)
+	}
+	if _, _, err := runCommand(statusCommand(), "--admin", dead); strings.Contains(fmt.Sprint(err), "example") {
+		t.Errorf("another cluster's node was asked: %v", err)
 	}
 }

@@ -24,6 +24,8 @@ import (
 // errNotHealthy ends status with exit code 1. The output has the problems.
 var errNotHealthy = errors.New("the cluster is not healthy")
 
+var errNoNode = errors.New("no node responds")
+
 // adminFlags are the flags of every command that asks nodes.
 type adminFlags struct {
 	addrs  []string
@@ -119,9 +121,9 @@ of the other nodes: before you stop one, ask them all, or use --wait.`,
 			}
 			if f.wait > 0 {
 				f.ignoreLimits = f.ignoreLimits || !cmd.Flags().Changed("ignore-limits")
-				return failed(f.awaitHealthy(ctx, client, cmd.OutOrStdout(), cmd.ErrOrStderr()))
+				return failed(namePeers(cmd, f.awaitHealthy(ctx, client, cmd.OutOrStdout(), cmd.ErrOrStderr())))
 			}
-			return failed(f.showStatus(ctx, client, cmd.OutOrStdout()))
+			return failed(namePeers(cmd, f.showStatus(ctx, client, cmd.OutOrStdout())))
 		},
 	}
 	f.add(cmd)
@@ -187,7 +189,7 @@ func anyStatus(ctx context.Context, client *admin.Client, addrs []string) (statu
 		}
 		errs = append(errs, err)
 	}
-	return status.Cluster{}, nil, fmt.Errorf("no node responds\n%w", errors.Join(errs...))
+	return status.Cluster{}, nil, fmt.Errorf("%w\n%w", errNoNode, errors.Join(errs...))
 }
 
 // printStatus writes the tables for people.

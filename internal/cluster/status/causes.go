@@ -68,7 +68,7 @@ func (s *Cluster) diskCauses() []finding.Finding {
 		what = "the disks of " + NodeList(full) + " are full"
 	}
 	if s.has(finding.CopiesWait) {
-		what += ", so a refill waits"
+		what += ", so a copy waits"
 	}
 
 	figures := fmt.Sprintf("node %d has %s free, and disk.reserve is %s", first.ID, first.DiskFree(), progress.Bytes(first.Disk.Reserve))

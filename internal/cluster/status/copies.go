@@ -42,7 +42,7 @@ func (s *Cluster) addSpool(a *monitor.Announcement, announced map[int32]*monitor
 		case held > 0:
 			s.add(finding.New(finding.ProducersSlowed, "producers of %d partitions of Raft group %d wait until node %d has copied them (%s): their new records have filled its spool of %s",
 				held, rep.Group, a.Node, copyTimeLeft(a), progress.Bytes(spool.Limit)).At(a.Node).
-				WithNext("wait for the refill, or raise recovery.spool_bytes"))
+				WithNext("wait for the copy, or raise recovery.spool_bytes"))
 		case spool.Limit > 0 && spool.Bytes > spool.Limit/2 && rep.Copies():
 			s.add(finding.New(finding.SpoolFilling, "node %d copies partitions of Raft group %d (%s), whose new records take %s of its spool of %s: at recovery.spool_bytes their producers may have to wait",
 				a.Node, rep.Group, copyTimeLeft(a), progress.Bytes(spool.Bytes), progress.Bytes(spool.Limit)).At(a.Node))

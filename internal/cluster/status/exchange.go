@@ -9,7 +9,7 @@ import (
 )
 
 // partsOfAnExchange are the causes that every exchange has for a while.
-var partsOfAnExchange = []finding.Kind{finding.BrokerDown, finding.Refilling, finding.CatchingUp}
+var partsOfAnExchange = []finding.Kind{finding.BrokerDown, finding.Copying, finding.CatchingUp}
 
 // drainedFinding advises lockstep undrain only for a node that is known to have no exchange, which that would cancel.
 func drainedFinding(n *Node) finding.Finding {
@@ -23,8 +23,7 @@ func drainedFinding(n *Node) finding.Finding {
 	}
 
 	f.What += "; whether its broker is being exchanged is not known here"
-	return f.WithNext("when its maintenance is over, run lockstep exchange finish on that machine; "+
-		"only if that says that no exchange is under way, run lockstep undrain %d", n.ID)
+	return f.WithNext(finding.UndrainUnlessExchanged, n.ID)
 }
 
 // duringExchange gives a cause the words and the step of the node's exchange, if it is a part of that. Otherwise status would
@@ -40,7 +39,7 @@ func duringExchange(n *Node, f finding.Finding) finding.Finding {
 	case finding.BrokerDown:
 		state = "none listens at its broker.bootstrap_server"
 		next = "start the new broker there, keep the old one's files, and run lockstep exchange finish on that machine"
-	case finding.Refilling:
+	case finding.Copying:
 		state = "the node fills it"
 		next = "stop no other node, and run lockstep exchange finish on that machine, which waits until the broker has everything"
 	}

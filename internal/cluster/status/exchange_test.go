@@ -28,7 +28,7 @@ func TestAdviceForADrainedNode(t *testing.T) {
 		"an older release": {monitor.ExchangeUnknown, nil, []finding.Kind{finding.Drained}, "is over, run lockstep exchange finish"},
 		"begun":            {monitor.ExchangeRunning, nil, []finding.Kind{finding.Exchanging}, "repeat lockstep exchange begin"},
 		"between brokers":  {monitor.ExchangeRunning, brokerDown, []finding.Kind{finding.BrokerDown}, "start the new broker"},
-		"being filled":     {monitor.ExchangeRunning, filled, []finding.Kind{finding.Refilling}, "run lockstep exchange finish"},
+		"being filled":     {monitor.ExchangeRunning, filled, []finding.Kind{finding.Copying}, "run lockstep exchange finish"},
 		"the node is down": {monitor.ExchangeRunning, nodeDown, []finding.Kind{finding.NodeDown, finding.Exchanging}, "run lockstep exchange finish"},
 	} {
 		s := Cluster{NodeID: 1}

@@ -190,7 +190,7 @@ func commonTopic(a, b []topics.Bound) (name string) {
 var stageWords = map[string]string{
 	monitor.StageRequest:   "waiting for lockstep rebuild",
 	monitor.StageLock:      "waiting for the rebuild lock",
-	monitor.StageVerifying: "waiting for the other replicas to be verified",
+	monitor.StageVerifying: "waiting for the other replicas to be scrubbed",
 	monitor.StageRemaking:  "recreating the topic",
 }
 

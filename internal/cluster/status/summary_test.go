@@ -196,7 +196,7 @@ func TestSummaryNamesTheCause(t *testing.T) {
 		"broker's password": {func(s *status.Cluster) { s.Nodes[1].Broker = status.Broker{State: "down", Error: "SASL failed"} },
 			[]string{"cannot use its broker: SASL failed"}},
 		"wiped broker": {func(s *status.Cluster) { s.Nodes[1].Recovery = refilled },
-			[]string{"node 2 is being refilled: its replicas were empty.*--wait"}},
+			[]string{"node 2 is being filled: its replicas were empty.*--wait"}},
 		"last copy on a node that is down": {func(s *status.Cluster) {
 			s.Nodes[1].Recovery = refilled
 			s.Nodes[2] = absentNode(3, transport.FaultNoResponse)

@@ -13,7 +13,7 @@ import (
 )
 
 // catchingUp are the kinds that end by themselves.
-var catchingUp = []finding.Kind{finding.Refilling, finding.CatchingUp, finding.NodeJoining, finding.ReplicaIncomplete}
+var catchingUp = []finding.Kind{finding.Copying, finding.CatchingUp, finding.NodeJoining, finding.ReplicaIncomplete}
 
 // judge sets the headline.
 func (p *page) judge() {

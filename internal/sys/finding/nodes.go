@@ -28,6 +28,11 @@ const (
 	LogOutputBlocked     Kind = "log-output-blocked"
 )
 
+// UndrainUnlessExchanged is the step for a drained node whose broker may be under an exchange, which undrain would cancel. It takes
+// the node's id.
+const UndrainUnlessExchanged = "when its maintenance is over, run lockstep exchange finish on that machine; " +
+	"only if that says that no exchange is under way, run lockstep undrain %d"
+
 var ofNodes = []Description{
 	{TwoClusters, Problem, "Two clusters have one `cluster.id`, and neither has the other's records.",
 		"stop the clients, keep all disks, and choose the cluster that stays",

@@ -125,7 +125,7 @@ func OfOlderStatus(message string, level Level) (f Finding, own bool) {
 	}
 	if f.Kind == Drained {
 		// Such a node does not say whether an exchange has drained it.
-		f = f.WithNext("when its maintenance is over, and unless its broker is being exchanged, run lockstep undrain %d", f.Node)
+		f = f.WithNext(UndrainUnlessExchanged, f.Node)
 	}
 	return f, false
 }

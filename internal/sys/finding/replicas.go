@@ -11,7 +11,7 @@ const (
 	KeyConflict          Kind = "key-conflict"
 	DirectWrite          Kind = "direct-write"
 	BadReplica           Kind = "bad-replica"
-	Refilling            Kind = "refilling"
+	Copying              Kind = "copying"
 	BrokerSlow           Kind = "broker-slow"
 	CatchingUp           Kind = "catching-up"
 	Lagging              Kind = "lagging"
@@ -58,7 +58,7 @@ var ofReplicas = []Description{
 	{BadReplica, Problem, "A replica is quarantined, or is being rebuilt.",
 		"keep that broker's data until the other replicas are known to be complete",
 		"docs/operating/quarantine.md"},
-	{Refilling, Problem, "A node refills its broker from the others.",
+	{Copying, Problem, "A node fills its broker from the others.",
 		waitForIt,
 		"docs/operating/sizing.md#how-long-repairs-take"},
 	{BrokerSlow, Problem, "A broker does not keep up.",
@@ -106,7 +106,7 @@ var ofReplicas = []Description{
 	{ScrubOverdue, Warning, "A scrub does not get through its broker's logs.",
 		"raise recovery.scrub_bytes_per_second",
 		"docs/operating/sizing.md"},
-	{SlowCopies, Warning, "A node refills by Produce, and not as segment files.",
+	{SlowCopies, Warning, "A node copies by Produce, and not as segment files.",
 		"let the node write segment files",
 		"docs/operating/segment-files.md"},
 }
