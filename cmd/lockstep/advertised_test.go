@@ -21,7 +21,7 @@ func TestCopiedAdvertisedAddressIsAProblem(t *testing.T) {
 	})
 	says := regexp.MustCompile("node 3 advertises " + regexp.QuoteMeta(second[0].String()) + ", which is a listener of node 2")
 	c.awaitOutput(1, statusCommand, nil, exitFailed, "NOT HEALTHY", says.String(), "clients: .*a node advertises a wrong address")
-	c.awaitOutput(1, statusCommand, []string{"--wait", "1s"}, 0)
+	c.awaitOutput(1, statusCommand, []string{"--wait", "1s"}, exitFailed)
 
 	found, err := doctor.Examine(t.Context(), c.nodes[1].cfg, nil, "")
 	if err != nil {

@@ -24,6 +24,15 @@ func confirmCancel(ctx context.Context, cmd *cobra.Command, yes bool, work []str
 	return nil
 }
 
+// plannedWork asks a node what a change would cancel. If the node refuses that, its response to the change says why.
+func plannedWork(ctx context.Context, client *admin.Client, addr string, change admin.MemberChange) ([]string, error) {
+	members, _, err := client.Members(ctx, addr)
+	if _, refused := errors.AsType[*admin.ResponseError](err); refused {
+		return []string{"the node does not list the members, so this may cancel planned work"}, nil
+	}
+	return cancelledBy(change, members), err
+}
+
 // cancelledBy returns the planned work that a change ends before it is finished.
 func cancelledBy(change admin.MemberChange, members []status.Member) (work []string) {
 	for _, m := range members {

@@ -124,11 +124,11 @@ func memberRequest(cmd *cobra.Command, action, done string) *cobra.Command {
 		}
 		return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 			change := admin.MemberChange{Action: action, Node: id, Address: address, Discard: discard}
-			members, _, err := client.Members(ctx, addr)
+			work, err := plannedWork(ctx, client, addr, change)
 			if err != nil {
 				return err
 			}
-			if err := confirmCancel(ctx, cmd, yes, cancelledBy(change, members)); err != nil {
+			if err := confirmCancel(ctx, cmd, yes, work); err != nil {
 				return err
 			}
 

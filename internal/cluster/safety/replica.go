@@ -47,6 +47,10 @@ func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *
 		}
 	}
 
+	if c.Current && len(v.missing) > 0 {
+		v.missing = v.missingOfKnownTopics()
+	}
+
 	v.lacksKeys = lackedKeys(c, v.group, n.ID)
 
 	// The report is from before an adoption or a restore, and it is not known which one.
@@ -56,6 +60,27 @@ func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *
 		}
 	}
 	return v
+}
+
+// missingOfKnownTopics leaves out the partitions that are only being created or deleted. They have no record to lose, and any
+// client that may create topics could otherwise keep the cluster from being healthy.
+func (r *replica) missingOfKnownTopics() map[fsm.TP]bool {
+	kept := make(map[fsm.TP]bool)
+	keep := func(tp fsm.TP) {
+		if r.missing[tp] {
+			kept[tp] = true
+		}
+	}
+
+	for _, p := range r.group.Partitions {
+		keep(p.TP)
+	}
+	for _, p := range r.report.Offline {
+		if state := apply.State(p.State); state != apply.StateOpening && state != apply.StateClosed {
+			keep(fsm.TP{Topic: p.TopicID, Partition: p.Partition})
+		}
+	}
+	return kept
 }
 
 // lackedKeys returns the partitions in which a node's broker lacks a last record, by its own word or a peer's.

@@ -223,3 +223,18 @@ func TestOlderNodeIsMeasuredByWhatIsDue(t *testing.T) {
 		}
 	}
 }
+
+func TestTopicThatIsBeingDeletedIsNotMissed(t *testing.T) {
+	c := complete(3)
+	rep := &c.Announced[2].Groups[1]
+	rep.Missing.Partitions = map[uint64][]int32{8: {0}}
+	rep.Offline = []apply.PartitionStatus{{Topic: "deleted", TopicID: 8, State: string(apply.StateClosed)}}
+	if why := Count(*c).Lacks(2); why != "" {
+		t.Errorf("node 2 %s", why)
+	}
+
+	c.Current = false
+	if Count(*c).Lacks(2) == "" {
+		t.Error("an old catalog may only lack the topic, and yet node 2 counts as complete")
+	}
+}

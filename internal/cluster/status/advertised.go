@@ -12,36 +12,48 @@ import (
 )
 
 // addWrongAddresses compares the addresses of the live nodes. It dials none: clients may find something else at an address than
-// a node does. A node that is down does not count, because its successor may have its address.
-func (s *Cluster) addWrongAddresses(announced map[int32]*monitor.Announcement) {
-	var live []advertiser
+// a node does. last has each node's newest announcement, however old.
+func (s *Cluster) addWrongAddresses(announced, last map[int32]*monitor.Announcement) {
+	var live, down []advertiser
 	for i := range s.Nodes {
-		if a := announced[s.Nodes[i].ID]; a != nil {
-			live = append(live, advertiser{&s.Nodes[i], a.Ports})
+		n := &s.Nodes[i]
+		if a := announced[n.ID]; a != nil {
+			live = append(live, advertiser{n, a.Ports})
+		} else if a := last[n.ID]; a != nil && n.Membership == "" {
+			down = append(down, advertiser{n, a.Ports})
 		}
 	}
 
 	for _, n := range live {
 		for _, name := range slices.Sorted(maps.Keys(n.Kafka)) {
-			if why := n.whyWrong(name, live); why != "" {
+			if why := n.whyWrong(name, live, down); why != "" {
 				s.add(finding.New(finding.WrongAddress, "node %d advertises %s://%s, %s", n.ID, name, n.Kafka[name], why).At(n.ID))
 			}
 		}
 	}
 }
 
-// advertiser is a live node, with the ports that it announces.
+const aListenerOf = "a listener of"
+
+// advertiser is a node, with the ports that it announces.
 type advertiser struct {
 	*Node
 	ports monitor.Ports
 }
 
 // whyWrong says what else has the advertised address of a listener, "" if nothing is known to.
-func (n advertiser) whyWrong(listener string, live []advertiser) string {
+func (n advertiser) whyWrong(listener string, live, down []advertiser) string {
 	addr := parseAddress(n.Kafka[listener])
 	for _, other := range live {
 		if what := n.finds(listener, other); what != "" {
 			return "which is " + what + " node " + itoa(other.ID)
+		}
+	}
+
+	// Of a node that is down only the listeners count: its successor may have its address.
+	for _, other := range down {
+		if n.finds(listener, other) == aListenerOf {
+			return "which is " + aListenerOf + " node " + itoa(other.ID)
 		}
 	}
 
@@ -88,7 +100,7 @@ func (n advertiser) finds(listener string, other advertiser) string {
 			at.host = theirs.host
 		}
 		if at == addr {
-			return "a listener of"
+			return aListenerOf
 		}
 	}
 	return ""

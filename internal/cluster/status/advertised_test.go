@@ -16,22 +16,23 @@ type advertising struct {
 
 func wrongAddressesOf(all ...advertising) (texts []string) {
 	var nodes []Node
-	announced := make(map[int32]*monitor.Announcement)
+	announced, last := make(map[int32]*monitor.Announcement), make(map[int32]*monitor.Announcement)
 	for i, n := range all {
 		id := int32(i + 1)
 		nodes = append(nodes, Node{ID: id, Raft: fmt.Sprintf("%s:740%d", n.host, id), Admin: fmt.Sprintf("https://%s:750%d", n.host, id),
 			Kafka: map[string]string{"A": n.advertises}})
-		switch {
-		case n.older:
-			announced[id] = new(monitor.Announcement)
-		case !n.down:
-			announced[id] = &monitor.Announcement{Ports: monitor.Ports{Listeners: map[string]string{"A": n.binds},
-				Broker: []string{fmt.Sprintf("127.0.0.1:1909%d", id), n.host + ":29092"}}}
+
+		last[id] = new(monitor.Announcement)
+		if !n.older {
+			last[id].Ports = monitor.Ports{Listeners: map[string]string{"A": n.binds}, Broker: []string{fmt.Sprintf("127.0.0.1:1909%d", id), n.host + ":29092"}}
+		}
+		if !n.down {
+			announced[id] = last[id]
 		}
 	}
 
 	s := Cluster{Nodes: nodes}
-	s.addWrongAddresses(announced)
+	s.addWrongAddresses(announced, last)
 	for _, f := range s.noted {
 		texts = append(texts, f.What)
 	}
@@ -73,5 +74,18 @@ func TestWrongAdvertisedAddressesAreNamed(t *testing.T) {
 		if got := wrongAddressesOf(c.one, c.two); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q", name, got)
 		}
+	}
+}
+
+func TestWrongAddressOutlastsTheNodeThatHasIt(t *testing.T) {
+	stopped := advertising{host: "kafka-1", binds: "0.0.0.0:9092", advertises: "kafka-1:9092", down: true}
+	copied := advertising{host: "kafka-2", binds: "0.0.0.0:9092", advertises: "kafka-1:9092"}
+	if got := wrongAddressesOf(stopped, copied); len(got) != 1 {
+		t.Errorf("%q", got)
+	}
+
+	successor := advertising{host: "kafka-1", binds: "0.0.0.0:9092", advertises: "kafka-1:9092"}
+	if got := wrongAddressesOf(stopped, successor); got != nil {
+		t.Errorf("a new node on the same machine: %q", got)
 	}
 }

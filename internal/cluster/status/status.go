@@ -176,7 +176,7 @@ func (r *Reporter) Status() Cluster {
 	out.addKeyConflicts()
 	out.addSharedBrokers(announced)
 	out.addBrokenLinks(announced)
-	out.addWrongAddresses(announced)
+	out.addWrongAddresses(announced, r.monitor.LastAnnouncements())
 	out.addDifferentSettings(announced)
 	out.addAuthorizerSettings(announced)
 	out.addAuthorizers(r.node.Authorizer(), monitor.CompareAuthorizers(r.node, announced))

@@ -90,6 +90,7 @@ func (in *installer) upgradeKafka(u *unit) (string, error) {
 	}
 	if in.Folder != "" {
 		in.completeUnit(u)
+		in.notes = append(in.notes, "Only the unit is changed. To install the files of "+in.Folder+" too, repeat the command.")
 	}
 	if err := tryKafka(b.Kafka, u.setting("User").value()); err != nil {
 		return "", err

@@ -179,7 +179,7 @@ func (in *installer) placeUnit(file string) error {
 	case u.kafka() == "":
 		in.notes = append(in.notes, fmt.Sprintf("%s has a command of your own, which stays. Make it start the Kafka in %s.", b.Unit, b.Kafka))
 	case u.kafka() != b.Kafka:
-		in.notes = append(in.notes, fmt.Sprintf("Run systemctl daemon-reload first, so that %s starts the Kafka in %s.", b.Unit, b.Kafka))
+		in.notes = append(in.notes, fmt.Sprintf("%s now starts the Kafka in %s, not that in %s. If that was not meant, repeat this with the former.", b.Unit, b.Kafka, u.kafka()))
 		return in.planKafka(u)
 	case !bytes.Equal(u.files[0].text, text):
 		in.notes = append(in.notes, u.files[0].path+" differs from what would be written, and stays.")

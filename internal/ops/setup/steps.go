@@ -254,6 +254,7 @@ func (in *installer) steps() string {
 		w.swapBroker(program, "kafka", in.NewBroker.Unit)
 	case in.newDisk && in.hasRun():
 		w.head("Nothing is restarted yet. Next, so that the node fills its broker:")
+		w.command("systemctl daemon-reload") // the unit may name another Kafka now
 		w.command("systemctl restart %s lockstep", in.NewBroker.Unit)
 	case in.brokerFile != "":
 		w.head("Nothing is started yet. Next:")

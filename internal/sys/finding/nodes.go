@@ -49,7 +49,7 @@ var ofNodes = []Description{
 	{HandshakeRefused, Problem, "Two nodes differ in a setting that must agree.",
 		"correct that on the node that differs from the others, and restart it",
 		"docs/reference/shared-settings.md#the-nodes-refuse-each-other"},
-	{WrongAddress, Clients, "Two nodes advertise the same address, or one advertises another node or a broker.",
+	{WrongAddress, Problem, "Two nodes advertise the same address, or one advertises another node or a broker.",
 		"give each node its own address in advertised_listeners, and restart the one that you change",
 		"docs/reference/advertised-addresses.md"},
 	{LinkCut, Problem, "Two nodes run, and one does not hear the other.",

@@ -1,6 +1,7 @@
 package finding
 
 import (
+	"cmp"
 	"regexp"
 	"strconv"
 	"strings"
@@ -9,15 +10,21 @@ import (
 // Releases up to 1.1.0 send messages in place of findings. This file is the only one that searches a message's text. The patterns
 // are of released wording, and do not change with today's.
 
-// olderMessage knows a message by its beginning, so that a name further on cannot change its kind. The first group of the pattern,
-// if any, is the message without its advice.
+// olderMessage knows a message by its beginning, so that a name further on cannot change its kind. The groups of the pattern, if
+// any, are the message without its advice.
 type olderMessage struct {
 	kind    Kind
 	pattern *regexp.Regexp
+	next    string // if that of the kind does not fit
 }
 
 func older(kind Kind, pattern string) olderMessage {
-	return olderMessage{kind, regexp.MustCompile(`(?s)^(?:` + pattern + `)`)}
+	return olderMessage{kind: kind, pattern: regexp.MustCompile(`(?s)^(?:` + pattern + `)`)}
+}
+
+func (m olderMessage) withNext(next string) olderMessage {
+	m.next = next
+	return m
 }
 
 // olderOwn are the messages that a node announces of itself.
@@ -31,9 +38,10 @@ var olderOwn = []olderMessage{
 	older(ACLsUnconfirmed, `(it authorizes no request [^:]*)`),
 	older(AccessRefused, `(it serves no client, because it cannot read .*): make Lockstep's user`),
 	older(AccessRefused, `(its broker refuses to create or delete .*); make Lockstep's user`),
-	older(AccessRefused, `its broker (?:refuses|does not accept) SCRAM users`),
+	older(AccessRefused, `its broker (?:refuses|does not accept) SCRAM users`).withNext("compare the brokers' releases, and upgrade that broker or exchange it"),
 	older(AuthorizerMissing, `(its broker does not accept ACLs[^:]*)`),
-	older(AccessDiffers, `((?:its broker lacks|scram.key_file lacks) .*); `),
+	older(AccessDiffers, `(its broker lacks .*); `),
+	older(AccessDiffers, `(scram.key_file lacks .*); `).withNext("add the keys of another node's file and restart this one, or set their passwords again"),
 	older(HostACLs, `(its broker sees every client .*); replace them`),
 	older(SavedRecords, `(\d+ records that no broker has are saved [^:]*|its broker has \d+ records that no other [^:]*)`),
 	older(SavedRecords, `(it cannot read \d+ folders of saved records)`),
@@ -42,11 +50,13 @@ var olderOwn = []olderMessage{
 	older(LogOutputBlocked, `(the output of its log [^:]*)`),
 	older(LogTooOld, `its Raft logs have records that are older`),
 	older(RecoveredNodeRefused, `(refused a recovered node [^:]*)`),
-	older(Restoring, `(clients wait for \d+ topics that .lockstep adopt. lists as unfinished)`),
+	older(Restoring, `(clients wait for \d+ topics that .lockstep adopt. lists as unfinished.*): restore it again`).withNext("restore them again"),
 	older(TakingOver, `clients wait |no topic is created before`),
 	older(Unadopted, `((?:\d+ topics from before lockstep|brokers hold \d+ topics) [^:]*)`),
-	older(LimitNear, `((?:the replicated state|consumer groups|the state of Raft group \d+) takes? .*): (?:raise|delete) `),
-	older(LimitNear, `((?:a group was refused|the members of all groups).*): raise `),
+	older(LimitNear, `(the replicated state takes .*): raise `).withNext("raise limits.memory_budget on all nodes"),
+	older(LimitNear, `((?:consumer groups take|the state of Raft group \d+ takes|a share group was refused).*): delete `).
+		withNext("ask the owners which topics and groups are unused, and delete those"),
+	older(LimitNear, `((?:a group was refused|the members of all groups).*): raise `).withNext("raise limits.memory_budget on all nodes"),
 	older(LimitNear, `transactional ids are forgotten|batches above \d+ bytes`),
 	older(TopicDefaults, `((?:its broker refuses defaults|topics keep their earlier|no broker tells its) .*): `),
 }
@@ -83,7 +93,9 @@ var olderStatus = []olderMessage{
 	older(OldRelease, `this build serves no consumer groups`),
 	older(RecoveredTransaction, `after the recovery `),
 	older(SettingsDiffer, `(\S+ differs \(.*\)): give every node`),
-	older(Restoring, `(the backup is being restored by node [^;]*)`),
+	older(Restoring, `(the backup is being restored by node [^;]*; it stands still), and lockstep restore --cancel removes it(: .*)`).
+		withNext("remove that obstacle, and the restore goes on by itself"),
+	older(Restoring, `the backup is being restored by node `),
 	older(BackupFailing, `the backup has (?:had no complete point|no new complete point|a full copy that has come no closer)`),
 	older(BackupDamaged, `the backup (?:is damaged|lacks)`),
 	older(BackupUnverified, `the backup (?:cannot be read back|has not been read back)`),
@@ -105,7 +117,11 @@ var (
 func OfOlderNode(message string, level Level) Finding {
 	f := classify(olderOwn, message, level)
 	if level == Clients && (f.Kind == Other || f.Kind == LimitNear) {
-		return New(LimitReached, "%s", f.What)
+		reached := New(LimitReached, "%s", f.What)
+		if f.Kind == LimitNear {
+			reached.Next = f.Next
+		}
+		return reached
 	}
 	return f
 }
@@ -137,11 +153,9 @@ func classify(known []olderMessage, message string, level Level) Finding {
 		if m == nil {
 			continue
 		}
-		if len(m) > 1 && m[1] != "" {
-			message = m[1]
-		}
 
-		f := New(k.kind, "%s", message)
+		f := New(k.kind, "%s", cmp.Or(strings.Join(m[1:], ""), message))
+		f.Next = cmp.Or(k.next, f.Next)
 		if k.kind == DeadLettersStuck || f.Level == Clients {
 			return f
 		}

@@ -24,7 +24,7 @@ func TestMessagesOfAnOlderNode(t *testing.T) {
 			Problem, Clients, TransactionStuck, 1, ""},
 		{"node 1: clients are refused, because the node has limits.max_connections (5): raise it", Clients, Clients, LimitReached, 1, ""},
 		{"node 1: consumer groups take 9 MiB, and the limit is 8 MiB, from which on new ones are refused: delete unused consumer groups",
-			Clients, Clients, LimitReached, 1, "delete"},
+			Clients, Clients, LimitReached, 1, "raise"},
 		{"producers are refused: 2 of 3 disks have reached disk.reserve (node 1 has 1 B); largest topics: a 1 GiB; delete a topic, lower a retention or add space",
 			Clients, Clients, ProducersRefused, 1, "delete"},
 		{"the Raft logs keep what the broker of node 2 lacks: Raft group 1 is at 12% of its limit, and nothing is written now; bring that broker up to date, " +
@@ -38,11 +38,24 @@ func TestMessagesOfAnOlderNode(t *testing.T) {
 		{"node 2: something else; delete everything", Problem, Problem, Other, 2, ""},
 	} {
 		f, _ := OfOlderStatus(c.message, c.sent)
-		if f.Kind != c.kind || f.Level != c.level || f.Node != c.node || f.Next != Describe(c.kind).Next {
+		if f.Kind != c.kind || f.Level != c.level || f.Node != c.node || f.Next == "" {
 			t.Errorf("%q is read as %+v", c.message, f)
 		}
 		if c.without != "" && strings.Contains(f.String(), c.without) {
 			t.Errorf("%q keeps the older node's advice", f)
+		}
+	}
+}
+
+func TestOlderMessagesKeepTheirFacts(t *testing.T) {
+	for message, want := range map[string]string{
+		"the backup is being restored by node 1: 2 topics, 1 B of 2 B; it stands still, and lockstep restore --cancel removes it: full": "it stands still: full; remove that",
+		"node 1: clients wait for 1 topics that `lockstep adopt` lists as unfinished; the broker of node 2 holds a part of topic \"t\", " +
+			"from a restore that was not finished: restore it again, or run lockstep restore --cancel at that node": `topic "t", from a restore that was not finished; restore them again`,
+		"node 1: scram.key_file lacks the key of these users, who cannot log in there: bob; copy the file of another node": "bob; add the keys",
+	} {
+		if f, _ := OfOlderStatus(message, Warning); !strings.Contains(f.String(), want) {
+			t.Errorf("%q lacks %q", f, want)
 		}
 	}
 }
@@ -53,7 +66,7 @@ func FuzzOlderMessage(f *testing.F) {
 
 	f.Fuzz(func(t *testing.T, message string) {
 		found, _ := OfOlderStatus(message, Problem)
-		if found.Kind != Drained && found.Next != Describe(found.Kind).Next || !strings.Contains(message, found.What) {
+		if found.Next == "" || found.Page == "" || len(found.What) > len(message) {
 			t.Errorf("%+v", found)
 		}
 	})
