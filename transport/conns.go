@@ -2,6 +2,7 @@ package transport
 
 import (
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -109,6 +110,18 @@ func (r *registry) count(match func(*conn) bool) int {
 		}
 	}
 	return n
+}
+
+// nodes returns the peers that have a connection.
+func (r *registry) nodes() (nodes []int32) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for c := range r.conns {
+		if c.node != noNode && !slices.Contains(nodes, c.node) {
+			nodes = append(nodes, c.node)
+		}
+	}
+	return nodes
 }
 
 // closeAll closes every connection and refuses later ones.

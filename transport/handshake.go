@@ -202,7 +202,7 @@ func (t *Transport) dialOnce(ctx context.Context, node int32, kind streamKind, g
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
 
-	raw, err := t.cfg.Network.Dial(ctx, addr)
+	raw, err := t.connect(ctx, addr)
 	if err != nil {
 		return nil, Hello{}, fmt.Errorf("dial node %d: %w", node, err)
 	}

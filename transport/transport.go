@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"lockstep/internal/sys/lookup"
 )
 
 // MaxMessage is the largest request in bytes, and the largest response that every build accepts.
@@ -35,8 +37,8 @@ type Config struct {
 	// Listen is the address to bind, host:port.
 	Listen string
 
-	// Peers holds host:port of every node by node id, this one included. Each dial
-	// resolves the host again. SetPeer changes the address of a node later.
+	// Peers holds host:port of every node by node id, this one included. Each dial looks the
+	// host up again, and falls back on its last addresses. SetPeer changes the address of a node later.
 	Peers map[int32]string
 
 	// TLS turns on mutual TLS 1.3; nil means plaintext. It is called for each connection, and its
@@ -99,6 +101,7 @@ type Transport struct {
 	gate     Gate
 	log      hclog.Logger
 	reg      *registry
+	dialer   *lookup.Dialer
 	warnings *warningThrottle
 	made     time.Time
 
@@ -130,7 +133,7 @@ func New(cfg Config, gate Gate) *Transport {
 	peers := make(map[int32]string)
 	maps.Copy(peers, cfg.Peers)
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Transport{
+	t := &Transport{
 		cfg:      cfg,
 		limits:   defaultLimits(),
 		gate:     gate,
@@ -146,6 +149,8 @@ func New(cfg Config, gate Gate) *Transport {
 		groups:   make(map[uint32]*GroupTransport),
 		handlers: make(map[uint8]Handler),
 	}
+	t.dialer = lookup.New(lookup.Config{Network: cfg.Network, Verified: true, InUse: t.connectedAddresses, Of: "peers", Logger: cfg.Logger})
+	return t
 }
 
 // Open binds the port and starts to accept peers. Call it once, after Handle.
@@ -191,6 +196,7 @@ func (t *Transport) serve() error {
 	t.serving = true
 	ln := t.listener
 	t.wg.Go(func() { t.acceptLoop(ln) })
+	t.dialer.Open()
 	return nil
 }
 
@@ -210,6 +216,7 @@ func (t *Transport) Close() error {
 	t.reg.closeAll()
 	t.cancel()
 	t.wg.Wait()
+	t.dialer.Close()
 	return nil
 }
 

@@ -40,6 +40,7 @@ const (
 
 // localBroker bundles all clients of the node's own broker, and caches what is known about that broker.
 type localBroker struct {
+	network brokerNetwork
 	*broker.Admin
 	*broker.Reader
 	*logConnections

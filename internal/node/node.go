@@ -86,8 +86,10 @@ func newNode(network transport.Network, cfg configs.Config, version string, log 
 	}
 	n.certs.watchBroker(cfg.Broker.SSL)
 	n.certs.watchPresented("broker.bootstrap_server", brokerTLS)
+	toBroker := newBrokerNetwork(network, cfg, log.Named("broker"))
 	n.broker = newLocalBroker(broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: brokerTLS, SASL: brokerSASL,
-		Network: network, RequestTimeout: cfg.Broker.RequestTimeout, Logger: log.Named("broker")})
+		Network: toBroker, RequestTimeout: cfg.Broker.RequestTimeout, Logger: log.Named("broker")})
+	n.broker.network = toBroker
 	n.broker.transactions.enabled = cfg.Transactions.Enabled
 	n.broker.auth.knowsPrincipals = clientsHavePrincipals(cfg)
 	nodeCfg, err := raftConfig(cfg, version, n.certs, log)
@@ -147,7 +149,7 @@ func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output 
 	if n.safe, err = n.newSafeguards(); err != nil {
 		return err
 	}
-	if n.proxy, err = n.newProxy(network); err != nil {
+	if n.proxy, err = n.newProxy(); err != nil {
 		return err
 	}
 	n.parts.LastHour.Measure(n.proxy)
@@ -157,7 +159,7 @@ func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output 
 	return nil
 }
 
-func (n *Node) newProxy(network transport.Network) (*server.Server, error) {
+func (n *Node) newProxy() (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
 	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Admission.Refuses = n.gate.Authorizes, n.gate.HostRules, n.gate.Refuses
 	cfg.Quotas, cfg.OutdatedUsers = n.access.Quotas, n.access.OutdatedUsers
@@ -177,7 +179,7 @@ func (n *Node) newProxy(network transport.Network) (*server.Server, error) {
 		return nil, err
 	}
 	for i := range cfg.Listeners {
-		cfg.Listeners[i].UseNetwork(network)
+		cfg.Listeners[i].UseNetwork(n.broker.network)
 	}
 	n.limitClients(&cfg)
 	forClients := struct {
@@ -204,7 +206,8 @@ func (n *Node) newAdmin(network transport.Network, output LogOutput) (*adminPort
 	cfg.Exchange = n.exchange
 	cfg.Saved = n.safe.saved
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
-	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.proxy, n.parts.Transactions, n.parts.SharePartitions, n.parts.StateSize)
+	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.proxy, n.parts.Transactions, n.parts.SharePartitions, n.parts.StateSize,
+		n.broker.network.Metric())
 	if cfg.Backups = n.safe; n.safe.uploader != nil {
 		cfg.Metrics = append(cfg.Metrics, n.safe.uploader)
 	}
@@ -230,7 +233,7 @@ func adminConfig(c configs.Config, version string, certs certificates, raft *raf
 	if err != nil {
 		return admin.Config{}, err
 	}
-	metrics := []prometheus.Collector{raft.Metrics(), ofRaft, certs}
+	metrics := []prometheus.Collector{raft.Metrics(), raft.Lookups().Metric(), ofRaft, certs}
 	if output.Queue != nil {
 		metrics = append(metrics, output.Queue)
 	}
@@ -280,6 +283,7 @@ func (n *Node) Open() error {
 			return err
 		}
 	}
+	n.broker.network.Open()
 	if err := n.broker.Open(); err != nil {
 		return fmt.Errorf("watch the broker: %w", err)
 	}
@@ -358,6 +362,7 @@ func (n *Node) Close() error {
 	n.parts.Close()
 	n.certs.Close()
 	errs = append(errs, n.access.Close(), n.applier.Close(), n.segments.Close(), n.raft.Close(), n.broker.Close())
+	n.broker.network.Close()
 	return errors.Join(errs...)
 }
 

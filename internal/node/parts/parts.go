@@ -66,7 +66,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	}
 	cfg.Monitor.Keeping = monitor.Keeping{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs),
 		StateMemory: p.StateSize.MemoryLimit()}
-	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), n.Findings, p.findings)
+	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), n.Findings, n.Lookups().Findings, p.findings)
 	ofNode := cfg.Monitor.Reports
 	cfg.Monitor.Reports = func(a *monitor.Announcement) {
 		p.SharePartitions.Announce(a)

@@ -21,6 +21,7 @@ import (
 	"lockstep/internal/raft/proposer"
 	"lockstep/internal/raft/raftnode/othercluster"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/lookup"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
@@ -149,6 +150,9 @@ func (n *Node) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	return new(net.Dialer).DialContext(ctx, "tcp", address)
 }
+
+// Lookups reports on the lookups of the peers' names. Call it after Init.
+func (n *Node) Lookups() *lookup.Dialer { return n.transport.Lookups() }
 
 // Open starts the internode port and, if this node is a member, its groups. A node
 // that is no member tries to become one in the background.

@@ -9,6 +9,7 @@ const (
 	HandshakeRefused     Kind = "handshake-refused"
 	WrongAddress         Kind = "wrong-address"
 	LinkCut              Kind = "link-cut"
+	LookupsFail          Kind = "lookups-fail"
 	WrongDataDir         Kind = "wrong-data-dir"
 	NotVoting            Kind = "not-voting"
 	StandsStill          Kind = "stands-still"
@@ -55,6 +56,9 @@ var ofNodes = []Description{
 	{LinkCut, Problem, "Two nodes run, and one does not hear the other.",
 		"check the routes and firewalls of both machines: each must reach the other's Raft port",
 		troubleshooting + "#the-network-is-cut"},
+	{LookupsFail, Warning, "A node cannot look up a peer or its broker. It dials their last addresses, which it forgets at a restart.",
+		"repair DNS for that machine, or put the names into its /etc/hosts; restart no node until then",
+		troubleshooting + "#dns-fails"},
 	{WrongDataDir, Problem, "A node runs with a `data_dir` that is new, old or another node's.",
 		"check that its data_dir is the right one, and mounted; if that is lost, keep the broker's data",
 		"docs/operating/lost-machine.md"},

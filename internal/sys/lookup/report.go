@@ -1,0 +1,90 @@
+package lookup
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"lockstep/internal/sys/finding"
+)
+
+const (
+	// verySlow is how long a lookup takes at least if a name server does not respond.
+	verySlow = time.Second
+	// One lost packet costs one lookup 5 s. An outage spoils failingAfter in a row, or makes one take longer than overdue.
+	failingAfter = 2
+	overdue      = 6 * time.Second
+	// staleAfter is when the last lookup of a name that nobody dials any more stops counting.
+	staleAfter = lookupTimeout + 2*refreshEvery
+
+	noResponse = "no response from the name servers"
+)
+
+// count notes the outcome of a lookup, and logs the beginning and the end of an outage.
+func (d *Dialer) count(host string, n *name) {
+	// A peer's name may go when the peer does, as a pod's. Status reports that peer instead.
+	if n.took < verySlow && (n.err == nil || isNotFound(n.err) && !n.inUse) {
+		if n.bad >= failingAfter && n.err == nil {
+			d.cfg.Logger.Info("lookups work again", "host", host)
+		}
+		n.bad = 0
+		return
+	}
+
+	n.bad++
+	if n.bad == failingAfter {
+		d.cfg.Logger.Warn("lookups fail", "host", host, "reason", n.trouble(), "last-addresses", strings.Join(n.addresses, ","))
+	}
+}
+
+// trouble says what is wrong with the lookups of a name, or is empty.
+func (n *name) trouble() string {
+	switch age := time.Since(n.began); {
+	case n.running != nil && age > overdue:
+		return noResponse
+	case n.bad < failingAfter || age > staleAfter:
+		return ""
+	case n.err != nil:
+		return n.err.Error()
+	}
+	return "a name server responds late or not at all"
+}
+
+// failing returns the names whose lookups fail, in order, and the reason of the first.
+func (d *Dialer) failing() (hosts []string, reason string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	for _, host := range slices.Sorted(maps.Keys(d.names)) {
+		if d.names[host].trouble() != "" {
+			hosts = append(hosts, host)
+		}
+	}
+	if hosts == nil {
+		return nil, ""
+	}
+	return hosts, d.names[hosts[0]].trouble()
+}
+
+// Findings names failing lookups, for status.
+func (d *Dialer) Findings() []finding.Finding {
+	hosts, reason := d.failing()
+	if hosts == nil {
+		return nil
+	}
+	return []finding.Finding{finding.New(finding.LookupsFail, "lookups of %s fail (%s)", strings.Join(hosts, ", "), reason)}
+}
+
+// Metric counts the names whose lookups fail.
+func (d *Dialer) Metric() prometheus.Collector {
+	opts := prometheus.GaugeOpts{Name: "lockstep_failing_lookups", ConstLabels: prometheus.Labels{"of": d.cfg.Of},
+		Help: "Host names of the peers or of the broker whose lookups fail, or take over a second."}
+
+	return prometheus.NewGaugeFunc(opts, func() float64 {
+		hosts, _ := d.failing()
+		return float64(len(hosts))
+	})
+}
