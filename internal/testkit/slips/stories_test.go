@@ -102,7 +102,7 @@ func (r *round) passLogOf(away *machine) {
 
 func (r *round) wantConflict(asked *machine) {
 	st := asked.status()
-	causes := fmt.Sprint(st.Summary().Causes)
+	causes := fmt.Sprint(st.Summary().Findings)
 	if st.Healthy || st.Tolerance().Spare > 0 || !strings.Contains(causes, "cannot tell which is right") || strings.Contains(causes, "lost-machine.md") {
 		r.fail("last value", "the status of node %s tolerates %d, and says %s", asked, st.Tolerance().Spare, causes)
 	}
