@@ -20,6 +20,7 @@ type Network struct {
 	listeners map[string]*listener
 	cuts      map[[2]int32]int // number of faults that cut a link, by from and to
 	lengths   map[[2]int32]time.Duration
+	lookups   Lookups
 	changed   chan struct{} // closed when a cut begins or ends
 }
 
