@@ -13,6 +13,3 @@ broker:
     num.partitions: 6
     offsets.topic.num.partitions: 2
     log.cleaner.dedupe.buffer.size: 8388608
-config:
-  # All pods and Kubernetes share the processors and one disk.
-  raft: {heartbeat_timeout: 1s, election_timeout: 1s, leader_lease_timeout: 1s, store_timeout: 60s}

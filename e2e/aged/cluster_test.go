@@ -26,8 +26,6 @@ var nodeSettings = []string{
 	"topics.retention_check_interval=1s",
 	"broker.trust_after=1s",
 	"recovery.scrub_bytes_per_second=256KiB", // a quarter of the load
-	// An election on a busy machine would add work that no fault has caused.
-	"raft.heartbeat_timeout=2s", "raft.election_timeout=2s", "raft.leader_lease_timeout=2s", "raft.store_timeout=1m",
 }
 
 // kafkaSettings stand in for the test build, which cannot scale a broker's time.

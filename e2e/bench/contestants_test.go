@@ -117,8 +117,6 @@ func lockstep(t *testing.T, name string, build *harness.Program, jvm ...string) 
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: build, Dir: filepath.Join(harness.RunDir(t), name),
 		Prepare: func(t *testing.T, n *harness.Node) {
 			n.Broker.Tuning, n.Broker.Settings = slices.Concat(harness.BenchJVM, jvm), promptDeletion
-			// A disk that six writers share may stall. That must cost throughput, and not end the run.
-			n.Settings = append(n.Settings, "raft.store_timeout=1m")
 			// Each turn and each fault is followed by a wait for the leaders to spread.
 			n.Settings = append(n.Settings, "raft.leader_rebalance_delay=2s")
 			if os.Getenv("E2E_BROKER") == "" {

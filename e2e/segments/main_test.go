@@ -64,8 +64,6 @@ type site struct {
 // prepare gives a node a short Raft log, so that records come from the peers' brokers.
 func prepare(_ *testing.T, n *harness.Node) {
 	n.Settings = append(slices.Clone(n.Settings), "raft.snapshot_bytes=64KiB", "raft.log_retain_bytes=0", "raft.max_entry_bytes=2MiB", "raft.segment_bytes=2MiB")
-	// A busy machine must cause no election.
-	n.Settings = append(n.Settings, "raft.heartbeat_timeout=2s", "raft.election_timeout=2s", "raft.leader_lease_timeout=2s", "raft.store_timeout=1m")
 	if !n.Witness {
 		n.Broker.Settings = []string{"log.cleaner.backoff.ms=2000", "log.initial.task.delay.ms=1000", "log.segment.delete.delay.ms=1000"}
 	}
