@@ -40,7 +40,10 @@ KEEP     ?=
 TRY      ?=
 RESUME   ?=
 FROM     ?= data/bench
-LONG     := ^(TestAged|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestRunbooks|TestDrill|TestLateEndTxn|TestStreamsThroughKills)$$
+LONG     := ^(TestAged|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestSick|TestFromOneToThree|TestRunbooks|TestDrill|TestLateEndTxn|TestStreamsThroughKills)$$
+
+# sick: how long the row overload lasts. It also takes ROWS and OLD.
+OVERLOAD ?= 10m
 
 # core: each of these covers a promise that the fast tests cannot see whole. SKIP leaves some out.
 SKIP     ?=
@@ -66,7 +69,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips aged real-size segments core e2e coordinators cutoff one-to-three exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
+.PHONY: test-busy matrix largest simulate slips aged real-size segments core e2e coordinators cutoff sick one-to-three exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -108,6 +111,10 @@ coordinators: ## many clients lose their coordinator: make coordinators ROUNDS=1
 
 cutoff: ## clients while a node is cut off or loses power, in network namespaces: make cutoff ONLY=lockstep/link
 	CUTOFF_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestCutOff$$' ./e2e/compat
+
+sick: ## slow disks, freezes, no DNS and overload, with default settings: make sick ROWS='stall|dns' OLD=COMMIT OVERLOAD=2m
+	SICK_ROWS='$(value ROWS)' SICK_OLD='$(OLD)' SICK_OVERLOAD='$(OVERLOAD)' \
+	  $(AS_BUILT) $(GO) test -tags e2e -vet=off -count=1 -v -timeout 2h -run '^TestSick$$' ./e2e/sick
 
 one-to-three: ## the commands of docs/start/from-one-to-three.md while clients run; needs root: make one-to-three MIB=16 ONLY=Java
 	MOVE_MIB='$(MIB)' MOVE_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestFromOneToThree$$' ./e2e/compat

@@ -51,10 +51,10 @@ func TestCutOff(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !inOwnNetwork(t) {
+	if !harness.InOwnNetwork(t) {
 		return
 	}
-	b := &cutBench{machines: newMachines(t, 3), dir: harness.RunDir(t), python: python}
+	b := &cutBench{machines: harness.NewMachines(t, 3), dir: harness.RunDir(t), python: python}
 	if _, err := harness.RunTool(t.Context(), "javac", "-proc:none", "-d", b.dir, "-cp", dist.Libs+"/*", "compat/java/Steady.java"); err != nil {
 		t.Fatal(err)
 	}

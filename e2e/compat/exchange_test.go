@@ -73,7 +73,7 @@ func newExchangeRun(t *testing.T, version, settings string) *exchangeRun {
 	if os.Geteuid() != 0 {
 		t.Fatal("the machines have users and mounts of their own, which needs root: sudo make exchange")
 	}
-	if !inOwnNetwork(t) {
+	if !harness.InOwnNetwork(t) {
 		return nil
 	}
 	r := &exchangeRun{moveRun: &moveRun{t: t, dir: harness.RunDir(t), seeds: []string{firstBroker}}, guide: guide, forward: page[:len(page)-1], back: page[len(page)-1:]}

@@ -61,9 +61,9 @@ type host struct {
 	stopped   []time.Time                 // when the broker was told to stop
 }
 
-// newHosts makes n machines, and lets the test resolve their names. It needs inOwnNetwork.
+// newHosts makes n machines, and lets the test resolve their names. It needs harness.InOwnNetwork.
 func newHosts(t *testing.T, dir string, n int) map[string]*host {
-	machines := newMachines(t, n)
+	machines := harness.NewMachines(t, n)
 	own, _ := os.Hostname() // Java looks it up
 	names := "127.0.0.1 localhost " + own + "\n"
 	for id := 1; id <= n; id++ {

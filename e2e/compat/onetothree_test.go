@@ -47,7 +47,7 @@ func TestFromOneToThree(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Fatal("the machines have users and mounts of their own, which needs root: sudo make one-to-three")
 	}
-	if !inOwnNetwork(t) {
+	if !harness.InOwnNetwork(t) {
 		return
 	}
 	m := &moveRun{t: t, dir: harness.RunDir(t), seeds: []string{firstBroker}}

@@ -47,7 +47,7 @@ func newSite(t *testing.T) *site {
 	if os.Geteuid() != 0 {
 		t.Fatal("the machines have users and mounts of their own, which needs root")
 	}
-	if !inOwnNetwork(t) {
+	if !harness.InOwnNetwork(t) {
 		return nil
 	}
 

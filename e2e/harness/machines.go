@@ -11,7 +11,8 @@ import (
 // Machine is a network namespace with one address. A nil Machine is the loopback interface.
 type Machine struct {
 	Host string
-	PID  int // of a process that keeps the namespace
+	Name string // by which peers know its node, in place of Host; the test must resolve it
+	PID  int    // of a process that keeps the namespace
 }
 
 // Addr is a port of the machine.
@@ -39,4 +40,12 @@ func (n *Node) machine() *Machine {
 		return nil
 	}
 	return n.Broker.Machine
+}
+
+// raftAdvertised is where peers look for the node.
+func (n *Node) raftAdvertised() string {
+	if m := n.machine(); m != nil && m.Name != "" {
+		return fmt.Sprintf("%s:%d", m.Name, n.RaftPort)
+	}
+	return n.RaftAddr()
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -141,6 +142,7 @@ type Node struct {
 	Upstream  string                // where the proxy looks for its broker
 	Settings  []string              // key=value, given with --set
 	Env       []string              // added to the environment of the proxy
+	Through   []string              // a command that becomes the proxy, whose own command follows it
 	Output    *os.File              // of the proxy, in place of LogFile; may be nil
 	peerAddr  func(to *Node) string // where this node finds another; nil: where that one listens
 	Secure    *AdminTLS             // how its admin port is asked; nil: in plain HTTP
@@ -200,7 +202,7 @@ func (n *Node) WriteConfig(all []*Node, clusterID string, groups int, logStore s
 		Listeners:           []string{"PLAINTEXT://" + n.KafkaAddr()},
 		AdvertisedListeners: []string{"PLAINTEXT://" + n.KafkaAddr()},
 		Broker:              brokerSection{BootstrapServer: n.Upstream},
-		Raft:                raftSection{Listen: n.RaftAddr(), Advertise: n.RaftAddr(), Groups: groups, LogStore: logStore},
+		Raft:                raftSection{Listen: n.RaftAddr(), Advertise: n.raftAdvertised(), Groups: groups, LogStore: logStore},
 		Admin:               listenSection{Listen: n.AdminAddr()},
 		Log:                 logSection{Level: EnvOr("E2E_LOG_LEVEL", "info"), Format: "text"},
 	}
@@ -208,7 +210,7 @@ func (n *Node) WriteConfig(all []*Node, clusterID string, groups int, logStore s
 		c.Listeners, c.AdvertisedListeners = nil, nil
 	}
 	for _, p := range all {
-		at := p.RaftAddr()
+		at := p.raftAdvertised()
 		if p != n && n.peerAddr != nil {
 			at = n.peerAddr(p)
 		}
@@ -232,11 +234,11 @@ func (n *Node) StartProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer out.Close()
-	args := []string{"serve", "--config", n.ConfFile()}
+	args := append(slices.Clone(n.Through), n.Bin, "serve", "--config", n.ConfFile())
 	for _, set := range n.Settings {
 		args = append(args, "--set", set)
 	}
-	cmd := n.machine().Command(n.Bin, args...)
+	cmd := n.machine().Command(args[0], args[1:]...)
 	cmd.Env = append(append(os.Environ(), ClockVariable+"="+n.clockFile()), n.Env...)
 	cmd.Stdout, cmd.Stderr = cmp.Or(n.Output, out), cmp.Or(n.Output, out)
 	if n.Proc, err = StartProcess(fmt.Sprintf("lockstep-%d", n.ID), cmd); err != nil {

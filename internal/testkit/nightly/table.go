@@ -71,6 +71,8 @@ func table(root fs.FS) ([]step, error) {
 			{"ansible", 3 * minute, "$ANSIBLE_KAFKA_ADMIN python3 " + kafka, e2e("compat", "TestAnsibleComesToRest")},
 			{"cutoff/lockstep", 12 * minute, "python3 " + kafka, "make cutoff ONLY=lockstep"},
 			{"cutoff/native", 7 * minute, "python3 " + kafka, "make cutoff ONLY='native/(peers|power)'"},
+			{"sick/faults", 9 * minute, "root nft " + kafka, "make sick ROWS='^[^go]'"},
+			{"sick/compared", 15 * minute, "root nft", "make sick ROWS='^(good-kill|overload)'"},
 			{"core-race/A-K", 12 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[^A-K]'"},
 			{"core-race/L-Z", 14 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[A-K]'"},
 			// These measure, or are for trying things. One short run shows that they still work.
@@ -173,7 +175,7 @@ var both = []string{"embedded", "kafka"}
 var ownSteps = []string{
 	"TestFromOneToThree", "TestExchangeWithZooKeeper", "TestExchangeWithLogins", "TestReleases", "TestZooKeeperGetsNoFiles",
 	"TestAged", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
-	"TestAnsibleComesToRest", "TestRunbooks", "TestDrill",
+	"TestAnsibleComesToRest", "TestRunbooks", "TestDrill", "TestSick",
 	"TestCompat", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestStrangers",
 }
 
