@@ -247,7 +247,6 @@ func Default() Config {
 			BatchBytes:         usualBatchBytes,
 			Log: RaftLog{
 				SegmentBytes:   32 * MiB,
-				StoreTimeout:   5 * time.Second,
 				SnapshotBytes:  64 * MiB,
 				LogRetainBytes: 512 * MiB,
 				LogMaxAge:      24 * time.Hour,

@@ -237,6 +237,7 @@ raft:
   heartbeat_timeout: 500ms
 
   # How long a candidate waits before it tries again; at least heartbeat_timeout.
+  # On slow disks the nodes wait longer by themselves.
   election_timeout: 500ms
 
   # How long a leader without contact to a majority still leads. At most
@@ -270,11 +271,11 @@ raft:
   # At least max_entry_bytes, at most 1GiB.
   segment_bytes: 32MiB
 
-  # How long one write to the Raft log may take. If the disk hangs longer, the
-  # node closes its Raft connections, so that the others elect another leader, and
-  # stops. A leader whose Raft does nothing for this long, for any other reason,
-  # stops its heartbeats.
-  store_timeout: 5s
+  # How long one write to the Raft log may take; 0 is no limit. If the disk hangs
+  # longer, the node closes its Raft connections and stops. You seldom need it: a
+  # leader whose disk stalls for a second yields to the others if theirs work, and
+  # the node goes on when its disk does.
+  store_timeout: 0s
 
   # A Raft group takes a snapshot whenever it has applied this much more log. Snapshots
   # are small at any data size. After each one, older log can be deleted.

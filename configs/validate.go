@@ -275,7 +275,9 @@ func (c Config) validateRaftTiming(p *problems) {
 	r := c.Raft
 	between(p, "raft.commit_timeout", r.CommitTimeout, time.Millisecond, time.Minute)
 	between(p, "raft.log_max_age", r.Log.LogMaxAge, time.Minute, 365*24*time.Hour)
-	between(p, "raft.store_timeout", r.Log.StoreTimeout, 10*time.Millisecond, time.Hour)
+	if r.Log.StoreTimeout != 0 {
+		between(p, "raft.store_timeout", r.Log.StoreTimeout, 10*time.Millisecond, time.Hour)
+	}
 	between(p, "raft.leader_rebalance_delay", r.LeaderRebalanceDelay, 0, time.Hour)
 	if r.ReapAfter != 0 {
 		between(p, "raft.reap_after", r.ReapAfter, minReapAfter, maxReapAfter)

@@ -1,6 +1,10 @@
 package transport
 
-import "github.com/hashicorp/raft"
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
 
 // Heartbeats get a response while Raft's main loop waits for the disk. Otherwise a leader would
 // count followers with a slow disk as lost, and step down.
@@ -41,6 +45,33 @@ func (g *GroupTransport) heartbeatResponse(req any) *raft.AppendEntriesResponse 
 		return nil
 	}
 	return &raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: a.ProtocolVersion}, Term: a.Term, Success: true}
+}
+
+// followsAgainEvery is far below any leader's lease.
+const followsAgainEvery = 20 * time.Millisecond
+
+// awaitHeartbeat passes the first heartbeat of a new leader to Raft's main loop. That leader's first entry may get there before
+// it, and keep the loop in a slow sync for longer than the leader's lease. Raft follows the leader from then on, so the heartbeat
+// need not wait any longer.
+func (g *GroupTransport) awaitHeartbeat(a *raft.AppendEntriesRequest) (resp any, failed, err error) {
+	again := time.NewTicker(followsAgainEvery)
+	defer again.Stop()
+
+	requests, responses := g.requests, make(chan raft.RPCResponse, 1)
+	for {
+		select {
+		case requests <- raft.RPC{Command: a, RespChan: responses}:
+			requests = nil
+		case r := <-responses:
+			return r.Response, r.Error, nil
+		case <-again.C:
+			if beat := g.heartbeatResponse(a); beat != nil {
+				return beat, nil, nil
+			}
+		case <-g.ctx.Done():
+			return nil, nil, raft.ErrTransportShutdown
+		}
+	}
 }
 
 func (g *GroupTransport) followsSender(a *raft.AppendEntriesRequest) bool {

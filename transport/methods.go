@@ -9,6 +9,8 @@ const (
 	MethodWatch        uint8 = 4 // stays open until one of the two processes ends
 	MethodLeaderGone   uint8 = 5 // whether a follower has seen its leader's process end
 	MethodDiscard      uint8 = 6 // an operator has given up a member of another cluster
+	MethodGroupPace    uint8 = 7 // how a follower's disk and main loop do, for a leader that gets nowhere
+	MethodYield        uint8 = 8 // a leader gives up its term, and its followers should elect at once
 
 	MethodAnnounce       uint8 = 16 // what a node leads, and its state
 	MethodCopyBatches    uint8 = 17 // batches from a peer's broker

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"net"
+	"sync/atomic"
 	"time"
 )
 
@@ -64,10 +65,11 @@ func (p *raftPeer) read(resp any, timeout time.Duration) error {
 // loop reads a snapshot itself, and cannot vote meanwhile.
 type requestReader struct {
 	c        net.Conn
-	reports  bool      // the sender has Hello.RaftProgress
-	reported time.Time // or when the request began; zero between requests
-	limited  bool      // c has a read deadline
-	failed   error     // sticky, because Raft reads on after an error
+	reports  bool          // the sender has Hello.RaftProgress
+	reported time.Time     // or when the request began; zero between requests
+	limited  bool          // c has a read deadline
+	received *atomic.Int64 // see standstill.received
+	failed   error         // sticky, because Raft reads on after an error
 }
 
 // next waits for a request without a time limit, and reads it. buffered reads from r.
@@ -96,6 +98,9 @@ func (r *requestReader) Read(b []byte) (n int, err error) {
 
 	r.limited = true
 	n, r.failed = idleReader{r.c, raftTimeout}.Read(b)
+	if n > 0 {
+		r.received.Store(time.Now().UnixNano())
+	}
 	if r.failed == nil && r.reports && time.Since(r.reported) >= progressEvery {
 		r.reported = time.Now()
 		_, r.failed = deadlineWriter{r.c, raftTimeout}.Write([]byte{raftResponseProgress, 0, 0, 0, 0})

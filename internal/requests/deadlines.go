@@ -40,6 +40,20 @@ func (d *deadlines) add(a *pendingAppend, deadline time.Time) {
 	s.open++
 }
 
+// pending returns the batches that have no response yet.
+func (d *deadlines) pending() (all []*pendingAppend) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, s := range d.steps {
+		for _, a := range s.appends {
+			if a != nil {
+				all = append(all, a)
+			}
+		}
+	}
+	return all
+}
+
 func (d *deadlines) empty() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -6,13 +6,11 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/hashicorp/raft"
 
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -21,7 +19,6 @@ func TestLeaderThatStandsStillIsNamed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.NewRig(t, nil)
-		r.EditNode = func(cfg *raftnode.Config) { cfg.Timing.StoreTimeout = 2 * time.Second }
 		r.Start(1, 2, 3)
 		old := r.Members[2]
 		r.Sees(old, "the preferred leader", func(s *monitor.Published) bool { return s.Leaders[1] == old.ID })

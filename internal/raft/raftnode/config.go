@@ -82,7 +82,7 @@ type LocalBroker interface {
 type Timing struct {
 	HeartbeatTimeout, ElectionTimeout, LeaseTimeout, CommitTimeout time.Duration
 
-	StoreTimeout time.Duration // if a write to disk takes longer, the node stops
+	StoreTimeout time.Duration // if a write to disk takes longer, the node stops (default 0: never)
 
 	// JoinGrace is how long a majority of empty nodes waits for the other peers before it bootstraps (default 2 s). With
 	// AllPeers, it is how long a node that has just started waits for calls of unlisted members.

@@ -72,14 +72,16 @@ func (g *Group) giveUpLeader(q leaderGone) bool {
 	return g.running.Load().trans.RejectLeader(q.Term, g.n.cfg.Timing.ElectionTimeout)
 }
 
-// ownPoll returns this node's response. It agrees if it saw the leader's process die, and has no unexpired lease promise.
+// ownPoll returns this node's response. It agrees if it saw the leader's process die or the leader has yielded, and if it has
+// no unexpired lease promise.
 func (g *Group) ownPoll(q leaderGone) electionPoll {
 	i := g.running.Load()
 	if i == nil || i.raft.CurrentTerm() != q.Term {
 		return electionPoll{}
 	}
 	heard, died := i.trans.LastAppendAt(), g.n.DiedAt(q.Leader)
-	if i.trans.LeaseLeft() > 0 || died.IsZero() || heard.After(died.Add(lateRequest)) {
+	gone := !died.IsZero() && !heard.After(died.Add(lateRequest)) || g.yieldedTerm.Load() == q.Term
+	if i.trans.LeaseLeft() > 0 || !gone {
 		return electionPoll{}
 	}
 	stats := i.raft.Stats()
@@ -100,7 +102,11 @@ func (g *Group) electEarly(ctx context.Context, dead int32) {
 	q := leaderGone{Group: g.ID, Leader: dead, Term: i.raft.CurrentTerm()}
 	for i.raft.CurrentTerm() == q.Term {
 		if own := g.ownPoll(q); own.Agrees && g.mayCampaign(ctx, q, own) && g.campaign(ctx, q) {
-			g.log.Info("a majority has seen the leader's process end: standing for election", "group", g.ID, "node", dead)
+			event := "a majority has seen the leader's process end: standing for election"
+			if g.yieldedTerm.Load() == q.Term {
+				event = "the leader has yielded: standing for election"
+			}
+			g.log.Info(event, "group", g.ID, "node", dead)
 			return
 		}
 		if !watch.Pause(ctx, max(earlyPause, i.trans.LeaseLeft())) {

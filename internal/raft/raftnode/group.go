@@ -38,6 +38,12 @@ type Group struct {
 	sources leaderSources
 	lease   atomic.Pointer[knownLease]
 
+	// Yielded is true while Raft leads in a term that this node has given up; see yield.go.
+	Yielded     watch.Value[bool]
+	yieldedTerm atomic.Uint64 // the newest that this node's leader has given up
+	progress    progress
+	elections   electionTimer
+
 	changes    atomic.Int64 // of the leader, since this node started
 	leaderless atomic.Int64 // total nanoseconds without a leader
 
@@ -45,9 +51,10 @@ type Group struct {
 	wg      sync.WaitGroup
 	down    chan struct{} // closed by stop when Raft is down
 
-	mu         sync.Mutex // guards what follows, and changes of Leading
-	mayNotLead bool       // this node failed
-	transfers  transfers
+	mu          sync.Mutex // guards what follows, and changes of Leading
+	mayNotLead  bool       // this node failed
+	givenUpTerm uint64     // the newest in which this node has yielded
+	transfers   transfers
 }
 
 // instance is what runs between start and stop. It does not change.
@@ -113,7 +120,7 @@ func (g *Group) raftConfig(notify chan<- bool) *raft.Config {
 }
 
 // start starts Raft on the opened stores. It closes them if it fails, also if a failed write
-// of the term ends this goroutine (see diskguard.Guard.Stable): the node ends then.
+// of the term ends this goroutine (see ballot.Store.SetUint64): the node ends then.
 func (g *Group) start(ctx context.Context, s *stores) (err error) {
 	started := false
 	defer func() {
@@ -132,6 +139,7 @@ func (g *Group) start(ctx context.Context, s *stores) (err error) {
 	}()
 	g.limiter.connect(g.machine, s)
 	trans.ReportStored(g.noteStored)
+	g.connectVotes(s, trans)
 	notify := make(chan bool, 16)
 	trans.UsePipelines(pipeline.Config{MaxEntries: g.n.cfg.Appends.Entries, FillBytes: g.n.cfg.Appends.FillBytes, Entry: g.storedEntry, Term: g.term})
 	var hooked raftTransport = trans
@@ -145,7 +153,7 @@ func (g *Group) start(ctx context.Context, s *stores) (err error) {
 		<-ready // a peer may call before NewRaft returns
 		return r == nil || hasEntry(r, s.logs, index, term)
 	})
-	r, err = raft.NewRaft(g.raftConfig(notify), g.machine, raftLog{s.logs, s.guard, &s.disk.floor, g.sendAhead(hooked)}, s.stable, s.snaps, hooked)
+	r, err = raft.NewRaft(g.raftConfig(notify), g.machine, raftLog{s.logs, s.guard, &s.disk.floor, s.ballot, g.sendAhead(hooked)}, s.stable, s.snaps, hooked)
 	close(ready)
 	if err != nil {
 		return fmt.Errorf("start raft group %d: %w", g.ID, err)
@@ -155,6 +163,9 @@ func (g *Group) start(ctx context.Context, s *stores) (err error) {
 	g.running.Store(&instance{r, trans, s})
 	changes := make(chan raft.Observation, 64)
 	r.RegisterObserver(raft.NewObserver(changes, false, func(o *raft.Observation) bool {
+		if q, ok := o.Data.(raft.RequestVoteRequest); ok { // Raft's main loop calls this filter itself
+			s.ballot.NoteRequest(q.Term)
+		}
 		_, ok := o.Data.(raft.LeaderObservation)
 		return ok
 	}))

@@ -16,7 +16,7 @@ func (g *Group) openStores(fatal func(error)) (*stores, error) {
 	cfg := g.n.cfg
 	return openStores(storeConfig{dir: groupDir(cfg.DataDir, g.ID), kind: cfg.LogStore, segmentBytes: cfg.SegmentBytes,
 		segmentAge: segmentSteps * cfg.Retention.ageStep(),
-		timeout:    cfg.Timing.StoreTimeout, logger: g.log.Named("store"), fatal: fatal, retain: g.share(cfg.Retention.LogRetainBytes),
+		timeout:    cfg.Timing.StoreTimeout, meter: &g.n.disk, logger: g.log.Named("store"), fatal: fatal, retain: g.share(cfg.Retention.LogRetainBytes),
 		witness: cfg.Self.Witness, inFlight: appendsInFlight * uint64(cfg.Appends.Entries), group: g.ID, hooks: g.n.hooks, leads: g.raftLeads})
 }
 

@@ -94,7 +94,7 @@ func (g *Group) startLeading(ctx context.Context) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	// Another term may have begun, and Raft's notification of it may be on its way.
-	if ctx.Err() == nil && !g.mayNotLead && r.State() == raft.Leader && r.CurrentTerm() == term {
+	if ctx.Err() == nil && !g.mayNotLead && term > g.givenUpTerm && r.State() == raft.Leader && r.CurrentTerm() == term {
 		g.setLeading(l)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/raft/raftnode/ballot"
 	"lockstep/internal/raft/raftnode/diskguard"
 	"lockstep/internal/raft/raftnode/floor"
 	"lockstep/internal/raft/raftnode/logcache"
@@ -202,16 +203,29 @@ func (s *guardedLog) read(index uint64, l *raft.Log) (err error) {
 // cause and closes its connections.
 type raftLog struct {
 	*logcache.Log
-	guard *diskguard.Guard
-	floor *floor.Keeper
+	guard  *diskguard.Guard
+	floor  *floor.Keeper
+	ballot *ballot.Store
 	// beforeWrite is called by Raft's main loop.
 	beforeWrite func([]*raft.Log)
 }
 
 // StoreLogs implements raft.LogStore.
 func (s raftLog) StoreLogs(ls []*raft.Log) error {
+	if err := s.ballot.Flush(); err != nil {
+		return err
+	}
+
 	s.beforeWrite(ls)
 	return s.Log.StoreLogs(ls)
+}
+
+// DeleteRange implements raft.LogStore.
+func (s raftLog) DeleteRange(from, to uint64) error {
+	if err := s.ballot.Flush(); err != nil {
+		return err
+	}
+	return s.Log.DeleteRange(from, to)
 }
 
 // GetLog implements raft.LogStore. For the last entry of an installed snapshot, which the log never held, it may return a

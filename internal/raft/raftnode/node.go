@@ -19,6 +19,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/proposer"
+	"lockstep/internal/raft/raftnode/diskguard"
 	"lockstep/internal/raft/raftnode/othercluster"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/lookup"
@@ -47,6 +48,7 @@ type Node struct {
 
 	reportedWitness atomic.Int32 // the peer that last reported being the witness
 
+	disk    diskguard.Meter
 	changes leaderChanges
 	queued  prometheus.Histogram
 }
@@ -106,6 +108,8 @@ func (n *Node) Init() error {
 	n.Handle(transport.MethodTransferNote, peercall.HandlerFrom("a transfer note", n.handleTransferNote))
 	n.transport.Handle(transport.MethodWatch, n.handleWatch)
 	n.Handle(transport.MethodLeaderGone, peercall.Handler("a request about a dead leader", n.handleLeaderGone))
+	n.Handle(transport.MethodGroupPace, peercall.Handler("a request for a Raft group's pace", n.handleGroupPace))
+	n.Handle(transport.MethodYield, peercall.HandlerFrom("a leader's note that it yields", n.handleYield))
 	n.Handle(transport.MethodDiscard, peercall.Handler("a request to discard a node", n.handleDiscard))
 	return nil
 }

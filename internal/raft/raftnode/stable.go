@@ -5,6 +5,7 @@ import (
 
 	boltstore "github.com/hashicorp/raft-boltdb/v2"
 
+	"lockstep/internal/raft/raftnode/ballot"
 	"lockstep/internal/sys/boltfile"
 )
 
@@ -15,7 +16,14 @@ const stableBucket = "conf"
 type stableStore struct{ *boltfile.File }
 
 func (s stableStore) Set(key, value []byte) error {
-	return s.Update(func(tx *boltfile.Tx) error { return tx.Put(stableBucket, key, value) })
+	return s.Update(func(tx *boltfile.Tx) error {
+		for key, value := range ballot.Fields(key, value) {
+			if err := tx.Put(stableBucket, []byte(key), value); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // Get returns ErrKeyNotFound for an unset key, because Raft matches on that error's text.

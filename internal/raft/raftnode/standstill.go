@@ -3,6 +3,7 @@ package raftnode
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -12,65 +13,95 @@ import (
 	"lockstep/transport"
 )
 
-// A standstill is a stall of Raft's main loop. It is measured in standstillSteps steps, so that a suspension of the process
-// costs only one step.
-const standstillSteps = 10
+// A standstill is a stall of Raft's main loop, as in a write that does not end. Heartbeats have goroutines of their own, and go
+// on. So the node watches that loop from outside, which adds no cost to the write path. It counts steps, not the clock, so that
+// a suspension of the process costs only one step.
 
-// standstillLimit is how long the main loop may stall. The loop blocks on each write, so it gets the write timeout.
-func (t Timing) standstillLimit() time.Duration { return max(t.StoreTimeout, t.ElectionTimeout) }
+const (
+	standstillStep = 250 * time.Millisecond
+	// standstillLimit is the stall from which the node says that it cannot take part. It equals fitness.MaxCompleteLag.
+	standstillLimit = 3 * time.Second
+)
 
-// watchMainLoop stops a leader's heartbeats while Raft's main loop is stalled, so that the peers elect a new leader. It probes
-// the loop from outside, and adds no cost to the write path.
+// progress is what watchMainLoop has seen of a group. Any goroutine may read it.
+type progress struct {
+	still   atomic.Int64 // nanoseconds for which the main loop has not moved
+	quiet   atomic.Int64 // nanoseconds for which the log has not grown
+	stalled atomic.Bool  // still has reached its limit
+}
+
+// watchMainLoop runs until ctx ends. It also keeps the election timeout fitting, and has a leader yield that gets nowhere.
 func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *transport.GroupTransport) {
-	limit := g.n.cfg.Timing.standstillLimit()
-	var since [2]uint64 // read once for all missed steps, so that progress between two of them counts
-	for missed := 0; ctx.Err() == nil; {
-		if missed == 0 {
-			since = indexesOf(r)
+	var still, quiet, uncommitted time.Duration
+	y := newYielder(g, r, trans)
+	defer y.resume()
+
+	before := indexesOf(r)
+	for ctx.Err() == nil {
+		began := time.Now()
+		reached := awaitMainLoop(ctx, trans)
+		if reached {
+			watch.Pause(ctx, standstillStep-time.Since(began))
 		}
-		if !mainLoopMoves(ctx, r, trans, since, limit/standstillSteps) {
-			missed++
-			if missed == standstillSteps && ctx.Err() == nil {
-				trans.SetStandsStill(true)
-				g.log.Error("the main loop of Raft stands still: this node sends no heartbeats", "group", g.ID, "for", limit.String(), "next", standstillAdvice)
-			}
-			continue
-		}
-		if missed >= standstillSteps {
-			trans.SetStandsStill(false)
-			g.log.Info("the main loop of Raft moves again", "group", g.ID)
-		}
-		missed = 0
-		watch.Pause(ctx, limit/standstillSteps)
+
+		// The loop selects its next task at random, so on a slow disk it may skip the probe many times. Receiving a snapshot
+		// blocks a follower's loop for the whole transfer.
+		now := indexesOf(r)
+		still = lengthen(still, !reached && now == before && !(trans.ReceivesSnapshot() && r.State() != raft.Leader))
+		quiet = lengthen(quiet, now.last == before.last)
+		uncommitted = lengthen(uncommitted, now.commit == before.commit && before.last > before.commit)
+		before = now
+
+		g.progress.quiet.Store(int64(quiet))
+		g.noteStill(still)
+		g.fitElectionTimeout(r)
+		y.consider(ctx, still, uncommitted)
 	}
 }
 
-// mainLoopMoves reports whether the loop makes progress in time. The loop selects its next task at random, so on a slow disk
-// it may skip the probe many times; advancing indexes count as progress too. So does receiving a snapshot, which blocks a
-// follower's loop for the whole transfer.
-func mainLoopMoves(ctx context.Context, r *raft.Raft, trans *transport.GroupTransport, since [2]uint64, within time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, within)
+func awaitMainLoop(ctx context.Context, trans *transport.GroupTransport) bool {
+	ctx, cancel := context.WithTimeout(ctx, standstillStep)
 	defer cancel()
-	return trans.ReachMainLoop(ctx) || indexesOf(r) != since || trans.ReceivesSnapshot() && r.State() != raft.Leader
+	return trans.ReachMainLoop(ctx)
 }
 
-func indexesOf(r *raft.Raft) [2]uint64 { return [2]uint64{r.LastIndex(), r.CommitIndex()} }
-
-// StandsStill reports whether Raft's main loop has done nothing for too long. What Raft says of leader and
-// term is then out of date.
-func (g *Group) StandsStill() bool {
-	i := g.running.Load()
-	return i != nil && i.trans.StandsStill()
+// lengthen adds a step to a time while its condition lasts.
+func lengthen(d time.Duration, lasts bool) time.Duration {
+	if !lasts {
+		return 0
+	}
+	return d + standstillStep
 }
+
+type indexes struct{ last, commit uint64 }
+
+func indexesOf(r *raft.Raft) indexes { return indexes{r.LastIndex(), r.CommitIndex()} }
+
+// noteStill publishes the length of a standstill. A vote takes two syncs, and is no standstill on a disk that is always slow.
+func (g *Group) noteStill(still time.Duration) {
+	g.progress.still.Store(int64(still))
+
+	stalled := still >= max(standstillLimit, 4*g.n.disk.LastKnown())
+	switch was := g.progress.stalled.Swap(stalled); {
+	case stalled && !was:
+		g.log.Error("the main loop of Raft stands still", "group", g.ID, "for", still.String(), "next", standstillAdvice)
+	case was && !stalled:
+		g.log.Info("the main loop of Raft moves again", "group", g.ID)
+	}
+}
+
+// StandsStill reports whether Raft's main loop has done nothing for too long, or this node has yielded and Raft has not noticed
+// yet. What Raft says of leader and term may then be out of date.
+func (g *Group) StandsStill() bool { return g.progress.stalled.Load() || g.Yielded.Get() }
 
 const standstillAdvice = "check the disk and the CPU of this node; if it lasts, run lockstep bundle and restart the node"
 
 // standstillProblem is the zero value if all groups move.
 func (n *Node) standstillProblem() finding.Reason {
 	for _, g := range n.groups {
-		if g.StandsStill() {
-			return finding.Because(finding.StandsStill, fmt.Sprintf("Raft group %d has stood still on this node for more than %s, so it sends no heartbeats: %s",
-				g.ID, n.cfg.Timing.standstillLimit(), standstillAdvice))
+		if g.progress.stalled.Load() {
+			return finding.Because(finding.StandsStill, fmt.Sprintf("Raft group %d has stood still on this node for more than %s: %s",
+				g.ID, standstillLimit, standstillAdvice))
 		}
 	}
 	return finding.Reason{}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/fsm"
 	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
@@ -31,7 +30,7 @@ func (h heldRaft) SendAhead(entries []*raft.Log, commit uint64) {
 const testStandstill = 2 * time.Second
 
 func newHeldCluster(t *testing.T, size int, wait func() time.Duration) *testCluster {
-	c := newTestCluster(t, size, func(cfg *Config) { cfg.Timing.StoreTimeout = testStandstill })
+	c := newTestCluster(t, size, func(cfg *Config) { cfg.Timing.StoreTimeout = 0 })
 	for id := range c.peers {
 		c.startHooked(id, testHooks{trans: func(_ uint32, inner raftTransport) raftTransport {
 			return heldRaft{inner.(*transport.GroupTransport), wait}
@@ -70,28 +69,6 @@ func TestLeaderThatStandsStillStepsAside(t *testing.T) {
 			}
 		})
 	}
-}
-
-// Each write takes most of the limit, and the next one always waits.
-func TestSlowLeaderStays(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var each atomic.Int64
-		c := newHeldCluster(t, 3, func() time.Duration { return time.Duration(each.Load()) })
-		g := c.leader(fsm.CatalogGroup).Catalog()
-		term := g.term()
-		each.Store(int64(testStandstill * 3 / 4))
-		for range 300 {
-			go g.Raft().Barrier(0)
-			<-time.After(100 * time.Millisecond)
-			if g.StandsStill() || g.term() != term {
-				t.Errorf("it stands still: %t, and went from term %d to %d", g.StandsStill(), term, g.term())
-				break
-			}
-		}
-		each.Store(0)
-		<-time.After(testStandstill)
-	})
 }
 
 // lateReader gives nothing before a time.

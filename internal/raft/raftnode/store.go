@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/internal/raft/boltlog"
+	"lockstep/internal/raft/raftnode/ballot"
 	"lockstep/internal/raft/raftnode/diskguard"
 	"lockstep/internal/raft/raftnode/logcache"
 	"lockstep/internal/raft/raftnode/logend"
@@ -47,6 +48,7 @@ type stores struct {
 	disk    *guardedLog
 	parts   partReader // the store below disk
 	stable  raft.StableStore
+	ballot  *ballot.Store    // the same as stable
 	snaps   *snapstore.Store // nil before openSnapshots
 	guard   *diskguard.Guard
 	dir     string
@@ -63,6 +65,7 @@ type storeConfig struct {
 	segmentBytes int
 	segmentAge   time.Duration
 	timeout      time.Duration
+	meter        *diskguard.Meter // may be nil
 	logger       hclog.Logger
 	fatal        func(error)
 	retain       int64  // bytes of the log to keep for followers that lag
@@ -95,7 +98,8 @@ func openStores(c storeConfig) (*stores, error) {
 	if c.hooks.stable != nil {
 		votes = c.hooks.stable(c.group, stable)
 	}
-	s.stable = s.guard.Stable(votes)
+	s.ballot = ballot.New(s.guard.Stable(votes, c.meter))
+	s.stable = s.ballot
 	if err := s.openLog(c, file.Migrated); err != nil {
 		return nil, errors.Join(fmt.Errorf("open the raft log in %s: %w", c.dir, adviseDamaged(err)), s.close())
 	}
@@ -109,7 +113,7 @@ func openStores(c storeConfig) (*stores, error) {
 	if mutant.On(mutant.CountUnwrittenLeader) && c.leads != nil {
 		inner = writeLater(inner, c.leads)
 	}
-	s.disk = newGuardedLog(inner, stable, s.guard, c.logger)
+	s.disk = newGuardedLog(meteredLog{inner, c.meter, c.kind}, stable, s.guard, c.logger)
 	s.disk.rules.retain, s.disk.marks.began = c.retain, s.hasMark(logBeganKey)
 	if err := s.disk.marks.loadGaps(); err != nil {
 		return nil, errors.Join(fmt.Errorf("read the gaps in the raft log in %s: %w", c.dir, err), s.close())
@@ -128,7 +132,7 @@ func openStores(c storeConfig) (*stores, error) {
 
 // openSnapshots opens the snapshots. Only then may the log be trimmed.
 func (s *stores) openSnapshots(incarnation string, log hclog.Logger, wrap func(raft.SnapshotStore) raft.SnapshotStore) error {
-	snaps, err := snapstore.Open(s.dir, incarnation, s.guard.Write, log, wrap)
+	snaps, err := snapstore.Open(s.dir, incarnation, s.writeInTerm, log, wrap)
 	if snapstore.IsDiskError(err) {
 		return fmt.Errorf("%w; %s", err, diskguard.AdviceDisk)
 	}
@@ -139,6 +143,30 @@ func (s *stores) openSnapshots(incarnation string, log hclog.Logger, wrap func(r
 	s.disk.rules.covered, s.disk.rules.limit = snaps.Covered, snaps.TrimLimit
 	snaps.BeforeInstall = s.disk.floor.NoteInstalled
 	return nil
+}
+
+// writeInTerm is for writes that may mention Raft's current term, which must reach the disk first.
+func (s *stores) writeInTerm(what string, f func() error) error {
+	if err := s.ballot.Flush(); err != nil {
+		return err
+	}
+	return s.guard.Write(what, f)
+}
+
+// meteredLog times the writes of entries.
+type meteredLog struct {
+	raft.LogStore
+	meter *diskguard.Meter
+	kind  string
+}
+
+// StoreLogs implements raft.LogStore.
+func (m meteredLog) StoreLogs(ls []*raft.Log) error {
+	syncs := 1
+	if m.kind == StoreBoltDB {
+		syncs = diskguard.BoltSyncs
+	}
+	return m.meter.Time(syncs, func() error { return m.LogStore.StoreLogs(ls) })
 }
 
 // adviseDamaged adds the next step to an error about a damaged file.

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/raft/raftnode/ballot"
 	"lockstep/internal/raft/raftnode/diskguard"
 )
 
@@ -63,7 +64,7 @@ func TestGuardLatchesAnError(t *testing.T) {
 	})
 	s := newBrokenStore()
 	logs := newGuardedLog(s, raft.NewInmemStore(), g, hclog.NewNullLogger())
-	stable := g.Stable(s)
+	stable := g.Stable(s, nil)
 	if err := logs.StoreLogs(entries(1, 1, 1, 10)); err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +103,7 @@ func TestGuardKeepsRaftFromPanicking(t *testing.T) {
 	go func() {
 		back := false
 		defer func() { returned <- back }()
-		_ = g.Stable(s).SetUint64([]byte("CurrentTerm"), 7)
+		_ = ballot.New(g.Stable(s, nil)).SetUint64([]byte("CurrentTerm"), 7)
 		back = true
 	}()
 	if <-returned {

@@ -70,6 +70,8 @@ const (
 	CountTimeTwice Mutant = "count-time-twice"
 	// CountUnwrittenLeader counts a leader's own copy of an entry before its fsync. Followers write as they should.
 	CountUnwrittenLeader Mutant = "count-unwritten-leader"
+	// FixedTimeouts: the election timeout does not grow on slow disks.
+	FixedTimeouts Mutant = "fixed-timeouts"
 )
 
 // Bugs that the simulator of slips must find (internal/testkit/slips).

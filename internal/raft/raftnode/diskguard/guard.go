@@ -1,10 +1,9 @@
-// Package diskguard stops a node whose disk fails or hangs, and tells the operator what to do.
+// Package diskguard stops a node whose disk fails, measures how fast it is, and tells the operator what to do.
 package diskguard
 
 import (
 	"errors"
 	"fmt"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -13,20 +12,18 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/internal/sys/advice"
-	"lockstep/internal/sys/failpoint"
 )
 
 // Guard watches every write to a group's stores. After a failed write nothing more is written,
-// because the data on disk may be damaged. A write that takes longer than limit would stop the
-// group without an election, because Raft still sends heartbeats. In both cases Guard calls
-// fatal, once.
+// because the data on disk may be damaged. Guard then calls fatal, once. A slow write is no failure, unless the owner has set a
+// limit.
 type Guard struct {
 	limit time.Duration
 	fatal func(error)
 	err   atomic.Pointer[error]
 }
 
-// New returns a guard that allows each write the time of limit.
+// New returns a guard that allows each write the time of limit, or any time if that is 0.
 func New(limit time.Duration, fatal func(error)) *Guard { return &Guard{limit: limit, fatal: fatal} }
 
 // Write runs f, unless an earlier write has failed. what names the write in errors.
@@ -50,6 +47,10 @@ const limitSteps = 10
 // watch calls Fail if done is not called within limit. It counts consecutive short timers instead of using one long one, so
 // that a suspension of the process (SIGSTOP) costs only one step and is not blamed on the disk.
 func (g *Guard) watch(what string) (done func()) {
+	if g.limit == 0 {
+		return func() {}
+	}
+
 	w := &struct {
 		sync.Mutex
 		timer *time.Timer
@@ -102,27 +103,23 @@ func adviceFor(err error) string {
 	return AdviceDisk
 }
 
-// Stable wraps the store of term and vote in the guard. If a term cannot be written, the writing goroutine exits.
-func (g *Guard) Stable(s raft.StableStore) raft.StableStore { return &guardedStable{s, g} }
+// Stable wraps the store of term and vote in the guard, and in a meter, which may be nil.
+func (g *Guard) Stable(s raft.StableStore, m *Meter) raft.StableStore { return &guardedStable{s, g, m} }
 
 type guardedStable struct {
 	raft.StableStore
 	guard *Guard
+	meter *Meter
 }
 
 func (s *guardedStable) Set(k, v []byte) error {
-	return s.guard.Write("write term or vote", func() error { return s.StableStore.Set(k, v) })
+	return s.write(func() error { return s.StableStore.Set(k, v) })
 }
 
-// SetUint64 ends the calling goroutine if the write fails. If it returned the error, Raft would
-// panic in setCurrentTerm, and the process would end before the node reports the cause and
-// closes its connections.
 func (s *guardedStable) SetUint64(k []byte, v uint64) error {
-	failpoint.Hit(failpoint.VoteBefore)
-	err := s.guard.Write("write term or vote", func() error { return s.StableStore.SetUint64(k, v) })
-	failpoint.Hit(failpoint.VoteAfter)
-	if err != nil {
-		runtime.Goexit()
-	}
-	return nil
+	return s.write(func() error { return s.StableStore.SetUint64(k, v) })
+}
+
+func (s *guardedStable) write(f func() error) error {
+	return s.guard.Write("write term or vote", func() error { return s.meter.Time(BoltSyncs, f) })
 }

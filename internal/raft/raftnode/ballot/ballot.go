@@ -1,0 +1,195 @@
+// Package ballot stores Raft's term and vote with one transaction.
+//
+// hashicorp/raft writes the term, the term of the vote and the candidate one after the other, at the candidate and again at the
+// voter. That would be twelve syncs in a row for an election. Here each side has one transaction, which is two syncs:
+//
+//   - A candidate's new term is written together with its vote for itself, which always follows. Nothing is deferred.
+//   - A voter's new term waits for its vote. If it refuses the vote, Flush writes the term.
+//
+// So Raft may act in a term that is not on disk. Call Flush before any response leaves the node, and before the log or a snapshot
+// is written. Then a crash can only lose a term of which nobody else has heard from this node, and that no other file mentions.
+package ballot
+
+import (
+	"encoding/binary"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/internal/sys/failpoint"
+)
+
+// The keys of hashicorp/raft.
+const (
+	termKey      = "CurrentTerm"
+	voteTermKey  = "LastVoteTerm"
+	candidateKey = "LastVoteCand"
+)
+
+// wholeKey asks the store below to write all three keys; see Fields. It is never stored itself.
+const wholeKey = "lockstep-ballot"
+
+// Fields returns what a store must write, in one transaction, for a call of Set.
+func Fields(key, value []byte) map[string][]byte {
+	if string(key) != wholeKey {
+		return map[string][]byte{string(key): value}
+	}
+	return map[string][]byte{termKey: value[:8], voteTermKey: value[:8], candidateKey: value[8:]}
+}
+
+// Store is a raft.StableStore. Only Raft's main loop may write to it. Any goroutine may call the other methods.
+type Store struct {
+	raft.StableStore
+
+	// Candidacy returns this node's name as Raft stores it in a vote, or nil unless it is a candidate. Set it before Raft starts.
+	Candidacy func() []byte
+
+	writing chan struct{} // full during a write
+
+	mu       sync.Mutex // guards what follows
+	asked    uint64     // the term of the newest request for a vote
+	deferred uint64     // a term that is not on disk yet, or 0
+	voteTerm uint64     // of the vote whose candidate comes next
+	last     vote
+}
+
+type vote struct {
+	term      uint64
+	candidate string
+	at        time.Time
+}
+
+// New returns a Store that writes to inner. The Set of the store at the bottom must use Fields.
+func New(inner raft.StableStore) *Store {
+	return &Store{StableStore: inner, Candidacy: func() []byte { return nil }, writing: make(chan struct{}, 1)}
+}
+
+// NoteRequest is called by Raft's main loop when it begins to handle a request for a vote.
+func (s *Store) NoteRequest(term uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.asked = term
+}
+
+// SetUint64 implements raft.StableStore. It ends the calling goroutine if the write fails. If it returned the error, Raft would
+// panic, and the process would end before the node reports the cause and closes its connections.
+func (s *Store) SetUint64(key []byte, value uint64) error {
+	var err error
+	switch self := s.Candidacy(); {
+	case s.holdBack(string(key), value):
+	case string(key) == termKey && self != nil:
+		err = s.writeVote(value, self)
+	case string(key) == termKey:
+		err = s.writeTerm(value)
+	default:
+		err = s.StableStore.SetUint64(key, value)
+	}
+
+	if err != nil {
+		runtime.Goexit()
+	}
+	return nil
+}
+
+// holdBack keeps a value that a vote will be written with, and reports whether it did.
+func (s *Store) holdBack(key string, value uint64) bool {
+	candidate := s.Candidacy() != nil
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case key == voteTermKey:
+		s.voteTerm = value
+	case key == termKey && value != 0 && value == s.asked && !candidate:
+		s.deferred = value
+	default:
+		return false
+	}
+	return true
+}
+
+// Set implements raft.StableStore.
+func (s *Store) Set(key, value []byte) error {
+	if string(key) != candidateKey {
+		return s.StableStore.Set(key, value)
+	}
+
+	s.mu.Lock()
+	term, last := s.voteTerm, s.last
+	s.mu.Unlock()
+
+	if last.term == term && last.candidate == string(value) {
+		return nil // the candidate's own vote
+	}
+	return s.writeVote(term, value)
+}
+
+// writeVote also writes the term: Raft votes only in its current one.
+func (s *Store) writeVote(term uint64, candidate []byte) error {
+	s.writing <- struct{}{}
+	defer func() { <-s.writing }()
+
+	if err := s.write([]byte(wholeKey), append(binary.BigEndian.AppendUint64(nil, term), candidate...), term); err != nil {
+		return err
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.last = vote{term, string(candidate), time.Now()}
+	return nil
+}
+
+func (s *Store) writeTerm(term uint64) error {
+	s.writing <- struct{}{}
+	defer func() { <-s.writing }()
+	return s.write([]byte(termKey), binary.BigEndian.AppendUint64(nil, term), term)
+}
+
+// Flush returns when Raft's term is on disk.
+func (s *Store) Flush() error {
+	if s.deferredTerm() == 0 {
+		return nil
+	}
+
+	s.writing <- struct{}{}
+	defer func() { <-s.writing }()
+
+	// Read it again: a later term may have been written meanwhile, and must not be replaced.
+	term := s.deferredTerm()
+	if term == 0 {
+		return nil
+	}
+	return s.write([]byte(termKey), binary.BigEndian.AppendUint64(nil, term), term)
+}
+
+func (s *Store) deferredTerm() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.deferred
+}
+
+// write stores a value that includes a term. s.writing is full.
+func (s *Store) write(key, value []byte, term uint64) error {
+	failpoint.Hit(failpoint.VoteBefore)
+	err := s.StableStore.Set(key, value)
+	failpoint.Hit(failpoint.VoteAfter)
+	if err != nil {
+		return err
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.deferred <= term {
+		s.deferred = 0
+	}
+	return nil
+}
+
+// VotedWithin reports whether this node has voted in a term or a later one, at most so long ago.
+func (s *Store) VotedWithin(term uint64, d time.Duration) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.last.term >= term && time.Since(s.last.at) < d
+}

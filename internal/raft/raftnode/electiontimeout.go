@@ -1,0 +1,128 @@
+package raftnode
+
+import (
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/internal/raft/raftnode/diskguard"
+	"lockstep/internal/sys/mutant"
+	"lockstep/transport"
+)
+
+// An election must fit two syncs of the candidate, and two of a voter that may be in a third. With a fixed timeout, slow disks
+// would never end one. So the election timeout follows this node's syncs, and the time that its voters took.
+//
+// The heartbeat timeout stays as it is configured. Heartbeats wait for no disk, and only that timeout bounds the read lease.
+
+const (
+	// syncsPerElection is those five, and a margin.
+	syncsPerElection = 8
+	// slowVoteCountsFor is how long the time of a vote counts, unless another election comes first.
+	slowVoteCountsFor  = time.Minute
+	maxElectionTimeout = time.Minute
+)
+
+// electionTimer is what a group knows of the time that its elections need.
+type electionTimer struct {
+	mu      sync.Mutex // guards what follows, and the changes of Raft's configuration
+	term    uint64     // of the newest election in which a voter has responded
+	slowest time.Duration
+	at      time.Time
+}
+
+// DiskPace says how fast the disk of data_dir takes Raft's entries and votes. Any goroutine.
+func (n *Node) DiskPace() diskguard.Pace { return n.disk.Pace() }
+
+// ElectionTimeout returns how long a candidate waits for votes now: raft.election_timeout, or more on slow machines. It also
+// bounds each of the two steps of a leadership transfer. Any goroutine.
+func (g *Group) ElectionTimeout() time.Duration {
+	if r := g.Raft(); r != nil {
+		return r.ReloadableConfig().ElectionTimeout
+	}
+	return g.n.cfg.Timing.ElectionTimeout
+}
+
+// noteVote is called when a voter has responded, even if the election is over.
+func (g *Group) noteVote(term uint64, took time.Duration) {
+	// A stall says little of the next election, so one election at most doubles the timeout.
+	took = min(took, g.ElectionTimeout())
+
+	e := &g.elections
+	e.mu.Lock()
+	if term > e.term || term == e.term && took > e.slowest {
+		e.term, e.slowest, e.at = term, took, time.Now()
+	}
+	e.mu.Unlock()
+
+	if r := g.Raft(); r != nil {
+		g.fitElectionTimeout(r)
+	}
+}
+
+// fitElectionTimeout changes Raft's election timeout if the machines need another.
+func (g *Group) fitElectionTimeout(r *raft.Raft) {
+	e := &g.elections
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	least, oneSync := g.n.cfg.Timing.ElectionTimeout, g.n.disk.LastKnown()
+	need := syncsPerElection * oneSync
+	if time.Since(e.at) < slowVoteCountsFor {
+		need = max(need, 2*e.slowest+syncsPerElection/2*oneSync)
+	}
+	need = max(min(need, maxElectionTimeout), least)
+
+	c := r.ReloadableConfig()
+	fits := need == c.ElectionTimeout || need > least && (need-c.ElectionTimeout).Abs() < c.ElectionTimeout/8
+	if fits || mutant.On(mutant.FixedTimeouts) {
+		return
+	}
+
+	if err := reloadElectionTimeout(r, c, need); err != nil {
+		g.log.Warn("cannot change the election timeout", "group", g.ID, "error", err)
+		return
+	}
+	g.log.Debug("the election timeout changed", "group", g.ID, "timeout", need.String(), "sync", oneSync.String())
+}
+
+// reloadElectionTimeout also reaches an election that is under way. Raft tells a candidate of a new configuration only if the
+// heartbeat timeout has shrunk, so that grows by a nanosecond first. A longer one breaks no promise.
+func reloadElectionTimeout(r *raft.Raft, c raft.ReloadableConfig, timeout time.Duration) error {
+	longer := c
+	longer.HeartbeatTimeout++
+	longer.ElectionTimeout = timeout + 1
+	if err := r.ReloadConfig(longer); err != nil {
+		return err
+	}
+
+	c.ElectionTimeout = timeout
+	return r.ReloadConfig(c)
+}
+
+// connectVotes is called before Raft starts.
+func (g *Group) connectVotes(s *stores, trans *transport.GroupTransport) {
+	s.ballot.Candidacy = func() []byte {
+		if r := g.Raft(); r == nil || r.State() != raft.Candidate {
+			return nil
+		}
+		return trans.EncodePeer(g.n.serverID(), trans.LocalAddr())
+	}
+	trans.WatchVotes(transport.VoteHooks{
+		Responded:      g.noteVote,
+		BeforeResponse: func(req, resp any) error { return g.checkResponse(s, req, resp) },
+	})
+}
+
+// checkResponse is called before one of Raft's responses leaves the node.
+func (g *Group) checkResponse(s *stores, req, resp any) error {
+	// Raft grants a pre-vote for a term in which this node has just voted. The other node would then stand against a candidate
+	// that is still writing its vote, and neither would win.
+	if q, ok := req.(*raft.RequestPreVoteRequest); ok && s.ballot.VotedWithin(q.Term, g.ElectionTimeout()) {
+		if r, ok := resp.(*raft.RequestPreVoteResponse); ok {
+			r.Granted = false
+		}
+	}
+	return s.ballot.Flush()
+}

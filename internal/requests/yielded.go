@@ -1,0 +1,72 @@
+package requests
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// A leader that has yielded learns the outcome of its batches only when its disk goes on. Their producers should not wait for that.
+
+const (
+	// successorWait bounds the wait for a successor. A client that asks for Metadata too early backs off for longer.
+	successorWait = time.Second
+	// notIdempotentWait is longer, because such a producer's retry may duplicate the batch. It is that of a node that is cut off.
+	notIdempotentWait = 5 * time.Second
+)
+
+// releaseAfterYields runs until ctx ends.
+func (ga *groupAppends) releaseAfterYields(ctx context.Context) {
+	for {
+		yielded, changed := ga.group.Yielded.Changed()
+		if yielded {
+			ga.awaitSuccessor(ctx)
+			ga.release(false)
+
+			select {
+			case <-time.After(notIdempotentWait):
+				ga.release(true)
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (ga *groupAppends) awaitSuccessor(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, successorWait)
+	defer cancel()
+
+	for ctx.Err() == nil {
+		published, changed := ga.requests.view.Published()
+		if leader := published.Leaders[ga.group.ID]; leader > 0 && leader != ga.requests.cfg.Self {
+			return
+		}
+
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// release responds for the batches that wait. all includes those whose outcome is unknown, and whose retry may be a duplicate.
+func (ga *groupAppends) release(all bool) {
+	for _, a := range ga.deadlines.pending() {
+		switch {
+		case ga.group.Leading.Get() != nil: // it leads again, and the batch may be of that term
+			return
+		case ga.group.Withdraw(&a.Batch):
+			a.fail(kerr.NotLeaderForPartition.Code, "")
+		case a.idempotent || all:
+			a.unknown("the leader has yielded while the batch was in flight; it may be committed")
+		}
+	}
+}
