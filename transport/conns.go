@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // noNode is the node of a connection before its handshake.
@@ -18,12 +19,15 @@ type conn struct {
 	reg      *registry
 	once     sync.Once
 	closed   atomic.Bool
+	opened   time.Time
+	valid    validity // set by the handshake; others read it once welcomed is set
 
 	// guarded by reg.mu
 	node     int32
 	kind     streamKind
 	group    uint32
 	incoming bool
+	welcomed bool // the handshake has succeeded
 }
 
 // Close closes the TCP connection without TLS's close message, which could block on a dead
@@ -49,7 +53,7 @@ type registry struct {
 // add registers a connection. If the transport is closed, it closes the connection and returns
 // false.
 func (r *registry) add(raw net.Conn, incoming bool) (*conn, bool) {
-	c := &conn{Conn: raw, raw: raw, reg: r, node: noNode, incoming: incoming}
+	c := &conn{Conn: raw, raw: raw, reg: r, opened: time.Now(), node: noNode, incoming: incoming}
 	r.mu.Lock()
 	if !r.closed {
 		r.conns[c] = struct{}{}
@@ -99,17 +103,20 @@ func (r *registry) closeWhere(match func(*conn) bool) int {
 	return len(found)
 }
 
-// count is the number of connections that match.
-func (r *registry) count(match func(*conn) bool) int {
+// handshakes counts the incoming connections whose peer is not known yet, and returns the oldest.
+func (r *registry) handshakes() (oldest *conn, n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	n := 0
 	for c := range r.conns {
-		if match(c) {
-			n++
+		if !c.incoming || c.node != noNode {
+			continue
+		}
+		n++
+		if oldest == nil || c.opened.Before(oldest.opened) {
+			oldest = c
 		}
 	}
-	return n
+	return oldest, n
 }
 
 // nodes returns the peers that have a connection.

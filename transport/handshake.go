@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -41,10 +42,10 @@ func (t *Transport) acceptLoop(ln net.Listener) {
 
 // startHandshake runs the accepting side of a connection in its own goroutine.
 func (t *Transport) startHandshake(raw net.Conn) {
-	if t.reg.count(func(c *conn) bool { return c.incoming && c.node == noNode }) >= maxHandshakes {
-		_ = raw.Close()
-		t.logUnknownPeer(raw.RemoteAddr(), errors.New("too many connections in their handshake"))
-		return
+	// The oldest gives way, so that connections which stay silent cannot keep out the streams of an election.
+	if oldest, n := t.reg.handshakes(); n >= maxHandshakes {
+		t.logUnknownPeer(oldest.raw.RemoteAddr(), errors.New("too many connections in their handshake"))
+		_ = oldest.Close()
 	}
 	c, ok := t.reg.add(raw, true)
 	if !ok {
@@ -81,7 +82,7 @@ func (t *Transport) acceptHandshake(c *conn) (opening, error) {
 	}
 	var secured *tls.Conn
 	if t.cfg.TLS != nil {
-		secured = tls.Server(c.raw, serverTLS(t.cfg.TLS))
+		secured = tls.Server(c.raw, c.serverTLS(t.cfg.TLS))
 		if err := secured.HandshakeContext(t.ctx); err != nil {
 			var notTLS tls.RecordHeaderError
 			if errors.As(err, &notTLS) && string(notTLS.RecordHeader[:len(magic)]) == magic {
@@ -111,6 +112,7 @@ func (t *Transport) acceptHandshake(c *conn) (opening, error) {
 	if _, err := c.Write(hello); err != nil {
 		return o, fmt.Errorf("respond to peer: %w", err)
 	}
+	t.reg.welcome(c)
 	return o, c.raw.SetDeadline(time.Time{})
 }
 
@@ -123,6 +125,11 @@ func (r refusal) Unwrap() error { return r.error }
 func (t *Transport) checkOpening(c *conn, o opening, secured *tls.Conn) error {
 	if o.protocol != protocolVersion {
 		return fmt.Errorf("internode protocol version %d is not known, this node speaks %d; upgrade one node at a time", o.protocol, protocolVersion)
+	}
+	if secured != nil {
+		if err := c.checkOutlived(secured, o.hello.NodeID); err != nil {
+			return err
+		}
 	}
 	if err := t.checkHello(o.hello); err != nil && (!errors.Is(err, errUnlisted) || !t.admitsUnlisted(o, secured)) {
 		return err
@@ -235,7 +242,7 @@ func (t *Transport) dialHandshake(ctx context.Context, c *conn, node int32, kind
 		return Hello{}, err
 	}
 	if t.cfg.TLS != nil {
-		secured := tls.Client(c.raw, clientTLS(t.cfg.TLS))
+		secured := tls.Client(c.raw, c.clientTLS(t.cfg.TLS))
 		err := secured.HandshakeContext(ctx)
 		if plain, is := errors.AsType[tls.RecordHeaderError](err); is && string(plain.RecordHeader[:len(magic)]) == magic {
 			return Hello{}, &RefusedError{Node: node, Reason: "it has no TLS on its internode port; enable it on all nodes or on none", ByPeer: true}
@@ -243,7 +250,7 @@ func (t *Transport) dialHandshake(ctx context.Context, c *conn, node int32, kind
 		if err != nil {
 			return Hello{}, fmt.Errorf("tls handshake: %w", err)
 		}
-		if err := t.checkCertificate(secured, node); err != nil {
+		if err := cmp.Or(c.checkOutlived(secured, node), t.checkCertificate(secured, node)); err != nil {
 			return Hello{}, &RefusedError{Node: node, Reason: err.Error(), err: err}
 		}
 		c.Conn = secured
@@ -265,6 +272,7 @@ func (t *Transport) dialHandshake(ctx context.Context, c *conn, node int32, kind
 	if err := t.checkResponse(a, node, kind); err != nil {
 		return Hello{}, err
 	}
+	t.reg.welcome(c)
 	return a.hello, c.raw.SetDeadline(time.Time{})
 }
 

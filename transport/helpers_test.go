@@ -241,3 +241,16 @@ func fakePeer(t *testing.T, on Network, h Hello) (addr string, conns <-chan net.
 	}()
 	return ln.Addr().String(), out
 }
+
+// count is the number of connections that match.
+func (r *registry) count(match func(*conn) bool) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	n := 0
+	for c := range r.conns {
+		if match(c) {
+			n++
+		}
+	}
+	return n
+}

@@ -15,7 +15,7 @@ import (
 func TestForgedAppendEntriesReachesNoGroup(t *testing.T) {
 	ca, other := newAuthority(t, "ours"), newAuthority(t, "other")
 	holder := func(a *authority, name string) *tls.Config {
-		cfg := clientTLS(a.files(t, t.TempDir(), nodeCert(name), func(error) {}, ca).Current)
+		cfg := (&conn{reg: new(registry)}).clientTLS(a.files(t, t.TempDir(), nodeCert(name), func(error) {}, ca).Current)
 		// present the certificate even if the server names another authority
 		shown := cfg.Certificates[0]
 		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &shown, nil }

@@ -15,38 +15,27 @@ import (
 const nodeNamePrefix = "lockstep-node-"
 
 // serverTLS configures an accepted connection. files require a client certificate.
-func serverTLS(files func() *tls.Config) *tls.Config {
-	c := files().Clone()
-	c.MinVersion = tls.VersionTLS13
-	return c
+func (c *conn) serverTLS(files func() *tls.Config) *tls.Config {
+	cfg := files().Clone()
+	cfg.MinVersion = tls.VersionTLS13
+	cfg.VerifyConnection = c.verifier(cfg.ClientCAs, x509.ExtKeyUsageClientAuth)
+
+	// As long as it can, package tls verifies too: its alerts tell the peer what is wrong.
+	if c.reg.outlived(func(*conn) bool { return true }).leaf != nil {
+		cfg.ClientAuth = tls.RequireAnyClientCert
+	}
+	return cfg
 }
 
 // clientTLS configures a dialled connection. It verifies the peer's chain itself, because the
 // certificate names a node, not a host. Both sides check that name with checkCertificate.
-func clientTLS(files func() *tls.Config) *tls.Config {
+func (c *conn) clientTLS(files func() *tls.Config) *tls.Config {
 	current := files()
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		Certificates:       current.Certificates,
 		InsecureSkipVerify: true, // VerifyConnection does all but the host name
-		VerifyConnection: func(s tls.ConnectionState) error {
-			if len(s.PeerCertificates) == 0 {
-				return errors.New("peer sent no certificate")
-			}
-			intermediates := x509.NewCertPool()
-			for _, cert := range s.PeerCertificates[1:] {
-				intermediates.AddCert(cert)
-			}
-			_, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{
-				Roots:         current.ClientCAs,
-				Intermediates: intermediates,
-				KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-			})
-			if err != nil {
-				return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
-			}
-			return nil
-		},
+		VerifyConnection:   c.verifier(current.ClientCAs, x509.ExtKeyUsageServerAuth),
 	}
 }
 
