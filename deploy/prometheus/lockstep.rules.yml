@@ -195,6 +195,13 @@ groups:
         annotations:
           summary: "the replicated state on {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its memory limit"
           description: "At the limit, new producers or consumer groups are refused. lockstep status names the parts. Raise limits.memory_budget on all nodes."
+      - alert: LockstepLookupsFail
+        expr: max without (of) (lockstep_failing_lookups) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot look up its peers or its broker"
+          description: "It dials their last addresses, which it forgets at a restart. Repair DNS. lockstep status shows the names."
       - alert: LockstepCertificateExpires
         expr: lockstep_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}

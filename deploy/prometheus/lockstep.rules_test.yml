@@ -129,6 +129,16 @@ tests:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{labels: '{alertname="LockstepShareRecordsDropped"}', value: 1}]}
       - {expr: 'count(ALERTS) or vector(0)', eval_time: 20m, exp_samples: [{labels: '{}', value: 0}]}
   - interval: 15s
+    name: lookups fail for ten minutes on one node, and briefly on another
+    input_series:
+      - {series: 'lockstep_failing_lookups{instance="a",of="peers"}', values: '2x40 0x20'}
+      - {series: 'lockstep_failing_lookups{instance="a",of="broker"}', values: '1x40 0x20'}
+      - {series: 'lockstep_failing_lookups{instance="b",of="peers"}', values: '0x20 1x8 0x31'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 4m, exp_samples: [{labels: '{}', value: 0}]}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{labels: '{alertname="LockstepLookupsFail"}', value: 1}]}
+      - {expr: 'count(ALERTS) or vector(0)', eval_time: 12m, exp_samples: [{labels: '{}', value: 0}]}
+  - interval: 15s
     name: the state passes half of its memory limit after five minutes
     input_series:
       - {series: 'lockstep_state_memory_bytes{instance="a"}', values: '49x20 51x20'}
