@@ -405,6 +405,7 @@ limits:
 
   # How many client connections are accepted. All members of consumer groups
   # connect to the same node. Most connections also need one to the broker.
+  # Fewer are accepted if the limit of open files is too low for them.
   max_connections: 16384
 
   # A connection without requests for this long is closed.

@@ -182,6 +182,7 @@ func (n *Node) newProxy() (*server.Server, error) {
 		cfg.Listeners[i].UseNetwork(n.broker.network)
 	}
 	n.limitClients(&cfg)
+	fitConnections(&cfg.Limits, n.cfg, openFiles(), cfg.Logger)
 	forClients := struct {
 		*monitor.Monitor
 		*requests.Requests
@@ -238,7 +239,7 @@ func adminConfig(c configs.Config, version string, certs certificates, raft *raf
 		metrics = append(metrics, output.Queue)
 	}
 	return admin.Config{Listen: cfg.Listen, Token: token, TLS: secure, Certificates: cfg.TLS.CAFile != "", Insecure: cfg.Insecure,
-		Self: c.Node.ID, Version: version, Logger: log.Named("admin"), Log: output.Recent, Metrics: metrics}, nil
+		MaxConnections: c.ShareFiles(openFiles()).Admin, Self: c.Node.ID, Version: version, Logger: log.Named("admin"), Log: output.Recent, Metrics: metrics}, nil
 }
 
 func adminCluster(p *parts.Parts) *admin.Cluster {

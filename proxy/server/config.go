@@ -136,6 +136,7 @@ type Limits struct {
 	MaxInflightBytes        int64         // request bytes held for all connections
 	FetchSessionBytes       int64         // memory of all fetch sessions; share sessions have as much
 	MaxConnections          int           // more are closed at once
+	OpenFiles               uint64        // the limit of open files, if MaxConnections was lowered to fit it
 	IdleTimeout             time.Duration // silence between requests (Kafka: connections.max.idle.ms)
 	PartialRequestTimeout   time.Duration // without progress while a request comes in
 	WriteTimeout            time.Duration // without progress while a response is written
@@ -152,6 +153,7 @@ func (l Limits) withDefaults() Limits {
 		MaxInflightBytes:        cmp.Or(l.MaxInflightBytes, 256<<20),
 		FetchSessionBytes:       cmp.Or(l.FetchSessionBytes, 64<<20),
 		MaxConnections:          cmp.Or(l.MaxConnections, 10_000),
+		OpenFiles:               l.OpenFiles,
 		IdleTimeout:             cmp.Or(l.IdleTimeout, 10*time.Minute),
 		PartialRequestTimeout:   cmp.Or(l.PartialRequestTimeout, 10*time.Second),
 		WriteTimeout:            cmp.Or(l.WriteTimeout, 30*time.Second),

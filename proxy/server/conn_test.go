@@ -244,6 +244,13 @@ func TestMaxConnections(t *testing.T) {
 	}
 }
 
+func TestLimitOfOpenFilesIsNamed(t *testing.T) {
+	f := newFixture(t, func(c *Config) { c.Limits.MaxConnections, c.Limits.OpenFiles = 1, 600 })
+	f.dial().alive()
+	f.dial().closed()
+	f.wantLimit("limit of open files (600) allows 1 connections")
+}
+
 // TestShutdownAnswersWhatIsCommitting waits for the commit under way, takes no new request, and
 // leaves no goroutine.
 func TestShutdownAnswersWhatIsCommitting(t *testing.T) {

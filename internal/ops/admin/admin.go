@@ -38,6 +38,8 @@ type Config struct {
 	Listen string
 	// Network is nil for TCP. Tests in simulated time have one in memory.
 	Network Network
+	// MaxConnections is 0 for no limit.
+	MaxConnections int
 
 	// Token, if not empty, is required for requests that change something, or that read what ACLs may hide.
 	// It is sent as Authorization: Bearer, and is never logged.
@@ -154,6 +156,9 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /log", s.log)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(newRegistry(c, cfg), promhttp.HandlerOpts{}))
 	s.http = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
+	if cfg.MaxConnections > 0 {
+		s.http.ConnState = (&connections{limit: cfg.MaxConnections, log: cfg.Logger, open: make(map[net.Conn]time.Time)}).track
+	}
 	if cfg.TLS != nil {
 		s.http.ErrorLog = log.New(&errorLog{log: cfg.Logger}, "", 0)
 	}

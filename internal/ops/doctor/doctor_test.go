@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lockstep/configs"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/finding"
@@ -107,9 +108,10 @@ func TestMachine(t *testing.T) {
 	has(t, found, Error, "no such file")
 	has(t, run(diskChecks(dir, nil, time.Nanosecond, 1<<62)), Error, "at worst")
 	has(t, run(diskChecks(dir, nil, time.Hour, 1<<62)), Warning, "are free")
-	has(t, run(limitChecks(1, 1)), OK, "the budget is")
-	has(t, run(limitChecks(1<<30, 1<<60)), Warning, "files may be open")
-	has(t, run(limitChecks(1<<30, 1<<60)), Warning, "limits.memory_budget is")
+	small, large := configs.Config{Limits: configs.Limits{MaxConnections: 1, MemoryBudget: 1}}, configs.Config{Limits: configs.Limits{MaxConnections: 1 << 30, MemoryBudget: 1 << 60}}
+	has(t, run(limitChecks(small)), OK, "the budget is")
+	has(t, run(limitChecks(large)), Warning, "files may be open")
+	has(t, run(limitChecks(large)), Warning, "limits.memory_budget is")
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 0 {
 		t.Errorf("files remain: %v, %v", left, err)
 	}
@@ -130,7 +132,7 @@ func TestNetwork(t *testing.T) {
 	taken := ln.Addr().String()
 	defer ln.Close()
 	closed := testaddr.Local().Free(t)
-	found := runChecks(t.Context(), addressChecks([]string{"127.0.0.1:1", "no-such-host.invalid:1"}, []Peer{{2, taken}, {3, closed}, {4, "no-such-host.invalid:2"}}))
+	found := runChecks(t.Context(), addressChecks([]string{"127.0.0.1:1", "no-such-host.invalid:1"}, []Peer{{2, taken, false}, {3, closed, false}, {4, "no-such-host.invalid:2", false}}))
 	has(t, found, OK, "the name resolves")
 	has(t, found, OK, taken+" is reachable")
 	has(t, found, Warning, closed)

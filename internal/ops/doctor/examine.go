@@ -85,7 +85,7 @@ func machineChecks(cfg configs.Config, own *broker.Admin) []Check {
 	checks := []Check{noticeCheck(cfg.Notices(os.Environ())), ownNameCheck(whereis.This(), cfg)}
 	checks = append(checks, diskChecks(cfg.DataDir, cfg.Broker.LogDirs, cfg.Raft.Log.StoreTimeout, int64(cfg.Raft.Log.LogLimitBytes))...)
 	checks = append(checks, ownFlushCheck(cfg.Broker, own), diskGuardCheck(cfg, own.Disks), backupCheck(cfg))
-	checks = append(checks, limitChecks(cfg.Limits.MaxConnections, int64(cfg.Limits.MemoryBudget))...)
+	checks = append(checks, limitChecks(cfg)...)
 	checks = append(checks, addressChecks(resolvedHere(cfg), otherPeers(cfg))...)
 	return append(checks, certificateChecks(cfg)...)
 }
@@ -109,7 +109,7 @@ func advertisedAddresses(cfg configs.Config) (all []string) {
 func otherPeers(cfg configs.Config) (peers []Peer) {
 	for _, p := range cfg.Raft.Peers {
 		if p.ID != cfg.Node.ID {
-			peers = append(peers, Peer{ID: p.ID, Address: p.Address})
+			peers = append(peers, Peer{ID: p.ID, Address: p.Address, TLS: cfg.Raft.TLS.Enabled()})
 		}
 	}
 	return peers

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"lockstep/configs"
 )
 
 const (
@@ -107,17 +109,16 @@ func fsync(ctx context.Context, dir string, storeTimeout time.Duration) []Findin
 
 // limitChecks check the limits of the system: open files for connections, and memory for
 // the budget.
-func limitChecks(connections int, budget int64) []Check {
+func limitChecks(cfg configs.Config) []Check {
 	return []Check{
 		{"open files", func(context.Context) []Finding {
 			var l syscall.Rlimit
 			if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
 				return unknown("check ulimit -n", "%v", err)
 			}
-			// Each client has a connection to this node and one to the broker.
-			if need := uint64(2*connections + 256); l.Cur < need {
-				return []Finding{{Severity: Warning, What: fmt.Sprintf("%d files may be open, limits.max_connections needs %d", l.Cur, need),
-					Why: "clients above the limit are disconnected", Next: moreFiles(os.DirFS("/"), os.Getenv)}}
+			if fit := cfg.ShareFiles(l.Cur).Clients; fit < cfg.Limits.MaxConnections {
+				return []Finding{{Severity: Warning, What: fmt.Sprintf("%d files may be open, limits.max_connections needs %d", l.Cur, cfg.FilesNeeded()),
+					Why: fmt.Sprintf("a node with this limit refuses clients above %d connections", fit), Next: moreFiles(os.DirFS("/"), os.Getenv)}}
 			}
 			return ok("%d may be open", l.Cur)
 		}},
@@ -126,7 +127,7 @@ func limitChecks(connections int, budget int64) []Check {
 			if err != nil {
 				return unknown("compare limits.memory_budget with the machine's memory", "%v", err)
 			}
-			return memoryFindings(budget, m)
+			return memoryFindings(int64(cfg.Limits.MemoryBudget), m)
 		}},
 	}
 }

@@ -26,6 +26,7 @@ const (
 type Peer struct {
 	ID      int32
 	Address string
+	TLS     bool
 }
 
 // addressChecks check the advertised addresses, and those of the peers.
@@ -80,8 +81,13 @@ func connect(ctx context.Context, p Peer) (connection, []Finding) {
 		return connection{}, []Finding{{Severity: Warning, What: fmt.Sprintf("%s: %v", p.Address, err), Why: "without a majority of the nodes nothing is acknowledged",
 			Next: "start that node, or open its internode port to this machine"}}
 	}
-	defer c.Close() // nothing was sent
-	return connection{time.Since(begin), c.LocalAddr().(*net.TCPAddr).IP, c.RemoteAddr().(*net.TCPAddr).IP}, nil
+	defer c.Close()
+
+	measured := connection{time.Since(begin), c.LocalAddr().(*net.TCPAddr).IP, c.RemoteAddr().(*net.TCPAddr).IP}
+	if p.TLS {
+		return measured, stalledHandshake(ctx, c, p)
+	}
+	return measured, nil
 }
 
 // readableTokenCheck warns that the admin token is sent in plain HTTP outside loopback.

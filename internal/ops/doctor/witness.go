@@ -40,7 +40,7 @@ func measurePeer(ctx context.Context, p Peer) []Finding {
 	_, port, _ := net.SplitHostPort(p.Address) // it was dialed
 	for range roundTrips {
 		// Dial the IP address, so that DNS is not part of the measurement.
-		if c, failed := connect(ctx, Peer{p.ID, net.JoinHostPort(best.remote.String(), port)}); failed == nil {
+		if c, failed := connect(ctx, Peer{ID: p.ID, Address: net.JoinHostPort(best.remote.String(), port)}); failed == nil {
 			best.took = min(best.took, c.took)
 		}
 	}

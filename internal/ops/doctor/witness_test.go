@@ -21,7 +21,7 @@ func TestDistanceOfAWitness(t *testing.T) {
 		{connection{time.Millisecond, here, here}, Warning, "node 2 is on this machine"},
 		{connection{time.Millisecond, net.IPv4(127, 0, 0, 1), net.IPv4(127, 0, 0, 2)}, Warning, "node 2 is on this machine"},
 	} {
-		if f := distanceFindings(Peer{2, "b:7400"}, c.to); len(f) != 1 || f[0].Severity != c.severity || !strings.Contains(f[0].What+f[0].Why, c.words) {
+		if f := distanceFindings(Peer{ID: 2, Address: "b:7400"}, c.to); len(f) != 1 || f[0].Severity != c.severity || !strings.Contains(f[0].What+f[0].Why, c.words) {
 			t.Errorf("%+v: %+v", c.to, f)
 		}
 	}
