@@ -40,7 +40,7 @@ func InOwnNetwork(t *testing.T) bool {
 		err = p.Wait(t.Context())
 	}
 	if err != nil {
-		t.Fatalf("in a network namespace, which needs unshare, nsenter, ip and nft (Debian: util-linux, iproute2, nftables): %v", err)
+		t.Fatalf("the run in a network namespace failed, as it says above: %v. It needs unshare, nsenter, ip and nft (Debian: util-linux, iproute2, nftables)", err)
 	}
 	return false
 }

@@ -104,6 +104,10 @@ table ip firewall {
 		FLOW @known update @known { FLOW } accept
 		meta l4proto tcp drop
 	}
+	chain out { # lets the refusal of a new connection in
+		type filter hook output priority 0;
+		tcp flags & syn == syn update @known { ip daddr . tcp dport . tcp sport }
+	}
 }
 END`)
 	for _, m := range machines {

@@ -31,8 +31,8 @@ type site struct {
 	victims  map[int]int // how often each node was one
 }
 
-// kafkaHeap is what Kafka's start script sets. All of it is resident from the start, as it is after some days.
-var kafkaHeap = []string{"-Xms1g", "-Xmx1g", "-XX:-UseSerialGC", "-XX:+UseG1GC", "-XX:+AlwaysPreTouch"}
+// kafkaHeap is what Kafka's start script sets.
+var kafkaHeap = []string{"-Xms1g", "-Xmx1g", "-XX:-UseSerialGC", "-XX:+UseG1GC"}
 
 // newSite starts nodes that know each other by name, and speak TLS. No timeout is set.
 func newSite(t *testing.T, machines harness.Machines, o siteOpts) *site {
@@ -48,6 +48,9 @@ func newSite(t *testing.T, machines harness.Machines, o siteOpts) *site {
 			s.disks[n.ID], n.Through = newDisk(t)
 			if !o.witness { // the harness has no machine for a witness
 				n.Broker.Machine, n.Broker.Tuning = machines[n.ID], kafkaHeap
+			}
+			if n.ID == 1 { // all of its heap is resident, as after some days; for three that would take long
+				n.Broker.Tuning = append(slices.Clone(kafkaHeap), "-XX:+AlwaysPreTouch")
 			}
 		}})
 	s.awaitSpread()
