@@ -36,7 +36,7 @@ func (s *Cluster) firstCause(n *Node) []finding.Finding {
 	case n.Membership == string(fsm.NodeAwaited) && !n.absence().rejected():
 		return one(finding.New(finding.NodeAwaited, "node %d was added or replaced, and the new node has not joined", n.ID))
 	case n.problemKind() == finding.StandsStill:
-		return one(finding.New(finding.StandsStill, "node %d runs, but a Raft group stands still on it, and sends no heartbeats", n.ID))
+		return one(finding.New(finding.StandsStill, "node %d runs, but a Raft group stands still on it, as when its disk stalls", n.ID))
 	case n.problemKind() == finding.OldRelease:
 		return one(finding.New(finding.OldRelease, "node %d reports: %s", n.ID, n.Problem))
 	case n.isOutside():

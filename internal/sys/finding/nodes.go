@@ -65,7 +65,7 @@ var ofNodes = []Description{
 	{NotVoting, Problem, "A node runs and takes no part for another reason, such as a wait for its peers.",
 		"keep its disks, and remove that reason; the node's log has more",
 		troubleshooting},
-	{StandsStill, Problem, "A Raft group has done nothing on a node for too long, so that node sends no heartbeats in it.",
+	{StandsStill, Problem, "A Raft group has done nothing on a node for 3 s, as when its disk stalls.",
 		"check the disk and the CPU of that node; if it lasts, run lockstep bundle and restart the node",
 		troubleshooting},
 	{NodeAwaited, Problem, "A node was added or replaced, and the new one has not joined.",
