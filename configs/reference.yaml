@@ -308,7 +308,8 @@ raft:
   excuse_at_limit: false
 
   # How long a node must have been healthy again before it gets back its
-  # leaderships. Its broker must also have caught up.
+  # leaderships. Its broker must also have caught up. A node that keeps failing
+  # waits longer.
   leader_rebalance_delay: 10s
 
   # After this time without contact to any other node, a member is removed from the

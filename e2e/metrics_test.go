@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -81,12 +80,12 @@ func TestMetrics(t *testing.T) {
 	}
 	s.seen.stop()
 	for _, name := range documentedMetrics(t) {
-		if err := s.seen.moved(name); err != nil && !slices.Contains(slices.Concat(authorizerMetrics, witnessMetrics, stateMetrics, safetyMetrics, scrubMetrics, constantMetrics), name) {
+		if err := s.seen.moved(name); err != nil && !slices.Contains(slices.Concat(authorizerMetrics, witnessMetrics, stateMetrics, safetyMetrics, scrubMetrics, sickMetrics, constantMetrics), name) {
 			t.Error(err)
 		}
 	}
 	for _, name := range s.prom.alerts {
-		if !s.prom.fired[name] && !slices.Contains(slices.Concat(authorizerAlerts, witnessAlerts, stateAlerts, safetyAlerts, scrubAlerts), name) {
+		if !s.prom.fired[name] && !slices.Contains(slices.Concat(authorizerAlerts, witnessAlerts, stateAlerts, safetyAlerts, scrubAlerts, sickAlerts), name) {
 			t.Errorf("nothing here provokes %s", name)
 		}
 	}
@@ -107,6 +106,12 @@ var (
 var (
 	scrubMetrics = []string{"lockstep_scrub_overdue"}
 	scrubAlerts  = []string{"LockstepScrubOverdue"}
+)
+
+// These need a sick machine. The tests of package controller simulate one, and lockstep.rules_test.yml fires the alerts.
+var (
+	sickMetrics = []string{"lockstep_disk_stall_seconds", "lockstep_node_backoff_seconds"}
+	sickAlerts  = []string{"LockstepDiskSlow", "LockstepDiskStalls", "LockstepNodeKeepsFailing"}
 )
 
 // These never change. buildInfo reads them.
@@ -182,13 +187,7 @@ func (s *situations) aboveQuota() {
 // leaders are at home.
 func (s *situations) follower(p int32) *harness.Node {
 	s.t.Helper()
-	harness.WaitFor(s.t, "each group's leader at home", time.Minute, func(ctx context.Context) error {
-		leaders, err := s.c.Leaders(ctx)
-		if err == nil && !maps.Equal(leaders, map[int]int{0: 1, 1: 2, 2: 3}) {
-			err = fmt.Errorf("they are %v", leaders)
-		}
-		return err
-	})
+	s.c.BringLeadersHome()
 	s.c.WaitLed(watched, watchedPartitions)
 	return followerOf(s.c, s.ctx, watched, p, watchedPartitions)
 }

@@ -108,6 +108,26 @@ groups:
         annotations:
           summary: "Raft group {{ $labels.group }} changed its term {{ $value }} times in ten minutes"
           description: "Nodes lose contact or are paused: check the network, the CPU, and the leader changes on the status page."
+      - alert: LockstepDiskSlow
+        expr: lockstep_disk_sync_seconds >= 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "a write to the data_dir of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
+          description: "Producers wait that long whenever the majority needs this node. Find out what else uses the disk, or move data_dir to a faster one."
+      - alert: LockstepDiskStalls
+        expr: lockstep_disk_stall_seconds > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "writes to the data_dir of {{ $labels.instance }} keep stalling, for up to {{ $value | humanizeDuration }}"
+          description: "Check that disk, the kernel's log, and what else uses the disk, such as snapshots or backups."
+      - alert: LockstepNodeKeepsFailing
+        expr: max by (node) (lockstep_node_leadership_losses) >= 3 and max by (node) (lockstep_node_backoff_seconds) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "node {{ $labels.node }} has lost leadership {{ $value }} times without a plan"
+          description: "It gets none back for a growing time. Check its machine, network and broker; the status page has the reasons for the last changes."
       - alert: LockstepCopyStandsStill
         expr: lockstep_copy_partitions > 0 and increase(lockstep_copy_received_bytes_total[5m]) == 0
         for: 5m

@@ -21,6 +21,10 @@ tests:
       - {series: 'lockstep_log_wait_seconds_left{instance="a"}', values: '-1x80'}
       - {series: 'lockstep_one_copy{instance="a"}', values: '0x80'}
       - {series: 'lockstep_clock_offset_seconds{instance="a"}', values: '2x80'}
+      - {series: 'lockstep_disk_sync_seconds{instance="a"}', values: '0.02x80'}
+      - {series: 'lockstep_disk_stall_seconds{instance="a"}', values: '0x20 3x4 0x55'}
+      - {series: 'lockstep_node_leadership_losses{instance="a",node="2"}', values: '2x80'}
+      - {series: 'lockstep_node_backoff_seconds{instance="a",node="2"}', values: '50x80'}
       - {series: 'lockstep_raft_term{instance="a",group="0"}', values: '3x40 4x40'}
       - {series: 'lockstep_copy_partitions{instance="a"}', values: '0x80'}
       - {series: 'lockstep_copy_received_bytes_total{instance="a"}', values: '5x80'}
@@ -49,6 +53,11 @@ tests:
       - {series: 'lockstep_raft_log_held_bytes{instance="a"}', values: '900x80'}
       - {series: 'lockstep_raft_log_limit_bytes{instance="a"}', values: '1000x80'}
       - {series: 'lockstep_raft_groups_throttled{instance="a"}', values: '1x80'}
+      - {series: 'lockstep_disk_sync_seconds{instance="a"}', values: '0.3x80'}
+      - {series: 'lockstep_disk_stall_seconds{instance="a"}', values: '4x80'}
+      - {series: 'lockstep_node_leadership_losses{instance="a",node="2"}', values: '3x80'}
+      - {series: 'lockstep_node_leadership_losses{instance="b",node="2"}', values: '3x80'}
+      - {series: 'lockstep_node_backoff_seconds{instance="a",node="2"}', values: '50x80'}
       - {series: 'lockstep_raft_term{instance="a",group="0"}', values: '3+1x80'}
       - {series: 'lockstep_copy_partitions{instance="a"}', values: '7x80'}
       - {series: 'lockstep_copy_received_bytes_total{instance="a"}', values: '5x80'}
@@ -78,6 +87,9 @@ tests:
           - {labels: '{alertname="LockstepLogNearlyFull"}', value: 1}
           - {labels: '{alertname="LockstepThrottled"}', value: 1}
           - {labels: '{alertname="LockstepLeadersFlap"}', value: 1}
+          - {labels: '{alertname="LockstepDiskSlow"}', value: 1}
+          - {labels: '{alertname="LockstepDiskStalls"}', value: 1}
+          - {labels: '{alertname="LockstepNodeKeepsFailing"}', value: 1}
           - {labels: '{alertname="LockstepCopyStandsStill"}', value: 1}
           - {labels: '{alertname="LockstepScrubFoundDamage"}', value: 1}
           - {labels: '{alertname="LockstepScrubOverdue"}', value: 1}

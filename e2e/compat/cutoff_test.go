@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -167,13 +166,7 @@ func settle(t *testing.T, k *harness.Contestant) {
 		return
 	}
 	k.Cluster.WaitHealthy()
-	harness.WaitFor(t, "the preferred leaders", harness.HealthyWithin, func(ctx context.Context) error {
-		leaders, err := k.Cluster.Leaders(ctx)
-		if err == nil && !maps.Equal(leaders, map[int]int{0: 1, 1: 2, 2: 3}) {
-			err = fmt.Errorf("the leaders are %v", leaders)
-		}
-		return err
-	})
+	k.Cluster.BringLeadersHome()
 }
 
 // ledByOthers returns an error unless every partition has a leader, and none has node 1.

@@ -68,7 +68,7 @@ func (c *Controller) canLeadAll(ids []int32, known map[int32]*monitor.Announceme
 // ChangeAuthorizer lets the brokers differ until all have an authorizer (fsm.AuthorizerAdding), or none has
 // (fsm.AuthorizerRemoving). Any goroutine, on any node.
 func (c *Controller) ChangeAuthorizer(ctx context.Context, to fsm.Authorizer) (warnings []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)

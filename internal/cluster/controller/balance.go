@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -14,14 +15,15 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// A leader transfers leadership when its broker is down or slow, its clock is off, its node stops or is drained (lockstep
+// A leader transfers leadership when its broker is down, it is slow, its clock is off, its node stops or is drained (lockstep
 // drain), or the preferred leader is healthy and caught up again. The preferred leader of Raft group g is the g-th node with a
 // broker, which spreads the leaders. Package fitness picks the successor.
 
 const (
 	balanceEvery = 250 * time.Millisecond
 	// handOverPause is the minimum time between transfers of a group. It limits flapping while no node is healthy.
-	handOverPause   = 2 * time.Second
+	handOverPause = 2 * time.Second
+	// handOverTimeout is the least time that a transfer gets; see aroundElection.
 	handOverTimeout = 3 * time.Second
 )
 
@@ -44,27 +46,60 @@ func (b *balancer) balanceLoop(ctx context.Context) {
 		}
 		b.noteHealthy(healthySince)
 		b.contacts.note(b.cfg.Self, b.view.Known(), time.Now())
-		for _, g := range b.node.Groups() {
-			l := g.Leading.Get()
-			if l == nil || time.Since(moved[g.ID]) < handOverPause {
-				continue
-			}
-			to, why := b.transferTarget(g, l, healthySince)
-			if to == 0 {
-				continue
-			}
-			moved[g.ID] = time.Now()
-			if err := b.handOver(ctx, g, to, why); err != nil {
-				b.log.Warn("leadership was not handed over", "group", g.ID, "to", to, "why", why, "error", err)
-			}
-		}
+		b.balance(ctx, healthySince, moved)
 	}
 }
 
-func (b *balancer) handOver(ctx context.Context, g *raftnode.Group, to int32, why string) error {
-	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+// transfer is a hand-over that a leader has decided on. to is 0 if there is none.
+type transfer struct {
+	to    int32
+	why   string
+	fault bool // the leader is unfit, and backs off afterwards
+}
+
+func planned(to int32, why string) transfer   { return transfer{to: to, why: why} }
+func unplanned(to int32, why string) transfer { return transfer{to: to, why: why, fault: true} }
+
+// balance hands over the groups that are due. moved has the end of each group's last attempt.
+func (b *balancer) balance(ctx context.Context, healthySince map[int32]time.Time, moved map[uint32]time.Time) {
+	due := make(map[*raftnode.Group]transfer)
+	for _, g := range b.node.Groups() {
+		l := g.Leading.Get()
+		if l == nil || time.Since(moved[g.ID]) < handOverPause {
+			continue
+		}
+		if t := b.transferTarget(g, l, healthySince); t.to != 0 {
+			due[g] = t
+		}
+	}
+
+	b.handOverAll(ctx, due)
+	for g := range due {
+		moved[g.ID] = time.Now()
+	}
+}
+
+// handOverAll runs the transfers side by side, because on slow disks each takes seconds.
+func (b *balancer) handOverAll(ctx context.Context, due map[*raftnode.Group]transfer) {
+	var wg sync.WaitGroup
+	for g, t := range due {
+		wg.Go(func() {
+			if err := b.handOver(ctx, g, t); err != nil {
+				b.log.Warn("leadership was not handed over", "group", g.ID, "to", t.to, "why", t.why, "error", err)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+func (b *balancer) handOver(ctx context.Context, g *raftnode.Group, t transfer) error {
+	ctx, cancel := context.WithTimeout(ctx, b.aroundElection(g, handOverTimeout))
 	defer cancel()
-	return g.Transfer(ctx, to, why)
+
+	if t.fault {
+		return g.TransferForFault(ctx, t.to, t.why)
+	}
+	return g.Transfer(ctx, t.to, t.why)
 }
 
 // noteHealthy records since when each node and its broker have been up.
@@ -79,44 +114,44 @@ func (b *balancer) noteHealthy(since map[int32]time.Time) {
 	}
 }
 
-// transferTarget returns the node that should take over the group's leadership, and why; 0 if there is none.
-func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, healthySince map[int32]time.Time) (int32, string) {
+// transferTarget returns which node should take over the group's leadership, and why.
+func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, healthySince map[int32]time.Time) transfer {
 	announced := b.view.Announcements()
 	s, self := b.succession(g, announced, healthySince), "node "+itoa(b.cfg.Self)
 	if b.leaving() {
-		return s.best(fitness.Leave), self + " leaves the cluster"
+		return planned(s.best(fitness.Leave), self+" leaves the cluster")
 	}
 	own, mine := b.cfg.Broker(), announced[b.cfg.Self]
 	if !own.Up && time.Since(own.Since) > b.cfg.UnreachableAfter {
-		return s.best(fitness.Leave), "the broker of " + self + " is unreachable"
+		return unplanned(s.best(fitness.Leave), "the broker of "+self+" is unreachable")
 	}
 	if mine != nil && mine.Broker.LacksAuthorizer {
-		return s.best(fitness.Leave), "the broker of " + self + " has no authorizer"
+		return planned(s.best(fitness.Leave), "the broker of "+self+" has no authorizer")
 	}
 	if b.isDrained(b.cfg.Self) {
 		if to := s.best(fitness.Drain); to != 0 {
-			return to, self + " is drained"
+			return planned(to, self+" is drained")
 		}
 	}
 	if mine != nil && mine.Clock.Wrong {
 		if to := s.best(fitness.RightClock); to != 0 {
-			return to, "the clock of " + self + " is " + fitness.AheadOrBehind(mine.Clock.Off())
+			return unplanned(to, "the clock of "+self+" is "+fitness.AheadOrBehind(mine.Clock.Off()))
 		}
 	}
 	if to := s.best(fitness.Faster); to != 0 {
-		return to, fmt.Sprintf("the broker of %s is slow: it lags by %.1f s", self, s.own.Lag.Seconds())
+		return unplanned(to, whySlow(self, s.own, mine))
 	}
 	if own.Up && s.own.Incomplete > 0 {
 		if quarantined := mine.Groups[g.ID].Quarantined; len(quarantined) > 0 {
-			return s.best(fitness.MoreCompleteReplicas), self + " quarantines " + quarantined[0]
+			return unplanned(s.best(fitness.MoreCompleteReplicas), self+" quarantines "+quarantined[0])
 		}
-		return s.best(fitness.MoreCompleteReplicas), fmt.Sprintf("%s has no healthy replica of %d partitions of it", self, s.own.Incomplete)
+		return planned(s.best(fitness.MoreCompleteReplicas), fmt.Sprintf("%s has no healthy replica of %d partitions of it", self, s.own.Incomplete))
 	}
 	if place := b.node.Placements()[g.ID]; !place.Includes(b.cfg.Self) {
-		return s.among(place.Includes).best(fitness.Move), self + " is leaving the Raft group"
+		return planned(s.among(place.Includes).best(fitness.Move), self+" is leaving the Raft group")
 	}
 	if to := b.betterConnected(g); to != 0 {
-		return to, "node " + itoa(to) + " reaches more nodes than node " + itoa(b.cfg.Self)
+		return unplanned(to, "node "+itoa(to)+" reaches more nodes than node "+itoa(b.cfg.Self))
 	}
 	preferred := b.preferredLeader(g)
 	delay := b.cfg.RebalanceDelay
@@ -126,13 +161,24 @@ func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 		}
 	})
 	if preferred == b.cfg.Self || time.Since(l.Since) < delay || b.contacts.worse(preferred, b.cfg.Self, delay) {
-		return 0, ""
+		return transfer{}
 	}
 	since, ok := healthySince[preferred]
 	if !ok || time.Since(since) < delay || s.among(func(id int32) bool { return id == preferred }).best(fitness.Preferred) == 0 {
-		return 0, ""
+		return transfer{}
 	}
-	return preferred, "node " + itoa(preferred) + " is the preferred leader and is healthy"
+	return planned(preferred, "node "+itoa(preferred)+" is the preferred leader and is healthy")
+}
+
+// whySlow names the stage that producers wait for.
+func whySlow(self string, l fitness.Leader, mine *monitor.Announcement) string {
+	switch {
+	case l.BrokerIsSlow() && l.Lag >= l.Commit:
+		return fmt.Sprintf("the broker of %s is slow: it lags by %.1f s", self, l.Lag.Seconds())
+	case mine.Sync != nil && mine.Sync.Slow:
+		return fmt.Sprintf("the disk of %s is slow: a write takes %s", self, mine.Sync.Usual())
+	}
+	return fmt.Sprintf("%s is slow to reach a majority: a commit takes %s", self, l.Commit.Round(time.Millisecond))
 }
 
 func (b *balancer) leaving() bool {
@@ -153,6 +199,8 @@ func (b *balancer) preferredLeader(g *raftnode.Group) int32 {
 // HandOver transfers every group that this node leads to a healthy node, before the node stops.
 func (b *balancer) HandOver(ctx context.Context) {
 	b.view.AnnounceStop()
+
+	due := make(map[*raftnode.Group]transfer)
 	for _, g := range b.node.Groups() {
 		if r := g.Raft(); r == nil || r.State() != raft.Leader {
 			continue
@@ -163,10 +211,10 @@ func (b *balancer) HandOver(ctx context.Context) {
 			b.log.Warn("no other node is healthy: the Raft group must elect a leader", "group", g.ID)
 			continue
 		}
-		if err := b.handOver(ctx, g, to, "node "+itoa(b.cfg.Self)+" stops"); err != nil {
-			b.log.Warn("leadership was not handed over", "group", g.ID, "to", to, "error", err)
-		}
+		due[g] = planned(to, "node "+itoa(b.cfg.Self)+" stops")
 	}
+
+	b.handOverAll(ctx, due)
 	b.view.Announce()
 }
 

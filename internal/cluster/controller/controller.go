@@ -95,7 +95,7 @@ type links struct {
 
 // submit proposes a command to the catalog, and waits for at most submitTimeout.
 func (l *links) submit(ctx context.Context, kind fsm.Kind, body any) error {
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	ctx, cancel := l.withTimeout(ctx, submitTimeout)
 	defer cancel()
 	_, err := l.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
 	return err

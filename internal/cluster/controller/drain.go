@@ -11,7 +11,7 @@ import (
 // Drain marks a node as drained, or clears the mark. Each leader's balancer then moves leadership. It returns warnings for the
 // operator. Any goroutine, on any node.
 func (c *Controller) Drain(ctx context.Context, id int32, drained bool) (warnings []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)

@@ -48,7 +48,7 @@ type Standing struct {
 
 // Standing returns the current state: it first catches up with the catalog's leader. Any goroutine.
 func (c *Controller) Standing(ctx context.Context) (s Standing, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return s, fmt.Errorf("this needs a majority of the nodes: %w", err)

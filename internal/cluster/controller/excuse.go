@@ -35,7 +35,7 @@ func (c *Controller) AddWitness(ctx context.Context, id int32, address string) e
 
 // Excuse stops the Raft logs from waiting for a node's broker. It returns warnings. Any goroutine, on any node.
 func (c *Controller) Excuse(ctx context.Context, id int32) (warnings []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)

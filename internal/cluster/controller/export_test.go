@@ -52,7 +52,8 @@ func (c *Controller) ReconciledSince(index uint64) bool { return c.reconciledSin
 func (c *Controller) BalanceBy(v View) { c.balancer.view, c.contacts = v, contacts{} }
 
 func (c *Controller) TransferTarget(g *raftnode.Group, l *raftnode.Leadership, healthySince map[int32]time.Time) (int32, string) {
-	return c.transferTarget(g, l, healthySince)
+	t := c.transferTarget(g, l, healthySince)
+	return t.to, t.why
 }
 
 func (c *Controller) RaiseFeatureLevel(ctx context.Context) {

@@ -30,7 +30,7 @@ func (c *Controller) expireProducers(ctx context.Context) {
 		if !due {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+		ctx, cancel := c.withTimeout(ctx, submitTimeout)
 		if _, err := c.requests.Submit(ctx, g.ID, fsm.KindExpireProducers, fsm.ExpireProducers{}); err != nil {
 			c.log.Debug("cannot drop idle producers now", "group", g.ID, "error", err)
 		}

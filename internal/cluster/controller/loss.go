@@ -22,7 +22,7 @@ const lossHint = "fix that first, and keep the data of that node's broker; if th
 // AcceptLoss records in the catalog that the offsets [from, to) of a partition are lost. It rejects the request unless that is
 // exactly what no running node has (lossplan.go). Safe for concurrent use.
 func (c *Controller) AcceptLoss(ctx context.Context, topic string, partition int32, from, to int64) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
 	planned, err := c.CheckLosses(ctx, []NamedLoss{{topic, partition, from, to}})
 	if err != nil {
@@ -47,7 +47,7 @@ type NamedLoss struct {
 
 // CheckLosses returns the named losses if AcceptLoss would take each of them now. Safe for concurrent use.
 func (c *Controller) CheckLosses(ctx context.Context, named []NamedLoss) (planned []monitor.LastReplica, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)
@@ -102,7 +102,7 @@ func (c *Controller) ForgetLostBatches(ctx context.Context, l fsm.Loss) error {
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	ctx, cancel := c.withTimeout(ctx, submitTimeout)
 	defer cancel()
 	_, err := c.requests.Submit(ctx, g.ID, fsm.KindForgetLostBatches, fsm.ForgetLostBatches(l))
 	return err
@@ -111,7 +111,7 @@ func (c *Controller) ForgetLostBatches(ctx context.Context, l fsm.Loss) error {
 // LoseOffsets records a lost range in the catalog before a broker fills it, and waits until the local catalog has applied it.
 // The range is a part of an accepted loss. Safe for concurrent use.
 func (c *Controller) LoseOffsets(ctx context.Context, l fsm.Loss) error {
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	ctx, cancel := c.withTimeout(ctx, submitTimeout)
 	defer cancel()
 	if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindLoseOffsets, fsm.LoseOffsets(l)); err != nil {
 		return err

@@ -27,7 +27,7 @@ func (c *Controller) AddNode(ctx context.Context, id int32, address string) erro
 
 func (c *Controller) addNode(ctx context.Context, order fsm.AddNode) error {
 	id, address := order.ID, order.Raft
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return fmt.Errorf("this needs a majority of the nodes: %w", err)
@@ -84,7 +84,7 @@ func (c *Controller) nodeAt(address string, id int32, nodes map[int32]*fsm.Catal
 // rejected unless a majority of the remaining nodes is healthy and has complete replicas. It returns warnings for the
 // operator. Any goroutine, on any node.
 func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warnings []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)
@@ -205,7 +205,7 @@ func (c *Controller) Transfer(ctx context.Context, group uint32, to int32) error
 	case c.cfg.Self:
 		return c.transferHere(ctx, transferRequest{group, to})
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*c.aroundElection(g, newLeaderTimeout))
 	defer cancel()
 	_, err := peercall.Ask[peercall.None](ctx, c.node, leader, transport.MethodTransfer, transferRequest{group, to})
 	return err
@@ -232,10 +232,10 @@ func (c *Controller) transferHere(ctx context.Context, o transferRequest) error 
 	if why := monitor.UnhealthyReason(announced[to]); why != "" {
 		return fmt.Errorf("node %d %s", to, why)
 	}
-	if err := c.handOver(ctx, g, to, "an operator asked for it"); err != nil {
+	if err := c.handOver(ctx, g, planned(to, "an operator asked for it")); err != nil {
 		return err
 	}
-	return awaitNewLeader(ctx, &g.Leader, c.cfg.Self, o)
+	return awaitNewLeader(ctx, c.aroundElection(g, newLeaderTimeout), &g.Leader, c.cfg.Self, o)
 }
 
 // handleTransfer serves transport.MethodTransfer.

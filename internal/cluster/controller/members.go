@@ -73,7 +73,7 @@ func (m *memberReconciler) reconcileMembers(ctx context.Context, g *raftnode.Gro
 		}
 		m.reconciled.set(g.ID, 0)
 		if !current {
-			try, cancel := context.WithTimeout(ctx, memberTimeout)
+			try, cancel := m.withTimeout(ctx, memberTimeout)
 			err := m.requests.CatalogCurrent(try)
 			cancel()
 			if err != nil {

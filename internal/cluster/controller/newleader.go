@@ -8,13 +8,13 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// newLeaderTimeout fits into requestTimeout together with handOverTimeout.
+// newLeaderTimeout is the least wait for the outcome of a transfer. It is above handOverTimeout, so twice this covers both.
 const newLeaderTimeout = 5 * time.Second
 
 // awaitNewLeader waits for the outcome of a transfer. That the old leader has stepped down means only that an election has
 // begun, which any node may win.
-func awaitNewLeader(ctx context.Context, leader *watch.Value[int32], old int32, o transferRequest) error {
-	ctx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
+func awaitNewLeader(ctx context.Context, timeout time.Duration, leader *watch.Value[int32], old int32, o transferRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
 	for {

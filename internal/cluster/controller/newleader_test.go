@@ -26,7 +26,7 @@ func TestTransferReportsWhoWonTheElection(t *testing.T) {
 			leader.Set(1)
 			time.AfterFunc(time.Second, func() { leader.Set(c.winner) })
 
-			err := awaitNewLeader(t.Context(), &leader, 1, transferRequest{Group: 1, To: c.to})
+			err := awaitNewLeader(t.Context(), newLeaderTimeout, &leader, 1, transferRequest{Group: 1, To: c.to})
 			if !strings.Contains(fmt.Sprint(err), c.want) {
 				t.Errorf("%+v: %v", c, err)
 			}

@@ -31,7 +31,7 @@ func (c *Controller) otherCluster(id int32) string {
 
 // DiscardNode removes a node that is a member of another cluster. If this cluster never had it, only the members' notes go.
 func (c *Controller) DiscardNode(ctx context.Context, id int32) (warnings []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)

@@ -176,7 +176,7 @@ func (c *Controller) PlaceGroup(ctx context.Context, group uint32, nodes []int32
 	if c.node.Group(group) == nil {
 		return fmt.Errorf("there is no Raft group %d", group)
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return fmt.Errorf("this needs a majority of the nodes: %w", err)

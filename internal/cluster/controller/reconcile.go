@@ -178,7 +178,7 @@ func (c *Controller) closeTopic(ctx context.Context, index uint64, t *fsm.Catalo
 
 // inGroups proposes a command once to each distinct group, in parallel. It returns the first error.
 func (c *Controller) inGroups(ctx context.Context, groups []uint32, kind fsm.Kind, body func(group uint32) any) error {
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	ctx, cancel := c.withTimeout(ctx, submitTimeout)
 	defer cancel()
 	var all errgroup.Group
 	for _, g := range slices.Compact(slices.Sorted(slices.Values(groups))) {

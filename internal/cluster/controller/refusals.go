@@ -161,7 +161,7 @@ func (rr *refusalResolver) resolveRefusal(ctx context.Context, r apply.Refusal, 
 // proposeTruncation proposes to this node's own Raft only. Truncation votes expire, and a forwarded proposal
 // could arrive too late.
 func (rr *refusalResolver) proposeTruncation(ctx context.Context, g *raftnode.Group, r *apply.Refusal) error {
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	ctx, cancel := rr.withTimeout(ctx, submitTimeout)
 	defer cancel()
 	rr.refusals.noteTruncation(r.Batch())
 	cut := fsm.Control(fsm.KindTruncate, fsm.Truncate{TP: r.TP, Index: r.Index, Offset: r.Offset, Hash: r.Hash, Sequence: r.Sequence})

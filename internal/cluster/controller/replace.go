@@ -45,7 +45,7 @@ func (c *Controller) askForReplacement(ctx context.Context) {
 
 // askOnce sends the request to all peers. It returns the reason for a rejection, or "".
 func (c *Controller) askOnce(ctx context.Context) (why string) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
 	witness := c.cfg.Broker().Witness
 	if !witness {
@@ -88,7 +88,7 @@ func (c *Controller) handleReplace(ctx context.Context, from transport.Hello, as
 	r := &c.replacer
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, err

@@ -17,12 +17,22 @@ type succession struct {
 // succession lists the other voters that are assigned to the group and not leaving. upSince may be nil.
 func (b *balancer) succession(g *raftnode.Group, announced map[int32]*monitor.Announcement, upSince map[int32]time.Time) succession {
 	s := succession{own: announced[b.cfg.Self].AsLeader(g)}
+	paces := monitor.Paces(g.Voters(), announced)
+	s.own.Commit = paces.AtBest(b.cfg.Self)
+
 	for _, id := range b.onlyPlaced(g.ID, raftnode.Without(b.node.Remaining(g.Voters()), b.cfg.Self)) {
-		a := announced[id]
-		s.candidates = append(s.candidates, fitness.Candidate{ID: id, Node: a.Fitness(), Replica: a.Replica(g.ID),
-			Drained: b.isDrained(id), UpSince: upSince[id]})
+		c := candidate(id, g.ID, announced)
+		c.Drained, c.UpSince, c.Commit = b.isDrained(id), upSince[id], paces.AtWorst(id, b.cfg.Self)
+		s.candidates = append(s.candidates, c)
 	}
 	return s
+}
+
+// candidate returns what the announcements say of a node. It may not know of its own back-off, if it is older or has just started.
+func candidate(id int32, group uint32, announced map[int32]*monitor.Announcement) fitness.Candidate {
+	c := fitness.Candidate{ID: id, Node: announced[id].Fitness(), Replica: announced[id].Replica(group)}
+	c.Replica.BackingOff = c.Replica.BackingOff || monitor.LossesOf(id, announced).BackoffSeconds > 0
+	return c
 }
 
 // best returns the successor for a reason, 0 if there is none.

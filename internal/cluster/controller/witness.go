@@ -33,7 +33,7 @@ func (b *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
 			continue
 		}
 		if to := successor(g.ID, b.node.WithBroker(g.Voters()), b.node.Remaining(g.Voters()), b.isDrained, b.view.Announcements()); to != 0 {
-			err := b.handOver(ctx, g, to, "node "+itoa(b.cfg.Self)+" is a witness")
+			err := b.handOver(ctx, g, planned(to, "node "+itoa(b.cfg.Self)+" is a witness"))
 			if err != nil && warned != l && ctx.Err() == nil {
 				warned = l
 				b.log.Warn("the witness has not handed over yet, and keeps trying", "group", g.ID, "to", to, "error", err)
@@ -46,10 +46,11 @@ func (b *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
 // successor picks the node of ids that a witness transfers a group to, 0 if none can lead it.
 func successor(group uint32, ids, remaining []int32, drained func(int32) bool, announced map[int32]*monitor.Announcement) int32 {
 	var s succession
+	paces := monitor.Paces(remaining, announced)
 	for _, id := range ids {
-		a := announced[id]
-		s.candidates = append(s.candidates, fitness.Candidate{ID: id, Node: a.Fitness(), Replica: a.Replica(group),
-			Leaving: !slices.Contains(remaining, id), Drained: drained(id)})
+		c := candidate(id, group, announced)
+		c.Leaving, c.Drained, c.Commit = !slices.Contains(remaining, id), drained(id), paces.AtWorst(id, 0)
+		s.candidates = append(s.candidates, c)
 	}
 	return s.best(fitness.Yield)
 }

@@ -34,7 +34,7 @@ func TestJudge(t *testing.T) {
 
 // The leader has applied 1000 entries, and had 990 a moment ago. The mark and the index are 950.
 func TestHowCloseABrokerMustBe(t *testing.T) {
-	l := Leader{Replica{Applied: 1000}, 990}
+	l := Leader{Replica{Applied: 1000}, 990, 0}
 	for name, c := range map[string]struct {
 		spoil func(*Replica)
 		want  string // CaughtUp, Current (u), StandIn, MayVote, Has, HasDurably
@@ -84,7 +84,7 @@ func TestProgress(t *testing.T) {
 // Node 2 would win for each reason, with the fullest broker, the least lag and the most contacts.
 func TestSuccessor(t *testing.T) {
 	reasons := []TransferReason{Yield, Leave, Move, MoreCompleteReplicas, RightClock, Faster, BetterConnected, Preferred, Drain}
-	l := Leader{Replica{Applied: 1000, Incomplete: 1, Slow: true, Lag: 2 * time.Second}, 990}
+	l := Leader{Replica{Applied: 1000, Incomplete: 1, Slow: true, Lag: 2 * time.Second}, 990, 0}
 	for name, c := range map[string]struct {
 		spoil       func(*Candidate)
 		want, alone string // by reason: who leads, with node 3 and without it
@@ -103,14 +103,17 @@ func TestSuccessor(t *testing.T) {
 		"more incomplete":     {func(c *Candidate) { c.Replica.Incomplete = 2 }, "333333333", "222000000"},
 		"only just up":        {func(c *Candidate) { c.UpSince = start }, "222323222", "222020222"},
 		"unsteady":            {func(c *Candidate) { c.RecentlyLate = true }, "222223222", "222220222"},
-		"resting":             {func(c *Candidate) { c.Replica.BackingOff = true }, "222223332", "222220002"},
+		"resting":             {func(c *Candidate) { c.Replica.BackingOff = true }, "333333333", "222220002"},
+		"a slow disk":         {func(c *Candidate) { c.Commit = SlowCommit }, "333333333", "222222002"},
+		"slower than the lag": {func(c *Candidate) { c.Commit = 3 * time.Second }, "333333333", "222220002"},
+		"a little slower":     {func(c *Candidate) { c.Commit = QuickCommit - 1 }, "222223222", "222222222"},
 		"late":                {func(c *Candidate) { c.Replica.RecentLag = Late }, "222223332", "222220002"},
 		"contacts, only just": {func(c *Candidate) { c.MoreContactsSince = start }, "222222322", "222222022"},
 		"fewer contacts":      {func(c *Candidate) { c.Contacts = 3 }, "222222322", "222222222"},
 	} {
 		long := start.Add(-time.Hour)
-		two := Candidate{2, &Node{BrokerUp: true}, Replica{Role: "follower", Applied: 1000, Broker: 1000}, false, false, long, 5, long}
-		three := Candidate{3, &Node{BrokerUp: true}, Replica{Role: "follower", Applied: 1000, Broker: 999, RecentLag: time.Millisecond}, false, false, long, 4, long}
+		two := Candidate{2, &Node{BrokerUp: true}, Replica{Role: "follower", Applied: 1000, Broker: 1000}, false, false, long, 5, long, 0}
+		three := Candidate{3, &Node{BrokerUp: true}, Replica{Role: "follower", Applied: 1000, Broker: 999, RecentLag: time.Millisecond}, false, false, long, 4, long, 0}
 		c.spoil(&two)
 		var got, alone []byte
 		for _, m := range reasons {

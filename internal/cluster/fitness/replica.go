@@ -21,7 +21,7 @@ const (
 	FarBehind = 64
 	// Late is the lag at which a broker stops counting as current.
 	Late = 500 * time.Millisecond
-	// MaxRaftLag is how long after the leader a follower may apply an entry, and still keep up.
+	// MaxRaftLag is how long after the leader a follower may apply an entry, and still keep up. Slow disks add to it.
 	MaxRaftLag = time.Second
 	// maxFollowerLag corresponds to Kafka's replica.lag.time.max.ms. It equals the lifetime of an announcement.
 	maxFollowerLag = 1500 * time.Millisecond
@@ -41,7 +41,7 @@ type Replica struct {
 	Lag        time.Duration // the age of the oldest entry that its broker lacks
 	RecentLag  time.Duration // the higher of Lag and its recent peak
 	Slow       bool
-	BackingOff bool // it led with a slow broker, and must not lead again yet
+	BackingOff bool // it has lost leadership without a plan, and must not be given any yet
 
 	Offline    int // partitions that its broker cannot serve now
 	Incomplete int // the offline partitions without a complete replica
@@ -52,6 +52,7 @@ type Leader struct {
 	Replica
 	// AppliedBefore is the leader's applied index as of MaxRaftLag ago.
 	AppliedBefore uint64
+	Commit        time.Duration // see Paces.AtBest
 }
 
 func (r Replica) Follows() bool { return r.Role == "follower" }

@@ -20,7 +20,7 @@ const (
 	MoreCompleteReplicas
 	// RightClock: the leader's clock is off.
 	RightClock
-	// Faster: the leader's broker is slow. Producers wait for that broker, and for no other.
+	// Faster: producers wait long for the leader: for its disk, its way to a majority, or its broker.
 	Faster
 	// BetterConnected: another node is in contact with more nodes.
 	BetterConnected
@@ -36,10 +36,10 @@ const (
 	// betterFor is how long a node must have reached more peers. It is twice the time in which an announcement expires, because
 	// nodes notice a peer's failure or start at different times.
 	betterFor = 3 * time.Second
-	// fasterBy is the factor by which a candidate's lag must be lower than a slow leader's. So leadership does not move while
-	// all brokers are about equally slow.
+	// fasterBy is the factor by which a candidate must beat a slow leader. So leadership does not move while all nodes
+	// are about equally slow.
 	fasterBy = 4
-	// unbearableLag is the leader's lag at which even a node that is backing off, or lagged recently, takes over.
+	// unbearableLag is the producers' wait at which even a node that is backing off, or lagged recently, takes over.
 	unbearableLag = 10 * time.Second
 )
 
@@ -54,6 +54,8 @@ type Candidate struct {
 
 	Contacts          int
 	MoreContactsSince time.Time // since when it reaches more peers than the leader; zero if it does not
+
+	Commit time.Duration // see Paces.AtWorst
 }
 
 // Successor returns the best eligible candidate for the reason, 0 if there is none. A tie goes to the first.
@@ -62,9 +64,14 @@ func Successor(m TransferReason, l Leader, candidates []Candidate, now time.Time
 	if len(candidates) == 0 {
 		return 0
 	}
+
+	quickest := slices.MinFunc(candidates, func(a, b Candidate) int { return cmp.Compare(a.Commit, b.Commit) }).Commit
+	fullest := slices.MaxFunc(candidates, func(a, b Candidate) int { return cmp.Compare(a.Replica.Broker, b.Replica.Broker) }).Replica.Broker
 	return slices.MaxFunc(candidates, func(a, b Candidate) int {
 		return cmp.Or(prefer(a.Is(Serves), b.Is(Serves)), prefer(!a.Leaving, !b.Leaving), prefer(!a.Drained, !b.Drained),
 			m.compare(a, b), cmp.Compare(b.Replica.Incomplete, a.Replica.Incomplete), prefer(a.ClockOff == 0, b.ClockOff == 0),
+			prefer(near(a.Replica.Broker, fullest), near(b.Replica.Broker, fullest)), // one that must catch up first serves nobody
+			prefer(!a.slowerThan(quickest), !b.slowerThan(quickest)), prefer(!a.Replica.BackingOff, !b.Replica.BackingOff),
 			cmp.Compare(a.Replica.Broker, b.Replica.Broker))
 	}).ID
 }
@@ -91,13 +98,13 @@ func (t TransferReason) admits(c Candidate, l Leader, now time.Time) bool {
 		return c.Is(Leads) && r.CaughtUp(l.Applied) && r.Incomplete <= l.Incomplete
 	case Faster:
 		// In an overloaded cluster the brokers take turns in being late, and a hand-over gains nothing.
-		worthIt := !r.BackingOff && c.Node != nil && !c.RecentlyLate || l.Lag >= unbearableLag
-		return l.Slow && l.Lag >= Late && c.Is(Leads) && lasted(c.UpSince, HealthyFor, now) &&
-			r.keepsUpWith(l) && r.Incomplete <= l.Incomplete && r.RecentLag < l.Lag/fasterBy && worthIt
+		worthIt := !r.BackingOff && c.Node != nil && !c.RecentlyLate || l.Commit+l.Lag >= unbearableLag
+		return c.fasterThan(l) && c.Is(Leads) && lasted(c.UpSince, HealthyFor, now) &&
+			r.keepsUpWith(l) && r.Incomplete <= l.Incomplete && worthIt
 	case BetterConnected:
-		return c.Is(Leads) && r.Current(l) && lasted(c.MoreContactsSince, betterFor, now)
+		return c.Is(Leads) && r.Current(l) && !c.slowerThan(l.Commit) && lasted(c.MoreContactsSince, betterFor, now)
 	case Preferred:
-		return c.Is(Leads) && r.Current(l)
+		return c.Is(Leads) && r.Current(l) && !c.slowerThan(l.Commit)
 	}
 	return false
 }
@@ -115,7 +122,7 @@ func (l Leader) Expects(r Replica) uint64 {
 func (t TransferReason) compare(a, b Candidate) int {
 	switch t {
 	case Faster:
-		return cmp.Compare(b.Replica.RecentLag, a.Replica.RecentLag)
+		return cmp.Compare(b.wait(), a.wait())
 	case BetterConnected:
 		return cmp.Compare(a.Contacts, b.Contacts)
 	}

@@ -53,6 +53,7 @@ func (m *Monitor) ownAnnouncement() *Announcement {
 	}
 	a.HeardExchanges = heardExchanges(m.LastAnnouncements())
 	m.addClock(a)
+	m.addCommitPace(a)
 	a.Place, a.Moved = m.node.Place()
 	if former := m.own.formerTopics.Load(); former != nil {
 		a.FormerTopics = (*former)[:min(maxFormerTopics, len(*former))]
@@ -63,6 +64,7 @@ func (m *Monitor) ownAnnouncement() *Announcement {
 	if a.Problem == "" {
 		a.setReason(m.outdatedProblem(announced))
 	}
+	m.addLosses(a, announced)
 	a.Hears, a.Misses = slices.Sorted(maps.Keys(announced)), m.missedPeers(announced)
 	rebuilds := m.changes.Rebuilds()
 	a.Rebuilds = rebuilds[:min(maxRebuilds, len(rebuilds))]
@@ -91,7 +93,7 @@ func (m *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	if delay := g.BrokerDelay(); l != nil && delay >= fitness.Late {
 		rep.LagSeconds = max(rep.LagSeconds, delay.Seconds())
 	}
-	rep.Pace = m.ownPace(&rep, l != nil)
+	rep.Pace = m.ownPace(&rep)
 	rep.Missing = m.ownMissing(&rep, l != nil, &st)
 	rep.Log.Room, rep.Log.Floor, rep.Log.Spool = new(g.LogRoom()), m.ownFloor(g), st.Spool
 	if l == nil {
@@ -196,6 +198,7 @@ func (m *Monitor) send(ctx context.Context, peer int32, mail <-chan []byte) {
 			asked := time.Now()
 			response, err := m.node.Call(call, peer, transport.MethodAnnounce, raw)
 			if err == nil {
+				m.own.roundTrips.note(peer, time.Now(), time.Since(asked))
 				err = m.takeRelayed(peer, asked, response)
 			}
 			if err != nil {

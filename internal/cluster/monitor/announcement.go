@@ -167,6 +167,12 @@ type Announcement struct {
 	MemberAddresses []netip.Addr `json:"member_addresses,omitempty"`
 	Ports           Ports        `json:"ports,omitzero"`
 
+	// Sync and RoundTrips, in seconds by peer, say how long a commit would take if this node led. Older builds send neither.
+	Sync       *SyncReport       `json:"sync,omitempty"`
+	RoundTrips map[int32]float64 `json:"round_trips,omitempty"`
+	// Losses are the losses of leadership that this node has counted, by node.
+	Losses map[int32]LossReport `json:"losses,omitempty"`
+
 	Disk     *diskspace.Report `json:"disk,omitempty"`
 	Backup   *BackupReport     `json:"backup,omitempty"`
 	Restore  *RestoreReport    `json:"restore,omitempty"`

@@ -17,7 +17,7 @@ const featureLevelTimeout = 5 * time.Second
 // AwaitFeatureLevel reports whether every member supports a feature level. If all do, it waits until the catalog has been
 // raised to that level.
 func (m *Monitor) AwaitFeatureLevel(ctx context.Context, level int) bool {
-	ctx, cancel := context.WithTimeout(ctx, featureLevelTimeout)
+	ctx, cancel := context.WithTimeout(ctx, featureLevelTimeout+DiskAllowance(m.Announcements()))
 	defer cancel()
 	for {
 		_, changed := m.node.Catalog().CatalogChanged().Changed()

@@ -14,6 +14,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/raft/raftnode/diskguard"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/sys/failpoint"
@@ -57,10 +58,14 @@ type Config struct {
 	// UnreachableAfter is how long a node's broker may be down before Metadata omits the node.
 	UnreachableAfter time.Duration
 
+	// RebalanceDelay is raft.leader_rebalance_delay. A short one shortens the back-offs.
+	RebalanceDelay time.Duration
+
 	Logger hclog.Logger
 
-	Clock         func() time.Time // nil: the wall clock; tests suspend the process with it, or set its clock wrong
-	UnknownLevels int              // tests of mixed builds: how many of the newest feature levels this node does not announce
+	Clock         func() time.Time      // nil: the wall clock; tests suspend the process with it, or set its clock wrong
+	DiskPace      func() diskguard.Pace // nil: the node's; tests slow its disk down with it
+	UnknownLevels int                   // tests of mixed builds: how many of the newest feature levels this node does not announce
 }
 
 // Applier is the part of the applier that the Monitor reports on.
@@ -116,6 +121,9 @@ type announcer struct {
 	commitMarks []commitMarks     // by group; owned by announceLoop
 	dueIndexes  []dueIndex        // by group; owned by announceLoop
 	paces       []pace            // by group; owned by announceLoop
+	disk        diskPace
+	losses      lossesByNode
+	roundTrips  roundTrips
 }
 
 // publisher is the state for building views. The fields from catalogSeen on belong to publishLoop.
@@ -142,6 +150,10 @@ func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 	if cfg.Clock == nil {
 		m.cfg.Clock = failpoint.Now
 	}
+	if cfg.DiskPace == nil {
+		m.cfg.DiskPace = n.DiskPace
+	}
+	m.own.losses = make(lossesByNode)
 	m.suspension.limit, m.suspension.now = cfg.Lease/2, m.cfg.Clock
 	m.clocks.asked = make(map[int32]askedClock)
 	m.clocks.judged.Store(new(fitness.Clock))

@@ -18,19 +18,13 @@ const (
 	// peakHalfLife is the decay of the peak lag. The peak is needed because even a slow broker shows no lag just after a
 	// response.
 	peakHalfLife = time.Second
-
-	// A node that lost leadership for a slow broker backs off exponentially before it leads again, because its broker may keep
-	// up only while it serves no consumers, or while nobody produces.
-	firstBackoff   = 5 * time.Second
-	longestBackoff = 5 * time.Minute
-	forgetBackoffs = 15 * time.Minute // the backoff resets this long after the last one ended
 )
 
 // PaceReport says how well a node's broker keeps up with a group. Older builds do not send it.
 type PaceReport struct {
 	Slow         bool    `json:"slow,omitempty"`
 	RecentlyLate bool    `json:"unsteady,omitempty"`
-	BackingOff   bool    `json:"resting,omitempty"`      // it led with a slow broker, and is not to lead again yet
+	BackingOff   bool    `json:"resting,omitempty"`      // it is not to be given leadership; see addLosses
 	Peak         float64 `json:"peak_seconds,omitempty"` // the highest lag, decaying by peakHalfLife
 
 	// AppliedBefore is the node's applied index as of fitness.MaxRaftLag ago. It is not sent to peers.
@@ -48,16 +42,13 @@ type pace struct {
 	peakAt time.Time
 
 	firstLate, lastLate time.Time
-	ledSlowly           bool // the node was leader with a slow broker at the last sample
-	backoff             time.Duration
-	backoffEnds         time.Time
 
 	logEnds commitMarks // samples of the Raft log's growth; only with a witness
 }
 
 // note takes a sample. It counts towards Slow only if the broker is serving: up, and with no
 // partition that is being opened, compared or copied. Those have their own limits.
-func (p *pace) note(now time.Time, lag float64, serving, leading bool) PaceReport {
+func (p *pace) note(now time.Time, lag float64, serving bool) PaceReport {
 	p.peak = max(lag, p.peak*math.Exp2(-float64(now.Sub(p.peakAt))/float64(peakHalfLife)))
 	p.peakAt = now
 	if p.peak < .001 {
@@ -71,22 +62,14 @@ func (p *pace) note(now time.Time, lag float64, serving, leading bool) PaceRepor
 		p.lastLate, lately = now, true
 	}
 	slow := lately && p.lastLate.Sub(p.firstLate) >= SlowAfter
-	if p.ledSlowly && !leading {
-		if now.Sub(p.backoffEnds) > forgetBackoffs {
-			p.backoff = 0
-		}
-		p.backoff = min(max(2*p.backoff, firstBackoff), longestBackoff)
-		p.backoffEnds = now.Add(p.backoff)
-	}
-	p.ledSlowly = slow && leading
-	return PaceReport{Slow: slow, RecentlyLate: now.Sub(p.lastLate) < recentFor, BackingOff: now.Before(p.backoffEnds), Peak: p.peak}
+	return PaceReport{Slow: slow, RecentlyLate: now.Sub(p.lastLate) < recentFor, Peak: p.peak}
 }
 
 // ownPace samples the local broker's lag in a group.
-func (m *Monitor) ownPace(rep *GroupReport, leading bool) PaceReport {
+func (m *Monitor) ownPace(rep *GroupReport) PaceReport {
 	now := time.Now()
-	out := m.own.paces[rep.Group].note(now, rep.LagSeconds, m.cfg.Broker().Up && !rep.waitsForAPartition(), leading)
-	out.AppliedBefore = m.own.commitMarks[rep.Group].appliedAt(now.Add(-fitness.MaxRaftLag))
+	out := m.own.paces[rep.Group].note(now, rep.LagSeconds, m.cfg.Broker().Up && !rep.waitsForAPartition())
+	out.AppliedBefore = m.own.commitMarks[rep.Group].appliedAt(now.Add(-raftLagAllowed(m.Announcements())))
 	return out
 }
 

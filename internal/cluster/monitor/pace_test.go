@@ -15,10 +15,10 @@ type paceRun struct {
 }
 
 // run samples for a time, and returns the last report and whether any was slow.
-func (r *paceRun) run(d time.Duration, serving, leading bool, lag func(since time.Duration) time.Duration) (last PaceReport, slow bool) {
+func (r *paceRun) run(d time.Duration, serving bool, lag func(since time.Duration) time.Duration) (last PaceReport, slow bool) {
 	for since := time.Duration(0); since < d; since += announceEvery {
 		r.now = r.now.Add(announceEvery)
-		last = r.note(r.now, lag(since).Seconds(), serving, leading)
+		last = r.note(r.now, lag(since).Seconds(), serving)
 		slow = slow || last.Slow
 	}
 	return last, slow
@@ -44,10 +44,10 @@ func TestWhatIsSlow(t *testing.T) {
 		{"creates a large topic", time.Minute, growingLag, false, false},
 	} {
 		r := paceRun{now: time.Now()}
-		if last, ever := r.run(c.lasts, c.serving, false, c.lag); last.Slow != c.want || ever != c.want {
+		if last, ever := r.run(c.lasts, c.serving, c.lag); last.Slow != c.want || ever != c.want {
 			t.Errorf("%s: slow at the end: %v, ever: %v; want %v", c.name, last.Slow, ever, c.want)
 		}
-		if last, _ := r.run(20*time.Second, true, false, noLag); last.Slow || last.Peak > 0 {
+		if last, _ := r.run(20*time.Second, true, noLag); last.Slow || last.Peak > 0 {
 			t.Errorf("%s: after it has caught up: %+v", c.name, last)
 		}
 	}
@@ -56,31 +56,9 @@ func TestWhatIsSlow(t *testing.T) {
 // Between two slow requests a broker has no lag, and still does not look better than the others.
 func TestPeakOutlastsTheLag(t *testing.T) {
 	r := paceRun{now: time.Now()}
-	r.run(time.Second, true, false, oneSecondEach)
-	if last, _ := r.run(2*announceEvery, true, false, oneSecondEach); last.Peak < fitness.Late.Seconds() {
+	r.run(time.Second, true, oneSecondEach)
+	if last, _ := r.run(2*announceEvery, true, oneSecondEach); last.Peak < fitness.Late.Seconds() {
 		t.Errorf("the peak is %.2f s, half a second after a lag of 0.75 s", last.Peak)
-	}
-}
-
-// A broker that is slow only while its node leads gets the group back less and less often.
-func TestBackoffGrows(t *testing.T) {
-	r := paceRun{now: time.Now()}
-	backoff := func() time.Duration {
-		r.run(5*time.Second, true, true, growingLag)
-		for d := time.Duration(0); ; d += announceEvery {
-			if last, _ := r.run(announceEvery, true, false, noLag); !last.BackingOff {
-				return d
-			}
-		}
-	}
-	for _, want := range []time.Duration{5, 10, 20, 40, 80, 160, 300, 300} {
-		if got := backoff(); got != want*time.Second {
-			t.Errorf("rests for %s, want %s", got, want*time.Second)
-		}
-	}
-	r.run(forgetBackoffs, true, true, noLag)
-	if got := backoff(); got != firstBackoff {
-		t.Errorf("rests for %s after a long good time, want %s", got, firstBackoff)
 	}
 }
 

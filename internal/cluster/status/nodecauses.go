@@ -185,6 +185,8 @@ func (s *Cluster) lagCauses(n *Node) []finding.Finding {
 		return one(finding.New(finding.NodeJoining, "node %d is joining, and votes when its broker has everything", n.ID))
 	case n.copies():
 		return one(finding.New(finding.Copying, "the broker of node %d is being filled: %s", n.ID, whyCopied(n.Recovery.Paths)))
+	case s.lagsForItsDisk(n.ID):
+		return nil // see addSickness
 	case slices.ContainsFunc(s.replicasOf(n), func(m *Replica) bool { return m.Slow && m.CatchUpSeconds == 0 }):
 		return one(finding.New(finding.BrokerSlow, "the broker of node %d is slow, and does not keep up", n.ID))
 	case slices.ContainsFunc(counted.Partitions, lacks) && !s.has(finding.KeyConflict):

@@ -70,6 +70,9 @@ func (s *Cluster) addGroupProblems(g *Group) {
 			s.add(finding.New(finding.NotFollowing, "node %d does not follow Raft group %d: its role is %s", m.Node, g.Group, m.Role).At(m.Node))
 		}
 		if lag := m.lagProblem(g.Group); lag != "" {
+			if s.lagsForItsDisk(m.Node) {
+				lag = fmt.Sprintf("node %d lags in Raft group %d, because it waits for its disk", m.Node, g.Group)
+			}
 			s.add(finding.New(finding.Lagging, "%s", lag).At(m.Node))
 		}
 	}

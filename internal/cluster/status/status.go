@@ -110,6 +110,10 @@ type Node struct {
 	Absence *Absence `json:"absence,omitempty"`
 	// ClockOffset is how far its clock is ahead of the cluster's time, in seconds; nil if it does not report it.
 	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
+	// Sync is the pace of the disk of its data_dir; nil if it does not report it.
+	Sync *monitor.SyncReport `json:"sync,omitempty"`
+	// Losses are its recent unplanned losses of leadership.
+	Losses monitor.LossReport `json:"leadership_losses,omitzero"`
 	// Coordinators is fsm.CoordinatorSlots for the node that coordinates the consumer groups, else 0.
 	Coordinators int `json:"coordinator_slots"`
 	// Rebuilds are the topics that the node is copying again from peers, or has to. The list is capped.
@@ -192,8 +196,8 @@ func (r *Reporter) Status() Cluster {
 			_, report := monitor.AnnouncedLeader(g.ID, announced)
 			gs.Placed = monitor.PlacedReplicas(p, report, listed)
 		}
-		out.addGroupProblems(&gs)
 		out.Groups = append(out.Groups, gs)
+		out.addGroupProblems(&gs)
 	}
 	out.addSafety(safety.Observe(r.node, announced, s.View.CatalogReady), r.monitor.LastAnnouncements())
 	r.addUnserved(&out, s)
@@ -223,8 +227,10 @@ func (r *Reporter) addNodes(out *Cluster, listed []int32, registered map[int32]*
 		r.addRole(&n, registered[id])
 		r.addState(&n, announced[id], coordinator)
 		n.Absence = r.absence(id, announced)
+		n.Losses = monitor.LossesOf(id, announced)
 		out.Nodes = append(out.Nodes, n)
 		out.addProblems(&n)
+		out.addSickness(&n)
 		out.addFindings(announced[id])
 		if r.node.Witness() == 0 { // else see addLogWait
 			out.addFullLog(announced[id], announced)
@@ -272,7 +278,7 @@ func (r *Reporter) nodeStatus(id int32, a *monitor.Announcement, reg *fsm.Catalo
 	}
 	n.Alive, n.Version, n.Problem, n.Recovery, n.Rebuilds = true, a.Version, a.Problem, a.Recovery, a.Rebuilds
 	n.ProblemKind = a.Reason().Kind
-	n.Disk, n.Restore, n.Segments = a.Disk, a.Restore, a.Segments
+	n.Disk, n.Sync, n.Restore, n.Segments = a.Disk, a.Sync, a.Restore, a.Segments
 	if a.Clock.WallMs != 0 {
 		n.ClockOffset = new(a.Clock.OffsetSeconds)
 	}

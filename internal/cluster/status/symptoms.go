@@ -28,7 +28,7 @@ func (s *Cluster) explainSymptoms(causes int) {
 	var explaining []*finding.Finding
 	for i := range s.Findings {
 		f := &s.Findings[i]
-		if i < causes || f.Kind == finding.BrokerStuck || f.Kind == finding.KeyConflict || f.Kind == finding.TwoClusters {
+		if i < causes || f.Kind == finding.BrokerStuck || f.Kind == finding.KeyConflict || f.Kind == finding.TwoClusters || isOfDiskPace(f.Kind) {
 			explaining = append(explaining, f)
 		}
 	}
@@ -60,6 +60,8 @@ func (s *Cluster) explains(cause, f *finding.Finding) bool {
 		return f.Level != finding.Warning && (f.Kind != finding.TwoClusters || f.Node > cause.Node)
 	case isSymptom(cause.Kind):
 		return cause.Kind == f.Kind && cause.Node == f.Node
+	case isOfDiskPace(cause.Kind):
+		return cause.Node == f.Node && (f.Kind == finding.Lagging || f.Kind == finding.ReplicaIncomplete) && s.lagsForItsDisk(f.Node)
 	case cause.Kind == finding.SingleBroker:
 		return false
 	case f.Kind == finding.Exchanging:

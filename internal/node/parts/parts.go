@@ -74,7 +74,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 			ofNode(a)
 		}
 	}
-	cfg.Monitor.ListsTopics = foreign != nil
+	cfg.Monitor.ListsTopics, cfg.Monitor.RebalanceDelay = foreign != nil, cfg.Controller.RebalanceDelay
 	p.Monitor = monitor.New(cfg.Monitor, n, a)
 	p.limitState(&cfg.Requests, n)
 	var brokers *adopt.BrokerTopics

@@ -40,6 +40,10 @@ var metrics = []struct {
 	{"partitions_under_replicated", "Partitions that are not complete on every broker that should have them.", nil},
 	{"failures_tolerated", "How many more nodes may fail while every partition is served; negative without a majority.", nil},
 	{"clock_offset_seconds", "How far this node's clock is ahead of the time that a majority has reached; negative if it is behind.", nil},
+	{"disk_sync_seconds", "How long a write to this node's Raft logs usually takes, with its sync.", nil},
+	{"disk_stall_seconds", "The longest stall of such a write within the last minute, 0 if there was none.", nil},
+	{"node_leadership_losses", "How often the node has lately lost leadership without a plan.", []string{"node"}},
+	{"node_backoff_seconds", "Time until the node may be given leadership again, after such a loss.", []string{"node"}},
 	{"node_alive", "1 if the node was reachable within the lease.", []string{"node"}},
 
 	{"raft_log_bytes", "Entries in this node's Raft logs, all Raft groups.", nil},
@@ -128,6 +132,12 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	emit("one_copy", flag(len(st.OneCopy) > 0))
 	for _, n := range st.Nodes {
 		emit("node_alive", flag(n.Alive), strconv.Itoa(int(n.ID)))
+		emit("node_leadership_losses", float64(n.Losses.Count), strconv.Itoa(int(n.ID)))
+		emit("node_backoff_seconds", n.Losses.BackoffSeconds, strconv.Itoa(int(n.ID)))
+		if n.ID == c.self && n.Sync != nil {
+			emit("disk_sync_seconds", n.Sync.UsualSeconds)
+			emit("disk_stall_seconds", n.Sync.StallSeconds)
+		}
 		if n.ID == c.self {
 			collectRecovery(emit, n.Recovery)
 			collectDisk(emit, n.Disk)

@@ -99,6 +99,15 @@ func TestBroker(t *testing.T) {
 	}
 }
 
+func TestWhatADiskWillGive(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	has(t, judgeSyncs("d", []time.Duration{ms}, 0), OK, "a produce takes 1ms more")
+	has(t, judgeSyncs("d", []time.Duration{300 * ms}, 0), Warning, "a failover about 2.7s")
+	has(t, judgeSyncs("d", []time.Duration{ms, ms, 6 * time.Second}, 0), Warning, "6s at worst")
+	has(t, judgeSyncs("d", []time.Duration{ms, ms, 6 * time.Second}, 5*time.Second), Error, "6s at worst")
+}
+
 func TestMachine(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -15,10 +15,15 @@ import (
 )
 
 const (
-	syncs     = 40
-	syncBytes = 4 << 10
-	slowSync  = 20 * time.Millisecond
-	fullWarn  = 0.90
+	syncs       = 40
+	syncBytes   = 4 << 10
+	slowSync    = 20 * time.Millisecond
+	stalledSync = time.Second
+	fullWarn    = 0.90
+
+	// After a leader's process dies, the votes and the new leader's first entries take this many syncs in a row.
+	failoverSyncs = 8
+	failoverBase  = 300 * time.Millisecond
 )
 
 // diskChecks check data_dir and the broker's log directories. storeTimeout and logLimit are the Raft log's settings.
@@ -96,13 +101,25 @@ func fsync(ctx context.Context, dir string, storeTimeout time.Duration) []Findin
 	if len(took) == 0 {
 		return unknown("try again", "nothing was measured in time")
 	}
-	median, worst := took[len(took)/2], took[len(took)-1]
-	what := fmt.Sprintf("%s: %d syncs of %d bytes took %s at the median, %s at worst", dir, len(took), syncBytes, median.Round(10*time.Microsecond), worst.Round(10*time.Microsecond))
+	return judgeSyncs(dir, took, storeTimeout)
+}
+
+// judgeSyncs says what a disk will give. took is sorted, and storeTimeout is 0 if there is none.
+func judgeSyncs(dir string, took []time.Duration, storeTimeout time.Duration) []Finding {
+	const exact, rough = 10 * time.Microsecond, 100 * time.Millisecond
+	median, worst := took[len(took)/2].Round(exact), took[len(took)-1].Round(exact)
+	what := fmt.Sprintf("%s: %d syncs of %d bytes took %s at the median, %s at worst; on such disks a produce takes %[4]s more than without Lockstep, "+
+		"besides the network, and a failover about %[6]s", dir, len(took), syncBytes, median, worst, (failoverBase + failoverSyncs*median).Round(rough))
+
+	const faster = "put data_dir on a faster disk, not shared with the broker's logs"
 	switch {
-	case worst > storeTimeout/2:
-		return []Finding{{Severity: Error, What: what, Why: fmt.Sprintf("a write that takes longer than raft.store_timeout (%s) stops the node", storeTimeout), Next: "use another disk"}}
+	case storeTimeout > 0 && took[len(took)-1] > storeTimeout/2:
+		return []Finding{{Severity: Error, What: what, Why: fmt.Sprintf("a write that takes longer than raft.store_timeout (%s) stops the node", storeTimeout),
+			Next: "remove raft.store_timeout, or use another disk"}}
 	case median > slowSync:
-		return []Finding{{Severity: Warning, What: what, Why: "every acknowledgement waits for a sync on two nodes", Next: "put data_dir on a faster disk, not shared with the broker's logs"}}
+		return []Finding{{Severity: Warning, What: what, Why: "every acknowledgement waits for a sync on two nodes", Next: faster}}
+	case worst >= stalledSync:
+		return []Finding{{Severity: Warning, What: what, Why: "producers wait while the leader's disk stalls, until another node leads", Next: faster}}
 	}
 	return ok("%s", what)
 }

@@ -21,6 +21,7 @@ type transferNote struct {
 	From  int32     `json:"from"`
 	To    int32     `json:"to"`
 	Why   string    `json:"why"`
+	Fault bool      `json:"fault,omitempty"` // see TransferForFault; older builds send none
 	at    time.Time // when this node received it
 }
 
@@ -30,7 +31,7 @@ type transfers struct {
 	ownTerm uint64       // in which this node last began one; see HoldsLease
 }
 
-// noteTimeout is how long a transfer or a peer's death explains a change of leader.
+// noteTimeout is how long a transfer or a peer's death explains a change of leader, besides the time for the election.
 const noteTimeout = 5 * time.Second
 
 // watchLeader logs every change of the group's leader.
@@ -78,8 +79,8 @@ func (g *Group) noteLeader(r *raft.Raft, h *leaderHistory, leader int32) {
 		gap = time.Since(h.startedAt)
 	}
 	if h.noneYet || leader != h.last || !h.lostAt.IsZero() {
-		l := LeaderChange{At: time.Now(), Group: g.ID, From: h.last, To: leader, Term: r.CurrentTerm(),
-			Why: g.changeReason(h.noneYet, h.last, leader), Gap: gap.Round(time.Millisecond)}
+		l := LeaderChange{At: time.Now(), Group: g.ID, From: h.last, To: leader, Term: r.CurrentTerm(), Gap: gap.Round(time.Millisecond)}
+		l.Why, l.Unplanned = g.changeReason(h.noneYet, h.last, leader, gap)
 		g.changes.Add(1)
 		g.leaderless.Add(int64(l.Gap))
 		g.n.changes.add(l)
@@ -121,27 +122,40 @@ func (g *Group) lostSince(r *raft.Raft, old int32) time.Time {
 	return time.Now()
 }
 
-func (g *Group) changeReason(first bool, old, leader int32) string {
+// changeReason explains a change of leader after a gap without one.
+func (g *Group) changeReason(first bool, old, leader int32, gap time.Duration) (why string, unplanned bool) {
 	g.mu.Lock()
 	note := g.transfers.last
 	g.mu.Unlock()
+
+	recent := func(at time.Time) bool { return time.Since(at) < noteTimeout+max(gap, g.ElectionTimeout()) }
 	switch {
-	case note.From == old && note.To == leader && time.Since(note.at) < noteTimeout:
-		return fmt.Sprintf("node %d handed over: %s", old, note.Why)
+	case note.From == old && leader != old && recent(note.at): // another node than its target may have won
+		return fmt.Sprintf("node %d handed over: %s", old, note.Why), note.Fault
 	case first:
-		return "first leader seen since this node started"
+		return "first leader seen since this node started", false
 	case old == leader:
-		return fmt.Sprintf("node %d lost its majority and won again", leader)
-	case time.Since(g.n.DiedAt(old)) < noteTimeout:
-		return fmt.Sprintf("the process of node %d is gone: killed or crashed", old)
+		return fmt.Sprintf("node %d lost its majority and won again", leader), false
+	case recent(g.n.DiedAt(old)):
+		return fmt.Sprintf("the process of node %d is gone: killed or crashed", old), true
 	default:
-		return fmt.Sprintf("no heartbeat from node %d within the election timeout", old)
+		return fmt.Sprintf("no heartbeat from node %d within the election timeout", old), true
 	}
 }
 
 // Transfer transfers leadership to another voter, which must have the whole log. It returns when this node no longer leads.
 // After an error this node may still lead, or an election may follow.
 func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
+	return g.transfer(ctx, transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why})
+}
+
+// TransferForFault is Transfer for a leader that is unfit. All nodes count that change as unplanned.
+func (g *Group) TransferForFault(ctx context.Context, to int32, why string) error {
+	return g.transfer(ctx, transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why, Fault: true})
+}
+
+func (g *Group) transfer(ctx context.Context, note transferNote) error {
+	to := note.To
 	r := g.Raft()
 	if r == nil || r.State() != raft.Leader {
 		return proposer.ErrNotLeader
@@ -155,7 +169,6 @@ func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
 	}
 	leadership := g.Leading.Get()
 	defer g.proposer.BeginTransfer(ctx)()
-	note := transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why}
 	g.setTransferNote(note)
 	g.n.notifyPeers(transport.MethodTransferNote, note)
 	g.mu.Lock()

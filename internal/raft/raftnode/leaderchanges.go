@@ -15,6 +15,8 @@ type LeaderChange struct {
 	Term  uint64        `json:"term"`
 	Why   string        `json:"why"`
 	Gap   time.Duration `json:"gap_ns"` // time without a leader, as far as this node knows
+	// Unplanned: From has failed, or has handed over because of a fault.
+	Unplanned bool `json:"unplanned,omitempty"`
 }
 
 // maxLeaderChanges is how many changes a node remembers. Its log has all.

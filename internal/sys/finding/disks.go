@@ -13,6 +13,8 @@ const (
 	FlushFails       Kind = "flush-fails"
 	FilesDenied      Kind = "files-denied"
 	FilesUnchecked   Kind = "files-unchecked"
+	DiskSlow         Kind = "disk-slow"
+	DiskStalls       Kind = "disk-stalls"
 	LogTooOld        Kind = "log-too-old"
 )
 
@@ -50,6 +52,12 @@ var ofDisks = []Description{
 	{FilesUnchecked, Warning, "A node cannot see whether its broker may write those files.",
 		"run lockstep doctor there as root, and let the node read the broker's log directories",
 		"docs/operating/loaded-files.md"},
+	{DiskSlow, Warning, "Writes to a node's `data_dir` usually take 100 ms or more. It leads only if no other node is much faster.",
+		"find out what else uses that disk, or move data_dir to a faster one",
+		troubleshooting + "#a-disk-is-slow-or-a-node-keeps-failing"},
+	{DiskStalls, Warning, "A write to a node's `data_dir` has taken a second or more within the last minute.",
+		"check that disk, the kernel's log there, and what else uses the disk, such as a snapshot or a backup",
+		troubleshooting + "#a-disk-is-slow-or-a-node-keeps-failing"},
 	{LogTooOld, Warning, "A Raft log has records that are older than `raft.log_max_age`.",
 		"start every broker, and let it catch up",
 		"docs/operating/deleted-records.md#when-a-raft-log-keeps-records-for-longer"},

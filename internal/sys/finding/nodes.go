@@ -13,6 +13,7 @@ const (
 	WrongDataDir         Kind = "wrong-data-dir"
 	NotVoting            Kind = "not-voting"
 	StandsStill          Kind = "stands-still"
+	KeepsFailing         Kind = "keeps-failing"
 	NodeAwaited          Kind = "node-awaited"
 	NodeStopping         Kind = "node-stopping"
 	NodeSilent           Kind = "node-silent"
@@ -68,6 +69,9 @@ var ofNodes = []Description{
 	{StandsStill, Problem, "A Raft group has done nothing on a node for 3 s, as when its disk stalls.",
 		"check the disk and the CPU of that node; if it lasts, run lockstep bundle and restart the node",
 		troubleshooting},
+	{KeepsFailing, Warning, "A node has lost leadership repeatedly without a plan, and gets none back for a while.",
+		"check that machine, its network and its broker; the other nodes log the reason for each change of leader",
+		troubleshooting + "#a-disk-is-slow-or-a-node-keeps-failing"},
 	{NodeAwaited, Problem, "A node was added or replaced, and the new one has not joined.",
 		"start the new node with raft.join: true",
 		"docs/operating/add-node.md"},

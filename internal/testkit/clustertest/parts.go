@@ -17,6 +17,7 @@ import (
 	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/raft/raftnode/diskguard"
 	"lockstep/internal/requests"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/transactions"
@@ -35,6 +36,7 @@ type Config struct {
 	Recovery      func() monitor.RecoveryReport
 	Lease         time.Duration
 	Clock         func() time.Time
+	DiskPace      func() diskguard.Pace
 	UnknownLevels int // how many of the newest feature levels the node pretends not to know
 
 	Auto             Automation
@@ -93,7 +95,7 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 		Transactions: cfg.Transactions, SharePartitions: cfg.Offsets.SharePartitions, StateLimits: cfg.StateLimits,
 		Monitor: monitor.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker, Recovery: cfg.Recovery,
 			BrokerChanged: cfg.BrokerChanged, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter, Logger: cfg.Logger,
-			Clock: cfg.Clock, UnknownLevels: cfg.UnknownLevels},
+			Clock: cfg.Clock, DiskPace: cfg.DiskPace, UnknownLevels: cfg.UnknownLevels},
 		Requests: requests.Config{Self: cfg.Self, Groups: cfg.Groups, MaxBatchBytes: maxBatchBytes,
 			GroupSettings: cfg.GroupSettings, OffsetsRetention: cfg.Offsets.Retention,
 			AccessApplied: cfg.AccessApplied, Logger: cfg.Logger, IdleAfter: cfg.Offsets.IdleAfter},

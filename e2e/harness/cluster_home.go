@@ -1,0 +1,28 @@
+//go:build e2e
+
+package harness
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+)
+
+// BringLeadersHome has node g+1 lead Raft group g. A node that has failed repeatedly would get its group back only after minutes.
+func (c *Cluster) BringLeadersHome() {
+	c.T.Helper()
+	WaitFor(c.T, "each group's leader at home", HealthyWithin, func(ctx context.Context) error {
+		leaders, err := c.Leaders(ctx)
+		if err != nil {
+			return err
+		}
+
+		for group, home := range c.Nodes {
+			if leaders[group] != home.ID {
+				_, refused := home.CLI(ctx, "transfer", "--group", strconv.Itoa(group), "--to", strconv.Itoa(home.ID))
+				return fmt.Errorf("the leaders were %v; a transfer said: %v", leaders, refused) //nolint:errorlint // it may be nil
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,116 @@
+package monitor
+
+import (
+	"testing"
+	"time"
+
+	"lockstep/internal/raft/raftnode/diskguard"
+)
+
+// diskRun gives a diskPace four samples a second, in simulated time.
+type diskRun struct {
+	diskPace
+	now time.Time
+}
+
+func (r *diskRun) run(d time.Duration, p diskguard.Pace) (last *SyncReport) {
+	for since := announceEvery; since <= d; since += announceEvery {
+		r.now = r.now.Add(announceEvery)
+		sample := p
+		if p.Waiting > 0 {
+			sample.Waiting += since
+		}
+		last = r.note(r.now, sample, 0)
+	}
+	return last
+}
+
+var (
+	fastDisk = diskguard.Pace{Usual: time.Millisecond}
+	slowDisk = diskguard.Pace{Usual: 300 * time.Millisecond}
+)
+
+func TestWhenADiskIsSlow(t *testing.T) {
+	r := diskRun{now: time.Now()}
+	for _, step := range []struct {
+		name        string
+		lasts       time.Duration
+		pace        diskguard.Pace
+		slow        bool
+		least, most float64
+	}{
+		{"the first writes", time.Second, slowDisk, false, 0, .3},
+		{"fast", time.Minute, fastDisk, false, .001, .001},
+		{"slow for a moment", 2 * time.Second, slowDisk, false, .001, .3},
+		{"still slow", 2 * time.Second, slowDisk, true, .3, .3},
+		{"idle", time.Minute, diskguard.Pace{}, true, .3, .3},
+		{"just below the limit", time.Minute, diskguard.Pace{Usual: 90 * time.Millisecond}, true, .09, .09},
+		{"fast for a moment", time.Second, fastDisk, false, .001, .09},
+	} {
+		if got := r.run(step.lasts, step.pace); got.Slow != step.slow || got.LeastSeconds != step.least || got.MostSeconds != step.most {
+			t.Errorf("%s: %+v", step.name, got)
+		}
+	}
+}
+
+func TestWhenADiskStalls(t *testing.T) {
+	r := diskRun{now: time.Now()}
+	r.run(time.Minute, fastDisk)
+	r.now = r.now.Add(5 * time.Second)
+	if got := r.run(announceEvery, diskguard.Pace{Waiting: 5 * time.Second}); got.StallSeconds != 0 {
+		t.Errorf("a suspended process: %+v", got)
+	}
+
+	r.run(time.Minute, fastDisk)
+	if got := r.run(4*time.Second, diskguard.Pace{Usual: time.Millisecond, Waiting: 1}); got.Stall() != 4*time.Second || !got.JustStalled() || got.Slow {
+		t.Errorf("a stall: %+v", got)
+	}
+	if got := r.run(30*time.Second, fastDisk); got.Stall() != 4*time.Second || got.JustStalled() {
+		t.Errorf("half a minute later: %+v", got)
+	}
+	if got := r.run(time.Minute, fastDisk); got.StallSeconds != 0 {
+		t.Errorf("much later: %+v", got)
+	}
+	if got := r.run(2*time.Second, diskguard.Pace{Usual: time.Second, Waiting: 1}); got.StallSeconds != 0 {
+		t.Errorf("a slow disk's write of two syncs: %+v", got)
+	}
+}
+
+func TestARoundTripIsTheDistance(t *testing.T) {
+	var trips roundTrips
+	now := time.Now()
+	calls := func(d, took time.Duration) map[int32]float64 {
+		for end := now.Add(d); now.Before(end); now = now.Add(announceEvery) {
+			trips.note(2, now, took)
+		}
+		return trips.shortest(now)
+	}
+
+	if got := calls(time.Second, time.Second); len(got) > 0 {
+		t.Errorf("the first calls count: %v", got)
+	}
+	calls(5*time.Second, time.Millisecond)
+	if got := calls(5*time.Minute, time.Second); got[2] != .001 {
+		t.Errorf("under load: %v", got)
+	}
+	if got := calls(roundTripsFor, time.Second); got[2] != 1 || len(trips.byPeer[2].spans) > historySpans+1 {
+		t.Errorf("after a move: %v, in %d spans", got, len(trips.byPeer[2].spans))
+	}
+	if got := trips.shortest(now.Add(time.Minute)); len(got) > 0 {
+		t.Errorf("a peer that is gone: %v", got)
+	}
+}
+
+func TestLimitsFollowTheDisks(t *testing.T) {
+	disks := func(a, b, c float64) map[int32]*Announcement {
+		return map[int32]*Announcement{1: {Sync: &SyncReport{UsualSeconds: a}}, 2: {Sync: &SyncReport{UsualSeconds: b}}, 3: {Sync: &SyncReport{UsualSeconds: c}}, 4: {}}
+	}
+	for _, c := range []struct {
+		announced     map[int32]*Announcement
+		deadline, lag time.Duration
+	}{{nil, 0, 1}, {disks(0, 0, 1), 8, 1}, {disks(1, 0, 1), 8, 3}, {disks(-5, 1e300, 0), 80, 1}} {
+		if deadline, lag := DiskAllowance(c.announced), raftLagAllowed(c.announced); deadline != c.deadline*time.Second || lag != c.lag*time.Second {
+			t.Errorf("%s and %s, want %d s and %d s", deadline, lag, c.deadline, c.lag)
+		}
+	}
+}

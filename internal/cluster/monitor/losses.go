@@ -1,0 +1,78 @@
+package monitor
+
+import (
+	"slices"
+	"time"
+
+	"lockstep/internal/cluster/fitness"
+)
+
+// A node that restarts forgets its failures. So every node counts the losses of all, and announces them. The longest back-off
+// that a running node announces holds.
+
+// LossReport says how often a node has lately lost leadership without a plan; see fitness.Losses.
+type LossReport struct {
+	Count          int     `json:"count"`
+	BackoffSeconds float64 `json:"backoff_seconds"` // until it may be given leadership again
+}
+
+// KeepsFailing reports whether the node is kept from leading for more than a single loss.
+func (r LossReport) KeepsFailing() bool { return r.Count > 1 && r.BackoffSeconds > 0 }
+
+// Backoff returns BackoffSeconds for a message.
+func (r LossReport) Backoff() time.Duration {
+	return max(seconds(r.BackoffSeconds).Round(time.Second), time.Second)
+}
+
+// LossesOf returns the worst that any node says of a node.
+func LossesOf(id int32, announced map[int32]*Announcement) (worst LossReport) {
+	for _, a := range announced {
+		if a == nil {
+			continue
+		}
+		r := a.Losses[id]
+		worst = LossReport{max(worst.Count, r.Count), max(worst.BackoffSeconds, r.BackoffSeconds)}
+	}
+	return worst
+}
+
+// addLosses adds what this node has counted to a, which is among announced.
+func (m *Monitor) addLosses(a *Announcement, announced map[int32]*Announcement) {
+	now := time.Now()
+	m.countLosses(now)
+
+	a.Losses = make(map[int32]LossReport)
+	for id, l := range m.own.losses {
+		if count := l.Count(now); count > 0 {
+			a.Losses[id] = LossReport{count, l.Backoff(now).Seconds()}
+		}
+	}
+
+	if LossesOf(a.Node, announced).BackoffSeconds > 0 {
+		for g := range a.Groups { // older leaders read only this
+			a.Groups[g].Pace.BackingOff = true
+		}
+	}
+}
+
+// countLosses may read a change again: fitness.Losses ignores what it has had.
+func (m *Monitor) countLosses(now time.Time) {
+	for _, change := range slices.Backward(m.node.LeaderChanges()) {
+		if !change.Unplanned {
+			continue
+		}
+
+		// The groups of a dead node lose it at the same moment, however long their elections take.
+		old := m.own.losses[change.From]
+		next := old.Add(change.At.Add(-change.Gap), m.cfg.RebalanceDelay)
+		m.own.losses[change.From] = next
+
+		if r := (LossReport{next.Count(now), next.Backoff(now).Seconds()}); next != old && r.KeepsFailing() {
+			m.log.Warn("a node keeps losing leadership, and gets none back for a while", "node", change.From, "losses", r.Count,
+				"for", r.Backoff().String(), "why", change.Why)
+		}
+	}
+}
+
+// lossesByNode belongs to announceLoop.
+type lossesByNode map[int32]fitness.Losses

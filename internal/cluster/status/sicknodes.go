@@ -1,0 +1,39 @@
+package status
+
+import (
+	"slices"
+
+	"lockstep/internal/cluster/fitness"
+	"lockstep/internal/sys/finding"
+)
+
+// addSickness reports a node that works, but not well.
+func (s *Cluster) addSickness(n *Node) {
+	if n.Sync != nil && n.Sync.Slow {
+		s.add(finding.New(finding.DiskSlow, "the disk of node %d is slow: a write to its data_dir takes %s", n.ID, n.Sync.Usual()).At(n.ID))
+	}
+	if n.Sync != nil && n.Sync.StallSeconds > 0 {
+		s.add(finding.New(finding.DiskStalls, "the disk of node %d stalls: within the last minute a write to its data_dir took %s or more", n.ID, n.Sync.Stall()).At(n.ID))
+	}
+	if n.Losses.KeepsFailing() {
+		s.add(finding.New(finding.KeepsFailing, "node %d keeps failing: it has lost leadership %d times, and gets none back for %s",
+			n.ID, n.Losses.Count, n.Losses.Backoff()).At(n.ID))
+	}
+}
+
+// lagsForItsDisk reports whether the disk of data_dir explains what a node's broker lacks. Behind a slow disk the entries reach
+// the broker late, but then it has them at once.
+func (s *Cluster) lagsForItsDisk(id int32) bool {
+	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.ID == id })
+	if i < 0 || s.Nodes[i].Sync == nil {
+		return false
+	}
+
+	n := &s.Nodes[i]
+	brokerLags := slices.ContainsFunc(s.replicasOf(n), func(m *Replica) bool { return m.Slow || m.LagSeconds > fitness.MaxCompleteLag.Seconds() })
+	return n.Sync.JustStalled() || n.Sync.Slow && !brokerLags
+}
+
+func isOfDiskPace(kind finding.Kind) bool {
+	return kind == finding.DiskSlow || kind == finding.DiskStalls
+}
