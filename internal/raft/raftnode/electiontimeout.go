@@ -19,17 +19,26 @@ import (
 const (
 	// syncsPerElection is those five, and a margin.
 	syncsPerElection = 8
-	// slowVoteCountsFor is how long the time of a vote counts, unless another election comes first.
+	// slowVoteCountsFor is how long the time of a vote counts.
 	slowVoteCountsFor  = time.Minute
 	maxElectionTimeout = time.Minute
 )
 
 // electionTimer is what a group knows of the time that its elections need.
 type electionTimer struct {
-	mu      sync.Mutex // guards what follows, and the changes of Raft's configuration
-	term    uint64     // of the newest election in which a voter has responded
+	mu      sync.Mutex    // guards what follows, and the changes of Raft's configuration
+	term    uint64        // of the newest election in which a voter has responded
+	most    time.Duration // the timeout at that election's first response
 	slowest time.Duration
-	at      time.Time
+	at      time.Time // when slowest was measured
+
+	preVoted preVote // the last that this node has granted
+}
+
+type preVote struct {
+	term      uint64
+	candidate string
+	at        time.Time
 }
 
 // DiskPace says how fast the disk of data_dir takes Raft's entries and votes. Any goroutine.
@@ -46,13 +55,15 @@ func (g *Group) ElectionTimeout() time.Duration {
 
 // noteVote is called when a voter has responded, even if the election is over.
 func (g *Group) noteVote(term uint64, took time.Duration) {
-	// A stall says little of the next election, so one election at most doubles the timeout.
-	took = min(took, g.ElectionTimeout())
-
 	e := &g.elections
 	e.mu.Lock()
-	if term > e.term || term == e.term && took > e.slowest {
-		e.term, e.slowest, e.at = term, took, time.Now()
+	if term > e.term {
+		e.term, e.most = term, g.ElectionTimeout()
+	}
+
+	// A stall says little of the next election, so one election at most doubles the timeout.
+	if took = min(took, e.most); took > e.slowest || time.Since(e.at) >= slowVoteCountsFor {
+		e.slowest, e.at = took, time.Now()
 	}
 	e.mu.Unlock()
 
@@ -117,12 +128,27 @@ func (g *Group) connectVotes(s *stores, trans *transport.GroupTransport) {
 
 // checkResponse is called before one of Raft's responses leaves the node.
 func (g *Group) checkResponse(s *stores, req, resp any) error {
-	// Raft grants a pre-vote for a term in which this node has just voted. The other node would then stand against a candidate
-	// that is still writing its vote, and neither would win.
-	if q, ok := req.(*raft.RequestPreVoteRequest); ok && s.ballot.VotedWithin(q.Term, g.ElectionTimeout()) {
-		if r, ok := resp.(*raft.RequestPreVoteResponse); ok {
-			r.Granted = false
-		}
+	q, _ := req.(*raft.RequestPreVoteRequest)
+	if r, ok := resp.(*raft.RequestPreVoteResponse); ok && q != nil && r.Granted {
+		r.Granted = !s.ballot.VotedWithin(q.Term, g.ElectionTimeout()) && g.isFirstToAsk(q)
 	}
 	return s.ballot.Flush()
+}
+
+// isFirstToAsk reports whether no other node has just got this node's pre-vote for the term.
+//
+// Raft grants any number of pre-votes, also for a term in which it has voted. Requests that wait behind a slow sync would all be
+// granted at one moment, and their senders would split the votes, again and again.
+func (g *Group) isFirstToAsk(q *raft.RequestPreVoteRequest) bool {
+	e := &g.elections
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	last := e.preVoted
+	if last.term == q.Term && time.Since(last.at) < g.n.cfg.Timing.ElectionTimeout {
+		return last.candidate == string(q.ID)
+	}
+
+	e.preVoted = preVote{q.Term, string(q.ID), time.Now()}
+	return true
 }

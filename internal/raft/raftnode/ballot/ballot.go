@@ -131,7 +131,8 @@ func (s *Store) writeVote(term uint64, candidate []byte) error {
 	s.writing <- struct{}{}
 	defer func() { <-s.writing }()
 
-	if err := s.write([]byte(wholeKey), append(binary.BigEndian.AppendUint64(nil, term), candidate...), term); err != nil {
+	whole := append(binary.BigEndian.AppendUint64(nil, term), candidate...)
+	if err := s.write(term, func() error { return s.StableStore.Set([]byte(wholeKey), whole) }); err != nil {
 		return err
 	}
 
@@ -144,7 +145,7 @@ func (s *Store) writeVote(term uint64, candidate []byte) error {
 func (s *Store) writeTerm(term uint64) error {
 	s.writing <- struct{}{}
 	defer func() { <-s.writing }()
-	return s.write([]byte(termKey), binary.BigEndian.AppendUint64(nil, term), term)
+	return s.writeTermAlone(term)
 }
 
 // Flush returns when Raft's term is on disk.
@@ -161,7 +162,7 @@ func (s *Store) Flush() error {
 	if term == 0 {
 		return nil
 	}
-	return s.write([]byte(termKey), binary.BigEndian.AppendUint64(nil, term), term)
+	return s.writeTermAlone(term)
 }
 
 func (s *Store) deferredTerm() uint64 {
@@ -170,10 +171,14 @@ func (s *Store) deferredTerm() uint64 {
 	return s.deferred
 }
 
-// write stores a value that includes a term. s.writing is full.
-func (s *Store) write(key, value []byte, term uint64) error {
+func (s *Store) writeTermAlone(term uint64) error {
+	return s.write(term, func() error { return s.StableStore.SetUint64([]byte(termKey), term) })
+}
+
+// write runs a transaction that includes a term. s.writing is full.
+func (s *Store) write(term uint64, transaction func() error) error {
 	failpoint.Hit(failpoint.VoteBefore)
-	err := s.StableStore.Set(key, value)
+	err := transaction()
 	failpoint.Hit(failpoint.VoteAfter)
 	if err != nil {
 		return err

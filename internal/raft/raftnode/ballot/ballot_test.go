@@ -30,6 +30,10 @@ func (d *disk) Set(key, value []byte) error {
 	return nil
 }
 
+func (d *disk) SetUint64(key []byte, value uint64) error {
+	return d.Set(key, binary.BigEndian.AppendUint64(nil, value))
+}
+
 func (d *disk) has(t *testing.T, writes int, term, voteTerm uint64, candidate string) {
 	t.Helper()
 	text := func(key string) []byte {
