@@ -194,7 +194,8 @@ raft:
   listen: 127.0.0.1:7400
 
   # The address that the other nodes dial. Default: this node's address in
-  # raft.peers. If set, it must be the same. Names are resolved at every dial.
+  # raft.peers. If set, it must be the same. Names are resolved at every dial;
+  # while that fails, their last addresses are dialled.
   advertise: 127.0.0.1:7400
 
   # The nodes of the cluster, the same list on each node that starts it. Required. A

@@ -80,12 +80,12 @@ func TestMetrics(t *testing.T) {
 	}
 	s.seen.stop()
 	for _, name := range documentedMetrics(t) {
-		if err := s.seen.moved(name); err != nil && !slices.Contains(slices.Concat(authorizerMetrics, witnessMetrics, stateMetrics, safetyMetrics, scrubMetrics, sickMetrics, constantMetrics), name) {
+		if err := s.seen.moved(name); err != nil && !slices.Contains(slices.Concat(authorizerMetrics, witnessMetrics, stateMetrics, safetyMetrics, scrubMetrics, sickMetrics, lookupMetrics, constantMetrics), name) {
 			t.Error(err)
 		}
 	}
 	for _, name := range s.prom.alerts {
-		if !s.prom.fired[name] && !slices.Contains(slices.Concat(authorizerAlerts, witnessAlerts, stateAlerts, safetyAlerts, scrubAlerts, sickAlerts), name) {
+		if !s.prom.fired[name] && !slices.Contains(slices.Concat(authorizerAlerts, witnessAlerts, stateAlerts, safetyAlerts, scrubAlerts, sickAlerts, lookupAlerts), name) {
 			t.Errorf("nothing here provokes %s", name)
 		}
 	}
@@ -100,6 +100,12 @@ const (
 var (
 	stateMetrics = []string{"lockstep_state_memory_limit_bytes"}
 	stateAlerts  = []string{"LockstepStateMemoryHigh"}
+)
+
+// These need a name server. TestFailingLookupsAreReportedWithoutADial simulates one, and lockstep.rules_test.yml fires the alert.
+var (
+	lookupMetrics = []string{"lockstep_failing_lookups"}
+	lookupAlerts  = []string{"LockstepLookupsFail"}
 )
 
 // These need a week. TestAgeOfTheOldestPass simulates it, and lockstep.rules_test.yml fires the alert.

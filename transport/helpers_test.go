@@ -58,7 +58,7 @@ type testNode struct {
 }
 
 // Addr is the bound address.
-func (n *testNode) Addr() net.Addr { return n.listener.Addr() }
+func (n *testNode) Addr() net.Addr { return n.port.listener.Addr() }
 
 // newNode returns a listening transport. serveAll starts it.
 func newNode(t testing.TB, hello Hello, gate Gate, change ...func(*Config)) *testNode {

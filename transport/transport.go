@@ -112,14 +112,19 @@ type Transport struct {
 	recovery atomic.Int32 // see SetRecovery
 
 	mu       sync.Mutex // guards what follows
-	listener net.Listener
-	serving  bool
+	port     port
 	closed   bool
 	peers    map[int32]string
 	links    map[int32]*link
 	failures map[int32]DialFailure
 	groups   map[uint32]*GroupTransport
 	handlers map[uint8]Handler
+}
+
+// port is the bound internode port.
+type port struct {
+	listener net.Listener
+	serving  bool
 }
 
 // New makes a transport that does nothing yet.
@@ -182,7 +187,7 @@ func (t *Transport) listen() error {
 		_ = ln.Close()
 		return fmt.Errorf("listen: %w", ErrClosed)
 	}
-	t.listener = ln
+	t.port.listener = ln
 	return nil
 }
 
@@ -193,8 +198,8 @@ func (t *Transport) serve() error {
 	if t.closed {
 		return fmt.Errorf("serve: %w", ErrClosed)
 	}
-	t.serving = true
-	ln := t.listener
+	t.port.serving = true
+	ln := t.port.listener
 	t.wg.Go(func() { t.acceptLoop(ln) })
 	t.dialer.Open()
 	return nil
@@ -205,7 +210,7 @@ func (t *Transport) serve() error {
 func (t *Transport) Close() error {
 	t.mu.Lock()
 	t.closed = true
-	ln := t.listener
+	ln := t.port.listener
 	t.mu.Unlock()
 
 	if ln != nil {
@@ -236,7 +241,7 @@ func (t *Transport) spawn(f func()) bool {
 func (t *Transport) Handle(method uint8, h Handler) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if _, dup := t.handlers[method]; dup || t.serving {
+	if _, dup := t.handlers[method]; dup || t.port.serving {
 		panic(fmt.Sprintf("transport: handler for method %d registered twice or after Open", method))
 	}
 	t.handlers[method] = h

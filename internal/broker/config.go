@@ -30,7 +30,7 @@ import (
 
 // Config says how to reach the local broker. Only BootstrapServer is required.
 type Config struct {
-	// BootstrapServer is the broker's host:port. It is resolved at every dial.
+	// BootstrapServer is the broker's host:port.
 	BootstrapServer string
 	// Network is nil for TCP. Tests in simulated time have one in memory.
 	Network Network

@@ -40,7 +40,6 @@ const (
 
 // localBroker bundles all clients of the node's own broker, and caches what is known about that broker.
 type localBroker struct {
-	network brokerNetwork
 	*broker.Admin
 	*broker.Reader
 	*logConnections
@@ -53,8 +52,11 @@ type localBroker struct {
 	examiner *examine.Examiner // owned by the health check's goroutine
 	log      hclog.Logger
 
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	network  brokerNetwork
+	watchers struct {
+		cancel context.CancelFunc
+		wg     sync.WaitGroup
+	}
 
 	apis        watch.Value[[][3]int16]          // key, lowest and highest version of each API
 	metadata    watch.Value[int16]               // its metadata.version
@@ -79,21 +81,21 @@ func newLocalBroker(cfg broker.Config) *localBroker {
 // Open starts to watch the broker, which need not run yet.
 func (b *localBroker) Open() error {
 	ctx, cancel := context.WithCancel(context.Background())
-	b.cancel = cancel
+	b.watchers.cancel = cancel
 	if err := b.health.Open(ctx); err != nil {
 		return err
 	}
-	b.wg.Go(func() { b.watch(ctx) })
-	b.wg.Go(func() { b.watchTransactions(ctx) })
+	b.watchers.wg.Go(func() { b.watch(ctx) })
+	b.watchers.wg.Go(func() { b.watchTransactions(ctx) })
 	return nil
 }
 
 // Close closes every connection and returns when the goroutines have ended.
 func (b *localBroker) Close() error {
-	if b.cancel != nil {
-		b.cancel()
+	if b.watchers.cancel != nil {
+		b.watchers.cancel()
 	}
-	b.wg.Wait()
+	b.watchers.wg.Wait()
 	return errors.Join(b.health.Close(), b.logConnections.close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.shares.Close(), b.lasts.Close(), b.space.Close())
 }
 
@@ -122,7 +124,7 @@ func (b *localBroker) watch(ctx context.Context) {
 				again = time.After(pause)
 			}
 			if first && b.limitationsOf.Load() != b.profile.Get() {
-				b.wg.Go(func() { b.findLimitations(ctx) })
+				b.watchers.wg.Go(func() { b.findLimitations(ctx) })
 			}
 		} else {
 			// A hung connection would otherwise block for the whole request timeout.
@@ -217,7 +219,7 @@ func (b *localBroker) readFeatures(ctx context.Context, run <-chan struct{}) err
 // prepareGroups initializes the broker's own group coordinator, which is used while nodes of the first release run, and after
 // lockstep leave. It runs in the background, because a slow broker takes seconds to create __consumer_offsets.
 func (b *localBroker) prepareGroups(ctx context.Context) {
-	b.wg.Go(func() {
+	b.watchers.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, groupsTimeout)
 		defer cancel()
 		if err := b.PrepareGroups(ctx); err != nil && !errors.Is(ctx.Err(), context.Canceled) {

@@ -76,6 +76,7 @@ type name struct {
 	took      time.Duration
 	bad       int // lookups in a row that failed or were very slow
 	inUse     bool
+	logged    bool // its outage
 
 	began   time.Time     // of the newest lookup
 	running chan struct{} // closed at its end; nil afterwards
@@ -169,6 +170,8 @@ func (d *Dialer) refresh() {
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.logChanges()
+
 	for _, n := range d.names {
 		n.inUse = false
 	}
@@ -196,12 +199,12 @@ func (d *Dialer) lookUp(host string) *name {
 		defer cancel()
 
 		addresses, err := d.resolver.LookupHost(ctx, host)
-		d.finish(host, n, addresses, err)
+		d.finish(n, addresses, err)
 	})
 	return n
 }
 
-func (d *Dialer) finish(host string, n *name, addresses []string, err error) {
+func (d *Dialer) finish(n *name, addresses []string, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	close(n.running)
@@ -217,7 +220,7 @@ func (d *Dialer) finish(host string, n *name, addresses []string, err error) {
 	case isNotFound(err) && !d.cfg.Verified:
 		n.addresses = nil
 	}
-	d.count(host, n)
+	n.count()
 }
 
 // splitName splits host:port, and reports whether the host needs a lookup.

@@ -169,6 +169,8 @@ func TestFailingLookupsAreReportedWithoutADial(t *testing.T) {
 	simulate(t, true, func(t *testing.T, s *site, d *Dialer) {
 		metrics := prometheus.NewRegistry()
 		metrics.MustRegister(d.Metric())
+		var lines strings.Builder
+		d.cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: &lines})
 		d.Open()
 
 		for _, c := range []struct {
@@ -187,6 +189,11 @@ func TestFailingLookupsAreReportedWithoutADial(t *testing.T) {
 			if got, err := metrics.Gather(); err != nil || got[0].Metric[0].Gauge.GetValue() != float64(len(found)) {
 				t.Errorf("%+v: the metric is %v, %v", c, got, err)
 			}
+		}
+
+		d.Close()
+		if log := lines.String(); strings.Count(log, "lookups fail") != 2 || strings.Count(log, "lookups work again") != 2 {
+			t.Errorf("want two outages in the log:\n%s", log)
 		}
 	})
 }

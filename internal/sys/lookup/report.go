@@ -23,20 +23,27 @@ const (
 	noResponse = "no response from the name servers"
 )
 
-// count notes the outcome of a lookup, and logs the beginning and the end of an outage.
-func (d *Dialer) count(host string, n *name) {
+// count notes the outcome of a lookup.
+func (n *name) count() {
+	n.bad++
+
 	// A peer's name may go when the peer does, as a pod's. Status reports that peer instead.
 	if n.took < verySlow && (n.err == nil || isNotFound(n.err) && !n.inUse) {
-		if n.bad >= failingAfter && n.err == nil {
+		n.bad = 0
+	}
+}
+
+// logChanges logs the beginning and the end of an outage. The caller holds mu.
+func (d *Dialer) logChanges() {
+	for host, n := range d.names {
+		switch reason := n.trouble(); {
+		case reason != "" && !n.logged:
+			n.logged = true
+			d.cfg.Logger.Warn("lookups fail", "host", host, "reason", reason, "last-addresses", strings.Join(n.addresses, ","))
+		case n.logged && n.bad == 0 && n.err == nil && reason == "":
+			n.logged = false
 			d.cfg.Logger.Info("lookups work again", "host", host)
 		}
-		n.bad = 0
-		return
-	}
-
-	n.bad++
-	if n.bad == failingAfter {
-		d.cfg.Logger.Warn("lookups fail", "host", host, "reason", n.trouble(), "last-addresses", strings.Join(n.addresses, ","))
 	}
 }
 
@@ -45,7 +52,7 @@ func (n *name) trouble() string {
 	switch age := time.Since(n.began); {
 	case n.running != nil && age > overdue:
 		return noResponse
-	case n.bad < failingAfter || age > staleAfter:
+	case n.bad < failingAfter && n.took < overdue || age > staleAfter:
 		return ""
 	case n.err != nil:
 		return n.err.Error()
