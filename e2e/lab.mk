@@ -69,7 +69,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips aged real-size segments core e2e coordinators cutoff sick one-to-three exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
+.PHONY: test-busy matrix largest simulate slips progress aged real-size segments core e2e coordinators cutoff sick one-to-three exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -87,6 +87,10 @@ simulate: ## clusters in one process and simulated time: make simulate SEED=7 RO
 slips: ## whole nodes in simulated time, with an operator who makes mistakes: make slips SEED=1 ROUNDS=200
 	SIM_SEED='$(SEED)' SIM_ROUNDS='$(or $(ROUNDS),200)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
 	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSlips$$' ./internal/testkit/slips
+
+progress: ## whole nodes in simulated time, on slow disks and sick machines: make progress SEED=1 ROUNDS=500
+	GOGC=400 SIM_SEED='$(SEED)' SIM_ROUNDS='$(or $(ROUNDS),500)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
+	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSickMachines$$' ./internal/testkit/slips
 
 # Its broker is Kafka, unless the caller names another.
 aged: ## years in minutes: work and memory at N and at 10 N: make aged ONLY=churn BROKER=embedded OLD=COMMIT

@@ -32,7 +32,7 @@ func (p *simPlan) addLeaderCrashes() {
 func (s *simRaft) SendAhead(entries []*raft.Log, commit uint64) {
 	s.GroupTransport.SendAhead(entries, commit)
 	if m := s.w.machines[s.self-1]; s.group == 1 {
-		awaitSimTime(&m.stalls.mainLoop)
+		awaitSimTime(&m.stalls.mainLoop, m.disk.ended())
 		if wait := m.diesSending.Swap(0); wait > 0 {
 			<-time.After(time.Duration(wait))
 			s.w.noteSentOnly(s.self, entries[0])

@@ -18,6 +18,7 @@ func (w *simWorld) checkWorking(ctx context.Context) {
 	if w.takesWrites(ctx, "the cluster takes writes again") != nil {
 		return
 	}
+	w.hastenDisks()
 	w.restart(ctx, func(*simMachine) bool { return true })
 	if w.takesWrites(ctx, "the cluster takes writes after all nodes started again") != nil || w.leadWithEach(ctx) != nil {
 		return

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -27,6 +28,8 @@ type diskPlan struct {
 // simDisk is a machine's disk. It counts the writes of Raft's stores, executes the plan at the
 // planned write, and knows what is not synced.
 type simDisk struct {
+	atVote atomic.Pointer[diskPlan] // begins at the next write of term or vote
+
 	mu     sync.Mutex // guards what follows
 	rnd    *rand.Rand
 	plan   diskPlan
@@ -275,12 +278,19 @@ type simStable struct {
 	d *simDisk
 }
 
+func (s simStable) write(f func() error) error {
+	if p := s.d.atVote.Swap(nil); p != nil {
+		s.d.arrange(*p)
+	}
+	return s.d.write(f)
+}
+
 func (s simStable) Set(k, v []byte) error {
-	return s.d.write(func() error { return s.StableStore.Set(k, v) })
+	return s.write(func() error { return s.StableStore.Set(k, v) })
 }
 
 func (s simStable) SetUint64(k []byte, v uint64) error {
-	return s.d.write(func() error { return s.StableStore.SetUint64(k, v) })
+	return s.write(func() error { return s.StableStore.SetUint64(k, v) })
 }
 
 // simLog is a log whose files are not simulated.

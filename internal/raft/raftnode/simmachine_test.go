@@ -16,6 +16,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/testkit/simnet"
+	"lockstep/internal/testkit/slowdisk"
 	"lockstep/transport"
 )
 
@@ -41,6 +42,7 @@ type simMachine struct {
 	w      *simWorld
 	id     int32
 	disk   *simDisk
+	pace   *slowdisk.Disk
 	broker *simBroker
 	orders chan simOrder
 
@@ -81,7 +83,7 @@ func (m *simMachine) config() Config {
 	cfg := Config{ClusterID: "sim", NodeID: m.id, DataDir: m.dataDir(), Version: "sim", Listen: simnet.Address(m.id), Peers: peers,
 		Groups: 2, LogStore: p.Store, Appends: AppendLimits{Entries: 16, FillBytes: 64 << 10}, EntryBytes: 4 << 10, MaxInFlightEntries: 4, SegmentBytes: 16 << 10,
 		Timing: Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond, LeaseTimeout: 400 * time.Millisecond,
-			CommitTimeout: 50 * time.Millisecond, StoreTimeout: 3 * time.Second, JoinGrace: 2 * time.Second},
+			CommitTimeout: 50 * time.Millisecond, JoinGrace: 2 * time.Second},
 		Retention: Retention{SnapshotBytes: 64 << 10, LogRetainBytes: 32 << 10, LogLimitBytes: 64 << 20},
 		Self:      fsm.CatalogNode{Listeners: map[string]string{"PLAINTEXT": "localhost:9092"}, Raft: peers[m.id]},
 		Broker:    m.broker, Logger: simLogger(m.id)}
@@ -113,6 +115,7 @@ func (m *simMachine) newNode(cfg Config) *Node {
 	if m.w.plan.Store == StoreBoltDB {
 		n.hooks.log = func(_ uint32, s raft.LogStore) raft.LogStore { return simLog{s, m.disk} }
 	}
+	n.DelayWrites(m.pace.Wait)
 	return n
 }
 
@@ -154,6 +157,7 @@ func (m *simMachine) live(ctx context.Context, started chan struct{}) (order sim
 		m.end(n, simKill)
 		return simOrder{kind: simKill, down: 500 * time.Millisecond}
 	}
+	m.w.checkTerms(n)
 	following, stop := context.WithCancel(ctx)
 	var follower sync.WaitGroup
 	if !m.isWitness() {
@@ -194,6 +198,7 @@ func (m *simMachine) live(ctx context.Context, started chan struct{}) (order sim
 
 // end ends a node's process. After a kill the node writes nothing more.
 func (m *simMachine) end(n *Node, kind string) {
+	defer m.pace.Release()()
 	if kind == simKill || kind == simPower {
 		for _, g := range n.groups {
 			if i := g.running.Load(); i != nil {

@@ -102,6 +102,7 @@ func newSimPlan(seed uint64) *simPlan {
 	p.addDamage()
 	p.addLeaderCrashes()
 	p.addUneven()
+	p.addSickness()
 	return p
 }
 
@@ -182,6 +183,10 @@ func (w *simWorld) happen(ctx context.Context, e simEvent) {
 		w.crashLeader(ctx, e)
 	case simLogBlocks, simStandsStill:
 		w.stall(ctx, e)
+	case simSlowDisks, simDiskStalls, simLeaderStall, simAllStall, simFreezes, simNoLookups:
+		w.sicken(ctx, e)
+	case simDiesVoting:
+		w.dieVoting(ctx, e)
 	case simOldMajority:
 		w.oldMajority(ctx, m, w.machines[e.Peer-1])
 	default:

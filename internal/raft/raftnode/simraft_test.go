@@ -80,7 +80,15 @@ func (s *simRaft) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raf
 	if args.LeadershipTransfer && s.group == 1 {
 		s.w.noteTransfer(args.Term)
 	}
-	return s.send(id, simVote, func() error { return s.GroupTransport.RequestVote(id, to, args, resp) })
+	return s.send(id, simVote, func() error {
+		if err := s.GroupTransport.RequestVote(id, to, args, resp); err != nil {
+			return err
+		}
+		if err := s.w.votes.note(s.group, id, s.self, resp); err != nil {
+			s.w.faultf("%v", err)
+		}
+		return nil
+	})
 }
 
 func (s *simRaft) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {

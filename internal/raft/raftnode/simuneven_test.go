@@ -23,6 +23,7 @@ const (
 type simUneven struct {
 	Lengths  map[[2]int32]time.Duration // of the links, one way
 	Timeouts []time.Duration            // a node takes one of them at each start
+	Syncs    []time.Duration            // by machine; see simSlowDisks
 	Logs     bool                       // the nodes log, through a queue
 }
 
@@ -52,15 +53,18 @@ func (p *simPlan) addUneven() {
 // simStalls are the times until which parts of a machine wait, in nanoseconds since 1970.
 type simStalls struct{ log, mainLoop atomic.Int64 }
 
-func awaitSimTime(until *atomic.Int64) {
+func awaitSimTime(until *atomic.Int64, killed <-chan struct{}) {
 	if left := time.Until(time.Unix(0, until.Load())); left > 0 {
-		<-time.After(left)
+		select {
+		case <-time.After(left):
+		case <-killed:
+		}
 	}
 }
 
 // Write is the output of the machine's log.
 func (s *simStalls) Write(p []byte) (int, error) {
-	awaitSimTime(&s.log)
+	awaitSimTime(&s.log, nil)
 	return len(p), nil
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/testkit/simnet"
+	"lockstep/internal/testkit/slowdisk"
 )
 
 // simPatience is how long the cluster may take to recover after the last fault.
@@ -36,6 +37,7 @@ type simWorld struct {
 	net      *simnet.Network
 	machines []*simMachine // by node id, from 1
 	catalog  *simCatalog
+	votes    *simVotes
 	storing  sync.WaitGroup // see Committed
 
 	transferTerm atomic.Uint64 // see noteTransfer
@@ -54,14 +56,14 @@ type simWorld struct {
 
 func newSimWorld(plan *simPlan, dir string) *simWorld {
 	w := &simWorld{plan: plan, dir: dir, net: simnet.New(plan.Seed), rnd: rand.New(rand.NewPCG(plan.Seed, 3)),
-		leaders: make(map[[2]uint64]int32), acked: make(map[int64]uint64), never: make(map[uint64]bool)}
+		votes: newSimVotes(), leaders: make(map[[2]uint64]int32), acked: make(map[int64]uint64), never: make(map[uint64]bool)}
 	w.catalog = newSimCatalog(w)
 	for link, length := range plan.Uneven.Lengths {
 		w.net.SetLength(link[0], link[1], length)
 	}
 	for id := int32(1); int(id) <= plan.Nodes; id++ {
 		w.machines = append(w.machines, &simMachine{w: w, id: id, disk: newSimDisk(plan.Seed, id), orders: make(chan simOrder),
-			broker: &simBroker{w: w, id: id, rnd: rand.New(rand.NewPCG(plan.Seed, uint64(200+id)))}})
+			pace: slowdisk.New(plan.Seed, id), broker: &simBroker{w: w, id: id, rnd: rand.New(rand.NewPCG(plan.Seed, uint64(200+id)))}})
 	}
 	return w
 }

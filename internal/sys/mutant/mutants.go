@@ -70,8 +70,6 @@ const (
 	CountTimeTwice Mutant = "count-time-twice"
 	// CountUnwrittenLeader counts a leader's own copy of an entry before its fsync. Followers write as they should.
 	CountUnwrittenLeader Mutant = "count-unwritten-leader"
-	// FixedTimeouts: the election timeout does not grow on slow disks.
-	FixedTimeouts Mutant = "fixed-timeouts"
 )
 
 // Bugs that the simulator of slips must find (internal/testkit/slips).
@@ -86,6 +84,8 @@ const (
 	OverlookHoles Mutant = "overlook-holes"
 	// SilentPeerIsEmpty lets a majority of empty nodes start a cluster, whatever raft.bootstrap_quorum says.
 	SilentPeerIsEmpty Mutant = "silent-peer-is-empty"
+	// FixedTimeouts keeps the election timeout from growing on slow disks.
+	FixedTimeouts Mutant = "fixed-timeouts"
 )
 
 // Bugs that restoring a backup must reveal (internal/backup, and the bank workload of e2e/backup).
@@ -114,7 +114,7 @@ func Simulated() []Mutant {
 
 // OfSlips returns the mutants that the simulator of slips must find.
 func OfSlips() []Mutant {
-	return []Mutant{CountNoReplicas, RebuildWithoutSaving, GapIsDeletion, OverlookHoles, SilentPeerIsEmpty}
+	return []Mutant{CountNoReplicas, RebuildWithoutSaving, GapIsDeletion, OverlookHoles, SilentPeerIsEmpty, FixedTimeouts}
 }
 
 // List returns every other mutant.

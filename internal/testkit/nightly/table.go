@@ -83,6 +83,7 @@ func table(root fs.FS) ([]step, error) {
 		each(append(mutant.Simulated(), mutant.IgnoreFloor), step{"simulator-finds/%", 4 * minute, "", simulatorFinds}),
 		newestKafkaSteps(),
 		slipsSteps(),
+		progressSteps(),
 		backupSteps(),
 		each(t.matrix, step{"matrix/%", 8 * minute, "", "make matrix ONLY=%"}),
 		each([]string{"A-C", "D", "E-L", "M-O"}, step{"largest/%", 12 * minute, "", "make largest ONLY='^[%]'"}),
@@ -152,6 +153,15 @@ func slipsSteps() []step {
 	seeds = append(seeds, finds(mutant.SilentPeerIsEmpty, "one cluster"))
 	seeds = append(seeds, finds(mutant.GapIsDeletion, "last copy"), finds(mutant.OverlookHoles, "last value"))
 	return append(seeds, finds(mutant.CountNoReplicas, "tolerance"), finds(mutant.RebuildWithoutSaving, "last copy"))
+}
+
+// progressSteps run 500 seeds on sick machines, and want fixed timeouts to be found.
+func progressSteps() []step {
+	const finds = `said=$(make progress SEED=1 ROUNDS=20 MUTANT=%s 2>&1); echo "$said"; echo "$said" | grep -q 'SIM_ROUNDS=1: progress:'`
+	return []step{
+		{"progress", 10 * minute, "", "make progress SEED=$SEED ROUNDS=500"},
+		{"simulator-finds/" + string(mutant.FixedTimeouts), 3 * minute, "", fmt.Sprintf(finds, mutant.FixedTimeouts)},
+	}
 }
 
 func backupSteps() []step {

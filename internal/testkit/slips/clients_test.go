@@ -27,7 +27,7 @@ func ask[R kmsg.Response](m *machine, port int, req kmsg.Request) (R, error) {
 		m.conns[port] = c
 	}
 
-	body, err := roundTrip(m.conns[port], req)
+	body, err := roundTrip(m.conns[port], req, requestTimeoutMs*time.Millisecond)
 	if err != nil {
 		m.hangUp(port)
 		return resp, err
@@ -35,8 +35,8 @@ func ask[R kmsg.Response](m *machine, port int, req kmsg.Request) (R, error) {
 	return resp, resp.ReadFrom(body)
 }
 
-func roundTrip(c net.Conn, req kmsg.Request) ([]byte, error) {
-	c.SetDeadline(time.Now().Add(requestTimeoutMs*time.Millisecond + tick))
+func roundTrip(c net.Conn, req kmsg.Request, timeout time.Duration) ([]byte, error) {
+	c.SetDeadline(time.Now().Add(timeout + tick))
 	if _, err := c.Write(kafkawire.AppendRequest(nil, kafkawire.RequestHeader{}, req)); err != nil {
 		return nil, err
 	}
@@ -113,10 +113,14 @@ func (r *round) write(p partition, size int) bool {
 	return true
 }
 
-func (m *machine) produce(port int, rec *record) error {
-	resp, err := ask[*kmsg.ProduceResponse](m, port, &kmsg.ProduceRequest{Version: 7, Acks: -1, TimeoutMillis: requestTimeoutMs,
+func (rec *record) request(timeout time.Duration) *kmsg.ProduceRequest {
+	return &kmsg.ProduceRequest{Version: 7, Acks: -1, TimeoutMillis: int32(timeout.Milliseconds()),
 		Topics: []kmsg.ProduceRequestTopic{{Topic: rec.partition.topic,
-			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: rec.partition.number, Records: rec.batch()}}}}})
+			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: rec.partition.number, Records: rec.batch()}}}}}
+}
+
+func (m *machine) produce(port int, rec *record) error {
+	resp, err := ask[*kmsg.ProduceResponse](m, port, rec.request(requestTimeoutMs*time.Millisecond))
 	if err != nil {
 		return err
 	}

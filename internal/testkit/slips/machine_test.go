@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/demo/embedded"
 	"lockstep/internal/node"
 	"lockstep/internal/testkit/simnet"
+	"lockstep/internal/testkit/slowdisk"
 )
 
 const (
@@ -29,6 +30,7 @@ type machine struct {
 	witness bool
 	dir     string
 	host    simnet.Host
+	pace    *slowdisk.Disk // of data_dir
 
 	node   node.Process     // nil while it is stopped
 	broker *embedded.Broker // the same
@@ -52,7 +54,7 @@ type disk struct {
 
 func newMachine(r *round, id int32, parent string) *machine {
 	m := &machine{r: r, id: id, witness: int(id) > r.plan.brokers(), dir: filepath.Join(parent, fmt.Sprint(id)), host: r.net.Host(id),
-		conns: make(map[int]net.Conn), ordered: make(map[string]time.Time)}
+		pace: slowdisk.New(r.seed, id), conns: make(map[int]net.Conn), ordered: make(map[string]time.Time)}
 	r.must(os.Mkdir(m.dir, 0o750))
 	m.disk = m.newDisk()
 
@@ -80,7 +82,10 @@ func (m *machine) config() configs.Config {
 	sets := []string{fmt.Sprint("node.id=", m.id), "cluster.id=slips", "data_dir=" + m.dataDir(),
 		"admin.listen=" + m.address(adminPort), "admin.insecure=true", "raft.insecure=true", "raft.bootstrap_quorum=all",
 		"raft.peers=" + strings.Join(peers, ","), fmt.Sprint("raft.groups=", m.r.plan.Groups),
-		"raft.max_entry_bytes=1100KiB", "raft.segment_bytes=1100KiB", "raft.commit_timeout=200ms"}
+		"raft.max_entry_bytes=1100KiB", "raft.segment_bytes=1100KiB"}
+	if !m.r.plan.UsersSettings {
+		sets = append(sets, "raft.commit_timeout=200ms")
+	}
 	if m.r.plan.ShortLogs {
 		sets = append(sets, "raft.snapshot_bytes=64KiB", "raft.log_retain_bytes=0")
 	}
@@ -90,8 +95,10 @@ func (m *machine) config() configs.Config {
 	if m.witness {
 		sets = append(sets, "node.witness=true")
 	} else {
-		sets = append(sets, "listeners=PLAINTEXT://"+m.address(kafkaPort), "broker.bootstrap_server="+m.address(brokerPort),
-			"broker.trust_after=1s", "recovery.copy_bytes_per_second=64KiB", "topics.retention_check_interval=5s")
+		sets = append(sets, "listeners=PLAINTEXT://"+m.address(kafkaPort), "broker.bootstrap_server="+m.address(brokerPort))
+	}
+	if !m.witness && !m.r.plan.UsersSettings {
+		sets = append(sets, "broker.trust_after=1s", "recovery.copy_bytes_per_second=64KiB", "topics.retention_check_interval=5s")
 	}
 
 	cfg, err := configs.Load("", sets, nil)
@@ -122,10 +129,15 @@ func (m *machine) startNode() {
 		return
 	}
 
+	m.newNode()
+	m.r.must(m.node.Open())
+}
+
+func (m *machine) newNode() {
 	n, err := node.NewProcessOn(m.host, m.config(), "test", m.r.log.Named("node-"+m.String()), node.LogOutput{})
 	m.r.must(err)
+	node.DelayWrites(n, m.pace.Wait)
 	m.node = n
-	m.r.must(n.Open())
 }
 
 func (m *machine) startBroker() {
@@ -150,6 +162,7 @@ func (m *machine) stopNode() {
 		return
 	}
 
+	defer m.pace.Release()()
 	m.hangUp(kafkaPort)
 	if err := m.node.Close(); err != nil {
 		m.r.t.Errorf("stop node %s: %v", m, err)

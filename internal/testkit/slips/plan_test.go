@@ -17,6 +17,7 @@ type cluster struct {
 	Authorizer    bool // the brokers have one
 	SavesNothing  bool // recovery.save_bytes is 0, so a rebuild that would lose records waits for the operator
 	ShortLogs     bool // the Raft logs are trimmed early, so that an empty broker must copy from a peer
+	UsersSettings bool // no timeout or rate differs from the defaults
 }
 
 func (c cluster) brokers() int {

@@ -25,9 +25,11 @@ const (
 	retention = 40 * time.Second // of that topic
 )
 
+var plain = topic{"plain", 2, nil}
+
 // topics are those of every round. Only in the table is a key written twice.
 var topics = []topic{
-	{"plain", 2, nil},
+	plain,
 	{"compacted", 1, map[string]string{"cleanup.policy": "compact"}},
 	{expiring, 1, map[string]string{"retention.ms": fmt.Sprint(retention.Milliseconds())}},
 	{table.topic, 1, map[string]string{"cleanup.policy": "compact", "delete.retention.ms": fmt.Sprint(tombstonesStay.Milliseconds())}},
@@ -38,11 +40,16 @@ type partition struct {
 	number int32
 }
 
+func (t topic) all() (all []partition) {
+	for n := range t.partitions {
+		all = append(all, partition{t.name, n})
+	}
+	return all
+}
+
 func partitions() (all []partition) {
 	for _, t := range topics {
-		for n := range t.partitions {
-			all = append(all, partition{t.name, n})
-		}
+		all = append(all, t.all()...)
 	}
 	return all
 }

@@ -118,16 +118,14 @@ func (r *round) play() {
 	r.t.Logf("%s %+v", time.Since(r.began).Round(time.Second), r.counts)
 }
 
-// close stops everything. It leaves the nodes' log of a failed round in a directory that go test -artifacts keeps.
+// close stops everything. It leaves the nodes' log in a directory that go test -artifacts keeps.
 func (r *round) close(artifacts string) {
 	for _, m := range r.machines {
 		m.stop()
 	}
 	<-time.After(time.Minute) // the bubble must not end before the timeouts of abandoned calls
 
-	if r.t.Failed() {
-		r.must(os.WriteFile(filepath.Join(artifacts, "nodes.log"), r.logged.Bytes(), 0o600))
-	}
+	r.must(os.WriteFile(filepath.Join(artifacts, "nodes.log"), r.logged.Bytes(), 0o600))
 }
 
 // tell adds a line to the story that a failed round prints.
