@@ -126,10 +126,10 @@ func TestTransferNamesTheReason(t *testing.T) {
 	for _, h := range []*Group{from.Group(1), other} {
 		c.eventually("the new leader is known", func() (bool, string) { return h.Leader.Get() == to, fmt.Sprint(h.Leader.Get()) })
 		c.eventually("the reason is known", func() (bool, string) {
-			why := h.changeReason(false, from.cfg.NodeID, to)
+			why, _ := h.changeReason(false, from.cfg.NodeID, to, 0)
 			return strings.Contains(why, "a test wants it"), why
 		})
-		if why := h.changeReason(false, from.cfg.NodeID, h.n.cfg.NodeID%3+10); strings.Contains(why, "a test wants it") {
+		if why, _ := h.changeReason(false, from.cfg.NodeID, h.n.cfg.NodeID%3+10, 0); strings.Contains(why, "a test wants it") {
 			t.Error("the note explains a change to another node")
 		}
 	}
