@@ -25,6 +25,7 @@ import (
 
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/security/tlsfiles"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/testaddr"
 )
 
@@ -112,6 +113,19 @@ func (l *logged) has(part string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return strings.Contains(l.b.String(), part)
+}
+
+// gets waits for a line: the server logs a refusal after it has sent it.
+func (l *logged) gets(part string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+
+	for !l.has(part) {
+		if !watch.Pause(ctx, time.Millisecond) {
+			return false
+		}
+	}
+	return true
 }
 
 // openTLS opens a server whose /livez returns 200 without a node behind it.
@@ -212,7 +226,7 @@ func TestCertificateOrTokenChanges(t *testing.T) {
 					t.Errorf("the error contains the token: %v", got)
 				}
 			}
-			if test.read != "" && !log.has("refused a connection to the admin port") {
+			if test.read != "" && !log.gets("refused a connection to the admin port") {
 				t.Error("the log lacks the refused certificate")
 			}
 		})
