@@ -20,10 +20,20 @@ type VoteHooks struct {
 }
 
 // WatchVotes sets the hooks. Call it before Raft starts.
-func (g *GroupTransport) WatchVotes(h VoteHooks) { g.votes.Store(&h) }
+func (g *GroupTransport) WatchVotes(h VoteHooks) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.votes = h
+}
+
+func (g *GroupTransport) voteHooks() VoteHooks {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.votes
+}
 
 func (g *GroupTransport) beforeResponse(req, resp any) error {
-	if h := g.votes.Load(); h != nil && h.BeforeResponse != nil {
+	if h := g.voteHooks(); h.BeforeResponse != nil {
 		return h.BeforeResponse(req, resp)
 	}
 	return nil
@@ -37,7 +47,7 @@ func (g *GroupTransport) RequestVote(id raft.ServerID, target raft.ServerAddress
 
 	asked := time.Now()
 	err := retryDeadConns(func() error { return g.callWith(id, target, voteTimeout, args, resp, nil, 0) })
-	if h := g.votes.Load(); err == nil && h != nil && h.Responded != nil {
+	if h := g.voteHooks(); err == nil && h.Responded != nil {
 		h.Responded(args.Term, time.Since(asked))
 	}
 	return err

@@ -38,23 +38,30 @@ type Group struct {
 	sources leaderSources
 	lease   atomic.Pointer[knownLease]
 
-	// Yielded is true while Raft leads in a term that this node has given up; see yield.go.
-	Yielded     watch.Value[bool]
-	yieldedTerm atomic.Uint64 // the newest that this node's leader has given up
-	progress    progress
-	elections   electionTimer
-
-	changes    atomic.Int64 // of the leader, since this node started
-	leaderless atomic.Int64 // total nanoseconds without a leader
+	liveness
+	leaderCounts
 
 	running atomic.Pointer[instance] // nil before start
 	wg      sync.WaitGroup
 	down    chan struct{} // closed by stop when Raft is down
 
 	mu          sync.Mutex // guards what follows, and changes of Leading
-	mayNotLead  bool       // this node failed
-	givenUpTerm uint64     // the newest in which this node has yielded
+	givenUpTerm uint64     // the newest in which this node has yielded; the highest of all if it has failed
 	transfers   transfers
+}
+
+// liveness is what keeps a group going on slow and stalling machines.
+type liveness struct {
+	// Yielded is true while Raft leads in a term that this node has given up; see yield.go.
+	Yielded     watch.Value[bool]
+	yieldedTerm atomic.Uint64 // the newest that this node's leader has given up
+	progress    progress
+	elections   electionTimer
+}
+
+type leaderCounts struct {
+	changes    atomic.Int64 // of the leader, since this node started
+	leaderless atomic.Int64 // total nanoseconds without a leader
 }
 
 // instance is what runs between start and stop. It does not change.

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -26,12 +27,7 @@ type Leadership struct {
 
 // stopLeading ends this node's leadership of the group for good. Raft itself may not
 // notice a failed disk, because its main loop may hang in a write.
-func (g *Group) stopLeading() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.mayNotLead = true
-	g.setLeading(nil)
-}
+func (g *Group) stopLeading() { g.giveUpTerm(math.MaxUint64) }
 
 // watchLeading follows Raft's notifications of this node's leadership. Raft blocks until
 // they are received, so another goroutine waits for the barrier.
@@ -94,7 +90,7 @@ func (g *Group) startLeading(ctx context.Context) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	// Another term may have begun, and Raft's notification of it may be on its way.
-	if ctx.Err() == nil && !g.mayNotLead && term > g.givenUpTerm && r.State() == raft.Leader && r.CurrentTerm() == term {
+	if ctx.Err() == nil && term > g.givenUpTerm && r.State() == raft.Leader && r.CurrentTerm() == term {
 		g.setLeading(l)
 	}
 }

@@ -190,7 +190,7 @@ func (g *Group) giveUpTerm(term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	g.givenUpTerm = term
+	g.givenUpTerm = max(g.givenUpTerm, term)
 	if l := g.Leading.Get(); l != nil && l.Term <= term {
 		g.setLeading(nil)
 	}
