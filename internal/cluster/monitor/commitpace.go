@@ -81,6 +81,9 @@ func (d *diskPace) note(now time.Time, p diskguard.Pace, applied uint64) *SyncRe
 	_, most := d.usuals.within(now, recentFor)
 	_, recentStall := d.stalls.within(now, recentFor)
 	_, stall := d.stalls.within(now, stallShownFor)
+	if stall < stallFactor*d.usual {
+		stall = 0 // those were the first writes of a disk that has become slow
+	}
 	return &SyncReport{UsualSeconds: d.usual.Seconds(), LeastSeconds: least.Seconds(), MostSeconds: max(most, recentStall).Seconds(),
 		StallSeconds: stall.Seconds(), Slow: d.slow}
 }

@@ -71,8 +71,10 @@ func TestWhenADiskStalls(t *testing.T) {
 	if got := r.run(time.Minute, fastDisk); got.StallSeconds != 0 {
 		t.Errorf("much later: %+v", got)
 	}
+
+	r.run(time.Second, diskguard.Pace{Usual: time.Millisecond, Waiting: 1})
 	if got := r.run(2*time.Second, diskguard.Pace{Usual: time.Second, Waiting: 1}); got.StallSeconds != 0 {
-		t.Errorf("a slow disk's write of two syncs: %+v", got)
+		t.Errorf("a disk that has become slow: %+v", got)
 	}
 }
 

@@ -126,6 +126,9 @@ func (g *Group) lostSince(r *raft.Raft, old int32) time.Time {
 func (g *Group) changeReason(first bool, old, leader int32, gap time.Duration) (why string, unplanned bool) {
 	g.mu.Lock()
 	note := g.transfers.last
+	if note.From == old && leader != old {
+		g.transfers.last = transferNote{} // that node may lead again soon, and then fail
+	}
 	g.mu.Unlock()
 
 	recent := func(at time.Time) bool { return time.Since(at) < noteTimeout+max(gap, g.ElectionTimeout()) }
