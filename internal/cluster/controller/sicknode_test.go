@@ -22,7 +22,7 @@ func withDisks(t *testing.T) (*clustertest.Rig, *[4]watch.Value[diskguard.Pace])
 	t.Helper()
 	disks := new([4]watch.Value[diskguard.Pace])
 	r := clustertest.Running(t, func(c *clustertest.Config) {
-		c.RebalanceDelay, c.DiskPace = defaultRebalanceDelay, disks[c.Self].Get
+		c.RebalanceDelay, c.Machine.DiskPace = defaultRebalanceDelay, disks[c.Self].Get
 	})
 	r.Create(r.Members[1], "t", 3)
 	return r, disks
@@ -61,7 +61,9 @@ func TestASlowDiskLeadsOnlyAmongSlowOnes(t *testing.T) {
 		if s := two.Cluster.Status(); !s.Healthy || len(s.Shown()) != 1 || !shows(&s, finding.DiskSlow) {
 			t.Errorf("status shows %+v", s.Shown())
 		}
-		if syncs(12*time.Second, 1, 1, 1); catalogLeader(r) != 1 {
+
+		syncs(12*time.Second, 1, 1, 1)
+		if catalogLeader(r) != 1 {
 			t.Error("the disk is fast again, and its node does not lead")
 		}
 	})

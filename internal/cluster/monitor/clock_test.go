@@ -21,7 +21,7 @@ func wrongClockOf(t *testing.T, node int32) (*clustertest.Rig, *atomic.Int64) {
 	off := new(atomic.Int64)
 	return clustertest.Running(t, func(c *clustertest.Config) {
 		if c.RebalanceDelay = 500 * time.Millisecond; c.Self == node {
-			c.Clock = func() time.Time { return time.Now().Add(time.Duration(off.Load())).Round(0) }
+			c.Machine.Clock = func() time.Time { return time.Now().Add(time.Duration(off.Load())).Round(0) }
 		}
 	}), off
 }
@@ -68,7 +68,7 @@ func TestClocksOfOlderBuilds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.NewRig(t, func(c *clustertest.Config) {
 			if c.Self == 2 {
-				c.Clock = func() time.Time { return time.Now().Add(year).Round(0) }
+				c.Machine.Clock = func() time.Time { return time.Now().Add(year).Round(0) }
 			} else {
 				c.UnknownLevels = fsm.FeatureLevel - fsm.MajorityLevel + 1
 			}

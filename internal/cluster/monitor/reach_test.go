@@ -17,7 +17,7 @@ func TestReach(t *testing.T) {
 		const ahead = time.Minute
 		r := clustertest.NewRig(t, func(c *clustertest.Config) {
 			if c.Self == 3 {
-				c.Clock = func() time.Time { return time.Now().Add(ahead) }
+				c.Machine.Clock = func() time.Time { return time.Now().Add(ahead) }
 			}
 		})
 		const open, closed = "node-1:9092", "node-2:9092"

@@ -16,7 +16,7 @@ func TestSuspendedLeaderIsConfirmedFirst(t *testing.T) {
 		var slept [4]atomic.Int64
 		r := clustertest.Running(t, func(cfg *clustertest.Config) {
 			d := &slept[cfg.Self]
-			cfg.Clock = func() time.Time { return time.Now().Add(time.Duration(d.Load())) }
+			cfg.Machine.Clock = func() time.Time { return time.Now().Add(time.Duration(d.Load())) }
 			cfg.Lease = 8 * time.Second // a loaded machine is no suspension
 		})
 		topic := r.Create(r.Members[1], "t", 1)

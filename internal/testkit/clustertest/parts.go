@@ -35,8 +35,7 @@ type Config struct {
 	BrokerChanged func() <-chan struct{}
 	Recovery      func() monitor.RecoveryReport
 	Lease         time.Duration
-	Clock         func() time.Time
-	DiskPace      func() diskguard.Pace
+	Machine       Machine
 	UnknownLevels int // how many of the newest feature levels the node pretends not to know
 
 	Auto             Automation
@@ -50,6 +49,12 @@ type Config struct {
 	StateLimits   statesize.Limits
 
 	Transactions transactions.Config // without Self and Logger
+}
+
+// Machine lets a test play a node's clock and disk. Each may be nil.
+type Machine struct {
+	Clock    func() time.Time
+	DiskPace func() diskguard.Pace
 }
 
 const maxBatchBytes = 1 << 20
@@ -95,7 +100,7 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 		Transactions: cfg.Transactions, SharePartitions: cfg.Offsets.SharePartitions, StateLimits: cfg.StateLimits,
 		Monitor: monitor.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker, Recovery: cfg.Recovery,
 			BrokerChanged: cfg.BrokerChanged, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter, Logger: cfg.Logger,
-			Clock: cfg.Clock, DiskPace: cfg.DiskPace, UnknownLevels: cfg.UnknownLevels},
+			Clock: cfg.Machine.Clock, DiskPace: cfg.Machine.DiskPace, UnknownLevels: cfg.UnknownLevels},
 		Requests: requests.Config{Self: cfg.Self, Groups: cfg.Groups, MaxBatchBytes: maxBatchBytes,
 			GroupSettings: cfg.GroupSettings, OffsetsRetention: cfg.Offsets.Retention,
 			AccessApplied: cfg.AccessApplied, Logger: cfg.Logger, IdleAfter: cfg.Offsets.IdleAfter},
