@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
@@ -20,7 +21,9 @@ const (
 	// syncsPerElection is those five, and a margin.
 	syncsPerElection = 8
 	// slowVoteCountsFor is how long the time of a vote counts.
-	slowVoteCountsFor  = time.Minute
+	slowVoteCountsFor = time.Minute
+	// longestVote is in election timeouts.
+	longestVote        = 4
 	maxElectionTimeout = time.Minute
 )
 
@@ -28,7 +31,7 @@ const (
 type electionTimer struct {
 	mu      sync.Mutex    // guards what follows, and the changes of Raft's configuration
 	term    uint64        // of the newest election in which a voter has responded
-	most    time.Duration // the timeout at that election's first response
+	most    time.Duration // the most that a vote of that election counts
 	slowest time.Duration
 	at      time.Time // when slowest was measured
 
@@ -36,9 +39,10 @@ type electionTimer struct {
 }
 
 type preVote struct {
-	term      uint64
-	candidate string
-	at        time.Time
+	term                uint64
+	candidate           string
+	lastTerm, lastIndex uint64 // of its log
+	at                  time.Time
 }
 
 // DiskPace says how fast the disk of data_dir takes Raft's entries and votes. Any goroutine.
@@ -58,10 +62,10 @@ func (g *Group) noteVote(term uint64, took time.Duration) {
 	e := &g.elections
 	e.mu.Lock()
 	if term > e.term {
-		e.term, e.most = term, g.ElectionTimeout()
+		e.term, e.most = term, longestVote*g.ElectionTimeout()
 	}
 
-	// A stall says little of the next election, so one election at most doubles the timeout.
+	// A stall says little of the next election, so it counts only up to a bound.
 	if took = min(took, e.most); took > e.slowest || time.Since(e.at) >= slowVoteCountsFor {
 		e.slowest, e.at = took, time.Now()
 	}
@@ -130,14 +134,23 @@ func (g *Group) connectVotes(s *stores, trans *transport.GroupTransport) {
 func (g *Group) checkResponse(s *stores, req, resp any) error {
 	q, _ := req.(*raft.RequestPreVoteRequest)
 	if r, ok := resp.(*raft.RequestPreVoteResponse); ok && q != nil && r.Granted {
-		r.Granted = !s.ballot.VotedWithin(q.Term, g.ElectionTimeout()) && g.isFirstToAsk(q)
+		r.Granted = !g.awaitsElection(s, q.Term) && g.isFirstToAsk(q)
 	}
 	return s.ballot.Flush()
 }
 
-// isFirstToAsk reports whether no other node has just got this node's pre-vote for the term.
+// awaitsElection reports whether this node has voted in an election that may still end, and that one in term would spoil. Raft
+// grants a pre-vote even then.
+func (g *Group) awaitsElection(s *stores, term uint64) bool {
+	if r := g.Raft(); r != nil && r.State() == raft.Candidate {
+		term = min(term, r.CurrentTerm())
+	}
+	return s.ballot.VotedWithin(term, g.ElectionTimeout())
+}
+
+// isFirstToAsk reports whether no other node with as good a log has just got this node's pre-vote for the term.
 //
-// Raft grants any number of pre-votes, also for a term in which it has voted. Requests that wait behind a slow sync would all be
+// Raft grants any number of pre-votes. Requests that wait behind a slow sync would all be
 // granted at one moment, and their senders would split the votes, again and again.
 func (g *Group) isFirstToAsk(q *raft.RequestPreVoteRequest) bool {
 	e := &g.elections
@@ -145,10 +158,11 @@ func (g *Group) isFirstToAsk(q *raft.RequestPreVoteRequest) bool {
 	defer e.mu.Unlock()
 
 	last := e.preVoted
-	if last.term == q.Term && time.Since(last.at) < g.n.cfg.Timing.ElectionTimeout {
+	newer := cmp.Or(cmp.Compare(q.LastLogTerm, last.lastTerm), cmp.Compare(q.LastLogIndex, last.lastIndex)) > 0 // the other may be unable to win
+	if !newer && last.term == q.Term && time.Since(last.at) < g.n.cfg.Timing.ElectionTimeout {
 		return last.candidate == string(q.ID)
 	}
 
-	e.preVoted = preVote{q.Term, string(q.ID), time.Now()}
+	e.preVoted = preVote{q.Term, string(q.ID), q.LastLogTerm, q.LastLogIndex, time.Now()}
 	return true
 }

@@ -32,11 +32,11 @@ type progress struct {
 
 // watchMainLoop runs until ctx ends. It also keeps the election timeout fitting, and has a leader yield that gets nowhere.
 func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *transport.GroupTransport) {
-	var still, quiet, uncommitted time.Duration
+	var still, quiet, uncommitted, led time.Duration
 	y := newYielder(g, r, trans)
 	defer y.resume()
 
-	before := indexesOf(r)
+	before, term := indexesOf(r), r.CurrentTerm()
 	for ctx.Err() == nil {
 		began := time.Now()
 		reached := awaitMainLoop(ctx, trans)
@@ -50,12 +50,13 @@ func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *transpor
 		still = lengthen(still, !reached && now == before && !(trans.ReceivesSnapshot() && r.State() != raft.Leader))
 		quiet = lengthen(quiet, now.last == before.last)
 		uncommitted = lengthen(uncommitted, now.commit == before.commit && before.last > before.commit)
-		before = now
+		led = lengthen(led, r.State() == raft.Leader && r.CurrentTerm() == term)
+		before, term = now, r.CurrentTerm()
 
 		g.progress.quiet.Store(int64(quiet))
 		g.noteStill(still)
 		g.fitElectionTimeout(r)
-		y.consider(ctx, still, uncommitted)
+		y.consider(ctx, min(still, led), min(uncommitted, led)) // the election before is not this leader's fault
 	}
 }
 

@@ -26,6 +26,8 @@ const (
 
 	// wellBy is how many times shorter than the leader's wait a follower's must be.
 	wellBy = 4
+	// idleAfter is the time without a byte or an entry after which a follower waits for its leader.
+	idleAfter = 750 * time.Millisecond
 	// pacePollTimeout is short, because the network that loses entries also holds up this call.
 	pacePollTimeout = 400 * time.Millisecond
 	// slowCountsFor is how long a follower's word that it is slow stands for a response that is late.
@@ -44,7 +46,7 @@ type groupTerm struct {
 type groupPace struct {
 	// Slowest is how long the node's disk or main loop takes, or has taken so far.
 	Slowest time.Duration `json:"slowest_ns"`
-	// Receives says that entries or a snapshot are arriving.
+	// Receives says that entries or a snapshot are arriving, or being written. A large entry takes long on every node.
 	Receives bool `json:"receives,omitempty"`
 }
 
@@ -56,10 +58,10 @@ func (n *Node) handleGroupPace(_ context.Context, q groupTerm) (groupPace, error
 	}
 
 	disk, trans := n.DiskPace(), g.running.Load().trans
-	grows := time.Duration(g.progress.quiet.Load()) < yieldUncommittedAfter/2
+	still, quiet := time.Duration(g.progress.still.Load()), time.Duration(g.progress.quiet.Load())
 	return groupPace{
-		Slowest:  max(disk.Usual, disk.Waiting, time.Duration(g.progress.still.Load())),
-		Receives: grows || trans.ReceivesSnapshot() || trans.ReceivedWithin(yieldUncommittedAfter),
+		Slowest:  max(disk.Usual, disk.Waiting, still),
+		Receives: trans.ReceivedWithin(idleAfter) || trans.ReceivesSnapshot() || still > 0 || quiet < idleAfter,
 	}, nil
 }
 
@@ -152,7 +154,7 @@ func (y *yielder) isWell(id int32, p groupPace, err error, still, uncommitted ti
 		waited = uncommitted
 	}
 
-	well := p.Slowest < waited/wellBy && (still >= yieldStillAfter || !p.Receives)
+	well := p.Slowest < waited/wellBy && !p.Receives
 	if well {
 		delete(y.slowAt, id)
 	} else {

@@ -240,3 +240,26 @@ func TestLeaderThatCannotReplicateYields(t *testing.T) {
 		}
 	})
 }
+
+// The entries that a node has not seen committed during a long election say nothing of it as a leader.
+func TestNewLeaderOnSlowDisksStays(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newSickCluster(t, false)
+		c.slow(time.Second, 1, 2, 3)
+		c.write(6)
+
+		for range 6 {
+			old := c.leader(fsm.CatalogGroup)
+			old.Catalog().Raft().Barrier(0)
+			if err := old.Catalog().Transfer(c.ctx(), old.cfg.NodeID%3+1, "a test"); err != nil {
+				t.Fatal(err)
+			}
+
+			term := c.successor(old, 20*time.Second).Catalog().term()
+			if before := old.Catalog().transfers.ownTerm; term != before+1 {
+				t.Errorf("one transfer leads from term %d to %d", before, term)
+			}
+		}
+	})
+}
