@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -79,6 +80,14 @@ func (g *GroupTransport) followsSender(a *raft.AppendEntriesRequest) bool {
 	follows := g.follows
 	g.mu.Unlock()
 	return follows != nil && follows(raft.ServerID(a.ID), a.Term)
+}
+
+var errDeposed = errors.New("this node no longer leads in that term")
+
+// isDeposed reports whether a heartbeat must not be sent. hashicorp/raft 1.8.0 sends a follower heartbeats until its last request
+// with entries has ended, even after it has stepped down. If that request hangs, they keep the follower from electing a leader.
+func (g *GroupTransport) isDeposed(term uint64) bool {
+	return g.pacing.leads != nil && !g.pacing.leads(term)
 }
 
 // heartbeatOf returns a heartbeat of the leader that made a request.

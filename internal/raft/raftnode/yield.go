@@ -29,7 +29,7 @@ const (
 	// idleAfter is the time without a byte or an entry after which a follower waits for its leader.
 	idleAfter = 750 * time.Millisecond
 	// pacePollTimeout is short, because the network that loses entries also holds up this call.
-	pacePollTimeout = 400 * time.Millisecond
+	pacePollTimeout = 300 * time.Millisecond
 	// slowCountsFor is how long a follower's word that it is slow stands for a response that is late.
 	slowCountsFor = 3 * time.Second
 	// yieldPolls is how many polls in a row must agree. A common stall does not end at the same moment everywhere.

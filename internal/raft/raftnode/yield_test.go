@@ -34,6 +34,7 @@ type lossyRaft struct {
 
 func (l lossyRaft) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	if len(q.Entries) > 0 && l.m.losesEntries.Load() {
+		<-time.After(10 * time.Second) // as long as a request may make no progress
 		return errors.New("lost")
 	}
 	return l.GroupTransport.AppendEntries(id, to, q, r)
@@ -261,5 +262,26 @@ func TestNewLeaderOnSlowDisksStays(t *testing.T) {
 				t.Errorf("one transfer leads from term %d to %d", before, term)
 			}
 		}
+	})
+}
+
+// The followers are not told of anything, as when the same network loses the leader's note.
+func TestDeposedLeaderSendsNoHeartbeats(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newSickCluster(t, true)
+		old := c.leader(fsm.CatalogGroup)
+		g := old.Catalog()
+		c.machines[old.cfg.NodeID].losesEntries.Store(true)
+		g.Raft().Barrier(0)
+
+		trans := g.running.Load().trans
+		trans.Hold(time.Minute)
+		for g.raftLeads() {
+			<-time.After(time.Millisecond)
+		}
+		trans.Release()
+
+		c.successor(old, 4*time.Second)
 	})
 }
