@@ -17,7 +17,7 @@ var builds = [2]*harness.Program{&harness.Built, {Variable: releaseVariable}}
 
 // killOnGoodMachines takes turns between the builds. Each kill has a new cluster, which remembers no earlier one.
 func killOnGoodMachines(tr *trial) {
-	const kills = 5
+	const kills = 11            // single pauses differ by half a second
 	const resolution = 100 * ms // a retry of the producer, and its Metadata request
 
 	var pauses [2][]time.Duration
