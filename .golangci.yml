@@ -227,7 +227,7 @@ linters:
         coordinator:
           list-mode: lax
           files: ["${base-path}/internal/groups/coordinator/**"]
-          allow: [lockstep/internal/groups/coordinator, lockstep/internal/kafkaconfig/groupconfig, lockstep/fsm, lockstep/kafkawire]
+          allow: [lockstep/internal/groups/coordinator, lockstep/internal/kafkaconfig/groupconfig, lockstep/internal/sys/finding, lockstep/fsm, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "coordinator judges members and commits through an interface of its own"}
             - {pkg: github.com/hashicorp/raft, desc: "coordinator commits through an interface of its own"}

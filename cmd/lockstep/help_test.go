@@ -52,7 +52,7 @@ func TestConnectionFlagsBeforeAndAfterTheCommand(t *testing.T) {
 	var asked atomic.Value
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked.Store(r.Header.Get("Authorization"))
-		http.Error(w, "{}", http.StatusForbidden)
+		http.Error(w, `{"error": "not allowed"}`, http.StatusForbidden)
 	}))
 	defer s.Close()
 	const token = "0123456789abcdef0123456789abcdef"

@@ -21,6 +21,7 @@ import (
 	"lockstep/internal/requests"
 	"lockstep/internal/security/certwatch"
 	"lockstep/internal/sys/logqueue"
+	"lockstep/internal/sys/lookup"
 	"lockstep/internal/transactions"
 	"lockstep/proxy/server"
 )
@@ -45,9 +46,10 @@ func registered(t *testing.T) map[string]bool {
 	}
 	queue := logqueue.New(io.Discard, nil)
 	defer queue.Close()
+	lookups := lookup.New(lookup.Config{Logger: log})
 	descs := make(chan *prometheus.Desc, 200)
 	for _, c := range append(requests.New(requests.Config{Logger: log}, n, nil, nil, nil).Metrics(), admin.NewCollector(nil, admin.Config{}), srv, n.Metrics(), certwatch.New(log), queue,
-		new(transactions.Transactions), new(statesize.Meter), new(backup.Uploader), sharepartition.New(sharepartition.Config{Logger: log}, n, nil, nil)) {
+		new(transactions.Transactions), new(statesize.Meter), new(backup.Uploader), lookups.Metric(), sharepartition.New(sharepartition.Config{Logger: log}, n, nil, nil)) {
 		c.Describe(descs)
 	}
 	close(descs)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -126,11 +127,13 @@ func TestTransferNamesTheReason(t *testing.T) {
 	for _, h := range []*Group{from.Group(1), other} {
 		c.eventually("the new leader is known", func() (bool, string) { return h.Leader.Get() == to, fmt.Sprint(h.Leader.Get()) })
 		c.eventually("the reason is known", func() (bool, string) {
-			why, _ := h.changeReason(false, from.cfg.NodeID, to, 0)
-			return strings.Contains(why, "a test wants it"), why
+			changes := h.n.LeaderChanges()
+			return slices.ContainsFunc(changes, func(l LeaderChange) bool {
+				return l.Group == 1 && l.To == to && strings.Contains(l.Why, "a test wants it") && !l.Unplanned
+			}), fmt.Sprint(changes)
 		})
-		if why, _ := h.changeReason(false, from.cfg.NodeID, h.n.cfg.NodeID%3+10, 0); strings.Contains(why, "a test wants it") {
-			t.Error("the note explains a change to another node")
+		if why, unplanned := h.changeReason(false, from.cfg.NodeID, to, 0); strings.Contains(why, "a test wants it") || !unplanned {
+			t.Error("the note explains a second change")
 		}
 	}
 	if from.Group(1).Leading.Get() != nil {
