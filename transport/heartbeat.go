@@ -24,7 +24,7 @@ type FollowsFunc func(leader raft.ServerID, term uint64) bool
 func (g *GroupTransport) RespondToHeartbeats(follows FollowsFunc) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.follows = follows
+	g.owner.follows = follows
 }
 
 // SetHeartbeatHandler implements raft.Transport. The handler is not used, see above.
@@ -77,7 +77,7 @@ func (g *GroupTransport) awaitHeartbeat(a *raft.AppendEntriesRequest) (resp any,
 
 func (g *GroupTransport) followsSender(a *raft.AppendEntriesRequest) bool {
 	g.mu.Lock()
-	follows := g.follows
+	follows := g.owner.follows
 	g.mu.Unlock()
 	return follows != nil && follows(raft.ServerID(a.ID), a.Term)
 }

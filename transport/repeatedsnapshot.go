@@ -20,7 +20,7 @@ type HoldsFunc func(index, term uint64) bool
 func (g *GroupTransport) SkipKnownSnapshots(holds HoldsFunc) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.holds = holds
+	g.owner.holds = holds
 }
 
 // ReceivesSnapshot reports whether a snapshot is being received or installed.
@@ -44,7 +44,7 @@ func (g *GroupTransport) receiveSnapshot(s *raft.InstallSnapshotRequest, r *bufi
 		return nil, nil, raft.ErrTransportShutdown
 	}
 	g.mu.Lock()
-	holds := g.holds
+	holds := g.owner.holds
 	g.mu.Unlock()
 	if holds == nil || !holds(s.LastLogIndex, s.LastLogTerm) {
 		return g.askRaft(raft.RPC{Command: s, Reader: body})

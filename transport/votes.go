@@ -23,13 +23,13 @@ type VoteHooks struct {
 func (g *GroupTransport) WatchVotes(h VoteHooks) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.votes = h
+	g.owner.votes = h
 }
 
 func (g *GroupTransport) voteHooks() VoteHooks {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.votes
+	return g.owner.votes
 }
 
 func (g *GroupTransport) beforeResponse(req, resp any) error {

@@ -80,7 +80,7 @@ func (g *Group) ownPoll(q leaderGone) electionPoll {
 		return electionPoll{}
 	}
 	heard, died := i.trans.LastAppendAt(), g.n.DiedAt(q.Leader)
-	gone := !died.IsZero() && !heard.After(died.Add(lateRequest)) || g.yieldedTerm.Load() == q.Term
+	gone := !died.IsZero() && !heard.After(died.Add(lateRequest)) || g.liveness.yieldedTerm.Load() == q.Term
 	if i.trans.LeaseLeft() > 0 || !gone {
 		return electionPoll{}
 	}
@@ -103,7 +103,7 @@ func (g *Group) electEarly(ctx context.Context, dead int32) {
 	for i.raft.CurrentTerm() == q.Term {
 		if own := g.ownPoll(q); own.Agrees && g.mayCampaign(ctx, q, own) && g.campaign(ctx, q) {
 			event := "a majority has seen the leader's process end: standing for election"
-			if g.yieldedTerm.Load() == q.Term {
+			if g.liveness.yieldedTerm.Load() == q.Term {
 				event = "the leader has yielded: standing for election"
 			}
 			g.log.Info(event, "group", g.ID, "node", dead)

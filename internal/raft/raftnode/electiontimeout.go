@@ -59,7 +59,7 @@ func (g *Group) ElectionTimeout() time.Duration {
 
 // noteVote is called when a voter has responded, even if the election is over.
 func (g *Group) noteVote(term uint64, took time.Duration) {
-	e := &g.elections
+	e := &g.liveness.elections
 	e.mu.Lock()
 	if term > e.term {
 		e.term, e.most = term, longestVote*g.ElectionTimeout()
@@ -78,7 +78,7 @@ func (g *Group) noteVote(term uint64, took time.Duration) {
 
 // fitElectionTimeout changes Raft's election timeout if the machines need another.
 func (g *Group) fitElectionTimeout(r *raft.Raft) {
-	e := &g.elections
+	e := &g.liveness.elections
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
@@ -153,7 +153,7 @@ func (g *Group) awaitsElection(s *stores, term uint64) bool {
 // Raft grants any number of pre-votes. Requests that wait behind a slow sync would all be
 // granted at one moment, and their senders would split the votes, again and again.
 func (g *Group) isFirstToAsk(q *raft.RequestPreVoteRequest) bool {
-	e := &g.elections
+	e := &g.liveness.elections
 	e.mu.Lock()
 	defer e.mu.Unlock()
 

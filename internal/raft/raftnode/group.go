@@ -38,22 +38,22 @@ type Group struct {
 	sources leaderSources
 	lease   atomic.Pointer[knownLease]
 
-	liveness
-	leaderCounts
+	// Yielded is true while Raft leads in a term that this node has given up; see yield.go.
+	Yielded  watch.Value[bool]
+	liveness liveness
+	counts   leaderCounts
 
 	running atomic.Pointer[instance] // nil before start
 	wg      sync.WaitGroup
 	down    chan struct{} // closed by stop when Raft is down
 
-	mu          sync.Mutex // guards what follows, and changes of Leading
-	givenUpTerm uint64     // the newest in which this node has yielded; the highest of all if it has failed
-	transfers   transfers
+	mu        sync.Mutex // guards what follows, and changes of Leading
+	transfers transfers
 }
 
 // liveness is what keeps a group going on slow and stalling machines.
 type liveness struct {
-	// Yielded is true while Raft leads in a term that this node has given up; see yield.go.
-	Yielded     watch.Value[bool]
+	givenUpTerm uint64        // the newest in which this node has yielded; the highest of all if it has failed. Group.mu guards it.
 	yieldedTerm atomic.Uint64 // the newest that this node's leader has given up
 	progress    progress
 	elections   electionTimer

@@ -81,8 +81,8 @@ func (g *Group) noteLeader(r *raft.Raft, h *leaderHistory, leader int32) {
 	if h.noneYet || leader != h.last || !h.lostAt.IsZero() {
 		l := LeaderChange{At: time.Now(), Group: g.ID, From: h.last, To: leader, Term: r.CurrentTerm(), Gap: gap.Round(time.Millisecond)}
 		l.Why, l.Unplanned = g.changeReason(h.noneYet, h.last, leader, gap)
-		g.changes.Add(1)
-		g.leaderless.Add(int64(l.Gap))
+		g.counts.changes.Add(1)
+		g.counts.leaderless.Add(int64(l.Gap))
 		g.n.changes.add(l)
 		g.log.Info("leader changed", "group", g.ID, "old", l.From, "new", l.To, "term", l.Term, "why", l.Why, "gap", l.Gap.String())
 	}

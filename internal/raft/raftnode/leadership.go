@@ -90,7 +90,7 @@ func (g *Group) startLeading(ctx context.Context) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	// Another term may have begun, and Raft's notification of it may be on its way.
-	if ctx.Err() == nil && term > g.givenUpTerm && r.State() == raft.Leader && r.CurrentTerm() == term {
+	if ctx.Err() == nil && term > g.liveness.givenUpTerm && r.State() == raft.Leader && r.CurrentTerm() == term {
 		g.setLeading(l)
 	}
 }

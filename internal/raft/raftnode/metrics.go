@@ -53,8 +53,8 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 		send := func(d *prometheus.Desc, kind prometheus.ValueType, v float64) {
 			ch <- prometheus.MustNewConstMetric(d, kind, v, id)
 		}
-		send(m.changes, prometheus.CounterValue, float64(g.changes.Load()))
-		send(m.leaderless, prometheus.CounterValue, time.Duration(g.leaderless.Load()).Seconds())
+		send(m.changes, prometheus.CounterValue, float64(g.counts.changes.Load()))
+		send(m.leaderless, prometheus.CounterValue, time.Duration(g.counts.leaderless.Load()).Seconds())
 		send(m.merged, prometheus.CounterValue, float64(g.machine.merged.batches.Load()))
 		send(m.parts, prometheus.CounterValue, float64(g.machine.merged.parts.Load()))
 		send(m.repeats, prometheus.CounterValue, float64(g.machine.merged.repeats.Load()))

@@ -53,7 +53,7 @@ func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *transpor
 		led = lengthen(led, r.State() == raft.Leader && r.CurrentTerm() == term)
 		before, term = now, r.CurrentTerm()
 
-		g.progress.quiet.Store(int64(quiet))
+		g.liveness.progress.quiet.Store(int64(quiet))
 		g.noteStill(still)
 		g.fitElectionTimeout(r)
 		y.consider(ctx, min(still, led), min(uncommitted, led)) // the election before is not this leader's fault
@@ -80,10 +80,10 @@ func indexesOf(r *raft.Raft) indexes { return indexes{r.LastIndex(), r.CommitInd
 
 // noteStill publishes the length of a standstill. A vote takes two syncs, and is no standstill on a disk that is always slow.
 func (g *Group) noteStill(still time.Duration) {
-	g.progress.still.Store(int64(still))
+	g.liveness.progress.still.Store(int64(still))
 
 	stalled := still >= max(standstillLimit, 4*g.n.disk.LastKnown())
-	switch was := g.progress.stalled.Swap(stalled); {
+	switch was := g.liveness.progress.stalled.Swap(stalled); {
 	case stalled && !was:
 		g.log.Error("the main loop of Raft stands still", "group", g.ID, "for", still.String(), "next", standstillAdvice)
 	case was && !stalled:
@@ -93,14 +93,14 @@ func (g *Group) noteStill(still time.Duration) {
 
 // StandsStill reports whether Raft's main loop has done nothing for too long, or this node has yielded and Raft has not noticed
 // yet. What Raft says of leader and term may then be out of date.
-func (g *Group) StandsStill() bool { return g.progress.stalled.Load() || g.Yielded.Get() }
+func (g *Group) StandsStill() bool { return g.liveness.progress.stalled.Load() || g.Yielded.Get() }
 
 const standstillAdvice = "check the disk and the CPU of this node; if it lasts, run lockstep bundle and restart the node"
 
 // standstillProblem is the zero value if all groups move.
 func (n *Node) standstillProblem() finding.Reason {
 	for _, g := range n.groups {
-		if g.progress.stalled.Load() {
+		if g.liveness.progress.stalled.Load() {
 			return finding.Because(finding.StandsStill, fmt.Sprintf("Raft group %d has stood still on this node for more than %s: %s",
 				g.ID, standstillLimit, standstillAdvice))
 		}

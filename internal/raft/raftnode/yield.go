@@ -58,7 +58,7 @@ func (n *Node) handleGroupPace(_ context.Context, q groupTerm) (groupPace, error
 	}
 
 	disk, trans := n.DiskPace(), g.running.Load().trans
-	still, quiet := time.Duration(g.progress.still.Load()), time.Duration(g.progress.quiet.Load())
+	still, quiet := time.Duration(g.liveness.progress.still.Load()), time.Duration(g.liveness.progress.quiet.Load())
 	return groupPace{
 		Slowest:  max(disk.Usual, disk.Waiting, still),
 		Receives: trans.ReceivedWithin(idleAfter) || trans.ReceivesSnapshot() || still > 0 || quiet < idleAfter,
@@ -68,7 +68,7 @@ func (n *Node) handleGroupPace(_ context.Context, q groupTerm) (groupPace, error
 // handleYield serves transport.MethodYield. The early election keeps its own rules, so it waits for the read lease.
 func (n *Node) handleYield(_ context.Context, from transport.Hello, q groupTerm) (peercall.None, error) {
 	if g := n.Group(q.Group); g != nil && g.Leader.Get() == from.NodeID && g.term() == q.Term {
-		g.yieldedTerm.Store(q.Term)
+		g.liveness.yieldedTerm.Store(q.Term)
 		n.spawn(func() { g.electEarly(n.life.ctx, from.NodeID) })
 	}
 	return peercall.None{}, nil
@@ -192,7 +192,7 @@ func (g *Group) giveUpTerm(term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	g.givenUpTerm = max(g.givenUpTerm, term)
+	g.liveness.givenUpTerm = max(g.liveness.givenUpTerm, term)
 	if l := g.Leading.Get(); l != nil && l.Term <= term {
 		g.setLeading(nil)
 	}
