@@ -238,6 +238,11 @@ linters:
           allow: [lockstep/configs]
           deny:
             - {pkg: lockstep/, desc: "configs is a leaf: each package is handed its own settings by internal/node"}
+        floating:
+          list-mode: lax
+          files: ["!${base-path}/internal/floating/**", "!${base-path}/internal/node/*.go", "!${base-path}/internal/ops/doctor/**", "!${base-path}/cmd/**"]
+          deny:
+            - {pkg: lockstep/internal/floating, desc: "the core knows floating addresses only from announcements"}
         progress:
           list-mode: lax
           files: ["${base-path}/internal/sys/progress/**"]

@@ -21,6 +21,8 @@ type Config struct {
 	AdvertisedListeners []Listener   `yaml:"advertised_listeners"`
 	ListenerProtocols   []string     `yaml:"listener_security_protocol_map"`
 	AllowedClients      []string     `yaml:"allowed_clients"`
+	BootstrapName       string       `yaml:"bootstrap_name"`
+	Floating            Floating     `yaml:"floating"`
 	SSL                 SSL          `yaml:"ssl"`
 	SCRAM               SCRAM        `yaml:"scram"`
 	Broker              Broker       `yaml:"broker"`
@@ -277,6 +279,7 @@ func Default() Config {
 		SSL:    SSL{ClientAuth: ClientAuthNone},
 		Log:    Log{Level: "info", Format: LogFormatText},
 
+		Floating:     Floating{Socket: "/run/lockstep-floating/socket"},
 		Transactions: Transactions{Enabled: true, MaxIDs: 100_000},
 		Backup:       Backup{Interval: 10 * time.Second, Keep: 7 * 24 * time.Hour, BytesPerSecond: 32 * MiB},
 		Disk:         Disk{Reserve: usualReserve},

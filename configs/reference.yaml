@@ -68,6 +68,20 @@ listener_security_protocol_map: []
 # (the networks of this node's interfaces), an IP address, or a network.
 allowed_clients: []
 
+# A name that resolves to all nodes with a broker, and that applications have in
+# bootstrap.servers. lockstep doctor checks it. No node may advertise it.
+bootstrap_name: ""
+
+floating:
+  # A second address for each node with a broker, as id=address, the same list on
+  # every node: [1=192.0.2.11, 2=192.0.2.12, 3=192.0.2.13]. While a node is away,
+  # another machine of the subnet takes its address. A node may have one of IPv4
+  # and one of IPv6. The unit lockstep-floating must run:
+  # see docs/operating/floating-addresses.md.
+  addresses: []
+  # Where that unit waits for the node.
+  socket: /run/lockstep-floating/socket
+
 ssl:
   # The certificate of the listeners SSL and SASL_SSL, with its chain, as a PEM
   # file. It must be valid for the hosts of advertised_listeners. If the files are

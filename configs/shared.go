@@ -26,6 +26,7 @@ func (c Config) Shared(members ...netip.Addr) string {
 	}
 	if !c.Node.Witness {
 		lines = append(lines, c.sharedListeners(members)...)
+		lines = append(lines, c.sharedFloating())
 	}
 	return strings.Join(lines, "\n")
 }

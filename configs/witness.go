@@ -7,6 +7,8 @@ func (c Config) validateRole(p *problems) {
 		c.validateListeners(p)
 		c.validateTrust(p)
 		c.validateAllowedClients(p)
+		c.validateFloating(p)
+		c.validateBootstrapName(p)
 		c.validateBroker(p)
 		c.validateBrokerSecurity(p)
 		return

@@ -40,7 +40,7 @@ KEEP     ?=
 TRY      ?=
 RESUME   ?=
 FROM     ?= data/bench
-LONG     := ^(TestAged|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestSick|TestFromOneToThree|TestRunbooks|TestDrill|TestLateEndTxn|TestStreamsThroughKills)$$
+LONG     := ^(TestAged|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestRunbooks|TestDrill|TestLateEndTxn|TestStreamsThroughKills)$$
 
 # sick: how long the row overload lasts. It also takes ROWS and OLD.
 OVERLOAD ?= 10m
@@ -69,7 +69,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips progress aged real-size segments core e2e coordinators cutoff sick one-to-three exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
+.PHONY: test-busy matrix largest simulate slips progress aged real-size segments core e2e coordinators cutoff floating sick one-to-three exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -113,8 +113,12 @@ coordinators: ## many clients lose their coordinator: make coordinators ROUNDS=1
 	E2E_ROUNDS='$(ROUNDS)' LOSS_ONLY='$(ONLY)' LOSS_NATIVE='$(NATIVE)' \
 	  $(GO) test -tags e2e -count=1 -v -timeout 3h -run '^TestCoordinatorLoss$$' ./e2e/compat
 
-cutoff: ## clients while a node is cut off or loses power, in network namespaces: make cutoff ONLY=lockstep/link
-	CUTOFF_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestCutOff$$' ./e2e/compat
+cutoff: ## clients while a node is cut off or loses power, in network namespaces: make cutoff ONLY=silent/floating ROUNDS=1
+	CUTOFF_ONLY='$(ONLY)' E2E_ROUNDS='$(ROUNDS)' $(AS_BUILT) $(GO) test -tags e2e -vet=off -count=1 -v -timeout 1h -run '^TestCutOff$$' ./e2e/compat
+
+floating: ## floating addresses under seeded faults, wrong ones, and their cost: make floating SEED=7 DURATION=10m ONLY=Faults
+	FLOATING_SEED='$(SEED)' FLOATING_DURATION='$(DURATION)' \
+	  $(AS_BUILT) $(GO) test -tags e2e -vet=off -count=1 -v -timeout 12h -run '^TestFloating$(ONLY)' ./e2e/floating
 
 sick: ## slow disks, freezes, no DNS and overload, with default settings: make sick ROWS='stall|dns' OLD=COMMIT OVERLOAD=2m
 	SICK_ROWS='$(value ROWS)' SICK_OLD='$(OLD)' SICK_OVERLOAD='$(OVERLOAD)' \

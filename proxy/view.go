@@ -33,6 +33,9 @@ type View struct {
 	CatalogReady bool
 	// Contact says whether this node reaches the others.
 	Contact Contact
+	// SilentFailures counts how often a node has stopped responding without closing its connections. It rises when the
+	// others lead in that node's place.
+	SilentFailures uint64
 	// Growing lists, sorted, the topics whose new partitions are still being created. Topics lacks these partitions, but another
 	// node may already show them.
 	Growing  []string

@@ -46,4 +46,6 @@ const (
 	// For the status page. A node of 1.0.0 has neither.
 	MethodRequestCounters uint8 = 100 // the totals of a node's client requests
 	MethodLastHour        uint8 = 101 // the samples that a node has of the last hour
+
+	MethodFloatingClients uint8 = 102 // a node's connections at floating addresses, once they differ from what the caller has
 )

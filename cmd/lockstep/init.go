@@ -88,10 +88,16 @@ func initFlags(cmd *cobra.Command, o *setup.Options, source *setup.Source) {
 	f.IntVar(&o.PortOffset, "broker-port-offset", 10000, "added to the brokers' ports when they move to loopback")
 	f.StringVar(&o.Root, "root", "", "for several nodes on one machine: each has its /etc and /var below node-ID in this directory")
 	f.StringArrayVar(&o.Sets, "set", nil, "set one key on all nodes, for example --set raft.groups=1 (may be repeated)")
+	clientNameFlags(cmd, &o.ClientNames)
 	for _, without := range []string{"new", "offline"} {
 		cmd.MarkFlagsMutuallyExclusive(without, "broker")
 		cmd.MarkFlagsMutuallyExclusive(without, "command-config")
 	}
+}
+
+func clientNameFlags(cmd *cobra.Command, names *setup.ClientNames) {
+	cmd.Flags().StringSliceVar(&names.Floating, "floating", nil, "a floating address for each node with a broker, in their order, as [NAME=]ADDRESS; the node advertises NAME")
+	cmd.Flags().StringVar(&names.BootstrapName, "bootstrap-name", "", "a DNS name that will resolve to all nodes, such as the one that applications have now")
 }
 
 func checkInit(o setup.Options, source setup.Source) error {
@@ -140,6 +146,7 @@ func (c *certificateFlags) get() (setup.Certificates, error) {
 func initAddCommand() *cobra.Command {
 	var dir string
 	var witness bool
+	var floating []string
 	var certs certificateFlags
 	cmd := &cobra.Command{
 		Use:   "add NAME",
@@ -153,24 +160,29 @@ keep their files. Changes that you made to their configurations are not copied.`
 			if err != nil {
 				return err
 			}
-			return printSteps(cmd.OutOrStdout())(setup.Add(dir, args[0], witness, c))
+			return printSteps(cmd.OutOrStdout())(setup.Add(dir, args[0], witness, c, floating...))
 		},
 	}
 	cmd.Flags().StringVar(&dir, "dir", operatorDir, "the directory that lockstep init wrote")
 	cmd.Flags().BoolVar(&witness, "witness", false, "the node has no broker, and only votes")
+	cmd.Flags().StringSliceVar(&floating, "floating", nil, "its floating address, as [NAME=]ADDRESS, if the other nodes have one")
 	certs.add(cmd)
 	return cmd
 }
 
 func initRenewCommand() *cobra.Command {
 	var dir string
+	var names setup.ClientNames
 	var certs certificateFlags
 	cmd := &cobra.Command{
 		Use:   "renew",
 		Short: "Give all nodes' folders new certificates",
 		Long: `Replace the certificates and their keys in all nodes' folders. The CA stays, so old and new
 certificates work together. lockstep init install --certificates puts them in place, and the
-nodes use them without a restart.`,
+nodes use them without a restart.
+
+--floating and --bootstrap-name add their names to the certificates for clients, and hold for
+nodes that you add later. They change no node's configuration.`,
 		Example: `  lockstep init renew --days 365`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -178,9 +190,10 @@ nodes use them without a restart.`,
 			if err != nil {
 				return err
 			}
-			return printSteps(cmd.OutOrStdout())(setup.Renew(dir, c))
+			return printSteps(cmd.OutOrStdout())(setup.RenewFor(dir, c, names))
 		},
 	}
+	clientNameFlags(cmd, &names)
 	cmd.Flags().StringVar(&dir, "dir", operatorDir, "the directory that lockstep init wrote")
 	certs.add(cmd)
 	return cmd

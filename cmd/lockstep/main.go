@@ -45,7 +45,7 @@ machine they are seldom needed: the defaults come from its configuration.`,
 		SilenceUsage:  true,
 	}
 	connectToAny(root, new([]string)) // for its help, and so that it knows which flags take a value
-	addGroup(root, "Set up and run", initCommand(), serveCommand(), authorizerCommand(), demoCommand())
+	addGroup(root, "Set up and run", initCommand(), serveCommand(), floatingCommand(), authorizerCommand(), demoCommand())
 	addGroup(root, "Inspect", statusCommand(), topicsCommand(), groupsCommand(), configCommand(), doctorCommand(), verifyCommand(), bundleCommand(), logLevelCommand())
 	addGroup(root, "Members and leaders", membersCommand(), drainCommand(), undrainCommand(), exchangeCommand(), transferCommand(), rebalanceCommand())
 	addGroup(root, "Bring data in and out", adoptCommand(), backupCommand(), restoreCommand(), leaveCommand())

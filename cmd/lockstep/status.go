@@ -203,6 +203,9 @@ func printStatus(w io.Writer, st *status.Cluster) error {
 	printProfiles(w, st)
 	printTransactions(w, st.Transactions)
 	printShareGroups(w, st.ShareGroups)
+	for _, a := range st.Floating {
+		fmt.Fprintln(w, "  floating address:", a)
+	}
 	if st.Backup != nil {
 		fmt.Fprintln(w, "  backup:", st.Backup)
 	} else {

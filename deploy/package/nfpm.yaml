@@ -27,6 +27,8 @@ contents:
     file_info: {mode: 0644}
   - src: bin/package/lockstep.service
     dst: /usr/lib/systemd/system/lockstep.service
+  - src: bin/package/lockstep-floating.service
+    dst: /usr/lib/systemd/system/lockstep-floating.service
   - src: deploy/package/sysusers.conf
     dst: /usr/lib/sysusers.d/lockstep.conf
     file_info: {mode: 0644}

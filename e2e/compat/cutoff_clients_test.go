@@ -4,9 +4,7 @@ package compat
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,67 +20,123 @@ import (
 	"lockstep/e2e/harness"
 )
 
+const steadyEvery = 500 * time.Millisecond
+
+// The libraries. The first three are judged.
 const (
-	steadyPartitions = 6
-	steadyEvery      = 500 * time.Millisecond
+	libJava        = "Java"
+	libRdkafka     = "librdkafka"
+	libFranz       = "franz-go"
+	libSarama      = "sarama"
+	libKafkaJS     = "KafkaJS"
+	libKafkaPython = "kafka-python"
 )
 
-// The settings that docs/applications/client-settings.md gives for a machine that loses power.
 var (
-	impatientJava       = []string{"request.timeout.ms=5000", "socket.connection.setup.timeout.ms=2000", "socket.connection.setup.timeout.max.ms=5000"}
-	impatientLibrdkafka = []string{"socket.timeout.ms=5000", "request.timeout.ms=5000", "socket.connection.setup.timeout.ms=2000"}
-	impatientFranz      = []kgo.Opt{kgo.RequestTimeoutOverhead(2 * time.Second), kgo.ProduceRequestTimeout(3 * time.Second),
-		kgo.FetchMaxWait(time.Second), kgo.DialTimeout(2 * time.Second), kgo.MetadataMinAge(time.Second)}
+	judgedLibraries = []string{libJava, libRdkafka, libFranz}
+	allLibraries    = []string{libJava, libRdkafka, libFranz, libSarama, libKafkaJS, libKafkaPython}
 )
 
-// steady runs producers and consumers of three libraries. Producers write one topic. Consumers
-// read another, which a client of the test keeps filled, so that they wait for no producer.
+// steadySettings are what clients of the judged libraries have beside their defaults.
+type steadySettings struct {
+	java, librdkafka []string
+	franz            []kgo.Opt
+}
+
+// impatient are those that docs/applications/client-settings.md gives for a machine that loses power.
+var impatient = steadySettings{
+	java:       []string{"request.timeout.ms=5000", "socket.connection.setup.timeout.ms=2000", "socket.connection.setup.timeout.max.ms=5000"},
+	librdkafka: []string{"socket.timeout.ms=5000", "request.timeout.ms=5000", "socket.connection.setup.timeout.ms=2000"},
+	franz: []kgo.Opt{kgo.RequestTimeoutOverhead(2 * time.Second), kgo.ProduceRequestTimeout(3 * time.Second),
+		kgo.FetchMaxWait(time.Second), kgo.DialTimeout(2 * time.Second), kgo.MetadataMinAge(time.Second)},
+}
+
+// steady runs producers and consumers. Producers write one topic. Consumers read another, which the test keeps filled, so that
+// they wait for no producer.
 type steady struct {
-	t             *testing.T
-	dir, python   string // dir has the class Steady
+	t *testing.T
+	*cutBench
 	seeds         []string
 	written, read string
+	partitions    int
 	crowds        []*crowd
 }
 
-// crowd is the clients of one library that began together. All print as Steady.java does.
+// crowd is the clients of one library that began together. They are named, and print, as in Steady.java.
 type crowd struct {
 	library, label string
-	count          int // of producers, and of consumers
+	clients        []string
+	partitions     int
 	lines          *harness.Lines
 }
 
-// start adds clients of each library. They end with the test.
-func (s *steady) start(label string, count int, impatient bool) {
-	add := func(library string) io.Writer {
-		c := &crowd{library: library, label: label, count: count, lines: harness.NewLines()}
-		s.crowds = append(s.crowds, c)
-		return c.lines
+func (c *crowd) tag() string { return c.library + "-" + strings.ReplaceAll(c.label, " ", "-") }
+
+// ofEachRole returns the names of some clients of each role.
+func ofEachRole(count int, roles ...string) (names []string) {
+	for _, role := range roles {
+		for n := range count {
+			names = append(names, role+"/"+strconv.Itoa(n))
+		}
 	}
-	args := []string{strings.Join(s.seeds, ","), s.written, s.read, strconv.Itoa(steadyPartitions), strconv.Itoa(count)}
-	java, rd, franz := args, args, []kgo.Opt(nil)
-	if impatient {
-		java, rd, franz = slices.Concat(args, impatientJava), slices.Concat(args, impatientLibrdkafka), impatientFranz
+	return names
+}
+
+func roleOf(client string) string {
+	role, _, _ := strings.Cut(client, "/")
+	return role
+}
+
+// usedBy returns those of count partitions that a client uses.
+func usedBy(client string, count int) (all []int32) {
+	_, only, limited := strings.Cut(client, "@")
+	for p := range count {
+		if !limited || only == strconv.Itoa(p) {
+			all = append(all, int32(p))
+		}
 	}
-	dist, name := harness.Kafka(s.t), s.written+"-"+strings.ReplaceAll(label, " ", "-")
-	flags := dist.JVMFlags(256, filepath.Join(s.dir, name+"-java.log"))
-	flags[len(flags)-1] += ":" + s.dir // the class path is the last of the flags
-	s.spawn(name+"-java", add("Java"), exec.Command(dist.Java, slices.Concat(flags, []string{"Steady"}, java)...))
-	s.spawn(name+"-librdkafka", add("librdkafka"), exec.Command(s.python, append([]string{"-B", "compat/python/steady.py"}, rd...)...))
-	out := add("franz-go")
-	for i := range count {
-		s.produce(sayTo(out, "producer", i), s.written, franz...)
-		s.consume(sayTo(out, "consumer", i), franz...)
+	return all
+}
+
+// startEach adds producers and consumers of each judged library.
+func (s *steady) startEach(label string, count int, settings steadySettings) {
+	for _, library := range judgedLibraries {
+		s.start(library, label, ofEachRole(count, "producer", "consumer"), settings)
 	}
 }
 
-func (s *steady) spawn(name string, out io.Writer, cmd *exec.Cmd) {
+// start adds clients of a library. They end with the test.
+func (s *steady) start(library, label string, clients []string, settings steadySettings) {
+	c := &crowd{library: library, label: label, clients: clients, partitions: s.partitions, lines: harness.NewLines()}
+	s.crowds = append(s.crowds, c)
+
+	name := s.written + "-" + c.tag()
+	args := []string{strings.Join(s.seeds, ","), s.written, s.read, strconv.Itoa(s.partitions), c.tag(), strings.Join(clients, ",")}
+	switch library {
+	case libJava:
+		dist := harness.Kafka(s.t)
+		flags := dist.JVMFlags(256, filepath.Join(s.dir, name+".log"))
+		flags[len(flags)-1] += ":" + s.dir // the class path is the last of the flags
+		s.spawn(name, c, exec.Command(dist.Java, slices.Concat(flags, []string{"Steady"}, args, settings.java)...))
+	case libRdkafka, libKafkaPython:
+		s.spawn(name, c, exec.Command(s.python, slices.Concat([]string{"-B", "compat/python/steady.py", library}, args, settings.librdkafka)...))
+	case libKafkaJS:
+		cmd := exec.Command("node", append([]string{"compat/node/steady.js"}, args...)...)
+		cmd.Env = append(os.Environ(), s.nodeEnv...)
+		s.spawn(name, c, cmd)
+	default:
+		s.startInGo(c, settings.franz)
+	}
+}
+
+func (s *steady) spawn(name string, c *crowd, cmd *exec.Cmd) {
 	log, err := os.Create(filepath.Join(s.dir, name+".err.log"))
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	defer log.Close()
-	cmd.Stdout, cmd.Stderr = out, log
+
+	cmd.Stdout, cmd.Stderr = c.lines, log
 	p, err := harness.StartProcess(name, cmd)
 	if err != nil {
 		s.t.Fatal(err)
@@ -94,97 +148,84 @@ func (s *steady) spawn(name string, out io.Writer, cmd *exec.Cmd) {
 	})
 }
 
-func sayTo(out io.Writer, role string, n int) func(any) {
-	return func(what any) { fmt.Fprintf(out, "%s/%d %v %d\n", role, n, what, time.Now().UnixMilli()) }
-}
-
-// franz runs a client until the test ends.
-func (s *steady) franz(opts []kgo.Opt, run func(context.Context, *kgo.Client)) {
-	ctx := s.t.Context()
-	cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(s.seeds...), kgo.WithContext(ctx))...)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		defer cl.Close()
-		run(ctx, cl)
-	})
-	s.t.Cleanup(wg.Wait)
-}
-
-func (s *steady) produce(say func(any), topic string, opts ...kgo.Opt) {
-	say("began")
-	s.franz(append([]kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())}, opts...), func(ctx context.Context, cl *kgo.Client) {
-		for tick := time.Tick(steadyEvery); ctx.Err() == nil; <-tick {
-			for p := range int32(steadyPartitions) {
-				cl.Produce(ctx, &kgo.Record{Topic: topic, Partition: p, Value: []byte("x")}, func(_ *kgo.Record, err error) {
-					if err == nil {
-						say(p)
-					} else if ctx.Err() == nil {
-						say("failed")
-					}
-				})
+// fill keeps the consumers' topic filled. Each node gets the records of what it says it leads, so a silent one delays nothing.
+func (s *steady) fill(nodes []string) {
+	var feeders sync.WaitGroup
+	s.t.Cleanup(feeders.Wait)
+	for i, addr := range nodes {
+		feeders.Go(func() {
+			for tick := time.Tick(steadyEvery); s.t.Context().Err() == nil; <-tick {
+				s.feed(addr, int32(i+1))
 			}
-		}
-	})
+		})
+	}
 }
 
-func (s *steady) consume(say func(any), opts ...kgo.Opt) {
-	say("began")
-	s.franz(append([]kgo.Opt{kgo.ConsumerGroup(rand.Text()), kgo.ConsumeTopics(s.read)}, opts...), func(ctx context.Context, cl *kgo.Client) {
-		for ctx.Err() == nil {
-			cl.PollFetches(ctx).EachPartition(func(p kgo.FetchTopicPartition) {
-				if len(p.Records) > 0 {
-					say(p.Partition)
-				}
-			})
-		}
-	})
-}
+func (s *steady) feed(addr string, id int32) {
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Second)
+	defer cancel()
 
-// fill keeps the consumers' topic filled, with a client that gives up on a node at once.
-func (s *steady) fill() {
-	s.produce(func(any) {}, s.read, kgo.RequestTimeoutOverhead(time.Second), kgo.ProduceRequestTimeout(time.Second),
-		kgo.DialTimeout(500*time.Millisecond), kgo.MetadataMinAge(100*time.Millisecond),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }))
+	md, err := harness.Metadata(ctx, addr, s.read)
+	if err != nil {
+		return
+	}
+	for _, p := range md.Topics[0].Partitions {
+		if p.Leader == id {
+			batch := harness.FixedBatch("x").Encode()
+			_, _, _, _ = harness.RawProduceBytes(ctx, addr, s.read, p.Partition, batch, time.Second) // the next follows soon
+		}
+	}
 }
 
 // activity is what one client has printed.
 type activity struct {
-	began  time.Time
-	at     [steadyPartitions][]time.Time
-	failed int
+	began           time.Time
+	at              map[int32][]time.Time // by each of its partitions
+	numbers         map[int32][]int
+	failed, aborted int
 }
 
-// activities returns that of each producer, or of each consumer.
-func (c *crowd) activities(role string) []activity {
-	all := make([]activity, c.count)
-	for _, line := range c.lines.Snapshot() {
-		var n int
-		var what string
-		var ms int64
-		if _, err := fmt.Sscanf(line, role+"/%d %s %d", &n, &what, &ms); err != nil {
-			continue
+// activities returns that of each client.
+func (c *crowd) activities() map[string]*activity {
+	all := make(map[string]*activity)
+	for _, name := range c.clients {
+		all[name] = &activity{at: make(map[int32][]time.Time), numbers: make(map[int32][]int)}
+		for _, p := range usedBy(name, c.partitions) {
+			all[name].at[p] = nil
 		}
-		a, at := &all[n], time.UnixMilli(ms)
-		if p, err := strconv.Atoi(what); err == nil {
-			a.at[p] = append(a.at[p], at)
-		} else if what == "began" {
-			a.began = at
-		} else {
-			a.failed++
+	}
+
+	for _, line := range c.lines.Snapshot() {
+		if words := strings.Fields(line); len(words) == 4 && all[words[0]] != nil {
+			all[words[0]].add(words[1], words[2], words[3])
 		}
 	}
 	return all
 }
 
-// pause is the longest time between from and to in which the client did nothing on one of the
-// partitions. back says that it was not still waiting for that at the end.
+func (a *activity) add(what, milliseconds, number string) {
+	ms, _ := strconv.ParseInt(milliseconds, 10, 64) // our own clients print both
+	n, _ := strconv.Atoi(number)
+	switch p, err := strconv.Atoi(what); {
+	case err == nil:
+		a.at[int32(p)] = append(a.at[int32(p)], time.UnixMilli(ms))
+		a.numbers[int32(p)] = append(a.numbers[int32(p)], n)
+	case what == "began":
+		a.began = time.UnixMilli(ms)
+	case what == "aborted":
+		a.aborted++
+	default:
+		a.failed++
+	}
+}
+
+// pause is the longest time between from and to in which the client did nothing on one of its partitions. back says that it was
+// not still waiting for that at the end.
 func (a *activity) pause(from, to time.Time) (longest time.Duration, back bool) {
 	if a.began.After(from) {
 		from = a.began
 	}
+
 	back = true
 	for _, times := range a.at {
 		last := from
@@ -193,28 +234,24 @@ func (a *activity) pause(from, to time.Time) (longest time.Duration, back bool) 
 				longest, last = max(longest, at.Sub(last)), at
 			}
 		}
-		longest, back = max(longest, to.Sub(last)), back && last.After(from) && to.Sub(last) < 5*time.Second
+		longest, back = max(longest, to.Sub(last)), back && last.After(from) && to.Sub(last) < 3*time.Second
 	}
 	return longest, back
 }
 
-var steadyRoles = []string{"producer", "consumer"}
-
-// awaitBusy returns nil when every client uses every partition.
-func (s *steady) awaitBusy() error {
-	ctx, cancel := context.WithTimeout(s.t.Context(), 2*time.Minute)
+// awaitBusy returns nil when every client uses its partitions.
+func (s *steady) awaitBusy(limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(s.t.Context(), limit)
 	defer cancel()
 	return harness.WaitUntil(ctx, time.Second, func(context.Context) error { return s.busy() })
 }
 
-// busy returns an error unless every client has lately used every partition.
+// busy returns an error unless every client has lately used its partitions.
 func (s *steady) busy() error {
 	for _, c := range s.crowds {
-		for _, role := range steadyRoles {
-			for n, a := range c.activities(role) {
-				if _, back := a.pause(time.Time{}, time.Now()); !back {
-					return fmt.Errorf("%s %s %d (%s) does not use every partition", c.library, role, n, c.label)
-				}
+		for name, a := range c.activities() {
+			if _, back := a.pause(time.Time{}, time.Now()); !back {
+				return fmt.Errorf("%s %s (%s) does not use all its partitions", c.library, name, c.label)
 			}
 		}
 	}

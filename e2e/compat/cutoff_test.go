@@ -41,23 +41,17 @@ var cuts = []cut{
 // reachable says that clients still reach node 1.
 func (c cut) reachable() bool { return !slices.Contains(c.ways, [2]int{0, 1}) }
 
-// TestCutOff is make cutoff: Java, librdkafka and franz-go clients run while packets around one
-// node are lost. It prints how long they pause. CUTOFF_ONLY is a regular expression on
-// "lockstep/CUT" and "native/CUT". Only Lockstep's figures are judged.
+// TestCutOff is make cutoff: clients run while packets around one node are lost, or its machine goes silent. It prints how long
+// they pause. CUTOFF_ONLY is a regular expression on "lockstep/CUT", "native/CUT" and "silent/CLUSTER". Only Lockstep's figures
+// are judged.
 func TestCutOff(t *testing.T) {
-	dist := harness.Kafka(t)
-	python, err := virtualEnv(t.Context(), "python", "compat/python/requirements.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !harness.InOwnNetwork(t) {
+	only := regexp.MustCompile(harness.EnvOr("CUTOFF_ONLY", "peers|silent"))
+	b := newCutBench(t, only)
+	if b == nil {
 		return
 	}
-	b := &cutBench{machines: harness.NewMachines(t, 3), dir: harness.RunDir(t), python: python}
-	if _, err := harness.RunTool(t.Context(), "javac", "-proc:none", "-d", b.dir, "-cp", dist.Libs+"/*", "compat/java/Steady.java"); err != nil {
-		t.Fatal(err)
-	}
-	only, ran := regexp.MustCompile(harness.EnvOr("CUTOFF_ONLY", "peers|lockstep/power")), false
+
+	ran := b.runSilent(t, only)
 	for _, cluster := range []string{"lockstep", "native"} {
 		chosen := slices.DeleteFunc(slices.Clone(cuts), func(c cut) bool { return !only.MatchString(cluster + "/" + c.name) })
 		if len(chosen) == 0 {
@@ -78,7 +72,33 @@ func TestCutOff(t *testing.T) {
 
 type cutBench struct {
 	machines    harness.Machines
-	dir, python string
+	dir, python string // dir has the class Steady
+	nodeEnv     []string
+}
+
+// newCutBench fetches what the clients need, and runs the test again in a network namespace. It returns nil outside of that.
+func newCutBench(t *testing.T, only *regexp.Regexp) *cutBench {
+	dist := harness.Kafka(t)
+	python, err := virtualEnv(t.Context(), "python", "compat/python/requirements.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	kafkaJS, err := nodeClients(t.Context(), t, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if only.MatchString("silent/" + oldCluster) {
+		harness.SixthReleaseBinary(t)
+	}
+	if !harness.InOwnNetwork(t) {
+		return nil
+	}
+
+	b := &cutBench{machines: harness.NewMachines(t, routerMachine), dir: harness.RunDir(t), python: python, nodeEnv: kafkaJS[0].env}
+	if _, err := harness.RunTool(t.Context(), "javac", "-proc:none", "-d", b.dir, "-cp", dist.Libs+"/*", "compat/java/Steady.java"); err != nil {
+		t.Fatal(err)
+	}
+	return b
 }
 
 func (b *cutBench) start(t *testing.T, cluster string) *harness.Contestant {
@@ -95,20 +115,27 @@ func (b *cutBench) start(t *testing.T, cluster string) *harness.Contestant {
 	return &harness.Contestant{Name: cluster, Seeds: c.Bootstrap(), Cluster: c, Copies: 3}
 }
 
-func (b *cutBench) run(t *testing.T, k *harness.Contestant, c cut) {
-	s := &steady{t: t, dir: b.dir, python: b.python, seeds: k.Seeds, written: k.Name + "-" + c.name, read: k.Name + "-" + c.name + "-read"}
+// newSteady makes the clients' topics, and begins to fill the consumers'.
+func (b *cutBench) newSteady(t *testing.T, k *harness.Contestant, topic string, partitions int) *steady {
+	s := &steady{t: t, cutBench: b, seeds: k.Seeds, written: topic, read: topic + "-read", partitions: partitions}
 	settle(t, k)
 	for _, topic := range []string{s.written, s.read} {
-		if err := k.Topic(t.Context(), topic, steadyPartitions); err != nil {
+		if err := k.Topic(t.Context(), topic, partitions); err != nil {
 			t.Fatal(err)
 		}
 	}
-	s.fill()
-	s.start("default", 3, false)
+
+	s.fill(k.Seeds)
+	return s
+}
+
+func (b *cutBench) run(t *testing.T, k *harness.Contestant, c cut) {
+	s := b.newSteady(t, k, k.Name+"-"+c.name, 6)
+	s.startEach("default", 3, steadySettings{})
 	if !c.reachable() {
-		s.start("short timeouts", 2, true)
+		s.startEach("short timeouts", 2, impatient)
 	}
-	if err := s.awaitBusy(); err != nil {
+	if err := s.awaitBusy(2 * time.Minute); err != nil {
 		t.Fatalf("before the cut: %v", err)
 	}
 	settle(t, k)
@@ -130,13 +157,13 @@ func (b *cutBench) run(t *testing.T, k *harness.Contestant, c cut) {
 	if c.reachable() {
 		select {
 		case <-time.After(time.Until(from.Add(10 * time.Second))):
-			s.start("begun in the cut", 2, false)
+			s.startEach("begun in the cut", 2, steadySettings{})
 		case <-ctx.Done():
 		}
 	}
 	<-ctx.Done()
 	if !c.reachable() {
-		_ = s.awaitBusy() // the report names those that are not
+		_ = s.awaitBusy(2 * time.Minute) // the report names those that are not
 	}
 	report(t, s, from, time.Now(), k.Cluster != nil, c.reachable())
 	for _, line := range leaderChanges(k)[earlier:] {
@@ -183,17 +210,19 @@ func ledByOthers(ctx context.Context, addr, topic string) error {
 // report prints each client's longest pause on any partition. A + marks one that had not ended.
 func report(t *testing.T, s *steady, from, to time.Time, judged, reachable bool) {
 	for _, c := range s.crowds {
-		for _, role := range steadyRoles {
+		all := c.activities()
+		for _, role := range []string{"producer", "consumer"} {
 			pauses, failed := "", 0
-			for n, a := range c.activities(role) {
-				pause, back := a.pause(from, to)
+			for _, name := range slices.DeleteFunc(slices.Clone(c.clients), func(name string) bool { return roleOf(name) != role }) {
+				pause, back := all[name].pause(from, to)
 				mark := " "
 				if !back {
 					mark = "+"
 				}
-				pauses, failed = pauses+fmt.Sprintf(" %5.1f%s", pause.Seconds(), mark), failed+a.failed
-				if judged && (reachable && pause > backWithin || !reachable && !back || a.failed > 0) {
-					t.Errorf("%s %s %d (%s) paused for %s, and %d records failed", c.library, role, n, c.label, harness.Ms(pause), a.failed)
+
+				pauses, failed = pauses+fmt.Sprintf(" %5.1f%s", pause.Seconds(), mark), failed+all[name].failed
+				if judged && (reachable && pause > backWithin || !reachable && !back || all[name].failed > 0) {
+					t.Errorf("%s %s (%s) paused for %s, and %d records failed", c.library, name, c.label, harness.Ms(pause), all[name].failed)
 				}
 			}
 			t.Logf("%-10s %ss, %-16s longest pause in s:%-28s failed records: %d", c.library, role, c.label, pauses, failed)

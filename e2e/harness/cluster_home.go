@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-// BringLeadersHome has node g+1 lead Raft group g. A node that has failed repeatedly would get its group back only after minutes.
+// BringLeadersHome has the nodes with a broker lead the Raft groups in turn. A node that has failed repeatedly would get its group back only after minutes.
 func (c *Cluster) BringLeadersHome() {
 	c.T.Helper()
 	WaitFor(c.T, "each group's leader at home", HealthyWithin, func(ctx context.Context) error {
@@ -17,8 +17,9 @@ func (c *Cluster) BringLeadersHome() {
 			return err
 		}
 
-		for group, home := range c.Nodes {
-			if leaders[group] != home.ID {
+		serving := c.Serving()
+		for group := range len(leaders) {
+			if home := serving[group%len(serving)]; leaders[group] != home.ID {
 				_, refused := home.CLI(ctx, "transfer", "--group", strconv.Itoa(group), "--to", strconv.Itoa(home.ID))
 				return fmt.Errorf("the leaders were %v; a transfer said: %v", leaders, refused) //nolint:errorlint // it may be nil
 			}

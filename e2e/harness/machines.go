@@ -34,12 +34,21 @@ func (m *Machine) Command(name string, args ...string) *exec.Cmd {
 // Machines has the test's own machine first.
 type Machines []*Machine
 
-// machine is that of the node's broker.
+// machine is that of the node's broker, or of the witness.
 func (n *Node) machine() *Machine {
 	if n.Broker == nil {
-		return nil
+		return n.alone
 	}
 	return n.Broker.Machine
+}
+
+// RunOn puts the node and its broker on a machine. Call it before either starts.
+func (n *Node) RunOn(m *Machine) {
+	if n.Broker == nil {
+		n.alone = m
+		return
+	}
+	n.Broker.Machine = m
 }
 
 // raftAdvertised is where peers look for the node.

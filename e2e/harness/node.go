@@ -151,6 +151,8 @@ type Node struct {
 	AdminPort int
 	Proc      *Process
 
+	alone *Machine // of a witness
+
 	loggedBefore int // bytes of the log from the tests that had the cluster before
 }
 

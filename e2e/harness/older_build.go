@@ -4,6 +4,7 @@ package harness
 
 import (
 	"cmp"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -33,6 +34,16 @@ func OlderBinary(t *testing.T, commit string) *Program {
 		t.Skipf("cannot run: this checkout does not have commit %s, from which to upgrade; fetch the whole history (%v %s)", commit, err, out)
 	}
 	return RewrittenBinary(t, commit, func(string) error { return nil })
+}
+
+// SixthReleaseBinary returns the program of 1.1.0. After a first call it is there for a run in a network namespace too.
+func SixthReleaseBinary(t *testing.T) *Program {
+	t.Helper()
+	const variable = "LOCKSTEP_SIXTH_RELEASE_BIN"
+	if os.Getenv(variable) == "" {
+		t.Setenv(variable, OlderBinary(t, SixthRelease).Get(t))
+	}
+	return &Program{Variable: variable}
 }
 
 // RewrittenBinary builds lockstep from a copy of the sources, which rewrite may change. Without a commit they are the work tree's.

@@ -12,17 +12,17 @@ import (
 
 // limitClients applies allowed_clients to each listener, and broker.forward_clients.
 func (n *Node) limitClients(cfg *server.Config) {
-	n.allowed = allowlist.New(allowlist.Config{Hosts: n.memberHosts, Logger: cfg.Logger})
+	n.ports.allowed = allowlist.New(allowlist.Config{Hosts: n.memberHosts, Logger: cfg.Logger})
 	for i, l := range cfg.Listeners {
 		if who, limited := n.cfg.AllowedAt(l.Name); limited {
-			cfg.Listeners[i].Admits = n.allowed.Admits(allowlist.Rule(who))
+			cfg.Listeners[i].Admits = n.ports.allowed.Admits(allowlist.Rule(who))
 		}
 	}
-	cfg.Admission.Forwards = forwarding(n.cfg.Broker.ForwardClients, n.allowed, n.raft.Catalog().Read)
+	cfg.Admission.Forwards = forwarding(n.cfg.Broker.ForwardClients, n.ports.allowed, n.raft.Catalog().Read)
 	cfg.Admission.IsRelay = relayAt(n.cfg.Broker.RelayHost())
 	opening := cfg.Admission.AwaitOpening
 	cfg.Admission.AwaitOpening = func(ctx context.Context) {
-		n.allowed.AwaitFirst(ctx)
+		n.ports.allowed.AwaitFirst(ctx)
 		opening(ctx)
 	}
 }
@@ -30,7 +30,7 @@ func (n *Node) limitClients(cfg *server.Config) {
 // announceAllowed tells the peers whom the keyword cluster admits here. An entry that only repeats it on some node is left out of
 // the settings that status compares.
 func (n *Node) announceAllowed(a *monitor.Announcement) {
-	a.MemberAddresses = n.allowed.MemberAddresses()
+	a.MemberAddresses = n.ports.allowed.MemberAddresses()
 
 	var members []netip.Addr
 	for _, peer := range n.parts.Monitor.LastAnnouncements() {
@@ -51,6 +51,9 @@ func (n *Node) memberHosts() (hosts []string) {
 	}
 	for _, p := range n.cfg.Raft.Peers {
 		add(p.Address)
+	}
+	for _, a := range n.cfg.FloatingAddresses() { // a client on the machine that holds one connects from it
+		hosts = append(hosts, a.Address.String())
 	}
 	_, nodes := n.raft.CatalogNodes()
 	for _, id := range n.raft.ListedNodes(nodes) {

@@ -136,6 +136,9 @@ func (n *Node) announce(a *monitor.Announcement) {
 	n.announceAllowed(a)
 	a.Segments, a.Ports = n.segmentsReport(), ports(&n.cfg)
 	a.Exchange = new(n.exchange.Running())
+	if n.ports.floating != nil {
+		a.Floating = n.ports.floating.Report()
+	}
 }
 
 // ports lets status tell an advertised address that leads to another node, or to a broker.
@@ -162,7 +165,7 @@ func (n *Node) partsConfig(groups uint32, output LogOutput) parts.Config {
 		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: n.version, Settings: cfg.Shared(),
 			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery, Reports: n.announce,
 			Findings: []func() []finding.Finding{n.access.Findings, n.certs.Findings, n.retentionFindings, n.topicFindings, n.batchFindings, n.savedFindings,
-				n.segments.Findings, n.broker.network.Findings, output.findings},
+				n.segments.Findings, n.broker.network.Findings, n.floatingFindings, output.findings},
 			Lease: cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log},
 		Requests: requests.Config{Self: self, Groups: groups, Acknowledged: n.throttle.Acknowledged, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
 			LargestBatch:     n.largestBatch,

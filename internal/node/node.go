@@ -20,6 +20,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
+	"lockstep/internal/floating"
 	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/ops/admin"
@@ -54,7 +55,7 @@ type Node struct {
 	gate    *authgate.Gate
 	topics  *topicdefaults.Defaults
 	proxy   *server.Server
-	allowed *allowlist.List
+	ports   clientPorts
 	admin   *adminPort
 	certs   certificates
 	parts   *parts.Parts
@@ -66,6 +67,12 @@ type Node struct {
 	segments  *staging.Area
 
 	background background
+}
+
+// clientPorts says who may reach the listeners, and at which addresses.
+type clientPorts struct {
+	allowed  *allowlist.List
+	floating *floating.Keeper // nil without floating.addresses
 }
 
 // background tracks the goroutines that no component owns.
@@ -181,6 +188,7 @@ func (n *Node) newProxy() (*server.Server, error) {
 	for i := range cfg.Listeners {
 		cfg.Listeners[i].UseNetwork(n.broker.network)
 	}
+	n.floatListeners(cfg.Listeners)
 	n.limitClients(&cfg)
 	fitConnections(&cfg.Limits, n.cfg, openFiles(), cfg.Logger)
 	forClients := struct {
@@ -318,7 +326,7 @@ func (n *Node) Open() error {
 	if err := n.raft.Open(); err != nil {
 		return err
 	}
-	n.background.passing.Go(func() { n.allowed.Run(ctx) })
+	n.background.passing.Go(func() { n.ports.allowed.Run(ctx) })
 	n.background.passing.Go(func() { n.gate.Run(ctx) })
 	n.background.passing.Go(func() { n.runThrottle(ctx) })
 	n.background.passing.Go(func() { n.exchange.Run(ctx) })
@@ -326,6 +334,9 @@ func (n *Node) Open() error {
 	n.background.passing.Go(func() { n.safe.saved.KeepPruning(ctx, n.applier.TopicToSearch) })
 	if err := n.proxy.Listen(); err != nil {
 		return err
+	}
+	if n.ports.floating != nil { // not before the ports are open
+		n.background.passing.Go(func() { n.ports.floating.Run(ctx) })
 	}
 	n.log.Info("serving", "node", n.cfg.Node.ID, "version", n.version, "kafka", fmt.Sprint(n.proxy.Addrs()),
 		"broker", n.cfg.Broker.BootstrapServer, "raft", n.cfg.Raft.Listen, "admin", n.cfg.Admin.Listen)

@@ -4,6 +4,6 @@
 // inventory lists topics and groups, chart draws the page's charts, and manual renders the manual for it.
 // kafkaclient is the ordinary Kafka client of doctor and the demo.
 //
-// This folder may import adopt, backup, broker, cluster, configs, docs, fsm, groups, kafkaconfig, kafkawire, node, proxy, raft, replica,
+// This folder may import adopt, backup, broker, cluster, configs, docs, floating, fsm, groups, kafkaconfig, kafkawire, node, proxy, raft, replica,
 // security, segment, sys, transport.
 package ops

@@ -12,17 +12,20 @@ import (
 // claim, and the writer counts Fetch responses.
 type clientState struct {
 	java       bool                                        // Kafka's Java client, judging by ApiVersions
+	franz      bool                                        // franz-go, likewise
 	redirected map[proxy.TopicPartition]int64              // fetch offset at which the client was redirected to a follower
 	denied     map[proxy.TopicPartition]proxy.RefusedBatch // see noteDenial
 	rules      *topicRules                                 // see rulesOf
 	claim      memory.Claim                                // of its newest Fetch
 	fetches    fetches
+	refresh    refresh
 }
 
 // noteSoftware detects Kafka's Java client, which sends its name from release 2.4 on. Releases 0.11 to 2.3 send ApiVersions 1 or
 // 2, while most other unnamed clients send version 0.
 func (s *clientState) noteSoftware(req *kmsg.ApiVersionsRequest) {
 	s.java = s.java || req.Version == 1 || req.Version == 2 || req.ClientSoftwareName == "apache-kafka-java"
+	s.franz = s.franz || req.ClientSoftwareName == "kgo"
 }
 
 // hidesEpochs reports whether fetched batches must have leader epoch -1. Java's consumer commits with the batch's epoch. Releases

@@ -92,7 +92,6 @@ func TestSessionOfIdlePartitions(t *testing.T) {
 
 // What the node says itself is news, too, and so is the end of an error.
 func TestSessionTellsWhatTheNodeDecides(t *testing.T) {
-	notLeader := kerr.NotLeaderForPartition.Code
 	for version := int16(7); version <= 12; version++ {
 		f := newFixture(t, nil)
 		f.createTopic("orders", 3, nil)

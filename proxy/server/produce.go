@@ -85,6 +85,10 @@ func handleProduce(r *request) error {
 				p.noteDenial(topic, part.Records, out)
 				continue
 			}
+			if p.promptRefresh(v, topic, part.Partition, part.Records) {
+				setProduceError(out, kerr.NotLeaderForPartition.Code, "another node has failed; refresh the metadata, and send the batch again")
+				continue
+			}
 			p.replicateDenials(topic.At(part.Partition))
 			// Propose each batch before checking the next, so that its memory is freed even while the next waits for
 			// some.

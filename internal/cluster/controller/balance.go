@@ -125,8 +125,8 @@ func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	if !own.Up && time.Since(own.Since) > b.cfg.UnreachableAfter {
 		return unplanned(s.best(fitness.Leave), "the broker of "+self+" is unreachable")
 	}
-	if mine != nil && mine.Broker.LacksAuthorizer {
-		return planned(s.best(fitness.Leave), "the broker of "+self+" has no authorizer")
+	if why := whyWithoutClients(self, mine); why != "" {
+		return planned(s.best(fitness.Leave), why)
 	}
 	if b.isDrained(b.cfg.Self) {
 		if to := s.best(fitness.Drain); to != 0 {
@@ -168,6 +168,18 @@ func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 		return transfer{}
 	}
 	return planned(preferred, "node "+itoa(preferred)+" is the preferred leader and is healthy")
+}
+
+// whyWithoutClients says why a node serves no client although its broker is up, "" if it serves them.
+func whyWithoutClients(self string, mine *monitor.Announcement) string {
+	switch {
+	case mine == nil:
+	case mine.Broker.LacksAuthorizer:
+		return "the broker of " + self + " has no authorizer"
+	case mine.LacksAddress():
+		return self + " does not hold its floating address"
+	}
+	return ""
 }
 
 // whySlow names the stage that producers wait for.

@@ -15,6 +15,8 @@ type Node struct {
 	BrokerUp bool
 	// LacksAuthorizer says that the cluster requires an authorizer, and its broker has none.
 	LacksAuthorizer bool
+	// LacksAddress says that its machine does not hold its floating address.
+	LacksAddress bool
 	// ClockOff is how far its clock is ahead of the cluster's time; 0 within MaxClockOff.
 	ClockOff time.Duration
 	// Incomplete counts the partitions without a complete copy in IncompleteGroup, the first group that has any.
@@ -50,6 +52,8 @@ func Judge(n *Node) (Level, string) {
 		return Votes, "has no broker"
 	case n.LacksAuthorizer:
 		return HasBroker, "has a broker without the cluster's authorizer"
+	case n.LacksAddress:
+		return HasBroker, "does not hold its floating address"
 	case n.ClockOff != 0:
 		return Serves, "has a clock that is " + AheadOrBehind(n.ClockOff)
 	case n.Incomplete > 0:

@@ -177,6 +177,7 @@ type Announcement struct {
 	Backup   *BackupReport     `json:"backup,omitempty"`
 	Restore  *RestoreReport    `json:"restore,omitempty"`
 	Segments *SegmentsReport   `json:"segments,omitempty"`
+	Floating *FloatingReport   `json:"floating,omitempty"`
 
 	// Exchange says whether the node's broker is being exchanged. Older builds and witnesses send none.
 	Exchange *bool `json:"exchange,omitempty"`

@@ -134,6 +134,7 @@ type publisher struct {
 	catalogSeen catalogMark
 	lastTopics  *publishedTopics
 	visibility  visibility
+	silent      silentFailures
 	wasCutOff   bool // the node has lost contact with a majority at least once
 }
 

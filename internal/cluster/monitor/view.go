@@ -130,6 +130,7 @@ func (m *Monitor) buildView() *Published {
 	m.views.visibility.hideNodes(v.Nodes, announced)
 	m.addGroups(s, &from, places, last, announced)
 	m.addWitness(s, &from, nodes)
+	m.countSilentFailures(s, last, announced)
 	from.noteMembers(nodes)
 	from.noteIncompleteReplicas(last)
 	v.Controller = controllerNode(v.Nodes, from.leaders[fsm.CatalogGroup])

@@ -66,6 +66,8 @@ type Cluster struct {
 	LogWait *LogWait `json:"log_wait,omitempty"`
 	// Backup is set if a node that is up has backup.to.
 	Backup *Backup `json:"backup,omitempty"`
+	// Floating is set if a node that is up has floating.addresses.
+	Floating []FloatingAddress `json:"floating_addresses,omitempty"`
 	// NotReady counts the partitions that no client can use now.
 	NotReady int `json:"partitions_not_ready"`
 	// Unadopted counts the topics that wait for adoption on a broker.
@@ -206,6 +208,7 @@ func (r *Reporter) Status() Cluster {
 	out.addDisks(announced)
 	now, _ := r.monitor.ClusterTime()
 	out.addBackup(announced, monitor.Uploader(r.monitor.BackupReports()), now)
+	out.Floating = floatingAddresses(announced)
 	out.LeaderChanges = r.node.LeaderChanges()
 	out.Rebuilds = r.rebuilds()
 	for _, rebuild := range out.Rebuilds {

@@ -21,9 +21,7 @@ func (p *page) nodesCard() g.Node {
 		{"Node", "", p.nodeCell},
 		{"State", "", p.stateCell},
 		{"Broker", "", brokerCell},
-		{"Kafka address", "", func(n status.Node) g.Node {
-			return g.Map(KafkaAddresses(&n), func(addr string) g.Node { return g.Group{span("mono", addr), h.Br()} })
-		}},
+		{"Kafka address", "", p.kafkaCell},
 		{"Version", "", func(n status.Node) g.Node { return g.Text(cmp.Or(n.Version, unknown)) }},
 		{"Disk free", "num", diskCell},
 		{"Behind", "", p.behindCell},
@@ -55,6 +53,16 @@ func (p *page) nodeCell(n status.Node) g.Node {
 		name = h.A(h.ID(fmt.Sprint("admin-", n.ID)), h.Href(RegisteredURL(n.Admin)+"/"), name)
 	}
 	return g.Group{name, g.If(n.Rack != "", span("soft small", " rack "+n.Rack))}
+}
+
+func (p *page) kafkaCell(n status.Node) g.Node {
+	cell := g.Map(KafkaAddresses(&n), func(addr string) g.Node { return g.Group{span("mono", addr), h.Br()} })
+	for _, a := range p.Status.Floating {
+		if a.Node == n.ID || slices.Contains(a.HeldBy, n.ID) {
+			cell = append(cell, span("sub", a.String()))
+		}
+	}
+	return cell
 }
 
 func (p *page) stateCell(n status.Node) g.Node {

@@ -65,6 +65,7 @@ type Options struct {
 
 	RaftPort, AdminPort, PortOffset int
 	Certificates
+	ClientNames
 }
 
 // Check validates the options that can be checked without a broker.
@@ -98,6 +99,9 @@ func (o Options) plan() (*Plan, error) {
 			p.Founders = append(p.Founders, n.ID)
 		}
 	}
+	if err := p.takeClientNames(o.ClientNames); err != nil {
+		return nil, err
+	}
 	if _, err := configs.Read("", o.Sets, nil); err != nil {
 		return nil, err
 	}
@@ -124,6 +128,9 @@ func Create(o Options, b *Broker) (string, error) {
 		return "", err
 	}
 	ofListeners, err := p.takeListeners(b, o)
+	if err == nil {
+		err = p.checkClientNames()
+	}
 	if err != nil {
 		return "", err
 	}
@@ -143,7 +150,7 @@ func Create(o Options, b *Broker) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	notes = slices.Concat(notes, p.kindNotes(), ofListeners, ofLogins, p.readStores(b, files), p.backupNotes(), p.advice(b))
+	notes = slices.Concat(notes, p.kindNotes(), ofListeners, ofLogins, p.readStores(b, files), p.backupNotes(), p.advice(b), p.clientNameNotes(p.Nodes...))
 	for _, n := range p.Nodes {
 		folder, more, err := p.folder(n, s, files)
 		if err != nil {
@@ -272,11 +279,11 @@ func (p *Plan) putListenerCertificate(t tree, n Node, s signers, shared tree) (n
 	hosts := p.clientHosts(n)
 	old, err := tls.X509KeyPair(shared[listenerCert], shared[listenerKey])
 	// Node 1 keeps the broker's certificate whatever its names, unless in a bridged container, whose names are only local.
-	if err == nil && (p.isFirst(n) && !p.bridged() || covers(old.Leaf, hosts)) {
+	if err == nil && (p.isFirst(n) && !p.bridged() && !p.hasClientNames() || covers(old.Leaf, hosts)) {
 		t[listenerCert], t[listenerKey] = shared[listenerCert], shared[listenerKey]
 		return nil, nil
 	}
-	if err == nil && p.bridged() { // clients bootstrap by the old names on every machine
+	if err == nil && (p.bridged() || p.hasClientNames()) { // clients bootstrap by the old names on every machine
 		hosts = append(hosts, hostsOf(old.Leaf)...)
 	}
 	if s.listenerCA != nil {
@@ -324,7 +331,7 @@ func (p *Plan) advice(b *Broker) (notes []string) {
 	}
 	for _, l := range p.Listeners {
 		notes = append(notes, p.advertisedNote(l)...)
-		if _, advertised := p.addresses(p.Nodes[0], l); p.Moved && len(p.Nodes) > 1 && advertised.String() != (kafkaconf.Endpoint{Host: p.Nodes[0].Name, Port: l.published()}).String() {
+		if _, advertised := p.addresses(p.Nodes[0], l); p.Moved && len(p.Nodes) > 1 && !p.floats() && advertised.String() != (kafkaconf.Endpoint{Host: p.Nodes[0].Name, Port: l.published()}).String() {
 			notes = append(notes, fmt.Sprintf("Node 1 advertises %s as %s, like the broker. The other nodes advertise their names: edit advertised_listeners if clients know them otherwise.", l.nodeName(), advertised))
 		}
 		if configs.Authenticated(l.Protocol) && slices.Contains(b.Settings.Of(l.Name).List("sasl.enabled.mechanisms"), "GSSAPI") {

@@ -26,7 +26,7 @@ controller.listener.names=CONTROLLER
 // site is an operator's directory and the roots of its machines.
 type site struct {
 	t *testing.T
-	Options
+	*Options
 	steps string
 }
 
@@ -50,7 +50,7 @@ func write(t *testing.T, path, text string) string {
 
 // newSite plans three machines. Their broker is only read from its file.
 func newSite(t *testing.T, brokerFile string) *site {
-	return &site{t: t, Options: Options{
+	return &site{t: t, Options: &Options{
 		Dir: filepath.Join(t.TempDir(), "cluster"), Root: t.TempDir(), ClusterID: "MkU3OEVBNTcwNTJENDM2Qk",
 		Names: []string{"kafka-1.example", "kafka-2.example", "kafka-3.example"}, RaftPort: 7400, AdminPort: 7501, PortOffset: 10000,
 		Certificates: Certificates{Life: 730 * day}, Source: Source{Offline: true, File: write(t, filepath.Join(t.TempDir(), "server.properties"), brokerFile)},
@@ -63,7 +63,7 @@ func (s *site) try() error {
 	}
 	b, err := ReadBroker(s.t.Context(), s.Source)
 	if err == nil {
-		s.steps, err = Create(s.Options, b)
+		s.steps, err = Create(*s.Options, b)
 	}
 	return err
 }
@@ -203,7 +203,7 @@ func TestNothingIsOverwritten(t *testing.T) {
 	}
 	before := contents(filepath.Dir(s.create().Dir))
 	wantError(t, s.try(), "is not empty")
-	_, err := Create(s.Options, must(ReadBroker(t.Context(), s.Source))) // as if another command had come between
+	_, err := Create(*s.Options, must(ReadBroker(t.Context(), s.Source))) // as if another command had come between
 	wantError(t, err, "make "+s.Dir)
 	same(t, before, contents(filepath.Dir(s.Dir)))
 }

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -75,15 +76,34 @@ func decodePlan(raw []byte) (*Plan, error) {
 	return p, nil
 }
 
+// addLater is addNode for a cluster that may have floating addresses.
+func (p *Plan) addLater(name string, witness bool, floating []string) (Node, error) {
+	switch needs := p.floats() && !witness; {
+	case needs && floating == nil:
+		return Node{}, errors.New("the other nodes have floating addresses: pass this one's as --floating")
+	case !needs && floating != nil:
+		return Node{}, errors.New("--floating: only a node with a broker has such an address, in a cluster whose other nodes have one: leave it out")
+	}
+
+	n, err := p.addNode(name, witness)
+	if err != nil {
+		return n, err
+	}
+
+	added := &p.Nodes[len(p.Nodes)-1]
+	err = p.takeFloating(floating, []*Node{added})
+	return *added, err
+}
+
 // Add writes the folder of one more node, and returns the next steps.
-func Add(dir, name string, witness bool, c Certificates) (string, error) {
+func Add(dir, name string, witness bool, c Certificates, floating ...string) (string, error) {
 	d, err := open(dir, c)
 	if err != nil {
 		return "", err
 	}
 	defer d.lock.Close()
 	p := d.plan
-	n, err := p.addNode(name, witness)
+	n, err := p.addLater(name, witness, floating)
 	if err != nil {
 		return "", err
 	}
@@ -118,13 +138,25 @@ func Add(dir, name string, witness bool, c Certificates) (string, error) {
 }
 
 // Renew gives every node's folder new certificates and keys, and returns the next steps.
-func Renew(dir string, c Certificates) (string, error) {
+func Renew(dir string, c Certificates) (string, error) { return RenewFor(dir, c, ClientNames{}) }
+
+// RenewFor is Renew for a cluster that gets ClientNames. They go into the certificates and into the plan, for nodes that are added
+// later, and into no configuration.
+func RenewFor(dir string, c Certificates, names ClientNames) (string, error) {
 	d, err := open(dir, c)
 	if err != nil {
 		return "", err
 	}
 	defer d.lock.Close()
 	p, files := d.plan, tree{}
+	if names.Floating != nil || names.BootstrapName != "" {
+		if err := cmp.Or(p.takeClientNames(names), p.checkClientNames()); err != nil {
+			return "", err
+		}
+		if files[planFile], err = p.encode(); err != nil {
+			return "", err
+		}
+	}
 	var renewed []Node
 	var notes []string
 	for _, n := range p.Nodes {

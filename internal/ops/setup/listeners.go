@@ -46,6 +46,10 @@ func (p *Plan) takeListeners(b *Broker, o Options) (notes []string, err error) {
 				taken.Allowed = append([]string{allowCluster}, privateNetworks...)
 			}
 		}
+		if take && len(o.Listeners) > 0 && p.floats() && !taken.floats() {
+			taken.Advertised = cmp.Or(l.Advertised, l.Bound)
+			taken.Bound.Host = ""
+		}
 		if take {
 			p.Listeners = append(p.Listeners, taken)
 		} else {
@@ -222,6 +226,13 @@ func (l Listener) nodeName() string {
 // addresses returns a listener's bind and advertised address on a node. Node 1 keeps the broker's addresses if other machines can
 // use them. A listener that was bound to one interface is not widened to all.
 func (p *Plan) addresses(n Node, l Listener) (bound, advertised kafkaconf.Endpoint) {
+	bound, advertised = p.fixedAddresses(n, l)
+	advertised.Host = p.renamed(n, l, advertised.Host)
+	return bound, advertised
+}
+
+// fixedAddresses is addresses without ClientNames.
+func (p *Plan) fixedAddresses(n Node, l Listener) (bound, advertised kafkaconf.Endpoint) {
 	bound, advertised = kafkaconf.Endpoint{Host: n.bind(), Port: l.Bound.Port}, kafkaconf.Endpoint{Host: n.Name, Port: l.published()}
 	oneMachine := kafkaconf.IsLoopback(n.Name)
 	if !oneMachine && !l.Bound.Everywhere() && !kafkaconf.IsLoopback(l.Bound.Host) {
@@ -245,6 +256,11 @@ func (p *Plan) clientHosts(n Node) (hosts []string) {
 	for _, l := range p.Listeners {
 		if _, advertised := p.addresses(n, l); configs.Encrypted(l.Protocol) && !slices.Contains(hosts, advertised.Host) {
 			hosts = append(hosts, advertised.Host)
+		}
+	}
+	for _, host := range p.sharedHosts() {
+		if !slices.Contains(hosts, host) {
+			hosts = append(hosts, host)
 		}
 	}
 	return hosts

@@ -85,6 +85,7 @@ func (p *Plan) config(n Node) ([]byte, error) {
 	d.set("data_dir", p.dataDir(n))
 	if !n.Witness {
 		p.setListeners(d, n)
+		p.setClientNames(d)
 		p.setBroker(d, n)
 	}
 	p.setRaft(d, n)

@@ -210,6 +210,7 @@ func (w *page) moveOtherBroker(p *Plan, o Options, b *Broker, files tree) {
 	first := p.Nodes[0]
 	w.head("On %s, as root. Clients pause while %s restarts:", first.Name, kinds[p.Kind].name)
 	w.command("lockstep init install %s", shellWord(filepath.Join(o.Dir, first.Folder())))
+	w.startFloating(first)
 	w.command("%s doctor%s", p.program(first), Source{Address: b.askedAt}.flags())
 	w.commands(files[filepath.Join(first.Folder(), otherStepsFile)])
 }

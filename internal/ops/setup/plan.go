@@ -22,8 +22,9 @@ import (
 
 // The version is raised when an older build would misread cluster.json.
 const (
-	planVersion   = 1
-	newestVersion = 3 // of a Plan with Containers, or with a private listener
+	planVersion    = 1
+	privateVersion = 3 // of a Plan with Containers, or with a private listener
+	newestVersion  = clientNamesVersion
 )
 
 // Plan is everything that the nodes' folders are generated from, except for the keys.
@@ -58,6 +59,8 @@ type Plan struct {
 	Shared kafkaconf.Properties `json:"shared,omitempty"`
 
 	Containers *Containers `json:"containers,omitempty"`
+	// BootstrapName resolves to all nodes. It may be empty.
+	BootstrapName string `json:"bootstrap_name,omitempty"`
 }
 
 // Node is one machine.
@@ -67,6 +70,9 @@ type Node struct {
 	Witness bool   `json:"witness,omitempty"`
 	// Addresses are the non-loopback addresses of Name, if containers need them. Nil means unknown.
 	Addresses []string `json:"addresses,omitzero"`
+	// Floating are its floating addresses, and Advertised is the host that leads to them.
+	Floating   []netip.Addr `json:"floating,omitempty"`
+	Advertised string       `json:"advertised,omitempty"`
 }
 
 // Listener is a listener of the first broker that the nodes take over.

@@ -45,7 +45,7 @@ func (p *Plan) privateNotes() (notes []string) {
 		if slices.Contains(l.Allowed, privateNetworks[0]) {
 			who = "private addresses, " + who
 		}
-		p.Version = newestVersion
+		p.Version = privateVersion
 		notes = append(notes, fmt.Sprintf("The listener %q stays private: at port %d the nodes admit only %s. allowed_clients in %s admits more.", l.Name, l.published(), who, configFile))
 	}
 	return notes

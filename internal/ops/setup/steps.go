@@ -96,6 +96,7 @@ func (w *page) start(p *Plan, n Node) {
 	}
 	w.head("On %s, as root, with Java 17 and an unpacked Apache Kafka 4:", n.Name)
 	w.command("lockstep init install %s --kafka %s", n.Folder(), someKafka)
+	w.startFloating(n)
 	w.command("systemctl enable --now %s lockstep", DefaultUnit)
 }
 
@@ -152,6 +153,7 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 	} else if p.Moved {
 		w.head("On %s, as root. Clients pause while the broker restarts:", first.Name)
 		w.command("lockstep init install %s --broker-config %s", shellWord(filepath.Join(o.Dir, first.Folder())), properties)
+		w.startFloating(first)
 		w.command("%s doctor%s", p.program(first), o.Source.flags())
 		w.command("%s doctor%s && %s", p.program(first), o.Source.flags(), restartBroker)
 	}
@@ -212,6 +214,13 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 	w.command("%s members add %d --address %s%s", p.sudo()+p.program(p.Nodes[0]), n.ID, shellWord(p.raftAddress(n)), flag)
 	w.command("%s status --wait 24h", p.sudo()+p.program(p.Nodes[0]))
 
+	if n.Floating != nil {
+		notes = append(notes, fmt.Sprintf("Set floating.addresses to [%s] on the other nodes too, and restart lockstep-floating and lockstep on one machine at a time. "+
+			"With TLS, first renew their certificates.", strings.Join(p.floatingEntries(), ", ")))
+	}
+	if !n.Witness {
+		notes = append(notes, p.clientNameNotes(n)...)
+	}
 	w.notes(append(notes, p.peerNote(n)))
 	return w.String()
 }
@@ -278,6 +287,10 @@ func (in *installer) steps() string {
 		} else {
 			w.command(restartBroker)
 		}
+	}
+	if in.cfg.FloatingAddresses() != nil && !in.Certificates {
+		w.head("Before the node starts, for its floating address:")
+		w.command(startFloating)
 	}
 	w.notes(in.notes)
 	return w.String()

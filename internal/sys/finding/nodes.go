@@ -8,6 +8,8 @@ const (
 	CertificateRefused   Kind = "certificate-refused"
 	HandshakeRefused     Kind = "handshake-refused"
 	WrongAddress         Kind = "wrong-address"
+	AddressNotHeld       Kind = "address-not-held"
+	CannotStandIn        Kind = "cannot-stand-in"
 	LinkCut              Kind = "link-cut"
 	LookupsFail          Kind = "lookups-fail"
 	WrongDataDir         Kind = "wrong-data-dir"
@@ -54,6 +56,12 @@ var ofNodes = []Description{
 	{WrongAddress, Problem, "Two nodes advertise the same address, or one advertises another node or a broker.",
 		"give each node its own address in advertised_listeners, and restart the one that you change",
 		"docs/reference/advertised-addresses.md"},
+	{AddressNotHeld, Problem, "A node does not hold its floating address, so clients use the other nodes.",
+		"remove that cause, or correct floating.addresses; the node then takes its address by itself",
+		"docs/operating/floating-addresses.md#if-something-is-wrong"},
+	{CannotStandIn, Warning, "A node could not take the floating address of another.",
+		"remove that cause, or correct floating.addresses",
+		"docs/operating/floating-addresses.md#if-something-is-wrong"},
 	{LinkCut, Problem, "Two nodes run, and one does not hear the other.",
 		"check the routes and firewalls of both machines: each must reach the other's Raft port",
 		troubleshooting + "#the-network-is-cut"},

@@ -63,7 +63,7 @@ var stepsOfReleases = []step{
 	{"test-full", 16 * minute, "cc", "make test-full"},
 	{"rules-and-chart", minute, "promtool", "make rules helm-check"},
 	{"one-to-three/short", 4 * minute, "root python3 " + kafka, "make one-to-three MIB=16 ONLY='Java|streams-group'"},
-	{"cutoff/short", 3 * minute, "python3 " + kafka, "make cutoff ONLY=lockstep/peers"},
+	{"cutoff/short", 3 * minute, clients, "make cutoff ONLY=lockstep/peers"},
 	{"witness/short", 3 * minute, kafka, e2e(".", "TestWitnessFailures/kafka/(W-away|B-away-A-lost)")},
 }
 

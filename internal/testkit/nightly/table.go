@@ -69,8 +69,11 @@ func table(root fs.FS) ([]step, error) {
 			{"coordinators/killed", 6 * minute, clients, "LOSS_WAY='^k' make coordinators"},
 			{"coordinators/others", 8 * minute, clients, "LOSS_WAY='^[^k]' make coordinators"},
 			{"ansible", 3 * minute, "$ANSIBLE_KAFKA_ADMIN python3 " + kafka, e2e("compat", "TestAnsibleComesToRest")},
-			{"cutoff/lockstep", 12 * minute, "python3 " + kafka, "make cutoff ONLY=lockstep"},
-			{"cutoff/native", 7 * minute, "python3 " + kafka, "make cutoff ONLY='native/(peers|power)'"},
+			{"cutoff/lockstep", 12 * minute, clients, "make cutoff ONLY=lockstep"},
+			{"cutoff/native", 7 * minute, clients, "make cutoff ONLY='native/(peers|power)'"},
+			{"cutoff/floating", 8 * minute, clients, "make cutoff ONLY='silent/(floating|secure)'"},
+			{"cutoff/silent", 15 * minute, clients, "make cutoff ONLY='silent/(1.1.0|default|kafka)'"},
+			{"floating/faults", 11 * minute, "nft", "make floating ONLY=Faults SEED=$SEED DURATION=10m"},
 			{"sick/faults", 9 * minute, "root nft " + kafka, "make sick ROWS='^[^go]'"},
 			{"sick/compared", 15 * minute, "root nft", "make sick ROWS='^(good-kill|overload)'"},
 			{"core-race/A-K", 12 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[^A-K]'"},
@@ -116,6 +119,7 @@ func (t *tree) shippedSteps() []step {
 		{"compose/witness", 8 * minute, engine, "deploy/compose-check --witness"},
 		{"compose/segments", 8 * minute, engine, "deploy/compose-check --segments"},
 		{"systemd", 6 * minute, "root systemd-nspawn kcat curl " + kafka, "deploy/systemd/check"},
+		{"systemd/floating", 2 * minute, "root systemd-nspawn kcat curl " + kafka, "deploy/systemd/check floating"},
 	}, each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba jq kcat gcc python3 " + kafka, "deploy/kubernetes-check %"})...)
 }
 
@@ -185,7 +189,7 @@ var both = []string{"embedded", "kafka"}
 var ownSteps = []string{
 	"TestFromOneToThree", "TestExchangeWithZooKeeper", "TestExchangeWithLogins", "TestReleases", "TestZooKeeperGetsNoFiles",
 	"TestAged", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
-	"TestAnsibleComesToRest", "TestRunbooks", "TestDrill", "TestSick",
+	"TestAnsibleComesToRest", "TestRunbooks", "TestDrill", "TestSick", "TestFloatingFaults",
 	"TestCompat", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestStrangers",
 }
 

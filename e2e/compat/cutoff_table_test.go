@@ -1,0 +1,127 @@
+//go:build e2e
+
+package compat
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"text/tabwriter"
+	"time"
+)
+
+// What follows a role in the kind of a client, and a cluster in a column.
+const (
+	ofThatNode    = " of that node alone"
+	ofAnotherNode = " of another node alone"
+	knowsThatNode = "new, knows that node"
+	knowsOneName  = "new, knows one name"
+
+	returns = " returns"
+)
+
+// pauseTable has the longest pause of each client in each round.
+type pauseTable struct {
+	columns []string
+	cells   map[pauseRow]map[string]pauses
+}
+
+type pauseRow struct{ library, kind string }
+
+type pauses struct {
+	all     []time.Duration // sorted
+	unended bool
+}
+
+func (p pauses) longest() time.Duration { return p.all[len(p.all)-1] }
+
+// String is the shortest, the median and the longest. A + marks that one had not ended.
+func (p pauses) String() string {
+	if p.all == nil {
+		return "-"
+	}
+
+	text := fmt.Sprintf("%.1f %.1f %.1f", p.all[0].Seconds(), p.all[len(p.all)/2].Seconds(), p.longest().Seconds())
+	if p.unended {
+		text += "+"
+	}
+	return text
+}
+
+// add notes the pauses from then until now. kinds has the clients whose kind is not their role.
+func (table *pauseTable) add(column string, s *steady, kinds map[string]string, from time.Time) {
+	if table.cells == nil {
+		table.cells = make(map[pauseRow]map[string]pauses)
+	}
+	if !slices.Contains(table.columns, column) {
+		table.columns = append(table.columns, column)
+	}
+
+	to := time.Now()
+	for _, c := range s.crowds {
+		for name, a := range c.activities() {
+			row := pauseRow{c.library, cmp.Or(kinds[name], roleOf(name))}
+			if table.cells[row] == nil {
+				table.cells[row] = make(map[string]pauses)
+			}
+
+			pause, back := a.pause(from, to)
+			cell := table.cells[row][column]
+			cell.all, cell.unended = append(cell.all, pause), cell.unended || !back
+			slices.Sort(cell.all)
+			table.cells[row][column] = cell
+		}
+	}
+}
+
+func (table *pauseTable) rows() []pauseRow {
+	return slices.SortedFunc(maps.Keys(table.cells), func(a, b pauseRow) int {
+		return cmp.Or(slices.Index(allLibraries, a.library)-slices.Index(allLibraries, b.library), cmp.Compare(a.kind, b.kind))
+	})
+}
+
+func (table *pauseTable) String() string {
+	var text strings.Builder
+	w := tabwriter.NewWriter(&text, 0, 0, 3, ' ', 0)
+	fmt.Fprintf(w, "pause in s: shortest, median, longest\t%s\n", strings.Join(table.columns, "\t"))
+	for _, row := range table.rows() {
+		fmt.Fprintf(w, "%s %s", row.library, row.kind)
+		for _, column := range table.columns {
+			fmt.Fprintf(w, "\t%s", table.cells[row][column])
+		}
+		fmt.Fprintln(w)
+	}
+
+	_ = w.Flush() // a Builder never fails
+	return text.String()
+}
+
+// limit returns how long a client may pause, 0 if that is only reported.
+func (row pauseRow) limit(column string) time.Duration {
+	switch {
+	case !slices.Contains(judgedLibraries, row.library), row.kind == "share":
+	case column == floatingCluster, column == secureCluster:
+		if row.kind == knowsThatNode {
+			return 15 * time.Second // with the start of a JVM
+		}
+		return 5 * time.Second
+	case column == floatingCluster+returns, column == secureCluster+returns:
+		return 2 * time.Second
+	case column == plainCluster && (row.kind == "consumer" || row.kind == "idempotent"):
+		return 4 * time.Second
+	}
+	return 0
+}
+
+func (table *pauseTable) judge(t *testing.T) {
+	for _, row := range table.rows() {
+		for column, cell := range table.cells[row] {
+			if limit := row.limit(column); limit > 0 && (cell.longest() > limit || cell.unended) {
+				t.Errorf("%s: %s %s paused for %s s, above %s", column, row.library, row.kind, cell, limit)
+			}
+		}
+	}
+}

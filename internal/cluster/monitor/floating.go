@@ -1,0 +1,51 @@
+package monitor
+
+import (
+	"net/netip"
+	"slices"
+)
+
+// FloatingReport is what a node's machine does with the floating addresses.
+type FloatingReport struct {
+	Addresses []FloatingAddress `json:"addresses"`
+}
+
+// FloatingAddress is one of them.
+type FloatingAddress struct {
+	Node    int32      `json:"node"` // whose address it is
+	Address netip.Addr `json:"address"`
+	Held    bool       `json:"held,omitempty"`
+	Offered bool       `json:"offered,omitempty"` // the reporting node could stand in for it
+}
+
+// Of returns the entry of an address, which is zero if there is none. r may be nil.
+func (r *FloatingReport) Of(addr netip.Addr) FloatingAddress {
+	if r != nil {
+		for _, a := range r.Addresses {
+			if a.Address == addr {
+				return a
+			}
+		}
+	}
+	return FloatingAddress{}
+}
+
+// LacksAddress reports whether the node's machine does not hold its floating address, so that clients cannot reach it.
+func (a *Announcement) LacksAddress() bool {
+	return a.Floating != nil && slices.ContainsFunc(a.Floating.Addresses, func(f FloatingAddress) bool { return f.Node == a.Node && !f.Held })
+}
+
+// FloatingReports returns those of the other nodes that are known to run. Any goroutine.
+func (m *Monitor) FloatingReports() map[int32]*FloatingReport {
+	known := m.Known()
+	reports := make(map[int32]*FloatingReport)
+	for id, a := range known {
+		if id != m.cfg.Self && a.Floating != nil && !m.Gone(id) && !replaced(a, known) {
+			reports[id] = a.Floating
+		}
+	}
+	return reports
+}
+
+// BrokerServes reports whether the local broker can serve clients. Any goroutine.
+func (m *Monitor) BrokerServes() bool { return m.ownBroker().servesClients() }

@@ -1,0 +1,42 @@
+package monitor
+
+import (
+	"maps"
+	"slices"
+
+	"lockstep/proxy"
+)
+
+// silentFailures finds the nodes that stop responding without a word, as a machine without power does. After a kill or a planned
+// stop the clients' connections end, so they need not be told. It belongs to publishLoop.
+type silentFailures struct {
+	heard   map[int32]bool // at the last view
+	pending map[int32]bool // silent, and not counted yet
+	count   uint64
+}
+
+// countSilentFailures sets View.SilentFailures. A failure counts when every Raft group has another leader, because clients
+// that ask earlier wait out their backoff.
+func (m *Monitor) countSilentFailures(s *Published, last, announced map[int32]*Announcement) {
+	f := &m.views.silent
+	heard, pending := make(map[int32]bool), make(map[int32]bool)
+	for _, n := range s.View.Nodes {
+		switch a := announced[n.ID]; {
+		case s.View.Contact == proxy.CutOff, n.ID == m.cfg.Self:
+		case a != nil && !replaced(a, announced):
+			heard[n.ID] = true
+		case (f.heard[n.ID] || f.pending[n.ID]) && !m.Gone(n.ID) && (last[n.ID] == nil || !last[n.ID].Stopping):
+			pending[n.ID] = true
+		}
+	}
+
+	unled := slices.ContainsFunc(s.Leaders, func(leader int32) bool { return leader < 0 || pending[leader] })
+	if len(pending) > 0 && !unled {
+		m.log.Info("a node has gone silent, and others lead in its place: asking clients to refresh their metadata", "nodes", slices.Sorted(maps.Keys(pending)))
+		f.count++
+		clear(pending)
+	}
+
+	f.heard, f.pending = heard, pending
+	s.View.SilentFailures = f.count
+}

@@ -1,0 +1,48 @@
+package node
+
+import (
+	"context"
+	"net"
+
+	"lockstep/internal/floating"
+	"lockstep/internal/sys/finding"
+	"lockstep/proxy/server"
+)
+
+// floatingNetwork is a listener's network with floating addresses.
+type floatingNetwork struct {
+	brokerNetwork
+	keeper *floating.Keeper
+}
+
+// Listen binds a listener for clients.
+func (f floatingNetwork) Listen(ctx context.Context, address string) (net.Listener, error) {
+	ln, err := f.brokerNetwork.Listen(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return f.keeper.Track(ln), nil
+}
+
+// floatListeners prepares the listeners for floating.addresses, if there are any.
+func (n *Node) floatListeners(listeners []server.Listener) {
+	if n.cfg.FloatingAddresses() == nil {
+		return
+	}
+
+	n.ports.floating = floating.NewKeeper(n.cfg, n.parts.Monitor, n.raft, n.log.Named("floating"))
+	for i := range listeners {
+		l := &listeners[i]
+		l.UseNetwork(floatingNetwork{n.broker.network, n.ports.floating})
+		if l.TLS != nil {
+			l.TLS = n.ports.floating.Guard(l.Name, l.TLS)
+		}
+	}
+}
+
+func (n *Node) floatingFindings() []finding.Finding {
+	if n.ports.floating == nil {
+		return nil
+	}
+	return n.ports.floating.Findings()
+}

@@ -1,0 +1,185 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"syscall"
+
+	"lockstep/configs"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/floating"
+	"lockstep/internal/security/tlsfiles"
+)
+
+const (
+	floatingPage  = "docs/operating/floating-addresses.md"
+	bootstrapPage = "docs/start/from-one-to-three.md#when-a-machine-is-down"
+)
+
+// clientNames checks what lets clients go on while a machine is down: floating addresses, and the bootstrap name.
+type clientNames struct {
+	cfg configs.Config
+
+	status     func(context.Context) (status.Cluster, error)
+	lookUp     func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	dial       func(ctx context.Context, network, address string) (net.Conn, error)
+	deviceWith func(netip.Addr) (string, error)
+}
+
+func clientNameChecks(cfg configs.Config) []Check {
+	c := clientNames{cfg: cfg, lookUp: net.DefaultResolver.LookupNetIP, dial: (&net.Dialer{Timeout: dialLimit}).DialContext, deviceWith: floating.Interface,
+		status: func(ctx context.Context) (status.Cluster, error) { return askStatus(ctx, cfg.Admin) }}
+	return c.checks()
+}
+
+func (c clientNames) checks() (checks []Check) {
+	for _, a := range c.cfg.FloatingAddresses() {
+		checks = append(checks, Check{"floating " + a.Address.String(), func(ctx context.Context) []Finding { return c.floatingAddress(ctx, a) }})
+	}
+	if checks != nil {
+		checks = append(checks, Check{"floating names", c.floatingNames})
+	}
+	if c.cfg.BootstrapName != "" {
+		checks = append(checks, Check{"bootstrap name", c.bootstrapName})
+	}
+	return checks
+}
+
+// addressesOf returns those of a host:port, none if it does not resolve. Other checks report that.
+func (c clientNames) addressesOf(ctx context.Context, hostPort string) []netip.Addr {
+	host, _, _ := net.SplitHostPort(hostPort)
+	all, _ := c.lookUp(ctx, "ip", host)
+	for i := range all {
+		all[i] = all[i].Unmap()
+	}
+	return all
+}
+
+func (c clientNames) floatingAddress(ctx context.Context, a configs.FloatingAddress) []Finding {
+	const choose = "choose an unused address of the subnet that the machines share; see " + floatingPage
+	for _, p := range c.cfg.Raft.Peers {
+		if slices.Contains(c.addressesOf(ctx, p.Address), a.Address) {
+			return []Finding{{Severity: Error, What: fmt.Sprintf("raft.peers has it for node %d, as %s", p.ID, p.Address),
+				Why: "the nodes must always find each other on their own machines", Next: choose}}
+		}
+	}
+
+	device, err := c.deviceWith(a.Address)
+	if err != nil {
+		return []Finding{{Severity: Error, What: err.Error(), Why: "this machine cannot hold it", Next: choose}}
+	}
+
+	st, err := c.status(ctx)
+	i := slices.IndexFunc(st.Floating, func(f status.FloatingAddress) bool { return f.Address == a.Address && len(f.HeldBy) > 0 })
+	if err != nil || i < 0 {
+		return unknown("run doctor again when the nodes and their helpers run", "it fits %s; whether this network lets it move is not known, because no node is seen to hold it", device)
+	}
+	return c.delivery(ctx, st.Floating[i])
+}
+
+// delivery dials an address that another machine holds. A refusal comes from that machine too.
+func (c clientNames) delivery(ctx context.Context, a status.FloatingAddress) []Finding {
+	if slices.Contains(a.HeldBy, c.cfg.Node.ID) {
+		return ok("%s; doctor on another machine tries whether it is reached", a)
+	}
+
+	l := c.cfg.Listeners[slices.IndexFunc(c.cfg.Listeners, configs.Listener.OnEveryInterface)]
+	conn, err := c.dial(ctx, "tcp", netip.AddrPortFrom(a.Address, uint16(l.Port)).String())
+	if err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
+		return []Finding{{Severity: Error, What: fmt.Sprintf("%s, and this machine does not reach it: %v", a, err),
+			Why:  "this network does not let addresses move, as in most clouds, or a firewall drops the packets",
+			Next: "let no advertised name resolve to it yet; check the firewall, or use a bootstrap name instead: " + bootstrapPage}}
+	}
+	if err == nil {
+		conn.Close()
+	}
+
+	if !slices.Contains(a.HeldBy, a.Node) {
+		return ok("%s, and is reached there: this network lets addresses move", a)
+	}
+	return ok("%s, and is reached there: this network lets addresses move, unless it has assigned this one to that machine", a)
+}
+
+// floatingNames checks that clients are sent to the floating address, and that this node could stand in for the others.
+func (c clientNames) floatingNames(ctx context.Context) (found []Finding) {
+	isOwn := func(addr netip.Addr) bool {
+		return slices.Contains(c.cfg.FloatingAddresses(), configs.FloatingAddress{Node: c.cfg.Node.ID, Address: addr})
+	}
+	st, _ := c.status(ctx) // without it no other node's name is known
+
+	for _, l := range c.cfg.AdvertisedListeners {
+		if !slices.ContainsFunc(c.cfg.Listeners, func(own configs.Listener) bool { return own.Name == l.Name && own.OnEveryInterface() }) {
+			continue
+		}
+
+		if all := c.addressesOf(ctx, l.Address()); slices.ContainsFunc(all, func(addr netip.Addr) bool { return !isOwn(addr) }) {
+			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s leads to %v, and not only to this node's floating address", l, all),
+				Why: "clients that go elsewhere wait for their own timeouts when this machine loses power", Next: "change DNS, or advertised_listeners; see " + floatingPage})
+		}
+		for _, n := range st.Nodes {
+			if host, _, err := net.SplitHostPort(n.Kafka[l.Name]); err == nil && n.ID != c.cfg.Node.ID && l.Encrypted() {
+				found = append(found, c.certifiedFor(host, Warning, fmt.Sprintf("while this node stands in for node %d, a client that knows only that name cannot start", n.ID))...)
+			}
+		}
+	}
+
+	if found == nil {
+		return ok("this node advertises its floating address")
+	}
+	return found
+}
+
+// certifiedFor returns a finding if the listeners' certificate lacks a host.
+func (c clientNames) certifiedFor(host string, severity Severity, why string) []Finding {
+	certs, err := tlsfiles.ReadCertificates(c.cfg.SSL.CertFile)
+	if err != nil || certs[0].VerifyHostname(host) == nil { // certificateCheck reports the error
+		return nil
+	}
+	return []Finding{{Severity: severity, What: fmt.Sprintf("%s is not valid for %s", c.cfg.SSL.CertFile, host), Why: why,
+		Next: "add that name, as lockstep init renew --help says"}}
+}
+
+func (c clientNames) bootstrapName(ctx context.Context) (found []Finding) {
+	name := c.cfg.BootstrapName
+	if slices.ContainsFunc(c.cfg.Listeners, configs.Listener.Encrypted) {
+		found = c.certifiedFor(name, Error, "a client that is sent here by that name fails, and tries no other node")
+	}
+
+	listed := c.addressesOf(ctx, net.JoinHostPort(name, "0"))
+	st, err := c.status(ctx)
+	if err != nil {
+		return append(found, unknown("run doctor again when the node runs", "%s resolves to %v; the members are not known", name, listed)...)
+	}
+
+	const change = "give it an address of each node with a broker in DNS, and no other; see " + bootstrapPage
+	strangers := slices.Clone(listed)
+	for _, n := range st.Nodes {
+		own := c.addressesOf(ctx, n.Raft)
+		for _, advertised := range n.Kafka {
+			own = append(own, c.addressesOf(ctx, advertised)...)
+		}
+		if len(n.Kafka) == 0 {
+			continue
+		}
+
+		isOwn := func(addr netip.Addr) bool { return slices.Contains(own, addr) }
+		strangers = slices.DeleteFunc(strangers, isOwn)
+		if !slices.ContainsFunc(listed, isOwn) {
+			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s resolves to %v, and so not to node %d", name, listed, n.ID),
+				Why: "an application that has only this name cannot start while those machines are down", Next: change})
+		}
+	}
+	if len(strangers) > 0 {
+		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s resolves to %v, where no node with a broker is known", name, strangers),
+			Why: "clients that try it first start late, or reach another cluster", Next: change})
+	}
+
+	if found == nil {
+		return ok("%s resolves to every node with a broker", name)
+	}
+	return found
+}

@@ -1,0 +1,78 @@
+package doctor
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"lockstep/configs"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/testkit/testcert"
+)
+
+// namedSite is node 1 of two. hosts has the addresses of names, with spaces between them.
+func namedSite(t *testing.T, hosts map[string]string, certified ...string) *clientNames {
+	c := &clientNames{deviceWith: func(netip.Addr) (string, error) { return "eth0", nil }}
+	c.cfg.Node.ID = 1
+	c.cfg.Raft.Peers = []configs.Peer{{ID: 1, Address: "m1:7400"}, {ID: 2, Address: "m2:7400"}}
+	c.cfg.Listeners = []configs.Listener{{Name: "SSL", Port: 9093}}
+	c.cfg.AdvertisedListeners = []configs.Listener{{Name: "SSL", Host: "k1", Port: 9093}}
+	c.cfg.SSL.CertFile = testcert.NewCA(t, "ca").Issue(t, "node", func(c *x509.Certificate) { c.DNSNames = certified }).CertFile
+
+	c.lookUp = func(_ context.Context, _, host string) (all []netip.Addr, _ error) {
+		for word := range strings.FieldsSeq(hosts[host]) {
+			all = append(all, netip.MustParseAddr(word))
+		}
+		return all, nil
+	}
+	c.dial = func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
+	c.status = func(context.Context) (status.Cluster, error) {
+		return status.Cluster{
+			Nodes: []status.Node{{ID: 1, Raft: "m1:7400", Kafka: map[string]string{"SSL": "k1:9093"}},
+				{ID: 2, Raft: "m2:7400", Kafka: map[string]string{"SSL": "k2:9093"}}, {ID: 3, Raft: "witness:7400"}},
+			Floating: []status.FloatingAddress{{Node: 2, Address: netip.MustParseAddr("192.0.2.12"), HeldBy: []int32{2}}},
+		}, nil
+	}
+	return c
+}
+
+func TestFloatingAddresses(t *testing.T) {
+	hosts := map[string]string{"m1": "192.0.2.1", "m2": "192.0.2.2", "k1": "192.0.2.11"}
+	c := namedSite(t, hosts, "k1")
+	c.cfg.Floating.Addresses = []string{"1=192.0.2.11", "2=192.0.2.12"}
+	find := func() []Finding { return runChecks(t.Context(), c.checks()) }
+
+	has(t, find(), OK, "lets addresses move")
+	has(t, find(), Unknown, "no node is seen to hold it")
+	has(t, find(), Warning, "is not valid for k2")
+
+	c.dial = func(context.Context, string, string) (net.Conn, error) { return nil, os.ErrDeadlineExceeded }
+	has(t, find(), Error, "does not reach it")
+
+	hosts["k1"], hosts["m2"] = "192.0.2.1", "192.0.2.12"
+	has(t, find(), Warning, "not only to this node's floating address")
+	has(t, find(), Error, "raft.peers has it for node 2")
+
+	c.deviceWith = func(netip.Addr) (string, error) { return "", errors.New("no such subnet") }
+	has(t, find(), Error, "no such subnet")
+}
+
+func TestBootstrapName(t *testing.T) {
+	hosts := map[string]string{"m1": "192.0.2.1", "m2": "192.0.2.2", "witness": "192.0.2.3", "all": "192.0.2.2 192.0.2.1"}
+	c := namedSite(t, hosts, "k1", "all")
+	c.cfg.BootstrapName = "all"
+	has(t, c.bootstrapName(t.Context()), OK, "every node with a broker")
+
+	hosts["all"] = "192.0.2.1 192.0.2.3"
+	has(t, c.bootstrapName(t.Context()), Warning, "not to node 2")
+	has(t, c.bootstrapName(t.Context()), Warning, "[192.0.2.3], where no node")
+
+	c.cfg.BootstrapName = "other"
+	has(t, c.bootstrapName(t.Context()), Error, "is not valid for other")
+}

@@ -1,0 +1,192 @@
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"lockstep/configs"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// ClientNames are the options that keep clients going while a machine is down.
+type ClientNames struct {
+	// Floating has [NAME=]ADDRESS for each node with a broker, in their order. A second round gives each the other IP version.
+	Floating []string
+	// BootstrapName resolves to all nodes.
+	BootstrapName string
+}
+
+// clientNamesVersion is that of a Plan with ClientNames.
+const clientNamesVersion = 4
+
+const startFloating = "systemctl enable --now lockstep-floating"
+
+// takeClientNames changes nothing for an option that is empty.
+func (p *Plan) takeClientNames(c ClientNames) error {
+	var withBroker []*Node
+	for i := range p.Nodes {
+		if n := &p.Nodes[i]; !n.Witness {
+			withBroker = append(withBroker, n)
+		}
+	}
+	if err := p.takeFloating(c.Floating, withBroker); err != nil {
+		return err
+	}
+
+	if c.BootstrapName == "" {
+		return nil
+	}
+	name, err := cleanHost(c.BootstrapName)
+	if err != nil {
+		return fmt.Errorf("--bootstrap-name: %w", err)
+	}
+	if _, err := netip.ParseAddr(name); err == nil {
+		return errors.New("--bootstrap-name: an IP address leads to one machine: write a DNS name")
+	}
+	if slices.ContainsFunc(p.Nodes, func(n Node) bool { return n.Name == name || n.Advertised == name }) {
+		return fmt.Errorf("--bootstrap-name: %s will lead to every node, so it cannot be the name of one: give that machine another name, and pass that", name)
+	}
+
+	p.BootstrapName = name
+	return nil
+}
+
+// takeFloating gives nodes their floating addresses.
+func (p *Plan) takeFloating(entries []string, nodes []*Node) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	if len(entries) != len(nodes) && len(entries) != 2*len(nodes) {
+		return fmt.Errorf("--floating has %d addresses for %d nodes with a broker: write one for each, in their order", len(entries), len(nodes))
+	}
+
+	for _, n := range nodes {
+		n.Floating, n.Advertised = nil, ""
+	}
+	for i, entry := range entries {
+		if err := p.addFloating(nodes[i%len(nodes)], entry); err != nil {
+			return fmt.Errorf("--floating %q: %w", entry, err)
+		}
+	}
+	return nil
+}
+
+func (p *Plan) addFloating(n *Node, entry string) error {
+	name, text, named := strings.Cut(entry, "=")
+	if !named {
+		text = name
+	}
+	addr, err := configs.ParseFloatingIP(text)
+	if err != nil {
+		return fmt.Errorf("%w: write ADDRESS or NAME=ADDRESS", err)
+	}
+	if name, err = cleanHost(name); err != nil {
+		return err
+	}
+
+	for _, other := range p.Nodes {
+		switch {
+		case kafkaconf.IsLoopback(other.Name):
+			return errors.New("nodes on loopback addresses share a machine, so nothing could move: leave the option out")
+		case other.Name == name, other.Name == addr.String():
+			return fmt.Errorf("that is the machine of node %d, which the nodes must always find there: name the machines otherwise, or choose an unused address", other.ID)
+		case slices.Contains(other.Floating, addr), other.ID != n.ID && other.Advertised == name:
+			return fmt.Errorf("node %d has it already: every node needs its own", other.ID)
+		}
+	}
+
+	n.Floating, n.Advertised = append(n.Floating, addr), cmp.Or(n.Advertised, name)
+	return nil
+}
+
+func (p *Plan) floats() bool {
+	return slices.ContainsFunc(p.Nodes, func(n Node) bool { return n.Floating != nil })
+}
+
+func (p *Plan) hasClientNames() bool { return p.floats() || p.BootstrapName != "" }
+
+// checkClientNames is for a Plan that has its listeners.
+func (p *Plan) checkClientNames() error {
+	switch {
+	case !p.hasClientNames():
+		return nil
+	case p.floats() && p.Containers != nil:
+		return errors.New("--floating needs nodes under systemd, and these run in containers: use --bootstrap-name")
+	case p.floats() && !slices.ContainsFunc(p.Listeners, Listener.floats):
+		return errors.New("--floating needs a listener on every interface, and the broker binds one: name it in --listeners, which opens it on all")
+	}
+
+	p.Version = max(p.Version, clientNamesVersion)
+	return nil
+}
+
+// floats reports whether the nodes bind the listener on every interface.
+func (l Listener) floats() bool { return l.Bound.Everywhere() || kafkaconf.IsLoopback(l.Bound.Host) }
+
+// renamed returns the host that a node advertises, in place of the one that it would without ClientNames.
+func (p *Plan) renamed(n Node, l Listener, host string) string {
+	switch {
+	case n.Advertised != "" && l.floats():
+		return n.Advertised
+	case host == p.BootstrapName, slices.ContainsFunc(p.Nodes, func(other Node) bool { return other.Advertised == host }):
+		return n.Name
+	}
+	return host
+}
+
+// sharedHosts returns the names by which clients may dial any node.
+func (p *Plan) sharedHosts() (hosts []string) {
+	if p.BootstrapName != "" {
+		hosts = append(hosts, p.BootstrapName)
+	}
+	for _, n := range p.Nodes {
+		if n.Advertised != "" {
+			hosts = append(hosts, n.Advertised)
+		}
+	}
+	return hosts
+}
+
+// floatingEntries returns floating.addresses.
+func (p *Plan) floatingEntries() (entries []string) {
+	for _, n := range p.Nodes {
+		for _, addr := range n.Floating {
+			entries = append(entries, configs.FloatingAddress{Node: n.ID, Address: addr}.String())
+		}
+	}
+	return entries
+}
+
+func (p *Plan) setClientNames(d *document) {
+	if p.BootstrapName != "" {
+		d.set("bootstrap_name", p.BootstrapName)
+	}
+	if p.floats() {
+		d.set("floating.addresses", list(p.floatingEntries()...))
+	}
+}
+
+// clientNameNotes says what DNS must have.
+func (p *Plan) clientNameNotes(nodes ...Node) (notes []string) {
+	for _, n := range nodes {
+		if _, err := netip.ParseAddr(n.Advertised); n.Advertised != "" && err != nil {
+			notes = append(notes, fmt.Sprintf("Let %s resolve to %s once node %d runs, and lockstep doctor on another machine reaches that address. "+
+				"Until then it must resolve to %s.", n.Advertised, n.Floating[0], n.ID, n.Name))
+		}
+	}
+	if p.BootstrapName != "" {
+		notes = append(notes, fmt.Sprintf("Once a node has joined, add its address to those of %s in DNS. lockstep doctor checks that.", p.BootstrapName))
+	}
+	return notes
+}
+
+// startFloating shows the command that follows init install on a machine with a floating address.
+func (w *page) startFloating(n Node) {
+	if n.Floating != nil {
+		w.command(startFloating)
+	}
+}
