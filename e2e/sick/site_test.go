@@ -60,7 +60,9 @@ func newSite(t *testing.T, machines harness.Machines, o siteOpts) *site {
 // goodSite is a build on the loopback interface and the real disk.
 func goodSite(t *testing.T, build *harness.Program) *site {
 	s := &site{victims: map[int]int{}}
-	s.Cluster = harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Program: build})
+	// An embedded broker does not name its directory. Unflushed, a flood would fill the Raft logs within minutes.
+	flushing := func(n *harness.Node) []string { return n.Flushing() }
+	s.Cluster = harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Program: build, Settings: flushing})
 	s.awaitSpread()
 	return s
 }

@@ -25,13 +25,15 @@ func (a FloatingAddress) String() string {
 	return fmt.Sprintf("%s of node %d is held by %s", a.Address, a.Node, NodeList(a.HeldBy))
 }
 
-func floatingAddresses(announced map[int32]*monitor.Announcement) (all []FloatingAddress) {
-	for _, id := range slices.Sorted(maps.Keys(announced)) {
-		if announced[id].Floating == nil {
-			continue
-		}
+// floatingAddresses takes this node's announcement, which may be nil.
+func (r *Reporter) floatingAddresses(own *monitor.Announcement) (all []FloatingAddress) {
+	reports := r.monitor.FloatingReports()
+	if own != nil && own.Floating != nil {
+		reports[r.self] = own.Floating
+	}
 
-		for _, a := range announced[id].Floating.Addresses {
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		for _, a := range reports[id].Addresses {
 			i := slices.IndexFunc(all, func(known FloatingAddress) bool { return known.Address == a.Address })
 			if i < 0 {
 				i = len(all)

@@ -208,7 +208,7 @@ func (r *Reporter) Status() Cluster {
 	out.addDisks(announced)
 	now, _ := r.monitor.ClusterTime()
 	out.addBackup(announced, monitor.Uploader(r.monitor.BackupReports()), now)
-	out.Floating = floatingAddresses(announced)
+	out.Floating = r.floatingAddresses(announced[r.self])
 	out.LeaderChanges = r.node.LeaderChanges()
 	out.Rebuilds = r.rebuilds()
 	for _, rebuild := range out.Rebuilds {
