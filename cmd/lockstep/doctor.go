@@ -24,7 +24,8 @@ mistakes, the broker with its settings and quotas, topics from before lockstep, 
 the proxy, disks and the duration of an fsync, names, peers, ports, limits and certificates,
 what a client without a login may do, ACLs that name a host, and SCRAM users.
 While the node runs, the doctor also checks whether the other nodes reach its advertised
-addresses, clocks, versions, and the node's own status. It changes nothing, but before the
+addresses, floating addresses, the bootstrap name, clocks, versions, and the node's own
+status. It changes nothing, but before the
 first start it tests the broker with topics whose names begin with lockstep-scratch, and
 deletes them.
 Each finding says what is wrong, why it matters and what to do. The exit code is 1 if there is

@@ -99,6 +99,9 @@ func (table *pauseTable) String() string {
 	return text.String()
 }
 
+// franzConsumers ask any node for Metadata. One in three picks the silent one, and waits 10 s for it.
+var franzConsumers = pauseRow{libFranz, "consumer"}
+
 // limit returns how long a client may pause, 0 if that is only reported.
 func (row pauseRow) limit(column string) time.Duration {
 	switch {
@@ -110,17 +113,32 @@ func (row pauseRow) limit(column string) time.Duration {
 		return 5 * time.Second
 	case column == floatingCluster+returns, column == secureCluster+returns:
 		return 2 * time.Second
+	case column == plainCluster && row == franzConsumers:
+		return 12 * time.Second
 	case column == plainCluster && (row.kind == "consumer" || row.kind == "idempotent"):
 		return 4 * time.Second
 	}
 	return 0
 }
 
+// comparable reports whether a row is judged against 1.1.0. Other clients wait for one timeout or for several, by chance.
+func (row pauseRow) comparable(column string) bool {
+	steady := row.limit(column) > 0 || strings.HasSuffix(row.kind, ofAnotherNode)
+	return column == floatingCluster || column == plainCluster && steady
+}
+
 func (table *pauseTable) judge(t *testing.T) {
+	if cell := table.cells[franzConsumers][plainCluster]; cell.all != nil && cell.all[0] > 4*time.Second {
+		t.Errorf("no consumer of franz-go went on early: %s s", cell)
+	}
+
 	for _, row := range table.rows() {
 		for column, cell := range table.cells[row] {
 			if limit := row.limit(column); limit > 0 && (cell.longest() > limit || cell.unended) {
 				t.Errorf("%s: %s %s paused for %s s, above %s", column, row.library, row.kind, cell, limit)
+			}
+			if old := table.cells[row][oldCluster]; old.all != nil && row.comparable(column) && cell.longest() > old.longest()+2*steadyEvery {
+				t.Errorf("%s: %s %s paused for %s s, and with 1.1.0 for %s s", column, row.library, row.kind, cell, old)
 			}
 		}
 	}

@@ -102,10 +102,12 @@ func askTheDoctor(s *harness.Site) {
 	harness.Says(t, doctor(s, 1), "ok", "192.0.2.12 of node 2 is held by node 2, and is reached there")
 
 	harness.RunOn(t, s.Machines[2], "nft add rule ip cut in ip saddr 192.0.2.1 ip daddr 192.0.2.12 drop")
-	found := doctor(s, 1, "floating.addresses=1=198.51.100.1,2=192.0.2.12,3=192.0.2.255")
+	harness.RunOn(t, s.Machines[1], "ip address add 192.0.2.14/32 dev eth0")
+	found := doctor(s, 1, "floating.addresses=1=198.51.100.1,2=192.0.2.12,3=192.0.2.255,4=192.0.2.14")
 	harness.RunOn(t, s.Machines[2], "nft flush chain ip cut in")
 
 	harness.Says(t, found, "error", "this machine does not reach it")
 	harness.Says(t, found, "error", "no network interface of this machine is in its subnet")
 	harness.Says(t, found, "error", "reserved in its subnet")
+	harness.Says(t, found, "error", "this machine's own address")
 }

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 )
 
 // AppsPort is the port of the listener APPS, which is bound to every interface. The test itself uses the usual one.
@@ -68,7 +69,7 @@ func NewSite(t *testing.T, machines Machines, o SiteOpts) *Site {
 		s.StartHelper(id)
 	}
 	if !o.NoWait {
-		s.WaitHealthy()
+		s.WaitHealthyWithin(time.Minute)
 	}
 	return s
 }

@@ -3,6 +3,7 @@ package floating
 import (
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -55,9 +56,10 @@ type claim struct {
 
 // address is a floating address on this machine. The helper's goroutine owns it.
 type address struct {
-	addr netip.Addr
-	own  bool
-	log  hclog.Logger
+	addr  netip.Addr
+	own   bool
+	ports []uint16 // of the node's listeners
+	log   hclog.Logger
 	// open finds the interface, and reports whether it has the address already.
 	open func() (l link, present bool, err error)
 
@@ -85,9 +87,10 @@ func (r rival) lasted() time.Duration { return r.last.Sub(r.first) }
 
 // sleepers are the connections of an earlier holder.
 type sleepers struct {
-	all   []connection
-	since time.Time
-	woken int // how often
+	awaited bool // the node may name them once after each take
+	all     []connection
+	since   time.Time
+	woken   int // how often
 }
 
 func (a *address) condition() condition {
@@ -175,7 +178,7 @@ func (a *address) stepFree(now time.Time, wanted, takeBack bool) {
 
 func (a *address) take(now time.Time) {
 	a.enter(held, now, 0)
-	a.rival = rival{}
+	a.rival, a.sleep.awaited = rival{}, true
 	if a.renew(now) {
 		a.log.Info("took a floating address")
 	}
@@ -251,16 +254,16 @@ func (a *address) claimed(now time.Time, by net.HardwareAddr) {
 	}
 }
 
-// noteSleepers takes those of the connections that were at this address, if it is held.
+// noteSleepers takes those of the connections that were at a listener's port of this address, if it has just been taken.
 func (a *address) noteSleepers(now time.Time, all []connection) {
 	var here []connection
 	for _, c := range all {
-		if c.Server.Addr() == a.addr && c.Client.IsValid() && c.Client.Addr().Is4() == a.addr.Is4() {
+		if c.Server.Addr() == a.addr && slices.Contains(a.ports, c.Server.Port()) && c.Client.IsValid() && c.Client.Addr().Is4() == a.addr.Is4() {
 			here = append(here, c)
 		}
 	}
 
-	if here != nil && a.phase == held {
+	if here != nil && a.sleep.awaited {
 		a.sleep = sleepers{all: here[:min(len(here), maxConnections)], since: now}
 	}
 }

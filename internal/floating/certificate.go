@@ -3,11 +3,9 @@ package floating
 import (
 	"crypto/tls"
 	"fmt"
+	"net"
 	"net/netip"
-	"slices"
 	"strings"
-
-	"lockstep/configs"
 )
 
 // Guard returns a listener's TLS configuration, which must choose one for each client. At another node's address it closes the
@@ -18,19 +16,32 @@ func (k *Keeper) Guard(listener string, secure *tls.Config) *tls.Config {
 	guarded.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		chosen, err := secure.GetConfigForClient(hello)
 		local := addrPort(hello.Conn.LocalAddr()).Addr()
-		i := slices.IndexFunc(k.addresses, func(a configs.FloatingAddress) bool { return a.Address == local && a.Node != k.self })
-		if err != nil || i < 0 {
+		owner := k.otherOwner(local)
+		if err != nil || owner == 0 {
 			return chosen, err
 		}
 
-		name := dialledName(hello.ServerName, k.advertisedHost(k.addresses[i].Node, listener), local)
+		name := dialledName(hello.ServerName, k.advertisedHost(owner, listener), local)
 		if chosen.Certificates[0].Leaf.VerifyHostname(name) != nil {
 			hello.Conn.Close() // before package tls sends its alert
-			return nil, fmt.Errorf("cannot stand in for node %d: ssl.cert_file is not valid for %q", k.addresses[i].Node, name)
+			return nil, fmt.Errorf("cannot stand in for node %d: ssl.cert_file is not valid for %q", owner, name)
 		}
 		return chosen, nil
 	}
 	return guarded
+}
+
+// StandsIn reports whether an address of this machine is another node's. Any goroutine.
+func (k *Keeper) StandsIn(local net.Addr) bool { return k.otherOwner(addrPort(local).Addr()) != 0 }
+
+// otherOwner returns the node whose floating address it is, 0 for this node's and for any other address.
+func (k *Keeper) otherOwner(addr netip.Addr) int32 {
+	for _, a := range k.addresses {
+		if a.Address == addr && a.Node != k.self {
+			return a.Node
+		}
+	}
+	return 0
 }
 
 // dialledName guesses the name if the client sent none: no client names an IP address, and Java names no host without a dot.

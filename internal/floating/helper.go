@@ -57,13 +57,18 @@ func NewHelper(cfg configs.Config, log hclog.Logger) (*Helper, error) {
 	if err := os.Chmod(path, 0o660); err != nil {
 		return nil, errors.Join(err, ln.Close())
 	}
-	return newHelper(cfg.Node.ID, cfg.FloatingAddresses(), ln, openLink, log), nil
+	return newHelper(cfg, ln, openLink, log), nil
 }
 
-func newHelper(self int32, all []configs.FloatingAddress, ln net.Listener, open opener, log hclog.Logger) *Helper {
+func newHelper(cfg configs.Config, ln net.Listener, open opener, log hclog.Logger) *Helper {
+	var ports []uint16
+	for _, l := range cfg.Listeners {
+		ports = append(ports, uint16(l.Port))
+	}
+
 	h := &Helper{Alive: func() {}, listener: ln, log: log, claims: make(chan claim, 64)}
-	for _, a := range all {
-		h.addresses = append(h.addresses, &address{addr: a.Address, own: a.Node == self, phase: free,
+	for _, a := range cfg.FloatingAddresses() {
+		h.addresses = append(h.addresses, &address{addr: a.Address, own: a.Node == cfg.Node.ID, ports: ports, phase: free,
 			log:  log.With("address", a.Address.String(), "of", a.Node),
 			open: func() (link, bool, error) { return open(a.Address, h.claims) }})
 	}

@@ -78,6 +78,17 @@ func (k *Keeper) Report() *monitor.FloatingReport { return k.state.Get().report 
 // Findings are for status. Any goroutine.
 func (k *Keeper) Findings() []finding.Finding { return k.state.Get().findings }
 
+// Held returns the addresses that some node holds. A stranger may have any other. Any goroutine.
+func (k *Keeper) Held() (all []string) {
+	reports := k.cluster.FloatingReports()
+	for _, a := range k.addresses {
+		if k.Report().Of(a.Address).Held || heldElsewhere(a, reports, k.self) {
+			all = append(all, a.Address.String())
+		}
+	}
+	return all
+}
+
 // Run works until ctx ends. The helper gives up the addresses soon after.
 func (k *Keeper) Run(ctx context.Context) {
 	var parts sync.WaitGroup
@@ -107,8 +118,6 @@ func (k *Keeper) Run(ctx context.Context) {
 		}
 	}
 }
-
-const startHelper = "run systemctl enable --now lockstep-floating on that machine, and read its log"
 
 // direct sends orders to the helper until it fails. It counts them instead of the time, because this process may be frozen too.
 func (k *Keeper) direct(ctx context.Context) (responded bool, _ error) {
@@ -219,7 +228,14 @@ func (k *Keeper) decide(now conditions, noHelper error) (o order) {
 		if c.Phase == held && !before.Of(a.Address).Held {
 			o.Wake = append(o.Wake, k.clients.elsewhere(a.Address)...)
 		}
-		findings = append(findings, k.findings(a, c, wanted, elsewhere, noHelper)...)
+		if !wanted || elsewhere {
+			c.Occupant = ""
+		}
+		if a.Node != k.self {
+			findings = append(findings, ofAnother(a, c, reports[a.Node] != nil)...)
+		} else if wanted {
+			findings = append(findings, ofOwn(a, c, noHelper)...)
+		}
 	}
 	if noHelper != nil {
 		findings = append(findings, finding.New(finding.CannotStandIn, "its helper for floating addresses does not respond").WithNext(startHelper))
@@ -257,30 +273,6 @@ func (k *Keeper) publish(next state) {
 		k.state.Set(next)
 		k.cluster.Announce()
 	}
-}
-
-// findings says what is wrong with one address. elsewhere says that another node holds it.
-func (k *Keeper) findings(a configs.FloatingAddress, c condition, wanted, elsewhere bool, noHelper error) []finding.Finding {
-	why := c.Unusable
-	switch {
-	case c.Phase == "":
-		why = "the helper does not have it in its list: restart lockstep-floating"
-	case c.Occupant != "" && wanted && !elsewhere:
-		why = "the machine " + c.Occupant + " responds to it"
-	}
-
-	const notHeld = "it does not hold its floating address %s"
-	switch own := a.Node == k.self; {
-	case c.Phase == held, own && !wanted, !own && why == "":
-		return nil
-	case !own:
-		return []finding.Finding{finding.New(finding.CannotStandIn, "it cannot take %s, the floating address of node %d: %s", a.Address, a.Node, why)}
-	case noHelper != nil:
-		return []finding.Finding{finding.New(finding.AddressNotHeld, notHeld, a.Address).WithNext(startHelper)}
-	case why == "":
-		return []finding.Finding{finding.New(finding.AddressNotHeld, notHeld+" yet", a.Address).WithNext("run lockstep status again in a few seconds")}
-	}
-	return []finding.Finding{finding.New(finding.AddressNotHeld, notHeld+": %s", a.Address, why)}
 }
 
 // isLocal reports whether this machine has an address. It asks the kernel for a route, and sends nothing. The node's unit allows

@@ -125,6 +125,19 @@ func TestDeadHelperTakesNoNodeFromItsClients(t *testing.T) {
 	})
 }
 
+func TestAddressStaysWhereNodeAndHelperAreDead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := runningSubnet(t)
+		s.machines[1].killHelper()
+		s.machines[1].killNode()
+
+		s.wantHolders(time.Minute, "without both", 1, 2, 3)
+		if found := s.machines[2].keeper.Findings(); len(found) != 1 || !strings.Contains(found[0].Next, "bring the node back") {
+			t.Errorf("node 2 reports %v", found)
+		}
+	})
+}
+
 func TestHelperThatStopsAfterItsNodeLeavesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := runningSubnet(t)
@@ -145,6 +158,9 @@ func TestOccupiedAddressIsRefused(t *testing.T) {
 		s.startAll()
 		s.wantHolders(time.Minute, "beside a stranger", stranger, 2, 3)
 		s.machines[1].wantFinding(finding.AddressNotHeld, mac(stranger).String())
+		if k := s.machines[2].keeper; k.Findings() != nil || slices.Contains(k.Held(), ip(1).String()) {
+			t.Errorf("node 2 reports %v, and takes %v for the cluster's", k.Findings(), k.Held())
+		}
 		s.change(func() {
 			if by, announced := s.cached[ip(1)]; announced {
 				t.Errorf("machine %d has announced the stranger's address", by)
@@ -170,9 +186,9 @@ func TestHelperTouchesOnlyItsOwnList(t *testing.T) {
 		}
 		defer conn.Close()
 
-		asked, client := []netip.Addr{ip(2), ip(9)}, netip.MustParseAddrPort("198.51.100.7:40000")
+		asked, client := []netip.Addr{ip(1), ip(2), ip(9)}, netip.MustParseAddrPort("198.51.100.7:40000")
 		for range 4 {
-			wake := []connection{{netip.AddrPortFrom(ip(2), 22), client}, {netip.AddrPortFrom(ip(9), 22), client}}
+			wake := []connection{{netip.AddrPortFrom(ip(1), 22), client}, {netip.AddrPortFrom(ip(2), 9092), client}, {netip.AddrPortFrom(ip(9), 9092), client}}
 			if err := send(conn, order{Hold: asked, TakeBack: asked, Wake: wake}); err != nil {
 				t.Fatal(err)
 			}
@@ -180,7 +196,7 @@ func TestHelperTouchesOnlyItsOwnList(t *testing.T) {
 		}
 
 		s.change(func() {
-			if len(m.expires) > 0 || s.woken != nil {
+			if len(m.expires) != 1 || !m.has(ip(1)) || s.woken != nil {
 				t.Errorf("it holds %v, and has woken %v", m.expires, s.woken)
 			}
 		})

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,7 +50,7 @@ func findDevice(addr netip.Addr) (device netlink.Link, present bool, _ error) {
 		ip, _ := netip.AddrFromSlice(a.IP)
 		bits, _ := a.Mask.Size()
 		switch p := netip.PrefixFrom(ip.Unmap(), bits); {
-		case p.Addr() == addr && (!p.IsSingleIP() || addr.Is6() && a.PreferedLft != 0):
+		case p.Addr() == addr && !(p.IsSingleIP() && isMarked(&a)):
 			return nil, false, errors.New("it is this machine's own address")
 		case p.Addr() == addr:
 			present = true
@@ -72,6 +73,17 @@ func findDevice(addr netip.Addr) (device netlink.Link, present bool, _ error) {
 		return nil, false, fmt.Errorf("its subnet is on %s, which is no Ethernet", at.Name)
 	}
 	return device, present, nil
+}
+
+// An address of the helper has a label that ends so. IPv6 has no labels, but few programs set both of these flags.
+const (
+	labelEnd = ":ls"
+	flagsV6  = unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE
+)
+
+// isMarked tells the helper's addresses from those of the operator, or of keepalived.
+func isMarked(a *netlink.Addr) bool {
+	return strings.HasSuffix(a.Label, labelEnd) || a.IP.To4() == nil && a.Flags&flagsV6 == flagsV6 && a.PreferedLft == 0
 }
 
 func openLink(addr netip.Addr, claims chan<- claim) (link, bool, error) {
@@ -128,8 +140,9 @@ func (l *kernelLink) entry(lifetime time.Duration) *netlink.Addr {
 
 	if l.addr.Is4() {
 		a.PreferedLft = a.ValidLft
+		a.Label = fmt.Sprintf("%.*s%s", unix.IFNAMSIZ-1-len(labelEnd), l.device.Attrs().Name, labelEnd)
 	} else {
-		a.Flags = unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE
+		a.Flags = flagsV6
 	}
 	return a
 }

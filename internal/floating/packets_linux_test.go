@@ -7,8 +7,6 @@ import (
 	"net/netip"
 	"testing"
 	"time"
-
-	"github.com/hashicorp/go-hclog"
 )
 
 func TestEmptyACK(t *testing.T) {
@@ -61,7 +59,7 @@ func FuzzOrder(f *testing.F) {
 		var o order
 		_ = json.Unmarshal(raw, &o) // what was read until an error is tried too
 
-		a := &address{addr: ip(1), phase: held, log: hclog.NewNullLogger()}
+		a := &address{addr: ip(1), ports: []uint16{1, 9092}, sleep: sleepers{awaited: true}}
 		a.noteSleepers(time.Now(), o.Wake)
 		for _, c := range a.sleep.all {
 			if c.Server.Addr() != ip(1) || !c.Client.Addr().Is4() || len(emptyACK(c)) != 20 {

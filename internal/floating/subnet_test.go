@@ -54,7 +54,7 @@ func mac(id int32) net.HardwareAddr { return net.HardwareAddr{2, 0, 0, 0, 0, byt
 
 func configOf(id int32) configs.Config {
 	var cfg configs.Config
-	cfg.Node.ID = id
+	cfg.Node.ID, cfg.Listeners = id, []configs.Listener{{Port: 9092}}
 	for node := int32(1); node <= 3; node++ {
 		cfg.Floating.Addresses = append(cfg.Floating.Addresses, fmt.Sprintf("%d=%s", node, ip(node)))
 	}
@@ -116,7 +116,7 @@ func (m *machine) startHelper() {
 	}
 
 	m.s.change(func() { m.helperKilled = false })
-	m.stopHelper = run(newHelper(m.id, configOf(m.id).FloatingAddresses(), ln, m.open, hclog.NewNullLogger()).Run)
+	m.stopHelper = run(newHelper(configOf(m.id), ln, m.open, hclog.NewNullLogger()).Run)
 }
 
 // killHelper lets nothing of the helper's last steps reach the kernel.

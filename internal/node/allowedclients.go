@@ -52,8 +52,8 @@ func (n *Node) memberHosts() (hosts []string) {
 	for _, p := range n.cfg.Raft.Peers {
 		add(p.Address)
 	}
-	for _, a := range n.cfg.FloatingAddresses() { // a client on the machine that holds one connects from it
-		hosts = append(hosts, a.Address.String())
+	if n.ports.floating != nil {
+		hosts = append(hosts, n.ports.floating.Held()...) // a client on the machine that holds one may connect from it
 	}
 	_, nodes := n.raft.CatalogNodes()
 	for _, id := range n.raft.ListedNodes(nodes) {

@@ -25,14 +25,15 @@ func (f floatingNetwork) Listen(ctx context.Context, address string) (net.Listen
 }
 
 // floatListeners prepares the listeners for floating.addresses, if there are any.
-func (n *Node) floatListeners(listeners []server.Listener) {
+func (n *Node) floatListeners(cfg *server.Config) {
 	if n.cfg.FloatingAddresses() == nil {
 		return
 	}
 
 	n.ports.floating = floating.NewKeeper(n.cfg, n.parts.Monitor, n.raft, n.log.Named("floating"))
-	for i := range listeners {
-		l := &listeners[i]
+	cfg.Admission.StandsIn = n.ports.floating.StandsIn
+	for i := range cfg.Listeners {
+		l := &cfg.Listeners[i]
 		l.UseNetwork(floatingNetwork{n.broker.network, n.ports.floating})
 		if l.TLS != nil {
 			l.TLS = n.ports.floating.Guard(l.Name, l.TLS)

@@ -188,7 +188,7 @@ func (n *Node) newProxy() (*server.Server, error) {
 	for i := range cfg.Listeners {
 		cfg.Listeners[i].UseNetwork(n.broker.network)
 	}
-	n.floatListeners(cfg.Listeners)
+	n.floatListeners(&cfg)
 	n.limitClients(&cfg)
 	fitConnections(&cfg.Limits, n.cfg, openFiles(), cfg.Logger)
 	forClients := struct {

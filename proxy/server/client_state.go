@@ -12,7 +12,6 @@ import (
 // claim, and the writer counts Fetch responses.
 type clientState struct {
 	java       bool                                        // Kafka's Java client, judging by ApiVersions
-	franz      bool                                        // franz-go, likewise
 	redirected map[proxy.TopicPartition]int64              // fetch offset at which the client was redirected to a follower
 	denied     map[proxy.TopicPartition]proxy.RefusedBatch // see noteDenial
 	rules      *topicRules                                 // see rulesOf
@@ -25,7 +24,7 @@ type clientState struct {
 // 2, while most other unnamed clients send version 0.
 func (s *clientState) noteSoftware(req *kmsg.ApiVersionsRequest) {
 	s.java = s.java || req.Version == 1 || req.Version == 2 || req.ClientSoftwareName == "apache-kafka-java"
-	s.franz = s.franz || req.ClientSoftwareName == "kgo"
+	s.refresh.noteSoftware(req.ClientSoftwareName)
 }
 
 // hidesEpochs reports whether fetched batches must have leader epoch -1. Java's consumer commits with the batch's epoch. Releases

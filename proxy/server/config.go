@@ -97,6 +97,9 @@ type Admission struct {
 	// Forwards, if not nil, says whether a client may be passed to another node while this one's broker is down. It must not wait.
 	Forwards func(client net.Addr) bool
 
+	// StandsIn, if not nil, says whether an address of this machine is another node's. It must not wait.
+	StandsIn func(local net.Addr) bool
+
 	// IsRelay is rights.Client.IsRelay.
 	IsRelay func(context.Context, netip.Addr) (bool, error)
 }

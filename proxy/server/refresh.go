@@ -27,10 +27,16 @@ const (
 
 // refresh is what a connection's client has been told of silent failures. The reader owns it.
 type refresh struct {
-	told uint64 // View.SilentFailures when the connection began, or at its last error
+	javaOrFranz bool
+	told        uint64 // View.SilentFailures when the connection began, or at its last error
 
 	turnedAway proxy.RefusedBatch // the batch that got the error
 	behind     int                // how many more batches may be in flight behind it
+}
+
+// noteSoftware goes by the name alone. KafkaJS looks like an old Java client, and would rejoin its group after the error.
+func (r *refresh) noteSoftware(name string) {
+	r.javaOrFranz = name == "apache-kafka-java" || name == "kgo"
 }
 
 // due reports whether the client has yet to be told of a failure, and counts it as told.
@@ -46,7 +52,7 @@ func (r *request) isLibrdkafka() bool {
 }
 
 func (f *fetchState) gainsByRefresh() bool {
-	return f.r.c.clientState.java || f.r.c.clientState.franz || f.r.isLibrdkafka()
+	return f.r.c.clientState.refresh.javaOrFranz || f.r.isLibrdkafka()
 }
 
 // promptRefresh fails the partitions that this node would serve, once after each silent failure. All of them fail, because

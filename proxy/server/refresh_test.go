@@ -1,6 +1,7 @@
 package server
 
 import (
+	"net"
 	"slices"
 	"testing"
 
@@ -51,6 +52,17 @@ func TestConsumersRefreshOnceAfterASilentFailure(t *testing.T) {
 		if got := fetchCodes(f.dialAs(3, software), 1); got[0] != 0 {
 			t.Errorf("%s on a newer connection: code %d", software, got[0])
 		}
+	}
+}
+
+func TestKafkaJSIsNotTakenForJava(t *testing.T) {
+	f := newFixture(t, nil)
+	f.createTopic("orders", 1, nil)
+	c := f.dialAs(2, "")
+
+	f.failSilently()
+	if got := fetchCodes(c, 1); got[0] != 0 {
+		t.Errorf("code %d", got[0])
 	}
 }
 
@@ -123,4 +135,15 @@ func TestNoBatchOvertakesTheOneThatWasTurnedAway(t *testing.T) {
 	if want := append(slices.Repeat([]int16{notLeader}, maxInFlightBatches), 0); !slices.Equal(got, want) {
 		t.Errorf("without a retry: codes %v, want %v", got, want)
 	}
+}
+
+// A failed login is fatal to a client, and a closed connection is not.
+func TestStandInLetsNoKerberosLoginBegin(t *testing.T) {
+	f := newFixture(t, func(c *Config) { c.Admission.StandsIn = func(net.Addr) bool { return true } })
+	f.answer(kmsg.SASLHandshake, func(req kmsg.Request) kmsg.Response { return req.ResponseKind() })
+	do[*kmsg.SASLHandshakeResponse](f.dial(), 1, &kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"})
+
+	c := f.dial()
+	c.send(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "GSSAPI"})
+	c.closed()
 }

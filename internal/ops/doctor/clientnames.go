@@ -2,12 +2,10 @@ package doctor
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
-	"syscall"
 
 	"lockstep/configs"
 	"lockstep/internal/cluster/status"
@@ -81,7 +79,7 @@ func (c clientNames) floatingAddress(ctx context.Context, a configs.FloatingAddr
 	return c.delivery(ctx, st.Floating[i])
 }
 
-// delivery dials an address that another machine holds. A refusal comes from that machine too.
+// delivery dials an address that another machine holds. That node has opened its ports before it took the address.
 func (c clientNames) delivery(ctx context.Context, a status.FloatingAddress) []Finding {
 	if slices.Contains(a.HeldBy, c.cfg.Node.ID) {
 		return ok("%s; doctor on another machine tries whether it is reached", a)
@@ -89,14 +87,12 @@ func (c clientNames) delivery(ctx context.Context, a status.FloatingAddress) []F
 
 	l := c.cfg.Listeners[slices.IndexFunc(c.cfg.Listeners, configs.Listener.OnEveryInterface)]
 	conn, err := c.dial(ctx, "tcp", netip.AddrPortFrom(a.Address, uint16(l.Port)).String())
-	if err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
+	if err != nil {
 		return []Finding{{Severity: Error, What: fmt.Sprintf("%s, and this machine does not reach it: %v", a, err),
-			Why:  "this network does not let addresses move, as in most clouds, or a firewall drops the packets",
+			Why:  "this network does not let addresses move, as in most clouds; or a firewall is in the way, or that node has another port",
 			Next: "let no advertised name resolve to it yet; check the firewall, or use a bootstrap name instead: " + bootstrapPage}}
 	}
-	if err == nil {
-		conn.Close()
-	}
+	conn.Close()
 
 	if !slices.Contains(a.HeldBy, a.Node) {
 		return ok("%s, and is reached there: this network lets addresses move", a)

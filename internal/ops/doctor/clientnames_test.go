@@ -31,7 +31,10 @@ func namedSite(t *testing.T, hosts map[string]string, certified ...string) *clie
 		}
 		return all, nil
 	}
-	c.dial = func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
+	c.dial = func(context.Context, string, string) (net.Conn, error) {
+		conn, _ := net.Pipe()
+		return conn, nil
+	}
 	c.status = func(context.Context) (status.Cluster, error) {
 		return status.Cluster{
 			Nodes: []status.Node{{ID: 1, Raft: "m1:7400", Kafka: map[string]string{"SSL": "k1:9093"}},
@@ -52,8 +55,10 @@ func TestFloatingAddresses(t *testing.T) {
 	has(t, find(), Unknown, "no node is seen to hold it")
 	has(t, find(), Warning, "is not valid for k2")
 
-	c.dial = func(context.Context, string, string) (net.Conn, error) { return nil, os.ErrDeadlineExceeded }
-	has(t, find(), Error, "does not reach it")
+	for _, failure := range []error{os.ErrDeadlineExceeded, syscall.ECONNREFUSED} {
+		c.dial = func(context.Context, string, string) (net.Conn, error) { return nil, failure }
+		has(t, find(), Error, "does not reach it")
+	}
 
 	hosts["k1"], hosts["m2"] = "192.0.2.1", "192.0.2.12"
 	has(t, find(), Warning, "not only to this node's floating address")

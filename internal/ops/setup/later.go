@@ -80,9 +80,11 @@ func decodePlan(raw []byte) (*Plan, error) {
 func (p *Plan) addLater(name string, witness bool, floating []string) (Node, error) {
 	switch needs := p.floats() && !witness; {
 	case needs && floating == nil:
-		return Node{}, errors.New("the other nodes have floating addresses: pass this one's as --floating")
+		return Node{}, errors.New("the other nodes have floating addresses: pass this one's as --floating; if they have none any more, " +
+			"delete the keys floating and advertised in " + planFile)
 	case !needs && floating != nil:
-		return Node{}, errors.New("--floating: only a node with a broker has such an address, in a cluster whose other nodes have one: leave it out")
+		return Node{}, errors.New("--floating: only a node with a broker has such an address, in a cluster whose other nodes have one: " +
+			"if they have, first name theirs with lockstep init renew --floating")
 	}
 
 	n, err := p.addNode(name, witness)
@@ -151,7 +153,7 @@ func RenewFor(dir string, c Certificates, names ClientNames) (string, error) {
 	p, files := d.plan, tree{}
 	if names.Floating != nil || names.BootstrapName != "" {
 		if err := cmp.Or(p.takeClientNames(names), p.checkClientNames()); err != nil {
-			return "", err
+			return "", fmt.Errorf("%w\nThe machines' names and the listeners are those in %s. If you have changed them on the nodes, change them there too", err, planFile)
 		}
 		if files[planFile], err = p.encode(); err != nil {
 			return "", err
