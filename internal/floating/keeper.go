@@ -47,6 +47,7 @@ type Keeper struct {
 
 	clients *clients
 	state   watch.Value[state]
+	chosen  map[netip.Addr]time.Time // since when this node should stand in; owned by Run
 }
 
 // state is what the Keeper tells the rest of the node. It is immutable.
@@ -62,6 +63,7 @@ func NewKeeper(cfg configs.Config, cluster Cluster, peers Peers, log hclog.Logge
 
 func newKeeper(cfg configs.Config, cluster Cluster, peers Peers, log hclog.Logger, isLocal func(netip.Addr) bool) *Keeper {
 	k := &Keeper{self: cfg.Node.ID, addresses: cfg.FloatingAddresses(), cluster: cluster, peers: peers, log: log, isLocal: isLocal,
+		chosen: make(map[netip.Addr]time.Time),
 		dial: func(ctx context.Context) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", cfg.Floating.Socket)
 		}}
@@ -216,7 +218,7 @@ func (k *Keeper) decide(now conditions, noHelper error) (o order) {
 			wanted = serves || !inTouch || standIn(a, reports) == 0
 		} else {
 			reports[k.self] = own
-			wanted = standIn(a, reports) == k.self
+			wanted = k.standsIn(a, standIn(a, reports) == k.self, c, v)
 		}
 
 		if wanted {
@@ -245,6 +247,31 @@ func (k *Keeper) decide(now conditions, noHelper error) (o order) {
 	k.publish(state{own, findings})
 	o.Wake = o.Wake[:min(len(o.Wake), maxConnections)]
 	return o
+}
+
+// standsIn reports whether the machine should hold another node's address now. Taking it ends the clients' connections. A client
+// that then finds no leader waits out its backoff, 5 s with franz-go, so a node that is chosen first waits for the elections.
+func (k *Keeper) standsIn(a configs.FloatingAddress, chosen bool, c condition, v *proxy.View) bool {
+	if !chosen {
+		delete(k.chosen, a.Address)
+		return false
+	}
+	if k.chosen[a.Address].IsZero() {
+		k.chosen[a.Address] = time.Now()
+	}
+	return c.Phase == held || time.Since(k.chosen[a.Address]) >= electionWait || ledByOthers(v, a.Node)
+}
+
+// electionWait bounds that wait: a partition may stay without a leader.
+const electionWait = 3 * time.Second
+
+func ledByOthers(v *proxy.View, node int32) bool {
+	for _, t := range v.Topics {
+		if slices.ContainsFunc(t.Partitions, func(p proxy.Partition) bool { return p.Leader < 0 || p.Leader == node }) {
+			return false
+		}
+	}
+	return v.Coordinator >= 0 && v.Coordinator != node
 }
 
 func listedNodes(v *proxy.View) (ids []int32) {

@@ -78,6 +78,18 @@ func TestAddressOfASilentMachineMovesAndReturns(t *testing.T) {
 	})
 }
 
+func TestStandInWaitsForTheElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := runningSubnet(t)
+		s.change(func() { s.electing, s.machines[1].unplugged = true, true })
+		s.wait(electionWait - time.Second)
+		if got := s.holders(1); got != nil {
+			t.Errorf("machine %v ends connections before their clients can find a leader", got)
+		}
+		s.wantHolders(2*time.Second, "although a partition has no leader", 2, 2, 3)
+	})
+}
+
 func TestAddressFollowsItsNodeAndItsBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := runningSubnet(t)

@@ -30,6 +30,7 @@ type subnet struct {
 	machines map[int32]*machine
 	cached   map[netip.Addr]int32 // where a client's cache has an address
 	woken    []connection
+	electing bool
 }
 
 type machine struct {
@@ -180,6 +181,11 @@ func (m *machine) FloatingReports() map[int32]*monitor.FloatingReport {
 
 func (m *machine) Changed() (*proxy.View, <-chan struct{}) {
 	v := &proxy.View{Nodes: []proxy.Node{{ID: m.id, Alive: m.BrokerServes()}}}
+	m.s.change(func() {
+		if m.s.electing {
+			v.Topics = map[string]*proxy.Topic{"t": {Partitions: []proxy.Partition{{Leader: -1}}}}
+		}
+	})
 	if len(m.FloatingReports()) == 0 {
 		v.Contact = proxy.CutOff
 	}

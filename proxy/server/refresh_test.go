@@ -1,7 +1,6 @@
 package server
 
 import (
-	"net"
 	"slices"
 	"testing"
 
@@ -135,15 +134,4 @@ func TestNoBatchOvertakesTheOneThatWasTurnedAway(t *testing.T) {
 	if want := append(slices.Repeat([]int16{notLeader}, maxInFlightBatches), 0); !slices.Equal(got, want) {
 		t.Errorf("without a retry: codes %v, want %v", got, want)
 	}
-}
-
-// A failed login is fatal to a client, and a closed connection is not.
-func TestStandInLetsNoKerberosLoginBegin(t *testing.T) {
-	f := newFixture(t, func(c *Config) { c.Admission.StandsIn = func(net.Addr) bool { return true } })
-	f.answer(kmsg.SASLHandshake, func(req kmsg.Request) kmsg.Response { return req.ResponseKind() })
-	do[*kmsg.SASLHandshakeResponse](f.dial(), 1, &kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"})
-
-	c := f.dial()
-	c.send(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "GSSAPI"})
-	c.closed()
 }

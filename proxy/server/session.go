@@ -126,13 +126,11 @@ func saslHandshake(r *request, req *kmsg.SASLHandshakeRequest) (kmsg.Response, e
 
 var errUsersUnknown = fmt.Errorf("%w: the node does not know that its broker has the cluster's SCRAM users", upstream.ErrLost)
 
-var errTicketOfAnother = errors.New("the client's Kerberos ticket would be for another node")
-
 // mayLogIn returns an error, which closes the connection, while the broker may lack users or still have deleted ones, and for
 // Kerberos at another node's address.
 // Clients treat a failed login as final, but try another node after a closed connection.
 func (r *request) mayLogIn(mechanism string) error {
-	if standsIn := r.c.srv.cfg.Admission.StandsIn; mechanism == "GSSAPI" && standsIn != nil && standsIn(r.c.raw.LocalAddr()) {
+	if mechanism == "GSSAPI" && r.c.standsIn() {
 		return errTicketOfAnother
 	}
 	if err := r.May().Ready(r.Context); err != nil {
