@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/raft/futures"
 )
 
 // recentResults caps the cached results of applied entries, which proposals in flight may still look up.
@@ -191,24 +192,20 @@ func (pr *Proposer) resolve(ctx context.Context, index, term uint64, proposals [
 	}
 }
 
-// await waits for an entry's results. It also ends with the node: at a shutdown Raft never completes the
-// futures of entries that wait for its FSM goroutine.
+// await waits for an entry's results. It also ends with the node.
 func await(ctx context.Context, future raft.ApplyFuture) ([]fsm.Result, error) {
-	delivered := make(chan error, 1)
-	go func() { delivered <- future.Error() }()
-	select {
-	case err := <-delivered:
-		if err != nil {
-			return nil, proposalError(err)
+	if err := futures.Await(ctx, func() raft.Future { return future }); err != nil {
+		if ctx.Err() != nil {
+			return nil, ErrUnknownOutcome
 		}
-		results, ok := future.Response().([]fsm.Result)
-		if !ok {
-			return nil, ErrUnknownOutcome // the state machine stopped before this entry
-		}
-		return results, nil
-	case <-ctx.Done():
-		return nil, ErrUnknownOutcome
+		return nil, proposalError(err)
 	}
+
+	results, ok := future.Response().([]fsm.Result)
+	if !ok {
+		return nil, ErrUnknownOutcome // the state machine stopped before this entry
+	}
+	return results, nil
 }
 
 // proposalError returns ErrNotLeader if Raft certainly did not append the entry, else

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/raft/futures"
 	"lockstep/internal/raft/proposer"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
@@ -177,7 +178,7 @@ func (g *Group) transfer(ctx context.Context, note transferNote) error {
 	g.mu.Lock()
 	g.transfers.ownTerm = r.CurrentTerm()
 	g.mu.Unlock()
-	err := awaitRaft(ctx, func() raft.Future {
+	err := futures.Await(ctx, func() raft.Future {
 		return r.LeadershipTransferToServer(raft.ServerID(server.ID), raft.ServerAddress(server.Address))
 	})
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/raft/futures"
 	"lockstep/internal/raft/proposer"
 	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
@@ -100,25 +101,13 @@ func (g *Group) startLeading(ctx context.Context) {
 // the transfer may fail.
 func awaitBarrier(ctx context.Context, r *raft.Raft) error {
 	for {
-		err := awaitRaft(ctx, func() raft.Future { return r.Barrier(0) })
+		err := futures.Await(ctx, func() raft.Future { return r.Barrier(0) })
 		if err == nil || r.State() != raft.Leader {
 			return err
 		}
 		if !watch.Pause(ctx, barrierPause) {
 			return context.Cause(ctx)
 		}
-	}
-}
-
-// awaitRaft makes a request to Raft and returns its error, or the context's cause if that ends first.
-func awaitRaft(ctx context.Context, request func() raft.Future) error {
-	responded := make(chan error, 1)
-	go func() { responded <- request().Error() }()
-	select {
-	case err := <-responded:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }
 
@@ -191,7 +180,7 @@ func (g *Group) VerifyLeader(ctx context.Context) error {
 		return proposer.ErrNotLeader
 	}
 	for {
-		err := awaitRaft(ctx, r.VerifyLeader)
+		err := futures.Await(ctx, r.VerifyLeader)
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/raft/futures"
 )
 
 // A log holds records, also those that were deleted since. So it is trimmed by age, as well as by size.
@@ -139,7 +140,7 @@ func (i *instance) snapshotAndTrim(ctx context.Context, upTo uint64) error {
 	i.stores.disk.expired.Set(upTo)
 
 	for range 2 {
-		if err := awaitRaft(ctx, func() raft.Future { return i.raft.Snapshot() }); err != nil {
+		if err := futures.Await(ctx, func() raft.Future { return i.raft.Snapshot() }); err != nil {
 			return fmt.Errorf("take a snapshot: %w", err)
 		}
 		if i.stores.snaps.TrimLimit() >= upTo {
