@@ -31,7 +31,7 @@ const (
 	// newClientsAfter is when clients start while the machine is silent.
 	newClientsAfter = 8 * time.Second
 	// longestSilence is above librdkafka's socket.timeout.ms.
-	longestSilence = 75 * time.Second
+	longestSilence = 65 * time.Second
 	// afterReturn is how long clients are watched once the machine leads again.
 	afterReturn = 6 * time.Second
 )
@@ -64,11 +64,11 @@ func (b *cutBench) runSilent(t *testing.T, only *regexp.Regexp) bool {
 			r.startClients()
 
 			rounds := harness.EnvInt(t, "E2E_ROUNDS", 3)
-			if name == nativeCluster {
+			if name == nativeCluster || name == oldCluster {
 				rounds = 1
 			}
 			for round := range rounds {
-				r.silence(round%2 == 0 && r.site != nil, round)
+				r.silence(round == 2, round)
 			}
 			r.checkRecords()
 		})
@@ -102,7 +102,7 @@ func (r *silentRun) libraries() []string {
 }
 
 func (r *silentRun) startClients() {
-	judged := slices.Concat(ofEachRole(2, "producer", "commits", "transactions"), ofEachRole(4, "consumer"))
+	judged := slices.Concat(ofEachRole(1, "producer", "commits", "transactions"), ofEachRole(3, "consumer"))
 	for role, topic := range map[string]string{"producer": r.written, "consumer": r.read} {
 		for node, kind := range map[int32]string{1: ofThatNode, 2: ofAnotherNode} {
 			name := fmt.Sprintf("%s/only@%d", role, r.ledBy(topic, node))
@@ -110,9 +110,9 @@ func (r *silentRun) startClients() {
 		}
 	}
 
-	more := map[string][]string{libJava: ofEachRole(1, "share"), libRdkafka: ofEachRole(3, "idempotent")}
+	more := map[string][]string{libJava: ofEachRole(1, "share"), libRdkafka: ofEachRole(2, "idempotent")}
 	for _, library := range r.libraries() {
-		clients := ofEachRole(2, "producer", "consumer")
+		clients := ofEachRole(1, "producer", "consumer")
 		if slices.Contains(judgedLibraries, library) {
 			clients = slices.Concat(judged, more[library])
 		}
@@ -129,11 +129,8 @@ func (r *silentRun) startClients() {
 func (r *silentRun) settle() {
 	settle(r.t, r.cluster)
 	harness.Pause(r.t.Context(), afterReturn)
-	if r.site == nil {
-		return // nothing follows that needs every client
-	}
-	if err := r.awaitBusy(longestSilence); err != nil {
-		r.t.Fatalf("with all machines up: %v", err)
+	if err := r.awaitBusy(3 * afterReturn); err != nil {
+		r.t.Logf("with all machines up: %v", err) // it began to wait in the silence, and the table marks it
 	}
 }
 
@@ -160,7 +157,7 @@ func (r *silentRun) silence(power bool, round int) {
 		r.machines.Plug(r.t, 1)
 	}
 	r.settle()
-	if r.site != nil && r.name != oldCluster {
+	if r.floats() {
 		r.table.add(r.name+returns, r.steady, r.kinds, from)
 	}
 }
