@@ -20,7 +20,7 @@ import (
 const (
 	// syncsPerElection is those five, and a margin.
 	syncsPerElection = 8
-	// slowVoteCountsFor is how long the time of a vote counts.
+	// slowVoteCountsFor is how long the time of a vote counts, unless a leader is found before.
 	slowVoteCountsFor = time.Minute
 	// longestVote is in election timeouts.
 	longestVote        = 4
@@ -34,6 +34,7 @@ type electionTimer struct {
 	most    time.Duration // the most that a vote of that election counts
 	slowest time.Duration
 	at      time.Time // when slowest was measured
+	ended   time.Time // when this node last learned of a leader
 
 	preVoted preVote // the last that this node has granted
 }
@@ -57,23 +58,44 @@ func (g *Group) ElectionTimeout() time.Duration {
 	return g.n.cfg.Timing.ElectionTimeout
 }
 
-// noteVote is called when a voter has responded, even if the election is over.
+// noteVote is called when a voter has responded, even if its term is over.
 func (g *Group) noteVote(term uint64, took time.Duration) {
-	e := &g.liveness.elections
-	e.mu.Lock()
-	if term > e.term {
-		e.term, e.most = term, longestVote*g.ElectionTimeout()
-	}
-
-	// A stall says little of the next election, so it counts only up to a bound.
-	if took = min(took, e.most); took > e.slowest || time.Since(e.at) >= slowVoteCountsFor {
-		e.slowest, e.at = took, time.Now()
-	}
-	e.mu.Unlock()
+	g.liveness.elections.count(term, took, g.ElectionTimeout())
 
 	if r := g.Raft(); r != nil {
 		g.fitElectionTimeout(r)
 	}
+}
+
+func (e *electionTimer) count(term uint64, took, timeout time.Duration) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	if time.Since(e.ended) < took {
+		return // a leader was found without this vote
+	}
+	if term > e.term {
+		e.term, e.most = term, longestVote*timeout
+	}
+
+	// A stall says little of the next attempt, so it counts only up to a bound.
+	if took = min(took, e.most); took > e.slowest || time.Since(e.at) >= slowVoteCountsFor {
+		e.slowest, e.at = took, time.Now()
+	}
+}
+
+// end is called when the node learns of a leader. It forgets the votes: one that met a stall would make the next election wait
+// for a disk that is well again.
+func (e *electionTimer) end() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.slowest, e.at, e.ended = 0, time.Time{}, time.Now()
+}
+
+func (e *electionTimer) sinceEnd() time.Duration {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return time.Since(e.ended)
 }
 
 // fitElectionTimeout changes Raft's election timeout if the machines need another.
@@ -145,7 +167,7 @@ func (g *Group) awaitsElection(s *stores, term uint64) bool {
 	if r := g.Raft(); r != nil && r.State() == raft.Candidate {
 		term = min(term, r.CurrentTerm())
 	}
-	return s.ballot.VotedWithin(term, g.ElectionTimeout())
+	return s.ballot.VotedWithin(term, min(g.ElectionTimeout(), g.liveness.elections.sinceEnd()))
 }
 
 // isFirstToAsk reports whether no other node with as good a log has just got this node's pre-vote for the term.

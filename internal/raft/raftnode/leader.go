@@ -85,6 +85,7 @@ func (g *Group) noteLeader(r *raft.Raft, h *leaderHistory, leader int32) {
 		g.counts.changes.Add(1)
 		g.counts.leaderless.Add(int64(l.Gap))
 		g.n.changes.add(l)
+		g.liveness.elections.end()
 		g.log.Info("leader changed", "group", g.ID, "old", l.From, "new", l.To, "term", l.Term, "why", l.Why, "gap", l.Gap.String())
 	}
 	h.last, h.lostAt, h.noneYet = leader, time.Time{}, false

@@ -153,6 +153,29 @@ func TestElectionWaitsForASlowVoter(t *testing.T) {
 	})
 }
 
+func TestElectionThatHasAWinnerDoesNotDelayTheNext(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newSickCluster(t, false)
+		old := c.leader(fsm.CatalogGroup)
+		next := c.nodes[old.cfg.NodeID%3+1]
+		c.stall(3*time.Second, next.cfg.NodeID%3+1)
+		if err := old.Catalog().Transfer(c.ctx(), next.cfg.NodeID, "a test"); err != nil {
+			t.Fatal(err)
+		}
+
+		<-time.After(200 * time.Millisecond)
+		if g := old.Catalog(); g.awaitsElection(g.running.Load().stores, g.term()) {
+			t.Error("a voter that knows the winner would still refuse a pre-vote")
+		}
+
+		<-time.After(4 * time.Second)
+		if got := next.Catalog().ElectionTimeout(); got != next.cfg.Timing.ElectionTimeout {
+			t.Errorf("after a stalled vote that the winner did not need, its election timeout is %s", got)
+		}
+	})
+}
+
 func TestElectionTakesOneTransactionOnEachSide(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
