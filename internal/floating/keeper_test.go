@@ -1,6 +1,7 @@
 package floating
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -40,7 +41,7 @@ func (m *machine) connect(node int32) (net.Conn, connection) {
 func isClosed(client net.Conn) bool {
 	client.SetReadDeadline(time.Now().Add(time.Millisecond))
 	_, err := client.Read(make([]byte, 1))
-	return err == io.EOF
+	return errors.Is(err, io.EOF)
 }
 
 func (m *machine) wantFinding(kind finding.Kind, part string) {
