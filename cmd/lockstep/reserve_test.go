@@ -110,7 +110,7 @@ func TestRefillWaitsAtTheReserve(t *testing.T) {
 	c.createOnBroker(direct, "old", 1)
 	want := c.produce(direct, "old", "record", 1, 3)[0]
 	c.awaitOutput(1, adoptCommand, []string{"old"}, 0)
-	c.awaitOutput(1, statusCommand, nil, 1, `copies onto the broker of node 3 wait, because its disk has reached disk.reserve`)
+	c.awaitOutput(1, statusCommand, nil, 1, `cause: +the disk of node 3 is full, so a copy waits: node 3 has 100.0 MiB free, and disk.reserve is 100 MiB`)
 	free.Store(testDisk)
 	c.awaitOutput(1, statusCommand, []string{"--wait", "1m"}, 0)
 	if got := c.read(c.nodes[3].cfg.Broker.BootstrapServer, "old", 0, 3); !slices.Equal(got, want) {
