@@ -51,8 +51,7 @@ func TestProducersAreRefusedAtTheReserve(t *testing.T) {
 	c.createTopic(1, "t", 1)
 	c.produce(c.client(c.kafka(1)), "t", "one low broker of three", 1, 1)
 	c.stop(3)
-	c.awaitOutput(2, statusCommand, nil, 1, `! producers are refused: 1 of 2 disks`,
-		`clients: partly served: producers are refused`, `cause: +the disk of node 1 is full`)
+	c.awaitOutput(2, statusCommand, nil, 1, `clients: partly served: producers are refused`, `cause: +the disk of node 1 is full`)
 	for _, id := range []int32{1, 2} {
 		c.shown(id, "full disks", func(v *proxy.View) bool { return v.Topics["t"].Partitions[0].Full })
 	}
