@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -107,7 +108,7 @@ func jsonFields(path string, typ reflect.Type) (all []string) {
 		return jsonFields(path, typ.Elem())
 	case kind == reflect.Slice || kind == reflect.Map:
 		return jsonFields(path+"[]", typ.Elem())
-	case kind != reflect.Struct || typ == reflect.TypeFor[time.Time]():
+	case kind != reflect.Struct || typ == reflect.TypeFor[time.Time]() || typ == reflect.TypeFor[netip.Addr]():
 		return []string{strings.TrimRight(path, "[]")}
 	}
 
