@@ -47,6 +47,9 @@ TEST_TIMEOUT ?= $(if $(filter test-full,$@),45m,15m)
 TOOLS_GC := GOGC=400
 GO_TEST   = $(AS_BUILT) $(TOOLS_GC) $(GO) run ./internal/testkit/testrun -timeout $(TEST_TIMEOUT) env $(1) \
   $(GO) test -json -exec 'env GOGC=100 $(filter CGO_%,$(AS_BUILT))' -p $(TEST_JOBS) -vet=off -timeout $(TEST_TIMEOUT) $(TEST_FLAGS)
+# Go gives all timers of a synctest bubble one context in the race detector, which crashes if two threads fire
+# timers at once. So each test binary gets one thread. Races are found by missing order, and need no second one.
+RACE_FLAGS := -race -cpu 1 -gcflags=all=-dwarf=false
 # These start no goroutine (treetest checks it), so the race detector would only make them ten times slower.
 SEQUENTIAL := ./fsm/... ./kafkawire ./configs ./deploy ./e2e/check ./e2e/bench/report ./internal/sys/boltfile ./internal/sys/failpoint ./internal/testkit/treetest
 CONCURRENT  = $(filter-out $(shell $(GO) list $(SEQUENTIAL)),$(shell $(GO) list ./...))
@@ -79,7 +82,7 @@ test: ## every package, and a cluster of three processes that survives a kill; n
 test-full: ## the long tests too, and all under the race detector where there are goroutines; needs a C compiler
 	@test -n '$(RACE)' || { echo 'the race detector needs cgo and a C compiler: install one, or run go test -timeout 45m ./... without it'; exit 1; }
 	@echo 'go test -race, in the packages with goroutines'
-	@$(call GO_TEST,CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE") -race -gcflags=all=-dwarf=false $(SLOWEST) $(CONCURRENT)
+	@$(call GO_TEST,CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE") $(RACE_FLAGS) $(SLOWEST) $(CONCURRENT)
 	@echo 'go test, in the others'
 	@$(call GO_TEST) $(SEQUENTIAL)
 
