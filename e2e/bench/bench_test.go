@@ -34,13 +34,14 @@ func TestBench(t *testing.T) {
 	// Idle comes before any load, and what leaves a cold JVM or many partitions after all of it.
 	b.oneByOne(of(report.Idle), b.idle)
 	loads := of(report.Throughput, report.PerfTest, report.Consume, report.Latency, report.SlowFollower, report.Transactions, report.Accept, report.QueueDrain)
-	b.warmUp(append(loads, of(report.CatchUp, report.Refill, report.Restore)...))
+	b.warmUp(append(loads, of(report.CatchUp, report.TransactionsCatchUp, report.Refill, report.Restore)...))
 	b.alternate(report.Keep(loads, func(r report.Row) bool { return !r.TLS && r.Apart == 0 }))
 	b.withDistance(report.Keep(loads, func(r report.Row) bool { return r.Apart > 0 }), b.alternate)
 	b.withTLS(report.Keep(loads, func(r report.Row) bool { return r.TLS }))
 	b.oneByOne(of(report.QueueHang), b.briefly(b.hang))
 	b.oneByOne(of(report.QueueDeath), b.briefly(b.death))
 	b.oneByOne(of(report.CatchUp), b.catchUp)
+	b.oneByOne(of(report.TransactionsCatchUp), b.transactionsCatchUp)
 	b.oneByOne(of(report.Traffic), b.traffic)
 	b.refills(of(report.Refill, report.Restore))
 	b.oneByOne(of(report.Kill), b.kill)
@@ -149,7 +150,7 @@ func (b *bench) warmUp(rows []report.Row) {
 func warmingLoads(rows []report.Row, key string) (loads []report.Load) {
 	for _, row := range rows {
 		load := report.FirstLoad
-		if row.Kind == report.Throughput || row.Kind == report.Transactions {
+		if row.Kind == report.Throughput || row.Kind == report.Transactions || row.Kind == report.TransactionsCatchUp {
 			load = row.Load
 		} else if row.Kind == report.Refill || row.Kind == report.Restore {
 			load = report.LargeLoad

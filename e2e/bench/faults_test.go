@@ -64,10 +64,8 @@ func (b *bench) revive(l *topicLog, id int) {
 }
 
 // catchUp kills a node, and starts it again much later. All the while the first row's producers
-// send half as many records as they can, a window at a time. The node has caught up when its
-// broker has all that was acknowledged a moment ago. There is one sample: it takes so long.
+// send half as many records as they can, a window at a time. There is one sample: it takes so long.
 func (b *bench) catchUp(s *side, row report.Row) {
-	const moment = 250 * time.Millisecond
 	full := b.run.Median(report.FirstRow, s.Name, report.Records)
 	if math.IsNaN(full) {
 		b.profiles = ""
@@ -94,15 +92,7 @@ func (b *bench) catchUp(s *side, row report.Row) {
 		away.StartProxy(b.t)
 		harness.WaitFor(b.t, "the node's admin port", time.Minute, func(ctx context.Context) error { _, err := away.Status(ctx); return err })
 		profiled := b.profile(ctx, s, b.span)
-		b.must(harness.WaitUntil(ctx, moment, func(ctx context.Context) error {
-			acked := p.acked.Load()
-			harness.Pause(ctx, moment)
-			held, err := l.recordsOn(ctx, away.ID)
-			if err == nil && held < acked {
-				err = fmt.Errorf("the broker of the node that was away holds %d of %d records", held, acked)
-			}
-			return err
-		}))
+		b.must(l.caughtUp(ctx, away.ID, p.acked.Load))
 		sample := report.Sample{report.Wait: time.Since(begin).Seconds(), report.Records: reached}
 		stop()
 		sample[report.Drain] = b.settle(ctx, p).Seconds() * 1000
@@ -111,6 +101,60 @@ func (b *bench) catchUp(s *side, row report.Row) {
 		profiled()
 		b.note(s, row, sample)
 		s.Cluster.WaitHealthy()
+	})
+}
+
+// caughtUp returns when a broker has all offsets that were written a moment ago.
+func (l *topicLog) caughtUp(ctx context.Context, id int, written func() int64) error {
+	const moment = 250 * time.Millisecond
+	return harness.WaitUntil(ctx, moment, func(ctx context.Context) error {
+		due := written()
+		harness.Pause(ctx, moment)
+		held, err := l.recordsOn(ctx, id)
+		if err == nil && held < due {
+			err = fmt.Errorf("the broker that was away holds %d of %d offsets", held, due)
+		}
+		return err
+	})
+}
+
+// transactionsCatchUp suspends a follower's broker, while producers commit to one partition as fast as they can. There is one
+// sample. If the broker has not caught up after two minutes, those are its time.
+func (b *bench) transactionsCatchUp(s *side, row report.Row) {
+	const before, patience = 5 * time.Second, 2 * time.Minute
+	b.on(s, row.Load.Partitions, func(ctx context.Context, l *topicLog) {
+		p := b.transactionalProducers(l, row.Load)
+		defer p.close()
+		b.transact(ctx, p, ramp)
+
+		md, err := harness.Metadata(ctx, s.Seeds[0], l.name)
+		b.must(err)
+		away := s.Cluster.Node(int(md.Topics[0].Partitions[0].Leader)%len(s.nodes()) + 1)
+		broker := []*harness.Process{away.Broker.Proc}
+
+		stop := sync.OnceValue(p.keepCommitting(ctx))
+		defer func() { _ = stop() }()
+		usual := p.rateDuring(func() { harness.Pause(ctx, before) })
+
+		b.must(signalAll(broker, syscall.SIGSTOP))
+		without := p.rateDuring(func() { harness.Pause(ctx, report.BrokerAway) })
+		b.must(signalAll(broker, syscall.SIGCONT))
+
+		begin := time.Now()
+		limited, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		meanwhile := p.rateDuring(func() { err = l.caughtUp(limited, away.ID, p.offsets) })
+		sample := report.Sample{report.Wait: time.Since(begin).Seconds(), report.Kept: 100 * meanwhile / usual}
+		b.logf("%s: %.0f transactions/s, %.0f without the broker, and %.0f after its return", s.What, usual, without, meanwhile)
+		if err != nil {
+			b.logf("%s has not caught up: %v", s.What, err)
+		}
+
+		b.must(stop())
+		b.must(l.drained(ctx, p.offsets()))
+		b.note(s, row, sample)
+		s.Cluster.WaitHealthy()
+		s.Cluster.Verify()
 	})
 }
 

@@ -35,7 +35,7 @@ func (p *transactional) commit(ctx context.Context, i int, span time.Duration) e
 	if err := cl.BeginTransaction(); err != nil {
 		return err
 	}
-	for n := 0; n < len(p.to) || n%64 != 0 && span > 0 || time.Since(begin) < span; n++ {
+	for n := 0; n < len(p.to) || n%64 != 0 && span > time.Nanosecond || time.Since(begin) < span; n++ {
 		cl.Produce(ctx, p.record(i, n), p.done)
 	}
 	if err := cl.Flush(ctx); err != nil {
@@ -70,7 +70,37 @@ func (b *bench) transact(ctx context.Context, p *transactional, span time.Durati
 	wg.Wait()
 	b.must(errors.Join(errs...))
 	b.flush(ctx, p.producers)
-	b.must(p.log.drained(ctx, p.acked.Load()+p.markers.Load()))
+	b.must(p.log.drained(ctx, p.offsets()))
+}
+
+// offsets counts the acknowledged records and their markers.
+func (p *transactional) offsets() int64 { return p.acked.Load() + p.markers.Load() }
+
+// keepCommitting has every producer commit one small transaction after the other, until stop is called.
+func (p *transactional) keepCommitting(ctx context.Context) (stop func() error) {
+	var over atomic.Bool
+	var wg sync.WaitGroup
+	errs := make([]error, len(p.clients))
+	for i := range p.clients {
+		wg.Go(func() {
+			for errs[i] == nil && !over.Load() {
+				errs[i] = p.commit(ctx, i, 0)
+			}
+		})
+	}
+
+	return func() error {
+		over.Store(true)
+		wg.Wait()
+		return errors.Join(errs...)
+	}
+}
+
+// rateDuring returns the transactions a second while wait runs.
+func (p *transactional) rateDuring(wait func()) float64 {
+	begin, before := time.Now(), p.markers.Load()
+	wait()
+	return float64(p.markers.Load()-before) / float64(len(p.to)) / time.Since(begin).Seconds()
 }
 
 // transactions measures as measured does.

@@ -37,6 +37,7 @@ const (
 	Transactions
 	Traffic
 	CatchUp
+	TransactionsCatchUp
 	Kill
 	Idle
 	Accept
@@ -111,6 +112,9 @@ const BudgetMiB = 1024
 // AwaySpans is how many spans the node of the row catch-up is away.
 const AwaySpans = 20
 
+// BrokerAway is how long the broker of the row catch-up-transactions is suspended.
+const BrokerAway = 40 * time.Second
+
 // near is the round trip between the zones of a region.
 const near = 2 * time.Millisecond
 
@@ -167,8 +171,9 @@ func transactionRows() []Row {
 
 // The loads of single records.
 var (
-	calm = Load{Partitions: 6, Producers: 64, Record: 100, Window: 10000, Rate: 200}
-	busy = Load{Partitions: 6, Producers: 64, Record: 100, Window: 10000, Rate: 1000}
+	sparse = Load{Partitions: 6, Producers: 8, Record: 1000, Window: 10000, Rate: 50}
+	calm   = Load{Partitions: 6, Producers: 64, Record: 100, Window: 10000, Rate: 200}
+	busy   = Load{Partitions: 6, Producers: 64, Record: 100, Window: 10000, Rate: 1000}
 )
 
 func latencyRows() []Row {
@@ -184,6 +189,8 @@ func latencyRows() []Row {
 			{Title: "1,000 single records a second: p99", Figure: P99, Unit: "ms", Against: Native, AtMost: 1}}, costs...)},
 		{ID: "slow", Kind: SlowFollower, Load: busy, Sides: "bco", Lines: []Line{
 			{Title: "The same with one slow follower: p99", Short: "p99 with a slow follower", Figure: P99, Unit: "ms", Against: Native}}},
+		{ID: "written", Kind: Latency, Load: sparse, Sides: "bo", Lines: []Line{
+			{Title: "50 single records of 1 kB a second: written to a machine's disk for each", Figure: RecordDisk, Unit: "kB", AtMost: 6}}},
 	}
 }
 
@@ -237,6 +244,7 @@ func queueRows() []Row {
 }
 
 func otherRows(span int) []Row {
+	ledger := Load{Partitions: 1, Producers: 8, Record: 1024, Window: 64, Transaction: time.Nanosecond}
 	return []Row{
 		{ID: "kill", Kind: Kill, Load: Load{Partitions: 6, Producers: 1, Record: 100, Window: 100000, Rate: 200}, Sides: "bco", Lines: []Line{
 			{Title: "Pause after `kill -9` of a leader", Short: "pause after kill -9", Figure: Wait, Unit: "s", Against: Native, AtMost: 0.3, InUnit: true}}},
@@ -244,6 +252,9 @@ func otherRows(span int) []Row {
 			{Title: "A consumer of 600 idle partitions: traffic for each record", Figure: Bytes, Unit: "B", Against: Plain, AtMost: 2}}},
 		{ID: "catch-up", Kind: CatchUp, Load: FirstLoad, Sides: "bo", Lines: []Line{
 			{Title: fmt.Sprintf("A node that was away for %d s under half of the first row's load catches up", AwaySpans*span), Figure: Wait, Unit: "s", AtMost: 15}}},
+		{ID: "catch-up-transactions", Kind: TransactionsCatchUp, Load: ledger, Sides: "bo", Lines: []Line{
+			{Title: fmt.Sprintf("A broker that was away for %.0f s catches up with 8 producers of small transactions", BrokerAway.Seconds()), Figure: Wait, Unit: "s", AtMost: 15},
+			{Title: "The same: their rate meanwhile, of that before it left", Figure: Kept, Unit: "%"}}},
 		{ID: "idle", Kind: Idle, Load: Load{Partitions: 6}, Sides: "bo", Lines: []Line{
 			{Title: "An idle node: CPU", Figure: IdleCPU, Unit: "% of a core", AtMost: 1.5},
 			{Title: "An idle node: memory", Figure: Resident, Unit: "MiB"}}},

@@ -43,6 +43,7 @@ const (
 	ProxyCost      = "proxy_millicores_per_mib"
 	RecordCPU      = "proxy_ms_per_record" // of all nodes, like the next
 	RecordSwitches = "proxy_switches_per_record"
+	RecordDisk     = "disk_kb_per_record" // of one machine, with the file system's own writes
 	Written        = "written_per_byte"
 	Queue          = "queue_p50_ms"
 	Commit         = "commit_p50_ms"
