@@ -18,6 +18,7 @@ import (
 	"lockstep/internal/node"
 	"lockstep/internal/sys/logqueue"
 	"lockstep/internal/sys/maxprocs"
+	"lockstep/internal/sys/timerslack"
 )
 
 func serveCommand() *cobra.Command {
@@ -100,6 +101,10 @@ func untilStopped(n node.Process, log hclog.Logger, signals <-chan os.Signal) er
 func serve(cfg configs.Config, queue *logqueue.Queue) error {
 	followState := limitMemory(cfg.Limits.MemoryBudget)
 	log, output := processLog(cfg.Log, queue)
+	if err := timerslack.Raise(); err != nil {
+		log.Debug("cannot raise the timer slack, so a light load costs more CPU", "error", err)
+	}
+
 	logNotices(log, cfg.Notices(os.Environ()))
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
