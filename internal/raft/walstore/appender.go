@@ -25,7 +25,8 @@ type appender struct {
 	maxAge   time.Duration
 	incoming *[]*raft.Log // the real entries; Append's arguments are placeholders (see Log.StoreLogs)
 	tornTo   int64        // a crash left a part of a batch up to here; 0: zeros follow the last batch
-	failed   error        // sticky: after a failed write or sync the file's contents are unknown
+	ahead    zeroAhead
+	failed   error // sticky: after a failed write or sync the file's contents are unknown
 }
 
 // recover continues after the last complete batch in raw, the contents of the file.
@@ -132,6 +133,7 @@ func (a *appender) commit(entries []*raft.Log, lengths []byteCount, size int) er
 		offsets = nil
 	}
 	w.commit()
+	a.ahead.write(w, size, int64(a.info.SizeLimit))
 	if err := w.sync(); err != nil {
 		return err
 	}

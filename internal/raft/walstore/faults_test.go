@@ -19,6 +19,8 @@ type testFiles struct {
 	block        int   // 0: the real one
 	syncErr      error // of the next Sync
 	unsynced     int   // writes since the last Sync
+	firstWrites  int   // that reach a block which had none
+	bytes        int   // of all writes
 	cachedWrites atomic.Int64
 	prefetches   atomic.Int64
 }
@@ -35,8 +37,9 @@ func (fs *testFiles) Open(dir, name string) (File, error) {
 
 type testFile struct {
 	File
-	fs     *testFiles
-	readTo atomic.Int64
+	fs        *testFiles
+	readTo    atomic.Int64
+	writtenTo int64
 }
 
 func (f *testFile) Block() int { return max(f.fs.block, f.File.Block()) }
@@ -65,6 +68,11 @@ func (f *testFile) WriteAt(p []byte, at int64) (int, error) {
 	if at < f.readTo.Load() {
 		f.fs.cachedWrites.Add(1)
 	}
+	if end := at + int64(len(p)); end > f.writtenTo {
+		f.writtenTo = end
+		f.fs.firstWrites++
+	}
+	f.fs.bytes += len(p)
 	f.fs.unsynced++
 	return f.File.WriteAt(p, at)
 }
