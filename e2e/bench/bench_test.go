@@ -32,7 +32,9 @@ func TestBench(t *testing.T) {
 		return report.Keep(b.rows, func(r report.Row) bool { return slices.Contains(kinds, r.Kind) })
 	}
 	// Idle comes before any load, and what leaves a cold JVM or many partitions after all of it.
-	b.oneByOne(of(report.Idle), b.idle)
+	for _, row := range of(report.Idle) {
+		b.idle(row)
+	}
 	loads := of(report.Throughput, report.PerfTest, report.Consume, report.Latency, report.SlowFollower, report.Transactions, report.Accept, report.QueueDrain)
 	b.warmUp(append(loads, of(report.CatchUp, report.TransactionsCatchUp, report.Refill, report.Restore)...))
 	b.alternate(report.Keep(loads, func(r report.Row) bool { return !r.TLS && r.Apart == 0 }))

@@ -158,22 +158,42 @@ func (b *bench) transactionsCatchUp(s *side, row report.Row) {
 	})
 }
 
-// idle is what the mean node uses without clients, before it has seen any load.
-func (b *bench) idle(s *side, row report.Row) {
-	b.on(s, row.Load.Partitions, func(ctx context.Context, _ *topicLog) {
-		harness.Pause(ctx, b.span)
-		ps := s.proxies()
-		for range b.run.Rounds {
-			b.profileAs(s, row)
-			profiled := b.profile(ctx, s, b.span/2)
-			begin, before := time.Now(), cpuOf(ps)
-			harness.Pause(ctx, b.span/2)
-			sample := report.Sample{report.IdleCPU: (cpuOf(ps) - before) / time.Since(begin).Seconds() * 100 / float64(len(ps))}
-			for _, p := range ps {
-				sample[report.Resident] += float64(harness.ResidentBytes(p.PID)) / (1 << 20) / float64(len(ps))
-			}
-			profiled()
-			b.note(s, row, sample)
+// idle is what the mean node uses without clients, before it has seen any load. The sides take turns, because the cost of waking
+// up depends on what else runs.
+func (b *bench) idle(row report.Row) {
+	const settle = 10 * time.Second // after a start, nodes examine their brokers and scrub
+	ctx, cancel := context.WithTimeout(b.t.Context(), samplePatience)
+	defer cancel()
+
+	var topics []*topicLog
+	for _, key := range b.sidesOf(row) {
+		topics = append(topics, b.newTopic(ctx, b.wake(key), row.Load.Partitions))
+	}
+	harness.Pause(ctx, settle)
+
+	delete(b.run.Samples, row.ID) // of a run that broke off in this row
+	for round := range b.run.Rounds {
+		for _, l := range inTurn(topics, round) {
+			b.profileAs(l.side, row)
+			b.note(l.side, row, b.idleSample(ctx, l.side))
 		}
-	})
+	}
+
+	for _, l := range topics {
+		b.must(l.drop(ctx))
+	}
+	b.done(row)
+}
+
+func (b *bench) idleSample(ctx context.Context, s *side) report.Sample {
+	defer b.profile(ctx, s, b.span)()
+	ps := s.proxies()
+	begin, before := time.Now(), cpuOf(ps)
+	harness.Pause(ctx, b.span)
+
+	sample := report.Sample{report.IdleCPU: (cpuOf(ps) - before) / time.Since(begin).Seconds() * 100 / float64(len(ps))}
+	for _, p := range ps {
+		sample[report.Resident] += float64(harness.ResidentBytes(p.PID)) / (1 << 20) / float64(len(ps))
+	}
+	return sample
 }
