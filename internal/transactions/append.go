@@ -88,6 +88,7 @@ func (c *Transactions) AppendInTransaction(ctx context.Context, id string, topic
 	case g.Leading.Get() == nil:
 		code = kerr.NotLeaderForPartition.Code
 	default:
+		c.throttle(ctx, g.ID, id, tp, deadline)
 		t, code = c.find(ctx, g, id, from.ProducerEpoch, tp, deadline)
 	}
 	message := refusals[code]

@@ -120,7 +120,7 @@ func (c *Transactions) Findings() (all []finding.Finding) {
 		all = append(all, finding.New(finding.LimitReached, "new transactional ids are refused, because there is no room within transactions.max_ids (%d)", c.view.Keeping().TransactionalIDs).
 			WithNext("raise it on all nodes, or let the applications end their open transactions"))
 	}
-	return all
+	return append(all, c.throttled.findings()...)
 }
 
 func desc(name, help string, labels ...string) *prometheus.Desc {

@@ -44,6 +44,7 @@ type View interface {
 	GroupOf(topic uint64, partition int32) *raftnode.Group
 	TransactionSupport() (able, known bool, why string)
 	Keeping() monitor.Keeping
+	Throttled(group uint32, tp fsm.TP) (follower int32, clock time.Time)
 }
 
 // Requests is the part of requests.Requests that transactions build on.
@@ -68,13 +69,14 @@ type Transactions struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	atLevel  atomic.Bool
-	calls    callSlots
-	verified verified
-	putOff   putOff
-	ends     proposedEnds
-	ages     ages
-	counts   counts
+	atLevel   atomic.Bool
+	calls     callSlots
+	verified  verified
+	putOff    putOff
+	ends      proposedEnds
+	ages      ages
+	counts    counts
+	throttled throttled
 
 	mu      sync.Mutex          // guards the fields below; taken before the catalog's lock
 	leading context.Context     // ends with the leadership of the catalog; nil without one

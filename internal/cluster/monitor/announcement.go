@@ -82,6 +82,8 @@ type GroupReport struct {
 	Adopted int `json:"adopted,omitempty"`
 	// Creating are those of NotReady that only wait for the leader's broker to create them. Older builds send none.
 	Creating partitionSet `json:"creating,omitempty"`
+	// Throttled are the partitions whose transactional producers this follower asks the leader to throttle. Older builds send none.
+	Throttled partitionSet `json:"throttled,omitempty"`
 	// Stuck is the first partition that keeps failing to open or to connect to the broker: "topic/partition: reason".
 	Stuck string `json:"stuck,omitempty"`
 }

@@ -11,6 +11,16 @@ import (
 // partitionSet has ascending partitions by topic id.
 type partitionSet map[uint64][]int32
 
+// newPartitionSet sorts its argument.
+func newPartitionSet(partitions []fsm.TP) partitionSet {
+	slices.SortFunc(partitions, fsm.TP.Compare)
+	s := make(partitionSet)
+	for _, tp := range slices.Compact(partitions) {
+		s[tp.Topic] = append(s[tp.Topic], tp.Partition)
+	}
+	return s
+}
+
 func (s partitionSet) has(tp fsm.TP) bool {
 	_, found := slices.BinarySearch(s[tp.Topic], tp.Partition)
 	return found

@@ -2,7 +2,6 @@ package monitor
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"lockstep/fsm"
@@ -26,12 +25,7 @@ func missingReport(partitions []fsm.TP) *MissingReport {
 		return &MissingReport{All: true}
 	}
 
-	slices.SortFunc(partitions, fsm.TP.Compare)
-	m := &MissingReport{Partitions: make(map[uint64][]int32)}
-	for _, tp := range slices.Compact(partitions) {
-		m.Partitions[tp.Topic] = append(m.Partitions[tp.Topic], tp.Partition)
-	}
-	return m
+	return &MissingReport{Partitions: newPartitionSet(partitions)}
 }
 
 // MissingPartitions returns rep.Missing. For an older build, which sends none, it assumes the worst that the rest of the report

@@ -43,7 +43,8 @@ type pace struct {
 
 	firstLate, lastLate time.Time
 
-	logEnds commitMarks // samples of the Raft log's growth; only with a witness
+	logEnds  commitMarks // samples of the Raft log's growth; only with a witness
+	throttle throttleNeed
 }
 
 // note takes a sample. It counts towards Slow only if the broker is serving: up, and with no

@@ -23,8 +23,9 @@ type feeder struct {
 	id  uint32
 	log Log
 
-	load   backlog.GroupLoad // of this group's lanes
-	linger groupLinger
+	load         backlog.GroupLoad // of this group's lanes
+	linger       groupLinger
+	transactions transactionCounts
 
 	index *logindex.Index // of the entries up to cursor, for the lanes that are behind
 	reads *backlog.Reads
@@ -289,6 +290,7 @@ func (f *feeder) status() GroupStatus {
 	defer f.mu.Unlock()
 	s := GroupStatus{BrokerApplied: f.cursor, Partitions: len(f.lanes), QueuedBytes: f.load.Bytes.Load(), QueuedBatches: f.load.Batches.Load(), CheckpointIndex: f.cache.checkpointIndex.Load()}
 	s.Spool = f.spoolStatus()
+	s.Transactions = TransactionLoad{Committed: f.transactions.committed.Load(), Written: f.transactions.written.Load()}
 	f.checkpoints.pendingMu.Lock()
 	s.DurableIndex = f.checkpoints.durable
 	f.checkpoints.pendingMu.Unlock()
@@ -298,6 +300,9 @@ func (f *feeder) status() GroupStatus {
 		s.LagSum += next - min(next, cmp.Or(oldest, f.cursor+1))
 		if oldest > 0 && oldest-1 < s.BrokerApplied {
 			s.BrokerApplied = oldest - 1
+		}
+		if oldest > 0 && offline == nil {
+			s.Transactions.addBacklog(l.lane, oldest)
 		}
 		if offline != nil {
 			s.Offline = append(s.Offline, *offline)

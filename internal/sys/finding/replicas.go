@@ -28,6 +28,8 @@ const (
 	RecoveredTransaction Kind = "recovered-transaction"
 	ScrubOverdue         Kind = "scrub-overdue"
 	SlowCopies           Kind = "slow-copies"
+
+	TransactionsThrottled Kind = "transactions-throttled"
 )
 
 var ofReplicas = []Description{
@@ -82,6 +84,9 @@ var ofReplicas = []Description{
 	{Excused, Problem, "The Raft logs do not wait for a broker.",
 		"bring that broker up to date: it then counts again by itself",
 		"docs/operating/witness-failures.md"},
+	{TransactionsThrottled, Warning, "A leader slows transactional producers, so that a follower's broker catches up.",
+		"it ends by itself; if it keeps coming back, check that broker's CPU and disk, or let the producers commit less often",
+		"docs/applications/transactions.md#while-a-broker-catches-up"},
 	{SingleBroker, Warning, "The cluster has one broker.",
 		"add a node with a broker",
 		"docs/operating/add-node.md"},

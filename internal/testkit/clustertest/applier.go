@@ -49,7 +49,8 @@ type FakeReplica struct {
 	Gone        bool // ReleaseEmpty repairs the damage
 	Silent      bool // Verified does not return, as with a broker that is down
 
-	OnVerify func(context.Context, repair.VerifyRequest) repair.VerifyResponse
+	Transactions func(group uint32) apply.TransactionLoad
+	OnVerify     func(context.Context, repair.VerifyRequest) repair.VerifyResponse
 }
 
 // FakeRefusals is what a FakeApplier knows of batches that its broker refuses.
@@ -136,6 +137,9 @@ func (a *FakeApplier) Status(group uint32) apply.GroupStatus {
 	s.BrokerApplied -= min(s.BrokerApplied, a.Behind)
 	if at, ok := a.Stuck[group]; ok {
 		s.BrokerApplied = at
+	}
+	if a.Replica.Transactions != nil {
+		s.Transactions = a.Replica.Transactions(group)
 	}
 	return s
 }
