@@ -88,7 +88,6 @@ func (c *Transactions) AppendInTransaction(ctx context.Context, id string, topic
 	case g.Leading.Get() == nil:
 		code = kerr.NotLeaderForPartition.Code
 	default:
-		c.throttle(ctx, g.ID, id, tp, deadline)
 		t, code = c.find(ctx, g, id, from.ProducerEpoch, tp, deadline)
 	}
 	message := refusals[code]
@@ -102,7 +101,14 @@ func (c *Transactions) AppendInTransaction(ctx context.Context, id string, topic
 		go done(proxy.AppendResult{Code: code, Message: message, BaseOffset: -1, LogStartOffset: -1})
 		return
 	}
+
+	d, size := c.delayFor(g.ID, id, tp, deadline), int64(len(batch.Batch))
 	c.requests.AppendIn(t, topic, partition, batch, deadline, func(r proxy.AppendResult) {
+		if r.Code == 0 {
+			c.throttled.after(d, size, func() { done(r) })
+			return
+		}
+
 		// Only the coordinator can say whether the producer is fenced, or in its next transaction.
 		if r.Code == kerr.InvalidTxnState.Code && hasEnded(g, tp, t) {
 			r.Code, r.Message = kerr.NotEnoughReplicas.Code, "the transaction ended while the batch was under way"

@@ -1,7 +1,6 @@
 package transactions
 
 import (
-	"context"
 	"sync/atomic"
 	"time"
 
@@ -11,43 +10,53 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// While a follower asks for it, a partition takes transactional batches only in the first third of each period. So producers keep
-// about a third of their rate, whatever the follower says. A delay for each batch would not do: many producers would still keep
-// the leader's broker busy. All leaders use one clock, or a transaction with several of them would always wait for one.
+// While a follower asks for it, a transactional batch that arrives after the first third of a period is acknowledged at its end.
+// So producers keep about a third of their rate, whatever the follower says.
+//
+//   - The batch itself is appended at once. If it waited, it could miss an abort, and join the producer's next transaction.
+//   - A delay in proportion to each batch's time would not do: several producers would still keep the leader's broker busy.
+//   - All leaders use one clock, or a transaction with several of them would always wait for one.
 
 const (
 	throttlePeriod = 750 * time.Millisecond
 	throttleOpen   = throttlePeriod / 3
-	// throttleShown is how long status names a follower after a batch has waited for it.
+	// throttleShown is how long status names a follower after a response has waited for it.
 	throttleShown = 4 * throttlePeriod
+	// maxThrottledBytes bounds the batches whose responses wait. Their requests keep memory that other producers need.
+	maxThrottledBytes = 8 << 20
 )
 
-// throttled is the follower for which a batch has last waited. The zero value is ready.
+// throttled holds responses back. The zero value is ready.
 type throttled struct {
-	follower atomic.Int32
+	bytes    atomic.Int64
+	follower atomic.Int32 // for which a response has last waited
 	last     watch.Recent
 }
 
-// throttle blocks until the partition takes a batch of the transactional id. The connection's later batches wait behind it.
-func (c *Transactions) throttle(ctx context.Context, group uint32, id string, tp fsm.TP, deadline time.Time) {
+// delay is until when a response waits, and for which follower. The zero value is none.
+type delay struct {
+	until    time.Time
+	follower int32
+}
+
+// delayFor returns the delay of a batch that arrives now.
+func (c *Transactions) delayFor(group uint32, id string, tp fsm.TP, deadline time.Time) delay {
 	follower, clock := c.view.Throttled(group, tp)
 	phase := clock.Sub(clock.Truncate(throttlePeriod))
 	if follower == 0 || phase < throttleOpen {
-		return
+		return delay{}
 	}
 
 	wait := throttlePeriod - phase
-	if wait > time.Until(deadline)/2 || !c.hasTimeFor(id, wait) {
-		return
+	if wait > time.Until(deadline)/2 || !c.hasTimeFor(id, clock, wait) {
+		return delay{}
 	}
-
-	c.throttled.follower.Store(follower)
-	c.throttled.last.Note()
-	watch.Pause(ctx, wait)
+	return delay{time.Now().Add(wait), follower}
 }
 
 // hasTimeFor reports whether a wait ends within the first quarter of the transaction's timeout. Later it could cause an abort.
-func (c *Transactions) hasTimeFor(id string, wait time.Duration) (has bool) {
+// now is the coordinator's time.
+func (c *Transactions) hasTimeFor(id string, now time.Time, wait time.Duration) (has bool) {
 	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 		t := ts.Named(id)
 		if t == nil {
@@ -56,11 +65,28 @@ func (c *Transactions) hasTimeFor(id string, wait time.Duration) (has bool) {
 
 		var age time.Duration // 0 if this node's catalog does not have the transaction yet
 		if t.State == txnids.TransactionOpen {
-			age = max(time.Since(time.UnixMilli(t.BeganMs)), 0)
+			age = max(now.Sub(time.UnixMilli(t.BeganMs)), 0)
 		}
 		has = age+wait <= time.Duration(t.TimeoutMs)*time.Millisecond/4
 	})
 	return has
+}
+
+// after calls respond when the delay of a batch of that size is over. It does not block.
+func (t *throttled) after(d delay, size int64, respond func()) {
+	wait := time.Until(d.until)
+	if wait <= 0 || t.bytes.Load()+size > maxThrottledBytes {
+		respond()
+		return
+	}
+
+	t.bytes.Add(size)
+	t.follower.Store(d.follower)
+	t.last.Note()
+	time.AfterFunc(wait, func() {
+		t.bytes.Add(-size)
+		respond()
+	})
 }
 
 func (t *throttled) findings() []finding.Finding {

@@ -14,8 +14,9 @@ import (
 	"lockstep/internal/testkit/clustertest"
 )
 
-// behind starts a cluster whose clocks differ. The broker of node 1 gains slowly on partitions 1 and 2, which the others lead.
-func behind(t *testing.T) *rig {
+// behind starts a cluster whose clocks differ. The broker of node 1 gains slowly on one partition of each Raft group, from
+// first on. That node leads group 0.
+func behind(t *testing.T, first int32) *rig {
 	r := start(t, clustertest.Running, func(c *clustertest.Config) {
 		c.Machine.Clock = func() time.Time { return time.Now().Add(time.Duration(c.Self) * 375 * time.Millisecond) }
 	})
@@ -23,12 +24,9 @@ func behind(t *testing.T) *rig {
 
 	a, began := r.Members[1].Applier, time.Now()
 	a.Edit(func() {
-		a.Replica.Transactions = func(group uint32) apply.TransactionLoad {
-			if group == 0 {
-				return apply.TransactionLoad{}
-			}
+		a.Replica.Backlogs = func(group uint32) map[fsm.TP]apply.Backlog {
 			n := uint64(time.Since(began).Milliseconds())
-			return apply.TransactionLoad{Committed: n, Written: 2 * n, Oldest: map[fsm.TP]uint64{r.at(int32(group)): 1}}
+			return map[fsm.TP]apply.Backlog{r.at(first + int32(group)): {Oldest: 1, Work: apply.Work{Committed: n, Written: 2 * n, Transactional: 2 * n}}}
 		}
 	})
 	watch.Pause(t.Context(), 5*time.Second)
@@ -55,10 +53,10 @@ func saysThrottled(m *clustertest.Member) bool {
 func TestThrottleLeavesAThirdAndEndsWithTheFollower(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := behind(t)
+		r := behind(t, 0)
 		c := r.producer("p", 10*time.Minute)
 		if got := r.percentOfRate(func() { c.write(0) }); got < 90 {
-			t.Errorf("a partition that is not behind keeps %d %% of its rate", got)
+			t.Errorf("a partition whose leader is behind keeps %d %% of its rate", got)
 		}
 
 		if got := r.percentOfRate(func() { c.write(1, 2) }); got < 30 || got > 40 {
@@ -79,7 +77,7 @@ func TestThrottleLeavesAThirdAndEndsWithTheFollower(t *testing.T) {
 func TestThrottleCausesNoTimeout(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := behind(t)
+		r := behind(t, 0)
 		c := r.producer("p", 20*time.Second)
 		c.write(1)
 		r.percentOfRate(func() {
@@ -90,6 +88,42 @@ func TestThrottleCausesNoTimeout(t *testing.T) {
 		watch.Pause(t.Context(), 2*time.Second)
 		if got := r.percentOfRate(func() { c.send(1) }); got < 90 {
 			t.Errorf("after a quarter of its timeout a transaction keeps %d %% of its rate", got)
+		}
+	})
+}
+
+func TestThrottleSparesOtherPartitionsOfTheGroup(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := behind(t, clustertest.Groups)
+		c := r.producer("p", 10*time.Minute)
+		if got := r.percentOfRate(func() { c.write(0, 1, 2) }); got < 90 {
+			t.Errorf("partitions that are not behind keep %d %% of their rate", got)
+		}
+	})
+}
+
+// A producer may abort while a batch has no response yet, and keep its epoch.
+func TestThrottledBatchStaysInItsTransaction(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := behind(t, 0)
+		c := r.producer("p", time.Minute)
+		r.is("AddPartitionsToTxn", c.add(1), nil)
+		for n := range int64(8) { // more than a period
+			code := make(chan int16, 1)
+			go func() { code <- c.sendTo(r.Members[2], 1, time.Minute) }()
+			watch.Pause(t.Context(), 100*time.Millisecond)
+			r.is("the abort", c.end(false), nil)
+			r.is("AddPartitionsToTxn", c.add(1), nil)
+			r.is("Produce", <-code, nil)
+			c.sequences[1]++
+
+			r.ends(0, 2*(n+1))
+		}
+
+		if !saysThrottled(r.Members[2]) {
+			t.Error("no batch was throttled")
 		}
 	})
 }

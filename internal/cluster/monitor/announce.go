@@ -95,7 +95,7 @@ func (m *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	}
 	rep.Pace = m.ownPace(&rep)
 	rep.Missing = m.ownMissing(&rep, l != nil, &st)
-	rep.Throttled = m.ownThrottled(g.ID, l != nil, &st.Transactions)
+	rep.Throttled = m.ownThrottled(&rep, l != nil, st.Backlogs)
 	rep.Log.Room, rep.Log.Floor, rep.Log.Spool = new(g.LogRoom()), m.ownFloor(g), st.Spool
 	if l == nil {
 		return rep

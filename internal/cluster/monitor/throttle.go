@@ -16,9 +16,13 @@ const (
 	// A follower that writes gainsAlone times what is committed, over tryAloneFor, needs no help.
 	gainsAlone  = 3
 	tryAloneFor = time.Second
+	// If transactions are a smaller share of its work, the throttle would not help.
+	leastTransactional = 0.25
 	// A broker that has written nothing for stillFor hangs, and would gain nothing.
 	stillFor = 2 * time.Second
-	// A follower that has not gained in judgeAfter is too slow. It asks again after a back-off, which doubles.
+	// A follower that writes less than leastGain times what is committed, over judgeAfter, is too slow. It asks again after a
+	// back-off, which doubles.
+	leastGain          = 1.1
 	judgeAfter         = 20 * time.Second
 	minThrottleBackoff = time.Minute
 	maxThrottleBackoff = time.Hour
@@ -26,88 +30,106 @@ const (
 
 // throttleNeed follows the local broker's backlog of transactions in one Raft group. announceLoop owns it.
 type throttleNeed struct {
-	asking bool
-	from   loadSample // where the present measurement began
-	moved  loadSample // when the broker was last seen to write
+	last    map[fsm.TP]apply.Backlog
+	movedAt time.Time // when the broker last wrote to a late partition
+	asking  bool
+
+	// The present measurement, of the late partitions.
+	began time.Time
+	work  apply.Work
 
 	backoff   time.Duration
 	notBefore time.Time
 }
 
-type loadSample struct {
-	at                 time.Time
-	committed, written uint64
-}
+// note takes a sample, and returns the partitions to throttle. current is false while the node still reads older entries of the
+// Raft log, whose rate is not that of the producers.
+func (n *throttleNeed) note(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks, current bool) partitionSet {
+	late, lag := n.measure(now, backlogs, marks)
+	moving := now.Sub(n.movedAt) < stillFor
+	written, committed := float64(n.work.Written), float64(n.work.Committed)
 
-// note takes a sample, and reports whether to ask for the throttle. lag is that of the partition that is furthest behind.
-func (n *throttleNeed) note(now loadSample, lag time.Duration) bool {
-	if now.written != n.moved.written {
-		n.moved = now
-	}
-	moving := now.at.Sub(n.moved.at) < stillFor
-	committed, written, took := now.committed-n.from.committed, now.written-n.from.written, now.at.Sub(n.from.at)
-
-	switch {
-	case lag < fitness.Late:
-		n.asking, n.from = false, now
-	case n.asking && took >= judgeAfter:
-		n.judge(now, written > committed)
+	switch took := now.Sub(n.began); {
+	case len(late) == 0:
+		n.begin(now, false)
+	case n.asking && took < judgeAfter:
+	case n.asking && written > leastGain*committed:
+		n.begin(now, true)
 	case n.asking:
-	case lag < fitness.MaxCompleteLag, !moving, now.at.Before(n.notBefore):
-		n.from = now
+		n.giveUp(now)
+	case lag < fitness.MaxCompleteLag, !moving, !current, now.Before(n.notBefore):
+		n.begin(now, false)
 	case took >= tryAloneFor:
-		n.asking, n.from = written < gainsAlone*committed, now
-	}
-	return n.asking && moving
-}
-
-func (n *throttleNeed) judge(now loadSample, gained bool) {
-	n.asking, n.from = gained, now
-	if gained {
-		return
+		n.begin(now, written < gainsAlone*committed && float64(n.work.Transactional) > leastTransactional*written)
 	}
 
-	if now.at.Sub(n.notBefore) > maxThrottleBackoff {
-		n.backoff = 0
-	}
-	n.backoff = min(max(2*n.backoff, minThrottleBackoff), maxThrottleBackoff)
-	n.notBefore = now.at.Add(n.backoff)
-}
-
-// ownThrottled returns the partitions whose transactional producers this node wants throttled. A leader wants none: they wait for
-// its broker anyway.
-func (m *Monitor) ownThrottled(group uint32, leading bool, load *apply.TransactionLoad) partitionSet {
-	now := time.Now()
-	var late []fsm.TP
-	var longest time.Duration
-	for tp, oldest := range load.Oldest {
-		lag := m.own.commitMarks[group].age(now, oldest-1)
-		if lag >= fitness.Late && !leading {
-			late, longest = append(late, tp), max(longest, lag)
-		}
-	}
-
-	if !m.own.paces[group].throttle.note(loadSample{now, load.Committed, load.Written}, longest) {
+	if !n.asking || !moving {
 		return nil
 	}
 	return newPartitionSet(late)
 }
 
-// Throttled returns a follower that wants the transactional producers of a partition throttled, 0 if none does. clock is about
-// the same on all leaders, however their own clocks differ: it is that of the first node that they hear. Any goroutine.
-func (m *Monitor) Throttled(group uint32, tp fsm.TP) (follower int32, clock time.Time) {
-	var first *Announcement
-	for id, a := range m.Announcements() {
-		if id != m.cfg.Self && a.Groups[group].Throttled.has(tp) {
-			follower = max(follower, id)
+// measure adds the work of the late partitions since the last sample. It returns them, and the longest lag.
+func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks) (late []fsm.TP, longest time.Duration) {
+	for tp, b := range backlogs {
+		lag := marks.age(now, b.Oldest-1)
+		before, known := n.last[tp]
+		if lag < fitness.Late || !known || b.Committed < before.Committed || b.Written < before.Written { // a new lane counts from 0
+			continue
 		}
-		if a.Clock.WallMs > 0 && (first == nil || id < first.Node) {
-			first = a
+
+		late, longest = append(late, tp), max(longest, lag)
+		n.work.Committed += b.Committed - before.Committed
+		n.work.Written += b.Written - before.Written
+		n.work.Transactional += b.Transactional - before.Transactional
+		if b.Written > before.Written {
+			n.movedAt = now
 		}
 	}
 
-	if first == nil {
+	n.last = backlogs
+	return late, longest
+}
+
+// begin starts the next measurement.
+func (n *throttleNeed) begin(now time.Time, asking bool) {
+	n.asking, n.began, n.work = asking, now, apply.Work{}
+}
+
+func (n *throttleNeed) giveUp(now time.Time) {
+	if now.Sub(n.notBefore) > maxThrottleBackoff {
+		n.backoff = 0
+	}
+
+	n.backoff = min(max(2*n.backoff, minThrottleBackoff), maxThrottleBackoff)
+	n.notBefore = now.Add(n.backoff)
+	n.begin(now, false)
+}
+
+// ownThrottled returns the partitions whose transactional producers this node wants throttled. A leader wants none: they wait for
+// its broker anyway.
+func (m *Monitor) ownThrottled(rep *GroupReport, leading bool, backlogs map[fsm.TP]apply.Backlog) partitionSet {
+	if leading {
+		backlogs = nil
+	}
+	return m.own.paces[rep.Group].throttle.note(time.Now(), backlogs, &m.own.commitMarks[rep.Group], !rep.Missing.All)
+}
+
+// Throttled returns a follower that wants the transactional producers of a partition throttled, 0 if none does. clock is the
+// transaction coordinator's, so it is about the same on all leaders. Any goroutine.
+func (m *Monitor) Throttled(group uint32, tp fsm.TP) (follower int32, clock time.Time) {
+	for id, a := range m.Announcements() {
+		if a.Groups[group].Throttled.has(tp) {
+			follower = max(follower, id)
+		}
+	}
+	if follower == 0 {
 		return 0, time.Time{}
 	}
-	return follower, time.UnixMilli(first.Clock.WallMs).Add(time.Since(first.receivedAt))
+
+	coordinator := m.Known()[m.node.Catalog().Leader.Get()]
+	if coordinator == nil || coordinator.Clock.WallMs == 0 {
+		return 0, time.Time{}
+	}
+	return follower, time.UnixMilli(coordinator.Clock.WallMs).Add(time.Since(coordinator.receivedAt))
 }

@@ -3,61 +3,89 @@ package monitor
 import (
 	"testing"
 	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/apply"
 )
 
-// chase plays a follower that is 40 s behind producers of 1,200 items a second. speed is what its broker can write, over that.
-// It returns when the follower first had caught up, 0 if never, and for how long it had the producers throttled.
-func chase(span time.Duration, speed func(since time.Duration) float64) (caughtUp, throttled time.Duration) {
-	const perStep, away = 300, 40 * time.Second
+// chase is a follower that is behind the producers of one partition.
+type chase struct {
+	away    time.Duration
+	speed   func(since time.Duration) float64 // what its broker can write, over what they send without the throttle
+	plain   float64                           // the share of that without transactions
+	reading time.Duration                     // how long the node reads older entries of the Raft log
+}
+
+// run plays an hour. It returns when the follower first had caught up, 0 if never, and for how long the producers were throttled.
+func (c chase) run(t *testing.T) (caughtUp, throttled time.Duration) {
+	const perStep = 300
+	behind, current := fsm.TP{Topic: 1}, fsm.TP{Topic: 1, Partition: 1}
 
 	var need throttleNeed
 	var marks commitMarks
-	now, asks := loadSample{at: time.Unix(1e9, 0)}, false
-	for since := -away; since < span; since += announceEvery {
-		now.at = now.at.Add(announceEvery)
-		now.committed += perStep
-		if asks {
-			now.committed -= perStep * 2 / 3
+	var w, busy apply.Work
+	var asked partitionSet
+	for since := -c.away; since < time.Hour; since += announceEvery {
+		now := time.Unix(1e9, 0).Add(since)
+		w.Committed += perStep
+		if asked.has(behind) {
+			w.Committed -= uint64((1 - c.plain) * perStep * 2 / 3)
 			throttled += announceEvery
 		}
 		if since >= 0 {
-			now.written = min(now.written+uint64(speed(since)*perStep), now.committed)
+			w.Written = min(w.Written+uint64(c.speed(since)*perStep), w.Committed)
+			w.Transactional = uint64((1 - c.plain) * float64(w.Written))
 		}
+		busy.Committed += 100 * perStep
+		busy.Written = busy.Committed
 
-		marks.note(now.at, now.committed)
-		lag := marks.age(now.at, now.written)
-		asks = need.note(now, lag)
-		if since > 0 && lag < time.Second && caughtUp == 0 {
+		marks.note(now, w.Committed)
+		backlogs := map[fsm.TP]apply.Backlog{behind: {Oldest: w.Written + 1, Work: w}, current: {Oldest: w.Committed, Work: busy}}
+		if asked = need.note(now, backlogs, &marks, since >= c.reading); asked.has(current) {
+			t.Fatal("a partition that keeps up is throttled")
+		}
+		if since > 0 && marks.age(now, w.Written) < time.Second && caughtUp == 0 {
 			caughtUp = since
 		}
 	}
 	return caughtUp, throttled
 }
 
-func TestFollowerAsksForTheThrottleOnlyIfThatHelps(t *testing.T) {
-	steady := func(speed float64) func(time.Duration) float64 { return func(time.Duration) float64 { return speed } }
-	changes := func(at time.Duration, before, after float64) func(time.Duration) float64 {
-		return func(since time.Duration) float64 {
-			if since < at {
-				return before
-			}
-			return after
+func steady(speed float64) func(time.Duration) float64 { return changesAt(0, 0, speed) }
+
+func changesAt(at time.Duration, before, after float64) func(time.Duration) float64 {
+	return func(since time.Duration) float64 {
+		if since < at {
+			return before
 		}
+		return after
+	}
+}
+
+func TestFollowerAsksForTheThrottleOnlyIfThatHelps(t *testing.T) {
+	const away = 40 * time.Second
+	stutters := func(since time.Duration) float64 {
+		return changesAt(10*time.Second, 0.3, 0)(since % (15 * time.Second))
 	}
 
 	for name, c := range map[string]struct {
-		speed               func(time.Duration) float64
-		caughtUp, throttled time.Duration // at most, in an hour; caughtUp 0: never
+		chase
+		caughtUp, throttled time.Duration // at most; caughtUp 0: never
 	}{
-		"as fast as its leader": {steady(1), 65 * time.Second, 65 * time.Second},
-		"a slower machine":      {steady(0.7), 2 * time.Minute, 30 * time.Minute},
-		"fast enough alone":     {steady(4), 15 * time.Second, 0},
-		"dead":                  {steady(0), 0, 0},
-		"it hangs meanwhile":    {changes(5*time.Second, 1, 0), 0, 7 * time.Second},
-		"hopeless":              {steady(0.3), 0, 2 * time.Minute},
-		"hopeless at first":     {changes(30*time.Second, 0.1, 1), 3 * time.Minute, 2 * time.Minute},
+		"as fast as its leader":    {chase{away: away, speed: steady(1)}, 65 * time.Second, 65 * time.Second},
+		"a slower machine":         {chase{away: away, speed: steady(0.7)}, 2 * time.Minute, 30 * time.Minute},
+		"half are plain batches":   {chase{away: away, speed: steady(1), plain: 0.5}, 125 * time.Second, 125 * time.Second},
+		"most are plain batches":   {chase{away: away, speed: steady(0.9), plain: 0.9}, 0, 0},
+		"fast enough alone":        {chase{away: away, speed: steady(4)}, 15 * time.Second, 0},
+		"a complete replica":       {chase{away: 2 * time.Second, speed: steady(1)}, 0, 0},
+		"it reads the Raft log":    {chase{away: away, speed: steady(1), reading: time.Hour}, 0, 0},
+		"dead":                     {chase{away: away, speed: steady(0)}, 0, 0},
+		"it hangs meanwhile":       {chase{away: away, speed: changesAt(5*time.Second, 1, 0)}, 0, 7 * time.Second},
+		"it would barely gain":     {chase{away: away, speed: steady(0.35)}, 0, 2 * time.Minute},
+		"hopeless, and often gone": {chase{away: away, speed: stutters}, 0, 2 * time.Minute},
+		"hopeless at first":        {chase{away: away, speed: changesAt(30*time.Second, 0.1, 1)}, 3 * time.Minute, 2 * time.Minute},
 	} {
-		caughtUp, throttled := chase(time.Hour, c.speed)
+		caughtUp, throttled := c.run(t)
 		if caughtUp > c.caughtUp || (caughtUp == 0) != (c.caughtUp == 0) || throttled > c.throttled {
 			t.Errorf("%s: caught up after %s and throttled for %s, want at most %s and %s", name, caughtUp, throttled, c.caughtUp, c.throttled)
 		}

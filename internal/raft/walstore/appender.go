@@ -133,7 +133,9 @@ func (a *appender) commit(entries []*raft.Log, lengths []byteCount, size int) er
 		offsets = nil
 	}
 	w.commit()
-	a.ahead.write(w, size, int64(a.info.SizeLimit))
+	if indexStart == 0 {
+		a.ahead.write(w, size, int64(a.info.SizeLimit))
+	}
 	if err := w.sync(); err != nil {
 		return err
 	}

@@ -44,3 +44,21 @@ func TestZerosStayInTheSegment(t *testing.T) {
 		t.Errorf("the segment has %d bytes, want %d", got, size)
 	}
 }
+
+func TestTornBatchAmongZeros(t *testing.T) {
+	dir := t.TempDir()
+	l := openOurs(t, dir, 1<<20, nil)
+	var es entries
+	for range 2 * smallRun {
+		must(t, l.StoreLogs(es.add(1000)))
+	}
+	must(t, l.Close())
+
+	tear(t, dir, es, 3000, func(nth int) bool { return nth == 2 })
+	l = openOurs(t, dir, 1<<20, nil)
+	defer l.Close()
+	for range 2 * smallRun {
+		must(t, l.StoreLogs(es.add(10)))
+	}
+	es.check(t, l)
+}

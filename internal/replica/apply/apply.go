@@ -321,7 +321,7 @@ type GroupStatus struct {
 	CheckpointIndex uint64 // after a restart, the feeder reads the log from the next entry on
 	DurableIndex    uint64 // the broker has every entry up to it on disk; 0 while a partition is quarantined
 	Spool           *SpoolStatus
-	Transactions    TransactionLoad
+	Backlogs        map[fsm.TP]Backlog
 }
 
 func (a *Applier) Status(group uint32) GroupStatus {

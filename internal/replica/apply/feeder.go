@@ -23,9 +23,8 @@ type feeder struct {
 	id  uint32
 	log Log
 
-	load         backlog.GroupLoad // of this group's lanes
-	linger       groupLinger
-	transactions transactionCounts
+	load   backlog.GroupLoad // of this group's lanes
+	linger groupLinger
 
 	index *logindex.Index // of the entries up to cursor, for the lanes that are behind
 	reads *backlog.Reads
@@ -290,7 +289,6 @@ func (f *feeder) status() GroupStatus {
 	defer f.mu.Unlock()
 	s := GroupStatus{BrokerApplied: f.cursor, Partitions: len(f.lanes), QueuedBytes: f.load.Bytes.Load(), QueuedBatches: f.load.Batches.Load(), CheckpointIndex: f.cache.checkpointIndex.Load()}
 	s.Spool = f.spoolStatus()
-	s.Transactions = TransactionLoad{Committed: f.transactions.committed.Load(), Written: f.transactions.written.Load()}
 	f.checkpoints.pendingMu.Lock()
 	s.DurableIndex = f.checkpoints.durable
 	f.checkpoints.pendingMu.Unlock()
@@ -301,8 +299,8 @@ func (f *feeder) status() GroupStatus {
 		if oldest > 0 && oldest-1 < s.BrokerApplied {
 			s.BrokerApplied = oldest - 1
 		}
-		if oldest > 0 && offline == nil {
-			s.Transactions.addBacklog(l.lane, oldest)
+		if oldest > 0 {
+			s.addBacklog(l.lane, oldest)
 		}
 		if offline != nil {
 			s.Offline = append(s.Offline, *offline)

@@ -20,7 +20,7 @@ func (l laneInput) push(it backlog.Item, entryBytes int) {
 	if it.Kind == partlog.Transactional {
 		l.history.transactions = true
 	}
-	l.countTransactional(&l.f.transactions.committed, it.Kind)
+	l.history.work.Committed += workOf(&it.Item)
 	if !l.source.following || l.shown.state.inactive() || l.history.truncations.Removed(&it) {
 		return
 	}

@@ -7,11 +7,12 @@ import (
 	"lockstep/internal/replica/apply/backlog"
 )
 
-// logHistory records a partition's truncations, skipped Raft entries and use of transactions. Guarded by lane.mu.
+// logHistory records a partition's truncations, skipped Raft entries, work and use of transactions. Guarded by lane.mu.
 type logHistory struct {
 	truncations  backlog.Truncations
 	skipped      uint64 // a leader's snapshot replaced the entries up to it; 0: none
 	transactions bool   // the log has had a transactional batch or a marker
+	work         Work
 }
 
 // lost returns why the awaited batch is gone, nil if it is not.

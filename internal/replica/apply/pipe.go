@@ -333,7 +333,7 @@ func (p *pipe) appended(conn *connection) {
 	p.sequenceRefusals, p.failures = 0, failureStreak{}
 	conn.success, p.markers.pastStart = true, true
 	p.last = p.pending[0].WithoutBytes()
-	p.l.countWritten(p.last.Kind)
+	p.l.countWritten(&p.pending[0].Item)
 	p.drop(p.last.End())
 	failpoint.Hit(failpoint.AppendProcessed)
 }

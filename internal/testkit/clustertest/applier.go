@@ -49,8 +49,8 @@ type FakeReplica struct {
 	Gone        bool // ReleaseEmpty repairs the damage
 	Silent      bool // Verified does not return, as with a broker that is down
 
-	Transactions func(group uint32) apply.TransactionLoad
-	OnVerify     func(context.Context, repair.VerifyRequest) repair.VerifyResponse
+	Backlogs func(group uint32) map[fsm.TP]apply.Backlog
+	OnVerify func(context.Context, repair.VerifyRequest) repair.VerifyResponse
 }
 
 // FakeRefusals is what a FakeApplier knows of batches that its broker refuses.
@@ -138,8 +138,8 @@ func (a *FakeApplier) Status(group uint32) apply.GroupStatus {
 	if at, ok := a.Stuck[group]; ok {
 		s.BrokerApplied = at
 	}
-	if a.Replica.Transactions != nil {
-		s.Transactions = a.Replica.Transactions(group)
+	if a.Replica.Backlogs != nil {
+		s.Backlogs = a.Replica.Backlogs(group)
 	}
 	return s
 }

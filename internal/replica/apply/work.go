@@ -1,0 +1,48 @@
+package apply
+
+import (
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+)
+
+// requestBytes is how many bytes cost a broker about as much as one more request.
+const requestBytes = 64 << 10
+
+// Work counts what a partition asks of its broker, since the node started. Each batch and marker needs a request of its own, and
+// a large one counts as several.
+type Work struct {
+	Committed, Written uint64
+	Transactional      uint64 // the part of Written that belongs to transactions
+}
+
+// Backlog describes a partition that has had a transaction, and whose broker lacks items.
+type Backlog struct {
+	Oldest uint64 // the oldest entry that the broker lacks
+	Work
+}
+
+func workOf(it *partlog.Item) uint64 { return 1 + uint64(it.Length/requestBytes) }
+
+// countWritten counts an item that the broker has taken, from the Raft log or from a peer.
+func (l *lane) countWritten(it *partlog.Item) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.history.work.Written += workOf(it)
+	if it.Kind == partlog.Transactional || it.Kind == partlog.Marker {
+		l.history.work.Transactional += workOf(it)
+	}
+}
+
+// addBacklog notes a lane whose broker lacks the entry at index oldest.
+func (s *GroupStatus) addBacklog(l *lane, oldest uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.history.transactions {
+		return
+	}
+
+	if s.Backlogs == nil {
+		s.Backlogs = make(map[fsm.TP]Backlog)
+	}
+	s.Backlogs[l.tp] = Backlog{oldest, l.history.work}
+}
