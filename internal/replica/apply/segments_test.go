@@ -232,6 +232,11 @@ func TestLoadNeverDeletesRecords(t *testing.T) {
 	w.world.start()
 	w.staging()
 
+	// A lane that connects later finds the record itself, and the load then waits out its patience.
+	if err := w.visible(tpUnwritten, 0); err != nil {
+		t.Fatal(err)
+	}
+
 	w.played.do(func() { w.played.log("a", tpUnwritten.Partition).store(makeBatch(1, 10, 1)) })
 	supply()
 	w.wantQuarantine(tpUnwritten, "foreign-write")
