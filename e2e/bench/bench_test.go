@@ -44,6 +44,7 @@ func TestBench(t *testing.T) {
 	b.oneByOne(of(report.QueueDeath), b.briefly(b.death))
 	b.oneByOne(of(report.CatchUp), b.catchUp)
 	b.oneByOne(of(report.TransactionsCatchUp), b.transactionsCatchUp)
+	b.oneByOne(of(report.DiskWrites), b.written)
 	b.oneByOne(of(report.Traffic), b.traffic)
 	b.refills(of(report.Refill, report.Restore))
 	b.oneByOne(of(report.Kill), b.kill)

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math"
 	"net/http"
 	"os"
 	"os/exec"
@@ -66,7 +65,6 @@ func (m *meter) stop(records int64, size int) (s report.Sample, seconds float64)
 	s[report.CompilerCPU] = max(counted[report.CompilerCPU], 0) / seconds // a compiler's thread may end
 	s[report.BrokerRequests] = counted[report.BrokerRequests] / seconds
 	s.Set(report.Written, counted[report.Written]/bytes)
-	s.Set(report.RecordDisk, counted[report.RecordDisk]/1000/machines/float64(records))
 	s.Set(report.NodeCost, 1000*(cpu[report.ProxyCPU]+cpu[report.BrokerCPU])/machines/mib)
 	if m.side.Cluster == nil {
 		delete(s, report.ProxyCPU)
@@ -111,7 +109,7 @@ func (m *meter) readCounters() map[string]float64 {
 	requests, err := m.b.counter.count(jvms)
 	m.b.must(err)
 	counters := map[string]float64{report.BrokerRequests: requests, report.CompilerCPU: compilerSeconds(jvms),
-		report.Written: harness.Used(append(jvms, m.side.proxies()...)).Written, report.RecordDisk: diskBytes(m.side.brokers()[0].Dir)}
+		report.Written: harness.Used(append(jvms, m.side.proxies()...)).Written}
 	for _, n := range m.side.nodes() {
 		text, err := get(m.b.t.Context(), n.AdminURL()+"/metrics")
 		m.b.must(err)
@@ -124,25 +122,6 @@ func (m *meter) readCounters() map[string]float64 {
 		}
 	}
 	return counters
-}
-
-// diskBytes returns what was written to the device of a directory, NaN if it has none. The processes' own counts would miss the
-// file system's journal.
-func diskBytes(dir string) float64 {
-	const sectorsWritten, sector = 6, 512 // the kernel's Documentation/block/stat.rst
-
-	var st unix.Stat_t
-	if err := unix.Stat(dir, &st); err != nil {
-		return math.NaN()
-	}
-
-	raw, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(st.Dev), unix.Minor(st.Dev)))
-	if err != nil {
-		return math.NaN()
-	}
-
-	sectors, _ := strconv.ParseFloat(strings.Fields(string(raw))[sectorsWritten], 64)
-	return sectors * sector
 }
 
 // histogramMedian interpolates within the bucket, as Prometheus does.

@@ -36,6 +36,7 @@ const (
 	SlowFollower
 	Transactions
 	Traffic
+	DiskWrites
 	CatchUp
 	TransactionsCatchUp
 	Kill
@@ -189,7 +190,7 @@ func latencyRows() []Row {
 			{Title: "1,000 single records a second: p99", Figure: P99, Unit: "ms", Against: Native, AtMost: 1}}, costs...)},
 		{ID: "slow", Kind: SlowFollower, Load: busy, Sides: "bco", Lines: []Line{
 			{Title: "The same with one slow follower: p99", Short: "p99 with a slow follower", Figure: P99, Unit: "ms", Against: Native}}},
-		{ID: "written", Kind: Latency, Load: sparse, Sides: "bo", Lines: []Line{
+		{ID: "written", Kind: DiskWrites, Load: sparse, Sides: "bo", Lines: []Line{
 			{Title: "50 single records of 1 kB a second: written to a machine's disk for each", Figure: RecordDisk, Unit: "kB", AtMost: 6}}},
 	}
 }
