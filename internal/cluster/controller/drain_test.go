@@ -19,6 +19,7 @@ func drainedNode2(t *testing.T) *clustertest.Rig {
 	r := clustertest.Running(t, func(c *clustertest.Config) { c.RebalanceDelay = time.Second })
 	r.Create(r.Members[1], "t", 3)
 	r.LevelIs(r.Members[3], fsm.FeatureLevel)
+	r.Settle() // a node that has not heard each leader yet vouches for no replica
 	if warnings, err := r.Members[3].Cluster.Drain(r.Ctx(), 2, true); err != nil || warnings != nil {
 		t.Fatal(warnings, err)
 	}
