@@ -103,6 +103,7 @@ func (b *localBroker) Close() error {
 // before it has loaded its own settings, so watch retries until it succeeds.
 func (b *localBroker) watch(ctx context.Context) {
 	pause := time.Duration(0) // 0: the broker has just come up
+	probing := make(chan struct{}, 1)
 	for {
 		changed := b.health.Changed()
 		var again <-chan time.Time
@@ -123,8 +124,8 @@ func (b *localBroker) watch(ctx context.Context) {
 			if err != nil {
 				again = time.After(pause)
 			}
-			if first && b.limitationsOf.Load() != b.profile.Get() {
-				b.watchers.wg.Go(func() { b.findLimitations(ctx) })
+			if first {
+				b.watchers.wg.Go(func() { b.findLimitations(ctx, probing) })
 			}
 		} else {
 			// A hung connection would otherwise block for the whole request timeout.
@@ -180,8 +181,16 @@ func (b *localBroker) readDefects() server.ReadDefects {
 }
 
 // findLimitations probes where the broker's handling of topics differs from Kafka's. It runs in the background.
-func (b *localBroker) findLimitations(ctx context.Context) {
+// Probes take turns, because they use one topic, and that of a replaced broker may still be running.
+func (b *localBroker) findLimitations(ctx context.Context, turn chan struct{}) {
+	turn <- struct{}{}
+	defer func() { <-turn }()
+
 	profile := b.profile.Get()
+	if b.limitationsOf.Load() == profile {
+		return
+	}
+
 	found, err := b.Limitations(ctx, "node")
 	if err != nil {
 		b.log.Debug("the broker's handling of topics is not known yet", "error", err)
