@@ -38,7 +38,7 @@ func TestStreamsThroughKills(t *testing.T) {
 // newKilledStreams has two instances of the classic protocol. A short session lets the other one take
 // over soon, and with any lag acceptable an instance gets its share of the tasks back at once.
 func newKilledStreams(t *testing.T, c *harness.Cluster) *killedStreams {
-	return &killedStreams{t: t, c: c, apps: make([]*runningApp, 2), repartition: "KSTREAM-AGGREGATE-STATE-STORE-0000000003-repartition",
+	return &killedStreams{t: t, c: c, apps: make([]*runningApp, 2), repartition: "KSTREAM-AGGREGATE-STATE-STORE-0000000004-repartition",
 		configs: func(int) []string {
 			return []string{"session.timeout.ms=6000", "heartbeat.interval.ms=500", "acceptable.recovery.lag=1000000000"}
 		}}
