@@ -5,7 +5,9 @@ package floating
 import (
 	"context"
 	"fmt"
+	"iter"
 	"maps"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -78,10 +80,18 @@ func (l *loaded) connect() []harness.KeptConn {
 	return open
 }
 
+// ticks yields once in each costTick, at a random moment. With fixed moments, the clusters that happen to share theirs wait for
+// each other and find the cores awake, through all rounds.
+func ticks(ctx context.Context) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for i, began := 0, time.Now(); ctx.Err() == nil && yield(i); i++ {
+			harness.Pause(ctx, time.Until(began.Add(time.Duration(i)*costTick+rand.N(costTick))))
+		}
+	}
+}
+
 func (l *loaded) ask(ctx context.Context, open []harness.KeptConn) {
-	tick := time.Tick(costTick)
-	for i := 0; ctx.Err() == nil; i++ {
-		<-tick
+	for i := range ticks(ctx) {
 		c := &open[i%len(open)]
 		if i%10 == 0 {
 			c.Close()
@@ -105,7 +115,7 @@ func (l *loaded) write(ctx context.Context) {
 
 	c := harness.KeptConn{Addr: l.AppsAddr(leaders[0])}
 	defer c.Close()
-	for tick := time.Tick(costTick); ctx.Err() == nil; <-tick {
+	for range ticks(ctx) {
 		began := time.Now()
 		if _, err := c.RoundTrip(ctx, harness.RawProduceRequest(topic, 0, harness.FixedBatch("x").Encode(), time.Minute)); err == nil {
 			l.latency.Add(time.Since(began))
