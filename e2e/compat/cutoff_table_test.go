@@ -102,12 +102,6 @@ func (table *pauseTable) String() string {
 // franzConsumers ask any node for Metadata. One in three picks the silent one, and waits 10 s for it.
 var franzConsumers = pauseRow{libFranz, "consumer"}
 
-// slowerAtReturn are the clients that may wait for a timer of their own when a leader moves back.
-var slowerAtReturn = map[pauseRow]time.Duration{
-	{libFranz, "producer" + ofThatNode}: 6 * time.Second,         // MetadataMinAge is 5 s
-	{libRdkafka, "commits"}:             2500 * time.Millisecond, // it looks for the coordinator once a second
-}
-
 // limit returns how long a client may pause, 0 if that is only reported.
 func (row pauseRow) limit(column string) time.Duration {
 	switch {
@@ -118,7 +112,7 @@ func (row pauseRow) limit(column string) time.Duration {
 		}
 		return 5 * time.Second
 	case column == floatingCluster+returns, column == secureCluster+returns:
-		return cmp.Or(slowerAtReturn[row], 2*time.Second)
+		return 2 * time.Second
 	case column == plainCluster && row == franzConsumers:
 		return 12 * time.Second
 	case column == plainCluster && (row.kind == "consumer" || row.kind == "idempotent"):

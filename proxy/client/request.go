@@ -47,7 +47,8 @@ type Conn struct {
 	Permissions rights.Client
 	topicNames  map[[16]byte]string // see NamesOf
 
-	waitedInVain time.Time // see awaitCreated
+	waitedInVain  time.Time // see awaitCreated
+	standsInSince time.Time // see NoteStandIn
 }
 
 // Request is one request of a client. Its handler runs on the connection's reader

@@ -85,6 +85,9 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	c.Broker = &upstream.Conn{Addr: cmp.Or(l.Upstream, s.cfg.Upstream), Dial: l.on().Dial, TLS: s.cfg.UpstreamTLS,
 		Timeout: limits.UpstreamTimeout, MaxResponse: limits.MaxResponseBytes,
 		Responses: s.responses.Budget, Own: memory.NewBudget(memory.MinFetch), Guard: c.guard, OnLost: func() { c.stop(upstream.ErrSessionLost) }}
+	if standsIn := s.cfg.Admission.StandsIn; standsIn != nil && standsIn(c.raw.LocalAddr()) {
+		c.NoteStandIn()
+	}
 	v, _ := s.cluster.Changed()
 	c.clientState.refresh.told = v.SilentFailures
 	if !l.SASL && !s.cfg.UpstreamLogin {

@@ -85,7 +85,7 @@ func handleProduce(r *request) error {
 				p.noteDenial(topic, part.Records, out)
 				continue
 			}
-			if p.promptRefresh(v, topic, part.Partition, part.Records) || p.wouldRepeat(topic, part.Partition, part.Records) {
+			if p.promptRefresh(v, topic, part.Partition, part.Records) || p.atWrongAddress(topic, part.Partition, part.Records) {
 				setProduceError(out, kerr.NotLeaderForPartition.Code, "another node has failed; refresh the metadata, and send the batch again")
 				continue
 			}

@@ -55,10 +55,11 @@ func (f *fetchState) gainsByRefresh() bool {
 	return f.r.c.clientState.refresh.javaOrFranz || f.r.isLibrdkafka()
 }
 
-// promptRefresh fails the partitions that this node would serve, once after each silent failure. All of them fail, because
-// librdkafka refreshes only their topics.
+// promptRefresh fails the partitions that this node would serve, once after each silent failure, or if the client must move to
+// this node's own address. All of them fail, because librdkafka refreshes only their topics.
 func (f *fetchState) promptRefresh() {
-	if len(f.parts) == 0 || !f.r.c.clientState.refresh.due(f.view) || !f.gainsByRefresh() {
+	due := len(f.parts) > 0 && (f.r.c.clientState.refresh.due(f.view) || f.r.MustMove())
+	if !due || !f.gainsByRefresh() {
 		return
 	}
 

@@ -10,18 +10,13 @@ import (
 
 var errTicketOfAnother = errors.New("the client's Kerberos ticket would be for another node")
 
-func (c *conn) standsIn() bool {
-	standsIn := c.srv.cfg.Admission.StandsIn
-	return standsIn != nil && standsIn(c.raw.LocalAddr())
-}
-
-// wouldRepeat reports whether a batch must not be proposed although this node leads its partition. The client drops this
-// connection as soon as it learns that the other node is gone, and sends what was in flight again.
-func (p *produceState) wouldRepeat(topic *proxy.Topic, partition int32, records []byte) bool {
-	if p.acks == 0 || !p.r.c.standsIn() {
+// atWrongAddress reports whether a batch must not be proposed although this node leads its partition. One without idempotence
+// never is: the client drops this connection as soon as it learns that the other node is gone, and sends what was in flight again.
+func (p *produceState) atWrongAddress(topic *proxy.Topic, partition int32, records []byte) bool {
+	if p.acks == 0 || !p.r.StandsIn() {
 		return false
 	}
 
 	_, idempotent := refusedBatch(topic, partition, records)
-	return !idempotent
+	return !idempotent || p.r.MustMove()
 }

@@ -58,11 +58,11 @@ func mayWrite(r *client.Request, id string) int16 {
 
 // coordinates returns 0 if this node is the catalog's leader, or else the error after which clients
 // look for it again.
-func coordinates(v *proxy.View) int16 {
+func coordinates(r *client.Request, v *proxy.View) int16 {
 	switch {
 	case v.Coordinator == -1, !v.CatalogReady:
 		return kerr.CoordinatorNotAvailable.Code
-	case v.Coordinator != v.Self:
+	case v.Coordinator != v.Self, r.MustMove():
 		return kerr.NotCoordinator.Code
 	}
 	return 0

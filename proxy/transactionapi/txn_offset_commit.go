@@ -15,7 +15,7 @@ import (
 // TxnOffsetCommit 0 to 4 (5 is transaction protocol v2).
 func txnOffsetCommit(r *client.Request, req *kmsg.TxnOffsetCommitRequest) (kmsg.Response, error) {
 	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) bool { return len(t.Partitions) == 0 })
-	if code := cmp.Or(mayCommit(r, req.TransactionalID, req.Group), coordinates(r.CoordinatorView())); code != 0 {
+	if code := cmp.Or(mayCommit(r, req.TransactionalID, req.Group), coordinates(r, r.CoordinatorView())); code != 0 {
 		return client.CodeResponse(req, code), nil
 	}
 	allowed := r.May().Topics(r.Context, client.TopicNames(req))
