@@ -16,6 +16,8 @@ const (
 	// A follower that writes gainsAlone times what is committed, over tryAloneFor, needs no help.
 	gainsAlone  = 3
 	tryAloneFor = time.Second
+	// Without the throttle, up to throttledBy times as much would be committed.
+	throttledBy = 3
 	// If transactions are a smaller share of its work, the throttle would not help.
 	leastTransactional = 0.25
 	// A broker that has written nothing for stillFor hangs, and would gain nothing.
@@ -30,9 +32,8 @@ const (
 
 // throttleNeed follows the local broker's backlog of transactions in one Raft group. announceLoop owns it.
 type throttleNeed struct {
-	last    map[fsm.TP]apply.Backlog
-	movedAt time.Time // when the broker last wrote to a late partition
-	asking  bool
+	last   map[fsm.TP]lateness
+	asking bool
 
 	// The present measurement, of the late partitions.
 	began time.Time
@@ -42,53 +43,78 @@ type throttleNeed struct {
 	notBefore time.Time
 }
 
+// lateness is what is remembered of a partition with a backlog.
+type lateness struct {
+	apply.Backlog
+	committedAt, writtenAt time.Time // when each count last rose
+}
+
 // note takes a sample, and returns the partitions to throttle. current is false while the node still reads older entries of the
 // Raft log, whose rate is not that of the producers.
 func (n *throttleNeed) note(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks, current bool) partitionSet {
-	late, lag := n.measure(now, backlogs, marks)
-	moving := now.Sub(n.movedAt) < stillFor
+	moving, lag := n.measure(now, backlogs, marks)
 	written, committed := float64(n.work.Written), float64(n.work.Committed)
+	helps := float64(n.work.Transactional) > leastTransactional*written
 
 	switch took := now.Sub(n.began); {
-	case len(late) == 0:
+	case lag == 0:
 		n.begin(now, false)
 	case n.asking && took < judgeAfter:
 	case n.asking && written > leastGain*committed:
-		n.begin(now, true)
+		n.begin(now, helps && written < gainsAlone*throttledBy*committed)
 	case n.asking:
 		n.giveUp(now)
-	case lag < fitness.MaxCompleteLag, !moving, !current, now.Before(n.notBefore):
+	case lag < fitness.MaxCompleteLag, moving == nil, !current, now.Before(n.notBefore):
 		n.begin(now, false)
 	case took >= tryAloneFor:
-		n.begin(now, written < gainsAlone*committed && float64(n.work.Transactional) > leastTransactional*written)
+		n.begin(now, helps && written < gainsAlone*committed)
 	}
 
-	if !n.asking || !moving {
+	if !n.asking || moving == nil {
 		return nil
 	}
-	return newPartitionSet(late)
+	return newPartitionSet(moving)
 }
 
-// measure adds the work of the late partitions since the last sample. It returns them, and the longest lag.
-func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks) (late []fsm.TP, longest time.Duration) {
+// measure adds the work of the late partitions since the last sample. It returns those that the broker writes to, and the longest
+// lag, 0 if none is late. A partition without producers, or one that waits for its copy, says nothing about the others.
+func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks) (moving []fsm.TP, longest time.Duration) {
+	last := n.last
+	n.last = make(map[fsm.TP]lateness, len(backlogs))
 	for tp, b := range backlogs {
+		before, known := last[tp]
+		if !known || b.Committed < before.Committed || b.Written < before.Written { // a new lane counts from 0
+			before = lateness{Backlog: b}
+		}
+		p := before.advance(now, b)
+		n.last[tp] = p
+
 		lag := marks.age(now, b.Oldest-1)
-		before, known := n.last[tp]
-		if lag < fitness.Late || !known || b.Committed < before.Committed || b.Written < before.Written { // a new lane counts from 0
+		if lag < fitness.Late || now.Sub(p.committedAt) > judgeAfter || now.Sub(p.writtenAt) > judgeAfter {
 			continue
 		}
 
-		late, longest = append(late, tp), max(longest, lag)
+		longest = max(longest, lag)
 		n.work.Committed += b.Committed - before.Committed
 		n.work.Written += b.Written - before.Written
 		n.work.Transactional += b.Transactional - before.Transactional
-		if b.Written > before.Written {
-			n.movedAt = now
+		if now.Sub(p.writtenAt) < stillFor {
+			moving = append(moving, tp)
 		}
 	}
+	return moving, longest
+}
 
-	n.last = backlogs
-	return late, longest
+func (p lateness) advance(now time.Time, b apply.Backlog) lateness {
+	if b.Committed > p.Committed {
+		p.committedAt = now
+	}
+	if b.Written > p.Written {
+		p.writtenAt = now
+	}
+
+	p.Backlog = b
+	return p
 }
 
 // begin starts the next measurement.

@@ -14,6 +14,7 @@ type chase struct {
 	speed   func(since time.Duration) float64 // what its broker can write, over what they send without the throttle
 	plain   float64                           // the share of that without transactions
 	reading time.Duration                     // how long the node reads older entries of the Raft log
+	copies  float64                           // the speed at which it also copies a partition without producers
 }
 
 // run plays an hour. It returns when the follower first had caught up, 0 if never, and for how long the producers were throttled.
@@ -23,7 +24,7 @@ func (c chase) run(t *testing.T) (caughtUp, throttled time.Duration) {
 
 	var need throttleNeed
 	var marks commitMarks
-	var w, busy apply.Work
+	var w, busy, copied apply.Work
 	var asked partitionSet
 	for since := -c.away; since < time.Hour; since += announceEvery {
 		now := time.Unix(1e9, 0).Add(since)
@@ -41,6 +42,11 @@ func (c chase) run(t *testing.T) (caughtUp, throttled time.Duration) {
 
 		marks.note(now, w.Committed)
 		backlogs := map[fsm.TP]apply.Backlog{behind: {Oldest: w.Written + 1, Work: w}, current: {Oldest: w.Committed, Work: busy}}
+		if c.copies > 0 {
+			copied.Written += uint64(c.copies * perStep)
+			copied.Transactional = copied.Written
+			backlogs[fsm.TP{Topic: 2}] = apply.Backlog{Oldest: 1, Work: copied}
+		}
 		if asked = need.note(now, backlogs, &marks, since >= c.reading); asked.has(current) {
 			t.Fatal("a partition that keeps up is throttled")
 		}
@@ -83,6 +89,9 @@ func TestFollowerAsksForTheThrottleOnlyIfThatHelps(t *testing.T) {
 		"it hangs meanwhile":       {chase{away: away, speed: changesAt(5*time.Second, 1, 0)}, 0, 7 * time.Second},
 		"it would barely gain":     {chase{away: away, speed: steady(0.35)}, 0, 2 * time.Minute},
 		"hopeless, and often gone": {chase{away: away, speed: stutters}, 0, 2 * time.Minute},
+		"slow for a moment":        {chase{away: 10 * time.Minute, speed: changesAt(2*time.Second, 1, 4)}, 4 * time.Minute, 45 * time.Second},
+		"beside a fast copy":       {chase{away: away, speed: steady(1), copies: 10}, 65 * time.Second, 65 * time.Second},
+		"it waits for a copy":      {chase{away: away, speed: steady(0), copies: 2}, 0, 0},
 		"hopeless at first":        {chase{away: away, speed: changesAt(30*time.Second, 0.1, 1)}, 3 * time.Minute, 2 * time.Minute},
 	} {
 		caughtUp, throttled := c.run(t)
