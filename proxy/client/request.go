@@ -47,8 +47,7 @@ type Conn struct {
 	Permissions rights.Client
 	topicNames  map[[16]byte]string // see NamesOf
 
-	waitedInVain  time.Time // see awaitCreated
-	standsInSince time.Time // see NoteStandIn
+	waitedInVain time.Time // see awaitCreated
 }
 
 // Request is one request of a client. Its handler runs on the connection's reader
@@ -64,6 +63,10 @@ type Request struct {
 	Authorizes bool
 
 	Java bool // Kafka's Java client, judging by ApiVersions
+
+	// MustMove says that the client has stayed at another node's floating address. This node then neither leads nor
+	// coordinates for it, so that it comes to this node's own.
+	MustMove bool
 
 	// Finish gives the client its response. Only the first call counts.
 	Finish func(resp kmsg.Response, mem *memory.Hold)

@@ -63,7 +63,7 @@ func coordinatorHere(r *client.Request) (proxy.Coordinator, int16) {
 	switch id := v.Coordinator; {
 	case id == -1, !v.CatalogReady, v.FeatureLevel < api.Level:
 		return nil, kerr.CoordinatorNotAvailable.Code
-	case id != v.Self, r.MustMove():
+	case id != v.Self, r.MustMove:
 		return nil, kerr.NotCoordinator.Code
 	}
 	c := r.Cluster.Coordinator()

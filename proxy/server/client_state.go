@@ -1,6 +1,8 @@
 package server
 
 import (
+	"time"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/kafkawire"
@@ -16,6 +18,7 @@ type clientState struct {
 	denied     map[proxy.TopicPartition]proxy.RefusedBatch // see noteDenial
 	rules      *topicRules                                 // see rulesOf
 	claim      memory.Claim                                // of its newest Fetch
+	standsIn   time.Time                                   // when it connected to another node's floating address, or zero
 	fetches    fetches
 	refresh    refresh
 }

@@ -86,7 +86,7 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 		Timeout: limits.UpstreamTimeout, MaxResponse: limits.MaxResponseBytes,
 		Responses: s.responses.Budget, Own: memory.NewBudget(memory.MinFetch), Guard: c.guard, OnLost: func() { c.stop(upstream.ErrSessionLost) }}
 	if standsIn := s.cfg.Admission.StandsIn; standsIn != nil && standsIn(c.raw.LocalAddr()) {
-		c.NoteStandIn()
+		c.clientState.standsIn = time.Now()
 	}
 	v, _ := s.cluster.Changed()
 	c.clientState.refresh.told = v.SilentFailures

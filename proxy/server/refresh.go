@@ -58,7 +58,7 @@ func (f *fetchState) gainsByRefresh() bool {
 // promptRefresh fails the partitions that this node would serve, once after each silent failure, or if the client must move to
 // this node's own address. All of them fail, because librdkafka refreshes only their topics.
 func (f *fetchState) promptRefresh() {
-	due := len(f.parts) > 0 && (f.r.c.clientState.refresh.due(f.view) || f.r.MustMove())
+	due := len(f.parts) > 0 && (f.r.c.clientState.refresh.due(f.view) || f.r.MustMove)
 	if !due || !f.gainsByRefresh() {
 		return
 	}

@@ -130,7 +130,7 @@ var errUsersUnknown = fmt.Errorf("%w: the node does not know that its broker has
 // Kerberos at another node's address.
 // Clients treat a failed login as final, but try another node after a closed connection.
 func (r *request) mayLogIn(mechanism string) error {
-	if mechanism == "GSSAPI" && r.StandsIn() {
+	if mechanism == "GSSAPI" && r.c.standsIn() {
 		return errTicketOfAnother
 	}
 	if err := r.May().Ready(r.Context); err != nil {

@@ -62,7 +62,7 @@ func coordinates(r *client.Request, v *proxy.View) int16 {
 	switch {
 	case v.Coordinator == -1, !v.CatalogReady:
 		return kerr.CoordinatorNotAvailable.Code
-	case v.Coordinator != v.Self, r.MustMove():
+	case v.Coordinator != v.Self, r.MustMove:
 		return kerr.NotCoordinator.Code
 	}
 	return 0
