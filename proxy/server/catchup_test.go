@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -16,6 +17,15 @@ import (
 type fakeLag struct {
 	unreachable error                           // of UpToDate
 	aboutToLead func(proxy.TopicPartition) bool // nil: no partition
+	transfer    func()                          // ends when a request waits for it; may be nil
+}
+
+func (c *fakeCluster) AwaitTransfers(context.Context) {
+	var end func()
+	c.behave(func() { end = c.reads.lag.transfer })
+	if end != nil {
+		end()
+	}
 }
 
 func (c *fakeCluster) AboutToLead(p proxy.TopicPartition) bool {
@@ -129,5 +139,17 @@ func TestNodeWaitsForWhatItIsAboutToLead(t *testing.T) {
 		if code := codeOfAnswer(c, req); code != 0 {
 			t.Errorf("%T: %v", req, kerr.ErrorForCode(code))
 		}
+	}
+}
+
+func TestMetadataShowsTheOutcomeOfATransfer(t *testing.T) {
+	f := newFixture(t, noAuthorizer)
+	f.createTopic("orders", 1, nil)
+	f.cluster.setLeader("orders", 0, -1)
+	f.cluster.behave(func() { f.cluster.reads.lag.transfer = func() { f.cluster.setLeader("orders", 0, 1) } })
+
+	resp := do[*kmsg.MetadataResponse](f.dial(), 9, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("orders")}}})
+	if leader := resp.Topics[0].Partitions[0].Leader; leader != 1 {
+		t.Errorf("the leader is %d, want 1", leader)
 	}
 }

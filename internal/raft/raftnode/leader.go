@@ -29,6 +29,7 @@ type transferNote struct {
 // transfers is what a group remembers of leadership transfers.
 type transfers struct {
 	last    transferNote // of any node
+	spent   bool         // last has explained a change of leader
 	ownTerm uint64       // in which this node last began one; see HoldsLease
 }
 
@@ -128,14 +129,15 @@ func (g *Group) lostSince(r *raft.Raft, old int32) time.Time {
 func (g *Group) changeReason(first bool, old, leader int32, gap time.Duration) (why string, unplanned bool) {
 	g.mu.Lock()
 	note := g.transfers.last
-	if note.From == old && leader != old {
-		g.transfers.last = transferNote{} // that node may lead again soon, and then fail
+	explains := !g.transfers.spent && note.From == old && leader != old
+	if explains {
+		g.transfers.spent = true // that node may lead again soon, and then fail
 	}
 	g.mu.Unlock()
 
 	recent := func(at time.Time) bool { return time.Since(at) < noteTimeout+max(gap, g.ElectionTimeout()) }
 	switch {
-	case note.From == old && leader != old && recent(note.at): // another node than its target may have won
+	case explains && recent(note.at): // another node than its target may have won
 		return fmt.Sprintf("node %d handed over: %s", old, note.Why), note.Fault
 	case first:
 		return "first leader seen since this node started", false
@@ -192,7 +194,14 @@ func (g *Group) setTransferNote(n transferNote) {
 	n.at = time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.transfers.last = n
+	g.transfers.last, g.transfers.spent = n, false
+}
+
+// LastTransfer returns which node last began a transfer, and when this node learned of that. Any goroutine.
+func (g *Group) LastTransfer() (from int32, began time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.transfers.last.From, g.transfers.last.at
 }
 
 // handleTransferNote serves transport.MethodTransferNote.
