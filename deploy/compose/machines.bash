@@ -141,12 +141,30 @@ make_machines() {
   for image; do docker image inspect "$image" >/dev/null 2>&1 || docker pull --quiet "$image"; done
   start_engine 1
   docker save "$@" | on 1 docker load --quiet
+  mkdir "$dir/images"
+  copy_images "$dir/1/docker" "$dir/images"
   for n in 2 3; do
-    # Layers never change, so the engines can share their files.
-    cp --archive --link "$dir/1/docker/overlay2" "$dir/$n/docker"
-    cp --archive "$dir/1/docker/image" "$dir/$n/docker"
+    copy_images "$dir/images" "$dir/$n/docker"
     start_engine $n
   done
+}
+
+# copy_images FROM TO links the layers, which never change.
+copy_images() {
+  cp --archive --link "$1/overlay2" "$2"
+  cp --archive "$1/image" "$2"
+}
+
+# replace_machine N gives the machine's name to a new one, which has only an engine with Kafka's images.
+replace_machine() {
+  in_network 0 ip link delete "port$1"
+  kill_machine "$1"
+  rm -rf --one-file-system "${dir:?}/$1" "$dir/homes/kafka-$1.example"
+
+  start_machine "$1"
+  plug_in "$1"
+  copy_images "$dir/images" "$dir/$1/docker"
+  start_engine "$1"
 }
 
 kill_machine() {

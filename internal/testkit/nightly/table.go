@@ -115,6 +115,7 @@ func (t *tree) shippedSteps() []step {
 		{"compose/no-volume", 15 * minute, "root dnsmasq " + engine, "deploy/compose-move-check no-volume"},
 		{"compose/next-day", 15 * minute, "root dnsmasq " + engine, "deploy/compose-move-check next-day"},
 		{"compose/upgrade", 15 * minute, "root dnsmasq " + engine, "deploy/compose-move-check upgrade"},
+		{"compose/runbooks", 6 * minute, "root dnsmasq " + engine, "deploy/compose-move-check runbooks"},
 		{"compose/three", 8 * minute, engine, "deploy/compose-check"},
 		{"compose/witness", 8 * minute, engine, "deploy/compose-check --witness"},
 		{"compose/segments", 8 * minute, engine, "deploy/compose-check --segments"},
