@@ -88,7 +88,7 @@ test-full: ## the long tests too, and all under the race detector where there ar
 
 nightly: ## the checks that have waited longest: make nightly BUDGET=30m STEPS='^(fuzz|chaos)'
 release-check: ## the checks of a release that have not passed on this commit; needs root and a Docker engine
-release-check: BUDGET = 150m
+release-check: BUDGET = 210m
 nightly release-check:
 	-.ci/install
 	$(GO) build -o bin/nightly ./internal/testkit/nightly

@@ -7,7 +7,7 @@ import (
 )
 
 // releaseBudget is what the steps of a release may take together on two cores.
-const releaseBudget = 150 * minute
+const releaseBudget = 210 * minute
 
 // releaseStep names a step of the table that a release needs. shows has the beginning of each promise of
 // docs/applications/guarantees.md that it tests, or the way to install, or the release whose data it opens.
@@ -32,6 +32,7 @@ var releaseSteps = []releaseStep{
 	{"one-to-three/short", nil},
 	{"exchange/zookeeper", nil},
 	{"runbooks", nil},
+	{"compose/runbooks", nil},
 	{"e2e/TestUpgradeOfTheFirstRelease", []string{"0.1.0"}},
 	{"e2e/TestRollingUpgrade", []string{"0.2.0"}},
 	{"e2e/TestRollingUpgradeKeepsEverything", []string{"0.3.0"}},
@@ -42,18 +43,24 @@ var releaseSteps = []releaseStep{
 	{"e2e/TestFailover", []string{"An acknowledged record"}},
 	{"e2e/TestPowerCut", []string{"If nodes and brokers are killed", "A confirmed acknowledgement"}},
 	{"chaos/kafka/1", []string{"If nodes and brokers are killed", "A transaction takes effect", "A record has at most one", "Every record is delivered"}},
+	{"failpoints", []string{"An acknowledged record"}},
 	{"e2e/TestGracefulStop", []string{"A planned stop"}},
 	{"e2e/TestOverload", []string{"Producers that are faster"}},
 	{"e2e/TestDeletionIsReplicated", []string{"No record is deleted"}},
 	{"e2e/TestWipedBroker", []string{"A broker that lost data"}},
 	{"aged", nil},
 	{"cutoff/short", []string{"If a node is cut off"}},
+	{"cutoff/floating-once", nil},
+	{"sick/short", nil},
 	{"e2e/TestCoordinatorKills", []string{"When the coordinator is lost"}},
 	{"e2e/TestPausedCoordinator", []string{"Committed offsets never"}},
 	{"e2e/TestTransactions", []string{"`read_committed` gives"}},
 	{"witness/short", nil},
 	{"e2e/auth/TestSCRAMUsers", []string{"A client may do what", "No password"}},
 	{"e2e/protocol/TestProtocolDifferences", nil},
+	{"compat/quick", nil},
+	{"strangers/quick", nil},
+	{"e2e/TestMetrics", nil},
 }
 
 // stepsOfReleases are in the table only for a release: make nightly has longer ones, or .ci/run has them.
@@ -64,6 +71,10 @@ var stepsOfReleases = []step{
 	{"rules-and-chart", minute, "promtool", "make rules helm-check"},
 	{"one-to-three/short", 4 * minute, "root python3 " + kafka, "make one-to-three MIB=16 ONLY='Java|streams-group'"},
 	{"cutoff/short", 3 * minute, clients, "make cutoff ONLY=lockstep/peers"},
+	{"cutoff/floating-once", 2 * minute, clients, "make cutoff ONLY=silent/floating ROUNDS=1"},
+	{"sick/short", 2 * minute, "root nft " + kafka, "make sick ROWS='slow-300ms|stall-leader|dns-kill'"},
+	{"compat/quick", 6 * minute, clients, "make compat QUICK=1"},
+	{"strangers/quick", 6 * minute, "cargo cc c++ " + clients, "make strangers QUICK=1"},
 	{"witness/short", 3 * minute, kafka, e2e(".", "TestWitnessFailures/kafka/(W-away|B-away-A-lost)")},
 }
 
