@@ -99,7 +99,8 @@ func (table *pauseTable) String() string {
 	return text.String()
 }
 
-// franzConsumers ask any node for Metadata. One in three picks the silent one, and waits 10 s for it.
+// franzConsumers ask any node for Metadata. One in three picks the silent one, and waits 10 s for it. It has that node
+// as a seed too, so it may wait twice.
 var franzConsumers = pauseRow{libFranz, "consumer"}
 
 // limit returns how long a client may pause, 0 if that is only reported.
@@ -114,7 +115,7 @@ func (row pauseRow) limit(column string) time.Duration {
 	case column == floatingCluster+returns, column == secureCluster+returns:
 		return 2 * time.Second
 	case column == plainCluster && row == franzConsumers:
-		return 12 * time.Second
+		return 22 * time.Second
 	case column == plainCluster && (row.kind == "consumer" || row.kind == "idempotent"):
 		return 4 * time.Second
 	}
@@ -123,7 +124,7 @@ func (row pauseRow) limit(column string) time.Duration {
 
 // comparable reports whether a row is judged against 1.1.0. Other clients wait for one timeout or for several, by chance.
 func (row pauseRow) comparable(column string) bool {
-	steady := row.limit(column) > 0 || strings.HasSuffix(row.kind, ofAnotherNode)
+	steady := row.limit(column) > 0 && row != franzConsumers || strings.HasSuffix(row.kind, ofAnotherNode)
 	return column == floatingCluster || column == plainCluster && steady
 }
 
