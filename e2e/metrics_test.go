@@ -79,13 +79,15 @@ func TestMetrics(t *testing.T) {
 		t.Errorf("wait for the last answers: %v", err)
 	}
 	s.seen.stop()
+	elsewhere := slices.Concat(authorizerMetrics, witnessMetrics, stateMetrics, safetyMetrics, scrubMetrics, sickMetrics, lookupMetrics,
+		verificationMetrics, refusalMetrics, constantMetrics)
 	for _, name := range documentedMetrics(t) {
-		if err := s.seen.moved(name); err != nil && !slices.Contains(slices.Concat(authorizerMetrics, witnessMetrics, stateMetrics, safetyMetrics, scrubMetrics, sickMetrics, lookupMetrics, constantMetrics), name) {
+		if err := s.seen.moved(name); err != nil && !slices.Contains(elsewhere, name) {
 			t.Error(err)
 		}
 	}
 	for _, name := range s.prom.alerts {
-		if !s.prom.fired[name] && !slices.Contains(slices.Concat(authorizerAlerts, witnessAlerts, stateAlerts, safetyAlerts, scrubAlerts, sickAlerts, lookupAlerts), name) {
+		if !s.prom.fired[name] && !slices.Contains(slices.Concat(authorizerAlerts, witnessAlerts, stateAlerts, safetyAlerts, scrubAlerts, sickAlerts, lookupAlerts, verificationAlerts), name) {
 			t.Errorf("nothing here provokes %s", name)
 		}
 	}
@@ -119,6 +121,15 @@ var (
 	sickMetrics = []string{"lockstep_disk_stall_seconds", "lockstep_node_backoff_seconds"}
 	sickAlerts  = []string{"LockstepDiskSlow", "LockstepDiskStalls", "LockstepNodeKeepsFailing"}
 )
+
+// These need a backup and days. TestMetricsOfTheVerification simulates them, and lockstep.rules_test.yml fires the alerts.
+var (
+	verificationMetrics = []string{"lockstep_backup_proven_age_seconds", "lockstep_backup_damaged_generations", "lockstep_backup_read_back_bytes_total"}
+	verificationAlerts  = []string{"LockstepBackupUnproven", "LockstepBackupDamaged"}
+)
+
+// TestClientsThatAreNotAllowed and TestNodeRunsWithoutItsLogOutput move these.
+var refusalMetrics = []string{"lockstep_connections_not_allowed_total", "lockstep_log_lines_dropped_total"}
 
 // These never change. buildInfo reads them.
 var constantMetrics = []string{"lockstep_build_info"}
