@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -17,37 +18,34 @@ import (
 // compatKill is one kill of a node that several clients go through together:
 // starting a killed node again takes longer than everything else.
 type compatKill struct {
-	victim int
-	groups sync.WaitGroup // members that have joined and committed
-	ready  sync.WaitGroup // the clients that wait for the kill
-	killed chan struct{}
+	victim    int
+	groups    sync.WaitGroup // members that have joined and committed
+	producers sync.WaitGroup // that have written their first records
+	ready     sync.WaitGroup // the clients that wait for the kill
+	killed    chan struct{}
 }
 
 // compatTicket is one participant's; it belongs to one goroutine.
 type compatTicket struct {
-	round   *compatKill
-	isGroup bool
-	arrived bool
+	round          *compatKill
+	started, ready func() // only the first call counts
 }
 
 func (k *compatKill) ticket(f *compatFeature) *compatTicket {
-	k.ready.Add(1)
+	kind := &k.producers
 	if f.group {
-		k.groups.Add(1)
+		kind = &k.groups
 	}
-	return &compatTicket{round: k, isGroup: f.group}
+
+	kind.Add(1)
+	k.ready.Add(1)
+	return &compatTicket{round: k, started: sync.OnceFunc(kind.Done), ready: sync.OnceFunc(k.ready.Done)}
 }
 
 // arrive says that the kill may come, or that it need not wait.
 func (kt *compatTicket) arrive() {
-	if kt.arrived {
-		return
-	}
-	kt.arrived = true
-	if kt.isGroup {
-		kt.round.groups.Done()
-	}
-	kt.round.ready.Done()
+	kt.started()
+	kt.ready()
 }
 
 // await returns when the node is dead.
@@ -114,7 +112,7 @@ func leaderKill(ctx context.Context, r *compatRun) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, producer.proc.Kill9()) }()
-	if err := r.waitRecords(ctx, p.topic, partitions, 100); err != nil {
+	if err := r.alignProducer(ctx, producer.proc, p); err != nil {
 		return err
 	}
 	r.ticket.await()
@@ -145,6 +143,24 @@ func leaderKill(ctx context.Context, r *compatRun) (err error) {
 		return fmt.Errorf("consume: %w", err)
 	}
 	return checkConsumed(r.cl, events, records)
+}
+
+// alignProducer returns when the producers of all clients write. It suspends this one meanwhile, which could otherwise be done before
+// another's JVM has started.
+func (r *compatRun) alignProducer(ctx context.Context, producer *harness.Process, p produced) error {
+	if err := r.waitRecords(ctx, p.topic, p.partitions, 100); err != nil {
+		return err
+	}
+	if err := producer.Signal(syscall.SIGSTOP); err != nil {
+		return err
+	}
+
+	r.ticket.started()
+	r.ticket.round.producers.Wait()
+	if err := producer.Signal(syscall.SIGCONT); err != nil {
+		return err
+	}
+	return r.waitRecords(ctx, p.topic, p.partitions, 400)
 }
 
 // leads waits until a node leads a partition of the topic: leadership moves for
