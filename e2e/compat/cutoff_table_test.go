@@ -103,6 +103,9 @@ func (table *pauseTable) String() string {
 // as a seed too, so it may wait twice.
 var franzConsumers = pauseRow{libFranz, "consumer"}
 
+// librdkafkaCommits that begin while the coordinator changes may wait for two turns of the library's main loop, of a second each.
+var librdkafkaCommits = pauseRow{libRdkafka, "commits"}
+
 // limit returns how long a client may pause, 0 if that is only reported.
 func (row pauseRow) limit(column string) time.Duration {
 	switch {
@@ -113,6 +116,9 @@ func (row pauseRow) limit(column string) time.Duration {
 		}
 		return 5 * time.Second
 	case column == floatingCluster+returns, column == secureCluster+returns:
+		if row == librdkafkaCommits {
+			return 2*time.Second + steadyEvery
+		}
 		return 2 * time.Second
 	case column == plainCluster && row == franzConsumers:
 		return 22 * time.Second
