@@ -179,7 +179,7 @@ func TestDeletionIsReplicated(t *testing.T) {
 
 	away.StartProxy(t)
 	d.lead(away, "keyed")
-	if len(away.LogLines("missed a tombstone")) == 0 {
+	if len(away.LogLines("a key has the value at offset 0 on this broker, and no value")) == 0 {
 		t.Error("node 3 did not miss the tombstone, or did not notice")
 	}
 	if _, value, err := d.hasKey(d.ctx, away, "keyed"); value || err != nil {
