@@ -17,6 +17,9 @@ const transferWait = 500 * time.Millisecond
 
 // AwaitTransfers implements proxy.Cluster.
 func (m *Monitor) AwaitTransfers(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, transferWait) // more may begin meanwhile
+	defer cancel()
+
 	for _, g := range m.node.Groups() {
 		if from, began := g.LastTransfer(); time.Since(began) < transferWait {
 			m.awaitSuccessor(ctx, g, from, began.Add(transferWait))
