@@ -46,7 +46,8 @@ type throttleNeed struct {
 // lateness is what is remembered of a partition with a backlog.
 type lateness struct {
 	apply.Backlog
-	committedAt, writtenAt time.Time // when each count last rose
+	committedAt, writtenAt time.Time  // when each count last rose
+	first                  apply.Work // before the broker began to write it
 }
 
 // note takes a sample, and returns the partitions to throttle. current is false while the node still reads older entries of the
@@ -54,20 +55,20 @@ type lateness struct {
 func (n *throttleNeed) note(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks, current bool) partitionSet {
 	moving, lag := n.measure(now, backlogs, marks)
 	written, committed := float64(n.work.Written), float64(n.work.Committed)
-	helps := float64(n.work.Transactional) > leastTransactional*written
+	transactional := float64(n.work.Transactional)
 
 	switch took := now.Sub(n.began); {
 	case lag == 0:
 		n.begin(now, false)
 	case n.asking && took < judgeAfter:
 	case n.asking && written > leastGain*committed:
-		n.begin(now, helps && written < gainsAlone*throttledBy*committed)
+		n.begin(now, throttledBy*transactional > leastTransactional*written && written < gainsAlone*throttledBy*committed)
 	case n.asking:
 		n.giveUp(now)
 	case lag < fitness.MaxCompleteLag, moving == nil, !current, now.Before(n.notBefore):
 		n.begin(now, false)
 	case took >= tryAloneFor:
-		n.begin(now, helps && written < gainsAlone*committed)
+		n.begin(now, transactional > leastTransactional*written && written < gainsAlone*committed)
 	}
 
 	if !n.asking || moving == nil {
@@ -77,7 +78,7 @@ func (n *throttleNeed) note(now time.Time, backlogs map[fsm.TP]apply.Backlog, ma
 }
 
 // measure adds the work of the late partitions since the last sample. It returns those that the broker writes to, and the longest
-// lag, 0 if none is late. A partition without producers, or one that waits for its copy, says nothing about the others.
+// lag, 0 if none is late.
 func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks) (moving []fsm.TP, longest time.Duration) {
 	last := n.last
 	n.last = make(map[fsm.TP]lateness, len(backlogs))
@@ -90,7 +91,7 @@ func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog,
 		n.last[tp] = p
 
 		lag := marks.age(now, b.Oldest-1)
-		if lag < fitness.Late || now.Sub(p.committedAt) > judgeAfter || now.Sub(p.writtenAt) > judgeAfter {
+		if lag < fitness.Late || !p.chases(now) {
 			continue
 		}
 
@@ -105,7 +106,17 @@ func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog,
 	return moving, longest
 }
 
+// chases reports whether the broker races the partition's producers. A partition that has hardly any, or that waits for its copy,
+// says nothing about the others.
+func (p lateness) chases(now time.Time) bool {
+	outruns := p.Written-p.first.Written > gainsAlone*throttledBy*(p.Committed-p.first.Committed)
+	return !outruns && now.Sub(p.committedAt) < judgeAfter && now.Sub(p.writtenAt) < judgeAfter
+}
+
 func (p lateness) advance(now time.Time, b apply.Backlog) lateness {
+	if p.writtenAt.IsZero() {
+		p.first = p.Work
+	}
 	if b.Committed > p.Committed {
 		p.committedAt = now
 	}

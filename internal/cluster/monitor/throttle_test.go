@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -14,7 +15,7 @@ type chase struct {
 	speed   func(since time.Duration) float64 // what its broker can write, over what they send without the throttle
 	plain   float64                           // the share of that without transactions
 	reading time.Duration                     // how long the node reads older entries of the Raft log
-	copies  float64                           // the speed at which it also copies a partition without producers
+	copies  float64                           // the speed at which it also copies a partition that is hardly written
 }
 
 // run plays an hour. It returns when the follower first had caught up, 0 if never, and for how long the producers were throttled.
@@ -26,6 +27,7 @@ func (c chase) run(t *testing.T) (caughtUp, throttled time.Duration) {
 	var marks commitMarks
 	var w, busy, copied apply.Work
 	var asked partitionSet
+	var committed []uint64 // after each step
 	for since := -c.away; since < time.Hour; since += announceEvery {
 		now := time.Unix(1e9, 0).Add(since)
 		w.Committed += perStep
@@ -33,9 +35,11 @@ func (c chase) run(t *testing.T) (caughtUp, throttled time.Duration) {
 			w.Committed -= uint64((1 - c.plain) * perStep * 2 / 3)
 			throttled += announceEvery
 		}
+		committed = append(committed, w.Committed)
 		if since >= 0 {
 			w.Written = min(w.Written+uint64(c.speed(since)*perStep), w.Committed)
-			w.Transactional = uint64((1 - c.plain) * float64(w.Written))
+			steps, _ := slices.BinarySearch(committed, w.Written) // each has as many plain batches
+			w.Transactional = max(w.Transactional, w.Written-min(w.Written, uint64(c.plain*perStep*float64(steps))))
 		}
 		busy.Committed += 100 * perStep
 		busy.Written = busy.Committed
@@ -43,6 +47,7 @@ func (c chase) run(t *testing.T) (caughtUp, throttled time.Duration) {
 		marks.note(now, w.Committed)
 		backlogs := map[fsm.TP]apply.Backlog{behind: {Oldest: w.Written + 1, Work: w}, current: {Oldest: w.Committed, Work: busy}}
 		if c.copies > 0 {
+			copied.Committed++
 			copied.Written += uint64(c.copies * perStep)
 			copied.Transactional = copied.Written
 			backlogs[fsm.TP{Topic: 2}] = apply.Backlog{Oldest: 1, Work: copied}
@@ -78,21 +83,22 @@ func TestFollowerAsksForTheThrottleOnlyIfThatHelps(t *testing.T) {
 		chase
 		caughtUp, throttled time.Duration // at most; caughtUp 0: never
 	}{
-		"as fast as its leader":    {chase{away: away, speed: steady(1)}, 65 * time.Second, 65 * time.Second},
-		"a slower machine":         {chase{away: away, speed: steady(0.7)}, 2 * time.Minute, 30 * time.Minute},
-		"half are plain batches":   {chase{away: away, speed: steady(1), plain: 0.5}, 125 * time.Second, 125 * time.Second},
-		"most are plain batches":   {chase{away: away, speed: steady(0.9), plain: 0.9}, 0, 0},
-		"fast enough alone":        {chase{away: away, speed: steady(4)}, 15 * time.Second, 0},
-		"a complete replica":       {chase{away: 2 * time.Second, speed: steady(1)}, 0, 0},
-		"it reads the Raft log":    {chase{away: away, speed: steady(1), reading: time.Hour}, 0, 0},
-		"dead":                     {chase{away: away, speed: steady(0)}, 0, 0},
-		"it hangs meanwhile":       {chase{away: away, speed: changesAt(5*time.Second, 1, 0)}, 0, 7 * time.Second},
-		"it would barely gain":     {chase{away: away, speed: steady(0.35)}, 0, 2 * time.Minute},
-		"hopeless, and often gone": {chase{away: away, speed: stutters}, 0, 2 * time.Minute},
-		"slow for a moment":        {chase{away: 10 * time.Minute, speed: changesAt(2*time.Second, 1, 4)}, 4 * time.Minute, 45 * time.Second},
-		"beside a fast copy":       {chase{away: away, speed: steady(1), copies: 10}, 65 * time.Second, 65 * time.Second},
-		"it waits for a copy":      {chase{away: away, speed: steady(0), copies: 2}, 0, 0},
-		"hopeless at first":        {chase{away: away, speed: changesAt(30*time.Second, 0.1, 1)}, 3 * time.Minute, 2 * time.Minute},
+		"as fast as its leader":      {chase{away: away, speed: steady(1)}, 65 * time.Second, 65 * time.Second},
+		"a slower machine":           {chase{away: away, speed: steady(0.7)}, 2 * time.Minute, 30 * time.Minute},
+		"half are plain batches":     {chase{away: away, speed: steady(1), plain: 0.5}, 125 * time.Second, 125 * time.Second},
+		"slower, and many are plain": {chase{away: 3 * time.Minute, speed: steady(0.85), plain: 0.6}, 27 * time.Minute, time.Hour},
+		"most are plain batches":     {chase{away: away, speed: steady(0.9), plain: 0.9}, 0, 0},
+		"fast enough alone":          {chase{away: away, speed: steady(4)}, 15 * time.Second, 0},
+		"a complete replica":         {chase{away: 2 * time.Second, speed: steady(1)}, 0, 0},
+		"it reads the Raft log":      {chase{away: away, speed: steady(1), reading: time.Hour}, 0, 0},
+		"dead":                       {chase{away: away, speed: steady(0)}, 0, 0},
+		"it hangs meanwhile":         {chase{away: away, speed: changesAt(5*time.Second, 1, 0)}, 0, 7 * time.Second},
+		"it would barely gain":       {chase{away: away, speed: steady(0.35)}, 0, 2 * time.Minute},
+		"hopeless, and often gone":   {chase{away: away, speed: stutters}, 0, 2 * time.Minute},
+		"slow for a moment":          {chase{away: 10 * time.Minute, speed: changesAt(2*time.Second, 1, 4)}, 4 * time.Minute, 45 * time.Second},
+		"beside a fast copy":         {chase{away: away, speed: steady(1), copies: 10}, 65 * time.Second, 65 * time.Second},
+		"it waits for a copy":        {chase{away: away, speed: steady(0), copies: 2}, 0, 0},
+		"hopeless at first":          {chase{away: away, speed: changesAt(30*time.Second, 0.1, 1)}, 3 * time.Minute, 2 * time.Minute},
 	} {
 		caughtUp, throttled := c.run(t)
 		if caughtUp > c.caughtUp || (caughtUp == 0) != (c.caughtUp == 0) || throttled > c.throttled {
