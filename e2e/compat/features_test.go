@@ -154,7 +154,12 @@ func tooLarge(ctx context.Context, r *compatRun) error {
 		return fmt.Errorf("refused for another reason than size: %w", refused)
 	}
 	for _, n := range r.c.Nodes {
-		if _, total, err := endOffsets(ctx, n.Broker.Addr(), topic, 1); err != nil || total != 0 {
+		var total int64
+		err := soon(ctx, 30*time.Second, func(ctx context.Context) (err error) { // a follower's broker may still create the topic
+			_, total, err = endOffsets(ctx, n.Broker.Addr(), topic, 1)
+			return err
+		})
+		if err != nil || total != 0 {
 			return fmt.Errorf("broker of node %d holds %d records of a refused batch (%w)", n.ID, total, err)
 		}
 	}
