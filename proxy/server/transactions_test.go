@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
@@ -296,6 +297,22 @@ func TestWhileTransactionsAreOff(t *testing.T) {
 	for _, req := range []kmsg.Request{find(6, "new"), initOf("new")} {
 		if code := codeOfAnswer(c, req); code != kerr.CoordinatorNotAvailable.Code {
 			t.Errorf("%T while it is not known: code %d", req, code)
+		}
+	}
+}
+
+// The coordinator says UNKNOWN_PRODUCER_ID of a transaction that a move has aborted.
+func TestStreamsSurvivesAnInterruptedTransaction(t *testing.T) {
+	f := transactionFixture(t, noAuthorizer)
+	f.transactions.answerWith(kerr.UnknownProducerID.Code)
+	c, req := f.dial(), endOf("tx")
+
+	for id, want := range map[string]*kerr.Error{"shop-StreamThread-1-producer": kerr.ProducerFenced, "producer-tx": kerr.UnknownProducerID} {
+		for _, req.Version = range []int16{4, 5} {
+			c.write(kafkawire.AppendRequest(nil, kafkawire.RequestHeader{ClientID: &id}, req))
+			if got := receive[*kmsg.EndTxnResponse](c, 0, req).ErrorCode; got != want.Code {
+				t.Errorf("%s, version %d: code %d, want %s", id, req.Version, got, want.Message)
+			}
 		}
 	}
 }

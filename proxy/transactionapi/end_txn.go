@@ -3,7 +3,9 @@ package transactionapi
 import (
 	"cmp"
 	"context"
+	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy/client"
@@ -17,16 +19,27 @@ func endTxn(r *client.Request, req *kmsg.EndTxnRequest) (kmsg.Response, error) {
 		return client.CodeResponse(req, code), nil
 	}
 	p := producer(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch)
+	streams := r.ClientID != nil && strings.Contains(*r.ClientID, "-StreamThread-")
 	if r.Version < 5 {
-		r.Transactions.EndTransaction(p, req.Commit, replyCode(r, req))
+		respond := replyCode(r, req)
+		r.Transactions.EndTransaction(p, req.Commit, func(code int16) { respond(survivable(code, streams)) })
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(r.Context, catalogTimeout)
 	r.Transactions.EndAndRaise(ctx, p, req.Commit, func(producerID int64, epoch, code int16) {
 		cancel()
 		reply(r, code, func() kmsg.Response {
-			return &kmsg.EndTxnResponse{ErrorCode: code, ProducerID: producerID, ProducerEpoch: epoch}
+			return &kmsg.EndTxnResponse{ErrorCode: survivable(code, streams), ProducerID: producerID, ProducerEpoch: epoch}
 		})
 	})
 	return nil, nil
+}
+
+// survivable returns the error for the commit of a transaction that a move has aborted. After UNKNOWN_PRODUCER_ID a producer may abort
+// and go on, but Kafka Streams shuts down. It starts over only if it is fenced.
+func survivable(code int16, streams bool) int16 {
+	if streams && code == kerr.UnknownProducerID.Code {
+		return kerr.ProducerFenced.Code
+	}
+	return code
 }
