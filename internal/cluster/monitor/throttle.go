@@ -46,8 +46,11 @@ type throttleNeed struct {
 // lateness is what is remembered of a partition with a backlog.
 type lateness struct {
 	apply.Backlog
-	committedAt, writtenAt time.Time  // when each count last rose
-	first                  apply.Work // before the broker began to write it
+	committedAt, writtenAt time.Time // when each count last rose
+
+	// Its speed counts from base, which moves on every judgeAfter: a fast start says nothing about now.
+	base, nextBase apply.Work
+	movedAt        time.Time
 }
 
 // note takes a sample, and returns the partitions to throttle. current is false while the node still reads older entries of the
@@ -109,14 +112,18 @@ func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog,
 // chases reports whether the broker races the partition's producers. A partition that has hardly any, or that waits for its copy,
 // says nothing about the others.
 func (p lateness) chases(now time.Time) bool {
-	outruns := p.Written-p.first.Written > gainsAlone*throttledBy*(p.Committed-p.first.Committed)
+	outruns := p.Written-p.base.Written > gainsAlone*throttledBy*(p.Committed-p.base.Committed)
 	return !outruns && now.Sub(p.committedAt) < judgeAfter && now.Sub(p.writtenAt) < judgeAfter
 }
 
 func (p lateness) advance(now time.Time, b apply.Backlog) lateness {
-	if p.writtenAt.IsZero() {
-		p.first = p.Work
+	switch {
+	case p.writtenAt.IsZero():
+		p.base, p.nextBase, p.movedAt = p.Work, p.Work, now
+	case now.Sub(p.movedAt) >= judgeAfter:
+		p.base, p.nextBase, p.movedAt = p.nextBase, p.Work, now
 	}
+
 	if b.Committed > p.Committed {
 		p.committedAt = now
 	}

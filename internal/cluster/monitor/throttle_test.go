@@ -98,6 +98,7 @@ func TestFollowerAsksForTheThrottleOnlyIfThatHelps(t *testing.T) {
 		"slow for a moment":          {chase{away: 10 * time.Minute, speed: changesAt(2*time.Second, 1, 4)}, 4 * time.Minute, 45 * time.Second},
 		"beside a fast copy":         {chase{away: away, speed: steady(1), copies: 10}, 65 * time.Second, 65 * time.Second},
 		"it waits for a copy":        {chase{away: away, speed: steady(0), copies: 2}, 0, 0},
+		"a fast copy at first":       {chase{away: 55 * time.Minute, speed: changesAt(30*time.Second, 110, 1)}, 2 * time.Minute, time.Minute},
 		"hopeless at first":          {chase{away: away, speed: changesAt(30*time.Second, 0.1, 1)}, 3 * time.Minute, 2 * time.Minute},
 	} {
 		caughtUp, throttled := c.run(t)
