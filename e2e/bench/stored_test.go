@@ -8,6 +8,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"lockstep/e2e/bench/report"
 	"lockstep/e2e/harness"
 )
@@ -66,12 +69,31 @@ func (b *bench) seeded(ctx context.Context, s *side, stored report.Stored) *stor
 		n.Broker.Seed(b.t, old)
 		_, err := n.CLI(ctx, "adopt", l.name)
 		b.must(err)
+		harness.WaitFor(b.t, "the topic to show three replicas", harness.BrokerReady, l.showAllReplicas)
 	} else {
 		b.seedNatives(ctx, s, old)
 	}
 
 	b.awaitCopies(ctx, l, ends)
 	return &storedTopic{topicLog: l, ends: ends, mib: float64(old.Batches*batchInEach) / (1 << 20)}
+}
+
+// showAllReplicas reassigns an adopted topic. It shows one replica, so Metadata would never call a copy in sync.
+func (l *topicLog) showAllReplicas(ctx context.Context) error {
+	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{
+		Topic:      l.name,
+		Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1, 2, 3}}},
+	}}
+
+	resp, err := harness.RawCall[*kmsg.AlterPartitionAssignmentsResponse](ctx, l.side.Seeds[0], req)
+	if err != nil {
+		return err
+	}
+	if resp.ErrorCode != 0 {
+		return kerr.ErrorForCode(resp.ErrorCode)
+	}
+	return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 }
 
 func (b *bench) seedNatives(ctx context.Context, s *side, old harness.OldTopic) {
