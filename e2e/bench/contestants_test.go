@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -221,21 +220,11 @@ func (b *bench) servers() []*harness.Process {
 	return slices.Collect(maps.Keys(all))
 }
 
-// spread waits until the nodes share the leaderships, as they do some time after any fault.
+// spread gives each node its Raft groups. One that the rows keep failing would get them back only after minutes.
 func (b *bench) spread(s *side) {
-	if s.Cluster == nil {
-		return
+	if s.Cluster != nil {
+		s.Cluster.BringLeadersHome()
 	}
-	harness.WaitFor(b.t, "leaders on all nodes", 2*time.Minute, func(ctx context.Context) error {
-		leaders, err := s.Cluster.Leaders(ctx)
-		if err != nil {
-			return err
-		}
-		if on := slices.Compact(slices.Sorted(maps.Values(leaders))); len(on) < min(3, harness.EnvInt(b.t, "E2E_GROUPS", 3)) {
-			return fmt.Errorf("the leaders are %v", leaders)
-		}
-		return nil
-	})
 }
 
 // quiet writes back dirty pages, and waits for a moment in which no server has anything left
