@@ -80,7 +80,7 @@ func table(root fs.FS) ([]step, error) {
 			{"core-race/L-Z", 14 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[A-K]'"},
 			// These measure, or are for trying things. One short run shows that they still work.
 			{"lab", minute, "kcat " + kafka, "make lab RUN='kcat -b $NODE -L'"},
-			{"bench/large", 9 * minute, kafka, "make bench ROWS='large|transactions|apart200|far|refill' ROUNDS=1 WARM=5"},
+			{"bench/large", 9 * minute, kafka, "make bench ROWS='large|transactions|apart200|far|refill|refill-plain' ROUNDS=1 WARM=5"},
 			{"bench/limits", 3 * minute, "", "make bench-limits ROUNDS=1"},
 		},
 		each(append(mutant.Simulated(), mutant.IgnoreFloor), step{"simulator-finds/%", 4 * minute, "", simulatorFinds}),
