@@ -37,7 +37,8 @@ func (b *bench) beginOrResume() {
 
 // buildHash covers the nodes' sources, and not the commit: a change of tests or docs makes no other build.
 func (b *bench) buildHash() string {
-	const sources = `{{if and .Module .Module.Main}}{{range .GoFiles}}{{$.Dir}}/{{println .}}{{end}}{{range .EmbedFiles}}{{$.Dir}}/{{println .}}{{end}}{{end}}`
+	const sources = `{{if and .Module .Module.Main (ne .Name "docs")}}{{range .GoFiles}}{{$.Dir}}/{{println .}}{{end}}` +
+		`{{range .EmbedFiles}}{{$.Dir}}/{{println .}}{{end}}{{end}}`
 	files := os.Getenv(harness.Built.Variable)
 	if files == "" {
 		out, err := exec.Command("go", "list", "-deps", "-f", sources, "../cmd/lockstep").Output()
