@@ -1,11 +1,13 @@
 package monitor_test
 
 import (
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -24,21 +26,32 @@ func TestMetadataAwaitsTheEndOfATransfer(t *testing.T) {
 			next := r.Members[to].Applier
 			ready := func(is bool) { next.Edit(func() { next.Unready[fsm.TP(topic.At(0))] = !is }) }
 
+			// The third node hears of the transfer after the leader has stepped down.
+			const distance = 5 * time.Millisecond
+			third := to%3 + 1
+			r.Net.SetLength(third, old.ID, distance)
+			r.Net.SetLength(third, to, distance)
+
 			ready(false)
 			defer time.AfterFunc(c.readyAfter, func() { ready(true) }).Stop()
 			began := time.Now()
 			if err := old.Cluster.GroupOf(topic.ID, 0).Transfer(t.Context(), to, "a test"); err != nil {
 				t.Fatal(err)
 			}
-			synctest.Wait()
+			watch.Pause(t.Context(), 2*distance) // the leader does not wait until its note has arrived
 
+			// All are asked at once, or the wait of the first would cover the others.
+			var asked sync.WaitGroup
 			for _, m := range r.Members {
-				m.Cluster.AwaitTransfers(t.Context())
-				s, _ := m.Cluster.Published()
-				if got := clustertest.Leads(s, "t", 0); (got == to) != c.named || time.Since(began) > 600*time.Millisecond {
-					t.Errorf("%s: node %d names leader %d after %s; the successor is %d", name, m.ID, got, time.Since(began), to)
-				}
+				asked.Go(func() {
+					m.Cluster.AwaitTransfers(t.Context())
+					s, _ := m.Cluster.Published()
+					if got := clustertest.Leads(s, "t", 0); (got == to) != c.named || time.Since(began) > 600*time.Millisecond {
+						t.Errorf("%s: node %d names leader %d after %s; the successor is %d", name, m.ID, got, time.Since(began), to)
+					}
+				})
 			}
+			asked.Wait()
 		})
 	}
 }
