@@ -199,7 +199,7 @@ func (k *pointKills) awaitDeath(r killRound, victim *harness.Node) (dead *harnes
 	if r.When == "serving" {
 		may = k.c.Others(victim.ID)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.HealthyWithin) // some points are at the end of a whole rebuild
 	defer cancel()
 	err := harness.WaitUntil(ctx, 5*time.Millisecond, func(context.Context) error {
 		for _, n := range may {
