@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -26,7 +25,7 @@ func TestMetadataAwaitsTheEndOfATransfer(t *testing.T) {
 			next := r.Members[to].Applier
 			ready := func(is bool) { next.Edit(func() { next.Unready[fsm.TP(topic.At(0))] = !is }) }
 
-			// The third node hears of the transfer after the leader has stepped down.
+			// The election takes less time than a message to the third node.
 			const distance = 5 * time.Millisecond
 			third := to%3 + 1
 			r.Net.SetLength(third, old.ID, distance)
@@ -38,7 +37,6 @@ func TestMetadataAwaitsTheEndOfATransfer(t *testing.T) {
 			if err := old.Cluster.GroupOf(topic.ID, 0).Transfer(t.Context(), to, "a test"); err != nil {
 				t.Fatal(err)
 			}
-			watch.Pause(t.Context(), 2*distance) // the leader does not wait until its note has arrived
 
 			// All are asked at once, or the wait of the first would cover the others.
 			var asked sync.WaitGroup

@@ -176,8 +176,7 @@ func (g *Group) transfer(ctx context.Context, note transferNote) error {
 	}
 	leadership := g.Leading.Get()
 	defer g.proposer.BeginTransfer(ctx)()
-	g.setTransferNote(note)
-	g.n.notifyPeers(transport.MethodTransferNote, note)
+	g.sendTransferNote(ctx, note)
 	g.mu.Lock()
 	g.transfers.ownTerm = r.CurrentTerm()
 	g.mu.Unlock()
@@ -188,6 +187,24 @@ func (g *Group) transfer(ctx context.Context, note transferNote) error {
 		return fmt.Errorf("transfer Raft group %d to node %d: %w", g.ID, to, err)
 	}
 	return g.awaitStepDown(ctx, leadership)
+}
+
+// noteWait is how long a silent peer may delay a transfer. The leader takes batches meanwhile.
+const noteWait = 50 * time.Millisecond
+
+// sendTransferNote waits briefly until the peers have the note. It travels apart from Raft's messages, and a peer that saw the
+// successor first would count the change as this node's failure.
+func (g *Group) sendTransferNote(ctx context.Context, note transferNote) {
+	ctx, cancel := context.WithTimeout(ctx, noteWait)
+	defer cancel()
+
+	g.setTransferNote(note)
+	for _, ended := range g.n.notifyPeers(transport.MethodTransferNote, note) {
+		select {
+		case <-ended:
+		case <-ctx.Done():
+		}
+	}
 }
 
 func (g *Group) setTransferNote(n transferNote) {

@@ -265,13 +265,18 @@ func closeStores(opened []*stores) error {
 	return errors.Join(errs...)
 }
 
-// notifyPeers sends a notice to every other node and does not wait for responses.
-func (n *Node) notifyPeers(method uint8, notice any) {
+// notifyPeers sends a notice to every other node and does not wait for responses. Each call has a channel, which is closed
+// when it ends. A node that is closing makes no calls, so limit the wait for them.
+func (n *Node) notifyPeers(method uint8, notice any) (calls []<-chan struct{}) {
 	for _, id := range n.Peers() {
 		if id == n.cfg.NodeID {
 			continue
 		}
+
+		ended := make(chan struct{})
+		calls = append(calls, ended)
 		n.spawn(func() {
+			defer close(ended)
 			ctx, cancel := context.WithTimeout(n.life.ctx, time.Second)
 			defer cancel()
 			if _, err := peercall.Ask[peercall.None](ctx, n.transport, id, method, notice); err != nil {
@@ -279,4 +284,5 @@ func (n *Node) notifyPeers(method uint8, notice any) {
 			}
 		})
 	}
+	return calls
 }
