@@ -127,7 +127,7 @@ func TestFailedTransferGivesNoLeaseBack(t *testing.T) {
 			term := g.Leading.Get()
 			r.Cut(old.ID, target)
 			defer r.Heal()
-			ctx, cancel := context.WithTimeout(r.Ctx(), 50*time.Millisecond)
+			ctx, cancel := context.WithTimeout(r.Ctx(), 100*time.Millisecond)
 			defer cancel()
 			if err := g.Transfer(ctx, target, "a test wants it"); !errors.Is(err, context.DeadlineExceeded) {
 				return false

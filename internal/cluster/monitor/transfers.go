@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// A leader refuses batches as soon as it begins a transfer, and their producers ask for Metadata at once. One that is told the old
+// A leader refuses batches while Raft transfers leadership, and their producers ask for Metadata at once. One that is told the old
 // leader, or none, waits out its backoff: 5 s with franz-go.
 
 // transferWait is how long after its beginning a transfer may hold up Metadata. It may fail, or a partition may stay offline.

@@ -174,11 +174,16 @@ func (g *Group) transfer(ctx context.Context, note transferNote) error {
 	if g.running.Load().trans.Absent(to) {
 		return fmt.Errorf("transfer Raft group %d to node %d: it accepts no connections; check its process and its internode port", g.ID, to)
 	}
-	leadership := g.Leading.Get()
-	defer g.proposer.BeginTransfer(ctx)()
+
+	leadership, term := g.Leading.Get(), r.CurrentTerm()
 	g.sendTransferNote(ctx, note)
+	defer g.proposer.BeginTransfer(ctx)()
+	if r.State() != raft.Leader || r.CurrentTerm() != term { // both steps may wait
+		return proposer.ErrNotLeader
+	}
+
 	g.mu.Lock()
-	g.transfers.ownTerm = r.CurrentTerm()
+	g.transfers.ownTerm = term
 	g.mu.Unlock()
 	err := futures.Await(ctx, func() raft.Future {
 		return r.LeadershipTransferToServer(raft.ServerID(server.ID), raft.ServerAddress(server.Address))
