@@ -92,6 +92,7 @@ func TestDiscardANodeThatTheCatalogLacks(t *testing.T) {
 			return r.Members[1].Node.RejectedPeers()[3].Kind == finding.TwoClusters && r.Members[2].Node.RejectedPeers()[3].Kind == finding.TwoClusters
 		})
 		r.Stop(3)
+		r.Settle() // a message that is still on its way would renew the note
 
 		if warnings, err := r.Members[1].Cluster.DiscardNode(r.Ctx(), 3); err != nil || len(warnings) > 0 {
 			t.Fatalf("%q, %v", warnings, err)

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"os"
 	"strings"
@@ -42,12 +43,19 @@ func (c *testCluster) addLearner(via *Node, id int32) *fsm.CatalogNode {
 	return n
 }
 
-// promote makes a learner a voter.
+// promote makes a learner a voter, and waits until all running nodes know. Raft gives no vote to a node that it takes for a learner.
 func (c *testCluster) promote(via *Node, n *fsm.CatalogNode) {
 	c.t.Helper()
 	for g := range uint32(2) {
 		if err := c.leader(g).Group(g).Promote(n.RaftServer(), c.peers[n.ID]); err != nil {
 			c.t.Fatal(err)
+		}
+
+		for id, other := range c.nodes {
+			c.eventually("the promotion is known", func() (bool, string) {
+				s, _ := serverOf(other.Group(g).Servers(), n.ID)
+				return s.ID == n.RaftServer() && s.Voter, fmt.Sprintf("node %d has %+v", id, s)
+			})
 		}
 	}
 	c.submit(via, fsm.KindNodeJoined, fsm.NodeJoined{ID: n.ID, StateIndex: n.StateIndex})
