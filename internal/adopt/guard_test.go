@@ -57,7 +57,9 @@ func TestCreateTopicLeavesWhatOthersHave(t *testing.T) {
 		lead := r.LeaderOf(1)
 		r.RefusePartitions(1)
 		held[lead.ID].RefuseLater("late", &foreigntopics.Obstacle{Code: kerr.PolicyViolation.Code, Message: "no topics on Fridays"})
-		err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
+
+		// Another node may see the topic before the leader has announced that its partition is not ready.
+		err := lead.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
 		if err == nil || !strings.Contains(err.Error(), "stays, for other brokers have it") {
 			t.Errorf("the client is told %v", err)
 		}
