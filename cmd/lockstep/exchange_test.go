@@ -97,7 +97,7 @@ func TestWayBackAfterAnExchange(t *testing.T) {
 			c.createTopic(2, "orders", 2)
 			cl := c.client(c.kafka(2))
 			want := c.produce(cl, "orders", "before", 2, 5)
-			c.identical()
+			c.awaitOutput(1, verifyCommand, nil, 0) // node 1 may not have reached its broker yet
 			c.awaitOutput(1, exchangeCommand, beginNow, 0, "node 1 is drained")
 			c.weak = nil
 			c.swapBroker(1, t.TempDir())
