@@ -26,6 +26,7 @@ import (
 // stay in one generation. Batches of small producers are merged, and transactions are offered,
 // once no older node is left.
 func TestRollingUpgrade(t *testing.T) {
+	harness.LockstepBinary(t) // or it would be compiled while a node is stopped
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.SecondRelease))})
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
 	defer cancel()
