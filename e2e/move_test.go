@@ -102,8 +102,9 @@ func (m *move) before(b *harness.Broker) {
 	m.known = m.topic("plain")
 }
 
-func (m *move) producer(id string) *kgo.Client {
-	cl, err := kgo.NewClient(append(harness.ClientOpts([]string{m.addr}), kgo.TransactionalID(id), kgo.TransactionTimeout(5*time.Minute), kgo.DefaultProduceTopic("payments"))...)
+func (m *move) producer(id string, opts ...kgo.Opt) *kgo.Client {
+	opts = append(harness.ClientOpts([]string{m.addr}), opts...)
+	cl, err := kgo.NewClient(append(opts, kgo.TransactionalID(id), kgo.TransactionTimeout(5*time.Minute), kgo.DefaultProduceTopic("payments"))...)
 	m.must(err)
 	m.t.Cleanup(cl.Close)
 	return cl

@@ -65,7 +65,7 @@ func (l *coordinatorLog) catchUp(ctx context.Context, r *Reader, partitions int3
 		}
 	}
 	for n, end := range ends {
-		if err := r.Batches(ctx, transactionsLog, n, max(starts[n], l.next[n]), end, l.takeBatch); err != nil {
+		if err := r.Batches(ctx, transactionsLog, n, max(starts[n], l.next[n]), end, eachRecord(l.take)); err != nil {
 			return err
 		}
 		l.next[n] = end
@@ -73,20 +73,23 @@ func (l *coordinatorLog) catchUp(ctx context.Context, r *Reader, partitions int3
 	return nil
 }
 
-func (l *coordinatorLog) takeBatch(raw []byte) error {
-	b, _, err := kafkawire.ParseBatch(raw)
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrMalformed, err)
+// eachRecord returns a function that passes the records of a batch to take.
+func eachRecord(take func(key, value []byte) error) func(raw []byte) error {
+	return func(raw []byte) error {
+		b, _, err := kafkawire.ParseBatch(raw)
+		if err != nil {
+			return fmt.Errorf("%w: %w", ErrMalformed, err)
+		}
+		var bad error
+		err = kafkawire.VisitRecords(b, maxResponseBytes, func(r kafkawire.Record) bool {
+			bad = take(r.Key, r.Value)
+			return bad == nil
+		})
+		if err = errors.Join(err, bad); err != nil {
+			return fmt.Errorf("%w: offset %d: %w", ErrMalformed, b.BaseOffset(), err)
+		}
+		return nil
 	}
-	var bad error
-	err = kafkawire.VisitRecords(b, maxResponseBytes, func(r kafkawire.Record) bool {
-		bad = l.take(r.Key, r.Value)
-		return bad == nil
-	})
-	if err = errors.Join(err, bad); err != nil {
-		return fmt.Errorf("%w: offset %d: %w", ErrMalformed, b.BaseOffset(), err)
-	}
-	return nil
 }
 
 // take notes one record. A tombstone says that the id has expired.

@@ -36,7 +36,7 @@ func stateRecord(t *testing.T, partition int32, id string, epoch int16, state ..
 	if len(state) == 0 {
 		payload = binary.AppendVarint(payload, -1)
 	} else {
-		value := (&kmsg.TxnMetadataValue{ProducerID: 7, ProducerEpoch: epoch, TimeoutMillis: 9000, State: state[0],
+		value := (&kmsg.TxnMetadataValue{ProducerID: 7, ProducerEpoch: epoch, TimeoutMillis: 9000, State: state[0], LastUpdateTimestamp: time.Now().UnixMilli(),
 			Topics: []kmsg.TxnMetadataValueTopic{{Topic: brokertest.Topic, Partitions: []int32{1}}}}).AppendTo(nil)
 		payload = append(binary.AppendVarint(payload, int64(len(value))), value...)
 	}
@@ -82,6 +82,11 @@ func FuzzCoordinatorLog(f *testing.F) {
 		if err := l.take(key, value); err != nil && len(l.ids) > 0 {
 			t.Errorf("a record that cannot be read is noted: %v", err)
 		}
+
+		h := new(hanging)
+		if _ = (outcomes{hangingSet{{topic: "t"}: h}, map[string][]*hanging{}}).take(key, value); h.state == kmsg.TransactionStateCompleteCommit {
+			t.Error("one record shows both the beginning and the commit")
+		}
 	})
 }
 
@@ -122,7 +127,7 @@ func TestAbortFindsTheCoordinatorsEpoch(t *testing.T) {
 		resp.Markers = []kmsg.WriteTxnMarkersResponseMarker{{Topics: []kmsg.WriteTxnMarkersResponseMarkerTopic{{Partitions: []kmsg.WriteTxnMarkersResponseMarkerTopicPartition{answer}}}}}
 		return resp, nil, true
 	})
-	if err := newAdmin(t, addr).writeAbort(brokertest.Context(t), brokertest.Topic, Producer{ID: 1, CoordinatorEpoch: -1}); err != nil || last.Load() != 3 {
+	if err := newAdmin(t, addr).endHanging(brokertest.Context(t), brokertest.Topic, Producer{ID: 1, CoordinatorEpoch: -1}, false); err != nil || last.Load() != 3 {
 		t.Errorf("the last marker had coordinator epoch %d: %v", last.Load(), err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 // Coordinators are the broker's own coordinators of transactions and consumer groups.
 type Coordinators interface {
 	TransactionalIDs(ctx context.Context) ([]broker.TransactionalID, error)
+	CompleteCommits(ctx context.Context) error
 	AbortCoordinated(ctx context.Context) error
 	AllOffsets(ctx context.Context) (map[string][]broker.GroupOffset, error)
 }
@@ -29,6 +30,12 @@ func (h Handover) TransactionalIDs(ctx context.Context) (all []txnids.AdoptedTra
 	if err != nil || len(ids) == 0 {
 		return nil, err
 	}
+
+	// Their markers raise epochs and commit offsets, so they come before both are read.
+	if err := h.Coordinators.CompleteCommits(ctx); err != nil {
+		return nil, err
+	}
+
 	raised, err := h.raisedByMarkers(ctx)
 	if err != nil {
 		return nil, err

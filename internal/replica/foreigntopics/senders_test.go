@@ -49,6 +49,8 @@ type coordinated struct {
 	Coordinators
 }
 
+func (coordinated) CompleteCommits(context.Context) error { return nil }
+
 func (coordinated) Topics(context.Context) ([]broker.TopicInfo, error) {
 	return []broker.TopicInfo{{Name: "t", Partitions: 2}}, nil
 }

@@ -1,0 +1,231 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
+)
+
+// While a single Kafka broker shuts down, its partitions have no leader. Its coordinator takes them for deleted, and completes a
+// commit without their markers. The producer is told that it has committed, so that hanging transaction must not be aborted.
+
+// hanging is an open transaction in one partition that the broker's coordinator will not end.
+type hanging struct {
+	Producer
+	topic string
+
+	// What the coordinator's log says of the last transaction that had this partition and epoch.
+	state       kmsg.TransactionState
+	markerEpoch int16
+	decidedMs   int64
+}
+
+// CompleteCommits writes the commit markers that the broker's coordinator has left out, also those of consumer offsets.
+func (a *Admin) CompleteCommits(ctx context.Context) error {
+	topics, err := a.Topics(ctx)
+	if err != nil {
+		return err
+	}
+	topics = slices.DeleteFunc(topics, func(t TopicInfo) bool { return t.Internal && t.Name != groupsLog })
+
+	found, err := a.hangingCommits(ctx, topics...)
+	if err != nil {
+		return err
+	}
+
+	partitions := make(map[string]int32, len(topics))
+	for _, t := range topics {
+		partitions[t.Name] = t.Partitions
+	}
+	for topic, commits := range found {
+		if err := a.writeCommits(ctx, topic, partitions[topic], commits); err != nil {
+			return fmt.Errorf("complete a committed transaction in %s: %w", topic, err)
+		}
+	}
+	return nil
+}
+
+func (a *Admin) writeCommits(ctx context.Context, topic string, partitions int32, commits []*hanging) error {
+	open, err := a.OpenProducers(ctx, topic, partitions)
+	if err != nil {
+		return err
+	}
+
+	for _, h := range commits {
+		if !slices.Contains(open, h.Producer) { // a producer that still runs has gone on
+			continue
+		}
+
+		p := h.Producer
+		p.Epoch = h.markerEpoch
+		if err := a.endHanging(ctx, topic, p, true); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hangingCommits returns, by topic, the hanging transactions that were committed. Only if some hang does it read the
+// coordinator's log, which may be large.
+func (a *Admin) hangingCommits(ctx context.Context, topics ...TopicInfo) (map[string][]*hanging, error) {
+	all, err := a.findHanging(ctx, topics)
+	if err != nil || len(all) == 0 {
+		return nil, err
+	}
+	if err := a.readOutcomes(ctx, all); err != nil && !errors.Is(err, ErrNoTopic) {
+		return nil, fmt.Errorf("a transaction hangs, and %s does not tell whether it was committed: %w; let the node read that topic, "+
+			"or abort the transaction with kafka-transactions.sh", transactionsLog, err)
+	}
+
+	commits := make(map[string][]*hanging)
+	for _, h := range all {
+		if h.state != kmsg.TransactionStateCompleteCommit {
+			continue
+		}
+
+		marked, err := a.hasMarker(ctx, h)
+		if err != nil {
+			return nil, err
+		}
+		if !marked {
+			commits[h.topic] = append(commits[h.topic], h)
+		}
+	}
+	return commits, nil
+}
+
+// hasMarker reports whether the commit did reach the partition. Then the open records are of a later transaction with the same
+// epoch, which the coordinator's log lacks, as after a power loss. Markers and decisions are stamped by the broker's clock.
+func (a *Admin) hasMarker(ctx context.Context, h *hanging) (found bool, err error) {
+	if h.markerEpoch != h.Epoch { // it would have raised the epoch
+		return false, nil
+	}
+
+	listed, err := requestOffsets(ctx, a.caller, map[string][]int32{h.topic: {h.Partition}}, h.decidedMs, listUncommitted)
+	if err != nil {
+		return false, err
+	}
+	if p := listed[h.topic][h.Partition]; p.ErrorCode == 0 && p.Offset < 0 { // nothing is as new as the decision
+		return false, nil
+	}
+	since, err := listed.offset(h.topic, h.Partition)
+	if err != nil || since >= h.OpenFrom {
+		return false, err
+	}
+
+	err = a.reader().Batches(ctx, h.topic, h.Partition, since, h.OpenFrom, func(raw []byte) error {
+		b, _, err := kafkawire.ParseBatch(raw)
+		if err != nil {
+			return fmt.Errorf("%w: %w", ErrMalformed, err)
+		}
+		found = found || b.IsControl() && b.Sender().ID == h.ID && b.MaxTimestamp() >= h.decidedMs
+		return nil
+	})
+	return found, err
+}
+
+type hangingKey struct {
+	producer  int64
+	topic     string
+	partition int32
+}
+
+type hangingSet map[hangingKey]*hanging
+
+func (a *Admin) findHanging(ctx context.Context, topics []TopicInfo) (hangingSet, error) {
+	ids, err := a.transactionalIDs(ctx, Ongoing)
+	if err != nil {
+		return nil, err
+	}
+	byProducer := make(map[int64]TransactionalID, len(ids))
+	for _, id := range ids {
+		byProducer[id.Producer] = id
+	}
+
+	all := make(hangingSet)
+	for _, t := range topics {
+		open, err := a.OpenProducers(ctx, t.Name, t.Partitions)
+		if IsPermanent(err) || errors.Is(err, ErrNoTopic) { // then nothing can abort them either
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+
+		for _, p := range open {
+			if id := byProducer[p.ID]; id.Epoch != p.Epoch || !slices.Contains(id.Topics, t.Name) {
+				all[hangingKey{p.ID, t.Name, p.Partition}] = &hanging{Producer: p, topic: t.Name}
+			}
+		}
+	}
+	return all, nil
+}
+
+func (a *Admin) readOutcomes(ctx context.Context, all hangingSet) error {
+	info, err := a.Topic(ctx, transactionsLog)
+	if err != nil {
+		return err
+	}
+	starts, ends, err := a.reader().LogEnds(ctx, transactionsLog, info.Partitions)
+	if err != nil {
+		return err
+	}
+
+	o := outcomes{all, make(map[string][]*hanging)}
+	for n, end := range ends {
+		if err := a.reader().Batches(ctx, transactionsLog, n, starts[n], end, eachRecord(o.take)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// outcomes follows hanging transactions through the coordinator's log.
+type outcomes struct {
+	all      hangingSet
+	prepared map[string][]*hanging // by the records' key, because CompleteCommit names no partitions
+}
+
+func (o outcomes) take(key, value []byte) error {
+	if value == nil {
+		return nil
+	}
+	var v kmsg.TxnMetadataValue
+	if err := v.ReadFrom(value); err != nil {
+		return err
+	}
+
+	if v.State == kmsg.TransactionStateCompleteCommit { // until then the coordinator may write the markers itself
+		for _, h := range o.prepared[string(key)] {
+			h.state = v.State
+		}
+	}
+	delete(o.prepared, string(key))
+
+	for _, t := range v.Topics {
+		for _, n := range t.Partitions {
+			h := o.all[hangingKey{v.ProducerID, t.Topic, n}]
+			if h == nil || !h.isMeant(&v) {
+				continue
+			}
+
+			h.state, h.markerEpoch, h.decidedMs = v.State, v.ProducerEpoch, v.LastUpdateTimestamp
+			if v.State == kmsg.TransactionStatePrepareCommit {
+				o.prepared[string(key)] = append(o.prepared[string(key)], h)
+			}
+		}
+	}
+	return nil
+}
+
+// isMeant reports whether a record begins the transaction or decides it. From Kafka 4.0 on, a commit may raise the epoch.
+func (h *hanging) isMeant(v *kmsg.TxnMetadataValue) bool {
+	if v.State == kmsg.TransactionStateOngoing {
+		return v.ProducerEpoch == h.Epoch
+	}
+	return h.state == kmsg.TransactionStateOngoing && (v.ProducerEpoch == h.Epoch || v.ProducerEpoch == h.Epoch+1)
+}

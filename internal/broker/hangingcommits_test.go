@@ -1,0 +1,107 @@
+package broker
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/testkit/brokertest"
+	"lockstep/kafkawire"
+)
+
+func TestAHangingTransactionEndsAsItWasDecided(t *testing.T) {
+	const begin, commit, abort = kmsg.TransactionStateOngoing, kmsg.TransactionStatePrepareCommit, kmsg.TransactionStatePrepareAbort
+
+	// The producer wrote with epoch 3.
+	for name, c := range map[string]struct {
+		log  []logged
+		want logged
+	}{
+		"committed":                      {[]logged{{begin, 3}, {commit, 3}}, logged{commit, 3}},
+		"the commit raised the epoch":    {[]logged{{begin, 3}, {commit, 4}}, logged{commit, 4}},
+		"the next one wrote nothing":     {[]logged{{begin, 3}, {commit, 4}, {begin, 4}, {abort, 5}}, logged{commit, 4}},
+		"aborted after a commit":         {[]logged{{begin, 3}, {commit, 3}, {begin, 3}, {abort, 3}}, logged{abort, 3}},
+		"aborted before a commit":        {[]logged{{begin, 3}, {abort, 4}, {begin, 4}, {commit, 5}}, logged{abort, 3}},
+		"only the previous one is known": {[]logged{{begin, 2}, {commit, 3}}, logged{abort, 3}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := abortOpenAfter(t, c.log, inTransaction(0, 7, 3), inTransaction(1, 7, 3))
+
+			// The coordinator's log names only partition 1.
+			for partition, want := range []logged{{abort, 3}, c.want} {
+				if committed, epoch := markerAt(t, a, int32(partition), 1); committed != (want.state == commit) || epoch != want.epoch {
+					t.Errorf("partition %d: committed %t with epoch %d, want %v", partition, committed, epoch, want)
+				}
+			}
+		})
+	}
+}
+
+func TestACommitWithItsMarkerCommitsNothingLater(t *testing.T) {
+	marker := Append{Topic: brokertest.Topic, Partition: 1, Marker: &Marker{Producer: 7, ProducerEpoch: 3, Commit: true}}
+	log := []logged{{kmsg.TransactionStateOngoing, 3}, {kmsg.TransactionStatePrepareCommit, 3}}
+	later := makeBatch(0, 1, 10)
+	kafkawire.SetProducer(later, 7, 3, 1)
+	kafkawire.MarkTransactional(later)
+	a := abortOpenAfter(t, log, inTransaction(1, 7, 3), marker, appendOf(brokertest.Topic, 1, later))
+
+	if committed, _ := markerAt(t, a, 1, 3); committed {
+		t.Error("a transaction that the coordinator's log lacks was committed")
+	}
+}
+
+type logged struct {
+	state kmsg.TransactionState
+	epoch int16
+}
+
+// abortOpenAfter calls AbortOpen on a broker whose coordinator has completed all its decisions.
+func abortOpenAfter(t *testing.T, log []logged, appends ...Append) *Admin {
+	t.Helper()
+	cluster, addr := brokertest.NewEmbedded(t)
+	if err := cluster.CreateTopic(transactionsLog, 1, nil); err != nil {
+		t.Fatal(err)
+	}
+
+	completion := map[kmsg.TransactionState]kmsg.TransactionState{
+		kmsg.TransactionStatePrepareCommit: kmsg.TransactionStateCompleteCommit,
+		kmsg.TransactionStatePrepareAbort:  kmsg.TransactionStateCompleteAbort,
+	}
+	s := mustSession(t, newAppender(t, Config{BootstrapServer: addr}))
+	for _, r := range log {
+		appendAll(t, s, stateRecord(t, 0, "books", r.epoch, r.state))
+		if state, decided := completion[r.state]; decided {
+			appendAll(t, s, stateRecord(t, 0, "books", r.epoch, state))
+		}
+	}
+	appendAll(t, s, appends...)
+
+	a := newAdmin(t, addr)
+	asKafka25(t, a) // the embedded coordinator knows nothing of this log
+	if err := a.AbortOpen(brokertest.Context(t), brokertest.Topic, 2); err != nil {
+		t.Fatal(err)
+	}
+	return a
+}
+
+func markerAt(t *testing.T, a *Admin, partition int32, offset int64) (committed bool, epoch int16) {
+	t.Helper()
+	err := a.reader().Batches(brokertest.Context(t), brokertest.Topic, partition, offset, offset+1, func(raw []byte) error {
+		var b kmsg.RecordBatch
+		if err := b.ReadFrom(raw); err != nil {
+			return err
+		}
+		epoch = b.ProducerEpoch
+
+		var r kmsg.Record
+		if err := r.ReadFrom(b.Records); err != nil {
+			return err
+		}
+		committed = r.Key[3] == 1 // a version and a type, of two bytes each
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return committed, epoch
+}
