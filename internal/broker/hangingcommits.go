@@ -77,9 +77,9 @@ func (a *Admin) hangingCommits(ctx context.Context, topics ...TopicInfo) (map[st
 	if err != nil || len(all) == 0 {
 		return nil, err
 	}
-	if err := a.readOutcomes(ctx, all); err != nil && !errors.Is(err, ErrNoTopic) {
+	if err := a.readOutcomes(ctx, all); err != nil {
 		return nil, fmt.Errorf("a transaction hangs, and %s does not tell whether it was committed: %w; let the node read that topic, "+
-			"or abort the transaction with kafka-transactions.sh", transactionsLog, err)
+			"or abort the transaction with kafka-transactions.sh, which discards its records even if it was committed", transactionsLog, err)
 	}
 
 	commits := make(map[string][]*hanging)
@@ -167,7 +167,9 @@ func (a *Admin) findHanging(ctx context.Context, topics []TopicInfo) (hangingSet
 
 func (a *Admin) readOutcomes(ctx context.Context, all hangingSet) error {
 	info, err := a.Topic(ctx, transactionsLog)
-	if err != nil {
+	if errors.Is(err, ErrNoTopic) { // this broker has never coordinated one
+		return nil
+	} else if err != nil {
 		return err
 	}
 	starts, ends, err := a.reader().LogEnds(ctx, transactionsLog, info.Partitions)
