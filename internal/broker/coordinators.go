@@ -74,12 +74,12 @@ func (a *Admin) awaitGroups(ctx context.Context) error {
 
 // TransactionalID is the state of a transactional id in the broker's coordinator.
 type TransactionalID struct {
-	Name      string
-	Producer  int64
-	Epoch     int16
-	TimeoutMs int32
-	State     string   // one of the constants, or another of Kafka's names
-	Topics    []string // of its transaction, until that is complete
+	Name       string
+	Producer   int64
+	Epoch      int16
+	TimeoutMs  int32
+	State      string             // one of the constants, or another of Kafka's names
+	Partitions map[string][]int32 // of its transaction by topic, until that is complete
 }
 
 // Kafka's names of the states of a transactional id.
@@ -155,8 +155,9 @@ func (a *Admin) transactionalIDs(ctx context.Context, states ...string) (all []T
 				return nil, err
 			}
 			one := TransactionalID{Name: t.TransactionalID, Producer: t.ProducerID, Epoch: t.ProducerEpoch, TimeoutMs: t.TimeoutMillis, State: t.State}
+			one.Partitions = make(map[string][]int32, len(t.Topics))
 			for _, in := range t.Topics {
-				one.Topics = append(one.Topics, in.Topic)
+				one.Partitions[in.Topic] = in.Partitions
 			}
 			if wanted(t.State) {
 				all = append(all, one)

@@ -157,7 +157,7 @@ func (a *Admin) findHanging(ctx context.Context, topics []TopicInfo) (hangingSet
 		}
 
 		for _, p := range open {
-			if id := byProducer[p.ID]; id.Epoch != p.Epoch || !slices.Contains(id.Topics, t.Name) {
+			if id := byProducer[p.ID]; id.Epoch != p.Epoch || !slices.Contains(id.Partitions[t.Name], p.Partition) {
 				all[hangingKey{p.ID, t.Name, p.Partition}] = &hanging{Producer: p, topic: t.Name}
 			}
 		}

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"errors"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,6 +24,7 @@ func TestAHangingTransactionEndsAsItWasDecided(t *testing.T) {
 		"the next one wrote nothing":     {[]logged{{begin, 3}, {commit, 4}, {begin, 4}, {abort, 5}}, logged{commit, 4}},
 		"aborted after a commit":         {[]logged{{begin, 3}, {commit, 3}, {begin, 3}, {abort, 3}}, logged{abort, 3}},
 		"aborted before a commit":        {[]logged{{begin, 3}, {abort, 4}, {begin, 4}, {commit, 5}}, logged{abort, 3}},
+		"a later epoch's commit":         {[]logged{{begin, 3}, {commit, 5}}, logged{abort, 3}},
 		"only the previous one is known": {[]logged{{begin, 2}, {commit, 3}}, logged{abort, 3}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -39,24 +42,83 @@ func TestAHangingTransactionEndsAsItWasDecided(t *testing.T) {
 
 func TestACommitWithItsMarkerCommitsNothingLater(t *testing.T) {
 	marker := Append{Topic: brokertest.Topic, Partition: 1, Marker: &Marker{Producer: 7, ProducerEpoch: 3, Commit: true}}
-	log := []logged{{kmsg.TransactionStateOngoing, 3}, {kmsg.TransactionStatePrepareCommit, 3}}
 	later := makeBatch(0, 1, 10)
 	kafkawire.SetProducer(later, 7, 3, 1)
 	kafkawire.MarkTransactional(later)
-	a := abortOpenAfter(t, log, inTransaction(1, 7, 3), marker, appendOf(brokertest.Topic, 1, later))
+	a := abortOpenAfter(t, oneCommit, inTransaction(1, 7, 3), marker, appendOf(brokertest.Topic, 1, later))
 
 	if committed, _ := markerAt(t, a, 1, 3); committed {
 		t.Error("a transaction that the coordinator's log lacks was committed")
 	}
 }
 
+func TestAHangingCommitIsNoPartOfTheNextTransaction(t *testing.T) {
+	next := loggedValue(3, kmsg.TransactionStateOngoing)
+	next.Topics[0].Partitions = []int32{0}
+	a := brokerAfter(t, oneCommit, inTransaction(1, 7, 3), coordinatorRecord(t, 0, "books", next.AppendTo(nil)), inTransaction(0, 7, 3))
+	asKafka25(t, a)
+
+	if err := a.CompleteCommits(brokertest.Context(t)); err != nil {
+		t.Fatal(err)
+	}
+
+	wantOpenIn(t, a, 0)
+	if committed, _ := markerAt(t, a, 1, 1); !committed {
+		t.Error("the committed transaction was aborted")
+	}
+}
+
+func TestAPreparedCommitIsLeftToTheCoordinator(t *testing.T) {
+	a := brokerAfter(t, oneCommit[:1], inTransaction(1, 7, 3), stateRecord(t, 0, "books", 3, kmsg.TransactionStatePrepareCommit))
+
+	if err := a.CompleteCommits(brokertest.Context(t)); err != nil {
+		t.Fatal(err)
+	}
+
+	wantOpenIn(t, a, 1)
+}
+
+func TestAPartOfTheCoordinatorsLogDecidesNothing(t *testing.T) {
+	a := brokerAfter(t, oneCommit, inTransaction(1, 7, 3), coordinatorRecord(t, 0, "books", []byte{0, 0, 1}))
+
+	err := a.AbortOpen(brokertest.Context(t), brokertest.Topic, 2)
+	if !errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), "whether it was committed") {
+		t.Errorf("the error is %v", err)
+	}
+
+	wantOpenIn(t, a, 1)
+}
+
+// wantOpenIn fails unless the only open transaction is in that partition.
+func wantOpenIn(t *testing.T, a *Admin, partition int32) {
+	t.Helper()
+	open, err := a.OpenProducers(brokertest.Context(t), brokertest.Topic, 2)
+	if err != nil || len(open) != 1 || open[0].Partition != partition {
+		t.Fatalf("open are %+v, %v; want one transaction in partition %d", open, err, partition)
+	}
+}
+
+var oneCommit = []logged{{kmsg.TransactionStateOngoing, 3}, {kmsg.TransactionStatePrepareCommit, 3}}
+
 type logged struct {
 	state kmsg.TransactionState
 	epoch int16
 }
 
-// abortOpenAfter calls AbortOpen on a broker whose coordinator has completed all its decisions.
 func abortOpenAfter(t *testing.T, log []logged, appends ...Append) *Admin {
+	t.Helper()
+	a := brokerAfter(t, log, appends...)
+	asKafka25(t, a)
+
+	if err := a.AbortOpen(brokertest.Context(t), brokertest.Topic, 2); err != nil {
+		t.Fatal(err)
+	}
+	return a
+}
+
+// brokerAfter starts a broker whose coordinator's log has completed all these decisions. The embedded coordinator knows nothing
+// of that log, so only asKafka25 shows its ongoing transactions.
+func brokerAfter(t *testing.T, log []logged, appends ...Append) *Admin {
 	t.Helper()
 	cluster, addr := brokertest.NewEmbedded(t)
 	if err := cluster.CreateTopic(transactionsLog, 1, nil); err != nil {
@@ -76,12 +138,7 @@ func abortOpenAfter(t *testing.T, log []logged, appends ...Append) *Admin {
 	}
 	appendAll(t, s, appends...)
 
-	a := newAdmin(t, addr)
-	asKafka25(t, a) // the embedded coordinator knows nothing of this log
-	if err := a.AbortOpen(brokertest.Context(t), brokertest.Topic, 2); err != nil {
-		t.Fatal(err)
-	}
-	return a
+	return newAdmin(t, addr)
 }
 
 func markerAt(t *testing.T, a *Admin, partition int32, offset int64) (committed bool, epoch int16) {

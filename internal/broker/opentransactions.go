@@ -77,7 +77,7 @@ func (a *Admin) CoordinatedTransactions(ctx context.Context, topic string) (all 
 		return nil, fmt.Errorf("list the broker's transactions: %w", err)
 	}
 	for _, t := range unfinished {
-		if slices.Contains(t.Topics, topic) {
+		if _, added := t.Partitions[topic]; added {
 			all = append(all, Coordinated{t.Name, t.State != Ongoing, t.TimeoutMs})
 		}
 	}

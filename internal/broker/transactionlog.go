@@ -107,8 +107,9 @@ func (l *coordinatorLog) take(key, value []byte) error {
 		return err
 	}
 	t := TransactionalID{Name: k.TransactionalID, Producer: v.ProducerID, Epoch: v.ProducerEpoch, TimeoutMs: v.TimeoutMillis, State: v.State.String()}
+	t.Partitions = make(map[string][]int32, len(v.Topics))
 	for _, in := range v.Topics {
-		t.Topics = append(t.Topics, in.Topic)
+		t.Partitions[in.Topic] = in.Partitions
 	}
 	l.ids[t.Name] = t
 	return nil

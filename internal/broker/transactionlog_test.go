@@ -31,13 +31,24 @@ func appendAll(t *testing.T, s *Session, appends ...Append) {
 // stateRecord is what Kafka's coordinator logs of an id. Without a state the id has expired.
 func stateRecord(t *testing.T, partition int32, id string, epoch int16, state ...kmsg.TransactionState) Append {
 	t.Helper()
+	if len(state) == 0 {
+		return coordinatorRecord(t, partition, id, nil)
+	}
+	return coordinatorRecord(t, partition, id, loggedValue(epoch, state[0]).AppendTo(nil))
+}
+
+func loggedValue(epoch int16, state kmsg.TransactionState) *kmsg.TxnMetadataValue {
+	return &kmsg.TxnMetadataValue{ProducerID: 7, ProducerEpoch: epoch, TimeoutMillis: 9000, State: state, LastUpdateTimestamp: time.Now().UnixMilli(),
+		Topics: []kmsg.TxnMetadataValueTopic{{Topic: brokertest.Topic, Partitions: []int32{1}}}}
+}
+
+func coordinatorRecord(t *testing.T, partition int32, id string, value []byte) Append {
+	t.Helper()
 	key := (&kmsg.TxnMetadataKey{TransactionalID: id}).AppendTo(nil)
 	payload := append(binary.AppendVarint(nil, int64(len(key))), key...)
-	if len(state) == 0 {
+	if value == nil {
 		payload = binary.AppendVarint(payload, -1)
 	} else {
-		value := (&kmsg.TxnMetadataValue{ProducerID: 7, ProducerEpoch: epoch, TimeoutMillis: 9000, State: state[0], LastUpdateTimestamp: time.Now().UnixMilli(),
-			Topics: []kmsg.TxnMetadataValueTopic{{Topic: brokertest.Topic, Partitions: []int32{1}}}}).AppendTo(nil)
 		payload = append(binary.AppendVarint(payload, int64(len(value))), value...)
 	}
 	raw, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{TimestampMs: time.Now().UnixMilli(), Payload: append(payload, 0)}}, -1, -1, -1)

@@ -30,6 +30,7 @@ var releaseSteps = []releaseStep{
 	{"compose/three", []string{"Compose"}},
 	{"kubernetes/install", []string{"Helm chart"}},
 	{"one-to-three/short", nil},
+	{"e2e/TestMoveKeepsACommitWithoutMarkers", nil},
 	{"exchange/zookeeper", nil},
 	{"runbooks", nil},
 	{"compose/runbooks", nil},
