@@ -46,7 +46,7 @@ func (n *Node) takeOver(own *foreigntopics.Scanner, prescan *foreigntopics.Presc
 	if n.cfg.Topics.Adopt != configs.AdoptAll {
 		return nil
 	}
-	return &adopt.TakeOver{Founder: n.cfg.FoundsAlone(), Broker: foreigntopics.Handover{Scanner: own, Coordinators: n.broker},
+	return &adopt.TakeOver{Founder: n.cfg.FoundsAlone(), Broker: foreigntopics.Handover{Scanner: own, Coordinators: n.broker, Log: n.log},
 		Prescan: prescan, PrescanFile: prescanfile.Of(n.cfg),
 		Access: func(ctx context.Context) error { return n.access.Adopt(ctx, n.parts.Requests) }, MaxIDs: n.cfg.Transactions.MaxIDs}
 }

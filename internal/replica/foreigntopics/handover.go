@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/hashicorp/go-hclog"
+
 	"lockstep/fsm/txnids"
 	"lockstep/internal/broker"
 )
@@ -22,6 +24,7 @@ type Coordinators interface {
 type Handover struct {
 	*Scanner
 	Coordinators Coordinators
+	Log          hclog.Logger
 }
 
 // TransactionalIDs returns each transactional id with its producer id, epoch and state. Call it before AbortAndReadOffsets.
@@ -32,7 +35,11 @@ func (h Handover) TransactionalIDs(ctx context.Context) (all []txnids.AdoptedTra
 	}
 
 	// Their markers raise epochs and commit offsets, so they come before both are read.
-	if err := h.Coordinators.CompleteCommits(ctx); err != nil {
+	if err := h.Coordinators.CompleteCommits(ctx); broker.IsPermanent(err) {
+		// The topics where they still hang fail in the same way and are not adopted. The other producers can continue.
+		h.Log.Error("the broker's hanging transactions were not completed", "error", err,
+			"next", "remove the cause, adopt the waiting topics with --abort-open, and check their groups' offsets")
+	} else if err != nil {
 		return nil, err
 	}
 

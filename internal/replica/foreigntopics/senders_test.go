@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/hashicorp/go-hclog"
+
 	"lockstep/fsm"
 	"lockstep/fsm/txnids"
 	"lockstep/internal/broker"
@@ -47,9 +49,10 @@ func TestLastBatchesOfProducers(t *testing.T) {
 type coordinated struct {
 	Broker
 	Coordinators
+	hanging error
 }
 
-func (coordinated) CompleteCommits(context.Context) error { return nil }
+func (c coordinated) CompleteCommits(context.Context) error { return c.hanging }
 
 func (coordinated) Topics(context.Context) ([]broker.TopicInfo, error) {
 	return []broker.TopicInfo{{Name: "t", Partitions: 2}}, nil
@@ -68,13 +71,25 @@ func (coordinated) TransactionalIDs(context.Context) (all []broker.Transactional
 }
 
 func TestWhatTransactionalProducersBelieve(t *testing.T) {
-	ids, err := Handover{New(1, nil, coordinated{}), coordinated{}}.TransactionalIDs(t.Context())
+	ids, err := Handover{Scanner: New(1, nil, coordinated{}), Coordinators: coordinated{}}.TransactionalIDs(t.Context())
 	var got []txnids.Handover
 	for _, id := range ids {
 		got = append(got, id.Handover)
 	}
 	if want := []txnids.Handover{txnids.Interrupted, txnids.Committed, txnids.Committed | txnids.EpochAhead, txnids.EpochAhead, 0}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%v, %v; want %v", got, err, want)
+	}
+}
+
+func TestAHangingTransactionCostsNoTransactionalID(t *testing.T) {
+	h := Handover{New(1, nil, coordinated{}), coordinated{hanging: broker.ErrMalformed}, hclog.NewNullLogger()}
+	if ids, err := h.TransactionalIDs(t.Context()); err != nil || len(ids) != 5 {
+		t.Errorf("after an error that stays: %d ids, %v", len(ids), err)
+	}
+
+	h.Coordinators = coordinated{hanging: context.DeadlineExceeded}
+	if _, err := h.TransactionalIDs(t.Context()); err == nil {
+		t.Error("it went on after an error that another attempt may not have")
 	}
 }
 
