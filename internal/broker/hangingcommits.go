@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"lockstep/kafkawire"
 )
 
 // While a single Kafka broker shuts down, its partitions have no leader. Its coordinator takes them for deleted, and completes a
@@ -20,9 +19,10 @@ type hanging struct {
 	topic string
 
 	// What the coordinator's log says of the last transaction that had this partition and epoch.
-	state       kmsg.TransactionState
-	markerEpoch int16
-	decidedMs   int64
+	state    kmsg.TransactionState
+	decision *kmsg.TxnMetadataValue // has the marker's epoch, the time, and all partitions
+
+	abortedMs int64 // when the last abort with this partition and epoch was decided; 0: never
 }
 
 // CompleteCommits writes the commit markers that the broker's coordinator has left out, also those of consumer offsets.
@@ -38,20 +38,36 @@ func (a *Admin) CompleteCommits(ctx context.Context) error {
 		return err
 	}
 
-	partitions := make(map[string]int32, len(topics))
-	for _, t := range topics {
-		partitions[t.Name] = t.Partitions
+	if err := a.dropPartlyAborted(ctx, found); err != nil {
+		return err
 	}
-	for topic, commits := range found {
-		if err := a.writeCommits(ctx, topic, partitions[topic], commits); err != nil {
-			return fmt.Errorf("complete a committed transaction in %s: %w", topic, err)
+
+	// Offsets come last: without their records, an application would skip its input.
+	if i := slices.IndexFunc(topics, func(t TopicInfo) bool { return t.Name == groupsLog }); i >= 0 {
+		last := len(topics) - 1
+		topics[i], topics[last] = topics[last], topics[i]
+	}
+	for _, t := range topics {
+		if err := a.writeCommits(ctx, t, found); err != nil {
+			return fmt.Errorf("complete a committed transaction in %s: %w", t.Name, err)
 		}
 	}
 	return nil
 }
 
-func (a *Admin) writeCommits(ctx context.Context, topic string, partitions int32, commits []*hanging) error {
-	open, err := a.OpenProducers(ctx, topic, partitions)
+func (a *Admin) writeCommits(ctx context.Context, topic TopicInfo, all hangingSet) error {
+	commits := slices.DeleteFunc(slices.Collect(maps.Values(all)), func(h *hanging) bool { return h.topic != topic.Name })
+	if len(commits) == 0 {
+		return nil
+	}
+
+	if topic.Name == groupsLog { // its coordinator refuses markers while it loads
+		if err := a.awaitGroups(ctx); err != nil {
+			return err
+		}
+	}
+
+	open, err := a.OpenProducers(ctx, topic.Name, topic.Partitions)
 	if err != nil {
 		return err
 	}
@@ -62,17 +78,17 @@ func (a *Admin) writeCommits(ctx context.Context, topic string, partitions int32
 		}
 
 		p := h.Producer
-		p.Epoch = h.markerEpoch
-		if err := a.endHanging(ctx, topic, p, true); err != nil {
+		p.Epoch = h.decision.ProducerEpoch
+		if err := a.endHanging(ctx, topic.Name, p, true); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// hangingCommits returns, by topic, the hanging transactions that were committed. Only if some hang does it read the
+// hangingCommits returns the hanging transactions that were committed. Only if some hang does it read the
 // coordinator's log, which may be large.
-func (a *Admin) hangingCommits(ctx context.Context, topics ...TopicInfo) (map[string][]*hanging, error) {
+func (a *Admin) hangingCommits(ctx context.Context, topics ...TopicInfo) (hangingSet, error) {
 	all, err := a.findHanging(ctx, topics)
 	if err != nil || len(all) == 0 {
 		return nil, err
@@ -82,51 +98,21 @@ func (a *Admin) hangingCommits(ctx context.Context, topics ...TopicInfo) (map[st
 			"or abort the transaction with kafka-transactions.sh, which discards its records even if it was committed", transactionsLog, err)
 	}
 
-	commits := make(map[string][]*hanging)
-	for _, h := range all {
+	commits := make(hangingSet)
+	for key, h := range all {
 		if h.state != kmsg.TransactionStateCompleteCommit {
 			continue
 		}
 
-		marked, err := a.hasMarker(ctx, h)
+		decided, err := a.belongsToDecision(ctx, h)
 		if err != nil {
 			return nil, err
 		}
-		if !marked {
-			commits[h.topic] = append(commits[h.topic], h)
+		if decided {
+			commits[key] = h
 		}
 	}
 	return commits, nil
-}
-
-// hasMarker reports whether the commit did reach the partition. Then the open records are of a later transaction with the same
-// epoch, which the coordinator's log lacks, as after a power loss. Markers and decisions are stamped by the broker's clock.
-func (a *Admin) hasMarker(ctx context.Context, h *hanging) (found bool, err error) {
-	if h.markerEpoch != h.Epoch { // it would have raised the epoch
-		return false, nil
-	}
-
-	listed, err := requestOffsets(ctx, a.caller, map[string][]int32{h.topic: {h.Partition}}, h.decidedMs, listUncommitted)
-	if err != nil {
-		return false, err
-	}
-	if p := listed[h.topic][h.Partition]; p.ErrorCode == 0 && p.Offset < 0 { // nothing is as new as the decision
-		return false, nil
-	}
-	since, err := listed.offset(h.topic, h.Partition)
-	if err != nil || since >= h.OpenFrom {
-		return false, err
-	}
-
-	err = a.reader().Batches(ctx, h.topic, h.Partition, since, h.OpenFrom, func(raw []byte) error {
-		b, _, err := kafkawire.ParseBatch(raw)
-		if err != nil {
-			return fmt.Errorf("%w: %w", ErrMalformed, err)
-		}
-		found = found || b.IsControl() && b.Sender().ID == h.ID && b.MaxTimestamp() >= h.decidedMs
-		return nil
-	})
-	return found, err
 }
 
 type hangingKey struct {
@@ -211,11 +197,14 @@ func (o outcomes) take(key, value []byte) error {
 	for _, t := range v.Topics {
 		for _, n := range t.Partitions {
 			h := o.all[hangingKey{v.ProducerID, t.Topic, n}]
+			if h != nil && v.State == kmsg.TransactionStatePrepareAbort && v.ProducerEpoch == h.Epoch {
+				h.abortedMs = v.LastUpdateTimestamp
+			}
 			if h == nil || !h.isMeant(&v) {
 				continue
 			}
 
-			h.state, h.markerEpoch, h.decidedMs = v.State, v.ProducerEpoch, v.LastUpdateTimestamp
+			h.state, h.decision = v.State, &v
 			if v.State == kmsg.TransactionStatePrepareCommit {
 				o.prepared[string(key)] = append(o.prepared[string(key)], h)
 			}
