@@ -85,7 +85,7 @@ func (p *Process) Exited() bool {
 	}
 }
 
-// Signal sends sig to the whole group of a child that was not reaped yet.
+// Signal sends sig to the whole group of a child that was not reaped yet. After SIGSTOP it waits until the child has stopped.
 func (p *Process) Signal(sig syscall.Signal) error {
 	if p.Exited() {
 		return nil
@@ -93,7 +93,52 @@ func (p *Process) Signal(sig syscall.Signal) error {
 	if err := syscall.Kill(-p.PID, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
 		return fmt.Errorf("signal %s to %s: %w", sig, p.Name, err)
 	}
+
+	if sig == syscall.SIGSTOP {
+		return p.awaitStop()
+	}
 	return nil
+}
+
+// awaitStop returns when the child runs no more. One thread takes SIGSTOP, and until that thread gets a core the others go on
+// serving requests.
+func (p *Process) awaitStop() error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+
+	for {
+		// Once one thread has stopped (T), one that waits for a disk (D) cannot return to the program. Z and X have ended.
+		states := p.threadStates()
+		if strings.Trim(states, "ZX") == "" || strings.Contains(states, "T") && strings.Trim(states, "TDZX") == "" {
+			return nil
+		}
+		if !Pause(ctx, time.Millisecond) {
+			return fmt.Errorf("%s does not stop: its threads have the states %s", p.Name, states)
+		}
+	}
+}
+
+// threadStates returns the kernel's letter for each thread of the child.
+func (p *Process) threadStates() string {
+	var states strings.Builder
+	stats, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.PID))
+	for _, path := range stats {
+		if fields := statFields(path); len(fields) > 0 {
+			states.WriteString(fields[0])
+		}
+	}
+	return states.String()
+}
+
+// statFields returns the fields of a stat file from the state on, or none if the process has ended.
+func statFields(path string) []string {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return nil
+	}
+
+	// pid (comm) state ppid ...; comm may hold spaces and parentheses.
+	return strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
 }
 
 // Kill9 ends the group with SIGKILL and returns when the child was reaped.
@@ -152,17 +197,7 @@ func leftProcesses() []leftProcess {
 	stats, _ := filepath.Glob("/proc/[0-9]*/stat")
 	var left []leftProcess
 	for _, path := range stats {
-		b, err := os.ReadFile(path)
-		if err != nil {
-			continue // ended meanwhile
-		}
-		// pid (comm) state ppid ...; comm may hold spaces and parentheses.
-		s := string(b)
-		end := strings.LastIndexByte(s, ')')
-		if end < 0 {
-			continue
-		}
-		fields := strings.Fields(s[end+1:])
+		fields := statFields(path)
 		if len(fields) < 2 || fields[1] != strconv.Itoa(os.Getpid()) {
 			continue
 		}

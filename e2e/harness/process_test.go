@@ -3,7 +3,12 @@
 package harness
 
 import (
+	"errors"
+	"fmt"
+	"os"
 	"os/exec"
+	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -30,5 +35,24 @@ func TestLeftProcessesSeesAChild(t *testing.T) {
 	}
 	if has() {
 		t.Errorf("child %d was killed and is still there", p.PID)
+	}
+}
+
+func TestAChildHasStoppedWhenSignalReturns(t *testing.T) {
+	for range 200 {
+		p, err := StartProcess("sleeper", exec.Command("sleep", "1000"))
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		signalErr := p.Signal(syscall.SIGSTOP)
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID))
+		if err := errors.Join(signalErr, err, p.Kill9()); err != nil {
+			t.Fatal(err)
+		}
+
+		if !strings.Contains(string(status), "(stopped)") {
+			t.Fatalf("the child has not stopped:\n%s", status)
+		}
 	}
 }
