@@ -277,7 +277,9 @@ func (k *pointKills) trigger(ctx context.Context, r killRound, victim, leader *h
 		if err := victim.Proc.Kill9(); err != nil {
 			t.Fatal(err)
 		}
-		waitCutPast(t, leader)
+		for _, n := range k.c.Others(victim.ID) { // either may lead when it returns
+			waitCutPast(t, n)
+		}
 		victim.ArmFailpoint(t, r.Point, 1, "kill")
 		victim.StartProxy(t)
 	case "copying":
