@@ -148,6 +148,7 @@ func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 	x.follow()
 	t.Logf("%.0f batches a second were acknowledged", x.batchRate())
 	x.heal()
+	x.restoreAfterCleaning()
 	defer dumpAfter(5*time.Minute + cfg.Duration)()
 	x.finish(checker)
 	return checker.Finish(), x.c.Dir

@@ -143,6 +143,7 @@ type loss struct {
 	held     pendingKeys    // until the backup has them
 	commits  map[int]uint64 // by Raft group: an index after their tombstones
 	passed   bool           // the node's checkpoints are beyond those: it replays none of them
+	missed   bool           // the backup was restored when it lacked a cleaned tombstone
 	outdated bool           // the broker was wiped since, and has made its topics again
 	foreign  bool           // such a backup was restored
 }
@@ -216,9 +217,33 @@ func (x *chaos) restore(n *harness.Node) (undo func(), landed func() bool) {
 		x.replace(n.Broker.DataDir(), x.loss.backup)
 		x.loss.foreign = x.loss.foreign || x.loss.outdated
 		if x.loss.passed { // else it has missed nothing
+			x.loss.missed = x.loss.missed || x.d.missed(n) > 0
 			x.log.Add(check.Event{Kind: check.Restore, Node: n.ID})
 		}
 	}, awaited
+}
+
+// restoreAfterCleaning restores the backup in the healed cluster, if the schedule's restore came too early: other faults can
+// hold back the checkpoints and the cleaners until then.
+func (x *chaos) restoreAfterCleaning() {
+	if x.cfg.deletionNeed().Missed == 0 || x.loss.backup == "" || x.loss.missed {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(x.t.Context(), healWithin)
+	defer cancel()
+	for !x.logPassed() || x.d.missed(x.loss.node) == 0 {
+		if !harness.Pause(ctx, time.Second) {
+			return // the verdict names what is missing
+		}
+	}
+
+	x.t.Logf("%s on node %d, now that its backup has missed a tombstone", restoreBroker, x.loss.node.ID)
+	finish, _ := x.restore(x.loss.node)
+	finish()
+	x.revive(x.loss.node)
+
+	x.heal()
 }
 
 // awaited says of a fault that it landed, because its undo fails unless it has.
