@@ -44,7 +44,7 @@ func TestEntriesForAnAbsentNodeFailSlowly(t *testing.T) {
 		t.Fatal(err)
 	}
 	send := func(commit uint64) error {
-		return from.AppendEntries("2", "", &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ID: []byte("1")}, Term: 1, LeaderCommitIndex: commit},
+		return from.AppendEntries("2", "", &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ID: []byte("1")}, Term: 1, PrevLogEntry: commit, LeaderCommitIndex: commit},
 			new(raft.AppendEntriesResponse))
 	}
 	failingHeartbeats := func(n int) {

@@ -20,7 +20,7 @@ func raftRequests() []any {
 	large := bytes.Repeat([]byte("0123456789abcdef"), 200_000) // read in several steps
 	return []any{
 		&raft.AppendEntriesRequest{RPCHeader: h, Term: 7},
-		&raft.AppendEntriesRequest{RPCHeader: h, Term: 7, PrevLogEntry: 8, PrevLogTerm: 9, LeaderCommitIndex: 1<<64 - 1, Entries: []*raft.Log{
+		&raft.AppendEntriesRequest{RPCHeader: h, Term: 7, PrevLogEntry: 8, PrevLogTerm: 9, LeaderCommitIndex: 12, Entries: []*raft.Log{
 			{Index: 9, Term: 7, Type: raft.LogCommand, Data: []byte("data"), Extensions: []byte("ext"), AppendedAt: time.Unix(12, 34)},
 			{Index: 10, Term: 7, Type: raft.LogNoop},
 			{Index: 11, Term: 7, Type: raft.LogConfiguration, Data: large},

@@ -70,6 +70,20 @@ const (
 	CountTimeTwice Mutant = "count-time-twice"
 	// CountUnwrittenLeader counts a leader's own copy of an entry before its fsync. Followers write as they should.
 	CountUnwrittenLeader Mutant = "count-unwritten-leader"
+	// CommitUnproven lets a request without entries carry a commit index beyond its previous entry, and the follower use it.
+	CommitUnproven Mutant = "commit-unproven"
+	// LibraryTransfer leaves leadership transfers to hashicorp/raft, whose transfer can outlive its deadline and its term.
+	LibraryTransfer Mutant = "library-transfer"
+	// LateTimeoutNow obeys a TimeoutNow of any term and from any node.
+	LateTimeoutNow Mutant = "late-timeout-now"
+	// VoteByConfiguration refuses a candidate that is no voter in the receiver's configuration.
+	VoteByConfiguration Mutant = "vote-by-configuration"
+	// RemovalReachesServer sends a server its own removal before that is committed.
+	RemovalReachesServer Mutant = "removal-reaches-server"
+	// RefuseNewMember refuses a member that joined while this node was away.
+	RefuseNewMember Mutant = "refuse-new-member"
+	// FounderWithoutConfiguration lets a founder that is admitted by another one start without the first configuration.
+	FounderWithoutConfiguration Mutant = "founder-without-configuration"
 )
 
 // Bugs that the simulator of slips must find (internal/testkit/slips).
@@ -109,7 +123,8 @@ func OfBackup() []Mutant {
 
 // Simulated returns the mutants that the simulator must find.
 func Simulated() []Mutant {
-	return []Mutant{HeartbeatRaisesTerm, SealedTailStays, VoteByAddress, OldLogVotes, SkipChecksum, CountTimeTwice, CountUnwrittenLeader}
+	return []Mutant{HeartbeatRaisesTerm, SealedTailStays, VoteByAddress, OldLogVotes, SkipChecksum, CountTimeTwice, CountUnwrittenLeader,
+		CommitUnproven, LibraryTransfer, LateTimeoutNow, VoteByConfiguration, RemovalReachesServer, RefuseNewMember, FounderWithoutConfiguration}
 }
 
 // OfSlips returns the mutants that the simulator of slips must find.
