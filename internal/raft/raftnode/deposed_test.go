@@ -14,6 +14,9 @@ import (
 	"lockstep/transport"
 )
 
+// groupTransport is what the hook testHooks.trans wraps.
+type groupTransport = transport.GroupTransport
+
 // slowRaft delays all requests to Raft's main loop except heartbeats, as a lost packet on one
 // of several connections does.
 type slowRaft struct {

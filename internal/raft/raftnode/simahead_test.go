@@ -30,7 +30,7 @@ func (p *simPlan) addLeaderCrashes() {
 // SendAhead ends the process after the sending, if that was asked for. It waits here, because no lock
 // is held: the followers that get the entries in that time store them.
 func (s *simRaft) SendAhead(entries []*raft.Log, commit uint64) {
-	s.GroupTransport.SendAhead(entries, commit)
+	s.groupTransport.SendAhead(entries, commit)
 	if m := s.w.machines[s.self-1]; s.group == 1 {
 		awaitSimTime(&m.stalls.mainLoop, m.disk.ended())
 		if wait := m.diesSending.Swap(0); wait > 0 {

@@ -17,7 +17,6 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/testkit/simnet"
 	"lockstep/internal/testkit/slowdisk"
-	"lockstep/transport"
 )
 
 // simOrder ends a machine's process.
@@ -104,7 +103,7 @@ func (m *simMachine) newNode(cfg Config) *Node {
 	n := New(cfg)
 	n.hooks = testHooks{
 		trans: func(group uint32, inner raftTransport) raftTransport {
-			return &simRaft{inner.(*transport.GroupTransport), m.w, m.id, group}
+			return &simRaft{inner.(*groupTransport), m.w, m.id, group}
 		},
 		stable: func(_ uint32, s raft.StableStore) raft.StableStore { return simStable{s, m.disk} },
 		snaps:  func(_ uint32, s raft.SnapshotStore) raft.SnapshotStore { return simSnaps{s, m.disk} },

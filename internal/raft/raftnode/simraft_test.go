@@ -43,7 +43,7 @@ func (r simRule) String() string {
 
 // simRaft is the Raft transport of a group on one machine.
 type simRaft struct {
-	*transport.GroupTransport
+	*groupTransport
 	w     *simWorld
 	self  int32
 	group uint32
@@ -73,7 +73,7 @@ func (s *simRaft) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *r
 		kind = simBeat
 	}
 	s.w.noteLeader(s.group, args.Term, s.self)
-	return s.send(id, kind, func() error { return s.GroupTransport.AppendEntries(id, to, args, resp) })
+	return s.send(id, kind, func() error { return s.groupTransport.AppendEntries(id, to, args, resp) })
 }
 
 func (s *simRaft) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
@@ -81,7 +81,7 @@ func (s *simRaft) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raf
 		s.w.noteTransfer(args.Term)
 	}
 	return s.send(id, simVote, func() error {
-		if err := s.GroupTransport.RequestVote(id, to, args, resp); err != nil {
+		if err := s.groupTransport.RequestVote(id, to, args, resp); err != nil {
 			return err
 		}
 		if err := s.w.votes.note(s.group, id, s.self, resp); err != nil {
@@ -92,7 +92,7 @@ func (s *simRaft) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raf
 }
 
 func (s *simRaft) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return s.send(id, simVote, func() error { return s.GroupTransport.RequestPreVote(id, to, args, resp) })
+	return s.send(id, simVote, func() error { return s.groupTransport.RequestPreVote(id, to, args, resp) })
 }
 
 func (s *simRaft) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
@@ -103,11 +103,11 @@ func (s *simRaft) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args 
 	if lost {
 		return errLost
 	}
-	return s.GroupTransport.InstallSnapshot(id, to, args, resp, data)
+	return s.groupTransport.InstallSnapshot(id, to, args, resp, data)
 }
 
 func (s *simRaft) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
-	inner, err := s.GroupTransport.AppendEntriesPipeline(id, to)
+	inner, err := s.groupTransport.AppendEntriesPipeline(id, to)
 	if err != nil {
 		return nil, err
 	}
