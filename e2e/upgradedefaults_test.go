@@ -42,6 +42,11 @@ func TestRollingUpgradeOfTheSixthRelease(t *testing.T) {
 	upgradeKeepsEverything(t, harness.SixthRelease, harness.SixthReleaseLevel)
 }
 
+// TestRollingUpgradeOfTheSeventhRelease is the same from harness.SeventhRelease.
+func TestRollingUpgradeOfTheSeventhRelease(t *testing.T) {
+	upgradeKeepsEverything(t, harness.SeventhRelease, harness.SeventhReleaseLevel)
+}
+
 // remembersProducersFor waits until a node's broker has this producer.id.expiration.ms as a dynamic default; "": none.
 func remembersProducersFor(t *testing.T, n *harness.Node, want string) {
 	t.Helper()

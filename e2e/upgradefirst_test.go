@@ -17,7 +17,7 @@ import (
 // Feature levels.
 const (
 	coordinatorLevel = 2 // from which the catalog's leader coordinates
-	newestLevel      = 11
+	newestLevel      = 12
 )
 
 // TestUpgradeOfTheFirstRelease takes both ways from harness.FirstRelease to this build, and the one that is

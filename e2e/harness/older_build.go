@@ -12,19 +12,21 @@ import (
 
 // The released builds.
 const (
-	FirstRelease  = "17789a795de204cfb78330a8d5be76b9fd1b7347" // it knows no feature level
-	SecondRelease = "5ecf3f428813275e8d307509ee8613b300963afd"
-	ThirdRelease  = "296306fe618f506f59f2883bd2744f0bcd5e396e"
-	FourthRelease = "fd15d7a9a6da5f12a5b3f7f7a41b64a94a811b3e"
-	FifthRelease  = "678b96a5d7cc3bd791b785be7a575b177fb451d6"
-	SixthRelease  = "36b4554f260a7bff0c3ee7d60c0a9a7a1c6163a8"
+	FirstRelease   = "17789a795de204cfb78330a8d5be76b9fd1b7347" // it knows no feature level
+	SecondRelease  = "5ecf3f428813275e8d307509ee8613b300963afd"
+	ThirdRelease   = "296306fe618f506f59f2883bd2744f0bcd5e396e"
+	FourthRelease  = "fd15d7a9a6da5f12a5b3f7f7a41b64a94a811b3e"
+	FifthRelease   = "678b96a5d7cc3bd791b785be7a575b177fb451d6"
+	SixthRelease   = "36b4554f260a7bff0c3ee7d60c0a9a7a1c6163a8"
+	SeventhRelease = "313c7fe165d6743400bafcb88d966e64fe1d27d1"
 
 	// The newest feature levels that they know.
-	SecondReleaseLevel = 3
-	ThirdReleaseLevel  = 8
-	FourthReleaseLevel = 9
-	FifthReleaseLevel  = 10
-	SixthReleaseLevel  = 11
+	SecondReleaseLevel  = 3
+	ThirdReleaseLevel   = 8
+	FourthReleaseLevel  = 9
+	FifthReleaseLevel   = 10
+	SixthReleaseLevel   = 11
+	SeventhReleaseLevel = 11
 )
 
 // OlderBinary builds lockstep as it was at a commit of this repository.

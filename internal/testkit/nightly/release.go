@@ -40,6 +40,7 @@ var releaseSteps = []releaseStep{
 	{"e2e/TestRollingUpgradeOfTheFourthRelease", []string{"0.4.0"}},
 	{"e2e/TestRollingUpgradeOfTheFifthRelease", []string{"1.0.0"}},
 	{"e2e/TestRollingUpgradeOfTheSixthRelease", []string{"1.1.0"}},
+	{"e2e/TestRollingUpgradeOfTheSeventhRelease", []string{"1.2.0"}},
 	{"e2e/backup/TestUpgradeContinuesTheBackup", []string{"0.4.0"}},
 	{"e2e/TestFailover", []string{"An acknowledged record"}},
 	{"e2e/TestPowerCut", []string{"If nodes and brokers are killed", "A confirmed acknowledgement"}},
