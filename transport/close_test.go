@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // Close ends everything that runs and leaves no goroutine.
@@ -14,9 +16,9 @@ func TestCloseJoinsEverything(t *testing.T) {
 	h := newHeld()
 	b.Handle(methodHold, h.handle)
 	introduceAll(a, b)
-	var groups []*GroupTransport
+	var groups []*bareTransport
 	for _, n := range []*testNode{a, b} {
-		g, err := n.RaftTransport(0, n.log)
+		g, err := n.openRaft(0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -29,7 +31,7 @@ func TestCloseJoinsEverything(t *testing.T) {
 	half := dialRaw(t, b) // in the middle of its handshake
 	mustWrite(t, half, []byte(magic))
 	idle := dialAs(t, b, helloOf(1), kindRaft, 0) // Raft waits for the first byte
-	if _, _, err := groups[0].dial(2); err != nil {
+	if _, err := groups[0].Stream(t.Context(), raft.Server{ID: "2"}); err != nil {
 		t.Fatal(err)
 	}
 

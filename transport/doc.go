@@ -7,7 +7,7 @@
 //
 // After the handshake a Raft connection carries the messages of hashicorp/raft (raft.go), and a
 // call connection carries frames (frame.go). Each pair of nodes has at most one call connection
-// per direction.
+// per direction. This package does not change Raft's messages: the rules for them are in internal/raft/filter.
 //
 // The error of a Call says what happened: ErrNotSent means not executed, *RemoteError means
 // executed, ErrOutcomeUnknown means either.

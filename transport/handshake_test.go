@@ -92,7 +92,7 @@ func TestGateKeepsRaftFromStranger(t *testing.T) {
 	}))
 	b.Handle(methodEcho, echo)
 	b.SetPeer(1, "127.0.0.1:1")
-	group, err := b.RaftTransport(0, b.log)
+	group, err := b.openRaft(0)
 	if err != nil {
 		t.Fatal(err)
 	}

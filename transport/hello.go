@@ -66,15 +66,19 @@ type Hello struct {
 	// Older builds send neither. See Config.Unlisted.
 	Empty bool   `json:"empty,omitempty"`
 	Seed  uint64 `json:"seed,omitempty"`
+	// Catalog is the newest version of the catalog whose members the node knows. Older builds send none.
+	Catalog uint64 `json:"catalog,omitempty"`
 	// LargeResponses says that the node reads responses of up to MaxResponse. Others would close the connection.
 	LargeResponses bool `json:"large_answers,omitempty"`
 	// RaftProgress says that the node reads reports of progress before a Raft response. See raftprogress.go.
 	RaftProgress bool `json:"raft_progress,omitempty"`
+	// TimeoutNowTerm says that the node reads the term in a TimeoutNow. Others would close the connection.
+	TimeoutNowTerm bool `json:"timeout_now_term,omitempty"`
 
 	// HeartbeatTimeout is the node's raft.heartbeat_timeout. It is 0 if its build does not report it.
 	HeartbeatTimeout time.Duration `json:"heartbeat_timeout,omitempty"`
 	// ReadLease is how long the node votes for no other leader after it has accepted a leader's request, and
-	// the longest lease that it takes as a leader. It is 0 if its build does not report it. See readlease.go.
+	// the longest lease that it takes as a leader. It is 0 if its build does not report it.
 	ReadLease time.Duration `json:"read_lease,omitempty"`
 }
 

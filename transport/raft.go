@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,10 +15,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-const (
-	raftTimeout = 10 * time.Second // how long a Raft request may make no progress
-	raftMaxPool = 3                // idle connections to one peer
-)
+// RaftTimeout is how long a Raft request may make no progress.
+const RaftTimeout = 10 * time.Second
+
+// raftMaxPool is the number of idle connections that a group keeps to one peer.
+const raftMaxPool = 3
+
+// TimeoutNowRequest tells a follower to start an election at once. Unlike the request of hashicorp/raft, it says which
+// leadership transfer it belongs to.
+type TimeoutNowRequest struct {
+	raft.RPCHeader
+	// Term and LastIndex are those of the leader. Both are 0 if either node is of a release without Hello.TimeoutNowTerm.
+	Term, LastIndex uint64
+}
 
 // ServerID is the Raft server id of a node that bootstrapped the cluster: its decimal node id.
 func ServerID(node int32) raft.ServerID { return raft.ServerID(strconv.Itoa(int(node))) }
@@ -39,7 +49,7 @@ func NodeOf(id raft.ServerID) int32 {
 // Close the returned transport before you wait for raft.Shutdown. Otherwise the shutdown
 // waits for dials and requests to dead peers. After Close the group may be opened again.
 // Transport.Close closes it, too.
-func (t *Transport) RaftTransport(group uint32, logger hclog.Logger) (*GroupTransport, error) {
+func (t *Transport) RaftTransport(group uint32, logger hclog.Logger, handler RaftHandler) (*GroupTransport, error) {
 	if int64(group) >= int64(t.cfg.Self.Groups) {
 		return nil, fmt.Errorf("open raft group %d: there are %d", group, t.cfg.Self.Groups)
 	}
@@ -51,23 +61,15 @@ func (t *Transport) RaftTransport(group uint32, logger hclog.Logger) (*GroupTran
 	if t.groups[group] != nil {
 		return nil, fmt.Errorf("raft group %d is open already", group)
 	}
-	g := newGroupTransport(t, group, logger)
+	g := &GroupTransport{t: t, group: group, log: logger, handler: handler, pool: make(map[raftTarget][]*RaftStream)}
+	g.ctx, g.cancel = context.WithCancel(t.ctx)
 	t.groups[group] = g
-	t.wg.Go(g.forwardHeartbeats)
 	return g, nil
 }
 
-// retryDeadConns repeats ask while the peer had closed the connection, at most as often as
-// the pool may hold such connections.
-func retryDeadConns(ask func() error) error {
-	err := ask()
-	for range raftMaxPool {
-		if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, net.ErrClosed) {
-			return err
-		}
-		err = ask()
-	}
-	return err
+// wasClosedByPeer reports whether a request failed because its connection had ended.
+func wasClosedByPeer(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
 }
 
 // addressOf returns the address of a server, or fallback if Peers has none.
@@ -93,6 +95,6 @@ func (t *Transport) group(id uint32) (*GroupTransport, error) {
 func (t *Transport) serveRaft(c *conn, group uint32, from Hello) {
 	defer func() { _ = c.Close() }()
 	if g, err := t.group(group); err == nil { // it may have closed after the handshake
-		g.serve(c, from)
+		g.serve(c, &from)
 	}
 }

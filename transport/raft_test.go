@@ -29,7 +29,7 @@ type member struct {
 	node  *testNode
 	group uint32
 	raft  *raft.Raft
-	trans *GroupTransport
+	trans *bareTransport
 	fsm   *countFSM
 }
 
@@ -51,11 +51,9 @@ func startRaft(t *testing.T, group uint32, nodes ...*testNode) ([]*member, <-cha
 		conf.LeaderLeaseTimeout, conf.CommitTimeout = 100*time.Millisecond, 20*time.Millisecond
 		conf.Logger = hclog.NewNullLogger()
 		var err error
-		if m.trans, err = n.RaftTransport(group, conf.Logger); err != nil {
+		if m.trans, err = n.openRaft(group); err != nil {
 			t.Fatal(err)
 		}
-		started := make(chan struct{})
-		m.trans.UsePipelines(pipelineConfig(func() uint64 { <-started; return m.raft.CurrentTerm() }))
 		store := raft.NewInmemStore()
 		snaps := raft.NewInmemSnapshotStore()
 		if err := raft.BootstrapCluster(conf, store, store, snaps, m.trans, raft.Configuration{Servers: servers}); err != nil {
@@ -64,7 +62,6 @@ func startRaft(t *testing.T, group uint32, nodes ...*testNode) ([]*member, <-cha
 		if m.raft, err = raft.NewRaft(conf, m.fsm, store, store, snaps, m.trans); err != nil {
 			t.Fatal(err)
 		}
-		close(started)
 		stopped := make(chan struct{})
 		go func() {
 			for {
@@ -170,11 +167,7 @@ func TestOthersElectAfterDisableRaft(t *testing.T) {
 	if _, err := next.node.Call(testContext(t), old.node.cfg.Self.NodeID, methodEcho, nil); err != nil {
 		t.Errorf("calls must go on: %v", err)
 	}
-	l, err := old.node.group(0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, _, err := l.dial(next.node.cfg.Self.NodeID); !errors.Is(err, ErrRaftDisabled) {
+	if _, _, err := old.node.dial(t.Context(), next.node.cfg.Self.NodeID, kindRaft, 0); !errors.Is(err, ErrRaftDisabled) {
 		t.Errorf("dial after DisableRaft: %v", err)
 	}
 }
@@ -211,7 +204,7 @@ func TestDropPeerAfterAdmissionWasWithdrawn(t *testing.T) {
 
 // answerVotes grants every vote, but only when n requests wait. So n connections are in use at
 // the same time.
-func answerVotes(g *GroupTransport, n int, stop <-chan struct{}) {
+func answerVotes(g *bareTransport, n int, stop <-chan struct{}) {
 	var waiting []raft.RPC
 	for {
 		select {
@@ -233,11 +226,11 @@ func answerVotes(g *GroupTransport, n int, stop <-chan struct{}) {
 func TestVoteSurvivesDeadPooledConnections(t *testing.T) {
 	a, b := pair(t)
 	introduceAll(a, b)
-	ga, err := a.RaftTransport(0, a.log)
+	ga, err := a.openRaft(0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	gb, err := b.RaftTransport(0, b.log)
+	gb, err := b.openRaft(0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -271,26 +264,26 @@ func TestVoteSurvivesDeadPooledConnections(t *testing.T) {
 
 func TestRaftTransportOpensOncePerGroup(t *testing.T) {
 	a, _ := pair(t)
-	g, err := a.RaftTransport(1, a.log)
+	g, err := a.openRaft(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.RaftTransport(1, a.log); err == nil {
+	if _, err := a.openRaft(1); err == nil {
 		t.Error("a group was opened twice")
 	}
-	if _, err := a.RaftTransport(2, a.log); err == nil {
+	if _, err := a.openRaft(2); err == nil {
 		t.Error("a group above the number of groups was opened")
 	}
 	if err := g.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.RaftTransport(1, a.log); err != nil {
+	if _, err := a.openRaft(1); err != nil {
 		t.Errorf("a closed group cannot be opened again: %v", err)
 	}
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.RaftTransport(0, a.log); !errors.Is(err, ErrClosed) {
+	if _, err := a.openRaft(0); !errors.Is(err, ErrClosed) {
 		t.Errorf("opened after Close: %v", err)
 	}
 }
@@ -312,11 +305,11 @@ func TestServerAddressFollowsSetPeer(t *testing.T) {
 // the other.
 func TestReusedAddress(t *testing.T) {
 	a, b := pair(t)
-	ga, err := a.RaftTransport(0, a.log)
+	ga, err := a.openRaft(0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	gb, err := b.RaftTransport(0, b.log)
+	gb, err := b.openRaft(0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ func raftRequests() []any {
 	large := bytes.Repeat([]byte("0123456789abcdef"), 200_000) // read in several steps
 	return []any{
 		&raft.AppendEntriesRequest{RPCHeader: h, Term: 7},
-		&raft.AppendEntriesRequest{RPCHeader: h, Term: 7, PrevLogEntry: 8, PrevLogTerm: 9, LeaderCommitIndex: 12, Entries: []*raft.Log{
+		&raft.AppendEntriesRequest{RPCHeader: h, Term: 7, PrevLogEntry: 8, PrevLogTerm: 9, LeaderCommitIndex: 1<<64 - 1, Entries: []*raft.Log{
 			{Index: 9, Term: 7, Type: raft.LogCommand, Data: []byte("data"), Extensions: []byte("ext"), AppendedAt: time.Unix(12, 34)},
 			{Index: 10, Term: 7, Type: raft.LogNoop},
 			{Index: 11, Term: 7, Type: raft.LogConfiguration, Data: large},
@@ -30,8 +30,9 @@ func raftRequests() []any {
 		&raft.RequestPreVoteRequest{RPCHeader: h, Term: 1, LastLogIndex: 2, LastLogTerm: 3},
 		&raft.InstallSnapshotRequest{RPCHeader: h, SnapshotVersion: 1, Term: 2, LastLogIndex: 3, LastLogTerm: 4,
 			Configuration: []byte("conf"), ConfigurationIndex: 5, Size: 1 << 40},
-		&raft.TimeoutNowRequest{RPCHeader: h},
-		&raft.TimeoutNowRequest{},
+		&TimeoutNowRequest{RPCHeader: h, Term: 1, LastIndex: 2},
+		&TimeoutNowRequest{RPCHeader: h},
+		&TimeoutNowRequest{},
 	}
 }
 
@@ -51,8 +52,8 @@ func raftAnswers() []any {
 func wire(t testing.TB, req any) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	p := &raftPeer{w: bufio.NewWriter(&b)}
-	if err := p.write(req); err != nil {
+	s := &RaftStream{Peer: &Hello{TimeoutNowTerm: true}, w: bufio.NewWriter(&b)}
+	if err := s.Send(req); err != nil {
 		t.Fatal(err)
 	}
 	return b.Bytes()
@@ -190,11 +191,11 @@ func BenchmarkRaftAppend(b *testing.B) {
 		b.Run(fmt.Sprintf("framed/%dKiB", size>>10), func(b *testing.B) {
 			x, y := pair(b)
 			serveAll(b, x, y)
-			from, err := x.RaftTransport(0, x.log)
+			from, err := x.openRaft(0)
 			if err != nil {
 				b.Fatal(err)
 			}
-			to, err := y.RaftTransport(0, y.log)
+			to, err := y.openRaft(0)
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -204,7 +205,7 @@ func BenchmarkRaftAppend(b *testing.B) {
 			var ts [2]*raft.NetworkTransport
 			for i := range ts {
 				var err error
-				if ts[i], err = raft.NewTCPTransport("127.0.0.1:0", nil, raftMaxPool, raftTimeout, io.Discard); err != nil {
+				if ts[i], err = raft.NewTCPTransport("127.0.0.1:0", nil, raftMaxPool, RaftTimeout, io.Discard); err != nil {
 					b.Fatal(err)
 				}
 				defer ts[i].Close()

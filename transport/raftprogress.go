@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A Raft request has no time limit as a whole. It fails when none of its bytes have moved for raftTimeout.
+// A Raft request has no time limit as a whole. It fails when none of its bytes have moved for RaftTimeout.
 //
 // The sender sees that only until its last write. Buffers and tunnels may then still hold megabytes, so the receiver reports
 // that bytes arrive.
@@ -39,7 +39,7 @@ func writeVectored(c net.Conn, pieces net.Buffers) error {
 			pieces[0] = pieces[0][room:]
 		}
 
-		if err := c.SetWriteDeadline(time.Now().Add(raftTimeout)); err != nil {
+		if err := c.SetWriteDeadline(time.Now().Add(RaftTimeout)); err != nil {
 			return err
 		}
 		if _, err := step.WriteTo(c); err != nil {
@@ -50,12 +50,12 @@ func writeVectored(c net.Conn, pieces net.Buffers) error {
 }
 
 // read reads a response. It fails if the peer is silent for timeout.
-func (p *raftPeer) read(resp any, timeout time.Duration) error {
+func (s *RaftStream) read(resp any, timeout time.Duration) error {
 	for {
-		if err := p.SetReadDeadline(time.Now().Add(timeout)); err != nil {
+		if err := s.conn.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 			return err
 		}
-		if err := readRaftResponse(p.r, resp); !errors.Is(err, errStillReceiving) {
+		if err := readRaftResponse(s.r, resp); !errors.Is(err, errStillReceiving) {
 			return err
 		}
 	}
@@ -68,7 +68,7 @@ type requestReader struct {
 	reports  bool          // the sender has Hello.RaftProgress
 	reported time.Time     // or when the request began; zero between requests
 	limited  bool          // c has a read deadline
-	received *atomic.Int64 // see standstill.received
+	received *atomic.Int64 // see GroupTransport.received
 	failed   error         // sticky, because Raft reads on after an error
 }
 
@@ -97,13 +97,13 @@ func (r *requestReader) Read(b []byte) (n int, err error) {
 	}
 
 	r.limited = true
-	n, r.failed = idleReader{r.c, raftTimeout}.Read(b)
+	n, r.failed = idleReader{r.c, RaftTimeout}.Read(b)
 	if n > 0 {
 		r.received.Store(time.Now().UnixNano())
 	}
 	if r.failed == nil && r.reports && time.Since(r.reported) >= progressEvery {
 		r.reported = time.Now()
-		_, r.failed = deadlineWriter{r.c, raftTimeout}.Write([]byte{raftResponseProgress, 0, 0, 0, 0})
+		_, r.failed = deadlineWriter{r.c, RaftTimeout}.Write([]byte{raftResponseProgress, 0, 0, 0, 0})
 	}
 	return n, r.failed
 }

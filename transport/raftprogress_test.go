@@ -56,46 +56,34 @@ func narrowPair(t *testing.T, rate int, progress bool) (a, b *testNode) {
 	return pair(t, inMemory(), func(c *Config) { c.Network, c.Self.RaftProgress = narrowNetwork{c.Network, rate}, progress })
 }
 
-func openGroup(t *testing.T, n *testNode) *GroupTransport {
-	g, err := n.RaftTransport(0, n.log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	g.UsePipelines(pipelineConfig(func() uint64 { return 1 }))
-	return g
-}
-
 func largeEntry() *raft.AppendEntriesRequest {
-	req := entryAfter(1)
-	req.Entries[0].Data = make([]byte, 6<<20)
-	return req
+	return &raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{Index: 1, Term: 1, Data: make([]byte, 6<<20)}}}
 }
 
 // largeRequests each send 6 MiB to node 2.
-var largeRequests = map[string]func(*GroupTransport) error{
-	"entries": func(g *GroupTransport) error {
+var largeRequests = map[string]func(*bareTransport) error{
+	"entries": func(g *bareTransport) error {
 		return g.AppendEntries("2", "", largeEntry(), new(raft.AppendEntriesResponse))
 	},
-	"pipeline": func(g *GroupTransport) error {
-		p, err := g.AppendEntriesPipeline("2", "")
+	"stream": func(g *bareTransport) error {
+		s, err := g.Stream(g.ctx, raft.Server{ID: "2"})
 		if err != nil {
 			return err
 		}
-		defer p.Close()
+		defer s.Close()
 
-		f, err := p.AppendEntries(largeEntry(), new(raft.AppendEntriesResponse))
-		if err != nil {
+		if err := s.Send(largeEntry()); err != nil {
 			return err
 		}
-		return f.Error()
+		return s.Receive(new(raft.AppendEntriesResponse))
 	},
-	"snapshot": func(g *GroupTransport) error {
+	"snapshot": func(g *bareTransport) error {
 		return g.InstallSnapshot("2", "", &raft.InstallSnapshotRequest{Size: 6 << 20}, new(raft.InstallSnapshotResponse), bytes.NewReader(make([]byte, 6<<20)))
 	},
 }
 
 // acceptOne plays Raft for one request.
-func acceptOne(g *GroupTransport) {
+func acceptOne(g *bareTransport) {
 	select {
 	case rpc := <-g.Consumer():
 		if rpc.Reader == nil {
@@ -109,7 +97,7 @@ func acceptOne(g *GroupTransport) {
 }
 
 func TestRaftRequestLivesWhileBytesFlow(t *testing.T) {
-	// At the lower rate, the buffer alone outlasts raftTimeout.
+	// At the lower rate, the buffer alone outlasts RaftTimeout.
 	for peer, rate := range map[string]int{"reporting": 64 << 10, "older": 256 << 10} {
 		for name, send := range largeRequests {
 			t.Run(name+" to "+peer, func(t *testing.T) {
@@ -135,7 +123,7 @@ func TestRaftRequestEndsWhenBytesStop(t *testing.T) {
 
 			began := time.Now()
 			err := send(openGroup(t, a))
-			if took := time.Since(began).Truncate(time.Second); err == nil || took != raftTimeout {
+			if took := time.Since(began).Truncate(time.Second); err == nil || took != RaftTimeout {
 				t.Errorf("%s: %v after %s", name, err, took)
 			}
 		})
@@ -149,7 +137,7 @@ func TestStalledSnapshotReleasesRaft(t *testing.T) {
 		serveAll(t, a, b)
 		g := openGroup(t, b)
 		c := dialAs(t, b, helloOf(1), kindRaft, 0)
-		<-time.After(3 * raftTimeout) // an idle stream stays open
+		<-time.After(3 * RaftTimeout) // an idle stream stays open
 
 		var head raftEncoder
 		if err := head.request(&raft.InstallSnapshotRequest{Size: 100}); err != nil {

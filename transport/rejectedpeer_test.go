@@ -35,7 +35,7 @@ func TestForgedAppendEntriesReachesNoGroup(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			b := newNode(t, helloOf(2), admitAll, ca.withTLS(t, nodeCert("lockstep-node-2"), ca))
 			b.SetPeer(1, "127.0.0.1:1")
-			group, err := b.RaftTransport(0, b.log)
+			group, err := b.openRaft(0)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -103,7 +103,6 @@ type Transport struct {
 	reg      *registry
 	dialer   *lookup.Dialer
 	warnings *warningThrottle
-	made     time.Time
 
 	wg     sync.WaitGroup
 	ctx    context.Context
@@ -145,7 +144,6 @@ func New(cfg Config, gate Gate) *Transport {
 		log:      cfg.Logger,
 		reg:      &registry{conns: make(map[*conn]struct{})},
 		warnings: newWarningThrottle(),
-		made:     time.Now(),
 		ctx:      ctx,
 		cancel:   cancel,
 		peers:    peers,

@@ -1,6 +1,8 @@
 package raftnode
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -11,26 +13,26 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
-	"lockstep/transport"
+	"lockstep/internal/raft/filter"
 )
 
 // groupTransport is what the hook testHooks.trans wraps.
-type groupTransport = transport.GroupTransport
+type groupTransport = filter.Transport
 
 // slowRaft delays all requests to Raft's main loop except heartbeats, as a lost packet on one
 // of several connections does.
 type slowRaft struct {
-	*transport.GroupTransport
+	*groupTransport
 	delay func() time.Duration
 	out   chan raft.RPC
 }
 
 func newSlowRaft(t *testing.T, inner raftTransport, delay func() time.Duration) raftTransport {
-	s := &slowRaft{GroupTransport: inner.(*transport.GroupTransport), delay: delay, out: make(chan raft.RPC)}
+	s := &slowRaft{groupTransport: inner.(*groupTransport), delay: delay, out: make(chan raft.RPC)}
 	go func() {
 		for {
 			select {
-			case rpc := <-s.GroupTransport.Consumer():
+			case rpc := <-s.groupTransport.Consumer():
 				go s.pass(t, rpc)
 			case <-t.Context().Done():
 				return
@@ -130,8 +132,12 @@ func (c *testCluster) loadEnds() []int64 {
 	return ends
 }
 
-// standForElection makes another node a candidate in group 1 at once.
-func (n *Node) standForElection(b *Node) error {
-	return n.Group(1).running.Load().trans.TimeoutNow(b.serverID(), raft.ServerAddress(b.ownAddress()),
-		&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(n.serverID()), Addr: []byte(n.ownAddress())}}, new(raft.TimeoutNowResponse))
+// standForElection makes another node a candidate in group 1 at once, without the knowledge of its leader.
+func (*Node) standForElection(b *Node) error {
+	ctx, cancel := context.WithTimeout(b.life.ctx, testWait)
+	defer cancel()
+	if i := b.Group(1).running.Load(); i == nil || !i.trans.Campaign(ctx, i.raft.CurrentTerm()) {
+		return errors.New("Raft does not run on that node")
+	}
+	return nil
 }

@@ -143,5 +143,5 @@ func (g *Group) mayCampaign(ctx context.Context, q leaderGone, own electionPoll)
 func (g *Group) campaign(ctx context.Context, q leaderGone) bool {
 	ctx, cancel := context.WithTimeout(ctx, earlyPause)
 	defer cancel()
-	return g.term() == q.Term && g.giveUpLeader(q) && g.running.Load().trans.Campaign(ctx)
+	return g.term() == q.Term && g.giveUpLeader(q) && g.running.Load().trans.Campaign(ctx, q.Term)
 }

@@ -1,7 +1,6 @@
 package raftnode
 
 import (
-	"cmp"
 	"sync"
 	"time"
 
@@ -9,7 +8,6 @@ import (
 
 	"lockstep/internal/raft/raftnode/diskguard"
 	"lockstep/internal/sys/mutant"
-	"lockstep/transport"
 )
 
 // An election must fit two syncs of the candidate, and two of a voter that may be in a third. With a fixed timeout, slow disks
@@ -35,22 +33,13 @@ type electionTimer struct {
 	slowest time.Duration
 	at      time.Time // when slowest was measured
 	ended   time.Time // when this node last learned of a leader
-
-	preVoted preVote // the last that this node has granted
-}
-
-type preVote struct {
-	term                uint64
-	candidate           string
-	lastTerm, lastIndex uint64 // of its log
-	at                  time.Time
 }
 
 // DiskPace says how fast the disk of data_dir takes Raft's entries and votes. Any goroutine.
 func (n *Node) DiskPace() diskguard.Pace { return n.disk.Pace() }
 
 // ElectionTimeout returns how long a candidate waits for votes now: raft.election_timeout, or more on slow machines. It also
-// bounds each of the two steps of a leadership transfer. Any goroutine.
+// bounds each step of a leadership transfer. Any goroutine.
 func (g *Group) ElectionTimeout() time.Duration {
 	if r := g.Raft(); r != nil {
 		return r.ReloadableConfig().ElectionTimeout
@@ -138,53 +127,15 @@ func reloadElectionTimeout(r *raft.Raft, c raft.ReloadableConfig, timeout time.D
 	return r.ReloadConfig(c)
 }
 
-// connectVotes is called before Raft starts.
-func (g *Group) connectVotes(s *stores, trans *transport.GroupTransport) {
-	s.ballot.Candidacy = func() []byte {
-		if r := g.Raft(); r == nil || r.State() != raft.Candidate {
-			return nil
-		}
-		return trans.EncodePeer(g.n.serverID(), trans.LocalAddr())
+// candidacy returns this node's name as Raft stores it in a vote, or nil unless it is a candidate.
+func (g *Group) candidacy(trans raft.Transport) []byte {
+	if r := g.Raft(); r == nil || r.State() != raft.Candidate {
+		return nil
 	}
-	trans.WatchVotes(transport.VoteHooks{
-		Responded:      g.noteVote,
-		BeforeResponse: func(req, resp any) error { return g.checkResponse(s, req, resp) },
-	})
+	return trans.EncodePeer(g.n.serverID(), trans.LocalAddr())
 }
 
-// checkResponse is called before one of Raft's responses leaves the node.
-func (g *Group) checkResponse(s *stores, req, resp any) error {
-	q, _ := req.(*raft.RequestPreVoteRequest)
-	if r, ok := resp.(*raft.RequestPreVoteResponse); ok && q != nil && r.Granted {
-		r.Granted = !g.awaitsElection(s, q.Term) && g.isFirstToAsk(q)
-	}
-	return s.ballot.Flush()
-}
-
-// awaitsElection reports whether this node has voted in an election that may still end, and that one in term would spoil. Raft
-// grants a pre-vote even then.
-func (g *Group) awaitsElection(s *stores, term uint64) bool {
-	if r := g.Raft(); r != nil && r.State() == raft.Candidate {
-		term = min(term, r.CurrentTerm())
-	}
+// votedLately reports whether this node has voted in a term or a later one, in an election that has had no winner and no timeout.
+func (g *Group) votedLately(s *stores, term uint64) bool {
 	return s.ballot.VotedWithin(term, min(g.ElectionTimeout(), g.liveness.elections.sinceEnd()))
-}
-
-// isFirstToAsk reports whether no other node with as good a log has just got this node's pre-vote for the term.
-//
-// Raft grants any number of pre-votes. Requests that wait behind a slow sync would all be
-// granted at one moment, and their senders would split the votes, again and again.
-func (g *Group) isFirstToAsk(q *raft.RequestPreVoteRequest) bool {
-	e := &g.liveness.elections
-	e.mu.Lock()
-	defer e.mu.Unlock()
-
-	last := e.preVoted
-	newer := cmp.Or(cmp.Compare(q.LastLogTerm, last.lastTerm), cmp.Compare(q.LastLogIndex, last.lastIndex)) > 0 // the other may be unable to win
-	if !newer && last.term == q.Term && time.Since(last.at) < g.n.cfg.Timing.ElectionTimeout {
-		return last.candidate == string(q.ID)
-	}
-
-	e.preVoted = preVote{q.Term, string(q.ID), q.LastLogTerm, q.LastLogIndex, time.Now()}
-	return true
 }

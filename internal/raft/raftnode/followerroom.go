@@ -25,10 +25,13 @@ const lastingDelay = 500 * time.Millisecond
 type followers struct {
 	mu        sync.Mutex         // guards what follows
 	rooms     map[int32]*LogRoom // of every other voter; nil: not known
-	stored    map[int32]uint64   // the last entry that each has acknowledged
+	matches   map[int32]match
 	full      []int32
 	fullSince time.Time
 }
+
+// match is the last entry that a follower has acknowledged, and the term in which it did.
+type match struct{ term, index uint64 }
 
 // LogRoom returns the room in this node's log. Any goroutine.
 func (g *Group) LogRoom() LogRoom {
@@ -60,18 +63,31 @@ func (g *Group) NoteFollowers(rooms map[int32]*LogRoom) {
 	g.proposer.Wake()
 }
 
-// noteStored implements transport.StoredFunc.
-func (g *Group) noteStored(node int32, index uint64) {
+// noteMatch is called when a follower has acknowledged this leader's entries up to an index.
+func (g *Group) noteMatch(node int32, term, index uint64) {
 	fs := &g.limiter.followers
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if fs.stored == nil {
-		fs.stored = make(map[int32]uint64)
+	if fs.matches == nil {
+		fs.matches = make(map[int32]match)
 	}
-	fs.stored[node] = index
+	if term >= fs.matches[node].term {
+		fs.matches[node] = match{term, index}
+	}
 	if len(fs.full) > 0 {
 		g.proposer.Wake()
 	}
+}
+
+// matchIndex returns the index up to which a follower is known to have the log of this term's leader.
+func (g *Group) matchIndex(node int32, term uint64) uint64 {
+	fs := &g.limiter.followers
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if m := fs.matches[node]; m.term == term {
+		return m.index
+	}
+	return 0
 }
 
 // needsFullFollower reports whether a follower's log is full, and the other voters that have the commit index are no majority.
@@ -86,7 +102,7 @@ func (g *Group) needsFullFollower() bool {
 		switch {
 		case g.overflows(room):
 			full = append(full, node)
-		case fs.stored[node] >= committed:
+		case fs.matches[node].index >= committed:
 			copies++
 		}
 	}

@@ -13,11 +13,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/raft/filter"
+	"lockstep/internal/raft/filter/pipeline"
 	"lockstep/internal/raft/proposer"
 	"lockstep/internal/raft/raftnode/repeatlog"
 	"lockstep/internal/sys/watch"
-	"lockstep/transport"
-	"lockstep/transport/pipeline"
 )
 
 // Group is one Raft group on this node.
@@ -67,13 +67,13 @@ type leaderCounts struct {
 // instance is what runs between start and stop. It does not change.
 type instance struct {
 	raft   *raft.Raft
-	trans  *transport.GroupTransport
+	trans  *filter.Transport
 	stores *stores
 }
 
 func newGroup(n *Node, id uint32) *Group {
 	g := &Group{ID: id, n: n, log: n.log.Named(fmt.Sprintf("raft.g%d", id)), down: make(chan struct{}),
-		machine: newMachine(id, n.fail, n.life.ctx.Done())}
+		transfers: transfers{gate: newAppendGate()}, machine: newMachine(id, n.fail, n.life.ctx.Done())}
 	g.raftLog = repeatlog.New(g.log)
 	g.limiter = newRaftLogLimiter(g.log, n.cfg.Retention.SnapshotBytes, g.share(n.cfg.Retention.LogRetainBytes))
 	g.machine.log, g.machine.limit, g.machine.witness = g.log, g.share(n.cfg.Retention.LogLimitBytes), n.cfg.Self.Witness
@@ -135,7 +135,9 @@ func (g *Group) start(ctx context.Context, s *stores) (err error) {
 			err = errors.Join(err, s.close())
 		}
 	}()
-	trans, err := g.n.transport.RaftTransport(g.ID, g.log)
+	var hooked raftTransport
+	sendAhead := func(entries []*raft.Log) { g.sendAhead(hooked, entries) }
+	trans, err := filter.Open(g.n.transport, g.filterConfig(s, raftLog{s.logs, s.guard, &s.disk.floor, s.ballot, sendAhead}))
 	if err != nil {
 		return err
 	}
@@ -145,28 +147,17 @@ func (g *Group) start(ctx context.Context, s *stores) (err error) {
 		}
 	}()
 	g.limiter.connect(g.machine, s)
-	trans.ReportStored(g.noteStored)
-	g.connectVotes(s, trans)
-	notify := make(chan bool, 16)
-	trans.UsePipelines(pipeline.Config{MaxEntries: g.n.cfg.Appends.Entries, FillBytes: g.n.cfg.Appends.FillBytes, Entry: g.storedEntry, Term: g.term})
-	var hooked raftTransport = trans
+	s.ballot.Candidacy = func() []byte { return g.candidacy(trans) }
+	hooked = trans
 	if hook := g.n.hooks.trans; hook != nil {
 		hooked = hook(g.ID, trans)
 	}
-	trans.PaceHeartbeats(func(term uint64) bool { return g.raftLeads() && g.term() == term })
-	ready := make(chan struct{})
-	var r *raft.Raft
-	trans.SkipKnownSnapshots(func(index, term uint64) bool {
-		<-ready // a peer may call before NewRaft returns
-		return r == nil || hasEntry(r, s.logs, index, term)
-	})
-	r, err = raft.NewRaft(g.raftConfig(notify), g.machine, raftLog{s.logs, s.guard, &s.disk.floor, s.ballot, g.sendAhead(hooked)}, s.stable, s.snaps, hooked)
-	close(ready)
+	notify := make(chan bool, 16)
+	r, err := raft.NewRaft(g.raftConfig(notify), g.machine, trans.Log(), s.stable, s.snaps, hooked)
 	if err != nil {
 		return fmt.Errorf("start raft group %d: %w", g.ID, err)
 	}
 	started = true
-	trans.RespondToHeartbeats(func(leader raft.ServerID, term uint64) bool { return follows(r, leader, term) })
 	g.running.Store(&instance{r, trans, s})
 	changes := make(chan raft.Observation, 64)
 	r.RegisterObserver(raft.NewObserver(changes, false, func(o *raft.Observation) bool {
@@ -176,6 +167,7 @@ func (g *Group) start(ctx context.Context, s *stores) (err error) {
 		_, ok := o.Data.(raft.LeaderObservation)
 		return ok
 	}))
+	trans.Start(r)
 	g.wg.Go(func() { g.proposer.Run(ctx) })
 	g.wg.Go(func() { g.watchLeading(ctx, notify) })
 	g.wg.Go(func() { g.watchLeader(ctx, r, changes) })
@@ -185,19 +177,29 @@ func (g *Group) start(ctx context.Context, s *stores) (err error) {
 	return nil
 }
 
-// raftTransport is what Raft and its log need of a transport.GroupTransport.
+func (g *Group) filterConfig(s *stores, log raft.LogStore) filter.Config {
+	cfg := g.n.cfg
+	return filter.Config{
+		Group: g.ID, Self: g.n.serverID(), Log: log, Logger: g.log, ElectionTimeout: cfg.Timing.ElectionTimeout,
+		Pipeline:    pipeline.Config{MaxEntries: cfg.Appends.Entries, FillBytes: cfg.Appends.FillBytes, Entry: g.storedEntry},
+		FlushTerm:   s.ballot.Flush,
+		VotedLately: func(term uint64) bool { return g.votedLately(s, term) },
+		OnVote:      g.noteVote,
+		OnMatch:     g.noteMatch,
+	}
+}
+
+// raftTransport is what Raft and its log need of a filter.Transport.
 type raftTransport interface {
 	raft.Transport
 	SendAhead(entries []*raft.Log, commit uint64)
 }
 
-// sendAhead returns a hook that replicates a leader's entries in parallel with its own disk write. Only Raft's main loop may
-// call the hook: elsewhere the commit index could be a later leader's.
-func (g *Group) sendAhead(trans raftTransport) func([]*raft.Log) {
-	return func(entries []*raft.Log) {
-		if g.raftLeads() && len(entries) > 0 {
-			trans.SendAhead(entries, g.Raft().CommitIndex())
-		}
+// sendAhead replicates a leader's entries in parallel with its own disk write. Only Raft's main loop may call it: elsewhere the
+// commit index could be a later leader's.
+func (g *Group) sendAhead(trans raftTransport, entries []*raft.Log) {
+	if g.raftLeads() && len(entries) > 0 {
+		trans.SendAhead(entries, g.Raft().CommitIndex())
 	}
 }
 
@@ -222,19 +224,6 @@ func (g *Group) term() uint64 {
 func (g *Group) raftLeads() bool {
 	r := g.Raft()
 	return r != nil && r.State() == raft.Leader
-}
-
-// follows reports whether Raft follows a leader in a term. It reads the term last: the
-// term only grows, and it grows before Raft votes for another leader.
-func follows(r *raft.Raft, leader raft.ServerID, term uint64) bool {
-	_, id := r.LeaderWithID()
-	return r.State() == raft.Follower && id == leader && r.CurrentTerm() == term
-}
-
-// hasEntry reports whether the log or the state machine has everything up to an entry.
-func hasEntry(r *raft.Raft, logs raft.LogStore, index, term uint64) bool {
-	var l raft.Log
-	return r.AppliedIndex() >= index || logs.GetLog(index, &l) == nil && l.Term == term
 }
 
 // stop stops Raft and closes the stores. The node's context has ended, and no group

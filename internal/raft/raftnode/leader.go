@@ -9,29 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/raft/futures"
-	"lockstep/internal/raft/proposer"
 	"lockstep/transport"
-	"lockstep/transport/peercall"
 )
-
-// transferNote is what a leader sends to the others before a transfer, so that each can
-// log why the leader changed.
-type transferNote struct {
-	Group uint32    `json:"group"`
-	From  int32     `json:"from"`
-	To    int32     `json:"to"`
-	Why   string    `json:"why"`
-	Fault bool      `json:"fault,omitempty"` // see TransferForFault; older builds send none
-	at    time.Time // when this node received it
-}
-
-// transfers is what a group remembers of leadership transfers.
-type transfers struct {
-	last    transferNote // of any node
-	spent   bool         // last has explained a change of leader
-	ownTerm uint64       // in which this node last began one; see HoldsLease
-}
 
 // noteTimeout is how long a transfer or a peer's death explains a change of leader, besides the time for the election.
 const noteTimeout = 5 * time.Second
@@ -148,88 +127,4 @@ func (g *Group) changeReason(first bool, old, leader int32, gap time.Duration) (
 	default:
 		return fmt.Sprintf("no heartbeat from node %d within the election timeout", old), true
 	}
-}
-
-// Transfer transfers leadership to another voter, which must have the whole log. It returns when this node no longer leads.
-// After an error this node may still lead, or an election may follow.
-func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
-	return g.transfer(ctx, transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why})
-}
-
-// TransferForFault is Transfer for a leader that is unfit. All nodes count that change as unplanned.
-func (g *Group) TransferForFault(ctx context.Context, to int32, why string) error {
-	return g.transfer(ctx, transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why, Fault: true})
-}
-
-func (g *Group) transfer(ctx context.Context, note transferNote) error {
-	to := note.To
-	r := g.Raft()
-	if r == nil || r.State() != raft.Leader {
-		return proposer.ErrNotLeader
-	}
-	server, ok := serverOf(g.Servers(), to)
-	if !ok || !server.Voter {
-		return fmt.Errorf("transfer Raft group %d to node %d: %w", g.ID, to, errNotVoter)
-	}
-	if g.running.Load().trans.Absent(to) {
-		return fmt.Errorf("transfer Raft group %d to node %d: it accepts no connections; check its process and its internode port", g.ID, to)
-	}
-
-	leadership, term := g.Leading.Get(), r.CurrentTerm()
-	g.sendTransferNote(ctx, note)
-	defer g.proposer.BeginTransfer(ctx)()
-	if r.State() != raft.Leader || r.CurrentTerm() != term { // both steps may wait
-		return proposer.ErrNotLeader
-	}
-
-	g.mu.Lock()
-	g.transfers.ownTerm = term
-	g.mu.Unlock()
-	err := futures.Await(ctx, func() raft.Future {
-		return r.LeadershipTransferToServer(raft.ServerID(server.ID), raft.ServerAddress(server.Address))
-	})
-	if err != nil {
-		return fmt.Errorf("transfer Raft group %d to node %d: %w", g.ID, to, err)
-	}
-	return g.awaitStepDown(ctx, leadership)
-}
-
-// noteWait is how long a silent peer may delay a transfer. The leader takes batches meanwhile.
-const noteWait = 50 * time.Millisecond
-
-// sendTransferNote waits briefly until the peers have the note. It travels apart from Raft's messages, and a peer that saw the
-// successor first would count the change as this node's failure.
-func (g *Group) sendTransferNote(ctx context.Context, note transferNote) {
-	ctx, cancel := context.WithTimeout(ctx, noteWait)
-	defer cancel()
-
-	g.setTransferNote(note)
-	for _, ended := range g.n.notifyPeers(transport.MethodTransferNote, note) {
-		select {
-		case <-ended:
-		case <-ctx.Done():
-		}
-	}
-}
-
-func (g *Group) setTransferNote(n transferNote) {
-	n.at = time.Now()
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.transfers.last, g.transfers.spent = n, false
-}
-
-// LastTransfer returns which node last began a transfer, and when this node learned of that. Any goroutine.
-func (g *Group) LastTransfer() (from int32, began time.Time) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.transfers.last.From, g.transfers.last.at
-}
-
-// handleTransferNote serves transport.MethodTransferNote.
-func (n *Node) handleTransferNote(_ context.Context, from transport.Hello, note transferNote) (peercall.None, error) {
-	if g := n.Group(note.Group); g != nil && note.From == from.NodeID {
-		g.setTransferNote(note)
-	}
-	return peercall.None{}, nil
 }

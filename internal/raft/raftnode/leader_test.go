@@ -308,21 +308,3 @@ func TestHarmfulCommandsAreRefused(t *testing.T) {
 		}
 	}
 }
-
-// A transfer to a node that cannot be dialled would make Raft refuse entries for long.
-func TestNoTransferToAnAbsentNode(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.start(1, 2, 3)
-	c.waitReady()
-	to := c.leader(1).cfg.NodeID%3 + 1
-	c.stop(to)
-	var g *Group
-	c.eventually("the node is absent", func() (bool, string) {
-		g = c.leader(1).Group(1)
-		return g.running.Load().trans.Absent(to), "it is not"
-	})
-	if err := g.Transfer(c.ctx(), to, "a test wants it"); err == nil || !strings.Contains(err.Error(), "accepts no connections") {
-		t.Errorf("got %v", err)
-	}
-}

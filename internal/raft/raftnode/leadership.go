@@ -10,11 +10,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/raft/filter"
 	"lockstep/internal/raft/futures"
 	"lockstep/internal/raft/proposer"
 	"lockstep/internal/sys/mutant"
-	"lockstep/internal/sys/watch"
-	"lockstep/transport"
 )
 
 // Leadership is what a new leader knows when it has applied every earlier entry.
@@ -78,7 +77,7 @@ func (g *Group) setLeading(l *Leadership) {
 func (g *Group) startLeading(ctx context.Context) {
 	r := g.Raft()
 	since, term := time.Now(), r.CurrentTerm()
-	if err := awaitBarrier(ctx, r); err != nil {
+	if err := g.awaitBarrier(ctx); err != nil {
 		g.log.Debug("lost leadership before the barrier", "error", err)
 		return
 	}
@@ -96,23 +95,12 @@ func (g *Group) startLeading(ctx context.Context) {
 	}
 }
 
-// awaitBarrier returns nil when an entry of Raft's own has been applied. It proposes a new
-// one as long as this node leads: Raft accepts no barrier during a leadership transfer, and
-// the transfer may fail.
-func awaitBarrier(ctx context.Context, r *raft.Raft) error {
-	for {
-		err := futures.Await(ctx, func() raft.Future { return r.Barrier(0) })
-		if err == nil || r.State() != raft.Leader {
-			return err
-		}
-		if !watch.Pause(ctx, barrierPause) {
-			return context.Cause(ctx)
-		}
-	}
+// awaitBarrier returns nil when an entry of Raft's own has been applied.
+func (g *Group) awaitBarrier(ctx context.Context) error {
+	return futures.Await(ctx, func() raft.Future {
+		return g.transfers.gate.pass(ctx, func() raft.Future { return g.Raft().Barrier(0) })
+	})
 }
-
-// barrierPause is the pause before another barrier is proposed.
-const barrierPause = 20 * time.Millisecond
 
 // HoldsLease reports whether this node may serve reads without a quorum check: a majority has accepted one of its requests
 // within the read lease, so no other leader can exist yet. A transfer voids the lease, because its target skips the election
@@ -164,11 +152,11 @@ type knownLease struct {
 }
 
 // readLease is how long a leader serves reads without a quorum check after a majority has accepted a request; an early
-// election must wait that long. If two nodes differ, the shorter lease applies. Unless transport.MaxReadLease caps it, it
+// election must wait that long. If two nodes differ, the shorter lease applies. Unless filter.MaxReadLease caps it, it
 // outlasts the heartbeat interval (up to a fifth of HeartbeatTimeout). When the lease expires, the leader checks the quorum;
 // it steps down only after LeaseTimeout.
 func (t Timing) readLease() time.Duration {
-	return min(t.LeaseTimeout, t.HeartbeatTimeout/4, transport.MaxReadLease)
+	return min(t.LeaseTimeout, t.HeartbeatTimeout/4, filter.MaxReadLease)
 }
 
 // VerifyLeader asks a majority whether this node still leads (ReadIndex, Raft section 6.4, without the log
@@ -211,7 +199,7 @@ func (g *Group) Confirm(ctx context.Context) error {
 		return nil
 	}
 	if r.State() == raft.Leader {
-		err := awaitBarrier(ctx, r)
+		err := g.awaitBarrier(ctx)
 		if err == nil {
 			return nil
 		}

@@ -65,12 +65,15 @@ const raftQueueTimeout = 5 * time.Second
 // if the term is the same before and after, it is the entry's.
 func (g *Group) applyEntry(data []byte) (raft.ApplyFuture, uint64) {
 	r := g.Raft()
-	term := r.CurrentTerm()
-	future := r.Apply(data, raftQueueTimeout)
+	var term uint64
+	future := g.transfers.gate.pass(g.n.life.ctx, func() raft.Future {
+		term = r.CurrentTerm()
+		return r.Apply(data, raftQueueTimeout)
+	})
 	if r.CurrentTerm() != term {
 		term = 0
 	}
-	return future, term
+	return future.(raft.ApplyFuture), term
 }
 
 // leadingSince ignores a leadership of an earlier term: Raft reports a change a moment later.

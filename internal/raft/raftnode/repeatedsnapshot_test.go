@@ -17,7 +17,7 @@ import (
 
 // sentSnapshots remembers the last snapshot that a group's leader sent.
 type sentSnapshots struct {
-	*transport.GroupTransport
+	*groupTransport
 	mu   *sync.Mutex
 	last *sentSnapshot // guarded by mu
 }
@@ -37,7 +37,7 @@ func (s sentSnapshots) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, 
 	s.mu.Lock()
 	*s.last = sentSnapshot{id, to, *args, raw}
 	s.mu.Unlock()
-	return s.GroupTransport.InstallSnapshot(id, to, args, resp, bytes.NewReader(raw))
+	return s.groupTransport.InstallSnapshot(id, to, args, resp, bytes.NewReader(raw))
 }
 
 // A leader sends a snapshot again because it missed the response. A follower that applied later
@@ -59,7 +59,7 @@ func testSnapshotTwice(t *testing.T, kind string) {
 	for id := range c.peers {
 		c.startHooked(id, testHooks{trans: func(group uint32, inner raftTransport) raftTransport {
 			if group == 1 {
-				return sentSnapshots{inner.(*transport.GroupTransport), &mu, &last}
+				return sentSnapshots{inner.(*groupTransport), &mu, &last}
 			}
 			return inner
 		}})

@@ -84,8 +84,12 @@ func (g *Group) Promote(id, address string) error {
 	})
 }
 
-// Remove removes a server; see AddNonvoter.
+// Remove removes another server; see AddNonvoter. A leader that alone held its own removal would have the newest log, and could
+// not start an election, so it must transfer its leadership first.
 func (g *Group) Remove(id string) error {
+	if raft.ServerID(id) == g.n.serverID() {
+		return fmt.Errorf("remove node %d from Raft group %d: a leader does not remove itself; transfer the leadership first", g.n.cfg.NodeID, g.ID)
+	}
 	return g.changeServers(func(r *raft.Raft) raft.IndexFuture {
 		return r.RemoveServer(raft.ServerID(id), 0, changeTimeout)
 	})
@@ -96,7 +100,7 @@ func (g *Group) changeServers(f func(*raft.Raft) raft.IndexFuture) error {
 	if r == nil || g.Leading.Get() == nil {
 		return proposer.ErrNotLeader
 	}
-	if err := f(r).Error(); err != nil {
+	if err := g.transfers.gate.pass(g.n.life.ctx, func() raft.Future { return f(r) }).Error(); err != nil {
 		return fmt.Errorf("change the members of Raft group %d: %w", g.ID, err)
 	}
 	return nil

@@ -84,16 +84,3 @@ func TestLargeEntryUnseatsNoLeader(t *testing.T) {
 		}
 	})
 }
-
-// Two nodes with short logs give each other their pre-votes, and must not shut out the only one that can win.
-func TestPreVoteGoesToANewerLog(t *testing.T) {
-	g := &Group{n: &Node{cfg: Config{Timing: Timing{ElectionTimeout: time.Hour}}}}
-	asks := func(id string, lastIndex uint64) bool {
-		return g.isFirstToAsk(&raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(id)}, Term: 5, LastLogTerm: 4, LastLogIndex: lastIndex})
-	}
-
-	got := []bool{asks("1", 7), asks("1", 7), asks("2", 7), asks("3", 8), asks("1", 7)}
-	if !slices.Equal(got, []bool{true, true, false, true, false}) {
-		t.Error(got)
-	}
-}

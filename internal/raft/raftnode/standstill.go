@@ -8,9 +8,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/raft/filter"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
-	"lockstep/transport"
 )
 
 // A standstill is a stall of Raft's main loop, as in a write that does not end. Heartbeats have goroutines of their own, and go
@@ -31,7 +31,7 @@ type progress struct {
 }
 
 // watchMainLoop runs until ctx ends. It also keeps the election timeout fitting, and has a leader yield that gets nowhere.
-func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *transport.GroupTransport) {
+func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *filter.Transport) {
 	var still, quiet, uncommitted, led time.Duration
 	y := newYielder(g, r, trans)
 	defer y.resume()
@@ -60,7 +60,7 @@ func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *transpor
 	}
 }
 
-func awaitMainLoop(ctx context.Context, trans *transport.GroupTransport) bool {
+func awaitMainLoop(ctx context.Context, trans *filter.Transport) bool {
 	ctx, cancel := context.WithTimeout(ctx, standstillStep)
 	defer cancel()
 	return trans.ReachMainLoop(ctx)

@@ -18,13 +18,13 @@ import (
 
 // heldRaft lets a leader's main loop wait before each write.
 type heldRaft struct {
-	*transport.GroupTransport
+	*groupTransport
 	wait func() time.Duration
 }
 
 func (h heldRaft) SendAhead(entries []*raft.Log, commit uint64) {
 	<-time.After(h.wait())
-	h.GroupTransport.SendAhead(entries, commit)
+	h.groupTransport.SendAhead(entries, commit)
 }
 
 const testStandstill = 2 * time.Second
@@ -33,7 +33,7 @@ func newHeldCluster(t *testing.T, size int, wait func() time.Duration) *testClus
 	c := newTestCluster(t, size, func(cfg *Config) { cfg.Timing.StoreTimeout = 0 })
 	for id := range c.peers {
 		c.startHooked(id, testHooks{trans: func(_ uint32, inner raftTransport) raftTransport {
-			return heldRaft{inner.(*transport.GroupTransport), wait}
+			return heldRaft{inner.(*groupTransport), wait}
 		}})
 	}
 	c.waitReady()
@@ -91,10 +91,10 @@ func TestFollowerThatReceivesASnapshotDoesNotStandStill(t *testing.T) {
 		g, follower := leader.Group(1), c.nodes[to].Group(1)
 		server := g.Raft().GetConfiguration().Configuration().Servers
 		at := server[slices.IndexFunc(server, func(s raft.Server) bool { return transport.NodeOf(s.ID) == to })]
-		// It has an old term, so Raft reads it and keeps nothing.
+		// It has an unknown version, so Raft reads it and keeps nothing.
 		first := make([]byte, 1<<20)
-		args := &raft.InstallSnapshotRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, SnapshotVersion: raft.SnapshotVersionMax,
-			Term: g.term() - 1, LastLogIndex: 1 << 20, LastLogTerm: g.term(), Size: int64(len(first)) + 1}
+		args := &raft.InstallSnapshotRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, SnapshotVersion: raft.SnapshotVersionMax + 1,
+			Term: g.term(), LastLogIndex: 1 << 20, LastLogTerm: g.term(), Size: int64(len(first)) + 1}
 		body := io.MultiReader(bytes.NewReader(first), lateReader{strings.NewReader("x"), time.Now().Add(2 * testStandstill)})
 		sent := make(chan error)
 		go func() {
@@ -104,8 +104,8 @@ func TestFollowerThatReceivesASnapshotDoesNotStandStill(t *testing.T) {
 		if !follower.running.Load().trans.ReceivesSnapshot() || follower.StandsStill() {
 			t.Errorf("it stands still: %t", follower.StandsStill())
 		}
-		if err := <-sent; err != nil {
-			t.Error(err)
+		if err := <-sent; err == nil || !strings.Contains(err.Error(), "unsupported snapshot version") {
+			t.Errorf("the snapshot was not read to its end: %v", err)
 		}
 	})
 }

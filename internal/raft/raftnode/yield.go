@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/raft/filter"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
@@ -78,14 +79,14 @@ func (n *Node) handleYield(_ context.Context, from transport.Hello, q groupTerm)
 type yielder struct {
 	g     *Group
 	r     *raft.Raft
-	trans *transport.GroupTransport
+	trans *filter.Transport
 
 	agreed  int                 // polls in a row
 	slowAt  map[int32]time.Time // when each follower last said that it would do no better
 	yielded uint64              // the term that this node has given up, and in which Raft still leads; else 0
 }
 
-func newYielder(g *Group, r *raft.Raft, trans *transport.GroupTransport) *yielder {
+func newYielder(g *Group, r *raft.Raft, trans *filter.Transport) *yielder {
 	return &yielder{g: g, r: r, trans: trans, slowAt: make(map[int32]time.Time)}
 }
 
@@ -174,7 +175,7 @@ func (y *yielder) yield(term uint64, still, uncommitted time.Duration) {
 	g.giveUpTerm(term)
 
 	// Its log is the longest, so it would win again. It stands aside until the others have had their turn.
-	y.trans.Hold(3*g.n.cfg.Timing.HeartbeatTimeout + 2*g.ElectionTimeout())
+	y.trans.Suspend(3*g.n.cfg.Timing.HeartbeatTimeout + 2*g.ElectionTimeout())
 	g.Yielded.Set(true)
 	g.n.notifyPeers(transport.MethodYield, groupTerm{g.ID, term})
 }
@@ -183,7 +184,7 @@ func (y *yielder) resume() {
 	if y.yielded != 0 {
 		y.yielded = 0
 		y.g.Yielded.Set(false)
-		y.trans.Release()
+		y.trans.Resume()
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
-	"lockstep/transport"
 )
 
 // sickMachine is what a test orders of one node's disk and network.
@@ -28,7 +27,7 @@ func (m *sickMachine) wait(syncs int) {
 
 // lossyRaft loses the requests that carry entries, as a link does that passes only small packets.
 type lossyRaft struct {
-	*transport.GroupTransport
+	*groupTransport
 	m *sickMachine
 }
 
@@ -37,7 +36,7 @@ func (l lossyRaft) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raf
 		<-time.After(10 * time.Second) // as long as a request may make no progress
 		return errors.New("lost")
 	}
-	return l.GroupTransport.AppendEntries(id, to, q, r)
+	return l.groupTransport.AppendEntries(id, to, q, r)
 }
 
 func (lossyRaft) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
@@ -60,7 +59,7 @@ func newSickCluster(t *testing.T, lossy bool) *sickCluster {
 		m, n := new(sickMachine), c.newNode(c.config(id))
 		if lossy {
 			n.hooks.trans = func(_ uint32, inner raftTransport) raftTransport {
-				return lossyRaft{inner.(*transport.GroupTransport), m}
+				return lossyRaft{inner.(*groupTransport), m}
 			}
 		}
 		n.DelayWrites(m.wait)
@@ -165,7 +164,7 @@ func TestElectionThatHasAWinnerDoesNotDelayTheNext(t *testing.T) {
 		}
 
 		<-time.After(200 * time.Millisecond)
-		if g := old.Catalog(); g.awaitsElection(g.running.Load().stores, g.term()) {
+		if g := old.Catalog(); g.votedLately(g.running.Load().stores, g.term()) {
 			t.Error("a voter that knows the winner would still refuse a pre-vote")
 		}
 
@@ -299,11 +298,11 @@ func TestDeposedLeaderSendsNoHeartbeats(t *testing.T) {
 		g.Raft().Barrier(0)
 
 		trans := g.running.Load().trans
-		trans.Hold(time.Minute)
+		trans.Suspend(time.Minute)
 		for g.raftLeads() {
 			<-time.After(time.Millisecond)
 		}
-		trans.Release()
+		trans.Resume()
 
 		c.successor(old, 4*time.Second)
 	})

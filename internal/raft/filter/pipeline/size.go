@@ -53,11 +53,7 @@ func (l *Leader) fill(node int32, req *raft.AppendEntriesRequest) {
 		entries = append(entries, e)
 		room -= sizeOf(e)
 	}
-
-	// The term rises before the log changes. So if it is still the same, these are not a later leader's entries.
-	if l.cfg.Term() == req.Term {
-		req.Entries = entries
-	}
+	req.Entries = entries
 }
 
 func (l *Leader) fillFor(node int32) int {
@@ -128,8 +124,6 @@ func (l *Leader) cut(rest *raft.AppendEntriesRequest, commit uint64) raft.Append
 	if n > 0 {
 		rest.PrevLogEntry, rest.PrevLogTerm = req.Entries[n-1].Index, req.Entries[n-1].Term
 	}
-
-	// A hashicorp/raft follower commits whatever it has up to this index; beyond this request that may be another leader's.
-	req.LeaderCommitIndex = min(req.LeaderCommitIndex, commit, lastIndex(&req))
+	req.LeaderCommitIndex = min(req.LeaderCommitIndex, commit)
 	return req
 }

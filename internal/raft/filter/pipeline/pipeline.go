@@ -49,7 +49,7 @@ type Pipeline struct {
 	queuedBytes int
 	due         bool     // next is sent even without entries
 	taken       uint64   // the number of requests taken from the queue
-	sentCommit  uint64   // the last commit index sent; 0: the follower may have forgotten it
+	sentCommit  uint64   // the last commit index that the follower could use; 0: the follower may have forgotten it
 	reported    uint64   // Raft knows that the follower has the log up to here
 	response    response // the newest
 	waiting     []*future
@@ -84,13 +84,8 @@ func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	p.leader.fill(p.node, req)
 	f := &future{start: time.Now(), req: req, resp: resp, done: make(chan struct{})}
 	// Block for a configuration change, because Raft may close the pipeline right after removing the follower. Block for an empty
-	// request too, which Raft repeats in a tight loop during a leadership transfer.
+	// request too, so that they do not pile up behind a follower that is slow.
 	awaited := len(req.Entries) == 0 || slices.ContainsFunc(req.Entries, func(e *raft.Log) bool { return e.Type == raft.LogConfiguration })
-	// Raft's replication goroutine briefly outlives its term, and may then read a later leader's entries and commit index. Those
-	// must not be appended to what was sent ahead. The term rises before the log changes, so this check is enough.
-	if p.leader.cfg.Term() != req.Term {
-		_ = p.Close()
-	}
 	mu := &p.leader.mu
 	mu.Lock()
 	defer mu.Unlock()
@@ -216,7 +211,7 @@ func (p *Pipeline) take() (r request, ok bool) {
 		p.queuedBytes -= len(e.Data)
 	}
 	p.due = p.due && len(p.next.Entries) > 0
-	p.taken, p.sentCommit = p.taken+1, req.LeaderCommitIndex
+	p.taken, p.sentCommit = p.taken+1, min(req.LeaderCommitIndex, lastIndex(&req))
 	return request{&req, p.taken, time.Now()}, true
 }
 

@@ -22,18 +22,17 @@ func storedUpTo(last uint64, size int) func(uint64) *raft.Log {
 
 func TestRequestsAreBoundedByBytes(t *testing.T) {
 	for name, tt := range map[string]struct {
-		last, term uint64
+		last       uint64
 		size, fill int
 		want       []int // entries of each request
 	}{
-		"small entries":    {9000, term, 1024 - entryOverhead, 64 << 20, []int{4, 4096, 4096, 804}},
-		"large entries":    {4, term, 3 << 19, 64 << 20, []int{2, 2}},
-		"above the bound":  {2, term, MaxBytes + 1, 64 << 20, []int{1, 1}},
-		"a set number":     {10, term, 1, 0, []int{4, 4, 2}},
-		"a deposed leader": {10, term + 1, 1, 64 << 20, []int{4, 4, 2}},
+		"small entries":   {9000, 1024 - entryOverhead, 64 << 20, []int{4, 4096, 4096, 804}},
+		"large entries":   {4, 3 << 19, 64 << 20, []int{2, 2}},
+		"above the bound": {2, MaxBytes + 1, 64 << 20, []int{1, 1}},
+		"a set number":    {10, 1, 0, []int{4, 4, 2}},
 	} {
 		entry := storedUpTo(tt.last, tt.size)
-		l := NewLeader(Config{MaxEntries: maxEntries, FillBytes: tt.fill, Entry: entry, Term: func() uint64 { return tt.term }})
+		l := NewLeader(Config{MaxEntries: maxEntries, FillBytes: tt.fill, Entry: entry})
 
 		var got []int
 		for stored := uint64(0); stored < tt.last; {
@@ -44,7 +43,7 @@ func TestRequestsAreBoundedByBytes(t *testing.T) {
 			}
 
 			err := l.Replicate(2, req, &raft.AppendEntriesResponse{Success: true}, func(part *raft.AppendEntriesRequest) error {
-				if part.PrevLogEntry != stored || part.Entries[0].Index != stored+1 || part.LeaderCommitIndex != min(asked, lastIndex(part)) {
+				if part.PrevLogEntry != stored || part.Entries[0].Index != stored+1 || part.LeaderCommitIndex != asked {
 					t.Errorf("%s: after entry %d comes a request after %d that commits %d", name, stored, part.PrevLogEntry, part.LeaderCommitIndex)
 				}
 				got, stored = append(got, len(part.Entries)), lastIndex(part)
@@ -64,7 +63,7 @@ func TestFillFollowsTheLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const timeout = 10 * time.Second
 		entry := storedUpTo(1<<30, 1024-entryOverhead)
-		l := NewLeader(Config{MaxEntries: maxEntries, FillBytes: MaxBytes, Entry: entry, Term: func() uint64 { return term }})
+		l := NewLeader(Config{MaxEntries: maxEntries, FillBytes: MaxBytes, Entry: entry})
 
 		var stored uint64
 		replicate := func(entriesPerSecond time.Duration) (timeouts, lastSize int) {

@@ -5,6 +5,9 @@
 // it, and Raft gets that response. So Raft counts no copy before it is on disk, the leader's included
 // (Ongaro's dissertation, section 10.2.1). If the leader crashes between sending and writing, its
 // followers have an entry that it lacks. That is no harm: it never leads in that term again.
+//
+// Raft's replication goroutines briefly outlive their term, and a request may then be put together from the entries of two
+// leaders. The caller must not send a request whose term has ended.
 package pipeline
 
 import (
@@ -22,8 +25,6 @@ type Config struct {
 	FillBytes int
 	// Entry returns an entry that the leader has on disk, or nil. It is needed only with FillBytes.
 	Entry func(index uint64) *raft.Log
-	// Term returns Raft's current term.
-	Term func() uint64
 }
 
 // Leader is the open pipelines of a Raft group. Any goroutine may call its methods.

@@ -1,0 +1,112 @@
+package filter
+
+import (
+	"context"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/internal/sys/mutant"
+	"lockstep/transport"
+)
+
+// filter sees the requests of one Raft group in both directions. Many goroutines call it. It replaces a request instead of
+// changing it, because Raft sends the same one to several servers.
+type filter interface {
+	// beforeSend may wait, or replace the request. After an error the request is not sent.
+	beforeSend(*outgoing) error
+	// afterResponse is called before Raft gets the response. After an error Raft gets that error instead.
+	afterResponse(*outgoing) error
+	// afterFailure is called when a request outside a pipeline got no response, before Raft learns of it.
+	afterFailure(*outgoing, error) (sendAgain bool)
+	// receive returns the response to a peer's request. next passes the request on towards Raft.
+	receive(in incoming, next receiver) (response any, err error)
+}
+
+// outgoing is a request of this node.
+type outgoing struct {
+	ctx               context.Context
+	to                raft.Server
+	request, response any
+	snapshot          io.Reader
+	extra             bool // Raft does not know of the request
+
+	sent time.Time        // before the first byte left
+	peer *transport.Hello // of the node that responded
+}
+
+// incoming is a request of a peer.
+type incoming struct {
+	request  any
+	snapshot io.Reader
+	from     *transport.Hello
+}
+
+type receiver func(incoming) (response any, err error)
+
+// with returns the same call with another request.
+func (in incoming) with(request any) incoming {
+	in.request = request
+	return in
+}
+
+// newFilters returns the filters in the order in which a request passes them. A filter that waits comes before deposedLeader,
+// and one that rejects a response comes before those that count it.
+func newFilters(t *Transport) []filter {
+	return slices.DeleteFunc([]filter{
+		durableTerm{t: t},
+		serverIdentity{},
+		t.suspension,
+		&nonVoters{t: t},
+		deposedLeader{t: t},
+		commitLimit{},
+		t.timeoutNow,
+		t.lease,
+		&preVotes{t: t},
+		anyCandidate{t: t},
+		t.heartbeats,
+		&heartbeatPace{t: t, followers: make(map[int32]*pacedFollower)},
+		t.snapshots,
+		t.replacedLog,
+		&backoffLimit{t: t, absent: make(map[int32]*absence)},
+		observer{t: t},
+	}, leftOutByMutant)
+}
+
+func leftOutByMutant(f filter) bool {
+	switch f.(type) {
+	case *timeoutNow:
+		return mutant.On(mutant.LateTimeoutNow)
+	case anyCandidate:
+		return mutant.On(mutant.VoteByConfiguration)
+	case *nonVoters:
+		return mutant.On(mutant.RemovalReachesServer)
+	}
+	return false
+}
+
+// passAll is embedded by filters, for the directions that do not concern them.
+type passAll struct{}
+
+func (passAll) beforeSend(*outgoing) error                      { return nil }
+func (passAll) afterResponse(*outgoing) error                   { return nil }
+func (passAll) afterFailure(*outgoing, error) bool              { return false }
+func (passAll) receive(in incoming, next receiver) (any, error) { return next(in) }
+
+// isHeartbeat reports whether a request carries neither entries nor a commit index.
+func isHeartbeat(a *raft.AppendEntriesRequest) bool {
+	return a.Term != 0 && len(a.ID) != 0 && a.PrevLogEntry == 0 && a.PrevLogTerm == 0 && len(a.Entries) == 0 && a.LeaderCommitIndex == 0
+}
+
+// lastIndex returns the index up to which a follower that accepts the request has the leader's log.
+func lastIndex(a *raft.AppendEntriesRequest) uint64 { return a.PrevLogEntry + uint64(len(a.Entries)) }
+
+// accepted returns the request of an AppendEntries that has succeeded, and nil for any other call.
+func (out *outgoing) accepted() *raft.AppendEntriesRequest {
+	if resp, ok := out.response.(*raft.AppendEntriesResponse); !ok || !resp.Success {
+		return nil
+	}
+	return out.request.(*raft.AppendEntriesRequest)
+}

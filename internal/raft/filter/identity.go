@@ -1,0 +1,62 @@
+package filter
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/internal/sys/mutant"
+)
+
+// serverIdentity keeps this invariant: no server is taken for another one.
+//
+// The library remembers its vote by the candidate's address alone, and two nodes may have the same address, such as localhost. So
+// the address in a request also names the server id. The library also counts a response for the server that it asked, whoever
+// responded. A node that was away may ask a server that has been replaced since, and must not count the vote of its successor,
+// which lacks the entries that the former server had acknowledged.
+type serverIdentity struct{ passAll }
+
+func (serverIdentity) afterResponse(out *outgoing) error {
+	id := out.response.(raft.WithRPCHeader).GetRPCHeader().ID
+	if len(id) > 0 && string(id) != string(out.to.ID) {
+		return fmt.Errorf("server %q responds in the place of server %q", id, out.to.ID)
+	}
+	return nil
+}
+
+// receive adds the server id for an older build, which does not send it in the address.
+func (serverIdentity) receive(in incoming, next receiver) (any, error) {
+	var h *raft.RPCHeader
+	switch req := in.request.(type) {
+	case *raft.AppendEntriesRequest:
+		h = &req.RPCHeader
+	case *raft.RequestVoteRequest:
+		h = &req.RPCHeader
+	case *raft.RequestPreVoteRequest:
+		h = &req.RPCHeader
+	case *raft.InstallSnapshotRequest:
+		h = &req.RPCHeader
+	}
+	if h != nil && len(h.Addr) > 0 {
+		h.Addr = peerName(h.ID, h.Addr) // nobody else has this request yet
+	}
+	return next(in)
+}
+
+// peerName is the name of a candidate or leader in Raft.
+func peerName(id, addr []byte) []byte {
+	mark := " (" + string(id) + ")"
+	if len(id) == 0 || bytes.HasSuffix(addr, []byte(mark)) || mutant.On(mutant.VoteByAddress) {
+		return addr
+	}
+	return append(bytes.Clone(addr), mark...)
+}
+
+// EncodePeer implements raft.Transport.
+func (t *Transport) EncodePeer(id raft.ServerID, addr raft.ServerAddress) []byte {
+	return peerName([]byte(id), []byte(t.wire.AddressOf(raft.Server{ID: id, Address: addr})))
+}
+
+// DecodePeer implements raft.Transport.
+func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }

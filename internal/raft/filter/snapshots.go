@@ -1,0 +1,121 @@
+package filter
+
+import (
+	"errors"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+)
+
+// repeatedSnapshot keeps this invariant: a snapshot never takes entries away from a follower that has its last entry (Raft paper,
+// figure 13).
+//
+// If a leader misses the response to its snapshot, it sends the snapshot again. The library installs it a second time, which sets
+// the state machine back and deletes acknowledged entries. So Raft gets a heartbeat of the same leader instead.
+type repeatedSnapshot struct {
+	passAll
+	t          *Transport
+	installing chan struct{} // full while a snapshot is received
+}
+
+// ReceivesSnapshot reports whether a snapshot is being received or installed.
+func (t *Transport) ReceivesSnapshot() bool { return len(t.snapshots.installing) > 0 }
+
+// receive takes snapshots one after the other, because the first may have the contents of the second.
+func (f *repeatedSnapshot) receive(in incoming, next receiver) (any, error) {
+	s, ok := in.request.(*raft.InstallSnapshotRequest)
+	if !ok {
+		return next(in)
+	}
+
+	select {
+	case f.installing <- struct{}{}:
+		defer func() { <-f.installing }()
+	case <-f.t.ctx.Done():
+		return nil, raft.ErrTransportShutdown
+	}
+	if !f.hasEntry(s.LastLogIndex, s.LastLogTerm) {
+		return next(in)
+	}
+
+	response, err := next(incoming{request: &raft.AppendEntriesRequest{RPCHeader: s.RPCHeader, Term: s.Term}, from: in.from})
+	if err != nil {
+		return nil, err
+	}
+	beat := response.(*raft.AppendEntriesResponse)
+	return &raft.InstallSnapshotResponse{RPCHeader: beat.RPCHeader, Term: beat.Term, Success: beat.Success}, nil
+}
+
+// hasEntry reports whether the log or the state machine has everything up to an entry.
+func (f *repeatedSnapshot) hasEntry(index, term uint64) bool {
+	var l raft.Log
+	return f.t.raft.AppliedIndex() >= index || f.t.cfg.Log.GetLog(index, &l) == nil && l.Term == term
+}
+
+// replacedLog keeps this invariant: a follower that has installed a snapshot accepts the entries that follow it.
+//
+// The library deletes the log when it installs a snapshot, but keeps the index and the term of the log's last entry in memory. If
+// a deposed leader's entries reached to the snapshot or beyond it, the library compares each request with entries that are gone,
+// and rejects it until the node restarts (issue 697 of hashicorp/raft). So while the log is empty, this filter checks the previous
+// entry itself, and shows Raft the deleted entries as ones of term 0. They conflict with the leader's, and Raft replaces them.
+type replacedLog struct {
+	passAll
+	raft.LogStore
+	installed atomic.Pointer[raft.Log] // index and term of the last entry of the newest snapshot from a leader
+}
+
+// Log returns Config.Log as Raft must use it.
+func (t *Transport) Log() raft.LogStore { return t.replacedLog }
+
+func (f *replacedLog) receive(in incoming, next receiver) (any, error) {
+	switch req := in.request.(type) {
+	case *raft.InstallSnapshotRequest:
+		response, err := next(in)
+		if resp, ok := response.(*raft.InstallSnapshotResponse); ok && resp.Success {
+			f.installed.Store(&raft.Log{Index: req.LastLogIndex, Term: req.LastLogTerm})
+		}
+		return response, err
+	case *raft.AppendEntriesRequest:
+		if s := f.installed.Load(); s != nil && req.PrevLogEntry == s.Index && req.PrevLogTerm == s.Term && f.isEmpty() {
+			checked := *req
+			checked.PrevLogEntry, checked.PrevLogTerm = 0, 0 // the library then skips its check
+			return next(in.with(&checked))
+		}
+	}
+	return next(in)
+}
+
+func (f *replacedLog) isEmpty() bool {
+	last, err := f.LastIndex()
+	return err == nil && last == 0
+}
+
+// isDeleted reports whether an index lies beyond the snapshot that has replaced the log, and no entry has been appended since.
+func (f *replacedLog) isDeleted(index uint64) bool {
+	s := f.installed.Load()
+	return s != nil && index > s.Index && f.isEmpty()
+}
+
+// GetLog implements raft.LogStore.
+func (f *replacedLog) GetLog(index uint64, l *raft.Log) error {
+	err := f.LogStore.GetLog(index, l)
+	if errors.Is(err, raft.ErrLogNotFound) && f.isDeleted(index) {
+		*l = raft.Log{Index: index, Type: raft.LogNoop}
+		return nil
+	}
+	return err
+}
+
+// DeleteRange implements raft.LogStore.
+func (f *replacedLog) DeleteRange(from, to uint64) error {
+	if f.isDeleted(from) {
+		return nil
+	}
+	return f.LogStore.DeleteRange(from, to)
+}
+
+// IsMonotonic implements raft.MonotonicLogStore.
+func (f *replacedLog) IsMonotonic() bool {
+	m, ok := f.LogStore.(raft.MonotonicLogStore)
+	return ok && m.IsMonotonic()
+}

@@ -1,0 +1,67 @@
+package filter
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/transport"
+)
+
+// timeoutNow keeps this invariant: an election that skips the timeout deposes only the leader that asked for it.
+//
+// Voters grant such a candidate their votes although they hear a leader, so that leader must have given up its read lease. The
+// library's TimeoutNow has no term, and one that arrives late would depose a later leader that still relies on its lease.
+type timeoutNow struct {
+	passAll
+	t         *Transport
+	permitted atomic.Uint64 // the term whose leader this node may depose
+}
+
+var errTransferOver = errors.New("the leadership transfer is over, or this node does not follow its sender")
+
+func (f *timeoutNow) receive(in incoming, next receiver) (any, error) {
+	req, ok := in.request.(*transport.TimeoutNowRequest)
+	if !ok {
+		return next(in)
+	}
+
+	// An older build names no term. A later entry shows that the leader has given up the transfer and takes proposals again.
+	term := cmp.Or(req.Term, f.t.raft.CurrentTerm())
+	if !f.t.follows(req.ID, term) || req.Term != 0 && f.t.raft.LastIndex() > req.LastIndex {
+		return nil, errTransferOver
+	}
+	f.permitted.Store(term)
+	return next(in)
+}
+
+// beforeSend covers a term that began while the TimeoutNow waited for Raft's main loop. The election is then an ordinary one.
+func (f *timeoutNow) beforeSend(out *outgoing) error {
+	if req, ok := out.request.(*raft.RequestVoteRequest); ok && req.LeadershipTransfer && req.Term != f.permitted.Load()+1 {
+		ordinary := *req
+		ordinary.LeadershipTransfer = false
+		out.request = &ordinary
+	}
+	return nil
+}
+
+// SendTimeoutNow tells a follower that has this leader's log up to lastIndex to start an election. The leader must not rely on
+// its read lease for the rest of the term, even after an error.
+func (t *Transport) SendTimeoutNow(ctx context.Context, to raft.Server, term, lastIndex uint64) error {
+	call, cancel := context.WithCancel(t.ctx)
+	defer cancel()
+	defer context.AfterFunc(ctx, cancel)()
+
+	req := &transport.TimeoutNowRequest{RPCHeader: t.header(), Term: term, LastIndex: lastIndex}
+	return t.call(&outgoing{ctx: call, to: to, request: req, response: new(raft.TimeoutNowResponse)})
+}
+
+// Campaign starts an election at once, as a TimeoutNow of the term's leader would. The caller must know that this leader holds no
+// read lease. It returns false if Raft's main loop is busy until ctx ends.
+func (t *Transport) Campaign(ctx context.Context, term uint64) bool {
+	t.timeoutNow.permitted.Store(term)
+	return t.tellRaft(ctx, &raft.TimeoutNowRequest{RPCHeader: t.header()})
+}

@@ -1,0 +1,253 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"golang.org/x/sync/semaphore"
+
+	"lockstep/internal/raft/futures"
+	"lockstep/internal/raft/proposer"
+	"lockstep/internal/sys/mutant"
+	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// A leadership transfer follows section 3.10 of Ongaro's dissertation: the leader holds its proposals, waits until the target has
+// its whole log, and sends TimeoutNow. Before that it checks that the target responds, so that a frozen one delays no proposal.
+// Each of the three steps takes at most one election timeout, and all end with the caller's context.
+//
+// The transfer of hashicorp/raft is not used. It can block for ever, and then rejects all proposals in later terms too (its issue 696).
+
+// transferPoll is the pause between two looks at Raft's state during a transfer.
+const transferPoll = time.Millisecond
+
+var (
+	errTargetSilent = errors.New("it does not respond; check its process and its internode port")
+	errTargetBehind = errors.New("it has not received the whole Raft log in time; check its disk and its network")
+	errNoElection   = errors.New("it has not started an election in time; check its disk and its network")
+)
+
+// appendGate keeps new entries out of a leader's log during a transfer. Everything that appends passes it.
+type appendGate struct{ places *semaphore.Weighted }
+
+func newAppendGate() appendGate { return appendGate{semaphore.NewWeighted(math.MaxInt32)} }
+
+// pass makes a request that appends to the log. If ctx ends during a transfer, nothing is appended.
+func (a appendGate) pass(ctx context.Context, request func() raft.Future) raft.Future {
+	if a.places.Acquire(ctx, 1) != nil {
+		return notAppended{}
+	}
+	defer a.places.Release(1)
+	return request()
+}
+
+// hold returns when Raft has taken every request that has passed. Later ones wait for release.
+func (a appendGate) hold(ctx context.Context) (release func(), err error) {
+	if err := a.places.Acquire(ctx, math.MaxInt32); err != nil {
+		return nil, err
+	}
+	return func() { a.places.Release(math.MaxInt32) }, nil
+}
+
+// notAppended is the raft.ApplyFuture of a request that never reached Raft.
+type notAppended struct{}
+
+func (notAppended) Error() error  { return raft.ErrEnqueueTimeout }
+func (notAppended) Index() uint64 { return 0 }
+func (notAppended) Response() any { return nil }
+
+// Transfer transfers leadership to another voter. It returns when this node no longer leads. After an error this node may still
+// lead, or an election may follow.
+func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
+	return g.transfer(ctx, transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why})
+}
+
+// TransferForFault is Transfer for a leader that is unfit. All nodes count that change as unplanned.
+func (g *Group) TransferForFault(ctx context.Context, to int32, why string) error {
+	return g.transfer(ctx, transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why, Fault: true})
+}
+
+func (g *Group) transfer(ctx context.Context, note transferNote) error {
+	i := g.running.Load()
+	if i == nil || i.raft.State() != raft.Leader {
+		return proposer.ErrNotLeader
+	}
+	server, ok := serverOf(g.Servers(), note.To)
+	if !ok || !server.Voter {
+		return fmt.Errorf("transfer Raft group %d to node %d: %w", g.ID, note.To, errNotVoter)
+	}
+
+	leadership := g.Leading.Get()
+	t := transfer{g: g, instance: i, term: i.raft.CurrentTerm(), to: raft.Server{ID: raft.ServerID(server.ID), Address: raft.ServerAddress(server.Address)}}
+	if err := t.run(ctx, note); err != nil {
+		return fmt.Errorf("transfer Raft group %d to node %d: %w", g.ID, note.To, err)
+	}
+	return g.awaitStepDown(ctx, leadership)
+}
+
+// transfer is one attempt of the leader of a term.
+type transfer struct {
+	*instance
+	g    *Group
+	term uint64
+	to   raft.Server
+}
+
+func (t *transfer) run(ctx context.Context, note transferNote) error {
+	if mutant.On(mutant.LibraryTransfer) {
+		return t.leaveToLibrary(ctx)
+	}
+	if err := t.reachTarget(ctx); err != nil {
+		return err
+	}
+
+	t.g.sendTransferNote(ctx, note)
+	defer t.g.proposer.BeginTransfer(ctx)()
+
+	catchUp, cancel := context.WithTimeoutCause(ctx, t.g.ElectionTimeout(), errTargetBehind)
+	defer cancel()
+	release, err := t.g.transfers.gate.hold(catchUp)
+	if err != nil {
+		return context.Cause(catchUp)
+	}
+	defer release()
+
+	if err := t.awaitTargetLog(catchUp); err != nil {
+		return err
+	}
+	return t.sendTimeoutNow(ctx)
+}
+
+func (t *transfer) leads() bool {
+	return t.raft.State() == raft.Leader && t.raft.CurrentTerm() == t.term
+}
+
+// await returns nil when done holds, and proposer.ErrNotLeader if the leadership ends before.
+func (t *transfer) await(ctx context.Context, done func() bool) error {
+	for t.leads() {
+		if done() {
+			return nil
+		}
+		if !watch.Pause(ctx, transferPoll) {
+			return context.Cause(ctx)
+		}
+	}
+	return proposer.ErrNotLeader
+}
+
+func (t *transfer) reachTarget(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, t.g.ElectionTimeout(), errTargetSilent)
+	defer cancel()
+
+	since := time.Now()
+	_ = futures.Await(ctx, t.raft.VerifyLeader) // it makes Raft send heartbeats at once; await sees its errors too
+	return t.await(ctx, func() bool { return t.trans.Followed(transport.NodeOf(t.to.ID), t.term, since) })
+}
+
+func (t *transfer) awaitTargetLog(ctx context.Context) error {
+	if !t.trans.ReachMainLoop(ctx) { // the loop may still be writing the last entries that it took
+		return context.Cause(ctx)
+	}
+	return t.await(ctx, func() bool { return t.g.matchIndex(transport.NodeOf(t.to.ID), t.term) >= t.raft.LastIndex() })
+}
+
+// sendTimeoutNow returns nil when this node no longer leads. If the response is lost, the target may start its election all the
+// same, so the proposals wait on.
+func (t *transfer) sendTimeoutNow(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, t.g.ElectionTimeout(), errNoElection)
+	defer cancel()
+
+	t.g.giveUpLease(t.term)
+	err := t.trans.SendTimeoutNow(ctx, t.to, t.term, t.raft.LastIndex())
+	if _, refused := errors.AsType[*transport.RemoteError](err); t.leads() && (refused || errors.Is(err, transport.ErrNotSent)) {
+		return err
+	}
+
+	if err := t.await(ctx, func() bool { return false }); !errors.Is(err, proposer.ErrNotLeader) {
+		return err
+	}
+	return nil
+}
+
+func (t *transfer) leaveToLibrary(ctx context.Context) error {
+	release, err := t.g.transfers.gate.hold(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+
+	t.g.giveUpLease(t.term)
+	return futures.Await(ctx, func() raft.Future { return t.raft.LeadershipTransferToServer(t.to.ID, t.to.Address) })
+}
+
+// giveUpLease ends the read lease for the rest of a term; see HoldsLease.
+func (g *Group) giveUpLease(term uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.transfers.ownTerm = max(g.transfers.ownTerm, term)
+}
+
+// transferNote is what a leader sends to the others before a transfer, so that each can
+// log why the leader changed.
+type transferNote struct {
+	Group uint32    `json:"group"`
+	From  int32     `json:"from"`
+	To    int32     `json:"to"`
+	Why   string    `json:"why"`
+	Fault bool      `json:"fault,omitempty"` // see TransferForFault; older builds send none
+	at    time.Time // when this node received it
+}
+
+// transfers is what a group remembers of leadership transfers. Group.mu guards all but the gate.
+type transfers struct {
+	gate    appendGate
+	last    transferNote // of any node
+	spent   bool         // last has explained a change of leader
+	ownTerm uint64       // in which this node last sent TimeoutNow; see HoldsLease
+}
+
+// noteWait is how long a silent peer may delay a transfer. The leader takes batches meanwhile.
+const noteWait = 50 * time.Millisecond
+
+// sendTransferNote waits briefly until the peers have the note. It travels apart from Raft's messages, and a peer that saw the
+// successor first would count the change as this node's failure.
+func (g *Group) sendTransferNote(ctx context.Context, note transferNote) {
+	ctx, cancel := context.WithTimeout(ctx, noteWait)
+	defer cancel()
+
+	g.setTransferNote(note)
+	for _, ended := range g.n.notifyPeers(transport.MethodTransferNote, note) {
+		select {
+		case <-ended:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (g *Group) setTransferNote(n transferNote) {
+	n.at = time.Now()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.transfers.last, g.transfers.spent = n, false
+}
+
+// LastTransfer returns which node last began a transfer, and when this node learned of that. Any goroutine.
+func (g *Group) LastTransfer() (from int32, began time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.transfers.last.From, g.transfers.last.at
+}
+
+// handleTransferNote serves transport.MethodTransferNote.
+func (n *Node) handleTransferNote(_ context.Context, from transport.Hello, note transferNote) (peercall.None, error) {
+	if g := n.Group(note.Group); g != nil && note.From == from.NodeID {
+		g.setTransferNote(note)
+	}
+	return peercall.None{}, nil
+}
