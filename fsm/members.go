@@ -104,7 +104,7 @@ func (c *Catalog) applyMembers(index uint64, args any) (Result, bool) {
 }
 
 // changingNode returns a node other than id that is joining or leaving. Only one node may
-// change at a time.
+// change at a time, except for the two that join a single member: see joinpair.go.
 func (c *Catalog) changingNode(id int32) *CatalogNode {
 	var found *CatalogNode
 	for _, n := range c.Nodes {
@@ -165,7 +165,7 @@ func (c *Catalog) removeNode(index uint64, a *RemoveNode) (Result, bool) {
 		c.reassignSeats(index, a.ID)
 		return Result{}, true
 	}
-	if other := c.changingNode(a.ID); other != nil {
+	if other := c.changingNode(a.ID); other != nil && !c.joinTogether(n, other) {
 		return rejected(kerr.InvalidRequest.Code, "node %d is %s: changes go one at a time", other.ID, other.State), false
 	}
 	if !c.hasOtherMember(a.ID, func(*CatalogNode) bool { return true }) {
@@ -228,6 +228,9 @@ func (c *Catalog) nodeJoined(index uint64, a *NodeJoined) (Result, bool) {
 	if n == nil || n.State != NodeJoining || n.StateIndex != a.StateIndex {
 		return Result{}, false
 	}
+	if c.FeatureLevel >= JoinPairLevel && c.countNodes(NodeLeaving) > 0 {
+		return Result{}, false // the groups promote no joining node during a removal, so their reports prove nothing about it
+	}
 	c.setState(*n, NodeMember, n.Replace, index)
 	return Result{}, true
 }
@@ -247,7 +250,7 @@ func (c *Catalog) registerNode(index uint64, a *CatalogNode) (Result, bool) {
 	case old.State == NodeGone || old.State == NodeAwaited && old.PreviousIncarnation != "" && old.PreviousIncarnation == a.Incarnation:
 		return rejected(kerr.InvalidRequest.Code, "%s", old.Refusal(a.Incarnation)), false
 	case old.State == NodeAwaited:
-		if other := c.changingNode(a.ID); other != nil {
+		if other := c.JoinsAfter(a.ID); other != nil {
 			return rejected(kerr.InvalidRequest.Code, "node %d is %s: this one is let in after that", other.ID, other.State), false
 		}
 		n.State, n.JoinedLater, n.PreviousIncarnation, n.StateIndex = NodeJoining, true, old.PreviousIncarnation, index

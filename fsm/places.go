@@ -41,12 +41,7 @@ func (c *Catalog) placeGroup(index uint64, a *PlaceGroup) (Result, bool) {
 	if old := c.Placements[a.Group]; old != nil {
 		changeIndex = old.ChangeIndex
 	}
-	members := 0
-	for _, n := range c.Nodes {
-		if n.State == NodeMember {
-			members++
-		}
-	}
+	members := c.countNodes(NodeMember)
 	switch {
 	case a.Group == CatalogGroup:
 		return rejected(kerr.InvalidRequest.Code, "Raft group 0 holds the catalog and stays on every node"), false

@@ -124,7 +124,7 @@ type Controller struct {
 func New(cfg Config, n *raftnode.Node, a Applier, v View, requests Proposer) *Controller {
 	l := links{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, view: v, requests: requests, applier: a}
 	c := &Controller{links: l,
-		memberReconciler: &memberReconciler{links: l, reconciled: reconciledIndexes{at: make(map[uint32]uint64), marks: make(map[uint32]voteMark)}},
+		memberReconciler: &memberReconciler{links: l, reconciled: reconciledIndexes{at: make(map[uint32]uint64), marks: make(map[learner]uint64)}},
 		balancer:         &balancer{links: l},
 		rebuilder:        &rebuilder{links: l, rebuilds: newRebuilds()},
 		refusalResolver:  &refusalResolver{links: l, refusals: refusals{byPeers: make(map[fsm.TP]peerRefusal), truncations: make(map[fsm.TP]apply.Batch)}}}

@@ -32,8 +32,7 @@ func (c *Controller) Handlers() []transport.Handler {
 // NextChange returns the next change of a group's configuration, and what says why it must wait; empty if
 // there is none.
 func (c *Controller) NextChange(group uint32) (name string, check func() error) {
-	_, nodes, place := c.readMembership(group)
-	next := c.nextChange(c.ctx, c.node.Group(group), nodes, place)
+	next := c.nextChange(c.ctx, c.node.Group(group), c.readMembership(group))
 	if next == nil {
 		return "", nil
 	}

@@ -244,12 +244,14 @@ func (c *Controller) handleTransfer(ctx context.Context, o transferRequest) (pee
 }
 
 // completeWithout returns false and the first group with an explicit placement whose remaining nodes would lack a healthy
-// majority without node id.
+// majority without node id. A node that is still joining does not count.
 func (c *Controller) completeWithout(id int32, announced map[int32]*monitor.Announcement) (group uint32, ok bool) {
+	_, nodes := c.node.CatalogNodes()
+	joining := func(id int32) bool { return nodes[id] != nil && nodes[id].State == fsm.NodeJoining }
 	places := c.node.Placements()
 	for _, group := range slices.Sorted(maps.Keys(places)) {
 		p := places[group]
-		others := raftnode.Without(p.Nodes, id)
+		others := slices.DeleteFunc(raftnode.Without(p.Nodes, id), joining)
 		if p.Includes(id) && len(others) > 0 && 2*len(c.unfit(others, announced)) >= len(others) {
 			return group, false
 		}

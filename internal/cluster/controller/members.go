@@ -63,11 +63,11 @@ func (m *memberReconciler) ReconciledIndex(group uint32) uint64 { return m.recon
 func (m *memberReconciler) reconcileMembers(ctx context.Context, g *raftnode.Group) error {
 	for current := false; g.Leading.Get() != nil; {
 		// Read the catalog first, so that the configuration includes every change made for an older catalog.
-		index, nodes, place := m.readMembership(g.ID)
-		next := m.nextChange(ctx, g, nodes, place)
+		wanted := m.readMembership(g.ID)
+		next := m.nextChange(ctx, g, wanted)
 		if next == nil {
-			if index > m.reconciled.get(g.ID) {
-				m.reconciled.set(g.ID, index)
+			if wanted.index > m.reconciled.get(g.ID) {
+				m.reconciled.set(g.ID, wanted.index)
 			}
 			return nil
 		}
@@ -89,6 +89,7 @@ func (m *memberReconciler) reconcileMembers(ctx context.Context, g *raftnode.Gro
 		if err := next.apply(); err != nil {
 			return fmt.Errorf("%s: %w", next.name, err)
 		}
+		m.reconciled.forgetMarks(g.ID)
 		m.log.Info("Raft group's members changed", "group", g.ID, "change", next.name)
 		m.view.Announce()
 	}
@@ -106,13 +107,11 @@ func noCheck() error { return nil }
 
 // nextChange returns the next change of the group's configuration, or nil. Nodes that left the cluster are removed before
 // others are added. Nodes that were only reassigned away from this group are removed last.
-func (m *memberReconciler) nextChange(ctx context.Context, g *raftnode.Group, nodes map[int32]*fsm.CatalogNode, place *fsm.Placement) *memberChange {
-	servers := g.Servers()
-	in := make(map[string]raftnode.Server)
+func (m *memberReconciler) nextChange(ctx context.Context, g *raftnode.Group, wanted membership) *memberChange {
+	servers, place := g.Servers(), wanted.place
 	var last *memberChange // made when all placed nodes are voters
 	for _, s := range servers {
-		in[s.ID] = s
-		n := nodes[s.Node]
+		n := wanted.nodes[s.Node]
 		own := n != nil && n.RaftServer() == s.ID
 		if n == nil || own && n.BelongsInGroups() && place.Includes(s.Node) {
 			continue // keep it; n is nil for an initial member that has not registered yet
@@ -126,31 +125,51 @@ func (m *memberReconciler) nextChange(ctx context.Context, g *raftnode.Group, no
 		}
 		return change
 	}
-	for _, id := range slices.Sorted(maps.Keys(nodes)) {
-		n := nodes[id]
-		if !n.BelongsInGroups() || !place.Includes(id) {
+	return cmp.Or(m.nextAddition(ctx, g, servers, wanted), last)
+}
+
+// nextAddition returns the next change that adds or promotes a learner, or nil. While a node is leaving, a joining node has to
+// wait: its copy may take hours or never end, and the removal is complete only when no change is left.
+func (m *memberReconciler) nextAddition(ctx context.Context, g *raftnode.Group, servers []raftnode.Server, wanted membership) *memberChange {
+	pair, removing := promotesPair(g.Voters(), wanted.expected), anyLeaving(wanted.nodes)
+	var learners []*fsm.CatalogNode
+	for _, id := range wanted.expected {
+		n := wanted.nodes[id]
+		i := slices.IndexFunc(servers, func(s raftnode.Server) bool { return s.ID == n.RaftServer() })
+		if !n.BelongsInGroups() || removing && n.State == fsm.NodeJoining || i >= 0 && servers[i].Voter {
 			continue
 		}
-		s, ok := in[n.RaftServer()]
-		if !ok || !s.Voter {
-			if move := m.freeAddress(g, servers, n, nodes); move != nil {
-				return move
-			}
-		}
-		switch {
-		case !ok:
+
+		switch move := m.freeAddress(g, servers, n, wanted.nodes); {
+		case move != nil:
+			return move
+		case i < 0:
 			return &memberChange{name: "add node " + itoa(id) + ", without a vote", check: noCheck,
 				apply: func() error {
 					m.snapshotForNewServer(ctx, g)
 					return g.AddNonvoter(n.RaftServer(), n.Raft)
 				}}
-		case !s.Voter:
+		case !pair:
 			return &memberChange{name: "let node " + itoa(id) + " vote",
 				check: func() error { return m.checkVote(g, n) },
-				apply: func() error { return g.Promote(s.ID, n.Raft) }}
+				apply: func() error { return g.Promote(n.RaftServer(), n.Raft) }}
+		}
+		learners = append(learners, n)
+	}
+
+	if len(learners) == 0 {
+		return nil
+	}
+	return m.promotePair(ctx, g, learners)
+}
+
+func anyLeaving(nodes map[int32]*fsm.CatalogNode) bool {
+	for _, n := range nodes {
+		if n.State == fsm.NodeLeaving {
+			return true
 		}
 	}
-	return last
+	return false
 }
 
 // freeAddress handles another server that has moved, but is still configured with the address that n now uses. Raft rejects
@@ -176,10 +195,17 @@ func (m *memberReconciler) freeAddress(g *raftnode.Group, servers []raftnode.Ser
 	return change
 }
 
-// readMembership atomically reads the catalog's index, its nodes, and the nodes assigned to a group.
-func (m *memberReconciler) readMembership(group uint32) (index uint64, nodes map[int32]*fsm.CatalogNode, place *fsm.Placement) {
+// membership is what the catalog says about a group's members at one index.
+type membership struct {
+	index    uint64
+	nodes    map[int32]*fsm.CatalogNode
+	place    *fsm.Placement
+	expected []int32 // see fsm.Catalog.ExpectedVoters
+}
+
+func (m *memberReconciler) readMembership(group uint32) (wanted membership) {
 	m.node.Catalog().Read(func(g *fsm.Group) {
-		index, nodes, place = g.Index, maps.Clone(g.Catalog.Nodes), g.Catalog.Placements[group]
+		wanted = membership{g.Index, maps.Clone(g.Catalog.Nodes), g.Catalog.Placements[group], g.Catalog.ExpectedVoters(group)}
 	})
-	return index, nodes, place
+	return wanted
 }

@@ -194,8 +194,18 @@ func (c *Controller) inGroups(ctx context.Context, groups []uint32, kind fsm.Kin
 // reconciled. Only the catalog's leader calls it.
 func (c *Controller) advanceMembers(ctx context.Context) {
 	_, nodes := c.node.CatalogNodes()
+
+	// During a removal the groups leave joining nodes out, so only a report from after the last change of any node counts.
+	changing, lastChange := fsm.NodeJoining, uint64(0)
+	if anyLeaving(nodes) {
+		changing = fsm.NodeLeaving
+	}
 	for _, n := range nodes {
-		if n.State != fsm.NodeJoining && n.State != fsm.NodeLeaving || !c.reconciledSince(n.StateIndex) {
+		lastChange = max(lastChange, n.StateIndex)
+	}
+
+	for _, n := range nodes {
+		if n.State != changing || !c.reconciledSince(lastChange) {
 			continue
 		}
 		var err error

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"maps"
 	"sync"
 
 	"lockstep/fsm"
@@ -12,39 +13,41 @@ import (
 
 // reconciledIndexes holds, for each Raft group that this node leads, the catalog index that its configuration matches.
 type reconciledIndexes struct {
-	mu    sync.Mutex
-	at    map[uint32]uint64   // by group
-	marks map[uint32]voteMark // by group
+	mu sync.Mutex
+	at map[uint32]uint64 // by group
+	// marks has the index that each learner must reach to be promoted: the applied index when it was first considered.
+	marks map[learner]uint64
 }
 
-// voteMark is the index that a learner must reach to be promoted: the applied index when it was first considered.
-type voteMark struct {
+// learner is one incarnation of a node in one group.
+type learner struct {
+	group       uint32
 	incarnation string
-	index       uint64
 }
 
-// hasCaughtUp reports whether a learner may be promoted to voter. The first call sets its voteMark.
+// hasCaughtUp reports whether a learner may be promoted to voter. The first call sets its mark. The mark stays when it is
+// reached, because under load two learners that each started again would rarely be ready at the same moment.
 func (ri *reconciledIndexes) hasCaughtUp(group uint32, incarnation string, r fitness.Replica, l fitness.Leader) bool {
 	ri.mu.Lock()
 	defer ri.mu.Unlock()
-	m, ok := ri.marks[group]
-	if !ok || m.incarnation != incarnation {
-		m = voteMark{incarnation, l.Applied}
-		ri.marks[group] = m
+	key := learner{group, incarnation}
+	if _, ok := ri.marks[key]; !ok {
+		ri.marks[key] = l.Applied
 	}
-	if !r.MayVote(m.index, l.Expects(r)) {
-		return false
-	}
-	delete(ri.marks, group)
-	return true
+	return r.MayVote(ri.marks[key], l.Expects(r))
+}
+
+// forgetMarks makes a group's learners start again. It follows every change of the configuration.
+func (ri *reconciledIndexes) forgetMarks(group uint32) {
+	ri.mu.Lock()
+	defer ri.mu.Unlock()
+	maps.DeleteFunc(ri.marks, func(key learner, _ uint64) bool { return key.group == group })
 }
 
 // reset clears a group's state when this node does not lead it.
 func (ri *reconciledIndexes) reset(group uint32) {
-	ri.mu.Lock()
-	defer ri.mu.Unlock()
-	ri.at[group] = 0
-	delete(ri.marks, group)
+	ri.set(group, 0)
+	ri.forgetMarks(group)
 }
 
 func (ri *reconciledIndexes) get(group uint32) uint64 {
@@ -116,14 +119,13 @@ func (m *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announc
 }
 
 // checkVote blocks a learner's promotion until its broker has all committed records and no partition is catching up, because
-// durability relies on a majority of replicas. Announcements from the node's previous incarnation do not count. A witness has
-// no broker, so its Raft log is checked instead.
+// durability relies on a majority of replicas. A witness has no broker, so its Raft log is checked instead.
 func (m *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) error {
 	id := n.ID
 	announced := m.view.Announcements()
 	a := announced[id]
-	if !monitor.CanVote(a) || !n.Witness && !monitor.HasBroker(a) || a.Incarnation != n.Incarnation {
-		return fmt.Errorf("let node %d vote: the node or its broker is not healthy", id)
+	if err := checkHealthyVoter(n, a); err != nil {
+		return err
 	}
 	switch r := a.Replica(g.ID); {
 	case r.Incomplete > 0 || r.Offline > 0:
@@ -134,4 +136,12 @@ func (m *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) erro
 		return fmt.Errorf("let node %d vote: its Raft log does not have everything yet", id)
 	}
 	return fmt.Errorf("let node %d vote: its broker does not have everything yet", id)
+}
+
+// checkHealthyVoter fails unless a node and its broker are up. Announcements from the node's previous incarnation do not count.
+func checkHealthyVoter(n *fsm.CatalogNode, a *monitor.Announcement) error {
+	if !monitor.CanVote(a) || !n.Witness && !monitor.HasBroker(a) || a.Incarnation != n.Incarnation {
+		return fmt.Errorf("let node %d vote: the node or its broker is not healthy", n.ID)
+	}
+	return nil
 }

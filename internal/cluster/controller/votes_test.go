@@ -10,7 +10,7 @@ import (
 // first, and is nearly up to date.
 func TestABusyBrokerGetsThere(t *testing.T) {
 	t.Parallel()
-	s := reconciledIndexes{marks: make(map[uint32]voteMark)}
+	s := reconciledIndexes{marks: make(map[learner]uint64)}
 	for i, step := range []struct {
 		incarnation     string
 		broker, applied uint64
@@ -20,7 +20,7 @@ func TestABusyBrokerGetsThere(t *testing.T) {
 		{"a", 99, 103, false},
 		{"a", 101, 200, false}, // reached, but it has fallen behind since
 		{"a", 190, 210, true},
-		{"a", 200, 220, false}, // starts again
+		{"a", 200, 220, true},  // it stays ready while it waits for another learner
 		{"b", 221, 230, false}, // another incarnation
 		{"b", 229, 240, false},
 		{"b", 230, 250, true},
@@ -30,5 +30,10 @@ func TestABusyBrokerGetsThere(t *testing.T) {
 		if got := s.hasCaughtUp(1, step.incarnation, fitness.Replica{Role: "follower", Broker: step.broker}, fitness.Leader{Replica: fitness.Replica{Applied: step.applied}}); got != step.want {
 			t.Errorf("step %d: %+v", i, step)
 		}
+	}
+
+	s.forgetMarks(1)
+	if s.hasCaughtUp(1, "c", fitness.Replica{Role: "follower", Broker: 7}, fitness.Leader{Replica: fitness.Replica{Applied: 9}}) {
+		t.Error("a mark outlives a change of the configuration")
 	}
 }

@@ -66,6 +66,9 @@ func (r *Reporter) Members() []Member {
 			m.BrokerDown = !a.Broker.Up && !a.IsWitness()
 			m.Problem = cmp.Or(m.Problem, a.Problem)
 		}
+		if m.State == string(fsm.NodeJoining) {
+			m.Problem = cmp.Or(m.Problem, r.joinWaitOf(id, announced).problem())
+		}
 		if m.State == string(fsm.NodeGone) {
 			m.Problem = ""
 		}

@@ -182,7 +182,7 @@ func (s *Cluster) lagCauses(n *Node) []finding.Finding {
 	lacks := func(p safety.UnderReplicated) bool { return slices.Contains(p.Incomplete, n.ID) }
 	switch {
 	case n.problemKind() == finding.NodeJoining:
-		return one(finding.New(finding.NodeJoining, "node %d is joining, and votes when its broker has everything", n.ID))
+		return one(n.joinWait.cause(n.ID))
 	case n.copies():
 		return one(finding.New(finding.Copying, "the broker of node %d is being filled: %s", n.ID, whyCopied(n.Recovery.Paths)))
 	case s.lagsForItsDisk(n.ID):

@@ -120,6 +120,8 @@ type Node struct {
 	Coordinators int `json:"coordinator_slots"`
 	// Rebuilds are the topics that the node is copying again from peers, or has to. The list is capped.
 	Rebuilds []monitor.RebuildStatus `json:"rebuilds,omitempty"`
+
+	joinWait joinWait // zero unless it is joining
 }
 
 // Broker is a member's broker.
@@ -231,6 +233,9 @@ func (r *Reporter) addNodes(out *Cluster, listed []int32, registered map[int32]*
 		r.addState(&n, announced[id], coordinator)
 		n.Absence = r.absence(id, announced)
 		n.Losses = monitor.LossesOf(id, announced)
+		if n.Membership == string(fsm.NodeJoining) {
+			n.joinWait = r.joinWaitOf(id, announced)
+		}
 		out.Nodes = append(out.Nodes, n)
 		out.addProblems(&n)
 		out.addSickness(&n)

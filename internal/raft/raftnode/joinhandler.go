@@ -159,11 +159,11 @@ func (n *Node) mayRegister(node *fsm.CatalogNode, served bool) error {
 	if served {
 		return fmt.Errorf("node %d must join with an empty data_dir, but this one belonged to a member: move it aside, then start the node again", id)
 	}
-	for _, other := range nodes {
-		if other.ID != id && (other.State == fsm.NodeJoining || other.State == fsm.NodeLeaving) {
-			// The catalog would reject it too, but each rejection would add an entry to the log.
-			return fmt.Errorf("node %d is %s: %w", other.ID, other.State, errChangeInProgress)
-		}
+	var other *fsm.CatalogNode
+	n.Catalog().Read(func(g *fsm.Group) { other = g.Catalog.JoinsAfter(id) })
+	if other != nil {
+		// The catalog would reject it too, but each rejection would add an entry to the log.
+		return fmt.Errorf("node %d is %s: %w", other.ID, other.State, errChangeInProgress)
 	}
 	return nil
 }

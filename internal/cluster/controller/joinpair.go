@@ -1,0 +1,97 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/futures"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
+)
+
+// A group with two voters stops when either is down. Raft changes one voter at a time, so a group that grows from one voter to
+// three cannot skip that state. Its leader keeps it as short as one commit: it promotes no learner until two are ready.
+
+// followEvery is the pause between two looks at a learner's announced commit index.
+const followEvery = 10 * time.Millisecond
+
+// promotesPair reports whether a group has a single voter, and at least two other nodes are to vote in it.
+func promotesPair(voters, expected []int32) bool {
+	return len(voters) == 1 && len(raftnode.Without(expected, voters[0])) >= 2
+}
+
+// promotePair returns the change that promotes two of the learners, one right after the other. If the leader fails in between,
+// the group has two voters, and the next leader promotes the other learner like any other.
+func (m *memberReconciler) promotePair(ctx context.Context, g *raftnode.Group, learners []*fsm.CatalogNode) *memberChange {
+	var first, second *fsm.CatalogNode
+	change := &memberChange{name: "let two nodes vote"}
+	change.check = func() (err error) {
+		first, second, err = m.readyPair(g, learners)
+		return err
+	}
+	change.apply = func() error {
+		// The group cannot commit without the first node once that votes, so its proof must be the newer one.
+		for _, n := range []*fsm.CatalogNode{second, first} {
+			if err := m.confirmFollows(ctx, g, n); err != nil {
+				return err
+			}
+		}
+
+		if err := g.Promote(first.RaftServer(), first.Raft); err != nil {
+			return err
+		}
+		return g.Promote(second.RaftServer(), second.Raft)
+	}
+	return change
+}
+
+// readyPair returns two learners that may vote, or why there are none. A witness comes second, because it adds no replica.
+func (m *memberReconciler) readyPair(g *raftnode.Group, learners []*fsm.CatalogNode) (first, second *fsm.CatalogNode, why error) {
+	var ready []*fsm.CatalogNode
+	for _, n := range learners {
+		if err := m.checkVote(g, n); err != nil {
+			why = cmp.Or(why, err)
+		} else {
+			ready = append(ready, n)
+		}
+	}
+
+	if len(ready) < 2 {
+		return nil, nil, cmp.Or(why, fmt.Errorf("let node %d vote: it gets its vote together with a third node, which has not joined yet", learners[0].ID))
+	}
+	if ready[0].Witness {
+		slices.Reverse(ready)
+	}
+	return ready[0], ready[1], nil
+}
+
+// confirmFollows commits a new entry, and waits until a learner announces that it has it. An earlier announcement proves too
+// little: it stays valid for a while after its node has failed, and says nothing of the Raft connection.
+func (m *memberReconciler) confirmFollows(ctx context.Context, g *raftnode.Group, n *fsm.CatalogNode) error {
+	ctx, cancel := m.withTimeout(ctx, memberTimeout)
+	defer cancel()
+	r := g.Raft()
+	if err := futures.Await(ctx, func() raft.Future { return r.Barrier(0) }); err != nil {
+		return fmt.Errorf("commit an entry for node %d to confirm: %w", n.ID, err)
+	}
+
+	committed := r.CommitIndex()
+	for {
+		a := m.view.Announcements()[n.ID]
+		if err := checkHealthyVoter(n, a); err != nil {
+			return err
+		}
+		if a.Groups[g.ID].CommitIndex >= committed {
+			return nil
+		}
+		if !watch.Pause(ctx, followEvery) {
+			return fmt.Errorf("node %d does not confirm a new entry in time: check its disk and its connection to node %d", n.ID, m.cfg.Self)
+		}
+	}
+}

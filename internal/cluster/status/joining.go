@@ -1,0 +1,89 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
+)
+
+// joinWait is what a joining node waits for before it gets its votes.
+type joinWait struct {
+	// partners are the other new nodes of a Raft group that has a single voter. The node gets its vote together with one of them.
+	partners []int32
+	copied   bool // it follows its groups, and its broker has everything
+}
+
+// joinWaitOf reads what a joining node waits for from the reports of the groups' leaders.
+func (r *Reporter) joinWaitOf(id int32, announced map[int32]*monitor.Announcement) (w joinWait) {
+	a := announced[id]
+	w.copied = monitor.HasBroker(a) || a.IsWitness() && monitor.CanVote(a)
+	for _, g := range r.node.Groups() {
+		var expected []int32
+		r.node.Catalog().Read(func(s *fsm.Group) { expected = s.Catalog.ExpectedVoters(g.ID) })
+		if !slices.Contains(expected, id) {
+			continue
+		}
+
+		replica := a.Replica(g.ID)
+		w.copied = w.copied && replica.Follows() && replica.Has(monitor.DueIndex(g.ID, announced))
+		if leader, report := monitor.AnnouncedLeader(g.ID, announced); report != nil && leader != id && countVoters(report) == 1 {
+			w.partners = slices.DeleteFunc(expected, func(other int32) bool { return other == id || other == leader })
+		}
+	}
+	return w
+}
+
+func countVoters(report *monitor.GroupReport) (voters int) {
+	for _, votes := range report.Servers {
+		if votes {
+			voters++
+		}
+	}
+	return voters
+}
+
+// onlyForPartner reports whether the node would vote by now if no third node were expected.
+func (w joinWait) onlyForPartner() bool { return w.copied && len(w.partners) > 0 }
+
+// partner returns words such as "node 3" or "one of nodes 3 and 4".
+func (w joinWait) partner() string {
+	if len(w.partners) > 1 {
+		return "one of " + NodeList(w.partners)
+	}
+	return NodeList(w.partners)
+}
+
+func (w joinWait) reason() string {
+	return fmt.Sprintf("has copied everything, and waits for %s, so that both get their votes together", w.partner())
+}
+
+func (w joinWait) giveUp() string {
+	id := "ID for each"
+	if len(w.partners) == 1 {
+		id = itoa(w.partners[0])
+	}
+	return "for a cluster of two, which stops when either node is down, run lockstep members remove " + id
+}
+
+// problem is the node's problem in the list of members, empty unless it only waits for another node.
+func (w joinWait) problem() string {
+	if !w.onlyForPartner() {
+		return ""
+	}
+	return "it " + w.reason() + "; " + w.giveUp()
+}
+
+func (w joinWait) cause(id int32) finding.Finding {
+	switch {
+	case w.onlyForPartner():
+		return finding.New(finding.NodeJoining, "node %d %s", id, w.reason()).
+			WithNext("start %s, or wait for its copy; %s", w.partner(), w.giveUp()).
+			WithPage("docs/operating/add-node.md#from-one-node-to-three")
+	case len(w.partners) > 0:
+		return finding.New(finding.NodeJoining, "node %d is joining, and votes together with %s when both have everything", id, w.partner())
+	}
+	return finding.New(finding.NodeJoining, "node %d is joining, and votes when its broker has everything", id)
+}
