@@ -24,13 +24,19 @@ func confirmCancel(ctx context.Context, cmd *cobra.Command, yes bool, work []str
 	return nil
 }
 
-// plannedWork asks a node what a change would cancel. If the node refuses that, its response to the change says why.
-func plannedWork(ctx context.Context, client *admin.Client, addr string, change admin.MemberChange) ([]string, error) {
+// confirmChange asks a node what a change would cancel, warns of its consequences, and asks on a terminal if it cancels anything.
+// If the node refuses to list the members, its response to the change says why.
+func confirmChange(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string, change admin.MemberChange, yes bool) error {
 	members, _, err := client.Members(ctx, addr)
 	if _, refused := errors.AsType[*admin.ResponseError](err); refused {
-		return []string{"the node does not list the members, so this may cancel planned work"}, nil
+		return confirmCancel(ctx, cmd, yes, []string{"the node does not list the members, so this may cancel planned work"})
 	}
-	return cancelledBy(change, members), err
+	if err != nil {
+		return err
+	}
+
+	printWarnings(cmd, twoVotersWarning(change, members))
+	return confirmCancel(ctx, cmd, yes, cancelledBy(change, members))
 }
 
 // cancelledBy returns the planned work that a change ends before it is finished.

@@ -24,7 +24,10 @@ are refused. If a change cannot finish because another node is lost, cancel it f
 add NODE for a leaving node, members remove NODE for a joining one. Then replace the lost
 node. A new node gets a vote when its broker has everything. A leaving node first hands over
 its leaderships. Any running node accepts the command, and lockstep members list shows the
-progress.`,
+progress.
+
+A cluster of one node is the exception: two nodes can join it at the same time. They get their
+votes together, because a cluster of two stops when either node is down.`,
 		Example: `  lockstep members list`,
 		Args:    cobra.NoArgs,
 	}
@@ -65,6 +68,9 @@ func membersAddCommand() *cobra.Command {
 		Long: `Add a new node, or one that was removed. The node may run already. It needs an empty
 data_dir and an empty broker. lockstep init add writes its files; a file of your own needs
 raft.join: true, and raft.peers with itself and at least one running node.
+
+To grow from one node to three, add both new nodes before you start either. They then get their
+votes together, and the cluster never depends on the second machine.
 
 With --witness the node has no broker: start it with node.witness: true. It votes and keeps the
 Raft logs, so that two nodes with a broker survive the loss of one. A cluster has one at most.
@@ -124,11 +130,7 @@ func memberRequest(cmd *cobra.Command, action, done string) *cobra.Command {
 		}
 		return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 			change := admin.MemberChange{Action: action, Node: id, Address: address, Discard: discard}
-			work, err := plannedWork(ctx, client, addr, change)
-			if err != nil {
-				return err
-			}
-			if err := confirmCancel(ctx, cmd, yes, work); err != nil {
+			if err := confirmChange(ctx, cmd, client, addr, change, yes); err != nil {
 				return err
 			}
 

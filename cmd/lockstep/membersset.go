@@ -37,9 +37,10 @@ func membersSetCommand() *cobra.Command {
 internode ports. The default is raft.peers of this machine's node, and only for its cluster. The
 command can be repeated, and goes on where an earlier one ended.
 
-It adds one node at a time, and waits until that one has all data. Then, with --remove, it
-removes the nodes that are not listed, and waits until they are gone. It also waits for nodes
-that do not respond yet. The exit code is 0 when all is done, and 1 after --wait.`,
+It adds one node at a time, and waits until that one has all data. To a cluster of one node it
+adds two at once, which get their votes together. Then, with --remove, it removes the nodes that
+are not listed, and waits until they are gone. It also waits for nodes that do not respond yet.
+The exit code is 0 when all is done, and 1 after --wait.`,
 		Example: `  lockstep members set --wait 24h
   lockstep members set 1=kafka-1:7400,2=kafka-2:7400,3=small:7400 --witness 3 --remove`,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -1,5 +1,5 @@
 // Package roster implements lockstep members set, which reconciles a cluster's members with a desired list. It is stateless: each
-// round reads the members and sends at most one request, so it is safe to rerun.
+// round reads the members and sends the requests that are due, so it is safe to rerun.
 package roster
 
 import (
@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/status"
@@ -33,6 +34,8 @@ type Goal struct {
 	NoNew bool
 	// KeepMembers refuses a list that lacks a node which has come and is not leaving, before any request.
 	KeepMembers bool
+
+	oneAtATime bool // the cluster is below fsm.JoinPairLevel
 }
 
 // Step is what to do next. The zero Step means that the goal is reached.
@@ -75,12 +78,15 @@ func (g Goal) Next(members []status.Member) (Step, error) {
 		extra = nil
 	}
 	newWitness := g.Add && slices.ContainsFunc(g.Nodes, func(n Node) bool { return n.Witness })
+	step := g.addition(members)
 	for _, m := range extra {
-		if m.State != stateMember || m.Witness && newWitness {
+		// If one of two new nodes were removed before its successor is added, the other one would get its vote alone.
+		successorFirst := step.Action != "" && g.joinAtOnce(members) > 1 && m.Raft != step.Node.Address
+		if m.State != stateMember && !successorFirst || m.Witness && newWitness {
 			return removal(m), nil
 		}
 	}
-	if step := g.addition(members); step != (Step{}) {
+	if step != (Step{}) {
 		return step, nil
 	}
 	if len(extra) == 0 {
@@ -153,24 +159,42 @@ func removal(m status.Member) Step {
 	return Step{Action: admin.MemberRemove, Node: Node{ID: m.ID, Address: m.Raft, Witness: m.Witness}}
 }
 
-// addition returns the step for the first listed node that is not a member yet. The witness comes last: next to a single broker
-// it would add a vote but no second copy.
+// joinAtOnce returns how many nodes the cluster lets join at the same time; see fsm.Catalog.JoinsAfter.
+func (g Goal) joinAtOnce(members []status.Member) int {
+	full := slices.DeleteFunc(slices.Clone(members), func(m status.Member) bool { return m.State != stateMember })
+	if len(full) == 1 && !g.oneAtATime {
+		return 2
+	}
+	return 1
+}
+
+// addition returns the step for the first listed nodes that are not members yet, as many as may join at once. The witness comes
+// last: next to a single broker it would add a vote but no second copy.
 func (g Goal) addition(members []status.Member) Step {
 	if !g.Add {
 		return Step{}
 	}
+
 	nodes := slices.Clone(g.Nodes)
 	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(rank(a), rank(b)) })
+	var waits []string
 	for _, n := range nodes {
+		if len(waits) == g.joinAtOnce(members) {
+			break
+		}
+
 		m := find(members, n.ID)
 		if m == nil || m.State == stateAwaited && (m.Raft != n.Address || m.Witness != n.Witness) {
 			return Step{Action: admin.MemberAdd, Node: n}
 		}
-		if why := unfinished(n, m); why != "" && (!g.NoWait || m.State == stateLeaving) {
-			return Step{Node: n, Wait: why}
+		switch why := unfinished(n, m); {
+		case m.State == stateLeaving:
+			return Step{Wait: why}
+		case why != "" && !g.NoWait:
+			waits = append(waits, why)
 		}
 	}
-	return Step{}
+	return Step{Wait: strings.Join(waits, "; ")}
 }
 
 func rank(n Node) int64 {
@@ -193,8 +217,13 @@ func unfinished(n Node, m *status.Member) (why string) {
 	case m.Raft != n.Address:
 		why = fmt.Sprintf("node %d is at %s: start it with the address %s, or correct the list", n.ID, m.Raft, n.Address)
 	}
-	if why != "" && m.Problem != "" {
+
+	switch {
+	case why == "":
+	case m.Problem != "":
 		why += " (" + m.Problem + ")"
+	case m.Absence != nil:
+		why += " (" + m.Absence.String() + ")"
 	}
 	return why
 }
@@ -212,10 +241,16 @@ func (g Goal) Steps(members []status.Member) ([]Step, error) {
 			return steps, err
 		}
 		steps = append(steps, step)
-		n := step.Node
-		members = slices.DeleteFunc(members, func(m status.Member) bool { return m.ID == n.ID })
-		if step.Action == admin.MemberAdd {
-			members = append(members, status.Member{ID: n.ID, State: stateMember, Raft: n.Address, Witness: n.Witness})
-		}
+		members = step.applyTo(members)
 	}
+}
+
+// applyTo returns the members as they are when the step's request has been accepted, and a removal has ended.
+func (s Step) applyTo(members []status.Member) []status.Member {
+	n := s.Node
+	members = slices.DeleteFunc(slices.Clone(members), func(m status.Member) bool { return m.ID == n.ID })
+	if s.Action == admin.MemberAdd {
+		members = append(members, status.Member{ID: n.ID, State: stateAwaited, Raft: n.Address, Witness: n.Witness})
+	}
+	return members
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
@@ -33,6 +34,7 @@ func cluster(text string) (members []status.Member) {
 
 func goal(list, flags string) Goal {
 	g := Goal{Add: flags != "only-remove", Remove: strings.HasSuffix(flags, "remove"), NoWait: flags == "no-wait", NoNew: strings.HasPrefix(flags, "no-new")}
+	g.oneAtATime = flags == "older"
 	g.KeepMembers = strings.HasPrefix(flags, "keep-members")
 	for _, m := range cluster(list) {
 		g.Nodes = append(g.Nodes, Node{ID: m.ID, Address: m.Raft, Witness: m.Witness})
@@ -45,8 +47,14 @@ func TestNext(t *testing.T) {
 		{"1 2 3", "3 2 1", "remove", "done"},
 		{"1", "3 2 1", "", "add node 2"},
 		{"1", "1 2w 3", "", "add node 3"},
-		{"1 2:awaited", "1 2 3", "", "node 2 has not come"},
-		{"1 2:joining", "1 2 3", "", "node 2 is joining"},
+		{"1 2:awaited", "1 2 3", "", "add node 3"},
+		{"1 2:joining", "1 2 3w", "", "add node 3"},
+		{"1 2:joining", "1 2 3", "older", "node 2 is joining"},
+		{"1 2:joining 3:awaited", "1 2 3 4 5", "", "node 2 is joining; node 3 has not come"},
+		{"1 2 3 4:awaited", "1 2 3 4 5", "", "node 4 has not come"},
+		{"1 2:joining 3:awaited", "1 2 4", "remove", "add node 4"},
+		{"1 2:joining 3:awaited 4:awaited", "1 2 4", "remove", "remove node 3"},
+		{"1 2:joining 3:awaited", "1 2", "remove", "remove node 3"},
 		{"1 2:awaited", "1 2 3", "no-wait", "add node 3"},
 		{"1 2:awaited 3:awaited", "1 2 3", "no-wait", "done"},
 		{"1 2 3:awaited", "1 2 3w", "", "add node 3 at n3:7400 as the witness"},
@@ -60,7 +68,8 @@ func TestNext(t *testing.T) {
 		{"1 2 3", "1 2 4", "remove", "add node 4"},
 		{"1 2 3 4:joining", "1 2 4", "remove", "node 4 is joining"},
 		{"1 2 3", "1 2 4", "only-remove", "remove node 3"},
-		{"1 2:joining", "1 3", "remove", "remove node 2"},
+		{"1 2:joining 3:awaited", "1 3", "remove", "remove node 2"},
+		{"1 2 3:joining", "1 2 4", "remove", "remove node 3"},
 		{"1 2w 3", "1", "remove", "remove node 2"},
 		{"1 2 3w", "1 2 4", "remove", "add node 4"},
 		{"1 2 3w", "1 2 4w", "remove", "remove node 3"},
@@ -116,6 +125,7 @@ type fakeNode struct {
 	others  []status.Node
 	sick    atomic.Int32 // for so many more questions
 	refuse  int
+	level   int
 	orders  atomic.Int32
 }
 
@@ -128,7 +138,7 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			problems = []string{"it adopts"}
 		}
 		up := status.Node{ID: 1, Alive: true, Broker: status.Broker{State: "up"}}
-		answer = status.Cluster{NodeID: 1, Nodes: append([]status.Node{up}, n.others...), Healthy: problems == nil, Problems: problems}
+		answer = status.Cluster{NodeID: 1, FeatureLevel: n.level, Nodes: append([]status.Node{up}, n.others...), Healthy: problems == nil, Problems: problems}
 	case r.Method == http.MethodPost && n.refuse != 0:
 		w.WriteHeader(n.refuse)
 		answer = map[string]string{"error": "refused"}
@@ -180,7 +190,7 @@ func TestRun(t *testing.T) {
 
 func TestBarShowsTheCopy(t *testing.T) {
 	s := httptest.NewServer(&fakeNode{members: cluster("1 2:joining"),
-		others: []status.Node{{ID: 2, Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Percent: 60, Seconds: 90, Throttled: true}}}}})
+		others: []status.Node{{ID: 2, Membership: "joining", Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Percent: 60, Seconds: 90, Throttled: true}}}}})
 	defer s.Close()
 	client := admin.NewClient(nil)
 	defer client.Close()
@@ -191,5 +201,40 @@ func TestBarShowsTheCopy(t *testing.T) {
 	}
 	if !strings.HasPrefix(said, "about 90 s left, slowed for the clients, then node 3 copies too: ") {
 		t.Errorf("it says %q", said)
+	}
+}
+
+// oneRound runs a round towards the list 1, 2, 3.
+func oneRound(t *testing.T, n *fakeNode) (accepted []int32, said string, percent int) {
+	t.Helper()
+	s := httptest.NewServer(n)
+	defer s.Close()
+	client := admin.NewClient(nil)
+	defer client.Close()
+
+	cfg := Config{Goal: goal("1 2 3", ""), Addrs: []string{s.URL}, filled: copyProgress{},
+		Accepted: func(step Step, _ []string) { accepted = append(accepted, step.Node.ID) },
+		Waiting:  func(what string, shown int) { said, percent = what, shown }}
+	if _, _, err := cfg.round(t.Context(), client); err != nil {
+		t.Fatal(err)
+	}
+	return accepted, said, percent
+}
+
+func TestTwoNodesAreAddedInOneRound(t *testing.T) {
+	for level, want := range map[int]string{fsm.JoinPairLevel: "[2 3]", fsm.JoinPairLevel - 1: "[2]"} {
+		if accepted, _, _ := oneRound(t, &fakeNode{members: cluster("1"), level: level}); fmt.Sprint(accepted) != want {
+			t.Errorf("at feature level %d it adds %v, want %s", level, accepted, want)
+		}
+	}
+}
+
+func TestBarShowsTheSlowerOfTwoCopies(t *testing.T) {
+	copying := func(id int32, percent, seconds float64) status.Node {
+		return status.Node{ID: id, Membership: "joining", Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Percent: percent, Seconds: seconds}}}
+	}
+	n := &fakeNode{members: cluster("1 2:joining 3:joining"), level: fsm.JoinPairLevel, others: []status.Node{copying(2, 80, 20), copying(3, 20, 90)}}
+	if _, said, percent := oneRound(t, n); percent != 50 || said != "about 90 s left: node 2 is joining; node 3 is joining" {
+		t.Errorf("it shows %d %%, and says %q", percent, said)
 	}
 }

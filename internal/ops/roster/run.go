@@ -1,6 +1,7 @@
 package roster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,6 +83,9 @@ func (cfg Config) round(ctx context.Context, client *admin.Client) ([]status.Mem
 		return nil, Step{}, err
 	}
 	cfg.filled.note(cfg.Goal.Nodes, members)
+	st, _, statusErr := client.Status(ctx, addr) // only an addition needs it; the next round asks again
+	cfg.Goal.oneAtATime = statusErr == nil && st.FeatureLevel < fsm.JoinPairLevel
+
 	step, err := cfg.Goal.Next(members)
 	switch {
 	case err != nil:
@@ -89,24 +93,52 @@ func (cfg Config) round(ctx context.Context, client *admin.Client) ([]status.Mem
 	case step == Step{}:
 		return members, step, nil
 	case step.Action == "":
-		what := step.Wait
-		if c := copied(ctx, client, addr, step.Node.ID); c != nil {
-			cfg.filled[step.Node.ID] = int(c.Percent)
-			what = cfg.filled.timeLeft(step.Node.ID, c) + ": " + what // a terminal cuts the end off
-		}
-		cfg.Waiting(what, cfg.filled.percent())
+		cfg.reportWait(ctx, step, members, &st)
 		return members, step, nil
 	case step.Action == admin.MemberAdd && !cfg.Goal.NoWait:
-		if err := readyToGrow(ctx, client, addr); err != nil {
+		if err := cmp.Or(statusErr, readyToGrow(&st)); err != nil {
 			return nil, step, err
 		}
 	}
+
+	if err := cfg.request(ctx, client, addr, step, members); err != nil {
+		return nil, step, err
+	}
+	return members, step, nil
+}
+
+// request sends a step. An addition is followed at once by the other additions that are due: a second node with little to copy
+// would otherwise get its vote alone, before the cluster knows of the third.
+func (cfg Config) request(ctx context.Context, client *admin.Client, addr string, step Step, members []status.Member) error {
 	warnings, err := send(ctx, client, addr, step)
 	if err != nil {
-		return nil, step, fmt.Errorf("%s: %w", step, err)
+		return fmt.Errorf("%s: %w", step, err)
 	}
 	cfg.Accepted(step, warnings)
-	return members, step, nil
+	if step.Action != admin.MemberAdd {
+		return nil
+	}
+
+	members = step.applyTo(members)
+	next, err := cfg.Goal.Next(members)
+	if err != nil || next.Action != admin.MemberAdd {
+		return err
+	}
+	return cfg.request(ctx, client, addr, next, members)
+}
+
+// reportWait says what the command waits for, and how long the slowest copy will take. A copy to any node restarts the timeout:
+// while one leaves, the others copy.
+func (cfg Config) reportWait(ctx context.Context, step Step, members []status.Member, st *status.Cluster) {
+	if slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Alive && n.Recovery.CopyAdvances() }) {
+		stall.Progress(ctx)
+	}
+
+	what := step.Wait
+	if slowest := cfg.filled.noteCopies(st.Nodes); slowest != nil {
+		what = slowest.TimeLeft() + cfg.filled.laterCopies(members) + ": " + what // a terminal cuts the end off
+	}
+	cfg.Waiting(what, cfg.filled.percent())
 }
 
 func send(ctx context.Context, client *admin.Client, addr string, s Step) (warnings []string, err error) {
@@ -164,10 +196,9 @@ func leadsCatalog(m status.Member) bool {
 
 // readyToGrow delays adding a second node until the first is healthy. The first may still be adopting its broker's existing
 // topics, and would then block on the new node's broker, which is not there yet.
-func readyToGrow(ctx context.Context, client *admin.Client, addr string) error {
-	st, _, err := client.Status(ctx, addr)
-	if err != nil || len(st.Nodes) > 1 {
-		return err
+func readyToGrow(st *status.Cluster) error {
+	if len(st.Nodes) > 1 {
+		return nil
 	}
 
 	why := st.FirstProblem(true) // more nodes may be the cure for a limit
@@ -175,22 +206,6 @@ func readyToGrow(ctx context.Context, client *admin.Client, addr string) error {
 		return nil
 	}
 	return fmt.Errorf("node %d is not ready for a second node: %s", st.NodeID, why)
-}
-
-// copied returns the progress of the copy to a node's broker, nil if there is none. A copy to any node restarts the
-// timeout: while one leaves, the others copy.
-func copied(ctx context.Context, client *admin.Client, addr string, id int32) *monitor.CopyReport {
-	st, _, _ := client.Status(ctx, addr) // the next round asks again
-	if slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Alive && n.Recovery.CopyAdvances() }) {
-		stall.Progress(ctx)
-	}
-
-	for _, n := range st.Nodes {
-		if n.ID == id && n.Recovery != nil && n.Recovery.Copy != nil {
-			return n.Recovery.Copy
-		}
-	}
-	return nil
 }
 
 // copyProgress tracks the copy progress of each new node with a broker, in percent. The progress bar shows the average, so it
@@ -208,15 +223,30 @@ func (p copyProgress) note(nodes []Node, members []status.Member) {
 	}
 }
 
-// timeLeft returns the estimated rest of a node's copy, and names the nodes that have yet to start theirs.
-func (p copyProgress) timeLeft(id int32, c *monitor.CopyReport) string {
-	left := c.TimeLeft()
-	for _, next := range slices.Sorted(maps.Keys(p)) {
-		if next != id && p[next] == 0 {
-			left += fmt.Sprintf(", then node %d copies too", next)
+// noteCopies records how far the new nodes' copies are, and returns the one that is furthest behind, nil if none runs.
+func (p copyProgress) noteCopies(nodes []status.Node) (slowest *monitor.CopyReport) {
+	for _, n := range nodes {
+		if _, isNew := p[n.ID]; !isNew || n.Membership == "" || n.Recovery == nil || n.Recovery.Copy == nil {
+			continue
+		}
+
+		c := n.Recovery.Copy
+		p[n.ID] = int(c.Percent)
+		if slowest == nil || c.Percent < slowest.Percent {
+			slowest = c
 		}
 	}
-	return left
+	return slowest
+}
+
+// laterCopies names the nodes that have yet to start their copies.
+func (p copyProgress) laterCopies(members []status.Member) (text string) {
+	for _, id := range slices.Sorted(maps.Keys(p)) {
+		if m := find(members, id); m == nil || !m.ShouldRun() {
+			text += fmt.Sprintf(", then node %d copies too", id)
+		}
+	}
+	return text
 }
 
 func (p copyProgress) percent() (sum int) {
