@@ -60,7 +60,7 @@ func (n *Node) checkIdentity(id int32, incarnation string) error {
 	switch {
 	case why == "" && ok && want == incarnation:
 		return nil
-	case !n.identity.Load().wasRemoved(id, incarnation) && n.inConfiguration(id, incarnation):
+	case !n.identity.Load().wasRemoved(id, incarnation) && (n.inConfiguration(id, incarnation) || n.isNewerMember(id, incarnation)):
 		return nil
 	case why != "":
 		return errors.New(why)

@@ -9,6 +9,8 @@ import (
 	"net"
 	"slices"
 
+	"github.com/hashicorp/raft"
+
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/mutant"
 	"lockstep/transport"
@@ -20,6 +22,40 @@ func (n *Node) founders() []int32 {
 		return slices.Sorted(maps.Keys(n.cfg.Peers))
 	}
 	return slices.Sorted(slices.Values(n.cfg.Bootstrap.Founders))
+}
+
+// firstConfiguration returns the configuration of the founders with these addresses.
+func firstConfiguration(addresses map[int32]string) *raft.Configuration {
+	conf := new(raft.Configuration)
+	for _, id := range slices.Sorted(maps.Keys(addresses)) {
+		conf.Servers = append(conf.Servers, raft.Server{ID: transport.ServerID(id), Address: raft.ServerAddress(addresses[id])})
+	}
+	return conf
+}
+
+// foundedWith returns the addresses in this node's first configuration, or nil if its log does not have that.
+func (n *Node) foundedWith() map[int32]string {
+	first := n.Catalog().storedEntry(bootstrapIndex)
+	if first == nil || first.Type != raft.LogConfiguration {
+		return nil
+	}
+
+	addresses := make(map[int32]string)
+	for _, s := range raft.DecodeConfiguration(first.Data).Servers {
+		addresses[transport.NodeOf(s.ID)] = string(s.Address)
+	}
+	return addresses
+}
+
+// configurationFrom returns the first configuration for a founder that another one admits, and nil for any other node. A node
+// without a configuration cannot start an election. So if only one founder had it, the cluster would depend on that one until its
+// first entries were replicated.
+func (n *Node) configurationFrom(admission joinResponse) *raft.Configuration {
+	_, listed := admission.FirstConfiguration[n.cfg.NodeID]
+	if !listed || admission.Server != string(transport.ServerID(n.cfg.NodeID)) || mutant.On(mutant.FounderWithoutConfiguration) {
+		return nil
+	}
+	return firstConfiguration(admission.FirstConfiguration)
 }
 
 // onlyJoins returns the setting that keeps this node from founding a cluster, empty if none does.

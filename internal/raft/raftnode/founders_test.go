@@ -186,3 +186,38 @@ func TestFoundersWaitForAMajorityOfBrokers(t *testing.T) {
 		c.waitReady()
 	})
 }
+
+// Node 1 founds the cluster, and is lost when it has admitted the others and sent them no entry.
+func TestFoundersElectWithoutTheFirst(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(cfg *Config) {
+			cfg.Timing.HeartbeatTimeout, cfg.Timing.ElectionTimeout = 2*time.Second, 2*time.Second
+		})
+		known := make(map[int32]string)
+		for id := int32(3); id >= 1; id-- {
+			n := c.newNode(c.config(id))
+			if err := n.Init(); err != nil {
+				t.Fatal(err)
+			}
+			known[id] = n.Incarnation()
+			if id == 1 {
+				if _, err := n.enter(c.ctx(), joinResponse{Known: known}, firstConfiguration(c.peers)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := n.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		c.start(1, 2, 3)
+		c.eventually("the others have entered", func() (bool, string) { return c.nodes[2].Member() && c.nodes[3].Member(), "not both" })
+		if c.nodes[1].Catalog().term() != 1 {
+			t.Fatal("an election has begun before the first founder is lost")
+		}
+		c.stop(1)
+		c.leader(0)
+		c.leader(1)
+	})
+}

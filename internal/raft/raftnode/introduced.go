@@ -1,10 +1,26 @@
 package raftnode
 
-import "maps"
+import (
+	"maps"
 
-// A founder knows only the founders that it saw while bootstrapping, and learns of the others from the catalog. If it never saw
-// the catalog's leader, it would reject that leader's Raft streams forever. So until it has a catalog, it accepts the
-// incarnations that a known member reports.
+	"lockstep/internal/sys/mutant"
+	"lockstep/transport"
+)
+
+// A node learns of the other members from the catalog, but it may need an unknown member to get that catalog: as its leader, or for
+// a majority. So in two cases it takes a peer's word for an incarnation. Nothing of that is saved, and the catalog overrules it.
+//
+// A founder knows only the founders that it saw while bootstrapping. Until it has a catalog, it accepts the incarnations that a
+// known member reports.
+//
+// A node that was away does not know the members that have joined since. It accepts one that has a newer catalog and knows this
+// node's incarnation, which only the members of its cluster have registered.
+
+// newerMember is what a member that joined in this node's absence has said of itself.
+type newerMember struct {
+	incarnation string
+	catalog     uint64 // the version that it knows
+}
 
 // noteIntroductions notes the incarnations that known members name in their responses.
 func (n *Node) noteIntroductions(responses map[int32]joinResponse) {
@@ -28,4 +44,51 @@ func (f *founding) introduction(id int32) (incarnation string, ok bool) {
 	defer f.mu.Unlock()
 	incarnation, ok = f.introduced[id]
 	return incarnation, ok
+}
+
+// mayKnowNewerMembers reports whether a peer's catalog is newer than this node's, with no recovery in between.
+func (n *Node) mayKnowNewerMembers(peer transport.Hello, catalog uint64) bool {
+	return catalog > n.catalogVersion() && peer.Recovery == n.identity.Load().Recovery && !mutant.On(mutant.RefuseNewMember)
+}
+
+// noteNewerMember is called for each join request. Every member sends one to every other member when it compares their clusters.
+func (n *Node) noteNewerMember(from transport.Hello, req joinRequest) {
+	if req.Cluster.Knows != n.Incarnation() || !n.mayKnowNewerMembers(from, req.Cluster.Catalog) {
+		return
+	}
+	if known, _ := n.knownIncarnation(from.NodeID); known == from.Incarnation || n.identity.Load().wasRemoved(from.NodeID, from.Incarnation) {
+		return
+	}
+
+	old, noted := n.founding.noteNewer(from.NodeID, newerMember{from.Incarnation, req.Cluster.Catalog})
+	if !noted || old.incarnation == from.Incarnation {
+		return
+	}
+	n.log.Info("a member has joined while this node was away", "node", from.NodeID, "incarnation", from.Incarnation, "address", req.Node.Raft)
+	if n.Address(from.NodeID) == "" {
+		n.transport.SetPeer(from.NodeID, req.Node.Raft)
+	}
+}
+
+// noteNewer keeps, of two incarnations of a node, the one with the newer catalog.
+func (f *founding) noteNewer(id int32, m newerMember) (old newerMember, noted bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	if old = f.newer[id]; old.catalog > m.catalog {
+		return old, false
+	}
+	if f.newer == nil {
+		f.newer = make(map[int32]newerMember)
+	}
+	f.newer[id] = m
+	return old, true
+}
+
+// isNewerMember reports whether an incarnation has introduced itself with a catalog that this node has not reached yet.
+func (n *Node) isNewerMember(id int32, incarnation string) bool {
+	n.founding.mu.Lock()
+	m := n.founding.newer[id]
+	n.founding.mu.Unlock()
+	return m.incarnation == incarnation && m.catalog > n.catalogVersion()
 }

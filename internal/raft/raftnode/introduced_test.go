@@ -4,9 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/hashicorp/raft"
-
 	"lockstep/fsm"
+	"lockstep/internal/testkit/simnet"
 	"lockstep/transport"
 )
 
@@ -24,10 +23,7 @@ func TestFounderThatNeverSawTheLeader(t *testing.T) {
 		if err := n.Init(); err != nil {
 			t.Fatal(err)
 		}
-		conf := new(raft.Configuration)
-		for _, id := range n.founders() {
-			conf.Servers = append(conf.Servers, raft.Server{ID: transport.ServerID(id), Address: raft.ServerAddress(n.cfg.Peers[id])})
-		}
+		conf := firstConfiguration(n.cfg.Peers)
 		if _, err := n.enter(c.ctx(), joinResponse{Known: map[int32]string{follower.cfg.NodeID: follower.Incarnation()}}, conf); err != nil {
 			t.Fatal(err)
 		}
@@ -55,6 +51,72 @@ func TestIntroductionsChangeNothingKnown(t *testing.T) {
 		for id, want := range map[int32]string{2: "two", 3: "three"} {
 			if got, _ := n.knownIncarnation(id); got != want {
 				t.Errorf("node %d is %q", id, got)
+			}
+		}
+	})
+}
+
+// Node 3 is away while node 4 is added and node 2 removed. It returns when node 1 is lost.
+func TestReturningNodeAcceptsANewMember(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(cfg *Config) {
+			cfg.Self.Raft = cfg.Peers[cfg.NodeID]
+			if cfg.NodeID != 4 {
+				delete(cfg.Peers, 4)
+			}
+		})
+		c.start(1, 2, 3)
+		c.waitReady()
+		c.stop(3)
+
+		c.peers[4] = simnet.Address(4)
+		c.submit(c.leader(0), fsm.KindAddNode, fsm.AddNode{ID: 4, Raft: c.peers[4]})
+		c.startJoining(4)
+		c.promote(c.nodes[1], c.addLearner(c.nodes[1], 4))
+		for group := range uint32(2) {
+			if old := c.leader(group); old != c.nodes[1] {
+				if err := old.Group(group).Transfer(c.ctx(), 1, "a test"); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := c.leader(group).Group(group).Remove("2"); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		c.stop(1, 2)
+		c.start(3)
+		c.leader(1)
+		c.createTopic(c.nodes[3], "with two of three")
+	})
+}
+
+func TestOnlyAMemberWithANewerCatalogIntroducesItself(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		for name, tt := range map[string]struct {
+			from     transport.Hello
+			cluster  clusterSummary
+			admitted bool
+		}{
+			"a newer member":          {transport.Hello{Incarnation: "four"}, clusterSummary{Knows: "one", Catalog: 6}, true},
+			"no newer catalog":        {transport.Hello{Incarnation: "four"}, clusterSummary{Knows: "one", Catalog: 5}, false},
+			"it knows another node 1": {transport.Hello{Incarnation: "four"}, clusterSummary{Knows: "other", Catalog: 6}, false},
+			"a removed incarnation":   {transport.Hello{Incarnation: "removed"}, clusterSummary{Knows: "one", Catalog: 6}, false},
+			"a recovered node":        {transport.Hello{Incarnation: "four", Recovery: 1}, clusterSummary{Knows: "one", Catalog: 6}, false},
+		} {
+			n := New(newTestCluster(t, 4, func(cfg *Config) { cfg.Self.Incarnation = "one" }).config(1))
+			n.identity.Store(&identity{Member: true, Catalog: 5, Former: map[int32][]string{4: {"removed"}}})
+			tt.from.NodeID = 4
+			n.noteNewerMember(tt.from, joinRequest{Cluster: tt.cluster})
+			if err := n.checkIdentity(4, tt.from.Incarnation); (err == nil) != tt.admitted {
+				t.Errorf("%s: %v", name, err)
+			}
+
+			n.identity.Store(&identity{Member: true, Catalog: 6})
+			if n.checkIdentity(4, tt.from.Incarnation) == nil {
+				t.Errorf("%s: the node is admitted although the catalog of that version lacks it", name)
 			}
 		}
 	})

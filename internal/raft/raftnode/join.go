@@ -73,6 +73,9 @@ type joinResponse struct {
 	Recovery int16 `json:"recovery,omitempty"`
 	// Server is the caller's id in the groups' configurations.
 	Server string `json:"server,omitempty"`
+	// FirstConfiguration has the founders' addresses as the first entry of the responder's logs has them. It is sent until the
+	// catalog has its first version. Older builds send none.
+	FirstConfiguration map[int32]string `json:"first_configuration,omitempty"`
 	// HasMajority: the member has been in contact with a majority lately.
 	HasMajority bool `json:"has_majority,omitempty"`
 	// Objection is why a node without state forbids a new cluster. Waits: only because a peer is silent. Unsure: the
@@ -93,6 +96,7 @@ type founding struct {
 	obstacles map[int32]obstacle // by peer
 
 	introduced map[int32]string // incarnations; see introduced.go
+	newer      map[int32]newerMember
 
 	objection atomic.Pointer[objection] // this node's own, nil until its broker has responded
 	opened    time.Time                 // since when peers can call; set by Open
@@ -199,7 +203,7 @@ func (n *Node) enterExisting(ctx context.Context, responses map[int32]joinRespon
 	n.founding.mu.Lock()
 	n.founding.done = true
 	n.founding.mu.Unlock()
-	return n.enter(ctx, *admission, nil)
+	return n.enter(ctx, *admission, n.configurationFrom(*admission))
 }
 
 // admissionFrom returns the response that admits this node, or the newest rejection. A removed or lagging member may reject a
@@ -298,15 +302,15 @@ func (n *Node) foundCluster(ctx context.Context, responses map[int32]joinRespons
 		n.setJoinProblem(notVoting(problem))
 		return false, nil
 	}
-	conf := &raft.Configuration{}
+	addresses := make(map[int32]string)
 	for _, id := range founders {
-		conf.Servers = append(conf.Servers, raft.Server{ID: transport.ServerID(id), Address: raft.ServerAddress(n.cfg.Peers[id])})
+		addresses[id] = n.cfg.Peers[id]
 	}
 	n.log.Info("no peer has state: founding the cluster", "reached", len(responses)+1, "peers", len(founders), "groups", n.cfg.Groups)
 	for id, a := range responses {
 		n.NoteRole(id, a.Witness)
 	}
-	return n.enter(ctx, joinResponse{Known: known}, conf)
+	return n.enter(ctx, joinResponse{Known: known}, firstConfiguration(addresses))
 }
 
 // freezeFounders freezes the incarnations that the cluster is founded with. It includes every founder that was seen, because each

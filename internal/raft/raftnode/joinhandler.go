@@ -49,6 +49,7 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 		response.setProblem(n.noteOtherCluster(from.NodeID, from.Incarnation, req.Cluster.Holds))
 		return json.Marshal(response)
 	}
+	n.noteNewerMember(from, req)
 	req.Enter = req.Enter && from.Recovery <= response.Recovery && n.checkCluster(from.NodeID, from.Incarnation) == nil
 	err := n.checkIdentity(from.NodeID, from.Incarnation)
 	if errors.Is(err, errNotRegistered) && req.Enter {
@@ -73,6 +74,9 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 	}
 	response.Admitted, response.Former = true, n.identity.Load().Former
 	response.Catalog, response.Known = n.knownIncarnations()
+	if response.Catalog == 0 {
+		response.FirstConfiguration = n.foundedWith()
+	}
 	return json.Marshal(response)
 }
 

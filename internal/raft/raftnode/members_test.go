@@ -43,7 +43,7 @@ func (c *testCluster) addLearner(via *Node, id int32) *fsm.CatalogNode {
 	return n
 }
 
-// promote makes a learner a voter, and waits until all running nodes know. Raft gives no vote to a node that it takes for a learner.
+// promote makes a learner a voter, and waits until all running nodes know.
 func (c *testCluster) promote(via *Node, n *fsm.CatalogNode) {
 	c.t.Helper()
 	for g := range uint32(2) {

@@ -25,6 +25,8 @@ type clusterSummary struct {
 	Seed  fsm.TopicSeed `json:"seed,omitempty"`  // 0 if it is not known yet
 	Knows string        `json:"knows,omitempty"` // the incarnation that it has for the receiver
 	Holds string        `json:"holds,omitempty"` // its topics in words, unless the receiver seems to be of its cluster
+
+	Catalog uint64 `json:"catalog,omitempty"` // the newest version whose members it knows
 }
 
 // loggedState is what the logs held when the node started. Without a majority it applies none of them.
@@ -74,7 +76,7 @@ func (n *Node) summaryFor(peer int32, withTopics bool) clusterSummary {
 		return clusterSummary{}
 	}
 
-	s := clusterSummary{Seed: n.seed()}
+	s := clusterSummary{Seed: n.seed(), Catalog: n.catalogVersion()}
 	s.Knows, _ = n.knownIncarnation(peer)
 	if withTopics {
 		s.Holds = n.holds()

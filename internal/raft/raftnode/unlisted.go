@@ -13,12 +13,13 @@ import (
 // describe tells a peer what a node needs to judge an unlisted caller.
 func (n *Node) describe(h *transport.Hello) {
 	if h.Empty = !n.Member(); !h.Empty {
-		h.Seed = uint64(n.seed())
+		h.Seed, h.Catalog = uint64(n.seed()), n.catalogVersion()
 	}
 }
 
-// meetUnlisted judges a caller for which this node has no address. Only a member of another cluster gets through, so that
-// both sides compare their clusters. Nodes that were removed, or wait to be added, are refused.
+// meetUnlisted judges a caller for which this node has no address. A member of another cluster gets through, so that both
+// sides compare their clusters, and so does one that may have joined in this node's absence. Nodes that were removed, or wait to be
+// added, are refused.
 func (n *Node) meetUnlisted(peer transport.Hello) bool {
 	if !n.Member() {
 		n.founding.noteUnlisted(peer)
@@ -26,7 +27,7 @@ func (n *Node) meetUnlisted(peer transport.Hello) bool {
 	}
 
 	own := n.seed()
-	return own != 0 && peer.Seed != 0 && fsm.TopicSeed(peer.Seed) != own
+	return own != 0 && peer.Seed != 0 && fsm.TopicSeed(peer.Seed) != own || n.mayKnowNewerMembers(peer, peer.Catalog)
 }
 
 // noteUnlisted keeps this node from founding a cluster until the caller says that it has no state. An older build never does.
