@@ -1,6 +1,7 @@
 package simnet
 
 import (
+	"bytes"
 	"io"
 	"net"
 	"os"
@@ -16,18 +17,23 @@ const window = 1 << 20
 type stream struct {
 	n        *Network
 	from, to int32
+	relay    Relay
 
 	mu      sync.Mutex // guards what follows
 	pieces  []piece
 	size    int
 	ended   bool          // the sender closed it
 	refused bool          // the receiver closed it
+	reset   bool          // see Reset
+	silent  bool          // see Silence
 	changed chan struct{} // closed at every change
 }
 
 type piece struct {
-	at   time.Time
-	data []byte
+	at      time.Time
+	delay   time.Duration
+	data    []byte
+	arrived func()
 }
 
 func (s *stream) change(f func()) {
@@ -49,6 +55,7 @@ type conn struct {
 func newConns(n *Network, a, b int32) (ours, theirs *conn) {
 	there := &stream{n: n, from: a, to: b, changed: make(chan struct{})}
 	back := &stream{n: n, from: b, to: a, changed: make(chan struct{})}
+	there.relay, back.relay = n.relays(a, b)
 	return &conn{in: back, out: there}, &conn{in: there, out: back}
 }
 
@@ -98,21 +105,28 @@ func (c *conn) Read(b []byte) (int, error) {
 		changed, next := s.changed, time.Time{}
 		deadline, err := c.limits(false)
 		n := 0
+		var arrived func()
 		switch {
 		case err != nil || !open:
-		case len(s.pieces) > 0 && !s.pieces[0].at.After(time.Now()):
+		case s.reset:
+			err = syscall.ECONNRESET
+		case len(s.pieces) > 0 && !s.due().After(time.Now()):
 			p := &s.pieces[0]
+			arrived, p.arrived = p.arrived, nil
 			n = copy(b, p.data)
 			if p.data = p.data[n:]; len(p.data) == 0 {
 				s.pieces = s.pieces[1:]
 			}
 			s.size -= n
 		case len(s.pieces) > 0:
-			next = s.pieces[0].at
-		case s.ended:
+			next = s.due()
+		case s.ended && !s.silent:
 			err = io.EOF
 		}
 		s.mu.Unlock()
+		if arrived != nil {
+			arrived()
+		}
 		if n > 0 {
 			s.change(func() {}) // there is room
 		}
@@ -132,7 +146,7 @@ func (c *conn) Write(b []byte) (int, error) {
 		s.mu.Lock()
 		changed := s.changed
 		full := s.size >= window
-		refused := s.refused && open
+		refused := (s.refused && !s.silent || s.reset) && open
 		s.mu.Unlock()
 		switch {
 		case err != nil:
@@ -140,13 +154,9 @@ func (c *conn) Write(b []byte) (int, error) {
 		case refused:
 			return 0, syscall.EPIPE
 		case !full:
-			s.change(func() {
-				if n := len(s.pieces); n > 0 && s.pieces[n-1].at.After(late) {
-					late = s.pieces[n-1].at
-				}
-				s.pieces = append(s.pieces, piece{late, append([]byte(nil), b...)})
-				s.size += len(b)
-			})
+			for _, p := range s.relay(bytes.Clone(b)) {
+				c.send(p, late)
+			}
 			return len(b), nil
 		}
 		wait(changed, healed, deadline)

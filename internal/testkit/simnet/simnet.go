@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -15,12 +16,15 @@ import (
 // Network is the network between simulated machines. Connections are in memory, and each has its
 // own delays. So data on two connections may overtake each other.
 type Network struct {
+	delaysEnded atomic.Bool
+
 	mu        sync.Mutex // guards what follows
 	rnd       *rand.Rand
 	listeners map[string]*listener
 	cuts      map[[2]int32]int // number of faults that cut a link, by from and to
 	lengths   map[[2]int32]time.Duration
 	lookups   Lookups
+	intercept func(from, to int32) (there, back Relay)
 	changed   chan struct{} // closed when a cut begins or ends
 }
 

@@ -2,6 +2,7 @@
 package slowdisk
 
 import (
+	"context"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -70,6 +71,17 @@ func (d *Disk) Stall() (resume func()) {
 func (d *Disk) Release() (restore func()) {
 	d.change(func(s *state) { s.released = true })
 	return func() { d.change(func(s *state) { s.released = false }) }
+}
+
+// Hold stalls only the write that calls it, until the context ends.
+func (d *Disk) Hold(ctx context.Context) {
+	for s, changed := d.state.Changed(); !s.released; s, changed = d.state.Changed() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // Wait takes the time of a write with that many syncs.
