@@ -24,9 +24,11 @@ BACKUP   ?=
 SEGMENTS ?=
 RUNS     ?= 20
 # simulate: TIME in place of ROUNDS runs as many as fit; MUTANT builds a mistake in
-# that it must find.
+# that it must find; ALL=1 continues after a failure; IGNORE names checks to leave out.
 TIME     ?=
 MUTANT   ?=
+ALL      ?=
+IGNORE   ?=
 # bench: docs/internals/benchmark-runs.md explains these. A run without any of them rewrites
 # docs/reference/performance.md.
 ROUNDS   ?=
@@ -81,7 +83,7 @@ largest: ## ten times the request costs at most twelve times the statements; the
 	$(GO) test -count=1 -v -timeout 2h -run '^TestWorkGrowsWithTheRequest$$/$(ONLY)' -bench 'LargestRequests/$(ONLY)' -benchtime 1x ./proxy/server -largest
 
 simulate: ## clusters in one process and simulated time: make simulate SEED=7 ROUNDS=100 (or TIME=1h)
-	SIM_SEED='$(SEED)' SIM_ROUNDS='$(if $(TIME),,$(or $(ROUNDS),100))' SIM_TIME='$(TIME)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
+	SIM_SEED='$(SEED)' SIM_ROUNDS='$(if $(TIME),,$(or $(ROUNDS),100))' SIM_TIME='$(TIME)' SIM_ALL='$(ALL)' SIM_IGNORE='$(IGNORE)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
 	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSimulate$$' ./internal/raft/raftnode
 
 slips: ## whole nodes in simulated time, with an operator who makes mistakes: make slips SEED=1 ROUNDS=200

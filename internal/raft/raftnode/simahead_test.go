@@ -27,6 +27,14 @@ func (p *simPlan) addLeaderCrashes() {
 	slices.SortStableFunc(p.Events, func(a, b simEvent) int { return int(a.At - b.At) })
 }
 
+// simRaft is the Raft transport of a group on one machine. It stops Raft's main loop between sending entries and writing them.
+type simRaft struct {
+	*groupTransport
+	w     *simWorld
+	self  int32
+	group uint32
+}
+
 // SendAhead ends the process after the sending, if that was asked for. It waits here, because no lock
 // is held: the followers that get the entries in that time store them.
 func (s *simRaft) SendAhead(entries []*raft.Log, commit uint64) {

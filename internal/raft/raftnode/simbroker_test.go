@@ -44,6 +44,23 @@ func (b *simBroker) end() int64 {
 	return int64(len(b.records))
 }
 
+// record returns the number of the record at an offset.
+func (b *simBroker) record(offset int64) (number uint64, ok bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if offset >= int64(len(b.records)) {
+		return 0, false
+	}
+	return b.records[offset], true
+}
+
+// empty gives the broker a new disk.
+func (b *simBroker) empty() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.records, b.safe = nil, 0
+}
+
 // powerCut removes some of the records that were not synced.
 func (b *simBroker) powerCut() {
 	b.mu.Lock()
@@ -142,10 +159,7 @@ func (b *simBroker) copyUpTo(ctx context.Context, state *fsm.Group) error {
 	}
 	for end := b.end(); end < p.NextOffset; end = b.end() {
 		for _, m := range b.w.machines {
-			if o := m.broker; o != b && o.end() > end {
-				o.mu.Lock()
-				number := o.records[end]
-				o.mu.Unlock()
+			if number, ok := m.broker.record(end); ok {
 				b.put(end, number)
 				break
 			}

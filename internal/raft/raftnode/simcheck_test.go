@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -14,6 +15,12 @@ import (
 
 // checkWorking waits until the cluster works with every node, before and after a restart of all.
 func (w *simWorld) checkWorking(ctx context.Context) {
+	// A node whose data_dir is an older copy does not vote. If the others are a majority, they must need no restart.
+	voting := slices.DeleteFunc(slices.Clone(w.machines), func(m *simMachine) bool { return m.aside.Load() })
+	if 2*len(voting) > len(w.machines) && w.checkCommits(ctx, simPatience) != nil {
+		return
+	}
+
 	w.restart(ctx, func(m *simMachine) bool { return m.aside.Load() }) // with the newest data_dir
 	if w.takesWrites(ctx, "the cluster takes writes again") != nil {
 		return
@@ -76,13 +83,7 @@ func (w *simWorld) leadWithEach(ctx context.Context) error {
 				return errors.New("there is no leader")
 			}
 			if n.cfg.NodeID != m.id {
-				// Each election adds entries, and a far node that stands without them loses.
-				if own := m.running(); own == nil || own.Group(1).Raft() == nil || own.Group(1).Raft().LastIndex() < n.Group(1).Raft().LastIndex() {
-					return errors.New("it lacks entries of the leader")
-				}
-				// raft.LeadershipTransfer leaves goroutines behind, which tests in simulated
-				// time must not have.
-				w.standForElection(m.id)
+				w.transfer(ctx, 1, m.id, simPatience/4)
 				return errors.New("its leadership has not begun")
 			}
 			return w.sendOne(n)

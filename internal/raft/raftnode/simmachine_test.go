@@ -53,6 +53,8 @@ type simMachine struct {
 	diesSending atomic.Int64 // nanoseconds; see simRaft.SendAhead
 	gotSnapshot atomic.Bool  // from a leader, in a cluster with a witness
 	stalls      simStalls
+	snapshots   [simGroups]atomic.Uint64 // the highest index of a snapshot that it has begun to write
+	*simStatus
 
 	mu   sync.Mutex // guards what follows
 	node *Node      // nil while it is down
@@ -80,7 +82,7 @@ func (m *simMachine) config() Config {
 		peers[m.id] = "localhost:7400"
 	}
 	cfg := Config{ClusterID: "sim", NodeID: m.id, DataDir: m.dataDir(), Version: "sim", Listen: simnet.Address(m.id), Peers: peers,
-		Groups: 2, LogStore: p.Store, Appends: AppendLimits{Entries: 16, FillBytes: 64 << 10}, EntryBytes: 4 << 10, MaxInFlightEntries: 4, SegmentBytes: 16 << 10,
+		Groups: simGroups, LogStore: p.Store, Appends: AppendLimits{Entries: 16, FillBytes: 64 << 10}, EntryBytes: 4 << 10, MaxInFlightEntries: 4, SegmentBytes: 16 << 10,
 		Timing: Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond, LeaseTimeout: 400 * time.Millisecond,
 			CommitTimeout: 50 * time.Millisecond, JoinGrace: 2 * time.Second},
 		Retention: Retention{SnapshotBytes: 64 << 10, LogRetainBytes: 32 << 10, LogLimitBytes: 64 << 20},
@@ -88,6 +90,9 @@ func (m *simMachine) config() Config {
 		Broker:    m.broker, Logger: simLogger(m.id)}
 	if m.isWitness() {
 		cfg.Self.Witness, cfg.Broker = true, nil
+	}
+	if p.Consensus != nil && p.Consensus.ShortLogs {
+		cfg.Retention.SnapshotBytes, cfg.Retention.LogRetainBytes = 8<<10, 4<<10
 	}
 	return cfg
 }
@@ -114,6 +119,7 @@ func (m *simMachine) newNode(cfg Config) *Node {
 	if m.w.plan.Store == StoreBoltDB {
 		n.hooks.log = func(_ uint32, s raft.LogStore) raft.LogStore { return simLog{s, m.disk} }
 	}
+	m.observeStores(n)
 	n.DelayWrites(m.pace.Wait)
 	return n
 }
@@ -121,8 +127,7 @@ func (m *simMachine) newNode(cfg Config) *Node {
 // run starts the machine's node again and again until the round ends.
 func (m *simMachine) run(ctx context.Context) {
 	var order simOrder
-	for ctx.Err() == nil {
-		m.disk.restart()
+	for m.boot(ctx) {
 		order = m.live(ctx, order.done)
 		if ctx.Err() != nil {
 			return
@@ -141,6 +146,9 @@ func (m *simMachine) run(ctx context.Context) {
 func (m *simMachine) live(ctx context.Context, started chan struct{}) (order simOrder) {
 	cfg, closeLog := m.unevenConfig()
 	defer closeLog()
+	if m.joins != nil {
+		cfg.Join, cfg.Peers, cfg.Self.Raft = true, m.joins, simnet.Address(m.id)
+	}
 	n := m.newNode(cfg)
 	err := n.Init()
 	if err == nil {
@@ -156,7 +164,7 @@ func (m *simMachine) live(ctx context.Context, started chan struct{}) (order sim
 		m.end(n, simKill)
 		return simOrder{kind: simKill, down: 500 * time.Millisecond}
 	}
-	m.w.checkTerms(n)
+	m.w.noteStart(n)
 	following, stop := context.WithCancel(ctx)
 	var follower sync.WaitGroup
 	if !m.isWitness() {
@@ -176,7 +184,7 @@ func (m *simMachine) live(ctx context.Context, started chan struct{}) (order sim
 			order.kind = simPower
 		}
 	case <-n.Failed():
-		if !m.disk.failing() && !m.refuses(n, n.Err()) {
+		if !m.disk.failing() && !m.refuses(n, n.Err()) && !m.removed.Load() {
 			m.w.faultf("node %d ends by itself: %v", m.id, n.Err())
 		}
 		order = simOrder{kind: simKill, down: 500 * time.Millisecond}
@@ -186,6 +194,9 @@ func (m *simMachine) live(ctx context.Context, started chan struct{}) (order sim
 	m.mu.Lock()
 	m.node = nil
 	m.mu.Unlock()
+	for _, g := range n.groups {
+		simReplica{m, g}.noteApplied()
+	}
 	if order.kind != simStop && order.kind != simSetBack {
 		m.disk.die()
 	}
@@ -236,7 +247,7 @@ func (m *simMachine) between(o simOrder) error {
 		}
 	}
 	switch {
-	case o.kind == simStop && m.copyEnd == 0:
+	case o.kind == simStop && m.copyEnd == 0 && m.w.plan.Consensus == nil:
 		// The log may be ahead of this machine's broker. It has hardly more than what all
 		// clients were told.
 		m.copyEnd = max(m.broker.end(), int64(len(m.w.ackedNow())))

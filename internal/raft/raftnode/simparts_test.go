@@ -110,6 +110,8 @@ type simCounts struct {
 	ResumedOpen                   int // replays from a checkpoint with an open transaction
 
 	RefusedCopies int // by nodes, after drills
+
+	Raft simRaftCounts
 }
 
 // simAttempt is one proposal of a batch.
@@ -149,7 +151,7 @@ func (w *simWorld) Committed(batches []*proposer.Batch, r *fsm.Result, stored fu
 		w.response(b.Owner.(*simAttempt), r, nil)
 	}
 	pause := int(r.At.Index % 4)
-	w.storing.Go(func() {
+	w.background.Go(func() {
 		_ = simPause(context.Background(), pause)
 		stored()
 	})

@@ -20,6 +20,8 @@ type simPlan struct {
 	Witness int32 // the node that has no broker, 0: none
 	Uneven  simUneven
 	Events  []simEvent
+
+	Consensus *simConsensus // nil in a storage round
 }
 
 // simEvent is one fault.
@@ -31,6 +33,8 @@ type simEvent struct {
 	For  time.Duration
 	In   int // number of its writes until then
 	Rule simRule
+
+	Trigger simTrigger
 }
 
 func (e simEvent) String() string {
@@ -40,6 +44,12 @@ func (e simEvent) String() string {
 		return fmt.Sprintf("%s and %d for %s", s, e.Peer, e.For)
 	case simRules:
 		return fmt.Sprintf("%s for %s: %s", s, e.For, e.Rule)
+	case simTriggered, simDeposes:
+		return fmt.Sprintf("%5s %s %s", e.At, e.Kind, e.Trigger)
+	case simTransfers:
+		return fmt.Sprintf("%5s transfer of group %d to node %d within %s", e.At, e.In, e.Node, e.For)
+	case simAway:
+		return s
 	case simDies, simFails, simFull:
 		return fmt.Sprintf("%s at write %d", s, e.In)
 	case simStandsTwo, simOldMajority:
@@ -58,7 +68,7 @@ const (
 	simDies      = "dies" // at one of its next writes the process ends or the power fails
 	simFails     = "disk-fails"
 	simFull      = "disk-full"
-	simStands    = "stands" // becomes a candidate at once
+	simStands    = "stands" // gets the leadership by a transfer
 	simStandsTwo = "two-stand"
 
 	// combinations of faults that are rare by chance
@@ -69,8 +79,16 @@ const (
 
 const simRoundTime = 12 * time.Second
 
-// newSimPlan draws a plan.
+// newSimPlan draws a plan. Every third seed is a storage round, and the others are the cheaper consensus rounds.
 func newSimPlan(seed uint64) *simPlan {
+	if seed%3 == 1 {
+		return newStoragePlan(seed)
+	}
+	return newConsensusPlan(seed)
+}
+
+// newStoragePlan draws a round with the whole load, in which disks fail and files are damaged.
+func newStoragePlan(seed uint64) *simPlan {
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	p := &simPlan{Seed: seed, Nodes: 3, Store: StoreWAL, OneName: rnd.IntN(2) == 0}
 	if rnd.IntN(4) == 0 {
@@ -90,8 +108,8 @@ func newSimPlan(seed uint64) *simPlan {
 		case simRules:
 			e.Rule = drawSimRule(rnd, node)
 		case simOverthrow: // all messages but one kind are late
-			heard := rnd.IntN(len(simKinds))
-			e.Rule = simRule{Kinds: slices.Delete(slices.Clone(simKinds), heard, heard+1), Delay: time.Duration(200+rnd.IntN(1000)) * time.Millisecond}
+			heard := rnd.IntN(len(simTraffic))
+			e.Rule = simRule{Kinds: slices.Concat(slices.Delete(slices.Clone(simTraffic), heard, heard+1)...), Delay: time.Duration(200+rnd.IntN(1000)) * time.Millisecond}
 		}
 		p.Events = append(p.Events, e)
 	}
@@ -104,30 +122,6 @@ func newSimPlan(seed uint64) *simPlan {
 	p.addUneven()
 	p.addSickness()
 	return p
-}
-
-func drawSimRule(rnd *rand.Rand, node int32) simRule {
-	r := simRule{To: node}
-	if rnd.IntN(3) == 0 {
-		r.From, r.To = node, 0
-	}
-	for _, kind := range simKinds {
-		if rnd.IntN(2) == 0 {
-			r.Kinds = append(r.Kinds, kind)
-		}
-	}
-	switch rnd.IntN(4) {
-	case 0:
-		r.Lose = 0.2 + 0.8*rnd.Float64()
-	case 1:
-		r.Mute = 0.5
-	case 2:
-		r.Repeat = 0.5
-	}
-	if rnd.IntN(3) > 0 {
-		r.Delay = time.Duration(1+rnd.IntN(800)) * time.Millisecond
-	}
-	return r
 }
 
 // play executes a plan's events and returns when all are over.
@@ -145,10 +139,22 @@ func (w *simWorld) play(ctx context.Context) {
 }
 
 func (w *simWorld) happen(ctx context.Context, e simEvent) {
+	w.trace("%s", e)
 	m := w.machines[e.Node-1]
 	switch e.Kind {
+	case simTriggered:
+		w.awaitTrigger(ctx, e.Trigger)
+	case simDeposes:
+		w.depose(ctx, e.Trigger)
+	case simTransfers:
+		w.transfer(ctx, uint32(e.In), e.Node, e.For)
+	case simAway:
+		defer m.switchOff()()
+		<-ctx.Done()
+	case simIsolated, simResets, simHearsNone, simDown:
+		w.afflict(ctx, m, simFault{Kind: e.Kind, For: e.For}, 0)
 	case simRules:
-		defer w.rule(&e.Rule)()
+		defer w.wire.rule(e.Rule)()
 		_ = simPause(ctx, int(e.For.Milliseconds()))
 	case simCut, simOneWay:
 		w.net.Cut(e.Node, e.Peer, 1)
@@ -165,12 +171,9 @@ func (w *simWorld) happen(ctx context.Context, e simEvent) {
 	case simFull:
 		m.disk.arrange(diskPlan{in: e.In, err: syscall.ENOSPC})
 	case simStands:
-		w.standForElection(e.Node)
+		w.transfer(ctx, 1, e.Node, simTransferLimit)
 	case simStandsTwo:
-		var wg sync.WaitGroup
-		wg.Go(func() { w.standForElection(e.Node) })
-		wg.Go(func() { w.standForElection(e.Peer) })
-		wg.Wait()
+		w.standTwo(ctx, e)
 	case simOverthrow:
 		w.overthrow(ctx, e)
 	case simUnheard:
@@ -192,34 +195,6 @@ func (w *simWorld) happen(ctx context.Context, e simEvent) {
 	default:
 		m.order(ctx, simOrder{kind: e.Kind, down: e.For})
 	}
-}
-
-// overthrow makes a node a candidate against the leader. The event's rule delays some kinds of
-// messages to and from the leader. A client sends a record when the term has risen and the old
-// leader still counts as leading, if that happens.
-func (w *simWorld) overthrow(ctx context.Context, e simEvent) {
-	leader := w.leader()
-	if leader == nil {
-		return
-	}
-	rule := e.Rule
-	rule.From, rule.To = 0, leader.cfg.NodeID
-	defer w.rule(&rule)()
-	defer w.rule(&simRule{From: rule.To, Kinds: simKinds, Delay: rule.Delay})()
-	if e.Node == rule.To {
-		e.Node = e.Peer
-	}
-	group := leader.Group(1)
-	term, end := group.Raft().CurrentTerm(), time.Now().Add(e.For)
-	w.standForElection(e.Node)
-	for group.Leading.Get() != nil && time.Now().Before(end) && ctx.Err() == nil {
-		if group.Raft().CurrentTerm() != term {
-			w.send(leader, uint64(1000+e.At.Milliseconds())<<32)
-			break
-		}
-		<-time.After(100 * time.Microsecond)
-	}
-	_ = simPause(ctx, int(time.Until(end).Milliseconds()))
 }
 
 // oldMajority leaves two of three nodes running: one with an older data_dir, and one that was
@@ -253,19 +228,4 @@ func (w *simWorld) isolate(id int32) (heal func()) {
 	}
 	cut(1)
 	return func() { cut(-1) }
-}
-
-// standForElection makes a node a candidate in the load's group at once, as at the end of a leadership
-// transfer.
-func (w *simWorld) standForElection(id int32) {
-	b := w.machines[id-1].running()
-	if b == nil {
-		return
-	}
-	for _, m := range w.machines {
-		if n := m.running(); n != nil && n != b && n.Group(1).Raft() != nil {
-			_ = n.standForElection(b) // fails if the node is cut off
-			return
-		}
-	}
 }

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"runtime"
@@ -25,9 +26,9 @@ import (
 // TestSimulate runs rounds. SIM_SEED is the seed of the first round; each further round adds
 // one. SIM_ROUNDS is the number of rounds, or SIM_TIME the time for them.
 func TestSimulate(t *testing.T) {
-	seed, rounds, limit := uint64(1), 4, time.Duration(0)
+	seed, rounds, limit := uint64(1), 6, time.Duration(0)
 	if testing.Short() {
-		rounds = 1
+		rounds = 3
 	}
 
 	var err error
@@ -52,53 +53,47 @@ func TestSimulate(t *testing.T) {
 	simulateRounds(t, seed, rounds, limit)
 }
 
-// simulateRounds runs rounds in parallel until one fails.
+// simulateRounds runs rounds in parallel until one fails. With SIM_ALL it runs them all, which shows how often a bug is found.
 func simulateRounds(t *testing.T, seed uint64, rounds int, limit time.Duration) {
-	begin := time.Now()
-	type failure struct {
-		plan   *simPlan
-		faults []string
+	begin, all := time.Now(), os.Getenv("SIM_ALL") != ""
+	var mu sync.Mutex // guards ran and failed
+	ran, failed := 0, make(map[uint64][]string)
+	next := func() (s uint64, ok bool) {
+		mu.Lock()
+		defer mu.Unlock()
+		if ran == rounds || limit > 0 && time.Since(begin) >= limit || len(failed) > 0 && !all {
+			return 0, false
+		}
+		ran++
+		return seed + uint64(ran-1), true
 	}
-	failed := make(chan failure, runtime.GOMAXPROCS(0))
-	next := make(chan uint64)
-	stop := make(chan struct{})
+
 	var wg sync.WaitGroup
-	var once sync.Once
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
-			for s := range next {
-				plan := newSimPlan(s)
-				var faults []string
+			for s, ok := next(); ok; s, ok = next() {
 				t.Run(fmt.Sprintf("seed-%d", s), func(t *testing.T) {
-					var counts simCounts
-					faults, counts = simulate(t, plan)
-					t.Logf("%+v", counts)
+					plan := newSimPlan(s)
+					faults, counts := simulate(t, plan)
+					t.Logf("%d nodes, witness %d: %+v", plan.Nodes, plan.Witness, counts)
+					if len(faults) > 0 {
+						mu.Lock()
+						defer mu.Unlock()
+						failed[s] = faults
+					}
 				})
-				if len(faults) > 0 {
-					failed <- failure{plan, faults}
-					once.Do(func() { close(stop) })
-					return
-				}
 			}
 		})
 	}
-	ran := 0
-feed:
-	for ; ran < rounds && (limit == 0 || time.Since(begin) < limit); ran++ {
-		select {
-		case next <- seed + uint64(ran):
-		case <-stop:
-			break feed
-		}
-	}
-	close(next)
 	wg.Wait()
-	close(failed)
-	t.Logf("%d rounds, from seed %d on, in %s", ran, seed, time.Since(begin).Round(time.Second))
-	for f := range failed {
-		t.Errorf("SIM_SEED=%d SIM_ROUNDS=1:\n  %s", f.plan.Seed, strings.Join(f.faults[:min(len(f.faults), 10)], "\n  "))
-		t.Log(shortest(t, f.plan))
-		break
+
+	t.Logf("%d rounds, from seed %d on, in %s; %d failed", ran, seed, time.Since(begin).Round(time.Second), len(failed))
+	for _, s := range slices.Sorted(maps.Keys(failed)) {
+		t.Errorf("SIM_SEED=%d SIM_ROUNDS=1:\n  %s", s, strings.Join(failed[s][:min(len(failed[s]), 10)], "\n  "))
+		if !all {
+			t.Log(shortest(t, newSimPlan(s)))
+			break
+		}
 	}
 }
 
@@ -125,6 +120,9 @@ func shortest(t *testing.T, plan *simPlan) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "the shortest schedule found: %d nodes, witness %d, store %s, one name %v, clients pause for %d ms", best.Nodes, best.Witness, best.Store, best.OneName, best.Pause)
 	fmt.Fprintf(&b, ", %+v", best.Uneven)
+	if best.Consensus != nil {
+		fmt.Fprintf(&b, ", %+v", *best.Consensus)
+	}
 	for _, e := range best.Events {
 		fmt.Fprintf(&b, "\n  %s", e)
 	}
@@ -152,36 +150,64 @@ func simulate(t *testing.T, plan *simPlan) (faults []string, counts simCounts) {
 			t.Error(err)
 		}
 	}()
+	defer func() {
+		// synctest panics if goroutines are left that nothing can wake. The seed must be reported all the same.
+		if p := recover(); p != nil {
+			faults = append(faults, fmt.Sprint(p))
+		}
+	}()
+
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimWorld(plan, dir)
+		defer w.calm()
 		ctx, cancel := context.WithCancel(context.Background())
-		var machines, clients sync.WaitGroup
+		var machines sync.WaitGroup
 		for _, m := range w.machines {
 			machines.Go(func() { m.run(ctx) })
 		}
-		if w.begin(ctx) == nil {
-			load, stop := context.WithCancel(ctx)
-			for c := range uint64(4) {
-				clients.Go(func() { w.produce(load, c+1) })
-			}
-			clients.Go(func() { w.newCrowd(4).run(load) })
-			clients.Go(func() { w.catalog.run(load) })
-			clients.Go(func() { w.checkLeases(load) })
-			defaults := &simDefaults{w: w}
-			clients.Go(func() { defaults.run(load) })
-			w.play(ctx)
-			stop()
-			clients.Wait()
-			w.checkWorking(ctx)
-			defaults.check(ctx)
-			w.checkCounts()
+		machines.Go(func() { w.observe(ctx) })
+
+		if plan.Consensus != nil {
+			w.runConsensus(ctx)
+		} else {
+			w.runStorage(ctx)
 		}
+
 		cancel()
 		machines.Wait()
-		w.storing.Wait()
+		faults = w.faulty()
+		w.background.Wait()
 		faults, counts = w.faulty(), w.counts
 	})
 	return faults, counts
+}
+
+// runStorage plays a storage round.
+func (w *simWorld) runStorage(ctx context.Context) {
+	for _, m := range w.machines {
+		m.switchOn()
+	}
+	if w.begin(ctx) != nil {
+		return
+	}
+
+	var clients sync.WaitGroup
+	load, stop := context.WithCancel(ctx)
+	for c := range uint64(4) {
+		clients.Go(func() { w.produce(load, c+1) })
+	}
+	clients.Go(func() { w.newCrowd(4).run(load) })
+	clients.Go(func() { w.catalog.run(load) })
+	defaults := &simDefaults{w: w}
+	clients.Go(func() { defaults.run(load) })
+
+	w.play(ctx)
+	stop()
+	w.endFaults()
+	clients.Wait()
+	w.checkWorking(ctx)
+	defaults.check(ctx)
+	w.checkCounts()
 }
 
 // Two nodes with the same address become candidates at the same moment, many times. Raft must

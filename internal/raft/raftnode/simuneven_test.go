@@ -31,12 +31,7 @@ type simUneven struct {
 func (p *simPlan) addUneven() {
 	rnd := rand.New(rand.NewPCG(p.Seed, 61))
 	if rnd.IntN(2) == 0 {
-		p.Uneven.Lengths = make(map[[2]int32]time.Duration)
-		for a := int32(1); int(a) <= p.Nodes; a++ {
-			for b := int32(1); b < a; b++ {
-				p.Uneven.Lengths[[2]int32{a, b}] = []time.Duration{0, 1, 4, 15}[rnd.IntN(4)] * time.Millisecond
-			}
-		}
+		p.Uneven.Lengths = drawSimLengths(rnd, p.Nodes)
 	}
 	if rnd.IntN(2) == 0 {
 		p.Uneven.Timeouts = []time.Duration{150 * time.Millisecond, usualTimeout, usualTimeout, 2 * time.Second}
@@ -48,6 +43,16 @@ func (p *simPlan) addUneven() {
 		}
 	}
 	slices.SortStableFunc(p.Events, func(a, b simEvent) int { return int(a.At - b.At) })
+}
+
+func drawSimLengths(rnd *rand.Rand, machines int) map[[2]int32]time.Duration {
+	lengths := make(map[[2]int32]time.Duration)
+	for a := int32(1); int(a) <= machines; a++ {
+		for b := int32(1); b < a; b++ {
+			lengths[[2]int32{a, b}] = drawOne[time.Duration](rnd, 0, 1, 4, 15) * time.Millisecond
+		}
+	}
+	return lengths
 }
 
 // simStalls are the times until which parts of a machine wait, in nanoseconds since 1970.
@@ -93,36 +98,4 @@ func (m *simMachine) unevenConfig() (cfg Config, closeLog func()) {
 		cfg.Logger, closeLog = hclog.New(&hclog.LoggerOptions{Name: fmt.Sprint(m.id), Output: queue}), queue.Close
 	}
 	return cfg, closeLog
-}
-
-// checkLeases looks for a node that would tell an end of the log alone, although a later record is
-// acknowledged. A transfer that the simulator starts is unknown to the leader, and is excused.
-func (w *simWorld) checkLeases(ctx context.Context) {
-	for watch.Pause(ctx, 10*time.Millisecond) {
-		for _, m := range w.machines {
-			n := m.running()
-			if n == nil {
-				continue
-			}
-			l := n.Group(1).Leading.Get()
-			if l == nil {
-				continue
-			}
-			end := n.loadEnd()
-			w.mu.Lock()
-			_, later := w.acked[end]
-			w.mu.Unlock()
-			if later && n.loadEnd() == end && n.Group(1).HoldsLease() && n.Group(1).Leading.Get() == l && w.transferTerm.Load() <= l.Term {
-				w.faultf("node %d holds the lease of term %d, and lacks a record that is acknowledged", m.id, l.Term)
-				return
-			}
-		}
-	}
-}
-
-// noteTransfer notes a term of the load's group in which a node stands without waiting.
-func (w *simWorld) noteTransfer(term uint64) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.transferTerm.Store(max(term, w.transferTerm.Load()))
 }

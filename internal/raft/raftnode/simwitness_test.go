@@ -21,7 +21,7 @@ func (m *simMachine) hearCheckpoints(ctx context.Context, n *Node) {
 			}
 		}
 		hear(n, others...)
-		if n.Group(1).Log().SnapshotsInstalled().Get() == 0 {
+		if c := m.w.plan.Consensus; n.Group(1).Log().SnapshotsInstalled().Get() == 0 || c != nil && c.ChangePause > 0 { // a new member needs one
 			continue
 		}
 		m.gotSnapshot.Store(true)

@@ -6,12 +6,16 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"slices"
+	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"lockstep/fsm"
+	"lockstep/internal/testkit/raftcheck"
 	"lockstep/internal/testkit/simnet"
 	"lockstep/internal/testkit/slowdisk"
 )
@@ -37,32 +41,45 @@ type simWorld struct {
 	net      *simnet.Network
 	machines []*simMachine // by node id, from 1
 	catalog  *simCatalog
-	votes    *simVotes
-	storing  sync.WaitGroup // see Committed
+	members  *simMembers
+	groups   [simGroups]simGroup
+	wire     simWire
 
-	transferTerm atomic.Uint64 // see noteTransfer
+	background sync.WaitGroup  // ends soon after the machines have stopped
+	disturbed  context.Context // ends when the faults do
+	calm       context.CancelFunc
 
 	mu        sync.Mutex // guards what follows
 	rnd       *rand.Rand
-	rules     []*simRule
-	leaders   map[[2]uint64]int32 // the leader, by group and term
-	acked     map[int64]uint64    // number of the acknowledged record, by offset
-	never     map[uint64]bool     // numbers of records that were certainly rejected
-	own       uint64              // number of the last record that sendOne sent
-	clockZero time.Time           // see checkClock
+	acked     map[int64]uint64 // number of the acknowledged record, by offset
+	never     map[uint64]bool  // numbers of records that were certainly rejected
+	own       uint64           // number of the last record that sendOne sent
+	clockZero time.Time        // see checkClock
 	counts    simCounts
 	faults    []string
 }
 
 func newSimWorld(plan *simPlan, dir string) *simWorld {
 	w := &simWorld{plan: plan, dir: dir, net: simnet.New(plan.Seed), rnd: rand.New(rand.NewPCG(plan.Seed, 3)),
-		votes: newSimVotes(), leaders: make(map[[2]uint64]int32), acked: make(map[int64]uint64), never: make(map[uint64]bool)}
-	w.catalog = newSimCatalog(w)
+		acked: make(map[int64]uint64), never: make(map[uint64]bool)}
+	w.catalog, w.members = newSimCatalog(w), newSimMembers(w)
+	w.disturbed, w.calm = context.WithCancel(context.Background())
+	w.wire.rnd = rand.New(rand.NewPCG(plan.Seed, 92))
+	w.net.Intercept(w.relays)
+	for group := range w.groups {
+		w.groups[group].checker = raftcheck.New(func(p raftcheck.Property, how string) { w.faultf("%s: group %d: %s", p, group, how) })
+	}
+
 	for link, length := range plan.Uneven.Lengths {
 		w.net.SetLength(link[0], link[1], length)
 	}
-	for id := int32(1); int(id) <= plan.Nodes; id++ {
-		w.machines = append(w.machines, &simMachine{w: w, id: id, disk: newSimDisk(plan.Seed, id), orders: make(chan simOrder),
+
+	machines := plan.Nodes
+	if plan.Consensus != nil && plan.Consensus.ChangePause > 0 {
+		machines = simMachines
+	}
+	for id := int32(1); int(id) <= machines; id++ {
+		w.machines = append(w.machines, &simMachine{w: w, id: id, disk: newSimDisk(plan.Seed, id), orders: make(chan simOrder), simStatus: new(simStatus),
 			pace: slowdisk.New(plan.Seed, id), broker: &simBroker{w: w, id: id, rnd: rand.New(rand.NewPCG(plan.Seed, uint64(200+id)))}})
 	}
 	return w
@@ -70,9 +87,31 @@ func newSimWorld(plan *simPlan, dir string) *simWorld {
 
 // faultf reports a violation.
 func (w *simWorld) faultf(format string, args ...any) {
+	fault := fmt.Sprintf(format, args...)
+	w.trace("%s", fault)
+	if check, _, _ := strings.Cut(fault, ":"); slices.Contains(strings.Split(os.Getenv("SIM_IGNORE"), ","), check) {
+		return
+	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.faults = append(w.faults, fmt.Sprintf(format, args...))
+	if !slices.Contains(w.faults, fault) {
+		w.faults = append(w.faults, fault)
+	}
+}
+
+// trace puts a step of the simulator among the lines of the nodes' logs.
+func (w *simWorld) trace(format string, args ...any) {
+	if os.Getenv("LOCKSTEP_TEST_LOG") != "" {
+		hclog.New(&hclog.LoggerOptions{Name: "simulator"}).Info(fmt.Sprintf(format, args...))
+	}
+}
+
+// endFaults ends the faults that last, and delivers the messages that are delayed. A connection that went silent stays so.
+func (w *simWorld) endFaults() {
+	w.trace("the faults end")
+	w.calm()
+	w.net.EndDelays()
 }
 
 func (w *simWorld) faulty() []string {
@@ -81,44 +120,13 @@ func (w *simWorld) faulty() []string {
 	return slices.Clone(w.faults)
 }
 
-// rule applies a rule until undo is called.
-func (w *simWorld) rule(r *simRule) (undo func()) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.rules = append(w.rules, r)
-	return func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.rules = slices.DeleteFunc(w.rules, func(o *simRule) bool { return o == r })
-	}
-}
-
-// fate combines what all rules do to a message.
-func (w *simWorld) fate(from, to int32, kind string) (delay time.Duration, lost, mute, twice bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, r := range w.rules {
-		d, l, m, t := r.judge(w.rnd, from, to, kind)
-		delay, lost, mute, twice = max(delay, d), lost || l, mute || m, twice || t
-	}
-	return delay, lost, mute, twice
-}
-
-// noteLeader notes which node sends entries in a term. Two nodes must not.
-func (w *simWorld) noteLeader(group uint32, term uint64, id int32) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	key := [2]uint64{uint64(group), term}
-	if old := w.leaders[key]; old != 0 && old != id {
-		w.faults = append(w.faults, fmt.Sprintf("nodes %d and %d both lead group %d in term %d", old, id, group, term))
-	}
-	w.leaders[key] = id
-}
-
 // leader returns the node that leads the load's group, nil if there is none.
-func (w *simWorld) leader() *Node {
+func (w *simWorld) leader() *Node { return w.leaderOf(1) }
+
+// leaderOf returns a node that believes that it leads a group, nil if there is none.
+func (w *simWorld) leaderOf(group uint32) *Node {
 	for _, m := range w.machines {
-		if n := m.running(); n != nil && n.Group(1).Leading.Get() != nil {
+		if n := m.running(); n != nil && n.Group(group).Leading.Get() != nil {
 			return n
 		}
 	}
@@ -180,7 +188,12 @@ func (w *simWorld) begin(ctx context.Context) error {
 
 // until repeats f until it succeeds, and reports a fault if that takes too long.
 func (w *simWorld) until(ctx context.Context, what string, f func(ctx context.Context) error) error {
-	limit, cancel := context.WithTimeout(ctx, simPatience)
+	return w.within(ctx, simPatience, what, f)
+}
+
+// within is until with another bound.
+func (w *simWorld) within(ctx context.Context, bound time.Duration, what string, f func(ctx context.Context) error) error {
+	limit, cancel := context.WithTimeout(ctx, bound)
 	defer cancel()
 	for {
 		err := f(limit)
@@ -188,7 +201,7 @@ func (w *simWorld) until(ctx context.Context, what string, f func(ctx context.Co
 			return nil
 		}
 		if simPause(limit, 50) != nil {
-			err = fmt.Errorf("after %s without disturbance: %s: %w", simPatience, what, err)
+			err = fmt.Errorf("%s: not after %s without faults: %w", what, bound.Round(time.Second), err)
 			w.faultf("%v", err)
 			return err
 		}
