@@ -53,20 +53,41 @@ func (n *Node) mayKnowNewerMembers(peer transport.Hello, catalog uint64) bool {
 
 // noteNewerMember is called for each join request. Every member sends one to every other member when it compares their clusters.
 func (n *Node) noteNewerMember(from transport.Hello, req joinRequest) {
-	if req.Cluster.Knows != n.Incarnation() || !n.mayKnowNewerMembers(from, req.Cluster.Catalog) {
-		return
-	}
-	if known, _ := n.knownIncarnation(from.NodeID); known == from.Incarnation || n.identity.Load().wasRemoved(from.NodeID, from.Incarnation) {
+	own, id := n.identity.Load(), from.NodeID
+	if req.Cluster.Knows != n.Incarnation() || !n.mayKnowNewerMembers(from, req.Cluster.Catalog) || own.wasRemoved(id, from.Incarnation) {
 		return
 	}
 
-	old, noted := n.founding.noteNewer(from.NodeID, newerMember{from.Incarnation, req.Cluster.Catalog})
-	if !noted || old.incarnation == from.Incarnation {
+	// As for the catalog, an address in raft.peers holds until the member advertises another one than before.
+	known, _ := n.knownIncarnation(id)
+	moved := n.Address(id) == "" || own.Peers[id] != "" && own.Peers[id] != req.Node.Raft
+	if known == from.Incarnation && !moved {
 		return
 	}
-	n.log.Info("a member has joined while this node was away", "node", from.NodeID, "incarnation", from.Incarnation, "address", req.Node.Raft)
-	if n.Address(from.NodeID) == "" {
-		n.transport.SetPeer(from.NodeID, req.Node.Raft)
+
+	old, noted := n.founding.noteNewer(id, newerMember{from.Incarnation, req.Cluster.Catalog})
+	if noted && moved {
+		n.transport.SetPeer(id, req.Node.Raft)
+	}
+	if noted && old.incarnation != from.Incarnation {
+		n.log.Info("a member has joined or moved while this node was away", "node", id, "incarnation", from.Incarnation, "address", req.Node.Raft)
+	}
+}
+
+// endIntroductions gives the members whose catalog this node has reached their addresses from that catalog.
+func (n *Node) endIntroductions(version uint64) {
+	f := &n.founding
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	for id, m := range f.newer {
+		if m.catalog > version {
+			continue
+		}
+		delete(f.newer, id)
+		if address := n.Address(id); address != "" {
+			n.transport.SetPeer(id, address)
+		}
 	}
 }
 

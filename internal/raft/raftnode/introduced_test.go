@@ -75,11 +75,7 @@ func TestReturningNodeAcceptsANewMember(t *testing.T) {
 		c.startJoining(4)
 		c.promote(c.nodes[1], c.addLearner(c.nodes[1], 4))
 		for group := range uint32(2) {
-			if old := c.leader(group); old != c.nodes[1] {
-				if err := old.Group(group).Transfer(c.ctx(), 1, "a test"); err != nil {
-					t.Fatal(err)
-				}
-			}
+			c.giveLeadership(group, 1)
 			if err := c.leader(group).Group(group).Remove("2"); err != nil {
 				t.Fatal(err)
 			}
@@ -90,6 +86,38 @@ func TestReturningNodeAcceptsANewMember(t *testing.T) {
 		c.leader(1)
 		c.createTopic(c.nodes[3], "with two of three")
 	})
+}
+
+// The raft.peers of node 3 lists only node 1, which admits it. Node 2 leads.
+func TestNewNodeAcceptsALeaderThatItDoesNotList(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 2, func(cfg *Config) { cfg.Self.Raft = cfg.Peers[cfg.NodeID] })
+		c.start(1, 2)
+		c.waitReady()
+		for group := range uint32(2) {
+			c.giveLeadership(group, 2)
+		}
+
+		c.peers[3] = simnet.Address(3)
+		c.submit(c.nodes[2], fsm.KindAddNode, fsm.AddNode{ID: 3, Raft: c.peers[3]})
+		cfg := c.config(3)
+		cfg.Join = true
+		delete(cfg.Peers, 2)
+		if _, err := c.openAs(3, cfg); err != nil {
+			t.Fatal(err)
+		}
+		c.addLearner(c.nodes[2], 3)
+	})
+}
+
+func (c *testCluster) giveLeadership(group uint32, to int32) {
+	c.t.Helper()
+	if old := c.leader(group); old != c.nodes[to] {
+		if err := old.Group(group).Transfer(c.ctx(), to, "a test"); err != nil {
+			c.t.Fatal(err)
+		}
+	}
 }
 
 func TestOnlyAMemberWithANewerCatalogIntroducesItself(t *testing.T) {

@@ -65,6 +65,8 @@ type joinResponse struct {
 	KnowsNone  bool `json:"knows_none,omitempty"`
 
 	Known map[int32]string `json:"known,omitempty"`
+	// Addresses are those of the known nodes, of which the caller's raft.peers may lack the leader. Older builds send none.
+	Addresses map[int32]string `json:"addresses,omitempty"`
 	// Catalog is the responder's catalog version. If two responses disagree, the newer one wins.
 	Catalog uint64 `json:"catalog,omitempty"`
 	// Former are the removed incarnations that the member remembers, by node.
@@ -369,11 +371,15 @@ func (n *Node) enter(ctx context.Context, admission joinResponse, founders *raft
 		member.Server = admission.Server
 	}
 	member.Catalog, member.Former = admission.Catalog, admission.Former
+	maps.Copy(member.Peers, admission.Addresses)
 	if err := member.save(n.cfg.DataDir); err != nil {
 		return false, err
 	}
 	if member.Recovery > 0 {
 		n.transport.SetRecovery(member.Recovery) // closes connections: do it before Member changes
+	}
+	for id, address := range n.peers.restore(member) {
+		n.transport.SetPeer(id, address)
 	}
 	n.identity.Store(member)
 	n.setMemberProblem(finding.Reason{})

@@ -74,6 +74,7 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 	}
 	response.Admitted, response.Former = true, n.identity.Load().Former
 	response.Catalog, response.Known = n.knownIncarnations()
+	response.Addresses = n.advertisedAddresses(response.Known)
 	if response.Catalog == 0 {
 		response.FirstConfiguration = n.foundedWith()
 	}

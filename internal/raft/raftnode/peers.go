@@ -51,6 +51,21 @@ func (n *Node) Address(id int32) string {
 	return n.peers.addresses[id]
 }
 
+// advertisedAddresses returns the addresses of some nodes as the catalog has them, or else identity.json.
+func (n *Node) advertisedAddresses(nodes map[int32]string) map[int32]string {
+	addresses := make(map[int32]string)
+	for id := range nodes {
+		address := n.identity.Load().Peers[id]
+		if c := n.catalogNode(id); c != nil {
+			address = c.Raft
+		}
+		if address != "" {
+			addresses[id] = address
+		}
+	}
+	return addresses
+}
+
 func (n *Node) ownAddress() string { return n.Address(n.cfg.NodeID) }
 
 // serverID is this node's id in the groups' configurations.
@@ -110,6 +125,7 @@ func (n *Node) saveCatalogNodes() error {
 	for id, addr := range moved {
 		n.transport.SetPeer(id, addr)
 	}
+	n.endIntroductions(version)
 	n.dropRemovedPeers(old, nodes)
 	n.warnOfUnlistedMembers(nodes)
 	n.checkServerID(nodes[n.cfg.NodeID])
