@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,28 +14,53 @@ import (
 type simAim struct {
 	occasions []string
 	mostSkips int
+	fates     []simFate
 	who       []string
 	faults    []string
 }
 
+// simFate is what a trigger does to its message.
+type simFate int
+
+const (
+	simPasses simFate = iota
+	simIsDropped
+	simIsDelayed
+	simArrivesAlone
+)
+
 var (
+	simAnyFate  = []simFate{simPasses, simIsDropped, simIsDelayed, simIsDelayed, simArrivesAlone, simArrivesAlone}
 	simAnybody  = []string{simSender, simReceiver, simLeader, simLeader, simFormerLeader, simFormerLeader, simBystander}
-	simAnyFault = []string{simIsolated, simIsolated, simHearsNone, simResets, simResets, simResets, simEntriesLate, simFreezes, simDiskStalls, simDown, simLost, simGetsLead}
+	simCuts     = []string{simResets, simResets, simIsolated, simHearsNone}
+	simAnyFault = []string{simIsolated, simIsolated, simHearsNone, simResets, simResets, simEntriesLate, simFreezes, simDiskStalls, simDown, simMissing, simGetsLead}
 
-	// Only a loss for good shows whether a half-finished step leaves a group stuck, so it is frequent while members change.
-	simMostlySender = []string{simSender, simSender, simSender, simSender, simLeader, simReceiver, simBystander}
-	simMostlyLoss   = []string{simLost, simLost, simLost, simLost, simLost, simDown, simIsolated, simGetsLead}
+	// Only a machine that stays away shows whether a half-finished step leaves a group stuck.
+	simMostlySender = []string{simSender, simSender, simSender, simSender, simSender, simLeader, simReceiver, simBystander}
+	simMostlyLoss   = []string{simMissing, simMissing, simMissing, simMissing, simMissing, simMissing, simMissing, simLost, simDown, simGetsLead}
 
-	simAtFounding = simAim{[]string{string(raftwire.PreVote), string(raftwire.Vote), string(raftwire.Entries), simWriteVote, simWriteFirstEntry, simWriteConfiguration},
-		2, simMostlySender, simMostlyLoss}
-	simAtElections = simAim{[]string{string(raftwire.PreVote), string(raftwire.Vote), simWriteVote, simWriteFirstEntry, simWriteFirstEntry},
-		1, simAnybody, simAnyFault}
-	simAtDeposing  = simAim{simAtElections.occasions, 0, []string{simLeader}, []string{simResets, simResets, simIsolated, simHearsNone}}
-	simAtTransfers = simAim{[]string{string(raftwire.TimeoutNow)}, 1, simAnybody, simAnyFault}
-	simAtChanges   = simAim{[]string{string(raftwire.Configuration), string(raftwire.Configuration), string(raftwire.Configuration), simWriteConfiguration},
-		8, simMostlySender, simMostlyLoss}
-	simAtReplication = simAim{[]string{string(raftwire.Heartbeat), string(raftwire.Entries), string(raftwire.Snapshot), simWriteEntries, simWriteSnapshot, simWriteDeletion},
-		2, simAnybody, simAnyFault}
+	simElectionSteps = []string{string(raftwire.PreVote), string(raftwire.Vote), simWriteVote, simWriteFirstEntry, simWriteFirstEntry}
+)
+
+var (
+	simAtFounding = simAim{occasions: append([]string{string(raftwire.Entries), simWriteConfiguration}, simElectionSteps...),
+		mostSkips: 2, fates: simAnyFate, who: simMostlySender, faults: simMostlyLoss}
+
+	simAtElections = simAim{occasions: simElectionSteps,
+		mostSkips: 1, fates: simAnyFate, who: simAnybody, faults: simAnyFault}
+
+	simAtDeposing = simAim{occasions: simElectionSteps,
+		fates: simAnyFate, who: []string{simLeader}, faults: simCuts}
+
+	simAtTransfers = simAim{occasions: []string{string(raftwire.TimeoutNow)},
+		mostSkips: 1, fates: []simFate{simPasses, simIsDropped, simIsDelayed, simIsDelayed, simIsDelayed, simIsDelayed},
+		who: []string{simSender, simReceiver, simLeader, simLeader, simLeader, simLeader}, faults: slices.Concat(simCuts, simCuts, simCuts, simAnyFault)}
+
+	simAtChanges = simAim{occasions: append(slices.Repeat([]string{string(raftwire.Configuration)}, 7), simWriteConfiguration),
+		mostSkips: 8, fates: append(slices.Repeat([]simFate{simArrivesAlone}, 8), simAnyFate...), who: simMostlySender, faults: simMostlyLoss}
+
+	simAtReplication = simAim{occasions: []string{string(raftwire.Heartbeat), string(raftwire.Entries), string(raftwire.Snapshot), simWriteEntries, simWriteSnapshot, simWriteDeletion},
+		mostSkips: 2, fates: simAnyFate, who: simAnybody, faults: simAnyFault}
 )
 
 func drawOne[T any](rnd *rand.Rand, from ...T) T { return from[rnd.IntN(len(from))] }
@@ -67,13 +93,13 @@ func (a simAim) draw(rnd *rand.Rand) simTrigger {
 
 // drawFate draws what happens to the message itself.
 func (a simAim) drawFate(rnd *rand.Rand, t *simTrigger) {
-	t.Response, t.OnArrival = rnd.IntN(6) == 0, rnd.IntN(6) > 0
-	switch rnd.IntN(8) {
-	case 0:
+	t.Response, t.OnArrival = rnd.IntN(8) == 0, rnd.IntN(8) > 0
+	switch drawOne(rnd, a.fates...) {
+	case simIsDropped:
 		t.Fate = drawOne(rnd, simnet.Reset, simnet.Silence)
-	case 1, 2, 3:
-		t.Delay = drawTime(rnd) * drawOne[time.Duration](rnd, 1, 4) // the longest outlast the 10 s for which a sender waits
-	case 4, 5, 6:
+	case simIsDelayed: // the longest delays outlast the 10 s for which a sender waits
+		t.Delay = drawUpTo(rnd, drawOne(rnd, 500*time.Millisecond, 4*time.Second, 4*time.Second, 12*time.Second))
+	case simArrivesAlone:
 		t.Alone = true
 	}
 }

@@ -22,8 +22,8 @@ const (
 	// Raft then pauses for up to 10 s more, and 10 s remain for elections.
 	simCommitBound = 30 * time.Second
 
-	simTransfers = "transfer" // of group In, to the node
-	simAway      = "is-away"  // until the faults end
+	simTransfers = "transfer"   // of group In, to the node
+	simTakeTurns = "take-turns" // again and again a node is away, and returns just when others go missing
 )
 
 // simConsensus is what a seed decides for a consensus round only.
@@ -52,7 +52,7 @@ func newConsensusPlan(seed uint64) *simPlan {
 	c := &simConsensus{Length: time.Duration(6+rnd.IntN(10)) * time.Second, LastLosses: drawOne(rnd, 0, 1, 2, 2), ShortLogs: rnd.IntN(3) == 0}
 	p := &simPlan{Seed: seed, Nodes: drawOne(rnd, 3, 3, 3, 4, 5), Store: StoreWAL, Pause: drawOne(rnd, 50, 200), Consensus: c}
 
-	switch rnd.IntN(12) {
+	switch rnd.IntN(13) {
 	case 0: // founding
 		c.Length = time.Duration(1000+rnd.IntN(3000)) * time.Millisecond
 		p.addTriggers(rnd, 3, 0, simAtFounding)
@@ -63,14 +63,14 @@ func newConsensusPlan(seed uint64) *simPlan {
 			p.Events = append(p.Events, simEvent{At: at, Kind: simDeposes, Node: 1, Trigger: simAtDeposing.draw(rnd)})
 		}
 	case 3, 4, 5:
-		p.addTriggers(rnd, 10, c.Length, simAtTransfers)
+		p.addTriggers(rnd, 14, c.Length, simAtTransfers)
 		p.addTransfers(rnd, 40)
-	case 6, 7: // the members change while a node is away
-		c.ChangePause, c.LastLosses = drawOne(rnd, 200*time.Millisecond, 2*time.Second), 2
-		p.Events = append(p.Events, simEvent{At: 3*time.Second + drawUpTo(rnd, c.Length/4), Kind: simAway, Node: 1 + rnd.Int32N(int32(p.Nodes))})
+	case 6, 7, 8: // the members change while nodes are away
+		c.ChangePause = 200 * time.Millisecond
+		p.Events = append(p.Events, simEvent{At: 2 * time.Second, Kind: simTakeTurns, Node: 1})
 	default:
 		p.Nodes, c.ChangePause = drawOne(rnd, 1, 3, 3, 4, 4, 5), 200*time.Millisecond
-		p.addTriggers(rnd, 8, c.Length, simAtChanges)
+		p.addTriggers(rnd, 20, c.Length, simAtChanges)
 	}
 
 	p.addTriggers(rnd, rnd.IntN(3), c.Length, drawOne(rnd, simAtElections, simAtReplication))

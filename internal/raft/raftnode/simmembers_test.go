@@ -26,13 +26,13 @@ type simMembers struct {
 	rnd      *rand.Rand
 	prepared map[int32]uint64 // the StateIndex for which an awaited node has got an empty machine
 
-	mu       sync.Mutex          // guards what follows
-	lost     map[int32]func()    // undoes the loss, when a new machine takes the place
+	mu       sync.Mutex // guards what follows
+	lost     map[int32]*simLoss
 	intended [simGroups][]string // the voters after the change that a leader is being asked for
 }
 
 func newSimMembers(w *simWorld) *simMembers {
-	return &simMembers{w: w, rnd: rand.New(rand.NewPCG(w.plan.Seed, 94)), prepared: make(map[int32]uint64), lost: make(map[int32]func())}
+	return &simMembers{w: w, rnd: rand.New(rand.NewPCG(w.plan.Seed, 94)), prepared: make(map[int32]uint64), lost: make(map[int32]*simLoss)}
 }
 
 func (s *simMembers) run(ctx context.Context) {
@@ -158,9 +158,9 @@ func (s *simMembers) startEmpty(m *simMachine, nodes map[int32]*fsm.CatalogNode)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if undo := s.lost[m.id]; undo != nil {
+	if l := s.lost[m.id]; l != nil { // a new machine takes its place
 		delete(s.lost, m.id)
-		undo()
+		l.undo()
 	}
 }
 

@@ -48,8 +48,8 @@ func (e simEvent) String() string {
 		return fmt.Sprintf("%5s %s %s", e.At, e.Kind, e.Trigger)
 	case simTransfers:
 		return fmt.Sprintf("%5s transfer of group %d to node %d within %s", e.At, e.In, e.Node, e.For)
-	case simAway:
-		return s
+	case simTakeTurns:
+		return fmt.Sprintf("%5s %s", e.At, e.Kind)
 	case simDies, simFails, simFull:
 		return fmt.Sprintf("%s at write %d", s, e.In)
 	case simStandsTwo, simOldMajority:
@@ -148,9 +148,8 @@ func (w *simWorld) happen(ctx context.Context, e simEvent) {
 		w.depose(ctx, e.Trigger)
 	case simTransfers:
 		w.transfer(ctx, uint32(e.In), e.Node, e.For)
-	case simAway:
-		defer m.switchOff()()
-		<-ctx.Done()
+	case simTakeTurns:
+		w.members.takeTurns(ctx)
 	case simIsolated, simResets, simHearsNone, simDown:
 		w.afflict(ctx, m, simFault{Kind: e.Kind, For: e.For}, 0)
 	case simRules:

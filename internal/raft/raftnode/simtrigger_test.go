@@ -88,6 +88,7 @@ const (
 	simEntriesLate = "entries-are-late" // to and from it, while heartbeats pass
 	simDown        = "is-down"          // its process is killed, or its power fails
 	simLost        = "is-lost"          // for good, if a majority remains
+	simMissing     = "is-missing"       // like simLost, but it returns once every group has committed without it
 	simGetsLead    = "gets-the-leadership"
 )
 
@@ -209,6 +210,10 @@ func (w *simWorld) afflict(ctx context.Context, m *simMachine, f simFault, group
 		defer m.switchOff()()
 	case simLost:
 		w.members.lose(m)
+		return
+	case simMissing:
+		w.members.miss(ctx, w.members.lose(m))
+		return
 	case simGetsLead:
 		w.transfer(ctx, group, m.id, f.For)
 		return
