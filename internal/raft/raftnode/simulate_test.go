@@ -6,7 +6,9 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -150,14 +152,16 @@ func simulate(t *testing.T, plan *simPlan) (faults []string, counts simCounts) {
 			t.Error(err)
 		}
 	}()
+	var bubble string
 	defer func() {
 		// synctest panics if goroutines are left that nothing can wake. The seed must be reported all the same.
 		if p := recover(); p != nil {
-			faults = append(faults, fmt.Sprint(p))
+			faults = append(faults, fmt.Sprintf("%v:\n%s", p, stacksOf(bubble)))
 		}
 	}()
 
 	synctest.Test(t, func(t *testing.T) {
+		bubble = bubbleInStack.FindString(string(debug.Stack()))
 		w := newSimWorld(plan, dir)
 		defer w.calm()
 		ctx, cancel := context.WithCancel(context.Background())
@@ -180,6 +184,15 @@ func simulate(t *testing.T, plan *simPlan) (faults []string, counts simCounts) {
 		faults, counts = w.faulty(), w.counts
 	})
 	return faults, counts
+}
+
+var bubbleInStack = regexp.MustCompile(`synctest bubble \d+\]`)
+
+// stacksOf returns the stacks of the goroutines of one round.
+func stacksOf(bubble string) string {
+	all := make([]byte, 16<<20)
+	stacks := strings.Split(string(all[:runtime.Stack(all, true)]), "\n\n")
+	return strings.Join(slices.DeleteFunc(stacks, func(s string) bool { return !strings.Contains(s, bubble) }), "\n")
 }
 
 // runStorage plays a storage round.
