@@ -47,22 +47,27 @@ func (g *Group) openSnapshots(s *stores) error {
 
 // prepare creates the stores of a node that is not a member yet. On a founder they get the first configuration; otherwise the
 // leader fills them. It may be repeated until identity.json says Member.
-func (g *Group) prepare(founders *raft.Configuration) error {
+func (g *Group) prepare(founders *raft.Configuration) (err error) {
 	s, err := g.openStores(g.n.diskFailed)
 	if err != nil {
 		return err
 	}
+	// This is deferred because a failed write of the term ends the goroutine. The directories are synced so that a power cut
+	// cannot lose the stores but keep identity.json, which is written next.
+	defer func() {
+		dir := groupDir(g.n.cfg.DataDir, g.ID)
+		err = errors.Join(err, s.close(), durable.SyncDir(dir), durable.SyncDir(filepath.Dir(dir)), durable.SyncDir(g.n.cfg.DataDir))
+	}()
+
 	err = s.stable.Set([]byte(incarnationKey), []byte(g.n.identity.Load().Incarnation))
 	if err == nil && founders != nil {
 		_, inmem := raft.NewInmemTransport(raft.ServerAddress(g.n.ownAddress()))
 		err = raft.BootstrapCluster(g.raftConfig(nil), s.logs, s.stable, raft.NewDiscardSnapshotStore(), inmem, *founders)
 	}
 	if err != nil {
-		err = fmt.Errorf("prepare Raft group %d: %w", g.ID, err)
+		return fmt.Errorf("prepare Raft group %d: %w", g.ID, err)
 	}
-	// Sync the directories, so that a power cut cannot lose the stores but keep identity.json, which is written next.
-	dir := groupDir(g.n.cfg.DataDir, g.ID)
-	return errors.Join(err, s.close(), durable.SyncDir(dir), durable.SyncDir(filepath.Dir(dir)), durable.SyncDir(g.n.cfg.DataDir))
+	return nil
 }
 
 // wipe removes the stores of an interrupted attempt to join. That is safe, because the node never voted with them.
