@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"sync/atomic"
+	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -126,13 +129,47 @@ func returningFollowerGetsEntriesAtOnce(r *rig) error {
 }
 
 // installs sends a snapshot of an empty state machine, and reports whether node 1 accepts it.
-func (p *peer) installs(term uint64, last position) bool {
-	const emptyList = "\x90"
+func (p *peer) installs(term uint64, last position) bool { return p.installsSlowly(term, last, 0) }
+
+// installsSlowly pauses in the middle of the snapshot.
+func (p *peer) installsSlowly(term uint64, last position, pause time.Duration) bool {
+	const emptyList, half = 0x90, 32 << 10
+	data, sender := io.Pipe()
+	defer data.Close()
+	go func() {
+		for range 2 {
+			_, _ = sender.Write(bytes.Repeat([]byte{emptyList}, half))
+			pass(pause)
+		}
+	}()
+
 	req := &raft.InstallSnapshotRequest{RPCHeader: p.header(), SnapshotVersion: raft.SnapshotVersionMax, Term: term,
-		LastLogIndex: last.index, LastLogTerm: last.term, Size: int64(len(emptyList)),
+		LastLogIndex: last.index, LastLogTerm: last.term, Size: 2 * half,
 		Configuration: raft.EncodeConfiguration(configurationOf(three, nil)), ConfigurationIndex: 1}
-	resp, err := ask[raft.InstallSnapshotResponse](p, req, bytes.NewReader([]byte(emptyList)))
+	resp, err := ask[raft.InstallSnapshotResponse](p, req, data)
 	return err == nil && resp.Success
+}
+
+// Each late request fitted the log when its leader sent it.
+func TestNoEntriesBelowASnapshot(t *testing.T) {
+	for name, after := range map[string]position{"after the snapshot before": {4, 3}, "from the start": {}} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, "")
+			r.start(three)
+			p := r.peers[3]
+			if !p.installs(3, position{4, 3}) {
+				t.Fatal("the first snapshot is rejected")
+			}
+			go p.installsSlowly(3, position{20, 3}, timeout/4)
+			pass(timeout / 10)
+
+			accepted := p.appends(3, after, 2, 2)
+			if last, _ := r.store.LastIndex(); accepted || last != 0 || r.raft.AppliedIndex() != 20 {
+				t.Errorf("%s: the log ends at %d, and the state machine at %d", name, last, r.raft.AppliedIndex())
+			}
+			pass(timeout / 2)
+		})
+	}
 }
 
 func snapshotTakesNoEntriesAway(r *rig) error {

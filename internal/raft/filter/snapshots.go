@@ -61,28 +61,49 @@ func (f *repeatedSnapshot) hasEntry(index, term uint64) bool {
 type replacedLog struct {
 	passAll
 	raft.LogStore
+	busy      chan struct{}            // full while Raft has a request that may change the log
 	installed atomic.Pointer[raft.Log] // index and term of the last entry of the newest snapshot from a leader
 }
 
 // Log returns Config.Log as Raft must use it.
 func (t *Transport) Log() raft.LogStore { return t.replacedLog }
 
+// receive lets one request at a time change the log, so that what it has checked still holds when Raft gets the request.
 func (f *replacedLog) receive(in incoming, next receiver) (any, error) {
-	switch req := in.request.(type) {
-	case *raft.InstallSnapshotRequest:
-		response, err := next(in)
-		if resp, ok := response.(*raft.InstallSnapshotResponse); ok && resp.Success {
-			f.installed.Store(&raft.Log{Index: req.LastLogIndex, Term: req.LastLogTerm})
-		}
-		return response, err
-	case *raft.AppendEntriesRequest:
-		if s := f.installed.Load(); s != nil && req.PrevLogEntry == s.Index && req.PrevLogTerm == s.Term && f.isEmpty() {
-			checked := *req
-			checked.PrevLogEntry, checked.PrevLogTerm = 0, 0 // the library then skips its check
-			return next(in.with(&checked))
-		}
+	a, appends := in.request.(*raft.AppendEntriesRequest)
+	s, installs := in.request.(*raft.InstallSnapshotRequest)
+	if !installs && (!appends || isHeartbeat(a)) {
+		return next(in)
 	}
-	return next(in)
+
+	f.busy <- struct{}{} // next returns when the transport is closed
+	defer func() { <-f.busy }()
+	if appends {
+		return next(in.with(f.checkPrevious(a)))
+	}
+
+	response, err := next(in)
+	if resp, ok := response.(*raft.InstallSnapshotResponse); ok && resp.Success {
+		f.installed.Store(&raft.Log{Index: s.LastLogIndex, Term: s.LastLogTerm})
+	}
+	return response, err
+}
+
+// checkPrevious returns the request that Raft gets in the place of a. The library checks no previous entry of index 0.
+func (f *replacedLog) checkPrevious(a *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	s := f.installed.Load()
+	if s == nil || a.PrevLogEntry > s.Index || !f.isEmpty() {
+		return a
+	}
+
+	checked := *a
+	switch {
+	case a.PrevLogEntry == s.Index && a.PrevLogTerm == s.Term:
+		checked.PrevLogEntry, checked.PrevLogTerm = 0, 0
+	case a.PrevLogEntry == 0: // a late request, whose entries would begin below the snapshot: Raft is to reject it
+		checked.PrevLogEntry, checked.PrevLogTerm = s.Index, 0
+	}
+	return &checked
 }
 
 func (f *replacedLog) isEmpty() bool {

@@ -77,7 +77,7 @@ func Open(port *transport.Transport, cfg Config) (*Transport, error) {
 	t.lease = newReadLease(t)
 	t.heartbeats = &heartbeats{t: t, newest: make(chan *raft.AppendEntriesRequest)}
 	t.snapshots = &repeatedSnapshot{t: t, installing: make(chan struct{}, 1)}
-	t.replacedLog = &replacedLog{LogStore: cfg.Log}
+	t.replacedLog = &replacedLog{LogStore: cfg.Log, busy: make(chan struct{}, 1)}
 	t.filters = newFilters(t)
 
 	opened := make(chan struct{})
