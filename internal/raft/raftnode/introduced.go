@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"maps"
+	"math"
 
 	"lockstep/internal/sys/mutant"
 	"lockstep/transport"
@@ -13,8 +14,9 @@ import (
 // A founder knows only the founders that it saw while bootstrapping. Until it has a catalog, it accepts the incarnations that a
 // known member reports.
 //
-// A node that was away does not know the members that have joined since. It accepts one that has a newer catalog and knows this
-// node's incarnation, which only the members of its cluster have registered.
+// A node that was away does not know the members that have joined since. While it has no leader that it knows, it accepts a caller
+// that claims a newer catalog, and that has this node's incarnation in it. Only the caller's certificate is proof of anything, so
+// a node that can get the catalog from a known leader accepts no such claim.
 
 // newerMember is what a member that joined in this node's absence has said of itself.
 type newerMember struct {
@@ -46,9 +48,19 @@ func (f *founding) introduction(id int32) (incarnation string, ok bool) {
 	return incarnation, ok
 }
 
-// mayKnowNewerMembers reports whether a peer's catalog is newer than this node's, with no recovery in between.
+// needsIntroductions reports whether the catalog's group has no leader, or one that this node knows only by its introduction.
+func (n *Node) needsIntroductions() bool {
+	leader := n.Catalog().Leader.Get()
+	n.founding.mu.Lock()
+	defer n.founding.mu.Unlock()
+	_, introduced := n.founding.newer[leader]
+	return leader == 0 || introduced
+}
+
+// mayKnowNewerMembers reports whether a peer's catalog is newer than this node's, with no recovery in between, and this node
+// cannot get it otherwise.
 func (n *Node) mayKnowNewerMembers(peer transport.Hello, catalog uint64) bool {
-	return catalog > n.catalogVersion() && peer.Recovery == n.identity.Load().Recovery && !mutant.On(mutant.RefuseNewMember)
+	return catalog > n.catalogVersion() && peer.Recovery == n.identity.Load().Recovery && n.needsIntroductions() && !mutant.On(mutant.RefuseNewMember)
 }
 
 // noteNewerMember is called for each join request. Every member sends one to every other member when it compares their clusters.
@@ -74,21 +86,33 @@ func (n *Node) noteNewerMember(from transport.Hello, req joinRequest) {
 	}
 }
 
-// endIntroductions gives the members whose catalog this node has reached their addresses from that catalog.
-func (n *Node) endIntroductions(version uint64) {
-	f := &n.founding
-	f.mu.Lock()
-	defer f.mu.Unlock()
+// endIntroductions lets the catalog decide again about each member whose version it has reached, and about all if it has a known
+// leader.
+func (n *Node) endIntroductions() {
+	reached := n.catalogVersion()
+	if !n.needsIntroductions() {
+		reached = math.MaxUint64
+	}
 
-	for id, m := range f.newer {
-		if m.catalog > version {
-			continue
-		}
-		delete(f.newer, id)
+	for id, m := range n.founding.takeNewer(reached) {
 		if address := n.Address(id); address != "" {
 			n.transport.SetPeer(id, address)
 		}
+		if n.checkIdentity(id, m.incarnation) != nil {
+			n.transport.DropPeer(id)
+		}
 	}
+}
+
+// takeNewer removes and returns the introductions up to a version of the catalog.
+func (f *founding) takeNewer(version uint64) map[int32]newerMember {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	taken := maps.Clone(f.newer)
+	maps.DeleteFunc(taken, func(_ int32, m newerMember) bool { return m.catalog > version })
+	maps.DeleteFunc(f.newer, func(_ int32, m newerMember) bool { return m.catalog <= version })
+	return taken
 }
 
 // noteNewer keeps, of two incarnations of a node, the one with the newer catalog.

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/testkit/simnet"
@@ -118,6 +119,36 @@ func (c *testCluster) giveLeadership(group uint32, to int32) {
 			c.t.Fatal(err)
 		}
 	}
+}
+
+// Node 9 was never a member. It claims a catalog that no node will ever reach.
+func TestIntroductionsEndWhenAKnownNodeLeads(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.start(1, 2, 3)
+		c.waitReady()
+		n, stranger := c.nodes[1], transport.Hello{NodeID: 9, Incarnation: "nine"}
+		claim := joinRequest{Node: fsm.CatalogNode{Raft: simnet.Address(9)}, Cluster: clusterSummary{Knows: n.Incarnation(), Catalog: 1 << 40}}
+		n.noteNewerMember(stranger, claim)
+		if n.Admit(stranger, true) == nil {
+			t.Error("a node that has a leader admits the caller")
+		}
+
+		c.stop(2, 3)
+		<-time.After(3 * time.Second)
+		n.noteNewerMember(stranger, claim)
+		if err := n.Admit(stranger, true); err != nil {
+			t.Fatalf("a node without a leader: %v", err)
+		}
+
+		c.start(2, 3)
+		c.waitReady()
+		<-time.After(2 * compareEvery)
+		if n.Admit(stranger, true) == nil {
+			t.Error("the caller is still admitted when the node has a leader again")
+		}
+	})
 }
 
 func TestOnlyAMemberWithANewerCatalogIntroducesItself(t *testing.T) {

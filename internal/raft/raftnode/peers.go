@@ -125,7 +125,7 @@ func (n *Node) saveCatalogNodes() error {
 	for id, addr := range moved {
 		n.transport.SetPeer(id, addr)
 	}
-	n.endIntroductions(version)
+	n.endIntroductions()
 	n.dropRemovedPeers(old, nodes)
 	n.warnOfUnlistedMembers(nodes)
 	n.checkServerID(nodes[n.cfg.NodeID])
@@ -203,7 +203,7 @@ func (n *Node) warnOfUnlistedMembers(nodes map[int32]*fsm.CatalogNode) {
 func (n *Node) checkServerID(c *fsm.CatalogNode) {
 	why := ""
 	if c != nil && c.Incarnation == n.Incarnation() && c.RaftServer() != string(n.serverID()) {
-		why = fmt.Sprintf("this node calls itself %[1]s in the Raft groups, and the catalog calls it %[2]s: it cannot lead, whatever it votes; stop it, run lockstep members replace %[3]d, and once that is accepted move its data_dir aside",
+		why = fmt.Sprintf("this node calls itself %[1]s in the Raft groups, and the catalog calls it %[2]s: it cannot lead, and its votes and acknowledgements do not count; stop it, run lockstep members replace %[3]d, and once that is accepted move its data_dir aside",
 			n.serverID(), c.RaftServer(), c.ID)
 	}
 	n.setProblem(&n.problems.serverID, "this member cannot lead", finding.Because(finding.WrongDataDir, why))

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,7 @@ const transferPoll = time.Millisecond
 var (
 	errTargetSilent = errors.New("it does not respond; check its process and its internode port")
 	errTargetBehind = errors.New("it has not received the whole Raft log in time; check its disk and its network")
+	errOwnLogBusy   = errors.New("the leader has not written its own Raft log in time; check the leader's disk")
 	errNoElection   = errors.New("it has not started an election in time; check its disk and its network")
 )
 
@@ -114,11 +116,14 @@ func (t *transfer) run(ctx context.Context, note transferNote) error {
 	defer cancel()
 	release, err := t.g.transfers.gate.hold(catchUp)
 	if err != nil {
-		return context.Cause(catchUp)
+		return cmp.Or(context.Cause(ctx), errOwnLogBusy)
 	}
 	defer release()
 
-	if err := t.awaitTargetLog(catchUp); err != nil {
+	if !t.trans.ReachMainLoop(catchUp) { // the loop may still be writing the last entries that it took
+		return cmp.Or(context.Cause(ctx), errOwnLogBusy)
+	}
+	if err := t.await(catchUp, t.targetHasLog); err != nil {
 		return err
 	}
 	return t.sendTimeoutNow(ctx)
@@ -150,11 +155,8 @@ func (t *transfer) reachTarget(ctx context.Context) error {
 	return t.await(ctx, func() bool { return t.trans.Followed(transport.NodeOf(t.to.ID), t.term, since) })
 }
 
-func (t *transfer) awaitTargetLog(ctx context.Context) error {
-	if !t.trans.ReachMainLoop(ctx) { // the loop may still be writing the last entries that it took
-		return context.Cause(ctx)
-	}
-	return t.await(ctx, func() bool { return t.g.matchIndex(transport.NodeOf(t.to.ID), t.term) >= t.raft.LastIndex() })
+func (t *transfer) targetHasLog() bool {
+	return t.g.matchIndex(transport.NodeOf(t.to.ID), t.term) >= t.raft.LastIndex()
 }
 
 // sendTimeoutNow returns nil when this node no longer leads. If the response is lost, the target may start its election all the

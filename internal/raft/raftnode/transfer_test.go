@@ -73,6 +73,22 @@ func TestFailedTransfersReleaseTheProposals(t *testing.T) {
 	})
 }
 
+func TestTransferNamesTheLeadersOwnDisk(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newSickCluster(t, false)
+		_, ended := c.beginTransfer(func(int32) {
+			leader := c.leader(fsm.CatalogGroup)
+			c.stall(3*time.Second, leader.cfg.NodeID)
+			leader.Catalog().Raft().Barrier(0)
+		})
+		if err := <-ended; !errors.Is(err, errOwnLogBusy) {
+			t.Errorf("the transfer ends with %v", err)
+		}
+		<-time.After(3 * time.Second)
+	})
+}
+
 // If proposals went on, the target would lack the newest entry, and lose its election.
 func TestTransferUnderLoadTakesOneElection(t *testing.T) {
 	t.Parallel()

@@ -155,6 +155,7 @@ func (n *Node) compareClusters(ctx context.Context) {
 			wg.Go(func() { n.CompareCluster(ctx, peer) })
 		}
 		wg.Wait()
+		n.endIntroductions()
 
 		if !watch.Pause(ctx, compareEvery) {
 			return
