@@ -48,4 +48,8 @@ const (
 	MethodLastHour        uint8 = 101 // the samples that a node has of the last hour
 
 	MethodFloatingClients uint8 = 102 // a node's connections at floating addresses, once they differ from what the caller has
+
+	// A node of 1.2.0 has neither.
+	MethodDigests uint8 = 110 // the newest digests of a node's state machines
+	MethodState   uint8 = 111 // a part of a Raft group's encoded state, for a node whose own has diverged
 )

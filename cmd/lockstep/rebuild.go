@@ -13,6 +13,8 @@ import (
 func rebuildCommand() *cobra.Command {
 	var addr string
 	var o apply.RebuildOptions
+	var group uint32
+	var from int32
 	cmd := &cobra.Command{
 		Use:   "rebuild TOPIC",
 		Short: "Replace a topic's bad replica on one node's broker",
@@ -31,11 +33,24 @@ Records that only this broker has are first saved in the node's data_dir, howeve
 are: see lockstep saved. With --discard they are lost.
 
 With --force one complete replica elsewhere is enough, and topics from before lockstep are
-replaced too.`,
-		Example: `  lockstep rebuild orders --admin kafka-2.example:7501`,
-		Args:    cobra.ExactArgs(1),
+replaced too.
+
+If status says that nodes differ in their state of a Raft group, and no majority decides, give
+--group and --from in place of a topic. The node at --admin then takes that node's state, and
+rebuilds the topics that differ.`,
+		Example: `  lockstep rebuild orders --admin kafka-2.example:7501
+  lockstep rebuild --group 1 --from 3 --admin kafka-2.example:7501`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("group") {
+				return cobra.ExactArgs(0)(cmd, args)
+			}
+			return cobra.ExactArgs(1)(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return askOne(cmd, addr, func(ctx context.Context, client *admin.Client) error {
+				if len(args) == 0 {
+					return takeState(ctx, cmd, client, addr, group, from)
+				}
 				if err := client.Rebuild(ctx, addr, args[0], o); err != nil {
 					return fmt.Errorf("%w (lockstep status names what is quarantined, and on which node)", err)
 				}
@@ -47,6 +62,19 @@ replaced too.`,
 	connectToOne(cmd, &addr, "the node whose broker has the bad replica")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "accept one complete replica elsewhere, and also replace topics from before lockstep")
 	cmd.Flags().BoolVar(&o.Discard, "discard", false, "delete the records that only this broker has, without saving them")
+	cmd.Flags().Uint32Var(&group, "group", 0, "the Raft group whose state has diverged, in place of a topic")
+	cmd.Flags().Int32Var(&from, "from", 0, "with --group: the node whose state is kept")
+	cmd.MarkFlagsRequiredTogether("group", "from")
+	cmd.MarkFlagsMutuallyExclusive("group", "force")
+	cmd.MarkFlagsMutuallyExclusive("group", "discard")
 	needsToken(cmd)
 	return cmd
+}
+
+func takeState(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string, group uint32, from int32) error {
+	if err := client.ReplaceState(ctx, addr, group, from); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "accepted: the node takes the state of Raft group %d from node %d; lockstep status --wait 1h shows the progress\n", group, from)
+	return err
 }

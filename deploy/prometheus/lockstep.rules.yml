@@ -53,6 +53,12 @@ groups:
         annotations:
           summary: "{{ $value }} partitions are under-replicated"
           description: "A broker is down, behind, or being filled. lockstep status names it, and says how many failures the cluster still tolerates. Stop no other node until that has ended."
+      - alert: LockstepDiverged
+        expr: lockstep_state_diverged == 1 or increase(lockstep_state_divergences_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "the state of Raft group {{ $labels.group }} on {{ $labels.instance }} differs from another node's, or did in the last hour"
+          description: "Nodes have applied different entries. Keep every disk. lockstep status says whether a majority repairs it, or you must decide."
       - alert: LockstepQuarantine
         expr: lockstep_partitions_quarantined > 0
         for: 1m

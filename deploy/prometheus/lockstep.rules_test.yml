@@ -13,6 +13,8 @@ tests:
       - {series: 'lockstep_group_leader{instance="a",group="0"}', values: '1x80'}
       - {series: 'lockstep_partitions_not_ready{instance="a"}', values: '0x80'}
       - {series: 'lockstep_partitions_quarantined{instance="a",group="0"}', values: '0x80'}
+      - {series: 'lockstep_state_diverged{instance="a",group="0"}', values: '0x80'}
+      - {series: 'lockstep_state_divergences_total{instance="a",group="0"}', values: '0x80'}
       - {series: 'lockstep_unreplicated_records{instance="a"}', values: '0x80'}
       - {series: 'lockstep_broker_lag_seconds{instance="a",group="0"}', values: '10x80'}
       - {series: 'lockstep_raft_log_held_bytes{instance="a"}', values: '100x80'}
@@ -48,6 +50,8 @@ tests:
       - {series: 'lockstep_group_leader{instance="a",group="0"}', values: '0x80'}
       - {series: 'lockstep_partitions_not_ready{instance="a"}', values: '4x80'}
       - {series: 'lockstep_partitions_quarantined{instance="a",group="0"}', values: '1x80'}
+      - {series: 'lockstep_state_diverged{instance="a",group="0"}', values: '1x80'}
+      - {series: 'lockstep_state_divergences_total{instance="b",group="0"}', values: '0x20 1x60'}
       - {series: 'lockstep_unreplicated_records{instance="a"}', values: '148x80'}
       - {series: 'lockstep_broker_lag_seconds{instance="a",group="0"}', values: '40x80'}
       - {series: 'lockstep_raft_log_held_bytes{instance="a"}', values: '900x80'}
@@ -81,6 +85,7 @@ tests:
           - {labels: '{alertname="LockstepBrokerLacksAuthorizer"}', value: 1}
           - {labels: '{alertname="LockstepGroupWithoutLeader"}', value: 1}
           - {labels: '{alertname="LockstepPartitionsUnavailable"}', value: 1}
+          - {labels: '{alertname="LockstepDiverged"}', value: 2}
           - {labels: '{alertname="LockstepQuarantine"}', value: 1}
           - {labels: '{alertname="LockstepUnreplicatedRecords"}', value: 1}
           - {labels: '{alertname="LockstepBrokerLags"}', value: 1}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"path/filepath"
 	"sync"
@@ -103,7 +104,7 @@ func newNode(network transport.Network, cfg configs.Config, version string, log 
 	if err != nil {
 		return nil, err
 	}
-	nodeCfg.Broker = brokerCheck{n.broker, cfg}
+	nodeCfg.Broker = brokerCheck{n.broker, cfg, func(tp fsm.TP) bool { return n.applier.Diverged(tp) }}
 	n.raft = raftnode.New(nodeCfg)
 	n.raft.UseNetwork(network)
 	if err := n.raft.Init(); err != nil {
@@ -138,6 +139,7 @@ func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output 
 	}
 	ofParts := n.partsConfig(nodeCfg.Groups, output)
 	ofParts.SharePartitions.DeadLetters = deadLetterCluster{n}
+	ofParts.Replicas = n.applier
 	n.connectParts(ofParts)
 	n.gate = n.newGate()
 	n.retention = n.newRetention()
@@ -215,7 +217,7 @@ func (n *Node) newAdmin(network transport.Network, output LogOutput) (*adminPort
 	cfg.Exchange = n.exchange
 	cfg.Saved = n.safe.saved
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
-	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.proxy, n.parts.Transactions, n.parts.SharePartitions, n.parts.StateSize,
+	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.parts.Divergence, n.proxy, n.parts.Transactions, n.parts.SharePartitions, n.parts.StateSize,
 		n.broker.network.Metric())
 	if cfg.Backups = n.safe; n.safe.uploader != nil {
 		cfg.Metrics = append(cfg.Metrics, n.safe.uploader)
@@ -251,17 +253,22 @@ func adminConfig(c configs.Config, version string, certs certificates, raft *raf
 }
 
 func adminCluster(p *parts.Parts) *admin.Cluster {
-	return &admin.Cluster{Monitor: p.Monitor, Controller: p.Controller, Adopter: p.Adopter, Reporter: p.Reporter, LastHour: p.LastHour}
+	return &admin.Cluster{Monitor: p.Monitor, Controller: p.Controller, Adopter: p.Adopter, Reporter: p.Reporter, LastHour: p.LastHour,
+		Divergence: p.Divergence}
 }
 
 // brokerCheck implements raftnode.LocalBroker.
 type brokerCheck struct {
 	*localBroker
-	cfg configs.Config
+	cfg      configs.Config
+	diverged func(fsm.TP) bool
 }
 
 // Ahead implements raftnode.LocalBroker. It detects stale Raft state: the broker has data that the state does not know.
 func (c brokerCheck) Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error) {
+	for _, g := range groups { // a diverged replica is known to have records that the log lacks
+		maps.DeleteFunc(g.Partitions, func(tp fsm.TP, _ *fsm.Partition) bool { return c.diverged(tp) })
+	}
 	ahead, err := stale.Ahead(ctx, c.localBroker, groups)
 	if ahead != "" || err != nil || !copied {
 		return ahead, err

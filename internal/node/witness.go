@@ -85,7 +85,7 @@ func newWitness(network transport.Network, cfg configs.Config, version string, l
 	if err != nil {
 		return nil, err
 	}
-	adminCfg.Network = network
+	adminCfg.Network, adminCfg.Metrics = network, append(adminCfg.Metrics, w.parts.Divergence)
 	w.admin = newAdminPort(adminCfg, inventory.Config{Self: cfg.Node.ID, Node: w.raft, Parts: w.parts}, nil)
 	return w, nil
 }

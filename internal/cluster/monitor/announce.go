@@ -97,6 +97,9 @@ func (m *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	rep.Missing = m.ownMissing(&rep, l != nil, &st)
 	rep.Throttled = m.ownThrottled(&rep, l != nil, st.Backlogs)
 	rep.Log.Room, rep.Log.Floor, rep.Log.Spool = new(g.LogRoom()), m.ownFloor(g), st.Spool
+	if g.Log().Suspended().Get() {
+		rep.suspend(g)
+	}
 	if l == nil {
 		return rep
 	}

@@ -11,6 +11,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/diskspace"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/sys/finding"
@@ -86,6 +87,8 @@ type GroupReport struct {
 	Throttled partitionSet `json:"throttled,omitempty"`
 	// Stuck is the first partition that keeps failing to open or to connect to the broker: "topic/partition: reason".
 	Stuck string `json:"stuck,omitempty"`
+	// Suspended says that the node serves nothing of the group, because its state has diverged.
+	Suspended bool `json:"suspended,omitempty"`
 }
 
 // LagReport is how far a node's broker is behind the node's state machine of a group.
@@ -263,6 +266,12 @@ func (rep *GroupReport) addOffline(all []apply.PartitionStatus, b BrokerReport) 
 			rep.Quarantined = append(rep.Quarantined, fmt.Sprintf("%s/%d: %s", p.Topic, p.Partition, p.Reason))
 		}
 	}
+}
+
+// suspend reports every partition of a group as incomplete, in the fields that older builds read too.
+func (rep *GroupReport) suspend(g *raftnode.Group) {
+	rep.Suspended, rep.Missing = true, &MissingReport{All: true}
+	g.Read(func(s *fsm.Group) { rep.Incomplete = max(1, len(s.Partitions)) })
 }
 
 // offline says whether the report lists a partition as offline.

@@ -132,7 +132,7 @@ func (m *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*
 			if v.Contact = m.contact(known, leader); v.Contact != proxy.InTouch {
 				followed = -1
 			}
-			v.CatalogReady = m.views.catalogSeen.reached(followed, report, g.Log().Applied().Get())
+			v.CatalogReady = m.views.catalogSeen.reached(followed, report, g.Log().Applied().Get()) && g.Divergence() == nil
 		}
 		isr := m.inSync(from.isr, leader, known, direct)
 		if leader < 0 && cutOff {

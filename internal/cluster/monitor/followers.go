@@ -39,7 +39,7 @@ func (a *Announcement) canServe(group uint32, p proxy.TopicPartition) bool {
 	if len(rep.Offline) >= maxOffline {
 		return false // the offline list is capped, so it may omit the partition
 	}
-	return rep.Role != RoleAway && !rep.offline(fsm.TP{Topic: p.Topic, Partition: p.Partition})
+	return rep.Role != RoleAway && !rep.Suspended && !rep.offline(fsm.TP{Topic: p.Topic, Partition: p.Partition})
 }
 
 // appliedIndexes returns this node's applied index of every group.

@@ -43,6 +43,9 @@ func (in *topicInputs) noteIncompleteReplicas(last map[int32]*Announcement) {
 			if listed == maxOffline && rep.Incomplete > listed && len(found) > 0 {
 				found = missingReplicas(id, rep)
 			}
+			if rep.Suspended {
+				found = []incompleteReplica{{node: id, group: rep.Group}}
+			}
 			in.lacks = append(in.lacks, found...)
 		}
 	}

@@ -131,11 +131,12 @@ type publisher struct {
 	published watch.Value[*Published]
 	viewStale chan struct{} // capacity 1
 
-	catalogSeen catalogMark
-	lastTopics  *publishedTopics
-	visibility  visibility
-	silent      silentFailures
-	wasCutOff   bool // the node has lost contact with a majority at least once
+	catalogSeen  catalogMark
+	lastTopics   *publishedTopics
+	replacements uint64 // of the catalog's state, when lastTopics were built
+	visibility   visibility
+	silent       silentFailures
+	wasCutOff    bool // the node has lost contact with a majority at least once
 }
 
 // New returns a Monitor that does nothing until Open. It registers its peer calls, so

@@ -109,6 +109,9 @@ func (m *Monitor) buildView() *Published {
 	var coordinates bool
 	m.node.Catalog().Read(func(g *fsm.Group) {
 		from.version, from.seed = g.Catalog.Version, g.Catalog.TopicSeed
+		if replacements := m.node.Catalog().StateReplacements(); replacements != m.views.replacements {
+			m.views.lastTopics, m.views.replacements = nil, replacements // the same version may have other topics now
+		}
 		if m.views.lastTopics != nil && m.views.lastTopics.inputs.version == from.version {
 			from.catalog = m.views.lastTopics.inputs.catalog
 		} else {

@@ -7,6 +7,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
 	"lockstep/internal/cluster/controller"
+	"lockstep/internal/cluster/divergence"
 	"lockstep/internal/cluster/lasthour"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/statesize"
@@ -31,6 +32,7 @@ type Parts struct {
 	SharePartitions *sharepartition.Manager
 	StateSize       *statesize.Meter
 	LastHour        *lasthour.Recorder
+	Divergence      *divergence.Checker
 
 	evictor *statesize.Evictor
 }
@@ -45,6 +47,7 @@ type Config struct {
 	Transactions    transactions.Config
 	SharePartitions sharepartition.Config // without Self and Logger
 	StateLimits     statesize.Limits
+	Replicas        divergence.Replicas // nil without a broker
 }
 
 // Applier is the component that writes committed Raft entries to the local broker.
@@ -58,6 +61,7 @@ type Applier interface {
 // manage; nil means there are none.
 func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopics) *Parts {
 	p := &Parts{StateSize: statesize.New(cfg.StateLimits, n.Groups)}
+	p.Divergence = divergence.New(cfg.Monitor.Self, n, cfg.Replicas, cfg.Monitor.Logger)
 	ofBroker := cfg.Requests.GroupSettings
 	cfg.Requests.GroupSettings = func() coordinator.Settings {
 		s := ofBroker()
@@ -66,7 +70,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	}
 	cfg.Monitor.Keeping = monitor.Keeping{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs),
 		StateMemory: p.StateSize.MemoryLimit()}
-	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), n.Findings, n.Lookups().Findings, p.findings)
+	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), n.Findings, n.Lookups().Findings, p.Divergence.Findings, p.findings)
 	ofNode := cfg.Monitor.Reports
 	cfg.Monitor.Reports = func(a *monitor.Announcement) {
 		p.SharePartitions.Announce(a)
@@ -134,10 +138,12 @@ func (p *Parts) Open() {
 	p.Adopter.Open()
 	p.StateSize.Open(p.evictor.Run)
 	p.LastHour.Open()
+	p.Divergence.Open()
 }
 
 // Close stops all parts.
 func (p *Parts) Close() {
+	p.Divergence.Close()
 	p.LastHour.Close()
 	p.StateSize.Close()
 	p.Adopter.Close()

@@ -24,6 +24,7 @@ import (
 	"lockstep/internal/adopt/exchange"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/controller"
+	"lockstep/internal/cluster/divergence"
 	"lockstep/internal/cluster/lasthour"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
@@ -101,8 +102,9 @@ type Cluster struct {
 	*adopt.Adopter
 	*status.Reporter
 
-	Inventory Inventory
-	LastHour  *lasthour.Recorder
+	Inventory  Inventory
+	LastHour   *lasthour.Recorder
+	Divergence *divergence.Checker
 }
 
 // Server is the admin port of one node.
@@ -133,6 +135,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /keys", s.needsBroker(s.keys))
 	mux.HandleFunc("GET /partitions", s.needsBroker(s.partitions))
 	mux.HandleFunc("POST /rebuild", s.needsBroker(s.rebuild))
+	mux.HandleFunc("POST /state", handleChange(s.replaceState))
 	mux.HandleFunc("GET /loss", s.needsBroker(s.losses))
 	mux.HandleFunc("POST /loss", s.needsBroker(handleChange(s.acceptLoss)))
 	mux.HandleFunc("GET /foreign", s.needsBroker(s.foreign))

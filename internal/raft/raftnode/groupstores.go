@@ -29,6 +29,9 @@ func (g *Group) open() (*stores, error) {
 	if err := g.openSnapshots(s); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
+	if err := g.guardApplied(s); err != nil {
+		return nil, errors.Join(err, s.close())
+	}
 	return s, nil
 }
 

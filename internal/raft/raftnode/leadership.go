@@ -46,10 +46,7 @@ func (g *Group) watchLeading(ctx context.Context, notify <-chan bool) {
 			if leads {
 				term, cancel := context.WithCancel(ctx)
 				endTerm = cancel
-				g.wg.Go(func() {
-					g.startLeading(term)
-					g.alignApplied(term)
-				})
+				g.wg.Go(func() { g.lead(term) })
 			}
 		case <-ctx.Done():
 			stop()
@@ -90,7 +87,7 @@ func (g *Group) startLeading(ctx context.Context) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	// Another term may have begun, and Raft's notification of it may be on its way.
-	if ctx.Err() == nil && term > g.liveness.givenUpTerm && r.State() == raft.Leader && r.CurrentTerm() == term {
+	if ctx.Err() == nil && term > g.liveness.givenUpTerm && r.State() == raft.Leader && r.CurrentTerm() == term && !g.machine.Suspended().Get() {
 		g.setLeading(l)
 	}
 }

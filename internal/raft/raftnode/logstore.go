@@ -46,6 +46,9 @@ type guardedLog struct {
 	closed   atomic.Bool // set before the store is closed
 	onResize func()      // called after the log grew or shrank
 
+	// beforeTruncate is called before Raft deletes entries that conflict with the leader's log.
+	beforeTruncate func(from, to uint64) error
+
 	// replacedUpTo is the index of an installed leader's snapshot while the log before it is
 	// not deleted yet, else 0. Raft deletes it next.
 	replacedUpTo atomic.Uint64
@@ -55,7 +58,7 @@ type guardedLog struct {
 func newGuardedLog(inner raft.LogStore, marks raft.StableStore, g *diskguard.Guard, log hclog.Logger) *guardedLog {
 	none := func() uint64 { return 0 }
 	return &guardedLog{LogStore: inner, guard: g, log: log, marks: logMarks{stable: marks},
-		rules: trimRules{covered: none, limit: none}, onResize: func() {}}
+		rules: trimRules{covered: none, limit: none}, onResize: func() {}, beforeTruncate: func(_, _ uint64) error { return nil }}
 }
 
 // logMarks are facts about the log that are kept in the stable store, to detect a missing or truncated log at startup.

@@ -34,6 +34,7 @@ type machine struct {
 	checkpoint checkpoint
 	merged     mergeCounts
 	changes    changes
+	trust      trust
 
 	mu    sync.RWMutex // guards state
 	state *fsm.Group
@@ -51,8 +52,8 @@ type machine struct {
 
 // changes lets others watch the state machine for changes.
 type changes struct {
-	partitions watch.Index  // fsm.Group.PartitionsVersion
-	catalog    watch.Index  // fsm.Catalog.Version
+	partitions watch.Index  // see versions
+	catalog    watch.Index  // see versions
 	atMs       atomic.Int64 // this node's time; set with machine.mu held
 
 	onGrowth atomic.Pointer[func(bytes int)]
@@ -67,8 +68,13 @@ func newMachine(group uint32, fatal func(error), stopped <-chan struct{}) *machi
 // an entry, the node stops, and Apply waits for that: no later entry may be applied.
 func (m *machine) Apply(l *raft.Log) any {
 	failpoint.Hit(failpoint.ApplyBefore)
+	m.mu.RLock()
+	m.trust.digests.BeforeEntry(m.state, l.Index, l.AppendedAt)
+	m.mu.RUnlock()
+
 	m.mu.Lock()
 	results, err := m.state.ApplyInTerm(l.Term, l.Index, l.Data)
+	growth, versions := m.state.Growth, m.versions()
 	m.changes.atMs.Store(time.Now().UnixMilli())
 	m.mu.Unlock()
 	if err != nil {
@@ -77,9 +83,9 @@ func (m *machine) Apply(l *raft.Log) any {
 		return nil
 	}
 	m.noteMerges(results)
-	m.changes.noteGrowth(m.state.Growth)
+	m.changes.noteGrowth(growth)
 	m.outcomes.NoteApplied(l.Index, l.Term, results)
-	m.publish(l.Index)
+	m.publish(l.Index, versions)
 	m.onProgress(len(l.Data) + logsize.EntryOverhead)
 	failpoint.Hit(failpoint.ApplyAfter)
 	return results
@@ -109,14 +115,31 @@ func (m *machine) noteMerges(results []fsm.Result) {
 	}
 }
 
-// publish wakes the goroutines that wait for index. It needs no lock: only Raft's FSM goroutine calls it, and only that
-// goroutine changes the state.
-func (m *machine) publish(index uint64) {
-	m.applied.Set(index)
-	m.changes.partitions.Set(m.state.PartitionsVersion)
+// versions are fsm.Group.PartitionsVersion and fsm.Catalog.Version, raised so that they also grow when the state is replaced.
+type versions struct{ partitions, catalog uint64 }
+
+// versions is called with m.mu held.
+func (m *machine) versions() versions {
+	raised := m.trust.replaced.Load() << 48
+	v := versions{partitions: raised + m.state.PartitionsVersion}
 	if c := m.state.Catalog; c != nil {
-		m.changes.catalog.Set(c.Version)
+		v.catalog = raised + c.Version
 	}
+	return v
+}
+
+// publish wakes the goroutines that wait for index, or for a change.
+func (m *machine) publish(index uint64, v versions) {
+	m.applied.Set(index)
+	m.changes.partitions.Set(v.partitions)
+	m.changes.catalog.Set(v.catalog)
+}
+
+// setState is called with m.mu held.
+func (m *machine) setState(state *fsm.Group) {
+	m.state = state
+	m.trust.digests.Clear()
+	m.changes.atMs.Store(time.Now().UnixMilli())
 }
 
 // read calls f with the state, which f must neither keep nor change.
@@ -129,8 +152,8 @@ func (m *machine) read(f func(*fsm.Group)) {
 // Snapshot implements raft.FSM.
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	m.mu.RLock()
+	defer m.mu.RUnlock() // Group.ReplaceState changes the state and the checkpoint together
 	index, state := m.state.Index, m.state.Encode()
-	m.mu.RUnlock()
 	if m.witness { // without a broker, the checkpoint can be the current state
 		m.checkpoint.advance(index, state)
 	}
@@ -159,7 +182,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	}
 	installed := m.incoming.Swap(0)
 	if installed != 0 {
-		if err := m.replaceLog(installed); err != nil {
+		if err := errors.Join(m.checkContinued(state), m.replaceLog(installed)); err != nil {
 			return err
 		}
 	}
@@ -176,17 +199,29 @@ func (m *machine) Restore(r io.ReadCloser) error {
 		}
 	}
 	m.mu.Lock()
-	m.state = state
-	m.changes.atMs.Store(time.Now().UnixMilli())
-	m.mu.Unlock()
+	m.setState(state)
 	m.checkpoint.set(index, checkpoint)
+	versions := m.versions()
+	m.mu.Unlock()
 	if installed != 0 {
 		m.installs.Set(m.installs.Get() + 1)
 	}
 	m.outcomes.NoteRestored(snap.Index)
-	m.publish(snap.Index)
+	m.publish(snap.Index, versions)
 	m.onProgress(0)
 	return nil
+}
+
+// checkContinued reports a divergence if the state of a leader's snapshot cannot have followed from this node's state.
+func (m *machine) checkContinued(later *fsm.Group) error {
+	var contradicted []fsm.TP
+	m.read(func(s *fsm.Group) { contradicted = s.ContradictedBy(later) })
+	if len(contradicted) == 0 {
+		return nil
+	}
+
+	reason := fmt.Sprintf("it has applied records that the leader's snapshot at index %d does not have", later.Index)
+	return m.trust.onContradiction(reason, fsm.Difference{Partitions: contradicted})
 }
 
 // logReaches reports whether the log has the entries between the checkpoint and the state

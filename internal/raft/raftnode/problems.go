@@ -15,10 +15,16 @@ type problems struct {
 	noVote   finding.Reason   // why this node is no member, or does not vote
 	serverID finding.Reason   // why this member cannot lead
 	removal  map[int32]string // by peer that claims that this node was removed
+
+	suspending sync.Mutex // held by updateSuspensions
 }
 
 // Problem returns why this node does not vote or cannot lead, or the zero value.
 func (n *Node) Problem() finding.Reason {
+	if n.Catalog().Divergence() != nil {
+		return finding.Because(finding.Diverged, "its catalog has diverged, so it serves nothing")
+	}
+
 	p := &n.problems
 	p.mu.Lock()
 	defer p.mu.Unlock()

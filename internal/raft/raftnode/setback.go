@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"lockstep/fsm"
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
@@ -33,7 +31,7 @@ const waitsAtStart = "waiting for the broker to confirm that the raft log is the
 // errSetBack is returned for a data_dir that is older than what the broker holds.
 var errSetBack = errors.New("data_dir is older than what this node's broker holds")
 
-const adviceSetBack = "stop the node, and restore the newest data_dir. Otherwise " + advice.Replace
+const adviceSetBack = "stop the node, and restore the newest data_dir. If this is the newest, the node has applied records that were never committed: " + advice.Replace
 
 // checkSetBack returns errSetBack if the broker has committed records that this node's logs
 // lack.
@@ -53,6 +51,11 @@ func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 		return err
 	}
 	n.noteLoggedState(states)
+	for i, g := range n.groups {
+		if g.Divergence() != nil { // the broker is known to have records that the log lacks
+			clear(states[i].Partitions)
+		}
+	}
 	ahead, err := n.askBroker(ctx, states)
 	switch {
 	case ahead != "":
@@ -155,17 +158,5 @@ func (s *stores) lastState(group uint32) (*fsm.Group, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the last index: %w", err)
 	}
-	for i := from + 1; i <= end; i++ {
-		var l raft.Log
-		if err := s.disk.GetLog(i, &l); err != nil {
-			return nil, fmt.Errorf("read the raft log: %w", err)
-		}
-		if l.Type != raft.LogCommand {
-			continue
-		}
-		if _, err := state.ApplyInTerm(l.Term, i, l.Data); err != nil {
-			return nil, err
-		}
-	}
-	return state, nil
+	return state, replay(s.disk, state, from, end)
 }

@@ -40,6 +40,7 @@ const (
 	logEndKey      = "lockstep-log-end"  // last index when the store was closed cleanly, else 0
 	logGapsKey     = "lockstep-log-gaps" // entries that the log never held; see gap
 	logCutKey      = "lockstep-log-cut"  // index of the snapshot that last replaced the whole log
+	divergedKey    = "lockstep-diverged" // a Divergence as JSON, or empty
 )
 
 // stores are a group's log, snapshots, term and vote on disk.

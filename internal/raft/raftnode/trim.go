@@ -27,7 +27,13 @@ func (s *guardedLog) DeleteRange(from, to uint64) error {
 	if err != nil {
 		return err
 	}
-	if from > s.rules.covered() { // a conflicting suffix
+	suffix := from > s.rules.covered()
+	if suffix || first != 0 && from > first { // the other deletions begin at the first entry
+		if err := s.beforeTruncate(from, to); err != nil {
+			return err
+		}
+	}
+	if suffix {
 		return s.deleteRange(from, to, func() { s.sizes.DeleteFrom(from) })
 	}
 	if index := s.replacedUpTo.Load(); index != 0 && from <= first && to >= last {

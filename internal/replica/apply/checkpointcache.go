@@ -67,7 +67,7 @@ func (f *feeder) saveCheckpoint(c *pendingCheckpoint) {
 // loadCheckpointIfNew loads the checkpoint at startup, and after each snapshot from a leader. Only the feeder's goroutine
 // calls it.
 func (f *feeder) loadCheckpointIfNew() error {
-	if f.machine != nil && f.log.SnapshotsInstalled().Get() == f.cache.loadedVersion {
+	if f.machine != nil && !f.suspension.unloaded && f.log.SnapshotsInstalled().Get() == f.cache.loadedVersion {
 		return nil
 	}
 	return f.loadCheckpoint()
@@ -85,7 +85,8 @@ func (f *feeder) loadCheckpoint() error {
 	f.forgetCheckpoint()
 	f.mu.Lock()
 	f.cache.loadedVersion = n
-	first := f.machine == nil
+	first := f.machine == nil || f.suspension.unloaded
+	f.suspension.unloaded = false
 	if !first && index <= f.cursor {
 		f.unlock()
 		return nil
@@ -99,7 +100,7 @@ func (f *feeder) loadCheckpoint() error {
 	f.machine, f.cursor = state, index
 	f.index.Reset(index)
 	f.cache.raiseCheckpointIndex(index)
-	if old != nil {
+	if !first {
 		f.closeMissing(old, state)
 	}
 	for _, o := range state.Topics {

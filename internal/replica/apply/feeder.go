@@ -39,6 +39,7 @@ type feeder struct {
 	cache       checkpointCache
 	checkpoints checkpointer
 	spool       spooler
+	suspension  suspension
 
 	mu               sync.Mutex // guards what follows; held while an entry is dispatched
 	machine          *fsm.Group // nil until the first checkpoint is loaded
@@ -85,6 +86,11 @@ func (f *feeder) run(ctx context.Context) {
 	defer idle.Stop()
 	armed := true
 	for ctx.Err() == nil {
+		_, suspensionChanged := f.log.Suspended().Changed()
+		if f.mustSuspend() {
+			f.suspend(ctx)
+			continue
+		}
 		applied, grown := f.log.Applied().Changed()
 		_, moved := f.log.SnapshotsInstalled().Changed()
 		if err := f.follow(ctx, applied); err != nil {
@@ -102,6 +108,7 @@ func (f *feeder) run(ctx context.Context) {
 		select {
 		case <-grown:
 		case <-moved:
+		case <-suspensionChanged:
 		case <-idle.C: // checkpoint a quiet Raft group too
 			armed = false
 			f.addPending()
@@ -114,7 +121,7 @@ func (f *feeder) run(ctx context.Context) {
 
 // follow dispatches the entries up to applied. After a leader's snapshot it continues from the new checkpoint.
 func (f *feeder) follow(ctx context.Context, applied uint64) error {
-	for ctx.Err() == nil {
+	for ctx.Err() == nil && !f.mustSuspend() {
 		if err := f.loadCheckpointIfNew(); err != nil {
 			return err
 		}
@@ -154,6 +161,9 @@ func (f *feeder) stopLanes() {
 func (f *feeder) dispatchEntry(index uint64) error {
 	failpoint.Hit(failpoint.DispatchBefore)
 	data, err := f.log.Entry(index)
+	if f.mustSuspend() { // the entry may be another one than the state machine has applied
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("read entry %d: %w", index, err)
 	}
@@ -287,6 +297,9 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 func (f *feeder) status() GroupStatus {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.suspension.unloaded {
+		return GroupStatus{}
+	}
 	s := GroupStatus{BrokerApplied: f.cursor, Partitions: len(f.lanes), QueuedBytes: f.load.Bytes.Load(), QueuedBatches: f.load.Batches.Load(), CheckpointIndex: f.cache.checkpointIndex.Load()}
 	s.Spool = f.spoolStatus()
 	f.checkpoints.pendingMu.Lock()

@@ -68,6 +68,8 @@ type Log interface {
 	Missing() uint64
 	// SnapshotsInstalled grows when a leader's snapshot replaced the checkpoint.
 	SnapshotsInstalled() *watch.Index
+	// Suspended is true while the state machine is not trusted. Entries and the checkpoint may be replaced meanwhile.
+	Suspended() *watch.Value[bool]
 }
 
 // Errors of WhenVisible and WhenBatchVisible.

@@ -15,6 +15,8 @@ import (
 // memLog is a committed log in memory, with a checkpoint. It trims itself up to the checkpoint
 // as early as it may.
 type memLog struct {
+	suspended watch.Value[bool]
+
 	group   uint32
 	applied watch.Index
 	rebased watch.Index
@@ -36,6 +38,7 @@ var errGoneHere = errors.New("entry was deleted")
 
 func (l *memLog) Applied() *watch.Index { return &l.applied }
 
+func (l *memLog) Suspended() *watch.Value[bool]    { return &l.suspended }
 func (l *memLog) SnapshotsInstalled() *watch.Index { return &l.rebased }
 
 func (l *memLog) Never(index uint64) bool {

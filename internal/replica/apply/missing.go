@@ -12,7 +12,7 @@ func (a *Applier) Missing(group uint32, due uint64) (partitions []fsm.TP, all bo
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.cursor < due {
+	if f.cursor < due || f.suspension.unloaded {
 		return nil, true
 	}
 

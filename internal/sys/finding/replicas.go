@@ -8,6 +8,7 @@ const (
 	BrokerUnusable       Kind = "broker-unusable"
 	BrokerStuck          Kind = "broker-stuck"
 	SharedBroker         Kind = "shared-broker"
+	Diverged             Kind = "diverged"
 	KeyConflict          Kind = "key-conflict"
 	DirectWrite          Kind = "direct-write"
 	BadReplica           Kind = "bad-replica"
@@ -51,6 +52,9 @@ var ofReplicas = []Description{
 	{SharedBroker, Problem, "Two nodes have the same broker.",
 		"give each node a broker of its own (broker.bootstrap_server)",
 		troubleshooting + "#a-broker-is-down-or-slow"},
+	{Diverged, Problem, "Nodes have applied different entries of a Raft group.",
+		"keep every disk, and start or upgrade the other voters, so that a majority decides; if none can, choose a node with lockstep rebuild --group GROUP --from NODE",
+		"docs/operating/divergence.md"},
 	{KeyConflict, Problem, "Brokers differ in the last values of keys.",
 		"keep all brokers' files: the nodes cannot tell which is right, so you must decide",
 		"docs/operating/key-conflicts.md"},

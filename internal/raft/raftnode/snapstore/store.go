@@ -43,6 +43,7 @@ type Store struct {
 	OnInstalled func(index uint64) // called when a leader's snapshot is on disk, before it is restored
 
 	BeforeInstall func(index, term uint64) error // called before it is on disk
+	Withheld      func() bool                    // reports whether followers must get no snapshot of this node
 
 	creating chan struct{} // full while a snapshot is being created
 	damage   []string      // why Open set snapshots aside
@@ -63,7 +64,8 @@ func Open(dir, incarnation string, write Guard, log hclog.Logger, wrap func(raft
 		return nil, fmt.Errorf("open the snapshots in %s: %w", dir, err)
 	}
 	s := &Store{SnapshotStore: inner, dir: filepath.Join(dir, Dir), Incarnation: incarnation, write: write, log: log,
-		OnInstalled: func(uint64) {}, BeforeInstall: func(_, _ uint64) error { return nil }, creating: make(chan struct{}, 1)}
+		OnInstalled: func(uint64) {}, BeforeInstall: func(_, _ uint64) error { return nil }, Withheld: func() bool { return false },
+		creating: make(chan struct{}, 1)}
 	if wrap != nil {
 		s.SnapshotStore = wrap(inner)
 	}
@@ -144,6 +146,14 @@ func clearUnfinished(dir string) error {
 		}
 	}
 	return nil
+}
+
+// List implements raft.SnapshotStore. A leader calls it before it sends a snapshot.
+func (s *Store) List() ([]*raft.SnapshotMeta, error) {
+	if s.Withheld() {
+		return nil, errors.New("this node sends no snapshot, because its state has diverged")
+	}
+	return s.SnapshotStore.List()
 }
 
 // Read reads and decodes a snapshot.

@@ -1,0 +1,174 @@
+package divergence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
+)
+
+// A repair has two steps. The node replaces its state with that of one node of the majority. It resumes the Raft group only
+// when a later comparison confirms the new state, so nothing on the broker changes on one node's word. After a crash, the steps
+// are repeated.
+
+const (
+	catchUpTimeout = 30 * time.Second
+	catchUpPause   = 20 * time.Millisecond
+)
+
+// repairLoop takes one step after each comparison of a diverged state.
+func (c *Checker) repairLoop(ctx context.Context, g *group) {
+	for {
+		select {
+		case <-g.due:
+		case <-ctx.Done():
+			return
+		}
+
+		err := c.repair(ctx, g)
+		g.mu.Lock()
+		if err != nil && g.failure == nil && ctx.Err() == nil {
+			c.log.Warn("cannot repair a diverged state yet", "group", g.ID, "error", err)
+		}
+		g.failure = err
+		g.mu.Unlock()
+	}
+}
+
+func (c *Checker) repair(ctx context.Context, g *group) error {
+	d := g.Divergence()
+	if d == nil {
+		return nil
+	}
+
+	g.mu.Lock()
+	v, sourceDiffers := g.verdict, g.differing[d.Source] > 0
+	g.mu.Unlock()
+
+	switch {
+	case v.confirms(d.Index):
+		return c.resume(ctx, g, d)
+	case len(v.against) > 0:
+		return c.replace(ctx, g, v.against[rand.IntN(len(v.against))])
+	case sourceDiffers:
+		return c.replace(ctx, g, d.Source)
+	case g.Log().Applied().Get() <= d.Index: // an idle group has no later index at which to compare
+		return g.Advance(ctx)
+	}
+	return nil
+}
+
+// replace gives this node the state of another.
+func (c *Checker) replace(ctx context.Context, g *group, source int32) error {
+	index, state, err := fetchState(ctx, c.node, source, g.ID)
+	if err != nil {
+		return fmt.Errorf("get the state of node %d: %w", source, err)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	err = g.ReplaceState(index, state)
+	for pause := catchUpPause; errors.Is(err, raftnode.ErrBehind) && watch.Pause(ctx, pause); pause *= 2 {
+		err = g.ReplaceState(index, state)
+	}
+	if err != nil {
+		return fmt.Errorf("take the state of node %d: %w", source, err)
+	}
+
+	g.mu.Lock()
+	g.verdict = verdict{} // it was about the old state
+	clear(g.differing)
+	g.mu.Unlock()
+	c.log.Warn("replaced the diverged state of a Raft group", "group", g.ID, "from", source, "index", index)
+	return nil
+}
+
+// resume ends the suspension of a group whose state a majority has confirmed.
+func (c *Checker) resume(ctx context.Context, g *group, d *raftnode.Divergence) error {
+	if err := g.SaveState(ctx); err != nil {
+		return err
+	}
+	if c.replicas != nil {
+		if err := c.prepareReplicas(ctx, g, d); err != nil {
+			return err
+		}
+	}
+	if err := g.Resume(d); err != nil {
+		return err
+	}
+
+	c.log.Warn("a majority has confirmed this node's state: it resumes the Raft group", "group", g.ID, "quarantined", len(d.Partitions))
+	return nil
+}
+
+// prepareReplicas makes sure that the broker serves nothing that the diverged state has written, and that none of it is lost.
+func (c *Checker) prepareReplicas(ctx context.Context, g *group, d *raftnode.Divergence) error {
+	if g.ID != fsm.CatalogGroup && c.node.Catalog().Divergence() != nil {
+		return errors.New("the catalog must be repaired first")
+	}
+	if err := c.replicas.QuarantineDiverged(g.ID, d.Partitions); err != nil {
+		return err
+	}
+
+	for id, name := range d.Topics {
+		if c.inCatalog(id, name) {
+			continue
+		}
+		if err := c.replicas.SaveTopic(ctx, id, name, !c.isOpen(id, name)); err != nil {
+			return err
+		}
+	}
+	return c.replicas.ReviveTopics(ctx, c.liveTopics())
+}
+
+func (c *Checker) inCatalog(id uint64, name string) (found bool) {
+	c.node.Catalog().Read(func(s *fsm.Group) { found = s.Catalog.HasTopic(id, name) })
+	return found
+}
+
+// isOpen reports whether any Raft group has partitions of a topic. Its log then decides when the topic is deleted.
+func (c *Checker) isOpen(id uint64, name string) (open bool) {
+	for _, g := range c.groups {
+		g.Read(func(s *fsm.Group) { open = open || s.HasTopic(id, name) })
+	}
+	return open
+}
+
+// liveTopics returns the names of the catalog's topics, by id, without those that are being deleted.
+func (c *Checker) liveTopics() map[uint64]string {
+	live := make(map[uint64]string)
+	c.node.Catalog().Read(func(s *fsm.Group) {
+		for id, t := range s.Catalog.Topics {
+			if t.State != fsm.TopicDeleting {
+				live[id] = t.Name
+			}
+		}
+	})
+	return live
+}
+
+// TakeStateOf makes this node give up its state of a Raft group for that of another voter. It is an operator's decision, for
+// states that no majority can judge. It returns before the state is replaced.
+func (c *Checker) TakeStateOf(id uint32, source int32) error {
+	if int64(id) >= int64(len(c.groups)) {
+		return fmt.Errorf("there is no Raft group %d: lockstep status names the group that has diverged", id)
+	}
+
+	g := c.groups[id]
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	index, differs := g.differing[source]
+	switch {
+	case !differs:
+		return fmt.Errorf("node %d is not a voter whose state of Raft group %d is known to differ from this node's, or it has suspended the group: "+
+			"lockstep status names the nodes to choose from", source, id)
+	case g.verdict.confirms(index - 1):
+		return fmt.Errorf("a majority has this node's state of Raft group %d: node %d replaces its own state as soon as it hears from that majority", id, source)
+	}
+	return g.Suspend(fmt.Sprintf("an operator has chosen the state of node %d", source), source)
+}

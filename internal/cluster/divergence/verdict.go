@@ -1,0 +1,54 @@
+package divergence
+
+import (
+	"slices"
+
+	"lockstep/internal/raft/digests"
+)
+
+// verdict is what a majority of a Raft group's voters says about this node's state. The zero value means that none has spoken.
+type verdict struct {
+	index   uint64  // at which a majority has one digest
+	against []int32 // that majority, if this node has another digest; sorted
+}
+
+// confirms reports whether a majority has this node's state at an index above after.
+func (v verdict) confirms(after uint64) bool { return v.index > after && len(v.against) == 0 }
+
+// judge returns the verdict at the newest index that has one. others are the samples of other voters, and votes says whether
+// this node is one of all voters.
+func judge(own []digests.Sample, others map[int32][]digests.Sample, votes bool, voters int) verdict {
+	for _, sample := range slices.Backward(own) {
+		byDigest := make(map[uint64][]int32)
+		for id, samples := range others {
+			if digest, found := digestAt(samples, sample.Index); found {
+				byDigest[digest] = append(byDigest[digest], id)
+			}
+		}
+
+		agreeing := len(byDigest[sample.Digest])
+		if votes {
+			agreeing++
+		}
+		if agreeing > voters/2 {
+			return verdict{index: sample.Index}
+		}
+
+		for _, nodes := range byDigest {
+			if len(nodes) > voters/2 {
+				slices.Sort(nodes)
+				return verdict{index: sample.Index, against: nodes}
+			}
+		}
+	}
+	return verdict{}
+}
+
+func digestAt(samples []digests.Sample, index uint64) (digest uint64, found bool) {
+	for _, s := range samples {
+		if s.Index == index {
+			return s.Digest, true
+		}
+	}
+	return 0, false
+}

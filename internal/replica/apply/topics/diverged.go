@@ -1,0 +1,81 @@
+package topics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+)
+
+// A state machine that has diverged may have deleted a topic that exists, or created one that does not.
+
+// Revive undoes the deletion of a topic, so that its lanes create it again. It reports whether the topic was deleted.
+func (k *Keeper) Revive(ctx context.Context, id uint64, name string) (bool, error) {
+	if b, _ := k.bound.Get(id); !b.Gone {
+		return false, nil
+	}
+
+	o, err := k.lock(ctx, name, id)
+	if err != nil {
+		return false, err
+	}
+	defer o.unlock()
+
+	k.log.Warn("a topic that this node has wrongly deleted is created again", "topic", name, "topic-id", id)
+	b, _ := k.bound.Get(id)
+	return true, k.bind(id, Binding{Name: name, UUID: b.UUID}) // as if the broker had lost it
+}
+
+// HoldBound locks the name of a topic that no Raft log may have. It returns nil if the broker's topic of that name is not bound
+// to the id.
+func (k *Keeper) HoldBound(ctx context.Context, id uint64, name string) (*Locked, error) {
+	o, err := k.lock(ctx, name, id)
+	if err != nil {
+		return nil, err
+	}
+
+	held := &Locked{Open: &fsm.Open{Topic: id, Name: name}, k: k, owner: o}
+	held.binding, held.bound = k.bound.Get(id)
+	if !held.bound || held.binding.Gone || held.binding.Name != name {
+		o.unlock()
+		return nil, nil
+	}
+
+	info, err := k.broker.Topic(ctx, name)
+	switch {
+	case errors.Is(err, broker.ErrNoTopic), err == nil && (info.UUID == held.binding.UUID || held.binding.wasBoundTo(info)):
+		return held, nil
+	case err != nil:
+		err = fmt.Errorf("look the topic up: %w", err)
+	}
+	o.unlock()
+	return nil, err
+}
+
+// Unbind deletes the topic on the broker, and forgets that its id was ever used.
+func (lk *Locked) Unbind(ctx context.Context) error {
+	k, id := lk.k, lk.Open.Topic
+	if err := k.revoke(ctx, id); err != nil {
+		return err
+	}
+	if !lk.Absent {
+		if err := k.broker.DeleteTopic(ctx, lk.Open.Name); err != nil {
+			return err
+		}
+	}
+	lk.undo = nil
+	if err := k.bound.Delete(id); err != nil {
+		return err
+	}
+
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.unindex(id, lk.binding)
+	k.forget(id)
+	delete(k.want, id)
+	lk.owner.newest = slices.Max(append([]uint64{0}, lk.owner.live...)) // the right topic of that name may have a lower id
+	return nil
+}
