@@ -80,14 +80,14 @@ func TestMetrics(t *testing.T) {
 	}
 	s.seen.stop()
 	elsewhere := slices.Concat(authorizerMetrics, witnessMetrics, stateMetrics, safetyMetrics, scrubMetrics, sickMetrics, lookupMetrics,
-		verificationMetrics, refusalMetrics, constantMetrics)
+		verificationMetrics, divergenceMetrics, refusalMetrics, constantMetrics)
 	for _, name := range documentedMetrics(t) {
 		if err := s.seen.moved(name); err != nil && !slices.Contains(elsewhere, name) {
 			t.Error(err)
 		}
 	}
 	for _, name := range s.prom.alerts {
-		if !s.prom.fired[name] && !slices.Contains(slices.Concat(authorizerAlerts, witnessAlerts, stateAlerts, safetyAlerts, scrubAlerts, sickAlerts, lookupAlerts, verificationAlerts), name) {
+		if !s.prom.fired[name] && !slices.Contains(slices.Concat(authorizerAlerts, witnessAlerts, stateAlerts, safetyAlerts, scrubAlerts, sickAlerts, lookupAlerts, verificationAlerts, divergenceAlerts), name) {
 			t.Errorf("nothing here provokes %s", name)
 		}
 	}
@@ -130,6 +130,12 @@ var (
 
 // TestClientsThatAreNotAllowed and TestNodeRunsWithoutItsLogOutput move these.
 var refusalMetrics = []string{"lockstep_connections_not_allowed_total", "lockstep_log_lines_dropped_total"}
+
+// These need a bug. The tests of divergedstate_test.go read the metrics, and lockstep.rules_test.yml fires the alert.
+var (
+	divergenceMetrics = []string{"lockstep_state_diverged", "lockstep_state_divergences_total"}
+	divergenceAlerts  = []string{"LockstepDiverged"}
+)
 
 // These never change. buildInfo reads them.
 var constantMetrics = []string{"lockstep_build_info"}

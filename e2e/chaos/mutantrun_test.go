@@ -49,7 +49,7 @@ func runMutant(t *testing.T, mc mutantCase, mutant string) (check.Report, time.D
 	if mc.relayed {
 		via = brokers.via(t)
 	}
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Via: via, Groups: 1, Program: &harness.Sabotaged, Seed: mc.seed, Witness: mc.witness, PeerAddr: w.Addr, Prepare: func(_ *testing.T, n *harness.Node) {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Via: via, Groups: 1, Program: &harness.Sabotaged, Seed: mc.seed, Witness: mc.witness, MayDiverge: mutant != "", PeerAddr: w.Addr, Prepare: func(_ *testing.T, n *harness.Node) {
 		n.Env = []string{mutantVariable + "=" + mutant}
 	}, Settings: func(n *harness.Node) []string {
 		s := []string{"recovery.rebuild=manual"}

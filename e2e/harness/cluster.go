@@ -31,23 +31,24 @@ const HealthyWithin = 180 * time.Second
 
 // ClusterOpts is what a test wants to be otherwise. The zero value is the usual.
 type ClusterOpts struct {
-	Dir      string                      // in place of a run directory of its own
-	Via      func(*Broker) string        // where a proxy looks for its broker
-	Settings func(*Node) []string        // key=value for --set
-	Prepare  func(t *testing.T, b *Node) // before anything is started
-	Seed     func(c *Cluster)            // once the brokers run, before any proxy does
-	Embedded bool                        // brokers that are fakes, and start in a moment
-	Weak     string                      // what those do worse than Kafka
-	Other    string                      // the command of another broker, see otherCommand; E2E_BROKER_AT is where it listens
-	Groups   int                         // of Raft, in place of E2E_GROUPS
-	Program  *Program                    // in place of the binary under test
-	Begin    int                         // nodes that the cluster begins with, in place of three
-	Spare    int                         // nodes that may come later
-	Witness  bool                        // node 3 has no broker
-	Segments bool                        // new replicas are written as segment files, see AllowSegments
-	PeerAddr func(from, to *Node) string // where one node looks for another
-	NoWait   bool                        // return before the cluster is healthy, for example while it copies
-	shared   bool                        // it outlives the test, see SharedCluster
+	Dir        string                      // in place of a run directory of its own
+	Via        func(*Broker) string        // where a proxy looks for its broker
+	Settings   func(*Node) []string        // key=value for --set
+	Prepare    func(t *testing.T, b *Node) // before anything is started
+	Seed       func(c *Cluster)            // once the brokers run, before any proxy does
+	Embedded   bool                        // brokers that are fakes, and start in a moment
+	Weak       string                      // what those do worse than Kafka
+	Other      string                      // the command of another broker, see otherCommand; E2E_BROKER_AT is where it listens
+	Groups     int                         // of Raft, in place of E2E_GROUPS
+	Program    *Program                    // in place of the binary under test
+	Begin      int                         // nodes that the cluster begins with, in place of three
+	Spare      int                         // nodes that may come later
+	Witness    bool                        // node 3 has no broker
+	Segments   bool                        // new replicas are written as segment files, see AllowSegments
+	PeerAddr   func(from, to *Node) string // where one node looks for another
+	NoWait     bool                        // return before the cluster is healthy, for example while it copies
+	MayDiverge bool                        // the test does not fail if a node reports a divergence
+	shared     bool                        // it outlives the test, see SharedCluster
 }
 
 // NewCluster starts everything and returns when status calls it healthy.

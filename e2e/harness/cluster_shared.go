@@ -40,6 +40,7 @@ func SharedCluster(t *testing.T) *Cluster {
 		shared = NewClusterWith(t, ClusterOpts{Dir: dir, shared: true})
 	}
 	t.Cleanup(func() {
+		shared.wantNoDivergence(t)
 		if !t.Failed() {
 			return
 		}

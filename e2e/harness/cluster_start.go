@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -44,6 +45,9 @@ func NewClusterWith(t *testing.T, o ClusterOpts) *Cluster {
 			if err := c.kill(); err != nil {
 				t.Error(err)
 			}
+			if !o.MayDiverge {
+				c.wantNoDivergence(t)
+			}
 		})
 	}
 	for _, n := range c.Nodes {
@@ -71,6 +75,15 @@ func NewClusterWith(t *testing.T, o ClusterOpts) *Cluster {
 	t.Logf("%d brokers and %d proxies healthy after %s (raft.groups %d, log store %s)",
 		len(c.Serving()), begins, time.Since(begin).Round(100*time.Millisecond), groups, logStore)
 	return c
+}
+
+// wantNoDivergence fails the test if any node has logged that states differ, also if they were repaired since.
+func (c *Cluster) wantNoDivergence(t *testing.T) {
+	for _, n := range slices.Concat(c.Nodes, c.Spare) {
+		if lines := n.LogLines("the replicated state has diverged"); len(lines) > 0 {
+			t.Errorf("node %d reports a divergence: %s", n.ID, lines[0])
+		}
+	}
 }
 
 // addNodes adds the first nodes and the spare ones, each with its broker, and starts none.

@@ -48,6 +48,16 @@ func SixthReleaseBinary(t *testing.T) *Program {
 	return &Program{Variable: variable}
 }
 
+// SeventhReleaseBinary returns the program of 1.2.0: the one that LOCKSTEP_SEVENTH_RELEASE_BIN names, or else a new build.
+func SeventhReleaseBinary(t *testing.T) *Program {
+	t.Helper()
+	const variable = "LOCKSTEP_SEVENTH_RELEASE_BIN"
+	if os.Getenv(variable) == "" {
+		return OlderBinary(t, SeventhRelease)
+	}
+	return &Program{Variable: variable}
+}
+
 // RewrittenBinary builds lockstep from a copy of the sources, which rewrite may change. Without a commit they are the work tree's.
 func RewrittenBinary(t *testing.T, commit string, rewrite func(dir string) error) *Program {
 	t.Helper()

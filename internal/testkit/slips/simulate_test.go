@@ -14,6 +14,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"lockstep/internal/cluster/divergence"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/testkit/simnet"
 	"lockstep/internal/testkit/testdir"
 )
@@ -126,6 +128,11 @@ func (r *round) close(artifacts string) {
 	<-time.After(time.Minute) // the bubble must not end before the timeouts of abandoned calls
 
 	r.must(os.WriteFile(filepath.Join(artifacts, "nodes.log"), r.logged.Bytes(), 0o600))
+	for line := range strings.Lines(r.logged.String()) {
+		if strings.Contains(line, raftnode.DivergedEvent) || strings.Contains(line, divergence.DiffersEvent) {
+			r.fail("divergence", "%s", line)
+		}
+	}
 }
 
 // tell adds a line to the story that a failed round prints.
