@@ -33,7 +33,8 @@ const (
 var streamsGuarantees = map[string]string{"streams": "at_least_once", "streams-eos": "exactly_once_v2", "streams-group": "exactly_once_v2"}
 
 // TestFromOneToThree is make one-to-three: it runs the commands of docs/start/from-one-to-three.md on
-// three machines, while applications use the first one's broker. Then it kills that machine.
+// three machines, while applications use the first one's broker. It stops the second machine during the move,
+// and kills the first one afterwards.
 // compat/README.md says what is real and what is stood in for. Pauses are printed, not judged.
 //
 // Environment: MOVE_MIB (1024) of old data, MOVE_ONLY, a regular expression on the applications'
@@ -64,6 +65,7 @@ func TestFromOneToThree(t *testing.T) {
 	m.startApplications(python)
 	m.goesOn("before the move")
 
+	m.beforeJoin = func() { m.stopSecondWhileThirdIsMissing(hosts) }
 	m.move(hosts, steps)
 	first.run("sudo lockstep verify")
 
@@ -79,7 +81,11 @@ func TestFromOneToThree(t *testing.T) {
 func (m *moveRun) move(hosts map[string]*host, steps []pageStep) {
 	t, first := m.t, hosts[hostName(1)]
 	stops := len(first.stopped)
-	for _, step := range steps {
+	for i, step := range steps {
+		if i == len(steps)-1 && m.beforeJoin != nil {
+			m.beforeJoin()
+		}
+
 		before := len(first.stopped)
 		for _, machine := range step.machines {
 			for _, line := range step.lines {
@@ -99,6 +105,21 @@ func (m *moveRun) move(hosts map[string]*host, steps []pageStep) {
 	}
 	m.await("growth", leadersAreSpread)
 	m.goesOn("growth")
+}
+
+// stopSecondWhileThirdIsMissing interrupts the page's last command when node 2 has copied everything and node 3 has not begun.
+// The applications must go on without the second machine.
+func (m *moveRun) stopSecondWhileThirdIsMissing(hosts map[string]*host) {
+	first, second, third := hosts[hostName(1)], hosts[hostName(2)], hosts[hostName(3)]
+	third.run("sudo systemctl stop lockstep")
+	first.run("! sudo lockstep members set --wait 10s")
+	first.run("until sudo lockstep members list | grep 'has copied everything, and waits for node 3'; do sleep 1; done")
+
+	second.run("sudo systemctl stop lockstep-kafka lockstep")
+	m.goesOn("second")
+
+	second.run("sudo systemctl start lockstep-kafka lockstep")
+	third.run("sudo systemctl start lockstep")
 }
 
 // leadersAreSpread waits for what makes a running client ask for Metadata. Until then it knows
@@ -129,6 +150,7 @@ type moveRun struct {
 	phases  []movePhase
 
 	afterRestart func() // what the page leaves to the operator then
+	beforeJoin   func() // runs before the page's last step
 }
 
 // movePhase ends when all applications are back at work.

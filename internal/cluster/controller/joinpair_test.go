@@ -69,7 +69,8 @@ func (r growingRig) finishCopy(id int32) {
 	a.Edit(func() { clear(a.Trouble) })
 }
 
-// staysLearner waits until the nodes are learners in every group, and fails if they get a vote within a minute.
+// staysLearner waits until the nodes are learners in every group, and fails if they get a vote within 12 s, which is
+// longer than two attempts to promote them take.
 func (r growingRig) staysLearner(ids ...int32) {
 	r.T.Helper()
 	for _, id := range ids {
@@ -78,7 +79,7 @@ func (r growingRig) staysLearner(ids ...int32) {
 		})
 	}
 
-	watch.Pause(r.T.Context(), time.Minute)
+	watch.Pause(r.T.Context(), 12*time.Second)
 	for _, g := range r.Members[1].Node.Groups() {
 		if voters := g.Voters(); !slices.Equal(voters, []int32{1}) {
 			r.T.Fatalf("group %d has the voters %v", g.ID, voters)
@@ -229,12 +230,16 @@ func TestLeaderRestartsBetweenThePromotions(t *testing.T) {
 }
 
 func TestWitnessGetsItsVoteWithTheSecondBroker(t *testing.T) {
-	inGrowingRig(t, nil, func(_ *testing.T, r growingRig) {
+	inGrowingRig(t, nil, func(t *testing.T, r growingRig) {
 		r.Witness = 2
 		r.add(2)
 		r.add(3)
 		r.Start(2)
 		r.staysLearner(2)
+		if got := r.joiningFinding(2).Next; !strings.HasSuffix(got, "remove the witness first: lockstep members remove 2") {
+			t.Errorf("the next step is %q", got)
+		}
+
 		r.startCopying(3)
 		r.staysLearner(2, 3)
 

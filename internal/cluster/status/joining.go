@@ -13,13 +13,18 @@ import (
 type joinWait struct {
 	// partners are the other new nodes of a Raft group that has a single voter. The node gets its vote together with one of them.
 	partners []int32
-	copied   bool // it follows its groups, and its broker has everything
+	copied   bool  // it follows its groups, and its broker has everything
+	witness  int32 // the node's id if it is the witness, else 0
 }
 
 // joinWaitOf reads what a joining node waits for from the reports of the groups' leaders.
 func (r *Reporter) joinWaitOf(id int32, announced map[int32]*monitor.Announcement) (w joinWait) {
 	a := announced[id]
 	w.copied = monitor.HasBroker(a) || a.IsWitness() && monitor.CanVote(a)
+	if a.IsWitness() {
+		w.witness = id
+	}
+
 	for _, g := range r.node.Groups() {
 		var expected []int32
 		r.node.Catalog().Read(func(s *fsm.Group) { expected = s.Catalog.ExpectedVoters(g.ID) })
@@ -60,12 +65,16 @@ func (w joinWait) reason() string {
 	return fmt.Sprintf("has copied everything, and waits for %s, so that both get their votes together", w.partner())
 }
 
+// giveUp says what to do if no partner comes. A witness beside a single broker would add a way to fail, and no replica.
 func (w joinWait) giveUp() string {
-	id := "ID for each"
-	if len(w.partners) == 1 {
-		id = itoa(w.partners[0])
+	const forTwo = "for a cluster of two, which stops when either node is down, run lockstep members remove "
+	switch {
+	case w.witness != 0:
+		return "if no second broker will come, remove the witness first: lockstep members remove " + itoa(w.witness)
+	case len(w.partners) > 1:
+		return forTwo + "for each of them"
 	}
-	return "for a cluster of two, which stops when either node is down, run lockstep members remove " + id
+	return forTwo + itoa(w.partners[0])
 }
 
 // problem is the node's problem in the list of members, empty unless it only waits for another node.

@@ -49,6 +49,8 @@ func (s *Cluster) firstCause(n *Node) []finding.Finding {
 		return one(finding.New(finding.NodeStopping, "node %d was told to stop", n.ID))
 	case s.isSilent(n):
 		return one(finding.New(finding.NodeSilent, "node %d has been %s: it is busy, or has just failed", n.ID, s.StateOf(n)))
+	case n.Witness && len(n.joinWait.partners) > 0:
+		return one(n.joinWait.cause(n.ID))
 	case n.Witness:
 		return nil
 	case n.Broker.State != "up":
