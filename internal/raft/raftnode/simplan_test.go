@@ -108,7 +108,7 @@ func newStoragePlan(seed uint64) *simPlan {
 		case simRules:
 			e.Rule = drawSimRule(rnd, node)
 		case simOverthrow: // all messages but one kind are late
-			heard := rnd.IntN(len(simTraffic))
+			heard := rnd.IntN(4) % 3 // heartbeats in half of the cases
 			e.Rule = simRule{Kinds: slices.Concat(slices.Delete(slices.Clone(simTraffic), heard, heard+1)...), Delay: time.Duration(200+rnd.IntN(1000)) * time.Millisecond}
 		}
 		p.Events = append(p.Events, e)

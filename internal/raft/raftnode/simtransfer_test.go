@@ -3,7 +3,6 @@ package raftnode
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"lockstep/fsm"
@@ -127,23 +126,23 @@ func (w *simWorld) overthrow(ctx context.Context, e simEvent) {
 	ctx, cancel := context.WithTimeout(ctx, e.For)
 	defer cancel()
 
-	g, rule := leader.Group(1), e.Rule
+	g, toLeader := leader.Group(1), e.Rule
+	toLeader.To = leader.cfg.NodeID
+	fromLeader := simRule{From: toLeader.To, Kinds: raftwire.Kinds(), Delay: toLeader.Delay}
 	term := g.term()
 	target, _ := w.followers(e)
+
+	// The rules must apply before the transfer releases the proposals, or the target's log is no longer the newest.
 	try, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	defer w.wire.arm(simTrigger{On: string(raftwire.TimeoutNow), Group: 1}, func(simOccasion) { giveUp() })()
-	returned := make(chan struct{})
-	defer func() { <-returned }()
-	go func() {
-		defer close(returned)
-		w.transfer(try, 1, target, e.For)
-	}()
+	defer w.wire.arm(simTrigger{On: string(raftwire.TimeoutNow), Group: 1}, func(simOccasion) {
+		context.AfterFunc(ctx, w.wire.rule(toLeader))
+		context.AfterFunc(ctx, w.wire.rule(fromLeader))
+		giveUp()
+	})()
+	w.background.Go(func() { w.transfer(try, 1, target, e.For) })
 
 	<-try.Done()
-	rule.To = leader.cfg.NodeID
-	defer w.wire.rule(rule)()
-	defer w.wire.rule(simRule{From: rule.To, Kinds: slices.Concat(simTraffic[:3]...), Delay: rule.Delay})()
 	for g.Leading.Get() != nil && watch.Pause(ctx, 100*time.Microsecond) {
 		if g.term() != term {
 			w.send(leader, uint64(1000+e.At.Milliseconds())<<32)
