@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/simnet"
 	"lockstep/internal/testkit/slowdisk"
 )
@@ -53,7 +54,8 @@ type simMachine struct {
 	diesSending atomic.Int64 // nanoseconds; see simRaft.SendAhead
 	gotSnapshot atomic.Bool  // from a leader, in a cluster with a witness
 	stalls      simStalls
-	snapshots   [simGroups]atomic.Uint64 // the highest index of a snapshot that it has begun to write
+	snapshots   [simGroups]atomic.Uint64              // the highest index of a snapshot that it has begun to write
+	logs        [simGroups]watch.Value[raft.LogStore] // of its newest process
 	*simStatus
 
 	mu   sync.Mutex // guards what follows
@@ -120,7 +122,9 @@ func (m *simMachine) newNode(cfg Config) *Node {
 		n.hooks.log = func(_ uint32, s raft.LogStore) raft.LogStore { return simLog{s, m.disk} }
 	}
 	m.observeStores(n)
-	n.DelayWrites(m.pace.Wait)
+	if simWritesMayWait() {
+		n.DelayWrites(m.pace.Wait)
+	}
 	return n
 }
 
@@ -196,6 +200,7 @@ func (m *simMachine) live(ctx context.Context, started chan struct{}) (order sim
 	m.mu.Unlock()
 	for _, g := range n.groups {
 		simReplica{m, g}.noteApplied()
+		simReplica{m, g}.compareDigests()
 	}
 	if order.kind != simStop && order.kind != simSetBack {
 		m.disk.die()

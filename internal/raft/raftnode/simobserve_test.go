@@ -2,11 +2,13 @@ package raftnode
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/raftcheck"
 	"lockstep/internal/testkit/raftwire"
@@ -18,6 +20,7 @@ const simGroups = 2
 type simGroup struct {
 	checker      *raftcheck.Checker
 	transferring atomic.Bool // see transfer
+	digests      sync.Map    // of the state, by index
 }
 
 // simReplica shows the checker what one node stores and applies of one group, and lets triggers stall its writes.
@@ -35,6 +38,7 @@ func (m *simMachine) observeStores(n *Node) {
 		if hooks.log != nil {
 			s = hooks.log(group, s)
 		}
+		m.logs[group].Set(s)
 		return observedLog{s, simReplica{m, n.Group(group)}}
 	}
 	n.hooks.stable = func(group uint32, s raft.StableStore) raft.StableStore {
@@ -56,7 +60,8 @@ func (r simReplica) position(index uint64) raftwire.Position {
 	l := i.stores.logs.Cached(index)
 	if l == nil {
 		l = new(raft.Log)
-		if index == 0 || i.stores.disk.closed.Load() || i.stores.disk.read(index, l) != nil {
+		disk := guardedLog{LogStore: r.m.logs[r.g.ID].Get()} // the node's own may hold a lock while it calls the hooks
+		if index == 0 || i.stores.disk.closed.Load() || disk.read(index, l) != nil {
 			return raftwire.Position{}
 		}
 	}
@@ -76,6 +81,18 @@ func (r simReplica) noteApplied() {
 	}
 }
 
+// simWritesMayWait is false for a mutant that holds a mutex during writes. A wait under it would stop the simulated clock.
+func simWritesMayWait() bool { return !mutant.On(mutant.CountUnwrittenLeader) }
+
+// compareDigests stands for the comparison that whole nodes make of their states.
+func (r simReplica) compareDigests() {
+	for _, s := range r.g.machine.trust.digests.Samples() {
+		if first, _ := r.m.w.groups[r.g.ID].digests.LoadOrStore(s.Index, s.Digest); first != s.Digest {
+			r.m.w.faultf("Divergence: group %d: at index %d the state of node %d differs from that of another node", r.g.ID, s.Index, r.m.id)
+		}
+	}
+}
+
 // beforeWrite stalls this one write if a trigger says so.
 func (r simReplica) beforeWrite(kind string) {
 	o := simOccasion{kind: kind, group: r.g.ID, sender: r.m.id, receiver: r.m.id}
@@ -85,6 +102,9 @@ func (r simReplica) beforeWrite(kind string) {
 	}
 
 	t.fire(o)
+	if !simWritesMayWait() {
+		return
+	}
 	ctx, cancel := context.WithTimeout(r.m.w.disturbed, t.Delay+time.Nanosecond) // the faults begin before the write does
 	defer cancel()
 	r.m.pace.Hold(ctx)
@@ -183,6 +203,9 @@ func (m *simMachine) observe(n *Node) {
 	for _, g := range n.groups {
 		r := simReplica{m, g}
 		r.noteApplied()
+		if d := g.Divergence(); d != nil {
+			m.w.faultf("Divergence: group %d: node %d suspends the group: %s", g.ID, m.id, d.Reason)
+		}
 		if l := g.Leading.Get(); l != nil && g.HoldsLease() && g.Leading.Get() == l {
 			r.checker().ReadUnderLease(m.id, l.Term)
 		}

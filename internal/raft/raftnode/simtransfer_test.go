@@ -5,7 +5,10 @@ import (
 	"errors"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"lockstep/fsm"
+	"lockstep/internal/raft/futures"
 	"lockstep/internal/raft/proposer"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/raftwire"
@@ -145,6 +148,8 @@ func (w *simWorld) overthrow(ctx context.Context, e simEvent) {
 	<-try.Done()
 	for g.Leading.Get() != nil && watch.Pause(ctx, 100*time.Microsecond) {
 		if g.term() != term {
+			// The proposer may be waiting for entries in flight, so Raft is also given an entry of its own.
+			_ = futures.Await(ctx, func() raft.Future { return g.Raft().Barrier(time.Millisecond) })
 			w.send(leader, uint64(1000+e.At.Milliseconds())<<32)
 			break
 		}
