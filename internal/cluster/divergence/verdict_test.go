@@ -70,7 +70,8 @@ func FuzzResponses(f *testing.F) {
 	f.Fuzz(func(t *testing.T, response []byte) {
 		calls := 0
 		_, state, err := fetchState(t.Context(), respond(func([]byte) ([]byte, error) {
-			if calls++; calls > 3 {
+			calls++
+			if calls > 3 {
 				return nil, context.Canceled
 			}
 			return response, nil

@@ -27,14 +27,13 @@ type machine struct {
 	fatal   func(error)
 	stopped <-chan struct{}
 
-	applied    watch.Index   // the last entry with commands that was applied
-	installs   watch.Index   // counts the snapshots that leaders sent
-	incoming   atomic.Uint64 // index of a leader's snapshot that is on disk and not restored yet
+	applied    watch.Index // the last entry with commands that was applied
 	outcomes   proposer.Outcomes
 	checkpoint checkpoint
 	merged     mergeCounts
 	changes    changes
 	trust      trust
+	leaderSnapshots
 
 	mu    sync.RWMutex // guards state
 	state *fsm.Group
@@ -48,6 +47,12 @@ type machine struct {
 	limit       int64           // bytes that the log may hold after the checkpoint
 	onProgress  func(bytes int) // called with the bytes applied, or 0 when the checkpoint moved; never waits
 	onRefused   func(fsm.TP)    // called when a committed batch was rejected or truncated
+}
+
+// leaderSnapshots follows the snapshots that leaders send.
+type leaderSnapshots struct {
+	installs watch.Index   // counts them
+	incoming atomic.Uint64 // index of one that is on disk and not restored yet
 }
 
 // changes lets others watch the state machine for changes.
