@@ -86,7 +86,7 @@ func TestLogGapsAreSaved(t *testing.T) {
 		s = open(gap{50, 120}, gap{130, 200})
 		m := newMachine(1, nil, nil)
 		m.disk.Store(s.disk)
-		m.publish(200)
+		m.publish(200, versions{})
 		if err := m.replaceLog(300); err != nil { // on an empty log
 			t.Fatal(err)
 		}
