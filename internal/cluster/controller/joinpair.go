@@ -7,10 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"lockstep/fsm"
-	"lockstep/internal/raft/futures"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/watch"
 )
@@ -55,7 +52,7 @@ func (m *memberReconciler) promotePair(ctx context.Context, g *raftnode.Group, l
 func (m *memberReconciler) readyPair(g *raftnode.Group, learners []*fsm.CatalogNode) (first, second *fsm.CatalogNode, why error) {
 	var ready []*fsm.CatalogNode
 	for _, n := range learners {
-		if err := m.checkVote(g, n); err != nil {
+		if err := cmp.Or(m.checkVote(g, n), m.checkOtherGroups(g, n)); err != nil {
 			why = cmp.Or(why, err)
 		} else {
 			ready = append(ready, n)
@@ -71,17 +68,30 @@ func (m *memberReconciler) readyPair(g *raftnode.Group, learners []*fsm.CatalogN
 	return ready[0], ready[1], nil
 }
 
+// checkOtherGroups fails while a learner is not ready in another group in which this node is the only voter. If the groups were
+// promoted one by one, the first would depend on the new machines for the rest of the copy.
+func (m *memberReconciler) checkOtherGroups(g *raftnode.Group, n *fsm.CatalogNode) error {
+	for _, other := range m.node.Groups() {
+		if other == g || !slices.Equal(other.Voters(), []int32{m.cfg.Self}) || !slices.Contains(m.readMembership(other.ID).expected, n.ID) {
+			continue
+		}
+		if err := m.checkVote(other, n); err != nil {
+			return fmt.Errorf("Raft group %d is not ready: %w", other.ID, err)
+		}
+	}
+	return nil
+}
+
 // confirmFollows commits a new entry, and waits until a learner announces that it has it. An earlier announcement proves too
 // little: it stays valid for a while after its node has failed, and says nothing of the Raft connection.
 func (m *memberReconciler) confirmFollows(ctx context.Context, g *raftnode.Group, n *fsm.CatalogNode) error {
 	ctx, cancel := m.withTimeout(ctx, memberTimeout)
 	defer cancel()
-	r := g.Raft()
-	if err := futures.Await(ctx, func() raft.Future { return r.Barrier(0) }); err != nil {
+	if err := g.Confirm(ctx); err != nil {
 		return fmt.Errorf("commit an entry for node %d to confirm: %w", n.ID, err)
 	}
 
-	committed := r.CommitIndex()
+	committed := g.Raft().CommitIndex()
 	for {
 		a := m.view.Announcements()[n.ID]
 		if err := checkHealthyVoter(n, a); err != nil {

@@ -113,6 +113,22 @@ func inGrowingRig(t *testing.T, added []int32, test func(t *testing.T, r growing
 	synctest.Test(t, func(t *testing.T) { test(t, newGrowingRig(clustertest.NewRig(t, nil), added...)) })
 }
 
+// The new nodes have copied the partitions of one Raft group, and still copy the others.
+func TestNoGroupIsPromotedBeforeAllAreCopied(t *testing.T) {
+	inGrowingRig(t, []int32{2, 3}, func(t *testing.T, r growingRig) {
+		for _, id := range []int32{2, 3} {
+			r.startCopying(id)
+			a := r.Members[id].Applier
+			a.Edit(func() { delete(a.Trouble, fsm.CatalogGroup) })
+		}
+		r.staysLearner(2, 3)
+
+		r.finishCopy(2)
+		r.finishCopy(3)
+		r.awaitVoters(2, 3)
+	})
+}
+
 func TestSecondNodeGetsItsVoteWithTheThird(t *testing.T) {
 	inGrowingRig(t, []int32{2, 3}, func(t *testing.T, r growingRig) {
 		r.Start(2)

@@ -214,6 +214,10 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 	w.command("%s members add %d --address %s%s", p.sudo()+p.program(p.Nodes[0]), n.ID, shellWord(p.raftAddress(n)), flag)
 	w.command("%s status --wait 24h", p.sudo()+p.program(p.Nodes[0]))
 
+	if len(p.Nodes) == 2 {
+		notes = append(notes, "A cluster of two stops when either node is down. If a third node is to follow, write its folder too, "+
+			"and run `members add` for both nodes before you start either.")
+	}
 	if n.Floating != nil {
 		notes = append(notes, fmt.Sprintf("Set floating.addresses to [%s] on the other nodes too, and restart lockstep-floating and lockstep on one machine at a time. "+
 			"With TLS, first renew their certificates.", strings.Join(p.floatingEntries(), ", ")))
