@@ -17,6 +17,7 @@ type simAim struct {
 	fates     []simFate
 	who       []string
 	faults    []string
+	brief     bool // delays and faults are short, so that the group mostly has a leader
 }
 
 // simFate is what a trigger does to its message.
@@ -54,7 +55,7 @@ var (
 
 	simAtTransfers = simAim{occasions: []string{string(raftwire.TimeoutNow)},
 		mostSkips: 1, fates: []simFate{simPasses, simIsDropped, simIsDelayed, simIsDelayed, simIsDelayed, simIsDelayed},
-		who: []string{simSender, simReceiver, simLeader, simLeader, simLeader, simLeader}, faults: slices.Concat(simCuts, simCuts, simCuts, simAnyFault)}
+		who: []string{simSender, simReceiver, simLeader, simLeader, simLeader, simLeader}, faults: slices.Concat(simCuts, simCuts, simCuts, simAnyFault), brief: true}
 
 	simAtChanges = simAim{occasions: append(slices.Repeat([]string{string(raftwire.Configuration)}, 7), simWriteConfiguration),
 		mostSkips: 8, fates: append(slices.Repeat([]simFate{simArrivesAlone}, 8), simAnyFate...), who: simMostlySender, faults: simMostlyLoss}
@@ -86,6 +87,9 @@ func (a simAim) draw(rnd *rand.Rand) simTrigger {
 	for range 1 + rnd.IntN(2) {
 		f := simFault{Who: drawOne(rnd, a.who...), Kind: drawOne(rnd, a.faults...)}
 		f.For = drawOne(rnd, drawTime(rnd), lasts+drawTime(rnd)/8) // the ends of faults should meet, too
+		if a.brief {
+			f.For = 100*time.Millisecond + f.For/8
+		}
 		t.Faults = append(t.Faults, f)
 	}
 	return t
@@ -99,6 +103,9 @@ func (a simAim) drawFate(rnd *rand.Rand, t *simTrigger) {
 		t.Fate = drawOne(rnd, simnet.Reset, simnet.Silence)
 	case simIsDelayed: // the longest delays outlast the 10 s for which a sender waits
 		t.Delay = drawUpTo(rnd, drawOne(rnd, 500*time.Millisecond, 4*time.Second, 4*time.Second, 12*time.Second))
+		if a.brief && rnd.IntN(4) > 0 {
+			t.Delay = 500*time.Millisecond + drawUpTo(rnd, 1500*time.Millisecond)
+		}
 	case simArrivesAlone:
 		t.Alone = true
 	}

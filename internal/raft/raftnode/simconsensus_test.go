@@ -63,8 +63,8 @@ func newConsensusPlan(seed uint64) *simPlan {
 			p.Events = append(p.Events, simEvent{At: at, Kind: simDeposes, Node: 1, Trigger: simAtDeposing.draw(rnd)})
 		}
 	case 3, 4, 5:
-		p.addTriggers(rnd, 14, c.Length, simAtTransfers)
-		p.addTransfers(rnd, 40)
+		p.addTriggers(rnd, 20, c.Length, simAtTransfers)
+		p.addTransfers(rnd, 80)
 	case 6, 7, 8: // the members change while nodes are away
 		c.ChangePause = 200 * time.Millisecond
 		p.Events = append(p.Events, simEvent{At: 2 * time.Second, Kind: simTakeTurns, Node: 1})
