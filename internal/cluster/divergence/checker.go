@@ -52,12 +52,14 @@ type Checker struct {
 // group is what the checker knows of one Raft group.
 type group struct {
 	*raftnode.Group
-	applied uint64        // at the previous comparison; only compareLoop uses it
-	due     chan struct{} // wakes repairLoop; capacity 1
+	applied  uint64        // at the previous comparison; only compareLoop uses it
+	replaced bool          // since the group was last resumed; only repairLoop uses it
+	due      chan struct{} // wakes repairLoop; capacity 1
 
 	mu        sync.Mutex // guards what follows
 	verdict   verdict
 	differing map[int32]uint64 // the voters that had another digest at the newest common index, with that index
+	suspended []int32          // the other voters that had suspended the group at the newest comparison
 	failure   error            // of the newest step of a repair
 }
 
@@ -69,6 +71,7 @@ type report struct {
 
 type groupReport struct {
 	Diverged bool             `json:"diverged,omitempty"`
+	Copied   bool             `json:"copied,omitempty"` // see raftnode.Group.CopiedAt
 	Samples  []digests.Sample `json:"samples,omitempty"`
 }
 
@@ -105,7 +108,7 @@ func (c *Checker) Close() {
 func (c *Checker) handleDigests(context.Context, peercall.None) (report, error) {
 	r := report{Version: fsm.DigestVersion}
 	for _, g := range c.groups {
-		r.Groups = append(r.Groups, groupReport{Samples: g.Digests(), Diverged: g.Divergence() != nil})
+		r.Groups = append(r.Groups, groupReport{Samples: g.Digests(), Diverged: g.Divergence() != nil, Copied: g.CopiedAt() > 0})
 	}
 	return r, nil
 }
@@ -169,45 +172,54 @@ func (c *Checker) compare(g *group, reports map[int32]report) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	own, voters := g.Digests(), g.Voters()
+	copiedAt, own, voters := g.CopiedAt(), g.Digests(), g.Voters()
 	maps.DeleteFunc(g.differing, func(id int32, _ uint64) bool { return !slices.Contains(voters, id) })
-	others := make(map[int32][]digests.Sample)
-	for _, id := range voters {
-		switch r, responded := reports[id]; {
+	g.suspended = nil
+
+	// A state from a snapshot has no say until it is confirmed, unless an operator has made the decision.
+	chosen := g.Divergence() != nil && g.Divergence().Source != 0
+	others, allAgree := make(map[int32][]digests.Sample), true
+	for _, id := range raftnode.Without(voters, c.self) {
+		r, responded := reports[id]
+		switch {
 		case !responded: // what was known of it stays
+			allAgree = false
 		case r.Groups[g.ID].Diverged: // it has no say, and reports that itself
 			delete(g.differing, id)
+			g.suspended = append(g.suspended, id)
 		default:
-			others[id] = r.Groups[g.ID].Samples
-			c.compareWith(g, id, own, others[id])
+			allAgree = c.compareWith(g, id, own, r.Groups[g.ID].Samples) >= copiedAt && allAgree
+			if !r.Groups[g.ID].Copied || chosen {
+				others[id] = r.Groups[g.ID].Samples
+			}
 		}
 	}
 
-	g.verdict = judge(own, others, slices.Contains(voters, c.self), len(voters))
-	if v := g.verdict; len(v.against) > 0 && g.Divergence() == nil {
+	g.verdict = judge(own, others, slices.Contains(voters, c.self) && (copiedAt == 0 || chosen), len(voters))
+	switch v := g.verdict; {
+	case len(v.against) > 0 && g.Divergence() == nil:
 		g.failure = g.Suspend(fmt.Sprintf("at index %d its state differs from that of %s", v.index, status.NodeList(v.against)), 0)
+	case copiedAt > 0 && (allAgree || v.confirms(copiedAt-1)):
+		_ = g.ConfirmCopy(copiedAt) // a failed write stops the node
 	}
 	if g.Divergence() != nil {
 		watch.Signal(g.due)
 	}
 }
 
-// compareWith notes whether another voter's state differs from this node's. g.mu is held.
-func (c *Checker) compareWith(g *group, id int32, own, theirs []digests.Sample) {
-	for _, sample := range slices.Backward(own) {
-		digest, found := digestAt(theirs, sample.Index)
-		if !found {
-			continue
-		}
-		if digest == sample.Digest {
-			delete(g.differing, id)
-			return
-		}
-
+// compareWith notes whether another voter's state differs from this node's. It returns the newest index at which both have a
+// digest if these are equal, and otherwise 0. g.mu is held.
+func (c *Checker) compareWith(g *group, id int32, own, theirs []digests.Sample) (agreesAt uint64) {
+	index, equal := newestCommon(own, theirs)
+	switch {
+	case equal:
+		delete(g.differing, id)
+		return index
+	case index > 0:
 		if _, known := g.differing[id]; !known {
-			c.log.Error(DiffersEvent, "group", g.ID, "node", id, "index", sample.Index, "next", "lockstep status")
+			c.log.Error(DiffersEvent, "group", g.ID, "node", id, "index", index, "next", "lockstep status")
 		}
-		g.differing[id] = sample.Index
-		return
+		g.differing[id] = index
 	}
+	return 0
 }

@@ -1,6 +1,7 @@
 package divergence_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -210,6 +211,102 @@ func TestWithoutAMajorityTheOperatorDecides(t *testing.T) {
 		c.Start(1)
 		c.awaitRepair(3, group)
 		c.awaitHealth()
+	})
+}
+
+// Node 1 returns after the logs were trimmed, and gets the snapshot of a leader whose state is wrong.
+func TestSnapshotOfALeaderIsNoSecondOpinion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.Stop(1)
+		c.LeaderOf(fsm.CatalogGroup)
+		wrong := c.LeaderOf(group).ID
+		right := 5 - wrong
+		c.spoil(wrong, group, otherRecord)
+		for range 40 {
+			c.write("more")
+		}
+		for c.Members[wrong].Node.Group(group).Log().First() <= 30 {
+			c.trimLogs(2, 3)
+		}
+
+		for range 2 { // a restart does not make it one either
+			c.Start(1)
+			watch.Pause(t.Context(), 10*time.Second)
+			if c.digest(1, group) != c.digest(wrong, group) || c.Members[right].Node.Group(group).Divergences() > 0 {
+				t.Fatal("node 1 has no copy of the wrong state, or the right node was suspended")
+			}
+			c.Stop(1)
+		}
+
+		c.Start(1)
+		if err := c.Members[wrong].Cluster.Divergence.TakeStateOf(group, right); err != nil {
+			t.Fatal(err)
+		}
+		c.Until("the repair of both", func() bool {
+			g := c.Members[1].Node.Group(group)
+			return g.Divergences() > 0 && g.Divergence() == nil && g.CopiedAt() == 0
+		})
+		c.awaitHealth()
+		if c.digest(1, group) != c.digest(right, group) || c.Members[right].Node.Group(group).StateReplacements() > 0 {
+			t.Error("the chosen state has not prevailed")
+		}
+	})
+}
+
+func TestStateFromASnapshotCountsOnceAllAgree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.Stop(1)
+		for range 40 {
+			c.write("more")
+		}
+		for c.LeaderOf(group).Node.Group(group).Log().First() <= 30 {
+			c.trimLogs(2, 3)
+		}
+		c.Start(1)
+		g := c.Members[1].Node.Group(group)
+		c.Until("a confirmed snapshot", func() bool { return g.Log().SnapshotsInstalled().Get() > 0 && g.CopiedAt() == 0 })
+
+		c.spoil(3, group, otherRecord)
+		c.awaitSuspension(3, group)
+		c.awaitRepair(3, group)
+	})
+}
+
+// A script runs the command at both nodes.
+func TestTwoNodesThatChooseEachOtherGoOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.Stop(1)
+		c.LeaderOf(fsm.CatalogGroup)
+		c.spoil(3, group, otherRecord)
+		c.awaitFinding(2, "node 3: its state of Raft group 1 differs")
+		c.awaitFinding(2, "node 2: its state of Raft group 1 differs")
+		if err := errors.Join(c.Members[3].Cluster.Divergence.TakeStateOf(group, 2), c.Members[2].Cluster.Divergence.TakeStateOf(group, 3)); err != nil {
+			t.Fatal(err)
+		}
+
+		c.Until("both nodes to resume", func() bool {
+			return c.Members[2].Node.Group(group).Divergence() == nil && c.Members[3].Node.Group(group).Divergence() == nil
+		})
+		c.write("again")
+	})
+}
+
+// The node is known to have applied a wrong entry, whose effect the digest leaves out.
+func TestSuspendedStateIsReplacedAlthoughItsDigestIsEqual(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		g := c.Members[3].Node.Group(group)
+		if err := g.Suspend("a test", 0); err != nil {
+			t.Fatal(err)
+		}
+
+		c.awaitRepair(3, group)
+		if g.StateReplacements() == 0 {
+			t.Error("the node has resumed with its own state")
+		}
 	})
 }
 

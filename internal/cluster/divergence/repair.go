@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"lockstep/fsm"
@@ -47,10 +48,15 @@ func (c *Checker) repair(ctx context.Context, g *group) error {
 	}
 
 	g.mu.Lock()
-	v, sourceDiffers := g.verdict, g.differing[d.Source] > 0
+	v, sourceDiffers, sourceSuspended := g.verdict, g.differing[d.Source] > 0, slices.Contains(g.suspended, d.Source)
 	g.mu.Unlock()
 
 	switch {
+	case d.OnlyChosen && sourceSuspended: // each of the two may be waiting for the other's state
+		c.log.Warn("the chosen node has suspended the Raft group too: this node keeps its own state", "group", g.ID, "node", d.Source, "next", "lockstep status")
+		return g.Resume(d)
+	case v.confirms(d.Index) && !g.replaced && len(v.with) > 0: // a wrong entry may have changed what the digest leaves out
+		return c.replace(ctx, g, v.with[rand.IntN(len(v.with))])
 	case v.confirms(d.Index):
 		return c.resume(ctx, g, d)
 	case len(v.against) > 0:
@@ -84,6 +90,7 @@ func (c *Checker) replace(ctx context.Context, g *group, source int32) error {
 	g.verdict = verdict{} // it was about the old state
 	clear(g.differing)
 	g.mu.Unlock()
+	g.replaced = true
 	c.log.Warn("replaced the diverged state of a Raft group", "group", g.ID, "from", source, "index", index)
 	return nil
 }
@@ -102,6 +109,7 @@ func (c *Checker) resume(ctx context.Context, g *group, d *raftnode.Divergence) 
 		return err
 	}
 
+	g.replaced = false
 	c.log.Warn("a majority has confirmed this node's state: it resumes the Raft group", "group", g.ID, "quarantined", len(d.Partitions))
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 type verdict struct {
 	index   uint64  // at which a majority has one digest
 	against []int32 // that majority, if this node has another digest; sorted
+	with    []int32 // the other nodes of that majority, if this node has its digest; sorted
 }
 
 // confirms reports whether a majority has this node's state at an index above after.
@@ -31,7 +32,7 @@ func judge(own []digests.Sample, others map[int32][]digests.Sample, votes bool, 
 			agreeing++
 		}
 		if agreeing > voters/2 {
-			return verdict{index: sample.Index}
+			return verdict{index: sample.Index, with: slices.Sorted(slices.Values(byDigest[sample.Digest]))}
 		}
 
 		for _, nodes := range byDigest {
@@ -42,6 +43,16 @@ func judge(own []digests.Sample, others map[int32][]digests.Sample, votes bool, 
 		}
 	}
 	return verdict{}
+}
+
+// newestCommon compares two nodes at the newest index at which both have a digest. index is 0 if there is none.
+func newestCommon(own, theirs []digests.Sample) (index uint64, equal bool) {
+	for _, sample := range slices.Backward(own) {
+		if digest, found := digestAt(theirs, sample.Index); found {
+			return sample.Index, digest == sample.Digest
+		}
+	}
+	return 0, false
 }
 
 func digestAt(samples []digests.Sample, index uint64) (digest uint64, found bool) {

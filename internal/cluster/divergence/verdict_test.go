@@ -20,16 +20,16 @@ func TestOnlyAMajorityOfVotersJudges(t *testing.T) {
 		voters  int
 		want    verdict
 	}{
-		"both others differ":              {said{2: other, 3: other}, false, 3, verdict{9, []int32{2, 3}}},
-		"one agrees":                      {said{2: other, 3: same}, false, 3, verdict{index: 9}},
+		"both others differ":              {said{2: other, 3: other}, false, 3, verdict{index: 9, against: []int32{2, 3}}},
+		"one agrees":                      {said{2: other, 3: same}, false, 3, verdict{index: 9, with: []int32{3}}},
 		"one differs, and one is silent":  {said{2: other}, false, 3, verdict{}},
 		"all differ":                      {said{2: other, 3: third}, false, 3, verdict{}},
 		"other indexes say nothing":       {said{2: {{Index: 8, Digest: 3}}, 3: {{Index: 8, Digest: 3}}}, false, 3, verdict{}},
-		"the others lag":                  {said{2: own[:1]}, false, 3, verdict{index: 5}},
+		"the others lag":                  {said{2: own[:1]}, false, 3, verdict{index: 5, with: []int32{2}}},
 		"two voters":                      {said{2: other}, false, 2, verdict{}},
 		"two of five":                     {said{2: other, 3: other}, false, 5, verdict{}},
 		"a learner has no vote":           {said{2: same}, true, 3, verdict{}},
-		"the only voter judges a learner": {said{2: other}, true, 1, verdict{9, []int32{2}}},
+		"the only voter judges a learner": {said{2: other}, true, 1, verdict{index: 9, against: []int32{2}}},
 	} {
 		if got := judge(own, c.others, !c.learner, c.voters); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)

@@ -34,6 +34,8 @@ type Divergence struct {
 	Index uint64 `json:"index"`
 	// Source is the node whose state an operator has chosen, or 0.
 	Source int32 `json:"source,omitempty"`
+	// OnlyChosen is set while that choice is the only reason for the suspension, and the state has not been replaced.
+	OnlyChosen bool `json:"only_chosen,omitempty"`
 	fsm.Difference
 }
 
@@ -46,6 +48,7 @@ type trust struct {
 	divergence atomic.Pointer[Divergence]
 	found      atomic.Uint64 // divergences since the start
 	replaced   atomic.Uint64 // states since the start
+	copiedAt   atomic.Uint64 // see Group.CopiedAt
 
 	onContradiction func(reason string, d fsm.Difference) error // set before Raft starts
 }
@@ -78,9 +81,9 @@ func (g *Group) guardApplied(s *stores) error {
 	s.disk.beforeTruncate = func(from, to uint64) error { return g.checkTruncation(s, from, to) }
 	s.snaps.Withheld = func() bool { return g.Raft() != nil && g.Divergence() != nil } // Raft also lists them to start
 	s.snaps.BeforeInstall = func(index, term uint64) error {
-		return errors.Join(g.checkSnapshot(s, index, term), s.disk.floor.NoteInstalled(index, term))
+		return errors.Join(g.checkSnapshot(s, index, term), s.disk.floor.NoteInstalled(index, term), g.noteCopy(s, index))
 	}
-	return nil
+	return g.loadCopiedAt(s)
 }
 
 // dispatchedIndex is the newest entry that Raft has passed to the state machine.
@@ -143,12 +146,14 @@ func (g *Group) noteDivergence(s *stores, d Divergence) error {
 	defer t.mu.Unlock()
 
 	known := t.divergence.Load()
+	onlyChosen := d.Source != 0 && (known == nil || known.OnlyChosen)
 	if known == nil {
 		known = &d
 		t.found.Add(1)
 		g.log.Error(DivergedEvent, "group", g.ID, "reason", d.Reason, "next", "lockstep status")
 	}
 	next := &Divergence{Reason: known.Reason, Index: max(known.Index, g.dispatchedIndex()), Source: known.Source, Difference: known.With(d.Difference)}
+	next.OnlyChosen = onlyChosen
 	if d.Source != 0 {
 		next.Source = d.Source
 	}
@@ -166,8 +171,8 @@ func (s *stores) writeDivergence(raw []byte) error {
 	return s.guard.Write("note whether the state has diverged", func() error { return s.disk.marks.stable.Set([]byte(divergedKey), raw) })
 }
 
-// Resume ends the suspension for d, once the state is known to be right and SaveState has succeeded. It fails if more has been
-// found since the caller read d.
+// Resume ends the suspension for d, once the state is known to be right and SaveState has succeeded, or while d.OnlyChosen. It
+// fails if more has been found since the caller read d.
 func (g *Group) Resume(d *Divergence) error {
 	t := &g.machine.trust
 	t.mu.Lock()

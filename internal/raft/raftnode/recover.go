@@ -118,6 +118,10 @@ func (g *Group) recoverFrom(s *stores, number int16) (RecoveredGroup, error) {
 	if err := g.openSnapshots(s); err != nil {
 		return r, err
 	}
+	if number == 0 && s.hasMark(divergedKey) {
+		g.log.Warn("this node's state of the Raft group has diverged: it may have applied entries that were never committed, and the recovery keeps them",
+			"group", g.ID, "next", "if another node's data_dir can be reached, recover that node instead")
+	}
 	in := true // unless a configuration says otherwise
 	metas, err := s.snaps.List()
 	if err != nil {

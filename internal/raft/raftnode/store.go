@@ -41,6 +41,7 @@ const (
 	logGapsKey     = "lockstep-log-gaps" // entries that the log never held; see gap
 	logCutKey      = "lockstep-log-cut"  // index of the snapshot that last replaced the whole log
 	divergedKey    = "lockstep-diverged" // a Divergence as JSON, or empty
+	copiedKey      = "lockstep-copied"   // see Group.CopiedAt
 )
 
 // stores are a group's log, snapshots, term and vote on disk.
