@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lockstep/internal/backup"
+	"lockstep/internal/cluster/divergence"
 	"lockstep/internal/cluster/statesize"
 	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/ops/admin"
@@ -49,7 +50,8 @@ func registered(t *testing.T) map[string]bool {
 	lookups := lookup.New(lookup.Config{Logger: log})
 	descs := make(chan *prometheus.Desc, 200)
 	for _, c := range append(requests.New(requests.Config{Logger: log}, n, nil, nil, nil).Metrics(), admin.NewCollector(nil, admin.Config{}), srv, n.Metrics(), certwatch.New(log), queue,
-		new(transactions.Transactions), new(statesize.Meter), new(backup.Uploader), lookups.Metric(), sharepartition.New(sharepartition.Config{Logger: log}, n, nil, nil)) {
+		new(transactions.Transactions), new(statesize.Meter), new(divergence.Checker),
+		new(backup.Uploader), lookups.Metric(), sharepartition.New(sharepartition.Config{Logger: log}, n, nil, nil)) {
 		c.Describe(descs)
 	}
 	close(descs)

@@ -81,7 +81,7 @@ func (m *machine) Entry(index uint64) ([]byte, error) {
 func (m *machine) Applied() *watch.Index { return &m.applied }
 
 // SnapshotsInstalled implements apply.Log.
-func (m *machine) SnapshotsInstalled() *watch.Index { return &m.installs }
+func (m *machine) SnapshotsInstalled() *watch.Index { return &m.received.installs }
 
 // Checkpoint implements apply.Log. Its Index may be that of one of Raft's own entries, which have no commands.
 func (m *machine) Checkpoint() (*fsm.Group, error) {

@@ -33,7 +33,7 @@ type machine struct {
 	merged     mergeCounts
 	changes    changes
 	trust      trust
-	leaderSnapshots
+	received   leaderSnapshots
 
 	mu    sync.RWMutex // guards state
 	state *fsm.Group
@@ -185,7 +185,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	if state.ID != m.group {
 		return fmt.Errorf("restore Raft group %d: the snapshot is of Raft group %d: %w", m.group, state.ID, snapstore.ErrDamaged)
 	}
-	installed := m.incoming.Swap(0)
+	installed := m.received.incoming.Swap(0)
 	if installed != 0 {
 		if err := errors.Join(m.checkContinued(state), m.replaceLog(installed)); err != nil {
 			return err
@@ -209,7 +209,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	versions := m.versions()
 	m.mu.Unlock()
 	if installed != 0 {
-		m.installs.Set(m.installs.Get() + 1)
+		m.received.installs.Set(m.received.installs.Get() + 1)
 	}
 	m.outcomes.NoteRestored(snap.Index)
 	m.publish(snap.Index, versions)

@@ -98,7 +98,7 @@ func TestRestoreChoosesCheckpoint(t *testing.T) {
 	})
 	t.Run("installed", func(t *testing.T) {
 		m := storedMachine(t, "me", 20)
-		m.incoming.Store(90)
+		m.received.incoming.Store(90)
 		if err := m.restore(t, own); err != nil { // its own snapshot, sent by a leader
 			t.Fatal(err)
 		}

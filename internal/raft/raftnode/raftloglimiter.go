@@ -46,7 +46,7 @@ func (l *raftLogLimiter) connect(m *machine, s *stores) {
 	m.logs, m.incarnation = s.logs, s.snaps.Incarnation
 	m.disk.Store(s.disk)
 	m.onProgress = l.noteProgress
-	s.snaps.OnInstalled = m.incoming.Store
+	s.snaps.OnInstalled = m.received.incoming.Store
 	s.disk.onResize = l.updateFull
 }
 
