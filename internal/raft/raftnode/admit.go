@@ -120,11 +120,10 @@ func (n *Node) knownIncarnation(id int32) (string, bool) {
 	if id == n.cfg.NodeID {
 		return own.Incarnation, true
 	}
-	incarnation, ok := own.Known[id]
-	if !ok && own.Catalog == 0 {
-		return n.founding.introduction(id)
+	if incarnation, ok := own.Known[id]; ok {
+		return incarnation, true
 	}
-	return incarnation, ok
+	return n.founding.introduction(id, own.Catalog > 0)
 }
 
 // HasMet reports whether a node took part in bootstrapping the cluster, or has registered since.

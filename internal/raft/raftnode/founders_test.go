@@ -187,6 +187,43 @@ func TestFoundersWaitForAMajorityOfBrokers(t *testing.T) {
 	})
 }
 
+// foundHavingSeen makes nodes members as if each had founded the cluster after seeing some incarnations, and leaves them stopped.
+func (c *testCluster) foundHavingSeen(known map[int32]map[int32]string) {
+	for id, seen := range known {
+		n := c.newNode(c.config(id))
+		if err := n.Init(); err != nil {
+			c.t.Fatal(err)
+		}
+		if _, err := n.enter(c.ctx(), joinResponse{Known: seen}, firstConfiguration(c.peers)); err != nil {
+			c.t.Fatal(err)
+		}
+		if err := n.Close(); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+// Nodes 2 and 3 have each founded the cluster with node 1 alone, and node 1 is lost. If they have seen two incarnations of node 1,
+// they may have founded two clusters.
+func TestFoundersThatNeverMet(t *testing.T) {
+	t.Parallel()
+	for seenBy3, elects := range map[string]bool{"one": true, "another": false} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newTestCluster(t, 3, nil)
+			c.foundHavingSeen(map[int32]map[int32]string{2: {1: "one"}, 3: {1: seenBy3}})
+			c.start(2, 3)
+			<-time.After(10 * time.Second)
+
+			if led := c.nodes[2].Catalog().Leader.Get() != 0; led != elects {
+				t.Fatalf("node 3 has seen %q: there is a leader: %t", seenBy3, led)
+			}
+			if elects {
+				c.waitReady()
+			}
+		})
+	}
+}
+
 // Node 1 founds the cluster, and is lost when it has admitted the others and sent them no entry.
 func TestFoundersElectWithoutTheFirst(t *testing.T) {
 	t.Parallel()

@@ -12,7 +12,7 @@ import (
 // a majority. So in two cases it takes a peer's word for an incarnation. Nothing of that is saved, and the catalog overrules it.
 //
 // A founder knows only the founders that it saw while bootstrapping. Until it has a catalog, it accepts the incarnations that a
-// known member reports.
+// known member reports. If that member is lost, it also accepts a founder that has seen the same incarnations as itself.
 //
 // A node that was away does not know the members that have joined since. While it has no leader that it knows, it accepts a caller
 // that claims a newer catalog, and that has this node's incarnation in it. Only the caller's certificate is proof of anything, so
@@ -40,10 +40,42 @@ func (n *Node) noteIntroductions(responses map[int32]joinResponse) {
 	}
 }
 
-// introduction returns the incarnation that a member reported for a node.
-func (f *founding) introduction(id int32) (incarnation string, ok bool) {
+// noteCofounder accepts a member that is one of the founders, if this node knows no incarnation of it. Any two majorities of the
+// founders have a node in common. If both have seen the same incarnation of that node, they have founded the same cluster.
+func (n *Node) noteCofounder(from transport.Hello, req joinRequest) {
+	own, id := n.identity.Load(), from.NodeID
+	s, _ := serverOf(n.Catalog().Servers(), id)
+	if !req.Served || from.Recovery != own.Recovery || s.ID != string(transport.ServerID(id)) || n.HasMet(id) {
+		return
+	}
+
+	common := 0
+	for node, theirs := range req.Known {
+		if ours, known := n.knownIncarnation(node); known && ours != theirs {
+			return
+		} else if known {
+			common++
+		}
+	}
+
+	f := &n.founding
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.cofounders == nil {
+		f.cofounders = make(map[int32]string)
+	}
+	if common > 0 {
+		f.cofounders[id] = from.Incarnation
+	}
+}
+
+// introduction returns the incarnation that a founder has shown for itself, or else that a member has reported for a node.
+func (f *founding) introduction(id int32, hasCatalog bool) (incarnation string, ok bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if incarnation, ok = f.cofounders[id]; ok || hasCatalog {
+		return incarnation, ok
+	}
 	incarnation, ok = f.introduced[id]
 	return incarnation, ok
 }

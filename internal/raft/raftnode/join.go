@@ -46,6 +46,8 @@ type joinRequest struct {
 	// Compares is set by a member that only asks for Cluster.
 	Compares bool           `json:"compares,omitempty"`
 	Cluster  clusterSummary `json:"cluster,omitzero"`
+	// Known has the incarnations that a member knows, when it compares. Older builds send none.
+	Known map[int32]string `json:"known,omitempty"`
 }
 
 type joinResponse struct {
@@ -98,6 +100,7 @@ type founding struct {
 	obstacles map[int32]obstacle // by peer
 
 	introduced map[int32]string // incarnations; see introduced.go
+	cofounders map[int32]string
 	newer      map[int32]newerMember
 
 	objection atomic.Pointer[objection] // this node's own, nil until its broker has responded

@@ -49,6 +49,7 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 		response.setProblem(n.noteOtherCluster(from.NodeID, from.Incarnation, req.Cluster.Holds))
 		return json.Marshal(response)
 	}
+	n.noteCofounder(from, req)
 	n.noteNewerMember(from, req)
 	req.Enter = req.Enter && from.Recovery <= response.Recovery && n.checkCluster(from.NodeID, from.Incarnation) == nil
 	err := n.checkIdentity(from.NodeID, from.Incarnation)

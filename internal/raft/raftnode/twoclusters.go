@@ -173,7 +173,7 @@ func (n *Node) CompareCluster(ctx context.Context, peer int32) {
 	defer cancel()
 
 	note, noted := n.otherCluster.Get(peer)
-	request := joinRequest{Node: n.cfg.Self, Served: true, Compares: true, Cluster: n.summaryFor(peer, noted)}
+	request := joinRequest{Node: n.cfg.Self, Served: true, Compares: true, Cluster: n.summaryFor(peer, noted), Known: n.identity.Load().Known}
 	a, err := n.callJoin(ctx, peer, request)
 	if err == nil && n.isOfOtherCluster(peer, a) {
 		n.noteOtherCluster(peer, a.Incarnation, a.Cluster.Holds)
