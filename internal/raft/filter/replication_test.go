@@ -184,6 +184,19 @@ func snapshotTakesNoEntriesAway(r *rig) error {
 	return nil
 }
 
+func TestSnapshotThatContradictsAnAppliedEntryReachesRaft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "")
+		r.start(three)
+		if !r.peers[2].appends(2, first, 4, 5) || !r.peers[3].installs(3, position{3, 3}) {
+			t.Fatal("a request is rejected")
+		}
+		if applied := r.raft.AppliedIndex(); applied != 3 {
+			t.Errorf("the state machine is at index %d, and not at the snapshot's", applied)
+		}
+	})
+}
+
 // entriesFollowASnapshot gives node 1 some entries of a deposed leader, and then a snapshot that ends at index 4.
 func entriesFollowASnapshot(stale int) scenario {
 	return func(r *rig) error {

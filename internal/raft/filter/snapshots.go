@@ -46,10 +46,14 @@ func (f *repeatedSnapshot) receive(in incoming, next receiver) (any, error) {
 	return &raft.InstallSnapshotResponse{RPCHeader: beat.RPCHeader, Term: beat.Term, Success: beat.Success}, nil
 }
 
-// hasEntry reports whether the log or the state machine has everything up to an entry.
+// hasEntry reports whether this node has everything up to an entry. A node that has applied another entry there has diverged, and
+// must get the snapshot in order to notice that.
 func (f *repeatedSnapshot) hasEntry(index, term uint64) bool {
 	var l raft.Log
-	return f.t.raft.AppliedIndex() >= index || f.t.cfg.Log.GetLog(index, &l) == nil && l.Term == term
+	if f.t.cfg.Log.GetLog(index, &l) == nil {
+		return l.Term == term
+	}
+	return f.t.raft.AppliedIndex() >= index
 }
 
 // replacedLog keeps this invariant: a follower that has installed a snapshot accepts the entries that follow it.
