@@ -27,8 +27,10 @@ func termOfRefusedVoteIsOnDisk(r *rig) error {
 
 func candidatesWithOneAddressGetOneVote(r *rig) error {
 	r.start(three)
-	if !r.peers[2].getsVote(2, first) || !r.peers[2].getsVote(2, first) {
-		r.t.Fatal("the first candidate gets no vote")
+	for range 2 {
+		if !r.peers[2].getsVote(2, first) {
+			r.t.Fatal("the first candidate gets no vote, or none when it asks again")
+		}
 	}
 
 	if r.peers[3].getsVote(2, first) {
