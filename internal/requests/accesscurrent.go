@@ -23,8 +23,8 @@ func (rq *Requests) AccessCurrent(ctx context.Context) error {
 	direct, cancel := context.WithTimeout(ctx, accessCheckTimeout)
 	defer cancel()
 	err := rq.CatalogCurrent(direct)
-	if err == nil {
-		return nil
+	if err == nil || errors.Is(err, errCatalogDiverged) { // the revision of a diverged catalog says nothing about its content
+		return err
 	}
 	ctx, enough := context.WithTimeout(ctx, accessCheckTimeout)
 	defer enough()

@@ -21,6 +21,9 @@ const readIndexTimeout = 5 * time.Second
 // errNoReadIndex is returned when no leader could be asked.
 var errNoReadIndex = errors.New("the catalog has no leader that can be reached")
 
+// errCatalogDiverged is returned until this node's catalog is repaired.
+var errCatalogDiverged = errors.New("this node's catalog has diverged from that of the other nodes: use another node, and see lockstep status")
+
 // sharedCheck lets callers share one quorum check (ReadIndex, Raft section 6.4). The check must begin after a caller
 // arrives. So callers that arrive during one wait for the next, which serves them all.
 type sharedCheck struct {
@@ -71,10 +74,14 @@ func (c *sharedCheck) run(ctx context.Context, round func(context.Context) error
 	}
 }
 
-// CatalogCurrent returns when this node's catalog has everything that any node acknowledged before the call. Safe for
-// concurrent use.
+// CatalogCurrent returns when this node's catalog has everything that any node acknowledged before the call. A catalog
+// that has diverged is never current, whatever its index. Safe for concurrent use.
 func (rq *Requests) CatalogCurrent(ctx context.Context) error {
-	return rq.catalogCheck.wait(ctx, rq.ctx.Done())
+	err := rq.catalogCheck.wait(ctx, rq.ctx.Done())
+	if rq.node.Catalog().Divergence() != nil {
+		return errCatalogDiverged
+	}
+	return err
 }
 
 // followCatalog gets the leader's read index, and waits until the local catalog has applied it.
