@@ -126,7 +126,7 @@ func (f *feeder) loadCheckpoint() error {
 		f.addLane(l, true)
 	}
 	if state.Catalog != nil {
-		f.a.topics.RemoveDeleted(state.Catalog.WasDeleted)
+		f.a.topics.RemoveDeleted(f.suspension.reader, state.Catalog.WasDeleted)
 		f.a.topics.CreateCatalogTopics(state.Catalog)
 	}
 	f.checkpoints.restart(index, f.a.cfg.CheckpointSpacing)
@@ -176,7 +176,7 @@ func (f *feeder) closeMissing(old, now *fsm.Group) {
 // deleteTopic deletes the broker's topic. Until that is done, the checkpoint stays before the entry that deleted it, so
 // a restart repeats the deletion. f.mu is held.
 func (f *feeder) deleteTopic(c *fsm.Close, index uint64) {
-	begun := f.a.topics.Remove(c, func() {
+	begun := f.a.topics.Remove(f.suspension.reader, c, func() {
 		f.mu.Lock()
 		delete(f.checkpoints.deleting, c.Topic)
 		f.mu.Unlock()

@@ -53,9 +53,11 @@ type feeder struct {
 type leaderReport struct{ n, index uint64 }
 
 func newFeeder(a *Applier, id uint32, log Log) *feeder {
-	return &feeder{a: a, id: id, log: log, checkpoints: checkpointer{requested: make(chan struct{}, 1), spacing: a.cfg.CheckpointSpacing, deleting: make(map[uint64]uint64)},
+	f := &feeder{a: a, id: id, log: log, checkpoints: checkpointer{requested: make(chan struct{}, 1), spacing: a.cfg.CheckpointSpacing, deleting: make(map[uint64]uint64)},
 		lanes: make(map[fsm.TP]laneInput), index: logindex.New(a.cfg.DataDir), reads: backlog.NewReads(a.brokerUp),
 		spool: spooler{reads: backlog.NewReads(a.brokerUp)}}
+	f.renewReader()
+	return f
 }
 
 func (f *feeder) noteLeaderApplied(index uint64) {
@@ -255,7 +257,7 @@ func (f *feeder) dispatchCommand(index uint64, r *fsm.Result) {
 	case r.Kind == fsm.KindTruncate && r.Verdict == fsm.Done:
 		f.truncate(index, r)
 	case r.Kind == fsm.KindTopicClosed && r.Verdict == fsm.Done:
-		f.a.topics.RemoveDeleted(f.machine.Catalog.WasDeleted)
+		f.a.topics.RemoveDeleted(f.suspension.reader, f.machine.Catalog.WasDeleted)
 	case (r.Kind == fsm.KindTopicOpened || r.Kind == fsm.KindTopicConfigured || r.Kind == fsm.KindPlaceGroup) && r.Verdict == fsm.Done:
 		f.a.topics.CreateCatalogTopics(f.machine.Catalog)
 	}

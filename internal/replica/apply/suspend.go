@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/saved"
 	"lockstep/internal/sys/watch"
@@ -21,6 +22,10 @@ import (
 type suspension struct {
 	unloaded  bool        // the lanes are gone, and the checkpoint is not loaded again yet; only the feeder changes it, under its mu
 	requested atomic.Bool // begin at the checkpoint, although the Raft group is not suspended
+
+	// Only the feeder's goroutine uses these.
+	reader          topics.LogReader // of the deletions since the last suspension
+	cancelDeletions context.CancelFunc
 }
 
 // divergedReason is the reason for the quarantine of a replica that a diverged state machine has written. Stored quarantines
@@ -35,10 +40,20 @@ func (f *feeder) requestRestart() {
 	watch.Signal(f.checkpoints.requested)
 }
 
-// suspend drops the lanes, and returns when the Raft group is no longer suspended.
+func (f *feeder) renewReader() {
+	ctx, cancel := context.WithCancel(f.a.ctx)
+	f.suspension.reader = topics.LogReader{Context: ctx, Suspended: func() bool { return f.mustSuspend() || ctx.Err() != nil }}
+	f.suspension.cancelDeletions = cancel
+}
+
+// suspend drops the lanes and the pending deletions of topics, and returns when the Raft group is no longer suspended. If a
+// deletion was right, the replay of the log repeats it, or the catalog does.
 func (f *feeder) suspend(ctx context.Context) {
+	f.suspension.cancelDeletions()
+	f.renewReader()
 	f.suspension.requested.Store(false)
 	f.mu.Lock()
+	clear(f.checkpoints.deleting)
 	f.suspension.unloaded = true
 	for tp := range f.lanes {
 		f.a.dropLane(tp)
@@ -98,6 +113,31 @@ func (a *Applier) ReviveTopics(ctx context.Context, open map[uint64]string) erro
 		}
 	}
 	return nil
+}
+
+// RestoreConfigs replaces the topic configs that only a diverged state machine has applied. open are the topics that the catalog
+// has, by id. readTrusted calls its argument with the present state of each Raft group that is not in doubt.
+func (a *Applier) RestoreConfigs(ctx context.Context, open map[uint64]string, readTrusted func(func(*fsm.Group))) error {
+	for id, name := range open {
+		if err := a.topics.RestoreConfig(ctx, id, name, func() *fsm.Open { return newestConfig(id, name, readTrusted) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// newestConfig returns a topic's config with the highest revision. The catalog gets it first, but this node's may lag.
+func newestConfig(id uint64, name string, read func(func(*fsm.Group))) (newest *fsm.Open) {
+	read(func(s *fsm.Group) {
+		if s.HasTopic(id, name) {
+			newest = topics.MergeOpens(newest, s.Topics[id])
+		}
+		if s.Catalog != nil && s.Catalog.HasTopic(id, name) {
+			t := s.Catalog.Topics[id]
+			newest = topics.MergeOpens(newest, &fsm.Open{Topic: id, Name: name, Config: t.Config, Revision: t.Revision})
+		}
+	})
+	return newest
 }
 
 // SaveTopic saves all records of a topic that only a diverged state machine had. With remove, it then deletes the topic on the

@@ -27,7 +27,7 @@ func churned(t *testing.T) (*Keeper, Config) {
 		k.CreateCatalogTopics(catalogWith(id + 1))
 		k.Wait()
 	}
-	k.RemoveDeleted(func(id uint64) bool { return id < 3 })
+	k.RemoveDeleted(k.trustedReader(), func(id uint64) bool { return id < 3 })
 	k.Wait()
 	return k, cfg
 }
@@ -42,7 +42,7 @@ func TestDeletedTopicsAreForgotten(t *testing.T) {
 	}
 	expectOne("after the deletion")
 	k.NoteOpened(&fsm.Open{Topic: 1, Name: "t1", Total: 1})
-	k.Remove(&fsm.Close{Topic: 1, Name: "t1"}, func() {})
+	k.Remove(k.trustedReader(), &fsm.Close{Topic: 1, Name: "t1"}, func() {})
 	k.CreateCatalogTopics(catalogWith(2, 3))
 	expectOne("when the logs are read again")
 }
@@ -64,7 +64,7 @@ func TestQuestionsDoNotVisitDeletedTopics(t *testing.T) {
 				t.Errorf("the broker's id %d is bound: %t", uuid, got)
 			}
 		}
-		k.RemoveDeleted(func(id uint64) bool { return id < 3 })
+		k.RemoveDeleted(k.trustedReader(), func(id uint64) bool { return id < 3 })
 		if err := k.deleteOlder(t.Context(), "t1", 4); err != nil || !k.HadName("t1") {
 			t.Errorf("%v; the name is known: %t", err, k.HadName("t1"))
 		}
@@ -101,7 +101,7 @@ func TestOldestDeletedTopicsArePruned(t *testing.T) {
 	running.CreateCatalogTopics(catalogWith(1, 2, 3, 5, 6, 7))
 	running.Wait()
 	for _, deleted := range []uint64{2, 3, 5, 6, 7, 1} {
-		running.RemoveDeleted(func(id uint64) bool { return id == deleted })
+		running.RemoveDeleted(running.trustedReader(), func(id uint64) bool { return id == deleted })
 		running.Wait()
 	}
 	restarted, err := Open(t.Context(), cfg)

@@ -11,11 +11,24 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
+// LogReader is the reader of a Raft log that asks for a deletion. Its state machine may turn out to have diverged while the
+// deletion waits for the broker.
+type LogReader struct {
+	// Context cancels the reader's pending deletions. It must end with the context of Open, or earlier.
+	Context context.Context
+	// Suspended reports whether its Raft group is suspended. No deletion begins meanwhile.
+	Suspended func() bool
+}
+
+var errSuspended = errors.New("the Raft group that deleted the topic is suspended on this node")
+
 // Remove deletes a topic from the broker in the background, after the Raft log deleted it. It reports whether there is work to
-// do, and if so calls done from another goroutine. If the node stops first, replaying the log repeats the deletion.
-func (k *Keeper) Remove(c *fsm.Close, done func()) bool {
+// do, and if so calls done from another goroutine. If the node stops or the reader cancels first, replaying the log repeats the
+// deletion.
+func (k *Keeper) Remove(r LogReader, c *fsm.Close, done func()) bool {
 	k.mu.Lock()
 	delete(k.want, c.Topic)
+	k.closed[c.Topic] = true
 	b, _ := k.bound.Get(c.Topic)
 	if b.Gone { // a replay of the Raft log has created it again
 		k.forget(c.Topic)
@@ -25,8 +38,8 @@ func (k *Keeper) Remove(c *fsm.Close, done func()) bool {
 		return false
 	}
 	k.wg.Go(func() {
-		try := func() error { return k.delete(k.ctx, c.Name, c.Topic) }
-		if k.retry(try, "cannot delete a topic on the broker yet", "topic", c.Name) {
+		try := func() error { return k.delete(r, c.Name, c.Topic) }
+		if k.retryUntil(r.Context, try, "cannot delete a topic on the broker yet", "topic", c.Name) {
 			done()
 			k.prune()
 		}
@@ -37,6 +50,7 @@ func (k *Keeper) Remove(c *fsm.Close, done func()) bool {
 // forget drops the in-memory state of a deleted topic. The binding (its stored broker topic id) and the name stay: a replay of
 // the Raft log must not create the topic, and the initial topic listing must not call it foreign. k.mu is held.
 func (k *Keeper) forget(id uint64) {
+	delete(k.closed, id)
 	delete(k.configs.seen, id)
 	delete(k.catalogTopics, id)
 	if !k.gaps.stored.Has(fsm.TP{Topic: id}) {
@@ -46,7 +60,7 @@ func (k *Keeper) forget(id uint64) {
 
 // RemoveDeleted deletes the broker's topics that the catalog has deleted. A leader's snapshot may have made this node skip the
 // entries that deleted them. The reader of the catalog's Raft log calls it.
-func (k *Keeper) RemoveDeleted(over func(topic uint64) bool) {
+func (k *Keeper) RemoveDeleted(r LogReader, over func(topic uint64) bool) {
 	var gone []*fsm.Close
 	k.mu.Lock()
 	for id, b := range k.live {
@@ -56,7 +70,7 @@ func (k *Keeper) RemoveDeleted(over func(topic uint64) bool) {
 	}
 	k.mu.Unlock()
 	for _, c := range gone {
-		k.Remove(c, func() {})
+		k.Remove(r, c, func() {})
 	}
 }
 
@@ -66,7 +80,7 @@ func (k *Keeper) deleteOlder(ctx context.Context, name string, id uint64) error 
 	older := slices.DeleteFunc(slices.Clone(k.names[name].live), func(other uint64) bool { return other >= id })
 	k.mu.Unlock()
 	for _, o := range older {
-		if err := k.deleteLocked(ctx, name, o); err != nil {
+		if err := k.deleteLocked(ctx, name, o, func() bool { return false }); err != nil {
 			return err
 		}
 	}
@@ -74,20 +88,22 @@ func (k *Keeper) deleteOlder(ctx context.Context, name string, id uint64) error 
 }
 
 // delete deletes the broker's topic that id is bound to, unless another topic has the name now.
-func (k *Keeper) delete(ctx context.Context, name string, id uint64) error {
-	o, err := k.lock(ctx, name, id)
+func (k *Keeper) delete(r LogReader, name string, id uint64) error {
+	o, err := k.lock(r.Context, name, id)
 	if err != nil {
 		return err
 	}
 	defer o.unlock()
-	return k.deleteLocked(ctx, name, id)
+	return k.deleteLocked(r.Context, name, id, r.Suspended)
 }
 
-func (k *Keeper) deleteLocked(ctx context.Context, name string, id uint64) error {
+func (k *Keeper) deleteLocked(ctx context.Context, name string, id uint64, suspended func() bool) error {
 	b, bound := k.bound.Get(id)
 	switch {
 	case bound && b.Gone:
 		return nil
+	case suspended():
+		return errSuspended
 	case !bound: // never created here; store a tombstone, so that a replay does not create it
 		return k.bind(id, Binding{Name: name, Gone: true})
 	}
@@ -102,6 +118,8 @@ func (k *Keeper) deleteLocked(ctx context.Context, name string, id uint64) error
 	switch {
 	case err != nil && !missing:
 		return fmt.Errorf("look the topic up: %w", err)
+	case suspended(): // the wait for the broker may have been long
+		return errSuspended
 	case missing || info.UUID == b.UUID || b.wasBoundTo(info) || k.wasLoaded(id, info):
 		failpoint.Hit(failpoint.TopicDeleteBefore)
 		if err := k.broker.DeleteTopic(ctx, name); err != nil {

@@ -12,9 +12,13 @@ import (
 
 // A state machine that has diverged may have deleted a topic that exists, or created one that does not.
 
-// Revive undoes the deletion of a topic, so that its lanes create it again. It reports whether the topic was deleted.
+// Revive undoes the deletion of a topic, so that its lanes use it or create it again. It reports whether the log had closed the
+// topic. The deletion may not have reached the broker: the suspension of its LogReader has cancelled it then.
 func (k *Keeper) Revive(ctx context.Context, id uint64, name string) (bool, error) {
-	if b, _ := k.bound.Get(id); !b.Gone {
+	k.mu.Lock()
+	closed := k.closed[id] // read first, because a deletion clears it after the binding is Gone
+	k.mu.Unlock()
+	if b, _ := k.bound.Get(id); !closed && !b.Gone {
 		return false, nil
 	}
 
@@ -24,8 +28,16 @@ func (k *Keeper) Revive(ctx context.Context, id uint64, name string) (bool, erro
 	}
 	defer o.unlock()
 
-	k.log.Warn("a topic that this node has wrongly deleted is created again", "topic", name, "topic-id", id)
+	k.mu.Lock()
+	delete(k.closed, id)
+	k.mu.Unlock()
 	b, _ := k.bound.Get(id)
+	if !b.Gone {
+		k.log.Warn("a topic that this node was about to delete wrongly stays on the broker", "topic", name, "topic-id", id)
+		return true, nil
+	}
+
+	k.log.Warn("a topic that this node has wrongly deleted is created again", "topic", name, "topic-id", id)
 	return true, k.bind(id, Binding{Name: name, UUID: b.UUID}) // as if the broker had lost it
 }
 

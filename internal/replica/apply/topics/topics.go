@@ -74,6 +74,7 @@ type Keeper struct {
 
 	mu        sync.Mutex           // guards what follows
 	want      map[uint64]*fsm.Open // topics that the log opened, with their newest settings
+	closed    map[uint64]bool      // topics that the log closed, and whose binding is not Gone yet
 	names     map[string]*nameOwner
 	permits   map[uint64]*topicPermits
 	live      map[uint64]Binding // the bindings that are not Gone
@@ -89,7 +90,7 @@ type Keeper struct {
 // Open reads the stored bindings (catalog topic to broker topic id). Work in the background ends with the context.
 func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 	k = &Keeper{ctx: ctx, broker: cfg.Broker, segments: cfg.Segments, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults, bound: storedBindings{notesOf: cfg.Notes},
-		permits: make(map[uint64]*topicPermits), catalogTopics: make(map[uint64]int32),
+		permits: make(map[uint64]*topicPermits), catalogTopics: make(map[uint64]int32), closed: make(map[uint64]bool),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
 		live: make(map[uint64]Binding), gaps: gapMarks{onlyLost: make(map[uint64]bool)}, freeing: make(map[uint64]*freeing), uuids: make(map[[16]byte]int),
 		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), handedBack: make(map[uint64]*freeing),
@@ -141,13 +142,18 @@ const minBackoff, maxBackoff = 20 * time.Millisecond, time.Second
 
 // retry calls try until it succeeds, and logs each error. It reports false if the keeper stops first.
 func (k *Keeper) retry(try func() error, message string, args ...any) bool {
-	for backoff := minBackoff; k.ctx.Err() == nil; backoff = min(2*backoff, maxBackoff) {
+	return k.retryUntil(k.ctx, try, message, args...)
+}
+
+// retryUntil is retry for work that ends with ctx.
+func (k *Keeper) retryUntil(ctx context.Context, try func() error, message string, args ...any) bool {
+	for backoff := minBackoff; ctx.Err() == nil; backoff = min(2*backoff, maxBackoff) {
 		err := try()
 		if err == nil {
 			return true
 		}
 		k.log.With(args...).Debug(message, "error", err)
-		watch.Pause(k.ctx, backoff)
+		watch.Pause(ctx, backoff)
 	}
 	return false
 }

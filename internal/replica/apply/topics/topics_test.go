@@ -64,6 +64,11 @@ func (b *memoryBroker) EnsureTopicConfig(_ context.Context, _ string, config map
 	return true, nil
 }
 
+// trustedReader returns the reader of a Raft group that is never suspended.
+func (k *Keeper) trustedReader() LogReader {
+	return LogReader{Context: k.ctx, Suspended: func() bool { return false }}
+}
+
 // newKeeper returns a keeper with an empty broker and an empty file.
 func newKeeper(t *testing.T) (*Keeper, *memoryBroker, Config) {
 	t.Helper()
@@ -157,7 +162,7 @@ func TestTopicThatIsDeletedWhileItIsCreated(t *testing.T) {
 
 		removed := make(chan struct{})
 		closeLane()
-		k.Remove(&fsm.Close{Topic: 1, Name: "a"}, func() { close(removed) })
+		k.Remove(k.trustedReader(), &fsm.Close{Topic: 1, Name: "a"}, func() { close(removed) })
 		synctest.Wait()
 		close(b.create)
 		<-removed
