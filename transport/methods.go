@@ -52,4 +52,7 @@ const (
 	// A node of 1.2.0 has neither.
 	MethodDigests uint8 = 110 // the newest digests of a node's state machines
 	MethodState   uint8 = 111 // a part of a Raft group's encoded state, for a node whose own has diverged
+
+	// From feature level 12 on.
+	MethodConfirmTopics uint8 = 112 // whether a node's catalog has the same changes of topics as the leader's
 )

@@ -17,6 +17,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
@@ -114,6 +115,8 @@ type Controller struct {
 
 	overdueLogs atomic.Int32 // Raft logs with entries beyond raft.log_max_age
 
+	missingPartitions atomic.Pointer[[]finding.Finding]
+
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -144,6 +147,8 @@ func (c *Controller) peerHandlers() map[uint8]transport.Handler {
 		transport.MethodVerify:       peercall.Handler("a request to verify replicas", c.handleVerify),
 		transport.MethodLastReplicas: peercall.Handler("a request about incomplete replicas", c.handleLastReplicas),
 		transport.MethodTransfer:     peercall.Handler("a request to transfer leadership", c.handleTransfer),
+
+		transport.MethodConfirmTopics: peercall.Handler("a request to confirm changes of topics", c.handleConfirmTopics),
 	}
 }
 
@@ -169,6 +174,7 @@ func (c *Controller) Open() {
 		c.wg.Go(func() { c.balanceLoop(c.ctx) })
 	}
 	c.wg.Go(func() { c.reconcileLoop(c.ctx) })
+	c.wg.Go(func() { c.missingPartitionsLoop(c.ctx) })
 	c.wg.Go(func() { c.rebuildLoop(c.ctx) })
 	c.wg.Go(func() { c.refillLoop(c.ctx) })
 	c.wg.Go(func() { c.refusalLoop(c.ctx) })

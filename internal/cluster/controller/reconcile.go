@@ -103,8 +103,19 @@ func (c *Controller) pendingTopics() (index uint64, topics []*fsm.CatalogTopic) 
 
 func (c *Controller) reconcileTopics(ctx context.Context, work *topicWork) {
 	index, topics := c.pendingTopics()
+	topics = slices.DeleteFunc(topics, func(t *fsm.CatalogTopic) bool { return !work.begin(t.ID) })
+	if len(topics) > 0 {
+		work.wg.Go(func() { c.reconcileConfirmed(ctx, work, index, topics) })
+	}
+}
+
+// reconcileConfirmed starts the work on those claimed topics whose change a majority confirms, and releases the others.
+func (c *Controller) reconcileConfirmed(ctx context.Context, work *topicWork, index uint64, topics []*fsm.CatalogTopic) {
+	unconfirmed := c.unconfirmedTopics(ctx, index, topics)
 	for _, t := range topics {
-		if !work.begin(t.ID) {
+		if unconfirmed[t.ID] > 0 {
+			c.log.Debug("no majority has confirmed the change of a topic yet", "topic", t.Name, "state", t.State)
+			work.end(t.ID, false)
 			continue
 		}
 		work.wg.Go(func() {

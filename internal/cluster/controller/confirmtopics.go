@@ -1,0 +1,124 @@
+package controller
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// A Raft group commits whatever the catalog's leader proposes, and cannot undo it. That leader's catalog may have diverged, so
+// it opens, configures or closes a topic only when a majority of the catalog's voters has the same change.
+
+// confirmTopicsLevel is the feature level from which every member serves transport.MethodConfirmTopics.
+const confirmTopicsLevel = 12
+
+// topicChanges is the request of transport.MethodConfirmTopics. The response lists the ids of the confirmed topics.
+type topicChanges struct {
+	Index  uint64        `json:"index"` // of the catalog that the leader has read
+	Topics []topicChange `json:"topics"`
+}
+
+// topicChange is what the leader is about to tell the Raft groups of a topic.
+type topicChange struct {
+	ID       uint64            `json:"id"`
+	Deleting bool              `json:"deleting,omitempty"`
+	Name     string            `json:"name"`
+	Groups   []uint32          `json:"groups"`
+	Revision uint64            `json:"revision,omitempty"`
+	Config   map[string]string `json:"config,omitempty"`
+}
+
+func changeOf(t *fsm.CatalogTopic) topicChange {
+	return topicChange{ID: t.ID, Deleting: t.State == fsm.TopicDeleting, Name: t.Name, Groups: t.Groups, Revision: t.Revision, Config: t.Config}
+}
+
+// isIn reports whether a catalog has the change. A catalog that has a later change does not confirm this one: the leader asks
+// again when it has applied the later one.
+func (c topicChange) isIn(catalog *fsm.Catalog) bool {
+	t := catalog.Topics[c.ID]
+	switch {
+	case t == nil:
+		return c.Deleting && catalog.WasDeleted(c.ID)
+	case c.Deleting || t.State == fsm.TopicDeleting:
+		return c.Deleting && t.State == fsm.TopicDeleting
+	}
+	return t.Name == c.Name && slices.Equal(t.Groups, c.Groups) && t.Revision == c.Revision && maps.Equal(t.Config, c.Config)
+}
+
+// handleConfirmTopics serves transport.MethodConfirmTopics. A catalog that is known to have diverged confirms nothing.
+func (c *Controller) handleConfirmTopics(ctx context.Context, q topicChanges) (confirmed []uint64, err error) {
+	ctx, cancel := c.withTimeout(ctx, submitTimeout)
+	defer cancel()
+	g := c.node.Catalog()
+	if _, err := g.Log().Applied().Wait(ctx, q.Index); err != nil {
+		return nil, err
+	}
+	if g.Divergence() != nil {
+		return nil, nil
+	}
+
+	g.Read(func(s *fsm.Group) {
+		for _, t := range q.Topics {
+			if t.isIn(s.Catalog) {
+				confirmed = append(confirmed, t.ID)
+			}
+		}
+	})
+	return confirmed, nil
+}
+
+// unconfirmedTopics returns the topics whose change no majority is known to have, by id, with the number of confirmations that
+// each lacks. It returns as soon as there is no such topic, so a voter that does not respond delays nothing.
+func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, topics []*fsm.CatalogTopic) map[uint64]int {
+	voters := c.node.Catalog().Voters()
+	others := raftnode.Without(voters, c.cfg.Self)
+	needed := len(voters)/2 + 1
+	if slices.Contains(voters, c.cfg.Self) {
+		needed--
+	}
+	if needed == 0 || c.node.FeatureLevel() < confirmTopicsLevel {
+		return nil
+	}
+
+	q := topicChanges{Index: index}
+	lacking := make(map[uint64]int)
+	for _, t := range topics {
+		q.Topics = append(q.Topics, changeOf(t))
+		lacking[t.ID] = needed
+	}
+
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	ctx, cancel := c.withTimeout(ctx, submitTimeout)
+	defer cancel()
+	// Without a further entry, the followers would learn only after raft.commit_timeout that the change is committed. It is a
+	// command and not a barrier, because nodes choose the indexes at which they compare their states by commands.
+	asking.Go(func() { _ = c.node.Catalog().Advance(ctx) })
+	responses := make(chan []uint64, len(others))
+	for _, id := range others {
+		asking.Go(func() { responses <- c.askToConfirm(ctx, id, q) })
+	}
+
+	for n := 0; n < len(others) && len(lacking) > 0; n++ {
+		for _, id := range <-responses {
+			lacking[id]--
+		}
+		maps.DeleteFunc(lacking, func(_ uint64, voters int) bool { return voters <= 0 })
+	}
+	return lacking
+}
+
+// askToConfirm returns the ids of the topics that a node confirms. A node that does not respond confirms none.
+func (c *Controller) askToConfirm(ctx context.Context, node int32, q topicChanges) []uint64 {
+	confirmed, err := peercall.Ask[[]uint64](ctx, c.node, node, transport.MethodConfirmTopics, q)
+	if err != nil {
+		return nil
+	}
+	return confirmed
+}

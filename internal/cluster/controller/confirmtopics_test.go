@@ -1,0 +1,54 @@
+package controller_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/testkit/clustertest"
+)
+
+// The confirmation needs no more than a majority, and does not wait for raft.commit_timeout.
+func TestMajorityConfirmsADeletionAtOnce(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		newRig func(*testing.T, func(*clustertest.Config)) *clustertest.Rig
+		start  func(*clustertest.Rig)
+	}{
+		"three members": {clustertest.NewRig, func(r *clustertest.Rig) { r.Start(1, 2, 3) }},
+		"one member": {clustertest.NewRig, func(r *clustertest.Rig) {
+			r.Peers = map[int32]string{1: r.Peers[1]}
+			r.Start(1)
+		}},
+		"a broker and a witness": {clustertest.NewRig, func(r *clustertest.Rig) {
+			r.Witness = 3
+			r.RunWitnessed()
+			r.Stop(2)
+		}},
+		"a node that does not respond": {clustertest.NewLinked, func(r *clustertest.Rig) {
+			r.Start(1, 2, 3)
+			r.LevelIs(r.Members[1], fsm.FeatureLevel)
+			r.Cut(3, 1, 2)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := test.newRig(t, nil)
+				r.EditNode = func(cfg *raftnode.Config) { cfg.Timing.CommitTimeout = 200 * time.Millisecond }
+				test.start(r)
+				r.LevelIs(r.Members[1], fsm.FeatureLevel)
+				topic := r.Create(r.Members[1], "t", 1)
+				leader := r.LeaderOf(fsm.CatalogGroup)
+
+				began := time.Now()
+				r.Submit(leader.Node, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: topic.ID})
+				r.Holds(leader, fsm.CatalogGroup, "the deletion", func(s *fsm.Group) bool { return s.Catalog.WasDeleted(topic.ID) })
+				if took := time.Since(began); took > 100*time.Millisecond {
+					t.Errorf("the deletion took %s", took)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,104 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/watch"
+)
+
+// Below confirmTopicsLevel, a leader whose catalog had diverged could close a topic that the majority's catalog still has. All
+// nodes then agree on a state that serves no client, so no comparison of nodes finds it. Each Raft group's leader looks for it.
+
+const missingPartitionsEvery = 2 * time.Second
+
+// MissingPartitionFindings reports the topics that lack partitions in a Raft group that this node leads. Any goroutine may call it.
+func (c *Controller) MissingPartitionFindings() []finding.Finding {
+	if found := c.missingPartitions.Load(); found != nil {
+		return *found
+	}
+	return nil
+}
+
+func (c *Controller) missingPartitionsLoop(ctx context.Context) {
+	for watch.Pause(ctx, missingPartitionsEvery) {
+		var found []finding.Finding
+		for _, g := range c.node.Groups() {
+			if names := c.topicsWithMissingPartitions(ctx, g); len(names) > 0 {
+				found = append(found, missingPartitionsFinding(g.ID, names))
+			}
+		}
+		c.missingPartitions.Store(&found)
+	}
+}
+
+func missingPartitionsFinding(group uint32, names []string) finding.Finding {
+	topics := "topic " + slices.Min(names)
+	if len(names) > 1 {
+		topics += fmt.Sprintf(" and of %d more", len(names)-1)
+	}
+	return finding.New(finding.Diverged, "Raft group %d lacks partitions of %s, which the catalog still lists, so clients cannot use them", group, topics).
+		WithNext("delete the topic with any Kafka client, and then restore it from the backup or create it again")
+}
+
+// topicsWithMissingPartitions returns the names of the topics of which a group is known to lack opened partitions.
+//
+// The order of the reads rules out lag. The catalog lists a partition as opened only after the group has opened it, so a leader
+// that is confirmed after the first read has applied that. The catalog marks a topic as deleted before the group closes it, so
+// a catalog that is current after the group was read has that mark.
+func (c *Controller) topicsWithMissingPartitions(ctx context.Context, g *raftnode.Group) (names []string) {
+	if g.Leading.Get() == nil {
+		return nil
+	}
+	ctx, cancel := c.withTimeout(ctx, submitTimeout)
+	defer cancel()
+
+	topics := lackingPartitions(g, c.undeletedTopics())
+	if len(topics) == 0 || g.VerifyLeader(ctx) != nil {
+		return nil
+	}
+	topics = lackingPartitions(g, topics)
+	if len(topics) == 0 || c.requests.CatalogCurrent(ctx) != nil {
+		return nil
+	}
+
+	c.node.Catalog().Read(func(s *fsm.Group) {
+		for _, t := range topics {
+			if now := s.Catalog.Topics[t.ID]; now != nil && now.State != fsm.TopicDeleting {
+				names = append(names, t.Name)
+			}
+		}
+	})
+	return names
+}
+
+func (c *Controller) undeletedTopics() (topics []*fsm.CatalogTopic) {
+	c.node.Catalog().Read(func(s *fsm.Group) {
+		for _, t := range s.Catalog.Topics {
+			if t.State != fsm.TopicDeleting {
+				topics = append(topics, t)
+			}
+		}
+	})
+	return topics
+}
+
+// lackingPartitions returns those topics that have an opened partition in a group which the group's state lacks.
+func lackingPartitions(g *raftnode.Group, topics []*fsm.CatalogTopic) (lacking []*fsm.CatalogTopic) {
+	g.Read(func(s *fsm.Group) {
+		for _, t := range topics {
+			for n, group := range t.Groups[:t.Opened] {
+				if group == g.ID && s.Partitions[fsm.TP{Topic: t.ID, Partition: int32(n)}] == nil {
+					lacking = append(lacking, t)
+					break
+				}
+			}
+		}
+	})
+	return lacking
+}
