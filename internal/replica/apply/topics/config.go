@@ -148,7 +148,7 @@ func (k *Keeper) configDone(id uint64, done bool) bool {
 	defer k.mu.Unlock()
 	want := k.want[id]
 	b, bound := k.bound.Get(id)
-	later := k.awaitDefaults && k.defaults.number == 0 // SetDefaults will reconfigure the topic
+	later := k.defaults.awaited && k.defaults.number == 0 // SetDefaults will reconfigure the topic
 	if want == nil || !bound || b.Gone || done && (later || k.configs.seen[id].has(want.Revision, k.defaults.number)) {
 		delete(k.configs.sending, id)
 		k.configs.noteChange()
@@ -200,6 +200,7 @@ type brokerDefaults struct {
 	all    map[string]string // in the cluster
 	number uint64            // counts the changes; 0: unknown yet
 
+	awaited       bool // Config.AwaitDefaults
 	brokerDeletes bool // see SetBrokerDeletes
 }
 
@@ -230,13 +231,13 @@ func (k *Keeper) configOf(o *fsm.Open) (config map[string]string, number uint64,
 	k.mu.Lock()
 	d := k.defaults
 	k.mu.Unlock()
-	if config = o.Config; k.awaitDefaults {
+	if config = o.Config; d.awaited {
 		config = d.complete(config)
 	}
 	if !d.brokerDeletes {
 		config = withoutRetention(config)
 	}
-	return config, d.number, d.number > 0 || !k.awaitDefaults
+	return config, d.number, d.number > 0 || !d.awaited
 }
 
 // complete adds the cluster's defaults to a topic's settings. The cleanup policy is always set, so

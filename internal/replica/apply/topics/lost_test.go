@@ -9,7 +9,7 @@ import (
 // The mark of a loss lasts until the topic is compacted, and never replaces that of compaction.
 func TestMarkOfALoss(t *testing.T) {
 	k, _, cfg := newKeeper(t)
-	k.awaitDefaults = true
+	k.defaults.awaited = true
 	for id, policies := range map[uint64][]string{1: {"delete", "delete"}, 2: {"delete", "compact", "delete"}, 3: {"compact", "delete"}} {
 		for _, policy := range policies {
 			open := &fsm.Open{Topic: id, Config: map[string]string{"cleanup.policy": policy}}

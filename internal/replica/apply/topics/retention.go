@@ -41,7 +41,7 @@ func (k *Keeper) SetBrokerDeletes(deletes bool) {
 	for _, f := range k.freeing {
 		watch.Signal(f.needed)
 	}
-	if k.defaults.number > 0 || !k.awaitDefaults { // otherwise SetDefaults follows
+	if k.defaults.number > 0 || !k.defaults.awaited { // otherwise SetDefaults follows
 		k.reconfigureAll()
 	}
 }
@@ -53,7 +53,7 @@ func (k *Keeper) AwaitConfigured(ctx context.Context) error {
 		k.mu.Lock()
 		_, changed := k.configs.changed.Changed()
 		left := len(k.configs.sending) + len(k.freeing)
-		done := left == 0 && (k.defaults.number > 0 || !k.awaitDefaults)
+		done := left == 0 && (k.defaults.number > 0 || !k.defaults.awaited)
 		k.mu.Unlock()
 		if done {
 			return nil
@@ -87,7 +87,7 @@ func (k *Keeper) SettingsAwaited(id uint64) <-chan struct{} {
 		return nil
 	}
 	// Until the defaults are known no settings are sent. A compacted topic with an unchanged config need not wait.
-	if k.awaitDefaults && k.defaults.number == 0 && k.live[id].Revision >= want.Revision && broker.NamesCompact(want.Config) {
+	if k.defaults.awaited && k.defaults.number == 0 && k.live[id].Revision >= want.Revision && broker.NamesCompact(want.Config) {
 		return nil
 	}
 	_, changed := k.configs.changed.Changed()

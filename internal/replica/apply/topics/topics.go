@@ -66,8 +66,7 @@ type Keeper struct {
 	log      hclog.Logger
 	wg       sync.WaitGroup
 
-	self          int32
-	awaitDefaults bool
+	self int32
 
 	bound storedBindings
 	gaps  gapMarks
@@ -89,8 +88,9 @@ type Keeper struct {
 
 // Open reads the stored bindings (catalog topic to broker topic id). Work in the background ends with the context.
 func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
-	k = &Keeper{ctx: ctx, broker: cfg.Broker, segments: cfg.Segments, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults, bound: storedBindings{notesOf: cfg.Notes},
-		permits: make(map[uint64]*topicPermits), catalogTopics: make(map[uint64]int32), closed: make(map[uint64]bool),
+	k = &Keeper{ctx: ctx, broker: cfg.Broker, segments: cfg.Segments, log: cfg.Logger, self: cfg.Self, bound: storedBindings{notesOf: cfg.Notes},
+		defaults: brokerDefaults{awaited: cfg.AwaitDefaults},
+		permits:  make(map[uint64]*topicPermits), catalogTopics: make(map[uint64]int32), closed: make(map[uint64]bool),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
 		live: make(map[uint64]Binding), gaps: gapMarks{onlyLost: make(map[uint64]bool)}, freeing: make(map[uint64]*freeing), uuids: make(map[[16]byte]int),
 		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), handedBack: make(map[uint64]*freeing),

@@ -231,7 +231,7 @@ func TestCompactionMarkThatCannotBeStored(t *testing.T) {
 // meanwhile has offset gaps already.
 func TestCompactionMarkBeforeTheDefaultsAreKnown(t *testing.T) {
 	k, _, cfg := newKeeper(t)
-	k.awaitDefaults = true
+	k.defaults.awaited = true
 	for id, policy := range map[uint64]string{1: "compact", 2: "delete"} {
 		if _, _, known, err := k.applyConfig(t.Context(), &fsm.Open{Topic: id, Config: map[string]string{"cleanup.policy": policy}}); err != nil || known {
 			t.Fatalf("known: %t, %v", known, err)
