@@ -33,6 +33,7 @@ const DiffersEvent = "the replicated state has diverged: another node's differs 
 type Replicas interface {
 	QuarantineDiverged(group uint32, partitions []fsm.TP) error
 	ReviveTopics(ctx context.Context, open map[uint64]string) error
+	RestoreConfigs(ctx context.Context, open map[uint64]string, readTrusted func(func(*fsm.Group))) error
 	SaveTopic(ctx context.Context, id uint64, name string, remove bool) error
 }
 

@@ -131,7 +131,21 @@ func (c *Checker) prepareReplicas(ctx context.Context, g *group, d *raftnode.Div
 			return err
 		}
 	}
-	return c.replicas.ReviveTopics(ctx, c.liveTopics())
+
+	live := c.liveTopics()
+	if err := c.replicas.ReviveTopics(ctx, live); err != nil {
+		return err
+	}
+	return c.replicas.RestoreConfigs(ctx, live, func(visit func(*fsm.Group)) { c.readTrusted(g, visit) })
+}
+
+// readTrusted visits the state of a Raft group that a majority has just confirmed, and of each group that has not diverged.
+func (c *Checker) readTrusted(confirmed *group, visit func(*fsm.Group)) {
+	for _, g := range c.groups {
+		if g == confirmed || g.Divergence() == nil {
+			g.Read(visit)
+		}
+	}
 }
 
 func (c *Checker) inCatalog(id uint64, name string) (found bool) {
