@@ -125,10 +125,17 @@ func TestFailedTransferGivesNoLeaseBack(t *testing.T) {
 			old := r.LeaderOf(group)
 			g, target := old.Node.Group(group), old.ID%3+1
 			term := g.Leading.Get()
-			r.Cut(old.ID, target)
 			defer r.Heal()
 			ctx, cancel := context.WithTimeout(r.Ctx(), 100*time.Millisecond)
 			defer cancel()
+			go func(began time.Time) { // the link is cut when the target has responded, and before it gets TimeoutNow
+				for watch.Pause(ctx, 10*time.Microsecond) {
+					if _, noted := g.LastTransfer(); !noted.Before(began) {
+						r.Cut(old.ID, target)
+						return
+					}
+				}
+			}(time.Now())
 			if err := g.Transfer(ctx, target, "a test wants it"); !errors.Is(err, context.DeadlineExceeded) {
 				return false
 			}

@@ -53,7 +53,7 @@ var ofReplicas = []Description{
 		"give each node a broker of its own (broker.bootstrap_server)",
 		troubleshooting + "#a-broker-is-down-or-slow"},
 	{Diverged, Problem, "Nodes have applied different entries of a Raft group.",
-		"keep every disk, and start or upgrade the other voters, so that a majority decides; if none can, choose a node with lockstep rebuild --group GROUP --from NODE",
+		"keep every disk, and start or upgrade the other voters, so that a majority decides; if none can, you must choose which node is right",
 		"docs/operating/divergence.md"},
 	{KeyConflict, Problem, "Brokers differ in the last values of keys.",
 		"keep all brokers' files: the nodes cannot tell which is right, so you must decide",
