@@ -11,7 +11,7 @@ var errUnlisted = errors.New("is not in raft.peers")
 
 func (t *Transport) checkListed(node int32) error {
 	if _, err := t.peerAddr(node); err != nil {
-		return fmt.Errorf("node %d %w of node %d; if it is a member that joined while node %[3]d was away, and this lasts, add it there and restart that node",
+		return fmt.Errorf("node %d %w of node %d; if it is a member that joined while node %[3]d was away, and this lasts, add it to that raft.peers and restart node %[3]d",
 			node, errUnlisted, t.cfg.Self.NodeID)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode"
@@ -17,6 +18,9 @@ import (
 
 // confirmTopicsLevel is the feature level from which every member serves transport.MethodConfirmTopics.
 const confirmTopicsLevel = 12
+
+// unconfirmedWarning is how long a change may wait for its confirmations before the leader logs that.
+const unconfirmedWarning = 5 * time.Second
 
 // topicChanges is the request of transport.MethodConfirmTopics. The response lists the ids of the confirmed topics.
 type topicChanges struct {
@@ -32,10 +36,14 @@ type topicChange struct {
 	Groups   []uint32          `json:"groups"`
 	Revision uint64            `json:"revision,omitempty"`
 	Config   map[string]string `json:"config,omitempty"`
+	// After is an index at which the leader's catalog did not have the change yet, or 0.
+	After uint64 `json:"after,omitempty"`
 }
 
-func changeOf(t *fsm.CatalogTopic) topicChange {
-	return topicChange{ID: t.ID, Deleting: t.State == fsm.TopicDeleting, Name: t.Name, Groups: t.Groups, Revision: t.Revision, Config: t.Config}
+func changeOf(pending *pendingChange) topicChange {
+	t := pending.topic
+	return topicChange{ID: t.ID, Deleting: t.State == fsm.TopicDeleting, Name: t.Name, Groups: t.Groups, Revision: t.Revision, Config: t.Config,
+		After: pending.after}
 }
 
 // isIn reports whether a catalog has the change. A catalog that has a later change does not confirm this one: the leader asks
@@ -51,7 +59,8 @@ func (c topicChange) isIn(catalog *fsm.Catalog) bool {
 	return t.Name == c.Name && slices.Equal(t.Groups, c.Groups) && t.Revision == c.Revision && maps.Equal(t.Config, c.Config)
 }
 
-// handleConfirmTopics serves transport.MethodConfirmTopics. A catalog that is known to have diverged confirms nothing.
+// handleConfirmTopics serves transport.MethodConfirmTopics. A catalog that is known to have diverged confirms nothing. One that
+// came from a snapshot, and is not confirmed yet, only repeats what a leader had, so it confirms only later changes.
 func (c *Controller) handleConfirmTopics(ctx context.Context, q topicChanges) (confirmed []uint64, err error) {
 	ctx, cancel := c.withTimeout(ctx, submitTimeout)
 	defer cancel()
@@ -65,7 +74,7 @@ func (c *Controller) handleConfirmTopics(ctx context.Context, q topicChanges) (c
 
 	g.Read(func(s *fsm.Group) {
 		for _, t := range q.Topics {
-			if t.isIn(s.Catalog) {
+			if t.After >= g.CopiedAt() && t.isIn(s.Catalog) {
 				confirmed = append(confirmed, t.ID)
 			}
 		}
@@ -75,7 +84,7 @@ func (c *Controller) handleConfirmTopics(ctx context.Context, q topicChanges) (c
 
 // unconfirmedTopics returns the topics whose change no majority is known to have, by id, with the number of confirmations that
 // each lacks. It returns as soon as there is no such topic, so a voter that does not respond delays nothing.
-func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, topics []*fsm.CatalogTopic) map[uint64]int {
+func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, changes []*pendingChange) map[uint64]int {
 	voters := c.node.Catalog().Voters()
 	others := raftnode.Without(voters, c.cfg.Self)
 	needed := len(voters)/2 + 1
@@ -88,9 +97,13 @@ func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, topics
 
 	q := topicChanges{Index: index}
 	lacking := make(map[uint64]int)
-	for _, t := range topics {
-		q.Topics = append(q.Topics, changeOf(t))
-		lacking[t.ID] = needed
+	anyNew := false
+	for _, change := range changes {
+		q.Topics = append(q.Topics, changeOf(change))
+		lacking[change.topic.ID] = needed
+		if change.asked.IsZero() {
+			change.asked, anyNew = time.Now(), true
+		}
 	}
 
 	var asking sync.WaitGroup
@@ -99,7 +112,9 @@ func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, topics
 	defer cancel()
 	// Without a further entry, the followers would learn only after raft.commit_timeout that the change is committed. It is a
 	// command and not a barrier, because nodes choose the indexes at which they compare their states by commands.
-	asking.Go(func() { _ = c.node.Catalog().Advance(ctx) })
+	if anyNew {
+		asking.Go(func() { _ = c.node.Catalog().Advance(ctx) })
+	}
 	responses := make(chan []uint64, len(others))
 	for _, id := range others {
 		asking.Go(func() { responses <- c.askToConfirm(ctx, id, q) })
@@ -112,6 +127,17 @@ func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, topics
 		maps.DeleteFunc(lacking, func(_ uint64, voters int) bool { return voters <= 0 })
 	}
 	return lacking
+}
+
+// warnOfUnconfirmed logs once that a change has waited for long.
+func (c *Controller) warnOfUnconfirmed(change *pendingChange) {
+	if change.warned || time.Since(change.asked) < unconfirmedWarning {
+		return
+	}
+
+	change.warned = true
+	c.log.Warn("the change of a topic waits, because no majority of the voters has confirmed it", "topic", change.topic.Name, "state", change.topic.State,
+		"next", "run lockstep status, start the nodes that are down, and resolve any divergence")
 }
 
 // askToConfirm returns the ids of the topics that a node confirms. A node that does not respond confirms none.

@@ -43,7 +43,7 @@ func missingPartitionsFinding(group uint32, names []string) finding.Finding {
 		topics += fmt.Sprintf(" and of %d more", len(names)-1)
 	}
 	return finding.New(finding.Diverged, "Raft group %d lacks partitions of %s, which the catalog still lists, so clients cannot use them", group, topics).
-		WithNext("delete the topic with any Kafka client, and then restore it from the backup or create it again")
+		WithNext("copy what you need from its other partitions, delete the topic with any Kafka client, and then restore it from the backup or create it again")
 }
 
 // topicsWithMissingPartitions returns the names of the topics of which a group is known to lack opened partitions.

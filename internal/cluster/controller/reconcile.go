@@ -59,8 +59,9 @@ func (c *Controller) reconcileLoop(ctx context.Context) {
 // topicWork is the set of topics that are being reconciled. A topic whose group has no leader
 // delays no other topic.
 type topicWork struct {
-	wg    sync.WaitGroup
-	ended chan struct{} // a topic is done; capacity 1
+	wg      sync.WaitGroup
+	ended   chan struct{} // a topic is done; capacity 1
+	history changeHistory
 
 	mu     sync.Mutex // guards the fields below
 	topics map[uint64]struct{}
@@ -102,19 +103,28 @@ func (c *Controller) pendingTopics() (index uint64, topics []*fsm.CatalogTopic) 
 }
 
 func (c *Controller) reconcileTopics(ctx context.Context, work *topicWork) {
+	reached := c.node.Catalog().StateIndex()
 	index, topics := c.pendingTopics()
-	topics = slices.DeleteFunc(topics, func(t *fsm.CatalogTopic) bool { return !work.begin(t.ID) })
-	if len(topics) > 0 {
-		work.wg.Go(func() { c.reconcileConfirmed(ctx, work, index, topics) })
+
+	var claimed []*pendingChange
+	for i, change := range work.history.note(reached, topics) {
+		if work.begin(topics[i].ID) {
+			change.topic = topics[i]
+			claimed = append(claimed, change)
+		}
+	}
+	if len(claimed) > 0 {
+		work.wg.Go(func() { c.reconcileConfirmed(ctx, work, index, claimed) })
 	}
 }
 
 // reconcileConfirmed starts the work on those claimed topics whose change a majority confirms, and releases the others.
-func (c *Controller) reconcileConfirmed(ctx context.Context, work *topicWork, index uint64, topics []*fsm.CatalogTopic) {
-	unconfirmed := c.unconfirmedTopics(ctx, index, topics)
-	for _, t := range topics {
+func (c *Controller) reconcileConfirmed(ctx context.Context, work *topicWork, index uint64, changes []*pendingChange) {
+	unconfirmed := c.unconfirmedTopics(ctx, index, changes)
+	for _, change := range changes {
+		t := change.topic
 		if unconfirmed[t.ID] > 0 {
-			c.log.Debug("no majority has confirmed the change of a topic yet", "topic", t.Name, "state", t.State)
+			c.warnOfUnconfirmed(change)
 			work.end(t.ID, false)
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -71,9 +72,10 @@ type report struct {
 }
 
 type groupReport struct {
-	Diverged bool             `json:"diverged,omitempty"`
-	Copied   bool             `json:"copied,omitempty"` // see raftnode.Group.CopiedAt
-	Samples  []digests.Sample `json:"samples,omitempty"`
+	Diverged   bool             `json:"diverged,omitempty"`
+	OnlyChosen bool             `json:"only_chosen,omitempty"` // see raftnode.Divergence
+	Copied     bool             `json:"copied,omitempty"`      // see raftnode.Group.CopiedAt
+	Samples    []digests.Sample `json:"samples,omitempty"`
 }
 
 // New returns a checker for a node that is not open yet. It does nothing until Open.
@@ -109,7 +111,8 @@ func (c *Checker) Close() {
 func (c *Checker) handleDigests(context.Context, peercall.None) (report, error) {
 	r := report{Version: fsm.DigestVersion}
 	for _, g := range c.groups {
-		r.Groups = append(r.Groups, groupReport{Samples: g.Digests(), Diverged: g.Divergence() != nil, Copied: g.CopiedAt() > 0})
+		samples, d := g.Digests(), g.Divergence()
+		r.Groups = append(r.Groups, groupReport{Samples: samples, Diverged: d != nil, OnlyChosen: d != nil && d.OnlyChosen, Copied: g.CopiedAt() > 0})
 	}
 	return r, nil
 }
@@ -175,37 +178,65 @@ func (c *Checker) compare(g *group, reports map[int32]report) {
 
 	copiedAt, own, voters := g.CopiedAt(), g.Digests(), g.Voters()
 	maps.DeleteFunc(g.differing, func(id int32, _ uint64) bool { return !slices.Contains(voters, id) })
-	g.suspended = nil
+	heard := c.hear(g, own, raftnode.Without(voters, c.self), reports)
 
-	// A state from a snapshot has no say until it is confirmed, unless an operator has made the decision.
-	chosen := g.Divergence() != nil && g.Divergence().Source != 0
-	others, allAgree := make(map[int32][]digests.Sample), true
-	for _, id := range raftnode.Without(voters, c.self) {
-		r, responded := reports[id]
-		switch {
-		case !responded: // what was known of it stays
-			allAgree = false
-		case r.Groups[g.ID].Diverged: // it has no say, and reports that itself
-			delete(g.differing, id)
-			g.suspended = append(g.suspended, id)
-		default:
-			allAgree = c.compareWith(g, id, own, r.Groups[g.ID].Samples) >= copiedAt && allAgree
-			if !r.Groups[g.ID].Copied || chosen {
-				others[id] = r.Groups[g.ID].Samples
-			}
-		}
-	}
-
-	g.verdict = judge(own, others, slices.Contains(voters, c.self) && (copiedAt == 0 || chosen), len(voters))
+	g.verdict = judge(own, heard.independent, slices.Contains(voters, c.self) && (copiedAt == 0 || heard.chosenAgrees), len(voters))
 	switch v := g.verdict; {
 	case len(v.against) > 0 && g.Divergence() == nil:
 		g.failure = g.Suspend(fmt.Sprintf("at index %d its state differs from that of %s", v.index, status.NodeList(v.against)), 0)
-	case copiedAt > 0 && (allAgree || v.confirms(copiedAt-1)):
+	case copiedAt > 0 && (heard.allAgreeAt >= copiedAt || v.confirms(copiedAt-1)):
 		_ = g.ConfirmCopy(copiedAt) // a failed write stops the node
 	}
 	if g.Divergence() != nil {
 		watch.Signal(g.due)
 	}
+}
+
+// opinions are what the other voters say of one group.
+type opinions struct {
+	// independent has the samples of those that count. A state from a snapshot does not, unless an operator has chosen it.
+	independent map[int32][]digests.Sample
+	// chosenAgrees says that this node has the state of the node that an operator has chosen.
+	chosenAgrees bool
+	// allAgreeAt is the lowest of the indexes at which they have this node's state, or 0 if one of them has not. Voters that are
+	// known to be wrong are left out, unless all are.
+	allAgreeAt uint64
+}
+
+// hear compares this node's samples with those of the other voters. g.mu is held.
+func (c *Checker) hear(g *group, own []digests.Sample, others []int32, reports map[int32]report) opinions {
+	var chosen int32
+	if d := g.Divergence(); d != nil {
+		chosen = d.Source
+	}
+
+	heard := opinions{independent: make(map[int32][]digests.Sample), allAgreeAt: math.MaxUint64}
+	g.suspended = nil
+	for _, id := range others {
+		r, responded := reports[id]
+		if !responded { // what was known of it stays
+			heard.allAgreeAt = 0
+			continue
+		}
+
+		theirs := r.Groups[g.ID]
+		if theirs.Diverged { // it has no say, and reports that itself
+			delete(g.differing, id)
+			g.suspended = append(g.suspended, id)
+			if theirs.OnlyChosen || len(g.suspended) == len(others) {
+				heard.allAgreeAt = 0
+			}
+			continue
+		}
+
+		agreesAt := c.compareWith(g, id, own, theirs.Samples)
+		heard.allAgreeAt = min(heard.allAgreeAt, agreesAt)
+		heard.chosenAgrees = heard.chosenAgrees || id == chosen && agreesAt > 0
+		if !theirs.Copied || id == chosen {
+			heard.independent[id] = theirs.Samples
+		}
+	}
+	return heard
 }
 
 // compareWith notes whether another voter's state differs from this node's. It returns the newest index at which both have a

@@ -218,17 +218,13 @@ func TestWithoutAMajorityTheOperatorDecides(t *testing.T) {
 func TestSnapshotOfALeaderIsNoSecondOpinion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		c.Stop(1)
-		c.LeaderOf(fsm.CatalogGroup)
-		wrong := c.LeaderOf(group).ID
+		var wrong int32
+		c.stopUntilItNeedsASnapshot(1, group, func() {
+			wrong = c.LeaderOf(group).ID
+			c.spoil(wrong, group, otherRecord)
+			c.write("more") // so node 1 cannot see that the snapshot contradicts its own state
+		})
 		right := 5 - wrong
-		c.spoil(wrong, group, otherRecord)
-		for range 40 {
-			c.write("more")
-		}
-		for c.Members[wrong].Node.Group(group).Log().First() <= 30 {
-			c.trimLogs(2, 3)
-		}
 
 		for range 2 { // a restart does not make it one either
 			c.Start(1)
@@ -257,13 +253,7 @@ func TestSnapshotOfALeaderIsNoSecondOpinion(t *testing.T) {
 func TestStateFromASnapshotCountsOnceAllAgree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		c.Stop(1)
-		for range 40 {
-			c.write("more")
-		}
-		for c.LeaderOf(group).Node.Group(group).Log().First() <= 30 {
-			c.trimLogs(2, 3)
-		}
+		c.stopUntilItNeedsASnapshot(1, group, func() {})
 		c.Start(1)
 		g := c.Members[1].Node.Group(group)
 		c.Until("a confirmed snapshot", func() bool { return g.Log().SnapshotsInstalled().Get() > 0 && g.CopiedAt() == 0 })

@@ -22,6 +22,15 @@ func (c *Checker) Findings() (all []finding.Finding) {
 	return all
 }
 
+// Undisputed reports whether a majority has confirmed this node's state of each Raft group that it holds, and no voter differs.
+func (c *Checker) Undisputed() bool {
+	return !slices.ContainsFunc(c.groups, func(g *group) bool {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		return c.holds(g) && (!g.verdict.confirms(0) || len(g.differing) > 0 || g.Divergence() != nil)
+	})
+}
+
 func (c *Checker) findingOf(g *group) (f finding.Finding, found bool) {
 	g.mu.Lock()
 	v, differing, failure := g.verdict, slices.Sorted(maps.Keys(g.differing)), g.failure

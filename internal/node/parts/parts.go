@@ -121,8 +121,10 @@ func (p *Parts) limitState(cfg *requests.Config, n *raftnode.Node) {
 }
 
 func (p *Parts) findings() []finding.Finding {
-	all := slices.Concat(p.Transactions.Findings(), p.Adopter.Findings(), p.LogAgeFindings(), p.MissingPartitionFindings(),
-		p.SharePartitions.Findings(), p.StateSize.Findings())
+	all := slices.Concat(p.Transactions.Findings(), p.Adopter.Findings(), p.LogAgeFindings(), p.SharePartitions.Findings(), p.StateSize.Findings())
+	if p.Divergence.Undisputed() { // otherwise another node may still have the partitions
+		all = append(all, p.MissingPartitionFindings()...)
+	}
 	if c := p.Requests.GroupCoordinator(); c != nil {
 		all = append(all, c.Findings()...)
 	}

@@ -31,12 +31,11 @@ func (g *Group) setCopiedAt(s *stores, index uint64) error {
 	return s.guard.Write("note where the state came from", func() error { return s.disk.marks.stable.SetUint64([]byte(copiedKey), index) })
 }
 
-func (g *Group) loadCopiedAt(s *stores) error {
-	if !s.hasMark(copiedKey) {
-		return nil
+// loadCopiedAt takes the last snapshot that an older release has installed for one that is not confirmed.
+func (g *Group) loadCopiedAt(s *stores) {
+	key := copiedKey
+	if !s.hasMark(key) {
+		key = logCutKey
 	}
-
-	index, err := s.stable.GetUint64([]byte(copiedKey))
-	g.machine.trust.copiedAt.Store(index)
-	return err
+	g.machine.trust.copiedAt.Store(s.readMark(key))
 }

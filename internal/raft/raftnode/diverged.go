@@ -83,7 +83,8 @@ func (g *Group) guardApplied(s *stores) error {
 	s.snaps.BeforeInstall = func(index, term uint64) error {
 		return errors.Join(g.checkSnapshot(s, index, term), s.disk.floor.NoteInstalled(index, term), g.noteCopy(s, index))
 	}
-	return g.loadCopiedAt(s)
+	g.loadCopiedAt(s)
+	return nil
 }
 
 // dispatchedIndex is the newest entry that Raft has passed to the state machine.

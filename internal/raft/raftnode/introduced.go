@@ -9,7 +9,7 @@ import (
 )
 
 // A node learns of the other members from the catalog, but it may need an unknown member to get that catalog: as its leader, or for
-// a majority. So in two cases it takes a peer's word for an incarnation. Nothing of that is saved, and the catalog overrules it.
+// a majority. So in the following cases it takes a peer's word for an incarnation, until the catalog overrules it.
 //
 // A founder knows only the founders that it saw while bootstrapping. Until it has a catalog, it accepts the incarnations that a
 // known member reports. If that member is lost, it also accepts a founder that has seen the same incarnations as itself.

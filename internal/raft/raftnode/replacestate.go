@@ -32,6 +32,12 @@ func (g *Group) stateIndex() uint64 {
 	return index
 }
 
+// StateIndex returns the highest index up to which the state machine has all entries, including Raft's own.
+func (g *Group) StateIndex() (index uint64) {
+	g.machine.read(func(*fsm.Group) { index = g.stateIndex() })
+	return index
+}
+
 // HashIdleState adds a digest of the present state. Call it while the group applies no entries.
 func (g *Group) HashIdleState() {
 	g.machine.read(func(s *fsm.Group) {
