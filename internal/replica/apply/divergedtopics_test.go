@@ -7,6 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/sys/watch"
 )
 
 // closeWhileTheBrokerIsDown leaves the deletion of topic a pending, and suspends the Raft group that has closed it. The topic has
@@ -56,9 +57,11 @@ func TestDeletionWaitsUntilItsGroupResumes(t *testing.T) {
 	if err := w.local.WaitUp(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(1500 * time.Millisecond) // longer than the pause between two attempts
-	if _, err := w.local.Topic(t.Context(), "a"); err != nil {
-		t.Fatalf("looking the topic up during the suspension: %v", err)
+	// Nothing signals that a deletion has not happened, so watch the topic for longer than the pause between two attempts.
+	for end := time.Now().Add(1500 * time.Millisecond); time.Now().Before(end) && watch.Pause(t.Context(), 100*time.Millisecond); {
+		if _, err := w.local.Topic(t.Context(), "a"); err != nil {
+			t.Fatalf("looking the topic up during the suspension: %v", err)
+		}
 	}
 
 	w.logs[1].suspended.Set(false)
