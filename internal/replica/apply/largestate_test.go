@@ -8,7 +8,7 @@ import (
 )
 
 func TestLargeStateHasFewPendingCheckpoints(t *testing.T) {
-	f := newFeeder(&Applier{flusher: new(flusher)}, 1, nil)
+	f := newFeeder(&Applier{ctx: t.Context(), flusher: new(flusher)}, 1, nil)
 	f.machine = fsm.NewGroup(1)
 	f.machine.Topics[1] = &fsm.Open{Name: strings.Repeat("x", largeStateBytes)}
 	for range maxPending {
