@@ -40,7 +40,7 @@ func TestMajorityConfirmsADeletionAtOnce(t *testing.T) {
 				test.start(r)
 				r.LevelIs(r.Members[1], fsm.FeatureLevel)
 				topic := r.Create(r.Members[1], "t", 1)
-				leader := r.LeaderOf(fsm.CatalogGroup)
+				leader := r.Members[r.Members[1].Node.Catalog().Leader.Get()] // LeaderOf might ask the node that is cut off
 
 				began := time.Now()
 				r.Submit(leader.Node, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: topic.ID})
