@@ -1,11 +1,13 @@
 package controller_test
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -16,21 +18,21 @@ func TestMajorityConfirmsADeletionAtOnce(t *testing.T) {
 	for name, test := range map[string]struct {
 		newRig func(*testing.T, func(*clustertest.Config)) *clustertest.Rig
 		start  func(*clustertest.Rig)
+		cutOff bool // node 3, after the topic was created
 	}{
-		"three members": {clustertest.NewRig, func(r *clustertest.Rig) { r.Start(1, 2, 3) }},
-		"one member": {clustertest.NewRig, func(r *clustertest.Rig) {
+		"three members": {newRig: clustertest.NewRig, start: func(r *clustertest.Rig) { r.Start(1, 2, 3) }},
+		"one member": {newRig: clustertest.NewRig, start: func(r *clustertest.Rig) {
 			r.Peers = map[int32]string{1: r.Peers[1]}
 			r.Start(1)
 		}},
-		"a broker and a witness": {clustertest.NewRig, func(r *clustertest.Rig) {
+		"a broker and a witness": {newRig: clustertest.NewRig, start: func(r *clustertest.Rig) {
 			r.Witness = 3
 			r.RunWitnessed()
 			r.Stop(2)
 		}},
-		"a node that does not respond": {clustertest.NewLinked, func(r *clustertest.Rig) {
+		"a node that does not respond": {newRig: clustertest.NewLinked, cutOff: true, start: func(r *clustertest.Rig) {
 			r.Start(1, 2, 3)
-			r.LevelIs(r.Members[1], fsm.FeatureLevel)
-			r.Cut(3, 1, 2)
+			r.Sees(r.Members[1], "the usual leaders", func(p *monitor.Published) bool { return slices.Equal(p.Leaders, []int32{1, 2, 3}) })
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -40,7 +42,11 @@ func TestMajorityConfirmsADeletionAtOnce(t *testing.T) {
 				test.start(r)
 				r.LevelIs(r.Members[1], fsm.FeatureLevel)
 				topic := r.Create(r.Members[1], "t", 1)
-				leader := r.Members[r.Members[1].Node.Catalog().Leader.Get()] // LeaderOf might ask the node that is cut off
+				leader := r.LeaderOf(fsm.CatalogGroup)
+				if test.cutOff {
+					r.Cut(3, 1, 2)
+					r.Sees(leader, "a successor of node 3", func(p *monitor.Published) bool { return p.Leaders[2] == 1 || p.Leaders[2] == 2 })
+				}
 
 				began := time.Now()
 				r.Submit(leader.Node, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: topic.ID})
