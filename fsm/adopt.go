@@ -47,6 +47,14 @@ func (a *Adopted) Unhashed(partition int32) int64 {
 	return 0
 }
 
+// GapsEnd returns AdoptedPartition.GapsEnd. a may be nil.
+func (a *Adopted) GapsEnd(partition int32) int64 {
+	if p := a.partition(partition); p != nil {
+		return p.GapsEnd
+	}
+	return 0
+}
+
 // String returns the description as JSON.
 func (a *Adopted) String() string {
 	if a == nil {
@@ -64,6 +72,17 @@ type AdoptedPartition struct {
 	HashPoints []partlog.HashPoint `json:"checkpoints,omitempty"`
 	// Senders are producers' last batches, kept to deduplicate retries once the partition is open. They need WitnessLevel.
 	Senders []AdoptedBatch `json:"senders,omitempty"`
+	// GapsEnd is the offset after the last gap of a log that is not compacted, or 0. lockstep leave makes such gaps of an earlier
+	// cluster's fillers. It needs AdoptedGapsLevel.
+	GapsEnd int64 `json:"gaps_end,omitempty"`
+}
+
+// AdoptedGapsLevel is the feature level from which a log with gaps is adopted, although it is not compacted.
+const AdoptedGapsLevel = 12
+
+// HasGaps reports whether one of the partitions needs AdoptedGapsLevel.
+func HasGaps(partitions []AdoptedPartition) bool {
+	return slices.ContainsFunc(partitions, func(p AdoptedPartition) bool { return p.GapsEnd > 0 })
 }
 
 // ReserveTopic reserves the id of a topic before its adoption. The hash of the topic's logs
@@ -194,6 +213,9 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	}
 	if a.Adopted.Transactions && c.FeatureLevel < TransactionLevel {
 		return rejected(kerr.InvalidRequest.Code, "a topic with transactions is adopted from feature level %d on", TransactionLevel)
+	}
+	if HasGaps(a.Adopted.Partitions) && c.FeatureLevel < AdoptedGapsLevel {
+		return rejected(kerr.InvalidRequest.Code, "a topic with offset gaps is adopted from feature level %d on", AdoptedGapsLevel)
 	}
 	if (a.KnownAs != nil || a.LastProducer != 0) && c.FeatureLevel < WitnessLevel {
 		return belowWitnessLevel()

@@ -24,6 +24,7 @@ const (
 	ConsumerProtocolLevel = 3
 	ShareLevel            = 9
 	StreamsLevel          = 10
+	ConsumeByIDLevel      = 12
 )
 
 // kmsg has constants for the type Key only, but its messages return int16.
@@ -38,22 +39,18 @@ const (
 // (KAFKA-18659), so Kafka 4 advertises it too.
 const advertisedProduceMin = 0
 
-// served is the allow-list, sorted by key. Some versions are left out:
-//
-//   - Versions with topic ids instead of names, if a broker is asked: the brokers' own ids differ (Fetch 13,
-//     OffsetCommit and OffsetFetch 10). Clients then use names.
-//   - InitProducerId and TxnOffsetCommit 5, of transaction protocol v2 (KIP-890), and AddPartitionsToTxn 4, which only
-//     brokers send. Clients choose that protocol by a feature. A producer that ran before its broker was adopted may
-//     keep it, and needs Produce 12 and EndTxn 5.
+// served is the allow-list, sorted by key. It leaves out InitProducerId and TxnOffsetCommit 5, of transaction protocol v2
+// (KIP-890), and AddPartitionsToTxn 4, which brokers send to each other. Clients choose that protocol by a feature. A producer that
+// ran before its broker was adopted may keep it, and needs Produce 12 and EndTxn 5.
 //
 // Metadata must reach above 11: otherwise an assertion ends librdkafka's process.
 var served = []API{
 	{Key: keyProduce, Min: 3, Max: 13, NeedsNoBroker: true},
-	{Key: keyFetch, Min: 4, Max: 12},
+	{Key: keyFetch, Min: 4, Max: fetchMax},
 	{Key: int16(kmsg.ListOffsets), Min: 1, Max: 11},
 	{Key: int16(kmsg.Metadata), Min: 0, Max: 13, NeedsNoBroker: true},
-	{Key: int16(kmsg.OffsetCommit), Min: 2, Max: 9},
-	{Key: int16(kmsg.OffsetFetch), Min: 1, Max: 9},
+	{Key: int16(kmsg.OffsetCommit), Min: 2, Max: 10},
+	{Key: int16(kmsg.OffsetFetch), Min: 1, Max: 10},
 	{Key: int16(kmsg.FindCoordinator), Min: 0, Max: 6, NeedsNoBroker: true},
 	{Key: int16(kmsg.JoinGroup), Min: 0, Max: 9},
 	{Key: int16(kmsg.Heartbeat), Min: 0, Max: 4},
@@ -133,6 +130,21 @@ func Lookup(key int16) (API, bool) {
 func (a API) Accepts(version int16) bool {
 	return version >= a.Min && version <= a.Max
 }
+
+// ByName returns the API without the versions in which a consumer names topics by their ids. A broker is never asked in those,
+// because its ids are its own.
+func (a API) ByName() API {
+	switch kmsg.Key(a.Key) {
+	case kmsg.Fetch:
+		a.Max = min(a.Max, LastFetchByName)
+	case kmsg.OffsetCommit, kmsg.OffsetFetch:
+		a.Max = min(a.Max, LastOffsetsByName)
+	}
+	return a
+}
+
+// LastOffsetsByName is the newest version of OffsetCommit and of OffsetFetch that has topic names.
+const LastOffsetsByName = 9
 
 // Intersect reduces served to the versions that the brokers support. It removes an API that they lack, unless the proxy
 // serves it without a broker.

@@ -9,12 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The allow-list is compared with kmsg, and with the first versions that have topic ids
-// instead of names or transaction protocol v2.
+// The allow-list is compared with kmsg, and with the first versions of transaction protocol v2.
 func TestServed(t *testing.T) {
 	firstForbidden := map[kmsg.Key]int16{
-		kmsg.Fetch: 13, kmsg.OffsetCommit: 10, kmsg.OffsetFetch: 10, kmsg.InitProducerID: 5,
-		kmsg.AddPartitionsToTxn: 4, kmsg.TxnOffsetCommit: 5,
+		kmsg.InitProducerID: 5, kmsg.AddPartitionsToTxn: 4, kmsg.TxnOffsetCommit: 5,
 	}
 	apis := Served()
 	if !slices.IsSortedFunc(apis, func(a, b API) int { return int(a.Key) - int(b.Key) }) {
@@ -54,8 +52,8 @@ func TestServed(t *testing.T) {
 	}
 }
 
-// Every message is encoded with topic ids, in the newest served version and in the newest
-// of all. If a broker takes part in the response, the served version must have no ids: the
+// Every message is encoded with topic ids, in the newest version that a broker is asked in, and in the newest
+// of all. If a broker takes part in the response, that version must have no ids: the
 // broker's ids are its own.
 func TestBrokersAreAskedWithoutTopicIDs(t *testing.T) {
 	id := [16]byte{0xde, 0xad, 0xbe, 0xef, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12}
@@ -67,9 +65,9 @@ func TestBrokersAreAskedWithoutTopicIDs(t *testing.T) {
 			AppendTo([]byte) []byte
 		}{kmsg.RequestForKey(api.Key), kmsg.ResponseForKey(api.Key)} {
 			setTopicIDs(message, id)
-			message.SetVersion(api.Max)
+			message.SetVersion(askedVersions(api.Key).Max)
 			if !api.NeedsNoBroker && bytes.Contains(message.AppendTo(nil), id[:]) {
-				t.Errorf("%T of version %d carries a topic id", message, api.Max)
+				t.Errorf("%T of version %d carries a topic id", message, askedVersions(api.Key).Max)
 			}
 			message.SetVersion(message.MaxVersion())
 			if bytes.Contains(message.AppendTo(nil), id[:]) {

@@ -28,13 +28,16 @@ func (b Batch) MayBeMerged() bool {
 		b.Attributes()&(attrLogAppendTime|attrLeaderTime|attrTransactional|attrControl) == 0
 }
 
-// Cut returns a new batch with b's records in [from, to): as many as fit into limit bytes, but at least one if the range has any.
-// The batch starts at its first record and ends just before the first omitted one, so a consumer resumes there. Codec, framing,
-// producer, timestamps and payloads are unchanged.
+// Cut returns a new batch with b's records from an offset on: as many as fit into limit bytes, but at least one. The batch starts
+// at its first record and ends just before the first omitted one, so a consumer resumes there. Codec, framing, producer, timestamps
+// and payloads are unchanged.
+//
+// If compaction has removed all records from that offset on, the batch has b's last record. Consumers drop that record, as they do
+// in the whole batch that Kafka would return, whereas some cannot read a batch without records.
 //
 // Cut returns ErrMalformed if b is damaged, or has more than 1 MiB when it is decompressed. Such a
 // batch must be passed on as it is.
-func Cut(b Batch, from, to int64, limit int) (Batch, error) {
+func Cut(b Batch, from int64, limit int) (Batch, error) {
 	if !b.ChecksumOK() {
 		return nil, fmt.Errorf("cut the batch at offset %d: %w: its checksum does not match", b.BaseOffset(), ErrMalformed)
 	}
@@ -44,15 +47,13 @@ func Cut(b Batch, from, to int64, limit int) (Batch, error) {
 	c := cutting{of: b, plain: (*written)[:0], last: b.BaseOffset() + int64(b.LastOffsetDelta())}
 	records, err := plainRecords(b, maxCutBytes, inflated)
 	if err == nil {
-		err = c.take(records, from, to)
+		err = c.take(records, from)
 	}
 	if *written = c.plain; err != nil {
 		return nil, fmt.Errorf("cut the batch at offset %d: %w: %w", b.BaseOffset(), ErrMalformed, err)
 	}
 	if len(c.ends) == 0 {
-		e := AppendEmptied(nil, b)
-		Batch(e).patch(offLastOffsetDelta, binary.BigEndian.AppendUint32(nil, uint32(max(c.last-b.BaseOffset(), 0))))
-		return e, nil
+		return b, nil
 	}
 	// Estimate the compression ratio from the whole batch first, then from the previous attempt.
 	room := int64(min(max(limit, 0), math.MaxInt32) - BatchHeaderLen)
@@ -71,7 +72,7 @@ func Cut(b Batch, from, to int64, limit int) (Batch, error) {
 	}
 }
 
-// cutting holds the decompressed records in Cut's range; Cut returns a prefix of them.
+// cutting holds the decompressed records from Cut's offset on; Cut returns a prefix of them.
 type cutting struct {
 	of    Batch
 	plain []byte // with offset deltas from the first
@@ -85,8 +86,8 @@ type recordEnd struct {
 	newestMs int64 // of this record and those before it
 }
 
-// take collects the records in [from, to).
-func (c *cutting) take(records []byte, from, to int64) error {
+// take collects the records from an offset on, and the last record in any case.
+func (c *cutting) take(records []byte, from int64) error {
 	previous, newestMs := int64(-1), int64(-1)
 	for range c.of.Count() {
 		record, rest, err := nextRecord(records)
@@ -102,11 +103,7 @@ func (c *cutting) take(records []byte, from, to int64) error {
 		}
 		records, previous = rest, r.offsetDelta
 		offset, first := c.of.BaseOffset()+r.offsetDelta, c.of.BaseOffset()+r.offsetDelta
-		if offset >= to {
-			c.last = offset - 1
-			return nil
-		}
-		if offset < from {
+		if offset < from && len(rest) > 0 {
 			continue
 		}
 		if len(c.ends) > 0 {

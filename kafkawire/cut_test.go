@@ -70,7 +70,7 @@ func TestPiecesEqualTheirBatch(t *testing.T) {
 					var got []string
 					pieces := 0
 					for at := from; at < 1120; pieces++ {
-						piece, err := Cut(b, at, math.MaxInt64, limit)
+						piece, err := Cut(b, at, limit)
 						if err != nil || len(piece) > limit && piece.Count() > 1 {
 							t.Fatalf("codec %d, %s, limit %d, at %d: %d bytes, %v", codec, name, limit, at, len(piece), err)
 						}
@@ -104,15 +104,16 @@ func checkPiece(t *testing.T, of, piece Batch) {
 	}
 }
 
-func TestCutToAStretch(t *testing.T) {
-	b := cleaned(t, codecLZ4, textRecords(20, false), func(i int) bool { return i < 10 || i > 14 })
-	for _, c := range []struct{ from, to, records, next int64 }{{1003, 1007, 4, 1007}, {1008, 1012, 2, 1015}, {1011, 1013, 0, 1015}, {1018, 2000, 2, 1020}} {
-		piece, err := Cut(b, c.from, c.to, math.MaxInt)
+// Some clients cannot read a batch without records.
+func TestPieceAlwaysHasARecord(t *testing.T) {
+	b := cleaned(t, codecLZ4, textRecords(20, false), func(i int) bool { return i < 5 || i == 8 })
+	for _, c := range []struct{ from, held, read int64 }{{1003, 3, 3}, {1006, 1, 1}, {1012, 1, 0}} {
+		piece, err := Cut(b, c.from, math.MaxInt)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, next := consume(t, piece, c.from); int64(len(got)) != c.records || next != c.next {
-			t.Errorf("%+v: %v, then %d", c, got, next)
+		if got, next := consume(t, piece, c.from); int64(piece.Count()) != c.held || int64(len(got)) != c.read || next != 1020 {
+			t.Errorf("%+v: %d records, of which a consumer reads %v, and then asks for %d", c, piece.Count(), got, next)
 		}
 	}
 }
@@ -121,7 +122,7 @@ func TestCutToAStretch(t *testing.T) {
 func TestDamagedBatchIsNotCut(t *testing.T) {
 	b := textPart(t, codecNone, 9, false, mergeAll).Batch
 	b[len(b)-5]++
-	if _, err := Cut(b, 0, 9, 100); !errors.Is(err, ErrMalformed) {
+	if _, err := Cut(b, 0, 100); !errors.Is(err, ErrMalformed) {
 		t.Error(err)
 	}
 }
@@ -148,15 +149,15 @@ func TestWhatIsOversized(t *testing.T) {
 // Whatever a broker sends, the result is an error or a batch.
 func FuzzCut(f *testing.F) {
 	for codec := range int8(codecZstd + 1) {
-		f.Add([]byte(textPart(f, codec, 5, codec%2 == 0, mergeAll).Batch), int64(1), int64(4), 150)
+		f.Add([]byte(textPart(f, codec, 5, codec%2 == 0, mergeAll).Batch), int64(1), 150)
 	}
-	f.Fuzz(func(t *testing.T, raw []byte, from, to int64, limit int) {
+	f.Fuzz(func(t *testing.T, raw []byte, from int64, limit int) {
 		b, _, err := ParseBatch(slices.Clone(raw))
 		if err != nil {
 			return
 		}
 		binary.BigEndian.PutUint32(b[offCRC:], crc32.Checksum(b[offAttributes:], castagnoli))
-		piece, err := Cut(b, from, to, limit)
+		piece, err := Cut(b, from, limit)
 		if err != nil {
 			if !errors.Is(err, ErrMalformed) {
 				t.Fatal(err)

@@ -40,7 +40,7 @@ const (
 	minFetchRespTopic        = 3
 	minFetchRespPart         = 30 // fixed part, two empty lengths at least
 	minAbortedTxn            = 16
-	fetchMin, fetchMax       = 4, 12
+	fetchMin, fetchMax       = 4, 18
 	sessionlessEpoch   int32 = -1
 )
 
@@ -52,7 +52,7 @@ const (
 // to come from a replica. After an error the body may be partly changed and must not be
 // sent.
 func PatchFetchRequest(version int16, body []byte, visit func(FetchPartition)) (FetchRequest, error) {
-	if version < fetchMin || version > fetchMax {
+	if version < fetchMin || version > LastFetchByName {
 		return FetchRequest{}, fmt.Errorf("patch fetch request: %w: %d", ErrUnsupportedVersion, version)
 	}
 	w := newFetchWalk(version, body)
@@ -73,6 +73,14 @@ type fetchWalk struct {
 
 func newFetchWalk(version int16, body []byte) fetchWalk {
 	return fetchWalk{reader: reader{buf: body}, version: version, flexible: version >= 12}
+}
+
+// topic reads a topic's name, or its id in the versions that have one.
+func (w *fetchWalk) topic() []byte {
+	if w.version > LastFetchByName {
+		return w.span(TopicIDLen)
+	}
+	return w.string(w.flexible)
 }
 
 func (w *fetchWalk) skipTags() {

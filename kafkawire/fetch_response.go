@@ -23,6 +23,8 @@ type FetchResponsePartition struct {
 	Partition int32
 	Records   []byte
 
+	// id is the topic id that a FetchStream has put in place of the name, or nil.
+	id []byte
 	// head has the partition's fixed-width fields, from the index to the log start offset.
 	head []byte
 	// preferred is the preferred read replica, nil before version 11.
@@ -91,7 +93,7 @@ func (p *FetchResponsePartition) SetPreferredReadReplica(node int32) {
 // It returns ErrUnsupportedVersion or ErrMalformed. After an error the body may be partly
 // changed and must not be sent.
 func WalkFetchResponse(version int16, body []byte, visit func(*FetchResponsePartition)) (FetchResponse, error) {
-	if version < fetchMin || version > fetchMax {
+	if version < fetchMin || version > LastFetchByName {
 		return FetchResponse{}, fmt.Errorf("walk fetch response: %w: %d", ErrUnsupportedVersion, version)
 	}
 	w := newFetchWalk(version, body)
@@ -115,7 +117,7 @@ func (w *fetchWalk) response(visit func(*FetchResponsePartition)) (FetchResponse
 	resp := w.responseHead()
 	var p FetchResponsePartition // reused, so that a partition costs no allocation
 	for range w.array(w.flexible, minFetchRespTopic) {
-		topic := w.string(w.flexible)
+		topic := w.topic()
 		for range w.array(w.flexible, minFetchRespPart) {
 			if p = w.responsePartition(topic); w.err != nil {
 				return resp, w.err

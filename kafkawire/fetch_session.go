@@ -9,8 +9,9 @@ import (
 // Wire-level support for fetch sessions (KIP-227), which exist from version 7.
 
 const (
-	fetchSessionMin = 7
-	respSessionID   = 6 // its offset in a response's body, after the throttle time and the error
+	fetchSessionMin       = 7
+	fetchWithoutReplicaID = 15
+	respSessionID         = 6 // its offset in a response's body, after the throttle time and the error
 
 	// Omitting partitions from a response moves the records after them. That is done only if it saves 1/leastSaving of the
 	// response, so responses to a consumer with a backlog are not copied.
@@ -21,7 +22,10 @@ const (
 // and −1 if the version has none, or if PatchFetchRequest refuses the request's start.
 func FetchSessionOf(version int16, body []byte) (id, epoch int32) {
 	r := reader{buf: body}
-	replica := r.int32()
+	replica := int32(-1)
+	if version < fetchWithoutReplicaID {
+		replica = r.int32()
+	}
 	r.span(13) // max wait, min bytes, max bytes, isolation level
 	id, epoch = r.int32(), r.int32()
 	if version < fetchSessionMin || replica != -1 || r.err != nil {
@@ -30,7 +34,8 @@ func FetchSessionOf(version int16, body []byte) (id, epoch int32) {
 	return id, epoch
 }
 
-// FetchOutcome summarizes one partition of a Fetch response. Topic aliases the response.
+// FetchOutcome summarizes one partition of a Fetch response. Topic is the name or the id that the client gets, and aliases the
+// response.
 type FetchOutcome struct {
 	Topic                                           []byte
 	Partition                                       int32
@@ -42,13 +47,16 @@ type FetchOutcome struct {
 
 // Outcome summarizes the partition. It requires version 5 or later, which has the log start offset.
 func (p *FetchResponsePartition) Outcome() FetchOutcome {
-	r := reader{buf: p.head}
-	return FetchOutcome{Topic: p.Topic, Partition: r.int32(), ErrorCode: r.int16(),
+	r, topic := reader{buf: p.head}, p.Topic
+	if p.id != nil {
+		topic = p.id
+	}
+	return FetchOutcome{Topic: topic, Partition: r.int32(), ErrorCode: r.int16(),
 		HighWatermark: r.int64(), LastStableOffset: r.int64(), LogStartOffset: r.int64(),
 		PreferredReadReplica: p.PreferredReadReplica(), HasRecords: len(p.Records) > 0 || p.coming > 0}
 }
 
-// FetchResponseInSession writes a session id into the body of a Fetch response (versions 7 to 12), and calls needed once for each
+// FetchResponseInSession writes a session id into the body of a Fetch response (versions 7 to 18), and calls needed once for each
 // partition, in order. It removes unneeded partitions and emptied topics in place, and returns the shortened body. If that would
 // save little, all partitions stay.
 //
@@ -87,7 +95,7 @@ func (w *fetchWalk) keepOnly(keep []bool) []byte {
 	out := w.buf[:countEnd]
 	for range topics {
 		from := w.pos
-		w.string(w.flexible)
+		w.topic()
 		name := w.buf[from:w.pos]
 		own := keep[:w.length(w.flexible)]
 		keep = keep[len(own):]

@@ -24,7 +24,11 @@ func TestFetchSessionOf(t *testing.T) {
 			t.Errorf("version %d: session %d, epoch %d", version, id, epoch)
 		}
 		req.ReplicaID = 3
-		for _, refused := range [][]byte{nil, body[:24], req.AppendTo(nil)} {
+		all := [][]byte{nil, body[:20]}
+		if version < fetchWithoutReplicaID {
+			all = append(all, body[:24], req.AppendTo(nil))
+		}
+		for _, refused := range all {
 			if id, epoch := FetchSessionOf(version, refused); id != 0 || epoch != -1 {
 				t.Errorf("version %d: session %d, epoch %d in %x", version, id, epoch, refused)
 			}

@@ -8,23 +8,25 @@ import (
 )
 
 // FetchStream streams the body of a Fetch response (versions 4 to 12) from the broker to a client through one buffer. It patches
-// only fixed-width fields, so the length is unchanged.
+// only fixed-width fields, so the length is unchanged, except by IDOf.
 type FetchStream struct {
 	Version   int16
 	SessionID int32
+	// IDOf, if not nil, replaces each topic's name by its id. The version must then be 12.
+	IDOf TopicIDOf
 	// Visit is called for each partition, and returns the leader epoch of its batches. The partition has
 	// no Records. Its Set methods work, except that the preferred read replica is always removed.
 	Visit func(*FetchResponsePartition) (epoch int32)
 }
 
-// MinStreamBuffer is the smallest buffer for Pass: it fits the longest string field.
-const MinStreamBuffer = math.MaxInt16 + 1
+// MinStreamBuffer is the smallest buffer for Pass: it fits the longest string field with its length, and an id that replaces it.
+const MinStreamBuffer = math.MaxInt16 + binary.MaxVarintLen32 + TopicIDLen
 
 // MayStream reports whether a response that begins with head can be streamed: it has no top-level error and no session id.
 func MayStream(version int16, head []byte) bool {
 	w := newFetchWalk(version, head)
 	resp := w.responseHead()
-	return version >= fetchMin && version <= fetchMax && w.err == nil && resp.ErrorCode == 0 && resp.SessionID == 0
+	return version >= fetchMin && version <= LastFetchByName && w.err == nil && resp.ErrorCode == 0 && resp.SessionID == 0
 }
 
 // Pass copies a body of size bytes that MayStream has accepted, patching it for consumers. It never reads past the body, and
@@ -38,11 +40,11 @@ func (s FetchStream) Pass(to io.Writer, from io.Reader, size int, buf []byte) er
 			binary.BigEndian.PutUint32(fields[2:], uint32(s.SessionID))
 		}
 	}
-	var topic []byte
+	var topic streamedTopic
 	for topics := w.count(); topics > 0 && w.err == nil; topics-- {
-		topic = append(topic[:0], w.name()...)
+		s.topic(w, &topic)
 		for partitions := w.count(); partitions > 0 && w.err == nil; partitions-- {
-			s.partition(w, topic)
+			s.partition(w, &topic)
 		}
 		w.tags()
 	}
@@ -57,7 +59,30 @@ func (s FetchStream) Pass(to io.Writer, from io.Reader, size int, buf []byte) er
 	return nil
 }
 
-func (s FetchStream) partition(w *window, topic []byte) {
+// streamedTopic is the topic whose partitions are passing. Its bytes are copies, because the window moves on.
+type streamedTopic struct{ name, id []byte }
+
+// topic reads the next topic's name into t.
+func (s FetchStream) topic(w *window, t *streamedTopic) {
+	if s.IDOf == nil {
+		t.name = append(t.name[:0], w.name()...)
+		return
+	}
+
+	name, size := w.peekCompactName()
+	if w.err != nil {
+		return
+	}
+	id, expected := s.IDOf(name)
+	if !expected {
+		w.fail("the topic was not requested")
+		return
+	}
+	t.name, t.id = append(t.name[:0], name...), append(t.id[:0], id[:]...)
+	w.replace(size, t.id)
+}
+
+func (s FetchStream) partition(w *window, topic *streamedTopic) {
 	headLen := respLogStartOffset
 	if s.Version >= 5 {
 		headLen += 8
@@ -66,7 +91,7 @@ func (s FetchStream) partition(w *window, topic []byte) {
 	// buffer. So peek at the length only if that list is empty; otherwise there are always records.
 	const afterHead = 2*binary.MaxVarintLen32 + 4
 	walk := newFetchWalk(s.Version, w.peek(min(headLen+afterHead, w.left)))
-	p := FetchResponsePartition{Topic: topic, head: walk.partitionHead(), coming: 1}
+	p := FetchResponsePartition{Topic: topic.name, id: topic.id, head: walk.partitionHead(), coming: 1}
 	if walk.err != nil {
 		w.fail("partition is cut off")
 		return
@@ -126,7 +151,8 @@ func (w *window) peek(n int) []byte {
 		w.flush()
 		if w.err == nil {
 			var read int
-			read, w.err = io.ReadAtLeast(w.from, w.buf[w.end:min(len(w.buf), w.left)], n-w.end)
+			room := min(len(w.buf)-TopicIDLen, w.left) // the rest is for replace
+			read, w.err = io.ReadAtLeast(w.from, w.buf[w.end:room], n-w.end)
 			w.end += read
 		}
 	}
@@ -141,6 +167,21 @@ func (w *window) next(n int) []byte {
 	b := w.peek(n)
 	w.pos, w.left = w.pos+len(b), w.left-len(b)
 	return b
+}
+
+// replace steps over n bytes that peek has returned, and passes an id on in their place.
+func (w *window) replace(n int, id []byte) {
+	if w.end-n+len(id) > len(w.buf) {
+		w.flush()
+	}
+	if w.err != nil {
+		return
+	}
+
+	after := w.pos + len(id)
+	w.end = after + copy(w.buf[after:], w.buf[w.pos+n:w.end])
+	copy(w.buf[w.pos:], id)
+	w.pos, w.left = after, w.left-n
 }
 
 // skip steps over any number of bytes.
@@ -201,6 +242,22 @@ func (w *window) name() []byte {
 		return nil
 	}
 	return w.next(n)
+}
+
+// peekCompactName returns the next name of a flexible version, and its size together with its length.
+func (w *window) peekCompactName() (name []byte, size int) {
+	r := reader{buf: w.peek(min(binary.MaxVarintLen32, w.left))}
+	n := int(r.uvarint()) - 1
+	if r.err != nil || n < 0 || n > math.MaxInt16 {
+		w.fail("name is null or too long")
+		return nil, 0
+	}
+
+	field := w.peek(r.pos + n)
+	if w.err != nil {
+		return nil, 0
+	}
+	return field[r.pos:], len(field)
 }
 
 // tags hides tagged fields, which name the broker's own id and epochs. They cannot be removed, so they

@@ -102,7 +102,7 @@ func mixedFetchResponse(t testing.TB, version int16) *kmsg.FetchResponse {
 }
 
 func TestStreamIsLikeTheWhole(t *testing.T) {
-	for version := int16(fetchMin); version <= fetchMax; version++ {
+	for version := int16(fetchMin); version <= LastFetchByName; version++ {
 		body := mixedFetchResponse(t, version).AppendTo(nil)
 		if !MayStream(version, body[:10]) {
 			t.Fatalf("v%d: refused", version)
@@ -135,7 +135,7 @@ func TestStreamHidesWhatIsTheBrokers(t *testing.T) {
 
 func FuzzFetchStream(f *testing.F) {
 	rng := rand.New(rand.NewPCG(49, 5))
-	for v := int16(fetchMin); v <= fetchMax; v++ {
+	for v := int16(fetchMin); v <= LastFetchByName; v++ {
 		f.Add(v, 100, plainFetchResponse(v, "topic", slices.Concat(batchesOfEpoch(7), stampedBatch(f))).AppendTo(nil))
 		f.Add(v, 1, randomFetchResponse(rng, v).AppendTo(nil))
 	}

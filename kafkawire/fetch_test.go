@@ -21,7 +21,7 @@ func randomFetch(rng *rand.Rand, version int16) *kmsg.FetchRequest {
 // Random requests of every version are patched, and compared with the same changes by kmsg.
 func TestPatchFetchRequest(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 6))
-	for version := int16(fetchMin); version <= fetchMax; version++ {
+	for version := int16(fetchMin); version <= LastFetchByName; version++ {
 		for range 100 {
 			req := randomFetch(rng, version)
 			body := req.AppendTo(nil)
@@ -74,7 +74,7 @@ func TestPatchFetchRequestRefuses(t *testing.T) {
 			t.Errorf("version %d: %v", version, err)
 		}
 	}
-	for version := int16(fetchMin); version <= fetchMax; version++ {
+	for version := int16(fetchMin); version <= LastFetchByName; version++ {
 		req := randomFetch(rng, version)
 		for _, replica := range []int32{0, 1, -2} {
 			req.ReplicaID = replica
@@ -116,7 +116,7 @@ func randomFetchResponse(rng *rand.Rand, version int16) *kmsg.FetchResponse {
 // kmsg.
 func TestWalkFetchResponse(t *testing.T) {
 	rng := rand.New(rand.NewPCG(9, 10))
-	for version := int16(fetchMin); version <= fetchMax; version++ {
+	for version := int16(fetchMin); version <= LastFetchByName; version++ {
 		for range 100 {
 			resp := randomFetchResponse(rng, version)
 			body := resp.AppendTo(nil)
@@ -200,7 +200,7 @@ func TestWalkFetchResponseRefuses(t *testing.T) {
 			t.Errorf("version %d: %v", version, err)
 		}
 	}
-	for version := int16(fetchMin); version <= fetchMax; version++ {
+	for version := int16(fetchMin); version <= LastFetchByName; version++ {
 		body := randomFetchResponse(rng, version).AppendTo(nil)
 		for cut := range body {
 			if _, err := WalkFetchResponse(version, body[:cut:cut], visit); !errors.Is(err, ErrMalformed) {

@@ -3,8 +3,6 @@ package kafkawire
 import (
 	"bytes"
 	"encoding/binary"
-	"hash/crc32"
-	"math"
 	"math/bits"
 	"sort"
 	"sync"
@@ -66,8 +64,11 @@ func appendFillerRecords(dst []byte, count int) []byte {
 
 // MayBeFiller is a cheap header-only test: a filler has timestamp 1 and one of the nodes' own producer ids.
 func (b Batch) MayBeFiller() bool {
-	return b.MaxTimestamp() == fillerTimestampMs && max(b.ProducerID(), ^b.ProducerID()) >= fillerMinProducer // masked or not
+	return b.MaxTimestamp() == fillerTimestampMs && b.byNode()
 }
+
+// byNode reports whether the batch has one of the nodes' own producer ids, masked or not.
+func (b Batch) byNode() bool { return max(b.ProducerID(), ^b.ProducerID()) >= fillerMinProducer }
 
 // IsFiller reports whether a batch from a broker is a filler, or what the broker's cleaner
 // left of one. A client's batch never is: CheckProduce refuses records with that key and
@@ -91,60 +92,6 @@ func (c *recordCheck) fillerKey() bool {
 	c.in.fill(1 + len(fillerKey))     // at the end fewer bytes may be enough
 	view := c.in.buf[c.in.pos:]
 	return len(view) > len(fillerKey) && int(view[0]) == length && string(view[1:1+len(fillerKey)]) == fillerKey
-}
-
-// HasFiller reports whether records, as in a Fetch response, contain a complete filler.
-func HasFiller(records []byte) bool {
-	for len(records) > 0 {
-		b, rest, err := ParseBatch(records)
-		if err != nil {
-			return false
-		}
-		if b.IsFiller() {
-			return true
-		}
-		records = rest
-	}
-	return false
-}
-
-// HideFillers replaces each filler in records, as in a Fetch response, by an empty batch: a
-// header with the same offsets and no records, as Kafka's cleaner writes it
-// (MemoryRecords.filterTo, DefaultRecordBatch.writeEmptyHeader). Consumers skip it. What
-// cannot be parsed, such as an incomplete last batch, stays as it is. HideFillers does not
-// write to records, and returns it if there is no filler.
-func HideFillers(records []byte) []byte {
-	if !HasFiller(records) {
-		return records
-	}
-	out := make([]byte, 0, len(records))
-	for len(records) > 0 {
-		b, rest, err := ParseBatch(records)
-		if err != nil {
-			break
-		}
-		if b.IsFiller() {
-			out = AppendEmptied(out, b)
-		} else {
-			out = append(out, b...)
-		}
-		records = rest
-	}
-	return append(out, records...)
-}
-
-// AppendEmptied appends b without its records, and outside any transaction.
-func AppendEmptied(dst []byte, b Batch) []byte {
-	start := len(dst)
-	dst = append(dst, b[:BatchHeaderLen]...)
-	e := dst[start:]
-	binary.BigEndian.PutUint32(e[offLength:], BatchHeaderLen-batchPrefixLen)
-	binary.BigEndian.PutUint16(e[offAttributes:], 0)
-	binary.BigEndian.PutUint64(e[offBaseTimestamp:], math.MaxUint64)
-	binary.BigEndian.PutUint64(e[offMaxTimestamp:], math.MaxUint64)
-	binary.BigEndian.PutUint32(e[offCount:], 0)
-	binary.BigEndian.PutUint32(e[offCRC:], crc32.Checksum(e[offAttributes:], castagnoli))
-	return dst
 }
 
 // The zstd frame of a filler is written by hand (RFC 8878). Each record differs in one

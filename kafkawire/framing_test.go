@@ -67,7 +67,7 @@ func TestFramingStays(t *testing.T) {
 					t.Fatal(err)
 				}
 				kept, err := Keep(merged, []Stretch{{1, false}, {Batch(merged).Count() - 1, true}})
-				piece, err2 := Cut(merged, 1, 1<<40, len(merged)/2)
+				piece, err2 := Cut(merged, 1, len(merged)/2)
 				if err := errors.Join(err, err2); err != nil {
 					t.Fatal(err)
 				}

@@ -245,7 +245,7 @@ func otherInflated(codec uint8, body []byte) (out []byte, ok bool) {
 // no session for kmsg, and not change if it is patched again.
 func FuzzFetchRequest(f *testing.F) {
 	rng := rand.New(rand.NewPCG(15, 16))
-	for v := int16(fetchMin); v <= fetchMax; v++ {
+	for v := int16(fetchMin); v <= LastFetchByName; v++ {
 		f.Add(v, randomFetch(rng, v).AppendTo(nil))
 	}
 	f.Fuzz(func(t *testing.T, version int16, body []byte) {
@@ -291,7 +291,7 @@ func FuzzFetchRequest(f *testing.F) {
 // before and after the changes.
 func FuzzFetchResponse(f *testing.F) {
 	rng := rand.New(rand.NewPCG(17, 18))
-	for v := int16(fetchMin); v <= fetchMax; v++ {
+	for v := int16(fetchMin); v <= LastFetchByName; v++ {
 		f.Add(v, randomFetchResponse(rng, v).AppendTo(nil))
 	}
 	f.Fuzz(func(t *testing.T, version int16, body []byte) {

@@ -57,7 +57,7 @@ func askedVersions(key int16) API {
 	if !ok {
 		return API{Min: 0, Max: -1}
 	}
-	return api
+	return api.ByName()
 }
 
 // compiledResponses is never written after init.

@@ -188,7 +188,7 @@ func stampedBatch(t testing.TB) Batch {
 
 // Consumers see the timestamp type that Kafka would have stored.
 func TestWalkShowsAppendTime(t *testing.T) {
-	for version := int16(fetchMin); version <= fetchMax; version++ {
+	for version := int16(fetchMin); version <= LastFetchByName; version++ {
 		body := plainFetchResponse(version, "t", append(stampedBatch(t), plainBatch(2)...)).AppendTo(nil)
 		_, err := WalkFetchResponse(version, body, func(p *FetchResponsePartition) {
 			first, rest, err := ParseBatch(p.Records)

@@ -22,11 +22,11 @@ import (
 // So Heartbeat, "s 4 s s@3", is group id, generation, member id and, from version 3 on, group instance id.
 var requestShapes = map[kmsg.Key]string{
 	kmsg.Produce:                 "s 2 4 [s@0-12 8@13 8@13 [4 b]]",
-	kmsg.Fetch:                   "4 4 4 4 1 4@7 4@7 [s [4 4@9 8 4@12 8@5 4 {0 8 8} {1 8}]] [s (4)]@7 s@11 {0 s} {1 <4 8>}",
+	kmsg.Fetch:                   "4@0-14 4 4 4 1 4@7 4@7 [s@0-12 8@13 8@13 [4 4@9 8 4@12 8@5 4 {0 8 8} {1 8}]] [s@0-12 8@13 8@13 (4)]@7 s@11 {0 s} {1 <4 8>}",
 	kmsg.ListOffsets:             "4 1@2 [s [4 4@4 8]] 4@10",
 	kmsg.Metadata:                "[8@10 8@10 s] 1@4 1@8-10 1@8",
-	kmsg.OffsetCommit:            "s 4 s s@7 8@2-4 [s [4 8 4@6 s]]",
-	kmsg.OffsetFetch:             "s@0-7 [s (4)]@0-7 [s s@9 4@9 [s (4)]]@8 1@7",
+	kmsg.OffsetCommit:            "s 4 s s@7 8@2-4 [s@0-9 8@10 8@10 [4 8 4@6 s]]",
+	kmsg.OffsetFetch:             "s@0-7 [s (4)]@0-7 [s s@9 4@9 [s@0-9 8@10 8@10 (4)]]@8 1@7",
 	kmsg.FindCoordinator:         "s@0-3 1@1 (s)@4",
 	kmsg.JoinGroup:               "s 4 4@1 s s@5 s [s b] s@8",
 	kmsg.Heartbeat:               "s 4 s s@3",

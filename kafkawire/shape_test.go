@@ -167,7 +167,7 @@ func TestParseRequestRefuses(t *testing.T) {
 		{"key -1", -1, 0, nil, ErrUnknownAPI},
 		{"not served", int16(kmsg.WriteShareGroupState), 0, nil, ErrUnsupportedVersion},
 		{"Produce 2", 0, 2, nil, ErrUnsupportedVersion},
-		{"Fetch 13", 1, 13, nil, ErrUnsupportedVersion},
+		{"Fetch 19", 1, 19, nil, ErrUnsupportedVersion},
 		{"version -1", 3, -1, nil, ErrUnsupportedVersion},
 		{"version highest", 3, 1<<15 - 1, nil, ErrUnsupportedVersion},
 		{"array -2", 3, 1, []byte{0xff, 0xff, 0xff, 0xfe}, ErrMalformed},

@@ -216,6 +216,12 @@ func (v *View) TopicsByID() map[[16]byte]*Topic {
 	return all
 }
 
+// HasID reports whether the topic of this name has this id.
+func (v *View) HasID(name string, id [16]byte) bool {
+	t := v.Shown(name)
+	return t != nil && t.KafkaID == id
+}
+
 // Has reports whether the topic exists and has the partition.
 func (t *Topic) Has(partition int32) bool {
 	return t != nil && partition >= 0 && int(partition) < len(t.Partitions)

@@ -42,7 +42,7 @@ continues to work.
 
 A copied log may have fillers, which only a node hides from consumers. So stop the node and
 the broker that clients are to use, and run the command there once more with --log-dir,
-as root. It then asks no node, empties the fillers in the broker's files, and gives the broker's
+as root. It then asks no node, removes the fillers from the broker's files, and gives the broker's
 user the files that the node has made.`,
 		Example: `  lockstep leave --end-transactions
   lockstep leave --log-dir /var/lib/kafka`,
@@ -56,7 +56,7 @@ user the files that the node has made.`,
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&o.EndTransactions, "end-transactions", false, "abort the open transactions, and wait until every broker has all markers")
-	cmd.Flags().StringSliceVar(&dirs, "log-dir", nil, "log.dirs of a stopped Apache Kafka broker, in which fillers are emptied, and the node's files are given to the broker")
+	cmd.Flags().StringSliceVar(&dirs, "log-dir", nil, "log.dirs of a stopped Apache Kafka broker, from which fillers are removed, and in which the node's files are given to the broker")
 	cmd.MarkFlagsMutuallyExclusive("end-transactions", "log-dir")
 	needsToken(cmd)
 	return cmd

@@ -19,7 +19,7 @@ type leftDir struct {
 	HandedOver int `json:"handed_over"` // folders that the node had made
 }
 
-// leaveLogDirs is lockstep leave --log-dir: it removes the records of fillers from a stopped broker's files, and gives the
+// leaveLogDirs is lockstep leave --log-dir: it removes the fillers from a stopped broker's files, and gives the
 // broker those that its node has made.
 func leaveLogDirs(cmd *cobra.Command, dirs []string, output string) error {
 	if err := checkOutput(output); err != nil {
@@ -31,7 +31,7 @@ func leaveLogDirs(cmd *cobra.Command, dirs []string, output string) error {
 	var results []leftDir
 	for _, dir := range dirs {
 		bar := progress.Start(cmd.ErrOrStderr(), "leave")
-		r, err := fillers.Empty(ctx, dir, func(done, total int) { bar.Set(int64(done), int64(total), "segments of "+dir) })
+		r, err := fillers.Remove(ctx, dir, func(done, total int) { bar.Set(int64(done), int64(total), "segments of "+dir) })
 		bar.Done()
 		if err != nil {
 			return failed(err)
@@ -70,7 +70,7 @@ func printLeftDirs(w io.Writer, results []leftDir) error {
 		if r.HandedOver > 0 {
 			fmt.Fprintf(w, "%s: gave the broker's user %d folders that the node had made\n", r.Dir, r.HandedOver)
 		}
-		fmt.Fprintf(w, "%s: emptied %d fillers in %d segments; the broker may be started\n", r.Dir, r.Fillers, r.Segments)
+		fmt.Fprintf(w, "%s: removed %d fillers from %d segments; the broker may be started\n", r.Dir, r.Fillers, r.Segments)
 	}
 	return nil
 }

@@ -270,7 +270,7 @@ func (s *scene) wantAll() {
 func (s *scene) leave() {
 	check(s.t, s.proc.Stop(s.t.Context()))
 	for _, dir := range s.dirs {
-		_, err := fillers.Empty(s.t.Context(), dir, func(int, int) {})
+		_, err := fillers.Remove(s.t.Context(), dir, func(int, int) {})
 		check(s.t, err)
 	}
 

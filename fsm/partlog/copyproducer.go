@@ -64,6 +64,9 @@ func (it Item) mayReplace(other Item, compacted bool) bool {
 // transactions, or is a flat copy itself.
 func NeedsFlatCopy(b kafkawire.Batch) bool { return OfTransaction(b) || isCopyProducer(b.ProducerID()) }
 
+// ByNode reports whether a node of this or an earlier cluster wrote the batch.
+func ByNode(b kafkawire.Batch) bool { return b.ProducerID() >= producerBase }
+
 // Sender is what a broker remembers of a producer in a partition.
 type Sender struct {
 	Producer int64

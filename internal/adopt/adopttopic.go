@@ -210,7 +210,7 @@ func (a *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 		}
 	}
 	contents, errs := askEach(nodes, func(id int32) (*foreigntopics.Content, error) {
-		return a.brokers.scan(ctx, id, scanQuery{Name: p.request.Topic, Topic: topic, CopyIDs: true, Transactions: true, Shares: true,
+		return a.brokers.scan(ctx, id, scanQuery{Name: p.request.Topic, Topic: topic, CopyIDs: true, Gaps: true, Transactions: true, Shares: true,
 			AbortOpen: slices.Contains(abort, id), Senders: p.served, ByGroup: true, NoOffsets: id != p.source,
 			Ignored: id == p.source && a.asksForIgnored(p.request)})
 	})
@@ -241,6 +241,9 @@ func (a *Adopter) checkTopicKnown(ctx context.Context, s *foreigntopics.Content,
 	}
 	if (s.Transactions || s.Open != "") && !a.view.AwaitFeatureLevel(ctx, fsm.TransactionLevel) {
 		return fmt.Errorf("%w: it has records of transactions, and not every node runs a build that can copy them; upgrade the others first", ErrNotAdoptable)
+	}
+	if fsm.HasGaps(s.Partitions) && !a.view.AwaitFeatureLevel(ctx, fsm.AdoptedGapsLevel) {
+		return fmt.Errorf("%w: it has offset gaps from lockstep leave, and not every node runs a build that can copy them; upgrade the others first", ErrNotAdoptable)
 	}
 	return a.requests.CheckSettingsKnown(ctx, nil, config)
 }

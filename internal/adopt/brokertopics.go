@@ -73,6 +73,8 @@ type scanQuery struct {
 	// ByGroup: it can decode scanResponse.ByGroup. NoOffsets: it takes the committed offsets from another broker.
 	ByGroup   bool `json:"by_group,omitempty"`
 	NoOffsets bool `json:"no_offsets,omitempty"`
+	// Gaps: it knows fsm.AdoptedPartition.GapsEnd.
+	Gaps bool `json:"gaps,omitempty"`
 	// Ignored asks for Content.Ignored.
 	Ignored bool `json:"ignored,omitempty"`
 }
@@ -91,6 +93,8 @@ func (b *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntop
 		content.Problem = "has no topic id: run the command against an upgraded node"
 	case !q.Transactions && (content.Transactions || content.Open != ""):
 		content.Problem = "has records of transactions: upgrade all nodes first"
+	case !q.Gaps && fsm.HasGaps(content.Partitions):
+		content.Problem = "has offset gaps from lockstep leave: upgrade all nodes first"
 	case !q.Shares && slices.ContainsFunc(content.Offsets, func(o fsm.AdoptedOffset) bool { return o.Share }):
 		content.Problem = "is read by share groups: upgrade all nodes first"
 	case q.Senders && b.tookOver: // producer ids of different brokers collide, so only the founder's are kept

@@ -34,6 +34,9 @@ func outline(resp, req reflect.Value) {
 				continue
 			}
 			entry.FieldByName(f.name).Set(asked.FieldByName(f.name))
+			if id, askedID := entry.FieldByName("TopicID"), asked.FieldByName("TopicID"); id.IsValid() && askedID.IsValid() {
+				id.Set(askedID)
+			}
 			outline(entry, asked)
 		}
 	}

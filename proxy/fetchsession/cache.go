@@ -18,6 +18,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
 )
 
 // The epochs of requests that name all of their partitions.
@@ -101,7 +103,7 @@ func (c *Cache) Close(cl *Client) {
 func (c *Cache) open(cl *Client, req *kmsg.FetchRequest) *Exchange {
 	c.Close(cl)
 	// The id is random, so that a session id from an earlier connection does not match it.
-	s := &session{client: cl, id: 1 + rand.Int32N(math.MaxInt32), epoch: nextEpoch(openingEpoch)}
+	s := &session{client: cl, id: 1 + rand.Int32N(math.MaxInt32), byID: hasIDs(req), epoch: nextEpoch(openingEpoch)}
 	fits := s.update(req.Topics, c.capacity/largestShare)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -115,7 +117,7 @@ func (c *Cache) open(cl *Client, req *kmsg.FetchRequest) *Exchange {
 }
 
 func (c *Cache) resume(cl *Client, req *kmsg.FetchRequest) (*Exchange, int16) {
-	s, code := c.take(cl, req.SessionID, req.SessionEpoch)
+	s, code := c.take(cl, req)
 	if code != 0 {
 		return nil, code
 	}
@@ -132,17 +134,19 @@ func (c *Cache) resume(cl *Client, req *kmsg.FetchRequest) (*Exchange, int16) {
 }
 
 // take returns the session that a request names, which is not evicted until the response is sent.
-func (c *Cache) take(cl *Client, id, epoch int32) (*session, int16) {
+func (c *Cache) take(cl *Client, req *kmsg.FetchRequest) (*session, int16) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := cl.session
 	switch {
-	case s == nil || s.id != id:
+	case s == nil || s.id != req.SessionID:
 		return nil, kerr.FetchSessionIDNotFound.Code
-	case s.epoch != epoch:
+	case s.epoch != req.SessionEpoch:
 		return nil, kerr.InvalidFetchSessionEpoch.Code
+	case s.byID != hasIDs(req):
+		return nil, kerr.FetchSessionTopicIDError.Code
 	}
-	s.epoch = nextEpoch(epoch)
+	s.epoch = nextEpoch(req.SessionEpoch)
 	c.unlistLocked(s)
 	return s, 0
 }
@@ -200,6 +204,8 @@ func (c *Cache) unlistLocked(s *session) {
 		s.listed = nil
 	}
 }
+
+func hasIDs(req *kmsg.FetchRequest) bool { return req.Version > kafkawire.LastFetchByName }
 
 // nextEpoch wraps around to 1: the epochs below have other meanings.
 func nextEpoch(epoch int32) int32 {

@@ -25,7 +25,7 @@ func (x *Exchange) Respond(resp *kmsg.FetchResponse) {
 	resp.SessionID = x.session.id
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
-		name := []byte(t.Topic)
+		name := []byte(x.session.topicKey(t.Topic, t.TopicID))
 		t.Partitions = slices.DeleteFunc(t.Partitions, func(p kmsg.FetchResponseTopicPartition) bool {
 			return !x.mustSend(kafkawire.FetchOutcome{Topic: name, Partition: p.Partition, ErrorCode: p.ErrorCode,
 				HighWatermark: p.HighWatermark, LastStableOffset: p.LastStableOffset, LogStartOffset: p.LogStartOffset,
@@ -60,11 +60,14 @@ func (x *Exchange) RespondStream(s kafkawire.FetchStream, pass func(kafkawire.Fe
 		return pass(s)
 	}
 	defer x.cache.markIdle(x.session)
-	return pass(kafkawire.FetchStream{Version: s.Version, SessionID: x.session.id, Visit: func(p *kafkawire.FetchResponsePartition) int32 {
-		epoch := s.Visit(p)
+	visit := s.Visit
+	s.SessionID = x.session.id
+	s.Visit = func(p *kafkawire.FetchResponsePartition) int32 {
+		epoch := visit(p)
 		x.mustSend(p.Outcome())
 		return epoch
-	}})
+	}
+	return pass(s)
 }
 
 // mustSend reports whether a partition must be in the response, and notes what the client then knows. The rules are

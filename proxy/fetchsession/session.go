@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
 )
 
 // Memory charged per session and per partition. A partition's charge includes its entry in the expanded request, so its topic
@@ -23,6 +25,7 @@ const longestName = 249
 type session struct {
 	client *Client
 	id     int32
+	byID   bool // its requests name topics by their ids
 
 	// Guarded by Cache.mu.
 	epoch        int32         // of the next request
@@ -37,7 +40,7 @@ type session struct {
 }
 
 type key struct {
-	topic     string
+	topic     string // the name, or the bytes of the id
 	partition int32
 }
 
@@ -57,6 +60,25 @@ func (k key) bytes() int64 { return partitionBytes + 2*int64(len(k.topic)) }
 
 func (s *session) bytes() int64 { return sessionBytes + s.size }
 
+// topicKey returns how the session knows a topic. A topic that was deleted and created again is another one only by its id.
+func (s *session) topicKey(name string, id [kafkawire.TopicIDLen]byte) string {
+	if s.byID {
+		return string(id[:])
+	}
+	return name
+}
+
+// topic is the reverse of topicKey.
+func (s *session) topic(key string, partitions []kmsg.FetchRequestTopicPartition) kmsg.FetchRequestTopic {
+	t := kmsg.FetchRequestTopic{Partitions: partitions}
+	if s.byID {
+		copy(t.TopicID[:], key)
+	} else {
+		t.Topic = key
+	}
+	return t
+}
+
 // update notes a request's offsets, and adds its new partitions at the end. It gives up when
 // the session is larger than limit.
 func (s *session) update(topics []kmsg.FetchRequestTopic, limit int64) (fits bool) {
@@ -68,7 +90,7 @@ func (s *session) update(topics []kmsg.FetchRequestTopic, limit int64) (fits boo
 		if len(t.Topic) > longestName {
 			return false
 		}
-		name := strings.Clone(t.Topic) // it must not keep the request's bytes alive
+		name := strings.Clone(s.topicKey(t.Topic, t.TopicID)) // it must not keep the request's bytes alive
 		for j := range t.Partitions {
 			asked := &t.Partitions[j]
 			k := key{name, asked.Partition}
@@ -93,8 +115,9 @@ func (s *session) forget(topics []kmsg.FetchRequestForgottenTopic) {
 		if len(t.Topic) > longestName {
 			continue
 		}
+		topic := s.topicKey(t.Topic, t.TopicID)
 		for _, n := range t.Partitions {
-			delete(s.index, key{t.Topic, n})
+			delete(s.index, key{topic, n})
 		}
 	}
 	if len(s.index) == len(s.order) {
@@ -137,7 +160,7 @@ func (s *session) topics() []kmsg.FetchRequestTopic {
 		all[i].Default()
 		all[i].Partition, all[i].FetchOffset, all[i].PartitionMaxBytes = p.partition, p.offset, p.maxBytes
 		if end := i + 1; end == len(all) || s.order[end].topic != p.topic {
-			topics = append(topics, kmsg.FetchRequestTopic{Topic: p.topic, Partitions: all[first:end:end]})
+			topics = append(topics, s.topic(p.topic, all[first:end:end]))
 			first = end
 		}
 	}

@@ -12,14 +12,18 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// OffsetCommit 2 to 9 (10 carries topic ids).
+// OffsetCommit 2 to 10.
 func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Response, error) {
 	c, code := coordinatorFor(r, rights.Read, req.Group)
 	if code != 0 {
 		return client.CodeResponse(req, code), nil
 	}
-	allowed := r.May().Topics(r.Context, client.TopicNames(req))
+	unknown := nameCommitted(r, req)
+	allowed := topicPermissions(r, client.TopicNames(req))
 	resp := newCommitResponse(req, func(topic string, _ int32) int16 {
+		if topic == "" && hasTopicIDs(r) {
+			return unknown
+		}
 		return allowed.May(rights.Read, topic).Code(kerr.CoordinatorNotAvailable)
 	})
 	v := r.ViewWith(client.PartitionsOf(req))
@@ -69,6 +73,8 @@ func toCommit(v *proxy.View, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCom
 			code := &resp.Topics[i].Partitions[j].ErrorCode
 			switch {
 			case *code != 0:
+			case t.TopicID != proxy.NoTopicID && !v.HasID(t.Topic, t.TopicID): // it was deleted just now
+				*code = kerr.UnknownTopicID.Code
 			case t.Topic == proxy.OffsetsTopic && p.Partition == 0: // not stored; an error would stop a consumer whose pattern matches it
 			case !topic.Has(p.Partition):
 				*code = missingPartition(v, t.Topic)

@@ -12,7 +12,7 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// OffsetFetch 1 to 9 (10 carries topic ids). Deviations from Kafka: a coordinator that is not available is reported as
+// OffsetFetch 1 to 10. Deviations from Kafka: a coordinator that is not available is reported as
 // NOT_COORDINATOR, the one code after which every client looks for another; and see shownEpoch.
 func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response, error) {
 	asked, _ := client.OnceEach(req.Groups, func(g *kmsg.OffsetFetchRequestGroup) string { return g.Group })
@@ -41,15 +41,16 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 		defer cancel()
 		committed, err = r.Cluster.Committed(ctx, names)
 	}
+	named := len(names) == 0 || err != nil || nameFetched(r, asked)
 	for i := range results {
 		switch g := &results[i]; {
 		case g.ErrorCode != 0:
 		case err != nil:
 			g.ErrorCode = fetchCode(catalogCode(err))
-		case awaitsOffsets(v, asked[i].Topics):
+		case !named || awaitsOffsets(v, asked[i].Topics):
 			g.ErrorCode = kerr.CoordinatorLoadInProgress.Code
 		default:
-			g.Topics, g.ErrorCode = shownOffsets(r, asked[i].Topics, committed[g.Group], req.RequireStable)
+			g.Topics, g.ErrorCode = shownOffsets(r, v, asked[i].Topics, committed[g.Group], req.RequireStable)
 		}
 	}
 	if r.Version >= 8 {
@@ -98,39 +99,60 @@ type partition struct {
 	number int32
 }
 
-// shownOffsets returns the committed offsets of the requested topics or, if asked is nil, of all that the client may describe. If
-// authorization is unavailable, it fails the whole group, because clients treat a partition's error as final.
-func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, committed []proxy.CommittedOffset, stable bool) ([]kmsg.OffsetFetchResponseGroupTopic, int16) {
-	all := asked == nil
-	at := make(map[partition]*proxy.CommittedOffset, len(committed))
+// listedTopics returns the partitions that have offsets, as a request would name them.
+func listedTopics(committed []proxy.CommittedOffset) (topics []kmsg.OffsetFetchRequestGroupTopic) {
 	for i := range committed {
 		c := &committed[i]
-		at[partition{c.Topic, c.Partition}] = c
-		if !all || c.Unstable && c.Offset == -1 { // as in Kafka, an offset that is only pending in a transaction is not listed
+		if c.Unstable && c.Offset == -1 { // as in Kafka, an offset that is only pending in a transaction is not listed
 			continue
 		}
-		if n := len(asked); n == 0 || asked[n-1].Topic != c.Topic { // they are in order
-			asked = append(asked, kmsg.OffsetFetchRequestGroupTopic{Topic: c.Topic})
+		if n := len(topics); n == 0 || topics[n-1].Topic != c.Topic { // they are in order
+			topics = append(topics, kmsg.OffsetFetchRequestGroupTopic{Topic: c.Topic})
 		}
-		last := &asked[len(asked)-1]
+		last := &topics[len(topics)-1]
 		last.Partitions = append(last.Partitions, c.Partition)
+	}
+	return topics
+}
+
+// shownOffsets returns the committed offsets of the requested topics or, if asked is nil, of all that the client may describe. If
+// authorization is unavailable, it fails the whole group, because clients treat a partition's error as final. v is older than the
+// offsets.
+func shownOffsets(r *client.Request, v *proxy.View, asked []kmsg.OffsetFetchRequestGroupTopic, committed []proxy.CommittedOffset, stable bool) ([]kmsg.OffsetFetchResponseGroupTopic, int16) {
+	all := asked == nil
+	if all {
+		asked = listedTopics(committed)
+	}
+	if all && hasTopicIDs(r) {
+		var certain bool
+		if asked, certain = identifyListed(r, v, asked); !certain {
+			return nil, kerr.CoordinatorLoadInProgress.Code
+		}
+	}
+	at := make(map[partition]*proxy.CommittedOffset, len(committed))
+	for i := range committed {
+		at[partition{committed[i].Topic, committed[i].Partition}] = &committed[i]
 	}
 	names := make([]string, len(asked))
 	for i := range asked {
 		names[i] = asked[i].Topic
 	}
-	allowed := r.May().Topics(r.Context, names)
+	allowed := topicPermissions(r, names)
 	if allowed.Unknown() != nil {
 		return nil, kerr.NotCoordinator.Code
 	}
 	topics := []kmsg.OffsetFetchResponseGroupTopic{}
 	seen := make(map[partition]bool) // an offset may have 4 KiB of metadata
 	for _, t := range asked {
+		if t.Topic == "" && hasTopicIDs(r) {
+			topics = append(topics, unknownTopic(r, t))
+			continue
+		}
 		denied := allowed.May(rights.Describe, t.Topic).Code(kerr.NotCoordinator)
 		if all && denied != 0 {
 			continue
 		}
-		shown := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic}
+		shown := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic, TopicID: t.TopicID}
 		for _, n := range t.Partitions {
 			if seen[partition{t.Topic, n}] {
 				continue

@@ -69,8 +69,14 @@ func (r *request) unsupportedAPIVersions() error {
 func (s *Server) offered() []kafkawire.API {
 	v := s.cluster.View()
 	served := slices.DeleteFunc(kafkawire.Served(), func(a kafkawire.API) bool { return !mayHaveLevel(v, a.Level) })
+	byID := mayHaveLevel(v, kafkawire.ConsumeByIDLevel)
 	for i := range served {
+		if !byID { // some clients ask one node for its versions, and use them with an older one
+			served[i] = served[i].ByName()
+		}
 		switch kmsg.Key(served[i].Key) {
+		case kmsg.Fetch:
+			served[i].NeedsNoBroker = byID // the node translates to the broker's version
 		case kmsg.OffsetCommit, kmsg.OffsetFetch:
 			// Members of the consumer protocol need version 9 of these, which a broker may lack. At that feature level
 			// the node serves both from the catalog.

@@ -86,6 +86,7 @@ func TestAPIVersionsFollowTheBrokers(t *testing.T) {
 	f := newFixture(t, func(c *Config) {
 		c.BrokerVersions = func() []kmsg.ApiVersionsResponseApiKey { return <-offer }
 	})
+	f.cluster.update(func(v *proxy.View) { v.FeatureLevel = kafkawire.ConsumeByIDLevel - 1 })
 	c := f.dial()
 	ask := func(rows []kmsg.ApiVersionsResponseApiKey, key int16) (int16, bool) {
 		offer <- rows
@@ -120,8 +121,8 @@ func TestAPIVersionsFollowTheBrokers(t *testing.T) {
 		}{
 			{true, 2, 8},
 			{true, 3, 9},
-			{false, 3, 9},
-			{false, 2, 9}, // the consumer protocol is offered, and the client keeps this response
+			{false, 3, 10},
+			{false, 2, 10}, // the consumer protocol is offered, and the client keeps this response
 		} {
 			f.cluster.update(func(v *proxy.View) { v.CatalogReady, v.FeatureLevel = tc.catalogReady, tc.level })
 			if most, _ := ask([]kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(key), MaxVersion: 8}}, int16(key)); most != tc.want {

@@ -54,7 +54,7 @@ func TestBadFramesCloseTheConnection(t *testing.T) {
 		{"negative API key", "unknown API key", headerOnly(-1, 0)},
 		{"API that is not served", "API is not served", headerOnly(int16(kmsg.WriteTxnMarkers), 1)},
 		{"Produce version 14", "API version is not supported", headerOnly(0, 14)},
-		{"Fetch version 13", "API version is not supported", headerOnly(1, 13)},
+		{"Fetch version 19", "API version is not supported", headerOnly(1, 19)},
 		{"Metadata version -1", "API version is not supported", headerOnly(3, -1)},
 		{"Metadata version 32767", "API version is not supported", headerOnly(3, 32767)},
 		{"HTTP GET", "HTTP on a Kafka listener", []byte("GET / HTTP/1.1\r\nHost: kafka\r\n\r\n")},

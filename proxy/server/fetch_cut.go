@@ -41,7 +41,7 @@ func (p *fetchPart) withinLimit(records []byte) []byte {
 	}
 	cuts <- struct{}{}
 	defer func() { <-cuts }()
-	piece, err := kafkawire.Cut(b, p.offset, math.MaxInt64, p.limit)
+	piece, err := kafkawire.Cut(b, p.offset, p.limit)
 	if err != nil {
 		return records // not merged, or damaged: pass it on as Kafka would
 	}
@@ -96,13 +96,8 @@ func (f *fetchState) withPassedOver(resp *kmsg.FetchResponse) *kmsg.FetchRespons
 // merged batch. It also returns those partitions' entries in resp.
 func (f *fetchState) refetchRequest(resp *kmsg.FetchResponse) (*kmsg.FetchRequest, map[*fetchPart]*kmsg.FetchResponseTopicPartition) {
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.ReplicaID, req.MaxBytes = f.r.Version, -1, f.req.MaxBytes
-	room := int(f.req.MaxBytes)
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			room -= len(p.RecordBatches)
-		}
-	}
+	req.Version, req.ReplicaID, req.MaxBytes = f.version, -1, f.req.MaxBytes
+	room := int(f.req.MaxBytes) - recordBytes(resp)
 	empty := make(map[*fetchPart]*kmsg.FetchResponseTopicPartition)
 	for _, t := range resp.Topics {
 		topic := kmsg.FetchRequestTopic{Topic: t.Topic}

@@ -1,7 +1,9 @@
 package server
 
 import (
-	"bytes"
+	"encoding/binary"
+	"net"
+	"slices"
 	"testing"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 
 	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
+	"lockstep/proxy"
 )
 
 // appendBehind writes past the proxy, as the applier does.
@@ -65,34 +68,126 @@ func TestFetchHidesFillers(t *testing.T) {
 	f.withFillers("kept")
 	f.withFillers("plain")
 	c := f.dial()
-	want := [][3]int64{{0, 299, 0}, {300, 0, 1}, {301, 4, 0}}
-	for version := int16(4); version <= 12; version++ {
+	for version := int16(4); version <= 18; version++ {
 		for _, parts := range [][]fetchPart{
 			{{name: "kept"}, {name: "plain"}},
 			{{name: "foreign"}, {name: "kept"}, {name: "plain"}},
 		} {
-			resp := do[*kmsg.FetchResponse](c, version, fetchOf(time.Minute, parts...))
-			got := fetched(resp)
-			if len(got) != len(parts) {
-				t.Fatalf("v%d: %d partitions", version, len(got))
+			resp := do[*kmsg.FetchResponse](c, version, f.withIDs(fetchOf(time.Minute, parts...)))
+			kept, plain := resp.Topics[0].Partitions[0], resp.Topics[1].Partitions[0]
+			if len(resp.Topics) != len(parts) || kept.ErrorCode != 0 || kept.HighWatermark != 306 {
+				t.Errorf("v%d: %d topics, code %d, high watermark %d", version, len(resp.Topics), kept.ErrorCode, kept.HighWatermark)
 			}
-			kept, plain := got[partitionKey{"kept", 0}], got[partitionKey{"plain", 0}]
-			if kept.ErrorCode != 0 || kept.HighWatermark != 306 {
-				t.Errorf("v%d: code %d, high watermark %d", version, kept.ErrorCode, kept.HighWatermark)
+			if all := spans(t, kept.RecordBatches); !slices.Equal(all, [][3]int64{{300, 0, 1}, {305, 0, 1}}) {
+				t.Errorf("v%d with %d partitions: batches %v", version, len(parts), all)
 			}
-			if all := spans(t, kept.RecordBatches); len(all) != 3 || all[0] != want[0] || all[1] != want[1] || all[2] != want[2] {
-				t.Errorf("v%d with %d partitions: batches %v, want %v", version, len(parts), all, want)
-			}
-			if bytes.Contains(kept.RecordBatches, []byte("lockstep.filler")) {
-				t.Errorf("v%d: a filler's key is in the answer", version)
+			if _, isMarker := kafkawire.Batch(kept.RecordBatches[len(kept.RecordBatches)-kafkawire.MarkerLen:]).Marker(); !isMarker {
+				t.Errorf("v%d: the log does not end in a marker", version)
 			}
 			if all := spans(t, plain.RecordBatches); len(all) != 3 || all[0][2] != 300 {
 				t.Errorf("v%d: a topic that is not compacted was searched: %v", version, all)
 			}
-			if code := got[partitionKey{"foreign", 0}].ErrorCode; len(parts) == 3 && code != kerr.NotLeaderForPartition.Code {
-				t.Errorf("v%d: foreign partition: code %d", version, code)
+		}
+	}
+}
+
+// With a limit of one byte the broker returns one filler at a time, and nothing for the second partition.
+func TestEveryResponseMakesProgress(t *testing.T) {
+	const applier, gapSize = int64(1)<<61 + 1, 40
+	f := newFixture(t, nil)
+	for _, topic := range []string{"first", "second"} {
+		f.createTopic(topic, 1, map[string]string{"cleanup.policy": "compact"})
+		for offset := range int32(2*gapSize + 1) {
+			batch := kafkawire.AppendFiller(nil, 1, applier, 0, offset)
+			if offset == gapSize {
+				batch = wiretest.WithProducer(batchOf("kept"), applier, 0, offset)
+			}
+			f.appendBehind(topic, batch)
+		}
+	}
+
+	c := f.dial()
+	for _, limit := range []int32{1, 200} {
+		for from, want := range map[int64]int64{0: gapSize, 17: gapSize, gapSize + 1: 2 * gapSize} {
+			req := withLimits(fetchOf(longPoll, fetchPart{name: "first", offset: from}, fetchPart{name: "second", offset: from}), 1<<20, limit)
+			got := fetched(do[*kmsg.FetchResponse](c, 11, req))
+			first, second := spans(t, got[partitionKey{"first", 0}].RecordBatches), spans(t, got[partitionKey{"second", 0}].RecordBatches)
+			if !slices.Equal(first, [][3]int64{{want, 0, 1}}) || limit > 1 && !slices.Equal(second, first) {
+				t.Errorf("from offset %d with the limit %d: batches %v and %v", from, limit, first, second)
 			}
 		}
+	}
+}
+
+// fillerAt is a filler as a broker returns it.
+func fillerAt(offset int64, count int32) []byte {
+	b := kafkawire.AppendFiller(nil, count, 1<<61, 0, 0)
+	binary.BigEndian.PutUint64(b, uint64(offset))
+	return b
+}
+
+// answerFetch checks the offset that the broker is asked for, and responds with one partition.
+func (b *handBroker) answerFetch(up net.Conn, offset int64, p kmsg.FetchResponseTopicPartition) {
+	b.t.Helper()
+	frame, err := wiretest.ReadResponseFrame(up, 1<<20)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	h, body, _ := kafkawire.ParseRequestHeader(frame)
+	req := kmsg.FetchRequest{Version: h.Version}
+	if err := req.ReadFrom(body); err != nil || req.Topics[0].Partitions[0].FetchOffset != offset || req.IsolationLevel != kafkawire.ReadCommitted {
+		b.t.Fatalf("the broker is asked %+v, want offset %d: %v", req, offset, err)
+	}
+
+	resp := &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Topic: "orders", Partitions: []kmsg.FetchResponseTopicPartition{p}}}}
+	if _, err := up.Write(kafkawire.AppendResponse(nil, h.Key, h.Version, h.CorrelationID, resp)); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func TestReadCommittedBehindAGap(t *testing.T) {
+	f, b := newHandFixture(t)
+	f.cluster.update(func(v *proxy.View) {
+		compacted := *v.Topics["orders"]
+		compacted.Config = map[string]string{"cleanup.policy": "compact"}
+		v.Topics["orders"] = &compacted
+	})
+	c, req := f.dial(), oneFetch(12)
+	req.IsolationLevel = kafkawire.ReadCommitted
+	with := func(records []byte) kmsg.FetchResponseTopicPartition {
+		p := emptyPartition(0, 0, ends{stable: 50, end: 90})
+		p.RecordBatches = records
+		return p
+	}
+	shown := func(corr int32) kmsg.FetchResponseTopicPartition {
+		return receive[*kmsg.FetchResponse](c, corr, req).Topics[0].Partitions[0]
+	}
+
+	// The broker fails in the middle of the gap.
+	corr, up := c.send(req), b.next()
+	b.answerFetch(up, 0, with(fillerAt(0, 10)))
+	b.answerFetch(up, 10, with(fillerAt(10, 10)))
+	b.answerFetch(up, 20, emptyPartition(0, kerr.KafkaStorageError.Code, unknownEnds))
+	if p := shown(corr); p.ErrorCode != 0 || len(p.RecordBatches) != 0 {
+		t.Errorf("code %d, batches %v", p.ErrorCode, spans(t, p.RecordBatches))
+	}
+
+	// The next request continues where that one has ended. The records come with their aborted transactions.
+	aborted := with(batchOf("aborted"))
+	binary.BigEndian.PutUint64(aborted.RecordBatches, 20)
+	aborted.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{{ProducerID: 7, FirstOffset: 20}}
+	corr = c.send(req)
+	b.answerFetch(up, 0, with(fillerAt(0, 10)))
+	b.answerFetch(up, 20, aborted)
+	if p := shown(corr); len(p.AbortedTransactions) != 1 || !slices.Equal(spans(t, p.RecordBatches), [][3]int64{{20, 0, 1}}) {
+		t.Errorf("aborted are %v, of the batches %v", p.AbortedTransactions, spans(t, p.RecordBatches))
+	}
+
+	// This consumer's position must reach the last stable offset.
+	corr = c.send(req)
+	b.answerFetch(up, 0, with(fillerAt(0, 50)))
+	if got := spans(t, shown(corr).RecordBatches); !slices.Equal(got, [][3]int64{{49, 0, 1}}) {
+		t.Errorf("batches %v", got)
 	}
 }
 

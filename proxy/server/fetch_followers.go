@@ -24,12 +24,12 @@ const maxRedirected = 4096
 
 // useFollowers decides whether this node serves partitions as a follower or, as their leader, redirects the client.
 func (f *fetchState) useFollowers() {
-	if len(f.req.Rack) == 0 || f.r.c.srv.cfg.LinearizableReads {
+	if f.rack == "" || f.r.c.srv.cfg.LinearizableReads {
 		return
 	}
-	rack, known := string(f.req.Rack), false
+	known := false
 	for _, n := range f.view.Nodes {
-		if n.Rack != rack {
+		if n.Rack != f.rack {
 			continue
 		}
 		if n.ID == f.view.Self { // this node is in the client's rack, so it serves all that it has
@@ -39,7 +39,7 @@ func (f *fetchState) useFollowers() {
 		known = true
 	}
 	if known {
-		f.redirectToRack(rack)
+		f.redirectToRack(f.rack)
 	}
 }
 

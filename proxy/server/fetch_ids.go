@@ -1,70 +1,141 @@
 package server
 
 import (
-	"bytes"
-	"encoding/hex"
-	"strings"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/proxy"
-	"lockstep/proxy/client"
+	"lockstep/kafkawire"
+	"lockstep/proxy/memory"
 )
 
-// Fetch 12 has topic names, but @platformatic/kafka for Node.js sends a topic's id as text in place of the name, and
-// expects the same in the response. Kafka from 3.1 on never sees that, because it serves versions with ids.
+// The broker is asked by topic name, in a version that it has (kafkawire/fetch_ids.go). Between translate and the response,
+// the node works with names alone.
 
-// idTextLen is how long an id is in hexadecimal digits with four dashes.
-const idTextLen = 36
+// namedTopics are the topics of a request that has ids.
+type namedTopics struct {
+	byName  map[string]*namedTopic    // nil if the request has names
+	unknown []kmsg.FetchResponseTopic // the errors of ids that no topic has
+	entries int                       // in the broker's request, which may name a topic several times
+	growth  int                       // of a response with the same entries, when ids replace the names
+}
 
-// nameTopics replaces such ids in the request by the topics' names.
-func (f *fetchState) nameTopics() error {
-	if f.r.Version != 12 || !mayHaveIDText(f.r.Body) {
-		return nil
+type namedTopic struct {
+	id      [kafkawire.TopicIDLen]byte
+	entries int
+}
+
+// translate turns a full request of a newer version into one of the broker's.
+func (f *fetchState) translate(req *kmsg.FetchRequest) {
+	if req.Version > kafkawire.LastFetchByName {
+		f.nameTopics(req)
 	}
-	req, err := client.Parse[*kmsg.FetchRequest](&f.r.Request)
-	if err != nil {
-		return err
+	if req.ReplicaState.ID != -1 { // it replaces the replica id from version 15 on
+		req.ReplicaID = req.ReplicaState.ID
 	}
-	byID := f.view.TopicsByID()
+	if f.named.unknown != nil { // as in Kafka, an error ends a Fetch at once
+		req.MaxWaitMillis = 0
+	}
+
+	// Kafka refuses a tagged field in a version that lacks it.
+	plain := kmsg.NewFetchRequest()
+	req.ReplicaState, req.ClusterID, req.UnknownTags = plain.ReplicaState, nil, kmsg.Tags{}
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		if topic := byID[parseTopicID(t.Topic)]; topic != nil && f.view.Topics[t.Topic] == nil {
-			if f.ids == nil {
-				f.ids = make(map[string]string)
-			}
-			f.ids[topic.Name], t.Topic = t.Topic, topic.Name
+		t.UnknownTags = kmsg.Tags{}
+		for j, asked := range t.Partitions {
+			p := kmsg.NewFetchRequestTopicPartition()
+			p.Partition, p.FetchOffset, p.PartitionMaxBytes = asked.Partition, asked.FetchOffset, asked.PartitionMaxBytes
+			t.Partitions[j] = p
 		}
 	}
-	if f.ids == nil {
-		return nil
-	}
-	return f.r.replace(req)
+	req.Version, req.ForgottenTopics = f.version, nil
+	f.rack = req.Rack
 }
 
-// parseTopicID returns the id that a text stands for, zeros if it is none.
-func parseTopicID(text string) (id [16]byte) {
-	digits := strings.ReplaceAll(text, "-", "")
-	if len(text) != idTextLen || len(digits) != 2*len(id) {
-		return proxy.NoTopicID
+// nameTopics resolves the request's topic ids to names, and removes the topics whose ids are unknown.
+func (f *fetchState) nameTopics(req *kmsg.FetchRequest) {
+	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return len(t.Partitions) == 0 })
+	ids := make([][kafkawire.TopicIDLen]byte, len(req.Topics))
+	for i := range ids {
+		ids[i] = req.Topics[i].TopicID
 	}
-	if _, err := hex.Decode(id[:], []byte(digits)); err != nil {
-		return proxy.NoTopicID
+	names, code := f.r.NamesOf(ids)
+
+	f.named.byName = make(map[string]*namedTopic)
+	for i, name := range names {
+		t := &req.Topics[i]
+		if t.Topic = name; name == "" {
+			f.named.addUnknown(t, code)
+		} else {
+			f.named.add(name, t.TopicID)
+		}
 	}
-	return id
+	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return t.Topic == "" })
 }
 
-// mayHaveIDText is a quick test for a compact string that has the length and the dashes of an id.
-func mayHaveIDText(body []byte) bool {
-	for {
-		at := bytes.IndexByte(body, idTextLen+1) // a compact string's length
-		if at < 0 || len(body) < at+1+idTextLen {
-			return false
-		}
-		text := body[at+1:]
-		if text[8] == '-' && text[13] == '-' && text[18] == '-' && text[23] == '-' {
-			return true
-		}
-		body = text
+func (n *namedTopics) add(name string, id [kafkawire.TopicIDLen]byte) {
+	if n.byName[name] == nil {
+		n.byName[name] = &namedTopic{id: id}
 	}
+	n.byName[name].entries++
+	n.entries++
+	n.growth += kafkawire.GrowthByID(name)
+}
+
+func (n *namedTopics) addUnknown(asked *kmsg.FetchRequestTopic, code int16) {
+	t := kmsg.FetchResponseTopic{TopicID: asked.TopicID}
+	for _, p := range asked.Partitions {
+		t.Partitions = append(t.Partitions, emptyPartition(p.Partition, code, unknownEnds))
+	}
+	n.unknown = append(n.unknown, t)
+}
+
+// idOf is a kafkawire.TopicIDOf.
+func (n *namedTopics) idOf(name []byte) (id [kafkawire.TopicIDLen]byte, expected bool) {
+	t := n.byName[string(name)]
+	if t == nil {
+		return id, false
+	}
+	return t.id, true
+}
+
+// takeEntry is idOf for a streamed response, whose length was announced from the request's entries. So it accepts a topic only as
+// often as the request has it.
+func (n *namedTopics) takeEntry(name []byte) (id [kafkawire.TopicIDLen]byte, expected bool) {
+	t := n.byName[string(name)]
+	if t == nil || t.entries == 0 {
+		return id, false
+	}
+	t.entries--
+	return t.id, true
+}
+
+// identify gives a decoded response the topics' ids, and the errors of unknown ones.
+func (n *namedTopics) identify(resp *kmsg.FetchResponse) {
+	if n.byName == nil {
+		return
+	}
+
+	resp.Topics = slices.DeleteFunc(resp.Topics, func(t kmsg.FetchResponseTopic) bool { return n.byName[t.Topic] == nil })
+	for i := range resp.Topics {
+		resp.Topics[i].TopicID = n.byName[resp.Topics[i].Topic].id
+	}
+	resp.Topics = append(resp.Topics, n.unknown...)
+}
+
+// identifyFrame is identify for an encoded response of version 12, without its length. It gives that buffer back.
+func (n *namedTopics) identifyFrame(frame []byte) ([]byte, error) {
+	if n.byName == nil {
+		return frame, nil
+	}
+	defer memory.PutBuffer(frame)
+
+	_, body, err := kafkawire.ParseResponseHeader(int16(kmsg.Fetch), kafkawire.LastFetchByName, frame)
+	if err != nil {
+		return nil, err
+	}
+	header := frame[:len(frame)-len(body)]
+	out := memory.TakeBuffer(len(frame) + max(n.growth, 0))[:0]
+	return kafkawire.AppendFetchResponseByID(append(out, header...), body, n.idOf)
 }

@@ -1,72 +1,302 @@
 package server
 
 import (
-	"encoding/hex"
+	"bytes"
+	"fmt"
+	"io"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/wiretest"
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
 
-func idText(id [16]byte) string {
-	s := hex.EncodeToString(id[:])
-	return s[:8] + "-" + s[8:12] + "-" + s[12:16] + "-" + s[16:20] + "-" + s[20:]
+// withIDs gives a request's topics the ids that they have now. An unknown topic gets an id that none has.
+func (f *fixture) withIDs(req *kmsg.FetchRequest) *kmsg.FetchRequest {
+	for i := range req.Topics {
+		req.Topics[i].TopicID = f.idOf(req.Topics[i].Topic)
+	}
+	return req
 }
 
-func TestParseTopicID(t *testing.T) {
-	want := [16]byte{0x12, 15: 0xef}
-	if id := parseTopicID(idText(want)); id != want {
-		t.Errorf("%x", id)
+func (f *fixture) idOf(name string) [16]byte {
+	if t := f.cluster.View().Shown(name); t != nil {
+		return t.KafkaID
 	}
-	for _, bad := range []string{"", "orders", idText(proxy.NoTopicID), strings.Repeat("a", 36), strings.Repeat("-", 36), idText(want)[1:], "g" + idText(want)[1:]} {
-		if id := parseTopicID(bad); id != proxy.NoTopicID {
-			t.Errorf("%q is the id %x", bad, id)
+	return [16]byte{9, 9}
+}
+
+func (f *fixture) recreate(name string, partitions int32) {
+	f.t.Helper()
+	if err := f.cluster.DeleteTopic(f.t.Context(), f.cluster.View().Topics[name]); err != nil {
+		f.t.Fatal(err)
+	}
+	f.createTopic(name, partitions, nil)
+}
+
+// outcomes describes a response by id: each partition's error, or else its number of batches.
+func outcomes(t *testing.T, resp *kmsg.FetchResponse) map[[16]byte]string {
+	t.Helper()
+	all := map[[16]byte]string{}
+	for _, topic := range resp.Topics {
+		for _, p := range topic.Partitions {
+			outcome := fmt.Sprint(len(spans(t, p.RecordBatches)), " batches")
+			if p.ErrorCode != 0 {
+				outcome = kerr.TypedErrorForCode(p.ErrorCode).Message
+			}
+			all[topic.TopicID] += fmt.Sprintf("[%d: %s]", p.Partition, outcome)
+		}
+	}
+	return all
+}
+
+func brokersOfferFetch(newest int16) func(*Config) {
+	return func(c *Config) {
+		c.BrokerVersions = func() []kmsg.ApiVersionsResponseApiKey {
+			return []kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(kmsg.Fetch), MaxVersion: newest}, {ApiKey: int16(kmsg.Metadata), MaxVersion: 12}}
 		}
 	}
 }
 
-// TestFetchByIDText reads a topic that is named by the text of its id, beside one that is named by
-// its name, and an unknown id.
-func TestFetchByIDText(t *testing.T) {
+// The broker's own ids are others. An error must end the long poll at once.
+func TestFetchByID(t *testing.T) {
+	for _, brokers := range []int16{4, 11, 12, 18} {
+		f := newFixture(t, brokersOfferFetch(brokers))
+		f.createTopic("orders", 2, nil)
+		f.createTopic("a-topic-with-a-long-name", 1, nil)
+		f.fill("orders", 0, "a")
+		f.cluster.setLeader("orders", 1, 2)
+		orders, long, unknown := fetchPart{name: "orders"}, fetchPart{name: "a-topic-with-a-long-name"}, fetchPart{name: "unknown", partition: 4}
+		c := f.dial()
+
+		for version := int16(13); version <= 18; version++ {
+			for _, tc := range []struct {
+				parts []fetchPart
+				want  []string
+			}{
+				{[]fetchPart{orders, long}, []string{"[0: 1 batches]", "[0: 0 batches]"}},
+				{[]fetchPart{unknown, orders}, []string{"[4: UNKNOWN_TOPIC_ID]", "[0: 1 batches]"}},
+				{[]fetchPart{long, unknown}, []string{"[0: 0 batches]", "[4: UNKNOWN_TOPIC_ID]"}},
+				{[]fetchPart{{name: "orders", partition: 1}}, []string{"[1: NOT_LEADER_FOR_PARTITION]"}},
+				{[]fetchPart{{name: "orders", partition: 2}}, []string{"[2: UNKNOWN_TOPIC_OR_PARTITION]"}},
+			} {
+				got := outcomes(t, do[*kmsg.FetchResponse](c, version, f.withIDs(fetchOf(longPoll, tc.parts...))))
+				for i, p := range tc.parts {
+					if got[f.idOf(p.name)] != tc.want[i] || len(got) != len(tc.parts) {
+						t.Errorf("v%d before brokers with v%d, %s: %v, want %s", version, brokers, p.name, got, tc.want[i])
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestBrokerIsAskedByNameInItsVersion(t *testing.T) {
+	f, b := newHandFixture(t, brokersOfferFetch(11))
+	req := f.withIDs(fetchOf(0, fetchPart{name: "orders", offset: 7}))
+	req.SetVersion(18)
+	req.Topics[0].Partitions[0].HighWatermark = 5
+	f.dial().send(req)
+
+	frame, err := wiretest.ReadResponseFrame(b.next(), 1<<20)
+	if err != nil {
+		t.Fatal(err)
+	}
+	h, body, _ := kafkawire.ParseRequestHeader(frame)
+	asked, err := kafkawire.ParseRequest(h, body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if topic := asked.(*kmsg.FetchRequest).Topics[0]; h.Version != 11 || topic.Topic != "orders" || topic.Partitions[0].FetchOffset != 7 {
+		t.Errorf("the broker got version %d with %+v", h.Version, topic)
+	}
+}
+
+// A consumer must not continue at its old offset in the new topic.
+func TestSessionByIDAcrossARecreatedTopic(t *testing.T) {
 	f := newFixture(t, nil)
-	f.createTopic("orders", 1, nil)
-	f.createTopic("other", 1, nil)
+	f.createTopic("orders", 2, nil)
+	f.fill("orders", 0, "old")
+	old := f.idOf("orders")
+	c := &sessionClient{rawClient: f.dial(), version: 17, epoch: 1}
+	both := []fetchPart{{name: "orders"}, {name: "orders", partition: 1}}
+	c.id = do[*kmsg.FetchResponse](c.rawClient, c.version, inSession(0, 0, f.withIDs(fetchOf(0, both...)))).SessionID
+	poll := func(req *kmsg.FetchRequest) map[[16]byte]string {
+		return outcomes(t, do[*kmsg.FetchResponse](c.rawClient, c.version, c.next(f.withIDs(req))))
+	}
+	if got := poll(fetchOf(0, fetchPart{name: "orders", offset: 1})); len(got) != 0 {
+		t.Errorf("an idle session gets %v", got)
+	}
+
+	f.recreate("orders", 2)
+	f.fill("orders", 0, "new")
+	f.fill("orders", 0, "newer")
+	if got := poll(fetchOf(longPoll)); got[old] != "[0: UNKNOWN_TOPIC_ID][1: UNKNOWN_TOPIC_ID]" || len(got) != 1 {
+		t.Errorf("the old id gets %v", got)
+	}
+
+	replacing := fetchOf(0, both[0])
+	replacing.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{TopicID: old, Partitions: []int32{0, 1}}}
+	if got := poll(replacing); got[f.idOf("orders")] != "[0: 2 batches]" || len(got) != 1 {
+		t.Errorf("the new id gets %v", got)
+	}
+
+	if code := do[*kmsg.FetchResponse](c.rawClient, 12, c.next(fetchOf(0))).ErrorCode; code != kerr.FetchSessionTopicIDError.Code {
+		t.Errorf("a request by name in that session gets the code %d", code)
+	}
+}
+
+// A consumer would take UNKNOWN_TOPIC_ID for a deleted topic.
+func TestIDIsNotUnknownBeforeTheCatalogIsKnown(t *testing.T) {
+	f, c := groupFixture(t)
+	f.cluster.update(func(v *proxy.View) { v.Adoption.Unlisted = true })
+	fetch := do[*kmsg.FetchResponse](c, 13, f.withIDs(fetchOf(0, fetchPart{name: "waiting"})))
+	commit := commitByID(c, f.idOf("waiting"), 5)
+	if code := fetch.Topics[0].Partitions[0].ErrorCode; code != notLeader || commit != kerr.CoordinatorNotAvailable.Code {
+		t.Errorf("Fetch gets the code %d, and OffsetCommit %d", code, commit)
+	}
+	if got := fetchOffsetsByID(c, f.idOf("waiting")); got != "COORDINATOR_LOAD_IN_PROGRESS" {
+		t.Errorf("OffsetFetch gets %s", got)
+	}
+}
+
+func TestReplicaStateClosesTheConnection(t *testing.T) {
+	f, c := groupFixture(t)
+	req := f.withIDs(fetchOf(0, fetchPart{name: "orders"}))
+	req.SetVersion(15)
+	req.ReplicaState.ID = 2
+	c.send(req)
+	c.closed()
+}
+
+// The client has the first half of the response before the broker has written the second.
+func TestFetchByIDIsPassedOnWhileItComes(t *testing.T) {
+	f, b := newHandFixture(t)
 	c := f.dial()
-	if resp := do[*kmsg.ProduceResponse](c, 9, produceTo("orders", 0, batchOf("one"))); resp.Topics[0].Partitions[0].ErrorCode != 0 {
-		t.Fatalf("%+v", resp)
+	req := inSession(0, 0, f.withIDs(oneFetch(16)))
+	corr := c.send(req)
+	up := b.next()
+	frame, resp := fetchAnswer(12, b.asked(up), 1<<20)
+	f.awaitWriter()
+
+	half := len(frame) / 2
+	start := make([]byte, half)
+	_, err := up.Write(frame[:half])
+	if _, readErr := io.ReadFull(c.nc, start); err != nil || readErr != nil {
+		t.Fatal(err, readErr)
 	}
-	text, unknown := idText(f.cluster.View().Topics["orders"].KafkaID), idText([16]byte{9, 9})
-	req := kmsg.NewPtrFetchRequest()
-	req.MaxBytes, req.SessionEpoch = 1<<20, -1
-	for _, name := range []string{text, "other", unknown} {
-		p := kmsg.NewFetchRequestTopicPartition()
-		p.PartitionMaxBytes = 1 << 20
-		topic := kmsg.NewFetchRequestTopic()
-		topic.Topic, topic.Partitions = name, append(topic.Partitions, p)
-		req.Topics = append(req.Topics, topic)
+	go func() { _, _ = up.Write(frame[half:]) }()
+	whole, err := wiretest.ReadResponseFrame(io.MultiReader(bytes.NewReader(start), c.nc), 2<<20)
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, topics := range [][]kmsg.FetchRequestTopic{req.Topics[:1], req.Topics[:2], req.Topics} {
-		some := *req
-		some.Topics = topics
-		resp := do[*kmsg.FetchResponse](c, 12, &some)
-		if len(resp.Topics) != len(topics) {
-			t.Fatalf("%d topics are answered, want %d: %+v", len(resp.Topics), len(topics), resp)
-		}
-		for _, got := range resp.Topics {
-			p := got.Partitions[0]
-			code, records := int16(0), got.Topic == text
-			if got.Topic == unknown {
-				code = kerr.UnknownTopicOrPartition.Code
+
+	got := kmsg.FetchResponse{Version: 16}
+	id, body, _ := kafkawire.ParseResponseHeader(req.Key(), 16, whole)
+	if err := got.ReadFrom(body); err != nil || id != corr || got.SessionID == 0 || got.Topics[0].TopicID != f.idOf("orders") {
+		t.Fatalf("correlation id %d, session %d: %v", id, got.SessionID, err)
+	}
+	if !bytes.Equal(got.Topics[0].Partitions[0].RecordBatches, resp.Topics[0].Partitions[0].RecordBatches) {
+		t.Error("the records differ")
+	}
+	c.alive()
+}
+
+// Kafka moves a topic with errors to the end. The entries around it then become one, so the response is not as long as announced.
+func TestRegroupedResponseIsNotStreamed(t *testing.T) {
+	f, b := newHandFixture(t)
+	f.createTopic("denied", 1, nil)
+	c := f.dial()
+	req := f.withIDs(fetchOf(longPoll, fetchPart{name: "orders"}, fetchPart{name: "denied"}, fetchPart{name: "orders", partition: 1}))
+	req.SetVersion(13)
+	corr := c.send(req)
+	up := b.next()
+
+	asked := b.asked(up)
+	_, resp := fetchAnswer(12, asked, 1<<20)
+	resp.Topics[0].Partitions = append(resp.Topics[0].Partitions, emptyPartition(1, 0, ends{}))
+	denied := emptyPartition(0, kerr.TopicAuthorizationFailed.Code, unknownEnds)
+	resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: "denied", Partitions: []kmsg.FetchResponseTopicPartition{denied}})
+	f.awaitWriter()
+	go func() { _, _ = up.Write(kafkawire.AppendResponse(nil, req.Key(), 12, int32(asked), resp)) }()
+
+	got := receive[*kmsg.FetchResponse](c, corr, req).Topics
+	if len(got) != 2 || len(got[0].Partitions) != 2 || got[1].TopicID != f.idOf("denied") || got[1].Partitions[0].ErrorCode != denied.ErrorCode {
+		t.Errorf("%d topics", len(got))
+	}
+}
+
+func commitByID(c *rawClient, id [16]byte, offset int64) (code int16) {
+	c.t.Helper()
+	req := commitOf("readers", -1, "", offset)
+	req.Topics[0].TopicID = id
+	topic := do[*kmsg.OffsetCommitResponse](c, 10, req).Topics[0]
+	if topic.TopicID != id {
+		c.t.Errorf("the commit for %x is answered for %x", id, topic.TopicID)
+	}
+	return topic.Partitions[0].ErrorCode
+}
+
+// fetchOffsetsByID returns the offsets of partition 0 as text, each with the last byte of its topic's id. No ids ask for all.
+func fetchOffsetsByID(c *rawClient, ids ...[16]byte) string {
+	g := kmsg.NewOffsetFetchRequestGroup()
+	g.Group = "readers"
+	for _, id := range ids {
+		g.Topics = append(g.Topics, kmsg.OffsetFetchRequestGroupTopic{TopicID: id, Partitions: []int32{0}})
+	}
+	got := do[*kmsg.OffsetFetchResponse](c, 10, &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{g}}).Groups[0]
+	if got.ErrorCode != 0 {
+		return kerr.TypedErrorForCode(got.ErrorCode).Message
+	}
+
+	var all []string
+	for _, t := range got.Topics {
+		all = append(all, fmt.Sprintf("topic %d: offset %d, code %d", t.TopicID[15], t.Partitions[0].Offset, t.Partitions[0].ErrorCode))
+	}
+	return strings.Join(all, "; ")
+}
+
+func TestOffsetsByID(t *testing.T) {
+	f, c := groupFixture(t)
+	old := f.idOf("orders")
+	if code := commitByID(c, old, 5); code != 0 {
+		t.Fatalf("code %d", code)
+	}
+	const committed = "topic 1: offset 5, code 0"
+	if one, all := fetchOffsetsByID(c, old), fetchOffsetsByID(c); one != committed || all != committed {
+		t.Errorf("the topic has %q, and the group %q", one, all)
+	}
+
+	f.cluster.update(func(v *proxy.View) {
+		again := *v.Topics["orders"]
+		again.KafkaID[15]++
+		v.Topics["orders"] = &again
+	})
+	if stale, fresh := commitByID(c, old, 100), commitByID(c, f.idOf("orders"), 2); stale != kerr.UnknownTopicID.Code || fresh != 0 {
+		t.Errorf("a commit gets the code %d for the old id, and %d for the new one", stale, fresh)
+	}
+	if got, want := fetchOffsetsByID(c, old, f.idOf("orders")), "topic 1: offset -1, code 100; topic 2: offset 2, code 0"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+// Some clients ask one node for its versions, and use them with all.
+func TestIDsAreOfferedOnceEveryNodeServesThem(t *testing.T) {
+	f := newFixture(t, brokersOfferFetch(11))
+	for level, want := range map[int]string{kafkawire.ConsumeByIDLevel - 1: "[11 9 9]", kafkawire.ConsumeByIDLevel: "[18 10 10]"} {
+		f.cluster.update(func(v *proxy.View) { v.FeatureLevel = level })
+		var newest []int16
+		for _, api := range f.srv.offered() {
+			if api.Key == int16(kmsg.Fetch) || api.Key == int16(kmsg.OffsetCommit) || api.Key == int16(kmsg.OffsetFetch) {
+				newest = append(newest, api.Max)
 			}
-			if p.ErrorCode != code || (len(p.RecordBatches) > 0) != records {
-				t.Errorf("of %d topics, %s: code %d, %d bytes", len(topics), got.Topic, p.ErrorCode, len(p.RecordBatches))
-			}
 		}
-	}
-	if resp := do[*kmsg.FetchResponse](c, 11, req); resp.Topics[0].Partitions[0].ErrorCode == 0 && resp.Topics[0].Topic == text {
-		t.Error("an id's text is a name in version 11, too")
+		if got := fmt.Sprint(newest); got != want {
+			t.Errorf("at level %d the newest versions are %s, want %s", level, got, want)
+		}
 	}
 }

@@ -45,22 +45,46 @@ func (f *fetchState) respondWhole(raw []byte, mem *memory.Hold, err error) {
 
 func (f *fetchState) passOn(a patchedResponse, raw []byte, mem *memory.Hold) {
 	if a.decoded == nil {
-		if raw, err := f.session.RespondFrame(f.r.Version, raw); err != nil {
-			f.r.slot.finish(0, nil, mem, err)
-		} else {
-			f.r.relay(a.first, raw, mem)
-		}
+		f.relay(a.first, raw, mem)
 		return
 	}
-	if a.outOfRange || a.passedOver {
-		// Both cases need another broker request, so they cannot run on this goroutine, which reads the broker's responses.
+	if gaps := f.hideFillers(a.decoded); a.outOfRange || a.passedOver || len(gaps) > 0 {
+		// These cases need another broker request, so they cannot run on this goroutine, which reads the broker's responses.
 		// Release the memory first: a large response queued ahead may need it.
 		mem.Release()
-		f.r.Go(f.r.API, func() { f.reply(f.withPassedOver(f.finishResponse(a.decoded))) })
+		f.emptyPause = 0 // respondWhole has paused
+		f.r.Go(f.r.API, func() { f.reply(f.completed(a.decoded, gaps)) })
 		return
 	}
 	f.r.Memory = mem
 	f.reply(f.finishResponse(a.decoded))
+}
+
+// relay sends the broker's response without decoding it; code is its first error.
+func (f *fetchState) relay(code int16, raw []byte, mem *memory.Hold) {
+	raw, err := f.named.identifyFrame(raw)
+	if err == nil {
+		raw, err = f.session.RespondFrame(f.r.Version, raw)
+	}
+	if err != nil {
+		f.r.slot.finish(0, nil, mem, err)
+		return
+	}
+	f.r.relay(code, raw, mem)
+}
+
+// completed is finishResponse with all further requests to the broker that a response may need.
+func (f *fetchState) completed(resp *kmsg.FetchResponse, gaps []*gap) *kmsg.FetchResponse {
+	if len(gaps) > 0 { // the broker does not wait if it has a filler
+		f.emptyPause = min(time.Duration(f.req.MaxWaitMs)*time.Millisecond, maxEmptyPause)
+	}
+	f.readBehind(gaps, resp)
+	return f.pauseIfEmpty(f.withPassedOver(f.finishResponse(resp)))
+}
+
+// sameEncoding reports whether the broker's response differs from the client's at most in how it names topics.
+func (f *fetchState) sameEncoding() bool {
+	return f.version == min(f.r.Version, kafkawire.LastFetchByName)
 }
 
 // patchedResponse is what patchResponse found in the broker's response.
@@ -74,16 +98,16 @@ type patchedResponse struct {
 
 // patchResponse fixes error codes, epochs and offsets in place, and decodes the response only if more must change.
 func (f *fetchState) patchResponse(raw []byte) (a patchedResponse, err error) {
-	_, body, err := kafkawire.ParseResponseHeader(f.r.Key, f.r.Version, raw)
+	_, body, err := kafkawire.ParseResponseHeader(f.r.Key, f.version, raw)
 	if err != nil {
 		return a, err
 	}
-	decode, room := f.ids != nil, int(f.req.MaxBytes)-len(body)
-	resp, err := kafkawire.WalkFetchResponse(f.r.Version, body, func(p *kafkawire.FetchResponsePartition) {
+	decode, room := !f.sameEncoding(), int(f.req.MaxBytes)-len(body)
+	resp, err := kafkawire.WalkFetchResponse(f.version, body, func(p *kafkawire.FetchResponsePartition) {
 		var asked *fetchPart
 		if f.compacted || f.deleted || f.adopted || f.small {
 			asked = f.find(string(p.Topic), p.Partition)
-			decode = decode || len(p.Records) > 0 && f.mayHaveFillers(asked) && kafkawire.HasFiller(p.Records)
+			decode = decode || len(p.Records) > 0 && f.mayHaveFillers(asked) && kafkawire.HasHidden(p.Records)
 			if asked != nil {
 				p.RaiseLogStart(asked.start)
 				f.restoreAppendTime(asked, p.Records)
@@ -114,23 +138,19 @@ func (f *fetchState) patchResponse(raw []byte) (a patchedResponse, err error) {
 		return a, err
 	}
 	a.decoded = kmsg.NewPtrFetchResponse()
-	a.decoded.SetVersion(f.r.Version)
+	a.decoded.SetVersion(f.version)
 	return a, kafkawire.ReadResponse(a.decoded, body)
 }
 
-// reply sends resp. A client that sent topic ids in place of names gets the ids back.
+// reply sends resp, in the client's version.
 func (f *fetchState) reply(resp *kmsg.FetchResponse) {
-	for i := range resp.Topics {
-		if id := f.ids[resp.Topics[i].Topic]; id != "" {
-			resp.Topics[i].Topic = id
-		}
-	}
+	f.named.identify(resp)
 	f.session.Respond(resp)
 	f.r.Reply(resp)
 }
 
-// finishResponse removes the broker's own node ids and epochs from its response, verifies OFFSET_OUT_OF_RANGE, hides fillers (see
-// mayHaveFillers), cuts oversized merged batches (fetch_cut.go), and adds the partitions that this node does not serve.
+// finishResponse removes the broker's own node ids and epochs from its response, verifies OFFSET_OUT_OF_RANGE, cuts oversized
+// merged batches (fetch_cut.go), and adds the partitions that this node does not serve.
 func (f *fetchState) finishResponse(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	if resp.ErrorCode != 0 { // the broker sees no fetch session, so the error is not about the client's
 		return f.failed(upstream.ErrGarbage)
@@ -156,9 +176,6 @@ func (f *fetchState) finishResponse(resp *kmsg.FetchResponse) *kmsg.FetchRespons
 				p.LastStableOffset = max(p.LastStableOffset, asked.start)
 			}
 			f.restoreAppendTime(asked, p.RecordBatches)
-			if f.mayHaveFillers(asked) {
-				p.RecordBatches = kafkawire.HideFillers(p.RecordBatches)
-			}
 			p.RecordBatches = f.shown(asked, asked.withinLimit(p.RecordBatches))
 			p.PreferredReadReplica = -1
 			p.DivergingEpoch, p.CurrentLeader, p.SnapshotID, p.UnknownTags = clean.DivergingEpoch, clean.CurrentLeader, clean.SnapshotID, kmsg.Tags{}
@@ -204,7 +221,8 @@ func (f *fetchState) find(topic string, partition int32) *fetchPart {
 }
 
 // mayHaveFillers reports whether the local broker's log of a partition may have fillers: batches that only use up
-// offsets. Copies of compacted logs do; other logs have them only below their log start offset.
+// offsets. Copies of compacted logs do, and copies of logs that were adopted with transactions. Other logs have them only
+// below their log start offset.
 func (f *fetchState) mayHaveFillers(p *fetchPart) bool {
 	return f.compacted && p != nil && p.topic != nil && f.r.Settings.MayHaveFillers(p.topic)
 }
@@ -229,22 +247,27 @@ type fetchReply struct {
 	at map[string]int // in Topics; nil until add needs it
 }
 
-// add appends a partition without records.
-func (r *fetchReply) add(p *fetchPart, code int16, e ends) {
+// emptyPartition returns a partition without records. Its lists are empty as Kafka's: some clients do not expect null.
+func emptyPartition(partition int32, code int16, e ends) kmsg.FetchResponseTopicPartition {
 	fp := kmsg.NewFetchResponseTopicPartition()
-	fp.Partition, fp.ErrorCode = p.partition, code
+	fp.Partition, fp.ErrorCode = partition, code
 	fp.HighWatermark, fp.LastStableOffset, fp.LogStartOffset, fp.PreferredReadReplica = e.end, e.stable, -1, -1
+	fp.RecordBatches, fp.AbortedTransactions = []byte{}, []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
+	return fp
+}
+
+// add appends a partition that has no records from the broker.
+func (r *fetchReply) add(p *fetchPart, code int16, e ends) {
+	fp := emptyPartition(p.partition, code, e)
 	if p.replica != 0 {
 		fp.PreferredReadReplica = p.replica
 	}
 	if p.followed && code == kerr.OffsetOutOfRange.Code {
 		fp.LogStartOffset = p.start // see outOfRange
 	}
-	// Empty as Kafka's: some clients do not expect null.
-	if fp.RecordBatches = []byte{}; p.own != nil {
+	if p.own != nil {
 		fp.RecordBatches, fp.LogStartOffset = p.own, 0
 	}
-	fp.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
 	if r.at == nil {
 		r.at = make(map[string]int)
 		for i := range r.Topics {

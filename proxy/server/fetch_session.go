@@ -19,16 +19,18 @@ type fetches struct {
 	written watch.Index // responses written; raised by the writer
 	// noStreamUntil is the Unix time in nanoseconds before which no response is streamed; see visitStreamed.
 	noStreamUntil atomic.Int64
+	gaps          knownGaps
 }
 
-// joinSession opens, continues or closes the connection's fetch session, as the request says. Afterwards the request is
-// a full Fetch, unless joinSession has responded with an error.
-func (f *fetchState) joinSession() (responded bool, err error) {
+// rewriteRequest opens, continues or closes the connection's fetch session, as the request says. Afterwards the request is
+// a full Fetch in the broker's version, unless rewriteRequest has responded with an error.
+func (f *fetchState) rewriteRequest() (responded bool, err error) {
 	r, all := f.r, &f.r.c.clientState.fetches
 	earlier := all.read
 	all.read++
 	id, epoch := kafkawire.FetchSessionOf(r.Version, r.Body)
-	if id == 0 && epoch == -1 {
+	inSession, newer := id != 0 || epoch != -1, r.Version > f.version
+	if !inSession && !newer {
 		return false, nil
 	}
 	incremental := fetchsession.Incremental(epoch)
@@ -43,12 +45,17 @@ func (f *fetchState) joinSession() (responded bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	var code int16
-	if f.session, code = r.c.srv.slots.fetchSessions.Begin(&all.client, req); code != 0 {
-		r.Reply(&kmsg.FetchResponse{ErrorCode: code})
-		return true, nil
+	if inSession {
+		var code int16
+		if f.session, code = r.c.srv.slots.fetchSessions.Begin(&all.client, req); code != 0 {
+			r.Reply(&kmsg.FetchResponse{ErrorCode: code})
+			return true, nil
+		}
 	}
-	if incremental {
+	if newer {
+		f.translate(req)
+	}
+	if newer || incremental {
 		return false, r.replace(req)
 	}
 	return false, nil

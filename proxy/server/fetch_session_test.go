@@ -198,17 +198,6 @@ func TestSessionIsServedInTurn(t *testing.T) {
 	c.check("the second", receive[*kmsg.FetchResponse](c.rawClient, two, second), news{})
 }
 
-func TestSessionByIDText(t *testing.T) {
-	f := newFixture(t, nil)
-	f.createTopic("orders", 2, nil)
-	text := idText(f.cluster.View().Topics["orders"].KafkaID)
-	c := f.openSession(12, text, 2)
-	f.fill("orders", 1, "a")
-	if resp := c.poll("a record", news{1: withRecords}); len(resp.Topics) != 1 || resp.Topics[0].Topic != text {
-		t.Errorf("%+v", resp.Topics)
-	}
-}
-
 // In a session, too, the client has the first half of a large response before the broker has written
 // the second.
 func TestSessionIsPassedOnWhileItComes(t *testing.T) {

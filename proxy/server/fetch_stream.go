@@ -18,14 +18,16 @@ const (
 	streamBuffer = 128 << 10
 	// streamPerPartition is the least bytes per partition to stream. Below it, omitting unchanged partitions saves more.
 	streamPerPartition = 1 << 10
+	// streamPerTopic is the least bytes per topic to stream, if ids replace names. Each replacement moves the rest of the buffer.
+	streamPerTopic = 16 << 10
 	// streamPause is how long streaming pauses after OFFSET_OUT_OF_RANGE: longer than any client's retry backoff.
 	streamPause = 30 * time.Second
 )
 
-// mayStream reports whether the response can be patched in place. Its length changes if the node hides fillers, splits a merged
-// batch to fit a small limit, or replaces names by topic ids.
+// mayStream reports whether the response's length will be known from the broker's. It is not if the node hides fillers, splits a
+// merged batch to fit a small limit, or must encode the response in another way.
 func (f *fetchState) mayStream() bool {
-	return !f.compacted && !f.small && f.ids == nil && time.Now().UnixNano() >= f.r.c.clientState.fetches.noStreamUntil.Load()
+	return !f.compacted && !f.small && f.sameEncoding() && time.Now().UnixNano() >= f.r.c.clientState.fetches.noStreamUntil.Load()
 }
 
 // respondStream starts to stream a response of which only head has arrived, if it is the next one to be written.
@@ -34,19 +36,27 @@ func (f *fetchState) respondStream(head []byte, size int, rest *upstream.Stream)
 	if r.c.awaited.Load() != r.slot || size < len(f.parts)*streamPerPartition || f.lostSince() {
 		return false
 	}
-	_, body, err := kafkawire.ParseResponseHeader(r.Key, r.Version, head)
-	if err != nil || !kafkawire.MayStream(r.Version, body) {
+	_, body, err := kafkawire.ParseResponseHeader(r.Key, f.version, head)
+	if err != nil || !kafkawire.MayStream(f.version, body) {
 		return false
+	}
+	stream := kafkawire.FetchStream{Version: f.version, Visit: f.visitStreamed}
+	if f.named.byName != nil {
+		// A broker keeps the request's entries, unless it moves the partitions with errors to the end.
+		if kafkawire.FetchTopicCount(body) != f.named.entries || size < f.named.entries*streamPerTopic {
+			return false
+		}
+		stream.IDOf = f.named.takeEntry
 	}
 	header := bytes.Clone(head[:len(head)-len(body)]) // if the response is not streamed, it still needs the broker's correlation id
 	pass := func(to io.Writer) error {
 		buf := memory.TakeBuffer(streamBuffer)
 		defer memory.PutBuffer(buf)
-		return f.session.RespondStream(kafkawire.FetchStream{Version: r.Version, Visit: f.visitStreamed}, func(s kafkawire.FetchStream) error {
+		return f.session.RespondStream(stream, func(s kafkawire.FetchStream) error {
 			return s.Pass(to, io.MultiReader(bytes.NewReader(body), rest), size-len(header), buf)
 		})
 	}
-	return kafkawire.SetCorrelationID(header, r.CorrelationID) == nil && r.slot.finishStream(header, size, rest, pass)
+	return kafkawire.SetCorrelationID(header, r.CorrelationID) == nil && r.slot.finishStream(header, size+f.named.growth, rest, pass)
 }
 
 // visitStreamed patches one partition of a streamed response, on the connection's writer goroutine.

@@ -80,6 +80,8 @@ func recordRows() []matrixRow {
 		row(fetchOf(time.Millisecond, fetchPart{name: secretTopic}), ofTopic(read)),
 		row(fetchOf(time.Millisecond, fetchPart{name: secretTopic, partition: 9}), ofTopic(read)),
 		row(inSession(0, 0, fetchOf(time.Millisecond, fetchPart{name: secretTopic})), ofTopic(read)),
+		row(fetchByID(0), ofTopic(read)),
+		row(fetchByID(9), ofTopic(read)),
 		row(&kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: secretTopic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1}}}}}, ofTopic(see)),
 		row(&kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: secretTopic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: 9}}}}}, ofTopic(see)),
 		row(&kmsg.OffsetForLeaderEpochRequest{ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: secretTopic, Partitions: make([]kmsg.OffsetForLeaderEpochRequestTopicPartition, 1)}}}, ofTopic(see)),
@@ -96,6 +98,8 @@ func groupRows() []matrixRow {
 	groups, partition := []string{secretGroup}, []int32{0}
 	listed := row(&kmsg.ListGroupsRequest{}, ofGroup(see))
 	listed.withoutCluster = true
+	commitByName := commitTo(secretGroup)
+	commitByName.Version = kafkawire.LastOffsetsByName
 	return []matrixRow{
 		row(&kmsg.FindCoordinatorRequest{CoordinatorKeys: groups}, ofGroup(see)),
 		row(&kmsg.JoinGroupRequest{Group: secretGroup, MemberID: "m", SessionTimeoutMillis: 10_000, ProtocolType: "consumer", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}}}, ofGroup(read)),
@@ -108,6 +112,9 @@ func groupRows() []matrixRow {
 		row(&kmsg.ListGroupsRequest{}, ofGroup(see)),
 		listed,
 		row(commitTo(secretGroup), ofGroup(read), ofTopic(read)),
+		row(commitByName, ofGroup(read), ofTopic(read)),
+		row(&kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: secretGroup, MemberEpoch: -1,
+			Topics: []kmsg.OffsetFetchRequestGroupTopic{{TopicID: firstTopicID, Partitions: partition}}}}}, ofGroup(see), ofTopic(see)),
 		row(&kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: secretGroup, MemberEpoch: -1}}}, ofGroup(see), ofTopic(see)),
 		row(&kmsg.OffsetFetchRequest{Version: 1, Group: secretGroup, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: secretTopic, Partitions: partition}}}, ofGroup(see), ofTopic(see)),
 		{req: &kmsg.OffsetDeleteRequest{Group: secretGroup, Topics: []kmsg.OffsetDeleteRequestTopic{{Topic: secretTopic, Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: 1}}}}},
@@ -160,8 +167,14 @@ func transactionRows() []matrixRow {
 	}
 }
 
+func fetchByID(partition int32) *kmsg.FetchRequest {
+	req := fetchOf(time.Millisecond, fetchPart{partition: partition})
+	req.Version, req.Topics[0].TopicID = 18, firstTopicID
+	return req
+}
+
 func commitTo(group string) *kmsg.OffsetCommitRequest {
-	return &kmsg.OffsetCommitRequest{Group: group, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{{Topic: secretTopic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 40}}}}}
+	return &kmsg.OffsetCommitRequest{Group: group, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{{Topic: secretTopic, TopicID: firstTopicID, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 40}}}}}
 }
 
 func adminRows() []matrixRow {

@@ -29,7 +29,7 @@ func TestOutdatedClientsAreNamedOnce(t *testing.T) {
 	}
 	newer := f.dial()
 	req := fetchOf(0)
-	req.SetVersion(13)
+	req.SetVersion(19)
 	newer.send(req)
 	newer.closed()
 

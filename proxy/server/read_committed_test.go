@@ -111,8 +111,8 @@ func TestAbortedTransactionsReachTheClient(t *testing.T) {
 				}
 				if got.ErrorCode != 0 || got.LastStableOffset != 7 || len(got.AbortedTransactions) != 1 || got.AbortedTransactions[0].ProducerID != brokerProducer || !bytes.HasPrefix(got.RecordBatches, want) {
 					t.Errorf("v%d, %s of %v: code %d, stable offset %d, aborted %+v", version, key.topic, topics, got.ErrorCode, got.LastStableOffset, got.AbortedTransactions)
-				} else if last := spans(t, got.RecordBatches)[2]; key.topic == "kept" && last[2] != 0 {
-					t.Errorf("v%d of %v: the filler has %d records", version, topics, last[2])
+				} else if all := spans(t, got.RecordBatches); key.topic == "kept" && len(all) != 2 {
+					t.Errorf("v%d of %v: the filler is among the batches %v", version, topics, all)
 				}
 			}
 		}

@@ -74,9 +74,24 @@ func (r *request) finish(resp kmsg.Response, mem *memory.Hold) {
 		size = metadataSize(m)
 	case *kmsg.ProduceResponse:
 		size = produceSize(m)
+	case *kmsg.FetchResponse:
+		size = fetchSize(m)
 	}
 	frame := kafkawire.AppendResponse(make([]byte, 0, size), r.Key, r.Version, r.CorrelationID, resp)
 	r.slot.finish(firstError(resp), frame[4:], mem, nil)
+}
+
+// fetchSize estimates a response's length, so that its records are copied once.
+func fetchSize(resp *kmsg.FetchResponse) int {
+	const perEntry, perAborted = 64, 17
+	size := perEntry + recordBytes(resp)
+	for _, t := range resp.Topics {
+		size += perEntry + len(t.Topic)
+		for i := range t.Partitions {
+			size += perEntry + perAborted*len(t.Partitions[i].AbortedTransactions)
+		}
+	}
+	return size
 }
 
 // relay sends the broker's response without decoding it; code is its first error. The buffer is reused once it is

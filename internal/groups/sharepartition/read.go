@@ -12,8 +12,8 @@ import (
 )
 
 // An offset is never skipped just because the broker lacks it. A gap is trusted only below a batch that the broker returned, in
-// a topic that may be compacted, and if the applier considered the replica valid throughout. After an empty response, or if the
-// broker's log starts too late, the read is retried.
+// a topic that may be compacted or was adopted with that gap, and if the applier considered the replica valid throughout. After an
+// empty response, or if the broker's log starts too late, the read is retried.
 
 var (
 	errNotServed = errors.New("the broker's copy is not ready")
@@ -23,12 +23,14 @@ var (
 type committedLog struct {
 	topic         string
 	end, readable int64
+	gapsEnd       int64 // see fsm.AdoptedPartition.GapsEnd
 }
 
 func (p *partition) committedLog(committed bool) (log committedLog) {
 	p.group.Read(func(s *fsm.Group) {
 		if part := s.Partitions[p.tp]; part != nil {
-			if log = (committedLog{part.Name, part.NextOffset, part.NextOffset}); committed {
+			log = committedLog{part.Name, part.NextOffset, part.NextOffset, s.Topics[p.tp.Topic].Adopted.GapsEnd(p.tp.Partition)}
+			if committed {
 				log.readable = part.StableOffset()
 			}
 		}
@@ -111,8 +113,14 @@ func (p *partition) read(w wanted, bytes int32) (c *chunk, end int64, err error)
 	case w.committed && !statuses.Decided:
 		return nil, 0, errUndecided
 	}
-	gaps := applier.Compacted(p.tp.Topic) && start <= w.from && applier.Changes().Get() == changes
-	if c, err = chunkOf(raw, offsets{First: w.from, End: end}, &statuses, gaps); err == nil && mutant.On(mutant.ShortReadIsGap) {
+	gapsEnd := log.gapsEnd
+	if applier.Compacted(p.tp.Topic) {
+		gapsEnd = end
+	}
+	if start > w.from || applier.Changes().Get() != changes {
+		gapsEnd = 0
+	}
+	if c, err = chunkOf(raw, offsets{First: w.from, End: end}, &statuses, gapsEnd); err == nil && mutant.On(mutant.ShortReadIsGap) {
 		c.End = end
 	}
 	return c, end, err
@@ -121,8 +129,8 @@ func (p *partition) read(w wanted, bytes int32) (c *chunk, end int64, err error)
 // pieceBytes is about the memory of a piece beside its batch.
 const pieceBytes = 64
 
-// chunkOf parses raw up to the first batch that is corrupt, out of range or after an untrusted gap.
-func chunkOf(raw []byte, asked offsets, statuses *broker.TxnStatuses, gaps bool) (*chunk, error) {
+// chunkOf parses raw up to the first batch that is corrupt, out of range or after a gap that ends above gapsEnd.
+func chunkOf(raw []byte, asked offsets, statuses *broker.TxnStatuses, gapsEnd int64) (*chunk, error) {
 	c := &chunk{offsets: offsets{First: asked.First, End: asked.First}, decided: statuses.Decided, bytes: cap(raw)}
 	for {
 		b, rest, err := kafkawire.ParseBatch(raw)
@@ -130,7 +138,7 @@ func chunkOf(raw []byte, asked offsets, statuses *broker.TxnStatuses, gaps bool)
 			break
 		}
 		o := b.Offsets()
-		if o.End <= c.End || o.End > asked.End || o.First > c.End && !gaps || o.First < c.End && c.End > c.First {
+		if o.End <= c.End || o.End > asked.End || o.First > max(c.End, gapsEnd) || o.First < c.End && c.End > c.First {
 			break
 		}
 		if !b.IsControl() && !b.IsFiller() {

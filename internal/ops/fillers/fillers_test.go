@@ -2,6 +2,7 @@ package fillers
 
 import (
 	"bytes"
+	"encoding/binary"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,66 +12,97 @@ import (
 	"lockstep/kafkawire"
 )
 
-func logFile(t testing.TB) []byte {
-	// A client's record may have a filler's time, but not its key as well.
-	record, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{TimestampMs: 1, Payload: []byte("\x02k\x02v\x00")}}, 1<<61, 0, 0)
+const applier = int64(1) << 61
+
+func at(offset int64, b []byte) []byte {
+	binary.BigEndian.PutUint64(b, uint64(offset))
+	return b
+}
+
+func fillerAt(offset int64, count int32) []byte {
+	return at(offset, kafkawire.AppendFiller(nil, count, applier, 0, 0))
+}
+
+func markerAt(offset int64) []byte { return at(offset, kafkawire.AppendMarker(nil, applier, 0, true)) }
+
+// recordAt is a client's record. It may have a filler's time, but not its key as well.
+func recordAt(t testing.TB, offset int64) []byte {
+	b, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{TimestampMs: 1, Payload: []byte("\x02k\x02v\x00")}}, applier, 0, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return slices.Concat(kafkawire.AppendFiller(nil, 5000, 1<<61, 0, 0), record, kafkawire.AppendFiller(nil, 1, 1<<61, 0, 0), record, record[:30])
+	return at(offset, b)
 }
 
-func TestFillersAreEmptied(t *testing.T) {
-	dir, raw, then := t.TempDir(), logFile(t), time.Unix(1_700_000_000, 0)
-	run := func() (Result, error) { return Empty(t.Context(), dir, func(int, int) {}) }
-	if _, err := run(); err == nil {
-		t.Error("any directory is taken for a broker's")
-	}
-	files := map[string][]byte{"meta.properties": nil, "a-0/0.log": raw, "a-0/0.index": nil, "a-0/0.timeindex": nil, "a-0/0.txnindex": nil,
-		"b-0/0.log": make([]byte, 200), "b-0/0.index": nil}
+var written = time.Unix(1_700_000_000, 0)
+
+func logDirWith(t *testing.T, files map[string][]byte) string {
+	dir := t.TempDir()
+	files["meta.properties"] = nil
 	for name, content := range files {
 		path := filepath.Join(dir, name)
-		if os.MkdirAll(filepath.Dir(path), 0o755) != nil || os.WriteFile(path, content, 0o640) != nil || os.Chtimes(path, then, then) != nil {
+		if os.MkdirAll(filepath.Dir(path), 0o755) != nil || os.WriteFile(path, content, 0o640) != nil || os.Chtimes(path, written, written) != nil {
 			t.Fatal("cannot write", name)
 		}
 	}
-	for _, want := range []Result{{dir, 1, 2}, {dir, 0, 0}} {
-		if got, err := run(); err != nil || got != want {
-			t.Fatalf("%+v, %v; want %+v", got, err, want)
+	return dir
+}
+
+func TestFillersAreRemoved(t *testing.T) {
+	record := func(offset int64) []byte { return recordAt(t, offset) }
+	open := fillerAt(1, 3)
+	kafkawire.MarkTransactional(open)
+	stillOpen := kafkawire.AppendEmptied(nil, open)
+	kafkawire.MarkTransactional(stillOpen)
+
+	dir := logDirWith(t, map[string][]byte{
+		"inner-0/0.log":   slices.Concat(fillerAt(0, 5000), record(5000), fillerAt(5001, 1), record(5002), record(5003)[:30]),
+		"inner-0/0.index": nil, "inner-0/0.timeindex": nil, "inner-0/0.txnindex": nil,
+		"ends-0/0.log": slices.Concat(record(0), fillerAt(1, 1)), "ends-0/2.log": slices.Concat(record(2), fillerAt(3, 1), fillerAt(4, 2)), "ends-0/6.log": nil,
+		"first-0/0.log": fillerAt(0, 3), "first-0/3.log": fillerAt(3, 2), "first-0/5.log": record(5), "first-0/5.index": nil, "first-0/5.txnindex": nil,
+		"earlier-0/0.log": slices.Concat(kafkawire.AppendEmptied(nil, fillerAt(0, 1)), record(1), kafkawire.AppendEmptied(nil, fillerAt(2, 1))),
+		"open-0/0.log":    slices.Concat(record(0), open),
+		"other-0/0.log":   make([]byte, 200), "other-0/0.index": nil,
+	})
+	want := map[string][]byte{
+		"inner-0/0.log": slices.Concat(record(5000), record(5002), record(5003)[:30]), "inner-0/0.txnindex": nil,
+		"ends-0/0.log": record(0), "ends-0/2.log": slices.Concat(record(2), markerAt(5)), "ends-0/6.log": nil,
+		"first-0/0.log":   record(5),
+		"earlier-0/0.log": slices.Concat(record(1), markerAt(2)),
+		"open-0/0.log":    slices.Concat(record(0), stillOpen),
+		"other-0/0.log":   make([]byte, 200), "other-0/0.index": nil,
+	}
+
+	for _, result := range []Result{{dir, 7, 10}, {dir, 0, 0}} {
+		if got, err := Remove(t.Context(), dir, func(int, int) {}); err != nil || got != result {
+			t.Fatalf("%+v, %v; want %+v", got, err, result)
 		}
 	}
-	log := filepath.Join(dir, "a-0/0.log")
-	got, _ := os.ReadFile(log)
-	if info, _ := os.Stat(log); !bytes.Equal(got, kafkawire.HideFillers(raw)) || !info.ModTime().Equal(then) {
-		t.Errorf("the segment has %d bytes of %d, and the time %s", len(got), len(raw), info.ModTime())
+	if left, _ := filepath.Glob(filepath.Join(dir, "*-0/*")); len(left) != len(want) {
+		t.Errorf("%d files are left, want %d: %v", len(left), len(want), left)
 	}
-	left, _ := filepath.Glob(filepath.Join(dir, "*-0/*"))
-	for i := range left {
-		left[i], _ = filepath.Rel(dir, left[i])
-	}
-	if want := []string{"a-0/0.log", "a-0/0.txnindex", "b-0/0.index", "b-0/0.log"}; !slices.Equal(left, want) {
-		t.Errorf("files %v, want %v", left, want)
+	for name, content := range want {
+		got, err := os.ReadFile(filepath.Join(dir, name))
+		if err != nil || !bytes.Equal(got, content) {
+			t.Errorf("%s has %x, want %x: %v", name, got, content, err)
+		} else if info, _ := os.Stat(filepath.Join(dir, name)); !info.ModTime().Equal(written) {
+			t.Errorf("%s has the time %s", name, info.ModTime())
+		}
 	}
 }
 
-func TestAFillerStaysInItsTransaction(t *testing.T) {
-	raw := kafkawire.AppendFiller(nil, 3, 1<<62, 8, 5)
-	kafkawire.MarkTransactional(raw)
-	found, err := find(t.Context(), bytes.NewReader(raw), int64(len(raw)))
-	if err != nil || len(found) != 1 {
-		t.Fatalf("%d fillers, %v", len(found), err)
-	}
-	if b := kafkawire.Batch(found[0].emptied); b.Count() != 0 || !b.IsTransactional() || !b.ChecksumOK() {
-		t.Errorf("emptied to %x", b)
+func TestOnlyALogDirectoryIsChanged(t *testing.T) {
+	if _, err := Remove(t.Context(), t.TempDir(), func(int, int) {}); err == nil {
+		t.Error("any directory is taken for a broker's")
 	}
 }
 
 func FuzzFind(f *testing.F) {
-	f.Add(logFile(f))
+	f.Add(slices.Concat(fillerAt(0, 5000), recordAt(f, 5000), fillerAt(5001, 1)))
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		found, err := find(t.Context(), bytes.NewReader(raw), int64(len(raw)))
+		found, _, err := find(t.Context(), bytes.NewReader(raw), int64(len(raw)), true)
 		for _, one := range found {
-			if err != nil || !kafkawire.HasFiller(raw[one.at:one.at+one.size]) {
+			if err != nil || !kafkawire.HasHidden(raw[one.at:one.at+one.size]) {
 				t.Fatalf("no filler at %d: %v", one.at, err)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 type adoptedLog struct {
 	end      int64          // batches below it keep their original producer ids; 0: the topic was not adopted
 	unhashed int64          // the log hash omits offsets below it: end if adopted with transactions, else 0
+	gapsEnd  int64          // see fsm.AdoptedPartition.GapsEnd
 	state    *fsm.Partition // the state at adoption, used if the checkpoint predates it; nil: empty
 }
 

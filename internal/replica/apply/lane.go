@@ -90,7 +90,7 @@ type laneStatus struct {
 // the checkpoint at index instead. f.mu is held.
 func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partition) *lane {
 	l := &lane{a: f.a, f: f, tp: tp, name: o.Name, compacted: f.a.topics.CompactedMark(o),
-		adopted:  adoptedLog{end: o.AdoptedEnd(tp.Partition), unhashed: o.Adopted.Unhashed(tp.Partition)},
+		adopted:  adoptedLog{end: o.AdoptedEnd(tp.Partition), unhashed: o.Adopted.Unhashed(tp.Partition), gapsEnd: o.Adopted.GapsEnd(tp.Partition)},
 		shown:    laneStatus{state: StateOpening, since: time.Now()},
 		requests: newLaneRequests(), source: batchSource{following: true}, queue: backlog.Queue{Group: &f.load, Room: make(chan struct{}, 1)},
 		progress: laneProgress{oldest: max(index, 1)}, copying: laneCopy{startIndex: index}, quarantine: laneQuarantine{over: make(chan struct{}, 1)}}

@@ -57,7 +57,7 @@ func (a *Applier) Gaps(tp fsm.TP) repair.Gaps {
 
 func (r repairLane) Gaps() repair.Gaps {
 	h := r.l.a.Gaps(r.l.tp)
-	h.AdoptedEnd = r.l.adopted.end
+	h.AdoptedEnd, h.SourceGapsEnd = r.l.adopted.end, r.l.adopted.gapsEnd
 	return h
 }
 

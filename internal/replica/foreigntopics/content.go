@@ -34,8 +34,8 @@ type Content struct {
 	Ignored []string `json:"ignored,omitempty"`
 	// LogAppendTime says that some records have the broker's time (LogAppendTime).
 	LogAppendTime bool `json:"stamped,omitempty"`
-	// Transactions says that the topic has transactions or fillers, so new replicas get only its committed
-	// records; see fsm.Adopted.
+	// Transactions says that the topic has transactions, fillers or the gaps that lockstep leave made of them, so new replicas
+	// get only its committed records; see fsm.Adopted.
 	Transactions bool `json:"transactions,omitempty"`
 	// Open describes a transaction that has not ended, empty if there is none.
 	Open string `json:"open,omitempty"`
@@ -221,7 +221,7 @@ func (s *partitionScan) take(raw []byte) string {
 		return fmt.Sprintf("has a batch of %d bytes at offset %d, above %d", len(b), b.BaseOffset(), maxAdoptedBatch)
 	case partlog.LastOffset(b) >= s.p.End || b.LastOffsetDelta() < 0:
 		return fmt.Sprintf("has a batch at offset %d that ends beyond its log end offset %d: something writes to it", b.BaseOffset(), s.p.End)
-	case !s.compacted && (!partlog.IsComplete(b) && !emptiedFiller(b) || b.BaseOffset() != s.pos && s.bytes+s.spacing > 0 || b.BaseOffset() > s.pos):
+	case !s.compacted && (!partlog.IsComplete(b) && !emptiedFiller(b) || !s.continuesWith(b)):
 		s.cause = CauseGap
 		return fmt.Sprintf("has an offset gap at offset %d, though it is not compacted", s.pos)
 	}
@@ -252,10 +252,22 @@ func (s *partitionScan) take(raw []byte) string {
 	return ""
 }
 
+// continuesWith reports whether a log that is not compacted may have this batch next. Its first batch may begin below its start.
+func (s *partitionScan) continuesWith(b kafkawire.Batch) bool {
+	if b.BaseOffset() > s.pos { // lockstep leave has removed a filler
+		return partlog.ByNode(b)
+	}
+	return b.BaseOffset() == s.pos || s.bytes+s.spacing == 0
+}
+
 // noteKind notes what a batch means for the adoption of its whole topic.
 func (s *partitionScan) noteKind(b kafkawire.Batch) {
 	end := partlog.LastOffset(b) + 1
-	if partlog.NeedsFlatCopy(b) || !s.compacted && (b.IsFiller() || emptiedFiller(b)) {
+	afterGap := !s.compacted && b.BaseOffset() > s.pos
+	if afterGap {
+		s.p.GapsEnd = b.BaseOffset()
+	}
+	if afterGap || partlog.NeedsFlatCopy(b) || !s.compacted && (b.IsFiller() || emptiedFiller(b)) {
 		s.transactions, s.trail.TransactionsEnd = true, end
 	}
 	if b.TimestampTypeAppend() {
@@ -266,7 +278,7 @@ func (s *partitionScan) noteKind(b kafkawire.Batch) {
 	}
 }
 
-// emptiedFiller reports whether the batch is a filler whose records lockstep leave removed.
+// emptiedFiller reports whether the batch is a filler whose records lockstep leave removed before release 1.3.0.
 func emptiedFiller(b kafkawire.Batch) bool {
 	_, ours := partlog.TopicOf(b)
 	return b.Count() == 0 && ours

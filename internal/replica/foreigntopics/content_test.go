@@ -107,6 +107,22 @@ func TestFillerOfALossIsAdoptedFlat(t *testing.T) {
 	}
 }
 
+// lockstep leave turns fillers into gaps. A gap before any other batch is damage, or the work of a cleaner.
+func TestGapThatLeaveMadeIsAdoptedFlat(t *testing.T) {
+	for producer, adopted := range map[int64]bool{partlog.ProducerID(7): true, 7: false} {
+		raw, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{Payload: []byte("\x02k\x02v\x00")}}, producer, 0, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		binary.BigEndian.PutUint64(raw, 9)
+
+		r := partitionScan{topic: 1, p: fsm.AdoptedPartition{End: 10}}
+		if why := r.take(raw); (why == "") != adopted || r.transactions != adopted || (r.p.GapsEnd == 9) != adopted {
+			t.Errorf("producer %d: problem %q, flat: %t", producer, why, r.transactions)
+		}
+	}
+}
+
 // The doctor estimates a copy from these.
 func TestScanCountsBatchesAndRecords(t *testing.T) {
 	r := partitionScan{topic: 1, p: fsm.AdoptedPartition{Start: 4, End: 10}, pos: 4}

@@ -18,6 +18,7 @@ type scannedLog struct {
 	Spacing      int64               `json:"spacing"`
 	Senders      []fsm.AdoptedBatch  `json:"senders,omitempty"` // by ascending offset
 	LastProducer int64               `json:"last_producer,omitempty"`
+	GapsEnd      int64               `json:"gaps_end,omitempty"`
 }
 
 // trail is what a scan notes only for the scan that continues it.
@@ -77,7 +78,7 @@ func (s *partitionScan) addMark(b kafkawire.Batch) {
 // scanned returns what is kept of a scan that has ended.
 func (s *partitionScan) scanned(epoch int32) *scannedLog {
 	return &scannedLog{trail: s.trail, Compacted: s.compacted, LeaderEpoch: epoch, HashPoints: s.p.HashPoints, Spacing: s.spacing,
-		Senders: s.senders.all(), LastProducer: s.senders.highest}
+		Senders: s.senders.all(), LastProducer: s.senders.highest, GapsEnd: s.p.GapsEnd}
 }
 
 // rewindTo puts a new scan into the state that an earlier one had before its mark i. If the log start has moved, the hash still
@@ -87,6 +88,7 @@ func (s *partitionScan) rewindTo(l *scannedLog, i int) {
 	s.trail = l.trail
 	s.trail.Marks = slices.Clone(l.Marks[:i])
 	s.pos, s.p.Hash = m.Base, m.Hash
+	s.p.GapsEnd = min(l.GapsEnd, m.Base)
 	s.bytes, s.spacing = m.SincePoint, l.Spacing
 	s.total, s.batches, s.records = m.Bytes, m.Batches, m.Records
 	s.transactions = min(l.TransactionsEnd, m.Base) > s.p.Start

@@ -52,6 +52,8 @@ func newCopyWorld(t *testing.T, compacted bool) *copyWorld {
 
 // memPartition is the partition that is copied and scrubbed, of which this node serves everything.
 type memPartition struct {
+	sourceGapsEnd int64
+
 	w         *copyWorld
 	standing  *Standing
 	compacted atomic.Bool
@@ -78,7 +80,7 @@ func (p *memPartition) AllowGaps(anywhere bool) error {
 }
 
 func (p *memPartition) Gaps() Gaps {
-	return Gaps{Some: p.Compacted(), Anywhere: p.Compacted() && !p.onlyLost, Lost: p.lost}
+	return Gaps{Some: p.Compacted(), Anywhere: p.Compacted() && !p.onlyLost, Lost: p.lost, SourceGapsEnd: p.sourceGapsEnd}
 }
 func (p *memPartition) UsesLogAppendTime() bool { return p.stamps }
 func (p *memPartition) ShowCopyError(string)    {}

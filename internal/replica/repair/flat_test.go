@@ -284,6 +284,35 @@ func TestAdoptedLogIsCopiedFlat(t *testing.T) {
 	}
 }
 
+// lockstep leave has removed an earlier cluster's fillers. Any other gap in a log that is not compacted is a missing batch.
+func TestGapInAnAdoptedLog(t *testing.T) {
+	for gapsEnd, copied := range map[int64]bool{15: true, 9: false, 0: false} {
+		w := newTxnWorld(t, false, 2)
+		w.p.sourceGapsEnd = gapsEnd
+		holder := w.adopt()
+		record := func(offset byte) kafkawire.Batch {
+			b := w.batch(partlog.ProducerID(copyTP.Topic+1), 0, "a")
+			kafkawire.LeaveTransaction(b)
+			b[7] = offset
+			return b
+		}
+		holder.batches = []kafkawire.Batch{record(3), record(9), record(15)}
+
+		ctx, cancel := context.WithCancel(copyContext(t))
+		asked := 0
+		w.peers.hook = func() {
+			if asked++; asked > 10 {
+				cancel()
+			}
+		}
+		err := w.fill(ctx)
+		cancel()
+		if got := len(w.local.committed(t, w.local.end)); (err == nil) != copied || (got == 3) != copied {
+			t.Errorf("with gaps up to offset %d, %d records were copied: %v", gapsEnd, got, err)
+		}
+	}
+}
+
 func TestHashBeginsAtTheAdoptedEnd(t *testing.T) {
 	w := newTxnWorld(t, false, 2)
 	holder := w.adopt()

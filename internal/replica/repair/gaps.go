@@ -25,6 +25,9 @@ type Gaps struct {
 	Lost fsm.LostRanges
 	// AdoptedEnd is the end of the part that was imported. An earlier cluster may have left fillers there.
 	AdoptedEnd int64
+	// SourceGapsEnd is the offset below which the adopted broker's own log has gaps, although it is not compacted. Copies have
+	// fillers there.
+	SourceGapsEnd int64
 }
 
 // FirstRecord returns the first offset in [from, to) at which the local broker has a record or a marker. Any goroutine may call

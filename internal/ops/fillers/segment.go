@@ -1,0 +1,159 @@
+package fillers
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"lockstep/internal/segment"
+	"lockstep/internal/sys/durable"
+	"lockstep/kafkawire"
+)
+
+// filler is the position of a filler in a segment, and what replaces it.
+type filler struct {
+	at, size    int64
+	replacement []byte // empty, unless the log ends with the filler
+}
+
+// maxFillerBytes is an upper bound on a filler's size, even after the log cleaner has rewritten it.
+const maxFillerBytes = 16 << 20
+
+// find scans a segment's batch headers for fillers. Like Kafka, it stops at the first invalid batch. endsLog says that no later
+// segment has a batch.
+func find(ctx context.Context, f io.ReaderAt, size int64, endsLog bool) (found []filler, batches int, err error) {
+	var last kafkawire.Batch // nil unless the last batch so far is a filler
+	s := segment.NewScanner(f, 0, size)
+	for ctx.Err() == nil && s.Next() {
+		batches++
+		last = nil
+		if s.Size > maxFillerBytes || !s.Header.MayBeFiller() && s.Header.Count() != 0 {
+			continue
+		}
+
+		raw, err := s.AppendBatch(nil)
+		if err != nil {
+			return nil, 0, err
+		}
+		b, _, err := kafkawire.ParseBatch(raw)
+		if err == nil && b.ChecksumOK() && b.IsOrWasFiller() {
+			found, last = append(found, filler{at: s.At, size: s.Size}), b
+		}
+	}
+
+	if endsLog && last != nil {
+		end := &found[len(found)-1]
+		if end.replacement = kafkawire.AppendLogEnd(nil, last); bytes.Equal(end.replacement, last) {
+			found = found[:len(found)-1]
+		}
+	}
+	return found, batches, errors.Join(s.Err(), context.Cause(ctx))
+}
+
+// laterSegments is what is known of the segments that follow one in its partition.
+type laterSegments struct {
+	next        string // the path of the first of them; empty if there is none
+	haveBatches bool
+}
+
+// removeFrom removes the fillers from the segment before l, and adds that segment to l. The indexes are deleted before a segment is
+// replaced, so that after a crash Kafka rebuilds them for whichever version of it exists.
+func (l *laterSegments) removeFrom(ctx context.Context, path string) (removed int, err error) {
+	old, err := os.Open(path)
+	if err != nil {
+		return 0, err
+	}
+	defer old.Close()
+	info, err := old.Stat()
+	if err != nil {
+		return 0, err
+	}
+	found, batches, err := find(ctx, old, info.Size(), !l.haveBatches)
+	if err != nil {
+		return 0, err
+	}
+
+	later := *l
+	*l = laterSegments{next: path, haveBatches: later.haveBatches || batches > 0}
+	switch {
+	case len(found) == 0:
+		return 0, nil
+	case len(found) == batches && later.haveBatches:
+		// Kafka's lookup by timestamp would end in an empty segment, and without the first segment the log would start later.
+		// So the next segment takes this one's name.
+		if err := removeIndexes(later.next, segment.TxnIndexSuffix); err != nil {
+			return 0, err
+		}
+		return len(found), replace(path, later.next)
+	}
+
+	rewritten := path + ".lockstep" // Kafka ignores such a name
+	if err := write(rewritten, old, info, found); err != nil {
+		return 0, errors.Join(err, remove(rewritten))
+	}
+	return len(found), replace(path, rewritten)
+}
+
+// replace puts a file in the place of a segment.
+func replace(path, with string) error {
+	if err := removeIndexes(path); err != nil {
+		return err
+	}
+	if err := os.Rename(with, path); err != nil {
+		return err
+	}
+	return durable.SyncDir(filepath.Dir(path))
+}
+
+// removeIndexes deletes a segment's offset and time indexes, and its files with the further suffixes. Kafka then builds all indexes
+// of the segment again.
+func removeIndexes(path string, more ...string) error {
+	for _, suffix := range append([]string{segment.IndexSuffix, segment.TimeIndexSuffix}, more...) {
+		if err := remove(strings.TrimSuffix(path, segment.LogSuffix) + suffix); err != nil {
+			return err
+		}
+	}
+	return durable.SyncDir(filepath.Dir(path))
+}
+
+// write copies a segment without its fillers. It preserves the modification time, which retention may use.
+func write(path string, old io.ReaderAt, like fs.FileInfo, found []filler) error {
+	if err := remove(path); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, like.Mode().Perm())
+	if err != nil {
+		return err
+	}
+	w, at := bufio.NewWriterSize(f, 1<<20), int64(0)
+	for _, one := range append(found, filler{at: like.Size()}) {
+		if _, err = io.CopyN(w, io.NewSectionReader(old, at, one.at-at), one.at-at); err != nil {
+			break
+		}
+		_, _ = w.Write(one.replacement) // Flush returns the error
+		at = one.at + one.size
+	}
+	return errors.Join(err, w.Flush(), ownLike(f, brokersFile(path, like)), os.Chtimes(path, like.ModTime(), like.ModTime()), f.Sync(), f.Close())
+}
+
+// brokersFile returns a file beside path that belongs to the broker's user. A segment that a node has written may not.
+func brokersFile(path string, otherwise fs.FileInfo) fs.FileInfo {
+	info, err := os.Stat(filepath.Join(filepath.Dir(path), segment.PartitionMetadata))
+	if err != nil {
+		return otherwise
+	}
+	return info
+}
+
+func remove(path string) error {
+	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
