@@ -126,6 +126,6 @@ func (c *loginConn) exchange(x *exchange) (diffOutcome, error) {
 		return diffOutcome{}, fmt.Errorf("correlation id %d, want %d", got, correlation)
 	}
 	resp, err := harness.DecodeResponse(req, frame[4:])
-	nameAgain(req, resp)
+	nameAgain(c.side, req, resp)
 	return diffOutcome{"answered", resp}, err
 }

@@ -171,7 +171,11 @@ func fetchScript(r *recorder) {
 		first(q).FetchOffset, q.MaxWaitMillis, q.MinBytes = 9, 20, 1
 	})
 	changed("no topic", func(q *kmsg.FetchRequest) { q.Topics = nil })
-	changed("as a replica", func(q *kmsg.FetchRequest) { q.ReplicaID = 5 })
+	changed("as a replica", func(q *kmsg.FetchRequest) {
+		if q.ReplicaID = 5; r.version >= 15 {
+			q.ReplicaState.ID = 5
+		}
+	})
 	changed("cut off", func(*kmsg.FetchRequest) {}).damage = cutOff
 	if r.version >= 7 {
 		changed("a new session", func(q *kmsg.FetchRequest) { q.SessionEpoch = 0 })

@@ -31,7 +31,7 @@ func fetchSessionScript(r *recorder) {
 	talk := func(name string, steps ...sessionStep) {
 		r.add("in a session: "+name, nil).talk = func(ctx context.Context, s *harness.Side) (diffOutcome, error) {
 			for {
-				if resp, err := converse(ctx, s.Addr, version, steps); !errors.Is(err, kerr.NotLeaderForPartition) {
+				if resp, err := converse(ctx, s, version, steps); !errors.Is(err, kerr.NotLeaderForPartition) {
 					return diffOutcome{"answered", resp}, err
 				}
 			}
@@ -85,17 +85,18 @@ func (step sessionStep) request(version int16, id int32) *kmsg.FetchRequest {
 }
 
 // converse returns the last response. A node that is not sure to lead ends it with that error.
-func converse(ctx context.Context, addr string, version int16, steps []sessionStep) (last *kmsg.FetchResponse, err error) {
+func converse(ctx context.Context, s *harness.Side, version int16, steps []sessionStep) (last *kmsg.FetchResponse, err error) {
 	var conn net.Conn
 	id, deadline := int32(0), time.Now().Add(recordedWithin)
 	for i, step := range steps {
 		if conn == nil || step.reconnect {
-			if conn, err = (&net.Dialer{Deadline: deadline}).DialContext(ctx, "tcp", addr); err != nil {
+			if conn, err = (&net.Dialer{Deadline: deadline}).DialContext(ctx, "tcp", s.Addr); err != nil {
 				return nil, err
 			}
 			defer conn.Close()
 		}
 		req := step.request(version, id)
+		nameByIDs(s, req)
 		err := conn.SetDeadline(deadline)
 		if err == nil {
 			_, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("e2e")).AppendRequest(nil, req, int32(i)))
@@ -111,6 +112,7 @@ func converse(ctx context.Context, addr string, version int16, steps []sessionSt
 		if err != nil {
 			return nil, err
 		}
+		nameAgain(s, req, resp)
 		if last = resp.(*kmsg.FetchResponse); i == 0 {
 			id = last.SessionID
 		}

@@ -61,7 +61,7 @@ func (r *recorder) asProducer(name string, last func(p *transactor) kmsg.Request
 		req.SetVersion(version)
 		nameByIDs(s, req)
 		resp := p.ask(req)
-		nameAgain(req, resp)
+		nameAgain(s, req, resp)
 		return diffOutcome{"answered", resp}, p.err
 	}
 }

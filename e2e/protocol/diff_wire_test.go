@@ -61,6 +61,6 @@ func sendTo(s *harness.Side, ctx context.Context, x *exchange) (diffOutcome, err
 		return diffOutcome{}, fmt.Errorf("correlation id %d, want %d", got, correlation)
 	}
 	resp, err := harness.DecodeResponse(req, frame[4:])
-	nameAgain(req, resp)
+	nameAgain(s, req, resp)
 	return diffOutcome{"answered", resp}, err
 }

@@ -5,7 +5,7 @@ package protocol
 import (
 	"cmp"
 	"crypto/sha256"
-	"slices"
+	"reflect"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -20,26 +20,50 @@ func noteTopicIDs(s *harness.Side, all *kmsg.MetadataResponse) {
 	}
 }
 
-// nameByIDs gives the topics of a Produce the ids that they have on a side, or ids that no topic has.
-func nameByIDs(s *harness.Side, req kmsg.Request) {
-	if produce, ok := req.(*kmsg.ProduceRequest); ok {
-		produce.Topics = slices.Clone(produce.Topics)
-		for i, t := range produce.Topics {
-			sum := sha256.Sum256([]byte(t.Topic))
-			produce.Topics[i].TopicID = cmp.Or(s.Normal.TopicIDs[t.Topic], [16]byte(sum[:16]))
+// idOn returns the id that a topic has on a side, or an id that no topic has.
+func idOn(s *harness.Side, topic string) [16]byte {
+	sum := sha256.Sum256([]byte(topic))
+	return cmp.Or(s.Normal.TopicIDs[topic], [16]byte(sum[:16]))
+}
+
+// namesTopicsByID says which APIs have ids in their later versions, in the place of names.
+var namesTopicsByID = map[kmsg.Key]bool{kmsg.Produce: true, kmsg.Fetch: true, kmsg.OffsetCommit: true, kmsg.OffsetFetch: true}
+
+// eachTopic visits the name and the id of every topic in a message. It copies the lists first, because both sides may have been
+// given the same ones.
+func eachTopic(v reflect.Value, visit func(name *string, id *[16]byte)) {
+	if name, id := v.FieldByName("Topic"), v.FieldByName("TopicID"); name.IsValid() && id.IsValid() {
+		visit(name.Addr().Interface().(*string), id.Addr().Interface().(*[16]byte))
+	}
+	for _, field := range []string{"Groups", "Topics", "ForgottenTopics"} {
+		list := v.FieldByName(field)
+		if !list.IsValid() || list.Len() == 0 {
+			continue
+		}
+		list.Set(reflect.AppendSlice(reflect.Zero(list.Type()), list))
+		for i := range list.Len() {
+			eachTopic(list.Index(i), visit)
 		}
 	}
 }
 
-// nameAgain puts the names of a Produce's topics into its response, whose order is not compared.
-func nameAgain(req kmsg.Request, resp kmsg.Response) {
-	if produced, ok := resp.(*kmsg.ProduceResponse); ok {
-		for i, t := range produced.Topics {
-			for _, asked := range req.(*kmsg.ProduceRequest).Topics {
-				if t.Topic == "" && asked.TopicID == t.TopicID {
-					produced.Topics[i].Topic = asked.Topic
-				}
-			}
-		}
+// nameByIDs gives the topics of a request the ids that they have on a side.
+func nameByIDs(s *harness.Side, req kmsg.Request) {
+	if namesTopicsByID[kmsg.Key(req.Key())] {
+		eachTopic(reflect.ValueOf(req).Elem(), func(name *string, id *[16]byte) { *id = idOn(s, *name) })
 	}
+}
+
+// nameAgain puts the names of a request's topics into its response, whose order is not compared.
+func nameAgain(s *harness.Side, req kmsg.Request, resp kmsg.Response) {
+	if resp == nil || !namesTopicsByID[kmsg.Key(req.Key())] {
+		return
+	}
+
+	names := make(map[[16]byte]string)
+	for name, id := range s.Normal.TopicIDs {
+		names[id] = name
+	}
+	eachTopic(reflect.ValueOf(req).Elem(), func(name *string, id *[16]byte) { names[*id] = *name })
+	eachTopic(reflect.ValueOf(resp).Elem(), func(name *string, id *[16]byte) { *name = cmp.Or(*name, names[*id]) })
 }
