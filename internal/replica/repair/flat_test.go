@@ -301,7 +301,8 @@ func TestGapInAnAdoptedLog(t *testing.T) {
 		ctx, cancel := context.WithCancel(copyContext(t))
 		asked := 0
 		w.peers.hook = func() {
-			if asked++; asked > 10 {
+			asked++
+			if asked > 10 {
 				cancel()
 			}
 		}
