@@ -48,6 +48,8 @@ type piece struct{ end, bytes int64 }
 type readings struct {
 	// The oldest batch that had not expired: its offsets, and its max timestamp.
 	firstFrom, firstEnd, firstMs int64
+	// fillers is the last run of fillers that was read. It may be longer than one round can read.
+	fillers kafkawire.Offsets
 
 	pieces []piece // from the log start on
 	sizing sizing  // the settings under which pieces were measured
@@ -133,24 +135,44 @@ func (x *expiry) byTime(ctx context.Context) (start int64, err error) {
 }
 
 // readByTime returns the start of a span's first unexpired batch.
+//
+// A filler does not tell the age of what it stands for, and a consumer's committed offset may lie in it. So it goes only with an
+// expired record behind it, or like a batch without timestamps, once the retention has passed since the log was adopted.
 func (x *expiry) readByTime(ctx context.Context, start int64, s fsm.Span) (int64, error) {
 	if x.firstFrom <= start && start < x.firstEnd && !x.limits.expired(x.firstMs, x.now) {
 		return start, nil
 	}
-	return x.read(ctx, start, min(s.End, x.end), func(b kafkawire.Batch) bool {
-		if x.limits.batchExpired(b, s.UntimedMs, x.now) {
-			start = partlog.LastOffset(b) + 1
-			return true
+	if x.fillers.First != start {
+		x.fillers = kafkawire.Offsets{First: start, End: start}
+	}
+
+	end, err := x.read(ctx, x.fillers.End, min(s.End, x.end), func(b kafkawire.Batch) bool {
+		next := b.Offsets().End
+		switch {
+		case b.IsOrWasFiller():
+			x.fillers.End = next
+		case x.limits.batchExpired(b, s.UntimedMs, x.now):
+			x.fillers = kafkawire.Offsets{First: next, End: next}
+		default:
+			x.firstFrom, x.firstEnd, x.firstMs = x.fillers.First, next, b.MaxTimestamp()
+			return false
 		}
-		x.firstFrom, x.firstEnd, x.firstMs = start, partlog.LastOffset(b)+1, b.MaxTimestamp()
-		return false
+		return true
 	})
+
+	fillersExpired := s.Unread && end >= s.End && x.limits.untimedExpired(s.UntimedMs, x.now)
+	if x.fillers.End > x.fillers.First && !fillersExpired {
+		return x.fillers.First, err
+	}
+	return end, err
 }
 
-// waitsForClock reports whether the log begins with a batch without timestamps, which ages by the Raft group's clock.
+// waitsForClock reports whether the log begins with a batch without timestamps, or has only fillers of its adoption. These age
+// by the Raft group's clock.
 func (x *expiry) waitsForClock() bool {
 	first := x.spans[0]
-	return x.limits.ms >= 0 && (!first.Unread && first.UntimedMs > 0 || x.firstEnd > x.start && x.firstMs < 0)
+	onlyFillers := first.Unread && x.fillers.End >= first.End
+	return x.limits.ms >= 0 && (!first.Unread && first.UntimedMs > 0 || x.firstEnd > x.start && x.firstMs < 0 || onlyFillers)
 }
 
 func (x *expiry) bySize(ctx context.Context) (int64, error) {
