@@ -71,7 +71,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips progress aged real-size segments core e2e coordinators cutoff floating sick one-to-three exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
+.PHONY: test-busy matrix largest simulate slips progress aged real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -128,6 +128,9 @@ sick: ## slow disks, freezes, no DNS and overload, with default settings: make s
 
 one-to-three: ## the commands of docs/start/from-one-to-three.md while clients run; needs root: make one-to-three MIB=16 ONLY=Java
 	MOVE_MIB='$(MIB)' MOVE_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestFromOneToThree$$' ./e2e/compat
+
+move-commits: ## moves of a broker under busy transactional producers lose no commit: make move-commits ROUNDS=20 (CUT_OFF=0 must fail)
+	MOVE_ROUNDS='$(or $(ROUNDS),20)' MOVE_CUT_OFF='$(CUT_OFF)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestMoveLosesNoCommit$$' ./e2e/compat
 
 exchange: ## the way off ZooKeeper by the manual's commands; needs root: make exchange ONLY=Logins
 	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestExchangeWith$(ONLY)' ./e2e/compat

@@ -102,8 +102,8 @@ func (m *move) before(b *harness.Broker) {
 	m.known = m.topic("plain")
 }
 
-func (m *move) producer(id string, opts ...kgo.Opt) *kgo.Client {
-	opts = append(harness.ClientOpts([]string{m.addr}), opts...)
+func (m *move) producer(id string) *kgo.Client {
+	opts := harness.ClientOpts([]string{m.addr})
 	cl, err := kgo.NewClient(append(opts, kgo.TransactionalID(id), kgo.TransactionTimeout(5*time.Minute), kgo.DefaultProduceTopic("payments"))...)
 	m.must(err)
 	m.t.Cleanup(cl.Close)
@@ -126,8 +126,10 @@ func (m *move) topic(name string) kmsg.MetadataResponseTopic {
 func (m *move) doctor(c *harness.Cluster, n *harness.Node) {
 	m.must(n.WriteConfig(c.Nodes, filepath.Base(c.Dir), 3, "wal"))
 	out, err := exec.CommandContext(m.ctx, n.Bin, "doctor", "--config", n.ConfFile(), "--set", "topics.adopt=all").CombinedOutput()
-	for _, want := range []string{"still serves its clients at " + m.addr, "4 topics with", "a transaction is open in payments", "set cluster.id to the broker's"} {
-		if err != nil || !strings.Contains(string(out), want) {
+	// The test has no network of its own, so it does not cut the clients off. Its transactional producers rest during the restart.
+	refusals := strings.Count("\n"+string(out), "\nerror ")
+	for _, want := range []string{"ids are active: ", "still serves its clients at " + m.addr, "4 topics with", "a transaction is open in payments", "set cluster.id to the broker's"} {
+		if refusals != 1 || !strings.Contains(string(out), want) {
 			m.t.Fatalf("doctor does not say %q: %v\n%s", want, err, out)
 		}
 	}

@@ -7,63 +7,83 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/kversion"
 
 	"lockstep/e2e/harness"
 )
 
-// TestMoveKeepsACommitWithoutMarkers: Kafka leaves out the markers of a transaction that ends while it shuts down. That lasts
+// TestMoveAbortsNoHangingTransaction: Kafka may leave out the markers of a transaction that ends while it shuts down. That lasts
 // only milliseconds, so the test cuts them off the logs.
-func TestMoveKeepsACommitWithoutMarkers(t *testing.T) {
-	t.Run("a commit raises the epoch", func(t *testing.T) { moveWithoutMarkers(t) })
-	t.Run("an older producer", func(t *testing.T) { moveWithoutMarkers(t, kgo.MaxVersions(kversion.V2_5_0())) })
-}
-
-func moveWithoutMarkers(t *testing.T, opts ...kgo.Opt) {
+func TestMoveAbortsNoHangingTransaction(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
 	m := &move{t: t, ctx: ctx}
 	var loopback int
-	harness.NewClusterWith(t, harness.ClusterOpts{Begin: 1,
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Begin: 1, NoWait: true,
 		Settings: func(*harness.Node) []string { return []string{"topics.adopt=all", "raft.founders=1"} },
 		Prepare:  func(_ *testing.T, n *harness.Node) { loopback, n.Broker.Port = n.Broker.Port, n.KafkaPort },
 		Seed: func(c *harness.Cluster) {
 			n := c.Node(1)
 			m.addr = n.KafkaAddr()
-			m.commitAndAbort(opts)
+			m.commitAndAbort()
 
 			n.Broker.Kill9(t)
 			if cut := m.cutMarkers(n.Broker); cut != 3 {
 				t.Fatalf("%d markers were cut off, want two in the topic and one among the offsets", cut)
 			}
+			n.Broker.Restart(t)
 
-			n.Upstream, n.Broker.Port = n.Broker.Machine.Addr(loopback), loopback
+			n.Upstream = n.Broker.Machine.Addr(loopback)
+			m.doctorNamesWhatHangs(c, n)
+
+			n.Broker.Stop(t)
+			n.Broker.Port = loopback
 			m.must(n.Broker.WriteProperties())
 			m.must(n.Broker.Spawn())
 		}})
 
-	m.must(m.transact(m.idle, "2", kgo.TryCommit))
-	if got := m.committed(m.addr, "2"); got != "[1 2]" {
-		t.Errorf("committed are %s", got)
+	harness.WaitFor(t, "the takeover", 2*time.Minute, func(context.Context) error {
+		if len(c.LogLines("took over from the broker")) == 0 {
+			return errors.New("the node has not logged it")
+		}
+		return nil
+	})
+	if hanging, waiting := c.LogLines("a transaction hangs"), c.LogLines("a topic was not adopted"); len(hanging) != 3 || len(waiting) != 1 {
+		t.Fatalf("the node has logged %q and %q", hanging, waiting)
 	}
 
-	resp, err := harness.RawCall[*kmsg.OffsetFetchResponse](ctx, m.addr, &kmsg.OffsetFetchRequest{Version: 2, Group: "books"})
-	if err != nil || len(resp.Topics) != 1 || resp.Topics[0].Partitions[0].Offset != 1 {
-		t.Errorf("the transaction's offset: %+v, %v", resp, err)
+	if out := m.cli(c.Node(1), "adopt", "payments", "--abort-open"); !strings.Contains(out, "may have been committed") {
+		t.Errorf("adopt does not say what it has aborted:\n%s", out)
+	}
+	c.WaitHealthy()
+	m.must(m.transact(m.producer("commits"), "2", kgo.TryCommit))
+	if got := m.committed(m.addr, "2"); got != "[2]" {
+		t.Errorf("committed are %s", got)
+	}
+}
+
+func (m *move) doctorNamesWhatHangs(c *harness.Cluster, n *harness.Node) {
+	m.must(n.WriteConfig(c.Nodes, filepath.Base(c.Dir), 3, "wal"))
+	out, err := exec.CommandContext(m.ctx, n.Bin, "doctor", "--config", n.ConfFile(), "--set", "topics.adopt=all").CombinedOutput()
+	for _, want := range []string{"in partition 0 of payments, from offset 0 on", "in partition 0 of payments, from offset 1 on", "abort --topic __consumer_offsets"} {
+		if err == nil || !strings.Contains(string(out), want) {
+			m.t.Fatalf("doctor does not say %q: %v\n%s", want, err, out)
+		}
 	}
 }
 
 // commitAndAbort ends two transactions, whose markers are then the last batches. The committed one has an offset too.
-func (m *move) commitAndAbort(opts []kgo.Opt) {
+func (m *move) commitAndAbort() {
 	m.must(harness.CreateTopic(m.ctx, m.addr, "payments", 1, 1))
-	m.idle, m.open = m.producer("commits", opts...), m.producer("aborts", opts...)
+	m.idle, m.open = m.producer("commits"), m.producer("aborts")
 	harness.WaitFor(m.t, "the group's coordinator", time.Minute, func(ctx context.Context) error {
 		resp, err := (&kmsg.OffsetFetchRequest{Group: "books"}).RequestWith(ctx, m.idle)
 		if err != nil {

@@ -252,6 +252,9 @@ func (one adopted) print(w io.Writer) {
 		parts = append(parts, "configs skipped: "+strings.Join(r.Dropped, ", "))
 	}
 	fmt.Fprintf(w, "adopted %s: %d partitions, %d offsets; %s\n", r.Topic, r.Partitions, r.Offsets, strings.Join(parts, "; "))
+	for _, what := range r.Aborted {
+		fmt.Fprintf(w, "! %s: aborted: %s\n", r.Topic, what)
+	}
 	for _, d := range r.ShareDoubts {
 		for _, line := range d.Lines() {
 			fmt.Fprintf(w, "! %s: %s\n", r.Topic, line)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -45,7 +46,9 @@ as an application there.
 With topics.adopt: all, the broker may still run at the port that the node is to take. The doctor
 finds it there, reads every topic, and names what stands in the way of the move and how long
 clients will wait. It saves how far it has read in before-move.gz in data_dir, so that the next
-run and the node read only what is new. Run it again just before the broker's restart.`
+run and the node read only what is new. Run it again just before the broker's restart.
+On Kafka 4.3 and later it fails while transactional producers are active, unless you pass
+--cut-off and lockstep cut-off can work on this machine.`
 
 func doctorCommand() *cobra.Command {
 	var output string
@@ -90,7 +93,8 @@ func doctorCommand() *cobra.Command {
 				}
 				return failed(showFindings(cmd.OutOrStdout(), output, cfg, found))
 			}
-			found, err := doctor.ExamineBeforeMove(ctx, cfg, *bc, cmd.ErrOrStderr())
+			running.CutOff = func(ctx context.Context) error { return tryCutOff(ctx, effective) }
+			found, err := running.ExamineBeforeMove(ctx, cfg, *bc, cmd.ErrOrStderr())
 			return failed(cmp.Or(err, showFindings(cmd.OutOrStdout(), output, cfg, found)))
 		},
 	}
@@ -99,6 +103,7 @@ func doctorCommand() *cobra.Command {
 	cmd.Flags().StringSliceVar(&others, "brokers", nil, "brokers of other nodes, for example 2=HOST:PORT,3=HOST:PORT, with the same credentials")
 	cmd.Flags().StringVar(&running.Addr, "broker", "", "HOST:PORT at which the broker still serves its clients, before the move")
 	cmd.Flags().StringVar(&running.CommandConfig, "command-config", "", "a client's TLS and login, as for Kafka's tools; before the move, those of a super user")
+	cmd.Flags().BoolVar(&running.WillCutOff, "cut-off", false, "before the move: the broker will be stopped by lockstep cut-off, as move.sh does")
 	outputFlag(cmd, &output)
 	return cmd
 }

@@ -48,7 +48,7 @@ machine they are seldom needed: the defaults come from its configuration.`,
 	addGroup(root, "Set up and run", initCommand(), serveCommand(), floatingCommand(), authorizerCommand(), demoCommand())
 	addGroup(root, "Inspect", statusCommand(), topicsCommand(), groupsCommand(), configCommand(), doctorCommand(), verifyCommand(), bundleCommand(), logLevelCommand())
 	addGroup(root, "Members and leaders", membersCommand(), drainCommand(), undrainCommand(), exchangeCommand(), transferCommand(), rebalanceCommand())
-	addGroup(root, "Bring data in and out", adoptCommand(), backupCommand(), restoreCommand(), leaveCommand())
+	addGroup(root, "Bring data in and out", adoptCommand(), cutOffCommand(), backupCommand(), restoreCommand(), leaveCommand())
 	addGroup(root, "Repair (these can lose records)", rebuildCommand(), savedCommand(), acceptLossCommand(), recoverCommand())
 	addGroup(root, otherCommands, versionCommand(), embeddedBrokerCommand(), relayCommand(), mirrorCommand(), takeoverCommand(), manCommand())
 	root.SetHelpCommandGroupID(otherCommands)

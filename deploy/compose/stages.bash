@@ -54,6 +54,27 @@ stage_broker_fails() {
 
 stage_move() { follow "$move_page" '/move\.sh/,/members set/!d; /members set/d'; }
 
+# The move while four producers of transactions write to the published port of the case no-volume.
+stage_move_under_commits() {
+  local topic input producers
+  [[ -n ${LEDGER_PYTHON:-} ]] || fail "set LEDGER_PYTHON to a Python of the machines that has confluent-kafka"
+  for topic in debit:4 credit:4 idle:100; do
+    compose run --rm --no-deps -T producer /opt/apps/run create "${topic%:*}" "${topic#*:}" </dev/null
+  done
+
+  mkfifo "$dir/commits.input"
+  on 1 "$LEDGER_PYTHON" -c "$(<e2e/compat/python/ledger.py)" localhost:19700 <"$dir/commits.input" >"$dir/commits" 2>&1 &
+  producers=$!
+  exec {input}>"$dir/commits.input"
+  await 180 "the producers of transactions are busy" grep -qsx busy "$dir/commits"
+
+  stage_move
+  exec {input}>&-
+  wait "$producers" || wrong "the producers of transactions: $(<"$dir/commits")"
+  tail -n 1 "$dir/commits"
+  rm "$dir/commits.input"
+}
+
 stage_join() {
   local taken said n
   follow "$move_page" '/members set/,$!d'

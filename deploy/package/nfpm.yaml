@@ -78,10 +78,10 @@ scripts:
 overrides:
   deb:
     depends: [passwd]
-    recommends: [ca-certificates]
+    recommends: [ca-certificates, nftables]
   rpm:
     depends: [/usr/sbin/useradd]
-    recommends: [ca-certificates]
+    recommends: [ca-certificates, nftables]
 
 rpm:
   # Else the name of the machine that builds it.

@@ -120,7 +120,7 @@ func TestExchangeWithLogins(t *testing.T) {
 	r.goesOn("before the move")
 
 	for i, line := range r.guide[0].lines { // as the page says for SASL
-		if strings.HasPrefix(line, "lockstep init ") || strings.HasSuffix(line, " doctor") {
+		if strings.HasPrefix(line, "lockstep init ") || strings.HasSuffix(line, " doctor --cut-off") {
 			r.guide[0].lines[i] += " --command-config client.properties"
 		}
 	}

@@ -42,6 +42,8 @@ type AdoptResult struct {
 	Groups     int      `json:"groups"`                     // consumer groups whose committed offsets were adopted
 	Dropped    []string `json:"dropped_settings,omitempty"` // settings that the cluster cannot keep
 	AbortedOn  []int32  `json:"aborted_on,omitempty"`       // nodes on whose broker open transactions were aborted
+	// Aborted describes the first such transaction on each of those brokers.
+	Aborted []string `json:"aborted,omitempty"`
 
 	ShareDoubts []broker.ShareDoubt `json:"share_doubts,omitempty"`
 	// Ignored has a line for each config of the source broker, its groups and the topic that the cluster will not obey.

@@ -215,9 +215,11 @@ func (a *Adopter) takeTopics(ctx context.Context, whole *sync.Map) error {
 	return all.Wait()
 }
 
+// takeTopic aborts nothing. The coordinator's transactions have ended by now, so one that is still open hangs. It may have been
+// committed, and its topic waits for the operator.
 func (a *Adopter) takeTopic(ctx context.Context, name string, whole *sync.Map) error {
 	for attempt := 1; a.node.TopicNamed(name) == nil; attempt++ {
-		_, err := a.Adopt(ctx, AdoptRequest{Topic: name, From: a.cfg.Self, AbortOpen: true, prescan: a.cfg.TakeOver.Prescan})
+		_, err := a.Adopt(ctx, AdoptRequest{Topic: name, From: a.cfg.Self, prescan: a.cfg.TakeOver.Prescan})
 		switch {
 		case err == nil:
 			whole.Store(name, true)

@@ -123,6 +123,9 @@ func (b formerBroker) Scan(ctx context.Context, name string, topic uint64) (*for
 	if name == "damaged" {
 		c.Problem = "is damaged"
 	}
+	if name == "hanging" && c.Partitions[0].End == 5 { // an abort marker raises the log end
+		c.Open = "producer 7 has an open transaction"
+	}
 	return c, err
 }
 
@@ -175,6 +178,31 @@ func TestTakeOver(t *testing.T) {
 		r.Reports(m, "what is left", func(s status.Cluster) bool {
 			return strings.Contains(strings.Join(s.Problems, ""), "such as damaged; run lockstep adopt")
 		})
+	})
+}
+
+func TestTakeOverLeavesAHangingTransactionToTheOperator(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		former := formerBroker{new(clustertest.ForeignBroker), make(chan struct{}), func() {}}
+		former.Put("hanging", 5, 1)
+		close(former.settle)
+		r := clustertest.Running(t, func(c *clustertest.Config) {
+			c.Auto.TakeOver = &adopt.TakeOver{Founder: c.Self == 1, Broker: former, MaxIDs: 10, Access: func(context.Context) error { return nil }}
+			if c.Auto.Foreign, c.Auto.AdoptEvery = new(clustertest.ForeignBroker), time.Hour; c.Self == 1 {
+				c.Auto.Foreign = former
+			}
+		})
+		m := r.Members[1]
+		r.Sees(m, "the end", func(s *monitor.Published) bool { return !s.View.Adoption.Unlisted })
+		if m.Cluster.View().Topics["hanging"] != nil {
+			t.Fatal("the node has aborted the transaction by itself")
+		}
+
+		got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "hanging", AbortOpen: true})
+		if err != nil || !strings.Contains(strings.Join(got.Aborted, ""), "producer 7") {
+			t.Errorf("the operator's abort: %+v, %v", got, err)
+		}
 	})
 }
 

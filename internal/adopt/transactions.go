@@ -49,10 +49,15 @@ func (p *adoptPlan) refuseOpen() error {
 // else stands in the way of the adoption.
 func (a *Adopter) abortOpen(ctx context.Context, p *adoptPlan, topic uint64) error {
 	nodes := p.withOpen()
+	var aborted []string
+	for _, id := range nodes {
+		aborted = append(aborted, fmt.Sprintf("on the broker of node %d %s", id, p.same[id].Open))
+	}
+
 	a.log.Warn("aborting the open transactions of a topic that brokers hold", "topic", p.request.Topic, "nodes", nodes)
 	if err := a.compareCopies(ctx, p, topic, nodes...); err != nil {
 		return err
 	}
-	p.discard, p.result = nil, AdoptResult{AbortedOn: nodes}
+	p.discard, p.result = nil, AdoptResult{AbortedOn: nodes, Aborted: aborted}
 	return p.decide(a.node.WithBroker(a.node.Catalog().Voters()))
 }

@@ -80,6 +80,8 @@ type TransactionalID struct {
 	TimeoutMs  int32
 	State      string             // one of the constants, or another of Kafka's names
 	Partitions map[string][]int32 // of its transaction by topic, until that is complete
+
+	beganMs int64 // when its last transaction began, if the broker tells
 }
 
 // Kafka's names of the states of a transactional id.
@@ -90,6 +92,9 @@ const (
 	prepareCommit  = "PrepareCommit"
 	prepareAbort   = "PrepareAbort"
 )
+
+// unfinishedStates are those in which the coordinator has yet to write markers.
+var unfinishedStates = []string{Ongoing, prepareCommit, prepareAbort}
 
 // describedAtOnce bounds the transactional ids in one request.
 const describedAtOnce = 1000
@@ -155,6 +160,7 @@ func (a *Admin) transactionalIDs(ctx context.Context, states ...string) (all []T
 				return nil, err
 			}
 			one := TransactionalID{Name: t.TransactionalID, Producer: t.ProducerID, Epoch: t.ProducerEpoch, TimeoutMs: t.TimeoutMillis, State: t.State}
+			one.beganMs = t.StartTimestamp
 			one.Partitions = make(map[string][]int32, len(t.Topics))
 			for _, in := range t.Topics {
 				one.Partitions[in.Topic] = in.Partitions
@@ -176,6 +182,7 @@ func (a *Admin) AbortCoordinated(ctx context.Context) error {
 			return err
 		}
 		for _, t := range open {
+			a.cfg.Logger.Warn("aborting a transaction that was open when the broker stopped", "transactional-id", t.Name, "producer", t.Producer)
 			if err := a.fence(ctx, Coordinated{ID: t.Name, timeoutMs: t.TimeoutMs}); err != nil {
 				return fmt.Errorf("abort the transaction of %q: %w", t.Name, err)
 			}

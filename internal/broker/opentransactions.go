@@ -72,7 +72,7 @@ type Coordinated struct {
 
 // CoordinatedTransactions returns the unfinished transactions that have added a partition of a topic.
 func (a *Admin) CoordinatedTransactions(ctx context.Context, topic string) (all []Coordinated, err error) {
-	unfinished, err := a.transactionalIDs(ctx, Ongoing, prepareCommit, prepareAbort)
+	unfinished, err := a.transactionalIDs(ctx, unfinishedStates...)
 	if err != nil {
 		return nil, fmt.Errorf("list the broker's transactions: %w", err)
 	}
@@ -86,19 +86,11 @@ func (a *Admin) CoordinatedTransactions(ctx context.Context, topic string) (all 
 
 // AbortOpen returns when a topic has no open transaction. The broker's coordinator is made to abort the transactions that it
 // knows, in all their topics; otherwise it would write a second marker at their timeout. Prepared commits complete. Hanging
-// transactions get a marker directly: an abort, unless they were committed.
+// transactions get an abort marker directly, although they may have been committed, so only the operator may ask for this.
 func (a *Admin) AbortOpen(ctx context.Context, topic string, partitions int32) error {
-	commits, err := a.hangingCommits(ctx, TopicInfo{Name: topic, Partitions: partitions})
-	if len(commits) > 0 {
-		err = a.CompleteCommits(ctx) // in their other topics too
-	}
-	if err != nil {
-		return fmt.Errorf("keep the committed transactions of %s: %w", topic, err)
-	}
-
 	ctx, cancel := context.WithTimeout(ctx, 4*adminTimeout)
 	defer cancel()
-	err = await(ctx, func() (bool, error) {
+	err := await(ctx, func() (bool, error) {
 		coordinated, err := a.CoordinatedTransactions(ctx, topic)
 		for _, t := range coordinated {
 			if err == nil && !t.Decided {
@@ -111,7 +103,7 @@ func (a *Admin) AbortOpen(ctx context.Context, topic string, partitions int32) e
 		open, err := a.OpenProducers(ctx, topic, partitions)
 		for _, p := range open {
 			if err == nil {
-				err = a.endHanging(ctx, topic, p, false)
+				err = a.abortHanging(ctx, topic, p)
 			}
 		}
 		return len(open) == 0, err
@@ -137,23 +129,25 @@ func (a *Admin) fence(ctx context.Context, t Coordinated) error {
 	})
 }
 
-// endHanging writes a marker with the producer's epochs. An unknown coordinator epoch is found by counting up:
+// abortHanging writes an abort marker with the producer's epochs. An unknown coordinator epoch is found by counting up:
 // too high a value would fence the broker's own coordinator.
-func (a *Admin) endHanging(ctx context.Context, topic string, p Producer, commit bool) error {
+func (a *Admin) abortHanging(ctx context.Context, topic string, p Producer) error {
 	if p.ID == UnknownProducer {
 		return fmt.Errorf("%w: DescribeProducers, for a transaction in partition %d whose records are deleted", ErrUnsupported, p.Partition)
 	}
+
+	a.cfg.Logger.Warn("aborting a hanging transaction, which may have been committed", "topic", topic, "partition", p.Partition, "producer", p.ID, "offset", p.OpenFrom)
 	for p.CoordinatorEpoch = max(p.CoordinatorEpoch, 0); ; p.CoordinatorEpoch++ {
-		if err := a.writeMarker(ctx, topic, p, commit); !HasCode(err, kerr.TransactionCoordinatorFenced) {
+		if err := a.writeAbort(ctx, topic, p); !HasCode(err, kerr.TransactionCoordinatorFenced) {
 			return err
 		}
 	}
 }
 
-func (a *Admin) writeMarker(ctx context.Context, topic string, p Producer, commit bool) error {
+func (a *Admin) writeAbort(ctx context.Context, topic string, p Producer) error {
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
 	req.Markers = []kmsg.WriteTxnMarkersRequestMarker{{ProducerID: p.ID, ProducerEpoch: p.Epoch, CoordinatorEpoch: p.CoordinatorEpoch,
-		Committed: commit, Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: topic, Partitions: []int32{p.Partition}}}}}
+		Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: topic, Partitions: []int32{p.Partition}}}}}
 	resp, err := req.RequestWith(ctx, once{a.caller})
 	if err != nil {
 		return err

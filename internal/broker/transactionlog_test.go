@@ -93,11 +93,6 @@ func FuzzCoordinatorLog(f *testing.F) {
 		if err := l.take(key, value); err != nil && len(l.ids) > 0 {
 			t.Errorf("a record that cannot be read is noted: %v", err)
 		}
-
-		h := new(hanging)
-		if _ = (outcomes{hangingSet{{topic: "t"}: h}, map[string][]*hanging{}}).take(key, value); h.state == kmsg.TransactionStateCompleteCommit {
-			t.Error("one record shows both the beginning and the commit")
-		}
 	})
 }
 
@@ -138,7 +133,7 @@ func TestAbortFindsTheCoordinatorsEpoch(t *testing.T) {
 		resp.Markers = []kmsg.WriteTxnMarkersResponseMarker{{Topics: []kmsg.WriteTxnMarkersResponseMarkerTopic{{Partitions: []kmsg.WriteTxnMarkersResponseMarkerTopicPartition{answer}}}}}
 		return resp, nil, true
 	})
-	if err := newAdmin(t, addr).endHanging(brokertest.Context(t), brokertest.Topic, Producer{ID: 1, CoordinatorEpoch: -1}, false); err != nil || last.Load() != 3 {
+	if err := newAdmin(t, addr).abortHanging(brokertest.Context(t), brokertest.Topic, Producer{ID: 1, CoordinatorEpoch: -1}); err != nil || last.Load() != 3 {
 		t.Errorf("the last marker had coordinator epoch %d: %v", last.Load(), err)
 	}
 }

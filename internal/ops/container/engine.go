@@ -87,6 +87,7 @@ func (e Engine) readFile(ctx context.Context, id, file string) ([]byte, error) {
 
 // running is what Docker reports about a broker's container, beyond the Compose file.
 type running struct {
+	pid                  int
 	id                   string
 	Entrypoint, Command  []string
 	hostname             string

@@ -25,6 +25,7 @@ const (
 type inspected struct {
 	ID     string `json:"Id"`
 	Name   string
+	State  struct{ Pid int }
 	Config struct {
 		Image, Hostname, User, WorkingDir string
 		Env, Cmd, Entrypoint              []string
@@ -67,6 +68,14 @@ type inspected struct {
 	}
 }
 
+// Process returns the id of the container's first process on the engine's machine, or 0 if it does not run.
+func (b *Broker) Process() int {
+	if b.running == nil {
+		return 0
+	}
+	return b.running.pid
+}
+
 func readInspect(raw []byte) ([]*Broker, error) {
 	if raw = bytes.TrimSpace(raw); bytes.HasPrefix(raw, []byte("{")) { // as from --format json
 		raw = slices.Concat([]byte("["), raw, []byte("]"))
@@ -86,7 +95,7 @@ func (c *inspected) broker() *Broker {
 	b := &Broker{Service: strings.TrimPrefix(c.Name, "/"), Image: c.Config.Image, Hostname: c.Config.Hostname, User: c.Config.User,
 		Entrypoint: c.Config.Entrypoint, Command: c.Config.Cmd, Env: map[string]string{}, Networks: map[string]Network{},
 		HostNetwork: c.HostConfig.NetworkMode == "host", WorkingDir: c.Config.WorkingDir,
-		running: &running{id: c.ID, Entrypoint: c.Config.Entrypoint, Command: c.Config.Cmd, hostname: c.Config.Hostname, labels: c.Config.Labels,
+		running: &running{id: c.ID, pid: c.State.Pid, Entrypoint: c.Config.Entrypoint, Command: c.Config.Cmd, hostname: c.Config.Hostname, labels: c.Config.Labels,
 			autoRemove: c.HostConfig.AutoRemove, options: c.options(), healthCheck: c.healthCheck(), extraHosts: c.HostConfig.ExtraHosts}}
 	for _, entry := range c.HostConfig.ExtraHosts {
 		name, _, _ := strings.Cut(entry, ":")

@@ -34,7 +34,7 @@ image_is_in_registry=@image_is_in_registry@
 
 # Commands with this machine's flags. before is docker compose for the project as it was.
 before() { docker compose --project-name "$project" @project_flags@ "$@"; }
-lockstep_doctor() { root lockstep doctor --config "$config" @doctor_flags@ "$@"; }
+lockstep_doctor() { root lockstep doctor --config "$config" --cut-off @doctor_flags@ "$@"; }
 run_relay() { docker run --rm --network none "$@" @relay_options@ "$(inspect '{{.Image}}')" @relay_command@; }
 try_node() { before --file "$file.new" @node_trial@; }
 node_is_unused() { compose @unused_check@; }
@@ -189,7 +189,7 @@ replace() {
 
   node_started=
   trap undo EXIT
-  docker stop -t 120 "$old"
+  stop_old
   [ -z "$copies" ] || copy_out
 
   mv "$file.new" "$file"
@@ -198,6 +198,16 @@ replace() {
   start_both
   await_node
   trap - EXIT
+}
+
+# stop_old cuts the clients off first, because Kafka may lose the markers of a commit that meets its shutdown. If root's
+# engine is another one, that is impossible, and doctor has refused unless it is safe.
+stop_old() {
+  if root docker inspect "$old" >/dev/null 2>&1; then
+    root lockstep cut-off --config "$config" docker stop -t 120 "$old"
+  else
+    docker stop -t 120 "$old"
+  fi
 }
 
 # copy_out saves the log directories which would be deleted with the container.

@@ -156,6 +156,17 @@ func TestMoveScriptPassesItsArgumentsToTheDoctor(t *testing.T) {
 	s.run(MoveScript, "doctor --config", true, "--without-doctor")
 }
 
+func TestMoveCutsTheClientsOffBeforeTheBrokerStops(t *testing.T) {
+	s := newScripted(t, withoutVolume)
+	stop := "\ncut-off --config " + s.m.Config + " docker stop -t 120 c1\n"
+	if asked, installed := s.run(MoveScript, "cut-off --config", false); installed != "" || !strings.Contains(asked, "start c1") {
+		t.Errorf("where the cut-off fails:\n%s", asked)
+	}
+	if asked, _ := s.run(MoveScript, "nothing", true); !strings.Contains(asked, stop) || strings.Count(asked, "stop ") != 1 || !strings.Contains(asked, " --cut-off") {
+		t.Errorf("the script asks\n%s", asked)
+	}
+}
+
 func TestFailedTrialStopsNothing(t *testing.T) {
 	s := newScripted(t, withoutVolume)
 	for _, fail := range []string{"--publish 29092:9092", "--resolve kafka-2.example", "1001 " + s.m.Secrets, "--user 1001", "--read " + s.m.Secrets} {

@@ -26,6 +26,9 @@ type RunningBroker struct {
 	Addr          string // --broker
 	CommandConfig string // --command-config
 	Name          string // the host name in its certificate; default: the host of Addr
+
+	WillCutOff bool                            // --cut-off
+	CutOff     func(ctx context.Context) error // returns why lockstep cut-off would fail
 }
 
 // Find returns the connection settings for that broker, or nil if no move is pending.
@@ -89,7 +92,7 @@ func formerListener(cfg configs.Config, protocol string) (addr, name string) {
 var errInterrupted = errors.New("interrupted while reading the topics: run doctor again to continue")
 
 // ExamineBeforeMove runs doctor's checks while the broker is still on its old port, without its new listeners.
-func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config, bars io.Writer) (found []Finding, err error) {
+func (r RunningBroker) ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config, bars io.Writer) (found []Finding, err error) {
 	own := newBrokerLists(bc)
 	defer func() { err = errors.Join(err, own.close()) }()
 	if old := releaseFindings(ctx, own.CheckRelease); old != nil {
@@ -115,6 +118,7 @@ func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config
 	}
 	var moved []Check
 	m := newMove(cfg, own, examined)
+	m.WillCutOff, m.CutOff = r.WillCutOff, r.CutOff
 	err = m.readAndSave(ctx, bc, own, file, bars)
 	if ctx.Err() != nil {
 		return nil, errors.Join(errInterrupted, m.Unsaved)

@@ -38,6 +38,10 @@ type Move struct {
 	NewClusterFile string
 	HasPeers       bool
 
+	// CutOff returns why lockstep cut-off would fail. It is nil where that command cannot be used. WillCutOff is doctor --cut-off.
+	CutOff     func(ctx context.Context) error
+	WillCutOff bool
+
 	// Profile examines how the broker differs from Kafka.
 	Profile func(ctx context.Context) (*broker.Profile, error)
 }
@@ -45,6 +49,7 @@ type Move struct {
 // MovedBroker queries that broker.
 type MovedBroker interface {
 	UserLister
+	TransactionalBroker
 	Broker
 	ClusterID(ctx context.Context) (string, error)
 	GroupsByProtocol(ctx context.Context) (map[string][]string, error)
@@ -77,6 +82,8 @@ func moveChecks(m *Move) []Check {
 		{segmentsCheckName, func(context.Context) []Finding { return m.segments() }},
 		{"earlier cluster", func(context.Context) []Finding { return m.earlierCluster() }},
 		{"transactions", m.transactions},
+		{"commits at the restart", m.commitsAtShutdown},
+		{"hanging transactions", m.hangingTransactions},
 		{"cluster id", m.clusterID},
 		{"consumer groups", m.groups},
 		{"SCRAM users", m.users},
@@ -200,7 +207,7 @@ func (m *Move) transactions(ctx context.Context) []Finding {
 	case len(open) > 0:
 		return []Finding{{Severity: Warning, What: "a transaction is open in " + firstNames(open),
 			Why:  "one that is open at the restart is aborted: its commit fails, and its producer must abort it and may go on",
-			Next: "nothing, if the application repeats an aborted transaction; stop Flink with a savepoint"}}
+			Next: "make sure that the application repeats an aborted transaction; stop Flink with a savepoint"}}
 	}
 	return ok("none is open now")
 }

@@ -21,7 +21,22 @@ type movedBroker struct {
 	noQuotas   bool
 	offsets    map[string][]broker.GroupOffset
 
+	skipsMarkers bool
+	active       []string
+	unlisted     error // of the transactional ids
+	hanging      []broker.Hanging
+
 	Broker
+}
+
+func (b movedBroker) SkipsMarkers(context.Context) (bool, error) { return b.skipsMarkers, nil }
+
+func (b movedBroker) ActiveTransactionalIDs(context.Context, time.Time) ([]string, error) {
+	return b.active, b.unlisted
+}
+
+func (b movedBroker) HangingTransactions(context.Context) ([]broker.Hanging, error) {
+	return b.hanging, nil
 }
 
 func (b movedBroker) Nodes(context.Context) (map[int32]string, error) {

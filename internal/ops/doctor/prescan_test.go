@@ -54,7 +54,7 @@ func TestInterruptedPrescanDoesNotBlameTheBroker(t *testing.T) {
 		return false
 	})
 
-	found, err := ExamineBeforeMove(ctx, configs.Config{DataDir: t.TempDir()}, bc, io.Discard)
+	found, err := RunningBroker{}.ExamineBeforeMove(ctx, configs.Config{DataDir: t.TempDir()}, bc, io.Discard)
 	if !errors.Is(err, errInterrupted) || found != nil {
 		t.Errorf("%v, %v", found, err)
 	}

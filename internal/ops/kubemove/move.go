@@ -33,6 +33,9 @@ func (t *Takeover) Move(ctx context.Context) error {
 		if err := t.prescan(ctx, p); err != nil {
 			return err
 		}
+		if err := t.await(ctx, "the restart puts no commit at risk", func(ctx context.Context) error { return t.producersHaveStopped(ctx, p) }); err != nil {
+			return err
+		}
 		if p, begun, err = t.prepare(ctx); err != nil { // hours may have passed
 			return err
 		}

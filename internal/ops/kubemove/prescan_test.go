@@ -7,17 +7,20 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"lockstep/configs"
 	"lockstep/internal/replica/foreigntopics"
 )
 
 // beforeTheMove returns a takeover of the usual broker, which runs here and has two topics.
-func (c *cluster) beforeTheMove(t *testing.T) *Takeover {
+func (c *cluster) beforeTheMove(t *testing.T, prepare ...func(*kfake.Cluster)) *Takeover {
 	t.Helper()
 	s := changed(t, "10.0.0.5", "127.0.0.1")
 	k, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.ClusterID(s.clusterID), kfake.SeedTopics(1, "orders", "payments"))
@@ -25,6 +28,9 @@ func (c *cluster) beforeTheMove(t *testing.T) *Takeover {
 		t.Fatal(err)
 	}
 	t.Cleanup(k.Close)
+	for _, f := range prepare {
+		f(k)
+	}
 
 	k.ControlKey(kmsg.DescribeConfigs.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
@@ -95,5 +101,54 @@ func TestNoMoveUntilTheNodeHasThePrescan(t *testing.T) {
 
 	if err := to.Move(ctx); !errors.Is(err, refused) || c.clientsAreDisturbed() {
 		t.Errorf("%v, after %q", err, c.changes)
+	}
+}
+
+// busyKafka43 is a broker whose producer with the transactional id ledger is in a transaction until stopped is set.
+func busyKafka43(stopped *atomic.Bool) func(*kfake.Cluster) {
+	return func(k *kfake.Cluster) {
+		k.Control(func(req kmsg.Request) (kmsg.Response, error, bool) {
+			k.KeepControl()
+			switch resp := req.ResponseKind().(type) {
+			case *kmsg.ApiVersionsResponse:
+				resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{{Name: "metadata.version", MaxVersion: 30}}
+				kversion.V3_9_0().EachMaxKeyVersion(func(key, version int16) {
+					resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: key, MaxVersion: version})
+				})
+				return resp, nil, true
+			case *kmsg.ListTransactionsResponse:
+				if !stopped.Load() {
+					resp.TransactionStates = []kmsg.ListTransactionsResponseTransactionState{{TransactionalID: "ledger"}}
+				}
+				return resp, nil, true
+			case *kmsg.DescribeTransactionsResponse:
+				resp.TransactionStates = []kmsg.DescribeTransactionsResponseTransactionState{{TransactionalID: "ledger", State: "Ongoing"}}
+				return resp, nil, true
+			}
+			return nil, nil, false
+		})
+	}
+}
+
+type writerFunc func(line string)
+
+func (f writerFunc) Write(line []byte) (int, error) {
+	f(string(line))
+	return len(line), nil
+}
+
+func TestMoveWaitsForTransactionalProducersToStop(t *testing.T) {
+	var stopped atomic.Bool
+	c := &cluster{enforces: true}
+	to := c.beforeTheMove(t, busyKafka43(&stopped))
+	to.StorePrescan = func(context.Context, []byte) error { return nil }
+	to.Log = hclog.New(&hclog.LoggerOptions{Output: writerFunc(func(line string) {
+		if strings.Contains(line, "ledger") && !c.clientsAreDisturbed() {
+			stopped.Store(true)
+		}
+	})})
+
+	if err := to.Move(t.Context()); err != nil || !stopped.Load() || c.restarts != 1 {
+		t.Errorf("%v, after %q; the producer was named before that: %t", err, c.changes, stopped.Load())
 	}
 }

@@ -178,6 +178,6 @@ func (w *page) moveContainer(p *Plan, o Options) {
 	folder := filepath.Join(o.Dir, first.Folder())
 	w.head("On %s. The script restarts the broker, and clients pause:", first.Name)
 	w.command("sudo lockstep init install %s", shellWord(folder))
-	w.command("sudo %s doctor%s", p.program(first), o.Source.flags())
+	w.command("sudo %s doctor --cut-off%s", p.program(first), o.Source.flags())
 	w.command("sh %s", shellWord(filepath.Join(folder, container.MoveScript)))
 }

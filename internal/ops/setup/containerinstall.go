@@ -116,3 +116,24 @@ func FindContainer(ctx context.Context, e container.Engine, cfg configs.Config, 
 	}
 	return "", "", fmt.Errorf("the broker's container has no listener with the protocol %s that this machine reaches: pass --command-config, or --broker with an address", protocol)
 }
+
+// ContainerProcess returns a process of the container whose broker is to be moved, or 0 if this machine's broker is in none.
+func ContainerProcess(ctx context.Context, e container.Engine, cfg configs.Config, file string) (int, error) {
+	dir := installedDir(cfg, file)
+	if dir == "" {
+		return 0, nil
+	}
+	m, err := readMachine(dir)
+	if m == nil || m.Broker == nil {
+		return 0, err
+	}
+
+	c, err := e.Find(ctx, *m.Broker)
+	if err != nil {
+		return 0, fmt.Errorf("find the broker's container: %w", err)
+	}
+	if c == nil || c.Process() == 0 {
+		return 0, fmt.Errorf("the engine shows no running container of the broker %q", m.Broker.Service)
+	}
+	return c.Process(), nil
+}

@@ -149,7 +149,7 @@ func TestStepsRunTheDoctorJustBeforeTheRestart(t *testing.T) {
 	s := newSite(t, plainBroker).create()
 	installed := must(Install(InstallOptions{Folder: s.file(1, ""), BrokerFile: s.Source.File, Group: os.Getgid()}))
 	for _, steps := range []string{s.steps, installed} {
-		if !strings.Contains(steps, "lockstep doctor && systemctl restart kafka") {
+		if !strings.Contains(steps, "lockstep doctor --cut-off && ") || !strings.Contains(steps, "lockstep cut-off systemctl restart kafka") {
 			t.Errorf("clients would wait for what is written after the first doctor:\n%s", steps)
 		}
 	}

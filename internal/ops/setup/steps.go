@@ -154,8 +154,7 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 		w.head("On %s, as root. Clients pause while the broker restarts:", first.Name)
 		w.command("lockstep init install %s --broker-config %s", shellWord(filepath.Join(o.Dir, first.Folder())), properties)
 		w.startFloating(first)
-		w.command("%s doctor%s", p.program(first), o.Source.flags())
-		w.command("%s doctor%s && %s", p.program(first), o.Source.flags(), restartBroker)
+		w.moveBroker(p.program(first), o.Source.flags())
 	}
 	for _, n := range others {
 		w.start(p, n)
@@ -174,9 +173,14 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 	return w.String()
 }
 
-// restartBroker puts the node in front of its broker. In a move it follows a second doctor, which reads what was written since
-// the first, so that clients need not wait for that.
+// restartBroker puts the node in front of its broker.
 const restartBroker = "systemctl restart kafka && systemctl enable --now lockstep"
+
+// moveBroker runs doctor twice. The second reads what was written since the first, so that clients need not wait for that.
+func (w *page) moveBroker(program, flags string) {
+	w.command("%s doctor --cut-off%s", program, flags)
+	w.command("%s doctor --cut-off%s && %[1]s cut-off %[3]s", program, flags, restartBroker)
+}
 
 // flags returns the flags with which doctor reaches the broker before its restart.
 func (s Source) flags() (text string) {
@@ -283,14 +287,14 @@ func (in *installer) steps() string {
 		if in.BrokerFile == "" {
 			w.command("# add the lines of %s to the broker's file", shellWord(filepath.Join(in.Folder, brokerFile)))
 		}
+		if in.inService() && !in.hasRun() {
+			w.moveBroker(program, "")
+			break
+		}
 		if slices.Equal(in.cfg.Raft.Founders, []int32{in.cfg.Node.ID}) {
 			w.command("%s doctor", program)
 		}
-		if in.inService() && !in.hasRun() {
-			w.command("%s doctor && %s", program, restartBroker)
-		} else {
-			w.command(restartBroker)
-		}
+		w.command(restartBroker)
 	}
 	if in.cfg.FloatingAddresses() != nil && !in.Certificates {
 		w.head("Before the node starts, for its floating address:")

@@ -14,7 +14,7 @@ import (
 // Coordinators are the broker's own coordinators of transactions and consumer groups.
 type Coordinators interface {
 	TransactionalIDs(ctx context.Context) ([]broker.TransactionalID, error)
-	CompleteCommits(ctx context.Context) error
+	HangingTransactions(ctx context.Context) ([]broker.Hanging, error)
 	AbortCoordinated(ctx context.Context) error
 	AllOffsets(ctx context.Context) (map[string][]broker.GroupOffset, error)
 }
@@ -34,12 +34,7 @@ func (h Handover) TransactionalIDs(ctx context.Context) (all []txnids.AdoptedTra
 		return nil, err
 	}
 
-	// Their markers raise epochs and commit offsets, so they come before both are read.
-	if err := h.Coordinators.CompleteCommits(ctx); broker.IsPermanent(err) {
-		// The topics where they still hang fail in the same way and are not adopted. The other producers can continue.
-		h.Log.Error("the broker's hanging transactions were not completed", "error", err,
-			"next", "remove the cause, adopt the waiting topics with --abort-open, and check their groups' offsets")
-	} else if err != nil {
+	if err := h.logHanging(ctx); err != nil {
 		return nil, err
 	}
 
@@ -109,6 +104,20 @@ func (h Handover) AbortAndReadOffsets(ctx context.Context) (done func(), err err
 		h.finalOffsets.Store(nil)
 		h.finalConfigs.Store(nil)
 	}, nil
+}
+
+// logHanging comes before the abort, because an abort marker also ends the producer's hanging records in that partition.
+func (h Handover) logHanging(ctx context.Context) error {
+	all, err := h.Coordinators.HangingTransactions(ctx)
+	if err != nil && !broker.IsPermanent(err) { // permanent errors are reported for each topic
+		return err
+	}
+
+	for _, t := range all {
+		h.Log.Error("a transaction hangs, and may have been committed", "topic", t.Topic, "partition", t.Partition, "producer", t.ID, "offset", t.OpenFrom,
+			"next", "check that producer's last commit, and follow docs/operating/adopt.md#open-transactions")
+	}
+	return nil
 }
 
 // groupConfigs returns the configs of all groups. A handover reads them once, because Kafka 4.0 is asked about every group.

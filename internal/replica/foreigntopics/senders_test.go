@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -52,7 +53,9 @@ type coordinated struct {
 	hanging error
 }
 
-func (c coordinated) CompleteCommits(context.Context) error { return c.hanging }
+func (c coordinated) HangingTransactions(context.Context) ([]broker.Hanging, error) {
+	return []broker.Hanging{{Topic: "__consumer_offsets", Producer: broker.Producer{ID: 7}}}, c.hanging
+}
 
 func (coordinated) Topics(context.Context) ([]broker.TopicInfo, error) {
 	return []broker.TopicInfo{{Name: "t", Partitions: 2}}, nil
@@ -71,13 +74,21 @@ func (coordinated) TransactionalIDs(context.Context) (all []broker.Transactional
 }
 
 func TestWhatTransactionalProducersBelieve(t *testing.T) {
-	ids, err := Handover{Scanner: New(1, nil, coordinated{}), Coordinators: coordinated{}}.TransactionalIDs(t.Context())
+	ids, err := Handover{New(1, nil, coordinated{}), coordinated{}, hclog.NewNullLogger()}.TransactionalIDs(t.Context())
 	var got []txnids.Handover
 	for _, id := range ids {
 		got = append(got, id.Handover)
 	}
 	if want := []txnids.Handover{txnids.Interrupted, txnids.Committed, txnids.Committed | txnids.EpochAhead, txnids.EpochAhead, 0}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%v, %v; want %v", got, err, want)
+	}
+}
+
+func TestHandoverLogsWhatHangs(t *testing.T) {
+	var log strings.Builder
+	h := Handover{New(1, nil, coordinated{}), coordinated{}, hclog.New(&hclog.LoggerOptions{Output: &log})}
+	if _, err := h.TransactionalIDs(t.Context()); err != nil || !strings.Contains(log.String(), "topic=__consumer_offsets partition=0 producer=7") {
+		t.Errorf("%v, and the log has %q", err, log.String())
 	}
 }
 

@@ -41,7 +41,7 @@ func (s *Scanner) noteProducers(ctx context.Context, name string, topic uint64, 
 		out.IDTaken = out.IDTaken || !unsupported && sender.InTheWay(topic, out.Partitions[p.Partition].End)
 		if p.OpenFrom >= 0 && out.Open == "" {
 			out.Transactions = true
-			out.Open = fmt.Sprintf("producer %d has an open transaction in partition %d, from offset %d on", p.ID, p.Partition, p.OpenFrom)
+			out.Open = fmt.Sprintf("producer %d has an open transaction in partition %d, from offset %d on, which no coordinator knows and which may have been committed", p.ID, p.Partition, p.OpenFrom)
 		}
 	}
 	coordinated, err := s.b.CoordinatedTransactions(ctx, name)

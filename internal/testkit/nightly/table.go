@@ -105,6 +105,7 @@ func (t *tree) shippedSteps() []step {
 		{"clone-check", 8 * minute, "root", "make clone-check ARCHES=$(go env GOHOSTARCH)"},
 		{"macos", 4 * minute, "", "make macos-check"},
 		{"one-to-three", 12 * minute, "root python3 " + kafka, "make one-to-three"},
+		{"move-commits", 10 * minute, "python3 nft " + kafka, "make move-commits"},
 		{"runbooks", 4 * minute, "root " + kafka, "make runbooks"},
 		{"drill", 2 * minute, "root curl " + kafka, `make drill RUN='e2e/compat/drill kafka-3 nft flush ruleset; e2e/compat/drill check | grep "1 is healed"'`},
 		{"segmentfiles/releases", 6 * minute, "root setpriv " + kafka, e2e("segmentfiles", "TestReleases")},
@@ -188,7 +189,7 @@ var both = []string{"embedded", "kafka"}
 // ownSteps are the tests of e2e that the table names, or runs by a target of the Makefile.
 // Each other test is a step by itself.
 var ownSteps = []string{
-	"TestFromOneToThree", "TestExchangeWithZooKeeper", "TestExchangeWithLogins", "TestReleases", "TestZooKeeperGetsNoFiles",
+	"TestFromOneToThree", "TestMoveLosesNoCommit", "TestExchangeWithZooKeeper", "TestExchangeWithLogins", "TestReleases", "TestZooKeeperGetsNoFiles",
 	"TestAged", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
 	"TestAnsibleComesToRest", "TestRunbooks", "TestDrill", "TestSick", "TestFloatingFaults",
 	"TestCompat", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestStrangers",

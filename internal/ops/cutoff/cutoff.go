@@ -1,0 +1,130 @@
+// Package cutoff drops the packets of a broker's clients while the broker stops for the move, so that no transaction ends
+// during its shutdown (see broker.Admin.SkipsMarkers). It needs Linux, root and nft, and for a container also nsenter.
+//
+// The packets are dropped and not rejected, so clients keep their connections and wait. The broker's responses still reach them.
+// Its connections to itself stay open, so that its coordinator writes the markers of the commits that it has accepted.
+package cutoff
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"lockstep/configs"
+	"lockstep/internal/sys/watch"
+)
+
+const (
+	// lease is how long the kernel drops packets unless the rules are renewed. It ends the cut-off if this process is killed.
+	lease      = 20 * time.Second
+	renewEvery = 4 * time.Second
+
+	// readTimeout bounds the wait until the broker has read the requests that had arrived.
+	readTimeout = 10 * time.Second
+	// settle is the broker's time to handle those requests, and to write their markers.
+	settle = 2 * time.Second
+
+	// stopTimeout bounds the wait for a broker whose stop command has returned before it stopped.
+	stopTimeout = 2 * time.Minute
+	// failedStopTimeout is the same after a command that failed or was interrupted: it may have signalled the broker already.
+	failedStopTimeout = 3 * time.Second
+
+	pollEvery = 50 * time.Millisecond
+)
+
+// Broker is a Kafka process on this machine whose clients can be cut off.
+type Broker struct {
+	pid       int
+	listeners []socket
+	firewall  firewall
+}
+
+// Find returns the Kafka that listens where the node will, or the reason why its clients cannot be cut off. It changes nothing.
+// container is a process of the broker's container, or 0 if the broker shares the network of this process.
+func Find(ctx context.Context, listeners []configs.Listener, container int) (*Broker, error) {
+	b, err := findKafka(listeners, container)
+	if err != nil {
+		return nil, err
+	}
+
+	if container != 0 {
+		if b.firewall.network, err = os.Open(procFile(b.pid, "ns/net")); err != nil {
+			return nil, fmt.Errorf("open the network of the broker's container: %w", err)
+		}
+	}
+	if err := b.firewall.run(ctx, dropRules(b.listeners, nil), "--check"); err != nil {
+		b.Close()
+		return nil, err
+	}
+	return b, nil
+}
+
+// Close releases the network of the broker's container.
+func (b *Broker) Close() {
+	if b.firewall.network != nil {
+		_ = b.firewall.network.Close() // nothing was written
+	}
+}
+
+// Stop cuts the clients off, calls stop, and lets them in again when the broker has closed its ports. It also lets them in if
+// stop fails or ctx ends. It does not call stop unless the clients are cut off.
+func (b *Broker) Stop(ctx context.Context, stop func() error) (err error) {
+	lasting := context.WithoutCancel(ctx) // an interrupted nft would leave it unknown whether the rules exist
+	own, err := b.ownConnections()
+	if err != nil {
+		return err
+	}
+
+	rules := dropRules(b.listeners, own)
+	defer func() { err = errors.Join(err, b.firewall.remove(lasting)) }()
+	if err := b.firewall.run(lasting, rules); err != nil {
+		return fmt.Errorf("cut the clients off: %w; the broker was not stopped", err)
+	}
+
+	renewing, endRenewal := context.WithCancel(lasting)
+	renewed := make(chan error, 1)
+	go func() { renewed <- b.renew(renewing, rules) }()
+	defer func() {
+		endRenewal()
+		err = errors.Join(err, <-renewed)
+	}()
+
+	await(ctx, readTimeout, b.hasReadAll)
+	if !watch.Pause(ctx, settle) {
+		return errors.New("interrupted before the broker was stopped: run the command again")
+	}
+
+	if err := stop(); err != nil {
+		await(lasting, failedStopTimeout, b.hasClosed)
+		return err
+	}
+	if !await(ctx, stopTimeout, b.hasClosed) {
+		return fmt.Errorf("the broker (process %d) still has its ports, and its clients reach it again: name a command that stops it", b.pid)
+	}
+	return nil
+}
+
+// renew keeps the rules in force until ctx ends. It returns the last failure.
+func (b *Broker) renew(ctx context.Context, rules string) (failure error) {
+	for watch.Pause(ctx, renewEvery) {
+		if err := b.firewall.run(context.WithoutCancel(ctx), rules); err != nil {
+			failure = fmt.Errorf("keep the clients cut off: %w; they may have reached the broker while it stopped, so check their last commits", err)
+		}
+	}
+	return failure
+}
+
+// await reports whether done became true in time.
+func await(ctx context.Context, timeout time.Duration, done func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	for !done() {
+		if !watch.Pause(ctx, pollEvery) {
+			return false
+		}
+	}
+	return true
+}
