@@ -28,6 +28,11 @@ type View struct {
 	Transactions   bool
 	NoTransactions string
 
+	// Starting is why this node has not finished its start, or empty. Until then the View may lack any member, topic or feature.
+	// Once it is empty, it stays so while the process runs.
+	Starting string
+	Expected ExpectedNodes
+
 	// CatalogReady says that this node has heard from the catalog's leader lately. Otherwise a
 	// topic that it does not know may exist.
 	CatalogReady bool
@@ -40,6 +45,17 @@ type View struct {
 	// node may already show them.
 	Growing  []string
 	Adoption Adoption
+}
+
+// ExpectedNodes are about to become members, and are not among the View's Nodes yet.
+type ExpectedNodes struct {
+	Nodes       []int32 // founders that have not registered in the catalog, and nodes that are joining; by ascending id
+	Registering bool    // such a founder is up, so its registration may be committed already
+}
+
+// HasNode reports whether a node is among Nodes.
+func (v *View) HasNode(id int32) bool {
+	return slices.ContainsFunc(v.Nodes, func(n Node) bool { return n.ID == id })
 }
 
 // Adoption lists the brokers' topics from before Lockstep that the cluster has not adopted yet.

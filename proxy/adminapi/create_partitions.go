@@ -21,6 +21,7 @@ func createPartitions(r *client.Request, req *kmsg.CreatePartitionsRequest) (kms
 	defer cancel()
 	topics, repeated := client.OnceEach(req.Topics, func(t *kmsg.CreatePartitionsRequestTopic) string { return t.Topic })
 	req.Topics = topics
+	awaitExpected(ctx, r, topics, checkNewPartitions)
 	v := r.ViewFor(ctx, func(v *proxy.View) bool {
 		return !slices.ContainsFunc(topics, func(t kmsg.CreatePartitionsRequestTopic) bool { return checkNewPartitions(v, &t) != nil })
 	})
@@ -71,10 +72,12 @@ func checkNewPartitions(v *proxy.View, t *kmsg.CreatePartitionsRequestTopic) *pr
 	if t.Assignment != nil && int32(len(t.Assignment)) != t.Count-have {
 		return proxy.Errorf(kerr.InvalidReplicaAssignment, "the assignment has %d entries for %d new partitions", len(t.Assignment), t.Count-have)
 	}
-	for i, a := range t.Assignment {
-		if msg := replicasProblem(v, a.Replicas); msg != "" {
-			return proxy.Errorf(kerr.InvalidReplicaAssignment, "new partition %d: %s", i, msg)
+	return checkWithExpected(v, func(v *proxy.View) *proxy.KafkaError {
+		for i, a := range t.Assignment {
+			if msg := replicasProblem(v, a.Replicas); msg != "" {
+				return proxy.Errorf(kerr.InvalidReplicaAssignment, "new partition %d: %s", i, msg)
+			}
 		}
-	}
-	return nil
+		return nil
+	})
 }

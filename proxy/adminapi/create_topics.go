@@ -31,6 +31,13 @@ var tooManyPartitions = proxy.Errorf(kerr.PolicyViolation, "one request may crea
 func createTopics(r *client.Request, req *kmsg.CreateTopicsRequest) (kmsg.Response, error) {
 	ctx, cancel := withTimeout(r, req.TimeoutMillis)
 	defer cancel()
+	awaitExpected(ctx, r, req.Topics, func(v *proxy.View, t *kmsg.CreateTopicsRequestTopic) *proxy.KafkaError {
+		if v.Topics[t.Topic] != nil {
+			return nil // more nodes would not change the error
+		}
+		_, p := NewTopic(r.Settings, v, t)
+		return p
+	})
 	resp := create(ctx, r, req)
 	if r.Version >= 5 {
 		hideSettings(ctx, r, resp)
@@ -48,8 +55,8 @@ func create(ctx context.Context, r *client.Request, req *kmsg.CreateTopicsReques
 	req.Topics = topics
 	names := client.TopicNames(req)
 	v := r.ViewFor(ctx, func(v *proxy.View) bool {
-		taken := newTopicNames(v)
-		return !slices.ContainsFunc(names, func(name string) bool { return taken.check(name) != nil })
+		_, problems := checkNewTopics(r.Settings, v, topics, repeated)
+		return cmp.Or(problems...) == nil
 	})
 	specs, problems := checkNewTopics(r.Settings, v, topics, repeated)
 	allowed := r.May().CreateTopics(ctx, names, r.BrokerTimeout)
@@ -177,7 +184,15 @@ func (n *topicNames) check(name string) *proxy.KafkaError {
 }
 
 // NewTopic validates one topic of a CreateTopics request, and fills in the defaults.
-func NewTopic(s *topicsettings.Effective, v *proxy.View, t *kmsg.CreateTopicsRequestTopic) (proxy.TopicSpec, *proxy.KafkaError) {
+func NewTopic(s *topicsettings.Effective, v *proxy.View, t *kmsg.CreateTopicsRequestTopic) (spec proxy.TopicSpec, p *proxy.KafkaError) {
+	p = checkWithExpected(v, func(v *proxy.View) *proxy.KafkaError {
+		spec, p = newTopic(s, v, t)
+		return p
+	})
+	return spec, p
+}
+
+func newTopic(s *topicsettings.Effective, v *proxy.View, t *kmsg.CreateTopicsRequestTopic) (proxy.TopicSpec, *proxy.KafkaError) {
 	spec := proxy.TopicSpec{Name: t.Topic, Partitions: t.NumPartitions, Config: make(map[string]string)}
 	if len(t.ReplicaAssignment) > 0 {
 		if t.NumPartitions != -1 || t.ReplicationFactor != -1 {
@@ -249,7 +264,7 @@ func replicasProblem(v *proxy.View, replicas []int32) string {
 		if slices.Contains(replicas[:i], id) {
 			return fmt.Sprintf("the assignment names node %d twice", id)
 		}
-		if !slices.ContainsFunc(v.Nodes, func(n proxy.Node) bool { return n.ID == id }) {
+		if !v.HasNode(id) {
 			return fmt.Sprintf("node %d does not exist", id)
 		}
 	}

@@ -51,7 +51,9 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 
 // mayHaveLevel reports whether the cluster has reached a feature level, and assumes so on a node that has just started: if that
 // node omitted an API, librdkafka would fail permanently.
-func mayHaveLevel(v *proxy.View, level int) bool { return !v.CatalogReady || v.FeatureLevel >= level }
+func mayHaveLevel(v *proxy.View, level int) bool {
+	return v.Starting != "" || !v.CatalogReady || v.FeatureLevel >= level
+}
 
 // newestFeatures is above any broker's FinalizedFeaturesEpoch. Java keeps the features with the highest epoch that it has seen,
 // so this makes a producer that was running before Lockstep was installed drop transaction protocol v2.
@@ -82,7 +84,7 @@ func (s *Server) offered() []kafkawire.API {
 			// the node serves both from the catalog.
 			served[i].NeedsNoBroker = mayHaveLevel(v, kafkawire.ConsumerProtocolLevel)
 		case kmsg.Produce:
-			if v.FeatureLevel < kafkawire.TopicIDLevel {
+			if v.Starting == "" && v.FeatureLevel < kafkawire.TopicIDLevel {
 				served[i].Max = 12
 			}
 		}

@@ -25,6 +25,9 @@ var errCatalogUnknown = errors.New("this node has not heard from the catalog's l
 // replicas (KIP-966). Clients treat a topic's error as final. So if this node does not know a topic yet, or the
 // authorization probe fails, the connection is closed, and the client retries.
 func describeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsRequest) (kmsg.Response, error) {
+	if err := r.AwaitStart(); err != nil {
+		return nil, err
+	}
 	v := r.viewToList(func(*proxy.View) ([]string, bool) { return client.TopicNames(req), len(req.Topics) == 0 })
 	names, valid := r.describedTopics(v, req)
 	if !valid {

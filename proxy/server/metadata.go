@@ -23,10 +23,14 @@ import (
 //   - An auto-created topic is shown with its leaders if it has them within autoCreateWait.
 //   - If the authorization probe fails, the connection is closed, so that the client tries another node. A client that
 //     knows no topics yet, and names some, first gets LEADER_NOT_AVAILABLE if the broker is down.
+//   - A node that is still starting closes the connection if all topics are asked for, because its list may lack some.
 //   - A node that cannot reach the catalog's leader responds with what it knows, and closes the connection.
 func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	if invalidNames(r.Version, req) {
 		return invalidMetadata(req), nil
+	}
+	if err := r.AwaitStart(); err != nil && asksForAll(r.Version, req) {
+		return nil, err
 	}
 	r.Cluster.AwaitTransfers(r.Context)
 	v := r.viewToList(namesInMetadata(r.Version, req))

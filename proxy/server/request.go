@@ -31,9 +31,11 @@ func (s *Server) newHandlers() map[int16]handler {
 		kmsg.ListOffsets:          client.Handle(s.listOffsets),
 		kmsg.ShareAcknowledge:     client.Handle(s.slots.shares.Acknowledge),
 	}
-	maps.Copy(all, adminapi.Handlers())
 	maps.Copy(all, transactionapi.Handlers())
 	maps.Copy(all, s.groups.Handlers())
+	for key, h := range adminapi.Handlers() {
+		all[key] = client.AfterStart(h)
+	}
 	handlers := map[int16]handler{
 		int16(kmsg.ApiVersions):             handle(apiVersions),
 		int16(kmsg.DescribeTopicPartitions): handle(describeTopicPartitions),

@@ -136,6 +136,7 @@ type publisher struct {
 	replacements uint64 // of the catalog's state, when lastTopics were built
 	visibility   visibility
 	silent       silentFailures
+	started      bool // a view has had no proxy.View.Starting
 	wasCutOff    bool // the node has lost contact with a majority at least once
 }
 

@@ -146,6 +146,7 @@ func (m *Monitor) buildView() *Published {
 	}
 	v.Adoption.Waiting = withOpening(v.Adoption.Waiting, m.views.lastTopics)
 	s.topics, v.Topics, v.Growing = m.views.lastTopics, m.views.lastTopics.topics, m.views.lastTopics.growing
+	m.addStart(v, nodes, last, announced)
 	return s
 }
 

@@ -106,14 +106,15 @@ func (e *Effective) DefaultPartitions() (n int32, known bool) {
 }
 
 // DefaultReplicas is how many replicas clients are shown of a topic whose creator names
-// no number: the brokers' default.replication.factor, or 0 for all nodes.
+// no number: the brokers' default.replication.factor, or 0 for all nodes. The topic keeps the number, so
+// the nodes that are about to become members count.
 func (e *Effective) DefaultReplicas(v *proxy.View) int32 {
 	all, _ := e.Brokers.TopicDefaults()
 	n, err := strconv.ParseInt(all["default.replication.factor"], 10, 32)
 	if err != nil || n < 1 {
 		return 0
 	}
-	return int32(min(n, int64(v.MaxReplicas())))
+	return int32(min(n, int64(v.MaxReplicas()+len(v.Expected.Nodes))))
 }
 
 // MaxTransactionTimeout is the largest of the brokers' transaction.max.timeout.ms. It reports false while no broker has

@@ -225,6 +225,8 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	cs := checks{{"member", nil}, {"broker", nil}, {"groups", nil}}
 	if p := s.node.Problem().Text; p != "" || !s.node.Member() {
 		cs[0].err = errors.New(cmp.Or(p, "not a member yet"))
+	} else if why := s.cluster.View().Starting; why != "" {
+		cs[0].err = errors.New("the node is starting: " + why)
 	}
 	for _, n := range st.Nodes {
 		if n.ID == s.cfg.Self && n.Witness {

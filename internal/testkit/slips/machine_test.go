@@ -101,7 +101,7 @@ func (m *machine) config() configs.Config {
 		sets = append(sets, "broker.trust_after=1s", "recovery.copy_bytes_per_second=64KiB", "topics.retention_check_interval=5s")
 	}
 
-	cfg, err := configs.Load("", sets, nil)
+	cfg, err := configs.Load("", append(sets, m.r.plan.sets...), nil)
 	m.r.must(err)
 	return cfg
 }

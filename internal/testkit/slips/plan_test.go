@@ -8,6 +8,7 @@ import (
 // plan is what a seed decides before the round begins.
 type plan struct {
 	cluster
+	sets     []string // further settings of every node
 	episodes []episode
 }
 
