@@ -63,7 +63,7 @@ func (a *Admin) Close() error {
 
 // ApiVersions asks the broker for its API versions over a new connection.
 func (a *Admin) ApiVersions(ctx context.Context) ([]kmsg.ApiVersionsResponseApiKey, error) {
-	resp, err := a.askVersions(ctx)
+	resp, err := a.Offered(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -73,14 +73,15 @@ func (a *Admin) ApiVersions(ctx context.Context) ([]kmsg.ApiVersionsResponseApiK
 // Describe returns which Kafka release the broker resembles, or "unknown". It is a
 // guess from the API versions, for people to read.
 func (a *Admin) Describe(ctx context.Context) (string, error) {
-	resp, err := a.askVersions(ctx)
+	resp, err := a.Offered(ctx)
 	if err != nil {
 		return "", err
 	}
 	return describe(resp), nil
 }
 
-func (a *Admin) askVersions(ctx context.Context) (*kmsg.ApiVersionsResponse, error) {
+// Offered returns the broker's whole response to ApiVersions, with its features.
+func (a *Admin) Offered(ctx context.Context) (*kmsg.ApiVersionsResponse, error) {
 	resp, err := apiVersionsRequest(0).RequestWith(ctx, once{a.caller})
 	if err == nil {
 		err = codeError(resp.ErrorCode, nil)

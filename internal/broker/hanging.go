@@ -21,7 +21,7 @@ const firstSkippingMetadataVersion = 30
 // SkipsMarkers reports whether the broker may leave out the markers of a transaction that ends during its shutdown. No request
 // returns a broker's release, so the highest metadata.version that it supports stands for it.
 func (a *Admin) SkipsMarkers(ctx context.Context) (bool, error) {
-	offered, err := a.askVersions(ctx)
+	offered, err := a.Offered(ctx)
 	if err != nil {
 		return false, err
 	}

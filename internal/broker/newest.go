@@ -23,7 +23,7 @@ const firstVendorAPI = 500
 // IsNewerThanTested reports whether the broker has an API, a version or a metadata.version that NewestTested lacks. No request
 // returns a broker's release.
 func (a *Admin) IsNewerThanTested(ctx context.Context) (bool, error) {
-	offered, err := a.askVersions(ctx)
+	offered, err := a.Offered(ctx)
 	if err != nil {
 		return false, err
 	}

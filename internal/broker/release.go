@@ -38,7 +38,7 @@ var fingerprintAPIs = []kmsg.Key{kmsg.Produce, kmsg.Fetch, kmsg.ListOffsets, kms
 
 // CheckRelease returns an *OldKafkaError for a Kafka that is too old, and nil for every other broker that responds.
 func (a *Admin) CheckRelease(ctx context.Context) error {
-	offered, err := a.askVersions(ctx)
+	offered, err := a.Offered(ctx)
 	if err != nil {
 		return err
 	}

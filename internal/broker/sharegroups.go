@@ -129,7 +129,7 @@ func (a *Admin) MetadataVersion(ctx context.Context) (int16, error) {
 }
 
 func (a *Admin) featureLevel(ctx context.Context, name string) (int16, error) {
-	resp, err := a.askVersions(ctx)
+	resp, err := a.Offered(ctx)
 	if err != nil {
 		return 0, err
 	}

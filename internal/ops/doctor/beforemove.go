@@ -129,6 +129,7 @@ func (r RunningBroker) ExamineBeforeMove(ctx context.Context, cfg configs.Config
 	} else {
 		moved = append(moveChecks(m), ignoredCheck(ignoredCheckName, own.Admin), deadLettersCheck(own.Admin))
 		checks = append(checks, settingsAtRestart(own.Admin, int64(cfg.Raft.MaxEntryBytes)), profileCheck(examined))
+		moved = append(moved, takenAwayCheck(own.Offered))
 		if cfg.Broker.AuthorizerHasACLs {
 			checks = append(checks, hostACLCheck(own.Admin, cfg.Broker, true))
 		}

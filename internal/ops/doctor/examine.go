@@ -43,6 +43,9 @@ func Examine(ctx context.Context, cfg configs.Config, others []string, commandCo
 	checks := append(nodeChecks(cfg, l), ownProfileCheck(cfg, bc, l.own.Admin), segmentsCheck(cfg, l.own), loadedFilesCheck(cfg, l.own.Admin))
 	checks = append(checks, Check{"broker's release", func(ctx context.Context) []Finding { return releaseFindings(ctx, l.own.CheckRelease) }})
 	checks = append(checks, ignoredCheck(ignoredCheckName, l.own.Admin))
+	if movePending(cfg) {
+		checks = append(checks, takenAwayCheck(l.own.Offered))
+	}
 	for _, id := range slices.Sorted(maps.Keys(l.others)) {
 		checks = append(checks, ignoredCheck(ignoredCheckName+" at "+nodeName(id), l.others[id].Admin))
 	}

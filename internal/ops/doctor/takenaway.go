@@ -1,0 +1,153 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
+)
+
+// After the move, clients get the nodes' response to ApiVersions in place of the broker's. Most choose a version that both have,
+// but some have no fallback. A broker does not tell which versions its clients need, so the doctor can only name the difference.
+// Nearly every Kafka has one, which is why it is no warning.
+
+// A loss is a group of API versions and features that have the same consequence for clients.
+type loss struct {
+	title, why, next string
+	apis             []kmsg.Key
+}
+
+var (
+	secondTransactionProtocol = &loss{title: "the second transaction protocol (KIP-890)",
+		why:  "Java and franz-go fall back to the first. kafkit-client (Rust) has no fallback, and Klife (Elixir) needs AddPartitionsToTxn 4",
+		next: "if an application uses transactions with kafkit-client or Klife, change its client before the move"}
+	unjudgedVersions = &loss{title: "other versions and features",
+		why: "no client is known to need them; most clients use the newest version that both sides have"}
+	droppedVersions = &loss{title: "old versions that Kafka 4 has dropped too",
+		why:  "clients from before Kafka 0.11 need them, and so do clients that are configured for such a broker",
+		next: "upgrade such clients, and remove settings such as api_version or broker.version.fallback that name an old release"}
+)
+
+// losses is in the order of the report. An API that is listed here is lost as a whole.
+var losses = []*loss{
+	secondTransactionProtocol,
+	droppedVersions,
+	{title: "delegation tokens", why: "only clients that log in with a token need them, such as Spark or Flink jobs that are set up for it",
+		apis: []kmsg.Key{kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken}},
+	{title: "client telemetry (KIP-714)", why: "clients run without it, but no longer send their metrics to the broker",
+		apis: []kmsg.Key{kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry}},
+	{title: "requests of admin tools", why: "applications do not send them; docs/reference/compat.md says what to use in place of each",
+		apis: []kmsg.Key{kmsg.WriteTxnMarkers, kmsg.AlterReplicaLogDirs, kmsg.UpdateFeatures, kmsg.UnregisterBroker, kmsg.AddRaftVoter,
+			kmsg.RemoveRaftVoter, kmsg.UnregisterController}},
+	unjudgedVersions,
+	betweenBrokers,
+}
+
+var betweenBrokers = &loss{title: "what only brokers and controllers use",
+	apis: []kmsg.Key{kmsg.LeaderAndISR, kmsg.StopReplica, kmsg.UpdateMetadata, kmsg.ControlledShutdown, kmsg.Vote, kmsg.BeginQuorumEpoch,
+		kmsg.EndQuorumEpoch, kmsg.AlterPartition, kmsg.Envelope, kmsg.FetchSnapshot, kmsg.BrokerRegistration, kmsg.BrokerHeartbeat,
+		kmsg.AllocateProducerIDs, kmsg.ControllerRegistration, kmsg.AssignReplicasToDirs, kmsg.UpdateRaftVoter, kmsg.InitializeShareGroupState,
+		kmsg.ReadShareGroupState, kmsg.WriteShareGroupState, kmsg.DeleteShareGroupState, kmsg.ReadShareGroupStateSummary}}
+
+// secondProtocolUpTo has the last version of each API that came with KIP-890. Later versions have other purposes.
+var secondProtocolUpTo = map[kmsg.Key]int16{kmsg.InitProducerID: 5, kmsg.AddPartitionsToTxn: 5, kmsg.TxnOffsetCommit: 5}
+
+// takenAwayCheck names the API versions and features that the broker offers and the nodes do not.
+func takenAwayCheck(ask func(context.Context) (*kmsg.ApiVersionsResponse, error)) Check {
+	return Check{"ends with the move", func(ctx context.Context) []Finding {
+		offered, err := ask(ctx)
+		if err != nil {
+			return unknown("start the broker, then run doctor again", "the broker does not return its API versions: %v", err)
+		}
+		return takenAway(offered, kafkawire.Served(), kafkawire.ServedFeatures())
+	}}
+}
+
+func takenAway(offered *kmsg.ApiVersionsResponse, served []kafkawire.API, features map[string]int16) (found []Finding) {
+	lost := make(lostItems)
+	for _, f := range offered.FinalizedFeatures {
+		if f.Name != "metadata.version" && f.MaxVersionLevel > features[f.Name] {
+			lost.addFeature(f.Name, f.MaxVersionLevel)
+		}
+	}
+	for _, api := range acceptedVersions(offered) {
+		if i := slices.IndexFunc(served, func(own kafkawire.API) bool { return own.Key == api.ApiKey }); i >= 0 {
+			lost.addVersionsBeyond(served[i], api)
+		} else {
+			lost.addAPI(kmsg.Key(api.ApiKey))
+		}
+	}
+
+	for _, l := range losses {
+		if items := lost[l]; len(items) > 0 {
+			found = append(found, Finding{Severity: OK, What: l.title + ": " + strings.Join(items, ", "), Why: l.why, Next: l.next})
+		}
+	}
+	if found == nil {
+		return ok("nothing: the nodes offer every API version and feature that the broker does")
+	}
+	return found
+}
+
+// acceptedVersions returns the broker's APIs by ascending key. Kafka 4 advertises Produce 0 to 2 but refuses them (KAFKA-18659),
+// and can be told by the old versions of Fetch that it has dropped with them.
+func acceptedVersions(offered *kmsg.ApiVersionsResponse) []kmsg.ApiVersionsResponseApiKey {
+	apis := slices.SortedFunc(slices.Values(offered.ApiKeys), func(a, b kmsg.ApiVersionsResponseApiKey) int { return cmp.Compare(a.ApiKey, b.ApiKey) })
+	if len(apis) > 1 && apis[0].ApiKey == kmsg.Produce.Int16() && apis[1].ApiKey == kmsg.Fetch.Int16() && apis[1].MinVersion >= 4 {
+		apis[0].MinVersion = max(apis[0].MinVersion, 3)
+	}
+	return apis
+}
+
+// lostItems has the names of the API versions and features of each loss.
+type lostItems map[*loss][]string
+
+func (lost lostItems) addFeature(name string, level int16) {
+	l := unjudgedVersions
+	switch {
+	case name == "transaction.version" && level == 2:
+		l = secondTransactionProtocol
+	case name == "kraft.version", name == "eligible.leader.replicas.version":
+		l = betweenBrokers
+	}
+	lost[l] = append(lost[l], fmt.Sprint(name, " ", level))
+}
+
+func (lost lostItems) addAPI(key kmsg.Key) {
+	l := unjudgedVersions
+	if i := slices.IndexFunc(losses, func(l *loss) bool { return slices.Contains(l.apis, key) }); i >= 0 {
+		l = losses[i]
+	}
+	lost[l] = append(lost[l], apiName(key))
+}
+
+func (lost lostItems) addVersionsBeyond(own kafkawire.API, theirs kmsg.ApiVersionsResponseApiKey) {
+	key := kmsg.Key(own.Key)
+	add := func(l *loss, first, last int16) {
+		first, last = max(first, theirs.MinVersion), min(last, theirs.MaxVersion)
+		switch {
+		case first == last:
+			lost[l] = append(lost[l], fmt.Sprintf("%s %d", apiName(key), first))
+		case first < last:
+			lost[l] = append(lost[l], fmt.Sprintf("%s %d-%d", apiName(key), first, last))
+		}
+	}
+
+	judged := max(own.Max, secondProtocolUpTo[key])
+	add(droppedVersions, 0, own.Min-1)
+	add(secondTransactionProtocol, own.Max+1, judged)
+	add(unjudgedVersions, judged+1, theirs.MaxVersion)
+}
+
+// apiName returns Kafka's spelling of an API's name, or its key if this build does not know it.
+func apiName(key kmsg.Key) string {
+	if kmsg.RequestForKey(key.Int16()) == nil {
+		return fmt.Sprint("API key ", key.Int16())
+	}
+	return strings.NewReplacer("ID", "Id", "ISR", "Isr", "ACL", "Acl").Replace(key.Name())
+}
