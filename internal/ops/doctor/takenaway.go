@@ -37,7 +37,7 @@ var (
 var losses = []*loss{
 	secondTransactionProtocol,
 	droppedVersions,
-	{title: "delegation tokens", why: "only clients that log in with a token need them, such as Spark or Flink jobs that are set up for it",
+	{title: "delegation tokens", why: "only clients that log in with a token need them, such as Spark jobs that are set up for it",
 		apis: []kmsg.Key{kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken}},
 	{title: "client telemetry (KIP-714)", why: "clients run without it, but no longer send their metrics to the broker",
 		apis: []kmsg.Key{kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry}},

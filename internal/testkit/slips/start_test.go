@@ -114,12 +114,22 @@ type firstClients struct {
 	wg       sync.WaitGroup
 }
 
+// isReady also checks that a ready node has finished its start.
 func (m *machine) isReady() bool {
-	return !strings.Contains(string(m.admin(http.MethodGet, "/readyz")), "[-]")
+	ready := !strings.Contains(string(m.admin(http.MethodGet, "/readyz")), "[-]")
+	if level := m.node.Status().FeatureLevel; ready && level == 0 {
+		m.r.t.Errorf("node %s is ready without a feature level", m)
+	}
+	return ready
 }
 
 func (f *firstClients) awaitReady(machines ...*machine) {
-	for began := time.Now(); slices.ContainsFunc(machines, func(m *machine) bool { return !m.isReady() }); <-time.After(readyEvery) {
+	waiting := slices.Clone(machines)
+	for began := time.Now(); ; <-time.After(readyEvery) {
+		waiting = slices.DeleteFunc(waiting, (*machine).isReady)
+		if len(waiting) == 0 {
+			return
+		}
 		if time.Since(began) > time.Minute {
 			f.fail("ready", "the nodes are not ready after a minute\n%s", f.problems())
 		}

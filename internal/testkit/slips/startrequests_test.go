@@ -132,7 +132,8 @@ var firstRequests = map[string]func(probe) error{
 
 		for _, api := range kafkawire.Served() {
 			offered := func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == api.Key && k.MaxVersion == api.Max }
-			if api.NeedsNoBroker && !slices.ContainsFunc(resp.ApiKeys, offered) {
+			byID := api.Key == kmsg.Fetch.Int16() || api.Key == kmsg.OffsetCommit.Int16()
+			if (api.NeedsNoBroker || byID) && !slices.ContainsFunc(resp.ApiKeys, offered) {
 				return fmt.Errorf("%s %d is not offered", api.Name, api.Max)
 			}
 		}
