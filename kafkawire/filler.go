@@ -18,6 +18,8 @@ const (
 	fillerKey         = "lockstep.filler"
 	fillerTimestampMs = 1
 	fillerMinProducer = int64(1) << 61 // the lowest producer id with which nodes write to their brokers
+	// flatMinProducer is the lowest id of a producer that writes a log with transactions as plain records, in a copy or a restore.
+	flatMinProducer = fillerMinProducer + 1<<60
 
 	// MaxFillerCount is the most records of one filler. Brokers read every record once, and
 	// get slower with more than about 3·10^5 in a batch.
@@ -68,7 +70,9 @@ func (b Batch) MayBeFiller() bool {
 }
 
 // byNode reports whether the batch has one of the nodes' own producer ids, masked or not.
-func (b Batch) byNode() bool { return max(b.ProducerID(), ^b.ProducerID()) >= fillerMinProducer }
+func (b Batch) byNode() bool { return b.unmaskedProducer() >= fillerMinProducer }
+
+func (b Batch) unmaskedProducer() int64 { return max(b.ProducerID(), ^b.ProducerID()) }
 
 // IsFiller reports whether a batch from a broker is a filler, or what the broker's cleaner
 // left of one. A client's batch never is: CheckProduce refuses records with that key and

@@ -263,7 +263,7 @@ func FuzzVisitRecords(f *testing.F) {
 		if err == nil && total > 1<<20+len(raw) {
 			t.Fatalf("%d bytes read", total)
 		}
-		if shown, _ := WithoutFillers(bytes.Clone(raw), math.MaxInt64); HasHidden(shown) && b.Offsets().End < math.MaxInt64 && len(b) == len(raw) {
+		if shown, _ := WithoutFillers(bytes.Clone(raw), LogEnd{Offset: math.MaxInt64}); HasHidden(shown) && b.Offsets().End < math.MaxInt64 && len(b) == len(raw) {
 			t.Fatal("a filler is left")
 		}
 	})

@@ -35,12 +35,18 @@ func HasHidden(records []byte) bool {
 	return false
 }
 
+// LogEnd is where a log ends for one client.
+type LogEnd struct {
+	Offset int64 // the client may read up to it
+	// NoEmptyBatch says that the client cannot read an empty batch even there. Its position then stays below the end.
+	NoEmptyBatch bool
+}
+
 // WithoutFillers removes the fillers and the empty batches from records, as in a Fetch response, and an incomplete last batch with
-// them. It overwrites records. end is the offset up to which the client may read. A batch that reaches it is not removed, but
-// replaced by AppendLogEnd.
+// them. It overwrites records. A batch that reaches the end is not removed, but replaced by AppendLogEnd.
 //
 // next is the offset after the last batch that was removed, or 0 if none was. If nothing is shown, the log continues there.
-func WithoutFillers(records []byte, end int64) (shown []byte, next int64) {
+func WithoutFillers(records []byte, end LogEnd) (shown []byte, next int64) {
 	if !HasHidden(records) {
 		return records, 0
 	}
@@ -53,7 +59,7 @@ func WithoutFillers(records []byte, end int64) (shown []byte, next int64) {
 			return shown, next
 		case !b.isHidden():
 			shown = append(shown, b...)
-		case b.Offsets().End >= end:
+		case b.Offsets().End >= end.Offset && (b.standsForMarker() || !end.NoEmptyBatch):
 			return append(shown, AppendLogEnd(nil, b)...), next
 		default:
 			next = b.Offsets().End
@@ -62,25 +68,32 @@ func WithoutFillers(records []byte, end int64) (shown []byte, next int64) {
 	}
 }
 
-// AppendLogEnd appends what stands for a filler or an empty batch that is the last of its log.
+// standsForMarker reports whether the batch is a filler in the copy of a log with transactions. If a log ends there, its original
+// has ended in a marker.
+func (b Batch) standsForMarker() bool {
+	return b.IsOrWasFiller() && b.unmaskedProducer() >= flatMinProducer && !b.IsTransactional()
+}
+
+// AppendLogEnd appends what stands for a filler or an empty batch that is the last of its log, as Kafka would have it.
 //
-// A filler becomes a transaction marker at its last offset, which is what the original log most often had there. librdkafka's
-// position passes a marker, but not an empty batch. A filler inside a transaction becomes an empty batch, because a marker would
-// end that transaction. Any other empty batch is the work of Kafka's cleaner, and stays as it is.
+// In the copy of a log with transactions that is a marker at the last offset: librdkafka's position passes a marker, but not an
+// empty batch. In any other log it is the empty batch that Kafka's cleaner leaves there, because some clients hand a marker to the
+// application. It stays in its transaction: Kafka cannot load a log in which a producer writes outside its open transaction.
 func AppendLogEnd(dst []byte, b Batch) []byte {
 	start := len(dst)
 	switch {
-	case !b.IsOrWasFiller():
-		return append(dst, b...)
-	case b.IsTransactional():
+	case b.standsForMarker():
+		dst = AppendMarker(dst, b.unmaskedProducer(), b.ProducerEpoch(), true)
+		binary.BigEndian.PutUint64(dst[start+offBaseOffset:], uint64(b.Offsets().End-1))
+		copy(dst[start+offLeaderEpoch:], b[offLeaderEpoch:offMagic])
+	case b.Count() == 0:
+		dst = append(dst, b...)
+	default:
 		dst = AppendEmptied(dst, b)
-		MarkTransactional(dst[start:])
-		return dst
+		if b.IsTransactional() {
+			MarkTransactional(dst[start:])
+		}
 	}
-
-	dst = AppendMarker(dst, max(b.ProducerID(), ^b.ProducerID()), b.ProducerEpoch(), true)
-	binary.BigEndian.PutUint64(dst[start+offBaseOffset:], uint64(b.Offsets().End-1))
-	copy(dst[start+offLeaderEpoch:], b[offLeaderEpoch:offMagic])
 	return dst
 }
 

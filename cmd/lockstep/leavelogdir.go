@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -71,6 +72,10 @@ func printLeftDirs(w io.Writer, results []leftDir) error {
 			fmt.Fprintf(w, "%s: gave the broker's user %d folders that the node had made\n", r.Dir, r.HandedOver)
 		}
 		fmt.Fprintf(w, "%s: removed %d fillers from %d segments; the broker may be started\n", r.Dir, r.Fillers, r.Segments)
+		if len(r.EndEmpty) > 0 {
+			fmt.Fprintf(w, "%s: these partitions end in an empty batch, after which kafka-go reads the log again; write a record to each before it reads them: %s\n",
+				r.Dir, strings.Join(r.EndEmpty, ", "))
+		}
 	}
 	return nil
 }

@@ -41,13 +41,13 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 		defer cancel()
 		committed, err = r.Cluster.Committed(ctx, names)
 	}
-	named := len(names) == 0 || err != nil || nameFetched(r, asked)
+	unnamedMayExist := len(names) > 0 && err == nil && nameFetched(r, asked)
 	for i := range results {
 		switch g := &results[i]; {
 		case g.ErrorCode != 0:
 		case err != nil:
 			g.ErrorCode = fetchCode(catalogCode(err))
-		case !named || awaitsOffsets(v, asked[i].Topics):
+		case awaitsOffsets(v, asked[i].Topics), unnamedMayExist && slices.ContainsFunc(asked[i].Topics, isUnnamed):
 			g.ErrorCode = kerr.CoordinatorLoadInProgress.Code
 		default:
 			g.Topics, g.ErrorCode = shownOffsets(r, v, asked[i].Topics, committed[g.Group], req.RequireStable)

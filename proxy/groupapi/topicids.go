@@ -47,13 +47,13 @@ func nameCommitted(r *client.Request, req *kmsg.OffsetCommitRequest) (unknown in
 	return unknown
 }
 
-// nameFetched gives the topics of an OffsetFetch their names. A topic whose id is unknown keeps an empty name. It reports false if
+// nameFetched gives the topics of an OffsetFetch their names. A topic whose id is unknown keeps an empty name. It reports whether
 // such a topic may exist nevertheless.
 //
 // It is called after the offsets were read. An id that still has its name then had it all the time.
-func nameFetched(r *client.Request, groups []kmsg.OffsetFetchRequestGroup) (certain bool) {
+func nameFetched(r *client.Request, groups []kmsg.OffsetFetchRequestGroup) (mayExist bool) {
 	if !hasTopicIDs(r) {
-		return true
+		return false
 	}
 
 	var ids [][16]byte
@@ -69,8 +69,10 @@ func nameFetched(r *client.Request, groups []kmsg.OffsetFetchRequestGroup) (cert
 			g.Topics[i].Topic, names = names[0], names[1:]
 		}
 	}
-	return unknown == kerr.UnknownTopicID.Code
+	return unknown != kerr.UnknownTopicID.Code
 }
+
+func isUnnamed(t kmsg.OffsetFetchRequestGroupTopic) bool { return t.Topic == "" }
 
 // identifyListed gives ids to the topics of a group's offsets, when the client has asked for all of them. It leaves out a topic
 // that was deleted meanwhile. It reports false if this node cannot tell.

@@ -16,6 +16,9 @@ import (
 	"lockstep/proxy"
 )
 
+// copyProducer writes the copy of a log with transactions.
+const copyProducer = int64(1)<<61 + 1<<60 + 1
+
 // appendBehind writes past the proxy, as the applier does.
 func (f *fixture) appendBehind(topic string, batch []byte) {
 	f.t.Helper()
@@ -33,11 +36,10 @@ func (f *fixture) appendBehind(topic string, batch []byte) {
 // withFillers writes 300 offsets of filler, a record, and 5 more.
 func (f *fixture) withFillers(topic string) {
 	f.t.Helper()
-	const applier = int64(1)<<61 + 1
 	record := kafkawire.Batch(batchOf("kept"))
-	f.appendBehind(topic, kafkawire.AppendFiller(nil, 300, applier, 0, 0))
-	f.appendBehind(topic, wiretest.WithProducer(record, applier, 0, 300))
-	f.appendBehind(topic, kafkawire.AppendFiller(nil, 5, applier, 0, 301))
+	f.appendBehind(topic, kafkawire.AppendFiller(nil, 300, copyProducer, 0, 0))
+	f.appendBehind(topic, wiretest.WithProducer(record, copyProducer, 0, 300))
+	f.appendBehind(topic, kafkawire.AppendFiller(nil, 5, copyProducer, 0, 301))
 }
 
 // spans lists offsets and record counts of the batches in records.
@@ -93,14 +95,14 @@ func TestFetchHidesFillers(t *testing.T) {
 
 // With a limit of one byte the broker returns one filler at a time, and nothing for the second partition.
 func TestEveryResponseMakesProgress(t *testing.T) {
-	const applier, gapSize = int64(1)<<61 + 1, 40
+	const gapSize = 40
 	f := newFixture(t, nil)
 	for _, topic := range []string{"first", "second"} {
 		f.createTopic(topic, 1, map[string]string{"cleanup.policy": "compact"})
 		for offset := range int32(2*gapSize + 1) {
-			batch := kafkawire.AppendFiller(nil, 1, applier, 0, offset)
+			batch := kafkawire.AppendFiller(nil, 1, copyProducer, 0, offset)
 			if offset == gapSize {
-				batch = wiretest.WithProducer(batchOf("kept"), applier, 0, offset)
+				batch = wiretest.WithProducer(batchOf("kept"), copyProducer, 0, offset)
 			}
 			f.appendBehind(topic, batch)
 		}
@@ -119,9 +121,24 @@ func TestEveryResponseMakesProgress(t *testing.T) {
 	}
 }
 
+// An accepted loss leaves such an end. kafka-go would take a marker for a record, and start again after an empty batch.
+func TestEndOfALogWithoutTransactions(t *testing.T) {
+	const applier = int64(1)<<61 + 1
+	f := newFixture(t, nil)
+	f.createTopic("kept", 1, map[string]string{"cleanup.policy": "compact"})
+	f.appendBehind("kept", kafkawire.AppendFiller(nil, 5, applier, 0, 0))
+	c := f.dial()
+	for version, want := range map[int16][][3]int64{lastFetchOfKafkaGo: nil, 11: {{0, 4, 0}}} {
+		p := do[*kmsg.FetchResponse](c, version, fetchOf(longPoll, fetchPart{name: "kept"})).Topics[0].Partitions[0]
+		if got := spans(t, p.RecordBatches); p.ErrorCode != 0 || !slices.Equal(got, want) {
+			t.Errorf("v%d: code %d, batches %v", version, p.ErrorCode, got)
+		}
+	}
+}
+
 // fillerAt is a filler as a broker returns it.
 func fillerAt(offset int64, count int32) []byte {
-	b := kafkawire.AppendFiller(nil, count, 1<<61, 0, 0)
+	b := kafkawire.AppendFiller(nil, count, copyProducer, 0, 0)
 	binary.BigEndian.PutUint64(b, uint64(offset))
 	return b
 }
@@ -196,7 +213,7 @@ func TestConsumersPassOverFillers(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("kept", 1, map[string]string{"cleanup.policy": "compact"})
 	f.withFillers("kept")
-	f.appendBehind("kept", wiretest.WithProducer(kafkawire.Batch(batchOf("last")), int64(1)<<61+1, 0, 306))
+	f.appendBehind("kept", wiretest.WithProducer(kafkawire.Batch(batchOf("last")), copyProducer, 0, 306))
 	cl, err := kgo.NewClient(kgo.SeedBrokers(f.addr), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"kept": {0: kgo.NewOffset().At(0)}}))
 	if err != nil {
 		t.Fatal(err)

@@ -20,6 +20,10 @@ import (
 // gapTimeout bounds how long one Fetch reads through fillers. It ends before clients' timeouts.
 const gapTimeout = 5 * time.Second
 
+// lastFetchOfKafkaGo is the newest version that the Reader of segmentio/kafka-go sends. It names no software, and after an empty
+// batch it reads the whole log again.
+const lastFetchOfKafkaGo = 10
+
 // gap is a partition for which the broker has returned only fillers so far.
 type gap struct {
 	asked *fetchPart
@@ -50,10 +54,11 @@ func (f *fetchState) hideFillers(resp *kmsg.FetchResponse) (gaps []*gap) {
 
 // removeFillers applies kafkawire.WithoutFillers to a partition.
 func (f *fetchState) removeFillers(p *kmsg.FetchResponseTopicPartition) (next int64) {
-	end := f.readable(ends{p.LastStableOffset, p.HighWatermark})
-	if end < 0 { // a broker without transactions may name no stable offset
-		end = p.HighWatermark
+	end := kafkawire.LogEnd{Offset: f.readable(ends{p.LastStableOffset, p.HighWatermark})}
+	if end.Offset < 0 { // a broker without transactions may name no stable offset
+		end.Offset = p.HighWatermark
 	}
+	end.NoEmptyBatch = f.r.Version <= lastFetchOfKafkaGo && !f.r.Java
 	p.RecordBatches, next = kafkawire.WithoutFillers(p.RecordBatches, end)
 	return next
 }

@@ -2,7 +2,7 @@
 // Lockstep. No Kafka request can do that: the log cleaner skips the active segment, and topics that are not compacted.
 //
 // The logs get the shapes that clients see through a node (kafkawire/withoutfillers.go): a filler becomes a gap in the offsets, and
-// the last batch of a log becomes a marker. Kafka rebuilds missing segment indexes.
+// the last batch of a log becomes a marker or an empty batch. Kafka rebuilds missing segment indexes.
 package fillers
 
 import (
@@ -23,6 +23,8 @@ type Result struct {
 	Dir      string `json:"dir"`
 	Segments int    `json:"segments"` // that were written again
 	Fillers  int    `json:"fillers"`
+	// EndEmpty names the partitions whose logs end in an empty batch that was a filler. kafka-go cannot read that.
+	EndEmpty []string `json:"end_in_empty_batch,omitempty"`
 }
 
 // ErrRunning is returned while a broker holds the directory's lock.
@@ -50,12 +52,17 @@ func Remove(ctx context.Context, dir string, progress func(done, total int)) (Re
 		if filepath.Dir(path) != filepath.Dir(later.next) {
 			later = laterSegments{}
 		}
+		named := later.endsEmpty
 		n, err := later.removeFrom(ctx, path)
 		if err != nil {
 			return r, fmt.Errorf("segment %s: %w", path, err)
 		}
 		r.Fillers, r.Segments = r.Fillers+n, r.Segments+min(n, 1)
+		if later.endsEmpty && !named {
+			r.EndEmpty = append(r.EndEmpty, filepath.Base(filepath.Dir(path)))
+		}
 	}
+	slices.Sort(r.EndEmpty)
 	return r, nil
 }
 

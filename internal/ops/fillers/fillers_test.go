@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -12,7 +13,10 @@ import (
 	"lockstep/kafkawire"
 )
 
-const applier = int64(1) << 61
+const (
+	applier      = int64(1) << 61
+	copyProducer = applier + 1<<60
+)
 
 func at(offset int64, b []byte) []byte {
 	binary.BigEndian.PutUint64(b, uint64(offset))
@@ -20,10 +24,12 @@ func at(offset int64, b []byte) []byte {
 }
 
 func fillerAt(offset int64, count int32) []byte {
-	return at(offset, kafkawire.AppendFiller(nil, count, applier, 0, 0))
+	return at(offset, kafkawire.AppendFiller(nil, count, copyProducer, 0, 0))
 }
 
-func markerAt(offset int64) []byte { return at(offset, kafkawire.AppendMarker(nil, applier, 0, true)) }
+func markerAt(offset int64) []byte {
+	return at(offset, kafkawire.AppendMarker(nil, copyProducer, 0, true))
+}
 
 // recordAt is a client's record. It may have a filler's time, but not its key as well.
 func recordAt(t testing.TB, offset int64) []byte {
@@ -50,6 +56,7 @@ func logDirWith(t *testing.T, files map[string][]byte) string {
 
 func TestFillersAreRemoved(t *testing.T) {
 	record := func(offset int64) []byte { return recordAt(t, offset) }
+	lost := at(1, kafkawire.AppendFiller(nil, 3, applier, 0, 1))
 	open := fillerAt(1, 3)
 	kafkawire.MarkTransactional(open)
 	stillOpen := kafkawire.AppendEmptied(nil, open)
@@ -61,20 +68,23 @@ func TestFillersAreRemoved(t *testing.T) {
 		"ends-0/0.log": slices.Concat(record(0), fillerAt(1, 1)), "ends-0/2.log": slices.Concat(record(2), fillerAt(3, 1), fillerAt(4, 2)), "ends-0/6.log": nil,
 		"first-0/0.log": fillerAt(0, 3), "first-0/3.log": fillerAt(3, 2), "first-0/5.log": record(5), "first-0/5.index": nil, "first-0/5.txnindex": nil,
 		"earlier-0/0.log": slices.Concat(kafkawire.AppendEmptied(nil, fillerAt(0, 1)), record(1), kafkawire.AppendEmptied(nil, fillerAt(2, 1))),
-		"open-0/0.log":    slices.Concat(record(0), open),
-		"other-0/0.log":   make([]byte, 200), "other-0/0.index": nil,
+		"lost-0/0.log":    record(0), "lost-0/1.log": lost,
+		"open-0/0.log":  slices.Concat(record(0), open),
+		"other-0/0.log": make([]byte, 200), "other-0/0.index": nil,
 	})
 	want := map[string][]byte{
 		"inner-0/0.log": slices.Concat(record(5000), record(5002), record(5003)[:30]), "inner-0/0.txnindex": nil,
 		"ends-0/0.log": record(0), "ends-0/2.log": slices.Concat(record(2), markerAt(5)), "ends-0/6.log": nil,
 		"first-0/0.log":   record(5),
 		"earlier-0/0.log": slices.Concat(record(1), markerAt(2)),
-		"open-0/0.log":    slices.Concat(record(0), stillOpen),
-		"other-0/0.log":   make([]byte, 200), "other-0/0.index": nil,
+		"lost-0/0.log":    record(0), "lost-0/1.log": kafkawire.AppendEmptied(nil, lost),
+		"open-0/0.log":  slices.Concat(record(0), stillOpen),
+		"other-0/0.log": make([]byte, 200), "other-0/0.index": nil,
 	}
 
-	for _, result := range []Result{{dir, 7, 10}, {dir, 0, 0}} {
-		if got, err := Remove(t.Context(), dir, func(int, int) {}); err != nil || got != result {
+	endEmpty := []string{"lost-0", "open-0"}
+	for _, result := range []Result{{dir, 8, 11, endEmpty}, {dir, 0, 0, endEmpty}} {
+		if got, err := Remove(t.Context(), dir, func(int, int) {}); err != nil || !reflect.DeepEqual(got, result) {
 			t.Fatalf("%+v, %v; want %+v", got, err, result)
 		}
 	}
@@ -100,8 +110,8 @@ func TestOnlyALogDirectoryIsChanged(t *testing.T) {
 func FuzzFind(f *testing.F) {
 	f.Add(slices.Concat(fillerAt(0, 5000), recordAt(f, 5000), fillerAt(5001, 1)))
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		found, _, err := find(t.Context(), bytes.NewReader(raw), int64(len(raw)), true)
-		for _, one := range found {
+		c, err := find(t.Context(), bytes.NewReader(raw), int64(len(raw)), true)
+		for _, one := range c.fillers {
 			if err != nil || !kafkawire.HasHidden(raw[one.at:one.at+one.size]) {
 				t.Fatalf("no filler at %d: %v", one.at, err)
 			}

@@ -25,13 +25,20 @@ type filler struct {
 // maxFillerBytes is an upper bound on a filler's size, even after the log cleaner has rewritten it.
 const maxFillerBytes = 16 << 20
 
+// content is what a segment holds.
+type content struct {
+	fillers   []filler // those that must change
+	batches   int
+	endsEmpty bool // the log's last batch is a filler that is, or becomes, an empty batch
+}
+
 // find scans a segment's batch headers for fillers. Like Kafka, it stops at the first invalid batch. endsLog says that no later
 // segment has a batch.
-func find(ctx context.Context, f io.ReaderAt, size int64, endsLog bool) (found []filler, batches int, err error) {
+func find(ctx context.Context, f io.ReaderAt, size int64, endsLog bool) (c content, err error) {
 	var last kafkawire.Batch // nil unless the last batch so far is a filler
 	s := segment.NewScanner(f, 0, size)
 	for ctx.Err() == nil && s.Next() {
-		batches++
+		c.batches++
 		last = nil
 		if s.Size > maxFillerBytes || !s.Header.MayBeFiller() && s.Header.Count() != 0 {
 			continue
@@ -39,27 +46,30 @@ func find(ctx context.Context, f io.ReaderAt, size int64, endsLog bool) (found [
 
 		raw, err := s.AppendBatch(nil)
 		if err != nil {
-			return nil, 0, err
+			return content{}, err
 		}
 		b, _, err := kafkawire.ParseBatch(raw)
 		if err == nil && b.ChecksumOK() && b.IsOrWasFiller() {
-			found, last = append(found, filler{at: s.At, size: s.Size}), b
+			c.fillers, last = append(c.fillers, filler{at: s.At, size: s.Size}), b
 		}
 	}
 
 	if endsLog && last != nil {
-		end := &found[len(found)-1]
-		if end.replacement = kafkawire.AppendLogEnd(nil, last); bytes.Equal(end.replacement, last) {
-			found = found[:len(found)-1]
+		end := &c.fillers[len(c.fillers)-1]
+		end.replacement = kafkawire.AppendLogEnd(nil, last)
+		c.endsEmpty = kafkawire.Batch(end.replacement).Count() == 0
+		if bytes.Equal(end.replacement, last) {
+			c.fillers = c.fillers[:len(c.fillers)-1]
 		}
 	}
-	return found, batches, errors.Join(s.Err(), context.Cause(ctx))
+	return c, errors.Join(s.Err(), context.Cause(ctx))
 }
 
 // laterSegments is what is known of the segments that follow one in its partition.
 type laterSegments struct {
 	next        string // the path of the first of them; empty if there is none
 	haveBatches bool
+	endsEmpty   bool // as in content
 }
 
 // removeFrom removes the fillers from the segment before l, and adds that segment to l. The indexes are deleted before a segment is
@@ -74,17 +84,17 @@ func (l *laterSegments) removeFrom(ctx context.Context, path string) (removed in
 	if err != nil {
 		return 0, err
 	}
-	found, batches, err := find(ctx, old, info.Size(), !l.haveBatches)
+	c, err := find(ctx, old, info.Size(), !l.haveBatches)
 	if err != nil {
 		return 0, err
 	}
 
-	later := *l
-	*l = laterSegments{next: path, haveBatches: later.haveBatches || batches > 0}
+	later, found := *l, c.fillers
+	*l = laterSegments{next: path, haveBatches: later.haveBatches || c.batches > 0, endsEmpty: later.endsEmpty || c.endsEmpty}
 	switch {
 	case len(found) == 0:
 		return 0, nil
-	case len(found) == batches && later.haveBatches:
+	case len(found) == c.batches && later.haveBatches:
 		// Kafka's lookup by timestamp would end in an empty segment, and without the first segment the log would start later.
 		// So the next segment takes this one's name.
 		if err := removeIndexes(later.next, segment.TxnIndexSuffix); err != nil {

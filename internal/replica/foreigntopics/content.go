@@ -190,6 +190,7 @@ type partitionScan struct {
 	compacted        bool
 	p                fsm.AdoptedPartition
 	pos              int64 // after the last batch
+	lastByNode       bool  // a node wrote that batch
 	logAppendTime    bool  // the broker set some timestamps
 	bytes            int64 // since the newest hash point
 	spacing          int64 // bytes between two hash points
@@ -255,7 +256,7 @@ func (s *partitionScan) take(raw []byte) string {
 // continuesWith reports whether a log that is not compacted may have this batch next. Its first batch may begin below its start.
 func (s *partitionScan) continuesWith(b kafkawire.Batch) bool {
 	if b.BaseOffset() > s.pos { // lockstep leave has removed a filler
-		return partlog.ByNode(b)
+		return s.lastByNode || partlog.ByNode(b)
 	}
 	return b.BaseOffset() == s.pos || s.bytes+s.spacing == 0
 }
@@ -263,6 +264,7 @@ func (s *partitionScan) continuesWith(b kafkawire.Batch) bool {
 // noteKind notes what a batch means for the adoption of its whole topic.
 func (s *partitionScan) noteKind(b kafkawire.Batch) {
 	end := partlog.LastOffset(b) + 1
+	s.lastByNode = partlog.ByNode(b)
 	afterGap := !s.compacted && b.BaseOffset() > s.pos
 	if afterGap {
 		s.p.GapsEnd = b.BaseOffset()

@@ -107,18 +107,24 @@ func TestFillerOfALossIsAdoptedFlat(t *testing.T) {
 	}
 }
 
-// lockstep leave turns fillers into gaps. A gap before any other batch is damage, or the work of a cleaner.
+// lockstep leave turns fillers into gaps, which lie beside a node's batches. Any other gap is damage, or the work of a cleaner.
 func TestGapThatLeaveMadeIsAdoptedFlat(t *testing.T) {
-	for producer, adopted := range map[int64]bool{partlog.ProducerID(7): true, 7: false} {
-		raw, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{Payload: []byte("\x02k\x02v\x00")}}, producer, 0, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		binary.BigEndian.PutUint64(raw, 9)
-
+	const client = 7
+	node := partlog.ProducerID(7)
+	for producers, adopted := range map[[2]int64]bool{{node, node}: true, {client, node}: true, {node, client}: true, {client, client}: false} {
 		r := partitionScan{topic: 1, p: fsm.AdoptedPartition{End: 10}}
-		if why := r.take(raw); (why == "") != adopted || r.transactions != adopted || (r.p.GapsEnd == 9) != adopted {
-			t.Errorf("producer %d: problem %q, flat: %t", producer, why, r.transactions)
+		var why string
+		for i, producer := range producers {
+			raw, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{Payload: []byte("\x02k\x02v\x00")}}, producer, 0, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			binary.BigEndian.PutUint64(raw, uint64(9*i))
+			why += r.take(raw)
+		}
+
+		if (why == "") != adopted || r.transactions != adopted || (r.p.GapsEnd == 9) != adopted {
+			t.Errorf("producers %v: problem %q, flat: %t", producers, why, r.transactions)
 		}
 	}
 }

@@ -68,7 +68,7 @@ func (pc *peerCopy) fillFirst(ctx context.Context, batches []byte) (filled bool,
 func (pc *peerCopy) takeItem(ctx context.Context, it partlog.Item, txnStatus broker.TxnStatus) error {
 	compacted, unhashed := pc.r.p.Compacted(), pc.r.p.Unhashed()
 	switch adopted := it.Base < unhashed; {
-	case !compacted && it.Base > pc.nextAsk && !pc.gapBelow && !pc.gapWasAdopted(it):
+	case !compacted && it.Base > pc.nextAsk && !pc.gapBelow && !pc.r.p.Gaps().wasAdoptedBefore(it):
 		return badPeerLogf("the batch at offset %d should be at offset %d", it.Base, pc.nextAsk)
 	case compacted && pc.lost.Cover(it.Base, it.End()): // a returning peer may still have records declared lost
 		return nil
@@ -86,11 +86,6 @@ func (pc *peerCopy) takeItem(ctx context.Context, it partlog.Item, txnStatus bro
 		return badPeerLogf("the batch at offset %d is a flat copy, of a log that is not compacted", it.Base)
 	}
 	return pc.take(ctx, it)
-}
-
-// gapWasAdopted reports whether the gap before an item may be as old as the adoption.
-func (pc *peerCopy) gapWasAdopted(it partlog.Item) bool {
-	return it.Base <= pc.r.p.Gaps().SourceGapsEnd && !it.ByCopyProducer()
 }
 
 // flatten takes an item into the flat part, or ends that part with it.

@@ -311,6 +311,12 @@ func TestGapInAnAdoptedLog(t *testing.T) {
 		if got := len(w.local.committed(t, w.local.end)); (err == nil) != copied || (got == 3) != copied {
 			t.Errorf("with gaps up to offset %d, %d records were copied: %v", gapsEnd, got, err)
 		}
+
+		w.local.become(holder, holder.end)
+		w.local.adopted = holder.adopted
+		if why := w.scrub(); (why == "") != copied {
+			t.Errorf("with gaps up to offset %d, the scrub of the adopted broker finds %q", gapsEnd, why)
+		}
 	}
 }
 

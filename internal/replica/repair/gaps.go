@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
@@ -28,6 +29,11 @@ type Gaps struct {
 	// SourceGapsEnd is the offset below which the adopted broker's own log has gaps, although it is not compacted. Copies have
 	// fillers there.
 	SourceGapsEnd int64
+}
+
+// wasAdoptedBefore reports whether a gap before the item may be as old as the adoption.
+func (g Gaps) wasAdoptedBefore(it partlog.Item) bool {
+	return it.Base <= g.SourceGapsEnd && !it.ByCopyProducer()
 }
 
 // FirstRecord returns the first offset in [from, to) at which the local broker has a record or a marker. Any goroutine may call

@@ -84,7 +84,7 @@ func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, 
 		return newFinding(CauseCorrupt, base, "the batch there does not have its checksum")
 	case partlog.Foreign(tp.Topic, b) != "":
 		return newFinding(CauseForeign, base, "the batch there %s", partlog.Foreign(tp.Topic, b))
-	case base > r.Offset && !compacted:
+	case base > r.Offset && !compacted && !gaps.wasAdoptedBefore(partlog.Of(b)):
 		return r.missing("there is no batch: the next one is at offset %d", base)
 	case base < r.Offset && !r.first && !compacted:
 		return newFinding(CauseDivergent, r.Offset, "it lies inside a batch that begins at offset %d, behind one that ends there", base)
