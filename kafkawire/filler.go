@@ -69,6 +69,11 @@ func (b Batch) MayBeFiller() bool {
 	return b.MaxTimestamp() == fillerTimestampMs && b.byNode()
 }
 
+// MayFindFiller reports whether a broker's search for this timestamp can end at a filler.
+func MayFindFiller(timestampMs int64) bool {
+	return timestampMs >= 0 && timestampMs <= fillerTimestampMs
+}
+
 // byNode reports whether the batch has one of the nodes' own producer ids, masked or not.
 func (b Batch) byNode() bool { return b.unmaskedProducer() >= fillerMinProducer }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"encoding/binary"
 	"net"
 	"slices"
@@ -11,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/fsm"
+	"lockstep/internal/replica/timesearch"
 	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
@@ -134,6 +137,33 @@ func TestEndOfALogWithoutTransactions(t *testing.T) {
 			t.Errorf("v%d: code %d, batches %v", version, p.ErrorCode, got)
 		}
 	}
+}
+
+// Clients ask for the timestamp 0 to learn the first record's offset and time.
+func TestSearchByTimeFindsNoFiller(t *testing.T) {
+	f := newFixture(t, func(c *Config) {
+		c.SearchByTime = func(ctx context.Context, topic *proxy.Topic, partition int32, ms int64, _ bool) (Found, error) {
+			log := timesearch.Log{Topic: topic.Name, Partition: partition, End: 301, Spans: []fsm.Span{{End: 301, Unread: true}}}
+			found, err := log.First(ctx, fillerThenRecord{}, ms)
+			return Found(found), err
+		}
+	})
+	f.createTopic("kept", 1, map[string]string{"cleanup.policy": "compact"})
+	f.withFillers("kept")
+
+	p := do[*kmsg.ListOffsetsResponse](f.dial(), 7, listOffsetsOf("kept", 0, 0)).Topics[0].Partitions[0]
+	if p.ErrorCode != 0 || p.Offset != 300 || p.Timestamp <= 1 {
+		t.Errorf("%+v", p)
+	}
+}
+
+// fillerThenRecord is the beginning of the log of withFillers.
+type fillerThenRecord struct{}
+
+func (fillerThenRecord) Range(context.Context, string, int32, int64, int64, int32) (batches []byte, start int64, err error) {
+	record := batchOf("kept")
+	binary.BigEndian.PutUint64(record, 300)
+	return append(fillerAt(0, 300), record...), 0, nil
 }
 
 // fillerAt is a filler as a broker returns it.

@@ -69,8 +69,9 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 	for _, t := range got.Topics {
 		for _, p := range t.Partitions {
 			p.LeaderEpoch, p.ErrorCode, p.UnknownTags = -1, brokerCode(p.ErrorCode), kmsg.Tags{}
-			log, deleted := kept[partitionKey{t.Topic, p.Partition}]
-			if deleted && p.ErrorCode == 0 && log.timestamp >= 0 && p.Offset < log.start && s.cfg.SearchByTime != nil {
+			log, trimmed := kept[partitionKey{t.Topic, p.Partition}]
+			hidden := log.start > 0 && p.Offset < log.start || log.fillers && kafkawire.MayFindFiller(p.Timestamp)
+			if trimmed && p.ErrorCode == 0 && log.timestamp >= 0 && hidden && s.cfg.SearchByTime != nil {
 				s.searchAgain(r, req, log, &p)
 			}
 			if p.ErrorCode == 0 && p.Offset >= 0 { // the broker may still have deleted records
@@ -82,15 +83,17 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 	return resp.ListOffsetsResponse, nil
 }
 
-// trimmedLog is a partition whose log start offset is above 0, with the requested timestamp.
+// trimmedLog is a partition of which the broker may have more than clients see, with the requested timestamp.
 type trimmedLog struct {
 	topic     *proxy.Topic
 	start     int64 // committed
 	timestamp int64
+	fillers   bool // the search may end at a filler
 }
 
 // trimmedLogs returns the partitions whose result may need raising to the committed log start offset: logs that start above 0,
-// for which the request wants the earliest offset, a timestamp or the last stable offset.
+// for which the request wants the earliest offset, a timestamp or the last stable offset. It also returns those in which
+// the broker may find a filler.
 func trimmedLogs(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionKey]trimmedLog {
 	v := r.Cluster.View()
 	kept := make(map[partitionKey]trimmedLog)
@@ -101,8 +104,9 @@ func trimmedLogs(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionK
 			if !topic.Has(p.Partition) || p.Timestamp < 0 && p.Timestamp != earliestTimestamp && p.Timestamp != earliestLocalTimestamp && !stable {
 				continue
 			}
-			if start := r.Cluster.LogStart(topic.At(p.Partition)); start > 0 {
-				kept[partitionKey{t.Topic, p.Partition}] = trimmedLog{topic, start, p.Timestamp}
+			fillers := kafkawire.MayFindFiller(p.Timestamp) && r.Settings.MayHaveFillers(topic)
+			if start := r.Cluster.LogStart(topic.At(p.Partition)); start > 0 || fillers {
+				kept[partitionKey{t.Topic, p.Partition}] = trimmedLog{topic, start, p.Timestamp, fillers}
 			}
 		}
 	}

@@ -21,7 +21,7 @@ type Found struct {
 	Partial             bool  // part of the log before the result was not searched
 }
 
-// searchAgain repeats a search by timestamp in which the broker found a deleted record or none: deleted records can
+// searchAgain repeats a search by timestamp in which the broker found a filler, a deleted record or none: deleted records can
 // hide the others from its search. The broker has already checked the client's permissions.
 func (s *Server) searchAgain(r *client.Request, req *kmsg.ListOffsetsRequest, log trimmedLog, p *kmsg.ListOffsetsResponseTopicPartition) {
 	ctx, cancel := context.WithTimeout(r.Context, endOffsetTimeout)

@@ -110,7 +110,7 @@ func (s *search) read(ctx context.Context, from, to, budget int64) error {
 			if err == nil && partlog.LastOffset(b) < from {
 				err = errors.New("the broker returned an earlier batch")
 			}
-			if err == nil && b.MaxTimestamp() >= s.ms {
+			if err == nil && b.MaxTimestamp() >= s.ms && !b.IsFiller() {
 				err = s.lookInto(b, from, to)
 			}
 			if err != nil || s.found.Offset >= 0 {
