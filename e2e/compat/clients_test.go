@@ -77,7 +77,7 @@ func javaClients(ctx context.Context, t *testing.T, dir string) ([]*compatClient
 		return nil, err
 	}
 	classes := filepath.Join(dir, "java")
-	if _, err := harness.RunTool(ctx, "javac", "-nowarn", "-d", classes, "-cp", libs+"/*", "compat/java/CompatClient.java"); err != nil {
+	if _, err := harness.RunTool(ctx, "javac", "-nowarn", "-d", classes, "-cp", libs+"/*", "compat/java/CompatClient.java", "compat/java/ReadLogs.java"); err != nil {
 		return nil, err
 	}
 	var cls []*compatClient

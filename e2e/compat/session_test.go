@@ -30,6 +30,10 @@ type compatEvent struct {
 	Replicas   int             `json:"replicas"`
 	Members    int             `json:"members"`
 	Groups     []string        `json:"groups"`
+	Topic      string          `json:"topic"`
+	Records    []string        `json:"records"`
+	Finished   bool            `json:"finished"`
+	Lag        int64           `json:"lag"`
 }
 
 func parseEvent(line string) (compatEvent, bool) {

@@ -22,6 +22,8 @@ func runFranz(ctx context.Context, feature string, o options) error {
 		return franzProduce(ctx, o)
 	case "consume":
 		return franzConsume(ctx, o)
+	case "read":
+		return readLogs(ctx, o, franzReadLogs)
 	case "share":
 		return franzShare(ctx, o)
 	case "group":

@@ -26,6 +26,8 @@ func runKcat(ctx context.Context, feature string, o options) error {
 		return kcatProduce(ctx, o)
 	case "consume":
 		return kcatRead(ctx, o, "-C", "-t", o["topic"], "-o", "beginning", "-c", o["count"])
+	case "read":
+		return readLogs(ctx, o, kcatReadLogs)
 	case "group":
 		return kcatRead(ctx, o, "-X", "session.timeout.ms=6000", "-X", "heartbeat.interval.ms=500",
 			"-X", "auto.offset.reset=earliest", "-X", "auto.commit.interval.ms=200", "-G", o["group"], o["topic"])

@@ -27,6 +27,8 @@ func runSarama(ctx context.Context, feature string, o options) error {
 		return saramaProduce(ctx, o)
 	case "consume":
 		return saramaConsume(ctx, o)
+	case "read":
+		return readLogs(ctx, o, saramaReadLogs)
 	case "group":
 		return saramaGroup(ctx, o)
 	case "transact":

@@ -67,6 +67,7 @@ public class CompatClient {
             switch (args[0]) {
                 case "produce": produce(o); break;
                 case "consume": consume(o); break;
+                case "read": ReadLogs.read(o); break;
                 case "share": share(o); break;
                 case "group": group(o); break;
                 case "transact": transact(o); break;

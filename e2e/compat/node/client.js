@@ -152,6 +152,52 @@ async function consume(o) {
   }).finally(() => c.disconnect())
 }
 
+// A partition's position follows the last batch that kafkajs reports as processed, also one without visible records.
+async function read(o) {
+  const kafka = connect(o), a = kafka.admin(), readings = new Map()
+  const logs = o.logs.split(',').map((log) => log.split(':'))
+  await a.connect()
+  try {
+    for (const [topic, from, end] of logs) {
+      for (const { partition, low, high } of await a.fetchTopicOffsets(topic)) {
+        readings.set(`${topic}/${partition}`, { topic, partition, from: Number(from), end: Number(end), high: Number(high), offset: Number(from < 0 ? low : from), records: [] })
+      }
+    }
+  } finally {
+    await a.disconnect()
+  }
+
+  const all = [...readings.values()], finished = (r) => r.offset >= r.end
+  const c = kafka.consumer({
+    groupId: `alone-${process.pid}-${Date.now()}`, maxWaitTimeInMs: 100, allowAutoTopicCreation: false, readUncommitted: o.isolation === 'read_uncommitted',
+  })
+  await c.connect()
+  await c.subscribe({ topics: logs.map(([topic]) => topic), fromBeginning: true })
+  let timer
+  await new Promise((done, fail) => {
+    timer = setTimeout(done, 1000 * o.within)
+    c.on(c.events.CRASH, (e) => fail(e.payload.error))
+    c.on(c.events.END_BATCH_PROCESS, ({ payload: batch }) => {
+      Object.assign(readings.get(`${batch.topic}/${batch.partition}`), { offset: Number(batch.lastOffset) + 1, high: Number(batch.highWatermark) })
+      if (all.every(finished)) done()
+    })
+    c.run({
+      autoCommit: false,
+      eachMessage: async ({ topic, partition, message: m }) => {
+        const fields = [m.timestamp, m.key, m.value, ...Object.entries(m.headers).flat()]
+        readings.get(`${topic}/${partition}`).records.push(`${m.offset} ${fields.map((f) => f === null ? 'null' : `'${f}'`).join(' ')}`)
+      },
+    }).catch(fail)
+    for (const { topic, partition, from } of all) {
+      if (from >= 0) c.seek({ topic, partition, offset: String(from) })
+    }
+  }).finally(() => {
+    clearTimeout(timer)
+    return c.disconnect()
+  })
+  for (const r of all) emit({ event: 'partition', topic: r.topic, partition: r.partition, finished: finished(r), offset: r.offset, lag: r.high - r.offset, records: r.records })
+}
+
 async function group(o) {
   const c = consumer(o, o.group)
   await c.connect()
@@ -185,7 +231,7 @@ const admin = (call) => async (o) => {
 const resource = (o) => ({ type: ConfigResourceTypes.TOPIC, name: o.topic })
 
 const features = {
-  produce, consume, group, transact, begin, commit: () => open.commit(),
+  produce, consume, read, group, transact, begin, commit: () => open.commit(),
   'create-topic': admin((a, o) => a.createTopics({
     waitForLeaders: true,
     topics: [{

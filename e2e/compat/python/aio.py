@@ -75,6 +75,34 @@ async def consume(o):
         await c.stop()
 
 
+async def read(o):
+    c = AIOKafkaConsumer(bootstrap_servers=o["bootstrap"], group_id=None, auto_offset_reset="none", enable_auto_commit=False,
+                         isolation_level=o["isolation"], fetch_max_wait_ms=100)
+    readings, in_time = wire.readings(o, TopicPartition), wire.in_time(o)
+
+    async def finished(tp):
+        return c.highwater(tp) is not None and await c.position(tp) >= readings[tp].end
+
+    await c.start()
+    try:
+        c.assign(list(readings))
+        for tp, reading in readings.items():
+            if reading.start >= 0:
+                c.seek(tp, reading.start)
+        from_the_beginning = [tp for tp, reading in readings.items() if reading.start < 0]
+        if from_the_beginning:
+            await c.seek_to_beginning(*from_the_beginning)
+        while in_time() and not all([await finished(tp) for tp in readings]):
+            for tp, records in (await c.getmany(timeout_ms=50)).items():
+                for r in records:
+                    readings[tp].add(r.offset, r.timestamp_type, r.timestamp, r.key, r.value, r.headers)
+        for tp, reading in readings.items():
+            position = await c.position(tp)
+            reading.report(*tp, await finished(tp), position, (c.highwater(tp) or 0) - position)
+    finally:
+        await c.stop()
+
+
 class Listener(ConsumerRebalanceListener):
     async def on_partitions_revoked(self, revoked):
         pass
@@ -177,7 +205,7 @@ async def delete_topic(a, o):
 
 
 FEATURES = {
-    "produce": feature(produce), "consume": feature(consume), "group": feature(group), "transact": feature(transact),
+    "produce": feature(produce), "consume": feature(consume), "read": feature(read), "group": feature(group), "transact": feature(transact),
     "create-topic": with_admin(create_topic), "describe-topic": with_admin(describe_topic),
     "create-partitions": with_admin(create_partitions), "describe-config": with_admin(describe_config),
     "alter-config": with_admin(alter_config), "delete-records": with_admin(delete_records),

@@ -100,6 +100,32 @@ def consume(o):
         c.close()
 
 
+def read(o):
+    c = Consumer({"bootstrap.servers": o["bootstrap"], "group.id": "unused", "enable.auto.commit": False, "auto.offset.reset": "error",
+                  "isolation.level": o["isolation"], "enable.partition.eof": True, "fetch.wait.max.ms": 100, "check.crcs": True})
+    readings, in_time = wire.readings(o, lambda *key: key), wire.in_time(o)
+    unfinished = set(readings)
+    try:
+        c.assign([TopicPartition(*key, confluent_kafka.OFFSET_BEGINNING if r.start < 0 else r.start) for key, r in readings.items()])
+        while unfinished and in_time():
+            m = c.poll(0.1)
+            if m is None:
+                continue
+            if not m.error():
+                readings[m.topic(), m.partition()].add(m.offset(), m.timestamp(), m.key(), m.value(), m.headers())
+            elif m.error().code() == confluent_kafka.KafkaError._PARTITION_EOF:
+                unfinished.discard((m.topic(), m.partition()))
+            else:
+                raise KafkaException(m.error())
+        for tp in c.position([TopicPartition(*key) for key in readings]):
+            key = tp.topic, tp.partition
+            # The library has no position in a partition from which it has got nothing.
+            lag = c.get_watermark_offsets(tp, cached=True)[1] - tp.offset if tp.offset >= 0 else -1
+            readings[key].report(*key, key not in unfinished, tp.offset, lag)
+    finally:
+        c.close()
+
+
 def share(o: dict[str, str]) -> None:
     with confluent_kafka.ShareConsumer({"bootstrap.servers": o["bootstrap"], "group.id": o["group"], "max.poll.records": 7}) as c:
         c.subscribe([o["topic"]])
@@ -218,7 +244,8 @@ def delete_topic(a, o):
 
 
 FEATURES = {
-    "produce": produce, "consume": consume, "share": share, "group": group, "transact": transact, "transact-on": transact_on,
+    "produce": produce, "consume": consume, "read": read, "share": share, "group": group,
+    "transact": transact, "transact-on": transact_on,
     "create-topic": with_admin(create_topic), "describe-topic": with_admin(describe_topic),
     "create-partitions": with_admin(create_partitions), "describe-config": with_admin(describe_config),
     "alter-config": with_admin(alter_config), "delete-records": with_admin(delete_records),

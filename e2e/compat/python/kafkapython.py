@@ -73,6 +73,31 @@ def consume(o):
         c.close()
 
 
+def read(o):
+    c = KafkaConsumer(bootstrap_servers=o["bootstrap"].split(","), group_id=None, auto_offset_reset="none",
+                      enable_auto_commit=False, isolation_level=o["isolation"], fetch_max_wait_ms=100)
+    readings, in_time = wire.readings(o, TopicPartition), wire.in_time(o)
+
+    def finished(tp):
+        return c.highwater(tp) is not None and c.position(tp) >= readings[tp].end
+
+    try:
+        c.assign(list(readings))
+        for tp, reading in readings.items():
+            if reading.start < 0:
+                c.seek_to_beginning(tp)
+            else:
+                c.seek(tp, reading.start)
+        while in_time() and not all(map(finished, readings)):
+            for tp, records in c.poll(50).items():
+                for r in records:
+                    readings[tp].add(r.offset, r.timestamp_type, r.timestamp, r.key, r.value, r.headers)
+        for tp, reading in readings.items():
+            reading.report(*tp, finished(tp), c.position(tp), (c.highwater(tp) or 0) - c.position(tp))
+    finally:
+        c.close()
+
+
 class Listener(ConsumerRebalanceListener):
     def __init__(self, consumer):
         self.consumer = consumer
@@ -159,7 +184,7 @@ def delete_group(a, o):
 
 
 FEATURES = {
-    "produce": produce, "consume": consume, "group": group, "transact": transact,
+    "produce": produce, "consume": consume, "read": read, "group": group, "transact": transact,
     "create-topic": with_admin(create_topic), "describe-topic": with_admin(describe_topic),
     "create-partitions": with_admin(lambda a, o: a.create_partitions({o["topic"]: int(o["partitions"])})),
     "describe-config": with_admin(describe_config),

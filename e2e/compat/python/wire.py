@@ -49,6 +49,31 @@ def record(partition, offset, key, val, hs):
          headers=[[k, (v or b"").hex()] for k, v in (hs or [])])
 
 
+class Reading:
+    """One partition of the feature read. It starts at the log's beginning if start is negative."""
+
+    def __init__(self, start, end):
+        self.start, self.end, self.records = start, end, []
+
+    def add(self, offset, *fields):
+        self.records.append("%d %r" % (offset, fields))
+
+    def report(self, topic, partition, finished, position, lag):
+        emit(event="partition", topic=topic, partition=partition, finished=finished, offset=position, lag=lag, records=self.records)
+
+
+def readings(o, key):
+    """Returns a Reading for each key(topic, partition)."""
+    logs = [log.split(":") for log in o["logs"].split(",")]
+    return {key(topic, p): Reading(int(start), int(end)) for topic, start, end in logs for p in range(int(o["partitions"]))}
+
+
+def in_time(o):
+    """Returns a function that is true until the time for a read is over."""
+    deadline = time.monotonic() + int(o["within"])
+    return lambda: time.monotonic() < deadline
+
+
 def session(o):
     return int(o.get("session", 6000))
 
