@@ -42,7 +42,7 @@ KEEP     ?=
 TRY      ?=
 RESUME   ?=
 FROM     ?= data/bench
-LONG     := ^(TestAged|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestRunbooks|TestDrill|TestLateEndTxn|TestStreamsThroughKills)$$
+LONG     := ^(TestAged|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestRunbooks|TestDrill|TestLateEndTxn|TestStreamsThroughKills)$$
 
 # sick: how long the row overload lasts. It also takes ROWS and OLD.
 OVERLOAD ?= 10m
@@ -65,13 +65,15 @@ export BROKER_EXTRA NODE_EXTRA RUN
 # regular expression on "client/feature", or on "suite/case". compat: KARAPACE is
 # a virtual environment with that schema registry. strangers: ON=kafka runs plain
 # Kafka alone; WRITE=1 with ONLY=requests keeps what clients send.
+# copied-logs: ONLY chooses the ways to a replica, and CLIENTS the clients.
+CLIENTS  ?=
 QUICK    ?=
 ONLY     ?=
 ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips progress aged real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat strangers fuzz
+.PHONY: test-busy matrix largest simulate slips progress aged real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat copied-logs strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -187,6 +189,10 @@ bench-backup: ## what the backup costs, beside its goals: make bench-backup ONLY
 compat: ## every client and feature; a full run writes docs/reference/compat.md: make compat QUICK=1 ONLY=kcat
 	COMPAT_QUICK='$(QUICK)' COMPAT_ONLY='$(ONLY)' COMPAT_KARAPACE='$(abspath $(KARAPACE))' COMPAT_TABLE='$(CURDIR)/docs/reference/compat.md' \
 	  $(GO) test -tags e2e -count=1 -v -timeout 60m -run '^TestCompat$$' ./e2e/compat
+	$(if $(QUICK)$(ONLY),,$(MAKE) copied-logs)
+
+copied-logs: ## every client reads copied replicas, and must get what Kafka gave it: make copied-logs ONLY='move|leave' CLIENTS=kafka-go
+	COPIED_WAYS='$(ONLY)' COPIED_CLIENTS='$(CLIENTS)' $(GO) test -tags e2e -count=1 -v -timeout 40m -run '^TestCopiedLogs$$' ./e2e/compat
 
 strangers: ## the client libraries' own test suites: make strangers QUICK=1 ONLY=kgo/TestPing
 	STRANGERS_QUICK='$(QUICK)' STRANGERS_ONLY='$(ONLY)' STRANGERS_ON='$(ON)' STRANGERS_WRITE='$(WRITE)' \

@@ -62,6 +62,7 @@ var releaseSteps = []releaseStep{
 	{"e2e/auth/TestSCRAMUsers", []string{"A client may do what", "No password"}},
 	{"e2e/protocol/TestProtocolDifferences", nil},
 	{"compat/quick", nil},
+	{"compat/copied-logs", nil},
 	{"strangers/quick", nil},
 	{"e2e/TestMetrics", nil},
 }

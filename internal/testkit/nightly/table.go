@@ -64,7 +64,7 @@ func table(root fs.FS) ([]step, error) {
 		each(both, step{"witness/Failures/%", 10 * minute, kafka, e2e(".", "TestWitnessFailures/%")}),
 		each(both, step{"witness/LeaderKills/%", 7 * minute, kafka, e2e(".", "TestWitnessLeaderKills/%")}),
 		t.e2eSteps(),
-		each(parts(4), step{"compat/%", 10 * minute, clients, "E2E_SLICE=% " + e2e("compat", "TestCompat")}),
+		compatSteps(),
 		[]step{
 			{"coordinators/killed", 6 * minute, clients, "LOSS_WAY='^k' make coordinators"},
 			{"coordinators/others", 8 * minute, clients, "LOSS_WAY='^[^k]' make coordinators"},
@@ -135,6 +135,12 @@ func newestKafkaSteps() []step {
 		step{"newest-kafka/chaos", 7 * minute, kafka, newest + "make chaos SEED=$((SEED + 4000)) DURATION=2m BROKER=kafka SEGMENTS=1"})
 }
 
+// compatSteps together are a complete make compat.
+func compatSteps() []step {
+	features := each(parts(4), step{"compat/%", 10 * minute, clients, "E2E_SLICE=% " + e2e("compat", "TestCompat")})
+	return append(features, step{"compat/copied-logs", 6 * minute, clients, "make copied-logs"})
+}
+
 func suiteSteps() []step {
 	return slices.Concat(
 		strangers("kgo", 4, kafka),
@@ -192,7 +198,7 @@ var ownSteps = []string{
 	"TestFromOneToThree", "TestMoveLosesNoCommit", "TestExchangeWithZooKeeper", "TestExchangeWithLogins", "TestReleases", "TestZooKeeperGetsNoFiles",
 	"TestAged", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
 	"TestAnsibleComesToRest", "TestRunbooks", "TestDrill", "TestSick", "TestFloatingFaults",
-	"TestCompat", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestStrangers",
+	"TestCompat", "TestCopiedLogs", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestStrangers",
 }
 
 // longer has the minutes of the tests of e2e that take more than two.
