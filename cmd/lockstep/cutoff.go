@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -44,6 +45,10 @@ func cutOffCommand() *cobra.Command {
 
 			stop := func() error { return runAttached(ctx, cmd, args) }
 			b, err := findToCutOff(ctx, effective)
+			if errors.Is(err, cutoff.ErrNotNeeded) {
+				cmd.PrintErrf("The clients need not be cut off: %v.\n", err)
+				return failed(stop())
+			}
 			if err != nil {
 				cmd.PrintErrf("warning: the broker's clients are not cut off: %v\n", err)
 				return failed(stop())

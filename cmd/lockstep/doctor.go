@@ -93,6 +93,7 @@ func doctorCommand() *cobra.Command {
 				}
 				return failed(showFindings(cmd.OutOrStdout(), output, cfg, found))
 			}
+			running.InContainer = setup.MovesContainer(cfg, effective.File)
 			running.CutOff = func(ctx context.Context) error { return tryCutOff(ctx, effective) }
 			found, err := running.ExamineBeforeMove(ctx, cfg, *bc, cmd.ErrOrStderr())
 			return failed(cmp.Or(err, showFindings(cmd.OutOrStdout(), output, cfg, found)))

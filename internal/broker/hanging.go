@@ -30,7 +30,8 @@ func (a *Admin) SkipsMarkers(ctx context.Context) (bool, error) {
 	}), nil
 }
 
-// ActiveTransactionalIDs returns, sorted, the ids whose transaction is unfinished or began after since.
+// ActiveTransactionalIDs returns, sorted, the ids whose transaction is unfinished or began after since. A broker lists only the
+// ids that the caller may describe, so a producer that wrote a transaction after since and has no listed id is named by its number.
 func (a *Admin) ActiveTransactionalIDs(ctx context.Context, since time.Time) (names []string, err error) {
 	ids, err := a.transactionalIDs(ctx)
 	if err != nil {
@@ -42,8 +43,46 @@ func (a *Admin) ActiveTransactionalIDs(ctx context.Context, since time.Time) (na
 			names = append(names, id.Name)
 		}
 	}
+	hidden, err := a.unlistedProducers(ctx, ids, since)
+	for _, id := range hidden {
+		names = append(names, fmt.Sprintf("that of producer %d, which this login may not describe", id))
+	}
 	slices.Sort(names)
-	return names, nil
+	return slices.Compact(names), err
+}
+
+// unlistedProducers returns the transactional producers that have written after since, and that none of the ids has.
+func (a *Admin) unlistedProducers(ctx context.Context, ids []TransactionalID, since time.Time) (unlisted []int64, err error) {
+	listed := producersOf(ids)
+	topics, err := a.Topics(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, t := range topics {
+		if t.Internal {
+			continue
+		}
+		all, err := a.Producers(ctx, t.Name, t.Partitions)
+		if err != nil && !errors.Is(err, ErrNoTopic) {
+			return nil, fmt.Errorf("list the producers of %s: %w", t.Name, err)
+		}
+		for _, p := range all {
+			transactional := p.OpenFrom >= 0 || p.CoordinatorEpoch >= 0
+			if transactional && p.lastMs > since.UnixMilli() && !listed[p.ID] {
+				unlisted = append(unlisted, p.ID)
+			}
+		}
+	}
+	return unlisted, nil
+}
+
+func producersOf(ids []TransactionalID) map[int64]bool {
+	all := make(map[int64]bool, len(ids))
+	for _, id := range ids {
+		all[id.Producer] = true
+	}
+	return all
 }
 
 // Hanging is an open transaction in one partition that the broker's coordinator will not end. Its producer may have been told
@@ -51,6 +90,9 @@ func (a *Admin) ActiveTransactionalIDs(ctx context.Context, since time.Time) (na
 type Hanging struct {
 	Topic string
 	Producer
+	// Unlisted says that none of the ids that the caller may describe has this producer. If there is a hidden one, the
+	// transaction may be alive.
+	Unlisted bool
 }
 
 // HangingTransactions returns those of all topics and of the committed offsets. Producers may be running. It leaves out the
@@ -81,7 +123,7 @@ func (a *Admin) hangingIn(ctx context.Context, t TopicInfo) (found []Hanging, er
 	if err != nil || len(before) == 0 {
 		return nil, err
 	}
-	unfinished, err := a.transactionalIDs(ctx, unfinishedStates...)
+	ids, err := a.transactionalIDs(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -90,10 +132,12 @@ func (a *Admin) hangingIn(ctx context.Context, t TopicInfo) (found []Hanging, er
 		return nil, err
 	}
 
+	listed := producersOf(ids)
+	unfinished := slices.DeleteFunc(ids, func(id TransactionalID) bool { return !slices.Contains(unfinishedStates, id.State) })
 	for _, p := range after {
 		wasOpen := slices.ContainsFunc(before, func(b Producer) bool { return b.ID == p.ID && b.Partition == p.Partition && b.OpenFrom == p.OpenFrom })
 		if wasOpen && !slices.ContainsFunc(unfinished, func(id TransactionalID) bool { return id.includes(t.Name, p) }) {
-			found = append(found, Hanging{t.Name, p})
+			found = append(found, Hanging{t.Name, p, !listed[p.ID]})
 		}
 	}
 	return found, nil

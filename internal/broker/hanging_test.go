@@ -91,7 +91,11 @@ func TestWhichTransactionalIDsAreActive(t *testing.T) {
 		{TransactionalID: "stopped", State: CompleteCommit, StartTimestamp: longAgo},
 		{TransactionalID: "unused", State: "Empty", StartTimestamp: -1},
 	}
-	openTransaction(t, addr) // so that the broker lists an id
+	producer, _, err := openTransaction(t, addr).ProducerID(brokertest.Context(t)) // so that the broker lists an id
+	if err != nil {
+		t.Fatal(err)
+	}
+	states[0].ProducerID = producer
 	cluster.ControlKey(int16(kmsg.DescribeTransactions), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		return &kmsg.DescribeTransactionsResponse{Version: req.GetVersion(), TransactionStates: states}, nil, true
 	})
@@ -99,5 +103,23 @@ func TestWhichTransactionalIDsAreActive(t *testing.T) {
 	got, err := newAdmin(t, addr).ActiveTransactionalIDs(brokertest.Context(t), now.Add(-time.Minute))
 	if err != nil || !slices.Equal(got, []string{"between two", "slow"}) {
 		t.Errorf("%q, %v", got, err)
+	}
+}
+
+// ACLs hide an id from ListTransactions without an error. Its live transaction must neither pass for none, nor for one that hangs.
+func TestTransactionalIDThatIsHidden(t *testing.T) {
+	cluster, addr := brokertest.New(t)
+	openTransaction(t, addr)
+	cluster.ControlKey(int16(kmsg.ListTransactions), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		return req.ResponseKind(), nil, true
+	})
+	a, ctx := newAdmin(t, addr), brokertest.Context(t)
+
+	if active, err := a.ActiveTransactionalIDs(ctx, time.Now().Add(-time.Hour)); err != nil || len(active) != 1 {
+		t.Errorf("active are %q: %v", active, err)
+	}
+	if hanging, err := a.HangingTransactions(ctx); err != nil || len(hanging) != 1 || !hanging[0].Unlisted {
+		t.Errorf("hanging are %+v: %v", hanging, err)
 	}
 }

@@ -22,6 +22,7 @@ type Producer struct {
 	LastSequence     int32
 	CoordinatorEpoch int32 // of its last marker, -1 if it has none
 	OpenFrom         int64 // the first offset of its open transaction, -1 if it has none
+	lastMs           int64 // the timestamp of its last batch or marker; 0 if it is not known
 }
 
 // Producers returns the producers of a topic's partitions, ordered by partition and id.
@@ -38,7 +39,7 @@ func (a *Admin) Producers(ctx context.Context, topic string, partitions int32) (
 				return nil, fmt.Errorf("ask for the producers of %s/%d: %w", topic, p.Partition, err)
 			}
 			for _, pr := range p.ActiveProducers {
-				all = append(all, Producer{p.Partition, pr.ProducerID, int16(pr.ProducerEpoch), pr.LastSequence, pr.CoordinatorEpoch, pr.CurrentTxnStartOffset})
+				all = append(all, Producer{p.Partition, pr.ProducerID, int16(pr.ProducerEpoch), pr.LastSequence, pr.CoordinatorEpoch, pr.CurrentTxnStartOffset, pr.LastTimestamp})
 			}
 		}
 	}

@@ -114,7 +114,7 @@ func TestOpenTransactionsAreFoundInTheLog(t *testing.T) {
 		inTransaction(0, 4, 0), inTransaction(1, 5, 0), markerFor(1, 5, 0))
 	asKafka25(t, a)
 	open, err := a.OpenProducers(ctx, brokertest.Topic, 2)
-	if want := []Producer{{0, 2, 4, -1, -1, 2}, {0, 4, 0, -1, -1, 6}}; err != nil || !slices.Equal(open, want) {
+	if want := []Producer{{0, 2, 4, -1, -1, 2, 0}, {0, 4, 0, -1, -1, 6, 0}}; err != nil || !slices.Equal(open, want) {
 		t.Errorf("%+v, %v; want %+v", open, err, want)
 	}
 }

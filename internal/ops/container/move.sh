@@ -34,7 +34,7 @@ image_is_in_registry=@image_is_in_registry@
 
 # Commands with this machine's flags. before is docker compose for the project as it was.
 before() { docker compose --project-name "$project" @project_flags@ "$@"; }
-lockstep_doctor() { root lockstep doctor --config "$config" --cut-off @doctor_flags@ "$@"; }
+lockstep_doctor() { root lockstep doctor --config "$config" --cut-off="$cut_off" @doctor_flags@ "$@"; }
 run_relay() { docker run --rm --network none "$@" @relay_options@ "$(inspect '{{.Image}}')" @relay_command@; }
 try_node() { before --file "$file.new" @node_trial@; }
 node_is_unused() { compose @unused_check@; }
@@ -200,10 +200,16 @@ replace() {
   trap - EXIT
 }
 
-# stop_old cuts the clients off first, because Kafka may lose the markers of a commit that meets its shutdown. If root's
-# engine is another one, that is impossible, and doctor has refused unless it is safe.
+# decide_cut_off finds out once whether root reaches this engine. Doctor and the stop must agree on that: without the cut-off,
+# doctor refuses unless the stop is safe.
+decide_cut_off() {
+  cut_off=false
+  if root docker inspect "$old" >/dev/null 2>&1; then cut_off=true; fi
+}
+
+# stop_old cuts the clients off first, because Kafka may lose the markers of a commit that meets its shutdown.
 stop_old() {
-  if root docker inspect "$old" >/dev/null 2>&1; then
+  if [ "$cut_off" = true ]; then
     root lockstep cut-off --config "$config" docker stop -t 120 "$old"
   else
     docker stop -t 120 "$old"
@@ -415,6 +421,7 @@ if [ -e "$file" ]; then
   start_again
 else
   check
+  decide_cut_off
   doctor "$@"
   prepare
   try

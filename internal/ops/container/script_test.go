@@ -162,7 +162,15 @@ func TestMoveCutsTheClientsOffBeforeTheBrokerStops(t *testing.T) {
 	if asked, installed := s.run(MoveScript, "cut-off --config", false); installed != "" || !strings.Contains(asked, "start c1") {
 		t.Errorf("where the cut-off fails:\n%s", asked)
 	}
-	if asked, _ := s.run(MoveScript, "nothing", true); !strings.Contains(asked, stop) || strings.Count(asked, "stop ") != 1 || !strings.Contains(asked, " --cut-off") {
+	if asked, _ := s.run(MoveScript, "nothing", true); !strings.Contains(asked, stop) || strings.Count(asked, "stop ") != 1 || !strings.Contains(asked, " --cut-off=true") {
+		t.Errorf("the script asks\n%s", asked)
+	}
+}
+
+// A plain stop is safe only if doctor knows of it.
+func TestDoctorIsToldThatRootCannotCutOff(t *testing.T) {
+	asked, _ := newScripted(t, withoutVolume).run(MoveScript, "inspect c1", true)
+	if !strings.Contains(asked, " --cut-off=false") || !strings.Contains(asked, "\nstop -t 120 c1\n") {
 		t.Errorf("the script asks\n%s", asked)
 	}
 }

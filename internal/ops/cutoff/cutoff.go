@@ -37,9 +37,13 @@ const (
 // Broker is a Kafka process on this machine whose clients can be cut off.
 type Broker struct {
 	pid       int
-	listeners []socket
+	listeners []socket // those whose ports the node will take
 	firewall  firewall
 }
+
+// ErrNotNeeded means that the broker is older than the fault. It must not be cut off: with ZooKeeper, its controlled shutdown opens
+// a new connection to its own listener.
+var ErrNotNeeded = errors.New("the broker has loaded ZooKeeper's library, so it is taken to be older than Kafka 4")
 
 // Find returns the Kafka that listens where the node will, or the reason why its clients cannot be cut off. It changes nothing.
 // container is a process of the broker's container, or 0 if the broker shares the network of this process.
@@ -49,12 +53,16 @@ func Find(ctx context.Context, listeners []configs.Listener, container int) (*Br
 		return nil, err
 	}
 
+	if hasZooKeeper(b.pid) {
+		return nil, ErrNotNeeded
+	}
+
 	if container != 0 {
 		if b.firewall.network, err = os.Open(procFile(b.pid, "ns/net")); err != nil {
 			return nil, fmt.Errorf("open the network of the broker's container: %w", err)
 		}
 	}
-	if err := b.firewall.run(ctx, dropRules(b.listeners, nil), "--check"); err != nil {
+	if err := b.firewall.run(ctx, dropRules(b.listeners, connections{}), "--check"); err != nil {
 		b.Close()
 		return nil, err
 	}
@@ -72,12 +80,12 @@ func (b *Broker) Close() {
 // stop fails or ctx ends. It does not call stop unless the clients are cut off.
 func (b *Broker) Stop(ctx context.Context, stop func() error) (err error) {
 	lasting := context.WithoutCancel(ctx) // an interrupted nft would leave it unknown whether the rules exist
-	own, err := b.ownConnections()
+	open, err := b.connections()
 	if err != nil {
 		return err
 	}
 
-	rules := dropRules(b.listeners, own)
+	rules := dropRules(b.listeners, open)
 	defer func() { err = errors.Join(err, b.firewall.remove(lasting)) }()
 	if err := b.firewall.run(lasting, rules); err != nil {
 		return fmt.Errorf("cut the clients off: %w; the broker was not stopped", err)

@@ -3,9 +3,11 @@ package cutoff
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -94,6 +96,51 @@ func TestOnlyClientsAreCutOff(t *testing.T) {
 	})
 	if rules := ruleset(t); err != nil || rules != "" {
 		t.Errorf("%v\n%s", err, rules)
+	}
+}
+
+// The move closes that listener, but its clients may commit until the broker stops.
+func TestClientOfAnotherListenerIsCutOff(t *testing.T) {
+	if !inOwnNetwork(t, "java") {
+		return
+	}
+	const otherAddr = "127.0.0.1:9094"
+	l, other := listen(t, brokerAddr), listen(t, otherAddr)
+	own := must(new(net.Dialer).DialContext(t.Context(), "tcp", otherAddr))
+	fromOwn := must(other.Accept())
+	client := exec.CommandContext(t.Context(), "bash", "-c", "cat >/dev/tcp/127.0.0.1/9094")
+	input := must(client.StdinPipe())
+	if err := client.Start(); err != nil {
+		t.Fatal(err)
+	}
+	fromClient := must(other.Accept())
+	arrives := func(to io.Writer, at net.Conn, within time.Duration) bool {
+		must(to.Write([]byte{1}))
+		deadline := at.SetReadDeadline(time.Now().Add(within))
+		_, err := at.Read(make([]byte, 1))
+		return errors.Join(deadline, err) == nil
+	}
+
+	err := must(Find(t.Context(), nodeListeners, 0)).Stop(t.Context(), func() error {
+		if arrives(input, fromClient, time.Second) || !arrives(own, fromOwn, 10*time.Second) || isDropped(otherAddr) {
+			t.Errorf("the rules are\n%s", ruleset(t))
+		}
+		return l.Close()
+	})
+	if err := errors.Join(err, input.Close(), client.Wait()); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestBrokerWithZooKeeperIsNotCutOff(t *testing.T) {
+	if !inOwnNetwork(t, "java") {
+		return
+	}
+	defer listen(t, brokerAddr).Close()
+	defer must(os.Create(filepath.Join(t.TempDir(), "zookeeper-3.8.4.jar"))).Close()
+
+	if _, err := Find(t.Context(), nodeListeners, 0); !errors.Is(err, ErrNotNeeded) {
+		t.Error(err)
 	}
 }
 

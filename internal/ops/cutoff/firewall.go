@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -31,16 +30,20 @@ type firewall struct {
 }
 
 // dropRules returns a script that replaces the table in one transaction. Only ports in the set are dropped, and they expire.
-func dropRules(listeners []socket, own []netip.AddrPort) string {
+func dropRules(listeners []socket, open connections) string {
 	var ports, rules []string
-	for _, from := range own {
+	for _, from := range open.own {
 		rules = append(rules, fmt.Sprintf("%s saddr %s tcp sport %d accept", family(from.Addr()), from.Addr(), from.Port()))
 	}
+	dropTo := func(s socket) string {
+		ports = append(ports, fmt.Sprintf("%d timeout %ds", s.local.Port(), int(lease.Seconds())))
+		return fmt.Sprintf("tcp dport %d tcp dport @ports drop", s.local.Port())
+	}
+	for _, s := range open.elsewhere {
+		rules = append(rules, fmt.Sprintf("%s saddr %s tcp sport %d %s", family(s.remote.Addr()), s.remote.Addr(), s.remote.Port(), dropTo(s)))
+	}
 	for _, l := range listeners {
-		port := strconv.Itoa(int(l.local.Port()))
-		ports = append(ports, fmt.Sprintf("%s timeout %ds", port, int(lease.Seconds())))
-
-		rule := "tcp dport " + port + " tcp dport @ports drop"
+		rule := dropTo(l)
 		if at := l.local.Addr(); !at.IsUnspecified() {
 			rule = fmt.Sprintf("%s daddr %s %s", family(at), at, rule)
 		}

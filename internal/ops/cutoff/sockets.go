@@ -73,8 +73,8 @@ func isKafka(pid int) bool {
 	return slices.Contains([]string{"java", "kafka.Kafka"}, filepath.Base(program))
 }
 
-// ownedBy returns the sockets that a process has open. A process that has ended has none.
-func ownedBy(pid int, sockets []socket) []socket {
+// openFiles returns the targets of a process's file descriptors. A process that has ended has none.
+func openFiles(pid int) map[string]bool {
 	dir, links := procFile(pid, "fd"), make(map[string]bool)
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
@@ -82,7 +82,23 @@ func ownedBy(pid int, sockets []socket) []socket {
 			links[link] = true
 		}
 	}
+	return links
+}
+
+// ownedBy returns the sockets that a process has open.
+func ownedBy(pid int, sockets []socket) []socket {
+	links := openFiles(pid)
 	return slices.DeleteFunc(slices.Clone(sockets), func(s socket) bool { return !links[s.link] })
+}
+
+// hasZooKeeper reports whether a JVM has ZooKeeper's jar open. Kafka 4 no longer ships it.
+func hasZooKeeper(pid int) bool {
+	for link := range openFiles(pid) {
+		if matches, _ := filepath.Match("zookeeper-[0-9]*.jar", filepath.Base(link)); matches { // the pattern is valid
+			return true
+		}
+	}
+	return false
 }
 
 func (b *Broker) hasPort(at netip.AddrPort) bool {
@@ -95,15 +111,32 @@ func (b *Broker) sockets() ([]socket, error) {
 	return ownedBy(b.pid, all), err
 }
 
-// ownConnections returns the source addresses of the broker's connections to its own listeners.
-func (b *Broker) ownConnections() (sources []netip.AddrPort, err error) {
+// connections are those of the broker's connections that need a rule of their own.
+type connections struct {
+	// own are the source addresses of its connections to the listeners that the node will take. They stay open.
+	own []netip.AddrPort
+	// elsewhere are other processes' connections to its other listeners, which the move closes. Only they are dropped there,
+	// because the next broker must reach its controller at such a port.
+	elsewhere []socket
+}
+
+func (b *Broker) connections() (c connections, err error) {
 	all, err := b.sockets()
+	listens, ends := make(map[uint16]bool), make(map[netip.AddrPort]bool)
 	for _, s := range all {
-		if b.hasPort(s.remote) {
-			sources = append(sources, s.local)
+		listens[s.local.Port()] = listens[s.local.Port()] || s.listens
+		ends[s.local] = true
+	}
+
+	for _, s := range all {
+		switch {
+		case b.hasPort(s.remote):
+			c.own = append(c.own, s.local)
+		case !s.listens && listens[s.local.Port()] && !b.hasPort(s.local) && !ends[s.remote]:
+			c.elsewhere = append(c.elsewhere, s)
 		}
 	}
-	return sources, err
+	return c, err
 }
 
 func (b *Broker) hasReadAll() bool {

@@ -27,8 +27,9 @@ type RunningBroker struct {
 	CommandConfig string // --command-config
 	Name          string // the host name in its certificate; default: the host of Addr
 
-	WillCutOff bool                            // --cut-off
-	CutOff     func(ctx context.Context) error // returns why lockstep cut-off would fail
+	InContainer bool                            // a container that init knows
+	WillCutOff  bool                            // --cut-off
+	CutOff      func(ctx context.Context) error // returns why lockstep cut-off would fail
 }
 
 // Find returns the connection settings for that broker, or nil if no move is pending.
@@ -118,7 +119,7 @@ func (r RunningBroker) ExamineBeforeMove(ctx context.Context, cfg configs.Config
 	}
 	var moved []Check
 	m := newMove(cfg, own, examined)
-	m.WillCutOff, m.CutOff = r.WillCutOff, r.CutOff
+	m.WillCutOff, m.CutOff, m.InContainer = r.WillCutOff, r.CutOff, r.InContainer
 	err = m.readAndSave(ctx, bc, own, file, bars)
 	if ctx.Err() != nil {
 		return nil, errors.Join(errInterrupted, m.Unsaved)

@@ -39,8 +39,9 @@ type Move struct {
 	HasPeers       bool
 
 	// CutOff returns why lockstep cut-off would fail. It is nil where that command cannot be used. WillCutOff is doctor --cut-off.
-	CutOff     func(ctx context.Context) error
-	WillCutOff bool
+	CutOff      func(ctx context.Context) error
+	WillCutOff  bool
+	InContainer bool // the broker is moved by move.sh
 
 	// Profile examines how the broker differs from Kafka.
 	Profile func(ctx context.Context) (*broker.Profile, error)

@@ -14,8 +14,9 @@ import (
 )
 
 type movedBroker struct {
-	users  []kafkawire.User
-	groups map[string][]string
+	resting []string
+	users   []kafkawire.User
+	groups  map[string][]string
 	// mechanisms makes it a broker that does not list users, and noQuotas one that does not list those.
 	mechanisms string
 	noQuotas   bool
@@ -31,7 +32,10 @@ type movedBroker struct {
 
 func (b movedBroker) SkipsMarkers(context.Context) (bool, error) { return b.skipsMarkers, nil }
 
-func (b movedBroker) ActiveTransactionalIDs(context.Context, time.Time) ([]string, error) {
+func (b movedBroker) ActiveTransactionalIDs(_ context.Context, since time.Time) ([]string, error) {
+	if time.Since(since) > time.Hour {
+		return append(b.resting, b.active...), b.unlisted
+	}
 	return b.active, b.unlisted
 }
 

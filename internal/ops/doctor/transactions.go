@@ -12,6 +12,9 @@ import (
 // activeWithin is how long a transactional producer counts as running after it began its last transaction.
 const activeWithin = time.Minute
 
+// restingWithin is how long Kafka keeps an unused transactional id by default.
+const restingWithin = 7 * 24 * time.Hour
+
 // TransactionalBroker queries the transaction coordinator of a broker before the move.
 type TransactionalBroker interface {
 	SkipsMarkers(ctx context.Context) (bool, error)
@@ -34,7 +37,7 @@ func (m *Move) commitsAtShutdown(ctx context.Context) []Finding {
 
 	active, err := ProducersAtRisk(ctx, m.Broker)
 	if err == nil && len(active) == 0 {
-		return ok("the broker's shutdown puts no commit at risk")
+		return m.restingProducers(ctx, why)
 	}
 	f := Finding{Severity: Error, What: "the producers with these transactional ids are active: " + firstNames(active), Why: why}
 	if err != nil {
@@ -44,9 +47,10 @@ func (m *Move) commitsAtShutdown(ctx context.Context) []Finding {
 	switch {
 	case m.CutOff == nil:
 		f.Next = stopThem
+	case !m.WillCutOff && m.InContainer: // the flag alone would let the move.sh of 1.2.0 pass, which cuts nobody off
+		f.Next = "use the move.sh of this release, with an engine that root can reach: run lockstep init with a new --dir, and init install with --force; or " + stopThem
 	case !m.WillCutOff:
-		f.Next = "pass --cut-off to doctor, and restart the broker with lockstep cut-off, as docs/start/from-one-to-three.md shows " +
-			"(in a container, with the move.sh of this release); or " + stopThem
+		f.Next = "pass --cut-off to doctor, and restart the broker with lockstep cut-off, as docs/start/from-one-to-three.md shows; or " + stopThem
 	default:
 		obstacle := m.CutOff(ctx)
 		if obstacle == nil {
@@ -56,6 +60,24 @@ func (m *Move) commitsAtShutdown(ctx context.Context) []Finding {
 		f.Next = "remove that cause, or " + stopThem
 	}
 	return []Finding{f}
+}
+
+// restingProducers warns of producers that are not active, if one of them could begin again and meet the shutdown.
+func (m *Move) restingProducers(ctx context.Context, why string) []Finding {
+	skips, err := m.Broker.SkipsMarkers(ctx)
+	var resting []string
+	if err == nil && skips {
+		resting, err = m.Broker.ActiveTransactionalIDs(ctx, time.Now().Add(-restingWithin))
+	}
+
+	switch {
+	case err != nil:
+		return unknown("run this check again", "the broker does not list its transactional producers: %v", err)
+	case len(resting) == 0, m.WillCutOff && m.CutOff != nil && m.CutOff(ctx) == nil:
+		return ok("the broker's shutdown puts no commit at risk")
+	}
+	return []Finding{{Severity: Warning, Why: why, Next: "make sure that they stay stopped until the node serves",
+		What: "the clients will not be cut off, and the producers with these transactional ids have run within a week: " + firstNames(resting)}}
 }
 
 // hangingTransactions reports those that only the operator may abort.
@@ -73,14 +95,23 @@ func (m *Move) hangingTransactions(ctx context.Context) []Finding {
 		if h.ID == broker.UnknownProducer { // its topic's own finding has the remedy
 			continue
 		}
-		out = append(out, Finding{Severity: Error,
-			What: fmt.Sprintf("a transaction of producer %d hangs in partition %d of %s, from offset %d on", h.ID, h.Partition, h.Topic, h.OpenFrom),
-			Why:  "no coordinator will end it, and its producer may have been told that it is committed; the node adopts neither such a topic nor such offsets",
-			Next: fmt.Sprintf("read its records with read_uncommitted, and keep what you need; then run kafka-transactions.sh abort --topic %s --partition %d --start-offset %d "+
-				"(docs/operating/adopt.md#open-transactions)", h.Topic, h.Partition, h.OpenFrom)})
+		out = append(out, hangingFinding(h))
 	}
 	if out == nil {
 		return ok("the broker has none")
 	}
 	return out
+}
+
+func hangingFinding(h broker.Hanging) Finding {
+	f := Finding{Severity: Error,
+		What: fmt.Sprintf("a transaction of producer %d hangs in partition %d of %s, from offset %d on", h.ID, h.Partition, h.Topic, h.OpenFrom),
+		Why:  "no coordinator will end it, and its producer may have been told that it is committed; the node adopts neither such a topic nor such offsets",
+		Next: fmt.Sprintf("read its records with read_uncommitted, and keep what you need; then run kafka-transactions.sh --bootstrap-server BROKER "+
+			"abort --topic %s --partition %d --start-offset %d (docs/operating/adopt.md#open-transactions)", h.Topic, h.Partition, h.OpenFrom)}
+	if h.Unlisted {
+		f.What += ", unless ACLs hide its transactional id from this login"
+		f.Next = "abort nothing before this check has run with the --command-config of a super user; then see docs/operating/adopt.md#open-transactions"
+	}
+	return f
 }

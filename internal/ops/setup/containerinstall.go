@@ -117,6 +117,16 @@ func FindContainer(ctx context.Context, e container.Engine, cfg configs.Config, 
 	return "", "", fmt.Errorf("the broker's container has no listener with the protocol %s that this machine reaches: pass --command-config, or --broker with an address", protocol)
 }
 
+// MovesContainer reports whether init has found this machine's broker in a container.
+func MovesContainer(cfg configs.Config, file string) bool {
+	dir := installedDir(cfg, file)
+	if dir == "" {
+		return false
+	}
+	m, _ := readMachine(dir) // ContainerProcess reports the error
+	return m != nil && m.Broker != nil
+}
+
 // ContainerProcess returns a process of the container whose broker is to be moved, or 0 if this machine's broker is in none.
 func ContainerProcess(ctx context.Context, e container.Engine, cfg configs.Config, file string) (int, error) {
 	dir := installedDir(cfg, file)
