@@ -13,6 +13,8 @@ import (
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"lockstep/e2e/harness"
 )
@@ -78,7 +80,9 @@ func lagMonitor(ctx context.Context, r *compatRun) error {
 	if err := errors.Join(createConfigured(ctx, r.c.Node(1).KafkaAddr(), topic, 1), produceTo(ctx, r.c, topic, 1, "m", count)); err != nil {
 		return err
 	}
-	cl, err := kgo.NewClient(harness.ClientOpts(r.c.Bootstrap())...)
+	byName := kversion.Stable()
+	byName.SetMaxKeyVersion(int16(kmsg.OffsetCommit), 9)
+	cl, err := kgo.NewClient(append(harness.ClientOpts(r.c.Bootstrap()), kgo.MaxVersions(byName))...)
 	if err != nil {
 		return err
 	}
