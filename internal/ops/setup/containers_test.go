@@ -84,7 +84,7 @@ func TestMoveOfAContainer(t *testing.T) {
 	if cfg := s.config(1); cfg.Broker.BootstrapServer != "lockstep-broker:39092" || cfg.DataDir != "/var/lib/lockstep" || cfg.Listeners[0].Address() != "0.0.0.0:29092" {
 		t.Errorf("the first node: %+v", cfg)
 	}
-	for _, want := range []string{"lockstep doctor\n", "lockstep init update", "node-1/move.sh\n", "node-1/exchange.sh\n", `"PLAINTEXT" stays private`} {
+	for _, want := range []string{"lockstep doctor --cut-off\n", "lockstep init update", "node-1/move.sh\n", "node-1/exchange.sh\n", `"PLAINTEXT" stays private`} {
 		if !strings.Contains(s.steps, want) {
 			t.Errorf("the steps lack %q:\n%s", want, s.steps)
 		}

@@ -188,6 +188,7 @@ func (s *Scanner) addOffsets(ctx context.Context, out *Content, name string, par
 type partitionScan struct {
 	topic            uint64
 	compacted        bool
+	ofRestore        bool // this node has just written the log, so lockstep leave has made no gap in it
 	p                fsm.AdoptedPartition
 	pos              int64 // after the last batch
 	lastByNode       bool  // a node wrote that batch
@@ -256,7 +257,7 @@ func (s *partitionScan) take(raw []byte) string {
 // continuesWith reports whether a log that is not compacted may have this batch next. Its first batch may begin below its start.
 func (s *partitionScan) continuesWith(b kafkawire.Batch) bool {
 	if b.BaseOffset() > s.pos { // lockstep leave has removed a filler
-		return s.lastByNode || partlog.ByNode(b)
+		return !s.ofRestore && (s.lastByNode || partlog.ByNode(b))
 	}
 	return b.BaseOffset() == s.pos || s.bytes+s.spacing == 0
 }

@@ -14,6 +14,6 @@ type RestoredLogs struct {
 // ScanRestored is Scan for a topic that this node has restored.
 func (s *Scanner) ScanRestored(ctx context.Context, name string, topic uint64, logs RestoredLogs) (*Content, error) {
 	own := New(s.self, s.owner, s.b)
-	own.restored = logs
+	own.restored, own.ofRestore = logs, true
 	return own.Scan(ctx, name, topic)
 }

@@ -47,8 +47,9 @@ type Scanner struct {
 	owner Owner
 	b     Broker
 
-	prescan  *Prescan
-	restored RestoredLogs // see ScanRestored
+	prescan   *Prescan
+	restored  RestoredLogs // see ScanRestored
+	ofRestore bool         // restored applies
 
 	finalOffsets atomic.Pointer[map[string][]broker.GroupOffset] // by topic; see Handover.AbortAndReadOffsets
 	finalConfigs atomic.Pointer[map[string]map[string]string]    // by group; likewise

@@ -120,7 +120,7 @@ func (t *topicRead) continued(ctx context.Context, n int32, log ForeignPartition
 
 func (t *topicRead) newScan(log ForeignPartition) *partitionScan {
 	return &partitionScan{topic: t.topic, compacted: t.compacted, p: fsm.AdoptedPartition{Start: log.Start, End: log.End}, pos: log.Start,
-		trail: trail{From: log.Start}}
+		ofRestore: t.s.ofRestore, trail: trail{From: log.Start}}
 }
 
 // onlyCleaned reports whether it is the log cleaner's work that b stands in the place of a marked batch. A truncation needs a
