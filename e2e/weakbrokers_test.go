@@ -62,7 +62,7 @@ func TestAdoptionAtWeakBrokers(t *testing.T) {
 	if _, err := c.Node(1).CLI(ctx, "rebuild", chosen.topic, "--force"); err != nil {
 		t.Fatal(err)
 	}
-	restartForKeptOffsets(c, c.Node(1), "on node 1: rebuild: recreating the topic")
+	restartForKeptOffsets(c, c.Node(1), "node 1.*: recreating the topic")
 	waitComplete(c, ctx, c.Node(1), chosen.topic, ends)
 	c.WaitHealthy()
 	c.Verify()
