@@ -9,8 +9,9 @@ import (
 )
 
 // A Kafka broker accepts no client before it has caught up with the cluster's metadata. A node accepts them at once, because it
-// may never catch up, and its clients must then try another. But until then its View may lack members, topics and features. Requests for a
-// partition or a coordinator have retriable errors for that case. Admin requests and lists of topics have none, so they wait.
+// may never catch up, and its clients must then try another. While it starts, its View may lack members, topics and features.
+// Requests for a partition or a coordinator have retriable errors for that case. Admin requests and lists of topics have none,
+// so they wait.
 
 // AwaitStart waits briefly until this node has finished its start, and until the View has every founder that has registered.
 // If the node is still starting, it returns the error that closes the connection, after which every client retries.

@@ -191,7 +191,7 @@ type partitionScan struct {
 	ofRestore        bool // this node has just written the log, so lockstep leave has made no gap in it
 	p                fsm.AdoptedPartition
 	pos              int64 // after the last batch
-	lastByNode       bool  // a node wrote that batch
+	lastByNode       bool  // a node wrote the last batch
 	logAppendTime    bool  // the broker set some timestamps
 	bytes            int64 // since the newest hash point
 	spacing          int64 // bytes between two hash points
