@@ -8,6 +8,8 @@ import (
 // FloatingReport is what a node's machine does with the floating addresses.
 type FloatingReport struct {
 	Addresses []FloatingAddress `json:"addresses"`
+	// HardwareAddrs are the machine's, with spaces between them. They tell its ARP responses from those of a stranger.
+	HardwareAddrs string `json:"hardware_addrs,omitempty"`
 }
 
 // FloatingAddress is one of them.
@@ -16,6 +18,8 @@ type FloatingAddress struct {
 	Address netip.Addr `json:"address"`
 	Held    bool       `json:"held,omitempty"`
 	Offered bool       `json:"offered,omitempty"` // the reporting node could stand in for it
+	// Stranger is the hardware address of a machine that has used it, and that the reporting node does not know as a member.
+	Stranger string `json:"stranger,omitempty"`
 }
 
 // Of returns the entry of an address, which is zero if there is none. r may be nil.
