@@ -87,7 +87,7 @@ func (c *Controller) reviewExcuses(ctx context.Context, e *excuses) {
 	_, nodes := c.node.CatalogNodes()
 	for _, id := range c.node.Excused() {
 		n, known := nodes[id], c.view.Known()
-		if n == nil || !e.noteApplied(len(c.node.Groups()), known) || !hasEverything(n, known[id], e.applied) {
+		if n == nil || !e.noteApplied(len(c.node.Groups()), known) || !hasEverything(n, known[id], e.applied, fsm.WitnessOf(nodes) != 0) {
 			continue
 		}
 		if err := c.submit(ctx, fsm.KindEndExcuse, fsm.EndExcuse{ID: id, ExcuseIndex: n.ExcuseIndex}); err != nil {
@@ -120,12 +120,14 @@ func (e *excuses) noteApplied(groups int, known map[int32]*monitor.Announcement)
 
 // hasEverything reports whether an excused node's broker has reached the applied indexes, and has flushed the entries that its
 // Raft log no longer holds. An announcement from before the node was excused does not count.
-func hasEverything(n *fsm.CatalogNode, a *monitor.Announcement, applied []uint64) bool {
+func hasEverything(n *fsm.CatalogNode, a *monitor.Announcement, applied []uint64, withWitness bool) bool {
 	if !monitor.HasBroker(a) || a.Incarnation != n.Incarnation || a.Groups[fsm.CatalogGroup].AppliedIndex < n.ExcuseIndex {
 		return false
 	}
 	for g := range a.Groups {
-		if !a.Replica(uint32(g)).HasDurably(applied[g]) {
+		// The checkpoint is part of the floor's report, which a node that has just started may not have yet.
+		checkpointUnknown := withWitness && a.Groups[g].Log.Floor == nil
+		if checkpointUnknown || !a.Replica(uint32(g)).HasDurably(applied[g]) {
 			return false
 		}
 	}

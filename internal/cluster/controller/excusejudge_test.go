@@ -17,12 +17,13 @@ func TestHasEverything(t *testing.T) {
 		"before the excuse":   func(_ *monitor.Announcement, g *monitor.GroupReport) { g.AppliedIndex = 89 },
 		"it lags":             func(_ *monitor.Announcement, g *monitor.GroupReport) { g.BrokerIndex = 79 },
 		"it is not on disk":   func(_ *monitor.Announcement, g *monitor.GroupReport) { g.DurableIndex = 0 },
+		"it has no floor yet": func(_ *monitor.Announcement, g *monitor.GroupReport) { g.DurableIndex, g.Log.Floor = 0, nil },
 		"it attaches":         func(_ *monitor.Announcement, g *monitor.GroupReport) { g.Offline = []apply.PartitionStatus{{}} },
 	} {
 		a := &monitor.Announcement{Incarnation: "b", Broker: monitor.BrokerReport{Up: true},
 			Groups: []monitor.GroupReport{{AppliedIndex: 100, BrokerIndex: 100, DurableIndex: 70, Log: monitor.GroupLogReport{Floor: &monitor.FloorReport{Checkpoint: 70}}}}}
 		spoil(a, &a.Groups[0])
-		if got := hasEverything(n, a, []uint64{80}); got != (name == "") {
+		if got := hasEverything(n, a, []uint64{80}, true); got != (name == "") {
 			t.Errorf("%q: the excuse ends: %t", name, got)
 		}
 	}
