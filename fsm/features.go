@@ -32,7 +32,7 @@ import (
 //	   share-partitions keep track of dead letters;
 //	   reassignments; topics keep the configs of Kafka 3;
 //	   static members of streams groups
-//	12 two nodes may join a single member at the same time
+//	12 two nodes may join a single member at the same time; a recovery reconciles the catalog with the groups
 const FeatureLevel = 12
 
 // MajorityLevel is the feature level from which destructive actions need a quorum.

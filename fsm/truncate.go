@@ -34,14 +34,6 @@ type Truncate struct {
 	Sequence int32  `json:"sequence"` // the next sequence of the applier, at Offset
 }
 
-// Recover continues a group that lost its quorum, with a higher recovery number. A number
-// that is not higher changes nothing.
-type Recover struct {
-	Number int16 `json:"number"`
-	// Survivor is the node whose state is kept. The catalog removes all other nodes.
-	Survivor int32 `json:"survivor,omitempty"`
-}
-
 func (g *Group) logStart(a *LogStart) Result {
 	p, ok := g.Partitions[a.TP]
 	if !ok {
@@ -70,32 +62,6 @@ func (g *Group) notOpen(tp TP) Result {
 	r := rejected(kerr.UnknownTopicOrPartition.Code, "partition is not open")
 	r.TP = tp
 	return r
-}
-
-func (g *Group) recover(a *Recover) Result {
-	if a.Number <= g.Recovery {
-		return Result{}
-	}
-	g.Recovery = a.Number
-	for _, p := range g.Partitions {
-		p.recover(a.Number)
-	}
-	if g.Catalog != nil {
-		g.Catalog.Transactions.Recover()
-	}
-	if g.Catalog != nil && a.Survivor != 0 && g.Catalog.recoverMembers(g.Index, a.Survivor) {
-		g.Catalog.Version = g.Index
-	}
-	return Result{}
-}
-
-// recover starts the applier's next epoch.
-func (p *Partition) recover(number int16) {
-	p.EpochStart = p.NextOffset
-	p.setEnd(partlog.Position{Offset: p.NextOffset, Next: partlog.EpochStart(number), Hash: p.Hash})
-	if n := len(p.HashPoints); n > 0 && p.HashPoints[n-1].Offset == p.NextOffset {
-		p.HashPoints[n-1].Sequence = p.Sequence
-	}
 }
 
 func (g *Group) truncate(a *Truncate) Result {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode/recovery"
 	"lockstep/internal/sys/durable"
+	"lockstep/internal/sys/mutant"
 	"lockstep/transport"
 )
 
@@ -38,15 +40,12 @@ type RecoveredGroup struct {
 // Entries of this node that were not committed become committed. No node can tell how far this
 // node's log was committed.
 //
-// Every log gets two entries in a new term: a configuration of this node alone, and the new recovery number,
-// which is also the producer epoch for writes to the broker. raft.RecoverCluster is not used, because it
-// deletes the log that the broker may still need.
+// Every log gets two entries in a new term: a configuration of this node alone, and the new recovery number, which is also the
+// producer epoch for writes to the broker. The second entry also makes the groups agree with each other; see fsm.PlanRecovery.
+// raft.RecoverCluster is not used, because it deletes the log that the broker may still need.
 //
 // The recovery number is saved first. Nodes of the old cluster are rejected from then on, and stop unless they
 // still are a majority. After a crash Recover may be repeated.
-func Recover(cfg Config) (*Recovered, error) { return New(cfg).Recover() }
-
-// Recover is the method form of the function Recover, for tests that call UseNetwork.
 func (n *Node) Recover() (*Recovered, error) {
 	cfg := n.cfg
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, identityFile)); err != nil {
@@ -63,34 +62,27 @@ func (n *Node) Recover() (*Recovered, error) {
 		return nil, fmt.Errorf("recover from %s: this node is a witness, which keeps no history; recover on a node with a broker", cfg.DataDir)
 	}
 	n.identity.Store(id)
-	var whole error // find all problems before anything changes
-	voters := 0
-	for _, g := range n.groups {
-		r, err := g.recover(0)
-		whole, voters = errors.Join(whole, err), max(voters, r.Servers)
-	}
-	if whole != nil {
-		return nil, whole
-	}
-	peers := n.transportConfig(id)
-	peers.Peers[cfg.NodeID] = cmp.Or(id.Peers[cfg.NodeID], n.ownAddress()) // if this is a clone, the original runs there
-	peers.Logger = nil                                                     // silent peers are expected
-	if err := recovery.CheckPeers(peers, cmp.Or(voters, len(peers.Peers))); err != nil {
+
+	logs, err := n.readLogs()
+	if err != nil {
 		return nil, err
 	}
-	n.loadOtherCluster()
-	for peer, note := range n.otherCluster.All() {
-		n.log.Warn("the recovery gives up a member of another cluster: its records stay only on its own disks", "node", peer, "reason", note.Message)
+	if err := n.checkPeers(id, logs); err != nil {
+		return nil, err
 	}
+	plan := n.planRecovery(logs)
+
 	next := *id
 	next.Recovery++
+	next.Catalog = min(next.Catalog, logs[fsm.CatalogGroup].LastIndex) // a joining node has the version of the member that admitted it
 	if err := next.save(cfg.DataDir); err != nil {
 		return nil, err
 	}
 	out := &Recovered{Number: next.Recovery}
-	for _, g := range n.groups {
-		r, err := g.recover(next.Recovery)
-		if err != nil {
+	for i, g := range n.groups {
+		r := logs[i].RecoveredGroup
+		commands := plan.Commands(g.ID, next.Recovery, cfg.NodeID)
+		if err := g.withStores(func(s *stores) error { return g.appendRecovery(s, &r, commands) }); err != nil {
 			return nil, err
 		}
 		out.Groups = append(out.Groups, r)
@@ -98,64 +90,143 @@ func (n *Node) Recover() (*Recovered, error) {
 	return out, nil
 }
 
-// recover makes this node the group's only member. With number 0 it is a dry run.
-func (g *Group) recover(number int16) (RecoveredGroup, error) {
+// survivingLog is what the stores of one group hold before a recovery.
+type survivingLog struct {
+	RecoveredGroup
+	fsm.LoggedGroup
+	configuration raft.Configuration // the newest; empty if the log has none
+}
+
+// readLogs reads all groups, so that every problem is found before anything changes.
+func (n *Node) readLogs() ([]survivingLog, error) {
+	logs, errs := make([]survivingLog, len(n.groups)), make([]error, len(n.groups))
+	for i, g := range n.groups {
+		errs[i] = g.withStores(func(s *stores) error { return g.readLog(s, &logs[i]) })
+	}
+	return logs, errors.Join(errs...)
+}
+
+// checkPeers returns why the peers forbid a recovery.
+func (n *Node) checkPeers(id *identity, logs []survivingLog) error {
+	peers := n.transportConfig(id)
+	peers.Peers[id.NodeID] = cmp.Or(id.Peers[id.NodeID], n.ownAddress()) // if this is a clone, the original runs there
+	peers.Logger = nil                                                   // silent peers are expected
+
+	voters := make([][]int32, len(logs))
+	for i := range logs {
+		if voters[i] = votersIn(logs[i].configuration); len(voters[i]) == 0 {
+			voters[i] = slices.Collect(maps.Keys(peers.Peers))
+		}
+	}
+	if err := recovery.CheckPeers(peers, voters, n.patience()); err != nil {
+		return err
+	}
+
+	n.loadOtherCluster()
+	for peer, note := range n.otherCluster.All() {
+		n.log.Warn("the recovery gives up a member of another cluster: its records stay only on its own disks", "node", peer, "reason", note.Message)
+	}
+	return nil
+}
+
+func votersIn(conf raft.Configuration) (voters []int32) {
+	for _, s := range conf.Servers {
+		if s.Suffrage == raft.Voter {
+			voters = append(voters, transport.NodeOf(s.ID))
+		}
+	}
+	return voters
+}
+
+// planRecovery decides how the groups are made to agree, and logs the topics that this concerns.
+func (n *Node) planRecovery(logs []survivingLog) *fsm.RecoveryPlan {
+	groups := make([]fsm.LoggedGroup, len(logs))
+	for i := range logs {
+		groups[i] = logs[i].LoggedGroup
+	}
+
+	plan := fsm.PlanRecovery(groups)
+	if mutant.On(mutant.ReuseProducerIDs) {
+		plan.Catalog.NextProducer = 0
+	}
+	if mutant.On(mutant.ReuseTopicIDs) {
+		plan.Catalog.NextTopic = 0
+	}
+
+	for _, name := range plan.Restored {
+		n.log.Warn("the recovery keeps a topic whose creation the catalog had not received: its committed offsets are lost", "topic", name)
+	}
+	for _, name := range plan.Deleted {
+		n.log.Info("the recovery completes the deletion of a topic, which not every Raft group had received", "topic", name)
+	}
+	return plan
+}
+
+// withStores opens the stores of a group that does not run, calls f, and closes them.
+func (g *Group) withStores(f func(*stores) error) error {
 	var disk error
 	s, err := g.openStores(func(err error) { disk = err })
 	if err != nil {
-		return RecoveredGroup{}, err
+		return err
 	}
-	r, err := g.recoverFrom(s, number)
-	if err != nil {
+	if err = f(s); err != nil {
 		err = fmt.Errorf("recover Raft group %d: %w", g.ID, err)
 	}
 	dir := groupDir(g.n.cfg.DataDir, g.ID)
-	return r, errors.Join(err, disk, s.close(), durable.SyncDir(dir), durable.SyncDir(filepath.Dir(dir)))
+	return errors.Join(err, disk, s.close(), durable.SyncDir(dir), durable.SyncDir(filepath.Dir(dir)))
 }
 
-func (g *Group) recoverFrom(s *stores, number int16) (RecoveredGroup, error) {
-	r := RecoveredGroup{Group: g.ID}
+func (g *Group) readLog(s *stores, r *survivingLog) (err error) {
 	if err := g.openSnapshots(s); err != nil {
-		return r, err
+		return err
 	}
-	if number == 0 && s.hasMark(divergedKey) {
+	if s.hasMark(divergedKey) {
 		g.log.Warn("this node's state of the Raft group has diverged: it may have applied entries that were never committed, and the recovery keeps them",
 			"group", g.ID, "next", "if another node's data_dir can be reached, recover that node instead")
 	}
-	in := true // unless a configuration says otherwise
 	metas, err := s.snaps.List()
 	if err != nil {
-		return r, fmt.Errorf("list the snapshots: %w", err)
+		return fmt.Errorf("list the snapshots: %w", err)
 	}
 	for _, m := range metas {
 		if m.Index == s.snaps.Last().Index {
-			r.SnapshotIndex, r.LastIndex, r.LastTerm = m.Index, m.Index, m.Term
-			r.Servers, in = len(m.Configuration.Servers), g.isIn(m.Configuration)
+			r.SnapshotIndex, r.LastIndex, r.LastTerm, r.configuration = m.Index, m.Index, m.Term, m.Configuration
 		}
 	}
+
 	first, last := s.disk.sizes.Span()
-	r.FirstIndex, r.LastIndex = first, max(last, r.LastIndex)
+	r.Group, r.FirstIndex, r.LastIndex = g.ID, first, max(last, r.LastIndex)
 	for i := max(first, 1); i <= last; i++ {
 		var l raft.Log
 		if err := s.disk.read(i, &l); err != nil {
-			return r, err
+			return err
 		}
-		r.LastTerm = max(r.LastTerm, l.Term)
-		if l.Type == raft.LogConfiguration {
-			conf := raft.DecodeConfiguration(l.Data)
-			r.Servers, in = len(conf.Servers), g.isIn(conf)
+		if err := r.note(&l); err != nil {
+			return fmt.Errorf("read entry %d: %w", i, err)
 		}
 	}
 	if r.LastIndex == 0 {
-		return r, errors.New("there is neither a log nor a snapshot")
+		return errors.New("there is neither a log nor a snapshot")
 	}
-	if !in {
-		return r, errNoReplica
+	if !g.isIn(r.configuration) {
+		return errNoReplica
 	}
-	if number == 0 {
-		return r, nil
+
+	r.Servers = len(votersIn(r.configuration))
+	r.State, err = s.lastState(g.ID)
+	return err
+}
+
+// note takes the entries of the log in order.
+func (r *survivingLog) note(l *raft.Log) error {
+	r.LastTerm = max(r.LastTerm, l.Term)
+	if l.Type == raft.LogConfiguration && l.Index > r.SnapshotIndex {
+		r.configuration = raft.DecodeConfiguration(l.Data)
 	}
-	return r, g.appendRecovery(s, &r, number)
+	if l.Type == raft.LogCommand {
+		return r.NoteEntry(l.Data)
+	}
+	return nil
 }
 
 // errNoReplica is returned if this node does not hold one of the groups.
@@ -166,7 +237,7 @@ func (g *Group) isIn(conf raft.Configuration) bool {
 	return len(conf.Servers) == 0 || slices.ContainsFunc(conf.Servers, func(s raft.Server) bool { return transport.NodeOf(s.ID) == g.n.cfg.NodeID })
 }
 
-func (g *Group) appendRecovery(s *stores, r *RecoveredGroup, number int16) error {
+func (g *Group) appendRecovery(s *stores, r *RecoveredGroup, commands []fsm.Command) error {
 	term, err := s.stable.GetUint64([]byte("CurrentTerm"))
 	if err != nil {
 		return fmt.Errorf("read the term: %w", err)
@@ -175,11 +246,9 @@ func (g *Group) appendRecovery(s *stores, r *RecoveredGroup, number int16) error
 	if err := s.disk.marks.stable.SetUint64([]byte("CurrentTerm"), r.NewTerm); err != nil {
 		return fmt.Errorf("write the term: %w", err)
 	}
-	self := g.n.cfg.NodeID
 	alone := raft.Configuration{Servers: []raft.Server{{ID: g.n.serverID(), Address: raft.ServerAddress(g.n.ownAddress())}}}
 	return s.logs.StoreLogs([]*raft.Log{
 		{Index: r.LastIndex + 1, Term: r.NewTerm, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)},
-		{Index: r.LastIndex + 2, Term: r.NewTerm, Type: raft.LogCommand,
-			Data: fsm.EncodeEntry(0, []fsm.Command{fsm.Control(fsm.KindRecover, fsm.Recover{Number: number, Survivor: self})})},
+		{Index: r.LastIndex + 2, Term: r.NewTerm, Type: raft.LogCommand, Data: fsm.EncodeEntry(0, commands)},
 	})
 }

@@ -100,6 +100,10 @@ const (
 	SilentPeerIsEmpty Mutant = "silent-peer-is-empty"
 	// FixedTimeouts keeps the election timeout from growing on slow disks.
 	FixedTimeouts Mutant = "fixed-timeouts"
+	// ReuseProducerIDs lets a recovered cluster hand out the producer ids of the entries that it has lost.
+	ReuseProducerIDs Mutant = "reuse-producer-ids"
+	// ReuseTopicIDs lets a recovered cluster hand out the topic ids of the entries that it has lost.
+	ReuseTopicIDs Mutant = "reuse-topic-ids"
 )
 
 // Bugs that restoring a backup must reveal (internal/backup, and the bank workload of e2e/backup).
@@ -129,7 +133,8 @@ func Simulated() []Mutant {
 
 // OfSlips returns the mutants that the simulator of slips must find.
 func OfSlips() []Mutant {
-	return []Mutant{CountNoReplicas, RebuildWithoutSaving, GapIsDeletion, OverlookHoles, SilentPeerIsEmpty, FixedTimeouts}
+	return []Mutant{CountNoReplicas, RebuildWithoutSaving, GapIsDeletion, OverlookHoles, SilentPeerIsEmpty, FixedTimeouts,
+		ReuseProducerIDs, ReuseTopicIDs}
 }
 
 // List returns every other mutant.

@@ -24,35 +24,63 @@ const askTimeout = 5 * time.Second
 // node is a clone, the original runs there.
 const ownAddress = math.MaxInt32
 
-// response is the part of the response to transport.MethodJoin that every build sends.
+// response is the part of the response to transport.MethodJoin that a recovery needs.
 type response struct {
-	Member   bool  `json:"member"`
-	Recovery int16 `json:"recovery"`
+	Member      bool  `json:"member"`
+	Recovery    int16 `json:"recovery"`
+	HasMajority bool  `json:"has_majority"` // it has been in contact with a majority lately
 }
 
 type admitAll struct{}
 
 func (admitAll) Admit(transport.Hello, bool) error { return nil }
 
-// CheckPeers returns why the node of cfg must not be recovered: a majority of its cluster's voters
-// responds, or another node was recovered already.
-func CheckPeers(cfg transport.Config, voters int) error {
-	responses := askPeers(cfg)
-	var running []int32
-	for _, id := range slices.Sorted(maps.Keys(responses)) {
-		switch a := responses[id]; {
-		case a.Recovery > cfg.Self.Recovery:
-			return fmt.Errorf("nothing was changed: node %d at %s belongs to a cluster that was recovered without this node; %s",
-				id, cfg.Peers[id], advice.Rejoin("add NODE --address HOST:PORT"))
-		case a.Member && a.Recovery == cfg.Self.Recovery:
-			running = append(running, id)
+// CheckPeers returns why the node of cfg must not be recovered: its cluster still has a majority, or another node was recovered
+// already. voters has those of each Raft group, as the node's logs know them. patience is how long a peer goes on reporting a
+// majority that it has lost.
+func CheckPeers(cfg transport.Config, voters [][]int32, patience time.Duration) error {
+	running, withMajority, err := runningPeers(cfg)
+	if err != nil {
+		return err
+	}
+	for _, all := range voters {
+		responding := slices.DeleteFunc(slices.Clone(running), func(id int32) bool { return !slices.Contains(all, id) })
+		if 2*len(responding) > len(all) {
+			return fmt.Errorf("nothing was changed: nodes %v of this cluster respond, a majority of its %d voters; %s", responding, len(all), seeThere)
 		}
 	}
-	if 2*len(running) <= voters {
+	if len(withMajority) == 0 {
 		return nil
 	}
-	return fmt.Errorf("nothing was changed: nodes %v of this cluster respond, a majority of its %d voters; see `lockstep status` there. "+
-		"Run a drill in a network that does not reach them. To give up what they have, stop them first", running, voters)
+
+	// The voters may have changed since this node's logs end.
+	<-time.After(patience)
+	if _, withMajority, err = runningPeers(cfg); err != nil || len(withMajority) == 0 {
+		return err
+	}
+	return fmt.Errorf("nothing was changed: nodes %v of this cluster respond, and are in contact with a majority; %s", withMajority, seeThere)
+}
+
+const seeThere = "see `lockstep status` there. Run a drill in a network that does not reach them. To give up what they have, stop them first"
+
+// runningPeers returns the members that respond, and those of them that report a majority. It fails if one was recovered.
+func runningPeers(cfg transport.Config) (running, withMajority []int32, err error) {
+	responses := askPeers(cfg)
+	for _, id := range slices.Sorted(maps.Keys(responses)) {
+		a := responses[id]
+		if a.Recovery > cfg.Self.Recovery {
+			return nil, nil, fmt.Errorf("nothing was changed: node %d at %s belongs to a cluster that was recovered without this node; %s",
+				id, cfg.Peers[id], advice.Rejoin("add NODE --address HOST:PORT"))
+		}
+		if !a.Member || a.Recovery < cfg.Self.Recovery {
+			continue
+		}
+		running = append(running, id)
+		if a.HasMajority {
+			withMajority = append(withMajority, id)
+		}
+	}
+	return running, withMajority, nil
 }
 
 // askPeers returns the responses, by node.

@@ -1,0 +1,62 @@
+package consumers
+
+import (
+	"math"
+
+	"lockstep/fsm/partlog"
+)
+
+// skippedEpochs is how far a recovery raises generations and group epochs. The lost entries may have begun later ones, and a
+// member of the consumer protocol keeps its id when it joins again, so only the epoch fences its earlier requests.
+const skippedEpochs = 1 << 15
+
+// Recover prepares the groups for partitions that have lost their newest records, after a lost quorum. end returns the log end
+// offset of a partition, and whether that is known.
+//
+// A consumer whose position is beyond the log end would skip the new records that get those offsets. So Recover lowers such
+// committed offsets to the log end, and removes all members, which then join again and continue at the committed offsets.
+func (s *State) Recover(env Env, end func(partlog.TP) (int64, bool)) {
+	for _, g := range s.Groups {
+		g.lowerOffsets(end)
+		if g.HasMembers() {
+			g.LastMemberMs = env.ClockMs // offsets expire from the time when the last member left
+		}
+		g.removeMembers()
+	}
+}
+
+func (g *Group) lowerOffsets(end func(partlog.TP) (int64, bool)) {
+	for tp, o := range g.Offsets {
+		if last, known := end(tp); known && o.Offset > last {
+			o.Offset = last
+			g.Offsets[tp] = o
+		}
+	}
+
+	for topic, shared := range g.Shared {
+		for partition, start := range shared.Starts {
+			if last, known := end(partlog.TP{Topic: topic, Partition: partition}); known && start.Offset > last {
+				start.Offset = last
+				shared.Starts[partition] = start
+			}
+		}
+	}
+}
+
+func (g *Group) removeMembers() {
+	if old := g.Generation; old != nil {
+		roster, _ := old.Roster() // it was checked when it was stored; without it the group only loses its protocol type
+		g.Generation = &Generation{Number: skipEpochs(old.Number), roster: appendRoster(nil, &Roster{ProtocolType: roster.ProtocolType})}
+	}
+	if old := g.Members; old != nil {
+		epoch := skipEpochs(old.Group)
+		g.Members = &EpochMembers{Epochs: Epochs{Group: epoch, Target: epoch}, Topology: old.Topology, members: make(map[string]encodedMember)}
+	}
+}
+
+func skipEpochs(epoch int32) int32 {
+	if epoch > math.MaxInt32/2 { // leave the group room for its own rebalances
+		return epoch
+	}
+	return epoch + skippedEpochs
+}

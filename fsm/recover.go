@@ -1,0 +1,141 @@
+package fsm
+
+import (
+	"slices"
+
+	"lockstep/fsm/partlog"
+)
+
+// Recover continues a group that lost its quorum, with a higher recovery number. A number
+// that is not higher changes nothing.
+type Recover struct {
+	Number int16 `json:"number"`
+	// Survivor is the node whose state is kept. The catalog removes all other nodes.
+	Survivor int32 `json:"survivor,omitempty"`
+	// Reconcile is nil in the logs of builds below feature level 12, which replay as they always did. It is written at any level,
+	// because the node that writes it is the only member afterwards.
+	Reconcile *Reconciliation `json:"reconcile,omitempty"`
+}
+
+// Reconciliation makes the catalog agree with the Raft groups of the survivor, whose logs end at different moments. PlanRecovery
+// computes it. It is empty in all groups but the catalog's.
+type Reconciliation struct {
+	// NextProducer and NextTopic are above every id that the lost entries may have given out.
+	NextProducer int64  `json:"next_producer,omitempty"`
+	NextTopic    uint64 `json:"next_topic,omitempty"`
+
+	// Deleted are the topics that leave the catalog at once. The same recovery closes their partitions.
+	Deleted []uint64 `json:"deleted,omitempty"`
+	// Reopened are added to the catalog, or replace its topics with their ids. The controller then opens them in all their groups.
+	Reopened []CatalogTopic `json:"reopened,omitempty"`
+	// Ends has the log end offset of every partition, by topic id.
+	Ends map[uint64][]int64 `json:"ends,omitempty"`
+}
+
+// end returns the log end offset of a partition, and whether it is known.
+func (r *Reconciliation) end(tp TP) (int64, bool) {
+	ends := r.Ends[tp.Topic]
+	if tp.Partition < 0 || int(tp.Partition) >= len(ends) {
+		return 0, false
+	}
+	return max(ends[tp.Partition], 0), true
+}
+
+func (g *Group) recover(a *Recover) Result {
+	if a.Number <= g.Recovery {
+		return Result{}
+	}
+	g.Recovery = a.Number
+	for _, p := range g.Partitions {
+		p.recover(a.Number)
+	}
+	if a.Reconcile != nil {
+		g.forgetCatalogIndexes()
+	}
+
+	c := g.Catalog
+	if c == nil {
+		return Result{}
+	}
+	c.Transactions.Recover()
+	if a.Survivor != 0 && c.recoverMembers(g.Index, a.Survivor) {
+		c.Version = g.Index
+	}
+	if a.Reconcile != nil {
+		c.reconcile(a.Reconcile, g.ClockMs)
+		c.Version = g.Index
+	}
+	return Result{}
+}
+
+// recover starts the applier's next epoch.
+func (p *Partition) recover(number int16) {
+	p.EpochStart = p.NextOffset
+	p.setEnd(partlog.Position{Offset: p.NextOffset, Next: partlog.EpochStart(number), Hash: p.Hash})
+	if n := len(p.HashPoints); n > 0 && p.HashPoints[n-1].Offset == p.NextOffset {
+		p.HashPoints[n-1].Sequence = p.Sequence
+	}
+}
+
+// forgetCatalogIndexes lets the group accept commands of a catalog whose log is shorter than the one that the group has seen. The
+// indexes fence the catalog's former leaders, and a recovery has removed them all.
+func (g *Group) forgetCatalogIndexes() {
+	g.CatalogIndex = 0
+	for id, o := range g.Topics {
+		changed := *o
+		changed.CatalogIndex = 0
+		g.Topics[id] = &changed
+	}
+}
+
+func (c *Catalog) reconcile(r *Reconciliation, clockMs int64) {
+	c.counters.nextProducer = max(c.counters.nextProducer, r.NextProducer)
+	c.counters.nextTopic = max(c.counters.nextTopic, r.NextTopic)
+
+	for _, id := range r.Deleted {
+		c.deleteTopic(&DeleteTopic{Topic: id}, clockMs)
+		c.topicClosed(&TopicClosed{Topic: id})
+	}
+	for _, t := range r.Reopened {
+		c.reopenTopic(t)
+	}
+
+	// New records will get the offsets beyond the log ends, so nothing may say that they were consumed or lost.
+	c.Consumers.Recover(c.consumersEnv(clockMs), r.end)
+	c.Lost = r.belowEnds(c.Lost)
+	for _, t := range c.Topics {
+		if len(t.Losses) > 0 {
+			c.edit(t, func(t *CatalogTopic) { t.Losses = r.belowEnds(t.Losses) })
+		}
+	}
+}
+
+// reopenTopic puts a topic into the catalog as one that no group has opened yet. It skips a topic that would contradict the catalog.
+func (c *Catalog) reopenTopic(t CatalogTopic) {
+	old := c.Topics[t.ID]
+	if t.ID == 0 || t.ID >= c.counters.nextTopic || c.TopicByName(t.Name) != old || old != nil && len(t.Groups) < len(old.Groups) {
+		return
+	}
+	if name, reserved := c.names.reserved.names[t.ID]; reserved {
+		c.unreserve(name)
+	}
+	c.unreserve(t.Name)
+
+	t.State, t.Opened, t.Configured = TopicOpening, 0, t.Revision
+	c.Topics[t.ID] = &t
+	c.names.ids[t.Name] = t.ID
+	c.setWaiting(c.Adoption.Waiting)
+}
+
+// belowEnds returns the parts of losses that lie below the log ends.
+func (r *Reconciliation) belowEnds(losses []Loss) (kept []Loss) {
+	for _, l := range losses {
+		if end, known := r.end(l.TP); known && l.To > end {
+			if l.To = end; l.From >= end {
+				continue
+			}
+		}
+		kept = append(kept, l)
+	}
+	return slices.Clip(kept)
+}

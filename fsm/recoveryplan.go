@@ -1,0 +1,221 @@
+package fsm
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"lockstep/kafkawire"
+)
+
+// The Raft logs of a node that survived the loss of a majority end at different moments. So its catalog may lack a topic whose
+// records it has, or list one that a Raft group has not opened yet, or has already closed. For each topic, the recovery keeps the
+// newest state that any of the logs has.
+//
+// Clients have also seen ids that none of the logs has. The recovery skips more ids than the lost entries can have given out.
+
+const (
+	// skippedProducers is four times what a restore skips, because the lost entries may have held a restore.
+	skippedProducers = 1 << 34
+	// skippedTopics keeps the ids of all 32,767 possible recoveries below those that partlog recognises in a producer id.
+	skippedTopics = 1 << 24
+)
+
+// LoggedGroup is a Raft group as the log of a stopped node has it.
+type LoggedGroup struct {
+	State *Group // with all entries applied
+	// Closed are the topics for which the log holds a Close. The state does not tell them from topics that were never opened.
+	Closed map[uint64]bool
+}
+
+// NoteEntry adds the topics that an entry closes to Closed.
+func (g *LoggedGroup) NoteEntry(data []byte) error {
+	_, commands, err := DecodeEntry(data)
+	for _, c := range commands {
+		if c.Kind != KindClose {
+			continue
+		}
+
+		var closed Close
+		if err := decodeControl(c.Body, &closed); err != nil {
+			return err
+		}
+		if g.Closed == nil {
+			g.Closed = make(map[uint64]bool)
+		}
+		g.Closed[closed.Topic] = true
+	}
+	return err
+}
+
+// RecoveryPlan is what a recovery appends to the logs of the survivor.
+type RecoveryPlan struct {
+	Catalog Reconciliation
+	// Restored names the topics that only the Raft groups had, and Deleted those whose deletion the recovery completes.
+	Restored, Deleted []string
+
+	closes map[uint32][]Close // by group
+}
+
+// Commands returns the commands of a group's entry. Write the catalog's entry first: it holds every decision, so a recovery that
+// is repeated after a crash comes to the same result.
+func (p *RecoveryPlan) Commands(group uint32, number int16, survivor int32) []Command {
+	first := Recover{Number: number, Survivor: survivor, Reconcile: &Reconciliation{}}
+	if group == CatalogGroup {
+		first.Reconcile = &p.Catalog
+	}
+
+	commands := []Command{Control(KindRecover, first)}
+	for _, c := range p.closes[group] {
+		commands = append(commands, Control(KindClose, c))
+	}
+	return commands
+}
+
+// PlanRecovery compares the Raft groups of a survivor, which are listed by id.
+func PlanRecovery(groups []LoggedGroup) *RecoveryPlan {
+	s := survivor{groups: groups, catalog: groups[CatalogGroup].State.Catalog, catalogIndex: groups[CatalogGroup].State.Index}
+	p := &RecoveryPlan{closes: make(map[uint32][]Close), Catalog: Reconciliation{
+		NextProducer: s.catalog.counters.nextProducer + skippedProducers,
+		NextTopic:    s.catalog.counters.nextTopic + skippedTopics,
+		Ends:         make(map[uint64][]int64),
+	}}
+
+	// The newest topic comes first. If the catalog has lost it, an older topic with its name was deleted before it was created.
+	restoredNames := make(map[string]bool)
+	for _, id := range slices.Backward(s.topicIDs()) {
+		t := s.newestState(id)
+		p.Catalog.NextTopic = max(p.Catalog.NextTopic, id+1+skippedTopics)
+
+		name := kafkawire.FoldTopicName(t.Name)
+		if restoredNames[name] || s.wasDeleted(t) {
+			p.delete(s, t)
+			continue
+		}
+		if s.catalog.Topics[id] == nil {
+			restoredNames[name] = true
+			p.Restored = append(p.Restored, t.Name)
+		}
+		p.keep(s, t)
+	}
+	return p
+}
+
+func (p *RecoveryPlan) delete(s survivor, t *CatalogTopic) {
+	p.Deleted = append(p.Deleted, t.Name)
+	if s.catalog.Topics[t.ID] != nil {
+		p.Catalog.Deleted = append(p.Catalog.Deleted, t.ID)
+	}
+	for _, g := range s.groups {
+		if g.State.Topics[t.ID] != nil {
+			p.closes[g.State.ID] = append(p.closes[g.State.ID], Close{Topic: t.ID, Name: t.Name})
+		}
+	}
+}
+
+func (p *RecoveryPlan) keep(s survivor, t *CatalogTopic) {
+	listed := s.catalog.Topics[t.ID]
+	agrees := listed != nil && len(listed.Groups) == len(t.Groups) && listed.Revision == t.Revision
+
+	ends := make([]int64, len(t.Groups))
+	for n := range int32(len(ends)) {
+		group, part := s.partition(t, n)
+		if part == nil {
+			agrees = agrees && n >= t.Opened
+			ends[n] = (&Open{Adopted: t.Adopted}).AdoptedEnd(n)
+			continue
+		}
+		agrees = agrees && group.Topics[t.ID].Revision >= t.Configured
+		ends[n] = part.NextOffset
+	}
+
+	p.Catalog.Ends[t.ID] = ends
+	if !agrees {
+		p.Catalog.Reopened = append(p.Catalog.Reopened, *t)
+	}
+}
+
+// survivor is the state of the node that is recovered.
+type survivor struct {
+	groups       []LoggedGroup
+	catalog      *Catalog
+	catalogIndex uint64 // of the catalog's last command
+}
+
+// topicIDs returns the topics that the catalog or a group has, in ascending order.
+func (s survivor) topicIDs() []uint64 {
+	ids := slices.Collect(maps.Keys(s.catalog.Topics))
+	for _, g := range s.groups {
+		ids = slices.AppendSeq(ids, maps.Keys(g.State.Topics))
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// newestState returns a topic with the most partitions and the newest configs that the catalog or a group has for it.
+func (s survivor) newestState(id uint64) *CatalogTopic {
+	t := CatalogTopic{ID: id}
+	if listed := s.catalog.Topics[id]; listed != nil {
+		t = *listed
+	}
+
+	listed, total := len(t.Groups), int32(len(t.Groups))
+	for _, g := range s.groups {
+		o := g.State.Topics[id]
+		if o == nil {
+			continue
+		}
+		if t.Name == "" || o.Revision > t.Revision {
+			t.Config, t.Revision = o.Config, o.Revision
+		}
+		t.Name, t.Adopted, t.Recreated = o.Name, cmp.Or(t.Adopted, o.Adopted), t.Recreated || o.Recreated
+		total = max(total, o.Total)
+	}
+
+	// The lost catalog may have spread the partitions in another way, so a partition stays in the group that has it.
+	t.Groups = s.catalog.spread(t.Groups, id, total, uint32(len(s.groups)))
+	for n := listed; n < len(t.Groups); n++ {
+		for _, g := range s.groups {
+			if g.State.Partitions[TP{Topic: id, Partition: int32(n)}] != nil {
+				t.Groups[n] = g.State.ID
+			}
+		}
+	}
+	return &t
+}
+
+// partition returns the group of a topic's partition, and the partition if that group has it.
+func (s survivor) partition(t *CatalogTopic, n int32) (*Group, *Partition) {
+	g := s.groups[t.Groups[n]].State
+	return g, g.Partitions[TP{Topic: t.ID, Partition: n}]
+}
+
+// wasDeleted reports whether one of the logs proves that a topic was deleted. The first group that closes a topic deletes it on
+// the broker, so the topic cannot be kept then.
+func (s survivor) wasDeleted(t *CatalogTopic) bool {
+	if t.State == TopicDeleting || s.catalog.WasDeleted(t.ID) && !s.openedAfterCatalog(t.ID) {
+		return true
+	}
+	for _, g := range s.groups {
+		if g.Closed[t.ID] && g.State.Topics[t.ID] == nil {
+			return true
+		}
+	}
+
+	// The Close may have been trimmed. A group that has heard from a later catalog has opened all that this one lists as opened.
+	for n := range t.Opened {
+		if g, part := s.partition(t, n); part == nil && g.CatalogIndex > s.catalogIndex {
+			return true
+		}
+	}
+	return false
+}
+
+// openedAfterCatalog reports whether a group got a topic from entries that the catalog has lost. The topic's id may be below the
+// catalog's next one all the same, because an adoption reserves it earlier.
+func (s survivor) openedAfterCatalog(id uint64) bool {
+	return slices.ContainsFunc(s.groups, func(g LoggedGroup) bool {
+		o := g.State.Topics[id]
+		return o != nil && o.CatalogIndex > s.catalogIndex
+	})
+}
