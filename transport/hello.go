@@ -68,6 +68,8 @@ type Hello struct {
 	Seed  uint64 `json:"seed,omitempty"`
 	// Catalog is the newest version of the catalog whose members the node knows. Older builds send none.
 	Catalog uint64 `json:"catalog,omitempty"`
+	// HasMajority says that the node has been in contact with a majority of its cluster lately. Older builds send none.
+	HasMajority bool `json:"has_majority,omitempty"`
 	// LargeResponses says that the node reads responses of up to MaxResponse. Others would close the connection.
 	LargeResponses bool `json:"large_answers,omitempty"`
 	// RaftProgress says that the node reads reports of progress before a Raft response. See raftprogress.go.

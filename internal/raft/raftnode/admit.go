@@ -27,6 +27,9 @@ func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 		}
 		return n.rejectedPeers.recovered.Refuse(peer.NodeID, peer.Recovery, n.identity.Load().Recovery)
 	}
+	if member && peer.HasMajority && peer.Recovery < n.identity.Load().Recovery && fsm.TopicSeed(peer.Seed) == n.seed() {
+		n.rejectedPeers.recovered.NoteFormerCluster(peer.NodeID)
+	}
 	if !raftStream {
 		return n.rejectedPeers.message(peer.NodeID) // rejected peers reach only handleJoin and the handlers of HandleNonMembers
 	}

@@ -244,30 +244,35 @@ func (r *joinResponse) newerThan(other *joinResponse) bool {
 
 // askAll asks all peers at once and returns the responses, by node.
 func (n *Node) askAll(ctx context.Context, enter bool) map[int32]joinResponse {
+	out := make(map[int32]joinResponse)
+	n.askEach(ctx, enter, func(id int32, a joinResponse, err error) {
+		if err != nil {
+			n.log.Debug("peer does not respond", "node", id, "error", err)
+			return
+		}
+		out[id] = a
+	})
+	return out
+}
+
+// askEach asks all peers at once, and passes each outcome to note, one call at a time.
+func (n *Node) askEach(ctx context.Context, enter bool, note func(id int32, a joinResponse, err error)) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	witness := n.cfg.Self.Witness
 	request := joinRequest{Enter: enter && !witness, EnterAsWitness: enter && witness, Node: n.cfg.Self, Served: n.Member()}
+
 	var mu sync.Mutex
-	out := make(map[int32]joinResponse)
 	var wg sync.WaitGroup
-	for _, id := range n.Peers() {
-		if id == n.cfg.NodeID {
-			continue
-		}
+	for _, id := range Without(n.Peers(), n.cfg.NodeID) {
 		wg.Go(func() {
 			a, err := n.ask(ctx, id, request)
-			if err != nil {
-				n.log.Debug("peer does not respond", "node", id, "error", err)
-				return
-			}
 			mu.Lock()
 			defer mu.Unlock()
-			out[id] = a
+			note(id, a, err)
 		})
 	}
 	wg.Wait()
-	return out
 }
 
 func (n *Node) ask(ctx context.Context, id int32, request joinRequest) (joinResponse, error) {
@@ -386,7 +391,7 @@ func (n *Node) enter(ctx context.Context, admission joinResponse, founders *raft
 	}
 	n.identity.Store(member)
 	n.setMemberProblem(finding.Reason{})
-	err = n.startGroups()
+	err = n.startGroups(false)
 	if errors.Is(err, proposer.ErrStopped) {
 		return false, nil
 	}

@@ -167,7 +167,7 @@ func (n *Node) Open() error {
 	n.founding.opened = time.Now()
 	waitForBroker := n.cfg.Broker != nil && (n.dataDirMoved() || n.cfg.Timing.BrokerWait > 0)
 	if n.Member() && !waitForBroker {
-		if err := n.startGroups(); err != nil {
+		if err := n.startGroups(true); err != nil {
 			return err
 		}
 	}
@@ -176,7 +176,7 @@ func (n *Node) Open() error {
 		case !n.Member():
 			n.join(n.life.ctx)
 		case waitForBroker:
-			if err := n.startGroups(); err != nil && !errors.Is(err, proposer.ErrStopped) {
+			if err := n.startGroups(true); err != nil && !errors.Is(err, proposer.ErrStopped) {
 				n.fail(err)
 			}
 		}
@@ -200,8 +200,8 @@ func (n *Node) Member() bool {
 func (n *Node) Incarnation() string { return n.cfg.Self.Incarnation }
 
 // startGroups opens and starts all groups. If data_dir was restored from a stale copy, the groups do not start, and the node's
-// status says why.
-func (n *Node) startGroups() (err error) {
+// status says why. restarted is set unless the node has just entered the cluster.
+func (n *Node) startGroups(restarted bool) (err error) {
 	opened, err := n.openGroups()
 	if err != nil {
 		return err
@@ -217,6 +217,12 @@ func (n *Node) startGroups() (err error) {
 		return nil
 	} else if err != nil && n.life.ctx.Err() == nil {
 		return err
+	}
+	if restarted {
+		if err := n.checkNotGivenUp(n.life.ctx); err != nil {
+			n.fail(err)
+			return nil
+		}
 	}
 	n.life.starting.Lock()
 	defer n.life.starting.Unlock()

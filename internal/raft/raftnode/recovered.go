@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -10,7 +11,7 @@ import (
 	"lockstep/transport"
 )
 
-// Findings returns status warnings about rejected peers on which lockstep recover was run.
+// Findings reports the peers from which lockstep recover has separated this node.
 func (n *Node) Findings() []finding.Finding { return n.rejectedPeers.recovered.Findings() }
 
 // patience is the grace period in which a cluster without a leader still counts as running.
@@ -30,14 +31,38 @@ func (n *Node) meetRecovered(ctx context.Context, peer *recovery.Error) {
 	_, id := n.Catalog().Raft().LeaderWithID()
 	n.rejectedPeers.recovered.Outvote(id != "" && transport.NodeOf(id) != peer.Node, n.patience())
 	if n.hasMajority() {
+		n.rejectedPeers.recovered.NoteRecoveredMember(peer.Node)
 		return
 	}
-	for id, a := range n.askAll(ctx, false) {
-		if a.HasMajority && a.Recovery == peer.Own && n.checkIdentity(id, a.Incarnation) == nil {
-			return
-		}
-	}
-	if ctx.Err() == nil {
+	if _, majority := n.lookForMajority(ctx); !majority && ctx.Err() == nil {
 		n.fail(peer.Stop())
 	}
+}
+
+// checkNotGivenUp returns an error if the cluster was recovered without this node. A member calls it before it starts its groups:
+// once it has elected a leader with other old nodes, they are a running majority, which gives way to no single node.
+func (n *Node) checkNotGivenUp(ctx context.Context) error {
+	if recovered, majority := n.lookForMajority(ctx); recovered != nil && !majority {
+		return recovered.Stop()
+	}
+	return nil
+}
+
+// lookForMajority asks the other members until one is in contact with a majority of this node's cluster, for at most askTimeout.
+// recovered is the refusal of a member that it has found to be recovered meanwhile.
+func (n *Node) lookForMajority(ctx context.Context) (recovered *recovery.Error, majority bool) {
+	ctx, found := context.WithCancel(ctx)
+	defer found()
+
+	own := n.identity.Load().Recovery
+	n.askEach(ctx, false, func(id int32, a joinResponse, err error) {
+		if refusal, ok := errors.AsType[*recovery.Error](err); ok {
+			recovered = refusal
+		}
+		if err == nil && a.HasMajority && a.Recovery == own && n.checkIdentity(id, a.Incarnation) == nil {
+			majority = true
+			found()
+		}
+	})
+	return recovered, majority
 }

@@ -13,17 +13,21 @@ import (
 // describe tells a peer what a node needs to judge an unlisted caller.
 func (n *Node) describe(h *transport.Hello) {
 	if h.Empty = !n.Member(); !h.Empty {
-		h.Seed, h.Catalog = uint64(n.seed()), n.catalogVersion()
+		h.Seed, h.Catalog, h.HasMajority = uint64(n.seed()), n.catalogVersion(), n.hasMajority()
 	}
 }
 
 // meetUnlisted judges a caller for which this node has no address. A member of another cluster gets through, so that both
-// sides compare their clusters, and so does one that may have joined in this node's absence. Nodes that were removed, or wait to be
-// added, are refused.
+// sides compare their clusters, and so does one that may have joined in this node's absence. A node that missed a recovery gets
+// through too, because only this node's Hello can tell it. Other nodes that were removed, or wait to be added, are refused.
 func (n *Node) meetUnlisted(peer transport.Hello) bool {
 	if !n.Member() {
 		n.founding.noteUnlisted(peer)
 		return false
+	}
+
+	if !peer.Empty && peer.Recovery < n.identity.Load().Recovery {
+		return true
 	}
 
 	own := n.seed()

@@ -18,10 +18,14 @@ import (
 //   - This node has had no contact with a majority lately.
 //   - No peer has had one. So a restart of one node does not end the majority.
 //
-// Nodes that come back after a real recovery meet these conditions before they elect a leader.
+// Nodes that come back after a real recovery ask the other members before they vote, so they meet these conditions if they reach
+// the recovered cluster then. If they do not, or if the majority was never lost, there are two clusters, and both report that.
 
 // shownFor is how long status shows a rejected node, which soon forgets its old peers and stops calling.
 const shownFor = 10 * time.Minute
+
+// twoClustersFor is how long two clusters are reported after their last contact. They meet several times a second while both run.
+const twoClustersFor = 10 * time.Second
 
 // Error is the refusal of a node with a higher recovery number.
 type Error struct {
@@ -45,6 +49,9 @@ type Refusals struct {
 	mu       sync.Mutex // guards what follows
 	last     map[int32]refusal
 	outvoted time.Time // see Outvote
+
+	other   finding.Finding // the other cluster, as of otherAt
+	otherAt time.Time
 }
 
 type refusal struct {
@@ -81,14 +88,41 @@ func (r *Refusals) Outvoted(patience time.Duration) bool {
 	return time.Since(r.outvoted) < patience
 }
 
-// Findings names the recovered nodes that were refused lately. They do the cluster no harm.
-func (r *Refusals) Findings() (warnings []finding.Finding) {
+// NoteRecoveredMember notes that a recovered node runs at a member's address, where clients reach it, while this node's cluster
+// has a majority.
+func (r *Refusals) NoteRecoveredMember(node int32) {
+	r.noteOther("there are two clusters: lockstep recover has made node %d a cluster of its own, and this one still has a majority", node)
+}
+
+// NoteFormerCluster notes that a node which a recovery gave up is in contact with a majority of the former cluster.
+func (r *Refusals) NoteFormerCluster(node int32) {
+	r.noteOther("there are two clusters: this one was recovered without node %d, whose cluster has a majority and serves clients too", node)
+}
+
+// noteOther keeps the text while the finding lasts, so that it does not change with every peer that calls.
+func (r *Refusals) noteOther(format string, node int32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if time.Since(r.otherAt) >= twoClustersFor {
+		r.other = finding.New(finding.TwoClusters, format, node).
+			WithNext("choose the cluster that stays, stop the nodes of the other one, and keep their disks").
+			WithPage("docs/operating/lost-majority.md#if-there-are-two-clusters")
+	}
+	r.otherAt = time.Now()
+}
+
+// Findings reports another cluster that runs, and the recovered nodes that were refused lately. A refused node may be a drill's
+// copy, which does the cluster no harm.
+func (r *Refusals) Findings() (found []finding.Finding) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.otherAt) < twoClustersFor {
+		found = append(found, r.other)
+	}
 	for _, id := range slices.Sorted(maps.Keys(r.last)) {
 		if l := r.last[id]; time.Since(l.at) < shownFor {
-			warnings = append(warnings, finding.New(finding.RecoveredNodeRefused, "refused a recovered node %d (recovery number %d), which is a cluster of its own", id, l.number))
+			found = append(found, finding.New(finding.RecoveredNodeRefused, "refused a recovered node %d (recovery number %d), which is a cluster of its own", id, l.number))
 		}
 	}
-	return warnings
+	return found
 }
