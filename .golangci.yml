@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  build-tags: [e2e, helm, kafka]
+  build-tags: [e2e, helm, kafka, synctests]
   timeout: 10m
 
 issues:

@@ -13,8 +13,19 @@ import (
 	"lockstep/internal/node"
 )
 
+// recoveryRisks is shown before a recovery begins, and in place of one that the operator has not accepted.
+const recoveryRisks = `A recovery cannot be undone, and loses what had not reached this node: acknowledged records,
+committed offsets, and changes of topics, ACLs and users.
+
+Transactions from the last moments before the loss may be torn: committed in some partitions
+and aborted in others, or committed without the offsets that they had consumed.
+
+A restore from the backup is the better choice if your applications need whole transactions,
+if this node was stopped or cut off before the backup's last point (see lockstep backup list),
+or if its broker lacks partitions. docs/operating/lost-majority.md compares the two.`
+
 // errNotAccepted is returned without --accept-data-loss.
-var errNotAccepted = errors.New("nothing was changed: read about the risks with --help, then add --accept-data-loss")
+var errNotAccepted = errors.New("nothing was changed: to accept these risks, add --accept-data-loss")
 
 func recoverCommand() *cobra.Command {
 	var output string
@@ -28,9 +39,10 @@ func recoverCommand() *cobra.Command {
 Use it only if the disks of most nodes are lost. If a majority can still be started, start
 it instead. The command first asks the other nodes, and refuses while a majority responds.
 
-Risk: acknowledged records that had not reached this node are lost. So choose the node with
-the longest logs: its metric lockstep_raft_last_index has the end of each.
+Choose the node with the longest logs: its metric lockstep_raft_last_index has the end of each.
 Entries of this node that were never acknowledged become part of the log.
+
+` + recoveryRisks + `
 
 Effect: in every Raft group this node becomes the only member, and the cluster gets a new
 recovery number. Everything that is written later carries this number and cannot be confused
@@ -38,8 +50,8 @@ with the old cluster. If other nodes come back, they are refused and stop. Keep 
 data, which may have the lost records, and add them again with new disks. A majority that is still
 running does not stop: it refuses this node, and there are two clusters.
 
-The node must be stopped. Start it afterwards with the same configuration.
-docs/operating/lost-majority.md has all steps.`,
+The node must be stopped. Start it afterwards with the same configuration. Then restart all
+producers, and the consumers that keep their offsets outside a consumer group.`,
 		Example: `  lockstep recover --accept-data-loss`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -50,6 +62,7 @@ docs/operating/lost-majority.md has all steps.`,
 			if err != nil {
 				return err
 			}
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s\n\n", recoveryRisks)
 			if !accepted {
 				return errNotAccepted
 			}

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/simnet"
@@ -141,8 +143,9 @@ func TestOldMajorityGivesWayAtItsStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.start(1)
-		// No election before they have met node 1, however slow the machine is.
-		c.edit = func(cfg *Config) { cfg.Timing.HeartbeatTimeout, cfg.Timing.ElectionTimeout = testWait, testWait }
+		// They could elect a leader long before node 1 responds.
+		c.net.SetLength(1, 2, 400*time.Millisecond)
+		c.net.SetLength(1, 3, 400*time.Millisecond)
 		c.start(2, 3)
 		for _, id := range []int32{2, 3} {
 			select {
@@ -153,6 +156,97 @@ func TestOldMajorityGivesWayAtItsStart(t *testing.T) {
 			if n := c.nodes[id]; !strings.Contains(n.Err().Error(), "recovered without this node") {
 				t.Errorf("node %d: %v", id, n.Err())
 			}
+		}
+	})
+}
+
+// The recovered node has restarted, and its raft.peers does not list the old node, which was added later.
+func TestUnlistedOldNodeHearsOfTheRecovery(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.start(1, 2, 3)
+		c.waitReady()
+		c.stop(1, 2, 3)
+		c.recoverUnheard(c.config(1))
+		c.start(1)
+		c.waitIdentity(1, "node 1 has forgotten the others", func(id *identity) bool { return len(id.Known) == 0 })
+		c.stop(1)
+
+		c.edit = func(cfg *Config) { cfg.Peers = map[int32]string{1: cfg.Peers[1]} }
+		c.start(1)
+		c.edit = nil
+		c.start(2)
+		if err := c.nodes[2].Err(); err == nil || !strings.Contains(err.Error(), "recovered without this node") {
+			t.Errorf("node 2 goes on: %v", err)
+		}
+	})
+}
+
+// The old nodes start while they cannot reach the recovered one, so they serve again. Neither side may then look healthy.
+func TestBothSidesReportTwoClusters(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.start(1, 2, 3)
+		c.waitReady()
+		c.stop(1)
+		c.recoverUnheard(c.config(1))
+		c.leader(0)
+		alone := &testCluster{t: t, net: c.net, dir: c.dir, peers: maps.Clone(c.peers), nodes: map[int32]*Node{}}
+		alone.start(1)
+		defer alone.stop(1)
+
+		reports := func(n *Node) bool {
+			return slices.ContainsFunc(n.Findings(), func(f finding.Finding) bool { return f.Kind == finding.TwoClusters })
+		}
+		c.eventually("all nodes report two clusters", func() (bool, string) {
+			return reports(alone.nodes[1]) && reports(c.nodes[2]) && reports(c.nodes[3]), fmt.Sprint(alone.nodes[1].Findings())
+		})
+		c.stop(2, 3)
+		c.eventually("the finding ends with the other cluster", func() (bool, string) { return !reports(alone.nodes[1]), "" })
+	})
+}
+
+// The only voter runs. With the learner counted as a voter, it would be no majority.
+func TestRecoverOfALearnerIsRefusedBesideItsVoter(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 2, func(cfg *Config) { cfg.Self.Raft = cfg.Peers[cfg.NodeID] })
+		c.start(1, 2)
+		c.waitReady()
+		c.removeNode(c.nodes[1], c.nodes[1].catalogNode(2))
+		c.stop(2)
+		if err := os.RemoveAll(c.dataDir(2)); err != nil {
+			t.Fatal(err)
+		}
+		c.startJoining(2)
+		c.addLearner(c.nodes[1], 2)
+		for _, g := range c.nodes[2].Groups() {
+			c.eventually("the learner has its configuration", func() (bool, string) { return len(g.Servers()) == 2 && g.Servers()[1].ID != "2", "" })
+		}
+		c.stop(2)
+
+		if _, err := c.newNode(c.config(2)).Recover(); err == nil || !strings.Contains(err.Error(), "a majority of its 1 voters") {
+			t.Errorf("the recovery of a learner: %v", err)
+		}
+	})
+}
+
+// Node 3 was away while the cluster shrank to node 1. By its own logs, one running node of three is no majority.
+func TestRecoverRefusesBesideAMajorityThatItDoesNotKnow(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.start(1, 2, 3)
+		c.waitReady()
+		c.stop(3)
+		c.removeNode(c.nodes[1], c.nodes[1].catalogNode(3))
+		c.removeNode(c.nodes[1], c.nodes[1].catalogNode(2))
+		c.stop(2)
+
+		if _, err := c.newNode(c.config(3)).Recover(); err == nil || !strings.Contains(err.Error(), "in contact with a majority") {
+			t.Errorf("the recovery beside a running cluster: %v", err)
 		}
 	})
 }

@@ -156,15 +156,17 @@ const simulatorFinds = `said=$(make simulate SEED=1 TIME=10m MUTANT=% 2>&1); ech
 
 // slipsSteps run 200 seeds, and want each oracle to find its own mutant.
 func slipsSteps() []step {
-	finds := func(m mutant.Mutant, oracle string) step {
-		const command = `said=$(make slips SEED=1 ROUNDS=20 MUTANT=%s 2>&1); echo "$said"; echo "$said" | grep -q 'SIM_ROUNDS=1: %s:'`
-		return step{"simulator-finds/" + string(m), 4 * minute, "", fmt.Sprintf(command, m, oracle)}
+	finds := func(rounds string, m mutant.Mutant, oracle string) step {
+		const command = `said=$(make slips SEED=1 ROUNDS=20 ONLY=%s MUTANT=%s 2>&1); echo "$said"; echo "$said" | grep -q 'SIM_ROUNDS=1: %s:'`
+		return step{"simulator-finds/" + string(m), 4 * minute, "", fmt.Sprintf(command, rounds, m, oracle)}
 	}
 
-	seeds := each([]string{"1", "2"}, step{"slips/%", 13 * minute, "", "make slips SEED=$((SEED + 100 * %)) ROUNDS=100"})
-	seeds = append(seeds, finds(mutant.SilentPeerIsEmpty, "one cluster"))
-	seeds = append(seeds, finds(mutant.GapIsDeletion, "last copy"), finds(mutant.OverlookHoles, "last value"))
-	return append(seeds, finds(mutant.CountNoReplicas, "tolerance"), finds(mutant.RebuildWithoutSaving, "last copy"))
+	seeds := each([]string{"1", "2"}, step{"slips/%", 13 * minute, "", "make slips SEED=$((SEED + 100 * %)) ROUNDS=100 ONLY=Slips"})
+	seeds = append(seeds, step{"slips/recover", 10 * minute, "", "make slips SEED=$SEED ROUNDS=200 ONLY=Recover"})
+	seeds = append(seeds, finds("Recover", mutant.ReuseProducerIDs, "producer ids"), finds("Recover", mutant.ReuseTopicIDs, "topic ids"))
+	seeds = append(seeds, finds("Slips", mutant.SilentPeerIsEmpty, "one cluster"))
+	seeds = append(seeds, finds("Slips", mutant.GapIsDeletion, "last copy"), finds("Slips", mutant.OverlookHoles, "last value"))
+	return append(seeds, finds("Slips", mutant.CountNoReplicas, "tolerance"), finds("Slips", mutant.RebuildWithoutSaving, "last copy"))
 }
 
 // progressSteps run 500 seeds on sick machines, and want fixed timeouts to be found.

@@ -146,24 +146,28 @@ func (r *round) find(batches []byte, found offsets) (next int64) {
 		}
 		batches, next = rest, raw.BaseOffset()+int64(raw.LastOffsetDelta())+1
 
-		if raw.IsFiller() {
-			continue
-		}
-
-		var b kmsg.RecordBatch
-		r.must(b.ReadFrom(raw))
-		records, err := kfake.BatchRecords(b)
-		r.must(err)
-
-		for _, one := range records {
+		for _, one := range r.recordsOf(raw) {
 			if len(one.Headers) == 0 { // what a cleaner has left of a filler
 				continue
 			}
 
 			number, err := strconv.Atoi(string(one.Headers[0].Value))
 			if err == nil && bytes.Equal(one.Value, r.records[number].value) {
-				found[r.records[number]] = b.FirstOffset + int64(one.OffsetDelta)
+				found[r.records[number]] = raw.BaseOffset() + int64(one.OffsetDelta)
 			}
 		}
 	}
+}
+
+// recordsOf returns the records of a batch, none for a filler or a transaction marker.
+func (r *round) recordsOf(raw kafkawire.Batch) []kmsg.Record {
+	if raw.IsFiller() || raw.IsControl() {
+		return nil
+	}
+
+	var b kmsg.RecordBatch
+	r.must(b.ReadFrom(raw))
+	records, err := kfake.BatchRecords(b)
+	r.must(err)
+	return records
 }
