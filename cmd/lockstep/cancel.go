@@ -39,14 +39,14 @@ func confirmChange(ctx context.Context, cmd *cobra.Command, client *admin.Client
 	return confirmCancel(ctx, cmd, yes, cancelledBy(change, members))
 }
 
-// cancelledBy returns the planned work that a change ends before it is finished.
+// cancelledBy returns the work that a change ends: planned work that is not finished, and that of a healthy node.
 func cancelledBy(change admin.MemberChange, members []status.Member) (work []string) {
 	for _, m := range members {
 		if m.ID != change.Node {
 			continue
 		}
 
-		for _, text := range []string{cancelledExchange(change.Action, m), cancelledMembership(change, m)} {
+		for _, text := range []string{cancelledExchange(change.Action, m), cancelledMembership(change, m), needlessReplacement(change, m)} {
 			if text != "" {
 				work = append(work, text)
 			}
@@ -84,4 +84,12 @@ func cancelledMembership(change admin.MemberChange, m status.Member) string {
 		return fmt.Sprintf("this cancels the addition or replacement of node %d, which has not joined yet", m.ID)
 	}
 	return ""
+}
+
+// needlessReplacement warns of a mistyped id: a node that needs a replacement is down, or says why it does not vote.
+func needlessReplacement(change admin.MemberChange, m status.Member) string {
+	if change.Action != admin.MemberReplace || !m.Alive || m.Problem != "" || len(m.Votes) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("node %d runs and votes: this takes it out of the cluster, which then has one voter fewer until an empty node has taken its place", m.ID)
 }

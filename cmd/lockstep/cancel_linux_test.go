@@ -17,13 +17,15 @@ import (
 // nodeWithPlannedWork has a member in each state, and an unfinished restore. It refuses every change, and notes it.
 func nodeWithPlannedWork(t *testing.T, changed *atomic.Bool) (addr string) {
 	members := []status.Member{
-		{ID: 1, State: "member", Raft: "a:1", Incarnation: "a", Alive: true, Leads: []uint32{0}, Drained: true, Exchange: monitor.ExchangeNone},
+		{ID: 1, State: "member", Raft: "a:1", Incarnation: "a", Alive: true, Leads: []uint32{0}, Votes: []uint32{0}, Drained: true, Exchange: monitor.ExchangeNone},
 		{ID: 2, State: "member", Drained: true, Exchange: monitor.ExchangeRunning},
 		{ID: 3, State: "member", Drained: true, Exchange: monitor.ExchangeUnknown},
 		{ID: 4, State: "member", Drained: true}, // as an older node lists it
 		{ID: 5, State: "leaving"},
 		{ID: 6, State: "joining"},
 		{ID: 7, State: "awaited"},
+		{ID: 8, State: "member", Alive: true, Votes: []uint32{0}, Problem: "its data_dir is new"},
+		{ID: 9, State: "member", Votes: []uint32{0}},
 	}
 
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -62,6 +64,7 @@ func TestCommandsSayWhatTheyCancelAndAsk(t *testing.T) {
 		"undrain 4":         "not known here, this cancels that exchange",
 		"members remove 2":  "cancels the exchange",
 		"members replace 2": "cancels the exchange",
+		"members replace 1": "node 1 runs and votes",
 		"members add 5":     "cancels the removal",
 		"members remove 6":  "cancels the joining of node 6",
 		"members remove 7":  "cancels the addition",
@@ -81,7 +84,7 @@ func TestCommandsSayWhatTheyCancelAndAsk(t *testing.T) {
 		}
 	}
 
-	for _, line := range []string{"undrain 1", "members remove 3", "members remove 5", "members replace 7", "members excuse 2"} {
+	for _, line := range []string{"undrain 1", "members remove 3", "members remove 5", "members replace 7", "members replace 8", "members replace 9", "members excuse 2"} {
 		if said, changes := run(line, terminalWith(t, "no")); !changes || strings.Contains(said, "cancels") {
 			t.Errorf("%s cancels nothing: changes %t, says %q", line, changes, said)
 		}
