@@ -126,7 +126,7 @@ const (
 
 func stuck(p *apply.PartitionStatus, b BrokerReport) bool {
 	state, waited := apply.State(p.State), min(time.Since(b.Since), time.Since(p.Since))
-	if state == apply.StateOpening && p.Reason == "" {
+	if state == apply.StateOpening && !p.Fails(b.Since) {
 		return b.Up && waited > maxCreating
 	}
 	return b.Up && (state == apply.StateOpening && waited > maxOpening || state == apply.StateConnecting && waited > maxConnecting)
@@ -251,7 +251,7 @@ func (rep *GroupReport) addOffline(all []apply.PartitionStatus, b BrokerReport) 
 		if incomplete(apply.State(p.State)) || stuck(p, b) {
 			rep.Incomplete++
 		}
-		if rep.Stuck == "" && p.Reason != "" && stuck(p, b) {
+		if rep.Stuck == "" && p.Fails(b.Since) && stuck(p, b) {
 			rep.Stuck = fmt.Sprintf("%s/%d: %s", p.Topic, p.Partition, p.Reason)
 		}
 		quarantined := apply.State(p.State) == apply.StateQuarantined

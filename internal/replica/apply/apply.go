@@ -308,6 +308,20 @@ type PartitionStatus struct {
 	Reason    string    `json:"reason,omitempty"`
 	Since     time.Time `json:"since"`
 	Salvage   *Salvage  `json:"salvage,omitempty"`
+
+	Attempt Attempt `json:"-"` // zero unless Reason comes from an attempt
+}
+
+// Attempt is how a lane's last attempt to append was held up or ended. That stays the reason for as long as the next attempt takes.
+type Attempt struct {
+	At        time.Time
+	ForRepair bool // it is a step of a repair, and nothing has failed
+}
+
+// Fails reports whether Reason is a failure of the broker that has been up since a time.
+func (p *PartitionStatus) Fails(brokerUp time.Time) bool {
+	outdated := !p.Attempt.At.IsZero() && p.Attempt.At.Before(brokerUp)
+	return p.Reason != "" && !p.Attempt.ForRepair && !outdated
 }
 
 // GroupStatus is how much of a Raft group's log the local broker has.

@@ -287,7 +287,7 @@ func (conn *connection) checkExcess() error {
 	if len(p.pending) > 0 {
 		return nil
 	}
-	l.showOffline(fmt.Sprintf("the broker's log ends at offset %d; the committed log is not read that far yet", conn.end))
+	l.showOffline(fmt.Sprintf("the broker's log ends at offset %d; the committed log is not read that far yet", conn.end), true)
 	l.f.mu.Lock()
 	defer l.f.mu.Unlock()
 	l.mu.Lock()

@@ -84,6 +84,8 @@ type laneStatus struct {
 	state  State
 	reason string
 	since  time.Time
+
+	attempt Attempt // as in PartitionStatus
 }
 
 // newLane returns a lane for a partition that the entry at index created. If part is given, the partition comes from
@@ -201,7 +203,7 @@ func (l *lane) setState(s State, reason string) {
 		l.shown.state, l.shown.since = s, time.Now()
 		l.unblock()
 	}
-	l.shown.reason = reason
+	l.shown.reason, l.shown.attempt = reason, Attempt{}
 	var served waiters
 	if changed {
 		served = l.takeServed()
@@ -213,8 +215,9 @@ func (l *lane) setState(s State, reason string) {
 	}
 }
 
-// showOffline sets the lane's status to offline, with a reason. It reports whether a refused batch is the reason.
-func (l *lane) showOffline(reason string) (refused bool) {
+// showOffline sets the lane's status to offline, with a reason. forRepair is as in Attempt. It reports whether a refused batch is
+// the reason.
+func (l *lane) showOffline(reason string, forRepair bool) (refused bool) {
 	l.mu.Lock()
 	s := l.shown.state
 	if s == StateReady || s == StateCopying {
@@ -225,6 +228,10 @@ func (l *lane) showOffline(reason string) (refused bool) {
 	}
 	l.mu.Unlock()
 	l.setState(s, reason) // only the lane's goroutine changes the state
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.shown.attempt = Attempt{At: time.Now(), ForRepair: forRepair}
 	return refused
 }
 
@@ -244,7 +251,7 @@ func (l *lane) status() (oldest uint64, offline *PartitionStatus) {
 		state, reason, since = StateConnecting, "compares its broker with a newer checkpoint", time.Now()
 	}
 	return l.progress.oldest, l.addSalvage(&PartitionStatus{Topic: l.name, TopicID: l.tp.Topic, Partition: l.tp.Partition,
-		State: string(state), Reason: reason, Since: since})
+		State: string(state), Reason: reason, Since: since, Attempt: l.shown.attempt})
 }
 
 // enqueue queues a batch and wakes the pipe. l.mu is held.

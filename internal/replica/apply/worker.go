@@ -58,7 +58,7 @@ func (w *worker) afterAttempt(err error) bool {
 		w.backoff, w.warned = minBackoff, false
 		return true
 	}
-	refused := l.showOffline(err.Error())
+	refused := l.showOffline(err.Error(), isRepairStep(err))
 	if l.progress.acked > w.before {
 		w.backoff, w.warned = minBackoff, false
 	}
@@ -79,6 +79,12 @@ func (w *worker) afterAttempt(err error) bool {
 		w.backoff = min(2*w.backoff, maxBackoff)
 	}
 	return true
+}
+
+// isRepairStep reports whether the lane itself has ended an attempt, so that a repair can go on. Nothing has failed then, however
+// long the next attempt waits for its turn.
+func isRepairStep(err error) bool {
+	return errors.Is(err, errReconnect) || errors.Is(err, errVotedToTruncate)
 }
 
 // waitRetry sleeps before the next attempt. It reports false if it is interrupted or the lane is stopped.
