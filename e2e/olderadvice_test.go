@@ -34,7 +34,7 @@ func TestAdviceBesideTheSixthRelease(t *testing.T) {
 	asked := []*harness.Node{c.Node(2), &oldWithNewCommand}
 
 	old.Broker.Kill9(t)
-	advises(t, asked, `cause: +node 1 runs, but its broker does not.*\n +next: +start Kafka there with its files`)
+	advises(t, asked, `cause: +(node 1 runs, but its broker does not|the broker of node 1 is down).*\n +next: +start Kafka there with its files`)
 	c.RestartBrokerOf(old)
 	c.WaitHealthy()
 

@@ -108,7 +108,7 @@ func TestRecreateAtWeakBrokers(t *testing.T) {
 // that problem. Other lines may quote what another node said earlier.
 func restartForKeptOffsets(c *harness.Cluster, n *harness.Node, problem string) {
 	c.T.Helper()
-	asks := regexp.MustCompile(problem + ".*until it restarts: restart the broker")
+	asks := regexp.MustCompile(problem + ".*until it restarts\\)?\n +next: +[^\n]*restart the broker")
 	harness.WaitFor(c.T, "status to ask for a restart of the broker", time.Minute, func(ctx context.Context) error {
 		// Its exit code says that the cluster is not healthy.
 		if out, _ := n.CLI(ctx, "status"); !asks.MatchString(out) {

@@ -270,15 +270,17 @@ func (c *Catalog) registerNode(index uint64, a *CatalogNode) (Result, bool) {
 }
 
 // Refusal says why an incarnation of the node may not join, and what to do. It returns "" if the
-// incarnation may join.
+// incarnation may join. The step follows "; next: ", where lockstep status looks for it.
 func (n *CatalogNode) Refusal(incarnation string) string {
 	switch {
 	case n.State == NodeGone && n.PreviousIncarnation != "" && n.PreviousIncarnation != incarnation:
-		return fmt.Sprintf("node %d was removed from the cluster, and has another data_dir now: stop it, or let it in with lockstep members add %[1]d --address HOST:PORT", n.ID)
+		return fmt.Sprintf("node %d was removed from the cluster, and has another data_dir now; next: stop it, or let it in with lockstep members add %[1]d --address HOST:PORT", n.ID)
 	case n.State == NodeGone:
-		return fmt.Sprintf("node %d was removed from the cluster; stop it, or let it in again: move its data_dir and its broker's data aside, then lockstep members add %d --address HOST:PORT", n.ID, n.ID)
+		return fmt.Sprintf("node %d was removed from the cluster; next: stop it; to let it in again, move its data_dir and its broker's data aside, "+
+			"run lockstep members add %[1]d --address HOST:PORT, and start it with raft.join: true", n.ID)
 	case n.PreviousIncarnation != "" && n.PreviousIncarnation == incarnation:
-		return fmt.Sprintf("node %d was removed with this data_dir: move it aside, then start the node again", n.ID)
+		return fmt.Sprintf("node %d was removed or replaced, and the old node still runs with its data_dir; next: stop the old node; unless a new node %[1]d runs already, "+
+			"keep that data_dir, but move it aside, and any broker's data too; then start the node with raft.join: true", n.ID)
 	}
 	return ""
 }

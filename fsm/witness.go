@@ -68,13 +68,13 @@ func (c *Catalog) RoleRefusal(n *CatalogNode) string {
 	case old == nil, old.Witness == n.Witness, old.State == NodeGone:
 		return ""
 	case old.State != NodeAwaited:
-		return fmt.Sprintf("node %[1]d is registered with node.witness: %[2]t, and its role is fixed: run lockstep members replace %[1]d", n.ID, old.Witness)
+		return fmt.Sprintf("node %[1]d is registered with node.witness: %[2]t, and its role is fixed; next: correct node.witness and data_dir; to change the role, run lockstep members replace %[1]d", n.ID, old.Witness)
 	case n.Witness:
-		return fmt.Sprintf("node %[1]d has node.witness: true, but a node with a broker is awaited: run lockstep members add %[1]d --witness --address %[2]s", n.ID, old.Raft)
+		return fmt.Sprintf("node %[1]d has node.witness: true, but a node with a broker is awaited; next: run lockstep members add %[1]d --witness --address %[2]s", n.ID, old.Raft)
 	case old.Replace: // a node with a broker may replace the witness
 		return ""
 	default:
-		return fmt.Sprintf("node %[1]d was added as the witness: set node.witness: true and move its data_dir aside, or run lockstep members add %[1]d --address %[2]s", n.ID, old.Raft)
+		return fmt.Sprintf("node %[1]d was added as the witness; next: set node.witness: true and move its data_dir aside, or run lockstep members add %[1]d --address %[2]s", n.ID, old.Raft)
 	}
 }
 

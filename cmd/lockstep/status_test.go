@@ -116,7 +116,7 @@ func TestStatusOfAnUnhealthyCluster(t *testing.T) {
 	if code != exitFailed || !errors.Is(err, errNotHealthy) {
 		t.Errorf("exit %d: %v", code, err)
 	}
-	for _, s := range []string{"NOT HEALTHY", "no catalog leader", "2/3 nodes, tolerates 0 failures", "cause:   node 3 is down", "unreachable  "} {
+	for _, s := range []string{"NOT HEALTHY", "no catalog leader", "2/3 nodes, tolerates 0 failures", "cause:   node 3 is unreachable", "unreachable  "} {
 		if !strings.Contains(out, s) {
 			t.Errorf("no %q in\n%s", s, out)
 		}

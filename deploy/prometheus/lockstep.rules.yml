@@ -65,7 +65,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} quarantines {{ $value }} partitions of Raft group {{ $labels.group }}"
-          description: "Their replica on that broker is not what was committed. With recovery.rebuild: auto they are rebuilt automatically; otherwise run lockstep rebuild."
+          description: "Their replica on that broker is not what was committed. With recovery.rebuild: auto they are rebuilt automatically; if one waits for you, lockstep status names the command."
       - alert: LockstepUnreplicatedRecords
         expr: lockstep_unreplicated_records > 0
         for: 1m
@@ -120,7 +120,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "a write to the data_dir of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
-          description: "Producers wait that long whenever the majority needs this node. Find out what else uses the disk, or move data_dir to a faster one."
+          description: "Producers wait that long whenever the majority needs this node. Find out what else uses the disk, or give the node a faster one as in docs/operating/move-data-dir.md. Do not move the files of a witness: replace it."
       - alert: LockstepDiskStalls
         expr: lockstep_disk_stall_seconds > 0
         for: 2m

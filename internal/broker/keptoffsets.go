@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/sys/advice"
 	"lockstep/kafkawire"
 )
 
@@ -20,7 +21,7 @@ var keptOffsetsLimitation = Limitation{What: "a deleted topic's offsets stay unt
 
 // errKeptOffsets is permanent, because only a broker restart clears it.
 var errKeptOffsets = &CodeError{Code: kerr.PolicyViolation.Code,
-	Message: "it keeps the offsets of a deleted topic of that name until it restarts: restart the broker"}
+	Message: "it keeps the offsets of a deleted topic of that name until it restarts" + advice.Next + "restart the broker"}
 
 // keptOffsetsPause is how long such a name is rejected without creating the topic again. lockstep status advises the restart
 // after 10 s, and the topic should not exist at that moment.

@@ -9,7 +9,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/sys/advice"
 )
+
+const checkLogin = advice.Next + "check username and password in broker.sasl"
 
 // ErrAuthentication is returned, with ErrUnreachable, when the broker refuses the user.
 // The message never contains the password.
@@ -69,12 +73,12 @@ func (c *conn) authenticate(ctx context.Context, cfg *Config) error {
 		if got, err = c.call(ctx, req); err != nil {
 			// Some brokers close the connection instead of responding. io.EOF is not
 			// wrapped: dial would try again with an older ApiVersions request.
-			return fmt.Errorf("%w, or closed the connection during authentication: check username and password: %s", ErrAuthentication, err.Error())
+			return fmt.Errorf("%w, or closed the connection during authentication: %s"+checkLogin, ErrAuthentication, err.Error())
 		}
 		resp := got.(*kmsg.SASLAuthenticateResponse)
 		switch {
 		case resp.ErrorCode == kerr.SaslAuthenticationFailed.Code:
-			return fmt.Errorf("%w with %s: check username and password", ErrAuthentication, hello.Mechanism)
+			return fmt.Errorf("%w with %s"+checkLogin, ErrAuthentication, hello.Mechanism)
 		case resp.ErrorCode != 0:
 			return fmt.Errorf("%w: %w", ErrAuthentication, codeError(resp.ErrorCode, nil))
 		}

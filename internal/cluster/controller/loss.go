@@ -120,7 +120,7 @@ func (c *Controller) LoseOffsets(ctx context.Context, l fsm.Loss) error {
 }
 
 // errHasLostRecords blocks an automatic rebuild.
-var errHasLostRecords = errors.New("its broker may have the only copy of records whose loss was accepted, which lockstep rebuild saves in data_dir")
+var errHasLostRecords = errors.New("its broker may have the only copy of records whose loss was accepted")
 
 // checkRebuildAllowed blocks an automatic rebuild if the local broker still has records in a lost range: the operator
 // believed them gone, and the rebuild would delete them. Losses accepted on this node are exempt: the operator saw what it

@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/advice"
 )
 
 // staleAfter is the age from which a peer's response is asked for again before it is relied on.
@@ -111,6 +112,7 @@ func proofsByPartition(proofs []repair.PartitionProof) map[int32]repair.Partitio
 // (filling), quarantined but only outdated or empty (dispensable), or wrong.
 func judgeProof(proofs map[int32]repair.PartitionProof, want localPartition) peerCopy {
 	p, has := proofs[want.number]
+	p.Reason, _ = advice.Split(p.Reason) // the peer's next step is not this node's
 	switch {
 	case !has:
 		return peerCopy{why: fmt.Errorf("partition %d: it does not have it yet", want.number)}

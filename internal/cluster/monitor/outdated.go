@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 )
 
@@ -43,10 +44,10 @@ func (m *Monitor) outdatedReason(a *Announcement) string {
 		return ""
 	}
 	if m.node.FeatureLevel() >= fsm.CoordinatorLevel {
-		return "node " + itoa(a.Node) + " runs a build that is too old for this cluster: start it with the build of the other nodes"
+		return "node " + itoa(a.Node) + " runs a build that is too old for this cluster" + advice.Next + "start it with the build of the other nodes"
 	}
 	return "node " + itoa(a.Node) + " runs a build that is too old to serve consumer groups together with the new build of node " +
-		itoa(m.cfg.Self) + ": " + upgradeWays
+		itoa(m.cfg.Self) + advice.Next + upgradeWays
 }
 
 // tellIfOutdated logs the upgrade advice on this node and on the outdated node, once per process.

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"lockstep/internal/sys/advice"
 )
 
 // Two machines may run as the same node by mistake, from copies of one data_dir.
@@ -68,5 +70,6 @@ func (s *store) duplicate(id int32) string {
 		return ""
 	}
 	slices.Sort(hosts)
-	return fmt.Sprintf("two processes run as node %[1]d, on hosts %[2]v, from copies of one data_dir, and neither votes: stop both, move aside the data_dir of the one that is not meant to be node %[1]d, and start the other", id, hosts)
+	return fmt.Sprintf("two processes run as node %[1]d, on hosts %[2]v, from copies of one data_dir, and neither votes"+advice.Next+
+		"stop both, move aside the data_dir of the one that is not meant to be node %[1]d, and start the other", id, hosts)
 }

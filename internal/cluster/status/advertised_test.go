@@ -33,7 +33,7 @@ func wrongAddressesOf(all ...advertising) (texts []string) {
 
 	s := Cluster{Nodes: nodes}
 	s.addWrongAddresses(announced, last)
-	for _, f := range s.noted {
+	for _, f := range s.Findings {
 		texts = append(texts, f.What)
 	}
 	return texts

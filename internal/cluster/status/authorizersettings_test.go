@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
 )
 
 func TestBrokerThatAllowsEveryoneIsNamed(t *testing.T) {
@@ -12,10 +13,10 @@ func TestBrokerThatAllowsEveryoneIsNamed(t *testing.T) {
 		return &monitor.Announcement{Broker: monitor.BrokerReport{Up: up,
 			AuthorizerSettings: map[string]bool{"allow.everyone.if.no.acl.found": allowsEveryone, "super.users": true}}}
 	}
-	found := func(announced map[int32]*monitor.Announcement) []noted {
+	found := func(announced map[int32]*monitor.Announcement) []finding.Finding {
 		var s Cluster
 		s.addAuthorizerSettings(announced)
-		return s.noted
+		return s.Findings
 	}
 	older := &monitor.Announcement{Broker: monitor.BrokerReport{Up: true, Authorizer: new(true)}}
 

@@ -9,87 +9,110 @@ import (
 	"lockstep/internal/sys/progress"
 )
 
-// causes derives what is wrong from the fields that the JSON has, so it also works for the status of an older node.
-func (s *Cluster) causes() []finding.Finding {
-	if s.has(finding.TwoClusters) {
-		return nil
-	}
+var (
+	symptomsOfANode = []finding.Kind{finding.NodeUnavailable, finding.NotFollowing, finding.Lagging, finding.ReplicaIncomplete, finding.Excused}
+	symptomsOfAny   = []finding.Kind{finding.NoLeader, finding.PartitionsOffline, finding.OneCopy}
+	symptomsOfDisks = []finding.Kind{finding.ProducersRefused, finding.CopiesWait, finding.DisksFilling}
 
-	all := slices.Concat(s.majorityCauses(), s.diskCauses())
-	for i := range s.Nodes {
-		all = append(all, s.nodeCauses(&s.Nodes[i])...)
-	}
-	all = append(all, s.lastReplicaCauses()...)
+	// Every node also complains of what it cannot do without a majority.
+	symptomsOfNoMajority = []finding.Kind{finding.ACLsUnconfirmed, finding.TransactionStuck, finding.QueueStuck, finding.TakingOver,
+		finding.ProducersSlowed, finding.LogGrowing, finding.OldRelease}
+)
 
-	brokers := s.nodesWhere(func(n *Node) bool { return !n.Witness })
-	if len(brokers) == 1 && !s.AskedIsOutside() && !s.has(finding.SingleBroker) {
-		all = append(all, finding.New(finding.SingleBroker, "the cluster has a single broker"))
-	}
-	return all
+func isSymptom(f finding.Finding) bool {
+	return slices.Contains(symptomsOfANode, f.Kind) || slices.Contains(symptomsOfAny, f.Kind)
 }
 
-// majorityCauses says why a majority is missing, if one is.
-func (s *Cluster) majorityCauses() []finding.Finding {
+// ofNode explains the symptoms of one node, and those of no particular node.
+func ofNode(id int32) explains {
+	return func(f finding.Finding) bool {
+		return f.Node == id && slices.Contains(symptomsOfANode, f.Kind) || slices.Contains(symptomsOfAny, f.Kind)
+	}
+}
+
+// addClusterCause reports what makes the asked node's view of every other node worthless, or secondary.
+func (s *Cluster) addClusterCause() {
+	anyMajority := s.Counted().AnyMajority
+	all := func(f finding.Finding) bool {
+		return isSymptom(f) || !anyMajority && f.Level != finding.Warning && slices.Contains(symptomsOfNoMajority, f.Kind)
+	}
 	missing := s.nodesWhere(func(n *Node) bool {
 		return n.Membership != string(fsm.NodeAwaited) && (!n.Alive || n.isOutside())
 	})
-	if s.Counted().Tolerates >= 0 || missing == nil || s.AskedIsOutside() {
-		return nil
-	}
 
+	switch {
+	case s.has(finding.TwoClusters):
+	case s.AskedIsOutside():
+		s.addCause(s.node(s.NodeID).problemCause().At(s.NodeID), all)
+	case s.Counted().Tolerates < 0 && missing != nil:
+		s.addCause(s.majorityCause(missing), all)
+	}
+}
+
+func (s *Cluster) majorityCause(missing []int32) finding.Finding {
 	// A recovery beside nodes that still run would make a second cluster.
 	if running := s.nodesWhere(func(n *Node) bool { return n.absence().rejected() }); running != nil {
-		return one(finding.New(finding.NoMajority, "node %d has no majority, because its handshake with %s fails", s.NodeID, NodeList(running)).
+		return finding.New(finding.NoMajority, "node %d has no majority, because its handshake with %s fails", s.NodeID, NodeList(running)).
 			WithNext("run lockstep status on the other machines: if they have a majority, the fault is on node %d", s.NodeID).
-			WithPage(troubleshooting))
+			WithPage(troubleshooting)
 	}
 
 	if s.Counted().AnyMajority {
-		return one(finding.New(finding.NoMajority, "some Raft groups have no majority without %s", NodeList(missing)).
+		return finding.New(finding.NoMajority, "some Raft groups have no majority without %s", NodeList(missing)).
 			WithNext("bring back what is missing, and keep its disks").
-			WithPage(troubleshooting))
+			WithPage(troubleshooting)
 	}
-
-	return one(finding.New(finding.NoMajority, "the majority is lost: node %d misses %s", s.NodeID, NodeList(missing)))
+	return finding.New(finding.NoMajority, "the majority is lost: node %d misses %s", s.NodeID, NodeList(missing))
 }
 
-func one(f finding.Finding) []finding.Finding { return []finding.Finding{f} }
-
-func (s *Cluster) diskCauses() []finding.Finding {
-	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.diskIsFull() })
-	if i < 0 {
-		return nil
+// addCauses reports what is wrong with disks, nodes and replicas. Its advice assumes one cluster.
+func (s *Cluster) addCauses() {
+	if s.has(finding.TwoClusters) {
+		return
 	}
 
-	first := &s.Nodes[i]
+	s.addDiskCause()
+	for i := range s.Nodes {
+		s.addNodeCause(&s.Nodes[i])
+	}
+	if s.lacksLastReplica() {
+		s.addCause(finding.New(finding.NoCompleteReplica, "no running broker is known to have all of %s", s.Safety.Partitions[0].Name()), isSymptom)
+	}
+
+	// Beside a witness, addSafety says it.
+	if len(s.Nodes) == 1 && !s.AskedIsOutside() {
+		s.addCause(finding.New(finding.SingleBroker, "the cluster has a single broker"), func(finding.Finding) bool { return false })
+	}
+}
+
+func (s *Cluster) addDiskCause() {
 	full := s.nodesWhere((*Node).diskIsFull)
+	if full == nil {
+		return
+	}
+
 	what := "the disk of " + NodeList(full) + " is full"
 	if len(full) > 1 {
 		what = "the disks of " + NodeList(full) + " are full"
 	}
-	if s.has(finding.CopiesWait) {
+	if s.nodesWhere(func(n *Node) bool { return n.diskHoldsUpCopy() }) != nil {
 		what += ", so a copy waits"
 	}
 
+	first := s.node(full[0])
 	figures := fmt.Sprintf("node %d has %s free, and disk.reserve is %s", first.ID, first.DiskFree(), progress.Bytes(first.Disk.Reserve))
-	return one(finding.New(finding.DiskFull, "%s: %s%s", what, figures, largest(first.Disk)).At(first.ID))
+	s.addCause(finding.New(finding.DiskFull, "%s: %s%s", what, figures, largest(first.Disk)).At(first.ID), func(f finding.Finding) bool {
+		return slices.Contains(symptomsOfDisks, f.Kind) || slices.Contains(symptomsOfANode, f.Kind) && slices.Contains(full, f.Node)
+	})
 }
 
-func (n *Node) diskIsFull() bool {
-	if n.Disk == nil {
-		return false
-	}
-	return n.Disk.Low || n.Disk.CopiesWait && (n.copies() || n.Restore != nil)
+func (n *Node) diskIsFull() bool { return n.Disk != nil && n.Disk.Low || n.diskHoldsUpCopy() }
+
+func (n *Node) diskHoldsUpCopy() bool {
+	return n.Disk != nil && n.Disk.CopiesWait && (n.copies() || n.Restore != nil)
 }
 
 // lacksLastReplica reports whether a partition is known to have no complete replica on a running broker.
 func (s *Cluster) lacksLastReplica() bool {
 	return s.whyUncounted() == "" && len(s.Safety.Partitions) > 0 && len(s.Safety.Partitions[0].Complete) == 0
-}
-
-func (s *Cluster) lastReplicaCauses() []finding.Finding {
-	if !s.lacksLastReplica() {
-		return nil
-	}
-	return one(finding.New(finding.NoCompleteReplica, "no running broker is known to have all of %s", s.Safety.Partitions[0].Name()))
 }

@@ -2,7 +2,6 @@ package status
 
 import (
 	"fmt"
-	"slices"
 
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/sys/finding"
@@ -26,13 +25,9 @@ func drainedFinding(n *Node) finding.Finding {
 	return f.WithNext(finding.UndrainUnlessExchanged, n.ID)
 }
 
-// duringExchange gives a cause the words and the step of the node's exchange, if it is a part of that. Otherwise status would
+// duringExchange gives a cause that is a part of an exchange the words and the step of that exchange. Otherwise status would
 // advise starting the old broker again.
 func duringExchange(n *Node, f finding.Finding) finding.Finding {
-	if n.Exchange != monitor.ExchangeRunning || !slices.Contains(partsOfAnExchange, f.Kind) {
-		return f
-	}
-
 	exchange := finding.Describe(finding.Exchanging)
 	state, next := "it has not caught up", exchange.Next
 	switch f.Kind {

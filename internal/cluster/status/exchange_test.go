@@ -42,6 +42,7 @@ func TestAdviceForADrainedNode(t *testing.T) {
 		if c.state != nil {
 			c.state(n)
 		}
+		s.addCauses()
 		s.addProblems(n)
 		s.conclude()
 

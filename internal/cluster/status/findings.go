@@ -1,34 +1,70 @@
 package status
 
 import (
-	"cmp"
+	"maps"
 	"slices"
 
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 )
 
-// noted is a finding while a status is made.
-type noted struct {
-	finding.Finding
-	own bool // Node says this of itself, and What lacks its name
+// One cause has many symptoms: a dead node also lacks replicas, and leaves Raft groups without a leader. Scripts get all of them.
+// People get the cause, and a symptom only if nothing explains it. So causes are added first, each with the rule that says what
+// follows from it, and every later finding is matched against those rules when it is added.
+
+// explains reports whether a finding follows from a cause.
+type explains func(finding.Finding) bool
+
+// addCause reports a finding from which others may follow. It has no message, because Problems lists its symptoms.
+func (s *Cluster) addCause(f finding.Finding, follows explains) {
+	s.Findings = slices.Insert(s.Findings, len(s.causes), s.explained(f))
+	s.causes = append(s.causes, follows)
+}
+
+// addListedCause is addCause for a cause that Problems or Warnings lists too.
+func (s *Cluster) addListedCause(f finding.Finding, follows explains) {
+	s.addMessage(s.forRole(f))
+	s.addCause(f, follows)
 }
 
 // add reports a finding, and its message for the readers of Problems and Warnings.
 func (s *Cluster) add(f finding.Finding) {
-	s.noted = append(s.noted, noted{Finding: f})
-	s.addMessage("", f)
+	f = s.explained(f)
+	s.Findings = append(s.Findings, f)
+	s.addMessage(f)
 }
 
-// addOwn is add for what a node says of itself.
-func (s *Cluster) addOwn(node int32, f finding.Finding) {
-	s.noted = append(s.noted, noted{f.At(node), true})
-	s.addMessage("node "+itoa(node)+": ", f)
+// explained sets ExplainedBy, and raises the cause to the level of f: a mild cause must not hide a problem from status --wait.
+func (s *Cluster) explained(f finding.Finding) finding.Finding {
+	f = s.forRole(f)
+	for i := 0; i < len(s.Findings) && f.ExplainedBy == ""; i++ {
+		earlier := &s.Findings[i]
+		isCause := i < len(s.causes) && s.causes[i](f)
+		repeats := isSymptom(f) && earlier.Kind == f.Kind && earlier.Node == f.Node // in another Raft group
+		if earlier.ExplainedBy != "" || !isCause && !repeats {
+			continue
+		}
+
+		f.ExplainedBy = earlier.Kind
+		if f.Level.Compare(earlier.Level) < 0 {
+			earlier.Level = f.Level
+		}
+	}
+	return f
 }
 
-func (s *Cluster) addMessage(prefix string, f finding.Finding) {
-	message := prefix + f.String()
-	if isSymptom(f.Kind) {
-		message = prefix + f.What
+func (s *Cluster) forRole(f finding.Finding) finding.Finding {
+	if s.node(f.Node).Witness {
+		return f.OfWitness()
+	}
+	return f
+}
+
+func (s *Cluster) addMessage(f finding.Finding) {
+	message := f.String()
+	if isSymptom(f) {
+		message = f.What
 	}
 
 	switch f.Level {
@@ -42,87 +78,85 @@ func (s *Cluster) addMessage(prefix string, f finding.Finding) {
 	}
 }
 
-// conclude sets Findings: what was added, and its causes, the worst first.
+// conclude decides health, and puts the worst finding first.
 func (s *Cluster) conclude() {
-	s.Findings = withNodeNames(s.noted)
-	s.noted = nil
-
-	causes := s.causes()
-	if !slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return f.Level.HoldsMaintenance() }) {
-		for i := range causes {
-			causes[i].Level = finding.Warning // a cause explains, and decides nothing
+	s.Healthy = len(s.Problems) == 0
+	for i := range s.causes {
+		if f := &s.Findings[i]; f.Level.HoldsMaintenance() && len(s.Problems) == len(s.Limits) {
+			f.Level = finding.Warning // a cause explains, and decides nothing
 		}
 	}
 
-	s.Findings = append(causes, s.Findings...)
-	if s.Findings == nil {
-		s.Findings = []finding.Finding{} // only an older node sends no list
-	}
-
-	s.explainSymptoms(len(causes))
+	s.causes = nil
+	s.Findings = append([]finding.Finding{}, s.Findings...) // only an older node sends no list
 	slices.SortStableFunc(s.Findings, func(a, b finding.Finding) int { return a.Level.Compare(b.Level) })
 }
 
-// withNodeNames names the nodes in what they say of themselves. Of several that say the same, the first speaks for all.
-func withNodeNames(all []noted) (named []finding.Finding) {
-	anonymous := func(n noted) finding.Finding { return n.At(0) }
-	sayers := make(map[finding.Finding][]int32)
-	for _, n := range all {
-		if n.own && !slices.Contains(sayers[anonymous(n)], n.Node) {
-			sayers[anonymous(n)] = append(sayers[anonymous(n)], n.Node)
-		}
+// addAnnounced adds what the nodes say of themselves. Of several that say the same, the first speaks for all.
+func (s *Cluster) addAnnounced(announced map[int32]*monitor.Announcement) {
+	ids := slices.Sorted(maps.Keys(announced))
+	said := make(map[int32][]finding.Finding)
+	for _, id := range ids {
+		said[id] = announced[id].Findings.Values()
 	}
 
-	for _, n := range all {
-		f := n.Finding
-		switch nodes := sayers[anonymous(n)]; {
-		case !n.own:
-		case nodes[0] == f.Node:
-			f.What = NodeList(nodes) + ": " + f.What
-		default:
-			f.What = NodeList([]int32{f.Node}) + ": " + f.What
-			f.ExplainedBy = f.Kind
+	for _, id := range ids {
+		for _, f := range said[id] {
+			sayers := slices.DeleteFunc(slices.Clone(ids), func(other int32) bool { return !slices.Contains(said[other], f) })
+			own := f.At(id)
+			own.What = "node " + itoa(id) + ": " + f.What
+			if sayers[0] != id {
+				own.ExplainedBy = f.Kind
+			}
+
+			s.add(own)
+			if sayers[0] == id {
+				s.Findings[len(s.Findings)-1].What = NodeList(sayers) + ": " + f.What
+			}
 		}
-		named = append(named, f)
 	}
-	return named
 }
 
-// withFindings returns s, or for the status of an older node a copy whose findings are read from its messages.
+// because appends a component's reason to a finding. A next step in the reason takes the place of the finding's.
+func because(f finding.Finding, reason string) finding.Finding {
+	cause, next := advice.Split(reason)
+	f.What += ": " + cause
+	if next != "" {
+		f.Next = next
+	}
+	return f
+}
+
+// withFindings returns s, or for the status of release 1.1.0 or earlier a copy with a finding for each message.
 func (s *Cluster) withFindings() *Cluster {
 	if s.Findings != nil {
 		return s
 	}
 
-	read := *s
-	read.noted = nil
-	for _, message := range s.Problems {
-		level := finding.Problem
-		if slices.Contains(s.Limits, message) {
-			level = finding.Clients
-		}
-		read.noted = append(read.noted, s.olderFinding(message, level))
-	}
-	for _, message := range s.Warnings {
-		read.noted = append(read.noted, s.olderFinding(message, finding.Warning))
-	}
+	all := finding.OfOlderStatus(s.Problems, s.Limits, s.Warnings)
 	if !s.Healthy && len(s.Problems) == 0 {
-		read.noted = append(read.noted, noted{Finding: finding.New(finding.Other, "not healthy")})
+		all = append(all, finding.New(finding.Other, "not healthy"))
 	}
 
+	read := *s
+	read.Problems, read.Limits, read.Warnings = nil, nil, nil
+	for _, f := range all {
+		if f.Kind == finding.TwoClusters {
+			read.addTwoClusters(f)
+		}
+	}
+	for _, f := range all {
+		if f.Kind != finding.TwoClusters && !isSymptom(f) {
+			read.addListedCause(f, func(later finding.Finding) bool { return f.Level.HoldsMaintenance() && ofNode(f.Node)(later) })
+		}
+	}
+	for _, f := range all {
+		if isSymptom(f) {
+			read.add(f)
+		}
+	}
 	read.conclude()
 	return &read
-}
-
-func (s *Cluster) olderFinding(message string, level finding.Level) noted {
-	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.Problem != "" && message == "node "+itoa(n.ID)+": "+n.Problem {
-			return noted{Finding: n.problemFinding()}
-		}
-	}
-
-	f, own := finding.OfOlderStatus(message, level)
-	return noted{f, own}
 }
 
 // Shown returns the findings that people are shown, the worst first: none that another one explains.
@@ -141,25 +175,11 @@ func (s *Cluster) FirstProblem(ofNodesOnly bool) string {
 	return ""
 }
 
-// has reports whether a finding is of one of the kinds. s must have its Findings.
+// has reports whether a finding is of one of the kinds.
 func (s *Cluster) has(kinds ...finding.Kind) bool {
 	return slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return slices.Contains(kinds, f.Kind) })
 }
 
 func (s *Cluster) hasAt(node int32, kind finding.Kind) bool {
 	return slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return f.Kind == kind && f.Node == node })
-}
-
-// problemKind is the kind of n.Problem, "" if there is none.
-func (n *Node) problemKind() finding.Kind {
-	return cmp.Or(n.ProblemKind, finding.OfOlderProblem(n.Problem))
-}
-
-// problemFinding reports n.Problem. Unless there are two clusters, a cause says it better.
-func (n *Node) problemFinding() finding.Finding {
-	kind := finding.NodeUnavailable
-	if n.inOtherCluster() {
-		kind = finding.TwoClusters
-	}
-	return finding.New(kind, "node %d: %s", n.ID, n.Problem).At(n.ID)
 }

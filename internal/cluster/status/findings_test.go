@@ -50,26 +50,26 @@ func TestMissingAuthorizerIsPutBack(t *testing.T) {
 
 func TestOnlyNodesAndReplicasHoldMaintenance(t *testing.T) {
 	s := threeWellNodes()
-	s.addOwn(2, finding.New(finding.DeadLettersStuck, "letters"))
-	s.addOwn(2, finding.New(finding.LimitReached, "limit"))
-	s.addOwn(2, finding.New(finding.TransactionStuck, "transaction"))
+	s.add(finding.New(finding.DeadLettersStuck, "letters").At(2))
+	s.add(finding.New(finding.LimitReached, "limit").At(2))
+	s.add(finding.New(finding.TransactionStuck, "transaction").At(2))
 	s.add(finding.New(finding.ProducersRefused, "disks"))
 	s.conclude()
-	if s.FirstProblem(true) != "" || s.FirstProblem(false) != "node 2: limit" || len(s.Limits) != 3 {
+	if s.FirstProblem(true) != "" || s.FirstProblem(false) != "limit" || len(s.Limits) != 3 {
 		t.Errorf("%+v", s.Findings)
 	}
 
 	s = threeWellNodes()
-	s.addOwn(2, finding.Finding{Kind: "of-a-newer-release", Level: "unheard-of", What: "news"})
+	s.add(finding.Finding{Kind: "of-a-newer-release", Level: "unheard-of", What: "news"})
 	s.conclude()
-	if s.FirstProblem(true) != "node 2: news" {
+	if s.FirstProblem(true) != "news" {
 		t.Errorf("an unknown level lets a node stop: %+v", s.Findings)
 	}
 }
 
 func TestOlderPeerAnnouncesStuckDeadLetters(t *testing.T) {
 	s := threeWellNodes()
-	s.addFindings(&monitor.Announcement{Node: 2, Findings: monitor.Findings{Problems: []string{`1 dead letters of share group "g" are stuck`}}})
+	s.addAnnounced(map[int32]*monitor.Announcement{2: {Findings: monitor.Findings{Problems: []string{`1 dead letters of share group "g" are stuck`}}}})
 	s.conclude()
 
 	if got := shownKinds(s); got != "warning dead-letters-stuck" || s.Problems != nil {
@@ -80,11 +80,13 @@ func TestOlderPeerAnnouncesStuckDeadLetters(t *testing.T) {
 func TestNothingIsShownTwice(t *testing.T) {
 	s := threeWellNodes()
 	s.Nodes[1] = Node{ID: 2}
+	expires := &monitor.Announcement{Findings: monitor.Findings{All: []finding.Finding{finding.New(finding.CertificateExpires, "the CA expires")}}}
+	s.addAnnounced(map[int32]*monitor.Announcement{1: expires, 3: expires})
+	s.addCauses()
 	s.addProblems(&s.Nodes[1])
 	s.add(finding.New(finding.ReplicaIncomplete, "of the dead node").At(2))
 	s.add(finding.New(finding.NoLeader, "during the election"))
-	for _, id := range []int32{1, 3} {
-		s.addOwn(id, finding.New(finding.CertificateExpires, "the CA expires"))
+	for range 2 {
 		s.add(finding.New(finding.Lagging, "in one of two groups").At(3))
 	}
 	s.conclude()
@@ -104,14 +106,49 @@ func TestNothingIsShownTwice(t *testing.T) {
 func TestCauseTakesTheLevelOfItsSymptoms(t *testing.T) {
 	s := threeWellNodes()
 	s.Nodes[1].Silent = 2 * silentAfter
+	s.addCauses()
 	s.conclude()
 	if got := shownKinds(s); got != "warning node-silent" {
 		t.Error(got)
 	}
 
+	s.Findings = nil
+	s.addCauses()
 	s.add(finding.New(finding.ReplicaIncomplete, "incomplete").At(2))
 	s.conclude()
 	if got := shownKinds(s); got != "problem node-silent" {
 		t.Error(got)
+	}
+}
+
+// A repair closes a partition's connection on purpose. Releases up to 1.2.0 announce that as a failure.
+func TestRepairStepOfAnOlderNodeIsNotStuck(t *testing.T) {
+	for reason, want := range map[string]string{
+		"t/2: the topic is being created again on the broker: reconnect": "",
+		"t/2: read the log end offset: timeout":                          "problem broker-stuck",
+	} {
+		s := threeWellNodes()
+		s.Groups[0].Members = []Replica{{Node: 3, stuck: reason}}
+		s.addStuck(&s.Nodes[2])
+		s.conclude()
+		if got := shownKinds(s); got != want {
+			t.Errorf("%q is shown as %q", reason, got)
+		}
+	}
+}
+
+// The messages are worded as 1.1.0 words them.
+func TestStatusWithoutFindingsIsShownByItsMessages(t *testing.T) {
+	for want, problems := range map[string][]string{
+		"problem broker-down":  {"the broker of node 1 is down: connection refused", "node 1 has no complete replica of 4 partitions", "group 1 has no leader"},
+		"problem node-down":    {"node 2 has no complete replica of 4 partitions", "node 2 is unreachable"},
+		"problem lagging":      {"the broker of node 3 lags in Raft group 0", "the broker of node 3 lags in Raft group 1"},
+		"problem two-clusters": {"node 2 is unreachable", "node 3: there are two clusters with one cluster.id: that of node 3 has no topics"},
+	} {
+		s := threeWellNodes()
+		s.Problems = problems
+		if got := shownKinds(s); got != want {
+			t.Errorf("%q are shown as %q", problems, got)
+		}
 	}
 }

@@ -91,6 +91,8 @@ func (w joinWait) cause(id int32) finding.Finding {
 		return finding.New(finding.NodeJoining, "node %d %s", id, w.reason()).
 			WithNext("start %s, or wait for its copy; %s", w.partner(), w.giveUp()).
 			WithPage("docs/operating/add-node.md#from-one-node-to-three")
+	case w.witness != 0 && len(w.partners) == 0:
+		return finding.New(finding.NodeJoining, "the witness, node %d, is joining, and votes when it has the Raft logs", id)
 	case len(w.partners) > 0:
 		return finding.New(finding.NodeJoining, "node %d is joining, and votes together with %s when both have everything", id, w.partner())
 	}

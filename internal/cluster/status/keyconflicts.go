@@ -18,7 +18,7 @@ func (s *Cluster) addKeyConflicts() {
 
 		for _, c := range n.Recovery.Scrub.KeyConflicts {
 			if c.Lacks || !s.reportsLack(c) {
-				s.add(keyConflict(n.ID, c, n.Recovery.Scrub.KeyConflictCount))
+				s.addListedCause(keyConflict(n.ID, c, n.Recovery.Scrub.KeyConflictCount), isSymptom)
 				break
 			}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/finding"
 )
 
 func TestJoinedErrorsOfTheBackupStayOnOneLine(t *testing.T) {
@@ -14,7 +15,9 @@ func TestJoinedErrorsOfTheBackupStayOnOneLine(t *testing.T) {
 	report := &monitor.BackupReport{IntervalMs: 1000, Problem: "read: no leader\nno leader\nno store"}
 	s.addBackup(map[int32]*monitor.Announcement{1: {Backup: report}}, 1, time.Now())
 
-	if !slices.ContainsFunc(s.noted, func(n noted) bool { return n.What == "the backup has no new complete point: read: no leader; no store" }) {
+	if !slices.ContainsFunc(s.Findings, func(n finding.Finding) bool {
+		return n.What == "the backup has no new complete point: read: no leader; no store"
+	}) {
 		t.Errorf("%q", s.Warnings)
 	}
 }
@@ -34,7 +37,7 @@ func TestDiskOfAStoppedBrokerIsUnknown(t *testing.T) {
 func TestRejectedNodeIsNotToldToAdopt(t *testing.T) {
 	for problem, want := range map[string]int{"": 1, "run `lockstep members replace 2`": 0} {
 		var s Cluster
-		s.addFindings(&monitor.Announcement{Node: 2, Problem: problem, FormerTopics: []string{"orders"}})
+		s.addFormerTopics(&monitor.Announcement{Node: 2, Problem: problem, FormerTopics: []string{"orders"}})
 		if len(s.Problems) != want {
 			t.Errorf("with %q: %q", problem, s.Problems)
 		}

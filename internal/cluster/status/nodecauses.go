@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/replica/apply"
-	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
@@ -22,45 +22,72 @@ const (
 // LostBrokerDisk is the runbook for a broker that has lost its files.
 const LostBrokerDisk = lostMachine + "#if-only-the-brokers-disk-is-lost"
 
-// nodeCauses returns the first thing that is wrong with a node, if any. The rest usually follows from it.
-func (s *Cluster) nodeCauses(n *Node) []finding.Finding {
-	all := s.firstCause(n)
-	for i := range all {
-		all[i] = duringExchange(n, all[i].At(n.ID))
+// addNodeCause reports the first thing that is wrong with a node, if any. The rest usually follows from it.
+func (s *Cluster) addNodeCause(n *Node) {
+	f := s.nodeCause(n)
+	if f.Kind == "" {
+		return
 	}
-	return all
+
+	isOfExchange := n.Exchange == monitor.ExchangeRunning && slices.Contains(partsOfAnExchange, f.Kind)
+	if isOfExchange {
+		f = duringExchange(n, f)
+	}
+	s.addCause(f.At(n.ID), func(later finding.Finding) bool {
+		return ofNode(n.ID)(later) || isOfExchange && later.Kind == finding.Exchanging && later.Node == n.ID
+	})
 }
 
-func (s *Cluster) firstCause(n *Node) []finding.Finding {
+// nodeCause returns the zero value if nothing is wrong with the node, or another cause says what is.
+func (s *Cluster) nodeCause(n *Node) (none finding.Finding) {
 	switch {
+	case s.isHidden(n), n.ID == s.NodeID && n.isOutside(): // see addClusterCause
+		return none
 	case n.Membership == string(fsm.NodeAwaited) && !n.absence().rejected():
-		return one(finding.New(finding.NodeAwaited, "node %d was added or replaced, and the new node has not joined", n.ID))
-	case n.problemKind() == finding.StandsStill:
-		return one(finding.New(finding.StandsStill, "node %d runs, but a Raft group stands still on it, as when its disk stalls", n.ID))
-	case n.problemKind() == finding.OldRelease:
-		return one(finding.New(finding.OldRelease, "node %d reports: %s", n.ID, n.Problem))
-	case n.isOutside():
-		return one(finding.New(n.problemKind(), "node %d runs, but does not vote: %s", n.ID, n.Problem))
-	case s.isHidden(n):
-		return nil
+		return n.awaitedCause()
+	case n.isOutside(), n.problemKind() == finding.StandsStill:
+		return n.problemCause()
 	case !n.Alive:
-		return one(s.absenceCause(n))
+		return s.absenceCause(n)
 	case n.State == NodeStopping:
-		return one(finding.New(finding.NodeStopping, "node %d was told to stop", n.ID))
+		return finding.New(finding.NodeStopping, "node %d was told to stop", n.ID)
 	case s.isSilent(n):
-		return one(finding.New(finding.NodeSilent, "node %d has been %s: it is busy, or has just failed", n.ID, s.StateOf(n)))
-	case n.Witness && len(n.joinWait.partners) > 0:
-		return one(n.joinWait.cause(n.ID))
+		return finding.New(finding.NodeSilent, "node %d has been %s: it is busy, or has just failed", n.ID, s.StateOf(n))
+	case n.Witness && n.problemKind() == finding.NodeJoining:
+		return n.joinWait.cause(n.ID)
 	case n.Witness:
-		return nil
+		return none
 	case n.Broker.State != "up":
-		return one(brokerCause(n))
+		return brokerCause(n)
+	case len(n.Rebuilds) > 0 || s.quarantinedOn(n) != nil:
+		return s.quarantineCause(n)
 	}
+	return s.lagCause(n)
+}
 
-	if causes := s.quarantineCauses(n); causes != nil {
-		return causes
+// problemKind is the kind of n.Problem, "" if there is none.
+func (n *Node) problemKind() finding.Kind {
+	return cmp.Or(n.ProblemKind, finding.OfOlderProblem(n.Problem))
+}
+
+func (n *Node) problemCause() finding.Finding {
+	switch kind := n.problemKind(); kind {
+	case finding.StandsStill:
+		return finding.New(kind, "node %d runs, but a Raft group stands still on it, as when its disk stalls", n.ID)
+	case finding.OldRelease:
+		return because(finding.New(kind, "node %d reports", n.ID), n.Problem)
+	default:
+		return because(finding.New(kind, "node %d runs, but does not vote", n.ID), n.Problem)
 	}
-	return s.lagCauses(n)
+}
+
+// awaitedCause also says why a node that runs under the id is not let in. A wrong data_dir is what the replacement has cured.
+func (n *Node) awaitedCause() finding.Finding {
+	f := finding.New(finding.NodeAwaited, "node %d was added or replaced, and the new node has not joined", n.ID)
+	if n.problemKind() == finding.NotVoting {
+		return because(f, n.Problem)
+	}
+	return f
 }
 
 func (s *Cluster) absenceCause(n *Node) finding.Finding {
@@ -77,7 +104,7 @@ func (s *Cluster) absenceCause(n *Node) finding.Finding {
 		return say(finding.CertificateRefused, "it runs, but a certificate is not accepted: "+a.Reason).
 			WithNext("check raft.tls with lockstep doctor on nodes %d and %d", n.ID, s.NodeID)
 	case a.Fault == transport.FaultRefused:
-		return say(finding.HandshakeRefused, "it runs, but the handshake is refused: "+a.Reason)
+		return because(say(finding.HandshakeRefused, "it runs, but the handshake is refused"), a.Reason)
 	case a.HeardBy != 0:
 		return say(finding.LinkCut, fmt.Sprintf("node %d hears it, and node %d does not", a.HeardBy, s.NodeID)).
 			WithNext("check the network and firewalls between nodes %d and %d", s.NodeID, n.ID)
@@ -109,92 +136,42 @@ func brokerCause(n *Node) finding.Finding {
 	case finding.BrokerHangs:
 		return finding.New(finding.BrokerHangs, "node %d runs, but its broker accepts connections and does not respond, or is out of reach: %s", n.ID, n.Broker.Error)
 	default:
-		return finding.New(finding.BrokerUnusable, "node %d runs, but cannot use its broker: %s", n.ID, n.Broker.Error)
+		return because(finding.New(finding.BrokerUnusable, "node %d runs, but cannot use its broker", n.ID), n.Broker.Error)
 	}
 }
 
-func (s *Cluster) quarantineCauses(n *Node) []finding.Finding {
-	var f finding.Finding
-	switch quarantined := s.quarantinedOn(n); {
-	case quarantined != nil:
-		f = quarantineCause(n.ID, quarantined)
-	case len(n.Rebuilds) > 0:
-		f = finding.New(finding.BadReplica, "the broker of node %d had a bad replica of topic %s", n.ID, n.Rebuilds[0].Topic)
-	default:
-		return nil
-	}
-
-	if len(n.Rebuilds) == 0 {
-		return one(f)
-	}
-
-	f.What += "; rebuild of " + n.Rebuilds[0].Topic + ": " + rebuildText(n.Rebuilds[0])
-	if slices.ContainsFunc(n.Rebuilds, needsOperator) {
-		return one(f)
-	}
-
-	next := "the node rebuilds the topic by itself: wait with lockstep status --wait 24h"
-	if f.Kind == finding.DirectWrite {
-		next = "point every application at the nodes; " + next
-	}
-	return one(f.WithNext("%s", next))
-}
-
-// quarantinedOn returns the quarantined partitions that a node has announced. Those lists are capped.
-func (s *Cluster) quarantinedOn(n *Node) (all []apply.PartitionStatus) {
-	for _, m := range s.replicasOf(n) {
-		for _, p := range m.Offline {
-			if p.State == string(apply.StateQuarantined) {
-				all = append(all, p)
-			}
-		}
-	}
-	return all
-}
-
-func quarantineCause(node int32, quarantined []apply.PartitionStatus) finding.Finding {
-	first := quarantined[0]
-	where := fmt.Sprintf("%s/%d", first.Topic, first.Partition)
-	if len(quarantined) > 1 {
-		where += " and other partitions"
-	}
-
-	switch repair.CauseOf(first.Reason) {
-	case repair.CauseForeign:
-		return finding.New(finding.DirectWrite, "the broker of node %d has records in %s that its node did not write: they were written directly to it, "+
-			"or are from before this data_dir (%s)", node, where, first.Reason)
-	case repair.CauseBaseOffset, repair.CauseTooLong:
-		return finding.New(finding.DirectWrite, "the broker of node %d has records in %s that were written directly to it, past the cluster (%s)", node, where, first.Reason)
-	default:
-		return finding.New(finding.BadReplica, "node %d quarantines %s: %s", node, where, first.Reason)
-	}
-}
-
-func needsOperator(r monitor.RebuildStatus) bool {
-	return r.Stage == monitor.StageRequest || r.Stage == monitor.StageFrozen
-}
-
-// lagCauses explains a running broker that lacks records.
-func (s *Cluster) lagCauses(n *Node) []finding.Finding {
+// lagCause explains a running broker that lacks records.
+func (s *Cluster) lagCause(n *Node) (none finding.Finding) {
 	counted := s.Counted()
-	if counted.Tolerates < 0 || s.lacksLastReplica() || n.diskIsFull() || s.hasAt(n.ID, finding.BrokerStuck) {
-		return nil // waiting may not help, and another cause says why
-	}
-
 	lacks := func(p safety.UnderReplicated) bool { return slices.Contains(p.Incomplete, n.ID) }
 	switch {
+	case counted.Tolerates < 0 || s.lacksLastReplica() || n.diskIsFull() || s.hasAt(n.ID, finding.BrokerStuck):
+		return none // waiting may not help, and another cause says why
 	case n.problemKind() == finding.NodeJoining:
-		return one(n.joinWait.cause(n.ID))
+		return n.joinWait.cause(n.ID)
 	case n.copies():
-		return one(finding.New(finding.Copying, "the broker of node %d is being filled: %s", n.ID, whyCopied(n.Recovery.Paths)))
+		return finding.New(finding.Copying, "the broker of node %d is being filled: %s", n.ID, whyCopied(n.Recovery.Paths))
 	case s.lagsForItsDisk(n.ID):
-		return nil // see addSickness
+		return none // see addSickness
 	case slices.ContainsFunc(s.replicasOf(n), func(m *Replica) bool { return m.Slow && m.CatchUpSeconds == 0 }):
-		return one(finding.New(finding.BrokerSlow, "the broker of node %d is slow, and does not keep up", n.ID))
+		return finding.New(finding.BrokerSlow, "the broker of node %d is slow, and does not keep up", n.ID)
 	case slices.ContainsFunc(counted.Partitions, lacks) && !s.has(finding.KeyConflict):
-		return one(finding.New(finding.CatchingUp, "the broker of node %d has not caught up", n.ID))
+		return finding.New(finding.CatchingUp, "the broker of node %d has not caught up", n.ID)
 	}
-	return nil
+	return none
+}
+
+// addStuck reports the partitions that keep failing on a broker that is up.
+func (s *Cluster) addStuck(n *Node) {
+	for _, m := range s.replicasOf(n) {
+		if m.stuck != "" && !finding.IsOlderRepairStep(m.stuck) {
+			partition, reason, _ := strings.Cut(m.stuck, ": ")
+			f := finding.New(finding.BrokerStuck, "node %d cannot open or connect %s", n.ID, partition).At(n.ID)
+			s.addListedCause(because(f, reason), func(later finding.Finding) bool {
+				return ofNode(n.ID)(later) || later.Kind == f.Kind && later.Node == n.ID
+			})
+		}
+	}
 }
 
 func (n *Node) copies() bool { return n.Recovery != nil && n.Recovery.Copy != nil }

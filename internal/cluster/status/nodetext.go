@@ -2,6 +2,7 @@ package status
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"lockstep/fsm"
@@ -105,6 +106,14 @@ func (s *Cluster) replicasOf(n *Node) (all []*Replica) {
 		}
 	}
 	return all
+}
+
+// node returns the node with an id, or an empty one if it is not listed.
+func (s *Cluster) node(id int32) *Node {
+	if i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.ID == id }); i >= 0 {
+		return &s.Nodes[i]
+	}
+	return new(Node)
 }
 
 // nodesWhere returns the ids of the nodes that match.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
@@ -14,15 +13,17 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
+// addProblems reports a node that cannot do its part. A cause says why.
 func (s *Cluster) addProblems(n *Node) {
 	unavailable := func(format string, args ...any) {
 		s.add(finding.New(finding.NodeUnavailable, format, args...).At(n.ID))
 	}
 	switch {
-	case n.Membership == string(fsm.NodeAwaited) && !n.inOtherCluster():
+	case n.inOtherCluster(): // see addOtherCluster
+	case n.Membership == string(fsm.NodeAwaited):
 		unavailable("node %d has not joined yet: start it with an empty data_dir", n.ID)
 	case n.Problem != "":
-		s.add(n.problemFinding())
+		unavailable("node %d: %s", n.ID, n.Problem)
 	case !n.Alive:
 		unavailable("node %d is unreachable", n.ID)
 	case n.State == NodeStopping:
@@ -36,8 +37,8 @@ func (s *Cluster) addProblems(n *Node) {
 	}
 }
 
-// addFindings adds the findings in a node's announcement. a is nil if the node is unreachable.
-func (s *Cluster) addFindings(a *monitor.Announcement) {
+// addFormerTopics reports a broker with topics of an earlier cluster. a is nil if the node is unreachable.
+func (s *Cluster) addFormerTopics(a *monitor.Announcement) {
 	if a == nil {
 		return
 	}
@@ -47,10 +48,6 @@ func (s *Cluster) addFindings(a *monitor.Announcement) {
 	if len(a.FormerTopics) > 0 && a.Reason().Kind != finding.WrongDataDir {
 		s.add(finding.New(finding.EarlierCluster, "the broker of node %d holds %d topics that an earlier lockstep cluster wrote and this one does not know (%s)",
 			a.Node, len(a.FormerTopics), a.FormerTopics[0]).At(a.Node))
-	}
-
-	for _, f := range a.Findings.Values() {
-		s.addOwn(a.Node, f)
 	}
 }
 
@@ -62,9 +59,6 @@ func (s *Cluster) addGroupProblems(g *Group) {
 	for _, m := range g.Members {
 		for _, q := range m.Quarantined {
 			s.add(finding.New(finding.ReplicaIncomplete, "node %d quarantines %s", m.Node, q).At(m.Node))
-		}
-		if m.stuck != "" {
-			s.add(finding.New(finding.BrokerStuck, "node %d cannot open or connect %s", m.Node, m.stuck).At(m.Node))
 		}
 		if g.Leader > 0 && m.Role != "leader" && m.Role != "follower" {
 			s.add(finding.New(finding.NotFollowing, "node %d does not follow Raft group %d: its role is %s", m.Node, g.Group, m.Role).At(m.Node))
@@ -124,7 +118,8 @@ func (s *Cluster) addFullLog(a *monitor.Announcement, announced map[int32]*monit
 	case leads:
 		s.add(slows)
 	case full:
-		s.addOwn(a.Node, finding.New(finding.LogGrowing, "%s; producers are not slowed, so the log grows until a majority of the other brokers has the data", cause))
+		s.add(finding.New(finding.LogGrowing, "node %d: %s; producers are not slowed, so the log grows until a majority of the other brokers has the data",
+			a.Node, cause).At(a.Node))
 	}
 }
 
@@ -136,25 +131,27 @@ func (s *Cluster) addRecovery(id int32, r *monitor.RecoveryReport) {
 }
 
 // addLevelProblem says why consumer groups have no coordinator yet.
-func (s *Cluster) addLevelProblem(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode, announced map[int32]*monitor.Announcement) {
+func (s *Cluster) addLevelProblem(n *raftnode.Node, announced map[int32]*monitor.Announcement) {
 	if s.FeatureLevel >= fsm.CoordinatorLevel {
 		return
 	}
 
 	f := finding.New(finding.OldRelease, "this build serves no consumer groups until the cluster has feature level %d", fsm.CoordinatorLevel).
 		WithNext("wait: the level rises by itself once a majority is up, and every node that is up runs this build")
+	_, nodes := n.CatalogNodes()
 	if level, why := monitor.CommonFeatureLevel(n, nodes, announced); level < fsm.CoordinatorLevel {
 		f.What += ": " + why
 	}
 	s.add(f)
 }
 
-// addBrokenLinks reports pairs of running nodes in which one gets no announcements from the other.
+// addBrokenLinks reports pairs of running nodes in which one gets no announcements from the other. Members send none to a
+// node that takes no part, so that is no fault of the network.
 func (s *Cluster) addBrokenLinks(announced map[int32]*monitor.Announcement) {
 	ids := slices.Sorted(maps.Keys(announced))
 	for _, id := range ids {
 		for _, other := range ids {
-			if id != s.NodeID && announced[id].FailsToHear(announced[other]) {
+			if id != s.NodeID && !s.node(id).isOutside() && !s.node(other).isOutside() && announced[id].FailsToHear(announced[other]) {
 				s.add(finding.New(finding.LinkCut, "node %d does not hear node %d, which is up", id, other).At(id))
 			}
 		}
@@ -187,19 +184,4 @@ func commonTopic(a, b []topics.Bound) (name string) {
 		}
 	}
 	return name
-}
-
-// stageWords are the display texts of rebuild stages. The stage values themselves are a stable API.
-var stageWords = map[string]string{
-	monitor.StageRequest:   "waiting for lockstep rebuild",
-	monitor.StageLock:      "waiting for the rebuild lock",
-	monitor.StageVerifying: "waiting for the other replicas to be scrubbed",
-	monitor.StageRemaking:  "recreating the topic",
-}
-
-// StageWords returns the stage of a rebuild as it is shown.
-func StageWords(r monitor.RebuildStatus) string { return cmp.Or(stageWords[r.Stage], r.Stage) }
-
-func rebuildText(r monitor.RebuildStatus) string {
-	return strings.TrimSpace(StageWords(r) + " " + r.Detail())
 }

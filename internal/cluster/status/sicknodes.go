@@ -9,11 +9,14 @@ import (
 
 // addSickness reports a node that works, but not well.
 func (s *Cluster) addSickness(n *Node) {
+	lag := func(f finding.Finding) bool {
+		return f.Node == n.ID && (f.Kind == finding.Lagging || f.Kind == finding.ReplicaIncomplete) && s.lagsForItsDisk(n.ID)
+	}
 	if n.Sync != nil && n.Sync.Slow {
-		s.add(finding.New(finding.DiskSlow, "the disk of node %d is slow: a write to its data_dir takes %s", n.ID, n.Sync.Usual()).At(n.ID))
+		s.addListedCause(finding.New(finding.DiskSlow, "the disk of node %d is slow: a write to its data_dir takes %s", n.ID, n.Sync.Usual()).At(n.ID), lag)
 	}
 	if n.Sync != nil && n.Sync.StallSeconds > 0 {
-		s.add(finding.New(finding.DiskStalls, "the disk of node %d stalls: within the last minute a write to its data_dir took %s or more", n.ID, n.Sync.Stall()).At(n.ID))
+		s.addListedCause(finding.New(finding.DiskStalls, "the disk of node %d stalls: within the last minute a write to its data_dir took %s or more", n.ID, n.Sync.Stall()).At(n.ID), lag)
 	}
 	if n.Losses.KeepsFailing() {
 		s.add(finding.New(finding.KeepsFailing, "node %d keeps failing: it has lost leadership %d times, and gets none back for %s",
@@ -24,16 +27,11 @@ func (s *Cluster) addSickness(n *Node) {
 // lagsForItsDisk reports whether the disk of data_dir explains what a node's broker lacks. Behind a slow disk the entries reach
 // the broker late, but then it has them at once.
 func (s *Cluster) lagsForItsDisk(id int32) bool {
-	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.ID == id })
-	if i < 0 || s.Nodes[i].Sync == nil {
+	n := s.node(id)
+	if n.Sync == nil {
 		return false
 	}
 
-	n := &s.Nodes[i]
 	brokerLags := slices.ContainsFunc(s.replicasOf(n), func(m *Replica) bool { return m.Slow || m.LagSeconds > fitness.MaxCompleteLag.Seconds() })
 	return n.Sync.JustStalled() || n.Sync.Slow && !brokerLags
-}
-
-func isOfDiskPace(kind finding.Kind) bool {
-	return kind == finding.DiskSlow || kind == finding.DiskStalls
 }

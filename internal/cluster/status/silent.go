@@ -1,6 +1,7 @@
 package status
 
 import (
+	"slices"
 	"time"
 
 	"lockstep/internal/sys/finding"
@@ -19,8 +20,9 @@ func (s *Cluster) isSilent(n *Node) bool {
 		return false
 	}
 
-	// A node can return with an empty data_dir before its former report has expired.
-	superseded := n.MustBeReplaced() && s.Safety != nil && s.Safety.UnderReplicated == 0
+	// A node can return with an empty data_dir before its former report has expired. Only that report has it in a Raft group.
+	inGroup := func(m *Replica) bool { return m.Role == "leader" || m.Role == "follower" }
+	superseded := n.MustBeReplaced() && slices.ContainsFunc(s.replicasOf(n), inGroup) && s.Safety != nil && s.Safety.UnderReplicated == 0
 	return superseded || n.Silent > silentAfter
 }
 

@@ -79,7 +79,7 @@ type Cluster struct {
 	// LeaderChanges are the latest changes that this node has seen since it started, newest first.
 	LeaderChanges []raftnode.LeaderChange `json:"leader_changes,omitempty"`
 
-	noted []noted // until conclude
+	causes []explains // until conclude: the rule of each cause, which are the first of Findings
 }
 
 // Node is one member.
@@ -174,14 +174,86 @@ type Replica struct {
 
 // Status reports on the cluster as this node sees it. Any goroutine.
 func (r *Reporter) Status() Cluster {
-	s, _ := r.monitor.Published()
-	out := Cluster{ClusterID: r.clusterID, NodeID: r.self, Topics: len(s.View.Topics), FeatureLevel: r.node.FeatureLevel()}
+	published, _ := r.monitor.Published()
 	announced := r.monitor.Announcements()
+	rejected := r.rejectedPeers(announced)
+	replicas := safety.Observe(r.node, announced, published.View.CatalogReady)
+	out := r.describe(published, announced, rejected)
+	out.Safety = safety.Count(replicas)
+
+	// A finding is explained only by a cause that was added before it.
+	out.addOtherCluster(rejected)
+	out.addClusterCause()
+	out.addKeyConflicts()
+	out.addAnnounced(announced)
+	for i := range out.Nodes {
+		out.addFormerTopics(announced[out.Nodes[i].ID])
+		out.addStuck(&out.Nodes[i])
+	}
+	out.addCauses()
+
+	r.addNodeFindings(&out, announced)
+	r.addClusterFindings(&out, published, announced)
+	out.addSafety(replicas, r.monitor.LastAnnouncements())
+	out.conclude()
+	return out
+}
+
+// describe returns the facts from which the causes are derived.
+func (r *Reporter) describe(published *monitor.Published, announced map[int32]*monitor.Announcement, rejected map[int32]finding.Reason) Cluster {
+	out := Cluster{ClusterID: r.clusterID, NodeID: r.self, Topics: len(published.View.Topics), FeatureLevel: r.node.FeatureLevel(),
+		ShareGroups: r.shareGroups(), Floating: r.floatingAddresses(announced[r.self]), LeaderChanges: r.node.LeaderChanges(), Rebuilds: r.rebuilds()}
+	r.node.Catalog().Read(func(g *fsm.Group) { out.Unadopted = len(g.Catalog.Adoption.Waiting) })
 	_, registered := r.node.CatalogNodes()
 	listed, places := r.node.ListedNodes(registered), r.node.Placements()
 
-	r.addNodes(&out, listed, registered, announced, s.View.Coordinator)
-	out.addKeyConflicts()
+	for _, id := range listed {
+		n := r.nodeStatus(id, announced[id], registered[id])
+		if why := rejected[id]; n.Problem == "" {
+			n.Problem, n.ProblemKind = why.Text, why.Kind
+		}
+		r.addRole(&n, registered[id])
+		r.addState(&n, announced[id], published.View.Coordinator)
+		n.Absence = r.absence(id, announced)
+		n.Losses = monitor.LossesOf(id, announced)
+		if n.Membership == string(fsm.NodeJoining) {
+			n.joinWait = r.joinWaitOf(id, announced)
+		}
+		out.Nodes = append(out.Nodes, n)
+	}
+
+	for _, g := range r.node.Groups() {
+		gs := groupStatus(g.ID, published.Leaders[g.ID], announced)
+		if p := places[g.ID]; p != nil {
+			_, report := monitor.AnnouncedLeader(g.ID, announced)
+			gs.Placed = monitor.PlacedReplicas(p, report, listed)
+		}
+		out.Groups = append(out.Groups, gs)
+	}
+	return out
+}
+
+// addNodeFindings adds what is wrong with each member alone.
+func (r *Reporter) addNodeFindings(out *Cluster, announced map[int32]*monitor.Announcement) {
+	for i := range out.Nodes {
+		n := &out.Nodes[i]
+		out.addProblems(n)
+		out.addSickness(n)
+		if r.node.Witness() == 0 { // else see addLogWait
+			out.addFullLog(announced[n.ID], announced)
+		}
+		out.addSpool(announced[n.ID], announced)
+		out.addRecovery(n.ID, n.Recovery)
+		out.addScrub(n.ID, n.Recovery)
+		out.addSegments(n)
+	}
+	for _, rebuild := range out.Rebuilds {
+		out.add(finding.New(finding.ReplicaIncomplete, "topic %s is incomplete on node %d: rebuild: %s", rebuild.Topic, r.self, rebuildText(rebuild)).At(r.self))
+	}
+}
+
+// addClusterFindings adds what concerns several members, or the Raft groups.
+func (r *Reporter) addClusterFindings(out *Cluster, published *monitor.Published, announced map[int32]*monitor.Announcement) {
 	out.addSharedBrokers(announced)
 	out.addBrokenLinks(announced)
 	out.addWrongAddresses(announced, r.monitor.LastAnnouncements())
@@ -191,65 +263,18 @@ func (r *Reporter) Status() Cluster {
 	if r.node.Witness() != 0 {
 		out.addLogWait(announced)
 	}
-	if s.View.CatalogReady { // a stale catalog may have an old feature level
-		out.addLevelProblem(r.node, registered, announced)
+	if published.View.CatalogReady { // a stale catalog may have an old feature level
+		out.addLevelProblem(r.node, announced)
 	}
-	for _, g := range r.node.Groups() {
-		gs := groupStatus(g.ID, s.Leaders[g.ID], announced)
-		if p := places[g.ID]; p != nil {
-			_, report := monitor.AnnouncedLeader(g.ID, announced)
-			gs.Placed = monitor.PlacedReplicas(p, report, listed)
-		}
-		out.Groups = append(out.Groups, gs)
-		out.addGroupProblems(&gs)
+	for i := range out.Groups {
+		out.addGroupProblems(&out.Groups[i])
 	}
-	out.addSafety(safety.Observe(r.node, announced, s.View.CatalogReady), r.monitor.LastAnnouncements())
-	r.addUnserved(&out, s)
-	out.ShareGroups = r.shareGroups()
-	r.addTransactions(&out)
+
+	r.addUnserved(out, published)
+	r.addTransactions(out)
 	out.addDisks(announced)
 	now, _ := r.monitor.ClusterTime()
 	out.addBackup(announced, monitor.Uploader(r.monitor.BackupReports()), now)
-	out.Floating = r.floatingAddresses(announced[r.self])
-	out.LeaderChanges = r.node.LeaderChanges()
-	out.Rebuilds = r.rebuilds()
-	for _, rebuild := range out.Rebuilds {
-		out.add(finding.New(finding.ReplicaIncomplete, "topic %s is incomplete on node %d: rebuild: %s", rebuild.Topic, r.self, rebuildText(rebuild)).At(r.self))
-	}
-	out.Healthy = len(out.Problems) == 0
-	out.conclude()
-	return out
-}
-
-// addNodes adds each member, and what is wrong with it alone.
-func (r *Reporter) addNodes(out *Cluster, listed []int32, registered map[int32]*fsm.CatalogNode, announced map[int32]*monitor.Announcement, coordinator int32) {
-	rejectedPeers := r.rejectedPeers(announced)
-	for _, id := range listed {
-		n := r.nodeStatus(id, announced[id], registered[id])
-		if why := rejectedPeers[id]; n.Problem == "" {
-			n.Problem, n.ProblemKind = why.Text, why.Kind
-		}
-		r.addRole(&n, registered[id])
-		r.addState(&n, announced[id], coordinator)
-		n.Absence = r.absence(id, announced)
-		n.Losses = monitor.LossesOf(id, announced)
-		if n.Membership == string(fsm.NodeJoining) {
-			n.joinWait = r.joinWaitOf(id, announced)
-		}
-		out.Nodes = append(out.Nodes, n)
-		out.addProblems(&n)
-		out.addSickness(&n)
-		out.addFindings(announced[id])
-		if r.node.Witness() == 0 { // else see addLogWait
-			out.addFullLog(announced[id], announced)
-		}
-		out.addSpool(announced[id], announced)
-		out.addRecovery(id, n.Recovery)
-		out.addScrub(id, n.Recovery)
-		out.addSegments(&n)
-	}
-
-	out.addOtherCluster(rejectedPeers, listed)
 }
 
 // rejectedPeers returns the nodes that any live node rejects, with the reason.

@@ -217,9 +217,7 @@ func (s *Cluster) catalogIsStale() bool { return !s.Healthy && s.Safety != nil &
 func (s *Cluster) hasCoordinator() bool { return len(s.Groups) > 0 && s.Groups[0].Leader > 0 }
 
 // AskedIsOutside reports whether the asked node takes no part in the cluster, and so knows little of it.
-func (s *Cluster) AskedIsOutside() bool {
-	return slices.Contains(s.nodesWhere((*Node).isOutside), s.NodeID)
-}
+func (s *Cluster) AskedIsOutside() bool { return s.node(s.NodeID).isOutside() }
 
 // hasStrayRecords reports whether a node has records that the cluster does not.
 func (n *Node) hasStrayRecords() bool {

@@ -171,8 +171,10 @@ func TestSummaryNamesTheCause(t *testing.T) {
 			s.Nodes[1].Silent = time.Second
 			s.Safety.Fewest = 1
 		}, []string{"records: AT RISK"}},
-		"report of a former data_dir": {func(s *status.Cluster) { s.Nodes[1].Problem = "its data_dir is new; run `lockstep members replace 2`" },
-			[]string{"records: unknown.*node 2", "lost-machine.md"}},
+		"report of a former data_dir": {func(s *status.Cluster) {
+			s.Nodes[1].Problem = "its data_dir is new; run `lockstep members replace 2`"
+			s.Groups[0].Members = []status.Replica{{Node: 2, Role: "follower"}}
+		}, []string{"records: unknown.*node 2", "lost-machine.md"}},
 		"standstill": {func(s *status.Cluster) { s.Nodes[1].Problem, s.Nodes[1].ProblemKind = "WORDS", finding.StandsStill },
 			[]string{"node 2 runs, but a Raft group stands still.* => check the disk and the CPU", "!does not vote"}},
 		"single replica": {func(s *status.Cluster) { s.Safety.Fewest = 1 },
@@ -206,8 +208,9 @@ func TestSummaryNamesTheCause(t *testing.T) {
 		"full disks": {func(s *status.Cluster) {
 			s.Nodes[0].Disk = &diskspace.Report{Low: true}
 			s.Nodes[2].Disk = s.Nodes[0].Disk
-			s.Problems = []string{"producers are refused: 2 of 3 disks"}
-		}, []string{"partly served: producers are refused", "1 causes", "nodes 1 and 3 are full.*full-disk.md"}},
+		}, []string{"1 causes", "nodes 1 and 3 are full.*full-disk.md"}},
+		"refused producers": {func(s *status.Cluster) { s.Problems = []string{"producers are refused: 2 of 3 disks"} },
+			[]string{"partly served: producers are refused", "1 causes", "add space.*full-disk.md"}},
 		"a drain hides nothing": {func(s *status.Cluster) {
 			s.Nodes[1].Drained = true
 			s.Warnings = []string{"node 2 is drained, and leads only if no other node can: lockstep undrain 2 ends that"}
@@ -239,7 +242,9 @@ func TestSummaryNamesTheCause(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := threeNodes()
 			c.damage(&s)
-			s.Healthy = s.Problems == nil
+			if s.Problems == nil { // otherwise it is the status of an older node
+				s.AddCauses()
+			}
 			summarizes(t, s, c.want...)
 		})
 	}

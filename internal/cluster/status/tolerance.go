@@ -28,9 +28,8 @@ func (s *Cluster) Tolerance() Tolerance {
 	return t
 }
 
-// addSafety counts the complete replicas. s.Nodes must be filled. last has each node's newest announcement, however old.
+// addSafety reports the replicas that s.Safety does not count. last has each node's newest announcement, however old.
 func (s *Cluster) addSafety(c safety.Cluster, last map[int32]*monitor.Announcement) {
-	s.Safety = safety.Count(c)
 	for i := range s.Nodes {
 		if why := s.Safety.Lacks(s.Nodes[i].ID); why != "" {
 			s.add(finding.New(finding.ReplicaIncomplete, "node %d %s", s.Nodes[i].ID, why).At(s.Nodes[i].ID))

@@ -9,13 +9,23 @@ import (
 
 func (n *Node) inOtherCluster() bool { return n.problemKind() == finding.TwoClusters }
 
-// addOtherCluster reports members of another cluster that this one does not list, as a lone founder does not list its peers.
-func (s *Cluster) addOtherCluster(rejected map[int32]finding.Reason, listed []int32) {
-	for _, id := range slices.Sorted(maps.Keys(rejected)) {
-		if why := rejected[id]; why.Kind == finding.TwoClusters && !slices.Contains(listed, id) {
-			s.add(finding.New(why.Kind, "node %d: %s", id, why.Text).At(id))
+// addOtherCluster reports the members of another cluster, also those that this one does not list, as a lone founder does not list
+// its peers.
+func (s *Cluster) addOtherCluster(rejected map[int32]finding.Reason) {
+	reasons := maps.Clone(rejected)
+	for i := range s.Nodes {
+		reasons[s.Nodes[i].ID] = finding.ReasonOf(s.Nodes[i].ProblemKind, s.Nodes[i].Problem)
+	}
+	for _, id := range slices.Sorted(maps.Keys(reasons)) {
+		if why := reasons[id]; why.Kind == finding.TwoClusters {
+			s.addTwoClusters(finding.New(why.Kind, "node %d: %s", id, why.Text).At(id))
 		}
 	}
+}
+
+// addTwoClusters hides every other problem, because its advice assumes one cluster, and may cost the records of the other.
+func (s *Cluster) addTwoClusters(f finding.Finding) {
+	s.addListedCause(f, func(later finding.Finding) bool { return later.Level != finding.Warning })
 }
 
 // twoClustersSummary takes the place of the answers, which assume one cluster.

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/sys/finding"
@@ -14,7 +13,6 @@ import (
 
 // addUnserved counts the topics and partitions that clients cannot use, or not in full.
 func (r *Reporter) addUnserved(s *Cluster, published *monitor.Published) {
-	r.node.Catalog().Read(func(g *fsm.Group) { s.Unadopted = len(g.Catalog.Adoption.Waiting) })
 	s.UnderMinInSync = r.underMinInSync(published.View)
 
 	s.NotReady = published.Unserved()

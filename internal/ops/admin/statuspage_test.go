@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/progress"
 )
 
@@ -24,8 +25,9 @@ var pageNow = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 func offlineStatus() status.Cluster {
 	return status.Cluster{
 		ClusterID: "prod", NodeID: 1, Topics: 7, NotReady: 3, Problems: []string{"node 3 is unreachable"},
-		Backup: &status.Backup{Uploader: 1, Age: 90},
-		Safety: &safety.Report{Tolerates: -1, Total: 12, UnderReplicated: 11},
+		Findings: []finding.Finding{finding.New(finding.NodeDown, "node 3 is down for 58 s").At(3)},
+		Backup:   &status.Backup{Uploader: 1, Age: 90},
+		Safety:   &safety.Report{Tolerates: -1, Total: 12, UnderReplicated: 11},
 		Nodes: []status.Node{
 			{ID: 1, Alive: true, State: status.NodeUp, Version: "v1", Rack: "east", Raft: "node-1:7400", Admin: "node-1:7501",
 				Incarnation: "0123456789abcdef", Kafka: map[string]string{"PLAINTEXT": "kafka-1:9092"}, Coordinators: 16,
@@ -250,7 +252,7 @@ func TestStatusPageEscapes(t *testing.T) {
 func TestStatusPageIsBounded(t *testing.T) {
 	st := offlineStatus()
 	for range 2000 {
-		st.Problems = append(st.Problems, "a problem")
+		st.Findings = append(st.Findings, finding.New(finding.Other, "a problem"))
 		st.Groups = append(st.Groups, st.Groups[0])
 	}
 	body := rendered(t, st)

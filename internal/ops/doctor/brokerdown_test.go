@@ -10,6 +10,7 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/sys/finding"
 )
 
 func TestStoppedBrokerWithAnEmptyDisk(t *testing.T) {
@@ -34,12 +35,14 @@ func TestStoppedBrokerWithAnEmptyDisk(t *testing.T) {
 }
 
 func TestNodeWithoutItsPeers(t *testing.T) {
-	st := status.Cluster{NodeID: 1, Safety: &safety.Report{Tolerates: -1}, Problems: []string{"node 2 is unreachable"},
-		Nodes: []status.Node{{ID: 1, Alive: true}, {ID: 2}, {ID: 3}}}
+	st := status.Cluster{NodeID: 1, Safety: &safety.Report{Tolerates: -1},
+		Findings: []finding.Finding{finding.New(finding.NoMajority, "the majority is lost")},
+		Nodes:    []status.Node{{ID: 1, Alive: true}, {ID: 2}, {ID: 3}}}
 	check := runningCheck(func(context.Context) (*Running, error) { return runningOf(&st), nil }, nil)
 	has(t, check.Run(t.Context()), Error, "the majority is lost")
 
 	st.Nodes[0].Problem = "its data_dir is new; run `lockstep members replace 1`"
+	st.Findings = []finding.Finding{finding.New(finding.WrongDataDir, "its data_dir is new").At(1)}
 	if found := check.Run(t.Context()); len(found) != 1 || !Bad(found) || !strings.Contains(found[0].Next, "lost-machine.md") {
 		t.Errorf("%+v", found)
 	}

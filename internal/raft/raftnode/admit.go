@@ -50,8 +50,8 @@ func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 // checkRecovery rejects a node that missed a recovery of the cluster. It may hold records that the recovery discarded.
 func (n *Node) checkRecovery(peer transport.Hello) error {
 	if own := n.identity.Load().Recovery; peer.Recovery < own {
-		return fmt.Errorf("node %d missed recovery %d of the cluster (its recovery number is %d): %s", peer.NodeID, own, peer.Recovery,
-			advice.Rejoin(fmt.Sprintf("add %d --address HOST:PORT", peer.NodeID)))
+		return fmt.Errorf("node %d missed recovery %d of the cluster (its recovery number is %d)%s", peer.NodeID, own, peer.Recovery,
+			advice.Next+advice.Rejoin(fmt.Sprintf("add %d --address HOST:PORT", peer.NodeID)))
 	}
 	return nil
 }
@@ -70,7 +70,10 @@ func (n *Node) checkIdentity(id int32, incarnation string) error {
 	case !ok:
 		return fmt.Errorf("node %d is %w", id, errNotRegistered)
 	}
-	return fmt.Errorf("node %[1]d has incarnation %.8[2]s, but %.8[3]s %[4]w, belongs to another node, or predates its replacement; it neither votes nor counts until it is replaced: if its former data_dir is lost, not just unmounted, and no other machine runs as node %[1]d, stop it, and run `lockstep members replace %[1]d`", id, incarnation, want, errOtherRegistered)
+	return fmt.Errorf("node %[1]d has incarnation %.8[2]s, but %.8[3]s %[4]w, belongs to another node, or predates its replacement"+advice.Next+
+		"if its former data_dir is only unmounted, mount it and restart the node; if it is lost, and no other machine runs as node %[1]d, "+
+		"stop the node, run lockstep members replace %[1]d, and once that is accepted, move its data_dir and any broker's data aside, "+
+		"and start it with raft.join: true", id, incarnation, want, errOtherRegistered)
 }
 
 // inConfiguration reports whether an incarnation is in the newest configuration of the catalog's Raft group. This node may not

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/mutant"
 	"lockstep/transport"
@@ -89,7 +90,8 @@ func (n *Node) ownObjection(ctx context.Context, responses map[int32]joinRespons
 
 	if len(silent) > 0 && n.needsAllPeers() {
 		own.silence = notVoting(fmt.Sprintf("waiting for node %d, which may have the state of a cluster: a new cluster needs a response from "+
-			"every node of raft.peers and its broker (raft.bootstrap_quorum); start them. If one is lost for good, see %s", silent[0], whoMayStart))
+			"every node of raft.peers and its broker (raft.bootstrap_quorum)"+advice.Next+
+			"start every node of raft.peers and its broker; if one is lost for good, see %s", silent[0], whoMayStart))
 	}
 	n.founding.objection.Store(&own)
 	return own, nil
@@ -146,14 +148,15 @@ func (n *Node) noteOutcome(id int32, a joinResponse, err error) {
 	var busy *transport.RemoteError
 	switch {
 	case err == nil && a.Member:
-		f.obstacles[id] = obstacle{why: notVoting(fmt.Sprintf("node %d is a member of a cluster, and no longer responds: start it again; this node does not found another cluster", id))}
+		f.obstacles[id] = obstacle{why: notVoting(fmt.Sprintf("node %d is a member of a cluster, and no longer responds; this node does not found another cluster"+
+			advice.Next+"start node %[1]d again", id))}
 	case err == nil && a.Objection != "":
 		f.obstacles[id] = obstacle{why: finding.ReasonOf(a.ObjectionKind, a.Objection).After(fmt.Sprintf("node %d says: ", id)), waits: a.Waits}
 	case isRefusal(err):
 		if refused := (*transport.RefusedError)(nil); errors.As(err, &refused) {
 			err = refused
 		}
-		f.obstacles[id] = obstacle{why: notVoting(fmt.Sprintf("%v; node %d may belong to a cluster already, so none is founded until it accepts this node: "+
+		f.obstacles[id] = obstacle{why: notVoting(fmt.Sprintf("%v; node %d may belong to a cluster already, so none is founded until it accepts this node"+advice.Next+
 			"to join its cluster, run `lockstep members add %d --address %s` there; otherwise correct the settings that differ", err, id, n.cfg.NodeID, n.cfg.Peers[n.cfg.NodeID]))}
 	case errors.As(err, &busy):
 		f.obstacles[id] = obstacle{why: notVoting(busy.Error()), passing: true}

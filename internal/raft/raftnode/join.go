@@ -15,6 +15,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/proposer"
+	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
@@ -163,7 +164,8 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 		return false, nil
 	}
 	if setting := n.onlyJoins(); setting != "" {
-		n.setJoinProblem(notVoting("waiting for a member of the cluster: " + setting + " this node does not start a new cluster"))
+		n.setJoinProblem(notVoting("waiting for a member of the cluster: " + setting + " this node does not start a new cluster" +
+			advice.Next + "start the members, and check that raft.peers lists one of them"))
 		return false, nil
 	}
 	if unsure != nil {
@@ -299,7 +301,7 @@ func (n *Node) foundCluster(ctx context.Context, responses map[int32]joinRespons
 	founders := n.founders()
 	for id, a := range responses {
 		if !slices.Equal(a.Peers, founders) {
-			n.setJoinProblem(notVoting(fmt.Sprintf("raft.founders or raft.peers differ: nodes %v would found the cluster here, %v on node %d; make them equal on all nodes", founders, a.Peers, id)))
+			n.setJoinProblem(notVoting(fmt.Sprintf("raft.founders or raft.peers differ: nodes %v would found the cluster here, %v on node %d"+advice.Next+"make them equal on all nodes", founders, a.Peers, id)))
 			return false, nil
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
@@ -157,13 +158,14 @@ func (n *Node) mayRegister(node *fsm.CatalogNode, served bool) error {
 		if node.Witness {
 			role = " --witness"
 		}
-		return fmt.Errorf("no operator added node %d: run lockstep members add %d%s --address HOST:PORT", id, id, role)
+		return fmt.Errorf("no operator added node %d"+advice.Next+"run lockstep members add %d%s --address HOST:PORT", id, id, role)
 	}
 	if c.State != fsm.NodeAwaited {
 		return nil
 	}
 	if served {
-		return fmt.Errorf("node %d must join with an empty data_dir, but this one belonged to a member: move it aside, then start the node again", id)
+		return fmt.Errorf("node %d must join with an empty data_dir, but this one belonged to a member"+advice.Next+
+			"stop the node; keep that data_dir, but move it aside, and any broker's data too; then start the node with raft.join: true", id)
 	}
 	var other *fsm.CatalogNode
 	n.Catalog().Read(func(g *fsm.Group) { other = g.Catalog.JoinsAfter(id) })

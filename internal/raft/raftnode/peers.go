@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
@@ -203,7 +204,8 @@ func (n *Node) warnOfUnlistedMembers(nodes map[int32]*fsm.CatalogNode) {
 func (n *Node) checkServerID(c *fsm.CatalogNode) {
 	why := ""
 	if c != nil && c.Incarnation == n.Incarnation() && c.RaftServer() != string(n.serverID()) {
-		why = fmt.Sprintf("this node calls itself %[1]s in the Raft groups, and the catalog calls it %[2]s: it cannot lead, and its votes and acknowledgements do not count; stop it, run lockstep members replace %[3]d, and once that is accepted move its data_dir aside",
+		why = fmt.Sprintf("this node calls itself %[1]s in the Raft groups, and the catalog calls it %[2]s: it cannot lead, and its votes and acknowledgements do not count"+advice.Next+
+			"stop the node, run lockstep members replace %[3]d, and once that is accepted, move its data_dir and any broker's data aside, and start it with raft.join: true",
 			n.serverID(), c.RaftServer(), c.ID)
 	}
 	n.setProblem(&n.problems.serverID, "this member cannot lead", finding.Because(finding.WrongDataDir, why))

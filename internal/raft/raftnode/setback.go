@@ -24,9 +24,11 @@ import (
 // brokerTimeout is how long the first check may go without a response. The whole check grows with the topics.
 const brokerTimeout = 2 * time.Second
 
-const waitsForBroker = "data_dir was copied or moved: this node does not vote until its broker has confirmed that the raft log is not an old one; waiting for the broker"
+const waitsForBroker = "data_dir was copied or moved: this node does not vote until its broker has confirmed that the raft log is not an old one; waiting for the broker" +
+	advice.Next + "start its broker with its files"
 
-const waitsAtStart = "waiting for the broker to confirm that the raft log is the newest, for at most broker.wait_at_start"
+const waitsAtStart = "waiting for the broker to confirm that the raft log is the newest, for at most broker.wait_at_start" +
+	advice.Next + "start its broker with its files"
 
 // errSetBack is returned for a data_dir that is older than what the broker holds.
 var errSetBack = errors.New("data_dir is older than what this node's broker holds")
@@ -37,7 +39,7 @@ const adviceSetBack = "stop the node, and restore the newest data_dir. If this i
 // lack.
 func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 	if n.cfg.Self.Witness && n.dataDirMoved() && !mutant.On(mutant.OldLogVotes) {
-		return errMovedWitness
+		return fmt.Errorf("%w%s", errMovedWitness, advice.Next+advice.ReplaceWitness(n.cfg.NodeID))
 	}
 	if n.cfg.Broker == nil || mutant.On(mutant.OldLogVotes) {
 		return nil
@@ -59,7 +61,7 @@ func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 	ahead, err := n.askBroker(ctx, states)
 	switch {
 	case ahead != "":
-		return fmt.Errorf("%w: %s; %s", errSetBack, ahead, adviceSetBack)
+		return fmt.Errorf("%w: %s%s", errSetBack, ahead, advice.Next+adviceSetBack)
 	case err != nil:
 		return fmt.Errorf("compare a copied or moved data_dir with the broker: %w", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/advice"
 	"lockstep/transport"
 )
 
@@ -43,6 +44,6 @@ func (f *founding) noteUnlisted(peer transport.Hello) {
 		delete(f.obstacles, peer.NodeID)
 		return
 	}
-	f.obstacles[peer.NodeID] = obstacle{why: notVoting(fmt.Sprintf("node %d calls this node, and may have the state of a cluster, so no other is founded: "+
+	f.obstacles[peer.NodeID] = obstacle{why: notVoting(fmt.Sprintf("node %d calls this node, and may have the state of a cluster, so no other is founded"+advice.Next+
 		"add it to raft.peers, and restart this node. If its cluster is no longer wanted, stop it, and restart this node", peer.NodeID))}
 }

@@ -26,7 +26,7 @@ const witnessCacheBytes = 2 << 20
 const appendsInFlight = 4
 
 // errMovedWitness is errSetBack for a node that has no broker to ask.
-var errMovedWitness = errors.New("data_dir was copied or moved, and a witness has no broker that could confirm that its raft log is not an old one: " + advice.ReplaceWitness)
+var errMovedWitness = errors.New("data_dir was copied or moved, and a witness has no broker that could confirm that its raft log is not an old one")
 
 // Witness returns the cluster's witness, or 0. Until an initial member has registered, its own report is trusted.
 func (n *Node) Witness() int32 {
@@ -86,7 +86,8 @@ func (n *Node) foundingRoles(responses map[int32]joinResponse) string {
 		return !responses[id].Witness && (id != n.cfg.NodeID || !n.cfg.Self.Witness)
 	})
 	if len(witnesses) > 1 || len(witnesses) == len(n.founders()) {
-		return fmt.Sprintf("nodes %v have node.witness: true, and a cluster needs a broker and has one witness at most: correct node.witness, and move that node's data_dir aside", witnesses)
+		return fmt.Sprintf("nodes %v have node.witness: true, and a cluster needs a broker and has one witness at most"+advice.Next+
+			"correct node.witness, and move that node's data_dir aside", witnesses)
 	}
 	return ""
 }

@@ -6,6 +6,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/advice"
 )
 
 func (r repairLane) Standing() *repair.Standing { return r.l.copying.standing }
@@ -44,7 +45,8 @@ func (a *Applier) conflictOf(topic uint64) string {
 	if !slices.ContainsFunc(a.conflicts(), func(c repair.KeyConflict) bool { return c.TopicID == topic }) {
 		return ""
 	}
-	return "the brokers differ in the last values of its keys, and a rebuild would decide against this one: see docs/operating/key-conflicts.md"
+	return "the brokers differ in the last values of its keys, and a rebuild would decide against this one" +
+		advice.Next + "keep all brokers' files, and decide which is right, as in docs/operating/key-conflicts.md"
 }
 
 // YieldConflicts decides a topic's conflicts against this broker, and quarantines those replicas. It returns the topic's id if

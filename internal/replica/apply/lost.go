@@ -82,8 +82,8 @@ func (conn *connection) checkLost(ctx context.Context) error {
 			return err
 		}
 		if found {
-			return repair.CauseGivenUp.Errorf("offset %d: the broker has records there whose loss was accepted (offsets %d-%d), and the other brokers lack them: "+
-				"lockstep rebuild %s at this node saves them in data_dir, and replaces the replica", offset, lost.From, lost.To-1, l.name)
+			return repair.CauseGivenUp.Errorf("offset %d: the broker has records there whose loss was accepted (offsets %d-%d), and the other brokers lack them",
+				offset, lost.From, lost.To-1)
 		}
 	}
 	c.below = acked

@@ -8,6 +8,7 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/sys/advice"
 )
 
 var (
@@ -28,7 +29,7 @@ type appendError struct {
 func (e *appendError) Error() string {
 	s := fmt.Sprintf("the broker refused an append with error %d %s", e.code, e.message)
 	if e.ofTransaction && broker.Verifies(e.code) {
-		s += "; it seems to verify transactions, and the node turns that off: if this stays, run lockstep doctor on this node"
+		s += "; it seems to verify transactions, and the node turns that off" + advice.Next + "if this stays, run lockstep doctor on that machine"
 	}
 	return s
 }

@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/advice"
 	"lockstep/kafkawire"
 )
 
@@ -93,8 +94,8 @@ func (p *partitionSearch) read(ctx context.Context, passed func(offsets int64)) 
 
 	// Damage alone is in the committed log, which the others have. Beside signs of another writer it may hide its records.
 	if p.unreadable && p.search.mode == SaveFew && (p.records > 0 || p.end > p.committed.End) {
-		return fmt.Errorf("%w, and cannot read all of partition %d: copy that partition's files; lockstep rebuild %s at this node then saves what is readable",
-			ErrNeedsOperator, p.tp.Partition, p.topic.Name)
+		return fmt.Errorf("%w, and cannot read all of partition %d"+advice.Next+"copy that partition's files, because only what is readable can be saved; then %s",
+			ErrNeedsOperator, p.tp.Partition, advice.Rebuild(p.topic.Name))
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/progress"
 )
 
@@ -200,8 +201,7 @@ func (s *Search) write(p *partitionSearch, batches []byte) error {
 	s.store.drafted.Add(size)
 
 	if s.mode == SaveFew && s.store.usedBytes() > s.store.cfg.Limit {
-		return fmt.Errorf("%w, more than recovery.save_bytes allows: lockstep rebuild %s at this node saves them all in data_dir, and then rebuilds the topic",
-			ErrNeedsOperator, s.topic.Name)
+		return fmt.Errorf("%w, more than recovery.save_bytes allows%s", ErrNeedsOperator, advice.Next+advice.Rebuild(s.topic.Name))
 	}
 
 	room, err := s.store.cfg.Room()
@@ -209,7 +209,7 @@ func (s *Search) write(p *partitionSearch, batches []byte) error {
 		return fmt.Errorf("measure the free space of data_dir: %w", err)
 	}
 	if room < int64(len(batches)) {
-		return fmt.Errorf("%w, and data_dir has no room to save them: free space there, and run lockstep rebuild %s at this node", ErrNeedsOperator, s.topic.Name)
+		return fmt.Errorf("%w, and data_dir has no room to save them"+advice.Next+"free space there, and %s", ErrNeedsOperator, advice.Rebuild(s.topic.Name))
 	}
 
 	if p.draft == nil {

@@ -1,20 +1,48 @@
-// Package advice has the operator instructions that can lose records. A node that has lost its state, or is rejected, cannot
-// know whether another broker has its records: its peers may be witnesses. So no other package advises emptying a broker or a
-// data_dir; TestNoAdviceEmptiesTheOnlyCopy checks that.
+// Package advice keeps the next step of a message apart from its cause, and has the operator instructions that can lose records.
+// A node that has lost its state, or is rejected, cannot know whether another broker has its records: its peers may be witnesses.
+// So no other package advises emptying a broker or a data_dir; TestNoAdviceEmptiesTheOnlyCopy checks that.
 package advice
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
+
+// Next stands between a cause and its next step, which ends the message. A reason reaches lockstep status as text: it is
+// wrapped in other errors, stored in data_dir, and relayed by nodes of older releases. Only a mark in the text survives all that.
+const Next = "; next: "
+
+// Split returns the cause and the next step of a message. next is empty if the message has none. Do not pass it text that a
+// client has chosen freely, such as a group's name, because the client could then write the step.
+func Split(message string) (cause, next string) {
+	cause, next, _ = strings.Cut(message, Next)
+	next, _, _ = strings.Cut(next, "\n") // errors.Join has appended another error
+	return cause, next
+}
 
 // Replace is for a member whose data_dir is unusable. The cluster rejects the replacement unless other brokers have all its
 // records.
 const Replace = "keep the broker's data, which may be the only copy; stop this node, and run `lockstep members replace` with its id at another node, as in docs/operating/lost-machine.md. " +
 	"If there is none, or it refuses, see docs/operating/broker-backup.md#if-no-other-broker-has-everything"
 
-// ReplaceWitness is for a witness whose data_dir is unusable. Its Raft log may have entries that a broker lacks.
-const ReplaceWitness = "stop this node and run `lockstep members replace` with its id at another one: only once that is accepted, empty data_dir"
+// ReplaceWitness is for a witness that needs a new data_dir. The Raft log in the old one may have entries that a broker lacks.
+func ReplaceWitness(id int32) string {
+	return fmt.Sprintf("stop the witness, run lockstep members replace %d on another machine, "+
+		"and once that is accepted, start the witness with an empty data_dir and raft.join: true", id)
+}
 
 // Rejoin is for a node that is no longer a member. command is the subcommand that readmits it.
 func Rejoin(command string) string {
 	return fmt.Sprintf("its broker may have the only copy of some records, so move its data_dir and its broker's data aside, "+
 		"run `lockstep members %s`, and start it with raft.join: true", command)
+}
+
+// Rebuild is the step that replaces a node's replica of a topic. A topic's name has no character that a shell interprets, but it
+// may look like a flag.
+func Rebuild(topic string, flags ...string) string {
+	args := append([]string{topic}, flags...)
+	if strings.HasPrefix(topic, "-") {
+		args = append(args[1:], "--", topic)
+	}
+	return "run lockstep rebuild " + strings.Join(args, " ") + " on that node's machine, which first saves the records that only its broker has"
 }

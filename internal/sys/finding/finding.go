@@ -41,7 +41,8 @@ func (l Level) HoldsMaintenance() bool { return l.rank() == 0 }
 // Finding is one thing that needs attention.
 //
 // It rests on one node's view. So Next never gives up data, lowers protection or cancels planned work while there is another way:
-// it leaves such steps to Page, which checks first. Names that clients have chosen go into What, and never into Next.
+// it leaves such steps to Page, which checks first. Names that clients have chosen go into What. Next may have only a topic's name,
+// whose alphabet is harmless; see advice.Rebuild.
 type Finding struct {
 	Kind  Kind   `json:"kind"`
 	Node  int32  `json:"node,omitempty"` // 0 if it is about no single node

@@ -81,7 +81,7 @@ var ofNodes = []Description{
 		"check that machine, its network and its broker; the other nodes log the reason for each change of leader",
 		troubleshooting + "#a-disk-is-slow-or-a-node-keeps-failing"},
 	{NodeAwaited, Problem, "A node was added or replaced, and the new one has not joined.",
-		"start the new node with raft.join: true",
+		"start the new node with an empty data_dir, a broker without data, and raft.join: true",
 		"docs/operating/add-node.md"},
 	{NodeStopping, Problem, "A node was told to stop.",
 		"start it again when it has stopped",

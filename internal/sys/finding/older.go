@@ -3,6 +3,7 @@ package finding
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -63,7 +64,10 @@ var olderOwn = []olderMessage{
 
 // olderStatus are the messages that the asked node makes. The first number in one is the node that it is about, if it names one.
 var olderStatus = []olderMessage{
-	older(NodeUnavailable, `node \d+ (?:is unreachable|is stopping|has not joined)|the broker of node \d+ is down`),
+	older(NodeDown, `node \d+ is unreachable`),
+	older(NodeStopping, `node \d+ is stopping`),
+	older(NodeAwaited, `(node \d+ has not joined[^:]*)`),
+	older(BrokerUnusable, `the broker of node \d+ is down`),
 	older(ReplicaIncomplete, `node \d+ (?:quarantines|has not caught up|has no complete replica)|topic \S+ is incomplete on node`),
 	older(Excused, `node \d+ is excused`),
 	older(KeyConflict, `(the brokers differ in the last values of keys[^;]*)`),
@@ -126,16 +130,36 @@ func OfOlderNode(message string, level Level) Finding {
 	return f
 }
 
-// OfOlderStatus reads a message in the status of an older node. own says that Node has announced it, and that What lacks its name.
-func OfOlderStatus(message string, level Level) (f Finding, own bool) {
-	if m := olderOwnPrefix.FindStringSubmatch(message); m != nil {
-		if strings.HasPrefix(message[len(m[0]):], twoClusters) {
-			return New(TwoClusters, "%s", message).At(nodeID(m[1])), false
+// OfOlderStatus reads the lists of messages in the status of an older node. limits are those of problems that only concern clients.
+func OfOlderStatus(problems, limits, warnings []string) (all []Finding) {
+	for _, message := range problems {
+		level := Problem
+		if slices.Contains(limits, message) {
+			level = Clients
 		}
-		return OfOlderNode(message[len(m[0]):], level).At(nodeID(m[1])), true
+		all = append(all, ofOlderMessage(message, level))
+	}
+	for _, message := range warnings {
+		all = append(all, ofOlderMessage(message, Warning))
+	}
+	return all
+}
+
+func ofOlderMessage(message string, level Level) Finding {
+	if m := olderOwnPrefix.FindStringSubmatch(message); m != nil {
+		said := message[len(m[0]):]
+		f := OfOlderNode(said, level)
+		if kind := OfOlderProblem(said); f.Kind == Other && kind != NotVoting && kind != "" {
+			f = New(kind, "%s", said)
+		}
+		f.What = m[0] + f.What
+		return f.At(nodeID(m[1]))
 	}
 
-	f = classify(olderStatus, message, level)
+	f := classify(olderStatus, message, level)
+	if f.Kind == BrokerUnusable {
+		f = New(OfOlderBrokerError(message), "%s", message)
+	}
 	if m := olderNode.FindStringSubmatch(f.What); m != nil {
 		f = f.At(nodeID(m[1]))
 	}
@@ -143,7 +167,7 @@ func OfOlderStatus(message string, level Level) (f Finding, own bool) {
 		// Such a node does not say whether an exchange has drained it.
 		f = f.WithNext(UndrainUnlessExchanged, f.Node)
 	}
-	return f, false
+	return f
 }
 
 // classify keeps the level of the message's list, unless today's level of the kind is milder and never holds maintenance.
@@ -216,3 +240,7 @@ func OfOlderBrokerError(reason string) Kind {
 	}
 	return BrokerUnusable
 }
+
+// IsOlderRepairStep reports whether the reason why a partition is stuck is only a step of its repair. Releases up to 1.2.0 announce
+// those too.
+func IsOlderRepairStep(reason string) bool { return strings.HasSuffix(reason, ": reconnect") }

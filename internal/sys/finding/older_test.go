@@ -33,11 +33,11 @@ func TestMessagesOfAnOlderNode(t *testing.T) {
 			Warning, Warning, Restoring, 1, "--cancel"},
 		{`node 2: the certificate "CN=a; b" of raft.tls expired on 2020-01-01 00:00:00 UTC: replace node.pem`, Problem, Problem, CertificateExpired, 2, "replace"},
 		{"node 4: there are two clusters with one cluster.id: that of node 4 has no topics", Problem, Problem, TwoClusters, 4, ""},
-		{"the broker of node 2 is down: connection refused", Problem, Problem, NodeUnavailable, 2, ""},
+		{"the broker of node 2 is down: connection refused", Problem, Problem, BrokerDown, 2, ""},
 		{"the backup has no new complete point: no store", Warning, Warning, BackupFailing, 0, ""},
 		{"node 2: something else; delete everything", Problem, Problem, Other, 2, ""},
 	} {
-		f, _ := OfOlderStatus(c.message, c.sent)
+		f := ofOlderMessage(c.message, c.sent)
 		if f.Kind != c.kind || f.Level != c.level || f.Node != c.node || f.Next == "" {
 			t.Errorf("%q is read as %+v", c.message, f)
 		}
@@ -54,7 +54,7 @@ func TestOlderMessagesKeepTheirFacts(t *testing.T) {
 			"from a restore that was not finished: restore it again, or run lockstep restore --cancel at that node": `topic "t", from a restore that was not finished; restore them again`,
 		"node 1: scram.key_file lacks the key of these users, who cannot log in there: bob; copy the file of another node": "bob; add the keys",
 	} {
-		if f, _ := OfOlderStatus(message, Warning); !strings.Contains(f.String(), want) {
+		if f := ofOlderMessage(message, Warning); !strings.Contains(f.String(), want) {
 			t.Errorf("%q lacks %q", f, want)
 		}
 	}
@@ -65,7 +65,7 @@ func FuzzOlderMessage(f *testing.F) {
 	f.Add("node 2 is drained, and leads only if no other node can: lockstep undrain 2 ends that")
 
 	f.Fuzz(func(t *testing.T, message string) {
-		found, _ := OfOlderStatus(message, Problem)
+		found := ofOlderMessage(message, Problem)
 		if found.Next == "" || found.Page == "" || len(found.What) > len(message) {
 			t.Errorf("%+v", found)
 		}

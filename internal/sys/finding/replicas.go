@@ -47,7 +47,7 @@ var ofReplicas = []Description{
 		"read Kafka's log there, and run lockstep doctor, which checks the broker's address, password and certificates",
 		troubleshooting + "#a-broker-is-down-or-slow"},
 	{BrokerStuck, Problem, "A broker responds, and its node cannot open partitions on it.",
-		"read Kafka's log there, and restart that broker with its files",
+		"read Kafka's log there, and correct what the broker refuses; if it hangs, restart it with its files",
 		troubleshooting + "#a-broker-is-down-or-slow"},
 	{SharedBroker, Problem, "Two nodes have the same broker.",
 		"give each node a broker of its own (broker.bootstrap_server)",

@@ -11,6 +11,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/advice"
 	"lockstep/kafkawire"
 )
 
@@ -50,7 +51,7 @@ func (k *Keeper) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 		}
 		return true, k.create(ctx, id, want)
 	case foreigntopics.HasRecords(ends):
-		return true, repair.CauseForeign.Errorf(nameConflictReason, want.Name, want.Name)
+		return true, repair.CauseForeign.Errorf(nameConflictReason, want.Name, forcedRebuild(want.Name))
 	}
 	return false, nil
 }
@@ -62,7 +63,8 @@ func (k *Keeper) bindExisting(ctx context.Context, id uint64, want *fsm.Open, in
 	}
 	for n, end := range ends[:len(want.Adopted.Partitions)] {
 		if was := want.AdoptedEnd(int32(n)); end != was {
-			return repair.CauseForeign.Errorf("the broker's topic %q, partition %d, ends at offset %d, but was adopted with %d: something wrote to the broker directly while it was adopted; delete the topic through lockstep, which leaves this copy alone, and adopt it again",
+			return repair.CauseForeign.Errorf("the broker's topic %q, partition %d, ends at offset %d, but was adopted with %d: something wrote to the broker directly while it was adopted"+
+				advice.Next+"delete the topic through lockstep, which leaves this copy alone, and adopt it again",
 				want.Name, n, end, was)
 		}
 	}
@@ -94,7 +96,7 @@ func (k *Keeper) IsCopy(id uint64, uuid [16]byte) bool {
 }
 
 // nameConflictReason is the quarantine reason for a broker's own, unrelated topic with the name of an adopted one.
-const nameConflictReason = hasOwnCopy + "%q aside, with other records than the one that was adopted: nothing in it is touched; `lockstep rebuild %s --force` at this node saves its records in data_dir, and copies the adopted one"
+const nameConflictReason = hasOwnCopy + "%q aside, with other records than the one that was adopted: nothing in it is touched%s"
 
 // matchesBinding reports whether the broker's topic is the bound one. Without topic ids the name decides. But a topic that an
 // adoption discarded may come back from a backup, and its records would pass for adopted ones. So a node that was not a source

@@ -8,6 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/failpoint"
 )
 
@@ -17,6 +18,9 @@ var ErrDeleted = errors.New("the topic was deleted")
 // ErrNotOurs is returned when a rebuild would delete a topic with records that this node did
 // not create.
 var ErrNotOurs = errors.New("the broker's topic of that name was not made by lockstep")
+
+// forcedRebuild ends a message about a topic that only an operator may replace.
+func forcedRebuild(topic string) string { return advice.Next + advice.Rebuild(topic, "--force") }
 
 // nameOwner is the lock of one topic name.
 type nameOwner struct {
@@ -127,7 +131,7 @@ func (lk *Locked) MayDelete(ctx context.Context) error {
 			return fmt.Errorf("read the log end offset: %w", err)
 		}
 		if end > start {
-			return fmt.Errorf("topic %q, partition %d: %w, and it holds records: lockstep rebuild --force saves them in data_dir, and replaces the topic", want.Name, n, ErrNotOurs)
+			return fmt.Errorf("topic %q, partition %d: %w, and it holds records%s", want.Name, n, ErrNotOurs, forcedRebuild(want.Name))
 		}
 	}
 	return nil

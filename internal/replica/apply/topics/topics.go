@@ -309,7 +309,7 @@ func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error 
 		return err
 	}
 	if foreigntopics.HasRecords(ends) {
-		return repair.CauseForeign.Errorf(hasForeignTopic+"%q that lockstep did not create, and it holds records: lockstep rebuild --force at this node saves them in data_dir, and replaces the topic", want.Name)
+		return repair.CauseForeign.Errorf(hasForeignTopic+"%q that lockstep did not create, and it holds records%s", want.Name, forcedRebuild(want.Name))
 	}
 	k.logReplaced(ctx, info)
 	if err := k.broker.DeleteTopic(ctx, want.Name); err != nil {

@@ -1,0 +1,23 @@
+package finding
+
+import "lockstep/internal/sys/advice"
+
+// OfWitness returns a finding about a witness with a step that works there. A witness has no broker, and loses its vote if its
+// data_dir is moved. A step that is more exact than that of the kind is kept.
+func (f Finding) OfWitness() Finding {
+	if f.Next != Describe(f.Kind).Next {
+		return f
+	}
+
+	switch f.Kind {
+	case DiskSlow:
+		return f.WithNext("find out what else uses that disk; to give the witness a faster one, %s", advice.ReplaceWitness(f.Node)).
+			WithPage(moveDataDir + "#a-witness")
+	case WrongDataDir:
+		return f.WithNext("check that its data_dir is the right one, and mounted; if that is lost or was moved, %s", advice.ReplaceWitness(f.Node))
+	case NodeAwaited:
+		return f.WithNext("start the new witness with an empty data_dir, node.witness: true and raft.join: true")
+	default:
+		return f
+	}
+}
