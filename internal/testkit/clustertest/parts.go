@@ -55,6 +55,7 @@ type Config struct {
 type Machine struct {
 	Clock    func() time.Time
 	DiskPace func() diskguard.Pace
+	Reports  func(*monitor.Announcement) // as in monitor.Config
 }
 
 const maxBatchBytes = 1 << 20
@@ -100,7 +101,7 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 		Transactions: cfg.Transactions, SharePartitions: cfg.Offsets.SharePartitions, StateLimits: cfg.StateLimits,
 		Monitor: monitor.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker, Recovery: cfg.Recovery,
 			BrokerChanged: cfg.BrokerChanged, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter, Logger: cfg.Logger,
-			Clock: cfg.Machine.Clock, DiskPace: cfg.Machine.DiskPace, UnknownLevels: cfg.UnknownLevels},
+			Clock: cfg.Machine.Clock, DiskPace: cfg.Machine.DiskPace, Reports: cfg.Machine.Reports, UnknownLevels: cfg.UnknownLevels},
 		Requests: requests.Config{Self: cfg.Self, Groups: cfg.Groups, MaxBatchBytes: maxBatchBytes,
 			GroupSettings: cfg.GroupSettings, OffsetsRetention: cfg.Offsets.Retention,
 			AccessApplied: cfg.AccessApplied, Logger: cfg.Logger, IdleAfter: cfg.Offsets.IdleAfter},
