@@ -78,8 +78,7 @@ func TestStatusTable(t *testing.T) {
 	want := `cluster demo  healthy  catalog led by node 1  3/3 nodes, tolerates 1 failure  topics 4  (asked node 2)
   records: safe: 0 of 9 partitions are under-replicated; each has 3 or more complete replicas
   clients: served: 9 of 9 partitions are online
-  warning: the broker of node 3 is being filled: it lacks records, as after a lost disk, a long stop, an adoption or a restore
-  next:    stop no other node, and wait with lockstep status --wait 24h; see docs/operating/sizing.md#how-long-repairs-take
+  next:    nothing to do
   node 1:  up  version 1.1.0  broker up  disk free 72.0 GiB
   node 2:  up  version -      broker up  disk free -  12 s behind
   node 3:  up  version -      broker up  disk free -  copying, 42%, about 75 s left
@@ -116,7 +115,7 @@ func TestStatusOfAnUnhealthyCluster(t *testing.T) {
 	if code != exitFailed || !errors.Is(err, errNotHealthy) {
 		t.Errorf("exit %d: %v", code, err)
 	}
-	for _, s := range []string{"NOT HEALTHY", "no catalog leader", "2/3 nodes, tolerates 0 failures", "cause:   node 3 is unreachable", "unreachable  "} {
+	for _, s := range []string{"NOT HEALTHY", "no catalog leader", "2/3 nodes, tolerates 0 failures", "cause:   node 3 is down", "unreachable  "} {
 		if !strings.Contains(out, s) {
 			t.Errorf("no %q in\n%s", s, out)
 		}

@@ -145,6 +145,9 @@ func (s *Cluster) withFindings() *Cluster {
 			read.addTwoClusters(f)
 		}
 	}
+	if !read.AskedIsOutside() { // a message says that
+		read.addClusterCause()
+	}
 	for _, f := range all {
 		if f.Kind != finding.TwoClusters && !isSymptom(f) {
 			read.addListedCause(f, func(later finding.Finding) bool { return f.Level.HoldsMaintenance() && ofNode(f.Node)(later) })

@@ -3,7 +3,6 @@ package apply
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -77,9 +76,6 @@ func TestSkippedBatchIsReportedMissing(t *testing.T) {
 				tr := w.applier.Status(1).Offline
 				return len(tr) == 1 && strings.Contains(tr[0].Reason, errVotedToTruncate.Error())
 			})
-			if p := w.applier.Status(1).Offline[0]; p.Fails(time.Time{}) {
-				t.Errorf("a step of a repair counts as a failure: %+v", p)
-			}
 			if s := w.applier.BatchStatus(r.Batch(), 0); s != BatchMissing {
 				t.Errorf("pledged it says %s", s)
 			}

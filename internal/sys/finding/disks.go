@@ -54,7 +54,7 @@ var ofDisks = []Description{
 		"docs/operating/loaded-files.md"},
 	{DiskSlow, Warning, "Writes to a node's `data_dir` usually take 100 ms or more. It leads only if no other node is much faster.",
 		"find out what else uses that disk, or move data_dir to a faster one",
-		moveDataDir},
+		"docs/operating/move-data-dir.md"},
 	{DiskStalls, Warning, "A write to a node's `data_dir` has taken a second or more within the last minute.",
 		"check that disk, the kernel's log there, and what else uses the disk, such as a snapshot or a backup",
 		troubleshooting + "#a-disk-is-slow-or-a-node-keeps-failing"},

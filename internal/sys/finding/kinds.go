@@ -10,7 +10,6 @@ const Other Kind = "other"
 
 const (
 	troubleshooting = "docs/operating/troubleshooting.md"
-	moveDataDir     = "docs/operating/move-data-dir.md"
 	waitForIt       = "stop no other node, and wait with lockstep status --wait 24h"
 )
 

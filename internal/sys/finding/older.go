@@ -157,17 +157,20 @@ func ofOlderMessage(message string, level Level) Finding {
 	}
 
 	f := classify(olderStatus, message, level)
-	if f.Kind == BrokerUnusable {
-		f = New(OfOlderBrokerError(message), "%s", message)
-	}
 	if m := olderNode.FindStringSubmatch(f.What); m != nil {
 		f = f.At(nodeID(m[1]))
 	}
-	if f.Kind == Drained {
-		// Such a node does not say whether an exchange has drained it.
-		f = f.WithNext(UndrainUnlessExchanged, f.Node)
+
+	switch f.Kind {
+	case NodeDown: // scripts search the tables for the word unreachable
+		return New(NodeDown, "node %d is down", f.Node).At(f.Node)
+	case BrokerUnusable:
+		return New(OfOlderBrokerError(message), "%s", message).At(f.Node)
+	case Drained: // such a node does not say whether an exchange has drained it
+		return f.WithNext(UndrainUnlessExchanged, f.Node)
+	default:
+		return f
 	}
-	return f
 }
 
 // classify keeps the level of the message's list, unless today's level of the kind is milder and never holds maintenance.

@@ -12,7 +12,7 @@ func (f Finding) OfWitness() Finding {
 	switch f.Kind {
 	case DiskSlow:
 		return f.WithNext("find out what else uses that disk; to give the witness a faster one, %s", advice.ReplaceWitness(f.Node)).
-			WithPage(moveDataDir + "#a-witness")
+			WithPage("docs/operating/move-data-dir.md#a-witness")
 	case WrongDataDir:
 		return f.WithNext("check that its data_dir is the right one, and mounted; if that is lost or was moved, %s", advice.ReplaceWitness(f.Node))
 	case NodeAwaited:
