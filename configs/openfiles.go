@@ -8,7 +8,7 @@ const (
 	// The internode port's connections in their handshake (transport, maxHandshakes).
 	handshakeFiles = 128
 	// A Raft group's stores, its connections to the broker, and the segments that it closed by age before they were full.
-	groupFiles = 24
+	groupFiles = 32
 	// A Raft group's streams with one peer, in both directions.
 	streamFiles = 10
 	// An accepted connection, and the one to the broker that it may cause.
@@ -40,8 +40,8 @@ func (c Config) FilesNeeded() int {
 // reservedFiles counts the node itself among its peers, which leaves room for one that joins.
 func (c Config) reservedFiles() int {
 	files := ownFiles + handshakeFiles + c.Raft.Groups*(groupFiles+len(c.Raft.Peers)*streamFiles)
-	if c.Raft.LogStore == LogStoreWAL { // each segment stays open
-		files += int(c.Raft.Log.LogLimitBytes / max(1, c.Raft.Log.SegmentBytes))
+	if c.Raft.LogStore == LogStoreWAL { // each segment stays open, for the log and for the check that it is still in place
+		files += 2 * int(c.Raft.Log.LogLimitBytes / max(1, c.Raft.Log.SegmentBytes))
 	}
 	return files
 }

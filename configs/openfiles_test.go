@@ -12,9 +12,9 @@ func TestShareFiles(t *testing.T) {
 		change func(*Config)
 		want   FileShares
 	}{
-		{"the usual small limit", 1024, func(*Config) {}, FileShares{207, 32}},
+		{"the usual small limit", 1024, func(*Config) {}, FileShares{131, 32}},
 		{"a lower max_connections", 1024, func(c *Config) { c.Limits.MaxConnections = 100 }, FileShares{100, 32}},
-		{"more segments", 4096, func(c *Config) { c.Raft.Log.LogLimitBytes = 32 * GiB }, FileShares{1199, 128}},
+		{"more segments", 4096, func(c *Config) { c.Raft.Log.LogLimitBytes = 32 * GiB }, FileShares{675, 128}},
 		{"a limit below the reserve", 256, func(*Config) {}, FileShares{32, 16}},
 		{"no limit", math.MaxUint64, func(*Config) {}, FileShares{16384, 256}},
 	} {

@@ -24,8 +24,9 @@ restarts. Use it before you reboot a machine or upgrade its broker.
 
 The node keeps its vote and its replicas. It leads only while no other node can, and for a
 moment after it has won an election. The exit code is 0 when the node may be stopped: other nodes
-lead everything, have complete replicas, and are a majority. It is 1 after --wait. The node stays
-drained in both cases. A cluster of two needs both votes: there 0 says only that the broker may stop.`,
+lead everything, have complete replicas, and are a majority, and no node reports an obstacle to a
+restart, such as failing DNS. It is 1 after --wait. The node stays drained in both cases. A cluster
+of two needs both votes: there 0 says only that the broker may stop.`,
 		Example: `  lockstep drain 2`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

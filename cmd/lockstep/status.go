@@ -94,8 +94,8 @@ broker is up, and every Raft group has a leader. A witness must vote in every Ra
 instead of having a broker. Another node may be down. This is meant for health checks.
 
 With --strict the node must also be able to stand in for another: it votes in all its Raft
-groups, every node that is up reaches it, and its replicas are complete. That says nothing
-of the other nodes: before you stop one, ask them all, or use --wait.`,
+groups, every node that is up reaches it, its replicas are complete, and it could restart.
+That says nothing of the other nodes: before you stop one, ask them all, or use --wait.`,
 		Example: `  lockstep status --wait 5m
   lockstep status --ready --config /etc/lockstep/lockstep.yaml`,
 		Args: cobra.NoArgs,

@@ -54,7 +54,7 @@ func TestDefaults(t *testing.T) {
 	if args := r["Job/kafka-pre-rollback"].at("spec", "template", "spec", "containers", 0, "args").String(); !strings.Contains(args, "--no-new") {
 		t.Errorf("a rollback may add members: %s", args)
 	}
-	equal(t, "readiness", r["StatefulSet/kafka"].at("spec", "template", "spec", "containers", 0, "readinessProbe", "httpGet", "path"), "/readyz?strict=true")
+	equal(t, "readiness", r["StatefulSet/kafka"].at("spec", "template", "spec", "containers", 0, "readinessProbe", "httpGet", "path"), "/readyz?strict=true&exclude=restart")
 	equal(t, "time to stop", r["StatefulSet/kafka"].at("spec", "template", "spec", "terminationGracePeriodSeconds"), "330")
 	equal(t, "budget", r["PodDisruptionBudget/kafka"].at("spec", "maxUnavailable"), "1")
 	checkCertificate(t, r, r, "lockstep-node-15", "lockstep-node-100", "kafka-3."+domain, "kafka.prod.svc.cluster.local")

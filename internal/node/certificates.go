@@ -3,7 +3,9 @@ package node
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -13,16 +15,49 @@ import (
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/security/certwatch"
 	"lockstep/internal/security/tlsfiles"
+	"lockstep/internal/sys/finding"
 	"lockstep/proxy/server"
 )
 
-// certificates loads a node's TLS files, and monitors their expiry.
+// certificates loads a node's TLS files, and monitors their expiry and the other files that a start needs.
 type certificates struct {
 	*certwatch.Watch
-	log hclog.Logger
+	files *startFiles
+	log   hclog.Logger
 }
 
-func newCertificates(log hclog.Logger) certificates { return certificates{certwatch.New(log), log} }
+func newCertificates(log hclog.Logger) certificates {
+	return certificates{certwatch.New(log), new(startFiles), log}
+}
+
+// Open starts the monitoring.
+func (c certificates) Open(cfg configs.Config) {
+	c.Watch.Open()
+	c.files.Open(cfg)
+}
+
+// Close returns when the monitoring has ended.
+func (c certificates) Close() {
+	c.files.Close()
+	c.Watch.Close()
+}
+
+// Findings are for status.
+func (c certificates) Findings() []finding.Finding {
+	return slices.Concat(c.Watch.Findings(), c.files.findings.Get())
+}
+
+// expiry checks the loaded certificates once. It returns those that have expired as an error.
+func (c certificates) expiry() (warnings []string, err error) {
+	c.Watch.Open()
+	c.Watch.Close()
+
+	expired, warnings := finding.Messages(c.Watch.Findings())
+	for _, problem := range expired {
+		err = errors.Join(err, errors.New(problem))
+	}
+	return warnings, err
+}
 
 // secureListeners adds TLS and SASL to the listeners, which are in the order of the
 // configuration.

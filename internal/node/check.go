@@ -9,7 +9,6 @@ import (
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/store"
 	"lockstep/internal/raft/raftnode"
-	"lockstep/internal/sys/finding"
 	"lockstep/proxy/server"
 )
 
@@ -23,25 +22,38 @@ func Check(cfg configs.Config) (warnings []string, err error) {
 	if raftErr == nil {
 		raftErr = raftnode.CheckDataDir(raftCfg)
 	}
-	_, tokenErr := adminToken(cfg.Admin)
-	_, adminErr := certs.adminTLS(cfg.Admin.TLS)
-
-	errs := []error{raftErr, tokenErr, adminErr}
-	if !cfg.Node.Witness {
-		errs = append(errs, checkKafkaFiles(cfg, certs), checkBackupFiles(cfg.Backup))
+	filesErr := checkOtherFiles(cfg, certs)
+	if !cfg.Node.Witness { // a node starts without the credentials, and reports that its backup fails
+		filesErr = errors.Join(filesErr, store.CheckCredentialsFile(cfg.Backup))
 	}
-
-	certs.Open()
-	defer certs.Close()
-	expired, warnings := finding.Messages(certs.Findings())
-	for _, problem := range expired {
-		errs = append(errs, errors.New(problem))
-	}
+	warnings, expired := certs.expiry()
 
 	if cfg.Admin.ReadableToken() {
 		warnings = append(warnings, "the admin token is sent in cleartext: set admin.tls, or bind admin.listen to loopback")
 	}
-	return warnings, cfg.Redact(errors.Join(errs...))
+	return warnings, cfg.Redact(errors.Join(raftErr, filesErr, expired))
+}
+
+// checkStartFiles returns what would keep a restarted node from its cluster. Of the expired certificates, only those of raft.tls do.
+func checkStartFiles(cfg configs.Config) error {
+	log := hclog.NewNullLogger()
+	certs := newCertificates(log)
+
+	_, raftErr := raftConfig(cfg, "", certs, log)
+	if _, expired := certs.expiry(); expired != nil {
+		raftErr = errors.New("the other nodes would refuse it, because a certificate of raft.tls has expired")
+	}
+	return cfg.Redact(errors.Join(raftErr, checkOtherFiles(cfg, certs)))
+}
+
+// checkOtherFiles reads the files that a start needs, except those for Raft.
+func checkOtherFiles(cfg configs.Config, certs certificates) error {
+	_, tokenErr := adminToken(cfg.Admin)
+	_, adminErr := certs.adminTLS(cfg.Admin.TLS)
+	if cfg.Node.Witness {
+		return errors.Join(tokenErr, adminErr)
+	}
+	return errors.Join(tokenErr, adminErr, checkKafkaFiles(cfg, certs), checkBackupKey(cfg.Backup))
 }
 
 // checkKafkaFiles reads the files for the connections with clients and with the broker.
@@ -58,11 +70,11 @@ func checkKafkaFiles(cfg configs.Config, certs certificates) error {
 	return errors.Join(brokerErr, issuerErr, scramErr, listenersErr)
 }
 
-func checkBackupFiles(cfg configs.Backup) error {
+func checkBackupKey(cfg configs.Backup) error {
 	if cfg.To == "" {
 		return nil
 	}
 
 	_, err := archive.New(cfg)
-	return errors.Join(err, store.CheckCredentialsFile(cfg))
+	return err
 }

@@ -303,14 +303,10 @@ func (n *Node) Open() error {
 	if err := n.broker.Open(); err != nil {
 		return fmt.Errorf("watch the broker: %w", err)
 	}
-	logs := make(map[uint32]apply.Log)
-	for _, g := range n.raft.Groups() {
-		logs[g.ID] = g.Log()
-	}
-	if err := n.applier.Open(logs); err != nil {
+	if err := n.openApplier(); err != nil {
 		return err
 	}
-	n.certs.Open()
+	n.certs.Open(n.cfg)
 	n.access.Open()
 	n.topics.Open()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -350,6 +346,17 @@ func (n *Node) Open() error {
 	n.background.serving = make(chan error, 1)
 	go func() { n.background.serving <- n.proxy.Serve() }()
 	return nil
+}
+
+func (n *Node) openApplier() error {
+	logs := make(map[uint32]apply.Log)
+	for _, g := range n.raft.Groups() {
+		logs[g.ID] = g.Log()
+	}
+	if err := n.applier.Open(logs); err != nil {
+		return err
+	}
+	return n.raft.WatchFile(filepath.Join(n.cfg.DataDir, store.FileName))
 }
 
 // Drain hands over leadership and waits for clients' requests.

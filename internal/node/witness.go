@@ -110,7 +110,7 @@ func (w *witness) partsConfig(groups uint32, output LogOutput) parts.Config {
 }
 
 func (w *witness) Open() error {
-	w.certs.Open()
+	w.certs.Open(w.cfg)
 	w.topics.Open()
 	w.parts.Open()
 	if err := w.admin.Open(); err != nil {

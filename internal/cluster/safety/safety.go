@@ -29,7 +29,7 @@ type Report struct {
 	UnderReplicated int `json:"under_replicated_partitions"`
 	// Partitions lists at most maxListed of them, those with the fewest complete replicas first.
 	Partitions []UnderReplicated `json:"partitions,omitempty"`
-	// Needed says for each node that must not stop now what the cluster would lose.
+	// Needed says for each node that must not stop now what the cluster would lose, or why it might not come back.
 	Needed map[int32]string `json:"needed,omitempty"`
 
 	groups []countedGroup
@@ -64,6 +64,7 @@ func Count(c Cluster) *Report {
 		}
 	}
 
+	r.holdRestarts(&c)
 	r.UnderReplicated = len(r.Partitions)
 	slices.SortFunc(r.Partitions, worstFirst)
 	r.Partitions = r.Partitions[:min(len(r.Partitions), maxListed)]

@@ -62,7 +62,7 @@ func (s *Cluster) majorityCause(missing []int32) finding.Finding {
 			WithNext("bring back what is missing, and keep its disks").
 			WithPage(troubleshooting)
 	}
-	return finding.New(finding.NoMajority, "the majority is lost: node %d misses %s", s.NodeID, NodeList(missing))
+	return s.unlessFilesAreMissing(finding.New(finding.NoMajority, "the majority is lost: node %d misses %s", s.NodeID, NodeList(missing)))
 }
 
 // addCauses reports what is wrong with disks, nodes and replicas. Its advice assumes one cluster.

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,6 +20,7 @@ type NotReadyReasons struct {
 	Peers    error // a node that is up does not reach it
 	Replicas error // a replica on its broker is not complete
 	Lag      error // its log or its broker is behind
+	Restart  error // it might not come back after a restart
 }
 
 // NotReadyReasons checks only this node. If a peer's fault made it unready, one failure would take every pod out of service. Any
@@ -28,7 +30,7 @@ func (r *Reporter) NotReadyReasons() (s NotReadyReasons) {
 	own := announced[r.self]
 	if own == nil {
 		err := fmt.Errorf("node %d has not announced itself yet", r.self)
-		return NotReadyReasons{err, err, err, err}
+		return NotReadyReasons{err, err, err, err, err}
 	}
 	note := func(first *error, err error) {
 		if *first == nil {
@@ -36,6 +38,9 @@ func (r *Reporter) NotReadyReasons() (s NotReadyReasons) {
 		}
 	}
 	s.Votes, s.Peers = r.membershipReason(own), r.peersReason(announced)
+	if why := safety.RestartObstacle(own); why != "" {
+		s.Restart = errors.New(why)
+	}
 	published, _ := r.monitor.Published()
 	if why := safety.Count(safety.Observe(r.node, announced, published.View.CatalogReady)).Lacks(r.self); why != "" {
 		s.Replicas = fmt.Errorf("node %d %s", r.self, why)

@@ -209,11 +209,6 @@ func (s *Server) Close() error {
 	return err
 }
 
-// livez succeeds while the process and its disk work.
-func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
-	checks{{"process", nil}, {"disk", s.node.Err()}}.write(w)
-}
-
 // readyz reports whether clients can use this node, or whether a witness votes.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	strict, err := s.strictChecks(r.URL.Query())

@@ -23,7 +23,18 @@ func (s *Server) strictChecks(q url.Values) (checks, error) {
 		}
 	}
 	short := s.cluster.NotReadyReasons()
-	return checks{{"voter", short.Votes}, {"peers", short.Peers}, {"replicas", short.Replicas}, {"lag", short.Lag}}, nil
+	all := checks{{"voter", short.Votes}, {"peers", short.Peers}, {"replicas", short.Replicas}, {"lag", short.Lag}}
+
+	// One cause, such as a bad certificate in a shared Secret, fails the restart check on all nodes while they serve well. A probe
+	// that also takes nodes out of a load balancer must leave it out.
+	switch exclude := q.Get("exclude"); exclude {
+	case "":
+		return append(all, checks{{"restart", short.Restart}}...), nil
+	case "restart":
+		return all, nil
+	default:
+		return nil, fmt.Errorf("?exclude=%q is not restart, the only check that can be left out", exclude)
+	}
 }
 
 // Ready returns the checks of /readyz. If one fails, the error has their text.

@@ -3,6 +3,7 @@ package admin
 import (
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -30,6 +31,11 @@ func TestStrictReadiness(t *testing.T) {
 			}
 		}
 		answers("?strict=true", http.StatusOK, "[+]voter ok")
+		answers("?strict=true", http.StatusOK, "[+]lag ok\n[+]restart ok")
+		answers("?strict=true&exclude=lag", http.StatusBadRequest, "the only check")
+		if all, err := s.strictChecks(url.Values{"strict": nil, "exclude": {"restart"}}); err != nil || all[len(all)-1].name != "lag" {
+			t.Errorf("without the restart check: %v, %v", all, err)
+		}
 		m.Applier.Edit(func() {
 			m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}
 		})

@@ -13,16 +13,22 @@ import (
 
 // openStores opens the stores without the snapshots. fatal is called when the disk fails.
 func (g *Group) openStores(fatal func(error)) (*stores, error) {
+	return openStores(g.storeConfig(fatal))
+}
+
+func (g *Group) storeConfig(fatal func(error)) storeConfig {
 	cfg := g.n.cfg
-	return openStores(storeConfig{dir: groupDir(cfg.DataDir, g.ID), kind: cfg.LogStore, segmentBytes: cfg.SegmentBytes,
+	return storeConfig{dir: groupDir(cfg.DataDir, g.ID), kind: cfg.LogStore, segmentBytes: cfg.SegmentBytes,
 		segmentAge: segmentSteps * cfg.Retention.ageStep(),
 		timeout:    cfg.Timing.StoreTimeout, meter: &g.n.disk, logger: g.log.Named("store"), fatal: fatal, retain: g.share(cfg.Retention.LogRetainBytes),
-		witness: cfg.Self.Witness, inFlight: appendsInFlight * uint64(cfg.Appends.Entries), group: g.ID, hooks: g.n.hooks, leads: g.raftLeads})
+		witness: cfg.Self.Witness, inFlight: appendsInFlight * uint64(cfg.Appends.Entries), group: g.ID, hooks: g.n.hooks, leads: g.raftLeads}
 }
 
 // open opens and checks the stores of a member.
 func (g *Group) open() (*stores, error) {
-	s, err := g.openStores(g.n.diskFailed)
+	c := g.storeConfig(g.n.diskFailed)
+	c.files = g.n.files
+	s, err := openStores(c)
 	if err != nil {
 		return nil, err
 	}
@@ -30,6 +36,9 @@ func (g *Group) open() (*stores, error) {
 		return nil, errors.Join(err, s.close())
 	}
 	if err := g.guardApplied(s); err != nil {
+		return nil, errors.Join(err, s.close())
+	}
+	if err := s.watchFiles(c); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
 	return s, nil

@@ -221,9 +221,18 @@ func (id *identity) save(dir string) error {
 
 // saveIdentity saves and uses a new identity.
 func (n *Node) saveIdentity(next *identity) error {
+	if err := n.files.AwaitInPlace(n.identityPath()); err != nil {
+		return err
+	}
+
+	n.files.Remove(n.identityPath())
 	if err := next.save(n.cfg.DataDir); err != nil {
 		return err
 	}
 	n.identity.Store(next)
-	return nil
+	return n.files.Add(n.identityPath())
+}
+
+func (n *Node) identityPath() string {
+	return filepath.Join(n.cfg.DataDir, identityFile)
 }

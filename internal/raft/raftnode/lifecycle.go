@@ -13,11 +13,15 @@ import (
 // stopTimeout bounds Close on a node whose disk hangs.
 const stopTimeout = 3 * time.Second
 
+var errDiskHangs = errors.New("a write to disk hangs")
+
 // lifecycle runs the node's goroutines and knows why the node must stop.
 type lifecycle struct {
 	ctx    context.Context // ends when Close begins
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
+
+	watching sync.WaitGroup // the checks of data_dir, which stopTimeout must not cut short
 
 	// starting is held while groups start and while ctx is cancelled, so that Close finds every running group.
 	starting sync.Mutex
@@ -65,6 +69,9 @@ func (n *Node) Close() error {
 		stopped := make(chan error, 1)
 		go func() { stopped <- n.stopAll() }()
 		l.closeErr = l.awaitStop(stopped)
+		if !errors.Is(l.closeErr, errDiskHangs) {
+			l.closeErr = errors.Join(l.closeErr, n.stopWatching())
+		}
 	})
 	return l.closeErr
 }
@@ -91,7 +98,7 @@ func (l *lifecycle) awaitStop(stopped <-chan error) error {
 	case err := <-stopped:
 		return err
 	case <-time.After(stopTimeout):
-		return fmt.Errorf("not everything was stopped within %s: a write to disk hangs", stopTimeout)
+		return fmt.Errorf("not everything was stopped within %s: %w", stopTimeout, errDiskHangs)
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/proposer"
+	"lockstep/internal/raft/raftnode/datadir"
 	"lockstep/internal/raft/raftnode/diskguard"
 	"lockstep/internal/raft/raftnode/othercluster"
 	"lockstep/internal/sys/finding"
@@ -36,6 +37,7 @@ type Node struct {
 	hooks     testHooks
 	network   transport.Network // nil: TCP
 	life      *lifecycle
+	files     *datadir.Watch
 
 	identity      atomic.Pointer[identity]     // replaced, never changed; nil before Init
 	place         atomic.Pointer[dataDirPlace] // see Place
@@ -63,6 +65,7 @@ func New(cfg Config) *Node {
 		peers:         peerList{addresses: maps.Clone(cfg.Peers), watched: make(map[int32]context.CancelFunc)},
 		rejectedPeers: rejectedPeers{seen: make(map[int32]rejection), keptOut: make(map[int32]rejection), messages: make(map[int32]rejection)},
 		problems:      problems{noVote: notVoting(askingPeers), removal: make(map[int32]string)}}
+	n.files = n.newWatch()
 	for id := range cfg.Groups {
 		n.groups = append(n.groups, newGroup(n, id))
 	}
@@ -209,6 +212,7 @@ func (n *Node) startGroups(restarted bool) (err error) {
 	handedOver := false
 	defer func() {
 		if !handedOver {
+			n.files.RemoveAll()
 			err = errors.Join(err, closeStores(opened))
 		}
 	}()
@@ -232,6 +236,9 @@ func (n *Node) startGroups(restarted bool) (err error) {
 	if err := n.savePlace(); err != nil {
 		return err
 	}
+	if err := n.startWatching(); err != nil {
+		return err
+	}
 	handedOver = true
 	return n.eachGroup(func(i int, g *Group) error { return g.start(n.life.ctx, opened[i]) })
 }
@@ -244,6 +251,7 @@ func (n *Node) openGroups() ([]*stores, error) {
 		return err
 	})
 	if err != nil {
+		n.files.RemoveAll()
 		return nil, errors.Join(err, closeStores(opened))
 	}
 	return opened, nil

@@ -28,6 +28,9 @@ func (n *Node) Problem() finding.Reason {
 	p := &n.problems
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if why := n.files.Problem(); why.Text != "" && len(p.removal) == 0 { // a removed node's files are meant to be moved aside
+		return why
+	}
 	if why := cmp.Or(p.noVote, p.serverID, n.standstillProblem()); why.Text != "" || len(p.removal) == 0 {
 		return why
 	}

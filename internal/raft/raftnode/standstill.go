@@ -84,7 +84,7 @@ func (g *Group) noteStill(still time.Duration) {
 
 	stalled := still >= max(standstillLimit, 4*g.n.disk.LastKnown())
 	switch was := g.liveness.progress.stalled.Swap(stalled); {
-	case stalled && !was:
+	case stalled && !was && g.n.FilesProblem().Text == "": // otherwise the cause is known, and a restart may lose the files
 		g.log.Error("the main loop of Raft stands still", "group", g.ID, "for", still.String(), "next", standstillAdvice)
 	case was && !stalled:
 		g.log.Info("the main loop of Raft moves again", "group", g.ID)

@@ -13,6 +13,7 @@ import (
 
 	"lockstep/internal/raft/boltlog"
 	"lockstep/internal/raft/raftnode/ballot"
+	"lockstep/internal/raft/raftnode/datadir"
 	"lockstep/internal/raft/raftnode/diskguard"
 	"lockstep/internal/raft/raftnode/logcache"
 	"lockstep/internal/raft/raftnode/logend"
@@ -53,6 +54,7 @@ type stores struct {
 	ballot  *ballot.Store    // the same as stable
 	snaps   *snapstore.Store // nil before openSnapshots
 	guard   *diskguard.Guard
+	files   *datadir.Watch // nil unless the stores are those of a running member
 	dir     string
 	end     *logend.Log
 	fileOf  func(index uint64) string   // names the file of a log entry
@@ -68,6 +70,7 @@ type storeConfig struct {
 	segmentAge   time.Duration
 	timeout      time.Duration
 	meter        *diskguard.Meter // may be nil
+	files        *datadir.Watch   // may be nil
 	logger       hclog.Logger
 	fatal        func(error)
 	retain       int64  // bytes of the log to keep for followers that lag
@@ -89,7 +92,7 @@ func openStores(c storeConfig) (*stores, error) {
 	if err := os.MkdirAll(c.dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make %s: %w", c.dir, err)
 	}
-	s := &stores{guard: diskguard.New(c.timeout, c.fatal), dir: c.dir}
+	s := &stores{guard: diskguard.New(c.timeout, c.fatal), files: c.files, dir: c.dir}
 	file, err := boltfile.Open(filepath.Join(c.dir, stableFile))
 	if err != nil {
 		return nil, fmt.Errorf("open the stable store: %w", adviseDamaged(err))
@@ -150,6 +153,9 @@ func (s *stores) openSnapshots(incarnation string, log hclog.Logger, wrap func(r
 // writeInTerm is for writes that may mention Raft's current term, which must reach the disk first.
 func (s *stores) writeInTerm(what string, f func() error) error {
 	if err := s.ballot.Flush(); err != nil {
+		return err
+	}
+	if err := s.awaitInPlace(); err != nil {
 		return err
 	}
 	return s.guard.Write(what, f)
@@ -215,7 +221,7 @@ func (s *stores) openLogStore(c storeConfig) (raft.LogStore, error) {
 		return b, nil
 	}
 	w, err := walstore.Open(walstore.Config{Dir: path, SegmentBytes: c.segmentBytes, SegmentAge: c.segmentAge,
-		Logger: c.logger, Files: c.hooks.files, Meta: c.hooks.meta})
+		Logger: c.logger, Files: s.segmentFiles(c), Meta: c.hooks.meta})
 	if err != nil {
 		return nil, err
 	}

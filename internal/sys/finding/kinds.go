@@ -38,6 +38,8 @@ func Sections() []Section {
 		{"Nodes", ofNodes},
 		{"Brokers and replicas", ofReplicas},
 		{"Disks and Raft logs", ofDisks},
+		{"Advertised addresses", ofAddresses},
+		{"What a restart needs", ofRestarts},
 		{"Access", ofAccess},
 		{"Applications", ofClients},
 		{"The backup", ofBackup},

@@ -65,7 +65,7 @@ var ofNodes = []Description{
 	{LinkCut, Problem, "Two nodes run, and one does not hear the other.",
 		"check the routes and firewalls of both machines: each must reach the other's Raft port",
 		troubleshooting + "#the-network-is-cut"},
-	{LookupsFail, Warning, "A node cannot look up a peer or its broker. It dials their last addresses, which it forgets at a restart.",
+	{LookupsFail, Problem, "A node cannot look up a peer or its broker. It dials their last addresses, which it forgets at a restart. Slow lookups are a warning.",
 		"repair DNS for that machine, or put the names into its /etc/hosts; restart no node until then",
 		troubleshooting + "#dns-fails"},
 	{WrongDataDir, Problem, "A node runs with a `data_dir` that is new, old or another node's.",

@@ -74,7 +74,8 @@ type name struct {
 	addresses []string // replaced, never changed
 	err       error    // of the last lookup
 	took      time.Duration
-	bad       int // lookups in a row that failed or were very slow
+	bad       int       // lookups in a row that failed or were very slow
+	badSince  time.Time // when the first of them began
 	inUse     bool
 	logged    bool // its outage
 

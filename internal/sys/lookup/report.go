@@ -15,6 +15,7 @@ const (
 	// verySlow is how long a lookup takes at least if a name server does not respond.
 	verySlow = time.Second
 	// One lost packet costs one lookup 5 s. An outage spoils failingAfter in a row, or makes one take longer than overdue.
+	// Each dial makes a lookup, so those in a row must also be some seconds apart.
 	failingAfter = 2
 	overdue      = 6 * time.Second
 	// staleAfter is when the last lookup of a name that nobody dials any more stops counting.
@@ -25,6 +26,9 @@ const (
 
 // count notes the outcome of a lookup.
 func (n *name) count() {
+	if n.bad == 0 {
+		n.badSince = n.began
+	}
 	n.bad++
 
 	// A peer's name may go when the peer does, as a pod's. Status reports that peer instead.
@@ -52,7 +56,7 @@ func (n *name) trouble() string {
 	switch age := time.Since(n.began); {
 	case n.running != nil && age > overdue:
 		return noResponse
-	case n.bad < failingAfter && n.took < overdue || age > staleAfter:
+	case age > staleAfter, n.took < overdue && (n.bad < failingAfter || n.began.Sub(n.badSince) < refreshEvery/2):
 		return ""
 	case n.err != nil:
 		return n.err.Error()
@@ -60,29 +64,47 @@ func (n *name) trouble() string {
 	return "a name server responds late or not at all"
 }
 
-// failing returns the names whose lookups fail, in order, and the reason of the first.
-func (d *Dialer) failing() (hosts []string, reason string) {
+// livesOnMemory reports whether only the remembered addresses lead to a host that is in use, so that a restarted node would not
+// find it. Lookups that are slow and succeed do not count. Call it for a name that has trouble.
+func (n *name) livesOnMemory() bool {
+	switch {
+	case !n.inUse || n.addresses == nil:
+		return false
+	case n.err != nil:
+		return true
+	}
+	return n.running != nil && time.Since(n.began) > n.took.Truncate(verySlow)+overdue
+}
+
+// failing returns the names whose lookups fail, in order, and the reason of the first. vital says that one of them lives on memory.
+func (d *Dialer) failing() (hosts []string, reason string, vital bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
 	for _, host := range slices.Sorted(maps.Keys(d.names)) {
-		if d.names[host].trouble() != "" {
+		if n := d.names[host]; n.trouble() != "" {
 			hosts = append(hosts, host)
+			vital = vital || n.livesOnMemory()
 		}
 	}
 	if hosts == nil {
-		return nil, ""
+		return nil, "", false
 	}
-	return hosts, d.names[hosts[0]].trouble()
+	return hosts, d.names[hosts[0]].trouble(), vital
 }
 
 // Findings names failing lookups, for status.
 func (d *Dialer) Findings() []finding.Finding {
-	hosts, reason := d.failing()
+	hosts, reason, vital := d.failing()
 	if hosts == nil {
 		return nil
 	}
-	return []finding.Finding{finding.New(finding.LookupsFail, "lookups of %s fail (%s)", strings.Join(hosts, ", "), reason)}
+
+	f := finding.New(finding.LookupsFail, "lookups of %s fail (%s)", strings.Join(hosts, ", "), reason)
+	if !vital {
+		f = f.As(finding.Warning).WithNext("check the name servers of that machine, or put the names into its /etc/hosts")
+	}
+	return []finding.Finding{f}
 }
 
 // Metric counts the names whose lookups fail.
@@ -91,7 +113,7 @@ func (d *Dialer) Metric() prometheus.Collector {
 		Help: "Host names of the peers or of the broker whose lookups fail, or take over a second."}
 
 	return prometheus.NewGaugeFunc(opts, func() float64 {
-		hosts, _ := d.failing()
+		hosts, _, _ := d.failing()
 		return float64(len(hosts))
 	})
 }

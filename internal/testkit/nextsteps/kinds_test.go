@@ -44,6 +44,12 @@ var notShown = map[finding.Kind]string{
 	finding.AddressNotHeld: needsFloating,
 	finding.CannotStandIn:  needsFloating,
 
+	finding.DataDirMoved:     "TestMovedDataDirHoldsItsNodeUntilItIsBack of cmd/lockstep does its step with whole nodes and a witness",
+	finding.DataDirDeleted:   "TestOlderCopyInPlaceOfDataDir of cmd/lockstep does its step with whole nodes and a witness",
+	finding.DataDirRewritten: "TestDeletedDataDirsLoseNothing of cmd/lockstep does its step with whole nodes and a witness",
+	finding.CannotRestart:    "TestMissingKeyForbidsARestart of cmd/lockstep does its step with whole nodes and a witness",
+	finding.LeaderUnreached:  "TestLeaderThatNoClientReachesIsNamed of cmd/lockstep does its step with a real client; a witness has none",
+
 	finding.Excused:              "it takes three brokers and a witness, and the simulated cluster has three nodes",
 	finding.DeadLettersStuck:     "the fake brokers have no records that a share group could read",
 	finding.DeletedNames:         "it takes 800 deleted topics, which is too slow for every run",

@@ -113,8 +113,9 @@ livenessProbe:
   timeoutSeconds: 10
   failureThreshold: 6
 {{- /* Rollouts and evictions take the next pod when this one is ready. An election is shorter than three probes. */}}
+{{- /* The check restart can fail on all pods at once, which would leave the clients' Service without endpoints. */}}
 readinessProbe:
-  httpGet: {path: "/readyz?strict=true", port: admin, scheme: HTTPS}
+  httpGet: {path: "/readyz?strict=true&exclude=restart", port: admin, scheme: HTTPS}
   periodSeconds: 3
   timeoutSeconds: 5
   failureThreshold: 3

@@ -18,16 +18,25 @@ import (
 // because the data on disk may be damaged. Guard then calls fatal, once. A slow write is no failure, unless the owner has set a
 // limit.
 type Guard struct {
+	// Hold runs each write, and may delay it or its return. That time does not count towards the limit. Set it before the first write.
+	Hold func(write func() error) error
+
 	limit time.Duration
 	fatal func(error)
 	err   atomic.Pointer[error]
 }
 
 // New returns a guard that allows each write the time of limit, or any time if that is 0.
-func New(limit time.Duration, fatal func(error)) *Guard { return &Guard{limit: limit, fatal: fatal} }
+func New(limit time.Duration, fatal func(error)) *Guard {
+	return &Guard{Hold: func(write func() error) error { return write() }, limit: limit, fatal: fatal}
+}
 
 // Write runs f, unless an earlier write has failed. what names the write in errors.
 func (g *Guard) Write(what string, f func() error) error {
+	return g.Hold(func() error { return g.write(what, f) })
+}
+
+func (g *Guard) write(what string, f func() error) error {
 	if err := g.err.Load(); err != nil {
 		return *err
 	}

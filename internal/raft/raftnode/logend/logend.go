@@ -28,8 +28,13 @@ type Log struct {
 	raft.LogStore
 	file *os.File
 
+	// OnOverwritten is called if another process has changed the note, as when it copies an older data_dir over this one. That
+	// keeps the inodes, so only the content shows it. Set it before the first write.
+	OnOverwritten func(path string)
+
 	mu  sync.Mutex // guards what follows, and orders the writes
 	end uint64
+	raw [noteLen]byte // what the file should hold
 }
 
 // Open reads the note in dir. A missing or damaged note counts as 0, and the next append overwrites it.
@@ -42,7 +47,7 @@ func Open(dir string, log raft.LogStore) (*Log, error) {
 	if _, err := file.ReadAt(raw[:], 0); err != nil && !errors.Is(err, io.EOF) {
 		return nil, errors.Join(err, file.Close())
 	}
-	l := &Log{LogStore: log, file: file}
+	l := &Log{LogStore: log, file: file, OnOverwritten: func(string) {}, raw: raw}
 	if end := binary.BigEndian.Uint64(raw[:]); raw == encode(end) {
 		l.end = end
 	}
@@ -76,12 +81,28 @@ func (l *Log) Lower(end uint64) error {
 func (l *Log) note(end uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.compare()
 	raw := encode(end)
 	if _, err := l.file.WriteAt(raw[:], 0); err != nil {
 		return fmt.Errorf("note the end of the raft log: %w", err)
 	}
-	l.end = end
+	l.end, l.raw = end, raw
 	return nil
+}
+
+// Check calls OnOverwritten if the note has been changed. Each write does so too.
+func (l *Log) Check() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.compare()
+}
+
+// compare leaves a disk that cannot be read to the next write. The caller holds mu.
+func (l *Log) compare() {
+	var raw [noteLen]byte
+	if _, err := l.file.ReadAt(raw[:], 0); (err == nil || errors.Is(err, io.EOF)) && raw != l.raw {
+		l.OnOverwritten(l.file.Name())
+	}
 }
 
 // StoreLog implements raft.LogStore.

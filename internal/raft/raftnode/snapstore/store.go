@@ -45,7 +45,11 @@ type Store struct {
 	BeforeInstall func(index, term uint64) error // called before it is on disk
 	Withheld      func() bool                    // reports whether followers must get no snapshot of this node
 
+	// OnNewest gets the files of the newest usable snapshot after a snapshot was added. They stay until its next call has returned.
+	OnNewest func(files []string)
+
 	creating chan struct{} // full while a snapshot is being created
+	closing  chan struct{} // full while one is being finished, which deletes the oldest
 	damage   []string      // why Open set snapshots aside
 
 	mu     sync.Mutex // guards what follows
@@ -65,7 +69,7 @@ func Open(dir, incarnation string, write Guard, log hclog.Logger, wrap func(raft
 	}
 	s := &Store{SnapshotStore: inner, dir: filepath.Join(dir, Dir), Incarnation: incarnation, write: write, log: log,
 		OnInstalled: func(uint64) {}, BeforeInstall: func(_, _ uint64) error { return nil }, Withheld: func() bool { return false },
-		creating: make(chan struct{}, 1)}
+		OnNewest: func([]string) {}, creating: make(chan struct{}, 1), closing: make(chan struct{}, 1)}
 	if wrap != nil {
 		s.SnapshotStore = wrap(inner)
 	}
@@ -260,7 +264,6 @@ func (k *snapshotSink) Close() error {
 	if err := k.store.write("write a snapshot", k.finish); err != nil {
 		return err
 	}
-	k.store.add(k)
 	if !k.own {
 		k.store.OnInstalled(k.index)
 	}
@@ -269,10 +272,27 @@ func (k *snapshotSink) Close() error {
 
 // finish writes the checksum before the file store renames the temporary directory.
 func (k *snapshotSink) finish() error {
+	k.store.closing <- struct{}{}
+	defer func() { <-k.store.closing }()
+
 	if err := writeSum(filepath.Join(k.store.dir, k.ID()+".tmp"), &k.meta); err != nil {
 		return errors.Join(err, k.Cancel())
 	}
-	return k.SnapshotSink.Close()
+	if err := k.SnapshotSink.Close(); err != nil {
+		return err
+	}
+	k.store.add(k)
+	k.store.OnNewest(k.store.NewestFiles())
+	return nil
+}
+
+// NewestFiles returns the paths of the newest usable snapshot's files, nil if there is none.
+func (s *Store) NewestFiles() []string {
+	id := s.Last().ID
+	if id == "" {
+		return nil
+	}
+	return []string{filepath.Join(s.dir, id, metaFile), filepath.Join(s.dir, id, stateFile), filepath.Join(s.dir, id, sumFile)}
 }
 
 // add lists a snapshot that is on disk, in place of the oldest.

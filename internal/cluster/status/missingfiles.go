@@ -1,0 +1,14 @@
+package status
+
+import "lockstep/internal/sys/finding"
+
+// unlessFilesAreMissing keeps an operator from a recovery while running nodes still have their deleted or moved files. Their disks
+// look lost for good, and a recovery would drop the records that only they have.
+func (s *Cluster) unlessFilesAreMissing(noMajority finding.Finding) finding.Finding {
+	holding := s.nodesWhere(func(n *Node) bool { return n.problemKind().IsOfMissingFiles() })
+	if holding == nil {
+		return noMajority
+	}
+	return noMajority.WithNext("do not run lockstep recover: the steps for %s below lose nothing", NodeList(holding)).
+		WithPage("docs/operating/deleted-data-dir.md")
+}

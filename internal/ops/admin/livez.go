@@ -1,0 +1,25 @@
+package admin
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+
+	"lockstep/internal/sys/finding"
+)
+
+// livez succeeds while the process and its disk work. A supervisor responds to a failure with a restart. So while the process has
+// the only copy of deleted files, the text reports the failure and the status code does not.
+func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
+	files, disk := s.node.FilesProblem(), s.node.Err()
+	if disk == nil && files.Kind == finding.DataDirDeleted {
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		_, _ = fmt.Fprintf(w, "[+]process ok\n[-]disk failed, and a restart would lose its files: %s\n", files.Text) // fails if the client is gone
+		return
+	}
+
+	if disk == nil && files.Text != "" {
+		disk = errors.New(files.Text)
+	}
+	checks{{"process", nil}, {"disk", disk}}.write(w)
+}

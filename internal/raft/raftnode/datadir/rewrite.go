@@ -1,0 +1,151 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"lockstep/internal/sys/durable"
+)
+
+// Every acknowledged write ended before the deletion was noticed, and later ones wait. So copies of the files are what a crash at
+// that moment would have left. A file that changes all the same, as when its store is closed, is copied again.
+
+// writtenCopy is a file that was written in the place of a deleted one.
+type writtenCopy struct {
+	info       os.FileInfo
+	began      time.Time // by the file system's clock, which also stamps the original
+	lateWrites uint64    // Watch.lateWrites when it began
+}
+
+// isAt reports whether the copy is at path, and nobody has changed it.
+func (c *writtenCopy) isAt(path string) bool {
+	if c == nil {
+		return false
+	}
+	info, err := os.Stat(path)
+	return err == nil && os.SameFile(info, c.info) && info.Size() == c.info.Size() && info.ModTime().Equal(c.info.ModTime())
+}
+
+// allCopied reports whether each of the files has a copy in its place. The caller holds mu.
+func (w *Watch) allCopied(paths []string) bool {
+	return !slices.ContainsFunc(paths, func(path string) bool { return !w.files[path].copy.isAt(path) })
+}
+
+// rewrite brings the copies of deleted files up to date. It replaces no file but its own, and does not mix its files with those
+// of another data_dir. The caller holds mu.
+func (w *Watch) rewrite(deleted []string) error {
+	for _, path := range deleted {
+		if _, err := os.Lstat(path); err == nil && !w.files[path].copy.isAt(path) {
+			return fmt.Errorf("another file is in the place of %s", path)
+		}
+	}
+
+	for _, path := range deleted {
+		if w.isCurrent(path) {
+			continue
+		}
+		w.identityStale = true
+		if path == w.cfg.Identity {
+			continue
+		}
+		if err := w.writeCopy(path); err != nil {
+			return err
+		}
+	}
+	return w.rewriteIdentity()
+}
+
+func (w *Watch) isCurrent(path string) bool {
+	f := w.files[path]
+	if !f.copy.isAt(path) {
+		return false
+	}
+	original, err := f.Stat()
+	return path == w.cfg.Identity || err == nil && original.ModTime().Before(f.copy.began) && f.copy.lateWrites == w.lateWrites.Load()
+}
+
+// rewriteIdentity comes last, so that a start refuses a data_dir that was only partly written.
+func (w *Watch) rewriteIdentity() error {
+	if !w.identityStale {
+		return nil
+	}
+	if err := makeDir(filepath.Dir(w.cfg.Identity)); err != nil {
+		return err
+	}
+	if err := w.cfg.SaveIdentity(); err != nil {
+		return err
+	}
+
+	info, err := os.Stat(w.cfg.Identity)
+	if err != nil {
+		return err
+	}
+	if f := w.files[w.cfg.Identity]; f != nil {
+		f.copy = &writtenCopy{info: info}
+	}
+	w.identityStale = false
+	return nil
+}
+
+func (w *Watch) writeCopy(path string) error {
+	if err := makeDir(filepath.Dir(path)); err != nil {
+		return err
+	}
+
+	f, tmp := w.files[path], path+".tmp"
+	written := &writtenCopy{lateWrites: w.lateWrites.Load()}
+	if err := written.fill(tmp, f); err != nil {
+		_ = os.Remove(tmp) // to free its space; the next attempt would truncate it
+		return err
+	}
+	if err := os.Rename(tmp, path); err != nil {
+		return err
+	}
+	f.copy = written
+	return durable.SyncDir(filepath.Dir(path))
+}
+
+func (c *writtenCopy) fill(path string, from io.ReaderAt) (err error) {
+	to, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, to.Close()) }()
+
+	empty, err := to.Stat()
+	if err != nil {
+		return err
+	}
+	c.began = empty.ModTime()
+
+	if _, err := io.Copy(to, io.NewSectionReader(from, 0, math.MaxInt64)); err != nil {
+		return err
+	}
+	if c.info, err = to.Stat(); err != nil {
+		return err
+	}
+	return to.Sync()
+}
+
+// makeDir is os.MkdirAll, with new directories made durable.
+func makeDir(dir string) error {
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+
+	parent := filepath.Dir(dir)
+	if err := makeDir(parent); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	return durable.SyncDir(parent)
+}

@@ -1,0 +1,251 @@
+// Package datadir notices when files that a running node needs for its next start are deleted, moved or replaced.
+//
+// Writes to a file that has lost its name still succeed, so nothing else would notice before the next start. While a file is not
+// at its path, every write waits, as on a stalled disk: the node acknowledges nothing and casts no vote. It does not exit, because
+// its descriptors may be the last copy of the files. It writes deleted files again from them (rewrite.go).
+package datadir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/watch"
+)
+
+// ErrStopped ends a write that was waiting for the files when the node stopped.
+var ErrStopped = errors.New("the node stops while files of data_dir are missing")
+
+// Config describes a Watch.
+type Config struct {
+	// Identity is the path of the one file that is not copied when it is written again, because it records the inode of another.
+	Identity string
+	// SaveIdentity writes that file. It is called after other files were written again, and must not call the Watch.
+	SaveIdentity func() error
+
+	Logger hclog.Logger
+}
+
+// Watch keeps a descriptor of each file that it is given. Any goroutine may call its methods.
+type Watch struct {
+	cfg Config
+	ctx context.Context // ends the waiting of writes
+
+	problem    watch.Value[finding.Reason]
+	lateWrites atomic.Uint64 // counts the writes that ended while there was a problem
+
+	mu          sync.Mutex // guards what follows, and changes of problem
+	files       map[string]*file
+	overwritten string // the first file whose content was replaced; never cleared
+
+	identityStale bool // files were written again since the identity was
+}
+
+// file is a file as the node has it open.
+type file struct {
+	*os.File
+	opened os.FileInfo
+	copy   *writtenCopy // nil unless it was written again
+}
+
+// New returns a Watch without files. Writes wait until ctx ends at the latest.
+func New(ctx context.Context, cfg Config) *Watch {
+	return &Watch{cfg: cfg, ctx: ctx, files: make(map[string]*file)}
+}
+
+// Add watches files that exist now, either all or none. They may grow, and must never shrink.
+func (w *Watch) Add(paths ...string) error {
+	for i, path := range paths {
+		if err := w.add(path); err != nil {
+			w.Remove(paths[:i]...)
+			return fmt.Errorf("watch a file of data_dir: %w", err)
+		}
+	}
+	return nil
+}
+
+func (w *Watch) add(path string) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.files[path] != nil {
+		return nil
+	}
+
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return errors.Join(err, f.Close())
+	}
+	w.files[path] = &file{File: f, opened: info}
+	return nil
+}
+
+// Remove ends the watching of files. Call it before the node itself deletes or replaces them.
+func (w *Watch) Remove(paths ...string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, path := range paths {
+		if f := w.files[path]; f != nil {
+			_ = f.Close() // it was only read
+			delete(w.files, path)
+		}
+	}
+}
+
+// RemoveAll ends the watching of all files.
+func (w *Watch) RemoveAll() {
+	w.mu.Lock()
+	paths := slices.Collect(maps.Keys(w.files))
+	w.mu.Unlock()
+	w.Remove(paths...)
+}
+
+// Problem returns why the node writes nothing, or the zero value. It does not block.
+func (w *Watch) Problem() finding.Reason { return w.problem.Get() }
+
+// Write runs write once the files are in place. If they are found missing meanwhile, it does not return until they are back, so
+// that the write is not acknowledged.
+func (w *Watch) Write(write func() error) error {
+	if err := w.await(); err != nil {
+		return err
+	}
+	if err := write(); err != nil {
+		return err
+	}
+	if w.Problem().Text != "" {
+		w.lateWrites.Add(1)
+	}
+	return w.await()
+}
+
+// AwaitInPlace checks one watched file at once, and waits while files are missing. Call it before a file is created or deleted
+// beside that one: since the last Check, the path may have come to lead to another directory.
+func (w *Watch) AwaitInPlace(path string) error {
+	w.mu.Lock()
+	if f := w.files[path]; f != nil && !f.isAt(path) {
+		w.look()
+	}
+	w.mu.Unlock()
+	return w.await()
+}
+
+func (w *Watch) await() error {
+	for {
+		problem, changed := w.problem.Changed()
+		if problem.Text == "" {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-w.ctx.Done():
+			return ErrStopped
+		}
+	}
+}
+
+// NoteOverwritten records that the content of a file was replaced. Nothing can bring it back, so the problem never ends.
+func (w *Watch) NoteOverwritten(path string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.overwritten == "" {
+		w.overwritten = path
+		w.look()
+	}
+}
+
+// Check looks at every file, and writes deleted ones again. While all are in place, it costs two stats for each.
+func (w *Watch) Check() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	deleted := w.look()
+	if deleted == nil {
+		return
+	}
+	if err := w.rewrite(deleted); err != nil {
+		w.report(finding.DataDirDeleted, "%s deleted while it ran, and it cannot write them again: %v", were(deleted), err)
+		return
+	}
+	w.report(finding.DataDirRewritten, "%s deleted while it ran, and it has written them again", were(deleted))
+}
+
+// look updates the problem, and returns the files to write again. If a file still has another name, there are none: a second
+// data_dir would go on while the first became an old copy that looks like the original. The caller holds mu.
+func (w *Watch) look() (deleted []string) {
+	var moved []string
+	for _, path := range slices.Sorted(maps.Keys(w.files)) {
+		switch f := w.files[path]; {
+		case f.hasShrunk():
+			w.overwritten = cmp.Or(w.overwritten, path)
+		case f.isAt(path):
+		case f.hasName():
+			moved = append(moved, path)
+		default:
+			deleted = append(deleted, path)
+		}
+	}
+
+	switch {
+	case w.overwritten != "":
+		w.report(finding.WrongDataDir, "%s was overwritten while it ran", w.overwritten)
+	case moved != nil:
+		w.report(finding.DataDirMoved, "%s moved or hidden while it ran", were(moved))
+	case deleted == nil:
+		w.report("", "")
+	case w.Problem().Kind == finding.DataDirDeleted || w.Problem().Kind == finding.DataDirRewritten && w.allCopied(deleted):
+		return deleted
+	default:
+		w.report(finding.DataDirDeleted, "%s deleted while it ran, and it is writing them again", were(deleted))
+		return deleted
+	}
+	return nil
+}
+
+// were begins a sentence about files.
+func were(paths []string) string {
+	return fmt.Sprintf("files of its data_dir, such as %s, were", paths[0])
+}
+
+// report sets the problem, and logs a change. The caller holds mu.
+func (w *Watch) report(kind finding.Kind, format string, args ...any) {
+	problem := finding.Because(kind, fmt.Sprintf(format, args...))
+	if problem == w.Problem() {
+		return
+	}
+
+	w.problem.Set(problem)
+	if kind == "" {
+		w.cfg.Logger.Info("the files of data_dir are back, so this node writes and votes again")
+		return
+	}
+	w.cfg.Logger.Error("this node has stopped writing and voting", "reason", problem.Text, "next", finding.New(kind, "").Step())
+}
+
+func (f *file) isAt(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && os.SameFile(info, f.opened) // the open descriptor keeps the inode's number from being used again
+}
+
+func (f *file) hasShrunk() bool {
+	info, err := f.Stat()
+	return err == nil && info.Size() < f.opened.Size()
+}
+
+// hasName reports whether any directory still lists the file. If that is unknown, it may.
+func (f *file) hasName() bool {
+	info, err := f.Stat()
+	return err != nil || info.Sys().(*syscall.Stat_t).Nlink > 0
+}

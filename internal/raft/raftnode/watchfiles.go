@@ -1,0 +1,163 @@
+package raftnode
+
+import (
+	"cmp"
+	"errors"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft-wal/metadb"
+
+	"lockstep/internal/raft/raftnode/datadir"
+	"lockstep/internal/raft/raftnode/logend"
+	"lockstep/internal/raft/walstore"
+	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/watch"
+)
+
+// This file tells package datadir which files a member needs for its next start. Of the snapshots that is the newest alone.
+
+const checkFilesEvery = time.Second
+
+// overwrittenPlace is the place of no directory. The next start therefore treats data_dir as a copy, which may be old.
+const overwrittenPlace = "overwritten"
+
+func (n *Node) newWatch() *datadir.Watch {
+	// The files that this process writes again are the newest, so the next start need not treat them as a copy.
+	save := func() error { return n.saveWithPlace(placeOf(n.cfg.DataDir)) }
+	return datadir.New(n.life.ctx, datadir.Config{Identity: n.identityPath(), SaveIdentity: save, Logger: n.log})
+}
+
+func (n *Node) saveWithPlace(place string) error {
+	id := n.identity.Load().clone()
+	id.Place = place
+	return id.save(n.cfg.DataDir)
+}
+
+// WatchFile adds a file of another package to those without which the node does not vote. It must never be replaced.
+func (n *Node) WatchFile(path string) error { return n.files.Add(path) }
+
+// FilesProblem says what has happened to the files of data_dir. It is the zero value while they are in place.
+func (n *Node) FilesProblem() finding.Reason { return n.files.Problem() }
+
+// startWatching is called when the groups start. The caller holds life.starting.
+func (n *Node) startWatching() error {
+	if err := n.files.Add(n.identityPath()); err != nil {
+		return err
+	}
+
+	n.life.watching.Go(func() {
+		for watch.Pause(n.life.ctx, checkFilesEvery) {
+			for _, g := range n.groups {
+				if i := g.running.Load(); i != nil {
+					i.stores.end.Check()
+				}
+			}
+			n.files.Check()
+		}
+	})
+	return nil
+}
+
+// stopWatching is called when the stores are closed. It is the last chance to write deleted files again, so it has no time limit.
+func (n *Node) stopWatching() error {
+	n.life.watching.Wait()
+	defer n.files.RemoveAll()
+	if n.Catalog().Raft() == nil {
+		return nil
+	}
+
+	n.files.Check()
+	switch problem := n.files.Problem(); problem.Kind {
+	case finding.WrongDataDir:
+		return n.saveWithPlace(overwrittenPlace)
+	case finding.DataDirDeleted:
+		return errors.New(problem.Text)
+	default:
+		return nil
+	}
+}
+
+// watchFiles watches the files of open stores. segmentFiles has added the segments already.
+func (s *stores) watchFiles(c storeConfig) error {
+	log := logStorePath(c.dir, c.kind)
+	if c.kind != StoreBoltDB {
+		log = filepath.Join(log, metadb.FileName)
+	}
+
+	snapshot := s.snaps.NewestFiles()
+	if err := s.files.Add(append([]string{filepath.Join(c.dir, stableFile), filepath.Join(c.dir, logend.File), log}, snapshot...)...); err != nil {
+		return err
+	}
+
+	s.guard.Hold, s.end.OnOverwritten = s.files.Write, s.files.NoteOverwritten
+	s.snaps.OnNewest = func(newest []string) {
+		if slices.Equal(newest, snapshot) {
+			return
+		}
+		if err := s.files.Add(newest...); err != nil { // the log still reaches back to the previous one
+			c.logger.Warn("a new snapshot cannot be opened", "error", err)
+			return
+		}
+		s.files.Remove(snapshot...)
+		snapshot = newest
+	}
+	return nil
+}
+
+// awaitInPlace is called before a write that goes by a path, and not by an open descriptor.
+func (s *stores) awaitInPlace() error {
+	if s.files == nil {
+		return nil
+	}
+	return s.files.AwaitInPlace(filepath.Join(s.dir, stableFile))
+}
+
+func (s *stores) segmentFiles(c storeConfig) walstore.Files {
+	files := cmp.Or[walstore.Files](c.hooks.files, walstore.NewDisk(c.logger))
+	if s.files == nil {
+		return files
+	}
+	return watchedSegments{files, s}
+}
+
+// watchedSegments watches each segment of a Raft log from its creation to its deletion.
+type watchedSegments struct {
+	walstore.Files
+	stores *stores
+}
+
+func (w watchedSegments) Create(dir, name string, size uint64) (walstore.File, error) {
+	if err := w.stores.awaitInPlace(); err != nil {
+		return nil, err
+	}
+	f, err := w.Files.Create(dir, name, size)
+	if err != nil {
+		return nil, err
+	}
+	return w.watched(f, filepath.Join(dir, name))
+}
+
+func (w watchedSegments) Open(dir, name string) (walstore.File, error) {
+	f, err := w.Files.Open(dir, name)
+	if err != nil {
+		return nil, err
+	}
+	return w.watched(f, filepath.Join(dir, name))
+}
+
+func (w watchedSegments) watched(f walstore.File, path string) (walstore.File, error) {
+	if err := w.stores.files.Add(path); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+func (w watchedSegments) Delete(dir, name string) error {
+	w.stores.files.Remove(filepath.Join(dir, name))
+	if err := w.stores.awaitInPlace(); err != nil {
+		return err
+	}
+	return w.Files.Delete(dir, name)
+}

@@ -1,0 +1,41 @@
+package finding
+
+// Kinds of findings about what a node needs for its next start.
+const (
+	DataDirMoved     Kind = "data-dir-moved"
+	DataDirDeleted   Kind = "data-dir-deleted"
+	DataDirRewritten Kind = "data-dir-rewritten"
+	CannotRestart    Kind = "cannot-restart"
+)
+
+const lostFiles = "docs/operating/deleted-data-dir.md"
+
+var ofRestarts = []Description{
+	{DataDirMoved, Problem, "Files in a running node's `data_dir` were moved, or are hidden by a mount. The node does not vote.",
+		"move the files back, or undo the mount; the node then continues by itself",
+		lostFiles + "#the-files-were-moved"},
+	{DataDirDeleted, Problem, "Files in a running node's `data_dir` were deleted. Only its process still has them, and it does not vote.",
+		"do not stop that node, which writes the files again by itself; if it cannot, move other files out of their place, and check that disk's space and permissions",
+		lostFiles + "#the-files-were-deleted"},
+	{DataDirRewritten, Problem, "A node has written its deleted files again, and votes after a restart.",
+		"stop whatever deleted the files, then restart that node",
+		lostFiles + "#the-files-were-deleted"},
+	{CannotRestart, Problem, "A certificate, key or password file that a node reads at its start is missing or invalid.",
+		"restore or replace that file, and restart no node until then; if that node's settings now name another file, run lockstep config there, and restart it",
+		troubleshooting + "#a-node-could-not-restart"},
+}
+
+// ForbidsRestart reports whether a restarted node or broker might not come back while the finding lasts.
+func (f Finding) ForbidsRestart() bool {
+	switch f.Kind {
+	case CannotRestart, LookupsFail, FilesDenied, DataDirMoved, DataDirDeleted:
+		return f.Level.HoldsMaintenance()
+	default:
+		return false
+	}
+}
+
+// IsOfMissingFiles reports whether a kind is about a running node that has lost sight of its files, and can get all of them back.
+func (k Kind) IsOfMissingFiles() bool {
+	return k == DataDirMoved || k == DataDirDeleted || k == DataDirRewritten
+}
