@@ -143,6 +143,7 @@ func (n *Node) announce(a *monitor.Announcement) {
 	n.safe.announce(a)
 	n.announceAllowed(a)
 	a.Segments, a.Ports = n.segmentsReport(), ports(&n.cfg)
+	a.Traffic.Served, a.Traffic.Awaited = n.proxy.Traffic()
 	a.Exchange = new(n.exchange.Running())
 	if n.ports.floating != nil {
 		a.Floating = n.ports.floating.Report()

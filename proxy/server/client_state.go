@@ -13,6 +13,8 @@ import (
 // clientState is what a connection remembers of its client. The reader owns it, except that memory.Responses guards
 // claim, and the writer counts Fetch responses.
 type clientState struct {
+	metadata metadataRequests
+
 	java       bool                                        // Kafka's Java client, judging by ApiVersions
 	redirected map[proxy.TopicPartition]int64              // fetch offset at which the client was redirected to a follower
 	denied     map[proxy.TopicPartition]proxy.RefusedBatch // see noteDenial

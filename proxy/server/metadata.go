@@ -80,6 +80,9 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	if silent != nil {
 		return resp, r.CloseAfterReply(silent)
 	}
+	if !asked.all { // some clients list all topics every few seconds
+		r.c.noteLeaders(resp.Topics)
+	}
 	return resp, r.RedirectIfOutOfTouch(v)
 }
 

@@ -27,6 +27,8 @@ type metrics struct {
 
 	notAllowed *prometheus.CounterVec
 
+	traffic map[string]*listenerTraffic // by listener, for status; the map does not change
+
 	mu   sync.Mutex // taken to add to seen
 	seen atomic.Pointer[map[responseKind]*responseCounters]
 }

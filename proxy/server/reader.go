@@ -166,6 +166,7 @@ func (c *conn) dispatch(frame []byte, s *slot) error {
 	if err := c.keepOrder(s); err != nil {
 		return err
 	}
+	c.noteRequest(h.Key)
 	var failed error = errPanic
 	c.guard(api.Name, func() { failed = c.srv.handlers[h.Key](r) })
 	return failed

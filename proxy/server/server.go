@@ -74,6 +74,7 @@ func New(cfg Config, cluster proxy.Cluster, producer proxy.Producer) (*Server, e
 		groups:    groupapi.New(adminapi.CreateTopics),
 		quotas:    quota.NewMeter(),
 	}
+	s.metrics.traffic = newTraffic(cfg.Listeners)
 	s.slots.fetchSessions = fetchsession.NewCache(cfg.Limits.FetchSessionBytes)
 	s.slots.shares = shareapi.New(s.responses, cfg.Limits.FetchSessionBytes)
 	s.handlers = s.newHandlers()

@@ -171,6 +171,7 @@ type Announcement struct {
 	// MemberAddresses are what the members' hosts resolve to at this node, if allowed_clients needs them.
 	MemberAddresses []netip.Addr `json:"member_addresses,omitempty"`
 	Ports           Ports        `json:"ports,omitzero"`
+	Traffic         Traffic      `json:"traffic,omitzero"`
 
 	// Sync and RoundTrips, in seconds by peer, say how long a commit would take if this node led. Older builds send neither.
 	Sync       *SyncReport       `json:"sync,omitempty"`

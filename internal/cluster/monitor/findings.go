@@ -20,6 +20,7 @@ func (m *Monitor) ownFindings() (f Findings) {
 	for _, find := range m.cfg.Findings {
 		f.add(find())
 	}
+	f.add(m.own.unreached.Get())
 	return f
 }
 

@@ -124,6 +124,7 @@ type announcer struct {
 	disk        diskPace
 	losses      lossesByNode
 	roundTrips  roundTrips
+	unreached   watch.Value[[]finding.Finding] // set by watchReach
 }
 
 // publisher is the state for building views. The fields from catalogSeen on belong to publishLoop.
@@ -181,6 +182,7 @@ func (m *Monitor) Open(changes Changes) {
 	m.wg.Go(func() { m.announceLoop(m.ctx) })
 	m.wg.Go(func() { m.publishLoop(m.ctx) })
 	m.wg.Go(func() { m.askClocks(m.ctx) })
+	m.wg.Go(func() { m.watchReach(m.ctx) })
 }
 
 // Close returns when all goroutines have ended.
