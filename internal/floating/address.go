@@ -1,6 +1,7 @@
 package floating
 
 import (
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -35,8 +36,15 @@ const (
 // wakeAfter are the times after an order at which connections are woken. Linux responds to one such segment in 0.5 s.
 var wakeAfter = []time.Duration{0, 600 * time.Millisecond, 1500 * time.Millisecond, 3 * time.Second}
 
+// ErrNoCarrier is returned when the interface in an address's subnet is down, or has lost its cable or its switch.
+var ErrNoCarrier = errors.New("no carrier")
+
 // link is a machine's network interface, as far as it concerns one floating address.
 type link interface {
+	// check returns why the interface must not have the address now.
+	check() error
+	// hardwareAddrs returns those with which this machine may respond, with spaces between them.
+	hardwareAddrs() string
 	// add puts the address on the interface, or renews it. A lifetime of 0 is unlimited.
 	add(lifetime time.Duration) error
 	remove() error
@@ -65,6 +73,7 @@ type address struct {
 
 	link     link // nil if it is not open
 	unusable string
+	checked  time.Time
 
 	phase     phase
 	since     time.Time // of phase
@@ -74,7 +83,9 @@ type address struct {
 	announced time.Time
 
 	rival rival
-	sleep sleepers
+	// lastOccupant outlasts the rival: a machine that has fallen silent may only be restarting.
+	lastOccupant string
+	sleep        sleepers
 }
 
 // rival is another machine that has claimed the address again and again.
@@ -94,7 +105,10 @@ type sleepers struct {
 }
 
 func (a *address) condition() condition {
-	c := condition{Phase: a.phase, Unusable: a.unusable}
+	c := condition{Phase: a.phase, Unusable: a.unusable, LastOccupant: a.lastOccupant}
+	if a.link != nil {
+		c.HardwareAddrs = a.link.hardwareAddrs()
+	}
 	if a.phase != held && a.rival.lasted() >= occupiedFor {
 		c.Occupant = a.rival.at.String()
 	}
@@ -140,12 +154,25 @@ func (a *address) reopen(now time.Time) {
 	}
 }
 
-// fail closes the link, which is opened again later. The interface may have been replaced.
+// check reports whether the interface can have the address. NetworkManager does not configure an interface again that it has
+// taken down, if somebody else has put an address there.
+func (a *address) check(now time.Time) bool {
+	a.checked = now
+	err := a.link.check()
+	if err != nil {
+		a.fail(now, err)
+	}
+	return err == nil
+}
+
+// fail removes the address and closes the link, which is opened again later. It skips the phase leaving: the clients would not
+// see their connections close, and the next holder wakes only those that are still open.
 func (a *address) fail(now time.Time, err error) {
 	if a.unusable != err.Error() {
 		a.log.Warn("cannot use a floating address", "error", err, "next", "see docs/operating/floating-addresses.md")
 	}
 	if a.link != nil {
+		_ = a.link.remove() // the next attempt to open the link tries again
 		a.link.close()
 	}
 
@@ -162,12 +189,15 @@ func (a *address) stepFree(now time.Time, wanted, takeBack bool) {
 	switch {
 	case !wanted:
 		a.probed = 0
+		if now.Sub(a.checked) >= renewEvery { // so that the node offers to stand in only while it could
+			a.check(now)
+		}
 	case takeBack && a.own:
 		a.take(now)
 	case now.Before(a.due):
 	case a.probed == probes:
 		a.take(now)
-	default:
+	case a.check(now): // without a carrier, a probe that gets no response proves nothing
 		a.probed++
 		a.due = now.Add(probeEvery)
 		if err := a.link.probe(); err != nil {
@@ -178,7 +208,7 @@ func (a *address) stepFree(now time.Time, wanted, takeBack bool) {
 
 func (a *address) take(now time.Time) {
 	a.enter(held, now, 0)
-	a.rival, a.sleep.awaited = rival{}, true
+	a.rival, a.lastOccupant, a.sleep.awaited = rival{}, "", true
 	if a.renew(now) {
 		a.log.Info("took a floating address")
 	}
@@ -198,6 +228,10 @@ func (a *address) stepHeld(now time.Time, wanted bool) {
 // renew also brings back an address that a network manager has removed. The node's own address has no lifetime, so that the
 // death of this process takes no node from its clients.
 func (a *address) renew(now time.Time) bool {
+	if !a.check(now) {
+		return false
+	}
+
 	limit := lifetime
 	if a.own {
 		limit = 0
@@ -208,7 +242,7 @@ func (a *address) renew(now time.Time) bool {
 	}
 	a.renewed, a.due = now, now.Add(renewEvery)
 
-	// Both fail while the cable is out, and are repeated.
+	// Both may fail, and are repeated.
 	if now.Sub(a.since) < announceEvery || now.Sub(a.announced) >= announceEvery {
 		a.announced = now
 		_ = a.link.announce(nil)
@@ -250,6 +284,7 @@ func (a *address) claimed(now time.Time, by net.HardwareAddr) {
 	case a.phase == free && a.rival.lasted() < occupiedFor:
 		a.enter(free, now, retrySoon)
 	case a.phase == free:
+		a.lastOccupant = by.String()
 		a.enter(free, now, retryLater)
 	}
 }

@@ -7,6 +7,13 @@ import (
 
 const startHelper = "run systemctl enable --now lockstep-floating on that machine, and read its log"
 
+const leaveToStranger = "choose another address; if that machine has given this one up for good, run systemctl restart lockstep-floating on this node's machine"
+
+// strangersUse stays the same whether or not that machine responds now, because the helper no longer asks.
+func (c condition) strangersUse() string {
+	return "the machine " + c.stranger + " has used it, and is not known as a member"
+}
+
 // obstacle says why this machine could hold the address at no time, "" if it could.
 func (c condition) obstacle() string {
 	if c.Phase == "" {
@@ -25,6 +32,9 @@ func ofOwn(a configs.FloatingAddress, c condition, noHelper error) []finding.Fin
 		f = f.WithNext(startHelper)
 	case c.obstacle() != "":
 		f.What += ": " + c.obstacle()
+	case c.stranger != "":
+		f.What += ": " + c.strangersUse()
+		f = f.WithNext(leaveToStranger)
 	case c.Occupant != "":
 		f.What += ": the machine " + c.Occupant + " responds to it"
 	default:
@@ -40,6 +50,9 @@ func ofAnother(a configs.FloatingAddress, c condition, ownerRuns bool) []finding
 	switch {
 	case c.obstacle() != "":
 		f.What += c.obstacle()
+	case c.stranger != "" && !ownerRuns:
+		f.What += c.strangersUse()
+		f = f.WithNext("if that is the machine of node %d, bring the node back; otherwise %s", a.Node, leaveToStranger)
 	case c.Occupant != "" && !ownerRuns:
 		f.What += "the machine " + c.Occupant + " still responds to it"
 		f = f.WithNext("if that is the machine of node %d, bring the node back; only if it is another, free the address", a.Node)

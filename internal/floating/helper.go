@@ -160,6 +160,9 @@ func (h *Helper) follow(o order) {
 	h.order, h.silent, h.told = o, 0, nil
 	for _, a := range h.addresses {
 		a.noteSleepers(time.Now(), o.Wake)
+		if occupant, replaced := o.Occupants[a.addr]; replaced {
+			a.lastOccupant = occupant
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package floating
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +48,10 @@ type Keeper struct {
 
 	clients *clients
 	state   watch.Value[state]
-	chosen  map[netip.Addr]time.Time // since when this node should stand in; owned by Run
+
+	// Owned by Run.
+	chosen   map[netip.Addr]time.Time // since when this node should stand in
+	machines map[int32]string         // the hardware addresses that each node has reported last
 }
 
 // state is what the Keeper tells the rest of the node. It is immutable.
@@ -63,7 +67,7 @@ func NewKeeper(cfg configs.Config, cluster Cluster, peers Peers, log hclog.Logge
 
 func newKeeper(cfg configs.Config, cluster Cluster, peers Peers, log hclog.Logger, isLocal func(netip.Addr) bool) *Keeper {
 	k := &Keeper{self: cfg.Node.ID, addresses: cfg.FloatingAddresses(), cluster: cluster, peers: peers, log: log, isLocal: isLocal,
-		chosen: make(map[netip.Addr]time.Time),
+		chosen: make(map[netip.Addr]time.Time), machines: make(map[int32]string),
 		dial: func(ctx context.Context) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", cfg.Floating.Socket)
 		}}
@@ -203,6 +207,7 @@ func (k *Keeper) decide(now conditions, noHelper error) (o order) {
 	v, _ := k.cluster.Changed()
 	before := k.Report()
 	reports := k.cluster.FloatingReports()
+	now, o.Occupants = k.judgeOccupants(now, reports)
 
 	// A node without a majority may be the one that is cut off. It keeps its own address, and takes no other.
 	_, listed := slices.BinarySearch(listedNodes(v), k.self)
@@ -221,7 +226,7 @@ func (k *Keeper) decide(now conditions, noHelper error) (o order) {
 			wanted = k.standsIn(a, standIn(a, reports) == k.self, c, v)
 		}
 
-		if wanted {
+		if wanted && c.stranger == "" {
 			o.Hold = append(o.Hold, a.Address)
 		}
 		if a.Node == k.self && elsewhere && serves && inTouch {
@@ -288,15 +293,17 @@ func (k *Keeper) report(now conditions, offers bool) *monitor.FloatingReport {
 	r := new(monitor.FloatingReport)
 	for _, a := range k.addresses {
 		c, known := now[a.Address]
-		r.Addresses = append(r.Addresses, monitor.FloatingAddress{Node: a.Node, Address: a.Address, Held: c.Phase == held,
-			Offered: offers && known && c.Unusable == "" && a.Node != k.self})
+		r.Addresses = append(r.Addresses, monitor.FloatingAddress{Node: a.Node, Address: a.Address, Held: c.Phase == held, Stranger: c.stranger,
+			Offered: offers && known && c.Unusable == "" && c.stranger == "" && a.Node != k.self})
+		r.HardwareAddrs = cmp.Or(r.HardwareAddrs, c.HardwareAddrs)
 	}
 	return r
 }
 
 func (k *Keeper) publish(next state) {
 	old := k.state.Get()
-	if !slices.Equal(old.report.Addresses, next.report.Addresses) || !slices.Equal(old.findings, next.findings) {
+	sameReport := slices.Equal(old.report.Addresses, next.report.Addresses) && old.report.HardwareAddrs == next.report.HardwareAddrs
+	if !sameReport || !slices.Equal(old.findings, next.findings) {
 		k.state.Set(next)
 		k.cluster.Announce()
 	}

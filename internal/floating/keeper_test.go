@@ -161,32 +161,6 @@ func TestHelperThatStopsAfterItsNodeLeavesNothing(t *testing.T) {
 	})
 }
 
-func TestOccupiedAddressIsRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSubnet(t)
-		occupy := func() { s.change(func() { s.machines[stranger].expires[ip(1)] = time.Time{} }) }
-		vacate := func() { s.change(func() { clear(s.machines[stranger].expires) }) }
-
-		occupy()
-		s.startAll()
-		s.wantHolders(time.Minute, "beside a stranger", stranger, 2, 3)
-		s.machines[1].wantFinding(finding.AddressNotHeld, mac(stranger).String())
-		if k := s.machines[2].keeper; k.Findings() != nil || slices.Contains(k.Held(), ip(1).String()) {
-			t.Errorf("node 2 reports %v, and takes %v for the cluster's", k.Findings(), k.Held())
-		}
-		s.change(func() {
-			if by, announced := s.cached[ip(1)]; announced {
-				t.Errorf("machine %d has announced the stranger's address", by)
-			}
-		})
-
-		vacate()
-		s.wantHolders(3*time.Second, "without the stranger", 1, 2, 3)
-		occupy()
-		s.wantHolders(contestedFor+3*renewEvery, "after the stranger's return", stranger, 2, 3)
-	})
-}
-
 func TestHelperTouchesOnlyItsOwnList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSubnet(t)
@@ -227,6 +201,8 @@ func (m *machine) toggle(fault int) {
 		m.killNode()
 	case fault == 2:
 		m.startNode()
+	case fault == 3:
+		m.s.change(func() { m.noCarrier = !m.noCarrier })
 	case m.stopHelper != nil:
 		m.killHelper()
 	default:
@@ -241,7 +217,7 @@ func TestEveryAddressHasOneHolderAfterAnyFaults(t *testing.T) {
 				s, random := runningSubnet(t), rand.New(rand.NewPCG(seed, 0))
 				for step := range 20 {
 					for range 1 + random.IntN(3) {
-						s.machines[1+random.Int32N(3)].toggle(random.IntN(4))
+						s.machines[1+random.Int32N(3)].toggle(random.IntN(5))
 						s.wait(time.Duration(random.IntN(2000)) * time.Millisecond)
 					}
 
@@ -255,7 +231,7 @@ func TestEveryAddressHasOneHolderAfterAnyFaults(t *testing.T) {
 
 func (s *subnet) checkHolders(step int) {
 	able := func(m *machine) bool {
-		return m.stopHelper != nil && m.stopNode != nil && m.BrokerServes() && len(m.FloatingReports()) > 0
+		return m.stopHelper != nil && m.stopNode != nil && !m.noCarrier && m.BrokerServes() && len(m.FloatingReports()) > 0
 	}
 	anyAble := able(s.machines[1]) || able(s.machines[2]) || able(s.machines[3])
 

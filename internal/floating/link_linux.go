@@ -23,70 +23,20 @@ type kernelLink struct {
 	neighbours
 	addr   netip.Addr
 	device netlink.Link
+	own    string // this machine's hardware addresses
 
 	closed atomic.Bool
 	reader sync.WaitGroup
 }
 
-// Interface returns the name of the network interface on which this machine would hold an address. It needs no capability.
-func Interface(addr netip.Addr) (string, error) {
-	device, _, err := findDevice(addr)
-	if err != nil {
-		return "", err
-	}
-	return device.Attrs().Name, nil
-}
-
-// findDevice returns the interface with the narrowest subnet that has the address, and whether a helper has put it there.
-func findDevice(addr netip.Addr) (device netlink.Link, present bool, _ error) {
-	all, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
-	if err != nil {
-		return nil, false, fmt.Errorf("list this machine's addresses: %w", err)
-	}
-
-	var subnet netip.Prefix
-	index := 0
-	for _, a := range all {
-		ip, _ := netip.AddrFromSlice(a.IP)
-		bits, _ := a.Mask.Size()
-		switch p := netip.PrefixFrom(ip.Unmap(), bits); {
-		case p.Addr() == addr && !(p.IsSingleIP() && isMarked(&a)):
-			return nil, false, errors.New("it is this machine's own address")
-		case p.Addr() == addr:
-			present = true
-		case p.Contains(addr) && bits > subnet.Bits():
-			subnet, index = p.Masked(), a.LinkIndex
+// openLink removes an address that an earlier helper has left, if the link cannot be opened.
+func openLink(addr netip.Addr, claims chan<- claim) (_ link, present bool, err error) {
+	defer func() {
+		if err != nil {
+			_ = removeMarked(addr) // the next attempt tries again
 		}
-	}
+	}()
 
-	if index == 0 {
-		return nil, false, errors.New("no network interface of this machine is in its subnet")
-	}
-	if subnet.Bits() < addr.BitLen()-1 && (addr == subnet.Addr() || addr.Is4() && !subnet.Contains(addr.Next())) {
-		return nil, false, fmt.Errorf("it is reserved in its subnet %s", subnet)
-	}
-
-	if device, err = netlink.LinkByIndex(index); err != nil {
-		return nil, false, fmt.Errorf("read the interface of %s: %w", subnet, err)
-	}
-	if at := device.Attrs(); len(at.HardwareAddr) != 6 || at.RawFlags&unix.IFF_NOARP != 0 {
-		return nil, false, fmt.Errorf("its subnet is on %s, which is no Ethernet", at.Name)
-	}
-	return device, present, nil
-}
-
-// An address of the helper has a label that ends so. IPv6 has no labels, but few programs set both of these flags.
-const (
-	labelEnd = ":ls"
-	flagsV6  = unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE
-)
-
-// isMarked tells the helper's addresses from those of the operator, or of keepalived.
-func isMarked(a *netlink.Addr) bool {
-	return strings.HasSuffix(a.Label, labelEnd) || a.IP.To4() == nil && a.Flags&flagsV6 == flagsV6 && a.PreferedLft == 0
-}
-
-func openLink(addr netip.Addr, claims chan<- claim) (link, bool, error) {
 	device, present, err := findDevice(addr)
 	if err != nil {
 		return nil, false, err
@@ -102,10 +52,26 @@ func openLink(addr netip.Addr, claims chan<- claim) (link, bool, error) {
 		return nil, false, withCapability(fmt.Errorf("listen on %s: %w", at.Name, err), "CAP_NET_RAW")
 	}
 
-	l := &kernelLink{neighbours: n, addr: addr, device: device}
+	l := &kernelLink{neighbours: n, addr: addr, device: device, own: listHardwareAddrs(at.HardwareAddr, interfaces)}
 	l.reader.Go(func() { l.passClaims(interfaces, claims) })
 	return l, present, nil
 }
+
+// maxHardwareAddrs keeps the node's announcement small on a machine with many containers. Their interfaces come last.
+const maxHardwareAddrs = 16
+
+// listHardwareAddrs has more than the first, because Linux responds on every interface of a subnet.
+func listHardwareAddrs(first net.HardwareAddr, interfaces []net.Interface) string {
+	all := []string{first.String()}
+	for _, i := range interfaces {
+		if text := i.HardwareAddr.String(); len(i.HardwareAddr) == len(first) && len(all) < maxHardwareAddrs && !slices.Contains(all, text) {
+			all = append(all, text)
+		}
+	}
+	return strings.Join(all, " ")
+}
+
+func (l *kernelLink) hardwareAddrs() string { return l.own }
 
 func withCapability(err error, name string) error {
 	if errors.Is(err, os.ErrPermission) {
@@ -147,34 +113,41 @@ func (l *kernelLink) entry(lifetime time.Duration) *netlink.Addr {
 	return a
 }
 
-func (l *kernelLink) add(lifetime time.Duration) error {
-	was := l.device.Attrs()
-	if now, err := netlink.LinkByIndex(was.Index); err != nil || !bytes.Equal(now.Attrs().HardwareAddr, was.HardwareAddr) {
+func (l *kernelLink) check() error {
+	device, _, err := findDevice(l.addr)
+	if err != nil {
+		return err
+	}
+	if was, now := l.device.Attrs(), device.Attrs(); now.Index != was.Index || !bytes.Equal(now.HardwareAddr, was.HardwareAddr) {
 		return fmt.Errorf("the interface %s has changed", was.Name)
 	}
+	return nil
+}
 
+func (l *kernelLink) add(lifetime time.Duration) error {
 	if err := netlink.AddrReplace(l.device, l.entry(lifetime)); err != nil {
-		return withCapability(fmt.Errorf("add it to %s: %w", was.Name, err), "CAP_NET_ADMIN")
+		return withCapability(fmt.Errorf("add it to %s: %w", l.device.Attrs().Name, err), "CAP_NET_ADMIN")
 	}
 	return nil
 }
 
-func (l *kernelLink) remove() error {
-	if err := netlink.AddrDel(l.device, l.entry(0)); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
-		return withCapability(fmt.Errorf("remove it from %s: %w", l.device.Attrs().Name, err), "CAP_NET_ADMIN")
-	}
-	return nil
-}
+func (l *kernelLink) remove() error { return removeMarked(l.addr) }
 
+// announce also asks each router for its hardware address, in the name of the floating address. A router may ignore announcements,
+// but it learns the sender of a request that it must respond to.
 func (l *kernelLink) announce(at net.HardwareAddr) error {
 	if at == nil {
 		at = l.device.Attrs().HardwareAddr
 	}
-	return l.neighbours.announce(at)
+
+	err := l.neighbours.announce(at)
+	for _, router := range findRouters(l.device, l.addr) {
+		err = errors.Join(err, l.solicit(router, at))
+	}
+	return err
 }
 
-// wake sends an empty ACK on each connection. The client responds with its own, and the kernel resets a connection that it does
-// not know.
+// wake sends a SYN-ACK on each connection. The client responds with an ACK, and the kernel resets a connection that it does not know.
 func (l *kernelLink) wake(all []connection) error {
 	raw, err := net.ListenIP("ip:tcp", &net.IPAddr{IP: l.addr.AsSlice()})
 	if err != nil {
@@ -186,13 +159,26 @@ func (l *kernelLink) wake(all []connection) error {
 	_ = raw.SetWriteBuffer(4 << 20)
 	_ = raw.SetWriteDeadline(time.Now().Add(orderEvery))
 
+	segments := []func(connection) []byte{synACK}
+	if tracksStrictly() {
+		segments = []func(connection) []byte{localSYN, synACK}
+	}
+
 	for _, c := range all {
 		client := c.Client.Addr()
-		if _, failed := raw.WriteToIP(emptyACK(c), &net.IPAddr{IP: client.AsSlice(), Zone: client.Zone()}); failed != nil {
-			err = failed
+		for _, segment := range segments {
+			if _, failed := raw.WriteToIP(segment(c), &net.IPAddr{IP: client.AsSlice(), Zone: client.Zone()}); failed != nil {
+				err = failed
+			}
 		}
 	}
 	return err
+}
+
+// tracksStrictly reports whether this machine's firewall takes an ACK as invalid unless it has seen the connection begin.
+func tracksStrictly() bool {
+	loose, _ := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_tcp_loose") // it is missing without connection tracking
+	return strings.TrimSpace(string(loose)) == "0"
 }
 
 func (l *kernelLink) close() {

@@ -26,6 +26,8 @@ type order struct {
 	Hold []netip.Addr `json:"hold"`
 	// TakeBack are those of its own addresses for which another node stands in. They need no probe.
 	TakeBack []netip.Addr `json:"take_back,omitempty"`
+	// Occupants replace the last occupants of these addresses. An empty one is forgotten.
+	Occupants map[netip.Addr]string `json:"occupants,omitempty"`
 	// Wake are the connections that other machines had at addresses which this one has just taken.
 	Wake []connection `json:"wake,omitempty"`
 }
@@ -50,6 +52,11 @@ type condition struct {
 	Phase    phase  `json:"phase"`
 	Unusable string `json:"unusable,omitempty"` // why this machine cannot hold it
 	Occupant string `json:"occupant,omitempty"` // the hardware address of a machine that keeps responding to it
+	// LastOccupant stays when that machine falls silent, until this one takes the address or an order replaces it.
+	LastOccupant  string `json:"last_occupant,omitempty"`
+	HardwareAddrs string `json:"hardware_addrs,omitempty"` // of this machine
+
+	stranger string // LastOccupant, if the Keeper does not know it as a member
 }
 
 // conditions is the helper's response.

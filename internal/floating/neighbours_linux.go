@@ -15,6 +15,8 @@ import (
 type neighbours interface {
 	probe() error
 	announce(at net.HardwareAddr) error
+	// solicit asks for another machine's hardware address, and says that the floating address, at that machine, is asking.
+	solicit(target netip.Addr, at net.HardwareAddr) error
 	// nextClaim waits for a packet, and returns the machine that it names as the address's holder. It returns nil for any other
 	// packet, and after an error.
 	nextClaim() net.HardwareAddr
@@ -37,7 +39,7 @@ func openNeighbours(device *net.Interface, addr netip.Addr) (neighbours, error) 
 	only.SetAll(true)
 	only.Accept(ipv6.ICMPTypeNeighborAdvertisement)
 	_ = conn.SetICMPFilter(&only) // it only saves work
-	return &byNDP{conn, addr, device.HardwareAddr}, nil
+	return &byNDP{conn, addr, device.HardwareAddr, device.Index}, nil
 }
 
 // byARP sends the probes and announcements of RFC 5227.
@@ -47,12 +49,16 @@ type byARP struct {
 	own  net.HardwareAddr
 }
 
-func (n *byARP) probe() error                       { return n.broadcast(n.own, netip.IPv4Unspecified()) }
-func (n *byARP) announce(at net.HardwareAddr) error { return n.broadcast(at, n.addr) }
+func (n *byARP) probe() error                       { return n.request(n.own, netip.IPv4Unspecified(), n.addr) }
+func (n *byARP) announce(at net.HardwareAddr) error { return n.request(at, n.addr, n.addr) }
 func (n *byARP) close()                             { _ = n.conn.Close() }
 
-func (n *byARP) broadcast(at net.HardwareAddr, sender netip.Addr) error {
-	p, err := arp.NewPacket(arp.OperationRequest, at, sender, make(net.HardwareAddr, len(at)), n.addr)
+func (n *byARP) solicit(target netip.Addr, at net.HardwareAddr) error {
+	return n.request(at, n.addr, target)
+}
+
+func (n *byARP) request(at net.HardwareAddr, sender, target netip.Addr) error {
+	p, err := arp.NewPacket(arp.OperationRequest, at, sender, make(net.HardwareAddr, len(at)), target)
 	if err != nil {
 		return err
 	}
@@ -85,19 +91,27 @@ func claimInARP(raw []byte, addr netip.Addr) net.HardwareAddr {
 // byNDP sends the solicitations and advertisements of RFC 4861. It probes from the link-local address: the detection of duplicates
 // in RFC 4862 could make another machine give up the address.
 type byNDP struct {
-	conn *ndp.Conn
-	addr netip.Addr
-	own  net.HardwareAddr
+	conn  *ndp.Conn
+	addr  netip.Addr
+	own   net.HardwareAddr
+	index int // of the interface
 }
 
-func (n *byNDP) probe() error {
-	group, err := ndp.SolicitedNodeMulticast(n.addr)
+func (n *byNDP) probe() error { return n.request(n.own, nil, n.addr) }
+
+func (n *byNDP) solicit(target netip.Addr, at net.HardwareAddr) error {
+	return n.request(at, &ipv6.ControlMessage{HopLimit: ndp.HopLimit, Src: n.addr.AsSlice(), IfIndex: n.index}, target)
+}
+
+// request sends from the link-local address if sender is nil.
+func (n *byNDP) request(at net.HardwareAddr, sender *ipv6.ControlMessage, target netip.Addr) error {
+	group, err := ndp.SolicitedNodeMulticast(target)
 	if err != nil {
 		return err
 	}
 
-	from := &ndp.LinkLayerAddress{Direction: ndp.Source, Addr: n.own}
-	return n.conn.WriteTo(&ndp.NeighborSolicitation{TargetAddress: n.addr, Options: []ndp.Option{from}}, nil, group)
+	from := &ndp.LinkLayerAddress{Direction: ndp.Source, Addr: at}
+	return n.conn.WriteTo(&ndp.NeighborSolicitation{TargetAddress: target, Options: []ndp.Option{from}}, sender, group)
 }
 
 func (n *byNDP) announce(at net.HardwareAddr) error {

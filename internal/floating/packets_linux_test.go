@@ -9,14 +9,17 @@ import (
 	"time"
 )
 
-func TestEmptyACK(t *testing.T) {
+func TestSegments(t *testing.T) {
 	for ends, want := range map[[2]string]string{
-		{"192.0.2.11:9092", "198.51.100.7:40000"}:        "23849c40000000000000000050100400ffc90000",
-		{"[2001:db8::11]:9092", "[2001:db8:1::2]:40000"}: "23849c40000000000000000050100400908a0000",
+		{"192.0.2.11:9092", "198.51.100.7:40000"}:        "23849c40000000000000000050120400ffc70000",
+		{"[2001:db8::11]:9092", "[2001:db8:1::2]:40000"}: "23849c4000000000000000005012040090880000",
 	} {
-		segment := emptyACK(connection{netip.MustParseAddrPort(ends[0]), netip.MustParseAddrPort(ends[1])})
-		if got := hex.EncodeToString(segment); got != want {
+		c := connection{netip.MustParseAddrPort(ends[0]), netip.MustParseAddrPort(ends[1])}
+		if got := hex.EncodeToString(synACK(c)); got != want {
 			t.Errorf("%v: %s, want %s", ends, got, want)
+		}
+		if bytes.Equal(localSYN(c), emptySegment(c, flagSYN)) {
+			t.Errorf("%v: other machines would respond to the SYN", ends)
 		}
 	}
 }
@@ -62,7 +65,7 @@ func FuzzOrder(f *testing.F) {
 		a := &address{addr: ip(1), ports: []uint16{1, 9092}, sleep: sleepers{awaited: true}}
 		a.noteSleepers(time.Now(), o.Wake)
 		for _, c := range a.sleep.all {
-			if c.Server.Addr() != ip(1) || !c.Client.Addr().Is4() || len(emptyACK(c)) != 20 {
+			if c.Server.Addr() != ip(1) || !c.Client.Addr().Is4() || len(synACK(c)) != 20 {
 				t.Errorf("it would wake %v", c)
 			}
 		}

@@ -6,20 +6,38 @@ import (
 	"syscall"
 )
 
-// emptyACK returns a TCP segment from a connection's server. Its sequence number is outside the client's window, but for a rare
-// chance, so the client responds with an ACK (RFC 9293, section 3.10.7.4).
-func emptyACK(c connection) []byte {
-	const size, flagACK, window = 20, 0x10, 1024
+const (
+	flagSYN = 0x02
+	flagACK = 0x10
+
+	checksumAt = 16
+)
+
+// synACK returns a segment to which an established connection responds with an ACK, whatever its sequence number (RFC 9293, section
+// 3.10.7.4). Linux's connection tracking passes it too, while it drops a plain ACK that is outside the window.
+func synACK(c connection) []byte { return emptySegment(c, flagSYN|flagACK) }
+
+// localSYN returns a segment that makes the sender's connection tracking expect the client's ACK. Its checksum is wrong, so that
+// no other machine responds to it: the reset of a NAT gateway would end that expectation.
+func localSYN(c connection) []byte {
+	segment := emptySegment(c, flagSYN)
+	segment[checksumAt] ^= 1
+	return segment
+}
+
+// emptySegment returns a TCP segment from a connection's server.
+func emptySegment(c connection, flags byte) []byte {
+	const size, window = 20, 1024
 
 	segment := make([]byte, size)
 	binary.BigEndian.PutUint16(segment, c.Server.Port())
 	binary.BigEndian.PutUint16(segment[2:], c.Client.Port())
-	segment[12], segment[13] = size/4<<4, flagACK
+	segment[12], segment[13] = size/4<<4, flags
 	binary.BigEndian.PutUint16(segment[14:], window)
 
 	// The pseudo-headers of IPv4 and IPv6 have the same sum.
 	summed := slices.Concat(c.Server.Addr().AsSlice(), c.Client.Addr().AsSlice(), []byte{0, syscall.IPPROTO_TCP, 0, size}, segment)
-	binary.BigEndian.PutUint16(segment[16:], checksum(summed))
+	binary.BigEndian.PutUint16(segment[checksumAt:], checksum(summed))
 	return segment
 }
 

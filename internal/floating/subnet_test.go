@@ -45,6 +45,9 @@ type machine struct {
 	stopHelper              func()
 	helperKilled            bool
 	unplugged, brokerIsDown bool
+	// Without a carrier the node still reaches its peers, on another network. A node that is cut off has lost only that one.
+	noCarrier, cutOff bool
+	adds              int
 }
 
 const stranger = 4
@@ -152,7 +155,7 @@ func (m *machine) killNode() {
 	}
 }
 
-// has and reached need subnet.mu.
+// has, reached and neighbours need subnet.mu.
 func (m *machine) has(addr netip.Addr) bool {
 	end, has := m.expires[addr]
 	return has && (end.IsZero() || time.Now().Before(end))
@@ -167,12 +170,16 @@ func (m *machine) reached() (others []*machine) {
 	return others
 }
 
+func (m *machine) neighbours() []*machine {
+	return slices.DeleteFunc(m.reached(), func(other *machine) bool { return m.noCarrier || other.noCarrier })
+}
+
 func (m *machine) FloatingReports() map[int32]*monitor.FloatingReport {
 	m.s.mu.Lock()
 	defer m.s.mu.Unlock()
 	reports := make(map[int32]*monitor.FloatingReport)
 	for _, other := range m.reached() {
-		if other.keeper != nil {
+		if other.keeper != nil && !other.cutOff && !m.cutOff {
 			reports[other.id] = other.keeper.Report()
 		}
 	}
@@ -218,6 +225,10 @@ type simLink struct {
 }
 
 func (m *machine) open(addr netip.Addr, claims chan<- claim) (l link, present bool, _ error) {
+	if err := (simLink{m, addr}).check(); err != nil {
+		return nil, false, errors.Join(err, simLink{m, addr}.remove())
+	}
+
 	m.s.change(func() { m.claims[addr], present = claims, m.has(addr) })
 	return simLink{m, addr}, present, nil
 }
@@ -231,12 +242,23 @@ func (l simLink) do(step func()) error {
 	return nil
 }
 
+func (l simLink) check() (err error) {
+	l.s.change(func() {
+		if l.noCarrier {
+			err = ErrNoCarrier
+		}
+	})
+	return err
+}
+
+func (l simLink) hardwareAddrs() string { return mac(l.id).String() }
+
 func (l simLink) add(lifetime time.Duration) error {
 	var end time.Time
 	if lifetime > 0 {
 		end = time.Now().Add(lifetime)
 	}
-	return l.do(func() { l.expires[l.addr] = end })
+	return l.do(func() { l.expires[l.addr], l.adds = end, l.adds+1 })
 }
 
 func (l simLink) remove() error { return l.do(func() { delete(l.expires, l.addr) }) }
@@ -252,7 +274,7 @@ func (m *machine) hear(addr netip.Addr, by net.HardwareAddr) {
 
 func (l simLink) probe() error {
 	return l.do(func() {
-		for _, other := range l.reached() {
+		for _, other := range l.neighbours() {
 			if other.has(l.addr) {
 				l.hear(l.addr, mac(other.id))
 			}
@@ -265,7 +287,7 @@ func (l simLink) announce(at net.HardwareAddr) error {
 		at = mac(l.id)
 	}
 	return l.do(func() {
-		for _, other := range l.reached() {
+		for _, other := range l.neighbours() {
 			other.hear(l.addr, at)
 			l.s.cached[l.addr] = int32(at[5])
 		}
@@ -283,7 +305,7 @@ func (s *subnet) holders(node int32) (ids []int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, m := range s.machines {
-		if !m.unplugged && m.has(ip(node)) {
+		if !m.unplugged && !m.noCarrier && m.has(ip(node)) {
 			ids = append(ids, id)
 		}
 	}

@@ -1,0 +1,128 @@
+package floating
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lockstep/internal/sys/finding"
+)
+
+func TestInterfaceWithoutCarrierHasNoAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := runningSubnet(t)
+		m := s.machines[1]
+		client, ends := m.connect(1)
+		s.wait(time.Second)
+
+		adds := 0
+		s.change(func() { m.noCarrier, adds = true, m.adds })
+		s.wantHolders(2*time.Second, "without a carrier", 2, 2, 3)
+		m.wantFinding(finding.AddressNotHeld, "no carrier")
+		m.wantFinding(finding.CannotStandIn, "no carrier")
+
+		s.wait(time.Minute)
+		open := !isClosed(client)
+		s.change(func() {
+			if len(m.expires) > 0 || m.adds != adds {
+				t.Errorf("the interface has %v, after %d more additions", m.expires, m.adds-adds)
+			}
+			if !open || !slices.Contains(s.woken, ends) {
+				t.Errorf("the node has closed a connection that the stand-in must wake; woken are %v", s.woken)
+			}
+		})
+
+		s.change(func() { m.noCarrier = false })
+		s.wantHolders(2*time.Second, "with the carrier", 1, 2, 3)
+	})
+}
+
+func (s *subnet) occupy(node int32) {
+	s.change(func() { s.machines[stranger].expires[ip(node)] = time.Time{} })
+}
+
+func (s *subnet) vacate() { s.change(func() { clear(s.machines[stranger].expires) }) }
+
+func (s *subnet) wantNoHolder(node int32, when string) {
+	s.t.Helper()
+	s.wait(time.Minute)
+	if got := s.holders(node); got != nil {
+		s.t.Fatalf("%s: the address of node %d is on %v", when, node, got)
+	}
+}
+
+func TestStrangersAddressIsNotTakenWhileItIsAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSubnet(t)
+		owner := s.machines[1]
+		s.occupy(1)
+		s.startAll()
+		s.wantHolders(time.Minute, "beside a stranger", stranger, 2, 3)
+		owner.wantFinding(finding.AddressNotHeld, mac(stranger).String())
+		if k := s.machines[2].keeper; k.Findings() != nil || slices.Contains(k.Held(), ip(1).String()) {
+			t.Errorf("node 2 reports %v, and takes %v for the cluster's", k.Findings(), k.Held())
+		}
+
+		s.vacate()
+		s.wantNoHolder(1, "while the stranger restarts")
+		for _, id := range []int32{2, 3} {
+			s.machines[id].endHelper()
+			s.machines[id].startHelper()
+		}
+		s.wantNoHolder(1, "after a restart of the other helpers")
+		owner.killNode()
+		s.wantNoHolder(1, "without the node")
+		s.machines[2].wantFinding(finding.CannotStandIn, mac(stranger).String())
+		owner.startNode()
+		s.wantNoHolder(1, "after the node's restart")
+		s.change(func() {
+			if by, announced := s.cached[ip(1)]; announced {
+				t.Errorf("machine %d has announced the stranger's address", by)
+			}
+		})
+
+		owner.endHelper()
+		owner.startHelper()
+		s.wantHolders(time.Second, "after the helper's restart", 1, 2, 3)
+		s.change(func() { owner.unplugged = true })
+		s.wantHolders(time.Second, "when the others must stand in again", 2, 2, 3)
+	})
+}
+
+func TestHolderGivesWayToAStrangerForGood(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := runningSubnet(t)
+		s.occupy(1)
+		s.wantHolders(contestedFor+3*renewEvery, "after the stranger's arrival", stranger, 2, 3)
+
+		s.vacate()
+		s.wantNoHolder(1, "while the stranger restarts")
+	})
+}
+
+func TestMemberThatWasCutOffIsNoStranger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := runningSubnet(t)
+		s.change(func() { s.machines[1].cutOff = true })
+		s.wantHolders(time.Minute, "while it responds", 1, 2, 3)
+
+		s.change(func() { s.machines[1].unplugged = true })
+		s.wantHolders(2*time.Second, "when it has lost its power too", 2, 2, 3)
+	})
+}
+
+func TestNodeThatStartsAloneTakesItsAddressBackLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := runningSubnet(t)
+		m := s.machines[1]
+		m.killNode()
+		s.wait(5 * time.Second)
+
+		s.change(func() { m.cutOff = true })
+		m.startNode()
+		s.wantHolders(time.Minute, "while it does not know the stand-in's machine", 2, 2, 3)
+		s.change(func() { m.cutOff = false })
+		s.wantHolders(time.Second, "when it does", 1, 2, 3)
+	})
+}
