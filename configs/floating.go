@@ -62,6 +62,35 @@ func (c Config) FloatingAddresses() (all []FloatingAddress) {
 	return all
 }
 
+// MovingHosts returns the names and addresses of this configuration that can lead to another machine than they do now: the bootstrap
+// name, the floating addresses, and the names that the node advertises for them.
+func (c Config) MovingHosts() (hosts []string) {
+	if c.BootstrapName != "" {
+		hosts = append(hosts, c.BootstrapName)
+	}
+	if c.FloatingAddresses() == nil {
+		return hosts
+	}
+
+	for _, a := range c.FloatingAddresses() {
+		hosts = append(hosts, a.Address.String())
+	}
+	for _, l := range c.AdvertisedListeners {
+		floats := slices.ContainsFunc(c.Listeners, func(own Listener) bool { return own.Name == l.Name && own.OnEveryInterface() })
+		ofMachine := slices.ContainsFunc(c.Raft.Peers, func(p Peer) bool { return hasName(p.Address, l.Host) })
+		if floats && !ofMachine && net.ParseIP(l.Host) == nil {
+			hosts = append(hosts, l.Host)
+		}
+	}
+	return hosts
+}
+
+// hasName reports whether a host:port has this DNS name.
+func hasName(hostPort, name string) bool {
+	host, _, _ := net.SplitHostPort(hostPort) // other checks report a malformed one
+	return strings.EqualFold(strings.TrimSuffix(host, "."), strings.TrimSuffix(name, "."))
+}
+
 // OnEveryInterface reports whether a listener takes clients at any address of its machine, and so at the floating ones.
 func (l Listener) OnEveryInterface() bool { return isUnspecified(l.Host) }
 
@@ -135,18 +164,13 @@ func (c Config) validateBootstrapName(p *problems) {
 		return
 	}
 
-	names := func(hostPort string) bool {
-		host, _, _ := net.SplitHostPort(hostPort) // other checks report a malformed one
-		return strings.EqualFold(strings.TrimSuffix(host, "."), name)
-	}
-
 	const own = "give each node a name of its own there"
 	switch {
 	case !idPattern.MatchString(name) || net.ParseIP(name) != nil:
 		p.add("bootstrap_name", name, "not a DNS name", "write one such as kafka.example, without a port")
-	case slices.ContainsFunc(c.AdvertisedListeners, func(l Listener) bool { return names(l.Address()) }):
+	case slices.ContainsFunc(c.AdvertisedListeners, func(l Listener) bool { return hasName(l.Address(), name) }):
 		p.add("bootstrap_name", name, "it leads to every node, and advertised_listeners has it", own)
-	case names(c.Raft.Advertise), slices.ContainsFunc(c.Raft.Peers, func(p Peer) bool { return names(p.Address) }):
+	case hasName(c.Raft.Advertise, name), slices.ContainsFunc(c.Raft.Peers, func(p Peer) bool { return hasName(p.Address, name) }):
 		p.add("bootstrap_name", name, "it leads to every node, and raft.peers has it", own)
 	}
 }

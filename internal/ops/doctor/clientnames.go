@@ -1,7 +1,9 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -10,6 +12,7 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/floating"
+	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/security/tlsfiles"
 )
 
@@ -22,16 +25,26 @@ const (
 type clientNames struct {
 	cfg configs.Config
 
+	settings   func(context.Context) (map[string]string, error) // of the broker
 	status     func(context.Context) (status.Cluster, error)
 	lookUp     func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	dial       func(ctx context.Context, network, address string) (net.Conn, error)
 	deviceWith func(netip.Addr) (string, error)
 }
 
-func clientNameChecks(cfg configs.Config) []Check {
-	c := clientNames{cfg: cfg, lookUp: net.DefaultResolver.LookupNetIP, dial: (&net.Dialer{Timeout: dialLimit}).DialContext, deviceWith: floating.Interface,
-		status: func(ctx context.Context) (status.Cluster, error) { return askStatus(ctx, cfg.Admin) }}
+func clientNameChecks(cfg configs.Config, own Broker) []Check {
+	c := clientNames{cfg: cfg, deviceWith: floating.Interface, lookUp: net.DefaultResolver.LookupNetIP, dial: (&net.Dialer{Timeout: dialLimit}).DialContext,
+		settings: func(ctx context.Context) (map[string]string, error) { return onlyBrokersSettings(ctx, own) },
+		status:   func(ctx context.Context) (status.Cluster, error) { return askStatus(ctx, cfg.Admin) }}
 	return c.checks()
+}
+
+func onlyBrokersSettings(ctx context.Context, b Broker) (map[string]string, error) {
+	nodes, err := b.Nodes(ctx)
+	for id := range nodes { // brokerSettings reports a second one
+		return b.Settings(ctx, id)
+	}
+	return nil, cmp.Or(err, errors.New("it lists no broker"))
 }
 
 func (c clientNames) checks() (checks []Check) {
@@ -44,7 +57,40 @@ func (c clientNames) checks() (checks []Check) {
 	if c.cfg.BootstrapName != "" {
 		checks = append(checks, Check{"bootstrap name", c.bootstrapName})
 	}
+	if checks != nil {
+		checks = append(checks, Check{"broker's own names", c.brokersOwnNames})
+	}
 	return checks
+}
+
+// brokersOwnNames checks that the broker finds its controller or ZooKeeper by no name that can lead to another machine.
+func (c clientNames) brokersOwnNames(ctx context.Context) []Finding {
+	settings, err := c.settings(ctx)
+	if err != nil {
+		return unknown("if the broker does not start, check that its file has no floating or bootstrap name for its controller or ZooKeeper",
+			"the broker does not return its settings: %v", err)
+	}
+
+	needed, moving := kafkaconf.Properties(settings).QuorumHosts(), c.cfg.MovingHosts()
+	for _, hosts := range needed {
+		for _, host := range hosts {
+			if slices.ContainsFunc(c.addressesOf(ctx, net.JoinHostPort(host, "0")), c.isFloating) {
+				moving = append(moving, host)
+			}
+		}
+	}
+
+	key, host := needed.Among(moving)
+	if key == "" {
+		return ok("it needs no floating or bootstrap name for its controller or ZooKeeper")
+	}
+	return []Finding{{Severity: Error, What: fmt.Sprintf("the broker's %s has %s for its controller or ZooKeeper", key, host),
+		Why:  "as a floating or bootstrap name, that leads to other machines, so the broker may not start again",
+		Next: "in the broker's configuration file, give that setting a name that stays on its machine, and restart the broker"}}
+}
+
+func (c clientNames) isFloating(addr netip.Addr) bool {
+	return slices.ContainsFunc(c.cfg.FloatingAddresses(), func(a configs.FloatingAddress) bool { return a.Address == addr })
 }
 
 // addressesOf returns those of a host:port, none if it does not resolve. Other checks report that.
@@ -67,6 +113,9 @@ func (c clientNames) floatingAddress(ctx context.Context, a configs.FloatingAddr
 	}
 
 	device, err := c.deviceWith(a.Address)
+	if errors.Is(err, floating.ErrNoCarrier) {
+		return []Finding{{Severity: Error, What: err.Error(), Why: "this machine cannot hold it", Next: "check that interface, its cable and its switch"}}
+	}
 	if err != nil {
 		return []Finding{{Severity: Error, What: err.Error(), Why: "this machine cannot hold it", Next: choose}}
 	}
@@ -95,9 +144,9 @@ func (c clientNames) delivery(ctx context.Context, a status.FloatingAddress) []F
 	conn.Close()
 
 	if !slices.Contains(a.HeldBy, a.Node) {
-		return ok("%s, and is reached there: this network lets addresses move", a)
+		return ok("%s, and is reached there: this subnet lets addresses move. Clients behind a router need a check of their own", a)
 	}
-	return ok("%s, and is reached there: this network lets addresses move, unless it has assigned this one to that machine", a)
+	return ok("%s, and is reached there: this subnet lets addresses move, unless the network has assigned this one to that machine", a)
 }
 
 // floatingNames checks that clients are sent to the floating address, and that this node could stand in for the others.

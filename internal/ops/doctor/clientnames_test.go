@@ -13,6 +13,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/floating"
 	"lockstep/internal/testkit/testcert"
 )
 
@@ -31,6 +32,7 @@ func namedSite(t *testing.T, hosts map[string]string, certified ...string) *clie
 		}
 		return all, nil
 	}
+	c.settings = func(context.Context) (map[string]string, error) { return nil, nil }
 	c.dial = func(context.Context, string, string) (net.Conn, error) {
 		conn, _ := net.Pipe()
 		return conn, nil
@@ -66,6 +68,32 @@ func TestFloatingAddresses(t *testing.T) {
 
 	c.deviceWith = func(netip.Addr) (string, error) { return "", errors.New("no such subnet") }
 	has(t, find(), Error, "no such subnet")
+
+	c.deviceWith = func(netip.Addr) (string, error) { return "", floating.ErrNoCarrier }
+	if found := find(); !strings.Contains(found[0].Next, "cable") {
+		t.Errorf("without a carrier it says %v", found[0])
+	}
+}
+
+func TestBrokerNeedsNoNameThatMoves(t *testing.T) {
+	c := namedSite(t, map[string]string{"m1": "192.0.2.1", "k1": "192.0.2.1", "alias": "192.0.2.12"})
+	c.cfg.Floating.Addresses, c.cfg.BootstrapName = []string{"1=192.0.2.11", "2=192.0.2.12"}, "all"
+	find := func(host string) []Finding {
+		c.settings = func(context.Context) (map[string]string, error) {
+			return map[string]string{"zookeeper.connect": host + ":2181/kafka"}, nil
+		}
+		return runChecks(t.Context(), c.checks())
+	}
+
+	for _, host := range []string{"k1", "alias", "all", "192.0.2.11"} {
+		has(t, find(host), Error, "zookeeper.connect has "+host)
+	}
+
+	c.cfg.AdvertisedListeners[0].Host = "m1" // as before the operator advertises new names
+	has(t, find("m1"), OK, "it needs no floating or bootstrap name")
+
+	c.settings = func(context.Context) (map[string]string, error) { return nil, syscall.ECONNREFUSED }
+	has(t, c.brokersOwnNames(t.Context()), Unknown, "does not return its settings")
 }
 
 func TestBootstrapName(t *testing.T) {

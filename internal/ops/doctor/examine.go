@@ -90,7 +90,7 @@ func machineChecks(cfg configs.Config, own *broker.Admin) []Check {
 	checks = append(checks, ownFlushCheck(cfg.Broker, own), diskGuardCheck(cfg, own.Disks), backupCheck(cfg))
 	checks = append(checks, limitChecks(cfg)...)
 	checks = append(checks, addressChecks(resolvedHere(cfg), otherPeers(cfg))...)
-	checks = append(checks, clientNameChecks(cfg)...)
+	checks = append(checks, clientNameChecks(cfg, own)...)
 	return append(checks, certificateChecks(cfg)...)
 }
 

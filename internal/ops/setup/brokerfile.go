@@ -57,7 +57,7 @@ func editBrokerFile(raw []byte, lines kafkaconf.Properties, node configs.Config)
 		return nil, err
 	}
 	own, refs := kafkaconf.Collect(entries).Resolve(kafkaconf.Here())
-	if err := cmp.Or(checkKind(own), refs.Need(listenerKeys...)); err != nil {
+	if err := cmp.Or(checkKind(own), refs.Need(listenerKeys...), refuseMovingHosts(own.QuorumHosts(), node.MovingHosts())); err != nil {
 		return nil, err
 	}
 	if lines, err = withOwnController(lines, own, node); err != nil {

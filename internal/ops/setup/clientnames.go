@@ -119,9 +119,49 @@ func (p *Plan) checkClientNames() error {
 	case p.floats() && !slices.ContainsFunc(p.Listeners, Listener.floats):
 		return errors.New("--floating needs a listener on every interface, and the broker binds one: name it in --listeners, which opens it on all")
 	}
+	for _, l := range p.Listeners {
+		if p.BootstrapName != "" && l.hasKerberos(p.Shared) {
+			return fmt.Errorf("--bootstrap-name: the listener %q has GSSAPI, and a Kerberos ticket for that name is valid at one broker only: "+
+				"leave the option out, and list all nodes in the applications' bootstrap.servers", l.Name)
+		}
+	}
 
 	p.Version = max(p.Version, clientNamesVersion)
+	return p.checkQuorumHosts()
+}
+
+// hasKerberos reports whether a broker with these settings takes GSSAPI logins at the listener, which is Kafka's default.
+func (l Listener) hasKerberos(settings kafkaconf.Properties) bool {
+	mechanisms := settings.Of(l.Name).List("sasl.enabled.mechanisms")
+	return configs.Authenticated(l.Protocol) && (len(mechanisms) == 0 || slices.Contains(mechanisms, "GSSAPI"))
+}
+
+// checkQuorumHosts refuses the client names that the existing broker needs for itself.
+func (p *Plan) checkQuorumHosts() error {
+	moving := p.sharedHosts()
+	for _, n := range p.Nodes {
+		for _, addr := range n.Floating {
+			moving = append(moving, addr.String())
+		}
+	}
+
+	for _, n := range p.Nodes {
+		if err := refuseMovingHosts(n.QuorumHosts, moving); err != nil {
+			return fmt.Errorf("%w, such as %s, restart the broker, and run this command again", err, n.Name)
+		}
+	}
 	return nil
+}
+
+// refuseMovingHosts returns an error if a broker needs one of these hosts to start. Its node lets a floating address go while the
+// broker is down, so the broker would never come back.
+func refuseMovingHosts(needed kafkaconf.QuorumHosts, moving []string) error {
+	key, host := needed.Among(moving)
+	if key == "" {
+		return nil
+	}
+	return fmt.Errorf("the broker's %s has %s for its controller or ZooKeeper. That will lead to other machines, and the broker could not start again: "+
+		"give that setting a name that stays on its machine", key, host)
 }
 
 // floats reports whether the nodes bind the listener on every interface.
@@ -170,6 +210,9 @@ func (p *Plan) setClientNames(d *document) {
 	}
 }
 
+const otherUsersNote = "A floating or bootstrap name will lead to other machines. Before you change DNS, run lockstep doctor on each machine, " +
+	"and give another name to everything else that is reached by it, such as SSH or a Schema Registry."
+
 // clientNameNotes says what DNS must have.
 func (p *Plan) clientNameNotes(nodes ...Node) (notes []string) {
 	for _, n := range nodes {
@@ -180,6 +223,9 @@ func (p *Plan) clientNameNotes(nodes ...Node) (notes []string) {
 	}
 	if p.BootstrapName != "" {
 		notes = append(notes, fmt.Sprintf("Once a node has joined, add its address to those of %s in DNS. lockstep doctor checks that.", p.BootstrapName))
+	}
+	if p.hasClientNames() && slices.ContainsFunc(nodes, p.isFirst) {
+		notes = append(notes, otherUsersNote)
 	}
 	return notes
 }

@@ -2,9 +2,12 @@ package setup
 
 import (
 	"crypto/tls"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/testkit/testcert"
 )
 
@@ -101,4 +104,67 @@ func TestMistakesOfClientNames(t *testing.T) {
 		s.ClientNames = names
 		wantError(t, s.try(), want)
 	}
+}
+
+func TestBrokerKeepsTheNamesOfItsQuorum(t *testing.T) {
+	const kraft = "process.roles=broker,controller\ncontroller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://:9092,CONTROLLER://:9093\n"
+	floating := ClientNames{Floating: []string{oldName + "=192.0.2.11", "192.0.2.12", "192.0.2.13"}}
+
+	for key, file := range map[string]string{
+		"controller.quorum.voters":            kraft + "controller.quorum.voters=1@Kafka.Example.:9093",
+		"controller.quorum.bootstrap.servers": kraft + "controller.quorum.bootstrap.servers=kafka.example:9093",
+		"advertised.listeners":                kraft + "advertised.listeners=PLAINTEXT://kafka.example:9092,CONTROLLER://kafka.example:9093",
+		"listeners":                           kraft + "listeners=PLAINTEXT://:9092,CONTROLLER://kafka.example:9093",
+		"zookeeper.connect":                   "zookeeper.connect=other.example:2181, kafka.example/kafka",
+	} {
+		want := "the broker's " + key + " has " + oldName
+		for _, names := range []ClientNames{floating, {BootstrapName: oldName}} {
+			s := newSite(t, file)
+			s.ClientNames = names
+			wantError(t, s.try(), want)
+
+			s.ClientNames = ClientNames{}
+			_, err := RenewFor(s.create().Dir, s.Certificates, names)
+			wantError(t, err, want)
+		}
+	}
+
+	s := newSite(t, kraft+"controller.quorum.voters=1@quorum.example:9093\nadvertised.listeners=PLAINTEXT://kafka.example:9092")
+	s.ClientNames = floating
+	_, err := Add(s.create().Dir, "kafka-4.example", false, s.Certificates, "quorum.example=192.0.2.14")
+	wantError(t, err, "controller.quorum.voters has quorum.example")
+
+	second := write(t, filepath.Join(t.TempDir(), "server.properties"), kraft+"controller.quorum.voters=1@192.0.2.12:9093")
+	_, err = Install(InstallOptions{Folder: s.file(2, ""), BrokerFile: second, Group: -1})
+	wantError(t, err, "controller.quorum.voters has 192.0.2.12")
+}
+
+func TestDynamicQuorumNeedsTheMachinesName(t *testing.T) {
+	machine := must(os.Hostname())
+	settings := kafkaconf.Properties{"controller.listener.names": "CONTROLLER", "listeners": "PLAINTEXT://:9092,CONTROLLER://:9093"}
+	if key, _ := settings.QuorumHosts().Among([]string{machine}); (key != "") == kafkaconf.IsLoopback(machine) {
+		t.Errorf("on %s the broker needs %v", machine, settings.QuorumHosts())
+	}
+
+	settings["controller.quorum.voters"] = "1@localhost:9093"
+	if needed := settings.QuorumHosts(); len(needed) > 0 {
+		t.Errorf("with a static quorum on loopback the broker needs %v", needed)
+	}
+}
+
+func TestBootstrapNameExcludesKerberos(t *testing.T) {
+	const sasl = "listeners=SASL_PLAINTEXT://:9092\n"
+	for _, mechanisms := range []string{"", "sasl.enabled.mechanisms=PLAIN,GSSAPI"} {
+		s := newSite(t, sasl+mechanisms)
+		s.BootstrapName = oldName
+		wantError(t, s.try(), "Kerberos ticket")
+
+		s.BootstrapName = ""
+		_, err := RenewFor(s.create().Dir, s.Certificates, ClientNames{BootstrapName: oldName})
+		wantError(t, err, "Kerberos ticket")
+	}
+
+	s := newSite(t, sasl+"listener.name.sasl_plaintext.sasl.enabled.mechanisms=PLAIN")
+	s.BootstrapName = oldName
+	s.create()
 }

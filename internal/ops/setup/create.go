@@ -128,9 +128,6 @@ func Create(o Options, b *Broker) (string, error) {
 		return "", err
 	}
 	ofListeners, err := p.takeListeners(b, o)
-	if err == nil {
-		err = p.checkClientNames()
-	}
 	if err != nil {
 		return "", err
 	}
@@ -139,6 +136,9 @@ func Create(o Options, b *Broker) (string, error) {
 	}
 	notes = append(notes, p.takeSettings(b, o.Sets)...)
 	ofLogins, err := p.takeLogins(b)
+	if err == nil {
+		err = p.checkClientNames()
+	}
 	if err != nil {
 		return "", err
 	}
@@ -334,7 +334,7 @@ func (p *Plan) advice(b *Broker) (notes []string) {
 		if _, advertised := p.addresses(p.Nodes[0], l); p.Moved && len(p.Nodes) > 1 && !p.floats() && advertised.String() != (kafkaconf.Endpoint{Host: p.Nodes[0].Name, Port: l.published()}).String() {
 			notes = append(notes, fmt.Sprintf("Node 1 advertises %s as %s, like the broker. The other nodes advertise their names: edit advertised_listeners if clients know them otherwise.", l.nodeName(), advertised))
 		}
-		if configs.Authenticated(l.Protocol) && slices.Contains(b.Settings.Of(l.Name).List("sasl.enabled.mechanisms"), "GSSAPI") {
+		if l.hasKerberos(b.Settings) {
 			notes = append(notes, fmt.Sprintf("%s has GSSAPI: each new broker needs a keytab and a principal for its own machine.", l.nodeName()))
 		}
 		jaas := false

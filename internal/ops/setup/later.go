@@ -93,8 +93,18 @@ func (p *Plan) addLater(name string, witness bool, floating []string) (Node, err
 	}
 
 	added := &p.Nodes[len(p.Nodes)-1]
-	err = p.takeFloating(floating, []*Node{added})
-	return *added, err
+	if err := p.takeFloating(floating, []*Node{added}); err != nil || floating == nil {
+		return *added, err
+	}
+	return *added, withPlanNote(p.checkQuorumHosts())
+}
+
+// withPlanNote adds to an error that it rests on what init has read earlier.
+func withPlanNote(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w\nThe machines' names, the listeners and the broker's quorum_hosts are those in %s. If you have changed them on the machines, change them there too", err, planFile)
 }
 
 // Add writes the folder of one more node, and returns the next steps.
@@ -151,16 +161,17 @@ func RenewFor(dir string, c Certificates, names ClientNames) (string, error) {
 	}
 	defer d.lock.Close()
 	p, files := d.plan, tree{}
+	var notes []string
 	if names.Floating != nil || names.BootstrapName != "" {
 		if err := cmp.Or(p.takeClientNames(names), p.checkClientNames()); err != nil {
-			return "", fmt.Errorf("%w\nThe machines' names and the listeners are those in %s. If you have changed them on the nodes, change them there too", err, planFile)
+			return "", withPlanNote(err)
 		}
 		if files[planFile], err = p.encode(); err != nil {
 			return "", err
 		}
+		notes = append(notes, otherUsersNote)
 	}
 	var renewed []Node
-	var notes []string
 	for _, n := range p.Nodes {
 		if !exists(filepath.Join(dir, n.Folder(), configFile)) {
 			notes = append(notes, fmt.Sprintf("Node %d is left out: %s/%s is missing. If the node still runs, copy its own file there.", n.ID, n.Folder(), configFile))

@@ -28,6 +28,9 @@ func (p *Plan) takeListeners(b *Broker, o Options) (notes []string, err error) {
 		return nil, err
 	}
 	p.Controllers, p.QuorumPorts = controllersOnLoopback(b.Settings, controllers), quorumPorts(b.Settings, controllers)
+	if p.Moved {
+		p.Nodes[0].QuorumHosts = b.Settings.QuorumHosts()
+	}
 	for _, name := range o.Listeners {
 		if kafkaconf.Find(all, name) == nil {
 			return nil, fmt.Errorf("--listeners %q: the broker has no such listener for clients, only %s", name, names(all))

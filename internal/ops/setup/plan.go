@@ -73,6 +73,8 @@ type Node struct {
 	// Floating are its floating addresses, and Advertised is the host that leads to them.
 	Floating   []netip.Addr `json:"floating,omitempty"`
 	Advertised string       `json:"advertised,omitempty"`
+	// QuorumHosts are those of the existing broker, if it is on this machine.
+	QuorumHosts kafkaconf.QuorumHosts `json:"quorum_hosts,omitempty"`
 }
 
 // Listener is a listener of the first broker that the nodes take over.
