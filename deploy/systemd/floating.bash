@@ -27,7 +27,8 @@ make_machines() {
 
 start_floating_cluster() {
   local n config
-  systemd-sysusers "$PWD/deploy/package/sysusers.conf"
+  install -D -m 0644 deploy/package/sysusers.conf /etc/sysusers.d/lockstep.conf
+  systemd-sysusers lockstep.conf
   install -m 0644 deploy/systemd/lockstep{,-floating}.service /etc/systemd/system
   mkdir -p /srv
   cd /srv
@@ -79,6 +80,22 @@ check_standing_in() {
   eventually "the cluster is healthy" lockstep status --wait 20s
 }
 
+# The node's address must stay, so an idle connection there does too.
+check_upgrade() {
+  local pid node client status=0
+  pid=$(helper_pid)
+  node=$(systemctl show --property MainPID --value lockstep)
+  on 9 timeout 5 bash -c "exec 3<>/dev/tcp/192.0.2.11/9092; cat <&3" &
+  client=$!
+  sleep 1
+
+  sh /checkout/deploy/package/postinstall configure 1.2.0
+  helper_is_not "$pid" || fail "the upgrade has not restarted the helper"
+  [[ $(systemctl show --property MainPID --value lockstep) == "$node" ]] || fail "the upgrade has restarted the node"
+  wait "$client" || status=$?
+  ((status == 124)) || fail "the upgrade has ended a client's connection"
+}
+
 check_floating() {
   local pid signal
   step "install and start"
@@ -89,6 +106,9 @@ check_floating() {
 
   step "machine 3 goes silent"
   check_standing_in
+
+  step "an upgrade restarts the helper"
+  check_upgrade
 
   step "systemd replaces a helper that is killed or frozen"
   for signal in KILL STOP; do
@@ -102,4 +122,8 @@ check_floating() {
   step "a stop of both units leaves no address"
   systemctl stop lockstep lockstep-floating
   lacks 192.0.2.11 && lacks 2001:db8::11 || fail "an address is left"
+
+  step "an upgrade starts no helper"
+  sh /checkout/deploy/package/postinstall configure 1.2.0 >/dev/null
+  [[ $(helper_pid) == 0 ]] || fail "the upgrade has started the helper"
 }
