@@ -90,7 +90,7 @@ nightly: ## the checks that have waited longest: make nightly BUDGET=30m STEPS='
 release-check: ## the checks of a release that have not passed on this commit; needs root and a Docker engine
 release-check: BUDGET = 210m
 nightly release-check:
-	-.ci/install
+	-.ci/install nightly
 	$(GO) build -o bin/nightly ./internal/testkit/nightly
 	exec bin/nightly $(if $(filter release-check,$@),-release) -budget '$(BUDGET)' -steps "$$STEPS" -seed '$(SEED)' -record '$(RECORD)'
 

@@ -21,11 +21,12 @@ const (
 	oldCluster      = "1.1.0"
 	plainCluster    = "default"
 	floatingCluster = "floating"
+	natCluster      = "nat"    // floating, with the clients behind NAT
 	secureCluster   = "secure" // floating, with IPv6, SASL_SSL, a witness and a router
 	nativeCluster   = "kafka"
 )
 
-var silentClusters = []string{oldCluster, plainCluster, floatingCluster, secureCluster, nativeCluster}
+var silentClusters = []string{oldCluster, plainCluster, floatingCluster, natCluster, secureCluster, nativeCluster}
 
 const (
 	// newClientsAfter is when clients start while the machine is silent.

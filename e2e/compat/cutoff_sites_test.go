@@ -57,6 +57,9 @@ func (b *cutBench) startSilent(t *testing.T, name string, table *pauseTable) *si
 		o.Program = harness.SixthReleaseBinary(t)
 	case floatingCluster:
 		o.Floating = harness.FloatingIPv4
+	case natCluster:
+		b.masquerade(t)
+		o.Floating = harness.FloatingIPv4
 	case secureCluster:
 		b.routeIPv6(t)
 		o, r.settings = secureSite(t)
@@ -67,6 +70,20 @@ func (b *cutBench) startSilent(t *testing.T, name string, table *pauseTable) *si
 	r.steady = b.newSteady(t, r.cluster, "silent-"+name, 3)
 	r.seeds = r.site.AppsSeeds()
 	return r
+}
+
+// masquerade lets the clients reach the floating addresses only as containers do on Docker's default network, until the test ends.
+func (b *cutBench) masquerade(t *testing.T) {
+	host := b.machines[routerMachine]
+	harness.RunOn(t, b.machines[0], fmt.Sprintf("ip link add name contained up type veth peer name docker netns %d; "+
+		"ip address add 198.51.100.2/24 dev contained; ip route add 192.0.2.8/29 via 198.51.100.1", host.PID))
+	harness.RunOn(t, host, "ip link set docker up; ip address add 198.51.100.1/24 dev docker; "+
+		"nft 'table ip nat { chain out { type nat hook postrouting priority srcnat; iifname docker counter masquerade; }; }'; "+
+		"echo 1 >/proc/sys/net/ipv4/ip_forward") // of this namespace alone
+
+	t.Cleanup(func() {
+		harness.RunOn(t, host, "nft list table ip nat | grep -q 'packets [1-9]'; nft delete table ip nat; ip link delete docker") // it fails if NAT was not used
+	})
 }
 
 // routeIPv6 gives the nodes' machines a subnet that the clients reach only through a router.

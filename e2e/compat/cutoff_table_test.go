@@ -110,12 +110,12 @@ var librdkafkaCommits = pauseRow{libRdkafka, "commits"}
 func (row pauseRow) limit(column string) time.Duration {
 	switch {
 	case !slices.Contains(judgedLibraries, row.library), row.kind == "share":
-	case column == floatingCluster, column == secureCluster:
+	case column == floatingCluster, column == natCluster, column == secureCluster:
 		if row.kind == knowsThatNode {
 			return 15 * time.Second // with the start of a JVM
 		}
 		return 5 * time.Second
-	case column == floatingCluster+returns, column == secureCluster+returns:
+	case column == floatingCluster+returns, column == natCluster+returns, column == secureCluster+returns:
 		if row == librdkafkaCommits {
 			return 2*time.Second + steadyEvery
 		}

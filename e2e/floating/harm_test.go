@@ -27,7 +27,7 @@ func TestFloatingDoesNoHarm(t *testing.T) {
 	s := harness.NewSite(t, machines, o)
 
 	t.Log("an occupied address is refused, and clients use the other nodes")
-	awaitStatus(s.Node(2), t, "NOT HEALTHY", "node 1: it does not hold its floating address 192.0.2.11: the machine "+its+" responds to it")
+	awaitStatus(s.Node(2), t, "NOT HEALTHY", "node 1: it does not hold its floating address 192.0.2.11: the machine "+its+" has used it")
 	awaitHolders(s, all, stranger, 2, 3)
 	if err := harness.CreateTopic(t.Context(), s.Node(2).KafkaAddr(), topic, partitions, 3); err != nil {
 		t.Fatal(err)
@@ -35,7 +35,15 @@ func TestFloatingDoesNoHarm(t *testing.T) {
 	w := startClients(s)
 	awaitWrites(t, w)
 
+	t.Log("it stays free while that machine restarts, until the operator restarts the helper")
 	harness.RunOn(t, machines[stranger], "ip address del 192.0.2.11/24 dev eth0")
+	harness.Pause(t.Context(), settleWithin)
+	if holders, err := s.Holders(all); err != nil || holders[1] != nil {
+		t.Fatalf("the stranger's address is on machines %v (%v)", holders[1], err)
+	}
+	awaitStatus(s.Node(2), t, "systemctl restart lockstep-floating")
+	signal(syscall.SIGTERM, ofHelper)(s, 1)
+	s.StartHelper(1)
 	awaitHolders(s, all, 1, 2, 3)
 	s.WaitHealthy()
 	s.BringLeadersHome()
@@ -43,7 +51,47 @@ func TestFloatingDoesNoHarm(t *testing.T) {
 	withoutHelpers(s, w)
 	askTheDoctor(s)
 	killedAndSilent(s)
+	withoutOwnAddress(s)
+	addedByTheOperator(s)
 	checkRecords(s, w)
+}
+
+func withoutOwnAddress(s *harness.Site) {
+	t, m := s.T, s.Machines[3]
+	t.Log("an interface that has lost its own address keeps no floating one, also from a helper that was killed")
+	for _, killed := range []bool{false, true} {
+		s.WaitHealthy()
+		awaitHolders(s, nodeIDs, 1, 2, 3)
+		if killed {
+			signal(syscall.SIGKILL, ofHelper)(s, 3)
+		}
+		harness.RunOn(t, m, "ip address del 192.0.2.3/24 dev eth0")
+		if killed {
+			s.StartHelper(3)
+		}
+
+		awaitBare(t, m)
+		harness.RunOn(t, m, "ip address add 192.0.2.3/24 dev eth0")
+	}
+}
+
+func addedByTheOperator(s *harness.Site) {
+	t, m := s.T, s.Machines[2]
+	t.Log("the helper leaves an address alone that the operator has added")
+	s.WaitHealthy()
+	awaitHolders(s, nodeIDs, 1, 2, 3)
+	signal(syscall.SIGKILL, ofNode)(s, 1)
+	awaitHolders(s, nodeIDs, 2, 2, 3)
+
+	// The helper is frozen, so that it cannot add its own in between.
+	signal(syscall.SIGSTOP, ofHelper)(s, 2)
+	harness.RunOn(t, m, "ip address flush dev eth0 to 192.0.2.11; ip address add 192.0.2.11/32 dev eth0")
+	signal(syscall.SIGCONT, ofHelper)(s, 2)
+	awaitStatus(s.Node(2), t, "it is this machine's own address")
+	harness.Pause(t.Context(), settleWithin/2) // longer than any address lives without a renewal
+
+	harness.RunOn(t, m, "ip address del 192.0.2.11/32 dev eth0") // it fails if the address is gone
+	startNode(s, 1)
 }
 
 func killedAndSilent(s *harness.Site) {

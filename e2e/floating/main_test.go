@@ -31,6 +31,23 @@ func siteOpts() harness.SiteOpts {
 	return harness.SiteOpts{ClusterOpts: harness.ClusterOpts{Embedded: true}, Floating: harness.FloatingIPv4}
 }
 
+// ipVersion has the floating addresses of one version of IP. With IPv6 the machines need addresses in 2001:db8::/64.
+type ipVersion struct {
+	name     string
+	floating map[int]string
+}
+
+var ipVersions = []ipVersion{
+	{"IPv4", harness.FloatingIPv4},
+	{"IPv6", map[int]string{1: "2001:db8::11", 2: "2001:db8::12", 3: "2001:db8::13"}},
+}
+
+func (v ipVersion) siteOpts() harness.SiteOpts {
+	o := siteOpts()
+	o.Floating = v.floating
+	return o
+}
+
 // awaitHolders waits until node N's address is on machine want[N-1] alone, among machines.
 func awaitHolders(s *harness.Site, machines []int, want ...int) {
 	s.T.Helper()

@@ -3,6 +3,7 @@
 package harness
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -26,6 +27,8 @@ type Site struct {
 	// Floating has the nodes' floating addresses by id. It is nil if there are none.
 	Floating map[int]string
 	Helpers  map[int]*Process
+	// HelperBin is the program of helpers that start from now on. The default is their node's.
+	HelperBin string
 
 	advertised map[int]string
 }
@@ -124,7 +127,7 @@ func (s *Site) StartHelper(id int) {
 	}
 	defer out.Close()
 
-	args := []string{"--bounding-set=-all,+net_admin,+net_raw", "--inh-caps=-all", n.Bin, "floating", "--config", n.ConfFile()}
+	args := []string{"--bounding-set=-all,+net_admin,+net_raw", "--inh-caps=-all", cmp.Or(s.HelperBin, n.Bin), "floating", "--config", n.ConfFile()}
 	for _, set := range n.Settings {
 		args = append(args, "--set", set)
 	}

@@ -29,6 +29,8 @@ const (
 	kafka   = "java mvn"
 	engine  = "docker-engine" // one that answers
 	clients = kafka + " kcat python3 node npm"
+	// .ci/install unpacks NetworkManager there.
+	managers = "root nft dbus-daemon /lib/systemd/systemd-networkd .cache/network-manager/usr/sbin/NetworkManager"
 )
 
 // realSize names the one step that usually takes longer than stepLimit. It is one cluster's life, and cannot be split.
@@ -72,8 +74,10 @@ func table(root fs.FS) ([]step, error) {
 			{"cutoff/lockstep", 12 * minute, clients, "make cutoff ONLY=lockstep"},
 			{"cutoff/native", 7 * minute, clients, "make cutoff ONLY='native/(peers|power)'"},
 			{"cutoff/floating", 9 * minute, clients, "make cutoff ONLY='silent/(floating|secure)'"},
+			{"cutoff/nat", 5 * minute, clients, "make cutoff ONLY=silent/nat"},
 			{"cutoff/silent", 10 * minute, clients, "make cutoff ONLY='silent/(1.1.0|default|kafka)'"},
 			{"floating/faults", 11 * minute, "nft", "make floating ONLY=Faults SEED=$SEED DURATION=10m"},
+			{"floating/managers", 4 * minute, managers, "make floating ONLY=BesideNetworkManagers"},
 			{"sick/faults", 9 * minute, "root nft " + kafka, "make sick ROWS='^[^go]'"},
 			{"sick/compared", 15 * minute, "root nft", "make sick ROWS='^(good-kill|overload)'"},
 			{"core-race/A-K", 12 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[^A-K]'"},
@@ -199,7 +203,7 @@ var both = []string{"embedded", "kafka"}
 var ownSteps = []string{
 	"TestFromOneToThree", "TestMoveLosesNoCommit", "TestExchangeWithZooKeeper", "TestExchangeWithLogins", "TestReleases", "TestZooKeeperGetsNoFiles",
 	"TestAged", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
-	"TestAnsibleComesToRest", "TestRunbooks", "TestDrill", "TestSick", "TestFloatingFaults",
+	"TestAnsibleComesToRest", "TestRunbooks", "TestDrill", "TestSick", "TestFloatingFaults", "TestFloatingBesideNetworkManagers",
 	"TestCompat", "TestCopiedLogs", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestStrangers",
 }
 
@@ -212,7 +216,7 @@ var longer = map[string]time.Duration{
 	"TestKillAtEveryStepOfARestore": 5, "TestUpgradeContinuesTheBackup": 4, "TestLostSiteAfterADrill": 4, "TestRollingUpgradeOfTheFourthRelease": 4,
 	"TestRollingUpgradeOfTheFifthRelease": 4, "TestEveryRepairLoadsSegments": 5, "TestKillsDuringALoad": 12, "TestPowerCutDuringALoad": 6,
 	"TestRollingUpgradeOfTheSixthRelease": 4, "TestCleanersRaiseNoAlarm": 12, "TestHoleInACompactedLog": 3, "TestAdviceBesideTheSixthRelease": 4,
-	"TestRollingUpgradeOfTheSeventhRelease": 4,
+	"TestRollingUpgradeOfTheSeventhRelease": 4, "TestFloatingThroughAnUpgrade": 4, "TestFloatingDoesNoHarm": 3,
 }
 
 func (t *tree) e2eSteps() (steps []step) {
