@@ -73,11 +73,6 @@ func table(root fs.FS) ([]step, error) {
 			{"ansible", 3 * minute, "$ANSIBLE_KAFKA_ADMIN python3 " + kafka, e2e("compat", "TestAnsibleComesToRest")},
 			{"cutoff/lockstep", 12 * minute, clients, "make cutoff ONLY=lockstep"},
 			{"cutoff/native", 7 * minute, clients, "make cutoff ONLY='native/(peers|power)'"},
-			{"cutoff/floating", 9 * minute, clients, "make cutoff ONLY='silent/(floating|secure)'"},
-			{"cutoff/nat", 5 * minute, clients, "make cutoff ONLY=silent/nat"},
-			{"cutoff/silent", 10 * minute, clients, "make cutoff ONLY='silent/(1.1.0|default|kafka)'"},
-			{"floating/faults", 11 * minute, "nft", "make floating ONLY=Faults SEED=$SEED DURATION=10m"},
-			{"floating/managers", 4 * minute, managers, "make floating ONLY=BesideNetworkManagers"},
 			{"sick/faults", 9 * minute, "root nft " + kafka, "make sick ROWS='^[^go]'"},
 			{"sick/compared", 15 * minute, "root nft", "make sick ROWS='^(good-kill|overload)'"},
 			{"core-race/A-K", 12 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[^A-K]'"},
@@ -88,6 +83,7 @@ func table(root fs.FS) ([]step, error) {
 			{"bench/limits", 3 * minute, "", "make bench-limits ROUNDS=1"},
 		},
 		each(append(mutant.Simulated(), mutant.IgnoreFloor), step{"simulator-finds/%", 4 * minute, "", simulatorFinds}),
+		silentMachineSteps(),
 		newestKafkaSteps(),
 		slipsSteps(),
 		progressSteps(),
@@ -127,6 +123,17 @@ func (t *tree) shippedSteps() []step {
 		{"systemd", 6 * minute, "root systemd-nspawn kcat curl " + kafka, "deploy/systemd/check"},
 		{"systemd/floating", 2 * minute, "root systemd-nspawn kcat curl " + kafka, "deploy/systemd/check floating"},
 	}, each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba jq kcat gcc python3 " + kafka, "deploy/kubernetes-check %"})...)
+}
+
+// silentMachineSteps take a machine away without a word, with and without floating addresses.
+func silentMachineSteps() []step {
+	return []step{
+		{"cutoff/floating", 9 * minute, clients, "make cutoff ONLY='silent/(floating|secure)'"},
+		{"cutoff/nat", 5 * minute, clients, "make cutoff ONLY=silent/nat"},
+		{"cutoff/silent", 10 * minute, clients, "make cutoff ONLY='silent/(1.1.0|default|kafka)'"},
+		{"floating/faults", 11 * minute, "nft", "make floating ONLY=Faults SEED=$SEED DURATION=10m"},
+		{"floating/managers", 4 * minute, managers, "make floating ONLY=BesideNetworkManagers"},
+	}
 }
 
 // newestKafkaSteps repeat, on the release of harness.NewestKafka, the tests that depend most on the broker.
