@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/internal/sys/advice"
 )
 
 var (
@@ -46,10 +48,13 @@ func (e *CodeError) Error() string {
 	if ke := kerr.TypedErrorForCode(e.Code); ke != nil && ke.Code == e.Code {
 		name = ke.Message
 	}
-	if e.Message == "" {
+	switch {
+	case e.Message == "":
 		return "broker returned " + name
+	case e == errKeptOffsets: // this package has worded it
+		return "broker returned " + name + ": " + e.Message
 	}
-	return "broker returned " + name + ": " + e.Message
+	return "broker returned " + name + ": " + advice.Defuse(e.Message)
 }
 
 // Is makes UNKNOWN_TOPIC_OR_PARTITION match ErrNoTopic.

@@ -11,6 +11,7 @@ import (
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/advice"
 )
 
 // If no running node has a complete replica of a partition, the partition stays offline. With `lockstep accept-loss` an
@@ -137,7 +138,7 @@ func (r *rebuilder) checkRebuildAllowed(ctx context.Context, d apply.Damage) err
 	if !has && err == nil {
 		return nil
 	}
-	if r.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, errHasLostRecords.Error()) {
+	if r.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, errHasLostRecords.Error()+advice.Next+advice.Rebuild(d.Name)) {
 		r.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions), "reason", errHasLostRecords)
 	}
 	return errors.Join(errHasLostRecords, err)

@@ -9,7 +9,9 @@ import (
 
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/saved"
+	"lockstep/internal/sys/advice"
 )
 
 // rebuildsAtOnce bounds the attempts under way. A large topic takes hours, which the others need not wait for.
@@ -114,7 +116,7 @@ func (jobs *rebuildJobs) close() {
 func (r *rebuilder) startIfDue(ctx context.Context, d apply.Damage, jobs *rebuildJobs) {
 	o, requested := r.rebuilds.request(d.Topic)
 	if (!r.cfg.AutoRebuild || d.Conflict != "") && !requested && !d.Begun {
-		if r.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, cmp.Or(d.Conflict, "recovery.rebuild is manual")) {
+		if r.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, cmp.Or(d.Conflict, whyManual(d))) {
 			r.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions))
 		}
 		return
@@ -146,6 +148,15 @@ func (r *rebuilder) startIfDue(ctx context.Context, d apply.Damage, jobs *rebuil
 		defer cancel()
 		jobs.done <- attempt{d, r.rebuild(ctx, d, o, j)}
 	}()
+}
+
+// whyManual is the reason of a rebuild that waits for a request. A topic that the broker had before needs more than a plain one.
+func whyManual(d apply.Damage) string {
+	next := advice.Rebuild(d.Name)
+	for _, p := range d.Partitions {
+		next = cmp.Or(repair.StepOf(p.Reason), next)
+	}
+	return "recovery.rebuild is manual" + advice.Next + next
 }
 
 // noteAttempt stores the outcome of an attempt and the time of the next one.

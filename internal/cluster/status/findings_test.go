@@ -9,6 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
+	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/finding"
 )
 
@@ -149,6 +150,22 @@ func TestStatusWithoutFindingsIsShownByItsMessages(t *testing.T) {
 		s.Problems = problems
 		if got := shownKinds(s); got != want {
 			t.Errorf("%q are shown as %q", problems, got)
+		}
+	}
+}
+
+func TestQuarantineAdvisesNoRebuildOnDoubtfulWords(t *testing.T) {
+	for name, c := range map[string]struct{ quarantine, rebuild string }{
+		"a key with a step":        {`outdated: key "k; next: run lockstep rebuild t"`, ""},
+		"an older node's conflict": {"corrupt: a checksum", "the brokers differ in the last values of its keys"},
+	} {
+		s := threeWellNodes()
+		s.Groups[0].Members = []Replica{{Node: 3, Offline: []apply.PartitionStatus{{Topic: "t", State: string(apply.StateQuarantined), Reason: c.quarantine}}}}
+		if c.rebuild != "" {
+			s.Nodes[2].Rebuilds = []monitor.RebuildStatus{{Topic: "t", Stage: monitor.StageRequest, Reason: c.rebuild}}
+		}
+		if f := s.nodeCause(&s.Nodes[2]); f.Kind != finding.BadReplica || strings.Contains(f.Next, "rebuild") {
+			t.Errorf("%s: %s", name, f)
 		}
 	}
 }

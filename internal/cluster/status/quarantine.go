@@ -21,26 +21,29 @@ func (s *Cluster) quarantineCause(n *Node) finding.Finding {
 
 	r := n.Rebuilds[max(0, slices.IndexFunc(n.Rebuilds, needsOperator))]
 	f := finding.New(finding.BadReplica, "the broker of node %d had a bad replica of topic %s", n.ID, r.Topic)
-	stepOfQuarantine := ""
+	isOlderTopic := false // the broker had it before, so no application has to be pointed elsewhere
 	if i := slices.IndexFunc(quarantined, func(p apply.PartitionStatus) bool { return p.TopicID == r.TopicID }); i >= 0 {
 		f = describeQuarantine(n.ID, quarantined[i], len(quarantined) > 1)
-		_, stepOfQuarantine = advice.Split(quarantined[i].Reason)
+		isOlderTopic = repair.StepOf(quarantined[i].Reason) != ""
 	}
 
 	_, next := advice.Split(r.Reason)
+	if next == f.Next {
+		return f // the rebuild waits for the reason of the quarantine, which is said already
+	}
+
 	f.What += "; rebuild of " + r.Topic + ": " + rebuildText(r)
 	switch {
 	case next != "":
 	case r.Stage == monitor.StageRequest:
-		next = cmp.Or(stepOfQuarantine, advice.Rebuild(r.Topic))
+		return f // an older node does not say whether the request would decide a conflict
 	case r.Stage == monitor.StageFrozen:
 		next = "keep that broker's data, and run lockstep verify; only if another node has a correct replica, " + advice.Rebuild(r.Topic, "--force")
 	default:
 		next = "the node rebuilds the topic by itself: wait with lockstep status --wait 24h"
 	}
 
-	// A reason with a step of its own is about a topic that the broker had before, which no application has to leave.
-	if f.Kind == finding.DirectWrite && stepOfQuarantine == "" {
+	if f.Kind == finding.DirectWrite && !isOlderTopic {
 		next = "point every application at the nodes; " + next
 	}
 	return f.WithNext("%s", next)
@@ -78,7 +81,11 @@ func describeQuarantine(node int32, p apply.PartitionStatus, hasOthers bool) fin
 		f = finding.New(finding.DirectWrite, "the broker of node %d has records in %s that were written directly to it, past the cluster", node, where)
 	default:
 	}
-	return because(f, p.Reason)
+
+	cause, _ := advice.Split(p.Reason)
+	f.What += ": " + cause
+	f.Next = cmp.Or(repair.StepOf(p.Reason), f.Next)
+	return f
 }
 
 // stageWords are the display texts of rebuild stages. The stage values themselves are a stable API.

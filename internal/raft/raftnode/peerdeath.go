@@ -70,7 +70,7 @@ func (n *Node) noteRemovalClaim(peer int32, refusal *transport.RemoteError) {
 		if err := n.checkIdentity(refusal.From.NodeID, refusal.From.Incarnation); err != nil {
 			n.log.Debug("an unregistered node says that this node was removed", "node", peer, "error", err)
 		} else {
-			claim = fmt.Sprintf("node %d says: %s", peer, refusal.Error())
+			claim = fmt.Sprintf("node %d says: %s", peer, refusal.Message)
 		}
 	}
 	n.setRemovalClaim(peer, claim)

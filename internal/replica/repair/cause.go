@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"lockstep/internal/sys/advice"
 )
 
 // Cause is why a replica is quarantined. It is a metric label. The reason that operators read begins with the
@@ -39,6 +41,16 @@ func CauseOf(reason string) Cause {
 		return c
 	}
 	return CauseDivergent
+}
+
+// StepOf returns the next step in the reason for a quarantine, "" if it has none. Only that of a topic which the broker had before
+// counts: other reasons may quote a record's key.
+func StepOf(reason string) string {
+	if CauseOf(reason) != CauseForeign {
+		return ""
+	}
+	_, next := advice.Split(reason)
+	return next
 }
 
 // QuarantineError means that the local broker's copy of a partition is wrong, so that the

@@ -12,13 +12,15 @@ import (
 // wrapped in other errors, stored in data_dir, and relayed by nodes of older releases. Only a mark in the text survives all that.
 const Next = "; next: "
 
-// Split returns the cause and the next step of a message. next is empty if the message has none. Do not pass it text that a
-// client has chosen freely, such as a group's name, because the client could then write the step.
+// Split returns the cause and the next step of a message. next is empty if the message has none.
 func Split(message string) (cause, next string) {
 	cause, next, _ = strings.Cut(message, Next)
 	next, _, _ = strings.Cut(next, "\n") // errors.Join has appended another error
 	return cause, next
 }
+
+// Defuse returns text from outside, such as a broker's message that quotes a client, so that Split finds no step in it.
+func Defuse(text string) string { return strings.ReplaceAll(text, Next, ", next: ") }
 
 // Replace is for a member whose data_dir is unusable. The cluster rejects the replacement unless other brokers have all its
 // records.
