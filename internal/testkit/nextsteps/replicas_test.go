@@ -2,6 +2,7 @@ package nextsteps
 
 import (
 	"fmt"
+	"time"
 
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply"
@@ -91,11 +92,15 @@ var ofReplicas = []scenario{
 		endReport(s)
 	})},
 
-	// The lane has closed its connection for a repair, and waits for its turn.
+	// The lane has closed its connection for a repair, and has waited for its turn for an hour.
 	{kind: finding.CatchingUp, only: onBroker, fault: func(s *site) {
 		s.trouble(subject, apply.StateConnecting, "the topic is being created again on the broker")
-		a := s.member().Applier
-		a.Edit(func() { a.Trouble[clustertest.TopicGroup(s.topic, 0)][0].Attempt.ForRepair = true })
+		long, a := time.Now().Add(-time.Hour), s.member().Applier
+		s.member().Broker.Set(monitor.BrokerReport{Up: true, Since: long})
+		a.Edit(func() {
+			p := &a.Trouble[clustertest.TopicGroup(s.topic, 0)][0]
+			p.Since, p.Attempt = long, apply.Attempt{At: long, ForRepair: true}
+		})
 	}, symptoms: []finding.Kind{finding.ReplicaIncomplete}, steps: append(waitForRepair(endTrouble), skip(ifNoGain))},
 
 	{kind: finding.BrokerSlow, only: onBroker, symptoms: []finding.Kind{finding.Lagging}, fault: func(s *site) {
