@@ -7,11 +7,25 @@ import (
 	"lockstep/fsm/consumers"
 )
 
+// inTerm applies a command in an entry of a term, and checks that a snapshot of the state can be read.
+func (m *machine) inTerm(term uint64, cmd Command) Result {
+	m.t.Helper()
+	results, err := m.ApplyInTerm(term, m.Index+1, EncodeEntry(0, []Command{cmd}))
+	if err == nil {
+		_, err = DecodeGroup(m.Encode())
+	}
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	return results[0]
+}
+
 // groupsBeyondTheEnd returns a catalog with a group of each type. All have reached offset 100 in the first two partitions of topic 1.
 func groupsBeyondTheEnd(t *testing.T) *machine {
 	m := generationsMachine(t)
 	m.Catalog.FeatureLevel = FeatureLevel
 	first, second := TP{Topic: 1}, TP{Topic: 1, Partition: 1}
+	m.Catalog.entry.stateEpoch = m.StateEpoch()
 	env := m.Catalog.consumersEnv(0)
 
 	for _, tp := range []TP{first, second} {
@@ -20,8 +34,8 @@ func groupsBeyondTheEnd(t *testing.T) *machine {
 			m.Catalog.Consumers.AdoptOffset(env, group, consumers.OffsetToCommit{TP: tp, Offset: 100, Metadata: "kept"})
 		}
 	}
-	expect(t, m.in(1, Binary(&consumers.BeginGeneration{Term: 1, Group: "classic", Number: 4, Roster: twoMembers()})), "")
-	expect(t, m.in(1, Binary(&consumers.UpdateMembers{Term: 1, Group: "consumer", Epochs: consumers.Epochs{Group: 4, Target: 4},
+	expect(t, m.inTerm(1, Binary(&consumers.BeginGeneration{Term: 1, Group: "classic", Number: 4, Roster: twoMembers()})), "")
+	expect(t, m.inTerm(1, Binary(&consumers.UpdateMembers{Term: 1, Group: "consumer", Epochs: consumers.Epochs{Group: 4, Target: 4},
 		Changed: []consumers.EpochMember{{ID: "a", Epoch: 4}}})), "")
 	return m
 }
@@ -33,7 +47,7 @@ func recoverWithEnds(ends ...int64) Command {
 func TestRecoveryLowersOffsetsAndRemovesMembers(t *testing.T) {
 	m := groupsBeyondTheEnd(t)
 	m.ClockMs = 5000
-	m.in(2, recoverWithEnds(60, 150))
+	m.inTerm(2, recoverWithEnds(60, 150))
 
 	groups := m.Catalog.Consumers.Groups
 	for n, want := range []int64{60, 100} {
@@ -62,7 +76,7 @@ func TestRecoveryLowersOffsetsAndRemovesMembers(t *testing.T) {
 func TestRecoveryWithoutReconciliationKeepsGroups(t *testing.T) {
 	m := groupsBeyondTheEnd(t)
 	next := m.Catalog.NextProducer()
-	m.in(2, Control(KindRecover, Recover{Number: 1}))
+	m.inTerm(2, Control(KindRecover, Recover{Number: 1}))
 
 	if g := m.Catalog.Consumers.Groups["classic"]; !g.HasMembers() || g.Offsets[TP{Topic: 1}].Offset != 100 || m.Catalog.NextProducer() != next {
 		t.Errorf("the group is %+v, and the next producer id is %d", g, m.Catalog.NextProducer())
@@ -75,7 +89,7 @@ func TestRecoveryForgetsLossesBeyondTheEnd(t *testing.T) {
 	tp := TP{Topic: 1}
 	m.Catalog.Lost = LostRanges{{tp, 1, 0, 10}, {tp, 1, 50, 70}, {tp, 1, 80, 90}}
 	m.Catalog.Topics[1].Losses = []Loss{{tp, 1, 80, 90}}
-	m.in(2, recoverWithEnds(60))
+	m.inTerm(2, recoverWithEnds(60))
 
 	if want := (LostRanges{{tp, 1, 0, 10}, {tp, 1, 50, 60}}); !slices.Equal(m.Catalog.Lost, want) {
 		t.Errorf("the lost ranges are %v, want %v", m.Catalog.Lost, want)

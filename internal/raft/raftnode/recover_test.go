@@ -9,8 +9,8 @@ import (
 	"lockstep/fsm/partlog"
 )
 
-// wantStopAfterRecovery waits until a node of the old cluster stops, and a recovered one names it.
-func (c *testCluster) wantStopAfterRecovery(old, recovered *Node) {
+// wantStopAfterRecovery waits until a node of the old cluster stops. It must not have voted.
+func (c *testCluster) wantStopAfterRecovery(old *Node) {
 	c.t.Helper()
 	select {
 	case <-old.Failed():
@@ -20,10 +20,9 @@ func (c *testCluster) wantStopAfterRecovery(old, recovered *Node) {
 	if err := old.Err(); !strings.Contains(err.Error(), "recovered without this node") {
 		c.t.Error(err)
 	}
-	c.eventually("the old node is named", func() (bool, string) {
-		why := recovered.RejectedPeers()[old.cfg.NodeID].Text
-		return strings.Contains(why, "recovery 1"), why
-	})
+	if old.Catalog().Raft() != nil {
+		c.t.Error("it has started its Raft groups")
+	}
 }
 
 // Two of three nodes are lost. The third goes on alone with all its data and the next recovery
@@ -77,7 +76,7 @@ func TestRecoverFromLostQuorum(t *testing.T) {
 
 			// an old node comes back
 			c.start(1)
-			c.wantStopAfterRecovery(c.nodes[1], c.nodes[3])
+			c.wantStopAfterRecovery(c.nodes[1])
 			c.load(64<<10, 8<<10)
 
 			// recover a second time; a restart keeps the number

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -212,7 +213,8 @@ func (a *applications) consume() {
 
 	opts := []kgo.Opt{kgo.ConsumerGroup("billing"), kgo.ConsumeTopics(orders), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
 		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.OnPartitionsLost(forget), kgo.OnPartitionsRevoked(forget)}
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.OnPartitionsLost(forget), kgo.OnPartitionsRevoked(forget),
+		kgo.WithLogger(kgo.BasicLogger(a.r.log.Named("consumer").StandardWriter(&hclog.StandardLoggerOptions{}), kgo.LogLevelDebug, nil))}
 	if a.r.seed%2 == 1 {
 		opts = append(opts, kgo.ServerSideBalancer())
 	}

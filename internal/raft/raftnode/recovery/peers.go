@@ -53,8 +53,8 @@ func CheckPeers(cfg transport.Config, voters [][]int32, patience time.Duration) 
 		return nil
 	}
 
-	// The voters may have changed since this node's logs end.
-	<-time.After(patience)
+	// The voters may have changed since this node's logs end. A leader needs time to notice that it has lost its majority.
+	<-time.After(2 * patience)
 	if _, withMajority, err = runningPeers(cfg); err != nil || len(withMajority) == 0 {
 		return err
 	}
