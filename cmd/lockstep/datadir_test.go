@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -71,6 +73,14 @@ func (c *inCluster) stillHas(records []string) {
 	}
 }
 
+// deleteDataDir deletes the files of a running node, which may begin to write them again before the last is gone.
+func (c *inCluster) deleteDataDir(id int32) {
+	c.t.Helper()
+	if err := os.RemoveAll(c.nodes[id].cfg.DataDir); !errors.Is(err, syscall.ENOTEMPTY) {
+		c.must(err)
+	}
+}
+
 func (c *inCluster) copyDir(from, to string) {
 	c.t.Helper()
 	if out, err := exec.CommandContext(c.ctx, "cp", "-R", from+"/.", to).CombinedOutput(); err != nil {
@@ -97,10 +107,10 @@ func TestMovedDataDirHoldsItsNodeUntilItIsBack(t *testing.T) {
 func TestDeletedDataDirsLoseNothing(t *testing.T) {
 	c, records := filled(t)
 	for _, id := range []int32{2, 3} {
-		c.must(os.RemoveAll(c.nodes[id].cfg.DataDir))
+		c.deleteDataDir(id)
 	}
 	c.awaitOutput(1, statusCommand, nil, exitFailed, `node 2 .* has written them again`, `node 3 .* has written them again`,
-		`next: +do not run lockstep recover`, `next: +stop whatever deleted the files, then restart`)
+		`next: +take the steps below for nodes 2 and 3`, `next: +stop whatever deleted the files, then restart`)
 	c.livez(2, http.StatusServiceUnavailable, "[-]disk failed")
 	found, err := doctor.Examine(t.Context(), c.nodes[2].cfg, nil, "")
 	c.must(err)
@@ -122,7 +132,7 @@ func TestDeletedDataDirsLoseNothing(t *testing.T) {
 	<-ctx.Done()
 	cl.Close()
 
-	c.must(os.RemoveAll(c.nodes[1].cfg.DataDir)) // node 1 has no time to notice it before its stop
+	c.deleteDataDir(1) // node 1 has no time to notice it before its stop
 	for id := range c.nodes {
 		c.stop(id)
 	}
@@ -191,7 +201,7 @@ func TestClusterOfOneSurvivesADeletedDataDir(t *testing.T) {
 	c.createTopic(1, "t", 1)
 	records := c.produce(c.client(c.kafka(1)), "t", "before", 1, 3)[0]
 
-	c.must(os.RemoveAll(c.nodes[1].cfg.DataDir))
+	c.deleteDataDir(1)
 	c.awaitOutput(1, statusCommand, nil, exitFailed, `has written them again`, `next: +stop whatever deleted the files, then restart`)
 	c.stop(1)
 	c.start(1)

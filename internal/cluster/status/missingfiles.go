@@ -9,6 +9,6 @@ func (s *Cluster) unlessFilesAreMissing(noMajority finding.Finding) finding.Find
 	if holding == nil {
 		return noMajority
 	}
-	return noMajority.WithNext("do not run lockstep recover: the steps for %s below lose nothing", NodeList(holding)).
+	return noMajority.WithNext("take the steps below for %s, which lose nothing; a recovery is not needed, and could lose records", NodeList(holding)).
 		WithPage("docs/operating/deleted-data-dir.md")
 }
