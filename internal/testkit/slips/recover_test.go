@@ -16,6 +16,7 @@ import (
 
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/node"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/testkit/raftwire"
 	"lockstep/internal/testkit/simnet"
 	"lockstep/internal/testkit/testdir"
@@ -46,6 +47,8 @@ type recoveryRound struct {
 	*round
 	survivor *machine
 	apps     *applications
+
+	lastStatus status.Cluster // the survivor's, before its recovery
 
 	mu      sync.Mutex           // guards lagFrom
 	lagFrom map[uint32]time.Time // by Raft group, when its messages stop reaching the survivor
@@ -138,21 +141,46 @@ func (r *recoveryRound) loseMajority() {
 		m.stopBroker()
 	}
 	r.pass(time.Duration(1+r.rnd.IntN(6)) * tick)
+	r.lastStatus = r.survivor.status()
 	r.survivor.stopNode()
 	r.setLag(nil)
 }
 
 func (r *recoveryRound) recoverSurvivor() {
 	m := r.survivor
-	for range 1 + r.rnd.IntN(5)/4 { // an operator who is not sure runs the command again
-		recovered, err := node.RecoverOn(m.host, m.config(), "test", r.log.Named("recover"))
-		r.must(err)
-		r.tell("node %s is recovered: %+v", m, *recovered)
+	behind := r.brokerLacksEntries(r.recover())
+	if r.rnd.IntN(5) == 0 { // an operator who is not sure runs the command again
+		r.recover()
 	}
 
+	// Unlike Kafka, the embedded broker keeps one epoch for a producer in all partitions. After a record of the new epoch it
+	// would refuse the earlier records that another partition still lacks.
+	if behind {
+		r.tell("clients wait until the broker has the entries from before the recovery")
+		r.net.Cut(clientsHost, m.id, 1)
+	}
 	r.apps.noteRecovery(m)
 	m.startNode()
 	r.awaitApplications("the recovered node is healthy", func() bool { return m.node.Status().Healthy })
+	if behind {
+		r.net.Cut(clientsHost, m.id, -1)
+	}
+}
+
+func (r *recoveryRound) recover() *raftnode.Recovered {
+	m := r.survivor
+	recovered, err := node.RecoverOn(m.host, m.config(), "test", r.log.Named("recover"))
+	r.must(err)
+	r.tell("node %s is recovered: %+v", m, *recovered)
+	return recovered
+}
+
+func (r *recoveryRound) brokerLacksEntries(recovered *raftnode.Recovered) bool {
+	return slices.ContainsFunc(r.lastStatus.Groups, func(g status.Group) bool {
+		return !slices.ContainsFunc(g.Members, func(replica status.Replica) bool {
+			return replica.Node == r.survivor.id && replica.Broker >= recovered.Groups[g.Group].LastIndex
+		})
+	})
 }
 
 // returnOldNodes starts the lost machines with their disks. Their nodes must stop before they serve anybody.
