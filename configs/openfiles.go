@@ -41,7 +41,7 @@ func (c Config) FilesNeeded() int {
 func (c Config) reservedFiles() int {
 	files := ownFiles + handshakeFiles + c.Raft.Groups*(groupFiles+len(c.Raft.Peers)*streamFiles)
 	if c.Raft.LogStore == LogStoreWAL { // each segment stays open, for the log and for the check that it is still in place
-		files += 2 * int(c.Raft.Log.LogLimitBytes / max(1, c.Raft.Log.SegmentBytes))
+		files += 2 * int(c.Raft.Log.LogLimitBytes/max(1, c.Raft.Log.SegmentBytes))
 	}
 	return files
 }

@@ -26,8 +26,8 @@ type Reconciliation struct {
 
 	// Deleted are the topics that leave the catalog at once. The same recovery closes their partitions.
 	Deleted []uint64 `json:"deleted,omitempty"`
-	// Reopened are added to the catalog, or replace its topics with their ids. The controller then opens them in all their groups.
-	Reopened []CatalogTopic `json:"reopened,omitempty"`
+	// Changed are added to the catalog, or replace its topics with their ids. The controller then sends the groups what they lack.
+	Changed []CatalogTopic `json:"changed,omitempty"`
 	// Ends has the log end offset of every partition, by topic id.
 	Ends map[uint64][]int64 `json:"ends,omitempty"`
 }
@@ -96,8 +96,8 @@ func (c *Catalog) reconcile(r *Reconciliation, clockMs int64) {
 		c.deleteTopic(&DeleteTopic{Topic: id}, clockMs)
 		c.topicClosed(&TopicClosed{Topic: id})
 	}
-	for _, t := range r.Reopened {
-		c.reopenTopic(t)
+	for _, t := range r.Changed {
+		c.putTopic(t)
 	}
 
 	// New records will get the offsets beyond the log ends, so nothing may say that they were consumed or lost.
@@ -110,8 +110,8 @@ func (c *Catalog) reconcile(r *Reconciliation, clockMs int64) {
 	}
 }
 
-// reopenTopic puts a topic into the catalog as one that no group has opened yet. It skips a topic that would contradict the catalog.
-func (c *Catalog) reopenTopic(t CatalogTopic) {
+// putTopic adds or replaces a topic. It skips one that would contradict the catalog.
+func (c *Catalog) putTopic(t CatalogTopic) {
 	old := c.Topics[t.ID]
 	if t.ID == 0 || t.ID >= c.counters.nextTopic || c.TopicByName(t.Name) != old || old != nil && len(t.Groups) < len(old.Groups) {
 		return
@@ -121,7 +121,10 @@ func (c *Catalog) reopenTopic(t CatalogTopic) {
 	}
 	c.unreserve(t.Name)
 
-	t.State, t.Opened, t.Configured = TopicOpening, 0, t.Revision
+	t.State = TopicLive
+	if int(t.Opened) != len(t.Groups) {
+		t.State, t.Opened = TopicOpening, min(max(t.Opened, 0), int32(len(t.Groups)))
+	}
 	c.Topics[t.ID] = &t
 	c.names.ids[t.Name] = t.ID
 	c.setWaiting(c.Adoption.Waiting)

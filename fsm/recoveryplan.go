@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-
-	"lockstep/kafkawire"
 )
 
 // The Raft logs of a node that survived the loss of a majority end at different moments. So its catalog may lack a topic whose
@@ -24,26 +22,34 @@ const (
 // LoggedGroup is a Raft group as the log of a stopped node has it.
 type LoggedGroup struct {
 	State *Group // with all entries applied
-	// Closed are the topics for which the log holds a Close. The state does not tell them from topics that were never opened.
-	Closed map[uint64]bool
+	// Closed has the names of the topics for which the log holds a Close, by id. The state does not tell them from topics that were
+	// never opened.
+	Closed map[uint64]string
 }
 
-// NoteEntry adds the topics that an entry closes to Closed.
+// NoteEntry adds the topics that an entry closes to Closed. Call it for all entries, in order.
 func (g *LoggedGroup) NoteEntry(data []byte) error {
 	_, commands, err := DecodeEntry(data)
+	if g.Closed == nil {
+		g.Closed = make(map[uint64]string)
+	}
 	for _, c := range commands {
-		if c.Kind != KindClose {
+		if c.Kind != KindClose && c.Kind != KindRecover {
 			continue
 		}
 
-		var closed Close
-		if err := decodeControl(c.Body, &closed); err != nil {
+		args, err := decodeCommand(c)
+		if err != nil {
 			return err
 		}
-		if g.Closed == nil {
-			g.Closed = make(map[uint64]bool)
+		switch a := args.(type) {
+		case *Close:
+			g.Closed[a.Topic] = a.Name
+		case *Recover:
+			if a.Reconcile == nil { // the ids of earlier topics may have been given out again since
+				clear(g.Closed)
+			}
 		}
-		g.Closed[closed.Topic] = true
 	}
 	return err
 }
@@ -81,19 +87,16 @@ func PlanRecovery(groups []LoggedGroup) *RecoveryPlan {
 		Ends:         make(map[uint64][]int64),
 	}}
 
-	// The newest topic comes first. If the catalog has lost it, an older topic with its name was deleted before it was created.
-	restoredNames := make(map[string]bool)
-	for _, id := range slices.Backward(s.topicIDs()) {
+	newest := s.newestByName()
+	for _, id := range s.topicIDs() {
 		t := s.newestState(id)
 		p.Catalog.NextTopic = max(p.Catalog.NextTopic, id+1+skippedTopics)
 
-		name := kafkawire.FoldTopicName(t.Name)
-		if restoredNames[name] || s.wasDeleted(t) {
+		if newest[t.Name] > id || s.wasDeleted(t) { // a name is free only when its topic is deleted
 			p.delete(s, t)
 			continue
 		}
 		if s.catalog.Topics[id] == nil {
-			restoredNames[name] = true
 			p.Restored = append(p.Restored, t.Name)
 		}
 		p.keep(s, t)
@@ -113,25 +116,26 @@ func (p *RecoveryPlan) delete(s survivor, t *CatalogTopic) {
 	}
 }
 
+// keep notes a topic's log ends. If a group lacks partitions or configs, it sets the topic back so far that the controller sends them.
 func (p *RecoveryPlan) keep(s survivor, t *CatalogTopic) {
-	listed := s.catalog.Topics[t.ID]
-	agrees := listed != nil && len(listed.Groups) == len(t.Groups) && listed.Revision == t.Revision
-
 	ends := make([]int64, len(t.Groups))
 	for n := range int32(len(ends)) {
 		group, part := s.partition(t, n)
-		if part == nil {
-			agrees = agrees && n >= t.Opened
-			ends[n] = (&Open{Adopted: t.Adopted}).AdoptedEnd(n)
+		switch {
+		case part != nil:
+			ends[n] = part.NextOffset
+			t.Configured = min(t.Configured, group.Topics[t.ID].Revision)
 			continue
+		case n < t.Opened:
+			t.Opened = 0 // with only some of the partitions, producers would send keys to the wrong ones
 		}
-		agrees = agrees && group.Topics[t.ID].Revision >= t.Configured
-		ends[n] = part.NextOffset
+		ends[n] = (&Open{Adopted: t.Adopted}).AdoptedEnd(n)
 	}
-
 	p.Catalog.Ends[t.ID] = ends
-	if !agrees {
-		p.Catalog.Reopened = append(p.Catalog.Reopened, *t)
+
+	listed := s.catalog.Topics[t.ID]
+	if listed == nil || len(listed.Groups) != len(t.Groups) || listed.Opened != t.Opened || listed.Revision != t.Revision || listed.Configured != t.Configured {
+		p.Catalog.Changed = append(p.Catalog.Changed, *t)
 	}
 }
 
@@ -150,6 +154,23 @@ func (s survivor) topicIDs() []uint64 {
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)
+}
+
+// newestByName returns the highest id that any log has for each name, also of topics that are deleted.
+func (s survivor) newestByName() map[string]uint64 {
+	newest := make(map[string]uint64)
+	for id, t := range s.catalog.Topics {
+		newest[t.Name] = id
+	}
+	for _, g := range s.groups {
+		for id, o := range g.State.Topics {
+			newest[o.Name] = max(newest[o.Name], id)
+		}
+		for id, name := range g.Closed {
+			newest[name] = max(newest[name], id)
+		}
+	}
+	return newest
 }
 
 // newestState returns a topic with the most partitions and the newest configs that the catalog or a group has for it.
@@ -197,7 +218,7 @@ func (s survivor) wasDeleted(t *CatalogTopic) bool {
 		return true
 	}
 	for _, g := range s.groups {
-		if g.Closed[t.ID] && g.State.Topics[t.ID] == nil {
+		if g.Closed[t.ID] == t.Name && g.State.Topics[t.ID] == nil {
 			return true
 		}
 	}
@@ -212,10 +233,11 @@ func (s survivor) wasDeleted(t *CatalogTopic) bool {
 }
 
 // openedAfterCatalog reports whether a group got a topic from entries that the catalog has lost. The topic's id may be below the
-// catalog's next one all the same, because an adoption reserves it earlier.
+// catalog's next one all the same, because an adoption reserves it earlier. A group that an interrupted recovery has not reached
+// does not count: that recovery has already put every topic that it keeps into the catalog.
 func (s survivor) openedAfterCatalog(id uint64) bool {
 	return slices.ContainsFunc(s.groups, func(g LoggedGroup) bool {
 		o := g.State.Topics[id]
-		return o != nil && o.CatalogIndex > s.catalogIndex
+		return o != nil && o.CatalogIndex > s.catalogIndex && g.State.Recovery >= s.groups[CatalogGroup].State.Recovery
 	})
 }

@@ -83,15 +83,15 @@ func (h *history) reconcileAll() {
 
 // step makes one random change.
 func (h *history) step(rnd *rand.Rand) {
-	name := fmt.Sprint("t", rnd.IntN(4))
+	name := fmt.Sprint("t", rnd.IntN(3))
 	t := h.catalog().TopicByName(name)
 	if t == nil {
 		h.submit(CatalogGroup, Control(KindCreateTopic, CreateTopic{Name: name, Partitions: 1 + rnd.Int32N(3), Groups: historyGroups}))
 		return
 	}
 
-	switch rnd.IntN(10) {
-	case 0:
+	switch rnd.IntN(11) {
+	case 0, 10:
 		h.submit(CatalogGroup, Control(KindDeleteTopic, DeleteTopic{t.ID}))
 	case 1:
 		h.submit(CatalogGroup, Control(KindCreatePartitions, CreatePartitions{t.ID, int32(len(t.Groups)) + 1, historyGroups}))
@@ -113,7 +113,7 @@ func (h *history) step(rnd *rand.Rand) {
 func (h *history) survivor(rnd *rand.Rand) *history {
 	s := newHistory(h.t)
 	for group, log := range h.logs {
-		for _, entry := range log[len(s.logs[group]):max(len(s.logs[group]), len(log)-rnd.IntN(2)*rnd.IntN(20))] {
+		for _, entry := range log[len(s.logs[group]):max(len(s.logs[group]), len(log)-rnd.IntN(2)*rnd.IntN(45))] {
 			_, commands, _ := DecodeEntry(entry)
 			s.submit(uint32(group), commands...)
 		}
@@ -213,9 +213,9 @@ func recoverAndCheck(lost *history, rnd *rand.Rand) *history {
 		}
 	}
 	for _, g := range logged {
-		for id := range g.Closed {
-			if s.catalog().Topics[id] != nil {
-				t.Fatalf("topic %d is kept, although group %d has deleted it on the broker", id, g.State.ID)
+		for id, name := range g.Closed {
+			if kept := s.catalog().TopicByName(name); kept != nil && kept.ID <= id {
+				t.Fatalf("topic %d is kept, although group %d has deleted it on the broker", kept.ID, g.State.ID)
 			}
 		}
 	}
@@ -236,7 +236,7 @@ func TestRecoveryCompletesADeletionThatWasTrimmed(t *testing.T) {
 
 	logged := h.logged()
 	logged[1].Closed = nil
-	if plan := PlanRecovery(logged); !slices.Equal(plan.Catalog.Deleted, []uint64{id}) || len(plan.Catalog.Reopened) > 0 {
+	if plan := PlanRecovery(logged); !slices.Equal(plan.Catalog.Deleted, []uint64{id}) || len(plan.Catalog.Changed) > 0 {
 		t.Errorf("the plan is %+v", plan)
 	}
 }
@@ -258,5 +258,20 @@ func TestRecoveryKeepsAnAdoptedTopic(t *testing.T) {
 	}
 	if _, err := DecodeGroup(h.groups[CatalogGroup].Encode()); err != nil {
 		t.Error(err)
+	}
+}
+
+// A recovery by an earlier release gave the id of a deleted topic to a new one. Group 2 still has the Close of the former.
+func TestRecoveryKeepsATopicWithAReusedID(t *testing.T) {
+	h := newHistory(t)
+	h.submit(2, Control(KindClose, Close{Topic: 1, Name: "t"}))
+	for group := range uint32(historyGroups) {
+		h.submit(group, Control(KindRecover, Recover{Number: 1}))
+	}
+	h.submit(CatalogGroup, Control(KindCreateTopic, CreateTopic{Name: "t", Partitions: 1, Groups: historyGroups}))
+	h.reconcileAll()
+
+	if plan := PlanRecovery(h.logged()); len(plan.Deleted) > 0 || len(plan.Catalog.Changed) > 0 {
+		t.Errorf("the plan is %+v", plan)
 	}
 }

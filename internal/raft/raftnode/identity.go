@@ -39,6 +39,9 @@ type identity struct {
 	// recovery discarded.
 	Recovery int16 `json:"recovery,omitempty"`
 
+	// Recovering is set while lockstep recover has written to only some of the Raft groups.
+	Recovering bool `json:"recovering,omitempty"`
+
 	// Known holds the other members' incarnations, for use before the catalog is loaded.
 	Known map[int32]string `json:"known"`
 

@@ -188,7 +188,7 @@ func TestWipedNodeStaysOut(t *testing.T) {
 		for _, named := range []int32{1, 2} {
 			c.eventually("node 3 is named", func() (bool, string) {
 				why := c.nodes[named].RejectedPeers()[3].Text
-				return strings.Contains(why, "neither votes nor counts"), why
+				return strings.Contains(why, "members replace 3"), why
 			})
 		}
 		c.createTopic(c.nodes[2], "without it") // 1 and 2 go on

@@ -99,6 +99,9 @@ func (n *Node) Init() error {
 	if err != nil {
 		return err
 	}
+	if id.Recovering {
+		return errRecoveryInterrupted
+	}
 	n.identity.Store(id)
 	if id.Member {
 		n.setMemberProblem(finding.Reason{})

@@ -45,7 +45,7 @@ type RecoveredGroup struct {
 // raft.RecoverCluster is not used, because it deletes the log that the broker may still need.
 //
 // The recovery number is saved first. Nodes of the old cluster are rejected from then on, and stop unless they
-// still are a majority. After a crash Recover may be repeated.
+// still are a majority. After a crash the node does not start until Recover is repeated.
 func (n *Node) Recover() (*Recovered, error) {
 	cfg := n.cfg
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, identityFile)); err != nil {
@@ -74,6 +74,7 @@ func (n *Node) Recover() (*Recovered, error) {
 
 	next := *id
 	next.Recovery++
+	next.Recovering = true
 	next.Catalog = min(next.Catalog, logs[fsm.CatalogGroup].LastIndex) // a joining node has the version of the member that admitted it
 	if err := next.save(cfg.DataDir); err != nil {
 		return nil, err
@@ -87,8 +88,15 @@ func (n *Node) Recover() (*Recovered, error) {
 		}
 		out.Groups = append(out.Groups, r)
 	}
+	next.Recovering = false
+	if err := next.save(cfg.DataDir); err != nil {
+		return nil, err
+	}
 	return out, nil
 }
+
+// errRecoveryInterrupted keeps a node from starting. Its other groups would wait for the lost voters for ever.
+var errRecoveryInterrupted = errors.New("lockstep recover was interrupted before it had written to every Raft group: run it again")
 
 // survivingLog is what the stores of one group hold before a recovery.
 type survivingLog struct {
@@ -157,7 +165,7 @@ func (n *Node) planRecovery(logs []survivingLog) *fsm.RecoveryPlan {
 		n.log.Warn("the recovery keeps a topic whose creation the catalog had not received: its committed offsets are lost", "topic", name)
 	}
 	for _, name := range plan.Deleted {
-		n.log.Info("the recovery completes the deletion of a topic, which not every Raft group had received", "topic", name)
+		n.log.Warn("the recovery completes the deletion of a topic, which not every Raft group had received", "topic", name)
 	}
 	return plan
 }

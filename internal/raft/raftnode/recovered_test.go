@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -215,6 +216,8 @@ func TestRecoverOfALearnerIsRefusedBesideItsVoter(t *testing.T) {
 		c := newTestCluster(t, 2, func(cfg *Config) { cfg.Self.Raft = cfg.Peers[cfg.NodeID] })
 		c.start(1, 2)
 		c.waitReady()
+		c.giveLeadership(0, 1)
+		c.giveLeadership(1, 1)
 		c.removeNode(c.nodes[1], c.nodes[1].catalogNode(2))
 		c.stop(2)
 		if err := os.RemoveAll(c.dataDir(2)); err != nil {
@@ -241,6 +244,8 @@ func TestRecoverRefusesBesideAMajorityThatItDoesNotKnow(t *testing.T) {
 		c.start(1, 2, 3)
 		c.waitReady()
 		c.stop(3)
+		c.giveLeadership(0, 1)
+		c.giveLeadership(1, 1)
 		c.removeNode(c.nodes[1], c.nodes[1].catalogNode(3))
 		c.removeNode(c.nodes[1], c.nodes[1].catalogNode(2))
 		c.stop(2)
@@ -248,5 +253,31 @@ func TestRecoverRefusesBesideAMajorityThatItDoesNotKnow(t *testing.T) {
 		if _, err := c.newNode(c.config(3)).Recover(); err == nil || !strings.Contains(err.Error(), "in contact with a majority") {
 			t.Errorf("the recovery beside a running cluster: %v", err)
 		}
+	})
+}
+
+func TestNodeDoesNotStartAfterAnInterruptedRecovery(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, nil)
+		c.start(1)
+		c.waitReady()
+		c.stop(1)
+
+		id, err := loadIdentity(c.dataDir(1), "test", 1, 2)
+		if err != nil {
+			t.Fatal(err)
+		}
+		id.Recovery, id.Recovering = 1, true
+		if err := id.save(c.dataDir(1)); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.newNode(c.config(1)).Init(); !errors.Is(err, errRecoveryInterrupted) {
+			t.Fatalf("the start: %v", err)
+		}
+
+		c.recoverUnheard(c.config(1))
+		c.start(1)
+		c.leader(1)
 	})
 }
