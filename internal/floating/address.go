@@ -81,6 +81,9 @@ type address struct {
 	probed    int       // probes without a response
 	renewed   time.Time
 	announced time.Time
+	// redirected is set once the next holder was announced in this phase. Each announcement can cause further claims: with
+	// IPv6 the machine hears its own.
+	redirected bool
 
 	rival rival
 	// lastOccupant outlasts the rival: a machine that has fallen silent may only be restarting.
@@ -182,7 +185,7 @@ func (a *address) fail(now time.Time, err error) {
 
 func (a *address) enter(p phase, now time.Time, nextStep time.Duration) {
 	a.phase, a.since, a.due = p, now, now.Add(nextStep)
-	a.probed, a.sleep = 0, sleepers{}
+	a.probed, a.redirected, a.sleep = 0, false, sleepers{}
 }
 
 func (a *address) stepFree(now time.Time, wanted, takeBack bool) {
@@ -277,7 +280,8 @@ func (a *address) claimed(now time.Time, by net.HardwareAddr) {
 	a.rival.at, a.rival.last = by, now
 
 	switch {
-	case a.phase == leaving:
+	case a.phase == leaving && !a.redirected:
+		a.redirected = true
 		_ = a.link.announce(by) // that machine announces it too, if it can
 	case a.phase == held && (!a.own || a.rival.lasted() >= contestedFor):
 		a.leave(now, "the machine "+by.String()+" has it")

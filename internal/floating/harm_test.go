@@ -126,3 +126,26 @@ func TestNodeThatStartsAloneTakesItsAddressBackLater(t *testing.T) {
 		s.wantHolders(time.Second, "when it does", 1, 2, 3)
 	})
 }
+
+// With IPv6 a machine hears its own announcement of the next holder, as one more claim.
+func TestLeavingMachineAnnouncesTheNextHolderOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := runningSubnet(t)
+		standIn := s.machines[2]
+		s.machines[1].killNode()
+		s.wantHolders(5*time.Second, "without the node", 2, 2, 3)
+
+		s.change(func() {
+			standIn.redirects = 0
+			for range 20 {
+				standIn.hear(ip(1), mac(1))
+			}
+		})
+		s.wait(leaveAfter)
+		s.change(func() {
+			if standIn.redirects != 1 {
+				t.Errorf("the stand-in has announced the next holder %d times", standIn.redirects)
+			}
+		})
+	})
+}

@@ -47,7 +47,7 @@ type machine struct {
 	unplugged, brokerIsDown bool
 	// Without a carrier the node still reaches its peers, on another network. A node that is cut off has lost only that one.
 	noCarrier, cutOff bool
-	adds              int
+	adds, redirects   int
 }
 
 const stranger = 4
@@ -287,6 +287,9 @@ func (l simLink) announce(at net.HardwareAddr) error {
 		at = mac(l.id)
 	}
 	return l.do(func() {
+		if !slices.Equal(at, mac(l.id)) {
+			l.redirects++
+		}
 		for _, other := range l.neighbours() {
 			other.hear(l.addr, at)
 			l.s.cached[l.addr] = int32(at[5])
