@@ -208,3 +208,26 @@ func TestClusterOfOneSurvivesADeletedDataDir(t *testing.T) {
 	c.awaitOutput(1, statusCommand, nil, 0, `  healthy  `)
 	c.stillHas(records)
 }
+
+// A failing /livez would have the node restarted, and only its process has the deleted files.
+func TestDeletedDataDirWithOneFileLeftElsewhere(t *testing.T) {
+	c := startConfigured(t, 3, func(*configs.Config) {})
+	c.awaitHealthy()
+	c.createTopic(1, "t", 1)
+	records := c.produce(c.client(c.kafka(1)), "t", "before", 1, 3)[0]
+
+	dir := c.nodes[2].cfg.DataDir
+	inside, outside := filepath.Join(dir, "bindings.db"), dir+"-bindings"
+	c.must(os.Link(inside, outside))
+	c.deleteDataDir(2)
+	c.awaitOutput(1, statusCommand, nil, exitFailed, `bindings.db was moved or has a hard link`, `next: +do not stop that node`)
+	c.livez(2, http.StatusOK, "a restart would lose its files")
+
+	c.must(os.MkdirAll(dir, 0o700))
+	c.must(os.Rename(outside, inside))
+	c.awaitOutput(1, statusCommand, nil, exitFailed, `has written them again`)
+	c.stop(2)
+	c.start(2)
+	c.awaitHealthy()
+	c.stillHas(records)
+}

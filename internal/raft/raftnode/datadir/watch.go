@@ -201,6 +201,8 @@ func (w *Watch) look() (deleted []string) {
 	switch {
 	case w.overwritten != "":
 		w.report(finding.WrongDataDir, "%s was overwritten while it ran", w.overwritten)
+	case moved != nil && deleted != nil: // only this process has the deleted ones, so nothing may restart it
+		w.report(finding.DataDirDeleted, "%s deleted while it ran, and it cannot write them again: %s was moved or has a hard link", were(deleted), moved[0])
 	case moved != nil:
 		w.report(finding.DataDirMoved, "%s moved or hidden while it ran", were(moved))
 	case deleted == nil:
