@@ -16,7 +16,6 @@ import (
 
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/node"
-	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/testkit/raftwire"
 	"lockstep/internal/testkit/simnet"
 	"lockstep/internal/testkit/testdir"
@@ -48,8 +47,6 @@ type recoveryRound struct {
 	survivor *machine
 	apps     *applications
 
-	lastStatus status.Cluster // the survivor's, before its recovery
-
 	mu      sync.Mutex           // guards lagFrom
 	lagFrom map[uint32]time.Time // by Raft group, when its messages stop reaching the survivor
 }
@@ -62,7 +59,7 @@ func newRecoveryRound(t *testing.T, seed uint64, dir string) *recoveryRound {
 	r.survivor = r.machines[rnd.IntN(c.brokers())]
 	r.apps = newApplications(r.round)
 	r.net.Intercept(func(from, to int32) (there, back simnet.Relay) {
-		if from == to || from == clientsHost {
+		if from == to || from >= writersHost {
 			return simnet.Unchanged, simnet.Unchanged
 		}
 		return raftwire.Relays(r.dropIfLagging)
@@ -141,46 +138,25 @@ func (r *recoveryRound) loseMajority() {
 		m.stopBroker()
 	}
 	r.pass(time.Duration(1+r.rnd.IntN(6)) * tick)
-	r.lastStatus = r.survivor.status()
 	r.survivor.stopNode()
 	r.setLag(nil)
 }
 
 func (r *recoveryRound) recoverSurvivor() {
 	m := r.survivor
-	behind := r.brokerLacksEntries(r.recover())
-	if r.rnd.IntN(5) == 0 { // an operator who is not sure runs the command again
-		r.recover()
+	for range 1 + r.rnd.IntN(5)/4 { // an operator who is not sure runs the command again
+		recovered, err := node.RecoverOn(m.host, m.config(), "test", r.log.Named("recover"))
+		r.must(err)
+		r.tell("node %s is recovered: %+v", m, *recovered)
 	}
 
 	// Unlike Kafka, the embedded broker keeps one epoch for a producer in all partitions. After a record of the new epoch it
-	// would refuse the earlier records that another partition still lacks.
-	if behind {
-		r.tell("clients wait until the broker has the entries from before the recovery")
-		r.net.Cut(clientsHost, m.id, 1)
-	}
+	// would refuse the earlier records that another partition still lacks. So only the consumer reaches the node at once.
+	r.net.Cut(writersHost, m.id, 1)
 	r.apps.noteRecovery(m)
 	m.startNode()
 	r.awaitApplications("the recovered node is healthy", func() bool { return m.node.Status().Healthy })
-	if behind {
-		r.net.Cut(clientsHost, m.id, -1)
-	}
-}
-
-func (r *recoveryRound) recover() *raftnode.Recovered {
-	m := r.survivor
-	recovered, err := node.RecoverOn(m.host, m.config(), "test", r.log.Named("recover"))
-	r.must(err)
-	r.tell("node %s is recovered: %+v", m, *recovered)
-	return recovered
-}
-
-func (r *recoveryRound) brokerLacksEntries(recovered *raftnode.Recovered) bool {
-	return slices.ContainsFunc(r.lastStatus.Groups, func(g status.Group) bool {
-		return !slices.ContainsFunc(g.Members, func(replica status.Replica) bool {
-			return replica.Node == r.survivor.id && replica.Broker >= recovered.Groups[g.Group].LastIndex
-		})
-	})
+	r.net.Cut(writersHost, m.id, -1)
 }
 
 // returnOldNodes starts the lost machines with their disks. Their nodes must stop before they serve anybody.

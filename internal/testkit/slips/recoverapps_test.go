@@ -18,8 +18,8 @@ const (
 	// orders is the topic that the group consumes. It is never deleted.
 	orders           = "orders"
 	ordersPartitions = 3
-	// clientsHost is the id of the applications' machine in the network.
-	clientsHost = 100
+	// The ids of the applications' machines in the network.
+	writersHost, consumerHost = 100, 101
 )
 
 // applications are clients of franz-go that run throughout a recovery: a producer, a consumer group, short-lived producers, and
@@ -59,11 +59,7 @@ func (a *applications) String() string {
 // newClient returns a client, and the function that closes it. It is also closed when the context ends, because nothing else makes
 // an idempotent producer give up a record that it has sent.
 func (a *applications) newClient(ctx context.Context, opts ...kgo.Opt) (client *kgo.Client, closeClient func()) {
-	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
-		return a.r.net.Host(clientsHost).Dial(ctx, address)
-	}
-
-	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(a.seeds()...), kgo.Dialer(dial), kgo.MetadataMinAge(tick),
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(a.seeds()...), a.dialFrom(writersHost), kgo.MetadataMinAge(tick),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression())}, opts...)...)
 	if err != nil {
 		panic(err) // the options are constant
@@ -75,6 +71,12 @@ func (a *applications) newClient(ctx context.Context, opts ...kgo.Opt) (client *
 			client.CloseAllowingRebalance()
 		}
 	}
+}
+
+func (a *applications) dialFrom(host int32) kgo.Opt {
+	return kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
+		return a.r.net.Host(host).Dial(ctx, address)
+	})
 }
 
 // seeds returns the addresses for a new client. After the recovery those of the lost machines are left out.
@@ -213,7 +215,7 @@ func (a *applications) consume() {
 
 	opts := []kgo.Opt{kgo.ConsumerGroup("billing"), kgo.ConsumeTopics(orders), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
 		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.OnPartitionsLost(forget), kgo.OnPartitionsRevoked(forget),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.OnPartitionsLost(forget), kgo.OnPartitionsRevoked(forget), a.dialFrom(consumerHost),
 		kgo.WithLogger(kgo.BasicLogger(a.r.log.Named("consumer").StandardWriter(&hclog.StandardLoggerOptions{}), kgo.LogLevelDebug, nil))}
 	if a.r.seed%2 == 1 {
 		opts = append(opts, kgo.ServerSideBalancer())
