@@ -76,8 +76,6 @@ type storm struct {
 	*harness.Site
 	random *rand.Rand
 	now    []lasting
-	// unknown are the machines that another node may take for a stranger, because it has started while they were away.
-	unknown map[int]bool
 }
 
 const maxFaults = 3
@@ -94,7 +92,6 @@ func TestFloatingFaults(t *testing.T) {
 	}
 	seed := harness.EnvInt(t, "FLOATING_SEED", 1)
 	s := &storm{Site: harness.NewSite(t, harness.NewMachines(t, 3), siteOpts()), random: rand.New(rand.NewPCG(uint64(seed), 0))}
-	s.unknown = make(map[int]bool)
 	s.CreateTopic(s.Node(1), topic, partitions)
 	w := startClients(s.Site)
 
@@ -151,11 +148,6 @@ func (s *storm) endFault(i int) {
 	s.T.Logf("%s machine %d: no longer %s", time.Now().Format("15:04:05.0"), l.machine, l.name)
 	s.now = slices.Delete(s.now, i, i+1)
 	l.end(s.Site, l.machine)
-
-	for _, id := range nodeIDs {
-		restarted := l.machine != id && slices.Contains(l.parts, node)
-		s.unknown[id] = s.unknown[id] || restarted && s.lacks(id, cable, peers, node, helper)
-	}
 }
 
 // awaitSettled returns how long it took until the holders were right, and stayed so for longer than a dead helper's addresses live.
@@ -171,15 +163,10 @@ func (s *storm) awaitSettled() time.Duration {
 			}
 		}
 	}
-
-	if len(s.now) == 0 {
-		clear(s.unknown)
-	}
 	return rightSince.Sub(began)
 }
 
-// checkHolders allows an address no holder only if no node with a majority, a broker and a helper is left, or if the
-// others may have seen it on a machine that they do not know.
+// checkHolders allows an address no holder only if no node with a majority, a broker and a helper is left.
 func (s *storm) checkHolders() error {
 	with := func(parts ...string) []int {
 		return slices.DeleteFunc(slices.Clone(nodeIDs), func(id int) bool { return s.lacks(id, parts...) })
@@ -191,8 +178,7 @@ func (s *storm) checkHolders() error {
 
 	holders, err := s.Holders(with(cable))
 	for _, id := range nodeIDs {
-		got, standInDue := holders[id], len(able) > 0 && !s.unknown[id]
-		if len(got) > 1 || len(got) == 0 && standInDue || slices.Contains(able, id) && !slices.Equal(got, []int{id}) {
+		if got := holders[id]; len(got) > 1 || len(got) == 0 && len(able) > 0 || slices.Contains(able, id) && !slices.Equal(got, []int{id}) {
 			return fmt.Errorf("the address of node %d is on machines %v, while %v could hold it", id, got, able)
 		}
 	}

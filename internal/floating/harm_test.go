@@ -121,7 +121,7 @@ func TestNodeThatStartsAloneTakesItsAddressBackLater(t *testing.T) {
 
 		s.change(func() { m.cutOff = true })
 		m.startNode()
-		s.wantHolders(time.Minute, "while it does not know the stand-in's machine", 2, 2, 3)
+		s.wantHolders(time.Minute, "while it does not reach the stand-in", 2, 2, 3)
 		s.change(func() { m.cutOff = false })
 		s.wantHolders(time.Second, "when it does", 1, 2, 3)
 	})

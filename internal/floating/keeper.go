@@ -47,11 +47,11 @@ type Keeper struct {
 	isLocal   func(netip.Addr) bool
 
 	clients *clients
+	members *members
 	state   watch.Value[state]
 
 	// Owned by Run.
-	chosen   map[netip.Addr]time.Time // since when this node should stand in
-	machines map[int32]string         // the hardware addresses that each node has reported last
+	chosen map[netip.Addr]time.Time // since when this node should stand in
 }
 
 // state is what the Keeper tells the rest of the node. It is immutable.
@@ -67,7 +67,7 @@ func NewKeeper(cfg configs.Config, cluster Cluster, peers Peers, log hclog.Logge
 
 func newKeeper(cfg configs.Config, cluster Cluster, peers Peers, log hclog.Logger, isLocal func(netip.Addr) bool) *Keeper {
 	k := &Keeper{self: cfg.Node.ID, addresses: cfg.FloatingAddresses(), cluster: cluster, peers: peers, log: log, isLocal: isLocal,
-		chosen: make(map[netip.Addr]time.Time), machines: make(map[int32]string),
+		chosen: make(map[netip.Addr]time.Time), members: loadMembers(cfg, log),
 		dial: func(ctx context.Context) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", cfg.Floating.Socket)
 		}}
@@ -99,6 +99,7 @@ func (k *Keeper) Held() (all []string) {
 func (k *Keeper) Run(ctx context.Context) {
 	var parts sync.WaitGroup
 	defer parts.Wait()
+	parts.Go(func() { k.members.saveChanges(ctx) })
 
 	var peers []int32
 	for _, a := range k.addresses {

@@ -3,8 +3,6 @@ package floating
 import (
 	"cmp"
 	"net/netip"
-	"slices"
-	"strings"
 
 	"lockstep/internal/cluster/monitor"
 )
@@ -16,11 +14,9 @@ import (
 // It also returns the occupants that the helper should remember instead: none once a member holds the address, and otherwise the
 // stranger that the address's own node has seen.
 func (k *Keeper) judgeOccupants(now conditions, reports map[int32]*monitor.FloatingReport) (judged conditions, occupants map[netip.Addr]string) {
-	k.machines[k.self] = k.Report().HardwareAddrs
+	k.members.record(k.self, k.Report().HardwareAddrs)
 	for id, r := range reports {
-		if r.HardwareAddrs != "" {
-			k.machines[id] = r.HardwareAddrs
-		}
+		k.members.record(id, r.HardwareAddrs)
 	}
 
 	judged, occupants = make(conditions), make(map[netip.Addr]string)
@@ -37,19 +33,10 @@ func (k *Keeper) judgeOccupants(now conditions, reports map[int32]*monitor.Float
 		if occupant != c.LastOccupant {
 			occupants[a.Address] = occupant
 		}
-		if !k.isMember(occupant) {
+		if !k.members.has(occupant) {
 			c.stranger = occupant
 		}
 		judged[a.Address] = c
 	}
 	return judged, occupants
-}
-
-func (k *Keeper) isMember(hardwareAddr string) bool {
-	for _, all := range k.machines {
-		if slices.Contains(strings.Fields(all), hardwareAddr) {
-			return true
-		}
-	}
-	return false
 }

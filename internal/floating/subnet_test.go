@@ -36,6 +36,7 @@ type subnet struct {
 type machine struct {
 	id       int32
 	s        *subnet
+	dataDir  string
 	expires  map[netip.Addr]time.Time // the kernel's addresses; zero: never
 	claims   map[netip.Addr]chan<- claim
 	keeper   *Keeper
@@ -69,7 +70,8 @@ func configOf(id int32) configs.Config {
 func newSubnet(t *testing.T) *subnet {
 	s := &subnet{t: t, sockets: simnet.New(1), machines: make(map[int32]*machine), cached: make(map[netip.Addr]int32)}
 	for id := int32(1); id <= stranger; id++ {
-		s.machines[id] = &machine{id: id, s: s, expires: make(map[netip.Addr]time.Time), claims: make(map[netip.Addr]chan<- claim)}
+		s.machines[id] = &machine{id: id, s: s, dataDir: t.TempDir(),
+			expires: make(map[netip.Addr]time.Time), claims: make(map[netip.Addr]chan<- claim)}
 	}
 
 	t.Cleanup(func() {
@@ -137,7 +139,9 @@ func (m *machine) endHelper() {
 }
 
 func (m *machine) startNode() {
-	k := newKeeper(configOf(m.id), m, m, hclog.NewNullLogger(), func(addr netip.Addr) (local bool) {
+	cfg := configOf(m.id)
+	cfg.DataDir = m.dataDir
+	k := newKeeper(cfg, m, m, hclog.NewNullLogger(), func(addr netip.Addr) (local bool) {
 		m.s.change(func() { local = m.has(addr) })
 		return local
 	})

@@ -1,0 +1,115 @@
+package floating
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/configs"
+	"lockstep/internal/sys/durable"
+	"lockstep/internal/sys/watch"
+)
+
+const (
+	membersFile    = "hardware-addresses.json"
+	maxMembersFile = 64 << 10
+)
+
+// members has the hardware addresses that each node has reported last. They are kept in data_dir, because a node that starts
+// while a member is unreachable would otherwise take that member's machine for a stranger.
+type members struct {
+	path      string
+	addresses []configs.FloatingAddress
+	log       hclog.Logger
+
+	known  map[int32]string              // owned by Keeper.Run
+	toSave watch.Value[map[int32]string] // immutable; nil until something has changed
+}
+
+// loadMembers knows no member if the file is missing or damaged. The nodes' reports fill it again.
+func loadMembers(cfg configs.Config, log hclog.Logger) *members {
+	m := &members{path: filepath.Join(cfg.DataDir, membersFile), addresses: cfg.FloatingAddresses(), log: log, known: make(map[int32]string)}
+	saved, err := readMembers(m.path)
+	if err == nil {
+		maps.Copy(m.known, saved)
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		log.Warn("cannot read the members' hardware addresses, so the node learns them again", "file", m.path, "error", err)
+	}
+	return m
+}
+
+func readMembers(path string) (saved map[int32]string, _ error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+
+	err = json.NewDecoder(io.LimitReader(f, maxMembersFile)).Decode(&saved)
+	return saved, err
+}
+
+// record ignores an empty report, which a node sends while it has no helper or no usable interface.
+func (m *members) record(node int32, hardwareAddrs string) {
+	if hardwareAddrs == "" || m.known[node] == hardwareAddrs {
+		return
+	}
+	m.known[node] = hardwareAddrs
+
+	// Only nodes of floating.addresses are saved, so that the file does not grow as members come and go.
+	listed := make(map[int32]string)
+	for _, a := range m.addresses {
+		if all, known := m.known[a.Node]; known {
+			listed[a.Node] = all
+		}
+	}
+	m.toSave.Set(listed)
+}
+
+func (m *members) has(hardwareAddr string) bool {
+	for _, all := range m.known {
+		if slices.Contains(strings.Fields(all), hardwareAddr) {
+			return true
+		}
+	}
+	return false
+}
+
+// saveChanges works until ctx ends. It needs its own goroutine: if a slow disk delayed the node's orders, the helper would give up
+// the addresses.
+func (m *members) saveChanges(ctx context.Context) {
+	var last map[int32]string
+	for {
+		next, changed := m.toSave.Changed()
+		if !maps.Equal(next, last) {
+			m.save(next)
+			last = next
+		}
+
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// save never creates data_dir, which the operator may have moved away.
+func (m *members) save(all map[int32]string) {
+	raw, err := json.Marshal(all)
+	if err == nil {
+		err = durable.WriteFile(m.path, raw)
+	}
+	if err != nil {
+		m.log.Warn("cannot save the members' hardware addresses", "file", m.path, "error", err)
+	}
+}
