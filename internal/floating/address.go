@@ -2,6 +2,7 @@ package floating
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -45,6 +46,8 @@ type link interface {
 	check() error
 	// hardwareAddrs returns those with which this machine may respond, with spaces between them.
 	hardwareAddrs() string
+	// subnet returns the one in which the interface had the address when the link was opened.
+	subnet() netip.Prefix
 	// add puts the address on the interface, or renews it. A lifetime of 0 is unlimited.
 	add(lifetime time.Duration) error
 	remove() error
@@ -74,6 +77,9 @@ type address struct {
 	link     link // nil if it is not open
 	unusable string
 	checked  time.Time
+	// firstSubnet is that of the first link. When its interface loses its own address, another network with a wider subnet may
+	// seem to fit, but the clients are not there.
+	firstSubnet netip.Prefix
 
 	phase     phase
 	since     time.Time // of phase
@@ -150,7 +156,16 @@ func (a *address) reopen(now time.Time) {
 		return
 	}
 
-	a.link, a.unusable = l, ""
+	a.link = l
+	if !a.firstSubnet.IsValid() {
+		a.firstSubnet = l.subnet()
+	}
+	if l.subnet().Bits() < a.firstSubnet.Bits() {
+		a.fail(now, fmt.Errorf("no network interface of this machine is in its subnet %s any more, only in the wider %s", a.firstSubnet, l.subnet()))
+		return
+	}
+
+	a.unusable = ""
 	if present { // an earlier helper has left it
 		a.enter(held, now, 0)
 		a.renewed = now

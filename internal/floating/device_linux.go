@@ -13,27 +13,26 @@ import (
 
 // Interface returns the name of the network interface on which this machine would hold an address. It needs no capability.
 func Interface(addr netip.Addr) (string, error) {
-	device, _, err := findDevice(addr)
+	device, _, _, err := findDevice(addr)
 	if err != nil {
 		return "", err
 	}
 	return device.Attrs().Name, nil
 }
 
-// findDevice returns the interface with the narrowest subnet that has the address, and whether a helper has put it there. The
-// interface has a carrier, and an address of its own in that subnet.
-func findDevice(addr netip.Addr) (device netlink.Link, present bool, _ error) {
+// findDevice returns the interface with the narrowest subnet that has the address, that subnet, and whether a helper has put
+// the address there. The interface has a carrier, and an address of its own in that subnet.
+func findDevice(addr netip.Addr) (device netlink.Link, subnet netip.Prefix, present bool, _ error) {
 	all, err := listAddresses(addr)
 	if err != nil {
-		return nil, false, err
+		return nil, subnet, false, err
 	}
 
-	var subnet netip.Prefix
 	index := 0
 	for _, a := range all {
 		switch p := prefixOf(&a); {
 		case p.Addr() == addr && !isMarked(&a):
-			return nil, false, errors.New("it is this machine's own address")
+			return nil, subnet, false, errors.New("it is this machine's own address")
 		case p.Addr() == addr:
 			present = true
 		case p.Contains(addr) && p.Bits() > subnet.Bits():
@@ -42,22 +41,22 @@ func findDevice(addr netip.Addr) (device netlink.Link, present bool, _ error) {
 	}
 
 	if index == 0 {
-		return nil, false, errors.New("no network interface of this machine is in its subnet")
+		return nil, subnet, false, errors.New("no network interface of this machine is in its subnet")
 	}
 	if subnet.Bits() < addr.BitLen()-1 && (addr == subnet.Addr() || addr.Is4() && !subnet.Contains(addr.Next())) {
-		return nil, false, fmt.Errorf("it is reserved in its subnet %s", subnet)
+		return nil, subnet, false, fmt.Errorf("it is reserved in its subnet %s", subnet)
 	}
 
 	if device, err = netlink.LinkByIndex(index); err != nil {
-		return nil, false, fmt.Errorf("read the interface of %s: %w", subnet, err)
+		return nil, subnet, false, fmt.Errorf("read the interface of %s: %w", subnet, err)
 	}
 	switch at := device.Attrs(); {
 	case len(at.HardwareAddr) != 6 || at.RawFlags&unix.IFF_NOARP != 0:
-		return nil, false, fmt.Errorf("its subnet is on %s, which is no Ethernet", at.Name)
+		return nil, subnet, false, fmt.Errorf("its subnet is on %s, which is no Ethernet", at.Name)
 	case at.RawFlags&unix.IFF_LOWER_UP == 0:
-		return nil, false, fmt.Errorf("the interface %s has %w", at.Name, ErrNoCarrier)
+		return nil, subnet, false, fmt.Errorf("the interface %s has %w", at.Name, ErrNoCarrier)
 	}
-	return device, present, nil
+	return device, subnet, present, nil
 }
 
 func familyOf(addr netip.Addr) int {

@@ -38,6 +38,24 @@ func TestInterfaceWithoutCarrierHasNoAddress(t *testing.T) {
 	})
 }
 
+func TestAddressDoesNotMoveToAWiderSubnet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := runningSubnet(t)
+		m := s.machines[1]
+		s.change(func() { m.widerOnly = true })
+		s.wantHolders(time.Minute, "without the interface's own address", 2, 2, 3)
+		m.wantFinding(finding.AddressNotHeld, "only in the wider 192.0.0.0/16")
+
+		s.change(func() { m.widerOnly = false })
+		s.wantHolders(3*time.Second, "with that address", 1, 2, 3)
+
+		s.change(func() { m.widerOnly = true })
+		m.endHelper()
+		m.startHelper()
+		s.wantHolders(3*time.Second, "after the helper's restart", 1, 2, 3)
+	})
+}
+
 func (s *subnet) occupy(node int32) {
 	s.change(func() { s.machines[stranger].expires[ip(node)] = time.Time{} })
 }

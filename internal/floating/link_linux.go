@@ -23,6 +23,7 @@ type kernelLink struct {
 	neighbours
 	addr   netip.Addr
 	device netlink.Link
+	prefix netip.Prefix
 	own    string // this machine's hardware addresses
 
 	closed atomic.Bool
@@ -37,7 +38,7 @@ func openLink(addr netip.Addr, claims chan<- claim) (_ link, present bool, err e
 		}
 	}()
 
-	device, present, err := findDevice(addr)
+	device, subnet, present, err := findDevice(addr)
 	if err != nil {
 		return nil, false, err
 	}
@@ -52,7 +53,7 @@ func openLink(addr netip.Addr, claims chan<- claim) (_ link, present bool, err e
 		return nil, false, withCapability(fmt.Errorf("listen on %s: %w", at.Name, err), "CAP_NET_RAW")
 	}
 
-	l := &kernelLink{neighbours: n, addr: addr, device: device, own: listHardwareAddrs(at.HardwareAddr, interfaces)}
+	l := &kernelLink{neighbours: n, addr: addr, device: device, prefix: subnet, own: listHardwareAddrs(at.HardwareAddr, interfaces)}
 	l.reader.Go(func() { l.passClaims(interfaces, claims) })
 	return l, present, nil
 }
@@ -72,6 +73,8 @@ func listHardwareAddrs(first net.HardwareAddr, interfaces []net.Interface) strin
 }
 
 func (l *kernelLink) hardwareAddrs() string { return l.own }
+
+func (l *kernelLink) subnet() netip.Prefix { return l.prefix }
 
 func withCapability(err error, name string) error {
 	if errors.Is(err, os.ErrPermission) {
@@ -114,7 +117,7 @@ func (l *kernelLink) entry(lifetime time.Duration) *netlink.Addr {
 }
 
 func (l *kernelLink) check() error {
-	device, _, err := findDevice(l.addr)
+	device, _, _, err := findDevice(l.addr)
 	if err != nil {
 		return err
 	}

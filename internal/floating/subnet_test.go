@@ -49,6 +49,8 @@ type machine struct {
 	// Without a carrier the node still reaches its peers, on another network. A node that is cut off has lost only that one.
 	noCarrier, cutOff bool
 	adds, redirects   int
+	// widerOnly is set when the interface has lost its own address, and another has a wider subnet.
+	widerOnly bool
 }
 
 const stranger = 4
@@ -225,16 +227,19 @@ func (m *machine) Call(ctx context.Context, node int32, _ uint8, payload []byte)
 // simLink implements link.
 type simLink struct {
 	*machine
-	addr netip.Addr
+	addr  netip.Addr
+	wider bool // machine.widerOnly when the link was opened
 }
 
 func (m *machine) open(addr netip.Addr, claims chan<- claim) (l link, present bool, _ error) {
-	if err := (simLink{m, addr}).check(); err != nil {
-		return nil, false, errors.Join(err, simLink{m, addr}.remove())
+	opened := simLink{machine: m, addr: addr}
+	m.s.change(func() { opened.wider = m.widerOnly })
+	if err := opened.check(); err != nil {
+		return nil, false, errors.Join(err, opened.remove())
 	}
 
 	m.s.change(func() { m.claims[addr], present = claims, m.has(addr) })
-	return simLink{m, addr}, present, nil
+	return opened, present, nil
 }
 
 func (l simLink) do(step func()) error {
@@ -250,12 +255,21 @@ func (l simLink) check() (err error) {
 	l.s.change(func() {
 		if l.noCarrier {
 			err = ErrNoCarrier
+		} else if l.wider != l.widerOnly {
+			err = errors.New("the interface has changed")
 		}
 	})
 	return err
 }
 
 func (l simLink) hardwareAddrs() string { return mac(l.id).String() }
+
+func (l simLink) subnet() netip.Prefix {
+	if l.wider {
+		return netip.MustParsePrefix("192.0.0.0/16")
+	}
+	return netip.MustParsePrefix("192.0.2.0/24")
+}
 
 func (l simLink) add(lifetime time.Duration) error {
 	var end time.Time
