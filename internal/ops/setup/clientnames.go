@@ -109,8 +109,8 @@ func (p *Plan) floats() bool {
 
 func (p *Plan) hasClientNames() bool { return p.floats() || p.BootstrapName != "" }
 
-// checkClientNames is for a Plan that has its listeners.
-func (p *Plan) checkClientNames() error {
+// checkClientNames is for a Plan that has its listeners. given are the options of this command, without those of earlier ones.
+func (p *Plan) checkClientNames(given ClientNames) error {
 	switch {
 	case !p.hasClientNames():
 		return nil
@@ -118,16 +118,24 @@ func (p *Plan) checkClientNames() error {
 		return errors.New("--floating needs nodes under systemd, and these run in containers: use --bootstrap-name")
 	case p.floats() && !slices.ContainsFunc(p.Listeners, Listener.floats):
 		return errors.New("--floating needs a listener on every interface, and the broker binds one: name it in --listeners, which opens it on all")
-	}
-	for _, l := range p.Listeners {
-		if p.BootstrapName != "" && l.hasKerberos(p.Shared) {
-			return fmt.Errorf("--bootstrap-name: the listener %q has GSSAPI, and a Kerberos ticket for that name is valid at one broker only: "+
-				"leave the option out, and list all nodes in the applications' bootstrap.servers", l.Name)
-		}
+	case given.BootstrapName != "" && p.onlyKerberos():
+		return errors.New("--bootstrap-name: clients can log in only with GSSAPI, and a Kerberos ticket for that name is valid at one broker only: " +
+			"leave the option out, and list all nodes in the applications' bootstrap.servers")
 	}
 
 	p.Version = max(p.Version, clientNamesVersion)
 	return p.checkQuorumHosts()
+}
+
+// onlyKerberos reports whether no listener takes a client without a GSSAPI login.
+func (p *Plan) onlyKerberos() bool {
+	for _, l := range p.Listeners {
+		mechanisms := p.Shared.Of(l.Name).List("sasl.enabled.mechanisms")
+		if !l.hasKerberos(p.Shared) || slices.ContainsFunc(mechanisms, func(m string) bool { return m != "GSSAPI" }) {
+			return false
+		}
+	}
+	return true
 }
 
 // hasKerberos reports whether a broker with these settings takes GSSAPI logins at the listener, which is Kafka's default.

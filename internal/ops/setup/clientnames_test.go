@@ -152,9 +152,9 @@ func TestDynamicQuorumNeedsTheMachinesName(t *testing.T) {
 	}
 }
 
-func TestBootstrapNameExcludesKerberos(t *testing.T) {
+func TestBootstrapNameNeedsALoginBesideKerberos(t *testing.T) {
 	const sasl = "listeners=SASL_PLAINTEXT://:9092\n"
-	for _, mechanisms := range []string{"", "sasl.enabled.mechanisms=PLAIN,GSSAPI"} {
+	for _, mechanisms := range []string{"", "sasl.enabled.mechanisms=GSSAPI"} {
 		s := newSite(t, sasl+mechanisms)
 		s.BootstrapName = oldName
 		wantError(t, s.try(), "Kerberos ticket")
@@ -164,7 +164,29 @@ func TestBootstrapNameExcludesKerberos(t *testing.T) {
 		wantError(t, err, "Kerberos ticket")
 	}
 
-	s := newSite(t, sasl+"listener.name.sasl_plaintext.sasl.enabled.mechanisms=PLAIN")
-	s.BootstrapName = oldName
-	s.create()
+	for _, settings := range []string{
+		sasl + "listener.name.sasl_plaintext.sasl.enabled.mechanisms=PLAIN",
+		sasl + "sasl.enabled.mechanisms=PLAIN,GSSAPI",
+		"listeners=SASL_PLAINTEXT://:9092,PLAINTEXT://:9094\n",
+	} {
+		s := newSite(t, settings)
+		s.BootstrapName = oldName
+		s.create()
+	}
+}
+
+// 1.2.0 accepted a bootstrap name with Kerberos alone.
+func TestEarlierBootstrapNameIsNotRefusedForKerberos(t *testing.T) {
+	s := newSite(t, "listeners=SASL_PLAINTEXT://:9092\n")
+	dir := s.create().Dir
+	d, err := open(dir, s.Certificates)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.lock.Close()
+
+	d.plan.BootstrapName = oldName
+	if err := d.plan.checkClientNames(ClientNames{Floating: []string{"192.0.2.11"}}); err != nil {
+		t.Error(err)
+	}
 }

@@ -137,7 +137,7 @@ func Create(o Options, b *Broker) (string, error) {
 	notes = append(notes, p.takeSettings(b, o.Sets)...)
 	ofLogins, err := p.takeLogins(b)
 	if err == nil {
-		err = p.checkClientNames()
+		err = p.checkClientNames(o.ClientNames)
 	}
 	if err != nil {
 		return "", err

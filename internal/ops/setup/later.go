@@ -163,7 +163,7 @@ func RenewFor(dir string, c Certificates, names ClientNames) (string, error) {
 	p, files := d.plan, tree{}
 	var notes []string
 	if names.Floating != nil || names.BootstrapName != "" {
-		if err := cmp.Or(p.takeClientNames(names), p.checkClientNames()); err != nil {
+		if err := cmp.Or(p.takeClientNames(names), p.checkClientNames(names)); err != nil {
 			return "", withPlanNote(err)
 		}
 		if files[planFile], err = p.encode(); err != nil {
