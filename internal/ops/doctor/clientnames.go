@@ -71,7 +71,13 @@ func (c clientNames) brokersOwnNames(ctx context.Context) []Finding {
 			"the broker does not return its settings: %v", err)
 	}
 
-	needed, moving := kafkaconf.Properties(settings).QuorumHosts(), c.cfg.MovingHosts()
+	// If raft.peers has IP addresses, an advertised name may be the machine's own, which the operator will replace and not move.
+	certain := c.cfg
+	if slices.ContainsFunc(c.cfg.Raft.Peers, c.isSelfByIP) {
+		certain.AdvertisedListeners = nil
+	}
+
+	needed, moving := kafkaconf.Properties(settings).QuorumHosts(), certain.MovingHosts()
 	for _, hosts := range needed {
 		for _, host := range hosts {
 			if slices.ContainsFunc(c.addressesOf(ctx, net.JoinHostPort(host, "0")), c.isFloating) {
@@ -80,13 +86,25 @@ func (c clientNames) brokersOwnNames(ctx context.Context) []Finding {
 		}
 	}
 
-	key, host := needed.Among(moving)
-	if key == "" {
-		return ok("it needs no floating or bootstrap name for its controller or ZooKeeper")
+	const (
+		what   = "the broker's %s has %s for its controller or ZooKeeper"
+		rename = "in the broker's configuration file, give that setting a name that stays on its machine, and restart the broker"
+	)
+	if key, host := needed.Among(moving); key != "" {
+		return []Finding{{Severity: Error, What: fmt.Sprintf(what, key, host),
+			Why: "as a floating or bootstrap name, that leads to other machines, so the broker may not start again", Next: rename}}
 	}
-	return []Finding{{Severity: Error, What: fmt.Sprintf("the broker's %s has %s for its controller or ZooKeeper", key, host),
-		Why:  "as a floating or bootstrap name, that leads to other machines, so the broker may not start again",
-		Next: "in the broker's configuration file, give that setting a name that stays on its machine, and restart the broker"}}
+	if key, host := needed.Among(c.cfg.MovingHosts()); key != "" {
+		return []Finding{{Severity: Warning, What: fmt.Sprintf(what, key, host),
+			Why:  "the node advertises that name too; if you let it resolve to a floating address, the broker may not start again",
+			Next: "leave that name as it is in DNS, and change advertised_listeners; or, before you change DNS, " + rename}}
+	}
+	return ok("it needs no floating or bootstrap name for its controller or ZooKeeper")
+}
+
+func (c clientNames) isSelfByIP(p configs.Peer) bool {
+	_, err := netip.ParseAddrPort(p.Address)
+	return p.ID == c.cfg.Node.ID && err == nil
 }
 
 func (c clientNames) isFloating(addr netip.Addr) bool {

@@ -89,6 +89,14 @@ func TestBrokerNeedsNoNameThatMoves(t *testing.T) {
 		has(t, find(host), Error, "zookeeper.connect has "+host)
 	}
 
+	c.cfg.Raft.Peers[0].Address = "192.0.2.1:7400" // k1 may now be the machine's own name
+	has(t, find("k1"), Warning, "zookeeper.connect has k1")
+	c.cfg.AdvertisedListeners[0].Host = "alias"
+	for _, host := range []string{"alias", "all", "192.0.2.11"} {
+		has(t, find(host), Error, "zookeeper.connect has "+host)
+	}
+
+	c.cfg.Raft.Peers[0].Address = "m1:7400"
 	c.cfg.AdvertisedListeners[0].Host = "m1" // as before the operator advertises new names
 	has(t, find("m1"), OK, "it needs no floating or bootstrap name")
 
