@@ -121,7 +121,7 @@ func removeMarked(addr netip.Addr) error {
 }
 
 // maxRouters bounds the packets of one announcement, because switches limit the rate of ARP.
-const maxRouters = 3
+const maxRouters = 2
 
 // findRouters returns the gateways of an interface's routes of the same IP version, in all routing tables.
 func findRouters(device netlink.Link, like netip.Addr) (routers []netip.Addr) {
