@@ -7,7 +7,9 @@ import (
 
 const startHelper = "run systemctl enable --now lockstep-floating on that machine, and read its log"
 
-const leaveToStranger = "choose another address; if that machine has given this one up for good, run systemctl restart lockstep-floating on this node's machine"
+// leaveToStranger takes the id of the node whose helper remembers the stranger.
+const leaveToStranger = "choose another address. If that machine has given this address up for good, " +
+	"run systemctl restart lockstep-floating on the machine of node %d instead"
 
 // strangersUse stays the same whether or not that machine responds now, because the helper no longer asks.
 func (c condition) strangersUse() string {
@@ -34,7 +36,7 @@ func ofOwn(a configs.FloatingAddress, c condition, noHelper error) []finding.Fin
 		f.What += ": " + c.obstacle()
 	case c.stranger != "":
 		f.What += ": " + c.strangersUse()
-		f = f.WithNext(leaveToStranger)
+		f = f.WithNext(leaveToStranger, a.Node)
 	case c.Occupant != "":
 		f.What += ": the machine " + c.Occupant + " responds to it"
 	default:
@@ -45,14 +47,14 @@ func ofOwn(a configs.FloatingAddress, c condition, noHelper error) []finding.Fin
 }
 
 // ofAnother says why the node cannot stand in. An owner that runs reports an occupant itself.
-func ofAnother(a configs.FloatingAddress, c condition, ownerRuns bool) []finding.Finding {
+func ofAnother(self int32, a configs.FloatingAddress, c condition, ownerRuns bool) []finding.Finding {
 	f := finding.New(finding.CannotStandIn, "it cannot take %s, the floating address of node %d: ", a.Address, a.Node)
 	switch {
 	case c.obstacle() != "":
 		f.What += c.obstacle()
 	case c.stranger != "" && !ownerRuns:
 		f.What += c.strangersUse()
-		f = f.WithNext("if that is the machine of node %d, bring the node back; otherwise %s", a.Node, leaveToStranger)
+		f = f.WithNext("if that is the machine of node %d, bring the node back. Otherwise "+leaveToStranger, a.Node, self)
 	case c.Occupant != "" && !ownerRuns:
 		f.What += "the machine " + c.Occupant + " still responds to it"
 		f = f.WithNext("if that is the machine of node %d, bring the node back; only if it is another, free the address", a.Node)

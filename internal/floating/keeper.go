@@ -240,7 +240,7 @@ func (k *Keeper) decide(now conditions, noHelper error) (o order) {
 			c.Occupant = ""
 		}
 		if a.Node != k.self {
-			findings = append(findings, ofAnother(a, c, reports[a.Node] != nil)...)
+			findings = append(findings, ofAnother(k.self, a, c, reports[a.Node] != nil)...)
 		} else if wanted {
 			findings = append(findings, ofOwn(a, c, noHelper)...)
 		}

@@ -168,7 +168,7 @@ func refuseMovingHosts(needed kafkaconf.QuorumHosts, moving []string) error {
 	if key == "" {
 		return nil
 	}
-	return fmt.Errorf("the broker's %s has %s for its controller or ZooKeeper. That will lead to other machines, and the broker could not start again: "+
+	return fmt.Errorf("the broker's %s has %s for its controller or ZooKeeper. That name will lead to other machines, and the broker could not start again: "+
 		"give that setting a name that stays on its machine", key, host)
 }
 
