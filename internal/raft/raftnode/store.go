@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -137,7 +138,7 @@ func openStores(c storeConfig) (*stores, error) {
 
 // openSnapshots opens the snapshots. Only then may the log be trimmed.
 func (s *stores) openSnapshots(incarnation string, log hclog.Logger, wrap func(raft.SnapshotStore) raft.SnapshotStore) error {
-	snaps, err := snapstore.Open(s.dir, incarnation, s.writeInTerm, log, wrap)
+	snaps, err := snapstore.Open(s.dir, incarnation, s.writeSnapshot, log, wrap)
 	if snapstore.IsDiskError(err) {
 		return fmt.Errorf("%w; %s", err, diskguard.AdviceDisk)
 	}
@@ -159,6 +160,21 @@ func (s *stores) writeInTerm(what string, f func() error) error {
 		return err
 	}
 	return s.guard.Write(what, f)
+}
+
+// writeSnapshot does not stop the node if the snapshot's files were deleted or moved meanwhile. The log and the older snapshots are
+// not damaged by that, so only this snapshot fails, and Raft takes or receives another.
+func (s *stores) writeSnapshot(what string, f func() error) error {
+	var gone error
+	err := s.writeInTerm(what, func() error {
+		err := f()
+		if errors.Is(err, os.ErrNotExist) {
+			gone = fmt.Errorf("%s: %w", what, err)
+			return nil
+		}
+		return err
+	})
+	return cmp.Or(err, gone)
 }
 
 // meteredLog times the writes of entries.

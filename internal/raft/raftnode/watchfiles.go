@@ -3,6 +3,7 @@ package raftnode
 import (
 	"cmp"
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -92,6 +93,7 @@ func (s *stores) watchFiles(c storeConfig) error {
 	}
 
 	s.guard.Hold, s.end.OnOverwritten = s.files.Write, s.files.NoteOverwritten
+	s.guard.Holding = func() bool { return s.files.Problem().Text != "" }
 	s.snaps.OnNewest = func(newest []string) {
 		if slices.Equal(newest, snapshot) {
 			return
@@ -128,15 +130,25 @@ type watchedSegments struct {
 	stores *stores
 }
 
-func (w watchedSegments) Create(dir, name string, size uint64) (walstore.File, error) {
-	if err := w.stores.awaitInPlace(); err != nil {
-		return nil, err
-	}
-	f, err := w.Files.Create(dir, name, size)
-	if err != nil {
-		return nil, err
-	}
-	return w.watched(f, filepath.Join(dir, name))
+// Create outlasts a move of the directory, because raft-wal never tries again to begin a segment.
+func (w watchedSegments) Create(dir, name string, size uint64) (f walstore.File, err error) {
+	path, again := filepath.Join(dir, name), false
+	err = w.stores.files.Retry(func() error {
+		if err := w.stores.awaitInPlace(); err != nil {
+			return err
+		}
+		if again {
+			_ = os.Remove(path) // the last attempt may have left an empty file; if it stays, Create reports it
+		}
+		again = true
+
+		created, err := w.Files.Create(dir, name, size)
+		if err == nil {
+			f, err = w.watched(created, path)
+		}
+		return err
+	})
+	return f, err
 }
 
 func (w watchedSegments) Open(dir, name string) (walstore.File, error) {
@@ -151,7 +163,7 @@ func (w watchedSegments) watched(f walstore.File, path string) (walstore.File, e
 	if err := w.stores.files.Add(path); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return f, nil
+	return &watchedSegment{File: f, files: w.stores.files, path: path}, nil
 }
 
 func (w watchedSegments) Delete(dir, name string) error {
@@ -160,4 +172,29 @@ func (w watchedSegments) Delete(dir, name string) error {
 		return err
 	}
 	return w.Files.Delete(dir, name)
+}
+
+// watchedSegment is an open segment, whose first sync finds its directory by the path.
+type watchedSegment struct {
+	walstore.File
+	files  *datadir.Watch
+	path   string
+	synced bool
+}
+
+// Sync ends its first call with the segment at its path, where walstore looks for it next.
+func (w *watchedSegment) Sync() error {
+	if w.synced {
+		return w.File.Sync()
+	}
+
+	err := w.files.Retry(func() error {
+		if err := w.File.Sync(); err != nil {
+			return err
+		}
+		_, err := os.Stat(w.path)
+		return err
+	})
+	w.synced = err == nil
+	return err
 }

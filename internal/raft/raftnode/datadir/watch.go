@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"slices"
@@ -117,18 +118,44 @@ func (w *Watch) RemoveAll() {
 func (w *Watch) Problem() finding.Reason { return w.problem.Get() }
 
 // Write runs write once the files are in place. If they are found missing meanwhile, it does not return until they are back, so
-// that the write is not acknowledged.
+// that the write is not acknowledged. An error is held back too, because it would end the process that may have the only copy.
 func (w *Watch) Write(write func() error) error {
 	if err := w.await(); err != nil {
 		return err
 	}
-	if err := write(); err != nil {
-		return err
+	err := write()
+	if err != nil {
+		w.lookNow()
 	}
 	if w.Problem().Text != "" {
 		w.lateWrites.Add(1)
 	}
-	return w.await()
+	return cmp.Or(w.await(), err)
+}
+
+// maxAttempts bounds Retry while all watched files are in place.
+const maxAttempts = 3
+
+// Retry runs an operation that goes by a path, and may be repeated. If the path is not found, it waits while files are missing, and
+// tries again. The watched files may all be in place although the operation has lost its own, as when a deletion has just begun.
+func (w *Watch) Retry(operation func() error) error {
+	for attempt := 1; ; attempt++ {
+		err := operation()
+		if !errors.Is(err, fs.ErrNotExist) || attempt == maxAttempts {
+			return err
+		}
+
+		w.lookNow()
+		if err := w.await(); err != nil {
+			return err
+		}
+	}
+}
+
+func (w *Watch) lookNow() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.look()
 }
 
 // AwaitInPlace checks one watched file at once, and waits while files are missing. Call it before a file is created or deleted

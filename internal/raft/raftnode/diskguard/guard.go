@@ -18,22 +18,31 @@ import (
 // because the data on disk may be damaged. Guard then calls fatal, once. A slow write is no failure, unless the owner has set a
 // limit.
 type Guard struct {
-	// Hold runs each write, and may delay it or its return. That time does not count towards the limit. Set it before the first write.
+	// Hold runs each write, and may delay it or its return. That time does not count towards the limit. A failure is reported to
+	// fatal only when Hold returns it. Set it before the first write.
 	Hold func(write func() error) error
+	// Holding reports whether writes are being delayed on purpose, which also stops the clock of a write that has begun. It must
+	// not block. Set it before the first write.
+	Holding func() bool
 
 	limit time.Duration
 	fatal func(error)
 	err   atomic.Pointer[error]
+	told  atomic.Bool // fatal was called
 }
 
 // New returns a guard that allows each write the time of limit, or any time if that is 0.
 func New(limit time.Duration, fatal func(error)) *Guard {
-	return &Guard{Hold: func(write func() error) error { return write() }, limit: limit, fatal: fatal}
+	return &Guard{Hold: func(write func() error) error { return write() }, Holding: func() bool { return false }, limit: limit, fatal: fatal}
 }
 
 // Write runs f, unless an earlier write has failed. what names the write in errors.
 func (g *Guard) Write(what string, f func() error) error {
-	return g.Hold(func() error { return g.write(what, f) })
+	err := g.Hold(func() error { return g.write(what, f) })
+	if first := g.err.Load(); first != nil && errors.Is(err, *first) {
+		g.Fail(err)
+	}
+	return err
 }
 
 func (g *Guard) write(what string, f func() error) error {
@@ -43,11 +52,13 @@ func (g *Guard) write(what string, f func() error) error {
 	done := g.watch(what)
 	err := f()
 	done()
-	if err != nil {
-		err = fmt.Errorf("%s: %w; %s", what, err, adviceFor(err))
-		g.Fail(err)
+	if err == nil {
+		return nil
 	}
-	return err
+
+	failure := fmt.Errorf("%s: %w; %s", what, err, adviceFor(err))
+	g.err.CompareAndSwap(nil, &failure)
+	return failure
 }
 
 // limitSteps is the number of steps in which watch measures a write.
@@ -71,6 +82,9 @@ func (g *Guard) watch(what string) (done func()) {
 	w.timer = time.AfterFunc(g.limit/limitSteps, func() {
 		w.Lock()
 		w.steps++
+		if g.Holding() {
+			w.steps = 0
+		}
 		hangs := !w.over && w.steps == limitSteps
 		if !w.over && !hangs {
 			w.timer.Reset(g.limit / limitSteps)
@@ -90,8 +104,9 @@ func (g *Guard) watch(what string) (done func()) {
 
 // Fail ends all writing. Only the first error counts.
 func (g *Guard) Fail(err error) {
-	if g.err.CompareAndSwap(nil, &err) {
-		g.fatal(err)
+	g.err.CompareAndSwap(nil, &err)
+	if g.told.CompareAndSwap(false, true) {
+		g.fatal(*g.err.Load())
 	}
 }
 
