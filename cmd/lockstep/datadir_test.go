@@ -94,7 +94,7 @@ func TestMovedDataDirHoldsItsNodeUntilItIsBack(t *testing.T) {
 		dir := c.nodes[id].cfg.DataDir
 		c.must(os.Rename(dir, dir+"-moved"))
 		c.awaitOutput(1, statusCommand, nil, exitFailed, `tolerates (0|no) failure`, `does not vote: files of its data_dir.* were moved`, `next: +move the files back`)
-		c.livez(id, http.StatusServiceUnavailable, "[-]disk failed")
+		c.livez(id, http.StatusOK, "[-]disk failed")
 		c.prints(id, statusCommand, []string{"--ready"}, exitFailed, `\[-\]member failed`)
 
 		c.must(os.Rename(dir+"-moved", dir))
