@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft-wal/metadb"
 
+	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode/datadir"
 	"lockstep/internal/raft/raftnode/logend"
 	"lockstep/internal/raft/walstore"
@@ -27,7 +28,8 @@ const overwrittenPlace = "overwritten"
 func (n *Node) newWatch() *datadir.Watch {
 	// The files that this process writes again are the newest, so the next start need not treat them as a copy.
 	save := func() error { return n.saveWithPlace(placeOf(n.cfg.DataDir)) }
-	return datadir.New(n.life.ctx, datadir.Config{Identity: n.identityPath(), SaveIdentity: save, Logger: n.log})
+	recorded := filepath.Join(groupDir(n.cfg.DataDir, fsm.CatalogGroup), stableFile)
+	return datadir.New(n.life.ctx, datadir.Config{Identity: n.identityPath(), Recorded: recorded, SaveIdentity: save, Logger: n.log})
 }
 
 func (n *Node) saveWithPlace(place string) error {
@@ -98,11 +100,14 @@ func (s *stores) watchFiles(c storeConfig) error {
 		if slices.Equal(newest, snapshot) {
 			return
 		}
-		if err := s.files.Add(newest...); err != nil { // the log still reaches back to the previous one
+		err := s.files.Add(newest...)
+		if err != nil {
 			c.logger.Warn("a new snapshot cannot be opened", "error", err)
-			return
 		}
-		s.files.Remove(snapshot...)
+		if errors.Is(err, os.ErrNotExist) {
+			return // files are being deleted or moved, so the previous snapshot may be the only one that can be written again
+		}
+		s.files.Remove(snapshot...) // the next snapshot deletes it
 		snapshot = newest
 	}
 	return nil

@@ -138,3 +138,17 @@ func TestNewSegmentOutlastsAMove(t *testing.T) {
 		})
 	}
 }
+
+func TestOldSnapshotIsReleasedAlthoughTheNewOneCannotBeOpened(t *testing.T) {
+	w := newWatchedStores(t, nil)
+	old := filepath.Join(w.dir, "old")
+	w.must(os.WriteFile(old, nil, 0o600))
+	w.snaps.OnNewest([]string{old})
+
+	w.snaps.OnNewest([]string{filepath.Join(old, "below-a-file")})
+	w.must(os.Remove(old))
+	w.files.Check()
+	if problem := w.files.Problem(); problem.Text != "" {
+		t.Error(problem.Text)
+	}
+}

@@ -51,7 +51,9 @@ func (w *Watch) rewrite(deleted []string) error {
 		if w.isCurrent(path) {
 			continue
 		}
-		w.identityStale = true
+		if path == w.cfg.Identity || path == w.cfg.Recorded {
+			w.identityStale = true
+		}
 		if path == w.cfg.Identity {
 			continue
 		}

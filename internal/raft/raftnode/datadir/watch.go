@@ -31,7 +31,9 @@ var ErrStopped = errors.New("the node stops while files of data_dir are missing"
 type Config struct {
 	// Identity is the path of the one file that is not copied when it is written again, because it records the inode of another.
 	Identity string
-	// SaveIdentity writes that file. It is called after other files were written again, and must not call the Watch.
+	// Recorded is the path of that other file.
+	Recorded string
+	// SaveIdentity writes Identity. It is called last if either of the two was deleted, and must not call the Watch.
 	SaveIdentity func() error
 
 	Logger hclog.Logger
@@ -49,7 +51,7 @@ type Watch struct {
 	files       map[string]*file
 	overwritten string // the first file whose content was replaced; never cleared
 
-	identityStale bool // files were written again since the identity was
+	identityStale bool // the identity is missing, or records an earlier inode
 }
 
 // file is a file as the node has it open.

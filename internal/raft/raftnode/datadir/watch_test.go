@@ -33,7 +33,7 @@ func newSite(t *testing.T) *site {
 	save := func() error {
 		return errors.Join(os.RemoveAll(s.identity), os.WriteFile(s.identity, []byte("saved"), 0o600))
 	}
-	s.Watch, s.stop = New(ctx, Config{Identity: s.identity, SaveIdentity: save, Logger: hclog.NewNullLogger()}), stop
+	s.Watch, s.stop = New(ctx, Config{Identity: s.identity, Recorded: s.log, SaveIdentity: save, Logger: hclog.NewNullLogger()}), stop
 	s.must(s.Add(s.identity, s.log))
 	t.Cleanup(s.RemoveAll)
 
@@ -205,4 +205,23 @@ func TestTruncatedFileIsLostForGood(t *testing.T) {
 
 	s.fill("a longer log")
 	s.checks(finding.WrongDataDir, "was overwritten")
+}
+
+// addFile watches one more file.
+func (s *site) addFile(content []byte) string {
+	path := filepath.Join(s.dir, "snapshot")
+	s.must(os.WriteFile(path, content, 0o600))
+	s.must(s.Add(path))
+	return path
+}
+
+func TestProblemEndsWhenTheDeletedFileIsNoLongerNeeded(t *testing.T) {
+	s := newSite(t)
+	path := s.addFile([]byte("snapshot"))
+	s.must(os.Remove(path))
+	s.checks(finding.DataDirRewritten, "")
+	s.holds(s.identity, "identity")
+
+	s.Remove(path)
+	s.checks("", "")
 }
