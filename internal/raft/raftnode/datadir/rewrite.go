@@ -1,11 +1,11 @@
 package datadir
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -127,13 +127,37 @@ func (c *writtenCopy) fill(path string, from io.ReaderAt) (err error) {
 	}
 	c.began = empty.ModTime()
 
-	if _, err := io.Copy(to, io.NewSectionReader(from, 0, math.MaxInt64)); err != nil {
+	if err := copySparse(to, from); err != nil {
 		return err
 	}
 	if c.info, err = to.Stat(); err != nil {
 		return err
 	}
 	return to.Sync()
+}
+
+// copyBlock is the unit in which a copy leaves out zeros.
+const copyBlock = 64 << 10
+
+// copySparse fills an empty file, and writes no blocks of zeros. A segment that was sealed by age is mostly a hole, so full copies
+// could need many times the space of the originals.
+func copySparse(to *os.File, from io.ReaderAt) error {
+	block, zeros := make([]byte, copyBlock), make([]byte, copyBlock)
+	for at := int64(0); ; at += copyBlock {
+		n, readErr := from.ReadAt(block, at)
+		if readErr != nil && !errors.Is(readErr, io.EOF) {
+			return readErr
+		}
+
+		if !bytes.Equal(block[:n], zeros[:n]) {
+			if _, err := to.WriteAt(block[:n], at); err != nil {
+				return err
+			}
+		}
+		if readErr != nil {
+			return to.Truncate(at + int64(n))
+		}
+	}
 }
 
 // makeDir is os.MkdirAll, with new directories made durable.

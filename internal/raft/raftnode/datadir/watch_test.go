@@ -1,11 +1,13 @@
 package datadir
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 
@@ -224,4 +226,21 @@ func TestProblemEndsWhenTheDeletedFileIsNoLongerNeeded(t *testing.T) {
 
 	s.Remove(path)
 	s.checks("", "")
+}
+
+func TestCopyLeavesOutZeros(t *testing.T) {
+	s := newSite(t)
+	content := make([]byte, 4<<20+1)
+	copy(content[copyBlock-2:], "across two blocks")
+	path := s.addFile(content)
+	s.must(os.Remove(path))
+	s.checks(finding.DataDirRewritten, "")
+
+	got, err := os.ReadFile(path)
+	s.must(err)
+	info, err := os.Stat(path)
+	s.must(err)
+	if used := info.Sys().(*syscall.Stat_t).Blocks * 512; !bytes.Equal(got, content) || used > 1<<20 {
+		t.Errorf("the copy has %d bytes and uses %d; equal to the original: %t", len(got), used, bytes.Equal(got, content))
+	}
 }
