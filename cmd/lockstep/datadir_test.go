@@ -231,3 +231,34 @@ func TestDeletedDataDirWithOneFileLeftElsewhere(t *testing.T) {
 	c.awaitHealthy()
 	c.stillHas(records)
 }
+
+// The nodes create and delete segments and snapshots all the time. None of that is a problem, and the watch follows it.
+func TestTrimmedLogIsWrittenAgain(t *testing.T) {
+	c, records := filled(t)
+	cl := c.client(c.kafka(1), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	segments := func() []string {
+		found, err := filepath.Glob(filepath.Join(c.nodes[1].cfg.DataDir, "raft", "*", "wal", "*.wal"))
+		c.must(err)
+		return found
+	}
+	for trimmed, before := false, segments(); !trimmed; {
+		records = append(records, c.produce(cl, "t", strings.Repeat("y", 8<<10), 1, 4)[0]...)
+		now := segments()
+		trimmed = slices.ContainsFunc(before, func(path string) bool { return !slices.Contains(now, path) })
+		before = now
+	}
+	c.awaitHealthy()
+
+	for id := range c.nodes {
+		c.deleteDataDir(id)
+	}
+	c.awaitOutput(1, statusCommand, nil, exitFailed, `node 1 .* written them again`, `node 2 .* written them again`, `node 3 .* written them again`)
+	for id := range c.nodes {
+		c.stop(id)
+	}
+	for id := range c.nodes {
+		c.start(id)
+	}
+	c.awaitHealthy()
+	c.stillHas(records)
+}
