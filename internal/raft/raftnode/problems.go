@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"lockstep/internal/sys/finding"
 )
@@ -15,6 +16,8 @@ type problems struct {
 	noVote   finding.Reason   // why this node is no member, or does not vote
 	serverID finding.Reason   // why this member cannot lead
 	removal  map[int32]string // by peer that claims that this node was removed
+
+	removed atomic.Bool // see judgeRemoval
 
 	suspending sync.Mutex // held by updateSuspensions
 }
@@ -71,7 +74,21 @@ func (n *Node) setRemovalClaim(peer int32, claim string) {
 		n.problems.removal[peer] = claim
 	}
 	n.problems.mu.Unlock()
+	n.judgeRemoval()
 	if claim != "" && old == "" {
 		n.log.Warn("a peer says that this node was removed", "reason", claim)
+	}
+}
+
+// judgeRemoval decides whether deleted files may stay deleted. A lagging peer may be wrong, so a single claim counts only while no
+// leader is in touch. A stop clears the claims, and must leave the last decision as it is.
+func (n *Node) judgeRemoval() {
+	n.problems.mu.Lock()
+	claims := len(n.problems.removal)
+	n.problems.mu.Unlock()
+
+	removed := claims > 1 || claims == 1 && !n.hasMajority()
+	if n.life.ctx.Err() == nil {
+		n.problems.removed.Store(removed)
 	}
 }

@@ -29,7 +29,8 @@ func (n *Node) newWatch() *datadir.Watch {
 	// The files that this process writes again are the newest, so the next start need not treat them as a copy.
 	save := func() error { return n.saveWithPlace(placeOf(n.cfg.DataDir)) }
 	recorded := filepath.Join(groupDir(n.cfg.DataDir, fsm.CatalogGroup), stableFile)
-	return datadir.New(n.life.ctx, datadir.Config{Identity: n.identityPath(), Recorded: recorded, SaveIdentity: save, Logger: n.log})
+	return datadir.New(n.life.ctx, datadir.Config{Identity: n.identityPath(), Recorded: recorded, SaveIdentity: save,
+		Removed: n.problems.removed.Load, Logger: n.log})
 }
 
 func (n *Node) saveWithPlace(place string) error {
@@ -57,13 +58,15 @@ func (n *Node) startWatching() error {
 					i.stores.end.Check()
 				}
 			}
+			n.judgeRemoval()
 			n.files.Check()
 		}
 	})
 	return nil
 }
 
-// stopWatching is called when the stores are closed. It is the last chance to write deleted files again, so it has no time limit.
+// stopWatching is called when the stores are closed. It is the last chance to write deleted files again. It sets no time limit,
+// but the process exits when its stop takes too long, which leaves a large data_dir incomplete.
 func (n *Node) stopWatching() error {
 	n.life.watching.Wait()
 	defer n.files.RemoveAll()
@@ -76,6 +79,9 @@ func (n *Node) stopWatching() error {
 	case finding.WrongDataDir:
 		return n.saveWithPlace(overwrittenPlace)
 	case finding.DataDirDeleted:
+		if n.problems.removed.Load() {
+			return nil
+		}
 		return errors.New(problem.Text)
 	default:
 		return nil

@@ -152,3 +152,31 @@ func TestOldSnapshotIsReleasedAlthoughTheNewOneCannotBeOpened(t *testing.T) {
 		t.Error(problem.Text)
 	}
 }
+
+func TestRemovedNodeLeavesItsDataDirDeleted(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.start(1, 2, 3)
+		c.waitReady()
+		removed := c.nodes[1]
+		for _, id := range []int32{2, 3} {
+			next := c.nodes[id].identity.Load().clone()
+			next.addRemoved(1, removed.Incarnation())
+			c.nodes[id].identity.Store(next)
+			removed.transport.DropPeer(id) // it connects again
+		}
+		c.eventually("node 1 knows of its removal", func() (bool, string) { return removed.problems.removed.Load(), removed.Problem().Text })
+
+		if err := os.RemoveAll(removed.cfg.DataDir); err != nil {
+			t.Fatal(err)
+		}
+		c.eventually("node 1 misses its files", func() (bool, string) { return removed.FilesProblem().Text != "", "it has no problem" })
+		if err := removed.Close(); err != nil {
+			t.Error(err)
+		}
+		if _, err := os.Stat(removed.cfg.DataDir); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("the removed node has written its data_dir again: %v", err)
+		}
+	})
+}

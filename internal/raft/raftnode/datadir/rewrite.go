@@ -41,6 +41,10 @@ func (w *Watch) allCopied(paths []string) bool {
 // rewrite brings the copies of deleted files up to date. It replaces no file but its own, and does not mix its files with those
 // of another data_dir. The caller holds mu.
 func (w *Watch) rewrite(deleted []string) error {
+	if w.cfg.Removed != nil && w.cfg.Removed() {
+		return errors.New("the node was removed from the cluster")
+	}
+
 	for _, path := range deleted {
 		if _, err := os.Lstat(path); err == nil && !w.files[path].copy.isAt(path) {
 			return fmt.Errorf("another file is in the place of %s", path)

@@ -35,6 +35,8 @@ type Config struct {
 	Recorded string
 	// SaveIdentity writes Identity. It is called last if either of the two was deleted, and must not call the Watch.
 	SaveIdentity func() error
+	// Removed reports whether the node has left its cluster, so that its files may stay deleted. It must not block, and may be nil.
+	Removed func() bool
 
 	Logger hclog.Logger
 }
