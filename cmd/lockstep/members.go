@@ -46,7 +46,7 @@ shows the node as gone.`,
 			Short: "Replace a node that lost its disk or moved to a new machine",
 			Long: `Replace a node under the same id. The old node is removed from every Raft group, and the next
 one that starts with an empty data_dir takes its place. If the old node runs and votes, the command
-warns, and on a terminal it asks first.
+warns, and on a terminal it asks first. A script that runs on a terminal must pass --yes.
 
 The command is refused unless the other brokers have all of the cluster's records. The broker may
 still have the only copy of topics that wait for adoption or are kept aside. The output names those
