@@ -14,6 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/node"
 	"lockstep/internal/testkit/raftwire"
@@ -128,7 +130,9 @@ func (r *recoveryRound) loseMajority() {
 		}
 	}
 	r.setLag(from)
-	r.apps.run(longestLag)
+	r.apps.run(longestLag - settleTime)
+	r.useUpProducerIDs()
+	r.apps.run(settleTime)
 
 	r.tell("machines %v are lost", r.lost())
 	for _, m := range r.lost() {
@@ -140,6 +144,18 @@ func (r *recoveryRound) loseMajority() {
 	r.pass(time.Duration(1+r.rnd.IntN(6)) * tick)
 	r.survivor.stopNode()
 	r.setLag(nil)
+}
+
+// useUpProducerIDs asks a node for so many ids that it must reserve another block, which a lagging catalog then misses.
+func (r *recoveryRound) useUpProducerIDs() {
+	const moreThanABlock = 1100
+	for range moreThanABlock {
+		resp, err := ask[*kmsg.InitProducerIDResponse](r.lost()[0], kafkaPort, &kmsg.InitProducerIDRequest{Version: 1})
+		if err != nil || resp.ErrorCode != 0 {
+			return // the catalog may have no leader just now
+		}
+		r.apps.noteProducer(0, resp.ProducerID)
+	}
 }
 
 func (r *recoveryRound) recoverSurvivor() {
