@@ -87,7 +87,10 @@ func (c *Controller) reviewExcuses(ctx context.Context, e *excuses) {
 	_, nodes := c.node.CatalogNodes()
 	for _, id := range c.node.Excused() {
 		n, known := nodes[id], c.view.Known()
-		if n == nil || !e.noteApplied(len(c.node.Groups()), known) || !hasEverything(n, known[id], e.applied, fsm.WitnessOf(nodes) != 0) {
+		if n == nil || !e.noteApplied(len(c.node.Groups()), known) {
+			continue
+		}
+		if !hasEverything(n, known[id], raiseToFloors(e.applied, known), fsm.WitnessOf(nodes) != 0) {
 			continue
 		}
 		if err := c.submit(ctx, fsm.KindEndExcuse, fsm.EndExcuse{ID: id, ExcuseIndex: n.ExcuseIndex}); err != nil {
@@ -116,6 +119,21 @@ func (e *excuses) noteApplied(groups int, known map[int32]*monitor.Announcement)
 	}
 	e.applied, e.appliedAt = applied, time.Now()
 	return true
+}
+
+// raiseToFloors raises a sample of the applied indexes to where the Raft logs may have been trimmed since it was taken. A broker
+// that is behind that point cannot get the rest from a log, however recent the sample is.
+func raiseToFloors(applied []uint64, known map[int32]*monitor.Announcement) []uint64 {
+	raised := slices.Clone(applied)
+	for _, a := range known {
+		for g := range a.Groups {
+			// The floor may be at one of Raft's own entries, which no broker applies.
+			if rep := &a.Groups[g]; rep.Log.Floor != nil {
+				raised[g] = max(raised[g], min(rep.Log.Floor.Index, rep.AppliedIndex))
+			}
+		}
+	}
+	return raised
 }
 
 // hasEverything reports whether an excused node's broker has reached the applied indexes, and has flushed the entries that its

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"slices"
 	"testing"
 
 	"lockstep/fsm"
@@ -26,6 +27,19 @@ func TestHasEverything(t *testing.T) {
 		if got := hasEverything(n, a, []uint64{80}, true); got != (name == "") {
 			t.Errorf("%q: the excuse ends: %t", name, got)
 		}
+	}
+}
+
+func TestExcusedBrokerMustReachWhatTheLogsMayHaveTrimmed(t *testing.T) {
+	report := func(applied, floor uint64) monitor.GroupReport {
+		return monitor.GroupReport{AppliedIndex: applied, Log: monitor.GroupLogReport{Floor: &monitor.FloorReport{Index: floor}}}
+	}
+	known := map[int32]*monitor.Announcement{
+		1: {Groups: []monitor.GroupReport{report(14, 9), report(42, 40), report(7, 8)}},
+		2: {Groups: []monitor.GroupReport{report(14, 0), report(8, 8), {}}},
+	}
+	if got, want := raiseToFloors([]uint64{12, 8, 0}, known), []uint64{12, 40, 7}; !slices.Equal(got, want) {
+		t.Errorf("the broker must reach %v, want %v", got, want)
 	}
 }
 
