@@ -74,8 +74,9 @@ type name struct {
 	addresses []string // replaced, never changed
 	err       error    // of the last lookup
 	took      time.Duration
-	bad       int       // lookups in a row that failed or were very slow
-	badSince  time.Time // when the first of them began
+	bad       int           // lookups in a row that failed or were very slow
+	badSince  time.Time     // when the first of them began
+	badFor    time.Duration // how much later the last of them began; a lookup that still runs is not one of them
 	inUse     bool
 	logged    bool // its outage
 

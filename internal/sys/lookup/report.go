@@ -30,6 +30,7 @@ func (n *name) count() {
 		n.badSince = n.began
 	}
 	n.bad++
+	n.badFor = n.began.Sub(n.badSince)
 
 	// A peer's name may go when the peer does, as a pod's. Status reports that peer instead.
 	if n.took < verySlow && (n.err == nil || isNotFound(n.err) && !n.inUse) {
@@ -56,7 +57,7 @@ func (n *name) trouble() string {
 	switch age := time.Since(n.began); {
 	case n.running != nil && age > overdue:
 		return noResponse
-	case age > staleAfter, n.took < overdue && (n.bad < failingAfter || n.began.Sub(n.badSince) < refreshEvery/2):
+	case age > staleAfter, n.took < overdue && (n.bad < failingAfter || n.badFor < refreshEvery/2):
 		return ""
 	case n.err != nil:
 		return n.err.Error()

@@ -59,7 +59,7 @@ func TestLookupsThatFailForAMomentAreNotReported(t *testing.T) {
 		for range 5 {
 			wantDial(t, d, "old", 0)
 		}
-		s.set(0, nil, "old")
+		s.set(300*time.Millisecond, nil, "old") // so that status is read while the next lookup runs
 		if got := levels(d, time.Minute); !slices.Equal(got, []finding.Level{""}) {
 			t.Errorf("the levels are %q", got)
 		}
