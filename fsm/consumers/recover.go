@@ -10,6 +10,12 @@ import (
 // member of the consumer protocol keeps its id when it joins again, so only the epoch fences its earlier requests.
 const skippedEpochs = 1 << 15
 
+// PrecedesRecovery reports whether a generation that a client names is so far behind its group's that a recovery lies between
+// them. The client's generation may be a little later than the one from which the recovery counted.
+func PrecedesRecovery(named, current int32) bool {
+	return named > 0 && current-named >= skippedEpochs/2
+}
+
 // Recover prepares the groups for partitions that have lost their newest records, after a lost quorum. end returns the log end
 // offset of a partition, and whether that is known.
 //

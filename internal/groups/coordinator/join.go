@@ -107,11 +107,25 @@ func (c *Coordinator) join(g *group, j *joinRequest) {
 		}
 	case !g.supports(j.ProtocolType, j.Protocols):
 		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
-	case j.MemberID == "":
-		c.joinNew(g, j)
-	default:
+	case j.MemberID != "":
 		c.joinKnown(g, j)
+	case j.ownsPartitionsFromBeforeRecovery(g):
+		j.refuse(kerr.IllegalGeneration.Code, "")
+	default:
+		c.joinNew(g, j)
 	}
+}
+
+// ownsPartitionsFromBeforeRecovery reports whether a new member would continue at positions that a recovery has made invalid.
+//
+// Kafka's own consumer gives up its partitions when it learns that its member id is unknown. The cooperative consumers of
+// franz-go and librdkafka can keep them, and would then skip new records. Both give them up at ILLEGAL_GENERATION.
+func (j *joinRequest) ownsPartitionsFromBeforeRecovery(g *group) bool {
+	if j.ProtocolType != consumerProtocol {
+		return false
+	}
+	s, err := subscriptionOf(j.offered())
+	return err == nil && len(s.OwnedPartitions) > 0 && consumers.PrecedesRecovery(s.Generation, g.generation)
 }
 
 // hasRoom says whether a member may join. During a join phase only members that have joined
