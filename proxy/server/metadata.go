@@ -24,12 +24,13 @@ import (
 //   - If the authorization probe fails, the connection is closed, so that the client tries another node. A client that
 //     knows no topics yet, and names some, first gets LEADER_NOT_AVAILABLE if the broker is down.
 //   - A node that is still starting closes the connection if all topics are asked for, because its list may lack some.
+//   - So does a node that knows no brokers yet, because a client would forget those that it knows.
 //   - A node that cannot reach the catalog's leader responds with what it knows, and closes the connection.
 func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	if invalidNames(r.Version, req) {
 		return invalidMetadata(req), nil
 	}
-	if err := r.AwaitStart(); err != nil && asksForAll(r.Version, req) {
+	if err := r.AwaitStart(); err != nil && (asksForAll(r.Version, req) || len(r.Cluster.View().LiveNodes(r.Listener)) == 0) {
 		return nil, err
 	}
 	r.Cluster.AwaitTransfers(r.Context)

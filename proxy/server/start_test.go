@@ -40,6 +40,18 @@ func TestStartingNodeListsNothing(t *testing.T) {
 	}
 }
 
+// A restarted node knows no brokers until it has replayed the catalog. Kafka never sends an empty list of brokers.
+func TestStartingNodeNamesNoEmptyCluster(t *testing.T) {
+	f := newFixture(t, nil)
+	f.cluster.update(func(v *proxy.View) {
+		v.Starting, v.CatalogReady, v.Contact, v.Nodes = "it is alone", false, proxy.CutOff, nil
+	})
+
+	c := f.dial()
+	c.send(&kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: new("unknown")}}})
+	c.closed()
+}
+
 // A topic that needs a node which does not join in time gets a retriable error, unless no such node would make it valid.
 func TestTopicNeedsExpectedNode(t *testing.T) {
 	f := newFixture(t, nil)
