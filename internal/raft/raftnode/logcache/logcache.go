@@ -7,9 +7,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Log keeps the newest entries of a log in memory, limited by bytes. raft.LogCache limits
-// the number of entries, and 128 entries of 8 MiB take a gigabyte. Raft shares the entries, and
-// they are never modified.
+// entryOverhead is the heap that a cached entry takes besides its data: the raft.Log, and its place in the list.
+const entryOverhead = 128
+
+// Log keeps the newest entries of a log in memory, limited by the heap that they take. raft.LogCache limits
+// the number of entries, and 128 entries of 8 MiB take a gigabyte. Raft shares the entries' data, which
+// is never modified.
 type Log struct {
 	raft.LogStore
 	limit int
@@ -57,8 +60,10 @@ func (c *Log) StoreLogs(logs []*raft.Log) error {
 		if n := len(c.logs); n > 0 && c.logs[n-1].Index+1 != l.Index {
 			c.logs, c.bytes = nil, 0
 		}
-		c.logs = append(c.logs, l)
-		c.bytes += len(l.Data)
+		// Raft's pointer would keep more alive: the leader's future with its results, or all entries of a follower's request.
+		entry := *l
+		c.logs = append(c.logs, &entry)
+		c.bytes += memoryOf(&entry)
 	}
 	for c.bytes > c.limit && len(c.logs) > 1 {
 		c.dropOldest()
@@ -66,9 +71,16 @@ func (c *Log) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
+// memoryOf estimates the heap that a cached entry takes. The allocator rounds a size up by about an eighth, and a large one to
+// whole pages of 8 KiB.
+func memoryOf(l *raft.Log) int {
+	size := cap(l.Data) + cap(l.Extensions)
+	return entryOverhead + size + min(size/8, 8<<10)
+}
+
 // dropOldest is called with c.mu held.
 func (c *Log) dropOldest() {
-	c.bytes -= len(c.logs[0].Data)
+	c.bytes -= memoryOf(c.logs[0])
 	c.logs[0] = nil
 	c.logs = c.logs[1:]
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"lockstep/internal/testkit/liveheap"
 )
 
 // countingStore counts the reads that reach the store, and fails writes when told to.
@@ -36,12 +38,13 @@ func entries(from, to uint64, term uint64, size int) []*raft.Log {
 
 func TestCacheHoldsTheNewestByBytes(t *testing.T) {
 	s := &countingStore{InmemStore: raft.NewInmemStore()}
-	c := New(s, 1000)
+	limit := 10 * memoryOf(entries(1, 1, 1, 100)[0])
+	c := New(s, limit)
 	if err := c.StoreLogs(entries(1, 50, 1, 100)); err != nil {
 		t.Fatal(err)
 	}
-	if c.bytes > 1000 {
-		t.Fatalf("%d bytes are held, 1000 are allowed", c.bytes)
+	if c.bytes > limit {
+		t.Fatalf("%d bytes are held, %d are allowed", c.bytes, limit)
 	}
 	var l raft.Log
 	for i := uint64(1); i <= 50; i++ {
@@ -110,7 +113,7 @@ func TestCacheSurvivesTrim(t *testing.T) {
 			t.Errorf("entry %d: got %d, %v", i, l.Index, err)
 		}
 	}
-	if s.reads != 0 || c.bytes != 60 {
+	if s.reads != 0 || c.bytes != 6*memoryOf(&l) {
 		t.Errorf("%d reads reached the store, %d bytes are counted", s.reads, c.bytes)
 	}
 	if err := c.DeleteRange(5, 10); err != nil {
@@ -118,5 +121,45 @@ func TestCacheSurvivesTrim(t *testing.T) {
 	}
 	if c.bytes != 0 || len(c.logs) != 0 {
 		t.Errorf("%d entries are left of an empty log", len(c.logs))
+	}
+}
+
+// discardingStore keeps nothing, so that the heap holds only the cache.
+type discardingStore struct{ raft.LogStore }
+
+func (discardingStore) StoreLogs([]*raft.Log) error { return nil }
+
+// A leader's entry is a field of Raft's future, and a follower's is an element of its request.
+func TestFullCacheTakesItsLimit(t *testing.T) {
+	const limit = 2 << 20
+	sources := map[string]func() *raft.Log{
+		"leader": func() *raft.Log {
+			future := new(struct {
+				log     raft.Log
+				results [512]byte
+			})
+			return &future.log
+		},
+		"follower": func() *raft.Log { return &make([]raft.Log, 4)[0] },
+	}
+	for role, newEntry := range sources {
+		for _, size := range []int{0, 30, 85, 1025, 33 << 10} {
+			held := liveheap.Of(func() any {
+				c := New(discardingStore{}, limit)
+				for index := range uint64(3 * limit / (size + 100)) {
+					l := newEntry()
+					l.Index, l.Data = index+1, make([]byte, size)
+					if err := c.StoreLog(l); err != nil {
+						t.Fatal(err)
+					}
+				}
+				return c
+			})
+			ratio := float64(held) / limit
+			t.Logf("%s, entries of %d bytes: %.2f times the limit", role, size, ratio)
+			if ratio > 1.1 || ratio < 0.7 {
+				t.Errorf("%s, entries of %d bytes: the cache takes %d bytes with a limit of %d", role, size, held, limit)
+			}
+		}
 	}
 }
