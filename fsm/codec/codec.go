@@ -28,17 +28,20 @@ func (r *Reader) Fail(format string, args ...any) {
 }
 
 // Number reads a number that is at most limit.
-func (r *Reader) Number(what string, limit uint64) uint64 {
+func (r *Reader) Number(what string, limit uint64) uint64 { return r.number("", what, limit) }
+
+// number takes the number's name in two parts, because joining them would allocate for every field that is read.
+func (r *Reader) number(prefix, what string, limit uint64) uint64 {
 	if r.Err != nil {
 		return 0
 	}
 	v, n := Uvarint(r.Rest)
 	if n <= 0 {
-		r.Fail("%s is cut off", what)
+		r.Fail("%s%s is cut off", prefix, what)
 		return 0
 	}
 	if v > limit {
-		r.Fail("%s is %d, more than %d", what, v, limit)
+		r.Fail("%s%s is %d, more than %d", prefix, what, v, limit)
 		return 0
 	}
 	r.Rest = r.Rest[n:]
@@ -65,7 +68,7 @@ func (r *Reader) Clock(what string, now int64) int64 {
 // Count reads the number of elements that follow, each of at least size bytes. It refuses a
 // number that the remaining bytes cannot hold, before memory is allocated for it.
 func (r *Reader) Count(what string, size int) int {
-	return int(r.Number("number of "+what, uint64(len(r.Rest)/size)))
+	return int(r.number("number of ", what, uint64(len(r.Rest)/size)))
 }
 
 // Each reads a count and yields the index of every element, until the first error.
@@ -93,7 +96,9 @@ func (r *Reader) Bytes(what string, n int) []byte {
 }
 
 // Sized reads bytes with their length before them. They alias the input.
-func (r *Reader) Sized(what string) []byte { return r.Bytes(what, r.Count("bytes of "+what, 1)) }
+func (r *Reader) Sized(what string) []byte {
+	return r.Bytes(what, int(r.number("number of bytes of ", what, uint64(len(r.Rest)))))
+}
 
 // Owned is Sized, but copies the bytes.
 func (r *Reader) Owned(what string) []byte { return bytes.Clone(r.Sized(what)) }
