@@ -23,6 +23,7 @@ type testFiles struct {
 	bytes        int   // of all writes
 	cachedWrites atomic.Int64
 	prefetches   atomic.Int64
+	reads        atomic.Int64
 }
 
 func (fs *testFiles) Create(dir, name string, size uint64) (File, error) {
@@ -51,6 +52,7 @@ func (f *testFile) noteRead(at, n int64) {
 }
 
 func (f *testFile) ReadAt(p []byte, at int64) (int, error) {
+	f.fs.reads.Add(1)
 	f.noteRead(at, int64(len(p)))
 	return f.File.ReadAt(p, at)
 }

@@ -21,6 +21,7 @@ type filer struct {
 	maxAge   time.Duration
 	list     segmentList
 	buffer   writeBuffer
+	blocks   blockCache
 	rotation rotation
 	opened   openSegments
 	incoming []*raft.Log // what Log.StoreLogs is storing
@@ -48,7 +49,7 @@ func (f *filer) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 		return nil, f.rotation.remember(errors.Join(err, file.Close()))
 	}
 
-	s := &segmentFile{info: info, file: file}
+	s := &segmentFile{info: info, file: file, blocks: &f.blocks}
 	f.opened.add(s)
 	return &appender{segmentFile: s, buffer: &f.buffer, maxAge: f.maxAge, incoming: &f.incoming}, nil
 }
@@ -120,7 +121,7 @@ func (f *filer) open(info types.SegmentInfo, load func(s *segmentFile, path stri
 		return err
 	}
 
-	s := &segmentFile{info: info, file: file}
+	s := &segmentFile{info: info, file: file, blocks: &f.blocks}
 	if err := load(s, filepath.Join(f.dir, name)); err != nil {
 		return errors.Join(fmt.Errorf("segment %s: %w", name, err), file.Close())
 	}

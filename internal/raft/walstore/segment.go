@@ -13,14 +13,31 @@ import (
 )
 
 const (
-	// firstRead is how much is read before an entry's length is known. More would read a log of small entries many times.
+	// firstRead is how much is read before an entry's length is known.
 	firstRead = 128
+	// maxCachedRead is the longest read that goes through the blockCache.
+	maxCachedRead = 512
 	// prefetchStep is how far a reader of a growing segment gets between two prefetches.
 	prefetchStep = 128 << 10
 )
 
 // readBuffers hold an entry until raft-wal has decoded it.
-var readBuffers = sync.Pool{New: func() any { return new([]byte) }}
+var readBuffers sync.Pool
+
+// readBuffer returns to readBuffers when its entry is closed.
+type readBuffer struct {
+	frame []byte
+	entry types.PooledBuffer
+}
+
+func takeReadBuffer() *readBuffer {
+	if b, ok := readBuffers.Get().(*readBuffer); ok {
+		return b
+	}
+	b := new(readBuffer)
+	b.entry.CloseFn = func() { readBuffers.Put(b) }
+	return b
+}
 
 // segmentFile reads one segment. It implements types.SegmentReader.
 //
@@ -28,8 +45,9 @@ var readBuffers = sync.Pool{New: func() any { return new([]byte) }}
 // never touch the same block: while the segment grows, read-ahead is off, and the last block, which is rewritten, is read from
 // memory.
 type segmentFile struct {
-	info types.SegmentInfo
-	file File
+	info   types.SegmentInfo
+	file   File
+	blocks *blockCache // of the whole log
 
 	mu         sync.RWMutex // guards what follows; only the appender changes it
 	count      uint64       // of the entries on disk
@@ -59,11 +77,12 @@ func (s *segmentFile) GetLog(index uint64) (*types.PooledBuffer, error) {
 	if err != nil {
 		return nil, err
 	}
-	buf := readBuffers.Get().(*[]byte)
-	if *buf, err = s.readFrame(*buf, at); err != nil {
+	buf := takeReadBuffer()
+	if buf.frame, err = s.readFrame(buf.frame, at); err != nil {
 		return nil, fmt.Errorf("entry %d at byte %d of segment %s: %w", index, at, segment.FileName(s.info), err)
 	}
-	return &types.PooledBuffer{Bs: (*buf)[frameHeaderLen:], CloseFn: func() { readBuffers.Put(buf) }}, nil
+	buf.entry.Bs = buf.frame[frameHeaderLen:]
+	return &buf.entry, nil
 }
 
 // find returns where the frame of an entry begins.
@@ -79,7 +98,7 @@ func (s *segmentFile) find(index uint64) (int64, error) {
 		return int64(offsets[nth]), nil
 	}
 	var b [4]byte
-	if _, err := s.file.ReadAt(b[:], int64(indexStart+4*nth)); err != nil {
+	if _, err := s.readFile(b[:], int64(indexStart+4*nth)); err != nil {
 		return 0, fmt.Errorf("read the index of segment %s: %w", segment.FileName(s.info), err)
 	}
 	return int64(binary.LittleEndian.Uint32(b[:])), nil
@@ -112,18 +131,26 @@ func (s *segmentFile) readAt(p []byte, at int64) (int, error) {
 	s.mu.RLock()
 	if s.complete {
 		s.mu.RUnlock()
-		return s.file.ReadAt(p, at)
+		return s.readFile(p, at)
 	}
 	fromFile := int(min(max(s.fixedUpTo-at, 0), int64(len(p))))
 	n := fromFile + copy(p[fromFile:], s.tail[min(max(at-s.fixedUpTo, 0), int64(len(s.tail))):])
 	s.mu.RUnlock()
-	if got, err := s.file.ReadAt(p[:fromFile], at); err != nil {
+	if got, err := s.readFile(p[:fromFile], at); err != nil {
 		return got, err
 	}
 	if n < len(p) {
 		return n, io.EOF
 	}
 	return n, nil
+}
+
+// readFile reads bytes of the file that no longer change.
+func (s *segmentFile) readFile(p []byte, at int64) (int, error) {
+	if len(p) <= maxCachedRead {
+		return s.blocks.readAt(s, p, at)
+	}
+	return s.file.ReadAt(p, at)
 }
 
 // prefetch reads ahead in a growing segment, after the bytes between from and to were read.
