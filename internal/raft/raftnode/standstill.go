@@ -36,7 +36,7 @@ func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *filter.T
 	y := newYielder(g, r, trans)
 	defer y.resume()
 
-	before, term := indexesOf(r), r.CurrentTerm()
+	before, term := g.indexes(r), r.CurrentTerm()
 	for ctx.Err() == nil {
 		began := time.Now()
 		reached := awaitMainLoop(ctx, trans)
@@ -46,7 +46,7 @@ func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *filter.T
 
 		// The loop selects its next task at random, so on a slow disk it may skip the probe many times. Receiving a snapshot
 		// blocks a follower's loop for the whole transfer.
-		now := indexesOf(r)
+		now := g.indexes(r)
 		still = lengthen(still, !reached && now == before && !(trans.ReceivesSnapshot() && r.State() != raft.Leader))
 		quiet = lengthen(quiet, now.last == before.last)
 		uncommitted = lengthen(uncommitted, now.commit == before.commit && before.last > before.commit)
@@ -74,9 +74,12 @@ func lengthen(d time.Duration, lasts bool) time.Duration {
 	return d + standstillStep
 }
 
-type indexes struct{ last, commit uint64 }
+// indexes show that the main loop moves. While the log is replayed, the loop waits for the state machine, and only applied rises.
+type indexes struct{ last, commit, applied uint64 }
 
-func indexesOf(r *raft.Raft) indexes { return indexes{r.LastIndex(), r.CommitIndex()} }
+func (g *Group) indexes(r *raft.Raft) indexes {
+	return indexes{last: r.LastIndex(), commit: r.CommitIndex(), applied: g.machine.applied.Get()}
+}
 
 // noteStill publishes the length of a standstill. A vote takes two syncs, and is no standstill on a disk that is always slow.
 func (g *Group) noteStill(still time.Duration) {

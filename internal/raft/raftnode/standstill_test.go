@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lockstep/fsm"
 	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
@@ -69,6 +70,35 @@ func TestLeaderThatStandsStillStepsAside(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Raft's main loop waits when 128 batches of entries are queued for the state machine, as in the replay at a start.
+func TestBusyStateMachineIsNoStandstill(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var once atomic.Int64
+		c := newHeldCluster(t, 1, func() time.Duration { return time.Duration(once.Swap(0)) })
+		g := c.leader(1).Group(1)
+		slowly := func(int) { <-time.After(standstillStep * 9 / 10) }
+		g.machine.changes.onGrowth.Store(&slowly)
+		defer g.machine.changes.onGrowth.Store(nil)
+		entry := fsm.EncodeEntry(0, []fsm.Command{fsm.Control(fsm.KindExpireProducers, fsm.ExpireProducers{})})
+
+		// The entries that arrive during a slow write form full batches, of which each takes longer than standstillLimit.
+		once.Store(int64(time.Millisecond))
+		for range 150 * g.n.cfg.Appends.Entries {
+			go g.Raft().Apply(entry, 0)
+		}
+
+		for range 3 * standstillLimit / standstillStep {
+			if <-time.After(standstillStep); g.StandsStill() {
+				t.Fatalf("the group stands still, and has applied entry %d", g.machine.applied.Get())
+			}
+		}
+		if g.Raft().AppliedIndex() >= g.Raft().CommitIndex() {
+			t.Error("the main loop does not wait for the state machine")
+		}
+	})
 }
 
 // lateReader gives nothing before a time.
