@@ -292,8 +292,9 @@ raft:
   # the node goes on when its disk does.
   store_timeout: 0s
 
-  # A Raft group takes a snapshot whenever it has applied this much more log. Snapshots
-  # are small at any data size. After each one, older log can be deleted.
+  # A Raft group takes a snapshot whenever it has applied this much more log, or 20,000
+  # entries (more if its state is large). Snapshots are small at any data size. After
+  # each one, older log can be deleted.
   snapshot_bytes: 64MiB
 
   # How much log all Raft groups together keep for followers that lag, though

@@ -18,16 +18,25 @@ import (
 // limit that may change several times a second.
 const warnAgain = time.Minute
 
+// A start replays the entries after the newest snapshot, and small ones cost by their number. So a snapshot is also due after
+// snapshotEntries entries. A large state takes longer to write and to load, and waits for one entry for each
+// snapshotBytesPerEntry bytes of its last snapshot.
+const (
+	snapshotEntries       = 20_000
+	snapshotBytesPerEntry = 256
+)
+
 // raftLogLimiter bounds a group's log in bytes. It snapshots when enough was applied, or enough could be
 // trimmed. It delays new records while the log after the checkpoint is over its limit. Raft's own trigger
-// counts entries, not bytes, and checks only every few minutes.
+// counts only entries, and checks only every few minutes.
 type raftLogLimiter struct {
 	log           hclog.Logger
 	snapshotBytes int64 // bytes between two snapshots
 	retain        int64
 	machine       *machine
 	disk          *guardedLog
-	applied       atomic.Int64  // after the last snapshot
+	applied       atomic.Int64  // bytes after the last snapshot
+	entries       atomic.Int64  // applied after the last snapshot
 	due           chan struct{} // capacity 1
 	mu            sync.Mutex    // held while full is set; guards warned and warnedAt
 	warned        bool
@@ -54,11 +63,16 @@ func (l *raftLogLimiter) connect(m *machine, s *stores) {
 func (l *raftLogLimiter) noteProgress(bytes int) {
 	if bytes == 0 {
 		l.updateFull()
-	}
-	if l.applied.Add(int64(bytes)) < l.snapshotBytes && (bytes > 0 || l.deletableBytes() < l.snapshotBytes) {
+		if l.deletableBytes() >= l.snapshotBytes {
+			watch.Signal(l.due)
+		}
 		return
 	}
-	watch.Signal(l.due)
+
+	applied, entries := l.applied.Add(int64(bytes)), l.entries.Add(1)
+	if applied >= l.snapshotBytes || entries >= max(snapshotEntries, l.machine.snapshotSize.Load()/snapshotBytesPerEntry) {
+		watch.Signal(l.due)
+	}
 }
 
 // deletableBytes returns how much of the log could be deleted after a new snapshot.
@@ -106,6 +120,7 @@ func (l *raftLogLimiter) run(ctx context.Context, r *raft.Raft) {
 			return
 		}
 		l.applied.Store(0)
+		l.entries.Store(0)
 		err := r.Snapshot().Error()
 		switch {
 		case err == nil:
