@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -13,11 +14,18 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/security/authgate"
 	"lockstep/internal/sys/watch"
+	"lockstep/proxy/rights"
 )
+
+const keyAllowEveryone = "allow.everyone.if.no.acl.found"
+
+// listingTimeout bounds the node's own listing of topics, for which a client waits.
+const listingTimeout = 2 * time.Second
 
 // authorization is what is known of how the local broker authorizes clients.
 type authorization struct {
 	noAuthorizer    atomic.Bool // the broker has reported no authorizer since it last came up
+	standard        atomic.Bool // its authorizer is Kafka's own, which decides by the ACLs alone
 	authorizer      watch.Value[authgate.Answer]
 	settings        watch.Value[map[string]bool] // see monitor.BrokerReport.AuthorizerSettings
 	knowsPrincipals bool                         // see clientsHavePrincipals; set before Open
@@ -60,12 +68,33 @@ func (b *localBroker) readAuthorizer(ctx context.Context, run <-chan struct{}) e
 		return fmt.Errorf("ask whether it has an authorizer: %w", err)
 	}
 
+	b.auth.standard.Store(name == "org.apache.kafka.metadata.authorizer.StandardAuthorizer" || name == "kafka.security.authorizer.AclAuthorizer")
 	b.auth.noAuthorizer.Store(has != nil && !*has)
 	b.auth.authorizer.Set(authgate.Answer{Has: has, Run: run})
 	if name != "" {
 		return b.readAuthorizerSettings(ctx)
 	}
 	return nil
+}
+
+// forListings returns what the proxy needs to filter listings.
+func (b *localBroker) forListings() rights.LocalBroker {
+	return rights.LocalBroker{
+		Topics: func(ctx context.Context) map[string]bool {
+			ctx, cancel := context.WithTimeout(ctx, listingTimeout)
+			defer cancel()
+			topics, _ := b.Topics(ctx) // without the list, the proxy probes each topic by its name
+			names := make(map[string]bool, len(topics))
+			for _, t := range topics {
+				names[t.Name] = true
+			}
+			return names
+		},
+		Authorizer: func() (standard, mayAllowEveryone bool) {
+			set := b.auth.settings.Get()
+			return set != nil && b.auth.standard.Load(), set[keyAllowEveryone]
+		},
+	}
 }
 
 // readAuthorizerSettings finds out which of the settings that grant rights without an ACL are in the broker's file.
@@ -76,7 +105,7 @@ func (b *localBroker) readAuthorizerSettings(ctx context.Context) error {
 	}
 
 	set := make(map[string]bool)
-	for _, key := range []string{"allow.everyone.if.no.acl.found", "super.users"} {
+	for _, key := range []string{keyAllowEveryone, "super.users"} {
 		set[key] = slices.Contains(names, key)
 	}
 	b.auth.settings.Set(set)

@@ -43,7 +43,9 @@ func deleteTopics(r *client.Request, req *kmsg.DeleteTopicsRequest) (kmsg.Respon
 		if p == nil && v.Topics[t.name] == nil { // before DELETE is checked (ControllerApis.deleteTopics)
 			p = v.MissingTopic(t.name)
 		}
-		p = cmp.Or(p, allowed.May(rights.Delete, t.name).Problem())
+		if p == nil {
+			p = allowed.May(rights.Delete, t.name).Problem()
+		}
 		if p == nil {
 			rt.TopicID = v.Topics[t.name].KafkaID
 			p = proxy.AsKafkaError(r.Cluster.DeleteTopic(ctx, v.Topics[t.name]))

@@ -17,7 +17,7 @@ const ChangeTimeout = 30 * time.Second
 
 // May returns the checker of the client's permissions.
 func (r *Request) May() rights.Checker {
-	return rights.Checker{Client: &r.Permissions, Broker: r, Authorizes: r.Authorizes}
+	return rights.Checker{Client: &r.Permissions, Broker: r, Denials: &r.Denials, Authorizes: r.Authorizes}
 }
 
 // Probe implements rights.Broker: it sends an authorization probe (a request without side effects). The probe queues behind the

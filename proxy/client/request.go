@@ -74,6 +74,9 @@ type Request struct {
 	// Memory is the reservation for the broker's response, held until the client's response is written.
 	Memory *memory.Hold
 
+	// Denials are the permissions that the request lacked. The server logs them when the handler has returned.
+	Denials rights.Denials
+
 	brokerErr error // why the last call to the broker failed
 }
 

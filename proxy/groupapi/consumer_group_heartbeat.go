@@ -22,7 +22,7 @@ func consumerGroupHeartbeat(r *client.Request, req *kmsg.ConsumerGroupHeartbeatR
 		return client.CodeResponse(req, code), nil
 	}
 	visible := func(topics []string) ([]string, int16) {
-		allowed := r.May().Topics(r.Context, topics)
+		allowed := r.May().ListedTopics(r.Context, topics)
 		if allowed.Unknown() != nil {
 			return nil, kerr.CoordinatorNotAvailable.Code
 		}

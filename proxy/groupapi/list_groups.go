@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy/client"
-	"lockstep/proxy/rights"
 )
 
 // States and types of consumer groups, in Kafka's words.
@@ -41,17 +40,16 @@ func listGroups(r *client.Request, req *kmsg.ListGroupsRequest) (kmsg.Response, 
 	return resp, nil
 }
 
-// visibleGroups returns all groups if the client may describe the cluster, else only the groups that it may describe
-// (KafkaApis.handleListGroupsRequest).
+// visibleGroups returns the groups that the client may see.
 func visibleGroups(r *client.Request, groups []kmsg.ListGroupsResponseGroup) ([]kmsg.ListGroupsResponseGroup, int16) {
-	if all := r.May().DescribeCluster(r.Context); !all.No() {
-		return groups, all.Code(kerr.CoordinatorNotAvailable)
+	if len(groups) == 0 {
+		return groups, 0
 	}
 	names := make([]string, len(groups))
 	for i, g := range groups {
 		names[i] = g.Group
 	}
-	allowed := r.May().Groups(r.Context, rights.Describe, names)
+	allowed := r.May().ListedGroups(r.Context, names)
 	if allowed.Unknown(names) != nil { // omitting a group would imply that it does not exist
 		return nil, kerr.CoordinatorNotAvailable.Code
 	}

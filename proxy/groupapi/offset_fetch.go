@@ -148,10 +148,11 @@ func shownOffsets(r *client.Request, v *proxy.View, asked []kmsg.OffsetFetchRequ
 			topics = append(topics, unknownTopic(r, t))
 			continue
 		}
-		denied := allowed.May(rights.Describe, t.Topic).Code(kerr.NotCoordinator)
-		if all && denied != 0 {
+		may := allowed.May(rights.Describe, t.Topic)
+		if all && !may.Yes() {
 			continue
 		}
+		denied := may.Code(kerr.NotCoordinator)
 		shown := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic, TopicID: t.TopicID}
 		for _, n := range t.Partitions {
 			if seen[partition{t.Topic, n}] {

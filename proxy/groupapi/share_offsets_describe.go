@@ -65,10 +65,12 @@ func describeShareTopics(ctx context.Context, r *client.Request, asked requested
 		return nil, kerr.CoordinatorNotAvailable.Code
 	}
 	for _, t := range asked.Topics {
-		out, denied := describedShareTopic{Topic: t.Topic}, allowed.May(rights.Describe, t.Topic).Problem()
-		if denied != nil && all {
+		may := allowed.May(rights.Describe, t.Topic)
+		if all && !may.Yes() {
 			continue
-		} else if topic := v.Topics[t.Topic]; denied == nil && topic != nil {
+		}
+		out, denied := describedShareTopic{Topic: t.Topic}, may.Problem()
+		if topic := v.Topics[t.Topic]; denied == nil && topic != nil {
 			out.TopicID = topic.KafkaID
 		}
 		for _, n := range client.Distinct(t.Partitions) {

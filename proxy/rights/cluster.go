@@ -69,7 +69,7 @@ func (c Checker) DescribeCluster(ctx context.Context) Decision {
 	case allowed == NoOperations:
 		return c.unknown(errNotInResponse)
 	case allowed&Describe == 0:
-		return noCluster
+		return noCluster.aboutCluster(c.Denials, Describe)
 	}
 	return yes
 }
@@ -101,7 +101,7 @@ func (c Checker) AlterACLs(ctx context.Context) Decision {
 	if r.ErrorCode == kerr.SecurityDisabled.Code {
 		return Decision{refusal: proxy.ReadError(r.ErrorCode, r.ErrorMessage)}
 	}
-	return c.read(r.ErrorCode, r.ErrorMessage, nil).and(c.Hosts(ctx).Cluster(Alter))
+	return c.read(r.ErrorCode, r.ErrorMessage, nil).and(c.Hosts(ctx).Cluster(Alter)).aboutCluster(c.Denials, Alter)
 }
 
 // DescribeBrokers checks DESCRIBE_CONFIGS on the cluster, by describing an empty list of the default broker configs.

@@ -25,7 +25,7 @@ func (c Checker) GroupConfigs(ctx context.Context, op Operations, names []string
 		if code == kerr.InvalidRequest.Code {
 			vs.each[name] = ofCluster()
 		} else {
-			vs.each[name] = c.read(code, nil, nil).and(hosts.Group(op, name))
+			vs.each[name] = c.read(code, nil, nil).and(hosts.Group(op, name)).about(c.Denials, op, kmsg.ACLResourceTypeGroup, name)
 		}
 	}
 	return vs
@@ -38,7 +38,7 @@ func (c Checker) brokerConfigs(ctx context.Context, op Operations) Decision {
 	if !found {
 		return c.unknown(cmp.Or(err, errNotInResponse))
 	}
-	return c.read(code, nil, nil).and(c.Hosts(ctx).Cluster(op))
+	return c.read(code, nil, nil).and(c.Hosts(ctx).Cluster(op)).aboutCluster(c.Denials, op)
 }
 
 // askConfigs probes by describing an empty list of configs, or validating an empty change. It returns error codes by name.

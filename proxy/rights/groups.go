@@ -61,7 +61,7 @@ func (c Checker) Groups(ctx context.Context, op Operations, names []string) Deci
 			vs.each[name] = v.and(hosts.Group(op, name))
 		}
 	}
-	return vs
+	return vs.about(c.Denials, op, kmsg.ACLResourceTypeGroup)
 }
 
 // askGroups fills in the broker's decisions, as far as it responds.

@@ -23,6 +23,7 @@ type Hosts struct {
 	rules  *hostrules.Rules // nil if no ACL names a host
 	client hostrules.Client
 	cause  error // why the decisions are unknown
+	log    *Denials
 }
 
 // Ready returns an error until the broker has the cluster's ACLs and users.
@@ -54,7 +55,7 @@ func (c Checker) Hosts(ctx context.Context) Hosts {
 	if err != nil {
 		return Hosts{cause: c.unknown(err).cause}
 	}
-	return Hosts{rules: rules, client: hostrules.Client{Addr: c.Addr, Principal: principal, Relayed: relayed}}
+	return Hosts{rules: rules, client: hostrules.Client{Addr: c.Addr, Principal: principal, Relayed: relayed}, log: c.Denials}
 }
 
 // isRelayed asks once for each connection.
@@ -93,17 +94,17 @@ func (h Hosts) None() bool { return h.rules == nil && h.cause == nil }
 
 // Topic returns the decision about operations on a topic.
 func (h Hosts) Topic(ops Operations, name string) Decision {
-	return h.decision(h.barred(kmsg.ACLResourceTypeTopic, name)&ops != 0, noTopic)
+	return h.decision(h.barred(kmsg.ACLResourceTypeTopic, name)&ops != 0, noTopic).about(h.log, ops, kmsg.ACLResourceTypeTopic, name)
 }
 
 // Group returns the decision about operations on a consumer group.
 func (h Hosts) Group(ops Operations, name string) Decision {
-	return h.decision(h.barred(kmsg.ACLResourceTypeGroup, name)&ops != 0, noGroup)
+	return h.decision(h.barred(kmsg.ACLResourceTypeGroup, name)&ops != 0, noGroup).about(h.log, ops, kmsg.ACLResourceTypeGroup, name)
 }
 
 // Cluster returns the decision about operations on the cluster.
 func (h Hosts) Cluster(ops Operations) Decision {
-	return h.decision(h.barred(kmsg.ACLResourceTypeCluster, ClusterName)&ops != 0, noCluster)
+	return h.decision(h.barred(kmsg.ACLResourceTypeCluster, ClusterName)&ops != 0, noCluster).aboutCluster(h.log, ops)
 }
 
 // Settings returns the decision about DescribeConfigs or AlterConfigs on a resource.

@@ -24,7 +24,7 @@ func (c Checker) ProducerID(ctx context.Context) Decision {
 	}
 	// A broker that has no block of ids yet is loading.
 	v := c.read(resp.ErrorCode, nil, []*kerr.Error{kerr.CoordinatorLoadInProgress})
-	return v.and(c.Hosts(ctx).producerID())
+	return v.and(c.Hosts(ctx).producerID()).aboutCluster(c.Denials, IdempotentWrite)
 }
 
 // Errors that TransactionCoordinator returns for unknown ids after authorization has passed.
@@ -54,7 +54,7 @@ func (c Checker) WriteTransaction(ctx context.Context, id string) Decision {
 			c.transactions.put(key, struct{}{}, now)
 		}
 	}
-	return v.and(c.Hosts(ctx).transaction(Write, id))
+	return v.and(c.Hosts(ctx).transaction(Write, id)).about(c.Denials, Write, kmsg.ACLResourceTypeTransactionalId, id)
 }
 
 // maxAskedBytes bounds the ids in one probe. The catalog may have more than a broker takes at once.
@@ -75,7 +75,7 @@ func (c Checker) DescribeTransactions(ctx context.Context, ids []string) Decisio
 		}
 	}
 	if !c.Offered(kmsg.DescribeTransactions) && c.Offered(kmsg.FindCoordinator) {
-		return c.findCoordinators(ctx, missing, vs)
+		return c.findCoordinators(ctx, missing, vs).about(c.Denials, Describe, kmsg.ACLResourceTypeTransactionalId)
 	}
 	for len(missing) > 0 {
 		n := 0
@@ -93,7 +93,7 @@ func (c Checker) DescribeTransactions(ctx context.Context, ids []string) Decisio
 		}
 		missing = missing[n:]
 	}
-	return vs
+	return vs.about(c.Denials, Describe, kmsg.ACLResourceTypeTransactionalId)
 }
 
 // findCoordinators is the fallback for brokers before Kafka 3.0, which close the connection on DescribeTransactions.

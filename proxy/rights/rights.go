@@ -65,6 +65,8 @@ type Client struct {
 	HostRules func(ctx context.Context) *hostrules.Rules
 	// Offered reports whether the broker has an API.
 	Offered func(kmsg.Key) bool
+	// Local describes the local broker for listings.
+	Local LocalBroker
 
 	memory
 }
@@ -73,6 +75,8 @@ type Client struct {
 type Checker struct {
 	*Client
 	Broker Broker
+	// Denials, if not nil, collects the denials that the client is told of.
+	Denials *Denials
 
 	// Authorizes says that the broker may have an authorizer. Without one, every client may do
 	// everything.
@@ -84,6 +88,7 @@ type Decision struct {
 	yes     bool
 	refusal *proxy.KafkaError
 	cause   error
+	subject *subject // what was refused; nil if it is not logged
 }
 
 var yes = Decision{yes: true}
@@ -117,13 +122,13 @@ func (d Decision) Unknown() error {
 }
 
 // Code returns 0 for yes, Kafka's authorization error for no, and unsure for unknown. Callers must prefer it to any other error,
-// which could reveal whether a resource exists.
+// which could reveal whether a resource exists. A no is logged, so code that only filters a list must use Yes or No.
 func (d Decision) Code(unsure *kerr.Error) int16 {
 	switch {
 	case d.yes:
 		return 0
 	case d.No():
-		return d.refusal.Code
+		return d.Problem().Code
 	}
 	return unsure.Code
 }
@@ -131,6 +136,7 @@ func (d Decision) Code(unsure *kerr.Error) int16 {
 // Problem is Code with a message, and with ErrPermissionsUnknown for unknown.
 func (d Decision) Problem() *proxy.KafkaError {
 	if d.yes || d.No() {
+		d.subject.record()
 		return d.refusal
 	}
 	return ErrPermissionsUnknown
@@ -140,6 +146,14 @@ func (d Decision) Problem() *proxy.KafkaError {
 type Decisions struct {
 	each map[string]Decision
 	rest Decision
+}
+
+// about names the operation and the resource of every no.
+func (ds Decisions) about(log *Denials, op Operations, kind kmsg.ACLResourceType) Decisions {
+	for name, d := range ds.each {
+		ds.each[name] = d.about(log, op, kind, name)
+	}
+	return ds
 }
 
 var allYes = Decisions{rest: yes}

@@ -28,6 +28,7 @@ type Topics struct {
 	open    bool // there is no authorizer
 	allowed map[string]Operations
 	cause   error // why topics are missing from allowed
+	log     *Denials
 }
 
 // May returns the decision about an operation on one of the topics.
@@ -36,7 +37,7 @@ func (t Topics) May(op Operations, name string) Decision {
 	case t.open, known && allowed&op != 0:
 		return yes
 	case known:
-		return noTopic
+		return noTopic.about(t.log, op, kmsg.ACLResourceTypeTopic, name)
 	}
 	return Decision{cause: t.cause}
 }
@@ -63,11 +64,15 @@ func (t Topics) Operations(name string) Operations {
 
 // Topics finds out what the client may do with topics (KIP-430).
 func (c Checker) Topics(ctx context.Context, names []string) Topics {
+	return c.topicsBy(ctx, names, c.learnTopics)
+}
+
+func (c Checker) topicsBy(ctx context.Context, names []string, learn func(context.Context, []string, map[string]Operations) error) Topics {
 	if !c.Authorizes {
 		return Topics{open: true}
 	}
-	t := Topics{allowed: make(map[string]Operations, min(len(names), 1024))}
-	if t.cause = c.learnTopics(ctx, names, t.allowed); t.cause != nil {
+	t := Topics{allowed: make(map[string]Operations, min(len(names), 1024)), log: c.Denials}
+	if t.cause = learn(ctx, names, t.allowed); t.cause != nil {
 		c.Broker.NoteBroker(t.cause)
 	}
 	if len(t.allowed) == 0 {
@@ -163,7 +168,7 @@ func (c Checker) CreateTopics(ctx context.Context, names []string, timeout time.
 		}
 		vs.each[t.Topic] = c.read(t.ErrorCode, t.ErrorMessage, afterCreate).and(counts(t.Topic))
 	}
-	return vs
+	return vs.about(c.Denials, Create, kmsg.ACLResourceTypeTopic)
 }
 
 // hostACLsForEither applies host ACLs to an operation that either a cluster or a topic permission allows. The broker does not say
@@ -205,7 +210,7 @@ func (c Checker) LogEnds(ctx context.Context, names []string) Decisions {
 			vs.each[t.Topic] = c.read(t.Partitions[0].ErrorCode, nil, afterLogEnd).and(counts(t.Topic))
 		}
 	}
-	return vs
+	return vs.about(c.Denials, Describe, kmsg.ACLResourceTypeTopic)
 }
 
 // afterLogEnd are the errors that follow successful authorization (ReplicaManager.lastOffsetForLeaderEpoch).

@@ -19,6 +19,7 @@ import (
 	"lockstep/internal/security/quota"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
+	"lockstep/proxy/rights"
 )
 
 // Config is everything a Server is made of besides the Cluster and the Producer. Its functions are
@@ -51,6 +52,9 @@ type Config struct {
 
 	// HostRules returns the broker's ACLs, nil if they are not known before ctx ends.
 	HostRules func(ctx context.Context) *hostrules.Rules
+
+	// LocalBroker lets listings be filtered without denials in the broker's log.
+	LocalBroker rights.LocalBroker
 
 	// OutdatedUsers, if not nil, returns the SCRAM users whose credential on the broker may be stale, and false if they
 	// are not known before ctx ends.

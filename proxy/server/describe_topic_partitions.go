@@ -37,7 +37,7 @@ func describeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsReques
 	if !all && slices.ContainsFunc(names, func(name string) bool { return v.Shown(name) == nil && v.MayLack(name) }) {
 		return nil, r.CloseAfterReply(errCatalogUnknown)
 	}
-	allowed := r.May().Topics(r.Context, names)
+	allowed := r.mayDescribe(names, all)
 	if err := allowed.Unknown(); err != nil {
 		return nil, r.BrokerFailed(err)
 	}
@@ -45,10 +45,11 @@ func describeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsReques
 		left: max(1, min(maxDescribedPartitions, int(req.ResponsePartitionLimit))), resp: kmsg.NewPtrDescribeTopicPartitionsResponse()}
 	var denied []kmsg.DescribeTopicPartitionsResponseTopic // they follow the others
 	for _, name := range names {
-		switch code := allowed.May(rights.Describe, name).Code(kerr.LeaderNotAvailable); {
-		case code == 0:
+		switch may := allowed.May(rights.Describe, name); {
+		case may.Yes():
 			page.add(name)
 		case !all:
+			code := may.Code(kerr.LeaderNotAvailable)
 			denied = append(denied, kmsg.DescribeTopicPartitionsResponseTopic{Topic: kmsg.StringPtr(name), ErrorCode: code, AuthorizedOperations: rights.NoOperations})
 		}
 	}

@@ -39,7 +39,7 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	if asked.all {
 		asked.names = r.allTopics(v)
 	}
-	allowed := r.May().Topics(r.Context, asked.names)
+	allowed := r.mayDescribe(asked.names, asked.all)
 	silent := allowed.Unknown()
 	if silent != nil && (asked.all || r.c.knowsTopics || !upstream.IsFault(silent)) {
 		// Without a response a client keeps its known leaders, and asks another node. LEADER_NOT_AVAILABLE would make it forget
@@ -66,9 +66,9 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	resp.Topics = make([]kmsg.MetadataResponseTopic, 0, len(asked.names)+len(asked.unknown))
 	resp.Topics = append(resp.Topics, asked.unknown...)
 	for _, name := range asked.names {
-		if hidden := allowed.May(rights.Describe, name).Code(kerr.LeaderNotAvailable); hidden != 0 {
+		if may := allowed.May(rights.Describe, name); !may.Yes() {
 			if !asked.all {
-				resp.Topics = append(resp.Topics, asked.unseen(v, name, hidden))
+				resp.Topics = append(resp.Topics, asked.unseen(v, name, may.Code(kerr.LeaderNotAvailable)))
 			}
 			continue
 		}
@@ -85,6 +85,14 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 		r.c.noteLeaders(resp.Topics)
 	}
 	return resp, r.RedirectIfOutOfTouch(v)
+}
+
+// mayDescribe returns the client's permissions on the topics that it has named, or on those of a listing.
+func (r *request) mayDescribe(names []string, listing bool) rights.Topics {
+	if listing {
+		return r.May().ListedTopics(r.Context, names)
+	}
+	return r.May().Topics(r.Context, names)
 }
 
 func metadataOfCluster(v *proxy.View, listener string) *kmsg.MetadataResponse {

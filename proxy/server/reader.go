@@ -169,6 +169,7 @@ func (c *conn) dispatch(frame []byte, s *slot) error {
 	c.noteRequest(h.Key)
 	var failed error = errPanic
 	c.guard(api.Name, func() { failed = c.srv.handlers[h.Key](r) })
+	r.logDenials()
 	return failed
 }
 

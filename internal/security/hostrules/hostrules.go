@@ -14,6 +14,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -38,6 +39,8 @@ type Rules struct {
 	byResource map[resource][]rule
 	prefixes   []int // the lengths of prefixed names, ascending
 	writers    []rule
+
+	all func() *Rules // has every ACL; it is built at its first use, and nil if the ACLs were not read
 }
 
 type resource struct {
@@ -61,14 +64,20 @@ func NamesHost(acl kafkawire.ACL) bool { return acl.Host != anyHost }
 // New returns the rules of a broker that has these ACLs.
 func New(acls []kafkawire.ACL) *Rules {
 	r := new(Rules)
-	if !slices.ContainsFunc(acls, NamesHost) {
-		return r
+	if slices.ContainsFunc(acls, NamesHost) {
+		// The broker applies any other DENY to every client, or it matches none.
+		r = index(acls, func(u rule) bool { return u.allow || u.denies.IsValid() })
 	}
-	r.byResource = make(map[resource][]rule)
+	r.all = sync.OnceValue(func() *Rules { return index(acls, func(rule) bool { return true }) })
+	return r
+}
+
+func index(acls []kafkawire.ACL, keep func(rule) bool) *Rules {
+	r := &Rules{byResource: make(map[resource][]rule)}
 	for _, acl := range acls {
 		u := newRule(acl)
-		if !u.allow && !u.denies.IsValid() {
-			continue // the broker applies it to every client, or it matches none
+		if !keep(u) {
+			continue
 		}
 		r.byResource[u.resource] = append(r.byResource[u.resource], u)
 		if u.prefixed {
@@ -168,6 +177,39 @@ func (r *Rules) barredAtAddr(c Client, kind kmsg.ACLResourceType, name string) (
 func (c Client) mayBe(principal string) bool {
 	return c.Principal == "" || principal == c.Principal || principal == anyPrincipal
 }
+
+// Expect predicts what Kafka's own authorizer says when a principal that is no super user asks to describe a resource. The
+// prediction never grants anything. It only spares the broker a question whose answer is no.
+func (r *Rules) Expect(principal string, kind kmsg.ACLResourceType, name string) Expectation {
+	if r.all == nil || principal == "" {
+		return MayBeAllowed
+	}
+	var found, allowed, denied bool
+	r.all().each(kind, name, func(u *rule) {
+		found = true
+		if u.ops&bit(kmsg.ACLOperationDescribe) != 0 && (u.principal == principal || u.principal == anyPrincipal) {
+			allowed = allowed || u.allow
+			denied = denied || !u.allow && u.host == anyHost
+		}
+	})
+	switch {
+	case !found:
+		return NoACL
+	case allowed && !denied:
+		return MayBeAllowed
+	}
+	return Denied
+}
+
+// An Expectation is the result of Expect.
+type Expectation int
+
+// The expectations.
+const (
+	MayBeAllowed Expectation = iota
+	NoACL                    // allow.everyone.if.no.acl.found decides
+	Denied
+)
 
 // each calls f for the rules that apply to a resource.
 func (r *Rules) each(kind kmsg.ACLResourceType, name string, f func(*rule)) {
