@@ -60,6 +60,9 @@ type Call struct {
 	// for the client may hold all of the budget while it waits for this one.
 	Internal bool
 
+	// Poll marks a request that only reads, so nothing is lost if the broker never receives it.
+	Poll bool
+
 	// Offer, if not nil, may stream a large response instead of Done getting it. The goroutine that reads from the broker calls
 	// it with the response's first bytes (without the length) and total size. It returns true if the client's writer will read
 	// the rest, and otherwise has no side effects.
@@ -164,6 +167,7 @@ func (u *Conn) link(ctx context.Context) (*link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: dial %s: %w", ErrUnreachable, u.Addr, err)
 	}
+	socket := nc
 	if u.TLS != nil {
 		hctx, done := context.WithTimeout(ctx, timeout)
 		secured := tls.Client(nc, u.TLS)
@@ -176,7 +180,7 @@ func (u *Conn) link(ctx context.Context) (*link, error) {
 		nc = secured
 	}
 	lctx, cancel := context.WithCancelCause(context.Background())
-	l := &link{nc: nc, conn: u, ctx: lctx, cancel: cancel}
+	l := &link{nc: nc, socket: socket, conn: u, ctx: lctx, cancel: cancel}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if err := u.refuseLocked(); err != nil {
