@@ -25,6 +25,7 @@ services:
     image: lockstep
     pull_policy: never # node-1 builds it
     restart: unless-stopped
+    logging: {driver: json-file, options: {max-size: 20m, max-file: "5"}}
     stop_grace_period: 45s
     environment: {LOCKSTEP_RAFT_BOOTSTRAP_QUORUM: all}
     # Whether it votes in every Raft group.

@@ -13,9 +13,15 @@
 
 name: lockstep
 
+# By default Docker keeps all that a container prints.
+x-logging: &logging
+  driver: json-file
+  options: {max-size: 20m, max-file: "5"}
+
 x-kafka: &kafka
   image: apache/kafka:4.3.1
   restart: unless-stopped
+  logging: *logging
   # The image declares volumes here that nothing uses: each "down" would leave two.
   tmpfs: [/etc/kafka/secrets, /mnt/shared/config]
   healthcheck:
@@ -43,6 +49,7 @@ x-node: &node
   image: lockstep
   pull_policy: never # node-1 builds it
   restart: unless-stopped
+  logging: *logging
   stop_grace_period: 45s # to hand over leadership first
   # A node creates files in its broker's volume, to fill new replicas faster:
   # docs/operating/segment-files.md. As a variable, because an older image ignores that.
@@ -67,7 +74,9 @@ services:
   kafka-1:
     <<: *kafka
     networks: [broker-1]
-    volumes: ["kafka-1:/var/lib/kafka/data"]
+    volumes:
+      - kafka-1:/var/lib/kafka/data
+      - ./deploy/helm/lockstep/files/log4j2.yaml:/etc/kafka/docker/log4j2.yaml:ro
     environment:
       <<: *kafka-environment
       CLUSTER_ID: xOiI7idtnSAcAneQDZkIyg
@@ -79,7 +88,9 @@ services:
   kafka-2:
     <<: *kafka
     networks: [broker-2]
-    volumes: ["kafka-2:/var/lib/kafka/data"]
+    volumes:
+      - kafka-2:/var/lib/kafka/data
+      - ./deploy/helm/lockstep/files/log4j2.yaml:/etc/kafka/docker/log4j2.yaml:ro
     environment:
       <<: *kafka-environment
       CLUSTER_ID: 2B8FLgp4YnwmVwIAfneUSg
@@ -91,7 +102,9 @@ services:
   kafka-3:
     <<: *kafka
     networks: [broker-3]
-    volumes: ["kafka-3:/var/lib/kafka/data"]
+    volumes:
+      - kafka-3:/var/lib/kafka/data
+      - ./deploy/helm/lockstep/files/log4j2.yaml:/etc/kafka/docker/log4j2.yaml:ro
     environment:
       <<: *kafka-environment
       CLUSTER_ID: ZA1YQQsWLK1tOwG0AQYJ4g

@@ -64,6 +64,9 @@ func composeServices(t *testing.T, project *types.Project, brokers int) {
 		if !kept || s.Restart != types.RestartPolicyUnlessStopped || len(s.Networks) == 0 {
 			t.Errorf("%s keeps no data, is not started again, or is in no network: %+v", name, s)
 		}
+		if s.Logging == nil || s.Logging.Options["max-size"] == "" {
+			t.Errorf("%s has no limit on its log", name)
+		}
 		switch h := s.HealthCheck; {
 		case h == nil || len(h.Test) < 2 || h.StartPeriod == nil:
 			t.Errorf("%s has no health check that gives it time to start", name)

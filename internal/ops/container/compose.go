@@ -98,6 +98,7 @@ func fromService(project *types.Project, s types.ServiceConfig) *Broker {
 			b.inline[path.Join("/", cmp.Or(config.Target, config.Source))] = text
 		}
 	}
+	b.ownLogging = s.Logging != nil
 	b.hosts = slices.Collect(maps.Keys(s.ExtraHosts))
 	b.Names = distinct(s.Name, s.ContainerName, s.Hostname)
 	return b

@@ -45,11 +45,12 @@ type Broker struct {
 	// Project is not stored, so it is nil in a Broker that was loaded from JSON.
 	Project *Project `json:"-"`
 
-	baseImage string            // the base image of its Dockerfile
-	inline    map[string]string // files whose text is in the Compose file
-	hosts     []string          // the names in its extra_hosts
-	restarts  bool              // it has a restart policy
-	running   *running          // nil if Docker was not queried
+	baseImage  string            // the base image of its Dockerfile
+	inline     map[string]string // files whose text is in the Compose file
+	hosts      []string          // the names in its extra_hosts
+	restarts   bool              // it has a restart policy
+	ownLogging bool              // the user has chosen a log driver or its options
+	running    *running          // nil if Docker was not queried
 }
 
 // Mount is a volume or a path of the machine in the container.

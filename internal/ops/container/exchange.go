@@ -54,7 +54,14 @@ func (b *Broker) Exchange(m Move) ([]byte, error) {
 		node.mountLogDir("lockstep-" + brokerVolume)
 		services[NodeService] = node
 	}
-	return encode(exchangeHead, map[string]any{"services": services, "volumes": map[string]resource{"lockstep-" + brokerVolume: {}}})
+	document := map[string]any{"services": services, "volumes": map[string]resource{"lockstep-" + brokerVolume: {}}}
+	if configs := s.stopLogFiles(img); configs != nil {
+		document["configs"], changes["configs"] = configs, replaced(s.Options["configs"])
+	}
+	if !b.ownLogging {
+		changes["logging"] = replaced(s.Options["logging"])
+	}
+	return encode(exchangeHead, document)
 }
 
 // exchangeMark is the first line of the appended document.

@@ -63,6 +63,7 @@ func (b *Broker) Another(n Node) ([]byte, error) {
 			return nil, err
 		}
 		p.Services[BrokerHost], p.Volumes[brokerVolume], node.DependsOn = s, resource{}, map[string]any{BrokerHost: condition("service_started")}
+		p.Configs = s.stopLogFiles(cmp.Or(b.freshImage(n.Broker.Image), apache))
 		if s.NetworkMode = node.NetworkMode; !b.HostNetwork {
 			s.Networks = []string{privateNetwork}
 		}
@@ -88,7 +89,7 @@ func (b *Broker) freshService(f *Fresh) (*service, error) {
 	img, id := cmp.Or(b.freshImage(f.Image), apache), make([]byte, 16)
 	_, _ = rand.Read(id) // it does not fail
 	id[0] &= 0x7f        // Kafka's tools take a dash for a flag
-	s := &service{Image: b.imageName(f.Image), Restart: restarting, StopGrace: "2m",
+	s := &service{Image: b.imageName(f.Image), Restart: restarting, StopGrace: "2m", Options: map[string]any{"logging": limitedLog()},
 		Environment: environment{movedMark: new("yes"), "CLUSTER_ID": new(base64.RawURLEncoding.EncodeToString(id))},
 		Volumes:     []Mount{{Type: volume, Source: brokerVolume, Target: img.data}}}
 	if heap := b.Env["KAFKA_HEAP_OPTS"]; heapOnly.MatchString(heap) {

@@ -129,6 +129,8 @@ func (c *inspected) broker() *Broker {
 			b.Ports = append(b.Ports, Port{HostIP: at.HostIP, Published: at.HostPort, Target: target, Protocol: protocol})
 		}
 	}
+	log := c.HostConfig.LogConfig
+	b.ownLogging = log.Type != "" && log.Type != "json-file" || len(log.Config) > 0
 	c.addNetworks(b)
 	return b
 }

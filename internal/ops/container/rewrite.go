@@ -94,12 +94,12 @@ func (in *Installed) rewriteNode(fresh mapping) {
 	node.extend(fresh, "volumes")
 }
 
-// mendNode gives a node's service what 1.0.0 did not write.
+// mendNode gives a node's service what earlier releases did not write.
 func mendNode(node, fresh mapping) {
 	if versionedImage.MatchString(node.at("image").Value) {
 		node.take(fresh, "image")
 	}
-	node.fill(fresh, "pull_policy")
+	node.fill(fresh, "pull_policy", "logging")
 	node.at("environment").fill(fresh.at("environment"), forwardVariable)
 }
 

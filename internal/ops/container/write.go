@@ -64,6 +64,7 @@ type project struct {
 	Services map[string]*service `yaml:"services"`
 	Networks map[string]resource `yaml:"networks,omitempty"`
 	Volumes  map[string]resource `yaml:"volumes,omitempty"`
+	Configs  map[string]any      `yaml:"configs,omitempty"`
 }
 
 type resource struct {
@@ -170,6 +171,7 @@ func nodeService(n Node) *service {
 	dir := path.Dir(n.Config)
 	return &service{Image: n.Image, Command: []string{"serve", "--config", n.Config}, Restart: restarting,
 		StopGrace:   "45s", // to hand over leadership first
+		Options:     map[string]any{"logging": limitedLog()},
 		Environment: environment{configVariable: &n.Config, forwardVariable: new("local")},
 		Volumes:     []Mount{{Type: bind, Source: dir, Target: dir, ReadOnly: true}, {Type: volume, Source: nodeVolume, Target: DataDir}},
 		HealthCheck: map[string]any{"test": []string{"CMD", "lockstep", "status", "--ready", "--config", n.Config},

@@ -47,6 +47,7 @@ RequiresMountsFor=%[5]s
 [Service]
 User=%[2]s
 Environment=LOG_DIR=/var/log/%[1]s
+Environment=KAFKA_LOG4J_OPTS=-Dlog4j2.configurationFile=%[6]s
 LogsDirectory=%[1]s
 ExecStart=%[3]s/bin/kafka-server-start.sh %[4]s
 SuccessExitStatus=143
@@ -138,6 +139,7 @@ func (in *installer) planNewBroker() error {
 	}
 	in.storage, in.brokerFile = s.dirs, file
 	in.placeHandOver()
+	in.placeBrokerLogConfig()
 	return in.placeUnit(file)
 }
 
@@ -167,7 +169,7 @@ func (b NewBroker) unitUser() string { return cmp.Or(b.User, strconv.Itoa(os.Get
 // placeUnit plans the broker's systemd unit. In one that exists it only changes the Kafka.
 func (in *installer) placeUnit(file string) error {
 	b := in.NewBroker
-	text := fmt.Appendf(nil, unitText, b.Unit, b.unitUser(), b.Kafka, file, b.LogDir)
+	text := fmt.Appendf(nil, unitText, b.Unit, b.unitUser(), b.Kafka, file, b.LogDir, in.brokerLogConfig())
 	u, err := readUnit(in.root(), b.Unit)
 	switch {
 	case err != nil:

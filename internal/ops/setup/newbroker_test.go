@@ -53,6 +53,10 @@ func TestInstallPreparesANewBroker(t *testing.T) {
 		!exists(filepath.Join(data, metaFile)) || !exists(filepath.Join(data, "__cluster_metadata-0/0.checkpoint")) {
 		t.Errorf("the mode is %o, the storage %q, and the unit:\n%s", mode(file), contents(data), unit)
 	}
+	logging := s.installed(2, "lockstep-kafka-log4j2.yaml")
+	if !strings.Contains(unit, "configurationFile="+logging+"\n") || !strings.Contains(string(must(os.ReadFile(logging))), "SizeBasedTriggeringPolicy") {
+		t.Errorf("the broker's logs have no limit:\n%s", unit)
+	}
 	write(t, filepath.Join(data, "orders-0/0.log"), "records")
 	before := contents(s.Root)
 	if steps := must(Install(o)); !strings.Contains(steps, "in place already") {

@@ -60,6 +60,14 @@ spec:
   topologySpreadConstraints:
     - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway, labelSelector: {{ toJson $members }}}
   volumes:
+    {{- if eq (index . 1) "node" }}
+    {{- /* Kafka's image copies the file with its mode, and then writes to the copy. */}}
+    - name: broker-logging
+      configMap:
+        name: {{ quote $.Release.Name }}
+        defaultMode: 420 # 0644
+        items: [{key: log4j2.yaml, path: log4j2.yaml}]
+    {{- end }}
     {{- /* No subPath: renewed certificates and new members would not arrive. */}}
     - name: config
       projected:

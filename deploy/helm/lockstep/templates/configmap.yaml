@@ -25,6 +25,7 @@ metadata:
     {{- end }}
 data:
   lockstep.yaml: | {{- toYaml $settings | nindent 4 }}
+  log4j2.yaml: {{ .Files.Get "files/log4j2.yaml" | quote }}
   {{- /* They stay after the exchange, for a node that restarts before its pod is replaced. */}}
   {{- if include "lockstep.takeover" . }}
   {{- range $id := untilStep 1 (int (add1 .Values.replicas)) 1 }}

@@ -38,6 +38,7 @@ spec:
             {{- include "lockstep.brokerEnv" . | nindent 12 }}
           volumeMounts:
             - {name: broker, mountPath: /var/lib/kafka/data}
+            - {name: broker-logging, mountPath: /etc/kafka/docker/log4j2.yaml, subPath: log4j2.yaml, readOnly: true}
             {{- with .Values.broker.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       containers:
         - {{ include "lockstep.memberContainer" . | indent 10 | trim }}
