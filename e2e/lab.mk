@@ -42,7 +42,7 @@ KEEP     ?=
 TRY      ?=
 RESUME   ?=
 FROM     ?= data/bench
-LONG     := ^(TestAged|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestRunbooks|TestDrill|TestLateEndTxn|TestStreamsThroughKills)$$
+LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestRunbooks|TestDrill|TestLateEndTxn|TestStreamsThroughKills)$$
 
 # sick: how long the row overload lasts. It also takes ROWS and OLD.
 OVERLOAD ?= 10m
@@ -73,7 +73,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips progress aged real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat copied-logs strangers fuzz
+.PHONY: test-busy matrix largest simulate slips progress aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat copied-logs strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -100,6 +100,13 @@ progress: ## whole nodes in simulated time, on slow disks and sick machines: mak
 aged: ## years in minutes: work and memory at N and at 10 N: make aged ONLY=churn BROKER=embedded OLD=COMMIT
 	AGED_OLD='$(OLD)' AGED_BROKER='$(if $(filter file,$(origin BROKER)),kafka,$(BROKER))' \
 	  $(GO) test -tags e2e -count=1 -v -parallel 2 -timeout 1h -run '^TestAged$$/$(ONLY)' ./e2e/aged
+
+# It runs for two hours, unless the caller names another duration.
+soak: ## hours of a light load, after which nothing may grow but the retained data: make soak DURATION=10m
+	SOAK_DURATION='$(if $(filter file,$(origin DURATION)),,$(DURATION))' $(GO) test -tags e2e -count=1 -v -timeout 0 -run '^TestSoak$$' ./e2e/soak
+
+soak-verdict: ## the table and the verdict of a soak again, from its samples: make soak-verdict FROM=data/soak/FILE
+	$(GO) run ./e2e/soak/verdict '$(FROM)'
 
 real-size: ## every repair with 10 GiB in 1,000 partitions; needs 60 GiB of disk: make real-size MIB=1024 ONLY=rebuild
 	REAL_MIB='$(MIB)' REAL_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 4h -run '^TestRealSize$$' ./e2e/realsize

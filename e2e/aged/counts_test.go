@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -64,20 +63,12 @@ func (c *cluster) number(text string) float64 {
 func (c *cluster) liveHeap(n *harness.Node) float64 { return c.number(c.probe(n, "/live-heap")) }
 
 // metrics returns each metric's sum over its labels.
-func (c *cluster) metrics(n *harness.Node) map[string]float64 {
+func (c *cluster) metrics(n *harness.Node) (sums map[string]float64) {
 	c.T.Helper()
-	var page string
 	c.await("metrics", func(ctx context.Context) (err error) {
-		page, err = get(ctx, n.AdminURL()+"/metrics")
+		sums, err = n.Metrics(ctx)
 		return err
 	})
-
-	sums := map[string]float64{}
-	for line := range strings.Lines(page) {
-		if !strings.HasPrefix(line, "#") {
-			sums[line[:strings.IndexAny(line, "{ ")]] += c.number(line[strings.LastIndex(line, " "):])
-		}
-	}
 	return sums
 }
 
@@ -112,17 +103,14 @@ func (c *cluster) bytesRead(nodes ...*harness.Node) (sum float64) {
 // fileSizes lists the files below dir, whose owner may delete some meanwhile.
 func (c *cluster) fileSizes(dir string) map[string]int64 {
 	c.T.Helper()
-	files := map[string]int64{}
-	c.must(filepath.Walk(dir, func(name string, info fs.FileInfo, err error) error {
-		if errors.Is(err, fs.ErrNotExist) && name != dir {
-			return nil
-		}
-		if err == nil && info.Mode().IsRegular() {
-			files[name] = info.Size()
-		}
-		return err
-	}))
-	return files
+	files, err := harness.FilesBelow(dir)
+	c.must(err)
+
+	sizes := map[string]int64{}
+	for name, info := range files {
+		sizes[name] = info.Size()
+	}
+	return sizes
 }
 
 // filesWith returns the files below dir that contain the text.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"os/exec"
 	"strconv"
@@ -154,6 +155,39 @@ func Metric(t *testing.T, n *Node, name string) float64 {
 		t.Fatal(err)
 	}
 	return 0
+}
+
+// Metrics returns each metric of the node's /metrics, summed over its labels.
+func (n *Node) Metrics(ctx context.Context) (map[string]float64, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.AdminURL()+"/metrics", nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := n.AdminClient().Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	page, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return nil, err
+	}
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("metrics of node %d: %s: %.1000s", n.ID, resp.Status, page)
+	}
+
+	sums := map[string]float64{}
+	for line := range strings.Lines(string(page)) {
+		if strings.HasPrefix(line, "#") {
+			continue
+		}
+		value, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndex(line, " ")+1:]), 64)
+		if err != nil {
+			return nil, fmt.Errorf("metrics of node %d: %w", n.ID, err)
+		}
+		sums[line[:strings.IndexAny(line, "{ ")]] += value
+	}
+	return sums, nil
 }
 
 // Must runs a command of lockstep against the node.

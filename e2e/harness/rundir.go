@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -52,6 +53,21 @@ func printLogs(t *testing.T, dir string) {
 		}
 		t.Logf("--- end of %s\n%s", l, Tail(l, n))
 	}
+}
+
+// FilesBelow returns the regular files below dir by their paths. Their owner may delete some meanwhile.
+func FilesBelow(dir string) (map[string]fs.FileInfo, error) {
+	files := map[string]fs.FileInfo{}
+	err := filepath.Walk(dir, func(name string, info fs.FileInfo, err error) error {
+		if errors.Is(err, fs.ErrNotExist) && name != dir {
+			return nil
+		}
+		if err == nil && info.Mode().IsRegular() {
+			files[name] = info
+		}
+		return err
+	})
+	return files, err
 }
 
 // Tail returns the last n lines of a log.

@@ -33,8 +33,11 @@ const (
 	managers = "root nft dbus-daemon /lib/systemd/systemd-networkd .cache/network-manager/usr/sbin/NetworkManager"
 )
 
-// realSize names the one step that usually takes longer than stepLimit. It is one cluster's life, and cannot be split.
-const realSize = "real-size"
+// These two steps usually take longer than stepLimit. Each is one cluster's life, and cannot be split.
+const (
+	realSize = "real-size"
+	soak     = "soak"
+)
 
 // table returns all steps. Those that never ran run in this order, so what is shipped comes first.
 func table(root fs.FS) ([]step, error) {
@@ -47,6 +50,7 @@ func table(root fs.FS) ([]step, error) {
 		[]step{
 			{"aged", 8 * minute, kafka, "make aged"},
 			{realSize, 45 * minute, kafka, "make real-size"},
+			{soak, 125 * minute, kafka, "make soak"},
 			{"chaos/long", 16 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka"},
 			{"chaos/long-witness", 16 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka WITNESS=1"},
 		},
@@ -209,7 +213,7 @@ var both = []string{"embedded", "kafka"}
 // Each other test is a step by itself.
 var ownSteps = []string{
 	"TestFromOneToThree", "TestMoveLosesNoCommit", "TestExchangeWithZooKeeper", "TestExchangeWithLogins", "TestReleases", "TestZooKeeperGetsNoFiles",
-	"TestAged", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
+	"TestAged", "TestSoak", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
 	"TestAnsibleComesToRest", "TestRunbooks", "TestDrill", "TestSick", "TestFloatingFaults", "TestFloatingBesideNetworkManagers",
 	"TestCompat", "TestCopiedLogs", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestStrangers",
 }

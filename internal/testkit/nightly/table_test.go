@@ -30,7 +30,7 @@ func TestStepsAreDistinctAndShort(t *testing.T) {
 	logs := map[string]bool{}
 	for _, s := range slices.Concat(realTable(t), stepsOfReleases) {
 		log := new(runner).logOf(s, "")
-		if logs[log] || s.guess <= 0 || (s.guess > stepLimit && s.name != realSize) {
+		if logs[log] || s.guess <= 0 || (s.guess > stepLimit && s.name != realSize && s.name != soak) {
 			t.Errorf("%s is there twice, or is expected to take %s", s.name, s.guess)
 		}
 		logs[log] = true
