@@ -119,7 +119,7 @@ func (x *examination) run() (*broker.Profile, error) {
 	}
 	reason := "its logs have batches that it assigns to no producer"
 	if !wasSerial {
-		if reason, err = x.testProducer(end); err != nil {
+		if reason, err = x.findProducerDefect(end); err != nil {
 			return nil, err
 		}
 	}
@@ -194,11 +194,31 @@ var producerTests = []producerTest{
 	{what: "four batches without waiting", sequences: []int32{1, 2, 3, 4}, offsets: []int64{1, 2, 3, 4}},
 }
 
+// findProducerDefect returns why the broker needs serial mode, or "". That mode is permanent, and a late batch of an interrupted
+// examination can cause a wrong response. So a failure counts only if the tests fail again, from the log's new end.
+func (x *examination) findProducerDefect(end int64) (reason string, err error) {
+	reason, err = x.testProducer(end, end >= testedBatches)
+	if reason == "" || err != nil {
+		return "", err
+	}
+
+	if _, end, err = x.reader.LogEnd(x.ctx, broker.ScratchTopic, x.e.partition); err != nil {
+		return "", err
+	}
+	if _, err := x.readLast(end); err != nil {
+		return "", err
+	}
+	if again, err := x.testProducer(end, false); again == "" || err != nil {
+		return "", err
+	}
+	return reason, nil
+}
+
 // testProducer runs producerTests. reason describes the first that failed.
-func (x *examination) testProducer(end int64) (reason string, err error) {
+func (x *examination) testProducer(end int64, passedBefore bool) (reason string, err error) {
 	next := x.e.next
 	for _, test := range producerTests {
-		if test.once && end >= testedBatches {
+		if test.once && passedBefore {
 			continue
 		}
 		sequences := make([]int32, len(test.sequences))

@@ -42,6 +42,15 @@ func TestExamineMeetsAnException(t *testing.T) {
 	wantLikeKafka(t, New(broker.Config{BootstrapServer: addr}, ByNode))
 }
 
+// Serial mode is permanent, so one wrong response must not cause it.
+func TestExamineMeetsOneWrongResponse(t *testing.T) {
+	for _, code := range []int16{0, kerr.OutOfOrderSequenceNumber.Code, kerr.InvalidProducerEpoch.Code} {
+		c, addr := brokertest.New(t)
+		failProduce(c, code)
+		wantLikeKafka(t, New(broker.Config{BootstrapServer: addr}, ByNode))
+	}
+}
+
 // A batch of an interrupted examination may be appended while the next one reads the log.
 func TestExamineMeetsALateAppend(t *testing.T) {
 	c, addr := brokertest.New(t)
