@@ -6,7 +6,12 @@ import (
 
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/advice"
 )
+
+// adviceBarred replaces the usual advice to restart the broker, because serial mode outlasts a restart.
+const adviceBarred = "fix or replace that broker, as docs/reference/brokers.md says. If it is in serial mode and the cause is gone, " +
+	"delete the topic lockstep-scratch on it, and restart its node"
 
 // stableFinding is a broker's last stable offset that differs from the committed one at the same log end offset.
 type stableFinding struct{ end, stable int64 }
@@ -66,7 +71,7 @@ func (l *lane) whyBarred() (why string, examined <-chan struct{}) {
 	}
 	found, examined := l.a.cfg.Transactions.Changed()
 	if found.Examined && !found.Able {
-		why = "the partition has had transactions, and this node's broker cannot hold them: " + found.Reason
+		why = "the partition has had transactions, and this node's broker cannot hold them: " + advice.Defuse(found.Reason) + advice.Next + adviceBarred
 	}
 	return why, examined
 }
