@@ -45,9 +45,10 @@ func (a *Adopter) deletedWarnings() (warnings []finding.Finding) {
 			WithNext("run lockstep adopt, which lists them, and ask their owners whether they are needed"))
 	}
 
+	// `lockstep init` sets topics.adopt to all for the migration alone, so only the owner who chose auto needs to know the limit.
 	var names int
 	a.node.Catalog().Read(func(g *fsm.Group) { names = g.Catalog.DeletedNames() })
-	if a.cfg.AutoAdopt && names >= warnAtDeletedNames {
+	if a.cfg.AutoAdopt && a.cfg.TakeOver == nil && names >= warnAtDeletedNames {
 		warnings = append(warnings, finding.New(finding.DeletedNames, "the catalog has %d of at most %d names of deleted topics, and from that limit on "+
 			"topics on the brokers are adopted only by `lockstep adopt NAME`", names, fsm.MaxDeletedNames))
 	}

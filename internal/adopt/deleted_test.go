@@ -1,6 +1,7 @@
 package adopt_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -37,6 +38,32 @@ func warns(text string) func(status.Cluster) bool {
 	return func(s status.Cluster) bool {
 		return slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, text) })
 	}
+}
+
+// `lockstep init` leaves topics.adopt at all, and its owner has nothing to do about the limit.
+func TestNoWarningOfDeletedNamesAfterAMigration(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		former := formerBroker{new(clustertest.ForeignBroker), make(chan struct{}), func() {}}
+		r := clustertest.Running(t, func(c *clustertest.Config) {
+			c.Auto.TakeOver = &adopt.TakeOver{Founder: c.Self == 1, Broker: former, MaxIDs: 10, Access: func(context.Context) error { return nil }}
+			c.Auto.Foreign, c.Auto.AutoAdopt, c.Auto.AdoptEvery = former, true, 50*time.Millisecond
+		})
+		close(former.settle)
+		r.Holds(r.Members[1], 0, "the survey", func(g *fsm.Group) bool { return g.Catalog.Adoption.Done })
+		var names []string
+		for i := range fsm.MaxDeletedNames * 4 / 5 {
+			names = append(names, fmt.Sprint("t", i))
+		}
+		deleteTopics(r, names...)
+
+		for _, m := range r.Members {
+			r.Holds(m, 0, "the deleted names", func(g *fsm.Group) bool { return g.Catalog.DeletedNames() == len(names) })
+			if found := m.Cluster.Adopter.Findings(); len(found) > 0 {
+				t.Errorf("status reports %+v", found)
+			}
+		}
+	})
 }
 
 // The node of the broker that holds the topic knows nothing of the deletion.
