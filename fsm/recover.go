@@ -27,9 +27,13 @@ type Reconciliation struct {
 	// Deleted are the topics that leave the catalog at once. The same recovery closes their partitions.
 	Deleted []uint64 `json:"deleted,omitempty"`
 	// Changed are added to the catalog, or replace its topics with their ids. The controller then sends the groups what they lack.
+	// A topic that the catalog lists keeps its Adopted and KnownAs, which never change and may be large.
 	Changed []CatalogTopic `json:"changed,omitempty"`
 	// Ends has the log end offset of every partition, by topic id.
 	Ends map[uint64][]int64 `json:"ends,omitempty"`
+
+	// Committed are the numbers of the transactions that are open in the catalog, and committed in a partition.
+	Committed []uint64 `json:"committed,omitempty"`
 }
 
 // end returns the log end offset of a partition, and whether it is known.
@@ -56,6 +60,9 @@ func (g *Group) recover(a *Recover) Result {
 	c := g.Catalog
 	if c == nil {
 		return Result{}
+	}
+	if a.Reconcile != nil {
+		c.Transactions.CommitOpen(g.transactionsEnv(), a.Reconcile.Committed)
 	}
 	c.Transactions.Recover()
 	if a.Survivor != 0 && c.recoverMembers(g.Index, a.Survivor) {
@@ -97,7 +104,7 @@ func (c *Catalog) reconcile(r *Reconciliation, clockMs int64) {
 		c.topicClosed(&TopicClosed{Topic: id})
 	}
 	for _, t := range r.Changed {
-		c.putTopic(t)
+		c.putTopic(t, clockMs)
 	}
 
 	// New records will get the offsets beyond the log ends, so nothing may say that they were consumed or lost.
@@ -111,15 +118,14 @@ func (c *Catalog) reconcile(r *Reconciliation, clockMs int64) {
 }
 
 // putTopic adds or replaces a topic. It skips one that would contradict the catalog.
-func (c *Catalog) putTopic(t CatalogTopic) {
+func (c *Catalog) putTopic(t CatalogTopic, clockMs int64) {
 	old := c.Topics[t.ID]
 	if t.ID == 0 || t.ID >= c.counters.nextTopic || c.TopicByName(t.Name) != old || old != nil && len(t.Groups) < len(old.Groups) {
 		return
 	}
-	if name, reserved := c.names.reserved.names[t.ID]; reserved {
-		c.unreserve(name)
+	if old != nil {
+		t.Adopted, t.KnownAs = old.Adopted, old.KnownAs
 	}
-	c.unreserve(t.Name)
 
 	t.State = TopicLive
 	if int(t.Opened) != len(t.Groups) {
@@ -127,6 +133,13 @@ func (c *Catalog) putTopic(t CatalogTopic) {
 	}
 	c.Topics[t.ID] = &t
 	c.names.ids[t.Name] = t.ID
+
+	// The catalog may have buffered the offsets of an adoption, and lost only the entry that commits them.
+	c.adoptGroups(&AdoptTopic{Topic: t.ID, Adopted: t.Adopted}, c.consumersEnv(clockMs))
+	if name, reserved := c.names.reserved.names[t.ID]; reserved {
+		c.unreserve(name)
+	}
+	c.unreserve(t.Name)
 	c.setWaiting(c.Adoption.Waiting)
 }
 

@@ -60,7 +60,8 @@ type RecoveryPlan struct {
 	// Restored names the topics that only the Raft groups had, and Deleted those whose deletion the recovery completes.
 	Restored, Deleted []string
 
-	closes map[uint32][]Close // by group
+	closes  map[uint32][]Close          // by group
+	commits map[uint32][]EndTransaction // by group
 }
 
 // Commands returns the commands of a group's entry. Write the catalog's entry first: it holds every decision, so a recovery that
@@ -75,14 +76,17 @@ func (p *RecoveryPlan) Commands(group uint32, number int16, survivor int32) []Co
 	for _, c := range p.closes[group] {
 		commands = append(commands, Control(KindClose, c))
 	}
+	for _, c := range p.commits[group] {
+		commands = append(commands, Control(KindEndTransaction, c))
+	}
 	return commands
 }
 
 // PlanRecovery compares the Raft groups of a survivor, which are listed by id.
 func PlanRecovery(groups []LoggedGroup) *RecoveryPlan {
 	s := survivor{groups: groups, catalog: groups[CatalogGroup].State.Catalog, catalogIndex: groups[CatalogGroup].State.Index}
-	p := &RecoveryPlan{closes: make(map[uint32][]Close), Catalog: Reconciliation{
-		NextProducer: s.catalog.counters.nextProducer + skippedProducers,
+	p := &RecoveryPlan{closes: make(map[uint32][]Close), commits: make(map[uint32][]EndTransaction), Catalog: Reconciliation{
+		NextProducer: s.nextProducer() + skippedProducers,
 		NextTopic:    s.catalog.counters.nextTopic + skippedTopics,
 		Ends:         make(map[uint64][]int64),
 	}}
@@ -101,6 +105,7 @@ func PlanRecovery(groups []LoggedGroup) *RecoveryPlan {
 		}
 		p.keep(s, t)
 	}
+	p.commitTransactions(s)
 	return p
 }
 
@@ -134,6 +139,9 @@ func (p *RecoveryPlan) keep(s survivor, t *CatalogTopic) {
 	p.Catalog.Ends[t.ID] = ends
 
 	listed := s.catalog.Topics[t.ID]
+	if listed != nil {
+		t.Adopted, t.KnownAs = nil, nil // the catalog keeps its own
+	}
 	if listed == nil || len(listed.Groups) != len(t.Groups) || listed.Opened != t.Opened || listed.Revision != t.Revision || listed.Configured != t.Configured {
 		p.Catalog.Changed = append(p.Catalog.Changed, *t)
 	}
@@ -144,6 +152,26 @@ type survivor struct {
 	groups       []LoggedGroup
 	catalog      *Catalog
 	catalogIndex uint64 // of the catalog's last command
+}
+
+// nextProducer returns a producer id above all that the catalog or a partition knows. A lost adoption may have brought the ids
+// of an earlier cluster, which can be far above the catalog's.
+func (s survivor) nextProducer() int64 {
+	var c Catalog
+	c.counters.nextProducer = s.catalog.NextProducer()
+	for _, g := range s.groups {
+		for tp, p := range g.State.Partitions {
+			for known := range p.producers.newestFirst() {
+				c.skipProducerID(known.id)
+			}
+			if adopted := g.State.Topics[tp.Topic].Adopted.partition(tp.Partition); adopted != nil {
+				for _, b := range adopted.Senders {
+					c.skipProducerID(b.Producer)
+				}
+			}
+		}
+	}
+	return c.NextProducer()
 }
 
 // topicIDs returns the topics that the catalog or a group has, in ascending order.

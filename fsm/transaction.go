@@ -28,7 +28,7 @@ type EndTransaction struct {
 }
 
 // EndTransactionsBelow passes the catalog's CompletedBelow to all of a group's partitions, after recovery from a lost quorum. It
-// aborts the open transactions below that number, because the catalog has lost them.
+// aborts the open transactions below that number, because the catalog has lost them. Only builds below feature level 12 propose it.
 type EndTransactionsBelow struct {
 	Number uint64 `json:"floor"`
 }

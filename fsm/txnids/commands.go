@@ -307,10 +307,11 @@ func (a *DecideTransaction) decide(env Env, t *TransactionalID) Result {
 	switch r, handled := t.decideHandedOver(a); {
 	case handled:
 		return r
+	case t.State == TransactionOpen && a.Commit:
+		t.commit(env)
+		return Result{Changed: true}
 	case t.State == TransactionOpen:
-		if t.State, t.Outcome = TransactionPrepared, outcome; a.Commit {
-			env.Consumers.CommitStaged(env.Env, t.offsets)
-		}
+		t.State, t.Outcome = TransactionPrepared, outcome
 		return Result{Changed: true}
 	case t.State == TransactionEmpty || t.Outcome != outcome:
 		return refusal(kerr.InvalidTxnState)

@@ -168,8 +168,11 @@ func (ts *Transactions) NextWriter(seed uint64, recovery int16) partlog.Writer {
 }
 
 func (ts *Transactions) nextTransaction(recovery int16) uint64 {
-	return max(ts.lastNumber, uint64(recovery)<<counterBits) + 1
+	return max(ts.lastNumber+1, FirstNumber(recovery))
 }
+
+// FirstNumber returns the number of the first transaction after a recovery. All earlier transactions have lower ones.
+func FirstNumber(recovery int16) uint64 { return uint64(recovery)<<counterBits + 1 }
 
 // Verify returns the transactional id if its open transaction includes tp, or else the error code for the producer's batch.
 func (ts *Transactions) Verify(id string, p ProducerEpoch, tp partlog.TP) (*TransactionalID, int16) {
@@ -249,6 +252,21 @@ func (ts *Transactions) end(env Env, t *TransactionalID) {
 	delete(ts.byNumber, t.Current.Number)
 	ts.uncompleted.Remove(t.place)
 	t.place = ts.idle.PushBack(t)
+}
+
+// CommitOpen commits open transactions with their staged offsets, after a lost quorum has taken the decisions from the catalog.
+func (ts *Transactions) CommitOpen(env Env, numbers []uint64) {
+	for _, number := range numbers {
+		if t := ts.byNumber[number]; t != nil && t.State == TransactionOpen {
+			t.commit(env)
+		}
+	}
+}
+
+// commit decides that the open transaction commits.
+func (t *TransactionalID) commit(env Env) {
+	t.State, t.Outcome = TransactionPrepared, partlog.Commit
+	env.Consumers.CommitStaged(env.Env, t.offsets)
 }
 
 // Recover aborts all open transactions after a lost quorum.

@@ -100,15 +100,31 @@ func TestReplacedCoordinatorDecidesNothing(t *testing.T) {
 	})
 }
 
+// recover stops all nodes, and starts one as a cluster of its own.
+func (r *rig) recover(id int32) {
+	r.T.Helper()
+	r.Stop(1, 2, 3)
+	n := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: id, DataDir: r.DataDir(id), Peers: r.Peers, Groups: clustertest.Groups,
+		LogStore: raftnode.StoreWAL, SegmentBytes: 1 << 20, Timing: raftnode.Timing{StoreTimeout: clustertest.Wait}, Logger: hclog.NewNullLogger()})
+	n.UseNetwork(r.Net.Host(id))
+	if _, err := n.Recover(); err != nil {
+		r.T.Fatal(err)
+	}
+	r.Start(id)
+}
+
 // The survivor's groups and its catalog stopped at different moments.
 func TestRecoveryEndsEveryTransaction(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, clustertest.Running, nil)
 		open, marked, ended := r.producer("open", time.Hour), r.producer("marked", time.Hour), r.producer("ended", time.Hour)
+		replaced := r.producer("replaced", time.Hour)
+		r.is("AddPartitionsToTxn", replaced.add(0), nil)
 		open.write(0)
-		marked.write(1)
-		r.is("AddPartitionsToTxn", ended.add(0), nil)
+		marked.write(1, 2)
+		r.is("TxnOffsetCommit", ended.stage(0), nil) // no partition learns of its commit
+		r.is("TxnOffsetCommit", marked.stage(1), nil)
 		r.is("commit", ended.end(true), nil)
 		ended.becomes("CompleteCommit")
 		m := open.at
@@ -118,11 +134,14 @@ func TestRecoveryEndsEveryTransaction(t *testing.T) {
 				numbers[id.Name] = id.Current
 			}
 		})
-		// The catalog has lost a commit, and a whole transaction. Group 2 has lost a marker.
+		r.is("abort", replaced.end(false), nil)
+		r.is("AddPartitionsToTxn", replaced.add(0), nil) // the catalog forgets the outcome
+
+		// The catalog has lost a commit, and a whole transaction. Group 2 has lost three markers.
 		r.Submit(m.Node, 1, fsm.KindEndTransaction, fsm.EndTransaction{Transaction: numbers["marked"], Outcome: partlog.Commit, Partitions: []fsm.TP{r.at(1)}})
 		lost := &client{r: r}
 		lost.Producer = 99
-		for c, number := range map[*client]partlog.Transaction{ended: numbers["ended"], lost: {Number: 99, Writer: partlog.NewWriter(99)}} {
+		for c, number := range map[*client]partlog.Transaction{ended: numbers["ended"], replaced: numbers["replaced"], lost: {Number: 99, Writer: partlog.NewWriter(99)}} {
 			done := make(chan fsm.Result, 1)
 			r.leader(2).Node.Group(2).Propose(fsm.AppendInTransactionCommand(r.at(2), number, c.batch(2)), func(res fsm.Result, _ error) { done <- res })
 			if res := <-done; res.Verdict != fsm.Appended {
@@ -130,22 +149,21 @@ func TestRecoveryEndsEveryTransaction(t *testing.T) {
 			}
 		}
 		r.HoldsPartition(m, 1, r.at(1), "the marker", func(p *fsm.Partition) bool { return p.NextOffset == 2 })
-		r.HoldsPartition(m, 2, r.at(2), "the batches", func(p *fsm.Partition) bool { return p.NextOffset == 2 })
-		r.Stop(1, 2, 3)
-		n := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: m.ID, DataDir: r.DataDir(m.ID), Peers: r.Peers, Groups: clustertest.Groups,
-			LogStore: raftnode.StoreWAL, SegmentBytes: 1 << 20, Timing: raftnode.Timing{StoreTimeout: clustertest.Wait}, Logger: hclog.NewNullLogger()})
-		n.UseNetwork(r.Net.Host(m.ID))
-		_, err := n.Recover()
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.Start(m.ID)
-		r.ends(2, 2, 4)
+		r.HoldsPartition(m, 2, r.at(2), "the batches", func(p *fsm.Partition) bool { return p.NextOffset == 4 })
+		r.HoldsPartition(m, 0, r.at(0), "the batch", func(p *fsm.Partition) bool { return p.NextOffset == 1 })
+		r.recover(m.ID)
+
+		r.ends(2, 2, 8)
 		r.lastIs(0, "abort")
 		r.is("a commit from before", ended.end(true), kerr.ProducerFenced)
 		r.Reports(r.Members[m.ID], "the outcomes that differ", func(s status.Cluster) bool {
 			all := fmt.Sprint(s.Warnings)
-			return strings.Count(all, "after the recovery") == 2 && strings.Contains(all, `"marked" is committed in orders/1`) && strings.Contains(all, `"ended" is aborted in orders/2`)
+			return strings.Count(all, "after the recovery") == 1 && strings.Contains(all, "a transaction is aborted in orders/2, and had ended in the catalog")
+		})
+		marked.becomes("CompleteCommit")
+		r.Holds(r.Members[m.ID], fsm.CatalogGroup, "the transaction's offset", func(g *fsm.Group) bool {
+			group := g.Catalog.Consumers.Groups["g"]
+			return group != nil && group.Offsets[r.at(0)].Offset == 1
 		})
 		r.producer("open", time.Hour).write(0, 2)
 	})

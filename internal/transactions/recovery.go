@@ -3,24 +3,28 @@ package transactions
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/fsm/txnids"
+	"lockstep/internal/raft/proposer"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 )
 
 // Recovery from a lost quorum may lose the tail of each Raft log. So a partition may have an open transaction that the catalog
-// has lost or considers completed, and that would never time out. Once the catalog's transactions are all completed, every Raft
-// group aborts its open transactions below the catalog's next number. No transaction begins until then.
+// has lost or considers completed, and that would never time out. So every Raft group aborts its open transactions from before
+// the recovery, except those that the coordinator is committing. No transaction begins until then.
+//
+// This does not wait for any broker, or one offline partition would stop all transactions. For that reason the partitions must not
+// forget these transactions yet: a marker that no broker has may still be truncated, and is then written again.
 
-// endBelowRequest asks a group's leader to end the transactions below a number. It is a peer message.
+// endBelowRequest asks a group's leader to abort the open transactions below a number. It is a peer message.
 type endBelowRequest struct {
-	Group          uint32 `json:"group"`
-	CompletedBelow uint64 `json:"floor"`
+	Group      uint32   `json:"group"`
+	Below      uint64   `json:"floor"`
+	Committing []uint64 `json:"committing,omitempty"` // in PrepareCommit, so they stay open; ascending
 }
 
 // leftOpen is a transaction that a recovery aborted in a partition.
@@ -32,19 +36,27 @@ type leftOpen struct {
 // finishRecovery has every group end its older transactions, if a recovery has made that necessary.
 func (c *Transactions) finishRecovery(ctx context.Context) {
 	var settle txnids.FinishRecovery
-	var completedBelow uint64
+	var committing []uint64
 	c.read(func(g *fsm.Group, ts *txnids.Transactions) {
-		if _, unended := ts.Count(); ts.FinishedRecovery < g.Recovery && unended == 0 {
-			settle.Recovery, completedBelow = g.Recovery, g.CompletedBelow()
+		if ts.FinishedRecovery >= g.Recovery {
+			return
+		}
+		settle.Recovery = g.Recovery
+		for t := range ts.Uncompleted() {
+			if t.Outcome == partlog.Commit {
+				committing = append(committing, t.Current.Number)
+			}
 		}
 	})
-	if completedBelow == 0 {
+	if settle.Recovery == 0 {
 		return
 	}
+
+	below := txnids.FirstNumber(settle.Recovery)
 	var aborted []leftOpen
 	for _, g := range c.node.Groups() {
 		more, err := leaderCall[endBelowRequest, []leftOpen]{group: g, method: transport.MethodEndTransactionsBelow, here: c.endBelowHere,
-			newRequest: func() endBelowRequest { return endBelowRequest{g.ID, completedBelow} }}.ask(ctx, c)
+			newRequest: func() endBelowRequest { return endBelowRequest{g.ID, below, committing} }}.ask(ctx, c)
 		if err != nil {
 			return
 		}
@@ -92,17 +104,27 @@ func (c *Transactions) endBelowHere(ctx context.Context, q endBelowRequest) (abo
 	if err != nil {
 		return nil, err
 	}
+
+	var ends []fsm.EndTransaction
 	g.Read(func(s *fsm.Group) {
-		for _, tp := range slices.SortedFunc(maps.Keys(s.Partitions), fsm.TP.Compare) {
-			for _, t := range s.Partitions[tp].OpenTransactions() {
-				if t.Number < q.CompletedBelow {
-					aborted = append(aborted, leftOpen{tp, t.Number})
-				}
-			}
-		}
+		ends = s.EndsOfOpenTransactions(partlog.Abort, func(number uint64) bool {
+			_, commits := slices.BinarySearch(q.Committing, number)
+			return number < q.Below && !commits
+		})
 	})
-	if err := failure(g.ProposeAndWait(ctx, fsm.Control(fsm.KindEndTransactionsBelow, fsm.EndTransactionsBelow{Number: q.CompletedBelow}))); err != nil {
-		return nil, c.inGroup(q.Group, err)
+	proposed := make([]*proposer.Future, len(ends))
+	for i, end := range ends {
+		proposed[i] = proposer.NewFuture()
+		g.Propose(fsm.Control(fsm.KindEndTransaction, end), proposed[i].Complete)
+	}
+
+	for i, end := range ends {
+		if err := failure(proposed[i].Wait(ctx)); err != nil {
+			return nil, c.inGroup(q.Group, err)
+		}
+		for _, tp := range end.Partitions {
+			aborted = append(aborted, leftOpen{tp, end.Number})
+		}
 	}
 	return aborted, nil
 }
