@@ -24,7 +24,6 @@ import (
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/transactions"
 	"lockstep/proxy/server"
-	"lockstep/transport"
 )
 
 func raftConfig(cfg configs.Config, version string, certs certificates, log hclog.Logger) (raftnode.Config, error) {
@@ -114,22 +113,6 @@ func proxyConfig(cfg configs.Config, log hclog.Logger, v *monitor.Monitor, b *lo
 		out.Listeners = append(out.Listeners, server.Listener{Name: l.Name, Addr: l.Address(), Upstream: cfg.Broker.ServerFor(l.Name)})
 	}
 	return out
-}
-
-// Recover turns the stopped node into a single-node cluster, for use after the majority is lost.
-func Recover(cfg configs.Config, version string, log hclog.Logger) (*raftnode.Recovered, error) {
-	return RecoverOn(nil, cfg, version, log)
-}
-
-// RecoverOn is Recover for a node on another network than TCP, as in tests that run in simulated time.
-func RecoverOn(network transport.Network, cfg configs.Config, version string, log hclog.Logger) (*raftnode.Recovered, error) {
-	c, err := raftConfig(cfg, version, newCertificates(log), log)
-	if err != nil {
-		return nil, err
-	}
-	n := raftnode.New(c)
-	n.UseNetwork(network)
-	return n.Recover()
 }
 
 func controllerConfig(cfg configs.Config, broker func() monitor.BrokerReport, log hclog.Logger) controller.Config {

@@ -13,6 +13,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode/recovery"
+	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/durable"
 	"lockstep/internal/sys/mutant"
 	"lockstep/transport"
@@ -70,7 +71,13 @@ func (n *Node) Recover() (*Recovered, error) {
 	if err := n.checkPeers(id, logs); err != nil {
 		return nil, err
 	}
-	plan := n.planRecovery(logs)
+	if err := n.checkBroker(logs); err != nil {
+		return nil, err
+	}
+	entries, err := n.planRecovery(logs, id.Recovery+1)
+	if err != nil {
+		return nil, err
+	}
 
 	next := *id
 	next.Recovery++
@@ -82,8 +89,7 @@ func (n *Node) Recover() (*Recovered, error) {
 	out := &Recovered{Number: next.Recovery}
 	for i, g := range n.groups {
 		r := logs[i].RecoveredGroup
-		commands := plan.Commands(g.ID, next.Recovery, cfg.NodeID)
-		if err := g.withStores(func(s *stores) error { return g.appendRecovery(s, &r, commands) }); err != nil {
+		if err := g.withStores(func(s *stores) error { return g.appendRecovery(s, &r, entries[i]) }); err != nil {
 			return nil, err
 		}
 		out.Groups = append(out.Groups, r)
@@ -103,6 +109,7 @@ type survivingLog struct {
 	RecoveredGroup
 	fsm.LoggedGroup
 	configuration raft.Configuration // the newest; empty if the log has none
+	diverged      bool
 }
 
 // readLogs reads all groups, so that every problem is found before anything changes.
@@ -146,8 +153,11 @@ func votersIn(conf raft.Configuration) (voters []int32) {
 	return voters
 }
 
-// planRecovery decides how the groups are made to agree, and logs the topics that this concerns.
-func (n *Node) planRecovery(logs []survivingLog) *fsm.RecoveryPlan {
+// maxRecoveryEntry leaves room for the entry's header below the 64 MiB that the log store takes.
+const maxRecoveryEntry = 60 << 20
+
+// planRecovery returns the entry for each group that makes the groups agree, and logs the topics that this concerns.
+func (n *Node) planRecovery(logs []survivingLog, number int16) ([][]byte, error) {
 	groups := make([]fsm.LoggedGroup, len(logs))
 	for i := range logs {
 		groups[i] = logs[i].LoggedGroup
@@ -161,13 +171,22 @@ func (n *Node) planRecovery(logs []survivingLog) *fsm.RecoveryPlan {
 		plan.Catalog.NextTopic = 0
 	}
 
+	entries := make([][]byte, len(logs))
+	for i, g := range n.groups {
+		entries[i] = fsm.EncodeEntry(0, plan.Commands(g.ID, number, n.cfg.NodeID))
+		if size := len(entries[i]); size > maxRecoveryEntry {
+			return nil, fmt.Errorf("the Raft logs differ too much: group %d needs an entry of %d bytes, and the limit is %d%srecover another node, restore the backup, or %s",
+				g.ID, size, maxRecoveryEntry, advice.Next, adviceBootstrap)
+		}
+	}
+
 	for _, name := range plan.Restored {
-		n.log.Warn("the recovery keeps a topic whose creation the catalog had not received: its committed offsets are lost", "topic", name)
+		n.log.Warn("the recovery keeps a topic whose creation the catalog had not received: its committed offsets may be lost", "topic", name)
 	}
 	for _, name := range plan.Deleted {
 		n.log.Warn("the recovery completes the deletion of a topic, which not every Raft group had received", "topic", name)
 	}
-	return plan
+	return entries, nil
 }
 
 // withStores opens the stores of a group that does not run, calls f, and closes them.
@@ -188,7 +207,7 @@ func (g *Group) readLog(s *stores, r *survivingLog) (err error) {
 	if err := g.openSnapshots(s); err != nil {
 		return err
 	}
-	if s.hasMark(divergedKey) {
+	if r.diverged = s.hasMark(divergedKey); r.diverged {
 		g.log.Warn("this node's state of the Raft group has diverged: it may have applied entries that were never committed, and the recovery keeps them",
 			"group", g.ID, "next", "if another node's data_dir can be reached, recover that node instead")
 	}
@@ -245,7 +264,7 @@ func (g *Group) isIn(conf raft.Configuration) bool {
 	return len(conf.Servers) == 0 || slices.ContainsFunc(conf.Servers, func(s raft.Server) bool { return transport.NodeOf(s.ID) == g.n.cfg.NodeID })
 }
 
-func (g *Group) appendRecovery(s *stores, r *RecoveredGroup, commands []fsm.Command) error {
+func (g *Group) appendRecovery(s *stores, r *RecoveredGroup, entry []byte) error {
 	term, err := s.stable.GetUint64([]byte("CurrentTerm"))
 	if err != nil {
 		return fmt.Errorf("read the term: %w", err)
@@ -257,6 +276,6 @@ func (g *Group) appendRecovery(s *stores, r *RecoveredGroup, commands []fsm.Comm
 	alone := raft.Configuration{Servers: []raft.Server{{ID: g.n.serverID(), Address: raft.ServerAddress(g.n.ownAddress())}}}
 	return s.logs.StoreLogs([]*raft.Log{
 		{Index: r.LastIndex + 1, Term: r.NewTerm, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)},
-		{Index: r.LastIndex + 2, Term: r.NewTerm, Type: raft.LogCommand, Data: fsm.EncodeEntry(0, commands)},
+		{Index: r.LastIndex + 2, Term: r.NewTerm, Type: raft.LogCommand, Data: entry},
 	})
 }

@@ -1,0 +1,51 @@
+package raftnode
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/advice"
+	"lockstep/internal/sys/stall"
+)
+
+// recoveryBrokerTimeout is how long a recovery waits for a response of the broker. It asks only once.
+const recoveryBrokerTimeout = 10 * time.Second
+
+// adviceBootstrap keeps the broker's records where the Raft logs cannot be recovered.
+const adviceBootstrap = "bootstrap a new cluster on this broker's files: docs/operating/broker-backup.md#if-no-other-broker-has-everything"
+
+// checkBroker returns errSetBack if the broker has committed records that the logs lack. The check at the start cannot find them
+// after a recovery, because they then have an earlier producer epoch, and their partitions would stay quarantined.
+//
+// A broker that does not respond does not prevent a recovery: a restored copy of a node may be recovered before its broker starts.
+func (n *Node) checkBroker(logs []survivingLog) error {
+	if n.cfg.Broker == nil || n.identity.Load().Recovering { // an interrupted recovery can only be completed
+		return nil
+	}
+
+	states := make([]*fsm.Group, len(logs))
+	for i := range logs {
+		state := *logs[i].State
+		state.Partitions = maps.Clone(state.Partitions) // Ahead may remove some
+		// The broker of a diverged group is known to have records that the log lacks.
+		if logs[i].diverged {
+			clear(state.Partitions)
+		}
+		states[i] = &state
+	}
+
+	ctx, cancel := stall.WithTimeout(context.Background(), recoveryBrokerTimeout)
+	defer cancel()
+	ahead, err := n.cfg.Broker.Ahead(ctx, states, n.dataDirMoved())
+	if ahead != "" {
+		return fmt.Errorf("%w: %s%srecover with the newest data_dir. If there is none, %s", errSetBack, ahead, advice.Next, adviceBootstrap)
+	}
+	if err != nil {
+		n.log.Warn("the recovery has not checked that data_dir is as new as the broker's records", "error", err,
+			"next", "if status later reports a replica that is longer than the committed log, "+adviceBootstrap)
+	}
+	return nil
+}
