@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"math"
 	"time"
 
 	"lockstep/fsm"
@@ -22,31 +23,65 @@ const (
 	leastTransactional = 0.25
 	// A broker that has written nothing for stillFor hangs, and would gain nothing.
 	stillFor = 2 * time.Second
-	// A follower that writes less than leastGain times what is committed, over judgeAfter, is too slow. It asks again after a
-	// back-off, which doubles.
+	// A follower that writes less than leastGain times what is committed, over judgeAfter, is too slow. If the producers
+	// committed less than leastGain times as much without the throttle, it only delays them: their input sets their rate. In both
+	// cases the follower asks again after a back-off, which doubles.
 	leastGain          = 1.1
 	judgeAfter         = 20 * time.Second
 	minThrottleBackoff = time.Minute
 	maxThrottleBackoff = time.Hour
+	// The producers' own rate may change while they are throttled. To measure it again, the throttle pauses for remeasureFor
+	// after each remeasureAfter.
+	remeasureAfter = 5 * time.Minute
+	remeasureFor   = 5 * time.Second
 )
 
 // throttleNeed follows the local broker's backlog of transactions in one Raft group. announceLoop owns it.
 type throttleNeed struct {
-	last   map[fsm.TP]lateness
-	asking bool
+	last      map[fsm.TP]lateness
+	sampledAt time.Time
+	asking    bool
+	askedAt   time.Time    // when asking last became true
+	asked     partitionSet // since the last sample
 
 	// The present measurement, of the late partitions.
-	began time.Time
-	work  apply.Work
+	began       time.Time
+	work        apply.Work
+	unthrottled float64 // what would have been committed without the throttle
 
-	backoff   time.Duration
-	notBefore time.Time
+	backoff     time.Duration
+	notBefore   time.Time // the end of the back-off
+	pausedUntil time.Time
+}
+
+// commitRate is a moving average, in which a sample loses weight with its age.
+type commitRate struct{ committed, seconds float64 }
+
+// age lets time pass. That does not change the rate, only the weight of the next samples.
+func (r *commitRate) age(d time.Duration) {
+	weight := math.Exp(-d.Seconds() / judgeAfter.Seconds())
+	r.committed *= weight
+	r.seconds *= weight
+}
+
+func (r *commitRate) add(committed uint64, d time.Duration) {
+	r.committed += float64(committed)
+	r.seconds += d.Seconds()
+}
+
+// over returns how much is committed in d at this rate, 0 if the rate is unknown.
+func (r *commitRate) over(d time.Duration) float64 {
+	if r.seconds == 0 {
+		return 0
+	}
+	return r.committed / r.seconds * d.Seconds()
 }
 
 // lateness is what is remembered of a partition with a backlog.
 type lateness struct {
 	apply.Backlog
-	committedAt, writtenAt time.Time // when each count last rose
+	committedAt, writtenAt time.Time  // when each count last rose
+	usual                  commitRate // while this node did not ask to throttle the partition
 
 	// Its speed counts from base, which moves on every judgeAfter: a fast start says nothing about now.
 	base, nextBase apply.Work
@@ -56,7 +91,7 @@ type lateness struct {
 // note takes a sample, and returns the partitions to throttle. current is false while the node still reads older entries of the
 // Raft log, whose rate is not that of the producers.
 func (n *throttleNeed) note(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks, current bool) partitionSet {
-	moving, lag := n.measure(now, backlogs, marks)
+	moving, lag := n.measure(now, backlogs, marks, current)
 	written, committed := float64(n.work.Written), float64(n.work.Committed)
 	transactional := float64(n.work.Transactional)
 
@@ -64,33 +99,42 @@ func (n *throttleNeed) note(now time.Time, backlogs map[fsm.TP]apply.Backlog, ma
 	case lag == 0:
 		n.begin(now, false)
 	case n.asking && took < judgeAfter:
-	case n.asking && written > leastGain*committed:
-		n.begin(now, throttledBy*transactional > leastTransactional*written && written < gainsAlone*throttledBy*committed)
-	case n.asking:
+	case n.asking && (written <= leastGain*committed || n.unthrottled < leastGain*committed):
 		n.giveUp(now)
+	case n.asking && now.Sub(n.askedAt) >= remeasureAfter:
+		n.pausedUntil = now.Add(remeasureFor)
+		n.begin(now, false)
+	case n.asking:
+		n.begin(now, throttledBy*transactional > leastTransactional*written && written < gainsAlone*throttledBy*committed)
 	case lag < fitness.MaxCompleteLag, moving == nil, !current, now.Before(n.notBefore):
 		n.begin(now, false)
-	case took >= tryAloneFor:
+	case took >= tryAloneFor && !now.Before(n.pausedUntil):
 		n.begin(now, transactional > leastTransactional*written && written < gainsAlone*committed)
 	}
 
-	if !n.asking || moving == nil {
-		return nil
+	n.asked = nil
+	if n.asking && moving != nil {
+		n.asked = newPartitionSet(moving)
 	}
-	return newPartitionSet(moving)
+	return n.asked
 }
 
 // measure adds the work of the late partitions since the last sample. It returns those that the broker writes to, and the longest
 // lag, 0 if none is late.
-func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks) (moving []fsm.TP, longest time.Duration) {
-	last := n.last
+func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks, current bool) (moving []fsm.TP, longest time.Duration) {
+	last, passed := n.last, now.Sub(n.sampledAt)
+	n.sampledAt = now
 	n.last = make(map[fsm.TP]lateness, len(backlogs))
 	for tp, b := range backlogs {
 		before, known := last[tp]
 		if !known || b.Committed < before.Committed || b.Written < before.Written { // a new lane counts from 0
-			before = lateness{Backlog: b}
+			before, known = lateness{Backlog: b}, false
 		}
 		p := before.advance(now, b)
+		p.usual.age(passed)
+		if known && current && !n.asked.has(tp) {
+			p.usual.add(b.Committed-before.Committed, passed)
+		}
 		n.last[tp] = p
 
 		lag := marks.age(now, b.Oldest-1)
@@ -100,6 +144,7 @@ func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog,
 
 		longest = max(longest, lag)
 		n.work.Committed += b.Committed - before.Committed
+		n.unthrottled += p.usual.over(passed)
 		n.work.Written += b.Written - before.Written
 		n.work.Transactional += b.Transactional - before.Transactional
 		if now.Sub(p.writtenAt) < stillFor {
@@ -137,7 +182,10 @@ func (p lateness) advance(now time.Time, b apply.Backlog) lateness {
 
 // begin starts the next measurement.
 func (n *throttleNeed) begin(now time.Time, asking bool) {
-	n.asking, n.began, n.work = asking, now, apply.Work{}
+	if asking && !n.asking {
+		n.askedAt = now
+	}
+	n.asking, n.began, n.work, n.unthrottled = asking, now, apply.Work{}, 0
 }
 
 func (n *throttleNeed) giveUp(now time.Time) {

@@ -16,6 +16,9 @@ type chase struct {
 	plain   float64                           // the share of that without transactions
 	reading time.Duration                     // how long the node reads older entries of the Raft log
 	copies  float64                           // the speed at which it also copies a partition that is hardly written
+	// input is the rate of producers that the throttle only delays, over the usual one. While it is nil or 0, they send as fast as
+	// they get responses.
+	input func(since time.Duration) float64
 }
 
 // run plays an hour. It returns when the follower first had caught up, 0 if never, and for how long the producers were throttled.
@@ -30,9 +33,15 @@ func (c chase) run(t *testing.T) (caughtUp, throttled time.Duration) {
 	var committed []uint64 // after each step
 	for since := -c.away; since < time.Hour; since += announceEvery {
 		now := time.Unix(1e9, 0).Add(since)
-		w.Committed += perStep
+		switch {
+		case c.input != nil && c.input(since) > 0:
+			w.Committed += uint64(c.input(since) * perStep)
+		case asked.has(behind):
+			w.Committed += perStep - uint64((1-c.plain)*perStep*2/3)
+		default:
+			w.Committed += perStep
+		}
 		if asked.has(behind) {
-			w.Committed -= uint64((1 - c.plain) * perStep * 2 / 3)
 			throttled += announceEvery
 		}
 		committed = append(committed, w.Committed)
@@ -79,6 +88,10 @@ func TestFollowerAsksForTheThrottleOnlyIfThatHelps(t *testing.T) {
 		return changesAt(10*time.Second, 0.3, 0)(since % (15 * time.Second))
 	}
 
+	bursts := func(since time.Duration) float64 {
+		return changesAt(time.Second, 2.8, 0.1)((since + time.Hour) % (3 * time.Second))
+	}
+
 	for name, c := range map[string]struct {
 		chase
 		caughtUp, throttled time.Duration // at most; caughtUp 0: never
@@ -99,6 +112,11 @@ func TestFollowerAsksForTheThrottleOnlyIfThatHelps(t *testing.T) {
 		"beside a fast copy":         {chase{away: away, speed: steady(1), copies: 10}, 65 * time.Second, 65 * time.Second},
 		"it waits for a copy":        {chase{away: away, speed: steady(0), copies: 2}, 0, 0},
 		"a fast copy at first":       {chase{away: 55 * time.Minute, speed: changesAt(30*time.Second, 110, 1)}, 2 * time.Minute, time.Minute},
+		"input sets the rate":        {chase{away: time.Minute, speed: steady(2), input: steady(1)}, 65 * time.Second, 21 * time.Second},
+		"input, and far behind":      {chase{away: 25 * time.Minute, speed: steady(1.5), input: steady(1)}, 51 * time.Minute, 125 * time.Second},
+		"input comes in bursts":      {chase{away: time.Minute, speed: steady(2), input: bursts, reading: -time.Minute}, 65 * time.Second, 41 * time.Second},
+		"input falls meanwhile":      {chase{away: 25 * time.Minute, speed: steady(1), input: changesAt(10*time.Second, 1, 0.5)}, 51 * time.Minute, 7 * time.Minute},
+		"input sets it at first":     {chase{away: away, speed: steady(1), input: changesAt(30*time.Second, 1, 0)}, 150 * time.Second, 90 * time.Second},
 		"hopeless at first":          {chase{away: away, speed: changesAt(30*time.Second, 0.1, 1)}, 3 * time.Minute, 2 * time.Minute},
 	} {
 		caughtUp, throttled := c.run(t)
