@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/diskspace"
@@ -96,6 +97,15 @@ func (n *Node) spoolLimit(held int64) int64 {
 		return int64(n.cfg.Raft.Log.LogLimitBytes) / 2 / groups
 	}
 	return max(1, (disk.Free+held)/4/groups) // 0 would be no limit
+}
+
+// dataDirSpare implements repair.TempDir.Spare. It uses the broker's reserve, because the two may share a disk.
+func (n *Node) dataDirSpare() int64 {
+	disk, err := diskspace.Stat(n.cfg.DataDir)
+	if err != nil {
+		return math.MaxInt64 / 2 // the file system has no known size, and so no reserve
+	}
+	return disk.Free - n.cfg.Disk.ReserveOf(disk.Total)
 }
 
 // admitRestored implements restore.Config.Take.

@@ -147,7 +147,7 @@ func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output 
 		Reads: n.throttle.Reads, Writes: n.throttle.Writes, Memory: cfg.CopyBytes(), Sizes: n.applier.LogSizes, RebuildPeers: n.rebuildPeers,
 		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), Room: n.awaitRoom, GapsKnown: func() bool { return n.raft.FeatureLevel() >= 1 },
 		Alone: func() bool { return len(n.brokerNodes()) == 1 }, Others: n.parts.Monitor.OtherReplicas,
-		Self: cfg.Node.ID, Forget: n.parts.Controller.ForgetLostBatches,
+		KeyFiles: repair.TempDir{Path: cfg.DataDir, Spare: n.dataDirSpare}, Self: cfg.Node.ID, Forget: n.parts.Controller.ForgetLostBatches,
 		Loss: func(tp fsm.TP) (fsm.Loss, bool) { return n.raft.AcceptedLoss(tp) }, Lose: n.loseOffsets,
 		KeepsLost: func() bool { return n.raft.FeatureLevel() >= fsm.LostRangesLevel }})
 	n.applier.ScrubWith(repair.ScrubConfig{Broker: n.broker.scrubReaders, DataDir: cfg.DataDir, Interval: cfg.Recovery.ScrubInterval,

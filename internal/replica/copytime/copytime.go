@@ -22,6 +22,9 @@ const (
 	segmentPartitions = 50 // the broker creates each one twice
 )
 
+// ComparedBytes is the assumed rate at which a comparison of keys reads its two logs together, per second.
+const ComparedBytes = 80 << 20
+
 // longest bounds an estimate, so that a sum of some still fits a Duration.
 const longest = 50 * 365 * 24 * time.Hour
 

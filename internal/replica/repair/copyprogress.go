@@ -27,7 +27,7 @@ type CopyProgress struct {
 	Partitions     []PartitionCopy `json:"partitions,omitempty"` // ordered by topic and partition
 	Percent        float64         `json:"percent"`              // of all offsets to copy since the fetcher was last idle
 	BytesPerSecond float64         `json:"bytes_per_second"`     // over the last 10 s
-	Left           time.Duration   `json:"left"`                 // see timeLeft; -1 if unknown
+	Left           time.Duration   `json:"left"`                 // with the comparisons of keys; -1 if unknown
 	TotalBytes     int64           `json:"total_bytes"`          // received since the start of the process
 	Work           copytime.Work   `json:"-"`                    // that is left; offsets without a record count as fillers, whichever way they go
 }
@@ -46,6 +46,11 @@ func (f *Fetcher) progress(now time.Time) CopyProgress {
 		p.Work = p.Work.Plus(r.work(f.logStarts[tp]))
 		all += r.offsetsBelow(r.shown.To)
 	}
+	for tp, c := range f.comparing.copies.running {
+		if f.runs[tp] == nil {
+			p.Partitions = append(p.Partitions, c.shown)
+		}
+	}
 	slices.SortFunc(p.Partitions, func(a, b PartitionCopy) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
@@ -54,6 +59,9 @@ func (f *Fetcher) progress(now time.Time) CopyProgress {
 	}
 	if done < all {
 		p.Left = f.timeLeft(now)
+	}
+	if len(p.Partitions) > 0 && p.Left >= 0 {
+		p.Left += f.comparisonTimeLeft(now) // it is -1 only if no copy runs
 	}
 	return p
 }
@@ -85,9 +93,13 @@ func (r *copyRun) unregister() {
 	if r.fetcher.runs[r.p.TP()] == r {
 		delete(r.fetcher.runs, r.p.TP())
 		r.fetcher.ended += r.offsetsBelow(r.shown.At)
+		if r.compacted && r.files != nil {
+			r.fetcher.comparing.copies.staged[r.p.TP()] = r.comparedSize(r.fetcher.logStarts[r.p.TP()])
+		}
 	}
 	if len(r.fetcher.runs) == 0 {
 		r.fetcher.ended, r.fetcher.read = 0, sample{}
+		clear(r.fetcher.comparing.copies.staged)
 	}
 }
 

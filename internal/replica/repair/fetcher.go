@@ -48,6 +48,8 @@ type CopyConfig struct {
 	// Room blocks until the broker's disk has room for bytes. It calls show with the reason for waiting, then with "". nil:
 	// there is always room. Any goroutine may call it.
 	Room func(ctx context.Context, bytes int64, show func(why string)) error
+	// KeyFiles is where comparisons of keys keep their temporary files.
+	KeyFiles TempDir
 	// Spooled returns the bytes of a partition from an offset on that will be replayed after its copy. nil: none. It must not block.
 	Spooled func(tp fsm.TP, from int64) int64
 	// Sizes returns the bytes of each partition of a topic on the local broker. nil: sizes are neither told nor asked for.
@@ -93,7 +95,7 @@ type Fetcher struct {
 	longSlots chan struct{} // and one for each of those that is long
 	large     chan struct{} // one token for each copy that may get an oversized response
 	serving   chan struct{} // one token for each request that is being served
-	comparing keyTurns
+	comparing keyComparisons
 	reading   chan struct{} // one token for each read of CompareLog
 
 	mu        sync.Mutex // guards what follows
@@ -120,7 +122,7 @@ func NewFetcher(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Fetcher 
 	limiter.gate = cfg.Reads
 	return &Fetcher{ctx: ctx, cfg: cfg, log: log, limiter: limiter,
 		slots: make(chan struct{}, cfg.lanes()), longSlots: make(chan struct{}, cfg.longLanes()), large: make(chan struct{}, largeLanes),
-		serving: make(chan struct{}, RequestsAtOnce), comparing: newKeyTurns(), reading: make(chan struct{}, comparedAtOnce),
+		serving: make(chan struct{}, RequestsAtOnce), comparing: newKeyComparisons(), reading: make(chan struct{}, comparedAtOnce),
 		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64), salvaged: make(map[fsm.TP]*salvaged),
 		topics: topicNotes{sizes: make(map[uint64]*topicSizes), givenUp: make(map[uint64]givenUp)}}
 }

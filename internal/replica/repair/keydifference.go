@@ -68,6 +68,16 @@ type lastRecords struct {
 
 var noRecords = lastRecords{offset: [2]int64{-1, -1}}
 
+// with returns the last records if the key has r too.
+func (l lastRecords) with(r keyed) lastRecords {
+	for side, has := range r.in {
+		if has && r.offset > l.offset[side] {
+			l.offset[side], l.tombstone[side] = r.offset, r.tombstone
+		}
+	}
+	return l
+}
+
 // from forgets the records below a log start.
 func (l lastRecords) from(start int64) lastRecords {
 	for side, offset := range l.offset {

@@ -74,41 +74,13 @@ func (f *Fetcher) Peek(ctx context.Context, node int32, tp fsm.TP, from int64, m
 // CompareKeys returns how the last values of a served partition's keys differ from those on a node's broker, nil if they do not.
 // An operator waits for it, so it bypasses the rate limit of copies. Any goroutine may call it.
 func (f *Fetcher) CompareKeys(ctx context.Context, p KeySource, node int32) (*KeyDifference, error) {
-	found, err := f.compareInTurn(ctx, localKeys{f.cfg.Broker, p, newRateLimiter(0), false}, node)
+	unlimited := newRateLimiter(0)
+	found, err := f.compareInTurn(ctx, p, localKeys{f.cfg.Broker, p, unlimited, false}, peerKeys{f, p.TP(), node, unlimited})
 	return found.first(), err
 }
 
-// keyTurns bounds the memory of comparisons: several run at a time, but only one that remembers more than fewKeys.
-type keyTurns struct{ small, large chan struct{} }
-
-func newKeyTurns() keyTurns {
-	return keyTurns{small: make(chan struct{}, comparedAtOnce), large: make(chan struct{}, 1)}
-}
-
-// run calls compare within the bounds. If that has too many keys for a small comparison, it is called again.
-func (t keyTurns) run(ctx context.Context, here, there keyLog, compare func(*keyComparison) error) error {
-	small := newKeyComparison(here, there, fewKeys)
-	small.mustFit = true
-	if err := inTurn(ctx, t.small, small, compare); !errors.Is(err, errManyKeys) {
-		return err
-	}
-
-	return inTurn(ctx, t.large, newKeyComparison(here, there, maxKeys), compare)
-}
-
-func inTurn(ctx context.Context, turns chan struct{}, c *keyComparison, compare func(*keyComparison) error) error {
-	select {
-	case turns <- struct{}{}:
-		defer func() { <-turns }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	return compare(c)
-}
-
-// compareInTurn compares within the bounds of keyTurns. Only the scrub bypasses them.
-func (f *Fetcher) compareInTurn(ctx context.Context, here localKeys, node int32) (found keyDifferences, err error) {
-	err = f.comparing.run(ctx, here, peerKeys{f, here.p.TP(), node, here.limiter}, func(c *keyComparison) (err error) {
+func (f *Fetcher) compareInTurn(ctx context.Context, p Partition, here, there keyLog) (found keyDifferences, err error) {
+	err = f.inTurn(ctx, p, here, there, func(c *keyComparison) (err error) {
 		found, err = c.differences(ctx)
 		return err
 	})
@@ -155,7 +127,7 @@ func (f *Fetcher) compareCopy(ctx context.Context, p CopyTarget, peers []int32) 
 	var partly []comparedPeer
 	for _, node := range matchingFirst(peers, func(node int32) bool { return !p.Standing().isSource(node) }) {
 		before := f.askStanding(ctx, node, p.TP(), false)
-		found, err := f.compareInTurn(ctx, localKeys{f.cfg.Broker, p, f.limiter, true}, node)
+		found, err := f.compareCopyWith(ctx, p, node)
 		if err != nil {
 			problem = err.Error()
 			continue

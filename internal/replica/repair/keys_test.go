@@ -165,7 +165,7 @@ func TestLastValuesOfLivingLogs(t *testing.T) {
 				logs[1].compact(t, w.rng, func(offset int64) bool { return offset != stale && offset != stale+1 })
 			}
 			step := func() { w.live(logs, more, stale, faulty) }
-			d, err := compareKeys(t.Context(), livingLog{w, logs[0], step}, livingLog{w, logs[1], step}, []int{3, maxKeys}[seed/2%2])
+			d, err := compareKeys(t, livingLog{w, logs[0], step}, livingLog{w, logs[1], step}, []int{3, maxIndexedRecords}[seed/2%2])
 			if err != nil || faulty != (d != nil) || faulty && *d != (KeyDifference{stale, -1}) {
 				t.Errorf("seed %d: %+v, %v", seed, d, err)
 			}
@@ -189,7 +189,7 @@ func TestTombstoneThatGoesDuringTheComparison(t *testing.T) {
 				w.clean(here, 3, 3)
 			}
 		}
-		if d, err := compareKeys(t.Context(), livingLog{w, here, step}, livingLog{w, there, step}, maxKeys); d != nil || err != nil {
+		if d, err := compareKeys(t, livingLog{w, here, step}, livingLog{w, there, step}, maxIndexedRecords); d != nil || err != nil {
 			t.Errorf("cleaned before read %d: %+v, %v", at, d, err)
 		}
 	}
@@ -226,7 +226,7 @@ func (w *keyedWorld) live(logs []*partLog, more func(), stale int64, faulty bool
 	}
 }
 
-// The rate is for copies. lockstep verify would read a compacted log four times at it.
+// The rate is for copies. lockstep verify would read two logs at it.
 func TestComparingKeysTakesNothingOfTheCopyRate(t *testing.T) {
 	w := newTxnWorld(t, true, 1)
 	w.plain("ab")

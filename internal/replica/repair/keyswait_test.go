@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"fmt"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -20,9 +19,7 @@ func TestKeysAreComparedWhileOneLogStandsStill(t *testing.T) {
 			short, long := w.full.copyOf(2), w.full.copyOf(3)
 			w.clean(long, 3, 3)
 
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			if d, err := compareKeys(ctx, livingLog{w, short, func() {}}, livingLog{w, long, func() {}}, maxKeys); d != nil || err != nil {
+			if d, err := compareKeys(t, livingLog{w, short, func() {}}, livingLog{w, long, func() {}}, maxIndexedRecords); d != nil || err != nil {
 				t.Errorf("%q: %+v, %v", keys, d, err)
 			}
 		})
@@ -60,21 +57,4 @@ func TestSmallComparisonDoesNotQueueBehindCopies(t *testing.T) {
 			t.Errorf("%v after %s", err, time.Since(began))
 		}
 	})
-}
-
-func TestComparisonOfManyKeys(t *testing.T) {
-	w := &keyedWorld{copyWorld: newCopyWorld(t, true)}
-	var keys []string
-	for i := range fewKeys + 1 {
-		keys = append(keys, fmt.Sprint(i))
-	}
-	w.put(keys...)
-	w.put(keys[1:]...)
-	w.local.become(w.full, w.full.end)
-	peer := w.peer(2)
-	peer.batches = peer.batches[1:]
-
-	if d, err := w.c.CompareKeys(t.Context(), w.p, 2); err != nil || d == nil || *d != (KeyDifference{0, -1}) {
-		t.Errorf("%+v, %v", d, err)
-	}
 }

@@ -50,8 +50,11 @@ func (m memConflicts) Delete(tps ...fsm.TP) error {
 
 func newStandingStore() StandingStore { return StandingStore{make(memReplicas), make(memConflicts)} }
 
-func compareKeys(ctx context.Context, here, there keyLog, limit int) (*KeyDifference, error) {
-	found, err := newKeyComparison(here, there, limit).differences(ctx)
+func compareKeys(t *testing.T, here, there keyLog, limit int) (*KeyDifference, error) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+	defer cancel()
+
+	found, err := newKeyComparison(here, there, newTestIndex(t, limit)).differences(ctx)
 	return found.first(), err
 }
 

@@ -1,13 +1,9 @@
 package repair
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"hash/maphash"
-	"maps"
-	"slices"
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/sys/watch"
@@ -18,9 +14,8 @@ import (
 // key's last value. Both logs are subsets of the committed log, so an offset identifies a value. They are compared while they
 // grow and are cleaned:
 //
-//  1. Read both up to their common end E. Remember a key while its newest record is in one log only.
-//     Most keys cost no memory.
-//  2. Read both again, and note the last record of each remembered key on each side.
+//  1. Read both up to their common end E, and index the key and the offset of every record (keyindex.go).
+//  2. Find the keys whose last values differ in that index. Usually there are none.
 //  3. Read on to where the longer log ends now, and forget the keys there. Only records up to there
 //     can have made a cleaner remove anything during the reads. The shorter log may stand still for as long
 //     as a transaction is open, so it is waited for only if a key would differ otherwise.
@@ -32,15 +27,6 @@ import (
 //
 // A difference that is found is real. One is missed only if a read passes a value, and takes longer
 // than delete.retention.ms to reach its tombstone.
-
-// maxKeys bounds the remembered keys, to about 40 MiB. If more differ, the logs are read once for each slice of the key hash
-// space.
-const maxKeys = 1 << 19
-
-// fewKeys bounds the remembered keys of a comparison that runs beside others.
-const fewKeys = maxKeys / 8
-
-var errManyKeys = errors.New("too many keys differ")
 
 // keyLog is one broker's log of a partition.
 type keyLog interface {
@@ -54,100 +40,78 @@ type keyed struct {
 	offset    int64
 	key       uint64 // its hash
 	tombstone bool
+	in        [2]bool // by side: that log has it
 }
 
-// keyComparison compares the keys whose hash ends in the bits of part.
+// keyComparison compares the last values of the keys in two logs.
 type keyComparison struct {
-	logs       [2]keyLog // local and remote
-	seed       maphash.Seed
-	limit      int         // of keys
-	mustFit    bool        // more keys end the comparison with errManyKeys
-	mask, part uint64      // hash & mask == part
-	rest       [][2]uint64 // masks and parts that are still to compare
-	keys       map[uint64]lastRecords
-	end        int64 // the lowest at which a part's comparison has ended
-	lastGap    int64 // the highest offset that was read, and at which neither log has a record
+	logs    [2]keyLog // local and remote
+	seed    maphash.Seed
+	index   *keyIndex
+	unequal bool  // a record was in one log only
+	end     int64 // the common end, E
+	lastGap int64 // the highest offset that was read, and at which neither log has a record
 }
 
-func newKeyComparison(here, there keyLog, limit int) *keyComparison {
-	return &keyComparison{logs: [2]keyLog{here, there}, seed: maphash.MakeSeed(), limit: limit, rest: [][2]uint64{{}}, end: beyondEveryLog, lastGap: -1}
+func newKeyComparison(here, there keyLog, index *keyIndex) *keyComparison {
+	return &keyComparison{logs: [2]keyLog{here, there}, seed: maphash.MakeSeed(), index: index, lastGap: -1}
 }
 
 // differences takes all four steps.
-func (c *keyComparison) differences(ctx context.Context) (found keyDifferences, err error) {
-	err = c.eachPart(ctx, func(end int64) error {
-		_, _, later, err := c.bounds(ctx)
-		if err != nil {
-			return err
-		}
-		if err := c.merge(ctx, end, later, func(r keyed, _ [2]bool) { delete(c.keys, r.key) }); err != nil {
-			return err
-		}
-		return c.confirm(ctx, &found)
-	})
-
-	found.end = c.end
-	return found, err
-}
-
-// eachPart narrows each part of the keys down to those whose last values differ below end, and that neither log has from there
-// on. It calls differing if there are any.
-func (c *keyComparison) eachPart(ctx context.Context, differing func(end int64) error) error {
-	for len(c.rest) > 0 {
-		c.mask, c.part, c.rest = c.rest[0][0], c.rest[0][1], c.rest[1:]
-
-		end, err := c.narrow(ctx)
-		if err == nil && len(c.keys) > 0 {
-			err = differing(end)
-		}
-		if err != nil {
-			return err
-		}
+func (c *keyComparison) differences(ctx context.Context) (keyDifferences, error) {
+	differs, err := c.narrow(ctx)
+	if err != nil || !differs {
+		return keyDifferences{end: c.end}, err
 	}
-	return nil
-}
 
-func (c *keyComparison) narrow(ctx context.Context) (end int64, err error) {
-	c.keys = make(map[uint64]lastRecords)
-	start, end, _, err := c.bounds(ctx)
+	_, _, later, err := c.bounds(ctx)
 	if err == nil {
-		c.end = min(c.end, end)
-		err = c.merge(ctx, start, end, c.remember)
+		err = c.merge(ctx, c.end, later, c.forget)
 	}
-	if err != nil || len(c.keys) == 0 {
-		return 0, err
+	if err != nil {
+		return keyDifferences{}, err
 	}
-	if err := c.merge(ctx, start, end, c.noteRecord); err != nil {
-		return 0, err
-	}
-
-	maps.DeleteFunc(c.keys, func(_ uint64, last lastRecords) bool { return !last.differ() })
-	return end, c.forgetOverwritten(ctx, end)
+	return c.confirm(ctx)
 }
 
-// forgetOverwritten forgets the keys that either log has from an offset on. Unlike merge it waits for neither log.
-func (c *keyComparison) forgetOverwritten(ctx context.Context, from int64) error {
-	for _, l := range c.logs {
-		if len(c.keys) == 0 {
-			return nil
-		}
+// narrow reports whether any key's last values differ below the common end, although neither log has the key from there on.
+func (c *keyComparison) narrow(ctx context.Context) (differs bool, err error) {
+	var start int64
+	if start, c.end, _, err = c.bounds(ctx); err != nil {
+		return false, err
+	}
+	if err := c.merge(ctx, start, c.end, c.remember); err != nil || !c.unequal {
+		return false, err
+	}
+	if differs, err := c.index.anyDiffers(ctx); err != nil || !differs {
+		return false, err
+	}
 
+	if err := c.forgetOverwritten(ctx); err != nil {
+		return false, err
+	}
+	return c.index.anyDiffers(ctx)
+}
+
+// forgetOverwritten forgets the keys that either log has above the common end. Unlike merge it waits for neither log.
+func (c *keyComparison) forgetOverwritten(ctx context.Context) error {
+	for _, l := range c.logs {
 		_, _, end, err := l.read(ctx, beyondEveryLog, 1)
 		if err != nil {
 			return err
 		}
 
-		cursor := keyCursor{c: c, log: l, from: from, to: end, maxBytes: copyBytes}
-		for more := true; more && len(c.keys) > 0; cursor.records = nil {
+		cursor := keyCursor{c: c, log: l, from: c.end, to: end, maxBytes: copyBytes}
+		for more := true; more && c.index.err == nil; cursor.records = nil {
 			if more, err = cursor.fill(ctx); err != nil {
 				return err
 			}
 			for _, r := range cursor.records {
-				delete(c.keys, r.key)
+				c.forget(r)
 			}
 		}
 	}
-	return nil
+	return c.index.err
 }
 
 // bounds returns the higher log start, the lower log end and the higher one.
@@ -161,65 +125,52 @@ func (c *keyComparison) bounds(ctx context.Context) (start, lowEnd, highEnd int6
 	return max(starts[0], starts[1]), min(ends[0], ends[1]), max(ends[0], ends[1]), nil
 }
 
-func (c *keyComparison) remember(r keyed, in [2]bool) {
-	if in[0] && in[1] {
-		delete(c.keys, r.key)
-		return
-	}
-	c.keys[r.key] = noRecords
-	for len(c.keys) > c.limit { // leave half of the keys for later
-		bit := c.mask + 1
-		c.mask |= bit
-		c.rest = append(c.rest, [2]uint64{c.mask, c.part | bit})
-		maps.DeleteFunc(c.keys, func(key uint64, _ lastRecords) bool { return key&bit != 0 })
-	}
+func (c *keyComparison) remember(r keyed) {
+	c.unequal = c.unequal || r.in[local] != r.in[remote]
+	c.index.add(r)
 }
 
-func (c *keyComparison) noteRecord(r keyed, in [2]bool) {
-	last, remembered := c.keys[r.key]
-	if !remembered {
-		return
-	}
-
-	for side, has := range in {
-		if has {
-			last.offset[side], last.tombstone[side] = r.offset, r.tombstone
-		}
-	}
-	c.keys[r.key] = last
+// forget takes a record above the common end. Its key cannot differ any more, because it counts as the last record of both logs.
+func (c *keyComparison) forget(r keyed) {
+	r.in = [2]bool{true, true}
+	c.index.add(r)
 }
 
-// confirm adds the differences whose values are still there. It keeps the lowest of each kind, so that two peers which agree
-// with each other show the same ones.
-func (c *keyComparison) confirm(ctx context.Context, found *keyDifferences) error {
+// eachDiffering calls visit for the keys whose last values differ above the present log start.
+func (c *keyComparison) eachDiffering(ctx context.Context, visit func(lastRecords) error) error {
 	start, _, _, err := c.bounds(ctx)
 	if err != nil {
 		return err
 	}
 
-	var differing []lastRecords
-	for _, last := range c.keys {
+	return c.index.eachDiffering(ctx, func(last lastRecords) error {
 		if last = last.from(start); last.differ() {
-			differing = append(differing, last)
+			return visit(last)
 		}
-	}
-	slices.SortFunc(differing, func(a, b lastRecords) int { return cmp.Compare(a.difference().Offset(), b.difference().Offset()) })
+		return nil
+	})
+}
 
-	for _, last := range differing {
+// confirm returns the differences whose values are still there. It keeps the lowest of each kind, so that two peers which agree
+// with each other show the same ones. The keys come in random order, so few of them are the lowest so far and need a read.
+func (c *keyComparison) confirm(ctx context.Context) (keyDifferences, error) {
+	found := keyDifferences{end: c.end}
+	err := c.eachDiffering(ctx, func(last lastRecords) error {
 		d, slot := last.difference(), found.slotFor(last, c.lastGap)
 		if *slot != nil && (*slot).Offset() < d.Offset() {
-			continue
+			return nil
 		}
 
 		still, err := c.stillThere(ctx, last)
-		if err != nil {
-			return err
-		}
 		if still {
 			*slot = d
 		}
+		return err
+	})
+	if err != nil {
+		return keyDifferences{}, err
 	}
-	return nil
+	return found, nil
 }
 
 func (c *keyComparison) stillThere(ctx context.Context, last lastRecords) (bool, error) {
@@ -236,8 +187,8 @@ func (c *keyComparison) stillThere(ctx context.Context, last lastRecords) (bool,
 	return true, nil
 }
 
-// merge calls visit for the records of both logs between two offsets, in order. in says which logs have the record.
-func (c *keyComparison) merge(ctx context.Context, from, to int64, visit func(r keyed, in [2]bool)) error {
+// merge calls visit for the records of both logs between two offsets, in order.
+func (c *keyComparison) merge(ctx context.Context, from, to int64, visit func(keyed)) error {
 	var cursors [2]keyCursor
 	for side, l := range c.logs {
 		cursors[side] = keyCursor{c: c, log: l, from: from, to: to, maxBytes: copyBytes}
@@ -259,17 +210,14 @@ func (c *keyComparison) merge(ctx context.Context, from, to int64, visit func(r 
 		}
 		from = next.offset + 1
 
-		var in [2]bool
 		for side := range cursors {
 			if k := &cursors[side]; len(k.records) > 0 && k.records[0].offset == next.offset {
-				in[side], k.records = true, k.records[1:]
+				next.in[side], k.records = true, k.records[1:]
 			}
 		}
-		if next.key&c.mask == c.part {
-			visit(next, in)
-		}
-		if c.mustFit && len(c.rest) > 0 {
-			return errManyKeys
+		visit(next)
+		if c.unequal && c.index.err != nil { // equal logs need no index
+			return c.index.err
 		}
 	}
 }
@@ -293,6 +241,7 @@ func (k *keyCursor) fill(ctx context.Context) (bool, error) {
 			}
 			continue
 		}
+		k.c.index.checkRoom()
 		batches, start, end, err := k.log.read(ctx, k.from, k.maxBytes)
 		switch k.batches = batches; {
 		case err != nil:
@@ -319,7 +268,7 @@ func (k *keyCursor) takeBatch() error {
 	if err == nil && !b.IsFiller() {
 		err = kafkawire.VisitRecords(b, partlog.MaxRecordBytes, func(r kafkawire.Record) bool {
 			if offset := b.BaseOffset() + int64(r.OffsetDelta); offset >= k.from && offset < k.to && r.Key != nil {
-				k.records = append(k.records, keyed{offset, maphash.Bytes(k.c.seed, r.Key), r.Value == nil})
+				k.records = append(k.records, keyed{offset: offset, key: maphash.Bytes(k.c.seed, r.Key), tombstone: r.Value == nil})
 			}
 			return true
 		})

@@ -98,12 +98,9 @@ func (f *Fetcher) OnlyHere(ctx context.Context, p KeySource, stale bool) (*Offse
 	}
 
 	var peerIsWrong bool
-	err := f.comparing.run(ctx, here, peerKeys{f, p.TP(), peers[0].node, f.limiter}, func(c *keyComparison) error {
-		return c.eachPart(ctx, func(int64) error {
-			older, err := c.addOnlyHere(ctx, found)
-			peerIsWrong = peerIsWrong || older
-			return err
-		})
+	err := f.inTurn(ctx, p, here, peerKeys{f, p.TP(), peers[0].node, f.limiter}, func(c *keyComparison) (err error) {
+		peerIsWrong, err = c.addOnlyHere(ctx, found)
+		return err
 	})
 	if stale && peers[0].trusted() && !own.disputed && !peerIsWrong {
 		return new(Offsets), err
@@ -115,18 +112,18 @@ func (f *Fetcher) OnlyHere(ctx context.Context, p KeySource, stale bool) (*Offse
 
 // addOnlyHere adds the last records that only the local log has. It reports whether the peer still has an older value of such a key.
 func (c *keyComparison) addOnlyHere(ctx context.Context, to *Offsets) (older bool, err error) {
-	start, _, _, err := c.bounds(ctx)
-	if err != nil {
+	if differs, err := c.narrow(ctx); err != nil || !differs {
 		return false, err
 	}
 
-	for _, last := range c.keys {
-		if last = last.from(start); last.differ() && last.newer() == local {
+	err = c.eachDiffering(ctx, func(last lastRecords) error {
+		if last.newer() == local {
 			to.Add(last.offset[local], last.offset[local]+1)
 			older = older || last.value(remote) >= 0
 		}
-	}
-	return older, nil
+		return nil
+	})
+	return older, err
 }
 
 // unservedKeys is a local log that may be damaged, or have another program's batches. It has the keys of the nodes' batches.

@@ -183,17 +183,22 @@ func (s *Scrubber) compareWithPeers(ctx context.Context, c *Fetcher, p ScrubTarg
 var errEndsTooEarly = errors.New("the peer lags, or a transaction is still open")
 
 // compareUpTo compares the keys if both logs reach an offset. Agreement below a hole would confirm it.
-func (s *Scrubber) compareUpTo(ctx context.Context, c *Fetcher, p ScrubTarget, node int32, end int64) (keyDifferences, error) {
-	comparison := newKeyComparison(localKeys{c.cfg.Broker, p, s.limiter, false}, peerKeys{c, p.TP(), node, s.limiter}, maxKeys)
+func (s *Scrubber) compareUpTo(ctx context.Context, c *Fetcher, p ScrubTarget, node int32, end int64) (found keyDifferences, err error) {
+	here, there := localKeys{c.cfg.Broker, p, s.limiter, false}, peerKeys{c, p.TP(), node, s.limiter}
 
-	_, reached, _, err := comparison.bounds(ctx)
-	if err == nil && reached < end {
-		err = errEndsTooEarly
-	}
-	if err != nil {
-		return keyDifferences{}, err
-	}
-	return comparison.differences(ctx)
+	err = c.runComparison(p, here, there, func(comparison *keyComparison) error {
+		_, reached, _, err := comparison.bounds(ctx)
+		if err != nil {
+			return err
+		}
+		if reached < end {
+			return errEndsTooEarly
+		}
+
+		found, err = comparison.differences(ctx)
+		return err
+	})
+	return found, err
 }
 
 // giveUp quarantines a replica whose keys are wrong, which also decides its conflict. One without weight has no say in the

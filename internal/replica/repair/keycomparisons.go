@@ -1,0 +1,90 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"sync"
+	"time"
+
+	"lockstep/fsm"
+)
+
+// keyFileBackoff is how long a partition is not compared again after its temporary file has failed, unless the disk gains room.
+// Each attempt would read the logs up to the same failure.
+const keyFileBackoff = 10 * time.Minute
+
+// keyComparisons is what the comparisons of keys on a node share.
+type keyComparisons struct {
+	turns  chan struct{} // one token for each that runs, except the scrub's; this bounds their memory
+	limit  int           // of the records that each keeps in memory
+	copies comparedCopies
+
+	mu     sync.Mutex
+	failed map[fsm.TP]keyFileFailure
+}
+
+func newKeyComparisons() keyComparisons {
+	return keyComparisons{turns: make(chan struct{}, comparedAtOnce), limit: maxIndexedRecords, failed: make(map[fsm.TP]keyFileFailure),
+		copies: comparedCopies{running: make(map[fsm.TP]*comparedCopy), staged: make(map[fsm.TP]int64)}}
+}
+
+type keyFileFailure struct {
+	err   error
+	at    time.Time
+	spare int64 // with that much room, an attempt would get notably further
+}
+
+// inTurn is runComparison for one of at most comparedAtOnce callers at a time.
+func (f *Fetcher) inTurn(ctx context.Context, p Partition, here, there keyLog, compare func(*keyComparison) error) error {
+	select {
+	case f.comparing.turns <- struct{}{}:
+		defer func() { <-f.comparing.turns }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	return f.runComparison(p, here, there, compare)
+}
+
+// runComparison calls compare with a new comparison, and releases that afterwards.
+func (f *Fetcher) runComparison(p Partition, here, there keyLog, compare func(*keyComparison) error) error {
+	if err := f.recentKeyFileFailure(p.TP()); err != nil {
+		return err
+	}
+
+	index := &keyIndex{limit: f.comparing.limit, file: keyFile{dir: f.cfg.KeyFiles}}
+	err := compare(newKeyComparison(here, there, index))
+	index.file.close()
+
+	if errors.Is(err, errKeyFile) {
+		f.log.Warn("cannot compare the keys of a partition", "topic", p.Topic(), "partition", p.TP().Partition, "error", err)
+		f.noteKeyFileFailure(p.TP(), err, index.file.wanted)
+	}
+	return err
+}
+
+func (f *Fetcher) noteKeyFileFailure(tp fsm.TP, err error, wanted int64) {
+	failure := keyFileFailure{err: err, at: time.Now(), spare: 3 * wanted}
+	if !errors.Is(err, errNoRoomForKeys) {
+		failure.spare = math.MaxInt64
+	}
+
+	c := &f.comparing
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.failed, func(_ fsm.TP, old keyFileFailure) bool { return time.Since(old.at) >= keyFileBackoff })
+	c.failed[tp] = failure
+}
+
+// recentKeyFileFailure returns the error of an earlier comparison, if the next would probably end in the same way.
+func (f *Fetcher) recentKeyFileFailure(tp fsm.TP) error {
+	f.comparing.mu.Lock()
+	failure, found := f.comparing.failed[tp]
+	f.comparing.mu.Unlock()
+
+	if !found || time.Since(failure.at) >= keyFileBackoff || f.cfg.KeyFiles.Spare != nil && f.cfg.KeyFiles.Spare() >= failure.spare {
+		return nil
+	}
+	return failure.err
+}
