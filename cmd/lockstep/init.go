@@ -129,7 +129,7 @@ type certificateFlags struct {
 }
 
 func (c *certificateFlags) add(cmd *cobra.Command) {
-	cmd.Flags().IntVar(&c.days, "days", 730, "how long the nodes' certificates are valid")
+	cmd.Flags().IntVar(&c.days, "days", 3650, "how long the nodes' certificates are valid; they never outlast their CA")
 	cmd.Flags().StringVar(&c.ListenerCA, "listener-ca", "", "PEM file with a CA that the clients trust; it signs the certificates of TLS listeners")
 	cmd.Flags().StringVar(&c.ListenerCAKey, "listener-ca-key", "", "private key of --listener-ca; it is not copied")
 	cmd.MarkFlagsRequiredTogether("listener-ca", "listener-ca-key")
@@ -183,7 +183,7 @@ nodes use them without a restart.
 
 --floating and --bootstrap-name add their names to the certificates for clients, and hold for
 nodes that you add later. They change no node's configuration.`,
-		Example: `  lockstep init renew --days 365`,
+		Example: `  lockstep init renew`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := certs.get()

@@ -10,6 +10,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -58,7 +59,7 @@ func useOwnNode(cmd *cobra.Command) (ownAccess, error) {
 
 // namePeers adds the other machines to the error that this machine's node does not respond. They can say what became of it.
 func namePeers(cmd *cobra.Command, err error) error {
-	if !errors.Is(err, errNoNode) || cmd.Flags().Changed("admin") {
+	if !errors.Is(err, errNoNode) || errors.Is(err, admin.ErrExpired) || cmd.Flags().Changed("admin") {
 		return err
 	}
 
@@ -101,7 +102,9 @@ func clusterTrust(cfg configs.Config, host string, pin bool) (*tls.Config, strin
 		roots = x509.NewCertPool()
 	}
 	peers, _ := tlsfiles.ReadCertificates(cfg.Raft.TLS.CAFile) // on error, only the peers are not trusted
-	for _, cert := range slices.Concat(chain, peers) {
+	// An expired certificate is refused anyway. As a root it would hide from the error whether its CA has expired too.
+	valid := slices.DeleteFunc(slices.Clone(chain), func(cert *x509.Certificate) bool { return time.Now().After(cert.NotAfter) })
+	for _, cert := range slices.Concat(valid, peers) {
 		roots.AddCert(cert)
 	}
 	trust := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}

@@ -19,6 +19,9 @@ import (
 	"lockstep/proxy/server"
 )
 
+// issuerSection has the CA that issues certificates in the names of clients. lockstep init renew does not replace it.
+const issuerSection = "broker.client_certificates"
+
 // certificates loads a node's TLS files, and monitors their expiry and the other files that a start needs.
 type certificates struct {
 	*certwatch.Watch
@@ -95,9 +98,13 @@ func (c certificates) load(section string, t configs.TLS, clientAuth string) (*t
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", section, err)
 	}
-	c.Add(certwatch.Source{Name: section, Next: "replace " + t.CertFile + " and its key; no restart is needed",
+	next := "replace " + t.CertFile + " and its key, and put the new certificate into the broker's truststore"
+	if section != issuerSection {
+		next = "renew " + t.CertFile + ", which needs no restart: " + certwatch.RenewStep
+	}
+	c.Add(certwatch.Source{Name: section, Next: next,
 		InUse: func(now time.Time) *x509.Certificate { own, _ := s.Ends(now); return own }})
-	c.Add(certwatch.Source{Name: section + ".ca_file", Next: "roll out a new CA as docs/operating/certificates.md says, and remove this one from " + t.CAFile,
+	c.Add(certwatch.Source{Name: section + ".ca_file", Next: certwatch.NewCAStep + ", and remove this one from " + t.CAFile,
 		InUse: func(now time.Time) *x509.Certificate { _, ca := s.Ends(now); return ca }})
 	return s, nil
 }
@@ -130,7 +137,7 @@ func (c certificates) watchPresented(setting string, secure *tls.Config) {
 // certified returns a function that gives the address and TLS settings for dialing the broker with a certificate in a
 // client's name. It returns nil if broker.client_certificates is not set.
 func (c certificates) certified(b configs.Broker) (func(*x509.Certificate) (string, *tls.Config), error) {
-	const section = "broker.client_certificates"
+	const section = issuerSection
 	cc := b.ClientCertificates
 	if !cc.Enabled() {
 		return nil, nil

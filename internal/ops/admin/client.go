@@ -202,10 +202,7 @@ func (c *Client) send(ctx context.Context, method, addr, path string, q url.Valu
 		if ue, ok := errors.AsType[*url.Error](err); ok {
 			err = ue.Err // the caller adds the address
 		}
-		if mayBeRefused(c.tls, err) {
-			return nil, fmt.Errorf("%w (%w)", ErrRefusedCertificate, err)
-		}
-		return nil, causeOf(err)
+		return nil, causeOf(c.tls, err)
 	}
 	if resp.StatusCode == http.StatusOK {
 		return resp, nil

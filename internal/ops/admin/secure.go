@@ -69,7 +69,10 @@ func RegisteredURL(addr string) string {
 }
 
 // causeOf maps TLS errors to errors that tell the operator what to do.
-func causeOf(err error) error {
+func causeOf(t *tls.Config, err error) error {
+	if expired := expiredAtNode(t, err); expired != nil {
+		return expired
+	}
 	var unverified *tls.CertificateVerificationError
 	var unknown x509.UnknownAuthorityError
 	var op *net.OpError
@@ -78,7 +81,10 @@ func causeOf(err error) error {
 		return ErrSpeaksPlain
 	case errors.As(err, &unverified), errors.As(err, &unknown):
 		return fmt.Errorf("%w (%w)", ErrUntrustedNode, err)
-	case errors.As(err, &op) && op.Op == "remote error": // an alert, crypto/tls
+	case errors.As(err, &op) && op.Op == "remote error", mayBeRefused(t, err): // crypto/tls exports no type for an alert
+		if expired := expiredAtClient(t, err); expired != nil {
+			return expired
+		}
 		return fmt.Errorf("%w (%w)", ErrRefusedCertificate, err)
 	}
 	return err

@@ -203,7 +203,7 @@ func TestCertificateOrTokenChanges(t *testing.T) {
 		{"of another authority", both, clients, cert(strangers, x509.ExtKeyUsageClientAuth, time.Hour), "", "admin.tls.ca_file", "admin.tls.ca_file"},
 		{"of the nodes' authority", both, clients, cert(nodes, x509.ExtKeyUsageClientAuth, time.Hour), "", "admin.tls.ca_file", "admin.tls.ca_file"},
 		{"a server's", both, clients, cert(clients, x509.ExtKeyUsageServerAuth, time.Hour), "", "admin.tls.ca_file", "admin.tls.ca_file"},
-		{"expired", both, clients, cert(clients, x509.ExtKeyUsageClientAuth, -time.Minute), "", "admin.tls.ca_file", "admin.tls.ca_file"},
+		{"expired", both, clients, cert(clients, x509.ExtKeyUsageClientAuth, -time.Minute), "", "has expired", "has expired"},
 		{"no token configured, nothing", Config{}, clients, [2]string{}, "", "", "--admin-cert"},
 		{"no token configured, token", Config{}, clients, [2]string{}, token, "", "--admin-cert"},
 		{"no token configured, certificate", Config{}, clients, right, "", "", ""},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"fmt"
+	"strings"
 	"time"
 
 	"lockstep/configs"
@@ -13,19 +14,23 @@ import (
 
 // certificateCheck checks the certificate of a PEM file that expires first.
 func certificateCheck(name, file string) Check {
-	return expiryCheck(name, file, tlsfiles.FirstToEnd)
+	next := certwatch.RenewStep
+	if strings.HasPrefix(name, "broker.") {
+		next = `renew it, as "Certificates expire" in docs/operating/certificates.md says`
+	}
+	return expiryCheck(name, file, next, tlsfiles.FirstToEnd)
 }
 
 // caCheck checks the CA of a PEM file that expires next. ownFile has the node's own certificate,
 // if it has one.
 func caCheck(name, file, ownFile string) Check {
-	return expiryCheck(name, file, func(cas []*x509.Certificate) *x509.Certificate {
+	return expiryCheck(name, file, certwatch.NewCAStep, func(cas []*x509.Certificate) *x509.Certificate {
 		own, _ := tlsfiles.ReadCertificates(ownFile) // certificateCheck reports that
 		return tlsfiles.NextCAToEnd(cas, own, time.Now())
 	})
 }
 
-func expiryCheck(name, file string, pick func([]*x509.Certificate) *x509.Certificate) Check {
+func expiryCheck(name, file, next string, pick func([]*x509.Certificate) *x509.Certificate) Check {
 	return Check{"certificate of " + name, func(context.Context) []Finding {
 		certs, err := tlsfiles.ReadCertificates(file)
 		if err != nil {
@@ -33,12 +38,13 @@ func expiryCheck(name, file string, pick func([]*x509.Certificate) *x509.Certifi
 				Next: "put the certificate there, in PEM and readable for the user who runs lockstep"}}
 		}
 		cert := pick(certs)
-		what := fmt.Sprintf("%s is valid until %s", file, cert.NotAfter.UTC().Format(time.DateTime))
+		end := cert.NotAfter.UTC().Format(time.DateTime)
+		what := fmt.Sprintf("%s is valid until %s", file, end)
 		switch left := time.Until(cert.NotAfter); {
 		case left < 0:
-			return []Finding{{Severity: Error, What: what, Why: "it is refused", Next: "renew it"}}
+			return []Finding{{Severity: Error, What: fmt.Sprintf("%s expired on %s UTC", file, end), Why: "it is refused", Next: next}}
 		case left < certwatch.Notice:
-			return []Finding{{Severity: Warning, What: what, Why: "it will be refused after that", Next: "renew it"}}
+			return []Finding{{Severity: Warning, What: what, Why: "it will be refused after that", Next: next}}
 		}
 		return ok("%s", what)
 	}}

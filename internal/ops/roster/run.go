@@ -73,7 +73,7 @@ func isPermanent(err error) bool {
 		return resp.Status == http.StatusUnauthorized || resp.Status == http.StatusForbidden || resp.Kind == finding.TwoClusters
 	}
 	_, ofGoal := errors.AsType[goalError](err)
-	return ofGoal || slices.ContainsFunc([]error{admin.ErrWantsTLS, admin.ErrSpeaksPlain, admin.ErrUntrustedNode, admin.ErrRefusedCertificate},
+	return ofGoal || slices.ContainsFunc([]error{admin.ErrWantsTLS, admin.ErrSpeaksPlain, admin.ErrUntrustedNode, admin.ErrExpired, admin.ErrRefusedCertificate},
 		func(cause error) bool { return errors.Is(err, cause) })
 }
 

@@ -12,9 +12,12 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"software.sslmate.com/src/go-pkcs12"
+
+	"lockstep/internal/security/tlsfiles"
 )
 
 const (
@@ -83,7 +86,7 @@ func loadCA(certFile, keyFile string) (*tls.Certificate, error) {
 	case !ca.Leaf.IsCA:
 		return nil, fmt.Errorf("%s is not the certificate of a CA: name the one that signs the broker's", certFile)
 	case time.Until(ca.Leaf.NotAfter) < expiryWarning:
-		return nil, fmt.Errorf(`the CA %s ends on %s: roll out another, as "A new CA" in docs/operating/certificates.md says`, certFile, ca.Leaf.NotAfter.Format(time.DateOnly))
+		return nil, fmt.Errorf(`the CA %s is valid only until %s: roll out another, as "A new CA" in docs/operating/certificates.md says`, certFile, ca.Leaf.NotAfter.Format(time.DateOnly))
 	}
 	return &ca, nil
 }
@@ -132,6 +135,21 @@ func (s signers) putListenerCertificate(t tree, hosts []string) error {
 	}
 	pair.Certificate = append(pair.Certificate, s.listenerCA.Certificate...) // clients may trust only its root
 	return t.putPair(listenerCert, listenerKey, pair)
+}
+
+// validUntil returns the date on which the first of the certificates for nodes and listeners in the tree expires.
+func (t tree) validUntil() string {
+	var all []*x509.Certificate
+	for name, data := range t {
+		block, _ := pem.Decode(data)
+		if block == nil || !strings.HasSuffix(name, nodeCert) && !strings.HasSuffix(name, listenerCert) {
+			continue
+		}
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
+			all = append(all, cert)
+		}
+	}
+	return tlsfiles.FirstToEnd(all).NotAfter.UTC().Format(time.DateOnly) // every folder has a node's certificate
 }
 
 func hostsOf(c *x509.Certificate) []string {

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/security/tlsfiles"
@@ -199,8 +198,7 @@ func RenewFor(dir string, c Certificates, names ClientNames) (string, error) {
 	if p.encrypted() && d.listenerCA == nil {
 		notes = append(notes, "The certificates for clients are not renewed: pass --listener-ca and --listener-ca-key, or replace "+listenerCert+" and its key yourself.")
 	}
-	end := time.Now().Add(min(c.Life, time.Until(d.ca.Leaf.NotAfter)))
-	return p.renewSteps(dir, renewed, end, notes), apply(append(files.changes(dir), ignoreKeys(dir)...), 0o700)
+	return p.renewSteps(dir, renewed, files.validUntil(), notes), apply(append(files.changes(dir), ignoreKeys(dir)...), 0o700)
 }
 
 // ignoreKeys returns the .gitignore that a directory of 1.0.0 lacks.

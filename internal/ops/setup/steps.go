@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 	"unicode"
 
 	"lockstep/internal/ops/container"
@@ -136,6 +135,7 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 		properties = shellWord(path)
 	}
 	w.line("%s has a folder for each node of the cluster %s. Nothing else was changed.", shellWord(o.Dir), p.ClusterID)
+	w.line("The certificates are valid until %s.", files.validUntil())
 	if p.Moved {
 		others = others[1:]
 		w.brokerLines("the broker in service", filepath.Join(o.Dir, first.Folder(), brokerFile), files[filepath.Join(first.Folder(), brokerFile)])
@@ -205,7 +205,7 @@ func programFor(config string) string {
 
 func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string {
 	w, flag := new(page), ""
-	w.line("%s is the folder of node %d.", shellWord(filepath.Join(dir, n.Folder())), n.ID)
+	w.line("%s is the folder of node %d. Its certificates are valid until %s.", shellWord(filepath.Join(dir, n.Folder())), n.ID, folder.validUntil())
 	if n.Witness {
 		flag = " --witness"
 	} else {
@@ -233,9 +233,9 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 	return w.String()
 }
 
-func (p *Plan) renewSteps(dir string, nodes []Node, end time.Time, notes []string) string {
+func (p *Plan) renewSteps(dir string, nodes []Node, end string, notes []string) string {
 	w := new(page)
-	w.line("The folders in %s have new certificates, valid until %s.", shellWord(dir), end.UTC().Format(time.DateOnly))
+	w.line("The folders in %s have new certificates, valid until %s.", shellWord(dir), end)
 	w.head("Copy them:")
 	for _, n := range nodes {
 		w.copy(dir, n, p.programToCopy()...)

@@ -23,6 +23,13 @@ const (
 	logEvery  = 24 * time.Hour
 )
 
+// The steps that renew the certificates and the CA of the nodes, whoever has made them.
+const (
+	RenewStep = "run lockstep init renew where you keep ca.key, and then lockstep init install --certificates on each machine; " +
+		"with the chart's certificate, raise tls.generation; with a CA of your own, replace the certificate and its key"
+	NewCAStep = `roll out a new CA, as "A new CA" in docs/operating/certificates.md says`
+)
+
 var endDesc = prometheus.NewDesc("lockstep_certificate_expiry_timestamp_seconds",
 	"When a certificate in use expires, in seconds since 1970.", []string{"certificate"}, nil)
 
