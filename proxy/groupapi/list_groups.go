@@ -42,15 +42,12 @@ func listGroups(r *client.Request, req *kmsg.ListGroupsRequest) (kmsg.Response, 
 
 // visibleGroups returns the groups that the client may see.
 func visibleGroups(r *client.Request, groups []kmsg.ListGroupsResponseGroup) ([]kmsg.ListGroupsResponseGroup, int16) {
-	if len(groups) == 0 {
-		return groups, 0
-	}
 	names := make([]string, len(groups))
 	for i, g := range groups {
 		names[i] = g.Group
 	}
-	allowed := r.May().ListedGroups(r.Context, names)
-	if allowed.Unknown(names) != nil { // omitting a group would imply that it does not exist
+	allowed, err := r.May().ListedGroups(r.Context, names)
+	if err != nil { // omitting a group would imply that it does not exist
 		return nil, kerr.CoordinatorNotAvailable.Code
 	}
 	return slices.DeleteFunc(groups, func(g kmsg.ListGroupsResponseGroup) bool { return !allowed.Of(g.Group).Yes() }), 0

@@ -54,18 +54,18 @@ func (c Checker) learnListed(ctx context.Context, names []string, allowed map[st
 }
 
 // ListedGroups decides which groups a listing shows: all if the client may describe the cluster, and otherwise those that it may
-// describe (KafkaApis.handleListGroupsRequest).
-func (c Checker) ListedGroups(ctx context.Context, names []string) Decisions {
+// describe (KafkaApis.handleListGroupsRequest). It fails if any decision is unknown.
+func (c Checker) ListedGroups(ctx context.Context, names []string) (Decisions, error) {
 	if !c.Authorizes {
-		return allYes
+		return allYes, nil
 	}
 	l, err := c.list(ctx)
 	if err != nil {
-		return Decisions{rest: c.unknown(err)}
+		return Decisions{}, c.unknown(err).cause
 	}
 	if !l.denies(kmsg.ACLResourceTypeCluster, ClusterName) {
 		if all := c.DescribeCluster(ctx); !all.No() {
-			return Decisions{rest: all}
+			return Decisions{rest: all}, all.Unknown()
 		}
 		// A super user would have been allowed, unless the node itself has denied its host.
 		l.restricted = l.restricted || c.Hosts(ctx).None()
@@ -77,7 +77,7 @@ func (c Checker) ListedGroups(ctx context.Context, names []string) Decisions {
 			ds.each[name] = noGroup
 		}
 	}
-	return ds
+	return ds, ds.Unknown(names)
 }
 
 // listing is what the broker's list of topics reveals about a client.

@@ -92,7 +92,11 @@ func TestListingsCauseNoDenials(t *testing.T) {
 					Topics:     func(context.Context) map[string]bool { return map[string]bool{"mine": true, "theirs": true} },
 					Authorizer: func() (bool, bool) { return tc.standard, tc.everyone },
 				}}}
-			ofTopics, ofGroups := c.ListedTopics(t.Context(), topics), c.ListedGroups(t.Context(), groups)
+			ofTopics := c.ListedTopics(t.Context(), topics)
+			ofGroups, err := c.ListedGroups(t.Context(), groups)
+			if err != nil {
+				t.Fatal(err)
+			}
 			for _, name := range slices.Concat(topics, groups) {
 				d := ofTopics.May(Describe, name)
 				if slices.Contains(groups, name) {
