@@ -77,8 +77,8 @@ func (b *localBroker) readAuthorizer(ctx context.Context, run <-chan struct{}) e
 	return nil
 }
 
-// forListings returns what the proxy needs to filter listings.
-func (b *localBroker) forListings() rights.LocalBroker {
+// forListings returns what the proxy needs to filter listings. Only a node that reads the ACLs can predict denials.
+func (b *localBroker) forListings(readsACLs bool) rights.LocalBroker {
 	return rights.LocalBroker{
 		Topics: func(ctx context.Context) map[string]bool {
 			ctx, cancel := context.WithTimeout(ctx, listingTimeout)
@@ -92,7 +92,7 @@ func (b *localBroker) forListings() rights.LocalBroker {
 		},
 		Authorizer: func() (standard, mayAllowEveryone bool) {
 			set := b.auth.settings.Get()
-			return set != nil && b.auth.standard.Load(), set[keyAllowEveryone]
+			return readsACLs && set != nil && b.auth.standard.Load(), set[keyAllowEveryone]
 		},
 	}
 }
