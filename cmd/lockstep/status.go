@@ -153,7 +153,11 @@ func (f *adminFlags) client(cmd *cobra.Command) (*admin.Client, error) {
 	}
 	f.addrs = []string{cfg.Admin.Listen}
 	c, err := admin.OwnClient(cfg.Admin)
-	return c, failed(err)
+	if err != nil {
+		return nil, failed(err)
+	}
+	c.CAFile = cfg.Raft.TLS.CAFile
+	return c, nil
 }
 
 // showReady prints the node's checks. A failed check is an error with that text, which a

@@ -53,6 +53,9 @@ func (e *ResponseError) Error() string { return e.Text }
 
 // Client sends requests to nodes' admin ports. Safe for use by many goroutines.
 type Client struct {
+	// CAFile may name the CAs of a node whose certificate is trusted directly. It only serves to report that the CA has expired.
+	CAFile string
+
 	// Token is sent with every request that may need it. Set it before the first one.
 	Token string
 
@@ -202,7 +205,7 @@ func (c *Client) send(ctx context.Context, method, addr, path string, q url.Valu
 		if ue, ok := errors.AsType[*url.Error](err); ok {
 			err = ue.Err // the caller adds the address
 		}
-		return nil, causeOf(c.tls, err)
+		return nil, c.causeOf(err)
 	}
 	if resp.StatusCode == http.StatusOK {
 		return resp, nil

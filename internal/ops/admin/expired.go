@@ -18,7 +18,7 @@ var ErrExpired = errors.New("a certificate has expired")
 
 // expiredAtNode explains a handshake that failed because the node's certificate or its CA has expired. It returns nil for any
 // other error.
-func expiredAtNode(t *tls.Config, err error) error {
+func (c *Client) expiredAtNode(err error) error {
 	failure, unverified := errors.AsType[*tls.CertificateVerificationError](err)
 	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
 	if !unverified || !ok || invalid.Reason != x509.Expired || !hasExpired(invalid.Cert) { // it may not be valid yet
@@ -29,14 +29,16 @@ func expiredAtNode(t *tls.Config, err error) error {
 	// chain as it was at that time.
 	shown := failure.UnverifiedCertificates
 	options := x509.VerifyOptions{CurrentTime: invalid.Cert.NotAfter, Intermediates: tlsfiles.Pool(shown[1:])}
-	if t != nil {
-		options.Roots = t.RootCAs
+	if cas, err := tlsfiles.ReadCertificates(c.CAFile); err == nil {
+		options.Roots = tlsfiles.Pool(cas)
+	} else if c.tls != nil {
+		options.Roots = c.tls.RootCAs
 	}
 	chain := []*x509.Certificate{shown[0], invalid.Cert}
 	if chains, err := shown[0].Verify(options); err == nil {
 		chain = chains[0]
 	}
-	if i := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return !c.Equal(shown[0]) && hasExpired(c) }); i >= 0 {
+	if i := slices.IndexFunc(chain, func(ca *x509.Certificate) bool { return !ca.Equal(shown[0]) && hasExpired(ca) }); i >= 0 {
 		return expiredError("the node's CA", chain[i], certwatch.NewCAStep)
 	}
 	return expiredError("the node's certificate", invalid.Cert, certwatch.RenewStep)

@@ -69,8 +69,8 @@ func RegisteredURL(addr string) string {
 }
 
 // causeOf maps TLS errors to errors that tell the operator what to do.
-func causeOf(t *tls.Config, err error) error {
-	if expired := expiredAtNode(t, err); expired != nil {
+func (c *Client) causeOf(err error) error {
+	if expired := c.expiredAtNode(err); expired != nil {
 		return expired
 	}
 	var unverified *tls.CertificateVerificationError
@@ -81,8 +81,8 @@ func causeOf(t *tls.Config, err error) error {
 		return ErrSpeaksPlain
 	case errors.As(err, &unverified), errors.As(err, &unknown):
 		return fmt.Errorf("%w (%w)", ErrUntrustedNode, err)
-	case errors.As(err, &op) && op.Op == "remote error", mayBeRefused(t, err): // crypto/tls exports no type for an alert
-		if expired := expiredAtClient(t, err); expired != nil {
+	case errors.As(err, &op) && op.Op == "remote error", mayBeRefused(c.tls, err): // crypto/tls exports no type for an alert
+		if expired := expiredAtClient(c.tls, err); expired != nil {
 			return expired
 		}
 		return fmt.Errorf("%w (%w)", ErrRefusedCertificate, err)
