@@ -171,7 +171,7 @@ func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output 
 func (n *Node) newProxy() (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
 	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Admission.Refuses = n.gate.Authorizes, n.gate.HostRules, n.gate.Refuses
-	cfg.LocalBroker = n.broker.forListings(n.cfg.Broker.AuthorizerHasACLs)
+	cfg.Admission.LocalBroker = n.broker.forListings(n.cfg.Broker.AuthorizerHasACLs)
 	cfg.Quotas, cfg.OutdatedUsers = n.access.Quotas, n.access.OutdatedUsers
 	cfg.Transactions, cfg.Admission.AwaitOpening = n.parts.Transactions, n.parts.Adopter.AwaitTakeOver
 	cfg.Brokers = brokerSettings{n.topics, n.applier, fixedSettings(n.cfg)}

@@ -53,9 +53,6 @@ type Config struct {
 	// HostRules returns the broker's ACLs, nil if they are not known before ctx ends.
 	HostRules func(ctx context.Context) *hostrules.Rules
 
-	// LocalBroker lets listings be filtered without denials in the broker's log.
-	LocalBroker rights.LocalBroker
-
 	// OutdatedUsers, if not nil, returns the SCRAM users whose credential on the broker may be stale, and false if they
 	// are not known before ctx ends.
 	OutdatedUsers func(ctx context.Context) (map[kafkawire.User]bool, bool)
@@ -106,6 +103,9 @@ type Admission struct {
 
 	// IsRelay is rights.Client.IsRelay.
 	IsRelay func(context.Context, netip.Addr) (bool, error)
+
+	// LocalBroker is rights.Client.Local.
+	LocalBroker rights.LocalBroker
 }
 
 // ReadDefects are bugs of the local broker that the node hides from consumers.

@@ -80,7 +80,8 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 		Go: func(what string, fn func()) { c.work.Go(func() { c.guard(what, fn) }) },
 	}
 	from, _ := netip.ParseAddrPort(remote) // if that fails, every DENY ACL that names a host applies
-	c.Permissions = rights.Client{Addr: from.Addr(), IsRelay: s.cfg.Admission.IsRelay, HostRules: s.cfg.HostRules, Offered: s.brokerOffers, Local: s.cfg.LocalBroker}
+	c.Permissions = rights.Client{Addr: from.Addr(), IsRelay: s.cfg.Admission.IsRelay, HostRules: s.cfg.HostRules, Offered: s.brokerOffers,
+		Local: s.cfg.Admission.LocalBroker}
 	c.Context, c.cancel = context.WithCancelCause(s.stopCtx)
 	c.Broker = &upstream.Conn{Addr: cmp.Or(l.Upstream, s.cfg.Upstream), Dial: l.on().Dial, TLS: s.cfg.UpstreamTLS,
 		Timeout: limits.UpstreamTimeout, MaxResponse: limits.MaxResponseBytes,

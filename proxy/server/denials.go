@@ -36,7 +36,7 @@ func (r *request) logDenials() {
 	}
 	for _, d := range denials {
 		d.Name = clipped(d.Name)
-		suppressed, ok := r.c.srv.denials.admit(time.Now(), who, d)
+		suppressed, ok := r.c.srv.notices.denials.admit(time.Now(), who, d)
 		if !ok {
 			continue
 		}

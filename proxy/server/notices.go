@@ -20,6 +20,8 @@ type notices struct {
 	log hclog.Logger
 	now func() time.Time
 
+	denials denialLimiter
+
 	mu     sync.Mutex
 	seen   map[noticeKey]*noticeState
 	logged map[noticeKey]bool // what once has logged

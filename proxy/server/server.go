@@ -34,7 +34,6 @@ type Server struct {
 	cluster  proxy.Cluster
 	producer proxy.Producer
 	notices  *notices
-	denials  denialLimiter
 	metrics  *metrics
 
 	requests  *memory.Requests  // request bytes of all connections
