@@ -23,6 +23,14 @@ func poolOf(n int) int {
 	return bits.Len(uint(n-1)) - bits.Len(uint(minPooled-1))
 }
 
+// BufferBytes returns the memory that TakeBuffer takes for n bytes, which may be twice as much.
+func BufferBytes(n int) int64 {
+	if class := poolOf(n); class >= 0 {
+		return minPooled << class
+	}
+	return int64(n)
+}
+
 // TakeBuffer returns n bytes that are not zeroed.
 func TakeBuffer(n int) []byte {
 	class := poolOf(n)

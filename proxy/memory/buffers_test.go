@@ -36,3 +36,11 @@ func BenchmarkAnswerBuffer(b *testing.B) {
 }
 
 var keep []byte
+
+func TestBufferBytesIsWhatABufferTakes(t *testing.T) {
+	for _, n := range []int{4, minPooled - 1, minPooled, minPooled + 1, 1<<20 + 1, maxPooled + 1} {
+		if counted, taken := BufferBytes(n), cap(TakeBuffer(n)); counted != int64(taken) {
+			t.Errorf("a buffer for %d bytes takes %d, and %d are counted", n, taken, counted)
+		}
+	}
+}
