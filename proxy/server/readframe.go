@@ -22,6 +22,10 @@ const (
 	// sizeAndKey is how many bytes are looked at before a request gets memory.
 	sizeAndKey = 4 + 2
 
+	// leastRequestBytes is what a smaller request counts in the memory of all requests. Its decoded form, its response and its
+	// place in the queues take about that much.
+	leastRequestBytes = 2 << 10
+
 	// firstStep is how much memory a request gets before its bytes arrive. Beyond it the buffer
 	// is at most growthFactor times what has arrived.
 	firstStep    = 64 << 10
@@ -59,7 +63,7 @@ func (c *conn) readFrame() ([]byte, *memory.Hold, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	hold := c.srv.requests.Begin(int(size))
+	hold := c.srv.requests.Begin(max(int(size), leastRequestBytes))
 	mem := memory.NewHold(hold, memory.Part{Budget: c.budget, Bytes: own})
 	frame, err := p.readBody(int(size), hold)
 	if err != nil {
