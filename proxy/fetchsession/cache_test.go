@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/testkit/liveheap"
 )
 
 var notFound, wrongEpoch = kerr.FetchSessionIDNotFound.Code, kerr.InvalidFetchSessionEpoch.Code
@@ -154,12 +156,6 @@ func TestEviction(t *testing.T) {
 
 // What is counted covers what sessions hold, also after they have shrunk.
 func TestCountedMemory(t *testing.T) {
-	heap := func() int64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
 	for name, fill := range map[string]func(*Cache, *Client){
 		"one partition": func(c *Cache, cl *Client) { open(t, c, cl, 1) },
 		"many":          func(c *Cache, cl *Client) { open(t, c, cl, 900) },
@@ -173,11 +169,13 @@ func TestCountedMemory(t *testing.T) {
 		},
 	} {
 		c, clients := NewCache(1<<30), make([]Client, 300)
-		before := heap()
+		before := liveheap.Now()
 		for i := range clients {
 			fill(c, &clients[i])
 		}
-		if held := heap() - before; held > c.Usage().Bytes {
+		held := liveheap.Now() - before
+		t.Logf("%s: %.2f times what is counted", name, float64(held)/float64(c.Usage().Bytes))
+		if held > c.Usage().Bytes {
 			t.Errorf("%s: %d bytes are held, %d counted", name, held, c.Usage().Bytes)
 		}
 		runtime.KeepAlive(clients)

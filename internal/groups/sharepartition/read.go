@@ -126,12 +126,15 @@ func (p *partition) read(w wanted, bytes int32) (c *chunk, end int64, err error)
 	return c, end, err
 }
 
-// pieceBytes is about the memory of a piece beside its batch.
-const pieceBytes = 64
+// These are about the memory of a chunk and of a piece, beside their batches.
+const (
+	chunkBytes = 256
+	pieceBytes = 64
+)
 
 // chunkOf parses raw up to the first batch that is corrupt, out of range or after a gap that ends above gapsEnd.
 func chunkOf(raw []byte, asked offsets, statuses *broker.TxnStatuses, gapsEnd int64) (*chunk, error) {
-	c := &chunk{offsets: offsets{First: asked.First, End: asked.First}, decided: statuses.Decided, bytes: cap(raw)}
+	c := &chunk{offsets: offsets{First: asked.First, End: asked.First}, decided: statuses.Decided, bytes: chunkBytes + cap(raw)}
 	for {
 		b, rest, err := kafkawire.ParseBatch(raw)
 		if err != nil || !b.ChecksumOK() || b.Count() < 0 {
