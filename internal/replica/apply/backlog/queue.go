@@ -15,8 +15,13 @@ type Load struct{ Bytes, Batches, Pinned int64 }
 // GroupLoad is the load of all lanes of a group. Any goroutine may use it.
 type GroupLoad struct{ Bytes, Batches, Pinned atomic.Int64 }
 
+// itemBytes is the memory of an Item in a growing queue, which is more than that of a small batch.
+const itemBytes = 192
+
 // Memory returns how much the lanes keep in memory, at most.
-func (g *GroupLoad) Memory() int64 { return g.Bytes.Load() + g.Pinned.Load() }
+func (g *GroupLoad) Memory() int64 {
+	return g.Bytes.Load() + g.Pinned.Load() + itemBytes*g.Batches.Load()
+}
 
 func (g *GroupLoad) add(n Load) {
 	g.Bytes.Add(n.Bytes)
