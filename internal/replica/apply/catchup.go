@@ -137,10 +137,10 @@ func (c catchUp) copyFromPeers(ctx context.Context, r *resume, want *fsm.Partiti
 			if err := c.push(ctx, it); err != nil {
 				return err
 			}
-			r.pos, r.last = it.End(), it.Batch
+			r.pos, r.last = it.End(), repair.WithoutRecords(it.Batch)
 			l.a.flusher.noteHealed(len(b))
 			failpoint.Hit(failpoint.CopyPushed)
-			return nil
+			return c.awaitGroupMemory(ctx)
 		})
 		var d *repair.QuarantineError
 		switch {

@@ -25,7 +25,7 @@ type connection struct {
 	revoked        <-chan struct{}
 	results        chan broker.Result // responses, in the order of the appends; nil before the first
 	end            int64
-	last           kafkawire.Batch // nil if the log is empty, or retention or compaction removed its end
+	last           kafkawire.Batch // without its records; nil if the log is empty, or retention or compaction removed its end
 	agreed         bool            // the broker's log end agrees with the committed log
 	moment         repair.Moment   // when end was read
 	success        bool            // an append succeeded
@@ -119,6 +119,7 @@ func (conn *connection) readBroker(ctx context.Context) error {
 	if conn.last.IsControl() && !conn.last.ChecksumOK() { // comparing markers ignores the checksum
 		return repair.CauseCorrupt.Errorf("the broker's last batch, a marker at offset %d, does not have the checksum that it names", conn.last.BaseOffset())
 	}
+	conn.last = repair.WithoutRecords(conn.last)
 	return nil
 }
 

@@ -58,8 +58,13 @@ func (c catchUp) replay(ctx context.Context, r *resume, ref *logindex.Ref) error
 		return err
 	}
 	r.read = &readPosition{index: ref.Command.Index, offset: ref.End()}
+	return c.awaitGroupMemory(ctx)
+}
 
-	if f.load.Memory() > f.a.cfg.GroupBytes {
+// awaitGroupMemory waits until the batch that was just queued is within the Raft group's memory, or on the broker. A catch-up calls
+// it before it lets the next lane read, because an empty queue always takes one batch, and there may be thousands of lanes.
+func (c catchUp) awaitGroupMemory(ctx context.Context) error {
+	if c.l.f.load.Memory() > c.l.a.cfg.GroupBytes {
 		return c.awaitRoom(ctx)
 	}
 	return nil

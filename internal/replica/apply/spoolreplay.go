@@ -93,11 +93,7 @@ func (c catchUp) replaySpooled(ctx context.Context, r *resume, spooled *spool.Re
 	}
 	r.pos, r.last = it.End(), nil
 	f.a.flusher.noteHealed(it.Length)
-
-	if f.load.Memory() > f.a.cfg.GroupBytes {
-		return c.awaitRoom(ctx)
-	}
-	return nil
+	return c.awaitGroupMemory(ctx)
 }
 
 // compareLast compares the broker's last batch with the committed one that ends at r.pos, unless a copy has made that batch.

@@ -21,7 +21,7 @@ type copyRun struct {
 	p       CopyTarget
 	want    *fsm.Partition
 	push    func(base int64, b kafkawire.Batch) error
-	last    kafkawire.Batch // the local broker's last batch, not compared yet; nil if none
+	last    kafkawire.Batch // the local broker's last batch without its records, not compared yet; nil if none
 
 	failed  map[int32]bool // nodes from which copying has failed
 	local   bool           // it is a Replay
@@ -229,7 +229,7 @@ func (r *copyRun) compareLast(ctx context.Context, node int32) error {
 		return badPeerLogf("the batch at offset %d: %v", r.last.BaseOffset(), err)
 	}
 	a, b := partlog.Of(theirs), partlog.Of(r.last)
-	if a.Header == b.Header && a.Length == b.Length || a.ByCopyProducer() { // the peer re-batched these records (flat.go)
+	if a.Header == b.Header || a.ByCopyProducer() { // the peer re-batched these records (flat.go)
 		return nil
 	}
 	if a.IsRestOf(b.Header) || b.IsRestOf(a.Header) { // one of the logs starts inside the batch

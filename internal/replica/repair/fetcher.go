@@ -131,9 +131,9 @@ func NewFetcher(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Fetcher 
 var errRetry = errors.New("the copy begins again")
 
 // Fill calls push for every batch of a partition in [from, want.NextOffset), in order, as a peer's broker has it, and with its
-// base offset. It verifies the batches against the hashes in want. last is the last batch on the local broker, nil if there is
-// none to compare. If a peer fails, lags or has a wrong log, Fill tries others, until ctx ends. It returns a QuarantineError if
-// the local broker's log is wrong.
+// base offset. It verifies the batches against the hashes in want. last is the last batch on the local broker, with or without
+// its records, nil if there is none to compare. If a peer fails, lags or has a wrong log, Fill tries others, until ctx ends. It
+// returns a QuarantineError if the local broker's log is wrong.
 func (f *Fetcher) Fill(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
 	whole := !p.Compacted()
 	r := &copyRun{fetcher: f, p: p, want: want}
@@ -150,7 +150,7 @@ func (r *copyRun) fill(ctx context.Context, from int64, last kafkawire.Batch, pu
 	if flat || last != nil && partlog.LastOffset(last)+1 != from {
 		last = nil // generated locally, so no peer has it to compare
 	}
-	r.last, r.failed = last, make(map[int32]bool)
+	r.last, r.failed = WithoutRecords(last), make(map[int32]bool)
 	r.push = r.throttledPush(ctx, push)
 	if from == 0 {
 		c.ForgetLogStart(p.TP())

@@ -25,6 +25,9 @@ type peerCopy struct {
 	open     openWriters
 }
 
+// bufferedBatchBytes is the memory of a bufferedBatch in a growing slice, which is more than that of a small batch.
+const bufferedBatchBytes = 160
+
 type bufferedBatch struct {
 	partlog.Item
 	after logPoint
@@ -182,7 +185,7 @@ func (pc *peerCopy) advanceTo(ctx context.Context, to partlog.Position) error {
 func (pc *peerCopy) hold(it partlog.Item) {
 	pc.at.Position = pc.at.Advance(it)
 	pc.buffered = append(pc.buffered, bufferedBatch{it, pc.at})
-	pc.bytes += int64(it.Length)
+	pc.bytes += int64(it.Length) + bufferedBatchBytes
 	pc.open.note(it)
 }
 
