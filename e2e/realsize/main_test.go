@@ -33,6 +33,11 @@ const (
 // TestRealSize fails if a step does not end, a record is lost or repeated, or a node outgrows
 // its memory. Times are only reported.
 func TestRealSize(t *testing.T) {
+	if os.Getenv("REAL_ONLY") == "refill" {
+		refill(t)
+		return
+	}
+
 	size := int64(harness.EnvInt(t, "REAL_MIB", realSize/mib)) * mib
 	only, err := regexp.Compile(os.Getenv("REAL_ONLY"))
 	if err != nil {
