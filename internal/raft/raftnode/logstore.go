@@ -121,8 +121,13 @@ func entryChecksum(l *raft.Log, extensions []byte) uint32 {
 	binary.BigEndian.PutUint64(head[:], l.Index)
 	binary.BigEndian.PutUint64(head[8:], l.Term)
 	head[16] = byte(l.Type)
-	sum := crc32.Checksum(head[:], castagnoli)
-	sum = crc32.Update(sum, castagnoli, l.Data)
+
+	// This is crc32.Checksum, which would move head to the heap for every entry that a start reads.
+	sum := ^uint32(0)
+	for _, b := range head {
+		sum = castagnoli[byte(sum)^b] ^ sum>>8
+	}
+	sum = crc32.Update(^sum, castagnoli, l.Data)
 	return crc32.Update(sum, castagnoli, extensions)
 }
 

@@ -74,9 +74,10 @@ func (s *stores) termDiffers(snap snapstore.Stored) bool {
 // scan reads the entries from first to last.
 func (s *stores) scan(first, last uint64) error {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	l := new(raft.Log) // one for all, because it escapes to the heap
 	for i := max(first, 1); i <= last; i++ {
-		var l raft.Log
-		if err := s.disk.read(i, &l); err != nil {
+		*l = raft.Log{}
+		if err := s.disk.read(i, l); err != nil {
 			return fmt.Errorf("%s: entry %d of %d to %d: %w: %w", s.fileOf(i), i, first, last, err, errDamaged)
 		}
 		s.disk.sizes.Add(i, len(l.Data))
