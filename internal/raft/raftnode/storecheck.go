@@ -9,6 +9,7 @@ import (
 
 	"lockstep/internal/raft/raftnode/diskguard"
 	"lockstep/internal/raft/raftnode/snapstore"
+	"lockstep/internal/raft/walstore"
 	"lockstep/internal/sys/advice"
 )
 
@@ -74,8 +75,15 @@ func (s *stores) termDiffers(snap snapstore.Stored) bool {
 // scan reads the entries from first to last.
 func (s *stores) scan(first, last uint64) error {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	l := new(raft.Log) // one for all, because it escapes to the heap
+	wal, canPeek := s.parts.(*walstore.Log)
+	l := new(raft.Log)
 	for i := max(first, 1); i <= last; i++ {
+		// A log may have millions of small entries, and copying them would take most of the time.
+		if canPeek && wal.Peek(i, l, func() bool { return stripChecksum(i, l) == nil }) {
+			s.disk.sizes.Add(i, len(l.Data))
+			continue
+		}
+
 		*l = raft.Log{}
 		if err := s.disk.read(i, l); err != nil {
 			return fmt.Errorf("%s: entry %d of %d to %d: %w: %w", s.fileOf(i), i, first, last, err, errDamaged)
