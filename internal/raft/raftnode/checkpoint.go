@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -20,6 +21,8 @@ type checkpoint struct {
 	state []byte // encoded; nil is the state of an empty log. Never changed.
 
 	moved watch.Index // equals index
+
+	snapshotSize atomic.Int64 // of the snapshot that last saved or restored it
 }
 
 func (c *checkpoint) get() (index uint64, state []byte) {

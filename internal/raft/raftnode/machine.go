@@ -35,8 +35,6 @@ type machine struct {
 	trust      trust
 	received   leaderSnapshots
 
-	snapshotSize atomic.Int64 // of the snapshot that was last taken or restored
-
 	mu    sync.RWMutex // guards state
 	state *fsm.Group
 
@@ -168,7 +166,7 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if checkpoint == nil {
 		checkpoint = fsm.NewGroup(m.group).Encode()
 	}
-	m.snapshotSize.Store(int64(len(state) + len(checkpoint)))
+	m.checkpoint.snapshotSize.Store(int64(len(state) + len(checkpoint)))
 	return &snapstore.Snapshot{Header: snapstore.Header{Index: index, CheckpointIndex: checkpointIndex, Incarnation: m.incarnation}, State: state, Checkpoint: checkpoint}, nil
 }
 
@@ -214,7 +212,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	if installed != 0 {
 		m.received.installs.Set(m.received.installs.Get() + 1)
 	}
-	m.snapshotSize.Store(int64(len(snap.State) + len(checkpoint)))
+	m.checkpoint.snapshotSize.Store(int64(len(snap.State) + len(checkpoint)))
 	m.outcomes.NoteRestored(snap.Index)
 	m.publish(snap.Index, versions)
 	m.onProgress(0)

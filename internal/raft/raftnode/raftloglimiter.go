@@ -70,7 +70,7 @@ func (l *raftLogLimiter) noteProgress(bytes int) {
 	}
 
 	applied, entries := l.applied.Add(int64(bytes)), l.entries.Add(1)
-	if applied >= l.snapshotBytes || entries >= max(snapshotEntries, l.machine.snapshotSize.Load()/snapshotBytesPerEntry) {
+	if applied >= l.snapshotBytes || entries >= max(snapshotEntries, l.machine.checkpoint.snapshotSize.Load()/snapshotBytesPerEntry) {
 		watch.Signal(l.due)
 	}
 }

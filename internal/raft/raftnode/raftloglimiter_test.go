@@ -13,7 +13,7 @@ func TestSmallEntriesMakeASnapshotDue(t *testing.T) {
 	for snapshotSize, want := range map[int64]int{0: 20_000, 1 << 20: 20_000, 32 << 20: 131_072} {
 		l := newRaftLogLimiter(hclog.NewNullLogger(), 64<<20, 0)
 		l.machine = newMachine(0, nil, nil)
-		l.machine.snapshotSize.Store(snapshotSize)
+		l.machine.checkpoint.snapshotSize.Store(snapshotSize)
 
 		entries := 0
 		for ; len(l.due) == 0; entries++ {

@@ -91,7 +91,8 @@ func TestBusyStateMachineIsNoStandstill(t *testing.T) {
 		}
 
 		for range 3 * standstillLimit / standstillStep {
-			if <-time.After(standstillStep); g.StandsStill() {
+			<-time.After(standstillStep)
+			if g.StandsStill() {
 				t.Fatalf("the group stands still, and has applied entry %d", g.machine.applied.Get())
 			}
 		}
