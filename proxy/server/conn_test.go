@@ -352,10 +352,11 @@ func TestUpstreamGarbageIsNotPassedOn(t *testing.T) {
 	}()
 	f := newFixture(t, func(c *Config) { c.Upstream = ln.Addr().String() })
 	c := f.dial()
-	if code := do[*kmsg.ListGroupsResponse](c, 3, kmsg.NewPtrListGroupsRequest()).ErrorCode; code != kerr.CoordinatorNotAvailable.Code {
+	described := do[*kmsg.DescribeGroupsResponse](c, 3, &kmsg.DescribeGroupsRequest{Groups: []string{"billing"}})
+	if code := described.Groups[0].ErrorCode; code != kerr.CoordinatorNotAvailable.Code {
 		t.Errorf("code %d", code)
 	}
-	if got := f.log.lines("broker did not respond", "api=ListGroups", "correlation id"); len(got) != 1 {
+	if got := f.log.lines("broker did not respond", "api=DescribeGroups", "correlation id"); len(got) != 1 {
 		t.Errorf("%d log lines, want 1", len(got))
 	}
 }
