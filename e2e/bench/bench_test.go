@@ -104,12 +104,6 @@ func newBench(t *testing.T) *bench {
 	if b.rows, err = report.Select(report.Rows(b.run.Span), os.Getenv("BENCH_ROWS"), more); err != nil {
 		t.Fatal(err)
 	}
-	for i, row := range b.rows {
-		// A whole run has no time for the plain broker's throughput.
-		if row.Kind <= report.Latency && row.Apart == 0 && (more || os.Getenv("BENCH_ONLY") != "") {
-			b.rows[i].Sides += report.Plain
-		}
-	}
 	b.readVariants()
 	b.beginOrResume()
 	b.counter = startRequestCounter(t)

@@ -75,6 +75,29 @@ func TestTable(t *testing.T) {
 	}
 }
 
+func TestBesideOneBroker(t *testing.T) {
+	r := example()
+	if table := r.BesideOneBroker(); table != "" {
+		t.Errorf("the plain broker has no throughput or latency, but the table is\n%s", table)
+	}
+
+	r.Add(FirstRow, Plain, Sample{MiB: 60, NodeCost: 8})
+	r.Add("latency", Plain, Sample{P50: 0.5})
+	hasLines(t, r.BesideOneBroker(),
+		"| Median latency at 1,000 single records a second | ms | 0.50 | 4.00 | 8.00 |",
+		"| Throughput of 64 producers with small batches | MiB/s | 60.0 | 30.0 | 0.50 |",
+		"| CPU of one machine for each MiB/s of small batches | thousandths of a core | 8.00 | 20.0 | 2.50 |")
+}
+
+// A line whose row lacks the plain broker would be missing from every run.
+func TestPlainBrokerTakesPartInItsRows(t *testing.T) {
+	for _, l := range oneBrokerLines {
+		if !slices.ContainsFunc(Rows(3), func(r Row) bool { return r.ID == l.row && !r.Extra && strings.Contains(r.Sides, Plain) }) {
+			t.Errorf("a whole run does not measure the plain broker in the row %q", l.row)
+		}
+	}
+}
+
 func TestGoals(t *testing.T) {
 	hasLines(t, example().Goals(),
 		"| window64 | mib_per_second | ≥ 3 | **no** |",

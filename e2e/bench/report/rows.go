@@ -129,7 +129,7 @@ func Rows(span int) []Row {
 
 func throughputRows() []Row {
 	row := func(id, title, short string, goal float64, load Load) Row {
-		return Row{ID: id, Load: load, Sides: "bcdo", Extra: goal == 0,
+		return Row{ID: id, Load: load, Sides: "abcdo", Extra: goal == 0,
 			Lines: []Line{{Title: title, Short: short, Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: goal}}}
 	}
 	extra := func(id string, partitions, producers, record int, codec string) Row {
@@ -181,11 +181,11 @@ func latencyRows() []Row {
 	costs := []Line{{Title: "The same: the nodes' CPU for each record", Figure: RecordCPU, Unit: "ms"},
 		{Title: "The same: the nodes' context switches for each record", Figure: RecordSwitches}}
 	return []Row{
-		{ID: "latency200", Kind: Latency, Load: calm, Sides: "bco", Lines: append([]Line{
+		{ID: "latency200", Kind: Latency, Load: calm, Sides: "abco", Lines: append([]Line{
 			{Title: "200 single records a second: p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1}}, costs...)},
 		{ID: "latency-tls", Kind: Latency, Load: calm, Sides: "bo", TLS: true, Lines: []Line{
 			{Title: "The same with TLS between the nodes: p50", Figure: P50, Unit: "ms"}, costs[0]}},
-		{ID: "latency", Kind: Latency, Load: busy, Sides: "bco", Lines: append([]Line{
+		{ID: "latency", Kind: Latency, Load: busy, Sides: "abco", Lines: append([]Line{
 			{Title: "1,000 single records a second: p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1.5},
 			{Title: "1,000 single records a second: p99", Figure: P99, Unit: "ms", Against: Native, AtMost: 1}}, costs...)},
 		{ID: "slow", Kind: SlowFollower, Load: busy, Sides: "bco", Lines: []Line{
@@ -216,7 +216,7 @@ func distanceRows() []Row {
 
 func consumeRows() []Row {
 	return []Row{
-		{ID: "consume", Kind: Consume, Load: FirstLoad, Sides: "bco", Lines: []Line{
+		{ID: "consume", Kind: Consume, Load: FirstLoad, Sides: "abco", Lines: []Line{
 			{Title: "Consuming what the first row wrote", Short: "consuming the first row", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 1}}},
 		{ID: "consume-large", Kind: Consume, Load: LargeLoad, Sides: "bco", Extra: true, Lines: []Line{
 			{Title: "Consuming large batches", Figure: MiB, Unit: "MiB/s", Against: Native}}},

@@ -158,7 +158,7 @@ func (r *Run) Publish(docs string) error {
 	if !r.Whole {
 		return errors.New("the run is partial or failed, so the manual stays as it is")
 	}
-	figures := "![Lockstep's figures as multiples of a native cluster's](../images/" + chartFile + ")\n\n" + r.Table() + r.Sizing()
+	figures := "![Lockstep's figures as multiples of a native cluster's](../images/" + chartFile + ")\n\n" + r.Table() + r.Sizing() + r.BesideOneBroker()
 	return errors.Join(writeSection(filepath.Join(docs, figuresPage), figures), writeSection(filepath.Join(docs, goalsPage), r.Goals()),
 		os.WriteFile(filepath.Join(docs, "images", chartFile), []byte(r.Chart()), 0o644))
 }

@@ -130,7 +130,7 @@ func (r *Run) Text() string {
 	if r.Resumed > 0 {
 		builds += fmt.Sprintf(", measured in %d parts", r.Resumed+1)
 	}
-	return builds + ".\n\n" + r.Details() + "\n" + r.Table() + r.Sizing() + "\n" + r.Goals() + r.Variants()
+	return builds + ".\n\n" + r.Details() + "\n" + r.Table() + r.Sizing() + r.BesideOneBroker() + "\n" + r.Goals() + r.Variants()
 }
 
 // Table has a line for each figure. Sides without samples have no column.
