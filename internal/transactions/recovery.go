@@ -18,7 +18,8 @@ import (
 // the recovery, except those that the coordinator is committing. No transaction begins until then.
 //
 // This does not wait for any broker, or one offline partition would stop all transactions. For that reason the partitions must not
-// forget these transactions yet: a marker that no broker has may still be truncated, and is then written again.
+// forget these transactions yet: a marker that no broker has may still be truncated. The coordinator then writes it again if it has
+// the transaction. Otherwise the transaction stays open until the next one ends in that partition.
 
 // endBelowRequest asks a group's leader to abort the open transactions below a number. It is a peer message.
 type endBelowRequest struct {
