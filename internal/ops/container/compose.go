@@ -60,7 +60,7 @@ func readCompose(ctx context.Context, s Source) (*Broker, error) {
 
 // mergeRunning merges in what only the running container c shows: the image's variables and anonymous volumes.
 func (b *Broker) mergeRunning(c *Broker) {
-	b.running, b.WorkingDir = c.running, c.WorkingDir
+	b.running, b.WorkingDir, b.OtherLogDriver = c.running, c.WorkingDir, c.OtherLogDriver
 	b.Names = distinct(append(b.Names, c.Service)...)
 	for name, value := range c.Env {
 		if _, set := b.Env[name]; !set {

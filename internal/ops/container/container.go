@@ -42,6 +42,8 @@ type Broker struct {
 	WorkingDir  string             `json:"working_dir,omitempty"`
 	// Files are the Compose files that describe it; none for a container of docker run.
 	Files []string `json:"files,omitempty"`
+	// OtherLogDriver says that the running container has a log driver other than json-file.
+	OtherLogDriver bool `json:"other_log_driver,omitempty"`
 	// Project is not stored, so it is nil in a Broker that was loaded from JSON.
 	Project *Project `json:"-"`
 

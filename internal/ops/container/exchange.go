@@ -58,7 +58,7 @@ func (b *Broker) Exchange(m Move) ([]byte, error) {
 	if configs := s.stopLogFiles(img); configs != nil {
 		document["configs"], changes["configs"] = configs, replaced(s.Options["configs"])
 	}
-	if !b.ownLogging {
+	if !b.ownLogging && !b.OtherLogDriver {
 		changes["logging"] = replaced(s.Options["logging"])
 	}
 	return encode(exchangeHead, document)

@@ -74,7 +74,7 @@ func (b *Broker) First(m Move) (file, starter []byte, err error) {
 
 // connected returns the first machine's services, without the broker's command and settings.
 func (b *Broker) connected(m Move) *project {
-	p := newProject(m.Node, b.HostNetwork)
+	p := b.newProject(m.Node)
 	s := &service{Environment: environment{movedMark: new("yes")}}
 	p.Services[b.Service] = s
 

@@ -53,7 +53,7 @@ func (b *Broker) freshImage(name string) *image {
 // Another returns the Compose file of a machine that has had no broker. Containers in its
 // default network find the node by the first broker's names.
 func (b *Broker) Another(n Node) ([]byte, error) {
-	p := newProject(n, b.HostNetwork)
+	p := b.newProject(n)
 	p.Name = NodeService
 	node := p.Services[NodeService]
 	networks, ports := map[string]Network{defaultNetwork: {}}, n.ownPorts()
@@ -89,7 +89,7 @@ func (b *Broker) freshService(f *Fresh) (*service, error) {
 	img, id := cmp.Or(b.freshImage(f.Image), apache), make([]byte, 16)
 	_, _ = rand.Read(id) // it does not fail
 	id[0] &= 0x7f        // Kafka's tools take a dash for a flag
-	s := &service{Image: b.imageName(f.Image), Restart: restarting, StopGrace: "2m", Options: map[string]any{"logging": limitedLog()},
+	s := &service{Image: b.imageName(f.Image), Restart: restarting, StopGrace: "2m", Options: b.logOptions(),
 		Environment: environment{movedMark: new("yes"), "CLUSTER_ID": new(base64.RawURLEncoding.EncodeToString(id))},
 		Volumes:     []Mount{{Type: volume, Source: brokerVolume, Target: img.data}}}
 	if heap := b.Env["KAFKA_HEAP_OPTS"]; heapOnly.MatchString(heap) {

@@ -130,7 +130,8 @@ func (c *inspected) broker() *Broker {
 		}
 	}
 	log := c.HostConfig.LogConfig
-	b.ownLogging = log.Type != "" && log.Type != "json-file" || len(log.Config) > 0
+	b.OtherLogDriver = log.Type != "" && log.Type != "json-file"
+	b.ownLogging = len(log.Config) > 0
 	c.addNetworks(b)
 	return b
 }

@@ -14,9 +14,13 @@ const (
 	apacheLogConfig = "/etc/kafka/docker/log4j2.yaml"
 )
 
-// limitedLog returns the logging of a service that Lockstep sets up. By default Docker keeps all that a container prints.
-func limitedLog() map[string]any {
-	return map[string]any{"driver": "json-file", "options": map[string]string{"max-size": "20m", "max-file": "5"}}
+// logOptions returns the options that limit the log of a new service. Docker's default driver keeps all that a container prints.
+// Any other driver may be the daemon's default, which a service must not override.
+func (b *Broker) logOptions() map[string]any {
+	if b.OtherLogDriver {
+		return map[string]any{}
+	}
+	return map[string]any{"logging": map[string]any{"driver": "json-file", "options": map[string]string{"max-size": "20m", "max-file": "5"}}}
 }
 
 // stopLogFiles keeps a new broker of Apache's image from writing log files. It returns the project's configs for that, if any.

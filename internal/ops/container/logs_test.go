@@ -3,6 +3,7 @@ package container
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/compose-spec/compose-go/v2/cli"
@@ -35,6 +36,21 @@ func TestNewServicesLimitTheirLogs(t *testing.T) {
 		got := project.Services[BrokerHost].Configs
 		if len(got) != configs || configs > 0 && (project.Configs[got[0].Source].Content != logToOutput || *got[0].Mode != 0o644) {
 			t.Errorf("%s has the wrong configs:\n%s", image, text)
+		}
+	}
+}
+
+func TestNewServicesKeepAnotherLogDriver(t *testing.T) {
+	for driver, want := range map[string]int{"json-file": 2, "journald": 0} {
+		started, err := readInspect([]byte(`{"HostConfig": {"LogConfig": {"Type": "` + driver + `"}}}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		b := new(Broker)
+		b.mergeRunning(started[0])
+		text, err := b.Another(Node{Image: NodeImage, Config: "/etc/lockstep/lockstep.yaml", Broker: &Fresh{Image: DefaultImage, Settings: stock}})
+		if got := strings.Count(string(text), "driver: json-file"); err != nil || got != want {
+			t.Errorf("with %s, %d services name a driver, want %d (%v):\n%s", driver, got, want, err, text)
 		}
 	}
 }

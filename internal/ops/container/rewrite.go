@@ -99,7 +99,7 @@ func mendNode(node, fresh mapping) {
 	if versionedImage.MatchString(node.at("image").Value) {
 		node.take(fresh, "image")
 	}
-	node.fill(fresh, "pull_policy", "logging")
+	node.fill(fresh, "pull_policy")
 	node.at("environment").fill(fresh.at("environment"), forwardVariable)
 }
 
@@ -248,7 +248,7 @@ func Relocate(ctx context.Context, file, dir string) ([]byte, error) {
 	}
 
 	node := models[0].Services[NodeService]
-	fresh, err := documentOf(newProject(Node{Image: currentName(node.Image)}, node.NetworkMode == "host"))
+	fresh, err := documentOf((&Broker{HostNetwork: node.NetworkMode == "host"}).newProject(Node{Image: currentName(node.Image)}))
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ func (b *Broker) Back(m Move) ([]byte, error) {
 		return nil, nil
 	}
 
-	p := newProject(Node{}, b.HostNetwork)
+	p := b.newProject(Node{})
 	s := &service{Environment: environment{}}
 	if len(b.Files) == 0 {
 		b.describe(p, s)

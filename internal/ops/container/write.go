@@ -119,14 +119,15 @@ func (t tagged) MarshalYAML() (any, error) {
 	return n, err
 }
 
-func newProject(n Node, hostNetwork bool) *project {
+func (b *Broker) newProject(n Node) *project {
 	p := &project{Services: map[string]*service{NodeService: nodeService(n)}, Networks: map[string]resource{}, Volumes: map[string]resource{nodeVolume: {}}}
 	node := p.Services[NodeService]
+	node.Options = b.logOptions()
 	if !InRegistry(n.Image) {
 		node.PullPolicy = "never"
 	}
 
-	if hostNetwork {
+	if b.HostNetwork {
 		node.NetworkMode = "host"
 		node.Environment[forwardVariable] = new("loopback") // its networks have other machines
 	} else if n.Broker != nil {
@@ -171,7 +172,6 @@ func nodeService(n Node) *service {
 	dir := path.Dir(n.Config)
 	return &service{Image: n.Image, Command: []string{"serve", "--config", n.Config}, Restart: restarting,
 		StopGrace:   "45s", // to hand over leadership first
-		Options:     map[string]any{"logging": limitedLog()},
 		Environment: environment{configVariable: &n.Config, forwardVariable: new("local")},
 		Volumes:     []Mount{{Type: bind, Source: dir, Target: dir, ReadOnly: true}, {Type: volume, Source: nodeVolume, Target: DataDir}},
 		HealthCheck: map[string]any{"test": []string{"CMD", "lockstep", "status", "--ready", "--config", n.Config},

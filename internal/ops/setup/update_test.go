@@ -225,6 +225,9 @@ func TestUpdateMendsWhatTheLastReleaseWrote(t *testing.T) {
 func TestUpdateMendsTheFileOfDockerRun(t *testing.T) {
 	s := newMovedSite(t, runBroker, "compose.lockstep.yaml")
 	want := loadCompose(t, s.override).Services
+	node := want["lockstep"]
+	node.Logging = nil // an existing service keeps its log driver
+	want["lockstep"] = node
 
 	write(t, s.override, s.ofRelease("compose.run.yaml"))
 	s.update()
