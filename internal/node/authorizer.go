@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -19,16 +18,17 @@ import (
 
 const keyAllowEveryone = "allow.everyone.if.no.acl.found"
 
-// listingTimeout bounds the node's own listing of topics, for which a client waits.
-const listingTimeout = 2 * time.Second
-
 // authorization is what is known of how the local broker authorizes clients.
 type authorization struct {
 	noAuthorizer    atomic.Bool // the broker has reported no authorizer since it last came up
 	standard        atomic.Bool // its authorizer is Kafka's own, which decides by the ACLs alone
+	deniesByDefault atomic.Bool // since it last came up, it has denied a resource without ACLs
 	authorizer      watch.Value[authgate.Answer]
 	settings        watch.Value[map[string]bool] // see monitor.BrokerReport.AuthorizerSettings
 	knowsPrincipals bool                         // see clientsHavePrincipals; set before Open
+
+	topics   *topicList
+	listings *broker.Admin // reads topics, so that clients cannot delay the node's own requests
 }
 
 // newGate returns the part that keeps clients away from a broker without the cluster's authorizer.
@@ -47,6 +47,7 @@ func clientsHavePrincipals(cfg configs.Config) bool {
 // readAuthorizer asks the broker whether it has an authorizer. run is closed when that broker goes down.
 func (b *localBroker) readAuthorizer(ctx context.Context, run <-chan struct{}) error {
 	b.auth.settings.Set(nil) // they are of the broker's last run
+	b.auth.deniesByDefault.Store(false)
 
 	name, err := b.Authorizer(ctx)
 	has := new(name != "")
@@ -80,19 +81,11 @@ func (b *localBroker) readAuthorizer(ctx context.Context, run <-chan struct{}) e
 // forListings returns what the proxy needs to filter listings. Only a node that reads the ACLs can predict denials.
 func (b *localBroker) forListings(readsACLs bool) rights.LocalBroker {
 	return rights.LocalBroker{
-		Topics: func(ctx context.Context) map[string]bool {
-			ctx, cancel := context.WithTimeout(ctx, listingTimeout)
-			defer cancel()
-			topics, _ := b.Topics(ctx) // without the list, the proxy probes each topic by its name
-			names := make(map[string]bool, len(topics))
-			for _, t := range topics {
-				names[t.Name] = true
-			}
-			return names
-		},
+		Topics:            b.auth.topics.since,
+		NoteDenyByDefault: func() { b.auth.deniesByDefault.Store(true) },
 		Authorizer: func() (standard, mayAllowEveryone bool) {
 			set := b.auth.settings.Get()
-			return readsACLs && set != nil && b.auth.standard.Load(), set[keyAllowEveryone]
+			return readsACLs && set != nil && b.auth.standard.Load(), set[keyAllowEveryone] && !b.auth.deniesByDefault.Load()
 		},
 	}
 }

@@ -72,6 +72,8 @@ type localBroker struct {
 func newLocalBroker(cfg broker.Config) *localBroker {
 	b := &localBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), cfg: cfg, space: broker.NewAdmin(cfg), scans: broker.NewReaders(cfg, scanReaders),
 		shares: broker.NewReaders(cfg, shareReaders), logConnections: newLogConnections(cfg), examiner: examine.New(cfg, examine.ByNode), log: cfg.Logger}
+	b.auth.listings = broker.NewAdmin(cfg)
+	b.auth.topics = newTopicList(b.auth.listings.Topics)
 	b.lasts = broker.NewReaders(cfg, lastBatchReaders)
 	b.transactions.examiner = examine.NewTransactions(cfg, examine.ByNode)
 	b.health = broker.NewHealth(cfg, b.examine)
@@ -96,7 +98,8 @@ func (b *localBroker) Close() error {
 		b.watchers.cancel()
 	}
 	b.watchers.wg.Wait()
-	return errors.Join(b.health.Close(), b.logConnections.close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.shares.Close(), b.lasts.Close(), b.space.Close())
+	return errors.Join(b.health.Close(), b.logConnections.close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.shares.Close(), b.lasts.Close(),
+		b.space.Close(), b.auth.listings.Close())
 }
 
 // watch reads the broker's features and checks its settings whenever the broker comes up. A starting Kafka responds

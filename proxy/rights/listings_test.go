@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,8 +16,9 @@ import (
 
 // auditedBroker holds the topics mine and theirs. Like Kafka, it logs a denial for each resource that a request names.
 type auditedBroker struct {
-	granted []string // topics and groups, or "*" for a super user
-	denials []string
+	granted  []string // topics and groups, or "*" for a super user
+	denials  []string
+	listings int
 }
 
 func (b *auditedBroker) allows(name string) bool {
@@ -48,6 +51,9 @@ func (b *auditedBroker) Probe(_ context.Context, req kmsg.Request) (kmsg.Respons
 
 func (b *auditedBroker) metadata(req *kmsg.MetadataRequest) *kmsg.MetadataResponse {
 	resp := new(kmsg.MetadataResponse)
+	if req.Topics == nil {
+		b.listings++
+	}
 	if req.IncludeClusterAuthorizedOperations && b.check(ClusterName, kerr.ClusterAuthorizationFailed) == 0 {
 		resp.AuthorizedOperations = AllOfCluster
 	}
@@ -89,7 +95,7 @@ func TestListingsCauseNoDenials(t *testing.T) {
 				HostRules: func(context.Context) *hostrules.Rules { return hostrules.New(acls) },
 				Offered:   func(kmsg.Key) bool { return true },
 				Local: LocalBroker{
-					Topics:     func(context.Context) map[string]bool { return map[string]bool{"mine": true, "theirs": true} },
+					Topics:     func(context.Context, time.Time) map[string]bool { return map[string]bool{"mine": true, "theirs": true} },
 					Authorizer: func() (bool, bool) { return tc.standard, tc.everyone },
 				}}}
 			ofTopics := c.ListedTopics(t.Context(), topics)
@@ -110,5 +116,86 @@ func TestListingsCauseNoDenials(t *testing.T) {
 				t.Errorf("the broker logged denials of %q, want %q", b.denials, tc.denials)
 			}
 		})
+	}
+}
+
+// listingNode is a node whose broker has allow.everyone.if.no.acl.found in its file, and an ACL on every topic.
+type listingNode struct {
+	rules           *hostrules.Rules
+	reads           int
+	deniesByDefault bool
+}
+
+func newListingNode() *listingNode {
+	var acls []kafkawire.ACL
+	for name, principal := range map[string]string{"mine": "User:alice", "theirs": "User:bob"} {
+		acls = append(acls, kafkawire.ACL{Resource: int8(kmsg.ACLResourceTypeTopic), Name: name, Pattern: int8(kmsg.ACLResourcePatternTypeLiteral),
+			Principal: principal, Host: "*", Operation: int8(kmsg.ACLOperationAll), Permission: int8(kmsg.ACLPermissionTypeAllow)})
+	}
+	return &listingNode{rules: hostrules.New(acls)}
+}
+
+func (n *listingNode) connect(b *auditedBroker) Checker {
+	return Checker{Broker: b, Authorizes: true, Client: &Client{
+		HostRules: func(context.Context) *hostrules.Rules { return n.rules },
+		Offered:   func(kmsg.Key) bool { return true },
+		Local: LocalBroker{
+			Topics: func(context.Context, time.Time) map[string]bool {
+				n.reads++
+				return map[string]bool{"mine": true, "theirs": true}
+			},
+			Authorizer:        func() (bool, bool) { return true, !n.deniesByDefault },
+			NoteDenyByDefault: func() { n.deniesByDefault = true },
+		}}}
+}
+
+func TestListingIsCached(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, b := newListingNode(), &auditedBroker{granted: []string{"mine"}}
+		c := n.connect(b)
+		shown := func() bool {
+			return c.ListedTopics(t.Context(), []string{"mine", "theirs"}).May(Describe, "mine").Yes()
+		}
+		for range 10 {
+			if !shown() || b.listings != 1 || n.reads != 2 {
+				t.Fatalf("%d listings of the client and %d of the node, want 1 and 2 that show the topic", b.listings, n.reads)
+			}
+		}
+
+		b.granted = nil
+		<-time.After(Lifetime)
+		if shown() {
+			t.Error("a revoked right outlasts Lifetime")
+		}
+		b.granted, n.rules = []string{"mine"}, newListingNode().rules
+		if !shown() {
+			t.Error("a listing outlasts a change of the ACLs")
+		}
+	})
+}
+
+func TestRightOnTheClusterSparesTheListing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, b := newListingNode(), &auditedBroker{granted: []string{"*"}}
+		c := n.connect(b)
+		c.DescribeCluster(t.Context())
+		if ds, err := c.ListedGroups(t.Context(), []string{"g"}); !ds.Of("g").Yes() || b.listings+n.reads != 0 {
+			t.Errorf("%+v, %v after %d listings", ds, err, b.listings+n.reads)
+		}
+	})
+}
+
+func TestOneDenialProvesTheDefault(t *testing.T) {
+	for name, list := range map[string]func(Checker){
+		"groups": func(c Checker) { _, _ = c.ListedGroups(t.Context(), []string{"g1", "g2"}) },
+		"topics": func(c Checker) { c.ListedTopics(t.Context(), []string{"mine", "elsewhere"}) },
+	} {
+		n, b := newListingNode(), &auditedBroker{granted: []string{"mine"}}
+		for range 10 {
+			list(n.connect(b))
+		}
+		if len(b.denials) != 1 {
+			t.Errorf("ten listings of %s caused the denials %q, want one", name, b.denials)
+		}
 	}
 }

@@ -243,6 +243,7 @@ type memory struct {
 	groups       ttlCache[groupPermission, struct{}]   // permissions that the client has
 	transactions ttlCache[[sha256.Size]byte, struct{}] // ids on which it has WRITE
 	cluster      ttlCache[struct{}, Operations]
+	listing      ttlCache[struct{}, *listing]
 	principal    *string // nil until the broker was asked
 	relayed      *bool   // nil until IsRelay was asked
 }
