@@ -24,8 +24,8 @@ const (
 	// A broker that has written nothing for stillFor hangs, and would gain nothing.
 	stillFor = 2 * time.Second
 	// A follower that writes less than leastGain times what is committed, over judgeAfter, is too slow. If the producers keep more
-	// than mostRateKept of their rate, the throttle costs more latency than it is worth: their input sets their rate. In both
-	// cases the follower asks again after a back-off, which doubles.
+	// than mostRateKept of their rate, and the follower would gain on their whole rate too, the throttle costs more latency than
+	// it is worth. In both cases the follower asks again after a back-off, which doubles.
 	mostRateKept       = 0.8
 	leastGain          = 1.1
 	judgeAfter         = 20 * time.Second
@@ -100,7 +100,9 @@ func (n *throttleNeed) note(now time.Time, backlogs map[fsm.TP]apply.Backlog, ma
 	case lag == 0:
 		n.begin(now, false)
 	case n.asking && took < judgeAfter:
-	case n.asking && (written <= leastGain*committed || committed > mostRateKept*n.unthrottled):
+	case n.asking && written <= leastGain*committed:
+		n.giveUp(now)
+	case n.asking && committed > mostRateKept*n.unthrottled && written > leastGain*n.unthrottled:
 		n.giveUp(now)
 	case n.asking && now.Sub(n.askedAt) >= remeasureAfter:
 		n.pausedUntil = now.Add(remeasureFor)

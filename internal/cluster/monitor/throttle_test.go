@@ -100,6 +100,7 @@ func TestFollowerAsksForTheThrottleOnlyIfThatHelps(t *testing.T) {
 		"a slower machine":           {chase{away: away, speed: steady(0.7)}, 2 * time.Minute, 30 * time.Minute},
 		"half are plain batches":     {chase{away: away, speed: steady(1), plain: 0.5}, 125 * time.Second, 125 * time.Second},
 		"slower, and many are plain": {chase{away: 3 * time.Minute, speed: steady(0.85), plain: 0.6}, 27 * time.Minute, time.Hour},
+		"it gains only with help":    {chase{away: away, speed: steady(1), plain: 0.72}, 4 * time.Minute, 4 * time.Minute},
 		"most are plain batches":     {chase{away: away, speed: steady(0.9), plain: 0.9}, 0, 0},
 		"fast enough alone":          {chase{away: away, speed: steady(4)}, 15 * time.Second, 0},
 		"a complete replica":         {chase{away: 2 * time.Second, speed: steady(1)}, 0, 0},
