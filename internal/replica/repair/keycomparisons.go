@@ -11,8 +11,8 @@ import (
 	"lockstep/fsm"
 )
 
-// keyFileBackoff is how long a partition is not compared again after its temporary file has failed, unless the disk gains room.
-// Each attempt would read the logs up to the same failure.
+// keyFileBackoff is how long two replicas are not compared again after the temporary file has failed, unless the disk gains room.
+// Each attempt would read the logs up to the same failure. Another peer's replica may have the same records, and need no file.
 const keyFileBackoff = 10 * time.Minute
 
 // keyComparisons is what the comparisons of keys on a node share.
@@ -22,12 +22,17 @@ type keyComparisons struct {
 	copies comparedCopies
 
 	mu     sync.Mutex
-	failed map[fsm.TP]keyFileFailure
+	failed map[peerReplica]keyFileFailure
 }
 
 func newKeyComparisons() keyComparisons {
-	return keyComparisons{turns: make(chan struct{}, comparedAtOnce), limit: maxIndexedRecords, failed: make(map[fsm.TP]keyFileFailure),
+	return keyComparisons{turns: make(chan struct{}, comparedAtOnce), limit: maxIndexedRecords, failed: make(map[peerReplica]keyFileFailure),
 		copies: comparedCopies{running: make(map[fsm.TP]*comparedCopy), staged: make(map[fsm.TP]int64)}}
+}
+
+type peerReplica struct {
+	tp   fsm.TP
+	node int32
 }
 
 type keyFileFailure struct {
@@ -37,19 +42,20 @@ type keyFileFailure struct {
 }
 
 // inTurn is runComparison for one of at most comparedAtOnce callers at a time.
-func (f *Fetcher) inTurn(ctx context.Context, p Partition, here, there keyLog, compare func(*keyComparison) error) error {
+func (f *Fetcher) inTurn(ctx context.Context, p Partition, node int32, here, there keyLog, compare func(*keyComparison) error) error {
 	select {
 	case f.comparing.turns <- struct{}{}:
 		defer func() { <-f.comparing.turns }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	return f.runComparison(p, here, there, compare)
+	return f.runComparison(p, node, here, there, compare)
 }
 
-// runComparison calls compare with a new comparison, and releases that afterwards.
-func (f *Fetcher) runComparison(p Partition, here, there keyLog, compare func(*keyComparison) error) error {
-	if err := f.recentKeyFileFailure(p.TP()); err != nil {
+// runComparison calls compare with a new comparison of the local log with that of a node, and releases it afterwards.
+func (f *Fetcher) runComparison(p Partition, node int32, here, there keyLog, compare func(*keyComparison) error) error {
+	peer := peerReplica{p.TP(), node}
+	if err := f.recentKeyFileFailure(peer); err != nil {
 		return err
 	}
 
@@ -59,12 +65,12 @@ func (f *Fetcher) runComparison(p Partition, here, there keyLog, compare func(*k
 
 	if errors.Is(err, errKeyFile) {
 		f.log.Warn("cannot compare the keys of a partition", "topic", p.Topic(), "partition", p.TP().Partition, "error", err)
-		f.noteKeyFileFailure(p.TP(), err, index.file.wanted)
+		f.noteKeyFileFailure(peer, err, index.file.wanted)
 	}
 	return err
 }
 
-func (f *Fetcher) noteKeyFileFailure(tp fsm.TP, err error, wanted int64) {
+func (f *Fetcher) noteKeyFileFailure(peer peerReplica, err error, wanted int64) {
 	failure := keyFileFailure{err: err, at: time.Now(), spare: 3 * wanted}
 	if !errors.Is(err, errNoRoomForKeys) {
 		failure.spare = math.MaxInt64
@@ -73,14 +79,14 @@ func (f *Fetcher) noteKeyFileFailure(tp fsm.TP, err error, wanted int64) {
 	c := &f.comparing
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.failed, func(_ fsm.TP, old keyFileFailure) bool { return time.Since(old.at) >= keyFileBackoff })
-	c.failed[tp] = failure
+	maps.DeleteFunc(c.failed, func(_ peerReplica, old keyFileFailure) bool { return time.Since(old.at) >= keyFileBackoff })
+	c.failed[peer] = failure
 }
 
 // recentKeyFileFailure returns the error of an earlier comparison, if the next would probably end in the same way.
-func (f *Fetcher) recentKeyFileFailure(tp fsm.TP) error {
+func (f *Fetcher) recentKeyFileFailure(peer peerReplica) error {
 	f.comparing.mu.Lock()
-	failure, found := f.comparing.failed[tp]
+	failure, found := f.comparing.failed[peer]
 	f.comparing.mu.Unlock()
 
 	if !found || time.Since(failure.at) >= keyFileBackoff || f.cfg.KeyFiles.Spare != nil && f.cfg.KeyFiles.Spare() >= failure.spare {

@@ -38,7 +38,7 @@ const (
 )
 
 var (
-	// errKeyFile marks the failures of the local disk, which a comparison with another peer would meet too.
+	// errKeyFile marks the failures of the local disk.
 	errKeyFile       = errors.New("the comparison of keys needs a temporary file in data_dir")
 	errNoRoomForKeys = fmt.Errorf("%w, whose disk has too little room", errKeyFile)
 )

@@ -58,7 +58,7 @@ func (w *keyedWorld) compareLiving(ctx context.Context, step func(*keyComparison
 		return meteredKeys{livingLog{w, log, func() { step(running) }}, w.c, progress}
 	}
 
-	err = w.c.runComparison(w.p, metered(w.local), metered(w.peers.logs[2]), func(c *keyComparison) (err error) {
+	err = w.c.runComparison(w.p, 2, metered(w.local), metered(w.peers.logs[2]), func(c *keyComparison) (err error) {
 		running = c
 		found, err = c.differences(ctx)
 		return err
@@ -232,6 +232,24 @@ func FuzzStoredRun(f *testing.F) {
 		}
 		if intact := errors.Is(err, io.EOF); intact != bytes.Equal(data, written) || intact && !slices.Equal(got, records) {
 			t.Errorf("%+v, %v", got, err)
+		}
+	})
+}
+
+// The first peer's log differs, so its comparison needs a file. The second peer has the same records as the copy.
+func TestEqualPeerProvesACopyWithoutRoomForAFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := overwrittenTable(t)
+		w.peer(3).become(w.full, w.full.end)
+		w.c.cfg.KeyFiles.Spare = func() int64 { return 0 }
+		if _, err := w.c.CompareKeys(t.Context(), w.p, 2); !errors.Is(err, errNoRoomForKeys) {
+			t.Fatalf("the comparison with the cleaned peer: %v", err)
+		}
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := w.c.ProveKeys(ctx, w.p); err != nil {
+			t.Errorf("the copy is not proven: %v", err)
 		}
 	})
 }

@@ -80,7 +80,7 @@ func (f *Fetcher) compareCopyWith(ctx context.Context, p CopyTarget, node int32)
 	}()
 
 	here, there := localKeys{f.cfg.Broker, p, f.limiter, true}, peerKeys{f, tp, node, f.limiter}
-	return f.compareInTurn(ctx, p, meteredKeys{here, f, c}, meteredKeys{there, f, c})
+	return f.compareInTurn(ctx, p, node, meteredKeys{here, f, c}, meteredKeys{there, f, c})
 }
 
 // comparedSize returns the size of a log whose keys will be compared after its copy, 0 for any other. The caller holds mu.

@@ -75,12 +75,12 @@ func (f *Fetcher) Peek(ctx context.Context, node int32, tp fsm.TP, from int64, m
 // An operator waits for it, so it bypasses the rate limit of copies. Any goroutine may call it.
 func (f *Fetcher) CompareKeys(ctx context.Context, p KeySource, node int32) (*KeyDifference, error) {
 	unlimited := newRateLimiter(0)
-	found, err := f.compareInTurn(ctx, p, localKeys{f.cfg.Broker, p, unlimited, false}, peerKeys{f, p.TP(), node, unlimited})
+	found, err := f.compareInTurn(ctx, p, node, localKeys{f.cfg.Broker, p, unlimited, false}, peerKeys{f, p.TP(), node, unlimited})
 	return found.first(), err
 }
 
-func (f *Fetcher) compareInTurn(ctx context.Context, p Partition, here, there keyLog) (found keyDifferences, err error) {
-	err = f.inTurn(ctx, p, here, there, func(c *keyComparison) (err error) {
+func (f *Fetcher) compareInTurn(ctx context.Context, p Partition, node int32, here, there keyLog) (found keyDifferences, err error) {
+	err = f.inTurn(ctx, p, node, here, there, func(c *keyComparison) (err error) {
 		found, err = c.differences(ctx)
 		return err
 	})

@@ -98,7 +98,7 @@ func (f *Fetcher) OnlyHere(ctx context.Context, p KeySource, stale bool) (*Offse
 	}
 
 	var peerIsWrong bool
-	err := f.inTurn(ctx, p, here, peerKeys{f, p.TP(), peers[0].node, f.limiter}, func(c *keyComparison) (err error) {
+	err := f.inTurn(ctx, p, peers[0].node, here, peerKeys{f, p.TP(), peers[0].node, f.limiter}, func(c *keyComparison) (err error) {
 		peerIsWrong, err = c.addOnlyHere(ctx, found)
 		return err
 	})

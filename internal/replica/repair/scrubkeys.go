@@ -186,7 +186,7 @@ var errEndsTooEarly = errors.New("the peer lags, or a transaction is still open"
 func (s *Scrubber) compareUpTo(ctx context.Context, c *Fetcher, p ScrubTarget, node int32, end int64) (found keyDifferences, err error) {
 	here, there := localKeys{c.cfg.Broker, p, s.limiter, false}, peerKeys{c, p.TP(), node, s.limiter}
 
-	err = c.runComparison(p, here, there, func(comparison *keyComparison) error {
+	err = c.runComparison(p, node, here, there, func(comparison *keyComparison) error {
 		_, reached, _, err := comparison.bounds(ctx)
 		if err != nil {
 			return err
