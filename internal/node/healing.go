@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/diskspace"
@@ -99,14 +98,8 @@ func (n *Node) spoolLimit(held int64) int64 {
 	return max(1, (disk.Free+held)/4/groups) // 0 would be no limit
 }
 
-// dataDirSpare implements repair.TempDir.Spare. It uses the broker's reserve, because the two may share a disk.
-func (n *Node) dataDirSpare() int64 {
-	disk, err := diskspace.Stat(n.cfg.DataDir)
-	if err != nil {
-		return math.MaxInt64 / 2 // the file system has no known size, and so no reserve
-	}
-	return disk.Free - n.cfg.Disk.ReserveOf(disk.Total)
-}
+// dataDirSpare implements repair.TempDir.Spare.
+func (n *Node) dataDirSpare() int64 { return n.safe.disk.DataDirSpare() }
 
 // admitRestored implements restore.Config.Take.
 func (n *Node) admitRestored(ctx context.Context, bytes int64, show func(why string)) error {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -104,6 +105,7 @@ type Guard struct {
 	report atomic.Pointer[Report]
 	budget budget
 	stop   func()
+	apart  atomic.Bool // the broker is known not to use the disk of data_dir
 
 	// The measuring goroutine owns the fields below.
 	ofBroker    []Disk
@@ -143,6 +145,18 @@ func (g *Guard) Close() { g.stop() }
 
 // Report returns nil while no free space is known. Any goroutine.
 func (g *Guard) Report() *Report { return g.report.Load() }
+
+// DataDirSpare returns how much can be written to data_dir now, before its disk is low on space. Any goroutine.
+func (g *Guard) DataDirSpare() int64 {
+	own, err := g.cfg.stat(g.cfg.DataDir)
+	switch {
+	case err != nil:
+		return math.MaxInt64 / 2 // the file system has no known size, and so no reserve
+	case g.apart.Load():
+		return own.Free - g.cfg.DataDirReserve(own.Total)
+	}
+	return own.Free - g.cfg.Reserve(own.Total)
+}
 
 // measure updates the report, and returns the delay until the next measurement.
 func (g *Guard) measure(ctx context.Context) time.Duration {
@@ -207,7 +221,8 @@ func (g *Guard) fullest(ctx context.Context, r *Report) (free int64, known bool)
 	}
 	g.budget.measured(began, least)
 	if err == nil { // no pending bytes here: the Raft logs already hold them
-		note(own, 0, g.cfg.DataDirReserve(own.Total), !slices.ContainsFunc(disks, func(d Disk) bool { return d.Total == own.Total }))
+		g.apart.Store(!slices.ContainsFunc(disks, func(d Disk) bool { return d.Total == own.Total }))
+		note(own, 0, g.cfg.DataDirReserve(own.Total), g.apart.Load())
 	}
 	return free, known
 }

@@ -43,6 +43,18 @@ func newMachine() *machine {
 	return m
 }
 
+func TestBrokersReserveAppliesOnlyToItsOwnDisk(t *testing.T) {
+	m := newMachine()
+	m.cfg.Reserve = func(int64) int64 { return 10 * gib }
+	for total, want := range map[int64]int64{m.broker[0].Total: -gib, 20 * gib: 7 * gib} {
+		m.dirs["data"] = Disk{9 * gib, total}
+		m.measure(t.Context())
+		if got := m.DataDirSpare(); got != want {
+			t.Errorf("a disk of %d GiB can spare %d bytes, want %d", total/gib, got, want)
+		}
+	}
+}
+
 func TestLowBelowTheReserveUntilAQuarterMore(t *testing.T) {
 	m := newMachine()
 	for _, step := range []struct {
