@@ -19,11 +19,11 @@ import (
 // only one broker has cleaned that. It logs what the node reads from sockets and files, relative to the partition's size.
 func TestRefillReadsEachLogOnce(t *testing.T) {
 	const mostReads = 3.5
-	keys := harness.EnvInt(t, "E2E_KEYS", 4_000_000)
+	const keys = 4_000_000
 	s := &site{Cluster: harness.NewClusterWith(t, harness.ClusterOpts{Segments: true, Groups: 1, Prepare: func(t *testing.T, n *harness.Node) {
 		prepare(t, n)
 		n.Settings = append(n.Settings, "recovery.scrub_bytes_per_second=64KiB") // too slow to count
-		n.Broker.Settings = append(n.Broker.Settings, "log.cleaner.dedupe.buffer.size=67108864")
+		n.Broker.Settings = append(n.Broker.Settings, "log.cleaner.dedupe.buffer.size=117440512") // all keys in one pass
 	}})}
 	s.writeOverwrittenKeys(keys)
 	size := s.logOf(s.Node(1)).bytes

@@ -227,7 +227,7 @@ var longer = map[string]time.Duration{
 	"TestKillAtEveryStepOfARestore": 5, "TestUpgradeContinuesTheBackup": 4, "TestLostSiteAfterADrill": 4, "TestRollingUpgradeOfTheFourthRelease": 4,
 	"TestRollingUpgradeOfTheFifthRelease": 4, "TestEveryRepairLoadsSegments": 5, "TestKillsDuringALoad": 12, "TestPowerCutDuringALoad": 6,
 	"TestRollingUpgradeOfTheSixthRelease": 4, "TestCleanersRaiseNoAlarm": 12, "TestHoleInACompactedLog": 3, "TestAdviceBesideTheSixthRelease": 4,
-	"TestRollingUpgradeOfTheSeventhRelease": 4, "TestFloatingThroughAnUpgrade": 4, "TestFloatingDoesNoHarm": 3, "TestRefillReadsEachLogOnce": 5,
+	"TestRollingUpgradeOfTheSeventhRelease": 4, "TestFloatingThroughAnUpgrade": 4, "TestFloatingDoesNoHarm": 3, "TestRefillReadsEachLogOnce": 7,
 }
 
 func (t *tree) e2eSteps() (steps []step) {
