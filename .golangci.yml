@@ -69,7 +69,7 @@ linters:
         proxy-fetchsession:
           list-mode: lax
           files: ["${base-path}/proxy/fetchsession/**"]
-          allow: [lockstep/kafkawire]
+          allow: [lockstep/kafkawire, lockstep/internal/testkit/liveheap]
           deny:
             - {pkg: lockstep/, desc: "fetchsession shortens messages, and knows neither the cluster nor the broker"}
         proxy-upstream:
