@@ -23,6 +23,7 @@ import (
 	"lockstep/internal/security/tlsfiles"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/transactions"
+	"lockstep/proxy"
 	"lockstep/proxy/server"
 )
 
@@ -110,9 +111,20 @@ func proxyConfig(cfg configs.Config, log hclog.Logger, v *monitor.Monitor, b *lo
 		Logger: log.Named("kafka"),
 	}
 	for _, l := range cfg.Listeners {
-		out.Listeners = append(out.Listeners, server.Listener{Name: l.Name, Addr: l.Address(), Upstream: cfg.Broker.ServerFor(l.Name)})
+		out.Listeners = append(out.Listeners, server.Listener{Name: l.Name, Addr: l.Address(), Advertised: advertisedAs(cfg, l.Name),
+			Upstream: cfg.Broker.ServerFor(l.Name)})
 	}
 	return out
+}
+
+// advertisedAs returns the endpoint that clients are told for a listener, or the zero value if there is none.
+func advertisedAs(cfg configs.Config, listener string) proxy.Endpoint {
+	for _, l := range cfg.AdvertisedListeners {
+		if l.Name == listener {
+			return proxy.Endpoint{Host: l.Host, Port: int32(l.Port)}
+		}
+	}
+	return proxy.Endpoint{}
 }
 
 func controllerConfig(cfg configs.Config, broker func() monitor.BrokerReport, log hclog.Logger) controller.Config {

@@ -119,6 +119,9 @@ type Listener struct {
 	Name string // selects the endpoints in proxy.Node.Listeners (Kafka: what precedes "://" in listeners)
 	Addr string // host:port to bind
 
+	// Advertised is where clients reach this listener. It is used only until the catalog lists the node.
+	Advertised proxy.Endpoint
+
 	// TLS, if not nil, secures the port. It may choose another configuration for each connection (GetConfigForClient).
 	TLS *tls.Config
 

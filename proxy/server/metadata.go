@@ -24,13 +24,12 @@ import (
 //   - If the authorization probe fails, the connection is closed, so that the client tries another node. A client that
 //     knows no topics yet, and names some, first gets LEADER_NOT_AVAILABLE if the broker is down.
 //   - A node that is still starting closes the connection if all topics are asked for, because its list may lack some.
-//   - So does a node that knows no brokers yet, because a client would forget those that it knows.
 //   - A node that cannot reach the catalog's leader responds with what it knows, and closes the connection.
 func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	if invalidNames(r.Version, req) {
 		return invalidMetadata(req), nil
 	}
-	if err := r.AwaitStart(); err != nil && (asksForAll(r.Version, req) || len(r.Cluster.View().LiveNodes(r.Listener)) == 0) {
+	if err := r.AwaitStart(); err != nil && asksForAll(r.Version, req) {
 		return nil, err
 	}
 	r.Cluster.AwaitTransfers(r.Context)
@@ -56,6 +55,9 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	}
 
 	resp := metadataOfCluster(v, r.Listener)
+	if len(resp.Brokers) == 0 {
+		resp.Brokers = r.onlyThisNode(v)
+	}
 	if req.IncludeClusterAuthorizedOperations {
 		var err error
 		if resp.AuthorizedOperations, err = r.May().ClusterOperations(r.Context); err != nil {
@@ -115,6 +117,19 @@ func metadataOfCluster(v *proxy.View, listener string) *kmsg.MetadataResponse {
 		}
 	}
 	return resp
+}
+
+// onlyThisNode is the list of brokers while the node has not replayed the catalog. Kafka never sends an empty list, after which a
+// client would know no broker to ask. Closing the connection is no alternative, since franz-go does not retry its first request.
+func (r *request) onlyThisNode(v *proxy.View) []kmsg.MetadataResponseBroker {
+	for _, l := range r.c.srv.cfg.Listeners {
+		if l.Name == r.Listener && l.Advertised.Host != "" {
+			b := kmsg.NewMetadataResponseBroker()
+			b.NodeID, b.Host, b.Port = v.Self, l.Advertised.Host, l.Advertised.Port
+			return []kmsg.MetadataResponseBroker{b}
+		}
+	}
+	return nil
 }
 
 // metadataSize is about how many bytes a response takes, so that a large one is not copied

@@ -42,14 +42,15 @@ func TestStartingNodeListsNothing(t *testing.T) {
 
 // A restarted node knows no brokers until it has replayed the catalog. Kafka never sends an empty list of brokers.
 func TestStartingNodeNamesNoEmptyCluster(t *testing.T) {
-	f := newFixture(t, nil)
+	f := newFixture(t, func(cfg *Config) { cfg.Listeners[0].Advertised = proxy.Endpoint{Host: "kafka-1", Port: 9092} })
 	f.cluster.update(func(v *proxy.View) {
 		v.Starting, v.CatalogReady, v.Contact, v.Nodes = "it is alone", false, proxy.CutOff, nil
 	})
 
-	c := f.dial()
-	c.send(&kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: new("unknown")}}})
-	c.closed()
+	resp := do[*kmsg.MetadataResponse](f.dial(), 12, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("unknown")}}})
+	if b := resp.Brokers; len(b) != 1 || b[0].NodeID != f.cluster.View().Self || b[0].Host != "kafka-1" || b[0].Port != 9092 {
+		t.Errorf("the brokers are %+v, want this node alone", b)
+	}
 }
 
 // A topic that needs a node which does not join in time gets a retriable error, unless no such node would make it valid.
