@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"sync"
 	"syscall"
 
 	"github.com/hashicorp/go-hclog"
@@ -99,12 +98,6 @@ func (r RunningBroker) ExamineBeforeMove(ctx context.Context, cfg configs.Config
 	if old := releaseFindings(ctx, own.CheckRelease); old != nil {
 		return old, nil
 	}
-	profile := sync.OnceValues(func() (*broker.Profile, error) {
-		ctx, cancel := context.WithTimeout(ctx, limit)
-		defer cancel()
-		return brokerProfile(ctx, cfg, bc, own.Admin)
-	})
-	examined := func(context.Context) (*broker.Profile, error) { return profile() }
 	ports := map[string]string{"raft.listen": cfg.Raft.Listen, "admin.listen": cfg.Admin.Listen}
 	checks := append(machineChecks(cfg, own.Admin),
 		runningCheck(func(ctx context.Context) (*Running, error) { return askRunning(ctx, cfg.Admin) }, ports))
@@ -118,7 +111,7 @@ func (r RunningBroker) ExamineBeforeMove(ctx context.Context, cfg configs.Config
 		file = new(prescanfile.Of(cfg))
 	}
 	var moved []Check
-	m := newMove(cfg, own, examined)
+	m := newMove(cfg, own)
 	m.WillCutOff, m.CutOff, m.InContainer = r.WillCutOff, r.CutOff, r.InContainer
 	err = m.readAndSave(ctx, bc, own, file, bars)
 	if ctx.Err() != nil {
@@ -128,8 +121,9 @@ func (r RunningBroker) ExamineBeforeMove(ctx context.Context, cfg configs.Config
 		first.Severity, first.What = Error, fmt.Sprintf("the broker at %s does not list its topics: %v", bc.BootstrapServer, err)
 		first.Why, first.Next = "what stands in the way of the move is not known", "if it needs TLS or a login, name a super user's file with --command-config; --broker names another port"
 	} else {
+		m.Profile = examineAhead(ctx, cfg, bc, own.Admin)
 		moved = append(moveChecks(m), ignoredCheck(ignoredCheckName, own.Admin), deadLettersCheck(own.Admin))
-		checks = append(checks, settingsAtRestart(own.Admin, int64(cfg.Raft.MaxEntryBytes)), profileCheck(examined))
+		checks = append(checks, settingsAtRestart(own.Admin, int64(cfg.Raft.MaxEntryBytes)), profileCheck(m.Profile))
 		moved = append(moved, takenAwayCheck(own.Offered))
 		if cfg.Broker.AuthorizerHasACLs {
 			checks = append(checks, hostACLCheck(own.Admin, cfg.Broker, true))
@@ -143,10 +137,10 @@ func (r RunningBroker) ExamineBeforeMove(ctx context.Context, cfg configs.Config
 }
 
 // newMove returns a Move without topics. They are read before the checks run, because that can exceed the timeout of a check.
-func newMove(cfg configs.Config, own brokerLists, profile func(context.Context) (*broker.Profile, error)) *Move {
+func newMove(cfg configs.Config, own brokerLists) *Move {
 	m := &Move{Broker: own.Admin, ClusterID: cfg.Cluster.ID, MaxPartitions: fsm.MaxPartitions, WriteSegments: cfg.Recovery.WriteSegments,
 		MaxBatchBytes: int64(cfg.LargestBatch()), Transactions: cfg.Transactions.Enabled, CopyRate: int64(cfg.Recovery.CopyBytesPerSecond),
-		KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username, HasPeers: len(cfg.Raft.Peers) > 1, Profile: profile}
+		KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username, HasPeers: len(cfg.Raft.Peers) > 1}
 	if file, exists := cfg.NewClusterFile(); !exists {
 		m.NewClusterFile = file
 	}

@@ -19,11 +19,8 @@ func ExamineBroker(ctx context.Context, cfg configs.Config, bc broker.Config, us
 	if old := releaseFindings(ctx, own.CheckRelease); old != nil {
 		return old, nil
 	}
-	examining, cancel := context.WithTimeout(ctx, limit)
-	profile, unexamined := brokerProfile(examining, cfg, bc, own.Admin)
-	cancel()
-	examined := func(context.Context) (*broker.Profile, error) { return profile, unexamined }
-	m := newMove(cfg, own, examined)
+	m := newMove(cfg, own)
+	m.Profile = examineAhead(ctx, cfg, bc, own.Admin)
 	if err := m.readAndSave(ctx, bc, own, nil, bars); err != nil {
 		return nil, err
 	}
@@ -35,7 +32,7 @@ func ExamineBroker(ctx context.Context, cfg configs.Config, bc broker.Config, us
 		}},
 		ignoredCheck(ignoredCheckName, own.Admin),
 		deadLettersCheck(own.Admin),
-		profileCheck(examined))
+		profileCheck(m.Profile))
 	if cfg.Broker.AuthorizerHasACLs {
 		checks = append(checks, hostACLCheck(own.Admin, cfg.Broker, true))
 	}

@@ -65,6 +65,16 @@ func brokerProfile(ctx context.Context, cfg configs.Config, bc broker.Config, ow
 	return &out, err
 }
 
+// examineAhead examines the broker before the checks of a move run, and returns a function with the result. It has more time than
+// a check, because it must wait a whole requestTimeout to find that a broker never deletes a topic.
+func examineAhead(ctx context.Context, cfg configs.Config, bc broker.Config, own *broker.Admin) func(context.Context) (*broker.Profile, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit+requestTimeout)
+	defer cancel()
+
+	profile, err := brokerProfile(ctx, cfg, bc, own)
+	return func(context.Context) (*broker.Profile, error) { return profile, err }
+}
+
 // runningNode returns what the node reports of itself, nothing if it does not run.
 func runningNode(ctx context.Context, cfg configs.Admin) status.Node {
 	client, err := admin.OwnClient(cfg)
