@@ -22,7 +22,7 @@ func TestRefillReadsEachLogOnce(t *testing.T) {
 	const keys = 4_000_000
 	s := &site{Cluster: harness.NewClusterWith(t, harness.ClusterOpts{Segments: true, Groups: 1, Prepare: func(t *testing.T, n *harness.Node) {
 		prepare(t, n)
-		n.Settings = append(n.Settings, "recovery.scrub_bytes_per_second=64KiB") // too slow to count
+		n.Settings = append(n.Settings, "recovery.scrub_bytes_per_second=64KiB")                  // too slow to count
 		n.Broker.Settings = append(n.Broker.Settings, "log.cleaner.dedupe.buffer.size=117440512") // all keys in one pass
 	}})}
 	s.writeOverwrittenKeys(keys)
