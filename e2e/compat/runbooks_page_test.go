@@ -11,7 +11,10 @@ import (
 	"testing"
 )
 
-var runbookPages = []string{"lost-machine", "full-disk", "deleted-topic", "lost-majority", "add-node", "reboot", "broker-backup"}
+var runbookPages = []string{"lost-machine", "full-disk", "deleted-topic", "lost-majority", "add-node", "reboot", "restore"}
+
+// runbookStarts has the heading at which the runbook begins, for pages that explain something else first.
+var runbookStarts = map[string]string{"restore": "\n## Copies of the brokers' files\n"}
 
 // shownCommand is a command of a runbook on one machine, with the lines that the page shows below it.
 type shownCommand struct {
@@ -32,7 +35,12 @@ func readRunbook(t *testing.T, page string) (commands []*shownCommand) {
 	text, err := os.ReadFile("../docs/operating/" + page + ".md")
 	check(t, err)
 
-	for _, section := range anyHeading.Split(string(text), -1) {
+	start := strings.Index(string(text), runbookStarts[page])
+	if start < 0 {
+		t.Fatalf("%s has no heading %q", page, runbookStarts[page])
+	}
+
+	for _, section := range anyHeading.Split(string(text[start:]), -1) {
 		heading, _, _ := strings.Cut(section, "\n")
 		if shellBlock.MatchString(section) && heading != "With Compose" && heading != "In Kubernetes" {
 			t.Fatalf("%s, %q: nothing would run its sh block: write a console block", page, heading)

@@ -1,9 +1,3 @@
-// Package rights decides what a client may do. Nothing else in the node derives a permission from a broker's response.
-//
-// The node acts with its own principal, so it first sends the broker an authorization probe: a request that changes
-// nothing, on the client's own connection, where the authorizer knows the client. Each probe lists the error codes that
-// Kafka returns only after authorization has passed. Those mean yes, and the authorization error means no. Any other
-// code, or no response, grants nothing.
 package rights
 
 import (

@@ -1,5 +1,3 @@
-// Package restore restores topics from a point of the backup. It writes the committed records to the node's own broker, hidden
-// from clients, and then adopts the topic: enters it in the cluster's catalog. The other brokers copy it.
 package restore
 
 import (

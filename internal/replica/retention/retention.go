@@ -1,8 +1,3 @@
-// Package retention turns retention.ms and retention.bytes into committed log start offsets.
-//
-// Brokers do not delete by time or size: they would each do it at their own moment, by the settings that they happen to have. A
-// Raft group's leader finds what has expired (expire.go) and proposes it. Every node reconciles deletions that its broker made
-// anyway (reconcile.go).
 package retention
 
 import (

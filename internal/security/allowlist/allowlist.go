@@ -1,6 +1,10 @@
 // Package allowlist decides by a client's address whether it may connect to a listener. Names and
 // interfaces are looked up in the background, so a decision never waits. An address that is not
 // known to be allowed is refused.
+//
+// A client on a new member's machine may therefore be refused once, and is admitted when it retries. A name that has never
+// resolved admits nobody. A removed member's machine is admitted for as long as raft.peers lists it. Open connections are not
+// checked again.
 package allowlist
 
 import (

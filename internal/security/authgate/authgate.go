@@ -1,5 +1,9 @@
 // Package authgate keeps clients away from a broker that lacks the authorizer which the cluster requires. Such a broker
 // says yes to every authorization probe, and what its node then commits reaches all brokers.
+//
+// The cluster requires an authorizer once more than half of its brokers have one, and those brokers can serve every partition.
+// The catalog keeps the requirement through restarts and replaced disks. Nodes compare only whether brokers have an authorizer,
+// not its class.
 package authgate
 
 import (
