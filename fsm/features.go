@@ -20,19 +20,23 @@ import (
 //	1  topic ids; the replicas that clients see; names of deleted topics
 //	2  the catalog's leader coordinates consumer groups
 //	3  members of consumer groups may use the consumer protocol
-//	4  SCRAM users; idle producers are dropped
+//	4  SCRAM users; idle producers are dropped; every node enforces ACLs that name a host
 //	5  partitions remember the age and the size of their logs; producers go on after a refused first batch
 //	6  small batches are merged
 //	7  transactions
 //	8  a witness, and nodes that are excused; the brokers' own topics, a takeover, committed leader epochs
-//	9  destructive actions need a quorum; drained nodes; share groups
+//	9  destructive actions need a quorum; drained nodes; share groups; cluster-wide defaults; accepted losses;
+//	   the key of the hashes that nodes show; merged batches in every framing; group configs;
+//	   a producer continues after its transaction's timeout; a running group may change its protocol
 //	10 the catalog keeps the offsets whose loss was accepted, and the notes of the backup;
 //	   offsets are adopted in parts; a restore keeps users and quotas; streams groups; deleted offsets are remembered
 //	11 the catalog says whether brokers must have an authorizer; idle producers are evicted to free memory
 //	   share-partitions keep track of dead letters;
 //	   reassignments; topics keep the configs of Kafka 3;
-//	   static members of streams groups
-//	12 two nodes may join a single member at the same time; a recovery reconciles the catalog with the groups
+//	   static members of streams groups; a migration chooses its topic ids
+//	12 two nodes may join a single member at the same time; a recovery reconciles the catalog with the groups;
+//	   a majority confirms each change of a topic; consumers may use topic ids;
+//	   a log with the offset gaps of lockstep leave can be adopted
 const FeatureLevel = 12
 
 // MajorityLevel is the feature level from which destructive actions need a quorum.

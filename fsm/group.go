@@ -1,6 +1,3 @@
-// Package fsm holds the replicated state machines: what every node computes from a Raft group's log. It is pure: no
-// clock, no randomness, no I/O. So the same log gives the same offsets, results and bytes on every node. For a Produce,
-// begin at Group.append and Partition.admit.
 package fsm
 
 import (

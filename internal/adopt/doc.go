@@ -1,5 +1,44 @@
-// Package adopt migrates brokers into and out of a cluster: it adopts the topics that they held before Lockstep, and hands
-// offsets and configs back to them when Lockstep is removed.
+// Package adopt migrates brokers into and out of a cluster. It adopts the topics that a broker held before Lockstep, and hands
+// offsets and configs back to the broker when Lockstep is removed.
+//
+// # Migrating a running broker
+//
+// The first node performs these steps before it serves clients. Each step can be repeated after a crash.
+//
+//  1. It adopts ACLs and quotas. The node then has its own quota, and reads at full speed.
+//  2. It logs the hanging transactions. They may have been committed, and their markers cannot be reconstructed, so their topics
+//     wait for lockstep adopt --abort-open.
+//  3. It adopts the transactional ids. This must precede the abort, which raises the epoch on the broker but not in the client.
+//  4. It has the broker abort its open transactions, and reads all committed offsets.
+//  5. It adopts each topic, with the last five batches of each producer.
+//  6. It records the initial topic listing in the catalog, which ends the migration.
+//
+// # Comparing adopted records
+//
+// Brokers compare adopted records as if Lockstep had written them (partlog.AsCommitted). New replicas are written in that form, and
+// the source broker's bytes stay unchanged. If a topic has had transactions, its hash begins at the adopted log end, and lockstep
+// verify compares the older records one by one.
+//
+// The catalog identifies each replica by the broker's topic id. If a broker has no topic ids, the node and the log end offsets
+// identify its replica. Such a replica is set aside, not discarded, if it has grown since the command was run. On a broker that
+// received a copy, a last batch from another producer means that the broker's old topic is back. That topic is set aside too, until
+// it is rebuilt by force or deleted.
+//
+// # Reading ahead
+//
+// lockstep doctor scans the topics while the broker serves clients, and the node continues that scan. Hashes depend on the
+// catalog's topic id, and no catalog exists yet. The doctor therefore numbers the topics, and the node requests those ids, which
+// only a new cluster grants. Under another id, the topic is read from its start.
+//
+// To recognize the log later, the scan notes batches by offset, checksum and leader epoch, more densely towards the end. The node
+// continues at the newest noted batch that the broker still has. If compaction has removed that batch, the next one serves,
+// provided that its leader epoch is from before the restart: a truncation would have removed it too. A log that is smaller on disk
+// than its batches was compacted for a while, and is read again, although simultaneous retention can hide this. If retention has
+// moved the log start, the hash still begins at the old one.
+//
+// The scan saves each producer's last five batches, and the node compares them with the broker's producer state. Transactions,
+// offsets and configs are read only during the migration. A batch that the disk damages after the scan is adopted, and is found by
+// the background verification or by the first copy.
 //
 // This folder may import broker, cluster, fsm, kafkaconfig, proxy, raft, replica, security, sys, transport.
 package adopt

@@ -1,9 +1,19 @@
-// Package cluster holds what a node knows of the others, and does about it. monitor exchanges the nodes' announcements,
-// fitness decides from them who may lead, controller moves leaders and members, and status reports to operators.
-// safety counts the complete replicas for both. logrescue saves what the Raft logs have of a loss.
-// statesize and diskspace watch limits, and topicdefaults keeps the brokers' defaults equal.
-// divergence compares the nodes' state machines, and repairs one that differs.
-// lasthour records throughput and latency for the status page.
+// Package cluster is the parent of the packages that track the state of the other nodes and act on it. Together they do the work of
+// Kafka's controller.
+//
+// Raft elects leaders, but knows nothing about brokers. Each node therefore sends its peers an announcement several times a second,
+// with its broker's health, the groups that it leads, and how far it has applied each log. Announcements are not replicated, and
+// they expire. Durable decisions are committed to the catalog, the metadata in Raft group 0.
+//
+//   - Package monitor exchanges announcements, and builds the Metadata that clients see.
+//   - Package fitness decides from announcements which node may lead.
+//   - Package controller transfers leadership, changes membership, and opens and closes partitions.
+//   - Package safety counts complete replicas, and package status reports to operators.
+//   - Package divergence compares the nodes' state machines, and repairs one that differs.
+//   - Package logrescue saves records from the Raft logs before an operator accepts their loss.
+//   - Packages statesize and diskspace enforce the limits on memory and disk space.
+//   - Package topicdefaults computes the same default topic configs on all nodes.
+//   - Package lasthour records throughput and latency for the status page.
 //
 // This folder may import broker, fsm, kafkaconfig, kafkawire, proxy, raft, replica, sys, transport.
 package cluster

@@ -1,4 +1,6 @@
 // Package memory bounds the bytes of requests and responses that are held at once.
+//
+// It does not use x/sync/semaphore, which panics if more is released than was acquired. A miscounted request must not crash a node.
 package memory
 
 import (

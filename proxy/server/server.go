@@ -1,5 +1,3 @@
-// Package server has a node's Kafka listeners and client connections, and serves Produce, Fetch, Metadata and their
-// like. Packages groupapi, shareapi, transactionapi and adminapi serve the other APIs.
 package server
 
 import (

@@ -1,4 +1,5 @@
-// Package peercall makes and serves the calls between nodes whose request and response are JSON.
+// Package peercall makes and serves calls between nodes whose request and response are JSON. A call is sent once, and its error
+// tells whether the peer's handler may have run; see package transport.
 package peercall
 
 import (

@@ -1,6 +1,3 @@
-// Package controller reconciles topics, members and leaders with the catalog. Each loop compares the catalog with the actual
-// state and makes the next change. No loop relies on events, so after a leader failure the next leader finds the same
-// difference and continues.
 package controller
 
 import (

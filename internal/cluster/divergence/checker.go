@@ -1,5 +1,12 @@
-// Package divergence compares this node's state machines with those of the other voters, and replaces one that differs from the
-// majority's. Package raftnode suspends the Raft group meanwhile. docs/internals/divergence.md has the design.
+// Package divergence detects and repairs a state machine that differs from those of the other nodes.
+//
+// Raft repairs a wrong log, but not a state machine that has already applied wrong entries. Each node therefore compares hashes of
+// its state with the other voters' at the same log index. If a majority agrees on another hash, package raftnode suspends the Raft
+// group on this node: the node still votes and stores entries, but neither leads nor serves. This package then replaces the state
+// with that of a node in the majority, and resumes the group when a later comparison agrees.
+//
+// A state that came from a leader's snapshot does not count until it is confirmed, because a diverged leader could otherwise create
+// its own majority. Without a majority nothing is replaced, and an operator must choose.
 package divergence
 
 import (

@@ -1,5 +1,3 @@
-// Package fitness decides from the nodes' announcements what each may do, whether its broker has caught up, who leads next, and
-// which time a majority agrees on. It is pure: the caller gives the announcements and the time.
 package fitness
 
 import (

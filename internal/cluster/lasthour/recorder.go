@@ -1,7 +1,7 @@
 // Package lasthour keeps the last hour of the cluster's throughput, latency and leader changes in memory, for the status page.
 //
-// Every node polls the request metrics of all nodes, and keeps the sums. So requests cost nothing more, a node's share outlives
-// its process, and no two clocks are compared. A node that has started gets the time before that from the others.
+// Every node polls the request metrics of all nodes, and keeps the sums. This adds no cost to requests, keeps a node's share after
+// its process has exited, and never compares two clocks. A node that has just started gets the earlier history from its peers.
 package lasthour
 
 import (

@@ -1,6 +1,9 @@
-// Package logrescue saves the records of a loss that a Raft log still has, before an operator accepts that loss. No
-// replica can continue with such a log: it is a witness's, its node's replica must be rebuilt, or the entries precede
-// its checkpoint. So the offsets are given up, and the records become saved records.
+// Package logrescue saves records from the Raft logs before an operator accepts their loss with lockstep accept-loss.
+//
+// Records that no broker has any more may still be in a Raft log from which no replica can continue. The log may belong to a
+// witness, which has no broker, or to a node whose replica must be rebuilt, or the entries may precede the point from which the
+// node replays its log. The offsets of these records are given up, but their contents are written to files from which the operator
+// can produce them again.
 package logrescue
 
 import (

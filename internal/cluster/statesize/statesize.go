@@ -1,6 +1,3 @@
-// Package statesize measures the replicated state, and keeps it within its limits. All nodes hold the same state, so they
-// would run out of memory together. And a Raft group whose state no longer fits into a snapshot can neither trim its log nor
-// add a node.
 package statesize
 
 import (

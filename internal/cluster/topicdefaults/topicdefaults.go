@@ -1,7 +1,13 @@
-// Package topicdefaults computes the default topic configs. In Kafka they come from the broker's config: log.retention.ms is
-// the default of retention.ms. In Lockstep each node has its own broker, so the nodes exchange their brokers' settings and all
-// compute the same defaults. The catalog stores the cluster-wide configs and the last effective values (inforce.go), so that
-// losing a broker cannot shorten the retention.
+// Package topicdefaults computes the default topic configs, so that they are the same on all nodes.
+//
+// In Kafka the defaults come from the broker's config: for example, log.retention.ms is the default of retention.ms. In Lockstep
+// each node has its own broker, so the nodes exchange their brokers' settings and all compute the same result. A witness has no
+// broker, and passes on the settings of the others. The brokers' dynamic defaults are imported once, unless that would change a
+// topic.
+//
+// One broker's settings, or the loss of a broker, must never shorten the retention. The replicated metadata therefore stores the
+// cluster-wide configs and the effective values that decide what is deleted, and no node uses a value that deletes more. These
+// values are lowered only when a majority of the brokers has reported the lower value since the last change.
 package topicdefaults
 
 import (

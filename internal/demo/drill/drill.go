@@ -1,6 +1,8 @@
-// Package drill measures what the failure of a node costs. It writes numbered records
-// through the proxies, kills the node of a leader and starts it again, reads the records
-// back from every broker and counts them.
+// Package drill measures what the failure of a node costs. It writes numbered records through the proxies, kills the node of a
+// leader and starts it again, reads the records back from every broker and counts them.
+//
+// The drill shares no code with the checker of the chaos tests. It ships in the binary and counts records for each broker, while
+// the checker judges a history that includes unknown outcomes.
 package drill
 
 import (

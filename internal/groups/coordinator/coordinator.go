@@ -1,9 +1,3 @@
-// Package coordinator manages the members of all consumer groups on the catalog's leader. It decides about a member's
-// request, has the decision committed, and then responds. The next leader continues from what was committed, and no
-// member notices the change.
-//
-// A Coordinator lives for one leadership. It calls the response callbacks with its lock held: they must neither block
-// nor call the coordinator.
 package coordinator
 
 import (

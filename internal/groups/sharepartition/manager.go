@@ -1,8 +1,3 @@
-// Package sharepartition delivers the records of share groups, on the leader of their partition.
-//
-// What is done, and how often the rest was released, is in the partition's Raft group (fsm/sharestate). Locks,
-// sessions and what was read ahead are in memory, and end with the leadership. So a delivery commits
-// nothing, an acknowledgement is one command, and a new leader delivers at once whatever is not done.
 package sharepartition
 
 import (

@@ -1,6 +1,8 @@
-// Package boltlog is a Raft log in BoltDB that can erase what it has deleted.
+// Package boltlog is a Raft log in BoltDB that can erase the entries it has deleted.
 //
-// bbolt only marks a page as free. Its bytes stay in the file until the page is used again, which may be never.
+// The Raft log contains users' records, which must not stay on disk after they are deleted. bbolt only marks a page as free, and
+// leaves its bytes in the file until the page is reused, which may never happen. This package therefore overwrites the free pages,
+// 8 MiB at a time.
 package boltlog
 
 import (

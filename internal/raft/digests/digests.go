@@ -1,7 +1,8 @@
-// Package digests keeps the recent digests of a Raft group's state machine, at indexes where the other nodes have one too.
+// Package digests keeps recent hashes (digests) of a Raft group's state machine, so that nodes can detect diverged state.
 //
-// Nodes need no message to agree on these indexes. A busy group is hashed before each entry whose append time, which the leader
-// stores in the entry, begins a new period. An idle group is hashed where it has stopped.
+// Two digests are comparable only if they were taken at the same log index, and the nodes choose these indexes without exchanging
+// messages. The leader stores its append time in every entry. A busy group is hashed before each entry whose append time begins a
+// new period, and an idle group is hashed at its last entry.
 package digests
 
 import (

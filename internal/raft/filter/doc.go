@@ -1,10 +1,13 @@
-// Package filter stands between hashicorp/raft and the network. The library is an unmodified dependency, so wherever version 1.8.0
-// departs from the Raft paper, or lacks something that Lockstep needs, a filter corrects the messages that it sends and receives.
+// Package filter sits between hashicorp/raft and the network, and corrects the messages that the library sends and receives. The
+// library is an unmodified dependency. A filter exists for each place where version 1.8.0 departs from the Raft paper, or does not
+// provide something that Lockstep needs, such as read leases.
 //
-// Transport is the only raft.Transport. Every request passes the same list of filters (newFilters), whether it is sent alone, in
-// a pipeline, ahead of the leader's own write, or by a filter. Each filter's comment begins with the invariant that it keeps. Its
-// test runs twice against the real library, and must fail when the filter is left out.
+// Transport is the only raft.Transport. Every request passes the same ordered list of filters, whether it is sent alone, in a
+// pipeline, ahead of the leader's own write, or by another filter. A filter may delay, replace or answer a request. It never
+// modifies one, because Raft sends the same request to several servers.
 //
-// Three workarounds concern no message, and live beside what they wrap: package ballot writes term and vote in one transaction,
-// package futures ends the wait for a future, and the proposer pads large entries.
+// Each filter maintains one invariant, with which its comment begins. TestEveryFilterIsNeeded runs the real library on one node and
+// plays its peers on the wire. Each filter has a scenario there that must pass with all filters, and fail without that filter.
+//
+// Workarounds that concern no message are elsewhere; package raftnode lists them.
 package filter

@@ -1,5 +1,5 @@
-// Package futures waits for the responses of hashicorp/raft. At a shutdown it completes none of the requests that are still in
-// its queues.
+// Package futures waits for the results of hashicorp/raft under a context. When the library shuts down, it never completes the
+// requests that are still in its queues, so a plain call of Future.Error could block forever.
 package futures
 
 import (

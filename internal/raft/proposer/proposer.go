@@ -1,13 +1,3 @@
-// Package proposer puts a Raft group's commands into entries, and reports the outcome of each. An idle group
-// proposes at once. A batch may wait for one of these reasons:
-//
-//  1. The leader's broker lacks an earlier command of its partition. Small batches linger, and
-//     merge into one (linger.go, merge.go).
-//  2. An entry is in flight and the queue does not fill another, or too many are (proposer.go).
-//  3. It is large: large batches get half of the bytes, so that small ones can pass (queue.go).
-//  4. The last entry was busy. The next one lingers until the broker has it, and while others want
-//     the CPU (entrylinger.go, cpuwait.go).
-//  5. A Raft log is full (Config.LogFull). Only control commands pass, since one may make room.
 package proposer
 
 import (

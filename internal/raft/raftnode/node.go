@@ -1,5 +1,3 @@
-// Package raftnode runs the Raft groups on one node: their stores, entering the cluster, and
-// leadership. Each group has a proposer (package proposer).
 package raftnode
 
 import (

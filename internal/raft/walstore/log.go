@@ -1,9 +1,3 @@
-// Package walstore is a Raft log in the format of hashicorp/raft-wal, written past the page cache.
-//
-// raft-wal keeps the list of segments, and decides when one begins and ends. This package gives
-// it the segments: appender.go builds frames in an aligned buffer (buffer.go) and writes whole
-// blocks (files.go), segment.go reads them, and frames.go finds what a crash left. Builds that use
-// raft-wal's own segments read and continue these files.
 package walstore
 
 import (

@@ -1,13 +1,3 @@
-// Package pipeline replicates a Raft leader's entries to all followers in parallel with the leader's own write, which
-// hashicorp/raft does not do. A commit then takes as long as the fastest majority.
-//
-// Raft asks for an entry to be sent only after its own fsync. By then the follower has mostly stored
-// it, and Raft gets that response. So Raft counts no copy before it is on disk, the leader's included
-// (Ongaro's dissertation, section 10.2.1). If the leader crashes between sending and writing, its
-// followers have an entry that it lacks. That is no harm: it never leads in that term again.
-//
-// Raft's replication goroutines briefly outlive their term, and a request may then be put together from the entries of two
-// leaders. The caller must not send a request whose term has ended.
 package pipeline
 
 import (

@@ -1,13 +1,14 @@
-// Package ballot stores Raft's term and vote with one transaction.
+// Package ballot stores Raft's term and vote in one transaction.
 //
-// hashicorp/raft writes the term, the term of the vote and the candidate one after the other, at the candidate and again at the
-// voter. That would be twelve syncs in a row for an election. Here each side has one transaction, which is two syncs:
+// hashicorp/raft writes the term, the term of the vote and the candidate separately, first on the candidate and then on the voter.
+// An election would wait for twelve fsyncs in sequence. With this package each side writes one transaction, which takes two fsyncs,
+// under the same keys:
 //
-//   - A candidate's new term is written together with its vote for itself, which always follows. Nothing is deferred.
-//   - A voter's new term waits for its vote. If it refuses the vote, Flush writes the term.
+//   - A candidate's new term is written together with its vote for itself, before it asks for votes.
+//   - A voter's new term is held in memory until its vote is written. If the voter refuses the vote, Flush writes the term.
 //
-// So Raft may act in a term that is not on disk. Call Flush before any response leaves the node, and before the log or a snapshot
-// is written. Then a crash can only lose a term of which nobody else has heard from this node, and that no other file mentions.
+// Raft may therefore act in a term that is not on disk yet. Call Flush before any response leaves the node, and before the log or a
+// snapshot is written. A crash can then only lose a term that this node has told nobody about, and that no other file mentions.
 package ballot
 
 import (

@@ -1,8 +1,3 @@
-// Package datadir notices when files that a running node needs for its next start are deleted, moved or replaced.
-//
-// Writes to a file that has lost its name still succeed, so nothing else would notice before the next start. While a file is not
-// at its path, every write waits, as on a stalled disk: the node acknowledges nothing and casts no vote. It does not exit, because
-// its descriptors may be the last copy of the files. It writes deleted files again from them (rewrite.go).
 package datadir
 
 import (

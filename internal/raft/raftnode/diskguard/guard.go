@@ -1,4 +1,7 @@
-// Package diskguard stops a node whose disk fails, measures how fast it is, and tells the operator what to do.
+// Package diskguard wraps every write to the Raft stores. After a failed write the files may be damaged, so the guard allows no
+// further write, and stops the node with advice for the operator. A slow write is a failure only if a time limit is set.
+//
+// The package also measures how long fsyncs take. The election timeout and the choice of a leader depend on that measurement.
 package diskguard
 
 import (

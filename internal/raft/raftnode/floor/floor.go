@@ -1,7 +1,3 @@
-// Package floor tracks a Raft group's floor: the lowest checkpoint among its voters.
-//
-// Only a cluster with a witness has floors. Its majority may have a single broker, so a node that was down must be able to
-// catch up from a Raft log: no node trims its log at or above the floor.
 package floor
 
 import (

@@ -1,4 +1,6 @@
-// Package logcache keeps the newest entries of a Raft log in memory.
+// Package logcache keeps the newest entries of a Raft log in memory, for followers that keep up and for writes to the broker.
+// Unlike raft.LogCache it is limited by bytes, because a fixed number of large entries could exhaust the memory. An entry is cached
+// only after it is on disk.
 package logcache
 
 import (

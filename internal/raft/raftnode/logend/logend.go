@@ -1,8 +1,8 @@
-// Package logend keeps a file beside a Raft log with an index that the log has reached.
+// Package logend detects a Raft log that has lost acknowledged entries at its end.
 //
-// A log that lost acknowledged entries at its end looks like one whose last write was torn by a crash. This file (the note)
-// tells them apart. It is written after entries are durable and before they are acknowledged. It needs no fsync, since any
-// older value is still a valid lower bound. Only lowering the index is synced, before entries are deleted.
+// Such a log looks like one whose last write was torn by a crash, which is harmless. To tell the two apart, a separate file records
+// an index that the log has reached. The file is written after entries are durable and before they are acknowledged. It needs no
+// fsync, because any older value is still a valid lower bound. Only lowering the index is synced, before entries are deleted.
 package logend
 
 import (

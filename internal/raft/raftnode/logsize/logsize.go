@@ -1,4 +1,6 @@
-// Package logsize knows how many bytes lie between two indexes of a Raft log.
+// Package logsize tracks how many bytes lie between two indexes of a Raft log. Lockstep limits and trims its logs by size, while
+// hashicorp/raft counts only entries. To save memory, sizes are summed over blocks of entries, so results within a block are
+// estimates.
 package logsize
 
 import (

@@ -1,5 +1,8 @@
-// Package othercluster remembers the peers that are members of another cluster with the same cluster.id, and puts what each
-// cluster has into words.
+// Package othercluster records a split brain: peers that are members of another cluster with the same cluster.id. It also describes
+// what each cluster holds, so that an operator can choose one.
+//
+// The records are saved in other-cluster.json, because the other node may be stopped by the time this one restarts. A record is
+// removed when a member of this cluster responds under the peer's id, or when an operator gives the peer up.
 package othercluster
 
 import (

@@ -1,5 +1,10 @@
-// Package recovery keeps lockstep recover from destroying a cluster that still has its majority. It probes the peers before a
-// node is recovered, and decides whether an old node must stop when it meets a recovered one.
+// Package recovery prevents lockstep recover, which forces one node into a new cluster after the loss of a quorum, from destroying
+// a cluster that still has its majority.
+//
+// Before a recovery, the package asks the peers, and refuses if a majority of any Raft group responds or a peer is in contact with
+// one. After a recovery, it decides what an old node does when it meets the recovered one. A restarted node asks the other members
+// for up to 2 s before it votes. It stops only if the recovered node runs at a member's address and no peer reports a majority. A
+// running majority never stops for one node's claim; both sides report a split brain instead.
 package recovery
 
 import (

@@ -1,4 +1,5 @@
-// Package repeatlog deduplicates and counts the lines that hashicorp/raft logs repeatedly.
+// Package repeatlog limits the log lines that hashicorp/raft repeats, for example while a node has no quorum. A line is logged the
+// first time, and then periodically with the number of repetitions.
 package repeatlog
 
 import (

@@ -1,4 +1,11 @@
-// Package snapstore keeps the snapshots of a Raft group on disk.
+// Package snapstore keeps the snapshots of a Raft group on disk, and reports how much of the log they still need.
+//
+// A snapshot holds two states and no records: the state machine at the snapshot's index, and the checkpoint, an older state up to
+// which the local broker has flushed. A checkpoint is valid only on the node that took it. The log is trimmed only as far as two
+// snapshots allow, so that one damaged snapshot loses nothing.
+//
+// For a log that began with a leader's snapshot, the store remembers the term of that snapshot's last entry. Raft needs the term in
+// order to send the next entry.
 package snapstore
 
 import (
