@@ -1,7 +1,16 @@
-// Package replica holds what keeps the local broker equal to the committed log. apply writes each batch to it exactly once.
-// repair copies missing batches from a peer and verifies the broker's logs, at the rate that throttle allows. retention and
-// timesearch delete and find records by time. foreigntopics reads the topics that are not replicated. saved keeps the
-// records that only this broker has, before a rebuild.
+// Package replica groups the packages that keep the local Kafka broker's logs equal to the committed Raft log.
+//
+// The broker is a single Kafka server that knows nothing about replication. It cannot append at a given offset or truncate a log,
+// and it acknowledges writes before they are on disk. Together, these packages ensure that a record has the same offset on every
+// broker, and that a replica which is known to be wrong is not served.
+//
+//   - apply writes each committed batch to the broker exactly once.
+//   - repair copies missing batches from another node's broker, and verifies the local broker's logs.
+//   - throttle limits the rate of copies, and copytime estimates their duration.
+//   - saved preserves records that only the local broker has, before its replica is deleted.
+//   - retention deletes records at the same offsets on all brokers.
+//   - timesearch finds a record by its timestamp.
+//   - foreigntopics reads the broker's topics that Lockstep does not replicate.
 //
 // This folder may import broker, fsm, kafkaconfig, kafkawire, raft, segment, sys, transport.
 package replica

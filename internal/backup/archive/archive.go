@@ -1,5 +1,13 @@
-// Package archive reads a backup without a cluster: it lists the generations and their points, and reads the
-// state and the batches of a point.
+// Package archive reads a backup without a cluster. It lists the generations (a full backup and its increments) and their restore
+// points, and reads the metadata and the batches of a point.
+//
+// Each point names its parent, so points form chains, and two concurrent uploaders leave two branches. The newest point is chosen
+// only if it continues the last point of every other branch. It must not have a lower recovery number, a shorter log, or another
+// hash at the same offset, and the branches must not both have had complete points for ten minutes. Otherwise the operator must
+// choose (branches.go).
+//
+// Nothing wrong is ever returned from a damaged store. Each header repeats its parent's, so the metadata survives one lost
+// object, and the offsets that were lost with it can be named (gaps.go).
 package archive
 
 import (

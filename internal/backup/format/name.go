@@ -1,5 +1,10 @@
-// Package format defines the backup's format: object names, the content of a point, and encryption. Every later build must read
-// version 1. See docs/reference/backup-format.md.
+// Package format defines the backup's format: object names, the content of a restore point, and encryption.
+//
+// An object is one restore point. Its name has its own id and its parent's, and no name is written twice. Its header has the
+// changes to the parent's metadata, and its frames have Kafka record batches. The header and each frame are compressed and
+// authenticated separately, and are bound to their object and position, so that a part cannot be replaced unnoticed.
+//
+// Every later release must read version 1, which docs/internals/backup.md specifies.
 package format
 
 import (

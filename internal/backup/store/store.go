@@ -1,5 +1,7 @@
-// Package store keeps the backup's objects, in a directory or in an S3 bucket. It needs no lock and no
-// conditional write, because no name is written twice.
+// Package store keeps the backup's objects in a directory or in an S3 bucket, behind one interface.
+//
+// An object is durable when Put returns. The backup never writes a name twice, so a store needs no lock and no conditional write,
+// even while two nodes upload at once.
 package store
 
 import (

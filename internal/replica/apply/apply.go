@@ -1,14 +1,3 @@
-// Package apply writes the committed batches of all Raft groups to the local broker: in order, exactly once, and at the
-// offsets that the state machine assigned.
-//
-// Each Raft group has a feeder, which reads the committed Raft log into its own copy of the state machine. Each
-// partition has a lane, an append queue with a goroutine, which takes the batches from there to the broker. On
-// connecting, a lane compares the broker's log end offset and last batch with the committed log. Then it pipelines
-// Produce requests, and checks the base offset in every response. A lane that uses too much memory drops its batches
-// and later reads them from the Raft log again.
-//
-// Start with feeder.go and lane.go, which lists the parts of a lane. Package topics creates and deletes the broker's
-// topics. checkpointer.go and flush.go decide how much of the Raft log may be trimmed.
 package apply
 
 import (

@@ -45,7 +45,7 @@ func (s State) quarantined() bool { return s == StateQuarantined || s == StateRe
 func (s State) inactive() bool { return s.quarantined() || s == StateClosed }
 
 // lane is one partition's append queue to the local broker. This struct is the state that its parts share under one lock; its
-// methods maintain the invariants across parts. docs/internals/lane-states.md has the legal combinations of states and flags.
+// methods maintain the invariants across parts. README.md has the legal combinations of states and flags.
 //
 //	laneInput      takes committed batches, truncations and snapshots from the feeder (input.go)
 //	catchUp        reads the Raft log or a peer's broker while the lane is behind the feeder (catchup.go)

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-const laneStatesPage = "../../../docs/internals/lane-states.md"
+const laneStatesPage = "README.md"
 
 // laneRules are the two tables of laneStatesPage, by their first column.
 type laneRules struct {

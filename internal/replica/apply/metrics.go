@@ -5,7 +5,7 @@ import "sync/atomic"
 // Path is the way in which a replica recovers. The values are metric labels.
 type Path string
 
-// The paths. docs/internals/recovery.md explains when each is taken. A lane is a partition's append queue.
+// The paths. docs/internals/applier.md explains when each is taken. A lane is the worker that applies one partition.
 const (
 	PathReplay     Path = "replay"     // after a start: the lane skips batches that the broker has, and appends the rest from the log
 	PathShorter    Path = "shorter"    // the broker lost acknowledged batches: the lane appends them again from the log

@@ -90,7 +90,7 @@ func TestStartsFromTheCheckpoint(t *testing.T) {
 	w.settled()
 }
 
-// These are the tables of docs/internals/recovery.md: where the broker's log ends, relative to the
+// This is the table of docs/internals/applier.md: where the broker's log ends, relative to the
 // checkpoint.
 func TestBrokerLogAroundTheCheckpoint(t *testing.T) {
 	t.Parallel()

@@ -1,5 +1,8 @@
-// Package copytime estimates how long it takes to write a new replica: by Produce, or as segment files. Every forecast that
-// is made before a copy begins uses these rates, which are those of a small machine.
+// Package copytime estimates how long it takes to write a new replica, either by Produce or as segment files. Produce must write
+// a filler record for every offset that has no record, while gaps in segment files cost nothing.
+//
+// The rates are assumptions for a small machine. Every estimate that is made before a copy begins uses them. A running copy
+// measures its own rate instead (package repair).
 package copytime
 
 import (

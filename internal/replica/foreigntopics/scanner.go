@@ -1,6 +1,9 @@
-// Package foreigntopics reads the topics on the local broker that are not Lockstep's: their names and offsets,
-// their whole content for an adoption, and whether one collides with a new topic. It changes nothing, unless
-// it is told to abort open transactions.
+// Package foreigntopics reads foreign topics: topics on the local broker that are not in the cluster's catalog, for example
+// because they existed before Lockstep was installed.
+//
+// It lists their names and offsets, checks whether one collides with a new topic, and scans their content so that the cluster can
+// adopt them as replicated topics. A foreign topic may be the only copy of its records, so this package changes nothing on the
+// broker, unless it is told to abort open transactions.
 package foreigntopics
 
 import (

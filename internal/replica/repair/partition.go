@@ -1,6 +1,3 @@
-// Package repair finds and repairs faults in the local broker's logs. Fetcher copies missing batches from other nodes' brokers
-// and serves their requests. Scrubber compares the logs with the committed hashes in the background. Package apply serves the
-// partitions, and quarantines wrong ones.
 package repair
 
 import "lockstep/fsm"

@@ -1,8 +1,12 @@
 // Package retention turns retention.ms and retention.bytes into committed log start offsets.
 //
-// Brokers do not delete by time or size: they would each do it at their own moment, by the settings that they happen to have. A
-// Raft group's leader finds what has expired (expire.go) and proposes it. Every node reconciles deletions that its broker made
-// anyway (reconcile.go).
+// If brokers deleted by time or size themselves, each would do so at its own moment and by the settings that it happens to have.
+// Consumers would then see records vanish and return whenever the leader changes. Instead, a Raft group's leader finds what has
+// expired (expire.go) and proposes a new log start offset, which every node applies with DeleteRecords.
+//
+// Retention never passes the last stable offset, and no record expires by one node's clock alone. It waits while a peer copies a
+// log with transactions, because that copy would have to start again. Every node also reconciles the deletions that its broker
+// made by itself (reconcile.go).
 //
 // A batch expires by time when its largest timestamp, and those of all earlier batches, are older than retention.ms. A batch
 // without a timestamp ages from its append. A batch expires by size when at least retention.bytes follow it. An open transaction

@@ -1,6 +1,3 @@
-// Package saved keeps the records that only the local broker has, before a rebuild deletes its topic. They are mostly
-// what applications wrote past a stopped node. A Search finds them, the Store keeps them in data_dir, and an operator
-// produces them through the cluster or discards them.
 package saved
 
 import (

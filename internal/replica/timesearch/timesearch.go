@@ -1,8 +1,12 @@
-// Package timesearch finds the first record at or after a time, in a log whose beginning is deleted.
+// Package timesearch finds the first record at or after a timestamp, as ListOffsets does, in a log whose beginning has been
+// deleted.
 //
-// Kafka searches only the first segment that has such a record, deleted or not. If all its matches lie below the log start
-// offset, it reports that there is none. A broker frees deleted segments minutes later, and a segment with the log start in it
-// stays. The timestamps in the state machine's spans say where to read instead.
+// Kafka searches only the first segment that has a matching record, even if that record is deleted. If all matches in that
+// segment lie below the log start offset, Kafka reports that there is no record. This is common here, because retention uses
+// DeleteRecords: a broker frees deleted segments minutes later, and keeps the segment that contains the log start offset.
+//
+// The state machine keeps the timestamps of each span (range of offsets) of a log. This package uses them to decide where to
+// read.
 package timesearch
 
 import (

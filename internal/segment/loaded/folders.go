@@ -1,10 +1,3 @@
-// Package loaded keeps a broker able to write the folders that it has loaded from its node. They belong to the node's user, who
-// cannot give them away, so the broker writes them through an ACL. chmod narrows that, and a plain copy drops it. Kafka then
-// exits at its next segment, and does not start again. A Guard restores the ACL, and HandOver ends the need for it.
-//
-// The Guard gives no other user more than the chmod has left. It cannot restore the ACL on a read-only mount, on files of another
-// owner, or on a file system without ACLs. After chmod -R go-rwx it cannot even read the folders: status then warns, and lockstep
-// doctor must run as root. A copy that is under way during a chown may start again by Produce.
 package loaded
 
 import (

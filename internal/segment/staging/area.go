@@ -1,6 +1,3 @@
-// Package staging gives the local broker a new replica as segment files. A copy appends to plain files in the broker's log
-// directories, which Kafka ignores. They are then linked into the partitions' folders, and the broker loads them when the topic
-// is created. No crash at any step keeps the broker from starting. docs/internals/segments.md has the steps and their reasons.
 package staging
 
 import (

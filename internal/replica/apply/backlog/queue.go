@@ -1,5 +1,9 @@
-// Package backlog queues committed batches for the local broker, one queue per lane. It accounts for their memory, and tracks
-// committed and proposed truncations.
+// Package backlog queues one partition's committed batches until the local broker has them.
+//
+// Each partition's worker (a lane in package apply) has one Queue. A batch counts against the memory of its partition and of its
+// Raft group from when it is queued until it is released, so batches in flight count too. Package apply uses these totals to
+// decide when a slow partition must stop queueing and reread the Raft log later. The package also tracks committed and proposed
+// truncations, so that a truncated batch is never sent.
 package backlog
 
 import (

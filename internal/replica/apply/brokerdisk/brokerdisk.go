@@ -1,5 +1,9 @@
-// Package brokerdisk finds and flushes the log directories of a broker on this machine, and says after how long
-// unflushed writes count as durable.
+// Package brokerdisk makes the local broker's writes durable.
+//
+// Kafka acknowledges a batch while it is still in the page cache, and a Raft entry may be trimmed only when its batches are on
+// disk. This package finds the broker's log directories on this machine, using the topic ids in them, and flushes their file
+// systems. For a broker whose directories cannot be reached, it derives from the kernel's write-back settings how old a write
+// must be to count as durable.
 package brokerdisk
 
 import (

@@ -1,8 +1,3 @@
-// Package loading fills a topic that is empty on the local broker from segment files.
-//
-// A broker loads such files only when it creates a topic. So all partitions of the topic go one way, which is chosen before the
-// first append. During a Load none of them is appended to. Each that lacks batches copies them into staged files. Then the empty
-// topic is replaced, and the lanes connect as after a restart. Package staging owns the files.
 package loading
 
 import (

@@ -1,8 +1,13 @@
-// Package logindex remembers where each partition's batches lie in a Raft group's log, and what the state machine assigned to
-// them. The log is decoded once for all partitions. One that is behind then reads only its own batches, whenever it is ready and
-// at its own pace.
+// Package logindex records where each partition's batches lie in a Raft group's log, and which offsets the state machine assigned
+// to them. The log is decoded once for all partitions. A partition that is behind then reads only its own batches, at its own
+// pace, so its work is proportional to what it missed.
 //
-// The index has no records, and is not durable: a node that starts reads the log from its checkpoint anyway.
+// The index holds no records, and needs about 40 bytes for each batch. Every 4 MiB of it move to an unnamed file in data_dir. It
+// is trimmed with the Raft log. It is not durable, because a starting node rereads the log from its checkpoint anyway.
+//
+// A batch that is read by itself must match its checksums. If it does not, the whole entry is read, and the entry's checksum
+// stops the node if the log is damaged. A transaction marker is in no entry, and is built again. A merged batch from which
+// duplicates were removed is rebuilt from its whole entry.
 package logindex
 
 import (

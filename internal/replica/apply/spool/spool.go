@@ -1,6 +1,13 @@
-// Package spool keeps the batches that are committed to a partition while the local broker copies its older records from a
-// peer. The broker cannot take them yet, and in the Raft log they would keep every other partition's entries from being
-// trimmed. So they move to files of their own, which stand in for this node's Raft log until the broker has them on disk.
+// Package spool stores a partition's newly committed batches while the local broker copies the partition's older records from a
+// peer.
+//
+// A broker appends only in order, so it cannot take the new batches yet. If they stayed in the Raft log, no entry of the whole
+// Raft group could be trimmed. They therefore move to checksummed files for each partition, which stand in for this node's Raft
+// log.
+//
+// The invariant is that a copy takes no committed record off this node's disks. A batch leaves the Raft log only after it is
+// synced to the spool, and leaves the spool only after the broker has flushed it. Each file begins with the partition's state
+// before its first batch, against which the copy of the older records is verified.
 package spool
 
 import (

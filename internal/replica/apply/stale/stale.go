@@ -1,4 +1,10 @@
-// Package stale detects that data_dir was restored from an old copy: the broker has records that the Raft logs lack.
+// Package stale detects that data_dir was restored from an old copy, in which case the node may have forgotten Raft entries and
+// votes.
+//
+// The broker provides the evidence. A node writes only committed batches to its broker, and their producer ids show that Lockstep
+// wrote them. If the broker has such batches beyond the end of the node's Raft logs, those logs are out of date. A transactional
+// batch names neither its topic nor the partition's sequence, so in that case the broker's batches on both sides of the committed
+// log end must fit.
 package stale
 
 import (

@@ -1,5 +1,12 @@
-// Package store keeps what a node knows about its broker's topics and partitions through a restart,
-// in the file bindings.db. Every write is synced before it returns.
+// Package store persists what a node knows about its broker's replicas, in the bbolt file bindings.db. This state is local to the
+// node, and is not replicated.
+//
+// The file records which broker topic belongs to which catalog topic, the revision of its configs, and the earlier topics that it
+// replaced. For each partition it records quarantines, refused batches, truncations, attempts to write a transaction marker,
+// where the non-transactional part of a copy ends, and the results of comparisons with other replicas.
+//
+// Every write is synced before it returns. Open refuses a damaged file, because a node that forgot a quarantine would serve a
+// wrong replica.
 package store
 
 import (

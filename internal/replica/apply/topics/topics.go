@@ -1,8 +1,10 @@
-// Package topics keeps the local broker's topics in line with the Raft logs: it creates, extends, configures and
-// deletes them. A log "opens" a partition when it creates it, and "closes" it when it deletes it.
+// Package topics creates, extends, configures and deletes the local broker's topics as the Raft logs dictate. In this package, a
+// log "opens" a partition when it creates it, and "closes" the partition when it deletes it. A binding records which topic on the
+// broker belongs to which topic of the catalog.
 //
-// One goroutine at a time works on a topic name (hold.go), and lanes append only with a permit (permits.go). So an append for a
-// deleted topic never reaches a new topic of the same name.
+// An append names its topic only by name, so a late append for a deleted topic could reach a new topic of the same name. Two
+// rules prevent this. Only one goroutine at a time works on a topic name (hold.go). A partition's worker appends only while it
+// holds a permit, and a topic is deleted or created again only after all permits have been returned (permits.go).
 package topics
 
 import (

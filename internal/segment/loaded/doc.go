@@ -1,0 +1,20 @@
+// Package loaded keeps a broker able to write the partition directories that its node has created from segment files.
+//
+// Such a directory belongs to the node's user, because only root can give a file away, so the broker writes it through a POSIX
+// ACL. A chmod narrows that ACL, and a plain copy drops it. Kafka then exits when it rolls its next segment, and does not start
+// again. A Guard restores the ACL, and reports the directories for which it cannot. HandOver changes the owner, which ends the
+// need for the ACL.
+//
+// A directory counts as loaded if its partition.metadata has a different owner than the directory. Only the broker writes that
+// file, so it also identifies the broker's user. A directory without the file is still the node's to finish or remove.
+//
+// A broker that does not start cannot report its log directories, so the node keeps them in log-dirs.json in data_dir. The Guard
+// polls, for at most a hundredth of its time, and so also notices a directory that was replaced.
+//
+// A node in a container does not simply run as the broker's user, because an existing data_dir and the directories loaded earlier
+// belong to the node's user.
+//
+// The Guard gives no other user more than the chmod has left. It cannot restore the ACL on a read-only mount, on files of another
+// owner, or on a file system without ACLs. After chmod -R go-rwx it cannot even read the folders: status then warns, and lockstep
+// doctor must run as root. A copy that is under way during a chown may start again by Produce.
+package loaded
