@@ -4,6 +4,13 @@
 // witness, which has no broker, or to a node whose replica must be rebuilt, or the entries may precede the point from which the
 // node replays its log. The offsets of these records are given up, but their contents are written to files from which the operator
 // can produce them again.
+//
+// These records are saved regardless of recovery.save_bytes. If a running node does not respond, or data_dir has no room, the loss
+// is not accepted unless the operator passes --discard. A transaction that is open at that time counts as unfinished, so its
+// records stay saved. Records that an earlier rebuild saved are produced first, even if they are newer.
+//
+// Producing the saved records can create duplicates in three cases: the producer got no acknowledgement and sent a record again,
+// another node saved the record too, or the broker has the record in a batch that was compacted or rewritten.
 package logrescue
 
 import (
