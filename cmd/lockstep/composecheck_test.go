@@ -193,4 +193,10 @@ func TestComposeMoveCheckReadsThePage(t *testing.T) {
 	if out, err := inMoveCheck(t, map[string]string{"page": other}, "page_commands", "DIR/page"); err == nil {
 		t.Errorf("a page without commands is taken: %q", out)
 	}
+
+	sections := "## First\n\n" + page + "## The second\n\n### Part\n\n" + block("# with Compose, on kafka-1\nd") + "## Third\n\n" + page
+	out, err = inMoveCheck(t, map[string]string{"page.md": sections}, "page_commands", "DIR/page.md#the-second")
+	if want := "1 d\n"; err != nil || out != want {
+		t.Errorf("one section: %v, %q, want %q", err, out, want)
+	}
 }

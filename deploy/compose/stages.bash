@@ -167,7 +167,7 @@ stage_forgotten_elsewhere() {
   bypass
   if as_operator 1 lockstep init update; then fail "lockstep init update lets the container go, with its records"; fi
 
-  sed -n '/^# with the service kafka/,/^```/{/^[#`]/d; s/ kafka\b/ bus/; p}' "$project_page" >"$dir/rescue"
+  page_text "$project_page" | sed -n '/^# with the service kafka/,/^```/{/^[#`]/d; s/ kafka\b/ bus/; p}' >"$dir/rescue"
   as_operator 1 bash -e -o pipefail -c "$(<"$dir/rescue")" </dev/null
   follow "$project_page"
   await 300 "the node rebuilds the topic" as_operator 1 sudo lockstep rebuild numbers --force
@@ -189,7 +189,7 @@ stage_released_move() {
   fi
   on 1 install /dev/stdin /usr/local/bin/lockstep <"${RELEASED:-$dir/released/bin/lockstep}"
 
-  git show "$released:$move_page" >"$dir/released-page"
+  git show "$released:docs/$released_page" >"$dir/released-page"
   follow "$dir/released-page"
   check_neighbours
 }

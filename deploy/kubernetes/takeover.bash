@@ -1,6 +1,6 @@
 # For deploy/kubernetes-check: the scenario takeover, which runs the commands of this page.
 
-takeover_page=docs/start/kubernetes-takeover.md
+takeover_page=docs/start/kubernetes.md
 # Kafka 4 refuses the SCRAM of librdkafka before 2.6.1.
 as_user=(-X security.protocol=SASL_PLAINTEXT -X sasl.mechanisms=PLAIN -X sasl.username=user1 -X sasl.password=for-clients)
 
@@ -17,7 +17,7 @@ commands() {
 
 # page STEP [HELM OPTIONS...] runs the commands of a step, with this machine's images and sizes.
 page() {
-  commands "## $1." "command helm \"\$@\" --values deploy/kubernetes/values.yaml --set-string image.repository=check.invalid/lockstep,image.tag=1 --timeout 8m ${*:2}"
+  commands "### $1." "command helm \"\$@\" --values deploy/kubernetes/values.yaml --set-string image.repository=check.invalid/lockstep,image.tag=1 --timeout 8m ${*:2}"
 }
 
 restore_policy() { commands "### If the check refuses" false >/dev/null; }
@@ -182,6 +182,6 @@ scenario_takeover() {
   echo "the group has read all, and $(wc -l <"$work/again") again that it had not committed at the takeover"
 
   step "the way back gives the Services their selectors"
-  commands "## The way back" "cat deploy/kubernetes/old-broker.yaml" >/dev/null
+  commands "### Undo the migration" "cat deploy/kubernetes/old-broker.yaml" >/dev/null
   expect "the clients' Service" "$(kubectl get service kafka -o 'jsonpath={.spec.selector.*} {.spec.ports[0].targetPort}')" "kafka kafka kafka client"
 }

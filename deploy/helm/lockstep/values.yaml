@@ -33,6 +33,9 @@ clusterDomain: cluster.local
 # Settings of the nodes, as in configs/reference.yaml: {recovery: {replace: auto}}.
 # Unless you set recovery.write_segments, it is on in a new release, and an upgrade leaves it as it
 # is. Nodes then create files in their brokers' volumes: docs/operating/segment-files.md.
+# The chart refuses the settings that it sets itself. A misspelt key stops the first new pod, whose
+# log names it. broker.wait_at_start defaults to 2m, because the broker's records show whether
+# data_dir is an old copy.
 config: {}
 
 node:

@@ -1,5 +1,3 @@
-// Package exchange implements lockstep exchange, which replaces a running node's broker by an empty one. Replication fills the
-// new broker anyway; this package only checks when the old one may be stopped, and when the new one has caught up.
 package exchange
 
 import (

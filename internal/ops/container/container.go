@@ -1,11 +1,3 @@
-// Package container reads a broker that runs in a container, from a Compose file or from the output of docker inspect. It writes
-// the Compose files that put a node in front of it.
-//
-// The broker's service keeps its name, its networks and its health check. A TCP relay in its container forwards its old ports to
-// the node, which takes over the published ports, and shares its names.
-//
-// The two share no network namespace: a restart of the namespace's owner would disconnect the other container, and after a
-// reboot Docker starts them in any order.
 package container
 
 import (

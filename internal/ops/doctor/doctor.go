@@ -1,5 +1,11 @@
 // Package doctor checks a node's surroundings, before it starts and while it runs. Each
-// finding says what is wrong, why it matters and what to do. It changes nothing.
+// finding says what is wrong, why it matters and what to do. It changes nothing, except that
+// it examines a new broker on scratch topics, and saves its progress before a migration.
+//
+// Before a migration, a later scan rereads each partition's last known batch and what follows it. It rereads a whole topic that
+// was created again, or whose compaction was turned on or off, and a whole partition whose deletion of records a killed broker
+// has forgotten. After an unclean stop has truncated a log, it resumes from a batch below the truncation. If compaction has
+// removed the last known batch, a broker without topic ids or rising leader epochs may need the whole partition read again.
 package doctor
 
 import (

@@ -1,5 +1,3 @@
-// Package kubemove puts node 1 of the Helm chart in front of an existing broker in Kubernetes (the "move"). The chart's Jobs call
-// Check before anything is installed, and Move once the node has started.
 package kubemove
 
 import (

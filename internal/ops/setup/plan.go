@@ -1,7 +1,3 @@
-// Package setup implements lockstep init. It reads an existing broker, derives a Plan, and writes a folder of configuration files
-// and keys for each node. Install copies such a folder into place on its machine.
-//
-// The Plan and the CA stay in the output directory, so that nodes that are added later match the first.
 package setup
 
 import (
