@@ -1,4 +1,4 @@
-# The long tests and the benchmarks. The Makefile includes this; docs/internals/ci.md says what each needs.
+# The long tests and the benchmarks. The Makefile includes this; internal/testkit/nightly/README.md says what each needs.
 
 # For each folder of e2e.
 E2E_TIMEOUT  ?= 55m
@@ -29,8 +29,8 @@ TIME     ?=
 MUTANT   ?=
 ALL      ?=
 IGNORE   ?=
-# bench: docs/internals/benchmark-runs.md explains these. A run without any of them rewrites
-# docs/reference/performance.md.
+# bench: e2e/bench/README.md explains these. A run without any of them rewrites
+# docs/reference/performance.md and e2e/bench/results.md.
 ROUNDS   ?=
 ROWS     ?=
 OLD      ?=

@@ -1,4 +1,4 @@
-# Builds the packages of a tag, and leaves them in a draft. docs/internals/release.md has the other steps.
+# Builds the packages of a tag, and leaves them in a draft. docs/internals/development.md has the other steps.
 name: Release
 
 on:

@@ -17,7 +17,7 @@ func TestVersionIsTheSameEverywhere(t *testing.T) {
 		"CHANGELOG.md":                    "\n## " + version + "\n",
 	} {
 		if text, err := os.ReadFile("../../" + file); !strings.Contains(string(text), want) {
-			t.Errorf("%s lacks %q; see docs/internals/release.md: %v", file, want, err)
+			t.Errorf("%s lacks %q; see docs/internals/development.md: %v", file, want, err)
 		}
 	}
 }

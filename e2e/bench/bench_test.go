@@ -24,7 +24,7 @@ import (
 )
 
 // TestBench measures the rows of package report: Lockstep beside a native cluster of three.
-// docs/internals/benchmark.md has the method, and benchmark-runs.md the variables, which here begin with BENCH_.
+// README.md has the method and the variables, which here begin with BENCH_.
 func TestBench(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the clients share the cores with what is measured
 	b := newBench(t)

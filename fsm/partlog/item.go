@@ -12,7 +12,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Kind says what an item is. docs/internals/development.md says how to add one.
+// Kind says what an item is. README.md says how to add one.
 type Kind byte
 
 const (

@@ -42,8 +42,8 @@ func (r *Run) Chart() string {
 		}
 	}
 	c := &chart{scale: barsWidth / top, y: 4}
-	c.panel("Throughput over a native cluster's: longer is better", rates)
-	c.panel("Time over a native cluster's: shorter is better", times)
+	c.panel("Throughput relative to a native cluster: longer is better", rates)
+	c.panel("Time relative to a native cluster: shorter is better", times)
 	c.y += lineHeight
 	c.text(barsFrom, "", "dashed line: the native cluster")
 	height := c.y + 14

@@ -2,7 +2,7 @@ package report
 
 import "math"
 
-// oneBrokerLines are what the owner of a single broker wants to know before the move.
+// oneBrokerLines are what the owner of a single broker wants to know before a migration.
 var oneBrokerLines = []struct{ title, row, figure, unit string }{
 	{"Median latency at 200 single records a second", "latency200", P50, "ms"},
 	{"Median latency at 1,000 single records a second", "latency", P50, "ms"},
@@ -16,7 +16,7 @@ var oneBrokerLines = []struct{ title, row, figure, unit string }{
 
 // BesideOneBroker compares Lockstep with one plain broker. It is empty unless both took part in a row.
 func (r *Run) BesideOneBroker() string {
-	lines := [][]string{{"Figure", "Unit", Names[Plain], Names[Lockstep], "Lockstep over the plain broker"}}
+	lines := [][]string{{"Measurement", "Unit", Names[Plain], Names[Lockstep], "Ratio"}}
 	for _, l := range oneBrokerLines {
 		plain, ours := r.Median(l.row, Plain, l.figure), r.Median(l.row, Lockstep, l.figure)
 		if !math.IsNaN(plain) && !math.IsNaN(ours) {
@@ -27,6 +27,5 @@ func (r *Run) BesideOneBroker() string {
 		return ""
 	}
 
-	return "\n## Beside one plain broker\n\nThe plain broker has the machine to itself, and acknowledges a record before it is on disk. " +
-		"The three nodes and their brokers share the same machine.\n\n" + markdown(lines)
+	return markdown(lines)
 }

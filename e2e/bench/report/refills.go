@@ -18,7 +18,7 @@ type Stored struct {
 
 const highOffset = 1_000_000_000_000
 
-// SetForecast notes a time that was foretold, if one was, beside the real one.
+// SetForecast records the product's estimate of a time, if it gave one, and the actual time.
 func (s Sample) SetForecast(foretold, took float64) {
 	if foretold > 0 {
 		s[Foretold], s[Left] = foretold, took
@@ -26,8 +26,8 @@ func (s Sample) SetForecast(foretold, took float64) {
 	}
 }
 
-func forecast(by string) Line {
-	return Line{Title: "The same: the time that " + by + " foretells, over the real one", Figure: Forecast, Unit: "×", AtLeast: 0.5, AtMost: 2}
+func forecast(task string) Line {
+	return Line{Title: "Estimated time divided by actual time, for " + task, Figure: Forecast, Unit: "×", AtLeast: 0.5, AtMost: 2}
 }
 
 // refill is a row without clients.
@@ -42,23 +42,26 @@ func refillRows(span int) []Row {
 	}
 	large := Stored{MiB: 512 * span}
 	idle := refill("refill", "bco", large,
-		rate(fmt.Sprintf("A wiped broker is filled again with %d MiB, without clients", large.MiB), "filling a broker", 1.5), forecast("status"))
+		rate(fmt.Sprintf("Rate of copying %d MiB to an empty broker, without clients", large.MiB), "copy to an empty broker", 1.5),
+		forecast("a copy as segment files"))
 
-	loaded := refill("refill-load", "bco", large, rate("That copy beside 1,000 single records a second", "", 0),
-		Line{Title: "Their p99 meanwhile", Short: "p99 during a copy", Figure: P99, Unit: "ms", Against: Native, AtMost: 0.5},
-		Line{Title: "The same, over that without a copy", Figure: P99, Unit: "ms", Over: "latency", AtMost: 2})
+	loaded := refill("refill-load", "bco", large, rate("Rate of a copy while clients write 1,000 single records a second", "", 0),
+		Line{Title: "p99 latency at 1,000 single records a second, during a copy", Short: "p99 during a copy",
+			Figure: P99, Unit: "ms", Against: Native, AtMost: 0.5},
+		Line{Title: "p99 latency during a copy (ratio: to p99 without a copy)", Figure: P99, Unit: "ms", Over: "latency", AtMost: 2})
 	loaded.Load = busy
 
 	produce := refill("refill-produce", "b", large,
-		Line{Title: "A copy by Produce, over one by segment files", Figure: MiB, Unit: "MiB/s", Over: idle.ID}, forecast("status"))
+		Line{Title: "Rate of a copy by Produce (ratio: to a copy as segment files)", Figure: MiB, Unit: "MiB/s", Over: idle.ID},
+		forecast("a copy by Produce"))
 	produce.ByProduce, produce.Rounds = true, 1
 
-	apart := refill("refill-apart", "bco", large, rate("A copy with machines 2 ms apart", "2 ms apart, a copy", 0))
+	apart := refill("refill-apart", "bco", large, rate("Rate of a copy, machines 2 ms apart", "2 ms apart, a copy", 0))
 	apart.Apart, apart.Rounds = near, 2
 
 	stored := Stored{MiB: 128 * span, Partitions: 6, BatchRecords: 10, Record: 100}
 	small := refill("refill-small", "bc", stored,
-		rate(fmt.Sprintf("A copy of %d MiB in batches of 10 records of 100 B", stored.MiB), "a copy of small batches", 0))
+		rate(fmt.Sprintf("Rate of copying %d MiB in batches of 10 records of 100 B", stored.MiB), "a copy of small batches", 0))
 	small.Rounds = 2
 
 	return []Row{idle, loaded, produce, apart, small}
@@ -70,15 +73,17 @@ func oldRows() []Row {
 		young := Stored{MiB: 100, Partitions: 100, BatchRecords: 64, Record: 1024, Gap: gap}
 		old := young
 		old.Start = highOffset
+		title := "Time to copy 100 MiB in 100 " + partitions + " at offset "
 		return []Row{
-			refill(id, "b", young, Line{Title: "A copy of 100 MiB in 100 " + partitions + " at offset 0", Figure: Wait, Unit: "s"}),
-			refill(id+"-old", "b", old, Line{Title: "The same at offset 10¹², over that", Figure: Wait, Unit: "s", Over: id, AtMost: 1}),
+			refill(id, "b", young, Line{Title: title + "0", Figure: Wait, Unit: "s"}),
+			refill(id+"-old", "b", old, Line{Title: title + "10¹² (ratio: to offset 0)", Figure: Wait, Unit: "s", Over: id, AtMost: 1}),
 		}
 	}
 
 	// A segment spans fewer than 2³¹ offsets, so each of a partition's 16 batches needs its own.
 	spread := refill("refill-spread", "b", Stored{MiB: 100, Partitions: 100, BatchRecords: 64, Record: 1024, Gap: highOffset / 16},
-		Line{Title: "The same spread from offset 0 to 10¹², over those at 0", Figure: Wait, Unit: "s", Over: "refill-compacted"})
+		Line{Title: "Time to copy 100 MiB in 100 compacted partitions, spread over 10¹² offsets (ratio: to offset 0)",
+			Figure: Wait, Unit: "s", Over: "refill-compacted"})
 	spread.Extra = true
 
 	return slices.Concat(pair("refill-plain", "partitions", 0), pair("refill-compacted", "compacted partitions", 1000), []Row{spread})
@@ -86,8 +91,11 @@ func oldRows() []Row {
 
 func restoreRows(span int) []Row {
 	stored := Stored{MiB: 1024 * span / 3, Partitions: 6, BatchRecords: 64, Record: 1024, Start: highOffset}
-	same := refill("restore-refill", "b", stored, Line{Title: fmt.Sprintf("A copy of %d MiB at offset 10¹²", stored.MiB), Figure: Wait, Unit: "s"})
+	same := refill("restore-refill", "b", stored,
+		Line{Title: fmt.Sprintf("Time to copy %d MiB at offset 10¹²", stored.MiB), Figure: Wait, Unit: "s"})
 	same.Rounds = 2
 	return []Row{same, {ID: "restore", Kind: Restore, Sides: "b", Rounds: same.Rounds, Stored: stored, Lines: []Line{
-		{Title: "A restore of the same until it is served, over that", Figure: Wait, Unit: "s", Over: same.ID, AtMost: 1}, forecast("the plan")}}}
+		{Title: fmt.Sprintf("Time to restore %d MiB at offset 10¹² from the backup (ratio: to a copy)", stored.MiB),
+			Figure: Wait, Unit: "s", Over: same.ID, AtMost: 1},
+		forecast("a restore")}}}
 }

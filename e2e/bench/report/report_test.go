@@ -5,6 +5,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -58,20 +59,34 @@ func TestMedian(t *testing.T) {
 
 func TestTable(t *testing.T) {
 	hasLines(t, example().Table(),
-		"| Workload | Batch in bytes: Lockstep, native | Unit | Lockstep | Native cluster | Native, flushed | One plain broker | Ratio |",
-		"| 64 producers, 100 B, 64 records in flight each | 900, 400 | MiB/s | 30.0 | 20.0 | 5.00 | – | 1.50 |",
-		"| 8 producers, 1 KiB, 2,048 in flight each | – | MiB/s | 79.9 | 100 | 79.9 | – | 0.80 |",
+		"| Measurement | Batch in bytes: Lockstep, native | Unit | Lockstep | Native cluster | Native, flushed | One plain broker | Ratio |",
+		"| Throughput of small batches: 64 producers, 100 B records, 64 in flight each | 900, 400 | MiB/s | 30.0 | 20.0 | 5.00 | – | 1.50 |",
+		"| Throughput of large batches: 8 producers, 1 KiB records, 2,048 in flight each | – | MiB/s | 79.9 | 100 | 79.9 | – | 0.80 |",
 		// An extra row does not count for the median.
-		"| Median of these rows, against `flush.messages=1` | – |  | – | – | – | – | 3.50 |",
-		"| 1,000 single records a second: p50 | – | ms | 4.00 | 2.00 | – | – | 2.00 |",
-		"| 1,000 single records a second: p99 | – | ms | 90.0 | 10.0 | – | – | 9.00 |",
-		"| The same, over that without a far machine | – | ms | 7.00 | – | – | – | 1.75 |",
-		"| A consumer of 600 idle partitions: traffic for each record | – | B | 300 | – | – | 200 | 1.50 |",
-		"| A node that was away for 60 s under half of the first row's load catches up | – | s | 16.0 | – | – | – | – |",
-		"| Most memory of a node in any row | – | MiB | 1100 | – | – | – | – |")
-	hasLines(t, example().Sizing(), "| Small (the first row) | 900 | 20.0 | 15.0 | 50.0 | 35.0 |")
+		"| Median of the producers' throughput rows (ratio: to the flushed native cluster) | – |  | – | – | – | – | 3.50 |",
+		"| Median latency at 1,000 single records a second | – | ms | 4.00 | 2.00 | – | – | 2.00 |",
+		"| p99 latency at 1,000 single records a second | – | ms | 90.0 | 10.0 | – | – | 9.00 |",
+		"| Median latency with one follower 20 ms away (ratio: to all machines 2 ms apart) | – | ms | 7.00 | – | – | – | 1.75 |",
+		"| Traffic for each record to a consumer of 600 idle partitions (ratio: to one plain broker) | – | B | 300 | – | – | 200 | 1.50 |",
+		"| Catch-up time of a node that was down for 60 s, at half the throughput of small batches | – | s | 16.0 | – | – | – | – |",
+		"| Peak memory of a node in any workload | – | MiB | 1100 | – | – | – | – |")
+	hasLines(t, example().Sizing(), "| Small | 900 | 20.0 | 15.0 | 50.0 | 35.0 |")
 	if details := example().Details(); !strings.Contains(details, "| window64 | Lockstep | 3 | 10.0 to 90.0 MiB/s | – | 900 |") {
 		t.Errorf("no range of the first row in\n%s", details)
+	}
+}
+
+// A headline that names no line of a whole run would be missing from the manual.
+func TestHeadlines(t *testing.T) {
+	r := &Run{Span: 3}
+	for _, row := range Keep(Rows(r.Span), func(row Row) bool { return !row.Extra }) {
+		r.Add(row.ID, Lockstep, Sample{MiB: 3, P50: 3, P99: 3, Wait: 3})
+		r.Add(row.ID, Native, Sample{MiB: 2, P50: 2, P99: 2, Wait: 2})
+	}
+
+	table := r.Headlines()
+	if n := strings.Count(table, " | 3.00 | 2.00 | – | 1.50 |\n"); n != len(headlines) {
+		t.Errorf("%d of %d headlines are in\n%s", n, len(headlines), table)
 	}
 }
 
@@ -100,13 +115,13 @@ func TestPlainBrokerTakesPartInItsRows(t *testing.T) {
 
 func TestGoals(t *testing.T) {
 	hasLines(t, example().Goals(),
-		"| window64 | mib_per_second | ≥ 3 | **no** |",
-		"| large | mib_per_second | ≥ 0.8 | **no** |", // rounding meets no goal
-		"| median over flushed | mib_per_second | ≥ 2 | yes |",
-		"| far | p50_ms over apart200 | ≤ 1.5 | **no** |",
-		"| sessions | bytes_per_record | ≤ 2 | yes |",
-		"| catch-up | wait_seconds | ≤ 15 s | **no** |",
-		"| any | peak_mib | ≤ 1024 MiB | **no** |")
+		"| window64 | Throughput of small batches: 64 producers, 100 B records, 64 in flight each | ≥ 3 | **no** |",
+		"| large | Throughput of large batches: 8 producers, 1 KiB records, 2,048 in flight each | ≥ 0.8 | **no** |", // rounding meets no goal
+		"| median over flushed | Median of the producers' throughput rows (ratio: to the flushed native cluster) | ≥ 2 | yes |",
+		"| far | Median latency with one follower 20 ms away (ratio: to all machines 2 ms apart) | ≤ 1.5 | **no** |",
+		"| sessions | Traffic for each record to a consumer of 600 idle partitions (ratio: to one plain broker) | ≤ 2 | yes |",
+		"| catch-up | Catch-up time of a node that was down for 60 s, at half the throughput of small batches | ≤ 15 s | **no** |",
+		"| any | Peak memory of a node in any workload | ≤ 1024 MiB | **no** |")
 }
 
 func TestTableBesideAnOlderBuild(t *testing.T) {
@@ -115,8 +130,10 @@ func TestTableBesideAnOlderBuild(t *testing.T) {
 		r.Add(smallestRow, Lockstep, Sample{MiB: round[0]})
 		r.Add(smallestRow, Older, Sample{MiB: round[1]})
 	}
-	hasLines(t, r.Table(), "| Workload | Batch in bytes: Lockstep, native | Unit | Lockstep | Older build | Ratio to older (middle half) | Ratio |",
-		"| The same with 4 in flight | – | MiB/s | 6.00 | 2.00 | 3.00 (2.00 to 4.00) | – |")
+	hasLines(t, r.Table(),
+		"| Measurement | Batch in bytes: Lockstep, native | Unit | Lockstep | Older build | Ratio to older (middle half) | Ratio |",
+		"| Throughput of the smallest batches: 64 producers, 100 B records, 4 in flight each | – | MiB/s |"+
+			" 6.00 | 2.00 | 3.00 (2.00 to 4.00) | – |")
 }
 
 func TestChart(t *testing.T) {
@@ -166,7 +183,7 @@ func TestSelect(t *testing.T) {
 
 // The page is drawn from saved samples, of the newest run, and only of a whole one.
 func TestPublish(t *testing.T) {
-	data, docs := t.TempDir(), t.TempDir()
+	data, docs := t.TempDir(), filepath.Join(t.TempDir(), "docs")
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -174,15 +191,16 @@ func TestPublish(t *testing.T) {
 		}
 	}
 	manual := map[string]string{}
-	for _, page := range []string{figuresPage, goalsPage} {
+	for _, page := range []string{figuresPage, resultsPage} {
 		text, err := os.ReadFile(filepath.Join("../../../docs", page))
 		must(err)
 		manual[page] = string(text)
-		must(os.Mkdir(filepath.Join(docs, filepath.Dir(page)), 0o755))
+		must(os.MkdirAll(filepath.Join(docs, filepath.Dir(page)), 0o755))
 		must(os.WriteFile(filepath.Join(docs, page), text, 0o644))
 	}
 	must(os.Mkdir(filepath.Join(docs, "images"), 0o755))
 	r := example()
+	r.Add(FirstRow, Plain, Sample{MiB: 60})
 	r.Samples[FirstRow][Lockstep][0].Set(Parts, math.NaN()) // JSON has no such number
 	must(r.Save(filepath.Join(data, "1")))
 	r.Whole = true
@@ -197,13 +215,13 @@ func TestPublish(t *testing.T) {
 	must(err)
 	must(newest.Publish(docs))
 	must(newest.Publish(docs))
-	for page, table := range map[string]string{figuresPage: r.Table(), goalsPage: r.Goals()} {
-		got, err := os.ReadFile(filepath.Join(docs, page))
+	generated := regexp.MustCompile(`(?s)from here -->.*?` + sectionEnd)
+	for _, s := range r.sections() {
+		got, err := os.ReadFile(filepath.Join(docs, s.page))
 		must(err)
-		before, _, _ := strings.Cut(manual[page], pageBegin)
-		_, after, _ := strings.Cut(manual[page], pageEnd)
-		if text := string(got); strings.Count(text, table) != 1 || !strings.HasPrefix(text, before) || !strings.HasSuffix(text, after) {
-			t.Errorf("%s is now\n%s", page, text)
+		text := string(got)
+		if strings.Count(text, s.text) != 1 || generated.ReplaceAllString(text, "") != generated.ReplaceAllString(manual[s.page], "") {
+			t.Errorf("%s must have %s once, and keep its prose:\n%s", s.page, s.name, text)
 		}
 	}
 	if chart, err := os.ReadFile(filepath.Join(docs, "images", chartFile)); string(chart) != r.Chart() {

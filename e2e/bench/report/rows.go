@@ -83,7 +83,7 @@ type Row struct {
 
 // Line is a line of the table: one figure of a row.
 type Line struct {
-	Title   string
+	Title   string // must be understood without the lines around it
 	Short   string // in the chart; a line without it is not drawn
 	Figure  string // of the samples
 	Unit    string
@@ -94,7 +94,7 @@ type Line struct {
 	InUnit  bool   // the goal is, although there is a ratio
 }
 
-// FirstLoad is the load of the first row, which other rows refer to.
+// FirstLoad is the load of the first row. The titles call it "small batches".
 var FirstLoad = Load{Partitions: 6, Producers: 64, Record: 100, Window: 64}
 
 // LargeLoad makes large batches.
@@ -133,20 +133,23 @@ func throughputRows() []Row {
 			Lines: []Line{{Title: title, Short: short, Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: goal}}}
 	}
 	extra := func(id string, partitions, producers, record int, codec string) Row {
-		title := fmt.Sprintf("Large batches: partitions %d, producers %d, %d B %s", partitions, producers, record, codec)
+		title := fmt.Sprintf("Throughput of large batches: partitions %d, producers %d, records of %d B %s", partitions, producers, record, codec)
 		return row(id, title, "", 0, Load{Partitions: partitions, Producers: producers, Record: record, Window: 16 << 20 / record / producers, Codec: codec})
 	}
 	few, wide, snappy := FirstLoad, FirstLoad, FirstLoad
 	few.Window, wide.Partitions, snappy.Codec = 4, 48, "snappy"
-	perf := row("perf-test", "Kafka's `producer-perf-test`, 1 KiB, defaults", "producer-perf-test, 1 KiB", 1, Load{Partitions: 6, Record: 1024})
+	perf := row("perf-test", "Throughput of Kafka's `producer-perf-test`: 1 KiB records, default settings", "producer-perf-test, 1 KiB", 1,
+		Load{Partitions: 6, Record: 1024})
 	perf.Kind = PerfTest
-	large := row(largeRow, "8 producers, 1 KiB, 2,048 in flight each", "8 producers, 1 KiB, large batches", 0.8, LargeLoad)
-	large.Lines = append(large.Lines, Line{Title: "The same: p99", Short: "large batches, p99", Figure: P99, Unit: "ms", Against: Native, AtMost: 1.5})
+	large := row(largeRow, "Throughput of large batches: 8 producers, 1 KiB records, 2,048 in flight each", "large batches", 0.8, LargeLoad)
+	large.Lines = append(large.Lines,
+		Line{Title: "p99 latency of large batches at full throughput", Short: "large batches, p99",
+			Figure: P99, Unit: "ms", Against: Native, AtMost: 1.5})
 	return []Row{
-		row(FirstRow, "64 producers, 100 B, 64 records in flight each", "64 producers, 100 B, 64 in flight", 3, FirstLoad),
-		row(smallestRow, "The same with 4 in flight", "with 4 in flight", 2, few),
-		row("partitions48", "The first row with 48 partitions", "with 48 partitions", 1.5, wide),
-		row("snappy", "The first row with snappy", "with snappy", 1.2, snappy),
+		row(FirstRow, "Throughput of small batches: 64 producers, 100 B records, 64 in flight each", "small batches", 3, FirstLoad),
+		row(smallestRow, "Throughput of the smallest batches: 64 producers, 100 B records, 4 in flight each", "smallest batches", 2, few),
+		row("partitions48", "Throughput of small batches in 48 partitions", "small batches, 48 partitions", 1.5, wide),
+		row("snappy", "Throughput of small batches with snappy", "small batches, snappy", 1.2, snappy),
 		perf,
 		large,
 		extra("large-one", 1, 1, 1024, ""),
@@ -163,10 +166,12 @@ func transactionRows() []Row {
 	light := Load{Partitions: 6, Producers: 4, Record: 1024, Window: 64, Rate: 20, Transaction: time.Nanosecond}
 	return []Row{
 		{ID: "transactions", Kind: Transactions, Load: heavy, Sides: "bcdo", Lines: []Line{
-			{Title: "8 producers, 1 KiB, transactions of 100 ms", Short: "transactions of 100 ms", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 0.8}}},
+			{Title: "Throughput of transactions: 8 producers, 1 KiB records, a commit every 100 ms", Short: "transactions of 100 ms",
+				Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 0.8}}},
 		{ID: "commit", Kind: Transactions, Load: light, Sides: "bco", Lines: []Line{
-			{Title: "20 transactions a second: p50 of the commit", Short: "a commit, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1.5},
-			{Title: "The same: p50 from the first record to the commit", Figure: Transaction, Unit: "ms", Against: Native}}},
+			{Title: "Median latency of a commit at 20 transactions a second", Short: "a commit, p50",
+				Figure: P50, Unit: "ms", Against: Native, AtMost: 1.5},
+			{Title: "Median time from first record to commit at 20 transactions a second", Figure: Transaction, Unit: "ms", Against: Native}}},
 	}
 }
 
@@ -178,48 +183,59 @@ var (
 )
 
 func latencyRows() []Row {
-	costs := []Line{{Title: "The same: the nodes' CPU for each record", Figure: RecordCPU, Unit: "ms"},
-		{Title: "The same: the nodes' context switches for each record", Figure: RecordSwitches}}
+	costs := func(load string) []Line {
+		return []Line{{Title: "CPU time of all nodes for each record at " + load, Figure: RecordCPU, Unit: "ms"},
+			{Title: "Context switches of all nodes for each record at " + load, Figure: RecordSwitches}}
+	}
+	const calmRate, busyRate = "200 single records a second", "1,000 single records a second"
+	const withTLS = calmRate + ", with TLS between the nodes"
 	return []Row{
 		{ID: "latency200", Kind: Latency, Load: calm, Sides: "abco", Lines: append([]Line{
-			{Title: "200 single records a second: p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1}}, costs...)},
+			{Title: "Median latency at " + calmRate, Figure: P50, Unit: "ms", Against: Native, AtMost: 1}}, costs(calmRate)...)},
 		{ID: "latency-tls", Kind: Latency, Load: calm, Sides: "bo", TLS: true, Lines: []Line{
-			{Title: "The same with TLS between the nodes: p50", Figure: P50, Unit: "ms"}, costs[0]}},
+			{Title: "Median latency at " + withTLS, Figure: P50, Unit: "ms"}, costs(withTLS)[0]}},
 		{ID: "latency", Kind: Latency, Load: busy, Sides: "abco", Lines: append([]Line{
-			{Title: "1,000 single records a second: p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1.5},
-			{Title: "1,000 single records a second: p99", Figure: P99, Unit: "ms", Against: Native, AtMost: 1}}, costs...)},
+			{Title: "Median latency at " + busyRate, Figure: P50, Unit: "ms", Against: Native, AtMost: 1.5},
+			{Title: "p99 latency at " + busyRate, Figure: P99, Unit: "ms", Against: Native, AtMost: 1}}, costs(busyRate)...)},
 		{ID: "slow", Kind: SlowFollower, Load: busy, Sides: "bco", Lines: []Line{
-			{Title: "The same with one slow follower: p99", Short: "p99 with a slow follower", Figure: P99, Unit: "ms", Against: Native}}},
+			{Title: "p99 latency at " + busyRate + ", with one slow follower", Short: "p99 with a slow follower",
+				Figure: P99, Unit: "ms", Against: Native}}},
 		{ID: "written", Kind: DiskWrites, Load: sparse, Sides: "bo", Lines: []Line{
-			{Title: "50 single records of 1 kB a second: written to a machine's disk for each", Figure: RecordDisk, Unit: "kB", AtMost: 6}}},
+			{Title: "Disk writes of one machine for each 1 kB record, at 50 records a second", Figure: RecordDisk, Unit: "kB", AtMost: 6}}},
 	}
 }
 
 func distanceRows() []Row {
 	latency := func(id, rate string, load Load) Row {
+		title, short := " latency at "+rate+" single records a second, machines 2 ms apart", "2 ms apart, "+rate+" records/s, "
 		return Row{ID: id, Kind: Latency, Load: load, Sides: "bco", Apart: near, Lines: []Line{
-			{Title: "Machines 2 ms apart, " + rate + " single records a second: p50", Short: "2 ms apart, " + rate + " records/s, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 0.8},
-			{Title: "The same: p99", Short: "2 ms apart, " + rate + " records/s, p99", Figure: P99, Unit: "ms", Against: Native, AtMost: 0.5}}}
+			{Title: "Median" + title, Short: short + "p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 0.8},
+			{Title: "p99" + title, Short: short + "p99", Figure: P99, Unit: "ms", Against: Native, AtMost: 0.5}}}
 	}
 	return []Row{
 		latency("apart200", "200", calm),
 		latency("apart1000", "1,000", busy),
 		{ID: "far", Kind: Latency, Load: calm, Sides: "bco", Apart: near, Far: 20 * time.Millisecond, Lines: []Line{
-			{Title: "One of them 20 ms away, 200 records a second to the others, after their pause: p50", Short: "one 20 ms away, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 0.3},
-			{Title: "The same, over that without a far machine", Figure: P50, Unit: "ms", Over: "apart200", AtMost: 1.5}}},
+			{Title: "Median latency at 200 single records a second, one follower 20 ms away", Short: "one follower 20 ms away, p50",
+				Figure: P50, Unit: "ms", Against: Native, AtMost: 0.3},
+			{Title: "Median latency with one follower 20 ms away (ratio: to all machines 2 ms apart)",
+				Figure: P50, Unit: "ms", Over: "apart200", AtMost: 1.5}}},
 		{ID: "apart64", Load: FirstLoad, Sides: "bco", Apart: near, Lines: []Line{
-			{Title: "Machines 2 ms apart, the first row's 64 producers", Short: "2 ms apart, 64 producers", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 3}}},
+			{Title: "Throughput of small batches, machines 2 ms apart", Short: "2 ms apart, small batches",
+				Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 3}}},
 		{ID: "apart-large", Load: LargeLoad, Sides: "bco", Apart: 30 * time.Millisecond, Lines: []Line{
-			{Title: "Machines 30 ms apart, large batches", Short: "30 ms apart, large batches", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 0.8}}},
+			{Title: "Throughput of large batches, machines 30 ms apart", Short: "30 ms apart, large batches",
+				Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 0.8}}},
 	}
 }
 
 func consumeRows() []Row {
 	return []Row{
 		{ID: "consume", Kind: Consume, Load: FirstLoad, Sides: "abco", Lines: []Line{
-			{Title: "Consuming what the first row wrote", Short: "consuming the first row", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 1}}},
+			{Title: "Throughput of one consumer, on records written in small batches", Short: "one consumer",
+				Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 1}}},
 		{ID: "consume-large", Kind: Consume, Load: LargeLoad, Sides: "bco", Extra: true, Lines: []Line{
-			{Title: "Consuming large batches", Figure: MiB, Unit: "MiB/s", Against: Native}}},
+			{Title: "Throughput of one consumer, on records written in large batches", Figure: MiB, Unit: "MiB/s", Against: Native}}},
 	}
 }
 
@@ -229,18 +245,23 @@ func queueRows() []Row {
 	single.Partitions, backlog.Partitions = 1, 1
 	return []Row{
 		{ID: "queue-accept", Kind: Accept, Load: single, Rounds: FewRounds, Sides: "bc", Lines: []Line{
-			{Title: "A share consumer of 200 records a second: p50 of a confirmed accept", Short: "a confirmed accept, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1.2},
-			{Title: "The same: from subscribing to the first record", Figure: Wait, Unit: "s", Against: Native, AtMost: 1, InUnit: true}}},
+			{Title: "Median latency of a share consumer's confirmed accept, at 200 records a second", Short: "a confirmed accept, p50",
+				Figure: P50, Unit: "ms", Against: Native, AtMost: 1.2},
+			{Title: "Time from a share consumer's subscription to its first record",
+				Figure: Wait, Unit: "s", Against: Native, AtMost: 1, InUnit: true}}},
 		{ID: "queue-drain", Kind: QueueDrain, Load: FirstLoad, Poll: 500, Rounds: FewRounds, Sides: "bc", Lines: []Line{
-			{Title: "8 share consumers accept what the first row wrote", Short: "8 share consumers", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 1.5}}},
+			{Title: "Throughput of 8 share consumers, on records written in small batches", Short: "8 share consumers",
+				Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 1.5}}},
 		{ID: "queue-ten", Kind: QueueDrain, Load: FirstLoad, Poll: 10, Rounds: FewRounds, Sides: "bc", Lines: []Line{
-			{Title: "The same, 10 records at a time: traffic for each record of 100 B", Figure: Bytes, Unit: "B", Against: Native, AtMost: 200, InUnit: true}}},
+			{Title: "Traffic for each 100 B record, when share consumers poll 10 records at a time",
+				Figure: Bytes, Unit: "B", Against: Native, AtMost: 200, InUnit: true}}},
 		{ID: "queue-hang", Kind: QueueHang, Load: backlog, Poll: 100, Sides: "bc", Lines: []Line{
-			{Title: "One of a partition's 4 share consumers hangs: the others' rate", Figure: Kept, Unit: "%", AtLeast: 90}}},
+			{Title: "Rate that three share consumers of a partition keep when a fourth hangs", Figure: Kept, Unit: "%", AtLeast: 90}}},
 		{ID: "queue-death", Kind: QueueDeath, Load: light, Sides: "bc", Lines: []Line{
-			{Title: "One of 3 share consumers dies, until its records come again", Figure: Wait, Unit: "s", AtMost: 1}}},
+			{Title: "Time until the records of a dead share consumer are delivered again", Figure: Wait, Unit: "s", AtMost: 1}}},
 		{ID: "queue-kill", Kind: QueueKill, Load: light, Sides: "bc", Lines: []Line{
-			{Title: "`kill -9` of a leader, until accepts are confirmed again", Figure: Wait, Unit: "s", Against: Native, AtMost: 2, InUnit: true}}},
+			{Title: "Pause of share consumers' accepts after `kill -9` of a leader",
+				Figure: Wait, Unit: "s", Against: Native, AtMost: 2, InUnit: true}}},
 	}
 }
 
@@ -248,17 +269,21 @@ func otherRows(span int) []Row {
 	ledger := Load{Partitions: 1, Producers: 8, Record: 1024, Window: 64, Transaction: time.Nanosecond}
 	return []Row{
 		{ID: "kill", Kind: Kill, Load: Load{Partitions: 6, Producers: 1, Record: 100, Window: 100000, Rate: 200}, Sides: "bco", Lines: []Line{
-			{Title: "Pause after `kill -9` of a leader", Short: "pause after kill -9", Figure: Wait, Unit: "s", Against: Native, AtMost: 0.3, InUnit: true}}},
+			{Title: "Failover: pause of writes after `kill -9` of a leader", Short: "pause after kill -9",
+				Figure: Wait, Unit: "s", Against: Native, AtMost: 0.3, InUnit: true}}},
 		{ID: "sessions", Kind: Traffic, Load: Load{Partitions: 600, Producers: 1, Record: 4, Window: 1000}, Sides: "abo", Lines: []Line{
-			{Title: "A consumer of 600 idle partitions: traffic for each record", Figure: Bytes, Unit: "B", Against: Plain, AtMost: 2}}},
+			{Title: "Traffic for each record to a consumer of 600 idle partitions (ratio: to one plain broker)",
+				Figure: Bytes, Unit: "B", Against: Plain, AtMost: 2}}},
 		{ID: "catch-up", Kind: CatchUp, Load: FirstLoad, Sides: "bo", Lines: []Line{
-			{Title: fmt.Sprintf("A node that was away for %d s under half of the first row's load catches up", AwaySpans*span), Figure: Wait, Unit: "s", AtMost: 15}}},
+			{Title: fmt.Sprintf("Catch-up time of a node that was down for %d s, at half the throughput of small batches", AwaySpans*span),
+				Figure: Wait, Unit: "s", AtMost: 15}}},
 		{ID: "catch-up-transactions", Kind: TransactionsCatchUp, Load: ledger, Sides: "bo", Lines: []Line{
-			{Title: fmt.Sprintf("A broker that was away for %.0f s catches up with 8 producers of small transactions", BrokerAway.Seconds()), Figure: Wait, Unit: "s", AtMost: 15},
-			{Title: "The same: their rate meanwhile, of that before it left", Figure: Kept, Unit: "%"}}},
+			{Title: fmt.Sprintf("Catch-up time of a broker that was suspended for %.0f s, with 8 producers of small transactions",
+				BrokerAway.Seconds()), Figure: Wait, Unit: "s", AtMost: 15},
+			{Title: "Rate that producers of small transactions keep while a broker catches up", Figure: Kept, Unit: "%"}}},
 		{ID: "idle", Kind: Idle, Load: Load{Partitions: 6}, Sides: "bo", Lines: []Line{
-			{Title: "An idle node: CPU", Figure: IdleCPU, Unit: "% of a core", AtMost: 1.5},
-			{Title: "An idle node: memory", Figure: Resident, Unit: "MiB"}}},
+			{Title: "CPU of an idle node", Figure: IdleCPU, Unit: "% of a core", AtMost: 1.5},
+			{Title: "Memory of an idle node", Figure: Resident, Unit: "MiB"}}},
 	}
 }
 

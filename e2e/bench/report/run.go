@@ -108,11 +108,12 @@ func Median(vs []float64) float64 {
 const (
 	samplesFile = "samples.json"
 	chartFile   = "performance.svg"
+	// The pages that a whole run rewrites, relative to the manual's directory.
 	figuresPage = "reference/performance.md"
-	goalsPage   = "internals/benchmark.md"
-	// What a run writes into the manual stands between these lines.
-	pageBegin = "<!-- make bench writes from here -->"
-	pageEnd   = "<!-- to here -->"
+	resultsPage = "../e2e/bench/results.md"
+	// A generated table stands between these lines. The first one names the table.
+	sectionBegin = "<!-- make bench writes %s from here -->"
+	sectionEnd   = "<!-- to here -->"
 )
 
 // Save writes the samples into a directory, with the tables and the chart.
@@ -153,26 +154,45 @@ func readFile(path string) (*Run, error) {
 	return r, nil
 }
 
-// Publish writes the tables and the chart of a whole run into the manual's directory.
+// section is a generated part of a page.
+type section struct{ page, name, text string }
+
+func (r *Run) sections() []section {
+	return []section{
+		{figuresPage, "the headline table", r.Headlines()},
+		{figuresPage, "the one-broker table", r.BesideOneBroker()},
+		{figuresPage, "the CPU table", r.Sizing()},
+		{resultsPage, "the full table", r.Table()},
+		{resultsPage, "the goals", r.Goals()},
+	}
+}
+
+// Publish writes the tables and the chart of a whole run into the manual, whose directory is docs, and into the
+// page of results beside the benchmark.
 func (r *Run) Publish(docs string) error {
 	if !r.Whole {
 		return errors.New("the run is partial or failed, so the manual stays as it is")
 	}
-	figures := "![Lockstep's figures as multiples of a native cluster's](../images/" + chartFile + ")\n\n" + r.Table() + r.Sizing() + r.BesideOneBroker()
-	return errors.Join(writeSection(filepath.Join(docs, figuresPage), figures), writeSection(filepath.Join(docs, goalsPage), r.Goals()),
-		os.WriteFile(filepath.Join(docs, "images", chartFile), []byte(r.Chart()), 0o644))
+
+	err := os.WriteFile(filepath.Join(docs, "images", chartFile), []byte(r.Chart()), 0o644)
+	for _, s := range r.sections() {
+		err = errors.Join(err, s.write(docs))
+	}
+	return err
 }
 
-// writeSection replaces what stands between pageBegin and pageEnd.
-func writeSection(path, text string) error {
+// write replaces what stands between the section's two marker lines.
+func (s section) write(docs string) error {
+	path, begin := filepath.Join(docs, s.page), fmt.Sprintf(sectionBegin, s.name)
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	before, rest, _ := strings.Cut(string(raw), pageBegin)
-	_, after, ok := strings.Cut(rest, pageEnd)
+
+	before, rest, _ := strings.Cut(string(raw), begin)
+	_, after, ok := strings.Cut(rest, sectionEnd)
 	if !ok {
-		return fmt.Errorf("%s lacks the lines %q and %q: put them back", path, pageBegin, pageEnd)
+		return fmt.Errorf("%s does not have the lines %q and %q: put them back", path, begin, sectionEnd)
 	}
-	return os.WriteFile(path, []byte(before+pageBegin+"\n\n"+text+"\n"+pageEnd+after), 0o644)
+	return os.WriteFile(path, []byte(before+begin+"\n\n"+s.text+"\n"+sectionEnd+after), 0o644)
 }

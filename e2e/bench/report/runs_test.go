@@ -69,7 +69,7 @@ func TestForecastMayErrByTwoEitherWay(t *testing.T) {
 		r, s := &Run{}, Sample{}
 		s.SetForecast(foretold, 10)
 		r.Add("restore", Lockstep, s)
-		hasLines(t, r.Goals(), "| restore | foretold_over_real | 0.5 to 2 × | "+met+" |")
+		hasLines(t, r.Goals(), "| restore | Estimated time divided by actual time, for a restore | 0.5 to 2 × | "+met+" |")
 	}
 }
 
@@ -77,5 +77,6 @@ func TestLatencyIsNotInTheMedianOverFlushed(t *testing.T) {
 	r := &Run{}
 	r.Add(largeRow, Lockstep, Sample{MiB: 2, P99: 1})
 	r.Add(largeRow, Flushed, Sample{MiB: 1, P99: 9})
-	hasLines(t, r.Goals(), "| median over flushed | mib_per_second | ≥ 2 | yes |")
+	hasLines(t, r.Goals(),
+		"| median over flushed | Median of the producers' throughput rows (ratio: to the flushed native cluster) | ≥ 2 | yes |")
 }

@@ -27,7 +27,8 @@ func (r *Run) results() (all []result) {
 		produces := row.Kind == Throughput || row.Kind == PerfTest
 		if !produces && len(overFlushed) > 0 {
 			all = append(all, result{row: "median over flushed", ratio: Median(overFlushed), batch: [2]float64{math.NaN(), math.NaN()},
-				Line: Line{Title: "Median of these rows, against `flush.messages=1`", Figure: MiB, Against: Flushed, AtLeast: 2}})
+				Line: Line{Title: "Median of the producers' throughput rows (ratio: to the flushed native cluster)",
+					Figure: MiB, Against: Flushed, AtLeast: 2}})
 			overFlushed = nil
 		}
 		if r.Samples[row.ID] == nil {
@@ -51,7 +52,7 @@ func (r *Run) results() (all []result) {
 	}
 	if peaks := r.peaks(); len(peaks) > 0 {
 		all = append(all, result{row: "any", of: peaks, ratio: math.NaN(), batch: [2]float64{math.NaN(), math.NaN()},
-			Line: Line{Title: "Most memory of a node in any row", Figure: Peak, Unit: "MiB", AtMost: BudgetMiB}})
+			Line: Line{Title: "Peak memory of a node in any workload", Figure: Peak, Unit: "MiB", AtMost: BudgetMiB}})
 	}
 	return all
 }
@@ -130,7 +131,22 @@ func (r *Run) Text() string {
 	if r.Resumed > 0 {
 		builds += fmt.Sprintf(", measured in %d parts", r.Resumed+1)
 	}
-	return builds + ".\n\n" + r.Details() + "\n" + r.Table() + r.Sizing() + r.BesideOneBroker() + "\n" + r.Goals() + r.Variants()
+	return builds + ".\n\n" + r.Details() + "\n" + r.Table() +
+		titled("CPU of one machine, in thousandths of a core for each MiB/s", r.Sizing()) +
+		titled("Compared with one plain broker", r.BesideOneBroker()) + titled("Goals", r.Goals()) + r.Variants()
+}
+
+// titled puts a heading above a table, unless the table is empty.
+func titled(heading, table string) string {
+	if table == "" {
+		return ""
+	}
+	return "\n## " + heading + "\n\n" + table
+}
+
+// conditions says on which machine, and for how long, the figures were measured.
+func (r *Run) conditions() string {
+	return fmt.Sprintf("Measured on %s. Each figure is the median of up to %d rounds of %d s.", r.Machine, r.Rounds, r.Span)
 }
 
 // Table has a line for each figure. Sides without samples have no column.
@@ -139,7 +155,7 @@ func (r *Run) Table() string {
 	shown := slices.DeleteFunc(slices.Clone(sides), func(side string) bool {
 		return !slices.ContainsFunc(results, func(x result) bool { return !math.IsNaN(x.at(side)) })
 	})
-	head := []string{"Workload", "Batch in bytes: Lockstep, native", "Unit"}
+	head := []string{"Measurement", "Batch in bytes: Lockstep, native", "Unit"}
 	for _, side := range shown {
 		head = append(head, Names[side])
 	}
@@ -162,20 +178,16 @@ func (r *Run) Table() string {
 		}
 		lines = append(lines, append(cells, ratio(x.ratio)))
 	}
-	return fmt.Sprintf("%s. Medians of up to %d rounds of %d s. The ratio is Lockstep's figure over the native cluster's; for traffic, over the plain broker's; or over what the row names.\n\n%s",
-		r.Machine, r.Rounds, r.Span, markdown(lines))
+	return r.conditions() + " The ratio is Lockstep's figure divided by the native cluster's, unless the row names another base.\n\n" +
+		markdown(lines)
 }
 
-// Goals has a line for each figure that has a goal. It is for developers, so it names rows by id.
+// Goals has a line for each figure that has a goal. It also gives the id by which ROWS selects the row.
 func (r *Run) Goals() string {
-	lines := [][]string{{"Row", "Figure", "Goal", "Met"}}
+	lines := [][]string{{"Row", "Measurement", "Goal", "Met"}}
 	for _, x := range r.results() {
-		figure := x.Figure
-		if x.Over != "" {
-			figure += " over " + x.Over
-		}
 		if goal, met := x.goal(); goal != none {
-			lines = append(lines, []string{x.row, figure, goal, met})
+			lines = append(lines, []string{x.row, x.Title, goal, met})
 		}
 	}
 	return markdown(lines)
@@ -183,8 +195,8 @@ func (r *Run) Goals() string {
 
 // Sizing is the CPU that one of three machines needs for each MiB/s that clients write.
 func (r *Run) Sizing() string {
-	lines := [][]string{{"Batches", "Bytes of a batch", "Node and broker", "Of that, the node", "MiB/s for each core", "A native broker"}}
-	for _, row := range [][2]string{{smallestRow, "Smallest (4 records in flight)"}, {FirstRow, "Small (the first row)"}, {largeRow, "Large"}} {
+	lines := [][]string{{"Batches", "Batch size in bytes", "Node and broker", "Node alone", "MiB/s for each core", "Native broker"}}
+	for _, row := range [][2]string{{smallestRow, "Smallest"}, {FirstRow, "Small"}, {largeRow, "Large"}} {
 		if cost := r.Median(row[0], Lockstep, NodeCost); !math.IsNaN(cost) {
 			lines = append(lines, []string{row[1], number(r.Median(row[0], Lockstep, Batch)), number(cost),
 				number(r.Median(row[0], Lockstep, ProxyCost)), number(1000 / cost), number(r.Median(row[0], Native, NodeCost))})
@@ -193,7 +205,7 @@ func (r *Run) Sizing() string {
 	if len(lines) == 1 {
 		return ""
 	}
-	return "\nThe CPU of one of the three machines, in thousandths of a core for each MiB/s that clients write to the cluster:\n\n" + markdown(lines)
+	return markdown(lines)
 }
 
 // details are the columns of Details.
@@ -203,7 +215,7 @@ var details = [][2]string{
 	{ClientCPU, "cores: client"}, {ProxyCPU, "proxies"}, {BrokerCPU, "brokers"}, {CompilerCPU, "of that JIT"},
 	{RestingCPU, "resting sides"}, {MachineCPU, "machine"}, {Drain, "drain, ms"}, {P50, "p50, ms"}, {P99, "p99, ms"},
 	{Queue, "p50 queue"}, {Commit, "commit"}, {Visible, "visible"}, {Written, "written per byte"}, {Peak, "node, MiB"},
-	{Foretold, "foretold, s"}, {Left, "real, s"},
+	{Foretold, "estimated, s"}, {Left, "actual, s"},
 }
 
 // Details has a line for each row and side: the range of its figure, and what it cost.

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// longMark is in the output of a test that -short leaves out. See docs/internals/testing.md.
+// longMark is in the output of a test that -short leaves out. See docs/internals/development.md.
 const longMark = ": long: "
 
 // event is a line of go test -json.

@@ -22,11 +22,13 @@ var (
 	notOurs   = regexp.MustCompile(`^(\.git|\.cache|bin|data|dist)$|/(node_modules|testdata)$`)
 )
 
-// pages returns the text of the manual's pages by path.
+// pages returns the text of the manual's pages, and of those beside the tests, by path.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	all := make(map[string]string)
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "e2e/*.md", "e2e/*/*.md"} {
+	patterns := []string{"*.md", "docs/*.md", "docs/*/*.md", "e2e/*.md", "e2e/*/*.md", "deploy/*/*.md",
+		"fsm/*/*.md", "internal/*/*.md", "internal/*/*/*.md"}
+	for _, pattern := range patterns {
 		names, err := fs.Glob(root, pattern)
 		if err != nil || len(names) == 0 {
 			t.Fatalf("%d pages are %s: %v", len(names), pattern, err)
