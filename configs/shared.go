@@ -10,7 +10,7 @@ import (
 
 // Shared returns the settings that should be the same on all nodes, as KEY=VALUE with a line break
 // between them. Each may differ while it is changed node by node. It leaves out those that have no
-// effect on this node. docs/reference/shared-settings.md says what a difference means.
+// effect on this node. docs/operating/configuration.md says what a difference means.
 // members are addresses that the keyword cluster of allowed_clients admits.
 func (c Config) Shared(members ...netip.Addr) string {
 	paths := sharedByAll

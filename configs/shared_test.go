@@ -9,7 +9,7 @@ import (
 func TestSharedSettings(t *testing.T) {
 	c := Default().Resolve()
 	c.Backup.To = "/backup"
-	page, err := os.ReadFile("../docs/reference/shared-settings.md")
+	page, err := os.ReadFile("../docs/operating/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}

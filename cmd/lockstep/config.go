@@ -15,7 +15,9 @@ import (
 	"lockstep/internal/node"
 )
 
-// configReport is the result of lockstep config.
+// configReport is the result of lockstep config, and its JSON. The checks run in three steps, each only if the one before passed:
+// the file is parsed, the values are validated, and the key files and data_dir are read. If parsing fails, there are no settings.
+// Each value is a string, written as it would be after --set.
 type configReport struct {
 	File     string            `json:"file"`
 	Valid    bool              `json:"valid"`

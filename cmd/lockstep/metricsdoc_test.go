@@ -28,13 +28,20 @@ import (
 )
 
 var (
-	descName   = regexp.MustCompile(`fqName: "(lockstep_[a-z_]+)"`)
+	// descText matches a prometheus.Desc, which shows its parts only through String.
+	descText   = regexp.MustCompile(`fqName: "(lockstep_[a-z_]+)", help: "([^"]*)",.* constLabels: \{(.*)\}, variableLabels: \{(.*)\}\}`)
+	labelName  = regexp.MustCompile(`(?:^|,)(\w+)`)
 	metricName = regexp.MustCompile(`lockstep_[a-z_]+`)
-	tableRow   = regexp.MustCompile("(?m)^\\| `(lockstep_[a-z_]+)")
 )
 
-// registered are the names of all metrics of ours.
-func registered(t *testing.T) map[string]bool {
+// metric is the declaration of one of our metrics.
+type metric struct {
+	help   string
+	labels []string
+}
+
+// registered returns all our metrics, by name.
+func registered(t *testing.T) map[string]*metric {
 	t.Helper()
 	srv, err := server.New(server.Config{Listeners: []server.Listener{{Name: "PLAINTEXT", Addr: "127.0.0.1:0"}}, Upstream: "127.0.0.1:1"}, nil, nil)
 	if err != nil {
@@ -55,11 +62,18 @@ func registered(t *testing.T) map[string]bool {
 		c.Describe(descs)
 	}
 	close(descs)
-	names := make(map[string]bool)
+	names := make(map[string]*metric)
 	for d := range descs {
-		if m := descName.FindStringSubmatch(d.String()); m != nil {
-			names[m[1]] = true
+		m := descText.FindStringSubmatch(d.String())
+		if m == nil {
+			t.Fatalf("cannot read %s: the name must begin with lockstep_, and the help text must have no quotes", d)
 		}
+
+		declared := &metric{help: m[2]}
+		for _, label := range labelName.FindAllStringSubmatch(m[3]+","+m[4], -1) {
+			declared.labels = append(declared.labels, label[1])
+		}
+		names[m[1]] = declared
 	}
 	if len(names) < 20 {
 		t.Fatalf("only %d metrics: %v", len(names), names)
@@ -67,32 +81,7 @@ func registered(t *testing.T) map[string]bool {
 	return names
 }
 
-// The table of metrics in docs/reference/metrics.md has every metric there is, and no other.
-func TestEveryMetricIsDocumented(t *testing.T) {
-	t.Parallel()
-	raw, err := os.ReadFile("../../docs/reference/metrics.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	documented := make(map[string]bool)
-	for _, m := range tableRow.FindAllStringSubmatch(string(raw), -1) {
-		documented[m[1]] = true
-	}
-	names := registered(t)
-	for name := range names {
-		if !documented[name] {
-			t.Errorf("%s is not in the table of docs/reference/metrics.md", name)
-		}
-	}
-	for name := range documented {
-		if !names[name] {
-			t.Errorf("docs/reference/metrics.md has %s, which does not exist", name)
-		}
-	}
-}
-
-// Alerts and dashboard use metrics that exist; each alert has a row in
-// docs/operating/monitoring.md and a case in the rules' own tests (make rules).
+// Alerts and dashboard use metrics that exist, and each alert has a case in the rules' own tests (make rules).
 func TestAlertsAndDashboard(t *testing.T) {
 	t.Parallel()
 	names := registered(t)
@@ -103,8 +92,8 @@ func TestAlertsAndDashboard(t *testing.T) {
 		}
 		return string(raw)
 	}
-	rules, cases, dashboard, docs := read("deploy/prometheus/lockstep.rules.yml"), read("deploy/prometheus/lockstep.rules_test.yml"),
-		read("deploy/grafana/lockstep.json"), read("docs/operating/monitoring.md")
+	rules, cases, dashboard := read("deploy/prometheus/lockstep.rules.yml"), read("deploy/prometheus/lockstep.rules_test.yml"),
+		read("deploy/grafana/lockstep.json")
 	if !json.Valid([]byte(dashboard)) {
 		t.Error("the dashboard is no JSON")
 	}
@@ -114,7 +103,7 @@ func TestAlertsAndDashboard(t *testing.T) {
 			t.Errorf("the %s use only %v", file, used)
 		}
 		for _, name := range used {
-			if !names[name] && !strings.HasPrefix(name, "lockstep_rules") {
+			if names[name] == nil && !strings.HasPrefix(name, "lockstep_rules") {
 				t.Errorf("the %s use %s, which does not exist", file, name)
 			}
 		}
@@ -130,15 +119,12 @@ func TestAlertsAndDashboard(t *testing.T) {
 		if !strings.Contains(cases, `alertname="`+name+`"`) {
 			t.Errorf("no case makes %s fire", name)
 		}
-		if !strings.Contains(docs, "| `"+name+"`") {
-			t.Errorf("docs/operating/monitoring.md does not say what to do about %s", name)
-		}
 	}
 }
 
 func TestReplacementsOfJMXAlertsExist(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/reference/jmx.md")
+	page, err := os.ReadFile("../../docs/reference/alerts.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,8 +140,8 @@ func TestReplacementsOfJMXAlertsExist(t *testing.T) {
 
 	metrics := registered(t)
 	for _, name := range named {
-		if !metrics[name] && !strings.Contains(string(rules), "alert: "+name+"\n") {
-			t.Errorf("docs/reference/jmx.md has %s, which does not exist", name)
+		if metrics[name] == nil && !strings.Contains(string(rules), "alert: "+name+"\n") {
+			t.Errorf("docs/reference/alerts.md has %s, which does not exist", name)
 		}
 	}
 }

@@ -7,11 +7,15 @@ import (
 )
 
 var (
-	ageDesc      = prometheus.NewDesc("lockstep_backup_age_seconds", "Age of the last complete point; without one, the time since this node started.", nil, nil)
+	ageDesc = prometheus.NewDesc("lockstep_backup_age_seconds",
+		"Age of the last complete restore point, or the time since this node started if there is none.", nil, nil)
 	uploadedDesc = prometheus.NewDesc("lockstep_backup_uploaded_bytes_total", "Bytes that this node has written to the store.", nil, nil)
-	unstoredDesc = prometheus.NewDesc("lockstep_backup_unstored_offsets_total", "Offsets that were deleted before this node could store them.", nil, nil)
-	verifiedDesc = prometheus.NewDesc("lockstep_backup_proven_age_seconds", "Time since all that the newest point needed was read back; without that, the time since this node started.", nil, nil)
-	damagedDesc  = prometheus.NewDesc("lockstep_backup_damaged_generations", "Generations of which an object is lost or cannot be read.", nil, nil)
+	unstoredDesc = prometheus.NewDesc("lockstep_backup_unstored_offsets_total",
+		"Offsets that were deleted before this node could back them up.", nil, nil)
+	verifiedDesc = prometheus.NewDesc("lockstep_backup_proven_age_seconds",
+		"Time since the newest restore point was read back in full, or since this node started if none was.", nil, nil)
+	damagedDesc = prometheus.NewDesc("lockstep_backup_damaged_generations",
+		"Generations of the backup in which an object is lost or unreadable.", nil, nil)
 	readBackDesc = prometheus.NewDesc("lockstep_backup_read_back_bytes_total", "Bytes that this node has read back from the store.", nil, nil)
 
 	started = time.Now()

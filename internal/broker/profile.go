@@ -5,25 +5,26 @@ import "strings"
 // Profile says how to append to a broker, and where the broker differs from Kafka. It is
 // the result of an Examiner, and immutable.
 type Profile struct {
-	AppendMode AppendMode `json:"append_mode"`
-	// Reason says why the mode is serial, or why the broker could not be examined.
+	AppendMode AppendMode `json:"append_mode"` // how the node writes to the broker
+	// Reason is why the append mode is serial, or why the broker could not be tested.
 	Reason string `json:"reason,omitempty"`
-	// Effect says what the append mode means for an operator.
-	Effect string `json:"effect,omitempty"`
+	Effect string `json:"effect,omitempty"` // what the append mode means for an operator
 	// RefusedCodecs are the compression codecs that the broker rejects. No node proposes such a batch.
 	RefusedCodecs []string `json:"refused_codecs,omitempty"`
 	ReadDefects
-	Transactions TransactionSupport `json:"transactions,omitzero"`
-	// Limitations are the other differences. nil: not examined yet.
+	Transactions TransactionSupport `json:"transactions,omitzero"` // whether the broker can store transactions
+	// Limitations are the broker's other differences from Kafka.
+	//
+	// It is nil until the broker has been examined.
 	Limitations []Limitation `json:"limitations,omitempty"`
 }
 
 // ReadDefects are mistakes in a broker's responses to consumers. Only brokers in serial mode are
 // examined for them.
 type ReadDefects struct {
-	// WaitsPerPartition says that a Fetch waits the full fetch.max.wait.ms for each partition in turn.
+	// WaitsPerPartition is true if a Fetch waits the full fetch.max.wait.ms for each partition in turn.
 	WaitsPerPartition bool `json:"waits_per_partition,omitempty"`
-	// NoTimeSearch says that a search by timestamp returns an unrelated offset.
+	// NoTimeSearch is true if a search by timestamp returns an unrelated offset.
 	NoTimeSearch bool `json:"no_time_search,omitempty"`
 }
 
@@ -42,8 +43,8 @@ const (
 
 // Limitation is one difference from Kafka, and what it means for an operator.
 type Limitation struct {
-	What   string `json:"what"`
-	Effect string `json:"effect"`
+	What   string `json:"what"`   // how the broker differs
+	Effect string `json:"effect"` // what the difference means for users
 }
 
 // AllLimitations returns every limitation, for display to an operator.

@@ -11,7 +11,7 @@ type Marker struct {
 // TransactionSupport says whether a broker can hold transactions. The zero value means not tested yet. A Reason without Examined
 // means that the test keeps failing without a result.
 type TransactionSupport struct {
-	Examined bool   `json:"examined,omitempty"`
-	Able     bool   `json:"able,omitempty"`
-	Reason   string `json:"reason,omitempty"` // why not, and what to do
+	Examined bool   `json:"examined,omitempty"` // true if the broker has been tested
+	Able     bool   `json:"able,omitempty"`     // true if it can store transactions
+	Reason   string `json:"reason,omitempty"`   // why it cannot, and what to do
 }

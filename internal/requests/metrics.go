@@ -19,8 +19,8 @@ func newStages() stages {
 			Buckets: []float64{.0005, .001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10}})
 	}
 	return stages{
-		commit:  stage("produce_commit_seconds", "From a batch's proposal to its verdict: the wait for an entry, the log, a majority."),
-		visible: stage("produce_visible_seconds", "From a batch's verdict until this node's broker has it."),
+		commit:  stage("produce_commit_seconds", "Histogram of the time from a batch's proposal to its commit, including the wait for an entry."),
+		visible: stage("produce_visible_seconds", "Histogram of the time from a batch's commit until this node's broker has it."),
 	}
 }
 

@@ -128,14 +128,17 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	enabledDesc   = desc("transactions_enabled", "1 if transactions may begin.")
-	openDesc      = desc("transactions_open", "On the coordinator: transactions that are open or ending.")
-	idsDesc       = desc("transactional_ids", "On the coordinator: transactional ids in the catalog.")
-	endedDesc     = desc("transactions_ended_total", "Transactions that this node ended as the coordinator.", "outcome")
-	timeoutsDesc  = desc("transaction_timeouts_total", "Transactions that it aborted after their timeout.")
-	forgottenDesc = desc("transactional_ids_forgotten_early_total", "Transactional ids that it forgot because of transactions.max_ids.")
+	enabledDesc = desc("transactions_enabled", "1 if transactions may begin.")
+	openDesc    = desc("transactions_open", "On the coordinator: transactions that are ongoing or prepared.")
+	idsDesc     = desc("transactional_ids", "On the coordinator: the number of transactional ids.")
+	endedDesc   = desc("transactions_ended_total",
+		"Transactions that this node completed as the coordinator, by outcome: commit or abort.", "outcome")
+	timeoutsDesc  = desc("transaction_timeouts_total", "Transactions that this node aborted after their timeout.")
+	forgottenDesc = desc("transactional_ids_forgotten_early_total", "Transactional ids that were evicted early because of transactions.max_ids.")
 	endingDesc    = desc("transaction_ending_seconds", "On the coordinator: the longest time that a decided transaction has waited for its markers, 0 if none waits.")
-	oldestDesc    = desc("transaction_oldest_open_seconds", "On a Raft group's leader: the age of the oldest transaction that holds back a stable offset, 0 if there is none.", "group")
+	oldestDesc    = desc("transaction_oldest_open_seconds",
+		"On a Raft group's leader: time since this node first saw the oldest transaction that holds back a stable offset, or 0.",
+		"group")
 )
 
 // Describe implements prometheus.Collector.

@@ -70,8 +70,9 @@ func (r *request) replace(req kmsg.Request) (err error) {
 
 var (
 	descFetchSessions       = prometheus.NewDesc("lockstep_fetch_sessions", "Fetch sessions of consumers.", nil, nil)
-	descFetchSessionBytes   = prometheus.NewDesc("lockstep_fetch_session_bytes", "Memory that is counted for fetch sessions.", nil, nil)
-	descFetchSessionsDenied = prometheus.NewDesc("lockstep_fetch_sessions_denied_total", "Fetch requests that could not open or enlarge a session.", nil, nil)
+	descFetchSessionBytes   = prometheus.NewDesc("lockstep_fetch_session_bytes", "Estimated memory of the fetch sessions.", nil, nil)
+	descFetchSessionsDenied = prometheus.NewDesc("lockstep_fetch_sessions_denied_total",
+		"Fetch requests that could not open or enlarge a session. If it keeps rising, raise limits.memory_budget.", nil, nil)
 )
 
 func (s *Server) collectFetchSessions(ch chan<- prometheus.Metric) {

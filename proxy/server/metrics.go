@@ -54,15 +54,17 @@ func newMetrics() *metrics {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: "lockstep", Name: name, Help: help}, labels)
 	}
 	m := &metrics{
-		requests: counter("requests_total", "Requests of clients, by the first error in the response: Kafka's name, NONE, or closed if the connection was closed instead of a response.", "api", "version", "error"),
-		in:       counter("request_bytes_total", "Bytes of clients' requests.", "api"),
-		out:      counter("response_bytes_total", "Bytes of responses to clients.", "api"),
+		requests: counter("requests_total",
+			"Client requests, by the first error in the response: Kafka's name, NONE, or `closed` if the connection was closed.",
+			"api", "version", "error"),
+		in:  counter("request_bytes_total", "Bytes of client requests, including refused ones.", "api"),
+		out: counter("response_bytes_total", "Bytes of responses to clients.", "api"),
 		throttled: prometheus.NewCounter(prometheus.CounterOpts{Namespace: "lockstep", Name: "produce_throttle_seconds_total",
 			Help: "Throttle times that producers were given for exceeding producer_byte_rate."}),
 		outdated: prometheus.NewCounter(prometheus.CounterOpts{Namespace: "lockstep", Name: "outdated_requests_total",
-			Help: "Requests that were refused because their version or message format is older than Kafka 4 accepts."}),
+			Help: "Requests refused because they are older than Kafka 4 accepts. The log names each such client once."}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Namespace: "lockstep", Name: "request_seconds",
-			Help:    "From the last byte of a request until the response is written; a Fetch may wait for records.",
+			Help:    "Histogram of the time from a request's last byte until its response is written. A Fetch may wait for records.",
 			Buckets: []float64{.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 30}}, []string{"api"}),
 	}
 	m.notAllowed = counter("connections_not_allowed_total", "Connections that were closed because the client's address is not in allowed_clients.", "listener")
@@ -115,7 +117,7 @@ func errorName(code int16) string {
 
 // A Server is a Prometheus collector of its connections and their requests.
 
-var descConnections = prometheus.NewDesc("lockstep_client_connections", "Connections of clients.", []string{"listener"}, nil)
+var descConnections = prometheus.NewDesc("lockstep_client_connections", "Open client connections.", []string{"listener"}, nil)
 
 // Describe implements prometheus.Collector.
 func (s *Server) Describe(ch chan<- *prometheus.Desc) {

@@ -46,20 +46,22 @@ type Disk struct{ Free, Total int64 }
 type Report struct {
 	// Room is the free space of the fullest disk, minus the committed bytes that the broker has yet to store.
 	Room    int64 `json:"room_bytes"`
-	Reserve int64 `json:"reserve_bytes"`
-	Low     bool  `json:"low,omitempty"`
-	// FullIn is the estimated time until the reserve is reached, in seconds; 0 if free space is not shrinking.
+	Reserve int64 `json:"reserve_bytes"` // the space that must stay free
+	Low     bool  `json:"low,omitempty"` // true if the reserve is reached
+	// FullIn is the estimated time until the reserve is reached. It is absent if free space is not shrinking.
 	FullIn float64 `json:"full_in_seconds,omitempty"`
-	// InDataDir is set if the fullest disk is that of data_dir, and holds no topics.
+	// InDataDir is true if the fullest disk is that of data_dir, and holds no topics.
 	InDataDir bool `json:"in_data_dir,omitempty"`
-	// BrokerUnknown is set if the broker's disks are unknown, so that only data_dir is monitored.
+	// BrokerUnknown is true if the broker's disks are unknown, so that only data_dir is monitored.
 	BrokerUnknown bool `json:"broker_unknown,omitempty"`
-	// Spare is the total free space of the broker's disks above their reserves, minus the bytes that it has yet to store. It
-	// is nil if the disks are unknown.
+	// Spare is the free space of all the broker's disks above their reserves, minus the bytes that the broker has yet to store. It is
+	// absent if the disks are unknown.
 	Spare *int64 `json:"spare_bytes,omitempty"`
-	// CopiesWait is set while the reserve blocks a restore or a replica copy.
+	// CopiesWait is true while a restore or a copy waits for free space.
 	CopiesWait bool `json:"copies_wait,omitempty"`
-	// Largest is set only while copies are blocked, space is low, or it will be low within WarnAhead.
+	// Largest is the list of the largest topics. It is present while space is low or soon will be, or while copies wait.
+	//
+	// WarnAhead says how soon.
 	Largest []TopicSize `json:"largest_topics,omitempty"`
 }
 
@@ -78,8 +80,8 @@ func (r *Report) BrokerSpare() (bytes int64, known bool) {
 
 // TopicSize is a topic's size on the broker.
 type TopicSize struct {
-	Topic string `json:"topic"`
-	Bytes int64  `json:"bytes"`
+	Topic string `json:"topic"` // the topic's name
+	Bytes int64  `json:"bytes"` // the topic's size
 }
 
 // Config are the settings of a Guard.

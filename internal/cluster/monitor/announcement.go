@@ -93,15 +93,15 @@ type GroupReport struct {
 
 // LagReport is how far a node's broker is behind the node's state machine of a group.
 type LagReport struct {
-	// LagBytes is the size of the entries that the broker lacks. Entries that the Raft log no
-	// longer holds are not counted.
+	// LagBytes is the size of the entries that the broker does not have yet, as far as its node's Raft log still holds them.
 	LagBytes int64 `json:"lag_bytes"`
-	// LagSeconds is the minimum age of the oldest entry that the broker lacks.
+	// LagSeconds is a lower bound for the age of the oldest entry that the broker does not have yet.
 	LagSeconds float64 `json:"lag_seconds"`
-	// QueuedBytes and QueuedBatches wait in memory for the broker.
-	QueuedBytes   int64 `json:"queued_bytes"`
+	// QueuedBytes is the size of the batches that wait in memory for the broker.
+	QueuedBytes int64 `json:"queued_bytes"`
+	// QueuedBatches is the number of batches that wait in memory for the broker.
 	QueuedBatches int64 `json:"queued_batches"`
-	// CatchUpSeconds is the time until the broker has caught up with the leader. It is 0 unless the broker is behind and gains.
+	// CatchUpSeconds is the time until the broker has caught up with the leader. It is present only while the lag shrinks.
 	CatchUpSeconds float64 `json:"catch_up_seconds_left,omitempty"`
 }
 

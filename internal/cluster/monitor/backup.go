@@ -56,12 +56,12 @@ type BackupLoad struct {
 
 // RestoreReport is a node's unfinished restore.
 type RestoreReport struct {
-	Topic   string `json:"topic,omitempty"` // empty when a whole backup is restored
-	Topics  int    `json:"topics"`
-	PointMs int64  `json:"point_ms"`
-	Bytes   int64  `json:"bytes"`
-	Total   int64  `json:"total"`
-	Problem string `json:"problem,omitempty"`
+	Topic   string `json:"topic,omitempty"`   // the topic, unless a whole backup is restored
+	Topics  int    `json:"topics"`            // the number of topics
+	PointMs int64  `json:"point_ms"`          // the restore point, in milliseconds since 1970
+	Bytes   int64  `json:"bytes"`             // bytes restored so far
+	Total   int64  `json:"total"`             // bytes to restore in total
+	Problem string `json:"problem,omitempty"` // why the restore does not advance
 }
 
 // BackupReports returns the backup reports of the nodes whose broker is up. Any goroutine.

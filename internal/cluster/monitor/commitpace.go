@@ -27,11 +27,14 @@ const (
 
 // SyncReport says how long the disk of a node's data_dir takes to write and sync. Older builds send none.
 type SyncReport struct {
+	// UsualSeconds is the median time of recent writes, including their fsync.
 	UsualSeconds float64 `json:"usual_seconds"`
-	LeastSeconds float64 `json:"least_seconds"` // the least usual time within SlowAfter
-	MostSeconds  float64 `json:"most_seconds"`  // the most within recentFor, or a stall
-	StallSeconds float64 `json:"stall_seconds"` // the longest stall within stallShownFor
-	Slow         bool    `json:"slow,omitempty"`
+	LeastSeconds float64 `json:"least_seconds"` // the lowest usual_seconds within the last 3 s
+	// MostSeconds is the highest usual_seconds or the longest stall within the last 10 s.
+	MostSeconds  float64 `json:"most_seconds"`
+	StallSeconds float64 `json:"stall_seconds"` // the longest stall within the last minute
+	// Slow is true if writes have taken 100 ms or more, and still take at least 75 ms.
+	Slow bool `json:"slow,omitempty"`
 }
 
 // Usual returns UsualSeconds for a message.

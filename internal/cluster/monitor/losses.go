@@ -12,8 +12,9 @@ import (
 
 // LossReport says how often a node has lately lost leadership without a plan; see fitness.Losses.
 type LossReport struct {
-	Count          int     `json:"count"`
-	BackoffSeconds float64 `json:"backoff_seconds"` // until it may be given leadership again
+	Count int `json:"count"` // how often the node has lost leadership
+	// BackoffSeconds is the time until the node may be given leadership again.
+	BackoffSeconds float64 `json:"backoff_seconds"`
 }
 
 // KeepsFailing reports whether the node is kept from leading for more than a single loss.

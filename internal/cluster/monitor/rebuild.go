@@ -17,12 +17,12 @@ const (
 
 // RebuildStatus is the progress of one topic's rebuild on a node.
 type RebuildStatus struct {
-	Topic   string    `json:"topic"`
-	TopicID uint64    `json:"topic_id"`
-	Stage   string    `json:"stage"`
-	Reason  string    `json:"reason,omitempty"`
-	Since   time.Time `json:"since"`
-	// Progress has the percent and the time left of a verification or a search that is under way.
+	Topic   string    `json:"topic"`            // the topic's name
+	TopicID uint64    `json:"topic_id"`         // Lockstep's topic number, not Kafka's UUID
+	Stage   string    `json:"stage"`            // the current step of the rebuild
+	Reason  string    `json:"reason,omitempty"` // what the step waits for
+	Since   time.Time `json:"since"`            // when the step began
+	// Progress is the percentage and the time left of a running verification or search.
 	Progress string `json:"progress,omitempty"`
 }
 

@@ -10,43 +10,47 @@ import (
 // RecoveryReport is a node's report on its Raft logs, on copies from peers and on damage that
 // it found. Counters begin with the process.
 type RecoveryReport struct {
-	Log  LogReport   `json:"log"`
-	Copy *CopyReport `json:"copy,omitempty"` // nil if nothing is copied
+	Log LogReport `json:"log"` // the size of the node's Raft logs
+	// Copy is present while the node copies partitions from its peers.
+	Copy *CopyReport `json:"copy,omitempty"`
 
-	Copied int64 `json:"copied_bytes"` // received from peers
-	// Throttle is nil on a witness, and on builds without a copy throttle.
+	Copied int64 `json:"copied_bytes"` // bytes copied from peers
+	// Throttle is the input of the throttle that slows copies in favor of clients. It is absent on a witness.
 	Throttle *throttle.Report `json:"throttle,omitempty"`
 
+	// Scrub is the state of the scrub, which compares the broker's logs with what was committed.
 	Scrub       repair.ScrubStatus      `json:"scrub"`
-	Paths       map[apply.Path]uint64   `json:"paths,omitempty"`       // counts by recovery method
-	Quarantines map[repair.Cause]uint64 `json:"quarantines,omitempty"` // by cause
-	Flushes     uint64                  `json:"flushes"`               // of the broker's log directories
-	FlushErrors uint64                  `json:"flush_errors"`
-	Unflushed   bool                    `json:"unflushed,omitempty"` // the newest flush failed
+	Paths       map[apply.Path]uint64   `json:"paths,omitempty"`       // the number of recoveries, by method
+	Quarantines map[repair.Cause]uint64 `json:"quarantines,omitempty"` // the number of quarantines, by cause
+	// Flushes is the number of flushes of the broker's log directories.
+	Flushes     uint64 `json:"flushes"`
+	FlushErrors uint64 `json:"flush_errors"`        // the number of failed flushes
+	Unflushed   bool   `json:"unflushed,omitempty"` // true if the last flush failed
 
-	// Records that no other machine has: those that a rebuild has saved in data_dir, and those that are still on the broker.
-	Saved   int64 `json:"saved_records,omitempty"`
+	// Saved is the number of records that only this machine has, and that a rebuild has saved in data_dir.
+	Saved int64 `json:"saved_records,omitempty"`
+	// Unsaved is the number of records that only this machine has, and that are still on its broker.
 	Unsaved int64 `json:"unsaved_records,omitempty"`
 }
 
 // LogReport is the size of all Raft logs of a node together, in bytes.
 type LogReport struct {
-	Bytes    int64 `json:"bytes"` // readable
-	Retained int64 `json:"held"`  // the part of Bytes that the broker has not flushed yet
-	Limit    int64 `json:"limit"` // the limit for Retained
-	Disk     int64 `json:"disk"`  // used on disk
-	// Throttled are the groups whose logs are over their part of the limit.
+	Bytes    int64 `json:"bytes"` // the size of the entries
+	Retained int64 `json:"held"`  // bytes that the broker may not have on disk yet
+	Limit    int64 `json:"limit"` // raft.log_limit_bytes
+	Disk     int64 `json:"disk"`  // the disk space of the files
+	// Throttled is the list of Raft groups whose logs exceed their share of the limit.
 	Throttled []uint32 `json:"throttled,omitempty"`
 }
 
 // CopyReport is the progress of the copies from peers' brokers.
 type CopyReport struct {
-	Partitions     int     `json:"partitions"` // still to be copied
-	Percent        float64 `json:"percent"`
-	BytesPerSecond float64 `json:"bytes_per_second"`
-	Seconds        float64 `json:"seconds_left"`        // at that rate; -1 if not known
-	Throttled      bool    `json:"throttled,omitempty"` // the copies are slowed in favor of client traffic
-	// UnderWay lists the partitions that are being copied, at most maxUnderWay.
+	Partitions     int     `json:"partitions"`          // partitions still to be copied
+	Percent        float64 `json:"percent"`             // the progress of all copies
+	BytesPerSecond float64 `json:"bytes_per_second"`    // the current rate
+	Seconds        float64 `json:"seconds_left"`        // the time left, or -1 if unknown
+	Throttled      bool    `json:"throttled,omitempty"` // true if the copies are slowed in favor of clients
+	// UnderWay is the list of partitions that are being copied, or that wait for a comparison of their keys. The list is capped.
 	UnderWay []repair.PartitionCopy `json:"under_way,omitempty"`
 }
 

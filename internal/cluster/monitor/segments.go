@@ -2,13 +2,15 @@ package monitor
 
 // SegmentsReport says whether a node writes new replicas as segment files. A witness and an older build have none.
 type SegmentsReport struct {
-	Enabled bool   `json:"enabled"` // recovery.write_segments
-	Usable  bool   `json:"usable"`
-	Reason  string `json:"reason,omitempty"` // why not; empty while the broker is examined
-	Loads   int64  `json:"loads"`            // topics, since the process began
+	Enabled bool `json:"enabled"` // true if recovery.write_segments allows it
+	Usable  bool `json:"usable"`  // true if the node can write segment files
+	// Reason is why the node cannot write segment files. It is absent while the broker is being tested.
+	Reason string `json:"reason,omitempty"`
+	Loads  int64  `json:"loads"` // the number of topics loaded from segment files
 
-	// What is left of the node's copies and its restore takes about this long in each way.
-	ProduceSeconds  float64 `json:"seconds_by_produce,omitempty"`
+	// ProduceSeconds is the estimated time for the node's remaining copies and restore with Produce requests.
+	ProduceSeconds float64 `json:"seconds_by_produce,omitempty"`
+	// SegmentsSeconds is the estimated time for the node's remaining copies and restore with segment files.
 	SegmentsSeconds float64 `json:"seconds_as_segments,omitempty"`
 }
 

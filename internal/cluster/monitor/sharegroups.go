@@ -7,9 +7,12 @@ const MaxShareGroups = 20
 
 // ShareGroupReport sums a share group's lag and record locks over the partitions that a node leads.
 type ShareGroupReport struct {
-	Name  string `json:"name"` // see ShownGroup
-	Lag   int64  `json:"lag"`
-	Locks int64  `json:"locks"`
+	// Name is the share group's name.
+	//
+	// See ShownGroup.
+	Name  string `json:"name"`
+	Lag   int64  `json:"lag"`   // offsets that may still be delivered
+	Locks int64  `json:"locks"` // records that members hold
 }
 
 // MaxBacklogs caps the Backlog entries in one announcement.

@@ -16,20 +16,20 @@ const maxListed = 100
 
 // Report is the result of Count. The exported fields are a part of lockstep status.
 type Report struct {
-	// Tolerates is how many more nodes may fail, whichever they are, while every Raft group keeps its majority and a broker
-	// that can serve all of its partitions. It is negative if a group has already lost its majority.
+	// Tolerates is how many more nodes may fail, whichever they are, while every Raft group keeps its majority and a broker that can
+	// serve all of its partitions. It is negative if a group has already lost its majority.
 	Tolerates   int  `json:"tolerates"`
-	AnyMajority bool `json:"any_majority"` // at least one group has its majority
-	// Total counts all partitions. Current says that the node's catalog is up to date; otherwise there may be more.
-	Total   int  `json:"total_partitions"`
+	AnyMajority bool `json:"any_majority"`     // true if at least one Raft group has its majority
+	Total       int  `json:"total_partitions"` // the number of partitions
+	// Current is true if the asked node's metadata is up to date. Otherwise there may be more partitions than it counts.
 	Current bool `json:"current"`
 	// Fewest is the number of complete replicas of the partition that has the fewest, 0 without partitions.
 	Fewest int `json:"fewest_complete_replicas"`
-	// UnderReplicated counts the partitions that are not complete on the broker of every voter of their group.
+	// UnderReplicated is the number of partitions that are not complete on the broker of every voter of their Raft group.
 	UnderReplicated int `json:"under_replicated_partitions"`
-	// Partitions lists at most maxListed of them, those with the fewest complete replicas first.
+	// Partitions are up to 100 under-replicated partitions, those with the fewest complete replicas first.
 	Partitions []UnderReplicated `json:"partitions,omitempty"`
-	// Needed says for each node that must not stop now what the cluster would lose, or why it might not come back.
+	// Needed is the nodes that must not stop now, by id, each with what the cluster would lose or why the node might not come back.
 	Needed map[int32]string `json:"needed,omitempty"`
 
 	groups []countedGroup
@@ -37,10 +37,10 @@ type Report struct {
 
 // UnderReplicated is a partition with the nodes that have, and that should have, a complete replica of it.
 type UnderReplicated struct {
-	Topic      string  `json:"topic"`
-	Partition  int32   `json:"partition"`
-	Complete   []int32 `json:"complete"`
-	Incomplete []int32 `json:"incomplete"`
+	Topic      string  `json:"topic"`      // the topic's name
+	Partition  int32   `json:"partition"`  // the partition's number
+	Complete   []int32 `json:"complete"`   // the nodes that have a complete replica
+	Incomplete []int32 `json:"incomplete"` // the nodes that should have one, but do not
 }
 
 // Count judges a cluster. It is pure.

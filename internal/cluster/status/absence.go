@@ -15,17 +15,17 @@ const hearsayAfter = 4 * time.Second
 
 // Absence is what the asked node knows of a node that it does not hear.
 type Absence struct {
-	Seconds float64 `json:"seconds"`
-	// AtLeast is set if the asked node has not heard it since its own start.
+	Seconds float64 `json:"seconds"` // how long the node has been unreachable
+	// AtLeast is true if the time is a lower bound, because the asked node has not heard from the node since its own start.
 	AtLeast bool `json:"at_least,omitempty"`
-	// Fault and Reason are those of the last attempt to connect. They are absent while a connection is open.
-	Fault  transport.DialFault `json:"fault,omitempty"`
-	Reason string              `json:"reason,omitempty"`
-	// HeardBy is another node that still hears it.
-	HeardBy int32 `json:"heard_by,omitempty"`
-	// DiskWasLow is set if its last announcement reported a disk at its reserve.
+	// Fault is a keyword for how the last attempt to connect failed. It is absent while a connection is open.
+	Fault transport.DialFault `json:"fault,omitempty"`
+	// Reason is a message that says how the last attempt to connect failed.
+	Reason  string `json:"reason,omitempty"`
+	HeardBy int32  `json:"heard_by,omitempty"` // another node that still hears from the node
+	// DiskWasLow is true if the node's last report showed a disk at disk.reserve.
 	DiskWasLow bool `json:"disk_was_low,omitempty"`
-	// StrayRecords counts the records that only this node had then, saved or on its broker.
+	// StrayRecords is the number of records that only this node had at its last report, in data_dir or on its broker.
 	StrayRecords int64 `json:"stray_records,omitempty"`
 }
 

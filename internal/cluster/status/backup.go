@@ -21,20 +21,19 @@ const unverifiedAfter = 48 * time.Hour
 
 // Backup is the status of the continuous backup. The store is the backup's destination.
 type Backup struct {
-	Uploader int32 `json:"uploader"` // 0 if there is none
-	// Age is the time since the store was last up to date, in seconds; -1 if unknown.
+	Uploader int32 `json:"uploader"` // the node that uploads, or 0
+	// Age is the time since the backup was last up to date, or -1 if unknown.
 	Age     float64   `json:"age_seconds"`
-	Oldest  time.Time `json:"oldest,omitzero"`   // the time of the oldest complete point
-	Copying bool      `json:"copying,omitempty"` // a full copy is under way
-	Problem string    `json:"problem,omitempty"`
-	// CopySeconds is the time until the full copy has the records that existed at its start; absent if unknown.
+	Oldest  time.Time `json:"oldest,omitzero"`   // the time of the oldest restore point
+	Copying bool      `json:"copying,omitempty"` // true while a full copy runs
+	Problem string    `json:"problem,omitempty"` // why the last attempt failed
+	// CopySeconds is the time until the full copy has the records that existed at its start. It is absent if unknown.
 	CopySeconds float64 `json:"copy_seconds_left,omitempty"`
-	// Verified is the age of the newest point of which every object was read back, in seconds. It is absent if that never happened, and
-	// in an older build's response.
+	// Verified is the age of the newest restore point that was read back in full. It is absent if none was.
 	Verified *float64 `json:"proven_seconds,omitempty"`
-	// Damaged is set if the store has lost a part of the last complete point.
+	// Damaged is true if the store has lost a part of the last complete restore point.
 	Damaged bool `json:"damaged,omitempty"`
-	// ReadOnly is set if no running node has a backup.interval, so nothing is uploaded.
+	// ReadOnly is true if nothing is uploaded, because no running node has a backup.interval.
 	ReadOnly bool `json:"read_only,omitempty"`
 }
 

@@ -12,9 +12,9 @@ import (
 
 // FloatingAddress says which of the running nodes hold a floating address.
 type FloatingAddress struct {
-	Node    int32      `json:"node"` // whose address it is
-	Address netip.Addr `json:"address"`
-	HeldBy  []int32    `json:"held_by"`
+	Node    int32      `json:"node"`    // the node that owns the address
+	Address netip.Addr `json:"address"` // the IP address
+	HeldBy  []int32    `json:"held_by"` // the running nodes that hold it now
 }
 
 // String says it in words.

@@ -10,14 +10,14 @@ import (
 
 // ShareGroups has the number of share groups, and details of the first monitor.MaxShareGroups by name.
 type ShareGroups struct {
-	Total  int          `json:"total"`
-	Groups []ShareGroup `json:"groups"`
+	Total  int          `json:"total"`  // the number of share groups
+	Groups []ShareGroup `json:"groups"` // the first share groups, by name
 }
 
 // ShareGroup sums the reports of the partitions' leaders, which may be a few seconds old.
 type ShareGroup struct {
 	monitor.ShareGroupReport
-	Members int `json:"members"`
+	Members int `json:"members"` // the number of members
 }
 
 func (r *Reporter) shareGroups() ShareGroups {

@@ -40,43 +40,49 @@ func NewReporter(self int32, clusterID string, n *raftnode.Node, m *monitor.Moni
 
 // Cluster is a node's report on the whole cluster, for lockstep status.
 type Cluster struct {
-	ClusterID string   `json:"cluster_id"`
-	NodeID    int32    `json:"node_id"` // the node that was asked
-	Healthy   bool     `json:"healthy"`
-	Problems  []string `json:"problems,omitempty"`
-	Warnings  []string `json:"warnings,omitempty"` // they do not affect Healthy
-	Limits    []string `json:"limits,omitempty"`   // those of Problems that only concern clients
-	// Findings are nil in the status of an older node; see Shown. The three lists above have their messages.
+	ClusterID string `json:"cluster_id"` // the id of the cluster
+	NodeID    int32  `json:"node_id"`    // the node that was asked
+	Healthy   bool   `json:"healthy"`    // true if there are no problems
+	// Problems are messages that say why the cluster is not healthy.
+	Problems []string `json:"problems,omitempty"`
+	// Warnings are messages about things that need attention, but do not affect health.
+	Warnings []string `json:"warnings,omitempty"`
+	// Limits are the problems that only concern clients, such as a limit that refuses them.
+	Limits []string `json:"limits,omitempty"`
+	// Findings are everything that needs attention, the worst first. Only a node of an older release omits this list.
+	//
+	// Shown covers such a node. Problems, Warnings and Limits hold the messages of the findings.
 	Findings []finding.Finding `json:"findings"`
-	Nodes    []Node            `json:"nodes"`
-	Groups   []Group           `json:"groups"`
-	Topics   int               `json:"topics"`
-	// FeatureLevel is the feature level that every member knows.
+	Nodes    []Node            `json:"nodes"`  // the cluster's nodes
+	Groups   []Group           `json:"groups"` // the Raft groups, not the consumer groups
+	Topics   int               `json:"topics"` // the number of topics
+	// FeatureLevel is the highest version of the replicated state that every member's release supports.
 	FeatureLevel int `json:"feature_level"`
-	// Authorizer is required, adding or removing. It is absent if the brokers need none.
-	Authorizer fsm.Authorizer `json:"authorizer,omitempty"`
-	// Transactions is absent if the build does not support them.
-	Transactions Transactions `json:"transactions,omitzero"`
-	ShareGroups  ShareGroups  `json:"share_groups,omitzero"`
-	// Safety counts the complete replicas. It is nil in the status of an older node; see Counted.
+	// Authorizer is "required", "adding" or "removing". It is absent if the brokers need no authorizer.
+	Authorizer   fsm.Authorizer `json:"authorizer,omitempty"`
+	Transactions Transactions   `json:"transactions,omitzero"` // the state of transactions in the cluster
+	ShareGroups  ShareGroups    `json:"share_groups,omitzero"` // a summary of the share groups
+	// Safety is the count of complete replicas, and of the failures that the cluster tolerates.
+	//
+	// It is nil in the status of an older node; see Counted.
 	Safety *safety.Report `json:"safety,omitempty"`
-	// OneCopy says why acknowledged records may be on one disk only.
+	// OneCopy is the list of reasons why acknowledged records may be on one disk only.
 	OneCopy []string `json:"one_copy,omitempty"`
-	// LogWait is set while the Raft logs of a cluster with a witness grow for a broker that is behind.
+	// LogWait is present in a cluster with a witness, while the Raft logs grow because a broker is behind.
 	LogWait *LogWait `json:"log_wait,omitempty"`
-	// Backup is set if a node that is up has backup.to.
+	// Backup is the state of the backup. It is present if a running node has backup.to.
 	Backup *Backup `json:"backup,omitempty"`
-	// Floating is set if a node that is up has floating.addresses.
+	// Floating is the list of floating addresses (virtual IPs). It is present if a running node has floating.addresses.
 	Floating []FloatingAddress `json:"floating_addresses,omitempty"`
-	// NotReady counts the partitions that no client can use now.
+	// NotReady is the number of partitions that no client can use now.
 	NotReady int `json:"partitions_not_ready"`
-	// Unadopted counts the topics that wait for adoption on a broker.
+	// Unadopted is the number of topics that wait for adoption on a broker.
 	Unadopted int `json:"unadopted_topics,omitempty"`
-	// UnderMinInSync counts the partitions that have fewer in-sync replicas than their min.insync.replicas.
+	// UnderMinInSync is the number of partitions that have fewer in-sync replicas than their min.insync.replicas.
 	UnderMinInSync int `json:"partitions_under_min_isr,omitempty"`
-	// Rebuilds are the topics that the asked node rebuilds, or has to.
+	// Rebuilds are all topics that the asked node is copying again from its peers, or has to.
 	Rebuilds []monitor.RebuildStatus `json:"rebuilds,omitempty"`
-	// LeaderChanges are the latest changes that this node has seen since it started, newest first.
+	// LeaderChanges are the last 32 leader changes that the asked node has seen since it started, newest first.
 	LeaderChanges []raftnode.LeaderChange `json:"leader_changes,omitempty"`
 
 	causes []explains // until conclude: the rule of each cause, which are the first of Findings
@@ -84,41 +90,47 @@ type Cluster struct {
 
 // Node is one member.
 type Node struct {
-	ID          int32                   `json:"id"`
-	Alive       bool                    `json:"alive"`
-	Version     string                  `json:"version,omitempty"`
-	Kafka       map[string]string       `json:"kafka,omitempty"` // advertised address by listener name
-	Raft        string                  `json:"raft"`
-	Admin       string                  `json:"admin,omitempty"`
-	Incarnation string                  `json:"incarnation,omitempty"`
-	Membership  string                  `json:"membership,omitempty"` // awaited, joining or leaving; empty: a member
-	Witness     bool                    `json:"witness,omitempty"`
-	Excused     bool                    `json:"excused,omitempty"` // the Raft logs do not wait for its broker
-	Drained     bool                    `json:"drained,omitempty"` // it leads only if no other node can
-	Problem     string                  `json:"problem,omitempty"`
-	ProblemKind finding.Kind            `json:"problem_kind,omitempty"`
-	Broker      Broker                  `json:"broker"`
-	Recovery    *monitor.RecoveryReport `json:"recovery,omitempty"`
-	Disk        *diskspace.Report       `json:"disk,omitempty"`
-	Restore     *monitor.RestoreReport  `json:"restore,omitempty"`
-	Segments    *monitor.SegmentsReport `json:"segments,omitempty"`
-	Rack        string                  `json:"rack,omitempty"`
-	State       NodeState               `json:"state"`
-	// Exchange is empty unless the node is drained, and in the status of an older node.
+	ID          int32             `json:"id"`                    // the node.id
+	Alive       bool              `json:"alive"`                 // true if the asked node hears from this node
+	Version     string            `json:"version,omitempty"`     // the release of Lockstep
+	Kafka       map[string]string `json:"kafka,omitempty"`       // the advertised addresses, by listener name
+	Raft        string            `json:"raft"`                  // the address for other nodes
+	Admin       string            `json:"admin,omitempty"`       // the address of the admin port
+	Incarnation string            `json:"incarnation,omitempty"` // the random id of the node's data_dir
+	// Membership is "awaited", "joining" or "leaving". It is absent for a full member.
+	Membership string `json:"membership,omitempty"`
+	Witness    bool   `json:"witness,omitempty"` // true if the node votes but has no broker
+	// Excused is true if the Raft logs no longer wait for the node's broker.
+	Excused     bool                    `json:"excused,omitempty"`
+	Drained     bool                    `json:"drained,omitempty"`      // true if the node leads only when no other node can
+	Problem     string                  `json:"problem,omitempty"`      // why the node cannot take part
+	ProblemKind finding.Kind            `json:"problem_kind,omitempty"` // the finding kind of the problem
+	Broker      Broker                  `json:"broker"`                 // the state of the node's broker
+	Recovery    *monitor.RecoveryReport `json:"recovery,omitempty"`     // the node's Raft logs and repairs
+	Disk        *diskspace.Report       `json:"disk,omitempty"`         // the free space on the node's disks
+	Restore     *monitor.RestoreReport  `json:"restore,omitempty"`      // the progress of a restore, while one runs
+	// Segments is whether the node fills its broker by writing segment files, instead of sending Produce requests.
+	Segments *monitor.SegmentsReport `json:"segments,omitempty"`
+	Rack     string                  `json:"rack,omitempty"` // the node.rack
+	State    NodeState               `json:"state"`          // "up", "stopping", "suspect" or "down"
+	// Exchange is whether a drained node's broker is being exchanged: "running", "none" or "unknown". It is unknown if the node runs
+	// an older release, or if no running node has heard from it.
 	Exchange monitor.ExchangeState `json:"exchange,omitempty"`
-	// Silent is the time since the node's last announcement, -1 if there was none.
+	// Silent is the time since the node's last report in nanoseconds, or -1 if there was none.
 	Silent time.Duration `json:"silent_ns"`
-	// Absence is nil for a node that is alive, and in the status of an older node.
+	// Absence is present for a node that the asked node does not hear from.
 	Absence *Absence `json:"absence,omitempty"`
-	// ClockOffset is how far its clock is ahead of the cluster's time, in seconds; nil if it does not report it.
+	// ClockOffset is how far the node's clock is ahead of the majority's.
 	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
-	// Sync is the pace of the disk of its data_dir; nil if it does not report it.
+	// Sync is the speed of the disk that holds data_dir. It is absent for a node that is down or runs an older release.
 	Sync *monitor.SyncReport `json:"sync,omitempty"`
-	// Losses are its recent unplanned losses of leadership.
+	// Losses is present for a node that has recently lost leadership because of a failure.
 	Losses monitor.LossReport `json:"leadership_losses,omitzero"`
-	// Coordinators is fsm.CoordinatorSlots for the node that coordinates the consumer groups, else 0.
+	// Coordinators is above 0 on the node that coordinates the consumer groups.
+	//
+	// Its value there is fsm.CoordinatorSlots.
 	Coordinators int `json:"coordinator_slots"`
-	// Rebuilds are the topics that the node is copying again from peers, or has to. The list is capped.
+	// Rebuilds are the topics that the node is copying again from its peers, or has to. The list is capped.
 	Rebuilds []monitor.RebuildStatus `json:"rebuilds,omitempty"`
 
 	joinWait joinWait // zero unless it is joining
@@ -126,44 +138,51 @@ type Node struct {
 
 // Broker is a member's broker.
 type Broker struct {
-	State string       `json:"state"` // up, down, unknown or BrokerWitness
-	Kind  string       `json:"kind,omitempty"`
-	Error string       `json:"error,omitempty"`
-	Fault finding.Kind `json:"fault,omitempty"` // the kind of Error
-	// LacksAuthorizer says that it has no authorizer, although the cluster requires one or another broker has one.
+	State string       `json:"state"`           // "up", "down", "unknown" or "witness"
+	Kind  string       `json:"kind,omitempty"`  // the broker's implementation
+	Error string       `json:"error,omitempty"` // why the broker is down
+	Fault finding.Kind `json:"fault,omitempty"` // the finding kind of the error
+	// LacksAuthorizer is true if the broker has no authorizer, although the cluster requires one or another broker has one.
 	LacksAuthorizer bool `json:"lacks_authorizer,omitempty"`
-	// Profile is nil until the broker has been up once, and on builds that do not probe their broker.
+	// Profile is what the node found when it tested its broker. It is absent until the broker has been up once.
 	Profile *broker.Profile `json:"profile,omitempty"`
 }
 
 // Group is one Raft group.
 type Group struct {
-	Group   uint32    `json:"group"`
-	Leader  int32     `json:"leader"` // 0 if none
-	Term    uint64    `json:"term"`
-	Members []Replica `json:"members"`
-	// Placed are the group's voters, if not every node holds the group.
+	Group   uint32    `json:"group"`   // the number of the Raft group
+	Leader  int32     `json:"leader"`  // the leading node, or 0
+	Term    uint64    `json:"term"`    // the Raft term
+	Members []Replica `json:"members"` // the nodes' replicas of the Raft group
+	// Placed is the list of the group's voters. It is absent if every node holds the group.
 	Placed []int32 `json:"placed,omitempty"`
 }
 
 // Replica is one node's instance of a group. Lag counts the entries between the highest
 // applied index of any node and what this node's broker has.
 type Replica struct {
-	Node              int32    `json:"node"`
-	Role              string   `json:"role"`
-	Witness           bool     `json:"witness,omitempty"` // it has no broker, so Broker is its applied index
-	Term              uint64   `json:"term"`
-	Commit            uint64   `json:"commit_index"`
-	Applied           uint64   `json:"applied_index"`
-	Broker            uint64   `json:"broker_applied_index"`
-	Trusted           uint64   `json:"trusted_index"` // the broker holds every entry up to this one on disk
-	Lag               uint64   `json:"lag"`
-	monitor.LagReport          // as the node itself reports it
-	Slow              bool     `json:"slow,omitempty"` // the broker has lagged for several seconds
-	Quarantined       []string `json:"quarantined,omitempty"`
+	Node int32  `json:"node"` // the node's id
+	Role string `json:"role"` // the Raft role, such as "leader" or "follower"
+	// Witness is true if the node has no broker.
+	//
+	// Broker is then the applied index.
+	Witness bool   `json:"witness,omitempty"`
+	Term    uint64 `json:"term"`         // the node's Raft term
+	Commit  uint64 `json:"commit_index"` // the last entry known to be committed
+	// Applied is the last applied entry. Raft's own entries do not count, so it may stay below commit_index on an idle cluster.
+	Applied uint64 `json:"applied_index"`
+	Broker  uint64 `json:"broker_applied_index"` // the last entry that the broker has
+	Trusted uint64 `json:"trusted_index"`        // the last entry that the broker has on disk
+	// Lag is how many entries the broker is behind the highest applied_index of any node.
+	Lag               uint64 `json:"lag"`
+	monitor.LagReport        // as the node itself reports it
+	// Slow is true if the broker has been behind for several seconds.
+	Slow bool `json:"slow,omitempty"`
+	// Quarantined is the list of quarantined partitions, each with its reason. The list is capped.
+	Quarantined []string `json:"quarantined,omitempty"`
 	// QuarantinedCount is not capped, unlike Quarantined. It is known only for the local node.
 	QuarantinedCount int `json:"-"`
-	// Offline are partitions that the node's broker cannot serve, the worst first. The list is capped.
+	// Offline is the list of partitions that the node's broker cannot serve, the worst first. The list is capped.
 	Offline []apply.PartitionStatus `json:"troubled,omitempty"`
 
 	overdue   bool          // its broker is far behind monitor.DueIndex

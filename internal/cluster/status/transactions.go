@@ -7,10 +7,10 @@ import (
 
 // Transactions summarizes the transaction state in the local catalog.
 type Transactions struct {
-	On     bool   `json:"on"`
+	On     bool   `json:"on"`               // true if transactions may begin
 	Reason string `json:"reason,omitempty"` // why transactions are off
-	Open   int    `json:"open"`             // ongoing, or prepared (PrepareCommit, PrepareAbort)
-	IDs    int    `json:"ids"`
+	Open   int    `json:"open"`             // the number of ongoing or prepared transactions
+	IDs    int    `json:"ids"`              // the number of transactional ids
 }
 
 // addTransactions also warns of transactions whose outcome is inconsistent after a cluster recovery.

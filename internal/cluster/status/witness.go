@@ -17,10 +17,11 @@ const BrokerWitness = "witness"
 
 // LogWait describes the Raft log that will fill first while it retains entries for a lagging broker.
 type LogWait struct {
-	Node    int32   `json:"node"` // the lagging broker's node
-	Group   uint32  `json:"group"`
-	Percent float64 `json:"percent"` // of the group's part of raft.log_limit_bytes
-	// Seconds is the time until producers block, at the current rate: 0 if they already do, -1 without writes.
+	Node  int32  `json:"node"`  // the node whose broker is behind
+	Group uint32 `json:"group"` // the Raft group whose log fills first
+	// Percent is how full the group's share of raft.log_limit_bytes is.
+	Percent float64 `json:"percent"`
+	// Seconds is the time until producers must wait, at the current rate. It is 0 if they already wait, and -1 without writes.
 	Seconds float64 `json:"seconds_left"`
 }
 

@@ -8,9 +8,13 @@ import (
 
 var (
 	descSessions = prometheus.NewDesc("lockstep_share_sessions", "Share sessions on this node.", nil, nil)
-	descLag      = prometheus.NewDesc("lockstep_share_lag", "Offsets that a share group is not done with, in the partitions that this node leads.", []string{"share_group"}, nil)
-	descLocks    = prometheus.NewDesc("lockstep_share_locks", "Records that members of a share group hold on this node.", []string{"share_group"}, nil)
-	descStuck    = prometheus.NewDesc("lockstep_share_dead_letters_stuck", "Dead letters that cannot be written, in the partitions that this node leads.", []string{"share_group"}, nil)
+	descLag      = prometheus.NewDesc("lockstep_share_lag",
+		"Offsets that may still be delivered to a share group, in the partitions that this node leads. Sum over the nodes.",
+		[]string{"share_group"}, nil)
+	descLocks = prometheus.NewDesc("lockstep_share_locks",
+		"Records that members of a share group hold on this node.", []string{"share_group"}, nil)
+	descStuck = prometheus.NewDesc("lockstep_share_dead_letters_stuck",
+		"Dead letters that wait in this node's partitions where none could be written for 30 s. Sum over the nodes.", []string{"share_group"}, nil)
 )
 
 type metrics struct {
@@ -29,14 +33,16 @@ func newMetrics() (m metrics) {
 	}
 	m.delivered = counters("lockstep_share_delivered_records_total", "Records that were delivered to members of share groups.").WithLabelValues()
 	m.expired = counters("lockstep_share_expired_locks_total", "Records whose lock expired.").WithLabelValues()
-	acks := counters("lockstep_share_acknowledged_records_total", "Records whose acknowledgement was confirmed.", "type")
+	acks := counters("lockstep_share_acknowledged_records_total",
+		"Records with a confirmed acknowledgement, by type: accept, release, reject, renew or gap.", "type")
 	for i, name := range []string{"gap", "accept", "release", "reject", "renew"} {
 		m.acknowledged[i] = acks.WithLabelValues(name)
 	}
-	dropped := counters("lockstep_share_dropped_records_total", "Records that no member accepted or rejected, and that are not delivered again.", "reason")
+	dropped := counters("lockstep_share_dropped_records_total",
+		"Records that no member accepted or rejected, and that are not delivered again. The reason is `delivery_limit` or `deleted`.", "reason")
 	m.atLimit, m.deleted = dropped.WithLabelValues("delivery_limit"), dropped.WithLabelValues("deleted")
 	m.stateWrite = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "lockstep_share_settle_seconds",
-		Help: "Time from an acknowledgement or a release to its commit.", Buckets: prometheus.ExponentialBuckets(0.0005, 2, 14)})
+		Help: "Histogram of the time from an acknowledgement or a release to its commit.", Buckets: prometheus.ExponentialBuckets(0.0005, 2, 14)})
 	m.all = append(m.all, m.stateWrite)
 	return m
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/testkit/manualpage"
 )
 
 const referenceDir = "../../../docs/reference/"
@@ -75,28 +76,26 @@ func TestEveryRouteIsDocumented(t *testing.T) {
 	compareWithReference(t, page, captured("(?m)^\\| `([^`]+)`", fileText(t, referenceDir+page)), routes)
 }
 
-// A heading names objects, and the first cell of each row below it names their fields.
 func TestEveryStatusFieldIsDocumented(t *testing.T) {
 	t.Parallel()
-	const page = "status-json.md"
-	const code = "`([^`]+)`"
+	documented := documentedFields(manualpage.Generated(t, statusJSONPage))
+	compareWithReference(t, statusJSONPage, documented, jsonFields("", reflect.TypeFor[status.Cluster]()))
+}
 
-	var documented []string
-	objects := []string{""}
-	for line := range strings.Lines(fileText(t, referenceDir+page)) {
+// documentedFields returns the paths in a page. A heading names an object, and each row below it names one of its fields.
+func documentedFields(page string) (all []string) {
+	object := ""
+	for line := range strings.Lines(page) {
+		_, name, _ := strings.Cut(line, "`")
+		name, _, _ = strings.Cut(name, "`")
 		switch {
 		case strings.HasPrefix(line, "##"):
-			objects = captured(code, line)
+			object = name
 		case strings.HasPrefix(line, "| `"):
-			for _, field := range captured(code, strings.Split(line, "|")[1]) {
-				for _, object := range objects {
-					documented = append(documented, fieldPath(object, field))
-				}
-			}
+			all = append(all, fieldPath(object, name))
 		}
 	}
-
-	compareWithReference(t, page, documented, jsonFields("", reflect.TypeFor[status.Cluster]()))
+	return all
 }
 
 func fieldPath(object, field string) string { return strings.TrimPrefix(object+"."+field, ".") }

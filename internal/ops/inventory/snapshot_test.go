@@ -156,6 +156,8 @@ func FuzzReport(f *testing.F) {
 }
 
 // BenchmarkSnapshot decodes three nodes' reports, builds a snapshot, and encodes all four responses. Ten groups read everything.
+// On two cores of a 2 GHz Xeon, 10,000 partitions take 0.12 s in one topic, and 0.2 s in 10,000 topics. That excludes asking the
+// leaders and brokers.
 func BenchmarkSnapshot(b *testing.B) {
 	for _, size := range [][2]int{{1, 1000}, {1, 10_000}, {10_000, 1}} {
 		b.Run(fmt.Sprintf("topics=%d/partitions=%d", size[0], size[1]), func(b *testing.B) {

@@ -3,7 +3,8 @@ package inventory
 import "time"
 
 // These types are the JSON of /topics and /groups. A number that is not known is nil.
-// Clients choose the names of groups, members and protocols, so those can contain any bytes.
+// Clients choose the names of groups, members and protocols, so those can contain any bytes. JSON shows bytes that are
+// not UTF-8 as U+FFFD.
 
 // Origin says where and when a Snapshot was taken, and what it lacks.
 type Origin struct {
@@ -98,7 +99,8 @@ type GroupDetail struct {
 	Partitions []GroupPartition `json:"partitions"`
 }
 
-// Member is a member of a group.
+// Member is a member of a group. While a classic group prepares a rebalance, the members are those of its last generation. A
+// member of a streams group has the input partitions of its active tasks.
 type Member struct {
 	ID             string `json:"id"`
 	InstanceID     string `json:"instance_id,omitempty"`
@@ -115,7 +117,8 @@ type GroupPartition struct {
 	Offset      *int64 `json:"offset"`
 	StartOffset *int64 `json:"start_offset"`
 	EndOffset   *int64 `json:"end_offset"`
-	Lag         *int64 `json:"lag"`
+	// Lag is negative if the offset is beyond the log end. The group's sum leaves such a partition out.
+	Lag *int64 `json:"lag"`
 	// Members are indexes into GroupDetail.Members. Repeating a long id for every partition would multiply its size.
 	Members []int `json:"members"`
 }

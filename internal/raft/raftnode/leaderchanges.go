@@ -8,14 +8,15 @@ import (
 
 // LeaderChange is one change of a group's leader, as this node saw it.
 type LeaderChange struct {
-	At    time.Time     `json:"at"` // when this node learned of the new leader
-	Group uint32        `json:"group"`
-	From  int32         `json:"from"` // 0 if this node knew of no earlier leader
-	To    int32         `json:"to"`
-	Term  uint64        `json:"term"`
-	Why   string        `json:"why"`
-	Gap   time.Duration `json:"gap_ns"` // time without a leader, as far as this node knows
-	// Unplanned: From has failed, or has handed over because of a fault.
+	At    time.Time `json:"at"`    // when the node learned of the new leader
+	Group uint32    `json:"group"` // the Raft group
+	From  int32     `json:"from"`  // the old leader, or 0 if the node knew none
+	To    int32     `json:"to"`    // the new leader
+	Term  uint64    `json:"term"`  // the new term
+	Why   string    `json:"why"`   // the reason, as a message
+	// Gap is the time without a leader in nanoseconds, as far as the node knows.
+	Gap time.Duration `json:"gap_ns"`
+	// Unplanned is true if the old leader failed, or stepped down because of a fault.
 	Unplanned bool `json:"unplanned,omitempty"`
 }
 

@@ -17,7 +17,7 @@ type metrics struct {
 
 func newQueued() prometheus.Histogram {
 	return prometheus.NewHistogram(prometheus.HistogramOpts{Namespace: "lockstep", Name: "produce_queue_seconds",
-		Help:    "How long a batch waited on the leader to become part of an entry.",
+		Help:    "Histogram of the time that a batch waits on the leader to become part of a Raft entry.",
 		Buckets: []float64{.0005, .001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10}})
 }
 
@@ -29,11 +29,11 @@ func (n *Node) Metrics() prometheus.Collector {
 	return &metrics{n: n,
 		heartbeat:  desc("heartbeat_age_seconds", "Time since this node heard from the Raft group's leader, 0 if it leads itself, -1 if it never did."),
 		changes:    desc("leader_changes_total", "Changes of the Raft group's leader that this node saw."),
-		leaderless: desc("leaderless_seconds_total", "How long the Raft group was without a leader before these changes, as far as this node knows."),
-		last:       desc("last_index", "Last index in this node's log."),
+		leaderless: desc("leaderless_seconds_total", "Time that the Raft group had no leader, counted when this node learns of the next leader."),
+		last:       desc("last_index", "Last index in this node's Raft log."),
 		merged:     desc("merged_batches_total", "Batches that leaders merged from producers' batches, counted when this node applies them."),
-		parts:      desc("merged_parts_total", "Producers' batches in them."),
-		repeats:    desc("merged_repeats_total", "Those of the producers' batches that were duplicates, and were taken out again."),
+		parts:      desc("merged_parts_total", "Producers' batches that leaders merged into larger batches."),
+		repeats:    desc("merged_repeats_total", "Producers' batches that were removed from a merged batch because they were duplicates."),
 	}
 }
 

@@ -290,13 +290,15 @@ func (a *Applier) Err() error {
 
 // PartitionStatus is one partition that is not ready.
 type PartitionStatus struct {
-	Topic     string    `json:"topic"`
-	TopicID   uint64    `json:"topic_id"`
-	Partition int32     `json:"partition"`
-	State     string    `json:"state"`
-	Reason    string    `json:"reason,omitempty"`
-	Since     time.Time `json:"since"`
-	Salvage   *Salvage  `json:"salvage,omitempty"`
+	Topic     string `json:"topic"`     // the topic's name
+	TopicID   uint64 `json:"topic_id"`  // Lockstep's topic number, not Kafka's UUID
+	Partition int32  `json:"partition"` // the partition's number
+	// State is a word such as "copying", "quarantined" or "rebuilding".
+	State  string    `json:"state"`
+	Reason string    `json:"reason,omitempty"` // why the partition is in this state
+	Since  time.Time `json:"since"`            // when the state began
+	// Salvage is what can be recovered from this replica, if no other replica is complete.
+	Salvage *Salvage `json:"salvage,omitempty"`
 
 	Attempt Attempt `json:"-"` // zero unless Reason comes from an attempt
 }

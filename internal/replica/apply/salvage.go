@@ -9,7 +9,7 @@ import (
 // Salvage describes the intact part of the local replica when no other node has a complete one.
 type Salvage struct {
 	repair.Salvage
-	// Short is set if the broker has lost batches that it acknowledged since this node started.
+	// Short is true if the broker has lost batches that it acknowledged since its node started.
 	Short bool `json:"short,omitempty"`
 }
 

@@ -10,16 +10,16 @@ import (
 
 // PartitionCopy is one partition that is being copied from a peer.
 type PartitionCopy struct {
-	Topic     string    `json:"topic"`
-	TopicID   uint64    `json:"topic_id"`
-	Partition int32     `json:"partition"`
-	Peer      int32     `json:"peer"`  // the node that it is copied from, -1 while it waits
-	From      int64     `json:"from"`  // first offset of the copy
-	At        int64     `json:"at"`    // offset that it has reached
-	To        int64     `json:"to"`    // offset at which it ends
-	Bytes     int64     `json:"bytes"` // received
-	Started   time.Time `json:"started"`
-	Reason    string    `json:"reason,omitempty"` // why it waits
+	Topic     string    `json:"topic"`            // the topic's name
+	TopicID   uint64    `json:"topic_id"`         // Lockstep's topic number, not Kafka's UUID
+	Partition int32     `json:"partition"`        // the partition's number
+	Peer      int32     `json:"peer"`             // the source node, or -1 while the copy waits
+	From      int64     `json:"from"`             // the first offset of the copy
+	At        int64     `json:"at"`               // the offset that the copy has reached
+	To        int64     `json:"to"`               // the offset at which the copy ends
+	Bytes     int64     `json:"bytes"`            // bytes received so far
+	Started   time.Time `json:"started"`          // when the copy began
+	Reason    string    `json:"reason,omitempty"` // why the copy waits
 }
 
 // CopyProgress is the progress of all copies to this node's broker.

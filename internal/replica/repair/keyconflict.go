@@ -19,14 +19,14 @@ const maxListedConflicts = 8
 
 // KeyConflict describes a partition's conflict.
 type KeyConflict struct {
-	Topic     string `json:"topic"`
-	TopicID   uint64 `json:"topic_id"`
-	Partition int32  `json:"partition"`
-	Node      int32  `json:"node"` // a peer that differs
+	Topic     string `json:"topic"`     // the topic's name
+	TopicID   uint64 `json:"topic_id"`  // Lockstep's topic number, not Kafka's UUID
+	Partition int32  `json:"partition"` // the partition's number
+	Node      int32  `json:"node"`      // a peer whose replica differs
 	KeyDifference
-	// Lacks says that the peer's broker has a last record of a key that this one lacks.
+	// Lacks is true if the peer's broker has a key's last record, and this node's broker does not.
 	Lacks bool `json:"lacks,omitempty"`
-	// PeerIsWrong says that the peer's replica is known to be wrong, and this one is not.
+	// PeerIsWrong is true if the peer's replica is known to be wrong, and this node's replica is not.
 	PeerIsWrong bool `json:"peer_is_wrong,omitempty"`
 }
 

@@ -8,7 +8,9 @@ import (
 // KeyDifference names a key whose last value differs between two brokers. Keys are users' data, so
 // it has only offsets: those of the last values, −1 where the key has none.
 type KeyDifference struct {
-	Here  int64 `json:"here"`
+	// Here is the offset of one key's last value on this node's broker, or -1 if it has none.
+	Here int64 `json:"here"`
+	// There is the offset of the same key's last value on the peer's broker, or -1 if it has none.
 	There int64 `json:"there"`
 }
 

@@ -14,10 +14,10 @@ const abandonedAfter = 15 * time.Second
 
 // VerifyProgress is the progress of the verification that rebuilds and exchanges wait for, on one node.
 type VerifyProgress struct {
-	Partitions     int     `json:"partitions"` // still to be verified
-	Percent        float64 `json:"percent"`
-	BytesPerSecond float64 `json:"bytes_per_second"`
-	Seconds        float64 `json:"seconds_left"` // at that rate; -1 if not known
+	Partitions     int     `json:"partitions"`       // partitions still to be verified
+	Percent        float64 `json:"percent"`          // the progress of the verification
+	BytesPerSecond float64 `json:"bytes_per_second"` // the current rate
+	Seconds        float64 `json:"seconds_left"`     // the time left, or -1 if unknown
 }
 
 func (p *VerifyProgress) String() string {

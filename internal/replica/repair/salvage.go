@@ -30,9 +30,9 @@ const salvageEvery = 500 * time.Millisecond
 
 // Salvage is what is left of a partition on the local broker.
 type Salvage struct {
-	// Kept: the broker has the committed log below this offset.
+	// Kept is the offset below which the broker has the committed log intact.
 	Kept int64 `json:"kept"`
-	// Resumes is the offset from which the Raft log continues the replica, -1 if it does not.
+	// Resumes is the offset from which the Raft log continues the replica, or -1 if it does not.
 	Resumes int64 `json:"resumes"`
 }
 

@@ -323,23 +323,25 @@ func (s *Scrubber) checkEnds(ctx context.Context, all []*scrubbedLog) {
 
 // ScrubStatus is the progress of the scrub.
 type ScrubStatus struct {
-	Partitions int    `json:"partitions"` // served by this node
-	Verified   int    `json:"verified"`   // served partitions that were recently read in full
-	Bytes      uint64 `json:"bytes"`      // read since the start
-	Findings   uint64 `json:"findings"`   // since the start
-	// LastFinding is empty if there was none since the start.
+	Partitions int    `json:"partitions"` // partitions that the node serves
+	Verified   int    `json:"verified"`   // partitions that were recently read in full
+	Bytes      uint64 `json:"bytes"`      // bytes read since the node started
+	Findings   uint64 `json:"findings"`   // how often the scrub found damage
+	// LastFinding is the last damage that the scrub found since the node started.
 	LastFinding   string    `json:"last_finding,omitempty"`
-	LastFindingAt time.Time `json:"last_finding_at"`
+	LastFindingAt time.Time `json:"last_finding_at"` // when that damage was found
 
-	// OldestPassSeconds is the longest time that a served partition has gone without a finished pass; 0 if the scrub is off.
+	// OldestPassSeconds is the longest time that a served partition has gone without a finished pass. It is 0 if the scrub is off.
 	OldestPassSeconds int64 `json:"oldest_pass_seconds,omitempty"`
-	Overdue           bool  `json:"overdue,omitempty"` // that is a week more than the interval
-	// Awaited is nil unless a rebuild or an exchange waits for this node to verify its replicas.
+	// Overdue is true if the oldest pass is a week older than recovery.scrub_interval.
+	Overdue bool `json:"overdue,omitempty"`
+	// Awaited is present while a rebuild or an exchange waits for this node to verify its replicas.
 	Awaited *VerifyProgress `json:"awaited,omitempty"`
 
-	// KeyConflictCount counts the partitions whose keys differ from a peer's. KeyConflicts lists some of them.
-	KeyConflictCount int           `json:"key_conflict_count,omitempty"`
-	KeyConflicts     []KeyConflict `json:"key_conflicts,omitempty"`
+	// KeyConflictCount is the number of compacted partitions in which the last values of keys differ from a peer's.
+	KeyConflictCount int `json:"key_conflict_count,omitempty"`
+	// KeyConflicts are up to eight compacted partitions whose keys differ from a peer's.
+	KeyConflicts []KeyConflict `json:"key_conflicts,omitempty"`
 }
 
 // Status reports on the scrub. Any goroutine may call it.

@@ -28,11 +28,20 @@ const (
 
 // Report is what a node announces.
 type Report struct {
-	Clients bool  `json:"clients,omitempty"` // it has responded to producers in the last seconds
-	Slow    bool  `json:"slow,omitempty"`    // Produce latency is above the baseline, or there is no baseline yet
-	Written int64 `json:"written,omitempty"` // Cost of the produced batches per second
-	Healing bool  `json:"healing,omitempty"` // it heals above LeastRate, so baselines are not updated
-	Holds   bool  `json:"holds,omitempty"`   // the rate has made its healing wait
+	// Clients is true if the node has responded to producers in the last seconds.
+	Clients bool `json:"clients,omitempty"`
+	// Slow is true if Produce latency is above its baseline, or if there is no baseline yet.
+	Slow bool `json:"slow,omitempty"`
+	// Written is the producers' load per second.
+	//
+	// The unit is that of Cost.
+	Written int64 `json:"written,omitempty"`
+	// Healing is true if the node copies faster than the lowest rate, so that baselines are not updated.
+	//
+	// The lowest rate is LeastRate.
+	Healing bool `json:"healing,omitempty"`
+	// Holds is true if the throttle has made the node's copies wait.
+	Holds bool `json:"holds,omitempty"`
 }
 
 // Throttle sets one node's healing rate. Any goroutine may use it.

@@ -31,7 +31,7 @@ const (
 )
 
 var endDesc = prometheus.NewDesc("lockstep_certificate_expiry_timestamp_seconds",
-	"When a certificate in use expires, in seconds since 1970.", []string{"certificate"}, nil)
+	"When a certificate in use expires, in seconds since 1970. The label names its setting.", []string{"certificate"}, nil)
 
 // Source is one use of a certificate.
 type Source struct {

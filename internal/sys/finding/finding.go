@@ -44,13 +44,15 @@ func (l Level) HoldsMaintenance() bool { return l.rank() == 0 }
 // it leaves such steps to Page, which checks first. Names that clients have chosen go into What. Next may have only a topic's name,
 // whose alphabet is harmless; see advice.Rebuild.
 type Finding struct {
+	// Kind is the name of the finding. Scripts can rely on it.
 	Kind  Kind   `json:"kind"`
-	Node  int32  `json:"node,omitempty"` // 0 if it is about no single node
-	Level Level  `json:"level"`
-	What  string `json:"what"`
-	Next  string `json:"next"`
-	Page  string `json:"page"` // such as docs/operating/full-disk.md, perhaps with an anchor
-	// ExplainedBy is the kind of the finding from which this one follows, or which says the same. People are shown only that one.
+	Node  int32  `json:"node,omitempty"` // the node that the finding is about, if any
+	Level Level  `json:"level"`          // "problem", "clients" or "warning"
+	What  string `json:"what"`           // what is wrong
+	Next  string `json:"next"`           // the next step
+	// Page is the page of the manual, such as docs/operating/full-disk.md, perhaps with an anchor.
+	Page string `json:"page"`
+	// ExplainedBy is the kind of another finding that causes or repeats this one. The text output shows only the other finding.
 	ExplainedBy Kind `json:"explained_by,omitempty"`
 }
 

@@ -50,7 +50,7 @@ type Queue struct {
 func New(out io.Writer, report func(dropped int64)) *Queue {
 	q := &Queue{out: out, report: report, wake: make(chan struct{}, 1), drained: make(chan struct{})}
 	q.Collector = prometheus.NewCounterFunc(prometheus.CounterOpts{Namespace: "lockstep", Name: "log_lines_dropped_total",
-		Help: "Lines of this node's log that its output did not take."}, func() float64 { return float64(q.droppedSoFar()) })
+		Help: "Log lines that this node dropped because its log output was blocked."}, func() float64 { return float64(q.droppedSoFar()) })
 	go q.run()
 	return q
 }

@@ -111,7 +111,7 @@ func (d *Dialer) Findings() []finding.Finding {
 // Metric counts the names whose lookups fail.
 func (d *Dialer) Metric() prometheus.Collector {
 	opts := prometheus.GaugeOpts{Name: "lockstep_failing_lookups", ConstLabels: prometheus.Labels{"of": d.cfg.Of},
-		Help: "Host names of the peers or of the broker whose lookups fail, or take over a second."}
+		Help: "Host names whose DNS lookups fail or take over a second. The label is `peers` or `broker`."}
 
 	return prometheus.NewGaugeFunc(opts, func() float64 {
 		hosts, _, _ := d.failing()
