@@ -1,5 +1,8 @@
-// Package diskspace monitors the free space of a node's disks. Equal disks fill at the same moment, and a broker with a full
-// disk dies. So writes are rejected at disk.reserve, and status warns a day ahead.
+// Package diskspace monitors the free space of a node's disks, both its data directory's and its broker's.
+//
+// All replicas receive the same records, so disks of equal size fill at the same moment, and a broker with a full disk crashes. To
+// prevent that, each node reports its free space to its peers, and Raft leaders reject writes when it falls to disk.reserve. Status
+// warns a day before the reserve is expected to be reached.
 package diskspace
 
 import (

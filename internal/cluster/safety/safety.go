@@ -1,8 +1,10 @@
-// Package safety counts complete replicas. Count says how many failures the cluster tolerates, and which partitions are
-// under-replicated. Status, the metrics, strict readiness and the checks before a node is stopped or removed all use it.
+// Package safety counts complete replicas, which correspond to Kafka's ISR. Count reports how many failures the cluster tolerates,
+// and which partitions are under-replicated. Status, the metrics, strict readiness and the checks before a node is stopped or
+// removed all use it, so they cannot disagree.
 //
 // A replica is complete if its node and broker are up, the node has compared the broker's log with the committed one, and the
-// broker has all that was committed more than fitness.MaxCompleteLag ago. What is unknown is not complete.
+// broker has everything that was committed more than fitness.MaxCompleteLag ago. A replica whose state is unknown is not complete.
+// One leader serves all partitions of a Raft group, so only brokers that have the whole group add to the tolerance.
 package safety
 
 import (

@@ -1,5 +1,6 @@
-// Package status reports the cluster's health to operators: lockstep status, members list and the strict readiness check. It
-// reads the nodes' announcements and the catalog, and changes nothing.
+// Package status reports the cluster's health to operators, for lockstep status, lockstep members list and the strict readiness
+// check. It combines the replicated metadata with the health reports that nodes send each other, and changes nothing. The result is
+// one node's view, so a node that is cut off reports only what it can hear.
 package status
 
 import (
