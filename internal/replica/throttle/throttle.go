@@ -1,6 +1,3 @@
-// Package throttle limits healing (copies from peers, and restores) to the capacity that clients leave. Every node
-// measures its Produce latency, and announces whether that is higher than usual. A node that heals lowers its rate
-// while any node says so, and raises it otherwise.
 package throttle
 
 import (
