@@ -155,7 +155,7 @@ func TestRestoreThatStandsStill(t *testing.T) {
 		if err := client.StartRestore(c.ctx, addr, plan.ID); err != nil {
 			t.Fatal(err)
 		}
-		c.awaitOutput(3, statusCommand, nil, 0, `being restored by node 2: topic `+as+`.*stands still.*it is damaged`)
+		c.awaitOutput(3, statusCommand, nil, 0, `being restored by node 2: topic `+as+`.*is stalled.*it is damaged`)
 		return mend
 	}
 	mend := begin("copy")

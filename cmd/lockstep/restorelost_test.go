@@ -82,7 +82,7 @@ func (c *backedUp) beginHalf(p *restore.Plan) (mend func()) {
 	c.t.Helper()
 	mend = c.damageLastRecords(p)
 	c.begin(p)
-	c.awaitOutput(3, statusCommand, nil, 0, `being restored by node 2.*stands still.*it is damaged`)
+	c.awaitOutput(3, statusCommand, nil, 0, `being restored by node 2.*is stalled.*it is damaged`)
 	return mend
 }
 
@@ -218,7 +218,7 @@ func TestTopicsAreServedAsTheyFinish(t *testing.T) {
 	c.deleteTopic(1, "seed")
 	c.stop(2)
 	c.start(2)
-	c.awaitOutput(3, statusCommand, nil, 0, `being restored by node 2.*stands still.*it is damaged`)
+	c.awaitOutput(3, statusCommand, nil, 0, `being restored by node 2.*is stalled.*it is damaged`)
 	c.createTopic(1, "seed", 1)
 	c.deleteTopic(1, "seed")
 

@@ -27,7 +27,7 @@ func TestAWaitSaysWhy(t *testing.T) {
 	})
 	defer stop()
 
-	for _, want := range []string{"waiting", "waiting: the majority is lost: node 2 misses nodes 1 and 3"} {
+	for _, want := range []string{"waiting", "waiting: the majority is lost: node 2 is missing nodes 1 and 3"} {
 		if got := <-shown; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}

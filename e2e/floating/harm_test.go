@@ -97,7 +97,7 @@ func addedByTheOperator(s *harness.Site) {
 func killedAndSilent(s *harness.Site) {
 	t := s.T
 	t.Log("clients are asked to refresh after a silent failure, and not after a kill")
-	const event = "a node has gone silent"
+	const event = "a node has stopped responding"
 	before := len(s.LogLines(event))
 
 	signal(syscall.SIGKILL, ofNode)(s, 1)

@@ -181,7 +181,7 @@ func (g *Guard) measure(ctx context.Context) time.Duration {
 	g.report.Store(r)
 	switch {
 	case r.Low && !was.Low:
-		g.cfg.Logger.Warn("the disk is low on space; producers are refused while half of the brokers are", "room", r.Room, "reserve", r.Reserve, "next", "lockstep status")
+		g.cfg.Logger.Warn("the disk is low on space; producers are refused while at least half of the brokers are low on space", "room", r.Room, "reserve", r.Reserve, "next", "lockstep status")
 	case was.Low && !r.Low:
 		g.cfg.Logger.Info("the disk has room again", "room", r.Room)
 	}

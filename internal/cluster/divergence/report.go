@@ -47,7 +47,7 @@ func (c *Checker) findingOf(g *group) (f finding.Finding, found bool) {
 	what := fmt.Sprintf("it serves nothing of Raft group %d, because %s", g.ID, d.Reason)
 	switch {
 	case failure != nil:
-		return finding.New(finding.Diverged, "%s, and it cannot repair that yet: %v", what, failure), true
+		return finding.New(finding.Diverged, "%s, and it cannot repair its state yet: %v", what, failure), true
 	case len(v.against) == 0 && len(differing) > 0 && !v.confirms(d.Index):
 		return finding.New(finding.Diverged, "%s, and no majority decides between its state and that of %s", what, status.NodeList(differing)), true
 	}

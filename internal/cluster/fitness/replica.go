@@ -77,9 +77,9 @@ func (r Replica) Current(l Leader) bool {
 func (r Replica) StandIn(applied, leaderApplied uint64) error {
 	switch {
 	case !near(applied, leaderApplied):
-		return fmt.Errorf("its log lacks %d entries of Raft group %d", leaderApplied-applied, r.Group)
+		return fmt.Errorf("its log is %d entries behind in Raft group %d", leaderApplied-applied, r.Group)
 	case !near(r.Broker, r.Applied):
-		return fmt.Errorf("its broker lacks %d entries of Raft group %d", r.Applied-r.Broker, r.Group)
+		return fmt.Errorf("its broker is %d entries behind in Raft group %d", r.Applied-r.Broker, r.Group)
 	case r.Lag > MaxCompleteLag:
 		return fmt.Errorf("its broker lags in Raft group %d by %.1f s", r.Group, r.Lag.Seconds())
 	}

@@ -80,7 +80,7 @@ func (r *Rescuer) Save(ctx context.Context, losses []monitor.LastReplica) (repor
 	for _, g := range r.Local.node.Groups() {
 		if err := r.saveGroup(ctx, g, byGroup[g], &report); err != nil {
 			return report, fmt.Errorf("nothing was accepted, because the records in the logs of Raft group %d are not saved: %w; "+
-				"run the command again, or give those records up too with --discard", g.ID, err)
+				"run the command again, or pass --discard to give up those records too", g.ID, err)
 		}
 	}
 

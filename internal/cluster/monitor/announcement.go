@@ -225,7 +225,7 @@ func (a *Announcement) check(from int32, groups int) error {
 		return fmt.Errorf("an announcement of node %d came from node %d", a.Node, from)
 	}
 	if len(a.Groups) != groups {
-		return fmt.Errorf("an announcement of %d groups, there are %d", len(a.Groups), groups)
+		return fmt.Errorf("an announcement has %d Raft groups, but the cluster has %d", len(a.Groups), groups)
 	}
 	for i := range a.Groups {
 		if a.Groups[i].Group != uint32(i) {

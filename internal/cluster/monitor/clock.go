@@ -78,7 +78,7 @@ func (m *Monitor) judgeClock() (judged fitness.Clock, wallMs int64) {
 	judged = before.Next(wallMs, readings, len(voters), now)
 	m.clocks.judged.Store(&judged)
 	if judged.Wrong() && !before.Wrong() {
-		m.log.Warn("this node's clock is off: it hands over what it leads", "clock", fitness.AheadOrBehind(judged.Offset), "next", "set the clock")
+		m.log.Warn("this node's clock is off: it transfers its leaderships to other nodes", "clock", fitness.AheadOrBehind(judged.Offset), "next", "set the clock")
 	} else if before.Wrong() && !judged.Wrong() {
 		m.log.Info("this node's clock is right again")
 	}
@@ -105,13 +105,13 @@ func clockFindings(c fitness.Clock) []finding.Finding {
 	var f finding.Finding
 	switch {
 	case c.Wrong() && c.Agreed:
-		f = finding.New(finding.ClockWrong, "its clock is %s, compared with the majority's, so it leads only what no other node can", fitness.AheadOrBehind(c.Offset)).
+		f = finding.New(finding.ClockWrong, "its clock is %s, compared with the majority's, so it leads only if no other node can", fitness.AheadOrBehind(c.Offset)).
 			WithNext("set the clock")
 	case c.Wrong():
-		f = finding.New(finding.ClockWrong, "its clock is %s, and no majority confirms that time, so retention goes by the earlier one", fitness.AheadOrBehind(c.Offset)).
+		f = finding.New(finding.ClockWrong, "its clock is %s, and no majority confirms that time, so retention uses the earlier time", fitness.AheadOrBehind(c.Offset)).
 			WithNext("set the clock, or restart the node if the clock is right")
 	case !c.Agreed && c.Spread > fitness.MaxClockOff:
-		f = finding.New(finding.ClockWrong, "no majority of the clocks agrees, and the latest is %s, so retention goes by the earliest", fitness.AheadOrBehind(c.Spread))
+		f = finding.New(finding.ClockWrong, "no majority of the clocks agrees, and the latest is %s, so retention uses the earliest", fitness.AheadOrBehind(c.Spread))
 	default:
 		return nil
 	}
@@ -155,7 +155,7 @@ func (m *Monitor) askClocks(ctx context.Context) {
 			}
 			response, err := m.askReach(ctx, id)
 			if err != nil {
-				m.log.Debug("a node of an older version does not tell its time", "node", id, "error", err)
+				m.log.Debug("a node of an older version does not report its time", "node", id, "error", err)
 				continue
 			}
 			m.clocks.mu.Lock()

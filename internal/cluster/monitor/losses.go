@@ -69,7 +69,7 @@ func (m *Monitor) countLosses(now time.Time) {
 		m.own.losses[change.From] = next
 
 		if r := (LossReport{next.Count(now), next.Backoff(now).Seconds()}); next != old && r.KeepsFailing() {
-			m.log.Warn("a node keeps losing leadership, and gets none back for a while", "node", change.From, "losses", r.Count,
+			m.log.Warn("a node keeps losing leadership, and will not be given leadership for a while", "node", change.From, "losses", r.Count,
 				"for", r.Backoff().String(), "why", change.Why)
 		}
 	}

@@ -127,7 +127,7 @@ func (m *Monitor) confirmLeaderships(ctx context.Context) error {
 
 func (m *Monitor) watchSuspensions(ctx context.Context) {
 	m.suspension.run(ctx, m.confirmLeaderships, func(slept time.Duration) {
-		m.log.Warn("this process was paused (stopped, or without CPU); it serves no reads until a majority confirms what it leads",
+		m.log.Warn("this process was paused (stopped, or without CPU); it serves no reads until a majority confirms its leadership",
 			"for", slept.Round(time.Millisecond).String(), "limit", m.suspension.limit.String())
 	}, m.refreshView)
 }

@@ -28,10 +28,10 @@ func transactionSupport(members []int32, nodes map[int32]*fsm.CatalogNode, annou
 		default:
 			t := a.Broker.Profile.Transactions
 			if t.Examined && !t.Able {
-				return false, true, "the broker of " + node + " holds no transactions, because " + t.Reason
+				return false, true, "the broker of " + node + " does not support transactions, because " + t.Reason
 			}
 			if !t.Able {
-				why = cmp.Or(why, "the broker of "+node+" is not known to hold transactions, because "+cmp.Or(t.Reason, "it has not been examined yet"))
+				why = cmp.Or(why, "the broker of "+node+" is not known to support transactions, because "+cmp.Or(t.Reason, "it has not been examined yet"))
 			}
 		}
 	}

@@ -39,7 +39,7 @@ func TestTransactionSupport(t *testing.T) {
 		{&Announcement{FeatureLevel: fsm.TransactionLevel}, passed, fsm.NodeMember, false, false, "broker of node 2 is down"},
 		{with(broker.TransactionSupport{}), passed, fsm.NodeJoining, false, false, "not been examined"},
 		{with(broker.TransactionSupport{Reason: "it hangs"}), passed, fsm.NodeMember, false, false, "it hangs"},
-		{nil, with(broker.TransactionsDisabled()), fsm.NodeMember, false, true, "node 3 holds no transactions, because transactions.enabled"},
+		{nil, with(broker.TransactionsDisabled()), fsm.NodeMember, false, true, "node 3 does not support transactions, because transactions.enabled"},
 	} {
 		able, known, why := transactionSupport([]int32{1, 2, 3}, map[int32]*fsm.CatalogNode{2: {State: c.state}}, map[int32]*Announcement{1: passed, 2: c.second, 3: c.third})
 		if able != c.able || known != c.known || !strings.Contains(why, c.why) || able != (why == "") {

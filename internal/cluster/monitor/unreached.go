@@ -66,7 +66,7 @@ func (m *Monitor) unreached(ctx context.Context, listeners []string) (found []fi
 		address := self.Listeners[name]
 		if why := whyUnreached(address, self.Raft, peers); why != "" {
 			found = append(found, finding.New(finding.LeaderUnreached,
-				"clients keep asking for its partitions, and none arrives at its advertised address %s://%s; %s", name, address, why))
+				"clients keep asking for its partitions, but no client connects to its advertised address %s://%s; %s", name, address, why))
 		}
 	}
 	return found

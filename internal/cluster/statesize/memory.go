@@ -86,7 +86,7 @@ func (u usage) consequence(ownLimit int) string {
 	case u.limit > ownLimit:
 		return fmt.Sprintf("the other nodes allow %d MiB", u.limit>>20)
 	default:
-		return "idle producers are evicted from three quarters of it, and new producers or groups are refused at the limit"
+		return "idle producers are evicted above three quarters of the limit, and new producers or groups are refused at the limit"
 	}
 
 	if u.roomForProducers() <= 0 {

@@ -182,7 +182,7 @@ func (m *Meter) Findings() []finding.Finding {
 		if size >= limit {
 			kind = finding.LimitReached
 		}
-		all = append(all, finding.New(kind, "%s %d MiB, and the limit is %d MiB, from which on %s", what, size>>20, limit>>20, atLimit).WithNext("%s", next))
+		all = append(all, finding.New(kind, "%s %d MiB, and the limit is %d MiB; at the limit, %s", what, size>>20, limit>>20, atLimit).WithNext("%s", next))
 	}
 	judge("consumer groups take", m.consumerGroups, m.limits.ConsumerGroups, "new ones are refused",
 		"ask the owners which consumer groups are unused, and delete those")

@@ -17,7 +17,7 @@ func (s *Cluster) addAuthorizers(state fsm.Authorizer, brokers monitor.BrokerAut
 			WithNext("set authorizer.class.name on every broker, one at a time"))
 	case fsm.AuthorizerRemoving:
 		s.add(finding.New(finding.AuthorizerChanging, "the authorizer is being removed, so clients may do everything through a broker without it").
-			WithNext("if that was not planned, run lockstep authorizer add; otherwise finish it on every broker"))
+			WithNext("if that was not planned, run lockstep authorizer add; otherwise finish the removal on every broker"))
 	default:
 	}
 
@@ -36,7 +36,7 @@ func (s *Cluster) addLackingBroker(id int32, with []int32) {
 		return
 	}
 
-	open := finding.New(finding.AuthorizerMissing, "clients may do everything through node %d, because its broker lacks the authorizer that the broker of node %d has",
+	open := finding.New(finding.AuthorizerMissing, "clients may do everything through node %d, because its broker has no authorizer, although the broker of node %d has one",
 		id, with[0]).At(id)
 	switch {
 	case s.Authorizer == fsm.AuthorizerRemoving:

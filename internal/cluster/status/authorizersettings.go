@@ -36,7 +36,7 @@ func (s *Cluster) addAuthorizerSettings(announced map[int32]*monitor.Announcemen
 		f := finding.New(finding.AuthorizersDiffer, "%s is set on %s, and not on %s: the most lenient broker decides for the whole cluster",
 			key, brokersOf(with[key]), brokersOf(without[key]))
 		if key == "super.users" { // the nodes need it
-			f = f.WithNext("give every broker the same super.users, and restart one at a time")
+			f = f.WithNext("give every broker the same super.users, and restart them one at a time")
 		}
 		s.add(f)
 	}

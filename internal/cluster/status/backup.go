@@ -136,12 +136,12 @@ func (b *Backup) warnings(r monitor.BackupReport) (all []finding.Finding) {
 }
 
 func storeWarnings(r monitor.BackupReport) (all []finding.Finding) {
-	const keep = "keep that folder while somebody may need it, and then remove it from the store"
+	const keep = "keep that folder as long as it may be needed, and then remove it from the store"
 	if r.Undeleted != "" {
 		all = append(all, finding.New(finding.BackupStore, "cannot delete its old generations: %s", r.Undeleted))
 	}
 	for _, folder := range r.Others {
-		all = append(all, finding.New(finding.BackupStore, "has a generation from another history, of a drill or from before a lockstep recover, and never deletes it: %s", folder).
+		all = append(all, finding.New(finding.BackupStore, "has a generation from another history (a drill, or the time before a lockstep recover), and never deletes it: %s", folder).
 			WithNext(keep))
 	}
 
@@ -158,7 +158,7 @@ func storeWarnings(r monitor.BackupReport) (all []finding.Finding) {
 // olderStoreWarnings returns what an older uploader says only in words, with its advice inside.
 func olderStoreWarnings(r monitor.BackupReport) (all []finding.Finding) {
 	if r.Forked != "" {
-		all = append(all, finding.New(finding.BackupStore, "%s", r.Forked).WithNext("keep the former folder while somebody may need it"))
+		all = append(all, finding.New(finding.BackupStore, "%s", r.Forked).WithNext("keep the former folder as long as it may be needed"))
 	}
 
 	for _, concern := range slices.Concat(r.OfStore, r.OfSize) {
@@ -177,10 +177,10 @@ func nodeBackupWarnings(reports map[int32]monitor.BackupReport, reached bool) (a
 			keys, distinct[r.Key] = append(keys, fmt.Sprintf("node %d has %s", id, r.Key)), true
 		}
 		if r.Unstored > 0 {
-			all = append(all, finding.New(finding.BackupDamaged, "lacks %d offsets that were deleted before node %d could store them", r.Unstored, id).At(id))
+			all = append(all, finding.New(finding.BackupDamaged, "is missing %d offsets that were deleted before node %d could store them", r.Unstored, id).At(id))
 		}
 		if r.Unreached != "" && reached {
-			all = append(all, finding.New(finding.BackupNode, "is out of the reach of node %d, which could not take it over: %s", id, r.Unreached).At(id))
+			all = append(all, finding.New(finding.BackupNode, "is not reachable from node %d, so that node could not take over the upload: %s", id, r.Unreached).At(id))
 		}
 	}
 
@@ -203,8 +203,8 @@ func (s *Cluster) addRestore(id int32, r *monitor.RestoreReport) {
 
 	f := finding.New(finding.Restoring, "the backup is being restored by node %d: %s, %s of %s", id, what, progress.Bytes(r.Bytes), progress.Bytes(r.Total)).At(id)
 	if r.Problem != "" {
-		f.What += "; it stands still: " + r.Problem
-		f = f.WithNext("remove that obstacle, and the restore goes on by itself")
+		f.What += "; the restore is stalled: " + r.Problem
+		f = f.WithNext("fix the reported cause, and the restore continues by itself")
 	}
 	s.add(f)
 }

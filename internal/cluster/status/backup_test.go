@@ -31,7 +31,7 @@ func TestBackup(t *testing.T) {
 			"complete 4 s ago, verified 3 h ago, making a full copy, about 10 min left", ""},
 		{func(_, o *monitor.BackupReport) { o.Key = "b" }, "complete", "different keys (node 1 has a, node 2 has b)"},
 		{func(_, o *monitor.BackupReport) { o.Key = "" }, "complete", ""}, // an older build
-		{func(_, o *monitor.BackupReport) { o.Unreached = "denied" }, "complete", "out of the reach of node 2, which could not take it over: denied"},
+		{func(_, o *monitor.BackupReport) { o.Unreached = "denied" }, "complete", "not reachable from node 2, so that node could not take over the upload: denied"},
 		{func(u, o *monitor.BackupReport) { u.Problem, o.Unreached = "away", "away" }, "complete", "has no new complete point: away"},
 	} {
 		uploader := monitor.BackupReport{IntervalMs: 10_000, Key: "a", CompleteMs: ago(4 * time.Second), VerifiedMs: ago(3 * time.Hour), OldestMs: ago(24 * time.Hour)}

@@ -53,16 +53,16 @@ func (s *Cluster) majorityCause(missing []int32) finding.Finding {
 	// A recovery beside nodes that still run would make a second cluster.
 	if running := s.nodesWhere(func(n *Node) bool { return n.absence().rejected() }); running != nil {
 		return finding.New(finding.NoMajority, "node %d has no majority, because its handshake with %s fails", s.NodeID, NodeList(running)).
-			WithNext("run lockstep status on the other machines: if they have a majority, the fault is on node %d", s.NodeID).
+			WithNext("run lockstep status on the other machines: if they have a majority, the problem is on node %d", s.NodeID).
 			WithPage(troubleshooting)
 	}
 
 	if s.Counted().AnyMajority {
 		return finding.New(finding.NoMajority, "some Raft groups have no majority without %s", NodeList(missing)).
-			WithNext("bring back what is missing, and keep its disks").
+			WithNext("bring back the missing nodes, and keep their disks").
 			WithPage(troubleshooting)
 	}
-	return s.unlessFilesAreMissing(finding.New(finding.NoMajority, "the majority is lost: node %d misses %s", s.NodeID, NodeList(missing)))
+	return s.unlessFilesAreMissing(finding.New(finding.NoMajority, "the majority is lost: node %d is missing %s", s.NodeID, NodeList(missing)))
 }
 
 // addCauses reports what is wrong with disks, nodes and replicas. Its advice assumes one cluster.

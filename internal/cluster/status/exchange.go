@@ -21,7 +21,7 @@ func drainedFinding(n *Node) finding.Finding {
 		return f.WithNext("when its maintenance is over, run lockstep undrain %d", n.ID)
 	}
 
-	f.What += "; whether its broker is being exchanged is not known here"
+	f.What += "; the asked node does not know whether its broker is being exchanged"
 	return f.WithNext(finding.UndrainUnlessExchanged, n.ID)
 }
 
@@ -32,11 +32,11 @@ func duringExchange(n *Node, f finding.Finding) finding.Finding {
 	state, next := "it has not caught up", exchange.Next
 	switch f.Kind {
 	case finding.BrokerDown:
-		state = "none listens at its broker.bootstrap_server"
+		state = "nothing listens at its broker.bootstrap_server"
 		next = "start the new broker there, keep the old one's files, and run lockstep exchange finish on that machine"
 	case finding.Copying:
-		state = "the node fills it"
-		next = "stop no other node, and run lockstep exchange finish on that machine, which waits until the broker has everything"
+		state = "the node is filling the new broker"
+		next = "do not stop another node, and run lockstep exchange finish on that machine, which waits until the broker has everything"
 	}
 
 	f.What = fmt.Sprintf("the broker of node %d is being exchanged, and %s", n.ID, state)

@@ -73,7 +73,7 @@ func (n *Node) problemKind() finding.Kind {
 func (n *Node) problemCause() finding.Finding {
 	switch kind := n.problemKind(); kind {
 	case finding.StandsStill:
-		return finding.New(kind, "node %d runs, but a Raft group stands still on it, as when its disk stalls", n.ID)
+		return finding.New(kind, "node %d runs, but a Raft group makes no progress on it, for example because its disk has stalled", n.ID)
 	case finding.OldRelease:
 		return because(finding.New(kind, "node %d reports", n.ID), n.Problem)
 	default:
@@ -94,7 +94,7 @@ func (s *Cluster) absenceCause(n *Node) finding.Finding {
 	a := n.absence()
 	say := func(kind finding.Kind, why string) finding.Finding {
 		if a.DiskWasLow {
-			why += "; its disk was full when it was last heard"
+			why += "; its disk was full at its last report"
 		}
 		return finding.New(kind, "node %d is %s: %s", n.ID, a, why)
 	}
@@ -110,13 +110,13 @@ func (s *Cluster) absenceCause(n *Node) finding.Finding {
 			WithNext("check the network and firewalls between nodes %d and %d", s.NodeID, n.ID)
 	case a.Fault == transport.FaultNoListener:
 		return s.ifLost(n, say(finding.NodeDown, "nothing listens at "+n.Raft).
-			WithNext("start Lockstep there, and read its log if it fails"))
+			WithNext("start Lockstep on that machine, and read its log if it fails"))
 	case a.Fault == transport.FaultName:
 		return s.ifLost(n, say(finding.NodeDown, "the host of "+n.Raft+" does not resolve").
 			WithNext("start that machine or container, or correct its name in DNS"))
 	case a.Fault == transport.FaultOther:
 		return say(finding.NodeDown, "connections to "+n.Raft+" fail: "+a.Reason).
-			WithNext("check what listens there, and read that node's log")
+			WithNext("check what listens at that address, and read that node's log")
 	}
 	return s.ifLost(n, say(finding.NodeDown, n.Raft+" does not respond, so its machine is off, hangs or is cut off"))
 }
@@ -134,7 +134,7 @@ func brokerCause(n *Node) finding.Finding {
 	case finding.BrokerDown:
 		return finding.New(finding.BrokerDown, "node %d runs, but its broker does not: nothing listens at its broker.bootstrap_server", n.ID)
 	case finding.BrokerHangs:
-		return finding.New(finding.BrokerHangs, "node %d runs, but its broker accepts connections and does not respond, or is out of reach: %s", n.ID, n.Broker.Error)
+		return finding.New(finding.BrokerHangs, "node %d runs, but its broker accepts connections and does not respond, or cannot be reached: %s", n.ID, n.Broker.Error)
 	default:
 		return because(finding.New(finding.BrokerUnusable, "node %d runs, but cannot use its broker", n.ID), n.Broker.Error)
 	}
@@ -182,5 +182,5 @@ func whyCopied(paths map[apply.Path]uint64) string {
 	if paths[apply.PathWiped] > 0 && others == 0 {
 		return "its replicas were empty, so it has lost its data or is new"
 	}
-	return "it lacks records, as after a lost disk, a long stop, an adoption or a restore"
+	return "it is missing records, for example after a lost disk, a long stop, an adoption or a restore"
 }

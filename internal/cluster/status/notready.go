@@ -86,7 +86,7 @@ func (r *Reporter) peersReason(announced map[int32]*monitor.Announcement) error 
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		for _, heard := range announced[id].Hears {
 			if announced[heard] == nil {
-				return fmt.Errorf("node %d is up, and does not reach this node", heard)
+				return fmt.Errorf("node %d is up, but cannot reach this node", heard)
 			}
 		}
 	}

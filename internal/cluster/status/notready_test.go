@@ -73,7 +73,7 @@ func TestLaggingNodeCannotStandIn(t *testing.T) {
 				return err == nil
 			})
 		}
-		awaitReason(r, m, "its broker lacks")
+		awaitReason(r, m, "entries behind in Raft group")
 		m.Applier.Edit(func() { m.Applier.Stuck = nil })
 		awaitReason(r, m, "")
 	})
@@ -85,7 +85,7 @@ func TestUnreachedNodeCannotStandIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.Linked(t, nil)
 		r.CutFrom(1, 3)
-		awaitReason(r, r.Members[3], "node 1 is up, and does not reach this node")
+		awaitReason(r, r.Members[3], "node 1 is up, but cannot reach this node")
 		r.CutFrom(2, 3)
 		awaitReason(r, r.Members[3], "follows no leader")
 		r.Heal()

@@ -111,10 +111,10 @@ func (s *Cluster) addFullLog(a *monitor.Announcement, announced map[int32]*monit
 	switch {
 	case copying != "" && (needed || leads):
 		slows.What += "; " + copying
-		s.add(slows.WithNext("wait for that, or raise raft.log_limit_bytes"))
+		s.add(slows.WithNext("wait for the copy, or raise raft.log_limit_bytes"))
 	case needed:
 		slows.What += "; there is no majority without it"
-		s.add(slows.WithNext("bring back its broker, or the nodes that are away"))
+		s.add(slows.WithNext("bring back its broker, or the nodes that are down"))
 	case leads:
 		s.add(slows)
 	case full:
@@ -126,7 +126,7 @@ func (s *Cluster) addFullLog(a *monitor.Announcement, announced map[int32]*monit
 // addRecovery reports a node that fails to fsync its broker's logs.
 func (s *Cluster) addRecovery(id int32, r *monitor.RecoveryReport) {
 	if r != nil && r.Unflushed {
-		s.add(finding.New(finding.FlushFails, "node %d cannot flush its broker's log directories, and trusts what is old enough", id).At(id))
+		s.add(finding.New(finding.FlushFails, "node %d cannot flush its broker's log directories, and assumes that records older than broker.trust_after are on disk", id).At(id))
 	}
 }
 

@@ -78,7 +78,7 @@ func describeQuarantine(node int32, p apply.PartitionStatus, hasOthers bool) fin
 		f = finding.New(finding.DirectWrite, "the broker of node %d has records in %s that its node did not write: they were written directly to it, "+
 			"or are from before this data_dir", node, where)
 	case repair.CauseBaseOffset, repair.CauseTooLong:
-		f = finding.New(finding.DirectWrite, "the broker of node %d has records in %s that were written directly to it, past the cluster", node, where)
+		f = finding.New(finding.DirectWrite, "the broker of node %d has records in %s that were written directly to it, bypassing the cluster", node, where)
 	default:
 	}
 

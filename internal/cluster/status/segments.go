@@ -26,7 +26,7 @@ func (s *Cluster) addSegments(n *Node) {
 		why = "recovery.write_segments is off"
 	}
 
-	cost := fmt.Sprintf("what is left takes about %s instead of %s", progress.Estimate(r.ProduceSeconds), progress.Estimate(r.SegmentsSeconds))
+	cost := fmt.Sprintf("the remaining data takes about %s instead of %s", progress.Estimate(r.ProduceSeconds), progress.Estimate(r.SegmentsSeconds))
 	if r.ProduceSeconds < r.SegmentsSeconds+1 {
 		records, fillers := copytime.Work{Bytes: 100 << 30}, copytime.Work{Fillers: 1e9}
 		cost = fmt.Sprintf("100 GiB take about %s instead of %s, and every billion offsets without a record %s more",

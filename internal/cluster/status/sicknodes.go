@@ -19,7 +19,7 @@ func (s *Cluster) addSickness(n *Node) {
 		s.addListedCause(finding.New(finding.DiskStalls, "the disk of node %d stalls: within the last minute a write to its data_dir took %s or more", n.ID, n.Sync.Stall()).At(n.ID), lag)
 	}
 	if n.Losses.KeepsFailing() {
-		s.add(finding.New(finding.KeepsFailing, "node %d keeps failing: it has lost leadership %d times, and gets none back for %s",
+		s.add(finding.New(finding.KeepsFailing, "node %d keeps failing: it has lost leadership %d times, and will not be given leadership for %s",
 			n.ID, n.Losses.Count, n.Losses.Backoff()).At(n.ID))
 	}
 }

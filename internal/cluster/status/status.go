@@ -336,7 +336,7 @@ func (r *Reporter) nodeStatus(id int32, a *monitor.Announcement, reg *fsm.Catalo
 		n.ClockOffset = new(a.Clock.OffsetSeconds)
 	}
 	if reg == nil && n.Problem == "" {
-		n.Problem, n.ProblemKind = "not in the catalog yet: clients are not told of it", finding.NodeUnavailable
+		n.Problem, n.ProblemKind = "not in the catalog yet: clients do not see it", finding.NodeUnavailable
 	}
 	if n.Membership == string(fsm.NodeJoining) && n.Problem == "" {
 		n.Problem, n.ProblemKind = "joining: not a voter in every Raft group yet", finding.NodeJoining

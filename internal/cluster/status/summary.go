@@ -121,7 +121,7 @@ func (s *Cluster) whyUncounted() string {
 	case s.AskedIsOutside():
 		return asked + " takes no part in the cluster; ask another node"
 	case s.Counted().Tolerates < 0:
-		return "the newest may be only on the nodes that are missing, so keep their disks"
+		return "the newest records may be only on the nodes that are missing, so keep their disks"
 	case s.Safety == nil:
 		return asked + " runs an older release, which does not count replicas"
 	case s.catalogIsStale() && (s.Safety.Total == 0 || s.Safety.Fewest > 0): // a newer catalog would bring no replica back
@@ -132,7 +132,7 @@ func (s *Cluster) whyUncounted() string {
 
 func (s *Cluster) clients() Answer {
 	if s.AskedIsOutside() {
-		return Answer{LevelBad, unknown, "node " + itoa(s.NodeID) + " serves none; ask another node"}
+		return Answer{LevelBad, unknown, "node " + itoa(s.NodeID) + " serves no clients; ask another node"}
 	}
 	if !s.Counted().AnyMajority {
 		return s.clientsWithoutMajority()
@@ -172,7 +172,7 @@ func (s *Cluster) clientsWithoutMajority() Answer {
 	detail := "node " + itoa(s.NodeID) + " reaches no majority"
 	mayRun := s.nodesWhere(func(n *Node) bool { return !n.Alive && n.absence().Fault != transport.FaultNoListener })
 	if 2*len(mayRun) > len(s.Nodes) {
-		detail += "; if only this node is cut off, the others serve them"
+		detail += "; if only this node is cut off, the other nodes serve the clients"
 	}
 	return Answer{LevelBad, notServed, detail}
 }
@@ -182,7 +182,7 @@ func (s *Cluster) obstacles() (all []string) {
 	if s.has(finding.ProducersRefused) {
 		all = append(all, "producers are refused")
 	} else if s.has(finding.LimitReached) {
-		all = append(all, "a limit refuses some")
+		all = append(all, "a limit refuses some requests")
 	}
 
 	if s.has(finding.WrongAddress) {

@@ -74,7 +74,7 @@ func TestSummaryWhileNodesStop(t *testing.T) {
 		r.Start(1)
 		watch.Pause(t.Context(), 5*time.Second)
 		summarizes(t, r.Members[1].Cluster.Status(), "records: unknown", "clients: NOT SERVED", "!cut off", "!lost-machine.md",
-			"3 causes\nthe majority is lost: node 1 misses nodes 2 and 3 .*lost-majority.md", `node 3 is down for at least \d s`)
+			"3 causes\nthe majority is lost: node 1 is missing nodes 2 and 3 .*lost-majority.md", `node 3 is down for at least \d s`)
 	})
 }
 
@@ -176,7 +176,7 @@ func TestSummaryNamesTheCause(t *testing.T) {
 			s.Groups[0].Members = []status.Replica{{Node: 2, Role: "follower"}}
 		}, []string{"records: unknown.*node 2", "lost-machine.md"}},
 		"standstill": {func(s *status.Cluster) { s.Nodes[1].Problem, s.Nodes[1].ProblemKind = "WORDS", finding.StandsStill },
-			[]string{"node 2 runs, but a Raft group stands still.* => check the disk and the CPU", "!does not vote"}},
+			[]string{"node 2 runs, but a Raft group makes no progress.* => check the disk and the CPU", "!does not vote"}},
 		"single replica": {func(s *status.Cluster) { s.Safety.Fewest = 1 },
 			[]string{"AT RISK: partitions have only 1 replica", "!under-replicated"}},
 		"cut link": {func(s *status.Cluster) { s.Nodes[1] = status.Node{ID: 2, Absence: &status.Absence{HeardBy: 3}} },
@@ -189,7 +189,7 @@ func TestSummaryNamesTheCause(t *testing.T) {
 			s.Nodes[1] = absentNode(2, transport.FaultRefused)
 			s.Nodes[2] = absentNode(3, transport.FaultRefused)
 			s.Safety = &safety.Report{Tolerates: -1}
-		}, []string{"the fault is on node 1", "refused: REASON", "the others serve them", "!lost-m"}},
+		}, []string{"the problem is on node 1", "refused: REASON", "the other nodes serve the clients", "!lost-m"}},
 		"own data_dir": {func(s *status.Cluster) {
 			s.Nodes[0].Problem = "its data_dir is new; run `lockstep members replace 1`"
 			s.Nodes[1] = absentNode(2, "")

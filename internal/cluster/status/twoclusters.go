@@ -30,14 +30,14 @@ func (s *Cluster) addTwoClusters(f finding.Finding) {
 
 // twoClustersSummary takes the place of the answers, which assume one cluster.
 func (s *Cluster) twoClustersSummary() Summary {
-	here := "node " + itoa(s.NodeID) + " reaches no majority of its own"
+	here := "node " + itoa(s.NodeID) + " reaches no majority of its own cluster"
 	if s.Counted().AnyMajority {
-		here = "that of node " + itoa(s.NodeID) + " has a majority"
+		here = "the cluster of node " + itoa(s.NodeID) + " has a majority"
 	}
 
 	return Summary{
 		Records:  Answer{LevelBad, atRisk, "there are two clusters, and neither has the other's records"},
-		Clients:  Answer{LevelBad, "partly served", "each sees only the cluster of the node that it reaches; " + here},
+		Clients:  Answer{LevelBad, "partly served", "each client sees only the cluster of the node that it reaches; " + here},
 		Findings: s.Shown(),
 	}
 }

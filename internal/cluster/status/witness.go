@@ -54,7 +54,7 @@ func (s *Cluster) addLogWait(announced map[int32]*monitor.Announcement) {
 	const page = "docs/operating/witness-failures.md#at-the-limit"
 	next := "bring that broker up to date"
 	if cause := copyCause(announced[w.Node], w.Group); cause != "" {
-		next = cause + ": wait for that"
+		next = cause + ": wait for the copy"
 	}
 
 	if w.Seconds == 0 {
@@ -67,7 +67,7 @@ func (s *Cluster) addLogWait(announced map[int32]*monitor.Announcement) {
 	if w.Seconds > 0 {
 		left = "producers will wait in about " + progress.Estimate(w.Seconds)
 	}
-	s.add(finding.New(finding.LogGrowing, "the Raft logs keep what the broker of node %d lacks: Raft group %d is at %.0f%% of its limit, and %s",
+	s.add(finding.New(finding.LogGrowing, "the Raft logs keep what the broker of node %d is missing: Raft group %d is at %.0f%% of its limit, and %s",
 		w.Node, w.Group, w.Percent, left).At(w.Node).WithNext("%s", next).WithPage(page))
 }
 

@@ -38,7 +38,7 @@ func (d *Defaults) Alter(ctx context.Context, c broker.SettingsChange) error {
 		for _, id := range slices.Sorted(maps.Keys(errs)) {
 			nodes = append(nodes, fmt.Sprint(id))
 		}
-		return fmt.Errorf("the brokers of nodes %s may not have the change, the others do; repeat the change: %w", strings.Join(nodes, ", "), lowestNodeError(errs))
+		return fmt.Errorf("the brokers of nodes %s may not have the change, although the others have it; repeat the change: %w", strings.Join(nodes, ", "), lowestNodeError(errs))
 	}
 	if !replicated { // if the feature level rose meanwhile, the catalog may have imported the old values
 		if _, replicated, err = d.readCurrent(ctx); replicated {

@@ -118,11 +118,11 @@ func (d *Defaults) record(ctx context.Context) {
 	}
 	for name, was := range k.kept.InForce {
 		if now := next.InForce[name]; now != was {
-			d.cfg.Logger.Info("a default of topics follows the brokers", "setting", synonyms.BrokerSettingOf(name), "from", was, "to", now)
+			d.cfg.Logger.Info("changed a topic default to the value that the brokers report", "setting", synonyms.BrokerSettingOf(name), "from", was, "to", now)
 		}
 	}
 	if next.TakenOver != k.kept.TakenOver && len(next.Set) > 0 {
-		d.cfg.Logger.Info("took over the brokers' dynamic defaults", "settings", len(next.Set))
+		d.cfg.Logger.Info("imported the brokers' dynamic defaults", "settings", len(next.Set))
 	}
 }
 
@@ -143,7 +143,7 @@ func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bo
 	for _, edit := range missingEdits(d.knownHere(kept.Set), has) { // one by one, so that a rejected config does not block the rest
 		switch err := d.cfg.Alter(ctx, broker.SettingsChange{Settings: []broker.SettingEdit{edit}}); {
 		case err == nil:
-			d.cfg.Logger.Info("gave the broker a default of the cluster", "setting", edit.Name)
+			d.cfg.Logger.Info("set a cluster-wide default on the broker", "setting", edit.Name)
 		case responded(err):
 			refused = append(refused, fmt.Sprintf("%s (%v)", edit.Name, err))
 		default:
@@ -173,7 +173,7 @@ func (d *Defaults) Findings() (warnings []finding.Finding) {
 			WithNext("change them with kafka-configs.sh --entity-type brokers --entity-default"))
 	}
 	if s := d.State(); s.Complete && len(s.Deferred) > 0 {
-		warnings = append(warnings, finding.New(finding.TopicDefaults, "topics keep their earlier %s, because no majority of the brokers has told another value", strings.Join(s.Deferred, ", ")).
+		warnings = append(warnings, finding.New(finding.TopicDefaults, "topics keep their earlier %s, because no majority of the brokers has reported another value", strings.Join(s.Deferred, ", ")).
 			WithNext("start the other brokers, or set it with kafka-configs.sh --entity-type brokers --entity-default"))
 	}
 	return warnings

@@ -10,7 +10,7 @@ const Other Kind = "other"
 
 const (
 	troubleshooting = "docs/operating/troubleshooting.md"
-	waitForIt       = "stop no other node, and wait with lockstep status --wait 24h"
+	waitForIt       = "do not stop another node, and wait with lockstep status --wait 24h"
 )
 
 // Description is what all findings of a kind have in common. A finding may have another level, and a more exact step or page.
@@ -23,7 +23,7 @@ type Description struct {
 }
 
 var other = Description{Other, Problem, "A node of an older release reports something that has no kind.",
-	"if it lasts, run lockstep doctor on each machine that is affected",
+	"if the problem persists, run lockstep doctor on each affected machine",
 	troubleshooting}
 
 // Section is a part of the manual's table of kinds.

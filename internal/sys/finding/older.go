@@ -98,7 +98,7 @@ var olderStatus = []olderMessage{
 	older(RecoveredTransaction, `after the recovery `),
 	older(SettingsDiffer, `(\S+ differs \(.*\)): give every node`),
 	older(Restoring, `(the backup is being restored by node [^;]*; it stands still), and lockstep restore --cancel removes it(: .*)`).
-		withNext("remove that obstacle, and the restore goes on by itself"),
+		withNext("fix the reported cause, and the restore continues by itself"),
 	older(Restoring, `the backup is being restored by node `),
 	older(BackupFailing, `the backup has (?:had no complete point|no new complete point|a full copy that has come no closer)`),
 	older(BackupDamaged, `the backup (?:is damaged|lacks)`),

@@ -49,7 +49,7 @@ func TestMessagesOfAnOlderNode(t *testing.T) {
 
 func TestOlderMessagesKeepTheirFacts(t *testing.T) {
 	for message, want := range map[string]string{
-		"the backup is being restored by node 1: 2 topics, 1 B of 2 B; it stands still, and lockstep restore --cancel removes it: full": "it stands still: full; remove that",
+		"the backup is being restored by node 1: 2 topics, 1 B of 2 B; it stands still, and lockstep restore --cancel removes it: full": "it stands still: full; fix the reported cause",
 		"node 1: clients wait for 1 topics that `lockstep adopt` lists as unfinished; the broker of node 2 holds a part of topic \"t\", " +
 			"from a restore that was not finished: restore it again, or run lockstep restore --cancel at that node": `topic "t", from a restore that was not finished; restore them again`,
 		"node 1: scram.key_file lacks the key of these users, who cannot log in there: bob; copy the file of another node": "bob; add the keys",

@@ -14,14 +14,14 @@ var ofRestarts = []Description{
 	{DataDirMoved, Problem, "Files in a running node's `data_dir` were moved, or are hidden by a mount. The node does not vote.",
 		"move the files back, or undo the mount; the node then continues by itself",
 		lostFiles + "#the-files-were-moved"},
-	{DataDirDeleted, Problem, "Files in a running node's `data_dir` were deleted. Only its process still has them, and it does not vote.",
-		"do not stop that node, which writes the files again by itself; if it cannot, move other files out of their place, and check that disk's space and permissions",
+	{DataDirDeleted, Problem, "Files in a running node's `data_dir` were deleted. Only the node's process still has them open, and the node does not vote.",
+		"do not stop that node, which writes the files again by itself; if it cannot, move away any files that have taken their place, and check that disk's space and permissions",
 		lostFiles + "#the-files-were-deleted"},
-	{DataDirRewritten, Problem, "A node has written its deleted files again, and votes after a restart.",
+	{DataDirRewritten, Problem, "A node has written its deleted files again. It will vote again after a restart.",
 		"stop whatever deleted the files, then restart that node",
 		lostFiles + "#the-files-were-deleted"},
 	{CannotRestart, Problem, "A certificate, key or password file that a node reads at its start is missing or invalid.",
-		"restore or replace that file, and restart no node until then; if that node's settings now name another file, run lockstep config there, and restart it",
+		"restore or replace that file, and do not restart any node until then; if that node's settings now name another file, run lockstep config on its machine, and restart it",
 		troubleshooting + "#a-node-could-not-restart"},
 }
 

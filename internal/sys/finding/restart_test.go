@@ -7,8 +7,8 @@ import (
 
 // Scripts go by the level and by lockstep drain, and never read the advice.
 func TestAdviceAgainstAStopIsEnforced(t *testing.T) {
-	noStop := regexp.MustCompile(`stop no `)
-	noRestart := regexp.MustCompile(`restart no |do not (restart|stop) `)
+	noStop := regexp.MustCompile(`stop no |do not stop another `)
+	noRestart := regexp.MustCompile(`restart no |do not (restart|stop that) `)
 	for _, section := range Sections() {
 		for _, d := range section.Kinds {
 			if noStop.MatchString(d.Next) && !d.Level.HoldsMaintenance() {

@@ -14,7 +14,7 @@ func (f Finding) OfWitness() Finding {
 		return f.WithNext("find out what else uses that disk; to give the witness a faster one, %s", advice.ReplaceWitness(f.Node)).
 			WithPage("docs/operating/move-data-dir.md#a-witness")
 	case WrongDataDir:
-		return f.WithNext("check that its data_dir is the right one, and mounted; if that is lost or was moved, %s", advice.ReplaceWitness(f.Node))
+		return f.WithNext("check that its data_dir is the right one and is mounted; if the directory is lost or was moved, %s", advice.ReplaceWitness(f.Node))
 	case NodeAwaited:
 		return f.WithNext("start the new witness with an empty data_dir, node.witness: true and raft.join: true")
 	default:

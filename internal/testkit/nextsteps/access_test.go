@@ -26,7 +26,7 @@ var ofAccess = []scenario{
 		by("set authorizer.class.name on every broker, one at a time", setAuthorizers(1, 2, subject))}},
 
 	{kind: finding.AuthorizersDiffer, only: onBroker, fault: setSuperUsers(1, 2), steps: []step{
-		by("give every broker the same super.users, and restart one at a time", setSuperUsers(1, 2, subject))}},
+		by("give every broker the same super.users, and restart them one at a time", setSuperUsers(1, 2, subject))}},
 }
 
 // setAuthorizers restarts the brokers, and only those of some nodes with an authorizer.

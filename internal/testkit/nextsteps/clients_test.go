@@ -41,10 +41,10 @@ var ofClients = []scenario{
 		a.Edit(func() { a.Stalled = true })
 		s.coordinator().EndTransaction(p.TransactionalProducer, true, func(int16) {}) // the finding shows that it was decided
 	}, steps: []step{
-		by("bring back the leaders of its partitions; the coordinator then ends it", func(s *site) { s.member().Applier.Release(nil) })}},
+		by("bring back the leaders of its partitions; the coordinator then completes the transaction", func(s *site) { s.member().Applier.Release(nil) })}},
 
 	{kind: finding.TransactionsThrottled, only: onBroker, settings: allowTransactions, fault: throttle, steps: []step{
-		by("it ends by itself", func(s *site) {
+		by("the throttling ends by itself", func(s *site) {
 			a := s.member().Applier
 			a.Edit(func() { a.Replica.Backlogs = nil })
 		}),

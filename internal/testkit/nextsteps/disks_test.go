@@ -25,11 +25,11 @@ var ofDisks = []scenario{
 		skip("find out what else uses that disk; to give the witness a faster one, ")}, replaceWitness)},
 
 	{kind: finding.DiskStalls, fault: paceDisk(diskguard.Pace{Waiting: 2 * time.Second}), steps: []step{
-		by("check that disk, the kernel's log there, and what else uses the disk, such as a snapshot or a backup", paceDisk(diskguard.Pace{}))}},
+		by("check that disk, the machine's kernel log, and what else uses the disk, such as a snapshot or a backup", paceDisk(diskguard.Pace{}))}},
 
 	{kind: finding.DiskFull, symptoms: []finding.Kind{finding.DisksFilling}, fault: func(s *site) { s.report(fullDisk) }, steps: []step{
 		by(addSpace, endReport),
-		skip(", and remove no file of Kafka or Lockstep by hand")}},
+		skip(", and do not delete files of Kafka or Lockstep by hand")}},
 
 	{kind: finding.DiskFull, name: "and a copy waits", only: besideWitness, symptoms: []finding.Kind{finding.ProducersRefused, finding.CopiesWait},
 		fault: func(s *site) {
@@ -39,7 +39,7 @@ var ofDisks = []scenario{
 			})
 		}, steps: []step{
 			by(addSpace, endReport),
-			skip(", and remove no file of Kafka or Lockstep by hand")}},
+			skip(", and do not delete files of Kafka or Lockstep by hand")}},
 
 	{kind: finding.ProducersSlowed, only: besideWitness, settings: func(s *site) { s.LogLimit = clustertest.Groups << 20 }, fault: func(s *site) {
 		flush(s)

@@ -83,7 +83,7 @@ var ofMembers = []scenario{
 
 	{kind: finding.TwoClusters, only: onBroker, fault: foundSecondCluster, steps: []step{
 		skip("stop the clients, keep all disks, "),
-		by("and choose the cluster that stays", func(s *site) { // the page's first case: the former disk was only not mounted
+		by("and choose which cluster to keep", func(s *site) { // the page's first case: the former disk was only not mounted
 			s.machine().dataDir, s.machine().raft = s.DataDir(subject), nil
 			restart(s)
 		})}},

@@ -16,14 +16,14 @@ import (
 
 var ofNodes = []scenario{
 	{kind: finding.NodeDown, fault: stop, symptoms: []finding.Kind{finding.NodeUnavailable}, steps: []step{
-		by("start Lockstep there", start),
+		by("start Lockstep on that machine", start),
 		skip(", and read its log if it fails; replace it only if the machine or its disk is lost")}},
 
 	{kind: finding.NoMajority, fault: func(s *site) { s.Stop(2, subject) },
 		symptoms: []finding.Kind{finding.NoLeader, finding.PartitionsOffline}, steps: []step{
 			skip("run lockstep status on those machines, and "),
-			by("start what is down", func(s *site) { s.Start(2, subject) }),
-			skip("; recover only if their disks are gone for good")}},
+			by("start the nodes that are down", func(s *site) { s.Start(2, subject) }),
+			skip("; recover only if their disks are permanently lost")}},
 
 	{kind: finding.NodeStopping, fault: func(s *site) { s.member().Cluster.AnnounceStop() }, steps: []step{
 		by("start it again when it has stopped", restart)}},
@@ -43,7 +43,7 @@ var ofNodes = []scenario{
 		s.machine().raft = func(c *raftnode.Config) { c.ClusterID = "other" }
 		start(s)
 	}, steps: []step{
-		by("correct that on the node that differs from the others", func(s *site) { s.machine().raft, s.machine().dataDir = nil, s.DataDir(subject) }),
+		by("correct the setting on the node that differs from the others", func(s *site) { s.machine().raft, s.machine().dataDir = nil, s.DataDir(subject) }),
 		by(", and restart it", restart)}},
 
 	{kind: finding.WrongAddress, only: onBroker, fault: func(s *site) {
@@ -55,7 +55,7 @@ var ofNodes = []scenario{
 
 	{kind: finding.StandsStill, only: onBroker, fault: stallRaft, steps: []step{
 		by("check the disk and the CPU of that node", func(s *site) { s.endStall() }),
-		skip("; if it lasts, run lockstep bundle and restart the node")}},
+		skip("; if the stall persists, run lockstep bundle and restart the node")}},
 
 	{kind: finding.ClockWrong, fault: func(s *site) { s.machine().clockOffset.Set(24 * time.Hour) }, steps: []step{
 		by("set the clock", func(s *site) { s.machine().clockOffset.Set(0) })}},
@@ -66,11 +66,11 @@ var ofNodes = []scenario{
 		}
 	}, steps: []step{
 		by("give every node the same value", func(s *site) { s.report(s.machines[1].reports.Get()) }),
-		by(", and restart one at a time", restart)}},
+		by(", and restart them one at a time", restart)}},
 
 	{kind: finding.LookupsFail, fault: func(s *site) { s.Net.SetLookups(simnet.LookupsFail) }, steps: []step{
 		by("repair DNS for that machine", func(s *site) { s.Net.SetLookups(simnet.LookupsWork) }),
-		skip(", or put the names into its /etc/hosts; restart no node until then")}},
+		skip(", or put the names into its /etc/hosts; do not restart any node until then")}},
 
 	{kind: finding.KeepsFailing, only: onBroker, fault: crashWhileLeading, steps: []step{
 		skip("check that machine, its network and its broker; the other nodes log the reason for each change of leader")}}, // the crashes have ended
@@ -81,8 +81,8 @@ var ofNodes = []scenario{
 			s.write("more")
 		}
 	}, steps: []step{
-		skip("stop no other node; "),
-		by("if it does not gain, check its disk, its CPU and its network", endReport)}},
+		skip("do not stop another node; "),
+		by("if the lag does not shrink, check that machine's disk, CPU and network", endReport)}},
 
 	{kind: finding.Drained, only: onBroker, fault: drain, steps: []step{
 		run("when its maintenance is over, run lockstep undrain 3")}},
@@ -90,7 +90,7 @@ var ofNodes = []scenario{
 	{kind: finding.Diverged, fault: diverge, steps: []step{
 		skip("keep every disk, and "),
 		by("start or upgrade the other voters, so that a majority decides", func(s *site) { s.Start(2) }),
-		skip("; if none can, you must choose which node is right")}},
+		skip("; if no majority can, you must choose which node is right")}},
 }
 
 // cut loses everything between the subject and other nodes.

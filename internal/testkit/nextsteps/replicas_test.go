@@ -14,22 +14,22 @@ import (
 
 // waitForRepair is the step of a repair that runs by itself. progress plays the broker's part meanwhile.
 func waitForRepair(progress func(*site)) []step {
-	return []step{by("stop no other node, and ", progress), run("wait with lockstep status --wait 24h")}
+	return []step{by("do not stop another node, and ", progress), run("wait with lockstep status --wait 24h")}
 }
 
 const (
 	rebuildIt   = "run lockstep rebuild t on that node's machine"
 	forceIt     = "run lockstep rebuild t --force on that node's machine"
 	whichSaves  = ", which first saves the records that only its broker has"
-	ifNoGain    = "; if it does not gain, check its disk and Kafka's log"
+	ifNoGain    = "; if the lag does not shrink, check the broker's disk and Kafka's log"
 	bringItBack = "bring that broker up to date"
 )
 
 var ofReplicas = []scenario{
 	{kind: finding.BrokerDown, only: onBroker, fault: breakBroker(finding.BrokerDown, "connection refused"),
 		steps: []step{
-			by("start Kafka there with its files, and the node fills in what it lacks", startBroker),
-			skip("; if Kafka runs, correct that setting; if it does not start, run lockstep doctor there")}},
+			by("start Kafka there with its files, and the node writes the missing records", startBroker),
+			skip("; if Kafka is already running, correct broker.bootstrap_server; if Kafka does not start, run lockstep doctor on that machine")}},
 
 	{kind: finding.BrokerHangs, only: onBroker, fault: breakBroker(finding.BrokerHangs, "i/o timeout"), steps: []step{
 		skip("check that machine's load and disk, and Kafka's log; "),
@@ -39,8 +39,8 @@ var ofReplicas = []scenario{
 		steps: []step{by("check username and password in broker.sasl", restart)}},
 
 	{kind: finding.BrokerStuck, only: onBroker, fault: func(s *site) { s.trouble(subject, apply.StateOpening, "create the topic: timeout") }, steps: []step{
-		skip("read Kafka's log there, and correct what the broker refuses; "),
-		by("if it hangs, restart it with its files", endTrouble)}},
+		skip("read Kafka's log on that machine, and fix the error that the broker reports; "),
+		by("if the broker hangs, restart it with its files", endTrouble)}},
 
 	{kind: finding.SharedBroker, only: onBroker, fault: func(s *site) { bind(s, "one", 1, subject) }, steps: []step{
 		by("give each node a broker of its own (broker.bootstrap_server)", func(s *site) { bind(s, "another", subject) })}},
@@ -125,7 +125,7 @@ var ofReplicas = []scenario{
 		s.write("while it is away")
 		s.Excuse(subject)
 	}, steps: []step{
-		by("start Lockstep there", startAndFlush),
+		by("start Lockstep on that machine", startAndFlush),
 		skip(", and read its log if it fails; replace it only if the machine or its disk is lost")}},
 
 	{kind: finding.LogGrowing, only: besideWitness, fault: func(s *site) {
