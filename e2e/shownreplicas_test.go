@@ -22,7 +22,7 @@ func TestShownReplicas(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	harness.WaitFor(t, "the feature level", 30*time.Second, func(ctx context.Context) error {
-		if lines := c.LogLines("every member knows a new feature level"); len(lines) == 0 {
+		if lines := c.LogLines("raised the feature level, which every member supports"); len(lines) == 0 {
 			return fmt.Errorf("it is not raised")
 		}
 		return nil

@@ -94,7 +94,7 @@ func oneBadPartition(t *testing.T, trim bool, retriedAt string) {
 	if trim {
 		c.fillUntilTrimmed("orders", 1, 3)
 	}
-	c.awaitOutput(1, acceptLossCommand, []string{"audit/0:1-2"}, 1, `other offsets`)
+	c.awaitOutput(1, acceptLossCommand, []string{"audit/0:1-2"}, 1, `different offsets`)
 	c.awaitOutput(1, acceptLossCommand, []string{"orders/0:0-0"}, 1, `or it is complete`)
 	c.awaitOutput(1, acceptLossCommand, []string{"audit/0:2-2"}, 0, `accepted: audit/0 loses offsets 2-2`)
 	if !trim { // the replica is quarantined, so the batch is saved from the Raft log

@@ -168,7 +168,7 @@ func TestOlderCopyInPlaceOfDataDir(t *testing.T) {
 		c.must(os.Rename(dir, aside))
 		c.must(os.Rename(older, dir))
 		c.must(os.RemoveAll(aside))
-		c.awaitOutput(1, statusCommand, nil, exitFailed, `another file is in the place of`, `next: +do not stop that node`)
+		c.awaitOutput(1, statusCommand, nil, exitFailed, `a different file now exists at`, `next: +do not stop that node`)
 		c.livez(id, http.StatusOK, "a restart would lose its files")
 
 		c.must(os.Rename(dir, aside))

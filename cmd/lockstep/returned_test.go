@@ -90,13 +90,13 @@ func TestLossSparesWhatAnotherNodeHas(t *testing.T) {
 	c.awaitReplica(3, "the snapshot", func(r status.Replica) bool { return r.Applied >= applied })
 	c.lose(1)
 	c.startBroker(3, c.brokerDir(3))
-	c.awaitOutput(3, acceptLossCommand, nil, 0, `plain/0 +1-2 `, `node 2 is up, and has not said how much of plain/0`)
+	c.awaitOutput(3, acceptLossCommand, nil, 0, `plain/0 +1-2 `, `node 2 is up, but has not reported how much of plain/0`)
 
 	c.startBroker(2, t.TempDir())
 	c.awaitOutput(2, acceptLossCommand, []string{"plain/0:0-1"}, 1, `node 3 has more of plain/0, up to offset 0`)
 	const losses = "ledger/0:2-3 plain/0:1-1 whole/0:none"
 	c.awaitOutput(3, acceptLossCommand, nil, 0, fmt.Sprintf(` -- %s\n`, losses))
-	c.prints(3, acceptLossCommand, []string{"plain/0:1-2"}, 1, `other offsets`)
+	c.prints(3, acceptLossCommand, []string{"plain/0:1-2"}, 1, `different offsets`)
 	c.prints(3, acceptLossCommand, strings.Fields(losses), 0)
 
 	c.awaitOutput(2, membersCommand, []string{"replace", "1"}, 0)

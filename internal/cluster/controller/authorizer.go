@@ -11,9 +11,11 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// The cluster begins to require an authorizer by itself, once most brokers have one. Only an operator ends that.
+// The cluster starts to require an authorizer automatically, once most brokers have one. Only an operator can lift the
+// requirement.
 
-// reviewAuthorizer takes the next step that the brokers' authorizers allow. Only the catalog's leader calls it.
+// reviewAuthorizer updates the catalog's authorizer state to reflect which brokers have an authorizer. Only the catalog's leader
+// calls it.
 func (c *Controller) reviewAuthorizer(ctx context.Context) {
 	if c.node.FeatureLevel() < fsm.AuthorizerLevel {
 		return
@@ -66,7 +68,7 @@ func (c *Controller) canLeadAll(ids []int32, known map[int32]*monitor.Announceme
 }
 
 // ChangeAuthorizer lets the brokers differ until all have an authorizer (fsm.AuthorizerAdding), or none has
-// (fsm.AuthorizerRemoving). Any goroutine, on any node.
+// (fsm.AuthorizerRemoving). It is safe for concurrent use, on any node.
 func (c *Controller) ChangeAuthorizer(ctx context.Context, to fsm.Authorizer) (warnings []string, err error) {
 	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -78,7 +80,7 @@ func (c *Controller) ChangeAuthorizer(ctx context.Context, to fsm.Authorizer) (w
 	}
 
 	from := c.node.Authorizer()
-	if from == fsm.AuthorizerRequired && to == fsm.AuthorizerAdding { // asking for authorization must never open a node
+	if from == fsm.AuthorizerRequired && to == fsm.AuthorizerAdding { // such a request must never relax the requirement
 		return []string{"the cluster requires an authorizer already: a node whose broker has none serves no client"}, nil
 	}
 	return nil, c.proposeRequest(ctx, fsm.KindSetAuthorizer, fsm.SetAuthorizer{From: from, To: to})

@@ -15,15 +15,16 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// A leader transfers leadership when its broker is down, it is slow, its clock is off, its node stops or is drained (lockstep
-// drain), or the preferred leader is healthy and caught up again. The preferred leader of Raft group g is the g-th node with a
-// broker, which spreads the leaders. Package fitness picks the successor.
+// A leader transfers its leadership when its broker is down, when it is slow, when its clock is wrong, or when its node is
+// stopping or drained (lockstep drain). It also returns a group to the preferred leader once that node is healthy and has caught
+// up. The preferred leader of Raft group g is the g-th node with a broker, which spreads the leaders. Package fitness picks the
+// successor.
 
 const (
 	balanceEvery = 250 * time.Millisecond
-	// handOverPause is the minimum time between transfers of a group. It limits flapping while no node is healthy.
+	// minTransferInterval is the minimum time between transfers of a group. It limits flapping while no node is healthy.
 	handOverPause = 2 * time.Second
-	// handOverTimeout is the least time that a transfer gets; see aroundElection.
+	// minTransferTimeout is the shortest timeout of a leadership transfer. electionStepTimeout extends it.
 	handOverTimeout = 3 * time.Second
 )
 
@@ -50,17 +51,17 @@ func (b *balancer) balanceLoop(ctx context.Context) {
 	}
 }
 
-// transfer is a hand-over that a leader has decided on. to is 0 if there is none.
+// transfer is a leadership transfer that a leader has decided on. The field to is 0 if no transfer is needed.
 type transfer struct {
 	to    int32
 	why   string
-	fault bool // the leader is unfit, and backs off afterwards
+	fault bool // the node then backs off before it leads again
 }
 
 func planned(to int32, why string) transfer   { return transfer{to: to, why: why} }
 func unplanned(to int32, why string) transfer { return transfer{to: to, why: why, fault: true} }
 
-// balance hands over the groups that are due. moved has the end of each group's last attempt.
+// balance starts the leadership transfers that are due. moved records when each group's last attempt ended.
 func (b *balancer) balance(ctx context.Context, healthySince map[int32]time.Time, moved map[uint32]time.Time) {
 	due := make(map[*raftnode.Group]transfer)
 	for _, g := range b.node.Groups() {
@@ -79,13 +80,13 @@ func (b *balancer) balance(ctx context.Context, healthySince map[int32]time.Time
 	}
 }
 
-// handOverAll runs the transfers side by side, because on slow disks each takes seconds.
+// runTransfers runs the transfers in parallel, because on slow disks each transfer takes seconds.
 func (b *balancer) handOverAll(ctx context.Context, due map[*raftnode.Group]transfer) {
 	var wg sync.WaitGroup
 	for g, t := range due {
 		wg.Go(func() {
 			if err := b.handOver(ctx, g, t); err != nil {
-				b.log.Warn("leadership was not handed over", "group", g.ID, "to", t.to, "why", t.why, "error", err)
+				b.log.Warn("the leadership transfer failed", "group", g.ID, "to", t.to, "why", t.why, "error", err)
 			}
 		})
 	}
@@ -145,7 +146,7 @@ func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 		if quarantined := mine.Groups[g.ID].Quarantined; len(quarantined) > 0 {
 			return unplanned(s.best(fitness.MoreCompleteReplicas), self+" quarantines "+quarantined[0])
 		}
-		return planned(s.best(fitness.MoreCompleteReplicas), fmt.Sprintf("%s has no healthy replica of %d partitions of it", self, s.own.Incomplete))
+		return planned(s.best(fitness.MoreCompleteReplicas), fmt.Sprintf("%s has no healthy replica of %d partitions of the Raft group", self, s.own.Incomplete))
 	}
 	if place := b.node.Placements()[g.ID]; !place.Includes(b.cfg.Self) {
 		return planned(s.among(place.Includes).best(fitness.Move), self+" is leaving the Raft group")
@@ -170,7 +171,7 @@ func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	return planned(preferred, "node "+itoa(preferred)+" is the preferred leader and is healthy")
 }
 
-// whyWithoutClients says why a node serves no client although its broker is up, "" if it serves them.
+// whyWithoutClients explains why a node cannot serve clients although its broker is up. It returns "" if the node can.
 func whyWithoutClients(self string, mine *monitor.Announcement) string {
 	switch {
 	case mine == nil:
@@ -182,7 +183,7 @@ func whyWithoutClients(self string, mine *monitor.Announcement) string {
 	return ""
 }
 
-// whySlow names the stage that producers wait for.
+// whySlow describes which part of the leader delays producers: its broker, its disk, or replication to a majority.
 func whySlow(self string, l fitness.Leader, mine *monitor.Announcement) string {
 	switch {
 	case l.BrokerIsSlow() && l.Lag >= l.Commit:
@@ -208,7 +209,7 @@ func (b *balancer) preferredLeader(g *raftnode.Group) int32 {
 	return ids[int(g.ID)%len(ids)]
 }
 
-// HandOver transfers every group that this node leads to a healthy node, before the node stops.
+// TransferAllLeadership transfers every group that this node leads to a healthy node, before the node stops.
 func (b *balancer) HandOver(ctx context.Context) {
 	b.view.AnnounceStop()
 

@@ -210,7 +210,7 @@ func TestTransferTarget(t *testing.T) {
 	})
 }
 
-// When HandOver returns, the stopping node leads nothing, and clients see other leaders.
+// When TransferAllLeadership returns, the stopping node leads nothing, and clients see other leaders.
 func TestHandOver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 // changeHistory remembers since when each topic's change has been pending on this node. Only the reconciler's loop uses it.
 type changeHistory struct {
-	looked uint64 // the index of the catalog at the previous look; 0 before the first
+	looked uint64 // the catalog's index at the previous call of note; 0 before the first
 	seen   map[changeKey]*pendingChange
 }
 
@@ -22,12 +22,13 @@ type changeKey struct {
 // pendingChange is owned by whoever has claimed its topic in topicWork.
 type pendingChange struct {
 	topic  *fsm.CatalogTopic // as of the claim
-	after  uint64            // the catalog did not have the change at this index
+	after  uint64            // an index at which the catalog did not contain the change yet
 	asked  time.Time         // when the voters were first asked
 	warned bool
 }
 
-// note returns the changes of the pending topics, and forgets all others. The catalog had reached index before they were read.
+// note returns the changes of the pending topics, and forgets all others. The caller must read the catalog's index before it
+// reads the topics.
 func (h *changeHistory) note(index uint64, topics []*fsm.CatalogTopic) (changes []*pendingChange) {
 	seen := make(map[changeKey]*pendingChange, len(topics))
 	for _, t := range topics {

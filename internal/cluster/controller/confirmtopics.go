@@ -13,18 +13,18 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A Raft group commits whatever the catalog's leader proposes, and cannot undo it. That leader's catalog may have diverged, so
-// it opens, configures or closes a topic only when a majority of the catalog's voters has the same change.
+// A Raft group commits whatever the catalog's leader proposes, and cannot undo it. The leader's copy of the catalog may have
+// diverged, so the leader opens, configures or closes a topic only when a majority of the catalog's voters has the same change.
 
 // confirmTopicsLevel is the feature level from which every member serves transport.MethodConfirmTopics.
 const confirmTopicsLevel = 12
 
-// unconfirmedWarning is how long a change may wait for its confirmations before the leader logs that.
+// unconfirmedWarning is how long a change may wait for its confirmations before the leader logs a warning.
 const unconfirmedWarning = 5 * time.Second
 
 // topicChanges is the request of transport.MethodConfirmTopics. The response lists the ids of the confirmed topics.
 type topicChanges struct {
-	Index  uint64        `json:"index"` // of the catalog that the leader has read
+	Index  uint64        `json:"index"` // the catalog index at which the leader read the changes
 	Topics []topicChange `json:"topics"`
 }
 
@@ -59,8 +59,9 @@ func (c topicChange) isIn(catalog *fsm.Catalog) bool {
 	return t.Name == c.Name && slices.Equal(t.Groups, c.Groups) && t.Revision == c.Revision && maps.Equal(t.Config, c.Config)
 }
 
-// handleConfirmTopics serves transport.MethodConfirmTopics. A catalog that is known to have diverged confirms nothing. One that
-// came from a snapshot, and is not confirmed yet, only repeats what a leader had, so it confirms only later changes.
+// handleConfirmTopics serves transport.MethodConfirmTopics. A catalog that is known to have diverged confirms nothing. A catalog
+// that was restored from a snapshot, and has not been confirmed since, is only a copy of a leader's state. It is no independent
+// evidence for the changes in the snapshot, so it confirms only later changes.
 func (c *Controller) handleConfirmTopics(ctx context.Context, q topicChanges) (confirmed []uint64, err error) {
 	ctx, cancel := c.withTimeout(ctx, submitTimeout)
 	defer cancel()
@@ -82,8 +83,8 @@ func (c *Controller) handleConfirmTopics(ctx context.Context, q topicChanges) (c
 	return confirmed, nil
 }
 
-// unconfirmedTopics returns the topics whose change no majority is known to have, by id, with the number of confirmations that
-// each lacks. It returns as soon as there is no such topic, so a voter that does not respond delays nothing.
+// unconfirmedTopics asks the voters to confirm the changes. For each topic that no majority confirms, it returns the number of
+// missing confirmations. It returns as soon as every change has a majority, so an unreachable voter causes no delay.
 func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, changes []*pendingChange) map[uint64]int {
 	voters := c.node.Catalog().Voters()
 	others := raftnode.Without(voters, c.cfg.Self)
@@ -110,8 +111,8 @@ func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, change
 	defer asking.Wait()
 	ctx, cancel := c.withTimeout(ctx, submitTimeout)
 	defer cancel()
-	// Without a further entry, the followers would learn only after raft.commit_timeout that the change is committed. It is a
-	// command and not a barrier, because nodes choose the indexes at which they compare their states by commands.
+	// Without a further entry, the followers would learn only after raft.commit_timeout that the change is committed. The entry is a
+	// command and not a barrier, because only commands determine the indexes at which nodes compare their states.
 	if anyNew {
 		asking.Go(func() { _ = c.node.Catalog().Advance(ctx) })
 	}
@@ -129,14 +130,14 @@ func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, change
 	return lacking
 }
 
-// warnOfUnconfirmed logs once that a change has waited for long.
+// warnOfUnconfirmed logs one warning for a change that has waited longer than unconfirmedWarning.
 func (c *Controller) warnOfUnconfirmed(change *pendingChange) {
 	if change.warned || time.Since(change.asked) < unconfirmedWarning {
 		return
 	}
 
 	change.warned = true
-	c.log.Warn("the change of a topic waits, because no majority of the voters has confirmed it", "topic", change.topic.Name, "state", change.topic.State,
+	c.log.Warn("a topic change is waiting for a majority of the voters to confirm it", "topic", change.topic.Name, "state", change.topic.State,
 		"next", "run lockstep status, start the nodes that are down, and resolve any divergence")
 }
 

@@ -9,9 +9,9 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// If only the link between two nodes is cut, each keeps leading its Raft groups with the third node's vote. But neither
-// receives the other's entries, and a topic with partitions in the groups of both cannot be created. So leaders hand over to a
-// node that reaches more peers, and never to a preferred leader that reaches fewer.
+// If only the link between two nodes is cut, each keeps leading its Raft groups with the third node's vote. But neither receives
+// the other's entries, and a topic with partitions in the groups of both cannot be created. Leaders therefore transfer their
+// groups to a node that reaches more peers, and never to a preferred leader that reaches fewer.
 
 // contacts compares how many peers each node is in contact with. It belongs to balanceLoop.
 type contacts struct {
@@ -36,7 +36,7 @@ func (c *contacts) note(self int32, known map[int32]*monitor.Announcement, now t
 	}
 }
 
-// worse says whether a node has fewer contacts than this one, or had within the last delay.
+// isWorseConnected reports whether node id reaches fewer peers than this node, or did so within the last delay.
 func (c *contacts) worse(id, self int32, delay time.Duration) bool {
 	at, was := c.worseAt[id]
 	return c.count[id] < c.count[self] || was && time.Since(at) < delay

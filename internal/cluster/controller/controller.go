@@ -27,7 +27,7 @@ type Config struct {
 	AutoRebuild bool
 	// ReplicationFactor is the number of nodes that a rebalance assigns to each Raft group.
 	ReplicationFactor int
-	// ReapAfter is raft.reap_after: a member that was silent for so long is removed; 0: never.
+	// ReapAfter is raft.reap_after: a member that is unreachable for this long is removed. 0 disables the removal.
 	ReapAfter time.Duration
 	// ExcuseAtLimit is raft.excuse_at_limit: a full Raft log stops waiting for the broker that blocks producers.
 	ExcuseAtLimit bool
@@ -35,7 +35,7 @@ type Config struct {
 	AutoReplace  bool
 	BrokerTopics func(context.Context) (int, error)
 
-	// Broker reports on the local broker. Any goroutine.
+	// Broker reports on the local broker. It must be safe for concurrent use.
 	Broker           func() monitor.BrokerReport
 	UnreachableAfter time.Duration // a leader whose broker is down for longer transfers leadership
 	RebalanceDelay   time.Duration // how long a preferred leader must be healthy to get its group back

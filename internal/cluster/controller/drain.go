@@ -9,7 +9,7 @@ import (
 )
 
 // Drain marks a node as drained, or clears the mark. Each leader's balancer then moves leadership. It returns warnings for the
-// operator. Any goroutine, on any node.
+// operator. It is safe for concurrent use, on any node.
 func (c *Controller) Drain(ctx context.Context, id int32, drained bool) (warnings []string, err error) {
 	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -24,7 +24,7 @@ func (c *Controller) Drain(ctx context.Context, id int32, drained bool) (warning
 	}
 	// The operator will stop the node next, so warn about other nodes that are unhealthy.
 	for _, bad := range c.unfit(raftnode.Without(c.node.Catalog().Voters(), id), c.view.Announcements()) {
-		warnings = append(warnings, fmt.Sprintf("%v: mend that before you stop node %d", bad, id))
+		warnings = append(warnings, fmt.Sprintf("%v: fix this problem before you stop node %d", bad, id))
 	}
 	return warnings, nil
 }

@@ -20,22 +20,23 @@ import (
 // A broker exchange swaps a node's broker, and with it all of that node's replicas at once. So the other brokers verify their
 // replicas first, as they do before a rebuild. Package exchange has the steps.
 
-// catchUpFor is how long the other brokers get to store what was applied when the check began.
+// catchUpTimeout is how long the other brokers have to store the entries that were applied when the check began.
 const catchUpFor = 3 * time.Second
 
 const (
-	// sameWaitFor is how soon an attempt must follow a failed one to keep what that has verified.
+	// reuseAfterFailure is how long the verification of a failed attempt remains valid for the next attempt.
 	sameWaitFor = 10 * time.Minute
-	// lastChecksFor is the same after a success, because one of the checks that follow it may have to be repeated.
+	// reuseAfterSuccess is how long a successful verification remains valid. A later step of the exchange may fail, and the command
+	// then repeats its request.
 	lastChecksFor = time.Minute
-	// A verification that took longer than confirmAfter is followed by one more, of what was written meanwhile.
+	// If a verification takes longer than confirmAfter, a second pass verifies the records that were written in the meantime.
 	confirmAfter = time.Minute
 )
 
 // LogEnd asks the local broker where a log starts and ends.
 type LogEnd func(ctx context.Context, topic string, partition int32) (start, end int64, err error)
 
-// Standing is the membership state that decides whether this node may exchange its broker.
+// ExchangeReadiness is the membership state that decides whether this node may exchange its broker.
 type Standing struct {
 	Drained bool
 	// Brokers are the other members with a broker; DrainedOthers is the subset that is drained of leadership.
@@ -46,7 +47,7 @@ type Standing struct {
 	Changing string
 }
 
-// Standing returns the current state: it first catches up with the catalog's leader. Any goroutine.
+// ExchangeReadiness catches up with the catalog's leader, and then returns the current state. It is safe for concurrent use.
 func (c *Controller) Standing(ctx context.Context) (s Standing, _ error) {
 	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -75,7 +76,7 @@ func (c *Controller) Standing(ctx context.Context) (s Standing, _ error) {
 	return s, nil
 }
 
-// OthersHaveAll returns nil if all other members are healthy, and their brokers have verified their replicas up to the current
+// VerifyPeerReplicas returns nil if all other members are healthy, and their brokers have verified their replicas up to the current
 // log end offsets. It blocks while they read the data that they have not verified recently.
 func (c *Controller) OthersHaveAll(ctx context.Context, logEnd LogEnd) error {
 	_, nodes := c.node.CatalogNodes()
@@ -106,10 +107,11 @@ func (c *Controller) OthersHaveAll(ctx context.Context, logEnd LogEnd) error {
 	})
 }
 
-// compareLastValues looks for what verification cannot find: a hole in a peer's compacted log.
+// compareLastValues detects batches that a peer has lost from the middle of a compacted log. Verification cannot detect this
+// loss, because it looks like compaction.
 func (c *Controller) compareLastValues(ctx context.Context, local []localPartition) error {
 	for _, p := range local {
-		if !c.applier.Ready(p.tp(), 0) { // a quarantine has a refusal of its own
+		if !c.applier.Ready(p.tp(), 0) { // a quarantined replica fails a separate check
 			continue
 		}
 
@@ -118,7 +120,7 @@ func (c *Controller) compareLastValues(ctx context.Context, local []localPartiti
 			return fmt.Errorf("partition %d: compare the last values of its keys: %w", p.number, err)
 		}
 		if offset, found := only.First(); found {
-			return fmt.Errorf("partition %d: another broker lacks a key's last record, at offset %d: see lockstep status", p.number, offset)
+			return fmt.Errorf("partition %d: another broker is missing the latest record of a key, at offset %d: see lockstep status", p.number, offset)
 		}
 	}
 	return nil
@@ -166,20 +168,20 @@ func (c *Controller) compareStarts(ctx context.Context, t *fsm.CatalogTopic, sta
 		if own, _, err := logEnd(ctx, t.Name, p.number); err != nil {
 			return err
 		} else if other.offset > own {
-			return fmt.Errorf("node %d: partition %d: its broker lacks offsets %d to %d", other.node, p.number, max(own, p.start), other.offset-1)
+			return fmt.Errorf("node %d: partition %d: its broker is missing offsets %d to %d", other.node, p.number, max(own, p.start), other.offset-1)
 		}
 	}
 	return nil
 }
 
-// HasAll returns nil if this node is healthy, and its broker's replicas are verified up to the current log end offsets. logEnd
-// queries the broker itself: just after an exchange, the node may still have the old broker's offsets cached.
+// VerifyOwnReplicas returns nil if this node is healthy, and its broker's replicas are verified up to the current log end
+// offsets. logEnd queries the broker itself: just after an exchange, the node may still have the old broker's offsets cached.
 func (c *Controller) HasAll(ctx context.Context, logEnd LogEnd) error {
 	fit := func() error {
 		own := c.view.Announcements()[c.cfg.Self]
 		for i := 0; own != nil && i < len(own.Groups); i++ {
 			for _, p := range own.Groups[i].Offline {
-				if apply.State(p.State) != apply.StateOpening { // a newly created topic is not a fault
+				if apply.State(p.State) != apply.StateOpening { // a newly created topic is briefly offline
 					return errors.New(strings.TrimSuffix(partitionIs(p.Topic, p.Partition, p.State, c.cfg.Self)+": "+p.Reason, ": "))
 				}
 			}
@@ -215,7 +217,8 @@ type (
 	topicCheck func(context.Context, *fsm.CatalogTopic, []localPartition, copiesByNode) error
 )
 
-// exchangeWait remembers when an operator began to wait. The command repeats its request after each obstacle.
+// exchangeWait remembers when an operator started to wait for an exchange. The command repeats its request after each failure,
+// and data that was verified since the start need not be read again.
 type exchangeWait struct {
 	mu           sync.Mutex
 	since, until time.Time
@@ -241,7 +244,8 @@ func (w *exchangeWait) end(err error) {
 	}
 }
 
-// proveTopics has all local partitions verified, and checks each topic. It polls the health check fit, and aborts when that fails.
+// verifyTopics asks the nodes that who selects to verify all local partitions, and passes each topic's results to check. It polls
+// the health check fit, and aborts if fit fails.
 func (c *Controller) proveTopics(ctx context.Context, fit func() error, who verifiers, check topicCheck) (err error) {
 	since := c.exchangeWait.begin()
 	defer func() { c.exchangeWait.end(err) }()
@@ -263,7 +267,7 @@ func (c *Controller) proveTopics(ctx context.Context, fit func() error, who veri
 	return fit()
 }
 
-// proveOnce verifies up to the present log end offsets. Each node is asked about all topics together.
+// verifyTopicsOnce runs one pass, up to the current log end offsets. Each node is asked about all topics together.
 func (c *Controller) proveOnce(ctx context.Context, since time.Time, who verifiers, check topicCheck) error {
 	topics := c.openTopics()
 	byTopic := make(map[uint64][]localPartition)

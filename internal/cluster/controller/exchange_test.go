@@ -27,7 +27,7 @@ func TestExchangeWaitsForALastValueThatAPeerLacks(t *testing.T) {
 		}
 
 		m.Applier.Edit(func() { m.Applier.Replica.OnlyHere.Add(7, 8) })
-		if err := m.Cluster.OthersHaveAll(t.Context(), emptyLog); err == nil || !strings.Contains(err.Error(), "lacks a key's last record, at offset 7") {
+		if err := m.Cluster.OthersHaveAll(t.Context(), emptyLog); err == nil || !strings.Contains(err.Error(), "is missing the latest record of a key, at offset 7") {
 			t.Errorf("the exchange may begin: %v", err)
 		}
 	})

@@ -25,7 +25,7 @@ const (
 	catchUpWithin = 3 * time.Second
 )
 
-// AddWitness adds a witness at a Raft address. Any goroutine, on any node.
+// AddWitness adds a witness at a Raft address. It is safe for concurrent use, on any node.
 func (c *Controller) AddWitness(ctx context.Context, id int32, address string) error {
 	if address == "" {
 		return errors.New("to add a witness, pass its address (--address HOST:PORT)")
@@ -33,7 +33,7 @@ func (c *Controller) AddWitness(ctx context.Context, id int32, address string) e
 	return c.addNode(ctx, fsm.AddNode{ID: id, Raft: address, Witness: true})
 }
 
-// Excuse stops the Raft logs from waiting for a node's broker. It returns warnings. Any goroutine, on any node.
+// Excuse stops the Raft logs from waiting for a node's broker. It returns warnings. It is safe for concurrent use, on any node.
 func (c *Controller) Excuse(ctx context.Context, id int32) (warnings []string, err error) {
 	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -51,7 +51,7 @@ func (c *Controller) Excuse(ctx context.Context, id int32) (warnings []string, e
 		return nil, err
 	}
 	if monitor.UnhealthyReason(known[id]) == "" {
-		warnings = []string{fmt.Sprintf("node %d seems healthy: the excuse ends as soon as its broker has everything", id)}
+		warnings = []string{fmt.Sprintf("node %d seems healthy: it stays excused only until its broker has caught up", id)}
 	}
 	return append(warnings, writtenOffWarnings(known)...), nil
 }
@@ -75,9 +75,9 @@ func (c *Controller) checkExcuse(id int32, known map[int32]*monitor.Announcement
 type excuses struct {
 	waitedFor    int32 // the node that producers wait for, 0: none
 	waitingSince time.Time
-	logged       string // the last logged reason why that node cannot be excused
+	logged       string // the last logged reason why the node cannot be excused
 
-	applied   []uint64 // by group: what its leader had applied at appliedAt
+	applied   []uint64 // by group: the leader's applied index at appliedAt
 	appliedAt time.Time
 }
 
@@ -97,7 +97,7 @@ func (c *Controller) reviewExcuses(ctx context.Context, e *excuses) {
 			c.log.Debug("cannot end an excuse yet", "node", id, "error", err)
 			continue
 		}
-		c.log.Info("an excused node's broker has everything again: the raft logs wait for it", "node", id)
+		c.log.Info("an excused node's broker has caught up: the raft logs keep entries for it again", "node", id)
 	}
 	if c.cfg.ExcuseAtLimit && fsm.WitnessOf(nodes) != 0 {
 		c.excuseAtLimit(ctx, e)
@@ -121,8 +121,8 @@ func (e *excuses) noteApplied(groups int, known map[int32]*monitor.Announcement)
 	return true
 }
 
-// raiseToFloors raises a sample of the applied indexes to where the Raft logs may have been trimmed since it was taken. A broker
-// that is behind that point cannot get the rest from a log, however recent the sample is.
+// raiseToFloors raises each sampled applied index to the group's floor, the index up to which the Raft logs may have been trimmed
+// since the sample. A broker that is behind the floor cannot catch up from a log, however recent the sample is.
 func raiseToFloors(applied []uint64, known map[int32]*monitor.Announcement) []uint64 {
 	raised := slices.Clone(applied)
 	for _, a := range known {
@@ -136,7 +136,7 @@ func raiseToFloors(applied []uint64, known map[int32]*monitor.Announcement) []ui
 	return raised
 }
 
-// hasEverything reports whether an excused node's broker has reached the applied indexes, and has flushed the entries that its
+// excusedNodeCaughtUp reports whether an excused node's broker has reached the applied indexes, and has flushed the entries that its
 // Raft log no longer holds. An announcement from before the node was excused does not count.
 func hasEverything(n *fsm.CatalogNode, a *monitor.Announcement, applied []uint64, withWitness bool) bool {
 	if !monitor.HasBroker(a) || a.Incarnation != n.Incarnation || a.Groups[fsm.CatalogGroup].AppliedIndex < n.ExcuseIndex {
@@ -162,7 +162,7 @@ func (c *Controller) excuseAtLimit(ctx context.Context, e *excuses) {
 	}
 	e.waitingSince = time.Now()
 	if _, err := c.Excuse(ctx, id); err == nil {
-		c.log.Warn("excused a node, because the raft log is at its limit: new records have one copy until that node's broker has everything again",
+		c.log.Warn("excused a node, because the raft log is at its limit: new records have only one copy until the node's broker has caught up",
 			"node", id, "raft.excuse_at_limit", true, "next", "bring back that node and its broker")
 	} else if why := err.Error(); why != e.logged && ctx.Err() == nil {
 		e.logged = why
@@ -170,8 +170,8 @@ func (c *Controller) excuseAtLimit(ctx context.Context, e *excuses) {
 	}
 }
 
-// nodeBlockingProducers returns the node whose lagging broker keeps a leader's Raft log or its own spool full, 0 if
-// there is none. That broker must be behind another one: if all are equally slow, excusing one gains nothing.
+// nodeBlockingProducers returns the node whose lagging broker keeps a leader's Raft log or its own spool full, 0 if there is
+// none. A broker counts only if it is behind another broker: if all brokers are equally slow, excusing one gains nothing.
 func nodeBlockingProducers(groups int, known map[int32]*monitor.Announcement) int32 {
 	for g := range groups {
 		for _, id := range slices.Sorted(maps.Keys(known)) {

@@ -8,7 +8,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// expireProducersEvery equals the most that one command may advance a group's replicated clock, so the clock keeps up.
+// expireProducersEvery is the largest step by which one command may advance a group's replicated clock. With this interval, the
+// clock of an idle group keeps up with real time.
 const expireProducersEvery = fsm.MaxElapsedMs * time.Millisecond
 
 func (c *Controller) producerLoop(ctx context.Context) {

@@ -13,12 +13,13 @@ import (
 )
 
 // A group with two voters stops when either is down. Raft changes one voter at a time, so a group that grows from one voter to
-// three cannot skip that state. Its leader keeps it as short as one commit: it promotes no learner until two are ready.
+// three cannot skip that state. The leader limits the two-voter state to one commit, by promoting no learner until two learners
+// are ready.
 
-// followEvery is the pause between two looks at a learner's announced commit index.
+// followEvery is the interval for polling a learner's announced commit index.
 const followEvery = 10 * time.Millisecond
 
-// promotesPair reports whether a group has a single voter, and at least two other nodes are to vote in it.
+// promotesPair reports whether a group has a single voter, and at least two other nodes should become voters.
 func promotesPair(voters, expected []int32) bool {
 	return len(voters) == 1 && len(raftnode.Without(expected, voters[0])) >= 2
 }
@@ -33,7 +34,8 @@ func (m *memberReconciler) promotePair(ctx context.Context, g *raftnode.Group, l
 		return err
 	}
 	change.apply = func() error {
-		// The group cannot commit without the first node once that votes, so its proof must be the newer one.
+		// Once the first learner is a voter, the group cannot commit without it. It is therefore checked last, right before its
+		// promotion.
 		for _, n := range []*fsm.CatalogNode{second, first} {
 			if err := m.confirmFollows(ctx, g, n); err != nil {
 				return err
@@ -48,7 +50,8 @@ func (m *memberReconciler) promotePair(ctx context.Context, g *raftnode.Group, l
 	return change
 }
 
-// readyPair returns two learners that may vote, or why there are none. A witness comes second, because it adds no replica.
+// readyPair returns two learners that may be promoted, or the reason why there is no such pair. A witness comes second, because
+// it adds no replica.
 func (m *memberReconciler) readyPair(g *raftnode.Group, learners []*fsm.CatalogNode) (first, second *fsm.CatalogNode, why error) {
 	var ready []*fsm.CatalogNode
 	for _, n := range learners {
@@ -60,7 +63,7 @@ func (m *memberReconciler) readyPair(g *raftnode.Group, learners []*fsm.CatalogN
 	}
 
 	if len(ready) < 2 {
-		return nil, nil, cmp.Or(why, fmt.Errorf("let node %d vote: it gets its vote together with a third node, which has not joined yet", learners[0].ID))
+		return nil, nil, cmp.Or(why, fmt.Errorf("let node %d vote: it will be promoted together with a third node, which has not joined yet", learners[0].ID))
 	}
 	if ready[0].Witness {
 		slices.Reverse(ready)
@@ -69,7 +72,7 @@ func (m *memberReconciler) readyPair(g *raftnode.Group, learners []*fsm.CatalogN
 }
 
 // checkOtherGroups fails while a learner is not ready in another group in which this node is the only voter. If the groups were
-// promoted one by one, the first would depend on the new machines for the rest of the copy.
+// promoted one by one, the first group would depend on the new machines for the rest of the copy.
 func (m *memberReconciler) checkOtherGroups(g *raftnode.Group, n *fsm.CatalogNode) error {
 	for _, other := range m.node.Groups() {
 		if other == g || !slices.Equal(other.Voters(), []int32{m.cfg.Self}) || !slices.Contains(m.readMembership(other.ID).expected, n.ID) {
@@ -82,8 +85,8 @@ func (m *memberReconciler) checkOtherGroups(g *raftnode.Group, n *fsm.CatalogNod
 	return nil
 }
 
-// confirmFollows commits a new entry, and waits until a learner announces that it has it. An earlier announcement proves too
-// little: it stays valid for a while after its node has failed, and says nothing of the Raft connection.
+// confirmFollows commits a new entry, and waits until a learner announces that it has received the entry. An earlier announcement
+// is not enough: it stays valid for a while after its node has failed, and says nothing of the Raft connection.
 func (m *memberReconciler) confirmFollows(ctx context.Context, g *raftnode.Group, n *fsm.CatalogNode) error {
 	ctx, cancel := m.withTimeout(ctx, memberTimeout)
 	defer cancel()

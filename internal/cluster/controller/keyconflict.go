@@ -8,8 +8,8 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// keyConflict names a partition whose brokers differ in last values, "" if there is none. Until that is decided, any broker may
-// be the only one that is right.
+// keyConflict describes a compacted partition whose replicas disagree on the latest values of some keys, or returns "". Until the
+// conflict is resolved, any broker may hold the only correct replica.
 func keyConflict(announced map[int32]*monitor.Announcement) string {
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		if r := announced[id].Recovery; r != nil && len(r.Scrub.KeyConflicts) > 0 {

@@ -17,7 +17,7 @@ const expireLogEvery = time.Minute
 // logExpiryLoop removes old entries from this node's log of a group, and with them the records that were deleted since.
 func (c *Controller) logExpiryLoop(ctx context.Context, g *raftnode.Group) {
 	var erasedAt time.Time
-	var overdue int32 // this group's part of c.overdueLogs
+	var overdue int32 // this group's contribution to c.overdueLogs
 	for watch.Pause(ctx, min(expireLogEvery, g.ExpiryStep()/2)) {
 		c.padLog(ctx, g)
 
@@ -31,7 +31,7 @@ func (c *Controller) logExpiryLoop(ctx context.Context, g *raftnode.Group) {
 		}
 		c.overdueLogs.Add(overdue - before)
 
-		// Erasing and warning happen once in a step.
+		// Erase the deleted entries, and warn, at most once per expiry step.
 		if time.Since(erasedAt) < g.ExpiryStep() {
 			continue
 		}
@@ -44,7 +44,7 @@ func (c *Controller) logExpiryLoop(ctx context.Context, g *raftnode.Group) {
 	}
 }
 
-// LogAgeFindings returns the warnings for lockstep status. Any goroutine.
+// LogAgeFindings returns the warnings for lockstep status. It is safe for concurrent use.
 func (c *Controller) LogAgeFindings() []finding.Finding {
 	if c.overdueLogs.Load() == 0 {
 		return nil
@@ -57,12 +57,13 @@ func (l *links) padLog(ctx context.Context, g *raftnode.Group) {
 		return
 	}
 	if err := g.PadLog(ctx); err != nil {
-		l.log.Debug("cannot append to a quiet raft log now", "group", g.ID, "error", err)
+		l.log.Debug("cannot append to an idle raft log now", "group", g.ID, "error", err)
 	}
 }
 
-// durableOnAllBrokers returns the index up to which the brokers of all voters have a group's entries on disk, and the node with
-// the lowest. The index is 0 if a broker is down, incomplete or unknown: a Raft log may then have the second copy of a record.
+// durableOnAllBrokers returns the index up to which the brokers of all voters have a group's entries on disk, and the node whose
+// broker is furthest behind. The index is 0 if a broker is down, incomplete or unknown: a Raft log may then have the second copy
+// of a record.
 func (l *links) durableOnAllBrokers(g *raftnode.Group) (index uint64, slowest int32) {
 	announced := l.view.Announcements()
 	for _, id := range l.node.WithBroker(g.Voters()) {
@@ -77,8 +78,8 @@ func (l *links) durableOnAllBrokers(g *raftnode.Group) (index uint64, slowest in
 	return index, slowest
 }
 
-// snapshotForNewServer keeps the log's history from a server that is about to be added. A failure does not delay that: another
-// replica matters more, and its log expires like any other.
+// snapshotForNewServer takes a snapshot before a server is added, so that the server does not receive old entries with deleted
+// records. A failure does not delay the addition: the new replica matters more, and its log expires like any other.
 func (l *links) snapshotForNewServer(ctx context.Context, g *raftnode.Group) {
 	durable, _ := l.durableOnAllBrokers(g)
 	if err := g.SnapshotForNewServer(ctx, durable); err != nil && ctx.Err() == nil {

@@ -20,8 +20,8 @@ import (
 // lossHint ends the error for an admin request that would drop the last complete replica.
 const lossHint = "fix that first, and keep the data of that node's broker; if that data is lost for good, see what lockstep accept-loss would give up"
 
-// AcceptLoss records in the catalog that the offsets [from, to) of a partition are lost. It rejects the request unless that is
-// exactly what no running node has (lossplan.go). Safe for concurrent use.
+// AcceptLoss records in the catalog that the offsets [from, to) of a partition are lost. It rejects the request unless these are
+// exactly the offsets that no running node has (lossplan.go). Safe for concurrent use.
 func (c *Controller) AcceptLoss(ctx context.Context, topic string, partition int32, from, to int64) error {
 	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -46,7 +46,7 @@ type NamedLoss struct {
 	To        int64  `json:"to"`
 }
 
-// CheckLosses returns the named losses if AcceptLoss would take each of them now. Safe for concurrent use.
+// CheckLosses returns the named losses if AcceptLoss would accept each of them now. Safe for concurrent use.
 func (c *Controller) CheckLosses(ctx context.Context, named []NamedLoss) (planned []monitor.LastReplica, err error) {
 	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -54,7 +54,7 @@ func (c *Controller) CheckLosses(ctx context.Context, named []NamedLoss) (planne
 		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)
 	}
 	if level := c.node.FeatureLevel(); level < fsm.MajorityLevel {
-		return nil, fmt.Errorf("accepting a loss needs feature level %d, and the cluster has %d: upgrade every node, and have all of them up once", fsm.MajorityLevel, level)
+		return nil, fmt.Errorf("accepting a loss needs feature level %d, and the cluster has %d: upgrade every node, and make sure that all nodes run at the same time", fsm.MajorityLevel, level)
 	}
 
 	last := c.view.LastReplicas()
@@ -77,7 +77,7 @@ func (c *Controller) CheckLosses(ctx context.Context, named []NamedLoss) (planne
 
 		n := named[i]
 		if same := l.From == n.From && l.To == n.To || l.From == l.To && n.From == n.To; !same {
-			return nil, fmt.Errorf("%s/%d would lose other offsets than those: run lockstep accept-loss without arguments", n.Topic, n.Partition)
+			return nil, fmt.Errorf("%s/%d would lose different offsets from the ones that you specified: run lockstep accept-loss without arguments", n.Topic, n.Partition)
 		}
 	}
 	return planned, nil
@@ -123,9 +123,9 @@ func (c *Controller) LoseOffsets(ctx context.Context, l fsm.Loss) error {
 // errHasLostRecords blocks an automatic rebuild.
 var errHasLostRecords = errors.New("its broker may have the only copy of records whose loss was accepted")
 
-// checkRebuildAllowed blocks an automatic rebuild if the local broker still has records in a lost range: the operator
-// believed them gone, and the rebuild would delete them. Losses accepted on this node are exempt: the operator saw what it
-// lacks.
+// checkRebuildAllowed blocks an automatic rebuild if the local broker still has records in a lost range: the operator believed
+// them gone, and the rebuild would delete them. Losses accepted on this node are exempt: the operator saw which offsets this node
+// is missing.
 func (r *rebuilder) checkRebuildAllowed(ctx context.Context, d apply.Damage) error {
 	if _, requested := r.rebuilds.request(d.Topic); requested || d.Begun {
 		return nil
@@ -157,13 +157,13 @@ func (r *rebuilder) endLosses(ctx context.Context) {
 			continue
 		}
 		if err := r.submit(ctx, fsm.KindEndLoss, fsm.EndLoss(l)); err != nil {
-			r.log.Debug("cannot note yet that a partition is served after its loss", "partition", l.TP, "error", err)
+			r.log.Debug("cannot yet record that a partition is online again after an accepted loss", "partition", l.TP, "error", err)
 		}
 	}
 }
 
-// onlyWrittenOff reports whether all of a node's incomplete partitions are written off: their loss was accepted, or they lack
-// only unacknowledged records. Removing another node cannot make such partitions worse.
+// onlyWrittenOff reports whether all of a node's incomplete partitions are written off: their loss was accepted, or they are
+// missing only unacknowledged records. Removing another node cannot make such partitions worse.
 func (c *Controller) onlyWrittenOff(id int32, a *monitor.Announcement) bool {
 	if !a.OnlyWrittenOff() {
 		return false

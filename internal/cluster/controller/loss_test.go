@@ -52,7 +52,7 @@ func TestAcknowledgedRecordsAreGivenUpOnlyByName(t *testing.T) {
 		replace := func() error { _, err := one.Cluster.RemoveNode(r.Ctx(), 2, true); return err }
 		refused("accept-loss", excuse)
 		refused("accept-loss", replace)
-		refused("other offsets", func() error { return one.Cluster.AcceptLoss(r.Ctx(), "t", 0, 0, 0) })
+		refused("different offsets", func() error { return one.Cluster.AcceptLoss(r.Ctx(), "t", 0, 0, 0) })
 		r.Until("the loss is accepted", func() bool { return accept() == nil })
 		r.Until("the excuse", func() bool { return excuse() == nil })
 		r.Until("the replacement", func() bool { return replace() == nil })

@@ -14,9 +14,10 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// Several running nodes may each have a part of a partition: a beginning on the broker, and an end in the Raft log. Only what
-// lies between the longest beginning and the longest end is lost. The loss is accepted at the node with that beginning. The node
-// with that end copies it, fills the gap, and is then the complete replica from which the others copy.
+// Several running nodes may each hold a part of a partition: a prefix on the broker, and a suffix in the Raft log. Only the
+// offsets between the longest prefix and the longest suffix are lost. The operator accepts the loss on the node with the longest
+// prefix. The node with the longest suffix copies that prefix and fills the gap. It then holds the complete replica, from which
+// the other nodes copy.
 
 // lastReplicasRequest is the request of transport.MethodLastReplicas.
 type lastReplicasRequest struct {
@@ -34,7 +35,7 @@ func (c *Controller) Losses(ctx context.Context) []monitor.LastReplica {
 	return c.withOtherNodes(ctx, c.view.LastReplicas())
 }
 
-// withOtherNodes takes what the other running nodes have out of this node's losses. It edits local.
+// withOtherNodes narrows this node's losses to the offsets that no other running node has. It modifies local.
 func (c *Controller) withOtherNodes(ctx context.Context, local []monitor.LastReplica) []monitor.LastReplica {
 	if len(local) == 0 {
 		return nil
@@ -57,8 +58,8 @@ func (c *Controller) withOtherNodes(ctx context.Context, local []monitor.LastRep
 			if left, found := parts[r.TP]; found {
 				subtract(r, id, left)
 			} else if c.mayHave(known[id], r.TP) {
-				r.Obstacle = fmt.Sprintf("node %d is up, and has not said how much of %s/%d it has: if it is still reading its replica, ask again; "+
-					"otherwise start its broker and check the network, or give it an empty broker if that is lost", id, r.Topic, r.TP.Partition)
+				r.Obstacle = fmt.Sprintf("node %d is up, but has not reported how much of %s/%d it has: if it is still reading its replica, ask again; "+
+					"otherwise start its broker and check the network, or give it an empty broker if its broker's data is lost", id, r.Topic, r.TP.Partition)
 			}
 		}
 	}
@@ -70,7 +71,7 @@ func (c *Controller) withOtherNodes(ctx context.Context, local []monitor.LastRep
 	return local
 }
 
-// subtract takes what another node has out of a loss.
+// subtract removes from a loss the offsets that another node still has.
 func subtract(r *monitor.LastReplica, node int32, left repair.Salvage) {
 	if left.Kept > r.From {
 		r.Obstacle = fmt.Sprintf("the broker of node %d has more of %s/%d, up to offset %d: run lockstep accept-loss at that node",
@@ -83,13 +84,13 @@ func subtract(r *monitor.LastReplica, node int32, left repair.Salvage) {
 	}
 }
 
-// mayHave reports whether a running node holds a partition.
+// hostsPartition reports whether a running node holds a partition.
 func (c *Controller) mayHave(a *monitor.Announcement, tp fsm.TP) bool {
 	g := c.view.GroupOf(tp.Topic, tp.Partition)
 	return g != nil && slices.Contains(g.Voters(), a.Node) && a.Groups[g.ID].Role != monitor.RoleAway
 }
 
-// askSalvages returns what a node has of the partitions without a complete replica.
+// fetchSalvages asks a node which offsets it still has of each partition that has no complete replica.
 func (c *Controller) askSalvages(ctx context.Context, a *monitor.Announcement, q lastReplicasRequest) map[fsm.TP]repair.Salvage {
 	ctx, cancel := transport.WithIdleTimeout(ctx, submitTimeout)
 	defer cancel()
@@ -110,7 +111,7 @@ func (c *Controller) askSalvages(ctx context.Context, a *monitor.Announcement, q
 	return parts
 }
 
-// announcedSalvages is askSalvages for an older or unreachable node. An announcement lists only some partitions.
+// announcedSalvages is fetchSalvages for an older or unreachable node. An announcement lists only some partitions.
 func announcedSalvages(a *monitor.Announcement) map[fsm.TP]repair.Salvage {
 	parts := make(map[fsm.TP]repair.Salvage)
 	for i := range a.Groups {

@@ -19,8 +19,8 @@ import (
 
 const requestTimeout = 10 * time.Second
 
-// AddNode adds a node at a Raft address. Without an address it cancels the removal of a node that is still leaving. Any
-// goroutine, on any node.
+// AddNode adds a node at a Raft address. Without an address it cancels the removal of a node that is still leaving. It is safe
+// for concurrent use, on any node.
 func (c *Controller) AddNode(ctx context.Context, id int32, address string) error {
 	return c.addNode(ctx, fsm.AddNode{ID: id, Raft: address})
 }
@@ -54,14 +54,15 @@ func (c *Controller) addNode(ctx context.Context, order fsm.AddNode) error {
 	return c.proposeRequest(ctx, fsm.KindAddNode, order)
 }
 
-// checkLevel fails below a feature level, since an older build would stop at the command. what names the feature.
+// checkLevel fails if the cluster is below a feature level, because an older build would stop when it applied the command. what
+// names the feature.
 func (c *Controller) checkLevel(level int, what string) error {
 	if c.node.FeatureLevel() >= level {
 		return nil
 	}
 	_, nodes := c.node.CatalogNodes()
 	if _, why := monitor.CommonFeatureLevel(c.node, nodes, c.view.Announcements()); why != "" {
-		return fmt.Errorf("the cluster cannot have %s yet: %s; upgrade every node, and have all of them up once", what, why)
+		return fmt.Errorf("the cluster cannot have %s yet: %s; upgrade every node, and make sure that all nodes run at the same time", what, why)
 	}
 	return fmt.Errorf("the cluster is about to reach feature level %d, which %s needs: try again", level, what)
 }
@@ -81,8 +82,8 @@ func (c *Controller) nodeAt(address string, id int32, nodes map[int32]*fsm.Catal
 }
 
 // RemoveNode begins to remove a node. If again is set, the cluster then awaits a replacement with the same id. The request is
-// rejected unless a majority of the remaining nodes is healthy and has complete replicas. It returns warnings for the
-// operator. Any goroutine, on any node.
+// rejected unless a majority of the remaining nodes is healthy and has complete replicas. It returns warnings for the operator.
+// It is safe for concurrent use, on any node.
 func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warnings []string, err error) {
 	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -108,7 +109,8 @@ func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warn
 	return append(warnings, writtenOffWarnings(c.view.Announcements())...), nil
 }
 
-// unreplicatedWarnings names the records that would leave the cluster with a node. a is nil if it was never heard.
+// unreplicatedWarnings names the records that would leave the cluster with a node. a is nil if the node has never sent an
+// announcement.
 func unreplicatedWarnings(a *monitor.Announcement) []string {
 	if a == nil || a.Recovery == nil || a.Recovery.Saved+a.Recovery.Unsaved == 0 {
 		return nil
@@ -164,7 +166,7 @@ func (c *Controller) checkLeave(id int32) error {
 
 	if c.countReplicas(announced).Connects(id) {
 		return fmt.Errorf("without node %d the others would have no majority, because they do not reach each other: "+
-			"repair the link that lockstep status names, and repeat", id)
+			"repair the link that lockstep status names, and run the command again", id)
 	}
 	return nil
 }
@@ -191,8 +193,8 @@ type transferRequest struct {
 	To    int32  `json:"to"` // 0: the best follower
 }
 
-// Transfer hands leadership of a group to a node; 0 stands for the best follower. It returns
-// when the new leader is known, or why the transfer failed. Any goroutine, on any node.
+// Transfer transfers a group's leadership to a node, or to the best follower if to is 0. It returns when the new leader is known,
+// or when the transfer has failed. It is safe for concurrent use, on any node.
 func (c *Controller) Transfer(ctx context.Context, group uint32, to int32) error {
 	g := c.node.Group(group)
 	if g == nil {
@@ -243,7 +245,7 @@ func (c *Controller) handleTransfer(ctx context.Context, o transferRequest) (pee
 	return peercall.None{}, c.transferHere(ctx, o)
 }
 
-// completeWithout returns false and the first group with an explicit placement whose remaining nodes would lack a healthy
+// completeWithout returns false and the first group with an explicit placement whose remaining nodes would have no healthy
 // majority without node id. A node that is still joining does not count.
 func (c *Controller) completeWithout(id int32, announced map[int32]*monitor.Announcement) (group uint32, ok bool) {
 	_, nodes := c.node.CatalogNodes()

@@ -56,7 +56,7 @@ func (m *memberReconciler) memberLoop(ctx context.Context, g *raftnode.Group) {
 }
 
 // ReconciledIndex returns the catalog index that a group's configuration is known to match; 0 if this node does not lead the
-// group, or a change is pending. Any goroutine.
+// group, or a change is pending. It is safe for concurrent use.
 func (m *memberReconciler) ReconciledIndex(group uint32) uint64 { return m.reconciled.get(group) }
 
 // reconcileMembers makes changes until none is left, or returns why one must wait.
@@ -77,7 +77,7 @@ func (m *memberReconciler) reconcileMembers(ctx context.Context, g *raftnode.Gro
 			err := m.requests.CatalogCurrent(try)
 			cancel()
 			if err != nil {
-				return fmt.Errorf("is the catalog up to date: %w", err)
+				return fmt.Errorf("check that the catalog is up to date: %w", err)
 			}
 			current = true
 			continue
@@ -109,7 +109,7 @@ func noCheck() error { return nil }
 // others are added. Nodes that were only reassigned away from this group are removed last.
 func (m *memberReconciler) nextChange(ctx context.Context, g *raftnode.Group, wanted membership) *memberChange {
 	servers, place := g.Servers(), wanted.place
-	var last *memberChange // made when all placed nodes are voters
+	var last *memberChange // deferred until all nodes of the placement are voters
 	for _, s := range servers {
 		n := wanted.nodes[s.Node]
 		own := n != nil && n.RaftServer() == s.ID
@@ -181,7 +181,7 @@ func (m *memberReconciler) freeAddress(g *raftnode.Group, servers []raftnode.Ser
 	}
 	s := servers[i]
 	other := nodes[s.Node]
-	change := &memberChange{name: "write down where node " + itoa(s.Node) + " is", check: noCheck}
+	change := &memberChange{name: "update the address of node " + itoa(s.Node), check: noCheck}
 	switch {
 	case other == nil || other.RaftServer() != s.ID || other.Raft == "" || other.Raft == s.Address:
 		change.check = func() error {

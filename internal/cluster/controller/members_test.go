@@ -104,7 +104,7 @@ func TestNoVoteBeforeTheBrokerHasAll(t *testing.T) {
 			if !r.Poll(waiting) {
 				t.Fatalf("group %d is through with %q", g, next)
 			}
-			if err := check(); err == nil || !strings.Contains(err.Error(), "everything yet") {
+			if err := check(); err == nil || !strings.Contains(err.Error(), "caught up yet") {
 				t.Errorf("group %d: may node 3 vote? %v", g, err)
 			}
 		}

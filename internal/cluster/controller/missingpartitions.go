@@ -13,11 +13,13 @@ import (
 )
 
 // Below confirmTopicsLevel, a leader whose catalog had diverged could close a topic that the majority's catalog still has. All
-// nodes then agree on a state that serves no client, so no comparison of nodes finds it. Each Raft group's leader looks for it.
+// nodes then agree on a state that serves no client, so comparing the nodes does not reveal the problem. Instead, each Raft
+// group's leader checks its partitions against the catalog.
 
 const missingPartitionsEvery = 2 * time.Second
 
-// MissingPartitionFindings reports the topics that lack partitions in a Raft group that this node leads. Any goroutine may call it.
+// MissingPartitionFindings reports the topics whose partitions are missing from a Raft group that this node leads. Any goroutine
+// may call it.
 func (c *Controller) MissingPartitionFindings() []finding.Finding {
 	if found := c.missingPartitions.Load(); found != nil {
 		return *found
@@ -42,15 +44,17 @@ func missingPartitionsFinding(group uint32, names []string) finding.Finding {
 	if len(names) > 1 {
 		topics += fmt.Sprintf(" and of %d more", len(names)-1)
 	}
-	return finding.New(finding.Diverged, "Raft group %d lacks partitions of %s, which the catalog still lists, so clients cannot use them", group, topics).
-		WithNext("copy what you need from its other partitions, delete the topic with any Kafka client, and then restore it from the backup or create it again")
+	return finding.New(finding.Diverged, "Raft group %d is missing partitions of %s, which the catalog still lists, so clients cannot use them", group, topics).
+		WithNext("copy what you need from the topic's other partitions, delete the topic with any Kafka client, and then restore it from the backup or create it again")
 }
 
-// topicsWithMissingPartitions returns the names of the topics of which a group is known to lack opened partitions.
+// topicsWithMissingPartitions returns the names of the topics that have an opened partition which is certainly missing from a
+// group.
 //
-// The order of the reads rules out lag. The catalog lists a partition as opened only after the group has opened it, so a leader
-// that is confirmed after the first read has applied that. The catalog marks a topic as deleted before the group closes it, so
-// a catalog that is current after the group was read has that mark.
+// The order of the reads rules out a false alarm from replication lag. The catalog lists a partition as opened only after the
+// group has opened it, so a leader that verifies its leadership after the first read has applied the opening. The catalog marks a
+// topic as deleted before the group closes it, so a catalog that is brought up to date after the group was read shows the
+// deletion.
 func (c *Controller) topicsWithMissingPartitions(ctx context.Context, g *raftnode.Group) (names []string) {
 	if g.Leading.Get() == nil {
 		return nil
@@ -88,7 +92,7 @@ func (c *Controller) undeletedTopics() (topics []*fsm.CatalogTopic) {
 	return topics
 }
 
-// lackingPartitions returns those topics that have an opened partition in a group which the group's state lacks.
+// topicsMissingFrom returns the topics for which the catalog lists an opened partition in g that g's state does not contain.
 func lackingPartitions(g *raftnode.Group, topics []*fsm.CatalogTopic) (lacking []*fsm.CatalogTopic) {
 	g.Read(func(s *fsm.Group) {
 		for _, t := range topics {

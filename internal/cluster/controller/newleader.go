@@ -8,11 +8,12 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// newLeaderTimeout is the least wait for the outcome of a transfer. It is above handOverTimeout, so twice this covers both.
+// newLeaderTimeout is the shortest wait for the outcome of a transfer. It exceeds minTransferTimeout, so twice this value covers
+// both the transfer and the wait.
 const newLeaderTimeout = 5 * time.Second
 
-// awaitNewLeader waits for the outcome of a transfer. That the old leader has stepped down means only that an election has
-// begun, which any node may win.
+// awaitNewLeader waits for the outcome of a transfer. The old leader steps down when the election begins, and any node may win
+// that election.
 func awaitNewLeader(ctx context.Context, timeout time.Duration, leader *watch.Value[int32], old int32, o transferRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

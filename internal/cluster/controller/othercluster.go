@@ -8,14 +8,15 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// OtherCluster returns what is known of a node that is a member of another cluster, with the topics of both, or "". Removing,
-// replacing or adding such a node gives up its records. Any goroutine, on any node.
+// OtherCluster describes the split brain if node id is a member of another cluster, and returns "" otherwise. The text lists the
+// topics of both clusters, because removing, replacing or adding such a node discards its records. It is safe for concurrent use,
+// on any node.
 func (c *Controller) OtherCluster(ctx context.Context, id int32) string {
 	c.node.CompareCluster(ctx, id)
 	return c.otherCluster(id)
 }
 
-// otherCluster also takes the word of the peers, because this node may have been down while that one ran.
+// otherCluster also uses the peers' reports, because this node may have been down while node id was running.
 func (c *Controller) otherCluster(id int32) string {
 	if why := c.node.RejectedPeers()[id]; why.Kind == finding.TwoClusters {
 		return why.Text
@@ -29,7 +30,8 @@ func (c *Controller) otherCluster(id int32) string {
 	return ""
 }
 
-// DiscardNode removes a node that is a member of another cluster. If this cluster never had it, only the members' notes go.
+// DiscardNode removes a node that is a member of another cluster. If the node never belonged to this cluster, the members only
+// delete their records of it.
 func (c *Controller) DiscardNode(ctx context.Context, id int32) (warnings []string, err error) {
 	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()

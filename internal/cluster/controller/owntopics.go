@@ -32,7 +32,7 @@ func (c *Controller) ownTopicsWarnings(id int32) (warnings []string) {
 		}
 	}
 	warn("topics that wait for adoption", waiting)
-	warn("records that it keeps aside, or that another program wrote", slices.Compact(slices.Sorted(slices.Values(aside))))
+	warn("records that were set aside, or that another program wrote", slices.Compact(slices.Sorted(slices.Values(aside))))
 	return warnings
 }
 

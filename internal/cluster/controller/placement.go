@@ -36,7 +36,7 @@ type GroupPlacement struct {
 	Again bool `json:"again,omitempty"`
 }
 
-// Placement reports on every group except the catalog's. Any goroutine.
+// Placement reports on every group except the catalog's. It is safe for concurrent use.
 func (c *Controller) Placement() PlacementReport {
 	out := PlacementReport{Factor: c.cfg.ReplicationFactor, Groups: []GroupPlacement{}, Witness: c.node.Witness()}
 	_, nodes := c.node.CatalogNodes()
@@ -169,9 +169,9 @@ func (p *plan) evenOut(groups []uint32) bool {
 	return false
 }
 
-// PlaceGroup places a group on a set of nodes. since is the index of the placement that the caller saw, 0 if
-// there was none. It returns when the placement is committed; the group moves afterwards. The request is
-// refused unless all of the nodes are healthy. Any goroutine, on any node.
+// PlaceGroup places a group on a set of nodes. since is the index of the placement that the caller saw, 0 if there was none. It
+// returns when the placement is committed; the group moves afterwards. The request is refused unless all of the nodes are
+// healthy. It is safe for concurrent use, on any node.
 func (c *Controller) PlaceGroup(ctx context.Context, group uint32, nodes []int32, since uint64) error {
 	if c.node.Group(group) == nil {
 		return fmt.Errorf("there is no Raft group %d", group)
@@ -185,7 +185,7 @@ func (c *Controller) PlaceGroup(ctx context.Context, group uint32, nodes []int32
 		return err
 	}
 	if bad := unhealthy(nodes, c.view.Announcements()); len(bad) > 0 {
-		return fmt.Errorf("Raft group %d cannot move there: %w; fix that first", group, errors.Join(bad...))
+		return fmt.Errorf("Raft group %d cannot move to these nodes: %w; fix that first", group, errors.Join(bad...))
 	}
 	return c.proposeRequest(ctx, fsm.KindPlaceGroup, fsm.PlaceGroup{Group: group, Nodes: nodes, Factor: c.cfg.ReplicationFactor, SeenIndex: since})
 }

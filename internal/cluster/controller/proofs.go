@@ -18,10 +18,10 @@ import (
 	"lockstep/internal/sys/advice"
 )
 
-// staleAfter is the age from which a peer's response is asked for again before it is relied on.
+// staleAfter is the age at which a peer's response is too old to justify a deletion, and must be requested again.
 const staleAfter = 5 * time.Second
 
-// othersComplete returns nil once enough peers have verified their replicas of a topic up to the current log end offsets, so
+// awaitPeersVerified returns nil once enough peers have verified their replicas of a topic up to the current log end offsets, so
 // that the local replica may be deleted. tally defines "enough". A proof is a peer's verification result.
 func (r *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bool, since time.Time) error {
 	local, err := r.localPartitions(d.Topic)
@@ -35,7 +35,8 @@ func (r *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bo
 		return t.result()
 	}
 
-	// One peer may have finished hours before another, and lost its replica since. The same offsets need no more reading.
+	// One peer may have finished hours before another, and lost its replica since. Asking again is cheap, because verified offsets
+	// are not read again.
 	began := time.Now()
 	why, stuck := ask()
 	if why == nil && time.Since(began) > staleAfter {
@@ -50,8 +51,8 @@ func (r *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bo
 	return why
 }
 
-// askProofs asks all peers in parallel how far they have verified the shared partitions. It cancels the remaining calls once
-// enough have responded, because a node whose broker is down never finishes.
+// requestVerifications asks all peers in parallel how far they have verified the shared partitions. It cancels the remaining
+// calls once enough have responded, because a node whose broker is down never finishes.
 func (r *rebuilder) askProofs(ctx context.Context, d apply.Damage, t *tally, since time.Time) {
 	ctx, enough := context.WithCancel(ctx)
 	defer enough()
@@ -115,7 +116,7 @@ func judgeProof(proofs map[int32]repair.PartitionProof, want localPartition) pee
 	p.Reason, _ = advice.Split(p.Reason) // the peer's next step is not this node's
 	switch {
 	case !has:
-		return peerCopy{why: fmt.Errorf("partition %d: it does not have it yet", want.number)}
+		return peerCopy{why: fmt.Errorf("partition %d: the node does not have this partition yet", want.number)}
 	case p.Pending:
 		return peerCopy{why: fmt.Errorf("partition %d: not scrubbed: %s", want.number, p.Reason)}
 	case p.Ready && p.Verified < want.end:

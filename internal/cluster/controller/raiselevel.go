@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// logLevelAfter is how long one node must block a feature level upgrade before that is logged. The nodes of a new cluster
-// start one by one.
+// logLevelAfter is how long one node must block a feature level upgrade before the leader logs the reason. The delay avoids a
+// message while the nodes of a new cluster start one by one.
 const logLevelAfter = 10 * time.Second
 
 // coordinateAfter is how long a member that is down may block the upgrade to fsm.CoordinatorLevel, which consumer groups need.
@@ -54,10 +54,10 @@ func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
 	}
 	if early {
 		c.log.Warn("raised the feature level without a member, so that consumer groups work", "level", level, "reason", why,
-			"next", "start that node with this build; a build that does not know the level stops")
+			"next", "start that node with this build; a build that does not support this level will stop")
 		return
 	}
-	c.log.Info("every member knows a new feature level; an older build can no longer join", "level", level)
+	c.log.Info("raised the feature level, which every member supports; an older build can no longer join", "level", level)
 }
 
 // logWaiting logs what blocks the upgrade, once, after logLevelAfter.
@@ -67,11 +67,11 @@ func (r *levelRaise) logWaiting(c *Controller, why string) {
 	}
 	if !r.logged && time.Since(r.since) >= logLevelAfter {
 		r.logged = true
-		c.log.Info("what is new in this build waits until every member knows it", "reason", why)
+		c.log.Info("the new features of this build stay disabled until every member supports them", "reason", why)
 	}
 }
 
-// lasted records whether a majority supports CoordinatorLevel, and reports whether that has held for coordinateAfter.
+// majorityIsStable records whether a majority supports CoordinatorLevel, and reports whether that has held for coordinateAfter.
 func (r *levelRaise) lasted(holds bool) bool {
 	if !holds {
 		r.majoritySince = time.Time{}

@@ -44,7 +44,7 @@ func (r *reaper) reset() {
 	r.lastCount, r.markedNode, r.logged = time.Time{}, 0, ""
 }
 
-// noteHeard resets a member's downtime.
+// resetDowntime resets a member's downtime.
 func (r *reaper) noteHeard(id int32) {
 	delete(r.silent, id)
 	if r.markedNode == id {
@@ -52,8 +52,8 @@ func (r *reaper) noteHeard(id int32) {
 	}
 }
 
-// count adds the time since the last call to the downtime of every member that no node hears from. It returns the member that
-// has been down longest, 0 if none has reached raft.reap_after.
+// count adds the time since the last call to the downtime of every member that no node can reach. It returns the member that has
+// been down longest, 0 if none has reached raft.reap_after.
 func (r *reaper) count(now time.Time, nodes map[int32]*fsm.CatalogNode, heard map[int32]bool) (dead int32) {
 	step := min(now.Sub(r.lastCount), maxDowntimeStep)
 	if r.lastCount.IsZero() {
@@ -81,7 +81,7 @@ func (r *reaper) count(now time.Time, nodes map[int32]*fsm.CatalogNode, heard ma
 	return dead
 }
 
-// heardBySome returns the nodes that any node receives announcements from, so that one broken link does not count as a failure.
+// reachableByAnyNode returns the nodes that any node receives announcements from, so that one broken link does not count as a failure.
 // A replaced node cannot appear here, because no node accepts its announcements.
 func heardBySome(announced map[int32]*monitor.Announcement) map[int32]bool {
 	heard := make(map[int32]bool)
@@ -94,7 +94,7 @@ func heardBySome(announced map[int32]*monitor.Announcement) map[int32]bool {
 	return heard
 }
 
-// reap removes a member that has been silent for too long. Only the catalog's leader calls it.
+// reap removes a member that has been unreachable for raft.reap_after. Only the catalog's leader calls it.
 func (c *Controller) reap(ctx context.Context, r *reaper) {
 	if r.after <= 0 {
 		return
@@ -112,7 +112,7 @@ func (c *Controller) reap(ctx context.Context, r *reaper) {
 		return
 	}
 	if why := c.onlyCopy(r, dead, nodes, announced); why != "" {
-		r.logWaiting(c, dead, "it may have the only copy of something: "+why,
+		r.logWaiting(c, dead, "it may have the only copy of some records: "+why,
 			"next", "start node "+itoa(dead)+" again, or check its broker, and if losing its data is acceptable, run lockstep members remove "+itoa(dead))
 		return
 	}
@@ -133,7 +133,7 @@ func (c *Controller) reap(ctx context.Context, r *reaper) {
 		"next", "to add it again: "+again)
 }
 
-// logWaiting logs why a silent member cannot be removed yet, once for each reason.
+// logWaiting logs why an unreachable member cannot be removed yet, once for each reason.
 func (r *reaper) logWaiting(c *Controller, dead int32, why string, more ...any) {
 	if why == r.logged {
 		return
@@ -143,7 +143,7 @@ func (r *reaper) logWaiting(c *Controller, dead int32, why string, more ...any) 
 		"silent", r.silent[dead].Round(time.Second).String(), "raft.reap_after", r.after.String(), "reason", why}, more...)...)
 }
 
-// onlyCopy returns why the dead member's broker may have the only copy of a batch, or "". A batch that all remaining brokers
+// whyMayHoldOnlyCopy returns why the dead member's broker may have the only copy of a batch, or "". A batch that all remaining brokers
 // reject is truncated, although the removed node may have acknowledged it as leader. So every remaining broker must first
 // store all entries that were applied when the member timed out. A manual removal skips this check.
 func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*monitor.Announcement) string {
@@ -163,7 +163,7 @@ func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.Catalo
 	if r.markedNode != dead {
 		r.requiredIndexes = make(map[uint32]uint64)
 		for _, g := range groups {
-			// A leader has applied everything that was committed under earlier ones.
+			// A leader has applied everything that was committed in earlier terms.
 			_, lead := monitor.AnnouncedLeader(g.ID, announced)
 			if lead == nil {
 				return fmt.Sprintf("no node announces that it leads Raft group %d", g.ID)
@@ -184,7 +184,7 @@ func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.Catalo
 				p := &rep.Offline[0]
 				return partitionIs(p.Topic, p.Partition, p.State, id)
 			default:
-				return fmt.Sprintf("the broker of node %d does not have everything of Raft group %d yet", id, g.ID)
+				return fmt.Sprintf("the broker of node %d has not caught up with Raft group %d yet", id, g.ID)
 			}
 		}
 	}

@@ -123,7 +123,7 @@ func TestNobodyIsReapedWhoMayHaveTheOnlyCopy(t *testing.T) {
 				r.Members[2].Applier.Edit(func() { r.Members[2].Applier.Stuck = map[uint32]uint64{1: 0} })
 			},
 			func(r *clustertest.Rig) { r.Members[2].Applier.Edit(func() { r.Members[2].Applier.Stuck = nil }) },
-			"the broker of node 2 does not have everything of Raft group 1",
+			"the broker of node 2 has not caught up with Raft group 1",
 		},
 		"this one refuses something": {
 			func(r *clustertest.Rig) {

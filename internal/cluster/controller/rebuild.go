@@ -31,7 +31,8 @@ const (
 
 	minRebuildPause = time.Second
 	maxRebuildPause = 30 * time.Second
-	// operatorPause follows an attempt that has read the topic and could not save its records. An operator's request ends it.
+	// operatorPause is the pause after an attempt that read the whole topic but could not save the records that only this broker
+	// has. An operator's request ends the pause.
 	operatorPause = 6 * time.Hour
 )
 
@@ -81,7 +82,7 @@ func (r *rebuilds) noteVerifying(topic uint64, name string) {
 	}
 }
 
-// showProgress adds the progress to a stage, until the next set.
+// showProgress attaches a progress text to a topic's stage. The next call of set clears the text.
 func (r *rebuilds) showProgress(topic uint64, text string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -106,17 +107,17 @@ func (r *rebuilds) request(topic uint64) (o apply.RebuildOptions, requested bool
 	return o, requested
 }
 
-// Rebuilds reports on the topics that this node rebuilds, or has to. Any goroutine.
+// Rebuilds reports on the topics that this node is rebuilding or needs to rebuild. It is safe for concurrent use.
 func (r *rebuilder) Rebuilds() []monitor.RebuildStatus {
 	r.rebuilds.mu.Lock()
 	defer r.rebuilds.mu.Unlock()
 	return slices.SortedFunc(maps.Values(r.rebuilds.stages), func(a, b monitor.RebuildStatus) int { return cmp.Compare(a.TopicID, b.TopicID) })
 }
 
-// Rebuild requests the rebuild of a topic with quarantined partitions on this node, whatever recovery.rebuild
-// says. Replicas whose keys conflict with a peer's are quarantined first. It returns at once; Rebuilds shows the progress.
-// With force one complete copy on another node is enough, and a topic with records that Lockstep did not write may be
-// deleted. Any goroutine.
+// Rebuild requests the rebuild of a topic with quarantined partitions on this node, whatever recovery.rebuild says. Replicas
+// whose keys conflict with a peer's are quarantined first. It returns at once; Rebuilds shows the progress. With force one
+// complete copy on another node is enough, and a topic with records that Lockstep did not write may be deleted. It is safe for
+// concurrent use.
 func (r *rebuilder) Rebuild(topic string, o apply.RebuildOptions) error {
 	id, damaged := r.applier.YieldConflicts(topic)
 	for _, d := range r.applier.Damaged() {
@@ -309,7 +310,7 @@ func (r *rebuilder) giveUpLock(ctx context.Context, topic uint64) error {
 // waitForOperator notes that the rebuild cannot go on without an operator.
 func (r *rebuilder) waitForOperator(d apply.Damage, why string) {
 	if r.rebuilds.set(d.Topic, d.Name, monitor.StageFrozen, why) {
-		r.log.Error("a quarantined topic is left as it is: check the other nodes' replicas (lockstep verify), and run lockstep rebuild --force if one of them is correct",
+		r.log.Error("a quarantined topic cannot be rebuilt automatically: check the other nodes' replicas (lockstep verify), and run lockstep rebuild --force if one of them is correct",
 			"topic", d.Name, "reason", why)
 	}
 }

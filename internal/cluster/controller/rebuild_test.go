@@ -66,7 +66,7 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 		},
 			monitor.StageFrozen, "node 2: partition 1: its replica is not complete: quarantined corrupt"},
 		"one is behind":         {func(r *clustertest.Rig) { r.Members[1].Applier.Proofs[0].Verified = -1 }, monitor.StageVerifying, "node 1: partition 0: scrubbed up to offset -1 of 0"},
-		"one lacks a partition": {func(r *clustertest.Rig) { r.Members[1].Applier.Proofs = proofsOf(0, 0) }, monitor.StageVerifying, "node 1: partition 2: it does not have it yet"},
+		"one lacks a partition": {func(r *clustertest.Rig) { r.Members[1].Applier.Proofs = proofsOf(0, 0) }, monitor.StageVerifying, "node 1: partition 2: the node does not have this partition yet"},
 		"one is away":           {func(r *clustertest.Rig) { r.Stop(2) }, monitor.StageVerifying, "node 2"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -14,16 +14,18 @@ import (
 	"lockstep/internal/sys/advice"
 )
 
-// rebuildsAtOnce bounds the attempts under way. A large topic takes hours, which the others need not wait for.
+// rebuildsAtOnce limits the concurrent attempts. A large topic takes hours, and other topics should not have to wait for it.
 const rebuildsAtOnce = 8
 
-// longestRest is how long all pauses between attempts may be before what the peers have verified is too old.
+// maxTotalPause limits the sum of the pauses between attempts. Beyond it, the peers' verification is too old to justify a
+// deletion.
 const longestRest = time.Hour
 
-// rebuildJob is what the attempts for one topic share. The attempt under way owns since, rested and search, and the loop all else.
+// rebuildJob is the state that successive attempts for one topic share. The running attempt owns since, totalPause and search.
+// rebuildLoop owns the other fields.
 type rebuildJob struct {
 	since  time.Time     // when the peers were first asked to verify; zero: not yet
-	rested time.Duration // in pauses since then
+	rested time.Duration // the sum of the pauses between attempts after that time
 	search saved.Unfinished
 
 	options apply.RebuildOptions // of the newest attempt
@@ -33,14 +35,15 @@ type rebuildJob struct {
 	pause   time.Duration
 }
 
-// startOver makes the next attempt verify and search anew.
+// startOver makes the next attempt repeat the verification and the search for records to save.
 func (j *rebuildJob) startOver() {
 	j.since, j.rested = time.Time{}, 0
 	j.search.Close()
 }
 
-// sinceForDeletion begins a new wait if the rebuild was blocked for long, as by a broker that was down for days. It does so
-// only before the deletion, so that peers do not read again and again for a rebuild that stays blocked.
+// sinceForDeletion returns the time since which the peers must have verified their replicas. It resets this time if the rebuild
+// was blocked for long, for example by a broker that was down for days. The reset happens only right before the deletion, so that
+// peers do not keep rereading their replicas for a rebuild that stays blocked.
 func (j *rebuildJob) sinceForDeletion() time.Time {
 	if j.rested > longestRest {
 		j.since, j.rested = time.Now(), 0
@@ -136,7 +139,7 @@ func (r *rebuilder) startIfDue(ctx context.Context, d apply.Damage, jobs *rebuil
 		return
 	}
 
-	// An operator may decide days later, and relies on what the replicas are then.
+	// An operator may make the request days later, so the replicas must be verified again.
 	if o.Requested != j.options.Requested || o.Force != j.options.Force {
 		j.startOver()
 	}
@@ -150,7 +153,8 @@ func (r *rebuilder) startIfDue(ctx context.Context, d apply.Damage, jobs *rebuil
 	}()
 }
 
-// whyManual is the reason of a rebuild that waits for a request. A topic that the broker had before needs more than a plain one.
+// whyManual explains why a rebuild waits for an operator, and names the command to run. A topic that the broker held before it
+// joined the cluster needs more than a plain rebuild.
 func whyManual(d apply.Damage) string {
 	next := advice.Rebuild(d.Name)
 	for _, p := range d.Partitions {

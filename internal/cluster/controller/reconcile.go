@@ -41,7 +41,7 @@ func (c *Controller) reconcileLoop(ctx context.Context) {
 			c.reviewAuthorizer(ctx)
 			c.reviewExcuses(ctx, &excused)
 		} else {
-			raise.majoritySince = time.Time{} // this node did not watch while another one led
+			raise.majoritySince = time.Time{} // only the leader observes the majority
 			reaping.reset()
 			excused = excuses{}
 		}
@@ -90,7 +90,7 @@ func (t *topicWork) end(id uint64, ok bool) {
 // pendingTopics returns the topics with an unfinished creation, deletion or config change, and the catalog's index.
 func (c *Controller) pendingTopics() (index uint64, topics []*fsm.CatalogTopic) {
 	c.node.Catalog().Read(func(g *fsm.Group) {
-		// Groups use this to reject stale commands. Unlike the catalog's version, the index grows with every entry.
+		// Groups use this index to reject stale commands. Unlike the catalog's version, the index grows with every entry.
 		index = g.Index
 		for _, t := range g.Catalog.Topics {
 			if t.State != fsm.TopicLive || t.Configured < t.Revision {

@@ -18,10 +18,10 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A refusal is a broker's rejection of a committed batch; it blocks the partition. If another broker has the batch, the
-// rejecting broker is at fault, and its replica is quarantined. If every broker rejects or lacks the batch, nothing from that
-// offset on was acknowledged, and the group's leader truncates the partition. No truncation happens while a member does not
-// respond. A witness is not asked, because it has no broker.
+// A refusal is a broker's rejection of a committed batch; it blocks the partition. If another broker has the batch, the problem
+// lies with the rejecting broker, and its replica is quarantined. If no broker has stored the batch, nothing from that offset on
+// was acknowledged, and the group's leader truncates the partition. No truncation happens while a member does not respond. A
+// witness is not asked, because it has no broker.
 
 const (
 	refusalsEvery      = 500 * time.Millisecond

@@ -19,7 +19,8 @@ import (
 
 const (
 	askReplaceEvery = time.Second
-	// replaceRequestTTL is the gap after which the checks start over, since the old member may have returned meanwhile.
+	// replaceRequestTTL is the longest gap between two requests. After a longer gap the checks start over, because the old member
+	// may have returned meanwhile.
 	replaceRequestTTL = 10 * time.Second
 )
 
@@ -28,7 +29,7 @@ type replacer struct {
 	mu     sync.Mutex // held while a request is checked and its replacement proposed
 	asker  string     // the requester's incarnation
 	asked  time.Time
-	marks  reaper // the indexes that the other brokers must reach; see onlyCopy
+	marks  reaper // the indexes that the other brokers must reach; see whyMayHoldOnlyCopy
 	logged string // the last logged reason for rejecting the request
 }
 
@@ -71,7 +72,8 @@ func (c *Controller) askOnce(ctx context.Context) (why string) {
 	return why
 }
 
-// addressAndRole is what a new node must have in common with the old one.
+// addressAndRole describes a node's address and role, which must be equal for the old member and its replacement. Nodes compare
+// this text, so it must not change between releases.
 func addressAndRole(address string, witness bool) string {
 	if witness {
 		return "the witness at " + address
@@ -125,7 +127,7 @@ func (c *Controller) checkReplace(old *fsm.CatalogNode, asker string, nodes map[
 	case !c.cfg.AutoReplace:
 		return fmt.Errorf("node %d leads the catalog, and has recovery.replace: manual", c.cfg.Self)
 	case asker != addressAndRole(old.Raft, old.Witness):
-		return fmt.Errorf("node %d was %s, and the empty node is not", old.ID, addressAndRole(old.Raft, old.Witness))
+		return fmt.Errorf("node %d was %s, but the empty node has a different address or role", old.ID, addressAndRole(old.Raft, old.Witness))
 	case heardBySome(announced)[old.ID]:
 		c.replacer.marks.markedNode = 0
 		return fmt.Errorf("the old node %d still runs", old.ID)
@@ -135,7 +137,7 @@ func (c *Controller) checkReplace(old *fsm.CatalogNode, asker string, nodes map[
 		return fmt.Errorf("all other members must be healthy: %w", bad[0])
 	}
 	if why := c.onlyCopy(&c.replacer.marks, old.ID, nodes, announced); why != "" {
-		return errors.New("the old disks may have the only copy of something: " + why)
+		return errors.New("the old disks may have the only copy of some records: " + why)
 	}
 	return nil
 }

@@ -94,7 +94,7 @@ func TestEmptyNodeElsewhereReplacesNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, said, topics, _ := emptyThree(t, true, func(r *clustertest.Rig) { r.Peers[3] = "elsewhere:7400" })
 		topics.Store(0)
-		awaitLog(r, said, waitsToReplace, "and the empty node is not")
+		awaitLog(r, said, waitsToReplace, "but the empty node has a different address or role")
 	})
 }
 

@@ -8,12 +8,13 @@ import (
 	"lockstep/internal/cluster/safety"
 )
 
-// countReplicas judges the cluster as lockstep status does. The caller leads a Raft group, or has waited for the catalog.
+// countReplicas judges the cluster as lockstep status does. The caller must lead a Raft group, or have caught up with the
+// catalog's leader.
 func (l *links) countReplicas(announced map[int32]*monitor.Announcement) *safety.Report {
 	return safety.Count(safety.Observe(l.node, announced, true))
 }
 
-// unfit returns an error for each node of ids that cannot stand in for a node that stops or is removed: it is unhealthy,
+// unfit returns an error for each node of ids that cannot take over from a node that stops or is removed: it is unhealthy,
 // excused, or its replicas are not complete. A witness only has to be able to vote.
 func (c *Controller) unfit(ids []int32, announced map[int32]*monitor.Announcement) (bad []error) {
 	counted := c.countReplicas(announced)
@@ -23,7 +24,7 @@ func (c *Controller) unfit(ids []int32, announced map[int32]*monitor.Announcemen
 		case why != "":
 			bad = append(bad, fmt.Errorf("node %d %s", id, why))
 		case slices.Contains(c.node.Excused(), id):
-			bad = append(bad, fmt.Errorf("node %d is excused, and its broker does not have everything yet", id))
+			bad = append(bad, fmt.Errorf("node %d is excused, and its broker has not caught up yet", id))
 		case lacks != "":
 			bad = append(bad, fmt.Errorf("node %d %s", id, lacks))
 		}

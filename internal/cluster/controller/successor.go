@@ -28,7 +28,8 @@ func (b *balancer) succession(g *raftnode.Group, announced map[int32]*monitor.An
 	return s
 }
 
-// candidate returns what the announcements say of a node. It may not know of its own back-off, if it is older or has just started.
+// candidate describes a node as a possible successor, based on the announcements. The peers' view of its back-off counts too,
+// because a node that runs an older build or has just started may not know that it should back off.
 func candidate(id int32, group uint32, announced map[int32]*monitor.Announcement) fitness.Candidate {
 	c := fitness.Candidate{ID: id, Node: announced[id].Fitness(), Replica: announced[id].Replica(group)}
 	c.Replica.BackingOff = c.Replica.BackingOff || monitor.LossesOf(id, announced).BackoffSeconds > 0
@@ -51,7 +52,7 @@ func (s succession) among(keep func(id int32) bool) succession {
 	return out
 }
 
-// bestFollower returns the best successor for a leader that must step down, 0 if there is none. Any goroutine.
+// bestFollower returns the best successor for a leader that must step down, 0 if there is none. It is safe for concurrent use.
 func (b *balancer) bestFollower(g *raftnode.Group, announced map[int32]*monitor.Announcement) int32 {
 	return b.succession(g, announced, nil).best(fitness.Leave)
 }

@@ -12,12 +12,12 @@ import (
 
 // A rebuild deletes every partition of a topic on this broker, so each needs verified copies elsewhere:
 //
-//   - As a rule, on a majority of the other nodes. If two copies are wrong, the check itself may be what is
+//   - As a rule, on a majority of the other nodes. If two copies fail the check, the check itself may be
 //     wrong, and an operator decides.
-//   - A dispensable copy is outdated or holds no record. It contradicts nobody and never becomes
-//     complete by waiting. On another node it has no say, so the majority is one of the rest. On this
-//     node it needs one verified copy.
-//   - With force, one is enough.
+//   - A dispensable copy is outdated or holds no record, and waiting never makes it complete. A peer's
+//     dispensable copy is left out when the majority is computed. If this node's copy is dispensable,
+//     one verified copy elsewhere is enough.
+//   - With force, one verified copy is enough.
 
 // copyState is what is known of another node's copy of a partition.
 type copyState int

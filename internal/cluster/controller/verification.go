@@ -13,22 +13,22 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A verification has no time limit. These bound the time without progress.
+// A verification has no overall time limit. These timeouts limit how long it may go without progress.
 const (
 	lagPatience  = 2 * time.Second // for a node that does not know a partition or an offset yet
-	readPatience = time.Minute     // for a node that responds, and cannot read
+	readPatience = time.Minute     // for a node that responds, but cannot read from its broker
 	callPatience = 5 * time.Minute // for a node that does not respond
 
 	minVerifyPause = 50 * time.Millisecond
 	maxVerifyPause = time.Second
 )
 
-var errNotReading = errors.New("it does not respond, and reads nothing from its broker")
+var errNotReading = errors.New("the node does not respond, and is not reading from its broker")
 
-// verification has one node verify its replicas, up to offsets that are fixed beforehand.
+// verification asks one node to verify its replicas, up to offsets that are fixed beforehand.
 type verification struct {
 	ask   func(context.Context, repair.VerifyRequest) (repair.VerifyResponse, error)
-	since time.Time // when the wait began, maybe in an earlier attempt: what was verified since then counts
+	since time.Time // data that was verified since this time counts; an earlier attempt may have set it
 	show  func(*repair.VerifyProgress)
 }
 
@@ -40,8 +40,8 @@ func (l *links) verificationBy(id int32, since time.Time) verification {
 		}}
 }
 
-// run returns once each replica is verified or has failed, or the node makes no progress. Its result is from a single
-// response about all partitions, because one that was verified hours ago may be lost by now.
+// run returns once each replica is verified or has failed, or the node makes no progress. The result comes from a single response
+// that covers all partitions, because a replica that was verified hours ago may have been lost since.
 func (v verification) run(ctx context.Context, all []localPartition) map[fsm.TP]peerCopy {
 	asked, fewest, progressAt := all, len(all), time.Now()
 	for {
@@ -83,7 +83,8 @@ func (v verification) request(partitions []localPartition) repair.VerifyRequest 
 	return req
 }
 
-// judgeResponse also returns the partitions without a result, and how long they may stay so without progress.
+// judgeResponse classifies each replica. It also returns the partitions that have no result yet, and how long to wait for them
+// without progress.
 func judgeResponse(response repair.VerifyResponse, asked []localPartition) (copies map[fsm.TP]peerCopy, open []localPartition, patience time.Duration) {
 	proofs := make(map[uint64]map[int32]repair.PartitionProof)
 	for topic, list := range response.Proofs {
@@ -111,7 +112,7 @@ func unknownCopies(partitions []localPartition, why error) map[fsm.TP]peerCopy {
 	return copies
 }
 
-// callVerify sends one request. It waits for as long as the node announces that it reads.
+// callVerify sends one request. It waits for as long as the node announces progress in reading from its broker.
 func (l *links) callVerify(ctx context.Context, id int32, req repair.VerifyRequest) (repair.VerifyResponse, error) {
 	read := l.scrubbedBytes(id)
 	ctx, stop := whileNil(ctx, callPatience, func() error {
@@ -130,7 +131,8 @@ func (l *links) callVerify(ctx context.Context, id int32, req repair.VerifyReque
 	return askToVerify(ctx, l.node, id, req)
 }
 
-// askToVerify asks a peer. One of an older build reads a whole topic before it responds, at its scrub's rate.
+// askToVerify sends the request to a peer. A peer that runs an older build reads a whole topic before it responds, at its scrub's
+// rate.
 func askToVerify(ctx context.Context, peers peercall.Caller, id int32, req repair.VerifyRequest) (repair.VerifyResponse, error) {
 	response, err := peercall.Ask[repair.VerifyResponse](ctx, peers, id, transport.MethodVerify, req)
 	if !errors.Is(err, transport.ErrUnknownMethod) {
@@ -159,7 +161,7 @@ func (l *links) scrubbedBytes(id int32) uint64 {
 	return 0
 }
 
-// whileNil returns a context that ends with the first error of a periodic check. The caller calls stop.
+// withPeriodicCheck returns a context that is cancelled by the first error of a periodic check. The caller must call stop.
 func whileNil(ctx context.Context, every time.Duration, check func() error) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stopped := make(chan struct{})

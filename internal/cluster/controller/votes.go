@@ -25,8 +25,9 @@ type learner struct {
 	incarnation string
 }
 
-// hasCaughtUp reports whether a learner may be promoted to voter. The first call sets its mark. The mark stays when it is
-// reached, because under load two learners that each started again would rarely be ready at the same moment.
+// hasCaughtUp reports whether a learner may be promoted to voter. The first call records the leader's applied index as the
+// learner's target. The target is kept after it is reached. If it moved, two learners under load would rarely be ready at the
+// same moment.
 func (ri *reconciledIndexes) hasCaughtUp(group uint32, incarnation string, r fitness.Replica, l fitness.Leader) bool {
 	ri.mu.Lock()
 	defer ri.mu.Unlock()
@@ -37,7 +38,7 @@ func (ri *reconciledIndexes) hasCaughtUp(group uint32, incarnation string, r fit
 	return r.MayVote(ri.marks[key], l.Expects(r))
 }
 
-// forgetMarks makes a group's learners start again. It follows every change of the configuration.
+// resetTargets discards the target indexes of a group's learners. It is called after every configuration change.
 func (ri *reconciledIndexes) forgetMarks(group uint32) {
 	ri.mu.Lock()
 	defer ri.mu.Unlock()
@@ -62,11 +63,11 @@ func (ri *reconciledIndexes) set(group uint32, index uint64) {
 	ri.at[group] = index
 }
 
-// checkRemove refuses a removal that would leave the group without a reachable majority. The
-// leader does not remove itself: it first hands over (transferTarget).
+// checkRemove refuses a removal that would leave the group without a reachable majority. The leader does not remove itself: it
+// first transfers its leadership (see transferTarget).
 func (m *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Server, gone raftnode.Server) error {
 	if gone.Node == m.cfg.Self {
-		return fmt.Errorf("node %d leads the Raft group: it hands over first", m.cfg.Self)
+		return fmt.Errorf("node %d leads the Raft group, and must transfer its leadership first", m.cfg.Self)
 	}
 	announced := m.view.Announcements()
 	if err := m.checkCatalogLast(g, gone.Node, announced); err != nil {
@@ -96,9 +97,8 @@ func (m *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Ser
 	return nil
 }
 
-// checkCatalogLast keeps a leaving node in the catalog's group until all other groups have
-// removed it. Without the catalog the node would not learn that it has to hand over its
-// leaderships.
+// checkCatalogLast keeps a leaving node in the catalog's group until all other groups have removed it. Without the catalog the
+// node would not learn that it has to transfer the groups that it leads.
 func (m *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announced map[int32]*monitor.Announcement) error {
 	if _, nodes := m.node.CatalogNodes(); g.ID != fsm.CatalogGroup || nodes[id] == nil || nodes[id].State != fsm.NodeLeaving {
 		return nil
@@ -118,7 +118,7 @@ func (m *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announc
 	return nil
 }
 
-// checkVote blocks a learner's promotion until its broker has all committed records and no partition is catching up, because
+// checkPromotion blocks a learner's promotion until its broker has all committed records and no partition is catching up, because
 // durability relies on a majority of replicas. A witness has no broker, so its Raft log is checked instead.
 func (m *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) error {
 	id := n.ID
@@ -129,13 +129,13 @@ func (m *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) erro
 	}
 	switch r := a.Replica(g.ID); {
 	case r.Incomplete > 0 || r.Offline > 0:
-		return fmt.Errorf("let node %d vote: its broker does not have everything yet: partitions are being opened, compared or copied", id)
+		return fmt.Errorf("let node %d vote: its broker has not caught up yet: partitions are being opened, compared or copied", id)
 	case m.reconciled.hasCaughtUp(g.ID, n.Incarnation, r, announced[m.cfg.Self].AsLeader(g)):
 		return nil
 	case n.Witness:
-		return fmt.Errorf("let node %d vote: its Raft log does not have everything yet", id)
+		return fmt.Errorf("let node %d vote: its Raft log has not caught up yet", id)
 	}
-	return fmt.Errorf("let node %d vote: its broker does not have everything yet", id)
+	return fmt.Errorf("let node %d vote: its broker has not caught up yet", id)
 }
 
 // checkHealthyVoter fails unless a node and its broker are up. Announcements from the node's previous incarnation do not count.

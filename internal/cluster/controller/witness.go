@@ -20,7 +20,7 @@ const yieldAgain = 20 * time.Millisecond
 
 func (l *links) isWitness() bool { return l.node.IsWitness(l.cfg.Self) }
 
-// yieldLoop takes the place of balanceLoop on a witness.
+// witnessTransferLoop replaces balanceLoop on a witness. It transfers the group's leadership whenever this node wins it.
 func (b *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
 	var warned *raftnode.Leadership
 	for ctx.Err() == nil {
@@ -36,7 +36,7 @@ func (b *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
 			err := b.handOver(ctx, g, planned(to, "node "+itoa(b.cfg.Self)+" is a witness"))
 			if err != nil && warned != l && ctx.Err() == nil {
 				warned = l
-				b.log.Warn("the witness has not handed over yet, and keeps trying", "group", g.ID, "to", to, "error", err)
+				b.log.Warn("the witness has not transferred its leadership yet, and keeps trying", "group", g.ID, "to", to, "error", err)
 			}
 		}
 		watch.Pause(ctx, yieldAgain)
@@ -60,5 +60,5 @@ func RefusePlacement(witness int32) error {
 	if witness == 0 {
 		return nil
 	}
-	return fmt.Errorf("node %d is a witness, and with one every node holds every Raft group: first make it a full node, or remove it", witness)
+	return fmt.Errorf("node %d is a witness, and in a cluster with a witness every node holds every Raft group: first make it a full node, or remove it", witness)
 }

@@ -198,7 +198,7 @@ func TestRebuildBesideAWitness(t *testing.T) {
 			two.Applier.Damage, two.Applier.Trouble[0] = []apply.Damage{{Topic: topic, Name: "t", Partitions: quarantined}}, quarantined
 		})
 		r.Reports(two, "that it waits for node 1 alone", func(s status.Cluster) bool {
-			return len(s.Rebuilds) == 1 && s.Rebuilds[0].Reason == "node 1: partition 2: it does not have it yet"
+			return len(s.Rebuilds) == 1 && s.Rebuilds[0].Reason == "node 1: partition 2: the node does not have this partition yet"
 		})
 		r.Reports(one, "one copy", func(s status.Cluster) bool {
 			return slices.Contains(s.Problems, "one copy: the broker of node 2 has no complete replica of 1 partitions")

@@ -74,7 +74,7 @@ func TestLiveTopicWithoutItsPartitionsIsReportedUntilItIsDeleted(t *testing.T) {
 		closing := fsm.Close{CatalogIndex: leader.Node.Catalog().Log().Applied().Get(), Topic: partition.Topic, Name: "t"}
 		c.Submit(leader.Node, group, fsm.KindClose, closing) // as a leader of release 1.2.0 does whose catalog has diverged
 		for id := range c.Members {
-			c.awaitFinding(id, "Raft group 1 lacks partitions of topic t")
+			c.awaitFinding(id, "Raft group 1 is missing partitions of topic t")
 		}
 
 		if err := leader.Cluster.DeleteTopic(c.Ctx(), c.topic); err != nil {

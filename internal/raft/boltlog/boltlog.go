@@ -23,17 +23,18 @@ import (
 	"lockstep/internal/sys/boltfile"
 )
 
-// eraseAtOnce is how many bytes are overwritten while the log waits.
+// eraseAtOnce is how many bytes Erase overwrites in one step. All other operations on the log are blocked during a step.
 const eraseAtOnce = 8 << 20
 
 // Log is a raft.LogStore. Any goroutine may call its methods.
 type Log struct {
 	path   string
 	store  *boltstore.BoltStore
-	db     *bbolt.DB   // the store's
+	db     *bbolt.DB   // the database inside store
 	erased atomic.Bool // nothing was deleted since the last Erase
 
-	// Every transaction holds a read lock on pages: a writer may take a free page, and a reader may still see one.
+	// Every transaction holds pages for reading, and Erase holds it exclusively. The lock is needed because a write transaction may
+	// reuse a free page, and a read transaction may still refer to one.
 	pages  sync.RWMutex
 	closed bool
 }
@@ -99,7 +100,8 @@ func (l *Log) DeleteRange(from, to uint64) error {
 	return l.store.DeleteRange(from, to)
 }
 
-// Erase overwrites the free pages with zeros. A crash meanwhile is harmless: bbolt's next transaction might have written them too.
+// Erase overwrites the free pages with zeros. A crash during Erase is harmless, because any bbolt transaction may overwrite free
+// pages too.
 func (l *Log) Erase(ctx context.Context) error {
 	if l.erased.Swap(true) {
 		return nil
@@ -134,7 +136,8 @@ func (l *Log) erase(ctx context.Context) error {
 
 // stalePages returns the free pages that hold anything but zeros.
 func (l *Log) stalePages(file *os.File) (pageSize int64, stale []int64, err error) {
-	// FreePages reads every page's header while the log waits. From the disk, that could take longer than a write may.
+	// FreePages reads every page's header while the log is locked. Load the file into the page cache first, because reading it from
+	// disk could block a write for too long.
 	if _, err := io.Copy(io.Discard, file); err != nil {
 		return 0, nil, err
 	}

@@ -9,8 +9,8 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// ReadPart fills into with an entry's Data from a position on, and reports whether it could. It decodes little else, so the
-// caller must check the bytes.
+// ReadPart copies an entry's Data, starting at position at, to the buffer into, and reports whether it succeeded. It does not
+// decode or validate the whole entry, so the caller must verify the bytes.
 func (l *Log) ReadPart(index uint64, at int, into []byte) (ok bool) {
 	l.pages.RLock()
 	defer l.pages.RUnlock()
@@ -24,7 +24,7 @@ func (l *Log) ReadPart(index uint64, at int, into []byte) (ok bool) {
 	return ok && err == nil
 }
 
-// databaseOf returns a store's database. raft-boltdb has no accessor, and its lock on the file forbids opening that twice.
+// databaseOf returns a store's database. raft-boltdb has no accessor, and its lock on the file prevents a second open.
 func databaseOf(s *boltstore.BoltStore) *bbolt.DB {
 	return (*bbolt.DB)(reflect.ValueOf(s).Elem().FieldByName("conn").UnsafePointer())
 }

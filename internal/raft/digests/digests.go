@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// minPeriod doubles until hashing takes at most one part in costShare of the time. Every period begins where the shorter
-	// ones do, so nodes that have chosen different periods still have indexes in common.
+	// minPeriod doubles until hashing takes at most one part in costShare of the time. The boundaries of a longer period are also
+	// boundaries of all shorter periods, so nodes that have chosen different periods still have indexes in common.
 	minPeriod = 2 * time.Second
 	costShare = 1000
 
@@ -38,7 +38,7 @@ type History struct {
 	cost   time.Duration // of one digest
 
 	appendedAt     time.Time // of the newest entry
-	busyAt, idleAt time.Time // when the state was last hashed for either reason
+	busyAt, idleAt time.Time // when BeforeEntry and WhileIdle last hashed the state
 }
 
 func (h *History) period() time.Duration {
@@ -60,7 +60,7 @@ func (h *History) BeforeEntry(state *fsm.Group, index uint64, appendedAt time.Ti
 		return
 	}
 
-	// A node that replays its log passes many periods in a moment.
+	// A node that replays its log passes many periods quickly, so limit the rate by the local clock.
 	if time.Since(h.busyAt) >= period/4 {
 		h.busyAt = time.Now()
 		h.add(state, index-1)
@@ -97,7 +97,7 @@ func (h *History) add(state *fsm.Group, index uint64) {
 	} else {
 		began := time.Now()
 		sample.Digest, h.hashed = state.Digest(), state.Index
-		h.cost = min(time.Since(began), 2*h.cost+time.Millisecond) // one pause of the process is no measure
+		h.cost = min(time.Since(began), 2*h.cost+time.Millisecond) // a pause of the process must not inflate the estimate
 	}
 	h.samples = append(h.samples[max(0, len(h.samples)+1-kept):], sample)
 }

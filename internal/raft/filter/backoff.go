@@ -24,8 +24,8 @@ type backoffLimit struct {
 }
 
 const (
-	absentAfter = 8                     // dials in a row that failed
-	absentWait  = transport.RaftTimeout // between two attempts, unless the server is reached before
+	absentAfter = 8                     // consecutive failed dials
+	absentWait  = transport.RaftTimeout // unless another request reaches the server sooner
 )
 
 type absence struct {

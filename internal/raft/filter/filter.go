@@ -13,7 +13,7 @@ import (
 )
 
 // filter sees the requests of one Raft group in both directions. Many goroutines call it. It replaces a request instead of
-// changing it, because Raft sends the same one to several servers.
+// changing it, because Raft sends the same request to several servers.
 type filter interface {
 	// beforeSend may wait, or replace the request. After an error the request is not sent.
 	beforeSend(*outgoing) error
@@ -31,10 +31,10 @@ type outgoing struct {
 	to                raft.Server
 	request, response any
 	snapshot          io.Reader
-	extra             bool // Raft does not know of the request
+	extra             bool // a filter created the request, not Raft
 
 	sent time.Time        // before the first byte left
-	peer *transport.Hello // of the node that responded
+	peer *transport.Hello // the handshake of the node that responded
 }
 
 // incoming is a request of a peer.
@@ -52,8 +52,8 @@ func (in incoming) with(request any) incoming {
 	return in
 }
 
-// newFilters returns the filters in the order in which a request passes them. A filter that waits comes before deposedLeader,
-// and one that rejects a response comes before those that count it.
+// newFilters returns the filters in the order in which a request passes them. A filter that waits comes before deposedLeader, and
+// a filter that rejects a response comes before the filters that count responses.
 func newFilters(t *Transport) []filter {
 	return slices.DeleteFunc([]filter{
 		durableTerm{t: t},

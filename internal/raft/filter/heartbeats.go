@@ -12,20 +12,20 @@ import (
 	"lockstep/transport"
 )
 
-// heartbeats keeps this invariant: a follower responds to its leader's heartbeats while its main loop waits for the disk, and yet
+// heartbeats keeps this invariant: a follower responds to its leader's heartbeats while its main loop waits for the disk, but
 // only the main loop changes the term. Otherwise a leader would count followers with a slow disk as lost, and step down.
 //
-// The library has a handler for that, but it may raise the term while the main loop writes. A deposed leader then stores its own
-// entry with its successor's term. So this filter responds itself, and only if Raft already follows that leader in that term. The
-// main loop receives the heartbeat when it has time.
+// The library has a fast path for heartbeats, but that path may raise the term while the main loop writes. A deposed leader then
+// stores its own entry with its successor's term. So this filter responds itself, and only if Raft already follows that leader in
+// that term. The main loop receives the heartbeat when it has time.
 type heartbeats struct {
 	passAll
 	t       *Transport
-	newest  chan *raft.AppendEntriesRequest // to forward
+	newest  chan *raft.AppendEntriesRequest // heartbeats that were answered here, and that forward passes to Raft
 	library func(raft.RPC)                  // set before Start
 }
 
-// followsAgainEvery is far below any leader's lease.
+// followsAgainEvery is how often awaitNewLeader checks whether Raft follows the new leader. It is far below any leader's lease.
 const followsAgainEvery = 20 * time.Millisecond
 
 // SetHeartbeatHandler implements raft.Transport. Only a mutant uses the handler.
@@ -54,9 +54,9 @@ func (f *heartbeats) respond(a *raft.AppendEntriesRequest) (any, error) {
 	}
 }
 
-// awaitNewLeader passes the first heartbeat of a new leader to Raft's main loop. That leader's first entry may get there before
-// it, and keep the loop in a slow sync for longer than the leader's lease. Raft follows the leader from then on, so the heartbeat
-// need not wait any longer.
+// awaitNewLeader passes the first heartbeat of a new leader to Raft's main loop. The leader's first entry may reach the loop
+// before the heartbeat, and keep the loop in a slow sync for longer than the leader's lease. Raft follows the leader from then
+// on, so the heartbeat need not wait any longer.
 func (f *heartbeats) awaitNewLeader(in incoming, next receiver) (any, error) {
 	responses := make(chan raft.RPCResponse, 1)
 	f.t.spawn(func() {
@@ -129,8 +129,9 @@ type pacedFollower struct {
 	responded time.Time
 }
 
-// assumedTimeout is the default heartbeat timeout, used for a node that does not report its own. The resulting interval also
-// suits a fifth of it. A still shorter timeout only causes elections: no lease depends on this value.
+// assumedTimeout is the default heartbeat timeout, used for a node that does not report its own. The resulting interval is also
+// short enough for a timeout of one fifth of the default. A still shorter timeout only causes elections: no lease depends on this
+// value.
 const assumedTimeout = 500 * time.Millisecond
 
 func (f *heartbeatPace) afterResponse(out *outgoing) error {

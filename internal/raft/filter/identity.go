@@ -9,18 +9,18 @@ import (
 	"lockstep/internal/sys/mutant"
 )
 
-// serverIdentity keeps this invariant: no server is taken for another one.
+// serverIdentity keeps this invariant: no server is mistaken for another server.
 //
 // The library remembers its vote by the candidate's address alone, and two nodes may have the same address, such as localhost. So
 // the address in a request also names the server id. The library also counts a response for the server that it asked, whoever
-// responded. A node that was away may ask a server that has been replaced since, and must not count the vote of its successor,
-// which lacks the entries that the former server had acknowledged.
+// responded. A node that was down may ask a server that has since been replaced. It must not count the replacement's vote,
+// because the replacement does not have the entries that the former server acknowledged.
 type serverIdentity struct{ passAll }
 
 func (serverIdentity) afterResponse(out *outgoing) error {
 	id := out.response.(raft.WithRPCHeader).GetRPCHeader().ID
 	if len(id) > 0 && string(id) != string(out.to.ID) {
-		return fmt.Errorf("server %q responds in the place of server %q", id, out.to.ID)
+		return fmt.Errorf("server %q responded instead of server %q", id, out.to.ID)
 	}
 	return nil
 }

@@ -16,8 +16,8 @@ import (
 const MaxReadLease = 250 * time.Millisecond
 
 // readLease keeps this invariant: a follower that accepts a leader's request helps no other candidate to win until the read lease
-// has passed, which is the shorter one of the two nodes. The leader counts the lease from when it sent the request. While a
-// majority has promised, the leader may serve reads on its own (Ongaro's dissertation, section 6.4.1).
+// has expired. The lease is the shorter of the durations that the two nodes report. The leader counts the lease from when it sent
+// the request. While a majority has promised, the leader may serve reads on its own (Ongaro's dissertation, section 6.4.1).
 //
 // The library knows only when a response arrived, and by then the follower may have voted. Its election timer does not keep the
 // promise either: the timer knows nothing of the time before a restart, or of heartbeats that still wait for the main loop.
@@ -28,7 +28,7 @@ type readLease struct {
 	mu           sync.Mutex // guards what follows
 	confirmed    map[int32]confirmation
 	lastAppend   time.Time // when the last AppendEntries arrived
-	promised     time.Time // until then a leader may rely on this node
+	promised     time.Time // the end of this node's promise not to vote
 	rejectedTerm uint64    // the term whose leader is rejected
 	rejectUntil  time.Time
 }

@@ -84,7 +84,7 @@ type nonVoters struct {
 	committedIn atomic.Uint64 // a term in which this leader has committed an entry
 }
 
-// commitPoll is the pause between two looks at the commit index, of which the library gives no notice.
+// commitPoll is the interval for polling the commit index. The library does not signal when the index changes.
 const commitPoll = 5 * time.Millisecond
 
 func (f *nonVoters) beforeSend(out *outgoing) error {
@@ -118,8 +118,9 @@ func (f *nonVoters) hasCommittedIn(term uint64) bool {
 	return true
 }
 
-// removalOf returns the index of the request's last configuration that lacks a server, or 0. Those of earlier terms do not count:
-// if the leader replicates to the server at all, a later configuration has added it, and so they are committed.
+// removalOf returns the index of the request's last configuration that does not include a server, or 0. Configurations of earlier
+// terms do not count: if the leader replicates to the server at all, a later configuration has added the server, so the earlier
+// ones are committed.
 func removalOf(id raft.ServerID, a *raft.AppendEntriesRequest) (index uint64) {
 	for _, e := range a.Entries {
 		if e.Type == raft.LogConfiguration && e.Term == a.Term && !hasServer(raft.DecodeConfiguration(e.Data).Servers, id) {

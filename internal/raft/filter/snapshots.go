@@ -21,7 +21,7 @@ type repeatedSnapshot struct {
 // ReceivesSnapshot reports whether a snapshot is being received or installed.
 func (t *Transport) ReceivesSnapshot() bool { return len(t.snapshots.installing) > 0 }
 
-// receive takes snapshots one after the other, because the first may have the contents of the second.
+// receive handles one snapshot at a time, because installing one snapshot may make the next one redundant.
 func (f *repeatedSnapshot) receive(in incoming, next receiver) (any, error) {
 	s, ok := in.request.(*raft.InstallSnapshotRequest)
 	if !ok {
@@ -46,8 +46,8 @@ func (f *repeatedSnapshot) receive(in incoming, next receiver) (any, error) {
 	return &raft.InstallSnapshotResponse{RPCHeader: beat.RPCHeader, Term: beat.Term, Success: beat.Success}, nil
 }
 
-// hasEntry reports whether this node has everything up to an entry. A node that has applied another entry there has diverged, and
-// must get the snapshot in order to notice that.
+// hasEntry reports whether this node has the log up to the entry with this index and term. A node that has applied a different
+// entry at this index has diverged, and must receive the snapshot in order to detect the divergence.
 func (f *repeatedSnapshot) hasEntry(index, term uint64) bool {
 	var l raft.Log
 	if f.t.cfg.Log.GetLog(index, &l) == nil {
@@ -72,7 +72,8 @@ type replacedLog struct {
 // Log returns Config.Log as Raft must use it.
 func (t *Transport) Log() raft.LogStore { return t.replacedLog }
 
-// receive lets one request at a time change the log, so that what it has checked still holds when Raft gets the request.
+// receive lets one request at a time change the log, so that the result of checkPrevious is still valid when Raft gets the
+// request.
 func (f *replacedLog) receive(in incoming, next receiver) (any, error) {
 	a, appends := in.request.(*raft.AppendEntriesRequest)
 	s, installs := in.request.(*raft.InstallSnapshotRequest)
@@ -93,7 +94,8 @@ func (f *replacedLog) receive(in incoming, next receiver) (any, error) {
 	return response, err
 }
 
-// checkPrevious returns the request that Raft gets in the place of a. The library checks no previous entry of index 0.
+// checkPrevious performs the consistency check for a log that a snapshot has replaced, and returns the request to pass to Raft
+// instead of a. The library skips its own check if the previous index is 0.
 func (f *replacedLog) checkPrevious(a *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	s := f.installed.Load()
 	if s == nil || a.PrevLogEntry > s.Index || !f.isEmpty() {

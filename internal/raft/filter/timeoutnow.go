@@ -13,8 +13,9 @@ import (
 
 // timeoutNow keeps this invariant: an election that skips the timeout deposes only the leader that asked for it.
 //
-// Voters grant such a candidate their votes although they hear a leader, so that leader must have given up its read lease. The
-// library's TimeoutNow has no term, and one that arrives late would depose a later leader that still relies on its lease.
+// Voters vote for such a candidate even while they are in contact with a leader, so that leader must have given up its read
+// lease. The library's TimeoutNow has no term, so a request that arrives late would depose a later leader that still relies on
+// its lease.
 type timeoutNow struct {
 	passAll
 	t         *Transport
@@ -38,7 +39,8 @@ func (f *timeoutNow) receive(in incoming, next receiver) (any, error) {
 	return next(in)
 }
 
-// beforeSend covers a term that began while the TimeoutNow waited for Raft's main loop. The election is then an ordinary one.
+// beforeSend handles the case that a new term began while the TimeoutNow was waiting for Raft's main loop. It clears the transfer
+// flag, so that the election follows the normal rules.
 func (f *timeoutNow) beforeSend(out *outgoing) error {
 	if req, ok := out.request.(*raft.RequestVoteRequest); ok && req.LeadershipTransfer && req.Term != f.permitted.Load()+1 {
 		ordinary := *req

@@ -25,13 +25,13 @@ type Config struct {
 	Pipeline pipeline.Config
 	Logger   hclog.Logger
 
-	// ElectionTimeout is the configured one.
+	// ElectionTimeout is the configured election timeout.
 	ElectionTimeout time.Duration
 	// FlushTerm returns when Raft's current term is on disk.
 	FlushTerm func() error
-	// VotedLately reports whether this node has voted in a term or a later one, in an election that may still end.
+	// VotedRecently reports whether this node has voted in a term or a later one, in an election that may still end.
 	VotedLately func(term uint64) bool
-	// OnVote is called when a voter has responded to this node's RequestVote, whatever it said.
+	// OnVote is called when a voter has responded to this node's RequestVote, whether or not it granted the vote.
 	OnVote func(term uint64, took time.Duration)
 	// OnMatch is called when a follower has confirmed this leader's entries up to an index. It must not block.
 	OnMatch func(node int32, term, index uint64)
@@ -45,7 +45,7 @@ type Transport struct {
 	requests  chan raft.RPC
 	pipelines *pipeline.Leader
 
-	started chan struct{} // closed by Start, which sets the next three fields before
+	started chan struct{} // closed by Start, after it has prepared the next three fields
 	raft    *raft.Raft
 	filters []filter
 	receive receiver // all filters, and then Raft
@@ -165,7 +165,7 @@ func hasServer(servers []raft.Server, id raft.ServerID) bool {
 	return slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == id })
 }
 
-// header is the one that Raft puts on this node's messages.
+// header returns the header that Raft puts on this node's messages.
 func (t *Transport) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(t.cfg.Self), Addr: t.EncodePeer(t.cfg.Self, t.LocalAddr())}
 }
@@ -204,7 +204,7 @@ func (t *Transport) tellRaft(ctx context.Context, request any) bool {
 // without any effect.
 func (t *Transport) ReachMainLoop(ctx context.Context) bool { return t.tellRaft(ctx, struct{}{}) }
 
-// ReceivedWithin reports whether a part of a large request has arrived lately.
+// ReceivedWithin reports whether a part of a large request has arrived within the last d.
 func (t *Transport) ReceivedWithin(d time.Duration) bool { return t.wire.ReceivedWithin(d) }
 
 // call sends a request through the filters, and waits for its response.

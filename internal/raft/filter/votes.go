@@ -28,9 +28,9 @@ func (f durableTerm) receive(in incoming, next receiver) (any, error) {
 // anyCandidate keeps this invariant: a voter judges a candidate by its term and its log, and not by the voter's own configuration
 // (Ongaro's dissertation, section 4.1).
 //
-// The library refuses a candidate that is no voter in the receiver's configuration. If the receiver lacks the candidate's
-// promotion, only that candidate could win, and nobody is elected. A removed server still disturbs nobody: its log is too old for
-// a pre-vote.
+// The library refuses a candidate that is no voter in the receiver's configuration. If the receiver has not received the
+// candidate's promotion, and no other candidate can win, no leader is ever elected. A removed server still disturbs nobody: its
+// log is too old for a pre-vote.
 type anyCandidate struct {
 	passAll
 	t *Transport
@@ -74,7 +74,8 @@ func (f *preVotes) receive(in incoming, next receiver) (any, error) {
 	return response, err
 }
 
-// awaitsElection reports whether this node has voted in an election that may still end, and that one in term would spoil.
+// awaitsElection reports whether this node has voted in an election that is still undecided, and that a new election in term
+// would disrupt.
 func (f *preVotes) awaitsElection(term uint64) bool {
 	if f.t.raft.State() == raft.Candidate {
 		term = min(term, f.t.raft.CurrentTerm())
@@ -82,7 +83,8 @@ func (f *preVotes) awaitsElection(term uint64) bool {
 	return f.t.cfg.VotedLately(term)
 }
 
-// isFirstToAsk reports whether no other node with as good a log has just got this node's pre-vote for the term.
+// isFirstToAsk reports whether no other node with an equally up-to-date log has recently received this node's pre-vote for the
+// term.
 func (f *preVotes) isFirstToAsk(req *raft.RequestPreVoteRequest) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Await makes a request to Raft and returns its error, or the context's cause if that ends first. Then nothing waits for the
-// future any more, and it must not be used.
+// Await makes a request to Raft and returns its error, or the context's cause if the context ends first. In that case the future
+// is abandoned, and must not be used.
 func Await(ctx context.Context, request func() raft.Future) error {
 	responded, abandoned := make(chan error, 1), make(chan struct{})
 	defer close(abandoned)

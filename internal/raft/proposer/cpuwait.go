@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// A yield that returns within quickYield let no other thread run. After quickYields of them in a row,
-	// nothing is waiting for this CPU.
+	// If sched_yield returns within quickYield, no other thread ran. After quickYields such calls in a row, no thread is waiting for
+	// this CPU.
 	quickYield  = 40 * time.Microsecond
 	quickYields = 3
 

@@ -33,7 +33,7 @@ const (
 
 // entryLinger delays the next entry after one with many merged batches. The proposer's mu guards left.
 type entryLinger struct {
-	left    int // merged batches of the entry that the broker lacks
+	left    int // merged batches of the entry that the broker has not stored yet
 	done    chan struct{}
 	began   time.Time
 	timeout time.Duration
@@ -47,7 +47,7 @@ type busyGroup struct {
 	heavyAt       time.Time     // of the last entry with heavyBytes; owned by Run
 }
 
-// beginLinger returns what the next entry waits for, nil if it need not.
+// beginLinger returns what the next entry waits for, or nil if it need not wait.
 func (pr *Proposer) beginLinger(proposals []*proposal) *entryLinger {
 	commands, parts := 0, 0
 	for _, p := range proposals {

@@ -32,7 +32,7 @@ type batchLinger struct {
 	delay      time.Duration        // see BrokerDelay
 }
 
-// partition is one that has batches lingering or in flight. The proposer's mu guards it.
+// partition is the state of a partition that has batches lingering or in flight. The proposer's mu guards it.
 type partition struct {
 	tp        fsm.TP
 	inFlight  int         // commands that are queued, or proposed and not in the broker yet
@@ -140,8 +140,8 @@ func (pr *Proposer) StartOver(tp fsm.TP) {
 // flushTimeout bounds how long a leadership transfer waits for lingering batches to be proposed.
 const flushTimeout = 250 * time.Millisecond
 
-// BeginTransfer gives Raft the lingering batches, and lets none linger until resume is called. The next leader
-// would not get them, and with acks 0 nobody sends them again.
+// BeginTransfer gives Raft the lingering batches, and lets none linger until resume is called. Otherwise the batches would never
+// reach the next leader, and producers with acks=0 do not retry.
 func (pr *Proposer) BeginTransfer(ctx context.Context) (resume func()) {
 	pr.mu.Lock()
 	pr.linger.transfers++
@@ -169,7 +169,7 @@ func (pr *Proposer) BeginTransfer(ctx context.Context) (resume func()) {
 	}
 }
 
-// noteSent ends the wait of BeginTransfer if Raft has all that was queued. Only Run calls it.
+// noteSent ends the wait of BeginTransfer once every queued proposal has been given to Raft. Only Run calls it.
 func (pr *Proposer) noteSent() {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()

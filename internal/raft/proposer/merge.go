@@ -24,7 +24,7 @@ type mergedBatch struct {
 	linger    *entryLinger // nil unless the next entry waits for it
 
 	began, committed time.Time
-	delayed          time.Duration // by the broker, before it was released
+	delayed          time.Duration // how long it lingered because of the broker
 }
 
 // ProposeBatch queues a batch without blocking. Batches of one partition keep their order. A batch joins the

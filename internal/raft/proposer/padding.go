@@ -6,9 +6,9 @@ import (
 	"lockstep/fsm"
 )
 
-// applyPadded gives an entry to Raft. hashicorp/raft reads a fixed number of entries for a follower, whatever their size.
-// So an entry above Config.PadAbove gets empty ones on both sides, and wherever such a read begins, it fits the memory
-// budget. That holds for every later leader too.
+// applyPadded gives an entry to Raft. hashicorp/raft reads a fixed number of entries for a follower, whatever their size. An
+// entry larger than Config.PadAbove is therefore surrounded by empty entries, so that such a read fits the memory budget wherever
+// it begins. The padding is in the log, so it protects later leaders too.
 func (pr *Proposer) applyPadded(entry []byte) (f raft.ApplyFuture, term uint64) {
 	pr.pad(len(entry))
 	f, term = pr.cfg.Apply(entry)

@@ -16,7 +16,7 @@ const largeProposal = 64 << 10
 type proposals struct {
 	small, large proposalQueue
 	partitions   map[fsm.TP]queuedBatches
-	smallLead    int // bytes that small got more than large while neither was empty
+	smallLead    int // how many more bytes were taken from small than from large while both had proposals
 }
 
 // queuedBatches counts the queued batches of a partition.
@@ -25,7 +25,7 @@ type queuedBatches struct {
 	large bool
 }
 
-// proposalQueue is in order of arrival. Withdrawn proposals stay until they are half of it.
+// proposalQueue is in order of arrival. Withdrawn proposals are removed once they make up half of the queue.
 type proposalQueue struct {
 	items     []*proposal
 	withdrawn int

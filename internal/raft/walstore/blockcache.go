@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// cachedBlockLen divides the block of every file, so a cached block never reaches into one that is still written.
+	// cachedBlockLen divides the block of every file, so a cached block never overlaps a block that is still being written.
 	cachedBlockLen = minBlock
 	// cachedBlocks has room for several readers at once: Raft, the applier and followers. Each needs a block of entries and
 	// one of the segment's index.

@@ -131,7 +131,7 @@ func (f *filer) open(info types.SegmentInfo, load func(s *segmentFile, path stri
 
 func checkFileHeader(raw []byte, info types.SegmentInfo) error {
 	if !bytes.HasPrefix(raw, fileHeader(info)) {
-		return fmt.Errorf("its header is not that of this segment: %w", ErrDamaged)
+		return fmt.Errorf("the file's header does not belong to this segment: %w", ErrDamaged)
 	}
 	return nil
 }

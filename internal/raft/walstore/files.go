@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/sys/durable"
 )
 
-// Files are the files of segments.
+// Files creates, opens and deletes segment files.
 type Files interface {
 	// Create creates a file of size zeros. It fails if the file exists.
 	Create(dir, name string, size uint64) (File, error)
@@ -34,7 +34,7 @@ type File interface {
 	Sync() error
 	// Prefetch starts to read bytes that will be needed soon.
 	Prefetch(at, n int64)
-	// Finish says that nothing is written any more.
+	// Finish declares that the file will not be written again.
 	Finish()
 }
 

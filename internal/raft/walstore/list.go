@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/sys/boltfile"
 )
 
-// newestKey stores a newest record beside raft-wal's own key. Older builds ignore it.
+// newestKey is the key of the newest record, in the same bucket as raft-wal's list. Older builds ignore it.
 const newestKey = "lockstep-newest"
 
 // newest records that the newest segment's file was durably created, and its size. Without it a lost file would go unnoticed:
@@ -93,8 +93,8 @@ func (l segmentList) noteNewest(dir string, info types.SegmentInfo) error {
 	return l.put(newestKey, newest{info.ID, min(file.Size(), int64(info.SizeLimit))})
 }
 
-// checkNewest returns an error if the file of the newest segment is gone or was cut. noted is false
-// if a crash or an older build left no note of it.
+// checkNewest returns an error if the file of the newest segment is missing or truncated. noted is false if a crash or an older
+// build left no note of it.
 func (l segmentList) checkNewest(dir string, info types.SegmentInfo) (noted bool, err error) {
 	var was *newest
 	if err := l.get(newestKey, &was); err != nil || was == nil || was.ID != info.ID {
@@ -107,7 +107,7 @@ func (l segmentList) checkNewest(dir string, info types.SegmentInfo) (noted bool
 	case err != nil:
 		return true, err
 	case file.Size() < was.Size:
-		return true, fmt.Errorf("%s has %d bytes, and had %d: %w", path, file.Size(), was.Size, ErrDamaged)
+		return true, fmt.Errorf("%s has %d bytes, but had %d before: %w", path, file.Size(), was.Size, ErrDamaged)
 	}
 	return true, nil
 }

@@ -91,7 +91,8 @@ func (l *Log) StoreLogs(es []*raft.Log) error {
 }
 
 // DeleteRange implements raft.LogStore. raft-wal 0.4.0 does not wait for the goroutine that begins the next segment, which would
-// then seal the wrong one. Only an append waits for it. So one goes first, with an index that raft-wal refuses.
+// then seal the wrong segment. Only an append waits for that goroutine, so DeleteRange first makes a dummy append with an index
+// that raft-wal rejects.
 func (l *Log) DeleteRange(from, to uint64) error {
 	l.storing.Lock()
 	defer l.storing.Unlock()

@@ -9,8 +9,8 @@ import (
 // entryHeadLen has room for the varints before an entry's data: index, term, type and length.
 const entryHeadLen = 24
 
-// ReadPart fills into with an entry's Data from a position on, and reports whether it could. It reads little else, so the caller
-// must check the bytes.
+// ReadPart copies an entry's Data, starting at position at, to the buffer into, and reports whether it succeeded. It does not
+// read or validate the whole entry, so the caller must verify the bytes.
 func (l *Log) ReadPart(index uint64, at int, into []byte) bool {
 	first, err := l.FirstIndex()
 	s := l.filer.opened.of(index)
@@ -68,7 +68,8 @@ func (o *openSegments) remove(id uint64) {
 	o.all = slices.DeleteFunc(o.all, func(s *segmentFile) bool { return s.info.ID == id })
 }
 
-// of returns the newest segment that may have an entry, or nil. An older one may still have a truncated entry of that index.
+// of returns the newest segment that may have an entry, or nil. An older segment may still contain a truncated entry with the
+// same index.
 func (o *openSegments) of(index uint64) *segmentFile {
 	o.mu.RLock()
 	defer o.mu.RUnlock()

@@ -2,12 +2,14 @@ package walstore
 
 import "sync"
 
-// A segment's blocks are only reserved. The first write to one makes the sync commit the file system's journal, which is several
-// blocks more. So while batches are small, many blocks get that first write at once.
+// A segment's blocks are preallocated but unwritten. The first write to such a block forces the next sync to commit the file
+// system's journal, which writes several more blocks. While batches are small, the log therefore writes zeros to many blocks
+// ahead, and pays for the journal commit only once.
 
 const (
 	aheadBytes = 2 * maxBlock
-	// For a batch above smallBatch the zeros would cost as much as they save. They are written after smallRun in a row.
+	// For a batch above smallBatch the zeros would cost as much as they save. Zeros are written only after smallRun small batches in
+	// a row.
 	smallBatch = 4 << 10
 	smallRun   = 32
 )

@@ -6,11 +6,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// future is a request of Raft. err and resp may be read when done is closed.
+// future tracks one AppendEntries request that Raft has made. err and resp may be read when done is closed.
 type future struct {
 	start time.Time
 	req   *raft.AppendEntriesRequest
-	after uint64 // only the response to a later request than this one counts
+	after uint64 // only a response to a request with a higher number completes the future
 	resp  *raft.AppendEntriesResponse
 	err   error
 	done  chan struct{}

@@ -11,13 +11,13 @@ import (
 type Config struct {
 	// MaxEntries is Raft's MaxAppendEntries. At most three times as many are sent ahead of Raft.
 	MaxEntries int
-	// FillBytes is the size up to which a request may have more entries than that. MaxBytes holds too.
+	// FillBytes is the size up to which a request may have more than MaxEntries entries. MaxBytes still applies.
 	FillBytes int
 	// Entry returns an entry that the leader has on disk, or nil. It is needed only with FillBytes.
 	Entry func(index uint64) *raft.Log
 }
 
-// Leader is the open pipelines of a Raft group. Any goroutine may call its methods.
+// Leader holds the open pipelines of a Raft group. Any goroutine may call its methods.
 type Leader struct {
 	cfg Config
 

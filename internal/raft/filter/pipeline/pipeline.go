@@ -21,15 +21,15 @@ type Stream interface {
 const (
 	// freshFor is how long a cached response may be given to Raft, which counts it as contact with the follower at that moment.
 	freshFor = 50 * time.Millisecond
-	// repeatCommitAfter is how long a quiet follower is trusted to remember the commit index. It may restart without any
-	// request failing: a heartbeat that opens a new connection succeeds.
+	// repeatCommitAfter is how long an idle follower is trusted to remember the commit index. It may restart without any request
+	// failing: a heartbeat that opens a new connection succeeds.
 	repeatCommitAfter = time.Second
 	// fullBytes is a request size that amortizes an fsync. A follower with that much queued gets no entries ahead of Raft.
 	fullBytes = 64 << 10
 )
 
-// Pipeline implements raft.AppendPipeline. Two requests are on their way at most, as with
-// raft.DefaultMaxRPCsInFlight. The memory budget counts on that.
+// Pipeline implements raft.AppendPipeline. At most two requests are in flight, as with raft.DefaultMaxRPCsInFlight. The memory
+// budget depends on this limit.
 //
 // In hashicorp/raft 1.8.0 the goroutine that reads responses ends at the first bad one, while the sender
 // may wait for room in the pipeline. So the pipeline closes itself at a bad response: otherwise the sender
@@ -55,7 +55,7 @@ type Pipeline struct {
 	waiting     []*future
 }
 
-// request is one that goes to the follower.
+// request is an AppendEntries request as it is sent to the follower.
 type request struct {
 	*raft.AppendEntriesRequest
 	number uint64 // from 1
@@ -107,7 +107,8 @@ func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	return f, nil
 }
 
-// accept queues what was not sent ahead, and responds at once if it can.
+// accept queues the request's entries that were not already sent ahead of Raft. It completes the future immediately if the
+// follower has already responded.
 func (p *Pipeline) accept(f *future) {
 	req := f.req
 	if p.next.Term == 0 {
@@ -129,7 +130,7 @@ func (p *Pipeline) accept(f *future) {
 	p.report()
 }
 
-// queue adds the entries that follow those before.
+// queue appends the entries that directly follow the queued or sent entries, and ignores all others.
 func (p *Pipeline) queue(entries []*raft.Log, commit uint64) {
 	p.next.LeaderCommitIndex = max(p.next.LeaderCommitIndex, commit)
 	had := len(p.next.Entries)

@@ -7,8 +7,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// hashicorp/raft bounds a request by its entries alone, and each may be of the largest size. So it asks for a few at a time,
-// however small they are. It looks at a request's entries only after the transport has returned, which can therefore add some.
+// hashicorp/raft limits a request only by its number of entries. Any entry may have the maximum size, so the limit must be low,
+// even if the actual entries are small. Raft reads a request's entries again only after the transport has returned, so the
+// transport can append more entries to the request.
 
 const (
 	// MaxBytes bounds the entries of a request, unless it has only one.
@@ -62,8 +63,9 @@ func (l *Leader) fillFor(node int32) int {
 	return cmp.Or(l.fills[node], MaxBytes)
 }
 
-// adaptFill learns from a request that followed a successful one. A filled request may time out while its bytes flow: on a
-// very narrow link, or if the follower is of an older release and reports no progress. The next one must then be smaller.
+// adaptFill adjusts a follower's fill size after a request that followed a successful request. A filled request may time out
+// although it is making progress: on a very narrow link, or if the follower is of an older release and reports no progress. The
+// next request must then be smaller.
 func (l *Leader) adaptFill(node int32, took time.Duration, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -113,8 +115,8 @@ func (l *Leader) swapAccepted(node int32, end logEnd) (before logEnd) {
 	return before
 }
 
-// commitAhead is how far a follower may commit beyond what Raft knows it to have. If a response is lost, Raft sends those
-// entries again, and a cluster with a witness keeps only a few entries before what the brokers have.
+// commitAhead is how far a follower may commit beyond what Raft knows it to have. If a response is lost, Raft sends those entries
+// again, and a cluster with a witness keeps only a few entries below the index that all brokers have stored.
 func (l *Leader) commitAhead() uint64 { return 3 * uint64(l.cfg.MaxEntries) }
 
 // cut takes one request from the front of rest. Its commit index is at most commit.

@@ -47,12 +47,12 @@ type Store struct {
 	// Candidacy returns this node's name as Raft stores it in a vote, or nil unless it is a candidate. Set it before Raft starts.
 	Candidacy func() []byte
 
-	writing chan struct{} // full during a write
+	writing chan struct{} // a semaphore that is held during a write
 
 	mu       sync.Mutex // guards what follows
 	asked    uint64     // the term of the newest request for a vote
 	deferred uint64     // a term that is not on disk yet, or 0
-	voteTerm uint64     // of the vote whose candidate comes next
+	voteTerm uint64     // the vote's term, kept until Raft sets the vote's candidate
 	last     vote
 }
 
@@ -94,7 +94,7 @@ func (s *Store) SetUint64(key []byte, value uint64) error {
 	return nil
 }
 
-// holdBack keeps a value that a vote will be written with, and reports whether it did.
+// holdBack keeps a value in memory if it will be written together with a vote, and reports whether it did.
 func (s *Store) holdBack(key string, value uint64) bool {
 	candidate := s.Candidacy() != nil
 
@@ -176,7 +176,7 @@ func (s *Store) writeTermAlone(term uint64) error {
 	return s.write(term, func() error { return s.StableStore.SetUint64([]byte(termKey), term) })
 }
 
-// write runs a transaction that includes a term. s.writing is full.
+// write runs a transaction that includes a term. The caller holds s.writing.
 func (s *Store) write(term uint64, transaction func() error) error {
 	failpoint.Hit(failpoint.VoteBefore)
 	err := transaction()
@@ -193,7 +193,7 @@ func (s *Store) write(term uint64, transaction func() error) error {
 	return nil
 }
 
-// VotedWithin reports whether this node has voted in a term or a later one, at most so long ago.
+// VotedWithin reports whether this node has voted in a term or a later one, within the last d.
 func (s *Store) VotedWithin(term uint64, d time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

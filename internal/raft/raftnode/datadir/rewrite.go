@@ -15,7 +15,7 @@ import (
 )
 
 // Every acknowledged write ended before the deletion was noticed, and later ones wait. So copies of the files are what a crash at
-// that moment would have left. A file that changes all the same, as when its store is closed, is copied again.
+// that moment would have left. A file that still changes, for example when its store is closed, is copied again.
 
 // writtenCopy is a file that was written in the place of a deleted one.
 type writtenCopy struct {
@@ -38,8 +38,8 @@ func (w *Watch) allCopied(paths []string) bool {
 	return !slices.ContainsFunc(paths, func(path string) bool { return !w.files[path].copy.isAt(path) })
 }
 
-// rewrite brings the copies of deleted files up to date. It replaces no file but its own, and does not mix its files with those
-// of another data_dir. The caller holds mu.
+// rewrite brings the copies of deleted files up to date. It replaces only copies that it wrote itself, and does not mix its files
+// with those of another data_dir. The caller holds mu.
 func (w *Watch) rewrite(deleted []string) error {
 	if w.cfg.Removed != nil && w.cfg.Removed() {
 		return errors.New("the node was removed from the cluster")
@@ -47,7 +47,7 @@ func (w *Watch) rewrite(deleted []string) error {
 
 	for _, path := range deleted {
 		if _, err := os.Lstat(path); err == nil && !w.files[path].copy.isAt(path) {
-			return fmt.Errorf("another file is in the place of %s", path)
+			return fmt.Errorf("a different file now exists at %s", path)
 		}
 	}
 

@@ -24,9 +24,9 @@ var ErrStopped = errors.New("the node stops while files of data_dir are missing"
 
 // Config describes a Watch.
 type Config struct {
-	// Identity is the path of the one file that is not copied when it is written again, because it records the inode of another.
+	// Identity is the path of the identity file. It is regenerated instead of copied, because it records the inode of another file.
 	Identity string
-	// Recorded is the path of that other file.
+	// Recorded is the path of the file whose inode Identity records.
 	Recorded string
 	// SaveIdentity writes Identity. It is called last if either of the two was deleted, and must not call the Watch.
 	SaveIdentity func() error
@@ -39,7 +39,7 @@ type Config struct {
 // Watch keeps a descriptor of each file that it is given. Any goroutine may call its methods.
 type Watch struct {
 	cfg Config
-	ctx context.Context // ends the waiting of writes
+	ctx context.Context // cancels writes that are waiting
 
 	problem    watch.Value[finding.Reason]
 	lateWrites atomic.Uint64 // counts the writes that ended while there was a problem
@@ -93,7 +93,7 @@ func (w *Watch) add(path string) error {
 	return nil
 }
 
-// Remove ends the watching of files. Call it before the node itself deletes or replaces them.
+// Remove stops watching files. Call it before the node itself deletes or replaces them.
 func (w *Watch) Remove(paths ...string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -105,7 +105,7 @@ func (w *Watch) Remove(paths ...string) {
 	}
 }
 
-// RemoveAll ends the watching of all files.
+// RemoveAll stops watching all files.
 func (w *Watch) RemoveAll() {
 	w.mu.Lock()
 	paths := slices.Collect(maps.Keys(w.files))
@@ -135,8 +135,9 @@ func (w *Watch) Write(write func() error) error {
 // maxAttempts bounds Retry while all watched files are in place.
 const maxAttempts = 3
 
-// Retry runs an operation that goes by a path, and may be repeated. If the path is not found, it waits while files are missing, and
-// tries again. The watched files may all be in place although the operation has lost its own, as when a deletion has just begun.
+// Retry runs an idempotent operation that accesses a file by its path. If the path is not found, it waits while files are
+// missing, and tries again. The operation's own file may be gone while all watched files are still in place, for example when a
+// recursive deletion has just begun.
 func (w *Watch) Retry(operation func() error) error {
 	for attempt := 1; ; attempt++ {
 		err := operation()
@@ -157,8 +158,8 @@ func (w *Watch) lookNow() {
 	w.look()
 }
 
-// AwaitInPlace checks one watched file at once, and waits while files are missing. Call it before a file is created or deleted
-// beside that one: since the last Check, the path may have come to lead to another directory.
+// AwaitInPlace checks one watched file at once, and waits while files are missing. Call it before creating or deleting a file in
+// the same directory, because the path may have been redirected to another directory since the last Check.
 func (w *Watch) AwaitInPlace(path string) error {
 	w.mu.Lock()
 	if f := w.files[path]; f != nil && !f.isAt(path) {
@@ -208,8 +209,9 @@ func (w *Watch) Check() {
 	w.report(finding.DataDirRewritten, "%s deleted while it ran, and it has written them again", were(deleted))
 }
 
-// look updates the problem, and returns the files to write again. If a file still has another name, there are none: a second
-// data_dir would go on while the first became an old copy that looks like the original. The caller holds mu.
+// scan updates the problem, and returns the files to write again. It returns none if any missing file still exists under another
+// name. Otherwise the node would continue in a second data_dir, and the first would become an outdated copy that looks current.
+// The caller holds mu.
 func (w *Watch) look() (deleted []string) {
 	var moved []string
 	for _, path := range slices.Sorted(maps.Keys(w.files)) {
@@ -242,7 +244,7 @@ func (w *Watch) look() (deleted []string) {
 	return nil
 }
 
-// were begins a sentence about files.
+// describeFiles returns the subject and verb of a sentence about the files.
 func were(paths []string) string {
 	return fmt.Sprintf("files of its data_dir, such as %s, were", paths[0])
 }
@@ -272,7 +274,7 @@ func (f *file) hasShrunk() bool {
 	return err == nil && info.Size() < f.opened.Size()
 }
 
-// hasName reports whether any directory still lists the file. If that is unknown, it may.
+// hasName reports whether any directory still lists the file. It returns true if it cannot tell.
 func (f *file) hasName() bool {
 	info, err := f.Stat()
 	return err != nil || info.Sys().(*syscall.Stat_t).Nlink > 0

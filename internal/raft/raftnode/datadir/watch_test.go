@@ -177,7 +177,7 @@ func TestOtherFilesAreNotReplaced(t *testing.T) {
 		s.must(os.RemoveAll(s.log))
 		s.must(os.RemoveAll(s.identity))
 		s.fill("older")
-		s.checks(finding.DataDirDeleted, "another file is in the place of")
+		s.checks(finding.DataDirDeleted, "a different file now exists at")
 		s.holds(s.log, "older")
 
 		s.must(os.Rename(s.dir, filepath.Join(t.TempDir(), "aside")))
@@ -186,7 +186,7 @@ func TestOtherFilesAreNotReplaced(t *testing.T) {
 	}
 
 	s.fill("older")
-	s.checks(finding.DataDirDeleted, "another file is in the place of")
+	s.checks(finding.DataDirDeleted, "a different file now exists at")
 }
 
 func TestRewriteIsRepeatedUntilItSucceeds(t *testing.T) {

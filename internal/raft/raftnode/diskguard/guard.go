@@ -17,9 +17,8 @@ import (
 	"lockstep/internal/sys/advice"
 )
 
-// Guard watches every write to a group's stores. After a failed write nothing more is written,
-// because the data on disk may be damaged. Guard then calls fatal, once. A slow write is no failure, unless the owner has set a
-// limit.
+// Guard watches every write to a group's stores. After a failed write nothing more is written, because the data on disk may be
+// damaged. Guard then calls fatal, once. A slow write is not a failure unless the owner has set a limit.
 type Guard struct {
 	// Hold runs each write, and may delay it or its return. That time does not count towards the limit. A failure is reported to
 	// fatal only when Hold returns it. Set it before the first write.
@@ -34,7 +33,7 @@ type Guard struct {
 	told  atomic.Bool // fatal was called
 }
 
-// New returns a guard that allows each write the time of limit, or any time if that is 0.
+// New returns a guard that fails if a write takes longer than limit. A limit of 0 means no limit.
 func New(limit time.Duration, fatal func(error)) *Guard {
 	return &Guard{Hold: func(write func() error) error { return write() }, Holding: func() bool { return false }, limit: limit, fatal: fatal}
 }

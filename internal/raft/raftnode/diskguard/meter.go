@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// keptSamples is few, so that the median follows a disk within five writes.
+	// keptSamples is small, so that the median reflects a change in the disk's speed within five writes.
 	keptSamples = 9
-	// staleAfter is how long the samples count without a new one.
+	// staleAfter is how long the samples remain valid after the last write.
 	staleAfter = 30 * time.Second
 )
 
@@ -33,7 +33,7 @@ type Meter struct {
 	sampledAt time.Time // when the newest sample ended
 }
 
-// Time runs a write that takes so many syncs.
+// Time runs and measures a write that consists of the given number of syncs.
 func (m *Meter) Time(syncs int, write func() error) error {
 	if m == nil {
 		return write()
@@ -85,7 +85,7 @@ func (m *Meter) Pace() (p Pace) {
 	return p
 }
 
-// LastKnown is Pace.Usual, however old.
+// LastKnown returns the median sync time, even if the samples are stale.
 func (m *Meter) LastKnown() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()

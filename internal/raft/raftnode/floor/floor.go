@@ -24,7 +24,7 @@ const (
 // saveEvery is how often a rising floor is persisted. A stale floor is safe: it only retains more log.
 const saveEvery = 2 * time.Second
 
-// Floor is immutable.
+// Floor holds the checkpoints that limit the trimming of a Raft log. It is immutable.
 type Floor struct {
 	// Checkpoints has the newest known checkpoint of each node that the log waits for.
 	Checkpoints map[int32]uint64
@@ -40,12 +40,12 @@ func (f *Floor) Index() uint64 {
 	return slices.Min(slices.Collect(maps.Values(f.Checkpoints)))
 }
 
-// News is the input of Keeper.Note: what a node knows of the others now.
+// Update is the input of Keeper.Note: what a node knows of the others now.
 type News struct {
 	// Awaited are the nodes that the log must wait for; none without a witness.
 	Awaited []int32
-	// Current is set if Awaited is from the newest catalog. Only then is a node dropped from the floor: a stale catalog may lack
-	// the witness, or still show the node as excused.
+	// Current is set if Awaited is from the newest catalog. Only then is a node dropped from the floor: a stale catalog may not list
+	// the witness yet, or still show the node as excused.
 	Current bool
 	// Checkpoints may be old, and need not have every node.
 	Checkpoints map[int32]uint64

@@ -18,12 +18,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// File has the note: index 8 | CRC-32 4, big-endian.
+// File is the name of the file that holds the note, an index that the log has reached. Its format is: index 8 | CRC-32 4,
+// big-endian.
 const File = "log-end"
 
 const noteLen = 12
 
-// Log is a raft.LogStore that keeps the note.
+// Log is a raft.LogStore that updates the note whenever the end of the log moves.
 type Log struct {
 	raft.LogStore
 	file *os.File
@@ -84,7 +85,7 @@ func (l *Log) note(end uint64) error {
 	l.compare()
 	raw := encode(end)
 	if _, err := l.file.WriteAt(raw[:], 0); err != nil {
-		return fmt.Errorf("note the end of the raft log: %w", err)
+		return fmt.Errorf("record the end of the raft log: %w", err)
 	}
 	l.end, l.raw = end, raw
 	return nil
@@ -97,7 +98,8 @@ func (l *Log) Check() {
 	l.compare()
 }
 
-// compare leaves a disk that cannot be read to the next write. The caller holds mu.
+// compare calls OnOverwritten if the file differs from what was last written. It ignores read errors, because the next write
+// reports a failed disk. The caller holds mu.
 func (l *Log) compare() {
 	var raw [noteLen]byte
 	if _, err := l.file.ReadAt(raw[:], 0); (err == nil || errors.Is(err, io.EOF)) && raw != l.raw {

@@ -10,13 +10,14 @@ import (
 	"lockstep/fsm"
 )
 
-// Page says what an operator does about two clusters.
+// Page is the manual page that explains how to resolve a split brain.
 const Page = "docs/operating/members.md#if-there-are-two-clusters"
 
-// opening begins every Message. Older peers and commands know one by it.
+// opening begins every Message. Older peers and commands recognize the message by this text, so it must not change.
 const opening = "there are two clusters with one cluster.id"
 
-// Message describes two clusters by one node of each. It is true on both sides, because a refused peer shows it too.
+// Message describes two clusters by one node of each. The wording must be correct from either cluster's point of view, because a
+// refused peer shows it too.
 func Message(peer int32, theirs string, self int32, ours string) string {
 	const unknown = "topics that only its own brokers can show"
 	return fmt.Sprintf("%s: that of node %d has %s, and that of node %d has %s; keep all disks, and see %s",

@@ -19,7 +19,7 @@ import (
 	"lockstep/internal/sys/durable"
 )
 
-// file is in data_dir while there are notes. They outlive a restart, because the other node may be stopped by then.
+// file exists in data_dir while there are notes. The notes must survive a restart, because the other node may be stopped by then.
 const file = "other-cluster.json"
 
 // Note is about one member of another cluster.
@@ -30,7 +30,8 @@ type Note struct {
 	Message     string `json:"message"`
 }
 
-// Notes are a node's notes, by peer. The zero value has none, and must be loaded before it is changed. Any goroutine.
+// Notes are a node's notes, by peer. The zero value has none, and must be loaded before it is changed. It is safe for concurrent
+// use.
 type Notes struct {
 	saving sync.Mutex // held while the notes change, so that readers do not wait for the disk
 
@@ -78,7 +79,7 @@ func (s *Notes) Get(peer int32) (Note, bool) {
 	return note, ok
 }
 
-// Set adds or replaces a note. It counts even if it cannot be saved.
+// Set adds or replaces a note. The note takes effect even if it cannot be saved.
 func (s *Notes) Set(peer int32, note Note) error {
 	return s.change(func(notes map[int32]Note) { notes[peer] = note })
 }

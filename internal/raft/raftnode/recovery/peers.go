@@ -41,7 +41,7 @@ type admitAll struct{}
 func (admitAll) Admit(transport.Hello, bool) error { return nil }
 
 // CheckPeers returns why the node of cfg must not be recovered: its cluster still has a majority, or another node was recovered
-// already. voters has those of each Raft group, as the node's logs know them. patience is how long a peer goes on reporting a
+// already. voters lists each Raft group's voters according to the node's logs. patience is how long a peer goes on reporting a
 // majority that it has lost.
 func CheckPeers(cfg transport.Config, voters [][]int32, patience time.Duration) error {
 	running, withMajority, err := runningPeers(cfg)
@@ -66,9 +66,10 @@ func CheckPeers(cfg transport.Config, voters [][]int32, patience time.Duration) 
 	return fmt.Errorf("nothing was changed: nodes %v of this cluster respond, and are in contact with a majority; %s", withMajority, seeThere)
 }
 
-const seeThere = "see `lockstep status` there. Run a drill in a network that does not reach them. To give up what they have, stop them first"
+const seeThere = "run `lockstep status` on those nodes. For a recovery drill, use a network that cannot reach them. To abandon their data, stop them first"
 
-// runningPeers returns the members that respond, and those of them that report a majority. It fails if one was recovered.
+// runningPeers returns the members that respond, and those of them that report a majority. It fails if a peer has already been
+// recovered.
 func runningPeers(cfg transport.Config) (running, withMajority []int32, err error) {
 	responses := askPeers(cfg)
 	for _, id := range slices.Sorted(maps.Keys(responses)) {

@@ -12,19 +12,22 @@ import (
 )
 
 // A higher recovery number is only one node's claim. It may come from a drill, or from an operator who could not see the
-// majority. So such a node is always rejected, and this node stops for it only if all of these hold:
+// majority. A node with a higher number is therefore always rejected, and this node shuts down because of it only if all of these
+// conditions hold:
 //
-//   - It runs at the member's address. A copy elsewhere says nothing about the member.
+//   - The recovered node runs at the member's address. A copy elsewhere says nothing about the member.
 //   - This node has had no contact with a majority lately.
-//   - No peer has had one. So a restart of one node does not end the majority.
+//   - No peer has had such contact either, so restarting one node does not destroy the majority.
 //
 // Nodes that come back after a real recovery ask the other members before they vote, so they meet these conditions if they reach
-// the recovered cluster then. If they do not, or if the majority was never lost, there are two clusters, and both report that.
+// the recovered cluster then. If they do not, or if the majority was never lost, the result is a split brain, which both clusters
+// report.
 
-// shownFor is how long status shows a rejected node, which soon forgets its old peers and stops calling.
+// showRefusalFor is how long status shows a rejected node. Such a node soon forgets its old peers and stops connecting.
 const shownFor = 10 * time.Minute
 
-// twoClustersFor is how long two clusters are reported after their last contact. They meet several times a second while both run.
+// twoClustersFor is how long a split brain is reported after the last contact with the other cluster. The clusters connect
+// several times a second while both run.
 const twoClustersFor = 10 * time.Second
 
 // Error is the refusal of a node with a higher recovery number.
@@ -37,18 +40,18 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("node %d has recovery number %d, and its former cluster has %d: lockstep recover has made it a cluster of its own", e.Node, e.Number, e.Own)
 }
 
-// Stop returns the error with which a node stops for a recovered one.
+// Stop returns the error with which this node shuts down after it has found a recovered node.
 func (e *Error) Stop() error {
 	return fmt.Errorf("the cluster was recovered without this node: node %[1]d has recovery number %[2]d, this node has %[3]d; "+
 		"%[4]s; if that recovery was a mistake, keep the data, stop node %[1]d, and start this node again",
 		e.Node, e.Number, e.Own, advice.Rejoin("add NODE --address HOST:PORT"))
 }
 
-// Refusals is what a node remembers of recovered nodes. The zero value is ready. Any goroutine.
+// Refusals is what a node remembers of recovered nodes. The zero value is ready. It is safe for concurrent use.
 type Refusals struct {
 	mu       sync.Mutex // guards what follows
 	last     map[int32]refusal
-	outvoted time.Time // see Outvote
+	outvoted time.Time // see NoteRecoveredSeen
 
 	other   finding.Finding // the other cluster, as of otherAt
 	otherAt time.Time
@@ -70,8 +73,8 @@ func (r *Refusals) Refuse(node int32, number, own int16) error {
 	return &Error{Node: node, Number: number, Own: own}
 }
 
-// Outvote is called whenever a recovered node is found at a member's address. led is set if this node's cluster has a leader.
-// From then on the cluster counts as running, even during elections, until the recovered node has not been seen for the
+// NoteRecoveredSeen is called whenever a recovered node is found at a member's address. led is set if this node's cluster has a
+// leader. From then on the cluster counts as running, even during elections, until the recovered node has not been seen for the
 // duration patience.
 func (r *Refusals) Outvote(led bool, patience time.Duration) {
 	r.mu.Lock()
@@ -81,7 +84,7 @@ func (r *Refusals) Outvote(led bool, patience time.Duration) {
 	}
 }
 
-// Outvoted reports whether the cluster counts as running; see Outvote.
+// CountsAsRunning reports whether the cluster counts as running; see NoteRecoveredSeen.
 func (r *Refusals) Outvoted(patience time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,7 +97,7 @@ func (r *Refusals) NoteRecoveredMember(node int32) {
 	r.noteOther("there are two clusters: lockstep recover has made node %d a cluster of its own, and this one still has a majority", node)
 }
 
-// NoteFormerCluster notes that a node which a recovery gave up is in contact with a majority of the former cluster.
+// NoteFormerCluster notes that a node that the recovery left out is in contact with a majority of the former cluster.
 func (r *Refusals) NoteFormerCluster(node int32) {
 	r.noteOther("there are two clusters: this one was recovered without node %d, whose cluster has a majority and serves clients too", node)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// repeatInterval is how often a line that keeps coming is logged again, with its count.
+	// repeatInterval is how often a repeated line is logged again, with its count.
 	repeatInterval = 30 * time.Second
 	// maxRepeatLines bounds the different lines that one Raft group remembers.
 	maxRepeatLines = 128
@@ -23,11 +23,10 @@ const (
 // line after them is a new event, even with the same text.
 var roleChanges = []string{"entering follower state", "entering leader state"}
 
-// Logger is the logger of one group's Raft instance. A node without a majority starts an
-// election several times a second, and Raft reports each. Logger logs a line the first time,
-// and then once in repeatInterval with "repeated", the number of times it came since. Lines are
-// the same only if all their values are, so peers and terms stay apart. At level debug every line
-// is logged.
+// Logger is the logger of one group's Raft instance. A node without a majority starts an election several times a second, and
+// Raft reports each. Logger logs a line the first time, and then once in repeatInterval with "repeated", the number of
+// occurrences since it was last written. Lines are the same only if all their values are, so peers and terms stay apart. At level
+// debug every line is logged.
 //
 // It has no timer: a count that is due is written with the next line of any kind, or by Flush.
 type Logger struct {
@@ -44,7 +43,7 @@ type repeatedLine struct {
 	msg    string
 	args   []any
 	logged time.Time // when it was last written
-	count  int       // how often it came since
+	count  int       // occurrences since then
 }
 
 // New returns a Logger that writes to log.
@@ -106,7 +105,7 @@ func (l *Logger) Flush() {
 	l.lines = nil
 }
 
-// reportDueLocked writes the counts that are due, and forgets the lines that did not come again.
+// reportDueLocked writes the counts that are due, and forgets the lines that were not repeated.
 func (l *Logger) reportDueLocked(now time.Time) {
 	l.lines = slices.DeleteFunc(l.lines, func(r *repeatedLine) bool {
 		return r.count == 0 && now.Sub(r.logged) >= repeatInterval

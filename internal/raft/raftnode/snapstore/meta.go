@@ -24,7 +24,7 @@ const (
 	sumFile   = "meta.crc"
 )
 
-// sumOf returns the contents of sumFile. The size is left out: it is compared with the state's.
+// sumOf returns the contents of sumFile. The size is left out: checkMeta compares it with the size of stateFile.
 func sumOf(m *raft.SnapshotMeta) []byte {
 	fields := fmt.Appendf(nil, "%d %d %d %d", m.Version, m.Index, m.Term, m.ConfigurationIndex)
 	for _, s := range m.Configuration.Servers {
@@ -60,7 +60,7 @@ func checkMeta(dir string, m *raft.SnapshotMeta) error {
 		return err
 	}
 	if m.ID != filepath.Base(dir) || !strings.HasPrefix(m.ID, fmt.Sprintf("%d-%d-", m.Term, m.Index)) || m.Size != state.Size() {
-		return fmt.Errorf("%s is not that of this snapshot: %w", path, ErrDamaged)
+		return fmt.Errorf("%s does not belong to this snapshot: %w", path, ErrDamaged)
 	}
 	switch sum, err := os.ReadFile(filepath.Join(dir, sumFile)); {
 	case errors.Is(err, os.ErrNotExist): // an older build took the snapshot

@@ -150,7 +150,7 @@ func (s *Snapshot) Persist(to raft.SnapshotSink) error {
 	}
 	raw := s.Encode()
 	if len(raw) > maxSnapshotBytes {
-		return errors.Join(fmt.Errorf("the Raft group's state takes %d bytes, a snapshot at most %d: delete topics", len(raw), maxSnapshotBytes), to.Cancel())
+		return errors.Join(fmt.Errorf("the Raft group's state takes %d bytes, but a snapshot can hold at most %d: delete topics", len(raw), maxSnapshotBytes), to.Cancel())
 	}
 	failpoint.Hit(failpoint.SnapshotBefore)
 	if _, err := to.Write(raw); err != nil {

@@ -49,14 +49,15 @@ type Store struct {
 	log         hclog.Logger
 	OnInstalled func(index uint64) // called when a leader's snapshot is on disk, before it is restored
 
-	BeforeInstall func(index, term uint64) error // called before it is on disk
+	BeforeInstall func(index, term uint64) error // called before a leader's snapshot is on disk
 	Withheld      func() bool                    // reports whether followers must get no snapshot of this node
 
-	// OnNewest gets the files of the newest usable snapshot after a snapshot was added. They stay until its next call has returned.
+	// OnNewest gets the files of the newest usable snapshot after a snapshot was added. The files are not deleted until the next
+	// call of OnNewest has returned.
 	OnNewest func(files []string)
 
-	creating chan struct{} // full while a snapshot is being created
-	closing  chan struct{} // full while one is being finished, which deletes the oldest
+	creating chan struct{} // a semaphore, held while a snapshot is being created
+	closing  chan struct{} // a semaphore, held while a snapshot is finished and the oldest is deleted
 	damage   []string      // why Open set snapshots aside
 
 	mu     sync.Mutex // guards what follows
@@ -64,8 +65,8 @@ type Store struct {
 	newest uint64     // index of the newest, even if it is damaged
 }
 
-// Open opens the snapshots on disk. It moves damaged ones away, so that Raft does not
-// delete a good one in their place.
+// Open opens the snapshots on disk. It moves damaged ones away, so that Raft does not retain a damaged snapshot and delete a good
+// one.
 func Open(dir, incarnation string, write Guard, log hclog.Logger, wrap func(raft.SnapshotStore) raft.SnapshotStore) (*Store, error) {
 	if err := clearUnfinished(filepath.Join(dir, Dir)); err != nil {
 		return nil, fmt.Errorf("clear unfinished snapshots: %w", err)
@@ -194,7 +195,7 @@ func (s *Store) Covered() uint64 {
 	return s.newest
 }
 
-// TrimLimit returns the highest index that no snapshot needs the log for. It is 0 until there
+// TrimLimit returns the highest index up to which the log may be deleted without making a snapshot unusable. It is 0 until there
 // are two snapshots: if one is damaged, the other one and the log must suffice.
 func (s *Store) TrimLimit() uint64 {
 	s.mu.Lock()
