@@ -50,7 +50,7 @@ func TestBoundedLog(t *testing.T) {
 	c.WaitHealthy()
 	c.Trusted(ctx)
 	c.VerifyWithin(5*time.Minute + time.Duration(mib)*time.Second/8)
-	if lines := c.LogLines("will copy what it lacks"); len(lines) == 0 {
+	if lines := c.LogLines("will copy the missing records"); len(lines) == 0 {
 		t.Error("no node gave up log for a copy: more must be produced to reach the limit")
 	}
 }

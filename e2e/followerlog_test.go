@@ -44,7 +44,7 @@ func TestFollowersLogStaysBounded(t *testing.T) {
 
 	brakes[1].Store(true)
 	harness.WaitFor(t, "the slow follower gives up entries", 2*time.Minute, func(context.Context) error {
-		if len(sick.LogLines("will copy what it lacks")) == 0 {
+		if len(sick.LogLines("will copy the missing records")) == 0 {
 			return fmt.Errorf("it holds %d MiB", held()>>20)
 		}
 		return nil

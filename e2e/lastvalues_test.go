@@ -215,7 +215,7 @@ func TestCleanersRaiseNoAlarm(t *testing.T) {
 		if left[0] > tb.deleted/4 || left[0] == left[2] {
 			t.Errorf("%s: the cleaners have not expired tombstones at different paces", tb.topic)
 		}
-		if !strings.Contains(strings.Join(c.Node(2).LogLines("copied what the broker lacked"), "\n"), tb.topic) {
+		if !strings.Contains(strings.Join(c.Node(2).LogLines("copied the records that the broker was missing"), "\n"), tb.topic) {
 			t.Errorf("%s was not copied from a peer", tb.topic)
 		}
 	}

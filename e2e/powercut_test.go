@@ -114,7 +114,7 @@ func powerCut(t *testing.T, opts harness.ClusterOpts) {
 		c.WaitBrokersHold(c.Serving(), topic, ends)
 		c.Trusted(ctx)
 		t.Logf("power cut %d: the brokers had lost %d offsets that they had acknowledged; shorter or replayed: %d lines",
-			round+1, lost, len(c.LogLines("filling it again")))
+			round+1, lost, len(c.LogLines("appending the lost batches again")))
 		if lost == 0 {
 			t.Errorf("power cut %d cost the brokers nothing: it proves nothing", round+1)
 		}

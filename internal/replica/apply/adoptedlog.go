@@ -26,8 +26,9 @@ func (a *adoptedLog) asCommitted(topic uint64, raw []byte) []byte {
 	return partlog.AsCommitted(topic, a.end, raw)
 }
 
-// checkAdoptedCopy quarantines an unfinished copy of the adopted part that another program has continued. asCommitted would let
-// its batches pass for adopted ones, and the committed log start would delete them. start and end are the broker's.
+// checkAdoptedCopy quarantines the partition if another program has appended to an unfinished copy of the adopted part. Without
+// this check, asCommitted would mistake the foreign batches for adopted ones, and raising the log start offset would delete them.
+// start and end are the broker's log start and log end offsets.
 func (l *lane) checkAdoptedCopy(ctx context.Context, start, end int64) error {
 	b, _ := l.a.topics.Binding(l.tp.Topic)
 	if start == end || end > l.adopted.end || !l.a.topics.IsCopy(l.tp.Topic, b.UUID) {

@@ -36,7 +36,7 @@ type Config struct {
 
 	DataDir    string // the directory of bindings.db
 	LaneBytes  int64  // memory limit of a partition's append queue (default 4 MiB)
-	GroupBytes int64  // the same for all partitions of a Raft group (default 64 MiB)
+	GroupBytes int64  // memory limit of all append queues of a Raft group together (default 64 MiB)
 
 	// LogDirs are the broker's log directories as this node sees them. Acknowledged batches are durable after the next flush of
 	// their file systems or, without directories, after TrustAfter (default 1m).
@@ -46,18 +46,19 @@ type Config struct {
 	CheckpointSpacing int64
 	// TopicDefaults says that SetTopicDefaults will be called. See topics.Config.AwaitDefaults.
 	TopicDefaults bool
-	// OthersDurable reports whether a majority of the other nodes' brokers has a Raft group's entries on disk up to an
-	// index. Only then may this node give up (allow to be trimmed) entries that its own broker lacks; nil forbids it.
-	// One goroutine calls it, and it must not block.
+	// OthersDurable reports whether a majority of the other nodes' brokers has a Raft group's entries on disk up to an index. Only
+	// then may this node trim entries that its own broker does not have yet. If OthersDurable is nil, the node never does so. One
+	// goroutine calls it, and it must not block.
 	OthersDurable func(group uint32, index uint64) bool
-	// LagsAsFollower reports whether the broker falls behind in a Raft group that another node leads. Producers feel no
-	// backpressure then, so entries are given up as if the broker were down. nil: never. It is called like
+	// LagsAsFollower reports whether the broker is falling behind in a Raft group that another node leads. A follower's lag does
+	// not slow the producers, so a full Raft log is then trimmed as if the broker were down. nil means never. It is called like
 	// OthersDurable.
 	LagsAsFollower func(group uint32) bool
-	// Awaited reports whether the other nodes retain a Raft group's log for this broker, as in a cluster with a witness. Nothing
-	// is given up then. nil: never. It is called like OthersDurable.
+	// Awaited reports whether the other nodes retain a Raft group's log for this broker, as in a cluster with a witness. This node
+	// then never trims entries that its broker is missing. nil means never. It is called like OthersDurable.
 	Awaited func(group uint32) bool
-	// SpoolLimit returns the size limit of a Raft group's spool that holds some bytes. nil: none. It is called like OthersDurable.
+	// SpoolLimit returns the size limit of a Raft group's spool, given its current size. nil means no limit. It is called like
+	// OthersDurable.
 	SpoolLimit func(held int64) int64
 	// Away reports whether other nodes host a partition, and this one does not. nil: never. Any goroutine may call it.
 	Away func(fsm.TP) bool
@@ -112,7 +113,7 @@ type Applier struct {
 	lanes map[fsm.TP]*lane
 }
 
-// delays are excessAfter, idleAfter and loadPatience, which tests shorten.
+// delays are excessAfter, idleAfter and loadStallTimeout, which tests shorten.
 type delays struct{ excess, idle, load time.Duration }
 
 // New returns an applier that does nothing until Open.
@@ -221,7 +222,7 @@ func (a *Applier) WhenVisible(tp fsm.TP, end int64, fn func(error)) {
 }
 
 // WhenBatchVisible is WhenVisible for one batch, which ends at offset end and was committed at position at of the Raft log. If
-// the batch is truncated, fn gets a CutError, even if another batch has its offsets by now. If a leader's snapshot replaced the
+// the batch is truncated, fn gets a TruncationError, even if another batch has its offsets now. If a leader's snapshot replaced the
 // entries that may hold a truncation, fn gets ErrSkipped.
 func (a *Applier) WhenBatchVisible(tp fsm.TP, end int64, at fsm.LogPosition, fn func(error)) {
 	a.await(tp, waiter{end, at, fn})
@@ -303,13 +304,15 @@ type PartitionStatus struct {
 	Attempt Attempt `json:"-"` // zero unless Reason comes from an attempt
 }
 
-// Attempt is how a lane's last attempt to append was held up or ended. That stays the reason for as long as the next attempt takes.
+// Attempt describes a lane's last attempt to append, which was blocked or has ended. Its outcome remains the partition's Reason
+// until the next attempt has an outcome.
 type Attempt struct {
 	At        time.Time
-	ForRepair bool // it is a step of a repair, and nothing has failed
+	ForRepair bool // the lane interrupted the attempt as a step of a repair, so nothing has failed
 }
 
-// Fails reports whether Reason is a failure of the broker that has been up since a time.
+// Fails reports whether Reason describes a failure of the broker process that has been running since brokerUp. Steps of a repair
+// and attempts from before brokerUp do not count.
 func (p *PartitionStatus) Fails(brokerUp time.Time) bool {
 	outdated := !p.Attempt.At.IsZero() && p.Attempt.At.Before(brokerUp)
 	return p.Reason != "" && !p.Attempt.ForRepair && !outdated
@@ -318,7 +321,7 @@ func (p *PartitionStatus) Fails(brokerUp time.Time) bool {
 // GroupStatus is how much of a Raft group's log the local broker has.
 type GroupStatus struct {
 	BrokerApplied   uint64            // the broker has every entry up to it, except quarantined partitions
-	LagSum          uint64            // by how many entries each partition is behind the state machine, added up
+	LagSum          uint64            // the sum of all partitions' lag behind the state machine, in entries
 	Partitions      int               // lanes of the group
 	Offline         []PartitionStatus // the partitions that are not ready
 	QueuedBytes     int64             // in memory on the way to the broker

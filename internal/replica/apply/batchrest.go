@@ -6,10 +6,10 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// mayContinue reports whether the broker's log, which ends inside a committed batch, may be continued with the rest of
-// that batch. An empty log ends there if a power cut lost the batch and kept the log start offset. A compacted log may
-// be an unfinished copy, or have the first parts of a split batch (keyless.go). Such parts are batches of their own,
-// with the same producer id, epoch and sequence numbers.
+// mayContinue reports whether the broker's log, which ends inside a committed batch, may be continued with the rest of that batch.
+// There are two legitimate cases. An empty log can end inside a batch if a power cut lost the batch but kept the log start offset.
+// A compacted log can be an unfinished copy, or end with the first parts of a split batch (keyless.go). Each part is a batch of
+// its own, with the producer id, epoch and sequence numbers of the original.
 func (conn *connection) mayContinue(it *backlog.Item) bool {
 	if conn.start == conn.end {
 		return true
@@ -17,7 +17,7 @@ func (conn *connection) mayContinue(it *backlog.Item) bool {
 	return conn.p.l.compacted.Load() && conn.last != nil && partlog.LastOffset(conn.last)+1 == conn.end && it.Continues(partlog.Of(conn.last))
 }
 
-// appendRest replaces the first pending batch by the part that the broker lacks.
+// appendRest replaces the first pending batch with the part of it that the broker does not have yet.
 func (conn *connection) appendRest() error {
 	p := conn.p
 	it := &p.pending[0]

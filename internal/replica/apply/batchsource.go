@@ -12,7 +12,7 @@ import (
 // lane fell behind. A new lane follows the feeder. The lane's mu guards it.
 type batchSource struct {
 	following bool               // the lane takes the feeder's batches
-	entry     uint64             // the newest entry of which it took some
+	entry     uint64             // the newest Raft entry from which the lane took a batch
 	resume    *resume            // where the next catch-up begins; nil: none is due
 	gen       uint64             // number of the newest catch-up; only that one may push
 	cancel    context.CancelFunc // ends the running catch-up; nil if there was none
@@ -35,13 +35,14 @@ func (s *batchSource) begin(parent context.Context) (ctx context.Context, cancel
 	return ctx, s.cancel, from, s.gen
 }
 
-// resume is where a catch-up begins. If pos is below the log end offset of the state, it first copies the difference
-// from a peer. Then it reads the Raft log from the entry after that state.
+// resume is the position at which a catch-up begins. from is a state of the Raft group, and pos is the next offset to queue. If
+// pos is below the partition's log end offset in from, the catch-up first copies the difference from a peer. It then reads the
+// Raft log, starting at the entry after from.
 type resume struct {
 	from      *fsm.Group
 	adopted   *fsm.Partition // the adopted state, if from is older than the partition; nil: it begins empty
-	truncated *fsm.Partition // that state after later truncations; nil: there are none
-	read      *readPosition  // how far the lane has the Raft log after from; nil: not at all
+	truncated *fsm.Partition // the partition's state after later truncations; nil: there are none
+	read      *readPosition  // how far the lane has read the Raft log after from; nil: not at all
 	pos       int64
 	last      kafkawire.Batch // the broker's batch that ends at pos, not compared yet; nil: none
 	lostFrom  *int64          // where the log of a broker that has lost batches ends; nil: it only lags
@@ -90,7 +91,8 @@ func (r *resume) end(tp fsm.TP) int64 {
 	return 0
 }
 
-// oldest returns the first Raft entry that the broker may lack. Batches to copy may be from any entry up to the checkpoint.
+// oldest returns the first Raft entry whose batches the broker may be missing. A batch that must be copied from a peer can belong
+// to any entry up to the checkpoint.
 func (r *resume) oldest() uint64 {
 	for tp := range r.from.Partitions { // at most one; an adopted state belongs to an entry after the checkpoint
 		if r.pos < r.end(tp) {

@@ -7,7 +7,7 @@ import (
 	"lockstep/internal/replica/apply/backlog"
 )
 
-// Whether a node's broker has a batch. Nodes ask each other when a broker refuses it.
+// These values say whether a node's broker has a batch. A node whose broker refuses a batch asks the other nodes about it.
 const (
 	BatchUnknown = "unknown" // unknown now: ask again
 	BatchPresent = "held"    // the broker has the batch, and its log matches the committed log
@@ -89,9 +89,9 @@ func (r batchReporter) neverHad(b Batch) bool {
 		(b.Index > r.copying.completeIndex && r.f.log.Never(b.Index) || r.refusal.saved != nil && r.refusal.saved.Batch == b)
 }
 
-// rememberedRefusal returns the batch that the broker refused before a restart and still lacks, nil if there is none.
-// All Raft logs may begin after that batch. Then no broker refuses it again, and only the stored refusal leads to its
-// truncation.
+// rememberedRefusal returns the batch that the broker refused before a restart and still does not have, or nil. If all Raft logs
+// have been trimmed past that batch, no broker is offered it again. The stored refusal is then the only way to get the batch
+// truncated.
 func (r batchReporter) rememberedRefusal() *Refusal {
 	t := r.refusal.saved
 	if t == nil || t.Details == nil || slices.ContainsFunc(r.history.truncations, t.truncatedBy) || !r.neverHad(t.Batch) {
@@ -101,7 +101,8 @@ func (r batchReporter) rememberedRefusal() *Refusal {
 		Hash: t.Details.Hash, Code: t.Details.Code, Message: t.Details.Message, Since: r.shown.since}
 }
 
-// addVote grants node to (0: nobody) a truncation vote. It reports false if an append is in progress.
+// addVote grants a truncation vote to the node with id to, or to nobody if to is 0. It returns false if the vote must pause
+// appends, but an attempt to append is in progress.
 func (r batchReporter) addVote(b Batch, to int32, pauses bool) bool {
 	if to == 0 {
 		return true

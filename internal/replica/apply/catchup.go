@@ -120,7 +120,7 @@ func (c catchUp) copyFromPeers(ctx context.Context, r *resume, want *fsm.Partiti
 	backoff := minBackoff
 	for r.pos < want.NextOffset {
 		if l.a.fetcher == nil {
-			l.setCopyError("and there is no peer's broker to copy it from: copying is not set up")
+			l.setCopyError("there is no peer's broker to copy it from, because copying is not set up")
 			<-ctx.Done()
 			return context.Cause(ctx)
 		}

@@ -73,8 +73,8 @@ func (f *feeder) loadCheckpointIfNew() error {
 	return f.loadCheckpoint()
 }
 
-// loadCheckpoint makes the newest checkpoint the feeder's state. A partition that the checkpoint lacks was deleted by a
-// skipped entry. The lanes of all others reconnect.
+// loadCheckpoint makes the newest checkpoint the feeder's state. If a partition is absent from the checkpoint, a skipped entry has
+// deleted it, so its lane is closed. The lanes of all other partitions reconnect.
 func (f *feeder) loadCheckpoint() error {
 	n := f.log.SnapshotsInstalled().Get()
 	state, err := f.log.Checkpoint()
@@ -159,7 +159,7 @@ func (f *feeder) newestDispatched() uint64 {
 	return max(f.cursor, f.cache.checkpointIndex.Load())
 }
 
-// closeMissing stops the lanes and deletes the topics of partitions that the newer state lacks. f.mu is held.
+// closeMissing stops the lanes and deletes the topics of partitions that are absent from the newer state. f.mu is held.
 func (f *feeder) closeMissing(old, now *fsm.Group) {
 	over := make(map[uint64]string)
 	for tp, part := range old.Partitions {

@@ -11,8 +11,8 @@ import (
 	"lockstep/fsm"
 )
 
-// maxPending is how many states may wait to become the checkpoint. Each is as large as the Raft group's state. Beyond
-// that, every second one is dropped, and new ones are spaced further apart.
+// maxPending is the maximum number of pending checkpoints, each of which is as large as the Raft group's state. When there are
+// more, every second one is dropped, and new ones are spaced further apart.
 const maxPending = 8
 
 // maxSpacing keeps the distance between pending checkpoints from overflowing in a long copy.
@@ -28,24 +28,26 @@ const limitShare = 16
 // idleAfter is the time after which a pending checkpoint is made even if few entries came.
 const idleAfter = 5 * time.Second
 
-// warnAgainAfter is the least time between two warnings that Raft entries were given up (trimmed before the broker had them).
+// warnAgainAfter is the minimum interval between two warnings that the checkpoint has passed entries that the broker is missing.
 const warnAgainAfter = time.Minute
 
 // pendingCheckpoint is a snapshot of the feeder. It becomes the checkpoint once the broker has its batches on disk.
 type pendingCheckpoint struct {
 	index uint64
-	state []byte // nil: the checkpoint itself, which the broker may not hold durably yet
+	state []byte // nil marks the current checkpoint, whose batches may not be durable on the broker yet
 
 	// Set by the flusher.
 	applied       time.Time // when the broker was found to hold every entry; zero: not yet
 	invalidations uint64    // the feeder's invalidations at that time
 	flushes       uint64    // flushes begun by that time
-	// copies are the partitions whose batches must go to the spool instead, with the broker's log end at that time.
+	// copies are the partitions that are still being copied, with the broker's log end offset at that time. Their batches go to
+	// the spool instead of the broker.
 	copies map[fsm.TP]int64
 }
 
-// checkpointer advances a Raft group's checkpoint: where the feeder resumes after a restart, and up to where the Raft
-// log may be trimmed. Pending checkpoints become applied (the broker has their batches), then durable, in order.
+// checkpointer advances a Raft group's checkpoint. The feeder resumes at the checkpoint after a restart, and the Raft log may be
+// trimmed up to it. A pending checkpoint is first applied, which means that the broker has acknowledged its batches, and then
+// durable, which means that they are on disk. Pending checkpoints reach both stages in index order.
 type checkpointer struct {
 	// blocker is the lane that blocks the oldest unapplied pending checkpoint, whose index is blockedAt.
 	blocker       atomic.Pointer[lane]
@@ -60,7 +62,7 @@ type checkpointer struct {
 	newestSize int64  // of the newest one's state
 	durable    uint64 // the broker has every entry up to it on disk; 0: unknown
 
-	warnedAt time.Time // time of the newest warning that entries were given up; only the flusher uses it
+	warnedAt time.Time // time of the newest warning from forceCheckpoint; only the flusher uses it
 
 	deleting map[uint64]uint64 // topics that are being deleted, with the entry that closed them; guarded by the feeder's mu
 }
@@ -73,9 +75,9 @@ func (c *checkpointer) addBytes(n int) bool {
 	return c.newBytes >= max(c.spacing, stateFactor*c.newestSize)
 }
 
-// needsPending reports whether a log over its limit needs another pending checkpoint: there is none, or many entries came after
-// the newest. More frequent ones would only displace each other. With fewer, the log would stay over its limit after the newest
-// becomes durable.
+// needsPending reports whether a Raft log that is over its size limit needs another pending checkpoint. It does if there is none,
+// or if many entries have followed the newest. More frequent checkpoints would only displace each other. With less frequent ones,
+// the log would still be over its limit when the newest becomes durable.
 func (c *checkpointer) needsPending(limit int64) bool {
 	c.pendingMu.Lock()
 	defer c.pendingMu.Unlock()
@@ -91,7 +93,7 @@ func (c *checkpointer) hasNewEntries() bool {
 	return c.newBytes > 0
 }
 
-// restart drops the pending checkpoints after loading a checkpoint at index, whose batches the broker may lack.
+// restart drops the pending checkpoints after loading a checkpoint at index, whose batches the broker may be missing.
 func (c *checkpointer) restart(index uint64, spacing int64) {
 	c.pendingMu.Lock()
 	defer c.pendingMu.Unlock()
@@ -99,7 +101,7 @@ func (c *checkpointer) restart(index uint64, spacing int64) {
 	c.spacing, c.newBytes, c.durable = spacing, 0, 0
 }
 
-// markIncomplete resets the durable index to unknown, because the broker lacks batches below the checkpoint.
+// markIncomplete resets the durable index to unknown, because the broker is missing batches below the checkpoint.
 func (f *feeder) markIncomplete() {
 	f.checkpoints.pendingMu.Lock()
 	f.checkpoints.durable = 0
@@ -130,10 +132,9 @@ func (f *feeder) addPending() {
 	f.a.flusher.nudge()
 }
 
-// thin removes every second pending checkpoint, but neither the newest nor the oldest. The
-// oldest becomes applied first. If it were dropped each time, a slow broker would never reach
-// one. The checkpoint itself, which is first while it is not durable, does not count. pendingMu
-// is held.
+// thin removes every second pending checkpoint, but keeps the newest and the oldest. The oldest is applied first, so if it were
+// dropped each time, a slow broker would never reach any. The current checkpoint, which heads the list until it is durable, does
+// not count as the oldest. pendingMu is held.
 func (c *checkpointer) thin() {
 	first := 0
 	if c.pending[0].state == nil {
@@ -164,7 +165,7 @@ func (f *feeder) markApplied(now time.Time, flushes uint64) bool {
 				break
 			}
 			if c.state == nil && len(copies) > 0 && !f.spool.Frees(copies) {
-				continue // the checkpoint itself is durable only when the copies have ended, but frees the spool as they advance
+				continue // until the copies end, the current checkpoint is promoted only to free spool files
 			}
 			c.applied, c.invalidations, c.flushes, c.copies = now, doubts, flushes, copies
 		}
@@ -173,8 +174,8 @@ func (f *feeder) markApplied(now time.Time, flushes uint64) bool {
 	return some
 }
 
-// blocked reports whether the broker may lack a batch of an entry up to index. With pass, partitions that are being copied do
-// not count, and are returned as in pendingCheckpoint. f.mu is held.
+// blocked reports whether the broker may be missing a batch of an entry up to index. If pass is set, partitions that are being
+// copied do not block, and are returned in the form of pendingCheckpoint.copies. f.mu is held.
 func (f *feeder) blocked(index uint64, pass bool) (copies map[fsm.TP]int64, blocked bool) {
 	for _, at := range f.checkpoints.deleting {
 		if at <= index {
@@ -203,11 +204,12 @@ func (f *feeder) blocked(index uint64, pass bool) (copies map[fsm.TP]int64, bloc
 	return copies, false
 }
 
-// promote takes the newest applied pending checkpoint that ok accepts, and makes it the checkpoint. It returns the
-// oldest applied one that is left. Only the flusher calls it.
+// promote makes the newest applied pending checkpoint that ok accepts the current checkpoint. If that checkpoint passes partitions
+// that are being copied, spoolDueCheckpoint saves it later. promote returns the oldest applied checkpoint that ok rejected. Only
+// the flusher calls it.
 func (f *feeder) promote(ok func(*pendingCheckpoint) bool) (waits *pendingCheckpoint) {
 	if f.a.ctx.Err() != nil {
-		return nil // the lanes of a node that stops are closed, and no longer say what the broker lacks
+		return nil // during shutdown the lanes are closed, and no longer report what the broker is missing
 	}
 
 	f.checkpoints.pendingMu.Lock()
@@ -216,7 +218,7 @@ func (f *feeder) promote(ok func(*pendingCheckpoint) bool) (waits *pendingCheckp
 	for i, c := range f.checkpoints.pending {
 		if c.applied.IsZero() || c.invalidations != doubts {
 			if c.state == nil {
-				continue // later ones may pass the copies that it waits for
+				continue // a later checkpoint may pass the copies for which the current one waits
 			}
 			break
 		}
@@ -264,13 +266,15 @@ func (f *feeder) overLimit() (over bool, limit int64) {
 	return limit > 0 && held > limit, limit
 }
 
-// mayGiveUp reports whether batches may be left to the other brokers. With a witness this node's disk is their second one.
+// mayRelyOnPeers reports whether this node may drop batches that its broker is missing, and copy them from a peer later. In a
+// cluster with a witness it normally may not, because its disk holds the second copy of those batches.
 func (f *feeder) mayGiveUp() bool {
 	return f.a.cfg.OthersDurable != nil && (f.a.cfg.Awaited == nil || !f.a.cfg.Awaited(f.id))
 }
 
-// giveUpEntries moves the checkpoint past entries that the broker lacks. It does so if the Raft log cannot be trimmed
-// otherwise, and the other brokers have them on disk. This broker must then copy them from a peer.
+// forceCheckpoint moves the checkpoint past entries that the broker is missing, so that a full Raft log can be trimmed. It does so
+// only if the broker will not get the entries soon, and a majority of the other brokers has them on disk. The lanes must then copy
+// the missing batches from a peer.
 func (f *feeder) giveUpEntries() {
 	if !f.mayGiveUp() {
 		return
@@ -291,7 +295,7 @@ func (f *feeder) giveUpEntries() {
 	if now := time.Now(); now.Sub(f.checkpoints.warnedAt) >= warnAgainAfter {
 		level, f.checkpoints.warnedAt = hclog.Warn, now
 	}
-	f.a.log.Log(level, "raft log limit reached: this broker will copy what it lacks from the other brokers",
+	f.a.log.Log(level, "raft log limit reached: this broker will copy the missing records from the other brokers",
 		"group", f.id, "up-to-index", chosen.index, "broker-up", up)
 	f.a.countPath(PathGiveUp)
 	f.saveCheckpoint(chosen)
@@ -322,8 +326,8 @@ func (f *feeder) dropUpTo(c *pendingCheckpoint) bool {
 	return i >= 0
 }
 
-// stalled reports whether the broker will not reach an index soon: it is down, lacks batches that must be copied, or
-// does not support transactions. A slow broker is not stalled. f.mu is held.
+// stalled reports whether the broker will not reach an index soon, because it is down, must first copy batches from a peer, or
+// does not support transactions. A broker that is merely slow is not stalled. f.mu is held.
 func (f *feeder) stalled(index uint64, up bool) bool {
 	if !up {
 		return true

@@ -27,7 +27,7 @@ type connection struct {
 	end            int64
 	last           kafkawire.Batch // without its records; nil if the log is empty, or retention or compaction removed its end
 	agreed         bool            // the broker's log end agrees with the committed log
-	moment         repair.Moment   // when end was read
+	moment         repair.Moment   // the time at which end was read
 	success        bool            // an append succeeded
 	start          int64           // the broker's log start offset
 	wayChosen      bool            // see awaitedLoad
@@ -36,9 +36,9 @@ type connection struct {
 	endCheckAt     time.Time // when to read the log end offset, as a marker's response has none; zero: never
 }
 
-// connect reads the end of the log from the broker, which has the topic. A lane connects when the node
-// starts, and after every lost connection: the broker may have restarted and lost batches. compareStart then decides
-// where the lane resumes.
+// connect reads the broker's log end offset and last batch. The topic already exists on the broker. A lane connects when the node
+// starts and after every lost connection, because the broker may have restarted and lost batches. compareStart then decides where
+// the lane resumes.
 func connect(ctx context.Context, p *pipe, sess Session, revoked <-chan struct{}) (*connection, error) {
 	l := p.l
 	if l.copying.load != nil { // only this goroutine changes it
@@ -61,7 +61,7 @@ func connect(ctx context.Context, p *pipe, sess Session, revoked <-chan struct{}
 
 	err := conn.readBroker(ctx)
 	if watch.Closed(sess.Done()) {
-		return nil, errConnectionLost // what was read may be from other files than the bound topic's
+		return nil, errConnectionLost // the broker may have restarted with other files, so the offsets may not be the bound topic's
 	}
 	p.noLateAppends = true
 	if err != nil {
@@ -117,7 +117,7 @@ func (conn *connection) readBroker(ctx context.Context) error {
 		return repair.CauseForeign.Errorf("the broker's last batch, at offset %d, %s", conn.last.BaseOffset(), diff)
 	}
 	if conn.last.IsControl() && !conn.last.ChecksumOK() { // comparing markers ignores the checksum
-		return repair.CauseCorrupt.Errorf("the broker's last batch, a marker at offset %d, does not have the checksum that it names", conn.last.BaseOffset())
+		return repair.CauseCorrupt.Errorf("the broker's last batch, a marker at offset %d, does not match its checksum", conn.last.BaseOffset())
 	}
 	conn.last = repair.WithoutRecords(conn.last)
 	return nil
@@ -281,14 +281,14 @@ func (conn *connection) skipPresent() error {
 	}
 }
 
-// checkExcess quarantines the partition if the broker's log is longer than the committed log, and this node is sure to have read
-// the whole committed log. Until it is sure, the partition is not served.
+// checkExcess quarantines the partition if the broker's log is longer than the committed log. It does so only when this node is
+// certain that it has read the whole committed log. Until then the partition is not served.
 func (conn *connection) checkExcess() error {
 	p, l := conn.p, conn.p.l
 	if len(p.pending) > 0 {
 		return nil
 	}
-	l.showOffline(fmt.Sprintf("the broker's log ends at offset %d; the committed log is not read that far yet", conn.end), true)
+	l.showOffline(fmt.Sprintf("the broker's log ends at offset %d; this node has not read the committed log that far yet", conn.end), true)
 	l.f.mu.Lock()
 	defer l.f.mu.Unlock()
 	l.mu.Lock()

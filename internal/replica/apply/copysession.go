@@ -13,7 +13,7 @@ import (
 // no client's batch waits behind them, and several partitions are written in parallel.
 
 const (
-	// CopySessions is how many such connections there are.
+	// CopySessions is the number of connections for copied batches.
 	CopySessions = 4
 	// Batches below smallCopy share the first connection, because the per-request overhead dominates their cost. The broker
 	// reads every record, so an offset counts as a byte.

@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// A quarantine keeps a wrong replica from being served, and preserves it for diagnosis. A replica that is only outdated, or has
-// no records, is not worth preserving. A replica that the broker has lost needs no quarantine.
+// A quarantine keeps a wrong replica from being served, and preserves it for diagnosis. A replica that is merely outdated, or has
+// no records, is not worth preserving, and is called dispensable. A replica that the broker has lost needs no quarantine.
 
 // refillAgainAfter is the backoff for refilling a replica that stays empty, as when the broker rejects the first batch.
 const refillAgainAfter = time.Minute
@@ -47,8 +47,8 @@ func (l *lane) quarantineReason() string {
 	return l.quarantine.pending
 }
 
-// explain adds to the report on an unready replica whether it is dispensable or still catching up. Another node needs that to
-// decide whether it may rebuild its own replica.
+// explain completes the report on a replica that is not ready, by saying whether the replica is dispensable or still catching up.
+// Another node needs to know this to decide whether it may rebuild its own replica.
 func (l *lane) explain(ctx context.Context, p repair.PartitionProof) repair.PartitionProof {
 	switch {
 	case p.Ready:
@@ -62,9 +62,9 @@ func (l *lane) explain(ctx context.Context, p repair.PartitionProof) repair.Part
 	return p
 }
 
-// ReleaseEmpty ends the quarantines of a topic's partitions whose log on the broker ends at offset 0,
-// as after the loss of its disk. They are then copied like any lost partition. It also ends those
-// whose replica an earlier one has replaced. Any goroutine may call it after Open.
+// ReleaseEmpty ends the quarantine of each partition of a topic whose log on the broker ends at offset 0, for example after the
+// broker lost its disk. Such a partition is then copied like any lost partition. ReleaseEmpty also ends a quarantine if earlier
+// files have returned and replaced the quarantined replica. Any goroutine may call it after Open.
 func (a *Applier) ReleaseEmpty(ctx context.Context, topic uint64) error {
 	if a.notes.quarantines.Rebuilding(topic) {
 		return nil
@@ -114,7 +114,7 @@ func (l *lane) releaseIfEmpty(ctx context.Context) error {
 	if found, err := l.a.notes.quarantines.End(l.tp); !found || err != nil {
 		return err
 	}
-	l.a.log.Info("the broker holds nothing of a quarantined partition: its quarantine ends, and it is filled again",
+	l.a.log.Info("a quarantined partition is empty on the broker: ending its quarantine and copying it again",
 		"topic", l.name, "partition", l.tp.Partition)
 	l.mu.Lock()
 	l.quarantine.refill = time.Now()

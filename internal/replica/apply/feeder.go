@@ -23,10 +23,10 @@ type feeder struct {
 	id  uint32
 	log Log
 
-	load   backlog.GroupLoad // of this group's lanes
+	load   backlog.GroupLoad // the memory that this group's lanes use
 	linger groupLinger
 
-	index *logindex.Index // of the entries up to cursor, for the lanes that are behind
+	index *logindex.Index // locates each partition's batches in the entries up to cursor, for lanes that are behind
 	reads *backlog.Reads
 
 	// leaderApplied is the newest applied index that a leader reported. A lane needs it if the broker's log is longer
@@ -163,7 +163,7 @@ func (f *feeder) stopLanes() {
 func (f *feeder) dispatchEntry(index uint64) error {
 	failpoint.Hit(failpoint.DispatchBefore)
 	data, err := f.log.Entry(index)
-	if f.mustSuspend() { // the entry may be another one than the state machine has applied
+	if f.mustSuspend() { // the entry may have been replaced since the state machine applied it
 		return nil
 	}
 	if err != nil {
@@ -210,11 +210,11 @@ func (f *feeder) unlock() {
 	// One write for all, because a topic may have very many partitions. A crash before it leaves stale rows, which are harmless:
 	// topic ids are never reused.
 	if err := f.a.notes.forgetClosed(closed); err != nil {
-		f.a.log.Error("cannot delete the notes about closed partitions: check the disk of data_dir", "error", err)
+		f.a.log.Error("cannot delete the stored state of deleted partitions: check the disk of data_dir", "error", err)
 	}
 }
 
-// boundIndex keeps the index as short as the Raft log, and within its memory.
+// boundIndex trims the index along with the Raft log, and moves it to a file when it exceeds its memory limit.
 func (f *feeder) boundIndex() {
 	f.index.Trim(f.log.First())
 	if err := f.index.Spill(); err != nil {

@@ -14,10 +14,13 @@ import (
 	"lockstep/kafkawire"
 )
 
-// When a log with transactions is copied from a peer, the copy begins with a flat part: committed records as non-transactional
-// batches, written under a reserved producer id, the copy producer's (see internal/replica/repair/flat.go). The broker has seen
-// no transaction there, so its last stable offset may be higher than the committed one. notes.flat says where that part ends:
-// the broker was sent only the copy producer's batches below it, and none of them above it.
+// When a log with transactions is copied from a peer, the copy begins with a flat part. In the flat part, committed records are
+// stored as non-transactional batches under a reserved producer id, called the copy producer (see
+// internal/replica/repair/flat.go). The broker sees no transaction in the flat part, so its last stable offset may be higher than
+// the committed one.
+//
+// notes.flat stores the offset at which the flat part ends. Every batch that the broker was sent below this offset is the copy
+// producer's, and no batch above it is.
 
 // noteFlatEnd updates notes.flat before an item is sent.
 func (p *pipe) noteFlatEnd(it *backlog.Item) error {
@@ -47,8 +50,8 @@ func (l *lane) setFlatEnd(end int64) error {
 	return nil
 }
 
-// lastOfFlatPart returns a substitute for the broker's last batch, if the copy producer wrote that batch and it has been
-// deleted. That happens on reconnect, which deletes the fillers of an interrupted copy.
+// lastOfFlatPart returns a substitute for the broker's last batch, if the copy producer wrote that batch and it has since been
+// deleted. The batch can be gone because a lane that reconnects deletes the fillers of an interrupted copy.
 func (l *lane) lastOfFlatPart(end int64) kafkawire.Batch {
 	if end == 0 || end > (repairLane{l}).FlatEnd() {
 		return nil
@@ -119,7 +122,7 @@ func (a *Applier) AwaitMarkers(ctx context.Context, away func(group uint32) bool
 			return nil
 		}
 		if !watch.Pause(ctx, 50*time.Millisecond) {
-			return fmt.Errorf("the broker may lack markers of %s/%d, and of %d other partitions; lockstep status says why: %w",
+			return fmt.Errorf("the broker may be missing transaction markers of %s/%d and of %d other partitions; lockstep status says why: %w",
 				all[0].Topic(), all[0].TP().Partition, len(all)-1, context.Cause(ctx))
 		}
 	}

@@ -19,23 +19,23 @@ const (
 	flushGap = time.Second
 	// foundDirsFactor multiplies flushGap for directories that were auto-detected. Their disk may serve other programs too.
 	foundDirsFactor = 15
-	// healedBytes of re-replicated data are flushed at once while there are clients. Left for the next regular flush,
-	// they would stall a Raft log on the same disk for up to a second.
+	// refillFlushBytes is the amount of re-replicated data that triggers an immediate flush while clients are active. If the data
+	// were left for the next regular flush, that flush could stall a Raft log on the same disk for up to a second.
 	healedBytes = 8 << 20
 	// flushAgain is the pause after a failed flush.
 	flushAgain = 30 * time.Second
-	// limitCheck is how often a log over its limit is checked again. Reports of other nodes may
-	// have changed.
+	// limitCheck is how often a Raft log that is over its size limit is checked again, because the other nodes may have reported
+	// progress meanwhile.
 	limitCheck = time.Second
 )
 
 var (
-	errOtherDirs   = errors.New("the broker that runs now is not known to use them")
-	errForeignDirs = errors.New("broker.log_dirs do not hold the partitions of the broker that runs now")
+	errOtherDirs   = errors.New("the running broker is not known to use these log directories")
+	errForeignDirs = errors.New("broker.log_dirs do not hold the partitions of the running broker")
 )
 
 // flusher flushes the broker's log directories, and advances the checkpoints of all Raft groups over what is on disk.
-// Only its goroutine uses its fields, except wake and healed.
+// Only its goroutine uses its fields, except wake and refilled.
 type flusher struct {
 	a    *Applier
 	wake chan struct{}             // capacity 1
@@ -43,7 +43,7 @@ type flusher struct {
 	done chan error                // the result of the running flush; capacity 1
 	gap  time.Duration
 
-	healed atomic.Int64 // bytes since the newest flush began; see noteHealed
+	healed atomic.Int64 // bytes re-replicated since the newest flush began; see noteRefilled
 
 	dirs       []string      // the broker's log directories; none: batches count as durable after TrustAfter
 	searchDone chan []string // directories that a search found; capacity 1
@@ -65,7 +65,7 @@ func newFlusher(a *Applier) *flusher {
 // nudge makes the flusher run another round. Any goroutine may call it.
 func (fl *flusher) nudge() { watch.Signal(fl.wake) }
 
-// noteHealed counts re-replicated bytes, which the broker had lost or never had. Any goroutine may call it.
+// noteRefilled counts re-replicated bytes, which the broker had lost or never had. Any goroutine may call it.
 func (fl *flusher) noteHealed(bytes int) {
 	if fl.a.cfg.Refills.Rate() > 0 && fl.healed.Add(int64(bytes)) >= healedBytes {
 		fl.nudge()
@@ -81,7 +81,7 @@ func (fl *flusher) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		timer.Stop()
 		wait := fl.round(time.Now())
-		for _, f := range fl.a.feeders { // after the round, whose time must not be stale
+		for _, f := range fl.a.feeders { // spooling is slow, so it follows the round, which needs the current time
 			if f.passCopies(ctx) && (wait == 0 || wait > limitCheck) {
 				wait = limitCheck
 			}
@@ -179,7 +179,7 @@ func (fl *flusher) flush(now time.Time) {
 		failpoint.Hit(failpoint.FlushBefore)
 		err := fl.sync(dirs)
 		failpoint.Hit(failpoint.FlushAfter)
-		// After the broker was replaced, the old one's directories are still there, perhaps on another disk.
+		// A replaced broker leaves its directories behind, perhaps on another disk. Flushing them proves nothing.
 		switch {
 		case err != nil:
 		case found && !slices.Equal(fl.a.findLogDirs(fl.a.ctx), dirs):
@@ -191,7 +191,8 @@ func (fl *flusher) flush(now time.Time) {
 	}()
 }
 
-// flushed handles the result of a flush. It covers what was applied before the flush began.
+// flushed handles the result of a flush. A successful flush makes durable only what the broker had acknowledged before the flush
+// began.
 func (fl *flusher) flushed(err error) {
 	again := fl.err != nil
 	fl.running, fl.err = false, err
@@ -204,7 +205,7 @@ func (fl *flusher) flushed(err error) {
 		return
 	}
 	if !fl.searchedAt.IsZero() && !brokerdisk.IsWriteError(err) { // auto-detected, and moved since
-		fl.a.log.Info("the broker's log directories are not where they were", "error", err)
+		fl.a.log.Info("the broker's log directories have moved", "error", err)
 		fl.dirs, fl.err = nil, nil
 		fl.a.counts.unflushed.Store(false)
 		return

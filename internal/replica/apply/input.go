@@ -13,7 +13,8 @@ import (
 // laneInput is how the feeder passes committed changes to a lane. Only the feeder uses it, with the feeder's mu held.
 type laneInput struct{ *lane }
 
-// push queues a batch from the feeder. A lane without room falls behind instead, but only between two entries.
+// push queues a batch from the feeder. If the lane has no room, it stops following the feeder instead. It does so only between
+// Raft entries, so a lane gets either all or none of an entry's batches.
 func (l laneInput) push(it backlog.Item, entryBytes int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -34,7 +35,8 @@ func (l laneInput) push(it backlog.Item, entryBytes int) {
 	l.enqueue(it)
 }
 
-// hasRoomFor applies the memory limits. A lane always has its even share, whatever the others hold. l.mu is held.
+// hasRoomFor applies the memory limits that the package comment describes. A serving lane can use its even share of the group's
+// limit, however much the other lanes hold. l.mu is held.
 func (l laneInput) hasRoomFor(it *backlog.Item) bool {
 	queued, all, limit := l.queue.Load.Bytes, l.f.load.Memory(), l.a.cfg.GroupBytes
 	switch {

@@ -45,8 +45,8 @@ type Broker interface {
 type Log interface {
 	// Entry returns the commands of an applied entry, nil if it has none (Raft's own entries).
 	Entry(index uint64) ([]byte, error)
-	// EntryPart fills into with what Entry would return from a position on, without reading or checking the rest. If it returns
-	// false, Entry tells why.
+	// EntryPart fills into with the bytes that Entry would return from position at on, without reading or checking the rest of the
+	// entry. If EntryPart returns false, a call of Entry gives the reason.
 	EntryPart(index uint64, at int, into []byte) bool
 	// First returns the index of the oldest entry that the log has, 0 if it is empty.
 	First() uint64
@@ -88,8 +88,8 @@ var (
 	ErrSkipped = errors.New("the batch's outcome is unknown on this node, which continues from a leader's snapshot")
 )
 
-// CutError is the ErrTruncated that waiters get. Every broker refused the batch at Offset. Code
-// is the local broker's Kafka error code for it, 0 if unknown.
+// TruncationError is the form of ErrTruncated that waiters get. Every broker refused the batch at Offset. Code is the Kafka error
+// code that the local broker returned for the batch, or 0 if it is unknown.
 type CutError struct {
 	Offset  int64
 	Code    int16

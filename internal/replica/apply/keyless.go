@@ -8,13 +8,15 @@ import (
 	"lockstep/fsm/partlog"
 )
 
-// A broker rejects records without a key in a compacted topic. The committed log may have such records: from before the topic
-// was compacted, or from a node that did not know the new setting yet. Kafka's cleaner would remove them, so the broker gets
-// fillers in their place: batches that only take up the offsets, and that clients never see. When the topic is no longer
-// compacted, such records stay. The parts of a transactional batch stay in its transaction, fillers too: its records may be
-// aborted, and its sequence numbers must continue.
+// A broker rejects records without a key in a compacted topic. The committed log can still contain such records, if they were
+// written before compaction was enabled, or through a node that did not know the new setting yet. Kafka's log cleaner would remove
+// them, so the broker gets fillers in their place. A filler is a batch that only uses up offsets, and that clients never see. If
+// the topic is no longer compacted, records without a key are kept.
+//
+// All parts of a split transactional batch, including the fillers, stay in the transaction. The transaction may still be aborted,
+// and its sequence numbers must have no gap.
 
-// keylessCheckCount is how many more batches are checked after the last one that had such records.
+// keylessCheckCount is how many batches are searched for records without a key, after the last batch that had one.
 const keylessCheckCount = 1000
 
 // replaceKeyless replaces the first pending batch if the broker refuses it for records without a key. If the topic is no longer

@@ -9,13 +9,14 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// An offset gap in a log copied from a peer may have been a tombstone, whose key still has a value below the gap. So a
-// copy with gaps is not served until the last values of its keys were compared with a peer's.
+// An offset gap in a peer's log may once have held a tombstone. If the local log still has a value for that key below the gap, the
+// copy would bring a deleted key back. A copy with gaps is therefore not served until the last value of each key has been compared
+// with a peer's.
 
-// keyProof is the state of that comparison for a lane. The lane's mu guards it.
+// keyComparison is the state of a lane's comparison of keys with a peer. The lane's mu guards it.
 type keyProof struct {
-	due     bool   // persisted in notes.unproved
-	gaps    uint64 // counts gaps: a comparison that began before the newest one is void
+	due     bool   // persisted in notes.uncomparedKeys
+	gaps    uint64 // counts the gaps; a comparison is void if it began before the newest gap
 	running bool
 }
 
@@ -45,7 +46,7 @@ func (l *lane) forgetGaps() error {
 	return l.a.notes.unproved.Delete(l.tp)
 }
 
-// startKeyProof compares the keys in the background, if that is due and the copy is complete. Appends continue
+// startKeyComparison compares the keys in the background, if a comparison is due and the copy is complete. Appends continue
 // meanwhile. ctx ends with the lane's connection attempt.
 func startKeyProof(ctx context.Context, l *lane) {
 	l.mu.Lock()

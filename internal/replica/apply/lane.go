@@ -38,14 +38,15 @@ const (
 	StateClosed      State = "closed"
 )
 
-// quarantined reports whether the lane waits in quarantine.
+// quarantined reports whether the replica is quarantined, which includes its rebuild.
 func (s State) quarantined() bool { return s == StateQuarantined || s == StateRebuilding }
 
 // inactive reports whether the lane takes no batches.
 func (s State) inactive() bool { return s.quarantined() || s == StateClosed }
 
-// lane is one partition's append queue to the local broker. This struct is the state that its parts share under one lock; its
-// methods maintain the invariants across parts. README.md has the legal combinations of states and flags.
+// lane is the worker that applies one partition to the local broker. This struct holds the state that the parts listed below share
+// under one lock, and its methods maintain the invariants between them. README.md lists the legal combinations of states and
+// flags.
 //
 //	laneInput      takes committed batches, truncations and snapshots from the feeder (input.go)
 //	catchUp        reads the Raft log or a peer's broker while the lane is behind the feeder (catchup.go)
@@ -88,8 +89,8 @@ type laneStatus struct {
 	attempt Attempt // as in PartitionStatus
 }
 
-// newLane returns a lane for a partition that the entry at index created. If part is given, the partition comes from
-// the checkpoint at index instead. f.mu is held.
+// newLane returns a lane for the partition that the Raft entry at index created. If part is not nil, the partition was loaded from
+// the checkpoint at index instead, and part is its state. f.mu is held.
 func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partition) *lane {
 	l := &lane{a: f.a, f: f, tp: tp, name: o.Name, compacted: f.a.topics.CompactedMark(o),
 		adopted:  adoptedLog{end: o.AdoptedEnd(tp.Partition), unhashed: o.Adopted.Unhashed(tp.Partition), gapsEnd: o.Adopted.GapsEnd(tp.Partition)},
@@ -137,8 +138,8 @@ func (l *lane) takeServed() waiters {
 	return l.waiters.reached(l.progress.acked)
 }
 
-// blocks reports whether the lane holds up a checkpoint at index, because the broker may lack a batch up to there. A
-// quarantined replica holds up nothing, because it is not served. l.mu is held.
+// blocks reports whether the lane holds back a checkpoint at index, because the broker may be missing a batch of an entry up to
+// index. A quarantined replica never holds back a checkpoint, because it is not served. l.mu is held.
 func (l *lane) blocks(index uint64) bool {
 	return !l.shown.state.inactive() && l.progress.blocks(index)
 }
@@ -189,8 +190,8 @@ func (l *lane) ready(required int64) bool {
 	return l.serves() && l.progress.acked >= max(required, l.progress.required) && !l.start.inDoubt()
 }
 
-// serves reports whether the broker's replica is correct as far as it goes. A refused batch or a pending quarantine
-// counts before the state shows it. l.mu is held.
+// serves reports whether the broker's replica is a correct prefix of the committed log. It returns false as soon as a batch is
+// refused or a quarantine is requested, even before the lane's state changes. l.mu is held.
 func (l *lane) serves() bool {
 	return l.shown.state == StateReady && l.quarantine.pending == "" && l.refusal.current == nil
 }
@@ -215,8 +216,8 @@ func (l *lane) setState(s State, reason string) {
 	}
 }
 
-// showOffline sets the lane's status to offline, with a reason. forRepair is as in Attempt. It reports whether a refused batch is
-// the reason.
+// showOffline records why the lane cannot serve its partition. forRepair becomes Attempt.ForRepair. If the broker refuses a
+// committed batch, the refusal replaces reason, and showOffline returns true.
 func (l *lane) showOffline(reason string, forRepair bool) (refused bool) {
 	l.mu.Lock()
 	s := l.shown.state
@@ -248,7 +249,7 @@ func (l *lane) status() (oldest uint64, offline *PartitionStatus) {
 		if l.progress.compared && !l.requests.restart {
 			return l.progress.oldest, nil
 		}
-		state, reason, since = StateConnecting, "compares its broker with a newer checkpoint", time.Now()
+		state, reason, since = StateConnecting, "comparing the broker's log with a newer checkpoint", time.Now()
 	}
 	return l.progress.oldest, l.addSalvage(&PartitionStatus{Topic: l.name, TopicID: l.tp.Topic, Partition: l.tp.Partition,
 		State: string(state), Reason: reason, Since: since, Attempt: l.shown.attempt})

@@ -13,8 +13,8 @@ func (c *checkpointer) pendingLimit() int {
 	return maxPending
 }
 
-// idleFactor stretches the time between two pending checkpoints, so that encoding a large state takes no more of the CPU.
-// It has a bound, because some operations wait for a checkpoint.
+// idleFactor lengthens the interval between pending checkpoints in proportion to the state's size, so that encoding a large state
+// uses no more CPU than a small one. The factor is capped, because some operations wait for a checkpoint.
 func (c *checkpointer) idleFactor() time.Duration {
 	c.pendingMu.Lock()
 	defer c.pendingMu.Unlock()

@@ -19,14 +19,14 @@ func (a *Applier) OnlyHere(ctx context.Context, tp fsm.TP) (*repair.Offsets, err
 		return new(repair.Offsets), nil
 	}
 
-	// The peers have confirmed each other without files that were away.
+	// A replica whose files have returned never counts as stale, because the peers compared their keys without those files.
 	stored, _ := a.notes.returned.Get(tp)
 	stale := repair.CauseOf(l.quarantineReason()) == repair.CauseOutdated && stored.Returns == 0
 
 	return a.fetcher.OnlyHere(ctx, repairLane{l}, stale)
 }
 
-// conflicts returns those of the partitions that this node holds.
+// conflicts returns the key conflicts of the partitions that this node hosts.
 func (a *Applier) conflicts() (all []repair.KeyConflict) {
 	if a.notes.conflicts == nil { // status is read before Open too
 		return nil
@@ -45,12 +45,12 @@ func (a *Applier) conflictOf(topic uint64) string {
 	if !slices.ContainsFunc(a.conflicts(), func(c repair.KeyConflict) bool { return c.TopicID == topic }) {
 		return ""
 	}
-	return "the brokers differ in the last values of its keys, and a rebuild would decide against this one" +
+	return "the brokers differ in the last values of its keys, and a rebuild would discard this broker's values" +
 		advice.Next + "keep all brokers' files, and decide which is right, as in docs/operating/key-conflicts.md"
 }
 
-// YieldConflicts decides a topic's conflicts against this broker, and quarantines those replicas. It returns the topic's id if
-// it has done so. Any goroutine may call it after Open.
+// QuarantineConflicts resolves a topic's key conflicts in favor of the other brokers, by quarantining the local replicas. If it
+// has quarantined a replica, it returns the topic's id. Any goroutine may call it after Open.
 func (a *Applier) YieldConflicts(topic string) (id uint64, yielded bool) {
 	copies, _ := a.fetcher.(*repair.Fetcher)
 	for _, c := range a.conflicts() {

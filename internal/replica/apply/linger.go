@@ -20,7 +20,7 @@ const (
 	// lingerEntries is how many Raft entries may overtake a lingering batch. Other nodes measure a broker's lag in
 	// entries, and must not mistake lingering for lag.
 	lingerEntries = 32
-	// followerReadFor is how long a partition counts as read after a Fetch. It is longer than a
+	// followerReadFor is how long a partition's batches do not linger after a Fetch. It is longer than a
 	// consumer lets a Fetch wait.
 	followerReadFor = 5 * time.Minute
 )
@@ -70,9 +70,9 @@ func (l *lane) unawaited(now time.Time) bool {
 		l.progress.acked >= max(l.progress.required, l.start.want)
 }
 
-// mayLinger reports whether a batch that is about to be sent may linger. It may not if the next batch could not be
-// pipelined behind it. Nor may a transactional batch: it shares no request with another transaction, and its marker
-// follows soon.
+// mayLinger reports whether a batch that is about to be sent may linger. A batch may not linger if the next batch could not be
+// pipelined behind it. A transactional batch never lingers, because it cannot share a request with another transaction, and its
+// marker follows soon.
 func (p *pipe) mayLinger(conn *connection, it *backlog.Item, now time.Time) bool {
 	l, since := p.l, p.l.a.fencedSince(now)
 	if !l.f.linger.allowed.Load() || it.Kind == partlog.Transactional || !conn.success || !conn.sess.Fences() || !p.last.Fences(it, since) || !it.IsFenced(since) {

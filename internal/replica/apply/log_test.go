@@ -213,7 +213,7 @@ func TestBrokerLogLongerThanTheCommittedLog(t *testing.T) {
 		w.dealt(1)
 		w.await("the lane waits", func() bool {
 			tr := w.applier.Status(1).Offline
-			return len(tr) == 1 && strings.Contains(tr[0].Reason, "not read that far")
+			return len(tr) == 1 && strings.Contains(tr[0].Reason, "not read the committed log that far")
 		})
 		return w
 	}

@@ -15,7 +15,7 @@ import (
 // logStart is a partition's log start offset, as committed in Raft and on the broker. Guarded by lane.mu.
 type logStart struct {
 	want    int64   // as committed
-	have    int64   // the broker was told to start there or above; 0: unknown on this connection
+	have    int64   // the broker's log start was raised to at least this offset; 0: unknown on this connection
 	waiters waiters // wait until have reaches their offset
 	refused bool    // the broker refused the last DeleteRecords
 
@@ -23,8 +23,8 @@ type logStart struct {
 	// that raised it, or the broker has deleted records by itself.
 	ahead   int64
 	aheadAt repair.Moment
-	// atConnect is set if the lane found ahead while connecting, which keeps it unready. A ready lane stays ready, because
-	// consumers have already seen this log start offset.
+	// atConnect is set if the lane saw the higher log start offset while it was connecting. The lane is then not ready. A lane
+	// that was already ready stays ready, because consumers have already seen this log start offset.
 	atConnect bool
 }
 
@@ -39,7 +39,7 @@ func (s *logStart) reached(start int64) waiters {
 	return s.waiters.reached(start)
 }
 
-// inDoubt reports whether the broker may lack records that consumers can expect.
+// inDoubt reports whether the broker may be missing records that consumers expect to find.
 func (s *logStart) inDoubt() bool { return s.atConnect && s.ahead > s.want }
 
 // noteBrokerStart notes where the broker's log starts.

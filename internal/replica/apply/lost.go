@@ -82,8 +82,8 @@ func (conn *connection) checkLost(ctx context.Context) error {
 			return err
 		}
 		if found {
-			return repair.CauseGivenUp.Errorf("offset %d: the broker has records there whose loss was accepted (offsets %d-%d), and the other brokers lack them",
-				offset, lost.From, lost.To-1)
+			return repair.CauseGivenUp.Errorf("offset %d: the broker has records whose loss was accepted (offsets %d-%d), "+
+				"and the other brokers do not have them", offset, lost.From, lost.To-1)
 		}
 	}
 	c.below = acked
@@ -116,11 +116,12 @@ func (a *Applier) GivenUp(ctx context.Context, ranges fsm.LostRanges) (bool, err
 	return false, nil
 }
 
-// checkpointsPassLost returns an error while a new replica would get lost records from this node's Raft log or spool.
+// checkpointsPassLost returns an error as long as this node's Raft log or spool still has records whose loss was accepted. A
+// rebuild must wait, or it would write those records into the new replica.
 func (a *Applier) checkpointsPassLost(topic uint64) error {
 	for _, lost := range a.lost.get().OfTopic(topic) {
 		l := a.lane(lost.TP)
-		if l == nil || !l.isQuarantined() { // the checkpoint advances regardless only of quarantined partitions
+		if l == nil || !l.isQuarantined() { // only a quarantined partition is sure not to hold the checkpoint back
 			continue
 		}
 		checkpoint, err := l.f.checkpoint()

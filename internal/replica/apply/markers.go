@@ -47,7 +47,7 @@ type storedAttempt struct {
 // markerAttempts is the retry state of a partition's newest marker.
 type markerAttempts struct {
 	storedAttempt
-	spent     bool        // the broker may still write this attempt
+	spent     bool        // the broker may still write this attempt, so it must not be reused
 	inFlight  bool        // the next response is the marker's
 	fenced    int         // how often the broker rejected it as fenced
 	pastStart bool        // the broker accepted an item from this process, so no marker of an earlier process is in doubt
@@ -133,7 +133,7 @@ func (p *pipe) handleMarkerResponse(r *broker.Result, conn *connection) error {
 		if m.fenced >= maxFencedMarkers {
 			return repair.CauseDivergent.Errorf("%v, %d times in a row, and its log has no such marker", err, m.fenced)
 		}
-		return fmt.Errorf("%w, so another attempt may have landed: %w", err, errReconnect)
+		return fmt.Errorf("%w, so an earlier attempt may have been written: %w", err, errReconnect)
 	}
 	m.fenced, conn.endCheckAt = 0, time.Now().Add(endCheckAfter)
 	if wake := p.l.requests.wake; m.endCheck == nil {
@@ -163,8 +163,8 @@ func (conn *connection) checkEnd(ctx context.Context) error {
 	return nil
 }
 
-// renewAttempts resets a marker's used-up attempts when the quarantine ends: the topic was rebuilt, or an operator has
-// checked it.
+// renewAttempts resets a marker's exhausted attempts when a quarantine ends. By then the topic has been rebuilt, or an operator
+// has checked it.
 func (p *pipe) renewAttempts() {
 	l := p.l
 	p.markers.fenced, p.wrongStable = 0, nil

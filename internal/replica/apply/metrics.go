@@ -10,10 +10,10 @@ const (
 	PathReplay     Path = "replay"     // after a start: the lane skips batches that the broker has, and appends the rest from the log
 	PathShorter    Path = "shorter"    // the broker lost acknowledged batches: the lane appends them again from the log
 	PathCopy       Path = "copy"       // the broker's log ends below the checkpoint: the lane copies the rest from a peer's broker
-	PathWiped      Path = "wiped"      // the same, and the broker's log is empty
+	PathWiped      Path = "wiped"      // like PathCopy, but the broker's log is empty
 	PathAdopt      Path = "adopt"      // another broker held the topic before it was adopted
 	PathSnapshot   Path = "rebase"     // a leader's snapshot replaced entries of the log
-	PathGiveUp     Path = "declare"    // the Raft log may be trimmed past entries that the broker lacks
+	PathGiveUp     Path = "declare"    // the Raft log may be trimmed past entries that the broker is missing
 	PathTruncate   Path = "cut"        // a batch that every broker refuses was truncated
 	PathQuarantine Path = "quarantine" // the broker's replica differs from the committed log
 )
@@ -63,10 +63,10 @@ func (a *Applier) countPath(path Path) {
 // recoveryMessages are the log messages of the paths that a lane takes.
 var recoveryMessages = map[Path]string{
 	PathReplay:  "the broker's log agrees with the raft log",
-	PathShorter: "the broker's log is shorter than it was: filling it again from the raft log",
-	PathCopy:    "the broker lacks what the raft log no longer holds: copying it from a peer's broker",
+	PathShorter: "the broker's log has become shorter: appending the lost batches again from the raft log",
+	PathCopy:    "the replica is missing records that the raft log no longer holds: copying it from a peer's broker",
 	PathWiped:   "the broker lost the partition: copying it from a peer's broker",
-	PathAdopt:   "another broker held the adopted topic: copying it from there",
+	PathAdopt:   "the topic was adopted from another broker: copying its records to this broker",
 }
 
 func (a *Applier) countRecovery(l *lane, path Path, args ...any) {

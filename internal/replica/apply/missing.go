@@ -25,8 +25,8 @@ func (a *Applier) Missing(group uint32, due uint64) (partitions []fsm.TP, all bo
 	return partitions, false
 }
 
-// misses reports whether the broker may lack a batch up to the entry at index due. unwritten says that the partition has never
-// had a record.
+// misses reports whether the broker may be missing a batch of an entry up to index due. unwritten says that the partition has
+// never had a record.
 func (l *lane) misses(due uint64, unwritten bool) bool {
 	oldest, offline := l.status()
 	if offline == nil {

@@ -15,8 +15,8 @@ import (
 type notes struct {
 	file *store.File
 
-	// truncations of each partition. After a restart, the Raft log is replayed, so a rejected batch is read before its
-	// truncation. The broker must not get that batch, even if it would accept it now.
+	// truncations has each partition's truncations. When the Raft log is replayed after a restart, a refused batch is read before
+	// the entry that truncates it. This table keeps the batch from reaching the broker, which might accept it now.
 	truncations *store.Table[fsm.TP, backlog.Truncations]
 	// refusals has each partition's newest rejected batch. A leader's snapshot may skip that batch's entry before it is
 	// truncated. Then only this table says that the broker never had it. The row is deleted before this node reports that the
@@ -27,22 +27,22 @@ type notes struct {
 	copied      *store.Table[fsm.TP, uint64]
 	flat        *store.Table[fsm.TP, uint64] // end of the part copied without its transactions; see flatcopy.go
 	quarantines *store.Quarantines
-	// attempts are the newest attempts of markers that were in doubt; see markers.go.
+	// attempts has the newest attempt to write a marker whose outcome was unknown; see markers.go.
 	attempts *store.Table[fsm.TP, storedAttempt]
-	// returned are the partitions whose replica was away; see returned.go.
+	// returned has the partitions whose files disappeared from the broker and came back; see returned.go.
 	returned *store.Table[fsm.TP, storedReturn]
-	// independent and conflicts are what is known of compacted replicas; see repair.Standing.
+	// independent and conflicts record how far each compacted replica is trusted when keys differ; see package repair.
 	independent *store.Table[fsm.TP, bool]
 	conflicts   *store.Table[fsm.TP, repair.StoredConflict]
-	// unproved are the partitions whose keys must be compared with a peer's; see keyproof.go.
+	// uncomparedKeys has the partitions whose keys must be compared with a peer's; see keyproof.go.
 	unproved *store.Table[fsm.TP, struct{}]
-	proving  sync.Mutex // held while a lane's keyProof and unproved change together
+	proving  sync.Mutex // held while a lane's keyComparison and uncomparedKeys change together
 }
 
 // open opens the file and reads the notes. The caller closes the file, also after an error.
 func (n *notes) open(path string) (err error) {
 	if n.file, err = store.Open(path); err != nil {
-		return fmt.Errorf("open the bindings of topics to the broker's: %w", err)
+		return fmt.Errorf("open the database of topic bindings: %w", err)
 	}
 	if n.truncations, err = store.OpenTable[fsm.TP](n.file, "cuts", store.JSON[backlog.Truncations]()); err != nil {
 		return err

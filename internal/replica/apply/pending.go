@@ -16,7 +16,7 @@ func (p *pipe) take() []backlog.Item {
 	return l.queue.Take()
 }
 
-// oldest returns the Raft index of the oldest batch that the broker lacks, 0 if none. The lane's mu is held.
+// oldest returns the Raft index of the oldest batch that the broker is missing, 0 if none. The lane's mu is held.
 func (p *pipe) oldest() uint64 {
 	switch l := p.l; {
 	case len(p.pending) > 0:

@@ -13,7 +13,7 @@ import (
 	"lockstep/internal/sys/mutant"
 )
 
-// maxSequenceRefusals sequence errors in a row, without progress, show that reconnecting does not help.
+// maxSequenceRefusals is the number of consecutive sequence errors after which the lane quarantines the partition.
 const maxSequenceRefusals = 5
 
 // lateAppends is how long a lane waits after a lost connection if the broker does not recognise duplicates: it may still append
@@ -153,7 +153,7 @@ func (p *pipe) work(ctx context.Context, conn *connection) (awaited <-chan struc
 		return awaited, err
 	}
 	if !conn.wayChosen {
-		return awaited, nil // a batch that has come meanwhile wakes the lane
+		return awaited, nil // there is nothing to send yet, and the first batch wakes the lane
 	}
 	if p.oldRefusal {
 		_, awaited = p.l.f.leaderApplied.Changed()
@@ -164,8 +164,8 @@ func (p *pipe) work(ctx context.Context, conn *connection) (awaited <-chan struc
 	return awaited, conn.checkEnd(ctx)
 }
 
-// updateState sets the lane's state. barred, if not empty, is why the broker must not host the partition. After a copy from a
-// peer it may ask to reconnect, which deletes the leading fillers and compares the last stable offset.
+// updateState sets the lane's state. txnUnsupported, if not empty, is why the broker must not host the partition. After a copy it
+// may return errReconnect, because reconnecting deletes the leading fillers and compares the last stable offset.
 func (p *pipe) updateState(ctx context.Context, barred string) error {
 	l := p.l
 	missing := l.f.log.Missing()
@@ -197,7 +197,7 @@ func (p *pipe) updateState(ctx context.Context, barred string) error {
 		}
 	}
 	if done {
-		l.a.log.Info("copied what the broker lacked", "topic", l.name, "partition", l.tp.Partition, "group", l.f.id)
+		l.a.log.Info("copied the records that the broker was missing", "topic", l.name, "partition", l.tp.Partition, "group", l.f.id)
 	}
 	if len(p.pending) == 0 {
 		p.advance(l.progress.acked, backlog.Load{})
@@ -300,7 +300,7 @@ func (p *pipe) handleResponse(r *broker.Result, conn *connection) error {
 		case permanent && p.replaceKeyless(ref, conn):
 			return fmt.Errorf("%w: the broker rejects records without a key in a compacted topic", errReconnect)
 		case permanent && p.pending[0].Copied:
-			return repair.CauseRefused.Errorf("%v at offset %d: this broker refuses what the others hold", ref, p.pending[0].Base)
+			return repair.CauseRefused.Errorf("%v at offset %d: this broker refuses a batch that the other brokers have", ref, p.pending[0].Base)
 		case permanent:
 			p.holdRefused(ref)
 		case ref.badSequence():

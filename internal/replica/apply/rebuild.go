@@ -13,18 +13,18 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
-// A rebuild deletes a topic on this broker and creates it again, because a broker's log cannot be truncated. Then its lanes
-// copy everything from a peer. That is safe only while the other copies are complete. The caller ensures that, under the
-// topic's rebuild lock in the catalog.
+// A rebuild deletes a topic on this broker and creates it again, because a broker's log cannot be truncated. The topic's lanes
+// then copy everything from a peer. This is safe only while the other replicas are complete, which the caller ensures while it
+// holds the topic's rebuild lock in the catalog.
 //
-// What a restart finds after a crash (the mark is the stored flag that a rebuild began):
+// The table shows what a node finds if it crashes at each step. The mark is the stored flag that a rebuild has begun.
 //
 //	before the mark       the quarantine; this node may still have the rebuild lock
-//	records saved         the same; the next attempt saves them again, and replaces those files
+//	records saved         the quarantine; the next attempt saves the records again, and replaces their files
 //	mark written          the quarantine and the mark: the old copy may be deleted; the rebuild runs again
-//	topic deleted         the same, and a binding without a topic. Lanes that were not quarantined create
+//	topic deleted         as above, and a binding without a topic. Lanes that were not quarantined create
 //	                      the topic again (path wiped); the rebuild deletes it again
-//	topic created, bound  the same: the empty topic is deleted and created once more
+//	topic created, bound  the quarantine and the mark: the empty topic is deleted and created once more
 //	quarantine deleted    the lanes connect to an empty topic and copy; then the rebuild lock ends
 
 // holdTimeout ends an attempt whose broker is down, so that the rebuild lock is free for other nodes.
@@ -79,15 +79,16 @@ type RebuildOptions struct {
 
 	// Confirm checks the other replicas once more, because the search for those records may have taken hours. It may be nil.
 	Confirm func(context.Context) error
-	// Unfinished keeps the search of a failed call for the next one with the same options. It may be nil.
+	// Unfinished keeps the search state of a failed call, so that the next call with the same options resumes it. It may be nil.
 	Unfinished *saved.Unfinished
 	// Searched is told the progress of the search. It may be nil.
 	Searched func(share float64, left time.Duration)
 }
 
-// Rebuild deletes the local broker's copy of a topic, so that its partitions are copied from the other nodes' brokers. First it
-// saves the records that those lack. It returns once the new topic's id is stored, before any copying. After an error it may be
-// called again. The caller holds the topic's rebuild lock (fsm.TakeRebuild), and has checked that the other copies are complete.
+// Rebuild deletes the local broker's replica of a topic, so that its partitions are copied from the other nodes' brokers. It first
+// saves the records that no other broker has. It returns once the new topic's id is stored, before any copying, and may be called
+// again after an error. The caller holds the topic's rebuild lock (fsm.TakeRebuild), and has checked that the other replicas are
+// complete.
 func (a *Applier) Rebuild(ctx context.Context, topic uint64, o RebuildOptions) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer context.AfterFunc(a.ctx, func() { cancel(ErrClosed) })()
@@ -198,8 +199,8 @@ func (a *Applier) recreateTopic(ctx context.Context, held *topics.Locked) error 
 	return err
 }
 
-// awaitQuarantined returns when no quarantine of the topic is pending. Otherwise a lane could
-// report a fault of the old copy after the new one was created.
+// awaitQuarantined waits until every requested quarantine of the topic has begun. Otherwise a lane could quarantine the new
+// replica for damage that was found in the old one.
 func (a *Applier) awaitQuarantined(ctx context.Context, topic uint64) error {
 	for {
 		_, changed := a.changes.Changed()

@@ -29,7 +29,8 @@ type appendError struct {
 func (e *appendError) Error() string {
 	s := fmt.Sprintf("the broker refused an append with error %d %s", e.code, advice.Defuse(e.message))
 	if e.ofTransaction && broker.Verifies(e.code) {
-		s += "; it seems to verify transactions, and the node turns that off" + advice.Next + "if this stays, run lockstep doctor on that machine"
+		s += "; the broker seems to verify transactions, which the node turns off" +
+			advice.Next + "if the error persists, run lockstep doctor on that machine"
 	}
 	return s
 }

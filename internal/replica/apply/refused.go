@@ -16,7 +16,7 @@ import (
 // laneRefusal tracks the committed batches that the broker rejected in a lane. Guarded by lane.mu.
 type laneRefusal struct {
 	current *Refusal       // the batch that the broker refuses, nil if none
-	saved   *storedRefusal // the newest batch that the broker refused and still lacks; nil: none
+	saved   *storedRefusal // the newest batch that the broker refused and has not accepted since; nil: none
 	votes   backlog.TruncationVotes
 }
 
@@ -41,11 +41,11 @@ func (r *Refusal) String() string {
 
 func (r *Refusal) Batch() Batch { return Batch{TP: r.TP, Offset: r.Offset, Index: r.Index} }
 
-// Unexplained reports whether the error is UNKNOWN_SERVER_ERROR. The broker may be at fault, so the lane retries.
+// Unexplained reports whether the error is UNKNOWN_SERVER_ERROR. The cause may be in the broker, so the lane retries.
 func (r *Refusal) Unexplained() bool { return r.Code == kerr.UnknownServerError.Code }
 
-// holdRefused keeps only the refused batch, to try it again, and stops all input. A truncation
-// may remove what follows.
+// holdRefused keeps the refused batch for a retry, drops all later batches, and stops the lane's input. The later batches are not
+// worth keeping, because a truncation may remove them.
 func (p *pipe) holdRefused(ref *appendError) {
 	l := p.l
 	it := p.pending[0]
@@ -77,8 +77,7 @@ func (p *pipe) holdRefused(ref *appendError) {
 	}
 }
 
-// Refusals lists every batch that the local broker refuses, or refused before a restart and
-// still lacks.
+// Refusals lists every batch that the local broker refuses, or refused before a restart and has not accepted since.
 func (a *Applier) Refusals() []Refusal {
 	a.mu.RLock()
 	defer a.mu.RUnlock()

@@ -277,7 +277,7 @@ func TestRefusedCopy(t *testing.T) {
 	w.broker.start()
 	w.refuse(tpA, kerr.MessageTooLarge, -1)
 	w.start()
-	w.wantQuarantine(tpA, "what the others hold")
+	w.wantQuarantine(tpA, "a batch that the other brokers have")
 }
 
 // A pending quarantine and a refusal count before the state shows them.

@@ -134,9 +134,9 @@ func (h scrubHost) CheckTopic(ctx context.Context, tp fsm.TP) {
 	if now, _, serves := (repairLane{l}).View(); !served || !serves || now != before {
 		return
 	}
-	h.a.log.Named("scrub").Warn("the broker's topic is not the one that this node made: its partitions reconnect", "topic", l.name)
+	h.a.log.Named("scrub").Warn("the broker's topic is not the one that this node created: reconnecting its partitions", "topic", l.name)
 	for _, o := range h.a.lanesOf(tp.Topic) {
-		repairLane{o}.Reconnect("the broker's topic is another one")
+		repairLane{o}.Reconnect("the broker's topic was deleted or replaced")
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// readOn queues the partition's batches after the state in r, until the lane can follow the feeder again. It finds them by the
-// feeder's index, and reads nothing else of the Raft log.
+// replayLog queues the partition's batches that follow the state in r, until the lane can follow the feeder again. It locates the
+// batches through the feeder's index, and reads no other part of the Raft log.
 func (c catchUp) readOn(ctx context.Context, r *resume) error {
 	f := c.l.f
 	for {
@@ -61,8 +61,9 @@ func (c catchUp) replay(ctx context.Context, r *resume, ref *logindex.Ref) error
 	return c.awaitGroupMemory(ctx)
 }
 
-// awaitGroupMemory waits until the batch that was just queued is within the Raft group's memory, or on the broker. A catch-up calls
-// it before it lets the next lane read, because an empty queue always takes one batch, and there may be thousands of lanes.
+// awaitGroupMemory waits until the batch that was just queued fits in the Raft group's memory limit, or has reached the broker. A
+// catch-up calls it before it lets the next lane read. An empty queue always accepts one batch, so thousands of lanes could
+// otherwise exceed the limit by one batch each.
 func (c catchUp) awaitGroupMemory(ctx context.Context) error {
 	if c.l.f.load.Memory() > c.l.a.cfg.GroupBytes {
 		return c.awaitRoom(ctx)
@@ -95,7 +96,8 @@ func (c catchUp) awaitRoom(ctx context.Context) error {
 	}
 }
 
-// rejoin switches the lane back to the feeder, if that has found nothing for it after an entry.
+// rejoin switches the lane back to the feeder, if the feeder has dispatched no batch of the partition since the entry at index
+// after.
 func (c catchUp) rejoin(after uint64) (bool, error) {
 	l, f := c.l, c.l.f
 	f.mu.Lock()

@@ -11,19 +11,23 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A replica that was away and returns (topics/returned.go) is continued like any that lags, from the Raft log or a peer. It is
-// served only after all of it was compared with the committed hashes. Continuing comes first, for two reasons: only the committed
-// log end has a hash that covers every batch, and a long comparison must not hold up the Raft group's checkpoint.
+// A replica returns when the broker gets earlier files back, for example from a remounted volume (topics/returned.go). Like any
+// lagging replica, it is brought up to date from the Raft log or a peer. It is served only after all of it has been compared with
+// the committed hashes.
+//
+// The replica catches up before it is compared, for two reasons. Only the committed log end has a hash that covers every batch,
+// and a long comparison must not hold back the Raft group's checkpoint.
 
 // storedReturn is what a partition must remember about its replica's newest return.
 type storedReturn struct {
-	// Returns is topics.Binding.Returns. While it is lower, the partition's quarantine and notes describe another replica.
+	// Returns is the value of topics.Binding.Returns that the lane has handled. While it is lower than the binding's value, the
+	// partition's quarantine and notes describe the replica that was replaced.
 	Returns uint64 `json:"returns,omitempty"`
 	// Uncompared says that the replica has not passed the comparison yet.
 	Uncompared bool `json:"uncompared,omitempty"`
-	// Fault is the reason for which the replica was quarantined when it went away.
+	// Fault is the reason for which the replica was quarantined when its files disappeared.
 	Fault string `json:"fault,omitempty"`
-	// Suspect says that a quarantined replica vanished, and no topic id would show its return.
+	// Suspect says that a quarantined replica disappeared, and that its return could not be detected by its topic id.
 	Suspect bool `json:"suspect,omitempty"`
 }
 
@@ -65,7 +69,7 @@ func (n *notes) notedPartitions(topic uint64, b topics.Binding) []fsm.TP {
 
 func (n *notes) ofReplica(tp fsm.TP, b topics.Binding) topics.ReplicaNotes {
 	stored, _ := n.returned.Get(tp)
-	if stored.Returns != b.Returns { // it leaves again before its lane has seen it
+	if stored.Returns != b.Returns { // the replica is being replaced again before its lane has handled its return
 		return b.NotesAtReturn(tp.Partition)
 	}
 
@@ -77,7 +81,7 @@ func (n *notes) ofReplica(tp fsm.TP, b topics.Binding) topics.ReplicaNotes {
 	return notes
 }
 
-// editReturn changes the partition's storedReturn. Only the lane's goroutine calls it, unless that waits in a quarantine.
+// editReturn changes the partition's storedReturn. Other goroutines may call it only while the lane is quarantined.
 func (l *lane) editReturn(edit func(*storedReturn)) error {
 	old, _ := l.a.notes.returned.Get(l.tp)
 	stored := old
@@ -92,8 +96,8 @@ func (l *lane) editReturn(edit func(*storedReturn)) error {
 	return nil
 }
 
-// followBinding makes the lane start over if an earlier replica was bound again, with the notes about that replica. The lane has
-// a permit.
+// followBinding restarts the lane at the checkpoint if an earlier replica has been bound again, and restores the notes that were
+// kept about that replica. The lane holds a permit to append.
 func (p *pipe) followBinding() error {
 	l := p.l
 	b, _ := l.a.topics.Binding(l.tp.Topic)
@@ -106,7 +110,7 @@ func (p *pipe) followBinding() error {
 	if err := l.setFlatEnd(int64(notes.FlatEnd)); err != nil {
 		return err
 	}
-	noteKeys := l.forgetGaps // they were those of the copy that stood in its place
+	noteKeys := l.forgetGaps // the noted gaps belong to the replica that has just been replaced
 	if notes.Unproved {
 		noteKeys = l.noteGap
 	}
@@ -123,8 +127,8 @@ func (p *pipe) followBinding() error {
 func (conn *connection) checkReturn() error {
 	p, l := conn.p, conn.p.l
 
-	// Files may also return under the same topic id, as with ZooKeeper, or without any. A copy would wait for ever for batches
-	// that the broker has again.
+	// Files may also return under the same topic id, as with ZooKeeper, or without an id. The only sign is then a log that is
+	// longer than what the lane has sent. The lane must restart, or its copy would wait forever for batches that the broker has.
 	l.mu.Lock()
 	grown := l.copying.target > 0 && conn.end > p.sentEnd
 	l.mu.Unlock()
@@ -148,7 +152,7 @@ func (conn *connection) checkReturn() error {
 	}
 
 	returned := (stored.Uncompared || stored.Suspect) && conn.end > 0
-	if returned { // the standing is that of the files which stood in their place
+	if returned { // the stored trust was earned by the files that have just been replaced
 		if err := l.copying.standing.Mixed(); err != nil {
 			return err
 		}
@@ -201,7 +205,7 @@ func (l *lane) compare(ctx context.Context, c *comparison) {
 	watch.Signal(l.requests.wake)
 }
 
-// releaseReturned ends the quarantines of a topic that are not about the replica which the broker has now.
+// releaseReturned ends those quarantines of a topic that concern a different replica from the one that the broker has now.
 func (a *Applier) releaseReturned(ctx context.Context, topic uint64) error {
 	bound := false
 	for _, l := range a.lanesOf(topic) {
@@ -246,14 +250,14 @@ func (l *lane) releaseIfReturned() error {
 		return err
 	}
 
-	l.a.log.Info("the broker has this node's replica again: the quarantine ends, and the replica is compared with the committed log",
+	l.a.log.Info("this node's replica has returned to the broker: ending the quarantine, and comparing the replica with the committed log",
 		"topic", l.name, "partition", l.tp.Partition)
 	l.endQuarantine()
 	return nil
 }
 
-// noteVanished is called before a quarantine ends because the broker has lost the replica. Unless a topic id would give the
-// replica away, the next log that the lane finds is compared.
+// noteVanished is called before a quarantine ends because the broker has lost the replica. If the replica's return could not be
+// detected by its topic id, the lane must compare the next log that it finds in full.
 func (l *lane) noteVanished() error {
 	b, _ := l.a.topics.Binding(l.tp.Topic)
 	q, found := l.a.notes.quarantines.Get(l.tp)

@@ -13,8 +13,9 @@ type Salvage struct {
 	Short bool `json:"short,omitempty"`
 }
 
-// lastReplica is appended to the status reason of such a partition.
-const lastReplica = "; no other node has a complete replica: bring back one that has or a broker's earlier files, or see lockstep accept-loss"
+// lastReplica is appended to the status reason of a partition that has a Salvage.
+const lastReplica = "; no other node has a complete replica: " +
+	"bring back a node that has one, restore a broker's earlier files, or see lockstep accept-loss"
 
 // addSalvage adds the Salvage, if any, to the status of a quarantined or copying partition. l.mu is held.
 func (l *lane) addSalvage(p *PartitionStatus) *PartitionStatus {

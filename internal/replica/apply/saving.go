@@ -19,7 +19,8 @@ type saving struct {
 // SaveTo makes rebuilds save the records that no other broker has. It is called at most once, before Open.
 func (a *Applier) SaveTo(store *saved.Store, b saved.Broker) { a.saving = saving{store, b} }
 
-// TopicToSearch reports false if the topic is deleted. Any goroutine may call it after SaveTo, CopyFrom and Open.
+// TopicToSearch describes a topic for the search for records that no other broker has. It returns false if the topic has been
+// deleted. Any goroutine may call it after SaveTo, CopyFrom and Open.
 func (a *Applier) TopicToSearch(id uint64) (saved.Topic, bool) {
 	open := a.topics.Opened(id)
 	if open == nil {
@@ -90,8 +91,9 @@ func (a *Applier) searchUnlocked(ctx context.Context, topic uint64, search *save
 	return search.Read(ctx)
 }
 
-// finishSearch saves what a topic has at last. Somebody may write to the broker at any time, and a record that it
-// acknowledged after the last read would be deleted. So it refuses writes from now on.
+// finishSearch reads the rest of a topic and commits the saved records. Another program may write to the broker at any time, and a
+// record that arrived after the last read would be deleted unsaved. The broker is therefore made to refuse writes before the last
+// read.
 func finishSearch(ctx context.Context, search *saved.Search, held *topics.Locked) error {
 	if err := search.Read(ctx); err != nil {
 		return err

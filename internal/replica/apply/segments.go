@@ -10,10 +10,10 @@ import (
 	"lockstep/internal/replica/apply/loading"
 )
 
-// A lane whose topic is being loaded from segment files appends nothing. It counts as one that copies, so its new batches wait
-// in the Raft log and the spool. Its next connection starts over. Package loading has the rest.
+// A lane appends nothing while its topic is being loaded from segment files. The lane counts as copying, so its new batches wait
+// in the Raft log and the spool. Its next connection restarts at the checkpoint. Package loading describes the mechanism.
 
-// loadPatience is loading.Config.Patience. It outlasts the restart of a peer.
+// loadStallTimeout is the value of loading.Config.StallTimeout. It is longer than a peer needs to restart.
 const loadPatience = 30 * time.Second
 
 var errLoadEnded = fmt.Errorf("the load of segment files has ended: %w", errReconnect)
@@ -46,14 +46,14 @@ func (conn *connection) awaitedLoad(ctx context.Context) (<-chan struct{}, error
 	}
 }
 
-// lacksBatches reports whether the lane has or awaits batches for the broker.
+// hasBatchesToWrite reports whether the lane has queued batches, or must copy some from a peer.
 func (l *lane) lacksBatches() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.copying.target > 0 || l.queue.Load.Batches > 0
 }
 
-// join stops the lane's input, and stages what only peers have.
+// join makes the lane take part in a load. It stops the lane's input, and starts to stage the batches that only peers have.
 func (p *pipe) join(ctx context.Context, load *loading.Load) error {
 	l := p.l
 	want, err := l.stateToStage()
@@ -73,7 +73,8 @@ func (p *pipe) join(ctx context.Context, load *loading.Load) error {
 	return nil
 }
 
-// stateToStage returns the partition's state where its spool or its Raft log begins, nil if the log was empty there.
+// stateToStage returns the partition's state at the start of its spool or, without a spool, at the checkpoint. The batches below
+// this state must come from a peer. It returns nil if the partition had no batches at that point.
 func (l *lane) stateToStage() (*fsm.Partition, error) {
 	checkpoint, err := l.f.checkpoint()
 	if err != nil {
@@ -115,7 +116,7 @@ func (a *Applier) copyNeed(tp fsm.TP) loading.Need {
 	state, barred := l.shown.state, l.progress.barred
 	l.mu.Unlock()
 	switch {
-	case state.quarantined(): // that of an empty replica ends within seconds
+	case state.quarantined(): // the quarantine of an empty replica ends within seconds
 		return loading.Unknown
 	case unwritten || barred || state == StateClosed:
 		return loading.Nothing

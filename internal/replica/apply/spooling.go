@@ -14,11 +14,11 @@ import (
 	"lockstep/internal/replica/apply/spool"
 )
 
-// A checkpoint passes a lane that copies from a peer, once the lane's batches up to there are synced to the spool. So this
-// node's disks have every batch at all times: in the Raft log, in the spool, or on the broker.
+// A checkpoint may pass a lane that is copying from a peer, once the lane's batches up to the checkpoint are synced to the spool.
+// Every batch therefore stays on this node's disks at all times: in the Raft log, in the spool, or on the broker.
 
 const (
-	// Checkpoints pass copies when the Raft log holds limit/spoolShare. A short copy needs no spool.
+	// Spooling begins when the Raft log has reached 1/spoolShare of its size limit, so a short copy needs no spool.
 	spoolShare = 8
 	// spoolAgain is the pause after the spool could not be written.
 	spoolAgain = 5 * time.Second
@@ -27,10 +27,10 @@ const (
 // spooler is a Raft group's spool. Only the flusher uses due and failedAt.
 type spooler struct {
 	*spool.Spool
-	reads    *backlog.Reads // not the feeder's: these wait for the throttle, and other topics must not
+	reads    *backlog.Reads // separate from feeder.reads, so that throttled reads do not delay other topics
 	limit    atomic.Int64
 	problem  atomic.Pointer[string]
-	due      *pendingCheckpoint // durable but for its copies; nil: none
+	due      *pendingCheckpoint // durable except for the batches that must be spooled; nil: none
 	failedAt time.Time
 }
 
@@ -69,20 +69,21 @@ func (f *feeder) spoolStatus() *SpoolStatus {
 	return s
 }
 
-// belowCheckpoint reports whether the broker is known to lack batches that the Raft log does not keep for it. l.mu is held.
+// belowCheckpoint reports whether the broker is known to be missing batches from before the checkpoint, which the Raft log no
+// longer retains for it. l.mu is held.
 func (l *lane) belowCheckpoint() bool {
 	p := &l.progress
 	return !p.barred && (p.acked < l.copying.target || l.copying.load != nil || p.compared && p.blocks(l.f.cache.checkpointIndex.Load()))
 }
 
-// passesCopies reports whether checkpoints should pass the lanes that copy. While the spool cannot be written they stay
-// pending, so that giveUpEntries finds one that the other brokers have reached.
+// shouldSpool reports whether checkpoints should pass the lanes that are copying. While the spool cannot be written, the
+// checkpoints stay pending, so that forceCheckpoint can find one that the other brokers have reached.
 func (f *feeder) passesCopies() bool {
 	held, limit := f.log.Bytes()
 	return limit > 0 && held > limit/spoolShare && f.spool.problem.Load() == nil || f.spool.full()
 }
 
-// releaseSpool deletes what the broker has on disk, now that c is durable.
+// releaseSpool deletes the spooled batches that the broker has on disk, now that c is durable.
 func (f *feeder) releaseSpool(c *pendingCheckpoint) {
 	if c.index < f.cache.checkpointIndex.Load() {
 		return
@@ -92,7 +93,8 @@ func (f *feeder) releaseSpool(c *pendingCheckpoint) {
 	}
 }
 
-// passCopies saves the checkpoint that waits for the spool. It reports whether the flusher must call it again soon.
+// spoolDueCheckpoint writes the batches of the copying lanes to the spool, and then saves the checkpoint that was waiting for
+// them. It reports whether the flusher must call it again soon.
 func (f *feeder) passCopies(ctx context.Context) (again bool) {
 	s := &f.spool
 	hasRoom := f.makeSpoolRoom()
@@ -119,7 +121,7 @@ func (f *feeder) passCopies(ctx context.Context) (again bool) {
 	return true
 }
 
-// retakeIfCopied makes the checkpoint that waits for the spool a pending one again, if the copies have ended meanwhile.
+// requeueIfCopied returns the checkpoint that waits for the spool to the pending list, if the copies have ended meanwhile.
 func (f *feeder) retakeIfCopied() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -136,7 +138,8 @@ func (f *feeder) retakeIfCopied() {
 	f.a.flusher.nudge()
 }
 
-// makeSpoolRoom reports whether the spool may grow. A full one is given up by the same rule as a full Raft log.
+// makeSpoolRoom reports whether the spool may grow. It discards files of a full spool under the same condition as entries of a
+// full Raft log: a majority of the other brokers must have the batches on disk.
 func (f *feeder) makeSpoolRoom() bool {
 	cfg, held, limit := &f.a.cfg, f.spool.Bytes(), int64(math.MaxInt64)
 	if held == 0 {
@@ -151,11 +154,11 @@ func (f *feeder) makeSpoolRoom() bool {
 	case held <= limit:
 		return true
 	case !f.mayGiveUp() || !cfg.OthersDurable(f.id, 1):
-		// The leader refuses further batches of these partitions. Those that it has committed must still leave the Raft log.
+		// The leader rejects new batches for these partitions, but those already committed must still leave the Raft log.
 		_, logLimit := f.log.Bytes()
 		return held-limit <= logLimit
 	case !cfg.OthersDurable(f.id, f.cache.checkpointIndex.Load()):
-		return false // the checkpoint stays, so their next flush passes it
+		return false // the checkpoint stays where it is, so the other brokers pass it with their next flush
 	}
 
 	err := f.spool.Shrink(limit / 2)

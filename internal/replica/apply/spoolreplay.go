@@ -14,8 +14,9 @@ import (
 
 var errSpoolUnusable = errors.New("the spool does not continue the broker's log")
 
-// copyUp queues the batches from r.pos up to the log end offset of the state in r. Peers are asked only for what precedes the
-// spool, so a copy's end stays where it was when the copy began, and for what a damaged file had.
+// copyMissing queues the batches from r.pos up to the log end offset of the state in r. It reads them from the spool where it can,
+// and asks peers only for batches that precede the spool or were in a damaged file. The range to copy from peers therefore does
+// not grow while producers write.
 func (c catchUp) copyUp(ctx context.Context, r *resume) error {
 	l, want := c.l, r.state(c.l.tp)
 	for from := r.pos; from < want.NextOffset; from = l.f.spool.NextFile(l.tp, max(from, r.pos)) {
@@ -57,8 +58,8 @@ func (c catchUp) copyWithSpool(ctx context.Context, r *resume, want *fsm.Partiti
 	return nil
 }
 
-// replaySpooled queues the spool's next item, or makes it previous if the broker has it. Lanes take turns, or each would keep a
-// batch in memory while it waits for the throttle.
+// replaySpooled queues the spool's next item. If the broker already has the item, it is only stored in previous. Lanes take turns,
+// because each lane would otherwise keep a batch in memory while it waits for the throttle.
 func (c catchUp) replaySpooled(ctx context.Context, r *resume, spooled *spool.Reader, replay *repair.Replay, previous *backlog.Item) error {
 	f := c.l.f
 	if err := c.awaitRoom(ctx); err != nil {

@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/sys/advice"
 )
 
-// adviceBarred replaces the usual advice to restart the broker, because serial mode outlasts a restart.
+// adviceTxnUnsupported replaces the usual advice to restart the broker, because serial mode outlasts a restart.
 const adviceBarred = "fix or replace that broker, as docs/reference/brokers.md says. If it is in serial mode and the cause is gone, " +
 	"delete the topic lockstep-scratch on it, and restart its node"
 
@@ -42,7 +42,7 @@ func (conn *connection) compareStable(ctx context.Context) error {
 		return nil
 	}
 	p.wrongStable = &stableFinding{conn.end, got}
-	why := fmt.Sprintf("the broker's stable offset is %d at log end offset %d, committed is %d", got, conn.end, want.Offset)
+	why := fmt.Sprintf("the broker's last stable offset is %d at log end offset %d, but the committed one is %d", got, conn.end, want.Offset)
 	if before == nil || *before != *p.wrongStable {
 		return fmt.Errorf("%s: %w", why, errReconnect)
 	}
@@ -59,9 +59,9 @@ func (conn *connection) committedStable() backlog.StableAfter {
 	return backlog.StableAfter{}
 }
 
-// whyBarred returns why the broker must not host the partition, or "". A broker that failed the transaction self-test (package
-// examine) could write a marker twice, or show aborted records. examined is closed when the result may have changed; it is nil
-// for a partition without transactions.
+// whyTxnUnsupported returns why the broker must not host the partition, or "". A broker that failed the transaction self-test
+// (package examine) could write a marker twice, or show aborted records. examined is closed when the result may have changed. It
+// is nil for a partition without transactions.
 func (l *lane) whyBarred() (why string, examined <-chan struct{}) {
 	l.mu.Lock()
 	transactions := l.history.transactions

@@ -50,7 +50,7 @@ func TestWrongStableOffset(t *testing.T) {
 			w.settled()
 			w.played.do(w.played.log("a", 0).forgetOpen)
 			c.again(w)
-			w.wantQuarantine(tpA, "stable offset is 11 at log end offset 11, committed is 6")
+			w.wantQuarantine(tpA, "stable offset is 11 at log end offset 11, but the committed one is 6")
 			if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); err != nil {
 				t.Fatal(err)
 			}

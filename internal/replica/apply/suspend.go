@@ -15,8 +15,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A feeder whose Raft group is suspended has no lanes, so the broker's replicas are neither written nor served. Afterwards it
-// begins at the checkpoint, as after a restart.
+// A Raft group is suspended while its state machine is not trusted. Its feeder then has no lanes, so the broker's replicas are
+// neither written nor served. When the suspension ends, the feeder resumes at the checkpoint, as after a restart.
 
 // suspension is the part of a feeder that follows Log.Suspended.
 type suspension struct {
@@ -24,7 +24,7 @@ type suspension struct {
 	requested atomic.Bool // begin at the checkpoint, although the Raft group is not suspended
 
 	// Only the feeder's goroutine uses these.
-	reader          topics.LogReader // of the deletions since the last suspension
+	reader          topics.LogReader // owns the topic deletions since the last suspension
 	cancelDeletions context.CancelFunc
 }
 
@@ -46,8 +46,8 @@ func (f *feeder) renewReader() {
 	f.suspension.cancelDeletions = cancel
 }
 
-// suspend drops the lanes and the pending deletions of topics, and returns when the Raft group is no longer suspended. If a
-// deletion was right, the replay of the log repeats it, or the catalog does.
+// suspend drops the lanes, cancels the pending deletions of topics, and returns when the Raft group is no longer suspended. If a
+// cancelled deletion was legitimate, it is repeated when the Raft log is replayed or the catalog is read.
 func (f *feeder) suspend(ctx context.Context) {
 	f.suspension.cancelDeletions()
 	f.renewReader()
@@ -96,8 +96,7 @@ func (a *Applier) Diverged(tp fsm.TP) bool {
 	return q.Reason == divergedReason
 }
 
-// ReviveTopics lets the broker have those topics again that a diverged state machine has deleted. open are the topics that the
-// catalog has, by id.
+// ReviveTopics undoes the deletion of topics that only a diverged state machine has deleted. open has the catalog's topics, by id.
 func (a *Applier) ReviveTopics(ctx context.Context, open map[uint64]string) error {
 	for _, id := range slices.Sorted(maps.Keys(open)) {
 		revived, err := a.topics.Revive(ctx, id, open[id])

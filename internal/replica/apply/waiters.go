@@ -8,7 +8,7 @@ import (
 // waiter waits until the broker has a partition's log up to an offset.
 type waiter struct {
 	end int64
-	at  fsm.LogPosition // of the batch that ends there; zero: any batch will do
+	at  fsm.LogPosition // of the batch that ends at end; zero: any batch will do
 	fn  func(error)
 }
 

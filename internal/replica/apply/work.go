@@ -8,16 +8,16 @@ import (
 // requestBytes is how many bytes cost a broker about as much as one more request.
 const requestBytes = 64 << 10
 
-// Work counts what a partition asks of its broker, since the node started. Each batch and marker needs a request of its own, and
-// a large one counts as several.
+// Work counts the requests that a partition has needed from its broker since the node started. Each batch and each marker counts
+// as one request, and a large batch counts as several.
 type Work struct {
 	Committed, Written uint64
 	Transactional      uint64 // the part of Written that belongs to transactions
 }
 
-// Backlog describes a partition that has had a transaction, and whose broker lacks items.
+// Backlog describes a partition that has had a transaction, and whose replica on the broker is behind.
 type Backlog struct {
-	Oldest uint64 // the oldest entry that the broker lacks
+	Oldest uint64 // the oldest entry that the broker is missing
 	Work
 }
 
@@ -33,7 +33,7 @@ func (l *lane) countWritten(it *partlog.Item) {
 	}
 }
 
-// addBacklog notes a lane whose broker lacks the entry at index oldest.
+// addBacklog notes a lane whose broker is missing the entry at index oldest.
 func (s *GroupStatus) addBacklog(l *lane, oldest uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

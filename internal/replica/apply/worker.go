@@ -72,7 +72,7 @@ func (w *worker) afterAttempt(err error) bool {
 		l.a.log.Debug("reconnecting", "topic", l.name, "partition", l.tp.Partition, "reason", err)
 	} else {
 		w.warned = true
-		l.a.log.Warn("cannot append to the local broker and keeps trying: check the broker's own log",
+		l.a.log.Warn("cannot append to the local broker, retrying: check the broker's own log",
 			"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "reason", err)
 	}
 	if w.waitRetry(w.backoff) {
@@ -81,8 +81,8 @@ func (w *worker) afterAttempt(err error) bool {
 	return true
 }
 
-// isRepairStep reports whether the lane itself has ended an attempt, so that a repair can go on. Nothing has failed then, however
-// long the next attempt waits for its turn.
+// isRepairStep reports whether the lane ended an attempt on purpose, so that a repair can continue. Such an error is not a failure
+// of the broker, however long the next attempt has to wait.
 func isRepairStep(err error) bool {
 	return errors.Is(err, errReconnect) || errors.Is(err, errVotedToTruncate)
 }

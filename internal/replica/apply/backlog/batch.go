@@ -68,14 +68,15 @@ func (it *Item) WithoutBytes() *Item {
 	return &t
 }
 
-// IsFenced reports whether the broker will still know this batch's producer at the next append, and so refuse a batch
-// out of sequence. A producer with an open transaction never expires, and others not soon if their batch is newer than since.
+// IsFenced reports whether the broker will still know this batch's producer at the next append, and will therefore reject a batch
+// that is out of sequence. A producer with an open transaction never expires. Any other producer does not expire soon if the batch
+// is newer than since.
 func (it *Item) IsFenced(since time.Time) bool {
 	return it.Kind == partlog.Transactional || it.MaxMs > since.UnixMilli()
 }
 
-// Fences reports whether the broker's sequence check accepts next only after this batch. Sequence numbers count per
-// producer id and epoch, and a producer's first batch may have any. A marker has none.
+// Fences reports whether the broker's sequence check accepts next only after this batch. Sequence numbers count per producer id
+// and epoch, and a producer's first batch may have any sequence number. A marker has no sequence number.
 func (it *Item) Fences(next *Item, since time.Time) bool {
 	return it.Kind != partlog.Marker && next.Kind != partlog.Marker &&
 		it.Producer == next.Producer && it.Epoch == next.Epoch && it.IsFenced(since)

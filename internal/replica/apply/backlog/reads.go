@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	// readBytes is how far a group's catch-ups may exceed its memory limit. A batch counts for a quarter at most, so that no lane
-	// takes it all.
+	// readBytes is how far a group's catch-ups may exceed the group's memory limit. One batch counts for at most a quarter of
+	// readBytes, so that no single lane uses all of it.
 	readBytes = 16 << 20
-	// stuckAfter is how long the others wait for a lane whose batch a running broker does not take.
+	// stuckAfter is how long other lanes wait for a lane whose batch a running broker does not accept.
 	stuckAfter = time.Second
 )
 
-// Reads bounds what the catch-ups of a Raft group read at once. Queue.HasRoom alone allows each lane a batch, and a thousand
-// lanes a gigabyte. Lanes take turns in the order in which they asked.
+// Reads limits the bytes that the catch-ups of a Raft group read at the same time. Queue.HasRoom always allows each lane one
+// batch, so without Reads a thousand lanes could hold a gigabyte. Lanes take turns in the order in which they asked.
 type Reads struct {
 	room     *semaphore.Weighted
 	brokerUp func() bool
@@ -59,7 +59,8 @@ func (t *turn) end() {
 	t.bytes = 0
 }
 
-// expire lets the other lanes pass, unless the broker is down for them too.
+// expire ends the turn, so that other lanes can read. If the broker is down, the other lanes could not append either, so the turn
+// is extended.
 func (t *turn) expire() {
 	if t.reads.brokerUp() {
 		t.end()

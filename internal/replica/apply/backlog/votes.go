@@ -9,7 +9,8 @@ import (
 // quorum, so this exceeds the longest wait of a producer for its response (proxy.maxProduceWait).
 const voteLifetime = 6 * time.Minute
 
-// TruncationVote promises a node that wants to truncate a rejected batch that this node appends neither it nor a later one.
+// TruncationVote is a promise to a node that wants to truncate a refused batch: this node will append neither that batch nor a
+// later one.
 type TruncationVote struct {
 	Offset int64  // of the batch
 	Index  uint64 // Raft index of the batch; 0 if the requester sent none

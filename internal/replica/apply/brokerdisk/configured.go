@@ -11,8 +11,8 @@ import (
 )
 
 // Foreign reports whether the configured directories are known not to belong to the broker, which reports the topic's partitions
-// in dirs. A container may see them under other paths, so their contents decide. A directory that cannot be read, or lacks
-// Kafka's layout, proves nothing.
+// in dirs. A container may see the directories under other paths, so their contents decide. A directory that cannot be read, or
+// does not have Kafka's layout, proves nothing.
 func Foreign(configured []string, dirs []broker.LogDir, topic string, uuid [16]byte) bool {
 	for _, d := range dirs {
 		for _, p := range d.Partitions {
@@ -45,7 +45,7 @@ func within(dir string, others []string) bool {
 	}
 }
 
-// lacks reports whether logDir is a log directory of Kafka that is known not to have a partition.
+// knownAbsent reports whether logDir is a log directory of Kafka that is known not to have a partition.
 func lacks(logDir, topic string, partition int32, uuid [16]byte) bool {
 	if _, err := os.Stat(filepath.Join(logDir, "meta.properties")); err != nil {
 		return false

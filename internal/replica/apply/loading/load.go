@@ -59,7 +59,8 @@ func newLoad(s *Loader, open *fsm.Open, uuid [16]byte, files *staging.Topic) *Lo
 // Done is closed when the lanes must connect again, whatever the outcome.
 func (l *Load) Done() <-chan struct{} { return l.done }
 
-// run reports whether the way is settled: the topic was loaded, or must be copied by Produce.
+// run performs the Load. It reports whether the outcome is final, which means that the topic has been loaded or must be copied by
+// Produce.
 func (l *Load) run() (settled bool) {
 	defer l.cancel()
 
@@ -81,7 +82,7 @@ func (l *Load) run() (settled bool) {
 		return true
 	}
 
-	// The next choice finds out whether files can still be used.
+	// The next call of Choose finds out whether files can still be used.
 	l.cfg.Logger.Warn("cannot load a topic from segment files now", "topic", l.name, "reason", err)
 	watch.Pause(l.ctx, retryAfter)
 	return false
@@ -144,7 +145,7 @@ func (l *Load) allCopied(total int32) bool {
 	l.mu.Unlock()
 
 	if stalled && !complete && !l.staged.Load() {
-		return false // nobody is held up, and Produce would need a peer too
+		return false // no other partition is waiting, and Produce would need a peer too
 	}
 
 	for _, n := range absent {

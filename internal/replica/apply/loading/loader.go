@@ -15,7 +15,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// sweepEvery is how often files are removed that no Load will continue.
+// sweepEvery is how often the Loader removes staged files that no Load will continue.
 const sweepEvery = 5 * time.Second
 
 // Need says whether a partition must be copied from a peer if its broker is empty.
@@ -32,12 +32,14 @@ type Config struct {
 	Area   *staging.Area
 	Topics *topics.Keeper
 	Need   func(fsm.TP) Need
-	// Patience is how long a Load waits for a partition that it cannot copy. Then that partition goes on by Produce.
+	// StallTimeout is how long a Load waits for a partition that it cannot copy. The rest of that partition is then written by
+	// Produce.
 	Patience time.Duration
 	Logger   hclog.Logger
 }
 
-// Loader chooses the way for each topic, and runs the Loads. Any goroutine may call its methods.
+// Loader chooses for each topic whether it is written by Produce or loaded from segment files, and runs the Loads. Any goroutine
+// may call its methods.
 type Loader struct {
 	cfg Config
 	ctx context.Context
@@ -47,7 +49,7 @@ type Loader struct {
 	choices map[uint64]*choice
 }
 
-// choice is the way of one topic of the catalog.
+// choice records the method by which one topic of the catalog is written.
 type choice struct {
 	mu       sync.Mutex
 	produces *[16]byte // the broker's topic that is written by Produce; nil: none
@@ -136,7 +138,7 @@ func (l *Loader) needsCopy(open *fsm.Open) bool {
 	return false
 }
 
-// end lets the lanes go on. Unless the Load has settled the way, the next one continues its files.
+// end releases the lanes that wait for a Load. If the outcome is not final, the staged files are kept for the next Load.
 func (l *Loader) end(c *choice, load *Load, settled bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

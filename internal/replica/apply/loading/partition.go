@@ -31,14 +31,14 @@ type Fetcher interface {
 
 // partition is one partition's part in a Load.
 type partition struct {
-	writing sync.Mutex // held by its copy: that of a lane's previous connection may still be ending
+	writing sync.Mutex // held during a copy, because the copy of the lane's previous connection may still be running
 
 	// The Load's mu guards these two.
 	copies   int
 	complete bool
 
 	troubled     atomic.Bool               // its copy cannot go on at the moment
-	troubleBegan atomic.Pointer[time.Time] // the first time since its newest batch; nil: never
+	troubleBegan atomic.Pointer[time.Time] // when the copy was first blocked after its newest batch; nil: never
 }
 
 func (p *partition) stalled(patience time.Duration) bool {
@@ -111,7 +111,7 @@ func (l *Load) stage(ctx context.Context, from Fetcher, s *stagedLane) (grown bo
 	return grown, errors.Join(err, s.Close())
 }
 
-// stagedLane is a lane and its files. It watches the copy between them.
+// stagedLane combines a lane with its staged files, and tracks the progress of the copy into them.
 type stagedLane struct {
 	Lane
 	*staging.Log
@@ -128,7 +128,8 @@ func (s *stagedLane) ShowCopyError(reason string) {
 	s.Lane.ShowCopyError(reason)
 }
 
-// StartAt precedes the first batch. A log with transactions is flat until a batch shows otherwise, also over a gap.
+// StartAt is called before the first batch. A log with transactions counts as a flat copy, including its offset gaps, until a
+// batch shows where the flat part ends.
 func (s *stagedLane) StartAt(offset int64) error {
 	if s.want.HadTransactions() || s.Unhashed() > 0 {
 		if err := s.SetFlatEnd(s.want.NextOffset); err != nil {

@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// file has the blocks that were in memory at one time. It has no name, so its space is free when the process ends.
+// file holds the blocks of one Spill. It is unlinked at once, so its space is freed when the process ends.
 type file struct {
 	*os.File
 	last uint64 // the newest entry of its blocks
@@ -30,12 +30,13 @@ func (e extent) read() ([]byte, error) {
 	case err == nil && crc32.Checksum(data, castagnoli) == e.sum:
 		return data, nil
 	case err == nil:
-		err = errors.New("it is not what was written")
+		err = errors.New("checksum mismatch")
 	}
 	return nil, fmt.Errorf("read the index of the raft log: %w; check the disk of data_dir, and start the node again", err)
 }
 
-// Spill moves the blocks to a file if they take too much memory. After an error they stay, until as many more have come.
+// Spill moves the blocks to a file if they take too much memory. After an error the blocks stay in memory, and Spill tries again
+// when the index has grown by its memory limit once more.
 func (x *Index) Spill() error {
 	if x.inMemory < x.failedAt+x.limit {
 		return nil

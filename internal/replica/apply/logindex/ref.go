@@ -22,12 +22,12 @@ type Log interface {
 	EntryPart(index uint64, at int, into []byte) bool
 }
 
-// Ref is a committed item without its Batch, and says where that is.
+// Ref is a committed item without its Batch, together with the position of the batch in the Raft log.
 type Ref struct {
 	fsm.Item
 	at      int              // of the batch in its entry; 0: the state machine made it
 	headSum uint32           // of the batch's header, which has the checksum of the rest
-	parts   []fsm.PartResult // of a merged batch that was rebuilt without some
+	parts   []fsm.PartResult // of a merged batch that was rebuilt without some of its parts
 }
 
 func newRef(entry []byte, it *fsm.Item, parts []fsm.PartResult) Ref {
@@ -68,7 +68,7 @@ func (r *Ref) Read(log Log) (it fsm.Item, err error) {
 	return it, err
 }
 
-// fromWholeEntry lets the log check the entry, and so tell a trimmed one from a damaged one.
+// fromWholeEntry reads and checks the whole entry, so that the log can tell a trimmed entry from a damaged one.
 func (r *Ref) fromWholeEntry(log Log) (kafkawire.Batch, error) {
 	entry, err := log.Entry(r.Command.Index)
 	switch {
@@ -77,7 +77,7 @@ func (r *Ref) fromWholeEntry(log Log) (kafkawire.Batch, error) {
 	case r.at == 0:
 		return fsm.RebuiltBatch(entry, r.Command.Nth, r.parts)
 	case r.at+r.Length > len(entry) || headSum(entry[r.at:]) != r.headSum:
-		return nil, fmt.Errorf("the batch of %s at offset %d is not in it: %w", r.TP, r.Base, fsm.ErrCorruptEntry)
+		return nil, fmt.Errorf("the batch of %s at offset %d is not in the entry: %w", r.TP, r.Base, fsm.ErrCorruptEntry)
 	}
 	return bytes.Clone(entry[r.at : r.at+r.Length]), nil
 }

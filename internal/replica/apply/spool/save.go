@@ -76,7 +76,8 @@ func (s *Spool) Save(ctx context.Context, entries Entries, partitions []Partitio
 	return nil
 }
 
-// continueAt deletes what the spool has of a partition beyond its Start, or all if that does not lead there.
+// continueAt returns a writer that continues a partition's spool at p.Start. It deletes the spooled batches beyond p.Start, or the
+// partition's whole spool if the spool does not lead to p.Start.
 func (s *Spool) continueAt(p Partition, state *fsm.Group) (*writer, error) {
 	at, had := endOf(p.Start), s.get(p.TP)
 	log, err := s.endingAt(p.TP, at)

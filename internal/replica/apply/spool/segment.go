@@ -97,7 +97,7 @@ func (seg segment) upTo(offset int64) (segment, error) {
 	return seg, err
 }
 
-// itemHead is what an item has beside its batch.
+// itemHead holds the fields of an item other than its batch.
 type itemHead struct {
 	Index, HashBefore                  uint64
 	Base, Producer, Stable             int64
@@ -134,7 +134,7 @@ func decodeItem(payload []byte) (backlog.Item, error) {
 		Stable: backlog.KnownStable(h.Stable), SeqBefore: h.SeqBefore}, nil
 }
 
-// encodeState encodes a partition as a Raft group that has no other. p is nil for an empty log.
+// encodeState encodes a partition as a Raft group with only that partition. p is nil for an empty log.
 func encodeState(p *fsm.Partition, of *fsm.Group) []byte {
 	g := fsm.NewGroup(fsm.CatalogGroup + 1)
 	g.ClockMs, g.ProtectsProducers = of.ClockMs, of.ProtectsProducers

@@ -128,7 +128,7 @@ func (s *Spool) Bytes() int64 {
 // BytesAbove returns about how much the spool has of a partition from an offset on.
 func (s *Spool) BytesAbove(tp fsm.TP, offset int64) int64 { return sizeOf(above(s.get(tp), offset)) }
 
-// NextFile returns the offset at which a partition goes on after the file that a Read from an offset begins with.
+// NextFile returns the end offset of the first file that Read(from) would read. A caller uses it to skip a damaged file.
 func (s *Spool) NextFile(tp fsm.TP, from int64) int64 {
 	if log := above(s.get(tp), from); len(log) > 0 {
 		return log[0].to.offset
@@ -149,7 +149,8 @@ func (s *Spool) Frees(keepFrom map[fsm.TP]int64) bool {
 	return false
 }
 
-// Release deletes all but the listed partitions, and what those have below their offset.
+// Release deletes the files of all partitions that are not in keepFrom. For a partition in keepFrom, it deletes the files that end
+// at or below the given offset.
 func (s *Spool) Release(keepFrom map[fsm.TP]int64) error {
 	var unwanted []segment
 	for _, tp := range s.partitions() {
@@ -196,8 +197,9 @@ func (s *Spool) remove(unwanted []segment) error {
 	return errors.Join(failed, durable.SyncDir(s.dir))
 }
 
-// endingAt returns the part of a partition's log that leads to a point, nil if it does not lead there. The hash tells: a
-// truncation, or entries that a leader's snapshot skipped, may have given the same offsets to other batches.
+// endingAt returns the segments of a partition that lead to end, or nil if the spool does not lead to end. It compares hashes as
+// well as offsets, because a truncation may have given the same offsets to other batches, possibly in entries that a leader's
+// snapshot skipped.
 func (s *Spool) endingAt(tp fsm.TP, end point) ([]segment, error) {
 	log := s.get(tp)
 	i := slices.IndexFunc(log, func(seg segment) bool { return seg.from.offset < end.offset && end.offset <= seg.to.offset })

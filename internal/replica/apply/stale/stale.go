@@ -33,10 +33,9 @@ type EndsBroker interface {
 // aheadAtOnce is how many topics are checked in parallel.
 const aheadAtOnce = 8
 
-// Ahead returns a partition whose log on the broker is longer than all groups' state machines
-// say, and was written by an applier of this cluster; empty if there is none. An applier writes
-// only what its node's log has. So these state machines come from an old copy of the data
-// directory.
+// Ahead describes a partition whose log on the broker is longer than the state machines say, and was written by an applier of this
+// cluster. The result is empty if there is no such partition. An applier writes only what its node's Raft log has, so such a
+// partition proves that the state machines come from an old copy of data_dir.
 func Ahead(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, error) {
 	opened := make(map[uint64]*fsm.Open)
 	parts := make(map[fsm.TP]*fsm.Partition)
@@ -108,7 +107,7 @@ func writtenLater(p *fsm.Partition, b kafkawire.Batch) bool {
 	return partlog.Foreign(p.TP.Topic, b) == "" && p.End().Precedes(partlog.Of(b).EpochSequence())
 }
 
-// lacksTopicID reports whether Lockstep wrote a batch under a producer id that does not encode its topic.
+// omitsTopicID reports whether Lockstep wrote a batch under a producer id that does not encode its topic.
 func lacksTopicID(topic uint64, b kafkawire.Batch) bool {
 	return partlog.Foreign(topic, b) == "" && !partlog.Of(b).EpochSequence().Known
 }
@@ -179,7 +178,7 @@ type knownTopics struct {
 	catalog    *fsm.Catalog   // nil if no group has it
 }
 
-// lack reports whether Lockstep wrote a batch to a topic or partition that is newer than all known ones. A
+// isNewer reports whether Lockstep wrote a batch to a topic or partition that is newer than all known ones. A
 // transactional batch's producer id does not encode its topic, so the topic's name decides.
 func (k *knownTopics) lack(name string, partition int, b kafkawire.Batch) bool {
 	if id, ours := partlog.TopicOf(b); ours {

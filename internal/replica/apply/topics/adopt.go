@@ -21,12 +21,12 @@ import (
 //	no such topic, or an empty one         create it and copy it from a source broker
 //	a source's topic with the adopted ends bind it unchanged
 //	a source's topic with other ends       quarantine: a program wrote to the broker directly
-//	a topic that the operator gave up      delete it, create it and copy it
+//	a topic that the operator discarded    delete it, create it and copy it
 //	another topic with records             quarantine, and keep it until an operator forces a rebuild
 //
 // A crash before the binding is stored leaves one of these states again.
 
-// takeAdopted handles an unbound topic on the broker with the name of an adopted one. It
+// handleAdopted handles an unbound topic on the broker with the name of an adopted one. It
 // reports whether nothing is left to do. The name is locked.
 func (k *Keeper) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo, ends []int64) (bool, error) {
 	if want.Adopted == nil {
@@ -85,8 +85,8 @@ func (k *Keeper) bindExisting(ctx context.Context, id uint64, want *fsm.Open, in
 	return nil
 }
 
-// IsCopy reports whether the broker's replica with that id is a copy of an adopted topic, and not a source. Then a node has
-// written all its committed batches. Without topic ids, every replica on a source's broker passes for the source.
+// IsCopy reports whether the broker's topic with the given uuid is a copy of an adopted topic, and not one of its sources. In a
+// copy, every committed batch was written by a node. Without topic ids, any replica on a source's broker counts as the source.
 func (k *Keeper) IsCopy(id uint64, uuid [16]byte) bool {
 	want := k.Opened(id)
 	if want == nil || want.Adopted == nil {
@@ -96,7 +96,7 @@ func (k *Keeper) IsCopy(id uint64, uuid [16]byte) bool {
 }
 
 // nameConflictReason is the quarantine reason for a broker's own, unrelated topic with the name of an adopted one.
-const nameConflictReason = hasOwnCopy + "%q aside, with other records than the one that was adopted: nothing in it is touched%s"
+const nameConflictReason = hasOwnCopy + "%q, whose records differ from those of the adopted topic: lockstep leaves it unchanged%s"
 
 // matchesBinding reports whether the broker's topic is the bound one. Without topic ids the name decides. But a topic that an
 // adoption discarded may come back from a backup, and its records would pass for adopted ones. So a node that was not a source

@@ -40,7 +40,7 @@ type Binding struct {
 	HandedBack bool `json:"handed_back,omitempty"`
 }
 
-// storedBindings are the bindings by topic, with the source of the notes that they keep.
+// storedBindings is the table of bindings, by catalog topic id. notesOf supplies the FormerNotes of a binding.
 type storedBindings struct {
 	*store.Table[uint64, Binding]
 	notesOf func(topic uint64, b Binding) map[int32]ReplicaNotes // Config.Notes
@@ -94,7 +94,7 @@ func (k *Keeper) bind(id uint64, b Binding) error {
 	return nil
 }
 
-// index adds a binding to the in-memory indexes, which spare lookups a scan of deleted topics. k.mu is held, or no other
+// index adds a binding to the in-memory indexes, so that lookups need not scan deleted topics. k.mu is held, or no other
 // goroutine knows k yet.
 func (k *Keeper) index(id uint64, b Binding) {
 	for _, uuid := range b.uuids() {

@@ -52,7 +52,8 @@ func (k *Keeper) createCatalogTopic(o *fsm.Open) error {
 	case err == nil:
 		permit.Release()
 	case errors.As(err, &foreign):
-		k.log.Warn("the broker has another topic of that name: consumers that are coordinated here cannot commit offsets of it", "topic", o.Name, "reason", foreign.Error())
+		k.log.Warn("the broker has a different topic of the same name: "+
+			"consumer groups that this node coordinates cannot commit offsets for the topic", "topic", o.Name, "reason", foreign.Error())
 	case !errors.Is(err, ErrDeleted):
 		return err
 	}

@@ -111,8 +111,8 @@ func (k *Keeper) noteConfigSeen(want *fsm.Open, defaults uint64) {
 	k.configs.noteChange()
 }
 
-// reconfigure sends new settings to the broker in the background, until it has them. If the
-// broker lacks the topic, it gets them when the topic is created. k.mu is held.
+// reconfigure sends new settings to the broker in the background, and retries until the broker has them. If the topic does not
+// exist on the broker yet, it gets the settings when it is created. k.mu is held.
 func (k *Keeper) reconfigure(id uint64) {
 	if k.configs.sending[id] {
 		return // the running goroutine will send the newest settings

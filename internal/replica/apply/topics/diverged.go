@@ -12,8 +12,8 @@ import (
 
 // A state machine that has diverged may have deleted a topic that exists, or created one that does not.
 
-// Revive undoes the deletion of a topic, so that its lanes use it or create it again. It reports whether the log had closed the
-// topic. The deletion may not have reached the broker: the suspension of its LogReader has cancelled it then.
+// Revive undoes the deletion of a topic, so that its lanes use the topic or create it again. It reports whether the Raft log had
+// deleted the topic. The topic may still exist on the broker, if the suspension of the LogReader cancelled the deletion in time.
 func (k *Keeper) Revive(ctx context.Context, id uint64, name string) (bool, error) {
 	k.mu.Lock()
 	closed := k.closed[id] // read first, because a deletion clears it after the binding is Gone
@@ -33,16 +33,16 @@ func (k *Keeper) Revive(ctx context.Context, id uint64, name string) (bool, erro
 	k.mu.Unlock()
 	b, _ := k.bound.Get(id)
 	if !b.Gone {
-		k.log.Warn("a topic that this node was about to delete wrongly stays on the broker", "topic", name, "topic-id", id)
+		k.log.Warn("keeping a topic on the broker that this node was about to delete by mistake", "topic", name, "topic-id", id)
 		return true, nil
 	}
 
-	k.log.Warn("a topic that this node has wrongly deleted is created again", "topic", name, "topic-id", id)
+	k.log.Warn("creating a topic again that this node deleted by mistake", "topic", name, "topic-id", id)
 	return true, k.bind(id, Binding{Name: name, UUID: b.UUID}) // as if the broker had lost it
 }
 
-// HoldBound locks the name of a topic that no Raft log may have. It returns nil if the broker's topic of that name is not bound
-// to the id.
+// HoldBound is Hold for a topic that may be absent from every Raft log. It returns nil if the broker's topic of that name is not
+// bound to id.
 func (k *Keeper) HoldBound(ctx context.Context, id uint64, name string) (*Locked, error) {
 	o, err := k.lock(ctx, name, id)
 	if err != nil {

@@ -8,8 +8,9 @@ import (
 	"lockstep/fsm"
 )
 
-// A config with a lower revision normally counts as a replay of the Raft log. So a config that only a diverged state machine
-// has applied would stay, unless its revision is taken back.
+// The Keeper normally ignores a config with a lower revision than the stored one, because it assumes that the Raft log is being
+// replayed. A config that only a diverged state machine has applied would therefore stay in force, unless the stored revision is
+// lowered.
 
 // RestoreConfig makes a topic's confirmed config the newest one that the keeper knows, and has the broker checked against it in
 // the background. confirmed returns the newest config that the trusted state machines have at the time of its call, or nil.

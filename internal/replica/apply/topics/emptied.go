@@ -13,18 +13,18 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// After DeleteRecords Kafka keeps the active segment, up to a GiB for each partition. Only the broker's own retention removes
-// that segment. So a topic without any record gets retention.bytes=0 for a while. Nothing is appended until the broker has the
-// old value again, so no record can be lost. The node may stop meanwhile, and applications may then write past it. So the broker
-// refuses every batch for as long.
+// After DeleteRecords, Kafka keeps the active segment, which takes up to 1 GiB for each partition. Only the broker's own retention
+// removes that segment, so a topic without any records gets retention.bytes=0 for a while. The node appends nothing until the
+// broker has the old value again, so no record can be lost. If the node stops meanwhile, applications could write to the broker
+// directly. The broker is therefore also made to refuse every batch during that time.
 
 // settingDelay is how long a broker may take to act on a setting that DescribeConfigs already shows.
 const settingDelay = 250 * time.Millisecond
 
-// showTimeout bounds one change of that setting.
+// showTimeout limits the wait for DescribeConfigs to show a change of retention.bytes.
 const showTimeout = time.Minute
 
-// freeing holds back all appends to a topic while the broker has settings that could lose them.
+// appendBlock holds back all appends to a topic while the broker has settings that could lose them.
 type freeing struct {
 	needed chan struct{} // signalled when an append waits; capacity 1
 	over   chan struct{} // closed at the end

@@ -123,7 +123,7 @@ func (d *brokerDefaults) ownSettings(o *fsm.Open) map[string]string {
 
 // restoreLockstepConfig restores Lockstep's config on the broker's topic, and unblocks appends.
 func (k *Keeper) restoreLockstepConfig(id uint64) {
-	if !k.retry(func() error { return k.configureAgain(id) }, "cannot give a topic lockstep's settings again yet", "topic-id", id) ||
+	if !k.retry(func() error { return k.configureAgain(id) }, "cannot restore lockstep's settings on a topic yet", "topic-id", id) ||
 		!watch.Pause(k.ctx, settingDelay) {
 		return
 	}
@@ -161,7 +161,7 @@ func (k *Keeper) configureAgain(id uint64) error {
 // takes effect.
 func (k *Keeper) applyConfigUntilVisible(h *Locked) error {
 	if h.Open.Revision < h.binding.Revision {
-		return errors.New("the log is being read again, and newer settings follow")
+		return errors.New("the raft log is being replayed, and contains newer settings")
 	}
 	for attempt := range showAttempts {
 		changed, _, known, err := k.applyConfig(k.ctx, h.Open)
@@ -176,7 +176,7 @@ func (k *Keeper) applyConfigUntilVisible(h *Locked) error {
 	return nil // this broker never accepts some of the settings
 }
 
-// showAttempts polls take about five seconds in all.
+// showAttempts is how often applyConfigUntilVisible polls, which takes about five seconds in all.
 const showAttempts = 8
 
 // WithFillers counts the topics that may have fillers above their log start.

@@ -17,7 +17,7 @@ var ErrDeleted = errors.New("the topic was deleted")
 
 // ErrNotOurs is returned when a rebuild would delete a topic with records that this node did
 // not create.
-var ErrNotOurs = errors.New("the broker's topic of that name was not made by lockstep")
+var ErrNotOurs = errors.New("the broker's topic of that name was not created by lockstep")
 
 // forcedRebuild ends a message about a topic that only an operator may replace.
 func forcedRebuild(topic string) string { return advice.Next + advice.Rebuild(topic, "--force") }
@@ -29,7 +29,8 @@ type nameOwner struct {
 	live   []uint64      // topics of that name in Keeper.live; guarded by Keeper.mu
 	users  atomic.Int32  // goroutines that hold or await the lock
 
-	// A holder that has left the broker's topic as it was sets passedOn, and only the next one inherits it.
+	// A holder of the lock that has not changed the broker's topic stores its lookup in passedOn. The next holder, and only that
+	// one, finds the lookup in inherited.
 	passedOn, inherited lookup
 }
 
@@ -68,7 +69,8 @@ func (o *nameOwner) unlock() {
 // Locked is a topic whose name is locked until Release.
 type Locked struct {
 	Open *fsm.Open // the topic as committed in the Raft log
-	// Absent keeps Recreate from deleting a topic that nobody has looked at: a starting broker lists its topics late.
+	// Absent says that the broker did not list the topic when it was searched for records to save. Recreate then deletes nothing,
+	// because a starting broker lists its topics late, and the topic may have unsaved records.
 	Absent bool
 
 	k       *Keeper

@@ -10,14 +10,15 @@ import (
 	"lockstep/internal/broker"
 )
 
-// lookup is the broker's Metadata of a topic. All its partitions connect at once, and each response lists them all. So those that
-// wait for the name's lock share one, or the work would grow with the square of their number.
+// lookup is the broker's Metadata response for a topic. All partitions of a topic connect at once, and each response lists every
+// partition. The lanes that wait for the topic's name lock therefore share one lookup. Otherwise the work would grow with the
+// square of the partition count.
 type lookup struct {
 	info            broker.TopicInfo
 	asked, answered time.Time
 }
 
-// sharedFor is far too short for a broker to be replaced.
+// sharedFor is how long a lookup may be shared. No broker can be replaced in so short a time.
 const sharedFor = 100 * time.Millisecond
 
 // lookUp returns a lookup that began after since.

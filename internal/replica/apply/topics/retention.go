@@ -16,7 +16,7 @@ import (
 // The Raft log decides what is deleted, so the broker's topics keep everything until they get DeleteRecords. That request needs
 // delete in cleanup.policy, so the policy always includes it: a deletion never waits for a config change.
 
-// withoutRetention returns settings by which a broker deletes nothing by time or size.
+// withoutRetention returns config with retention by time and by size turned off.
 func withoutRetention(config map[string]string) map[string]string {
 	if mutant.On(mutant.BrokersDelete) {
 		return config

@@ -9,9 +9,9 @@ import (
 	"lockstep/internal/broker"
 )
 
-// A broker may come back with files that it had earlier: its volume is mounted again, a backup is restored, or an exchange is
-// undone. Such a topic is bound again. The same write counts the return, so that no crash lets a partition skip its comparison
-// with the committed log (apply/returned.go).
+// A broker may come back with files that it had earlier, because its volume is mounted again, a backup is restored, or a broker
+// exchange is undone. Such a topic is bound again. The write that stores the binding also increments Binding.Returns, so no crash
+// can let a partition skip its comparison with the committed log (apply/returned.go).
 
 // ReplicaNotes is what a node knows about one replica of a partition, and cannot read from the replica itself.
 type ReplicaNotes struct {
@@ -26,7 +26,7 @@ type FormerNotes struct {
 	Partitions map[int32]ReplicaNotes `json:"partitions"`
 }
 
-// NotesAtReturn returns what was known about a partition of the bound topic before it was away.
+// NotesAtReturn returns what was known about a partition of the bound topic before its files disappeared.
 func (b *Binding) NotesAtReturn(partition int32) ReplicaNotes {
 	for _, former := range b.FormerNotes {
 		if former.UUID == b.UUID {
@@ -36,7 +36,8 @@ func (b *Binding) NotesAtReturn(partition int32) ReplicaNotes {
 	return ReplicaNotes{}
 }
 
-// RemembersFault reports whether a partition's quarantine is noted under the id of a topic that is away.
+// RemembersQuarantine reports whether a partition's quarantine is recorded under the id of a former topic, so that the quarantine
+// resumes if that topic's files return.
 func (b *Binding) RemembersFault(partition int32, reason string) bool {
 	return slices.ContainsFunc(b.FormerNotes, func(former FormerNotes) bool {
 		return former.UUID != b.UUID && former.Partitions[partition].Fault == reason
@@ -69,10 +70,10 @@ func (k *Keeper) bindAgain(ctx context.Context, b Binding, want *fsm.Open, info 
 	if err := k.bind(want.Topic, b); err != nil {
 		return err
 	}
-	k.log.Info("the broker has an earlier replica of a topic again: it is continued, and served once it matches the committed log",
+	k.log.Info("an earlier replica of a topic has returned to the broker: it will catch up, and be served once it matches the committed log",
 		"topic", want.Name, "topic-id", want.Topic)
 
-	// It has missed the partitions and the settings that came meanwhile.
+	// The returned topic does not have the partitions and settings that were added in its absence.
 	k.mu.Lock()
 	delete(k.configs.seen, want.Topic)
 	k.mu.Unlock()
@@ -92,7 +93,7 @@ const (
 )
 
 // IsAboutUnboundTopic reports whether a quarantine's reason says only that the broker's topic was not the bound one. Such a
-// quarantine has found no fault in a replica.
+// quarantine does not mean that a replica is damaged.
 func IsAboutUnboundTopic(reason string) bool {
 	_, text, _ := strings.Cut(reason, ": ")
 	return strings.HasPrefix(text, hasEarlierTopic) || strings.HasPrefix(text, hasForeignTopic) || strings.HasPrefix(text, hasOwnCopy)

@@ -23,7 +23,7 @@ import (
 //	topic bound               the area's note, which is removed
 
 // ErrNotEmpty means that the broker's topic cannot be replaced: it has records, or is not the bound one.
-var ErrNotEmpty = errors.New("the broker's topic is not the empty one that this node made")
+var ErrNotEmpty = errors.New("the broker's topic is not the empty one that this node created")
 
 const ownerPrefix = "topic-"
 

@@ -224,7 +224,7 @@ func (k *Keeper) Ensure(ctx context.Context, tp fsm.TP) (*Permit, error) {
 	return k.permit(tp.Topic), nil
 }
 
-// createAgain creates a topic that the broker lacks.
+// createAgain creates a topic that does not exist on the broker.
 func (k *Keeper) createAgain(ctx context.Context, id uint64, bound bool, want *fsm.Open) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -254,7 +254,7 @@ func (k *Keeper) extend(ctx context.Context, info broker.TopicInfo, want *fsm.Op
 const createGrace = 10 * time.Second
 
 // create creates the topic on the broker, then binds it. A crash in between leaves an empty
-// topic, which takeOver replaces.
+// topic, which handleUnbound replaces.
 func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
 	failpoint.Hit(failpoint.TopicCreateBefore)
 	config, defaults, _ := k.configOf(want)
@@ -284,7 +284,7 @@ func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
 	return k.forgetLoaded(id, info)
 }
 
-// takeOver handles a topic on the broker that is not bound. It replaces an empty topic. A topic with records is left alone,
+// handleUnbound handles a topic on the broker that is not bound. It replaces an empty topic. A topic with records is left alone,
 // unless it is an earlier replica, or an adoption selected or discarded it.
 func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error {
 	if err := k.revoke(ctx, id); err != nil {
