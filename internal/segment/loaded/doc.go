@@ -9,7 +9,11 @@
 // file, so it also identifies the broker's user. A directory without the file is still the node's to finish or remove.
 //
 // A broker that does not start cannot report its log directories, so the node keeps them in log-dirs.json in data_dir. The Guard
-// polls, for at most a hundredth of its time, and so also notices a directory that was replaced.
+// polls, for at most a hundredth of its time, and so also notices a directory that was replaced. It pauses for a second between
+// polls, and for up to 30 s if there are many thousands of files.
+//
+// lockstep doctor makes the same check, even while the broker and the node are down. It takes the log directories from
+// broker.log_dirs, or else from the broker, or else from log-dirs.json.
 //
 // A node in a container does not simply run as the broker's user, because an existing data_dir and the directories loaded earlier
 // belong to the node's user.
@@ -17,4 +21,6 @@
 // The Guard gives no other user more than the chmod has left. It cannot restore the ACL on a read-only mount, on files of another
 // owner, or on a file system without ACLs. After chmod -R go-rwx it cannot even read the folders: status then warns, and lockstep
 // doctor must run as root. A copy that is under way during a chown may start again by Produce.
+//
+// chmod -R go-w also keeps the node from creating files in the log directory. Status then warns that the node copies by Produce.
 package loaded
