@@ -38,7 +38,7 @@ type TakeOver struct {
 	MaxIDs int // transactions.max_ids
 }
 
-// FormerBroker reads the state that clients left on the local broker (foreigntopics.Handover).
+// FormerBroker reads the state that clients left on the local broker (foreigntopics.CoordinatorReader).
 type FormerBroker interface {
 	TransactionalIDs(ctx context.Context) ([]txnids.AdoptedTransactionalID, error)
 	// AbortAndReadOffsets aborts the open transactions, and reads the offsets. Call done after the topics are read.

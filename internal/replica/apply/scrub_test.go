@@ -75,13 +75,13 @@ func TestScrubFinds(t *testing.T) {
 		lie   func(w *world, weak *weakBroker)
 		words string
 	}{
-		"a flipped bit":         {at(3, func(b kafkawire.Batch) kafkawire.Batch { b[len(b)-3] ^= 4; return b }), "corrupt: offset 3: the batch there does not have its checksum"},
+		"a flipped bit":         {at(3, func(b kafkawire.Batch) kafkawire.Batch { b[len(b)-3] ^= 4; return b }), "corrupt: offset 3: the batch there has a wrong checksum"},
 		"other bytes":           {at(3, func(b kafkawire.Batch) kafkawire.Batch { b[len(b)-3] ^= 4; return seal(b) }), "divergent: offset 0: something between there and offset 15"},
 		"another last batch":    {at(12, func(b kafkawire.Batch) kafkawire.Batch { b[len(b)-3] ^= 4; return seal(b) }), "divergent: offset 12: the last batch there"},
 		"another writer":        {at(3, func(b kafkawire.Batch) kafkawire.Batch { b[50] ^= 1; return seal(b) }), "foreign-write: offset 3"},
 		"a hole":                {at(3, func(b kafkawire.Batch) kafkawire.Batch { return nil }), "divergent: offset 3: there is no batch: the next one is at offset 6"},
-		"another length":        {at(3, func(b kafkawire.Batch) kafkawire.Batch { b[11] = 1; return b }), "corrupt: offset 3: the bytes there are no batch"},
-		"a batch in a batch":    {at(3, func(b kafkawire.Batch) kafkawire.Batch { b[7] = 2; return b }), "divergent: offset 3: it lies inside a batch that begins at offset 2"},
+		"another length":        {at(3, func(b kafkawire.Batch) kafkawire.Batch { b[11] = 1; return b }), "corrupt: offset 3: the bytes there are not a valid batch"},
+		"a batch in a batch":    {at(3, func(b kafkawire.Batch) kafkawire.Batch { b[7] = 2; return b }), "divergent: offset 3: the previous batch ends there, but the next batch begins earlier, at offset 2"},
 		"fewer offsets":         {at(3, func(b kafkawire.Batch) kafkawire.Batch { b[26]--; return seal(b) }), "divergent: offset"},
 		"a number out of order": {at(3, func(b kafkawire.Batch) kafkawire.Batch { b[56]++; return seal(b) }), "divergent: offset 3: the batch there has sequence 4"},
 		"nothing at all": {func(_ *world, weak *weakBroker) {

@@ -28,7 +28,7 @@ const (
 // ComparedBytes is the assumed rate at which a comparison of keys reads its two logs together, per second.
 const ComparedBytes = 80 << 20
 
-// longest bounds an estimate, so that a sum of some still fits a Duration.
+// longest caps an estimate, so that a sum of several estimates still fits in a Duration.
 const longest = 50 * 365 * 24 * time.Hour
 
 // Work is what a copy has to write. What is not known is 0.
@@ -56,7 +56,7 @@ func (w Work) AsSegments() time.Duration {
 	return duration(records + float64(w.Partitions)/segmentPartitions)
 }
 
-// Time is the time in one of the two ways under recovery.copy_bytes_per_second, which is 0 for no limit.
+// Time estimates the duration for segment files or for Produce. limit is recovery.copy_bytes_per_second, or 0 for no limit.
 func (w Work) Time(asSegments bool, limit int64) time.Duration {
 	unlimited, counted := w.ByProduce(), float64(w.Bytes)+float64(w.Fillers) // the limit counts a filler's offset as a byte
 	if asSegments {
@@ -69,7 +69,7 @@ func (w Work) Time(asSegments bool, limit int64) time.Duration {
 	return max(unlimited, duration(counted/float64(limit)))
 }
 
-// BothWays says both times in words.
+// BothWays describes the estimates for segment files and for Produce, for use in a message.
 func (w Work) BothWays(limit int64) string {
 	seconds, slowed := w.Time(true, limit).Seconds(), ""
 	if throttled, longer := Throttled(w.Bytes, seconds); longer {

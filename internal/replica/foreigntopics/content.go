@@ -12,7 +12,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Cause tells apart those problems of a topic that have a remedy of their own. It is 0 for any other.
+// Cause identifies the problems of a topic that have a specific remedy. It is 0 for any other problem.
 type Cause int
 
 // The causes.
@@ -94,7 +94,7 @@ func (s *Scanner) scanOnce(ctx context.Context, name string, topic uint64) (*Con
 		return nil, fmt.Errorf("look the topic up: %w", err)
 	}
 	if s.owner.IsBound(info) {
-		return &Content{Problem: "it is one of lockstep's already"}, nil
+		return &Content{Problem: "it already belongs to the cluster"}, nil
 	}
 	out, err := s.readTopic(ctx, info, topic)
 	if err != nil || out.Problem != "" {
@@ -117,8 +117,8 @@ func (s *Scanner) scanOnce(ctx context.Context, name string, topic uint64) (*Con
 	return out, err
 }
 
-// Inspect reads a whole topic for its settings, its producers and what stands in the way of an adoption.
-// Clients may write to it meanwhile, and it may be adopted already.
+// Inspect reads a whole topic to find its settings, its producers and any obstacle to its adoption. Clients may write to the topic
+// meanwhile, and it may already be adopted.
 func (s *Scanner) Inspect(ctx context.Context, name string) (*Content, error) {
 	info, err := s.b.Topic(ctx, name)
 	if err != nil {
@@ -214,11 +214,11 @@ func (s *partitionScan) take(raw []byte) string {
 	b, _, err := kafkawire.ParseBatch(raw)
 	switch {
 	case err != nil:
-		return fmt.Sprintf("holds something at offset %d that is no batch of Kafka's present format (magic 2): %v", s.pos, err)
+		return fmt.Sprintf("has data at offset %d that is not a batch in Kafka's current format (magic 2): %v", s.pos, err)
 	case !b.ChecksumOK():
-		return fmt.Sprintf("is damaged at offset %d: the batch does not have its checksum", b.BaseOffset())
+		return fmt.Sprintf("is damaged at offset %d: the batch has a wrong checksum", b.BaseOffset())
 	case b.IsControl() && b.Count() > 0 && partlog.Of(b).Outcome == partlog.Undecided:
-		return fmt.Sprintf("has a control batch at offset %d that is no transaction's marker", b.BaseOffset())
+		return fmt.Sprintf("has a control batch at offset %d that is not a transaction marker", b.BaseOffset())
 	case len(b) > maxAdoptedBatch:
 		return fmt.Sprintf("has a batch of %d bytes at offset %d, above %d", len(b), b.BaseOffset(), maxAdoptedBatch)
 	case partlog.LastOffset(b) >= s.p.End || b.LastOffsetDelta() < 0:
@@ -239,7 +239,7 @@ func (s *partitionScan) take(raw []byte) string {
 	s.noteKind(b)
 	b, _, _ = kafkawire.ParseBatch(partlog.AsCommitted(s.topic, s.p.End, raw)) // it was parsed above
 	if b.TimestampTypeAppend() && !partlog.OfTransaction(b) {                  // a copy re-batches transactional records
-		return fmt.Sprintf("has timestamps of its broker (LogAppendTime) at offset %d, on records that cannot be read: no other broker would take them", b.BaseOffset())
+		return fmt.Sprintf("has broker timestamps (LogAppendTime) at offset %d, on records that cannot be read: no other broker would accept them", b.BaseOffset())
 	}
 	it := partlog.Of(b)
 	after := partlog.Position{Offset: s.pos, Hash: s.p.Hash}.Advance(it)
@@ -254,7 +254,8 @@ func (s *partitionScan) take(raw []byte) string {
 	return ""
 }
 
-// continuesWith reports whether a log that is not compacted may have this batch next. Its first batch may begin below its start.
+// continuesWith reports whether b may be the next batch of a log that is not compacted. The first batch may begin below the log
+// start offset.
 func (s *partitionScan) continuesWith(b kafkawire.Batch) bool {
 	if b.BaseOffset() > s.pos { // lockstep leave has removed a filler
 		return !s.ofRestore && (s.lastByNode || partlog.ByNode(b))

@@ -19,7 +19,7 @@ type Coordinators interface {
 	AllOffsets(ctx context.Context) (map[string][]broker.GroupOffset, error)
 }
 
-// Handover reads a standalone broker's coordinator state, once its clients are cut off, so that they can continue on the
+// CoordinatorReader reads a standalone broker's coordinator state once its clients are cut off, so that they can continue on the
 // cluster. Any goroutine may call its methods.
 type Handover struct {
 	*Scanner
@@ -57,8 +57,8 @@ func (h Handover) TransactionalIDs(ctx context.Context) (all []txnids.AdoptedTra
 	return all, nil
 }
 
-// raisedByMarkers returns the epochs that partitions have from a marker alone: the end of a transaction
-// has raised them, and no producer has written with them.
+// raisedByMarkers returns the producer epochs that partitions know only from a marker. The end of a transaction bumped such an
+// epoch, and no producer has written with it yet.
 func (h Handover) raisedByMarkers(ctx context.Context) (map[txnids.ProducerEpoch]bool, error) {
 	topics, err := h.b.Topics(ctx)
 	if err != nil {
@@ -106,7 +106,8 @@ func (h Handover) AbortAndReadOffsets(ctx context.Context) (done func(), err err
 	}, nil
 }
 
-// logHanging comes before the abort, because an abort marker also ends the producer's hanging records in that partition.
+// logHanging logs the hanging transactions. It must run before the abort, because an abort marker also ends the producer's hanging
+// transaction in that partition.
 func (h Handover) logHanging(ctx context.Context) error {
 	all, err := h.Coordinators.HangingTransactions(ctx)
 	if err != nil && !broker.IsPermanent(err) { // permanent errors are reported for each topic
@@ -120,7 +121,7 @@ func (h Handover) logHanging(ctx context.Context) error {
 	return nil
 }
 
-// groupConfigs returns the configs of all groups. A handover reads them once, because Kafka 4.0 is asked about every group.
+// groupConfigs returns the configs of all groups. A migration reads them only once, because Kafka 4.0 must be asked about each group.
 func (s *Scanner) groupConfigs(ctx context.Context) (map[string]map[string]string, error) {
 	if all := s.finalConfigs.Load(); all != nil {
 		return *all, nil

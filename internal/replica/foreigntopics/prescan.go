@@ -11,14 +11,15 @@ import (
 	"lockstep/internal/sys/progress"
 )
 
-// Sizes tells how large a broker's logs are on disk (broker.Admin).
+// Sizes reports how large a broker's logs are on disk (broker.Admin).
 type Sizes interface {
 	TopicSizes(ctx context.Context) (map[string]int64, error)
 	LogSizes(ctx context.Context, topic string, partitions int32) (map[int32]int64, error)
 }
 
-// Prescan holds what scans have read of a broker's logs, so that the next scan reads only what is new. The doctor fills it
-// while the broker serves its clients, and the node continues from it while they wait. Any goroutine may call its methods.
+// Prescan records what scans have read of a broker's logs, so that the next scan reads only what is new. lockstep doctor fills it
+// while the broker still serves clients. The node continues from it during the migration, while clients wait. Any goroutine may
+// call its methods.
 type Prescan struct {
 	sizes Sizes
 	read  atomic.Int64 // bytes of batches, of all scans
@@ -88,7 +89,7 @@ func (p *Prescan) logs(info broker.TopicInfo, id uint64) map[int32]*scannedLog {
 	return maps.Clone(t.Logs)
 }
 
-// keep stores where the scans of a topic's partitions have ended, also those that failed on their way.
+// keep stores the positions that the scans of a topic's partitions have reached, including scans that failed partway.
 func (p *Prescan) keep(info broker.TopicInfo, id uint64, read []*partitionScan) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -141,7 +142,7 @@ func (t *scannedTopic) unread(partitions []ForeignPartition) float64 {
 // Progress is how far a scan of all topics has come, in bytes.
 type Progress struct {
 	Read     int64
-	Expected int64 // an estimate; 0 if the broker tells no sizes
+	Expected int64 // an estimate; 0 if the broker reports no sizes
 	Took     time.Duration
 }
 

@@ -62,7 +62,7 @@ func (p *Prescan) decodeJSON(text []byte) error {
 	ids, lastID := make(map[uint64]bool), uint64(0)
 	for name, t := range stored.Topics {
 		if !t.valid() || ids[t.ID] {
-			return fmt.Errorf("what it says of topic %q is invalid", name)
+			return fmt.Errorf("its entry for topic %q is invalid", name)
 		}
 		ids[t.ID], lastID = true, max(lastID, t.ID)
 	}

@@ -21,7 +21,7 @@ type scannedLog struct {
 	GapsEnd      int64               `json:"gaps_end,omitempty"`
 }
 
-// trail is what a scan notes only for the scan that continues it.
+// trail is the state that a scan records only so that a later scan can continue it.
 type trail struct {
 	From  int64  `json:"from"`  // the log start at the first scan, where the hash and the counts begin
 	Marks []mark `json:"marks"` // the last one is at the last batch
@@ -54,11 +54,11 @@ func (m mark) is(b kafkawire.Batch) bool {
 // epochOf returns the leader epoch in which a batch was appended. It follows the base offset and the length.
 func epochOf(b kafkawire.Batch) int32 { return int32(binary.BigEndian.Uint32(b[12:])) }
 
-// markBytes is the least distance between marks, but for the last one.
+// markBytes is the minimum distance between marks, except for the last mark.
 const markBytes = 256 << 10
 
-// addMark marks the batch that is taken next. Marks thin out with their distance from the end. So they are few, and after a
-// truncation about as much is read again as was lost.
+// addMark adds a mark for the next batch. Marks become sparser with their distance from the log end. This keeps them few, and
+// after a truncation a scan rereads about as much as was lost.
 func (s *partitionScan) addMark(b kafkawire.Batch) {
 	marks := s.trail.Marks
 	if n := len(marks); n > 1 && marks[n-1].Bytes-marks[n-2].Bytes < markBytes {
@@ -118,7 +118,7 @@ func (s *partitionScan) leastSize() int64 {
 	return 0
 }
 
-// unexpired estimates how much of a count is of batches that the log still has.
+// unexpired scales a count down to the part of the log that retention has not deleted.
 func (s *partitionScan) unexpired(count int64) int64 {
 	if s.trail.From >= s.p.Start {
 		return count

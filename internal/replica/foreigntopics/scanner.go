@@ -16,7 +16,7 @@ import (
 	"lockstep/internal/broker"
 )
 
-// Broker is the local broker, as a scan needs it. Any goroutine may call its methods.
+// Broker is the part of the local broker's API that a scan uses. Any goroutine may call its methods.
 type Broker interface {
 	Topics(ctx context.Context) ([]broker.TopicInfo, error)
 	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
@@ -54,7 +54,7 @@ type Scanner struct {
 	restored  RestoredLogs // see ScanRestored
 	ofRestore bool         // restored applies
 
-	finalOffsets atomic.Pointer[map[string][]broker.GroupOffset] // by topic; see Handover.AbortAndReadOffsets
+	finalOffsets atomic.Pointer[map[string][]broker.GroupOffset] // by topic; see CoordinatorReader.AbortAndReadOffsets
 	finalConfigs atomic.Pointer[map[string]map[string]string]    // by group; likewise
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// repeatable is how many batches a producer may have in flight to a partition, and so may retry.
+	// maxInFlight is how many batches a producer may have in flight to a partition, and may therefore retry.
 	repeatable = 5
 	// maxSenders bounds the producers per partition whose state is imported. The most recent writers are kept.
 	maxSenders = 1000

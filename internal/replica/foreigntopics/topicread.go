@@ -41,7 +41,8 @@ func (t *topicRead) all(ctx context.Context) ([]*partitionScan, error) {
 
 	t.earlier = t.s.prescan.logs(t.info, t.topic)
 	if t.earlier != nil && !t.compacted && t.s.prescan.sizes != nil {
-		// After the ends, so that they cover all that is read. Not every broker tells them, or to every user.
+		// Read the sizes after the log ends, so that they cover everything that is scanned. Some brokers do not report sizes, or
+		// not to every user.
 		t.sizes, _ = t.s.prescan.sizes.LogSizes(ctx, t.info.Name, t.info.Partitions)
 	}
 
@@ -79,8 +80,8 @@ func (t *topicRead) partition(ctx context.Context, n int32, log ForeignPartition
 	}
 }
 
-// continued reads a log from the newest mark whose batch it still has, or else from its start. A broker only truncates a log's
-// end, so all before that batch is as it was read.
+// continued reads a log from the newest mark whose batch is still in the log, or else from the log start offset. A broker
+// truncates only the end of a log, so everything before that batch is unchanged.
 func (t *topicRead) continued(ctx context.Context, n int32, log ForeignPartition, earlier *scannedLog) (*partitionScan, error) {
 	var marks []mark
 	if earlier != nil && earlier.Compacted == t.compacted && earlier.From <= log.Start {
@@ -123,8 +124,9 @@ func (t *topicRead) newScan(log ForeignPartition) *partitionScan {
 		ofRestore: t.s.ofRestore, trail: trail{From: log.Start}}
 }
 
-// onlyCleaned reports whether it is the log cleaner's work that b stands in the place of a marked batch. A truncation needs a
-// restart. If restarts raise this broker's leader epochs, a batch of an old epoch shows that nothing below it was truncated.
+// onlyCleaned reports whether the log cleaner, rather than a truncation, explains why b is found in place of a marked batch. A
+// truncation requires a restart. If restarts bump this broker's leader epochs, a batch with an old epoch proves that nothing below
+// it was truncated.
 func (t *topicRead) onlyCleaned(n int32, earlier *scannedLog, b kafkawire.Batch) bool {
 	sameTopic := t.info.UUID != [16]byte{}
 	raised := leaderEpoch(t.info, n) > earlier.LeaderEpoch
@@ -138,7 +140,8 @@ func leaderEpoch(info broker.TopicInfo, n int32) int32 {
 	return info.Epochs[n]
 }
 
-// compareSize returns errChanged if the log has shrunk between its ends, as when the topic was compacted for a while.
+// compareSize returns errChanged if the log has lost bytes between its start and end offsets, for example because the topic was
+// compacted for a while.
 func (t *topicRead) compareSize(n int32, r *partitionScan) error {
 	size, known := t.sizes[n]
 	if !known {

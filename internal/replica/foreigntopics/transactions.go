@@ -64,7 +64,7 @@ func (s *Scanner) AbortOpen(ctx context.Context, name string) error {
 	case err != nil:
 		return fmt.Errorf("look the topic up: %w", err)
 	case info.Internal || s.owner.IsBound(info):
-		return fmt.Errorf("topic %s is not one from before lockstep", name)
+		return fmt.Errorf("topic %s is internal, or already belongs to the cluster", name)
 	}
 	return s.b.AbortOpen(ctx, name, info.Partitions)
 }

@@ -21,7 +21,7 @@ const (
 	CauseRefused    Cause = "refused"       // only this broker refuses a batch
 	CauseTooLong    Cause = "too-long"      // the broker's log is longer than the committed log
 	CauseOutdated   Cause = "outdated"      // the broker missed a tombstone or a marker, which the others have removed
-	CauseGivenUp    Cause = "given-up"      // the broker has records whose loss was accepted, and which the others lack
+	CauseGivenUp    Cause = "given-up"      // the broker has records whose loss was accepted, and which the other brokers do not have
 )
 
 // Causes lists every cause.
@@ -43,8 +43,8 @@ func CauseOf(reason string) Cause {
 	return CauseDivergent
 }
 
-// StepOf returns the next step in the reason for a quarantine, "" if it has none. Only that of a topic which the broker had before
-// counts: other reasons may quote a record's key.
+// StepOf returns the next step that a quarantine's reason recommends, or "" if there is none. It parses only reasons of
+// CauseForeign, because other reasons may quote a record's key, which could look like advice.
 func StepOf(reason string) string {
 	if CauseOf(reason) != CauseForeign {
 		return ""

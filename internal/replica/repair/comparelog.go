@@ -11,10 +11,10 @@ import (
 // comparedAtOnce is how many logs CompareLog reads at the same time.
 const comparedAtOnce = 4
 
-// errBehind means that the broker does not have all that is to be compared yet.
+// errBehind means that the broker does not yet have all the batches that are to be compared.
 var errBehind = errors.New("the broker is still catching up")
 
-// logComparison is one reading of a log that is not served yet. It makes the scrub's checks.
+// logComparison reads a replica that is not served yet, and applies the same checks as the scrub.
 type logComparison struct {
 	fetcher *Fetcher
 	reader  *Scrubber
@@ -76,7 +76,8 @@ func (lc *logComparison) step(ctx context.Context) (done bool, err error) {
 	return lc.log.read.Offset >= to, nil
 }
 
-// chooseEnd sets want, and again after a truncation. It returns nil once the broker has all of it.
+// chooseEnd fixes the committed state to compare with, and replaces it after a truncation. It returns nil once the broker has
+// acknowledged every batch of that state.
 func (lc *logComparison) chooseEnd() error {
 	view, acked, _ := lc.log.p.View()
 	if lc.want == nil || view.Truncations != lc.log.view.Truncations {

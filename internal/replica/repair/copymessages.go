@@ -16,8 +16,8 @@ import (
 //	request   version 1 | topic id 8 | partition 4 | from offset 8 | max bytes 4
 //	response  version 1 | status 1 | log start 8 | log end 8 | batches
 //
-// If the partition has had transactions, the response has version 2, which every member knows by then.
-// Before its batches it has:
+// If the partition has had transactions, the response has version 2, which every member of a cluster with transactions supports.
+// These fields then precede the batches:
 //
 //	stable offset 8 | the batches are below it 1 | aborted batches 4 | the base offset of each 8
 const (
@@ -81,9 +81,8 @@ func decodeCopyRequest(b []byte) (copyRequest, error) {
 	return r, nil
 }
 
-// copyResponse has the batches of a peer's broker from the requested offset on, up to end,
-// complete and as stored. The peer has compared its log between start and end with the
-// committed log.
+// copyResponse carries the batches of a peer's broker from the requested offset on, whole and as stored. The peer has compared its
+// log between start and end with the committed log, and sends nothing beyond end.
 type copyResponse struct {
 	status     copyStatus
 	start, end int64

@@ -29,7 +29,7 @@ type CopyProgress struct {
 	BytesPerSecond float64         `json:"bytes_per_second"`     // over the last 10 s
 	Left           time.Duration   `json:"left"`                 // with the comparisons of keys; -1 if unknown
 	TotalBytes     int64           `json:"total_bytes"`          // received since the start of the process
-	Work           copytime.Work   `json:"-"`                    // that is left; offsets without a record count as fillers, whichever way they go
+	Work           copytime.Work   `json:"-"`                    // remaining; offsets without a record count as fillers for both destinations
 }
 
 // Progress reports on the copies to this node's broker. Any goroutine may call it.
@@ -66,7 +66,7 @@ func (f *Fetcher) progress(now time.Time) CopyProgress {
 	return p
 }
 
-// offsetsBelow counts the offsets that the copy writes below one. The caller holds mu.
+// offsetsBelow counts the offsets that the copy writes below the given offset. The caller holds mu.
 func (r *copyRun) offsetsBelow(offset int64) int64 {
 	if r.files != nil {
 		return max(offset-max(r.shown.From, r.logStart), 0)

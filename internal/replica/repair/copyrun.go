@@ -14,8 +14,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// copyRun copies one partition from peers, and verifies it against hash points. It belongs to the goroutine of
-// Fill, except what fetcher.mu guards.
+// copyRun copies one partition from peers, and verifies the batches against hash points. Only the goroutine that called Fill uses
+// it, except for the fields that fetcher.mu guards.
 type copyRun struct {
 	fetcher *Fetcher
 	p       CopyTarget
@@ -24,10 +24,10 @@ type copyRun struct {
 	last    kafkawire.Batch // the local broker's last batch without its records, not compared yet; nil if none
 
 	failed  map[int32]bool // nodes from which copying has failed
-	local   bool           // it is a Replay
+	local   bool           // the run is a Replay, which reads from this node's disk
 	files   *stagedFiles   // nil: the batches go to the broker
-	weighed time.Time      // see weighRebuild
-	warned  bool           // of endless fillers
+	weighed time.Time      // see considerRebuild
+	warned  bool           // warnOfFillers has logged its warning
 
 	at        logPoint          // after the last pushed batch
 	hashPoint partlog.HashPoint // the newest hash point at or below at.Offset; at.Hash continues it
@@ -37,11 +37,12 @@ type copyRun struct {
 	shown           PartitionCopy
 	logStart        int64 // the committed log start offset
 	size            int64 // of a compacted log on a peer's broker; 0: unknown
-	compacted       bool  // its offsets say nothing about its size
+	compacted       bool  // the size cannot be estimated from the offsets
 	read, committed sample
 }
 
-// throttledPush wraps push to wait for admit. It ends a copy whose fillers would take longer than a rebuild.
+// throttledPush wraps push so that each batch first waits for admit. The wrapper ends the copy if the remaining fillers would take
+// much longer than a rebuild.
 func (r *copyRun) throttledPush(ctx context.Context, push func(int64, kafkawire.Batch) error) func(int64, kafkawire.Batch) error {
 	return func(base int64, b kafkawire.Batch) error {
 		if b.MayBeFiller() {
@@ -57,8 +58,7 @@ func (r *copyRun) throttledPush(ctx context.Context, push func(int64, kafkawire.
 	}
 }
 
-// admit waits for the throttle, and while the disk is low on space. While it waits, it does not block the deletions that free
-// space.
+// admit waits for the throttle, and for free space if the disk is low. The wait does not block the deletions that free space.
 func (r *copyRun) admit(ctx context.Context, b kafkawire.Batch) error {
 	err := r.fetcher.cfg.Writes.Take(ctx, r.cost(len(b), int64(b.Count())))
 	if err != nil || r.fetcher.cfg.Room == nil {
@@ -71,7 +71,8 @@ func (r *copyRun) admit(ctx context.Context, b kafkawire.Batch) error {
 	})
 }
 
-// cost returns the work of a batch. In a file neither batches nor offsets cost anything of their own.
+// cost returns the work of writing a batch. For segment files only the bytes count, because the broker does not process each batch
+// and record.
 func (r *copyRun) cost(bytes int, offsets int64) int64 {
 	if r.files != nil {
 		return int64(bytes)
@@ -133,8 +134,8 @@ func (r *copyRun) localHash(ctx context.Context, to int64) (uint64, error) {
 	return ch.Hash, nil
 }
 
-// localRange reads the local broker's log from an offset on. If the log ends before to, that is
-// no fault: copied batches may still be in flight, and a topic that is being rebuilt is empty.
+// localRange reads the local broker's log from an offset on. A log that ends before to is not damaged: copied batches may still be
+// in flight, and a topic that is being rebuilt is empty.
 func (r *copyRun) localRange(ctx context.Context, from, to int64) ([]byte, error) {
 	if r.files != nil {
 		return r.files.readSome(from, to)
@@ -164,7 +165,7 @@ func (r *copyRun) localRange(ctx context.Context, from, to int64) ([]byte, error
 	return nil, Quarantinef("the broker holds nothing at offset %d, below its log end", from)
 }
 
-// emptyReads is how often the broker may return nothing for offsets below its log end.
+// emptyReads is how many empty responses for an offset below the log end offset are retried before the batch counts as missing.
 const emptyReads = 5
 
 // chain hashes the batches of a log without gaps.
@@ -197,7 +198,7 @@ func (ch *chain) add(raw []byte, to int64) error {
 	return nil
 }
 
-// readItem reports a batch that Lockstep cannot have written as a fault of the log.
+// readItem parses a batch. It returns a badPeerLog if Lockstep cannot have written the batch.
 func readItem(topic uint64, b kafkawire.Batch) (partlog.Item, error) {
 	it, err := partlog.Read(topic, b)
 	if err != nil {
@@ -243,14 +244,15 @@ func (r *copyRun) compareLast(ctx context.Context, node int32) error {
 	return r.findFault(ctx, node, r.want.End().Point())
 }
 
-// findFault is called if the local log, continued with a peer's batches, does not match the hash at a hash point. It reads the
-// peer's own log up to there to find out which of the two is wrong.
+// findWrongLog is called if the local log, continued with a peer's batches, does not match the hash at a hash point. It hashes the
+// peer's own log up to the same point to find out which log is wrong. The result is a badPeerLog if the peer's log is wrong, a
+// QuarantineError if the local log is wrong, and errUndecided if the hashes cannot tell.
 func (r *copyRun) findFault(ctx context.Context, node int32, to partlog.HashPoint) error {
 	if !r.at.anchored {
 		return errUndecided
 	}
 	if r.proved {
-		return badPeerLogf("its log up to offset %d has another hash than what was committed", to.Offset)
+		return badPeerLogf("the hash of its log up to offset %d differs from the committed hash", to.Offset)
 	}
 	ch := r.fromHashPoint()
 	for ch.Offset < to.Offset {
@@ -268,7 +270,7 @@ func (r *copyRun) findFault(ctx context.Context, node int32, to partlog.HashPoin
 		}
 	}
 	if ch.Hash != to.Hash {
-		return badPeerLogf("its log up to offset %d has another hash than what was committed", to.Offset)
+		return badPeerLogf("the hash of its log up to offset %d differs from the committed hash", to.Offset)
 	}
-	return Quarantinef("the broker's log between offsets %d and %d is not what was committed, and that of node %d is", r.hashPoint.Offset, r.at.Offset, node)
+	return Quarantinef("the broker's log between offsets %d and %d is not what was committed, but the log of node %d is correct", r.hashPoint.Offset, r.at.Offset, node)
 }

@@ -10,9 +10,9 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
-// Serve responds to another node's request for a part of a partition's log with the local broker's batches. It does so only if
-// this node serves the partition, because only then the log is known to be right, or if an operator accepted a data loss and
-// this replica is what is left. It waits while many other requests are being served. find returns a partition, nil if this node
+// Serve answers another node's fetch request with the local broker's batches. It returns batches only if this node serves the
+// partition, because only then is the log known to be correct, or if an operator has accepted a data loss and this replica is the
+// survivor. It blocks while RequestsAtOnce other fetches are in progress. find looks up a partition, and returns nil if this node
 // does not hold it. Any goroutine may call Serve.
 func (f *Fetcher) Serve(ctx context.Context, payload []byte, find func(fsm.TP) CopySource) ([]byte, error) {
 	if len(payload) > 0 && payload[0] == sizesVersion && f.cfg.Sizes != nil {
@@ -72,8 +72,9 @@ func (f *Fetcher) response(ctx context.Context, req copyRequest, p CopySource) (
 }
 
 // responseStatus tells a peer whether the log may have offset gaps. The peer may not know the topic's settings yet, and would
-// take gaps for faults. An older build that does not know this status gets copyOK if the topic's own settings name compaction.
-// The topic is marked as compacted before the broker compacts, so any batch read before this call is covered.
+// otherwise mistake gaps for damage. An older release that does not know copyGaps gets copyOK if the topic's own settings name
+// compaction. The topic is marked as compacted before the broker compacts it, so the status covers every batch that was read
+// before this call.
 func (f *Fetcher) responseStatus(p CopySource) copyStatus {
 	if !p.Compacted() {
 		return copyOK

@@ -9,31 +9,32 @@ import (
 	"lockstep/internal/sys/progress"
 )
 
-// Only an empty topic can be loaded from segment files. So a replica that is far behind is given up, and its topic is rebuilt,
-// if that is much quicker than its fillers.
+// Only an empty topic can be loaded from segment files. A replica that is far behind is therefore quarantined, and its topic
+// rebuilt, if the rebuild is much faster than writing fillers for the missing offsets.
 const (
-	// fewFillers take too little time to be worth a rebuild.
+	// fewFillers is the time for fillers below which a rebuild is not worthwhile.
 	fewFillers = 30 * time.Second
-	// endlessFillers are worth a rebuild even if it may have to wait for another node.
+	// endlessFillers is the time for fillers above which a rebuild is worthwhile even if it must wait for another node.
 	endlessFillers = time.Hour
-	// rebuildPasses is how often a rebuild reads a topic: the peers verify it, it is searched for records to save, and copied.
+	// rebuildPasses is how often a rebuild reads a topic: the peers verify it, this node searches it for records to save, and then
+	// copies it.
 	rebuildPasses = 3
-	// weighEvery is how often a copy that writes fillers compares the two.
+	// considerRebuildEvery is how often a copy that writes fillers compares their remaining time with the time of a rebuild.
 	weighEvery = 5 * time.Second
 
-	// firstRespite is the least time between two such rebuilds of a topic.
+	// minRebuildBackoff is the minimum time between two such rebuilds of a topic.
 	firstRespite = time.Minute
-	// forgetRespite is how long after its end a respite still doubles the next one.
+	// rebuildBackoffTTL is how long an expired backoff is remembered, so that the next one is twice as long.
 	forgetRespite = 24 * time.Hour
 )
 
-// givenUp says when a topic was last given up, and for how long its next copies are left alone.
+// rebuildBackoff records when a copy last requested a rebuild of a topic, and how long later copies must wait to request another.
 type givenUp struct {
 	at      time.Time
 	respite time.Duration
 }
 
-// weighRebuild returns a QuarantineError if the topic should be rebuilt instead.
+// considerRebuild returns a QuarantineError if the topic should be rebuilt instead.
 func (r *copyRun) weighRebuild(ctx context.Context) error {
 	c, tp := r.fetcher, r.p.TP()
 	if r.files != nil || c.cfg.RebuildPeers == nil || time.Since(r.weighed) < weighEvery {
@@ -86,13 +87,14 @@ func (r *copyRun) warnOfFillers(left time.Duration) {
 	}
 
 	r.warned = true
-	r.fetcher.log.Warn("a copy writes fillers for a long time, which a rebuild from segment files would save",
+	r.fetcher.log.Warn("a copy will spend a long time writing fillers; a rebuild from segment files would be faster",
 		"topic", r.p.Topic(), "partition", r.p.TP().Partition, "left", progress.Estimate(left.Seconds()),
 		"next", "set recovery.write_segments: true and recovery.rebuild: auto on this node, upgrade all nodes, and see lockstep status")
 }
 
-// giveUp reports whether a copy that began at started may ask for a rebuild, and notes that it does. If the rebuild's load fails,
-// the fillers begin again. So each attempt gets twice the time of the one before, and one of them reaches the end.
+// allowRebuild reports whether a copy that began at started may request a rebuild, and records the request. If the rebuild fails
+// to load its segment files, the copy starts writing fillers again. The backoff doubles each time, so that one attempt eventually
+// has enough time to write all the fillers.
 func (f *Fetcher) giveUp(topic uint64, started, now time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -18,7 +18,7 @@ import (
 	"lockstep/transport"
 )
 
-// Peers are the other nodes, as copying needs them. Any goroutine may call the methods.
+// Peers gives a Fetcher access to the other nodes. Any goroutine may call the methods.
 type Peers interface {
 	// Complete returns the nodes that hold all of a partition, best first.
 	Complete(tp fsm.TP) []int32
@@ -26,7 +26,7 @@ type Peers interface {
 	Call(ctx context.Context, node int32, method uint8, payload []byte) ([]byte, error)
 }
 
-// CopyBroker is the local broker, as copying needs it. Any goroutine may call its methods.
+// CopyBroker is the part of the local broker's API that a Fetcher uses. Any goroutine may call its methods.
 type CopyBroker interface {
 	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
 	Range(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, err error)
@@ -43,7 +43,7 @@ type CopyConfig struct {
 	BytesPerSecond int64 // for all copies to this node; 0: no limit
 	// Reads and Writes throttle copies in favour of clients. nil: no throttle.
 	Reads, Writes *throttle.Gate
-	// Memory is for the batches of all copies, until they are pushed. 0: nothing is read ahead.
+	// Memory is the budget for the batches that all copies have fetched and not yet pushed. 0 turns read-ahead off.
 	Memory int64
 	// Room blocks until the broker's disk has room for bytes. It calls show with the reason for waiting, then with "". nil:
 	// there is always room. Any goroutine may call it.
@@ -52,16 +52,18 @@ type CopyConfig struct {
 	KeyFiles TempDir
 	// Spooled returns the bytes of a partition from an offset on that will be replayed after its copy. nil: none. It must not block.
 	Spooled func(tp fsm.TP, from int64) int64
-	// Sizes returns the bytes of each partition of a topic on the local broker. nil: sizes are neither told nor asked for.
+	// Sizes returns the bytes of each partition of a topic on the local broker. If it is nil, sizes are neither served nor requested.
 	Sizes func(ctx context.Context, topic uint64) ([]int64, error)
-	// RebuildPeers returns how many complete peers a rebuild needs, and whether this node would by itself rebuild a topic from
-	// segment files. It waits for the broker's examination. nil: it would not. Any goroutine may call it.
+	// RebuildPeers returns how many complete peers a rebuild needs, and whether this node may rebuild a topic from segment files
+	// automatically. It waits for the broker's examination. If it is nil, a copy never requests a rebuild. Any goroutine may call
+	// it.
 	RebuildPeers func(context.Context) (needed int, allowed bool)
 	// GapsKnown reports whether every node understands the status copyGaps. nil: no. Any goroutine may call it.
 	GapsKnown func() bool
 	// Alone reports whether this node is the only member with a broker. nil: no. Any goroutine may call it.
 	Alone func() bool
-	// Others returns the other nodes that should have a replica of a partition. nil: that is never known. Any goroutine may call it.
+	// Others returns the other nodes that should have a replica of a partition. If it is nil, they are unknown. Any goroutine may
+	// call it.
 	Others func(fsm.TP) (nodes []int32, known bool)
 	// Loss returns the data loss that an operator accepted for a partition. nil: none is ever accepted. Any goroutine may call
 	// it.
@@ -78,21 +80,21 @@ const (
 	// RequestsAtOnce is how many requests of other nodes are served at the same time.
 	RequestsAtOnce = 4
 
-	// maxBufferedBytes may wait in memory for the next hash point, which verifies them. In a large partition, hash points are
-	// further apart. Then batches are appended unverified, and the partition is quarantined if the copy turns out wrong.
+	// maxBufferedBytes is how much a copy may buffer until the next hash point verifies it. In a large partition, hash points are
+	// further apart than this. The batches are then appended unverified, and the partition is quarantined if they turn out wrong.
 	maxBufferedBytes = 4 << 20
 
 	copyCallTimeout = 30 * time.Second
 )
 
-// Fetcher is the replica fetcher: it copies what the local broker lacks, and the Raft log no longer has, from peers.
+// Fetcher is the replica fetcher. It copies batches from peers when the local broker is behind and the Raft log no longer has them.
 type Fetcher struct {
 	ctx       context.Context // ends when the node stops
 	cfg       CopyConfig
 	log       hclog.Logger
 	limiter   *rateLimiter
 	slots     chan struct{} // one token for each partition being copied
-	longSlots chan struct{} // and one for each of those that is long
+	longSlots chan struct{} // one token for each long copy; see slots.go
 	large     chan struct{} // one token for each copy that may get an oversized response
 	serving   chan struct{} // one token for each request that is being served
 	comparing keyComparisons
@@ -110,7 +112,7 @@ type Fetcher struct {
 	read      sample // of all responses since the fetcher was last idle
 }
 
-// topicNotes are what the copies of a topic share, by its id.
+// topicNotes is the state that the copies of a topic's partitions share, by topic id.
 type topicNotes struct {
 	sizes   map[uint64]*topicSizes
 	givenUp map[uint64]givenUp
@@ -130,16 +132,16 @@ func NewFetcher(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Fetcher 
 // errRetry means that the copy must begin again.
 var errRetry = errors.New("the copy begins again")
 
-// Fill calls push for every batch of a partition in [from, want.NextOffset), in order, as a peer's broker has it, and with its
-// base offset. It verifies the batches against the hashes in want. last is the last batch on the local broker, with or without
-// its records, nil if there is none to compare. If a peer fails, lags or has a wrong log, Fill tries others, until ctx ends. It
-// returns a QuarantineError if the local broker's log is wrong.
+// Fill calls push for every batch of a partition in [from, want.NextOffset), in order, with the base offset and the bytes that a
+// peer's broker has. It verifies the batches against the hashes in want. last is the last batch on the local broker, with or
+// without its records, or nil if there is none to compare. If a peer fails, lags or has a wrong log, Fill tries the others until
+// ctx ends. It returns a QuarantineError if the local broker's log is wrong.
 func (f *Fetcher) Fill(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
 	whole := !p.Compacted()
 	r := &copyRun{fetcher: f, p: p, want: want}
 	err := r.fill(ctx, from, last, push)
 	if _, wrong := errors.AsType[*QuarantineError](err); wrong && whole && p.Compacted() {
-		return fmt.Errorf("the topic is compacted since the copy began: %w", errRetry) // gaps looked like faults
+		return fmt.Errorf("compaction was turned on during the copy: %w", errRetry) // gaps were mistaken for damage
 	}
 	return err
 }
@@ -204,7 +206,7 @@ func (b *badPeerLog) Error() string { return b.reason }
 
 func badPeerLogf(format string, args ...any) error { return &badPeerLog{fmt.Sprintf(format, args...)} }
 
-const noCompletePeer = "no other node says that it holds all of the partition"
+const noCompletePeer = "no other node reports a complete replica of the partition"
 
 // tryPeers asks each complete peer once, until everything is copied. If no peer had everything,
 // problem says why. An error ends the copy.
@@ -251,7 +253,7 @@ func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 		}
 	}
 	if asked > 0 && against == asked {
-		return "", Quarantinef("no other node's broker holds what this one holds below offset %d", r.at.Offset)
+		return "", Quarantinef("no other node's broker has the same log as this broker below offset %d", r.at.Offset)
 	}
 	if asked > 0 && gaps == asked {
 		return "", r.outdated()
@@ -259,7 +261,7 @@ func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 	return problem, nil
 }
 
-// pushError marks an error of push, to tell it from a peer's.
+// pushError wraps a local failure, such as one of push, so that it is not blamed on the peer.
 type pushError struct{ err error }
 
 func (e *pushError) Error() string { return e.err.Error() }
@@ -331,9 +333,9 @@ func (r *copyResponse) refusal(req copyRequest) error {
 	case r.status == copyBelowStart && r.start <= req.from:
 		return fmt.Errorf("%w: offset %d is not below the log start %d", errCopyMessage, req.from, r.start)
 	case r.status == copyNotReady:
-		return errors.New("the partition is not ready there")
+		return errors.New("the partition is not ready on that node")
 	case r.status == copyUnknown:
-		return errors.New("the partition is unknown there")
+		return errors.New("the partition is unknown to that node")
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func (pc *peerCopy) checkGap(to int64) error {
 	return nil
 }
 
-// noteGap records that the copy skips offsets, which may have held tombstones, so its keys must be compared later.
+// noteGap records that the copy skips offsets. They may have held tombstones, so the copy's keys must be compared before it is served.
 func (pc *peerCopy) noteGap() error {
 	if pc.at.Offset == 0 || !pc.r.p.Gaps().Anywhere || mutant.On(mutant.ContinueCopy) {
 		return nil
@@ -75,9 +75,10 @@ func (pc *peerCopy) fillers(ctx context.Context, run partlog.Run) error {
 	return nil
 }
 
-// takeSurvivors buffers the records that compaction left of a batch. For Produce, runs of records become batches of their own,
-// with fillers between them. A batch that ends above the copy's end is cut off there. If a broker set the records' timestamps, each record
-// keeps its own: otherwise the other records' timestamps would change when the cleaner removes one.
+// takeSurvivors buffers the records of a batch that survived compaction. Produce cannot skip offsets, so each run of consecutive
+// records becomes a batch of its own, with fillers between the runs. A batch that extends beyond the end of the copy is cut off.
+// If a broker set the timestamps, each record keeps its own timestamp. Otherwise the timestamps of the remaining records would
+// change when the log cleaner removes one.
 func (pc *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 	b, end := it.Batch, pc.r.want.NextOffset
 	complete := partlog.IsComplete(b)
@@ -102,7 +103,7 @@ func (pc *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 	return pc.takeRecords(ctx, it)
 }
 
-// takeRecords re-batches those records of it that the copy lacks.
+// takeRecords builds new batches from those records of the item that the copy does not have yet.
 func (pc *peerCopy) takeRecords(ctx context.Context, it partlog.Item) error {
 	var failed error // from advanceTo; returned unwrapped
 	err := it.Runs(pc.at.Offset, pc.r.want.NextOffset, pc.destination(), func(base int64, records []kafkawire.Record) error {
@@ -126,7 +127,7 @@ func (pc *peerCopy) takeRecords(ctx context.Context, it partlog.Item) error {
 	return pc.flushIfLarge()
 }
 
-// flushIfLarge pushes the buffered batches if they are many. No hash will verify them.
+// flushIfLarge pushes the buffered batches once they exceed maxBufferedBytes. It is for batches that no hash point will verify.
 func (pc *peerCopy) flushIfLarge() error {
 	if pc.bytes > maxBufferedBytes {
 		return pc.flush()

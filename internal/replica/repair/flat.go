@@ -12,19 +12,19 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A log with transactions is copied by replay: batches as they are, and markers written anew. A copy that missed a
-// marker would keep a transaction open, or end it with the next one's outcome. So a replay never passes missing data:
-// offsets below the peer's log start, an offset gap, or anything that its log cleaner has changed.
+// A log with transactions is copied by replay: batches are copied unchanged, and markers are written again. A copy that missed a
+// marker would leave a transaction open, or end it with the outcome of the next transaction. A replay therefore never skips
+// missing data: offsets below the peer's log start offset, an offset gap, or anything that the peer's log cleaner has changed.
 //
-// Gaps may follow the last transaction, and lie in the beginning of a copy, its flat part. There the copy producer (a reserved
-// producer id) writes what a read_committed consumer gets as non-transactional records, and fillers for all other offsets. If
-// the log has a committed hash, that part ends at the peer's log start. Otherwise it ends at the first batch whose transaction
-// is still open at the peer. The peer's cleaner has not got that far.
+// Gaps are allowed in two places: after the last transaction, and in the flat part with which a copy begins. In the flat part, the
+// copy producer (a reserved producer id) writes the committed records as non-transactional records, and fillers for all other
+// offsets. If the log has a committed hash, the flat part ends at the peer's log start offset. Otherwise it ends at the first
+// batch whose transaction is still open on the peer, because the peer's log cleaner cannot have passed that batch.
 
 // errGap means that a replay cannot go on with this peer.
-var errGap = errors.New("its log has a gap, and a log with transactions is not continued over one")
+var errGap = errors.New("its log has a gap, and a log with transactions cannot be copied across a gap")
 
-// outdated is the error if no peer's log continues the local one.
+// outdated returns the error that quarantines the replica when no peer's log continues the local log.
 func (r *copyRun) outdated() error {
 	return CauseOutdated.Errorf("offset %d: the broker's log ends there, and the other brokers have deleted or compacted what follows, which may have ended transactions", r.at.Offset)
 }
@@ -32,23 +32,24 @@ func (r *copyRun) outdated() error {
 // hasTransactions reports whether the target log has had transactions. Producer sequences in its gaps are then unknown.
 func (r *copyRun) hasTransactions() bool { return r.want.HadTransactions() || r.p.Unhashed() > 0 }
 
-// mayMissMarkers reports whether the rest of the copy may have a part of a transaction. If not, it is copied like a log that
-// never had one.
+// mayMissMarkers reports whether the rest of the copy may contain a part of a transaction. If it cannot, the rest is copied like a
+// log without transactions.
 func (pc *peerCopy) mayMissMarkers() bool {
 	past := pc.at.Offset > pc.r.p.Unhashed() && pc.r.want.NoTransactionsFrom(pc.at.Position)
 	return pc.r.hasTransactions() && !past
 }
 
-// beginFlat lets a new copy begin with a flat part. The peer's log may have one even if the target state predates the first
-// transaction.
+// beginFlat lets a new copy begin with a flat part. The peer's log may contain transactions even if the target state predates the
+// first of them.
 func (pc *peerCopy) beginFlat(response *copyResponse) {
 	if pc.at.Offset == 0 && (response.transactions || pc.r.hasTransactions()) {
 		pc.at.Flat = true
 	}
 }
 
-// fillFirst pushes the fillers below the peer's first batch, and reports whether there were any. Then the peer is asked again:
-// fillers may take minutes, and its log start may have moved meanwhile. Only the flat part can skip to the new log start.
+// fillFirst pushes the fillers below the peer's first batch, and reports whether there were any. If there were, the caller fetches
+// again: fillers may take minutes, and the peer's log start offset may have moved meanwhile. Only the flat part can skip to the
+// new log start offset.
 func (pc *peerCopy) fillFirst(ctx context.Context, batches []byte) (filled bool, err error) {
 	first, _, malformed := kafkawire.ParseBatch(batches)
 	if malformed != nil || !pc.at.Flat || !pc.gapBelow || pc.r.files != nil {
@@ -88,7 +89,7 @@ func (pc *peerCopy) takeItem(ctx context.Context, it partlog.Item, txnStatus bro
 	return pc.take(ctx, it)
 }
 
-// flatten takes an item into the flat part, or ends that part with it.
+// flatten adds an item to the flat part, or ends the flat part if the item's transaction is still open.
 func (pc *peerCopy) flatten(ctx context.Context, it partlog.Item, txnStatus broker.TxnStatus) error {
 	pc.at.anchored = false
 	begins := partlog.Position{Offset: it.Base}
@@ -96,7 +97,7 @@ func (pc *peerCopy) flatten(ctx context.Context, it partlog.Item, txnStatus brok
 	case txnStatus == broker.Aborted, it.Kind == partlog.Marker, it.Batch.Count() == 0:
 		return nil
 	case txnStatus == broker.Open && it.Base < max(pc.at.Offset, pc.r.p.Unhashed()):
-		return fmt.Errorf("the transaction at offset %d is not decided there yet", it.Base)
+		return fmt.Errorf("the transaction at offset %d is still open on that node", it.Base)
 	case txnStatus == broker.Open:
 		if err := pc.gap(ctx, begins); err != nil {
 			return err
@@ -107,7 +108,7 @@ func (pc *peerCopy) flatten(ctx context.Context, it partlog.Item, txnStatus brok
 	}
 
 	d := pc.destination()
-	if d.Gaps && !partlog.IsComplete(it.Batch) { // no filler will stand for what the cleaner took
+	if d.Gaps && !partlog.IsComplete(it.Batch) { // no filler will mark the records that the cleaner removed
 		if err := pc.noteGap(); err != nil {
 			return err
 		}
@@ -124,7 +125,7 @@ func (pc *peerCopy) flatten(ctx context.Context, it partlog.Item, txnStatus brok
 	return pc.flushIfLarge()
 }
 
-// replay takes an item of a compacted log as it is.
+// replay buffers an item of a compacted log unchanged. It returns errGap if the item follows a gap or the cleaner has changed it.
 func (pc *peerCopy) replay(ctx context.Context, it partlog.Item) error {
 	intact := partlog.IsComplete(it.Batch) && !it.Batch.TimesMoved()
 	if it.Kind == partlog.Marker {
@@ -161,7 +162,7 @@ func (o openWriters) check(want *fsm.Partition) error {
 	open := want.OpenTransactions()
 	for _, w := range o {
 		if !slices.ContainsFunc(open, func(t fsm.OpenTransaction) bool { return t.Writer == w }) {
-			return badPeerLogf("it lacks the marker of producer %d, turn %d, below offset %d", w.Producer, w.Turn, want.NextOffset)
+			return badPeerLogf("it is missing the marker of producer %d, turn %d, below offset %d", w.Producer, w.Turn, want.NextOffset)
 		}
 	}
 	return nil

@@ -16,11 +16,12 @@ import (
 
 // Gaps says where a partition's log may have offsets without a record.
 type Gaps struct {
-	// Some: the log may have gaps at all (Partition.Compacted). With transactions, only committed records are copied (flat.go).
+	// Some is true if the log may have any gaps (Partition.Compacted). Of a log with transactions, only the committed records are
+	// then copied (flat.go).
 	Some bool
-	// Anywhere: the topic is or was compacted, or has lost offsets that the catalog does not record.
+	// Anywhere is true if the topic is or was compacted, or has lost offsets that the catalog does not record.
 	Anywhere bool
-	// Growing: the broker compacts it now.
+	// Growing is true if the broker currently compacts the log.
 	Growing bool
 	// Lost are the offsets whose loss an operator accepted. The log must have no record there.
 	Lost fsm.LostRanges
@@ -31,7 +32,7 @@ type Gaps struct {
 	SourceGapsEnd int64
 }
 
-// wasAdoptedBefore reports whether a gap before the item may be as old as the adoption.
+// wasAdoptedBefore reports whether a gap before the item may already have existed when the topic was adopted.
 func (g Gaps) wasAdoptedBefore(it partlog.Item) bool {
 	return it.Base <= g.SourceGapsEnd && !it.ByCopyProducer()
 }
@@ -58,7 +59,7 @@ func (f *Fetcher) FirstRecord(ctx context.Context, p Partition, from, to int64) 
 		for len(raw) > 0 {
 			var batch kafkawire.Batch
 			if batch, raw, err = kafkawire.ParseBatch(raw); err != nil {
-				return 0, false, CauseCorrupt.Errorf("offset %d: the bytes there are no batch: %v", from, err)
+				return 0, false, CauseCorrupt.Errorf("offset %d: the bytes there are not a valid batch: %v", from, err)
 			}
 			if base := batch.BaseOffset(); base < to && batch.Count() > 0 && !batch.IsFiller() {
 				return max(base, from), true, nil
@@ -69,8 +70,9 @@ func (f *Fetcher) FirstRecord(ctx context.Context, p Partition, from, to int64) 
 	return 0, false, nil
 }
 
-// A loss accepted before feature level fsm.LostRangesLevel is not recorded, so its gap looks like compaction. But a peer whose
-// log is not marked as compacted proves that the topic never was. If that peer has the records, this replica is rebuilt from it.
+// A loss that was accepted below feature level fsm.LostRangesLevel is not recorded, so its gap looks like compaction. However, a
+// peer whose log is not marked as compacted proves that the topic was never compacted. If that peer has the records, this replica
+// is rebuilt from it.
 
 // askedPeers records when the scrub last asked about a gap, and which peers.
 type askedPeers struct {
@@ -99,8 +101,8 @@ func (s *Scrubber) RunGaps(ctx context.Context, c *Fetcher) {
 	}
 }
 
-// scrubGap quarantines a partition if a never-compacted peer has records in its first gap. It reports false if that could not be
-// found out now.
+// scrubGap quarantines a partition if a peer that has never compacted it has records in the first local gap. It returns false if
+// the check could not be completed and must be repeated.
 func (s *Scrubber) scrubGap(ctx context.Context, c *Fetcher, p ScrubTarget, peers []int32) bool {
 	sl := s.logOf(p)
 	view, _, serves := p.View()
@@ -120,7 +122,7 @@ func (s *Scrubber) scrubGap(ctx context.Context, c *Fetcher, p ScrubTarget, peer
 		if now, _, still := p.View(); !still || now != view || p.Gaps().Growing {
 			return false
 		}
-		s.report(p, newFinding(CauseOutdated, *got.gap, "this broker has no record there, and that of node %d has one and never compacted the topic", node).reason())
+		s.report(p, newFinding(CauseOutdated, *got.gap, "this broker has no record there, but the broker of node %d has one and has never compacted the topic", node).reason())
 		break
 	}
 	return true

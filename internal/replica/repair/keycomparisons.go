@@ -11,11 +11,12 @@ import (
 	"lockstep/fsm"
 )
 
-// keyFileBackoff is how long two replicas are not compared again after the temporary file has failed, unless the disk gains room.
-// Each attempt would read the logs up to the same failure. Another peer's replica may have the same records, and need no file.
+// keyFileBackoff is how long a comparison with a peer is not retried after its temporary file has failed, unless the disk gains
+// space. Each retry would read both logs only to fail at the same point. The backoff applies per peer, because another peer's
+// replica may have identical records, and then needs no file.
 const keyFileBackoff = 10 * time.Minute
 
-// keyComparisons is what the comparisons of keys on a node share.
+// keyComparisons is the state that all key comparisons on a node share.
 type keyComparisons struct {
 	turns  chan struct{} // one token for each that runs, except the scrub's; this bounds their memory
 	limit  int           // of the records that each keeps in memory
@@ -38,10 +39,10 @@ type peerReplica struct {
 type keyFileFailure struct {
 	err   error
 	at    time.Time
-	spare int64 // with that much room, an attempt would get notably further
+	spare int64 // the free space at which a retry would get notably further
 }
 
-// inTurn is runComparison for one of at most comparedAtOnce callers at a time.
+// inTurn calls runComparison, for at most comparedAtOnce callers at a time.
 func (f *Fetcher) inTurn(ctx context.Context, p Partition, node int32, here, there keyLog, compare func(*keyComparison) error) error {
 	select {
 	case f.comparing.turns <- struct{}{}:

@@ -10,9 +10,9 @@ import (
 	"lockstep/fsm"
 )
 
-// A conflict is a difference in last values for which the local replica is not known to be at fault. It is stored, because
-// the peer that differs may go down, and may then have the only copy. It ends when that peer agrees or is no replica any more,
-// and when the local replica is empty.
+// A conflict is a difference in the last values of keys that the vote has not decided against the local replica. It is stored on
+// disk, because the differing peer may go down while it has the only copy of a value. A conflict ends when that peer agrees or is
+// no longer a replica, or when the local replica is empty.
 
 // maxListedConflicts bounds ScrubStatus.KeyConflicts, which is a part of each announcement.
 const maxListedConflicts = 8
@@ -24,7 +24,7 @@ type KeyConflict struct {
 	Partition int32  `json:"partition"` // the partition's number
 	Node      int32  `json:"node"`      // a peer whose replica differs
 	KeyDifference
-	// Lacks is true if the peer's broker has a key's last record, and this node's broker does not.
+	// MissingLocally is true if the peer's broker has a key's last record, and this node's broker does not.
 	Lacks bool `json:"lacks,omitempty"`
 	// PeerIsWrong is true if the peer's replica is known to be wrong, and this node's replica is not.
 	PeerIsWrong bool `json:"peer_is_wrong,omitempty"`
@@ -46,8 +46,7 @@ type Conflicts interface {
 	Delete(...fsm.TP) error
 }
 
-// ListConflicts sets the conflicts of a status. It begins with the replicas that lack something, because they do not count
-// as complete.
+// ListConflicts sets the conflicts of a status. Replicas that are missing a record come first, because they do not count as complete.
 func (s *ScrubStatus) ListConflicts(conflicts iter.Seq[KeyConflict]) {
 	all := slices.SortedFunc(conflicts, func(a, b KeyConflict) int {
 		return cmp.Or(cmp.Compare(flagByte(b.Lacks), flagByte(a.Lacks)), a.TP().Compare(b.TP()))
@@ -55,8 +54,8 @@ func (s *ScrubStatus) ListConflicts(conflicts iter.Seq[KeyConflict]) {
 	s.KeyConflictCount, s.KeyConflicts = len(all), all[:min(len(all), maxListedConflicts)]
 }
 
-// LacksKeys reports whether the broker may lack a last record of the partition. If the list is too short to name all that do,
-// any may.
+// MissesKeys reports whether the broker may be missing a key's last record in the partition. If the list was cut off before the
+// last such conflict, the result is true for every partition.
 func (s *ScrubStatus) LacksKeys(tp fsm.TP) bool {
 	if n := len(s.KeyConflicts); 0 < n && n < s.KeyConflictCount && s.KeyConflicts[n-1].Lacks {
 		return true
@@ -64,7 +63,7 @@ func (s *ScrubStatus) LacksKeys(tp fsm.TP) bool {
 	return slices.ContainsFunc(s.KeyConflicts, func(c KeyConflict) bool { return c.Lacks && c.TP() == tp })
 }
 
-// PeerLacksKeys reports whether a listed conflict says that only a peer's broker lacks a last record of the partition.
+// PeerMissesKeys reports whether a listed conflict says that only the given peer is missing a key's last record in the partition.
 func (s *ScrubStatus) PeerLacksKeys(node int32, tp fsm.TP) bool {
 	return slices.ContainsFunc(s.KeyConflicts, func(c KeyConflict) bool { return !c.Lacks && c.Node == node && c.TP() == tp })
 }
@@ -72,7 +71,8 @@ func (s *ScrubStatus) PeerLacksKeys(node int32, tp fsm.TP) bool {
 // Conflict returns the replica's conflict, if it has one.
 func (s *Standing) Conflict() (StoredConflict, bool) { return s.stored.Conflicts.Get(s.tp) }
 
-// setConflict stores a conflict that was found in a period, or ends it if c has no nodes.
+// setConflict stores a conflict, or deletes the stored one if c has no nodes. It does nothing if the period in which c was found
+// has ended.
 func (s *Standing) setConflict(period uint64, c StoredConflict) error {
 	s.storing.Lock()
 	defer s.storing.Unlock()
@@ -87,7 +87,7 @@ func (s *Standing) setConflict(period uint64, c StoredConflict) error {
 	return s.stored.Conflicts.Put(s.tp, c)
 }
 
-// conflictAfter returns what a vote leaves of a partition's conflict, and adds to it. It has no nodes if there is none.
+// conflictAfter returns the partition's conflict, updated with the results of a vote. A result without nodes means no conflict.
 func (f *Fetcher) conflictAfter(p KeySource, vote keyVote) StoredConflict {
 	c, _ := p.Standing().Conflict()
 	others, known := f.others(p)
@@ -112,8 +112,8 @@ func (f *Fetcher) conflictAfter(p KeySource, vote keyVote) StoredConflict {
 	return c
 }
 
-// noteConflict stores the outcome of a vote, and reports whether there is a conflict. It tells the peers that differ, which
-// may have no reason to compare before the next day.
+// noteConflict stores the outcome of a vote, and reports whether there is a conflict. It notifies the differing peers, because
+// they might otherwise not compare their replicas until the next day.
 func (s *Scrubber) noteConflict(ctx context.Context, c *Fetcher, p ScrubTarget, period uint64, vote keyVote) (open bool, err error) {
 	now := c.conflictAfter(p, vote)
 	if _, known := p.Standing().Conflict(); !known && len(now.Nodes) > 0 {
@@ -121,7 +121,7 @@ func (s *Scrubber) noteConflict(ctx context.Context, c *Fetcher, p ScrubTarget, 
 			"reason", now.against(now.Node), "next", "lockstep status")
 	}
 	if err := p.Standing().setConflict(period, now); err != nil {
-		return true, fmt.Errorf("store a conflict of keys (check the disk of data_dir): %w", err)
+		return true, fmt.Errorf("store a key conflict (check the disk of data_dir): %w", err)
 	}
 
 	for _, peer := range vote.differing() {
@@ -132,8 +132,9 @@ func (s *Scrubber) noteConflict(ctx context.Context, c *Fetcher, p ScrubTarget, 
 	return len(now.Nodes) > 0, nil
 }
 
-// Yield decides a partition's conflict against this broker, on an operator's word: it quarantines the replica. It spares one
-// that none of the differing peers serves, because it may have been given up there. Any goroutine may call it.
+// ResolveAgainstLocal decides a partition's conflict against this broker at an operator's request, by quarantining the replica. It
+// does nothing if none of the differing peers serves the partition, because their replicas may already have been quarantined. Any
+// goroutine may call it.
 func (f *Fetcher) Yield(p ScrubTarget) (yielded bool) {
 	c, _ := p.Standing().Conflict()
 	serving := f.cfg.Peers.Complete(p.TP())

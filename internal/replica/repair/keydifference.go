@@ -14,7 +14,7 @@ type KeyDifference struct {
 	There int64 `json:"there"`
 }
 
-// Offset returns the lower offset at which a side has a value.
+// Offset returns the lowest offset at which either broker has the key's last value.
 func (d *KeyDifference) Offset() int64 {
 	if d.Here < 0 || d.There < 0 {
 		return max(d.Here, d.There)
@@ -22,7 +22,7 @@ func (d *KeyDifference) Offset() int64 {
 	return min(d.Here, d.There)
 }
 
-// Describe says what both sides have. here and there name them.
+// Describe says which value each broker has. here and there are the names to use for the brokers.
 func (d *KeyDifference) Describe(here, there string) string {
 	value := func(offset int64) string {
 		if offset < 0 {
@@ -35,7 +35,7 @@ func (d *KeyDifference) Describe(here, there string) string {
 
 // against describes the difference between the local broker and a node's.
 func (d *KeyDifference) against(node int32) string {
-	return d.Describe("this broker", fmt.Sprint("that of node ", node))
+	return d.Describe("this broker", fmt.Sprint("the broker of node ", node))
 }
 
 // The sides of a comparison.
@@ -44,22 +44,22 @@ const (
 	remote
 )
 
-// keyDifferences has, of each kind of difference between two logs, the one with the lowest offset. nil: there is none.
+// keyDifferences holds, for each kind of difference between two logs, the one with the lowest offset, or nil if there is none.
 type keyDifferences struct {
-	// wrong is by side: it lacks a record that no cleaner can have removed.
+	// wrong[side] is set if that log is missing a record that no log cleaner can have removed.
 	wrong [2]*KeyDifference
-	// more is by side: it has a value of which the other has no trace. Either log may be the wrong one.
+	// more[side] is set if that log has a value for a key that the other log does not have at all. Either log may be wrong.
 	more [2]*KeyDifference
 
 	end int64 // the logs were compared below it
 }
 
-// first returns the difference to show, nil if the logs agree. It prefers one that speaks against the local log.
+// first returns the difference to report, or nil if the logs agree. It prefers a difference that suggests that the local log is wrong.
 func (ds keyDifferences) first() *KeyDifference {
 	return cmp.Or(ds.wrong[local], ds.more[local], ds.wrong[remote], ds.more[remote])
 }
 
-// lacking returns a difference in which the local log lacks a record, nil if there is none.
+// firstMissing returns a difference in which the local log is missing a record, or nil if there is none.
 func (ds keyDifferences) lacking() *KeyDifference { return cmp.Or(ds.wrong[local], ds.more[remote]) }
 
 // lastRecords are the newest records of a key in both logs, by side.
@@ -70,7 +70,7 @@ type lastRecords struct {
 
 var noRecords = lastRecords{offset: [2]int64{-1, -1}}
 
-// with returns the last records if the key has r too.
+// with returns the key's last records after r is taken into account.
 func (l lastRecords) with(r keyed) lastRecords {
 	for side, has := range r.in {
 		if has && r.offset > l.offset[side] {
@@ -112,10 +112,11 @@ func (l lastRecords) newer() int {
 	return remote
 }
 
-// slotFor returns where a key belongs whose last values differ. Above lastGap, one log or the other has a record at every offset.
+// slotFor classifies a key whose last values differ, and returns the field for its kind of difference. Above lastGap, at least one
+// of the logs has a record at every offset.
 //
-// A cleaner removes a value before the record that follows it, so a log that still has an older value has lost that record. A
-// value may vanish without a trace only behind a tombstone, and that would have left a gap in both logs.
+// The log cleaner removes a value before it removes the key's next record, so a log that still has an older value has lost that
+// next record. A value can vanish completely only after a tombstone, and the removed tombstone would have left a gap in both logs.
 func (ds *keyDifferences) slotFor(l lastRecords, lastGap int64) **KeyDifference {
 	newer := l.newer()
 	older := local + remote - newer

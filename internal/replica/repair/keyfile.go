@@ -53,7 +53,7 @@ type TempDir struct {
 	Spare func() int64
 }
 
-// keyFile holds the runs of a keyIndex. It is created for the first.
+// keyFile holds the sorted runs of a keyIndex. The file is created when the first run is written.
 type keyFile struct {
 	dir TempDir
 
@@ -71,8 +71,8 @@ type storedRun struct {
 	sum       uint32
 }
 
-// checkRoom returns an error unless the file may grow by that many bytes. It must leave as much above the reserve as it takes, so
-// that it is given up long before producers are refused.
+// checkRoom returns an error unless the file may grow by more bytes. The file may take at most half of the space above the
+// reserve, so that a comparison fails long before producers are rejected.
 func (f *keyFile) checkRoom(more int64) error {
 	f.wanted = f.size + more
 	if f.dir.Spare == nil {
@@ -185,7 +185,7 @@ func (s *storedRunReader) next() (keyed, error) {
 	return keyed{}, fmt.Errorf("%w, and cannot read it (check that disk): %w", errKeyFile, err)
 }
 
-// decode returns the first record of data, and its size. That is 0 if there is none.
+// decode returns the first record of data, and its size. The size is 0 if data does not begin with a valid record.
 func (s *storedRunReader) decode(data []byte) (r keyed, size int) {
 	head, n := binary.Uvarint(data)
 	if n <= 0 || len(data) < n+4 {

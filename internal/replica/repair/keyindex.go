@@ -39,7 +39,7 @@ func (x *keyIndex) add(r keyed) {
 	}
 }
 
-// checkRoom gives the file up if others need its space now.
+// checkRoom releases the file, and fails the index, if the disk has become too full since the last write.
 func (x *keyIndex) checkRoom() {
 	if x.err == nil && x.file.size > 0 {
 		x.failOn(x.file.checkRoom(0))
@@ -75,8 +75,8 @@ func (x *keyIndex) sort() {
 	x.records = kept
 }
 
-// eachDiffering calls visit for each key whose last values differ, in no useful order, until visit returns an error. Damage to the
-// file shows only at the end of a run, so what visit has seen counts only if the result is nil.
+// eachDiffering calls visit for each key whose last values differ, in hash order, until visit returns an error. Damage to the file
+// is detected only at the end of a run, so the visited keys are valid only if the result is nil.
 func (x *keyIndex) eachDiffering(ctx context.Context, visit func(lastRecords) error) error {
 	runs, err := x.openRuns()
 	if err != nil {

@@ -24,7 +24,7 @@ type comparedCopy struct {
 	from, at int64 // the offsets of the first read and of the furthest; at is -1 before
 }
 
-// bytesLeft assumes two logs of the peer's size. If the local log turns out larger, it goes by the offsets.
+// bytesLeft assumes that both logs have the size of the peer's log. Once more than that has been read, it extrapolates from the offsets.
 func (c *comparedCopy) bytesLeft() float64 {
 	left := float64(max(2*c.size-c.read, 0))
 	if left == 0 && c.at > c.from {
@@ -94,8 +94,8 @@ func (r *copyRun) comparedSize(peerStart int64) int64 {
 	return r.read.bytes + r.work(peerStart).Bytes
 }
 
-// comparisonTimeLeft returns the time of the comparisons that run, and of those that will follow the present copies. It is -1 if
-// only comparisons are left, and they read nothing. The caller holds mu.
+// comparisonTimeLeft estimates the time for the running comparisons, and for those that will follow the current copies. It returns
+// -1 if only comparisons remain and they make no progress. The caller holds mu.
 func (f *Fetcher) comparisonTimeLeft(now time.Time) time.Duration {
 	copies := &f.comparing.copies
 
@@ -114,7 +114,7 @@ func (f *Fetcher) comparisonTimeLeft(now time.Time) time.Duration {
 		}
 	}
 
-	// Beside copies, the measured rate would be that of a few small comparisons with pauses between them.
+	// While copies run, the measured rate would reflect only a few small comparisons with pauses between them.
 	rate := copies.rate.perSecond(now)
 	if len(f.runs) > 0 {
 		rate = copytime.ComparedBytes

@@ -87,8 +87,8 @@ func (f *Fetcher) compareInTurn(ctx context.Context, p Partition, node int32, he
 	return found, err
 }
 
-// ProveKeys returns nil when a comparison with the peers shows that a copy with offset gaps may be served, and a
-// QuarantineError if it may have missed a tombstone, or lacks a value. It retries until ctx ends.
+// ProveKeys compares a copy that has offset gaps with the peers. It returns nil if the copy may be served, and a QuarantineError
+// if the copy may have missed a tombstone or is missing a value. It retries until ctx ends.
 func (f *Fetcher) ProveKeys(ctx context.Context, p CopyTarget) error {
 	defer f.forgetSalvage(p.TP())
 	for backoff := minCopyPause; ; backoff = min(2*backoff, maxCopyPause) {
@@ -118,8 +118,8 @@ func (f *Fetcher) ProveKeys(ctx context.Context, p CopyTarget) error {
 	}
 }
 
-// compareCopy begins with the peers that the copy was not made from. A source shows only whether the copy missed a tombstone.
-// problem says why a peer is not in the vote.
+// compareCopy compares a copy with the peers, starting with those that were not its source. A comparison with the source can only
+// reveal a missed tombstone, since the copy shares the source's holes. problem says why a peer is not in the vote.
 func (f *Fetcher) compareCopy(ctx context.Context, p CopyTarget, peers []int32) (vote keyVote, problem string) {
 	problem = noCompletePeer
 	end, _ := p.ServedEnd()
@@ -159,8 +159,8 @@ func (f *Fetcher) comparedWith(ctx context.Context, p Partition, before peerStan
 	return comparedPeer{peerStanding: before, found: found}
 }
 
-// judgeCopy is stricter than the scrub: a copy with a value that no peer agrees on is not served, because its key may be deleted.
-// The rebuild saves that value, unless a peer is known to be right (onlyhere.go).
+// judgeCopy is stricter than the scrub. It quarantines a copy that has an extra value and agrees with no peer, because that key
+// may have been deleted. The rebuild saves the value, unless a peer is known to be correct (onlyhere.go).
 func judgeCopy(p CopyTarget, vote keyVote) error {
 	if against, why := vote.against(); against != nil {
 		p.Standing().giveUpFor(against)

@@ -13,9 +13,9 @@ type comparedPeer struct {
 
 func (p comparedPeer) agrees() bool { return p.found.first() == nil }
 
-// keyVote decides whether the local replica has the right last values. It is pure.
+// keyVote decides whether the local replica has the correct last values. Its methods have no side effects.
 type keyVote struct {
-	own   int // weight
+	own   int // the local replica's weight
 	peers []comparedPeer
 }
 
@@ -23,9 +23,10 @@ func (v keyVote) differing() []comparedPeer {
 	return slices.DeleteFunc(slices.Clone(v.peers), comparedPeer.agrees)
 }
 
-// confirms reports whether no peer differs, and either all replicas agree, or a confirmed one agrees with this independent one.
-// Two that have both restarted confirm nothing while a third is away: somebody may have removed the same segment on both.
-// others are the nodes that should have a replica, if known.
+// confirms reports whether the vote confirms the local replica. No peer may differ. In addition, either all replicas have taken
+// part, or two agree of which one is confirmed and the other at least independent. Two replicas that have both restarted do not
+// confirm each other while a third is down, because someone may have removed the same segment from both. others are the nodes that
+// should have a replica, if known.
 func (v keyVote) confirms(others []int32, known bool) bool {
 	if len(v.differing()) > 0 {
 		return false
@@ -42,14 +43,14 @@ func (v keyVote) confirms(others []int32, known bool) bool {
 	return v.own+highest > weightConfirmed || known && !slices.ContainsFunc(others, absent)
 }
 
-// against returns the nodes whose replicas show that the local one is wrong, and how. It returns nil if that is not certain.
-// A peer that is wrong itself shows nothing: if all gave up their replicas, none would be left to copy from.
+// outvotedBy returns the nodes whose replicas prove the local replica wrong, and the reason. It returns nil if there is no proof.
+// A peer that is wrong itself does not count: if all nodes quarantined their replicas, none would be left to copy from.
 func (v keyVote) against() (nodes []int32, why string) {
 	sound := slices.DeleteFunc(v.differing(), func(peer comparedPeer) bool { return peer.found.wrong[remote] != nil })
 
 	for _, peer := range sound {
 		if d := peer.found.wrong[local]; d != nil {
-			return nodesOf(sound), fmt.Sprintf("offset %d: %s: this broker lacks a record that no log cleaner can have removed", d.Offset(), d.against(peer.node))
+			return nodesOf(sound), fmt.Sprintf("offset %d: %s: this broker is missing a record that no log cleaner can have removed", d.Offset(), d.against(peer.node))
 		}
 	}
 

@@ -58,7 +58,7 @@ func compareKeys(t *testing.T, here, there keyLog, limit int) (*KeyDifference, e
 	return found.first(), err
 }
 
-// respondStanding plays serveStanding. A node without a standing is of an older release.
+// respondTrust plays serveTrust. A node without a trust report is of an older release.
 func (p *memPeers) respondStanding(node int32, payload []byte) ([]byte, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

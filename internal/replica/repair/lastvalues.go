@@ -16,10 +16,10 @@ import (
 //
 //  1. Read both up to their common end E, and index the key and the offset of every record (keyindex.go).
 //  2. Find the keys whose last values differ in that index. Usually there are none.
-//  3. Read on to where the longer log ends now, and forget the keys there. Only records up to there
-//     can have made a cleaner remove anything during the reads. The shorter log may stand still for as long
+//  3. Read on to the current end of the longer log, and ignore the keys in that part. Only records up to that end
+//     can have made a cleaner remove anything during the reads. The shorter log may not advance for as long
 //     as a transaction is open, so it is waited for only if a key would differ otherwise.
-//  4. A value that one side has and the other lacks counts if it is still there. A cleaner removes a
+//  4. A value that only one log has counts if that log still has it now. A cleaner removes a
 //     value before its tombstone, which the reads may have missed.
 //
 // In a log with transactions only committed records count, and its stable offset is its end. No
@@ -35,12 +35,12 @@ type keyLog interface {
 	read(ctx context.Context, from int64, maxBytes int32) (batches []byte, start, end int64, err error)
 }
 
-// keyed is a record with a key.
+// keyed is a record that has a key.
 type keyed struct {
 	offset    int64
 	key       uint64 // its hash
 	tombstone bool
-	in        [2]bool // by side: that log has it
+	in        [2]bool // whether the local and the remote log have the record
 }
 
 // keyComparison compares the last values of the keys in two logs.
@@ -57,7 +57,7 @@ func newKeyComparison(here, there keyLog, index *keyIndex) *keyComparison {
 	return &keyComparison{logs: [2]keyLog{here, there}, seed: maphash.MakeSeed(), index: index, lastGap: -1}
 }
 
-// differences takes all four steps.
+// differences runs all four steps of the comparison.
 func (c *keyComparison) differences(ctx context.Context) (keyDifferences, error) {
 	differs, err := c.narrow(ctx)
 	if err != nil || !differs {
@@ -74,7 +74,7 @@ func (c *keyComparison) differences(ctx context.Context) (keyDifferences, error)
 	return c.confirm(ctx)
 }
 
-// narrow reports whether any key's last values differ below the common end, although neither log has the key from there on.
+// narrow reports whether the last values differ, below the common end, for any key that neither log has overwritten since.
 func (c *keyComparison) narrow(ctx context.Context) (differs bool, err error) {
 	var start int64
 	if start, c.end, _, err = c.bounds(ctx); err != nil {
@@ -130,7 +130,7 @@ func (c *keyComparison) remember(r keyed) {
 	c.index.add(r)
 }
 
-// forget takes a record above the common end. Its key cannot differ any more, because it counts as the last record of both logs.
+// forget adds a record from above the common end as the last record of both logs, so that its key no longer differs.
 func (c *keyComparison) forget(r keyed) {
 	r.in = [2]bool{true, true}
 	c.index.add(r)
@@ -151,8 +151,9 @@ func (c *keyComparison) eachDiffering(ctx context.Context, visit func(lastRecord
 	})
 }
 
-// confirm returns the differences whose values are still there. It keeps the lowest of each kind, so that two peers which agree
-// with each other show the same ones. The keys come in random order, so few of them are the lowest so far and need a read.
+// confirm returns the differences whose values are still in the logs. It keeps the lowest offset of each kind, so that two peers
+// which agree with each other produce the same differences. The keys arrive in random order, so few of them are the lowest so far
+// and need a read.
 func (c *keyComparison) confirm(ctx context.Context) (keyDifferences, error) {
 	found := keyDifferences{end: c.end}
 	err := c.eachDiffering(ctx, func(last lastRecords) error {

@@ -28,10 +28,10 @@ func (f *Fetcher) ForgetLogStart(tp fsm.TP) {
 	delete(f.logStarts, tp)
 }
 
-// errStartsLater means that a peer's log starts later than another peer's. Its broker may have deleted them by itself.
+// errStartsLater means that a peer's log starts later than another peer's. Its broker may have deleted records by itself.
 var errStartsLater = errors.New("another node's log starts earlier")
 
-// anotherStartsBelow reports whether the log of another peer than node starts below an offset.
+// anotherStartsBelow reports whether the log of any peer except node starts below offset.
 func (r *copyRun) anotherStartsBelow(ctx context.Context, node int32, offset int64) bool {
 	return slices.ContainsFunc(r.fetcher.cfg.Peers.Complete(r.p.TP()), func(other int32) bool {
 		if other == node || r.failed[other] {
@@ -81,8 +81,8 @@ func (f *Fetcher) RestoreLogStart(ctx context.Context, p Partition, committed, s
 	return now, nil
 }
 
-// checkLastWriter quarantines a log that another program has continued. Its records have offsets at which the cluster has
-// written and deleted other ones, so the committed log start says nothing about them.
+// checkLastWriter quarantines a log whose last batch another program wrote. The cluster has written and deleted different records
+// at the same offsets, so the committed log start offset must not be used to delete the other program's records.
 func (f *Fetcher) checkLastWriter(ctx context.Context, p Partition, end int64) error {
 	raw, _, err := f.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, end-1, end, 1)
 	if err != nil && !errors.Is(err, broker.ErrNoBatch) {

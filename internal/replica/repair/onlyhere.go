@@ -14,8 +14,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Before a compacted replica is given up, the node looks for the last records of keys that a peer lacks. A gap in the peer's log
-// may be the work of its cleaner, or a hole.
+// Before a compacted replica is deleted, the node looks for last records of keys that a peer is missing. This is necessary because
+// a gap in the peer's log may be lost data rather than the work of its log cleaner.
 
 // maxOffsetRanges bounds the memory of Offsets, to 16 MiB.
 const maxOffsetRanges = 1 << 20
@@ -26,7 +26,7 @@ type Offsets struct{ ranges []offsetRange }
 // offsetRange is [from, to).
 type offsetRange struct{ from, to int64 }
 
-// Add adds the offsets in [from, to). If the set gets too large, it takes in those between its ranges too.
+// Add adds the offsets in [from, to). If the set has too many ranges, it becomes one range that covers them all.
 func (o *Offsets) Add(from, to int64) {
 	if from >= to {
 		return
@@ -71,9 +71,9 @@ func (o *Offsets) First() (offset int64, found bool) {
 	return o.ranges[0].from, true
 }
 
-// OnlyHere returns the offsets at which the local broker has a key's last value that a peer lacks, or a tombstone of a value that
-// the peer still has. It adds the offsets that it could not compare. stale says that the replica has missed a part of the log, and so
-// maybe tombstones. Any goroutine may call it.
+// OnlyHere returns the offsets at which the local broker has a key's last value that a peer is missing, or a tombstone for a value
+// that the peer still has. The result includes the offsets that could not be compared. stale means that the replica has missed a
+// part of the log, which may have held tombstones. Any goroutine may call it.
 func (f *Fetcher) OnlyHere(ctx context.Context, p KeySource, stale bool) (*Offsets, error) {
 	if !p.Gaps().Anywhere {
 		return new(Offsets), nil
@@ -84,7 +84,7 @@ func (f *Fetcher) OnlyHere(ctx context.Context, p KeySource, stale bool) (*Offse
 		return nil, errors.New(noCompletePeer)
 	}
 
-	// The peer's word is not enough. This replica must be known to be the same, or have a reason to be wrong.
+	// A trusted peer is not sufficient. The local replica must be trusted too, or be stale, which explains its extra values.
 	_, serves := p.ServedEnd()
 	own := p.Standing().report()
 	if peers[0].trusted() && serves && own.trusted() {
@@ -126,13 +126,14 @@ func (c *keyComparison) addOnlyHere(ctx context.Context, to *Offsets) (older boo
 	return older, err
 }
 
-// unservedKeys is a local log that may be damaged, or have another program's batches. It has the keys of the nodes' batches.
+// unservedKeys is the keyLog of a local log that may be damaged or contain another program's batches. It returns only the records
+// that nodes wrote.
 type unservedKeys struct {
 	broker  CopyBroker
 	p       KeySource
 	limiter *rateLimiter
 	unread  *Offsets // gets the offsets of damage, and those of open transactions
-	step    int64    // over the last damage; 0: the last read has succeeded
+	step    int64    // offsets skipped after the last failed read; 0: the last read succeeded
 }
 
 func (u *unservedKeys) read(ctx context.Context, from int64, maxBytes int32) (batches []byte, start, end int64, err error) {
@@ -167,7 +168,7 @@ func (u *unservedKeys) read(ctx context.Context, from int64, maxBytes int32) (ba
 	return batches, start, end, u.limiter.takeInBulk(ctx, int64(len(a.batches)))
 }
 
-// intact returns the batches before the first damaged one. Those of other programs have no records.
+// intact returns the batches before the first damaged one. It removes the records from batches that other programs wrote.
 func (u *unservedKeys) intact(raw []byte, from, end int64) (batches []byte) {
 	for len(raw) > 0 {
 		b, rest, err := kafkawire.ParseBatch(raw)
@@ -185,7 +186,7 @@ func (u *unservedKeys) intact(raw []byte, from, end int64) (batches []byte) {
 	return batches
 }
 
-// skipBatch believes the header of a damaged batch if its offsets are possible.
+// skipBatch returns the offset after a damaged batch. It uses the batch's header if the offsets in it are plausible.
 func (u *unservedKeys) skipBatch(raw []byte, from, end int64) int64 {
 	b, _, err := kafkawire.ParseBatch(raw)
 	if err != nil || partlog.LastOffset(b) < from || partlog.LastOffset(b) >= end {
@@ -196,7 +197,7 @@ func (u *unservedKeys) skipBatch(raw []byte, from, end int64) int64 {
 	return partlog.LastOffset(b) + 1
 }
 
-// skip returns where to read on behind damage. The steps grow, because its length is unknown.
+// skip returns the offset at which to continue after damage. The step doubles, because the extent of the damage is unknown.
 func (u *unservedKeys) skip(from, end int64) int64 {
 	u.step = max(1, 2*u.step)
 	to := min(from+u.step, end)

@@ -18,7 +18,7 @@ type Partition interface {
 	AsCommitted(raw []byte) []byte
 }
 
-// CopyTarget is a partition whose broker lacks batches.
+// CopyTarget is a partition whose local replica is behind and must be copied.
 type CopyTarget interface {
 	KeySource
 	// NoteGap notes that the copy passes a gap of a compacted log, so that ProveKeys must follow.

@@ -10,11 +10,11 @@ import (
 	"lockstep/kafkawire"
 )
 
-// peerCopy copies from one peer. It holds the batches until a hash point verifies them.
+// peerCopy copies from one peer. It buffers the batches until a hash point verifies them.
 type peerCopy struct {
 	r        *copyRun
 	node     int32
-	at       logPoint // after the last held batch
+	at       logPoint // after the last buffered batch
 	nextAsk  int64    // offset of the next request, at or above at.Offset
 	gapBelow bool     // the peer's log begins at nextAsk and has nothing below it
 	start    int64    // of the peer's log
@@ -25,7 +25,7 @@ type peerCopy struct {
 	open     openWriters
 }
 
-// bufferedBatchBytes is the memory of a bufferedBatch in a growing slice, which is more than that of a small batch.
+// bufferedBatchBytes is the memory overhead of a bufferedBatch in a growing slice. It can exceed the size of a small batch.
 const bufferedBatchBytes = 160
 
 type bufferedBatch struct {
@@ -101,7 +101,7 @@ func (pc *peerCopy) takeAll(ctx context.Context, response *copyResponse) error {
 	for raw := response.batches; len(raw) > 0; {
 		b, rest, err := kafkawire.ParseBatch(raw)
 		if err != nil {
-			return badPeerLogf("the bytes at offset %d are no batch: %v", pc.nextAsk, err)
+			return badPeerLogf("the bytes at offset %d are not a valid batch: %v", pc.nextAsk, err)
 		}
 		it, err := readItem(pc.r.p.TP().Topic, b)
 		if err != nil {
@@ -113,7 +113,7 @@ func (pc *peerCopy) takeAll(ctx context.Context, response *copyResponse) error {
 		}
 		behind := it.End()
 		if behind <= pc.nextAsk {
-			return badPeerLogf("the batch at offset %d comes when offset %d was asked for", b.BaseOffset(), pc.nextAsk)
+			return badPeerLogf("the batch at offset %d was returned for a request from offset %d", b.BaseOffset(), pc.nextAsk)
 		}
 		if err := pc.takeItem(ctx, it, response.txnStatuses.Of(b)); err != nil {
 			return err
@@ -149,7 +149,7 @@ func (pc *peerCopy) take(ctx context.Context, it partlog.Item) error {
 		case cp.Offset == pc.at.Offset:
 			return pc.compareHash(ctx, cp)
 		case cp.Offset > b.BaseOffset() && cp.Offset < pc.at.Offset:
-			return badPeerLogf("the batch at offset %d+%d passes over offset %d, where one ends", b.BaseOffset(), b.LastOffsetDelta(), cp.Offset)
+			return badPeerLogf("the batch at offset %d+%d spans offset %d, where a committed batch ends", b.BaseOffset(), b.LastOffsetDelta(), cp.Offset)
 		}
 	}
 	if pc.bytes > maxBufferedBytes && pc.at.Offset < pc.r.want.NextOffset {
@@ -181,7 +181,7 @@ func (pc *peerCopy) advanceTo(ctx context.Context, to partlog.Position) error {
 	return nil
 }
 
-// hold buffers a complete item, which begins at pc.at.
+// buffer holds a complete item, which begins at pc.at.
 func (pc *peerCopy) hold(it partlog.Item) {
 	pc.at.Position = pc.at.Advance(it)
 	pc.buffered = append(pc.buffered, bufferedBatch{it, pc.at})

@@ -11,19 +11,19 @@ import (
 	"lockstep/fsm"
 )
 
-// A rebuild or an exchange waits until other nodes have verified their replicas. It asks again and again, for the same
-// offsets. Each request reads for a moment, at the rate of copies, and responds with the progress. So nothing is read
-// once nobody asks.
+// A rebuild or an exchange waits until other nodes have verified their replicas. The waiting node polls them with the same offsets
+// each time. For each request, a node reads briefly at the rate of copies, and responds with its progress. The reading therefore
+// stops by itself when the requests stop.
 
 const (
 	// VerifiedAtOnce is how many logs Verify reads at the same time.
 	VerifiedAtOnce = 4
 
-	verifyFor   = 2 * time.Second // after that a request begins no more reads
+	verifyFor   = 2 * time.Second // how long a request may start new reads
 	verifyBytes = 4 * scrubBytes  // of one step
 
-	// A pass counts if it began at most shortProofTTL before the wait did. If it has read more than cheapRead at the
-	// scrub's rate, it may be older by longProofTTL or two intervals.
+	// A pass counts if it began at most shortProofTTL before the wait began. A pass that takes more than cheapRead at the scrub's
+	// rate is expensive to repeat, so it may be older by longProofTTL or two scrub intervals, whichever is longer.
 	shortProofTTL = time.Minute
 	cheapRead     = 30 * time.Second
 	longProofTTL  = 6 * time.Hour
@@ -31,7 +31,7 @@ const (
 
 // VerifyRequest asks a node to verify replicas.
 type VerifyRequest struct {
-	// Waited is the time since the first request. It is no time of day, because the nodes' clocks may differ.
+	// Waited is the time since the first request. It is a duration rather than a timestamp, because the nodes' clocks may differ.
 	Waited time.Duration `json:"waited"`
 	Logs   []LogToVerify `json:"logs"`
 }
@@ -66,7 +66,7 @@ type PartitionProof struct {
 	Pending bool `json:"pending,omitempty"`
 }
 
-var errNotRead = errors.New("it is not read to its end yet")
+var errNotRead = errors.New("the log has not been read to its end yet")
 
 // verification is the work for one request.
 type verification struct {
@@ -84,8 +84,8 @@ type verified struct {
 	rest  unread
 }
 
-// Verify continues to check the local broker's logs, and reports how much of each is right. It shares the rate limit of copies,
-// unless that is nil. find returns nil for a partition that this node lacks. Any goroutine may call it.
+// Verify continues to check the local broker's logs, and reports how much of each is verified. It shares the rate limit of copies,
+// unless copies is nil. find returns nil for a partition that this node does not hold. Any goroutine may call Verify.
 func (s *Scrubber) Verify(ctx context.Context, req VerifyRequest, copies *Fetcher, find func(fsm.TP) ScrubTarget) VerifyResponse {
 	if s.cfg.Interval <= 0 {
 		s.all() // Run does not forget deleted partitions then
@@ -127,7 +127,8 @@ func (s *Scrubber) Verify(ctx context.Context, req VerifyRequest, copies *Fetche
 	return response
 }
 
-// verify reads one log while the request has time. It never waits for the log: the next request finds what the broker lacks now.
+// verify reads one log until the request's time is up. It does not wait for a broker that is behind, because the next request
+// continues the read.
 func (v *verification) verify(ctx context.Context, p ScrubTarget, end int64, out *verified) {
 	sl := v.s.awaitedLog(p)
 	for more := true; more; {
@@ -192,12 +193,13 @@ func (sl *scrubbedLog) proves(end int64) bool {
 	return sl.complete && sl.suspicion == nil && sl.read.proved() >= end
 }
 
-// choosePass keeps the log's pass if it counts. Otherwise it continues from the background's, or else from the log start.
+// choosePass keeps the log's current pass if it is recent enough. Otherwise it continues from the background scrub's pass, or
+// starts again at the log start offset.
 func (v *verification) choosePass(ctx context.Context, sl *scrubbedLog) {
 	v.s.mu.Lock()
 	sl.mark = bookmark{} // a resumed pass would prove nothing
 	background := v.s.logs[sl.p]
-	// The background may take minutes to confirm a finding. An older pass must not outweigh it meanwhile.
+	// The background scrub may take minutes to confirm a finding. An older pass must not vouch for the log meanwhile.
 	doubted := background != nil && sl.begun.Before(background.proof.suspectedAt)
 	v.s.mu.Unlock()
 

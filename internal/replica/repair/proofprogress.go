@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/sys/progress"
 )
 
-// abandonedAfter is the time without a request after which nobody seems to wait for a log any more.
+// abandonedAfter is how long after the last request the verification of a log counts as abandoned.
 const abandonedAfter = 15 * time.Second
 
 // VerifyProgress is the progress of the verification that rebuilds and exchanges wait for, on one node.
@@ -24,7 +24,7 @@ func (p *VerifyProgress) String() string {
 	return fmt.Sprintf("%.0f%%, %d partitions to go, %.1fMiB/s, %s", p.Percent, p.Partitions, p.BytesPerSecond/(1<<20), progress.TimeLeft(p.Seconds))
 }
 
-// unread is what a verification has left of a log.
+// unread is the part of a log that a verification has yet to read.
 type unread struct {
 	offsets int64
 	sample  sample // what was read of the log, or else its committed size
@@ -53,7 +53,7 @@ type verifyMeter struct {
 	progress    VerifyProgress
 }
 
-// note takes the results of a request.
+// note updates the progress with the results of a request.
 func (m *verifyMeter) note(results []*verified, began time.Time) {
 	if len(m.pending) == 0 || began.Sub(m.last) > abandonedAfter {
 		*m = verifyMeter{pending: make(map[fsm.TP]unread), began: began}

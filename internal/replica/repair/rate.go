@@ -34,7 +34,7 @@ func (l *rateLimiter) take(ctx context.Context, n int64) error {
 	return l.gate.Take(ctx, n)
 }
 
-// bulkBytes is how much small reads may take before one of them waits.
+// bulkBytes is how many bytes of small reads accumulate before one of them waits for the rate limit.
 const bulkBytes = 256 << 10
 
 // takeInBulk is take for reads that are often small. Each would otherwise queue behind the large reads of all copies.

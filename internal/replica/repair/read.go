@@ -18,7 +18,7 @@ type Stretch struct {
 	TxnStatuses broker.TxnStatuses
 }
 
-// ReadComplete is Read from any other node with a complete replica, at the rate of copies. Any goroutine may call it.
+// ReadComplete calls Read on any other node that has a complete replica, at the rate of copies. Any goroutine may call it.
 func (f *Fetcher) ReadComplete(ctx context.Context, tp fsm.TP, from int64) (got Stretch, err error) {
 	err = errors.New(noCompletePeer)
 	for _, node := range f.cfg.Peers.Complete(tp) {

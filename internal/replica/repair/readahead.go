@@ -9,8 +9,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A copy requests the next batches while it writes the last. It can have only one request in flight, because a response
-// says where the next begins. So if it still has to wait, as for a distant peer, it asks for larger responses.
+// A copy requests the next batches while it writes the previous ones. Only one request can be in flight, because each response
+// determines the offset of the next request. A copy that still has to wait, for example for a distant peer, therefore asks for
+// larger responses.
 const (
 	leastCopyBytes = 256 << 10
 	mostCopyBytes  = 8 << 20 // a peer of an earlier build returns copyBytes at most
@@ -20,17 +21,18 @@ const (
 	starved      = 5 * time.Millisecond
 	slowResponse = time.Second
 
-	// laneBytes is the memory of a partition that is being copied: the batches that await verification, the response
-	// that is being written, and the next.
+	// bytesPerCopy is the memory for one partition that is being copied: the batches that await verification, the response that is
+	// being written, and the next response.
 	laneBytes = maxBufferedBytes + 2*copyBytes
 	// A Produce request takes one batch of each partition, so small batches need many partitions at once.
 	leastLanes, mostLanes = 4, 32
-	// A response has at least one batch, however large. So at most largeLanes copies at a time may request one that could exceed
-	// their memory: a copy's first response with batches, and the one after a response above largeResponse.
+	// A response has at least one batch, however large. At most maxLargeFetches copies at a time may therefore send a request
+	// whose response could exceed their memory: a copy's first request for batches, and the request after a response above
+	// largeResponse.
 	largeLanes, largeResponse = 4, 2 * copyBytes
 )
 
-// lanes returns how many partitions are copied at the same time. Others wait in order.
+// maxCopies returns how many partitions are copied at the same time. The others wait in order.
 func (cfg *CopyConfig) lanes() int { return int(min(max(cfg.Memory/laneBytes, leastLanes), mostLanes)) }
 
 // readAhead asks one peer for the responses of a copy. It belongs to the copy's goroutine.
@@ -43,7 +45,7 @@ type readAhead struct {
 	holds bool     // it has a token of Fetcher.large
 }
 
-// request is under way until done is closed.
+// request is a fetch that is in flight until done is closed.
 type request struct {
 	from   int64
 	cancel context.CancelFunc
@@ -146,11 +148,10 @@ func (f *Fetcher) maxFetchBytes() int64 {
 	return most
 }
 
-// sample is what some offsets of a log cost to copy.
+// sample is the measured size and copy cost of a range of offsets.
 type sample struct{ offsets, cost, bytes, end int64 }
 
-// sampleOf reads the headers of batches that are not checked yet. Offset gaps count too, as placeholder batches are written for
-// them.
+// sampleOf measures batches by their headers, before they are validated. Offset gaps count too, because fillers are written for them.
 func sampleOf(raw []byte) (s sample) {
 	for len(raw) > 0 {
 		b, rest, err := kafkawire.ParseBatch(raw)

@@ -26,24 +26,24 @@ func (f *finding) same(o *finding) bool {
 	return o != nil && f.cause == o.cause && f.offset == o.offset
 }
 
-// confirmations is how often a fault must be found before it counts.
+// confirmations is how often in a row the scrub must make the same finding before it quarantines the replica.
 const confirmations = 2
 
 func newFinding(cause Cause, offset int64, format string, args ...any) *finding {
 	return &finding{cause: cause, offset: offset, text: fmt.Sprintf(format, args...), confirmations: confirmations}
 }
 
-// reading is one pass of the scrub over a partition's log, from its start on. Everything below its position was checked.
+// reading is the state of one scrub pass over a partition's log. Everything from its start up to its position has been checked.
 type reading struct {
 	from    int64  // where it began
 	first   bool   // nothing was read yet
 	size    int64  // in bytes
 	records bool   // a batch other than a filler was read
-	gap     *int64 // the first gap of a compacted log that is no lost range; nil: none
+	gap     *int64 // the first gap of a compacted log outside the lost ranges; nil: none
 	partlog.Position
 
 	chained  bool  // the running hash started from a committed hash
-	anchor   int64 // below it the log has the committed hash; 0: unknown
+	anchor   int64 // the log below this offset matches the committed hash; 0: unknown
 	unhashed int64 // see Partition
 }
 
@@ -58,8 +58,8 @@ func newReading(start, unhashed int64, want *fsm.Partition) *reading {
 	return r
 }
 
-// proved returns the offset up to which the log was compared as far as possible. No hash is
-// known of a compacted log, nor of one without a hash point since its start.
+// proved returns the offset up to which the log has passed every check that applies to it. Hashes do not apply to a compacted log,
+// or to a log in which the pass has not reached a hash point yet.
 func (r *reading) proved() int64 {
 	if r.chained {
 		return r.anchor
@@ -81,15 +81,15 @@ func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, 
 	case b.LastOffsetDelta() < 0 || next <= r.Offset:
 		return newFinding(CauseCorrupt, r.Offset, "the broker has a batch there that says it holds offsets %d to %d", base, next-1)
 	case !b.ChecksumOK():
-		return newFinding(CauseCorrupt, base, "the batch there does not have its checksum")
+		return newFinding(CauseCorrupt, base, "the batch there has a wrong checksum")
 	case partlog.Foreign(tp.Topic, b) != "":
 		return newFinding(CauseForeign, base, "the batch there %s", partlog.Foreign(tp.Topic, b))
 	case base > r.Offset && !compacted && !gaps.wasAdoptedBefore(partlog.Of(b)):
 		return r.missing("there is no batch: the next one is at offset %d", base)
 	case base < r.Offset && !r.first && !compacted:
-		return newFinding(CauseDivergent, r.Offset, "it lies inside a batch that begins at offset %d, behind one that ends there", base)
+		return newFinding(CauseDivergent, r.Offset, "the previous batch ends there, but the next batch begins earlier, at offset %d", base)
 	case next > to:
-		return newFinding(CauseDivergent, base, "the batch there ends at offset %d, no committed one does", next)
+		return newFinding(CauseDivergent, base, "the batch there ends at offset %d, where no committed batch ends", next)
 	}
 	it := partlog.Of(b)
 	gap, unexplained := r.gapUpTo(it, gaps)
@@ -111,8 +111,9 @@ func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, 
 	return nil
 }
 
-// gapUpTo returns the first offset without a record between the position and the end of it, and whether no accepted data loss
-// explains it. Fillers of the copy producer (flat.go), in an imported part, or before the first record are not faults.
+// gapUpTo returns the first offset without a record between the position and the end of the item, and whether no accepted data
+// loss explains it. Fillers are legitimate if the copy producer wrote them (flat.go), in an adopted part, and before the first
+// record.
 func (r *reading) gapUpTo(it partlog.Item, gaps Gaps) (offset int64, unexplained bool) {
 	end := it.Base
 	if it.Kind == partlog.Filler && !it.ByCopyProducer() && (r.records || gaps.Anywhere) {
@@ -129,7 +130,7 @@ func (r *reading) gapUpTo(it partlog.Item, gaps Gaps) (offset int64, unexplained
 // checkOrder checks the sequence and the hash, which only logs without compaction have.
 func (r *reading) checkOrder(it partlog.Item, want *fsm.Partition, mayBeFlat bool) *finding {
 	if !it.Kind.Committed() || it.Base < r.unhashed || mayBeFlat && it.ByCopyProducer() {
-		// A copy filled offsets that its source lacked, or re-batched records. Such batches may span hash points.
+		// A copy filled offsets that its source did not have, or re-batched records. Such batches may span hash points.
 		r.chained, r.Next = false, partlog.EpochSequence{}
 		return r.compareHash(want, it.End()-1, it.End())
 	}
@@ -139,7 +140,7 @@ func (r *reading) checkOrder(it partlog.Item, want *fsm.Partition, mayBeFlat boo
 	after := r.Advance(it)
 	r.Next, r.Hash = after.Next, after.Hash // the offset moves only if nothing is found
 	if w := want.LastBatch; it.End() == want.NextOffset && w.Count > 0 && it.Header != w && !(r.first && it.IsRestOf(w)) {
-		return newFinding(CauseDivergent, it.Base, "the last batch there is not the committed one: it holds %d offsets, committed are %d at offset %d",
+		return newFinding(CauseDivergent, it.Base, "the last batch there is not the committed one: it has %d offsets, but the committed batch has %d at offset %d",
 			it.Count, w.Count, w.Base)
 	}
 	return r.compareHash(want, it.Base, it.End())
@@ -149,7 +150,7 @@ func (r *reading) checkOrder(it partlog.Item, want *fsm.Partition, mayBeFlat boo
 func (r *reading) compareHash(want *fsm.Partition, base, next int64) *finding {
 	i, _ := slices.BinarySearchFunc(want.HashPoints, base+1, func(c partlog.HashPoint, at int64) int { return cmp.Compare(c.Offset, at) })
 	if i < len(want.HashPoints) && want.HashPoints[i].Offset < next {
-		return newFinding(CauseDivergent, base, "the batch there ends at offset %d, a committed one begins at %d", next, want.HashPoints[i].Offset)
+		return newFinding(CauseDivergent, base, "the batch there ends at offset %d, but a committed batch begins at %d", next, want.HashPoints[i].Offset)
 	}
 	hash, ok := want.Hash, next == want.NextOffset
 	if i < len(want.HashPoints) && want.HashPoints[i].Offset == next {

@@ -8,11 +8,12 @@ import (
 	"lockstep/internal/replica/throttle"
 )
 
-// Replay is the last part of a copy, whose batches this node has on its own disk. It is throttled and shown like the rest, but
-// CopyConfig.BytesPerSecond does not bound it: producers may write faster than that. A nil Replay admits everything.
+// Replay is the last part of a copy, whose batches this node has on its own disk. It is throttled and reported like the rest of
+// the copy. CopyConfig.BytesPerSecond does not apply, because a replay would never end if producers wrote faster than that limit.
+// A nil Replay admits everything.
 type Replay struct{ run *copyRun }
 
-// BeginReplay shows a Replay until its End. One goroutine uses it.
+// BeginReplay starts a Replay, which appears in Progress until End is called. Only one goroutine may use the Replay.
 func (f *Fetcher) BeginReplay(p CopyTarget, from int64, want *fsm.Partition) *Replay {
 	r := &copyRun{fetcher: f, p: p, want: want, local: true}
 	r.register(from)

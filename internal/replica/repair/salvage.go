@@ -20,10 +20,10 @@ import (
 //	a replica that waits for a copy   fills the gap itself, and goes on with the Raft log
 //	a quarantined one                 gives its intact part to another broker, and is rebuilt from that
 //
-// If another node's Raft log reaches further back, the loss ends there. A replica that waits for a copy then gives its part to
-// that node too, and copies the rest from it.
+// If another node's Raft log reaches further back, the loss ends where that log begins. A replica that waits for a copy then
+// supplies its intact part to that node, and copies the rest from it.
 //
-// A log with transactions is not continued over a gap, so it is quarantined and rebuilt unless it is empty.
+// A log with transactions cannot be continued across a gap, so it is quarantined and rebuilt unless it is empty.
 
 // salvageEvery is how often a quarantined replica checks whether any peer still has a complete replica.
 const salvageEvery = 500 * time.Millisecond
@@ -42,7 +42,7 @@ type salvaged struct {
 	ctx context.Context
 }
 
-// noteSalvage notes a Salvage until ctx ends or it is forgotten.
+// noteSalvage records a Salvage, which is valid until ctx ends or forgetSalvage is called.
 func (f *Fetcher) noteSalvage(ctx context.Context, tp fsm.TP, s Salvage) {
 	if f.cfg.Loss == nil {
 		return
@@ -132,13 +132,13 @@ func (f *Fetcher) intactEnd(ctx context.Context, p ScrubTarget, cause Cause) (in
 	if to, err = f.readIntact(ctx, p, r, want, to); err != nil {
 		return 0, err
 	}
-	if cause == CauseDivergent { // its batches look right, so only a hash tells
+	if cause == CauseDivergent { // the batches look valid, so only the part that a hash covers is intact
 		to = min(to, r.proved())
 	}
 	return f.decidedEnd(ctx, p, max(to, first))
 }
 
-// readIntact returns the offset of the first fault below to, or to.
+// readIntact returns the offset of the first damage below to, or to if there is none.
 func (f *Fetcher) readIntact(ctx context.Context, p Partition, r *reading, want *fsm.Partition, to int64) (int64, error) {
 	for r.Offset < to {
 		raw, _, err := f.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, r.Offset, to, copyBytes)
@@ -171,7 +171,7 @@ func (f *Fetcher) readIntact(ctx context.Context, p Partition, r *reading, want 
 	return to, nil
 }
 
-// decidedEnd lowers an offset to the broker's stable offset: the marker of an open transaction may be lost.
+// decidedEnd lowers an offset to the broker's last stable offset, because the marker of an open transaction may have been lost.
 func (f *Fetcher) decidedEnd(ctx context.Context, p KeySource, end int64) (int64, error) {
 	if !p.HadTransactions() || end == 0 {
 		return end, nil
@@ -180,7 +180,7 @@ func (f *Fetcher) decidedEnd(ctx context.Context, p KeySource, end int64) (int64
 	return min(end, stable), err
 }
 
-// fillAcceptedLoss handles a copy without a complete peer. If the loss was accepted, it pads the rest with placeholder batches.
+// fillAcceptedLoss handles a copy without a complete peer. If the loss was accepted, it pads the rest with fillers.
 func (r *copyRun) fillAcceptedLoss(ctx context.Context) error {
 	c, tp := r.fetcher, r.p.TP()
 	if c.cfg.Loss == nil || len(c.cfg.Peers.Complete(tp)) > 0 {
@@ -226,7 +226,7 @@ func (r *copyRun) recordLostRange(ctx context.Context, accepted fsm.Loss, from i
 	kept := r.fetcher.cfg.KeepsLost()
 	if kept {
 		if err := r.fetcher.cfg.Lose(ctx, l); err != nil {
-			return fmt.Errorf("note the lost offsets in the catalog: %w", err)
+			return fmt.Errorf("record the lost offsets in the catalog: %w", err)
 		}
 	}
 	return r.p.AllowGaps(!kept)
@@ -251,7 +251,7 @@ func (f *Fetcher) respondSalvaged(ctx context.Context, req copyRequest, p CopySo
 	if err := errors.Join(err, endErr); err != nil {
 		return copyResponse{}, fmt.Errorf("read the local broker for a copy: %w", err)
 	}
-	if end < l.From || s.ctx.Err() != nil { // a lost replica must not pass for a gap
+	if end < l.From || s.ctx.Err() != nil { // do not report a lost replica as a gap
 		return copyResponse{status: copyNotReady}, nil
 	}
 	// Only now is the gap certain. A peer that still has these batches in its Raft log would not have asked.

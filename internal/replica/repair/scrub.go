@@ -40,7 +40,7 @@ import (
 //
 // Every finding is read once more before it counts.
 
-// ScrubBroker is the local broker, as the scrub needs it. Any goroutine may call its methods.
+// ScrubBroker is the part of the local broker's API that the scrub uses. Any goroutine may call its methods.
 type ScrubBroker interface {
 	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
 	StableOffset(ctx context.Context, topic string, partition int32) (int64, error)
@@ -118,8 +118,8 @@ const (
 	unreadable = 5
 )
 
-// Scrubber compares the local broker's logs with the committed logs. Its goroutine does so in
-// the background, and Verify in the caller's.
+// Scrubber compares the local broker's logs with the committed logs. Run does so in the background, and Verify on demand, in the
+// caller's goroutine.
 type Scrubber struct {
 	host    ScrubHost
 	cfg     ScrubConfig
@@ -129,10 +129,10 @@ type Scrubber struct {
 
 	mu   sync.Mutex // guards what follows
 	logs map[ScrubTarget]*scrubbedLog
-	// awaited are the reads of Verify. They are apart from logs, so that a new pass of the background does not void them.
+	// awaited holds the passes of Verify. They are separate from logs, so that a new background pass does not discard their progress.
 	awaited map[ScrubTarget]*scrubbedLog
 	waits   verifyMeter
-	stored  map[fsm.TP]bookmark // by the last process, for logs that this one has not seen yet
+	stored  map[fsm.TP]bookmark // saved by the previous process, for logs that this one has not seen yet
 	stats   ScrubStatus
 	oldest  time.Time // of the served partitions' last passes; zero: none is served
 }
@@ -149,7 +149,7 @@ type scrubbedLog struct {
 	suspicion  *finding
 	timesFound int       // how often suspicion was found in a row
 	excess     Moment    // when the log end was first found above the committed log; zero: it is not
-	lateStart  Moment    // when the log was first found to lack its beginning; zero: it does not
+	lateStart  Moment    // when the log's beginning was first found missing; zero: it is not
 	stability  Stability // the last stable offset that the broker must reach; zero: not noted yet
 	readyAt    time.Time // for its next turn: when the last one began, or after a pause
 
@@ -158,7 +158,7 @@ type scrubbedLog struct {
 	mark  bookmark
 }
 
-// pass is one read of a log, from its start to where it ended when the read began.
+// pass is one read of a log, from its start to the log end offset that it had when the read began.
 type pass struct {
 	view     View
 	begun    time.Time
@@ -175,14 +175,14 @@ type proof struct {
 	at  time.Time // when the pass reached its goal
 	gap *int64    // see reading
 
-	suspectedAt time.Time // when the newest finding first cast doubt on the log
+	suspectedAt time.Time // when the newest finding was first made
 }
 
 func newScrubbedLog(p ScrubTarget) *scrubbedLog {
 	return &scrubbedLog{p: p, busy: make(chan struct{}, 1)}
 }
 
-// lock reports false if ctx ends first. Nobody waits for a rate limit while holding a log.
+// lock returns false if ctx ends first. The holder of the lock must not wait for a rate limit.
 func (sl *scrubbedLog) lock(ctx context.Context) bool {
 	select {
 	case sl.busy <- struct{}{}:
@@ -194,7 +194,7 @@ func (sl *scrubbedLog) lock(ctx context.Context) bool {
 
 func (sl *scrubbedLog) unlock() { <-sl.busy }
 
-// takeUnpaid returns the bytes that were read since its last call.
+// takeUncharged returns the bytes that were read since its last call. The caller charges them to a rate limit.
 func (sl *scrubbedLog) takeUnpaid() int64 {
 	n := sl.unpaid
 	sl.unpaid = 0
@@ -210,10 +210,10 @@ func NewScrubber(host ScrubHost, cfg ScrubConfig, log hclog.Logger) *Scrubber {
 		reading: make(chan struct{}, VerifiedAtOnce), logs: make(map[ScrubTarget]*scrubbedLog), awaited: make(map[ScrubTarget]*scrubbedLog)}
 }
 
-// Run scrubs until the context ends. It begins a pass over each log once per interval
-// (scrubturns.go). In between it checks the ends of all logs, for new batches and foreign ones.
-// With very many logs that takes long, so the pause grows with it. It grows only after two slow
-// rounds, because one may be due to a broker that hung.
+// Run scrubs until the context ends. It begins a pass over each log once per interval (scrubturns.go). In between, it checks the
+// ends of all logs for new batches and for writes by other programs. With very many logs such a round takes long, so the pause
+// between rounds grows with their duration. It grows only after two slow rounds, because a single one may be due to a broker that
+// hung.
 func (s *Scrubber) Run(ctx context.Context) {
 	if s.cfg.Interval <= 0 {
 		return

@@ -12,8 +12,8 @@ import (
 	"lockstep/internal/sys/durable"
 )
 
-// Bookmarks let the scrub continue after a restart of the node or the broker. They only decide what is read next. No
-// replica is deleted on their word, so a file that is lost or wrong does no harm.
+// Bookmarks let the scrub continue after a restart of the node or the broker. They only determine what is read next. No replica is
+// deleted on the basis of a bookmark, so a lost or wrong file does no harm.
 
 const (
 	bookmarksFile = "scrub.json"
@@ -84,8 +84,8 @@ func (s *Scrubber) loadBookmarks() {
 	}
 }
 
-// storeBookmarks replaces the file. Partitions appear one by one after a start, so it keeps those that were not seen yet,
-// unless the process has run for long: then they were deleted.
+// storeBookmarks replaces the file. Partitions appear one by one after a start, so it keeps the bookmarks of partitions that have
+// not appeared yet. After an hour it assumes that those partitions were deleted.
 func (s *Scrubber) storeBookmarks(started time.Time) {
 	var all []storedBookmark
 	s.mu.Lock()

@@ -11,33 +11,33 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// keysEvery is after how many intervals the scrub compares keys again. Unlike the rest of the scrub,
-// that sends a peer's log over the network.
+// keysEvery is the number of scrub intervals between two key comparisons. They are rarer than passes, because they transfer a
+// peer's log over the network.
 const keysEvery = 24
 
-// keyCheck is the comparison of one partition's keys with the peers', within one period of its standing.
+// keyCheck is the comparison of one partition's keys with the peers', within one period of its ReplicaTrust.
 type keyCheck struct {
 	period uint64
-	doubts uint64 // of the standing, when it began
+	doubts uint64 // ReplicaTrust.mismatchCount when the check began
 	began  time.Time
 	end    int64 // a comparison must reach it; −1 until the replica is served
 	done   bool  // the replica is confirmed
 
 	results map[int32]keyResult
 
-	// The peers with which it agreed, although they were too few to confirm it, and when.
+	// tooFew are the peers that agreed with the replica but were too few to confirm it, and tooFewAt is the time of that vote.
 	tooFew   []int32
 	tooFewAt time.Time
 }
 
-// keyResult spares a comparison while the peer's period lasts.
+// keyResult caches the result of a comparison for as long as the peer's period lasts.
 type keyResult struct {
 	comparedPeer
 	at time.Time
 }
 
-// holds reports whether the result still counts. Clients may overwrite a key that differs. So a difference is looked for again
-// after an interval, and when the peer no longer sees it. A peer without a period has not responded.
+// holds reports whether the cached result is still valid. Clients may overwrite a key that differs, so a difference expires after
+// an interval, or when the peer no longer reports it. A period of 0 means that the peer has not responded.
 func (r keyResult) holds(now peerStanding, interval time.Duration) bool {
 	if r.period != now.period {
 		return false
@@ -56,7 +56,7 @@ func (s *Scrubber) RunKeys(ctx context.Context, c *Fetcher) {
 	check := func(p ScrubTarget) {
 		checks[p] = s.currentCheck(p, checks[p])
 		if err := s.scrubKeys(ctx, c, p, checks[p]); err != nil {
-			s.log.Warn("cannot note the outcome of a comparison of keys", "topic", p.Topic(), "partition", p.TP().Partition, "error", err)
+			s.log.Warn("cannot store the result of a key comparison", "topic", p.Topic(), "partition", p.TP().Partition, "error", err)
 		}
 	}
 
@@ -64,7 +64,7 @@ func (s *Scrubber) RunKeys(ctx context.Context, c *Fetcher) {
 		compacted := slices.DeleteFunc(s.host.Partitions(), func(p ScrubTarget) bool { return !p.Gaps().Anywhere })
 		checks = checksOf(compacted, checks)
 
-		// A round may take days, which a known difference does not wait for.
+		// A round may take days, so partitions with a known difference are checked in between.
 		attended := time.Now()
 		for _, p := range compacted {
 			check(p)
@@ -82,7 +82,7 @@ func (s *Scrubber) RunKeys(ctx context.Context, c *Fetcher) {
 	}
 }
 
-// checksOf drops the checks of other partitions.
+// checksOf returns only the checks of the given partitions.
 func checksOf(partitions []ScrubTarget, checks map[ScrubTarget]*keyCheck) map[ScrubTarget]*keyCheck {
 	kept := make(map[ScrubTarget]*keyCheck, len(partitions))
 	for _, p := range partitions {
@@ -138,7 +138,7 @@ func (s *Scrubber) scrubKeys(ctx context.Context, c *Fetcher, p ScrubTarget, k *
 
 	k.done = vote.confirms(c.others(p))
 	k.tooFew, k.tooFewAt = peers, time.Now()
-	if !k.done && vote.own != weightConfirmed { // one that began empty is confirmed already, but not yet stored as independent
+	if !k.done && vote.own != weightConfirmed { // a replica that began empty is confirmed, but not yet stored as independent
 		return nil
 	}
 	return p.Standing().confirm(k.period)
@@ -151,8 +151,8 @@ func (f *Fetcher) others(p Partition) (nodes []int32, known bool) {
 	return f.cfg.Others(p.TP())
 }
 
-// compareWithPeers begins with the peer of the highest weight. Unless a difference is known, it ends when the replica is
-// confirmed. whole is false if a comparison has failed.
+// compareWithPeers compares the replica with the peers, starting with the highest weight. Unless a difference is known, it stops
+// as soon as the replica is confirmed. whole is false if a comparison has failed.
 func (s *Scrubber) compareWithPeers(ctx context.Context, c *Fetcher, p ScrubTarget, k *keyCheck, peers []int32) (vote keyVote, whole bool) {
 	own := p.Standing().report()
 	vote.own, whole = own.weight, true
@@ -182,7 +182,8 @@ func (s *Scrubber) compareWithPeers(ctx context.Context, c *Fetcher, p ScrubTarg
 
 var errEndsTooEarly = errors.New("the peer lags, or a transaction is still open")
 
-// compareUpTo compares the keys if both logs reach an offset. Agreement below a hole would confirm it.
+// compareUpTo compares the keys only if both logs reach end. A comparison that stopped short of a hole would wrongly confirm the
+// replica.
 func (s *Scrubber) compareUpTo(ctx context.Context, c *Fetcher, p ScrubTarget, node int32, end int64) (found keyDifferences, err error) {
 	here, there := localKeys{c.cfg.Broker, p, s.limiter, false}, peerKeys{c, p.TP(), node, s.limiter}
 
@@ -201,8 +202,9 @@ func (s *Scrubber) compareUpTo(ctx context.Context, c *Fetcher, p ScrubTarget, n
 	return found, err
 }
 
-// giveUp quarantines a replica whose keys are wrong, which also decides its conflict. One without weight has no say in the
-// rebuilds of others, like any that is outdated. So a replica with a hole and its copy are rebuilt in turn.
+// quarantineForKeys quarantines a replica that has lost the vote, which also ends its conflict. A replica without weight is
+// quarantined as outdated, so that other nodes' rebuilds do not wait for it. A replica with a hole and its copy can then be
+// rebuilt one after the other.
 func (s *Scrubber) giveUp(p ScrubTarget, k *keyCheck, weight int, against []int32, why string) error {
 	cause := CauseDivergent
 	if weight == weightNone {

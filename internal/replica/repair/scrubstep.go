@@ -19,12 +19,12 @@ import (
 // errNotServed means that this node does not serve the partition, so nothing can be compared.
 var errNotServed = errors.New("the partition is not served at the moment")
 
-// errMayBeDeleted means that the log lacks its beginning, and it is not known yet whether that deletion was committed.
-var errMayBeDeleted = errors.New("the node has not read whether the first records were deleted")
+// errMayBeDeleted means that the log's first records are missing, and this node does not know yet whether their deletion was committed.
+var errMayBeDeleted = errors.New("the node does not know yet whether the first records were deleted")
 
-// step is one step of the scrub (see scrub.go). It checks a log's start and end offsets, and reads about budget bytes of it.
-// It reports whether more can be read at once. After an error nothing is known about the log. The caller takes what was read
-// from a rate limit.
+// step is one step of the scrub (see scrub.go). It checks a log's start and end offsets, and reads about budget bytes of it. It
+// reports whether more can be read immediately. An error says nothing about the log's correctness. The caller charges the bytes
+// that were read to a rate limit.
 func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (more bool, err error) {
 	p := sl.p
 	view, _, ok := p.View()
@@ -46,7 +46,7 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 		if now, _, still := p.View(); still && now == view {
 			s.log.Warn("the broker's log ends before what it acknowledged: the partition reconnects",
 				"topic", p.Topic(), "partition", p.TP().Partition, "log-end-offset", end, "acknowledged", to)
-			p.Reconnect(fmt.Sprintf("the broker's log ends at offset %d, it acknowledged up to %d", end, to))
+			p.Reconnect(fmt.Sprintf("the broker's log ends at offset %d, but it acknowledged up to %d", end, to))
 		}
 		return false, errNotServed
 	}
@@ -79,7 +79,7 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 	return sl.grown && sl.goal != nil, nil
 }
 
-// judge counts a finding, unless this node may just not know its explanation yet.
+// judge counts a finding, unless a committed deletion or loss that this node has not applied yet may explain it.
 func (s *Scrubber) judge(ctx context.Context, sl *scrubbedLog, f *finding, want *fsm.Partition) error {
 	if f.gap { // refresh the lost ranges before the confirming read
 		if err := s.cfg.AwaitLost(ctx); err != nil {
@@ -94,7 +94,7 @@ func (s *Scrubber) judge(ctx context.Context, sl *scrubbedLog, f *finding, want 
 	return s.countFinding(sl, f)
 }
 
-// aimAt makes the committed log end the goal.
+// aimAt makes the pass end at the committed log end offset.
 func (ps *pass) aimAt(want *fsm.Partition) {
 	ps.goal = &partlog.HashPoint{Offset: want.NextOffset, Hash: want.Hash}
 }
@@ -232,8 +232,8 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 		var code *broker.CodeError
 		switch {
 		case errors.Is(err, broker.ErrNoBatch) && logStart > r.Offset:
-			// Retention deleted the batches, and the next step begins at the new log start. But
-			// a broker that keeps reporting the old one is at fault.
+			// Retention deleted the batches, and the next step begins at the new log start offset. A broker that keeps reporting
+			// the old offset has a damaged log.
 			f := r.missing("there is no batch: the broker's log starts at %d, though it says %d", logStart, start)
 			f.confirmations = unreadable
 			return f, nil
@@ -259,7 +259,7 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 		for gaps := p.Gaps(); len(raw) > 0; {
 			b, rest, err := kafkawire.ParseBatch(raw)
 			if err != nil {
-				return newFinding(CauseCorrupt, r.Offset, "the bytes there are no batch: %v", err), nil
+				return newFinding(CauseCorrupt, r.Offset, "the bytes there are not a valid batch: %v", err), nil
 			}
 			if partlog.LastOffset(b) < r.Offset && b.LastOffsetDelta() >= 0 && r.first {
 				raw = rest // a whole batch below the log start
@@ -315,8 +315,8 @@ func (s *Scrubber) countBytes(n int) {
 	s.stats.Bytes += uint64(n)
 }
 
-// Proved returns the offset up to which a partition's log was right, and when the newest read
-// reached its end. Any goroutine may call it.
+// Proved returns the offset up to which a partition's log is verified, and when the newest pass reached its end. Any goroutine may
+// call it.
 func (s *Scrubber) Proved(p ScrubTarget) (to int64, at time.Time) {
 	got := s.proofOf(s.logOf(p))
 	return got.to, got.at

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// The logs whose pass is due take turns of one read, so a small log never waits for a large one. Every other turn goes to
-// the log whose last pass is the oldest. Without that, many small logs that are due again and again would starve a large one.
+// The logs whose pass is due take turns of one read each, so that a small log never waits for a large one. Every other turn goes
+// to the log whose last pass is the oldest. Otherwise many small logs that keep becoming due would starve a large one.
 
 // turn is a log that has something to read.
 type turn struct {
@@ -17,7 +17,7 @@ type turn struct {
 	over   bool      // nothing more can be read in this round
 }
 
-// takeTurns reads until a deadline, or until nothing is due. Time that the passes leave goes to new batches.
+// takeTurns reads until a deadline, or until no pass is due. Any remaining time is used to check new batches.
 func (s *Scrubber) takeTurns(ctx context.Context, all []*scrubbedLog, until time.Time) {
 	queue, grown := s.due(ctx, all)
 	oldest := slices.SortedStableFunc(slices.Values(queue), func(a, b *turn) int { return a.passed.Compare(b.passed) })
@@ -45,7 +45,8 @@ func (s *Scrubber) takeTurns(ctx context.Context, all []*scrubbedLog, until time
 	}
 }
 
-// due returns the logs whose pass is due or unfinished, and those that only have new batches. Who waited longest is first.
+// due returns the logs whose pass is due or unfinished, and the logs that only have new batches. In both lists, the log that has
+// waited longest comes first.
 func (s *Scrubber) due(ctx context.Context, all []*scrubbedLog) (passes, grown []*turn) {
 	for _, sl := range all {
 		if _, _, serves := sl.p.View(); !serves || !sl.lock(ctx) {

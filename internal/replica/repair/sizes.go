@@ -10,8 +10,8 @@ import (
 	"lockstep/fsm"
 )
 
-// Offsets say nothing about the size of a compacted log, so a copy asks a peer's broker. The request is that of a copy with
-// another version, which 1.0.0 refuses. The response has 8 bytes for each partition of the topic.
+// The size of a compacted log cannot be estimated from its offsets, so a copy asks a peer's broker. The request is a copyRequest
+// with another version, which release 1.0.0 rejects. The response has 8 bytes for each partition of the topic.
 const (
 	sizesVersion = 3
 
@@ -77,7 +77,7 @@ func (f *Fetcher) askSizes(ctx context.Context, node int32, tp fsm.TP) (sizes []
 	req[0] = sizesVersion
 	raw, err := f.cfg.Peers.Call(ctx, node, f.cfg.Method, req)
 	if err != nil {
-		f.log.Debug("a peer does not tell the sizes of a topic's logs", "node", node, "topic-id", tp.Topic, "reason", err)
+		f.log.Debug("a peer does not report the sizes of a topic's logs", "node", node, "topic-id", tp.Topic, "reason", err)
 		return nil
 	}
 
@@ -87,7 +87,7 @@ func (f *Fetcher) askSizes(ctx context.Context, node int32, tp fsm.TP) (sizes []
 	return sizes
 }
 
-// learnSize notes the size of a compacted log, for the time left.
+// learnSize asks a peer for the size of a compacted log, which is needed to estimate the remaining time.
 func (r *copyRun) learnSize(ctx context.Context, node int32) {
 	tp := r.p.TP()
 	if r.size > 0 || !r.p.Gaps().Anywhere {

@@ -7,7 +7,8 @@ import (
 	"lockstep/internal/replica/throttle"
 )
 
-// A copy keeps its slot until it ends, which may take hours. So long copies get only three in four of the slots.
+// A copy keeps its slot until it ends, which may take hours. Long copies get only three quarters of the slots, so that short
+// copies do not wait for them.
 
 // longCopy is the throttle.Cost above which a copy is long.
 const longCopy = 32 << 20
@@ -17,7 +18,7 @@ var errLong = errors.New("the copy is a long one")
 
 func (cfg *CopyConfig) longLanes() int { return cfg.lanes() * 3 / 4 }
 
-// slot is a copy's right to ask a peer.
+// slot permits one copy to fetch from a peer.
 type slot struct {
 	r    *copyRun
 	long bool
@@ -68,7 +69,7 @@ func (s *slot) releaseLong() {
 	}
 }
 
-// isLong judges by what the copy has read, and by an estimate of what is left.
+// isLong reports whether the cost of what the copy has read, plus an estimate of the rest, exceeds longCopy.
 func (r *copyRun) isLong() bool {
 	r.fetcher.mu.Lock()
 	defer r.fetcher.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A copy has two destinations: the broker, by Produce, or segment files that the broker loads afterwards. It reads and verifies
-// in the same way for both. But a file takes a batch at any offset, so most gaps need no fillers there.
+// A copy writes either to the broker, by Produce, or to segment files that the broker loads afterwards. It reads and verifies in
+// the same way for both destinations. A segment file accepts a batch at any offset, so most gaps in it need no fillers.
 
 // StagedLog is a partition's segment files before the broker has them. staging.Log describes the methods.
 type StagedLog interface {
@@ -28,8 +28,9 @@ var errOvertaken = errors.New("the peer's log starts above the staged files")
 // maxWrongLogs is how often a copy begins again because its staged files turned out wrong.
 const maxWrongLogs = 3
 
-// Stage is Fill for segment files: it continues them up to the log end offset of want. Nobody has read them, so wrong ones are
-// not quarantined, but copied again. If that does not help, they stay empty, and the copy by Produce reports the fault.
+// Stage is like Fill, but appends to segment files, up to the log end offset of want. No client has read the files, so wrong files
+// are copied again instead of being quarantined. After maxWrongLogs attempts they stay empty, and the copy by Produce reports the
+// problem.
 func (f *Fetcher) Stage(ctx context.Context, p CopyTarget, want *fsm.Partition, files StagedLog) error {
 	for wrongLogs := 0; wrongLogs < maxWrongLogs; {
 		err := f.stageOnce(ctx, p, want, files)
@@ -65,8 +66,8 @@ func (f *Fetcher) stageOnce(ctx context.Context, p CopyTarget, want *fsm.Partiti
 	return r.fill(ctx, files.End(), last, r.files.push)
 }
 
-// withoutPeers follows a round in which no peer has completed the copy. A loss is judged by what the broker has, so staged
-// batches must be loaded first. Files without a batch are as empty as the broker.
+// withoutPeers is called after a round in which no peer could complete the copy. The extent of a loss depends on what the broker
+// has, so staged batches must be loaded first. Files without any batch are treated like an empty broker.
 func (r *copyRun) withoutPeers(ctx context.Context) error {
 	switch {
 	case r.files == nil:
@@ -99,7 +100,7 @@ func (f *stagedFiles) push(base int64, b kafkawire.Batch) error {
 	return f.Append(base, [kafkawire.BatchHeaderLen]byte(b), b[kafkawire.BatchHeaderLen:])
 }
 
-// readSome returns at least one batch.
+// readSome returns at least one batch, or an error.
 func (f *stagedFiles) readSome(from, to int64) ([]byte, error) {
 	raw, err := f.Read(from, to, copyBytes)
 	if err == nil && len(raw) == 0 {
@@ -108,8 +109,9 @@ func (f *stagedFiles) readSome(from, to int64) ([]byte, error) {
 	return raw, err
 }
 
-// skip passes the offsets of a gap that need no filler, and returns the rest. In segment files those are the offsets below the
-// log start, and all of a compacted log. Other logs must stay without gaps, which is how the scrub finds a missing batch.
+// skip advances past the offsets of a gap that need no filler, and returns the rest of the gap. In segment files, no filler is
+// needed below the log start offset, or anywhere in a compacted log. Other logs must have no gaps, because the scrub treats a gap
+// as a missing batch.
 func (pc *peerCopy) skip(run partlog.Run) partlog.Run {
 	f, to := pc.r.files, run.From.Offset
 	if f == nil {

@@ -15,17 +15,22 @@ import (
 	"lockstep/internal/sys/mutant"
 )
 
-// No hash covers a compacted log. If one replica has a key's value and another has nothing, either the second has a hole, or the
-// first lacks a tombstone that has expired since. A replica's standing says how much it counts then. Records go missing while a
-// broker is down, and a copy takes over what its source lacks.
+// No hash covers a compacted log, so replicas are compared by the last value of each key. If one replica has a value for a key and
+// another has none, there are two explanations: the second replica has a hole (it lost batches), or the first missed a tombstone
+// that has since expired. The logs alone cannot tell which is true, so the replicas vote (keyvote.go).
+//
+// ReplicaTrust gives a replica its weight in that vote. The weight drops at the two events that can cause a hole: a restart of the
+// broker, because files may be lost while it is down, and a copy, which inherits the holes of its source.
 
 // The weights of a replica.
 const (
-	// weightNone: something was copied into it, or it was never compared.
+	// weightNone is for a replica that has not been confirmed since it received copied batches, or was never confirmed.
 	weightNone = iota
-	// weightIndependent: it was confirmed once, and has since got all its batches from the Raft log. Its broker may have restarted.
+	// weightIndependent is for a replica that was confirmed once, and has since received batches only from the Raft log. Its
+	// broker may have restarted.
 	weightIndependent
-	// weightConfirmed: its lane has stayed connected since the log was empty, or since it agreed with other replicas (keyvote.go).
+	// weightConfirmed is for a replica whose applier has stayed connected to the broker since the log was empty, or since a vote
+	// confirmed it.
 	weightConfirmed
 )
 
@@ -35,34 +40,39 @@ type IndependentReplicas interface {
 	PutTogether(fsm.TP, bool) error
 }
 
-// StandingStore has what the standings of a node keep through a restart.
+// TrustStore holds the parts of a node's ReplicaTrust values that survive a restart.
 type StandingStore struct {
 	Independent IndependentReplicas
 	Conflicts   Conflicts
 }
 
-// Standing is what is known of the last values in one local replica. Any goroutine may call its methods.
+// ReplicaTrust tracks how far the last values in one local replica can be trusted. Any goroutine may call its methods.
+//
+// The replica's history is divided into periods. Within a period, the log changes only by appends from the Raft log, so the result
+// of a comparison is valid only for the period in which it began. The first period is random, so that a peer does not mistake it
+// for a period from before a restart.
 type Standing struct {
 	tp     fsm.TP
 	stored StandingStore
 
-	storing sync.Mutex // held while stored changes, before mu
+	storing sync.Mutex // serialises writes to stored; acquired before mu
 
 	mu        sync.Mutex // guards what follows
 	period    uint64     // changes whenever the log may have changed by other means than appends from the Raft log
 	confirmed bool
-	doubts    uint64  // how often a peer has said that it differs
-	resolved  uint64  // of those, the ones that this node has looked into
-	sources   []int32 // the nodes that it was copied from
-	preferred []int32 // the nodes whose replicas it was given up for
+	doubts    uint64  // how often peers have reported a difference
+	resolved  uint64  // how many of those a finished comparison has covered; at most mismatches
+	sources   []int32 // the nodes from which the replica was copied
+	preferred []int32 // the nodes that outvoted the replica; the next copy tries them first
 }
 
-// NewStanding returns the standing of a replica that this process has not seen yet.
+// NewReplicaTrust returns the ReplicaTrust of a replica that this process has not seen yet.
 func NewStanding(tp fsm.TP, stored StandingStore) *Standing {
 	return &Standing{tp: tp, stored: stored, period: rand.Uint64()}
 }
 
-// Connected notes a new connection to the broker, which may have restarted. An empty log lacks nothing so far.
+// Connected records a new connection to the broker, and starts a new period. The broker may have restarted, so the replica is no
+// longer confirmed. An empty log is the exception: it cannot have a hole, and counts as confirmed.
 func (s *Standing) Connected(empty bool) error {
 	if empty {
 		return errors.Join(s.beginPeriod(true), s.stored.Conflicts.Delete(s.tp))
@@ -77,10 +87,12 @@ func (s *Standing) Connected(empty bool) error {
 	return nil
 }
 
-// Mixed notes that the replica gets batches that are not from the Raft log. It is called before the broker has them.
+// MarkCopied records that the replica receives batches that are not from the Raft log, which resets its weight. Call it before the
+// broker has the batches.
 func (s *Standing) Mixed() error { return s.beginPeriod(false) }
 
-// beginPeriod also ends the independence of an empty log, because segment files may take its place.
+// beginPeriod starts a new period, and stores that the replica is not independent. It does so even for an empty log, because
+// segment files may replace that log.
 func (s *Standing) beginPeriod(confirmed bool) error {
 	s.storing.Lock()
 	defer s.storing.Unlock()
@@ -92,7 +104,7 @@ func (s *Standing) beginPeriod(confirmed bool) error {
 	return s.store(false)
 }
 
-// confirm notes that the replica has agreed with others, unless the period of that comparison is over.
+// confirm records that a vote has confirmed the replica. It does nothing if the period in which the comparison began has ended.
 func (s *Standing) confirm(period uint64) error {
 	s.storing.Lock()
 	defer s.storing.Unlock()
@@ -136,14 +148,14 @@ func (s *Standing) report() standingReport {
 	return r
 }
 
-// doubt notes that a peer has found a difference.
+// recordMismatch records that a peer has found a difference between its replica and this one.
 func (s *Standing) doubt() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.doubts++
 }
 
-// resolve notes that a comparison which began after that many doubts has ended.
+// resolveMismatches records the end of a comparison that began when mismatchCount had the given value.
 func (s *Standing) resolve(doubts uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,14 +183,14 @@ func (s *Standing) isSource(node int32) bool {
 	return slices.Contains(s.sources, node)
 }
 
-// giveUpFor makes the next copy begin with these nodes. Another peer may have the same fault as this replica.
+// preferSources makes the next copy try these nodes first, because any other peer may have the same damage as this replica.
 func (s *Standing) giveUpFor(nodes []int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sources, s.preferred = nil, nodes
 }
 
-// preferredFirst sorts nodes to copy from.
+// preferredFirst returns the nodes, with those from preferSources first.
 func (s *Standing) preferredFirst(nodes []int32) []int32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -191,7 +203,7 @@ func matchingFirst(nodes []int32, matches func(int32) bool) []int32 {
 	return append(first, rest...)
 }
 
-// A node asks for a peer's standing by the method of copies. Releases up to 1.1.0 refuse the version.
+// A node requests a peer's trustReport through the same RPC method as a copy. Releases up to 1.1.0 reject this message version.
 //
 //	request   version 1 | topic id 8 | partition 4 | the asking node has found a difference 1
 //	response  weight 1 | disputed 1 | period 8
@@ -203,14 +215,14 @@ const (
 	standingTimeout = 5 * time.Second
 )
 
-// standingReport is a Standing at one moment. The zero value stands for a replica of which nothing is known.
+// trustReport is a snapshot of a ReplicaTrust. The zero value describes a replica about which nothing is known.
 type standingReport struct {
 	weight   int
 	disputed bool
 	period   uint64
 }
 
-// trusted reports whether a key that the replica lacks was deleted.
+// trusted reports whether a key that is absent from the replica can be assumed to have been deleted.
 func (r standingReport) trusted() bool { return r.weight == weightConfirmed && !r.disputed }
 
 func flagByte(set bool) byte {
@@ -240,12 +252,13 @@ func serveStanding(payload []byte, find func(fsm.TP) CopySource) ([]byte, error)
 
 func decodeStanding(raw []byte) (standingReport, error) {
 	if len(raw) != standingResponseLen || raw[0] > weightConfirmed {
-		return standingReport{}, fmt.Errorf("%w: a standing of %d bytes", errCopyMessage, len(raw))
+		return standingReport{}, fmt.Errorf("%w: a trust report of %d bytes", errCopyMessage, len(raw))
 	}
 	return standingReport{weight: int(raw[0]), disputed: raw[1] != 0, period: binary.BigEndian.Uint64(raw[2:])}, nil
 }
 
-// askStanding gives no weight to a node that does not respond. With differs, the node compares its replica with all others.
+// askTrust requests a peer's trustReport. A peer that does not respond gets no weight. If differs is set, the peer records a
+// mismatch, and then compares its replica with all others.
 func (f *Fetcher) askStanding(ctx context.Context, node int32, tp fsm.TP, differs bool) standingReport {
 	ctx, cancel := context.WithTimeout(ctx, standingTimeout)
 	defer cancel()
@@ -259,18 +272,18 @@ func (f *Fetcher) askStanding(ctx context.Context, node int32, tp fsm.TP, differ
 		r, err = decodeStanding(raw)
 	}
 	if err != nil {
-		f.log.Trace("a peer does not tell the standing of its replica", "node", node, "partition", tp, "reason", err)
+		f.log.Trace("a peer does not report the trust level of its replica", "node", node, "partition", tp, "reason", err)
 	}
 	return r
 }
 
-// peerStanding is the standing of one peer's replica.
+// peerTrust is the trustReport of one peer's replica.
 type peerStanding struct {
 	node int32
 	standingReport
 }
 
-// standings asks the nodes, and sorts them by weight, the highest first.
+// peerTrusts requests the nodes' reports, and sorts them by descending weight.
 func (f *Fetcher) standings(ctx context.Context, tp fsm.TP, nodes []int32) []peerStanding {
 	all := make([]peerStanding, len(nodes))
 	for i, node := range nodes {

@@ -40,7 +40,7 @@ func (r *copyRun) offsetsLeft(peerStart int64) (fillers, records float64) {
 	return float64(start - r.shown.At), float64(r.shown.To - start)
 }
 
-// density goes by what was read of the log, else by its committed size. The caller holds mu.
+// density uses the part of the log that was read, or else the log's committed size. The caller holds mu.
 func (r *copyRun) density() (d density, known bool) {
 	if d, known = r.read.density(); known {
 		return d, true
@@ -48,12 +48,12 @@ func (r *copyRun) density() (d density, known bool) {
 	return r.committed.density()
 }
 
-// workLeft returns the cost of the rest of a copy, and what the rate limit counts of it. The caller holds mu.
+// workLeft returns the throttle cost of the rest of a copy, and the bytes that the rate limit counts for it. The caller holds mu.
 func (r *copyRun) workLeft(peerStart int64, d density) (cost, limited float64) {
 	fillers, records := r.offsetsLeft(peerStart)
 	bytes, cost := records*d.bytes, records*d.cost
 
-	// The density of a compacted log differs from place to place. A copy that is continued needs at most all of it.
+	// The density of a compacted log varies along the log. A continued copy needs at most the log's whole size.
 	if unread := float64(max(r.size-r.read.bytes, 0)); r.size > 0 && (r.shown.From == 0 || unread < bytes) {
 		perByte := 1.0
 		if r.read.bytes > 0 {
@@ -83,9 +83,9 @@ func (r *copyRun) work(peerStart int64) copytime.Work {
 	return copytime.Work{Bytes: int64(min(records*d.bytes, 1<<50)), Fillers: int64(fillers), Partitions: 1}
 }
 
-// timeLeft divides the work that is left by the measured rate; -1 if either is unknown. Below a log's start only fillers are
-// written. Above it, the size per offset is estimated from what was read of this log, else from its committed size, else from
-// the other logs. The caller holds mu.
+// timeLeft divides the remaining work by the measured rate, and returns -1 if either is unknown. Below a log's start offset only
+// fillers are written. Above it, the size per offset is estimated from the first available source: what was read of this log, its
+// committed size, or what was read of other logs. The caller holds mu.
 func (f *Fetcher) timeLeft(now time.Time) time.Duration {
 	var cost, bytes, spooled float64
 	var load copytime.Work
@@ -123,7 +123,7 @@ func (f *Fetcher) timeLeft(now time.Time) time.Duration {
 		return -1
 	}
 	seconds := (cost + spooled) / rate
-	if limit := f.cfg.BytesPerSecond; limit > 0 { // the spool is not bound by it, so the measured rate says nothing of that
+	if limit := f.cfg.BytesPerSecond; limit > 0 { // the limit does not apply to the spool, whose rate is therefore unknown
 		seconds = max(cost/rate, bytes/float64(limit))
 	}
 	return load.AsSegments() + time.Duration(min(max(seconds, 0), 1e9)*float64(time.Second))

@@ -19,8 +19,8 @@ func firstDeadLetter(s *fsm.Group, tp fsm.TP) int64 {
 	return lowest
 }
 
-// waitsForDeadLetter reports whether a new log start must stop at a record that a dead letter may copy. The wait is bounded,
-// because any reader can cause it with a wrong config of its own group.
+// waitsForDeadLetter reports whether a new log start offset must stop at a record that may still be copied to a dead-letter topic.
+// The wait is bounded, because any consumer can cause it by misconfiguring its own group.
 func (x *expiry) waitsForDeadLetter(start int64, c Copies) bool {
 	if start <= x.deadLetter {
 		x.heldSinceMs = 0

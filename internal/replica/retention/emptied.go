@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// emptyAfter is in how many consecutive checks a topic must be empty before the broker deletes its active segments. That blocks
-// appends for a while, and Kafka Streams empties its repartition topics all the time.
+// emptyAfter is the number of consecutive checks in which a topic must be empty before the broker deletes its active segments. The
+// deletion blocks appends for a while, and Kafka Streams empties its repartition topics all the time.
 const (
 	emptyAfter     = 6
 	lookEmptyEvery = 5 * time.Second
@@ -45,7 +45,7 @@ func (e *Enforcer) emptiedLoop(ctx context.Context) {
 	}
 }
 
-// emptyTopics returns the sums of the log end offsets of the topics that had records and have none.
+// emptyTopics returns the topics whose records have all been deleted, each with the sum of its log end offsets.
 func (e *Enforcer) emptyTopics() map[uint64]int64 {
 	ends, used := make(map[uint64]int64), make(map[uint64]bool)
 	for _, g := range e.node.Groups() {

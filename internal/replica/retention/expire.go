@@ -13,9 +13,10 @@ import (
 	"lockstep/kafkawire"
 )
 
-// The state machine knows the size and timestamps of each span of a log, which mostly tells what has expired. The broker's log
-// is read if the oldest span's size and timestamps are unknown (Unread), if keeping it would exceed the retention by an eighth
-// (as after the retention was lowered), or if compaction has made the log smaller than its spans say.
+// The state machine knows the size and timestamps of each span (range of offsets) of a log, which is usually enough to find what
+// has expired. The broker's log is read in three cases: the oldest span's size and timestamps are unknown (Unread), keeping that
+// span would exceed the retention by an eighth (for example after the retention was lowered), or compaction has made the log
+// smaller than its spans say.
 const (
 	leeway = 8
 
@@ -86,7 +87,7 @@ var errMore = errors.New("more is to be read")
 const maxHoldMs = 60 * 60 * 1000
 
 // waitsForCopy reports whether retention is paused because a peer is copying the log. A copy of a log with transactions cannot
-// go on once the log start has passed it, and its whole topic would be copied again.
+// continue once the log start offset has passed it, and the whole topic would have to be copied again.
 func (x *expiry) waitsForCopy(c Copies) bool {
 	if !x.transactions || !c.BeingCopied(x.tp) {
 		x.waitingSinceMs = 0
@@ -103,8 +104,8 @@ func (x *expiry) waitsForCopy(c Copies) bool {
 	return x.now.wallMs-x.advancedMs < maxHoldMs && c.DisksLast(maxHoldMs*time.Millisecond)
 }
 
-// newStart returns the offset below which everything has expired. It is valid with an error, too. It
-// does not pass the stable offset: no consumer with read_committed could have read what follows.
+// newStart returns the offset below which everything has expired. The offset is valid even if there is an error. It never passes
+// the last stable offset, because no read_committed consumer can have read the records after it.
 func (x *expiry) newStart(ctx context.Context) (int64, error) {
 	most := min(x.end, max(x.stable, x.start))
 	byTime, timeErr := x.byTime(ctx)
@@ -136,8 +137,8 @@ func (x *expiry) byTime(ctx context.Context) (start int64, err error) {
 
 // readByTime returns the start of a span's first unexpired batch.
 //
-// A filler does not tell the age of what it stands for, and a consumer's committed offset may lie in it. So it goes only with an
-// expired record behind it, or like a batch without timestamps, once the retention has passed since the log was adopted.
+// A filler does not show the age of the records that it replaces, and a consumer's committed offset may point into it. A filler is
+// therefore deleted only when a later record has expired, or when retention.ms has passed since the log was adopted.
 func (x *expiry) readByTime(ctx context.Context, start int64, s fsm.Span) (int64, error) {
 	if x.firstFrom <= start && start < x.firstEnd && !x.limits.expired(x.firstMs, x.now) {
 		return start, nil

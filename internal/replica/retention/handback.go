@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/broker"
 )
 
-// takeBackAfter is how long the brokers keep applying retention after a hand-back if clients still produce. Operators also run
-// lockstep leave before a backup that reads the topics' settings from a broker.
+// takeBackAfter is how long after HandBack the leaders resume retention if clients still produce. The cluster may stay in use,
+// because operators also run lockstep leave before a backup that reads the topics' settings from a broker.
 const takeBackAfter = 10 * time.Minute
 
 // handBack is the state after lockstep backup or leave, in which the brokers apply retention. A restart ends it, too.
@@ -31,8 +31,8 @@ func (h *handBack) end(now time.Time, sumOfEnds func() int64) bool {
 	return true
 }
 
-// HandBack gives the local broker the topics' own retention, for the time after Lockstep. Any
-// goroutine may call it after Open.
+// HandBack restores the topics' own retention settings on the local broker, so that it can run without Lockstep. Any goroutine may
+// call it after Open.
 func (e *Enforcer) HandBack(ctx context.Context) error {
 	now := time.Now()
 	e.handBack.mu.Lock()

@@ -23,8 +23,8 @@ import (
 //   - no broker has them any more, or
 //   - a majority of the brokers has deleted them, at a time when that was the brokers' job.
 //
-// Otherwise the broker has lost records, and is rebuilt. One broker alone never deletes what the
-// settings keep: it may have missed that the retention was raised.
+// Otherwise the broker has lost records, and is rebuilt. A single broker's deletion is never committed if the settings would keep
+// the records, because that broker may have missed an increase of the retention.
 
 // reconcileAgain is the pause before a partition that could not be reconciled is tried again.
 const reconcileAgain = time.Second
@@ -100,7 +100,7 @@ func (e *Enforcer) unreconciledOf(g *raftnode.Group, ahead map[fsm.TP]int64) (al
 	return all
 }
 
-// reconcile commits the deletions that brokers were right to make, and quarantines the local replica if it lacks more.
+// reconcile commits the brokers' legitimate deletions, and quarantines the local replica if it is missing any other records.
 func (e *Enforcer) reconcile(ctx context.Context, u *unreconciled, defaults map[string]string) (reconciled bool, err error) {
 	var serves bool
 	if u.end, serves = e.cfg.Applier.Served(u.tp); !serves {

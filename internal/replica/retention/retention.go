@@ -122,7 +122,7 @@ func (e *Enforcer) Open() {
 // Findings returns the warnings for lockstep status. Any goroutine may call it.
 func (e *Enforcer) Findings() (warnings []finding.Finding) {
 	if defaults, known := e.cfg.Defaults(); known && defaults[kafkaconfig.RetentionMs] == "" && e.cfg.Limitations() != nil && !broker.DeletesByItself(e.cfg.Limitations()) {
-		warnings = append(warnings, finding.New(finding.TopicDefaults, "no broker tells its log.retention.ms, so topics without their own retention.ms keep their records for ever").
+		warnings = append(warnings, finding.New(finding.TopicDefaults, "no broker reports its log.retention.ms, so topics without their own retention.ms keep their records for ever").
 			WithNext("allow lockstep's user to describe the broker's configs"))
 	}
 	return warnings

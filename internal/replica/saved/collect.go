@@ -13,8 +13,8 @@ import (
 // collectBytes is how much a Collector keeps in memory, of all partitions.
 const collectBytes = 16 << 20
 
-// Collector saves the batches that a Raft log has of losses. An operator has asked for it, so only the disk limits it.
-// One goroutine uses it.
+// Collector saves the batches of lost ranges that a Raft log still has. An operator has requested this, so only the free disk
+// space limits it. Only one goroutine may use a Collector.
 type Collector struct {
 	store      *Store
 	partitions map[fsm.TP]*collected
@@ -45,7 +45,7 @@ func (c *Collector) begin(tp fsm.TP, e Entry) *collected {
 	return c.partitions[tp]
 }
 
-// Add takes a partition's next batch. It drops a marker that ends none of the records.
+// Add takes a partition's next batch. It drops a marker whose transaction has no collected records.
 func (c *Collector) Add(tp fsm.TP, raw []byte) error {
 	p := c.partitions[tp]
 	b, _, err := kafkawire.ParseBatch(raw)
@@ -86,7 +86,7 @@ func (c *Collector) flush() error {
 		return fmt.Errorf("measure the free space of data_dir: %w", err)
 	}
 	if room < int64(c.pending) {
-		return errors.New("data_dir has no room for them: free space there")
+		return errors.New("data_dir has no room for the saved records: free space on its disk")
 	}
 
 	for _, p := range c.partitions {
@@ -123,7 +123,7 @@ func (c *Collector) Commit(tp fsm.TP) (Entry, error) {
 func (c *Collector) Close() {
 	for _, p := range c.partitions {
 		if p.draft != nil {
-			_ = os.RemoveAll(p.draft.dir) // else the next start does
+			_ = os.RemoveAll(p.draft.dir) // on failure, the next start removes it
 		}
 	}
 }

@@ -16,8 +16,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// A batch that no node wrote is on this broker alone. One that a node wrote mostly is on the others too, but not if its
-// loss was accepted, or if a recovery gave its offsets to other records. So it is looked up in a peer's replica.
+// A batch that no node wrote exists only on this broker. A batch that a node wrote usually exists on the other brokers too, unless
+// its loss was accepted or a recovery reused its offsets for other records. Such a batch is therefore looked up in a peer's
+// replica.
 
 // rememberedBatches exceeds the appends that a node has in flight to one partition.
 const rememberedBatches = 16
@@ -30,7 +31,7 @@ const (
 
 var errPeerLags = errors.New("its replica does not reach that offset yet")
 
-// comparison judges the batches of one partition, in the order of their offsets.
+// comparison decides which batches of one partition must be saved. It takes them in offset order.
 type comparison struct {
 	topic     *Topic
 	tp        fsm.TP
@@ -39,7 +40,7 @@ type comparison struct {
 	committed Partition
 	inCluster bool
 
-	// shift counts the offsets of foreign and repeated batches. The node's next appends landed that much too high.
+	// shift counts the offsets of foreign and repeated batches. The node's later appends have offsets that are too high by this amount.
 	shift  int64
 	recent []partlog.Header // of the node's newest batches, without their offsets
 
@@ -49,7 +50,7 @@ type comparison struct {
 
 // peerWindow is the newest response of a peer.
 type peerWindow struct {
-	from, to   int64 // the offsets that it tells about
+	from, to   int64 // the offsets that the response covers
 	start, end int64 // of the peer's log
 	batches    []kafkawire.Batch
 
@@ -83,7 +84,7 @@ func (c *comparison) unique(ctx context.Context, stored kafkawire.Batch) (kafkaw
 		return nil, nil
 	}
 
-	// A broker's own topic of the same name never had a part in the cluster's retention or compaction.
+	// The cluster's retention and compaction never applied to an unrelated topic that merely has the same name.
 	mayBeDeleted := c.isReplica || partlog.Foreign(c.tp.Topic, stored) == ""
 	lacks, inGap, err := c.peerLacks(ctx, b, max(0, b.BaseOffset()-c.shift), mayBeDeleted)
 	if lacks && c.shift > 0 { // the foreign batches may have taken the place of committed ones
@@ -111,8 +112,9 @@ func (c *comparison) isRepeat(b kafkawire.Batch) bool {
 	return false
 }
 
-// peerLacks compares a batch with the peer's log from base on. Copies and compaction make other batches of the same
-// records, so batches that differ are compared record by record. inGap are the records that compaction may have removed there.
+// missingOnPeer compares a batch with the peer's log from base on. Copies and compaction put the same records into different
+// batches, so batches that differ are compared record by record. inGap are the records that fall into a gap of the peer's log,
+// where compaction may have removed them.
 func (c *comparison) peerLacks(ctx context.Context, b kafkawire.Batch, base int64, mayBeDeleted bool) (lacks bool, inGap []kafkawire.Record, err error) {
 	theirs, err := c.peerBatch(ctx, base)
 	if err != nil {

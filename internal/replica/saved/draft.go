@@ -49,8 +49,8 @@ func (d *draft) append(batches []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// add makes a draft an entry. earlier are the entries of the same partition and replica: a rebuild that failed has
-// saved these records before. The new entry replaces such a one, so that no record is produced twice.
+// add turns a draft into an entry. earlier are the existing entries of the same partition and replica, which a failed rebuild may
+// have saved. The new entry replaces each one whose records it contains, so that no record is produced twice.
 func (s *Store) add(d *draft, e Entry, earlier []Entry) error {
 	e.Bytes, e.SHA256, e.Saved = d.bytes, hex.EncodeToString(d.hash.Sum(nil)), time.Now()
 	e.ID = fmt.Sprintf("%.200s-%d-%s", e.Topic, e.Partition, filepath.Base(d.dir)[len(tempPrefix):])
@@ -81,7 +81,7 @@ func (s *Store) add(d *draft, e Entry, earlier []Entry) error {
 	return nil
 }
 
-// begins returns nil if a file begins with the entry's bytes.
+// checkPrefixOf returns nil if the file at path begins with the entry's bytes.
 func (e Entry) begins(path string) error {
 	f, err := os.Open(path)
 	if err != nil {

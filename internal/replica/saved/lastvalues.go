@@ -9,10 +9,10 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Where a peer's compacted log has a gap, the records were mostly overwritten or deleted. But the gap may be a hole. So a record
-// there is saved if it is the last of its key.
+// A gap in a peer's compacted log usually means that the records were overwritten or deleted, but the peer may also have lost
+// them. A local record in such a gap is therefore saved if it is the last record of its key.
 
-// findLastValues compares the keys once. That reads all of both logs, so it waits until a gap makes it necessary.
+// findLastValues compares the keys, at most once. The comparison reads both logs in full, so it is deferred until it is needed.
 func (c *comparison) findLastValues(ctx context.Context) error {
 	if c.lastValues != nil {
 		return nil
@@ -48,8 +48,8 @@ func (c *comparison) lastValuesOf(ctx context.Context, stored kafkawire.Batch, i
 	return kafkawire.WithRecords(stored, last)
 }
 
-// unverifiedFrom returns the offset from which a partition must be read. A replica that is served is the committed log, but the
-// peer's may have a hole.
+// unverifiedFrom returns the offset from which a partition must be searched. A served replica equals the committed log, so it can
+// be skipped up to the first last value that the peer is missing.
 func (c *comparison) unverifiedFrom(ctx context.Context) (int64, error) {
 	if c.committed.Served == 0 {
 		return 0, nil

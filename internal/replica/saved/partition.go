@@ -41,7 +41,7 @@ func newPartitionSearch(s *Search, n int32, info broker.TopicInfo) *partitionSea
 // dropDraft deletes what was not committed.
 func (p *partitionSearch) dropDraft() {
 	if p.draft != nil {
-		_ = os.RemoveAll(p.draft.dir) // else the next start does
+		_ = os.RemoveAll(p.draft.dir) // on failure, the next start removes it
 	}
 
 	p.search.store.drafted.Add(-p.drafted)
@@ -92,7 +92,7 @@ func (p *partitionSearch) read(ctx context.Context, passed func(offsets int64)) 
 		passed(p.next - before.next)
 	}
 
-	// Damage alone is in the committed log, which the others have. Beside signs of another writer it may hide its records.
+	// Damage in the committed log is harmless, because peers have it. If another program has written too, damage may hide its records.
 	if p.unreadable && p.search.mode == SaveFew && (p.records > 0 || p.end > p.committed.End) {
 		return fmt.Errorf("%w, and cannot read all of partition %d"+advice.Next+"copy that partition's files, because only what is readable can be saved; then %s",
 			ErrNeedsOperator, p.tp.Partition, advice.Rebuild(p.topic.Name))
@@ -100,8 +100,8 @@ func (p *partitionSearch) read(ctx context.Context, passed func(offsets int64)) 
 	return nil
 }
 
-// nextBatches returns the next batches that the broker can read, none if there are no more. Behind damage it takes
-// growing steps, and then bisects the last one.
+// nextBatches returns the next batches that the broker can read, or none at the end of the log. To find the end of a damaged part,
+// it doubles its step until a read succeeds, and then bisects the last step.
 func (p *partitionSearch) nextBatches(ctx context.Context, end int64) (batches []kafkawire.Batch, err error) {
 	bad, good := p.next-1, end
 	for step := int64(1); bad+1 < good; step = min(2*step, end) {

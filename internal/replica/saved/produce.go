@@ -19,7 +19,7 @@ import (
 // produceBytes is about the size of a batch, before compression.
 const produceBytes = 512 << 10
 
-// Cluster takes saved records.
+// Cluster is the destination to which saved records are produced.
 type Cluster interface {
 	ProducerID(ctx context.Context) (int64, error)
 	// Partitions returns an error if there is no such topic.
@@ -45,8 +45,8 @@ type Result struct {
 	Uncommitted int64 `json:"uncommitted,omitempty"`
 }
 
-// RefuseCompacted is the error for a topic in which a key's last record counts. Consumers that build a table from it still
-// do so when its compaction is turned off.
+// RefuseCompacted returns the error for a destination topic that is or was compacted. Consumers that build a table from a topic
+// still use each key's last record after compaction is turned off.
 func RefuseCompacted(topic string) error {
 	return fmt.Errorf("nothing is produced: topic %s is or was compacted, so the saved records would replace newer values of their keys, "+
 		"and bring deleted keys back; name a topic without compaction with --to, and copy what you want from there; "+
@@ -65,7 +65,7 @@ func (s *Store) Produce(ctx context.Context, c Cluster, topic, to string) (r Res
 		s.cfg.Logger.Info("produced saved records", "topic", topic, "to", to, "records", r.Records)
 	}
 	if err != nil && r.Records > 0 {
-		err = fmt.Errorf("%d records were produced, and the same command continues behind them: %w", r.Records, err)
+		err = fmt.Errorf("%d records were produced, and the same command continues after them: %w", r.Records, err)
 	}
 	return r, err
 }
@@ -133,7 +133,7 @@ func (p *producer) sendFile(ctx context.Context) error {
 				skip--
 				return true
 			}
-			r.LogAppendTime = false // only a leader may say so
+			r.LogAppendTime = false // only a leader may set this flag
 			p.queue = append(p.queue, r)
 			p.queued += len(r.Payload)
 			failed = p.drain(ctx, produceBytes)
@@ -147,7 +147,7 @@ func (p *producer) sendFile(ctx context.Context) error {
 	return p.drain(ctx, 0)
 }
 
-// drain sends batches until the queue has at most that many bytes.
+// drain sends batches until the queue has at most keep bytes.
 func (p *producer) drain(ctx context.Context, keep int) error {
 	for p.queued > keep {
 		if err := p.sendBatch(ctx); err != nil {
@@ -202,7 +202,7 @@ func (p *producer) nextAttempt() *Attempt {
 	return &a
 }
 
-// failed returns nil if a smaller batch may pass.
+// failed handles an error of Produce. It returns nil if the caller should retry with a smaller batch.
 func (p *producer) failed(a *Attempt, repeated bool, err error) error {
 	refusal, refused := errors.AsType[*kerr.Error](err)
 	if !refused {

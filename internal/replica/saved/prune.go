@@ -14,11 +14,13 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Less may be lost than was accepted: a node returns, a new broker gets the entries after all, or a rebuild saves the same
-// batches. That is known once the local broker serves the partition again. Then the entry of the loss is written anew,
-// without the batches that are there or in another entry. After a crash in between, the new entry is such another one.
+// Fewer records may be lost than an operator accepted: a node returns, a new broker gets the Raft entries after all, or a rebuild
+// saves the same batches. The outcome is known once the local broker serves the partition again. Prune then writes a new entry
+// without the batches that are on the broker or in another entry, and deletes the old entry. After a crash between these two
+// steps, the new entry counts as another entry, so no batch is kept twice.
 
-// batchKey identifies a batch by its offset and its records. An offset from a Raft log may be wrong, and proves nothing alone.
+// batchKey identifies a batch by its offset and its records. The offset alone is not enough, because an offset that was inferred
+// from a Raft log may be wrong.
 type batchKey struct {
 	offset, timestamp int64
 	records           [sha256.Size]byte
@@ -28,7 +30,8 @@ func keyOf(b kafkawire.Batch) batchKey {
 	return batchKey{b.BaseOffset(), b.BaseTimestamp(), sha256.Sum256(b[kafkawire.BatchHeaderLen:])}
 }
 
-// KeepPruning calls Prune until ctx ends. It comes soon, before retention or compaction has changed the broker's log.
+// KeepPruning calls Prune until ctx ends. The interval is short, so that Prune sees the broker's log before retention or
+// compaction changes it.
 func (s *Store) KeepPruning(ctx context.Context, describe func(id uint64) (Topic, bool)) {
 	for watch.Pause(ctx, countEvery) {
 		for topic, err := range s.Prune(ctx, describe) {
@@ -37,7 +40,8 @@ func (s *Store) KeepPruning(ctx context.Context, describe func(id uint64) (Topic
 	}
 }
 
-// Prune drops the saved batches of losses that were not lost after all. It returns, by topic, why that is not known yet.
+// Prune drops the saved batches of accepted losses that were not lost after all. For each topic that it cannot check yet, it
+// returns the reason.
 func (s *Store) Prune(ctx context.Context, describe func(id uint64) (Topic, bool)) map[string]error {
 	s.pruning.Lock()
 	defer s.pruning.Unlock()

@@ -21,8 +21,8 @@ const (
 	namedTopics = 3
 )
 
-// CountWaiting counts the records that are still on the broker alone, until ctx ends. damaged returns the topics that
-// need a rebuild, and whether each is held up. Such a topic is read once, and then only what it gains.
+// CountWaiting counts the unsaved records that only the local broker has, until ctx ends. damaged returns the topics that need a
+// rebuild, and whether each rebuild is blocked. A blocked topic is read in full once, and incrementally afterwards.
 func (s *Store) CountWaiting(ctx context.Context, damaged func() map[uint64]bool, describe func(id uint64) (Topic, bool)) {
 	searches := make(map[uint64]*Search)
 	for watch.Pause(ctx, countEvery) {
@@ -61,7 +61,8 @@ func (s *Store) CountWaiting(ctx context.Context, damaged func() map[uint64]bool
 	}
 }
 
-// withoutNeedOfPeers lets a count go on while no peer has the partition. It then has only foreign and given-up records.
+// ignoringPeerErrors lets a count continue while no peer has the partition. The count then includes only foreign records and
+// records whose loss was accepted.
 func withoutNeedOfPeers(t Topic) Topic {
 	read := t.ReadPeer
 	t.ReadPeer = func(ctx context.Context, tp fsm.TP, from int64) (repair.Stretch, error) {

@@ -23,7 +23,7 @@ func (u *Unfinished) Keep(s *Search) {
 	u.search, s.interrupted = s, true
 }
 
-// Take hands the search back, nil if there is none.
+// Take removes and returns the search, or nil if there is none.
 func (u *Unfinished) Take() *Search {
 	if u == nil {
 		return nil
@@ -41,8 +41,8 @@ func (u *Unfinished) Close() {
 	}
 }
 
-// stillValid reports whether what was read before an interruption still holds. Meanwhile the broker may have lost the end of
-// its log and taken other records there, or the peers may have lost theirs.
+// stillValid reports whether the part that was read before an interruption is still valid. Meanwhile the broker may have lost the
+// end of its log and stored other records at those offsets, or the peers may have lost records.
 func (p *partitionSearch) stillValid(ctx context.Context) (bool, error) {
 	now, _ := p.topic.Partition(p.tp.Partition)
 	if p.last == nil || p.unreadable || !slices.Equal(now.Lost, p.committed.Lost) {

@@ -31,7 +31,7 @@ type Topic struct {
 	Partition func(n int32) (Partition, bool)
 	// ReadPeer reads a complete replica on another node.
 	ReadPeer func(ctx context.Context, tp fsm.TP, from int64) (repair.Stretch, error)
-	// OnlyHere returns the offsets of the last records of keys that another node lacks. They are empty without compaction.
+	// OnlyHere returns the offsets of the keys' last records that a peer is missing. The set is empty if the topic is not compacted.
 	OnlyHere func(ctx context.Context, tp fsm.TP) (*repair.Offsets, error)
 	// IsReplica reports whether the broker's topic is, or was, one of the cluster's.
 	IsReplica func(broker.TopicInfo) bool
@@ -66,7 +66,8 @@ var ErrNeedsOperator = errors.New("its broker has records that no other broker h
 
 var errReplicaChanged = errors.New("the broker's topic has changed while it was read")
 
-// entryOverhead is about what an entry takes on disk besides its records. Through it Config.Limit also bounds their number.
+// entryOverhead is the approximate disk space that an entry needs in addition to its records. Counting it makes Config.Limit bound
+// the number of entries too.
 const entryOverhead = 8 << 10
 
 // Search finds the records of a topic that no other broker has. One goroutine uses it.
@@ -82,15 +83,15 @@ type Search struct {
 	absent     bool
 	partitions []*partitionSearch
 
-	interrupted bool // it has rested in an Unfinished
+	interrupted bool // the search was kept in an Unfinished, and must be revalidated
 	broken      bool // it cannot continue
 }
 
 // Search begins a search. The caller closes it.
 func (s *Store) Search(t Topic, mode Mode) *Search { return &Search{store: s, topic: t, mode: mode} }
 
-// Read reads each partition up to its present end. Another call reads what was written since. After an error the
-// search continues only by way of an Unfinished.
+// Read reads each partition up to its current end. Another call reads what was written since. After an error, the search must pass
+// through Unfinished.Keep before it can continue.
 func (s *Search) Read(ctx context.Context) error {
 	info, err := s.topic.Broker.Topic(ctx, s.topic.Name)
 	s.absent = errors.Is(err, broker.ErrNoTopic)
@@ -119,7 +120,7 @@ func (s *Search) Read(ctx context.Context) error {
 	return s.readPartitions(ctx)
 }
 
-// resume begins those partitions again that have changed during an interruption.
+// resume restarts the search of each partition that has changed during an interruption.
 func (s *Search) resume(ctx context.Context, info broker.TopicInfo) error {
 	if !s.interrupted {
 		return nil
@@ -139,7 +140,7 @@ func (s *Search) resume(ctx context.Context, info broker.TopicInfo) error {
 	return nil
 }
 
-// readPartitions fixes all ends first, so that writers add nothing to the work.
+// readPartitions determines all log end offsets first, so that concurrent writes cannot prolong the read.
 func (s *Search) readPartitions(ctx context.Context) error {
 	var done, total int64
 	for _, p := range s.partitions {

@@ -21,8 +21,8 @@ import (
 	"lockstep/internal/sys/durable"
 )
 
-// Each partition's records have a folder below data_dir/saved. It gets its name when both files are on disk, and loses
-// it before they are deleted. So after a crash a folder is whole, or has a temporary name.
+// Each partition's records have a folder below data_dir/saved. The folder gets its final name once both files are on disk, and is
+// renamed again before they are deleted. After a crash, a folder is therefore either complete or has a temporary name.
 const (
 	// Folder is the store's folder in data_dir.
 	Folder = "saved"
@@ -67,7 +67,7 @@ type Store struct {
 
 	drafted atomic.Int64 // bytes that searches have written and not committed
 
-	pruning  sync.Mutex // held by Prune, before deciding
+	pruning  sync.Mutex // held by Prune; acquired before commandMu
 	deciding sync.Mutex // held while records are produced or discarded
 
 	mu         sync.Mutex // guards what follows
@@ -138,7 +138,7 @@ func writeEntry(dir string, e Entry) error {
 // update stores how far an entry is produced.
 func (s *Store) update(e Entry) error {
 	if err := writeEntry(s.path(e.ID), e); err != nil {
-		return fmt.Errorf("note the progress: %w", err)
+		return fmt.Errorf("record the progress: %w", err)
 	}
 
 	s.remember(e)
@@ -163,7 +163,8 @@ func (s *Store) List() []Entry {
 	return all
 }
 
-// decide calls do for each entry of a topic, and adds up the records that it returns.
+// forEachEntry calls do for each entry of a topic, and adds up the record counts that it returns. It fails if another command is
+// running.
 func (s *Store) decide(topic string, do func(Entry) (int64, error)) (records int64, err error) {
 	if !s.deciding.TryLock() {
 		return 0, errors.New("another command is working on this node's saved records: wait until it has ended")

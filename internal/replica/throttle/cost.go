@@ -3,7 +3,7 @@ package throttle
 // A broker has a fixed overhead per batch and per record. These constants express it in bytes.
 const (
 	batchCost = 1 << 10
-	// OffsetCost is the overhead of a record, also of a placeholder record for a missing offset.
+	// OffsetCost is the overhead of a record, also of a filler for a missing offset.
 	OffsetCost = 16
 )
 

@@ -11,7 +11,7 @@ import (
 const (
 	// burst is the bucket's capacity, as time at the current rate. It also makes up for timers that are late.
 	burst = 10 * time.Millisecond
-	// leastTurn is the least work for which a caller waits. If each small batch waited behind the large ones of other copies,
+	// leastTurn is the minimum cost for which a caller waits. If each small batch queued behind the large batches of other copies,
 	// a partition of small batches would get a thousandth of their rate.
 	leastTurn = 256 << 10
 	// longestPause is how often a waiting caller rereads the rate.
@@ -80,5 +80,5 @@ func (g *Gate) Take(ctx context.Context, cost int64) error {
 	}
 }
 
-// passed returns the work since its last call, and whether some had to wait.
+// passed returns the cost that has passed the gate since the last call, and whether any caller had to wait.
 func (g *Gate) passed() (cost int64, held bool) { return g.used.Swap(0), g.held.Swap(false) }

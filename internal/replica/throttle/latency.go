@@ -10,7 +10,7 @@ import (
 const (
 	// A node counts as having clients for this many steps after its last Produce response.
 	clientSteps = 6
-	// The baseline latency is taken from the newest usualSteps steps without healing (re-replication or restore). At least
+	// The baseline latency comes from the newest usualSteps steps in which no copy or restore ran above the minimum rate. At least
 	// leastSteps of them must have had responses.
 	usualSteps, leastSteps = 60, 4
 	recentSteps            = 20
@@ -44,8 +44,9 @@ func (l *latency) observe(waited time.Duration, responses int, cost int64) {
 	l.written.Add(cost)
 }
 
-// judge ends a step. calm says that no node has healed faster than LeastRate. Steps at that rate count for the
-// baseline, so that it learns a load that began during a long copy. waiting says that a batch has no response yet.
+// judge ends a step, and returns its report. calm means that no node has copied faster than the minimum rate. Such steps count for
+// the baseline, so that the baseline adapts to a load that began during a long copy. waiting means that a producer is still
+// waiting for a response.
 func (l *latency) judge(calm, waiting bool) Report {
 	w := l.take()
 	r := Report{Written: l.written.Swap(0) * int64(time.Second/step)}
@@ -61,9 +62,9 @@ func (l *latency) judge(calm, waiting bool) Report {
 	return r
 }
 
-// isSlow compares with quantiles of the baseline steps, so that an election before the copy does not count. The p99 varies much
-// by itself, and so has a wide limit. The p50 is steadier, and is compared with the baseline's lower quartile. Neither is slow
-// if the baseline often reached the same value.
+// isSlow compares a step with quantiles of the baseline steps, so that an outlier such as an election before the copy does not
+// count. The p99 is noisy, so its limit is wide. The p50 is steadier, and is compared with the baseline's lower quartile. Neither
+// counts as slow if the baseline often reached the same value.
 func (l *latency) isSlow(w waits) bool {
 	var p50s, p99s []time.Duration
 	for _, u := range l.usual {

@@ -25,9 +25,9 @@ const (
 	firstBytes = 16 << 10 // usually the first batch has the record
 	readBytes  = 1 << 20
 
-	// A search for a time after the last record is common, and must not read much. So there is a limit
-	// to what is read of a span that may well have no such record: one whose times are unknown, and
-	// one that reaches beyond what the client may see.
+	// A search for a time after the last record is common, and must not read much. Reads are therefore limited in two kinds of
+	// span that may well have no match: a span whose timestamps are unknown, and a span that extends beyond what the client may
+	// see.
 	unreadBytes = 256 << 10
 	lastBytes   = 4 << 20
 )
