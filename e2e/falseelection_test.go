@@ -23,7 +23,7 @@ func TestNoFalseElection(t *testing.T) {
 	c.CreateTopic(c.Node(1), topic, partitions)
 	// Under such a load a broker may count as slow, and its node hand over. That is no election.
 	elections := func() (n int) {
-		for _, event := range []string{"standing for election", "heartbeat timeout reached", "failed to contact quorum"} {
+		for _, event := range []string{"starting an early election", "heartbeat timeout reached", "failed to contact quorum"} {
 			n += len(c.LogLines(event))
 		}
 		return n

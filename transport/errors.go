@@ -12,7 +12,7 @@ var (
 	ErrNotSent = errors.New("request not sent")
 
 	// ErrOutcomeUnknown is returned by Call when the request was sent and no response came. It
-	// may have been executed, or may be later. It is not a failure.
+	// may have been executed, or may still be executed later, so the caller must not treat it as failed.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
 
 	// ErrConnLost is returned, together with ErrOutcomeUnknown, when the connection ended
@@ -34,7 +34,7 @@ var (
 	ErrUnknownPeer = errors.New("unknown peer")
 
 	// ErrRaftDisabled is returned by Raft dials after DisableRaft.
-	ErrRaftDisabled = errors.New("raft streams are cut on this node")
+	ErrRaftDisabled = errors.New("raft streams are disabled on this node")
 
 	// ErrClosed is returned after Close.
 	ErrClosed = errors.New("transport closed")
@@ -51,7 +51,7 @@ var (
 // RefusedError is returned when the handshake with a peer ended in a refusal.
 type RefusedError struct {
 	Node   int32  // the node that was dialled
-	Reason string // in the words of the side that refused
+	Reason string // the message of the side that refused
 	ByPeer bool   // else this node refused the peer
 	err    error  // of this node's checks or Gate; nil if ByPeer
 }

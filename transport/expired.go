@@ -8,11 +8,12 @@ import (
 	"time"
 )
 
-// Open connections outlast their certificates, so a cluster with expired ones serves. But an election opens new streams. So a
-// peer's expired certificate is accepted while that peer has an open connection on which the same certificate was valid. That
-// lets in nobody new. It ends with the last such connection, because those that were accepted this way vouch for no others.
+// An open connection keeps working after its certificate has expired, so a cluster with expired certificates keeps serving. An
+// election, however, must open new streams. A peer's expired certificate is therefore accepted while that peer still has a
+// connection that was opened when the same certificate was valid. This rule admits no new peer. The exception ends when the last
+// such connection closes, because connections that were accepted under the exception do not extend it.
 
-// validity is a peer's certificate, verified while it was valid. The zero value stands for none.
+// validity is a peer's certificate that was verified while it was valid. The zero value means that there is no such certificate.
 type validity struct {
 	leaf  *x509.Certificate
 	until time.Time // when the first certificate of its chain expires
@@ -35,7 +36,8 @@ func (r *registry) welcome(c *conn) {
 	c.welcomed = true
 }
 
-// outlived returns the expired certificate of a connection that matches, or none. match runs under the lock.
+// findExpired returns the certificate of a matching connection that was valid at the handshake and has expired since, or the zero
+// value. match runs under the lock.
 func (r *registry) outlived(match func(*conn) bool) validity {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -49,8 +51,9 @@ func (r *registry) outlived(match func(*conn) bool) validity {
 	return validity{}
 }
 
-// verifier checks the chain of a connection's peer. A chain that an open connection has outlived is checked for its last moment,
-// so that its CA must still be trusted. checkOutlived must follow.
+// verifier returns a function that checks the certificate chain of a connection's peer. If the certificate has expired but an open
+// connection still uses it, the chain is verified as of its last valid moment, so its CA must still be trusted. The caller must also
+// call checkExpired once the peer's node id is known.
 func (c *conn) verifier(roots *x509.CertPool, usage x509.ExtKeyUsage) func(tls.ConnectionState) error {
 	return func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
@@ -78,7 +81,8 @@ func (c *conn) verifier(roots *x509.CertPool, usage x509.ExtKeyUsage) func(tls.C
 	}
 }
 
-// checkOutlived refuses an expired certificate unless this very node uses it. One certificate may name several nodes.
+// checkExpired refuses an expired certificate unless an open connection of the same node uses it. The node id must match, because
+// one certificate may name several nodes.
 func (c *conn) checkOutlived(secured *tls.Conn, node int32) error {
 	if c.valid.leaf != nil {
 		return nil

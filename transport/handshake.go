@@ -42,7 +42,7 @@ func (t *Transport) acceptLoop(ln net.Listener) {
 
 // startHandshake runs the accepting side of a connection in its own goroutine.
 func (t *Transport) startHandshake(raw net.Conn) {
-	// The oldest gives way, so that connections which stay silent cannot keep out the streams of an election.
+	// Close the oldest pending handshake, so that connections that send nothing cannot block the streams of an election.
 	if oldest, n := t.reg.handshakes(); n >= maxHandshakes {
 		t.logUnknownPeer(oldest.raw.RemoteAddr(), errors.New("too many connections in their handshake"))
 		_ = oldest.Close()
@@ -74,8 +74,7 @@ func (t *Transport) startHandshake(raw net.Conn) {
 	}
 }
 
-// acceptHandshake is the accepting side of a handshake. If it returns nil, the peer was
-// welcomed and the connection has no deadline.
+// acceptHandshake is the accepting side of a handshake. If it returns nil, the peer was admitted and the connection has no deadline.
 func (t *Transport) acceptHandshake(c *conn) (opening, error) {
 	if err := c.raw.SetDeadline(time.Now().Add(t.limits.handshake)); err != nil {
 		return opening{}, fmt.Errorf("set handshake deadline: %w", err)

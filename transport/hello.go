@@ -62,19 +62,19 @@ type Hello struct {
 
 	// Recovery counts the cluster's forced recoveries after a lost quorum; checked by the Gate.
 	Recovery int16 `json:"recovery,omitempty"`
-	// Empty says that the node is a member of no cluster, and Seed tells a member's cluster from others with its ClusterID.
-	// Older builds send neither. See Config.Unlisted.
+	// Empty is set if the node is not a member of any cluster. Seed distinguishes a member's cluster from other clusters with the
+	// same ClusterID. Older builds send neither. See Config.Unlisted.
 	Empty bool   `json:"empty,omitempty"`
 	Seed  uint64 `json:"seed,omitempty"`
 	// Catalog is the newest version of the catalog whose members the node knows. Older builds send none.
 	Catalog uint64 `json:"catalog,omitempty"`
-	// HasMajority says that the node has been in contact with a majority of its cluster lately. Older builds send none.
+	// HasMajority says that the node has been in contact with a majority of its cluster recently. Older builds send none.
 	HasMajority bool `json:"has_majority,omitempty"`
-	// LargeResponses says that the node reads responses of up to MaxResponse. Others would close the connection.
+	// LargeResponses is set if the node accepts responses of up to MaxResponse. A node without it would close the connection.
 	LargeResponses bool `json:"large_answers,omitempty"`
-	// RaftProgress says that the node reads reports of progress before a Raft response. See raftprogress.go.
+	// RaftProgress is set if the node accepts progress reports before a Raft response. See raftprogress.go.
 	RaftProgress bool `json:"raft_progress,omitempty"`
-	// TimeoutNowTerm says that the node reads the term in a TimeoutNow. Others would close the connection.
+	// TimeoutNowTerm is set if the node accepts a term in TimeoutNow. A node without it would close the connection.
 	TimeoutNowTerm bool `json:"timeout_now_term,omitempty"`
 
 	// HeartbeatTimeout is the node's raft.heartbeat_timeout. It is 0 if its build does not report it.

@@ -7,12 +7,13 @@ import (
 	"time"
 )
 
-// maxPartsAwaited is how many parts may pass while a call waits for its turn: twice what a connection's handlers may hold. After
-// that it is the handler that does not respond.
+// maxPartsAwaited is how many parts of large messages may extend a call's timeout. It covers twice the bytes that a connection's
+// handlers may hold. A call that waits for longer is not queued behind other messages; its handler is not responding.
 const maxPartsAwaited = 2 * bytesPerConn * MaxResponse / maxChunk
 
-// WithIdleTimeout is context.WithTimeout for calls whose request or response may be large. The time starts again whenever a part
-// of a large message moves on the call's connection. Other calls' parts count too, because large messages go one after another.
+// WithIdleTimeout is context.WithTimeout for calls whose request or response may be large. The timeout restarts whenever a part of a
+// large message is sent or received on the call's connection. Parts of other calls count too, because large messages are sent one at
+// a time.
 func WithIdleTimeout(parent context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	inner, cancel := context.WithCancelCause(parent)
 	timer := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })

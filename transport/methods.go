@@ -1,16 +1,16 @@
 package transport
 
 // Methods of peer calls. The numbers are a wire format: nodes of different builds
-// call each other, so a number keeps its meaning for ever.
+// call each other, so a number keeps its meaning forever.
 const (
 	MethodJoin         uint8 = 1 // a node asks to enter the cluster; non-members may call it
 	MethodSubmit       uint8 = 2 // propose a control command on a group's leader
 	MethodTransferNote uint8 = 3 // a leader says why it transfers leadership
 	MethodWatch        uint8 = 4 // stays open until one of the two processes ends
 	MethodLeaderGone   uint8 = 5 // whether a follower has seen its leader's process end
-	MethodDiscard      uint8 = 6 // an operator has given up a member of another cluster
-	MethodGroupPace    uint8 = 7 // how a follower's disk and main loop do, for a leader that gets nowhere
-	MethodYield        uint8 = 8 // a leader gives up its term, and its followers should elect at once
+	MethodDiscard      uint8 = 6 // an operator has discarded a member of another cluster
+	MethodGroupPace    uint8 = 7 // the latency of a follower's disk and main loop, for a stalled leader
+	MethodYield        uint8 = 8 // a leader has stepped down, and its followers should start an election
 
 	MethodAnnounce       uint8 = 16 // what a node leads, and its state
 	MethodCopyBatches    uint8 = 17 // batches from a peer's broker
@@ -21,8 +21,8 @@ const (
 	MethodForeignTopics  uint8 = 36 // topics on a node's broker that are not in the catalog
 	MethodScanTopic      uint8 = 37 // read one such topic completely, to import it
 	MethodCheckTopic     uint8 = 38 // whether a node's broker would create a topic
-	MethodTransfer       uint8 = 40 // hand over the leadership of a group
-	MethodReplace        uint8 = 41 // an empty node asks for the place of the member with its id; non-members may call it
+	MethodTransfer       uint8 = 40 // transfer the leadership of a group
+	MethodReplace        uint8 = 41 // an empty node asks to replace the member with its id; non-members may call it
 	MethodVisible        uint8 = 45 // which committed batches a node's broker has
 	MethodReach          uint8 = 56 // whether a node can connect to the caller
 	MethodLeave          uint8 = 57 // write committed offsets to the broker before Lockstep is removed
@@ -34,13 +34,13 @@ const (
 	MethodBackupNow      uint8 = 81 // take a restore point now
 	MethodSharePositions uint8 = 82 // a share group's offsets in a Raft group's partitions, from its leader
 	MethodLogStart       uint8 = 83 // the first index of a node's Raft log
-	MethodLostBatches    uint8 = 84 // the batches of losses that a node's Raft log still has
+	MethodLostBatches    uint8 = 84 // the batches in lost offset ranges that a node's Raft log still has
 	MethodInventory      uint8 = 85 // partition sizes, rates and the states of groups, for operators
 	MethodVerify         uint8 = 88 // verify replicas for a moment, and report the progress
 
 	// From feature level 7 on.
 	MethodEndTransaction       uint8 = 90 // a group's leader ends a transaction, and waits until its broker has the markers
-	MethodEndTransactionsBelow uint8 = 91 // it aborts the transactions that lockstep recover left open
+	MethodEndTransactionsBelow uint8 = 91 // a group's leader aborts the transactions that lockstep recover left open
 	MethodVerifyTransaction    uint8 = 92 // which transaction a batch belongs to
 
 	// For the status page. A node of 1.0.0 has neither.

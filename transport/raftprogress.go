@@ -10,13 +10,13 @@ import (
 
 // A Raft request has no time limit as a whole. It fails when none of its bytes have moved for RaftTimeout.
 //
-// The sender sees that only until its last write. Buffers and tunnels may then still hold megabytes, so the receiver reports
-// that bytes arrive.
+// The sender can observe progress only until its last write. At that point, buffers and tunnels may still hold megabytes of the
+// request, so the receiver sends progress reports while bytes keep arriving.
 
 const (
 	// writeStep is how much is written under one deadline.
 	writeStep = 512 << 10
-	// progressEvery is the least time between two reports. A request that arrives sooner has none.
+	// progressEvery is the minimum time between two progress reports. A request that arrives within this time causes no report.
 	progressEvery = time.Second
 )
 
@@ -49,7 +49,7 @@ func writeVectored(c net.Conn, pieces net.Buffers) error {
 	return nil
 }
 
-// read reads a response. It fails if the peer is silent for timeout.
+// read reads a response. It fails if the peer sends nothing for timeout.
 func (s *RaftStream) read(resp any, timeout time.Duration) error {
 	for {
 		if err := s.conn.SetReadDeadline(time.Now().Add(timeout)); err != nil {
@@ -61,12 +61,12 @@ func (s *RaftStream) read(resp any, timeout time.Duration) error {
 	}
 }
 
-// requestReader reads an accepted Raft stream. Inside a request it reports progress, and fails if the bytes stop: Raft's main
-// loop reads a snapshot itself, and cannot vote meanwhile.
+// requestReader reads an accepted Raft stream. Within a request it sends progress reports, and fails if no more bytes arrive. The
+// timeout is needed because Raft's main loop reads a snapshot directly from the stream, and cannot vote in the meantime.
 type requestReader struct {
 	c        net.Conn
 	reports  bool          // the sender has Hello.RaftProgress
-	reported time.Time     // or when the request began; zero between requests
+	reported time.Time     // time of the last report, or of the request's start; zero between requests
 	limited  bool          // c has a read deadline
 	received *atomic.Int64 // see GroupTransport.received
 	failed   error         // sticky, because Raft reads on after an error

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// raftBuffer is one TLS record. It is small because a node has dozens; larger entries bypass it.
+	// raftBuffer is the size of one TLS record. It is small because a node has dozens of streams. Larger entries bypass the buffer.
 	raftBuffer = 16 << 10
 
 	// restoreScale is how many bytes of a snapshot give its receiver another RaftTimeout to sync and decode it.
 	restoreScale = 4 << 20
 
-	// voteTimeout is longer than RaftTimeout, because a vote waits for the voter's disk, and even a late response tells how long
-	// an election must be.
+	// voteTimeout is longer than RaftTimeout, because a vote waits for the voter's disk. Even a late response is useful, because the
+	// candidate adjusts its election timeout to it.
 	voteTimeout = time.Minute
 )
 

@@ -27,11 +27,11 @@ type Config struct {
 	// Self is what this node sends in every handshake.
 	Self Hello
 
-	// Describe, which may be nil, adds to Self what changes while the node runs.
+	// Describe, which may be nil, fills in the fields of a Hello that change while the node runs.
 	Describe func(*Hello)
 
-	// Unlisted, which may be nil, hears of a caller that lacks only an entry in Peers. If it returns true, and the Gate
-	// agrees, the caller reaches MethodJoin and nothing else. It must not block.
+	// Unlisted, which may be nil, is called for a caller that passes every check but is not in Peers. If it returns true and the
+	// Gate agrees, the caller may call MethodJoin and nothing else. It must not block.
 	Unlisted func(Hello) bool
 
 	// Listen is the address to bind, host:port.
@@ -56,7 +56,7 @@ type Config struct {
 type limits struct {
 	handshake time.Duration // from the TCP connection to the exchanged Hellos
 	ping      time.Duration // the dialling side of a call connection sends something at least this often
-	idle      time.Duration // a call connection that is silent for longer is closed
+	idle      time.Duration // a call connection that receives nothing for longer is closed
 	write     time.Duration // a connection is closed if one write takes longer
 	message   int           // bytes of the largest payload
 	response  int           // the same for a response to a node with LargeResponses
@@ -296,5 +296,5 @@ func (t *Transport) DropPeer(node int32) {
 // hangs: its heartbeats would keep the others from electing a new leader.
 func (t *Transport) DisableRaft() {
 	n := t.reg.disableRaft()
-	t.log.Error("raft streams cut on this node; restart it once the cause is repaired", "connections", n)
+	t.log.Error("raft streams disabled on this node; fix the cause, then restart the node", "connections", n)
 }

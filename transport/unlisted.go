@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// errUnlisted is in the refusal of a node for which this one has no address.
+// errUnlisted is part of the error that refuses a node for which this node has no address.
 var errUnlisted = errors.New("is not in raft.peers")
 
 func (t *Transport) checkListed(node int32) error {
@@ -17,8 +17,8 @@ func (t *Transport) checkListed(node int32) error {
 	return nil
 }
 
-// admitsUnlisted reports whether a caller without an address may open a connection for MethodJoin. Only one whose certificate
-// names its id is heard, because its host is not known.
+// admitsUnlisted reports whether a caller that is not in Peers may open a connection for MethodJoin. With TLS, the caller's
+// certificate must name its node id, because this node knows no host to compare the certificate with.
 func (t *Transport) admitsUnlisted(o opening, secured *tls.Conn) bool {
 	if t.cfg.Unlisted == nil || o.kind != kindCalls {
 		return false

@@ -21,7 +21,7 @@ func TestATransferIsNoLossForADistantNode(t *testing.T) {
 		}
 		r.Settle()
 
-		if last := r.Members[3].Node.LeaderChanges()[0]; last.Unplanned || last.Why != "node 1 handed over: a test" {
+		if last := r.Members[3].Node.LeaderChanges()[0]; last.Unplanned || last.Why != "node 1 transferred leadership: a test" {
 			t.Errorf("the change is %+v", last)
 		}
 	})

@@ -13,14 +13,14 @@ import (
 
 var errNotRegistered = errors.New("not registered yet")
 
-// errOtherRegistered is in the refusal of an unknown incarnation. Older builds search for its words, and for those of
-// errNotRegistered.
+// errOtherRegistered is part of the error that refuses an unknown incarnation. Its text and the text of errNotRegistered must not
+// change, because older builds search for them.
 var errOtherRegistered = finding.Mark(finding.WrongDataDir, errors.New("is registered: its data_dir is new"))
 
 // Admit implements transport.Gate. It checks a peer's incarnation, and its recovery number.
 func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 	member := n.Member()
-	// A node of another cluster may call whatever its number, so that both compare their clusters.
+	// A member of another cluster may make calls whatever its recovery number is, so that both sides can detect the split brain.
 	if member && peer.Recovery > n.identity.Load().Recovery && (raftStream || n.mayBeRecoveredFromHere(peer)) {
 		if why := n.removalReason(peer.NodeID, peer.Incarnation); why != "" {
 			return errors.New(why) // the removed node was recovered into a cluster of its own
@@ -111,7 +111,7 @@ func (n *Node) catalogNode(id int32) *fsm.CatalogNode {
 	return nodes[id]
 }
 
-// catalogVersion is the newest version of the catalog that this node knows the nodes of.
+// catalogVersion returns the newest catalog version whose list of nodes this node knows, from the catalog or from identity.json.
 func (n *Node) catalogVersion() uint64 {
 	version, _ := n.catalogNodes()
 	return max(version, n.identity.Load().Catalog)
@@ -132,7 +132,7 @@ func (n *Node) knownIncarnation(id int32) (string, bool) {
 	return n.founding.introduction(id, own.Catalog > 0)
 }
 
-// HasMet reports whether a node took part in bootstrapping the cluster, or has registered since.
+// KnowsIncarnation reports whether a node took part in bootstrapping the cluster, or has registered since.
 func (n *Node) HasMet(id int32) bool {
 	_, ok := n.knownIncarnation(id)
 	return ok

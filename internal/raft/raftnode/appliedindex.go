@@ -10,10 +10,12 @@ import (
 
 const alignPause = time.Second
 
-// alignApplied makes sure that followers can reach this leader's applied index, by which they judge whether they are complete.
+// alignApplied ensures that followers can reach this leader's applied index. Followers compare their own applied index with it to
+// decide whether their replicas are complete.
 //
-// Only commands move that index, but a snapshot may end at a barrier. A leader that started from such a snapshot would stay ahead
-// of its followers for as long as nobody writes. ctx ends with its term.
+// Only commands advance the applied index, but a snapshot may end at a barrier entry. A leader that started from such a snapshot
+// would stay ahead of its followers until the next write, so alignApplied commits a harmless command. ctx ends with the leader's
+// term.
 func (g *Group) alignApplied(ctx context.Context) {
 	for g.appliedPastCommands() {
 		if g.canPad() && g.pad(ctx) == nil {

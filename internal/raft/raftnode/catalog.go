@@ -9,8 +9,7 @@ import (
 
 // These methods read the local copy of the catalog. Any goroutine may call them.
 
-// FeatureLevel is the feature level that every member knows. Commands of a newer one must not be
-// proposed.
+// FeatureLevel returns the feature level that every member supports. Commands of a higher level must not be proposed.
 func (n *Node) FeatureLevel() (level int) {
 	n.Catalog().Read(func(g *fsm.Group) { level = g.Catalog.FeatureLevel })
 	return level

@@ -51,9 +51,9 @@ func (c *checkpoint) advance(index uint64, state []byte) bool {
 	return true
 }
 
-// retained returns the log bytes that cannot be trimmed, and the limit above which producers block. These are the bytes after
-// the checkpoint or, if lower, after the floor: the lowest checkpoint of the nodes that the log waits for. Only a cluster with
-// a witness has a floor.
+// retained returns the log bytes that cannot be trimmed, and the limit above which producers block. The retained bytes follow the
+// checkpoint or the floor, whichever is lower. The floor is the lowest checkpoint of the nodes for which the log keeps entries, and
+// exists only in a cluster with a witness.
 func (m *machine) retained() (retained, limit int64) {
 	disk := m.disk.Load()
 	if disk == nil {
@@ -86,7 +86,7 @@ func (m *machine) Applied() *watch.Index { return &m.applied }
 // SnapshotsInstalled implements apply.Log.
 func (m *machine) SnapshotsInstalled() *watch.Index { return &m.received.installs }
 
-// Checkpoint implements apply.Log. Its Index may be that of one of Raft's own entries, which have no commands.
+// Checkpoint implements apply.Log. The Index of the returned state may be that of one of Raft's own entries, which have no commands.
 func (m *machine) Checkpoint() (*fsm.Group, error) {
 	index, raw := m.checkpoint.get()
 	if raw == nil {

@@ -49,32 +49,32 @@ type Config struct {
 	Logger hclog.Logger
 }
 
-// Bootstrap says who starts a new cluster. The zero value is a majority of the peers.
+// Bootstrap configures which nodes start a new cluster. With the zero value, any majority of the peers may do so.
 type Bootstrap struct {
-	// Founders are the peers that bootstrap the cluster; empty means all. The others only join.
+	// Founders are the bootstrap nodes (raft.founders); empty means all peers. All other peers can only join an existing cluster.
 	Founders []int32
-	// AllPeers makes a bootstrap wait for every peer, and not only for a majority of the founders. MayStartEarly, which may
-	// be nil, lifts that while it returns true.
+	// AllPeers makes a bootstrap wait for every peer, instead of a majority of the bootstrap nodes. MayStartEarly, which may be nil,
+	// suspends AllPeers while it returns true.
 	AllPeers      bool
 	MayStartEarly func() bool
 }
 
 // AppendLimits bound one AppendEntries.
 type AppendLimits struct {
-	Entries   int // that Raft asks for at once
-	FillBytes int // a request up to this size may have more entries (default 0)
-	PadAbove  int // a larger entry counts as several (default 0: none does)
+	Entries   int // the most entries that Raft puts into one request
+	FillBytes int // a request may exceed Entries while it stays below this size (default 0)
+	PadAbove  int // an entry above this size counts as several entries (default 0: never)
 }
 
 // LocalBroker is the node's Kafka broker. Its records show whether data_dir is stale or lost.
 type LocalBroker interface {
 	// WaitUp returns when the broker is reachable.
 	WaitUp(ctx context.Context) error
-	// Ahead describes committed records that the broker has and the groups' state machines lack, empty if there
-	// are none. copied says that data_dir was copied or moved since the last start.
+	// Ahead describes committed records that the broker has but that are missing from the groups' state machines. It returns "" if
+	// there are none. copied is set if data_dir was copied or moved since the last start.
 	Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error)
 	// Objection returns why this node must not bootstrap a cluster, or "". An error means that the broker cannot tell yet.
-	// silentPeers is set if some peers do not respond.
+	// unreachablePeers is set if some peers do not respond.
 	Objection(ctx context.Context, silentPeers bool) (string, error)
 }
 
@@ -84,8 +84,8 @@ type Timing struct {
 
 	StoreTimeout time.Duration // if a write to disk takes longer, the node stops (default 0: never)
 
-	// JoinGrace is how long a majority of empty nodes waits for the other peers before it bootstraps (default 2 s). With
-	// AllPeers, it is how long a node that has just started waits for calls of unlisted members.
+	// JoinGrace is how long a majority of empty nodes waits for the other peers before it bootstraps (default 2 s). With AllPeers,
+	// it is also how long a starting node waits for calls from members that are not in its raft.peers.
 	JoinGrace time.Duration
 	// BrokerWait is how long a starting member waits for the broker to confirm that the Raft log is not stale (default 0).
 	BrokerWait time.Duration
@@ -101,7 +101,7 @@ type Retention struct {
 	// LogLimitBytes caps the log of all groups that the broker has not flushed yet (default 4 GiB). Above it, leaders accept
 	// no new records.
 	LogLimitBytes int64
-	// LogMaxAge is the time within which an entry leaves the disk, if every broker has it (default 24 h).
+	// LogMaxAge is the longest time that an entry stays on disk, provided that every broker has it (default 24 h).
 	LogMaxAge time.Duration
 }
 

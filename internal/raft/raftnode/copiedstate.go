@@ -1,12 +1,14 @@
 package raftnode
 
-// A state that came from a leader's snapshot only repeats that leader's. If it counted in a comparison, a leader that has diverged
-// could make itself a majority. So the node remembers the snapshot until package divergence has confirmed the state.
+// A state that was installed from a leader's snapshot is a copy of the leader's state, not independent evidence. If it counted when
+// the nodes compare their states, a diverged leader could create a majority for its own state. The node therefore remembers the
+// snapshot until package divergence has confirmed the state.
 
-// CopiedAt returns the index of the leader's snapshot that this node's state stems from, or 0 if the state has been confirmed since.
+// CopiedAt returns the index of the leader's snapshot from which this node's state derives, or 0 if the state has been confirmed.
 func (g *Group) CopiedAt() uint64 { return g.machine.trust.copiedAt.Load() }
 
-// ConfirmCopy lets the state count again, unless another snapshot has come since CopiedAt returned index. The group must run.
+// ConfirmCopy marks the state as confirmed, so that it counts in comparisons again. It does nothing if another snapshot has been
+// installed since CopiedAt returned index. The group must be running.
 func (g *Group) ConfirmCopy(index uint64) error {
 	t := &g.machine.trust
 	t.mu.Lock()
@@ -31,7 +33,8 @@ func (g *Group) setCopiedAt(s *stores, index uint64) error {
 	return s.guard.Write("note where the state came from", func() error { return s.disk.marks.stable.SetUint64([]byte(copiedKey), index) })
 }
 
-// loadCopiedAt takes the last snapshot that an older release has installed for one that is not confirmed.
+// loadCopiedAt reads the stored value. Older releases did not store it, so the last snapshot that they installed counts as
+// unconfirmed.
 func (g *Group) loadCopiedAt(s *stores) {
 	key := copiedKey
 	if !s.hasMark(key) {

@@ -10,8 +10,9 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// Discard makes all members forget that a node is a member of another cluster. It is for a node that the catalog lacks, so
-// that no command can record it. The error names the members that were not told. Any goroutine.
+// Discard makes all members forget that a node belongs to another cluster. It calls each member directly, because the node is not in
+// the catalog, so no Raft command can record the decision. The error names the members that were not notified. Any goroutine may
+// call it.
 func (n *Node) Discard(ctx context.Context, id int32) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -28,8 +29,8 @@ func (n *Node) Discard(ctx context.Context, id int32) error {
 				_, err = peercall.Ask[peercall.None](ctx, n.transport, member, transport.MethodDiscard, id)
 			}
 
-			if err != nil && !errors.Is(err, transport.ErrUnknownMethod) { // an older build has no notes
-				errs[i] = fmt.Errorf("node %d was not told: %w", member, err)
+			if err != nil && !errors.Is(err, transport.ErrUnknownMethod) { // an older build does not record other clusters
+				errs[i] = fmt.Errorf("node %d was not notified: %w", member, err)
 			}
 		})
 	}

@@ -19,9 +19,10 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A state machine has diverged if it has applied other entries than the group has committed. Its group is then suspended on this
-// node: the node does not lead it, sends no snapshot, and its applier neither writes nor serves the partitions. It still votes
-// and stores entries, because Raft repairs the log by itself. Package divergence replaces the state, and ends the suspension.
+// A state machine has diverged if the entries that it has applied differ from those that the group has committed. The node then
+// suspends the group: it does not lead, it sends no snapshots, and its applier neither writes nor serves the group's partitions. The
+// node still votes and stores entries, because Raft repairs the log by itself. Package divergence replaces the state and ends the
+// suspension.
 
 // DivergedEvent is the message that a node logs when it suspends a group.
 const DivergedEvent = "the replicated state has diverged: this node suspends the Raft group"
@@ -34,7 +35,8 @@ type Divergence struct {
 	Index uint64 `json:"index"`
 	// Source is the node whose state an operator has chosen, or 0.
 	Source int32 `json:"source,omitempty"`
-	// OnlyChosen is set while that choice is the only reason for the suspension, and the state has not been replaced.
+	// OnlyChosen is set while the operator's choice of Source is the only reason for the suspension, and the state has not been
+	// replaced.
 	OnlyChosen bool `json:"only_chosen,omitempty"`
 	fsm.Difference
 }
@@ -47,7 +49,7 @@ type trust struct {
 	mu         sync.Mutex // held while divergence changes; locked after machine.mu
 	divergence atomic.Pointer[Divergence]
 	found      atomic.Uint64 // divergences since the start
-	replaced   atomic.Uint64 // states since the start
+	replaced   atomic.Uint64 // replacements of the state since the start
 	copiedAt   atomic.Uint64 // see Group.CopiedAt
 
 	onContradiction func(reason string, d fsm.Difference) error // set before Raft starts
@@ -62,7 +64,8 @@ func (g *Group) Divergences() uint64 { return g.machine.trust.found.Load() }
 // Suspended implements apply.Log. A diverged catalog suspends every group, because it decides which topics exist.
 func (m *machine) Suspended() *watch.Value[bool] { return &m.trust.suspended }
 
-// guardApplied reads a stored divergence, and makes the stores report whatever contradicts an applied entry.
+// guardApplied loads a stored divergence. It also installs hooks in the stores that detect a truncation or a snapshot that
+// contradicts an applied entry.
 func (g *Group) guardApplied(s *stores) error {
 	if s.hasMark(divergedKey) {
 		raw, err := s.stable.Get([]byte(divergedKey))
@@ -123,8 +126,8 @@ func (g *Group) checkTruncation(s *stores, from, to uint64) error {
 	return err
 }
 
-// checkSnapshot is called before a leader's snapshot is stored, whose last entry has that index and term. Terms never fall
-// along a log.
+// checkSnapshot is called before a leader's snapshot is stored. index and term are those of the snapshot's last entry. Terms never
+// decrease along a log, so an applied entry with a higher term, or with another term at the same index, proves a divergence.
 func (g *Group) checkSnapshot(s *stores, index, term uint64) error {
 	var l raft.Log
 	if s.disk.GetLog(min(index, g.dispatchedIndex()), &l) != nil || l.Term == term || l.Index < index && l.Term < term {
@@ -140,7 +143,8 @@ func (g *Group) Suspend(reason string, source int32) error {
 	return g.noteDivergence(g.running.Load().stores, Divergence{Reason: reason, Source: source})
 }
 
-// noteDivergence suspends the group, and returns when that is on disk. It adds to a divergence that is known already.
+// noteDivergence suspends the group, and returns when the suspension is on disk. If a divergence is already known, d is merged into
+// it.
 func (g *Group) noteDivergence(s *stores, d Divergence) error {
 	t := &g.machine.trust
 	t.mu.Lock()
@@ -172,8 +176,8 @@ func (s *stores) writeDivergence(raw []byte) error {
 	return s.guard.Write("note whether the state has diverged", func() error { return s.disk.marks.stable.Set([]byte(divergedKey), raw) })
 }
 
-// Resume ends the suspension for d, once the state is known to be right and SaveState has succeeded, or while d.OnlyChosen. It
-// fails if more has been found since the caller read d.
+// Resume ends the suspension for d. Call it when the state is known to be correct and SaveState has succeeded, or while d.OnlyChosen
+// is set. It fails if another divergence has been recorded since the caller read d.
 func (g *Group) Resume(d *Divergence) error {
 	t := &g.machine.trust
 	t.mu.Lock()
@@ -209,7 +213,8 @@ func (n *Node) updateSuspensions() {
 	}
 }
 
-// lead runs for one term in which Raft leads. A suspended node may win an election, because its log may be the newest.
+// lead runs for one term in which this node is Raft's leader. A suspended node may win an election, because its log may be the
+// newest. It then transfers leadership instead of serving.
 func (g *Group) lead(term context.Context) {
 	for term.Err() == nil {
 		suspended, changed := g.machine.Suspended().Changed()

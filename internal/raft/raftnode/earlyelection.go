@@ -11,16 +11,16 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// When a leader's process has ended, its followers need not wait for the heartbeat timeout. They poll each
-// other, in place of Raft's pre-vote. If a majority has seen the process end, the one with the newest log
-// starts an election, as after a leadership transfer.
+// When a leader's process has exited, its followers need not wait for the heartbeat timeout. They poll each other instead of holding
+// Raft's pre-vote. If a majority has seen the process exit, the follower with the newest log starts an election, as the target of a
+// leadership transfer would.
 //
-// A slow or suspended leader keeps its connections, so it is not taken for dead. A firewall can make it look
-// dead to one follower, but that is no majority. If it looks dead to all, the leader is cut off, and the
-// followers wait until its read lease has expired.
+// A slow or paused leader keeps its connections open, so it is not considered dead. A firewall can make a leader look dead to one
+// follower, but one follower is not a majority. If it looks dead to all followers, the leader is partitioned from them, and the
+// election is still safe because they wait until its read lease has expired.
 
 const (
-	// earlyFor is how long a follower tries for an early election. Raft's own timeouts keep running meanwhile.
+	// earlyElectionWindow is how long a follower tries for an early election. Raft's own timeouts keep running meanwhile.
 	earlyFor   = 2 * time.Second
 	earlyPause = 10 * time.Millisecond
 	// earlyPollTimeout bounds the poll, because a second node may be dead too.
@@ -36,7 +36,7 @@ type leaderGone struct {
 	Term   uint64 `json:"term"`
 }
 
-// electionPoll is the response to it.
+// electionPoll is the response of transport.MethodLeaderGone.
 type electionPoll struct {
 	Agrees    bool   `json:"agrees"`
 	Node      int32  `json:"node"`
@@ -45,7 +45,7 @@ type electionPoll struct {
 	LastIndex uint64 `json:"last_index"`
 }
 
-// before reports whether s is a better candidate than o. On a tie a witness loses: it has no broker to serve clients.
+// outranks reports whether p is a better candidate than o. If the logs are equally new, a witness loses, because it has no broker.
 func (p electionPoll) before(o electionPoll) bool {
 	if newer := cmp.Or(cmp.Compare(p.LastTerm, o.LastTerm), cmp.Compare(p.LastIndex, o.LastIndex)); newer != 0 {
 		return newer > 0
@@ -67,13 +67,14 @@ func (n *Node) handleLeaderGone(_ context.Context, q leaderGone) (electionPoll, 
 	return s, nil
 }
 
-// giveUpLeader stops renewing the old leader's lease during the election. It fails while that read lease still runs.
+// rejectOldLeader stops renewing the old leader's read lease for the duration of the election. It returns false while a lease that
+// this node has granted is still valid.
 func (g *Group) giveUpLeader(q leaderGone) bool {
 	return g.running.Load().trans.RejectLeader(q.Term, g.n.cfg.Timing.ElectionTimeout)
 }
 
-// ownPoll returns this node's response. It agrees if it saw the leader's process die or the leader has yielded, and if it has
-// no unexpired lease promise.
+// localPollResponse returns this node's response to the poll. The node agrees to an early election if it has seen the leader's
+// process exit or the leader has stepped down, and if every read lease that it has granted has expired.
 func (g *Group) ownPoll(q leaderGone) electionPoll {
 	i := g.running.Load()
 	if i == nil || i.raft.CurrentTerm() != q.Term {
@@ -102,9 +103,9 @@ func (g *Group) electEarly(ctx context.Context, dead int32) {
 	q := leaderGone{Group: g.ID, Leader: dead, Term: i.raft.CurrentTerm()}
 	for i.raft.CurrentTerm() == q.Term {
 		if own := g.ownPoll(q); own.Agrees && g.mayCampaign(ctx, q, own) && g.campaign(ctx, q) {
-			event := "a majority has seen the leader's process end: standing for election"
+			event := "a majority has seen the leader's process exit: starting an early election"
 			if g.liveness.yieldedTerm.Load() == q.Term {
-				event = "the leader has yielded: standing for election"
+				event = "the leader has stepped down: starting an early election"
 			}
 			g.log.Info(event, "group", g.ID, "node", dead)
 			return

@@ -10,32 +10,33 @@ import (
 	"lockstep/internal/sys/mutant"
 )
 
-// An election must fit two syncs of the candidate, and two of a voter that may be in a third. With a fixed timeout, slow disks
-// would never end one. So the election timeout follows this node's syncs, and the time that its voters took.
+// An election may have to wait for five fsyncs in sequence: two on the candidate, one that a voter has already begun, and two more
+// on that voter. With a fixed timeout, an election on slow disks might never finish. The election timeout therefore adapts to the
+// duration of this node's fsyncs and to the response times of its voters.
 //
-// The heartbeat timeout stays as it is configured. Heartbeats wait for no disk, and only that timeout bounds the read lease.
+// The heartbeat timeout keeps its configured value, because heartbeats wait for no disk and the read lease depends on it.
 
 const (
-	// syncsPerElection is those five, and a margin.
+	// syncsPerElection covers the five fsyncs of an election, with a margin.
 	syncsPerElection = 8
-	// slowVoteCountsFor is how long the time of a vote counts, unless a leader is found before.
+	// slowVoteValidFor is how long a slow vote extends the election timeout, unless a leader is elected earlier.
 	slowVoteCountsFor = time.Minute
-	// longestVote is in election timeouts.
+	// maxVoteTimeouts caps the measured duration of a vote, as a multiple of the election timeout.
 	longestVote        = 4
 	maxElectionTimeout = time.Minute
 )
 
-// electionTimer is what a group knows of the time that its elections need.
+// electionTimer measures how long a group's votes take.
 type electionTimer struct {
 	mu      sync.Mutex    // guards what follows, and the changes of Raft's configuration
 	term    uint64        // of the newest election in which a voter has responded
-	most    time.Duration // the most that a vote of that election counts
+	most    time.Duration // upper bound on the measured duration of a vote in that election
 	slowest time.Duration
 	at      time.Time // when slowest was measured
 	ended   time.Time // when this node last learned of a leader
 }
 
-// DiskPace says how fast the disk of data_dir takes Raft's entries and votes. Any goroutine.
+// DiskPace returns how fast the disk of data_dir stores Raft's entries and votes. Any goroutine may call it.
 func (n *Node) DiskPace() diskguard.Pace { return n.disk.Pace() }
 
 // ElectionTimeout returns how long a candidate waits for votes now: raft.election_timeout, or more on slow machines. It also
@@ -47,7 +48,7 @@ func (g *Group) ElectionTimeout() time.Duration {
 	return g.n.cfg.Timing.ElectionTimeout
 }
 
-// noteVote is called when a voter has responded, even if its term is over.
+// noteVote is called when a voter has responded, even if the term of the election has already ended.
 func (g *Group) noteVote(term uint64, took time.Duration) {
 	g.liveness.elections.count(term, took, g.ElectionTimeout())
 
@@ -67,14 +68,14 @@ func (e *electionTimer) count(term uint64, took, timeout time.Duration) {
 		e.term, e.most = term, longestVote*timeout
 	}
 
-	// A stall says little of the next attempt, so it counts only up to a bound.
+	// A single stall does not predict the next attempt, so the measured duration is capped.
 	if took = min(took, e.most); took > e.slowest || time.Since(e.at) >= slowVoteCountsFor {
 		e.slowest, e.at = took, time.Now()
 	}
 }
 
-// end is called when the node learns of a leader. It forgets the votes: one that met a stall would make the next election wait
-// for a disk that is well again.
+// end is called when the node learns of a leader. It discards the measurements. Otherwise a vote that was delayed by a stall would
+// slow down the next election, although the disk has recovered.
 func (e *electionTimer) end() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -87,7 +88,7 @@ func (e *electionTimer) sinceEnd() time.Duration {
 	return time.Since(e.ended)
 }
 
-// fitElectionTimeout changes Raft's election timeout if the machines need another.
+// adjustElectionTimeout sets Raft's election timeout to what the measured fsyncs and votes require.
 func (g *Group) fitElectionTimeout(r *raft.Raft) {
 	e := &g.liveness.elections
 	e.mu.Lock()
@@ -113,8 +114,9 @@ func (g *Group) fitElectionTimeout(r *raft.Raft) {
 	g.log.Debug("the election timeout changed", "group", g.ID, "timeout", need.String(), "sync", oneSync.String())
 }
 
-// reloadElectionTimeout also reaches an election that is under way. Raft tells a candidate of a new configuration only if the
-// heartbeat timeout has shrunk, so that grows by a nanosecond first. A longer one breaks no promise.
+// reloadElectionTimeout changes the election timeout, even for an election in progress. hashicorp/raft notifies a candidate of a new
+// configuration only if the heartbeat timeout has decreased. The function therefore raises the heartbeat timeout by a nanosecond,
+// and then restores it. A longer heartbeat timeout cannot violate a read lease.
 func reloadElectionTimeout(r *raft.Raft, c raft.ReloadableConfig, timeout time.Duration) error {
 	longer := c
 	longer.HeartbeatTimeout++
@@ -135,7 +137,8 @@ func (g *Group) candidacy(trans raft.Transport) []byte {
 	return trans.EncodePeer(g.n.serverID(), trans.LocalAddr())
 }
 
-// votedLately reports whether this node has voted in a term or a later one, in an election that has had no winner and no timeout.
+// votedRecently reports whether this node has voted in the given term or a later one, and that election has neither produced a
+// leader nor timed out.
 func (g *Group) votedLately(s *stores, term uint64) bool {
 	return s.ballot.VotedWithin(term, min(g.ElectionTimeout(), g.liveness.elections.sinceEnd()))
 }

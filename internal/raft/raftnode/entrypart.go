@@ -5,7 +5,7 @@ type partReader interface {
 	ReadPart(index uint64, at int, into []byte) bool
 }
 
-// ReadPart implements partReader. It prefers the cache: the newest entries were written past the page cache.
+// ReadPart implements partReader. It prefers the log cache, because the newest entries were written bypassing the page cache.
 func (s *stores) ReadPart(index uint64, at int, into []byte) bool {
 	if l := s.logs.Cached(index); l != nil {
 		return at <= len(l.Data) && copy(into, l.Data[at:]) == len(into)

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// A follower stores every entry that it is sent. If it rejected some, a new leader could commit nothing, not even the commands
-// that free log space. So the leader applies back pressure: it delays new records while its majority needs a follower whose
-// log is full, because a full disk on that follower would cost the majority.
+// A follower stores every entry that it receives, even if its log is over the limit. If it rejected entries, a new leader could
+// commit nothing, not even the commands that free log space. The leader applies back pressure instead: it delays new records while
+// its majority depends on a follower whose log is full. If that follower's disk filled up, the group would lose its majority.
 
 // LogRoom is the free space in a node's log as of index After. The leader subtracts its own entries after that index, so a
 // delayed report cannot admit too much.
@@ -17,7 +17,7 @@ type LogRoom struct {
 	Bytes int64  `json:"bytes"` // negative: the log is full
 }
 
-// lastingDelay is how long back pressure must last to be reported. Brief delays are normal whenever a full follower
+// minReportedDelay is how long back pressure must last to be reported. Brief delays are normal whenever a full follower
 // acknowledges sooner than the others.
 const lastingDelay = 500 * time.Millisecond
 
@@ -90,8 +90,8 @@ func (g *Group) matchIndex(node int32, term uint64) uint64 {
 	return 0
 }
 
-// needsFullFollower reports whether a follower's log is full, and the other voters that have the commit index are no majority.
-// Using the commit index makes a dead node drop out at once. The proposer calls it.
+// needsFullFollower reports whether the leader's majority depends on a follower whose log is full. Any other voter counts towards
+// the majority only if it has the commit index, so that a dead node stops counting immediately. The proposer calls it.
 func (g *Group) needsFullFollower() bool {
 	fs, committed := &g.limiter.followers, g.Raft().CommitIndex()
 	fs.mu.Lock()

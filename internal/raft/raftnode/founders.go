@@ -17,7 +17,7 @@ import (
 	"lockstep/transport"
 )
 
-// founders returns the nodes that bootstrap the cluster, by ascending id.
+// bootstrapNodes returns the nodes that may bootstrap the cluster (raft.founders, or else all of raft.peers), by ascending id.
 func (n *Node) founders() []int32 {
 	if len(n.cfg.Bootstrap.Founders) == 0 {
 		return slices.Sorted(maps.Keys(n.cfg.Peers))
@@ -25,7 +25,7 @@ func (n *Node) founders() []int32 {
 	return slices.Sorted(slices.Values(n.cfg.Bootstrap.Founders))
 }
 
-// firstConfiguration returns the configuration of the founders with these addresses.
+// firstConfiguration returns the initial Raft configuration for the bootstrap nodes with these addresses.
 func firstConfiguration(addresses map[int32]string) *raft.Configuration {
 	conf := new(raft.Configuration)
 	for _, id := range slices.Sorted(maps.Keys(addresses)) {
@@ -34,7 +34,7 @@ func firstConfiguration(addresses map[int32]string) *raft.Configuration {
 	return conf
 }
 
-// foundedWith returns the addresses in this node's first configuration, or nil if its log does not have that.
+// initialAddresses returns the addresses in the initial Raft configuration, or nil if this node's log does not contain that entry.
 func (n *Node) foundedWith() map[int32]string {
 	first := n.Catalog().storedEntry(bootstrapIndex)
 	if first == nil || first.Type != raft.LogConfiguration {
@@ -48,9 +48,9 @@ func (n *Node) foundedWith() map[int32]string {
 	return addresses
 }
 
-// configurationFrom returns the first configuration for a founder that another one admits, and nil for any other node. A node
-// without a configuration cannot start an election. So if only one founder had it, the cluster would depend on that one until its
-// first entries were replicated.
+// configurationFrom returns the initial configuration if this node is a bootstrap node that another one has admitted, and nil
+// otherwise. A node without a configuration cannot start an election. If only one bootstrap node had the configuration, the cluster
+// would depend on that node until the first entries were replicated.
 func (n *Node) configurationFrom(admission joinResponse) *raft.Configuration {
 	_, listed := admission.FirstConfiguration[n.cfg.NodeID]
 	if !listed || admission.Server != string(transport.ServerID(n.cfg.NodeID)) || mutant.On(mutant.FounderWithoutConfiguration) {
@@ -59,7 +59,7 @@ func (n *Node) configurationFrom(admission joinResponse) *raft.Configuration {
 	return firstConfiguration(admission.FirstConfiguration)
 }
 
-// onlyJoins returns the setting that keeps this node from founding a cluster, empty if none does.
+// joinOnlySetting names the setting that prevents this node from bootstrapping a cluster. It returns "" if there is none.
 func (n *Node) onlyJoins() string {
 	switch {
 	case n.cfg.Join:
@@ -76,8 +76,9 @@ type objection struct {
 	silence finding.Reason // a peer that may have state does not respond
 }
 
-// ownObjection checks the broker and the peers' responses, and keeps the result for the peers. If all nodes have lost their
-// data_dir, only the brokers know that there was a cluster. An error means that the broker cannot tell yet.
+// ownObjection checks the broker and the peers' responses, and stores the result so that handleJoin can report it to the peers. The
+// broker is checked because, if all nodes have lost their data_dir, only the brokers show that a cluster existed. An error means
+// that the broker cannot answer yet.
 func (n *Node) ownObjection(ctx context.Context, responses map[int32]joinResponse) (own objection, err error) {
 	silent := n.silentPeers(responses)
 	if n.cfg.Broker != nil {
@@ -99,7 +100,8 @@ func (n *Node) ownObjection(ctx context.Context, responses map[int32]joinRespons
 
 const whoMayStart = "docs/operating/members.md#who-may-start-a-cluster"
 
-// silentPeers returns the peers that have not said that they have no state, by ascending id.
+// unreachablePeers returns the peers that have not confirmed that they have no state, by ascending id. With AllPeers, this includes
+// a peer that responds but has not checked its own broker yet.
 func (n *Node) silentPeers(responses map[int32]joinResponse) []int32 {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(n.cfg.Peers)), func(id int32) bool {
 		a, responded := responses[id]
@@ -107,14 +109,15 @@ func (n *Node) silentPeers(responses map[int32]joinResponse) []int32 {
 	})
 }
 
-// needsAllPeers reports whether a silent peer keeps this node from founding a cluster. A node that only joins holds nobody
-// up: a takeover begins before all machines run.
+// needsAllPeers reports whether an unreachable peer prevents this node from bootstrapping a cluster. A node that only joins never
+// objects for this reason, because a migration begins before all machines are running.
 func (n *Node) needsAllPeers() bool {
 	early := n.cfg.Bootstrap.MayStartEarly != nil && n.cfg.Bootstrap.MayStartEarly()
 	return n.cfg.Bootstrap.AllPeers && !early && n.onlyJoins() == "" && !mutant.On(mutant.SilentPeerIsEmpty)
 }
 
-// outsider reports whether a node is in raft.peers, but is neither a founder nor added yet. The cluster ignores it.
+// isPendingPeer reports whether a node is in raft.peers, but is not a bootstrap node and has not been added yet. The cluster ignores
+// such a node.
 func (n *Node) outsider(id int32) bool {
 	own := n.identity.Load()
 	if len(n.cfg.Bootstrap.Founders) == 0 || own == nil || !own.Member || id == n.cfg.NodeID {
@@ -132,15 +135,16 @@ func isRefusal(err error) bool {
 	return errors.As(err, &refused) || errors.As(err, &untrusted) || errors.As(err, &alert) && alert.Op == "remote error"
 }
 
-// obstacle is why a peer keeps this node from founding a cluster.
+// bootstrapBlocker is the reason why a peer prevents this node from bootstrapping a cluster.
 type obstacle struct {
 	why     finding.Reason
 	passing bool // cleared when the peer stops responding
-	waits   bool // the peer only waits for another one
+	waits   bool // the peer objects only because it is waiting for a third node
 }
 
-// noteOutcome records the outcome of a join request. A peer that rejected the handshake, objected or was a member blocks
-// bootstrapping until it responds that it has no state. Silence does not clear that: the peer may only be restarting.
+// noteOutcome records the outcome of a join request. A peer that has rejected the handshake, objected or responded as a member
+// blocks the bootstrap until it reports that it has no state. The block remains if the peer becomes unreachable, because the peer
+// may only be restarting.
 func (n *Node) noteOutcome(id int32, a joinResponse, err error) {
 	f := &n.founding
 	f.mu.Lock()
@@ -148,7 +152,7 @@ func (n *Node) noteOutcome(id int32, a joinResponse, err error) {
 	var busy *transport.RemoteError
 	switch {
 	case err == nil && a.Member:
-		f.obstacles[id] = obstacle{why: notVoting(fmt.Sprintf("node %d is a member of a cluster, and no longer responds; this node does not found another cluster"+
+		f.obstacles[id] = obstacle{why: notVoting(fmt.Sprintf("node %d is a member of a cluster, but no longer responds; this node will not bootstrap a second cluster"+
 			advice.Next+"start node %[1]d again", id))}
 	case err == nil && a.Objection != "":
 		f.obstacles[id] = obstacle{why: finding.ReasonOf(a.ObjectionKind, a.Objection).After(fmt.Sprintf("node %d says: ", id)), waits: a.Waits}
@@ -156,8 +160,8 @@ func (n *Node) noteOutcome(id int32, a joinResponse, err error) {
 		if refused := (*transport.RefusedError)(nil); errors.As(err, &refused) {
 			err = refused
 		}
-		f.obstacles[id] = obstacle{why: notVoting(fmt.Sprintf("%v; node %d may belong to a cluster already, so none is founded until it accepts this node"+advice.Next+
-			"to join its cluster, run `lockstep members add %d --address %s` there; otherwise correct the settings that differ", err, id, n.cfg.NodeID, n.cfg.Peers[n.cfg.NodeID]))}
+		f.obstacles[id] = obstacle{why: notVoting(fmt.Sprintf("%v; node %d may belong to a cluster already, so this node will not bootstrap a new one while it is refused"+advice.Next+
+			"to join its cluster, run `lockstep members add %d --address %s` in that cluster; otherwise correct the settings that differ", err, id, n.cfg.NodeID, n.cfg.Peers[n.cfg.NodeID]))}
 	case errors.As(err, &busy):
 		f.obstacles[id] = obstacle{why: notVoting(busy.Error()), passing: true}
 	case err == nil, f.obstacles[id].passing:
@@ -165,8 +169,8 @@ func (n *Node) noteOutcome(id int32, a joinResponse, err error) {
 	}
 }
 
-// firstObstacle returns why a peer keeps this node from founding a cluster, the zero value if none does. waits selects the peers
-// that only wait themselves, which say the least about the cause.
+// firstBlocker returns why a peer blocks the bootstrap, or the zero value if no peer does. If waits is set, it considers only peers
+// that are themselves waiting for another node, and otherwise only the remaining peers, whose reasons are closer to the cause.
 func (f *founding) firstObstacle(waits bool) finding.Reason {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -181,7 +181,7 @@ func TestFoundersWaitForAMajorityOfBrokers(t *testing.T) {
 		up[1].Store(true)
 		c.start(1, 2, 3)
 		c.foundsNothing("the broker is down", 2, 3)
-		c.foundsNothing("1 of 3 are reached", 1)
+		c.foundsNothing("1 of 3 are reachable", 1)
 		up[2].Store(true)
 		c.waitReady()
 	})

@@ -38,7 +38,7 @@ type Group struct {
 	sources leaderSources
 	lease   atomic.Pointer[knownLease]
 
-	// Yielded is true while Raft leads in a term that this node has given up; see yield.go.
+	// SteppedDown is true while this node has stepped down, but hashicorp/raft still considers it the leader; see yield.go.
 	Yielded  watch.Value[bool]
 	liveness liveness
 	counts   leaderCounts
@@ -51,10 +51,10 @@ type Group struct {
 	transfers transfers
 }
 
-// liveness is what keeps a group going on slow and stalling machines.
+// liveness holds the state with which a group stays available on slow and stalled machines.
 type liveness struct {
-	givenUpTerm uint64        // the newest in which this node has yielded; the highest of all if it has failed. Group.mu guards it.
-	yieldedTerm atomic.Uint64 // the newest that this node's leader has given up
+	givenUpTerm uint64        // newest term in which this node stepped down, or MaxUint64 if it has failed; guarded by Group.mu
+	yieldedTerm atomic.Uint64 // newest term in which this node's leader announced that it stepped down
 	progress    progress
 	elections   electionTimer
 }
@@ -126,8 +126,8 @@ func (g *Group) raftConfig(notify chan<- bool) *raft.Config {
 	return c
 }
 
-// start starts Raft on the opened stores. It closes them if it fails, also if a failed write
-// of the term ends this goroutine (see ballot.Store.SetUint64): the node ends then.
+// start starts Raft on the opened stores, and closes them if it fails. The close is deferred, because a failed write of the term
+// ends this goroutine (see ballot.Store.SetUint64) and stops the node.
 func (g *Group) start(ctx context.Context, s *stores) (err error) {
 	started := false
 	defer func() {
@@ -195,8 +195,8 @@ type raftTransport interface {
 	SendAhead(entries []*raft.Log, commit uint64)
 }
 
-// sendAhead replicates a leader's entries in parallel with its own disk write. Only Raft's main loop may call it: elsewhere the
-// commit index could be a later leader's.
+// sendAhead replicates a leader's entries in parallel with its own disk write. Only Raft's main loop may call it, because another
+// goroutine could read a commit index that a later leader has set.
 func (g *Group) sendAhead(trans raftTransport, entries []*raft.Log) {
 	if g.raftLeads() && len(entries) > 0 {
 		trans.SendAhead(entries, g.Raft().CommitIndex())
@@ -220,7 +220,7 @@ func (g *Group) term() uint64 {
 	return 0
 }
 
-// raftLeads reports Raft's own state, which says leader before Leading is set.
+// raftLeads reports whether hashicorp/raft considers this node the leader. It becomes true before Leading is set.
 func (g *Group) raftLeads() bool {
 	r := g.Raft()
 	return r != nil && r.State() == raft.Leader

@@ -57,8 +57,8 @@ func (g *Group) openSnapshots(s *stores) error {
 	return s.check(incarnation)
 }
 
-// prepare creates the stores of a node that is not a member yet. On a founder they get the first configuration; otherwise the
-// leader fills them. It may be repeated until identity.json says Member.
+// prepare creates the stores of a node that is not a member yet. A bootstrap node writes the initial configuration to them. On any
+// other node they stay empty until the leader replicates its log. prepare may be repeated until identity.json has Member set.
 func (g *Group) prepare(founders *raft.Configuration) (err error) {
 	s, err := g.openStores(g.n.diskFailed)
 	if err != nil {

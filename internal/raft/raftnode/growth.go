@@ -1,6 +1,6 @@
 package raftnode
 
-// OnGrowth has f called after each entry that may have made the state larger, with an estimate of the bytes; see
+// OnGrowth registers f, which is called after each entry that may have enlarged the state, with an estimate of the added bytes; see
 // fsm.Group.Growth. f must not block.
 func (g *Group) OnGrowth(f func(bytes int)) { g.machine.changes.onGrowth.Store(&f) }
 

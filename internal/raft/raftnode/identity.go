@@ -31,8 +31,7 @@ type identity struct {
 	// KnownWitness is the witness in the catalog, 0 if it has none.
 	KnownWitness int32 `json:"known_witness,omitempty"`
 
-	// Member is set when the groups' stores exist. Before that the node never voted and may
-	// start over.
+	// Member is set once the groups' stores exist. Until then the node has never voted, so it may safely start over.
 	Member bool `json:"member"`
 
 	// Recovery counts the runs of lockstep recover. A peer with a lower number is rejected, because it may hold records that a
@@ -45,9 +44,8 @@ type identity struct {
 	// Known holds the other members' incarnations, for use before the catalog is loaded.
 	Known map[int32]string `json:"known"`
 
-	// Catalog is the version of the catalog that Known and Peers are from. After a restart the
-	// catalog may be older. Until the log is replayed that far, the identity decides who
-	// belongs to the cluster.
+	// Catalog is the catalog version from which Known and Peers were taken. After a restart, the in-memory catalog may be older.
+	// Until the log has been replayed to this version, the identity decides which nodes belong to the cluster.
 	Catalog uint64 `json:"catalog,omitempty"`
 
 	// Former holds the removed incarnations, by node, the newest last and at most maxFormer of
@@ -65,7 +63,7 @@ type identity struct {
 	// has such an address, the node dials the catalog's.
 	Outdated map[int32]string `json:"outdated,omitempty"`
 
-	// Place identifies the directory in which this node last ran; see dataDirMoved.
+	// Place is a fingerprint of the directory in which this node last ran; see dataDirMoved.
 	Place string `json:"place,omitempty"`
 
 	unchecked bool // it was read from an older build's file, which has no checksum

@@ -8,20 +8,22 @@ import (
 	"lockstep/transport"
 )
 
-// A node learns of the other members from the catalog, but it may need an unknown member to get that catalog: as its leader, or for
-// a majority. So in the following cases it takes a peer's word for an incarnation, until the catalog overrules it.
+// A node learns of the other members from the catalog. But to receive the catalog, it may depend on a member that it does not know
+// yet, either as the leader or to form a majority. In two cases the node therefore trusts the incarnation that a peer reports (an
+// introduction), until the catalog confirms or overrules it.
 //
-// A founder knows only the founders that it saw while bootstrapping. Until it has a catalog, it accepts the incarnations that a
-// known member reports. If that member is lost, it also accepts a founder that has seen the same incarnations as itself.
+// First, a bootstrap node knows only the peers that it saw during the bootstrap. Until it has a catalog, it accepts the incarnations
+// that a known member reports. In case that member is lost, it also accepts another bootstrap node that has seen the same
+// incarnations as it has.
 //
-// A node that was away does not know the members that have joined since. While it has no leader that it knows, it accepts a caller
-// that claims a newer catalog, and that has this node's incarnation in it. Only the caller's certificate is proof of anything, so
-// a node that can get the catalog from a known leader accepts no such claim.
+// Second, a node that was down does not know the members that have joined in the meantime. While it has no known leader, it accepts
+// a caller that claims to have a newer catalog that contains this node's incarnation. Only the caller's certificate supports this
+// claim, so a node that can get the catalog from a known leader ignores it.
 
-// newerMember is what a member that joined in this node's absence has said of itself.
+// newerMember is the introduction of a member that joined while this node was down.
 type newerMember struct {
 	incarnation string
-	catalog     uint64 // the version that it knows
+	catalog     uint64 // the catalog version that the member knows
 }
 
 // noteIntroductions notes the incarnations that known members name in their responses.
@@ -40,8 +42,9 @@ func (n *Node) noteIntroductions(responses map[int32]joinResponse) {
 	}
 }
 
-// noteCofounder accepts a member that is one of the founders, if this node knows no incarnation of it. Any two majorities of the
-// founders have a node in common. If both have seen the same incarnation of that node, they have founded the same cluster.
+// noteBootstrapPeer accepts a member that is a bootstrap node, if this node knows no incarnation of it. Any two majorities of the
+// bootstrap nodes have a node in common. If the caller and this node have seen the same incarnation of that common node, they have
+// bootstrapped the same cluster.
 func (n *Node) noteCofounder(from transport.Hello, req joinRequest) {
 	own, id := n.identity.Load(), from.NodeID
 	s, _ := serverOf(n.Catalog().Servers(), id)
@@ -69,7 +72,8 @@ func (n *Node) noteCofounder(from transport.Hello, req joinRequest) {
 	}
 }
 
-// introduction returns the incarnation that a founder has shown for itself, or else that a member has reported for a node.
+// introduction returns the incarnation that a bootstrap node has reported for itself. Otherwise, while this node has no catalog, it
+// returns the incarnation that a known member has reported for the node.
 func (f *founding) introduction(id int32, hasCatalog bool) (incarnation string, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -80,7 +84,7 @@ func (f *founding) introduction(id int32, hasCatalog bool) (incarnation string, 
 	return incarnation, ok
 }
 
-// needsIntroductions reports whether the catalog's group has no leader, or one that this node knows only by its introduction.
+// needsIntroductions reports whether the catalog's group has no leader, or a leader that this node knows only from an introduction.
 func (n *Node) needsIntroductions() bool {
 	leader := n.Catalog().Leader.Get()
 	n.founding.mu.Lock()
@@ -89,8 +93,8 @@ func (n *Node) needsIntroductions() bool {
 	return leader == 0 || introduced
 }
 
-// mayKnowNewerMembers reports whether a peer's catalog is newer than this node's, with no recovery in between, and this node
-// cannot get it otherwise.
+// mayKnowNewerMembers reports whether a peer has a newer catalog with the same recovery number, and this node has no known leader
+// from which it could get that catalog.
 func (n *Node) mayKnowNewerMembers(peer transport.Hello, catalog uint64) bool {
 	return catalog > n.catalogVersion() && peer.Recovery == n.identity.Load().Recovery && n.needsIntroductions() && !mutant.On(mutant.RefuseNewMember)
 }
@@ -102,7 +106,7 @@ func (n *Node) noteNewerMember(from transport.Hello, req joinRequest) {
 		return
 	}
 
-	// As for the catalog, an address in raft.peers holds until the member advertises another one than before.
+	// As in mergeCatalogNodes, the address in raft.peers stays in use until the member's advertised address changes.
 	known, _ := n.knownIncarnation(id)
 	moved := n.Address(id) == "" || own.Peers[id] != "" && own.Peers[id] != req.Node.Raft
 	if known == from.Incarnation && !moved {
@@ -118,8 +122,8 @@ func (n *Node) noteNewerMember(from transport.Hello, req joinRequest) {
 	}
 }
 
-// endIntroductions lets the catalog decide again about each member whose version it has reached, and about all if it has a known
-// leader.
+// endIntroductions discards the introductions whose catalog version this node has reached, or all of them if this node has a known
+// leader. It disconnects the members that the catalog does not confirm.
 func (n *Node) endIntroductions() {
 	reached := n.catalogVersion()
 	if !n.needsIntroductions() {
@@ -147,7 +151,7 @@ func (f *founding) takeNewer(version uint64) map[int32]newerMember {
 	return taken
 }
 
-// noteNewer keeps, of two incarnations of a node, the one with the newer catalog.
+// noteNewer records an introduction, unless the node has already introduced itself with a newer catalog version.
 func (f *founding) noteNewer(id int32, m newerMember) (old newerMember, noted bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

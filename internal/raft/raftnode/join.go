@@ -22,9 +22,9 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A node without state asks every peer. The founders bootstrap a cluster if all peers respond (or, without AllPeers, a
-// majority of the founders), no peer has state, none rejects the handshake and no broker objects. If a peer is already a
-// member, this node waits until the cluster knows its incarnation: from the bootstrap, or from a committed registration.
+// A node without state asks every peer. The bootstrap nodes start a cluster if all peers respond (without AllPeers, a majority of
+// the bootstrap nodes), no peer has state, none rejects the handshake and no broker objects. If a peer is already a member, this
+// node waits until the cluster knows its incarnation, either from the bootstrap or from a committed registration.
 //
 // A node that returns with a new incarnation has lost its disk. hashicorp/raft would let it vote with an empty log, which
 // could lose records that it acknowledged. So it gets no Raft stream and starts no group.
@@ -36,39 +36,39 @@ const (
 )
 
 type joinRequest struct {
-	// Enter asks to be registered if the cluster does not know this node. The first request never does: a
-	// member that knows another incarnation of the node must be able to object.
+	// Enter asks the member to register this node if the cluster does not know it. The first request of a round never sets Enter, so
+	// that a member that knows another incarnation of the node can object first.
 	Enter bool            `json:"enter,omitempty"`
 	Node  fsm.CatalogNode `json:"node"`
 	// EnterAsWitness replaces Enter on a witness, which an older build would register as a full node.
 	EnterAsWitness bool `json:"enter_as_witness,omitempty"`
 	// Served is set if this data_dir has belonged to a member before.
 	Served bool `json:"served,omitempty"`
-	// Compares is set by a member that only asks for Cluster.
+	// Compares is set by a member that only wants the responder's Cluster summary, to detect a split brain.
 	Compares bool           `json:"compares,omitempty"`
 	Cluster  clusterSummary `json:"cluster,omitzero"`
-	// Known has the incarnations that a member knows, when it compares. Older builds send none.
+	// Known has the incarnations that the caller knows, if Compares is set. Older builds send none.
 	Known map[int32]string `json:"known,omitempty"`
 }
 
 type joinResponse struct {
 	Incarnation string  `json:"incarnation"` // of the node that responds
-	Peers       []int32 `json:"peers"`       // the founders, as the responder has them configured
+	Peers       []int32 `json:"peers"`       // the bootstrap nodes in the responder's configuration
 	Member      bool    `json:"member"`
 	Admitted    bool    `json:"admitted"`
 	Witness     bool    `json:"witness,omitempty"` // the responder is a witness
-	// Changed is set if the caller was seen with another incarnation before the cluster was founded.
+	// Changed is set if the caller was seen with another incarnation before the cluster was bootstrapped.
 	Changed bool `json:"changed,omitempty"`
 	// Refused: the cluster knows another incarnation of the caller.
 	Refused     bool         `json:"refused,omitempty"`
 	Problem     string       `json:"problem,omitempty"`
 	ProblemKind finding.Kind `json:"problem_kind,omitempty"`
-	// KnowsOther and KnowsNone are set if the Problem is that the member has another incarnation of the caller, or none.
+	// KnowsOther and KnowsNone classify Problem: the member knows another incarnation of the caller, or no incarnation at all.
 	KnowsOther bool `json:"knows_other,omitempty"`
 	KnowsNone  bool `json:"knows_none,omitempty"`
 
 	Known map[int32]string `json:"known,omitempty"`
-	// Addresses are those of the known nodes, of which the caller's raft.peers may lack the leader. Older builds send none.
+	// Addresses are those of the known nodes, because the caller's raft.peers may not list the leader. Older builds send none.
 	Addresses map[int32]string `json:"addresses,omitempty"`
 	// Catalog is the responder's catalog version. If two responses disagree, the newer one wins.
 	Catalog uint64 `json:"catalog,omitempty"`
@@ -78,13 +78,13 @@ type joinResponse struct {
 	Recovery int16 `json:"recovery,omitempty"`
 	// Server is the caller's id in the groups' configurations.
 	Server string `json:"server,omitempty"`
-	// FirstConfiguration has the founders' addresses as the first entry of the responder's logs has them. It is sent until the
-	// catalog has its first version. Older builds send none.
+	// FirstConfiguration has the addresses of the bootstrap nodes, from the first entry of the responder's logs. It is sent until
+	// the catalog has its first version. Older builds send none.
 	FirstConfiguration map[int32]string `json:"first_configuration,omitempty"`
-	// HasMajority: the member has been in contact with a majority lately.
+	// HasMajority: the member has been in contact with a majority recently.
 	HasMajority bool `json:"has_majority,omitempty"`
-	// Objection is why a node without state forbids a new cluster. Waits: only because a peer is silent. Unsure: the
-	// node has not checked its broker and its peers yet.
+	// Objection is why a node without state forbids a new cluster. Waits is set if the only reason is an unreachable peer. Unsure is
+	// set if the node has not checked its broker and its peers yet.
 	Objection     string       `json:"objection,omitempty"`
 	ObjectionKind finding.Kind `json:"objection_kind,omitempty"`
 	Waits         bool         `json:"waits,omitempty"`
@@ -93,7 +93,7 @@ type joinResponse struct {
 	Cluster clusterSummary `json:"cluster,omitzero"`
 }
 
-// founding is the bootstrap state: what an empty node knows about the other empty nodes.
+// bootstrapState is what a node knows about its peers before the catalog can tell it.
 type founding struct {
 	mu        sync.Mutex // guards what follows
 	done      bool       // this node enters a cluster, and no longer responds that it has no state
@@ -108,14 +108,14 @@ type founding struct {
 	opened    time.Time                 // since when peers can call; set by Open
 }
 
-// sighting is what was seen of a node before the cluster was founded.
+// observedPeer is what this node has seen of a peer before the cluster was bootstrapped.
 type sighting struct {
 	incarnation string // the newest
 	changed     bool   // it had another one earlier
 }
 
-// see records an empty node's incarnation. It fails once this node is entering a cluster, because the caller would wrongly
-// assume that it was included among the founders.
+// observe records an empty node's incarnation. It fails once this node has begun to become a member, because the caller would
+// wrongly assume that the bootstrap includes its incarnation.
 func (f *founding) see(id int32, incarnation string) (sighting, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -178,7 +178,7 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 	reached := len(responses) + 1
 	if 2*reached <= len(founders) {
 		*majoritySince = time.Time{}
-		n.setJoinProblem(notVoting(fmt.Sprintf("waiting for a majority of the peers that found the cluster: %d of %d are reached, with their brokers", reached, len(founders))))
+		n.setJoinProblem(notVoting(fmt.Sprintf("waiting for a majority of the bootstrap nodes: %d of %d are reachable and have checked their brokers", reached, len(founders))))
 		return false, nil
 	}
 	if majoritySince.IsZero() {
@@ -188,19 +188,19 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 		return false, nil
 	}
 	if n.needsAllPeers() && time.Since(n.founding.opened) < n.cfg.Timing.JoinGrace {
-		return false, nil // members that raft.peers lacks get time to call
+		return false, nil // give members that are not in raft.peers time to call
 	}
 	return n.foundCluster(ctx, responses)
 }
 
-// enterExisting enters a cluster that was founded, if no member objects.
+// enterExisting joins an existing cluster, if no member objects.
 func (n *Node) enterExisting(ctx context.Context, responses map[int32]joinResponse) (done bool, err error) {
 	admission, problem := admissionFrom(responses)
 	if admission == nil && problem.Text == "" {
 		admission, problem = admissionFrom(n.askAll(ctx, true))
 	}
 	if admission == nil {
-		silent := "it has no leader yet that could register it"
+		silent := "the cluster has no leader yet that could register the node"
 		if n.cfg.Self.Witness {
 			silent += ", or a node's build is too old for a witness"
 		}
@@ -213,9 +213,9 @@ func (n *Node) enterExisting(ctx context.Context, responses map[int32]joinRespon
 	return n.enter(ctx, *admission, n.configurationFrom(*admission))
 }
 
-// admissionFrom returns the response that admits this node, or the newest rejection. A removed or lagging member may reject a
-// node that was admitted meanwhile, so the newest response wins; on a tie the rejection does. A rejection from a member
-// without a catalog always wins, because it concerns the set of founders.
+// admissionFrom returns the response that admits this node, or the newest rejection. A removed or lagging member may reject a node
+// that has since been admitted, so the newest response wins, and a rejection wins a tie. A rejection from a member without a catalog
+// always wins, because it concerns the incarnations with which the cluster was bootstrapped.
 func admissionFrom(responses map[int32]joinResponse) (admission *joinResponse, problem finding.Reason) {
 	var refusal *joinResponse
 	var refusedBy int32
@@ -282,12 +282,12 @@ func (n *Node) ask(ctx context.Context, id int32, request joinRequest) (joinResp
 	a, err := n.callJoin(ctx, id, request)
 	n.noteOutcome(id, a, err)
 	if err == nil && !a.Member {
-		_, _ = n.founding.see(id, a.Incarnation) // once this node enters, sightings do not matter
+		_, _ = n.founding.see(id, a.Incarnation) // fails only once observations no longer matter
 	}
 	return a, err
 }
 
-// callJoin sends a join request, and fills in what an older member says only in words.
+// callJoin sends a join request. If the response has no ProblemKind, it derives KnowsOther and KnowsNone from the problem's text.
 func (n *Node) callJoin(ctx context.Context, id int32, request joinRequest) (joinResponse, error) {
 	a, err := peercall.Ask[joinResponse](ctx, n.transport, id, transport.MethodJoin, request)
 	if a.ProblemKind == "" {
@@ -296,12 +296,12 @@ func (n *Node) callJoin(ctx context.Context, id int32, request joinRequest) (joi
 	return a, err
 }
 
-// foundCluster bootstraps this node. All founders write the same first configuration, so any number of them may do so.
+// bootstrapCluster bootstraps this node. Any number of nodes may do so, because all write the same initial configuration.
 func (n *Node) foundCluster(ctx context.Context, responses map[int32]joinResponse) (done bool, err error) {
 	founders := n.founders()
 	for id, a := range responses {
 		if !slices.Equal(a.Peers, founders) {
-			n.setJoinProblem(notVoting(fmt.Sprintf("raft.founders or raft.peers differ: nodes %v would found the cluster here, %v on node %d"+advice.Next+"make them equal on all nodes", founders, a.Peers, id)))
+			n.setJoinProblem(notVoting(fmt.Sprintf("raft.founders or raft.peers differ: the bootstrap nodes are %v on this node, but %v on node %d"+advice.Next+"make them equal on all nodes", founders, a.Peers, id)))
 			return false, nil
 		}
 	}
@@ -318,18 +318,18 @@ func (n *Node) foundCluster(ctx context.Context, responses map[int32]joinRespons
 	for _, id := range founders {
 		addresses[id] = n.cfg.Peers[id]
 	}
-	n.log.Info("no peer has state: founding the cluster", "reached", len(responses)+1, "peers", len(founders), "groups", n.cfg.Groups)
+	n.log.Info("no peer has state: bootstrapping the cluster", "reached", len(responses)+1, "peers", len(founders), "groups", n.cfg.Groups)
 	for id, a := range responses {
 		n.NoteRole(id, a.Witness)
 	}
 	return n.enter(ctx, joinResponse{Known: known}, firstConfiguration(addresses))
 }
 
-// freezeFounders freezes the incarnations that the cluster is founded with. It includes every founder that was seen, because each
-// may rely on being included.
+// freezeIncarnations fixes the incarnations with which the cluster is bootstrapped. It includes every bootstrap node that this node
+// has observed, because each of them may rely on being included.
 //
-// A node that was seen with two incarnations may have founded the cluster with the
-// first. That is ruled out only if all peers respond and none has state.
+// A node that was observed with two incarnations may already have bootstrapped a cluster with the first one. This can be ruled out
+// only if all peers respond and none has state.
 func (n *Node) freezeFounders(responses map[int32]joinResponse) (known map[int32]string, problem string) {
 	f := &n.founding
 	f.mu.Lock()
@@ -339,7 +339,7 @@ func (n *Node) freezeFounders(responses map[int32]joinResponse) (known map[int32
 	all := len(responses)+1 == len(founders)
 	for id, a := range responses {
 		if a.Changed && !all {
-			return nil, fmt.Sprintf("node %d has seen this node with another data_dir: waiting for all peers, because the cluster may have been founded with that one", id)
+			return nil, fmt.Sprintf("node %d has seen this node with another data_dir: waiting for all peers, because the cluster may have been bootstrapped with the earlier data_dir", id)
 		}
 	}
 	for id, s := range f.sightings {
@@ -347,10 +347,10 @@ func (n *Node) freezeFounders(responses map[int32]joinResponse) (known map[int32
 			continue
 		}
 		if a, ok := responses[id]; ok && a.Incarnation != s.incarnation {
-			return nil, fmt.Sprintf("node %d responds with incarnation %.8s and asks with %.8s: do two nodes have that id?", id, a.Incarnation, s.incarnation)
+			return nil, fmt.Sprintf("node %d responds with incarnation %.8s but calls with %.8s: check whether two nodes have the same node.id", id, a.Incarnation, s.incarnation)
 		}
 		if s.changed && !all {
-			return nil, fmt.Sprintf("node %d lost its data_dir before the cluster was founded: waiting for all peers", id)
+			return nil, fmt.Sprintf("node %d lost its data_dir before the cluster was bootstrapped: waiting for all peers", id)
 		}
 		known[id] = s.incarnation
 	}

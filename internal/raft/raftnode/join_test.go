@@ -333,7 +333,7 @@ func TestNodeWipedBeforeFounding(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.start(2)
-		c.waitProblem(c.nodes[1], "lost its data_dir before the cluster was founded")
+		c.waitProblem(c.nodes[1], "lost its data_dir before the cluster was bootstrapped")
 		c.waitProblem(c.nodes[2], "has seen this node with another data_dir")
 		if c.nodes[1].Member() || c.nodes[2].Member() {
 			t.Fatal("a cluster was founded although node 2 may have founded one earlier")

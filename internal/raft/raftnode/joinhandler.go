@@ -71,7 +71,7 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 		return json.Marshal(response)
 	}
 	if response.Server = n.serverIDOf(from.NodeID, from.Incarnation); response.Server == "" {
-		response.setProblem(notVoting("registered, but this node has not read it yet: the next response lets the node in"))
+		response.setProblem(notVoting("the node is registered, but this member has not applied the registration yet: its next response will admit the node"))
 		return json.Marshal(response)
 	}
 	response.Admitted, response.Former = true, n.identity.Load().Former
@@ -133,20 +133,20 @@ func (n *Node) updateAddress(ctx context.Context, from transport.Hello, node fsm
 	n.log.Info("node has a new address", "node", node.ID, "old", c.Raft, "new", node.Raft)
 }
 
-// mayRegister returns why a node must not register in the catalog. Only initial members and nodes that an operator added may.
-// A replacement needs an empty data_dir: one that a member has used (served) belongs to the removed node.
+// mayRegister returns why a node must not register in the catalog. Only initial members and nodes that an operator has added may
+// register. A replacement needs an empty data_dir, because a data_dir that a member has used (served) belongs to the removed node.
 func (n *Node) mayRegister(node *fsm.CatalogNode, served bool) error {
 	id := node.ID
 	version, nodes := n.catalogNodes()
 	if version < n.identity.Load().Catalog {
-		return fmt.Errorf("this node has not read the catalog to its end yet: %w", errNotRegistered)
+		return fmt.Errorf("this node's catalog has not caught up yet: %w", errNotRegistered)
 	}
 	why := ""
 	n.Catalog().Read(func(g *fsm.Group) { why = g.Catalog.RoleRefusal(node) })
 	c := nodes[id]
 	switch { // the catalog would refuse it, too
 	case why != "" && c != nil && c.State != fsm.NodeAwaited:
-		return finding.Mark(finding.WrongDataDir, errors.New(why)) // a member has another role only with another data_dir
+		return finding.Mark(finding.WrongDataDir, errors.New(why)) // the role is fixed, so this is not the member's data_dir
 	case why != "":
 		return errors.New(why)
 	}
@@ -176,8 +176,8 @@ func (n *Node) mayRegister(node *fsm.CatalogNode, served bool) error {
 	return nil
 }
 
-// register retries until the catalog has this node's incarnation and address. If the node moved, it hears from no leader, and
-// its peers register it.
+// register retries until the catalog has this node's incarnation and address. If the node's address has changed, no leader can reach
+// it, so it also asks its peers to register it.
 func (n *Node) register(ctx context.Context) {
 	for ctx.Err() == nil {
 		try, cancel := context.WithTimeout(ctx, registerTimeout)

@@ -12,7 +12,8 @@ import (
 	"lockstep/transport"
 )
 
-// noteTimeout is how long a transfer or a peer's death explains a change of leader, besides the time for the election.
+// changeCauseValidFor is how long a transfer or a peer's death counts as the cause of a leader change. The duration of the election
+// is added to it.
 const noteTimeout = 5 * time.Second
 
 // watchLeader logs every change of the group's leader.
@@ -110,14 +111,14 @@ func (g *Group) changeReason(first bool, old, leader int32, gap time.Duration) (
 	note := g.transfers.last
 	explains := !g.transfers.spent && note.From == old && leader != old
 	if explains {
-		g.transfers.spent = true // that node may lead again soon, and then fail
+		g.transfers.spent = true // the same node may soon lead again and then fail, which is a different cause
 	}
 	g.mu.Unlock()
 
 	recent := func(at time.Time) bool { return time.Since(at) < noteTimeout+max(gap, g.ElectionTimeout()) }
 	switch {
-	case explains && recent(note.at): // another node than its target may have won
-		return fmt.Sprintf("node %d handed over: %s", old, note.Why), note.Fault
+	case explains && recent(note.at): // the winner need not be the target of the transfer
+		return fmt.Sprintf("node %d transferred leadership: %s", old, note.Why), note.Fault
 	case first:
 		return "first leader seen since this node started", false
 	case old == leader:

@@ -16,7 +16,7 @@ import (
 	"lockstep/internal/sys/mutant"
 )
 
-// Leadership is what a new leader knows when it has applied every earlier entry.
+// Leadership describes a term in which this node leads. It exists once the node has applied every entry of earlier terms.
 type Leadership struct {
 	Term  uint64
 	Since time.Time
@@ -25,8 +25,8 @@ type Leadership struct {
 	Required map[fsm.TP]int64
 }
 
-// stopLeading ends this node's leadership of the group for good. Raft itself may not
-// notice a failed disk, because its main loop may hang in a write.
+// stopLeading permanently ends this node's leadership of the group. Raft itself may not notice a failed disk, because its main loop
+// may hang in a write.
 func (g *Group) stopLeading() { g.giveUpTerm(math.MaxUint64) }
 
 // watchLeading follows Raft's notifications of this node's leadership. Raft blocks until
@@ -99,10 +99,11 @@ func (g *Group) awaitBarrier(ctx context.Context) error {
 	})
 }
 
-// HoldsLease reports whether this node may serve reads without a quorum check: a majority has accepted one of its requests
-// within the read lease, so no other leader can exist yet. A transfer voids the lease, because its target skips the election
-// timeout and may commit before this node notices. The lease stays void for the rest of the term, because TimeoutNow may
-// arrive after the transfer has failed.
+// HoldsLease reports whether this node may serve reads without a quorum check. It may if a majority has accepted one of its requests
+// within the read lease, because no other leader can exist until the lease expires.
+//
+// A leadership transfer revokes the lease, because the target skips the election timeout and may commit entries before this node
+// notices. The lease stays revoked for the rest of the term, because TimeoutNow may arrive after the transfer has failed.
 func (g *Group) HoldsLease() bool {
 	g.mu.Lock()
 	l, transferred := g.Leading.Get(), g.transfers.ownTerm
@@ -124,7 +125,7 @@ func (g *Group) HoldsLease() bool {
 	return true
 }
 
-// leasedUntil returns until when a majority has promised to elect no other leader, but no later than limit.
+// leasedUntil returns the time until which a majority has promised to elect no other leader, capped at limit.
 func (g *Group) leasedUntil(term uint64, limit time.Time) time.Time {
 	i := g.running.Load()
 	var ends []time.Time
@@ -148,17 +149,18 @@ type knownLease struct {
 	until time.Time
 }
 
-// readLease is how long a leader serves reads without a quorum check after a majority has accepted a request; an early
-// election must wait that long. If two nodes differ, the shorter lease applies. Unless filter.MaxReadLease caps it, it
-// outlasts the heartbeat interval (up to a fifth of HeartbeatTimeout). When the lease expires, the leader checks the quorum;
-// it steps down only after LeaseTimeout.
+// readLease is how long a leader serves reads without a quorum check after a majority has accepted a request. An early election must
+// wait for the lease to expire. If two nodes are configured differently, the shorter lease applies.
+//
+// Unless filter.MaxReadLease caps it, the lease is longer than the heartbeat interval, which is at most a fifth of HeartbeatTimeout,
+// so heartbeats renew it in time. A leader whose lease has expired checks the quorum. It steps down only after LeaseTimeout.
 func (t Timing) readLease() time.Duration {
 	return min(t.LeaseTimeout, t.HeartbeatTimeout/4, filter.MaxReadLease)
 }
 
-// VerifyLeader asks a majority whether this node still leads (ReadIndex, Raft section 6.4, without the log
-// entry). Raft also counts responses to requests from before the call, so it is asked again until a majority
-// has responded to later ones.
+// VerifyLeader asks a majority whether this node still leads (ReadIndex, Raft section 6.4, without the log entry). hashicorp/raft
+// also counts responses to requests that were sent before the call, which prove nothing about the present. The check is therefore
+// repeated until a majority has responded to later requests.
 func (g *Group) VerifyLeader(ctx context.Context) error {
 	r, l, since := g.Raft(), g.Leading.Get(), time.Now()
 	if r == nil || l == nil {
@@ -177,7 +179,7 @@ func (g *Group) VerifyLeader(ctx context.Context) error {
 	}
 }
 
-// majorityFollowed reports whether most voters were in this leader's term at since or later.
+// majorityAcknowledged reports whether a majority of the voters was in this leader's term at the time since, or later.
 func (g *Group) majorityFollowed(term uint64, since time.Time) bool {
 	i, voters, followed := g.running.Load(), g.Voters(), 0
 	for _, id := range voters {

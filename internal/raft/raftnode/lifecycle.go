@@ -15,7 +15,7 @@ const stopTimeout = 3 * time.Second
 
 var errDiskHangs = errors.New("a write to disk hangs")
 
-// lifecycle runs the node's goroutines and knows why the node must stop.
+// lifecycle runs the node's goroutines, and records the error that forces the node to stop.
 type lifecycle struct {
 	ctx    context.Context // ends when Close begins
 	cancel context.CancelFunc

@@ -13,10 +13,12 @@ import (
 	"lockstep/internal/raft/futures"
 )
 
-// A log holds records, also those that were deleted since. So it is trimmed by age, as well as by size.
+// A Raft log contains records, including ones that have since been deleted from their topics. The log is therefore trimmed by age as
+// well as by size.
 //
-// Retention.LogMaxAge is divided into steps, which are hours by default. An entry's segment is sealed after segmentSteps, by the
-// next append, which comes within two steps. The segment's last entry is trimmed within trimSteps. That leaves two steps to spare.
+// Retention.LogMaxAge is divided into ageSteps steps, which are hours by default. An entry stays on disk until its whole segment is
+// deleted. The first append after segmentSteps seals the segment, and PadLog ensures such an append within two steps. The segment's
+// last entry is then trimmed within trimSteps. The total is 22 steps, which leaves a margin of two.
 const (
 	ageSteps     = 24
 	segmentSteps = 6
@@ -24,7 +26,7 @@ const (
 	trimSteps    = 14 // an entry of this age causes a snapshot
 )
 
-// bootstrapIndex is the entry with the first configuration. It has no time.
+// bootstrapIndex is the index of the entry with the initial configuration. That entry has no append time.
 const bootstrapIndex = 1
 
 // padTimeout bounds the wait for one entry of padding.
@@ -38,15 +40,16 @@ func (r Retention) ageStep() time.Duration { return r.LogMaxAge / ageSteps }
 // ExpiryStep is the longest time that may pass between two calls of PadLog, ExpireLog or EraseLog.
 func (g *Group) ExpiryStep() time.Duration { return g.n.cfg.Retention.ageStep() }
 
-// PadLog appends entries without records to a quiet log. Otherwise the last records would stay for ever: the newest entries are
-// never trimmed, and only an append seals a segment. This node must be a server of the group.
+// PadLog appends entries without records to an idle log. Otherwise the last records would stay on disk forever, because the newest
+// entries are never trimmed and only an append seals a segment. This node must be a server of the group.
 func (g *Group) PadLog(ctx context.Context) error {
 	i := g.running.Load()
 	if i == nil || !g.canPad() {
 		return nil
 	}
 
-	// A follower waits for the leader to do it. But the leader may be an older build, or need less for its own settings.
+	// A follower waits twice as long, so that normally the leader pads the log. The follower cannot rely on the leader, which may
+	// run an older build or have settings that need less padding.
 	patience := g.ExpiryStep()
 	if g.Leading.Get() == nil {
 		patience *= 2
@@ -110,8 +113,9 @@ func (g *Group) EraseLog(ctx context.Context) error {
 	return i.stores.erase(ctx)
 }
 
-// SnapshotForNewServer lets the server that this leader adds next begin with the present state, and so without deleted records.
-// Its broker then copies from the others. So nothing happens unless they are complete: durable is as for ExpireLog.
+// SnapshotForNewServer makes the next server that this leader adds start from a snapshot, so that the server does not receive
+// deleted records from the log. The new server's broker must then copy the records from the other brokers, so the method does
+// nothing unless their replicas are complete. durable has the same meaning as for ExpireLog.
 func (g *Group) SnapshotForNewServer(ctx context.Context, durable uint64) error {
 	i := g.running.Load()
 	if i == nil || !g.canPad() || g.expiryLimit(i.stores.disk, durable) < bootstrapIndex {
@@ -122,7 +126,7 @@ func (g *Group) SnapshotForNewServer(ctx context.Context, durable uint64) error 
 	if err := g.pad(ctx); err != nil {
 		return err
 	}
-	// It sends its newest snapshot as soon as a single entry is missing.
+	// Raft sends its newest snapshot if a follower needs any trimmed entry, so trimming the first entry is enough.
 	return i.snapshotAndTrim(ctx, bootstrapIndex)
 }
 
@@ -135,7 +139,8 @@ func (g *Group) expiryLimit(disk *guardedLog, durable uint64) uint64 {
 	return min(max(durable, 1)-1, disk.floor.TrimLimit())
 }
 
-// snapshotAndTrim takes a snapshot, after which Raft trims the log. It takes another if the one before still needs the entries.
+// snapshotAndTrim takes a snapshot, after which Raft trims the log. It takes a second snapshot if the previous one, which is kept,
+// still needs the entries.
 func (i *instance) snapshotAndTrim(ctx context.Context, upTo uint64) error {
 	i.stores.disk.expired.Set(upTo)
 

@@ -29,7 +29,7 @@ type LogStatus struct {
 // diskFresh is how long the size of a directory is cached.
 const diskFresh = 3 * time.Second
 
-// diskUse caches the size of a directory. The zero value is ready.
+// diskUse caches the size of a directory. The zero value is ready to use.
 type diskUse struct {
 	mu    sync.Mutex // guards what follows
 	bytes int64

@@ -32,7 +32,7 @@ var errDamaged = walstore.ErrDamaged
 // checks only the newest batch, and bbolt has no checksums for data. The checksum is in
 // Extensions, the field that raft.Log has for middleware. Readers of guardedLog do not see it.
 //
-// It keeps the entries that the node still needs, whatever Raft deletes.
+// It also keeps the entries that the node still needs, even if Raft asks to delete them; see trim.go.
 type guardedLog struct {
 	raft.LogStore
 	guard    *diskguard.Guard

@@ -49,7 +49,7 @@ type machine struct {
 	onRefused   func(fsm.TP)    // called when a committed batch was rejected or truncated
 }
 
-// leaderSnapshots follows the snapshots that leaders send.
+// leaderSnapshots tracks the snapshots that leaders send.
 type leaderSnapshots struct {
 	installs watch.Index   // counts them
 	incoming atomic.Uint64 // index of one that is on disk and not restored yet
@@ -120,7 +120,8 @@ func (m *machine) noteMerges(results []fsm.Result) {
 	}
 }
 
-// versions are fsm.Group.PartitionsVersion and fsm.Catalog.Version, raised so that they also grow when the state is replaced.
+// versions are fsm.Group.PartitionsVersion and fsm.Catalog.Version. Their high bits count the replacements of the state, so that
+// they increase even if a replacement has lower versions.
 type versions struct{ partitions, catalog uint64 }
 
 // versions is called with m.mu held.
@@ -170,10 +171,9 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	return &snapstore.Snapshot{Header: snapstore.Header{Index: index, CheckpointIndex: checkpointIndex, Incarnation: m.incarnation}, State: state, Checkpoint: checkpoint}, nil
 }
 
-// Restore implements raft.FSM. Raft calls it at the start, and when a leader sent a
-// snapshot. The checkpoint in another node's snapshot says nothing about this node's
-// broker. The snapshot's own state becomes the checkpoint then, and the applier copies
-// what the broker lacks from a peer.
+// Restore implements raft.FSM. Raft calls it at startup, and when a leader has sent a snapshot. The checkpoint in another node's
+// snapshot says nothing about this node's broker. In that case the snapshot's current state becomes the checkpoint, and the applier
+// copies the broker's missing records from a peer.
 func (m *machine) Restore(r io.ReadCloser) error {
 	snap, err := snapstore.Read(r)
 	if err = errors.Join(err, r.Close()); err != nil {

@@ -227,7 +227,7 @@ func TestUnlistedMembersAreLogged(t *testing.T) {
 		n.warnOfUnlistedMembers(nodes)
 		return out.String()
 	}
-	if got := said(false, 1); strings.Count(got, "leaves members out") != 1 || !strings.Contains(got, "[2 3]") {
+	if got := said(false, 1); strings.Count(got, "does not list all members") != 1 || !strings.Contains(got, "[2 3]") {
 		t.Errorf("it logged %q", got)
 	}
 	for _, quiet := range []string{said(false, 1, 2, 3), said(true, 1)} {

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics exports what Raft knows of each group and the status does not have.
+// metrics exports the values of each Raft group that are not part of the node's status.
 type metrics struct {
 	n *Node
 

@@ -113,7 +113,7 @@ func (n *Node) Init() error {
 	n.transport.Handle(transport.MethodWatch, n.handleWatch)
 	n.Handle(transport.MethodLeaderGone, peercall.Handler("a request about a dead leader", n.handleLeaderGone))
 	n.Handle(transport.MethodGroupPace, peercall.Handler("a request for a Raft group's pace", n.handleGroupPace))
-	n.Handle(transport.MethodYield, peercall.HandlerFrom("a leader's note that it yields", n.handleYield))
+	n.Handle(transport.MethodYield, peercall.HandlerFrom("a leader's notice that it has stepped down", n.handleYield))
 	n.Handle(transport.MethodDiscard, peercall.Handler("a request to discard a node", n.handleDiscard))
 	return nil
 }
@@ -163,7 +163,7 @@ func (n *Node) Dial(ctx context.Context, address string) (net.Conn, error) {
 func (n *Node) Lookups() *lookup.Dialer { return n.transport.Lookups() }
 
 // Open starts the internode port and, if this node is a member, its groups. A node
-// that is no member tries to become one in the background.
+// that is not a member tries to become one in the background.
 func (n *Node) Open() error {
 	if err := n.transport.Open(); err != nil {
 		return err

@@ -23,7 +23,7 @@ type peerList struct {
 	mu        sync.Mutex                   // guards what follows
 	addresses map[int32]string             // of Raft, by node id
 	watched   map[int32]context.CancelFunc // ends the watch of a peer
-	unlisted  []int32                      // members that raft.peers lacks; owned by followCatalog
+	unlisted  []int32                      // members that are not in raft.peers; owned by followCatalog
 }
 
 // restore adds the addresses that the identity has, and returns all.
@@ -179,8 +179,8 @@ func (n *Node) mergeCatalogNodes(old *identity, nodes map[int32]*fsm.CatalogNode
 	return next, moved
 }
 
-// warnOfUnlistedMembers warns once about each set of members that raft.peers lacks. A bootstrap waits only for
-// raft.peers, so a node that lists only itself and loses its data_dir would start a second cluster.
+// warnOfUnlistedMembers warns once about each set of members that are missing from raft.peers. A bootstrap waits only for the nodes
+// in raft.peers, so a node that lists only itself would start a second cluster if it lost its data_dir.
 func (n *Node) warnOfUnlistedMembers(nodes map[int32]*fsm.CatalogNode) {
 	var unlisted []int32
 	for id, c := range nodes {
@@ -193,9 +193,9 @@ func (n *Node) warnOfUnlistedMembers(nodes map[int32]*fsm.CatalogNode) {
 		return
 	}
 	if n.peers.unlisted = unlisted; len(unlisted) > 0 {
-		n.log.Warn("raft.peers leaves members out", "members", fmt.Sprint(unlisted),
-			"why", "should this node lose its data_dir, it could found a cluster of its own",
-			"next", "list them, or set raft.join: true, before the next start")
+		n.log.Warn("raft.peers does not list all members", "members", fmt.Sprint(unlisted),
+			"why", "if this node loses its data_dir, it could bootstrap a second cluster (split brain)",
+			"next", "add the members to raft.peers, or set raft.join: true, before the next start")
 	}
 }
 

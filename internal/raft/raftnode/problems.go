@@ -13,11 +13,11 @@ import (
 // problems are the reasons why this node does not vote or cannot lead.
 type problems struct {
 	mu       sync.Mutex       // guards what follows
-	noVote   finding.Reason   // why this node is no member, or does not vote
+	noVote   finding.Reason   // why this node is not a member, or does not vote
 	serverID finding.Reason   // why this member cannot lead
 	removal  map[int32]string // by peer that claims that this node was removed
 
-	removed atomic.Bool // see judgeRemoval
+	removed atomic.Bool // see updateRemoved
 
 	suspending sync.Mutex // held by updateSuspensions
 }
@@ -40,7 +40,7 @@ func (n *Node) Problem() finding.Reason {
 	return notVoting(p.removal[slices.Min(slices.Collect(maps.Keys(p.removal)))])
 }
 
-// notVoting returns a reason that has no kind of its own.
+// notVoting returns a reason of the general kind finding.NotVoting, for causes that have no more specific kind.
 func notVoting(why string) finding.Reason { return finding.Because(finding.NotVoting, why) }
 
 func (n *Node) setJoinProblem(why finding.Reason) {
@@ -80,8 +80,9 @@ func (n *Node) setRemovalClaim(peer int32, claim string) {
 	}
 }
 
-// judgeRemoval decides whether deleted files may stay deleted. A lagging peer may be wrong, so a single claim counts only while no
-// leader is in touch. A stop clears the claims, and must leave the last decision as it is.
+// updateRemoved decides whether this node has been removed from the cluster. A removed node does not restore files that were deleted
+// from data_dir. A lagging peer may be wrong, so a single claim counts only while this node has no contact with a majority. Stopping
+// the node clears the claims, and must not change the last decision.
 func (n *Node) judgeRemoval() {
 	n.problems.mu.Lock()
 	claims := len(n.problems.removal)

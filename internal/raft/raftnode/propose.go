@@ -60,9 +60,9 @@ func (g *Group) BrokerDelay() time.Duration { return g.proposer.BrokerDelay() }
 // raftQueueTimeout bounds how long an entry may wait until Raft takes it.
 const raftQueueTimeout = 5 * time.Second
 
-// applyEntry gives an entry to Raft and returns its term, 0 if it is not certain. Only
-// Raft's main loop changes the term, and it takes an entry and writes it in one step. So
-// if the term is the same before and after, it is the entry's.
+// applyEntry passes an entry to Raft and returns the entry's term, or 0 if the term is uncertain. Only Raft's main loop changes the
+// term, and it accepts and writes an entry in one step. If the current term is unchanged after the call, it is therefore the entry's
+// term.
 func (g *Group) applyEntry(data []byte) (raft.ApplyFuture, uint64) {
 	r := g.Raft()
 	var term uint64
@@ -76,7 +76,8 @@ func (g *Group) applyEntry(data []byte) (raft.ApplyFuture, uint64) {
 	return future.(raft.ApplyFuture), term
 }
 
-// leadingSince ignores a leadership of an earlier term: Raft reports a change a moment later.
+// leadingSince returns when this node's current leadership began. It checks the term, because Raft reports the loss of leadership
+// with a short delay.
 func (g *Group) leadingSince() (since time.Time, leads bool) {
 	if l := g.Leading.Get(); l != nil && l.Term == g.Raft().CurrentTerm() {
 		return l.Since, true

@@ -18,9 +18,9 @@ import (
 // limit that may change several times a second.
 const warnAgain = time.Minute
 
-// A start replays the entries after the newest snapshot, and small ones cost by their number. So a snapshot is also due after
-// snapshotEntries entries. A large state takes longer to write and to load, and waits for one entry for each
-// snapshotBytesPerEntry bytes of its last snapshot.
+// At startup a node replays the entries after the newest snapshot. For small entries, the replay time depends on their number rather
+// than their size, so a snapshot is also due after snapshotEntries entries. A large state is more expensive to write and to load, so
+// the threshold rises to one entry for every snapshotBytesPerEntry bytes of the last snapshot.
 const (
 	snapshotEntries       = 20_000
 	snapshotBytesPerEntry = 256
@@ -102,11 +102,11 @@ func (l *raftLogLimiter) updateFull() {
 
 func (l *raftLogLimiter) warnFull(retained, limit int64) {
 	if f := l.disk.floor.Get(); f != nil {
-		l.log.Warn("the raft log is over its limit: new records wait until every broker has what is committed on its disk",
+		l.log.Warn("the raft log is over its limit: new records wait until every broker has the committed records on its disk",
 			"held", retained, "limit", limit, "checkpoints", fmt.Sprint(f.Checkpoints), "next", "bring back the node with the lowest checkpoint, or run lockstep members excuse NODE")
 		return
 	}
-	l.log.Warn("the raft log is over its limit: if this node leads or the majority needs it, new records wait until the broker has what is committed on its disk",
+	l.log.Warn("the raft log is over its limit: if this node leads or the majority needs it, new records wait until the broker has the committed records on its disk",
 		"held", retained, "limit", limit, "tail", l.machine.checkpoint.moved.Get())
 }
 

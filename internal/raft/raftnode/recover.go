@@ -36,17 +36,16 @@ type RecoveredGroup struct {
 	NewTerm       uint64 `json:"new_term"` // of the two appended entries
 }
 
-// Recover makes a cluster of this node alone, after a majority was lost for good. The node must
-// be stopped. Entries that were committed on other nodes and never reached this one are lost.
-// Entries of this node that were not committed become committed. No node can tell how far this
-// node's log was committed.
+// Recover turns this node into a single-node cluster after the majority has been lost permanently. The node must be stopped. Entries
+// that were committed on other nodes but never reached this node are lost. Uncommitted entries in this node's log become committed,
+// because no node can tell how far the log was committed.
 //
 // Every log gets two entries in a new term: a configuration of this node alone, and the new recovery number, which is also the
 // producer epoch for writes to the broker. The second entry also makes the groups agree with each other; see fsm.PlanRecovery.
 // raft.RecoverCluster is not used, because it deletes the log that the broker may still need.
 //
-// The recovery number is saved first. Nodes of the old cluster are rejected from then on, and stop unless they
-// still are a majority. After a crash the node does not start until Recover is repeated.
+// The recovery number is saved first. From then on, nodes of the old cluster are rejected, and they stop unless they still form a
+// majority. If Recover is interrupted, the node does not start until Recover has been run again.
 func (n *Node) Recover() (*Recovered, error) {
 	cfg := n.cfg
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, identityFile)); err != nil {
@@ -101,7 +100,7 @@ func (n *Node) Recover() (*Recovered, error) {
 	return out, nil
 }
 
-// errRecoveryInterrupted keeps a node from starting. Its other groups would wait for the lost voters for ever.
+// errRecoveryInterrupted keeps a node from starting. Its other groups would wait for the lost voters forever.
 var errRecoveryInterrupted = errors.New("lockstep recover was interrupted before it had written to every Raft group: run it again")
 
 // survivingLog is what the stores of one group hold before a recovery.
@@ -125,7 +124,7 @@ func (n *Node) readLogs() ([]survivingLog, error) {
 func (n *Node) checkPeers(id *identity, logs []survivingLog) error {
 	peers := n.transportConfig(id)
 	peers.Peers[id.NodeID] = cmp.Or(id.Peers[id.NodeID], n.ownAddress()) // if this is a clone, the original runs there
-	peers.Logger = nil                                                   // silent peers are expected
+	peers.Logger = nil                                                   // unreachable peers are expected
 
 	voters := make([][]int32, len(logs))
 	for i := range logs {
@@ -139,7 +138,7 @@ func (n *Node) checkPeers(id *identity, logs []survivingLog) error {
 
 	n.loadOtherCluster()
 	for peer, note := range n.otherCluster.All() {
-		n.log.Warn("the recovery gives up a member of another cluster: its records stay only on its own disks", "node", peer, "reason", note.Message)
+		n.log.Warn("the recovery excludes a member of another cluster: its records stay only on its own disks", "node", peer, "reason", note.Message)
 	}
 	return nil
 }

@@ -14,11 +14,12 @@ import (
 // recoveryBrokerTimeout is how long a recovery waits for a response of the broker. It asks only once.
 const recoveryBrokerTimeout = 10 * time.Second
 
-// adviceBootstrap keeps the broker's records where the Raft logs cannot be recovered.
+// adviceBootstrap is the next step if the Raft logs cannot be recovered. It preserves the broker's records.
 const adviceBootstrap = "bootstrap a new cluster on this broker's files: docs/operating/broker-backup.md#if-no-other-broker-has-everything"
 
-// checkBroker returns errSetBack if the broker has committed records that the logs lack. The check at the start cannot find them
-// after a recovery, because they then have an earlier producer epoch, and their partitions would stay quarantined.
+// checkBroker returns errStaleDataDir if the broker has committed records that are missing from the Raft logs. After a recovery, the
+// check at startup cannot find such records, because they then have an earlier producer epoch. Their partitions would stay
+// quarantined.
 //
 // A broker that does not respond does not prevent a recovery: a restored copy of a node may be recovered before its broker starts.
 func (n *Node) checkBroker(logs []survivingLog) error {
@@ -30,7 +31,7 @@ func (n *Node) checkBroker(logs []survivingLog) error {
 	for i := range logs {
 		state := *logs[i].State
 		state.Partitions = maps.Clone(state.Partitions) // Ahead may remove some
-		// The broker of a diverged group is known to have records that the log lacks.
+		// The broker of a diverged group is known to have records that are not in the log.
 		if logs[i].diverged {
 			clear(state.Partitions)
 		}

@@ -17,7 +17,7 @@ func (n *Node) Findings() []finding.Finding { return n.rejectedPeers.recovered.F
 // patience is the grace period in which a cluster without a leader still counts as running.
 func (n *Node) patience() time.Duration { return 10 * n.cfg.Timing.ElectionTimeout }
 
-// hasMajority reports whether this node has been in contact with a majority lately.
+// hasMajority reports whether this node has been in contact with a majority recently.
 func (n *Node) hasMajority() bool {
 	return n.rejectedPeers.recovered.Outvoted(n.patience()) || slices.ContainsFunc(n.groups, func(g *Group) bool {
 		r := g.Raft()
@@ -25,8 +25,8 @@ func (n *Node) hasMajority() bool {
 	})
 }
 
-// meetRecovered handles a member that lockstep recover has made a cluster of its own. This node stops unless its own cluster
-// still has a majority, because with other old nodes it could cause a split brain. See package recovery.
+// handleRecoveredPeer handles a member that lockstep recover has turned into a separate cluster. This node stops unless its own
+// cluster still has a majority, because together with other old nodes it could cause a split brain. See package recovery.
 func (n *Node) meetRecovered(ctx context.Context, peer *recovery.Error) {
 	_, id := n.Catalog().Raft().LeaderWithID()
 	n.rejectedPeers.recovered.Outvote(id != "" && transport.NodeOf(id) != peer.Node, n.patience())
@@ -39,8 +39,8 @@ func (n *Node) meetRecovered(ctx context.Context, peer *recovery.Error) {
 	}
 }
 
-// checkNotGivenUp returns an error if the cluster was recovered without this node. A member calls it before it starts its groups:
-// once it has elected a leader with other old nodes, they are a running majority, which gives way to no single node.
+// checkNotSuperseded returns an error if the cluster was recovered without this node. A member must call it before it starts its
+// groups. Once old nodes have elected a leader, they are a running majority, and a single recovered node can no longer stop them.
 func (n *Node) checkNotGivenUp(ctx context.Context) error {
 	if recovered, majority := n.lookForMajority(ctx); recovered != nil && !majority {
 		return recovered.Stop()
@@ -48,8 +48,8 @@ func (n *Node) checkNotGivenUp(ctx context.Context) error {
 	return nil
 }
 
-// lookForMajority asks the other members until one is in contact with a majority of this node's cluster, for at most askTimeout.
-// recovered is the refusal of a member that it has found to be recovered meanwhile.
+// lookForMajority asks the other members, for at most askTimeout, whether any of them is in contact with a majority of this node's
+// cluster. If one of the members turns out to have been recovered, recovered is the error of its handshake.
 func (n *Node) lookForMajority(ctx context.Context) (recovered *recovery.Error, majority bool) {
 	ctx, found := context.WithCancel(ctx)
 	defer found()

@@ -17,10 +17,10 @@ const rejectionTimeout = 10 * time.Second
 type rejectedPeers struct {
 	mu       sync.Mutex          // guards what follows
 	seen     map[int32]rejection // all of them
-	keptOut  map[int32]rejection // only those that KeepOut names
-	messages map[int32]rejection // those for which Tell has a message
+	keptOut  map[int32]rejection // only those passed to Fence
+	messages map[int32]rejection // those passed to RejectWithMessage
 
-	recovered recovery.Refusals // kept apart from seen: the real member with that id may be healthy
+	recovered recovery.Refusals // separate from seen, because the real member with that id may be healthy
 }
 
 type rejection struct {
@@ -58,8 +58,7 @@ func (p *rejectedPeers) note(id int32, err error) {
 	}
 }
 
-// KeepOut refuses Raft streams to a peer for rejectionTimeout. The caller repeats the
-// call for as long as the reason holds.
+// Fence refuses Raft streams to a peer for rejectionTimeout. The caller repeats the call for as long as the reason applies.
 func (n *Node) KeepOut(id int32, why string) {
 	n.rejectedPeers.mu.Lock()
 	old, known := n.rejectedPeers.keptOut[id]
@@ -72,7 +71,7 @@ func (n *Node) KeepOut(id int32, why string) {
 	}
 }
 
-// keepOutReason returns why KeepOut refuses a peer, nil if it does not.
+// fenceReason returns why Fence refuses a peer, nil if it does not.
 func (p *rejectedPeers) keepOutReason(id int32) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -82,11 +81,11 @@ func (p *rejectedPeers) keepOutReason(id int32) error {
 	return nil
 }
 
-// tellFor is how long Tell rejects a peer's calls: long enough for several of its redials.
+// messageRejectionTime is how long RejectWithMessage rejects a peer's calls. It is long enough for the peer to redial several times.
 const tellFor = time.Second
 
-// Tell gets a message into a peer's log, even on an old build. Every build logs why its handshake was rejected, so Tell closes
-// the peer's connections and briefly rejects its RPC handshakes with the message.
+// RejectWithMessage makes a message appear in a peer's log, even if the peer runs an old build. Every build logs why its handshake
+// was rejected, so the method closes the peer's connections and briefly rejects its call handshakes with the message.
 func (n *Node) Tell(id int32, message string) {
 	n.rejectedPeers.mu.Lock()
 	n.rejectedPeers.messages[id] = rejection{notVoting(message), time.Now()}
@@ -94,7 +93,7 @@ func (n *Node) Tell(id int32, message string) {
 	n.transport.DropPeer(id)
 }
 
-// message returns what Tell has for a peer, nil if nothing.
+// message returns the current message of RejectWithMessage for a peer, or nil.
 func (p *rejectedPeers) message(id int32) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

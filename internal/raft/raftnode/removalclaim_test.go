@@ -73,7 +73,7 @@ func TestUnreadableCommandIsRejected(t *testing.T) {
 	})
 }
 
-// While KeepOut is repeated, the node gets no Raft stream in either direction.
+// While Fence is repeated, the node gets no Raft stream in either direction.
 func TestNodeKeptOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

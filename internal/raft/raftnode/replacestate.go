@@ -17,9 +17,9 @@ import (
 // ErrBehind is returned by ReplaceState while this node has not applied as much as the state has.
 var ErrBehind = errors.New("this node has not applied the entries of that state yet")
 
-// stateIndex returns the highest index up to which the state has all entries. That includes Raft's own entries, which the state
-// machine never sees: a node that has applied a command in place of one must still reach the same index as the others.
-// machine.mu is held.
+// stateIndex returns the highest index up to which the state reflects all entries. Raft's own entries count too, although the state
+// machine never sees them. Otherwise a diverged node that has applied a command where the others have one of Raft's entries could
+// not be compared with them at the same index. The caller holds machine.mu.
 func (g *Group) stateIndex() uint64 {
 	m := g.machine
 	index := max(m.state.Index, m.applied.Get())
@@ -57,7 +57,7 @@ func (g *Group) EncodeState() (index uint64, state []byte) {
 }
 
 // ReplaceState replaces a diverged state with what EncodeState has returned on another node. The term, the vote and the log stay
-// as they are. The new state also becomes the checkpoint, so the broker copies what it lacks from its peers.
+// as they are. The new state also becomes the checkpoint, so the broker's missing records are copied from its peers.
 func (g *Group) ReplaceState(index uint64, encoded []byte) error {
 	state, err := fsm.DecodeGroup(encoded)
 	if err != nil {
@@ -78,7 +78,8 @@ func (g *Group) ReplaceState(index uint64, encoded []byte) error {
 		return err
 	}
 
-	// Only the old state knows what the broker was given, so the difference is stored before that state is gone.
+	// Only the old state shows which records were written to the broker, so the difference is stored before the old state is
+	// discarded.
 	if err := g.noteDivergence(g.running.Load().stores, Divergence{Difference: m.state.DifferenceFrom(state)}); err != nil {
 		return err
 	}
@@ -117,7 +118,7 @@ func (g *Group) SaveState(ctx context.Context) error {
 	return nil
 }
 
-// Advance has the leader commit an entry that changes nothing.
+// Advance asks the leader to commit an entry that has no effect.
 func (g *Group) Advance(ctx context.Context) error {
 	if !g.canPad() {
 		return nil

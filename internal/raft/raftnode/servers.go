@@ -84,8 +84,8 @@ func (g *Group) Promote(id, address string) error {
 	})
 }
 
-// Remove removes another server; see AddNonvoter. A leader that alone held its own removal would have the newest log, and could
-// not start an election, so it must transfer its leadership first.
+// Remove removes another server; see AddNonvoter. A leader must transfer its leadership instead of removing itself. If only its own
+// log contained the removal, it would have the newest log but could not start an election.
 func (g *Group) Remove(id string) error {
 	if raft.ServerID(id) == g.n.serverID() {
 		return fmt.Errorf("remove node %d from Raft group %d: a leader does not remove itself; transfer the leadership first", g.n.cfg.NodeID, g.ID)

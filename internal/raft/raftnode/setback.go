@@ -14,29 +14,29 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A data_dir that was set back (replaced by an older copy) looks intact, but its votes could lose records that the node
-// acknowledged after the copy was made. The local broker still has those records, so the node checks the broker before it
-// votes.
+// A data_dir that was replaced by an older copy looks intact. But if the node voted with the stale log, the cluster could lose
+// records that the node acknowledged after the copy was made. The local broker still has those records, so the node compares its
+// logs with the broker before it votes.
 //
 // Only a node whose data_dir was copied or moved waits indefinitely for its broker. Any other node waits for at most
 // Timing.BrokerWait, because after a power cut two of three nodes must be able to start even if their brokers do not.
 
-// brokerTimeout is how long the first check may go without a response. The whole check grows with the topics.
+// brokerTimeout is how long the first check may wait for a response from the broker. The whole check may take longer, in proportion
+// to the number of topics.
 const brokerTimeout = 2 * time.Second
 
-const waitsForBroker = "data_dir was copied or moved: this node does not vote until its broker has confirmed that the raft log is not an old one; waiting for the broker" +
+const waitsForBroker = "data_dir was copied or moved: this node does not vote until its broker has confirmed that the raft log is up to date; waiting for the broker" +
 	advice.Next + "start its broker with its files"
 
-const waitsAtStart = "waiting for the broker to confirm that the raft log is the newest, for at most broker.wait_at_start" +
+const waitsAtStart = "waiting for the broker to confirm that the raft log is up to date, for at most broker.wait_at_start" +
 	advice.Next + "start its broker with its files"
 
-// errSetBack is returned for a data_dir that is older than what the broker holds.
+// errStaleDataDir is returned for a data_dir that is older than what the broker holds.
 var errSetBack = errors.New("data_dir is older than what this node's broker holds")
 
 const adviceSetBack = "stop the node, and restore the newest data_dir. If this is the newest, the node has applied records that were never committed: " + advice.Replace
 
-// checkSetBack returns errSetBack if the broker has committed records that this node's logs
-// lack.
+// checkStaleDataDir returns errStaleDataDir if the broker has committed records that are missing from this node's logs.
 func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 	if n.cfg.Self.Witness && n.dataDirMoved() && !mutant.On(mutant.OldLogVotes) {
 		return fmt.Errorf("%w%s", errMovedWitness, advice.Next+advice.ReplaceWitness(n.cfg.NodeID))
@@ -54,7 +54,7 @@ func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 	}
 	n.noteLoggedState(states)
 	for i, g := range n.groups {
-		if g.Divergence() != nil { // the broker is known to have records that the log lacks
+		if g.Divergence() != nil { // the broker is known to have records that are not in the log
 			clear(states[i].Partitions)
 		}
 	}
@@ -98,7 +98,7 @@ func (n *Node) askBroker(ctx context.Context, states []*fsm.Group) (ahead string
 		if try() == nil {
 			return ahead, nil
 		}
-		n.log.Debug("the broker cannot confirm yet that the raft log is the newest", "error", err)
+		n.log.Debug("the broker cannot confirm yet that the raft log is up to date", "error", err)
 		if !watch.Pause(ctx, joinPause) {
 			break
 		}
@@ -106,11 +106,11 @@ func (n *Node) askBroker(ctx context.Context, states []*fsm.Group) (ahead string
 	if copied {
 		return "", context.Cause(ctx)
 	}
-	n.log.Info("the broker cannot confirm that the raft log is the newest", "error", err)
+	n.log.Info("the broker cannot confirm that the raft log is up to date", "error", err)
 	return "", nil
 }
 
-// dataDirMoved reports whether data_dir is another directory than at the last start.
+// dataDirMoved reports whether data_dir has been copied or moved since the last start.
 func (n *Node) dataDirMoved() bool {
 	last, now := n.identity.Load().Place, placeOf(n.cfg.DataDir)
 	return last != "" && now != "" && last != now
@@ -130,7 +130,7 @@ type dataDirPlace struct {
 	moved bool
 }
 
-// savePlace persists the fingerprint of data_dir. Call it after checkSetBack.
+// savePlace persists the fingerprint of data_dir. Call it after checkStaleDataDir.
 func (n *Node) savePlace() error {
 	next := n.identity.Load().clone()
 	place := placeOf(n.cfg.DataDir)
@@ -142,8 +142,8 @@ func (n *Node) savePlace() error {
 	return n.saveIdentity(next)
 }
 
-// lastState applies every entry after the newest snapshot, also entries that may not be
-// committed. The broker cannot have more than that.
+// lastState returns the state after every entry in the log, including entries that may not be committed. Unless data_dir is stale,
+// the broker cannot have records beyond this state.
 func (s *stores) lastState(group uint32) (*fsm.Group, error) {
 	state, from := fsm.NewGroup(group), uint64(0)
 	if last := s.snaps.Last(); last.ID != "" {

@@ -13,13 +13,13 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A standstill is a stall of Raft's main loop, as in a write that does not end. Heartbeats have goroutines of their own, and go
-// on. So the node watches that loop from outside, which adds no cost to the write path. It counts steps, not the clock, so that
-// a suspension of the process costs only one step.
+// Raft's main loop can stall, for example in a disk write that never returns. Heartbeats continue during a stall, because they have
+// their own goroutines. The node therefore probes the loop from outside, which adds no cost to the write path. It measures a stall
+// by counting checks instead of reading the clock, so that a pause of the whole process counts as only one interval.
 
 const (
 	standstillStep = 250 * time.Millisecond
-	// standstillLimit is the stall from which the node says that it cannot take part. It equals fitness.MaxCompleteLag.
+	// stallThreshold is the stall after which the node reports that it cannot take part. It equals fitness.MaxCompleteLag.
 	standstillLimit = 3 * time.Second
 )
 
@@ -27,10 +27,10 @@ const (
 type progress struct {
 	still   atomic.Int64 // nanoseconds for which the main loop has not moved
 	quiet   atomic.Int64 // nanoseconds for which the log has not grown
-	stalled atomic.Bool  // still has reached its limit
+	stalled atomic.Bool  // the main loop has not moved for stallThreshold or longer
 }
 
-// watchMainLoop runs until ctx ends. It also keeps the election timeout fitting, and has a leader yield that gets nowhere.
+// watchMainLoop runs until ctx ends. It also adjusts the election timeout, and makes a leader step down if it makes no progress.
 func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *filter.Transport) {
 	var still, quiet, uncommitted, led time.Duration
 	y := newYielder(g, r, trans)
@@ -56,7 +56,7 @@ func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *filter.T
 		g.liveness.progress.quiet.Store(int64(quiet))
 		g.noteStill(still)
 		g.fitElectionTimeout(r)
-		y.consider(ctx, min(still, led), min(uncommitted, led)) // the election before is not this leader's fault
+		y.consider(ctx, min(still, led), min(uncommitted, led)) // a stall before this node became leader does not count
 	}
 }
 
@@ -66,7 +66,7 @@ func awaitMainLoop(ctx context.Context, trans *filter.Transport) bool {
 	return trans.ReachMainLoop(ctx)
 }
 
-// lengthen adds a step to a time while its condition lasts.
+// extendWhile adds one interval to d if the condition still holds, and otherwise returns 0.
 func lengthen(d time.Duration, lasts bool) time.Duration {
 	if !lasts {
 		return 0
@@ -74,33 +74,35 @@ func lengthen(d time.Duration, lasts bool) time.Duration {
 	return d + standstillStep
 }
 
-// indexes show that the main loop moves. While the log is replayed, the loop waits for the state machine, and only applied rises.
+// indexes are the values whose change shows that the main loop is moving. During a replay of the log, the loop waits for the state
+// machine, so only applied increases.
 type indexes struct{ last, commit, applied uint64 }
 
 func (g *Group) indexes(r *raft.Raft) indexes {
 	return indexes{last: r.LastIndex(), commit: r.CommitIndex(), applied: g.machine.applied.Get()}
 }
 
-// noteStill publishes the length of a standstill. A vote takes two syncs, and is no standstill on a disk that is always slow.
+// recordStall publishes how long the main loop has not moved. The threshold is at least four fsyncs, because a vote takes two, and
+// must not count as a stall on a disk that is always slow.
 func (g *Group) noteStill(still time.Duration) {
 	g.liveness.progress.still.Store(int64(still))
 
 	stalled := still >= max(standstillLimit, 4*g.n.disk.LastKnown())
 	switch was := g.liveness.progress.stalled.Swap(stalled); {
 	case stalled && !was && g.n.FilesProblem().Text == "": // otherwise the cause is known, and a restart may lose the files
-		g.log.Error("the main loop of Raft stands still", "group", g.ID, "for", still.String(), "next", standstillAdvice)
+		g.log.Error("Raft's main loop has stalled", "group", g.ID, "for", still.String(), "next", standstillAdvice)
 	case was && !stalled:
-		g.log.Info("the main loop of Raft moves again", "group", g.ID)
+		g.log.Info("Raft's main loop is running again", "group", g.ID)
 	}
 }
 
-// StandsStill reports whether Raft's main loop has done nothing for too long, or this node has yielded and Raft has not noticed
-// yet. What Raft says of leader and term may then be out of date.
+// Stalled reports whether Raft's main loop has not moved for too long, or this node has stepped down and Raft has not noticed yet.
+// In both cases the leader and the term that Raft reports may be out of date.
 func (g *Group) StandsStill() bool { return g.liveness.progress.stalled.Load() || g.Yielded.Get() }
 
 const standstillAdvice = "check the disk and the CPU of this node; if it lasts, run lockstep bundle and restart the node"
 
-// standstillProblem is the zero value if all groups move.
+// stallProblem reports the first stalled group, or returns the zero value. Package finding recognizes the beginning of the text.
 func (n *Node) standstillProblem() finding.Reason {
 	for _, g := range n.groups {
 		if g.liveness.progress.stalled.Load() {

@@ -84,7 +84,7 @@ func TestBusyStateMachineIsNoStandstill(t *testing.T) {
 		defer g.machine.changes.onGrowth.Store(nil)
 		entry := fsm.EncodeEntry(0, []fsm.Command{fsm.Control(fsm.KindExpireProducers, fsm.ExpireProducers{})})
 
-		// The entries that arrive during a slow write form full batches, of which each takes longer than standstillLimit.
+		// The entries that arrive during a slow write form full batches, of which each takes longer than stallThreshold.
 		once.Store(int64(time.Millisecond))
 		for range 150 * g.n.cfg.Appends.Entries {
 			go g.Raft().Apply(entry, 0)

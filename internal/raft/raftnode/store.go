@@ -151,7 +151,8 @@ func (s *stores) openSnapshots(incarnation string, log hclog.Logger, wrap func(r
 	return nil
 }
 
-// writeInTerm is for writes that may mention Raft's current term, which must reach the disk first.
+// writeInTerm runs a write that may refer to Raft's current term. It flushes the term first, so that nothing on disk has a higher
+// term than the stable store.
 func (s *stores) writeInTerm(what string, f func() error) error {
 	if err := s.ballot.Flush(); err != nil {
 		return err
@@ -162,8 +163,8 @@ func (s *stores) writeInTerm(what string, f func() error) error {
 	return s.guard.Write(what, f)
 }
 
-// writeSnapshot does not stop the node if the snapshot's files were deleted or moved meanwhile. The log and the older snapshots are
-// not damaged by that, so only this snapshot fails, and Raft takes or receives another.
+// writeSnapshot runs a write of a snapshot. If the snapshot's files were deleted or moved in the meantime, the node does not stop,
+// because the log and the older snapshots are intact. Only this snapshot fails, and Raft takes or receives another.
 func (s *stores) writeSnapshot(what string, f func() error) error {
 	var gone error
 	err := s.writeInTerm(what, func() error {

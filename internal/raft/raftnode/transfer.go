@@ -19,13 +19,14 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A leadership transfer follows section 3.10 of Ongaro's dissertation: the leader holds its proposals, waits until the target has
-// its whole log, and sends TimeoutNow. Before that it checks that the target responds, so that a frozen one delays no proposal.
-// Each of the three steps takes at most one election timeout, and all end with the caller's context.
+// A leadership transfer follows section 3.10 of Ongaro's dissertation: the leader holds new proposals, waits until the target has
+// its whole log, and sends TimeoutNow. The leader first checks that the target responds, so that a frozen target delays no proposal.
+// Each of the three steps takes at most one election timeout, and ends early if the caller's context ends.
 //
-// The transfer of hashicorp/raft is not used. It can block for ever, and then rejects all proposals in later terms too (its issue 696).
+// The transfer of hashicorp/raft is not used. It can block forever, and then rejects all proposals even in later terms
+// (hashicorp/raft issue 696).
 
-// transferPoll is the pause between two looks at Raft's state during a transfer.
+// transferPoll is the pause between two checks of Raft's state during a transfer.
 const transferPoll = time.Millisecond
 
 var (
@@ -35,12 +36,13 @@ var (
 	errNoElection   = errors.New("it has not started an election in time; check its disk and its network")
 )
 
-// appendGate keeps new entries out of a leader's log during a transfer. Everything that appends passes it.
+// appendGate keeps new entries out of a leader's log during a transfer. Every request that appends to the log must go through it.
 type appendGate struct{ places *semaphore.Weighted }
 
 func newAppendGate() appendGate { return appendGate{semaphore.NewWeighted(math.MaxInt32)} }
 
-// pass makes a request that appends to the log. If ctx ends during a transfer, nothing is appended.
+// pass runs a request that appends to the log, and waits first if a transfer holds the gate. If ctx ends during that wait, nothing
+// is appended.
 func (a appendGate) pass(ctx context.Context, request func() raft.Future) raft.Future {
 	if a.places.Acquire(ctx, 1) != nil {
 		return notAppended{}
@@ -49,7 +51,8 @@ func (a appendGate) pass(ctx context.Context, request func() raft.Future) raft.F
 	return request()
 }
 
-// hold returns when Raft has taken every request that has passed. Later ones wait for release.
+// hold closes the gate, and returns when Raft has accepted every request that has already passed. Later requests wait until release
+// is called.
 func (a appendGate) hold(ctx context.Context) (release func(), err error) {
 	if err := a.places.Acquire(ctx, math.MaxInt32); err != nil {
 		return nil, err
@@ -70,7 +73,7 @@ func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
 	return g.transfer(ctx, transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why})
 }
 
-// TransferForFault is Transfer for a leader that is unfit. All nodes count that change as unplanned.
+// TransferUnplanned is Transfer for a leader that is unhealthy. All nodes record the leader change as unplanned.
 func (g *Group) TransferForFault(ctx context.Context, to int32, why string) error {
 	return g.transfer(ctx, transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why, Fault: true})
 }
@@ -93,7 +96,7 @@ func (g *Group) transfer(ctx context.Context, note transferNote) error {
 	return g.awaitStepDown(ctx, leadership)
 }
 
-// transfer is one attempt of the leader of a term.
+// transfer is one attempt to transfer leadership, within one term.
 type transfer struct {
 	*instance
 	g    *Group
@@ -159,8 +162,8 @@ func (t *transfer) targetHasLog() bool {
 	return t.g.matchIndex(transport.NodeOf(t.to.ID), t.term) >= t.raft.LastIndex()
 }
 
-// sendTimeoutNow returns nil when this node no longer leads. If the response is lost, the target may start its election all the
-// same, so the proposals wait on.
+// sendTimeoutNow returns nil when this node no longer leads. If the response is lost, the target may still start its election, so
+// the leader keeps holding proposals until it is deposed or the timeout expires.
 func (t *transfer) sendTimeoutNow(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, t.g.ElectionTimeout(), errNoElection)
 	defer cancel()
@@ -188,7 +191,7 @@ func (t *transfer) leaveToLibrary(ctx context.Context) error {
 	return futures.Await(ctx, func() raft.Future { return t.raft.LeadershipTransferToServer(t.to.ID, t.to.Address) })
 }
 
-// giveUpLease ends the read lease for the rest of a term; see HoldsLease.
+// revokeLease ends the read lease for the rest of a term; see HoldsLease.
 func (g *Group) giveUpLease(term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -202,7 +205,7 @@ type transferNote struct {
 	From  int32     `json:"from"`
 	To    int32     `json:"to"`
 	Why   string    `json:"why"`
-	Fault bool      `json:"fault,omitempty"` // see TransferForFault; older builds send none
+	Fault bool      `json:"fault,omitempty"` // see TransferUnplanned; older builds send none
 	at    time.Time // when this node received it
 }
 
@@ -214,11 +217,11 @@ type transfers struct {
 	ownTerm uint64       // in which this node last sent TimeoutNow; see HoldsLease
 }
 
-// noteWait is how long a silent peer may delay a transfer. The leader takes batches meanwhile.
+// transferNoteWait is how long an unreachable peer may delay a transfer. The leader keeps accepting batches during this wait.
 const noteWait = 50 * time.Millisecond
 
-// sendTransferNote waits briefly until the peers have the note. It travels apart from Raft's messages, and a peer that saw the
-// successor first would count the change as this node's failure.
+// sendTransferNote sends the note, and waits briefly until the peers have received it. The note travels separately from Raft's
+// messages. A peer that saw the new leader before the note would record the change as a failure of this node.
 func (g *Group) sendTransferNote(ctx context.Context, note transferNote) {
 	ctx, cancel := context.WithTimeout(ctx, noteWait)
 	defer cancel()

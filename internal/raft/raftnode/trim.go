@@ -7,7 +7,7 @@ import (
 )
 
 // A node trims its log when Raft asks after a snapshot, but no further than trimRules and the floor allow. The floor exists
-// only in a cluster with a witness, and retains what any broker may lack.
+// only in a cluster with a witness, and retains the entries that any broker may still need.
 
 // trimRules limit how much of a log may be deleted.
 type trimRules struct {
@@ -54,7 +54,7 @@ func (s *guardedLog) DeleteRange(from, to uint64) error {
 }
 
 func (s *guardedLog) deleteRange(from, to uint64, account func()) error {
-	err := s.guard.Write("cut the raft log", func() error {
+	err := s.guard.Write("delete entries from the raft log", func() error {
 		if err := s.marks.noteWrite(); err != nil {
 			return err
 		}
@@ -68,8 +68,8 @@ func (s *guardedLog) deleteRange(from, to uint64, account func()) error {
 	return nil
 }
 
-// replaceBySnapshot deletes the whole log, because a leader's snapshot replaces it. If the
-// broker lacks some of these records, the applier copies them from a peer.
+// replaceBySnapshot deletes the whole log, because a leader's snapshot replaces it. If the broker is missing some of the deleted
+// records, the applier copies them from a peer.
 func (s *guardedLog) replaceBySnapshot(index, from, to uint64) error {
 	err := s.guard.Write("empty the raft log", func() error {
 		failpoint.Hit(failpoint.InstallBefore)

@@ -14,8 +14,9 @@ import (
 	"lockstep/transport"
 )
 
-// Empty nodes that did not wait for a member have started a second cluster, with the same cluster.id and certificates. To each
-// side the other looks like nodes that must be replaced. So members compare their catalogs' seeds, which are random.
+// If empty nodes bootstrap without waiting for an existing member, they start a second cluster with the same cluster.id and
+// certificates (split brain). Each side would see the other side's nodes as having lost their disks, and would advise replacing
+// them. To detect this case, members compare the random seeds of their catalogs.
 
 // compareEvery is the pause between two comparisons with a peer.
 const compareEvery = 2 * time.Second
@@ -23,13 +24,13 @@ const compareEvery = 2 * time.Second
 // clusterSummary is what a member tells a peer about its cluster. Older builds send none.
 type clusterSummary struct {
 	Seed  fsm.TopicSeed `json:"seed,omitempty"`  // 0 if it is not known yet
-	Knows string        `json:"knows,omitempty"` // the incarnation that it has for the receiver
-	Holds string        `json:"holds,omitempty"` // its topics in words, unless the receiver seems to be of its cluster
+	Knows string        `json:"knows,omitempty"` // the receiver's incarnation, as the sender knows it
+	Holds string        `json:"holds,omitempty"` // a description of the sender's topics, if the clusters seem to differ
 
-	Catalog uint64 `json:"catalog,omitempty"` // the newest version whose members it knows
+	Catalog uint64 `json:"catalog,omitempty"` // the newest catalog version whose members the sender knows
 }
 
-// loggedState is what the logs held when the node started. Without a majority it applies none of them.
+// loggedState summarizes what the logs contained at startup. It is needed because a node without a majority applies no entries.
 type loggedState struct {
 	index uint64 // of the catalog's group
 	seed  fsm.TopicSeed
@@ -54,7 +55,7 @@ func (n *Node) seed() (seed fsm.TopicSeed) {
 	return seed
 }
 
-// holds describes the topics of this node's cluster, "" if it cannot know them.
+// topicSummary describes the topics of this node's cluster, "" if it cannot know them.
 func (n *Node) holds() string {
 	applied := n.Catalog().Log().Applied().Get()
 	if logged := n.logged.Load(); logged != nil && applied <= logged.index && !n.hasMajority() {
@@ -84,15 +85,16 @@ func (n *Node) summaryFor(peer int32, withTopics bool) clusterSummary {
 	return s
 }
 
-// seedDiffers reports whether a peer's summary is that of another cluster. Nodes that know each other are of one cluster: a log
-// may hold a seed that was never committed.
+// seedDiffers reports whether a peer's summary describes another cluster. Two nodes that know each other's incarnations belong to
+// the same cluster even if their seeds differ, because a log may contain a seed that was never committed.
 func (n *Node) seedDiffers(peer int32, incarnation string, s clusterSummary) bool {
 	own := n.seed()
 	return own != 0 && s.Seed != 0 && s.Seed != own && (s.Knows != n.Incarnation() || n.checkIdentity(peer, incarnation) != nil)
 }
 
-// isOfOtherCluster judges a peer's response. An older build tells no seed, so incarnations decide: within one cluster, a
-// founder has no predecessor, and a replacement knows its own.
+// isOfOtherCluster reports whether a peer's response comes from another cluster. An older build sends no seed, so the incarnations
+// must decide. Within one cluster, a bootstrap node has no earlier incarnation, and a replacement knows the incarnation that it
+// replaced.
 func (n *Node) isOfOtherCluster(peer int32, a joinResponse) bool {
 	own := n.identity.Load()
 	switch {
@@ -120,7 +122,8 @@ func (n *Node) loadOtherCluster() {
 	}
 }
 
-// mayBeRecoveredFromHere is false for a node that this cluster has never met, or knows to be of another one.
+// mayBeRecoveredMember reports whether a peer may have been recovered from this cluster. It is false for a node that this cluster
+// has never known, or that is known to belong to another cluster.
 func (n *Node) mayBeRecoveredFromHere(peer transport.Hello) bool {
 	return n.HasMet(peer.NodeID) && n.checkCluster(peer.NodeID, peer.Incarnation) == nil
 }
@@ -163,8 +166,8 @@ func (n *Node) compareClusters(ctx context.Context) {
 	}
 }
 
-// CompareCluster asks a peer now whether it is a member of another cluster. RejectedPeers has the result. Silence changes
-// nothing: a node that is stopped still has its records. Any goroutine.
+// CompareCluster checks immediately whether a peer is a member of another cluster. RejectedPeers returns the result. If the peer is
+// unreachable, the previous result remains, because a stopped node still has its records. Any goroutine may call it.
 func (n *Node) CompareCluster(ctx context.Context, peer int32) {
 	if !n.Member() || peer == n.cfg.NodeID {
 		return
@@ -188,7 +191,7 @@ func (n *Node) CompareCluster(ctx context.Context, peer int32) {
 	}
 }
 
-// wasGivenUp reports whether an operator has removed, replaced or added the node of a note.
+// wasResolvedByOperator reports whether an operator has removed, replaced or added the node of a note.
 func (n *Node) wasGivenUp(peer int32, note othercluster.Note) bool {
 	c := n.catalogNode(peer)
 	return c != nil && (!c.BelongsInGroups() || c.Incarnation != note.Expected && c.Incarnation != note.Incarnation)

@@ -8,19 +8,20 @@ import (
 	"lockstep/transport"
 )
 
-// A founder's raft.peers may lack the nodes that were added later. After the loss of its data_dir it cannot ask them, but they
-// keep calling it.
+// The raft.peers of a bootstrap node may not list the members that were added later. If that node loses its data_dir, it cannot ask
+// those members whether a cluster exists. They keep calling it, however, and their calls block a new bootstrap.
 
-// describe tells a peer what a node needs to judge an unlisted caller.
+// describe adds to this node's Hello the values that a peer needs if this node is not in its raft.peers.
 func (n *Node) describe(h *transport.Hello) {
 	if h.Empty = !n.Member(); !h.Empty {
 		h.Seed, h.Catalog, h.HasMajority = uint64(n.seed()), n.catalogVersion(), n.hasMajority()
 	}
 }
 
-// meetUnlisted judges a caller for which this node has no address. A member of another cluster gets through, so that both
-// sides compare their clusters, and so does one that may have joined in this node's absence. A node that missed a recovery gets
-// through too, because only this node's Hello can tell it. Other nodes that were removed, or wait to be added, are refused.
+// admitUnlisted decides whether to admit a caller for which this node has no address. It admits a member of another cluster, so that
+// both sides can detect the split brain. It admits a member that may have joined while this node was down. It also admits a node
+// that has missed a recovery, which can learn of the recovery only from this node's Hello. It refuses all other callers, such as
+// nodes that were removed or have not been added yet.
 func (n *Node) meetUnlisted(peer transport.Hello) bool {
 	if !n.Member() {
 		n.founding.noteUnlisted(peer)
@@ -35,7 +36,7 @@ func (n *Node) meetUnlisted(peer transport.Hello) bool {
 	return own != 0 && peer.Seed != 0 && fsm.TopicSeed(peer.Seed) != own || n.mayKnowNewerMembers(peer, peer.Catalog)
 }
 
-// noteUnlisted keeps this node from founding a cluster until the caller says that it has no state. An older build never does.
+// noteUnlisted blocks the bootstrap until the caller reports that it has no state. An older build never reports this.
 func (f *founding) noteUnlisted(peer transport.Hello) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -44,6 +45,6 @@ func (f *founding) noteUnlisted(peer transport.Hello) {
 		delete(f.obstacles, peer.NodeID)
 		return
 	}
-	f.obstacles[peer.NodeID] = obstacle{why: notVoting(fmt.Sprintf("node %d calls this node, and may have the state of a cluster, so no other is founded"+advice.Next+
+	f.obstacles[peer.NodeID] = obstacle{why: notVoting(fmt.Sprintf("node %d calls this node, and may have the state of a cluster, so this node will not bootstrap a new one"+advice.Next+
 		"add it to raft.peers, and restart this node. If its cluster is no longer wanted, stop it, and restart this node", peer.NodeID))}
 }

@@ -18,15 +18,15 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// This file tells package datadir which files a member needs for its next start. Of the snapshots that is the newest alone.
+// This file registers with package datadir the files that a member needs for its next start. Only the newest snapshot is among them.
 
 const checkFilesEvery = time.Second
 
-// overwrittenPlace is the place of no directory. The next start therefore treats data_dir as a copy, which may be old.
+// overwrittenPlace is a fingerprint that matches no directory. The next start therefore treats data_dir as a copy that may be stale.
 const overwrittenPlace = "overwritten"
 
 func (n *Node) newWatch() *datadir.Watch {
-	// The files that this process writes again are the newest, so the next start need not treat them as a copy.
+	// Files that this process restores are up to date, so the next start need not treat them as a copy.
 	save := func() error { return n.saveWithPlace(placeOf(n.cfg.DataDir)) }
 	recorded := filepath.Join(groupDir(n.cfg.DataDir, fsm.CatalogGroup), stableFile)
 	return datadir.New(n.life.ctx, datadir.Config{Identity: n.identityPath(), Recorded: recorded, SaveIdentity: save,
@@ -39,7 +39,7 @@ func (n *Node) saveWithPlace(place string) error {
 	return id.save(n.cfg.DataDir)
 }
 
-// WatchFile adds a file of another package to those without which the node does not vote. It must never be replaced.
+// WatchFile registers a file of another package. The node does not vote while that file is missing. The file must never be replaced.
 func (n *Node) WatchFile(path string) error { return n.files.Add(path) }
 
 // FilesProblem says what has happened to the files of data_dir. It is the zero value while they are in place.
@@ -65,8 +65,8 @@ func (n *Node) startWatching() error {
 	return nil
 }
 
-// stopWatching is called when the stores are closed. It is the last chance to write deleted files again. It sets no time limit,
-// but the process exits when its stop takes too long, which leaves a large data_dir incomplete.
+// stopWatching is called after the stores are closed, and is the last chance to restore deleted files. It has no time limit of its
+// own. But the process exits if its shutdown takes too long, which may leave a large data_dir incomplete.
 func (n *Node) stopWatching() error {
 	n.life.watching.Wait()
 	defer n.files.RemoveAll()
@@ -119,7 +119,8 @@ func (s *stores) watchFiles(c storeConfig) error {
 	return nil
 }
 
-// awaitInPlace is called before a write that goes by a path, and not by an open descriptor.
+// awaitInPlace waits until the group's directory is at its path. Call it before a write that uses a path instead of an open
+// descriptor.
 func (s *stores) awaitInPlace() error {
 	if s.files == nil {
 		return nil
@@ -141,7 +142,7 @@ type watchedSegments struct {
 	stores *stores
 }
 
-// Create outlasts a move of the directory, because raft-wal never tries again to begin a segment.
+// Create retries while the directory has been moved away, because raft-wal never retries the creation of a segment.
 func (w watchedSegments) Create(dir, name string, size uint64) (f walstore.File, err error) {
 	path, again := filepath.Join(dir, name), false
 	err = w.stores.files.Retry(func() error {
@@ -185,7 +186,7 @@ func (w watchedSegments) Delete(dir, name string) error {
 	return w.Files.Delete(dir, name)
 }
 
-// watchedSegment is an open segment, whose first sync finds its directory by the path.
+// watchedSegment is an open segment. Its first Sync also syncs the directory, which it finds by path.
 type watchedSegment struct {
 	walstore.File
 	files  *datadir.Watch
@@ -193,7 +194,7 @@ type watchedSegment struct {
 	synced bool
 }
 
-// Sync ends its first call with the segment at its path, where walstore looks for it next.
+// Sync retries its first call until the segment is at its path, because walstore next accesses the segment by that path.
 func (w *watchedSegment) Sync() error {
 	if w.synced {
 		return w.File.Sync()

@@ -25,8 +25,8 @@ const witnessCacheBytes = 2 << 20
 // appendsInFlight exceeds the number of full AppendEntries in flight to one follower (pipeline.Config).
 const appendsInFlight = 4
 
-// errMovedWitness is errSetBack for a node that has no broker to ask.
-var errMovedWitness = errors.New("data_dir was copied or moved, and a witness has no broker that could confirm that its raft log is not an old one")
+// errMovedWitness takes the place of errStaleDataDir on a witness, which has no broker that could verify its log.
+var errMovedWitness = errors.New("data_dir was copied or moved, and a witness has no broker that could confirm that its raft log is up to date")
 
 // Witness returns the cluster's witness, or 0. Until an initial member has registered, its own report is trusted.
 func (n *Node) Witness() int32 {
@@ -80,13 +80,13 @@ func (n *Node) submitRegistration(ctx context.Context, node fsm.CatalogNode) (fs
 	return n.Submit(ctx, fsm.CatalogGroup, fsm.Control(fsm.KindRegisterNode, fsm.RegisterNode{Node: node}))
 }
 
-// foundingRoles returns why the initial members' roles are invalid (several witnesses, or no broker), or "".
+// bootstrapRoleProblem returns why the initial members' roles are invalid (several witnesses, or no broker), or "".
 func (n *Node) foundingRoles(responses map[int32]joinResponse) string {
 	witnesses := slices.DeleteFunc(n.founders(), func(id int32) bool {
 		return !responses[id].Witness && (id != n.cfg.NodeID || !n.cfg.Self.Witness)
 	})
 	if len(witnesses) > 1 || len(witnesses) == len(n.founders()) {
-		return fmt.Sprintf("nodes %v have node.witness: true, and a cluster needs a broker and has one witness at most"+advice.Next+
+		return fmt.Sprintf("nodes %v have node.witness: true, but a cluster needs at least one broker and can have at most one witness"+advice.Next+
 			"correct node.witness, and move that node's data_dir aside", witnesses)
 	}
 	return ""

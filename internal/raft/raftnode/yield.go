@@ -13,31 +13,35 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A leader that gets nowhere yields, if a majority of the other voters could do better. It cannot hand over through Raft, whose
-// main loop may hang. So it stops serving, holds back its heartbeats, and tells its followers to elect as after its death. If all
-// disks stall, nobody could do better, and nothing moves.
+// A leader that makes no progress steps down, provided that a majority of the voters, without it, is healthy. It cannot use a
+// leadership transfer, because Raft's main loop may hang. Instead it stops serving, suspends its heartbeats, and tells its followers
+// to hold an early election, as if its process had exited. If all disks stall together, no other node would do better, so leadership
+// stays in place.
 
 const (
-	// yieldStillAfter is for a main loop that stands still.
+	// stepDownStalledAfter is how long the main loop may stall before the leader considers stepping down.
 	yieldStillAfter = time.Second
-	// yieldUncommittedAfter is for entries that reach no majority, although heartbeats do.
+	// stepDownUncommittedAfter is how long pending entries may stay uncommitted. It covers a network in which heartbeats reach a
+	// majority, but entries do not.
 	yieldUncommittedAfter = 1250 * time.Millisecond
-	// yieldToOlderAfter is for followers of an older release, which cannot say how they are.
+	// stepDownWithOlderPeersAfter is the stall that is required if a follower runs an older release, which cannot report its health.
 	yieldToOlderAfter = 5 * time.Second
 
-	// wellBy is how many times shorter than the leader's wait a follower's must be.
+	// minFollowerSpeedup is how much faster a follower must be for a stalled leader to step down. Without this margin, a stall of
+	// shared storage would cause needless elections.
 	wellBy = 4
-	// idleAfter is the time without a byte or an entry after which a follower waits for its leader.
+	// followerIdleAfter is how long a follower must have received no bytes and no entries to count as waiting for its leader.
 	idleAfter = 750 * time.Millisecond
-	// pacePollTimeout is short, because the network that loses entries also holds up this call.
+	// pacePollTimeout bounds a poll of the followers. It is short, because a network that drops entries also delays the poll.
 	pacePollTimeout = 300 * time.Millisecond
-	// slowCountsFor is how long a follower's word that it is slow stands for a response that is late.
+	// slowReportValidFor is how long a follower that has reported being slow still counts as slow if it misses later polls.
 	slowCountsFor = 3 * time.Second
-	// yieldPolls is how many polls in a row must agree. A common stall does not end at the same moment everywhere.
+	// stepDownPolls is how many consecutive polls must agree. One poll is not enough, because a stall that affects all nodes does
+	// not end on all of them at the same moment.
 	yieldPolls = 2
 )
 
-// groupTerm is the request of transport.MethodGroupPace and transport.MethodYield.
+// groupTerm is the request of transport.MethodGroupPace and transport.MethodStepDown.
 type groupTerm struct {
 	Group uint32 `json:"group"`
 	Term  uint64 `json:"term"`
@@ -45,9 +49,10 @@ type groupTerm struct {
 
 // groupPace is the response of transport.MethodGroupPace.
 type groupPace struct {
-	// Slowest is how long the node's disk or main loop takes, or has taken so far.
+	// Slowest is the longest of three times: the node's usual fsync, its current wait for the disk, and the stall of its main loop.
 	Slowest time.Duration `json:"slowest_ns"`
-	// Receives says that entries or a snapshot are arriving, or being written. A large entry takes long on every node.
+	// Receives is set while entries or a snapshot are arriving or being written. The leader is then not at fault, because a large
+	// entry takes long on every node.
 	Receives bool `json:"receives,omitempty"`
 }
 
@@ -66,7 +71,7 @@ func (n *Node) handleGroupPace(_ context.Context, q groupTerm) (groupPace, error
 	}, nil
 }
 
-// handleYield serves transport.MethodYield. The early election keeps its own rules, so it waits for the read lease.
+// handleStepDown serves transport.MethodStepDown. The usual rules of an early election apply, including the wait for the read lease.
 func (n *Node) handleYield(_ context.Context, from transport.Hello, q groupTerm) (peercall.None, error) {
 	if g := n.Group(q.Group); g != nil && g.Leader.Get() == from.NodeID && g.term() == q.Term {
 		g.liveness.yieldedTerm.Store(q.Term)
@@ -75,22 +80,22 @@ func (n *Node) handleYield(_ context.Context, from transport.Hello, q groupTerm)
 	return peercall.None{}, nil
 }
 
-// yielder decides whether a group's leader yields. watchMainLoop owns it.
+// stepDownMonitor decides whether a group's leader steps down. Only watchMainLoop uses it.
 type yielder struct {
 	g     *Group
 	r     *raft.Raft
 	trans *filter.Transport
 
-	agreed  int                 // polls in a row
-	slowAt  map[int32]time.Time // when each follower last said that it would do no better
-	yielded uint64              // the term that this node has given up, and in which Raft still leads; else 0
+	agreed  int                 // consecutive polls that found a healthy majority
+	slowAt  map[int32]time.Time // when each follower last reported being slow or busy
+	yielded uint64              // the term in which this node stepped down, while Raft still leads in it; else 0
 }
 
 func newYielder(g *Group, r *raft.Raft, trans *filter.Transport) *yielder {
 	return &yielder{g: g, r: r, trans: trans, slowAt: make(map[int32]time.Time)}
 }
 
-// consider is called after each step, with the times for which the main loop and the commit index have not moved.
+// evaluate is called after each check of the main loop. Its arguments are how long the loop and the commit index have not moved.
 func (y *yielder) consider(ctx context.Context, still, uncommitted time.Duration) {
 	term := y.r.CurrentTerm()
 	leads := y.r.State() == raft.Leader
@@ -116,7 +121,7 @@ func (y *yielder) consider(ctx context.Context, still, uncommitted time.Duration
 	}
 }
 
-// othersCouldLead reports whether a majority of the voters, without this node, responds to heartbeats and is not as slow.
+// hasHealthyMajority reports whether a majority of the voters, not counting this node, responds to heartbeats and is healthy.
 func (y *yielder) othersCouldLead(ctx context.Context, term uint64, still, uncommitted time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, pacePollTimeout)
 	defer cancel()
@@ -142,11 +147,12 @@ func (y *yielder) othersCouldLead(ctx context.Context, term uint64, still, uncom
 	return able > len(voters)/2
 }
 
+// isHealthyFollower reports whether a follower would make a better leader, given its response p to the poll or the poll's error.
 func (y *yielder) isWell(id int32, p groupPace, err error, still, uncommitted time.Duration) bool {
 	if _, refused := errors.AsType[*transport.RemoteError](err); refused {
 		return still >= yieldToOlderAfter
 	}
-	if err != nil { // only small packets pass
+	if err != nil { // the network may pass only small packets, such as heartbeats
 		return time.Since(y.slowAt[id]) > slowCountsFor && (uncommitted >= yieldUncommittedAfter || still >= yieldToOlderAfter)
 	}
 
@@ -164,17 +170,18 @@ func (y *yielder) isWell(id int32, p groupPace, err error, still, uncommitted ti
 	return well
 }
 
-// yield gives up a term for good. Without heartbeats Raft steps down as soon as its main loop moves.
+// stepDown permanently abandons a term. Because heartbeats are suspended, Raft itself steps down as soon as its main loop moves.
 func (y *yielder) yield(term uint64, still, uncommitted time.Duration) {
 	g := y.g
-	g.log.Warn("this leader gets nowhere, and the other nodes are well: it yields", "group", g.ID, "term", term,
+	g.log.Warn("this leader is making no progress while the other nodes are healthy: stepping down", "group", g.ID, "term", term,
 		"stands-still", still.String(), "uncommitted", uncommitted.String(),
 		"next", "check the disk of this node, and that large packets reach its peers")
 
 	y.yielded, y.agreed = term, 0
 	g.giveUpTerm(term)
 
-	// Its log is the longest, so it would win again. It stands aside until the others have had their turn.
+	// This node has the longest log, so it would win again. It starts no election until the other nodes have had time to elect a
+	// leader.
 	y.trans.Suspend(3*g.n.cfg.Timing.HeartbeatTimeout + 2*g.ElectionTimeout())
 	g.Yielded.Set(true)
 	g.n.notifyPeers(transport.MethodYield, groupTerm{g.ID, term})
@@ -188,7 +195,7 @@ func (y *yielder) resume() {
 	}
 }
 
-// giveUpTerm ends this node's leadership, although Raft still leads.
+// abandonTerm ends this node's leadership in the given term and all earlier ones, even if Raft still considers it the leader.
 func (g *Group) giveUpTerm(term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
