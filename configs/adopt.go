@@ -24,7 +24,7 @@ func (c Config) TakesOver() bool { return c.Topics.Adopt == AdoptAll && c.Founds
 func (c Config) validateAdopt(p *problems) {
 	p.oneOf("topics.adopt", c.Topics.Adopt)
 	if c.Topics.Adopt == AdoptAll && !c.Raft.Join && len(c.founders()) > 1 {
-		p.add("topics.adopt", c.Topics.Adopt, "one node moves its broker before the others join",
+		p.add("topics.adopt", c.Topics.Adopt, "only one node migrates its broker, before the others join",
 			"name only that node in raft.founders, or set topics.adopt to auto")
 	}
 }

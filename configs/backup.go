@@ -87,9 +87,10 @@ func (c Config) validateBackup(p *problems) {
 	case strings.HasPrefix(b.To, S3Scheme):
 		c.validateBucket(p)
 	case !filepath.IsAbs(b.To):
-		p.add("backup.to", b.To, "neither an absolute path nor a bucket", "write /DIRECTORY or s3://BUCKET/PREFIX; backup.s3.endpoint names another store than Amazon's")
+		p.add("backup.to", b.To, "neither an absolute path nor a bucket", "write /DIRECTORY or s3://BUCKET/PREFIX; backup.s3.endpoint "+
+			"names a store other than Amazon S3")
 	case c.inDataDir(b.To):
-		p.add("backup.to", b.To, "it would be lost with data_dir", "name a directory on another disk, best of another machine")
+		p.add("backup.to", b.To, "it would be lost with data_dir", "name a directory on another disk, preferably on another machine")
 	}
 	if b.KeyFile == "" {
 		p.missing("backup.key_file", "name a file with the output of openssl rand -hex 32, and keep a copy elsewhere; or write "+NoKey+" for a backup that is not encrypted")

@@ -169,8 +169,8 @@ func (c Config) validateBootstrapName(p *problems) {
 	case !idPattern.MatchString(name) || net.ParseIP(name) != nil:
 		p.add("bootstrap_name", name, "not a DNS name", "write one such as kafka.example, without a port")
 	case slices.ContainsFunc(c.AdvertisedListeners, func(l Listener) bool { return hasName(l.Address(), name) }):
-		p.add("bootstrap_name", name, "it leads to every node, and advertised_listeners has it", own)
+		p.add("bootstrap_name", name, "it resolves to every node, and advertised_listeners has it", own)
 	case hasName(c.Raft.Advertise, name), slices.ContainsFunc(c.Raft.Peers, func(p Peer) bool { return hasName(p.Address, name) }):
-		p.add("bootstrap_name", name, "it leads to every node, and raft.peers has it", own)
+		p.add("bootstrap_name", name, "it resolves to every node, and raft.peers has it", own)
 	}
 }

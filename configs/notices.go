@@ -27,7 +27,7 @@ func (c Config) Notices(environ []string) []Notice {
 	}
 	if c.writtenDataDir != "" {
 		all = append(all, Notice{
-			Key: "data_dir", What: fmt.Sprintf("%s is relative, and beside the configuration file it means %s", c.writtenDataDir, c.DataDir),
+			Key: "data_dir", What: fmt.Sprintf("%s is relative, and next to the configuration file it means %s", c.writtenDataDir, c.DataDir),
 			Why:  "if the file is moved, the node finds none of its state and is rejected by its cluster",
 			Next: "set data_dir to " + c.DataDir,
 		})

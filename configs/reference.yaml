@@ -1,12 +1,12 @@
-# Every setting of a Lockstep node, each with its default, or with an example if
-# it has none. `lockstep serve --config FILE` reads such a file, and `lockstep config`
-# prints and checks the result: see docs/operating/configuration.md.
+# Every setting of a Lockstep node, with its default, or with an example if it has no
+# default. `lockstep serve --config FILE` reads a configuration file, and `lockstep
+# config` prints and checks the result: see docs/operating/configuration.md.
 #
-# A setting's name is its dotted path: raft.heartbeat_timeout. The configuration file
-# sets it. The environment overrides the file (LOCKSTEP_RAFT_HEARTBEAT_TIMEOUT), and
-# --set raft.heartbeat_timeout=300ms overrides both. There, lists are written with
-# commas, and peers as 1=host:port,2=host:port. Durations have a unit (250ms, 30s,
-# 10m, 7d); sizes are bytes, or a number with KiB, MiB or GiB.
+# A setting's name is its dotted path, such as raft.heartbeat_timeout. An environment
+# variable (LOCKSTEP_RAFT_HEARTBEAT_TIMEOUT) overrides the configuration file, and --set
+# raft.heartbeat_timeout=300ms overrides both. In variables and after --set, separate
+# list items with commas, and write peers as 1=host:port,2=host:port. Durations need a
+# unit (250ms, 30s, 10m, 7d). Sizes are in bytes, or a number with KiB, MiB or GiB.
 #
 # An unknown name is an error in the file and after --set. In the environment it is
 # ignored, with a warning if it resembles a setting. A key without a value has its
@@ -14,14 +14,15 @@
 #
 # docs/reference/shared-settings.md lists the settings that all nodes must agree on.
 #
-# Nodes can share a file. {id} stands for node.id, and {id+30090} or {id-1} for the
-# sum, in node.rack, in the node's own and its broker's addresses, and in cert_file
-# and key_file of ssl, raft.tls and admin.tls. YAML needs quotes around such a
-# value: ["EXTERNAL://kafka-{id}.example:{id+30090}"].
+# Several nodes can share one file. {id} is replaced by node.id, and you can add or
+# subtract a number, as in {id+30090} or {id-1}. This works in node.rack, in the
+# addresses of the node and its broker, and in cert_file and key_file of ssl, raft.tls
+# and admin.tls. YAML needs quotes around such a value:
+# ["EXTERNAL://kafka-{id}.example:{id+30090}"].
 
 node:
-  # This node's id, from 1 up; it must be one of raft.peers and never changes.
-  # Required. Clients see it as the broker id.
+  # This node's id, starting at 1. Required. It must be listed in raft.peers, and must
+  # never change. Clients see it as the broker id.
   id: 1
 
   # The rack or zone of this node, shown to clients as broker.rack. Consumers with the
@@ -29,57 +30,59 @@ node:
   # Raft group in different racks.
   rack: ""
 
-  # A witness has no broker and serves no clients. It votes and keeps the Raft
-  # logs, so that two nodes with a broker survive the loss of one. It ignores
-  # listeners, advertised_listeners, ssl and broker. A cluster has one at most.
-  # To change the role, replace the node.
+  # Makes this node a witness, which has no broker and serves no clients. A witness
+  # votes and stores the Raft logs, so that a cluster with two brokers survives the loss
+  # of one. It ignores listeners, advertised_listeners, ssl and broker. A cluster can
+  # have only one witness. To change a node's role, replace the node.
   witness: false
 
 cluster:
-  # The name of the cluster, the same on every node. Required. Clients see it as
-  # the cluster id. A node of another cluster is refused.
+  # The name of the cluster, the same on every node. Required. Clients see it as the
+  # cluster id. Nodes with a different id are refused.
   id: demo
 
-# Where this node keeps its Raft logs, snapshots and identity. Required. Write an
-# absolute path. A relative one is relative to the configuration file, unless the node
-# already has its state below the working directory; ~ is refused. If a node loses this
-# directory, the cluster refuses it until you run lockstep members replace.
+# The directory in which this node keeps its Raft logs, snapshots and identity.
+# Required. If a node loses this directory, the cluster refuses the node until you run
+# lockstep members replace. Prefer an absolute path; ~ is not accepted. A relative path
+# is resolved against the configuration file, unless the node already has its state
+# under the working directory.
 data_dir: /var/lib/lockstep
 
-# Where Kafka clients connect, as NAME://host:port. Required. Listeners called SSL and
-# SASL_SSL use TLS with the files of ssl. On SASL_PLAINTEXT and SASL_SSL the broker at
-# broker.client_server authenticates clients. Any other name, such as INTERNAL, means
-# plaintext, unless listener_security_protocol_map has it.
+# The addresses on which the node accepts Kafka clients, as NAME://host:port. Required.
+# Listeners named SSL and SASL_SSL use TLS, with the files under ssl. On SASL_PLAINTEXT
+# and SASL_SSL, the broker at broker.client_server authenticates the clients. A listener
+# with any other name, such as INTERNAL, uses plaintext unless
+# listener_security_protocol_map says otherwise.
 listeners: [PLAINTEXT://127.0.0.1:9092]
 
-# The addresses that clients get, by listener name: a client gets the one with the
-# name of the listener that it used. Default: the same as listeners, which then
-# must not be 0.0.0.0.
+# The addresses that the node advertises to clients. A client gets the address with the
+# same name as the listener that it connected to. Default: the value of listeners, which
+# then must not be 0.0.0.0.
 advertised_listeners: [PLAINTEXT://127.0.0.1:9092]
 
-# The security protocol of each listener that is not named after one, as in Kafka:
-# [INTERNAL:SASL_PLAINTEXT, EXTERNAL:SASL_SSL].
+# The security protocol of each listener that is not named after a protocol, as in
+# Kafka: [INTERNAL:SASL_PLAINTEXT, EXTERNAL:SASL_SSL].
 listener_security_protocol_map: []
 
-# Who may connect to a listener, as LISTENER:WHO: [PLAINTEXT:cluster,
-# PLAINTEXT:local, INTERNAL:10.0.0.0/8]. A listener with entries closes every other
-# connection before it reads from it. One without entries admits everyone. WHO is
-# cluster (this machine, and the hosts of the members and of raft.peers), local
-# (the networks of this node's interfaces), an IP address, or a network.
+# Who may connect to a listener, as LISTENER:WHO: [PLAINTEXT:cluster, PLAINTEXT:local,
+# INTERNAL:10.0.0.0/8]. WHO is cluster (this machine, and the hosts of the members and
+# of raft.peers), local (the networks of this node's interfaces), an IP address, or a
+# network. A listener with entries closes all other connections without reading from
+# them. A listener without entries admits everyone.
 allowed_clients: []
 
-# A name that resolves to all nodes with a broker, and that applications have in
-# bootstrap.servers. lockstep doctor checks it. No node may advertise it.
+# A DNS name that resolves to all nodes with a broker, and that applications use in
+# bootstrap.servers. lockstep doctor checks it. No node may advertise this name.
 bootstrap_name: ""
 
 floating:
-  # A second address for each node with a broker, as id=address, the same list on
-  # every node: [1=192.0.2.11, 2=192.0.2.12, 3=192.0.2.13]. While a node is away,
-  # another machine of the subnet takes its address. A node may have one of IPv4
-  # and one of IPv6. The unit lockstep-floating must run:
+  # A floating address (virtual IP) for each node with a broker, as id=address:
+  # [1=192.0.2.11, 2=192.0.2.12, 3=192.0.2.13]. Set the same list on every node. While a
+  # node is down, another machine in the subnet takes over its address. A node can have
+  # one IPv4 and one IPv6 address. The systemd unit lockstep-floating must be running:
   # see docs/operating/floating-addresses.md.
   addresses: []
-  # Where that unit waits for the node.
+  # The Unix socket on which lockstep-floating listens for the node.
   socket: /run/lockstep-floating/socket
 
 ssl:
@@ -91,68 +94,70 @@ ssl:
   key_file: ""
   # The CAs that sign clients' certificates. Needed by client_auth.
   ca_file: ""
-  # Whether clients must present a certificate: none, requested (a client may
-  # connect without one, but not with an invalid one) or required. It decides
-  # whether a client may connect. For the broker's ACLs to know a client by its
-  # certificate, set broker.client_certificates as well.
+  # Whether clients must present a certificate: none, requested or required. With
+  # requested, a client may connect without a certificate, but not with an invalid one.
+  # This setting only decides who may connect. To use the certificate as the principal
+  # in the broker's ACLs, also set broker.client_certificates.
   client_auth: none
 
 scram:
-  # A file with the key that encrypts the passwords of SCRAM users in the Raft log:
-  # the same on every node, and not below data_dir. `openssl rand -hex 32` makes a
-  # key. Of several, one on each line, the first encrypts and any decrypts. The
-  # node reads the file when it starts. Without it no password can be set
-  # through a node.
+  # A file with the key that encrypts the passwords of SCRAM users in the Raft log.
+  # Without it, passwords cannot be set through a node. Create a key with `openssl rand
+  # -hex 32`, use it on every node, and keep the file outside data_dir. If the file has
+  # several keys, one per line, the first encrypts and all of them can decrypt. The node
+  # reads the file at startup.
   key_file: ""
 
 broker:
-  # The Kafka broker beside this node, as host:port. Required. It belongs to this
-  # node alone: no client and no other node may write to it.
+  # The address of this node's Kafka broker, as host:port. Required. The broker belongs
+  # to this node alone: no client and no other node may write to it.
   bootstrap_server: 127.0.0.1:19092
 
-  # The broker's listener for the clients' own connections, if clients
-  # authenticate (SASL) and the broker's authorizer checks them. Before a client
-  # writes or changes anything, the node asks the broker whether it may. Default:
-  # bootstrap_server.
+  # The broker's listener for connections that the node opens on behalf of clients. It
+  # is used if clients authenticate with SASL and the broker's authorizer checks them.
+  # Before a client writes or changes anything, the node asks the broker whether the
+  # client is authorized. Default: bootstrap_server.
   client_server: ""
 
   # The protocol of Lockstep's own connections to bootstrap_server: PLAINTEXT,
   # SSL, SASL_PLAINTEXT or SASL_SSL.
   security_protocol: PLAINTEXT
 
-  # The protocol of the clients' connections to client_server. With SASL, the
-  # clients authenticate there.
+  # The protocol of the clients' connections to client_server. With SASL, the clients
+  # authenticate on that listener.
   client_security_protocol: PLAINTEXT
 
-  # The broker's listener for the clients of a node's listener, by the name of the
-  # latter: [EXTERNAL://127.0.0.1:19094]. Needed if some clients authenticate and others
-  # do not, or by other mechanisms. They are on the host of client_server, and use TLS
-  # if that does.
+  # Maps a listener of the node, by name, to the broker's listener for its clients:
+  # [EXTERNAL://127.0.0.1:19094]. You need this if only some clients authenticate, or if
+  # listeners use different SASL mechanisms. The addresses must be on the host of
+  # client_server, and use TLS if client_server does.
   listeners: []
 
-  # Makes a client's certificate its principal, on the listener called SSL. The
-  # node issues a certificate with the same subject and names, and presents that
-  # one to the broker. Clients without a certificate go to client_server.
+  # Uses a client's certificate as its principal, on the listener named SSL. The node
+  # issues a certificate with the same subject and names, and presents it to the broker.
+  # Clients without a certificate go to client_server.
   client_certificates:
     # An SSL listener of the broker, as host:port, with ssl.client.auth=required
     # and ca_cert_file as its only trusted certificate.
     server: ""
-    # A CA of this node alone, as a PEM file. If the files are replaced, new
-    # connections use the new ones.
+    # The certificate of a CA that only this node uses, as a PEM file. If the files are
+    # replaced, new connections use the new ones.
     ca_cert_file: ""
-    # The private key of ca_cert_file. Whoever has it can be any user of this broker.
+    # The private key of ca_cert_file. Anyone who has it can impersonate any user of
+    # this broker.
     ca_key_file: ""
 
   # PEM files for connections to the broker, if their protocol has SSL. They are
   # read when the node starts.
   ssl:
-    # Lockstep's certificate, if the broker requires one. Clients' connections
-    # present it only with SASL_SSL, where the broker uses the client's login.
+    # Lockstep's client certificate, if the broker requires one. Connections on behalf
+    # of clients present it only with SASL_SSL, where the client's login determines the
+    # principal.
     cert_file: ""
     # The private key of cert_file, as a PEM file.
     key_file: ""
-    # The CAs that sign the broker's certificate, which must be valid for
-    # the host of its address here. Default: those of the system.
+    # The CAs that sign the broker's certificate. The certificate must be valid for the
+    # host in the broker's configured address. Default: the system's CAs.
     ca_file: ""
 
   # How Lockstep authenticates if security_protocol has SASL. The user must be one
@@ -165,69 +170,73 @@ broker:
     # A file that holds the password of username.
     password_file: ""
 
-  # The node reads the broker's ACLs to enforce those that name a host, and serves
-  # no client before it has. Set false for an authorizer that has no ACLs and
-  # fails DescribeAcls, such as one that asks a policy server.
+  # Whether the broker's authorizer has ACLs. The node reads them to enforce the ACLs
+  # that name a host, and serves no clients until it has read them. Set this to false
+  # for an authorizer that fails DescribeAcls because it has no ACLs, such as one that
+  # queries a policy server.
   authorizer_has_acls: true
 
-  # How long one request of the node to its broker may take.
+  # The timeout for each request from the node to its broker.
   request_timeout: 30s
 
-  # How long the broker must be unreachable before this node hands its leaderships to
-  # other nodes, and Metadata lists only the other nodes.
+  # How long the broker must be unreachable before this node transfers its leadership to
+  # other nodes and is left out of Metadata responses.
   unreachable_after: 1s
 
-  # Without its broker a node cannot check logins or ACLs, so a client that knows only
-  # this node cannot bootstrap. These clients are then forwarded to another node: none,
-  # loopback, or local (the networks of this node's interfaces). That node sees this
-  # machine's address, so use local only in a container's own networks. Nobody is
-  # forwarded while an ACL names a host. With local, connections from the broker's address
-  # count as those of the relay in its container.
+  # Which clients are forwarded to another node while this node's broker is down: none,
+  # loopback, or local (the networks of this node's interfaces). Without its broker, a
+  # node cannot check logins or ACLs, so a client that knows only this node could not
+  # bootstrap. The other node sees forwarded clients at this machine's address, so use
+  # local only in a container's own networks. No client is forwarded while an ACL names
+  # a host. With local, connections from the broker's address are treated as coming from
+  # the relay in the broker's container.
   forward_clients: none
 
-  # The broker's log directories (log.dirs), as this node sees them. The node flushes
-  # what the broker has acknowledged to disk with syncfs, and can truncate the start of
-  # the Raft log soon after. Not needed if the node can read them at the path that the
-  # broker reports. If they are unknown, or lack the broker's partitions, the node waits
-  # for trust_after; status reports the latter.
+  # The broker's log directories (log.dirs), as this node sees them. The node uses them
+  # to flush the broker's files to disk with syncfs, so that it can truncate the Raft
+  # log soon afterwards. You do not need this setting if the node can read the
+  # directories at the paths that the broker reports. If the directories are unknown,
+  # the node waits for trust_after instead. It also does so if they do not contain the
+  # broker's partitions, which lockstep status reports.
   log_dirs: []
 
-  # If the node cannot flush the broker's files: how long after the broker's
-  # acknowledgement they count as on disk. 0s means a minute, or longer if the
-  # kernel writes back later. Otherwise at least 1s.
+  # If the node cannot flush the broker's files, it assumes that a record is on disk
+  # this long after the broker acknowledged it. 0s means one minute, or longer if the
+  # kernel's writeback delay is longer. Any other value must be at least 1s.
   trust_after: 0s
 
-  # How long a node of a cluster waits for its broker at start, at most 1h. The broker's
-  # records show whether data_dir was rolled back to an older state. The node does not
-  # vote while it waits, and then starts without that check. Set it where node and
-  # broker start together, as in a pod.
+  # How long a cluster member waits for its broker at startup, at most 1h. The node uses
+  # the broker's records to detect that data_dir was rolled back to an older state. It
+  # does not vote while it waits, and after the timeout it starts without the check. Set
+  # this where the node and its broker start together, as in a pod.
   wait_at_start: 0s
 
 raft:
   # Where this node accepts its peers, as host:port. Default: raft.advertise.
   listen: 127.0.0.1:7400
 
-  # The address that the other nodes dial. Default: this node's address in
-  # raft.peers. If set, it must be the same. Names are resolved at every dial;
-  # while that fails, their last addresses are dialled.
+  # The address that the other nodes dial. It defaults to this node's address in
+  # raft.peers, and must match that address if set. Names are resolved at every dial.
+  # While DNS fails, the last known addresses are used.
   advertise: 127.0.0.1:7400
 
-  # The nodes of the cluster, the same list on each node that starts it. Required. A
-  # node that is added later (lockstep members add) lists itself and at least one
-  # running node, from which it learns the others.
+  # The nodes of the cluster. Required. All nodes that bootstrap the cluster must have
+  # the same list. A node that is added later (lockstep members add) lists itself and at
+  # least one running node, from which it learns the others.
   peers:
     - {id: 1, address: 127.0.0.1:7400}
     - {id: 2, address: 127.0.0.1:7401}
     - {id: 3, address: 127.0.0.1:7402}
 
-  # The ids of the nodes that start the cluster, such as [1, 2, 3], the same on all
-  # nodes. Every other node only joins, after lockstep members add, so raft.peers may
-  # grow. Empty means all of raft.peers. No new cluster starts while a node's broker has
-  # topics of an earlier one, unless the file new-cluster is in data_dir.
+  # The ids of the nodes that may bootstrap a new cluster, such as [1, 2, 3]. Set the
+  # same list on all nodes. Empty means all of raft.peers. All other nodes only join,
+  # after lockstep members add, so you can add them to raft.peers safely. A new cluster
+  # does not start while a node's broker has topics of an earlier cluster, unless
+  # data_dir contains the file new-cluster.
   founders: []
 
-  # This node joins an existing cluster and never starts a new one. Set it on
-  # nodes that are added or replaced.
+  # Makes this node join an existing cluster, and never bootstrap a new one. Set it on
+  # nodes that you add or replace.
   join: false
 
   # Who must respond without state before empty nodes start a cluster. majority: most of
@@ -241,33 +250,35 @@ raft:
   # so more of them help only with large batches.
   groups: 3
 
-  # The store of the Raft log: wal (two to three times as fast, newer) or boltdb
-  # (older, more widely used). It cannot change once the node has data.
+  # The storage engine of the Raft log: wal (newer, and two to three times as fast) or
+  # boltdb (older, and more widely used). It cannot change once the node has data.
   log_store: wal
 
-  # How long a follower waits for a silent leader before it starts an election. A
-  # new leader takes one to three times as long. If a leader's process has ended,
-  # the others notice at once and replace it after a quarter of this time, at
-  # most 250ms. While nodes differ, heartbeats follow the shorter timeout.
+  # How long a follower waits without hearing from the leader before it starts an
+  # election. A failover takes one to three times this long. If the leader's process
+  # exits, the other nodes notice at once, and replace it after a quarter of this time,
+  # at most 250ms. While nodes have different values, heartbeats follow the shorter
+  # timeout.
   heartbeat_timeout: 500ms
 
-  # How long a candidate waits before it tries again; at least heartbeat_timeout.
-  # On slow disks the nodes wait longer by themselves.
+  # How long a candidate waits before it starts another election. It must be at least
+  # heartbeat_timeout. On slow disks, the nodes extend it automatically.
   election_timeout: 500ms
 
-  # How long a leader without contact to a majority still leads. At most
-  # heartbeat_timeout, and more than a fifth of it, because heartbeats are up to
-  # that far apart.
+  # How long a leader may be without contact to a majority before it steps down. It must
+  # be at most heartbeat_timeout. It must also be more than a fifth of
+  # heartbeat_timeout, which is the longest interval between heartbeats.
   leader_lease_timeout: 400ms
 
-  # How long an idle leader waits before it sends its followers the commit index.
-  # A longer time costs less when idle.
+  # How long an idle leader waits before it sends the commit index to its followers. A
+  # longer time reduces the load of an idle cluster.
   commit_timeout: 50ms
 
-  # The most log entries in one AppendEntries, 1 to 1024. With 0, only its size is
-  # limited: to 4 MiB, or one larger entry. The memory budget then counts as many
-  # entries of the largest size as fit, at most 64. With the other defaults, that is 8
-  # for three nodes and 3 Raft groups, and 3 for 8 Raft groups.
+  # The maximum number of log entries in one AppendEntries request, 1 to 1024. With 0,
+  # only the request's size is limited: to 4 MiB, or to one larger entry. For
+  # limits.memory_budget, 0 counts as the number of maximum-size entries that fit into
+  # the budget, at most 64. With three nodes and the other defaults, that number is 8
+  # for 3 Raft groups, and 3 for 8 Raft groups.
   max_append_entries: 0
 
   # How many uncommitted entries a Raft leader may have in flight, 1 to 1024.
@@ -277,72 +288,74 @@ raft:
   # max_entry_bytes if that is less.
   batch_bytes: 1MiB
 
-  # The largest log entry, at most 30MiB. A larger batch is refused with
-  # MESSAGE_TOO_LARGE. 0 counts as 8MiB, but lets a larger batch take the place of
-  # several entries, if all brokers take it: 30MiB with the other defaults.
+  # The maximum size of a log entry, at most 30MiB. A larger batch is refused with
+  # MESSAGE_TOO_LARGE. 0 means 8MiB, except that a larger batch may take the place of
+  # several entries if all brokers accept it. With the other defaults, such a batch can
+  # have up to 30MiB.
   max_entry_bytes: 0
 
   # The size of one file of the wal log store. Each Raft group preallocates it.
   # At least max_entry_bytes, at most 1GiB.
   segment_bytes: 32MiB
 
-  # How long one write to the Raft log may take; 0 is no limit. If the disk hangs
-  # longer, the node closes its Raft connections and stops. You seldom need it: a
-  # leader whose disk stalls for a second yields to the others if theirs work, and
-  # the node goes on when its disk does.
+  # The timeout for one write to the Raft log; 0 means no limit. If the disk hangs for
+  # longer, the node closes its Raft connections and stops. You seldom need this
+  # setting: a leader whose disk stalls for a second steps down if the other nodes'
+  # disks work, and the node resumes when its disk recovers.
   store_timeout: 0s
 
-  # A Raft group takes a snapshot whenever it has applied this much more log, or 20,000
-  # entries (more if its state is large). Snapshots are small at any data size. After
-  # each one, older log can be deleted.
+  # A Raft group takes a snapshot each time it has applied this many bytes of log, or
+  # 20,000 entries (more if its state is large). Snapshots stay small regardless of the
+  # amount of data. After each snapshot, older log entries can be deleted.
   snapshot_bytes: 64MiB
 
-  # How much log all Raft groups together keep for followers that lag, though
-  # this node no longer needs it. A follower that is further behind copies from
+  # How much log this node keeps for lagging followers after it no longer needs the log
+  # itself, in total for all Raft groups. A follower that is further behind copies from
   # another node's broker.
   log_retain_bytes: 512MiB
 
-  # How much log all Raft groups together may retain that is not yet durable on this
-  # node's broker. Above this limit the node flushes. If that does not help, it slows
-  # the producers of Raft groups that it leads, or that have no majority without it. If
-  # its broker is down, or slow while it follows, it discards the log once a majority of
-  # the other nodes has the data, and later copies from another node's broker. At least
-  # log_retain_bytes and snapshot_bytes.
+  # The limit on log entries that are not yet durable on this node's broker, in total
+  # for all Raft groups. It must be at least log_retain_bytes and snapshot_bytes. Above
+  # the limit, the node flushes the broker's files. If flushing does not help, the node
+  # throttles producers in the Raft groups that it leads or that have no majority
+  # without it. If its broker is down, or is slow while the node is a follower, the node
+  # discards the log once a majority of the other nodes has the data. It later copies
+  # the records from another node's broker.
   #
-  # With a witness, every node keeps the log until it is durable on all brokers,
-  # and producers wait at the smallest limit that any node has.
+  # With a witness, every node keeps the log until it is durable on all brokers, and
+  # producers are blocked at the smallest limit of any node.
   log_limit_bytes: 4GiB
 
-  # A record leaves this node's Raft logs within this time after it was written, also
-  # if the logs are smaller than log_retain_bytes. While a broker is down or lacks
-  # records, the logs are trimmed only by size.
+  # A record is removed from this node's Raft logs within this time after it was
+  # written, even if the logs are smaller than log_retain_bytes. While a broker is down
+  # or behind, the logs are trimmed only by size.
   log_max_age: 24h
 
-  # Only with a witness: at log_limit_bytes, stop waiting for a broker that is down or
-  # behind, as lockstep members excuse does. Producers then go on, and new records have
-  # one copy until that broker has caught up. Set the same value on every node.
+  # In a cluster with a witness: when the logs reach log_limit_bytes, stop waiting for a
+  # broker that is down or behind, as lockstep members excuse does. Producers then
+  # continue, but new records have only one copy until the broker has caught up. Set the
+  # same value on every node.
   excuse_at_limit: false
 
-  # How long a node must have been healthy again before it gets back its
-  # leaderships. Its broker must also have caught up. A node that keeps failing
-  # waits longer.
+  # How long a node must be healthy before leadership returns to it. Its broker must
+  # also have caught up. A node that keeps failing waits longer.
   leader_rebalance_delay: 10s
 
-  # After this time without contact to any other node, a member is removed from the
-  # cluster permanently, as by lockstep members remove and under the same conditions: a
-  # majority of the others must be healthy, and their brokers must have all records and
-  # reject no batch. 0s means never; otherwise 10m to 8760h. The leader of Raft group 0
-  # counts the time, from the start of its leadership, and uses its own setting: set it
-  # on all nodes. A removed node returns with an empty data_dir, an empty broker and
-  # lockstep members add N --address.
+  # A member that has had no contact with any other node for this long is removed
+  # permanently. 0s means never; other values must be between 10m and 8760h. The
+  # conditions of lockstep members remove apply: a majority of the other nodes must be
+  # healthy, and their brokers must have all records and reject no batch. The leader of
+  # Raft group 0 measures the time from the start of its leadership and uses its own
+  # setting, so set it on all nodes. To return, a removed node needs an empty data_dir,
+  # an empty broker and lockstep members add N --address.
   reap_after: 0s
 
-  # Allow an internode port outside loopback without TLS. Whoever reaches that
-  # port can write to every topic: use it only in a closed network.
+  # Allows an internode port without TLS on an address other than loopback. Anyone who
+  # can reach the port can write to every topic, so use this only in a closed network.
   insecure: false
 
-  # Mutual TLS between the nodes, as PEM files: all three or none. Required
-  # outside loopback, unless raft.insecure is true.
+  # Mutual TLS between the nodes. Set all three PEM files or none. TLS is required on
+  # addresses other than loopback, unless raft.insecure is true.
   tls:
     # This node's certificate, with the DNS name lockstep-node-<node.id>. A
     # certificate without such a name must be valid for the host of
@@ -354,53 +367,56 @@ raft:
     ca_file: ""
 
 replication:
-  # On how many nodes lockstep rebalance places each Raft group, and so each
-  # partition: an odd number, 1 to 15, the same on all nodes. Before the first
-  # lockstep rebalance, every node holds everything.
+  # The number of nodes on which lockstep rebalance places each Raft group, and so each
+  # partition. It must be an odd number from 1 to 15, the same on all nodes. Before the
+  # first lockstep rebalance, every node holds all partitions.
   factor: 3
 
 recovery:
-  # How many bytes a second a node may copy from other nodes' brokers to catch its own
-  # broker up. 0: no limit. Either way a copy slows down while producers wait longer
-  # than usual. Incomplete partitions are not served.
+  # The maximum rate at which a node copies from other nodes' brokers when its own
+  # broker is behind. 0 means no limit. Regardless of this setting, a copy slows down
+  # while produce latency is higher than usual. The node does not serve a partition
+  # until its replica is complete.
   copy_bytes_per_second: 0
 
-  # How much of data_dir may hold the new records of partitions that the broker is
-  # still copying, for all Raft groups together. Above it, producers of those partitions
-  # may have to wait. 0: a quarter of the free space.
+  # How much space in data_dir may hold the new records of partitions that the broker is
+  # still copying, in total for all Raft groups. Above this limit, producers of those
+  # partitions may have to wait. 0 means a quarter of the free space.
   spool_bytes: 0
 
   # Whether the node writes a new replica as segment files into its broker's log
-  # directories (see broker.log_dirs), for the broker to load. That is faster than
-  # Produce, and takes no time for offsets whose records are gone. It needs Apache Kafka
-  # 3.9 to 4.4 in KRaft mode, and permission to create files there. Otherwise the node
-  # uses Produce, and status says why.
+  # directories (see broker.log_dirs), for the broker to load. This is faster than
+  # copying with Produce requests, and spends no time on offsets whose records were
+  # deleted. It needs Apache Kafka 3.9 to 4.4 in KRaft mode, and permission to create
+  # files in those directories. Otherwise the node uses Produce requests, and lockstep
+  # status shows why.
   write_segments: false
 
-  # How often the scrub begins to read each log of this node's broker, to compare
-  # it with the committed data. A pass takes longer if scrub_bytes_per_second is
-  # too low for that. 0s turns the scrub off.
+  # How often the node starts a scrub, which reads each log of its broker and compares
+  # it with the committed data. A pass takes longer than this interval if
+  # scrub_bytes_per_second is too low. 0s turns the scrub off.
   scrub_interval: 1h
 
-  # How many bytes a second the scrub may read. Rebuilds
-  # and exchanges scrub at the rate of copies instead.
+  # The maximum read rate of the scrub. A scrub for a rebuild or an exchange runs at the
+  # rate of copies instead.
   scrub_bytes_per_second: 8MiB
 
-  # What happens if this node's broker has a replica that differs from what was
-  # committed. auto: the node copies the topic again, as soon as a majority of the other
-  # nodes has scrubbed a complete one. manual: it waits for lockstep rebuild. The bad
-  # replica is not served either way.
+  # What happens if a replica on this node's broker differs from the committed log. With
+  # auto, the node copies the topic again as soon as a majority of the other nodes has
+  # scrubbed a complete replica. With manual, it waits for lockstep rebuild. In both
+  # cases, the bad replica is not served.
   rebuild: auto
 
-  # Before a rebuild, the node saves the records that no other broker has in data_dir. If
-  # all saved records together would take more than this, it waits for lockstep rebuild.
-  # With 0 it waits whenever there is such a record.
+  # The maximum total size of saved records. Before a rebuild, the node saves any
+  # records that only its own broker has in data_dir. If they would exceed this limit,
+  # the node waits for you to run lockstep rebuild. With 0, it waits whenever there is a
+  # record to save.
   save_bytes: 64MiB
 
-  # What happens if a member comes back with an empty data_dir. manual: it waits for
-  # lockstep members replace. auto: it takes its old place, if its broker has no topics,
-  # its address and role are the same, and all other members are healthy and have all
-  # records. Set the same on all nodes.
+  # What happens if a member returns with an empty data_dir. With manual, it waits for
+  # lockstep members replace. With auto, it takes its old place if its broker has no
+  # topics, its address and role are unchanged, and all other members are healthy and
+  # have all records. Set the same value on all nodes.
   replace: manual
 
 limits:
@@ -409,20 +425,21 @@ limits:
   # each batch. 0 means 100MiB, or max_inflight_bytes if that is less.
   max_frame_bytes: 0
 
-  # How many bytes of requests one connection may have in memory. A larger request
-  # is read when the connection has no other. 0 means 32MiB, or max_inflight_bytes
-  # if that is less.
+  # How many bytes of requests one connection may have in memory. A larger request is
+  # read once the connection has no other request in memory. 0 means 32MiB, or
+  # max_inflight_bytes if that is less.
   max_inflight_bytes_per_connection: 0
 
-  # How many bytes of requests all connections together may have in memory. Memory
-  # is taken as bytes arrive. If none is left, requests wait; an eighth is
-  # reserved for requests of up to 1MiB. 0 means 256MiB, or what fits into half of
-  # memory_budget; more than half if max_inflight_bytes_per_connection needs it.
+  # How many bytes of requests all connections together may have in memory. Memory is
+  # reserved as the bytes arrive, and requests wait if none is left. An eighth is kept
+  # for requests of up to 1MiB. 0 means 256MiB, or less if that does not fit into half
+  # of memory_budget. The default exceeds half of the budget only if
+  # max_inflight_bytes_per_connection requires it.
   max_inflight_bytes: 0
 
-  # How many client connections are accepted. All members of consumer groups
-  # connect to the same node. Most connections also need one to the broker.
-  # Fewer are accepted if the limit of open files is too low for them.
+  # The maximum number of client connections to this node. The node accepts fewer if its
+  # limit of open files is too low. Most client connections also need a connection to
+  # the broker. All members of all consumer groups connect to one node, the coordinator.
   max_connections: 16384
 
   # A connection without requests for this long is closed.
@@ -433,12 +450,13 @@ limits:
   # that time.
   partial_request_timeout: 30s
 
-  # The most memory that the clients' requests and Raft's replication may take
-  # together: max_inflight_bytes plus raft.groups x followers x 2 x max_append_entries
-  # x max_entry_bytes. Settings that do not fit are refused at start. Replication
-  # needs that much only if nodes catch up on entries of the largest size.
-  # Consumers' fetch sessions may take a sixteenth of this size, copies from other
-  # brokers an eighth, and the replicated state half, with a third for assignments.
+  # The maximum memory for client requests and Raft replication together:
+  # max_inflight_bytes plus raft.groups x followers x 2 x max_append_entries x
+  # max_entry_bytes. The node refuses to start if these settings exceed the budget.
+  # Replication uses its full share only while nodes catch up on maximum-size entries.
+  # The budget also sets other limits: fetch sessions may use a sixteenth of it, copies
+  # from other brokers an eighth, and the replicated state half, with a third for
+  # assignments.
   memory_budget: 1GiB
 
 topics:
@@ -446,82 +464,89 @@ topics:
   # brokers' own auto.create.topics.enable must be false, and is not used.
   auto_create_topics_enable: true
 
-  # How many partitions a new topic has if its creator does not say. 0 means the
-  # brokers' own num.partitions.
+  # The number of partitions of a new topic if the client does not specify one. 0 means
+  # the brokers' own num.partitions.
   num_partitions: 0
 
-  # The largest record batch of topics without their own limit. It must fit into
-  # raft.max_entry_bytes and limits.max_frame_bytes. At 1048588, the default, the
-  # brokers' own message.max.bytes applies.
+  # The maximum size of a record batch in topics that set no limit of their own. It must
+  # fit into raft.max_entry_bytes and limits.max_frame_bytes. With the default of
+  # 1048588, the brokers' own message.max.bytes applies.
   max_message_bytes: 1048588
 
-  # How often the leaders look for records that retention.ms or retention.bytes delete.
-  # 0s means the brokers' log.retention.check.interval.ms, which is 5 minutes by
-  # default.
+  # How often the leaders check for records to delete under retention.ms or
+  # retention.bytes. 0s means the brokers' log.retention.check.interval.ms, which is 5
+  # minutes by default.
   retention_check_interval: 0s
 
-  # What happens to topics that the brokers held before Lockstep. ask: nothing,
-  # until the operator adopts them with the adopt command. auto: the cluster
-  # adopts topics that only one broker has, or that several have with the same
-  # records, once nothing was written to them for some seconds. All brokers must
-  # be up. Different copies always wait for the operator. all: for a node that
-  # takes the place of a broker whose clients keep running, and is the only one
-  # in raft.founders. At its first start it aborts the broker's open transactions,
-  # and adopts all topics, offsets, producers, ACLs and quotas before it serves a
-  # client. No client may reach the broker directly. Afterwards it is as auto.
+  # What happens to topics that the brokers had before Lockstep: ask, auto or all. With
+  # ask, nothing happens until you run lockstep adopt. With auto, the cluster adopts a
+  # topic once all brokers are up and nothing has been written to it for a few seconds.
+  # If several brokers have the topic with different records, you must still choose a
+  # copy.
+  #
+  # Use all to migrate a broker while its clients keep running. The node must be the
+  # only one in raft.founders, and no client may reach the broker directly. At its first
+  # start, the node aborts the broker's open transactions, and adopts all topics,
+  # offsets, producers, ACLs and quotas before it serves any client. After the first
+  # start, all behaves like auto.
   adopt: ask
 
 groups:
-  # How long a consumer group's committed offsets are kept after its last member
-  # left (Kafka: offsets.retention.minutes). Offsets expire only when the leader
-  # of Raft group 0 and a majority of the nodes allow it, so set the same on all.
+  # How long a consumer group's committed offsets are kept after its last member has
+  # left (Kafka: offsets.retention.minutes). Offsets expire only when the leader of Raft
+  # group 0 and a majority of the nodes allow it, so set the same value on all nodes.
   offsets_retention: 168h
 
 transactions:
-  # Whether this node offers transactions. The cluster accepts them only if all nodes
-  # do. The node then sets transaction.partition.verification.enable=false on its
-  # broker. With false it leaves that setting alone.
+  # Whether this node supports transactions. The cluster accepts transactions only if
+  # they are enabled on all nodes. With true, the node sets
+  # transaction.partition.verification.enable=false on its broker. With false, it leaves
+  # that setting unchanged.
   enabled: true
 
-  # How many transactional ids the cluster remembers. Above that it forgets the
-  # longest unused, but none with an open transaction. It does so only when the
-  # leader of Raft group 0 and a majority of the nodes allow it, so set the same on all.
+  # How many transactional ids the cluster remembers. Above this limit, it forgets the
+  # least recently used ids, except those with an open transaction. An id is forgotten
+  # only when the leader of Raft group 0 and a majority of the nodes allow it, so set
+  # the same value on all nodes.
   max_ids: 100000
 
 backup:
-  # Where the continuous backup goes: a directory that exists, or s3://BUCKET/PREFIX.
-  # Of the nodes that have it, the healthy one with the lowest id uploads, and the
-  # next if that cannot reach it. So set a bucket or a shared directory on all nodes,
-  # and a local directory on one. The backup then takes 64MiB of limits.memory_budget.
-  # Empty: there is no backup.
+  # The destination of the continuous backup: an existing directory, or
+  # s3://BUCKET/PREFIX. Empty turns the backup off. Among the nodes with this setting,
+  # the healthy node with the lowest id uploads. If it cannot reach the destination, the
+  # next node takes over. Set a bucket or a shared directory on all nodes, but a local
+  # directory on only one. The backup uses 64MiB of limits.memory_budget.
   to: ""
 
-  # A file with the key that encrypts the backup: the same on every node. Required;
-  # none stands for a backup that is not encrypted. `openssl rand -hex 32` makes a
-  # key. Keep a copy elsewhere: without it nothing can be restored. Of several keys,
-  # one on each line, the first encrypts and any decrypts.
+  # A file with the key that encrypts the backup, the same on every node. Required with
+  # backup.to; write none for an unencrypted backup. Create a key with `openssl rand
+  # -hex 32`, and keep a copy outside the cluster, because nothing can be restored
+  # without it. If the file has several keys, one per line, the first encrypts and all
+  # of them can decrypt.
   key_file: ""
 
-  # The time between two restore points. With 0 the node only reads the backup, as for a
-  # trial restore.
+  # The time between two restore points. With 0, the node only reads the backup, for
+  # example for a trial restore.
   interval: 10s
 
-  # How far back the restore points reach, at least. Everything is uploaded again once
-  # in this time. The backup holds two or three full copies, and the writes of up to
-  # twice this time.
+  # The minimum time for which restore points are kept. A new full copy is uploaded once
+  # per period, so the backup holds two or three full copies, and the writes of up to
+  # two periods.
   keep: 168h
 
-  # How fast a full copy is read from the brokers, and how fast the backup is read back
-  # for its daily verification. 0: no limit for the copy, and 32MiB for reading back.
-  # A verification that would take over 20 hours runs faster, to keep up with the uploads.
+  # The maximum rate at which a full copy is read from the brokers, and at which the
+  # backup is read back for its daily verification. 0 means no limit for the copy, and
+  # 32MiB for the verification. A verification that would take over 20 hours runs
+  # faster, to keep up with the uploads.
   bytes_per_second: 32MiB
 
   s3:
-    # The URL of another store than Amazon's, such as https://s3.example.
+    # The URL of an S3-compatible store other than Amazon S3, such as
+    # https://s3.example.
     endpoint: ""
     # The bucket's region. Empty: us-east-1, which most other stores accept.
     region: ""
-    # With an endpoint: put the bucket into the host name, and not into the path.
+    # With an endpoint: put the bucket's name into the host name instead of the path.
     virtual_host: false
     # A file with the lines aws_access_key_id = ... and aws_secret_access_key = ..., as
     # in ~/.aws/credentials. A change takes effect within a minute. Default:
@@ -531,23 +556,26 @@ backup:
     role: false
 
 disk:
-  # How much of the broker's disks and of data_dir's must stay free. While half of the
-  # brokers have less, producers get the retriable KAFKA_STORAGE_ERROR. The default is
-  # capped at a tenth of a disk. Any other value is capped at half of a broker's disk,
-  # and a tenth of one that has only data_dir. Restores and copies onto a broker also
-  # wait for free space. 0 turns all that off.
+  # How much space must stay free on the broker's disks and on the disk of data_dir.
+  # While at least half of the brokers have less, producers get the retriable error
+  # KAFKA_STORAGE_ERROR. Restores and copies onto a broker also wait for free space. The
+  # default is capped at a tenth of a disk. Any other value is capped at half of a
+  # broker's disk, and at a tenth of a disk that holds only data_dir. 0 turns these
+  # checks off.
   reserve: 2GiB
 
-# How the log end offset is determined for consumers. leader: the partition's leader
-# responds alone, for a quarter of raft.heartbeat_timeout (at most 250ms) after a
-# majority last confirmed it. linearizable: a majority first confirms that it still
-# leads. That costs a round trip to another node whenever a consumer is at the end.
+# How the log end offset is determined for consumers: leader or linearizable. With
+# leader, the partition's leader responds on its own while it holds a read lease. The
+# lease lasts a quarter of raft.heartbeat_timeout (at most 250ms) after a majority last
+# confirmed the leader. With linearizable, a majority first confirms that the node is
+# still the leader. This costs a round trip to another node whenever a consumer is at
+# the end of the log.
 reads: leader
 
 admin:
-  # Where the node serves /livez, /readyz, /status and /metrics over HTTP, as
-  # host:port. Reading needs no authentication. Outside loopback, token_file, tls
-  # with ca_file, or insecure must be set.
+  # The address on which the node serves /livez, /readyz, /status and /metrics over
+  # HTTP, as host:port. Reading needs no authentication. On an address other than
+  # loopback, you must set token_file, tls with ca_file, or insecure.
   listen: 127.0.0.1:7501
 
   # A file with a token of at least 16 characters. Commands that change something
@@ -555,21 +583,21 @@ admin:
   # sent in plain HTTP.
   token_file: ""
 
-  # Allow changes without a token or a certificate outside loopback: use it only
-  # in a closed network.
+  # Allows changes without a token or a certificate on an address other than loopback.
+  # Use this only in a closed network.
   insecure: false
 
-  # HTTPS instead of plain HTTP, as PEM files. Commands need --admin-ca (or
-  # LOCKSTEP_ADMIN_CA). Set the same on all nodes. If the files are replaced, new
-  # connections use the new ones.
+  # PEM files that make the admin port use HTTPS instead of plain HTTP. Commands then
+  # need --admin-ca (or LOCKSTEP_ADMIN_CA). Configure all nodes alike. If the files are
+  # replaced, new connections use the new ones.
   tls:
     # The certificate, with its chain, valid for the host of --admin.
     cert_file: ""
     # The private key of cert_file, as a PEM file.
     key_file: ""
-    # The CAs that sign the certificates of clients that may change
-    # something (--admin-cert and --admin-key). With token_file, either is enough.
-    # Without ca_file, no certificate is requested.
+    # The CAs that sign the client certificates (--admin-cert and --admin-key) that
+    # authorize changes. If token_file is also set, either the token or a certificate is
+    # enough. Without ca_file, no certificate is requested.
     ca_file: ""
 
 log:

@@ -183,7 +183,7 @@ func formatList[T fmt.Stringer](list []T) string {
 
 func (c Config) validateBroker(p *problems) {
 	if c.Broker.BootstrapServer == "" {
-		p.missing("broker.bootstrap_server", "name the Kafka broker beside this node as host:port")
+		p.missing("broker.bootstrap_server", "name this node's Kafka broker as host:port")
 	} else {
 		p.address("broker.bootstrap_server", c.Broker.BootstrapServer)
 	}

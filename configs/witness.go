@@ -18,6 +18,7 @@ func (c Config) validateRole(p *problems) {
 		founders = []int32{c.Raft.Peers[0].ID}
 	}
 	if !c.Raft.Join && len(founders) == 1 && founders[0] == c.Node.ID {
-		p.add("node.witness", true, "this node alone would found the cluster, which then has no broker", "list the other nodes in raft.peers and raft.founders, or set raft.join: true")
+		p.add("node.witness", true, "this node alone would bootstrap the cluster, which then "+
+			"has no broker", "list the other nodes in raft.peers and raft.founders, or set raft.join: true")
 	}
 }

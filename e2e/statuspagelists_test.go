@@ -100,7 +100,7 @@ func TestStatusPageTakesTheToken(t *testing.T) {
 	w.waitText("#partitions", "2 of 2")
 
 	w.click("#forget")
-	w.waitText("#locked", "They need the admin token")
+	w.waitText("#locked", "These lists need the admin token")
 	w.unnoticed()
 
 	var kept int

@@ -61,7 +61,7 @@ func (c *Catalog) acceptLoss(l Loss) Result {
 	case n == nil || n.Witness || !n.BelongsInGroups():
 		return rejected(kerr.InvalidRequest.Code, "node %d has no broker in the cluster", l.Node)
 	case l.From < 0 || l.To < l.From:
-		return rejected(kerr.InvalidRequest.Code, "offsets from %d to below %d are no range", l.From, l.To)
+		return rejected(kerr.InvalidRequest.Code, "offsets from %d to below %d are not a valid range", l.From, l.To)
 	}
 	c.edit(c.Topics[l.TP.Topic], func(t *CatalogTopic) { t.Losses = append(withoutLoss(t.Losses, l.TP), l) })
 	return Result{}

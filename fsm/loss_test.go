@@ -17,7 +17,7 @@ func TestCatalogKeepsALossUntilItEnds(t *testing.T) {
 	before := mustJSON(c.Catalog.Topics[topic])
 	c.do("no such partition", KindAcceptLoss, Loss{TP: TP{Topic: topic, Partition: 2}, Node: 1})
 	c.do("no broker", KindAcceptLoss, Loss{TP: loss.TP, Node: 3})
-	c.do("no range", KindAcceptLoss, Loss{TP: loss.TP, Node: 1, From: 2, To: 1})
+	c.do("not a valid range", KindAcceptLoss, Loss{TP: loss.TP, Node: 1, From: 2, To: 1})
 	c.do("", KindAcceptLoss, loss)
 	larger := loss
 	larger.To++

@@ -22,28 +22,30 @@ func acceptLossCommand() *cobra.Command {
 	var discard bool
 	cmd := &cobra.Command{
 		Use:   "accept-loss [TOPIC/PARTITION:FIRST-LAST]...",
-		Short: "Give up records that no broker has, and serve the rest of their partitions",
-		Long: `Give up records that no broker has, and serve the rest of their partitions.
+		Short: "Accept the loss of records that no broker has, and serve their partitions again",
+		Long: `Accept the loss of records that no broker has, and serve the rest of their partitions again.
 
-Without arguments it changes nothing. It lists the partitions of which no node that is up has
-a complete replica, the offsets that none of them can supply, and the command that gives them
-up. That command is refused if other offsets would be lost by then, or if the broker of another
-node than that at --admin has more.
+Without arguments, the command changes nothing. It lists the partitions that have no complete
+replica on a running node, the offsets that would be lost, and the command that accepts the loss.
+The printed command is refused if the lost offsets have changed in the meantime, or if another
+broker has more records than the broker of the node at --admin.
 
-The offsets stay without records: consumers skip them, and none is given to another record.
-A replica that was copying is served at once. A quarantined one is served when another broker
-has copied its intact part, so replace the lost node next. That broker also gets what the Raft
-logs still have for it, so less may be lost.
+The lost offsets stay empty: consumers skip them, and they are never reused. A replica that was
+being copied is served at once. A quarantined replica is served after another broker has copied
+its intact part, so replace the lost node next. The new broker also gets the records that are
+still in the Raft logs, so you may lose fewer than listed.
 
-Records of these offsets that a running node still has in its Raft log are saved first, in the
+If a running node still has some of the lost records in its Raft log, they are first saved in the
 data_dir of the node at --admin. lockstep saved produce appends them to their partitions.
 
-This cannot be undone. If the node with the complete replica can return, start it instead. If
-only its data_dir is lost, its broker still has the records, and a new cluster can adopt them. If
-it returns afterwards, its replica is not served until lockstep rebuild has deleted those records.
+This cannot be undone. If the node with the complete replica can return, start it instead. If only
+its data_dir is lost, its broker still has the records, and a new cluster can adopt them. If the
+node returns after you have accepted the loss, its replica is not served until lockstep rebuild
+has deleted the records at the lost offsets.
 
-If a broker was started without its files, start it with them: they are served again. A backup
-may have the records too: lockstep restore --topic TOPIC --as NAME restores them beside the topic.`,
+If a broker was started without its data files, restart it with them, and its records are served
+again. A backup may also have the records: lockstep restore --topic TOPIC --as NAME restores them
+into a separate topic.`,
 		Example: `  lockstep accept-loss --admin kafka-2.example:7501
   lockstep accept-loss --admin kafka-2.example:7501 orders/0:1200-1299`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -64,8 +66,8 @@ may have the records too: lockstep restore --topic TOPIC --as NAME restores them
 			})
 		},
 	}
-	connectToOne(cmd, &addr, "the node whose broker has what is left")
-	cmd.Flags().BoolVar(&discard, "discard", false, "do not save the records that Raft logs still have")
+	connectToOne(cmd, &addr, "the node whose broker has the remaining records")
+	cmd.Flags().BoolVar(&discard, "discard", false, "do not save the lost records that are still in the Raft logs")
 	needsToken(cmd)
 	return cmd
 }
@@ -144,7 +146,8 @@ func acceptLosses(ctx context.Context, client *admin.Client, addr string, losses
 
 func printLastReplicas(w io.Writer, addr string, all []monitor.LastReplica) error {
 	if len(all) == 0 {
-		_, err := fmt.Fprintln(w, "this node knows of no partition without a complete replica; if lockstep status names one here, it is still being read: ask again")
+		_, err := fmt.Fprintln(w, "this node knows of no partition without a complete replica; if lockstep status reports one on this "+
+			"node, the replica is still being read: try again")
 		return err
 	}
 	slices.SortFunc(all, func(a, b monitor.LastReplica) int { return cmp.Or(cmp.Compare(a.Topic, b.Topic), a.TP.Compare(b.TP)) })
@@ -179,8 +182,8 @@ func printLastReplicas(w io.Writer, addr string, all []monitor.LastReplica) erro
 		return nil
 	}
 
-	_, err := fmt.Fprintf(w, "\nIf a broker was started without its files, start it with them: they are served again.\n"+
-		"A backup may have the records too: lockstep restore --topic TOPIC --as NAME restores them beside the topic.\n"+
-		"Nothing was changed. To give these offsets up for good:\n  lockstep accept-loss --admin %s -- %s\n", addr, strings.Join(open, " "))
+	_, err := fmt.Fprintf(w, "\nIf a broker was started without its files, restart it with them, and its records are served again.\nA "+
+		"backup may have the records too: lockstep restore --topic TOPIC --as NAME restores them into a separate topic.\nNothing was "+
+		"changed. To accept the permanent loss of these offsets:\n  lockstep accept-loss --admin %s -- %s\n", addr, strings.Join(open, " "))
 	return err
 }

@@ -25,21 +25,21 @@ func adoptCommand() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "adopt [TOPIC...]",
-		Short: "List the topics that brokers had before lockstep, or adopt them",
-		Long: `List the topics that brokers had before lockstep, or adopt them into the cluster.
+		Short: "List or adopt the topics that the brokers had before Lockstep",
+		Long: `List the topics that the brokers had before Lockstep, or adopt them into the cluster.
 
-Without arguments, the command lists them. An adopted topic keeps its records, offsets
-and settings. Brokers that lack the topic copy it. After that, clients must write only
-through lockstep.
+Without arguments, the command only lists the topics. An adopted topic keeps its records, offsets
+and settings, and is copied to the brokers that do not have it. From then on, clients must write
+to it only through Lockstep.
 
-If several brokers hold the same records under one name, all copies are used. If the
-records differ, choose the correct copy with --from. The other copies are kept aside,
-unchanged. Those brokers have no copy of the adopted topic until
-"lockstep rebuild TOPIC --force --admin THAT-NODE" deletes the old one; --discard deletes
-it at once. A majority of the nodes must be able to hold the topic.
+If several brokers have a topic with the same name and records, all copies are used. If the
+records differ, choose the correct copy with --from. The other copies are kept aside, unchanged.
+Their brokers get no replica of the adopted topic until you delete the old copy with "lockstep
+rebuild TOPIC --force --admin THAT-NODE", or at once with --discard. A majority of the nodes must
+be able to hold the topic.
 
-A topic may have committed and aborted transactions. One that is still open is an obstacle:
-let its producer end it, or abort it with --abort-open.`,
+A topic may contain committed and aborted transactions, but an open transaction blocks the
+adoption. Let its producer finish it, or abort it with --abort-open.`,
 		Example: `  lockstep adopt
   lockstep adopt orders --from 1`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -63,8 +63,8 @@ let its producer end it, or abort it with --abort-open.`,
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&all, "all", false, "adopt every topic that is not in conflict; a conflict is reported, with exit code 1")
-	cmd.Flags().Int32Var(&o.From, "from", 0, "node whose broker has the correct copy")
-	cmd.Flags().Int32SliceVar(&o.Discard, "discard", nil, "nodes whose brokers' differing copies are deleted")
+	cmd.Flags().Int32Var(&o.From, "from", 0, "id of the node whose broker has the correct copy")
+	cmd.Flags().Int32SliceVar(&o.Discard, "discard", nil, "ids of the nodes whose differing copies are to be deleted")
 	cmd.Flags().BoolVar(&o.AbortOpen, "abort-open", false, "abort the transactions that are open in the topics")
 	needsToken(cmd)
 	return cmd

@@ -18,9 +18,10 @@ func authorizerCommand() *cobra.Command {
 		Short: "Turn authorization on or off, one broker at a time",
 		Long: `Turn authorization on or off, one broker at a time.
 
-Once most brokers have an authorizer, the cluster requires it: a node whose broker has none
-serves no client. These commands let the brokers differ while you change authorizer.class.name
-in their files. They change no broker. Each of them cancels the other.`,
+Once most brokers have an authorizer, the cluster requires one on every broker: a node whose
+broker has no authorizer serves no clients. These commands allow the brokers to differ while you
+change authorizer.class.name in their configuration files. The commands do not change the brokers,
+and each one cancels the other.`,
 		Example: `  lockstep authorizer add`,
 		Args:    cobra.NoArgs,
 	}
@@ -34,8 +35,9 @@ func authorizerAddCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add",
 		Short: "Let all nodes serve until every broker has an authorizer",
-		Long: `Let all nodes serve until every broker has an authorizer. From then on the cluster requires it.
-Run this before you change the first broker. It changes nothing if an authorizer is required already.`,
+		Long: `Let all nodes keep serving until every broker has an authorizer. From then on, the cluster
+requires an authorizer. Run this command before you change the first broker. It has no effect if
+an authorizer is already required.`,
 		Example: `  lockstep authorizer add`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -46,7 +48,8 @@ Run this before you change the first broker. It changes nothing if an authorizer
 				}
 
 				printWarnings(cmd, warnings)
-				_, err = fmt.Fprintln(cmd.OutOrStdout(), "accepted: set authorizer.class.name on each broker that lacks it, and restart one at a time")
+				_, err = fmt.Fprintln(cmd.OutOrStdout(), "accepted: set authorizer.class.name on each broker that does not have it, and "+
+					"restart one at a time")
 				return err
 			})
 		},
@@ -62,10 +65,11 @@ func authorizerRemoveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove",
 		Short: "Stop requiring an authorizer",
-		Long: `Stop requiring an authorizer. A node whose broker has none serves clients at once, and through it
-every client may read, write and delete every topic. The cluster keeps its ACLs.
+		Long: `Stop requiring an authorizer. A node whose broker has no authorizer starts to serve clients at
+once, and any client can read, write and delete any topic through that node. The cluster keeps its
+ACLs.
 
-The command names those nodes, and asks first if its input is a terminal.`,
+The command lists the affected nodes. On a terminal, it asks for confirmation.`,
 		Example: `  lockstep authorizer remove`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

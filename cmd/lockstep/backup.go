@@ -37,10 +37,11 @@ func backupNowCommand() *cobra.Command {
 	var full bool
 	cmd := &cobra.Command{
 		Use:   "now",
-		Short: "Take a point, and wait until it is stored",
-		Long: `Take a point, and wait until it is stored. It has all that was acknowledged before the
-command began, and the store has listed every object that it needs. If nothing has changed since
-the last point, that one is named. lockstep backup verify also reads the objects.`,
+		Short: "Take a restore point, and wait until it is stored",
+		Long: `Take a restore point, and wait until it is stored. The point contains everything that was
+acknowledged before the command started. The command succeeds once the store lists every object
+that the point needs; to read the objects back, use lockstep backup verify. If nothing has changed
+since the last point, the command reports that point.`,
 		Example: `  lockstep backup now`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -58,7 +59,8 @@ the last point, that one is named. lockstep backup verify also reads the objects
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&full, "full", false, "upload everything again, as a new generation; use it after backup verify has found damage, or the directory was emptied")
+	cmd.Flags().BoolVar(&full, "full", false, "upload everything again as a new generation; use it if backup verify finds damage, or "+
+		"if the store was emptied")
 	needsToken(cmd)
 	return cmd
 }
@@ -106,7 +108,7 @@ func backupListCommand() *cobra.Command {
 	var topic, cluster string
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "Show the times that can be restored, and when a topic was deleted or configured",
+		Short: "List the restore points, and show when a topic was deleted or reconfigured",
 		Example: `  lockstep backup list
   lockstep backup list --topic orders`,
 		Args: cobra.NoArgs,
@@ -129,9 +131,9 @@ func backupListCommand() *cobra.Command {
 		},
 	}
 	f.add(cmd)
-	direct.add(cmd, "read the store that this configuration file names, without a node")
-	cmd.Flags().StringVar(&topic, "topic", "", "also read every point for this topic")
-	cmd.Flags().StringVar(&cluster, "cluster", "", "the cluster of --topic, if the store has several")
+	direct.add(cmd, "read the store named in this configuration file directly, without asking a node")
+	cmd.Flags().StringVar(&topic, "topic", "", "also read every restore point, and show the history of this topic")
+	cmd.Flags().StringVar(&cluster, "cluster", "", "id of the cluster that --topic belongs to, if the store holds several clusters")
 	needsToken(cmd)
 	return cmd
 }
@@ -142,14 +144,15 @@ func backupVerifyCommand() *cobra.Command {
 	var maxAge time.Duration
 	cmd := &cobra.Command{
 		Use:   "verify",
-		Short: "Read the whole store, and check every object; needs no cluster",
-		Long: `Read the whole store, and check every object. The exit code is 1 if the newest complete point
-needs one that is missing or damaged, if it is older than --max-age, or if there is none. That
-holds for each cluster in the store. Damage that only older points have is named.
-A cluster that is idle stores a point every hour.
+		Short: "Read and check every object of the backup, without a running cluster",
+		Long: `Read the whole backup store, and check every object. A cluster in the store fails the check, with
+exit code 1, if it has no complete restore point, or if its newest complete point is older than
+--max-age or needs a missing or damaged object. Damage that affects only older points is reported,
+but does not fail the check. An idle cluster stores a point every hour.
 
-It needs no cluster, and only the settings under backup. Run it on another machine now and
-then: that shows that the key and the credentials outlive the cluster.`,
+The command needs only the backup settings, and no running cluster. Run it on another machine from
+time to time, to confirm that you would still have the key and the credentials after losing the
+cluster.`,
 		Example: `  lockstep backup verify --config /etc/lockstep/lockstep.yaml`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -172,9 +175,9 @@ then: that shows that the key and the credentials outlive the cluster.`,
 		},
 	}
 	outputFlag(cmd, &output)
-	direct.add(cmd, "a configuration file that names the store; default: that of this machine's node")
-	cmd.Flags().DurationVar(&maxAge, "max-age", 25*time.Hour, "the greatest age of the newest complete point; 0: any")
-	cmd.Flags().StringVar(&cluster, "cluster", "", "read only this cluster's backup, if the store has several")
+	direct.add(cmd, "a configuration file that names the store; default: the file of this machine's node")
+	cmd.Flags().DurationVar(&maxAge, "max-age", 25*time.Hour, "maximum age of the newest complete restore point; 0 means no limit")
+	cmd.Flags().StringVar(&cluster, "cluster", "", "verify only this cluster's backup, if the store holds several clusters")
 	return cmd
 }
 
@@ -202,7 +205,7 @@ func printBackup(w io.Writer, r *archive.Report) error {
 		fmt.Fprintln(w, "warning:", warning)
 	}
 	for _, name := range r.Foreign {
-		fmt.Fprintf(w, "warning: %.300q is no object of a backup, and is ignored\n", name)
+		fmt.Fprintf(w, "warning: %.300q is not part of a backup, and is ignored\n", name)
 	}
 	if r.Topic == nil {
 		return nil

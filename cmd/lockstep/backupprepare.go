@@ -11,11 +11,11 @@ import (
 // backupCommand without a subcommand runs backup prepare, for compatibility.
 func backupCommand() *cobra.Command {
 	cmd := prepareCommand()
-	cmd.Use, cmd.Short = "backup", "Take, list and verify points of the continuous backup"
-	cmd.Long = `Take, list and verify points of the continuous backup, which backup.to turns on.
-lockstep restore brings topics back from it.
+	cmd.Use, cmd.Short = "backup", "Take, list and verify restore points of the continuous backup"
+	cmd.Long = `Take, list and verify restore points of the continuous backup, which the setting backup.to turns
+on. To restore topics from the backup, use lockstep restore.
 
-Without a subcommand it does what lockstep backup prepare does, and stores nothing.`
+Without a subcommand, this command acts like lockstep backup prepare, and stores nothing.`
 	prepare := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		// The notice goes to standard error, because scripts read the output.
@@ -35,14 +35,14 @@ func prepareCommand() *cobra.Command {
 		Short: "Prepare the brokers for a backup of their directories, while the cluster keeps serving",
 		Long: `Prepare the brokers for a backup of their directories, while the cluster keeps serving.
 
-The brokers have the records. This command adds what only lockstep stores: the committed
-offsets of all consumer groups, and the retention of the topics. Clients may keep running.
-Within ten minutes, stop one node and its broker, copy the broker's directories, and start
-both again. One broker has every record, unless lockstep rebalance has placed Raft groups
+The brokers already have the records. This command writes to them what only Lockstep stores: the
+committed offsets of all consumer groups, and the retention settings of the topics. Clients may
+keep running. Within ten minutes, stop one node and its broker, copy the broker's directories, and
+start both again. Every broker has all records, unless lockstep rebalance has placed Raft groups
 on a subset of the nodes.
 
-The command copies no file itself, and no node leaves the cluster. lockstep backup now
-takes a point of the continuous backup instead, for which nothing is stopped.`,
+The command itself copies no files, and no node leaves the cluster. To take a restore point of the
+continuous backup instead, without stopping anything, use lockstep backup now.`,
 		Example: `  lockstep backup prepare`,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return handBack(cmd, &f, adopt.LeaveRequest{Backup: true}) },

@@ -41,8 +41,8 @@ func TestRestoreWithAGapAndAnEmptiedDirectory(t *testing.T) {
 	if err := os.Remove(lost); err != nil {
 		t.Fatal(err)
 	}
-	c.prints(2, restoreCommand, order, 1, `topic orders may lack the offsets 3 to 5 of partition 0`, `--accept-gaps`)
-	c.prints(2, restoreCommand, append(order, "--accept-gaps"), 0, `warning: topic orders may lack the offsets 3 to 5`)
+	c.prints(2, restoreCommand, order, 1, `topic orders may be missing the offsets 3 to 5 of partition 0`, `--accept-gaps`)
+	c.prints(2, restoreCommand, append(order, "--accept-gaps"), 0, `warning: topic orders may be missing the offsets 3 to 5`)
 	if got := c.offsetsOf(1, "back", want[len(want)-1]); len(got) != len(want) {
 		t.Errorf("the topic has %q", got)
 	}

@@ -39,10 +39,10 @@ func bundleCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bundle --out FILE",
 		Short: "Collect diagnostics of all reachable nodes in one archive",
-		Long: `Collect diagnostics of all reachable nodes in one archive (tar.gz): each node's status,
-metrics, partitions with their offsets, goroutines and newest log lines. With --config, the
-archive includes that file, without lines that may hold a secret. It contains names of topics
-and addresses, but no records.`,
+		Long: `Collect diagnostics of all reachable nodes in one archive (tar.gz): each node's status, metrics,
+partitions with their offsets, goroutines and newest log lines. With --config, the archive also
+includes the configuration file, without lines that may hold a secret. The archive contains topic
+names and addresses, but no records.`,
 		Example: `  lockstep bundle --out bundle.tar.gz --config /etc/lockstep/lockstep.yaml`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -62,7 +62,7 @@ and addresses, but no records.`,
 	}
 	f.output = outputTable
 	connectToAny(cmd, &f.addrs)
-	configFlag(cmd, "configuration file of this machine's node, to include")
+	configFlag(cmd, "configuration file of this machine's node, to include in the archive")
 	cmd.Flags().StringVar(&out, "out", "", "file to write, which must not exist yet")
 	return cmd
 }

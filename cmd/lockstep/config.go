@@ -35,11 +35,11 @@ func configCommand() *cobra.Command {
 		Use:   "config",
 		Short: "Print and check the configuration that serve would use",
 		Long: `Print and check the configuration that lockstep serve would use with the same flags and
-environment: each setting with its source and its value, and no secrets.
+environment. Each setting is shown with its value and its source. Secrets are not shown.
 
-It checks the values, the files with keys and certificates, and that data_dir is this node's.
-It exits with 1 if something is wrong. It needs no broker, asks no node and writes nothing.
-lockstep doctor also checks the broker, the machine and the network.`,
+The command checks the values, the key and certificate files, and that data_dir belongs to this
+node. The exit code is 1 if something is wrong. The command needs no broker, contacts no node and
+writes nothing. To check the broker, the machine and the network too, use lockstep doctor.`,
 		Example: `  sudo lockstep config --changed
   lockstep config --config new.yaml --set node.id=2 -o json`,
 		Args: cobra.NoArgs,
@@ -56,7 +56,7 @@ lockstep doctor also checks the broker, the machine and the network.`,
 	}
 
 	configFlag(cmd, ownFileUsage)
-	cmd.Flags().StringArrayVar(&sets, "set", nil, "set one key, as for serve (may be repeated)")
+	cmd.Flags().StringArrayVar(&sets, "set", nil, "override a setting, as for lockstep serve (may be repeated)")
 	cmd.Flags().BoolVar(&changed, "changed", false, "list only the settings from the file, the environment and --set")
 	outputFlag(cmd, &output)
 	return cmd
@@ -76,7 +76,8 @@ func checkConfig(cmd *cobra.Command, sets []string, onlyChanged bool) (configRep
 	}
 
 	if file, _ := configFile(cmd); file != effective.File {
-		report.Warnings = append(report.Warnings, file+" is not read, because the environment and --set are a whole configuration: name it with --config")
+		report.Warnings = append(report.Warnings, file+" is not read, because the environment and --set are a complete configuration: "+
+			"name it with --config")
 	}
 	for _, n := range effective.Config.Notices(os.Environ()) {
 		report.Warnings = append(report.Warnings, fmt.Sprintf("%s: %s; %s; %s", n.Key, n.What, n.Why, n.Next))

@@ -17,21 +17,23 @@ import (
 	"lockstep/internal/ops/setup"
 )
 
-const cutOffHelp = `Run the command that stops or restarts a broker for the move, while its clients are cut off.
+const cutOffHelp = `Run the command that stops or restarts a broker for the migration, while the broker's clients are
+cut off.
 
-Kafka 4.3 and later may acknowledge a commit during their shutdown without writing its markers,
-and the move could then lose that transaction. So this command drops the packets to the broker's
-ports, waits two seconds, and runs COMMAND. It lets the clients in again when the broker has
-closed those ports, and also if COMMAND fails or is interrupted. If this command is killed, its
-firewall rules expire within 20 seconds.
+During shutdown, Kafka 4.3 and later may acknowledge a transaction's commit without writing its
+markers, and the migration could then lose the transaction. To prevent this, cut-off drops all
+packets to the broker's ports, waits two seconds, and runs COMMAND. It removes its firewall rules
+when the broker has closed those ports, or when COMMAND fails or is interrupted. If cut-off itself
+is killed, the rules expire within 20 seconds.
 
-It needs root and nft, and for a broker in a container also nsenter. Without them it warns, and
-runs COMMAND all the same. Run lockstep doctor --cut-off first, which fails if that is not safe.`
+It needs root and nft, and also nsenter if the broker runs in a container. Without them, it prints
+a warning and runs COMMAND anyway. Run lockstep doctor --cut-off first, which fails if stopping
+the broker would be unsafe.`
 
 func cutOffCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "cut-off COMMAND...",
-		Short:   "Stop a broker for the move while its clients are cut off",
+		Short:   "Block a broker's clients while it is stopped for the migration",
 		Long:    cutOffHelp,
 		Example: "  sudo lockstep cut-off systemctl restart kafka",
 		Args:    cobra.MinimumNArgs(1),

@@ -38,7 +38,8 @@ func demoCommand() *cobra.Command {
 		},
 	}
 	cmd.AddCommand(killLeaderCommand(&cfg), demoRestoreCommand(&cfg))
-	cmd.PersistentFlags().StringVar(&cfg.Dir, "data-dir", demo.DefaultDir, "directory for all data; a demo continues with existing data")
+	cmd.PersistentFlags().StringVar(&cfg.Dir, "data-dir", demo.DefaultDir, "directory for all data; if it holds an earlier demo, that "+
+		"demo is resumed")
 	cmd.PersistentFlags().IntSliceVar(&cfg.KafkaPorts, "kafka-ports", []int{9092, 9093, 9094}, "ports of 127.0.0.1 for Kafka clients, one per node")
 	cmd.PersistentFlags().IntSliceVar(&cfg.AdminPorts, "admin-ports", []int{7501, 7502, 7503}, "ports of 127.0.0.1 for status and metrics, one per node")
 	cmd.PersistentFlags().BoolVar(&cfg.Witness, "witness", false, "node 3 is a witness: it votes, and has no broker and no port for Kafka clients")
@@ -53,13 +54,13 @@ func killLeaderCommand(of *demo.Config) *cobra.Command {
 		Short: "Kill a leader of the demo under load, and count lost records",
 		Long: `Kill a leader of the demo under load, and count lost records.
 
-The command writes numbered records through the proxies without interruption. It kills the
-node that leads partition 0, and its broker, with kill -9, and starts them again some seconds
-later. Then it reads every broker from the start, without the proxies, and looks for each
-acknowledged record. It writes with the client franz-go, and reads with sarama.
+The command continuously produces numbered records through the nodes. It kills the node that leads
+partition 0 and that node's broker with kill -9, and restarts them a few seconds later. Then it
+reads every broker directly, from the beginning, and looks for each acknowledged record. It
+produces with the franz-go client, and consumes with sarama.
 
-It uses the demo that runs in --data-dir. If none runs, it starts one. Exit code 1: records
-are lost, duplicated or out of order, or the command could not finish.`,
+It uses the demo that is running in --data-dir, or starts one. The exit code is 1 if records are
+lost, duplicated or out of order, or if the command could not finish.`,
 		Example: `  lockstep demo kill-leader --rate 2000`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -82,11 +83,11 @@ are lost, duplicated or out of order, or the command could not finish.`,
 func demoRestoreCommand(of *demo.Config) *cobra.Command {
 	return &cobra.Command{
 		Use:   "restore",
-		Short: "Delete a topic of the demo, and bring it back from the backup",
-		Long: `Delete a topic of the demo, and bring it back from the backup.
+		Short: "Delete a topic of the demo, and restore it from the backup",
+		Long: `Delete a topic of the demo, and restore it from the backup.
 
-The command writes a topic of its own, and reads it again in the end. It uses the demo that
-runs in --data-dir. If none runs, it starts one.`,
+The command creates and fills its own topic, and reads it back after the restore. It uses the demo
+that is running in --data-dir, or starts one.`,
 		Example: `  lockstep demo restore`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -20,35 +20,36 @@ import (
 // errFindings ends doctor with exit code 1. The output has the findings.
 var errFindings = errors.New("errors were found: follow the lines that begin with next, then run doctor again")
 
-const doctorHelp = `Check a node's environment, before it starts and while it runs: settings that are probably
-mistakes, the broker with its settings and quotas, topics from before lockstep, ways to bypass
-the proxy, disks and the duration of an fsync, names, peers, ports, limits and certificates,
-what a client without a login may do, ACLs that name a host, and SCRAM users.
-While the node runs, the doctor also checks whether the other nodes reach its advertised
-addresses, floating addresses, the bootstrap name, clocks, versions, and the node's own
-status. It changes nothing, but before the
-first start it tests the broker with topics whose names begin with lockstep-scratch, and
-deletes them.
-Each finding says what is wrong, why it matters and what to do. The exit code is 1 if there is
-an error, and 0 if there are only warnings.
+const doctorHelp = `Check a node's environment, before the node starts or while it runs. Each finding says what is
+wrong, why it matters and what to do. The exit code is 1 if there is an error, and 0 if there are
+only warnings.
 
-While the node runs, the doctor connects to every address that the cluster advertises, as an
-application would, and asks for Metadata. For a listener with TLS or SASL it needs the
-application's properties as --command-config. What it cannot try, it reports as not checked.
+The checks cover likely mistakes in the settings, the broker's settings and quotas, topics from
+before Lockstep, ways to bypass the node, disks and fsync latency, DNS names, peers, ports,
+limits, certificates, the rights of unauthenticated clients, ACLs that name a host, and SCRAM
+users.
 
-Before the first start the doctor only sees the topics of the node's own broker. With --brokers
-it also checks the other nodes' brokers, and reports conflicting topics.
+Before the node's first start, doctor tests the broker by creating and deleting topics whose names
+begin with lockstep-scratch. It changes nothing else. At that stage it sees only the topics of the
+node's own broker. With --brokers, it also checks the other nodes' brokers, and reports
+conflicting topics.
 
-On a witness it checks the disk, fsync, raft.log_limit_bytes and the round trip to the other
-nodes, and warns if one of them is on the same machine or in the same rack. It does not connect
-as an application there.
+While the node runs, doctor also checks floating addresses (virtual IPs), the bootstrap name,
+clocks, versions, the node's status, and whether the other nodes can reach the node's advertised
+addresses. It connects to every advertised address of the cluster as an application would, and
+sends a Metadata request. For a listener with TLS or SASL, pass the application's properties with
+--command-config. A check that cannot be run is reported as not checked.
 
-With topics.adopt: all, the broker may still run at the port that the node is to take. The doctor
-finds it there, reads every topic, and names what stands in the way of the move and how long
-clients will wait. It saves how far it has read in before-move.gz in data_dir, so that the next
-run and the node read only what is new. Run it again just before the broker's restart.
-On Kafka 4.3 and later it fails while transactional producers are active, unless you pass
---cut-off and lockstep cut-off can work on this machine.`
+On a witness, doctor checks the disk, fsync latency, raft.log_limit_bytes and the round-trip time
+to the other nodes. It warns if another node is on the same machine or in the same rack. It does
+not connect as an application.
+
+Before a migration (topics.adopt: all), the broker may still be listening on the port that the
+node will take over. Doctor finds the broker, reads every topic, and reports what blocks the
+migration and how long clients will wait. It saves its progress in the file before-move.gz in
+data_dir, so that the next run and the node read only new records. Run it again just before you
+restart the broker. On Kafka 4.3 and later, it fails while transactional producers are active,
+unless you pass --cut-off and lockstep cut-off can work on this machine.`
 
 func doctorCommand() *cobra.Command {
 	var output string
@@ -100,11 +101,13 @@ func doctorCommand() *cobra.Command {
 		},
 	}
 	configFlag(cmd, ownFileUsage)
-	cmd.Flags().StringArrayVar(&sets, "set", nil, "set one key, for example --set raft.groups=1 (may be repeated)")
+	cmd.Flags().StringArrayVar(&sets, "set", nil, "override a setting, for example --set raft.groups=1 (may be repeated)")
 	cmd.Flags().StringSliceVar(&others, "brokers", nil, "brokers of other nodes, for example 2=HOST:PORT,3=HOST:PORT, with the same credentials")
-	cmd.Flags().StringVar(&running.Addr, "broker", "", "HOST:PORT at which the broker still serves its clients, before the move")
-	cmd.Flags().StringVar(&running.CommandConfig, "command-config", "", "a client's TLS and login, as for Kafka's tools; before the move, those of a super user")
-	cmd.Flags().BoolVar(&running.WillCutOff, "cut-off", false, "before the move: the broker will be stopped by lockstep cut-off, as move.sh does")
+	cmd.Flags().StringVar(&running.Addr, "broker", "", "before the migration: the HOST:PORT at which the broker still serves its clients")
+	cmd.Flags().StringVar(&running.CommandConfig, "command-config", "", "client properties for TLS and SASL, as for Kafka's tools; "+
+		"before the migration, use a super user's")
+	cmd.Flags().BoolVar(&running.WillCutOff, "cut-off", false, "before the migration: assume that lockstep cut-off will stop the "+
+		"broker, as in move.sh")
 	outputFlag(cmd, &output)
 	return cmd
 }

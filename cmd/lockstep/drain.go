@@ -18,15 +18,18 @@ func drainCommand() *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "drain NODE",
-		Short: "Move all leadership off a node, and keep it off",
-		Long: `Move all leadership off a node, and keep it off until lockstep undrain, also across the node's
-restarts. Use it before you reboot a machine or upgrade its broker.
+		Short: "Transfer all leadership away from a node, for maintenance",
+		Long: `Transfer all leadership away from a node, for example before you reboot its machine or upgrade its
+broker. The node stays drained, even across restarts, until you run lockstep undrain.
 
-The node keeps its vote and its replicas. It leads only while no other node can, and for a
-moment after it has won an election. The exit code is 0 when the node may be stopped: other nodes
-lead everything, have complete replicas, and are a majority, and no node reports an obstacle to a
-restart, such as failing DNS. It is 1 after --wait. The node stays drained in both cases. A cluster
-of two needs both votes: there 0 says only that the broker may stop.`,
+A drained node keeps its vote and its replicas. It leads only if no other node can, or briefly
+after it wins an election.
+
+The exit code is 0 when it is safe to stop the node: the other nodes lead every Raft group, have
+complete replicas and form a majority, and no node reports a problem that would prevent a restart,
+such as failing DNS. The exit code is 1 if --wait expires first. In both cases the node stays
+drained. A cluster of two nodes needs both votes, so exit code 0 then means only that you may stop
+the broker.`,
 		Example: `  lockstep drain 2`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -46,14 +49,14 @@ of two needs both votes: there 0 says only that the broker may stop.`,
 				if err := awaitDrained(ctx, cmd, client, addr, id, wait); err != nil {
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %d is drained, and leads nothing; lockstep undrain %[1]d ends that\n", id)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %d is drained, and leads nothing; lockstep undrain %[1]d lets it lead again\n", id)
 				return err
 			})
 		},
 	}
 	f.add(cmd)
 	needsToken(cmd)
-	cmd.Flags().DurationVar(&wait, "wait", time.Minute, "how long the other nodes may take to lead everything")
+	cmd.Flags().DurationVar(&wait, "wait", time.Minute, "how long to wait for the other nodes to take over all leadership")
 	return cmd
 }
 
@@ -85,11 +88,12 @@ func undrainCommand() *cobra.Command {
 	return memberRequest(&cobra.Command{
 		Use:   "undrain NODE",
 		Short: "Let a drained node lead again",
-		Long: `Let a drained node lead again. It gets its Raft groups back when it has been healthy for
-raft.leader_rebalance_delay, and its broker has caught up.
+		Long: `Let a drained node lead again. Leadership returns to the node once it has been healthy for
+raft.leader_rebalance_delay and its broker has caught up.
 
-If the node was drained by lockstep exchange begin, this cancels the exchange. The command says
-so, and asks on a terminal. To complete an exchange, run lockstep exchange finish instead.`,
+If the node was drained by lockstep exchange begin, undraining it cancels the exchange. The
+command then prints a warning and, on a terminal, asks for confirmation. To complete an exchange,
+run lockstep exchange finish instead.`,
 		Example: `  lockstep undrain 2`,
 	}, admin.MemberUndrain, "accepted: node %d may lead again\n")
 }

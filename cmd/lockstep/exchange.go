@@ -24,13 +24,13 @@ const handOverWithin = time.Minute
 func exchangeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "exchange",
-		Short: "Replace a node's broker by an empty one of any kind, while clients continue",
-		Long: `Replace a node's broker by an empty one of any kind, while clients continue. That is the way off
-ZooKeeper, to another release, or to another make of broker.
+		Short: "Replace a node's broker with an empty one, while clients keep running",
+		Long: `Replace a node's broker with an empty one, while clients keep running. Use an exchange to migrate
+off ZooKeeper, to another Kafka release, or to another Kafka-compatible broker.
 
-On the node's machine: run exchange begin, stop the old broker, start an empty one at the same
-address, and run exchange finish. The node keeps running, and copies the records from the other
-brokers. Keep the old broker's files: they are the way back.`,
+On the node's machine, run lockstep exchange begin, stop the old broker, start an empty broker at
+the same address, and run lockstep exchange finish. The node keeps running, and copies the records
+from the other brokers. Keep the old broker's files, because you need them to roll back.`,
 		Example: `  lockstep exchange begin`,
 		Args:    cobra.NoArgs,
 	}
@@ -43,15 +43,16 @@ func exchangeBeginCommand() *cobra.Command {
 	cmd := step.command(&cobra.Command{
 		Use:   "begin",
 		Short: "Check that the other brokers have everything, and drain the node",
-		Long: `Check that the other brokers have everything that this node's broker has, and drain the node.
-The exit code is 0 when the broker may be stopped, and else 1. The command may be repeated.
+		Long: `Check that the other brokers have everything that this node's broker has, and drain the node. The
+exit code is 0 if it is safe to stop the broker, and 1 otherwise. You can repeat the command.
 
-All other members must be healthy, and none drained. Their nodes scrub their replicas, which
-takes as long as reading them if they have not done so lately. This broker must have no topic
-that is unadopted or quarantined, and no SCRAM user, ACL or quota that was not set through a
-node. Kafka cannot list its users before 2.7, or its quotas before 2.6: --leave-behind says that
-they are not needed. The other brokers' defaults for topics, such as log.retention.ms, must retain
-records at least as long as now.`,
+All other members must be healthy and not drained. They scrub their replicas unless they have done
+so recently, which takes as long as reading all the data. The default topic settings of their
+brokers, such as log.retention.ms, must retain records at least as long as the current ones.
+
+This node's broker must have no unadopted or quarantined topics, and no SCRAM users, ACLs or
+quotas that were set directly on the broker. Kafka cannot list users before 2.7, or quotas before
+2.6. With such a broker, pass --leave-behind to confirm that you do not need them.`,
 		Example: `  lockstep exchange begin
   lockstep exchange begin --leave-behind users,quotas`,
 	}, 30*time.Second, "how long to wait for the other brokers")
@@ -64,11 +65,13 @@ func exchangeFinishCommand() *cobra.Command {
 	return step.command(&cobra.Command{
 		Use:   "finish",
 		Short: "Wait until the new broker has everything, and undrain the node",
-		Long: `Wait until the new broker has scrubbed replicas of everything, and the cluster's SCRAM users, ACLs
-and quotas. Then undrain the node. The exit code is 1 if the old broker still runs, or after
---wait. The node then stays drained and goes on copying, and the command may be repeated.`,
+		Long: `Wait until the new broker has a scrubbed copy of every replica, and the cluster's SCRAM users,
+ACLs and quotas. Then undrain the node.
+
+The exit code is 1 if the old broker is still running, or if --wait expires. The node then stays
+drained and keeps copying, and you can repeat the command.`,
 		Example: `  lockstep exchange finish`,
-	}, 24*time.Hour, "how long the new broker may take to start and to be filled")
+	}, 24*time.Hour, "how long to wait for the new broker to start and catch up")
 }
 
 // exchangeStep is one run of begin or finish.
@@ -94,7 +97,7 @@ func (s *exchangeStep) command(cmd *cobra.Command, wait time.Duration, waitUsage
 	}
 	connectToOne(cmd, &s.addr, "the node whose broker is exchanged")
 	needsToken(cmd)
-	cmd.Flags().DurationVar(&s.wait, "wait", wait, waitUsage+"; if not given, it counts from the last progress")
+	cmd.Flags().DurationVar(&s.wait, "wait", wait, waitUsage+"; by default, the timeout restarts whenever there is progress")
 	return cmd
 }
 

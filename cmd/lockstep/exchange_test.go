@@ -165,7 +165,7 @@ func TestExchangeIsRefusedWhileOnlyThisBrokerHasSomething(t *testing.T) {
 func TestExchangeNeedsANodeWithABrokerAndTheRoute(t *testing.T) {
 	for status, want := range map[string]string{
 		`{"node_id": 3, "nodes": [{"id": 3, "witness": true}]}`: "node 3 is a witness",
-		`{"node_id": 1, "nodes": [{"id": 1}]}`:                  "a release without lockstep exchange",
+		`{"node_id": 1, "nodes": [{"id": 1}]}`:                  "a release that does not have lockstep exchange",
 	} {
 		mux := http.NewServeMux()
 		mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(status)) })

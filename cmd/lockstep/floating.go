@@ -13,13 +13,14 @@ func floatingCommand() *cobra.Command {
 	var sets []string
 	cmd := &cobra.Command{
 		Use:   "floating",
-		Short: "Hold the floating addresses that this machine's node asks for",
-		Long: `Hold the floating addresses that this machine's node asks for, until SIGTERM or an interrupt.
-The package's systemd unit lockstep-floating runs this command.
+		Short: "Manage the floating addresses (virtual IPs) of this machine's node",
+		Long: `Add and remove floating addresses (virtual IPs) on this machine as its node requests them, until
+SIGTERM or an interrupt. The package's systemd unit lockstep-floating runs this command.
 
-It needs CAP_NET_ADMIN and CAP_NET_RAW, so that the node needs neither. It touches only the
-addresses in floating.addresses, and takes none to which another machine responds. When it stops,
-it leaves the node's own address on the machine only if the node still runs.`,
+The command needs CAP_NET_ADMIN and CAP_NET_RAW, so that the node itself can run without them. It
+manages only the addresses in floating.addresses, and never takes an address on which another
+machine responds. When it stops, it leaves the node's own address in place only if the node is
+still running.`,
 		Example: `  lockstep floating --config /etc/lockstep/lockstep.yaml`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -47,7 +48,7 @@ it leaves the node's own address on the machine only if the node still runs.`,
 		},
 	}
 	configFlag(cmd, ownFileUsage)
-	cmd.Flags().StringArrayVar(&sets, "set", nil, "set one key, for example --set log.level=debug (may be repeated)")
+	cmd.Flags().StringArrayVar(&sets, "set", nil, "override a setting, for example --set log.level=debug (may be repeated)")
 	return cmd
 }
 

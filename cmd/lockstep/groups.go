@@ -22,7 +22,7 @@ func groupsCommand() *cobra.Command {
 		Long: `List the consumer, share and streams groups with their state, members and lag. With GROUP,
 also list its members and partitions.
 
-The lag is the one that Kafka's tools show. A partition without a committed offset has none.
+Lag is calculated as in Kafka's tools. A partition without a committed offset has no lag.
 "?" means unknown, and "-" means none. If the cluster has ACLs or logins, the command needs
 the admin token. For Raft groups, see lockstep status.`,
 		Example: `  lockstep groups

@@ -24,19 +24,20 @@ func initCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init NAME... [--witness NAME]",
 		Short: "Write the configuration, certificates and keys for each machine of a cluster",
-		Long: `Write a folder for each machine, with its configuration, certificates, token and keys, and
-print the next steps. NAME is the DNS name or IP address by which nodes and clients reach a
-machine. The nodes get the ids 1, 2, 3 in this order.
+		Long: `Write a folder for each machine, with its configuration, certificates, token and keys, and print
+the next steps. NAME is the DNS name or IP address at which nodes and clients reach a machine. The
+nodes get the ids 1, 2, 3 in the order of the names.
 
-The first name is the machine of the broker in service. Run the command there. It reads that
-broker, so that clients find the same ports, cluster id, security and defaults for new topics.
-With --new there is no such broker, and all nodes found an empty cluster.
+The first name must be the machine of your existing broker. Run the command on that machine. It
+reads the broker's configuration, so that clients find the same ports, cluster id, security
+settings and topic defaults after the migration. If you have no broker yet, pass --new, and the
+nodes bootstrap an empty cluster.
 
-If the broker runs in a container, name its Compose file in --broker-config. Each folder then
-has a Compose file too: an override for the first machine, and a whole one for the others.
+If the broker runs in a container, pass its Compose file as --broker-config. Each folder then also
+has a Compose file: an override for the first machine, and a complete file for the others.
 
-It only writes --dir, which must be new or empty. That directory also has the key of the
-cluster's CA: keep it, on none of the machines.`,
+The command writes only to --dir, which must be new or empty. The directory also holds the private
+key of the cluster's CA. Keep it safe, and not on any of the cluster's machines.`,
 		Example: `  lockstep init kafka-1.example kafka-2.example kafka-3.example --broker-config /etc/kafka/server.properties
   lockstep init kafka-1.example kafka-2.example kafka-3.example --broker-config compose.yaml
   lockstep init --new kafka-1.example kafka-2.example --witness small.example`,
@@ -71,23 +72,28 @@ cluster's CA: keep it, on none of the machines.`,
 func initFlags(cmd *cobra.Command, o *setup.Options, source *setup.Source) {
 	f := cmd.Flags()
 	f.StringVar(&o.Dir, "dir", operatorDir, "the directory to write")
-	f.StringVar(&o.Witness, "witness", "", "a machine without a broker that only votes")
-	f.BoolVar(&o.New, "new", false, "no broker is in service; --broker-config is then a pattern for all brokers")
+	f.StringVar(&o.Witness, "witness", "", "name of a machine for a witness, which votes but has no broker")
+	f.BoolVar(&o.New, "new", false, "create a new cluster without an existing broker; --broker-config is then a template for all brokers")
 	f.StringVar(&source.File, "broker-config", "", "the broker's server.properties, its Compose file, or the output of docker inspect; needed if it has users or keystores")
-	f.StringVar(&source.Kind, "broker-kind", "", "what the broker is: "+strings.Join(setup.BrokerKinds(), ", ")+"; default: what its file or its responses show")
+	f.StringVar(&source.Kind, "broker-kind", "", "the kind of broker: "+strings.Join(setup.BrokerKinds(), ", ")+"; default: detected from "+
+		"its file or its responses")
 	f.StringVar(&source.Service, "service", "", "the broker's service or container, if --broker-config has several")
-	f.StringVar(&o.Image, "image", container.NodeImage, "the nodes' image, for a broker in a container; one without a slash is made on each machine")
-	f.StringVar(&o.BrokerImage, "broker-image", "", "the image of new brokers, for a broker in a container; default: "+container.DefaultImage)
+	f.StringVar(&o.Image, "image", container.NodeImage, "the nodes' image, if the broker runs in a container; an image name without a "+
+		"slash is built on each machine")
+	f.StringVar(&o.BrokerImage, "broker-image", "", "the image of the new brokers, if the broker runs in a "+
+		"container; default: "+container.DefaultImage)
 	f.StringVar(&source.Address, "broker", "", "where the broker listens now, host:port; default: from --broker-config, or 127.0.0.1:9092")
-	f.StringVar(&source.CommandConfig, "command-config", "", "properties of a client that may describe the broker's configs, as for Kafka's tools")
-	f.BoolVar(&source.Offline, "offline", false, "do not ask the broker, only read --broker-config")
+	f.StringVar(&source.CommandConfig, "command-config", "", "properties of a client that is allowed to describe the broker's "+
+		"configs, as for Kafka's tools")
+	f.BoolVar(&source.Offline, "offline", false, "do not connect to the broker; only read --broker-config")
 	f.StringVar(&o.ClusterID, "cluster-id", "", "the cluster id; default: the broker's")
-	f.StringSliceVar(&o.Listeners, "listeners", nil, "names of the broker's listeners that the nodes take over; those on loopback are then open to the network; default: all, and private ones stay private")
+	f.StringSliceVar(&o.Listeners, "listeners", nil, "names of the broker's listeners that the nodes take over; naming a loopback "+
+		"listener opens it to the network; default: all, and private listeners stay private")
 	f.IntVar(&o.RaftPort, "raft-port", 7400, "the nodes' internode port")
 	f.IntVar(&o.AdminPort, "admin-port", 7501, "the nodes' admin port")
-	f.IntVar(&o.PortOffset, "broker-port-offset", 10000, "added to the brokers' ports when they move to loopback")
-	f.StringVar(&o.Root, "root", "", "for several nodes on one machine: each has its /etc and /var below node-ID in this directory")
-	f.StringArrayVar(&o.Sets, "set", nil, "set one key on all nodes, for example --set raft.groups=1 (may be repeated)")
+	f.IntVar(&o.PortOffset, "broker-port-offset", 10000, "number to add to the brokers' ports when they move to loopback")
+	f.StringVar(&o.Root, "root", "", "to run several nodes on one machine: put each node's /etc and /var under node-ID in this directory")
+	f.StringArrayVar(&o.Sets, "set", nil, "override a setting on all nodes, for example --set raft.groups=1 (may be repeated)")
 	clientNameFlags(cmd, &o.ClientNames)
 	for _, without := range []string{"new", "offline"} {
 		cmd.MarkFlagsMutuallyExclusive(without, "broker")
@@ -96,8 +102,10 @@ func initFlags(cmd *cobra.Command, o *setup.Options, source *setup.Source) {
 }
 
 func clientNameFlags(cmd *cobra.Command, names *setup.ClientNames) {
-	cmd.Flags().StringSliceVar(&names.Floating, "floating", nil, "a floating address for each node with a broker, in their order, as [NAME=]ADDRESS; the node advertises NAME")
-	cmd.Flags().StringVar(&names.BootstrapName, "bootstrap-name", "", "a DNS name that will resolve to all nodes, such as the one that applications have now")
+	cmd.Flags().StringSliceVar(&names.Floating, "floating", nil, "a floating address (virtual IP) for each node with a broker, in "+
+		"node order, as [NAME=]ADDRESS; the node advertises NAME")
+	cmd.Flags().StringVar(&names.BootstrapName, "bootstrap-name", "", "a DNS name that will resolve to all nodes, such as the name "+
+		"that applications use now")
 }
 
 func checkInit(o setup.Options, source setup.Source) error {
@@ -129,7 +137,7 @@ type certificateFlags struct {
 }
 
 func (c *certificateFlags) add(cmd *cobra.Command) {
-	cmd.Flags().IntVar(&c.days, "days", 3650, "how long the nodes' certificates are valid; they never outlast their CA")
+	cmd.Flags().IntVar(&c.days, "days", 3650, "how long the nodes' certificates are valid; limited by the expiry of their CA")
 	cmd.Flags().StringVar(&c.ListenerCA, "listener-ca", "", "PEM file with a CA that the clients trust; it signs the certificates of TLS listeners")
 	cmd.Flags().StringVar(&c.ListenerCAKey, "listener-ca-key", "", "private key of --listener-ca; it is not copied")
 	cmd.MarkFlagsRequiredTogether("listener-ca", "listener-ca-key")
@@ -150,9 +158,10 @@ func initAddCommand() *cobra.Command {
 	var certs certificateFlags
 	cmd := &cobra.Command{
 		Use:   "add NAME",
-		Short: "Write the folder of one more node",
-		Long: `Write the folder of one more node, with the next id, and print the next steps. The other nodes
-keep their files. Changes that you made to their configurations are not copied.`,
+		Short: "Write the folder for an additional node",
+		Long: `Write the folder for an additional node, which gets the next id, and print the next steps. The
+other nodes keep their files. Changes that you have made to their configurations are not copied to
+the new node.`,
 		Example: `  lockstep init add kafka-4.example`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -164,8 +173,9 @@ keep their files. Changes that you made to their configurations are not copied.`
 		},
 	}
 	cmd.Flags().StringVar(&dir, "dir", operatorDir, "the directory that lockstep init wrote")
-	cmd.Flags().BoolVar(&witness, "witness", false, "the node has no broker, and only votes")
-	cmd.Flags().StringSliceVar(&floating, "floating", nil, "its floating address, as [NAME=]ADDRESS, if the other nodes have one")
+	cmd.Flags().BoolVar(&witness, "witness", false, "the new node is a witness, which votes but has no broker")
+	cmd.Flags().StringSliceVar(&floating, "floating", nil, "the new node's floating address, as [NAME=]ADDRESS, if the other nodes "+
+		"have floating addresses")
 	certs.add(cmd)
 	return cmd
 }
@@ -176,13 +186,13 @@ func initRenewCommand() *cobra.Command {
 	var certs certificateFlags
 	cmd := &cobra.Command{
 		Use:   "renew",
-		Short: "Give all nodes' folders new certificates",
-		Long: `Replace the certificates and their keys in all nodes' folders. The CA stays, so old and new
-certificates work together. lockstep init install --certificates puts them in place, and the
-nodes use them without a restart.
+		Short: "Renew the certificates in all nodes' folders",
+		Long: `Renew the certificates and their keys in all nodes' folders. The CA stays the same, so old and new
+certificates work together. Install them with lockstep init install --certificates. The nodes use
+them without a restart.
 
---floating and --bootstrap-name add their names to the certificates for clients, and hold for
-nodes that you add later. They change no node's configuration.`,
+The names in --floating and --bootstrap-name are added to the certificates that clients see,
+including those of nodes that you add later. These flags do not change any node's configuration.`,
 		Example: `  lockstep init renew`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

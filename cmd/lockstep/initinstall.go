@@ -15,28 +15,27 @@ import (
 	"lockstep/internal/ops/whereis"
 )
 
-const installHelp = `Copy a node's folder to /etc/lockstep, with secrets that only root and the node can read. It
-starts and restarts nothing, and can be repeated.
+const installHelp = `Copy a node's folder to /etc/lockstep, and make its secrets readable only by root and the node.
+The command does not start or restart anything, and you can repeat it. It replaces the package's
+empty configuration. If any other file already exists with different content, it changes nothing.
 
-With --kafka it prepares a new broker: its file, its user, its formatted storage and the systemd
-unit lockstep-kafka. A broker that the machine has already is not touched, so this is also the
-first step of lockstep exchange. The node may create files in the new broker's log directory
-(recovery.write_segments).
+With --kafka, the command also prepares a new broker: its configuration file, its user, its
+formatted storage and the systemd unit lockstep-kafka. The node is allowed to create files in the
+new broker's log directory (recovery.write_segments). An existing broker on the machine is not
+touched, so this is also the first step of lockstep exchange.
 
-If that broker is installed already, --kafka with another directory upgrades it, or goes back. That
-changes only the unit, and needs no FOLDER: docs/operating/reboot.md has the steps.
+To upgrade or downgrade a broker that was installed this way, pass --kafka with another directory
+and no FOLDER. Only the systemd unit changes. See docs/operating/reboot.md for the steps.
 
-With --broker-config it adds the broker's lines to that file instead, and keeps a copy whose name
-ends with .before-lockstep. If that broker's storage is empty, it is formatted.
+With --broker-config, the command instead adds the required settings to an existing broker's file,
+and keeps a copy whose name ends with .before-lockstep. If the broker's storage is empty, it is
+formatted.
 
-With --join the node never starts a cluster (raft.join). Pass it when a machine or a data_dir is
-replaced: docs/operating/lost-machine.md has the steps.
+With --join, the node never bootstraps a new cluster (raft.join). Pass it when you replace a
+machine or a data_dir. See docs/operating/lost-machine.md for the steps.
 
-It replaces the package's empty configuration. If any other file exists and differs, it changes
-nothing.
-
-For a node in a container it makes the image from this program. Without FOLDER and --kafka it
-does only that, for the installed node: the first step of an upgrade.`
+For a node in a container, the command builds the image from this binary. Without FOLDER and
+--kafka, it only builds the image for the installed node, which is the first step of an upgrade.`
 
 func initInstallCommand() *cobra.Command {
 	o := setup.InstallOptions{Program: ownProgram, Engine: container.Docker}
@@ -44,7 +43,7 @@ func initInstallCommand() *cobra.Command {
 	var anyMachine bool
 	cmd := &cobra.Command{
 		Use:   "install [FOLDER]",
-		Short: "Put a node's folder in place on its machine",
+		Short: "Install a node's folder on its machine",
 		Long:  installHelp,
 		Example: `  sudo lockstep init install lockstep-cluster/node-1 --broker-config /etc/kafka/server.properties
   sudo lockstep init install node-2 --kafka /opt/kafka_2.13-4.3.1
@@ -84,14 +83,14 @@ func initInstallCommand() *cobra.Command {
 			return printSteps(cmd.OutOrStdout())(setup.Install(o))
 		},
 	}
-	cmd.Flags().StringVar(&o.BrokerFile, "broker-config", "", "the server.properties of this machine's broker, to add the lines to")
+	cmd.Flags().StringVar(&o.BrokerFile, "broker-config", "", "the server.properties of this machine's broker, to add the settings to")
 	newBrokerFlags(cmd, &o.NewBroker)
 	configFlag(cmd, "without FOLDER: "+ownFileUsage)
 	cmd.Flags().StringVar(&group, "group", "lockstep", "the Unix group of the node")
-	cmd.Flags().BoolVar(&o.Join, "join", false, "the node takes the place of a lost one, and never starts a cluster")
+	cmd.Flags().BoolVar(&o.Join, "join", false, "the node replaces a lost node, and never bootstraps a new cluster")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "replace files that differ, and keep copies of them")
 	cmd.Flags().BoolVar(&o.Certificates, "certificates", false, "only replace the certificates, after lockstep init renew")
-	cmd.Flags().BoolVar(&anyMachine, "any-machine", false, "install although the node's name does not lead to an address of this machine, as behind NAT")
+	cmd.Flags().BoolVar(&anyMachine, "any-machine", false, "install even if the node's name does not resolve to this machine, as behind NAT")
 	cmd.MarkFlagsMutuallyExclusive("certificates", "force")
 	cmd.MarkFlagsMutuallyExclusive("certificates", "join")
 	cmd.MarkFlagsMutuallyExclusive("certificates", "kafka")
@@ -122,10 +121,11 @@ func installProgram(cmd *cobra.Command, o setup.InstallOptions) error {
 }
 
 func newBrokerFlags(cmd *cobra.Command, b *setup.NewBroker) {
-	cmd.Flags().StringVar(&b.Kafka, "kafka", "", "the directory of an unpacked Apache Kafka, to prepare a new broker with, or to upgrade it to")
-	cmd.Flags().StringVar(&b.Unit, "unit", setup.DefaultUnit, "the name of that broker's systemd unit, file and directories")
-	cmd.Flags().StringVar(&b.LogDir, "log-dir", "", "a new or empty directory for its records; default: /var/lib/UNIT")
-	cmd.Flags().StringVar(&b.User, "user", "kafka", "the Unix user of that broker, who is created if needed")
+	cmd.Flags().StringVar(&b.Kafka, "kafka", "", "the directory of an unpacked Apache Kafka, from which to install or upgrade the broker")
+	cmd.Flags().StringVar(&b.Unit, "unit", setup.DefaultUnit, "the name of the new broker's systemd unit, configuration file "+
+		"and directories")
+	cmd.Flags().StringVar(&b.LogDir, "log-dir", "", "a new or empty log directory for the new broker; default: /var/lib/UNIT")
+	cmd.Flags().StringVar(&b.User, "user", "kafka", "the Unix user of the new broker, created if needed")
 	cmd.MarkFlagsMutuallyExclusive("broker-config", "unit")
 	cmd.MarkFlagsMutuallyExclusive("broker-config", "log-dir")
 }

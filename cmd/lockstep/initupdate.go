@@ -15,14 +15,16 @@ func initUpdateCommand() *cobra.Command {
 	o := setup.UpdateOptions{Program: ownProgram, Engine: container.Docker}
 	cmd := &cobra.Command{
 		Use:   "update",
-		Short: "Write the override of a moved Compose project again",
-		Long: `Write the override of a moved Compose project again, from the project's current files and the
-broker's image. Run it after each change to them, where and as whom you run docker compose. It
-starts and restarts nothing, and can be repeated.
+		Short: "Regenerate the override file of a migrated Compose project",
+		Long: `Regenerate the override file of a migrated Compose project from the project's current files and
+the broker's image. Run the command after each change to those files or the image, in the
+directory and as the user that you use for docker compose. It does not start or restart anything,
+and you can repeat it.
 
-It also restores an override that was deleted, and its entry in .env.
+It also restores a deleted override file and its entry in .env.
 
-It reads the files with which the project was started. COMPOSE_FILE names others.`,
+It reads the Compose files with which the project was started. To use other files, set
+COMPOSE_FILE.`,
 		Example: `  lockstep init update`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -43,7 +45,7 @@ func initTryCommand() *cobra.Command {
 	var node, unused bool
 	cmd := &cobra.Command{
 		Use:    "try",
-		Short:  "Try in a container what its node or broker will need",
+		Short:  "Check that a container provides what its node or broker needs",
 		Hidden: true, // only move.sh uses it
 		Args:   cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -62,7 +64,7 @@ func initTryCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringArrayVar(&files, "read", nil, "a file that must be readable (may be repeated)")
-	cmd.Flags().BoolVar(&node, "node", false, "try the node's files, data_dir and ports")
+	cmd.Flags().BoolVar(&node, "node", false, "check the node's files, data_dir and ports")
 	cmd.Flags().StringArrayVar(&names, "resolve", nil, "with --node: the name of a machine (may be repeated)")
 	cmd.Flags().BoolVar(&unused, "unused", false, "succeed only if the node has never been in a cluster")
 	configFlag(cmd, ownFileUsage)

@@ -16,7 +16,8 @@ import (
 )
 
 // errIncompleteLeave ends leave with exit code 1. The output names the nodes and consumer groups.
-var errIncompleteLeave = errors.New("some brokers lack committed offsets, markers or settings: see above, then run the command again; it does not change correct offsets")
+var errIncompleteLeave = errors.New("some brokers are missing committed offsets, markers or settings: see above, then run the " +
+	"command again; it does not change correct offsets")
 
 func leaveCommand() *cobra.Command {
 	var f adminFlags
@@ -24,26 +25,26 @@ func leaveCommand() *cobra.Command {
 	var dirs []string
 	cmd := &cobra.Command{
 		Use:   "leave",
-		Short: "Give every broker the committed offsets and its topics' settings, before you stop using lockstep",
-		Long: `Prepare every broker to go on without lockstep. This is no backup: "lockstep backup now" takes
-a point, and "lockstep backup prepare" prepares the brokers for a copy of their files.
+		Short: "Write committed offsets and topic settings to every broker, before you stop using Lockstep",
+		Long: `Prepare every broker to run without Lockstep. This is not a backup: "lockstep backup now" takes a
+restore point, and "lockstep backup prepare" prepares the brokers for a copy of their files.
 
-Each broker has every record at the same offset. First stop the clients: consumer groups
-with members are skipped and listed. The command then writes the committed offsets to every
-broker, and gives its topics their own settings again. A node takes a topic's settings back
-when it is restarted or the topic is written to.
+Every broker already has every record at the same offset. The command writes the committed offsets
+to every broker, and restores each topic's own settings on the brokers. Stop the clients first:
+consumer groups that still have members are skipped and listed. A node overrides a topic's
+settings again when the node restarts or the topic is written to.
 
-Open transactions are listed. No broker would ever end them, so before you stop the nodes
-for good, use --end-transactions. It aborts them, waits until every broker has all markers,
-and lets the brokers verify transactions again.
+The command lists open transactions. No broker would ever complete them, so pass
+--end-transactions before you stop the nodes permanently. The command then aborts them, waits
+until every broker has all markers, and turns the brokers' transaction verification back on.
 
-Any node accepts the command and forwards it to the others. You may repeat it. The cluster
-continues to work.
+Any node accepts the command and forwards it to the others. You can repeat it, and the cluster
+keeps working.
 
-A copied log may have fillers, which only a node hides from consumers. So stop the node and
-the broker that clients are to use, and run the command there once more with --log-dir,
-as root. It then asks no node, removes the fillers from the broker's files, and gives the broker's
-user the files that the node has made.`,
+A copied log may contain fillers: empty batches that fill gaps in the offsets, and that the nodes
+hide from consumers. To remove them, stop the node and the broker that clients will use, and run
+the command on that machine as root, with --log-dir. It then contacts no node, removes the fillers
+from the broker's files, and makes the broker's user the owner of the files that the node created.`,
 		Example: `  lockstep leave --end-transactions
   lockstep leave --log-dir /var/lib/kafka`,
 		Args: cobra.NoArgs,
@@ -56,7 +57,8 @@ user the files that the node has made.`,
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&o.EndTransactions, "end-transactions", false, "abort the open transactions, and wait until every broker has all markers")
-	cmd.Flags().StringSliceVar(&dirs, "log-dir", nil, "log.dirs of a stopped Apache Kafka broker, from which fillers are removed, and in which the node's files are given to the broker")
+	cmd.Flags().StringSliceVar(&dirs, "log-dir", nil, "log.dirs of a stopped Apache Kafka broker: remove its fillers, and make the "+
+		"broker's user the owner of the node's files")
 	cmd.MarkFlagsMutuallyExclusive("end-transactions", "log-dir")
 	needsToken(cmd)
 	return cmd
@@ -127,8 +129,9 @@ func tableLeave(w io.Writer, reports map[int32]adopt.LeaveReport, backup bool) e
 			fmt.Fprintf(w, "! node %d: consumer groups with members, stop their consumers: %s\n", id, strings.Join(r.Occupied, ", "))
 		}
 		if len(r.Unsupported) > 0 {
-			fmt.Fprintf(w, "! node %d: its broker lacks share groups or some group configs: upgrade it to Kafka 4.4 and run kafka-features.sh upgrade, "+
-				"or delete those configs, such as errors.deadletterqueue.*; only if it has no share groups at all, delete these too: %q\n", id, r.Unsupported)
+			fmt.Fprintf(w, "! node %d: its broker does not support share groups or some group configs: upgrade it to Kafka 4.4 and run "+
+				"kafka-features.sh upgrade, or delete those configs, such as errors.deadletterqueue.*; only if it has no share groups at all, "+
+				"delete these too: %q\n", id, r.Unsupported)
 		}
 		if r.Again > 0 {
 			fmt.Fprintf(w, "node %d: its broker will deliver up to %d records again that share groups have acknowledged\n", id, r.Again)
@@ -137,13 +140,16 @@ func tableLeave(w io.Writer, reports map[int32]adopt.LeaveReport, backup bool) e
 			fmt.Fprintf(w, "! node %d: topics without their own settings, stop their producers: %s\n", id, strings.Join(r.Busy, ", "))
 		}
 		if r.WithFillers > 0 {
-			fmt.Fprintf(w, "node %d: %d topics may have fillers: when its broker is stopped, run lockstep leave --log-dir DIR there\n", id, r.WithFillers)
+			fmt.Fprintf(w, "node %d: %d topics may have fillers: when its broker is stopped, run lockstep leave --log-dir DIR on "+
+				"its machine\n", id, r.WithFillers)
 		}
 		if r.Loaded > 0 {
-			fmt.Fprintf(w, "node %d: %d folders of its broker belong to the node's user: when the broker is stopped, run lockstep leave --log-dir DIR there as root\n", id, r.Loaded)
+			fmt.Fprintf(w, "node %d: %d folders of its broker belong to the node's user: when the broker is stopped, run lockstep leave "+
+				"--log-dir DIR on its machine as root\n", id, r.Loaded)
 		}
 		if len(r.Transactions) > 0 && !backup {
-			fmt.Fprintf(w, "! open transactions, stop their producers and use --end-transactions before you stop the nodes for good: %q\n", r.Transactions)
+			fmt.Fprintf(w, "! open transactions, stop their producers and use --end-transactions before you stop the nodes "+
+				"permanently: %q\n", r.Transactions)
 		}
 	}
 	return nil

@@ -36,11 +36,11 @@ func failed(err error) error {
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "lockstep",
-		Short: "Makes single-node Kafka-protocol brokers one replicated cluster",
-		Long: `Makes single-node Kafka-protocol brokers one replicated cluster.
+		Short: "Turns single-node Kafka-protocol brokers into one replicated cluster",
+		Long: `Turns single-node Kafka-protocol brokers into one replicated cluster.
 
-Every command that asks a node takes the flags below, before or after its name. On a node's
-machine they are seldom needed: the defaults come from its configuration.`,
+Every command that contacts a node accepts the flags below, before or after the command's name.
+You seldom need them on a node's machine, where the defaults come from the node's configuration.`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}

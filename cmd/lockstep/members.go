@@ -19,15 +19,16 @@ func membersCommand() *cobra.Command {
 		Short: "Show, add, remove and replace nodes of a running cluster",
 		Long: `Show, add, remove and replace nodes of a running cluster.
 
-Only one change is possible at a time: while a node joins or leaves, commands for other nodes
-are refused. If a change cannot finish because another node is lost, cancel it first: members
-add NODE for a leaving node, members remove NODE for a joining one. Then replace the lost
-node. A new node gets a vote when its broker has everything. A leaving node first hands over
-its leaderships. Any running node accepts the command, and lockstep members list shows the
-progress.
+A new node gets its vote once its broker has caught up. A leaving node first transfers its
+leadership. Any running node accepts these commands, and lockstep members list shows the progress.
 
-A cluster of one node is the exception: two nodes can join it at the same time. They get their
-votes together, because a cluster of two stops when either node is down.`,
+Only one membership change can run at a time: while a node joins or leaves, commands for other
+nodes are refused. If a change cannot finish because another node is lost, cancel the change
+first, and then replace the lost node. To cancel, run members add NODE for a leaving node, or
+members remove NODE for a joining node.
+
+As an exception, two nodes can join a single-node cluster at the same time. They get their votes
+together, because a cluster of two stops when either node is down.`,
 		Example: `  lockstep members list`,
 		Args:    cobra.NoArgs,
 	}
@@ -35,27 +36,30 @@ votes together, because a cluster of two stops when either node is down.`,
 		memberRequest(&cobra.Command{
 			Use:   "remove NODE",
 			Short: "Remove a node permanently",
-			Long: `Remove a node permanently. It hands over its leaderships and leaves every Raft group. The
+			Long: `Remove a node permanently. The node transfers its leadership and leaves every Raft group. The
 command is refused unless a majority of the other nodes is healthy and has correct replicas of
-everything. The node's broker keeps its data. Stop the node's proxy when lockstep members list
-shows the node as gone.`,
+everything. The node's broker keeps its data. Stop the node when lockstep members list shows it as
+gone.`,
 			Example: `  lockstep members remove 3`,
 		}, admin.MemberRemove, "accepted: node %d is leaving; when lockstep members list shows it as gone, stop it\n"),
 		memberRequest(&cobra.Command{
 			Use:   "replace NODE",
 			Short: "Replace a node that lost its disk or moved to a new machine",
-			Long: `Replace a node under the same id. The old node is removed from every Raft group, and the next
-one that starts with an empty data_dir takes its place. If the old node runs and votes, the command
-warns, and on a terminal it asks first. A script that runs on a terminal must pass --yes.
+			Long: `Replace a node, keeping its id. The old node is removed from every Raft group, and the next node
+that starts with this id and an empty data_dir takes its place. If the old node is still running
+and voting, the command prints a warning and, on a terminal, asks for confirmation. A script that
+runs on a terminal must pass --yes.
 
-The command is refused unless the other brokers have all of the cluster's records. The broker may
-still have the only copy of topics that wait for adoption or are kept aside. The output names those
-that the cluster knows of. So move the broker's data aside, and do not delete it. Start the node with
-raft.join: true and a broker without data: it copies from the others. Without the old data_dir nobody
-can tell whether the broker's records are the cluster's, so such topics would be quarantined.
+The command is refused unless the other brokers have all of the cluster's records. The old broker
+may still have the only copy of topics that wait for adoption or are kept aside, so move its data
+aside instead of deleting it. The output lists such topics, as far as the cluster knows them.
 
-A member of another cluster with the same cluster.id is refused without --discard: see
-docs/operating/members.md#if-there-are-two-clusters.`,
+Start the new node with raft.join: true and an empty broker, and it copies the data from the other
+nodes. Topics left on the broker would be quarantined, because without the old data_dir the node
+cannot verify that their records are the cluster's.
+
+After a split brain, the node may be a member of another cluster with the same cluster.id. The
+command then requires --discard: see docs/operating/members.md#if-there-are-two-clusters.`,
 			Example: `  lockstep members replace 2`,
 		}, admin.MemberReplace, "accepted: the old node %d is leaving the Raft groups; "+
 			"keep its data, and start the new one as in docs/operating/lost-machine.md\n"))
@@ -66,18 +70,19 @@ func membersAddCommand() *cobra.Command {
 	cmd := memberRequest(&cobra.Command{
 		Use:   "add NODE [--address HOST:PORT]",
 		Short: "Add a new or removed node, or cancel a removal",
-		Long: `Add a new node, or one that was removed. The node may run already. It needs an empty
-data_dir and an empty broker. lockstep init add writes its files; a file of your own needs
-raft.join: true, and raft.peers with itself and at least one running node.
+		Long: `Add a new node, or a node that was removed. The node may already be running. It needs an empty
+data_dir and an empty broker. lockstep init add writes its files. If you write the configuration
+yourself, set raft.join: true, and list the new node and at least one running node in raft.peers.
 
 To grow from one node to three, add both new nodes before you start either. They then get their
 votes together, and the cluster never depends on the second machine.
 
-With --witness the node has no broker: start it with node.witness: true. It votes and keeps the
-Raft logs, so that two nodes with a broker survive the loss of one. A cluster has one at most.
+With --witness, the node has no broker: start it with node.witness: true. A witness votes and
+stores the Raft logs, so that a cluster with two brokers survives the loss of one. A cluster can
+have only one witness.
 
-Without --address: cancel the removal of a node that is still leaving. It stays in the
-cluster, and rejoins the Raft groups that it has left.`,
+Without --address, the command cancels the removal of a node that is still leaving. The node stays
+in the cluster, and rejoins the Raft groups that it has left.`,
 		Example: `  lockstep members add 4 --address kafka-4.example:7400`,
 	}, admin.MemberAdd, "accepted: node %d stays; lockstep members list shows it as a member when it is in every Raft group\n")
 	cmd.Flags().String("address", "", "the new node's raft.advertise, host:port")
@@ -88,16 +93,19 @@ cluster, and rejoins the Raft groups that it has left.`,
 func membersExcuseCommand() *cobra.Command {
 	return memberRequest(&cobra.Command{
 		Use:   "excuse NODE",
-		Short: "Let a cluster with a witness go on without a node's broker",
-		Long: `Let a cluster with a witness go on without a node's broker.
+		Short: "Let a cluster with a witness stop waiting for a node's broker",
+		Long: `Let a cluster with a witness stop waiting for a node's broker.
 
-The Raft logs of such a cluster keep what a broker lacks. When they reach raft.log_limit_bytes,
-producers wait. After this command the logs no longer wait for that node, and producers go on.
+In a cluster with a witness, the Raft logs keep every record until all brokers have it. If a
+broker is down or behind, the logs grow, and producers are blocked once they reach
+raft.log_limit_bytes. After this command, the logs no longer keep records for the excused node,
+and producers continue.
 
-Risk: new records then have one copy. If the other broker's disk is lost, so are they.
+Risk: new records then have only one copy. They are lost if the other broker's disk fails.
 
-When the node is back, its broker copies what it lacks. The excuse ends by itself once it has
-everything. With raft.excuse_at_limit: true, the cluster gives this command at the limit.`,
+When the node returns, its broker copies the missing records. Once it has caught up, the node is
+no longer excused. With raft.excuse_at_limit: true, the cluster excuses a node automatically at
+the limit.`,
 		Example: `  lockstep members excuse 2`,
 	}, admin.MemberExcuse, "accepted: node %d is excused; new records have one copy until its broker has everything again\n")
 }
@@ -127,7 +135,7 @@ func memberRequest(cmd *cobra.Command, action, done string) *cobra.Command {
 			done = "accepted: node %d may join; start it with node.witness: true if it does not run yet: see docs/operating/add-node.md\n"
 		}
 		if discard && action == admin.MemberRemove { // the cluster may never have had the node
-			done = "accepted: node %d is given up; stop it when lockstep members list lacks it, or shows it as gone\n"
+			done = "accepted: node %d is being removed; stop it when lockstep members list no longer has it, or shows it as gone\n"
 		}
 		return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 			change := admin.MemberChange{Action: action, Node: id, Address: address, Discard: discard}
@@ -147,7 +155,7 @@ func memberRequest(cmd *cobra.Command, action, done string) *cobra.Command {
 	f.add(cmd)
 	needsToken(cmd)
 	if slices.Contains([]string{admin.MemberAdd, admin.MemberRemove, admin.MemberReplace}, action) {
-		cmd.Flags().BoolVar(&discard, "discard", false, "give up the node's records if it is a member of another cluster")
+		cmd.Flags().BoolVar(&discard, "discard", false, "discard the node's records if it is a member of another cluster")
 	}
 	if action != admin.MemberExcuse {
 		yesFlag(cmd, &yes)
@@ -159,7 +167,7 @@ func logLevelCommand() *cobra.Command {
 	var addr string
 	cmd := &cobra.Command{
 		Use:       "log-level LEVEL",
-		Short:     "Change how much a running node logs: trace, debug, info, warn or error",
+		Short:     "Set a running node's log level: trace, debug, info, warn or error",
 		Example:   `  lockstep log-level debug --admin kafka-2.example:7501`,
 		Args:      cobra.ExactArgs(1),
 		ValidArgs: []string{"trace", "debug", "info", "warn", "error"},

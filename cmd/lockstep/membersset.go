@@ -32,15 +32,15 @@ func membersSetCommand() *cobra.Command {
 	var f membersSet
 	cmd := &cobra.Command{
 		Use:   "set [LIST]",
-		Short: "Add and remove nodes until the members are a list",
-		Long: `Add and remove nodes until the members are a list, written as ID=HOST:PORT,... with the nodes'
-internode ports. The default is raft.peers of this machine's node, and only for its cluster. The
-command can be repeated, and goes on where an earlier one ended.
+		Short: "Add and remove nodes until the membership matches a list",
+		Long: `Add and remove nodes until the membership matches a list. Write the list as ID=HOST:PORT,... with
+the nodes' internode ports. The default is raft.peers of this machine's node, which applies only
+to that node's cluster. If you repeat the command, it resumes where it stopped.
 
-It adds one node at a time, and waits until that one has all data. To a cluster of one node it
-adds two at once, which get their votes together. Then, with --remove, it removes the nodes that
-are not listed, and waits until they are gone. It also waits for nodes that do not respond yet.
-The exit code is 0 when all is done, and 1 after --wait.`,
+The command adds one node at a time, and waits until the node has all data. It also waits for
+nodes that do not respond yet. To a single-node cluster it adds two nodes at once, which get their
+votes together. Then, with --remove, it removes the nodes that are not listed, and waits until
+they are gone. The exit code is 0 when all changes are complete, and 1 if --wait expires first.`,
 		Example: `  lockstep members set --wait 24h
   lockstep members set 1=kafka-1:7400,2=kafka-2:7400,3=small:7400 --witness 3 --remove`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -69,13 +69,15 @@ The exit code is 0 when all is done, and 1 after --wait.`,
 	}
 	f.add(cmd)
 	needsToken(cmd)
-	cmd.Flags().Int32Var(&f.witness, "witness", 0, "the id in the list that is the witness")
-	cmd.Flags().DurationVar(&f.wait, "wait", 10*time.Minute, "give up after this time; if not given, it counts from the last progress")
+	cmd.Flags().Int32Var(&f.witness, "witness", 0, "id of the node in the list that is the witness")
+	cmd.Flags().DurationVar(&f.wait, "wait", 10*time.Minute, "give up after this time; by default, the timeout restarts whenever "+
+		"there is progress")
 	cmd.Flags().BoolVar(&f.remove, "remove", false, "permanently remove the nodes that are not in the list")
-	cmd.Flags().BoolVar(&f.onlyRemove, "only-remove", false, "remove as --remove does, and add nothing")
-	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "let all new nodes in, and do not wait until they have come")
+	cmd.Flags().BoolVar(&f.onlyRemove, "only-remove", false, "remove nodes as --remove does, but add none")
+	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "admit all new nodes, and do not wait for them to join")
 	cmd.Flags().BoolVar(&f.noNew, "no-new", false, "fail, and change nothing, if a node of the list is not in the cluster")
-	cmd.Flags().BoolVar(&f.keepMembers, "keep-members", false, "fail, and change nothing, if the list lacks a member or a node that is joining")
+	cmd.Flags().BoolVar(&f.keepMembers, "keep-members", false, "fail, and change nothing, if a member or a joining node is missing "+
+		"from the list")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only print the changes")
 	yesFlag(cmd, &f.yes)
 	cmd.MarkFlagsMutuallyExclusive("no-wait", "remove")
@@ -89,7 +91,7 @@ func (f *membersSet) goal(cmd *cobra.Command, args []string) (roster.Goal, error
 		return goal, fmt.Errorf("--wait %s: must be above 0 and at most %s", f.wait, maxStatusWait)
 	}
 	if len(args) == 0 && goal.Remove {
-		return goal, errors.New("to remove nodes, write the list: raft.peers may lack nodes that were added later")
+		return goal, errors.New("to remove nodes, write the list: raft.peers may not include nodes that were added later")
 	}
 	peers, clusterID, err := listedPeers(cmd, args)
 	if err != nil {
@@ -120,7 +122,7 @@ func listedPeers(cmd *cobra.Command, args []string) (peers []configs.Peer, clust
 	if len(args) == 0 {
 		cfg, err := ownConfig(cmd)
 		if err == nil && len(cfg.Raft.Peers) > 0 && cfg.Cluster.ID == "" {
-			err = errors.New("this machine's configuration has no cluster.id, so its raft.peers may be of another cluster: write the list")
+			err = errors.New("this machine's configuration has no cluster.id, so its raft.peers may belong to another cluster: write the list")
 		}
 		return cfg.Raft.Peers, cfg.Cluster.ID, err
 	}

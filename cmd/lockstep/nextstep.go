@@ -37,7 +37,8 @@ var nextSteps = []struct {
 		"the disk of that path is read-only (findmnt --target PATH names it). If dmesg shows errors, repair it and mount it again, " +
 			"or replace it: docs/operating/lost-machine.md. Otherwise make the mount writable, or add the path to ReadWritePaths of the systemd unit"},
 	{[]error{syscall.EIO},
-		"the disk of that path fails (findmnt --target PATH names it, and dmesg says why): repair it, or replace it: docs/operating/lost-machine.md"},
+		"the disk of that path is failing (findmnt --target PATH names it, and dmesg says why): repair it, or replace it: " +
+			"docs/operating/lost-machine.md"},
 	{[]error{fs.ErrPermission},
 		"check the path's permissions and owner, and run the command as a user who may use it"},
 	{[]error{syscall.ENOTDIR, syscall.EISDIR, fs.ErrExist},

@@ -24,15 +24,17 @@ func rebalanceCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rebalance",
 		Short: "Place each Raft group on replication.factor nodes, and spread the Raft groups over all nodes",
-		Long: `Place each Raft group, and with it its partitions, on replication.factor nodes, and spread
-the Raft groups over all nodes. If there are several racks (node.rack), a Raft group's replicas are
-in different ones. The catalog's Raft group stays on every node.
+		Long: `Place each Raft group, with its partitions, on replication.factor nodes, and spread the Raft
+groups over all nodes. If the nodes are in several racks (node.rack), the replicas of a Raft group
+are placed in different racks. The catalog's Raft group stays on every node.
 
-Raft groups move one at a time. A new node gets a vote when its broker has everything; its
-copy slows down while producers wait longer. Only then does another node leave; its
-broker keeps its copy. If you interrupt the command, the current move still finishes. Repeat
-the command for the others. If there are only replication.factor nodes, nothing moves, but
-nodes that you add later get no Raft group before the next rebalance.`,
+Raft groups move one at a time. The new node copies the group's partitions, slowing down if
+produce latency rises, and gets its vote once it has caught up. Only then does the old node leave
+the group. The old node's broker keeps its copy of the data.
+
+If you interrupt the command, the current move still finishes. Run the command again to move the
+remaining groups. If the cluster has only replication.factor nodes, nothing moves, but nodes that
+you add later get no Raft group until the next rebalance.`,
 		Example: `  lockstep rebalance --dry-run`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

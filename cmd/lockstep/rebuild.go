@@ -20,24 +20,24 @@ func rebuildCommand() *cobra.Command {
 		Short: "Replace a topic's bad replica on one node's broker",
 		Long: `Replace a topic's bad replica on the broker of the node at --admin.
 
-If a broker's replica of a topic is bad, the node quarantines the topic and does not serve
-it. A rebuild deletes the replica and copies the topic from the other nodes' brokers. Before
-that, a majority of the other nodes must have scrubbed their own replicas;
-replicas that are outdated or empty are not counted, and need only one other. With
-recovery.rebuild: auto the node starts the rebuild by itself.
+If a broker has a bad replica of a topic, its node quarantines the topic and does not serve it. A
+rebuild deletes the replica and copies the topic from the other nodes' brokers. It starts once a
+majority of the other nodes have scrubbed their own replicas. Outdated or empty replicas are not
+counted, and rebuilding such a replica needs only one other replica. With recovery.rebuild: auto,
+the node starts the rebuild automatically.
 
-If status says that the brokers differ in the last values of keys, and that the nodes cannot
-tell which is right, this command decides against the broker of the node at --admin.
+Records that only this broker has are first saved in the node's data_dir, regardless of their
+size: see lockstep saved. With --discard, they are deleted instead.
 
-Records that only this broker has are first saved in the node's data_dir, however many they
-are: see lockstep saved. With --discard they are lost.
-
-With --force one complete replica elsewhere is enough, and topics from before lockstep are
+With --force, one complete replica on another node is enough, and topics from before Lockstep are
 replaced too.
 
-If status says that nodes differ in their state of a Raft group, and no majority decides, give
---group and --from in place of a topic. The node at --admin then takes that node's state, and
-rebuilds the topics that differ.`,
+If status reports a key conflict (the brokers disagree on the latest values of keys, and the nodes
+cannot tell which is right), run this command against the node whose broker is wrong.
+
+If status reports that the nodes disagree on the state of a Raft group and no majority decides,
+pass --group and --from instead of a topic. The node at --admin then takes its state from the node
+in --from, and rebuilds the topics that differ.`,
 		Example: `  lockstep rebuild orders --admin kafka-2.example:7501
   lockstep rebuild --group 1 --from 3 --admin kafka-2.example:7501`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -62,8 +62,8 @@ rebuilds the topics that differ.`,
 	connectToOne(cmd, &addr, "the node whose broker has the bad replica")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "accept one complete replica elsewhere, and also replace topics from before lockstep")
 	cmd.Flags().BoolVar(&o.Discard, "discard", false, "delete the records that only this broker has, without saving them")
-	cmd.Flags().Uint32Var(&group, "group", 0, "the Raft group whose state has diverged, in place of a topic")
-	cmd.Flags().Int32Var(&from, "from", 0, "with --group: the node whose state is kept")
+	cmd.Flags().Uint32Var(&group, "group", 0, "the Raft group whose state has diverged, instead of a topic")
+	cmd.Flags().Int32Var(&from, "from", 0, "with --group: id of the node whose state is correct")
 	cmd.MarkFlagsRequiredTogether("group", "from")
 	cmd.MarkFlagsMutuallyExclusive("group", "force")
 	cmd.MarkFlagsMutuallyExclusive("group", "discard")

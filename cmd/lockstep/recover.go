@@ -14,15 +14,15 @@ import (
 )
 
 // recoveryRisks is shown before a recovery begins, and in place of one that the operator has not accepted.
-const recoveryRisks = `A recovery cannot be undone, and loses what had not reached this node: acknowledged records,
-committed offsets, and changes of topics, ACLs and users.
+const recoveryRisks = `A recovery cannot be undone, and loses everything that had not reached this node: acknowledged
+records, committed offsets, and changes of topics, ACLs and users.
 
 Transactions from the last moments before the loss may be torn: committed in some partitions
 and aborted in others, or committed without the offsets that they had consumed.
 
 A restore from the backup is the better choice if your applications need whole transactions,
 if this node was stopped or cut off before the backup's last point (see lockstep backup list),
-or if its broker lacks partitions. docs/operating/lost-majority.md compares the two.`
+or if its broker is missing partitions. docs/operating/lost-majority.md compares the two.`
 
 // errNotAccepted is returned without --accept-data-loss.
 var errNotAccepted = errors.New("nothing was changed: to accept these risks, add --accept-data-loss")
@@ -39,16 +39,16 @@ func recoverCommand() *cobra.Command {
 Use it only if the disks of most nodes are lost. If a majority can still be started, start
 it instead. The command first asks the other nodes, and refuses while a majority responds.
 
-Choose the node with the longest logs: its metric lockstep_raft_last_index has the end of each.
-Entries of this node that were never acknowledged become part of the log.
+Choose the node with the longest Raft logs. The metric lockstep_raft_last_index shows the last
+index of each log. Entries on this node that were never acknowledged become part of the log.
 
 ` + recoveryRisks + `
 
-Effect: in every Raft group this node becomes the only member, and the cluster gets a new
-recovery number. Everything that is written later carries this number and cannot be confused
-with the old cluster. If other nodes come back, they are refused and stop. Keep their
-data, which may have the lost records, and add them again with new disks. A majority that is still
-running does not stop: it refuses this node, and there are two clusters.
+Effect: in every Raft group this node becomes the only member, and the cluster gets a new recovery
+number. Everything that is written later carries this number and cannot be confused with the old
+cluster. If old nodes return, they are refused and shut down. Keep their data, which may have the
+lost records, and add them again with new disks. If a majority of the old nodes is still running,
+it refuses this node and keeps serving, and you have a split brain.
 
 The node must be stopped. Start it afterwards with the same configuration. Then restart all
 producers, and the consumers that keep their offsets outside a consumer group.`,
@@ -70,7 +70,7 @@ producers, and the consumers that keep their offsets outside a consumer group.`,
 		},
 	}
 	configFlag(cmd, ownFileUsage)
-	cmd.Flags().StringArrayVar(&sets, "set", nil, "set one key (may be repeated)")
+	cmd.Flags().StringArrayVar(&sets, "set", nil, "override a setting (may be repeated)")
 	cmd.Flags().BoolVar(&accepted, "accept-data-loss", false, "continue although acknowledged records may be lost")
 	outputFlag(cmd, &output)
 	return cmd

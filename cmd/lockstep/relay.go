@@ -20,7 +20,7 @@ func relayCommand() *cobra.Command {
 	var listPort int
 	cmd := &cobra.Command{
 		Use:    "relay --listen ADDRESS --to HOST -- COMMAND...",
-		Short:  "Start a broker in its container, and pass its old ports to its node",
+		Short:  "Start a broker in its container, and forward its old ports to its node",
 		Hidden: true, // only the Compose files from lockstep init use it
 		Args:   cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, words []string) error {
@@ -44,10 +44,10 @@ func relayCommand() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringArrayVar(&addrs, "listen", nil, "an old address of the broker, [HOST]:PORT (may be repeated)")
-	cmd.Flags().StringVar(&node, "to", "", "the host of the node, which has the same ports")
-	cmd.Flags().StringVar(&broker, "beside", "", "the broker's new HOST:PORT, which is waited for, and stays free")
-	cmd.Flags().IntVar(&listPort, "list-port", relay.ListPort, "where the node asks for this container's other ports")
+	cmd.Flags().StringArrayVar(&addrs, "listen", nil, "a former address of the broker, [HOST]:PORT (may be repeated)")
+	cmd.Flags().StringVar(&node, "to", "", "the node's host, which listens on the same ports")
+	cmd.Flags().StringVar(&broker, "beside", "", "the broker's new HOST:PORT, which the relay waits for and leaves free")
+	cmd.Flags().IntVar(&listPort, "list-port", relay.ListPort, "address at which the node asks for the list of this container's other ports")
 	return cmd
 }
 
@@ -55,7 +55,7 @@ func mirrorCommand() *cobra.Command {
 	var m relay.Mirror
 	cmd := &cobra.Command{
 		Use:    "mirror --list HOST:PORT --except PORTS -- COMMAND...",
-		Short:  "Start a node in its container, and pass other ports to its broker's container",
+		Short:  "Start a node in its container, and forward other ports to its broker's container",
 		Hidden: true, // only the Compose files from lockstep init use it
 		Args:   cobra.MinimumNArgs(1),
 		RunE:   func(_ *cobra.Command, words []string) error { return runBeside(words, m.Run) },

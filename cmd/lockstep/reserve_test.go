@@ -75,7 +75,7 @@ func TestRestoreKeepsTheReserve(t *testing.T) {
 	// The disk fills between the plan and the confirmation. Node 1 makes the plans that must not replace it.
 	p := c.plan(order)
 	other.Store(testReserve + 100)
-	const lacks = `each broker needs \d+ B, and that of node 3 has \d+ B above disk.reserve`
+	const lacks = `each broker needs \d+ B, and the broker of node 3 has \d+ B above disk.reserve`
 	c.awaitOutput(1, restoreCommand, append(flags, "--dry-run"), 1, `back +1 +6 `, lacks, `does not fit`)
 	c.prints(1, restoreCommand, append(flags, "--yes"), 1, lacks)
 	c.awaitOutput(2, statusCommand, []string{"-o", "json"}, 0, `"room_bytes": *104857700`)

@@ -43,16 +43,18 @@ func restoreCommand() *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore",
-		Short: "Bring a topic back from the backup, or everything into a new cluster",
-		Long: `Bring a topic back from the backup, or everything into a new cluster.
+		Short: "Restore a topic from the backup, or restore everything into a new cluster",
+		Long: `Restore a topic from the backup, or restore everything into a new cluster.
 
-A topic gets what a consumer with read_committed could read at the point, at the same offsets,
-with its configs and the committed offsets of its consumer groups. --all adds ACLs, quotas and
-SCRAM users that the cluster lacks. Nothing is overwritten. Clients see each topic as soon as it
-is whole, the small ones first.
+A restored topic has the records that a read_committed consumer could read at the restore point,
+at the same offsets. Its configs and the committed offsets of its consumer groups are restored
+too. --all also restores the ACLs, quotas and SCRAM users that the cluster does not have. Nothing
+is overwritten. Small topics are restored first, and clients see each topic as soon as it is
+complete.
 
-The command prints its plan and asks. A plan that does not fit on every broker is refused. The
-node that it asks does the work, and goes on after a restart, also if the command has ended.`,
+The command prints its plan and asks for confirmation. It refuses a plan that does not fit on
+every broker's disk. The restore runs on the node that the command contacts. It continues if the
+command exits, and resumes if the node restarts.`,
 		Example: `  lockstep restore orders
   lockstep restore --topic orders --at 2026-12-27T09:30:00Z --as orders-0930
   lockstep restore --all`,
@@ -68,19 +70,24 @@ node that it asks does the work, and goes on after a restart, also if the comman
 	}
 	f.add(cmd)
 	set, o := cmd.Flags(), &f.request
-	set.StringVar(&o.Topic, "topic", "", "the topic to restore, also a deleted one")
-	set.BoolVar(&f.all, "all", false, "all topics and access rules; the cluster may have no topics but those restored from that point")
-	set.BoolVar(&f.cancel, "cancel", false, "remove what an unfinished restore has written onto the node's broker")
-	set.StringVar(&f.at, "at", "", "take the last point up to this time, such as 2026-12-27T09:30:00Z, or 90m for so long ago; default: the last of all")
-	set.StringVar(&o.As, "as", "", "another name for the restored topic; it gets no ACLs")
-	set.StringVar(&o.Cluster, "cluster", "", "whose backup to read, if the store has several")
-	set.StringVar(&o.Branch, "branch", "", "which history to take, if a backup has several; lockstep backup list shows them")
-	set.BoolVar(&o.AcceptGaps, "accept-gaps", false, "restore what is left if objects are lost or damaged; the plan reads all of them, and names the gaps")
-	set.BoolVar(&o.Compact, "compact", false, "give compacted topics only the last record of each key; the plan reads all their records")
+	set.StringVar(&o.Topic, "topic", "", "the topic to restore, which may have been deleted")
+	set.BoolVar(&f.all, "all", false, "restore all topics and access rules; the cluster must have no topics except those restored "+
+		"from the same point")
+	set.BoolVar(&f.cancel, "cancel", false, "cancel an unfinished restore, and remove what it has written to the node's broker")
+	set.StringVar(&f.at, "at", "", "use the last restore point up to this time, such as 2026-12-27T09:30:00Z, or 90m for 90 minutes "+
+		"ago; default: the newest point")
+	set.StringVar(&o.As, "as", "", "restore the topic under this name, without its ACLs")
+	set.StringVar(&o.Cluster, "cluster", "", "id of the cluster whose backup to read, if the store holds several clusters")
+	set.StringVar(&o.Branch, "branch", "", "which history to restore from, if the backup has several; lockstep backup list shows them")
+	set.BoolVar(&o.AcceptGaps, "accept-gaps", false, "restore what remains if objects are lost or damaged; planning then reads all "+
+		"objects, and lists the gaps")
+	set.BoolVar(&o.Compact, "compact", false, "restore only the last record of each key in compacted topics; planning then reads all "+
+		"their records")
 	set.StringArrayVar(&f.configs, "topic-config", nil, "override a topic config, such as retention.ms=-1; may be repeated")
 	set.Int64Var(&o.SkipOffsets, "skip-offsets", 0, "leave this many offsets unused at the end of each partition")
 	set.BoolVar(&o.WithoutUsers, "without-users", false, "with --all: leave out the SCRAM users, which need the old scram.key_file")
-	set.BoolVar(&o.Incomplete, "incomplete", false, "with --all: take a point that is not complete, without the topics that it lacks")
+	set.BoolVar(&o.Incomplete, "incomplete", false, "with --all: accept an incomplete restore point, and skip the topics that are "+
+		"missing from it")
 	yesFlag(cmd, &f.yes)
 	set.BoolVar(&f.dryRun, "dry-run", false, "only print the plan")
 	cmd.MarkFlagsMutuallyExclusive("topic", "all", "cancel")
@@ -120,7 +127,8 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("--at %q is no time: write 2026-12-27T09:30:00Z, \"2026-12-27 09:30\" for local time, or 90m for so long ago", text)
+	return time.Time{}, fmt.Errorf("--at %q is not a valid time: write 2026-12-27T09:30:00Z, \"2026-12-27 09:30\" for local time, or "+
+		"90m for 90 minutes ago", text)
 }
 
 func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string) error {
@@ -158,7 +166,8 @@ func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admi
 		_, err = fmt.Fprintln(out, "restored the access rules above, and no topic")
 		return err
 	}
-	_, err = fmt.Fprintf(out, "restored; until the other brokers have copied it, only that of node %d has it\nnext: lockstep status --wait 1h\n", plan.Node)
+	_, err = fmt.Fprintf(out, "restored; until the other brokers have copied it, only the broker of node %d has it\nnext: lockstep "+
+		"status --wait 1h\n", plan.Node)
 	return err
 }
 
@@ -180,7 +189,7 @@ func (f *restoreFlags) cancelRestore(ctx context.Context, cmd *cobra.Command, cl
 	if err := client.CancelRestore(ctx, addr); err != nil {
 		return err
 	}
-	fmt.Fprintln(cmd.ErrOrStderr(), "what was unfinished is removed; topics that clients can see stay")
+	fmt.Fprintln(cmd.ErrOrStderr(), "the unfinished topics are removed; topics that clients can already see are kept")
 	return nil
 }
 
@@ -265,7 +274,7 @@ func printCost(w io.Writer, p *restore.Plan) {
 
 // awaitRestore keeps waiting through a restart of the node.
 func awaitRestore(ctx context.Context, client *admin.Client, addr, plan string, stderr io.Writer) error {
-	const goesOn = "the node goes on trying: lockstep status shows it, and lockstep restore --cancel removes what is unfinished"
+	const goesOn = "the node keeps retrying: lockstep status shows it, and lockstep restore --cancel removes what is unfinished"
 	bar := progress.Start(stderr, "restore")
 	defer bar.Done()
 	for moved := time.Now(); ; {

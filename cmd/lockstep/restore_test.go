@@ -89,7 +89,7 @@ func restoreDeleted(t *testing.T, witness int32, weak ...weakbroker.Weakness) {
 	c.prints(2, restoreCommand, []string{"--topic", "orders"}, 1, `orders +3 +15 `, `nothing was restored`)
 	c.prints(2, restoreCommand, []string{"--topic", "orders", "--yes"}, 0, `restored; `)
 	c.prints(2, restoreCommand, []string{"--topic", "empty", "--yes"}, 0, `empty +2 +0 `)
-	c.prints(1, restoreCommand, []string{"--topic", "orders", "--at", time.Now().Add(-time.Hour).Format(time.RFC3339), "--as", "x/y"}, 2, `is no topic's name`)
+	c.prints(1, restoreCommand, []string{"--topic", "orders", "--at", time.Now().Add(-time.Hour).Format(time.RFC3339), "--as", "x/y"}, 2, `is not a valid topic name`)
 	if shown, _ := c.nodes[2].app.Monitor().View().Topics["orders"].Partitions[0].AsShown(); len(shown) != 1 {
 		t.Errorf("the topic had replication factor 1, and shows the replicas %v", shown)
 	}
@@ -192,7 +192,7 @@ func TestMoments(t *testing.T) {
 	}
 }
 
-// A client's topic has got the name a moment after the restore was requested.
+// A client's topic has taken the name a moment after the restore was requested.
 func TestRestoreThatLosesItsName(t *testing.T) {
 	c := startConfigured(t, 0, withBackup(t, t.TempDir()))
 	c.awaitOutput(1, statusCommand, nil, 0, `backup: complete`)
@@ -216,7 +216,7 @@ func TestRestoreThatLosesItsName(t *testing.T) {
 	for !p.Ended && watch.Pause(c.ctx, 20*time.Millisecond) {
 		p, _ = client.RestoreProgress(c.ctx, cfg.Admin.Listen) // the node is starting
 	}
-	if p.Done || !strings.Contains(p.Problem, "another topic has got the name") {
+	if p.Done || !strings.Contains(p.Problem, "another topic has taken the name") {
 		t.Errorf("%+v", p)
 	}
 }

@@ -23,10 +23,10 @@ func savedCommand() *cobra.Command {
 		Short: "List, produce or discard records that only one broker had",
 		Long: `List the records that the node at --admin has saved.
 
-Before a node rebuilds a topic, it saves the records that no other broker has in its
-data_dir, such as those that applications wrote directly to the broker. lockstep accept-loss
-saves what the Raft logs have of a loss. The records stay there, and lockstep status counts
-them, until you produce or discard them.`,
+Before a node rebuilds a topic, it saves any records that only its own broker has, such as records
+that an application wrote directly to the broker. lockstep accept-loss likewise saves lost records
+that are still in the Raft logs. Saved records stay in the node's data_dir, and lockstep status
+counts them, until you produce or discard them.`,
 		Example: `  lockstep saved --admin kafka-1.example:7501`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -70,15 +70,15 @@ func savedProduceCommand() *cobra.Command {
 		Short: "Append a topic's saved records to the cluster",
 		Long: `Append a topic's saved records to their partitions, and then delete their files.
 
-They keep their order, keys, values, headers and timestamps, and get new offsets behind all
-other records. Records of transactions are produced only if those were committed.
+The records keep their order, keys, values, headers and timestamps, and get new offsets at the end
+of each partition. Transactional records are produced only if their transaction was committed.
 
-In a compacted topic they would replace newer values of their keys, and bring deleted keys
-back. So the command refuses a topic that is or was compacted. Produce them to a topic without
-compaction with --to, and copy what you want from there. If the saved values are the right
-ones, use --overwrite.
+In a compacted topic, saved records would overwrite newer values of their keys, and bring deleted
+keys back. For this reason the command refuses a topic that is or was compacted. Use --to to
+produce the records to a topic without compaction, and copy the ones you need from that topic. If
+you know that the saved values are correct, use --overwrite.
 
-If the command is interrupted, run it again: within a day it repeats no record.`,
+If the command is interrupted, run it again. A retry within a day produces no duplicates.`,
 		Example: `  lockstep saved produce orders
   lockstep saved produce orders --to orders-late`,
 		Args: cobra.ExactArgs(1),
@@ -99,8 +99,9 @@ If the command is interrupted, run it again: within a day it repeats no record.`
 		},
 	}
 	connectToOne(cmd, &addr, nodeWithSaved)
-	cmd.Flags().StringVar(&to, "to", "", "an existing topic that gets the records instead")
-	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "produce to a compacted topic too, where the records replace newer values and deletions of their keys")
+	cmd.Flags().StringVar(&to, "to", "", "produce the records to this existing topic instead")
+	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "allow a compacted topic, in which the records overwrite newer values and "+
+		"tombstones of their keys")
 	needsToken(cmd)
 	return cmd
 }

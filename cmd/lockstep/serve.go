@@ -25,12 +25,12 @@ func serveCommand() *cobra.Command {
 	var sets []string
 	cmd := &cobra.Command{
 		Use:   "serve",
-		Short: "Run one node, beside its broker",
-		Long: `Run one node, beside its broker, until SIGTERM or an interrupt. It then hands over its
-leaderships and stops. The package's systemd unit runs this command.
+		Short: "Run one node, as the sidecar of its broker",
+		Long: `Run one node, as the sidecar of its broker. On SIGTERM or an interrupt, the node transfers its
+leadership and stops. The package's systemd unit runs this command.
 
-A key of the configuration comes from --set, from the environment or from the file, in this
-order. lockstep init writes the file, and lockstep config prints and checks the result.`,
+--set overrides the environment, and the environment overrides the configuration file. lockstep
+init writes the file, and lockstep config prints and checks the resulting configuration.`,
 		Example: `  lockstep serve --config /etc/lockstep/lockstep.yaml --set log.level=debug`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -44,7 +44,7 @@ order. lockstep init writes the file, and lockstep config prints and checks the 
 		},
 	}
 	configFlag(cmd, ownFileUsage)
-	cmd.Flags().StringArrayVar(&sets, "set", nil, "set one key, for example --set raft.groups=1 (may be repeated)")
+	cmd.Flags().StringArrayVar(&sets, "set", nil, "override a setting, for example --set raft.groups=1 (may be repeated)")
 	return cmd
 }
 
@@ -128,7 +128,7 @@ func serve(cfg configs.Config, queue *logqueue.Queue) error {
 	}
 	notify(notifyReady, fmt.Sprintf("node %d %s; lockstep status --admin %s shows the cluster's health", cfg.Node.ID, does, node.AdminAddress(cfg)))
 	why := untilStopped(n, log, signals)
-	notify(notifyStopping, "handing over leaderships and letting clients finish")
+	notify(notifyStopping, "transferring leadership and letting clients finish")
 	done := make(chan error, 1)
 	go func() {
 		if why == nil {

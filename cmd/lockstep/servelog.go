@@ -18,7 +18,7 @@ import (
 func queueFor(cfg configs.Log, out io.Writer) *logqueue.Queue {
 	direct := newLogger(configs.Log{Level: "warn", Format: cfg.Format}, out) // dropped lines are reported at every level
 	return logqueue.New(out, func(dropped int64) {
-		direct.Warn("lines of the log were dropped, because its output did not take them", "lines", dropped)
+		direct.Warn("log lines were dropped, because the log's output could not keep up", "lines", dropped)
 	})
 }
 

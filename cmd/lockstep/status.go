@@ -69,9 +69,9 @@ type statusFlags struct {
 
 func (f *statusFlags) add(cmd *cobra.Command) {
 	f.adminFlags.add(cmd)
-	cmd.Flags().DurationVar(&f.wait, "wait", 0, "wait until every node is well and every replica is complete, and fail after this time")
+	cmd.Flags().DurationVar(&f.wait, "wait", 0, "wait until every node is healthy and every replica is complete, and fail after this time")
 	cmd.Flags().BoolVar(&f.ignoreLimits, "ignore-limits", os.Getenv(ignoreLimitsVariable) == "true",
-		"succeed although a limit refuses clients; the default with --wait, or with $"+ignoreLimitsVariable+"=true")
+		"succeed even if a limit refuses clients; the default with --wait, or with $"+ignoreLimitsVariable+"=true")
 }
 
 func statusCommand() *cobra.Command {
@@ -80,22 +80,7 @@ func statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show whether records are safe and clients are served, what is wrong, and what to do",
-		Long: `Show whether records are safe and clients are served, what is wrong, and what to do next, as
-one node sees it. docs/operating/status.md explains each line and column.
-
-The exit code is 1 if the cluster is not healthy: while a node fails, a replica is
-incomplete, or a limit refuses clients.
-
---wait answers whether a node may stop. It waits for nodes and replicas, and not for what
-applications cause. With --ignore-limits=false it also waits until no client is refused.
-
-With --ready it asks one node whether clients can use that node: it is a member, its
-broker is up, and every Raft group has a leader. A witness must vote in every Raft group
-instead of having a broker. Another node may be down. This is meant for health checks.
-
-With --strict the node must also be able to stand in for another: it votes in all its Raft
-groups, every node that is up reaches it, its replicas are complete, and it could restart.
-That says nothing of the other nodes: before you stop one, ask them all, or use --wait.`,
+		Long:  statusHelp,
 		Example: `  lockstep status --wait 5m
   lockstep status --ready --config /etc/lockstep/lockstep.yaml`,
 		Args: cobra.NoArgs,
@@ -128,8 +113,9 @@ That says nothing of the other nodes: before you stop one, ask them all, or use 
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&ready, "ready", false, "only ask the first node of --admin whether clients can use it (/readyz)")
-	cmd.Flags().BoolVar(&strict, "strict", false, "with --ready: also whether it can stand in for another node (/readyz?strict=true)")
-	configFlag(cmd, "ask the node with this configuration file, which names its port and certificate, instead of --admin")
+	cmd.Flags().BoolVar(&strict, "strict", false, "with --ready: also check that the node can take over from another node "+
+		"(/readyz?strict=true)")
+	configFlag(cmd, "ask the node that this configuration file describes, using its port and certificate instead of --admin")
 	for _, other := range []string{"wait", "output", "ignore-limits"} {
 		cmd.MarkFlagsMutuallyExclusive("ready", other)
 	}

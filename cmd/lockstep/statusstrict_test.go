@@ -25,7 +25,7 @@ func TestStatusReadyStrict(t *testing.T) {
 		{joining, "--strict", exitUsage, "needs --ready"},
 		{readyNode(t, http.StatusOK, "[+]voter ok\n"), "--ready --strict", 0, ""},
 		// An older node ignores ?strict, so its success says nothing.
-		{readyNode(t, http.StatusOK, "[+]broker ok\n"), "--ready --strict", exitFailed, "without the strict check"},
+		{readyNode(t, http.StatusOK, "[+]broker ok\n"), "--ready --strict", exitFailed, "does not have the strict check"},
 	} {
 		_, code, err := runCommand(statusCommand(), append(strings.Fields(c.flags), "--admin", c.addr)...)
 		if code != c.code || err != nil && !strings.Contains(err.Error(), c.text) {

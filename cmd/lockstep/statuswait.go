@@ -114,7 +114,7 @@ func (f *statusFlags) withCurrentReports(ctx context.Context, client *admin.Clie
 
 	newer, left := awaitStatus(ctx, client, f.addrs, currentReportsWait, func(s *seenStatus) string {
 		if s.err != nil || s.SilentPeers() != nil {
-			return "a node is silent"
+			return "a node is unreachable"
 		}
 		_, what := f.unfinished(&s.Cluster)
 		return what

@@ -25,7 +25,7 @@ func takeoverCommand() *cobra.Command {
 	var checkOnly bool
 	cmd := &cobra.Command{
 		Use:       "takeover check|settings|move|rollback",
-		Short:     "Take the place of a broker in Kubernetes, for the Helm chart",
+		Short:     "Migrate a broker in Kubernetes into the cluster; the Helm chart runs this command",
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: []string{"check", "settings", "move", "rollback"},
 		Hidden:    true,
@@ -108,15 +108,15 @@ func readBrokers(file string, v *kubemove.Values) error {
 // showCheck returns an error if the installation is to stop.
 func showCheck(w io.Writer, found []doctor.Finding, obstacles error, checkOnly bool) error {
 	if obstacles != nil {
-		return fmt.Errorf("the broker is not moved, and serves its clients as before:\n%w", obstacles)
+		return fmt.Errorf("the broker is not migrated, and serves its clients as before:\n%w", obstacles)
 	}
 	switch err := printFindings(w, found); {
 	case err != nil:
 		return err
 	case doctor.Bad(found):
-		return errors.New("the broker is not moved: follow the lines that begin with next, and install again")
+		return errors.New("the broker is not migrated: follow the lines that begin with next, and install again")
 	case checkOnly:
-		return errors.New("nothing stands in the way: install again without takeover.checkOnly")
+		return errors.New("nothing blocks the migration: install again without takeover.checkOnly")
 	}
 	return nil
 }

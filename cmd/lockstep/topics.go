@@ -21,7 +21,7 @@ func topicsCommand() *cobra.Command {
 		Long: `List the topics with their size, rate, leaders and complete replicas. With TOPIC, also list
 its partitions.
 
-A size is that of one replica. A rate is the mean of the last 15 seconds. "?" means unknown,
+Sizes are for one replica. Rates are averages over the last 15 seconds. "?" means unknown,
 and "-" means none. If the cluster has ACLs or logins, the command needs the admin token.`,
 		Example: `  lockstep topics
   lockstep topics orders -o json`,

@@ -21,7 +21,7 @@ func transferCommand() *cobra.Command {
 healthy cluster returns it to the preferred leader. To keep leadership off a node, use
 lockstep drain.
 
-Raft group 0 has the catalog. Its leader coordinates all consumer groups and transactions.`,
+Raft group 0 holds the catalog. Its leader coordinates all consumer groups and transactions.`,
 		Example: `  lockstep transfer --group 1 --to 3`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -83,7 +83,7 @@ func TestTwoClustersMeet(t *testing.T) {
 	members.SetErr(&warned)
 	c.awaitOutput(2, statusCommand, nil, 1, "the cluster of node 2 has a majority")
 	if out, _, err := runCommand(members, slices.Concat(add, []string{"--discard", "--admin", c.nodes[2].cfg.Admin.Listen})...); err != nil ||
-		!regexp.MustCompile("the records of node 1 are given up.*"+olderRecords).MatchString(warned.String()) {
+		!regexp.MustCompile("the records of node 1 are discarded.*"+olderRecords).MatchString(warned.String()) {
 		t.Fatalf("%v\n%s%s", err, out, &warned)
 	}
 	c.startEmpty(1, "third")

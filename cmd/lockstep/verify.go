@@ -24,7 +24,7 @@ func verifyCommand() *cobra.Command {
 	cfg := verify.Config{}
 	cmd := &cobra.Command{
 		Use:     "verify",
-		Short:   "Compare all brokers' logs batch by batch, with each other and with what was committed",
+		Short:   "Compare all brokers' logs batch by batch, with each other and with the committed log",
 		Example: `  lockstep verify --topic orders`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -72,7 +72,7 @@ func readLeaderEpochs(r *codec.Reader, lists ...[]OffsetToCommit) {
 		}
 	}
 	if !some {
-		r.Fail("bytes follow the offsets, and are no leader epochs")
+		r.Fail("bytes follow the offsets, and are not leader epochs")
 	}
 }
 

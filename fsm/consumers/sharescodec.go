@@ -81,7 +81,7 @@ func (s *State) ReadShares(r *codec.Reader, env Env) {
 		if g := s.Groups[name]; g != nil && g.Members != nil && g.Members.Topology == nil && len(g.Offsets) == 0 {
 			g.Shared = topics
 		} else {
-			r.Fail("topics of %q, which is no share group", name)
+			r.Fail("topics of %q, which is not a share group", name)
 		}
 	}
 	s.Configs = readMap(r, "groups with configs", func() (string, map[string]string) {

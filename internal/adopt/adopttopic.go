@@ -118,7 +118,7 @@ func (a *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 	}
 	a.reportIgnored(p)
 	for _, d := range r.ShareDoubts {
-		a.log.Warn("the broker does not tell exactly where a share group stands", "topic", r.Topic, "detail", strings.Join(d.Lines(), "; "))
+		a.log.Warn("the broker does not report the exact position of a share group", "topic", r.Topic, "detail", strings.Join(d.Lines(), "; "))
 	}
 	err := a.requests.AwaitPartitions(ctx, r.TopicID, r.Topic, r.Partitions)
 	// Producer state can be too large for the catalog. No client is accepted yet, so it can follow in separate entries.

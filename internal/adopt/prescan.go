@@ -27,7 +27,7 @@ const progressEvery = 5 * time.Second
 func (a *Adopter) StorePrescan(encoded []byte) error {
 	t := a.cfg.TakeOver
 	if t == nil || t.Prescan == nil {
-		return errors.New("this node moves no broker: topics.adopt is not all")
+		return errors.New("this node is not migrating a broker: topics.adopt is not all")
 	}
 	if err := foreigntopics.NewPrescan(nil).Decode(encoded); err != nil {
 		return fmt.Errorf("this is not what lockstep doctor of this release writes: %w", err)

@@ -138,7 +138,7 @@ func (b *BrokerTopics) refuseUntilListed(name string, silent map[int32]string) *
 		return proxy.Errorf(kerr.NotController, "a broker that is down now holds a topic %q from before lockstep", name)
 	}
 	if missing := b.unlisted(silent); unlisted && missing != "" {
-		return proxy.Errorf(kerr.NotController, "no topic is created before every broker has been asked for its own (%s)", missing)
+		return proxy.Errorf(kerr.NotController, "no topic is created before every broker has been asked for its existing topics (%s)", missing)
 	}
 	return nil
 }
@@ -146,7 +146,8 @@ func (b *BrokerTopics) refuseUntilListed(name string, silent map[int32]string) *
 // Findings reports pending adoptions for lockstep status. Only the catalog's leader does, so that they appear once.
 func (a *Adopter) Findings() []finding.Finding {
 	if why := a.unadoptedACLs.Get(); why != "" {
-		return []finding.Finding{finding.New(finding.AccessDiffers, "its broker's ACLs or quotas were not adopted, and other brokers would lack them (%s)", why).
+		return []finding.Finding{finding.New(finding.AccessDiffers, "its broker's ACLs or quotas were not adopted, and other brokers "+
+			"would not have them (%s)", why).
 			As(finding.Problem).WithNext("set them through this node, and restart it")}
 	}
 	if a.brokers == nil || a.node.Catalog().Leading.Get() == nil {
@@ -158,7 +159,8 @@ func (a *Adopter) Findings() []finding.Finding {
 	case awaited && a.cfg.TakeOver != nil:
 		return []finding.Finding{finding.New(finding.TakingOver, "clients wait until it has taken over from its broker: %s", a.takeOverProgress())}
 	case awaited:
-		return []finding.Finding{finding.New(finding.TakingOver, "no topic is created before every broker has been asked for its own: %s",
+		return []finding.Finding{finding.New(finding.TakingOver, "no topic is created before every broker has been asked for its "+
+			"existing topics: %s",
 			cmp.Or(a.unlisted.Get(), "that is under way"))}
 	case len(unfinished) > 0 && len(known.Waiting) > 0:
 		return append(a.deletedWarnings(), unfinishedWarning(unfinished))

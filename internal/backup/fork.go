@@ -17,7 +17,8 @@ import (
 // dataDirReportTimeout is how long a node waits for all members to announce whether their data_dir is the original or a copy.
 const dataDirReportTimeout = 10 * time.Second
 
-var errAwaitingDataDirs = errors.New("this node's data_dir is another directory than before, and it waits to hear whether that is so on all nodes")
+var errAwaitingDataDirs = errors.New("this node's data_dir is not the same directory as before, and the node is waiting to learn " +
+	"whether the same is true of all nodes")
 
 // forkError says why the folder is not this cluster's.
 type forkError struct{ kind, why string }
@@ -66,7 +67,8 @@ func (u *Uploader) checkOrigin(c *Catalog) error {
 func (u *Uploader) fork(ctx context.Context, c *clusterState, p *forkError) error {
 	_, from := u.book.read()
 	if !c.KeepsNotes {
-		return fmt.Errorf("the folder %s is another cluster's, because %s: the backup takes one of its own when all nodes are upgraded", from, p.why)
+		return fmt.Errorf("the folder %s is another cluster's, because %s: the backup switches to a folder of its own when all nodes "+
+			"are upgraded", from, p.why)
 	}
 	if l, err := u.archive.List(ctx, from); err == nil && len(l.Generations) == 0 {
 		from = "" // nothing to warn of
@@ -93,7 +95,7 @@ func (c *clusterState) whyNotAncestor(s *format.State) string {
 	}
 	for at, part := range s.Partitions {
 		if log, described := c.logs[fsm.TP(at)]; described && (part.Stored > log.End || part.Whole && part.End == log.End && part.Hash != log.Hash) {
-			return "its last point has records that the cluster lacks"
+			return "its last point has records that the cluster does not have"
 		}
 	}
 	return ""

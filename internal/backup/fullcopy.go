@@ -75,7 +75,7 @@ func countObjects(generations []*archive.Generation) (n int) {
 // sizeWarnings says where the cluster outgrows its backup. s may be nil.
 func sizeWarnings(s *session, f forecast) (all []finding.Finding) {
 	if f.losing {
-		all = append(all, finding.New(finding.BackupFailing, "has a full copy that has come no closer to its end for an hour").
+		all = append(all, finding.New(finding.BackupFailing, "has a full copy that has come no closer to completion for an hour").
 			WithNext("let the uploader and the store take more than twice what producers write"))
 	}
 	if s != nil && s.objects > manyObjects {

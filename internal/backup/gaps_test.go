@@ -64,7 +64,7 @@ func TestLostObjectCostsOnlyItsTopics(t *testing.T) {
 		t.Fatalf("%+v, %v", p, err)
 	}
 	lost := w.logs[fsm.TP{Topic: 4}].items[1]
-	gap := fmt.Sprintf("topic other may lack the offsets %d to %d of partition 0, because object %s", lost.Base, lost.End()-1, names[2])
+	gap := fmt.Sprintf("topic other may be missing the offsets %d to %d of partition 0, because object %s", lost.Base, lost.End()-1, names[2])
 	for _, o := range []restore.Request{{Topic: "other"}, {}} {
 		if _, _, err := restore.MakePlan(t.Context(), a, o, restore.Setting{}); !errors.Is(err, format.ErrDamaged) || !strings.Contains(err.Error(), gap) || !strings.Contains(err.Error(), "--accept-gaps") {
 			t.Errorf("%+v: %v", o, err)
@@ -91,7 +91,7 @@ func TestGapOfWhichNothingIsKnown(t *testing.T) {
 			t.Errorf("%q: %v", topic, err)
 		}
 		c := must(a.Choose(t.Context(), archive.Wanted{Topic: topic, AcceptGaps: true}))
-		if c.Chain[len(c.Chain)-1].String() != names[4] || !strings.Contains(c.Notes[0], "any topic may lack records") {
+		if c.Chain[len(c.Chain)-1].String() != names[4] || !strings.Contains(c.Notes[0], "any topic may be missing records") {
 			t.Errorf("%q: %+v", topic, c)
 		}
 	}
@@ -144,9 +144,9 @@ func TestPlanNamesNewerPoints(t *testing.T) {
 	w.down[1], w.down[2], u.cfg.passEvery = true, true, 1
 	u.round(t.Context())
 	for want, wanted := range map[string]archive.Wanted{
-		"because they lack some of plain: --incomplete": {},
-		"because they lack some of topic plain":         {Topic: "plain"},
-		"passed over, as you asked":                     {Topic: "table", At: first.Time()},
+		"because they are missing some of plain: --incomplete": {},
+		"because they are missing part of topic plain":         {Topic: "plain"},
+		"skipped, as you asked":                                {Topic: "table", At: first.Time()},
 	} {
 		if c := must(a.Choose(t.Context(), wanted)); len(c.Notes) != 1 || !strings.Contains(c.Notes[0], want) {
 			t.Errorf("%+v: %q", wanted, c.Notes)

@@ -60,7 +60,7 @@ func (u *Uploader) commitNotes(ctx context.Context, c *clusterState) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	if err := u.book.commit(ctx, u.cluster, nil); err != nil {
-		u.log.Debug("the catalog lacks the backup's newest notes", "error", err)
+		u.log.Debug("the catalog does not have the backup's newest notes", "error", err)
 	}
 }
 

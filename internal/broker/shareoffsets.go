@@ -169,11 +169,13 @@ func ShareDoubts(offsets []GroupOffset) (all []ShareDoubt) {
 // Lines returns the warnings for the operator who imports the topic.
 func (d ShareDoubt) Lines() (all []string) {
 	if d.Again > 0 {
-		all = append(all, fmt.Sprintf("share group %.200q: up to %d acknowledged records come again, because the broker does not tell which they are", d.Group, d.Again))
+		all = append(all, fmt.Sprintf("share group %.200q: up to %d acknowledged records will be delivered again, because the broker "+
+			"does not report which they are", d.Group, d.Again))
 	}
 	if len(d.Guessed) > 0 {
-		all = append(all, fmt.Sprintf("share group %.200q has acknowledged nothing in partitions %v, so the broker does not tell where it began: "+
-			"records that wait for it there may not come; to get them, stop its members and run kafka-share-groups.sh --reset-offsets", d.Group, d.Guessed))
+		all = append(all, fmt.Sprintf("share group %.200q has acknowledged nothing in partitions %v, so the broker does not report where "+
+			"it began: records that wait for it in those partitions may not be delivered; to get them, stop its members and run "+
+			"kafka-share-groups.sh --reset-offsets", d.Group, d.Guessed))
 	}
 	return all
 }

@@ -79,7 +79,7 @@ func (c *topicChanges) sendAll() {
 		}
 		answers, err := send(changes)
 		if err == nil {
-			err = fmt.Errorf("%w: the response lacks the topic", ErrMalformed)
+			err = fmt.Errorf("%w: the topic is missing from the response", ErrMalformed)
 		}
 		for _, change := range changes {
 			answer, ok := answers[change.topic.Topic]

@@ -52,7 +52,7 @@ func findDevice(addr netip.Addr) (device netlink.Link, subnet netip.Prefix, pres
 	}
 	switch at := device.Attrs(); {
 	case len(at.HardwareAddr) != 6 || at.RawFlags&unix.IFF_NOARP != 0:
-		return nil, subnet, false, fmt.Errorf("its subnet is on %s, which is no Ethernet", at.Name)
+		return nil, subnet, false, fmt.Errorf("its subnet is on %s, which is not an Ethernet interface", at.Name)
 	case at.RawFlags&unix.IFF_LOWER_UP == 0:
 		return nil, subnet, false, fmt.Errorf("the interface %s has %w", at.Name, ErrNoCarrier)
 	}

@@ -8,8 +8,8 @@ import (
 const startHelper = "run systemctl enable --now lockstep-floating on that machine, and read its log"
 
 // leaveToStranger takes the id of the node whose helper remembers the stranger.
-const leaveToStranger = "choose another address. If that machine has given this address up for good, " +
-	"run systemctl restart lockstep-floating on the machine of node %d instead"
+const leaveToStranger = "choose another address. If that machine has released this address permanently, run systemctl restart " +
+	"lockstep-floating on the machine of node %d instead"
 
 // strangersUse stays the same whether or not that machine responds now, because the helper no longer asks.
 func (c condition) strangersUse() string {

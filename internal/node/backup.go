@@ -140,7 +140,7 @@ func (s *safeguards) hasStore() error {
 		return nil
 	}
 	if ids := slices.Sorted(maps.Keys(s.n.parts.Monitor.BackupReports())); len(ids) > 0 {
-		return fmt.Errorf("node %d has no backup.to: run the command at node %d, or name that with --admin", s.n.cfg.Node.ID, ids[0])
+		return fmt.Errorf("node %d has no backup.to: run the command at node %d, or name that node with --admin", s.n.cfg.Node.ID, ids[0])
 	}
 	return errors.New("no node that is up has backup.to: see docs/operating/backup.md")
 }

@@ -46,8 +46,9 @@ func (c brokerCheck) Objection(ctx context.Context, silentPeers bool) (string, e
 	default:
 		return "", nil
 	}
-	return fmt.Sprintf("this node has no state, and %s: it may have lost its data_dir, and no second cluster is founded"+advice.Next+
-		"if data_dir is wrong or not mounted, correct that. "+
-		"If other nodes have its cluster, list them in raft.peers, start them, and run `lockstep members replace %d` there. "+
-		"If no node has state, create the empty file %s on this node", sign, c.cfg.Node.ID, file), nil
+	return fmt.Sprintf("this node has no state, and %s: it may have lost its data_dir, and it will not bootstrap a "+
+		"second cluster"+advice.Next+
+		"if data_dir is wrong or not mounted, correct that. If other nodes have its cluster, list them in raft.peers, start them, and "+
+		"run `lockstep members replace %d` on one of them. If no node has state, create the empty file %s "+
+		"on this node", sign, c.cfg.Node.ID, file), nil
 }

@@ -41,7 +41,7 @@ func (n *Node) refillForecast(ctx context.Context) string {
 
 	both := work.BothWays(int64(n.cfg.Recovery.CopyBytesPerSecond))
 	if !n.cfg.Recovery.WriteSegments {
-		return both + "; it goes by Produce unless this node gets recovery.write_segments"
+		return both + "; it uses Produce requests unless this node gets recovery.write_segments"
 	}
-	return both + "; lockstep status says so if it goes by Produce"
+	return both + "; lockstep status says so if it uses Produce requests"
 }

@@ -66,7 +66,7 @@ func (ga *groupAppends) release(all bool) {
 		case ga.group.Withdraw(&a.Batch):
 			a.fail(kerr.NotLeaderForPartition.Code, "")
 		case a.idempotent || all:
-			a.unknown("the leader has yielded while the batch was in flight; it may be committed")
+			a.unknown("the leader stepped down while the batch was in flight; it may be committed")
 		}
 	}
 }

@@ -45,7 +45,7 @@ func readMarker(header kafkawire.Batch, body []byte) (commit bool, coordinatorEp
 		return false
 	})
 	if err != nil || !ok || len(value) < valueLen {
-		return false, 0, invalid(header, "is a control batch, but no transaction marker")
+		return false, 0, invalid(header, "is a control batch, but not a transaction marker")
 	}
 	return commit, int32(binary.BigEndian.Uint32(value[2:])), nil
 }

@@ -152,7 +152,7 @@ func (c *Transactions) AbortAll(ctx context.Context) error {
 		select {
 		case <-applied:
 		case <-ctx.Done():
-			return fmt.Errorf("the aborted transactions lack markers; lockstep status names the partitions: %w", context.Cause(ctx))
+			return fmt.Errorf("the aborted transactions are missing markers; lockstep status names the partitions: %w", context.Cause(ctx))
 		}
 	}
 	return nil

@@ -159,7 +159,7 @@ func (c *Transactions) awaitMarkers(ctx context.Context, e *proposedEnd, result 
 	}
 	for i, m := range markers {
 		if err := visible[i].wait(ctx, errNotWritten); err != nil {
-			return fmt.Errorf("the broker of node %d lacks the marker in %s: %w", c.cfg.Self, c.partitionName(m.TP), err)
+			return fmt.Errorf("the broker of node %d does not have the marker in %s: %w", c.cfg.Self, c.partitionName(m.TP), err)
 		}
 	}
 	return nil

@@ -21,7 +21,7 @@ func shortened(s *topicdefaults.State, others []int32) (string, error) {
 	}
 	for _, id := range others {
 		if _, known := s.Nodes[id]; !known {
-			return "", fmt.Errorf("node %d has not told its broker's defaults for topics yet", id)
+			return "", fmt.Errorf("node %d has not reported its broker's defaults for topics yet", id)
 		}
 	}
 	var changes []string

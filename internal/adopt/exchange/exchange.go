@@ -132,11 +132,11 @@ func (e *Exchange) Begin(ctx context.Context, leave []string) (a Result, _ error
 		old = nil
 	}
 	if h := e.cfg.Health(); !h.Up {
-		next := "If it is lost for good, start an empty one, which needs no command"
+		next := "If it is lost permanently, start an empty one, which needs no command"
 		if old != nil {
 			next = "If you have stopped it after exchange begin had succeeded, start the new one, and run lockstep exchange finish"
 		}
-		a.Waiting = fmt.Sprintf("its broker is down (%s), so nobody can tell what only that one has: start it. %s", h.Err, next)
+		a.Waiting = fmt.Sprintf("its broker is down (%s), so nobody can tell what data only that broker has: start it. %s", h.Err, next)
 		return a, nil
 	}
 	if !a.proceed(e.checkBroker(ctx, &a, s, leave)) {
@@ -224,12 +224,14 @@ func (e *Exchange) checkBroker(ctx context.Context, a *Result, s controller.Stan
 		if k.Unknown != nil {
 			found(k.kind, fmt.Sprintf("the broker does not say whether it has %s of its own (%v)", k.name, k.Unknown), "if it has any, "+k.next+"; then say that they are not needed")
 		} else if k.Names != "" {
-			found(k.kind, fmt.Sprintf("the broker has %s that were not set through a node, and a new one would lack them: %s", k.name, k.Names), k.next)
+			found(k.kind, fmt.Sprintf("the broker has %s that were not set through a node, and a new broker would not "+
+				"have them: %s", k.name, k.Names), k.next)
 		}
 	}
 	changes, err := shortened(e.cfg.Defaults(), s.Brokers)
 	if changes != "" {
-		found(Defaults, "the other brokers keep less, so topics without a value of their own would lose records by a change of "+changes,
+		found(Defaults, "the other brokers have a shorter retention, so topics without a value of their own would lose records by "+
+			"a change of "+changes,
 			"set the present value for all brokers, through a node, with kafka-configs.sh --alter --entity-type brokers --entity-default --add-config")
 	}
 	return err

@@ -52,7 +52,7 @@ func (e *Exchange) compare(ctx context.Context, a *Result, old *note) error {
 	for _, t := range old.Topics {
 		switch info, err := e.cfg.Broker.Topic(ctx, t.Name); {
 		case errors.Is(err, broker.ErrNoTopic):
-			missing = fmt.Errorf("the broker has the old one's cluster id, and lacks topic %s so far", t.Name)
+			missing = fmt.Errorf("the broker has the old one's cluster id, and does not have topic %s yet", t.Name)
 		case err != nil:
 			return err
 		case hex.EncodeToString(info.UUID[:]) == t.UUID:

@@ -88,7 +88,7 @@ type DivergedError struct {
 
 func (e *DivergedError) Error() string {
 	return fmt.Sprintf("the backup of %s has two histories, because %s: pass --branch %s for the one that ends at %s (generation %d), "+
-		"--branch %s for the one that ends at %s (generation %d), or --at for a time before they parted", e.Last.Generation.Cluster, e.Why,
+		"--branch %s for the one that ends at %s (generation %d), or --at for a time before they diverged", e.Last.Generation.Cluster, e.Why,
 		Branch(e.Last), FormatTime(e.Last.Time()), e.Last.Generation.Number, Branch(e.Other), FormatTime(e.Other.Time()), e.Other.Generation.Number)
 }
 
@@ -137,7 +137,7 @@ func (a *Archive) stateAt(ctx context.Context, t tip) (*format.State, error) {
 
 // diverges returns why the later point (state now) cannot descend from the earlier one (state was), or "" if it can.
 func diverges(later, earlier tip, now, was *format.State) string {
-	const recovered = "a copy of the cluster was recovered while the cluster went on"
+	const recovered = "a copy of the cluster was recovered while the cluster kept running"
 	switch goesOn, _ := earlier.of.Newest(time.Time{}, false); {
 	case now.Cluster.Recovery < was.Cluster.Recovery, now.Cluster.Recovery > was.Cluster.Recovery && goesOn.TimeMs > later.of.BeganMs:
 		return recovered
@@ -155,7 +155,7 @@ func diverges(later, earlier tip, now, was *format.State) string {
 	for at, old := range was.Partitions {
 		switch part := now.Partitions[at]; {
 		case part.Hashed && old.Hashed && part.Stored == old.Stored && part.Hash != old.Hash:
-			return "they have other records in topic " + was.Topics[at.Topic].Name
+			return "they have different records in topic " + was.Topics[at.Topic].Name
 		case apart && part.Whole && part.End < old.Stored:
 			return "the one that ends earlier has more records in topic " + was.Topics[at.Topic].Name
 		}

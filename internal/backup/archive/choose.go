@@ -103,7 +103,8 @@ func (a *Archive) forTopic(ctx context.Context, c *Choice, generations []*Genera
 		return fmt.Errorf("%w; pass --at %s for the last point before it, or --accept-gaps for what is left of later ones", h.damage, FormatTime(l.Last))
 	}
 	if newest := h.Lives[len(h.Lives)-1]; newest.existsTo.After(l.Last) {
-		c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are passed over, because they lack some of topic %s", FormatTime(newest.existsTo), w.Topic))
+		c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are skipped, because they are missing "+
+			"part of topic %s", FormatTime(newest.existsTo), w.Topic))
 	}
 	c.Topic = l.Topic
 	return a.setPoint(ctx, c, l.last, w, h.lost)
@@ -120,7 +121,8 @@ func (a *Archive) forAll(ctx context.Context, c *Choice, generations []*Generati
 		case w.Incomplete:
 			t, found = newer, true
 		case found:
-			c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are passed over, because they lack %s: --incomplete takes the newest without those topics", FormatTime(newer.Time()), lacking(state)))
+			c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are skipped, because they are missing %s: --incomplete takes the "+
+				"newest without those topics", FormatTime(newer.Time()), lacking(state)))
 		}
 	}
 	if !found {
@@ -205,7 +207,7 @@ func (c *Choice) noteNewer(l *Listing, w Wanted) {
 		case folder != chosen.Generation.Cluster:
 			c.Notes = append(c.Notes, fmt.Sprintf("the backup of %s has newer points, up to %s: --cluster takes it", folder, FormatTime(t.Time())))
 		case w.Branch != "" || !w.At.IsZero() && t.Time().After(w.At):
-			c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are passed over, as you asked", FormatTime(t.Time())))
+			c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are skipped, as you asked", FormatTime(t.Time())))
 		}
 	}
 }

@@ -41,13 +41,15 @@ func (g Gap) String() string {
 		if !g.Since.IsZero() {
 			since = fmt.Sprintf("between %s and %s", FormatTime(g.Since), FormatTime(g.Until))
 		}
-		return fmt.Sprintf("any topic may lack records, offsets and configs that were stored %s, and topics, ACLs and users that were deleted then may return, because object %s cannot be read", since, g.Object)
+		return fmt.Sprintf("any topic may be missing records, offsets and configs that were stored %s, and topics, ACLs and users that "+
+			"were deleted then may return, because object %s cannot be read", since, g.Object)
 	}
 	var ranges []string
 	for _, r := range g.Ranges {
 		ranges = append(ranges, fmt.Sprintf("%d to %d of partition %d", r.First, r.Last, r.Partition))
 	}
-	return fmt.Sprintf("topic %s may lack the offsets %s, because object %s cannot be read", g.Topic, joinFirst(ranges, ", "), g.Object)
+	return fmt.Sprintf("topic %s may be missing the offsets %s, because object %s "+
+		"cannot be read", g.Topic, joinFirst(ranges, ", "), g.Object)
 }
 
 // joinFirst joins the first namedRanges strings, and counts the rest.

@@ -214,9 +214,11 @@ func (s Summary) verdict(now time.Time, maxAge time.Duration) error {
 	case !s.Last.Equal(s.newest):
 		return errors.New("the newest complete point needs objects that cannot be read: unless the key is wrong, run lockstep backup now --full")
 	case maxAge > 0 && age < -time.Hour:
-		return fmt.Errorf("the newest complete point is of %s, which is in the future, so its age is unknown: check the clocks", FormatTime(s.newest))
+		return fmt.Errorf("the newest complete point is from %s, which is in the future, so its age is unknown: "+
+			"check the clocks", FormatTime(s.newest))
 	case maxAge > 0 && age > maxAge:
-		return fmt.Errorf("the newest complete point is of %s, and so older than --max-age %s: see lockstep status, or pass --max-age 0 if the cluster is gone", FormatTime(s.newest), maxAge)
+		return fmt.Errorf("the newest complete point is from %s, and so older than --max-age %s: see lockstep status, or pass --max-age "+
+			"0 if the cluster is gone", FormatTime(s.newest), maxAge)
 	}
 	return nil
 }

@@ -140,7 +140,7 @@ func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, l cl
 
 // differences lists the rules that the cluster keeps although they differ from the point's, or the point lacks them.
 func (c *clusterNow) differences(s *format.State, o Request, missing fsm.RestoreAccess) (lines []string) {
-	const onBroker, isNew = ": it was set on a broker directly", ": the point lacks it"
+	const onBroker, isNew = ": it was set on a broker directly", ": it is missing from the point"
 	for acl, has := range c.access.ACLs {
 		if !has.Deleted && !s.ACLs[acl] {
 			lines = append(lines, aclLine(acl)+isNew)

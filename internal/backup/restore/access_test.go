@@ -55,7 +55,7 @@ func TestPlanNamesTheRulesThatReturn(t *testing.T) {
 	}
 	c.FeatureLevel = fsm.RestoreLevel
 	err := plan()
-	stay := []string{`ACL ALLOW "User:a" from "*" to READ LITERAL TOPIC "new": the point lacks it`, `user "admin" (SCRAM-SHA-512): it was set on a broker directly`}
+	stay := []string{`ACL ALLOW "User:a" from "*" to READ LITERAL TOPIC "new": it is missing from the point`, `user "admin" (SCRAM-SHA-512): it was set on a broker directly`}
 	if err != nil || !slices.Equal(p.Rules.Return, []string{`ACL ALLOW "User:a" from "*" to READ LITERAL TOPIC "lost\n"`}) || !slices.Equal(p.Rules.Stay, stay) {
 		t.Fatalf("%+v, %v", p.Rules, err)
 	}

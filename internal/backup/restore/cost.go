@@ -49,7 +49,8 @@ func (r Room) lacks(bytes int64) string {
 	if r.Bytes < 0 || bytes <= r.Bytes {
 		return ""
 	}
-	return fmt.Sprintf("each broker needs %s, and that of node %d has %s above disk.reserve", progress.Bytes(bytes), r.Node, progress.Bytes(r.Bytes))
+	return fmt.Sprintf("each broker needs %s, and the broker of node %d has %s above "+
+		"disk.reserve", progress.Bytes(bytes), r.Node, progress.Bytes(r.Bytes))
 }
 
 // fillers estimates the offsets of a topic that have no record. The store does not count records. So every offset of a

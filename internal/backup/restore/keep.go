@@ -65,8 +65,9 @@ func (p *Plan) keep(s *format.State, ids []uint64, adopted map[string]adoptedTop
 		return nil, fmt.Errorf("these topics were restored before, but no running broker is known to have all of them: %s; "+
 			"wait if the broker that had them returns, which lockstep status shows; otherwise delete them, and restore again", joinFirst(lost))
 	case len(foreign) > 0:
-		return nil, fmt.Errorf("--all needs a cluster without topics, but for those restored from this point, and these were not: %s; "+
-			"to continue a restore, pass its --at and --skip-offsets; otherwise delete them, or restore the others with --topic", joinFirst(foreign))
+		return nil, fmt.Errorf("--all needs a cluster without topics, except for those restored from this point, and these were not: %s; "+
+			"to continue a restore, pass its --at and --skip-offsets; otherwise delete them, or restore the others "+
+			"with --topic", joinFirst(foreign))
 	case len(p.Kept) > 0:
 		p.Warnings = append(p.Warnings, "these topics were restored before, and stay as they are: "+joinFirst(p.Kept))
 	}

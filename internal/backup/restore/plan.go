@@ -93,8 +93,8 @@ func (t Topic) place(partition int32) format.Place {
 
 func (p *Plan) names() []string { return namesOf(p.Topics) }
 
-var errEmpty = errors.New("there is nothing to restore: the point has no whole topic, and no access rule that the cluster lacks; " +
-	"--at takes an earlier point, and lockstep backup list --topic NAME shows when a topic was deleted")
+var errEmpty = errors.New("there is nothing to restore: the point has no complete topic, and no access rule that is missing from " +
+	"the cluster; --at takes an earlier point, and lockstep backup list --topic NAME shows when a topic was deleted")
 
 // empty reports whether the plan would change nothing.
 func (p *Plan) empty() bool {
@@ -198,7 +198,8 @@ func (p *Plan) addTopics(s *format.State, ids []uint64, defaults map[string]stri
 	for _, id := range ids {
 		was := s.Topics[id]
 		if !s.Whole(id) {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("topic %s is left out, because this point lacks some of it: restore --topic takes its own last point", was.Name))
+			p.Warnings = append(p.Warnings, fmt.Sprintf("topic %s is left out, because this point is missing part of it: restore --topic "+
+				"uses the topic's own last point", was.Name))
 			continue
 		}
 		config := maps.Clone(differ)
@@ -303,6 +304,7 @@ func (p *Plan) warn(here Setting) {
 			progress.Estimate(p.CopySeconds), progress.Bytes(here.Spool)))
 	}
 	if p.Request.As == "" && p.Request.SkipOffsets == 0 {
-		p.Warnings = append(p.Warnings, "offsets beyond the point are given out again: restart the clients, and pass --skip-offsets if one keeps its position outside Kafka")
+		p.Warnings = append(p.Warnings, "offsets beyond the point are assigned again: restart the clients, and pass --skip-offsets if "+
+			"one keeps its position outside Kafka")
 	}
 }

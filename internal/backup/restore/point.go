@@ -40,7 +40,7 @@ type Request struct {
 func (r Request) Check() error {
 	for _, name := range []string{r.Topic, r.As} {
 		if why := kafkawire.TopicNameProblem(name); name != "" && why != "" {
-			return fmt.Errorf("%.300q is no topic's name: %s", name, why)
+			return fmt.Errorf("%.300q is not a valid topic name: %s", name, why)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Config)) {

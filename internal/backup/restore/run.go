@@ -35,7 +35,7 @@ const (
 
 var (
 	errWrittenTo = errors.New("something else writes to that topic on the broker")
-	errTaken     = errors.New("another topic has got the name meanwhile: delete that and restore again, or pass --as")
+	errTaken     = errors.New("another topic has taken the name in the meantime: delete that topic and restore again, or pass --as")
 	errNoStore   = errors.New("backup.to is no longer set")
 
 	errCreatedMeanwhile = errors.New("it was created meanwhile")
@@ -64,7 +64,7 @@ func (r *Restorer) run(ctx context.Context, p *Plan) {
 		}
 		if err.Error() != logged {
 			logged = err.Error()
-			r.log.Warn("the restore stands still, and is tried again", "error", err)
+			r.log.Warn("the restore makes no progress, and is being retried", "error", err)
 		}
 		r.progress.Set(Progress{Plan: p.ID, Total: p.total(), Problem: err.Error(), Permanent: archive.IsPermanent(err) || errors.Is(err, errWrittenTo) || errors.Is(err, errNoStore)})
 		if !watch.Pause(ctx, pause) {

@@ -203,7 +203,7 @@ func (x *transactionTest) transaction(end int64, commit bool) error {
 		aborted = aborted || t.ProducerID == producer && t.FirstOffset == end
 	}
 	if aborted == commit {
-		return defectf("its Fetch responses do not tell aborted transactions from committed ones")
+		return defectf("its Fetch responses do not distinguish aborted transactions from committed ones")
 	}
 	return nil
 }
@@ -275,7 +275,8 @@ func (x *transactionTest) send(a broker.Append) (broker.Result, error) {
 		code := &broker.CodeError{Code: r.Code, Message: r.Message}
 		switch {
 		case broker.MissingPermission(r.Code) != "":
-			return r, obstacle{fmt.Errorf("lockstep's user lacks %s; make it one of the broker's super.users, or grant that", broker.MissingPermission(r.Code))}
+			return r, obstacle{fmt.Errorf("lockstep's user does not have %s; make it one of the broker's super.users, or grant "+
+				"that permission", broker.MissingPermission(r.Code))}
 		case r.Code != 0 && code.Retriable() && (a.Marker != nil || !broker.Verifies(r.Code)):
 			return r, code
 		}

@@ -26,7 +26,7 @@ func (s *Server) exchange(ctx context.Context, q url.Values) (exchange.Result, e
 }
 
 // ErrNoExchange is returned for a node whose release lacks the route.
-var ErrNoExchange = errors.New("the node is of a release without lockstep exchange: upgrade it first")
+var ErrNoExchange = errors.New("the node runs a release that does not have lockstep exchange: upgrade it first")
 
 // Exchange has the node check the step's preconditions once, and execute the step if they hold.
 func (c *Client) Exchange(ctx context.Context, addr, step string, leaveBehind []string) (*exchange.Result, error) {

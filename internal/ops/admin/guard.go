@@ -12,12 +12,12 @@ import (
 )
 
 var (
-	errWebPage = errors.New("requests of web pages are refused")
+	errWebPage = errors.New("requests from web pages are refused")
 	errToken   = errors.New("this needs the node's admin token: pass --token-file FILE or set LOCKSTEP_ADMIN_TOKEN, with what the node's admin.token_file holds")
 	errCert    = errors.New("this needs a certificate from a CA in the node's admin.tls.ca_file: pass --admin-cert FILE and --admin-key FILE, or set LOCKSTEP_ADMIN_CERT and LOCKSTEP_ADMIN_KEY")
 	errEither  = errors.New("this needs the node's admin token (--token-file FILE or LOCKSTEP_ADMIN_TOKEN), or a certificate from a CA in the node's admin.tls.ca_file (--admin-cert FILE and --admin-key FILE, or LOCKSTEP_ADMIN_CERT and LOCKSTEP_ADMIN_KEY)")
 	errNoToken = errors.New("changes are refused here: this admin port is not on loopback; set admin.token_file, or admin.tls with ca_file, on the node")
-	errHost    = errors.New("refused: the request names another host than this node; ask by address (127.0.0.1) or as localhost")
+	errHost    = errors.New("refused: the request names a host other than this node; ask by address (127.0.0.1) or as localhost")
 )
 
 // Bounds on the token's length. The minimum prevents guessing.

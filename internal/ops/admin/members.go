@@ -88,13 +88,14 @@ func (s *Server) checkOtherCluster(ctx context.Context, id int32, q url.Values) 
 		return nil, nil
 	}
 	if q.Get("discard") != "true" {
-		err := fmt.Errorf("nothing was changed: %s. This would give up the records of node %d: to do that, run lockstep members %s %[2]d with --discard",
+		err := fmt.Errorf("nothing was changed: %s. This would discard the records of node %d: to do that, run lockstep members %s %[2]d "+
+			"with --discard",
 			why, id, strings.TrimSuffix(order, "-witness"))
 		return nil, finding.Mark(finding.TwoClusters, err)
 	}
 
-	s.cfg.Logger.Warn("an operator gives up a member of another cluster", "node", id, "reason", why)
-	return []string{fmt.Sprintf("the records of node %d are given up, and stay only on its own disks: %s", id, why)}, nil
+	s.cfg.Logger.Warn("an operator discards a member of another cluster", "node", id, "reason", why)
+	return []string{fmt.Sprintf("the records of node %d are discarded, and remain only on its own disks: %s", id, why)}, nil
 }
 
 func (s *Server) orderMember(ctx context.Context, id int32, q url.Values, discards bool) ([]string, error) {

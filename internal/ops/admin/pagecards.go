@@ -10,7 +10,7 @@ import (
 )
 
 func (p *page) copiesCard() g.Node {
-	c := card{id: "copies", title: "Catch-up", caption: "Copies from other nodes' brokers to a broker that lacks records"}
+	c := card{id: "copies", title: "Catch-up", caption: "Copies from other nodes' brokers to a broker that is behind"}
 	return table(c, p.Copies, []column[pageCopy]{
 		{"To", "", func(c pageCopy) g.Node { return g.Text(nodeLabel(c.Node)) }},
 		{"Progress", "wide", pageCopy.bar},
@@ -31,8 +31,8 @@ func (c pageCopy) bar() g.Node {
 
 func (p *page) groupsCard() g.Node {
 	c := card{id: "groups", title: "Raft groups", caption: "Raft groups: leader, term, and the role and lag of each node", empty: "None runs yet.",
-		about: "Lag is in entries, from the newest that any node has committed to what is on the node's broker. " +
-			"Behind is the age and size of committed data not yet on the broker. Raft group 0 also holds the catalog."}
+		about: "Lag is the number of entries by which the node's broker trails the highest commit index of any node. Behind is the age " +
+			"and size of committed data not yet on the broker. Raft group 0 also holds the catalog."}
 	columns := []column[pageGroup]{
 		{"Group", "", func(r pageGroup) g.Node { return g.Textf("group %d", r.ID) }},
 		{"Leader", "", func(r pageGroup) g.Node { return r.Leader.html() }},

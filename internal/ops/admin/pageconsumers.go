@@ -10,7 +10,7 @@ import (
 
 var consumerListing = listing[inventory.Group]{
 	card: card{id: "consumers", title: "Consumer groups", empty: "This node knows of none.",
-		about: "Share and streams groups too. Lag is in offsets, summed over the partitions in which the group has one."},
+		about: "Includes share and streams groups. Lag is in offsets, summed over the partitions in which the group has an offset."},
 	name: func(c inventory.Group) string { return c.Name },
 	columns: []column[inventory.Group]{
 		{"Group", "", func(c inventory.Group) g.Node { return link(pageURL("group", c.Name), shownName(c.Name)) }},

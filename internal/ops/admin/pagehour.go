@@ -27,8 +27,9 @@ var hourRanges = []hourRange{
 }
 
 var hourExplained = []string{
-	"Each point sums 5 s of all nodes' clients. Replication is not counted. Under the pointer a chart shows the highest points there.",
-	"In is the size of Produce requests, also of refused ones. Out is the size of responses to Fetch and ShareFetch.",
+	"Each point covers 5 s of client traffic on all nodes. Replication is not counted. Hover over a chart to see the highest values " +
+		"at that time.",
+	"In is the size of Produce requests, including refused ones. Out is the size of responses to Fetch and ShareFetch.",
 	"Latency runs from a Produce request's last byte until its response is written. Percentiles are estimated from buckets of 1 ms to 30 s.",
 	"A request has failed if any of its partitions got an error, or if its connection was closed instead. Clients retry most of them.",
 	"A line has a gap where nothing was measured.",

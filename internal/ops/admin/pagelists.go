@@ -80,7 +80,8 @@ func (l pageLists) unlockForm() g.Node {
 	}
 
 	return g.Group{
-		h.P(h.Class("soft"), g.Text("They need the admin token, which is in this node's admin.token_file. Only this tab keeps it.")),
+		h.P(h.Class("soft"), g.Text("These lists need the admin token, which is in this node's admin.token_file. The token is kept only "+
+			"in this browser tab.")),
 		// The field has no name, so that no browser can put it into a URL.
 		h.Form(h.ID("unlock"),
 			h.Input(h.ID("token"), h.Type("password"), h.AutoComplete("off"), h.Required(), h.MaxLength("4096"),

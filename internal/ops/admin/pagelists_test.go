@@ -135,8 +135,8 @@ func TestPageListsNeedTheToken(t *testing.T) {
 	}{
 		{hangingInventory{anyone, anyone}, "secret", "", ""},
 		{hangingInventory{hidden, hidden}, "secret", "Bearer secret", ""},
-		{hangingInventory{hidden, hidden}, "secret", "", "They need the admin token"},
-		{hangingInventory{anyone, hidden}, "secret", "", "They need the admin token"},
+		{hangingInventory{hidden, hidden}, "secret", "", "These lists need the admin token"},
+		{hangingInventory{anyone, hidden}, "secret", "", "These lists need the admin token"},
 		{hangingInventory{hidden, hidden}, "secret", "Bearer other", "Refused"},
 		{hangingInventory{hidden, hidden}, "", "", "set admin.token_file"},
 	} {

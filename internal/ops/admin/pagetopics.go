@@ -12,7 +12,7 @@ import (
 
 var topicListing = listing[inventory.Topic]{
 	card: card{id: "topics", title: "Topics", empty: "This node knows of none.",
-		about: "Size is that of one replica. Complete replicas are those of the partition that lacks the most."},
+		about: "Size is for one replica. Complete replicas are counted for the partition that is missing the most replicas."},
 	name: func(t inventory.Topic) string { return t.Name },
 	columns: []column[inventory.Topic]{
 		{"Topic", "", func(t inventory.Topic) g.Node { return link(pageURL("topic", t.Name), shownName(t.Name)) }},

@@ -48,7 +48,7 @@ func (c *Client) Ready(ctx context.Context, addr string, strict bool) ([]byte, e
 		return nil, fmt.Errorf("ask %s for /readyz: %w", addr, err)
 	}
 	if strict && !bytes.Contains(text, []byte("[+]voter")) {
-		return nil, fmt.Errorf("the node at %s is of a release without the strict check: use lockstep status --wait", addr)
+		return nil, fmt.Errorf("the node at %s runs a release that does not have the strict check: use lockstep status --wait", addr)
 	}
 	return text, nil
 }

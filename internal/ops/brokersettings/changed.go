@@ -3,8 +3,8 @@ package brokersettings
 // changed lists the settings that behave differently once the broker is behind a node, at least with some values.
 var changed = []row{
 	{treatment: Node, names: `max.connections.per.ip=2147483647 max.connections.per.ip.overrides`,
-		change: "Behind a node all clients have one address, so the new lines lift the limit. The nodes have none for each address: use a firewall, or " +
-			"limits.max_connections for all clients together."},
+		change: "Behind a node, all clients have the same address, so the broker's new settings lift this limit. The nodes have no limit " +
+			"per address: use a firewall, or limits.max_connections for all clients together."},
 	{treatment: Lost, names: `max.connection.creation.rate=2147483647`,
 		change: "The nodes accept connections at any rate. Limit that with a firewall, and remove the setting: it can only delay the node's connections " +
 			"to its broker."},
@@ -17,29 +17,30 @@ var changed = []row{
 	{treatment: Copied, harmless: atMost(8 << 20), names: `fetch.max.bytes`,
 		change: "A node's Fetch response has at most 8 MiB, or one batch. Consumers fetch more often, and need no change."},
 	{treatment: Lost, names: `max.incremental.fetch.session.cache.slots`,
-		change: "The nodes keep the fetch sessions, one for each connection, in a sixteenth of limits.memory_budget. Raise that for more."},
+		change: "The nodes keep the fetch sessions, one for each connection, in a sixteenth of limits.memory_budget. Raise the budget to " +
+			"allow more sessions."},
 	{treatment: Lost, names: `max.request.partition.size.limit=2000`,
 		change: "A page of DescribeTopicPartitions has at most 2000 partitions. Clients ask for the next one, and need no change."},
 	{treatment: Node, names: `delete.topic.enable=true`,
 		change: "It becomes true, because Lockstep rebuilds a replica by deleting it. ACLs can forbid clients to delete topics."},
 	{treatment: Node, names: `min.insync.replicas=1`,
-		change: "It becomes 1, because each broker stands alone. A majority of the nodes has every acknowledged record; set it on a topic to ask for " +
-			"more brokers."},
+		change: "It becomes 1, because each broker is a single-node cluster. A majority of the nodes has every acknowledged record; set " +
+			"it on a topic to ask for more brokers."},
 	{treatment: Copied, names: `unclean.leader.election.enable=false`,
-		change: "No node leads without all committed records. If a majority is lost for good, run lockstep recover."},
+		change: "No node leads without all committed records. If a majority is lost permanently, run lockstep recover."},
 	{treatment: Lost, names: `auto.leader.rebalance.enable=true`,
-		change: "The nodes always take their leaderships back. raft.leader_rebalance_delay says how soon."},
+		change: "Leadership always returns to the preferred nodes. raft.leader_rebalance_delay sets how soon."},
 	{treatment: Copied, harmless: atLeast(32 << 20), names: `log.segment.bytes`,
 		change: "Segments get at least 32 MiB, so compaction begins later. Lower log.roll.ms if it must begin soon."},
 	{treatment: Copied, names: `log.roll.jitter.ms=0 log.roll.jitter.hours=0`,
 		change: "Segments roll without jitter, so that they are alike on all brokers. Remove the setting."},
 	{treatment: Lost, names: `log.message.downconversion.enable=false`,
-		change: "The nodes serve no client that needs message format 0 or 1, as Kafka 4 does not. Upgrade clients of Kafka 0.10 and older."},
+		change: "Like Kafka 4, the nodes do not serve clients that need message format 0 or 1. Upgrade clients of Kafka 0.10 and older."},
 	{treatment: Lost, names: `remote.log.storage.system.enable=false`,
 		change: "A cluster has no tiered storage, and topics that use it cannot be adopted. lockstep doctor names them, with the remedy."},
 	{treatment: Lost, names: `producer.id.expiration.ms=86400000`,
-		change: "The cluster forgets a producer that has been idle for a day. Check producers that pause for longer: a batch that they repeat after that" +
-			" is not known as a duplicate."},
+		change: "The cluster forgets a producer that has been idle for a day. Check producers that pause for longer: a batch that they " +
+			"retry after such a pause is not recognized as a duplicate."},
 	{treatment: Lost, names: `transactional.id.expiration.ms=604800000`,
 		change: "The cluster forgets a transactional id that is unused for seven days, or earlier above transactions.max_ids. A producer that pauses for" +
 			" longer must be created again."},
@@ -53,16 +54,19 @@ var changed = []row{
 	{treatment: Lost, names: `offsets.retention.check.interval.ms=600000`,
 		change: "Offsets are kept for half an hour beyond their retention. Lower groups.offsets_retention if that is too long."},
 	{treatment: Lost, names: `group.coordinator.rebalance.protocols=classic,consumer|consumer,classic|classic,consumer,share|classic,consumer,streams|classic,consumer,share,streams`,
-		change: "The nodes always offer the protocols classic, consumer, share and streams. Set group.protocol in the clients to keep one out."},
+		change: "The nodes always offer the protocols classic, consumer, share and streams. To avoid a protocol, set group.protocol in " +
+			"the clients."},
 	{treatment: Lost, names: `group.consumer.assignors=uniform,range|org.apache.kafka.coordinator.group.assignor.UniformAssignor,org.apache.kafka.coordinator.group.assignor.RangeAssignor`,
 		change: "The nodes have the assignors uniform, which is the default, and range. Name one in group.remote.assignor, or use group.protocol=classic" +
 			" with the client's own."},
 	{treatment: Lost, names: `group.consumer.migration.policy=bidirectional`,
-		change: "The nodes always let a consumer group roll to the other protocol. Set group.protocol in the consumers to keep it."},
+		change: "The nodes always let a consumer group migrate between the classic and consumer protocols. To prevent that, set " +
+			"group.protocol in the consumers."},
 	{treatment: Lost, names: `group.consumer.regex.refresh.interval.ms`,
 		change: "The nodes match patterns again every 10 s. Remove the setting."},
 	{treatment: Lost, names: `group.share.enable=true group.share.max.groups`,
-		change: "The nodes always offer share groups, with 100,000 partitions for all of them together. Use ACLs to limit who has one."},
+		change: "The nodes always offer share groups, with 100,000 partitions for all of them together. Use ACLs to limit who can use a " +
+			"share group."},
 	{treatment: Lost, names: `group.share.assignors=simple|org.apache.kafka.coordinator.group.assignor.SimpleAssignor`,
 		change: "The nodes have one assignor for share groups, which gives each partition at least two members. Remove the setting."},
 	{treatment: Lost, names: `group.share.dlq.manager.class.name=org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager`,
@@ -77,7 +81,7 @@ var changed = []row{
 		change: "The nodes limit a decompressed batch to 1 GiB, and no single record. Limit records with max.request.size in the producers."},
 	{treatment: Lost, names: `delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms delegation.token.master.key
 		delegation.token.max.lifetime.ms delegation.token.secret.key`,
-		change: "The nodes offer no delegation tokens, and only this broker knows the present ones. Give their clients SCRAM users."},
+		change: "The nodes offer no delegation tokens, and only this broker knows the existing ones. Give their clients SCRAM users."},
 	{treatment: Copied, names: `quota.window.num=11 quota.window.size.seconds=1`,
 		change: "The nodes enforce producer_byte_rate, and allow ten seconds' worth at once; the other quotas keep these windows. Lower the rate if such" +
 			" a burst is too much."},
@@ -87,11 +91,11 @@ var changed = []row{
 	{treatment: Lost, names: `controller.quota.window.num=11 controller.quota.window.size.seconds=1`,
 		change: "controller_mutation_rate is not enforced. Use ACLs to limit who creates and deletes topics."},
 	{treatment: Lost, names: `client.quota.callback.class`,
-		change: "The nodes enforce producer_byte_rate without this plug-in, which sees them as the only producers. Set the quotas with kafka-configs.sh," +
-			" and let it give the nodes none."},
+		change: "The nodes enforce producer_byte_rate without this plug-in, which sees them as the only producers. Set the quotas with " +
+			"kafka-configs.sh, and configure the plug-in not to limit the nodes."},
 	{treatment: Own, names: `create.topic.policy.class.name alter.config.policy.class.name`,
-		change: "The policy also judges what the nodes create and change on the broker, and must accept that. Give the new brokers the same setting and " +
-			"its jar."},
+		change: "The policy also applies to what the nodes create and change on the broker, and must allow those requests. Give the new " +
+			"brokers the same setting and its jar."},
 	{treatment: Access, harmless: comesWithKafka, names: `authorizer.class.name principal.builder.class`,
 		change: "Copy the plug-in's jar and settings to the new brokers. It sees every client at its node's address. If an authorizer has no ACLs, set " +
 			"broker.authorizer_has_acls to false. It must work with Kafka 4 and KRaft."},
@@ -104,10 +108,10 @@ var changed = []row{
 	{treatment: Own, names: `security.providers`,
 		change: "TLS ends at the node, which uses no Java provider. If logins need it, give the new brokers the same setting and its jar."},
 	{treatment: Own, harmless: comesWithKafka, names: `metric.reporters kafka.metrics.reporters`,
-		change: "Each broker reports only itself, with its node as the only producer, and without consumer groups and clients' telemetry. Give the new " +
-			"brokers the same, and read the nodes' /metrics too."},
+		change: "Each broker reports only itself, with its node as the only producer, and without consumer groups and clients' " +
+			"telemetry. Give the new brokers the same setting, and read the nodes' /metrics too."},
 	{treatment: Lost, names: `telemetry.max.bytes`,
-		change: "The nodes take no telemetry from clients. Read their metrics at the clients."},
+		change: "The nodes accept no telemetry from clients. Read their metrics at the clients."},
 	{treatment: Lost, names: `ssl.enabled.protocols=TLSv1.2,TLSv1.3|TLSv1.3,TLSv1.2 ssl.protocol=TLSv1.3|TLS ssl.cipher.suites`,
 		change: "TLS ends at the node, which offers TLS 1.2 and 1.3 with Go's cipher suites. Upgrade clients that need others; if fewer are required, " +
 			"restrict them in the clients."},
@@ -116,7 +120,7 @@ var changed = []row{
 		change: "TLS ends at the node, which runs no Java code for it and checks no revocation. Check that the PEM files in each folder's tls are what " +
 			"clients need."},
 	{treatment: Lost, names: `ssl.allow.dn.changes=true ssl.allow.san.changes=true`,
-		change: "A node takes a new certificate whatever its names are. Check them before you replace its files."},
+		change: "A node accepts a new certificate regardless of the names in it. Check the names before you replace the certificate files."},
 	{treatment: Lost, names: `node.id=1|-1 broker.id=1|-1`,
 		change: "Clients see the ids of the nodes, from 1 up. Change scripts that name this broker by its id."},
 	{treatment: Lost, names: `broker.rack`,

@@ -75,7 +75,7 @@ func (j *judge) noteChanges() {
 			"check whether it works behind a node, and copy it yourself.", strings.Join(keys, ", "))
 	}
 	if hidden > 0 {
-		j.note("Lines that are no settings of Kafka, and are not shown because they may be parts of a secret: %d. "+
-			"Look for an unknown name without a value, and for a missing backslash at the end of a line.", hidden)
+		j.note("Lines that are not Kafka settings, and are not shown because they may be parts of a secret: %d. Look for an unknown name "+
+			"without a value, and for a missing backslash at the end of a line.", hidden)
 	}
 }

@@ -60,7 +60,7 @@ func TestJudge(t *testing.T) {
 		"connections.max.idle.ms=-1":                                     {sets: "limits.idle_timeout=86400s", note: "after 86400 s"},
 		"max.connections=500":                                            {sets: "limits.max_connections=500", lines: "max.connections:2147483647"},
 		"max.connections=2147483647":                                     {note: "keeps its default"},
-		"max.connections=500 # enough":                                   {lines: "max.connections:2147483647", note: "no whole number"},
+		"max.connections=500 # enough":                                   {lines: "max.connections:2147483647", note: "not an integer"},
 		"max.connections.per.ip=0\nmax.connections.per.ip.overrides=a:5": {lines: "max.connections.per.ip:2147483647 max.connections.per.ip.overrides:", note: "max.connections.per.ip, max.connections.per.ip.overrides: Behind a node"},
 		"socket.request.max.bytes=104857600":                             {},
 		"socket.request.max.bytes=4194304":                               {sets: "limits.max_frame_bytes=4MiB", lines: "socket.request.max.bytes:104857600"},

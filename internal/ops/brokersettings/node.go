@@ -37,7 +37,8 @@ func (j *judge) number(key string) int64 {
 	text := j.move.Settings[key]
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil && text != "" {
-		j.note("%s: It is no whole number, so the nodes keep their default. Kafka does not start with it: correct it, and put a comment on a line of its own.", key)
+		j.note("%s: The value is not an integer, so the nodes keep their default. Kafka does not start with it: correct it, and put a "+
+			"comment on a line of its own.", key)
 		return 0
 	}
 	return n

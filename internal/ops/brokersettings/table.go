@@ -89,8 +89,8 @@ var (
 	limitOfListener = row{treatment: Lost, change: "A node has one limit for all its listeners: set limits.max_connections. " +
 		"Remove this one, because it can only count the node's connections to its broker."}
 	unknown      = row{treatment: Unknown}
-	unknownLogin = row{treatment: Access, change: "Kafka 2.5 to 4.4 has no such setting. If the brokers know users, the new ones get it too: " +
-		"copy the plug-in that reads it."}
+	unknownLogin = row{treatment: Access, change: "Kafka 2.5 to 4.4 has no such setting. If the brokers have users, the new ones get " +
+		"it too: copy the plug-in that reads it."}
 )
 
 // lookup finds a setting's entry, ignoring a listener.name. prefix. listeners are the listeners that the nodes take over.

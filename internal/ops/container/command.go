@@ -193,7 +193,8 @@ func (b *Broker) flagSettings() (kafkaconf.Properties, error) {
 		return nil, fmt.Errorf("the container %q has %s, and its users cannot be read: set up the first node by hand (docs/start/by-hand.md)", b.Service, f.refused)
 	}
 	if values, _ := takeFlag(args, f.listen); values == nil && f.file != "" && b.HostPath(f.file) != "" {
-		return nil, fmt.Errorf("the container %q has its listeners in %s, which the new ones would replace unseen: name them in %s and %s", b.Service, f.file, f.listen, f.advertise)
+		return nil, fmt.Errorf("the container %q has its listeners in %s, which the new ones would silently replace: name them "+
+			"in %s and %s", b.Service, f.file, f.listen, f.advertise)
 	}
 	settings := kafkaconf.Properties{kafkaconf.KeyListeners: "PLAINTEXT://:9092"}
 	var protocols []string

@@ -50,7 +50,7 @@ func readCompose(ctx context.Context, s Source) (*Broker, error) {
 		return nil, err
 	}
 	if service := p.model.Services[b.Service]; service.GetScale() > 1 {
-		return nil, fmt.Errorf("the service %q has several containers: Lockstep stands in front of single brokers", b.Service)
+		return nil, fmt.Errorf("the service %q has several containers: Lockstep works only with single-node brokers", b.Service)
 	}
 	if _, taken := p.model.Services[NodeService]; taken && !b.Moved() {
 		return nil, fmt.Errorf("the project has a service %q, and the node needs that name: rename it", NodeService)

@@ -129,7 +129,8 @@ func readDockerRun(ctx context.Context, raw []byte, s Source) (*Broker, error) {
 		return nil, err
 	}
 	if len(b.Files) > 0 {
-		return nil, fmt.Errorf("the container %q belongs to a Compose project, which would undo the move: name its file, %s", b.Service, b.Files[0])
+		return nil, fmt.Errorf("the container %q belongs to a Compose project, which would undo the migration: name "+
+			"its file, %s", b.Service, b.Files[0])
 	}
 	b.Project = &Project{Name: NodeService}
 	b.Project.Dir, err = os.Getwd()
@@ -151,7 +152,8 @@ func choose(all []*Broker, service string) (*Broker, error) {
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:
-		return nil, fmt.Errorf("it has several containers with a broker, %s: Lockstep stands in front of single brokers; if they are unrelated, choose one with --service", strings.Join(names, ", "))
+		return nil, fmt.Errorf("it has several containers with a broker, %s: Lockstep works only with single-node brokers; if they are "+
+			"unrelated, choose one with --service", strings.Join(names, ", "))
 	case service != "":
 		return nil, fmt.Errorf("--service %q: it has no such service or container", service)
 	}
@@ -205,9 +207,10 @@ func (b *Broker) check() error {
 	byScript := img.flags == nil && !b.TakesArguments()
 	switch {
 	case img.tooOld != nil && img.name.MatchString(b.Image) && img.tooOld.MatchString(b.Image):
-		return fmt.Errorf("the image %s has a Kafka before 2.5, which a node cannot stand in front of: upgrade the broker to 2.5 or later first", b.Image)
+		return fmt.Errorf("the image %s has a Kafka before 2.5, which Lockstep does not support: upgrade the broker to 2.5 "+
+			"or later first", b.Image)
 	case b.Service == NodeService || b.Moved():
-		return fmt.Errorf("the container %q stands behind a node already, or has that name: lockstep init add adds a node to a cluster", b.Service)
+		return fmt.Errorf("the container %q is already behind a node, or has that name: lockstep init add adds a node to a cluster", b.Service)
 	case !b.HostNetwork && len(b.Networks) == 0:
 		return fmt.Errorf("the container %q has a network_mode that is neither host nor bridge: give it a network of its own", b.Service)
 	case byScript && b.family() == nil && !b.hasVariables():

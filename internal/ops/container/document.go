@@ -26,7 +26,7 @@ func parseDocument(text []byte) (document, error) {
 		return document{}, err
 	}
 	if len(root.Content) == 0 || root.Content[0].Kind != yaml.MappingNode {
-		return document{}, errors.New("it is no Compose file")
+		return document{}, errors.New("it is not a Compose file")
 	}
 	if err := decoder.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
 		return document{}, errors.New("it has a YAML document that lockstep did not write: move that to a file of your own")

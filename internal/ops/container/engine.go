@@ -80,7 +80,7 @@ func (e Engine) readFile(ctx context.Context, id, file string) ([]byte, error) {
 	}
 	archive := tar.NewReader(bytes.NewReader(raw))
 	if header, err := archive.Next(); err != nil || header.Typeflag != tar.TypeReg {
-		return nil, fmt.Errorf("%s of the container is no file", file)
+		return nil, fmt.Errorf("%s of the container is not a file", file)
 	}
 	return io.ReadAll(archive)
 }

@@ -103,7 +103,7 @@ func (in *Installed) parse(raw []byte) (err error) {
 		}
 	}
 	if in.service == "" || !services.has(NodeService) {
-		return errors.New("it lacks the broker's service or the node's: restore it")
+		return errors.New("the broker's or the node's service is missing from it: restore it")
 	}
 	return nil
 }
@@ -210,7 +210,8 @@ func (in *Installed) checkContainer(c *Broker) error {
 
 	exchanged := slices.ContainsFunc(c.Mounts, func(m Mount) bool { return strings.HasSuffix(m.Source, "_lockstep-"+brokerVolume) })
 	if exchanged && in.restored && in.exchange == nil {
-		return fmt.Errorf("the override's copy is from before the exchange: append %s of the node's folder to %s beside the node's configuration", ExchangeFile, OverrideFile)
+		return fmt.Errorf("the override's copy is from before the exchange: append %s of the node's folder to %s next to the node's "+
+			"configuration", ExchangeFile, OverrideFile)
 	}
 	return nil
 }
@@ -229,7 +230,8 @@ func (in *Installed) checkBypass(c *Broker) error {
 		return errors.New(bypassAdvice)
 	}
 
-	in.Notes = append(in.Notes, "The broker runs without the override, so clients write past the node. After docker compose up, lockstep saved lists what they wrote.")
+	in.Notes = append(in.Notes, "The broker runs without the override, so clients bypass the node. After docker compose up, lockstep "+
+		"saved lists what they wrote.")
 	return nil
 }
 
@@ -248,7 +250,8 @@ func (in *Installed) recordMounts() (all []Mount) {
 func (in *Installed) checkProject(ctx context.Context, e Engine) error {
 	name := in.Broker.Project.Name
 	if _, err := e(ctx, nil, "volume", "inspect", name+"_"+nodeVolume); err != nil {
-		return fmt.Errorf("the project %q has no node: %w; run this in the project that was moved, with its %s", name, err, consts.ComposeProjectName)
+		return fmt.Errorf("the project %q has no node: %w; run this in the project that was "+
+			"migrated, with its %s", name, err, consts.ComposeProjectName)
 	}
 	return nil
 }
@@ -278,7 +281,8 @@ func (in *Installed) Register(ctx context.Context) (string, error) {
 	cmd.Dir = p.Dir
 	said, err := cmd.CombinedOutput()
 	if err != nil {
-		return "", fmt.Errorf("%s is written, but Compose may not read it: %s: %w; mend that, and run this again", in.Path, bytes.TrimSpace(said), err)
+		return "", fmt.Errorf("%s is written, but Compose may not read it: %s: %w; fix this error, and "+
+			"run this again", in.Path, bytes.TrimSpace(said), err)
 	}
 	return string(said), nil
 }

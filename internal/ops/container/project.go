@@ -233,14 +233,16 @@ func (b *Broker) CheckNeighbours(settings kafkaconf.Properties) (notes []string,
 			notes = append(notes, fmt.Sprintf("The service %q has only internal networks, and a client must reach all machines. Give it another network before the other nodes join.", s.Name))
 		}
 		if s.NetworkMode == types.NetworkModeServicePrefix+b.Service {
-			notes = append(notes, fmt.Sprintf("The service %q shares the broker's network namespace. Start it again after the move, with docker compose up --detach.", s.Name))
+			notes = append(notes, fmt.Sprintf("The service %q shares the broker's network namespace. Start it again after the migration, "+
+				"with docker compose up --detach.", s.Name))
 		}
 		if names := []string{s.Name, s.ContainerName, s.Hostname}; !slices.ContainsFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool { return v.Source != "" && !v.ReadOnly }) &&
 			slices.ContainsFunc(metadataHosts(settings), func(host string) bool { return host != "" && slices.Contains(names, host) }) {
 			notes = append(notes, fmt.Sprintf("The service %q has the broker's metadata on no named volume. After docker compose down the broker would not start: exchange it before that.", s.Name))
 		}
 		if needed && !restarts(s) && own.DependsOn[s.Name].Condition != types.ServiceConditionCompletedSuccessfully {
-			notes = append(notes, fmt.Sprintf("The broker needs the service %q, which has no restart policy. After a reboot it waits until you start that.", s.Name))
+			notes = append(notes, fmt.Sprintf("The broker needs the service %q, which has no restart policy. After a reboot it waits until "+
+				"you start that service.", s.Name))
 		}
 	}
 	return notes, nil

@@ -99,7 +99,8 @@ func (in *Installed) readImage(ctx context.Context, e Engine, starter string) er
 		return fmt.Errorf("how the broker starts is not known: %w; pull or build its image first, with docker compose --file and only your own files", err)
 	}
 	if err != nil {
-		in.Notes = append(in.Notes, fmt.Sprintf("The engine lacks the image %s, so it is only known by its name. Run this again after docker compose pull.", Command(name)))
+		in.Notes = append(in.Notes, fmt.Sprintf("The engine does not have the image %s, so it is only known by its name. Run this again "+
+			"after docker compose pull.", Command(name)))
 		return nil
 	}
 

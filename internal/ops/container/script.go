@@ -49,11 +49,12 @@ func (b *Broker) keeping(installed string) string {
 	file := Command(installed)
 	switch {
 	case len(b.Files) == 0:
-		return "From the move on, manage the broker with docker compose --file " + file + ". Do not start the old container again."
+		return "After the migration, manage the broker with docker compose --file " + file + ". Do not start the old container again."
 	case !b.Project.plain:
-		return "From the move on, add --file " + file + " to every docker compose command of this project. Without it clients write past the node."
+		return "After the migration, add --file " + file + " to every docker compose command of this project. Without it clients " +
+			"bypass the node."
 	case os.Getenv(consts.ComposeFilePath) != "":
-		return "From the move on, add " + file + " to COMPOSE_FILE of your shell. Without it clients write past the node."
+		return "After the migration, add " + file + " to COMPOSE_FILE of your shell. Without it clients bypass the node."
 	}
 	return ""
 }

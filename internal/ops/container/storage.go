@@ -59,18 +59,20 @@ func (b *Broker) Records(settings kafkaconf.Properties) (r Records, notes []stri
 		}
 		switch m := b.mountOf(dir); {
 		case m != nil && m.Type == tmpfs:
-			return r, nil, fmt.Errorf("the broker keeps its records in memory (%s is a tmpfs), so its restart for the move would lose them: "+
-				"make an empty cluster with --new, and copy the topics with MirrorMaker", m.Target)
+			return r, nil, fmt.Errorf("the broker keeps its records in memory (%s is a tmpfs), so its restart for the migration would lose "+
+				"them: make an empty cluster with --new, and copy the topics with MirrorMaker", m.Target)
 		case b.running != nil && b.running.autoRemove && (m == nil || engineNamed.MatchString(m.Source)):
-			return r, nil, fmt.Errorf("the container was started with --rm, so %s goes when it stops: docker pause it, copy that out with docker cp, "+
-				"and start another without --rm that mounts the copy", dir)
+			return r, nil, fmt.Errorf("the container was started with --rm, so %s is deleted when it stops: docker pause it, copy the data "+
+				"out with docker cp, and start a new container without --rm that mounts the copy", dir)
 		case m != nil && m.Source != "":
 			r.kept = append(r.kept, *m)
 		case !slices.ContainsFunc(r.copied, func(above string) bool { return below(dir, above) }):
 			r.copied = append(slices.DeleteFunc(r.copied, func(other string) bool { return below(other, dir) }), dir)
-			notes = append(notes, fmt.Sprintf("The broker's %s is on no named volume, so the move copies it out of the container. Clients wait for that too, and the machine needs room for it.", dir))
+			notes = append(notes, fmt.Sprintf("The broker's %s is on no named volume, so the migration copies it out of the container. "+
+				"Clients also wait for this copy, and the machine needs disk space for it.", dir))
 			if len(b.Files) > 0 {
-				notes = append(notes, fmt.Sprintf("After the move, lockstep init update names a mount for %s. Add it to your own file, or a forgotten override can cost records.", dir))
+				notes = append(notes, fmt.Sprintf("After the migration, lockstep init update names a mount for %s. Add it to your own file, or "+
+					"a forgotten override can cost records.", dir))
 			}
 		}
 	}

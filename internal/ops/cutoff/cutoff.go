@@ -43,7 +43,7 @@ type Broker struct {
 
 // ErrNotNeeded means that the broker is older than the fault. It must not be cut off: with ZooKeeper, its controlled shutdown opens
 // a new connection to its own listener.
-var ErrNotNeeded = errors.New("the broker has loaded ZooKeeper's library, so it is taken to be older than Kafka 4")
+var ErrNotNeeded = errors.New("the broker has loaded ZooKeeper's library, so it is assumed to be older than Kafka 4")
 
 // Find returns the Kafka that listens where the node will, or the reason why its clients cannot be cut off. It changes nothing.
 // container is a process of the broker's container, or 0 if the broker shares the network of this process.

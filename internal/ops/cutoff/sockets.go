@@ -54,7 +54,7 @@ func findKafka(listeners []configs.Listener, container int) (*Broker, error) {
 			}
 		}
 	}
-	return nil, errors.New("no Kafka process on this machine is seen to listen on the node's ports, which takes root")
+	return nil, errors.New("no Kafka process on this machine appears to listen on the node's ports; this check needs root")
 }
 
 // serves reports whether a listening socket may be the one that a listener of the node replaces.

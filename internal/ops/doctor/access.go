@@ -38,7 +38,7 @@ func hostACLCheck(b Authorizer, cfg configs.Broker, beforeMove bool) Check {
 		}
 		acls, err := b.ACLs(ctx)
 		if code, refused := errors.AsType[*broker.CodeError](err); refused && !code.Retriable() {
-			return []Finding{{Severity: Error, What: err.Error(), Why: "the node serves no client before it has read them",
+			return []Finding{{Severity: Error, What: err.Error(), Why: "the node serves no clients until it has read the ACLs",
 				Next: "make lockstep's user one of the broker's super.users, or set broker.authorizer_has_acls to false"}}
 		} else if err != nil && !errors.Is(err, broker.ErrNoAuthorizer) {
 			return unknown("start the broker, then run doctor again", "the broker does not return its ACLs: %v", err)
@@ -77,7 +77,8 @@ func deniedHost(acl kafkawire.ACL, relay bool) []Finding {
 		return ok("the node enforces %s, also for super users; through the relay in the broker's container, for every host", acl)
 	}
 	return []Finding{{Severity: Warning, What: fmt.Sprintf("%s does not deny DESCRIBE through the relay in the broker's container", acl),
-		Why:  "a client that reaches that container can see names and offsets from any host; the other operations are denied there for every host",
+		Why: "a client that reaches that container can see names and offsets from any host; the other operations are denied through the " +
+			"relay for every host",
 		Next: "keep that host out of the project's networks, or deny the principal; see docs/reference/containers.md"}}
 }
 
@@ -107,11 +108,12 @@ func anonymousCheck(b Authorizer, listener string, connect func(context.Context)
 		case class == "":
 			return ok("the broker has no authorizer: they may do everything")
 		case s.AltersCluster:
-			return []Finding{{Severity: Error, What: fmt.Sprintf("they are %s, and may alter the cluster", cmp.Or(s.Principal, "anonymous")),
+			return []Finding{{Severity: Error, What: fmt.Sprintf("their principal is %s, which may "+
+				"alter the cluster", cmp.Or(s.Principal, "anonymous")),
 				Why:  "whoever reaches the listener " + listener + " can grant itself every permission, although the broker has an authorizer",
 				Next: "take that principal out of super.users and its ACLs, or call the listener SASL_PLAINTEXT or SASL_SSL; see docs/operating/security.md"}}
 		}
-		return ok("they are %s, and may not alter the cluster", cmp.Or(s.Principal, "anonymous"))
+		return ok("their principal is %s, which may not alter the cluster", cmp.Or(s.Principal, "anonymous"))
 	}}
 }
 
@@ -157,7 +159,8 @@ func usersCheck(brokers map[int32]UserLister, own string) Check {
 		for _, id := range ids {
 			for _, other := range ids {
 				if users, _, _ := has[id].Lacks(has[other]); users != "" {
-					out = append(out, Finding{Severity: Error, What: fmt.Sprintf("the broker of node %d lacks users that node %d has: %s", id, other, users),
+					out = append(out, Finding{Severity: Error, What: fmt.Sprintf("the broker of node %d is missing users that "+
+						"node %d has: %s", id, other, users),
 						Why: "their logins fail as soon as that node leads", Next: "set their passwords through a node, with scram.key_file, or on that broker"})
 					break
 				}
@@ -181,7 +184,8 @@ func keyFileCheck(file, dataDir string, err error) Check {
 		case err != nil:
 			return []Finding{{Severity: Error, What: err.Error(), Why: "the node does not start without it", Next: "copy the file of another node"}}
 		case strings.HasPrefix(abs, dir+string(filepath.Separator)):
-			return []Finding{{Severity: Warning, What: file + " is below data_dir", Why: "whoever gets a copy of data_dir can log in as every user", Next: "move it, such as to /etc/lockstep"}}
+			return []Finding{{Severity: Warning, What: file + " is below data_dir", Why: "anyone who gets a copy of data_dir can log " +
+				"in as any user", Next: "move the file out of data_dir, for example to /etc/lockstep"}}
 		}
 		return ok("%s holds a key", file)
 	}}

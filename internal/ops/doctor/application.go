@@ -24,9 +24,9 @@ func applicationCheck(cfg configs.Config, commandConfig string, ask func(context
 		cluster, err := ask(ctx)
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
-			return unknown("run doctor again when it runs", "not checked: the node does not run")
+			return unknown("run doctor again when the node is running", "not checked: the node does not run")
 		case err != nil:
-			return unknown("check the node's log", "not checked: the node does not tell the cluster's addresses")
+			return unknown("check the node's log", "not checked: the node does not report the cluster's addresses")
 		}
 
 		a := application{cfg: cfg, cluster: cluster}
@@ -144,7 +144,8 @@ func (l clusterListener) try(ctx context.Context, n status.Node, nodes []status.
 
 	// Metadata does not say which node has responded. The check of the node reports this as an error.
 	if i := slices.IndexFunc(nodes, func(o status.Node) bool { return o.Alive && o.ID != n.ID && l.addrs[o.ID] == addr }); i >= 0 {
-		return unknown("run doctor again when each node has its own", "not checked: %s: node %d advertises the same address", where, nodes[i].ID)
+		return unknown("run doctor again when each node advertises its own address",
+			"not checked: %s: node %d advertises the same address", where, nodes[i].ID)
 	}
 
 	m, err := l.metadata(ctx, addr)
@@ -157,7 +158,7 @@ func (l clusterListener) try(ctx context.Context, n status.Node, nodes []status.
 	}
 	for _, id := range slices.Sorted(maps.Keys(m.Brokers)) {
 		if m.Brokers[id] != l.addrs[id] {
-			return misdirected("%s: a broker or another listener responds there, and sends clients to %q", where, m.Brokers[id])
+			return misdirected("%s: a broker or another listener responds at this address, and sends clients to %q", where, m.Brokers[id])
 		}
 	}
 

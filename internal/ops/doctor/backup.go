@@ -17,7 +17,8 @@ func backupCheck(cfg configs.Config) Check {
 	return Check{"backup", func(ctx context.Context) []Finding {
 		b := cfg.Backup
 		if b.To == "" {
-			return ok("backup.to is not set on this node: replication repeats a mistake on every broker, see docs/operating/backup.md")
+			return ok("backup.to is not set on this node: replication does not protect against mistakes such as a deleted topic; see " +
+				"docs/operating/backup.md")
 		}
 		a, err := archive.New(b)
 		if err != nil {
@@ -28,11 +29,13 @@ func backupCheck(cfg configs.Config) Check {
 			found = append(found, Finding{Severity: Warning, What: "the backup " + c.What, Why: c.Why, Next: c.Step()})
 		}
 		if filepath.IsAbs(b.To) && sameDisk(b.To, cfg.DataDir) {
-			found = append(found, Finding{Severity: Warning, What: b.To + " is on the disk of data_dir", Why: "it fills that disk, and is lost with it",
+			found = append(found, Finding{Severity: Warning, What: b.To + " is on the disk of data_dir", Why: "the backup can fill that " +
+				"disk, and is lost if the disk fails",
 				Next: "name a bucket, or a directory of another machine"})
 		}
 		if b.KeyFile == configs.NoKey {
-			found = append(found, Finding{Severity: Warning, What: "the backup is not encrypted", Why: "whoever can read the store has every record", Next: "set backup.key_file"})
+			found = append(found, Finding{Severity: Warning, What: "the backup is not encrypted", Why: "anyone who can read the store can " +
+				"read every record", Next: "set backup.key_file"})
 		}
 		return found
 	}}

@@ -119,7 +119,8 @@ func (r RunningBroker) ExamineBeforeMove(ctx context.Context, cfg configs.Config
 	}
 	if err != nil {
 		first.Severity, first.What = Error, fmt.Sprintf("the broker at %s does not list its topics: %v", bc.BootstrapServer, err)
-		first.Why, first.Next = "what stands in the way of the move is not known", "if it needs TLS or a login, name a super user's file with --command-config; --broker names another port"
+		first.Why, first.Next = "doctor cannot tell whether anything blocks "+
+			"the migration", "if it needs TLS or a login, name a super user's file with --command-config; --broker names another port"
 	} else {
 		m.Profile = examineAhead(ctx, cfg, bc, own.Admin)
 		moved = append(moveChecks(m), ignoredCheck(ignoredCheckName, own.Admin), deadLettersCheck(own.Admin))
@@ -131,7 +132,7 @@ func (r RunningBroker) ExamineBeforeMove(ctx context.Context, cfg configs.Config
 	}
 	if cfg.Topics.Adopt != configs.AdoptAll {
 		found = append(found, Finding{Check: "topics.adopt", Severity: Error, What: "it is " + cfg.Topics.Adopt,
-			Why: "running clients would wait for lockstep adopt, and their producers would not go on", Next: "set it to all"})
+			Why: "running clients would wait for lockstep adopt, and their producers could not continue", Next: "set it to all"})
 	}
 	return slices.Concat([]Finding{first}, found, runChecks(ctx, append(moved, checks...))), nil
 }

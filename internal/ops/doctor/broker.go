@@ -75,13 +75,14 @@ func settings(maxMessage int64) []setting {
 		{"alter.config.policy.class.name", isNot(""), Finding{Severity: Warning,
 			Why: "it may refuse the settings without which the broker rewrites or refuses what was committed", Next: "let the policy accept lockstep's user, or remove it from the broker's configuration file and restart the broker"}},
 		{"max.connections.per.ip", below(math.MaxInt32), Finding{Severity: Warning,
-			Why:  "the broker sees every client at this node's address, so the limit counts all of them together, unless an override names that address",
+			Why: "the broker sees every client at this node's address, so the limit counts all clients together, unless an override names " +
+				"that address",
 			Next: "remove it from the broker's configuration file and from its dynamic configs; limits.max_connections bounds this node's clients"}},
 		{"socket.request.max.bytes", below(maxMessage + 1<<20), Finding{Severity: Error,
 			Why:  "the largest batch that this node takes does not fit into a request to the broker",
 			Next: fmt.Sprintf(file, "socket.request.max.bytes=104857600") + ", or lower raft.max_entry_bytes on all nodes"}},
 		{"socket.request.max.bytes", func(v string) bool { return !below(maxMessage+1<<20)(v) && below(31<<20)(v) }, Finding{Severity: Warning,
-			Why:  "unless raft.max_entry_bytes is set, topics may have batches of 30 MiB, which this broker could not take",
+			Why:  "unless raft.max_entry_bytes is set, topics may have batches of 30 MiB, which this broker could not accept",
 			Next: fmt.Sprintf(file, "socket.request.max.bytes=104857600")}},
 	}
 }
@@ -159,14 +160,14 @@ func bypass(ctx context.Context, b Broker, advertised []string) []Finding {
 	for _, addr := range nodes {
 		if slices.Contains(advertised, addr) {
 			return []Finding{{Severity: Error, What: "the broker advertises " + addr + ", which is where clients reach this node",
-				Why: "one of the two is not reached by its clients", Next: "give the broker's advertised.listeners another port, on loopback"}}
+				Why: "clients can reach only one of the two", Next: "give the broker's advertised.listeners another port, on loopback"}}
 		}
 		// In the Compose files from lockstep init, this host name is on a private network that only the node shares.
 		if local(addr) || strings.HasPrefix(addr, container.BrokerHost+":") {
 			continue
 		}
 		return []Finding{{Severity: Warning, What: "the broker advertises " + addr + ", which other machines may reach",
-			Why:  "records that are written there bypass lockstep: they exist on one node only, and the topic is quarantined there",
+			Why:  "records that are written to that address bypass lockstep: they exist on one node only, which then quarantines the topic",
 			Next: "bind the broker's listeners to loopback, or block other machines by a firewall or ACLs"}}
 	}
 	return ok("the broker advertises itself to this machine only")

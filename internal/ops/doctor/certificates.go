@@ -44,7 +44,7 @@ func expiryCheck(name, file, next string, pick func([]*x509.Certificate) *x509.C
 		case left < 0:
 			return []Finding{{Severity: Error, What: fmt.Sprintf("%s expired on %s UTC", file, end), Why: "it is refused", Next: next}}
 		case left < certwatch.Notice:
-			return []Finding{{Severity: Warning, What: what, Why: "it will be refused after that", Next: next}}
+			return []Finding{{Severity: Warning, What: what, Why: "the certificate will be refused once it has expired", Next: next}}
 		}
 		return ok("%s", what)
 	}}

@@ -92,7 +92,7 @@ func (c clientNames) brokersOwnNames(ctx context.Context) []Finding {
 	)
 	if key, host := needed.Among(moving); key != "" {
 		return []Finding{{Severity: Error, What: fmt.Sprintf(what, key, host),
-			Why: "as a floating or bootstrap name, that leads to other machines, so the broker may not start again", Next: rename}}
+			Why: "a floating or bootstrap name can resolve to other machines, so the broker may fail to restart", Next: rename}}
 	}
 	if key, host := needed.Among(c.cfg.MovingHosts()); key != "" {
 		return []Finding{{Severity: Warning, What: fmt.Sprintf(what, key, host),
@@ -126,7 +126,7 @@ func (c clientNames) floatingAddress(ctx context.Context, a configs.FloatingAddr
 	for _, p := range c.cfg.Raft.Peers {
 		if slices.Contains(c.addressesOf(ctx, p.Address), a.Address) {
 			return []Finding{{Severity: Error, What: fmt.Sprintf("raft.peers has it for node %d, as %s", p.ID, p.Address),
-				Why: "the nodes must always find each other on their own machines", Next: choose}}
+				Why: "the addresses in raft.peers must never move to another machine", Next: choose}}
 		}
 	}
 
@@ -181,11 +181,13 @@ func (c clientNames) floatingNames(ctx context.Context) (found []Finding) {
 
 		if all := c.addressesOf(ctx, l.Address()); slices.ContainsFunc(all, func(addr netip.Addr) bool { return !isOwn(addr) }) {
 			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s leads to %v, and not only to this node's floating address", l, all),
-				Why: "clients that go elsewhere wait for their own timeouts when this machine loses power", Next: "change DNS, or advertised_listeners; see " + floatingPage})
+				Why: "clients that use another address wait for their own timeouts when this " +
+					"machine loses power", Next: "change DNS, or advertised_listeners; see " + floatingPage})
 		}
 		for _, n := range st.Nodes {
 			if host, _, err := net.SplitHostPort(n.Kafka[l.Name]); err == nil && n.ID != c.cfg.Node.ID && l.Encrypted() {
-				found = append(found, c.certifiedFor(host, Warning, fmt.Sprintf("while this node stands in for node %d, a client that knows only that name cannot start", n.ID))...)
+				found = append(found, c.certifiedFor(host, Warning, fmt.Sprintf("while this node holds the floating address of node %d, a "+
+					"client that knows only that name cannot start", n.ID))...)
 			}
 		}
 	}

@@ -35,7 +35,7 @@ func TestSegmentFindings(t *testing.T) {
 		{segmentFacts{allowed: true, noDirs: true}, Warning, "are not found"},
 		{segmentFacts{allowed: true, running: &monitor.SegmentsReport{}}, Warning, "the node runs with false"},
 		{segmentFacts{allowed: true, running: &monitor.SegmentsReport{Enabled: true, Reason: "read-only"}}, Warning, "by Produce: read-only"},
-		{segmentFacts{allowed: true, running: &monitor.SegmentsReport{Enabled: true, Usable: true}}, OK, "writes new replicas so"},
+		{segmentFacts{allowed: true, running: &monitor.SegmentsReport{Enabled: true, Usable: true}}, OK, "writes new replicas as segment files"},
 	} {
 		has(t, tc.facts.findings(), tc.severity, tc.says)
 	}

@@ -14,7 +14,7 @@ import (
 // diskGuardCheck checks that the node can monitor its broker's free disk space, and reports the reserve of each disk.
 func diskGuardCheck(cfg configs.Config, disks func(context.Context) ([]broker.Disk, error)) Check {
 	return Check{"disk.reserve", func(ctx context.Context) []Finding {
-		const why = "three equal disks fill at the same moment, and the brokers die"
+		const why = "disks of equal size fill up at the same moment, and all brokers crash"
 		if cfg.Disk.Reserve == 0 {
 			return []Finding{{Severity: Warning, What: "it is 0, so producers are never refused", Why: why, Next: "remove disk.reserve"}}
 		}
@@ -30,11 +30,12 @@ func diskGuardCheck(cfg configs.Config, disks func(context.Context) ([]broker.Di
 		case len(reported) > 0:
 			return reserveFindings(cfg, reported)
 		case len(cfg.Broker.LogDirs) > 0:
-			return unknown("run doctor as the node's user", "the broker does not tell its free space, and broker.log_dirs cannot be measured")
+			return unknown("run doctor as the node's user", "the broker does not report its free space, and broker.log_dirs cannot be measured")
 		case err != nil:
 			return wantingLogDirs(unknown("if the broker does not know DescribeLogDirs, set broker.log_dirs", "%v", err))
 		}
-		return []Finding{{Severity: Warning, What: fmt.Sprintf("the broker does not tell its free space, so only %s is watched", cfg.DataDir), Why: why, Next: "set broker.log_dirs", wantsLogDirs: true}}
+		return []Finding{{Severity: Warning, What: fmt.Sprintf("the broker does not report its free space, so only "+
+			"%s is watched", cfg.DataDir), Why: why, Next: "set broker.log_dirs", wantsLogDirs: true}}
 	}}
 }
 

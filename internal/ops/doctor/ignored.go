@@ -23,14 +23,15 @@ func ignoredCheck(name string, b *broker.Admin) Check {
 
 		notes, err := ignored.Find(ctx, b, names)
 		for _, n := range notes {
-			out = append(out, Finding{Severity: Warning, What: n.What, Why: "applications may behave differently than on the broker itself", Next: n.Next})
+			out = append(out, Finding{Severity: Warning, What: n.What, Why: "applications may behave differently than when they connect to " +
+				"the broker directly", Next: n.Next})
 		}
 
 		if err := cmp.Or(listErr, err); err != nil {
 			return append(out, unknown("remove that cause, then run doctor again", "not all of them were checked: %v", err)...)
 		}
 		if out == nil {
-			return ok("the cluster obeys all that the broker lists for itself, its groups and the topics to adopt")
+			return ok("the cluster honors every setting that the broker lists for itself, its groups and the topics to adopt")
 		}
 		return out
 	}}

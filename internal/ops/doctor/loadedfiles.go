@@ -49,10 +49,12 @@ func loadedFindings(dirs []string, expected bool) (found []Finding) {
 		switch r := loaded.Examine(dir); {
 		case len(r.Denied) > 0:
 			found = append(found, Finding{Severity: Error, What: "the broker may not write " + r.Names(),
-				Why:  "the node made them, and a chmod or a copy has taken the broker's right; Kafka exits at its next segment, and does not start with such a folder",
+				Why: "the node created these folders, and a chmod or a copy has removed the broker's write permission; Kafka exits when it " +
+					"rolls the next segment, and does not start with such a folder",
 				Next: "as root, run " + r.Command()})
 		case r.Err != nil && expected:
-			found = append(found, unknown("run doctor as root", "it is not known whether the broker may write all in %s: %v", dir, r.Err)...)
+			found = append(found, unknown("run doctor as root", "it is not known whether the broker may write to all "+
+				"folders in %s: %v", dir, r.Err)...)
 		case r.Folders > 0:
 			found = append(found, ok("the broker may write the %d folders that the node made in %s", r.Folders, dir)...)
 		}

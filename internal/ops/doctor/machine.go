@@ -53,8 +53,8 @@ func space(dir string, need uint64) []Finding {
 	if err := syscall.Statfs(dir, &fs); os.IsPermission(err) {
 		return unknown(runAsNodeUser+"give yourself the right", "you may not look at %s", dir)
 	} else if err != nil {
-		return []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", dir, err), Why: "the node keeps its log there",
-			Next: "make the directory, and let the user who runs lockstep write there"}}
+		return []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", dir, err), Why: "the node keeps its Raft log in this directory",
+			Next: "create the directory, and make it writable for the user who runs lockstep"}}
 	}
 	unit := uint64(fs.Bsize)
 	free, all := fs.Bavail*unit, fs.Blocks*unit
@@ -73,12 +73,14 @@ func space(dir string, need uint64) []Finding {
 func fsync(ctx context.Context, dir string, storeTimeout time.Duration) []Finding {
 	f, err := os.CreateTemp(dir, ".doctor-*")
 	if os.IsPermission(err) {
-		return []Finding{{Severity: Error, What: "you cannot write in " + dir, Why: "the node keeps its log there, and the disk is not measured",
+		return []Finding{{Severity: Error, What: "you cannot write in " + dir, Why: "the node keeps its Raft log in this directory, so " +
+			"the disk could not be measured",
 			Next: runAsNodeUser + "give yourself the right"}}
 	}
 	if err != nil {
-		return []Finding{{Severity: Error, What: fmt.Sprintf("cannot write in %s: %v", dir, err), Why: "the node keeps its log there",
-			Next: "let the user who runs lockstep write there"}}
+		return []Finding{{Severity: Error, What: fmt.Sprintf("cannot write in %s: %v", dir, err), Why: "the node keeps its Raft log in " +
+			"this directory",
+			Next: "make the directory writable for the user who runs lockstep"}}
 	}
 	defer func() { _ = os.Remove(f.Name()) }() // an empty file does no harm
 	defer f.Close()
@@ -89,7 +91,7 @@ func fsync(ctx context.Context, dir string, storeTimeout time.Duration) []Findin
 			break
 		}
 		if _, err := f.WriteAt(block, int64(i)*syncBytes); err != nil {
-			return []Finding{{Severity: Error, What: err.Error(), Why: "the node keeps its log there", Next: "check the disk"}}
+			return []Finding{{Severity: Error, What: err.Error(), Why: "the node keeps its Raft log in this directory", Next: "check the disk"}}
 		}
 		begin := time.Now()
 		if err := f.Sync(); err != nil {
@@ -160,7 +162,7 @@ func sharedAuthorityCheck(file string, others map[string]string) Check {
 		for _, key := range slices.Sorted(maps.Keys(others)) {
 			if slices.ContainsFunc(certificatesIn(others[key]), func(c string) bool { return slices.Contains(own, c) }) {
 				return []Finding{{Severity: Warning, What: "admin.tls.ca_file and " + key + " share a CA",
-					Why: "everyone with a certificate from it can change the cluster", Next: "use a separate CA for operators"}}
+					Why: "anyone with a certificate from this CA can change the cluster", Next: "use a separate CA for operators"}}
 			}
 		}
 		return ok("it signs no other certificates")

@@ -127,11 +127,13 @@ func (m *Move) pause() Finding {
 			Why: "the node would read every record again while clients wait", Next: "remove that cause, and run doctor again, as root or as the node's user"}
 	}
 
-	f := Finding{Severity: OK, What: fmt.Sprintf("%s, read in advance: if the broker restarts now, clients wait about %s longer than that takes; "+
-		"if it restarts later, run doctor again just before, which reads only what is new", read, progress.Estimate(wait.Seconds()))}
+	f := Finding{Severity: OK, What: fmt.Sprintf("%s, read in advance: if the broker restarts now, clients wait about %s longer than "+
+		"the restart takes; if it restarts later, run doctor again just before, which reads "+
+		"only what is new", read, progress.Estimate(wait.Seconds()))}
 	if wait > longPause {
 		f.Severity = Warning
-		f.Why = "the node reads what is new, and opens each partition, before it serves; producers fail what is not sent within delivery.timeout.ms"
+		f.Why = "the node reads the new records and opens each partition before it serves clients; producers fail records that are not " +
+			"sent within delivery.timeout.ms"
 		f.Next = "choose a quiet hour, or delete topics that nobody needs, or raise the clients' timeouts"
 	}
 	return f
@@ -144,15 +146,17 @@ func (m *Move) obstacles(t *MovedTopic) (out []Finding) {
 	}
 	switch {
 	case t.Err != nil:
-		add(Error, fmt.Sprintf("it cannot be read: %v", t.Err), "what stands in its way is not known", "run doctor again, with --command-config of a super user")
+		add(Error, fmt.Sprintf("it cannot be read: %v", t.Err), "doctor cannot tell whether anything blocks "+
+			"its adoption", "run doctor again, with --command-config of a super user")
 	case t.Partitions > m.MaxPartitions:
-		add(Error, fmt.Sprintf("it has %d partitions, above %d", t.Partitions, m.MaxPartitions), waits, "copy it to a topic with fewer, and delete it")
+		add(Error, fmt.Sprintf("it has %d partitions, above %d", t.Partitions, m.MaxPartitions), waits, "copy it to a topic with fewer "+
+			"partitions, and delete the original")
 	case t.Cause == foreigntopics.CauseGap:
 		add(Error, t.Problem, waits, "if it was compacted once, set cleanup.policy=compact,delete; or delete the records up to its last offset gap with kafka-delete-records.sh")
 	case t.Cause == foreigntopics.CauseHangingTransaction:
 		add(Error, t.Problem, waits, "upgrade the broker to 2.8 or later, or copy the topic to a new one with read_uncommitted")
 	case t.Problem != "":
-		add(Error, t.Problem, waits, "delete the records up to there with kafka-delete-records.sh, or copy the topic to a new one")
+		add(Error, t.Problem, waits, "delete the records up to that offset with kafka-delete-records.sh, or copy the topic to a new one")
 	}
 	if format := t.Config["message.format.version"]; isPreBatchFormat(format) {
 		add(Error, "its message.format.version is "+format, oldFormat, "remove that config with kafka-configs.sh")
@@ -161,13 +165,14 @@ func (m *Move) obstacles(t *MovedTopic) (out []Finding) {
 	}
 	if most, err := strconv.ParseInt(t.Config[kafkaconfig.MaxMessageBytes], 10, 64); err == nil && most > m.MaxBatchBytes {
 		add(Warning, fmt.Sprintf("max.message.bytes is %d, and the node takes batches of %d", most, m.MaxBatchBytes),
-			"producers of larger ones would be refused", "keep producers below that with max.request.size; or, if it is below 30MiB, raise raft.max_entry_bytes and limits.max_frame_bytes on all nodes")
+			"producers of larger batches would be refused", "keep producers below the node's limit with max.request.size; or, if it is "+
+				"below 30MiB, raise raft.max_entry_bytes and limits.max_frame_bytes on all nodes")
 	}
 	return out
 }
 
 func (m *Move) earlierCluster() []Finding {
-	const why = "the node cannot tell that from a lost data_dir, and clients would wait"
+	const why = "the node cannot distinguish this from a lost data_dir, and clients would wait"
 	switch i := slices.IndexFunc(m.Topics, func(t MovedTopic) bool { return broker.HasPermissive(t.Config) }); {
 	case m.NewClusterFile == "":
 		return ok("the node is told that there is none")
@@ -207,7 +212,7 @@ func (m *Move) transactions(ctx context.Context) []Finding {
 			Why: "their producers would be refused", Next: "set transactions.enabled to true on all nodes"}}
 	case len(open) > 0:
 		return []Finding{{Severity: Warning, What: "a transaction is open in " + firstNames(open),
-			Why:  "one that is open at the restart is aborted: its commit fails, and its producer must abort it and may go on",
+			Why:  "a transaction that is open at the restart is aborted: its commit fails, and its producer must abort it before it can continue",
 			Next: "make sure that the application repeats an aborted transaction; stop Flink with a savepoint"}}
 	}
 	return ok("none is open now")
@@ -219,7 +224,8 @@ func (m *Move) clusterID(ctx context.Context) []Finding {
 		return unknown("compare cluster.id with the broker's meta.properties", "the broker cannot be queried: %v", err)
 	case id != "" && id != m.ClusterID:
 		return []Finding{{Severity: Warning, What: fmt.Sprintf("the broker's is %q, and cluster.id is %q", id, m.ClusterID),
-			Why: "running clients see it change, and tools take the cluster for another one", Next: "set cluster.id to the broker's on all nodes"}}
+			Why: "running clients see the cluster id change, and tools treat the cluster as a " +
+				"different one", Next: "set cluster.id to the broker's cluster id on all nodes"}}
 	}
 	return ok("clients see the same as before")
 }
@@ -233,7 +239,7 @@ func (m *Move) groups(ctx context.Context) []Finding {
 	for _, names := range groups {
 		n += len(names)
 	}
-	out := ok("%d go on at their committed offsets; their members join again", n)
+	out := ok("%d continue at their committed offsets; their members join again", n)
 	if len(groups["share"]) > 0 {
 		out = append(out, m.shareGroups(ctx, slices.Sorted(slices.Values(groups["share"])))...)
 	}
@@ -251,7 +257,7 @@ func (m *Move) shareGroups(ctx context.Context, names []string) []Finding {
 	for _, topic := range slices.Sorted(maps.Keys(offsets)) {
 		for _, d := range broker.ShareDoubts(offsets[topic]) {
 			out = append(out, Finding{Severity: Warning, What: "topic " + topic + ", if it were adopted now: " + strings.Join(d.Lines(), "; "),
-				Why: "only a lag of 0 tells which records are done", Next: "stop the producers before the move, and let the consumers finish"})
+				Why: "only a lag of 0 tells which records are done", Next: "stop the producers before the migration, and let the consumers finish"})
 		}
 	}
 	return out
@@ -273,7 +279,7 @@ func (m *Move) users(ctx context.Context) []Finding {
 		return ok("the broker has none")
 	}
 	f := Finding{Severity: Warning, What: "only this broker has " + firstNames(names),
-		Why:  "Kafka tells no password, so these users can log in here but not at the nodes that join",
+		Why:  "Kafka does not reveal passwords, so these users can log in on this node, but not on the nodes that join",
 		Next: "when this node runs, and before others join, set the same passwords through it with kafka-configs.sh"}
 	if !m.KeyFile {
 		f.Next = "set scram.key_file on all nodes; " + f.Next

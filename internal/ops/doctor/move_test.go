@@ -116,7 +116,7 @@ func TestEveryObstacleOfTheMoveHasARemedy(t *testing.T) {
 		"has no topics":     {func(m *Move) { m.HasPeers = true }, Warning},
 		"told that":         {func(m *Move) { m.HasPeers, m.NewClusterFile = true, "" }, OK},
 		"cluster.id":        {func(m *Move) { m.ClusterID = "new" }, Warning},
-		"1 go on":           {func(m *Move) { m.Broker = movedBroker{groups: map[string][]string{"streams": {"q"}}} }, OK},
+		"1 continue":        {func(m *Move) { m.Broker = movedBroker{groups: map[string][]string{"streams": {"q"}}} }, OK},
 		"share groups":      {func(m *Move) { m.Broker = movedBroker{groups: map[string][]string{"share": {"q"}}} }, Warning},
 		"alice":             {func(m *Move) { m.Broker = movedBroker{users: []kafkawire.User{{Name: "alice"}}} }, Warning},
 	} {
@@ -131,7 +131,7 @@ func TestEveryObstacleOfTheMoveHasARemedy(t *testing.T) {
 
 func TestRemedyFollowsTheCause(t *testing.T) {
 	for cause, want := range map[foreigntopics.Cause]string{
-		foreigntopics.CauseGap: "cleanup.policy", foreigntopics.CauseHangingTransaction: "upgrade the broker", 0: "delete the records up to there",
+		foreigntopics.CauseGap: "cleanup.policy", foreigntopics.CauseHangingTransaction: "upgrade the broker", 0: "delete the records up to that offset",
 	} {
 		found := new(Move).obstacles(&MovedTopic{Problem: "is not compacted, and has a hanging transaction", Cause: cause})
 		if len(found) != 1 || !strings.Contains(found[0].Next, want) {

@@ -94,7 +94,7 @@ func connect(ctx context.Context, p Peer) (connection, []Finding) {
 func readableTokenCheck(listen string) Check {
 	return Check{"admin token", func(context.Context) []Finding {
 		return []Finding{{Severity: Warning, What: "admin.token_file is set, and the admin port at " + listen + " speaks plain HTTP",
-			Why: "everyone who reads the token on the network can change the cluster", Next: "set admin.tls, or bind admin.listen to loopback"}}
+			Why: "anyone who intercepts the token on the network can change the cluster", Next: "set admin.tls, or bind admin.listen to loopback"}}
 	}}
 }
 

@@ -12,7 +12,7 @@ import (
 func releaseFindings(ctx context.Context, check func(context.Context) error) []Finding {
 	if old, is := errors.AsType[*broker.OldKafkaError](check(ctx)); is {
 		return []Finding{{Check: "broker's release", Severity: Error, What: old.Error(),
-			Why: "it forgets a producer whose records were deleted, and then refuses the node's batches", Next: old.Next()}}
+			Why: "the broker forgets a producer whose records were deleted, and then refuses the node's batches", Next: old.Next()}}
 	}
 	return nil
 }
@@ -38,7 +38,8 @@ func (m *Move) unlistedUsers(ctx context.Context) []Finding {
 		return ok("the broker offers no SCRAM")
 	}
 	return []Finding{{Severity: Warning, What: "the broker offers SCRAM, and no request lists or sets its users, as before Kafka 2.7",
-		Why: "its users can log in here but not at the nodes that join, and no password can be set through a node until this broker is exchanged",
+		Why: "its users can log in on this node but not on the nodes that join, and no password can be set through a node until this " +
+			"broker is exchanged",
 		Next: "list them with kafka-configs.sh --zookeeper --describe --entity-type users. Create each on every new broker itself before its node starts, " +
 			"also on the one that replaces this broker. Afterwards set them again through a node"}}
 }

@@ -31,7 +31,8 @@ func sameSettingsCheck(ask func(ctx context.Context) ([]topicdefaults.Difference
 		}
 		for _, d := range found {
 			out = append(out, Finding{Severity: Warning, What: d.Broker + " differs: " + byNode(d.Nodes),
-				Why:  fmt.Sprintf("topics without a %s of their own have %s on all nodes, the value that deletes and refuses least", d.Setting, cmp.Or(d.Counts, "none")),
+				Why: fmt.Sprintf("topics without a %s of their own have %s on all nodes, the most permissive of the "+
+					"brokers' values", d.Setting, cmp.Or(d.Counts, "none")),
 				Next: fmt.Sprintf("set %s to one value in every broker's configuration file, or for all of them with kafka-configs --entity-type brokers --entity-default", d.Broker)})
 		}
 		return out

@@ -20,7 +20,7 @@ func TestRiskOfASecondCluster(t *testing.T) {
 		{"", nil, Warning, "2 of the 3 nodes"},
 		{"raft.founders=1", three, Warning, "1 of the 3 nodes"},
 		{all, three, OK, "wait for all"},
-		{all, four, Warning, "raft.peers lacks node 4"},
+		{all, four, Warning, "raft.peers does not list node 4"},
 		{"raft.peers=1=a:1,2=b:1", nil, OK, "wait for all"},
 		{"raft.founders=1 topics.adopt=all", three, OK, "wait for all"},
 		{"raft.join=true", four, OK, "only joins"},

@@ -61,7 +61,7 @@ func (f segmentFacts) findings() []Finding {
 	case !f.allowed:
 		return ok("%s; %s; docs/operating/segment-files.md says how to allow them", off, cost)
 	case r != nil && r.Usable:
-		return ok("this node writes new replicas so; %s", cost)
+		return ok("this node writes new replicas as segment files; %s", cost)
 	case r != nil && r.Reason != "":
 		return warn("they are allowed, but this node copies by Produce: "+r.Reason, "remove that cause: see docs/operating/segment-files.md")
 	case f.noDirs:

@@ -25,7 +25,7 @@ type loss struct {
 var (
 	secondTransactionProtocol = &loss{title: "the second transaction protocol (KIP-890)",
 		why:  "Java and franz-go fall back to the first. kafkit-client (Rust) has no fallback, and Klife (Elixir) needs AddPartitionsToTxn 4",
-		next: "if an application uses transactions with kafkit-client or Klife, change its client before the move"}
+		next: "if an application uses transactions with kafkit-client or Klife, change its client before the migration"}
 	unjudgedVersions = &loss{title: "other versions and features",
 		why: "no client is known to need them; most clients use the newest version that both sides have"}
 	droppedVersions = &loss{title: "old versions that Kafka 4 has dropped too",
@@ -41,7 +41,7 @@ var losses = []*loss{
 		apis: []kmsg.Key{kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken}},
 	{title: "client telemetry (KIP-714)", why: "clients run without it, but no longer send their metrics to the broker",
 		apis: []kmsg.Key{kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry}},
-	{title: "requests of admin tools", why: "applications do not send them; docs/reference/compat.md says what to use in place of each",
+	{title: "requests of admin tools", why: "applications do not send them; docs/reference/compat.md says what to use instead",
 		apis: []kmsg.Key{kmsg.WriteTxnMarkers, kmsg.AlterReplicaLogDirs, kmsg.UpdateFeatures, kmsg.UnregisterBroker, kmsg.AddRaftVoter,
 			kmsg.RemoveRaftVoter, kmsg.UnregisterController}},
 	unjudgedVersions,

@@ -32,7 +32,8 @@ func ProducersAtRisk(ctx context.Context, b TransactionalBroker) ([]string, erro
 
 // commitsAtShutdown refuses a move that may lose an acknowledged commit, also if it cannot tell.
 func (m *Move) commitsAtShutdown(ctx context.Context) []Finding {
-	const why = "Kafka 4.3 and later may acknowledge a commit during their shutdown without writing its markers, and the move can then lose it"
+	const why = "Kafka 4.3 and later may acknowledge a commit during their shutdown without writing its markers, and the migration " +
+		"can then lose the transaction"
 	const stopThem = "stop the transactional producers until the node serves, and run this check again a minute after their last transaction"
 
 	active, err := ProducersAtRisk(ctx, m.Broker)

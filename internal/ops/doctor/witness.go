@@ -24,7 +24,7 @@ const (
 func witnessChecks(peers []Peer, logLimit int64, groups int) []Check {
 	checks := []Check{{"log limit", func(context.Context) []Finding {
 		part := logLimit / int64(groups)
-		return ok("while a broker is away, each Raft group takes %d MiB: that is %s at 1 MB/s", part>>20, time.Duration(part/1e6)*time.Second)
+		return ok("while a broker is down, each Raft group takes %d MiB: that is %s at 1 MB/s", part>>20, time.Duration(part/1e6)*time.Second)
 	}}}
 	for _, p := range peers {
 		checks = append(checks, Check{fmt.Sprintf("peer %d", p.ID), func(ctx context.Context) []Finding { return measurePeer(ctx, p) }})
@@ -54,7 +54,7 @@ func distanceFindings(p Peer, c connection) []Finding {
 		return []Finding{{Severity: Warning, What: fmt.Sprintf("node %d is on this machine: %s", p.ID, what),
 			Why: "if the machine fails, two of three votes are gone", Next: "run the witness on a machine without a broker"}}
 	case c.took > slowRoundTrip:
-		return []Finding{{Severity: Warning, What: what, Why: "while a broker is away, every acknowledgement waits for the witness",
+		return []Finding{{Severity: Warning, What: what, Why: "while a broker is down, every acknowledgement waits for the witness",
 			Next: "run the witness closer to the brokers"}}
 	}
 	return ok("%s", what)
@@ -72,7 +72,7 @@ func witnessFindings(nodes []status.Node) (out []Finding) {
 			continue
 		}
 		out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the witness, node %d, shares rack %q with node %d", w.ID, w.Rack, n.ID),
-			Why: "if the rack fails, two of three votes are gone", Next: "run the witness in a third place"})
+			Why: "if the rack fails, two of three votes are gone", Next: "run the witness in a third rack or zone"})
 	}
 	return out
 }

@@ -35,7 +35,7 @@ var ErrRunning = errors.New("the broker still runs: stop its node, then the brok
 func Remove(ctx context.Context, dir string, progress func(done, total int)) (Result, error) {
 	r := Result{Dir: dir}
 	if _, err := os.Stat(filepath.Join(dir, segment.MetaProperties)); err != nil {
-		return r, fmt.Errorf("%s is none of Kafka's log.dirs: %w", dir, err)
+		return r, fmt.Errorf("%s is not one of Kafka's log.dirs: %w", dir, err)
 	}
 	unlock, err := lock(dir)
 	if err != nil {

@@ -67,7 +67,7 @@ func Lines(ctx context.Context, b Broker, topic string) (lines []string) {
 		lines = append(lines, n.What+". "+n.Next)
 	}
 	if err != nil {
-		lines = append(lines, fmt.Sprintf("not all configs were checked: %v. Run lockstep doctor there.", err))
+		lines = append(lines, fmt.Sprintf("not all configs were checked: %v. Run lockstep doctor on that node.", err))
 	}
 	return lines
 }

@@ -94,7 +94,7 @@ func (p Properties) login() (sasl.Mechanism, error) {
 		return nil, fmt.Errorf("sasl.mechanism %q: Lockstep logs in with PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512", firstWord(mechanism))
 	}
 	if user == "" || password == "" {
-		return nil, errors.New("sasl.jaas.config lacks username or password")
+		return nil, errors.New("sasl.jaas.config is missing username or password")
 	}
 	return login, nil
 }

@@ -84,7 +84,7 @@ const (
 // Parse reads the format of java.util.Properties. Kafka takes the bytes for ISO 8859-1.
 func Parse(raw []byte) ([]Entry, error) {
 	if bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff")) || bytes.IndexByte(raw, 0) >= 0 {
-		return nil, errors.New("this is UTF-16 or no text, and Kafka cannot read it either: save the file as UTF-8")
+		return nil, errors.New("this is UTF-16 or not text, and Kafka cannot read it either: save the file as UTF-8")
 	}
 	var entries []Entry
 	var logical []byte

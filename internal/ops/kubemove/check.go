@@ -97,20 +97,22 @@ func (t *Takeover) MayRollBack() error {
 	if strings.HasPrefix(t.Node.Broker.BootstrapServer, t.private()+".") {
 		return nil
 	}
-	return errors.New(`the old broker was exchanged, and lacks what was written since: use helm upgrade, after the command under "Rolling back" in docs/start/kubernetes.md`)
+	return errors.New(`the old broker was exchanged, and does not have the records written since then: ` +
+		`use helm upgrade, after the command under "Rolling back" in docs/start/kubernetes.md`)
 }
 
 // prepare returns the plan of a move that has begun, or else makes one.
 func (t *Takeover) prepare(ctx context.Context) (p plan, begun bool, err error) {
 	clients, err := get[service](ctx, t.API, "services/"+t.Service)
 	if errors.Is(err, errNotFound) {
-		return p, false, fmt.Errorf("namespace %s has no Service %s: install the chart beside the broker, and name its clients' Service in takeover.service", t.API.Namespace, t.Service)
+		return p, false, fmt.Errorf("namespace %s has no Service %s: install the chart in the broker's namespace, and name its clients' "+
+			"Service in takeover.service", t.API.Namespace, t.Service)
 	} else if err != nil {
 		return p, false, err
 	}
 	// If the Service has its original selector again, the move was reverted, and starts over.
 	if json.Unmarshal([]byte(clients.Metadata.Annotations[planKey]), &p) == nil && len(p.Services) > 0 && !maps.Equal(p.Selector, clients.Spec.Selector) {
-		t.Log.Info("the move has begun earlier", "service", t.Service)
+		t.Log.Info("the migration has already begun", "service", t.Service)
 		return p, true, nil
 	}
 	if len(clients.Spec.Selector) == 0 {
@@ -145,7 +147,7 @@ func (t *Takeover) logChanges(s *inventory) {
 		t.Log.Warn("the effect of a setting changes", "note", note)
 	}
 	for _, key := range slices.Sorted(maps.Keys(v.Lines)) {
-		t.Log.Warn("a limit of the old broker will bind node 1", "setting", key, "next", "remove it from the old broker")
+		t.Log.Warn("a limit of the old broker will apply to node 1", "setting", key, "next", "remove it from the old broker")
 	}
 }
 
@@ -184,7 +186,7 @@ func (t *Takeover) runningPods(ctx context.Context, selector labels) ([]pod, err
 	return slices.DeleteFunc(pods, func(p pod) bool { return p.Status.Phase != "Running" }), err
 }
 
-var errNotSingle = errors.New("only a cluster of one broker can be moved")
+var errNotSingle = errors.New("only a cluster of one broker can be migrated")
 
 func (inv *inventory) askBroker(ctx context.Context, bc broker.Config) (err error) {
 	admin := broker.NewAdmin(bc)

@@ -134,7 +134,7 @@ func (t *Takeover) moveService(ctx context.Context, p plan, s movedService, node
 		}
 		patch["metadata"] = noted
 	}
-	t.Log.Info("leading a Service to the nodes", "service", s.Name)
+	t.Log.Info("pointing a Service at the nodes", "service", s.Name)
 	return t.API.do(ctx, http.MethodPatch, "services/"+s.Name, patch, nil)
 }
 
@@ -181,7 +181,8 @@ func (t *Takeover) restart(ctx context.Context, p plan) error {
 	if err != nil || !slices.Contains(append(addresses, p.IP), pods[0].Status.PodIP) {
 		return err
 	}
-	t.Log.Warn("the new pod has the old address, so it is restarted again when clients have forgotten that", "pod", pods[0].Metadata.Name)
+	t.Log.Warn("the new pod has the old address, so it is restarted again when clients have forgotten "+
+		"that address", "pod", pods[0].Metadata.Name)
 	if !watch.Pause(ctx, cachedFor*t.every) {
 		return ctx.Err()
 	}

@@ -107,7 +107,7 @@ func (p *planner) checkBroker() {
 		p.refuse("clients would see the cluster id change: set clusterId to %s", p.clusterID)
 	}
 	if l := p.listenerAt(p.desired.port); configs.Encrypted(l.Protocol) {
-		p.refuse("the listener %s has TLS, which the chart cannot take over: move its clients to a listener without", l.Name)
+		p.refuse("the listener %s has TLS, which the chart cannot take over: move its clients to a listener without TLS", l.Name)
 	} else if l.Protocol != p.desired.protocol {
 		p.refuse("clients use %s, and the nodes would expect %s: set internal.protocol to %[1]s", l.Protocol, p.desired.protocol)
 	}
@@ -117,7 +117,8 @@ func (p *planner) checkBroker() {
 func (p *planner) checkPod() {
 	name, owners := p.plan.Pod, p.pod.Metadata.OwnerReferences
 	if len(owners) == 0 || owners[0].Kind != "StatefulSet" && owners[0].Kind != "ReplicaSet" {
-		p.refuse("pod %s must be restarted, and belongs to no StatefulSet or Deployment: run it in one, without an operator that would undo the move", name)
+		p.refuse("pod %s must be restarted, and belongs to no StatefulSet or Deployment: run it in one, without an operator that would "+
+			"undo the migration", name)
 	}
 	dirs := p.settings.List("log.dirs")
 	if len(dirs) == 0 {
@@ -137,7 +138,7 @@ func (p *planner) checkPod() {
 		}
 	}
 	if onMachine {
-		p.refuse("clients reach pod %s at its machine's address, past the nodes: remove hostNetwork and hostPort", name)
+		p.refuse("clients reach pod %s at its machine's address, bypassing the nodes: remove hostNetwork and hostPort", name)
 	}
 }
 
@@ -158,13 +159,14 @@ func (p *planner) chooseServices() {
 		moved := movedService{Name: name, Headless: s.headless(), Selector: s.Spec.Selector, Ports: s.Spec.Ports}
 		switch {
 		case name == p.desired.service && !clients:
-			p.refuse("Service %s does not lead to port %d of the broker: correct takeover.service or takeover.port", name, p.desired.port)
+			p.refuse("Service %s does not route to port %d of the broker: correct takeover.service or takeover.port", name, p.desired.port)
 		case name == p.desired.service:
 			p.plan.Selector, p.plan.Services = s.Spec.Selector, slices.Insert(p.plan.Services, 0, moved)
 		case clients || s.headless() && (other != "" || name == p.pod.Spec.Subdomain):
 			p.plan.Services = append(p.plan.Services, moved)
 		case other != "":
-			p.refuse("Service %s leads to the listener %s, past the nodes: move its clients to Service %s, and delete it", name, other, p.desired.service)
+			p.refuse("Service %s routes to the listener %s, bypassing the nodes: move its clients to Service %s, "+
+				"and delete it", name, other, p.desired.service)
 		}
 	}
 }
@@ -193,9 +195,11 @@ func (p *planner) checkAdvertised() {
 				p.refuse("the nodes do not take over the listener %s at %s: move its clients to Service %s, and remove it", l.Name, address, p.desired.service)
 			}
 		case s == nil:
-			p.refuse("the broker advertises %s, which no Service can lead to the nodes: let it advertise the name of Service %s", address, p.desired.service)
+			p.refuse("the broker advertises %s, which no Service can route to the nodes: let it advertise the name "+
+				"of Service %s", address, p.desired.service)
 		case s.Headless && address.Port != nodePort:
-			p.refuse("the broker advertises %s, and a headless Service cannot lead that port to the nodes' %d: let it advertise a Service with a cluster address", address, nodePort)
+			p.refuse("the broker advertises %s, and a headless Service cannot route that port to the nodes' %d: let it advertise a Service "+
+				"with a cluster address", address, nodePort)
 		}
 	}
 }
@@ -221,7 +225,8 @@ func (p *planner) checkOwnNames() {
 			own = own || kafkaconf.IsLoopback(alias.IP) && slices.Contains(alias.Hostnames, host)
 		}
 		if !own && p.movedName(host) != nil {
-			p.refuse("the broker reaches itself as %s, which will lead to the nodes: give its pod hostAliases: [{ip: 127.0.0.1, hostnames: [%[1]s]}]", host)
+			p.refuse("the broker reaches itself as %s, which will resolve to the nodes: give its pod hostAliases: [{ip: 127.0.0.1, "+
+				"hostnames: [%[1]s]}]", host)
 		}
 	}
 }
@@ -230,7 +235,8 @@ func (p *planner) checkOwnNames() {
 func (p *planner) checkPolicies() {
 	for _, n := range p.policies {
 		if p.desired.requirePolicy && slices.ContainsFunc(p.listeners, func(l kafkaconf.Listener) bool { return n.admits(&p.pod, l.Bound.Port) }) {
-			p.refuse("NetworkPolicy %s lets clients reach pod %s, past the nodes: delete it, or let it leave that pod out", n.Metadata.Name, p.plan.Pod)
+			p.refuse("NetworkPolicy %s lets clients reach pod %s, bypassing the nodes: delete it, or let it leave "+
+				"that pod out", n.Metadata.Name, p.plan.Pod)
 		}
 	}
 }

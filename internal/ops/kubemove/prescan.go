@@ -24,7 +24,7 @@ func (t *Takeover) prescan(ctx context.Context, p plan) error {
 	if err != nil {
 		return fmt.Errorf("read the topics of the broker, which serves its clients as before: %w", err)
 	}
-	return t.await(ctx, "node 1 has what was read", func(ctx context.Context) error { return t.StorePrescan(ctx, encoded) })
+	return t.await(ctx, "node 1 has received the results of the scan", func(ctx context.Context) error { return t.StorePrescan(ctx, encoded) })
 }
 
 // producersHaveStopped repeats a check of the doctor just before the restart. A NetworkPolicy leaves existing connections open,

@@ -208,8 +208,8 @@ func (c *comparison) compareSuperUsers() error {
 	}
 	// If node 1 needs no login, these clients are super users already.
 	if !c.old.SASL && c.old.Login && slices.Contains(users, anonymous) && !slices.Contains(c.values.Changed, keySuperUsers) {
-		return fmt.Errorf("clients do not log in, and %s is a super user of the chart's brokers, so no ACL would bind them: "+
-			"move them to a listener with SASL, or name %s in takeover.changedSettings", anonymous, keySuperUsers)
+		return fmt.Errorf("clients do not log in, and %s is a super user of the chart's brokers, so no ACL would apply to them: move "+
+			"them to a listener with SASL, or name %s in takeover.changedSettings", anonymous, keySuperUsers)
 	}
 	return nil
 }
@@ -240,7 +240,7 @@ func (c *comparison) missing() error {
 	advice := "add these values, or name those that are meant to change in takeover.changedSettings"
 	text := strings.Join(out, "\n")
 	if strings.Contains(text, hidden) {
-		advice += "; the broker does not tell the value of " + hidden + ", so take it from its file"
+		advice += "; the broker does not report the value of " + hidden + ", so take it from its file"
 	}
 	return fmt.Errorf("the cluster would not keep the old broker's settings: %s:\n---\n%s\n---", advice, text)
 }

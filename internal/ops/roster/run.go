@@ -59,7 +59,7 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) ([]status.Member
 		select {
 		case <-tick:
 		case <-ctx.Done():
-			return last, fmt.Errorf("the members are not the list yet: %s; run the command again to go on", left)
+			return last, fmt.Errorf("the members do not match the list yet: %s; run the command again to continue", left)
 		}
 	}
 }

@@ -30,11 +30,12 @@ func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol st
 	case err != nil:
 		// The error is not wrapped, or the CLI would add advice that applies to nodes, not to brokers.
 		cause := strings.NewReplacer("broker.ssl and broker.security_protocol", "--command-config", "broker.sasl", "--command-config").Replace(err.Error())
-		return fmt.Errorf("no Kafka broker responds to %s at %s: %s; start it, or pass --broker and --command-config; --new is for a cluster without a broker in service", protocol, addr, cause)
+		return fmt.Errorf("no Kafka broker responds to %s at %s: %s; start it, or pass --broker and --command-config; --new is for a "+
+			"cluster without an existing broker", protocol, addr, cause)
 	case len(nodes) == 0:
 		return fmt.Errorf("the broker at %s is still starting: try again", addr)
 	case len(nodes) > 1:
-		return fmt.Errorf("the broker at %s belongs to a cluster of %d: Lockstep stands in front of single brokers", addr, len(nodes))
+		return fmt.Errorf("the broker at %s belongs to a cluster of %d: Lockstep works only with single-node brokers", addr, len(nodes))
 	}
 	id := slices.Collect(maps.Keys(nodes))[0]
 	if err := b.askKind(ctx, admin, id, addr, nodes[id], protocol); err != nil || b.Kind != "" {

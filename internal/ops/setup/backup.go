@@ -20,11 +20,13 @@ func (p *Plan) makesBackupKey() bool { return p.backup().To != "" && p.backup().
 func (p *Plan) backupNotes() (notes []string) {
 	b := p.backup()
 	if p.makesBackupKey() {
-		notes = append(notes, "Without "+backupKeyFile+" the backup cannot be read. Keep a copy that outlives these machines, apart from the backup.")
+		notes = append(notes, "Without "+backupKeyFile+" the backup cannot be read. Keep a copy outside these machines, and separate "+
+			"from the backup.")
 	}
 	switch {
 	case b.To == "":
-		notes = append(notes, "There is no backup, and replication repeats a mistake on every broker. Set backup.to to turn it on: see docs/operating/backup.md.")
+		notes = append(notes, "There is no backup, and replication does not protect against mistakes such as a deleted topic. Set "+
+			"backup.to to turn it on: see docs/operating/backup.md.")
 	case !strings.HasPrefix(b.To, configs.S3Scheme):
 		notes = append(notes, "Mount the same share at "+shellWord(b.To)+" on each machine, and let the node write there: add it to ReadWritePaths with systemctl edit lockstep, or to its container's volumes.")
 	case b.S3.CredentialsFile == "" && !b.S3.Role:

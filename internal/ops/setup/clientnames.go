@@ -45,10 +45,11 @@ func (p *Plan) takeClientNames(c ClientNames) error {
 		return fmt.Errorf("--bootstrap-name: %w", err)
 	}
 	if _, err := netip.ParseAddr(name); err == nil {
-		return errors.New("--bootstrap-name: an IP address leads to one machine: write a DNS name")
+		return errors.New("--bootstrap-name: an IP address reaches only one machine: write a DNS name")
 	}
 	if slices.ContainsFunc(p.Nodes, func(n Node) bool { return n.Name == name || n.Advertised == name }) {
-		return fmt.Errorf("--bootstrap-name: %s will lead to every node, so it cannot be the name of one: give that machine another name, and pass that", name)
+		return fmt.Errorf("--bootstrap-name: %s will resolve to every node, so it cannot be the name of one machine: give that machine "+
+			"another name, and pass the new name", name)
 	}
 
 	p.BootstrapName = name
@@ -93,7 +94,8 @@ func (p *Plan) addFloating(n *Node, entry string) error {
 		case kafkaconf.IsLoopback(other.Name):
 			return errors.New("nodes on loopback addresses share a machine, so nothing could move: leave the option out")
 		case other.Name == name, other.Name == addr.String():
-			return fmt.Errorf("that is the machine of node %d, which the nodes must always find there: name the machines otherwise, or choose an unused address", other.ID)
+			return fmt.Errorf("that is the machine of node %d, whose own address must not move: give the machines other names, or choose an "+
+				"unused address", other.ID)
 		case slices.Contains(other.Floating, addr), other.ID != n.ID && other.Advertised == name:
 			return fmt.Errorf("node %d has it already: every node needs its own", other.ID)
 		}
@@ -168,8 +170,8 @@ func refuseMovingHosts(needed kafkaconf.QuorumHosts, moving []string) error {
 	if key == "" {
 		return nil
 	}
-	return fmt.Errorf("the broker's %s has %s for its controller or ZooKeeper. That name will lead to other machines, and the broker could not start again: "+
-		"give that setting a name that stays on its machine", key, host)
+	return fmt.Errorf("the broker's %s has %s for its controller or ZooKeeper. That name will resolve to other machines, and the "+
+		"broker could not start again: give that setting a name that stays on its machine", key, host)
 }
 
 // floats reports whether the nodes bind the listener on every interface.
@@ -218,8 +220,8 @@ func (p *Plan) setClientNames(d *document) {
 	}
 }
 
-const otherUsersNote = "A floating or bootstrap name will lead to other machines. Before you change DNS, run lockstep doctor on each machine, " +
-	"and give another name to everything else that is reached by it, such as SSH or a Schema Registry."
+const otherUsersNote = "A floating or bootstrap name will resolve to other machines. Before you change DNS, run lockstep doctor on " +
+	"each machine, and give another name to everything else that is reached by it, such as SSH or a Schema Registry."
 
 // clientNameNotes says what DNS must have.
 func (p *Plan) clientNameNotes(nodes ...Node) (notes []string) {

@@ -71,13 +71,15 @@ func staticProgram(file string) ([]byte, error) {
 	}
 	f, err := elf.NewFile(bytes.NewReader(program))
 	if err != nil || slices.ContainsFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP }) {
-		return nil, errors.New("containers need a static lockstep for Linux, and this one is not: use that of make build, or of the package")
+		return nil, errors.New("containers need a static lockstep binary for Linux, and this binary is not one: use the binary from make " +
+			"build or from the package")
 	}
 	return program, nil
 }
 
 // ErrInContainer means that the broker is only reachable from the node's container.
-var ErrInContainer = errors.New("the node runs in a container, and only that reaches the broker: run docker compose exec lockstep lockstep doctor in its project")
+var ErrInContainer = errors.New("the node runs in a container, and the broker is reachable only from that container: run docker " +
+	"compose exec lockstep lockstep doctor in its project")
 
 // FindContainer returns the address and TLS host name of a broker that is not behind its node yet. The address is empty unless
 // the broker runs in a container on this machine. cfg was read from file, which may be empty.
@@ -101,7 +103,8 @@ func FindContainer(ctx context.Context, e container.Engine, cfg configs.Config, 
 	case err != nil:
 		return "", "", fmt.Errorf("find the broker's container: %w; --broker names its address", err)
 	case c == nil:
-		return "", "", fmt.Errorf("the container of the broker %q does not run: start it; after the move, run doctor in the node's container", m.Broker.Service)
+		return "", "", fmt.Errorf("the container of the broker %q does not run: start it; after the migration, run doctor in the "+
+			"node's container", m.Broker.Service)
 	case c.Moved():
 		return "", "", ErrInContainer
 	}

@@ -97,7 +97,8 @@ func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 			notes = append(notes, keeping)
 		}
 		if line := c.EnvLine(); line != "" {
-			notes = append(notes, fmt.Sprintf("%s adds %s to the project's .env. Without that line clients write past the node.", container.MoveScript, line))
+			notes = append(notes, fmt.Sprintf("%s adds %s to the project's .env. Without that line clients "+
+				"bypass the node.", container.MoveScript, line))
 		}
 		if len(c.Files) > 0 {
 			notes = append(notes, "After each change to the project's files, run lockstep init update before docker compose up.")
@@ -206,7 +207,8 @@ func (p *Plan) takeLogins(b *Broker) (notes []string, err error) {
 			return nil, fmt.Errorf("the new brokers need the JAAS file of the broker: %w", err)
 		}
 		if c.Broker.HidesLogins() {
-			notes = append(notes, "Bitnami's script writes the logins, and only the running container shows them. Run init again without --offline, or the new brokers lack them.")
+			notes = append(notes, "Bitnami's script writes the logins, and only the running container shows them. Run init again without "+
+				"--offline, or the new brokers will not have these logins.")
 		}
 	}
 	if b.Settings["zookeeper.connect"] != "" {

@@ -170,7 +170,7 @@ func TestMistakes(t *testing.T) {
 	}{
 		{names("a\nraft: {insecure: true}"), "neither a DNS name"}, {names("../x"), "neither"}, {names("$(id)"), "neither"}, {names("-oX"), "neither"},
 		{names("*.example"), "neither"}, {names("a,b"), "neither"}, {names("a:9092"), "without a port"}, {names("10.0.0.256"), "neither"}, {names(""), "neither"},
-		{names("0.0.0.0"), "no address"}, {names("fe80::1%eth0"), "no address"},
+		{names("0.0.0.0"), "not an address"}, {names("fe80::1%eth0"), "not an address"},
 		{names("a.example", "A.Example."), "node 1 already"}, {names("a", "localhost"), "cannot reach each other"},
 		{names("lockstep-node-2", "b"), "order of their numbers"},
 		{func(s *site) { s.Names, s.Witness = s.Names[:1], "w" }, "two machines with a broker"},

@@ -180,7 +180,7 @@ func (in *installer) readFolder() (tree, error) {
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && exists(path): // the operator has put it there
 		case errors.Is(err, fs.ErrNotExist):
-			return nil, fmt.Errorf("the node needs %s, and %s lacks it: add it as %s of lockstep init says", name, in.Folder, readmeFile)
+			return nil, fmt.Errorf("the node needs %s, which is missing from %s: add it as %s of lockstep init says", name, in.Folder, readmeFile)
 		case err != nil:
 			return nil, err
 		default:

@@ -106,7 +106,8 @@ func (in *installer) upgradeKafka(u *unit) (string, error) {
 	if u.kafka() == b.Kafka {
 		w.line("%s starts the Kafka in %s already.", b.Unit, b.Kafka)
 	} else {
-		w.line("%s now starts the Kafka in %s, not that in %s. The broker's settings and records stay as they are.", b.Unit, b.Kafka, u.kafka())
+		w.line("%s now starts the Kafka in %s, instead of the one in %s. The broker's settings and records stay "+
+			"as they are.", b.Unit, b.Kafka, u.kafka())
 	}
 
 	w.head("Nothing is restarted yet. Next, if this broker is in service, on one machine at a time:")

@@ -62,10 +62,10 @@ func decodePlan(raw []byte) (*Plan, error) {
 		return nil, fmt.Errorf("it has version %d, and this build knows %d: use the newer lockstep", p.Version, newestVersion)
 	}
 	if len(p.Nodes) == 0 || len(p.Listeners) == 0 || p.OwnPort == 0 || slices.ContainsFunc(p.Listeners, func(l Listener) bool { return l.Name == "" }) {
-		return nil, errors.New("it lacks nodes, listeners or ports: restore it")
+		return nil, errors.New("its nodes, listeners or ports are missing: restore it")
 	}
 	if p.Containers != nil && p.Containers.Broker == nil {
-		return nil, errors.New("it lacks the broker's container: restore it")
+		return nil, errors.New("the broker's container is missing from it: restore it")
 	}
 	for _, n := range p.Nodes {
 		if name, err := cleanHost(n.Name); err != nil || name != n.Name || n.ID < 1 {

@@ -56,7 +56,8 @@ func (p *Plan) takeListeners(b *Broker, o Options) (notes []string, err error) {
 		if take {
 			p.Listeners = append(p.Listeners, taken)
 		} else {
-			notes = append(notes, fmt.Sprintf("The listener %q at %s is closed by the move. To keep it, on all machines and open to the network, name it in --listeners.", l.Name, l.Bound))
+			notes = append(notes, fmt.Sprintf("The listener %q at %s is closed by the migration. To keep it, on all machines and open to "+
+				"the network, name it in --listeners.", l.Name, l.Bound))
 		}
 	}
 	if len(p.Listeners) == 0 {
@@ -141,7 +142,7 @@ func (p *Plan) chooseSecurity(b *Broker) error {
 		l := &p.Listeners[i]
 		secured = secured || configs.Authenticated(l.Protocol)
 		if strings.HasPrefix(l.Name, ownListener) {
-			return fmt.Errorf("the broker has a listener %q: it stands behind a node already, or that listener needs another name", l.Name)
+			return fmt.Errorf("the broker has a listener %q: it is already behind a node, or that listener needs another name", l.Name)
 		}
 		if !configs.Encrypted(l.Protocol) {
 			continue
@@ -162,7 +163,8 @@ func (p *Plan) chooseSecurity(b *Broker) error {
 		return nil
 	}
 	if !b.HasFile {
-		return errors.New("the broker knows users, and does not tell its super.users and its JAAS settings: pass its server.properties as --broker-config")
+		return errors.New("the broker has users, and does not report its super.users and its JAAS settings: pass its server.properties " +
+			"as --broker-config")
 	}
 	// The random suffix prevents a clash with a client's name, because this user becomes a super user.
 	p.User = "lockstep-" + secret()[:12]

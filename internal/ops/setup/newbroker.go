@@ -96,7 +96,8 @@ func (in *installer) checkNewBroker() (err error) {
 		}
 	}
 	if !exists(storageTool(b.Kafka)) || !exists(filepath.Join(b.Kafka, "bin/kafka-server-start.sh")) {
-		return fmt.Errorf("--kafka %s: it lacks bin/kafka-storage.sh or bin/kafka-server-start.sh: name the directory of an unpacked Apache Kafka", b.Kafka)
+		return fmt.Errorf("--kafka %s: it does not contain bin/kafka-storage.sh or bin/kafka-server-start.sh: name the directory of an "+
+			"unpacked Apache Kafka", b.Kafka)
 	}
 	return nil
 }
@@ -157,7 +158,8 @@ func (in *installer) placeBrokerFile(file string, text []byte) ([]byte, error) {
 		in.changes = append(in.changes, replace...)
 		return text, nil
 	}
-	return nil, fmt.Errorf("%s exists and differs, so nothing is changed: --unit NAME prepares another broker beside that one; without the folder, only its Kafka is changed; --force replaces it, and keeps a copy", file)
+	return nil, fmt.Errorf("%s exists and differs, so nothing is changed: --unit NAME prepares another broker in addition to the "+
+		"existing one; without the folder, only its Kafka is changed; --force replaces it, and keeps a copy", file)
 }
 
 func (in *installer) unitFile() string {
@@ -181,7 +183,8 @@ func (in *installer) placeUnit(file string) error {
 	case u.kafka() == "":
 		in.notes = append(in.notes, fmt.Sprintf("%s has a command of your own, which stays. Make it start the Kafka in %s.", b.Unit, b.Kafka))
 	case u.kafka() != b.Kafka:
-		in.notes = append(in.notes, fmt.Sprintf("%s now starts the Kafka in %s, not that in %s. If that was not meant, repeat this with the former.", b.Unit, b.Kafka, u.kafka()))
+		in.notes = append(in.notes, fmt.Sprintf("%s now starts the Kafka in %s, instead of the one in %s. If you did not intend this, "+
+			"repeat the command with the previous directory.", b.Unit, b.Kafka, u.kafka()))
 		return in.planKafka(u)
 	case !bytes.Equal(u.files[0].text, text):
 		in.notes = append(in.notes, u.files[0].path+" differs from what would be written, and stays.")

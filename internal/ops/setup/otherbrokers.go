@@ -80,10 +80,11 @@ var kinds = map[string]kind{
 			"systemctl restart redpanda && " + startNode,
 		},
 		notes: []string{
-			"Lockstep has not been tried with a real Redpanda, only with a model of its source. Try the move on a copy first.",
-			"Until Redpanda is exchanged, the cluster takes no transactions: do not move while applications use them. lockstep doctor names the topics that have had any, and what to do with them.",
-			"Redpanda's schema registry and HTTP proxy write straight to their own broker, past the node, unless schema_registry_client.brokers and pandaproxy_client.brokers name the node. " +
-				"Both end with the exchange: replace them before it.",
+			"Lockstep has not been tried with a real Redpanda, only with a model of its source. Try the migration on a copy first.",
+			"Until Redpanda is exchanged, the cluster takes no transactions: do not migrate while applications use them. lockstep doctor " +
+				"names the topics that have had any, and what to do with them.",
+			"Redpanda's schema registry and HTTP proxy write straight to their own broker, bypassing the node, unless " +
+				"schema_registry_client.brokers and pandaproxy_client.brokers name the node. Both end with the exchange: replace them before it.",
 		},
 		stepNotes: []string{
 			"Remove --kafka-addr and --advertise-kafka-addr if Redpanda is started with them: they override its file. The steps take _schemas out of kafka_nodelete_topics, because the node must change that topic's configs.",
@@ -100,8 +101,9 @@ var kinds = map[string]kind{
 		},
 		notes: []string{
 			"The broker is not Apache Kafka, and init does not know it. lockstep doctor examines it, and names what the cluster cannot do until it is exchanged, such as transactions.",
-			"Close every other way to write to the broker, such as an HTTP API: what is written past the node reaches no other broker.",
-			"The broker's defaults for topics are not copied. Topics that set none of their own get those of Kafka, but for the retention and the limits of timestamps.",
+			"Close every other way to write to the broker, such as an HTTP API: records that bypass the node reach no other broker.",
+			"The broker's defaults for topics are not copied. Topics that set none of their own get those of Kafka, except for the " +
+				"retention and the timestamp limits.",
 		},
 	},
 }

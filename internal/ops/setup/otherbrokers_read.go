@@ -120,7 +120,8 @@ func (b *Broker) takeOtherListeners(reported, addr, advertised string) error {
 	l := kafkaconf.Listener{Name: configs.ProtocolPlaintext, Protocol: configs.ProtocolPlaintext, Bound: kafkaconf.Endpoint{Port: dialled.Port}, Advertised: looseEndpoint(advertised)}
 	switch {
 	case len(running) > 1:
-		return fmt.Errorf("the broker has the listeners %q, and does not tell which need TLS or a login: pass its redpanda.yaml as --broker-config; any other broker must have one listener", reported)
+		return fmt.Errorf("the broker has the listeners %q, and does not report which need TLS or a login: pass its redpanda.yaml as "+
+			"--broker-config; any other broker must have one listener", reported)
 	case len(running) == 1:
 		l.Bound = running[0]
 	case kafkaconf.IsLoopback(dialled.Host) && kafkaconf.IsLoopback(l.Advertised.Host):

@@ -80,7 +80,7 @@ func parseRedpanda(raw []byte) (*Broker, error) {
 		Redpanda *redpandaFile `yaml:"redpanda"`
 	}
 	if err := yaml.Unmarshal(raw, &file); err != nil {
-		return nil, fmt.Errorf("it is no valid redpanda.yaml: %w", err)
+		return nil, fmt.Errorf("it is not a valid redpanda.yaml: %w", err)
 	}
 	if file.Redpanda == nil {
 		return nil, errors.New("its section redpanda is empty: name the file that Redpanda was started with")
@@ -101,7 +101,7 @@ func (f *redpandaFile) listeners() (all []kafkaconf.Listener, err error) {
 	secured := func(l redpandaListener) bool { return l.TLS || l.Login != "" && l.Login != "none" }
 	switch {
 	case len(f.Seeds) > 1:
-		return nil, fmt.Errorf("redpanda.seed_servers names a cluster of %d: Lockstep stands in front of single brokers", len(f.Seeds))
+		return nil, fmt.Errorf("redpanda.seed_servers names a cluster of %d: Lockstep works only with single-node brokers", len(f.Seeds))
 	case f.SASL || f.ACLs || slices.ContainsFunc(slices.Concat(f.API, f.TLS), secured):
 		return nil, fmt.Errorf("this Redpanda has TLS, logins or ACLs: %w", errSecured)
 	case len(f.API) == 0:

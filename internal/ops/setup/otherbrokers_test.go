@@ -65,7 +65,7 @@ func TestRedpandaFromItsFile(t *testing.T) {
 func TestOtherBrokersThatAreRefused(t *testing.T) {
 	const open = "redpanda:\n  kafka_api: {address: 0.0.0.0, port: 9092}\n"
 	for _, c := range []struct{ file, kind, want string }{
-		{"redpanda:\n  kafka_api: [", "", "no valid redpanda.yaml"},
+		{"redpanda:\n  kafka_api: [", "", "not a valid redpanda.yaml"},
 		{"redpanda:\n", "", "is empty"},
 		{"redpanda:\n  kafka_api: {address: 0.0.0.0, port: 99999}\n", "", "the port"},
 		{"redpanda:\n  kafka_api: {address: 'a,B://b', port: 9092}\n", "", "neither a DNS name"},
@@ -74,7 +74,7 @@ func TestOtherBrokersThatAreRefused(t *testing.T) {
 		{"redpanda:\n  kafka_api: {address: 0.0.0.0, port: 9092, authentication_method: sasl}\n", "", "open to all"},
 		{open + "  kafka_api_tls: {enabled: true}\n", "", "open to all"},
 		{open + "  enable_sasl: true\n", "", "open to all"},
-		{open + "  seed_servers: [{host: {address: a}}, {host: {address: b}}]\n", "", "single brokers"},
+		{open + "  seed_servers: [{host: {address: a}}, {host: {address: b}}]\n", "", "single-node brokers"},
 		{open, "chronik", "is that of Redpanda"},
 		{open, "pulsar", "use one of kafka, chronik, other, redpanda"},
 		{"listeners=PLAINTEXT://:9092\n", "redpanda", "is not its file"},

@@ -13,7 +13,7 @@ func (in *installer) checkMachine() error {
 	if in.Machine == nil || in.Certificates { // those are compared with the installed node
 		return nil
 	}
-	const anyway = "--any-machine installs it all the same"
+	const anyway = "--any-machine installs it anyway"
 	r := in.Machine.Find(context.Background(), in.cfg)
 	whose := fmt.Sprintf("%s is the folder of node %d, for %s", in.Folder, in.cfg.Node.ID, r.Own)
 	switch {

@@ -64,6 +64,7 @@ func onlyGainsPeers(installed string, config []byte) bool {
 }
 
 func (p *Plan) peerNote(n Node) string {
-	return fmt.Sprintf("Add {id: %d, address: %q} to raft.peers in the installed %s of %s. It needs no restart. "+
-		"After the loss of its disks, a founder waits only for the nodes that it lists.", n.ID, p.raftAddress(n), configFile, status.NodeList(p.Founders))
+	return fmt.Sprintf("Add {id: %d, address: %q} to raft.peers in the installed %s of %s. It needs no restart. A node that has lost "+
+		"its disks waits only for the nodes that it lists before it bootstraps a "+
+		"new cluster.", n.ID, p.raftAddress(n), configFile, status.NodeList(p.Founders))
 }

@@ -164,7 +164,7 @@ func cleanHost(text string) (string, error) {
 	host := strings.ToLower(strings.TrimSpace(text))
 	if addr, err := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")); err == nil {
 		if addr = addr.Unmap(); addr.Zone() != "" || addr.IsUnspecified() || addr.IsMulticast() {
-			return "", fmt.Errorf("%q is no address at which other machines reach one machine: write its name or its own address", text)
+			return "", fmt.Errorf("%q is not an address at which other machines reach one machine: write its name or its own address", text)
 		}
 		return addr.String(), nil
 	}
@@ -200,7 +200,7 @@ func (p *Plan) addNode(text string, witness bool) (Node, error) {
 		// Its certificate would be that of another node.
 		return n, fmt.Errorf("%s cannot be the name of node %d: write the names in the order of their numbers, or with their domain", name, n.ID)
 	case witness && len(p.Nodes) < 2:
-		return n, errors.New("a witness stands beside two machines with a broker: name both")
+		return n, errors.New("a witness needs two machines with a broker: name both")
 	case len(p.Nodes) >= maxNodes:
 		return n, fmt.Errorf("a cluster has %d nodes at most", maxNodes)
 	}

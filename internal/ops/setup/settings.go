@@ -104,10 +104,12 @@ func (p *Plan) advertisedNote(l Listener) []string {
 		return nil
 	}
 	if p.floats() && l.floats() && host != "" && !kafkaconf.IsLoopback(host) {
-		return []string{fmt.Sprintf("The broker advertises %s as %s, and node 1 will advertise %s. Applications that know only the old name cannot start "+
-			"while that machine is down. For them, make it the first name in --floating, and name the machine otherwise.", l.nodeName(), old, advertised)}
+		return []string{fmt.Sprintf("The broker advertises %s as %s, and node 1 will advertise %s. Applications that know only the old "+
+			"name cannot start while that machine is down. For them, make it the first name in --floating, and give the machine "+
+			"another name.", l.nodeName(), old, advertised)}
 	}
 	return []string{fmt.Sprintf("The broker advertises %s as %s, and node 1 will advertise %s, because clients must reach every node. "+
-		"Clients that come through a tunnel or a published port and cannot reach that will stop. For them, give each node an address of its own in advertised_listeners of its %s.",
+		"Clients that come through a tunnel or a published port and cannot reach the new address will stop. For them, give each node an "+
+		"address of its own in advertised_listeners of its %s.",
 		l.nodeName(), old, advertised, configFile)}
 }

@@ -169,7 +169,8 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 	}
 	w.command("%s %s", p.sudo()+p.program(first), last)
 	w.exchange(p, o.Dir)
-	w.notes(append(notes, fmt.Sprintf("Move %s to a safe place that is none of these machines. Whoever has its %s can be any node, and lockstep init add and renew need it.", shellWord(o.Dir), ownCAKey)))
+	w.notes(append(notes, fmt.Sprintf("Move %s to a safe place outside these machines. Anyone who has its %s can impersonate any "+
+		"node, and lockstep init add and renew need it.", shellWord(o.Dir), ownCAKey)))
 	return w.String()
 }
 

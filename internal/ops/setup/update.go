@@ -100,13 +100,13 @@ func (o UpdateOptions) checkProgram(ctx context.Context, m container.Move) error
 			return err
 		}
 		if relay, _ := os.ReadFile(m.Relay); !bytes.Equal(relay, own) {
-			return fmt.Errorf("the containers have another lockstep than this one, %s", next)
+			return fmt.Errorf("the containers have a different lockstep binary than this one, %s", next)
 		}
 	}
 
 	has, err := o.Engine.HasImage(ctx, m.Image)
 	if err == nil && !has && m.Image == container.NodeImage {
-		return fmt.Errorf("the engine lacks the image %s, %s", m.Image, next)
+		return fmt.Errorf("the engine does not have the image %s, %s", m.Image, next)
 	}
 	return err
 }

@@ -43,7 +43,7 @@ func InstallProgram(config string, o InstallOptions) (string, error) {
 		return "", err
 	}
 	if err := apply(in.changes, 0o755); err != nil {
-		return "", fmt.Errorf("%w: mend that, and run this again", err)
+		return "", fmt.Errorf("%w: fix this error, and run this again", err)
 	}
 	return in.steps(), nil
 }

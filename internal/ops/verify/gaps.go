@@ -48,8 +48,9 @@ func (g *gaps) uneven() bool { return g.noLongerCompacted && g.tolerated > 0 }
 func (p *Partition) noteTolerated() {
 	if h := &p.run.gaps; h.uneven() {
 		p.run.problem("%d records are not on every broker, so what a consumer gets depends on its node. If the topic was once compacted, "+
-			"that is expected, and there is nothing to do. If it never was, they were given up with accept-loss before feature level %d: "+
-			"if you need them, read them directly from the broker that has them, before it is rebuilt or replaced", h.tolerated, fsm.LostRangesLevel)
+			"that is expected, and there is nothing to do. If it never was, their loss was accepted with accept-loss before feature level "+
+			"%d: if you need them, read them directly from the broker that has them, before it is "+
+			"rebuilt or replaced", h.tolerated, fsm.LostRangesLevel)
 	}
 }
 

@@ -41,7 +41,7 @@ func (e *Enforcer) confirm(ctx context.Context) {
 		}
 		asked := time.Now()
 		if err := e.cfg.Current(ctx); err != nil {
-			e.log.Debug("the catalog may lack changes of ACLs, quotas and users", "error", err)
+			e.log.Debug("the catalog may be missing changes to ACLs, quotas and users", "error", err)
 			pause, backoff = backoff, min(2*backoff, every)
 			continue
 		}
@@ -89,5 +89,6 @@ func (e *Enforcer) unconfirmed() []finding.Finding {
 	if c := e.confirmed.Get(); c == nil || time.Since(c.asked) < e.cfg.CurrentFor || !e.checksClients() {
 		return nil
 	}
-	return []finding.Finding{finding.New(finding.ACLsUnconfirmed, "it authorizes no request and no SCRAM login, because its catalog may lack changes of ACLs and users")}
+	return []finding.Finding{finding.New(finding.ACLsUnconfirmed, "it authorizes no request and no SCRAM login, because its catalog "+
+		"may be missing changes to ACLs and users")}
 }

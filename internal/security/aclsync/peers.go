@@ -129,15 +129,16 @@ func (e *Enforcer) findLacking(peers map[int32]*Holdings) *findings {
 	for _, id := range slices.Sorted(maps.Keys(peers)) {
 		users, acls, quotas := own.Lacks(peers[id])
 		if users != "" {
-			f.report(finding.New(finding.AccessDiffers, "its broker lacks SCRAM users that node %d has, who cannot log in there: %s", id, users).
+			f.report(finding.New(finding.AccessDiffers, "its broker is missing SCRAM users that node %d has, who cannot log "+
+				"in there: %s", id, users).
 				As(finding.Problem).WithNext("set their passwords through a node"))
 		}
 		if acls != "" {
-			f.report(finding.New(finding.AccessDiffers, "its broker lacks ACLs that node %d has: %s", id, acls).
+			f.report(finding.New(finding.AccessDiffers, "its broker is missing ACLs that node %d has: %s", id, acls).
 				WithNext("find out who made them; if they are wanted, create them through a node"))
 		}
 		if quotas != "" {
-			f.report(finding.New(finding.AccessDiffers, "its broker lacks quotas that node %d has: %s", id, quotas))
+			f.report(finding.New(finding.AccessDiffers, "its broker is missing quotas that node %d has: %s", id, quotas))
 		}
 	}
 	if id := e.lacksFirstKey(peers); id != 0 {

@@ -52,7 +52,8 @@ func (e *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []ka
 	}
 	changes, undecryptable := e.userChanges(want, users)
 	if len(undecryptable) > 0 {
-		s.report(finding.New(finding.AccessDiffers, "scram.key_file lacks the key of these users, who cannot log in there: %s", joinFirst(undecryptable)).
+		s.report(finding.New(finding.AccessDiffers, "scram.key_file does not have the key of these users, who cannot log "+
+			"in there: %s", joinFirst(undecryptable)).
 			As(finding.Problem).WithNext("add the keys of another node's file and restart this one, or set their passwords again"))
 	}
 	if len(changes) == 0 {
@@ -179,7 +180,7 @@ func (e *Enforcer) keyProblem(peers map[int32]*Holdings) string {
 }
 
 const (
-	lacksKey    = "node %d lacks the first key of this node's scram.key_file"
+	lacksKey    = "node %d does not have the first key of this node's scram.key_file"
 	sameKeyFile = "give every node the same file"
 )
 

@@ -164,7 +164,7 @@ func TestNodeWithOtherKeys(t *testing.T) {
 	}
 	restart(mustKeys(t, keyB))
 	w.letsIn("with another key", "")
-	w.finds("problems [scram.key_file lacks", `"alice"`)
+	w.finds("problems [scram.key_file does not have", `"alice"`)
 	restart(mustKeys(t, keyB, keyA))
 	w.letsIn("with both", "alice=first")
 	w.finds()
@@ -181,13 +181,13 @@ func TestWhatOnlyAnotherBrokerHasIsNamed(t *testing.T) {
 		other.broker.quotas[kafkawire.Quota{UserIs: kafkawire.NameDefault, Key: "consumer_byte_rate"}] = 5
 	})
 	w := newUserWorld(t, mustKeys(t, keyA), map[int32]*Enforcer{2: other.access})
-	w.finds(`problems [its broker lacks SCRAM users that node 2 has, who cannot log in there: "carol" (SCRAM-SHA-512);`,
-		`"direct"`, "consumer_byte_rate of the default user = 5", "node 2 lacks the first key")
+	w.finds(`problems [its broker is missing SCRAM users that node 2 has, who cannot log in there: "carol" (SCRAM-SHA-512);`,
+		`"direct"`, "consumer_byte_rate of the default user = 5", "node 2 does not have the first key")
 	if codes := w.alter(password("dave", "x"), password("carol", "")); !slices.Equal(codes, []int16{kerr.InvalidRequest.Code, 0}) {
 		t.Errorf("codes %v", codes)
 	}
 	other.broker.setUp(false)
-	w.finds("problems [] warnings [node 2 lacks")
+	w.finds("problems [] warnings [node 2 does not have")
 }
 
 func TestKeyFiles(t *testing.T) {

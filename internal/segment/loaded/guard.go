@@ -143,7 +143,7 @@ func (g *Guard) mend(dir string) Report {
 	})
 
 	if mended > 0 {
-		g.log.Warn("gave the broker back its right to write loaded segment files", "dir", dir, "files", mended)
+		g.log.Warn("restored the broker's permission to write loaded segment files", "dir", dir, "files", mended)
 	}
 	return r
 }
@@ -165,7 +165,7 @@ func (g *Guard) Findings() (all []finding.Finding) {
 				WithNext("as root there, run %s", r.Command()))
 		case r.Err != nil:
 			all = append(all, finding.New(finding.FilesUnchecked, "it cannot see whether its broker may still write loaded segment files (%v)", r.Err).
-				WithNext("run lockstep doctor there as root, and let the node read %s", r.Dir))
+				WithNext("run lockstep doctor on that machine as root, and let the node read %s", r.Dir))
 		}
 	}
 	return all

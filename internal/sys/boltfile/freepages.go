@@ -16,7 +16,7 @@ func FreePages(file *os.File) (pageSize int64, free []bool, err error) {
 
 	err = r.tree(r.root, 0, span{}, func(flags uint32, name, bucket []byte) error {
 		if flags != 1 || len(bucket) < bucketLen {
-			return damaged("%q is no bucket", name)
+			return damaged("%q is not a bucket", name)
 		}
 		if root := order.Uint64(bucket); root != 0 {
 			return r.takeTree(root)

@@ -62,7 +62,7 @@ func walk(file io.ReaderAt, size int64, visit func(bucket, key, value []byte)) (
 	err = r.tree(r.root, 0, span{}, func(flags uint32, name, bucket []byte) error {
 		buckets++
 		if flags != 1 || len(bucket) < bucketLen {
-			return damaged("%q is no bucket", name)
+			return damaged("%q is not a bucket", name)
 		}
 		each := func(flags uint32, key, value []byte) error {
 			if flags != 0 {
@@ -247,7 +247,7 @@ func (r *pageReader) checkFreelist() error {
 		count, ids = order.Uint64(ids), ids[8:]
 	}
 	if order.Uint16(p[8:]) != freelistPage || count > uint64(len(ids))/8 {
-		return damaged("page %d is no list of free pages", r.freelist)
+		return damaged("page %d is not a list of free pages", r.freelist)
 	}
 	for i := range count {
 		if err := r.take(order.Uint64(ids[8*i:])); err != nil {
