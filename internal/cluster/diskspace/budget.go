@@ -28,7 +28,7 @@ type budget struct {
 	waiting       int // callers of Take that are blocked by the reserve
 }
 
-// measured takes the result of a measurement that began at the given time.
+// measured records the result of a measurement that began at the given time.
 func (b *budget) measured(at time.Time, spare int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -38,7 +38,7 @@ func (b *budget) measured(at time.Time, spare int64) {
 	b.spare.Set(spare)
 }
 
-// take returns nil if the bytes fit, and else a channel that is closed at the next measurement.
+// take grants n bytes if they fit. Otherwise it returns a channel that is closed at the next measurement.
 func (b *budget) take(n int64) (spare int64, again <-chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

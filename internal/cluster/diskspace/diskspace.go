@@ -89,7 +89,7 @@ type TopicSize struct {
 
 // Config are the settings of a Guard.
 type Config struct {
-	// Reserve returns how much of a disk of that size must stay free. DataDirReserve is the same for data_dir's disk.
+	// Reserve returns how much of a broker's disk of that size must stay free. DataDirReserve does so for the disk of data_dir.
 	Reserve, DataDirReserve func(total int64) int64
 
 	DataDir string
@@ -97,7 +97,7 @@ type Config struct {
 	// BrokerDisks returns none if the broker does not report its disks.
 	BrokerDisks func(context.Context) ([]Disk, error)
 	TopicSizes  func(context.Context) (map[string]int64, error)
-	// Lacked returns the committed bytes that the broker has yet to store.
+	// PendingBytes returns the committed bytes that the broker has yet to store.
 	Lacked func() int64
 	Logger hclog.Logger
 

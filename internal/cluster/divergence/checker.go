@@ -178,7 +178,7 @@ func (c *Checker) ask(ctx context.Context, nodes []int32) map[int32]report {
 	return usable
 }
 
-// compare judges one group's state, and suspends the group if a majority has another one.
+// compare compares one group's state with the other voters' states, and suspends the group if a majority has a different state.
 func (c *Checker) compare(g *group, reports map[int32]report) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -199,18 +199,19 @@ func (c *Checker) compare(g *group, reports map[int32]report) {
 	}
 }
 
-// opinions are what the other voters say of one group.
+// peerResults are the results of comparing one group's state with the other voters.
 type opinions struct {
-	// independent has the samples of those that count. A state from a snapshot does not, unless an operator has chosen it.
+	// independent has the samples of the voters that count towards a majority. A voter whose state came from a snapshot does not
+	// count, unless an operator has chosen that voter.
 	independent map[int32][]digests.Sample
 	// chosenAgrees says that this node has the state of the node that an operator has chosen.
 	chosenAgrees bool
-	// allAgreeAt is the lowest of the indexes at which they have this node's state, or 0 if one of them has not. Voters that are
-	// known to be wrong are left out, unless all are.
+	// allAgreeAt is the lowest of the indexes at which the other voters have this node's state, or 0 if one of them does not. Voters
+	// that are known to have diverged are ignored, unless all of them have.
 	allAgreeAt uint64
 }
 
-// hear compares this node's samples with those of the other voters. g.mu is held.
+// comparePeers compares this node's samples with those of the other voters. g.mu is held.
 func (c *Checker) hear(g *group, own []digests.Sample, others []int32, reports map[int32]report) opinions {
 	var chosen int32
 	if d := g.Divergence(); d != nil {
@@ -221,13 +222,13 @@ func (c *Checker) hear(g *group, own []digests.Sample, others []int32, reports m
 	g.suspended = nil
 	for _, id := range others {
 		r, responded := reports[id]
-		if !responded { // what was known of it stays
+		if !responded { // keep the voter's previous result
 			heard.allAgreeAt = 0
 			continue
 		}
 
 		theirs := r.Groups[g.ID]
-		if theirs.Diverged { // it has no say, and reports that itself
+		if theirs.Diverged { // a diverged voter does not count, and reports the problem itself
 			delete(g.differing, id)
 			g.suspended = append(g.suspended, id)
 			if theirs.OnlyChosen || len(g.suspended) == len(others) {
@@ -246,8 +247,8 @@ func (c *Checker) hear(g *group, own []digests.Sample, others []int32, reports m
 	return heard
 }
 
-// compareWith notes whether another voter's state differs from this node's. It returns the newest index at which both have a
-// digest if these are equal, and otherwise 0. g.mu is held.
+// compareWith records whether another voter's state differs from this node's. It compares the digests at the newest index that both
+// nodes have, and returns that index if they are equal, and otherwise 0. g.mu is held.
 func (c *Checker) compareWith(g *group, id int32, own, theirs []digests.Sample) (agreesAt uint64) {
 	index, equal := newestCommon(own, theirs)
 	switch {

@@ -13,9 +13,9 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A repair has two steps. The node replaces its state with that of one node of the majority. It resumes the Raft group only
-// when a later comparison confirms the new state, so nothing on the broker changes on one node's word. After a crash, the steps
-// are repeated.
+// A repair has two steps. First the node replaces its state with the state of one node in the majority. It resumes the Raft group
+// only when a later comparison confirms the new state, so one peer alone can never cause a change on the broker. After a crash, the
+// steps are repeated.
 
 const (
 	catchUpTimeout = 30 * time.Second
@@ -69,7 +69,7 @@ func (c *Checker) repair(ctx context.Context, g *group) error {
 	return nil
 }
 
-// replace gives this node the state of another.
+// replace replaces this node's state of a group with the state of the source node.
 func (c *Checker) replace(ctx context.Context, g *group, source int32) error {
 	index, state, err := fetchState(ctx, c.node, source, g.ID)
 	if err != nil {
@@ -114,7 +114,8 @@ func (c *Checker) resume(ctx context.Context, g *group, d *raftnode.Divergence) 
 	return nil
 }
 
-// prepareReplicas makes sure that the broker serves nothing that the diverged state has written, and that none of it is lost.
+// prepareReplicas ensures that the broker serves no record that was written from the diverged state, and that no such record is
+// lost.
 func (c *Checker) prepareReplicas(ctx context.Context, g *group, d *raftnode.Divergence) error {
 	if g.ID != fsm.CatalogGroup && c.node.Catalog().Divergence() != nil {
 		return errors.New("the catalog must be repaired first")
@@ -174,8 +175,8 @@ func (c *Checker) liveTopics() map[uint64]string {
 	return live
 }
 
-// TakeStateOf makes this node give up its state of a Raft group for that of another voter. It is an operator's decision, for
-// states that no majority can judge. It returns before the state is replaced.
+// TakeStateOf makes this node replace its state of a Raft group with the state of another voter. An operator requests it when no
+// majority agrees on a state. It returns before the state is replaced.
 func (c *Checker) TakeStateOf(id uint32, source int32) error {
 	if int64(id) >= int64(len(c.groups)) {
 		return fmt.Errorf("there is no Raft group %d: lockstep status names the group that has diverged", id)

@@ -12,7 +12,7 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// A state travels in parts, because it may be larger than a message.
+// A state is transferred in parts, because it may be larger than a message.
 const (
 	partBytes     = 4 << 20
 	partTimeout   = 30 * time.Second

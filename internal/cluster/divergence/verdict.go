@@ -6,9 +6,10 @@ import (
 	"lockstep/internal/raft/digests"
 )
 
-// verdict is what a majority of a Raft group's voters says about this node's state. The zero value means that none has spoken.
+// verdict is the result of comparing this node's state with a majority of a Raft group's voters. The zero value means that no
+// majority agrees on a state.
 type verdict struct {
-	index   uint64  // at which a majority has one digest
+	index   uint64  // the index at which a majority has the same digest
 	against []int32 // that majority, if this node has another digest; sorted
 	with    []int32 // the other nodes of that majority, if this node has its digest; sorted
 }
@@ -16,8 +17,8 @@ type verdict struct {
 // confirms reports whether a majority has this node's state at an index above after.
 func (v verdict) confirms(after uint64) bool { return v.index > after && len(v.against) == 0 }
 
-// judge returns the verdict at the newest index that has one. others are the samples of other voters, and votes says whether
-// this node is one of all voters.
+// judge returns the verdict at the newest index at which a majority agrees. others are the samples of the other voters, votes says
+// whether this node counts towards the majority, and voters is the total number of voters.
 func judge(own []digests.Sample, others map[int32][]digests.Sample, votes bool, voters int) verdict {
 	for _, sample := range slices.Backward(own) {
 		byDigest := make(map[uint64][]int32)

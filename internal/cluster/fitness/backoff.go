@@ -8,22 +8,25 @@ const (
 	// secondBackoff doubles with each further loss. So a node that keeps failing leads at most four times in five minutes.
 	secondBackoff  = time.Minute
 	longestBackoff = 5 * time.Minute
-	// forgetLosses is how long after the last back-off the count starts anew.
+	// lossCountResetAfter is how long after the end of the last backoff the count of losses is reset.
 	forgetLosses = 15 * time.Minute
-	// oneLoss is the time within which the losses of several groups count as one.
+	// sameLossWindow is the time within which losses of leadership in several Raft groups count as one.
 	oneLoss = 5 * time.Second
-	// backoffPerDelay shortens secondBackoff for an operator who wants leaders back sooner than by default.
+	// backoffPerDelay caps secondBackoff at this multiple of raft.leader_rebalance_delay, so a short delay also shortens the
+	// backoff.
 	backoffPerDelay = 6
 )
 
-// Losses counts how often a node has lost leadership without a plan. After each loss it gets none back for a growing time: it
-// looks well between its failures, and its broker may keep up only as long as it does not lead. The zero value has none.
+// Losses counts how often a node has lost leadership through a failure. After each loss, the node is not given leadership for a
+// growing backoff. The backoff is needed because a flapping node looks healthy between its failures, and its broker may keep up only
+// as long as the node does not lead. The zero value has no losses.
 type Losses struct {
 	count      int
 	last, ends time.Time
 }
 
-// Add returns the losses with one more, unless that is part of the last one or older. delay is raft.leader_rebalance_delay.
+// Add returns l with one more loss, unless that loss is older than the last one or is within sameLossWindow of it. delay is
+// raft.leader_rebalance_delay.
 func (l Losses) Add(at time.Time, delay time.Duration) Losses {
 	if at.Sub(l.last) < oneLoss {
 		return l
@@ -39,7 +42,7 @@ func (l Losses) Add(at time.Time, delay time.Duration) Losses {
 	return Losses{count: count, last: at, ends: at.Add(backoff)}
 }
 
-// Count returns the number of losses that are not forgotten.
+// Count returns the number of losses since the count was last reset.
 func (l Losses) Count(now time.Time) int {
 	if now.Sub(l.ends) > forgetLosses {
 		return 0

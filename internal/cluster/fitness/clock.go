@@ -15,18 +15,18 @@ const latestMs = 1 << 43
 // Reading is what a voter's wall clock shows now.
 type Reading struct {
 	WallMs int64
-	// Confirmed: a majority has agreed with that clock, and it has not jumped since.
+	// Confirmed is true if a majority has agreed with that clock, and the clock has not jumped since.
 	Confirmed bool
 }
 
 // Clock is a node's assessment of its own wall clock. The zero value means that there was none yet.
 //
-// The cluster's time is the latest that a majority of the voters has reached, if their clocks agree.
-// Without such a majority the node goes on counting with its monotonic clock, and follows no jump.
+// If the clocks of a majority of the voters agree, the cluster's time is the latest time that a majority has reached. Otherwise the
+// node advances the last known time with its monotonic clock, and ignores jumps of its wall clock.
 type Clock struct {
 	// Offset is how far the wall clock is ahead of the cluster's time.
 	Offset time.Duration
-	// Agreed: the clocks of a majority agree now. A single clock never counts as agreement.
+	// Agreed is true if the clocks of a majority agree now. A single clock never counts as agreement.
 	Agreed bool
 	// Confirmed is what this node reports to its peers as Reading.Confirmed.
 	Confirmed bool
@@ -96,7 +96,7 @@ func (c *Clock) chooseSafeTimes(times []int64, majority int) {
 // Wrong says whether the clock is too far off for its node to lead.
 func (c Clock) Wrong() bool { return c.Offset.Abs() > MaxClockOff }
 
-// Holds reports whether the assessment is still valid, that is, the wall clock has not jumped since.
+// StillValid reports whether the assessment is still valid, that is, the wall clock has not jumped since.
 func (c Clock) Holds(wallMs int64, now time.Time) bool {
 	return !c.at.IsZero() && agree(bounded(wallMs), c.wallMs+now.Sub(c.at).Milliseconds())
 }
@@ -104,8 +104,8 @@ func (c Clock) Holds(wallMs int64, now time.Time) bool {
 // DeleteByMs returns the time that retention may use, as of the assessment. It is unknown without a majority's clocks.
 func (c Clock) DeleteByMs() (ms int64, known bool) { return c.deleteByMs, c.deleteByMs != 0 }
 
-// TimestampMs returns the time for LogAppendTime and for checking records' timestamps. Holds must be true for
-// wallMs. The result is wallMs itself unless the clock is in doubt.
+// TimestampMs returns the time for LogAppendTime and for checking records' timestamps. StillValid must be true for wallMs. The
+// result is wallMs itself, unless the wall clock may be wrong.
 func (c Clock) TimestampMs(wallMs int64) int64 { return bounded(wallMs) + c.timestampMs - c.wallMs }
 
 func agree(aMs, bMs int64) bool { return milliseconds(aMs-bMs).Abs() <= MaxClockOff }

@@ -6,30 +6,30 @@ import (
 )
 
 const (
-	// SlowCommit is the time of a commit, or of a write to disk, from which it counts as slow.
+	// SlowCommit is the duration at which a commit, or a write to disk, counts as slow.
 	SlowCommit = 100 * time.Millisecond
 	// QuickCommit is the time below which it stops counting as slow. The gap keeps leadership from moving back and forth.
 	QuickCommit = SlowCommit * 3 / 4
-	// slowerBy is the factor by which a node may commit more slowly than the leader, and still be given a group. It is well
-	// below fasterBy, so that the node does not hand the group straight back.
+	// maxCommitSlowdown is how many times longer than the current leader a node may take to commit, and still receive leadership. It
+	// is well below minSpeedup, so that the node does not immediately transfer leadership back.
 	slowerBy = 2
 )
 
-// Pace is what a voter adds to the time of a commit.
+// Pace is a voter's contribution to the commit latency.
 type Pace struct {
 	// LeastSync and MostSync are the bounds of its disk's usual write time in the last seconds.
 	LeastSync, MostSync time.Duration
 	RoundTrips          map[int32]time.Duration // to the peers that it reaches
 }
 
-// Paces has an entry for each voter of a Raft group. It is nil for one that is silent, or of an older release.
+// Paces has an entry for each voter of a Raft group. The entry is nil if the voter is unreachable or runs an older release.
 //
-// A leader sends an entry while it writes it. So a commit takes the leader's own write, or the time until enough followers have
-// stored the entry and said so, whichever is longer. A leader is judged by its best time and a candidate by its worst: disks
-// that are slow in turn move nothing.
+// A leader replicates an entry while it writes the entry to its own disk. A commit therefore takes the longer of two times: the
+// leader's own write, and the time until enough followers have stored and acknowledged the entry. A leader is measured by its best
+// time and a candidate by its worst, so leadership does not move when the disks take turns in being slow.
 type Paces map[int32]*Pace
 
-// AtBest returns the least time that a commit has lately taken under a leader. What is unknown counts as no time.
+// AtBest returns the shortest recent commit latency under a leader. An unknown write time counts as zero.
 func (p Paces) AtBest(leader int32) time.Duration {
 	took, _ := p.commit(leader, func(voter *Pace) (time.Duration, bool) {
 		if voter == nil {
@@ -40,8 +40,8 @@ func (p Paces) AtBest(leader int32) time.Duration {
 	return took
 }
 
-// AtWorst returns the most time that a commit would take if a candidate led. Unknown is not fast: unless a majority is known,
-// it is no less than under the present leader.
+// AtWorst returns the longest commit latency to expect if a candidate led. Unless the write times of a majority are known, the
+// result is at least the latency under the current leader, so that missing data never makes a candidate look fast.
 func (p Paces) AtWorst(candidate, leader int32) time.Duration {
 	took, known := p.commit(candidate, func(voter *Pace) (time.Duration, bool) {
 		if voter == nil {
@@ -55,7 +55,8 @@ func (p Paces) AtWorst(candidate, leader int32) time.Duration {
 	return took
 }
 
-// commit returns only the leader's own write, and false, if too few followers count.
+// commit estimates the commit latency under a leader. If the times of too few followers are known, it returns only the leader's own
+// write time, and false.
 func (p Paces) commit(leader int32, syncOf func(*Pace) (took time.Duration, counts bool)) (took time.Duration, known bool) {
 	if p[leader] == nil {
 		return 0, false
@@ -81,12 +82,12 @@ func (p Paces) commit(leader int32, syncOf func(*Pace) (took time.Duration, coun
 // wait is how long a producer would wait if the candidate led.
 func (c Candidate) wait() time.Duration { return c.Commit + c.Replica.RecentLag }
 
-// slowerThan reports whether producers would notice the candidate's disk, or its distance.
+// slowerThan reports whether the candidate's disk or network would make commits noticeably slower than the given latency.
 func (c Candidate) slowerThan(commit time.Duration) bool {
 	return c.Commit >= QuickCommit && c.Commit > slowerBy*commit
 }
 
-// fasterThan reports whether the candidate is much faster at a stage where the leader is slow, and faster in all.
+// fasterThan reports whether the candidate is much faster at a stage where the leader is slow, and also faster in total.
 func (c Candidate) fasterThan(l Leader) bool {
 	byBroker := l.BrokerIsSlow() && c.Replica.RecentLag < l.Lag/fasterBy
 	byCommit := l.Commit >= SlowCommit && c.Commit < l.Commit/fasterBy

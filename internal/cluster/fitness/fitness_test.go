@@ -37,7 +37,7 @@ func TestHowCloseABrokerMustBe(t *testing.T) {
 	l := Leader{Replica{Applied: 1000}, 990, 0}
 	for name, c := range map[string]struct {
 		spoil func(*Replica)
-		want  string // CaughtUp, Current (u), StandIn, MayVote, Has, HasDurably
+		want  string // CaughtUp, Current (u), CheckRestartLag, MayVote, Has, HasDurably
 	}{
 		"it has everything":        {func(*Replica) {}, "cusvhd"},
 		"just within the entries":  {func(r *Replica) { r.Broker = 1000 - FarBehind }, "cus---"},

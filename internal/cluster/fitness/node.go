@@ -11,11 +11,11 @@ type Node struct {
 	Problem  string
 	Witness  bool
 	BrokerUp bool
-	// LacksAuthorizer says that the cluster requires an authorizer, and its broker has none.
+	// MissingAuthorizer says that the cluster requires an authorizer, and its broker has none.
 	LacksAuthorizer bool
-	// LacksAddress says that its machine does not hold its floating address.
+	// MissingAddress says that its machine does not hold its floating address.
 	LacksAddress bool
-	// ClockOff is how far its clock is ahead of the cluster's time; 0 within MaxClockOff.
+	// ClockOff is how far the node's clock is ahead of the cluster's time. It is 0 if the offset is within MaxClockOff.
 	ClockOff time.Duration
 	// Incomplete counts the partitions without a complete copy in IncompleteGroup, the first group that has any.
 	Incomplete      int
@@ -35,7 +35,7 @@ const (
 	Healthy         // it has complete replicas, and can lead any group
 )
 
-// Judge returns a node's level, and why it has no higher one. The reason is empty for Healthy alone.
+// Judge returns a node's level, and why it does not reach a higher one. The reason is empty only for Healthy.
 func Judge(n *Node) (Level, string) {
 	switch {
 	case n == nil:

@@ -7,17 +7,17 @@ import (
 
 // How far a broker may lag depends on the purpose:
 //
-//	to take over from a leader that must go   CaughtUp          FarBehind entries
+//	to replace a leader that must step down   CaughtUp          FarBehind entries
 //	to take over when no client may notice    Current           and Late, and MaxRaftLag
 //	to serve consumers as a follower          Progress.Serves   it had everything maxFollowerLag ago
 //	to count as a complete replica            package safety    it has all that is older than MaxCompleteLag
-//	to let the next node restart              StandIn           that, and FarBehind entries
-//	to get a vote                             MayVote           FarBehind entries, and all up to a mark
+//	to let the next node restart              CheckRestartLag   MaxCompleteLag, and FarBehind entries
+//	to be promoted to a voter                 MayVote           FarBehind entries, and all up to a mark
 //	to let another replica be removed         Has               all up to an index
-//	to be awaited by the Raft logs again      HasDurably        and has flushed what its Raft log has trimmed
+//	to stop being excused                     HasDurably        and has flushed what its Raft log has trimmed
 const (
-	// FarBehind is the lag, in entries, above which a broker counts as behind. Up to there it gets the
-	// rest within the time that a transfer of leadership takes.
+	// FarBehind is the lag, in entries, above which a broker counts as behind. With less lag, a broker catches up within the time
+	// that a leadership transfer takes.
 	FarBehind = 64
 	// Late is the lag at which a broker stops counting as current.
 	Late = 500 * time.Millisecond
@@ -38,10 +38,10 @@ type Replica struct {
 	Durable    uint64 // and up to this one on disk
 	Checkpoint uint64 // its Raft log may be trimmed up to here; 0 without a witness
 
-	Lag        time.Duration // the age of the oldest entry that its broker lacks
+	Lag        time.Duration // the age of the oldest entry that its broker does not have yet
 	RecentLag  time.Duration // the higher of Lag and its recent peak
 	Slow       bool
-	BackingOff bool // it has lost leadership without a plan, and must not be given any yet
+	BackingOff bool // the node has lost leadership through a failure, and must not be given any yet
 
 	Offline    int // partitions that its broker cannot serve now
 	Incomplete int // the offline partitions without a complete replica
@@ -66,13 +66,13 @@ func near(has, wanted uint64) bool { return has+FarBehind >= wanted }
 // not received.
 func (r Replica) keepsUpWith(l Leader) bool { return r.Follows() && r.Applied >= l.AppliedBefore }
 
-// Current says whether a broker is so close behind that no client would notice if its node took the group over.
-// Even a few entries may be old, so the lag in time counts too.
+// Current reports whether a broker is so close behind the leader that no client would notice a leadership transfer to its node. Even
+// a few entries may be old, so the lag in time counts too.
 func (r Replica) Current(l Leader) bool {
 	return r.CaughtUp(l.Applied) && r.keepsUpWith(l) && r.Incomplete == 0 && !r.Slow && !r.BackingOff && r.RecentLag < Late
 }
 
-// StandIn returns why a node lags too much for another node to be restarted, or nil. applied is the node's current applied
+// CheckRestartLag returns why a node lags too much for another node to be restarted, or nil. applied is the node's current applied
 // index, which may be newer than its report.
 func (r Replica) StandIn(applied, leaderApplied uint64) error {
 	switch {

@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// TransferReason is why a leader looks for a successor. The more urgent the reason, the less a candidate must meet.
+// TransferReason is why a leader wants to transfer leadership. The more urgent the reason, the less is required of a candidate.
 type TransferReason int
 
 const (
-	// Yield: the leader is a witness. Any other node is better: even with its broker down, it can coordinate consumer groups.
+	// WitnessStepDown: the leader is a witness. Any other node is better: even with its broker down, it can coordinate consumer groups.
 	Yield TransferReason = iota
 	// Leave: the leader stops, leaves the cluster or has lost its broker, or an operator asks.
 	Leave
 	// Move: the group was reassigned to other nodes.
 	Move
-	// MoreCompleteReplicas: the leader lacks complete copies of some partitions.
+	// MoreCompleteReplicas: some of the leader's replicas are incomplete.
 	MoreCompleteReplicas
 	// RightClock: the leader's clock is off.
 	RightClock
-	// Faster: producers wait long for the leader: for its disk, its way to a majority, or its broker.
+	// Faster: producers wait too long for the leader's disk, its network or its broker.
 	Faster
 	// BetterConnected: another node is in contact with more nodes.
 	BetterConnected
@@ -33,13 +33,13 @@ const (
 const (
 	// HealthyFor is how long a broker must have been up after a failure before it counts again.
 	HealthyFor = time.Second
-	// betterFor is how long a node must have reached more peers. It is twice the time in which an announcement expires, because
-	// nodes notice a peer's failure or start at different times.
+	// betterConnectedFor is how long a candidate must have reached more peers than the leader. It is twice the lifetime of an
+	// announcement, because nodes notice a peer's failure or start at different times.
 	betterFor = 3 * time.Second
-	// fasterBy is the factor by which a candidate must beat a slow leader. So leadership does not move while all nodes
-	// are about equally slow.
+	// minSpeedup is how many times faster than a slow leader a candidate must be. Without this margin, leadership would move while
+	// all nodes are about equally slow.
 	fasterBy = 4
-	// unbearableLag is the producers' wait at which even a node that is backing off, or lagged recently, takes over.
+	// urgentTransferLag is the produce latency at which leadership goes even to a node that is backing off or has lagged recently.
 	unbearableLag = 10 * time.Second
 )
 
@@ -70,7 +70,7 @@ func Successor(m TransferReason, l Leader, candidates []Candidate, now time.Time
 	return slices.MaxFunc(candidates, func(a, b Candidate) int {
 		return cmp.Or(prefer(a.Is(Serves), b.Is(Serves)), prefer(!a.Leaving, !b.Leaving), prefer(!a.Drained, !b.Drained),
 			m.compare(a, b), cmp.Compare(b.Replica.Incomplete, a.Replica.Incomplete), prefer(a.ClockOff == 0, b.ClockOff == 0),
-			prefer(near(a.Replica.Broker, fullest), near(b.Replica.Broker, fullest)), // one that must catch up first serves nobody
+			prefer(near(a.Replica.Broker, fullest), near(b.Replica.Broker, fullest)), // a lagging broker cannot serve yet
 			prefer(!a.slowerThan(quickest), !b.slowerThan(quickest)), prefer(!a.Replica.BackingOff, !b.Replica.BackingOff),
 			cmp.Compare(a.Replica.Broker, b.Replica.Broker))
 	}).ID
@@ -97,7 +97,7 @@ func (t TransferReason) admits(c Candidate, l Leader, now time.Time) bool {
 	case RightClock, Drain:
 		return c.Is(Leads) && r.CaughtUp(l.Applied) && r.Incomplete <= l.Incomplete
 	case Faster:
-		// In an overloaded cluster the brokers take turns in being late, and a hand-over gains nothing.
+		// In an overloaded cluster the brokers take turns in lagging, so a leadership transfer gains nothing.
 		worthIt := !r.BackingOff && c.Node != nil && !c.RecentlyLate || l.Commit+l.Lag >= unbearableLag
 		return c.fasterThan(l) && c.Is(Leads) && lasted(c.UpSince, HealthyFor, now) &&
 			r.keepsUpWith(l) && r.Incomplete <= l.Incomplete && worthIt
@@ -109,8 +109,9 @@ func (t TransferReason) admits(c Candidate, l Leader, now time.Time) bool {
 	return false
 }
 
-// Expects returns the applied index that a follower's report is measured against at the beginning and the end of a copy. A busy
-// group commits more than FarBehind entries while a report ages, so a broker that is not late need only have AppliedBefore.
+// RequiredIndex returns the applied index with which a follower's report is compared at the beginning and the end of a copy. A busy
+// group commits more than FarBehind entries while a report is in transit, so a broker whose lag is below Late only has to have
+// reached AppliedBefore.
 func (l Leader) Expects(r Replica) uint64 {
 	if l.AppliedBefore == 0 || r.Lag >= Late {
 		return l.Applied

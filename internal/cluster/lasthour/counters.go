@@ -112,7 +112,7 @@ func between(nodes []int32, before, after map[int32]*counters) Sample {
 			continue
 		}
 
-		// By the node's own clock, so that a late response makes no peak.
+		// Use the node's own uptime, so that a delayed response does not look like a peak.
 		seconds := (b.Uptime - a.Uptime).Seconds()
 		s.BytesIn += (b.BytesIn - a.BytesIn) / seconds
 		s.BytesOut += (b.BytesOut - a.BytesOut) / seconds

@@ -11,15 +11,15 @@ const (
 	maxChanges = 1000
 )
 
-// Hour is what one node has recorded, oldest first. Its times count from that node's start on the monotonic clock, so what it
-// has got from other nodes has negative ones.
+// Hour is one node's history, oldest first. Its times count from that node's start on the monotonic clock, so the entries that the
+// node has fetched from its peers have negative times.
 type Hour struct {
 	Now     time.Duration `json:"now_ns"`
 	Samples []Sample      `json:"samples"`
 	Changes []Change      `json:"changes"`
 }
 
-// Sample sums the requests that the nodes finished between From and To. A time of which nothing is known has no sample.
+// Sample sums the requests that the nodes finished between From and To. An interval without data has no sample.
 type Sample struct {
 	From time.Duration `json:"from_ns"`
 	To   time.Duration `json:"to_ns"`

@@ -37,7 +37,7 @@ type Config struct {
 	Self int32
 	// Serving returns the members that have a broker, ascending.
 	Serving func() []int32
-	// Alive reports whether a peer is worth a call.
+	// Alive reports whether a peer is up, and should be polled.
 	Alive func(id int32) bool
 }
 
@@ -70,7 +70,7 @@ func New(cfg Config, n Node) *Recorder {
 	return r
 }
 
-// Measure names the collector that has the metrics of this node's requests.
+// Measure registers the collector that has the metrics of this node's requests.
 func (r *Recorder) Measure(requests prometheus.Collector) { r.metrics.MustRegister(requests) }
 
 // Open starts to take samples.
@@ -123,7 +123,7 @@ func (r *Recorder) poll(ctx context.Context) bool {
 	r.last = read
 	r.lastAt = now
 
-	// An average over a pause of this process would hide what happened in it.
+	// Drop a sample that spans a pause of this process, because the average would hide what happened during the pause.
 	known := len(sample.Missing) < len(nodes) && sample.To-sample.From <= 2*Interval
 	changes := r.node.LeaderChanges()
 
@@ -161,7 +161,7 @@ func (r *Recorder) countersOf(ctx context.Context, id int32) *counters {
 	return c
 }
 
-// inherit reads each peer's hour once, so that a rolling restart loses nothing.
+// inherit fetches each peer's history once, so that the history survives a rolling restart.
 func (r *Recorder) inherit(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

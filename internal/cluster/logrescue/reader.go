@@ -19,7 +19,7 @@ type raftLog interface {
 	Checkpoint() (*fsm.Group, error)
 }
 
-// found is a batch of a loss, or a marker that may end its transaction, as a broker would store it.
+// found is a batch within a lost offset range, or a marker that may end the batch's transaction, in the broker's format.
 type found struct {
 	TP        fsm.TP `json:"tp"`
 	Batch     []byte `json:"batch"`
@@ -84,7 +84,7 @@ func (r *reader) entries(ctx context.Context, first, last uint64) fsm.Entries {
 	}
 }
 
-// findTruncations reads ahead, because a truncation takes back batches that precede it.
+// findTruncations reads ahead, because a truncation discards batches from earlier entries.
 func (r *reader) findTruncations(ctx context.Context) error {
 	ahead, err := fsm.DecodeGroup(r.state.Encode())
 	if err != nil {
@@ -103,7 +103,7 @@ func (r *reader) findTruncations(ctx context.Context) error {
 	})
 }
 
-// read returns what the next entry has, and errEnd after the last.
+// read returns the lost batches in the next entry, and errEnd after the last entry.
 func (r *reader) read() (all []found, err error) {
 	if it, err := r.spooled.next(); err == nil {
 		return r.appendIfLost(nil, it, it.Base, false), nil

@@ -53,7 +53,7 @@ type Rescuer struct {
 	saving sync.Mutex // a Server keeps one stream for each node
 }
 
-// Save puts what the running nodes' Raft logs have of the losses into the store.
+// Save finds the lost records in the Raft logs of the running nodes, and writes them to the store.
 func (r *Rescuer) Save(ctx context.Context, losses []monitor.LastReplica) (report Report, err error) {
 	if !r.saving.TryLock() {
 		return report, errors.New("another lockstep accept-loss is reading the Raft logs: wait until it has ended")
@@ -153,7 +153,8 @@ func (r *Report) add(e saved.Entry, unacknowledged, uncertain bool) {
 	}
 }
 
-// longestLog returns the running node whose log reaches furthest back, 0 if all are empty. It has all that the others have.
+// longestLog returns the running node whose log reaches furthest back, or 0 if all logs are empty. That log contains every entry
+// that the other logs have.
 func (r *Rescuer) longestLog(ctx context.Context, g *raftnode.Group, q request, report *Report) (node int32, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()

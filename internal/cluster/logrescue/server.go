@@ -17,8 +17,8 @@ import (
 
 const pageBytes = 1 << 20
 
-// request is that of transport.MethodLogStart, which has one of Losses at most, and of transport.MethodLostBatches. The responses to
-// the latter are the pages of one stream of found, in JSON. An empty page ends it.
+// request is the request of transport.MethodLogStart, which takes at most one loss, and of transport.MethodLostBatches. The
+// responses to MethodLostBatches are the pages of one JSON stream of found values. An empty page ends the stream.
 type request struct {
 	Group   uint32     `json:"group"`
 	Applied uint64     `json:"applied"`          // the losses lie in the entries up to it
@@ -26,7 +26,7 @@ type request struct {
 	Page    int        `json:"page"`
 }
 
-// stream is the reading of one caller.
+// stream is one caller's position in the lost batches.
 type stream struct {
 	reader  *reader
 	page    int

@@ -68,7 +68,7 @@ func (s *spooled) close() {
 	}
 }
 
-// reach returns the index of the first batch, or else the first of the Raft log.
+// reach returns the log index of the first spooled batch. If there is none, it returns the first index of the Raft log.
 func (s *spooled) reach() (uint64, error) {
 	defer s.close()
 

@@ -29,7 +29,7 @@ type BrokerReport struct {
 	Witness bool `json:"witness,omitempty"`
 	// Authorizer says whether the broker has an ACL authorizer, nil if that is not known yet.
 	Authorizer *bool `json:"authorizer,omitempty"`
-	// LacksAuthorizer says that it has none, and the cluster requires one. It is still a replica, but serves no client.
+	// MissingAuthorizer says that it has none, and the cluster requires one. It is still a replica, but serves no client.
 	LacksAuthorizer bool `json:"lacks_authorizer,omitempty"`
 	// AuthorizerSettings says which of the authorizer's settings the broker has. Kafka hides their values. It is nil if
 	// that is not known, as on older builds.
@@ -49,7 +49,7 @@ type GroupReport struct {
 	Group uint32 `json:"group"`
 	Role  string `json:"role"`
 	Term  uint64 `json:"term"`
-	// Leading: this node leads the group and has applied every earlier entry.
+	// Leading is true if the node leads the group, and has applied every entry of earlier terms.
 	Leading      bool   `json:"leading"`
 	CommitIndex  uint64 `json:"commit"`
 	AppliedIndex uint64 `json:"applied"` // the last entry with commands that the state machine has processed
@@ -66,7 +66,7 @@ type GroupReport struct {
 	// Incomplete counts the partitions without a complete copy on the node's broker: quarantined,
 	// being rebuilt, or not completely copied.
 	Incomplete int `json:"unsound,omitempty"`
-	// WrittenOff counts the incomplete partitions whose loss is accepted, or that lack nothing that was acknowledged.
+	// WrittenOff counts the incomplete partitions whose loss is accepted, or that are missing only unacknowledged records.
 	WrittenOff int `json:"settled_partitions,omitempty"`
 	// ReconciledIndex is the catalog index that the group's configuration matches, as its leader reports.
 	ReconciledIndex uint64 `json:"settled,omitempty"`
@@ -79,7 +79,7 @@ type GroupReport struct {
 	Missing *MissingReport `json:"missing,omitempty"`
 	// DueIndex is what the leader had applied fitness.MaxCompleteLag ago. It is 0 on older builds, and until a leader is heard.
 	DueIndex uint64 `json:"due_index,omitempty"`
-	// Adopted counts the partitions with adopted or restored records that Missing has looked at.
+	// Adopted counts the partitions with adopted or restored records that Missing takes into account.
 	Adopted int `json:"adopted,omitempty"`
 	// Creating are those of NotReady that only wait for the leader's broker to create them. Older builds send none.
 	Creating partitionSet `json:"creating,omitempty"`
@@ -119,8 +119,8 @@ func incomplete(s apply.State) bool {
 const (
 	maxOpening    = 10 * time.Second // the broker refuses the topic, such as for a colliding name
 	maxConnecting = 30 * time.Second // the broker responds to health checks, but other requests hang or fail
-	// maxCreating replaces maxOpening while nothing has failed. A slow broker needs long for many
-	// partitions, and the group's other partitions gain nothing if leadership moves for that.
+	// maxCreating replaces maxOpening as long as no request has failed. A slow broker takes a long time to create many partitions,
+	// and a leadership transfer would not help the group's other partitions.
 	maxCreating = 2 * time.Minute
 )
 
@@ -187,7 +187,8 @@ type Announcement struct {
 
 	// Exchange says whether the node's broker is being exchanged. Older builds and witnesses send none.
 	Exchange *bool `json:"exchange,omitempty"`
-	// HeardExchanges lets a node that has restarted learn of the exchange of a node that is down.
+	// HeardExchanges are the nodes whose last announcement reported a broker exchange. From this list, a restarted node learns about
+	// the exchange of a node that is down.
 	HeardExchanges []int32 `json:"heard_exchanges,omitempty"`
 
 	ShareGroups []ShareGroupReport `json:"share_groups,omitempty"`

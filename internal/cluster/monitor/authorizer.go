@@ -19,13 +19,13 @@ func (m *Monitor) ownBroker() BrokerReport {
 	return b
 }
 
-// BrokerAuthorizers sorts the nodes by whether their broker has an authorizer.
+// BrokerAuthorizers groups the nodes by whether their broker has an authorizer.
 type BrokerAuthorizers struct {
 	With, Without []int32
 	Unknown       []int32 // the node or its broker is down, or the broker does not say
 }
 
-// CompareAuthorizers sorts every node that has a broker, except those that have yet to join.
+// CompareAuthorizers classifies every node that has a broker, except those that have not joined yet.
 func CompareAuthorizers(n *raftnode.Node, announced map[int32]*Announcement) (all BrokerAuthorizers) {
 	_, nodes := n.CatalogNodes()
 	for _, id := range n.WithBroker(n.ListedNodes(nodes)) {

@@ -40,8 +40,8 @@ type BackupReport struct {
 	OfStore    []string `json:"of_store,omitempty"` // warnings about the store; see store.Inspect
 	Forked     string   `json:"forked,omitempty"`   // set for a while after the backup moved to a new folder
 
-	// These say the same as OfStore, OfSize and Forked, and each What continues the words "the backup ". Older builds send none,
-	// and drop them when they relay.
+	// These findings correspond to OfStore, OfSize and Forked. Each What continues the words "the backup ". Older builds do not send
+	// them, and drop them when they relay an announcement.
 	StoreFindings []finding.Finding `json:"store_findings,omitempty"`
 	SizeFindings  []finding.Finding `json:"size_findings,omitempty"`
 	ForkFindings  []finding.Finding `json:"fork_findings,omitempty"`

@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// A catch-up's rate is that of the last catchUpWindow. It is not known before catchUpKnown.
+	// The catch-up rate is measured over the last catchUpWindow. It is unknown until the samples span catchUpKnown.
 	catchUpWindow = 30 * time.Second
 	catchUpKnown  = 2 * time.Second
 )
 
-// catchUpPace estimates when a replica will be complete, from how fast its lag shrinks. So it allows for what producers write
-// meanwhile, and for entries that have not reached the node yet. announceLoop owns it.
+// catchUpPace estimates when a replica will be complete, from how fast its lag shrinks. The estimate therefore includes the records
+// that producers write in the meantime, and entries that have not reached the node yet. announceLoop owns it.
 type catchUpPace struct{ samples []lagSample }
 
 type lagSample struct {
@@ -24,8 +24,9 @@ type lagSample struct {
 	entries uint64
 }
 
-// lagSum adds up the partitions' lag in entries, because the slowest alone shows no progress until its turn comes. It is 0 if
-// the broker has the entries up to due. It is also 0 during a copy, whose time entries do not tell.
+// lagSum adds up the lag of all partitions, in entries. The maximum would not do, because the slowest partition shows no progress
+// until its turn comes. The sum is 0 if the broker has all entries up to due. It is also 0 during a copy, whose duration cannot be
+// estimated from entries.
 func lagSum(st *apply.GroupStatus, applied, due uint64) uint64 {
 	copying := func(p apply.PartitionStatus) bool { return apply.State(p.State) == apply.StateCopying }
 	if st.BrokerApplied >= due || slices.ContainsFunc(st.Offline, copying) {
@@ -34,14 +35,14 @@ func lagSum(st *apply.GroupStatus, applied, due uint64) uint64 {
 	return st.LagSum + uint64(max(st.Partitions, 1))*(due-min(due, applied))
 }
 
-// secondsLeft notes a lagSum. It returns 0 unless the broker is behind and gains.
+// secondsLeft records a lagSum, and returns the estimate. It returns 0 unless the broker is behind and its lag is shrinking.
 func (p *catchUpPace) secondsLeft(now time.Time, lag uint64) float64 {
 	if lag == 0 {
 		p.samples = nil
 		return 0
 	}
 
-	// The rate counts from the highest lag: before that, the broker was down or lost ground.
+	// Measure the rate from the highest lag. Before that point, the broker was down or was falling further behind.
 	for len(p.samples) > 0 && (p.samples[0].entries <= lag || now.Sub(p.samples[0].at) > catchUpWindow) {
 		p.samples = p.samples[1:]
 	}

@@ -14,14 +14,15 @@ const (
 	// A write stalls if it takes stallAfter, and stallFactor times as long as usual.
 	stallAfter  = time.Second
 	stallFactor = 4
-	// stallShownFor outlasts the pauses between repeated stalls, and the interval of a scrape.
+	// stallShownFor is how long a stall is reported. It is longer than the pauses between repeated stalls, and than a scrape
+	// interval.
 	stallShownFor = time.Minute
-	// idleDiskFor is how long a disk without writes keeps its last pace. A slow disk is not fast because nobody produces.
+	// idleDiskFor is how long an idle disk keeps its last write time, so that a slow disk does not look fast when nobody produces.
 	idleDiskFor = 5 * time.Minute
-	// roundTripsFor is long, so that the shortest round trip is the distance. A queue that a leader's own load builds up would
-	// follow the leadership wherever it went.
+	// roundTripsFor is the window for round trips. It is long, so that the shortest round trip is the network latency without
+	// queueing. Queueing that a leader's own load causes would follow the leadership to any node.
 	roundTripsFor = 10 * time.Minute
-	// longestWrite bounds what a peer's figures add to a deadline.
+	// longestWrite caps a peer's reported write time, and thus how much that peer can extend a deadline.
 	longestWrite = 10 * time.Second
 )
 
@@ -43,12 +44,12 @@ func (r *SyncReport) Usual() time.Duration { return seconds(r.UsualSeconds).Roun
 // Stall returns StallSeconds for a message.
 func (r *SyncReport) Stall() time.Duration { return seconds(r.StallSeconds).Round(time.Second / 10) }
 
-// JustStalled reports whether a stall may explain what its node lacks now.
+// JustStalled reports whether a recent stall may explain the node's current lag.
 func (r *SyncReport) JustStalled() bool {
 	return r.StallSeconds > 0 && r.MostSeconds >= stallAfter.Seconds()
 }
 
-// diskPace follows the local disk. announceLoop owns it.
+// diskPace tracks the write latency of the local disk. announceLoop owns it.
 type diskPace struct {
 	usuals, stalls history
 	usual          time.Duration
@@ -67,7 +68,7 @@ func (d *diskPace) note(now time.Time, p diskguard.Pace, applied uint64) *SyncRe
 	d.usuals.note(now, d.usual, recentFor)
 
 	if now.Sub(d.sampled) > stallAfter {
-		d.awakeSince = now // the process was suspended, which is not the disk's fault
+		d.awakeSince = now // the process was suspended, so the wait is not a stall of the disk
 	}
 	d.sampled = now
 	waiting := min(p.Waiting, now.Sub(d.awakeSince))
@@ -135,7 +136,8 @@ func (r *roundTrips) note(peer int32, now time.Time, took time.Duration) {
 	r.byPeer[peer] = h
 }
 
-// shortest returns seconds by peer, for those that respond. The first calls alone do not count, because they include the handshake.
+// shortest returns the shortest round trip to each responding peer, in seconds. It omits a peer until the samples span SlowAfter,
+// because the first calls include the handshake.
 func (r *roundTrips) shortest(now time.Time) map[int32]float64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -187,7 +189,7 @@ func usualWrites(announced map[int32]*Announcement) (all []time.Duration) {
 	return all
 }
 
-// writesPerStep is how many writes in a row a deadline allows for. A change of leader takes the most.
+// writesPerStep is the number of consecutive disk writes that a deadline allows for. A leader change needs the most.
 const writesPerStep = 8
 
 // DiskAllowance is what to add to a deadline that was chosen for fast disks.
@@ -195,8 +197,8 @@ func DiskAllowance(announced map[int32]*Announcement) time.Duration {
 	return writesPerStep * slices.Max(usualWrites(announced))
 }
 
-// raftLagAllowed is fitness.MaxRaftLag on these disks. A follower learns of a commit behind the write that it has begun, and
-// applies it after the next. It goes by the majority's disks, so a single slow one still falls behind.
+// raftLagAllowed extends fitness.MaxRaftLag by two disk writes. A follower learns of a commit only after its current write, and
+// applies the entry after the next write. The median disk is used, so a single node with a slow disk still counts as lagging.
 func raftLagAllowed(announced map[int32]*Announcement) time.Duration {
 	all := usualWrites(announced)
 	return fitness.MaxRaftLag + 2*all[len(all)/2]

@@ -8,8 +8,8 @@ import (
 	"lockstep/proxy"
 )
 
-// A node that hears no majority cannot tell whether the others are down or it is cut off. Clients forget every broker that
-// Metadata omits. So such a node lists all other members and their last known leaderships, and omits itself, as the majority's
+// A node that cannot reach a majority cannot tell whether the others are down or it is cut off itself. Clients forget every broker
+// that Metadata omits. Such a node therefore lists all other members and the last known leaders. It omits itself, as the majority's
 // Metadata does.
 
 // hearsMajority says whether a majority of the catalog's voters is among the known nodes.
@@ -158,7 +158,7 @@ func (m *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*
 	}
 }
 
-// FailsToHear reports whether a's node gets no announcements from b's, although both have been up for long enough.
+// FailsToHear reports whether a's node receives no announcements from b's node, although both have been up for long enough.
 func (a *Announcement) FailsToHear(b *Announcement) bool {
 	together := min(a.receivedAt.Sub(b.noted.heardSince), b.receivedAt.Sub(a.noted.heardSince))
 	return len(a.Hears) > 0 && !slices.Contains(a.Hears, b.Node) && together > 2*announcementTTL && b.receivedAt.Sub(a.receivedAt) > -missedAfter

@@ -6,8 +6,8 @@ import (
 	"lockstep/fsm"
 )
 
-// CopyAdvances reports whether a node that may be copying a partition receives batches, of that one or of those that have their
-// turn before it. Any goroutine.
+// CopyAdvances reports whether a node that may be copying a partition is making progress, either on that partition or on those that
+// are queued before it. Any goroutine.
 func (m *Monitor) CopyAdvances(tp fsm.TP) bool {
 	g := m.GroupOf(tp.Topic, tp.Partition)
 	for _, a := range m.Announcements() {

@@ -28,8 +28,8 @@ func (s partitionSet) has(tp fsm.TP) bool {
 
 func (s partitionSet) equal(other partitionSet) bool { return maps.EqualFunc(s, other, slices.Equal) }
 
-// ownCreating picks, from a group's sorted partitions that are not ready, those that only wait for the local broker to create
-// them. They have never had a record. Such a partition is listed as missing once it is stuck or damaged. Any goroutine.
+// ownCreating returns the partitions in notReady that only wait for the local broker to create them, and have never had a record.
+// notReady must be sorted. A partition is left out once it is stuck or damaged, because it is then listed as missing. Any goroutine.
 func (m *Monitor) ownCreating(g *raftnode.Group, notReady []fsm.TP, rep *GroupReport) partitionSet {
 	if len(notReady) == 0 || !m.ownBroker().servesClients() {
 		return nil
@@ -50,7 +50,7 @@ func (m *Monitor) ownCreating(g *raftnode.Group, notReady []fsm.TP, rep *GroupRe
 	return creating
 }
 
-// BeingCreated counts those of the unserved partitions that only wait for their leader's broker to create them. That is no fault.
+// BeingCreated counts the unserved partitions that only wait for their leader's broker to create them, which is not a failure.
 func (pub *Published) BeingCreated() (n int) {
 	for _, t := range pub.View.Topics {
 		for i, p := range t.Partitions {

@@ -24,7 +24,7 @@ func disksFull(group uint32, announced map[int32]*Announcement) bool {
 	return low > 0 && 2*low >= running
 }
 
-// DisksFull reports whether any Raft group takes no records for lack of space.
+// DisksFull reports whether any Raft group refuses records because its disks are full.
 func DisksFull(announced map[int32]*Announcement) bool {
 	for _, a := range announced {
 		for _, g := range a.Groups {
@@ -47,7 +47,7 @@ func (m *Monitor) Disks() map[int32]*diskspace.Report {
 	return all
 }
 
-// LackedBytes returns the size of the committed entries that the local broker does not have yet. Any goroutine.
+// PendingBytes returns the size of the committed entries that the local broker does not have yet. Any goroutine.
 func (m *Monitor) LackedBytes() (n int64) {
 	if a := m.Announcements()[m.cfg.Self]; a != nil {
 		for i := range a.Groups {

@@ -2,7 +2,7 @@ package monitor
 
 import "slices"
 
-// ExchangeState says whether a node was drained by lockstep exchange begin. Only that node has it on disk.
+// ExchangeState says whether a node was drained by lockstep exchange begin. The state is stored only on that node's disk.
 type ExchangeState string
 
 const (
@@ -12,7 +12,7 @@ const (
 	ExchangeUnknown ExchangeState = "unknown"
 )
 
-// ExchangeOf returns the state of a drained node, also of one that is down. last are Monitor.LastAnnouncements.
+// ExchangeOf returns the exchange state of a drained node, even if the node is down. last is Monitor.LastAnnouncements.
 func ExchangeOf(id int32, last map[int32]*Announcement) ExchangeState {
 	switch own := last[id]; {
 	case own.exchanges():
@@ -31,7 +31,8 @@ func ExchangeOf(id int32, last map[int32]*Announcement) ExchangeState {
 
 func (a *Announcement) exchanges() bool { return a != nil && a.Exchange != nil && *a.Exchange }
 
-// heardExchanges returns the nodes that have last announced an exchange. It repeats no hearsay, which would circle for ever.
+// heardExchanges returns the nodes whose last announcement reported an exchange. It ignores the peers' HeardExchanges, because the
+// nodes would otherwise keep repeating an exchange to each other after it has ended.
 func heardExchanges(last map[int32]*Announcement) (ids []int32) {
 	for id, a := range last {
 		if a.exchanges() {

@@ -5,20 +5,21 @@ import (
 	"slices"
 )
 
-// FloatingReport is what a node's machine does with the floating addresses.
+// FloatingReport is the state of the floating addresses (virtual IPs) on a node's machine.
 type FloatingReport struct {
 	Addresses []FloatingAddress `json:"addresses"`
-	// HardwareAddrs are the machine's, with spaces between them. They tell its ARP responses from those of a stranger.
+	// HardwareAddrs are the machine's MAC addresses, separated by spaces. Peers use them to tell the ARP responses of a member from
+	// those of an unknown machine.
 	HardwareAddrs string `json:"hardware_addrs,omitempty"`
 }
 
-// FloatingAddress is one of them.
+// FloatingAddress is the state of one floating address on the reporting node's machine.
 type FloatingAddress struct {
 	Node    int32      `json:"node"` // whose address it is
 	Address netip.Addr `json:"address"`
 	Held    bool       `json:"held,omitempty"`
-	Offered bool       `json:"offered,omitempty"` // the reporting node could stand in for it
-	// Stranger is the hardware address of a machine that has used it, and that the reporting node does not know as a member.
+	Offered bool       `json:"offered,omitempty"` // the reporting node could take the address over
+	// Stranger is the MAC address of a machine that has used the address, and that the reporting node does not know as a member.
 	Stranger string `json:"stranger,omitempty"`
 }
 
@@ -34,12 +35,12 @@ func (r *FloatingReport) Of(addr netip.Addr) FloatingAddress {
 	return FloatingAddress{}
 }
 
-// LacksAddress reports whether the node's machine does not hold its floating address, so that clients cannot reach it.
+// MissingAddress reports whether the node's machine does not hold its floating address, so that clients cannot reach it.
 func (a *Announcement) LacksAddress() bool {
 	return a.Floating != nil && slices.ContainsFunc(a.Floating.Addresses, func(f FloatingAddress) bool { return f.Node == a.Node && !f.Held })
 }
 
-// FloatingReports returns those of the other nodes that are known to run. Any goroutine.
+// FloatingReports returns the reports of the other nodes that are known to be running. Any goroutine.
 func (m *Monitor) FloatingReports() map[int32]*FloatingReport {
 	known := m.Known()
 	reports := make(map[int32]*FloatingReport)

@@ -88,8 +88,9 @@ func (m *Monitor) Follows(p proxy.TopicPartition) bool {
 // then it may not know that a topic was deleted, or that records were given up.
 func (m *Monitor) catalogCurrent() bool { return m.views.published.Get().View.CatalogReady }
 
-// hasLostOffsets reports whether a partition's log still spans offsets whose loss was accepted. Only its leader serves it then:
-// a follower that returns may have records there, and finds them only after its catalog has the loss.
+// hasLostOffsets reports whether a partition's log still spans offsets whose loss was accepted. Only the leader serves such a
+// partition. A follower that returns may still have records at those offsets, and notices them only after its catalog includes the
+// loss.
 func (m *Monitor) hasLostOffsets(tp fsm.TP) bool {
 	lost := m.node.LostRanges().Of(tp)
 	if len(lost) == 0 {

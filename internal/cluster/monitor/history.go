@@ -8,7 +8,7 @@ import (
 // historySpans is how many spans a history has at most, however many samples it gets.
 const historySpans = 40
 
-// history keeps the least and the most of a duration that is sampled. The zero value is empty.
+// history keeps the minimum and maximum of a sampled duration over time. The zero value is empty.
 type history struct {
 	spans []span // oldest first
 	first time.Time

@@ -8,9 +8,9 @@ import (
 	"lockstep/internal/replica/apply"
 )
 
-// A node's checkpoint skips a quarantined partition, so no Raft log retains records for that replica. With only two brokers or
-// a witness, a replica that is being copied leaves the older records with one copy. Such replicas are left out of the ISR, and
-// the witness does not count in their place.
+// Two kinds of replica are left out of the ISR, and the witness does not count in their place. The first is a quarantined replica:
+// its node's checkpoint skips the partition, so no Raft log retains records for it. The second is a replica that is being copied in
+// a cluster with a witness or only two brokers, because the older records then have only one copy.
 
 // incompleteReplica identifies one such replica.
 type incompleteReplica struct {
@@ -19,8 +19,8 @@ type incompleteReplica struct {
 	tp    fsm.TP // zero: the offline list was capped, so any partition may be affected
 }
 
-// noteIncompleteReplicas collects these replicas from each node's last announcement, even an expired one:
-// going down repairs nothing.
+// noteIncompleteReplicas collects these replicas from each node's last announcement. An expired announcement counts too, because a
+// replica stays incomplete while its node is down.
 func (in *topicInputs) noteIncompleteReplicas(last map[int32]*Announcement) {
 	copiesCount := in.witness || len(in.replicas) <= 2
 	for _, id := range in.replicas {
@@ -56,7 +56,8 @@ func (r incompleteReplica) compare(o incompleteReplica) int {
 	return cmp.Or(cmp.Compare(r.node, o.node), cmp.Compare(r.group, o.group), r.tp.Compare(o.tp))
 }
 
-// missingReplicas stands in for a capped offline list, so that the copy of a large topic takes no other topic out of sync.
+// missingReplicas is used instead of the offline list when that list was capped. Otherwise the copy of one large topic would remove
+// the node from the ISR of every topic in the group.
 func missingReplicas(node int32, rep *GroupReport) (all []incompleteReplica) {
 	if rep.Missing == nil || rep.Missing.All {
 		return []incompleteReplica{{node: node, group: rep.Group}}

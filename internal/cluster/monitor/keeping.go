@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Keeping holds a node's retention settings for consumer offsets and transactional ids. The catalog's leader applies them.
+// RetentionSettings holds a node's retention settings for consumer offsets and transactional ids. The catalog's leader applies them.
 type Keeping struct {
 	Offsets          time.Duration `json:"offsets"`                // groups.offsets_retention
 	TransactionalIDs int32         `json:"transactional_ids"`      // transactions.max_ids
@@ -17,7 +17,7 @@ type Keeping struct {
 // keepEverything is assumed for a node whose settings are unknown. The duration is halved so that sums do not overflow.
 var keepEverything = Keeping{Offsets: math.MaxInt64 / 2, TransactionalIDs: math.MaxInt32}
 
-// Keeping returns the larger of this node's settings and the median of the catalog's voters, so that one misconfigured node
+// RetentionSettings returns the larger of this node's settings and the median of the catalog's voters, so that one misconfigured node
 // cannot expire anything early. Any goroutine.
 func (m *Monitor) Keeping() Keeping {
 	announced := m.Announcements()

@@ -7,17 +7,17 @@ import (
 	"lockstep/internal/cluster/fitness"
 )
 
-// A node that restarts forgets its failures. So every node counts the losses of all, and announces them. The longest back-off
-// that a running node announces holds.
+// A node that restarts forgets its own failures. Every node therefore counts and announces the leadership losses of all nodes, and
+// the longest backoff that any running node announces applies.
 
-// LossReport says how often a node has lately lost leadership without a plan; see fitness.Losses.
+// LossReport says how often a node has recently lost leadership through a failure; see fitness.Losses.
 type LossReport struct {
 	Count int `json:"count"` // how often the node has lost leadership
 	// BackoffSeconds is the time until the node may be given leadership again.
 	BackoffSeconds float64 `json:"backoff_seconds"`
 }
 
-// KeepsFailing reports whether the node is kept from leading for more than a single loss.
+// KeepsFailing reports whether the node is backing off after more than one loss.
 func (r LossReport) KeepsFailing() bool { return r.Count > 1 && r.BackoffSeconds > 0 }
 
 // Backoff returns BackoffSeconds for a message.
@@ -25,7 +25,7 @@ func (r LossReport) Backoff() time.Duration {
 	return max(seconds(r.BackoffSeconds).Round(time.Second), time.Second)
 }
 
-// LossesOf returns the worst that any node says of a node.
+// LossesOf returns the highest count and the longest backoff that any node announces for a node.
 func LossesOf(id int32, announced map[int32]*Announcement) (worst LossReport) {
 	for _, a := range announced {
 		if a == nil {
@@ -37,7 +37,7 @@ func LossesOf(id int32, announced map[int32]*Announcement) (worst LossReport) {
 	return worst
 }
 
-// addLosses adds what this node has counted to a, which is among announced.
+// addLosses adds the losses that this node has counted to a, its own announcement. announced must include a.
 func (m *Monitor) addLosses(a *Announcement, announced map[int32]*Announcement) {
 	now := time.Now()
 	m.countLosses(now)
@@ -56,14 +56,14 @@ func (m *Monitor) addLosses(a *Announcement, announced map[int32]*Announcement) 
 	}
 }
 
-// countLosses may read a change again: fitness.Losses ignores what it has had.
+// countLosses counts the unplanned leader changes. It may read a change twice, because fitness.Losses ignores repeats.
 func (m *Monitor) countLosses(now time.Time) {
 	for _, change := range slices.Backward(m.node.LeaderChanges()) {
 		if !change.Unplanned {
 			continue
 		}
 
-		// The groups of a dead node lose it at the same moment, however long their elections take.
+		// Date the loss from the failure, not from the election, so that all groups of a dead node count as one loss.
 		old := m.own.losses[change.From]
 		next := old.Add(change.At.Add(-change.Gap), m.cfg.RebalanceDelay)
 		m.own.losses[change.From] = next

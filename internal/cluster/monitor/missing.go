@@ -15,7 +15,7 @@ const maxMissing = 20_000
 // MissingReport lists the partitions of a Raft group that are not known to be complete on a node's broker. Unlike
 // GroupReport.Offline it leaves none out, and it includes those that are served but behind. Package safety counts by it.
 type MissingReport struct {
-	// All is set if the node cannot vouch for any partition of the group.
+	// All is set if no partition of the group is known to be complete.
 	All        bool               `json:"all,omitempty"`
 	Partitions map[uint64][]int32 `json:"partitions,omitempty"` // by topic id
 }
@@ -47,8 +47,9 @@ func (rep *GroupReport) MissingPartitions(due uint64) *MissingReport {
 	return missingReport(partitions)
 }
 
-// DueIndex returns the index of a Raft group that every broker should have reached. The newest applied index serves only if no
-// node names one: nodes announce at different moments, and a busy group commits hundreds of entries between them.
+// DueIndex returns the index of a Raft group that every broker should have reached. It falls back to the newest applied index only
+// if no node announces a due index. That fallback is too strict, because nodes announce at different moments, and a busy group
+// commits hundreds of entries in between.
 func DueIndex(group uint32, announced map[int32]*Announcement) uint64 {
 	var due, newest uint64
 	for _, a := range announced {
@@ -62,13 +63,13 @@ func DueIndex(group uint32, announced map[int32]*Announcement) uint64 {
 // OfflineCapped reports whether rep.Offline may leave partitions out.
 func (rep *GroupReport) OfflineCapped() bool { return len(rep.Offline) >= maxOffline }
 
-// dueIndex follows the index up to which a complete replica has a Raft group's entries: what the leader had applied
-// fitness.MaxCompleteLag ago. The local applied index would hide entries that have not arrived. announceLoop owns it.
+// dueIndex tracks the index that a replica must have reached to be complete: what the leader had applied fitness.MaxCompleteLag ago.
+// The local applied index would not do, because it omits entries that have not arrived yet. announceLoop owns it.
 type dueIndex struct {
 	marks commitMarks
 	pace  catchUpPace
 	heard time.Time // when a leader was last heard
-	floor uint64    // the leader's index after the last silence; entries up to it are of unknown age, so they are due at once
+	floor uint64    // the leader's index when contact resumed; entries up to it are of unknown age, so they are due at once
 
 	adopted   int    // as in GroupReport
 	adoptedAt uint64 // the index at which that count was seen to change
@@ -115,8 +116,8 @@ func noCommandsAfter(log apply.Log, applied, end uint64) bool {
 	return true
 }
 
-// ownMissing reports on the local broker. rep has the group's indexes, and st is what the applier said of the group. It notes
-// in rep what it has measured against.
+// ownMissing lists the partitions that are not complete on the local broker. rep has the group's indexes, and st is the applier's
+// status of the group. It also stores the due index and the catch-up estimate in rep.
 func (m *Monitor) ownMissing(rep *GroupReport, leading bool, st *apply.GroupStatus) *MissingReport {
 	now, index := time.Now(), &m.own.dueIndexes[rep.Group]
 	if leading {

@@ -44,7 +44,7 @@ type Config struct {
 	// Reports adds the disk and backup reports to each announcement. It may be nil.
 	Reports func(*Announcement)
 
-	// Keeping (retention of offsets and transactional ids) and Settings are sent to the peers.
+	// RetentionSettings (retention of offsets and transactional ids) and Settings are sent to the peers.
 	Keeping  Keeping
 	Settings string
 

@@ -38,7 +38,7 @@ func (o *outdatedNodes) firstSeen(a *Announcement) bool {
 	return true
 }
 
-// outdatedReason says what to do about a node, empty if its build can run beside this one.
+// outdatedReason says what to do about a node, empty if its build is compatible with this one.
 func (m *Monitor) outdatedReason(a *Announcement) string {
 	if a.FeatureLevel >= fsm.CoordinatorLevel || fsm.FeatureLevel-m.cfg.UnknownLevels < fsm.CoordinatorLevel {
 		return ""

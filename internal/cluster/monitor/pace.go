@@ -47,8 +47,8 @@ type pace struct {
 	throttle throttleNeed
 }
 
-// note takes a sample. It counts towards Slow only if the broker is serving: up, and with no
-// partition that is being opened, compared or copied. Those have their own limits.
+// note takes a sample. The sample counts towards Slow only if the broker is serving: it is up, and no partition is being opened,
+// compared or copied. Those states have their own time limits.
 func (p *pace) note(now time.Time, lag float64, serving bool) PaceReport {
 	p.peak = max(lag, p.peak*math.Exp2(-float64(now.Sub(p.peakAt))/float64(peakHalfLife)))
 	p.peakAt = now
@@ -74,7 +74,8 @@ func (m *Monitor) ownPace(rep *GroupReport) PaceReport {
 	return out
 }
 
-// waitsForAPartition reports whether an offline partition may explain the lag. Quarantined ones get no batches, so cannot.
+// waitsForAPartition reports whether an offline partition may explain the lag. A quarantined partition cannot, because it receives
+// no batches.
 func (rep *GroupReport) waitsForAPartition() bool {
 	return slices.ContainsFunc(rep.Offline, func(p apply.PartitionStatus) bool {
 		return apply.State(p.State) != apply.StateQuarantined && apply.State(p.State) != apply.StateRebuilding

@@ -2,7 +2,7 @@ package monitor
 
 import "lockstep/internal/sys/finding"
 
-// Reason returns why the node takes no part, or the zero value.
+// Reason returns why the node does not take part in the cluster, or the zero value.
 func (a *Announcement) Reason() finding.Reason { return finding.ReasonOf(a.ProblemKind, a.Problem) }
 
 // Rejection returns why the node rejects a peer, or the zero value.

@@ -10,13 +10,13 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// Two nodes that cannot reach each other may both reach a third. An announcement names the nodes
-// that its sender misses, and the receiver responds with their announcements. Only what clients
-// are told, and the choice of a better connected leader, rest on relayed announcements.
+// Two nodes that cannot reach each other may both reach a third. An announcement lists the nodes whose announcements its sender is
+// missing, and the receiver responds with those. Relayed announcements are used only for the clients' Metadata, and to choose a
+// better connected leader.
 //
-// An older build asks for none and responds with none.
+// An older build neither requests nor relays announcements.
 
-// missedAfter is how long a peer may be silent before its announcement is requested from the others. It is short enough for
+// missedAfter is the age at which a peer's announcement is overdue, and is requested from the other nodes. It is short enough for
 // their response to arrive before Raft's election timeout.
 const missedAfter = announceEvery * 3 / 2
 

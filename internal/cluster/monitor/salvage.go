@@ -6,8 +6,8 @@ import (
 	"lockstep/internal/replica/apply"
 )
 
-// LastReplica describes a partition that has no complete replica on any running node, and the offsets that the local broker
-// lacks.
+// LastReplica describes a partition that has no complete replica on any running node, and the offsets that are missing on the local
+// broker.
 type LastReplica struct {
 	Topic string `json:"topic"`
 	fsm.Loss
@@ -16,7 +16,7 @@ type LastReplica struct {
 	Unacknowledged bool `json:"unacknowledged"`
 	// NeedsBroker is set if the surviving records are served only after another broker has copied them.
 	NeedsBroker bool `json:"needs_broker"`
-	// Obstacle says why the loss cannot be accepted at this node now. The controller sets it, which asks the other nodes.
+	// Obstacle is why the loss cannot be accepted at this node now. The controller sets it after asking the other nodes.
 	Obstacle string `json:"obstacle,omitempty"`
 }
 
@@ -55,7 +55,7 @@ func (m *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatu
 	return all
 }
 
-// countWrittenOff counts the written-off partitions: their loss was accepted, or they lack only unacknowledged records.
+// countWrittenOff counts the written-off partitions: their loss was accepted, or they are missing only unacknowledged records.
 func (m *Monitor) countWrittenOff(g *raftnode.Group, offline []apply.PartitionStatus) (n int) {
 	for _, r := range m.lastReplicas(g, offline) {
 		if r.Accepted || r.Unacknowledged {

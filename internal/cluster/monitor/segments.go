@@ -14,5 +14,5 @@ type SegmentsReport struct {
 	SegmentsSeconds float64 `json:"seconds_as_segments,omitempty"`
 }
 
-// Expected reports whether nothing is known that keeps the node from writing its next replica as files. r may be nil.
+// Expected reports whether the node is expected to write its next replica as segment files. r may be nil.
 func (r *SegmentsReport) Expected() bool { return r != nil && r.Enabled && r.Reason == "" }

@@ -7,11 +7,12 @@ import (
 	"lockstep/proxy"
 )
 
-// silentFailures finds the nodes that stop responding without a word, as a machine without power does. After a kill or a planned
-// stop the clients' connections end, so they need not be told. It belongs to publishLoop.
+// silentFailures detects nodes that stop responding without closing their connections, as after a power loss. Their clients must be
+// prompted to refresh their metadata. After a kill or a planned stop, the clients notice by themselves, because their connections
+// close. publishLoop owns it.
 type silentFailures struct {
 	heard   map[int32]bool // at the last view
-	pending map[int32]bool // silent, and not counted yet
+	pending map[int32]bool // unreachable, and not counted yet
 	count   uint64
 }
 

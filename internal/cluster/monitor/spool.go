@@ -12,16 +12,17 @@ import (
 	"lockstep/proxy"
 )
 
-// A node keeps the new records of a partition that its broker copies in its spool. If that is full, and the records need that
-// node's disk, the leader refuses them. The Raft group's other partitions go on.
+// While a partition is copied to a node's broker, the node keeps the partition's new records in its spool. If the spool is full, and
+// the records cannot be acknowledged without that node, the leader refuses them. The other partitions of the Raft group are not
+// affected.
 
 // Copies reports whether the node's broker copies a partition of the group.
 func (rep *GroupReport) Copies() bool {
 	return slices.ContainsFunc(rep.Offline, func(p apply.PartitionStatus) bool { return apply.State(p.State) == apply.StateCopying })
 }
 
-// HeldForSpool returns the partitions of a group whose producers wait for a node's copies. With a witness each record needs the
-// nodes that are not excused, and otherwise a majority.
+// HeldForSpool returns the partitions of a group whose producers have to wait, because a node's spool is full. In a cluster with a
+// witness, each record must be stored by all nodes that are not excused. Otherwise a majority is enough.
 func HeldForSpool(group uint32, node int32, announced map[int32]*Announcement) []fsm.TP {
 	full := announced[node].fullSpool(group)
 	_, leader := AnnouncedLeader(group, announced)
@@ -71,7 +72,7 @@ func heldForSpools(announced map[int32]*Announcement) (held []fsm.TP) {
 	return slices.Compact(held)
 }
 
-// CopyAwaited reports whether producers wait for a copy to this node's broker. defaults returns those of topics' configs. Any
+// CopyAwaited reports whether producers wait for a copy to this node's broker. defaults returns the default topic configs. Any
 // goroutine.
 func (m *Monitor) CopyAwaited(defaults func() map[string]string) bool {
 	announced := m.Announcements()

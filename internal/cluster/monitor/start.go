@@ -7,7 +7,7 @@ import (
 	"lockstep/proxy"
 )
 
-// addStart notes in the view how far the start of this node and of its cluster has come. Call it after addGroups.
+// addStart adds the startup progress of this node and of its cluster to the view. Call it after addGroups.
 func (m *Monitor) addStart(v *proxy.View, nodes []*fsm.CatalogNode, last, announced map[int32]*Announcement) {
 	registered := make(map[int32]*fsm.CatalogNode, len(nodes))
 	for _, n := range nodes {
@@ -19,7 +19,7 @@ func (m *Monitor) addStart(v *proxy.View, nodes []*fsm.CatalogNode, last, announ
 		m.views.started = v.Starting == ""
 	}
 
-	// A founder votes from the first configuration on, but the catalog has it only once it has registered.
+	// An initial member is a voter from the first Raft configuration on, but is in the catalog only after it has registered.
 	for _, s := range m.node.Catalog().Servers() {
 		if registered[s.Node] == nil {
 			v.Expected.Nodes = append(v.Expected.Nodes, s.Node)

@@ -15,9 +15,9 @@ import (
 // checksPerLimit is the number of clock checks per suspendGuard.limit.
 const checksPerLimit = 4
 
-// suspendGuard detects that this process was suspended (SIGSTOP, a paused machine). Afterwards
-// the process would go on with its old state: Raft checks its leader lease some milliseconds
-// too late for a client that reads at once.
+// suspendGuard detects that this process was suspended, as by SIGSTOP or a paused virtual machine. Without it, the process would
+// serve stale reads when it resumes: Raft checks its leader lease a few milliseconds too late for a client whose request is already
+// waiting.
 //
 // A goroutine checks the clock many times during a lease. A gap of more than half a lease
 // between two checks is a suspension. Then no leadership counts as confirmed until a majority

@@ -9,23 +9,25 @@ import (
 	"lockstep/internal/replica/apply"
 )
 
-// A broker takes the transactions of a partition one request after the other, on a follower no faster than on the leader. So a
-// follower that is behind may never catch up, and asks the leader to throttle those producers. This file decides when it asks.
-// How much they are slowed is up to the leader, in internal/transactions.
+// A broker writes the transactions of a partition one request at a time, and a follower's broker is no faster than the leader's. A
+// follower that is behind may therefore never catch up, so it asks the leader to throttle the transactional producers. This file
+// decides when the follower asks. The leader decides how much to slow them, in internal/transactions.
 
 const (
-	// A follower that writes gainsAlone times what is committed, over tryAloneFor, needs no help.
+	// A follower needs no throttle if it writes unaidedCatchUpFactor times as fast as the group commits, measured over
+	// unaidedTrialPeriod.
 	gainsAlone  = 3
 	tryAloneFor = time.Second
-	// Without the throttle, up to throttledBy times as much would be committed.
+	// The throttle divides the commit rate by at most maxThrottleFactor.
 	throttledBy = 3
-	// If transactions are a smaller share of its work, the throttle would not help.
+	// If transactions are less than this share of the broker's writes, the throttle would not help.
 	leastTransactional = 0.25
-	// A broker that has written nothing for stillFor hangs, and would gain nothing.
+	// A broker that has written nothing for brokerStalledAfter is stalled, and the throttle would not help it.
 	stillFor = 2 * time.Second
-	// A follower that writes less than leastGain times what is committed, over judgeAfter, is too slow. If the producers keep more
-	// than mostRateKept of their rate, and the follower would gain on their whole rate too, the throttle costs more latency than
-	// it is worth. In both cases the follower asks again after a back-off, which doubles.
+	// A follower stops asking for the throttle in two cases, both measured over measurementWindow. In the first, it writes less than
+	// minCatchUpFactor times the commit rate, so it is too slow even with the throttle. In the second, the producers keep more than
+	// maxRateKept of their rate, and the follower could catch up at their full rate too, so the throttle only adds latency. In both
+	// cases the follower asks again after a backoff, which doubles each time.
 	mostRateKept       = 0.8
 	leastGain          = 1.1
 	judgeAfter         = 20 * time.Second
@@ -37,7 +39,7 @@ const (
 	remeasureFor   = 5 * time.Second
 )
 
-// throttleNeed follows the local broker's backlog of transactions in one Raft group. announceLoop owns it.
+// throttleNeed tracks the local broker's backlog of transactions in one Raft group. announceLoop owns it.
 type throttleNeed struct {
 	last      map[fsm.TP]lateness
 	sampledAt time.Time
@@ -45,7 +47,7 @@ type throttleNeed struct {
 	askedAt   time.Time    // when asking last became true
 	asked     partitionSet // since the last sample
 
-	// The present measurement, of the late partitions.
+	// The current measurement, which covers the lagging partitions.
 	began       time.Time
 	work        apply.Work
 	unthrottled float64 // what would have been committed without the throttle
@@ -78,13 +80,13 @@ func (r *commitRate) over(d time.Duration) float64 {
 	return r.committed / r.seconds * d.Seconds()
 }
 
-// lateness is what is remembered of a partition with a backlog.
+// backlogState is the state that is kept for a partition with a backlog.
 type lateness struct {
 	apply.Backlog
 	committedAt, writtenAt time.Time  // when each count last rose
 	usual                  commitRate // while this node did not ask to throttle the partition
 
-	// Its speed counts from base, which moves on every judgeAfter: a fast start says nothing about now.
+	// The broker's speed is measured from base, which advances every measurementWindow, so that a fast start does not distort it.
 	base, nextBase apply.Work
 	movedAt        time.Time
 }
@@ -122,8 +124,8 @@ func (n *throttleNeed) note(now time.Time, backlogs map[fsm.TP]apply.Backlog, ma
 	return n.asked
 }
 
-// measure adds the work of the late partitions since the last sample. It returns those that the broker writes to, and the longest
-// lag, 0 if none is late.
+// measure adds the work of the lagging partitions since the last sample. It returns the lagging partitions to which the broker is
+// writing, and the longest lag, which is 0 if none lags.
 func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks, current bool) (moving []fsm.TP, longest time.Duration) {
 	last, passed := n.last, now.Sub(n.sampledAt)
 	n.sampledAt = now
@@ -157,8 +159,8 @@ func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog,
 	return moving, longest
 }
 
-// chases reports whether the broker races the partition's producers. A partition that has hardly any, or that waits for its copy,
-// says nothing about the others.
+// competesWithProducers reports whether the broker is racing the partition's producers to catch up. It is false for a partition that
+// gets hardly any new records, or that waits for its copy, because its rates say nothing about the other partitions.
 func (p lateness) chases(now time.Time) bool {
 	outruns := p.Written-p.base.Written > gainsAlone*throttledBy*(p.Committed-p.base.Committed)
 	return !outruns && now.Sub(p.committedAt) < judgeAfter && now.Sub(p.writtenAt) < judgeAfter
@@ -201,8 +203,8 @@ func (n *throttleNeed) giveUp(now time.Time) {
 	n.begin(now, false)
 }
 
-// ownThrottled returns the partitions whose transactional producers this node wants throttled. A leader wants none: they wait for
-// its broker anyway.
+// ownThrottled returns the partitions whose transactional producers this node wants throttled. A leader asks for none, because
+// producers wait for its broker anyway.
 func (m *Monitor) ownThrottled(rep *GroupReport, leading bool, backlogs map[fsm.TP]apply.Backlog) partitionSet {
 	if leading {
 		backlogs = nil
@@ -210,8 +212,8 @@ func (m *Monitor) ownThrottled(rep *GroupReport, leading bool, backlogs map[fsm.
 	return m.own.paces[rep.Group].throttle.note(time.Now(), backlogs, &m.own.commitMarks[rep.Group], !rep.Missing.All)
 }
 
-// Throttled returns a follower that wants the transactional producers of a partition throttled, 0 if none does. clock is the
-// transaction coordinator's, so it is about the same on all leaders. Any goroutine.
+// Throttled returns a follower that wants the transactional producers of a partition throttled, or 0 if none does. clock is the
+// transaction coordinator's time, so it is about the same on all leaders. Any goroutine.
 func (m *Monitor) Throttled(group uint32, tp fsm.TP) (follower int32, clock time.Time) {
 	for id, a := range m.Announcements() {
 		if a.Groups[group].Throttled.has(tp) {

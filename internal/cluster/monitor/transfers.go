@@ -9,10 +9,12 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// A leader refuses batches while Raft transfers leadership, and their producers ask for Metadata at once. One that is told the old
-// leader, or none, waits out its backoff: 5 s with franz-go.
+// A leader refuses batches during a leadership transfer, and their producers immediately ask for Metadata. If the response names the
+// old leader or none, a producer waits for its whole backoff, which is 5 s with franz-go. Metadata therefore waits briefly for the
+// new leader.
 
-// transferWait is how long after its beginning a transfer may hold up Metadata. It may fail, or a partition may stay offline.
+// transferWait is how long Metadata waits from the start of a transfer. The wait is bounded because the transfer may fail, or a
+// partition may stay offline.
 const transferWait = 500 * time.Millisecond
 
 // AwaitTransfers implements proxy.Cluster.

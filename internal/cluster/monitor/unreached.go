@@ -12,9 +12,9 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A leader without clients may simply be unused, and an address that the other nodes cannot dial may work for clients, as a
-// published port does. So a leader warns only if both signs agree: the clients of a peer keep asking for it and none arrives, and
-// no peer can connect to its advertised address.
+// Neither sign alone shows that an advertised address is wrong. A leader without clients may simply be unused, and an address that
+// the other nodes cannot dial may work for clients, as a container's published port does. A leader therefore warns only if both
+// hold: a peer's clients keep asking for the leader but never connect to it, and no peer can connect to its advertised address.
 
 const checkReachEvery = 5 * time.Second
 
@@ -35,7 +35,8 @@ func (m *Monitor) watchReach(ctx context.Context) {
 	}
 }
 
-// awaitedInVain returns the listeners on which clients of other nodes wait for a node that leads, while none of them arrives.
+// listenersWithoutClients returns the listeners on which the clients of other nodes keep asking for this node as a leader, although
+// no client sends it a request.
 func awaitedInVain(self int32, announced map[int32]*Announcement) []string {
 	own := announced[self]
 	if own == nil || !slices.ContainsFunc(own.Groups, func(g GroupReport) bool { return g.Leading }) {
@@ -53,7 +54,7 @@ func awaitedInVain(self int32, announced map[int32]*Announcement) []string {
 	return slices.Sorted(maps.Keys(listeners))
 }
 
-// unreached has the peers dial this node, and reports the listeners that none of them reaches.
+// unreached asks the peers to dial this node, and reports the listeners that none of them can reach.
 func (m *Monitor) unreached(ctx context.Context, listeners []string) (found []finding.Finding) {
 	_, nodes := m.node.CatalogNodes()
 	self := nodes[m.cfg.Self]

@@ -67,14 +67,14 @@ func (v *visibility) hideNodes(nodes []proxy.Node, announced map[int32]*Announce
 	}
 }
 
-// replaced reports whether a node has fallen silent and another one leads in its place.
+// replaced reports whether a node's announcements have stopped, and another node has taken over one of its leaderships.
 //
 // As in Kafka, the Metadata that names the new leader must not list the dead node. librdkafka
 // does not ask again, and a request that it has queued for a listed node waits for a minute.
 // If that request is FindCoordinator, the member loses its session.
 func replaced(a *Announcement, announced map[int32]*Announcement) bool {
 	if time.Since(a.receivedAt) < announceEvery*3/2 {
-		return false // after a handover its next announcement is under way
+		return false // after a leadership transfer, the node's next announcement is in transit
 	}
 	for group := range a.Groups {
 		if leader, _ := AnnouncedLeader(uint32(group), announced); a.Groups[group].Leading && leader != a.Node {

@@ -6,13 +6,13 @@ import (
 	"lockstep/fsm"
 )
 
-// HasWhole reports whether a running broker is known to have all of a partition. Any goroutine.
+// HasCompleteReplica reports whether a running broker is known to have a complete replica of a partition. Any goroutine.
 func (m *Monitor) HasWhole(tp fsm.TP) bool {
 	g := m.GroupOf(tp.Topic, tp.Partition)
 	return g != nil && hasWhole(m.Announcements(), g.ID, tp)
 }
 
-// hasWhole needs positive evidence, not just that tp is not listed as offline: a lagging node may not know the partition yet,
+// hasCompleteReplica needs positive evidence, not just that tp is not listed as offline: a lagging node may not know the partition yet,
 // and the offline list is capped, so it may omit the partition.
 func hasWhole(announced map[int32]*Announcement, group uint32, tp fsm.TP) bool {
 	var leader GroupReport

@@ -8,13 +8,13 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// Cluster is what Count judges.
+// Cluster is the input of Count.
 type Cluster struct {
 	Nodes  []Node  // by ascending id
 	Groups []Group // by id
 	// Announced has the unexpired announcements, by node.
 	Announced map[int32]*monitor.Announcement
-	// Current says that Groups lists all partitions. Otherwise a group without any may have some.
+	// Current is true if Groups lists all partitions. Otherwise a group that looks empty may have some.
 	Current bool
 }
 
@@ -27,7 +27,7 @@ type Node struct {
 	Excused     bool // the Raft logs do not wait for its broker
 	KeptOut     bool // a peer rejects it, for example because it has lost its disk
 
-	Unheard []int32 // the running nodes from which it gets nothing
+	Unheard []int32 // the running nodes from which it receives no announcements
 }
 
 // Group is a Raft group.

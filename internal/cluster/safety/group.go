@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/sys/mutant"
 )
 
-// countedGroup is a Raft group with what each node has of it.
+// countedGroup is a Raft group with each node's replica of it.
 type countedGroup struct {
 	*Group
 	id       uint32
@@ -35,7 +35,7 @@ func countGroup(c *Cluster, id uint32) countedGroup {
 	return g
 }
 
-// hasVoter takes the leader's word. Without a leader it goes by the catalog.
+// hasVoter reports whether a node is a voter, according to the leader's announcement. Without a leader it uses the catalog.
 func (g *Group) hasVoter(n Node, leader *monitor.GroupReport) bool {
 	switch {
 	case leader != nil && len(leader.Servers) > 0:
@@ -62,8 +62,8 @@ func (g *countedGroup) spareVotes() int {
 
 func (g *countedGroup) majority() int { return len(g.voters)/2 + 1 }
 
-// tolerates counts the brokers that have the whole group, because one leader serves all of its partitions. Two brokers that
-// each lack another partition cannot stand in for the third.
+// tolerates returns how many more failures the group survives. Only brokers that have the whole group count, because one leader
+// serves all of its partitions. For example, two brokers that are each missing a different partition cannot replace the third.
 func (g *countedGroup) tolerates() int {
 	if mutant.On(mutant.CountNoReplicas) {
 		return g.spareVotes()
@@ -71,8 +71,8 @@ func (g *countedGroup) tolerates() int {
 	return min(g.spareVotes(), g.spareLinks(), max(g.count((*replica).canLead)-1, 0))
 }
 
-// needs says what the group would lose if a voter stopped, "" if nothing. A group of two never has a vote to spare, so there only
-// the replicas count: its brokers must still be able to restart.
+// needs returns what the group would lose if a voter stopped, or "" if it would lose nothing. A group with two voters never has a
+// spare vote, so only its replicas are checked. Otherwise its nodes could never be restarted.
 func (g *countedGroup) needs(v *replica) string {
 	others := g.count(func(o *replica) bool { return o != v && o.canLead() })
 	switch {

@@ -2,13 +2,13 @@ package safety
 
 import "slices"
 
-// reaches reports whether two nodes vote, and no cut is known between them in either direction.
+// reaches reports whether both nodes vote, and the network between them is not known to be cut in either direction.
 func (r *replica) reaches(o *replica) bool {
 	return r.votes() && o.votes() && !slices.Contains(r.Unheard, o.ID) && !slices.Contains(o.Unheard, r.ID)
 }
 
-// spareLinks returns how many voters may fail while each of the others still reaches a majority. It is never negative, because
-// a group works as long as its leader reaches one.
+// spareLinks returns how many voters may fail while each remaining voter still reaches a majority. It is never negative, because a
+// group works as long as its leader reaches a majority.
 func (g *countedGroup) spareLinks() int {
 	fewest := len(g.voters)
 	for _, v := range g.voters {
@@ -19,7 +19,8 @@ func (g *countedGroup) spareLinks() int {
 	return max(fewest-g.majority(), 0)
 }
 
-// splitWithout reports whether enough voters would be up without one, but cuts keep every node with a broker from reaching that many.
+// splitWithout reports whether a network partition would leave the group without a quorum if a voter were gone: enough voters would
+// be up, but no node with a broker would reach that many.
 func (g *countedGroup) splitWithout(gone *replica, enough int) bool {
 	stays := func(v *replica) bool { return v != gone && v.votes() }
 	mayLead := func(v *replica) bool { return stays(v) && v.hasBroker() }
@@ -32,7 +33,8 @@ func (g *countedGroup) splitWithout(gone *replica, enough int) bool {
 	})
 }
 
-// Connects reports whether a cut link would cost a Raft group its majority if a node were removed.
+// RemovalBreaksQuorum reports whether removing a node would cost a Raft group its majority, because the remaining voters cannot
+// reach each other.
 func (r *Report) Connects(id int32) bool {
 	return slices.ContainsFunc(r.groups, func(g countedGroup) bool {
 		remaining := len(g.voters) - 1

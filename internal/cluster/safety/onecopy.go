@@ -9,9 +9,9 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// OneCopy says why acknowledged records may be on one disk only, in a Raft group that is meant to have two brokers or more. It
-// is about disks, where Count is about service: a node that is merely down or behind still counts, because its broker or the
-// Raft logs have the records. last has each node's newest announcement, however old.
+// OneCopy returns the reasons why acknowledged records may be on one disk only, in a Raft group that should have at least two
+// brokers. It is about durability, whereas Count is about availability. A node that is only down or behind still counts here,
+// because its broker or the Raft logs have the records. last has each node's newest announcement, however old.
 func OneCopy(c Cluster, last map[int32]*monitor.Announcement) (reasons []string) {
 	blamed := make(map[int32]string)
 	for group := range c.Groups {
@@ -73,9 +73,9 @@ func incomplete(a *monitor.Announcement) (partitions int) {
 
 // lostCopies counts the copies that the partitions of a group have lost.
 type lostCopies struct {
-	ofAll int // by every partition
+	ofAll int // the copies that every partition has lost
 	each  map[fsm.TP]int
-	most  int // the highest of each
+	most  int // the highest count in each
 }
 
 func (l *lostCopies) add(m *monitor.MissingReport) {

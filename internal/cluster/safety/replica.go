@@ -10,7 +10,7 @@ import (
 	"lockstep/internal/replica/apply"
 )
 
-// replica is what one node has of one Raft group.
+// replica is one node's replica of one Raft group.
 type replica struct {
 	Node
 	group *Group
@@ -21,7 +21,8 @@ type replica struct {
 
 	missesAll bool
 	missing   map[fsm.TP]bool
-	// lacksKeys are served, but another broker has a last value that they lack. It may be a deleted one, so the node stays ready.
+	// missingKeys are the compacted partitions in which another broker has a key's latest record, and this broker does not. They are
+	// still served. The record may have been deleted correctly, so the node stays ready.
 	lacksKeys map[fsm.TP]bool
 }
 
@@ -53,7 +54,7 @@ func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *
 
 	v.lacksKeys = lackedKeys(c, v.group, n.ID)
 
-	// The report is from before an adoption or a restore, and it is not known which one.
+	// The report predates an adoption or a restore. It is not known which one, so all adopted partitions count as missing.
 	if v.report.Missing != nil && !n.Witness && v.report.Adopted < len(v.group.Adopted) {
 		for _, tp := range v.group.Adopted {
 			v.missing[tp] = true
@@ -83,7 +84,8 @@ func (r *replica) missingOfKnownTopics() map[fsm.TP]bool {
 	return kept
 }
 
-// lackedKeys returns the partitions in which a node's broker lacks a last record, by its own word or a peer's.
+// partitionsMissingKeys returns the partitions in which a node's broker is missing a key's latest record, as reported by that node
+// or a peer.
 func lackedKeys(c *Cluster, g *Group, id int32) map[fsm.TP]bool {
 	lacked := make(map[fsm.TP]bool)
 	for reporter, a := range c.Announced {
@@ -110,7 +112,8 @@ func (r *replica) hasBroker() bool { return monitor.HasBroker(r.announced) }
 func (r *replica) running() bool   { return r.hasBroker() || r.Witness && monitor.CanVote(r.announced) }
 func (r *replica) misses() bool    { return r.missesAll || len(r.missing) > 0 }
 
-// counts is false for an excused node: its broker may lose records that the Raft logs no longer have.
+// counts reports whether the node's replicas can count as complete. Those of an excused node cannot, because its broker may lose
+// records that the Raft logs no longer have.
 func (r *replica) counts() bool       { return r.hasBroker() && !r.Excused && !r.missesAll }
 func (r *replica) has(tp fsm.TP) bool { return r.counts() && !r.missing[tp] && !r.lacksKeys[tp] }
 func (r *replica) hasAll() bool       { return r.counts() && len(r.missing)+len(r.lacksKeys) == 0 }
@@ -132,7 +135,7 @@ func (r *replica) onlyUnrecoverable() bool {
 	return !r.missesAll && len(r.missing) <= n
 }
 
-// describe sums up the replicas of one node that miss something.
+// describe summarizes the incomplete replicas of one node.
 func describe(lacking []*replica) string {
 	if len(lacking) == 0 {
 		return ""
@@ -154,7 +157,7 @@ func describe(lacking []*replica) string {
 	return fmt.Sprintf("has no complete replica of %d partitions: %s", partitions, first.example())
 }
 
-// example names one thing that the replica misses.
+// example names one partition or group that is incomplete on the replica.
 func (r *replica) example() string {
 	for _, p := range r.report.Offline {
 		if r.missesAll || r.missing[fsm.TP{Topic: p.TopicID, Partition: p.Partition}] {

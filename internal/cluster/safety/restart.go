@@ -7,7 +7,8 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// RestartObstacle says why a restart might not bring a node back, going by what one node has announced. It is "" if nothing does.
+// RestartObstacle returns why a restarted node might not come back, according to one node's announcement. It returns "" if there is
+// no such reason.
 func RestartObstacle(a *monitor.Announcement) string {
 	if a == nil {
 		return ""
@@ -24,8 +25,8 @@ func RestartObstacle(a *monitor.Announcement) string {
 	return ""
 }
 
-// holdRestarts marks every node as needed while any of them reports an obstacle. The obstacle of one also concerns the others: a
-// node that cannot look up its peers does not find one that returns at a new address.
+// blockRestarts marks every node as needed while any node reports an obstacle to a restart. One node's obstacle concerns the others
+// too. For example, a node whose DNS lookups fail cannot find a peer that returns at a new address.
 func (r *Report) holdRestarts(c *Cluster) {
 	for _, reporter := range c.Nodes {
 		why := RestartObstacle(c.Announced[reporter.ID])

@@ -45,7 +45,7 @@ type UnderReplicated struct {
 	Incomplete []int32 `json:"incomplete"` // the nodes that should have one, but do not
 }
 
-// Count judges a cluster. It is pure.
+// Count counts the complete replicas of a cluster, and the failures that it tolerates. It is pure.
 func Count(c Cluster) *Report {
 	r := &Report{Current: c.Current, Needed: make(map[int32]string)}
 	for i := range c.Groups {
@@ -74,7 +74,8 @@ func Count(c Cluster) *Report {
 	return r
 }
 
-// fewestComplete also looks at the partitions that lack nothing: their group may be on fewer brokers.
+// fewestComplete returns the lowest number of complete replicas of any partition. It includes fully replicated partitions, because
+// their group may be placed on fewer brokers.
 func (r *Report) fewestComplete() int {
 	var counts []int
 	for _, g := range r.groups {
@@ -92,14 +93,14 @@ func (r *Report) fewestComplete() int {
 	return slices.Min(counts)
 }
 
-// Lacks says what keeps a running node's broker from being complete, such as "has no complete replica of 3 partitions". It is
-// empty if nothing does, and for a node that is down or whose broker is.
+// IncompleteReason describes the incomplete replicas of a running node, such as "has no complete replica of 3 partitions". It
+// returns "" if all are complete, or if the node or its broker is down.
 func (r *Report) Lacks(id int32) string {
 	return r.lacks(id, func(*replica) bool { return false })
 }
 
-// LacksRecoverable is Lacks without the partitions that waiting cannot mend: those whose loss is accepted, and those in which the
-// broker refuses a batch. Removing a node may be the only way to serve them again.
+// RecoverableIncompleteReason is like IncompleteReason, but ignores the partitions that will never recover by waiting: those whose
+// loss is accepted, and those in which the broker refuses a batch. Removing a node may be the only way to serve them again.
 func (r *Report) LacksRecoverable(id int32) string {
 	return r.lacks(id, (*replica).onlyUnrecoverable)
 }

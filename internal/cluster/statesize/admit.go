@@ -10,8 +10,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// AdmitsBatch reports whether a leader may propose a batch. While producers have no room, only those that the partition
-// knows may write. This is decided before the proposal, so the state machines need not agree on a limit.
+// AdmitsBatch reports whether a leader may propose a batch. While the memory for producer state is full, only producers that the
+// partition already knows may write. The check precedes the proposal, so the state machines need not agree on a limit.
 func (m *Meter) AdmitsBatch(g Group, tp fsm.TP, s kafkawire.Sender) bool {
 	full := m.producersFull.Load()
 	if s.ID < 0 || !full && !m.refused.any.Load() {
@@ -27,14 +27,14 @@ func (m *Meter) AdmitsBatch(g Group, tp fsm.TP, s kafkawire.Sender) bool {
 }
 
 const (
-	// refusalsKept is the time in which the batches arrive that a client sent before it learned of a refusal.
+	// refusalsKept is how long a refusal is remembered. It covers the batches that the client had in flight when it was refused.
 	refusalsKept = 10 * time.Second
 	// maxRefusals bounds one generation of refusals.
 	maxRefusals = 1 << 16
 )
 
-// refusals keeps a producer's batches in order when room returns between two of them. The state machine cannot: it takes
-// any sequence from a producer that it may have forgotten.
+// refusals keeps a producer's batches in order if memory becomes available after one batch was refused, and before the next one
+// arrives. The state machine cannot detect the gap, because it accepts any sequence from a producer that it may have evicted.
 type refusals struct {
 	any atomic.Bool
 

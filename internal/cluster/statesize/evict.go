@@ -44,8 +44,8 @@ func (e *Evictor) Run(ctx context.Context) {
 	}
 }
 
-// checkSequencesAgain lets partitions check the first sequence of new producers again, a day or two after an adoption or
-// a topic's recreation. Until then producers of another cluster, whose ids may be any, continue with any sequence.
+// checkSequencesAgain re-enables the check of a new producer's first sequence, a day or two after a topic was adopted or recreated.
+// Until then any sequence is accepted, because producers of another cluster, with arbitrary ids, may continue to write.
 func (e *Evictor) checkSequencesAgain(ctx context.Context, now time.Time) {
 	if now.Sub(e.dayBegan) < fsm.ProducerExpiryMs*time.Millisecond {
 		return
@@ -59,8 +59,9 @@ func (e *Evictor) checkSequencesAgain(ctx context.Context, now time.Time) {
 	}
 }
 
-// evict evicts the longest idle producers of the hosted groups. Followers do so too: with placements, a group's leader may
-// have room. The command of a node that lags names an earlier time, and so evicts nobody too early.
+// evict evicts the longest idle producers of the hosted groups. Followers propose evictions too, because with placements a group's
+// leader may have enough memory while a follower does not. A lagging node proposes an earlier cutoff time, so it evicts no producer
+// too early.
 func (e *Evictor) evict(ctx context.Context) {
 	excess := e.Meter.excessProducers()
 	if excess == 0 {

@@ -8,8 +8,9 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// usage compares the state's memory with a limit. Each room is the growth in bytes after which something is refused. A
-// part is refused only if it is large itself, so that a burst of producers fails no consumer, and the reverse.
+// usage compares the state's memory with a limit. Each room method returns how many bytes the state may grow before some requests
+// are refused. One part of the state is limited only if that part is large itself, so that a burst of producers cannot make
+// consumers fail, or the reverse.
 type usage struct {
 	fsm.Memory
 	limit int
@@ -33,7 +34,7 @@ func (u usage) roomForProducers() int { return u.room(u.limit, u.limit/4-u.Produ
 
 func (u usage) roomForGroups() int { return u.room(u.limit, u.limit/2-u.others()) }
 
-// roomInCatalog ends last, because that also stops applications that are running.
+// roomInCatalog has the highest limit, because reaching it also stops applications that are already running.
 func (u usage) roomInCatalog() int { return u.room(u.limit/4*5, u.limit/2-u.others()) }
 
 // nextMeasurement returns the growth after which the state must be measured again.
@@ -52,7 +53,7 @@ func (u usage) excessProducers() int {
 	return max(0, min(u.Total()-u.limit/4*3, u.Producers-u.limit/8)) / fsm.ProducerMemory
 }
 
-// findings warns by the node's own limit, which may be below the one that it enforces.
+// findings warns according to the node's own limit, which may be below the limit that it enforces.
 func (u usage) findings(ownLimit int) []finding.Finding {
 	if 2*u.Total() < ownLimit {
 		return nil

@@ -83,8 +83,8 @@ func (m *Meter) Open(tasks ...func(context.Context)) {
 	}
 }
 
-// run measures every second, and when the state may have reached a limit. A state machine waits while it is measured, so
-// that takes 0.5 % of the time, and at most 10 % in a burst.
+// run measures the state every second, and whenever it may have reached a limit. A state machine is blocked while it is measured, so
+// the pauses keep measuring to 0.5 % of the time, and to at most 10 % in a burst.
 func (m *Meter) run(ctx context.Context) {
 	for took := time.Duration(0); watch.Pause(ctx, min(9*took, time.Second)); {
 		select {

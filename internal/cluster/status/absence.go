@@ -9,8 +9,8 @@ import (
 	"lockstep/transport"
 )
 
-// hearsayAfter is how long a node must be silent before another node's word counts that it is up. Nodes notice a death at
-// slightly different times.
+// trustPeerReportAfter is how long a node must be unreachable before this node trusts a peer's report that the node is still up. The
+// delay is needed because nodes notice a failure at slightly different times.
 const hearsayAfter = 4 * time.Second
 
 // Absence is what the asked node knows of a node that it does not hear.
@@ -29,7 +29,7 @@ type Absence struct {
 	StrayRecords int64 `json:"stray_records,omitempty"`
 }
 
-// absence returns nil for a node that is heard.
+// absence describes an unreachable node. It returns nil if the node has an unexpired announcement.
 func (r *Reporter) absence(id int32, announced map[int32]*monitor.Announcement) *Absence {
 	if announced[id] != nil {
 		return nil
@@ -63,7 +63,7 @@ func (r *Reporter) absence(id int32, announced map[int32]*monitor.Announcement) 
 	return a
 }
 
-// rejected reports whether the node runs, and the handshake with it fails.
+// rejected reports whether the node is running, but the handshake with it fails.
 func (a *Absence) rejected() bool {
 	return a.Fault == transport.FaultCertificate || a.Fault == transport.FaultRefused
 }

@@ -11,8 +11,9 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// addWrongAddresses compares the addresses of the live nodes. It dials none: clients may find something else at an address than
-// a node does. last has each node's newest announcement, however old.
+// addWrongAddresses reports nodes that advertise an address which belongs to something else. It only compares addresses and dials
+// none, because an address may lead somewhere else for a client than for a node. last has each node's newest announcement, however
+// old.
 func (s *Cluster) addWrongAddresses(announced, last map[int32]*monitor.Announcement) {
 	var live, down []advertiser
 	for i := range s.Nodes {
@@ -41,7 +42,7 @@ type advertiser struct {
 	ports monitor.Ports
 }
 
-// whyWrong says what else has the advertised address of a listener, "" if nothing is known to.
+// whyWrong describes what else uses the advertised address of a listener. It returns "" if no conflict is known.
 func (n advertiser) whyWrong(listener string, live, down []advertiser) string {
 	addr := parseAddress(n.Kafka[listener])
 	for _, other := range live {
@@ -50,14 +51,14 @@ func (n advertiser) whyWrong(listener string, live, down []advertiser) string {
 		}
 	}
 
-	// Of a node that is down only the listeners count: its successor may have its address.
+	// For a node that is down, only its listeners count, because its replacement may have taken over its address.
 	for _, other := range down {
 		if n.finds(listener, other) == aListenerOf {
 			return "which is " + aListenerOf + " node " + itoa(other.ID)
 		}
 	}
 
-	// A shared address is named once: at the node that is known to be wrong, or else at the last.
+	// A shared address is reported once: for the node that is known to be wrong, or else for the node with the highest id.
 	for _, other := range live {
 		if other.ID == n.ID {
 			break
@@ -71,13 +72,14 @@ func (n advertiser) whyWrong(listener string, live, down []advertiser) string {
 	return ""
 }
 
-// finds returns which port of a node, perhaps of n itself, the clients of n's listener are sent to. It is "" for a listener of n.
+// portAtAddress returns which port of the other node is at the advertised address of n's listener. other may be n itself. The result
+// is "" if the address leads to one of n's own listeners, or to nothing known.
 func (n advertiser) finds(listener string, other advertiser) string {
 	addr, bound := parseAddress(n.Kafka[listener]), parseAddress(n.ports.Listeners[listener])
 	own, theirs := parseAddress(n.Raft), parseAddress(other.Raft)
 	is := func(text string) bool { return parseAddress(text) == addr }
 
-	// A client's loopback is only the node's if the node has no other clients. Otherwise it may be a published port or a tunnel.
+	// A loopback address may be a published port or a tunnel. It must be the node's own only if the listener binds to loopback.
 	sameLoopback := bound.isLoopback() && (other.ID == n.ID || own.isLoopback() && theirs.isLoopback())
 	if addr == bound || addr.isLoopback() && !sameLoopback {
 		return ""
@@ -106,7 +108,7 @@ func (n advertiser) finds(listener string, other advertiser) string {
 	return ""
 }
 
-// address is a host and a port in one spelling. The host is empty for all interfaces.
+// address is a host and a port in normalized form. The host is empty for all interfaces.
 type address struct{ host, port string }
 
 func parseAddress(text string) address {

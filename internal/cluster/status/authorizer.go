@@ -8,7 +8,7 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// addAuthorizers names the brokers that lack an authorizer which the cluster requires, or which another broker has.
+// addAuthorizers reports the brokers that have no authorizer, although the cluster requires one or another broker has one.
 func (s *Cluster) addAuthorizers(state fsm.Authorizer, brokers monitor.BrokerAuthorizers) {
 	s.Authorizer = state
 	switch state {
@@ -49,7 +49,7 @@ func (s *Cluster) addLackingBroker(id int32, with []int32) {
 	}
 }
 
-// RefusesClients reports whether a node serves no client for lack of an authorizer.
+// RefusesClients reports whether a node refuses all clients because its broker has no authorizer.
 func (s *Cluster) RefusesClients(n *Node) bool {
 	return n.Broker.LacksAuthorizer && s.Authorizer == fsm.AuthorizerRequired
 }

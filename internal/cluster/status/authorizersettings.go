@@ -12,7 +12,7 @@ import (
 // addAuthorizerSettings compares the running brokers that have an authorizer. The most lenient of them decides for all, because
 // its node commits what it allows. A node that announces no settings is not compared.
 //
-// It is only a warning: the values are hidden, and the brokers must differ while one after the other is changed.
+// A difference is only a warning, because Kafka hides the values, and the brokers must differ during a rolling change.
 func (s *Cluster) addAuthorizerSettings(announced map[int32]*monitor.Announcement) {
 	with, without := make(map[string][]int32), make(map[string][]int32)
 	for _, id := range slices.Sorted(maps.Keys(announced)) {

@@ -155,7 +155,7 @@ func storeWarnings(r monitor.BackupReport) (all []finding.Finding) {
 	return all
 }
 
-// olderStoreWarnings returns what an older uploader says only in words, with its advice inside.
+// olderStoreWarnings converts the warnings of an older uploader, which sends plain messages that include their advice.
 func olderStoreWarnings(r monitor.BackupReport) (all []finding.Finding) {
 	if r.Forked != "" {
 		all = append(all, finding.New(finding.BackupStore, "%s", r.Forked).WithNext("keep the former folder as long as it may be needed"))

@@ -14,7 +14,7 @@ var (
 	symptomsOfAny   = []finding.Kind{finding.NoLeader, finding.PartitionsOffline, finding.OneCopy}
 	symptomsOfDisks = []finding.Kind{finding.ProducersRefused, finding.CopiesWait, finding.DisksFilling}
 
-	// Every node also complains of what it cannot do without a majority.
+	// Without a majority, every node also reports the work that it can no longer do.
 	symptomsOfNoMajority = []finding.Kind{finding.ACLsUnconfirmed, finding.TransactionStuck, finding.QueueStuck, finding.TakingOver,
 		finding.ProducersSlowed, finding.LogGrowing, finding.OldRelease}
 )
@@ -23,14 +23,15 @@ func isSymptom(f finding.Finding) bool {
 	return slices.Contains(symptomsOfANode, f.Kind) || slices.Contains(symptomsOfAny, f.Kind)
 }
 
-// ofNode explains the symptoms of one node, and those of no particular node.
+// ofNode returns a rule that explains the symptoms of one node, and the symptoms that belong to no particular node.
 func ofNode(id int32) explains {
 	return func(f finding.Finding) bool {
 		return f.Node == id && slices.Contains(symptomsOfANode, f.Kind) || slices.Contains(symptomsOfAny, f.Kind)
 	}
 }
 
-// addClusterCause reports what makes the asked node's view of every other node worthless, or secondary.
+// addClusterCause reports a cause that makes the asked node's view of all other nodes unreliable: the node is not part of the
+// cluster, or the majority is lost.
 func (s *Cluster) addClusterCause() {
 	anyMajority := s.Counted().AnyMajority
 	all := func(f finding.Finding) bool {
@@ -50,7 +51,7 @@ func (s *Cluster) addClusterCause() {
 }
 
 func (s *Cluster) majorityCause(missing []int32) finding.Finding {
-	// A recovery beside nodes that still run would make a second cluster.
+	// Never advise a recovery while the missing nodes still run, because it would cause a split brain.
 	if running := s.nodesWhere(func(n *Node) bool { return n.absence().rejected() }); running != nil {
 		return finding.New(finding.NoMajority, "node %d has no majority, because its handshake with %s fails", s.NodeID, NodeList(running)).
 			WithNext("run lockstep status on the other machines: if they have a majority, the problem is on node %d", s.NodeID).
@@ -65,7 +66,8 @@ func (s *Cluster) majorityCause(missing []int32) finding.Finding {
 	return s.unlessFilesAreMissing(finding.New(finding.NoMajority, "the majority is lost: node %d is missing %s", s.NodeID, NodeList(missing)))
 }
 
-// addCauses reports what is wrong with disks, nodes and replicas. Its advice assumes one cluster.
+// addCauses reports what is wrong with disks, nodes and replicas. It reports nothing in a split brain, because its advice assumes a
+// single cluster.
 func (s *Cluster) addCauses() {
 	if s.has(finding.TwoClusters) {
 		return
@@ -79,7 +81,7 @@ func (s *Cluster) addCauses() {
 		s.addCause(finding.New(finding.NoCompleteReplica, "no running broker is known to have all of %s", s.Safety.Partitions[0].Name()), isSymptom)
 	}
 
-	// Beside a witness, addSafety says it.
+	// If the cluster has one broker and a witness, addSafety reports the single broker.
 	if len(s.Nodes) == 1 && !s.AskedIsOutside() {
 		s.addCause(finding.New(finding.SingleBroker, "the cluster has a single broker"), func(finding.Finding) bool { return false })
 	}
@@ -112,7 +114,7 @@ func (n *Node) diskHoldsUpCopy() bool {
 	return n.Disk != nil && n.Disk.CopiesWait && (n.copies() || n.Restore != nil)
 }
 
-// lacksLastReplica reports whether a partition is known to have no complete replica on a running broker.
+// hasNoCompleteReplica reports whether a partition is known to have no complete replica on a running broker.
 func (s *Cluster) lacksLastReplica() bool {
 	return s.whyUncounted() == "" && len(s.Safety.Partitions) > 0 && len(s.Safety.Partitions[0].Complete) == 0
 }

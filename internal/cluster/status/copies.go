@@ -14,7 +14,7 @@ func copyTimeLeft(a *monitor.Announcement) string {
 	return a.Recovery.Copy.TimeLeft()
 }
 
-// copyCause names the copies of a node's broker in a group as the cause of its lag; empty if there are none.
+// copyCause explains a broker's lag in a Raft group by the copies that it is receiving. It returns "" if there are none.
 func copyCause(a *monitor.Announcement, group uint32) string {
 	if !monitor.HasBroker(a) || !a.Groups[group].Copies() {
 		return ""
@@ -22,7 +22,7 @@ func copyCause(a *monitor.Announcement, group uint32) string {
 	return "it copies partitions from another broker (" + copyTimeLeft(a) + ")"
 }
 
-// addSpool reports on the records that wait in a node's data_dir for the end of a copy. a is nil if the node is silent.
+// addSpool reports on a node's spool, which holds new records in data_dir until a copy ends. a is nil if the node is unreachable.
 func (s *Cluster) addSpool(a *monitor.Announcement, announced map[int32]*monitor.Announcement) {
 	if a == nil {
 		return

@@ -7,10 +7,11 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// partsOfAnExchange are the causes that every exchange has for a while.
+// partsOfAnExchange are the causes that normally appear for a while when a node's broker is exchanged for an empty one.
 var partsOfAnExchange = []finding.Kind{finding.BrokerDown, finding.Copying, finding.CatchingUp}
 
-// drainedFinding advises lockstep undrain only for a node that is known to have no exchange, which that would cancel.
+// drainedFinding reports a drained node. Because lockstep undrain cancels a broker exchange, the finding advises it directly only if
+// the node is known to have no exchange.
 func drainedFinding(n *Node) finding.Finding {
 	if n.Exchange == monitor.ExchangeRunning {
 		return finding.New(finding.Exchanging, "node %d is drained, because its broker is being exchanged", n.ID).At(n.ID)
@@ -25,8 +26,8 @@ func drainedFinding(n *Node) finding.Finding {
 	return f.WithNext(finding.UndrainUnlessExchanged, n.ID)
 }
 
-// duringExchange gives a cause that is a part of an exchange the words and the step of that exchange. Otherwise status would
-// advise starting the old broker again.
+// duringExchange rewrites a cause that is an expected part of a broker exchange, so that it gives the next step of the exchange.
+// Otherwise status would advise starting the old broker again.
 func duringExchange(n *Node, f finding.Finding) finding.Finding {
 	exchange := finding.Describe(finding.Exchanging)
 	state, next := "it has not caught up", exchange.Next

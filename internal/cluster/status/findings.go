@@ -9,9 +9,10 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// One cause has many symptoms: a dead node also lacks replicas, and leaves Raft groups without a leader. Scripts get all of them.
-// People get the cause, and a symptom only if nothing explains it. So causes are added first, each with the rule that says what
-// follows from it, and every later finding is matched against those rules when it is added.
+// One cause has many symptoms. For example, a dead node also leaves replicas incomplete and Raft groups without a leader. The JSON
+// output has all findings. The text output shows the cause, and shows a symptom only if no cause explains it. For this reason causes
+// are added first, each with a rule that recognizes its symptoms, and every later finding is matched against those rules when it is
+// added.
 
 // explains reports whether a finding follows from a cause.
 type explains func(finding.Finding) bool
@@ -22,7 +23,7 @@ func (s *Cluster) addCause(f finding.Finding, follows explains) {
 	s.causes = append(s.causes, follows)
 }
 
-// addListedCause is addCause for a cause that Problems or Warnings lists too.
+// addListedCause is like addCause, but also adds the cause's message to Problems or Warnings.
 func (s *Cluster) addListedCause(f finding.Finding, follows explains) {
 	s.addMessage(s.forRole(f))
 	s.addCause(f, follows)
@@ -35,7 +36,8 @@ func (s *Cluster) add(f finding.Finding) {
 	s.addMessage(f)
 }
 
-// explained sets ExplainedBy, and raises the cause to the level of f: a mild cause must not hide a problem from status --wait.
+// explained sets f.ExplainedBy if an earlier finding explains f. It raises that cause to the level of f, so that a mild cause cannot
+// hide a problem from status --wait.
 func (s *Cluster) explained(f finding.Finding) finding.Finding {
 	f = s.forRole(f)
 	for i := 0; i < len(s.Findings) && f.ExplainedBy == ""; i++ {
@@ -83,7 +85,7 @@ func (s *Cluster) conclude() {
 	s.Healthy = len(s.Problems) == 0
 	for i := range s.causes {
 		if f := &s.Findings[i]; f.Level.HoldsMaintenance() && len(s.Problems) == len(s.Limits) {
-			f.Level = finding.Warning // a cause explains, and decides nothing
+			f.Level = finding.Warning // a cause alone never makes the cluster unhealthy
 		}
 	}
 
@@ -92,7 +94,8 @@ func (s *Cluster) conclude() {
 	slices.SortStableFunc(s.Findings, func(a, b finding.Finding) int { return a.Level.Compare(b.Level) })
 }
 
-// addAnnounced adds what the nodes say of themselves. Of several that say the same, the first speaks for all.
+// addAnnounced adds the findings that the nodes announce about themselves. If several nodes announce the same finding, it is shown
+// once, with the list of those nodes.
 func (s *Cluster) addAnnounced(announced map[int32]*monitor.Announcement) {
 	ids := slices.Sorted(maps.Keys(announced))
 	said := make(map[int32][]finding.Finding)
@@ -117,7 +120,7 @@ func (s *Cluster) addAnnounced(announced map[int32]*monitor.Announcement) {
 	}
 }
 
-// because appends a component's reason to a finding. A next step in the reason takes the place of the finding's.
+// because appends a component's reason to a finding. If the reason includes a next step, that step replaces the finding's own.
 func because(f finding.Finding, reason string) finding.Finding {
 	cause, next := advice.Split(reason)
 	f.What += ": " + cause
@@ -127,7 +130,8 @@ func because(f finding.Finding, reason string) finding.Finding {
 	return f
 }
 
-// withFindings returns s, or for the status of release 1.1.0 or earlier a copy with a finding for each message.
+// withFindings returns s. The status of release 1.1.0 or earlier has only messages, so in that case it returns a copy with a finding
+// for each message.
 func (s *Cluster) withFindings() *Cluster {
 	if s.Findings != nil {
 		return s
@@ -145,7 +149,7 @@ func (s *Cluster) withFindings() *Cluster {
 			read.addTwoClusters(f)
 		}
 	}
-	if !read.AskedIsOutside() { // a message says that
+	if !read.AskedIsOutside() { // otherwise one of the messages already reports the cause
 		read.addClusterCause()
 	}
 	for _, f := range all {
@@ -162,13 +166,13 @@ func (s *Cluster) withFindings() *Cluster {
 	return &read
 }
 
-// Shown returns the findings that people are shown, the worst first: none that another one explains.
+// Shown returns the findings for the text output, the worst first. It omits those that another finding explains.
 func (s *Cluster) Shown() []finding.Finding {
 	return slices.DeleteFunc(slices.Clone(s.withFindings().Findings), func(f finding.Finding) bool { return f.ExplainedBy != "" })
 }
 
-// FirstProblem says why the cluster is not healthy, "" if it is. ofNodesOnly leaves out what only concerns clients: that
-// endangers no record, and it may take a restart or another node to end it.
+// FirstProblem returns why the cluster is not healthy, or "" if it is. ofNodesOnly omits the problems that only concern clients.
+// Such a problem endangers no record, and fixing it may require a restart or another node.
 func (s *Cluster) FirstProblem(ofNodesOnly bool) string {
 	for _, f := range s.Shown() {
 		if f.Level.HoldsMaintenance() || f.Level == finding.Clients && !ofNodesOnly {

@@ -17,7 +17,7 @@ type FloatingAddress struct {
 	HeldBy  []int32    `json:"held_by"` // the running nodes that hold it now
 }
 
-// String says it in words.
+// String describes which nodes hold the address.
 func (a FloatingAddress) String() string {
 	if len(a.HeldBy) == 0 {
 		return fmt.Sprintf("%s of node %d is held by no node that is up", a.Address, a.Node)
@@ -25,7 +25,7 @@ func (a FloatingAddress) String() string {
 	return fmt.Sprintf("%s of node %d is held by %s", a.Address, a.Node, NodeList(a.HeldBy))
 }
 
-// floatingAddresses takes this node's announcement, which may be nil.
+// floatingAddresses lists the floating addresses with their holders. own is this node's announcement, and may be nil.
 func (r *Reporter) floatingAddresses(own *monitor.Announcement) (all []FloatingAddress) {
 	reports := r.monitor.FloatingReports()
 	if own != nil && own.Floating != nil {

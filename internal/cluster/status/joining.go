@@ -9,11 +9,12 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// joinWait is what a joining node waits for before it gets its votes.
+// joinWait is what a joining node waits for before it is promoted to a voter.
 type joinWait struct {
-	// partners are the other new nodes of a Raft group that has a single voter. The node gets its vote together with one of them.
+	// partners are the other new nodes of a Raft group that has a single voter. The node is promoted together with one of them,
+	// because a group with two voters would stop when either fails.
 	partners []int32
-	copied   bool  // it follows its groups, and its broker has everything
+	copied   bool  // the node follows its groups, and its broker has caught up
 	witness  int32 // the node's id if it is the witness, else 0
 }
 
@@ -65,7 +66,8 @@ func (w joinWait) reason() string {
 	return fmt.Sprintf("has copied everything, and waits for %s, so that both get their votes together", w.partner())
 }
 
-// giveUp says what to do if no partner comes. A witness beside a single broker would add a way to fail, and no replica.
+// fallbackAdvice returns what the operator can do if no partner joins. A witness should be removed, because with a single broker it
+// would add a point of failure but no replica.
 func (w joinWait) giveUp() string {
 	const forTwo = "for a cluster of two, which stops when either node is down, run lockstep members remove "
 	switch {
@@ -77,7 +79,7 @@ func (w joinWait) giveUp() string {
 	return forTwo + itoa(w.partners[0])
 }
 
-// problem is the node's problem in the list of members, empty unless it only waits for another node.
+// problem returns the node's problem for the list of members. It is empty unless the node only waits for a partner.
 func (w joinWait) problem() string {
 	if !w.onlyForPartner() {
 		return ""

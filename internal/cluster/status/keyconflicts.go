@@ -7,8 +7,8 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// addKeyConflicts adds one finding for each node that reports conflicts. Both sides of a conflict report it, and the side that
-// lacks a record speaks for both.
+// addKeyConflicts adds one finding for each node that reports conflicts. Both nodes in a conflict announce it, so only the report of
+// the node that is missing a record is used.
 func (s *Cluster) addKeyConflicts() {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
@@ -25,7 +25,7 @@ func (s *Cluster) addKeyConflicts() {
 	}
 }
 
-// reportsLack reports whether the peer in a conflict has announced that it lacks a record of that partition.
+// peerReportsMissingKey reports whether the peer in a conflict has announced that it is missing a record of that partition.
 func (s *Cluster) reportsLack(c repair.KeyConflict) bool {
 	return s.nodesWhere(func(n *Node) bool {
 		return n.ID == c.Node && n.Recovery != nil && n.Recovery.Scrub.LacksKeys(c.TP())

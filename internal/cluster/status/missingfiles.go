@@ -2,8 +2,8 @@ package status
 
 import "lockstep/internal/sys/finding"
 
-// unlessFilesAreMissing keeps an operator from a recovery while running nodes still have their deleted or moved files. Their disks
-// look lost for good, and a recovery would drop the records that only they have.
+// unlessFilesAreMissing advises against a recovery while running nodes still have their deleted or moved files open. The data of
+// those nodes looks permanently lost, but a recovery would drop the records that only they have.
 func (s *Cluster) unlessFilesAreMissing(noMajority finding.Finding) finding.Finding {
 	holding := s.nodesWhere(func(n *Node) bool { return n.problemKind().IsOfMissingFiles() })
 	if holding == nil {

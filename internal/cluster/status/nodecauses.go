@@ -22,7 +22,7 @@ const (
 // LostBrokerDisk is the runbook for a broker that has lost its files.
 const LostBrokerDisk = lostMachine + "#if-only-the-brokers-disk-is-lost"
 
-// addNodeCause reports the first thing that is wrong with a node, if any. The rest usually follows from it.
+// addNodeCause reports the first thing that is wrong with a node, if any. The node's other findings usually follow from it.
 func (s *Cluster) addNodeCause(n *Node) {
 	f := s.nodeCause(n)
 	if f.Kind == "" {
@@ -38,7 +38,7 @@ func (s *Cluster) addNodeCause(n *Node) {
 	})
 }
 
-// nodeCause returns the zero value if nothing is wrong with the node, or another cause says what is.
+// nodeCause returns the zero value if nothing is wrong with the node, or if another cause already explains the problem.
 func (s *Cluster) nodeCause(n *Node) (none finding.Finding) {
 	switch {
 	case s.isHidden(n), n.ID == s.NodeID && n.isOutside(): // see addClusterCause
@@ -81,7 +81,8 @@ func (n *Node) problemCause() finding.Finding {
 	}
 }
 
-// awaitedCause also says why a node that runs under the id is not let in. A wrong data_dir is what the replacement has cured.
+// awaitedCause reports a node that has not joined yet. If a process runs under that id, it adds why the process is not admitted. It
+// omits a wrong data_dir, which is the problem that the replacement solves.
 func (n *Node) awaitedCause() finding.Finding {
 	f := finding.New(finding.NodeAwaited, "node %d was added or replaced, and the new node has not joined", n.ID)
 	if n.problemKind() == finding.NotVoting {
@@ -121,7 +122,8 @@ func (s *Cluster) absenceCause(n *Node) finding.Finding {
 	return s.ifLost(n, say(finding.NodeDown, n.Raft+" does not respond, so its machine is off, hangs or is cut off"))
 }
 
-// ifLost offers a replacement only if the running brokers are known to have all its records.
+// withReplacementAdvice extends a finding's next step for the case that the node is lost. It suggests a replacement only if the
+// running brokers are known to have all of the node's records.
 func (s *Cluster) ifLost(n *Node, f finding.Finding) finding.Finding {
 	if s.whyUncounted() != "" || s.lacksLastReplica() || s.hidesTopics() || n.hasStrayRecords() {
 		return f.WithNext("%s; keep its disks, which may have the only copy", f.Next)
@@ -140,7 +142,7 @@ func brokerCause(n *Node) finding.Finding {
 	}
 }
 
-// lagCause explains a running broker that lacks records.
+// lagCause explains why a running broker is behind.
 func (s *Cluster) lagCause(n *Node) (none finding.Finding) {
 	counted := s.Counted()
 	lacks := func(p safety.UnderReplicated) bool { return slices.Contains(p.Incomplete, n.ID) }
@@ -152,7 +154,7 @@ func (s *Cluster) lagCause(n *Node) (none finding.Finding) {
 	case n.copies():
 		return finding.New(finding.Copying, "the broker of node %d is being filled: %s", n.ID, whyCopied(n.Recovery.Paths))
 	case s.lagsForItsDisk(n.ID):
-		return none // see addSickness
+		return none // see addDegraded
 	case slices.ContainsFunc(s.replicasOf(n), func(m *Replica) bool { return m.Slow && m.CatchUpSeconds == 0 }):
 		return finding.New(finding.BrokerSlow, "the broker of node %d is slow, and does not keep up", n.ID)
 	case slices.ContainsFunc(counted.Partitions, lacks) && !s.has(finding.KeyConflict):
@@ -176,7 +178,8 @@ func (s *Cluster) addStuck(n *Node) {
 
 func (n *Node) copies() bool { return n.Recovery != nil && n.Recovery.Copy != nil }
 
-// whyCopied names a reason only if the node has had no other since its start, because the counters do not say which came last.
+// whyCopied explains why a broker is being filled. It gives a specific reason only if the node has had no other reason since its
+// start, because the counters do not show which came last.
 func whyCopied(paths map[apply.Path]uint64) string {
 	others := paths[apply.PathCopy] + paths[apply.PathAdopt] + paths[apply.PathQuarantine]
 	if paths[apply.PathWiped] > 0 && others == 0 {

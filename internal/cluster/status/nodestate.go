@@ -14,10 +14,10 @@ const (
 	NodeUp       NodeState = "up"       // its last announcement has not expired
 	NodeStopping NodeState = "stopping" // it has announced that it stops
 	NodeSuspect  NodeState = "suspect"  // its last announcement has expired: it may be slow or cut off
-	NodeDown     NodeState = "down"     // its process is gone, or it has been silent for downAfter
+	NodeDown     NodeState = "down"     // its process is gone, or it has been unreachable for downAfter
 )
 
-// downAfter is how long a node must be silent to count as down without other evidence.
+// downAfter is how long a node must be unreachable to count as down without other evidence.
 const downAfter = 10 * time.Second
 
 // nodeState derives the state. heard is the time of the last announcement, or zero; gone is when the node's process was last

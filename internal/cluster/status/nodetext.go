@@ -41,14 +41,14 @@ func (n *Node) StateText() string {
 	return text
 }
 
-// isOutside reports whether a node runs, and takes no part in the cluster. The catalog is no evidence: a node that restarts
-// without a majority may have read none of it.
+// isOutside reports whether a node is running, but does not take part in the cluster. It does not consult the catalog, because a
+// node that restarts without a majority may not have read any of it.
 func (n *Node) isOutside() bool {
 	kind := n.problemKind()
 	return kind != "" && kind != finding.NodeJoining && kind != finding.NodeUnavailable && kind != finding.StandsStill
 }
 
-// absence also works for the status of an older node.
+// absence returns n.Absence. The status of an older node has no such field, so the value is then derived from n.Silent.
 func (n *Node) absence() *Absence {
 	if n.Absence != nil {
 		return n.Absence
@@ -62,7 +62,7 @@ func (n *Node) DiskFree() string {
 		return ""
 	}
 
-	// The figure may be the last that the broker gave, of a disk that is gone.
+	// While the broker is down, the figure is the last one that it reported, and that disk may be gone.
 	ofBroker := !n.Disk.BrokerUnknown && !n.Disk.InDataDir
 	if n.Broker.State == "down" && ofBroker && !n.diskIsFull() {
 		return ""

@@ -11,20 +11,20 @@ import (
 	"lockstep/internal/cluster/safety"
 )
 
-// A rolling restart stops the next node once the previous one is ready. Ready must mean that it can stand in for the next
-// node; otherwise the cluster is left with one voter, or with one complete broker.
+// A rolling restart stops the next node as soon as the previous one is ready. A ready node must therefore be a voter with complete
+// replicas. Otherwise the cluster would be left with one voter, or with one complete broker.
 
 // NotReadyReasons explains why a node is not ready. Each field is nil, or the first reason of its kind.
 type NotReadyReasons struct {
-	Votes    error // it is no voter of a group that it should hold
+	Votes    error // it is not a voter in a Raft group that it should hold
 	Peers    error // a node that is up does not reach it
 	Replicas error // a replica on its broker is not complete
 	Lag      error // its log or its broker is behind
 	Restart  error // it might not come back after a restart
 }
 
-// NotReadyReasons checks only this node. If a peer's fault made it unready, one failure would take every pod out of service. Any
-// goroutine.
+// NotReadyReasons checks only this node. If a peer's failure made this node unready, one failure would take every pod out of
+// service. Any goroutine.
 func (r *Reporter) NotReadyReasons() (s NotReadyReasons) {
 	announced := r.monitor.Announcements()
 	own := announced[r.self]

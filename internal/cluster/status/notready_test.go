@@ -73,7 +73,7 @@ func TestLaggingNodeCannotStandIn(t *testing.T) {
 				return err == nil
 			})
 		}
-		awaitReason(r, m, "entries behind in Raft group")
+		awaitReason(r, m, "its broker is ")
 		m.Applier.Edit(func() { m.Applier.Stuck = nil })
 		awaitReason(r, m, "")
 	})

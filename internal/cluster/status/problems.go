@@ -13,7 +13,7 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// addProblems reports a node that cannot do its part. A cause says why.
+// addProblems reports a node that is unavailable. This is a symptom, which addNodeCause explains.
 func (s *Cluster) addProblems(n *Node) {
 	unavailable := func(format string, args ...any) {
 		s.add(finding.New(finding.NodeUnavailable, format, args...).At(n.ID))
@@ -43,8 +43,8 @@ func (s *Cluster) addFormerTopics(a *monitor.Announcement) {
 		return
 	}
 
-	// A node with a lost or wrong data_dir begins a new cluster beside its topics. One that its cluster refuses takes the topics of
-	// that cluster for those of an earlier one.
+	// A node with a lost or wrong data_dir starts a new cluster, although its broker has topics. If the real cluster rejects the
+	// node, the node mistakes that cluster's topics for those of an earlier one, so they are not reported.
 	if len(a.FormerTopics) > 0 && a.Reason().Kind != finding.WrongDataDir {
 		s.add(finding.New(finding.EarlierCluster, "the broker of node %d holds %d topics that an earlier lockstep cluster wrote and this one does not know (%s)",
 			a.Node, len(a.FormerTopics), a.FormerTopics[0]).At(a.Node))
@@ -87,7 +87,7 @@ func (r *Replica) lagProblem(group uint32) string {
 	return ""
 }
 
-// addFullLog reports a node with a full Raft log, and says whether producers wait for it. a is nil if the node is silent.
+// addFullLog reports a node with a full Raft log, and says whether producers wait for it. a is nil if the node is unreachable.
 func (s *Cluster) addFullLog(a *monitor.Announcement, announced map[int32]*monitor.Announcement) {
 	if a == nil {
 		return
@@ -145,8 +145,8 @@ func (s *Cluster) addLevelProblem(n *raftnode.Node, announced map[int32]*monitor
 	s.add(f)
 }
 
-// addBrokenLinks reports pairs of running nodes in which one gets no announcements from the other. Members send none to a
-// node that takes no part, so that is no fault of the network.
+// addBrokenLinks reports pairs of running nodes in which one receives no announcements from the other. It skips nodes that do not
+// take part in the cluster, because members deliberately send them none.
 func (s *Cluster) addBrokenLinks(announced map[int32]*monitor.Announcement) {
 	ids := slices.Sorted(maps.Keys(announced))
 	for _, id := range ids {

@@ -12,7 +12,8 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// quarantineCause explains a node's quarantined or rebuilt replicas by one topic, and prefers one that waits for an operator.
+// quarantineCause explains a node's quarantined replicas and rebuilds, with one topic as the example. It prefers a topic that waits
+// for an operator.
 func (s *Cluster) quarantineCause(n *Node) finding.Finding {
 	quarantined := s.quarantinedOn(n)
 	if len(n.Rebuilds) == 0 {
@@ -21,7 +22,7 @@ func (s *Cluster) quarantineCause(n *Node) finding.Finding {
 
 	r := n.Rebuilds[max(0, slices.IndexFunc(n.Rebuilds, needsOperator))]
 	f := finding.New(finding.BadReplica, "the broker of node %d had a bad replica of topic %s", n.ID, r.Topic)
-	isOlderTopic := false // the broker had it before, so no application has to be pointed elsewhere
+	isOlderTopic := false // if the topic predates the node, no application is writing directly to the broker
 	if i := slices.IndexFunc(quarantined, func(p apply.PartitionStatus) bool { return p.TopicID == r.TopicID }); i >= 0 {
 		f = describeQuarantine(n.ID, quarantined[i], len(quarantined) > 1)
 		isOlderTopic = repair.StepOf(quarantined[i].Reason) != ""
@@ -29,7 +30,7 @@ func (s *Cluster) quarantineCause(n *Node) finding.Finding {
 
 	_, next := advice.Split(r.Reason)
 	if next == f.Next {
-		return f // the rebuild waits for the reason of the quarantine, which is said already
+		return f // the rebuild is blocked by the cause of the quarantine, which f already describes
 	}
 
 	f.What += "; rebuild of " + r.Topic + ": " + rebuildText(r)

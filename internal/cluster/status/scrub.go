@@ -5,7 +5,7 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// addScrub warns of a node whose scrub does not get through its logs.
+// addScrub warns if a node's scrub is too slow to read all of its broker's logs.
 func (s *Cluster) addScrub(id int32, r *monitor.RecoveryReport) {
 	if r == nil || !r.Scrub.Overdue {
 		return

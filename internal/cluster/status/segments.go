@@ -8,10 +8,11 @@ import (
 	"lockstep/internal/sys/progress"
 )
 
-// worthSaying is how many seconds segment files must save before status suggests them to an owner who has not allowed them.
+// minSegmentSavings is how many seconds segment files must save before status suggests enabling recovery.write_segments.
 const worthSaying = 300
 
-// addSegments says why a node copies by Produce, and what that costs. Such a copy is as safe, so it is only a warning.
+// addSegments reports why a node copies with Produce requests, and how much longer that takes. Such a copy is as safe as one with
+// segment files, so the finding is only a warning.
 func (s *Cluster) addSegments(n *Node) {
 	r := n.Segments
 	if r == nil || r.Expected() {

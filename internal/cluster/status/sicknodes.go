@@ -7,7 +7,7 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// addSickness reports a node that works, but not well.
+// addDegraded reports a degraded node: its disk is slow or stalls, or it keeps losing leadership.
 func (s *Cluster) addSickness(n *Node) {
 	lag := func(f finding.Finding) bool {
 		return f.Node == n.ID && (f.Kind == finding.Lagging || f.Kind == finding.ReplicaIncomplete) && s.lagsForItsDisk(n.ID)
@@ -24,8 +24,8 @@ func (s *Cluster) addSickness(n *Node) {
 	}
 }
 
-// lagsForItsDisk reports whether the disk of data_dir explains what a node's broker lacks. Behind a slow disk the entries reach
-// the broker late, but then it has them at once.
+// lagsForItsDisk reports whether the disk of data_dir explains the lag of a node's broker. With a slow disk, entries reach the
+// broker late, but the broker then stores them without delay.
 func (s *Cluster) lagsForItsDisk(id int32) bool {
 	n := s.node(id)
 	if n.Sync == nil {

@@ -8,11 +8,11 @@ import (
 	"lockstep/internal/sys/progress"
 )
 
-// silentAfter is the age at which two announcements in a row are missing. Health waits until the last one expires, so that it
-// does not flap under load. The summary does not.
+// staleReportAfter is the age of a node's last announcement at which two in a row have been missed. The summary treats the report as
+// stale from then on. The health check waits until the announcement expires, so that it does not flap under load.
 const silentAfter = 600 * time.Millisecond
 
-// SilentPeers returns the nodes that are still counted, from a report that may no longer be true.
+// StalePeers returns the nodes that still count as up, but only because of a report that may no longer be true.
 func (s *Cluster) SilentPeers() []int32 { return s.nodesWhere(s.isSilent) }
 
 func (s *Cluster) isSilent(n *Node) bool {
@@ -20,13 +20,14 @@ func (s *Cluster) isSilent(n *Node) bool {
 		return false
 	}
 
-	// A node can return with an empty data_dir before its former report has expired. Only that report has it in a Raft group.
+	// A node can return with an empty data_dir before its previous report has expired. Only that stale report puts it in a Raft
+	// group.
 	inGroup := func(m *Replica) bool { return m.Role == "leader" || m.Role == "follower" }
 	superseded := n.MustBeReplaced() && slices.ContainsFunc(s.replicasOf(n), inGroup) && s.Safety != nil && s.Safety.UnderReplicated == 0
 	return superseded || n.Silent > silentAfter
 }
 
-// unlessSilent withdraws good news that rests on old reports. Bad news stands.
+// unlessStale turns a good verdict into unknown if it depends on stale reports. A bad verdict is kept.
 func (s *Cluster) unlessSilent(a Answer) Answer {
 	silent := s.SilentPeers()
 	if silent == nil || a.Level == LevelBad || a.Verdict == atRisk || a.Verdict == unknown {
@@ -38,12 +39,13 @@ func (s *Cluster) unlessSilent(a Answer) Answer {
 // MustBeReplaced reports whether a node runs with a data_dir that the cluster does not accept.
 func (n *Node) MustBeReplaced() bool { return n.problemKind() == finding.WrongDataDir }
 
-// isHidden reports whether the asked node cannot tell if n runs. Members send no announcements to an outsider.
+// isHidden reports whether the asked node cannot tell if n is running, because members send no announcements to a node that does not
+// take part in the cluster.
 func (s *Cluster) isHidden(n *Node) bool {
 	return !n.Alive && s.AskedIsOutside() && n.absence().Fault == ""
 }
 
-// StateOf is n.StateText, unless the asked node has no current knowledge of n.
+// StateOf returns n.StateText, unless the asked node has no current information about n.
 func (s *Cluster) StateOf(n *Node) string {
 	switch {
 	case n.isOutside():

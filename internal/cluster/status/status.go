@@ -86,7 +86,7 @@ type Cluster struct {
 	// LeaderChanges are the last 32 leader changes that the asked node has seen since it started, newest first.
 	LeaderChanges []raftnode.LeaderChange `json:"leader_changes,omitempty"`
 
-	causes []explains // until conclude: the rule of each cause, which are the first of Findings
+	causes []explains // causes[i] is the rule of Findings[i]; conclude clears it
 }
 
 // Node is one member.
@@ -134,7 +134,7 @@ type Node struct {
 	// Rebuilds are the topics that the node is copying again from its peers, or has to. The list is capped.
 	Rebuilds []monitor.RebuildStatus `json:"rebuilds,omitempty"`
 
-	joinWait joinWait // zero unless it is joining
+	joinWait joinWait // zero unless the node is joining
 }
 
 // Broker is a member's broker.
@@ -143,7 +143,7 @@ type Broker struct {
 	Kind  string       `json:"kind,omitempty"`  // the broker's implementation
 	Error string       `json:"error,omitempty"` // why the broker is down
 	Fault finding.Kind `json:"fault,omitempty"` // the finding kind of the error
-	// LacksAuthorizer is true if the broker has no authorizer, although the cluster requires one or another broker has one.
+	// MissingAuthorizer is true if the broker has no authorizer, although the cluster requires one or another broker has one.
 	LacksAuthorizer bool `json:"lacks_authorizer,omitempty"`
 	// Profile is what the node found when it tested its broker. It is absent until the broker has been up once.
 	Profile *broker.Profile `json:"profile,omitempty"`
@@ -253,7 +253,7 @@ func (r *Reporter) describe(published *monitor.Published, announced map[int32]*m
 	return out
 }
 
-// addNodeFindings adds what is wrong with each member alone.
+// addNodeFindings adds the findings that concern a single member.
 func (r *Reporter) addNodeFindings(out *Cluster, announced map[int32]*monitor.Announcement) {
 	for i := range out.Nodes {
 		n := &out.Nodes[i]
@@ -272,7 +272,7 @@ func (r *Reporter) addNodeFindings(out *Cluster, announced map[int32]*monitor.An
 	}
 }
 
-// addClusterFindings adds what concerns several members, or the Raft groups.
+// addClusterFindings adds the findings that concern several members or the Raft groups.
 func (r *Reporter) addClusterFindings(out *Cluster, published *monitor.Published, announced map[int32]*monitor.Announcement) {
 	out.addSharedBrokers(announced)
 	out.addBrokenLinks(announced)
@@ -301,7 +301,7 @@ func (r *Reporter) addClusterFindings(out *Cluster, published *monitor.Published
 func (r *Reporter) rejectedPeers(announced map[int32]*monitor.Announcement) map[int32]finding.Reason {
 	out := make(map[int32]finding.Reason)
 	add := func(id int32, why finding.Reason) {
-		if why.Kind == finding.TwoClusters || out[id].Kind != finding.TwoClusters { // a node that does not know yet advises a replacement
+		if why.Kind == finding.TwoClusters || out[id].Kind != finding.TwoClusters { // a node unaware of the split brain advises a replacement
 			out[id] = why
 		}
 	}

@@ -24,7 +24,7 @@ const (
 	notServed = "NOT SERVED"
 )
 
-// Answer is a verdict of a word or two, and what it rests on.
+// Answer is a verdict of one or two words, with the facts behind it.
 type Answer struct {
 	Level   Level
 	Verdict string
@@ -36,14 +36,15 @@ func (a Answer) String() string { return a.Verdict + ": " + a.Detail }
 // Summary answers an operator's first questions: are the records safe, are clients served, what is wrong, and what to do next.
 //
 // Scripts search the output of lockstep status for the words of its headline and tables, such as healthy, alive, unreachable and
-// leader. So the summary's own texts do without them.
+// leader. The summary's own texts must therefore avoid these words.
 type Summary struct {
 	Records  Answer
 	Clients  Answer
 	Findings []finding.Finding // as of Cluster.Shown
 }
 
-// Summary reads only what the JSON has, so the command line and the page agree. It also reads the status of an older node.
+// Summary uses only fields that are in the JSON, so that the command line and the status page agree. It also works on the status of
+// an older node.
 func (s *Cluster) Summary() Summary {
 	s = s.withFindings()
 	if s.has(finding.TwoClusters) {
@@ -114,7 +115,7 @@ func (s *Cluster) replicatedRecords() Answer {
 	return safe
 }
 
-// whyUncounted says why the count of replicas cannot be trusted, "" if it can.
+// whyUncounted returns why the count of replicas cannot be trusted, or "" if it can.
 func (s *Cluster) whyUncounted() string {
 	asked := "node " + itoa(s.NodeID)
 	switch {
@@ -124,7 +125,7 @@ func (s *Cluster) whyUncounted() string {
 		return "the newest records may be only on the nodes that are missing, so keep their disks"
 	case s.Safety == nil:
 		return asked + " runs an older release, which does not count replicas"
-	case s.catalogIsStale() && (s.Safety.Total == 0 || s.Safety.Fewest > 0): // a newer catalog would bring no replica back
+	case s.catalogIsStale() && (s.Safety.Total == 0 || s.Safety.Fewest > 0): // a lost replica is lost in any catalog
 		return asked + " may not know all topics yet"
 	}
 	return ""
@@ -211,12 +212,13 @@ func (s *Cluster) hidesTopics() bool {
 	return s.Unadopted > 0 || s.has(finding.EarlierCluster, finding.TakingOver)
 }
 
-// catalogIsStale is false in a healthy cluster, where the asked node is at most a moment behind.
+// catalogIsStale reports whether the asked node's catalog may be out of date. It is false in a healthy cluster, where the node is at
+// most a moment behind.
 func (s *Cluster) catalogIsStale() bool { return !s.Healthy && s.Safety != nil && !s.Safety.Current }
 
 func (s *Cluster) hasCoordinator() bool { return len(s.Groups) > 0 && s.Groups[0].Leader > 0 }
 
-// AskedIsOutside reports whether the asked node takes no part in the cluster, and so knows little of it.
+// AskedIsOutside reports whether the asked node does not take part in the cluster, and therefore knows little about it.
 func (s *Cluster) AskedIsOutside() bool { return s.node(s.NodeID).isOutside() }
 
 // hasStrayRecords reports whether a node has records that the cluster does not.
@@ -224,7 +226,7 @@ func (n *Node) hasStrayRecords() bool {
 	return n.absence().StrayRecords > 0 || n.Recovery != nil && n.Recovery.Saved+n.Recovery.Unsaved > 0
 }
 
-// mayAffectClients is true of the problems whose effect the summary cannot count.
+// mayAffectClients reports whether a finding is a problem that may affect clients in ways that the summary cannot measure.
 func mayAffectClients(f finding.Finding) bool {
 	switch f.Kind {
 	case finding.CertificateExpired, finding.ACLsUnconfirmed, finding.AccessRefused, finding.AccessDiffers, finding.AuthorizerMissing,

@@ -52,8 +52,8 @@ func (s *Cluster) addSafety(c safety.Cluster, last map[int32]*monitor.Announceme
 	}
 }
 
-// Counted returns s.Safety. An older node sends none, so its replicas are counted from the rest of its status. That does not
-// list the partitions, so none is reported as under-replicated.
+// Counted returns s.Safety. An older node does not send that field, so the replicas are then counted from the rest of its status.
+// Such a status does not list the partitions, so none is reported as under-replicated.
 func (s *Cluster) Counted() *safety.Report {
 	if s.Safety != nil {
 		return s.Safety
@@ -73,7 +73,7 @@ func (s *Cluster) Counted() *safety.Report {
 	return safety.Count(c)
 }
 
-// announcementOf restores those parts of a node's announcement that safety.Count reads.
+// announcementOf reconstructs the parts of a node's announcement that safety.Count reads.
 func (s *Cluster) announcementOf(n *Node) *monitor.Announcement {
 	a := &monitor.Announcement{Node: n.ID, Stopping: n.State == NodeStopping, Broker: monitor.BrokerReport{Up: n.Broker.State == "up", Witness: n.Witness}}
 	if n.Membership != string(fsm.NodeJoining) { // joining is always listed as a problem

@@ -9,8 +9,8 @@ import (
 
 func (n *Node) inOtherCluster() bool { return n.problemKind() == finding.TwoClusters }
 
-// addOtherCluster reports the members of another cluster, also those that this one does not list, as a lone founder does not list
-// its peers.
+// addOtherCluster reports a split brain, with the members of the other cluster. It includes nodes that this cluster does not list,
+// because a node that bootstrapped a cluster alone does not list its peers.
 func (s *Cluster) addOtherCluster(rejected map[int32]finding.Reason) {
 	reasons := maps.Clone(rejected)
 	for i := range s.Nodes {
@@ -23,12 +23,13 @@ func (s *Cluster) addOtherCluster(rejected map[int32]finding.Reason) {
 	}
 }
 
-// addTwoClusters hides every other problem, because its advice assumes one cluster, and may cost the records of the other.
+// addTwoClusters adds a split brain as the cause of every other problem, which hides them. Their advice assumes a single cluster,
+// and following it could lose the other cluster's records.
 func (s *Cluster) addTwoClusters(f finding.Finding) {
 	s.addListedCause(f, func(later finding.Finding) bool { return later.Level != finding.Warning })
 }
 
-// twoClustersSummary takes the place of the answers, which assume one cluster.
+// twoClustersSummary is the summary in a split brain. The usual answers assume a single cluster.
 func (s *Cluster) twoClustersSummary() Summary {
 	here := "node " + itoa(s.NodeID) + " reaches no majority of its own cluster"
 	if s.Counted().AnyMajority {

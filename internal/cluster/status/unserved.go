@@ -11,7 +11,7 @@ import (
 	"lockstep/proxy"
 )
 
-// addUnserved counts the topics and partitions that clients cannot use, or not in full.
+// addUnserved counts the partitions that are offline or below min.insync.replicas.
 func (r *Reporter) addUnserved(s *Cluster, published *monitor.Published) {
 	s.UnderMinInSync = r.underMinInSync(published.View)
 

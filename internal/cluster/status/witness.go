@@ -35,7 +35,7 @@ func (r *Reporter) addRole(n *Node, reg *fsm.CatalogNode) {
 	}
 }
 
-// witnessLeads explains why clients are told no leader, if the witness is the reason.
+// witnessLeads explains why clients see no leader, if the reason is that the witness leads the group.
 func (g *Group) witnessLeads() string {
 	if slices.ContainsFunc(g.Members, func(m Replica) bool { return m.Witness && m.Role == "leader" }) {
 		return " that serves clients: the witness leads it until a node with a broker has the whole log"
@@ -43,7 +43,8 @@ func (g *Group) witnessLeads() string {
 	return ""
 }
 
-// addLogWait takes the place of addFullLog: with a witness all logs are full for the same broker.
+// addLogWait replaces addFullLog in a cluster with a witness. In such a cluster all Raft logs wait for the slowest broker, so one
+// finding covers them.
 func (s *Cluster) addLogWait(announced map[int32]*monitor.Announcement) {
 	w := tightestWait(announced)
 	if w == nil {
@@ -107,13 +108,15 @@ func tightestWait(announced map[int32]*monitor.Announcement) *LogWait {
 	}))
 }
 
-// spools reports whether a node's checkpoint passes its copies, so that their lag does not fill the log.
+// spools reports whether a node spools the new records of the partitions that it copies. Its checkpoint then advances during the
+// copies, so they do not fill the Raft log.
 func spools(rep *monitor.GroupReport) bool {
 	return rep.Copies() && rep.Log.Spool != nil && rep.Log.Spool.Error == ""
 }
 
-// keepsUp compares lag in time, not in entries: the two announcements were sent at different times. The commit index counts too,
-// because the other node may have started from a snapshot at a barrier, which moves no applied index.
+// keepsUp reports whether a node keeps up with another. It compares the lag in time, not in entries, because the two announcements
+// were sent at different times. The commit index counts too: the other node may have started from a snapshot at a barrier entry,
+// which does not advance the applied index.
 func keepsUp(rep, other *monitor.GroupReport) bool {
 	return rep.LagSeconds < monitor.SlowAfter.Seconds() && max(rep.AppliedIndex, rep.CommitIndex) >= other.Pace.AppliedBefore
 }

@@ -35,7 +35,7 @@ type Catalog interface {
 	Replace(ctx context.Context, d fsm.Defaults) error
 }
 
-// KeepIn sets Config.Catalog, if the catalog is created after New. Call it before Open.
+// SetCatalog sets Config.Catalog, if the catalog is created after New. Call it before Open.
 func (d *Defaults) KeepIn(c Catalog) { d.cfg.Catalog = c }
 
 // readCatalog reads the local copy of the catalog's defaults, and publishes a new state if they changed.
@@ -154,8 +154,8 @@ func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bo
 	return true
 }
 
-// knownHere leaves out the settings of dead letters if the broker is older than they are. It would accept them and never show
-// them, and so be given them again and again.
+// supportedByBroker omits the dead-letter settings if the local broker is too old to know them. Such a broker accepts them but never
+// reports them, so the node would keep setting them.
 func (d *Defaults) knownHere(set map[string]string) map[string]string {
 	set = maps.Clone(set)
 	for _, name := range []string{groupconfig.DeadLetterPrefix, groupconfig.DeadLetterAutoCreate} {

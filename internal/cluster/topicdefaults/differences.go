@@ -31,7 +31,7 @@ func (s *State) Differences() []Difference {
 		for id, settings := range s.Nodes {
 			value, ok := settings[name]
 			if !ok {
-				continue // a broker of another version may lack it
+				continue // a broker of another version may not have this setting
 			}
 			d.Nodes[id] = value
 			same = same && value == d.Counts

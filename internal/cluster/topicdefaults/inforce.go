@@ -10,7 +10,7 @@ import (
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
-// guarded are the topic configs for which a wrong default can lose records.
+// safetyCritical are the topic configs for which a wrong default can lose records.
 var guarded = []string{kafkaconfig.CleanupPolicy, kafkaconfig.DeleteRetentionMs, kafkaconfig.MaxCompactionLagMs, kafkaconfig.MinCompactionLagMs,
 	kafkaconfig.MinInSyncReplicas, kafkaconfig.RetentionBytes, kafkaconfig.RetentionMs}
 
@@ -41,7 +41,7 @@ type knowledge struct {
 	reports map[int32]*report
 }
 
-// knowledge returns what is known of the members. d.mu is held.
+// knowledge collects the known settings of the members. d.mu is held.
 func (d *Defaults) knowledge(members, brokers []int32) knowledge {
 	k := knowledge{brokers: brokers, nodes: make(map[int32]map[string]string), reports: maps.Clone(d.reports)}
 	if d.kept != nil {
@@ -69,7 +69,7 @@ func (k knowledge) settingsOf(node int32) map[string]string {
 	return out
 }
 
-// reported merges the brokers' settings. For guarded configs the result retains at least as much as the cluster-wide value.
+// reported merges the brokers' settings. For safetyCritical configs the result retains at least as much as the cluster-wide value.
 func (k knowledge) reported() map[string]string {
 	all := make(map[int32]map[string]string)
 	for id := range k.nodes {

@@ -345,7 +345,7 @@ func (d *Defaults) ownMessage() message {
 	return m
 }
 
-// noteSecondHand stores a node's settings as another node reports them, if none are known.
+// noteRelayed stores a node's settings as another node reports them, if none are known.
 func (d *Defaults) noteSecondHand(node int32, settings map[string]string) {
 	d.mu.Lock()
 	_, known := d.nodes[node]

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Next stands between a cause and its next step, which ends the message. A reason reaches lockstep status as text: it is
-// wrapped in other errors, stored in data_dir, and relayed by nodes of older releases. Only a mark in the text survives all that.
+// Next separates a cause from its next step, which ends the message. The separator is part of the text, because only the text
+// reaches lockstep status: an error is wrapped in other errors, stored in data_dir, and relayed by nodes of older releases.
 const Next = "; next: "
 
 // Split returns the cause and the next step of a message. next is empty if the message has none.
@@ -19,21 +19,22 @@ func Split(message string) (cause, next string) {
 	return cause, next
 }
 
-// Defuse returns text from outside, such as a broker's message that quotes a client, so that Split finds no step in it.
+// Defuse escapes untrusted text, such as a broker's message that quotes a client, so that Split finds no next step in it.
 func Defuse(text string) string { return strings.ReplaceAll(text, Next, ", next: ") }
 
-// Replace is for a member whose data_dir is unusable. The cluster rejects the replacement unless other brokers have all its
-// records.
+// Replace is the advice for a member whose data_dir is unusable. The cluster rejects the replacement unless other brokers have all
+// of the member's records.
 const Replace = "keep the broker's data, which may be the only copy; stop this node, and run `lockstep members replace` with its id at another node, as in docs/operating/lost-machine.md. " +
 	"If there is no other node, or the command refuses, see docs/operating/broker-backup.md#if-no-other-broker-has-everything"
 
-// ReplaceWitness is for a witness that needs a new data_dir. The Raft log in the old one may have entries that a broker lacks.
+// ReplaceWitness is the advice for a witness that needs a new data_dir. The Raft log in the old data_dir may have entries that a
+// broker has not stored yet.
 func ReplaceWitness(id int32) string {
 	return fmt.Sprintf("stop the witness, run lockstep members replace %d on another machine, "+
 		"and once that is accepted, start the witness with an empty data_dir and raft.join: true", id)
 }
 
-// Rejoin is for a node that is no longer a member. command is the subcommand that readmits it.
+// Rejoin is the advice for a node that is no longer a member. command is the subcommand that readmits it.
 func Rejoin(command string) string {
 	return fmt.Sprintf("its broker may have the only copy of some records, so move its data_dir and its broker's data aside, "+
 		"run `lockstep members %s`, and start it with raft.join: true", command)

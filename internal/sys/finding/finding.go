@@ -12,10 +12,10 @@ import (
 type Level string
 
 const (
-	// Problem is a fault of a node or a replica. The cluster is not healthy, and no other node should stop.
+	// Problem means that a node or a replica has failed. The cluster is not healthy, and no other node should be stopped.
 	Problem Level = "problem"
-	// Clients means that some clients are refused or wait. The cluster is not healthy, but a node may stop. A client can cause
-	// such a finding, and it may take a restart to end it.
+	// Clients means that some clients are refused or have to wait. The cluster is not healthy, but a node may be stopped, because a
+	// client can cause such a finding, and fixing it may require a restart.
 	Clients Level = "clients"
 	// Warning does not affect health.
 	Warning Level = "warning"
@@ -35,14 +35,14 @@ func (l Level) rank() int {
 	}
 }
 
-// HoldsMaintenance reports whether no further node should stop.
+// BlocksMaintenance reports whether a finding of this level means that no further node should be stopped.
 func (l Level) HoldsMaintenance() bool { return l.rank() == 0 }
 
 // Finding is one thing that needs attention.
 //
-// It rests on one node's view. So Next never gives up data, lowers protection or cancels planned work while there is another way:
-// it leaves such steps to Page, which checks first. Names that clients have chosen go into What. Next may have only a topic's name,
-// whose alphabet is harmless; see advice.Rebuild.
+// A finding is based on one node's view, which may be wrong. Next therefore never gives up data, lowers protection or cancels
+// planned work while there is another way. Such steps are left to Page, which has the reader check first. Names that clients have
+// chosen belong in What. The only one allowed in Next is a topic's name, whose characters are harmless; see advice.Rebuild.
 type Finding struct {
 	// Kind is the name of the finding. Scripts can rely on it.
 	Kind  Kind   `json:"kind"`
@@ -62,37 +62,37 @@ func New(kind Kind, format string, args ...any) Finding {
 	return Finding{Kind: kind, Level: d.Level, What: fmt.Sprintf(format, args...), Next: d.Next, Page: d.Page}
 }
 
-// At returns the finding as one about a node.
+// At returns a copy of the finding that is about the given node.
 func (f Finding) At(node int32) Finding {
 	f.Node = node
 	return f
 }
 
-// As returns the finding at another level than that of its kind.
+// As returns a copy of the finding with the given level instead of its kind's default.
 func (f Finding) As(level Level) Finding {
 	f.Level = level
 	return f
 }
 
-// WithNext returns the finding with a more exact step than that of its kind.
+// WithNext returns a copy of the finding with a more specific next step than its kind's default.
 func (f Finding) WithNext(format string, args ...any) Finding {
 	f.Next = fmt.Sprintf(format, args...)
 	return f
 }
 
-// WithPage returns the finding with another page than that of its kind.
+// WithPage returns a copy of the finding with the given page instead of its kind's default.
 func (f Finding) WithPage(page string) Finding {
 	f.Page = page
 	return f
 }
 
-// String returns the finding as one message. Older releases take what follows the first semicolon for the next step.
+// String returns the finding as one message. Older releases treat the text after the first semicolon as the next step.
 func (f Finding) String() string { return f.What + "; " + f.Next }
 
 // Step returns the next step with its page.
 func (f Finding) Step() string { return f.Next + "; see " + f.Page }
 
-// Messages returns findings as older releases read them: those that affect health, and the warnings.
+// Messages converts findings to the two lists of messages that older releases read: problems, which affect health, and warnings.
 func Messages(all []Finding) (problems, warnings []string) {
 	for _, f := range all {
 		if f.Level == Warning {

@@ -5,7 +5,7 @@ import "slices"
 // Kind says what a finding is about. Scripts rely on kinds, so a released one keeps its name and its meaning.
 type Kind string
 
-// Other is a message of an older release that this one does not know.
+// Other is the kind of a message from an older release that this release cannot classify.
 const Other Kind = "other"
 
 const (
@@ -47,7 +47,7 @@ func Sections() []Section {
 	}
 }
 
-// Describe returns the description of a kind, and that of Other for a kind of a newer release.
+// Describe returns the description of a kind. For an unknown kind, as sent by a newer release, it returns the description of Other.
 func Describe(kind Kind) Description {
 	for _, s := range Sections() {
 		if i := slices.IndexFunc(s.Kinds, func(d Description) bool { return d.Kind == kind }); i >= 0 {

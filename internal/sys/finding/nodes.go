@@ -32,8 +32,8 @@ const (
 	LogOutputBlocked     Kind = "log-output-blocked"
 )
 
-// UndrainUnlessExchanged is the step for a drained node whose broker may be under an exchange, which undrain would cancel. It takes
-// the node's id.
+// UndrainUnlessExchanged is the next step for a drained node whose broker may be in the middle of an exchange, which lockstep
+// undrain would cancel. It is a format string that takes the node's id.
 const UndrainUnlessExchanged = "when its maintenance is over, run lockstep exchange finish on that machine; " +
 	"only if that command reports that no exchange is under way, run lockstep undrain %d"
 

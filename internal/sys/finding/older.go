@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// Releases up to 1.1.0 send messages in place of findings. This file is the only one that searches a message's text. The patterns
-// are of released wording, and do not change with today's.
+// Releases up to 1.1.0 send plain messages instead of findings. This file is the only place that classifies a message by its text.
+// The patterns match the wording of those releases, so they must not change when the current messages do.
 
-// olderMessage knows a message by its beginning, so that a name further on cannot change its kind. The groups of the pattern, if
-// any, are the message without its advice.
+// olderMessage recognizes a message by its beginning, so that a name later in the message cannot change its kind. If the pattern has
+// capture groups, they contain the message without its advice.
 type olderMessage struct {
 	kind    Kind
 	pattern *regexp.Regexp
-	next    string // if that of the kind does not fit
+	next    string // overrides the kind's next step, unless it is empty
 }
 
 func older(kind Kind, pattern string) olderMessage {
@@ -28,7 +28,7 @@ func (m olderMessage) withNext(next string) olderMessage {
 	return m
 }
 
-// olderOwn are the messages that a node announces of itself.
+// olderOwn are the messages that an older node announces about itself.
 var olderOwn = []olderMessage{
 	older(DeadLettersStuck, `\d+ dead letters of share group |the dead letters of \d+ more`),
 	older(QueueStuck, `(share groups get no records of .*); run lockstep verify$`),
@@ -62,7 +62,7 @@ var olderOwn = []olderMessage{
 	older(TopicDefaults, `((?:its broker refuses defaults|topics keep their earlier|no broker tells its) .*): `),
 }
 
-// olderStatus are the messages that the asked node makes. The first number in one is the node that it is about, if it names one.
+// olderStatus are the messages that an older node generates for a status request. If a message names nodes, it is about the first.
 var olderStatus = []olderMessage{
 	older(NodeDown, `node \d+ is unreachable`),
 	older(NodeStopping, `node \d+ is stopping`),
@@ -117,7 +117,7 @@ var (
 	olderOutdated   = regexp.MustCompile(`^node \d+ runs a build that is too old `)
 )
 
-// OfOlderNode reads a message that an older node announces of itself. level is that of the list in which it stands.
+// OfOlderNode converts a message that an older node announces about itself. level is the level of the list that contained it.
 func OfOlderNode(message string, level Level) Finding {
 	f := classify(olderOwn, message, level)
 	if level == Clients && (f.Kind == Other || f.Kind == LimitNear) {
@@ -166,14 +166,15 @@ func ofOlderMessage(message string, level Level) Finding {
 		return New(NodeDown, "node %d is down", f.Node).At(f.Node)
 	case BrokerUnusable:
 		return New(OfOlderBrokerError(message), "%s", message).At(f.Node)
-	case Drained: // such a node does not say whether an exchange has drained it
+	case Drained: // an older node does not report whether an exchange has drained it
 		return f.WithNext(UndrainUnlessExchanged, f.Node)
 	default:
 		return f
 	}
 }
 
-// classify keeps the level of the message's list, unless today's level of the kind is milder and never holds maintenance.
+// classify converts a message to a finding. The finding keeps the level of the message's list, unless the kind now has a milder
+// level that never blocks maintenance.
 func classify(known []olderMessage, message string, level Level) Finding {
 	for _, k := range known {
 		m := k.pattern.FindStringSubmatch(message)
@@ -199,7 +200,7 @@ func nodeID(digits string) int32 {
 	return int32(id)
 }
 
-// OfOlderProblem returns the kind of the reason why a node takes no part, as an older node words it.
+// OfOlderProblem classifies an older node's explanation of why a node does not take part in the cluster.
 func OfOlderProblem(reason string) Kind {
 	switch {
 	case reason == "":
@@ -220,7 +221,8 @@ func OfOlderProblem(reason string) Kind {
 	return NotVoting
 }
 
-// OfOlderJoinProblem reads why an older member does not admit a node: it has another incarnation of that node, or none.
+// OfOlderJoinProblem classifies why an older member refuses a joining node: the member knows another incarnation of that node, or
+// does not know the node at all.
 func OfOlderJoinProblem(reason string) (knowsOther, knowsNone bool) {
 	return strings.Contains(reason, " is registered: its data_dir is new"), strings.HasSuffix(reason, "not registered yet")
 }
@@ -233,7 +235,7 @@ func OfOlderRefusal(message string) Kind {
 	return ""
 }
 
-// OfOlderBrokerError returns the kind of the reason why a broker is down, as an older node words it.
+// OfOlderBrokerError classifies an older node's explanation of why its broker is down.
 func OfOlderBrokerError(reason string) Kind {
 	switch {
 	case strings.Contains(reason, "connection refused"):

@@ -2,7 +2,7 @@ package finding
 
 import "errors"
 
-// Reason is why a node takes no part in its cluster. The zero value means that it does.
+// Reason is why a node does not take part in its cluster. The zero value means that the node does take part.
 type Reason struct {
 	Kind Kind
 	Text string
@@ -16,7 +16,7 @@ func Because(kind Kind, text string) Reason {
 	return Reason{kind, text}
 }
 
-// ReasonOf joins the two parts in which a reason travels. An older node sends no kind.
+// ReasonOf builds a reason from the kind and the text that a peer has sent. An older node sends no kind, so its text is classified.
 func ReasonOf(kind Kind, text string) Reason {
 	if kind == "" {
 		kind = OfOlderProblem(text)
@@ -24,7 +24,7 @@ func ReasonOf(kind Kind, text string) Reason {
 	return Because(kind, text)
 }
 
-// After returns the reason with a prefix, such as who has said it.
+// After returns the reason with a prefix, such as the node that reported it.
 func (r Reason) After(prefix string) Reason { return Reason{r.Kind, prefix + r.Text} }
 
 // kindError is an error that has a kind.

@@ -35,7 +35,8 @@ func (f Finding) ForbidsRestart() bool {
 	}
 }
 
-// IsOfMissingFiles reports whether a kind is about a running node that has lost sight of its files, and can get all of them back.
+// IsAboutMissingFiles reports whether a kind is about a running node whose files were moved or deleted. Such a node still has the
+// files open, and can recover all of them.
 func (k Kind) IsOfMissingFiles() bool {
 	return k == DataDirMoved || k == DataDirDeleted || k == DataDirRewritten
 }

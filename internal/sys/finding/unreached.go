@@ -1,6 +1,6 @@
 package finding
 
-// LeaderUnreached is the kind of finding about a leader at which no client arrives.
+// LeaderUnreached is the kind of finding about a leader to which no client connects.
 const LeaderUnreached Kind = "leader-unreached"
 
 var ofAddresses = []Description{

@@ -2,8 +2,8 @@ package finding
 
 import "lockstep/internal/sys/advice"
 
-// OfWitness returns a finding about a witness with a step that works there. A witness has no broker, and loses its vote if its
-// data_dir is moved. A step that is more exact than that of the kind is kept.
+// OfWitness adapts a finding's next step to a witness, which has no broker, and loses its vote if its data_dir is moved. A step that
+// is already more specific than the kind's default is kept.
 func (f Finding) OfWitness() Finding {
 	if f.Next != Describe(f.Kind).Next {
 		return f
