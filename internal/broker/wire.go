@@ -13,8 +13,8 @@ import (
 )
 
 // firstChunk is how much memory readFrame allocates before any byte has arrived. Then the
-// buffer grows with the bytes that come in. A Fetch response with 1 MiB of records fits at once.
-const firstChunk = 2 << 20
+// buffer grows with the bytes that come in. The largest Fetch response of a copy, with 8 MiB of records, fits at once.
+const firstChunk = 9 << 20
 
 // readFrame reads one length-prefixed frame and returns its body.
 func readFrame(r io.Reader, maxBytes int) ([]byte, error) {

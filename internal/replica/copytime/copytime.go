@@ -80,7 +80,7 @@ func Throttled(bytes int64, estimate float64) (seconds float64, longer bool) {
 	const notable = 10 // seconds
 
 	seconds = float64(bytes) / throttle.LeastRate
-	return seconds, seconds > max(2*estimate, notable)
+	return seconds, seconds > max(1.5*estimate, notable)
 }
 
 func duration(seconds float64) time.Duration {

@@ -14,10 +14,13 @@ const (
 	// step is how often the latency is judged and the rate is set.
 	step = 500 * time.Millisecond
 
-	// LeastRate is what healing always gets, beyond what the clients write. Latency rises for many reasons, and a copy that gave
-	// way to all of them would leave the cluster with one replica less for days. It is also the default rate of older builds,
-	// which report no latency.
-	LeastRate = 32 << 20
+	// LeastRate is the minimum rate of a copy, in addition to what the clients write. Latency rises for many reasons, and a copy
+	// that slowed down for all of them would leave the cluster with one replica less for days. The minimum is about half of a
+	// gigabit link or of a small cloud volume, so the other half stays free for the clients.
+	LeastRate = 64 << 20
+
+	// fixedRate applies while a node of an older build reports no latency. It is the default rate of those builds.
+	fixedRate = 32 << 20
 
 	// openRate makes nothing wait. Unlike no limit, it still says that there are clients.
 	openRate = 1 << 36
@@ -51,11 +54,11 @@ type Throttle struct {
 	report Report
 }
 
-// New returns a Throttle at LeastRate. bounded says that the operator has set a limit, so the rate may rise even if a
+// New returns a Throttle that starts at a cautious rate. bounded says that the operator has set a limit, so the rate may rise even if a
 // node sends no reports.
 func New(bounded bool) *Throttle {
 	t := &Throttle{bounded: bounded}
-	t.rate.Store(LeastRate)
+	t.rate.Store(fixedRate)
 	t.Reads, t.Writes = newGate(&t.rate), newGate(&t.rate)
 	return t
 }
@@ -106,7 +109,7 @@ func (t *Throttle) step(others []*Report, waiting bool) {
 		rate = max(least, nextRate(t.rate.Load(), used, own.Holds, all.Slow))
 	}
 	if blind && !t.bounded {
-		rate = least
+		rate = fixedRate + all.Written
 	}
 	if rate > 0 && t.Awaited != nil && t.Awaited() {
 		rate = max(rate, openRate)

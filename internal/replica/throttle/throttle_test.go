@@ -95,13 +95,13 @@ func TestHealingTakesWhatClientsLeave(t *testing.T) {
 		w.pass(time.Second)
 		w.heal()
 		w.expect(t, "without clients", 0, 195, 200)
-		w.clients(hurtAbove(60, 5*time.Millisecond))
-		w.expect(t, "clients that came during the copy", 30*time.Second, 30, 60)
-		w.expect(t, "an hour later, slow has not become usual", time.Hour, 30, 60)
+		w.clients(hurtAbove(120, 5*time.Millisecond))
+		w.expect(t, "clients that came during the copy", 30*time.Second, 60, 120)
+		w.expect(t, "an hour later, slow has not become usual", time.Hour, 60, 120)
 		w.clients(hurtAbove(1000, 5*time.Millisecond))
 		w.expect(t, "clients that do not notice", 15*time.Second, 195, 200)
-		w.clients(hurtAbove(60, 50*time.Millisecond))
-		w.expect(t, "clients that are slower for another reason", time.Minute, 30, 60)
+		w.clients(hurtAbove(120, 50*time.Millisecond))
+		w.expect(t, "clients that are slower for another reason", time.Minute, 60, 120)
 		w.latency.Store(nil)
 		w.expect(t, "after the clients", 5*time.Second, 195, 200)
 	})
@@ -109,14 +109,14 @@ func TestHealingTakesWhatClientsLeave(t *testing.T) {
 
 func TestAnElectionBeforeTheCopyIsNotUsual(t *testing.T) {
 	inWorld(t, false, func(t *testing.T, w *world) {
-		w.clients(hurtAbove(60, 5*time.Millisecond))
+		w.clients(hurtAbove(120, 5*time.Millisecond))
 		w.pass(time.Minute)
-		w.clients(hurtAbove(60, time.Second))
+		w.clients(hurtAbove(120, time.Second))
 		w.pass(time.Second)
-		w.clients(hurtAbove(60, 5*time.Millisecond))
+		w.clients(hurtAbove(120, 5*time.Millisecond))
 		w.heal()
-		w.expect(t, "at first", 0, 32, 60)
-		w.expect(t, "later", 10*time.Second, 30, 60)
+		w.expect(t, "at first", 0, 60, 120)
+		w.expect(t, "later", 10*time.Second, 60, 120)
 	})
 }
 
@@ -124,14 +124,14 @@ func TestAnElectionBeforeTheCopyIsNotUsual(t *testing.T) {
 func TestAnEarlierLoadIsNotUsual(t *testing.T) {
 	for _, c := range []struct{ pause, light time.Duration }{{30 * time.Second, 3 * time.Second}, {0, 12 * time.Second}} {
 		inWorld(t, false, func(t *testing.T, w *world) {
-			w.clients(hurtAbove(60, time.Second))
+			w.clients(hurtAbove(120, time.Second))
 			w.pass(time.Minute)
 			w.latency.Store(nil)
 			w.pass(c.pause)
-			w.clients(hurtAbove(60, 5*time.Millisecond))
+			w.clients(hurtAbove(120, 5*time.Millisecond))
 			w.pass(c.light)
 			w.heal()
-			w.expect(t, "after a pause of "+c.pause.String(), 20*time.Second, 30, 60)
+			w.expect(t, "after a pause of "+c.pause.String(), 20*time.Second, 60, 120)
 		})
 	}
 }
@@ -156,7 +156,7 @@ func TestHealingOutrunsTheClients(t *testing.T) {
 		w.pass(time.Second)
 		before := w.healed.Load()
 		w.pass(2 * time.Second)
-		if got := (w.healed.Load() - before) / 2 / mib; got < 81 || got > 84 || !w.healer.Report().Holds {
+		if got := (w.healed.Load() - before) / 2 / mib; got < 112 || got > 116 || !w.healer.Report().Holds {
 			t.Errorf("%d MiB/s beside clients that suffer and write 50: %+v", got, w.healer.Report())
 		}
 	})
@@ -175,10 +175,10 @@ func TestBesideANodeThatDoesNotReport(t *testing.T) {
 // If what healing causes became usual, the limit would rise step by step.
 func TestLatencyDoesNotCreepUp(t *testing.T) {
 	inWorld(t, false, func(t *testing.T, w *world) {
-		w.clients(func(rate int64) time.Duration { return 5*time.Millisecond + time.Duration(rate)*100*time.Microsecond })
+		w.clients(func(rate int64) time.Duration { return 5*time.Millisecond + time.Duration(rate)*50*time.Microsecond })
 		w.pass(time.Minute)
 		w.heal()
-		w.expect(t, "after ten minutes", 10*time.Minute, 32, 70)
+		w.expect(t, "after ten minutes", 10*time.Minute, 64, 140)
 	})
 }
 
@@ -207,6 +207,6 @@ func TestProducersWithoutAnyAnswerAreSlow(t *testing.T) {
 		w.pass(30 * time.Second)
 		w.latency.Store(nil)
 		w.stalled.Store(true)
-		w.expect(t, "while they wait", 5*time.Second, 31, 33)
+		w.expect(t, "while they wait", 5*time.Second, 63, 65)
 	})
 }
