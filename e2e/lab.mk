@@ -42,7 +42,7 @@ KEEP     ?=
 TRY      ?=
 RESUME   ?=
 FROM     ?= data/bench
-LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestRunbooks|TestDrill|TestLateEndTxn|TestStreamsThroughKills)$$
+LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestRunbooks|TestDrill|TestLateEndTxn|TestStreamsThroughKills)$$
 
 # sick: how long the row overload lasts. It also takes ROWS and OLD.
 OVERLOAD ?= 10m
@@ -73,7 +73,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips progress aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-backlog bench-backup compat copied-logs strangers fuzz
+.PHONY: test-busy matrix largest simulate slips progress aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-restart bench-backlog bench-backup compat copied-logs strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -185,6 +185,10 @@ bench-limits: ## what hashicorp/raft alone reaches, and what moving the bytes co
 
 bench-verify: ## lockstep verify beside a consumer that reads each broker: make bench-verify MIB=256 ROUNDS=1
 	BENCH_MIB='$(MIB)' BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchVerify$$' ./e2e/bench
+
+# Each entry is synced, so the data is in memory unless the caller names a directory.
+bench-restart: ## the CPU time of a planned restart after 500,000 small Raft entries: make bench-restart OLD=COMMIT
+	E2E_DIR="$${E2E_DIR:-/dev/shm}" BENCH_OLD='$(OLD)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchRestart$$' ./e2e/bench
 
 bench-backlog: ## share consumers that ask the nodes in turn, beside one broker: make bench-backlog ROUNDS=1
 	BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 20m -run '^TestBenchBacklog$$' ./e2e/compat

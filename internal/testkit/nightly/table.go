@@ -84,6 +84,7 @@ func table(root fs.FS) ([]step, error) {
 			// These measure, or are for trying things. One short run shows that they still work.
 			{"lab", minute, "kcat " + kafka, "make lab RUN='kcat -b $NODE -L'"},
 			{"bench/large", 9 * minute, kafka, "make bench ROWS='large|transactions|apart200|far|refill|refill-plain' ROUNDS=1 WARM=5"},
+			{"bench/restart", 3 * minute, "", "make bench-restart"},
 			{"bench/limits", 3 * minute, "", "make bench-limits ROUNDS=1"},
 		},
 		each(append(mutant.Simulated(), mutant.IgnoreFloor), step{"simulator-finds/%", 4 * minute, "", simulatorFinds}),
@@ -215,7 +216,7 @@ var ownSteps = []string{
 	"TestFromOneToThree", "TestMoveLosesNoCommit", "TestExchangeWithZooKeeper", "TestExchangeWithLogins", "TestReleases", "TestZooKeeperGetsNoFiles",
 	"TestAged", "TestSoak", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
 	"TestAnsibleComesToRest", "TestRunbooks", "TestDrill", "TestSick", "TestFloatingFaults", "TestFloatingBesideNetworkManagers",
-	"TestCompat", "TestCopiedLogs", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestStrangers",
+	"TestCompat", "TestCopiedLogs", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestBenchRestart", "TestStrangers",
 }
 
 // longer has the minutes of the tests of e2e that take more than two.
