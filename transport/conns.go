@@ -23,11 +23,11 @@ type conn struct {
 	valid    validity // set by the handshake; others read it once welcomed is set
 
 	// guarded by reg.mu
-	node     int32
-	kind     streamKind
-	group    uint32
-	incoming bool
-	welcomed bool // the handshake has succeeded
+	node        int32
+	kind        streamKind
+	group       uint32
+	incoming    bool
+	established bool // the handshake has succeeded
 }
 
 // Close closes the TCP connection without TLS's close message, which could block on a dead

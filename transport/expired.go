@@ -30,21 +30,21 @@ func validityOf(chain []*x509.Certificate) validity {
 }
 
 // welcome notes that the handshake of a connection has succeeded.
-func (r *registry) welcome(c *conn) {
+func (r *registry) markEstablished(c *conn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c.welcomed = true
+	c.established = true
 }
 
 // findExpired returns the certificate of a matching connection that was valid at the handshake and has expired since, or the zero
 // value. match runs under the lock.
-func (r *registry) outlived(match func(*conn) bool) validity {
+func (r *registry) findExpired(match func(*conn) bool) validity {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
 	now := time.Now()
 	for c := range r.conns {
-		if c.welcomed && c.valid.leaf != nil && now.After(c.valid.until) && match(c) {
+		if c.established && c.valid.leaf != nil && now.After(c.valid.until) && match(c) {
 			return c.valid
 		}
 	}
@@ -71,7 +71,7 @@ func (c *conn) verifier(roots *x509.CertPool, usage x509.ExtKeyUsage) func(tls.C
 			return nil
 		}
 
-		if old := c.reg.outlived(func(o *conn) bool { return o.valid.leaf.Equal(leaf) }); old.leaf != nil {
+		if old := c.reg.findExpired(func(o *conn) bool { return o.valid.leaf.Equal(leaf) }); old.leaf != nil {
 			opts.CurrentTime = old.until
 			if _, err := leaf.Verify(opts); err == nil {
 				return nil
@@ -83,13 +83,13 @@ func (c *conn) verifier(roots *x509.CertPool, usage x509.ExtKeyUsage) func(tls.C
 
 // checkExpired refuses an expired certificate unless an open connection of the same node uses it. The node id must match, because
 // one certificate may name several nodes.
-func (c *conn) checkOutlived(secured *tls.Conn, node int32) error {
+func (c *conn) checkExpired(secured *tls.Conn, node int32) error {
 	if c.valid.leaf != nil {
 		return nil
 	}
 
 	leaf := secured.ConnectionState().PeerCertificates[0]
-	if c.reg.outlived(func(o *conn) bool { return o.node == node && o.valid.leaf.Equal(leaf) }).leaf == nil {
+	if c.reg.findExpired(func(o *conn) bool { return o.node == node && o.valid.leaf.Equal(leaf) }).leaf == nil {
 		return fmt.Errorf("the certificate of node %d has expired; renew it", node)
 	}
 	return nil

@@ -43,7 +43,7 @@ func TestExpiredCertificateServesOnlyWhoIsConnected(t *testing.T) {
 			c, _ := n.reg.add(pipe, false)
 			leaf := files.Current().Certificates[0].Leaf
 			c.node, c.valid = 1, validity{leaf, leaf.NotAfter}
-			n.reg.welcome(c)
+			n.reg.markEstablished(c)
 			if opens(t, n, a) {
 				t.Errorf("node %d is let in with an expired certificate that it was not connected with", n.cfg.Self.NodeID)
 			}

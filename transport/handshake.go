@@ -111,7 +111,7 @@ func (t *Transport) acceptHandshake(c *conn) (opening, error) {
 	if _, err := c.Write(hello); err != nil {
 		return o, fmt.Errorf("respond to peer: %w", err)
 	}
-	t.reg.welcome(c)
+	t.reg.markEstablished(c)
 	return o, c.raw.SetDeadline(time.Time{})
 }
 
@@ -126,7 +126,7 @@ func (t *Transport) checkOpening(c *conn, o opening, secured *tls.Conn) error {
 		return fmt.Errorf("internode protocol version %d is not known, this node speaks %d; upgrade one node at a time", o.protocol, protocolVersion)
 	}
 	if secured != nil {
-		if err := c.checkOutlived(secured, o.hello.NodeID); err != nil {
+		if err := c.checkExpired(secured, o.hello.NodeID); err != nil {
 			return err
 		}
 	}
@@ -249,7 +249,7 @@ func (t *Transport) dialHandshake(ctx context.Context, c *conn, node int32, kind
 		if err != nil {
 			return Hello{}, fmt.Errorf("tls handshake: %w", err)
 		}
-		if err := cmp.Or(c.checkOutlived(secured, node), t.checkCertificate(secured, node)); err != nil {
+		if err := cmp.Or(c.checkExpired(secured, node), t.checkCertificate(secured, node)); err != nil {
 			return Hello{}, &RefusedError{Node: node, Reason: err.Error(), err: err}
 		}
 		c.Conn = secured
@@ -271,7 +271,7 @@ func (t *Transport) dialHandshake(ctx context.Context, c *conn, node int32, kind
 	if err := t.checkResponse(a, node, kind); err != nil {
 		return Hello{}, err
 	}
-	t.reg.welcome(c)
+	t.reg.markEstablished(c)
 	return a.hello, c.raw.SetDeadline(time.Time{})
 }
 

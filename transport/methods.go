@@ -10,7 +10,7 @@ const (
 	MethodLeaderGone   uint8 = 5 // whether a follower has seen its leader's process end
 	MethodDiscard      uint8 = 6 // an operator has discarded a member of another cluster
 	MethodGroupPace    uint8 = 7 // the latency of a follower's disk and main loop, for a stalled leader
-	MethodYield        uint8 = 8 // a leader has stepped down, and its followers should start an election
+	MethodStepDown     uint8 = 8 // a leader has stepped down, and its followers should start an election
 
 	MethodAnnounce       uint8 = 16 // what a node leads, and its state
 	MethodCopyBatches    uint8 = 17 // batches from a peer's broker

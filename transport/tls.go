@@ -21,7 +21,7 @@ func (c *conn) serverTLS(files func() *tls.Config) *tls.Config {
 	cfg.VerifyConnection = c.verifier(cfg.ClientCAs, x509.ExtKeyUsageClientAuth)
 
 	// As long as it can, package tls verifies too: its alerts tell the peer what is wrong.
-	if c.reg.outlived(func(*conn) bool { return true }).leaf != nil {
+	if c.reg.findExpired(func(*conn) bool { return true }).leaf != nil {
 		cfg.ClientAuth = tls.RequireAnyClientCert
 	}
 	return cfg

@@ -113,7 +113,7 @@ func openedByRemoval(st *status.Cluster) []string {
 		case st.RefusesClients(n):
 			warnings = append(warnings, fmt.Sprintf("node %d opens at once, because its broker has no authorizer. "+
 				"To keep authorization, set authorizer.class.name on that broker instead, and restart it", n.ID))
-		case n.Broker.LacksAuthorizer:
+		case n.Broker.MissingAuthorizer:
 			warnings = append(warnings, fmt.Sprintf("node %d is open already, because its broker has no authorizer", n.ID))
 		case !n.Witness && n.Broker.State != "up":
 			warnings = append(warnings, fmt.Sprintf("node %d opens if its broker comes back without an authorizer", n.ID))

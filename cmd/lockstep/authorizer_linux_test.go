@@ -17,7 +17,7 @@ func TestAuthorizerRemoveNamesOpenNodesAndAsks(t *testing.T) {
 	st := status.Cluster{Authorizer: fsm.AuthorizerRequired, Nodes: []status.Node{
 		{ID: 1, Broker: status.Broker{State: "up"}},
 		{ID: 2, Broker: status.Broker{State: "down"}},
-		{ID: 3, Broker: status.Broker{State: "up", LacksAuthorizer: true}},
+		{ID: 3, Broker: status.Broker{State: "up", MissingAuthorizer: true}},
 		{ID: 4, Witness: true},
 	}}
 	var removed atomic.Bool

@@ -332,7 +332,7 @@ func tolerance(st *status.Cluster) string {
 	of := fmt.Sprintf("%d/%d nodes", t.Up, len(st.Nodes))
 
 	doubt := ""
-	if silent := st.SilentPeers(); silent != nil {
+	if silent := st.StalePeers(); silent != nil {
 		doubt = " by old reports of " + status.NodeList(silent)
 	}
 

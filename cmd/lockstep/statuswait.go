@@ -86,7 +86,7 @@ func (f *statusFlags) awaitHealthy(ctx context.Context, client *admin.Client, w,
 	if creating && seen.err == nil {
 		left = ""
 	}
-	if left == "" && f.output != outputJSON && seen.SilentPeers() != nil {
+	if left == "" && f.output != outputJSON && seen.StalePeers() != nil {
 		seen = f.withCurrentReports(ctx, client, seen)
 	}
 
@@ -113,7 +113,7 @@ func (f *statusFlags) withCurrentReports(ctx context.Context, client *admin.Clie
 	defer cancel()
 
 	newer, left := awaitStatus(ctx, client, f.addrs, currentReportsWait, func(s *seenStatus) string {
-		if s.err != nil || s.SilentPeers() != nil {
+		if s.err != nil || s.StalePeers() != nil {
 			return "a node is unreachable"
 		}
 		_, what := f.unfinished(&s.Cluster)
@@ -146,7 +146,7 @@ func (f *statusFlags) unfinished(st *status.Cluster) (percent int64, what string
 		if n.State == status.NodeStopping {
 			return 0, fmt.Sprintf("node %d is stopping", n.ID)
 		}
-		if why := counted.Lacks(n.ID); why != "" {
+		if why := counted.IncompleteReason(n.ID); why != "" {
 			return 0, fmt.Sprintf("node %d %s", n.ID, why)
 		}
 	}

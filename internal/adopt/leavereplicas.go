@@ -19,7 +19,7 @@ func (a *Adopter) awaitComplete(ctx context.Context) error {
 	defer cancel()
 
 	for {
-		why := safety.Count(safety.Observe(a.node, a.view.Announcements(), true)).Lacks(a.cfg.Self)
+		why := safety.Count(safety.Observe(a.node, a.view.Announcements(), true)).IncompleteReason(a.cfg.Self)
 		if why == "" {
 			return nil
 		}

@@ -116,7 +116,7 @@ func (b *BrokerTopics) blocksCreation(t *foreigntopics.ForeignTopic) bool {
 func (b *BrokerTopics) unlisted(silent map[int32]string) string {
 	var missing []string
 	for _, id := range slices.Sorted(maps.Keys(silent)) {
-		if b.awaitAll || id == b.self || b.node.HasMet(id) {
+		if b.awaitAll || id == b.self || b.node.KnowsIncarnation(id) {
 			missing = append(missing, fmt.Sprintf("node %d: %s", id, silent[id]))
 		}
 	}

@@ -54,9 +54,9 @@ func (n *Node) newSafeguards() (s *safeguards, err error) {
 			BytesPerSecond: int64(cfg.Backup.BytesPerSecond), Reports: m.BackupReports, Logger: n.log.Named("backup")}, s.archive, s.live)
 	}
 	s.disk = diskspace.New(diskspace.Config{Reserve: cfg.Disk.ReserveOf, DataDirReserve: cfg.Disk.DataDirReserveOf, DataDir: cfg.DataDir, LogDirs: cfg.Broker.LogDirs,
-		BrokerDisks: n.broker.disks, TopicSizes: n.broker.space.TopicSizes, Lacked: m.LackedBytes, Logger: n.log.Named("disk")})
+		BrokerDisks: n.broker.disks, TopicSizes: n.broker.space.TopicSizes, PendingBytes: m.PendingBytes, Logger: n.log.Named("disk")})
 	s.Restorer, err = restore.New(restore.Config{Self: self, DataDir: cfg.DataDir, Archive: s.archive, Setting: s.setting, Adopter: n.parts.Adopter,
-		Segments: n.segments, Broker: n.broker, Access: restoredAccess{n.parts.Requests, n}, Room: s.room, Whole: m.HasWhole,
+		Segments: n.segments, Broker: n.broker, Access: restoredAccess{n.parts.Requests, n}, Room: s.room, Whole: m.HasCompleteReplica,
 		Take: n.admitRestored, Gate: n.throttle.Writes, Logger: n.log.Named("restore")})
 	return s, err
 }

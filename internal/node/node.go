@@ -363,7 +363,7 @@ func (n *Node) openApplier() error {
 // Drain hands over leadership and waits for clients' requests.
 func (n *Node) Drain(ctx context.Context) {
 	n.background.stopLinger()
-	n.parts.Controller.HandOver(ctx)
+	n.parts.Controller.TransferAllLeadership(ctx)
 	if len(n.brokerNodes()) > 1 {
 		n.proxy.RedirectMembers(ctx)
 	}

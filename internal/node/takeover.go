@@ -32,7 +32,7 @@ func (n *Node) connectParts(cfg parts.Config) {
 	// The proxy is created after the monitor.
 	cfg.Monitor.Findings = append(cfg.Monitor.Findings, func() []finding.Finding { return n.proxy.LimitsReached() })
 	n.parts = parts.Connect(cfg, n.raft, n.applier, own)
-	n.topics.KeepIn(catalogDefaults{n})
+	n.topics.SetCatalog(catalogDefaults{n})
 }
 
 // handBackSettings undoes what nodes have set on the broker's topics, and what earlier releases set on the broker.
@@ -46,7 +46,7 @@ func (n *Node) takeOver(own *foreigntopics.Scanner, prescan *foreigntopics.Presc
 	if n.cfg.Topics.Adopt != configs.AdoptAll {
 		return nil
 	}
-	return &adopt.TakeOver{Founder: n.cfg.FoundsAlone(), Broker: foreigntopics.Handover{Scanner: own, Coordinators: n.broker, Log: n.log},
+	return &adopt.TakeOver{Founder: n.cfg.FoundsAlone(), Broker: foreigntopics.CoordinatorReader{Scanner: own, Coordinators: n.broker, Log: n.log},
 		Prescan: prescan, PrescanFile: prescanfile.Of(n.cfg),
 		Access: func(ctx context.Context) error { return n.access.Adopt(ctx, n.parts.Requests) }, MaxIDs: n.cfg.Transactions.MaxIDs}
 }

@@ -123,7 +123,7 @@ func (w *witness) Open() error {
 	return nil
 }
 
-func (w *witness) Drain(ctx context.Context) { w.parts.Controller.HandOver(ctx) }
+func (w *witness) Drain(ctx context.Context) { w.parts.Controller.TransferAllLeadership(ctx) }
 
 func (w *witness) Close() error {
 	err := w.admin.Close()

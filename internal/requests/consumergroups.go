@@ -55,7 +55,7 @@ func (rq *Requests) expireOffsets(ctx context.Context) error {
 	defer cancel()
 
 	quiet := cmp.Or(rq.cfg.IdleAfter, idleAfter)
-	retention := rq.view.Keeping().Offsets + quiet
+	retention := rq.view.RetentionSettings().Offsets + quiet
 	rq.expireUnsubscribed(co, retention)
 	_, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindExpireOffsets,
 		consumers.ExpireOffsets{RetentionMs: retention.Milliseconds(), QuietMs: quiet.Milliseconds()})

@@ -117,7 +117,7 @@ func TestNeighboursOfARefusedPart(t *testing.T) {
 				r.Submit(m.lead.Node, clustertest.TopicGroup(m.topic, 0), fsm.KindTruncate,
 					fsm.Truncate{TP: p.TP, Index: index, Offset: before.NextOffset, Hash: before.Hash, Sequence: before.Sequence})
 				for _, tell := range waiters {
-					tell(&apply.CutError{Offset: before.NextOffset, Code: kerr.InvalidRecord.Code})
+					tell(&apply.TruncationError{Offset: before.NextOffset, Code: kerr.InvalidRecord.Code})
 				}
 			}
 			before, _ := m.partition()

@@ -239,7 +239,7 @@ func (ga *groupAppends) respondWhenVisible(w *brokerWaiter, stored func()) {
 // notVisible responds for a committed batch that this node's broker will not get. The producer gets the brokers' error
 // only if its batch was appended alone, not merged with others. A duplicate's original may have been merged.
 func (a *pendingAppend) notVisible(err error, alone bool) {
-	var cut *apply.CutError
+	var cut *apply.TruncationError
 	switch {
 	case !errors.As(err, &cut):
 		a.unknown("committed, but " + err.Error())

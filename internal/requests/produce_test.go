@@ -281,7 +281,7 @@ func TestProducerIsToldOfTheTruncation(t *testing.T) {
 				waiting = len(lead.Applier.Waiters)
 				lead.Applier.Mu.Unlock()
 			}
-			lead.Applier.Release(&apply.CutError{Offset: at, Code: c.said, Message: "why"})
+			lead.Applier.Release(&apply.TruncationError{Offset: at, Code: c.said, Message: "why"})
 			if a := <-first; a.Code != c.first {
 				t.Errorf("brokers said %d, the producer is told %+v, want code %d", c.said, a, c.first)
 			}

@@ -68,7 +68,7 @@ type View interface {
 	GroupOf(topic uint64, partition int32) *raftnode.Group
 	LeadershipConfirmed() bool
 	AwaitFeatureLevel(ctx context.Context, level int) bool
-	Keeping() monitor.Keeping
+	RetentionSettings() monitor.RetentionSettings
 }
 
 // TopicChecker asks all brokers about a topic before it is created.

@@ -19,7 +19,7 @@ const (
 // releaseAfterYields runs until ctx ends.
 func (ga *groupAppends) releaseAfterYields(ctx context.Context) {
 	for {
-		yielded, changed := ga.group.Yielded.Changed()
+		yielded, changed := ga.group.SteppedDown.Changed()
 		if yielded {
 			ga.awaitSuccessor(ctx)
 			ga.release(false)

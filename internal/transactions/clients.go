@@ -74,7 +74,7 @@ func (c *Transactions) InitProducer(ctx context.Context, p proxy.TransactionalPr
 		go done(-1, -1, kerr.NotCoordinator.Code)
 		return
 	}
-	init := txnids.InitProducer{Requester: requester(p), TimeoutMs: int32(min(timeout.Milliseconds(), math.MaxInt32)), Unused: unused, MaxIDs: c.view.Keeping().TransactionalIDs}
+	init := txnids.InitProducer{Requester: requester(p), TimeoutMs: int32(min(timeout.Milliseconds(), math.MaxInt32)), Unused: unused, MaxIDs: c.view.RetentionSettings().TransactionalIDs}
 	c.enqueue(p.ID, fsm.Binary(&init), func(r fsm.TransactionResult) {
 		c.noteForgotten(r)
 		giveProducer(r, done)

@@ -117,7 +117,7 @@ func (c *Transactions) Findings() (all []finding.Finding) {
 	}
 
 	if c.counts.lastRefused.Within(watch.RecentFor) {
-		all = append(all, finding.New(finding.LimitReached, "new transactional ids are refused, because there is no room within transactions.max_ids (%d)", c.view.Keeping().TransactionalIDs).
+		all = append(all, finding.New(finding.LimitReached, "new transactional ids are refused, because there is no room within transactions.max_ids (%d)", c.view.RetentionSettings().TransactionalIDs).
 			WithNext("raise it on all nodes, or let the applications end their open transactions"))
 	}
 	return append(all, c.throttled.findings()...)

@@ -43,7 +43,7 @@ type Applier interface {
 type View interface {
 	GroupOf(topic uint64, partition int32) *raftnode.Group
 	TransactionSupport() (able, known bool, why string)
-	Keeping() monitor.Keeping
+	RetentionSettings() monitor.RetentionSettings
 	Throttled(group uint32, tp fsm.TP) (follower int32, clock time.Time)
 }
 

@@ -131,7 +131,7 @@ func TestTruncatedMarkerIsWrittenAgain(t *testing.T) {
 		r.is("commit", c.end(true), nil)
 		waiting(1)
 		r.Submit(m.Node, 1, fsm.KindTruncate, cut)
-		m.Applier.Release(&apply.CutError{Offset: 1})
+		m.Applier.Release(&apply.TruncationError{Offset: 1})
 		c.becomes("CompleteCommit")
 		r.ends(0, 2, 0)
 		r.lastIs(1, "commit")

@@ -22,11 +22,11 @@ type quarantining struct {
 	quarantined string
 }
 
-func (q *quarantining) Standing(context.Context) (controller.Standing, error) {
-	return controller.Standing{Brokers: []int32{2}, Quarantined: q.quarantined}, nil
+func (q *quarantining) ExchangeReadiness(context.Context) (controller.ExchangeReadiness, error) {
+	return controller.ExchangeReadiness{Brokers: []int32{2}, Quarantined: q.quarantined}, nil
 }
 
-func (q *quarantining) OthersHaveAll(context.Context, controller.LogEnd) error {
+func (q *quarantining) VerifyPeerReplicas(context.Context, controller.LogEnd) error {
 	q.quarantined = "orders"
 	return nil
 }

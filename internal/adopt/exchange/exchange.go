@@ -37,9 +37,9 @@ var Kinds = []string{Topics, Users, ACLs, Quotas, Defaults}
 
 // Cluster is the node's controller.
 type Cluster interface {
-	Standing(ctx context.Context) (controller.Standing, error)
-	OthersHaveAll(ctx context.Context, logEnd controller.LogEnd) error
-	HasAll(ctx context.Context, logEnd controller.LogEnd) error
+	ExchangeReadiness(ctx context.Context) (controller.ExchangeReadiness, error)
+	VerifyPeerReplicas(ctx context.Context, logEnd controller.LogEnd) error
+	VerifyOwnReplicas(ctx context.Context, logEnd controller.LogEnd) error
 	Drain(ctx context.Context, id int32, drained bool) (warnings []string, err error)
 }
 
@@ -120,7 +120,7 @@ func (r *Result) proceed(err error) bool {
 // Begin drains the node if its broker has nothing that the others lack, except for the Kinds in leave. It may be repeated until
 // Finish, and needs the broker to be up each time.
 func (e *Exchange) Begin(ctx context.Context, leave []string) (a Result, _ error) {
-	s, err := e.cfg.Cluster.Standing(ctx)
+	s, err := e.cfg.Cluster.ExchangeReadiness(ctx)
 	if !a.proceed(err) || !a.proceed(a.checkMembers(s)) {
 		return a, nil
 	}
@@ -147,13 +147,13 @@ func (e *Exchange) Begin(ctx context.Context, leave []string) (a Result, _ error
 			return a, nil
 		}
 	}
-	if !a.proceed(e.cfg.Cluster.OthersHaveAll(ctx, e.cfg.Broker.LogEnd)) {
+	if !a.proceed(e.cfg.Cluster.VerifyPeerReplicas(ctx, e.cfg.Broker.LogEnd)) {
 		return Result{Waiting: a.Waiting}, nil // drops the "left behind" warnings, which do not apply yet
 	}
 
 	// That may have taken hours, in which the broker got a topic of its own, or a replica was quarantined.
 	a = Result{}
-	s, err = e.cfg.Cluster.Standing(ctx)
+	s, err = e.cfg.Cluster.ExchangeReadiness(ctx)
 	if !a.proceed(err) || !a.proceed(e.checkBroker(ctx, &a, s, leave)) {
 		return a, nil
 	}
@@ -176,7 +176,7 @@ func (e *Exchange) forecast(ctx context.Context) string {
 }
 
 // checkMembers refuses or delays an exchange that the other members cannot cover.
-func (r *Result) checkMembers(s controller.Standing) error {
+func (r *Result) checkMembers(s controller.ExchangeReadiness) error {
 	switch {
 	case s.Changing != "":
 		return fmt.Errorf("the members change: %s", s.Changing)
@@ -189,7 +189,7 @@ func (r *Result) checkMembers(s controller.Standing) error {
 }
 
 // checkBroker finds what only the local broker has.
-func (e *Exchange) checkBroker(ctx context.Context, a *Result, s controller.Standing, leave []string) error {
+func (e *Exchange) checkBroker(ctx context.Context, a *Result, s controller.ExchangeReadiness, leave []string) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	found := func(kind, what, next string) {
@@ -269,7 +269,7 @@ func (e *Exchange) drain(ctx context.Context, a *Result, old *note) error {
 	if _, err := e.cfg.Cluster.Drain(ctx, e.cfg.Self, true); err != nil {
 		return err
 	}
-	s, err := e.cfg.Cluster.Standing(ctx)
+	s, err := e.cfg.Cluster.ExchangeReadiness(ctx)
 	if !a.proceed(err) || !a.proceed(a.checkMembers(s)) {
 		a.Warnings = append(a.Warnings, fmt.Sprintf("node %d is drained: lockstep undrain %[1]d ends that", e.cfg.Self))
 		return nil
@@ -299,7 +299,7 @@ func (e *Exchange) Finish(ctx context.Context) (a Result, _ error) {
 	if !a.proceed(e.compare(ctx, &a, old)) {
 		return a, nil
 	}
-	if _, err := e.cfg.Cluster.Standing(ctx); !a.proceed(err) || !a.proceed(e.cfg.Cluster.HasAll(ctx, e.cfg.Broker.LogEnd)) || !a.proceed(e.cfg.Access.Complete()) {
+	if _, err := e.cfg.Cluster.ExchangeReadiness(ctx); !a.proceed(err) || !a.proceed(e.cfg.Cluster.VerifyOwnReplicas(ctx, e.cfg.Broker.LogEnd)) || !a.proceed(e.cfg.Access.Complete()) {
 		return a, nil
 	}
 	if now := e.cfg.Health(); !now.Up || !now.Since.Equal(h.Since) {
@@ -311,7 +311,7 @@ func (e *Exchange) Finish(ctx context.Context) (a Result, _ error) {
 	if _, err := e.cfg.Cluster.Drain(ctx, e.cfg.Self, false); !a.proceed(err) {
 		return a, nil
 	}
-	if _, err := e.cfg.Cluster.Standing(ctx); !a.proceed(err) { // so that this node's status shows it
+	if _, err := e.cfg.Cluster.ExchangeReadiness(ctx); !a.proceed(err) { // so that this node's status shows it
 		return a, nil
 	}
 	a.Warnings = append(a.Warnings, e.checkLogDirs(ctx)...)

@@ -101,7 +101,7 @@ func (e *Exchange) callOff(ctx context.Context) error {
 		return nil
 	}
 	// Confirm with the leader: the local metadata is stale after a restart.
-	if s, err := e.cfg.Cluster.Standing(ctx); err != nil || s.Drained {
+	if s, err := e.cfg.Cluster.ExchangeReadiness(ctx); err != nil || s.Drained {
 		return err
 	}
 	e.cfg.Logger.Info("the exchange is cancelled, because the node is not drained")

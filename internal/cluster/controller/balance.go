@@ -23,9 +23,9 @@ import (
 const (
 	balanceEvery = 250 * time.Millisecond
 	// minTransferInterval is the minimum time between transfers of a group. It limits flapping while no node is healthy.
-	handOverPause = 2 * time.Second
+	minTransferInterval = 2 * time.Second
 	// minTransferTimeout is the shortest timeout of a leadership transfer. electionStepTimeout extends it.
-	handOverTimeout = 3 * time.Second
+	minTransferTimeout = 3 * time.Second
 )
 
 // balancer transfers the leadership of Raft groups that another node should lead.
@@ -53,20 +53,20 @@ func (b *balancer) balanceLoop(ctx context.Context) {
 
 // transfer is a leadership transfer that a leader has decided on. The field to is 0 if no transfer is needed.
 type transfer struct {
-	to    int32
-	why   string
-	fault bool // the node then backs off before it leads again
+	to          int32
+	why         string
+	leaderUnfit bool // the node then backs off before it leads again
 }
 
 func planned(to int32, why string) transfer   { return transfer{to: to, why: why} }
-func unplanned(to int32, why string) transfer { return transfer{to: to, why: why, fault: true} }
+func unplanned(to int32, why string) transfer { return transfer{to: to, why: why, leaderUnfit: true} }
 
 // balance starts the leadership transfers that are due. moved records when each group's last attempt ended.
 func (b *balancer) balance(ctx context.Context, healthySince map[int32]time.Time, moved map[uint32]time.Time) {
 	due := make(map[*raftnode.Group]transfer)
 	for _, g := range b.node.Groups() {
 		l := g.Leading.Get()
-		if l == nil || time.Since(moved[g.ID]) < handOverPause {
+		if l == nil || time.Since(moved[g.ID]) < minTransferInterval {
 			continue
 		}
 		if t := b.transferTarget(g, l, healthySince); t.to != 0 {
@@ -74,18 +74,18 @@ func (b *balancer) balance(ctx context.Context, healthySince map[int32]time.Time
 		}
 	}
 
-	b.handOverAll(ctx, due)
+	b.runTransfers(ctx, due)
 	for g := range due {
 		moved[g.ID] = time.Now()
 	}
 }
 
 // runTransfers runs the transfers in parallel, because on slow disks each transfer takes seconds.
-func (b *balancer) handOverAll(ctx context.Context, due map[*raftnode.Group]transfer) {
+func (b *balancer) runTransfers(ctx context.Context, due map[*raftnode.Group]transfer) {
 	var wg sync.WaitGroup
 	for g, t := range due {
 		wg.Go(func() {
-			if err := b.handOver(ctx, g, t); err != nil {
+			if err := b.runTransfer(ctx, g, t); err != nil {
 				b.log.Warn("the leadership transfer failed", "group", g.ID, "to", t.to, "why", t.why, "error", err)
 			}
 		})
@@ -93,12 +93,12 @@ func (b *balancer) handOverAll(ctx context.Context, due map[*raftnode.Group]tran
 	wg.Wait()
 }
 
-func (b *balancer) handOver(ctx context.Context, g *raftnode.Group, t transfer) error {
-	ctx, cancel := context.WithTimeout(ctx, b.aroundElection(g, handOverTimeout))
+func (b *balancer) runTransfer(ctx context.Context, g *raftnode.Group, t transfer) error {
+	ctx, cancel := context.WithTimeout(ctx, b.electionStepTimeout(g, minTransferTimeout))
 	defer cancel()
 
-	if t.fault {
-		return g.TransferForFault(ctx, t.to, t.why)
+	if t.leaderUnfit {
+		return g.TransferUnplanned(ctx, t.to, t.why)
 	}
 	return g.Transfer(ctx, t.to, t.why)
 }
@@ -161,7 +161,7 @@ func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 			delay = 0 // no partitions, so no client is disturbed
 		}
 	})
-	if preferred == b.cfg.Self || time.Since(l.Since) < delay || b.contacts.worse(preferred, b.cfg.Self, delay) {
+	if preferred == b.cfg.Self || time.Since(l.Since) < delay || b.contacts.isWorseConnected(preferred, b.cfg.Self, delay) {
 		return transfer{}
 	}
 	since, ok := healthySince[preferred]
@@ -175,9 +175,9 @@ func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 func whyWithoutClients(self string, mine *monitor.Announcement) string {
 	switch {
 	case mine == nil:
-	case mine.Broker.LacksAuthorizer:
+	case mine.Broker.MissingAuthorizer:
 		return "the broker of " + self + " has no authorizer"
-	case mine.LacksAddress():
+	case mine.MissingAddress():
 		return self + " does not hold its floating address"
 	}
 	return ""
@@ -210,7 +210,7 @@ func (b *balancer) preferredLeader(g *raftnode.Group) int32 {
 }
 
 // TransferAllLeadership transfers every group that this node leads to a healthy node, before the node stops.
-func (b *balancer) HandOver(ctx context.Context) {
+func (b *balancer) TransferAllLeadership(ctx context.Context) {
 	b.view.AnnounceStop()
 
 	due := make(map[*raftnode.Group]transfer)
@@ -227,7 +227,7 @@ func (b *balancer) HandOver(ctx context.Context) {
 		due[g] = planned(to, "node "+itoa(b.cfg.Self)+" stops")
 	}
 
-	b.handOverAll(ctx, due)
+	b.runTransfers(ctx, due)
 	b.view.Announce()
 }
 

@@ -113,7 +113,7 @@ func TestTransferTarget(t *testing.T) {
 			}
 			said[id] = a
 		}
-		lacking := func(n int) func(*monitor.Announcement, *monitor.GroupReport) {
+		missing := func(n int) func(*monitor.Announcement, *monitor.GroupReport) {
 			return func(_ *monitor.Announcement, rep *monitor.GroupReport) {
 				for i := range n {
 					rep.Incomplete++
@@ -121,7 +121,7 @@ func TestTransferTarget(t *testing.T) {
 				}
 			}
 		}
-		quarantines := lacking(1)
+		quarantines := missing(1)
 		copies := func(_ *monitor.Announcement, rep *monitor.GroupReport) { rep.Incomplete++ }
 		attaches := func(_ *monitor.Announcement, rep *monitor.GroupReport) {
 			rep.Offline = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateConnecting)}}
@@ -152,8 +152,8 @@ func TestTransferTarget(t *testing.T) {
 			{"quarantine everywhere", up, quarantines, quarantines, quarantines, 0, well},
 			{"quarantine here, others lag", up, quarantines, lags, lags, 0, well},
 			{"quarantine here, the other just came", up, quarantines, nil, lags, 0, map[int32]time.Time{2: time.Now().Add(time.Minute)}},
-			{"two here, one there", up, lacking(2), quarantines, lacking(3), 2, well},
-			{"one here, two there", up, quarantines, lacking(2), lacking(2), 0, well},
+			{"two here, one there", up, missing(2), quarantines, missing(3), 2, well},
+			{"one here, two there", up, quarantines, missing(2), missing(2), 0, well},
 			{"copying here", up, copies, nil, quarantines, 2, well},
 			{"attaching here", up, attaches, nil, nil, 0, well},
 			{"others are not in the group", down, nil, func(_ *monitor.Announcement, rep *monitor.GroupReport) { rep.Role = "none" },
@@ -217,7 +217,7 @@ func TestHandOver(t *testing.T) {
 		r := clustertest.Running(t, nil)
 		r.Create(r.Members[1], "t", 3)
 		m := r.Members[3]
-		m.Cluster.HandOver(r.Ctx())
+		m.Cluster.TransferAllLeadership(r.Ctx())
 		for _, g := range m.Node.Groups() {
 			if g.Leading.Get() != nil {
 				t.Errorf("group %d is still led by the node that stops", g.ID)

@@ -8,8 +8,8 @@ import (
 
 // changeHistory remembers since when each topic's change has been pending on this node. Only the reconciler's loop uses it.
 type changeHistory struct {
-	looked uint64 // the catalog's index at the previous call of note; 0 before the first
-	seen   map[changeKey]*pendingChange
+	lastIndex uint64 // the catalog's index at the previous call of note; 0 before the first
+	seen      map[changeKey]*pendingChange
 }
 
 // changeKey tells the changes of one topic apart.
@@ -35,11 +35,11 @@ func (h *changeHistory) note(index uint64, topics []*fsm.CatalogTopic) (changes 
 		key := changeKey{t.ID, t.Revision, len(t.Groups), t.State == fsm.TopicDeleting}
 		change := h.seen[key]
 		if change == nil {
-			change = &pendingChange{after: h.looked}
+			change = &pendingChange{after: h.lastIndex}
 		}
 		seen[key] = change
 		changes = append(changes, change)
 	}
-	h.looked, h.seen = index, seen
+	h.lastIndex, h.seen = index, seen
 	return changes
 }

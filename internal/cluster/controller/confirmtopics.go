@@ -97,11 +97,11 @@ func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, change
 	}
 
 	q := topicChanges{Index: index}
-	lacking := make(map[uint64]int)
+	missing := make(map[uint64]int)
 	anyNew := false
 	for _, change := range changes {
 		q.Topics = append(q.Topics, changeOf(change))
-		lacking[change.topic.ID] = needed
+		missing[change.topic.ID] = needed
 		if change.asked.IsZero() {
 			change.asked, anyNew = time.Now(), true
 		}
@@ -121,13 +121,13 @@ func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, change
 		asking.Go(func() { responses <- c.askToConfirm(ctx, id, q) })
 	}
 
-	for n := 0; n < len(others) && len(lacking) > 0; n++ {
+	for n := 0; n < len(others) && len(missing) > 0; n++ {
 		for _, id := range <-responses {
-			lacking[id]--
+			missing[id]--
 		}
-		maps.DeleteFunc(lacking, func(_ uint64, voters int) bool { return voters <= 0 })
+		maps.DeleteFunc(missing, func(_ uint64, voters int) bool { return voters <= 0 })
 	}
-	return lacking
+	return missing
 }
 
 // warnOfUnconfirmed logs one warning for a change that has waited longer than unconfirmedWarning.

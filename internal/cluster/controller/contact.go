@@ -37,7 +37,7 @@ func (c *contacts) note(self int32, known map[int32]*monitor.Announcement, now t
 }
 
 // isWorseConnected reports whether node id reaches fewer peers than this node, or did so within the last delay.
-func (c *contacts) worse(id, self int32, delay time.Duration) bool {
+func (c *contacts) isWorseConnected(id, self int32, delay time.Duration) bool {
 	at, was := c.worseAt[id]
 	return c.count[id] < c.count[self] || was && time.Since(at) < delay
 }

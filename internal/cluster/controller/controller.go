@@ -70,7 +70,7 @@ type Applier interface {
 	Verified(ctx context.Context, topic uint64) []repair.PartitionProof
 	Dispensable(ctx context.Context, topic uint64) []int32
 	OnlyHere(ctx context.Context, tp fsm.TP) (*repair.Offsets, error)
-	YieldConflicts(topic string) (id uint64, yielded bool)
+	QuarantineConflicts(topic string) (id uint64, yielded bool)
 	Rebuild(ctx context.Context, topic uint64, o apply.RebuildOptions) error
 	ReleaseEmpty(ctx context.Context, topic uint64) error
 	GivenUp(ctx context.Context, ranges fsm.LostRanges) (bool, error)
@@ -164,7 +164,7 @@ func (c *Controller) Open() {
 		c.wg.Go(func() { c.memberLoop(c.ctx, g) })
 		c.wg.Go(func() { c.logExpiryLoop(c.ctx, g) })
 		if c.isWitness() {
-			c.wg.Go(func() { c.yieldLoop(c.ctx, g) })
+			c.wg.Go(func() { c.witnessTransferLoop(c.ctx, g) })
 		}
 	}
 	if !c.isWitness() {

@@ -15,6 +15,6 @@ func (l *links) withTimeout(ctx context.Context, onFastDisks time.Duration) (con
 
 // electionStepTimeout returns a timeout for a step that waits for a group's election. The election may need a second round, and Raft
 // waits for up to twice the election timeout before it starts that round.
-func (l *links) aroundElection(g *raftnode.Group, least time.Duration) time.Duration {
+func (l *links) electionStepTimeout(g *raftnode.Group, least time.Duration) time.Duration {
 	return max(least, 3*g.ElectionTimeout()) + monitor.DiskAllowance(l.view.Announcements())
 }

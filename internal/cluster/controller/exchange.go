@@ -21,14 +21,14 @@ import (
 // replicas first, as they do before a rebuild. Package exchange has the steps.
 
 // catchUpTimeout is how long the other brokers have to store the entries that were applied when the check began.
-const catchUpFor = 3 * time.Second
+const catchUpTimeout = 3 * time.Second
 
 const (
 	// reuseAfterFailure is how long the verification of a failed attempt remains valid for the next attempt.
-	sameWaitFor = 10 * time.Minute
+	reuseAfterFailure = 10 * time.Minute
 	// reuseAfterSuccess is how long a successful verification remains valid. A later step of the exchange may fail, and the command
 	// then repeats its request.
-	lastChecksFor = time.Minute
+	reuseAfterSuccess = time.Minute
 	// If a verification takes longer than confirmAfter, a second pass verifies the records that were written in the meantime.
 	confirmAfter = time.Minute
 )
@@ -37,7 +37,7 @@ const (
 type LogEnd func(ctx context.Context, topic string, partition int32) (start, end int64, err error)
 
 // ExchangeReadiness is the membership state that decides whether this node may exchange its broker.
-type Standing struct {
+type ExchangeReadiness struct {
 	Drained bool
 	// Brokers are the other members with a broker; DrainedOthers is the subset that is drained of leadership.
 	Brokers, DrainedOthers []int32
@@ -48,7 +48,7 @@ type Standing struct {
 }
 
 // ExchangeReadiness catches up with the catalog's leader, and then returns the current state. It is safe for concurrent use.
-func (c *Controller) Standing(ctx context.Context) (s Standing, _ error) {
+func (c *Controller) ExchangeReadiness(ctx context.Context) (s ExchangeReadiness, _ error) {
 	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
@@ -78,7 +78,7 @@ func (c *Controller) Standing(ctx context.Context) (s Standing, _ error) {
 
 // VerifyPeerReplicas returns nil if all other members are healthy, and their brokers have verified their replicas up to the current
 // log end offsets. It blocks while they read the data that they have not verified recently.
-func (c *Controller) OthersHaveAll(ctx context.Context, logEnd LogEnd) error {
+func (c *Controller) VerifyPeerReplicas(ctx context.Context, logEnd LogEnd) error {
 	_, nodes := c.node.CatalogNodes()
 	others := raftnode.Without(c.node.Catalog().Voters(), c.cfg.Self)
 	fit := func() error { return errors.Join(c.unfit(others, c.view.Announcements())...) }
@@ -87,15 +87,15 @@ func (c *Controller) OthersHaveAll(ctx context.Context, logEnd LogEnd) error {
 	}
 	var marks reaper
 	for begun := time.Now(); ; {
-		why := c.onlyCopy(&marks, c.cfg.Self, nodes, c.view.Announcements())
+		why := c.whyMayHoldOnlyCopy(&marks, c.cfg.Self, nodes, c.view.Announcements())
 		if why == "" {
 			break
 		}
-		if time.Since(begun) > catchUpFor || !watch.Pause(ctx, retryEvery) {
+		if time.Since(begun) > catchUpTimeout || !watch.Pause(ctx, retryEvery) {
 			return errors.New(why)
 		}
 	}
-	return c.proveTopics(ctx, fit, byPeer, func(ctx context.Context, t *fsm.CatalogTopic, local []localPartition, copies copiesByNode) error {
+	return c.verifyTopics(ctx, fit, byPeer, func(ctx context.Context, t *fsm.CatalogTopic, local []localPartition, copies copiesByNode) error {
 		starts, err := highestStarts(local, copies)
 		if err != nil {
 			return err
@@ -176,7 +176,7 @@ func (c *Controller) compareStarts(ctx context.Context, t *fsm.CatalogTopic, sta
 
 // VerifyOwnReplicas returns nil if this node is healthy, and its broker's replicas are verified up to the current log end
 // offsets. logEnd queries the broker itself: just after an exchange, the node may still have the old broker's offsets cached.
-func (c *Controller) HasAll(ctx context.Context, logEnd LogEnd) error {
+func (c *Controller) VerifyOwnReplicas(ctx context.Context, logEnd LogEnd) error {
 	fit := func() error {
 		own := c.view.Announcements()[c.cfg.Self]
 		for i := 0; own != nil && i < len(own.Groups); i++ {
@@ -194,7 +194,7 @@ func (c *Controller) HasAll(ctx context.Context, logEnd LogEnd) error {
 	onlySelf := func(all []localPartition) map[int32][]localPartition {
 		return map[int32][]localPartition{c.cfg.Self: all}
 	}
-	return c.proveTopics(ctx, fit, onlySelf, func(ctx context.Context, t *fsm.CatalogTopic, local []localPartition, copies copiesByNode) error {
+	return c.verifyTopics(ctx, fit, onlySelf, func(ctx context.Context, t *fsm.CatalogTopic, local []localPartition, copies copiesByNode) error {
 		for _, p := range local {
 			if got := copies[c.cfg.Self][p.tp()]; got.is != copyVerified {
 				return got.why
@@ -238,28 +238,28 @@ func (w *exchangeWait) end(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	w.until = time.Now().Add(lastChecksFor)
+	w.until = time.Now().Add(reuseAfterSuccess)
 	if err != nil {
-		w.until = time.Now().Add(sameWaitFor)
+		w.until = time.Now().Add(reuseAfterFailure)
 	}
 }
 
 // verifyTopics asks the nodes that who selects to verify all local partitions, and passes each topic's results to check. It polls
 // the health check fit, and aborts if fit fails.
-func (c *Controller) proveTopics(ctx context.Context, fit func() error, who verifiers, check topicCheck) (err error) {
+func (c *Controller) verifyTopics(ctx context.Context, fit func() error, who verifiers, check topicCheck) (err error) {
 	since := c.exchangeWait.begin()
 	defer func() { c.exchangeWait.end(err) }()
 
 	if err := fit(); err != nil {
 		return err
 	}
-	ctx, stop := whileNil(ctx, retryEvery, fit)
+	ctx, stop := withPeriodicCheck(ctx, retryEvery, fit)
 	defer stop()
 
 	began := time.Now()
-	err = c.proveOnce(ctx, since, who, check)
+	err = c.verifyTopicsOnce(ctx, since, who, check)
 	if err == nil && time.Since(began) > confirmAfter {
-		err = c.proveOnce(ctx, since, who, check)
+		err = c.verifyTopicsOnce(ctx, since, who, check)
 	}
 	if err != nil {
 		return err
@@ -268,7 +268,7 @@ func (c *Controller) proveTopics(ctx context.Context, fit func() error, who veri
 }
 
 // verifyTopicsOnce runs one pass, up to the current log end offsets. Each node is asked about all topics together.
-func (c *Controller) proveOnce(ctx context.Context, since time.Time, who verifiers, check topicCheck) error {
+func (c *Controller) verifyTopicsOnce(ctx context.Context, since time.Time, who verifiers, check topicCheck) error {
 	topics := c.openTopics()
 	byTopic := make(map[uint64][]localPartition)
 	var all []localPartition

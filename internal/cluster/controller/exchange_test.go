@@ -22,12 +22,12 @@ func TestExchangeWaitsForALastValueThatAPeerLacks(t *testing.T) {
 		r.Settle()
 
 		emptyLog := func(context.Context, string, int32) (int64, int64, error) { return 0, 0, nil }
-		if err := m.Cluster.OthersHaveAll(t.Context(), emptyLog); err != nil {
+		if err := m.Cluster.VerifyPeerReplicas(t.Context(), emptyLog); err != nil {
 			t.Fatal(err)
 		}
 
 		m.Applier.Edit(func() { m.Applier.Replica.OnlyHere.Add(7, 8) })
-		if err := m.Cluster.OthersHaveAll(t.Context(), emptyLog); err == nil || !strings.Contains(err.Error(), "is missing the latest record of a key, at offset 7") {
+		if err := m.Cluster.VerifyPeerReplicas(t.Context(), emptyLog); err == nil || !strings.Contains(err.Error(), "is missing the latest record of a key, at offset 7") {
 			t.Errorf("the exchange may begin: %v", err)
 		}
 	})

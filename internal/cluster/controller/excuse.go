@@ -90,7 +90,7 @@ func (c *Controller) reviewExcuses(ctx context.Context, e *excuses) {
 		if n == nil || !e.noteApplied(len(c.node.Groups()), known) {
 			continue
 		}
-		if !hasEverything(n, known[id], raiseToFloors(e.applied, known), fsm.WitnessOf(nodes) != 0) {
+		if !excusedNodeCaughtUp(n, known[id], raiseToFloors(e.applied, known), fsm.WitnessOf(nodes) != 0) {
 			continue
 		}
 		if err := c.submit(ctx, fsm.KindEndExcuse, fsm.EndExcuse{ID: id, ExcuseIndex: n.ExcuseIndex}); err != nil {
@@ -138,7 +138,7 @@ func raiseToFloors(applied []uint64, known map[int32]*monitor.Announcement) []ui
 
 // excusedNodeCaughtUp reports whether an excused node's broker has reached the applied indexes, and has flushed the entries that its
 // Raft log no longer holds. An announcement from before the node was excused does not count.
-func hasEverything(n *fsm.CatalogNode, a *monitor.Announcement, applied []uint64, withWitness bool) bool {
+func excusedNodeCaughtUp(n *fsm.CatalogNode, a *monitor.Announcement, applied []uint64, withWitness bool) bool {
 	if !monitor.HasBroker(a) || a.Incarnation != n.Incarnation || a.Groups[fsm.CatalogGroup].AppliedIndex < n.ExcuseIndex {
 		return false
 	}

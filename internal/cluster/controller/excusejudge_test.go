@@ -24,7 +24,7 @@ func TestHasEverything(t *testing.T) {
 		a := &monitor.Announcement{Incarnation: "b", Broker: monitor.BrokerReport{Up: true},
 			Groups: []monitor.GroupReport{{AppliedIndex: 100, BrokerIndex: 100, DurableIndex: 70, Log: monitor.GroupLogReport{Floor: &monitor.FloorReport{Checkpoint: 70}}}}}
 		spoil(a, &a.Groups[0])
-		if got := hasEverything(n, a, []uint64{80}, true); got != (name == "") {
+		if got := excusedNodeCaughtUp(n, a, []uint64{80}, true); got != (name == "") {
 			t.Errorf("%q: the excuse ends: %t", name, got)
 		}
 	}

@@ -68,7 +68,7 @@ func (c *Controller) NotePeerRefusal(r apply.Refusal) { c.refusals.notePeerRefus
 func (c *Controller) PeerRefusals() []apply.Refusal { return c.refusals.peerRefusals(nil) }
 
 func HeardBySome(announced map[int32]*monitor.Announcement) map[int32]bool {
-	return heardBySome(announced)
+	return reachableByAnyNode(announced)
 }
 
 // Reaper counts the silence of members.
@@ -77,10 +77,10 @@ type Reaper struct{ r *reaper }
 func NewReaper(after time.Duration) Reaper { return Reaper{newReaper(after)} }
 
 func (r Reaper) SetSilence(id int32, silence time.Duration) {
-	r.r.silent[id], r.r.lastCount, r.r.lastRemovalAttempt = silence, time.Now(), time.Time{}
+	r.r.downtime[id], r.r.lastCount, r.r.lastRemovalAttempt = silence, time.Now(), time.Time{}
 }
 
-func (r Reaper) Silence(id int32) time.Duration { return r.r.silent[id] }
+func (r Reaper) Silence(id int32) time.Duration { return r.r.downtime[id] }
 
 func (c *Controller) Reap(ctx context.Context, r Reaper) { c.reap(ctx, r.r) }
 

@@ -55,7 +55,7 @@ func (m *memberReconciler) promotePair(ctx context.Context, g *raftnode.Group, l
 func (m *memberReconciler) readyPair(g *raftnode.Group, learners []*fsm.CatalogNode) (first, second *fsm.CatalogNode, why error) {
 	var ready []*fsm.CatalogNode
 	for _, n := range learners {
-		if err := cmp.Or(m.checkVote(g, n), m.checkOtherGroups(g, n)); err != nil {
+		if err := cmp.Or(m.checkPromotion(g, n), m.checkOtherGroups(g, n)); err != nil {
 			why = cmp.Or(why, err)
 		} else {
 			ready = append(ready, n)
@@ -78,7 +78,7 @@ func (m *memberReconciler) checkOtherGroups(g *raftnode.Group, n *fsm.CatalogNod
 		if other == g || !slices.Equal(other.Voters(), []int32{m.cfg.Self}) || !slices.Contains(m.readMembership(other.ID).expected, n.ID) {
 			continue
 		}
-		if err := m.checkVote(other, n); err != nil {
+		if err := m.checkPromotion(other, n); err != nil {
 			return fmt.Errorf("Raft group %d is not ready: %w", other.ID, err)
 		}
 	}

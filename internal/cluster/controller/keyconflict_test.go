@@ -24,7 +24,7 @@ func TestConflictOfKeysKeepsANodesBroker(t *testing.T) {
 			cfg.Auto.ReapAfter = reapSoon
 			cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
 			cfg.Recovery = func() monitor.RecoveryReport {
-				return monitor.RecoveryReport{Scrub: repair.ScrubStatus{KeyConflicts: []repair.KeyConflict{{Topic: "accounts", Node: 3, Lacks: true}}}}
+				return monitor.RecoveryReport{Scrub: repair.ScrubStatus{KeyConflicts: []repair.KeyConflict{{Topic: "accounts", Node: 3, MissingLocally: true}}}}
 			}
 		})
 

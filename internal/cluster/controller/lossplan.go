@@ -52,12 +52,12 @@ func (c *Controller) withOtherNodes(ctx context.Context, local []monitor.LastRep
 			continue
 		}
 
-		parts := c.askSalvages(ctx, known[id], q)
+		parts := c.fetchSalvages(ctx, known[id], q)
 		for i := range local {
 			r := &local[i]
 			if left, found := parts[r.TP]; found {
 				subtract(r, id, left)
-			} else if c.mayHave(known[id], r.TP) {
+			} else if c.hostsPartition(known[id], r.TP) {
 				r.Obstacle = fmt.Sprintf("node %d is up, but has not reported how much of %s/%d it has: if it is still reading its replica, ask again; "+
 					"otherwise start its broker and check the network, or give it an empty broker if its broker's data is lost", id, r.Topic, r.TP.Partition)
 			}
@@ -85,13 +85,13 @@ func subtract(r *monitor.LastReplica, node int32, left repair.Salvage) {
 }
 
 // hostsPartition reports whether a running node holds a partition.
-func (c *Controller) mayHave(a *monitor.Announcement, tp fsm.TP) bool {
+func (c *Controller) hostsPartition(a *monitor.Announcement, tp fsm.TP) bool {
 	g := c.view.GroupOf(tp.Topic, tp.Partition)
 	return g != nil && slices.Contains(g.Voters(), a.Node) && a.Groups[g.ID].Role != monitor.RoleAway
 }
 
 // fetchSalvages asks a node which offsets it still has of each partition that has no complete replica.
-func (c *Controller) askSalvages(ctx context.Context, a *monitor.Announcement, q lastReplicasRequest) map[fsm.TP]repair.Salvage {
+func (c *Controller) fetchSalvages(ctx context.Context, a *monitor.Announcement, q lastReplicasRequest) map[fsm.TP]repair.Salvage {
 	ctx, cancel := transport.WithIdleTimeout(ctx, submitTimeout)
 	defer cancel()
 

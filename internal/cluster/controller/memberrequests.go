@@ -164,7 +164,7 @@ func (c *Controller) checkLeave(id int32) error {
 		return fmt.Errorf("without node %d a majority of the other %d brokers would not be healthy: %w; %s", id, len(brokers), errors.Join(bad...), lossHint)
 	}
 
-	if c.countReplicas(announced).Connects(id) {
+	if c.countReplicas(announced).RemovalBreaksQuorum(id) {
 		return fmt.Errorf("without node %d the others would have no majority, because they do not reach each other: "+
 			"repair the link that lockstep status names, and run the command again", id)
 	}
@@ -207,7 +207,7 @@ func (c *Controller) Transfer(ctx context.Context, group uint32, to int32) error
 	case c.cfg.Self:
 		return c.transferHere(ctx, transferRequest{group, to})
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*c.aroundElection(g, newLeaderTimeout))
+	ctx, cancel := context.WithTimeout(ctx, 2*c.electionStepTimeout(g, newLeaderTimeout))
 	defer cancel()
 	_, err := peercall.Ask[peercall.None](ctx, c.node, leader, transport.MethodTransfer, transferRequest{group, to})
 	return err
@@ -234,10 +234,10 @@ func (c *Controller) transferHere(ctx context.Context, o transferRequest) error 
 	if why := monitor.UnhealthyReason(announced[to]); why != "" {
 		return fmt.Errorf("node %d %s", to, why)
 	}
-	if err := c.handOver(ctx, g, planned(to, "an operator asked for it")); err != nil {
+	if err := c.runTransfer(ctx, g, planned(to, "an operator asked for it")); err != nil {
 		return err
 	}
-	return awaitNewLeader(ctx, c.aroundElection(g, newLeaderTimeout), &g.Leader, c.cfg.Self, o)
+	return awaitNewLeader(ctx, c.electionStepTimeout(g, newLeaderTimeout), &g.Leader, c.cfg.Self, o)
 }
 
 // handleTransfer serves transport.MethodTransfer.

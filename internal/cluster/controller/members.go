@@ -89,7 +89,7 @@ func (m *memberReconciler) reconcileMembers(ctx context.Context, g *raftnode.Gro
 		if err := next.apply(); err != nil {
 			return fmt.Errorf("%s: %w", next.name, err)
 		}
-		m.reconciled.forgetMarks(g.ID)
+		m.reconciled.resetTargets(g.ID)
 		m.log.Info("Raft group's members changed", "group", g.ID, "change", next.name)
 		m.view.Announce()
 	}
@@ -151,7 +151,7 @@ func (m *memberReconciler) nextAddition(ctx context.Context, g *raftnode.Group, 
 				}}
 		case !pair:
 			return &memberChange{name: "let node " + itoa(id) + " vote",
-				check: func() error { return m.checkVote(g, n) },
+				check: func() error { return m.checkPromotion(g, n) },
 				apply: func() error { return g.Promote(n.RaftServer(), n.Raft) }}
 		}
 		learners = append(learners, n)

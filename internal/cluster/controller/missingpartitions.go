@@ -62,11 +62,11 @@ func (c *Controller) topicsWithMissingPartitions(ctx context.Context, g *raftnod
 	ctx, cancel := c.withTimeout(ctx, submitTimeout)
 	defer cancel()
 
-	topics := lackingPartitions(g, c.undeletedTopics())
+	topics := topicsMissingFrom(g, c.undeletedTopics())
 	if len(topics) == 0 || g.VerifyLeader(ctx) != nil {
 		return nil
 	}
-	topics = lackingPartitions(g, topics)
+	topics = topicsMissingFrom(g, topics)
 	if len(topics) == 0 || c.requests.CatalogCurrent(ctx) != nil {
 		return nil
 	}
@@ -93,16 +93,16 @@ func (c *Controller) undeletedTopics() (topics []*fsm.CatalogTopic) {
 }
 
 // topicsMissingFrom returns the topics for which the catalog lists an opened partition in g that g's state does not contain.
-func lackingPartitions(g *raftnode.Group, topics []*fsm.CatalogTopic) (lacking []*fsm.CatalogTopic) {
+func topicsMissingFrom(g *raftnode.Group, topics []*fsm.CatalogTopic) (missing []*fsm.CatalogTopic) {
 	g.Read(func(s *fsm.Group) {
 		for _, t := range topics {
 			for n, group := range t.Groups[:t.Opened] {
 				if group == g.ID && s.Partitions[fsm.TP{Topic: t.ID, Partition: int32(n)}] == nil {
-					lacking = append(lacking, t)
+					missing = append(missing, t)
 					break
 				}
 			}
 		}
 	})
-	return lacking
+	return missing
 }

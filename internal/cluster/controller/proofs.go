@@ -23,7 +23,7 @@ const staleAfter = 5 * time.Second
 
 // awaitPeersVerified returns nil once enough peers have verified their replicas of a topic up to the current log end offsets, so
 // that the local replica may be deleted. tally defines "enough". A proof is a peer's verification result.
-func (r *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bool, since time.Time) error {
+func (r *rebuilder) awaitPeersVerified(ctx context.Context, d apply.Damage, force bool, since time.Time) error {
 	local, err := r.localPartitions(d.Topic)
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func (r *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bo
 
 	ask := func() (why error, stuck bool) {
 		t := newTally(local, d, r.applier.Dispensable(ctx, d.Topic), force)
-		r.askProofs(ctx, d, t, since)
+		r.requestVerifications(ctx, d, t, since)
 		return t.result()
 	}
 
@@ -53,7 +53,7 @@ func (r *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bo
 
 // requestVerifications asks all peers in parallel how far they have verified the shared partitions. It cancels the remaining
 // calls once enough have responded, because a node whose broker is down never finishes.
-func (r *rebuilder) askProofs(ctx context.Context, d apply.Damage, t *tally, since time.Time) {
+func (r *rebuilder) requestVerifications(ctx context.Context, d apply.Damage, t *tally, since time.Time) {
 	ctx, enough := context.WithCancel(ctx)
 	defer enough()
 

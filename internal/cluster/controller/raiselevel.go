@@ -34,7 +34,7 @@ func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
 	announced := c.view.Announcements()
 	level, why := monitor.CommonFeatureLevel(c.node, nodes, announced)
 	// Consumer groups need CoordinatorLevel, so after coordinateAfter a majority is enough for that level.
-	early := max(now, level) < fsm.CoordinatorLevel && w.lasted(monitor.MajorityCoordinates(c.node, announced))
+	early := max(now, level) < fsm.CoordinatorLevel && w.majorityIsStable(monitor.MajorityCoordinates(c.node, announced))
 	if early {
 		level = fsm.CoordinatorLevel
 	}
@@ -72,7 +72,7 @@ func (r *levelRaise) logWaiting(c *Controller, why string) {
 }
 
 // majorityIsStable records whether a majority supports CoordinatorLevel, and reports whether that has held for coordinateAfter.
-func (r *levelRaise) lasted(holds bool) bool {
+func (r *levelRaise) majorityIsStable(holds bool) bool {
 	if !holds {
 		r.majoritySince = time.Time{}
 	} else if r.majoritySince.IsZero() {

@@ -27,7 +27,7 @@ const (
 type reaper struct {
 	after              time.Duration
 	lastCount          time.Time
-	silent             map[int32]time.Duration
+	downtime           map[int32]time.Duration
 	lastRemovalAttempt time.Time
 	logged             string // the last logged reason for not removing a member
 
@@ -36,17 +36,17 @@ type reaper struct {
 }
 
 func newReaper(after time.Duration) *reaper {
-	return &reaper{after: after, silent: make(map[int32]time.Duration)}
+	return &reaper{after: after, downtime: make(map[int32]time.Duration)}
 }
 
 func (r *reaper) reset() {
-	clear(r.silent)
+	clear(r.downtime)
 	r.lastCount, r.markedNode, r.logged = time.Time{}, 0, ""
 }
 
 // resetDowntime resets a member's downtime.
-func (r *reaper) noteHeard(id int32) {
-	delete(r.silent, id)
+func (r *reaper) resetDowntime(id int32) {
+	delete(r.downtime, id)
 	if r.markedNode == id {
 		r.markedNode = 0
 	}
@@ -60,9 +60,9 @@ func (r *reaper) count(now time.Time, nodes map[int32]*fsm.CatalogNode, heard ma
 		step = 0
 	}
 	r.lastCount = now
-	for id := range r.silent {
+	for id := range r.downtime {
 		if n := nodes[id]; n == nil || n.State != fsm.NodeMember {
-			r.noteHeard(id)
+			r.resetDowntime(id)
 		}
 	}
 	for id, n := range nodes {
@@ -70,11 +70,11 @@ func (r *reaper) count(now time.Time, nodes map[int32]*fsm.CatalogNode, heard ma
 			continue
 		}
 		if heard[id] {
-			r.noteHeard(id)
+			r.resetDowntime(id)
 			continue
 		}
-		r.silent[id] += step
-		if s := r.silent[id]; s >= r.after && (dead == 0 || s > r.silent[dead] || s == r.silent[dead] && id < dead) {
+		r.downtime[id] += step
+		if s := r.downtime[id]; s >= r.after && (dead == 0 || s > r.downtime[dead] || s == r.downtime[dead] && id < dead) {
 			dead = id
 		}
 	}
@@ -83,7 +83,7 @@ func (r *reaper) count(now time.Time, nodes map[int32]*fsm.CatalogNode, heard ma
 
 // reachableByAnyNode returns the nodes that any node receives announcements from, so that one broken link does not count as a failure.
 // A replaced node cannot appear here, because no node accepts its announcements.
-func heardBySome(announced map[int32]*monitor.Announcement) map[int32]bool {
+func reachableByAnyNode(announced map[int32]*monitor.Announcement) map[int32]bool {
 	heard := make(map[int32]bool)
 	for id, a := range announced {
 		heard[id] = true
@@ -102,7 +102,7 @@ func (c *Controller) reap(ctx context.Context, r *reaper) {
 	_, nodes := c.node.CatalogNodes()
 	now := time.Now()
 	announced := c.view.Announcements()
-	dead := r.count(now, nodes, heardBySome(announced))
+	dead := r.count(now, nodes, reachableByAnyNode(announced))
 	if dead == 0 || now.Sub(r.lastRemovalAttempt) < reapPause && !r.lastRemovalAttempt.IsZero() {
 		return
 	}
@@ -111,12 +111,12 @@ func (c *Controller) reap(ctx context.Context, r *reaper) {
 		r.logWaiting(c, dead, "another membership change is in progress: "+changes[0])
 		return
 	}
-	if why := c.onlyCopy(r, dead, nodes, announced); why != "" {
+	if why := c.whyMayHoldOnlyCopy(r, dead, nodes, announced); why != "" {
 		r.logWaiting(c, dead, "it may have the only copy of some records: "+why,
 			"next", "start node "+itoa(dead)+" again, or check its broker, and if losing its data is acceptable, run lockstep members remove "+itoa(dead))
 		return
 	}
-	silent := r.silent[dead].Round(time.Second)
+	downtime := r.downtime[dead].Round(time.Second)
 	if _, err := c.RemoveNode(ctx, dead, false); err != nil {
 		if ctx.Err() == nil {
 			r.logWaiting(c, dead, err.Error())
@@ -128,7 +128,7 @@ func (c *Controller) reap(ctx context.Context, r *reaper) {
 	if nodes[dead].Witness {
 		again = "move its data_dir aside, then lockstep members add " + itoa(dead) + " --witness --address " + nodes[dead].Raft
 	}
-	c.log.Warn("removing a member that has been unreachable for raft.reap_after", "node", dead, "silent", silent.String(),
+	c.log.Warn("removing a member that has been unreachable for raft.reap_after", "node", dead, "silent", downtime.String(),
 		"raft.reap_after", r.after.String(), "incarnation", nodes[dead].Incarnation, "raft", nodes[dead].Raft,
 		"next", "to add it again: "+again)
 }
@@ -140,13 +140,13 @@ func (r *reaper) logWaiting(c *Controller, dead int32, why string, more ...any) 
 	}
 	r.logged = why
 	c.log.Warn("cannot remove an unreachable member yet", append([]any{"node", dead,
-		"silent", r.silent[dead].Round(time.Second).String(), "raft.reap_after", r.after.String(), "reason", why}, more...)...)
+		"silent", r.downtime[dead].Round(time.Second).String(), "raft.reap_after", r.after.String(), "reason", why}, more...)...)
 }
 
 // whyMayHoldOnlyCopy returns why the dead member's broker may have the only copy of a batch, or "". A batch that all remaining brokers
 // reject is truncated, although the removed node may have acknowledged it as leader. So every remaining broker must first
 // store all entries that were applied when the member timed out. A manual removal skips this check.
-func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*monitor.Announcement) string {
+func (c *Controller) whyMayHoldOnlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*monitor.Announcement) string {
 	if why := c.otherCluster(dead); why != "" {
 		return why
 	}

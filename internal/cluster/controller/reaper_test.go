@@ -22,7 +22,7 @@ func TestSilenceIsCounted(t *testing.T) {
 			set[id] = true
 		}
 		if got := r.count(at, nodes, set); got != want {
-			t.Errorf("the dead is %d, want %d: %v", got, want, r.silent)
+			t.Errorf("the dead is %d, want %d: %v", got, want, r.downtime)
 		}
 	}
 	look(0, 0, 2)

@@ -119,7 +119,7 @@ func (r *rebuilder) Rebuilds() []monitor.RebuildStatus {
 // complete copy on another node is enough, and a topic with records that Lockstep did not write may be deleted. It is safe for
 // concurrent use.
 func (r *rebuilder) Rebuild(topic string, o apply.RebuildOptions) error {
-	id, damaged := r.applier.YieldConflicts(topic)
+	id, damaged := r.applier.QuarantineConflicts(topic)
 	for _, d := range r.applier.Damaged() {
 		if d.Name == topic && !damaged {
 			id, damaged = d.Topic, true
@@ -196,8 +196,8 @@ func (r *rebuilder) releaseLocks(ctx context.Context, damaged []apply.Damage) {
 		if t == nil || still[id] {
 			continue
 		}
-		if lacks := r.incompletePartitions(t); lacks > 0 {
-			r.rebuilds.set(id, t.Name, monitor.StageCopying, fmt.Sprintf("%d of %d partitions are not complete yet", lacks, t.Opened))
+		if incomplete := r.incompletePartitions(t); incomplete > 0 {
+			r.rebuilds.set(id, t.Name, monitor.StageCopying, fmt.Sprintf("%d of %d partitions are not complete yet", incomplete, t.Opened))
 			continue
 		}
 		if r.releaseLock(ctx, id) {
@@ -245,10 +245,10 @@ func (r *rebuilder) rebuild(ctx context.Context, d apply.Damage, o apply.Rebuild
 			job.since = time.Now()
 		}
 		r.rebuilds.noteVerifying(d.Topic, d.Name)
-		if err := r.othersComplete(ctx, d, o.Force, job.since); err != nil {
-			return errors.Join(err, r.giveUpLock(ctx, d.Topic))
+		if err := r.awaitPeersVerified(ctx, d, o.Force, job.since); err != nil {
+			return errors.Join(err, r.abandonLock(ctx, d.Topic))
 		}
-		o.Confirm = func(ctx context.Context) error { return r.othersComplete(ctx, d, o.Force, job.sinceForDeletion()) }
+		o.Confirm = func(ctx context.Context) error { return r.awaitPeersVerified(ctx, d, o.Force, job.sinceForDeletion()) }
 	}
 
 	r.rebuilds.set(d.Topic, d.Name, monitor.StageRemaking, "")
@@ -265,7 +265,7 @@ func (r *rebuilder) rebuild(ctx context.Context, d apply.Damage, o apply.Rebuild
 		}
 		for _, now := range r.applier.Damaged() {
 			if now.Topic == d.Topic && !now.Begun {
-				return errors.Join(err, r.giveUpLock(ctx, d.Topic))
+				return errors.Join(err, r.abandonLock(ctx, d.Topic))
 			}
 		}
 		return err
@@ -300,7 +300,7 @@ func (r *rebuilder) breakLock(ctx context.Context, d apply.Damage) error {
 	return nil
 }
 
-func (r *rebuilder) giveUpLock(ctx context.Context, topic uint64) error {
+func (r *rebuilder) abandonLock(ctx context.Context, topic uint64) error {
 	if !r.releaseLock(context.WithoutCancel(ctx), topic) {
 		return errors.New("the rebuild lock could not be released yet")
 	}

@@ -19,14 +19,14 @@ const rebuildsAtOnce = 8
 
 // maxTotalPause limits the sum of the pauses between attempts. Beyond it, the peers' verification is too old to justify a
 // deletion.
-const longestRest = time.Hour
+const maxTotalPause = time.Hour
 
 // rebuildJob is the state that successive attempts for one topic share. The running attempt owns since, totalPause and search.
 // rebuildLoop owns the other fields.
 type rebuildJob struct {
-	since  time.Time     // when the peers were first asked to verify; zero: not yet
-	rested time.Duration // the sum of the pauses between attempts after that time
-	search saved.Unfinished
+	since      time.Time     // when the peers were first asked to verify; zero: not yet
+	totalPause time.Duration // the sum of the pauses between attempts after that time
+	search     saved.Unfinished
 
 	options apply.RebuildOptions // of the newest attempt
 	stop    context.CancelFunc   // ends the attempt under way; nil: there is none
@@ -37,7 +37,7 @@ type rebuildJob struct {
 
 // startOver makes the next attempt repeat the verification and the search for records to save.
 func (j *rebuildJob) startOver() {
-	j.since, j.rested = time.Time{}, 0
+	j.since, j.totalPause = time.Time{}, 0
 	j.search.Close()
 }
 
@@ -45,8 +45,8 @@ func (j *rebuildJob) startOver() {
 // was blocked for long, for example by a broker that was down for days. The reset happens only right before the deletion, so that
 // peers do not keep rereading their replicas for a rebuild that stays blocked.
 func (j *rebuildJob) sinceForDeletion() time.Time {
-	if j.rested > longestRest {
-		j.since, j.rested = time.Now(), 0
+	if j.totalPause > maxTotalPause {
+		j.since, j.totalPause = time.Now(), 0
 	}
 	return j.since
 }
@@ -181,7 +181,7 @@ func (r *rebuilder) noteAttempt(end attempt, j *rebuildJob) {
 		j.retryAt = time.Now().Add(operatorPause)
 	default:
 		j.pause = min(max(2*j.pause, minRebuildPause), maxRebuildPause)
-		j.retryAt, j.rested = time.Now().Add(j.pause), j.rested+j.pause
+		j.retryAt, j.totalPause = time.Now().Add(j.pause), j.totalPause+j.pause
 		r.log.Debug("a rebuild is not done yet", "topic", end.d.Name, "reason", end.err, "again-in", j.pause)
 	}
 }

@@ -18,7 +18,7 @@ import (
 // refusal from the others.
 func TestTruncationWithANodeThatLacksTheBatch(t *testing.T) {
 	t.Parallel()
-	for name, lacking := range map[string]func(r *clustertest.Rig, group uint32) []int32{
+	for name, missing := range map[string]func(r *clustertest.Rig, group uint32) []int32{
 		"a follower": func(r *clustertest.Rig, group uint32) []int32 { return []int32{r.LeaderOf(group).ID%3 + 1} },
 		"the leader": func(r *clustertest.Rig, group uint32) []int32 { return []int32{r.LeaderOf(group).ID} },
 		"two of them": func(r *clustertest.Rig, group uint32) []int32 {
@@ -33,7 +33,7 @@ func TestTruncationWithANodeThatLacksTheBatch(t *testing.T) {
 				tp, group, index := refusedBatch(t, r, nil)
 				b := apply.Batch{TP: tp, Index: index}
 				lack := make(map[int32]bool)
-				for _, id := range lacking(r, group) {
+				for _, id := range missing(r, group) {
 					lack[id] = true
 				}
 				for id, m := range r.Members {

@@ -128,7 +128,7 @@ func (c *Controller) checkReplace(old *fsm.CatalogNode, asker string, nodes map[
 		return fmt.Errorf("node %d leads the catalog, and has recovery.replace: manual", c.cfg.Self)
 	case asker != addressAndRole(old.Raft, old.Witness):
 		return fmt.Errorf("node %d was %s, but the empty node has a different address or role", old.ID, addressAndRole(old.Raft, old.Witness))
-	case heardBySome(announced)[old.ID]:
+	case reachableByAnyNode(announced)[old.ID]:
 		c.replacer.marks.markedNode = 0
 		return fmt.Errorf("the old node %d still runs", old.ID)
 	}
@@ -136,7 +136,7 @@ func (c *Controller) checkReplace(old *fsm.CatalogNode, asker string, nodes map[
 	if bad := c.unfit(others, announced); len(bad) > 0 {
 		return fmt.Errorf("all other members must be healthy: %w", bad[0])
 	}
-	if why := c.onlyCopy(&c.replacer.marks, old.ID, nodes, announced); why != "" {
+	if why := c.whyMayHoldOnlyCopy(&c.replacer.marks, old.ID, nodes, announced); why != "" {
 		return errors.New("the old disks may have the only copy of some records: " + why)
 	}
 	return nil

@@ -19,14 +19,14 @@ func (l *links) countReplicas(announced map[int32]*monitor.Announcement) *safety
 func (c *Controller) unfit(ids []int32, announced map[int32]*monitor.Announcement) (bad []error) {
 	counted := c.countReplicas(announced)
 	for _, id := range ids {
-		switch why, lacks := monitor.UnhealthyReason(announced[id]), counted.LacksRecoverable(id); {
+		switch why, incomplete := monitor.UnhealthyReason(announced[id]), counted.RecoverableIncompleteReason(id); {
 		case c.node.IsWitness(id) && monitor.CanVote(announced[id]):
 		case why != "":
 			bad = append(bad, fmt.Errorf("node %d %s", id, why))
 		case slices.Contains(c.node.Excused(), id):
 			bad = append(bad, fmt.Errorf("node %d is excused, and its broker has not caught up yet", id))
-		case lacks != "":
-			bad = append(bad, fmt.Errorf("node %d %s", id, lacks))
+		case incomplete != "":
+			bad = append(bad, fmt.Errorf("node %d %s", id, incomplete))
 		}
 	}
 	return bad

@@ -136,7 +136,7 @@ func TestWhichLossesCount(t *testing.T) {
 		if err := r.Members[3].Cluster.Transfer(r.Ctx(), 2, 2); err != nil {
 			t.Fatal(err)
 		}
-		r.Members[1].Cluster.HandOver(r.Ctx())
+		r.Members[1].Cluster.TransferAllLeadership(r.Ctx())
 		r.Stop(1)
 		r.Start(1)
 		if got := losses(); !slices.Equal(got, []int{0, 0, 0}) {

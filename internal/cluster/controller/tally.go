@@ -73,8 +73,8 @@ func (t *tally) result() (why error, stuck bool) {
 			return errOnlyCopy, true
 		}
 		n := t.count(p)
-		voices := len(p.others) - n[copyDispensable]
-		need := voices/2 + 1
+		countedPeers := len(p.others) - n[copyDispensable]
+		need := countedPeers/2 + 1
 		if t.force || t.dispensable[p.number] {
 			need = 1
 		}
@@ -85,7 +85,7 @@ func (t *tally) result() (why error, stuck bool) {
 		if complete || possible > 0 { // a copy in progress can finish only if a complete source may exist
 			possible += n[copyFilling]
 		}
-		if possible < need && (voices > 0 || !complete || !othersFirst) {
+		if possible < need && (countedPeers > 0 || !complete || !othersFirst) {
 			return t.reasons(p), true
 		}
 		if why == nil {

@@ -15,9 +15,9 @@ import (
 
 // A verification has no overall time limit. These timeouts limit how long it may go without progress.
 const (
-	lagPatience  = 2 * time.Second // for a node that does not know a partition or an offset yet
-	readPatience = time.Minute     // for a node that responds, but cannot read from its broker
-	callPatience = 5 * time.Minute // for a node that does not respond
+	lagTimeout        = 2 * time.Second // for a node that does not know a partition or an offset yet
+	readTimeout       = time.Minute     // for a node that responds, but cannot read from its broker
+	verifyCallTimeout = 5 * time.Minute // for a node that does not respond
 
 	minVerifyPause = 50 * time.Millisecond
 	maxVerifyPause = time.Second
@@ -50,13 +50,13 @@ func (v verification) run(ctx context.Context, all []localPartition) map[fsm.TP]
 			return unknownCopies(all, err)
 		}
 
-		copies, open, patience := judgeResponse(response, asked)
+		copies, open, idleTimeout := judgeResponse(response, asked)
 		if len(open) < fewest || response.Read > 0 {
 			fewest, progressAt = min(fewest, len(open)), time.Now()
 		}
 
 		idle := time.Since(progressAt)
-		over := len(open) == 0 || idle >= patience
+		over := len(open) == 0 || idle >= idleTimeout
 		switch {
 		case over && len(asked) == len(all):
 			return copies
@@ -85,23 +85,23 @@ func (v verification) request(partitions []localPartition) repair.VerifyRequest 
 
 // judgeResponse classifies each replica. It also returns the partitions that have no result yet, and how long to wait for them
 // without progress.
-func judgeResponse(response repair.VerifyResponse, asked []localPartition) (copies map[fsm.TP]peerCopy, open []localPartition, patience time.Duration) {
+func judgeResponse(response repair.VerifyResponse, asked []localPartition) (copies map[fsm.TP]peerCopy, open []localPartition, idleTimeout time.Duration) {
 	proofs := make(map[uint64]map[int32]repair.PartitionProof)
 	for topic, list := range response.Proofs {
 		proofs[topic] = proofsByPartition(list)
 	}
 
-	copies, patience = make(map[fsm.TP]peerCopy), lagPatience
+	copies, idleTimeout = make(map[fsm.TP]peerCopy), lagTimeout
 	for _, p := range asked {
 		copies[p.tp()] = judgeProof(proofs[p.topic], p)
 		if copies[p.tp()].is == copyUnknown {
 			open = append(open, p)
 		}
 		if proofs[p.topic][p.number].Pending {
-			patience = readPatience
+			idleTimeout = readTimeout
 		}
 	}
-	return copies, open, patience
+	return copies, open, idleTimeout
 }
 
 func unknownCopies(partitions []localPartition, why error) map[fsm.TP]peerCopy {
@@ -115,7 +115,7 @@ func unknownCopies(partitions []localPartition, why error) map[fsm.TP]peerCopy {
 // callVerify sends one request. It waits for as long as the node announces progress in reading from its broker.
 func (l *links) callVerify(ctx context.Context, id int32, req repair.VerifyRequest) (repair.VerifyResponse, error) {
 	read := l.scrubbedBytes(id)
-	ctx, stop := whileNil(ctx, callPatience, func() error {
+	ctx, stop := withPeriodicCheck(ctx, verifyCallTimeout, func() error {
 		before := read
 		read = l.scrubbedBytes(id)
 		if read == before {
@@ -162,7 +162,7 @@ func (l *links) scrubbedBytes(id int32) uint64 {
 }
 
 // withPeriodicCheck returns a context that is cancelled by the first error of a periodic check. The caller must call stop.
-func whileNil(ctx context.Context, every time.Duration, check func() error) (_ context.Context, stop func()) {
+func withPeriodicCheck(ctx context.Context, every time.Duration, check func() error) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stopped := make(chan struct{})
 	go func() {

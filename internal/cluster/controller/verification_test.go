@@ -42,7 +42,7 @@ func TestVerificationEndsOnlyWithoutProgress(t *testing.T) {
 			all := []localPartition{{topic: 7}, {topic: 7, number: 1}}
 			copies := v.run(t.Context(), all)
 			got, took := [2]copyState{copies[all[0].tp()].is, copies[all[1].tp()].is}, time.Since(v.since)
-			if got != c.want || took < c.after || took > c.after+2*readPatience {
+			if got != c.want || took < c.after || took > c.after+2*readTimeout {
 				t.Errorf("%s: %v after %s", name, got, took)
 			}
 		})

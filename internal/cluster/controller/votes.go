@@ -35,11 +35,11 @@ func (ri *reconciledIndexes) hasCaughtUp(group uint32, incarnation string, r fit
 	if _, ok := ri.marks[key]; !ok {
 		ri.marks[key] = l.Applied
 	}
-	return r.MayVote(ri.marks[key], l.Expects(r))
+	return r.MayVote(ri.marks[key], l.RequiredIndex(r))
 }
 
 // resetTargets discards the target indexes of a group's learners. It is called after every configuration change.
-func (ri *reconciledIndexes) forgetMarks(group uint32) {
+func (ri *reconciledIndexes) resetTargets(group uint32) {
 	ri.mu.Lock()
 	defer ri.mu.Unlock()
 	maps.DeleteFunc(ri.marks, func(key learner, _ uint64) bool { return key.group == group })
@@ -48,7 +48,7 @@ func (ri *reconciledIndexes) forgetMarks(group uint32) {
 // reset clears a group's state when this node does not lead it.
 func (ri *reconciledIndexes) reset(group uint32) {
 	ri.set(group, 0)
-	ri.forgetMarks(group)
+	ri.resetTargets(group)
 }
 
 func (ri *reconciledIndexes) get(group uint32) uint64 {
@@ -120,7 +120,7 @@ func (m *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announc
 
 // checkPromotion blocks a learner's promotion until its broker has all committed records and no partition is catching up, because
 // durability relies on a majority of replicas. A witness has no broker, so its Raft log is checked instead.
-func (m *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) error {
+func (m *memberReconciler) checkPromotion(g *raftnode.Group, n *fsm.CatalogNode) error {
 	id := n.ID
 	announced := m.view.Announcements()
 	a := announced[id]

@@ -32,7 +32,7 @@ func TestABusyBrokerGetsThere(t *testing.T) {
 		}
 	}
 
-	s.forgetMarks(1)
+	s.resetTargets(1)
 	if s.hasCaughtUp(1, "c", fitness.Replica{Role: "follower", Broker: 7}, fitness.Leader{Replica: fitness.Replica{Applied: 9}}) {
 		t.Error("a mark outlives a change of the configuration")
 	}

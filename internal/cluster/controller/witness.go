@@ -16,12 +16,12 @@ import (
 // leads, so it transfers leadership at once and retries until that succeeds: Raft aborts a transfer after one election timeout,
 // even if the target is still catching up.
 
-const yieldAgain = 20 * time.Millisecond
+const witnessRetryInterval = 20 * time.Millisecond
 
 func (l *links) isWitness() bool { return l.node.IsWitness(l.cfg.Self) }
 
 // witnessTransferLoop replaces balanceLoop on a witness. It transfers the group's leadership whenever this node wins it.
-func (b *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
+func (b *balancer) witnessTransferLoop(ctx context.Context, g *raftnode.Group) {
 	var warned *raftnode.Leadership
 	for ctx.Err() == nil {
 		l, changed := g.Leading.Changed()
@@ -33,13 +33,13 @@ func (b *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
 			continue
 		}
 		if to := successor(g.ID, b.node.WithBroker(g.Voters()), b.node.Remaining(g.Voters()), b.isDrained, b.view.Announcements()); to != 0 {
-			err := b.handOver(ctx, g, planned(to, "node "+itoa(b.cfg.Self)+" is a witness"))
+			err := b.runTransfer(ctx, g, planned(to, "node "+itoa(b.cfg.Self)+" is a witness"))
 			if err != nil && warned != l && ctx.Err() == nil {
 				warned = l
 				b.log.Warn("the witness has not transferred its leadership yet, and keeps trying", "group", g.ID, "to", to, "error", err)
 			}
 		}
-		watch.Pause(ctx, yieldAgain)
+		watch.Pause(ctx, witnessRetryInterval)
 	}
 }
 
@@ -52,7 +52,7 @@ func successor(group uint32, ids, remaining []int32, drained func(int32) bool, a
 		c.Leaving, c.Drained, c.Commit = !slices.Contains(remaining, id), drained(id), paces.AtWorst(id, 0)
 		s.candidates = append(s.candidates, c)
 	}
-	return s.best(fitness.Yield)
+	return s.best(fitness.WitnessStepDown)
 }
 
 // RefusePlacement rejects assigning Raft groups to nodes if the cluster has a witness, that is, if witness is not 0.

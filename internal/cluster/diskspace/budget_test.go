@@ -50,7 +50,7 @@ func TestCopiesWaitAtTheReserve(t *testing.T) {
 			t.Errorf("%d bytes, %q, %+v", c.taken.Load(), c.why.Get(), r)
 		}
 		// Neither a full data_dir nor what the broker lacks holds it up: both end only with the copy.
-		m.dirs["data"], m.lacked = Disk{0, 8 * gib}, 4*gib
+		m.dirs["data"], m.pending = Disk{0, 8 * gib}, 4*gib
 		m.pass(t, c, 4*gib)
 		if c.taken.Load() != 2*gib {
 			t.Errorf("with more room: %d bytes", c.taken.Load())
@@ -82,7 +82,7 @@ func TestNoCopyWaitsWithoutAReserve(t *testing.T) {
 
 func TestSpareIsThatOfTheBrokersDisks(t *testing.T) {
 	m := newMachine()
-	m.broker, m.lacked = []Disk{{50 * gib, 100 * gib}, {50 * gib, 100 * gib}, {12 * gib, 100 * gib}}, gib
+	m.broker, m.pending = []Disk{{50 * gib, 100 * gib}, {50 * gib, 100 * gib}, {12 * gib, 100 * gib}}, gib
 	m.dirs["data"] = Disk{3 * gib, 8 * gib}
 	m.measure(t.Context())
 	if spare, known := m.Report().BrokerSpare(); !known || spare != 57*gib {

@@ -98,19 +98,19 @@ type Config struct {
 	BrokerDisks func(context.Context) ([]Disk, error)
 	TopicSizes  func(context.Context) (map[string]int64, error)
 	// PendingBytes returns the committed bytes that the broker has yet to store.
-	Lacked func() int64
-	Logger hclog.Logger
+	PendingBytes func() int64
+	Logger       hclog.Logger
 
 	stat func(dir string) (Disk, error)
 }
 
 // Guard measures the local free space. Raft leaders reject writes based on all nodes' reports.
 type Guard struct {
-	cfg    Config
-	report atomic.Pointer[Report]
-	budget budget
-	stop   func()
-	apart  atomic.Bool // the broker is known not to use the disk of data_dir
+	cfg           Config
+	report        atomic.Pointer[Report]
+	budget        budget
+	stop          func()
+	separateDisks atomic.Bool // the broker is known not to use the disk of data_dir
 
 	// The measuring goroutine owns the fields below.
 	ofBroker    []Disk
@@ -157,7 +157,7 @@ func (g *Guard) DataDirSpare() int64 {
 	switch {
 	case err != nil:
 		return math.MaxInt64 / 2 // the file system has no known size, and so no reserve
-	case g.apart.Load():
+	case g.separateDisks.Load():
 		return own.Free - g.cfg.DataDirReserve(own.Total)
 	}
 	return own.Free - g.cfg.Reserve(own.Total)
@@ -197,13 +197,13 @@ func (g *Guard) measure(ctx context.Context) time.Duration {
 
 // fullest fills r for the disk nearest to its reserve, and returns its free space. It also updates the copy budget.
 func (g *Guard) fullest(ctx context.Context, r *Report) (free int64, known bool) {
-	note := func(d Disk, lacked, reserve int64, inDataDir bool) {
-		if room := max(0, d.Free-lacked); !known || room-reserve < r.Room-r.Reserve {
+	note := func(d Disk, pending, reserve int64, inDataDir bool) {
+		if room := max(0, d.Free-pending); !known || room-reserve < r.Room-r.Reserve {
 			r.Room, r.Reserve, r.InDataDir, free, known = room, reserve, inDataDir, d.Free, true
 		}
 	}
 	began := time.Now()
-	disks, lacked := g.brokerDisks(ctx), g.cfg.Lacked()
+	disks, pending := g.brokerDisks(ctx), g.cfg.PendingBytes()
 	own, err := g.cfg.stat(g.cfg.DataDir)
 	if r.BrokerUnknown = len(disks) == 0; r.BrokerUnknown && err == nil { // assume that the broker shares data_dir's disk
 		disks = []Disk{own}
@@ -211,7 +211,7 @@ func (g *Guard) fullest(ctx context.Context, r *Report) (free int64, known bool)
 	least, together := int64(unlimited), int64(0)
 	for i, d := range disks {
 		reserve := g.cfg.Reserve(d.Total)
-		note(d, lacked, reserve, false)
+		note(d, pending, reserve, false)
 		if reserve > 0 {
 			least = min(least, d.Free-reserve) // pending bytes are not subtracted: they may be queued behind a copy
 		}
@@ -220,14 +220,14 @@ func (g *Guard) fullest(ctx context.Context, r *Report) (free int64, known bool)
 		}
 	}
 	if !r.BrokerUnknown {
-		r.Spare = new(max(0, together-lacked))
+		r.Spare = new(max(0, together-pending))
 	} else if g.brokerDown {
 		least = unmeasured
 	}
 	g.budget.measured(began, least)
 	if err == nil { // no pending bytes here: the Raft logs already hold them
-		g.apart.Store(!slices.ContainsFunc(disks, func(d Disk) bool { return d.Total == own.Total }))
-		note(own, 0, g.cfg.DataDirReserve(own.Total), g.apart.Load())
+		g.separateDisks.Store(!slices.ContainsFunc(disks, func(d Disk) bool { return d.Total == own.Total }))
+		note(own, 0, g.cfg.DataDirReserve(own.Total), g.separateDisks.Load())
 	}
 	return free, known
 }

@@ -21,7 +21,7 @@ type machine struct {
 	*Guard
 	broker  []Disk
 	dirs    map[string]Disk
-	lacked  int64
+	pending int64
 	failure error
 }
 
@@ -33,7 +33,7 @@ func newMachine() *machine {
 		TopicSizes: func(context.Context) (map[string]int64, error) {
 			return map[string]int64{"a": 1, "b": 4, "c": 3, "d": 2, "e": 0, "lockstep-scratch": 9}, nil
 		},
-		Lacked: func() int64 { return m.lacked },
+		PendingBytes: func() int64 { return m.pending },
 		stat: func(dir string) (Disk, error) {
 			if d, ok := m.dirs[dir]; ok {
 				return d, nil
@@ -58,10 +58,10 @@ func TestBrokersReserveAppliesOnlyToItsOwnDisk(t *testing.T) {
 func TestLowBelowTheReserveUntilAQuarterMore(t *testing.T) {
 	m := newMachine()
 	for _, step := range []struct {
-		free, lacked int64
-		low          bool
+		free, pending int64
+		low           bool
 	}{{3 * gib, 0, false}, {3 * gib, gib + 1, true}, {2*gib + gib/2 - 1, 0, true}, {2*gib + gib/2, 0, false}, {2 * gib, 0, false}} {
-		m.broker[0].Free, m.lacked = step.free, step.lacked
+		m.broker[0].Free, m.pending = step.free, step.pending
 		m.measure(t.Context())
 		if r := m.Report(); r.Low != step.low || r.Low != slices.Equal(r.Largest, []TopicSize{{"b", 4}, {"c", 3}, {"d", 2}}) {
 			t.Errorf("%+v: %+v", step, r)
@@ -76,7 +76,7 @@ func TestLowBelowTheReserveUntilAQuarterMore(t *testing.T) {
 
 func TestDataDirOnADiskOfItsOwn(t *testing.T) {
 	m := newMachine()
-	m.dirs["data"], m.lacked = Disk{4 * gib, 8 * gib}, 3*gib
+	m.dirs["data"], m.pending = Disk{4 * gib, 8 * gib}, 3*gib
 	m.measure(t.Context())
 	if m.Report().Low {
 		t.Errorf("what the Raft logs hold counts twice: %+v", m.Report())

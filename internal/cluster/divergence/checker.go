@@ -185,13 +185,13 @@ func (c *Checker) compare(g *group, reports map[int32]report) {
 
 	copiedAt, own, voters := g.CopiedAt(), g.Digests(), g.Voters()
 	maps.DeleteFunc(g.differing, func(id int32, _ uint64) bool { return !slices.Contains(voters, id) })
-	heard := c.hear(g, own, raftnode.Without(voters, c.self), reports)
+	results := c.comparePeers(g, own, raftnode.Without(voters, c.self), reports)
 
-	g.verdict = judge(own, heard.independent, slices.Contains(voters, c.self) && (copiedAt == 0 || heard.chosenAgrees), len(voters))
+	g.verdict = judge(own, results.independent, slices.Contains(voters, c.self) && (copiedAt == 0 || results.chosenAgrees), len(voters))
 	switch v := g.verdict; {
 	case len(v.against) > 0 && g.Divergence() == nil:
 		g.failure = g.Suspend(fmt.Sprintf("at index %d its state differs from that of %s", v.index, status.NodeList(v.against)), 0)
-	case copiedAt > 0 && (heard.allAgreeAt >= copiedAt || v.confirms(copiedAt-1)):
+	case copiedAt > 0 && (results.allAgreeAt >= copiedAt || v.confirms(copiedAt-1)):
 		_ = g.ConfirmCopy(copiedAt) // a failed write stops the node
 	}
 	if g.Divergence() != nil {
@@ -200,7 +200,7 @@ func (c *Checker) compare(g *group, reports map[int32]report) {
 }
 
 // peerResults are the results of comparing one group's state with the other voters.
-type opinions struct {
+type peerResults struct {
 	// independent has the samples of the voters that count towards a majority. A voter whose state came from a snapshot does not
 	// count, unless an operator has chosen that voter.
 	independent map[int32][]digests.Sample
@@ -212,18 +212,18 @@ type opinions struct {
 }
 
 // comparePeers compares this node's samples with those of the other voters. g.mu is held.
-func (c *Checker) hear(g *group, own []digests.Sample, others []int32, reports map[int32]report) opinions {
+func (c *Checker) comparePeers(g *group, own []digests.Sample, others []int32, reports map[int32]report) peerResults {
 	var chosen int32
 	if d := g.Divergence(); d != nil {
 		chosen = d.Source
 	}
 
-	heard := opinions{independent: make(map[int32][]digests.Sample), allAgreeAt: math.MaxUint64}
+	results := peerResults{independent: make(map[int32][]digests.Sample), allAgreeAt: math.MaxUint64}
 	g.suspended = nil
 	for _, id := range others {
 		r, responded := reports[id]
 		if !responded { // keep the voter's previous result
-			heard.allAgreeAt = 0
+			results.allAgreeAt = 0
 			continue
 		}
 
@@ -232,19 +232,19 @@ func (c *Checker) hear(g *group, own []digests.Sample, others []int32, reports m
 			delete(g.differing, id)
 			g.suspended = append(g.suspended, id)
 			if theirs.OnlyChosen || len(g.suspended) == len(others) {
-				heard.allAgreeAt = 0
+				results.allAgreeAt = 0
 			}
 			continue
 		}
 
 		agreesAt := c.compareWith(g, id, own, theirs.Samples)
-		heard.allAgreeAt = min(heard.allAgreeAt, agreesAt)
-		heard.chosenAgrees = heard.chosenAgrees || id == chosen && agreesAt > 0
+		results.allAgreeAt = min(results.allAgreeAt, agreesAt)
+		results.chosenAgrees = results.chosenAgrees || id == chosen && agreesAt > 0
 		if !theirs.Copied || id == chosen {
-			heard.independent[id] = theirs.Samples
+			results.independent[id] = theirs.Samples
 		}
 	}
-	return heard
+	return results
 }
 
 // compareWith records whether another voter's state differs from this node's. It compares the digests at the newest index that both

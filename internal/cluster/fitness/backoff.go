@@ -9,9 +9,9 @@ const (
 	secondBackoff  = time.Minute
 	longestBackoff = 5 * time.Minute
 	// lossCountResetAfter is how long after the end of the last backoff the count of losses is reset.
-	forgetLosses = 15 * time.Minute
+	lossCountResetAfter = 15 * time.Minute
 	// sameLossWindow is the time within which losses of leadership in several Raft groups count as one.
-	oneLoss = 5 * time.Second
+	sameLossWindow = 5 * time.Second
 	// backoffPerDelay caps secondBackoff at this multiple of raft.leader_rebalance_delay, so a short delay also shortens the
 	// backoff.
 	backoffPerDelay = 6
@@ -28,7 +28,7 @@ type Losses struct {
 // Add returns l with one more loss, unless that loss is older than the last one or is within sameLossWindow of it. delay is
 // raft.leader_rebalance_delay.
 func (l Losses) Add(at time.Time, delay time.Duration) Losses {
-	if at.Sub(l.last) < oneLoss {
+	if at.Sub(l.last) < sameLossWindow {
 		return l
 	}
 
@@ -44,7 +44,7 @@ func (l Losses) Add(at time.Time, delay time.Duration) Losses {
 
 // Count returns the number of losses since the count was last reset.
 func (l Losses) Count(now time.Time) int {
-	if now.Sub(l.ends) > forgetLosses {
+	if now.Sub(l.ends) > lossCountResetAfter {
 		return 0
 	}
 	return l.count

@@ -33,21 +33,21 @@ type Clock struct {
 	// Spread is the difference between the voters' earliest and latest clock.
 	Spread time.Duration
 
-	at          time.Time // of the assessment, on the monotonic clock
-	wallMs      int64     // the wall clock at the assessment
-	believedMs  int64     // the cluster's time at the assessment
-	deleteByMs  int64     // 0: too few clocks are known
-	timestampMs int64
-	everAgreed  bool
+	at            time.Time // of the assessment, on the monotonic clock
+	wallMs        int64     // the wall clock at the assessment
+	clusterTimeMs int64     // the cluster's time at the assessment
+	deleteByMs    int64     // 0: too few clocks are known
+	timestampMs   int64
+	everAgreed    bool
 }
 
 // Next assesses a wall clock by the readings of the live voters, the node's own included if it votes. now is on
 // the monotonic clock.
 func (c Clock) Next(wallMs int64, readings []Reading, voters int, now time.Time) Clock {
 	wallMs = bounded(wallMs)
-	next := Clock{at: now, wallMs: wallMs, believedMs: wallMs, everAgreed: c.everAgreed}
+	next := Clock{at: now, wallMs: wallMs, clusterTimeMs: wallMs, everAgreed: c.everAgreed}
 	if !c.at.IsZero() {
-		next.believedMs = c.believedMs + now.Sub(c.at).Milliseconds()
+		next.clusterTimeMs = c.clusterTimeMs + now.Sub(c.at).Milliseconds()
 	}
 	times := make([]int64, len(readings))
 	for i, r := range readings {
@@ -59,16 +59,16 @@ func (c Clock) Next(wallMs int64, readings []Reading, voters int, now time.Time)
 		next.Agreed = next.Agreed || agree(times[i], times[i+majority-1])
 	}
 	if next.Agreed {
-		next.believedMs, next.everAgreed = times[len(times)-majority], true
+		next.clusterTimeMs, next.everAgreed = times[len(times)-majority], true
 	} else if i := slices.IndexFunc(readings, func(r Reading) bool { return r.Confirmed }); i >= 0 && !c.everAgreed {
-		next.believedMs = bounded(readings[i].WallMs) // no agreement since this process started, so trust a confirmed peer
+		next.clusterTimeMs = bounded(readings[i].WallMs) // no agreement since this process started, so trust a confirmed peer
 	}
-	next.Offset = milliseconds(wallMs - next.believedMs)
-	next.deleteByMs = next.believedMs
+	next.Offset = milliseconds(wallMs - next.clusterTimeMs)
+	next.deleteByMs = next.clusterTimeMs
 	if !next.Wrong() {
-		next.believedMs, next.Confirmed = wallMs, next.everAgreed
+		next.clusterTimeMs, next.Confirmed = wallMs, next.everAgreed
 	}
-	next.timestampMs = next.believedMs
+	next.timestampMs = next.clusterTimeMs
 	if len(times) > 0 {
 		next.Spread = milliseconds(times[len(times)-1] - times[0])
 	}
@@ -84,9 +84,9 @@ func (c *Clock) chooseSafeTimes(times []int64, majority int) {
 	if !c.Wrong() {
 		c.Offset = 0 // a small drift since the last assessment is accepted
 	}
-	c.deleteByMs, c.timestampMs = 0, max(c.believedMs, c.wallMs)
+	c.deleteByMs, c.timestampMs = 0, max(c.clusterTimeMs, c.wallMs)
 	if len(times) >= majority {
-		c.deleteByMs = min(times[0], c.believedMs)
+		c.deleteByMs = min(times[0], c.clusterTimeMs)
 	}
 	if !c.everAgreed && c.Spread > MaxClockOff {
 		c.timestampMs = max(c.timestampMs, times[len(times)-1])
@@ -97,7 +97,7 @@ func (c *Clock) chooseSafeTimes(times []int64, majority int) {
 func (c Clock) Wrong() bool { return c.Offset.Abs() > MaxClockOff }
 
 // StillValid reports whether the assessment is still valid, that is, the wall clock has not jumped since.
-func (c Clock) Holds(wallMs int64, now time.Time) bool {
+func (c Clock) StillValid(wallMs int64, now time.Time) bool {
 	return !c.at.IsZero() && agree(bounded(wallMs), c.wallMs+now.Sub(c.at).Milliseconds())
 }
 

@@ -70,7 +70,7 @@ func TestClock(t *testing.T) {
 		if clock.Offset != c.offset || deleteBy != c.deleteBy || stamp != c.stamp || clock.Wrong() != (c.offset.Abs() >= h) {
 			t.Errorf("%s: offset %s, deletes by %s, stamps %s; want %s, %s, %s", name, clock.Offset, deleteBy, stamp, c.offset, c.deleteBy, c.stamp)
 		}
-		if !clock.Holds(wall+h.Milliseconds(), now.Add(h)) || clock.Holds(wall+h.Milliseconds(), now) || clock.Holds(wall, now.Add(h)) {
+		if !clock.StillValid(wall+h.Milliseconds(), now.Add(h)) || clock.StillValid(wall+h.Milliseconds(), now) || clock.StillValid(wall, now.Add(h)) {
 			t.Errorf("%s: a jump is not told from the passing of time", name)
 		}
 	}
@@ -95,7 +95,7 @@ func TestAMinorityOfClocksDeletesNothing(t *testing.T) {
 			var readings []Reading
 			for other, off := range offs {
 				if wall := now.UnixMilli() + off; other == id || rnd.IntN(4) > 0 {
-					readings = append(readings, Reading{wall, clocks[other].Confirmed && clocks[other].Holds(wall, now)})
+					readings = append(readings, Reading{wall, clocks[other].Confirmed && clocks[other].StillValid(wall, now)})
 				}
 			}
 			wall := now.UnixMilli() + offs[id]

@@ -12,7 +12,7 @@ const (
 	QuickCommit = SlowCommit * 3 / 4
 	// maxCommitSlowdown is how many times longer than the current leader a node may take to commit, and still receive leadership. It
 	// is well below minSpeedup, so that the node does not immediately transfer leadership back.
-	slowerBy = 2
+	maxCommitSlowdown = 2
 )
 
 // Pace is a voter's contribution to the commit latency.
@@ -84,13 +84,13 @@ func (c Candidate) wait() time.Duration { return c.Commit + c.Replica.RecentLag 
 
 // slowerThan reports whether the candidate's disk or network would make commits noticeably slower than the given latency.
 func (c Candidate) slowerThan(commit time.Duration) bool {
-	return c.Commit >= QuickCommit && c.Commit > slowerBy*commit
+	return c.Commit >= QuickCommit && c.Commit > maxCommitSlowdown*commit
 }
 
 // fasterThan reports whether the candidate is much faster at a stage where the leader is slow, and also faster in total.
 func (c Candidate) fasterThan(l Leader) bool {
-	byBroker := l.BrokerIsSlow() && c.Replica.RecentLag < l.Lag/fasterBy
-	byCommit := l.Commit >= SlowCommit && c.Commit < l.Commit/fasterBy
+	byBroker := l.BrokerIsSlow() && c.Replica.RecentLag < l.Lag/minSpeedup
+	byCommit := l.Commit >= SlowCommit && c.Commit < l.Commit/minSpeedup
 	return (byBroker || byCommit) && c.wait() < l.Commit+l.Lag
 }
 

@@ -95,10 +95,10 @@ func TestBackoffGrows(t *testing.T) {
 			if l.Backoff(now) != want*time.Second || l.Count(now) != i+1 {
 				t.Errorf("delay %s: loss %d counts as %d, and costs %s", delay, i+1, l.Count(now), l.Backoff(now))
 			}
-			now = now.Add(l.Backoff(now) + oneLoss)
+			now = now.Add(l.Backoff(now) + sameLossWindow)
 		}
 
-		now = now.Add(forgetLosses)
+		now = now.Add(lossCountResetAfter)
 		if l = l.Add(now, delay); l.Count(now) != 1 {
 			t.Errorf("delay %s: %d losses after a long good time", delay, l.Count(now))
 		}

@@ -22,7 +22,7 @@ func TestJudge(t *testing.T) {
 		{&Node{}, Votes, "has no broker"},
 		{&Node{BrokerUp: true, ClockOff: year}, Serves, "has a clock that is 365 days ahead"},
 		{&Node{BrokerUp: true, ClockOff: -time.Hour, Incomplete: 1}, Serves, "has a clock that is 1h0m0s behind"},
-		{&Node{BrokerUp: true, LacksAuthorizer: true, ClockOff: year}, HasBroker, "has a broker without the cluster's authorizer"},
+		{&Node{BrokerUp: true, MissingAuthorizer: true, ClockOff: year}, HasBroker, "has a broker without the cluster's authorizer"},
 		{&Node{BrokerUp: true, Incomplete: 2, IncompleteGroup: 1}, Leads, "has no healthy replica of 2 partitions of Raft group 1"},
 		{&Node{BrokerUp: true, RecentlyLate: true}, Healthy, ""},
 	} {
@@ -57,7 +57,7 @@ func TestHowCloseABrokerMustBe(t *testing.T) {
 		r := Replica{Role: "follower", Applied: 1000, Broker: 1000}
 		c.spoil(&r)
 		got := []byte("cusvhd")
-		for i, yes := range []bool{r.CaughtUp(1000), r.Current(l), r.StandIn(r.Applied, 1000) == nil, r.MayVote(950, 1000), r.Has(950), r.HasDurably(950)} {
+		for i, yes := range []bool{r.CaughtUp(1000), r.Current(l), r.CheckRestartLag(r.Applied, 1000) == nil, r.MayVote(950, 1000), r.Has(950), r.HasDurably(950)} {
 			if !yes {
 				got[i] = '-'
 			}
@@ -83,7 +83,7 @@ func TestProgress(t *testing.T) {
 
 // Node 2 would win for each reason, with the fullest broker, the least lag and the most contacts.
 func TestSuccessor(t *testing.T) {
-	reasons := []TransferReason{Yield, Leave, Move, MoreCompleteReplicas, RightClock, Faster, BetterConnected, Preferred, Drain}
+	reasons := []TransferReason{WitnessStepDown, Leave, Move, MoreCompleteReplicas, RightClock, Faster, BetterConnected, Preferred, Drain}
 	l := Leader{Replica{Applied: 1000, Incomplete: 1, Slow: true, Lag: 2 * time.Second}, 990, 0}
 	for name, c := range map[string]struct {
 		spoil       func(*Candidate)

@@ -12,9 +12,9 @@ type Node struct {
 	Witness  bool
 	BrokerUp bool
 	// MissingAuthorizer says that the cluster requires an authorizer, and its broker has none.
-	LacksAuthorizer bool
+	MissingAuthorizer bool
 	// MissingAddress says that its machine does not hold its floating address.
-	LacksAddress bool
+	MissingAddress bool
 	// ClockOff is how far the node's clock is ahead of the cluster's time. It is 0 if the offset is within MaxClockOff.
 	ClockOff time.Duration
 	// Incomplete counts the partitions without a complete copy in IncompleteGroup, the first group that has any.
@@ -48,9 +48,9 @@ func Judge(n *Node) (Level, string) {
 		return Votes, "is a witness: it has no broker, and serves no client"
 	case !n.BrokerUp:
 		return Votes, "has no broker"
-	case n.LacksAuthorizer:
+	case n.MissingAuthorizer:
 		return HasBroker, "has a broker without the cluster's authorizer"
-	case n.LacksAddress:
+	case n.MissingAddress:
 		return HasBroker, "does not hold its floating address"
 	case n.ClockOff != 0:
 		return Serves, "has a clock that is " + AheadOrBehind(n.ClockOff)

@@ -74,7 +74,7 @@ func (r Replica) Current(l Leader) bool {
 
 // CheckRestartLag returns why a node lags too much for another node to be restarted, or nil. applied is the node's current applied
 // index, which may be newer than its report.
-func (r Replica) StandIn(applied, leaderApplied uint64) error {
+func (r Replica) CheckRestartLag(applied, leaderApplied uint64) error {
 	switch {
 	case !near(applied, leaderApplied):
 		return fmt.Errorf("its log is %d entries behind in Raft group %d", leaderApplied-applied, r.Group)

@@ -11,7 +11,7 @@ type TransferReason int
 
 const (
 	// WitnessStepDown: the leader is a witness. Any other node is better: even with its broker down, it can coordinate consumer groups.
-	Yield TransferReason = iota
+	WitnessStepDown TransferReason = iota
 	// Leave: the leader stops, leaves the cluster or has lost its broker, or an operator asks.
 	Leave
 	// Move: the group was reassigned to other nodes.
@@ -35,12 +35,12 @@ const (
 	HealthyFor = time.Second
 	// betterConnectedFor is how long a candidate must have reached more peers than the leader. It is twice the lifetime of an
 	// announcement, because nodes notice a peer's failure or start at different times.
-	betterFor = 3 * time.Second
+	betterConnectedFor = 3 * time.Second
 	// minSpeedup is how many times faster than a slow leader a candidate must be. Without this margin, leadership would move while
 	// all nodes are about equally slow.
-	fasterBy = 4
+	minSpeedup = 4
 	// urgentTransferLag is the produce latency at which leadership goes even to a node that is backing off or has lagged recently.
-	unbearableLag = 10 * time.Second
+	urgentTransferLag = 10 * time.Second
 )
 
 // Candidate is a node that might lead a group.
@@ -85,7 +85,7 @@ func (t TransferReason) admits(c Candidate, l Leader, now time.Time) bool {
 	}
 	r := c.Replica
 	switch t {
-	case Yield:
+	case WitnessStepDown:
 		// Accept a candidate too: its announcement may predate the election, and the previous leader may be dead.
 		return c.Is(Votes) && (r.Follows() || r.Role == "candidate")
 	case Leave:
@@ -93,16 +93,16 @@ func (t TransferReason) admits(c Candidate, l Leader, now time.Time) bool {
 	case Move:
 		return c.Is(Serves) && r.CaughtUp(l.Applied)
 	case MoreCompleteReplicas:
-		return c.Is(Serves) && lasted(c.UpSince, HealthyFor, now) && r.CaughtUp(l.Expects(r)) && r.Incomplete < l.Incomplete
+		return c.Is(Serves) && lasted(c.UpSince, HealthyFor, now) && r.CaughtUp(l.RequiredIndex(r)) && r.Incomplete < l.Incomplete
 	case RightClock, Drain:
 		return c.Is(Leads) && r.CaughtUp(l.Applied) && r.Incomplete <= l.Incomplete
 	case Faster:
 		// In an overloaded cluster the brokers take turns in lagging, so a leadership transfer gains nothing.
-		worthIt := !r.BackingOff && c.Node != nil && !c.RecentlyLate || l.Commit+l.Lag >= unbearableLag
+		stableOrUrgent := !r.BackingOff && c.Node != nil && !c.RecentlyLate || l.Commit+l.Lag >= urgentTransferLag
 		return c.fasterThan(l) && c.Is(Leads) && lasted(c.UpSince, HealthyFor, now) &&
-			r.keepsUpWith(l) && r.Incomplete <= l.Incomplete && worthIt
+			r.keepsUpWith(l) && r.Incomplete <= l.Incomplete && stableOrUrgent
 	case BetterConnected:
-		return c.Is(Leads) && r.Current(l) && !c.slowerThan(l.Commit) && lasted(c.MoreContactsSince, betterFor, now)
+		return c.Is(Leads) && r.Current(l) && !c.slowerThan(l.Commit) && lasted(c.MoreContactsSince, betterConnectedFor, now)
 	case Preferred:
 		return c.Is(Leads) && r.Current(l) && !c.slowerThan(l.Commit)
 	}
@@ -112,7 +112,7 @@ func (t TransferReason) admits(c Candidate, l Leader, now time.Time) bool {
 // RequiredIndex returns the applied index with which a follower's report is compared at the beginning and the end of a copy. A busy
 // group commits more than FarBehind entries while a report is in transit, so a broker whose lag is below Late only has to have
 // reached AppliedBefore.
-func (l Leader) Expects(r Replica) uint64 {
+func (l Leader) RequiredIndex(r Replica) uint64 {
 	if l.AppliedBefore == 0 || r.Lag >= Late {
 		return l.Applied
 	}

@@ -47,7 +47,7 @@ func (m *Monitor) ownAnnouncement() *Announcement {
 		a.Recovery = &r
 	}
 	a.Findings = m.ownFindings()
-	a.Host, a.Keeping, a.Settings = m.own.host, m.cfg.Keeping, m.cfg.Settings
+	a.Host, a.RetentionSettings, a.Settings = m.own.host, m.cfg.RetentionSettings, m.cfg.Settings
 	if m.cfg.Reports != nil {
 		m.cfg.Reports(a)
 	}
@@ -224,7 +224,7 @@ func (m *Monitor) handleAnnouncement(_ context.Context, from transport.Hello, pa
 	a.noted.applied = m.appliedIndexes()
 	fresh := m.store.add(a)
 	if why := m.store.duplicate(a.Node); why != "" {
-		m.node.KeepOut(a.Node, why)
+		m.node.Fence(a.Node, why)
 	}
 	if fresh {
 		m.node.NoteRole(a.Node, a.IsWitness())

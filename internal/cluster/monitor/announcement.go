@@ -30,7 +30,7 @@ type BrokerReport struct {
 	// Authorizer says whether the broker has an ACL authorizer, nil if that is not known yet.
 	Authorizer *bool `json:"authorizer,omitempty"`
 	// MissingAuthorizer says that it has none, and the cluster requires one. It is still a replica, but serves no client.
-	LacksAuthorizer bool `json:"lacks_authorizer,omitempty"`
+	MissingAuthorizer bool `json:"lacks_authorizer,omitempty"`
 	// AuthorizerSettings says which of the authorizer's settings the broker has. Kafka hides their values. It is nil if
 	// that is not known, as on older builds.
 	AuthorizerSettings map[string]bool `json:"authorizer_settings,omitempty"`
@@ -162,10 +162,10 @@ type Announcement struct {
 	// FormerTopics are topics on the broker that an earlier cluster wrote, at most maxFormerTopics.
 	FormerTopics []string `json:"former_topics,omitempty"`
 	// FeatureLevel is fsm.FeatureLevel of the node's build.
-	FeatureLevel int         `json:"feature_level,omitempty"`
-	Findings     Findings    `json:"findings,omitzero"`
-	Keeping      Keeping     `json:"keeping,omitzero"`
-	Clock        ClockReport `json:"clock,omitzero"`
+	FeatureLevel      int               `json:"feature_level,omitempty"`
+	Findings          Findings          `json:"findings,omitzero"`
+	RetentionSettings RetentionSettings `json:"keeping,omitzero"`
+	Clock             ClockReport       `json:"clock,omitzero"`
 	// Settings is configs.Config.Shared: one string is cheap to send, and only status reads it.
 	Settings string `json:"settings,omitempty"`
 	// MemberAddresses are what the members' hosts resolve to at this node, if allowed_clients needs them.

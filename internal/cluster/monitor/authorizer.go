@@ -10,12 +10,12 @@ import (
 func Serves(a *Announcement) bool { return a.Fitness().Is(fitness.Serves) }
 
 // servesClients reports whether clients may be sent to the broker's node.
-func (b BrokerReport) servesClients() bool { return b.Up && !b.LacksAuthorizer }
+func (b BrokerReport) servesClients() bool { return b.Up && !b.MissingAuthorizer }
 
 // ownBroker reports on the local broker, and compares it with what the catalog requires.
 func (m *Monitor) ownBroker() BrokerReport {
 	b := m.cfg.Broker()
-	b.LacksAuthorizer = b.Authorizer != nil && !*b.Authorizer && m.node.Authorizer() == fsm.AuthorizerRequired
+	b.MissingAuthorizer = b.Authorizer != nil && !*b.Authorizer && m.node.Authorizer() == fsm.AuthorizerRequired
 	return b
 }
 

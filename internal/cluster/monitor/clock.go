@@ -136,7 +136,7 @@ func (m *Monitor) ClusterTime() (time.Time, bool) {
 func (m *Monitor) NowMs() int64 {
 	judged, wallMs := m.clocks.judged.Load(), m.cfg.Clock().UnixMilli()
 	// A process that has just started may lead before its next announcement.
-	if _, known := judged.DeleteByMs(); !known || !judged.Holds(wallMs, time.Now()) {
+	if _, known := judged.DeleteByMs(); !known || !judged.StillValid(wallMs, time.Now()) {
 		again, wallMs := m.judgeClock()
 		return again.TimestampMs(wallMs)
 	}

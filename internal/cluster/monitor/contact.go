@@ -40,15 +40,15 @@ func (m *Monitor) contact(known map[int32]*Announcement, catalogLeader int32) pr
 // listUnreachablePeers rewrites the broker list of a node that is cut off: unreachable peers are listed as alive. The node hides
 // itself, unless it still leads a group, or all those peers are known to have stopped.
 func (m *Monitor) listUnreachablePeers(nodes []proxy.Node, last, known map[int32]*Announcement, leaders []int32) {
-	hope := false
+	peerMayBeUp := false
 	for i := range nodes {
 		if n := &nodes[i]; n.ID != m.cfg.Self && known[n.ID] == nil {
 			ended := m.Gone(n.ID) || last[n.ID] != nil && last[n.ID].Stopping
-			n.Alive, hope = true, hope || !ended
+			n.Alive, peerMayBeUp = true, peerMayBeUp || !ended
 		}
 	}
 	for i := range nodes {
-		if n := &nodes[i]; n.ID == m.cfg.Self && hope && !slices.Contains(leaders, n.ID) {
+		if n := &nodes[i]; n.ID == m.cfg.Self && peerMayBeUp && !slices.Contains(leaders, n.ID) {
 			n.Alive = false
 		}
 	}

@@ -48,7 +48,7 @@ func (m *Monitor) Disks() map[int32]*diskspace.Report {
 }
 
 // PendingBytes returns the size of the committed entries that the local broker does not have yet. Any goroutine.
-func (m *Monitor) LackedBytes() (n int64) {
+func (m *Monitor) PendingBytes() (n int64) {
 	if a := m.Announcements()[m.cfg.Self]; a != nil {
 		for i := range a.Groups {
 			n += a.Groups[i].LagBytes

@@ -46,7 +46,7 @@ func CommonFeatureLevel(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode, anno
 		a, known := announced[id], nodes[id]
 		switch {
 		case known != nil && known.State == fsm.NodeAwaited:
-		case a == nil && known == nil && !n.HasMet(id):
+		case a == nil && known == nil && !n.KnowsIncarnation(id):
 		case a == nil:
 			return 0, "node " + itoa(id) + " is down, and its build is not known"
 		case a.Stopping:

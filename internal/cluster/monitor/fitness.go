@@ -15,7 +15,7 @@ func (a *Announcement) Fitness() *fitness.Node {
 		return nil
 	}
 	n := &fitness.Node{Stopping: a.Stopping, Problem: a.Problem, Witness: a.IsWitness(), BrokerUp: a.Broker.Up, ClockOff: a.Clock.Off(),
-		LacksAuthorizer: a.Broker.LacksAuthorizer, LacksAddress: a.LacksAddress()}
+		MissingAuthorizer: a.Broker.MissingAuthorizer, MissingAddress: a.MissingAddress()}
 	for i := range a.Groups {
 		rep := &a.Groups[i]
 		if n.Incomplete == 0 {

@@ -36,7 +36,7 @@ func (r *FloatingReport) Of(addr netip.Addr) FloatingAddress {
 }
 
 // MissingAddress reports whether the node's machine does not hold its floating address, so that clients cannot reach it.
-func (a *Announcement) LacksAddress() bool {
+func (a *Announcement) MissingAddress() bool {
 	return a.Floating != nil && slices.ContainsFunc(a.Floating.Addresses, func(f FloatingAddress) bool { return f.Node == a.Node && !f.Held })
 }
 

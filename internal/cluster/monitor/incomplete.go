@@ -46,10 +46,10 @@ func (in *topicInputs) noteIncompleteReplicas(last map[int32]*Announcement) {
 			if rep.Suspended {
 				found = []incompleteReplica{{node: id, group: rep.Group}}
 			}
-			in.lacks = append(in.lacks, found...)
+			in.incompleteReplicas = append(in.incompleteReplicas, found...)
 		}
 	}
-	slices.SortFunc(in.lacks, incompleteReplica.compare)
+	slices.SortFunc(in.incompleteReplicas, incompleteReplica.compare)
 }
 
 func (r incompleteReplica) compare(o incompleteReplica) int {
@@ -73,16 +73,16 @@ func missingReplicas(node int32, rep *GroupReport) (all []incompleteReplica) {
 
 // receivingNodes filters ids to the nodes whose broker will receive the partition's next record. The leader always does.
 func (in *topicInputs) receivingNodes(ids []int32, group uint32, tp fsm.TP, leader int32) []int32 {
-	lacks := func(id int32) bool {
-		_, this := slices.BinarySearchFunc(in.lacks, incompleteReplica{id, group, tp}, incompleteReplica.compare)
-		_, all := slices.BinarySearchFunc(in.lacks, incompleteReplica{node: id, group: group}, incompleteReplica.compare)
+	isIncomplete := func(id int32) bool {
+		_, this := slices.BinarySearchFunc(in.incompleteReplicas, incompleteReplica{id, group, tp}, incompleteReplica.compare)
+		_, all := slices.BinarySearchFunc(in.incompleteReplicas, incompleteReplica{node: id, group: group}, incompleteReplica.compare)
 		return id != leader && (this || all)
 	}
 
-	if !slices.ContainsFunc(ids, lacks) {
+	if !slices.ContainsFunc(ids, isIncomplete) {
 		return ids
 	}
-	return slices.DeleteFunc(slices.Clone(ids), lacks)
+	return slices.DeleteFunc(slices.Clone(ids), isIncomplete)
 }
 
 // noteMembers records the full members that have a broker, and whether a node is being replaced.

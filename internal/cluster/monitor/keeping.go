@@ -8,27 +8,27 @@ import (
 )
 
 // RetentionSettings holds a node's retention settings for consumer offsets and transactional ids. The catalog's leader applies them.
-type Keeping struct {
+type RetentionSettings struct {
 	Offsets          time.Duration `json:"offsets"`                // groups.offsets_retention
 	TransactionalIDs int32         `json:"transactional_ids"`      // transactions.max_ids
 	StateMemory      int           `json:"state_memory,omitempty"` // above it producers are evicted; 0: unknown
 }
 
 // keepEverything is assumed for a node whose settings are unknown. The duration is halved so that sums do not overflow.
-var keepEverything = Keeping{Offsets: math.MaxInt64 / 2, TransactionalIDs: math.MaxInt32}
+var keepEverything = RetentionSettings{Offsets: math.MaxInt64 / 2, TransactionalIDs: math.MaxInt32}
 
 // RetentionSettings returns the larger of this node's settings and the median of the catalog's voters, so that one misconfigured node
 // cannot expire anything early. Any goroutine.
-func (m *Monitor) Keeping() Keeping {
+func (m *Monitor) RetentionSettings() RetentionSettings {
 	announced := m.Announcements()
 	offsets, ids := []time.Duration{}, []int32{}
 	var memory []int
 	for _, id := range m.node.Catalog().Voters() {
 		k := keepEverything
 		if a := announced[id]; id == m.cfg.Self {
-			k = m.cfg.Keeping
-		} else if a != nil && a.Keeping != (Keeping{}) {
-			k = a.Keeping
+			k = m.cfg.RetentionSettings
+		} else if a != nil && a.RetentionSettings != (RetentionSettings{}) {
+			k = a.RetentionSettings
 		}
 		offsets, ids = append(offsets, k.Offsets), append(ids, k.TransactionalIDs)
 		memory = append(memory, cmp.Or(k.StateMemory, math.MaxInt))
@@ -40,8 +40,8 @@ func (m *Monitor) Keeping() Keeping {
 	slices.Sort(ids)
 	slices.Sort(memory)
 
-	majority, own := len(ids)/2, m.cfg.Keeping
-	agreed := Keeping{Offsets: max(offsets[majority], own.Offsets), TransactionalIDs: max(ids[majority], own.TransactionalIDs)}
+	majority, own := len(ids)/2, m.cfg.RetentionSettings
+	agreed := RetentionSettings{Offsets: max(offsets[majority], own.Offsets), TransactionalIDs: max(ids[majority], own.TransactionalIDs)}
 	if memory[majority] < math.MaxInt {
 		agreed.StateMemory = max(memory[majority], own.StateMemory)
 	}

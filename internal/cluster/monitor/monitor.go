@@ -45,8 +45,8 @@ type Config struct {
 	Reports func(*Announcement)
 
 	// RetentionSettings (retention of offsets and transactional ids) and Settings are sent to the peers.
-	Keeping  Keeping
-	Settings string
+	RetentionSettings RetentionSettings
+	Settings          string
 
 	// ListsTopics says that a new cluster lists the topics that its brokers had before Lockstep.
 	ListsTopics bool

@@ -54,7 +54,7 @@ func (m *Monitor) outdatedReason(a *Announcement) string {
 func (m *Monitor) tellIfOutdated(a *Announcement) {
 	if why := m.outdatedReason(a); why != "" && m.outdated.firstSeen(a) {
 		m.log.Error("a node's build is too old", "node", a.Node, "version", a.Version, "reason", why)
-		m.node.Tell(a.Node, why) // that peer logs it
+		m.node.RejectWithMessage(a.Node, why) // that peer logs it
 	}
 }
 

@@ -47,7 +47,7 @@ func (r *groupReadiness) noteTruncations(g *raftnode.Group, tps []fsm.TP) {
 // ownNotReady lists the partitions of a group that this node leads and cannot serve yet. The
 // caller must not change the list. Any goroutine.
 func (m *Monitor) ownNotReady(g *raftnode.Group, l *raftnode.Leadership) []fsm.TP {
-	if m.ownBroker().LacksAuthorizer {
+	if m.ownBroker().MissingAuthorizer {
 		var all []fsm.TP
 		g.Read(func(s *fsm.Group) { all = slices.SortedFunc(maps.Keys(s.Partitions), fsm.TP.Compare) })
 		return all

@@ -31,8 +31,8 @@ func (m *Monitor) countSilentFailures(s *Published, last, announced map[int32]*A
 		}
 	}
 
-	unled := slices.ContainsFunc(s.Leaders, func(leader int32) bool { return leader < 0 || pending[leader] })
-	if len(pending) > 0 && !unled {
+	leaderless := slices.ContainsFunc(s.Leaders, func(leader int32) bool { return leader < 0 || pending[leader] })
+	if len(pending) > 0 && !leaderless {
 		m.log.Info("a node has stopped responding, and other nodes lead in its place: asking clients to refresh their metadata", "nodes", slices.Sorted(maps.Keys(pending)))
 		f.count++
 		clear(pending)

@@ -16,21 +16,21 @@ import (
 const (
 	// A follower needs no throttle if it writes unaidedCatchUpFactor times as fast as the group commits, measured over
 	// unaidedTrialPeriod.
-	gainsAlone  = 3
-	tryAloneFor = time.Second
+	unaidedCatchUpFactor = 3
+	unaidedTrialPeriod   = time.Second
 	// The throttle divides the commit rate by at most maxThrottleFactor.
-	throttledBy = 3
+	maxThrottleFactor = 3
 	// If transactions are less than this share of the broker's writes, the throttle would not help.
-	leastTransactional = 0.25
+	minTransactionalShare = 0.25
 	// A broker that has written nothing for brokerStalledAfter is stalled, and the throttle would not help it.
-	stillFor = 2 * time.Second
+	brokerStalledAfter = 2 * time.Second
 	// A follower stops asking for the throttle in two cases, both measured over measurementWindow. In the first, it writes less than
 	// minCatchUpFactor times the commit rate, so it is too slow even with the throttle. In the second, the producers keep more than
 	// maxRateKept of their rate, and the follower could catch up at their full rate too, so the throttle only adds latency. In both
 	// cases the follower asks again after a backoff, which doubles each time.
-	mostRateKept       = 0.8
-	leastGain          = 1.1
-	judgeAfter         = 20 * time.Second
+	maxRateKept        = 0.8
+	minCatchUpFactor   = 1.1
+	measurementWindow  = 20 * time.Second
 	minThrottleBackoff = time.Minute
 	maxThrottleBackoff = time.Hour
 	// The producers' own rate may change while they are throttled. To measure it again, the throttle pauses for remeasureFor
@@ -41,7 +41,7 @@ const (
 
 // throttleNeed tracks the local broker's backlog of transactions in one Raft group. announceLoop owns it.
 type throttleNeed struct {
-	last      map[fsm.TP]lateness
+	last      map[fsm.TP]backlogState
 	sampledAt time.Time
 	asking    bool
 	askedAt   time.Time    // when asking last became true
@@ -62,7 +62,7 @@ type commitRate struct{ committed, seconds float64 }
 
 // age lets time pass. That does not change the rate, only the weight of the next samples.
 func (r *commitRate) age(d time.Duration) {
-	weight := math.Exp(-d.Seconds() / judgeAfter.Seconds())
+	weight := math.Exp(-d.Seconds() / measurementWindow.Seconds())
 	r.committed *= weight
 	r.seconds *= weight
 }
@@ -81,7 +81,7 @@ func (r *commitRate) over(d time.Duration) float64 {
 }
 
 // backlogState is the state that is kept for a partition with a backlog.
-type lateness struct {
+type backlogState struct {
 	apply.Backlog
 	committedAt, writtenAt time.Time  // when each count last rose
 	usual                  commitRate // while this node did not ask to throttle the partition
@@ -101,20 +101,20 @@ func (n *throttleNeed) note(now time.Time, backlogs map[fsm.TP]apply.Backlog, ma
 	switch took := now.Sub(n.began); {
 	case lag == 0:
 		n.begin(now, false)
-	case n.asking && took < judgeAfter:
-	case n.asking && written <= leastGain*committed:
-		n.giveUp(now)
-	case n.asking && committed > mostRateKept*n.unthrottled && written > leastGain*n.unthrottled:
-		n.giveUp(now)
+	case n.asking && took < measurementWindow:
+	case n.asking && written <= minCatchUpFactor*committed:
+		n.backOff(now)
+	case n.asking && committed > maxRateKept*n.unthrottled && written > minCatchUpFactor*n.unthrottled:
+		n.backOff(now)
 	case n.asking && now.Sub(n.askedAt) >= remeasureAfter:
 		n.pausedUntil = now.Add(remeasureFor)
 		n.begin(now, false)
 	case n.asking:
-		n.begin(now, throttledBy*transactional > leastTransactional*written && written < gainsAlone*throttledBy*committed)
+		n.begin(now, maxThrottleFactor*transactional > minTransactionalShare*written && written < unaidedCatchUpFactor*maxThrottleFactor*committed)
 	case lag < fitness.MaxCompleteLag, moving == nil, !current, now.Before(n.notBefore):
 		n.begin(now, false)
-	case took >= tryAloneFor && !now.Before(n.pausedUntil):
-		n.begin(now, transactional > leastTransactional*written && written < gainsAlone*committed)
+	case took >= unaidedTrialPeriod && !now.Before(n.pausedUntil):
+		n.begin(now, transactional > minTransactionalShare*written && written < unaidedCatchUpFactor*committed)
 	}
 
 	n.asked = nil
@@ -129,11 +129,11 @@ func (n *throttleNeed) note(now time.Time, backlogs map[fsm.TP]apply.Backlog, ma
 func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks, current bool) (moving []fsm.TP, longest time.Duration) {
 	last, passed := n.last, now.Sub(n.sampledAt)
 	n.sampledAt = now
-	n.last = make(map[fsm.TP]lateness, len(backlogs))
+	n.last = make(map[fsm.TP]backlogState, len(backlogs))
 	for tp, b := range backlogs {
 		before, known := last[tp]
 		if !known || b.Committed < before.Committed || b.Written < before.Written { // a new lane counts from 0
-			before, known = lateness{Backlog: b}, false
+			before, known = backlogState{Backlog: b}, false
 		}
 		p := before.advance(now, b)
 		p.usual.age(passed)
@@ -143,7 +143,7 @@ func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog,
 		n.last[tp] = p
 
 		lag := marks.age(now, b.Oldest-1)
-		if lag < fitness.Late || !p.chases(now) {
+		if lag < fitness.Late || !p.competesWithProducers(now) {
 			continue
 		}
 
@@ -152,7 +152,7 @@ func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog,
 		n.unthrottled += p.usual.over(passed)
 		n.work.Written += b.Written - before.Written
 		n.work.Transactional += b.Transactional - before.Transactional
-		if now.Sub(p.writtenAt) < stillFor {
+		if now.Sub(p.writtenAt) < brokerStalledAfter {
 			moving = append(moving, tp)
 		}
 	}
@@ -161,16 +161,16 @@ func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog,
 
 // competesWithProducers reports whether the broker is racing the partition's producers to catch up. It is false for a partition that
 // gets hardly any new records, or that waits for its copy, because its rates say nothing about the other partitions.
-func (p lateness) chases(now time.Time) bool {
-	outruns := p.Written-p.base.Written > gainsAlone*throttledBy*(p.Committed-p.base.Committed)
-	return !outruns && now.Sub(p.committedAt) < judgeAfter && now.Sub(p.writtenAt) < judgeAfter
+func (p backlogState) competesWithProducers(now time.Time) bool {
+	outruns := p.Written-p.base.Written > unaidedCatchUpFactor*maxThrottleFactor*(p.Committed-p.base.Committed)
+	return !outruns && now.Sub(p.committedAt) < measurementWindow && now.Sub(p.writtenAt) < measurementWindow
 }
 
-func (p lateness) advance(now time.Time, b apply.Backlog) lateness {
+func (p backlogState) advance(now time.Time, b apply.Backlog) backlogState {
 	switch {
 	case p.writtenAt.IsZero():
 		p.base, p.nextBase, p.movedAt = p.Work, p.Work, now
-	case now.Sub(p.movedAt) >= judgeAfter:
+	case now.Sub(p.movedAt) >= measurementWindow:
 		p.base, p.nextBase, p.movedAt = p.nextBase, p.Work, now
 	}
 
@@ -193,7 +193,7 @@ func (n *throttleNeed) begin(now time.Time, asking bool) {
 	n.asking, n.began, n.work, n.unthrottled = asking, now, apply.Work{}, 0
 }
 
-func (n *throttleNeed) giveUp(now time.Time) {
+func (n *throttleNeed) backOff(now time.Time) {
 	if now.Sub(n.notBefore) > maxThrottleBackoff {
 		n.backoff = 0
 	}

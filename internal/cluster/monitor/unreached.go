@@ -28,7 +28,7 @@ type Traffic struct {
 func (m *Monitor) watchReach(ctx context.Context) {
 	for watch.Pause(ctx, checkReachEvery) {
 		var found []finding.Finding
-		if listeners := awaitedInVain(m.cfg.Self, m.Announcements()); listeners != nil {
+		if listeners := listenersWithoutClients(m.cfg.Self, m.Announcements()); listeners != nil {
 			found = m.unreached(ctx, listeners)
 		}
 		m.own.unreached.Set(found)
@@ -37,7 +37,7 @@ func (m *Monitor) watchReach(ctx context.Context) {
 
 // listenersWithoutClients returns the listeners on which the clients of other nodes keep asking for this node as a leader, although
 // no client sends it a request.
-func awaitedInVain(self int32, announced map[int32]*Announcement) []string {
+func listenersWithoutClients(self int32, announced map[int32]*Announcement) []string {
 	own := announced[self]
 	if own == nil || !slices.ContainsFunc(own.Groups, func(g GroupReport) bool { return g.Leading }) {
 		return nil

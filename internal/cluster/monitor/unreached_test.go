@@ -17,7 +17,7 @@ func TestLeaderIsAwaitedInVain(t *testing.T) {
 		"only another listener used": {Announcement{Groups: leading, Traffic: Traffic{Served: []string{"OUT"}}}, Announcement{Traffic: waiting}, []string{"IN"}},
 		"it leads no more":           {Announcement{Groups: []GroupReport{{}}}, Announcement{Traffic: waiting}, nil},
 	} {
-		if got := awaitedInVain(1, map[int32]*Announcement{1: &c.own, 2: &c.peer}); !slices.Equal(got, c.want) {
+		if got := listenersWithoutClients(1, map[int32]*Announcement{1: &c.own, 2: &c.peer}); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}
 	}

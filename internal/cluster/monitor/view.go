@@ -50,22 +50,22 @@ type publishedTopics struct {
 
 // topicInputs is everything that publishedTopics are built from.
 type topicInputs struct {
-	version       uint64              // of the catalog
-	seed          fsm.TopicSeed       // at that version
-	catalog       []*fsm.CatalogTopic // at that version
-	leaders       []int32             // by group
-	replicas      []int32
-	isr           []int32
-	groupISR      [][]int32 // by group: its in-sync replicas, in place of isr
-	groupReplicas [][]int32 // by group: its replicas, the preferred leader first
-	notReady      []fsm.TP  // sorted
-	witness       bool      // the cluster has a witness
-	witnessed     []bool    // by group: the witness counts as an in-sync replica
-	members       []int32   // the full members that have a broker
-	replacing     bool      // a replacement node has not finished joining
-	lacks         []incompleteReplica
-	full          []bool   // by group: see disksFull
-	held          []fsm.TP // see heldForSpools
+	version            uint64              // of the catalog
+	seed               fsm.TopicSeed       // at that version
+	catalog            []*fsm.CatalogTopic // at that version
+	leaders            []int32             // by group
+	replicas           []int32
+	isr                []int32
+	groupISR           [][]int32 // by group: its in-sync replicas, in place of isr
+	groupReplicas      [][]int32 // by group: its replicas, the preferred leader first
+	notReady           []fsm.TP  // sorted
+	witness            bool      // the cluster has a witness
+	witnessed          []bool    // by group: the witness counts as an in-sync replica
+	members            []int32   // the full members that have a broker
+	replacing          bool      // a replacement node has not finished joining
+	incompleteReplicas []incompleteReplica
+	full               []bool   // by group: see disksFull
+	held               []fsm.TP // see heldForSpools
 
 	creating []partitionSet // by group: see GroupReport.Creating
 }
@@ -75,7 +75,7 @@ func (in *topicInputs) same(old *topicInputs) bool {
 		slices.Equal(in.isr, old.isr) && slices.EqualFunc(in.groupISR, old.groupISR, slices.Equal) &&
 		slices.EqualFunc(in.groupReplicas, old.groupReplicas, slices.Equal) && slices.Equal(in.notReady, old.notReady) &&
 		in.witness == old.witness && slices.Equal(in.witnessed, old.witnessed) && slices.Equal(in.members, old.members) &&
-		in.replacing == old.replacing && slices.Equal(in.lacks, old.lacks) && slices.Equal(in.full, old.full) && slices.Equal(in.held, old.held) &&
+		in.replacing == old.replacing && slices.Equal(in.incompleteReplicas, old.incompleteReplicas) && slices.Equal(in.full, old.full) && slices.Equal(in.held, old.held) &&
 		slices.EqualFunc(in.creating, old.creating, partitionSet.equal)
 }
 
@@ -322,7 +322,7 @@ func (m *Monitor) groupLeader(g *raftnode.Group, p *fsm.Placement, announced map
 // term, if the local Raft agrees. If the local Raft knows no leader, a relayed announcement is enough.
 func (m *Monitor) localGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
 	leader, report := AnnouncedLeader(g.ID, announced)
-	if g.StandsStill() { // the local Raft is stalled, so its leader may be stale
+	if g.Stalled() { // the local Raft is stalled, so its leader may be stale
 		if leader == m.cfg.Self {
 			return -1, nil
 		}

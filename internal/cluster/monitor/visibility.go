@@ -54,7 +54,7 @@ func (v *visibility) hideNodes(nodes []proxy.Node, announced map[int32]*Announce
 		if a == nil {
 			delete(v.nodes, n.ID)
 		} else {
-			hidden[n.ID] = !v.update(n.ID, a.Broker.Up, now) || a.Broker.LacksAuthorizer || a.LacksAddress()
+			hidden[n.ID] = !v.update(n.ID, a.Broker.Up, now) || a.Broker.MissingAuthorizer || a.MissingAddress()
 		}
 		if n.Alive && !hidden[n.ID] {
 			alive++

@@ -25,7 +25,7 @@ func TestWholeNeedsARunningBroker(t *testing.T) {
 		"is behind":          {node(true, GroupReport{BrokerIndex: 3}), false},
 		"cannot list it all": {node(true, GroupReport{BrokerIndex: 9, Offline: make([]apply.PartitionStatus, maxOffline)}), false},
 	} {
-		if got := hasWhole(map[int32]*Announcement{1: leader, 2: c.other}, 0, tp); got != c.want {
+		if got := hasCompleteReplica(map[int32]*Announcement{1: leader, 2: c.other}, 0, tp); got != c.want {
 			t.Errorf("the other node %s: %v", name, got)
 		}
 	}

@@ -25,9 +25,9 @@ type Node struct {
 	State       fsm.NodeState
 	Witness     bool // it votes, and has no broker
 	Excused     bool // the Raft logs do not wait for its broker
-	KeptOut     bool // a peer rejects it, for example because it has lost its disk
+	Rejected    bool // a peer rejects it, for example because it has lost its disk
 
-	Unheard []int32 // the running nodes from which it receives no announcements
+	CutOffFrom []int32 // the running nodes from which it receives no announcements
 }
 
 // Group is a Raft group.
@@ -52,15 +52,15 @@ func Observe(n *raftnode.Node, announced map[int32]*monitor.Announcement, curren
 	rejected := n.RejectedPeers()
 
 	for _, id := range n.ListedNodes(registered) {
-		node := Node{ID: id, Witness: n.IsWitness(id), KeptOut: rejected[id].Text != ""}
+		node := Node{ID: id, Witness: n.IsWitness(id), Rejected: rejected[id].Text != ""}
 		if reg := registered[id]; reg != nil {
 			node.Incarnation, node.State, node.Excused = reg.Incarnation, reg.State, reg.Excused
 			node.Witness = node.Witness || reg.Witness
 		}
 		for _, a := range announced {
-			node.KeptOut = node.KeptOut || a.RejectedPeers[id] != ""
+			node.Rejected = node.Rejected || a.RejectedPeers[id] != ""
 			if own := announced[id]; own != nil && own.FailsToHear(a) {
-				node.Unheard = append(node.Unheard, a.Node)
+				node.CutOffFrom = append(node.CutOffFrom, a.Node)
 			}
 		}
 		c.Nodes = append(c.Nodes, node)

@@ -4,7 +4,7 @@ import "slices"
 
 // reaches reports whether both nodes vote, and the network between them is not known to be cut in either direction.
 func (r *replica) reaches(o *replica) bool {
-	return r.votes() && o.votes() && !slices.Contains(r.Unheard, o.ID) && !slices.Contains(o.Unheard, r.ID)
+	return r.votes() && o.votes() && !slices.Contains(r.CutOffFrom, o.ID) && !slices.Contains(o.CutOffFrom, r.ID)
 }
 
 // spareLinks returns how many voters may fail while each remaining voter still reaches a majority. It is never negative, because a
@@ -35,7 +35,7 @@ func (g *countedGroup) splitWithout(gone *replica, enough int) bool {
 
 // RemovalBreaksQuorum reports whether removing a node would cost a Raft group its majority, because the remaining voters cannot
 // reach each other.
-func (r *Report) Connects(id int32) bool {
+func (r *Report) RemovalBreaksQuorum(id int32) bool {
 	return slices.ContainsFunc(r.groups, func(g countedGroup) bool {
 		remaining := len(g.voters) - 1
 		return slices.Contains(g.voters, g.replicas[id]) && g.splitWithout(g.replicas[id], remaining/2+1)

@@ -58,7 +58,7 @@ func (c *Cluster) whyNoCopy(n Node) string {
 		return fmt.Sprintf("node %d is excused, so the Raft logs do not wait for it; that ends when its broker has everything again", n.ID)
 	case n.State != fsm.NodeMember:
 		return fmt.Sprintf("node %d is %s", n.ID, n.State)
-	case n.KeptOut && n.Incarnation != "" && c.Announced[n.ID] == nil:
+	case n.Rejected && n.Incarnation != "" && c.Announced[n.ID] == nil:
 		return fmt.Sprintf("node %d is kept out of the cluster", n.ID)
 	}
 	return ""

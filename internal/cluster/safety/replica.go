@@ -15,15 +15,15 @@ type replica struct {
 	Node
 	group *Group
 
-	announced *monitor.Announcement // nil if the node is down, or is not the member with its id
-	report    *monitor.GroupReport  // a part of announced
-	astray    bool                  // the group has a leader, which the node does not follow
+	announced    *monitor.Announcement // nil if the node is down, or is not the member with its id
+	report       *monitor.GroupReport  // a part of announced
+	notFollowing bool                  // the group has a leader, which the node does not follow
 
 	missesAll bool
 	missing   map[fsm.TP]bool
 	// missingKeys are the compacted partitions in which another broker has a key's latest record, and this broker does not. They are
 	// still served. The record may have been deleted correctly, so the node stays ready.
-	lacksKeys map[fsm.TP]bool
+	missingKeys map[fsm.TP]bool
 }
 
 func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *replica {
@@ -34,13 +34,13 @@ func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *
 	}
 
 	v.announced, v.report = a, &a.Groups[group]
-	v.astray = leader != nil && v.report.Role != "leader" && v.report.Role != "follower"
+	v.notFollowing = leader != nil && v.report.Role != "leader" && v.report.Role != "follower"
 	if c.Current && len(v.group.Partitions) == 0 && len(v.report.Offline) == 0 {
 		return v
 	}
 
 	m := v.report.MissingPartitions(monitor.DueIndex(group, c.Announced))
-	v.missesAll = m.All || v.astray
+	v.missesAll = m.All || v.notFollowing
 	v.missing = make(map[fsm.TP]bool)
 	for topic, numbers := range m.Partitions {
 		for _, number := range numbers {
@@ -52,7 +52,7 @@ func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *
 		v.missing = v.missingOfKnownTopics()
 	}
 
-	v.lacksKeys = lackedKeys(c, v.group, n.ID)
+	v.missingKeys = partitionsMissingKeys(c, v.group, n.ID)
 
 	// The report predates an adoption or a restore. It is not known which one, so all adopted partitions count as missing.
 	if v.report.Missing != nil && !n.Witness && v.report.Adopted < len(v.group.Adopted) {
@@ -86,8 +86,8 @@ func (r *replica) missingOfKnownTopics() map[fsm.TP]bool {
 
 // partitionsMissingKeys returns the partitions in which a node's broker is missing a key's latest record, as reported by that node
 // or a peer.
-func lackedKeys(c *Cluster, g *Group, id int32) map[fsm.TP]bool {
-	lacked := make(map[fsm.TP]bool)
+func partitionsMissingKeys(c *Cluster, g *Group, id int32) map[fsm.TP]bool {
+	affected := make(map[fsm.TP]bool)
 	for reporter, a := range c.Announced {
 		if a.Recovery == nil || len(a.Recovery.Scrub.KeyConflicts) == 0 {
 			continue
@@ -95,17 +95,17 @@ func lackedKeys(c *Cluster, g *Group, id int32) map[fsm.TP]bool {
 
 		scrub := &a.Recovery.Scrub
 		for _, p := range g.Partitions {
-			if reporter == id && scrub.LacksKeys(p.TP) || scrub.PeerLacksKeys(id, p.TP) {
-				lacked[p.TP] = true
+			if reporter == id && scrub.MissesKeys(p.TP) || scrub.PeerMissesKeys(id, p.TP) {
+				affected[p.TP] = true
 			}
 		}
 	}
-	return lacked
+	return affected
 }
 
 // votes reports whether the node counts towards a majority. A witness that is behind would hold up every commit.
 func (r *replica) votes() bool {
-	return monitor.CanVote(r.announced) && !r.astray && !(r.Witness && r.missesAll)
+	return monitor.CanVote(r.announced) && !r.notFollowing && !(r.Witness && r.missesAll)
 }
 
 func (r *replica) hasBroker() bool { return monitor.HasBroker(r.announced) }
@@ -115,8 +115,8 @@ func (r *replica) misses() bool    { return r.missesAll || len(r.missing) > 0 }
 // counts reports whether the node's replicas can count as complete. Those of an excused node cannot, because its broker may lose
 // records that the Raft logs no longer have.
 func (r *replica) counts() bool       { return r.hasBroker() && !r.Excused && !r.missesAll }
-func (r *replica) has(tp fsm.TP) bool { return r.counts() && !r.missing[tp] && !r.lacksKeys[tp] }
-func (r *replica) hasAll() bool       { return r.counts() && len(r.missing)+len(r.lacksKeys) == 0 }
+func (r *replica) has(tp fsm.TP) bool { return r.counts() && !r.missing[tp] && !r.missingKeys[tp] }
+func (r *replica) hasAll() bool       { return r.counts() && len(r.missing)+len(r.missingKeys) == 0 }
 
 // canLead reports whether the node could serve the whole group.
 func (r *replica) canLead() bool { return r.votes() && r.hasAll() && monitor.Serves(r.announced) }
@@ -136,13 +136,13 @@ func (r *replica) onlyUnrecoverable() bool {
 }
 
 // describe summarizes the incomplete replicas of one node.
-func describe(lacking []*replica) string {
-	if len(lacking) == 0 {
+func describe(incompleteReplicas []*replica) string {
+	if len(incompleteReplicas) == 0 {
 		return ""
 	}
 
 	partitions := 0
-	for _, v := range lacking {
+	for _, v := range incompleteReplicas {
 		if v.missesAll {
 			partitions += len(v.group.Partitions)
 		} else {
@@ -150,7 +150,7 @@ func describe(lacking []*replica) string {
 		}
 	}
 
-	first := lacking[0]
+	first := incompleteReplicas[0]
 	if first.Witness || partitions == 0 {
 		return fmt.Sprintf("has not caught up with Raft group %d", first.report.Group)
 	}

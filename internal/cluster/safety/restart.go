@@ -27,7 +27,7 @@ func RestartObstacle(a *monitor.Announcement) string {
 
 // blockRestarts marks every node as needed while any node reports an obstacle to a restart. One node's obstacle concerns the others
 // too. For example, a node whose DNS lookups fail cannot find a peer that returns at a new address.
-func (r *Report) holdRestarts(c *Cluster) {
+func (r *Report) blockRestarts(c *Cluster) {
 	for _, reporter := range c.Nodes {
 		why := RestartObstacle(c.Announced[reporter.ID])
 		if why == "" {

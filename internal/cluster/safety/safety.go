@@ -66,7 +66,7 @@ func Count(c Cluster) *Report {
 		}
 	}
 
-	r.holdRestarts(&c)
+	r.blockRestarts(&c)
 	r.UnderReplicated = len(r.Partitions)
 	slices.SortFunc(r.Partitions, worstFirst)
 	r.Partitions = r.Partitions[:min(len(r.Partitions), maxListed)]
@@ -95,24 +95,24 @@ func (r *Report) fewestComplete() int {
 
 // IncompleteReason describes the incomplete replicas of a running node, such as "has no complete replica of 3 partitions". It
 // returns "" if all are complete, or if the node or its broker is down.
-func (r *Report) Lacks(id int32) string {
-	return r.lacks(id, func(*replica) bool { return false })
+func (r *Report) IncompleteReason(id int32) string {
+	return r.incompleteReason(id, func(*replica) bool { return false })
 }
 
 // RecoverableIncompleteReason is like IncompleteReason, but ignores the partitions that will never recover by waiting: those whose
 // loss is accepted, and those in which the broker refuses a batch. Removing a node may be the only way to serve them again.
-func (r *Report) LacksRecoverable(id int32) string {
-	return r.lacks(id, (*replica).onlyUnrecoverable)
+func (r *Report) RecoverableIncompleteReason(id int32) string {
+	return r.incompleteReason(id, (*replica).onlyUnrecoverable)
 }
 
-func (r *Report) lacks(id int32, exempt func(*replica) bool) string {
-	var lacking []*replica
+func (r *Report) incompleteReason(id int32, exempt func(*replica) bool) string {
+	var incompleteReplicas []*replica
 	for _, g := range r.groups {
 		if v := g.replicas[id]; v != nil && v.running() && v.misses() && !exempt(v) {
-			lacking = append(lacking, v)
+			incompleteReplicas = append(incompleteReplicas, v)
 		}
 	}
-	return describe(lacking)
+	return describe(incompleteReplicas)
 }
 
 // LastReplica names a partition of a group whose only complete replica is on a node. It is empty if there is none.

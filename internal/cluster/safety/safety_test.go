@@ -65,12 +65,12 @@ func placed(ids ...int32) fault { return func(c *Cluster) { c.Groups[1].Placed =
 
 func state(id int32, s fsm.NodeState) fault { return func(c *Cluster) { c.Nodes[id-1].State = s } }
 
-func deaf(id int32, to ...int32) fault { return func(c *Cluster) { c.Nodes[id-1].Unheard = to } }
+func deaf(id int32, to ...int32) fault { return func(c *Cluster) { c.Nodes[id-1].CutOffFrom = to } }
 
 // conflict makes a node report that its keys of the first partition differ from a peer's.
-func conflict(id, peer int32, lacks bool) fault {
+func conflict(id, peer int32, incompleteReason bool) fault {
 	return func(c *Cluster) {
-		c.Announced[id].Recovery = &monitor.RecoveryReport{Scrub: repair.ScrubStatus{KeyConflicts: []repair.KeyConflict{{TopicID: 7, Node: peer, Lacks: lacks}}}}
+		c.Announced[id].Recovery = &monitor.RecoveryReport{Scrub: repair.ScrubStatus{KeyConflicts: []repair.KeyConflict{{TopicID: 7, Node: peer, MissingLocally: incompleteReason}}}}
 	}
 }
 
@@ -127,7 +127,7 @@ func TestCount(t *testing.T) {
 
 // Readiness goes by Lacks. Both sides of a conflict may lack something, and then no pod would be left for clients.
 func TestConflictOfKeysLeavesANodeReady(t *testing.T) {
-	if why := Count(with(3, []fault{conflict(2, 1, true)})).Lacks(2); why != "" {
+	if why := Count(with(3, []fault{conflict(2, 1, true)})).IncompleteReason(2); why != "" {
 		t.Errorf("node 2 %s", why)
 	}
 }
@@ -147,8 +147,8 @@ func TestCutBlocksOnlyTheRemovalThatCostsTheMajority(t *testing.T) {
 	} {
 		r := Count(with(tt.nodes, tt.faults))
 		for id := int32(1); id <= tt.nodes; id++ {
-			if r.Connects(id) != (id == tt.blocked) {
-				t.Errorf("%s: node %d connects the others: %t", name, id, r.Connects(id))
+			if r.RemovalBreaksQuorum(id) != (id == tt.blocked) {
+				t.Errorf("%s: node %d connects the others: %t", name, id, r.RemovalBreaksQuorum(id))
 			}
 		}
 	}
@@ -162,13 +162,13 @@ func TestReportNamesPartitions(t *testing.T) {
 	if r.LastReplica(1, 1) != "orders/4000" || r.LastReplica(1, 2) != "" {
 		t.Errorf("the last replicas: %q and %q", r.LastReplica(1, 1), r.LastReplica(1, 2))
 	}
-	if r.Lacks(1) != "" || r.Lacks(3) != "has no complete replica of 2 partitions: partition orders/4000 is copying" {
-		t.Errorf("node 1 %q, node 3 %q", r.Lacks(1), r.Lacks(3))
+	if r.IncompleteReason(1) != "" || r.IncompleteReason(3) != "has no complete replica of 2 partitions: partition orders/4000 is copying" {
+		t.Errorf("node 1 %q, node 3 %q", r.IncompleteReason(1), r.IncompleteReason(3))
 	}
 }
 
 func TestOneCopy(t *testing.T) {
-	keptOut := func(c *Cluster) { c.Nodes[1].KeptOut = true }
+	keptOut := func(c *Cluster) { c.Nodes[1].Rejected = true }
 	for name, tt := range map[string]struct {
 		nodes  int32
 		faults []fault
@@ -229,12 +229,12 @@ func TestTopicThatIsBeingDeletedIsNotMissed(t *testing.T) {
 	rep := &c.Announced[2].Groups[1]
 	rep.Missing.Partitions = map[uint64][]int32{8: {0}}
 	rep.Offline = []apply.PartitionStatus{{Topic: "deleted", TopicID: 8, State: string(apply.StateClosed)}}
-	if why := Count(*c).Lacks(2); why != "" {
+	if why := Count(*c).IncompleteReason(2); why != "" {
 		t.Errorf("node 2 %s", why)
 	}
 
 	c.Current = false
-	if Count(*c).Lacks(2) == "" {
+	if Count(*c).IncompleteReason(2) == "" {
 		t.Error("an old catalog may only lack the topic, and yet node 2 counts as complete")
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // trustPeerReportAfter is how long a node must be unreachable before this node trusts a peer's report that the node is still up. The
 // delay is needed because nodes notice a failure at slightly different times.
-const hearsayAfter = 4 * time.Second
+const trustPeerReportAfter = 4 * time.Second
 
 // Absence is what the asked node knows of a node that it does not hear.
 type Absence struct {
@@ -56,7 +56,7 @@ func (r *Reporter) absence(id int32, announced map[int32]*monitor.Announcement) 
 	}
 
 	for other, report := range announced {
-		if other != r.self && a.Seconds > hearsayAfter.Seconds() && slices.Contains(report.Hears, id) {
+		if other != r.self && a.Seconds > trustPeerReportAfter.Seconds() && slices.Contains(report.Hears, id) {
 			a.HeardBy = max(a.HeardBy, other)
 		}
 	}

@@ -46,14 +46,14 @@ type advertiser struct {
 func (n advertiser) whyWrong(listener string, live, down []advertiser) string {
 	addr := parseAddress(n.Kafka[listener])
 	for _, other := range live {
-		if what := n.finds(listener, other); what != "" {
+		if what := n.portAtAddress(listener, other); what != "" {
 			return "which is " + what + " node " + itoa(other.ID)
 		}
 	}
 
 	// For a node that is down, only its listeners count, because its replacement may have taken over its address.
 	for _, other := range down {
-		if n.finds(listener, other) == aListenerOf {
+		if n.portAtAddress(listener, other) == aListenerOf {
 			return "which is " + aListenerOf + " node " + itoa(other.ID)
 		}
 	}
@@ -64,7 +64,7 @@ func (n advertiser) whyWrong(listener string, live, down []advertiser) string {
 			break
 		}
 		for name, theirs := range other.Kafka {
-			if parseAddress(theirs) == addr && other.finds(name, n) == "" {
+			if parseAddress(theirs) == addr && other.portAtAddress(name, n) == "" {
 				return "and so does node " + itoa(other.ID)
 			}
 		}
@@ -74,7 +74,7 @@ func (n advertiser) whyWrong(listener string, live, down []advertiser) string {
 
 // portAtAddress returns which port of the other node is at the advertised address of n's listener. other may be n itself. The result
 // is "" if the address leads to one of n's own listeners, or to nothing known.
-func (n advertiser) finds(listener string, other advertiser) string {
+func (n advertiser) portAtAddress(listener string, other advertiser) string {
 	addr, bound := parseAddress(n.Kafka[listener]), parseAddress(n.ports.Listeners[listener])
 	own, theirs := parseAddress(n.Raft), parseAddress(other.Raft)
 	is := func(text string) bool { return parseAddress(text) == addr }

@@ -23,14 +23,14 @@ func (s *Cluster) addAuthorizers(state fsm.Authorizer, brokers monitor.BrokerAut
 
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		n.Broker.LacksAuthorizer = slices.Contains(brokers.Without, n.ID) && (state == fsm.AuthorizerRequired || len(brokers.With) > 0)
-		if n.Broker.LacksAuthorizer {
-			s.addLackingBroker(n.ID, brokers.With)
+		n.Broker.MissingAuthorizer = slices.Contains(brokers.Without, n.ID) && (state == fsm.AuthorizerRequired || len(brokers.With) > 0)
+		if n.Broker.MissingAuthorizer {
+			s.addMissingAuthorizer(n.ID, brokers.With)
 		}
 	}
 }
 
-func (s *Cluster) addLackingBroker(id int32, with []int32) {
+func (s *Cluster) addMissingAuthorizer(id int32, with []int32) {
 	if s.Authorizer == fsm.AuthorizerRequired {
 		s.add(finding.New(finding.AuthorizerMissing, "node %d serves no client, because the cluster requires an authorizer and its broker has none", id).At(id))
 		return
@@ -51,5 +51,5 @@ func (s *Cluster) addLackingBroker(id int32, with []int32) {
 
 // RefusesClients reports whether a node refuses all clients because its broker has no authorizer.
 func (s *Cluster) RefusesClients(n *Node) bool {
-	return n.Broker.LacksAuthorizer && s.Authorizer == fsm.AuthorizerRequired
+	return n.Broker.MissingAuthorizer && s.Authorizer == fsm.AuthorizerRequired
 }

@@ -77,7 +77,7 @@ func (s *Cluster) addCauses() {
 	for i := range s.Nodes {
 		s.addNodeCause(&s.Nodes[i])
 	}
-	if s.lacksLastReplica() {
+	if s.hasNoCompleteReplica() {
 		s.addCause(finding.New(finding.NoCompleteReplica, "no running broker is known to have all of %s", s.Safety.Partitions[0].Name()), isSymptom)
 	}
 
@@ -115,6 +115,6 @@ func (n *Node) diskHoldsUpCopy() bool {
 }
 
 // hasNoCompleteReplica reports whether a partition is known to have no complete replica on a running broker.
-func (s *Cluster) lacksLastReplica() bool {
+func (s *Cluster) hasNoCompleteReplica() bool {
 	return s.whyUncounted() == "" && len(s.Safety.Partitions) > 0 && len(s.Safety.Partitions[0].Complete) == 0
 }

@@ -84,7 +84,7 @@ func (s *Cluster) addMessage(f finding.Finding) {
 func (s *Cluster) conclude() {
 	s.Healthy = len(s.Problems) == 0
 	for i := range s.causes {
-		if f := &s.Findings[i]; f.Level.HoldsMaintenance() && len(s.Problems) == len(s.Limits) {
+		if f := &s.Findings[i]; f.Level.BlocksMaintenance() && len(s.Problems) == len(s.Limits) {
 			f.Level = finding.Warning // a cause alone never makes the cluster unhealthy
 		}
 	}
@@ -98,23 +98,23 @@ func (s *Cluster) conclude() {
 // once, with the list of those nodes.
 func (s *Cluster) addAnnounced(announced map[int32]*monitor.Announcement) {
 	ids := slices.Sorted(maps.Keys(announced))
-	said := make(map[int32][]finding.Finding)
+	findingsByNode := make(map[int32][]finding.Finding)
 	for _, id := range ids {
-		said[id] = announced[id].Findings.Values()
+		findingsByNode[id] = announced[id].Findings.Values()
 	}
 
 	for _, id := range ids {
-		for _, f := range said[id] {
-			sayers := slices.DeleteFunc(slices.Clone(ids), func(other int32) bool { return !slices.Contains(said[other], f) })
+		for _, f := range findingsByNode[id] {
+			reporters := slices.DeleteFunc(slices.Clone(ids), func(other int32) bool { return !slices.Contains(findingsByNode[other], f) })
 			own := f.At(id)
 			own.What = "node " + itoa(id) + ": " + f.What
-			if sayers[0] != id {
+			if reporters[0] != id {
 				own.ExplainedBy = f.Kind
 			}
 
 			s.add(own)
-			if sayers[0] == id {
-				s.Findings[len(s.Findings)-1].What = NodeList(sayers) + ": " + f.What
+			if reporters[0] == id {
+				s.Findings[len(s.Findings)-1].What = NodeList(reporters) + ": " + f.What
 			}
 		}
 	}
@@ -154,7 +154,7 @@ func (s *Cluster) withFindings() *Cluster {
 	}
 	for _, f := range all {
 		if f.Kind != finding.TwoClusters && !isSymptom(f) {
-			read.addListedCause(f, func(later finding.Finding) bool { return f.Level.HoldsMaintenance() && ofNode(f.Node)(later) })
+			read.addListedCause(f, func(later finding.Finding) bool { return f.Level.BlocksMaintenance() && ofNode(f.Node)(later) })
 		}
 	}
 	for _, f := range all {
@@ -175,7 +175,7 @@ func (s *Cluster) Shown() []finding.Finding {
 // Such a problem endangers no record, and fixing it may require a restart or another node.
 func (s *Cluster) FirstProblem(ofNodesOnly bool) string {
 	for _, f := range s.Shown() {
-		if f.Level.HoldsMaintenance() || f.Level == finding.Clients && !ofNodesOnly {
+		if f.Level.BlocksMaintenance() || f.Level == finding.Clients && !ofNodesOnly {
 			return f.What
 		}
 	}

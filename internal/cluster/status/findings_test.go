@@ -106,7 +106,7 @@ func TestNothingIsShownTwice(t *testing.T) {
 // A mild cause must not hide a problem from status --wait.
 func TestCauseTakesTheLevelOfItsSymptoms(t *testing.T) {
 	s := threeWellNodes()
-	s.Nodes[1].Silent = 2 * silentAfter
+	s.Nodes[1].Silent = 2 * staleReportAfter
 	s.addCauses()
 	s.conclude()
 	if got := shownKinds(s); got != "warning node-silent" {

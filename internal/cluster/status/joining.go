@@ -68,7 +68,7 @@ func (w joinWait) reason() string {
 
 // fallbackAdvice returns what the operator can do if no partner joins. A witness should be removed, because with a single broker it
 // would add a point of failure but no replica.
-func (w joinWait) giveUp() string {
+func (w joinWait) fallbackAdvice() string {
 	const forTwo = "for a cluster of two, which stops when either node is down, run lockstep members remove "
 	switch {
 	case w.witness != 0:
@@ -84,14 +84,14 @@ func (w joinWait) problem() string {
 	if !w.onlyForPartner() {
 		return ""
 	}
-	return "it " + w.reason() + "; " + w.giveUp()
+	return "it " + w.reason() + "; " + w.fallbackAdvice()
 }
 
 func (w joinWait) cause(id int32) finding.Finding {
 	switch {
 	case w.onlyForPartner():
 		return finding.New(finding.NodeJoining, "node %d %s", id, w.reason()).
-			WithNext("start %s, or wait for its copy; %s", w.partner(), w.giveUp()).
+			WithNext("start %s, or wait for its copy; %s", w.partner(), w.fallbackAdvice()).
 			WithPage("docs/operating/add-node.md#from-one-node-to-three")
 	case w.witness != 0 && len(w.partners) == 0:
 		return finding.New(finding.NodeJoining, "the witness, node %d, is joining, and votes when it has the Raft logs", id)

@@ -17,7 +17,7 @@ func (s *Cluster) addKeyConflicts() {
 		}
 
 		for _, c := range n.Recovery.Scrub.KeyConflicts {
-			if c.Lacks || !s.reportsLack(c) {
+			if c.MissingLocally || !s.peerReportsMissingKey(c) {
 				s.addListedCause(keyConflict(n.ID, c, n.Recovery.Scrub.KeyConflictCount), isSymptom)
 				break
 			}
@@ -26,9 +26,9 @@ func (s *Cluster) addKeyConflicts() {
 }
 
 // peerReportsMissingKey reports whether the peer in a conflict has announced that it is missing a record of that partition.
-func (s *Cluster) reportsLack(c repair.KeyConflict) bool {
+func (s *Cluster) peerReportsMissingKey(c repair.KeyConflict) bool {
 	return s.nodesWhere(func(n *Node) bool {
-		return n.ID == c.Node && n.Recovery != nil && n.Recovery.Scrub.LacksKeys(c.TP())
+		return n.ID == c.Node && n.Recovery != nil && n.Recovery.Scrub.MissesKeys(c.TP())
 	}) != nil
 }
 

@@ -51,7 +51,7 @@ func (s *Cluster) nodeCause(n *Node) (none finding.Finding) {
 		return s.absenceCause(n)
 	case n.State == NodeStopping:
 		return finding.New(finding.NodeStopping, "node %d was told to stop", n.ID)
-	case s.isSilent(n):
+	case s.hasStaleReport(n):
 		return finding.New(finding.NodeSilent, "node %d has been %s: it is busy, or has just failed", n.ID, s.StateOf(n))
 	case n.Witness && n.problemKind() == finding.NodeJoining:
 		return n.joinWait.cause(n.ID)
@@ -110,22 +110,22 @@ func (s *Cluster) absenceCause(n *Node) finding.Finding {
 		return say(finding.LinkCut, fmt.Sprintf("node %d hears it, and node %d does not", a.HeardBy, s.NodeID)).
 			WithNext("check the network and firewalls between nodes %d and %d", s.NodeID, n.ID)
 	case a.Fault == transport.FaultNoListener:
-		return s.ifLost(n, say(finding.NodeDown, "nothing listens at "+n.Raft).
+		return s.withReplacementAdvice(n, say(finding.NodeDown, "nothing listens at "+n.Raft).
 			WithNext("start Lockstep on that machine, and read its log if it fails"))
 	case a.Fault == transport.FaultName:
-		return s.ifLost(n, say(finding.NodeDown, "the host of "+n.Raft+" does not resolve").
+		return s.withReplacementAdvice(n, say(finding.NodeDown, "the host of "+n.Raft+" does not resolve").
 			WithNext("start that machine or container, or correct its name in DNS"))
 	case a.Fault == transport.FaultOther:
 		return say(finding.NodeDown, "connections to "+n.Raft+" fail: "+a.Reason).
 			WithNext("check what listens at that address, and read that node's log")
 	}
-	return s.ifLost(n, say(finding.NodeDown, n.Raft+" does not respond, so its machine is off, hangs or is cut off"))
+	return s.withReplacementAdvice(n, say(finding.NodeDown, n.Raft+" does not respond, so its machine is off, hangs or is cut off"))
 }
 
 // withReplacementAdvice extends a finding's next step for the case that the node is lost. It suggests a replacement only if the
 // running brokers are known to have all of the node's records.
-func (s *Cluster) ifLost(n *Node, f finding.Finding) finding.Finding {
-	if s.whyUncounted() != "" || s.lacksLastReplica() || s.hidesTopics() || n.hasStrayRecords() {
+func (s *Cluster) withReplacementAdvice(n *Node, f finding.Finding) finding.Finding {
+	if s.whyUncounted() != "" || s.hasNoCompleteReplica() || s.hidesTopics() || n.hasStrayRecords() {
 		return f.WithNext("%s; keep its disks, which may have the only copy", f.Next)
 	}
 	return f.WithNext("%s; replace it only if the machine or its disk is lost", f.Next).WithPage(lostMachine)
@@ -145,9 +145,9 @@ func brokerCause(n *Node) finding.Finding {
 // lagCause explains why a running broker is behind.
 func (s *Cluster) lagCause(n *Node) (none finding.Finding) {
 	counted := s.Counted()
-	lacks := func(p safety.UnderReplicated) bool { return slices.Contains(p.Incomplete, n.ID) }
+	isIncomplete := func(p safety.UnderReplicated) bool { return slices.Contains(p.Incomplete, n.ID) }
 	switch {
-	case counted.Tolerates < 0 || s.lacksLastReplica() || n.diskIsFull() || s.hasAt(n.ID, finding.BrokerStuck):
+	case counted.Tolerates < 0 || s.hasNoCompleteReplica() || n.diskIsFull() || s.hasAt(n.ID, finding.BrokerStuck):
 		return none // waiting may not help, and another cause says why
 	case n.problemKind() == finding.NodeJoining:
 		return n.joinWait.cause(n.ID)
@@ -157,7 +157,7 @@ func (s *Cluster) lagCause(n *Node) (none finding.Finding) {
 		return none // see addDegraded
 	case slices.ContainsFunc(s.replicasOf(n), func(m *Replica) bool { return m.Slow && m.CatchUpSeconds == 0 }):
 		return finding.New(finding.BrokerSlow, "the broker of node %d is slow, and does not keep up", n.ID)
-	case slices.ContainsFunc(counted.Partitions, lacks) && !s.has(finding.KeyConflict):
+	case slices.ContainsFunc(counted.Partitions, isIncomplete) && !s.has(finding.KeyConflict):
 		return finding.New(finding.CatchingUp, "the broker of node %d has not caught up", n.ID)
 	}
 	return none

@@ -42,7 +42,7 @@ func (r *Reporter) NotReadyReasons() (s NotReadyReasons) {
 		s.Restart = errors.New(why)
 	}
 	published, _ := r.monitor.Published()
-	if why := safety.Count(safety.Observe(r.node, announced, published.View.CatalogReady)).Lacks(r.self); why != "" {
+	if why := safety.Count(safety.Observe(r.node, announced, published.View.CatalogReady)).IncompleteReason(r.self); why != "" {
 		s.Replicas = fmt.Errorf("node %d %s", r.self, why)
 	}
 	places := r.node.Placements()
@@ -57,7 +57,7 @@ func (r *Reporter) NotReadyReasons() (s NotReadyReasons) {
 		case !lead.Servers[r.self]:
 			note(&s.Votes, fmt.Errorf("it is not a voter in Raft group %d", g.ID))
 		default:
-			note(&s.Lag, own.Replica(g.ID).StandIn(g.Log().Applied().Get(), lead.AppliedIndex))
+			note(&s.Lag, own.Replica(g.ID).CheckRestartLag(g.Log().Applied().Get(), lead.AppliedIndex))
 		}
 	}
 	return s

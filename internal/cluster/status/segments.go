@@ -9,7 +9,7 @@ import (
 )
 
 // minSegmentSavings is how many seconds segment files must save before status suggests enabling recovery.write_segments.
-const worthSaying = 300
+const minSegmentSavings = 300
 
 // addSegments reports why a node copies with Produce requests, and how much longer that takes. Such a copy is as safe as one with
 // segment files, so the finding is only a warning.
@@ -21,7 +21,7 @@ func (s *Cluster) addSegments(n *Node) {
 
 	why := r.Reason
 	if !r.Enabled {
-		if r.ProduceSeconds-r.SegmentsSeconds < worthSaying {
+		if r.ProduceSeconds-r.SegmentsSeconds < minSegmentSavings {
 			return
 		}
 		why = "recovery.write_segments is off"

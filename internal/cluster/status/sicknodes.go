@@ -8,7 +8,7 @@ import (
 )
 
 // addDegraded reports a degraded node: its disk is slow or stalls, or it keeps losing leadership.
-func (s *Cluster) addSickness(n *Node) {
+func (s *Cluster) addDegraded(n *Node) {
 	lag := func(f finding.Finding) bool {
 		return f.Node == n.ID && (f.Kind == finding.Lagging || f.Kind == finding.ReplicaIncomplete) && s.lagsForItsDisk(n.ID)
 	}

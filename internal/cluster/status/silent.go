@@ -10,12 +10,12 @@ import (
 
 // staleReportAfter is the age of a node's last announcement at which two in a row have been missed. The summary treats the report as
 // stale from then on. The health check waits until the announcement expires, so that it does not flap under load.
-const silentAfter = 600 * time.Millisecond
+const staleReportAfter = 600 * time.Millisecond
 
 // StalePeers returns the nodes that still count as up, but only because of a report that may no longer be true.
-func (s *Cluster) SilentPeers() []int32 { return s.nodesWhere(s.isSilent) }
+func (s *Cluster) StalePeers() []int32 { return s.nodesWhere(s.hasStaleReport) }
 
-func (s *Cluster) isSilent(n *Node) bool {
+func (s *Cluster) hasStaleReport(n *Node) bool {
 	if !n.Alive || n.ID == s.NodeID || n.State == NodeStopping {
 		return false
 	}
@@ -24,12 +24,12 @@ func (s *Cluster) isSilent(n *Node) bool {
 	// group.
 	inGroup := func(m *Replica) bool { return m.Role == "leader" || m.Role == "follower" }
 	superseded := n.MustBeReplaced() && slices.ContainsFunc(s.replicasOf(n), inGroup) && s.Safety != nil && s.Safety.UnderReplicated == 0
-	return superseded || n.Silent > silentAfter
+	return superseded || n.Silent > staleReportAfter
 }
 
 // unlessStale turns a good verdict into unknown if it depends on stale reports. A bad verdict is kept.
-func (s *Cluster) unlessSilent(a Answer) Answer {
-	silent := s.SilentPeers()
+func (s *Cluster) unlessStale(a Answer) Answer {
+	silent := s.StalePeers()
 	if silent == nil || a.Level == LevelBad || a.Verdict == atRisk || a.Verdict == unknown {
 		return a
 	}
@@ -51,7 +51,7 @@ func (s *Cluster) StateOf(n *Node) string {
 	case n.isOutside():
 	case s.isHidden(n):
 		return "not known to node " + itoa(s.NodeID)
-	case s.isSilent(n):
+	case s.hasStaleReport(n):
 		return "silent for " + progress.Seconds(n.Silent.Seconds())
 	}
 	return n.StateText()

@@ -144,7 +144,7 @@ type Broker struct {
 	Error string       `json:"error,omitempty"` // why the broker is down
 	Fault finding.Kind `json:"fault,omitempty"` // the finding kind of the error
 	// MissingAuthorizer is true if the broker has no authorizer, although the cluster requires one or another broker has one.
-	LacksAuthorizer bool `json:"lacks_authorizer,omitempty"`
+	MissingAuthorizer bool `json:"lacks_authorizer,omitempty"`
 	// Profile is what the node found when it tested its broker. It is absent until the broker has been up once.
 	Profile *broker.Profile `json:"profile,omitempty"`
 }
@@ -258,7 +258,7 @@ func (r *Reporter) addNodeFindings(out *Cluster, announced map[int32]*monitor.An
 	for i := range out.Nodes {
 		n := &out.Nodes[i]
 		out.addProblems(n)
-		out.addSickness(n)
+		out.addDegraded(n)
 		if r.node.Witness() == 0 { // else see addLogWait
 			out.addFullLog(announced[n.ID], announced)
 		}

@@ -50,7 +50,7 @@ func (s *Cluster) Summary() Summary {
 	if s.has(finding.TwoClusters) {
 		return s.twoClustersSummary()
 	}
-	return Summary{Records: s.unlessSilent(s.records()), Clients: s.unlessSilent(s.clients()), Findings: s.Shown()}
+	return Summary{Records: s.unlessStale(s.records()), Clients: s.unlessStale(s.clients()), Findings: s.Shown()}
 }
 
 // Partitions counts the partitions of all topics. An older node reports only those that are not ready.

@@ -87,7 +87,7 @@ func edited(d fsm.Defaults, c broker.SettingsChange) fsm.Defaults {
 			continue
 		}
 		set[e.Name] = editedValue(set, e)
-		if name, _ := synonyms.TopicSettingOf(e.Name); slices.Contains(guarded, name) {
+		if name, _ := synonyms.TopicSettingOf(e.Name); slices.Contains(safetyCritical, name) {
 			inForce[name] = strings.TrimSpace(set[e.Name])
 		}
 	}

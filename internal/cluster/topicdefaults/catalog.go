@@ -36,7 +36,7 @@ type Catalog interface {
 }
 
 // SetCatalog sets Config.Catalog, if the catalog is created after New. Call it before Open.
-func (d *Defaults) KeepIn(c Catalog) { d.cfg.Catalog = c }
+func (d *Defaults) SetCatalog(c Catalog) { d.cfg.Catalog = c }
 
 // readCatalog reads the local copy of the catalog's defaults, and publishes a new state if they changed.
 func (d *Defaults) readCatalog() (kept fsm.Defaults, replicated bool, changed <-chan struct{}) {
@@ -45,12 +45,12 @@ func (d *Defaults) readCatalog() (kept fsm.Defaults, replicated bool, changed <-
 	}
 	kept, replicated, changed = d.cfg.Catalog.Read()
 	d.mu.Lock()
-	news := replicated && (d.kept == nil || kept.Revision > d.kept.Revision)
-	if news {
+	isNewer := replicated && (d.kept == nil || kept.Revision > d.kept.Revision)
+	if isNewer {
 		d.kept = new(kept)
 	}
 	d.mu.Unlock()
-	if news {
+	if isNewer {
 		d.publish()
 		watch.Signal(d.again)
 	}
@@ -129,7 +129,7 @@ func (d *Defaults) record(ctx context.Context) {
 // restore sets the cluster-wide configs that are missing from has, the local broker's dynamic defaults, and reports whether it
 // tried. It never deletes a config, because that could shorten the retention.
 func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bool) {
-	if kept, _, _ := d.readCatalog(); len(missingEdits(d.knownHere(kept.Set), has)) == 0 {
+	if kept, _, _ := d.readCatalog(); len(missingEdits(d.supportedByBroker(kept.Set), has)) == 0 {
 		d.refused.Set("")
 		return false
 	}
@@ -140,7 +140,7 @@ func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bo
 		return true
 	}
 	var refused []string
-	for _, edit := range missingEdits(d.knownHere(kept.Set), has) { // one by one, so that a rejected config does not block the rest
+	for _, edit := range missingEdits(d.supportedByBroker(kept.Set), has) { // one by one, so that a rejected config does not block the rest
 		switch err := d.cfg.Alter(ctx, broker.SettingsChange{Settings: []broker.SettingEdit{edit}}); {
 		case err == nil:
 			d.cfg.Logger.Info("set a cluster-wide default on the broker", "setting", edit.Name)
@@ -156,7 +156,7 @@ func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bo
 
 // supportedByBroker omits the dead-letter settings if the local broker is too old to know them. Such a broker accepts them but never
 // reports them, so the node would keep setting them.
-func (d *Defaults) knownHere(set map[string]string) map[string]string {
+func (d *Defaults) supportedByBroker(set map[string]string) map[string]string {
 	set = maps.Clone(set)
 	for _, name := range []string{groupconfig.DeadLetterPrefix, groupconfig.DeadLetterAutoCreate} {
 		if _, known := d.State().Own[name]; !known {

@@ -11,7 +11,7 @@ import (
 )
 
 // safetyCritical are the topic configs for which a wrong default can lose records.
-var guarded = []string{kafkaconfig.CleanupPolicy, kafkaconfig.DeleteRetentionMs, kafkaconfig.MaxCompactionLagMs, kafkaconfig.MinCompactionLagMs,
+var safetyCritical = []string{kafkaconfig.CleanupPolicy, kafkaconfig.DeleteRetentionMs, kafkaconfig.MaxCompactionLagMs, kafkaconfig.MinCompactionLagMs,
 	kafkaconfig.MinInSyncReplicas, kafkaconfig.RetentionBytes, kafkaconfig.RetentionMs}
 
 // report is what a node sends about its own broker once the defaults are replicated. Peers never forward it.
@@ -78,7 +78,7 @@ func (k knowledge) reported() map[string]string {
 		}
 	}
 	out := merge(all)
-	for _, name := range guarded {
+	for _, name := range safetyCritical {
 		if value, set := k.kept.Set[synonyms.BrokerSettingOf(name)]; set {
 			keepAtLeast(out, name, strings.TrimSpace(value))
 		}
@@ -98,7 +98,7 @@ func keepAtLeast(settings map[string]string, name, value string) {
 // because no majority of the brokers has reported a value.
 func (k knowledge) defaults() (all map[string]string, deferred []string) {
 	all = k.reported()
-	for _, name := range guarded {
+	for _, name := range safetyCritical {
 		value, ok := k.kept.InForce[name]
 		if !ok {
 			continue
@@ -138,7 +138,7 @@ func (k knowledge) majority(is func(node int32) bool) bool { return 2*k.count(is
 func (k knowledge) next() fsm.Defaults {
 	next, reported := k.kept, k.reported()
 	next.InForce = k.inherited()
-	for _, name := range guarded {
+	for _, name := range safetyCritical {
 		if value, ok := reported[name]; ok {
 			next.InForce[name] = value
 		}

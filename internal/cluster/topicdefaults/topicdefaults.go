@@ -290,7 +290,7 @@ func (d *Defaults) tell(ctx context.Context) {
 			if err == nil {
 				_, err = d.read(id, response)
 			} else if errors.Is(err, transport.ErrUnknownMethod) {
-				d.noteSecondHand(id, map[string]string{}) // an older build, which never sends its settings
+				d.noteRelayed(id, map[string]string{}) // an older build, which never sends its settings
 			}
 			if err != nil {
 				d.cfg.Logger.Trace("a node does not return its broker's settings", "node", id, "error", err)
@@ -330,7 +330,7 @@ func (d *Defaults) read(from int32, payload []byte) (message, error) {
 	}
 	for _, id := range d.cfg.Nodes() {
 		if settings := m.Others[id]; settings != nil && id != d.cfg.Self {
-			d.noteSecondHand(id, settings)
+			d.noteRelayed(id, settings)
 		}
 	}
 	return m, nil
@@ -346,7 +346,7 @@ func (d *Defaults) ownMessage() message {
 }
 
 // noteRelayed stores a node's settings as another node reports them, if none are known.
-func (d *Defaults) noteSecondHand(node int32, settings map[string]string) {
+func (d *Defaults) noteRelayed(node int32, settings map[string]string) {
 	d.mu.Lock()
 	_, known := d.nodes[node]
 	if !known {

@@ -55,7 +55,7 @@ func (*noApplier) QuarantineRefused(apply.Batch, string) bool { return false }
 func (*noApplier) BatchStatus(apply.Batch, int32) string      { return apply.BatchUnknown }
 func (*noApplier) ReleaseVote(fsm.TP, int32)                  {}
 
-func (*noApplier) YieldConflicts(string) (uint64, bool) { return 0, false }
+func (*noApplier) QuarantineConflicts(string) (uint64, bool) { return 0, false }
 
 func (*noApplier) OnlyHere(context.Context, fsm.TP) (*repair.Offsets, error) { return nil, errNoBroker }
 

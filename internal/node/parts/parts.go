@@ -68,7 +68,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 		s.Full, s.CatalogFull = p.StateSize.ConsumerGroupsFull(), p.StateSize.CatalogFull()
 		return s
 	}
-	cfg.Monitor.Keeping = monitor.Keeping{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs),
+	cfg.Monitor.RetentionSettings = monitor.RetentionSettings{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs),
 		StateMemory: p.StateSize.MemoryLimit()}
 	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), n.Findings, n.Lookups().Findings, p.Divergence.Findings, p.findings)
 	ofNode := cfg.Monitor.Reports
@@ -115,7 +115,7 @@ func (p *Parts) limitState(cfg *requests.Config, n *raftnode.Node) {
 		g.OnGrowth(p.StateSize.NoteGrowth)
 	}
 	cfg.StateSize = p.StateSize
-	p.StateSize.AgreedLimit = func() int { return p.Monitor.Keeping().StateMemory }
+	p.StateSize.AgreedLimit = func() int { return p.Monitor.RetentionSettings().StateMemory }
 	p.StateSize.Upgrading = func() bool { return n.FeatureLevel() < fsm.EvictionLevel }
 	p.evictor = &statesize.Evictor{Meter: p.StateSize, Node: n, Away: p.Monitor.Away, Logger: cfg.Logger}
 }

@@ -152,7 +152,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		}
 		if n.ID == c.self && !n.Witness {
 			emit("broker_up", flag(n.Broker.State == "up"))
-			emit("broker_lacks_authorizer", flag(n.Broker.LacksAuthorizer))
+			emit("broker_lacks_authorizer", flag(n.Broker.MissingAuthorizer))
 		}
 	}
 	collectWitness(emit, &st)

@@ -30,7 +30,7 @@ func (p *page) judge() {
 	if t.Spare <= 0 {
 		p.Tolerance = up + "; one more failure can stop writes"
 	}
-	if silent := st.SilentPeers(); silent != nil {
+	if silent := st.StalePeers(); silent != nil {
 		p.Tolerance += ", by old reports of " + status.NodeList(silent)
 	}
 

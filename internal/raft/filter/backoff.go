@@ -19,16 +19,16 @@ type backoffLimit struct {
 	passAll
 	t *Transport
 
-	mu     sync.Mutex // guards absent
-	absent map[int32]*absence
+	mu          sync.Mutex // guards absent
+	unreachable map[int32]*dialFailures
 }
 
 const (
-	absentAfter = 8                     // consecutive failed dials
-	absentWait  = transport.RaftTimeout // unless another request reaches the server sooner
+	unreachableAfterDials = 8                     // consecutive failed dials
+	redialInterval        = transport.RaftTimeout // unless another request reaches the server sooner
 )
 
-type absence struct {
+type dialFailures struct {
 	dials int
 	over  chan struct{}
 }
@@ -46,11 +46,11 @@ func (f *backoffLimit) afterFailure(out *outgoing, err error) (sendAgain bool) {
 	}
 
 	dials, over := f.noteFailedDial(node)
-	if dials < absentAfter || !causesBackoff(out.request) || !hasServer(f.t.servers(), out.to.ID) {
+	if dials < unreachableAfterDials || !causesBackoff(out.request) || !hasServer(f.t.servers(), out.to.ID) {
 		return false
 	}
 
-	limit := time.NewTimer(absentWait)
+	limit := time.NewTimer(redialInterval)
 	defer limit.Stop()
 	select {
 	case <-over:
@@ -72,9 +72,9 @@ func causesBackoff(request any) bool {
 func (f *backoffLimit) noteDialed(node int32) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if a := f.absent[node]; a != nil {
+	if a := f.unreachable[node]; a != nil {
 		close(a.over)
-		delete(f.absent, node)
+		delete(f.unreachable, node)
 	}
 }
 
@@ -82,10 +82,10 @@ func (f *backoffLimit) noteFailedDial(node int32) (dials int, over <-chan struct
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	a := f.absent[node]
+	a := f.unreachable[node]
 	if a == nil {
-		a = &absence{over: make(chan struct{})}
-		f.absent[node] = a
+		a = &dialFailures{over: make(chan struct{})}
+		f.unreachable[node] = a
 	}
 	a.dials++
 	return a.dials, a.over

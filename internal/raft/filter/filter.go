@@ -70,7 +70,7 @@ func newFilters(t *Transport) []filter {
 		&heartbeatPace{t: t, followers: make(map[int32]*pacedFollower)},
 		t.snapshots,
 		t.replacedLog,
-		&backoffLimit{t: t, absent: make(map[int32]*absence)},
+		&backoffLimit{t: t, unreachable: make(map[int32]*dialFailures)},
 		observer{t: t},
 	}, leftOutByMutant)
 }

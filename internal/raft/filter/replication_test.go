@@ -113,15 +113,15 @@ func matchIndexIsReported(r *rig) error {
 // Of two absences that differ by five seconds, at least one ends early in one of the library's backoffs of ten seconds.
 func returningFollowerGetsEntriesAtOnce(r *rig) error {
 	r.lead(three)
-	for _, absence := range []time.Duration{3 * time.Minute, 3*time.Minute + 5*time.Second} {
+	for _, dialFailures := range []time.Duration{3 * time.Minute, 3*time.Minute + 5*time.Second} {
 		r.must(r.peers[3].wire.Close())
 		r.must(r.raft.Apply([]byte("command"), 0).Error())
-		pass(absence)
+		pass(dialFailures)
 
 		take[raft.AppendEntriesRequest](r.peers[3])
 		r.peers[3].open()
 		if !within(timeout, func() bool { return r.peers[3].gotEntry(raft.LogCommand) }) {
-			return fmt.Errorf("after an absence of %s the follower gets no entry for %s", absence, timeout)
+			return fmt.Errorf("after an absence of %s the follower gets no entry for %s", dialFailures, timeout)
 		}
 		pass(timeout)
 	}

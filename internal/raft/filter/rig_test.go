@@ -98,9 +98,9 @@ func (r *rig) start(voters []int32, learners ...int32) {
 	var err error
 	r.trans, err = Open(r.openPort(1, timeout), Config{Self: "1", Log: r.store, Pipeline: pipeline.Config{MaxEntries: 8},
 		Logger: hclog.NewNullLogger(), ElectionTimeout: timeout, FlushTerm: terms.Flush,
-		VotedLately: func(uint64) bool { return r.votedLately.Load() },
-		OnVote:      func(uint64, time.Duration) {},
-		OnMatch:     func(_ int32, _, index uint64) { r.matched.Store(index) }})
+		VotedRecently: func(uint64) bool { return r.votedLately.Load() },
+		OnVote:        func(uint64, time.Duration) {},
+		OnMatch:       func(_ int32, _, index uint64) { r.matched.Store(index) }})
 	r.must(err)
 	r.trans.filters = slices.DeleteFunc(r.trans.filters, func(f filter) bool { return nameOf(f) == r.leftOut })
 

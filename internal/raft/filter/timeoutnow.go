@@ -22,7 +22,7 @@ type timeoutNow struct {
 	permitted atomic.Uint64 // the term whose leader this node may depose
 }
 
-var errTransferOver = errors.New("the leadership transfer is over, or this node does not follow its sender")
+var errStaleTransfer = errors.New("the leadership transfer is over, or this node does not follow its sender")
 
 func (f *timeoutNow) receive(in incoming, next receiver) (any, error) {
 	req, ok := in.request.(*transport.TimeoutNowRequest)
@@ -33,7 +33,7 @@ func (f *timeoutNow) receive(in incoming, next receiver) (any, error) {
 	// An older build names no term. A later entry shows that the leader has given up the transfer and takes proposals again.
 	term := cmp.Or(req.Term, f.t.raft.CurrentTerm())
 	if !f.t.follows(req.ID, term) || req.Term != 0 && f.t.raft.LastIndex() > req.LastIndex {
-		return nil, errTransferOver
+		return nil, errStaleTransfer
 	}
 	f.permitted.Store(term)
 	return next(in)

@@ -30,7 +30,7 @@ type Config struct {
 	// FlushTerm returns when Raft's current term is on disk.
 	FlushTerm func() error
 	// VotedRecently reports whether this node has voted in a term or a later one, in an election that may still end.
-	VotedLately func(term uint64) bool
+	VotedRecently func(term uint64) bool
 	// OnVote is called when a voter has responded to this node's RequestVote, whether or not it granted the vote.
 	OnVote func(term uint64, took time.Duration)
 	// OnMatch is called when a follower has confirmed this leader's entries up to an index. It must not block.

@@ -80,7 +80,7 @@ func (f *preVotes) awaitsElection(term uint64) bool {
 	if f.t.raft.State() == raft.Candidate {
 		term = min(term, f.t.raft.CurrentTerm())
 	}
-	return f.t.cfg.VotedLately(term)
+	return f.t.cfg.VotedRecently(term)
 }
 
 // isFirstToAsk reports whether no other node with an equally up-to-date log has recently received this node's pre-vote for the

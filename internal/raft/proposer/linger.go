@@ -25,11 +25,11 @@ const (
 
 // batchLinger is the state of the batches that linger. The proposer's mu guards it.
 type batchLinger struct {
-	partitions map[fsm.TP]*partition
-	alone      map[fsm.TP]time.Time // until when a partition merges nothing
-	transfers  int                  // leadership transfers in progress
-	sent       chan struct{}        // see noteSent; nil if nobody waits
-	delay      time.Duration        // see BrokerDelay
+	partitions   map[fsm.TP]*partition
+	noMergeUntil map[fsm.TP]time.Time // until when a partition merges nothing
+	transfers    int                  // leadership transfers in progress
+	sent         chan struct{}        // see noteSent; nil if nobody waits
+	delay        time.Duration        // see BrokerDelay
 }
 
 // partition is the state of a partition that has batches lingering or in flight. The proposer's mu guards it.
@@ -125,8 +125,8 @@ func (pr *Proposer) Withdraw(batch *Batch) bool {
 func (pr *Proposer) StartOver(tp fsm.TP) {
 	now := time.Now()
 	pr.mu.Lock()
-	maps.DeleteFunc(pr.linger.alone, func(_ fsm.TP, until time.Time) bool { return until.Before(now) })
-	pr.linger.alone[tp] = now.Add(noMergeFor)
+	maps.DeleteFunc(pr.linger.noMergeUntil, func(_ fsm.TP, until time.Time) bool { return until.Before(now) })
+	pr.linger.noMergeUntil[tp] = now.Add(noMergeFor)
 	if pt := pr.linger.partitions[tp]; pt != nil {
 		pr.flush(pt)
 	}

@@ -41,7 +41,7 @@ func (pr *Proposer) ProposeBatch(tp fsm.TP, batch *Batch, sink Sink) {
 		pt = &partition{tp: tp}
 		pr.linger.partitions[tp] = pt
 	}
-	merges := batch.Merges() && batch.Transaction == nil && (len(pr.linger.alone) == 0 || !batch.Proposed.Before(pr.linger.alone[tp]))
+	merges := batch.Merges() && batch.Transaction == nil && (len(pr.linger.noMergeUntil) == 0 || !batch.Proposed.Before(pr.linger.noMergeUntil[tp]))
 	if p := pt.open; p != nil {
 		suits := merges && p.merged.plan.Suits(&batch.Part)
 		if suits && p.merged.plan.Fits(&batch.Part, pr.cfg.EntryBytes) {

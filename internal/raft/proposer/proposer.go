@@ -58,7 +58,7 @@ type Proposer struct {
 func New(cfg Config) *Proposer {
 	return &Proposer{cfg: cfg, wake: make(chan struct{}, 1), finished: make(chan sentEntry, cfg.MaxInFlight),
 		busy:   busyGroup{brokerTimeout: brokerTimeout},
-		linger: batchLinger{partitions: make(map[fsm.TP]*partition), alone: make(map[fsm.TP]time.Time)}}
+		linger: batchLinger{partitions: make(map[fsm.TP]*partition), noMergeUntil: make(map[fsm.TP]time.Time)}}
 }
 
 // Wake makes Run ask Config.LogFull again.

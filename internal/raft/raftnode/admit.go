@@ -21,7 +21,7 @@ var errOtherRegistered = finding.Mark(finding.WrongDataDir, errors.New("is regis
 func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 	member := n.Member()
 	// A member of another cluster may make calls whatever its recovery number is, so that both sides can detect the split brain.
-	if member && peer.Recovery > n.identity.Load().Recovery && (raftStream || n.mayBeRecoveredFromHere(peer)) {
+	if member && peer.Recovery > n.identity.Load().Recovery && (raftStream || n.mayBeRecoveredMember(peer)) {
 		if why := n.removalReason(peer.NodeID, peer.Incarnation); why != "" {
 			return errors.New(why) // the removed node was recovered into a cluster of its own
 		}
@@ -36,7 +36,7 @@ func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 	if !member {
 		return errors.New("this node is not a member yet")
 	}
-	err := cmp.Or(n.checkCluster(peer.NodeID, peer.Incarnation), n.rejectedPeers.keepOutReason(peer.NodeID))
+	err := cmp.Or(n.checkCluster(peer.NodeID, peer.Incarnation), n.rejectedPeers.fenceReason(peer.NodeID))
 	if err == nil {
 		err = n.checkRecovery(peer)
 	}
@@ -129,11 +129,11 @@ func (n *Node) knownIncarnation(id int32) (string, bool) {
 	if incarnation, ok := own.Known[id]; ok {
 		return incarnation, true
 	}
-	return n.founding.introduction(id, own.Catalog > 0)
+	return n.bootstrap.introduction(id, own.Catalog > 0)
 }
 
 // KnowsIncarnation reports whether a node took part in bootstrapping the cluster, or has registered since.
-func (n *Node) HasMet(id int32) bool {
+func (n *Node) KnowsIncarnation(id int32) bool {
 	_, ok := n.knownIncarnation(id)
 	return ok
 }

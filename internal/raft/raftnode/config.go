@@ -75,7 +75,7 @@ type LocalBroker interface {
 	Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error)
 	// Objection returns why this node must not bootstrap a cluster, or "". An error means that the broker cannot tell yet.
 	// unreachablePeers is set if some peers do not respond.
-	Objection(ctx context.Context, silentPeers bool) (string, error)
+	Objection(ctx context.Context, unreachablePeers bool) (string, error)
 }
 
 // Timing of a node. All are required unless a default is named.

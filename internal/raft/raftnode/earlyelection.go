@@ -21,8 +21,8 @@ import (
 
 const (
 	// earlyElectionWindow is how long a follower tries for an early election. Raft's own timeouts keep running meanwhile.
-	earlyFor   = 2 * time.Second
-	earlyPause = 10 * time.Millisecond
+	earlyElectionWindow = 2 * time.Second
+	earlyPause          = 10 * time.Millisecond
 	// earlyPollTimeout bounds the poll, because a second node may be dead too.
 	earlyPollTimeout = 100 * time.Millisecond
 	// lateRequest is how long after a process died its last request may still arrive.
@@ -46,7 +46,7 @@ type electionPoll struct {
 }
 
 // outranks reports whether p is a better candidate than o. If the logs are equally new, a witness loses, because it has no broker.
-func (p electionPoll) before(o electionPoll) bool {
+func (p electionPoll) outranks(o electionPoll) bool {
 	if newer := cmp.Or(cmp.Compare(p.LastTerm, o.LastTerm), cmp.Compare(p.LastIndex, o.LastIndex)); newer != 0 {
 		return newer > 0
 	}
@@ -62,26 +62,26 @@ func (n *Node) handleLeaderGone(_ context.Context, q leaderGone) (electionPoll, 
 	if g == nil {
 		return electionPoll{}, nil
 	}
-	s := g.ownPoll(q)
-	s.Agrees = s.Agrees && g.giveUpLeader(q)
+	s := g.localPollResponse(q)
+	s.Agrees = s.Agrees && g.rejectOldLeader(q)
 	return s, nil
 }
 
 // rejectOldLeader stops renewing the old leader's read lease for the duration of the election. It returns false while a lease that
 // this node has granted is still valid.
-func (g *Group) giveUpLeader(q leaderGone) bool {
+func (g *Group) rejectOldLeader(q leaderGone) bool {
 	return g.running.Load().trans.RejectLeader(q.Term, g.n.cfg.Timing.ElectionTimeout)
 }
 
 // localPollResponse returns this node's response to the poll. The node agrees to an early election if it has seen the leader's
 // process exit or the leader has stepped down, and if every read lease that it has granted has expired.
-func (g *Group) ownPoll(q leaderGone) electionPoll {
+func (g *Group) localPollResponse(q leaderGone) electionPoll {
 	i := g.running.Load()
 	if i == nil || i.raft.CurrentTerm() != q.Term {
 		return electionPoll{}
 	}
 	heard, died := i.trans.LastAppendAt(), g.n.DiedAt(q.Leader)
-	gone := !died.IsZero() && !heard.After(died.Add(lateRequest)) || g.liveness.yieldedTerm.Load() == q.Term
+	gone := !died.IsZero() && !heard.After(died.Add(lateRequest)) || g.liveness.stepDownTerm.Load() == q.Term
 	if i.trans.LeaseLeft() > 0 || !gone {
 		return electionPoll{}
 	}
@@ -98,13 +98,13 @@ func (g *Group) electEarly(ctx context.Context, dead int32) {
 	if i == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, earlyFor+i.trans.LeaseLeft())
+	ctx, cancel := context.WithTimeout(ctx, earlyElectionWindow+i.trans.LeaseLeft())
 	defer cancel()
 	q := leaderGone{Group: g.ID, Leader: dead, Term: i.raft.CurrentTerm()}
 	for i.raft.CurrentTerm() == q.Term {
-		if own := g.ownPoll(q); own.Agrees && g.mayCampaign(ctx, q, own) && g.campaign(ctx, q) {
+		if own := g.localPollResponse(q); own.Agrees && g.mayCampaign(ctx, q, own) && g.campaign(ctx, q) {
 			event := "a majority has seen the leader's process exit: starting an early election"
-			if g.liveness.yieldedTerm.Load() == q.Term {
+			if g.liveness.stepDownTerm.Load() == q.Term {
 				event = "the leader has stepped down: starting an early election"
 			}
 			g.log.Info(event, "group", g.ID, "node", dead)
@@ -134,7 +134,7 @@ func (g *Group) mayCampaign(ctx context.Context, q leaderGone, own electionPoll)
 	agreed, first := 1, true
 	for range asked {
 		if s := <-responses; s.Agrees {
-			agreed, first = agreed+1, first && own.before(s)
+			agreed, first = agreed+1, first && own.outranks(s)
 		}
 	}
 	return votes && first && agreed > len(voters)/2
@@ -144,5 +144,5 @@ func (g *Group) mayCampaign(ctx context.Context, q leaderGone, own electionPoll)
 func (g *Group) campaign(ctx context.Context, q leaderGone) bool {
 	ctx, cancel := context.WithTimeout(ctx, earlyPause)
 	defer cancel()
-	return g.term() == q.Term && g.giveUpLeader(q) && g.running.Load().trans.Campaign(ctx, q.Term)
+	return g.term() == q.Term && g.rejectOldLeader(q) && g.running.Load().trans.Campaign(ctx, q.Term)
 }

@@ -20,9 +20,9 @@ const (
 	// syncsPerElection covers the five fsyncs of an election, with a margin.
 	syncsPerElection = 8
 	// slowVoteValidFor is how long a slow vote extends the election timeout, unless a leader is elected earlier.
-	slowVoteCountsFor = time.Minute
+	slowVoteValidFor = time.Minute
 	// maxVoteTimeouts caps the measured duration of a vote, as a multiple of the election timeout.
-	longestVote        = 4
+	maxVoteTimeouts    = 4
 	maxElectionTimeout = time.Minute
 )
 
@@ -30,7 +30,7 @@ const (
 type electionTimer struct {
 	mu      sync.Mutex    // guards what follows, and the changes of Raft's configuration
 	term    uint64        // of the newest election in which a voter has responded
-	most    time.Duration // upper bound on the measured duration of a vote in that election
+	maxVote time.Duration // upper bound on the measured duration of a vote in that election
 	slowest time.Duration
 	at      time.Time // when slowest was measured
 	ended   time.Time // when this node last learned of a leader
@@ -53,7 +53,7 @@ func (g *Group) noteVote(term uint64, took time.Duration) {
 	g.liveness.elections.count(term, took, g.ElectionTimeout())
 
 	if r := g.Raft(); r != nil {
-		g.fitElectionTimeout(r)
+		g.adjustElectionTimeout(r)
 	}
 }
 
@@ -65,11 +65,11 @@ func (e *electionTimer) count(term uint64, took, timeout time.Duration) {
 		return // a leader was found without this vote
 	}
 	if term > e.term {
-		e.term, e.most = term, longestVote*timeout
+		e.term, e.maxVote = term, maxVoteTimeouts*timeout
 	}
 
 	// A single stall does not predict the next attempt, so the measured duration is capped.
-	if took = min(took, e.most); took > e.slowest || time.Since(e.at) >= slowVoteCountsFor {
+	if took = min(took, e.maxVote); took > e.slowest || time.Since(e.at) >= slowVoteValidFor {
 		e.slowest, e.at = took, time.Now()
 	}
 }
@@ -89,14 +89,14 @@ func (e *electionTimer) sinceEnd() time.Duration {
 }
 
 // adjustElectionTimeout sets Raft's election timeout to what the measured fsyncs and votes require.
-func (g *Group) fitElectionTimeout(r *raft.Raft) {
+func (g *Group) adjustElectionTimeout(r *raft.Raft) {
 	e := &g.liveness.elections
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
 	least, oneSync := g.n.cfg.Timing.ElectionTimeout, g.n.disk.LastKnown()
 	need := syncsPerElection * oneSync
-	if time.Since(e.at) < slowVoteCountsFor {
+	if time.Since(e.at) < slowVoteValidFor {
 		need = max(need, 2*e.slowest+syncsPerElection/2*oneSync)
 	}
 	need = max(min(need, maxElectionTimeout), least)
@@ -139,6 +139,6 @@ func (g *Group) candidacy(trans raft.Transport) []byte {
 
 // votedRecently reports whether this node has voted in the given term or a later one, and that election has neither produced a
 // leader nor timed out.
-func (g *Group) votedLately(s *stores, term uint64) bool {
+func (g *Group) votedRecently(s *stores, term uint64) bool {
 	return s.ballot.VotedWithin(term, min(g.ElectionTimeout(), g.liveness.elections.sinceEnd()))
 }

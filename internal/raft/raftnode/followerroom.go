@@ -19,7 +19,7 @@ type LogRoom struct {
 
 // minReportedDelay is how long back pressure must last to be reported. Brief delays are normal whenever a full follower
 // acknowledges sooner than the others.
-const lastingDelay = 500 * time.Millisecond
+const minReportedDelay = 500 * time.Millisecond
 
 // followers is what a leader knows about the other voters' logs.
 type followers struct {
@@ -126,7 +126,7 @@ func (g *Group) FullFollowers() []int32 {
 	fs := &g.limiter.followers
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if time.Since(fs.fullSince) < lastingDelay {
+	if time.Since(fs.fullSince) < minReportedDelay {
 		return nil
 	}
 	return slices.Sorted(slices.Values(fs.full))

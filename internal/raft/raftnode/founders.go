@@ -18,7 +18,7 @@ import (
 )
 
 // bootstrapNodes returns the nodes that may bootstrap the cluster (raft.founders, or else all of raft.peers), by ascending id.
-func (n *Node) founders() []int32 {
+func (n *Node) bootstrapNodes() []int32 {
 	if len(n.cfg.Bootstrap.Founders) == 0 {
 		return slices.Sorted(maps.Keys(n.cfg.Peers))
 	}
@@ -35,7 +35,7 @@ func firstConfiguration(addresses map[int32]string) *raft.Configuration {
 }
 
 // initialAddresses returns the addresses in the initial Raft configuration, or nil if this node's log does not contain that entry.
-func (n *Node) foundedWith() map[int32]string {
+func (n *Node) initialAddresses() map[int32]string {
 	first := n.Catalog().storedEntry(bootstrapIndex)
 	if first == nil || first.Type != raft.LogConfiguration {
 		return nil
@@ -60,41 +60,41 @@ func (n *Node) configurationFrom(admission joinResponse) *raft.Configuration {
 }
 
 // joinOnlySetting names the setting that prevents this node from bootstrapping a cluster. It returns "" if there is none.
-func (n *Node) onlyJoins() string {
+func (n *Node) joinOnlySetting() string {
 	switch {
 	case n.cfg.Join:
 		return "with raft.join"
-	case !slices.Contains(n.founders(), n.cfg.NodeID):
-		return fmt.Sprintf("with raft.founders %v", n.founders())
+	case !slices.Contains(n.bootstrapNodes(), n.cfg.NodeID):
+		return fmt.Sprintf("with raft.founders %v", n.bootstrapNodes())
 	}
 	return ""
 }
 
 // objection is why this node forbids a new cluster. Its peers obey it, whatever their settings and their build.
 type objection struct {
-	broker  finding.Reason // its broker shows that there was a cluster
-	silence finding.Reason // a peer that may have state does not respond
+	broker   finding.Reason // its broker shows that there was a cluster
+	peerDown finding.Reason // a peer that may have state does not respond
 }
 
 // ownObjection checks the broker and the peers' responses, and stores the result so that handleJoin can report it to the peers. The
 // broker is checked because, if all nodes have lost their data_dir, only the brokers show that a cluster existed. An error means
 // that the broker cannot answer yet.
 func (n *Node) ownObjection(ctx context.Context, responses map[int32]joinResponse) (own objection, err error) {
-	silent := n.silentPeers(responses)
+	unreachable := n.unreachablePeers(responses)
 	if n.cfg.Broker != nil {
-		why, err := n.cfg.Broker.Objection(ctx, len(silent) > 0)
+		why, err := n.cfg.Broker.Objection(ctx, len(unreachable) > 0)
 		if err != nil {
 			return objection{}, err
 		}
 		own.broker = finding.Because(finding.WrongDataDir, why)
 	}
 
-	if len(silent) > 0 && n.needsAllPeers() {
-		own.silence = notVoting(fmt.Sprintf("waiting for node %d, which may have the state of a cluster: a new cluster needs a response from "+
+	if len(unreachable) > 0 && n.needsAllPeers() {
+		own.peerDown = notVoting(fmt.Sprintf("waiting for node %d, which may have the state of a cluster: a new cluster needs a response from "+
 			"every node of raft.peers and its broker (raft.bootstrap_quorum)"+advice.Next+
-			"start every node of raft.peers and its broker; if one is lost for good, see %s", silent[0], whoMayStart))
+			"start every node of raft.peers and its broker; if one is lost for good, see %s", unreachable[0], whoMayStart))
 	}
-	n.founding.objection.Store(&own)
+	n.bootstrap.objection.Store(&own)
 	return own, nil
 }
 
@@ -102,7 +102,7 @@ const whoMayStart = "docs/operating/members.md#who-may-start-a-cluster"
 
 // unreachablePeers returns the peers that have not confirmed that they have no state, by ascending id. With AllPeers, this includes
 // a peer that responds but has not checked its own broker yet.
-func (n *Node) silentPeers(responses map[int32]joinResponse) []int32 {
+func (n *Node) unreachablePeers(responses map[int32]joinResponse) []int32 {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(n.cfg.Peers)), func(id int32) bool {
 		a, responded := responses[id]
 		return id == n.cfg.NodeID || responded && (!a.Unsure || !n.cfg.Bootstrap.AllPeers)
@@ -113,12 +113,12 @@ func (n *Node) silentPeers(responses map[int32]joinResponse) []int32 {
 // objects for this reason, because a migration begins before all machines are running.
 func (n *Node) needsAllPeers() bool {
 	early := n.cfg.Bootstrap.MayStartEarly != nil && n.cfg.Bootstrap.MayStartEarly()
-	return n.cfg.Bootstrap.AllPeers && !early && n.onlyJoins() == "" && !mutant.On(mutant.SilentPeerIsEmpty)
+	return n.cfg.Bootstrap.AllPeers && !early && n.joinOnlySetting() == "" && !mutant.On(mutant.SilentPeerIsEmpty)
 }
 
 // isPendingPeer reports whether a node is in raft.peers, but is not a bootstrap node and has not been added yet. The cluster ignores
 // such a node.
-func (n *Node) outsider(id int32) bool {
+func (n *Node) isPendingPeer(id int32) bool {
 	own := n.identity.Load()
 	if len(n.cfg.Bootstrap.Founders) == 0 || own == nil || !own.Member || id == n.cfg.NodeID {
 		return false
@@ -136,46 +136,46 @@ func isRefusal(err error) bool {
 }
 
 // bootstrapBlocker is the reason why a peer prevents this node from bootstrapping a cluster.
-type obstacle struct {
-	why     finding.Reason
-	passing bool // cleared when the peer stops responding
-	waits   bool // the peer objects only because it is waiting for a third node
+type bootstrapBlocker struct {
+	why       finding.Reason
+	transient bool // cleared when the peer stops responding
+	waits     bool // the peer objects only because it is waiting for a third node
 }
 
 // noteOutcome records the outcome of a join request. A peer that has rejected the handshake, objected or responded as a member
 // blocks the bootstrap until it reports that it has no state. The block remains if the peer becomes unreachable, because the peer
 // may only be restarting.
 func (n *Node) noteOutcome(id int32, a joinResponse, err error) {
-	f := &n.founding
+	f := &n.bootstrap
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var busy *transport.RemoteError
 	switch {
 	case err == nil && a.Member:
-		f.obstacles[id] = obstacle{why: notVoting(fmt.Sprintf("node %d is a member of a cluster, but no longer responds; this node will not bootstrap a second cluster"+
+		f.blockers[id] = bootstrapBlocker{why: notVoting(fmt.Sprintf("node %d is a member of a cluster, but no longer responds; this node will not bootstrap a second cluster"+
 			advice.Next+"start node %[1]d again", id))}
 	case err == nil && a.Objection != "":
-		f.obstacles[id] = obstacle{why: finding.ReasonOf(a.ObjectionKind, a.Objection).After(fmt.Sprintf("node %d says: ", id)), waits: a.Waits}
+		f.blockers[id] = bootstrapBlocker{why: finding.ReasonOf(a.ObjectionKind, a.Objection).After(fmt.Sprintf("node %d says: ", id)), waits: a.Waits}
 	case isRefusal(err):
 		if refused := (*transport.RefusedError)(nil); errors.As(err, &refused) {
 			err = refused
 		}
-		f.obstacles[id] = obstacle{why: notVoting(fmt.Sprintf("%v; node %d may belong to a cluster already, so this node will not bootstrap a new one while it is refused"+advice.Next+
+		f.blockers[id] = bootstrapBlocker{why: notVoting(fmt.Sprintf("%v; node %d may belong to a cluster already, so this node will not bootstrap a new one while it is refused"+advice.Next+
 			"to join its cluster, run `lockstep members add %d --address %s` in that cluster; otherwise correct the settings that differ", err, id, n.cfg.NodeID, n.cfg.Peers[n.cfg.NodeID]))}
 	case errors.As(err, &busy):
-		f.obstacles[id] = obstacle{why: notVoting(busy.Error()), passing: true}
-	case err == nil, f.obstacles[id].passing:
-		delete(f.obstacles, id)
+		f.blockers[id] = bootstrapBlocker{why: notVoting(busy.Error()), transient: true}
+	case err == nil, f.blockers[id].transient:
+		delete(f.blockers, id)
 	}
 }
 
 // firstBlocker returns why a peer blocks the bootstrap, or the zero value if no peer does. If waits is set, it considers only peers
 // that are themselves waiting for another node, and otherwise only the remaining peers, whose reasons are closer to the cause.
-func (f *founding) firstObstacle(waits bool) finding.Reason {
+func (f *bootstrapState) firstBlocker(waits bool) finding.Reason {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, id := range slices.Sorted(maps.Keys(f.obstacles)) {
-		if o := f.obstacles[id]; o.waits == waits {
+	for _, id := range slices.Sorted(maps.Keys(f.blockers)) {
+		if o := f.blockers[id]; o.waits == waits {
 			return o.why
 		}
 	}

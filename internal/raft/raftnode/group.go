@@ -39,9 +39,9 @@ type Group struct {
 	lease   atomic.Pointer[knownLease]
 
 	// SteppedDown is true while this node has stepped down, but hashicorp/raft still considers it the leader; see yield.go.
-	Yielded  watch.Value[bool]
-	liveness liveness
-	counts   leaderCounts
+	SteppedDown watch.Value[bool]
+	liveness    liveness
+	counts      leaderCounts
 
 	running atomic.Pointer[instance] // nil before start
 	wg      sync.WaitGroup
@@ -53,10 +53,10 @@ type Group struct {
 
 // liveness holds the state with which a group stays available on slow and stalled machines.
 type liveness struct {
-	givenUpTerm uint64        // newest term in which this node stepped down, or MaxUint64 if it has failed; guarded by Group.mu
-	yieldedTerm atomic.Uint64 // newest term in which this node's leader announced that it stepped down
-	progress    progress
-	elections   electionTimer
+	abandonedTerm uint64        // newest term in which this node stepped down, or MaxUint64 if it has failed; guarded by Group.mu
+	stepDownTerm  atomic.Uint64 // newest term in which this node's leader announced that it stepped down
+	progress      progress
+	elections     electionTimer
 }
 
 type leaderCounts struct {
@@ -181,11 +181,11 @@ func (g *Group) filterConfig(s *stores, log raft.LogStore) filter.Config {
 	cfg := g.n.cfg
 	return filter.Config{
 		Group: g.ID, Self: g.n.serverID(), Log: log, Logger: g.log, ElectionTimeout: cfg.Timing.ElectionTimeout,
-		Pipeline:    pipeline.Config{MaxEntries: cfg.Appends.Entries, FillBytes: cfg.Appends.FillBytes, Entry: g.storedEntry},
-		FlushTerm:   s.ballot.Flush,
-		VotedLately: func(term uint64) bool { return g.votedLately(s, term) },
-		OnVote:      g.noteVote,
-		OnMatch:     g.noteMatch,
+		Pipeline:      pipeline.Config{MaxEntries: cfg.Appends.Entries, FillBytes: cfg.Appends.FillBytes, Entry: g.storedEntry},
+		FlushTerm:     s.ballot.Flush,
+		VotedRecently: func(term uint64) bool { return g.votedRecently(s, term) },
+		OnVote:        g.noteVote,
+		OnMatch:       g.noteMatch,
 	}
 }
 

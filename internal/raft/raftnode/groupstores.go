@@ -59,7 +59,7 @@ func (g *Group) openSnapshots(s *stores) error {
 
 // prepare creates the stores of a node that is not a member yet. A bootstrap node writes the initial configuration to them. On any
 // other node they stay empty until the leader replicates its log. prepare may be repeated until identity.json has Member set.
-func (g *Group) prepare(founders *raft.Configuration) (err error) {
+func (g *Group) prepare(initialConfig *raft.Configuration) (err error) {
 	s, err := g.openStores(g.n.diskFailed)
 	if err != nil {
 		return err
@@ -72,9 +72,9 @@ func (g *Group) prepare(founders *raft.Configuration) (err error) {
 	}()
 
 	err = s.stable.Set([]byte(incarnationKey), []byte(g.n.identity.Load().Incarnation))
-	if err == nil && founders != nil {
+	if err == nil && initialConfig != nil {
 		_, inmem := raft.NewInmemTransport(raft.ServerAddress(g.n.ownAddress()))
-		err = raft.BootstrapCluster(g.raftConfig(nil), s.logs, s.stable, raft.NewDiscardSnapshotStore(), inmem, *founders)
+		err = raft.BootstrapCluster(g.raftConfig(nil), s.logs, s.stable, raft.NewDiscardSnapshotStore(), inmem, *initialConfig)
 	}
 	if err != nil {
 		return fmt.Errorf("prepare Raft group %d: %w", g.ID, err)

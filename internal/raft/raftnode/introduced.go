@@ -28,7 +28,7 @@ type newerMember struct {
 
 // noteIntroductions notes the incarnations that known members name in their responses.
 func (n *Node) noteIntroductions(responses map[int32]joinResponse) {
-	own, f := n.identity.Load(), &n.founding
+	own, f := n.identity.Load(), &n.bootstrap
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for from, a := range responses {
@@ -45,10 +45,10 @@ func (n *Node) noteIntroductions(responses map[int32]joinResponse) {
 // noteBootstrapPeer accepts a member that is a bootstrap node, if this node knows no incarnation of it. Any two majorities of the
 // bootstrap nodes have a node in common. If the caller and this node have seen the same incarnation of that common node, they have
 // bootstrapped the same cluster.
-func (n *Node) noteCofounder(from transport.Hello, req joinRequest) {
+func (n *Node) noteBootstrapPeer(from transport.Hello, req joinRequest) {
 	own, id := n.identity.Load(), from.NodeID
 	s, _ := serverOf(n.Catalog().Servers(), id)
-	if !req.Served || from.Recovery != own.Recovery || s.ID != string(transport.ServerID(id)) || n.HasMet(id) {
+	if !req.Served || from.Recovery != own.Recovery || s.ID != string(transport.ServerID(id)) || n.KnowsIncarnation(id) {
 		return
 	}
 
@@ -61,23 +61,23 @@ func (n *Node) noteCofounder(from transport.Hello, req joinRequest) {
 		}
 	}
 
-	f := &n.founding
+	f := &n.bootstrap
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.cofounders == nil {
-		f.cofounders = make(map[int32]string)
+	if f.bootstrapPeers == nil {
+		f.bootstrapPeers = make(map[int32]string)
 	}
 	if common > 0 {
-		f.cofounders[id] = from.Incarnation
+		f.bootstrapPeers[id] = from.Incarnation
 	}
 }
 
 // introduction returns the incarnation that a bootstrap node has reported for itself. Otherwise, while this node has no catalog, it
 // returns the incarnation that a known member has reported for the node.
-func (f *founding) introduction(id int32, hasCatalog bool) (incarnation string, ok bool) {
+func (f *bootstrapState) introduction(id int32, hasCatalog bool) (incarnation string, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if incarnation, ok = f.cofounders[id]; ok || hasCatalog {
+	if incarnation, ok = f.bootstrapPeers[id]; ok || hasCatalog {
 		return incarnation, ok
 	}
 	incarnation, ok = f.introduced[id]
@@ -87,9 +87,9 @@ func (f *founding) introduction(id int32, hasCatalog bool) (incarnation string, 
 // needsIntroductions reports whether the catalog's group has no leader, or a leader that this node knows only from an introduction.
 func (n *Node) needsIntroductions() bool {
 	leader := n.Catalog().Leader.Get()
-	n.founding.mu.Lock()
-	defer n.founding.mu.Unlock()
-	_, introduced := n.founding.newer[leader]
+	n.bootstrap.mu.Lock()
+	defer n.bootstrap.mu.Unlock()
+	_, introduced := n.bootstrap.newer[leader]
 	return leader == 0 || introduced
 }
 
@@ -113,7 +113,7 @@ func (n *Node) noteNewerMember(from transport.Hello, req joinRequest) {
 		return
 	}
 
-	old, noted := n.founding.noteNewer(id, newerMember{from.Incarnation, req.Cluster.Catalog})
+	old, noted := n.bootstrap.noteNewer(id, newerMember{from.Incarnation, req.Cluster.Catalog})
 	if noted && moved {
 		n.transport.SetPeer(id, req.Node.Raft)
 	}
@@ -130,7 +130,7 @@ func (n *Node) endIntroductions() {
 		reached = math.MaxUint64
 	}
 
-	for id, m := range n.founding.takeNewer(reached) {
+	for id, m := range n.bootstrap.takeNewer(reached) {
 		if address := n.Address(id); address != "" {
 			n.transport.SetPeer(id, address)
 		}
@@ -141,7 +141,7 @@ func (n *Node) endIntroductions() {
 }
 
 // takeNewer removes and returns the introductions up to a version of the catalog.
-func (f *founding) takeNewer(version uint64) map[int32]newerMember {
+func (f *bootstrapState) takeNewer(version uint64) map[int32]newerMember {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -152,7 +152,7 @@ func (f *founding) takeNewer(version uint64) map[int32]newerMember {
 }
 
 // noteNewer records an introduction, unless the node has already introduced itself with a newer catalog version.
-func (f *founding) noteNewer(id int32, m newerMember) (old newerMember, noted bool) {
+func (f *bootstrapState) noteNewer(id int32, m newerMember) (old newerMember, noted bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -168,8 +168,8 @@ func (f *founding) noteNewer(id int32, m newerMember) (old newerMember, noted bo
 
 // isNewerMember reports whether an incarnation has introduced itself with a catalog that this node has not reached yet.
 func (n *Node) isNewerMember(id int32, incarnation string) bool {
-	n.founding.mu.Lock()
-	m := n.founding.newer[id]
-	n.founding.mu.Unlock()
+	n.bootstrap.mu.Lock()
+	m := n.bootstrap.newer[id]
+	n.bootstrap.mu.Unlock()
 	return m.incarnation == incarnation && m.catalog > n.catalogVersion()
 }

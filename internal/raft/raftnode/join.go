@@ -94,37 +94,37 @@ type joinResponse struct {
 }
 
 // bootstrapState is what a node knows about its peers before the catalog can tell it.
-type founding struct {
-	mu        sync.Mutex // guards what follows
-	done      bool       // this node enters a cluster, and no longer responds that it has no state
-	sightings map[int32]sighting
-	obstacles map[int32]obstacle // by peer
+type bootstrapState struct {
+	mu            sync.Mutex // guards what follows
+	done          bool       // this node enters a cluster, and no longer responds that it has no state
+	observedPeers map[int32]observedPeer
+	blockers      map[int32]bootstrapBlocker // by peer
 
-	introduced map[int32]string // incarnations; see introduced.go
-	cofounders map[int32]string
-	newer      map[int32]newerMember
+	introduced     map[int32]string // incarnations; see introduced.go
+	bootstrapPeers map[int32]string
+	newer          map[int32]newerMember
 
 	objection atomic.Pointer[objection] // this node's own, nil until its broker has responded
 	opened    time.Time                 // since when peers can call; set by Open
 }
 
 // observedPeer is what this node has seen of a peer before the cluster was bootstrapped.
-type sighting struct {
+type observedPeer struct {
 	incarnation string // the newest
 	changed     bool   // it had another one earlier
 }
 
 // observe records an empty node's incarnation. It fails once this node has begun to become a member, because the caller would
 // wrongly assume that the bootstrap includes its incarnation.
-func (f *founding) see(id int32, incarnation string) (sighting, error) {
+func (f *bootstrapState) observe(id int32, incarnation string) (observedPeer, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.done {
-		return sighting{}, errors.New("this node is entering the cluster: ask again")
+		return observedPeer{}, errors.New("this node is entering the cluster: ask again")
 	}
-	old := f.sightings[id]
-	s := sighting{incarnation, old.changed || old.incarnation != "" && old.incarnation != incarnation}
-	f.sightings[id] = s
+	old := f.observedPeers[id]
+	s := observedPeer{incarnation, old.changed || old.incarnation != "" && old.incarnation != incarnation}
+	f.observedPeers[id] = s
 	return s, nil
 }
 
@@ -154,16 +154,16 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 		}
 	}
 	own, unsure := n.ownObjection(ctx, responses)
-	waiting := n.founding.firstObstacle(true)
+	waiting := n.bootstrap.firstBlocker(true)
 	if waiting.Text != "" && unsure != nil {
 		waiting = notVoting(unsure.Error()) // the peer may wait for this node
 	}
-	if why := cmp.Or(own.broker, n.founding.firstObstacle(false), own.silence, waiting); why.Text != "" {
+	if why := cmp.Or(own.broker, n.bootstrap.firstBlocker(false), own.peerDown, waiting); why.Text != "" {
 		*majoritySince = time.Time{}
 		n.setJoinProblem(why)
 		return false, nil
 	}
-	if setting := n.onlyJoins(); setting != "" {
+	if setting := n.joinOnlySetting(); setting != "" {
 		n.setJoinProblem(notVoting("waiting for a member of the cluster: " + setting + " this node does not start a new cluster" +
 			advice.Next + "start the members, and check that raft.peers lists one of them"))
 		return false, nil
@@ -173,24 +173,24 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 		return false, nil
 	}
 	maps.DeleteFunc(responses, func(_ int32, a joinResponse) bool { return a.Unsure })
-	founders, silent := n.founders(), len(n.cfg.Peers)-1-len(responses)
-	maps.DeleteFunc(responses, func(id int32, _ joinResponse) bool { return !slices.Contains(founders, id) })
+	bootstrapNodes, unanswered := n.bootstrapNodes(), len(n.cfg.Peers)-1-len(responses)
+	maps.DeleteFunc(responses, func(id int32, _ joinResponse) bool { return !slices.Contains(bootstrapNodes, id) })
 	reached := len(responses) + 1
-	if 2*reached <= len(founders) {
+	if 2*reached <= len(bootstrapNodes) {
 		*majoritySince = time.Time{}
-		n.setJoinProblem(notVoting(fmt.Sprintf("waiting for a majority of the bootstrap nodes: %d of %d are reachable and have checked their brokers", reached, len(founders))))
+		n.setJoinProblem(notVoting(fmt.Sprintf("waiting for a majority of the bootstrap nodes: %d of %d are reachable and have checked their brokers", reached, len(bootstrapNodes))))
 		return false, nil
 	}
 	if majoritySince.IsZero() {
 		*majoritySince = time.Now()
 	}
-	if silent > 0 && time.Since(*majoritySince) < n.cfg.Timing.JoinGrace {
+	if unanswered > 0 && time.Since(*majoritySince) < n.cfg.Timing.JoinGrace {
 		return false, nil
 	}
-	if n.needsAllPeers() && time.Since(n.founding.opened) < n.cfg.Timing.JoinGrace {
+	if n.needsAllPeers() && time.Since(n.bootstrap.opened) < n.cfg.Timing.JoinGrace {
 		return false, nil // give members that are not in raft.peers time to call
 	}
-	return n.foundCluster(ctx, responses)
+	return n.bootstrapCluster(ctx, responses)
 }
 
 // enterExisting joins an existing cluster, if no member objects.
@@ -200,16 +200,16 @@ func (n *Node) enterExisting(ctx context.Context, responses map[int32]joinRespon
 		admission, problem = admissionFrom(n.askAll(ctx, true))
 	}
 	if admission == nil {
-		silent := "the cluster has no leader yet that could register the node"
+		unanswered := "the cluster has no leader yet that could register the node"
 		if n.cfg.Self.Witness {
-			silent += ", or a node's build is too old for a witness"
+			unanswered += ", or a node's build is too old for a witness"
 		}
-		n.setJoinProblem(cmp.Or(problem, notVoting(silent)).After("the cluster does not let this node in: "))
+		n.setJoinProblem(cmp.Or(problem, notVoting(unanswered)).After("the cluster does not let this node in: "))
 		return false, nil
 	}
-	n.founding.mu.Lock()
-	n.founding.done = true
-	n.founding.mu.Unlock()
+	n.bootstrap.mu.Lock()
+	n.bootstrap.done = true
+	n.bootstrap.mu.Unlock()
 	return n.enter(ctx, *admission, n.configurationFrom(*admission))
 }
 
@@ -282,7 +282,7 @@ func (n *Node) ask(ctx context.Context, id int32, request joinRequest) (joinResp
 	a, err := n.callJoin(ctx, id, request)
 	n.noteOutcome(id, a, err)
 	if err == nil && !a.Member {
-		_, _ = n.founding.see(id, a.Incarnation) // fails only once observations no longer matter
+		_, _ = n.bootstrap.observe(id, a.Incarnation) // fails only once observations no longer matter
 	}
 	return a, err
 }
@@ -297,28 +297,28 @@ func (n *Node) callJoin(ctx context.Context, id int32, request joinRequest) (joi
 }
 
 // bootstrapCluster bootstraps this node. Any number of nodes may do so, because all write the same initial configuration.
-func (n *Node) foundCluster(ctx context.Context, responses map[int32]joinResponse) (done bool, err error) {
-	founders := n.founders()
+func (n *Node) bootstrapCluster(ctx context.Context, responses map[int32]joinResponse) (done bool, err error) {
+	bootstrapNodes := n.bootstrapNodes()
 	for id, a := range responses {
-		if !slices.Equal(a.Peers, founders) {
-			n.setJoinProblem(notVoting(fmt.Sprintf("raft.founders or raft.peers differ: the bootstrap nodes are %v on this node, but %v on node %d"+advice.Next+"make them equal on all nodes", founders, a.Peers, id)))
+		if !slices.Equal(a.Peers, bootstrapNodes) {
+			n.setJoinProblem(notVoting(fmt.Sprintf("raft.founders or raft.peers differ: the bootstrap nodes are %v on this node, but %v on node %d"+advice.Next+"make them equal on all nodes", bootstrapNodes, a.Peers, id)))
 			return false, nil
 		}
 	}
-	if problem := n.foundingRoles(responses); problem != "" {
+	if problem := n.bootstrapRoleProblem(responses); problem != "" {
 		n.setJoinProblem(notVoting(problem))
 		return false, nil
 	}
-	known, problem := n.freezeFounders(responses)
+	known, problem := n.freezeIncarnations(responses)
 	if problem != "" {
 		n.setJoinProblem(notVoting(problem))
 		return false, nil
 	}
 	addresses := make(map[int32]string)
-	for _, id := range founders {
+	for _, id := range bootstrapNodes {
 		addresses[id] = n.cfg.Peers[id]
 	}
-	n.log.Info("no peer has state: bootstrapping the cluster", "reached", len(responses)+1, "peers", len(founders), "groups", n.cfg.Groups)
+	n.log.Info("no peer has state: bootstrapping the cluster", "reached", len(responses)+1, "peers", len(bootstrapNodes), "groups", n.cfg.Groups)
 	for id, a := range responses {
 		n.NoteRole(id, a.Witness)
 	}
@@ -330,20 +330,20 @@ func (n *Node) foundCluster(ctx context.Context, responses map[int32]joinRespons
 //
 // A node that was observed with two incarnations may already have bootstrapped a cluster with the first one. This can be ruled out
 // only if all peers respond and none has state.
-func (n *Node) freezeFounders(responses map[int32]joinResponse) (known map[int32]string, problem string) {
-	f := &n.founding
+func (n *Node) freezeIncarnations(responses map[int32]joinResponse) (known map[int32]string, problem string) {
+	f := &n.bootstrap
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	known = make(map[int32]string)
-	founders := n.founders()
-	all := len(responses)+1 == len(founders)
+	bootstrapNodes := n.bootstrapNodes()
+	all := len(responses)+1 == len(bootstrapNodes)
 	for id, a := range responses {
 		if a.Changed && !all {
 			return nil, fmt.Sprintf("node %d has seen this node with another data_dir: waiting for all peers, because the cluster may have been bootstrapped with the earlier data_dir", id)
 		}
 	}
-	for id, s := range f.sightings {
-		if id == n.cfg.NodeID || !slices.Contains(founders, id) {
+	for id, s := range f.observedPeers {
+		if id == n.cfg.NodeID || !slices.Contains(bootstrapNodes, id) {
 			continue
 		}
 		if a, ok := responses[id]; ok && a.Incarnation != s.incarnation {
@@ -360,7 +360,7 @@ func (n *Node) freezeFounders(responses map[int32]joinResponse) (known map[int32
 
 // enter writes the stores and then the identity. After a crash in between, the node has
 // no state and starts over.
-func (n *Node) enter(ctx context.Context, admission joinResponse, founders *raft.Configuration) (done bool, err error) {
+func (n *Node) enter(ctx context.Context, admission joinResponse, bootstrapNodes *raft.Configuration) (done bool, err error) {
 	for _, g := range n.groups {
 		if ctx.Err() != nil {
 			return false, nil
@@ -368,7 +368,7 @@ func (n *Node) enter(ctx context.Context, admission joinResponse, founders *raft
 		if err := g.wipe(); err != nil {
 			return false, err
 		}
-		if err := g.prepare(founders); err != nil {
+		if err := g.prepare(bootstrapNodes); err != nil {
 			return false, err
 		}
 	}

@@ -326,7 +326,7 @@ func TestNodeWipedBeforeFounding(t *testing.T) {
 		if err := n.Init(); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.nodes[1].founding.see(2, n.Incarnation()); err != nil {
+		if _, err := c.nodes[1].bootstrap.observe(2, n.Incarnation()); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.RemoveAll(c.dataDir(2)); err != nil {

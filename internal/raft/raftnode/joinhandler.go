@@ -27,18 +27,18 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 	if err := json.Unmarshal(payload, &req); err != nil {
 		return nil, fmt.Errorf("read a join request: %w", err)
 	}
-	response := joinResponse{Incarnation: n.cfg.Self.Incarnation, Peers: n.founders(), Witness: n.cfg.Self.Witness}
+	response := joinResponse{Incarnation: n.cfg.Self.Incarnation, Peers: n.bootstrapNodes(), Witness: n.cfg.Self.Witness}
 	req.Enter = req.Enter || req.EnterAsWitness
 	if !n.Member() {
-		s, err := n.founding.see(from.NodeID, from.Incarnation)
+		s, err := n.bootstrap.observe(from.NodeID, from.Incarnation)
 		if err != nil {
 			return nil, err
 		}
-		own := n.founding.objection.Load()
+		own := n.bootstrap.objection.Load()
 		if response.Changed, response.Unsure = s.changed, own == nil && (n.cfg.Broker != nil || n.cfg.Bootstrap.AllPeers); own != nil {
-			why := cmp.Or(own.broker, own.silence)
+			why := cmp.Or(own.broker, own.peerDown)
 			response.Objection, response.ObjectionKind = why.Text, why.Kind
-			response.Waits = own.broker.Text == "" && own.silence.Text != ""
+			response.Waits = own.broker.Text == "" && own.peerDown.Text != ""
 		}
 		return json.Marshal(response)
 	}
@@ -50,7 +50,7 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 		response.setProblem(n.noteOtherCluster(from.NodeID, from.Incarnation, req.Cluster.Holds))
 		return json.Marshal(response)
 	}
-	n.noteCofounder(from, req)
+	n.noteBootstrapPeer(from, req)
 	n.noteNewerMember(from, req)
 	req.Enter = req.Enter && from.Recovery <= response.Recovery && n.checkCluster(from.NodeID, from.Incarnation) == nil
 	err := n.checkIdentity(from.NodeID, from.Incarnation)
@@ -78,7 +78,7 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 	response.Catalog, response.Known = n.knownIncarnations()
 	response.Addresses = n.advertisedAddresses(response.Known)
 	if response.Catalog == 0 {
-		response.FirstConfiguration = n.foundedWith()
+		response.FirstConfiguration = n.initialAddresses()
 	}
 	return json.Marshal(response)
 }
@@ -91,9 +91,9 @@ func (n *Node) serverIDOf(id int32, incarnation string) string {
 		}
 		return c.RaftServer()
 	}
-	founder := string(transport.ServerID(id))
-	if s, ok := serverOf(n.Catalog().Servers(), id); ok && s.ID == founder {
-		return founder
+	initialMember := string(transport.ServerID(id))
+	if s, ok := serverOf(n.Catalog().Servers(), id); ok && s.ID == initialMember {
+		return initialMember
 	}
 	return ""
 }
@@ -151,7 +151,7 @@ func (n *Node) mayRegister(node *fsm.CatalogNode, served bool) error {
 		return errors.New(why)
 	}
 	if c == nil {
-		if _, founder := serverOf(n.Catalog().Servers(), id); founder {
+		if _, initialMember := serverOf(n.Catalog().Servers(), id); initialMember {
 			return nil
 		}
 		role := ""

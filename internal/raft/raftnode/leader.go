@@ -14,7 +14,7 @@ import (
 
 // changeCauseValidFor is how long a transfer or a peer's death counts as the cause of a leader change. The duration of the election
 // is added to it.
-const noteTimeout = 5 * time.Second
+const changeCauseValidFor = 5 * time.Second
 
 // watchLeader logs every change of the group's leader.
 //
@@ -109,13 +109,13 @@ func (g *Group) lostSince(r *raft.Raft, old int32) time.Time {
 func (g *Group) changeReason(first bool, old, leader int32, gap time.Duration) (why string, unplanned bool) {
 	g.mu.Lock()
 	note := g.transfers.last
-	explains := !g.transfers.spent && note.From == old && leader != old
+	explains := !g.transfers.consumed && note.From == old && leader != old
 	if explains {
-		g.transfers.spent = true // the same node may soon lead again and then fail, which is a different cause
+		g.transfers.consumed = true // the same node may soon lead again and then fail, which is a different cause
 	}
 	g.mu.Unlock()
 
-	recent := func(at time.Time) bool { return time.Since(at) < noteTimeout+max(gap, g.ElectionTimeout()) }
+	recent := func(at time.Time) bool { return time.Since(at) < changeCauseValidFor+max(gap, g.ElectionTimeout()) }
 	switch {
 	case explains && recent(note.at): // the winner need not be the target of the transfer
 		return fmt.Sprintf("node %d transferred leadership: %s", old, note.Why), note.Fault

@@ -27,7 +27,7 @@ type Leadership struct {
 
 // stopLeading permanently ends this node's leadership of the group. Raft itself may not notice a failed disk, because its main loop
 // may hang in a write.
-func (g *Group) stopLeading() { g.giveUpTerm(math.MaxUint64) }
+func (g *Group) stopLeading() { g.abandonTerm(math.MaxUint64) }
 
 // watchLeading follows Raft's notifications of this node's leadership. Raft blocks until
 // they are received, so another goroutine waits for the barrier.
@@ -87,7 +87,7 @@ func (g *Group) startLeading(ctx context.Context) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	// Another term may have begun, and Raft's notification of it may be on its way.
-	if ctx.Err() == nil && term > g.liveness.givenUpTerm && r.State() == raft.Leader && r.CurrentTerm() == term && !g.machine.Suspended().Get() {
+	if ctx.Err() == nil && term > g.liveness.abandonedTerm && r.State() == raft.Leader && r.CurrentTerm() == term && !g.machine.Suspended().Get() {
 		g.setLeading(l)
 	}
 }
@@ -106,7 +106,7 @@ func (g *Group) awaitBarrier(ctx context.Context) error {
 // notices. The lease stays revoked for the rest of the term, because TimeoutNow may arrive after the transfer has failed.
 func (g *Group) HoldsLease() bool {
 	g.mu.Lock()
-	l, transferred := g.Leading.Get(), g.transfers.ownTerm
+	l, transferred := g.Leading.Get(), g.transfers.timeoutNowTerm
 	g.mu.Unlock()
 	if l == nil || l.Term <= transferred {
 		return false
@@ -173,14 +173,14 @@ func (g *Group) VerifyLeader(ctx context.Context) error {
 			return context.Cause(ctx)
 		case err != nil || g.Leading.Get() != l:
 			return proposer.ErrNotLeader
-		case g.majorityFollowed(l.Term, since):
+		case g.majorityAcknowledged(l.Term, since):
 			return nil
 		}
 	}
 }
 
 // majorityAcknowledged reports whether a majority of the voters was in this leader's term at the time since, or later.
-func (g *Group) majorityFollowed(term uint64, since time.Time) bool {
+func (g *Group) majorityAcknowledged(term uint64, since time.Time) bool {
 	i, voters, followed := g.running.Load(), g.Voters(), 0
 	for _, id := range voters {
 		if id == g.n.cfg.NodeID || i.trans.Followed(id, term, since) {

@@ -50,14 +50,14 @@ func (g *Group) PadLog(ctx context.Context) error {
 
 	// A follower waits twice as long, so that normally the leader pads the log. The follower cannot rely on the leader, which may
 	// run an older build or have settings that need less padding.
-	patience := g.ExpiryStep()
+	minAge := g.ExpiryStep()
 	if g.Leading.Get() == nil {
-		patience *= 2
+		minAge *= 2
 	}
 
 	disk := i.stores.disk
 	needed := disk.floor.Margin() + 1
-	if disk.ageOfLast(needed) < patience {
+	if disk.ageOfLast(needed) < minAge {
 		return nil
 	}
 

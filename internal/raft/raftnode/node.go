@@ -39,7 +39,7 @@ type Node struct {
 
 	identity      atomic.Pointer[identity]     // replaced, never changed; nil before Init
 	place         atomic.Pointer[dataDirPlace] // see Place
-	founding      founding
+	bootstrap     bootstrapState
 	peers         peerList
 	rejectedPeers rejectedPeers
 	problems      problems
@@ -59,9 +59,9 @@ func New(cfg Config) *Node {
 	cfg.Timing.JoinGrace = cmp.Or(cfg.Timing.JoinGrace, 2*time.Second)
 	cfg.Retention.defaults()
 	n := &Node{cfg: cfg, log: cfg.Logger, life: newLifecycle(), queued: newQueued(),
-		founding:      founding{sightings: make(map[int32]sighting), obstacles: make(map[int32]obstacle)},
+		bootstrap:     bootstrapState{observedPeers: make(map[int32]observedPeer), blockers: make(map[int32]bootstrapBlocker)},
 		peers:         peerList{addresses: maps.Clone(cfg.Peers), watched: make(map[int32]context.CancelFunc)},
-		rejectedPeers: rejectedPeers{seen: make(map[int32]rejection), keptOut: make(map[int32]rejection), messages: make(map[int32]rejection)},
+		rejectedPeers: rejectedPeers{seen: make(map[int32]rejection), fenced: make(map[int32]rejection), messages: make(map[int32]rejection)},
 		problems:      problems{noVote: notVoting(askingPeers), removal: make(map[int32]string)}}
 	n.files = n.newWatch()
 	for id := range cfg.Groups {
@@ -113,7 +113,7 @@ func (n *Node) Init() error {
 	n.transport.Handle(transport.MethodWatch, n.handleWatch)
 	n.Handle(transport.MethodLeaderGone, peercall.Handler("a request about a dead leader", n.handleLeaderGone))
 	n.Handle(transport.MethodGroupPace, peercall.Handler("a request for a Raft group's pace", n.handleGroupPace))
-	n.Handle(transport.MethodYield, peercall.HandlerFrom("a leader's notice that it has stepped down", n.handleYield))
+	n.Handle(transport.MethodStepDown, peercall.HandlerFrom("a leader's notice that it has stepped down", n.handleStepDown))
 	n.Handle(transport.MethodDiscard, peercall.Handler("a request to discard a node", n.handleDiscard))
 	return nil
 }
@@ -123,7 +123,7 @@ func (n *Node) transportConfig(id *identity) transport.Config {
 		Self: transport.Hello{ClusterID: n.cfg.ClusterID, NodeID: n.cfg.NodeID, Incarnation: id.Incarnation, LargeResponses: true, RaftProgress: true, TimeoutNowTerm: true,
 			Groups: int(n.cfg.Groups), Version: n.cfg.Version, Recovery: id.Recovery,
 			HeartbeatTimeout: n.cfg.Timing.HeartbeatTimeout, ReadLease: n.cfg.Timing.readLease()},
-		Describe: n.describe, Unlisted: n.meetUnlisted,
+		Describe: n.describe, Unlisted: n.admitUnlisted,
 		Listen: n.cfg.Listen, Peers: n.peers.restore(id), TLS: n.cfg.TLS, Network: n.network, Logger: n.log.Named("transport"),
 	}
 	if n.hooks.hello != nil {
@@ -168,7 +168,7 @@ func (n *Node) Open() error {
 	if err := n.transport.Open(); err != nil {
 		return err
 	}
-	n.founding.opened = time.Now()
+	n.bootstrap.opened = time.Now()
 	waitForBroker := n.cfg.Broker != nil && (n.dataDirMoved() || n.cfg.Timing.BrokerWait > 0)
 	if n.Member() && !waitForBroker {
 		if err := n.startGroups(true); err != nil {
@@ -210,21 +210,21 @@ func (n *Node) startGroups(restarted bool) (err error) {
 	if err != nil {
 		return err
 	}
-	handedOver := false
+	groupsOwnStores := false
 	defer func() {
-		if !handedOver {
+		if !groupsOwnStores {
 			n.files.RemoveAll()
 			err = errors.Join(err, closeStores(opened))
 		}
 	}()
-	if err := n.checkSetBack(n.life.ctx, opened); errors.Is(err, errSetBack) || errors.Is(err, errMovedWitness) {
+	if err := n.checkStaleDataDir(n.life.ctx, opened); errors.Is(err, errStaleDataDir) || errors.Is(err, errMovedWitness) {
 		n.setMemberProblem(finding.Because(finding.WrongDataDir, err.Error()))
 		return nil
 	} else if err != nil && n.life.ctx.Err() == nil {
 		return err
 	}
 	if restarted {
-		if err := n.checkNotGivenUp(n.life.ctx); err != nil {
+		if err := n.checkNotSuperseded(n.life.ctx); err != nil {
 			n.fail(err)
 			return nil
 		}
@@ -240,7 +240,7 @@ func (n *Node) startGroups(restarted bool) (err error) {
 	if err := n.startWatching(); err != nil {
 		return err
 	}
-	handedOver = true
+	groupsOwnStores = true
 	return n.eachGroup(func(i int, g *Group) error { return g.start(n.life.ctx, opened[i]) })
 }
 

@@ -53,7 +53,7 @@ func (n *Node) watchPeer(ctx context.Context, peer int32) {
 			n.noteRemovalClaim(peer, refusal)
 		}
 		if recovered, ok := errors.AsType[*recovery.Error](err); ok {
-			n.meetRecovered(ctx, recovered)
+			n.handleRecoveredPeer(ctx, recovered)
 		}
 		if errors.Is(err, transport.ErrConnLost) && n.portClosed(ctx, peer) {
 			n.notePeerDeath(ctx, peer)

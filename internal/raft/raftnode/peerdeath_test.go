@@ -65,7 +65,7 @@ func TestFalseAlarmsElectNobody(t *testing.T) {
 			for _, n := range alarmed {
 				n.notePeerDeath(n.life.ctx, id)
 			}
-			<-time.After(2 * earlyFor)
+			<-time.After(2 * earlyElectionWindow)
 			for _, n := range c.nodes {
 				if got := n.Catalog().Raft().CurrentTerm(); got != term {
 					t.Errorf("leader heard %t: node %d went from term %d to %d", heard, n.cfg.NodeID, term, got)
@@ -102,8 +102,8 @@ func TestWhoStands(t *testing.T) {
 		{Node: 2, LastTerm: 2, LastIndex: 8}, {Node: 3, LastTerm: 2, LastIndex: 8}, {Node: 1, Witness: true, LastTerm: 2, LastIndex: 8}}
 	for i, s := range order {
 		for j, o := range order {
-			if s.before(o) != (i < j) {
-				t.Errorf("%+v before %+v: %t", s, o, s.before(o))
+			if s.outranks(o) != (i < j) {
+				t.Errorf("%+v before %+v: %t", s, o, s.outranks(o))
 			}
 		}
 	}

@@ -42,7 +42,7 @@ func (p *peerList) restore(id *identity) map[int32]string {
 func (n *Node) Peers() []int32 {
 	n.peers.mu.Lock()
 	defer n.peers.mu.Unlock()
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(n.peers.addresses)), n.outsider)
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(n.peers.addresses)), n.isPendingPeer)
 }
 
 // Address returns a node's Raft address, empty if it is not known.
@@ -189,7 +189,7 @@ func (n *Node) warnOfUnlistedMembers(nodes map[int32]*fsm.CatalogNode) {
 		}
 	}
 	slices.Sort(unlisted)
-	if n.onlyJoins() != "" || slices.Equal(unlisted, n.peers.unlisted) {
+	if n.joinOnlySetting() != "" || slices.Equal(unlisted, n.peers.unlisted) {
 		return
 	}
 	if n.peers.unlisted = unlisted; len(unlisted) > 0 {

@@ -34,7 +34,7 @@ func (n *Node) Problem() finding.Reason {
 	if why := n.files.Problem(); why.Text != "" && len(p.removal) == 0 { // a removed node's files are meant to be moved aside
 		return why
 	}
-	if why := cmp.Or(p.noVote, p.serverID, n.standstillProblem()); why.Text != "" || len(p.removal) == 0 {
+	if why := cmp.Or(p.noVote, p.serverID, n.stallProblem()); why.Text != "" || len(p.removal) == 0 {
 		return why
 	}
 	return notVoting(p.removal[slices.Min(slices.Collect(maps.Keys(p.removal)))])
@@ -74,7 +74,7 @@ func (n *Node) setRemovalClaim(peer int32, claim string) {
 		n.problems.removal[peer] = claim
 	}
 	n.problems.mu.Unlock()
-	n.judgeRemoval()
+	n.updateRemoved()
 	if claim != "" && old == "" {
 		n.log.Warn("a peer says that this node was removed", "reason", claim)
 	}
@@ -83,7 +83,7 @@ func (n *Node) setRemovalClaim(peer int32, claim string) {
 // updateRemoved decides whether this node has been removed from the cluster. A removed node does not restore files that were deleted
 // from data_dir. A lagging peer may be wrong, so a single claim counts only while this node has no contact with a majority. Stopping
 // the node clears the claims, and must not change the last decision.
-func (n *Node) judgeRemoval() {
+func (n *Node) updateRemoved() {
 	n.problems.mu.Lock()
 	claims := len(n.problems.removal)
 	n.problems.mu.Unlock()

@@ -132,7 +132,7 @@ func (n *Node) checkPeers(id *identity, logs []survivingLog) error {
 			voters[i] = slices.Collect(maps.Keys(peers.Peers))
 		}
 	}
-	if err := recovery.CheckPeers(peers, voters, n.patience()); err != nil {
+	if err := recovery.CheckPeers(peers, voters, n.leaderlessGrace()); err != nil {
 		return err
 	}
 

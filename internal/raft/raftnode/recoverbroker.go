@@ -42,7 +42,7 @@ func (n *Node) checkBroker(logs []survivingLog) error {
 	defer cancel()
 	ahead, err := n.cfg.Broker.Ahead(ctx, states, n.dataDirMoved())
 	if ahead != "" {
-		return fmt.Errorf("%w: %s%srecover with the newest data_dir. If there is none, %s", errSetBack, ahead, advice.Next, adviceBootstrap)
+		return fmt.Errorf("%w: %s%srecover with the newest data_dir. If there is none, %s", errStaleDataDir, ahead, advice.Next, adviceBootstrap)
 	}
 	if err != nil {
 		n.log.Warn("the recovery has not checked that data_dir is as new as the broker's records", "error", err,

@@ -43,7 +43,7 @@ func TestRecoverAsksTheBroker(t *testing.T) {
 		}
 
 		ahead := fixedBroker{ahead: "it has more records"}
-		if id, err := recoverBeside(ahead); !errors.Is(err, errSetBack) || id.Recovery != 0 || id.Recovering {
+		if id, err := recoverBeside(ahead); !errors.Is(err, errStaleDataDir) || id.Recovery != 0 || id.Recovering {
 			t.Fatalf("beside a broker that is ahead: %v, and the identity is %+v", err, id)
 		}
 		id, err := recoverBeside(fixedBroker{err: errors.New("the broker is down")})

@@ -15,21 +15,21 @@ import (
 func (n *Node) Findings() []finding.Finding { return n.rejectedPeers.recovered.Findings() }
 
 // patience is the grace period in which a cluster without a leader still counts as running.
-func (n *Node) patience() time.Duration { return 10 * n.cfg.Timing.ElectionTimeout }
+func (n *Node) leaderlessGrace() time.Duration { return 10 * n.cfg.Timing.ElectionTimeout }
 
 // hasMajority reports whether this node has been in contact with a majority recently.
 func (n *Node) hasMajority() bool {
-	return n.rejectedPeers.recovered.Outvoted(n.patience()) || slices.ContainsFunc(n.groups, func(g *Group) bool {
+	return n.rejectedPeers.recovered.CountsAsRunning(n.leaderlessGrace()) || slices.ContainsFunc(n.groups, func(g *Group) bool {
 		r := g.Raft()
-		return r != nil && (g.Leading.Get() != nil || time.Since(r.LastContact()) < n.patience())
+		return r != nil && (g.Leading.Get() != nil || time.Since(r.LastContact()) < n.leaderlessGrace())
 	})
 }
 
 // handleRecoveredPeer handles a member that lockstep recover has turned into a separate cluster. This node stops unless its own
 // cluster still has a majority, because together with other old nodes it could cause a split brain. See package recovery.
-func (n *Node) meetRecovered(ctx context.Context, peer *recovery.Error) {
+func (n *Node) handleRecoveredPeer(ctx context.Context, peer *recovery.Error) {
 	_, id := n.Catalog().Raft().LeaderWithID()
-	n.rejectedPeers.recovered.Outvote(id != "" && transport.NodeOf(id) != peer.Node, n.patience())
+	n.rejectedPeers.recovered.NoteRecoveredSeen(id != "" && transport.NodeOf(id) != peer.Node, n.leaderlessGrace())
 	if n.hasMajority() {
 		n.rejectedPeers.recovered.NoteRecoveredMember(peer.Node)
 		return
@@ -41,7 +41,7 @@ func (n *Node) meetRecovered(ctx context.Context, peer *recovery.Error) {
 
 // checkNotSuperseded returns an error if the cluster was recovered without this node. A member must call it before it starts its
 // groups. Once old nodes have elected a leader, they are a running majority, and a single recovered node can no longer stop them.
-func (n *Node) checkNotGivenUp(ctx context.Context) error {
+func (n *Node) checkNotSuperseded(ctx context.Context) error {
 	if recovered, majority := n.lookForMajority(ctx); recovered != nil && !majority {
 		return recovered.Stop()
 	}

@@ -17,7 +17,7 @@ const rejectionTimeout = 10 * time.Second
 type rejectedPeers struct {
 	mu       sync.Mutex          // guards what follows
 	seen     map[int32]rejection // all of them
-	keptOut  map[int32]rejection // only those passed to Fence
+	fenced   map[int32]rejection // only those passed to Fence
 	messages map[int32]rejection // those passed to RejectWithMessage
 
 	recovered recovery.Refusals // separate from seen, because the real member with that id may be healthy
@@ -59,10 +59,10 @@ func (p *rejectedPeers) note(id int32, err error) {
 }
 
 // Fence refuses Raft streams to a peer for rejectionTimeout. The caller repeats the call for as long as the reason applies.
-func (n *Node) KeepOut(id int32, why string) {
+func (n *Node) Fence(id int32, why string) {
 	n.rejectedPeers.mu.Lock()
-	old, known := n.rejectedPeers.keptOut[id]
-	n.rejectedPeers.keptOut[id] = rejection{notVoting(why), time.Now()}
+	old, known := n.rejectedPeers.fenced[id]
+	n.rejectedPeers.fenced[id] = rejection{notVoting(why), time.Now()}
 	n.rejectedPeers.mu.Unlock()
 	n.rejectedPeers.note(id, errors.New(why))
 	if !known || old.expired() {
@@ -72,21 +72,21 @@ func (n *Node) KeepOut(id int32, why string) {
 }
 
 // fenceReason returns why Fence refuses a peer, nil if it does not.
-func (p *rejectedPeers) keepOutReason(id int32) error {
+func (p *rejectedPeers) fenceReason(id int32) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if k, ok := p.keptOut[id]; ok && !k.expired() {
+	if k, ok := p.fenced[id]; ok && !k.expired() {
 		return errors.New(k.why.Text)
 	}
 	return nil
 }
 
 // messageRejectionTime is how long RejectWithMessage rejects a peer's calls. It is long enough for the peer to redial several times.
-const tellFor = time.Second
+const messageRejectionTime = time.Second
 
 // RejectWithMessage makes a message appear in a peer's log, even if the peer runs an old build. Every build logs why its handshake
 // was rejected, so the method closes the peer's connections and briefly rejects its call handshakes with the message.
-func (n *Node) Tell(id int32, message string) {
+func (n *Node) RejectWithMessage(id int32, message string) {
 	n.rejectedPeers.mu.Lock()
 	n.rejectedPeers.messages[id] = rejection{notVoting(message), time.Now()}
 	n.rejectedPeers.mu.Unlock()
@@ -97,7 +97,7 @@ func (n *Node) Tell(id int32, message string) {
 func (p *rejectedPeers) message(id int32) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if m, ok := p.messages[id]; ok && time.Since(m.seen) < tellFor {
+	if m, ok := p.messages[id]; ok && time.Since(m.seen) < messageRejectionTime {
 		return errors.New(m.why.Text)
 	}
 	return nil

@@ -84,7 +84,7 @@ func TestNodeKeptOut(t *testing.T) {
 		other := c.leader(1).cfg.NodeID%3 + 1
 		for id, n := range c.nodes {
 			if id != other {
-				n.KeepOut(other, "it runs twice")
+				n.Fence(other, "it runs twice")
 			}
 		}
 		c.load(64<<10, 8<<10)

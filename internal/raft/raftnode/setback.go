@@ -32,12 +32,12 @@ const waitsAtStart = "waiting for the broker to confirm that the raft log is up 
 	advice.Next + "start its broker with its files"
 
 // errStaleDataDir is returned for a data_dir that is older than what the broker holds.
-var errSetBack = errors.New("data_dir is older than what this node's broker holds")
+var errStaleDataDir = errors.New("data_dir is older than what this node's broker holds")
 
-const adviceSetBack = "stop the node, and restore the newest data_dir. If this is the newest, the node has applied records that were never committed: " + advice.Replace
+const adviceStaleDataDir = "stop the node, and restore the newest data_dir. If this is the newest, the node has applied records that were never committed: " + advice.Replace
 
 // checkStaleDataDir returns errStaleDataDir if the broker has committed records that are missing from this node's logs.
-func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
+func (n *Node) checkStaleDataDir(ctx context.Context, opened []*stores) error {
 	if n.cfg.Self.Witness && n.dataDirMoved() && !mutant.On(mutant.OldLogVotes) {
 		return fmt.Errorf("%w%s", errMovedWitness, advice.Next+advice.ReplaceWitness(n.cfg.NodeID))
 	}
@@ -61,7 +61,7 @@ func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 	ahead, err := n.askBroker(ctx, states)
 	switch {
 	case ahead != "":
-		return fmt.Errorf("%w: %s%s", errSetBack, ahead, advice.Next+adviceSetBack)
+		return fmt.Errorf("%w: %s%s", errStaleDataDir, ahead, advice.Next+adviceStaleDataDir)
 	case err != nil:
 		return fmt.Errorf("compare a copied or moved data_dir with the broker: %w", err)
 	}

@@ -79,7 +79,7 @@ func TestBusyStateMachineIsNoStandstill(t *testing.T) {
 		var once atomic.Int64
 		c := newHeldCluster(t, 1, func() time.Duration { return time.Duration(once.Swap(0)) })
 		g := c.leader(1).Group(1)
-		slowly := func(int) { <-time.After(standstillStep * 9 / 10) }
+		slowly := func(int) { <-time.After(stallCheckInterval * 9 / 10) }
 		g.machine.changes.onGrowth.Store(&slowly)
 		defer g.machine.changes.onGrowth.Store(nil)
 		entry := fsm.EncodeEntry(0, []fsm.Command{fsm.Control(fsm.KindExpireProducers, fsm.ExpireProducers{})})
@@ -90,9 +90,9 @@ func TestBusyStateMachineIsNoStandstill(t *testing.T) {
 			go g.Raft().Apply(entry, 0)
 		}
 
-		for range 3 * standstillLimit / standstillStep {
-			<-time.After(standstillStep)
-			if g.StandsStill() {
+		for range 3 * stallThreshold / stallCheckInterval {
+			<-time.After(stallCheckInterval)
+			if g.Stalled() {
 				t.Fatalf("the group stands still, and has applied entry %d", g.machine.applied.Get())
 			}
 		}
@@ -132,8 +132,8 @@ func TestFollowerThatReceivesASnapshotDoesNotStandStill(t *testing.T) {
 			sent <- g.running.Load().trans.InstallSnapshot(at.ID, at.Address, args, new(raft.InstallSnapshotResponse), body)
 		}()
 		<-time.After(3 * testStandstill / 2)
-		if !follower.running.Load().trans.ReceivesSnapshot() || follower.StandsStill() {
-			t.Errorf("it stands still: %t", follower.StandsStill())
+		if !follower.running.Load().trans.ReceivesSnapshot() || follower.Stalled() {
+			t.Errorf("it stands still: %t", follower.Stalled())
 		}
 		if err := <-sent; err == nil || !strings.Contains(err.Error(), "unsupported snapshot version") {
 			t.Errorf("the snapshot was not read to its end: %v", err)

@@ -30,34 +30,34 @@ import (
 const transferPoll = time.Millisecond
 
 var (
-	errTargetSilent = errors.New("it does not respond; check its process and its internode port")
-	errTargetBehind = errors.New("it has not received the whole Raft log in time; check its disk and its network")
-	errOwnLogBusy   = errors.New("the leader has not written its own Raft log in time; check the leader's disk")
-	errNoElection   = errors.New("it has not started an election in time; check its disk and its network")
+	errTargetUnreachable = errors.New("it does not respond; check its process and its internode port")
+	errTargetBehind      = errors.New("it has not received the whole Raft log in time; check its disk and its network")
+	errOwnLogBusy        = errors.New("the leader has not written its own Raft log in time; check the leader's disk")
+	errNoElection        = errors.New("it has not started an election in time; check its disk and its network")
 )
 
 // appendGate keeps new entries out of a leader's log during a transfer. Every request that appends to the log must go through it.
-type appendGate struct{ places *semaphore.Weighted }
+type appendGate struct{ slots *semaphore.Weighted }
 
 func newAppendGate() appendGate { return appendGate{semaphore.NewWeighted(math.MaxInt32)} }
 
 // pass runs a request that appends to the log, and waits first if a transfer holds the gate. If ctx ends during that wait, nothing
 // is appended.
 func (a appendGate) pass(ctx context.Context, request func() raft.Future) raft.Future {
-	if a.places.Acquire(ctx, 1) != nil {
+	if a.slots.Acquire(ctx, 1) != nil {
 		return notAppended{}
 	}
-	defer a.places.Release(1)
+	defer a.slots.Release(1)
 	return request()
 }
 
 // hold closes the gate, and returns when Raft has accepted every request that has already passed. Later requests wait until release
 // is called.
 func (a appendGate) hold(ctx context.Context) (release func(), err error) {
-	if err := a.places.Acquire(ctx, math.MaxInt32); err != nil {
+	if err := a.slots.Acquire(ctx, math.MaxInt32); err != nil {
 		return nil, err
 	}
-	return func() { a.places.Release(math.MaxInt32) }, nil
+	return func() { a.slots.Release(math.MaxInt32) }, nil
 }
 
 // notAppended is the raft.ApplyFuture of a request that never reached Raft.
@@ -74,7 +74,7 @@ func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
 }
 
 // TransferUnplanned is Transfer for a leader that is unhealthy. All nodes record the leader change as unplanned.
-func (g *Group) TransferForFault(ctx context.Context, to int32, why string) error {
+func (g *Group) TransferUnplanned(ctx context.Context, to int32, why string) error {
 	return g.transfer(ctx, transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why, Fault: true})
 }
 
@@ -150,7 +150,7 @@ func (t *transfer) await(ctx context.Context, done func() bool) error {
 }
 
 func (t *transfer) reachTarget(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, t.g.ElectionTimeout(), errTargetSilent)
+	ctx, cancel := context.WithTimeoutCause(ctx, t.g.ElectionTimeout(), errTargetUnreachable)
 	defer cancel()
 
 	since := time.Now()
@@ -168,7 +168,7 @@ func (t *transfer) sendTimeoutNow(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, t.g.ElectionTimeout(), errNoElection)
 	defer cancel()
 
-	t.g.giveUpLease(t.term)
+	t.g.revokeLease(t.term)
 	err := t.trans.SendTimeoutNow(ctx, t.to, t.term, t.raft.LastIndex())
 	if _, refused := errors.AsType[*transport.RemoteError](err); t.leads() && (refused || errors.Is(err, transport.ErrNotSent)) {
 		return err
@@ -187,15 +187,15 @@ func (t *transfer) leaveToLibrary(ctx context.Context) error {
 	}
 	defer release()
 
-	t.g.giveUpLease(t.term)
+	t.g.revokeLease(t.term)
 	return futures.Await(ctx, func() raft.Future { return t.raft.LeadershipTransferToServer(t.to.ID, t.to.Address) })
 }
 
 // revokeLease ends the read lease for the rest of a term; see HoldsLease.
-func (g *Group) giveUpLease(term uint64) {
+func (g *Group) revokeLease(term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.transfers.ownTerm = max(g.transfers.ownTerm, term)
+	g.transfers.timeoutNowTerm = max(g.transfers.timeoutNowTerm, term)
 }
 
 // transferNote is what a leader sends to the others before a transfer, so that each can
@@ -211,19 +211,19 @@ type transferNote struct {
 
 // transfers is what a group remembers of leadership transfers. Group.mu guards all but the gate.
 type transfers struct {
-	gate    appendGate
-	last    transferNote // of any node
-	spent   bool         // last has explained a change of leader
-	ownTerm uint64       // in which this node last sent TimeoutNow; see HoldsLease
+	gate           appendGate
+	last           transferNote // of any node
+	consumed       bool         // last has explained a change of leader
+	timeoutNowTerm uint64       // in which this node last sent TimeoutNow; see HoldsLease
 }
 
 // transferNoteWait is how long an unreachable peer may delay a transfer. The leader keeps accepting batches during this wait.
-const noteWait = 50 * time.Millisecond
+const transferNoteWait = 50 * time.Millisecond
 
 // sendTransferNote sends the note, and waits briefly until the peers have received it. The note travels separately from Raft's
 // messages. A peer that saw the new leader before the note would record the change as a failure of this node.
 func (g *Group) sendTransferNote(ctx context.Context, note transferNote) {
-	ctx, cancel := context.WithTimeout(ctx, noteWait)
+	ctx, cancel := context.WithTimeout(ctx, transferNoteWait)
 	defer cancel()
 
 	g.setTransferNote(note)
@@ -239,7 +239,7 @@ func (g *Group) setTransferNote(n transferNote) {
 	n.at = time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.transfers.last, g.transfers.spent = n, false
+	g.transfers.last, g.transfers.consumed = n, false
 }
 
 // LastTransfer returns which node last began a transfer, and when this node learned of that. Any goroutine.

@@ -38,7 +38,7 @@ func TestTransferToAFrozenNodeDelaysNothing(t *testing.T) {
 		if took, err := c.timeToCommit(leader); err != nil || took > 10*time.Millisecond {
 			t.Errorf("a proposal during the transfer takes %s: %v", took, err)
 		}
-		if err := <-ended; !errors.Is(err, errTargetSilent) {
+		if err := <-ended; !errors.Is(err, errTargetUnreachable) {
 			t.Errorf("the transfer ends with %v", err)
 		}
 		if !leader.Catalog().HoldsLease() {

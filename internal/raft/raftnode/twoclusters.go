@@ -32,9 +32,9 @@ type clusterSummary struct {
 
 // loggedState summarizes what the logs contained at startup. It is needed because a node without a majority applies no entries.
 type loggedState struct {
-	index uint64 // of the catalog's group
-	seed  fsm.TopicSeed
-	holds string
+	index        uint64 // of the catalog's group
+	seed         fsm.TopicSeed
+	topicSummary string
 }
 
 func (n *Node) noteLoggedState(states []*fsm.Group) {
@@ -56,10 +56,10 @@ func (n *Node) seed() (seed fsm.TopicSeed) {
 }
 
 // topicSummary describes the topics of this node's cluster, "" if it cannot know them.
-func (n *Node) holds() string {
+func (n *Node) topicSummary() string {
 	applied := n.Catalog().Log().Applied().Get()
 	if logged := n.logged.Load(); logged != nil && applied <= logged.index && !n.hasMajority() {
-		return logged.holds
+		return logged.topicSummary
 	}
 	if applied == 0 {
 		return ""
@@ -80,7 +80,7 @@ func (n *Node) summaryFor(peer int32, withTopics bool) clusterSummary {
 	s := clusterSummary{Seed: n.seed(), Catalog: n.catalogVersion()}
 	s.Knows, _ = n.knownIncarnation(peer)
 	if withTopics {
-		s.Holds = n.holds()
+		s.Holds = n.topicSummary()
 	}
 	return s
 }
@@ -124,19 +124,19 @@ func (n *Node) loadOtherCluster() {
 
 // mayBeRecoveredMember reports whether a peer may have been recovered from this cluster. It is false for a node that this cluster
 // has never known, or that is known to belong to another cluster.
-func (n *Node) mayBeRecoveredFromHere(peer transport.Hello) bool {
-	return n.HasMet(peer.NodeID) && n.checkCluster(peer.NodeID, peer.Incarnation) == nil
+func (n *Node) mayBeRecoveredMember(peer transport.Hello) bool {
+	return n.KnowsIncarnation(peer.NodeID) && n.checkCluster(peer.NodeID, peer.Incarnation) == nil
 }
 
 // noteOtherCluster remembers a member of another cluster, and returns the reason for both sides.
-func (n *Node) noteOtherCluster(peer int32, incarnation, holds string) finding.Reason {
+func (n *Node) noteOtherCluster(peer int32, incarnation, topicSummary string) finding.Reason {
 	old, seen := n.otherCluster.Get(peer)
-	note := othercluster.Note{Incarnation: incarnation, Holds: holds}
+	note := othercluster.Note{Incarnation: incarnation, Holds: topicSummary}
 	note.Expected, _ = n.knownIncarnation(peer)
-	if seen = seen && old.Incarnation == incarnation; seen && holds == "" {
+	if seen = seen && old.Incarnation == incarnation; seen && topicSummary == "" {
 		note.Holds = old.Holds
 	}
-	note.Message = othercluster.Message(peer, note.Holds, n.cfg.NodeID, n.holds())
+	note.Message = othercluster.Message(peer, note.Holds, n.cfg.NodeID, n.topicSummary())
 
 	if !seen || old.Holds == "" && note.Holds != "" {
 		n.log.Error("a peer is a member of another cluster", "node", peer, "reason", note.Message)
@@ -184,7 +184,7 @@ func (n *Node) CompareCluster(ctx context.Context, peer int32) {
 	}
 
 	ours := err == nil && a.Admitted && n.checkIdentity(peer, a.Incarnation) == nil
-	if noted && (ours || n.wasGivenUp(peer, note)) {
+	if noted && (ours || n.wasResolvedByOperator(peer, note)) {
 		if err := n.forgetOtherCluster(peer); err != nil {
 			n.log.Warn("cannot save what is known of the other cluster", "error", err)
 		}
@@ -192,7 +192,7 @@ func (n *Node) CompareCluster(ctx context.Context, peer int32) {
 }
 
 // wasResolvedByOperator reports whether an operator has removed, replaced or added the node of a note.
-func (n *Node) wasGivenUp(peer int32, note othercluster.Note) bool {
+func (n *Node) wasResolvedByOperator(peer int32, note othercluster.Note) bool {
 	c := n.catalogNode(peer)
 	return c != nil && (!c.BelongsInGroups() || c.Incarnation != note.Expected && c.Incarnation != note.Incarnation)
 }

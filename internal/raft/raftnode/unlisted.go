@@ -22,9 +22,9 @@ func (n *Node) describe(h *transport.Hello) {
 // both sides can detect the split brain. It admits a member that may have joined while this node was down. It also admits a node
 // that has missed a recovery, which can learn of the recovery only from this node's Hello. It refuses all other callers, such as
 // nodes that were removed or have not been added yet.
-func (n *Node) meetUnlisted(peer transport.Hello) bool {
+func (n *Node) admitUnlisted(peer transport.Hello) bool {
 	if !n.Member() {
-		n.founding.noteUnlisted(peer)
+		n.bootstrap.noteUnlisted(peer)
 		return false
 	}
 
@@ -37,14 +37,14 @@ func (n *Node) meetUnlisted(peer transport.Hello) bool {
 }
 
 // noteUnlisted blocks the bootstrap until the caller reports that it has no state. An older build never reports this.
-func (f *founding) noteUnlisted(peer transport.Hello) {
+func (f *bootstrapState) noteUnlisted(peer transport.Hello) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
 	if peer.Empty {
-		delete(f.obstacles, peer.NodeID)
+		delete(f.blockers, peer.NodeID)
 		return
 	}
-	f.obstacles[peer.NodeID] = obstacle{why: notVoting(fmt.Sprintf("node %d calls this node, and may have the state of a cluster, so this node will not bootstrap a new one"+advice.Next+
+	f.blockers[peer.NodeID] = bootstrapBlocker{why: notVoting(fmt.Sprintf("node %d calls this node, and may have the state of a cluster, so this node will not bootstrap a new one"+advice.Next+
 		"add it to raft.peers, and restart this node. If its cluster is no longer wanted, stop it, and restart this node", peer.NodeID))}
 }

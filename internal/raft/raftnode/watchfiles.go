@@ -58,7 +58,7 @@ func (n *Node) startWatching() error {
 					i.stores.end.Check()
 				}
 			}
-			n.judgeRemoval()
+			n.updateRemoved()
 			n.files.Check()
 		}
 	})

@@ -81,11 +81,11 @@ func (n *Node) submitRegistration(ctx context.Context, node fsm.CatalogNode) (fs
 }
 
 // bootstrapRoleProblem returns why the initial members' roles are invalid (several witnesses, or no broker), or "".
-func (n *Node) foundingRoles(responses map[int32]joinResponse) string {
-	witnesses := slices.DeleteFunc(n.founders(), func(id int32) bool {
+func (n *Node) bootstrapRoleProblem(responses map[int32]joinResponse) string {
+	witnesses := slices.DeleteFunc(n.bootstrapNodes(), func(id int32) bool {
 		return !responses[id].Witness && (id != n.cfg.NodeID || !n.cfg.Self.Witness)
 	})
-	if len(witnesses) > 1 || len(witnesses) == len(n.founders()) {
+	if len(witnesses) > 1 || len(witnesses) == len(n.bootstrapNodes()) {
 		return fmt.Sprintf("nodes %v have node.witness: true, but a cluster needs at least one broker and can have at most one witness"+advice.Next+
 			"correct node.witness, and move that node's data_dir aside", witnesses)
 	}
@@ -123,7 +123,7 @@ func (g *Group) NoteCheckpoints(reported map[int32]uint64, limit int64, current 
 	checkpoints := map[int32]uint64{}
 	maps.Copy(checkpoints, reported)
 	checkpoints[g.n.cfg.NodeID] = max(reported[g.n.cfg.NodeID], g.CheckpointIndex())
-	if i.stores.disk.floor.Note(floor.News{Awaited: g.awaited(), Current: current, Checkpoints: checkpoints, Limit: limit}) {
+	if i.stores.disk.floor.Note(floor.Update{Awaited: g.awaited(), Current: current, Checkpoints: checkpoints, Limit: limit}) {
 		g.limiter.noteProgress(0)
 	}
 }

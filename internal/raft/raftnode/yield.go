@@ -20,25 +20,25 @@ import (
 
 const (
 	// stepDownStalledAfter is how long the main loop may stall before the leader considers stepping down.
-	yieldStillAfter = time.Second
+	stepDownStalledAfter = time.Second
 	// stepDownUncommittedAfter is how long pending entries may stay uncommitted. It covers a network in which heartbeats reach a
 	// majority, but entries do not.
-	yieldUncommittedAfter = 1250 * time.Millisecond
+	stepDownUncommittedAfter = 1250 * time.Millisecond
 	// stepDownWithOlderPeersAfter is the stall that is required if a follower runs an older release, which cannot report its health.
-	yieldToOlderAfter = 5 * time.Second
+	stepDownWithOlderPeersAfter = 5 * time.Second
 
 	// minFollowerSpeedup is how much faster a follower must be for a stalled leader to step down. Without this margin, a stall of
 	// shared storage would cause needless elections.
-	wellBy = 4
+	minFollowerSpeedup = 4
 	// followerIdleAfter is how long a follower must have received no bytes and no entries to count as waiting for its leader.
-	idleAfter = 750 * time.Millisecond
+	followerIdleAfter = 750 * time.Millisecond
 	// pacePollTimeout bounds a poll of the followers. It is short, because a network that drops entries also delays the poll.
 	pacePollTimeout = 300 * time.Millisecond
 	// slowReportValidFor is how long a follower that has reported being slow still counts as slow if it misses later polls.
-	slowCountsFor = 3 * time.Second
+	slowReportValidFor = 3 * time.Second
 	// stepDownPolls is how many consecutive polls must agree. One poll is not enough, because a stall that affects all nodes does
 	// not end on all of them at the same moment.
-	yieldPolls = 2
+	stepDownPolls = 2
 )
 
 // groupTerm is the request of transport.MethodGroupPace and transport.MethodStepDown.
@@ -64,65 +64,65 @@ func (n *Node) handleGroupPace(_ context.Context, q groupTerm) (groupPace, error
 	}
 
 	disk, trans := n.DiskPace(), g.running.Load().trans
-	still, quiet := time.Duration(g.liveness.progress.still.Load()), time.Duration(g.liveness.progress.quiet.Load())
+	stalledFor, idleFor := time.Duration(g.liveness.progress.stalledFor.Load()), time.Duration(g.liveness.progress.idleFor.Load())
 	return groupPace{
-		Slowest:  max(disk.Usual, disk.Waiting, still),
-		Receives: trans.ReceivedWithin(idleAfter) || trans.ReceivesSnapshot() || still > 0 || quiet < idleAfter,
+		Slowest:  max(disk.Usual, disk.Waiting, stalledFor),
+		Receives: trans.ReceivedWithin(followerIdleAfter) || trans.ReceivesSnapshot() || stalledFor > 0 || idleFor < followerIdleAfter,
 	}, nil
 }
 
 // handleStepDown serves transport.MethodStepDown. The usual rules of an early election apply, including the wait for the read lease.
-func (n *Node) handleYield(_ context.Context, from transport.Hello, q groupTerm) (peercall.None, error) {
+func (n *Node) handleStepDown(_ context.Context, from transport.Hello, q groupTerm) (peercall.None, error) {
 	if g := n.Group(q.Group); g != nil && g.Leader.Get() == from.NodeID && g.term() == q.Term {
-		g.liveness.yieldedTerm.Store(q.Term)
+		g.liveness.stepDownTerm.Store(q.Term)
 		n.spawn(func() { g.electEarly(n.life.ctx, from.NodeID) })
 	}
 	return peercall.None{}, nil
 }
 
 // stepDownMonitor decides whether a group's leader steps down. Only watchMainLoop uses it.
-type yielder struct {
+type stepDownMonitor struct {
 	g     *Group
 	r     *raft.Raft
 	trans *filter.Transport
 
-	agreed  int                 // consecutive polls that found a healthy majority
-	slowAt  map[int32]time.Time // when each follower last reported being slow or busy
-	yielded uint64              // the term in which this node stepped down, while Raft still leads in it; else 0
+	agreeingPolls   int                 // consecutive polls that found a healthy majority
+	slowAt          map[int32]time.Time // when each follower last reported being slow or busy
+	steppedDownTerm uint64              // the term in which this node stepped down, while Raft still leads in it; else 0
 }
 
-func newYielder(g *Group, r *raft.Raft, trans *filter.Transport) *yielder {
-	return &yielder{g: g, r: r, trans: trans, slowAt: make(map[int32]time.Time)}
+func newStepDownMonitor(g *Group, r *raft.Raft, trans *filter.Transport) *stepDownMonitor {
+	return &stepDownMonitor{g: g, r: r, trans: trans, slowAt: make(map[int32]time.Time)}
 }
 
 // evaluate is called after each check of the main loop. Its arguments are how long the loop and the commit index have not moved.
-func (y *yielder) consider(ctx context.Context, still, uncommitted time.Duration) {
+func (y *stepDownMonitor) evaluate(ctx context.Context, stalledFor, uncommitted time.Duration) {
 	term := y.r.CurrentTerm()
 	leads := y.r.State() == raft.Leader
-	if !leads || term != y.yielded {
+	if !leads || term != y.steppedDownTerm {
 		y.resume()
 	}
 
-	stuck := still >= yieldStillAfter || uncommitted >= yieldUncommittedAfter
-	if !leads || !stuck || y.yielded != 0 {
-		y.agreed = 0
+	stuck := stalledFor >= stepDownStalledAfter || uncommitted >= stepDownUncommittedAfter
+	if !leads || !stuck || y.steppedDownTerm != 0 {
+		y.agreeingPolls = 0
 		return
 	}
 
 	commit := y.r.CommitIndex()
-	if !y.othersCouldLead(ctx, term, still, uncommitted) || y.r.CommitIndex() != commit {
-		y.agreed = 0
+	if !y.hasHealthyMajority(ctx, term, stalledFor, uncommitted) || y.r.CommitIndex() != commit {
+		y.agreeingPolls = 0
 		return
 	}
 
-	y.agreed++
-	if y.agreed >= yieldPolls {
-		y.yield(term, still, uncommitted)
+	y.agreeingPolls++
+	if y.agreeingPolls >= stepDownPolls {
+		y.stepDown(term, stalledFor, uncommitted)
 	}
 }
 
 // hasHealthyMajority reports whether a majority of the voters, not counting this node, responds to heartbeats and is healthy.
-func (y *yielder) othersCouldLead(ctx context.Context, term uint64, still, uncommitted time.Duration) bool {
+func (y *stepDownMonitor) hasHealthyMajority(ctx context.Context, term uint64, stalledFor, uncommitted time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, pacePollTimeout)
 	defer cancel()
 
@@ -137,70 +137,70 @@ func (y *yielder) othersCouldLead(ctx context.Context, term uint64, still, uncom
 	}
 	asking.Wait()
 
-	able := 0
+	healthyVoters := 0
 	heardSince := time.Now().Add(-y.g.n.cfg.Timing.HeartbeatTimeout)
 	for i, id := range others {
-		if y.isWell(id, paces[i], errs[i], still, uncommitted) && y.trans.Followed(id, term, heardSince) {
-			able++
+		if y.isHealthyFollower(id, paces[i], errs[i], stalledFor, uncommitted) && y.trans.Followed(id, term, heardSince) {
+			healthyVoters++
 		}
 	}
-	return able > len(voters)/2
+	return healthyVoters > len(voters)/2
 }
 
 // isHealthyFollower reports whether a follower would make a better leader, given its response p to the poll or the poll's error.
-func (y *yielder) isWell(id int32, p groupPace, err error, still, uncommitted time.Duration) bool {
+func (y *stepDownMonitor) isHealthyFollower(id int32, p groupPace, err error, stalledFor, uncommitted time.Duration) bool {
 	if _, refused := errors.AsType[*transport.RemoteError](err); refused {
-		return still >= yieldToOlderAfter
+		return stalledFor >= stepDownWithOlderPeersAfter
 	}
 	if err != nil { // the network may pass only small packets, such as heartbeats
-		return time.Since(y.slowAt[id]) > slowCountsFor && (uncommitted >= yieldUncommittedAfter || still >= yieldToOlderAfter)
+		return time.Since(y.slowAt[id]) > slowReportValidFor && (uncommitted >= stepDownUncommittedAfter || stalledFor >= stepDownWithOlderPeersAfter)
 	}
 
-	waited := still
-	if still < yieldStillAfter {
+	waited := stalledFor
+	if stalledFor < stepDownStalledAfter {
 		waited = uncommitted
 	}
 
-	well := p.Slowest < waited/wellBy && !p.Receives
-	if well {
+	healthy := p.Slowest < waited/minFollowerSpeedup && !p.Receives
+	if healthy {
 		delete(y.slowAt, id)
 	} else {
 		y.slowAt[id] = time.Now()
 	}
-	return well
+	return healthy
 }
 
 // stepDown permanently abandons a term. Because heartbeats are suspended, Raft itself steps down as soon as its main loop moves.
-func (y *yielder) yield(term uint64, still, uncommitted time.Duration) {
+func (y *stepDownMonitor) stepDown(term uint64, stalledFor, uncommitted time.Duration) {
 	g := y.g
 	g.log.Warn("this leader is making no progress while the other nodes are healthy: stepping down", "group", g.ID, "term", term,
-		"stands-still", still.String(), "uncommitted", uncommitted.String(),
+		"stands-still", stalledFor.String(), "uncommitted", uncommitted.String(),
 		"next", "check the disk of this node, and that large packets reach its peers")
 
-	y.yielded, y.agreed = term, 0
-	g.giveUpTerm(term)
+	y.steppedDownTerm, y.agreeingPolls = term, 0
+	g.abandonTerm(term)
 
 	// This node has the longest log, so it would win again. It starts no election until the other nodes have had time to elect a
 	// leader.
 	y.trans.Suspend(3*g.n.cfg.Timing.HeartbeatTimeout + 2*g.ElectionTimeout())
-	g.Yielded.Set(true)
-	g.n.notifyPeers(transport.MethodYield, groupTerm{g.ID, term})
+	g.SteppedDown.Set(true)
+	g.n.notifyPeers(transport.MethodStepDown, groupTerm{g.ID, term})
 }
 
-func (y *yielder) resume() {
-	if y.yielded != 0 {
-		y.yielded = 0
-		y.g.Yielded.Set(false)
+func (y *stepDownMonitor) resume() {
+	if y.steppedDownTerm != 0 {
+		y.steppedDownTerm = 0
+		y.g.SteppedDown.Set(false)
 		y.trans.Resume()
 	}
 }
 
 // abandonTerm ends this node's leadership in the given term and all earlier ones, even if Raft still considers it the leader.
-func (g *Group) giveUpTerm(term uint64) {
+func (g *Group) abandonTerm(term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	g.liveness.givenUpTerm = max(g.liveness.givenUpTerm, term)
+	g.liveness.abandonedTerm = max(g.liveness.abandonedTerm, term)
 	if l := g.Leading.Get(); l != nil && l.Term <= term {
 		g.setLeading(nil)
 	}

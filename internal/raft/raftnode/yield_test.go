@@ -130,7 +130,7 @@ func TestElectionsEndOnSlowDisksAndTheTimeoutShrinksAgain(t *testing.T) {
 			c.stop(old.cfg.NodeID)
 			c.slow(0, 1, 2, 3)
 			c.write(6)
-			<-time.After(slowVoteCountsFor + time.Second)
+			<-time.After(slowVoteValidFor + time.Second)
 			if got := next.Catalog().ElectionTimeout(); got != next.cfg.Timing.ElectionTimeout {
 				t.Errorf("on fast disks the election timeout is still %s", got)
 			}
@@ -164,7 +164,7 @@ func TestElectionThatHasAWinnerDoesNotDelayTheNext(t *testing.T) {
 		}
 
 		<-time.After(200 * time.Millisecond)
-		if g := old.Catalog(); g.votedLately(g.running.Load().stores, g.term()) {
+		if g := old.Catalog(); g.votedRecently(g.running.Load().stores, g.term()) {
 			t.Error("a voter that knows the winner would still refuse a pre-vote")
 		}
 
@@ -211,13 +211,13 @@ func TestLeaderWithAStalledDiskYieldsAndGoesOn(t *testing.T) {
 		old.Catalog().Raft().Barrier(0)
 
 		c.successor(old, 2*time.Second)
-		if g := old.Catalog(); g.Leading.Get() != nil || g.HoldsLease() || !g.StandsStill() {
+		if g := old.Catalog(); g.Leading.Get() != nil || g.HoldsLease() || !g.Stalled() {
 			t.Error("the stalled node still serves")
 		}
 		c.write(1)
 
 		<-time.After(30 * time.Second)
-		if old.Err() != nil || old.Problem().Text != "" || old.Catalog().StandsStill() {
+		if old.Err() != nil || old.Problem().Text != "" || old.Catalog().Stalled() {
 			t.Errorf("after the stall: %v, %+v", old.Err(), old.Problem())
 		}
 		c.waitState(old.Catalog(), "a new topic", hasTopic(c.createTopic(old, "after"), "after"))
@@ -280,7 +280,7 @@ func TestNewLeaderOnSlowDisksStays(t *testing.T) {
 			}
 
 			term := c.successor(old, 20*time.Second).Catalog().term()
-			if before := old.Catalog().transfers.ownTerm; term != before+1 {
+			if before := old.Catalog().transfers.timeoutNowTerm; term != before+1 {
 				t.Errorf("one transfer leads from term %d to %d", before, term)
 			}
 		}

@@ -117,11 +117,11 @@ func (d *Disk) refuses(err error) bool {
 // diskFile has two descriptors: the embedded File for reads and syncs, and direct for O_DIRECT writes.
 type diskFile struct {
 	*os.File
-	disk   *Disk
-	direct directWriter // nil: writes go through the page cache
-	block  int
-	end    int64 // of what was written since the file was opened
-	named  bool  // the directory was synced
+	disk      *Disk
+	direct    directWriter // nil: writes go through the page cache
+	block     int
+	end       int64 // of what was written since the file was opened
+	dirSynced bool  // the directory was synced
 }
 
 func (f *diskFile) Block() int { return f.block }
@@ -141,14 +141,14 @@ func (f *diskFile) WriteAt(p []byte, at int64) (int, error) {
 
 // Sync implements File. Direct writes need it too, to flush the disk's cache and the file system's block allocation.
 func (f *diskFile) Sync() error {
-	if f.named {
+	if f.dirSynced {
 		return syncData(f.File)
 	}
 	if err := f.File.Sync(); err != nil {
 		return err
 	}
 	err := durable.SyncDir(filepath.Dir(f.Name()))
-	f.named = err == nil
+	f.dirSynced = err == nil
 	return err
 }
 

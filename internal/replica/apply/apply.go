@@ -123,7 +123,7 @@ func New(cfg Config) *Applier {
 	cfg.TrustAfter = cmp.Or(cfg.TrustAfter, brokerdisk.TrustAfter())
 	cfg.CheckpointSpacing = cmp.Or(cfg.CheckpointSpacing, defaultCheckpointSpacing)
 	a := &Applier{cfg: cfg, log: cfg.Logger.Named("apply"), feeders: make(map[uint32]*feeder), lanes: make(map[fsm.TP]*lane),
-		after: delays{excess: excessAfter, idle: idleAfter, load: loadPatience}}
+		after: delays{excess: excessAfter, idle: idleAfter, load: loadStallTimeout}}
 	a.flusher = newFlusher(a)
 	a.ctx, a.cancel = context.WithCancelCause(context.Background())
 	return a
@@ -146,7 +146,7 @@ func (a *Applier) Open(logs map[uint32]Log) error {
 	if err != nil {
 		return err
 	}
-	a.loader = loading.Start(a.ctx, loading.Config{Area: a.cfg.Segments, Topics: a.topics, Need: a.copyNeed, Patience: a.after.load, Logger: a.log})
+	a.loader = loading.Start(a.ctx, loading.Config{Area: a.cfg.Segments, Topics: a.topics, Need: a.copyNeed, StallTimeout: a.after.load, Logger: a.log})
 	for id, l := range logs {
 		f := newFeeder(a, id, l)
 		f.spool.Spool, err = spool.Open(filepath.Join(a.cfg.DataDir, "spool", fmt.Sprint("group-", id)))

@@ -53,11 +53,11 @@ func (c catchUp) run(ctx context.Context, r *resume) error {
 	}
 	for {
 		if r.pos < r.end(l.tp) {
-			if err := c.copyUp(ctx, r); err != nil {
+			if err := c.copyMissing(ctx, r); err != nil {
 				return err
 			}
 		}
-		err := c.readOn(ctx, r)
+		err := c.replayLog(ctx, r)
 		if !errors.Is(err, errGone) {
 			return err
 		}
@@ -110,7 +110,7 @@ func (c catchUp) throttleRefill(ctx context.Context, r *resume, it *backlog.Item
 	if r.lostFrom == nil || it.End() <= *r.lostFrom || !c.l.f.linger.allowed.Load() {
 		return nil
 	}
-	c.l.a.flusher.noteHealed(it.Length)
+	c.l.a.flusher.noteRefilled(it.Length)
 	return c.l.a.cfg.Refills.Take(ctx, throttle.Cost(it.Length, int64(it.Count)))
 }
 
@@ -138,7 +138,7 @@ func (c catchUp) copyFromPeers(ctx context.Context, r *resume, want *fsm.Partiti
 				return err
 			}
 			r.pos, r.last = it.End(), repair.WithoutRecords(it.Batch)
-			l.a.flusher.noteHealed(len(b))
+			l.a.flusher.noteRefilled(len(b))
 			failpoint.Hit(failpoint.CopyPushed)
 			return c.awaitGroupMemory(ctx)
 		})

@@ -161,14 +161,14 @@ func (f *feeder) newestDispatched() uint64 {
 
 // closeMissing stops the lanes and deletes the topics of partitions that are absent from the newer state. f.mu is held.
 func (f *feeder) closeMissing(old, now *fsm.Group) {
-	over := make(map[uint64]string)
+	deleted := make(map[uint64]string)
 	for tp, part := range old.Partitions {
 		if now.Partitions[tp] == nil {
 			f.removeLane(tp)
-			over[tp.Topic] = part.Name
+			deleted[tp.Topic] = part.Name
 		}
 	}
-	for id, name := range over {
+	for id, name := range deleted {
 		f.deleteTopic(&fsm.Close{Topic: id, Name: name}, now.Index)
 	}
 }

@@ -151,15 +151,15 @@ func (c *checkpointer) thin() {
 
 // markApplied marks the pending checkpoints whose batches the broker has, and reports whether there are any.
 func (f *feeder) markApplied(now time.Time, flushes uint64) bool {
-	pass := f.passesCopies()
+	pass := f.shouldSpool()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.checkpoints.pendingMu.Lock()
 	defer f.checkpoints.pendingMu.Unlock()
-	doubts := f.checkpoints.invalidations.Load() // read before the lanes, so that a concurrent invalidation is not missed
+	invalidations := f.checkpoints.invalidations.Load() // read before the lanes, so that a concurrent invalidation is not missed
 	some := false
 	for _, c := range f.checkpoints.pending {
-		if c.applied.IsZero() || c.invalidations != doubts {
+		if c.applied.IsZero() || c.invalidations != invalidations {
 			copies, blocked := f.blocked(c.index, pass || c.state == nil && f.spool.Bytes() > 0)
 			if blocked {
 				break
@@ -167,7 +167,7 @@ func (f *feeder) markApplied(now time.Time, flushes uint64) bool {
 			if c.state == nil && len(copies) > 0 && !f.spool.Frees(copies) {
 				continue // until the copies end, the current checkpoint is promoted only to free spool files
 			}
-			c.applied, c.invalidations, c.flushes, c.copies = now, doubts, flushes, copies
+			c.applied, c.invalidations, c.flushes, c.copies = now, invalidations, flushes, copies
 		}
 		some = true
 	}
@@ -213,10 +213,10 @@ func (f *feeder) promote(ok func(*pendingCheckpoint) bool) (waits *pendingCheckp
 	}
 
 	f.checkpoints.pendingMu.Lock()
-	doubts := f.checkpoints.invalidations.Load()
+	invalidations := f.checkpoints.invalidations.Load()
 	n := 0
 	for i, c := range f.checkpoints.pending {
-		if c.applied.IsZero() || c.invalidations != doubts {
+		if c.applied.IsZero() || c.invalidations != invalidations {
 			if c.state == nil {
 				continue // a later checkpoint may pass the copies for which the current one waits
 			}
@@ -268,15 +268,15 @@ func (f *feeder) overLimit() (over bool, limit int64) {
 
 // mayRelyOnPeers reports whether this node may drop batches that its broker is missing, and copy them from a peer later. In a
 // cluster with a witness it normally may not, because its disk holds the second copy of those batches.
-func (f *feeder) mayGiveUp() bool {
+func (f *feeder) mayRelyOnPeers() bool {
 	return f.a.cfg.OthersDurable != nil && (f.a.cfg.Awaited == nil || !f.a.cfg.Awaited(f.id))
 }
 
 // forceCheckpoint moves the checkpoint past entries that the broker is missing, so that a full Raft log can be trimmed. It does so
 // only if the broker will not get the entries soon, and a majority of the other brokers has them on disk. The lanes must then copy
 // the missing batches from a peer.
-func (f *feeder) giveUpEntries() {
-	if !f.mayGiveUp() {
+func (f *feeder) forceCheckpoint() {
+	if !f.mayRelyOnPeers() {
 		return
 	}
 	up := f.a.brokerUp()
@@ -297,7 +297,7 @@ func (f *feeder) giveUpEntries() {
 	}
 	f.a.log.Log(level, "raft log limit reached: this broker will copy the missing records from the other brokers",
 		"group", f.id, "up-to-index", chosen.index, "broker-up", up)
-	f.a.countPath(PathGiveUp)
+	f.a.countPath(PathLogLimit)
 	f.saveCheckpoint(chosen)
 	f.markIncomplete()
 }
@@ -335,9 +335,9 @@ func (f *feeder) stalled(index uint64, up bool) bool {
 	stalled := false
 	for _, l := range f.lanes {
 		l.mu.Lock()
-		blocks, forLong := l.blocks(index), l.copying.target > 0 || l.copying.load != nil || l.progress.barred
+		blocks, longWait := l.blocks(index), l.copying.target > 0 || l.copying.load != nil || l.progress.txnUnsupported
 		l.mu.Unlock()
-		if blocks && !forLong {
+		if blocks && !longWait {
 			return false
 		}
 		stalled = stalled || blocks

@@ -30,7 +30,7 @@ type connection struct {
 	moment         repair.Moment   // the time at which end was read
 	success        bool            // an append succeeded
 	start          int64           // the broker's log start offset
-	wayChosen      bool            // see awaitedLoad
+	methodChosen   bool            // see awaitedLoad
 	lost           lostCheck
 	stableCompared bool      // see compareStable
 	endCheckAt     time.Time // when to read the log end offset, as a marker's response has none; zero: never
@@ -68,7 +68,7 @@ func connect(ctx context.Context, p *pipe, sess Session, revoked <-chan struct{}
 		return nil, err
 	}
 
-	if err := l.copying.standing.Connected(conn.end == 0); err != nil {
+	if err := l.copying.trust.Connected(conn.end == 0); err != nil {
 		return nil, err
 	}
 	if err := conn.checkReturn(); err != nil {

@@ -42,19 +42,19 @@ func (conn *connection) inUse() Session {
 // are in flight on another. Transactional batches and markers stay on the main session, which orders them.
 func (conn *connection) route(ctx context.Context, it *backlog.Item, now time.Time) (ready bool, err error) {
 	p, c := conn.p, conn.copies
-	aside := it.Copied && (it.Kind == partlog.Records || it.Kind == partlog.Filler) &&
+	separate := it.Copied && (it.Kind == partlog.Records || it.Kind == partlog.Filler) &&
 		p.l.shown.state == StateCopying && p.l.a.cfg.CopySession != nil && conn.sess.Fences()
 	small := max(it.Length, int(it.Count)) < smallCopy
-	choose := aside && (c == nil || c.small != small && now.Sub(c.chosen) > keepSession)
+	choose := separate && (c == nil || c.small != small && now.Sub(c.chosen) > keepSession)
 	switch {
-	case !choose && aside == (c != nil && c.inUse):
+	case !choose && separate == (c != nil && c.inUse):
 		return true, nil
 	case p.sent > 0:
 		return false, nil
 	case choose:
 		return true, conn.chooseSession(ctx, it.Base, small)
 	}
-	c.inUse = aside
+	c.inUse = separate
 	return true, nil
 }
 

@@ -284,7 +284,7 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 	c := backlog.Truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.Truncated.Hash, Known: true, Sequence: r.Truncated.Sequence}
 	// Persist first: after a restart the truncation must be known before the broker gets later batches.
 	stored, _ := f.a.notes.truncations.Get(r.TP)
-	if all, news := stored.With(c); news {
+	if all, changed := stored.With(c); changed {
 		if err := f.a.notes.truncations.Put(r.TP, all); err != nil {
 			f.a.log.Error("cannot store a truncation: check the disk of data_dir", "error", err)
 		}

@@ -21,7 +21,7 @@ const (
 	foundDirsFactor = 15
 	// refillFlushBytes is the amount of re-replicated data that triggers an immediate flush while clients are active. If the data
 	// were left for the next regular flush, that flush could stall a Raft log on the same disk for up to a second.
-	healedBytes = 8 << 20
+	refillFlushBytes = 8 << 20
 	// flushAgain is the pause after a failed flush.
 	flushAgain = 30 * time.Second
 	// limitCheck is how often a Raft log that is over its size limit is checked again, because the other nodes may have reported
@@ -43,7 +43,7 @@ type flusher struct {
 	done chan error                // the result of the running flush; capacity 1
 	gap  time.Duration
 
-	healed atomic.Int64 // bytes re-replicated since the newest flush began; see noteRefilled
+	refilled atomic.Int64 // bytes re-replicated since the newest flush began; see noteRefilled
 
 	dirs       []string      // the broker's log directories; none: batches count as durable after TrustAfter
 	searchDone chan []string // directories that a search found; capacity 1
@@ -66,14 +66,14 @@ func newFlusher(a *Applier) *flusher {
 func (fl *flusher) nudge() { watch.Signal(fl.wake) }
 
 // noteRefilled counts re-replicated bytes, which the broker had lost or never had. Any goroutine may call it.
-func (fl *flusher) noteHealed(bytes int) {
-	if fl.a.cfg.Refills.Rate() > 0 && fl.healed.Add(int64(bytes)) >= healedBytes {
+func (fl *flusher) noteRefilled(bytes int) {
+	if fl.a.cfg.Refills.Rate() > 0 && fl.refilled.Add(int64(bytes)) >= refillFlushBytes {
 		fl.nudge()
 	}
 }
 
 // NoteRestored counts bytes that a restore writes to the broker, which are flushed like those of a copy. Any goroutine may call it.
-func (a *Applier) NoteRestored(bytes int64) { a.flusher.noteHealed(int(bytes)) }
+func (a *Applier) NoteRestored(bytes int64) { a.flusher.noteRefilled(int(bytes)) }
 
 func (fl *flusher) run(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
@@ -82,7 +82,7 @@ func (fl *flusher) run(ctx context.Context) {
 		timer.Stop()
 		wait := fl.round(time.Now())
 		for _, f := range fl.a.feeders { // spooling is slow, so it follows the round, which needs the current time
-			if f.passCopies(ctx) && (wait == 0 || wait > limitCheck) {
+			if f.spoolDueCheckpoint(ctx) && (wait == 0 || wait > limitCheck) {
 				wait = limitCheck
 			}
 		}
@@ -112,7 +112,7 @@ func (fl *flusher) round(now time.Time) time.Duration {
 			wait = d
 		}
 	}
-	need := fl.healed.Load() >= healedBytes
+	need := fl.refilled.Load() >= refillFlushBytes
 	hurry := need
 	for _, f := range fl.a.feeders {
 		some := f.markApplied(now, fl.count)
@@ -129,7 +129,7 @@ func (fl *flusher) round(now time.Time) time.Duration {
 			if f.checkpoints.needsPending(limit) {
 				watch.Signal(f.checkpoints.requested)
 			}
-			f.giveUpEntries()
+			f.forceCheckpoint()
 			sooner(limitCheck)
 		}
 	}
@@ -172,7 +172,7 @@ func (fl *flusher) search(now time.Time) {
 // flush starts a flush in its own goroutine. Close does not wait for it, because a bad disk can block it forever.
 func (fl *flusher) flush(now time.Time) {
 	fl.count++
-	fl.healed.Store(0)
+	fl.refilled.Store(0)
 	fl.startedAt, fl.running = now, true
 	dirs, found, foreign := fl.dirs, !fl.searchedAt.IsZero(), errors.Is(fl.err, errForeignDirs)
 	go func() {

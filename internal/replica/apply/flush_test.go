@@ -131,14 +131,14 @@ func TestWhatIsHealedBesideClientsIsFlushedAtOnce(t *testing.T) {
 			}
 		})
 		for range 2 {
-			w.applier.flusher.noteHealed(healedBytes)
+			w.applier.flusher.noteRefilled(refillFlushBytes)
 			if clients {
 				w.await("a flush", func() bool { return len(g.began) > 0 })
 				g.end <- nil
 				<-g.began
 			}
 		}
-		if w.applier.flusher.healed.Load() != 0 {
+		if w.applier.flusher.refilled.Load() != 0 {
 			t.Errorf("with clients (%t), bytes still wait for a flush", clients)
 		}
 	}

@@ -88,7 +88,7 @@ func TestEntriesAreGivenUpOnlyWithPermission(t *testing.T) {
 	allowed = true
 	mu.Unlock()
 	w.await("the base moves", func() bool { return w.applier.Status(1).CheckpointIndex == w.heads[1].Index })
-	w.paths(map[Path]uint64{PathGiveUp: 1})
+	w.paths(map[Path]uint64{PathLogLimit: 1})
 	if w.applier.Status(1).DurableIndex != 0 {
 		t.Error("what was given up is called trusted")
 	}

@@ -61,11 +61,11 @@ func (l laneInput) fallBehind(next *backlog.Item) {
 }
 
 // truncate applies the truncation c. It returns the waiters whose batch is gone, and the error for them.
-func (l laneInput) truncate(c backlog.Truncation) (gone waiters, why *CutError) {
+func (l laneInput) truncate(c backlog.Truncation) (gone waiters, why *TruncationError) {
 	offset := c.Offset
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	why = &CutError{Offset: offset}
+	why = &TruncationError{Offset: offset}
 	l.history.truncations, _ = l.history.truncations.With(c)
 	l.refusal.votes.Drop(func(p *backlog.TruncationVote) bool { return p.Index < c.Index })
 	l.progress.truncate(offset)

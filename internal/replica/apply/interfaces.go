@@ -90,16 +90,16 @@ var (
 
 // TruncationError is the form of ErrTruncated that waiters get. Every broker refused the batch at Offset. Code is the Kafka error
 // code that the local broker returned for the batch, or 0 if it is unknown.
-type CutError struct {
+type TruncationError struct {
 	Offset  int64
 	Code    int16
 	Message string
 }
 
 // Error implements error.
-func (e *CutError) Error() string {
+func (e *TruncationError) Error() string {
 	return fmt.Sprintf("%v at offset %d", ErrTruncated, e.Offset)
 }
 
 // Unwrap returns ErrTruncated.
-func (e *CutError) Unwrap() error { return ErrTruncated }
+func (e *TruncationError) Unwrap() error { return ErrTruncated }

@@ -14,7 +14,7 @@ import (
 // with a peer's.
 
 // keyComparison is the state of a lane's comparison of keys with a peer. The lane's mu guards it.
-type keyProof struct {
+type keyComparison struct {
 	due     bool   // persisted in notes.uncomparedKeys
 	gaps    uint64 // counts the gaps; a comparison is void if it began before the newest gap
 	running bool
@@ -22,33 +22,33 @@ type keyProof struct {
 
 // noteGap schedules the comparison. It is called before copied batches after an offset gap are appended.
 func (l *lane) noteGap() error {
-	l.a.notes.proving.Lock()
-	defer l.a.notes.proving.Unlock()
+	l.a.notes.keysMu.Lock()
+	defer l.a.notes.keysMu.Unlock()
 	l.mu.Lock()
 	l.copying.keys.due = true
 	l.copying.keys.gaps++
 	watch.Signal(l.requests.wake)
 	l.mu.Unlock()
-	if l.a.notes.unproved.Has(l.tp) {
+	if l.a.notes.uncomparedKeys.Has(l.tp) {
 		return nil
 	}
-	return l.a.notes.unproved.Put(l.tp, struct{}{})
+	return l.a.notes.uncomparedKeys.Put(l.tp, struct{}{})
 }
 
 // forgetGaps cancels the comparison, because the broker has other files now.
 func (l *lane) forgetGaps() error {
-	l.a.notes.proving.Lock()
-	defer l.a.notes.proving.Unlock()
+	l.a.notes.keysMu.Lock()
+	defer l.a.notes.keysMu.Unlock()
 
 	l.mu.Lock()
 	l.copying.keys.due = false
 	l.mu.Unlock()
-	return l.a.notes.unproved.Delete(l.tp)
+	return l.a.notes.uncomparedKeys.Delete(l.tp)
 }
 
 // startKeyComparison compares the keys in the background, if a comparison is due and the copy is complete. Appends continue
 // meanwhile. ctx ends with the lane's connection attempt.
-func startKeyProof(ctx context.Context, l *lane) {
+func startKeyComparison(ctx context.Context, l *lane) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k := &l.copying.keys
@@ -62,25 +62,25 @@ func startKeyProof(ctx context.Context, l *lane) {
 		if wrong, is := errors.AsType[*repair.QuarantineError](err); is && ctx.Err() == nil {
 			l.startQuarantine(wrong.Reason)
 		}
-		if err := l.endKeyProof(gaps, err == nil && ctx.Err() == nil); err != nil {
+		if err := l.endKeyComparison(gaps, err == nil && ctx.Err() == nil); err != nil {
 			l.a.cancel(err) // a node that cannot write its disk must stop
 		}
 	})
 }
 
-func (l *lane) endKeyProof(gaps uint64, proved bool) error {
-	l.a.notes.proving.Lock()
-	defer l.a.notes.proving.Unlock()
+func (l *lane) endKeyComparison(gaps uint64, matched bool) error {
+	l.a.notes.keysMu.Lock()
+	defer l.a.notes.keysMu.Unlock()
 	l.mu.Lock()
 	k := &l.copying.keys
-	proved = proved && k.gaps == gaps
-	k.running, k.due = false, k.due && !proved
+	matched = matched && k.gaps == gaps
+	k.running, k.due = false, k.due && !matched
 	watch.Signal(l.requests.wake)
 	l.mu.Unlock()
-	if !proved {
+	if !matched {
 		return nil
 	}
-	return l.a.notes.unproved.Delete(l.tp)
+	return l.a.notes.uncomparedKeys.Delete(l.tp)
 }
 
 // CompareKeys returns how the last values of a partition's keys differ between the local broker and

@@ -128,7 +128,7 @@ func TestTruncationsTellWhichBatchesAreGone(t *testing.T) {
 		}
 	}
 	h := logHistory{truncations: all, skipped: 9}
-	var cut *CutError
+	var cut *TruncationError
 	if err := h.lost(&waiter{end: 6, at: fsm.LogPosition{Index: 10}}); !errors.As(err, &cut) || cut.Offset != 5 {
 		t.Errorf("a truncated batch: %v", err)
 	}

@@ -11,15 +11,15 @@ import (
 
 // laneProgress is the broker's position in a partition's committed log. The mu of the lane guards it.
 type laneProgress struct {
-	acked     int64        // the broker is verified to have every batch below it
-	required  int64        // highest acked so far, or the end of a copy; below it the lane is not ready
-	maxAcked  int64        // highest acked so far; a truncation lowers it
-	maxQueued int64        // highest offset ever queued for the broker; a truncation lowers it
-	lingerEnd int64        // end of the newest batch that was allowed to linger
-	prevBatch backlog.Item // the batch before the lane's first one
-	oldest    uint64       // Raft index of the oldest batch that the broker is missing, 0 if none
-	compared  bool         // the broker's log end was compared on this connection, so oldest is valid
-	barred    bool         // the broker does not support the partition's transactions, so nothing is appended
+	acked          int64        // the broker is verified to have every batch below it
+	required       int64        // highest acked so far, or the end of a copy; below it the lane is not ready
+	maxAcked       int64        // highest acked so far; a truncation lowers it
+	maxQueued      int64        // highest offset ever queued for the broker; a truncation lowers it
+	lingerEnd      int64        // end of the newest batch that was allowed to linger
+	prevBatch      backlog.Item // the batch before the lane's first one
+	oldest         uint64       // Raft index of the oldest batch that the broker is missing, 0 if none
+	compared       bool         // the broker's log end was compared on this connection, so oldest is valid
+	txnUnsupported bool         // the broker does not support the partition's transactions, so nothing is appended
 }
 
 // ack notes that the broker has every batch below end.
@@ -52,8 +52,8 @@ type laneCopy struct {
 	completeIndex uint64        // batches of skipped Raft entries up to it may have been copied
 	flatEnd       atomic.Int64  // end of the part copied without its transactions; see flatcopy.go
 	load          *loading.Load // the load of segment files for which the lane waits; nil: none
-	keys          keyProof
-	standing      *repair.Standing
+	keys          keyComparison
+	trust         *repair.ReplicaTrust
 	comparison    *comparison // of a replica that has returned; nil: none is due
 }
 

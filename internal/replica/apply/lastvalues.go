@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/sys/advice"
 )
 
-func (r repairLane) Standing() *repair.Standing { return r.l.copying.standing }
+func (r repairLane) Trust() *repair.ReplicaTrust { return r.l.copying.trust }
 
 // OnlyHere returns the offsets of the last records of keys that only the local broker may have. Any goroutine may call it after
 // Open.
@@ -51,12 +51,12 @@ func (a *Applier) conflictOf(topic uint64) string {
 
 // QuarantineConflicts resolves a topic's key conflicts in favor of the other brokers, by quarantining the local replicas. If it
 // has quarantined a replica, it returns the topic's id. Any goroutine may call it after Open.
-func (a *Applier) YieldConflicts(topic string) (id uint64, yielded bool) {
+func (a *Applier) QuarantineConflicts(topic string) (id uint64, quarantined bool) {
 	copies, _ := a.fetcher.(*repair.Fetcher)
 	for _, c := range a.conflicts() {
-		if l := a.lane(c.TP()); c.Topic == topic && l != nil && copies != nil && copies.Yield(repairLane{l}) {
-			id, yielded = c.TopicID, true
+		if l := a.lane(c.TP()); c.Topic == topic && l != nil && copies != nil && copies.ResolveAgainstLocal(repairLane{l}) {
+			id, quarantined = c.TopicID, true
 		}
 	}
-	return id, yielded
+	return id, quarantined
 }

@@ -43,7 +43,7 @@ func column(table string, n int) map[string][]string {
 // flags returns a lane's state, and its flags by their names on the page.
 func (l *lane) flags() (State, map[string]bool) {
 	stored, _ := l.a.notes.returned.Get(l.tp)
-	unproved := l.a.notes.unproved.Has(l.tp)
+	uncomparedKeys := l.a.notes.uncomparedKeys.Has(l.tp)
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -51,7 +51,7 @@ func (l *lane) flags() (State, map[string]bool) {
 		"following":          l.source.following,
 		"resume":             l.source.resume != nil,
 		"compared":           l.progress.compared,
-		"txnUnsupported":     l.progress.barred,
+		"txnUnsupported":     l.progress.txnUnsupported,
 		"target":             l.copying.target > 0,
 		"load":               l.copying.load != nil,
 		"keys.due":           l.copying.keys.due,
@@ -60,7 +60,7 @@ func (l *lane) flags() (State, map[string]bool) {
 		"refusal":            l.refusal.current != nil,
 		"quarantine.pending": l.quarantine.pending != "",
 		"quarantine.index":   l.quarantine.index != 0,
-		"uncomparedKeys":     unproved,
+		"uncomparedKeys":     uncomparedKeys,
 		"Uncompared":         stored.Uncompared,
 		"Suspect":            stored.Suspect,
 		"Fault":              stored.Fault != "",

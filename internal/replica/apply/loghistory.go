@@ -24,7 +24,7 @@ func (h *logHistory) lost(w *waiter) error {
 		return nil
 	}
 	if i := slices.IndexFunc(h.truncations, w.truncatedBy); i >= 0 {
-		return &CutError{Offset: h.truncations[i].Offset} // another batch may have its offsets
+		return &TruncationError{Offset: h.truncations[i].Offset} // another batch may have its offsets
 	}
 	return nil
 }

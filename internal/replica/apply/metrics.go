@@ -13,13 +13,13 @@ const (
 	PathWiped      Path = "wiped"      // like PathCopy, but the broker's log is empty
 	PathAdopt      Path = "adopt"      // another broker held the topic before it was adopted
 	PathSnapshot   Path = "rebase"     // a leader's snapshot replaced entries of the log
-	PathGiveUp     Path = "declare"    // the Raft log may be trimmed past entries that the broker is missing
+	PathLogLimit   Path = "declare"    // the Raft log may be trimmed past entries that the broker is missing
 	PathTruncate   Path = "cut"        // a batch that every broker refuses was truncated
 	PathQuarantine Path = "quarantine" // the broker's replica differs from the committed log
 )
 
 func Paths() []Path {
-	return []Path{PathReplay, PathShorter, PathCopy, PathWiped, PathAdopt, PathSnapshot, PathGiveUp, PathTruncate, PathQuarantine}
+	return []Path{PathReplay, PathShorter, PathCopy, PathWiped, PathAdopt, PathSnapshot, PathLogLimit, PathTruncate, PathQuarantine}
 }
 
 // counts are the counters behind Metrics. Any goroutine may add to them.

@@ -35,8 +35,8 @@ type notes struct {
 	independent *store.Table[fsm.TP, bool]
 	conflicts   *store.Table[fsm.TP, repair.StoredConflict]
 	// uncomparedKeys has the partitions whose keys must be compared with a peer's; see keyproof.go.
-	unproved *store.Table[fsm.TP, struct{}]
-	proving  sync.Mutex // held while a lane's keyComparison and uncomparedKeys change together
+	uncomparedKeys *store.Table[fsm.TP, struct{}]
+	keysMu         sync.Mutex // held while a lane's keyComparison and uncomparedKeys change together
 }
 
 // open opens the file and reads the notes. The caller closes the file, also after an error.
@@ -56,7 +56,7 @@ func (n *notes) open(path string) (err error) {
 	if n.flat, err = store.OpenTable[fsm.TP](n.file, "flat", store.Binary[uint64]()); err != nil {
 		return err
 	}
-	if n.unproved, err = store.OpenTable[fsm.TP](n.file, "unproved", store.Binary[struct{}]()); err != nil {
+	if n.uncomparedKeys, err = store.OpenTable[fsm.TP](n.file, "unproved", store.Binary[struct{}]()); err != nil {
 		return err
 	}
 	if n.attempts, err = store.OpenTable[fsm.TP](n.file, "attempts", store.JSON[storedAttempt]()); err != nil {
@@ -77,6 +77,6 @@ func (n *notes) open(path string) (err error) {
 
 // forgetClosed deletes the rows of deleted partitions, in one write for each table.
 func (n *notes) forgetClosed(tps []fsm.TP) error {
-	return errors.Join(n.truncations.Delete(tps...), n.refusals.Delete(tps...), n.copied.Delete(tps...), n.unproved.Delete(tps...),
+	return errors.Join(n.truncations.Delete(tps...), n.refusals.Delete(tps...), n.copied.Delete(tps...), n.uncomparedKeys.Delete(tps...),
 		n.attempts.Delete(tps...), n.flat.Delete(tps...), n.returned.Delete(tps...), n.independent.Delete(tps...), n.conflicts.Delete(tps...))
 }

@@ -132,8 +132,8 @@ func (p *pipe) work(ctx context.Context, conn *connection) (awaited <-chan struc
 	if err := conn.checkLost(ctx); err != nil {
 		return nil, err
 	}
-	barred, awaited := p.l.whyBarred()
-	if barred == "" {
+	txnUnsupported, awaited := p.l.whyTxnUnsupported()
+	if txnUnsupported == "" {
 		if err := conn.compareStable(ctx); err != nil {
 			return nil, err
 		}
@@ -149,10 +149,10 @@ func (p *pipe) work(ctx context.Context, conn *connection) (awaited <-chan struc
 	if err := p.l.advanceComparison(ctx); err != nil {
 		return nil, err
 	}
-	if err := p.updateState(ctx, barred); err != nil || barred != "" {
+	if err := p.updateState(ctx, txnUnsupported); err != nil || txnUnsupported != "" {
 		return awaited, err
 	}
-	if !conn.wayChosen {
+	if !conn.methodChosen {
 		return awaited, nil // there is nothing to send yet, and the first batch wakes the lane
 	}
 	if p.oldRefusal {
@@ -166,16 +166,16 @@ func (p *pipe) work(ctx context.Context, conn *connection) (awaited <-chan struc
 
 // updateState sets the lane's state. txnUnsupported, if not empty, is why the broker must not host the partition. After a copy it
 // may return errReconnect, because reconnecting deletes the leading fillers and compares the last stable offset.
-func (p *pipe) updateState(ctx context.Context, barred string) error {
+func (p *pipe) updateState(ctx context.Context, txnUnsupported string) error {
 	l := p.l
 	missing := l.f.log.Missing()
 	l.mu.Lock()
-	newlyBarred, transactions := barred != "" && !l.progress.barred, l.history.transactions
-	l.progress.compared, l.progress.barred = true, barred != ""
+	newlyUnsupported, transactions := txnUnsupported != "" && !l.progress.txnUnsupported, l.history.transactions
+	l.progress.compared, l.progress.txnUnsupported = true, txnUnsupported != ""
 	state, reason := StateReady, ""
 	switch {
-	case barred != "":
-		state, reason = StateConnecting, barred
+	case txnUnsupported != "":
+		state, reason = StateConnecting, txnUnsupported
 	case l.refusal.current != nil:
 		state, reason = StateRefused, l.refusal.current.String()
 	case l.progress.acked < l.copying.target || l.copying.keys.due || l.copying.comparison != nil || l.copying.load != nil:
@@ -188,8 +188,8 @@ func (p *pipe) updateState(ctx context.Context, barred string) error {
 	note := state == StateReady && missing > l.copying.completeIndex && l.copying.startIndex >= missing
 	l.unblock()
 	l.mu.Unlock()
-	if newlyBarred {
-		l.a.log.Error("this node does not serve a partition with transactions", "topic", l.name, "partition", l.tp.Partition, "reason", barred)
+	if newlyUnsupported {
+		l.a.log.Error("this node does not serve a partition with transactions", "topic", l.name, "partition", l.tp.Partition, "reason", txnUnsupported)
 	}
 	if note {
 		if err := p.noteCopied(missing); err != nil {
@@ -207,7 +207,7 @@ func (p *pipe) updateState(ctx context.Context, barred string) error {
 	}
 	l.setState(state, reason)
 	if state == StateCopying {
-		startKeyProof(ctx, l)
+		startKeyComparison(ctx, l)
 	}
 	return nil
 }
@@ -242,7 +242,7 @@ func (p *pipe) send(ctx context.Context, conn *connection) (settings <-chan stru
 			return nil, err
 		}
 		if it.Copied {
-			if err := l.copying.standing.Mixed(); err != nil {
+			if err := l.copying.trust.MarkCopied(); err != nil {
 				return nil, err
 			}
 		}

@@ -204,17 +204,17 @@ func (a *Applier) recreateTopic(ctx context.Context, held *topics.Locked) error 
 func (a *Applier) awaitQuarantined(ctx context.Context, topic uint64) error {
 	for {
 		_, changed := a.changes.Changed()
-		restless := 0
+		starting := 0
 		for _, l := range a.lanesOf(topic) {
 			_, noted := a.notes.quarantines.Get(l.tp)
 			l.mu.Lock()
 			at := l.shown.state.inactive()
 			if !at && (noted || l.quarantine.pending != "") {
-				restless++
+				starting++
 			}
 			l.mu.Unlock()
 		}
-		if restless == 0 {
+		if starting == 0 {
 			return nil
 		}
 		select {

@@ -56,19 +56,19 @@ func (p *pipe) holdRefused(ref *appendError) {
 	}
 	clear(p.pending[1:])
 	p.pending = p.pending[:1]
-	first, away := l.refusal.current == nil, storedRefusal{Batch: Batch{TP: l.tp, Offset: it.Base, Index: it.Index},
+	first, stored := l.refusal.current == nil, storedRefusal{Batch: Batch{TP: l.tp, Offset: it.Base, Index: it.Index},
 		Details: &refusalDetails{Hash: it.HashBefore, Sequence: it.SeqBefore, Code: ref.code, Message: ref.message}}
 	if first {
 		l.refusal.current = &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: it.Index, Offset: it.Base, Sequence: it.SeqBefore,
 			Hash: it.HashBefore, Code: ref.code, Message: ref.message, Since: time.Now()}
-		l.refusal.saved, p.oldRefusal = &away, false
+		l.refusal.saved, p.oldRefusal = &stored, false
 	}
 	l.stopInput()
 	l.queue.Release(backlog.Load{Bytes: l.queue.Load.Bytes - it.Size(), Batches: l.queue.Load.Batches - 1, Pinned: l.queue.Load.Pinned - int64(it.Pinned)})
 	l.progress.maxQueued = min(l.progress.maxQueued, it.Base) // the broker has neither this batch nor a later one
 	l.mu.Unlock()
 	if first {
-		if err := l.a.notes.refusals.Put(l.tp, &away); err != nil {
+		if err := l.a.notes.refusals.Put(l.tp, &stored); err != nil {
 			l.a.log.Error("cannot store that a batch is refused: check the disk of data_dir", "error", err)
 		}
 		l.a.bump()

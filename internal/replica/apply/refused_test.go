@@ -133,7 +133,7 @@ func TestRefusalWithoutAReason(t *testing.T) {
 	r := w.refusedAt(tpA, at)
 	w.cutAt(r)
 	for _, ch := range []chan error{first, later} {
-		var cut *CutError
+		var cut *TruncationError
 		if err := <-ch; !errors.As(err, &cut) || cut.Offset != at || cut.Code != kerr.UnknownServerError.Code {
 			t.Errorf("told %v, want what the broker said of the batch at offset %d", err, at)
 		}

@@ -33,5 +33,5 @@ func (l *lane) waiveKeyProof() error {
 	l.mu.Lock()
 	gaps := l.copying.keys.gaps
 	l.mu.Unlock()
-	return l.endKeyProof(gaps, true)
+	return l.endKeyComparison(gaps, true)
 }

@@ -12,7 +12,7 @@ import (
 
 // replayLog queues the partition's batches that follow the state in r, until the lane can follow the feeder again. It locates the
 // batches through the feeder's index, and reads no other part of the Raft log.
-func (c catchUp) readOn(ctx context.Context, r *resume) error {
+func (c catchUp) replayLog(ctx context.Context, r *resume) error {
 	f := c.l.f
 	for {
 		after := r.reached(c.l.tp).index

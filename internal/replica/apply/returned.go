@@ -54,7 +54,7 @@ func (n *notes) notedPartitions(topic uint64, b topics.Binding) []fsm.TP {
 			all = append(all, tp)
 		}
 	}
-	for tp := range n.unproved.All() {
+	for tp := range n.uncomparedKeys.All() {
 		if tp.Topic == topic {
 			all = append(all, tp)
 		}
@@ -73,7 +73,7 @@ func (n *notes) ofReplica(tp fsm.TP, b topics.Binding) topics.ReplicaNotes {
 		return b.NotesAtReturn(tp.Partition)
 	}
 
-	notes := topics.ReplicaNotes{Fault: stored.Fault, Unproved: n.unproved.Has(tp)}
+	notes := topics.ReplicaNotes{Fault: stored.Fault, Unproved: n.uncomparedKeys.Has(tp)}
 	notes.FlatEnd, _ = n.flat.Get(tp)
 	if q, found := n.quarantines.Get(tp); found && !topics.IsAboutUnboundTopic(q.Reason) {
 		notes.Fault = q.Reason
@@ -153,7 +153,7 @@ func (conn *connection) checkReturn() error {
 
 	returned := (stored.Uncompared || stored.Suspect) && conn.end > 0
 	if returned { // the stored trust was earned by the files that have just been replaced
-		if err := l.copying.standing.Mixed(); err != nil {
+		if err := l.copying.trust.MarkCopied(); err != nil {
 			return err
 		}
 	}
@@ -261,7 +261,7 @@ func (l *lane) releaseIfReturned() error {
 func (l *lane) noteVanished() error {
 	b, _ := l.a.topics.Binding(l.tp.Topic)
 	q, found := l.a.notes.quarantines.Get(l.tp)
-	if !found || b.RemembersFault(l.tp.Partition, q.Reason) {
+	if !found || b.RemembersQuarantine(l.tp.Partition, q.Reason) {
 		return nil
 	}
 	return l.editReturn(func(s *storedReturn) { s.Suspect = true })

@@ -374,10 +374,10 @@ func TestReturnedReplicaGetsItsOwnNotes(t *testing.T) {
 		}
 	}
 	must(r.applier.notes.flat.Put(tpA, 3))
-	must(r.applier.notes.unproved.Put(tpA, struct{}{}))
+	must(r.applier.notes.uncomparedKeys.Put(tpA, struct{}{}))
 	r.unmount()
 	must(r.applier.notes.flat.Delete(tpA))
-	must(r.applier.notes.unproved.Delete(tpA))
+	must(r.applier.notes.uncomparedKeys.Delete(tpA))
 
 	r.mount(volume)
 	r.awaitReason("its keys are compared")

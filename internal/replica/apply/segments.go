@@ -14,14 +14,14 @@ import (
 // in the Raft log and the spool. Its next connection restarts at the checkpoint. Package loading describes the mechanism.
 
 // loadStallTimeout is the value of loading.Config.StallTimeout. It is longer than a peer needs to restart.
-const loadPatience = 30 * time.Second
+const loadStallTimeout = 30 * time.Second
 
 var errLoadEnded = fmt.Errorf("the load of segment files has ended: %w", errReconnect)
 
 // awaitedLoad returns nil if the lane may append, and otherwise a channel that is closed when the topic's load ends.
 func (conn *connection) awaitedLoad(ctx context.Context) (<-chan struct{}, error) {
 	l := conn.p.l
-	if !conn.wayChosen && (conn.end > 0 || l.lacksBatches()) {
+	if !conn.methodChosen && (conn.end > 0 || l.hasBatchesToWrite()) {
 		load, err := l.a.loader.Choose(ctx, l.tp.Topic, conn.end == 0)
 		if err == nil && load != nil {
 			err = conn.p.join(ctx, load)
@@ -29,7 +29,7 @@ func (conn *connection) awaitedLoad(ctx context.Context) (<-chan struct{}, error
 		if err != nil {
 			return nil, err
 		}
-		conn.wayChosen = true
+		conn.methodChosen = true
 	}
 
 	load := l.copying.load // only this goroutine changes it
@@ -47,7 +47,7 @@ func (conn *connection) awaitedLoad(ctx context.Context) (<-chan struct{}, error
 }
 
 // hasBatchesToWrite reports whether the lane has queued batches, or must copy some from a peer.
-func (l *lane) lacksBatches() bool {
+func (l *lane) hasBatchesToWrite() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.copying.target > 0 || l.queue.Load.Batches > 0
@@ -113,12 +113,12 @@ func (a *Applier) copyNeed(tp fsm.TP) loading.Need {
 	// A new topic's first append must not wait for a checkpoint to be decoded.
 	l.mu.Lock()
 	unwritten := max(l.copying.target, l.progress.required, l.progress.prevBatch.End()) == 0 && l.source.following
-	state, barred := l.shown.state, l.progress.barred
+	state, txnUnsupported := l.shown.state, l.progress.txnUnsupported
 	l.mu.Unlock()
 	switch {
 	case state.quarantined(): // the quarantine of an empty replica ends within seconds
 		return loading.Unknown
-	case unwritten || barred || state == StateClosed:
+	case unwritten || txnUnsupported || state == StateClosed:
 		return loading.Nothing
 	}
 

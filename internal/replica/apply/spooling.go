@@ -73,12 +73,12 @@ func (f *feeder) spoolStatus() *SpoolStatus {
 // longer retains for it. l.mu is held.
 func (l *lane) belowCheckpoint() bool {
 	p := &l.progress
-	return !p.barred && (p.acked < l.copying.target || l.copying.load != nil || p.compared && p.blocks(l.f.cache.checkpointIndex.Load()))
+	return !p.txnUnsupported && (p.acked < l.copying.target || l.copying.load != nil || p.compared && p.blocks(l.f.cache.checkpointIndex.Load()))
 }
 
 // shouldSpool reports whether checkpoints should pass the lanes that are copying. While the spool cannot be written, the
 // checkpoints stay pending, so that forceCheckpoint can find one that the other brokers have reached.
-func (f *feeder) passesCopies() bool {
+func (f *feeder) shouldSpool() bool {
 	held, limit := f.log.Bytes()
 	return limit > 0 && held > limit/spoolShare && f.spool.problem.Load() == nil || f.spool.full()
 }
@@ -95,7 +95,7 @@ func (f *feeder) releaseSpool(c *pendingCheckpoint) {
 
 // spoolDueCheckpoint writes the batches of the copying lanes to the spool, and then saves the checkpoint that was waiting for
 // them. It reports whether the flusher must call it again soon.
-func (f *feeder) passCopies(ctx context.Context) (again bool) {
+func (f *feeder) spoolDueCheckpoint(ctx context.Context) (again bool) {
 	s := &f.spool
 	hasRoom := f.makeSpoolRoom()
 	if s.due == nil || s.due.index <= f.cache.checkpointIndex.Load() {
@@ -104,7 +104,7 @@ func (f *feeder) passCopies(ctx context.Context) (again bool) {
 		return s.Bytes() > 0
 	}
 	if !hasRoom || time.Since(s.failedAt) < spoolAgain {
-		f.retakeIfCopied()
+		f.requeueIfCopied()
 		return true
 	}
 
@@ -122,7 +122,7 @@ func (f *feeder) passCopies(ctx context.Context) (again bool) {
 }
 
 // requeueIfCopied returns the checkpoint that waits for the spool to the pending list, if the copies have ended meanwhile.
-func (f *feeder) retakeIfCopied() {
+func (f *feeder) requeueIfCopied() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	c, h := f.spool.due, &f.checkpoints
@@ -153,7 +153,7 @@ func (f *feeder) makeSpoolRoom() bool {
 	switch {
 	case held <= limit:
 		return true
-	case !f.mayGiveUp() || !cfg.OthersDurable(f.id, 1):
+	case !f.mayRelyOnPeers() || !cfg.OthersDurable(f.id, 1):
 		// The leader rejects new batches for these partitions, but those already committed must still leave the Raft log.
 		_, logLimit := f.log.Bytes()
 		return held-limit <= logLimit
@@ -163,7 +163,7 @@ func (f *feeder) makeSpoolRoom() bool {
 
 	err := f.spool.Shrink(limit / 2)
 	f.a.log.Warn("spool limit reached: this broker will copy the newer records from the other brokers too", "group", f.id, "error", err)
-	f.a.countPath(PathGiveUp)
+	f.a.countPath(PathLogLimit)
 	return true
 }
 

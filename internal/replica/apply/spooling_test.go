@@ -119,7 +119,7 @@ func TestFullSpoolIsGivenUpOnlyWithPermission(t *testing.T) {
 		only.Store(false)
 		c.write()
 		c.passed()
-		c.paths(map[Path]uint64{PathGiveUp: 0})
+		c.paths(map[Path]uint64{PathLogLimit: 0})
 	}
 	if got := c.applier.Status(1).Spool.Full; !slices.Equal(got, []fsm.TP{tpA}) {
 		t.Errorf("the spool is full for %v", got)

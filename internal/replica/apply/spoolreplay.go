@@ -17,7 +17,7 @@ var errSpoolUnusable = errors.New("the spool does not continue the broker's log"
 // copyMissing queues the batches from r.pos up to the log end offset of the state in r. It reads them from the spool where it can,
 // and asks peers only for batches that precede the spool or were in a damaged file. The range to copy from peers therefore does
 // not grow while producers write.
-func (c catchUp) copyUp(ctx context.Context, r *resume) error {
+func (c catchUp) copyMissing(ctx context.Context, r *resume) error {
 	l, want := c.l, r.state(c.l.tp)
 	for from := r.pos; from < want.NextOffset; from = l.f.spool.NextFile(l.tp, max(from, r.pos)) {
 		spooled, err := l.f.spool.Read(from, want)
@@ -93,7 +93,7 @@ func (c catchUp) replaySpooled(ctx context.Context, r *resume, spooled *spool.Re
 		return err
 	}
 	r.pos, r.last = it.End(), nil
-	f.a.flusher.noteHealed(it.Length)
+	f.a.flusher.noteRefilled(it.Length)
 	return c.awaitGroupMemory(ctx)
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // adviceTxnUnsupported replaces the usual advice to restart the broker, because serial mode outlasts a restart.
-const adviceBarred = "fix or replace that broker, as docs/reference/brokers.md says. If it is in serial mode and the cause is gone, " +
+const adviceTxnUnsupported = "fix or replace that broker, as docs/reference/brokers.md says. If it is in serial mode and the cause is gone, " +
 	"delete the topic lockstep-scratch on it, and restart its node"
 
 // stableFinding is a broker's last stable offset that differs from the committed one at the same log end offset.
@@ -62,7 +62,7 @@ func (conn *connection) committedStable() backlog.StableAfter {
 // whyTxnUnsupported returns why the broker must not host the partition, or "". A broker that failed the transaction self-test
 // (package examine) could write a marker twice, or show aborted records. examined is closed when the result may have changed. It
 // is nil for a partition without transactions.
-func (l *lane) whyBarred() (why string, examined <-chan struct{}) {
+func (l *lane) whyTxnUnsupported() (why string, examined <-chan struct{}) {
 	l.mu.Lock()
 	transactions := l.history.transactions
 	l.mu.Unlock()
@@ -71,7 +71,7 @@ func (l *lane) whyBarred() (why string, examined <-chan struct{}) {
 	}
 	found, examined := l.a.cfg.Transactions.Changed()
 	if found.Examined && !found.Able {
-		why = "the partition has had transactions, and this node's broker cannot hold them: " + advice.Defuse(found.Reason) + advice.Next + adviceBarred
+		why = "the partition has had transactions, and this node's broker cannot hold them: " + advice.Defuse(found.Reason) + advice.Next + adviceTxnUnsupported
 	}
 	return why, examined
 }

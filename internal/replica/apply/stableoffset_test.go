@@ -163,7 +163,7 @@ func TestBrokerThatCannotHoldTransactions(t *testing.T) {
 	var found watch.Value[broker.TransactionSupport]
 	w := openTransaction(t, func(_ *world, c *Config) { c.Transactions = &found })
 	found.Set(broker.TransactionSupport{Examined: true, Reason: "it writes a marker twice"})
-	w.offlineFor("cannot hold them: it writes a marker twice; next: " + adviceBarred)
+	w.offlineFor("cannot hold them: it writes a marker twice; next: " + adviceTxnUnsupported)
 	w.endTransaction(1)
 	for range 2 {
 		w.send(tpB, 2)

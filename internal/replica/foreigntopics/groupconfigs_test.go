@@ -28,7 +28,7 @@ func (idleCoordinators) AllOffsets(context.Context) (map[string][]broker.GroupOf
 
 func TestHandoverReadsGroupConfigsOnce(t *testing.T) {
 	b := &configuredBroker{restoredBroker: restoredBroker{&memoryBroker{t: t, uuid: 1, policy: "delete"}}}
-	h := Handover{Scanner: New(1, b, b), Coordinators: idleCoordinators{}}
+	h := CoordinatorReader{Scanner: New(1, b, b), Coordinators: idleCoordinators{}}
 	scan := func(wantReads int) {
 		t.Helper()
 		got, err := h.scanOnce(t.Context(), "t", 5)

@@ -21,14 +21,14 @@ type Coordinators interface {
 
 // CoordinatorReader reads a standalone broker's coordinator state once its clients are cut off, so that they can continue on the
 // cluster. Any goroutine may call its methods.
-type Handover struct {
+type CoordinatorReader struct {
 	*Scanner
 	Coordinators Coordinators
 	Log          hclog.Logger
 }
 
 // TransactionalIDs returns each transactional id with its producer id, epoch and state. Call it before AbortAndReadOffsets.
-func (h Handover) TransactionalIDs(ctx context.Context) (all []txnids.AdoptedTransactionalID, err error) {
+func (h CoordinatorReader) TransactionalIDs(ctx context.Context) (all []txnids.AdoptedTransactionalID, err error) {
 	ids, err := h.Coordinators.TransactionalIDs(ctx)
 	if err != nil || len(ids) == 0 {
 		return nil, err
@@ -59,7 +59,7 @@ func (h Handover) TransactionalIDs(ctx context.Context) (all []txnids.AdoptedTra
 
 // raisedByMarkers returns the producer epochs that partitions know only from a marker. The end of a transaction bumped such an
 // epoch, and no producer has written with it yet.
-func (h Handover) raisedByMarkers(ctx context.Context) (map[txnids.ProducerEpoch]bool, error) {
+func (h CoordinatorReader) raisedByMarkers(ctx context.Context) (map[txnids.ProducerEpoch]bool, error) {
 	topics, err := h.b.Topics(ctx)
 	if err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func (h Handover) raisedByMarkers(ctx context.Context) (map[txnids.ProducerEpoch
 
 // AbortAndReadOffsets aborts the open transactions, and reads all committed offsets. Scans use these cached offsets until done
 // is called: asking each consumer group about each topic would take long.
-func (h Handover) AbortAndReadOffsets(ctx context.Context) (done func(), err error) {
+func (h CoordinatorReader) AbortAndReadOffsets(ctx context.Context) (done func(), err error) {
 	if err := h.Coordinators.AbortCoordinated(ctx); err != nil && !errors.Is(err, broker.ErrUnsupported) {
 		return nil, err
 	}
@@ -108,7 +108,7 @@ func (h Handover) AbortAndReadOffsets(ctx context.Context) (done func(), err err
 
 // logHanging logs the hanging transactions. It must run before the abort, because an abort marker also ends the producer's hanging
 // transaction in that partition.
-func (h Handover) logHanging(ctx context.Context) error {
+func (h CoordinatorReader) logHanging(ctx context.Context) error {
 	all, err := h.Coordinators.HangingTransactions(ctx)
 	if err != nil && !broker.IsPermanent(err) { // permanent errors are reported for each topic
 		return err

@@ -127,7 +127,7 @@ func TestTakeoverReadsOnlyWhatIsNewAndFindsTheSame(t *testing.T) {
 // a whole reading has them.
 func inFlight(c *Content, sent int32) *Content {
 	for n := range c.Senders {
-		c.Senders[n] = slices.DeleteFunc(c.Senders[n], func(b fsm.AdoptedBatch) bool { return b.Producer == 2 && b.LastSequence() <= sent-2*repeatable })
+		c.Senders[n] = slices.DeleteFunc(c.Senders[n], func(b fsm.AdoptedBatch) bool { return b.Producer == 2 && b.LastSequence() <= sent-2*maxInFlight })
 	}
 	return c
 }

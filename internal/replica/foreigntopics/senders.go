@@ -11,7 +11,7 @@ import (
 
 const (
 	// maxInFlight is how many batches a producer may have in flight to a partition, and may therefore retry.
-	repeatable = 5
+	maxInFlight = 5
 	// maxSenders bounds the producers per partition whose state is imported. The most recent writers are kept.
 	maxSenders = 1000
 	// sendersOfTopic is about how many batches KeepSenders keeps per topic. The catalog stores them for ever.
@@ -47,7 +47,7 @@ func (s *senders) add(next fsm.AdoptedBatch) {
 	switch n := len(kept); {
 	case n > 0 && !kept[n-1].Precedes(next):
 		kept = kept[:0]
-	case n == repeatable:
+	case n == maxInFlight:
 		kept = append(kept[:0], kept[1:]...)
 	case s.last == nil:
 		s.last = make(map[int64][]fsm.AdoptedBatch)
@@ -118,7 +118,7 @@ func (s *senders) batches(partition int32, remembered []broker.Producer) (all []
 // retry is among the last of its log.
 func (c *Content) KeepSenders() {
 	for n, batches := range c.Senders {
-		share := max(repeatable, sendersOfTopic/len(c.Senders))
+		share := max(maxInFlight, sendersOfTopic/len(c.Senders))
 		c.Partitions[n].Senders = batches[max(0, len(batches)-share):]
 	}
 }

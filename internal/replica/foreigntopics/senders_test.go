@@ -74,7 +74,7 @@ func (coordinated) TransactionalIDs(context.Context) (all []broker.Transactional
 }
 
 func TestWhatTransactionalProducersBelieve(t *testing.T) {
-	ids, err := Handover{New(1, nil, coordinated{}), coordinated{}, hclog.NewNullLogger()}.TransactionalIDs(t.Context())
+	ids, err := CoordinatorReader{New(1, nil, coordinated{}), coordinated{}, hclog.NewNullLogger()}.TransactionalIDs(t.Context())
 	var got []txnids.Handover
 	for _, id := range ids {
 		got = append(got, id.Handover)
@@ -86,14 +86,14 @@ func TestWhatTransactionalProducersBelieve(t *testing.T) {
 
 func TestHandoverLogsWhatHangs(t *testing.T) {
 	var log strings.Builder
-	h := Handover{New(1, nil, coordinated{}), coordinated{}, hclog.New(&hclog.LoggerOptions{Output: &log})}
+	h := CoordinatorReader{New(1, nil, coordinated{}), coordinated{}, hclog.New(&hclog.LoggerOptions{Output: &log})}
 	if _, err := h.TransactionalIDs(t.Context()); err != nil || !strings.Contains(log.String(), "topic=__consumer_offsets partition=0 producer=7") {
 		t.Errorf("%v, and the log has %q", err, log.String())
 	}
 }
 
 func TestAHangingTransactionCostsNoTransactionalID(t *testing.T) {
-	h := Handover{New(1, nil, coordinated{}), coordinated{hanging: broker.ErrMalformed}, hclog.NewNullLogger()}
+	h := CoordinatorReader{New(1, nil, coordinated{}), coordinated{hanging: broker.ErrMalformed}, hclog.NewNullLogger()}
 	if ids, err := h.TransactionalIDs(t.Context()); err != nil || len(ids) != 5 {
 		t.Errorf("after an error that stays: %d ids, %v", len(ids), err)
 	}
@@ -160,7 +160,7 @@ func TestCatalogKeepsOnlyTheNewestSenders(t *testing.T) {
 	for i := range batches {
 		batches[i].Offset = int64(i)
 	}
-	for partitions, want := range map[int]int{1: sendersOfTopic, 4: sendersOfTopic / 4, sendersOfTopic: repeatable} {
+	for partitions, want := range map[int]int{1: sendersOfTopic, 4: sendersOfTopic / 4, sendersOfTopic: maxInFlight} {
 		c := Content{Partitions: make([]fsm.AdoptedPartition, partitions), Senders: slices.Repeat([][]fsm.AdoptedBatch{batches}, partitions)}
 		c.KeepSenders()
 		if got := c.Partitions[partitions-1].Senders; !slices.Equal(got, batches[len(batches)-want:]) {

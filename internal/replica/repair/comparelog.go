@@ -63,11 +63,11 @@ func (lc *logComparison) step(ctx context.Context) (done bool, err error) {
 	}
 
 	to := lc.want.NextOffset
-	f, err := lc.reader.readOn(ctx, &lc.log, lc.want, min(start, to), to, mostCopyBytes)
+	f, err := lc.reader.readOn(ctx, &lc.log, lc.want, min(start, to), to, maxCopyBytes)
 	if err != nil {
 		return false, err
 	}
-	if err := lc.fetcher.limiter.takeInBulk(ctx, lc.log.takeUnpaid()); err != nil {
+	if err := lc.fetcher.limiter.takeInBulk(ctx, lc.log.takeUncharged()); err != nil {
 		return false, err
 	}
 	if f != nil {

@@ -23,11 +23,11 @@ type copyRun struct {
 	push    func(base int64, b kafkawire.Batch) error
 	last    kafkawire.Batch // the local broker's last batch without its records, not compared yet; nil if none
 
-	failed  map[int32]bool // nodes from which copying has failed
-	local   bool           // the run is a Replay, which reads from this node's disk
-	files   *stagedFiles   // nil: the batches go to the broker
-	weighed time.Time      // see considerRebuild
-	warned  bool           // warnOfFillers has logged its warning
+	failed     map[int32]bool // nodes from which copying has failed
+	local      bool           // the run is a Replay, which reads from this node's disk
+	files      *stagedFiles   // nil: the batches go to the broker
+	considered time.Time      // see considerRebuild
+	warned     bool           // warnOfFillers has logged its warning
 
 	at        logPoint          // after the last pushed batch
 	hashPoint partlog.HashPoint // the newest hash point at or below at.Offset; at.Hash continues it
@@ -46,7 +46,7 @@ type copyRun struct {
 func (r *copyRun) throttledPush(ctx context.Context, push func(int64, kafkawire.Batch) error) func(int64, kafkawire.Batch) error {
 	return func(base int64, b kafkawire.Batch) error {
 		if b.MayBeFiller() {
-			if err := r.weighRebuild(ctx); err != nil {
+			if err := r.considerRebuild(ctx); err != nil {
 				return err
 			}
 		}
@@ -238,16 +238,16 @@ func (r *copyRun) compareLast(ctx context.Context, node int32) error {
 	}
 	for _, cp := range r.want.HashPoints {
 		if cp.Offset >= r.at.Offset {
-			return r.findFault(ctx, node, cp)
+			return r.findWrongLog(ctx, node, cp)
 		}
 	}
-	return r.findFault(ctx, node, r.want.End().Point())
+	return r.findWrongLog(ctx, node, r.want.End().Point())
 }
 
 // findWrongLog is called if the local log, continued with a peer's batches, does not match the hash at a hash point. It hashes the
 // peer's own log up to the same point to find out which log is wrong. The result is a badPeerLog if the peer's log is wrong, a
 // QuarantineError if the local log is wrong, and errUndecided if the hashes cannot tell.
-func (r *copyRun) findFault(ctx context.Context, node int32, to partlog.HashPoint) error {
+func (r *copyRun) findWrongLog(ctx context.Context, node int32, to partlog.HashPoint) error {
 	if !r.at.anchored {
 		return errUndecided
 	}

@@ -18,8 +18,8 @@ func (f *Fetcher) Serve(ctx context.Context, payload []byte, find func(fsm.TP) C
 	if len(payload) > 0 && payload[0] == sizesVersion && f.cfg.Sizes != nil {
 		return f.serveSizes(ctx, payload)
 	}
-	if len(payload) > 0 && payload[0] == standingVersion {
-		return serveStanding(payload, find)
+	if len(payload) > 0 && payload[0] == trustVersion {
+		return serveTrust(payload, find)
 	}
 
 	req, err := decodeCopyRequest(payload)
@@ -52,7 +52,7 @@ func (f *Fetcher) response(ctx context.Context, req copyRequest, p CopySource) (
 	if !ready {
 		return f.respondSalvaged(ctx, req, p)
 	}
-	a, err := readLocal(ctx, f.cfg.Broker, p, req.from, good, min(req.max, mostCopyBytes))
+	a, err := readLocal(ctx, f.cfg.Broker, p, req.from, good, min(req.max, maxCopyBytes))
 	switch {
 	case err == nil && req.from >= good:
 		return a, nil

@@ -37,7 +37,7 @@ var copyTP = fsm.TP{Topic: 7, Partition: 3}
 func newCopyWorld(t *testing.T, compacted bool) *copyWorld {
 	w := &copyWorld{t: t, group: fsm.NewGroup(1), full: &partLog{}, local: &partLog{}, rng: rand.New(rand.NewPCG(1, 2))}
 	w.peers = &memPeers{w: w, logs: make(map[int32]*partLog), fail: make(map[int32]int), calls: make(map[int32]int), first: make(map[int32]int64),
-		standings: make(map[int32]standingReport)}
+		peerTrusts: make(map[int32]trustReport)}
 	config := map[string]string{}
 	if compacted {
 		config["cleanup.policy"] = "compact"
@@ -45,7 +45,7 @@ func newCopyWorld(t *testing.T, compacted bool) *copyWorld {
 	open := &fsm.Open{CatalogIndex: 1, Topic: copyTP.Topic, Name: "copied", Total: 4, Partitions: []int32{copyTP.Partition}, Config: config}
 	w.apply(fsm.Control(fsm.KindOpen, open))
 	w.c = NewFetcher(context.Background(), CopyConfig{Peers: w.peers, Broker: w.local, Method: 17}, hclog.NewNullLogger())
-	w.p = &memPartition{w: w, standing: NewStanding(copyTP, newStandingStore())}
+	w.p = &memPartition{w: w, trust: NewReplicaTrust(copyTP, newTrustStore())}
 	w.p.compacted.Store(compacted)
 	return w
 }
@@ -55,7 +55,7 @@ type memPartition struct {
 	sourceGapsEnd int64
 
 	w         *copyWorld
-	standing  *Standing
+	trust     *ReplicaTrust
 	compacted atomic.Bool
 	onlyLost  bool
 	lost      fsm.LostRanges
@@ -88,7 +88,7 @@ func (p *memPartition) View() (View, int64, bool) {
 	return View{Since: time.Unix(1, 0)}, p.w.want().NextOffset, true
 }
 func (p *memPartition) Committed() *fsm.Partition { return p.w.want() }
-func (p *memPartition) Standing() *Standing       { return p.standing }
+func (p *memPartition) Trust() *ReplicaTrust      { return p.trust }
 func (p *memPartition) NoteLogStart(int64)        {}
 func (p *memPartition) NoteGap() error            { p.gaps++; return nil }
 func (p *memPartition) ServedEnd() (int64, bool)  { return p.w.local.end, true }
@@ -232,7 +232,7 @@ type memPeers struct {
 	limit int64           // end of the nodes' logs, if not 0
 	hook  func()          // called within each request
 
-	standings map[int32]standingReport
+	peerTrusts map[int32]trustReport
 }
 
 func (p *memPeers) Complete(tp fsm.TP) []int32 {
@@ -247,8 +247,8 @@ func (p *memPeers) Complete(tp fsm.TP) []int32 {
 var errPeerDown = errors.New("the peer is down")
 
 func (p *memPeers) Call(ctx context.Context, node int32, method uint8, payload []byte) ([]byte, error) {
-	if payload[0] == standingVersion {
-		return p.respondStanding(node, payload)
+	if payload[0] == trustVersion {
+		return p.respondTrust(node, payload)
 	}
 	if p.hook != nil {
 		p.hook()

@@ -20,30 +20,30 @@ const (
 	// copies it.
 	rebuildPasses = 3
 	// considerRebuildEvery is how often a copy that writes fillers compares their remaining time with the time of a rebuild.
-	weighEvery = 5 * time.Second
+	considerRebuildEvery = 5 * time.Second
 
 	// minRebuildBackoff is the minimum time between two such rebuilds of a topic.
-	firstRespite = time.Minute
+	minRebuildBackoff = time.Minute
 	// rebuildBackoffTTL is how long an expired backoff is remembered, so that the next one is twice as long.
-	forgetRespite = 24 * time.Hour
+	rebuildBackoffTTL = 24 * time.Hour
 )
 
 // rebuildBackoff records when a copy last requested a rebuild of a topic, and how long later copies must wait to request another.
-type givenUp struct {
+type rebuildBackoff struct {
 	at      time.Time
-	respite time.Duration
+	backoff time.Duration
 }
 
 // considerRebuild returns a QuarantineError if the topic should be rebuilt instead.
-func (r *copyRun) weighRebuild(ctx context.Context) error {
+func (r *copyRun) considerRebuild(ctx context.Context) error {
 	c, tp := r.fetcher, r.p.TP()
-	if r.files != nil || c.cfg.RebuildPeers == nil || time.Since(r.weighed) < weighEvery {
+	if r.files != nil || c.cfg.RebuildPeers == nil || time.Since(r.considered) < considerRebuildEvery {
 		return nil
 	}
 	if end, _ := r.p.ServedEnd(); end == 0 { // the quarantine of an empty replica would just end
 		return nil
 	}
-	r.weighed = time.Now()
+	r.considered = time.Now()
 
 	peers := c.cfg.Peers.Complete(tp)
 	if len(peers) == 0 {
@@ -73,7 +73,7 @@ func (r *copyRun) weighRebuild(ctx context.Context) error {
 	case !allowed || len(sizes) == 0:
 		r.warnOfFillers(fillers)
 		return nil
-	case !c.giveUp(tp.Topic, r.shown.Started, time.Now()):
+	case !c.allowRebuild(tp.Topic, r.shown.Started, time.Now()):
 		return nil
 	}
 
@@ -95,20 +95,20 @@ func (r *copyRun) warnOfFillers(left time.Duration) {
 // allowRebuild reports whether a copy that began at started may request a rebuild, and records the request. If the rebuild fails
 // to load its segment files, the copy starts writing fillers again. The backoff doubles each time, so that one attempt eventually
 // has enough time to write all the fillers.
-func (f *Fetcher) giveUp(topic uint64, started, now time.Time) bool {
+func (f *Fetcher) allowRebuild(topic uint64, started, now time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	maps.DeleteFunc(f.topics.givenUp, func(_ uint64, g givenUp) bool { return now.Sub(g.at) > g.respite+forgetRespite })
-	last, found := f.topics.givenUp[topic]
+	maps.DeleteFunc(f.topics.rebuildBackoffs, func(_ uint64, g rebuildBackoff) bool { return now.Sub(g.at) > g.backoff+rebuildBackoffTTL })
+	last, found := f.topics.rebuildBackoffs[topic]
 	switch {
 	case found && started.Before(last.at): // another partition has asked for this rebuild
 		return true
-	case found && now.Sub(last.at) < last.respite:
+	case found && now.Sub(last.at) < last.backoff:
 		return false
 	}
 
-	f.topics.givenUp[topic] = givenUp{at: now, respite: max(firstRespite, 2*last.respite)}
+	f.topics.rebuildBackoffs[topic] = rebuildBackoff{at: now, backoff: max(minRebuildBackoff, 2*last.backoff)}
 	return true
 }
 

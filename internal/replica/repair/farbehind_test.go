@@ -77,14 +77,14 @@ func TestFailingLoadsDoNotRebuildForEver(t *testing.T) {
 	if !w.asksForRebuild() || w.asksForRebuild() {
 		t.Fatal("only the first copy should ask for a rebuild")
 	}
-	if !w.c.giveUp(copyTP.Topic, began, time.Now()) {
+	if !w.c.allowRebuild(copyTP.Topic, began, time.Now()) {
 		t.Error("another partition of the first copy goes on with its fillers")
 	}
 
 	const needed = 10 * time.Hour
 	started, rebuilds := time.Now(), 0
-	for now := started; now.Sub(started) < needed; now = now.Add(weighEvery) {
-		if w.c.giveUp(copyTP.Topic, started, now) {
+	for now := started; now.Sub(started) < needed; now = now.Add(considerRebuildEvery) {
+		if w.c.allowRebuild(copyTP.Topic, started, now) {
 			started = now
 			rebuilds++
 		}

@@ -114,8 +114,8 @@ type Fetcher struct {
 
 // topicNotes is the state that the copies of a topic's partitions share, by topic id.
 type topicNotes struct {
-	sizes   map[uint64]*topicSizes
-	givenUp map[uint64]givenUp
+	sizes           map[uint64]*topicSizes
+	rebuildBackoffs map[uint64]rebuildBackoff
 }
 
 // NewFetcher returns a Fetcher that serves other nodes until ctx ends.
@@ -123,10 +123,10 @@ func NewFetcher(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Fetcher 
 	limiter := newRateLimiter(cfg.BytesPerSecond)
 	limiter.gate = cfg.Reads
 	return &Fetcher{ctx: ctx, cfg: cfg, log: log, limiter: limiter,
-		slots: make(chan struct{}, cfg.lanes()), longSlots: make(chan struct{}, cfg.longLanes()), large: make(chan struct{}, largeLanes),
+		slots: make(chan struct{}, cfg.maxCopies()), longSlots: make(chan struct{}, cfg.maxLongCopies()), large: make(chan struct{}, maxLargeFetches),
 		serving: make(chan struct{}, RequestsAtOnce), comparing: newKeyComparisons(), reading: make(chan struct{}, comparedAtOnce),
 		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64), salvaged: make(map[fsm.TP]*salvaged),
-		topics: topicNotes{sizes: make(map[uint64]*topicSizes), givenUp: make(map[uint64]givenUp)}}
+		topics: topicNotes{sizes: make(map[uint64]*topicSizes), rebuildBackoffs: make(map[uint64]rebuildBackoff)}}
 }
 
 // errRetry means that the copy must begin again.
@@ -213,7 +213,7 @@ const noCompletePeer = "no other node reports a complete replica of the partitio
 func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 	problem = noCompletePeer
 	asked, against, gaps := 0, 0, 0
-	for _, node := range r.p.Standing().preferredFirst(r.fetcher.sources(r.p.TP())) {
+	for _, node := range r.p.Trust().preferredFirst(r.fetcher.sources(r.p.TP())) {
 		if ctx.Err() != nil || r.at.Offset >= r.want.NextOffset {
 			return "", nil
 		}
@@ -278,7 +278,7 @@ func (r *copyRun) copyFrom(ctx context.Context, node int32) error {
 
 	r.fetcher.forgetSalvage(r.p.TP())
 	r.showPeer(node, "")
-	r.p.Standing().noteSource(node)
+	r.p.Trust().noteSource(node)
 	if err := r.compareLast(ctx, node); err != nil {
 		return err
 	}

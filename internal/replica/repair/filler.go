@@ -63,7 +63,7 @@ func (pc *peerCopy) fillers(ctx context.Context, run partlog.Run) error {
 			return err
 		}
 		pc.at.anchored = false
-		pc.hold(it)
+		pc.buffer(it)
 		// The broker reads every record, so the rate limit counts an offset as a byte.
 		if err := pc.r.fetcher.limiter.take(ctx, int64(count)); err != nil {
 			return err
@@ -94,7 +94,7 @@ func (pc *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 		if err := pc.advanceTo(ctx, it.At(it.Base)); err != nil {
 			return err
 		}
-		pc.hold(it)
+		pc.buffer(it)
 		return pc.flushIfLarge()
 	}
 	if it.Kind == partlog.Filler {
@@ -114,7 +114,7 @@ func (pc *peerCopy) takeRecords(ctx context.Context, it partlog.Item) error {
 		}
 		made, err := here.NewRun(pc.r.p.TP().Topic, it.Batch.Codec(), records)
 		if err == nil {
-			pc.hold(made)
+			pc.buffer(made)
 		}
 		return err
 	})

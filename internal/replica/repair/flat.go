@@ -121,7 +121,7 @@ func (pc *peerCopy) flatten(ctx context.Context, it partlog.Item, txnStatus brok
 	if err := pc.gap(ctx, begins); err != nil {
 		return err
 	}
-	pc.hold(flat)
+	pc.buffer(flat)
 	return pc.flushIfLarge()
 }
 
@@ -142,7 +142,7 @@ func (pc *peerCopy) replay(ctx context.Context, it partlog.Item) error {
 	if err := pc.advanceTo(ctx, it.At(it.Base)); err != nil {
 		return err
 	}
-	pc.hold(it)
+	pc.buffer(it)
 	return pc.flushIfLarge()
 }
 

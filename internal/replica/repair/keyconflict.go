@@ -25,7 +25,7 @@ type KeyConflict struct {
 	Node      int32  `json:"node"`      // a peer whose replica differs
 	KeyDifference
 	// MissingLocally is true if the peer's broker has a key's last record, and this node's broker does not.
-	Lacks bool `json:"lacks,omitempty"`
+	MissingLocally bool `json:"lacks,omitempty"`
 	// PeerIsWrong is true if the peer's replica is known to be wrong, and this node's replica is not.
 	PeerIsWrong bool `json:"peer_is_wrong,omitempty"`
 }
@@ -49,31 +49,31 @@ type Conflicts interface {
 // ListConflicts sets the conflicts of a status. Replicas that are missing a record come first, because they do not count as complete.
 func (s *ScrubStatus) ListConflicts(conflicts iter.Seq[KeyConflict]) {
 	all := slices.SortedFunc(conflicts, func(a, b KeyConflict) int {
-		return cmp.Or(cmp.Compare(flagByte(b.Lacks), flagByte(a.Lacks)), a.TP().Compare(b.TP()))
+		return cmp.Or(cmp.Compare(flagByte(b.MissingLocally), flagByte(a.MissingLocally)), a.TP().Compare(b.TP()))
 	})
 	s.KeyConflictCount, s.KeyConflicts = len(all), all[:min(len(all), maxListedConflicts)]
 }
 
 // MissesKeys reports whether the broker may be missing a key's last record in the partition. If the list was cut off before the
 // last such conflict, the result is true for every partition.
-func (s *ScrubStatus) LacksKeys(tp fsm.TP) bool {
-	if n := len(s.KeyConflicts); 0 < n && n < s.KeyConflictCount && s.KeyConflicts[n-1].Lacks {
+func (s *ScrubStatus) MissesKeys(tp fsm.TP) bool {
+	if n := len(s.KeyConflicts); 0 < n && n < s.KeyConflictCount && s.KeyConflicts[n-1].MissingLocally {
 		return true
 	}
-	return slices.ContainsFunc(s.KeyConflicts, func(c KeyConflict) bool { return c.Lacks && c.TP() == tp })
+	return slices.ContainsFunc(s.KeyConflicts, func(c KeyConflict) bool { return c.MissingLocally && c.TP() == tp })
 }
 
 // PeerMissesKeys reports whether a listed conflict says that only the given peer is missing a key's last record in the partition.
-func (s *ScrubStatus) PeerLacksKeys(node int32, tp fsm.TP) bool {
-	return slices.ContainsFunc(s.KeyConflicts, func(c KeyConflict) bool { return !c.Lacks && c.Node == node && c.TP() == tp })
+func (s *ScrubStatus) PeerMissesKeys(node int32, tp fsm.TP) bool {
+	return slices.ContainsFunc(s.KeyConflicts, func(c KeyConflict) bool { return !c.MissingLocally && c.Node == node && c.TP() == tp })
 }
 
 // Conflict returns the replica's conflict, if it has one.
-func (s *Standing) Conflict() (StoredConflict, bool) { return s.stored.Conflicts.Get(s.tp) }
+func (s *ReplicaTrust) Conflict() (StoredConflict, bool) { return s.stored.Conflicts.Get(s.tp) }
 
 // setConflict stores a conflict, or deletes the stored one if c has no nodes. It does nothing if the period in which c was found
 // has ended.
-func (s *Standing) setConflict(period uint64, c StoredConflict) error {
+func (s *ReplicaTrust) setConflict(period uint64, c StoredConflict) error {
 	s.storing.Lock()
 	defer s.storing.Unlock()
 
@@ -89,7 +89,7 @@ func (s *Standing) setConflict(period uint64, c StoredConflict) error {
 
 // conflictAfter returns the partition's conflict, updated with the results of a vote. A result without nodes means no conflict.
 func (f *Fetcher) conflictAfter(p KeySource, vote keyVote) StoredConflict {
-	c, _ := p.Standing().Conflict()
+	c, _ := p.Trust().Conflict()
 	others, known := f.others(p)
 	c.Nodes = slices.DeleteFunc(slices.Clone(c.Nodes), func(node int32) bool {
 		return slices.Contains(nodesOf(vote.peers), node) || known && !slices.Contains(others, node)
@@ -100,9 +100,9 @@ func (f *Fetcher) conflictAfter(p KeySource, vote keyVote) StoredConflict {
 
 	for _, peer := range vote.differing() {
 		found := peer.found
-		if len(c.Nodes) == 0 || !c.Lacks && found.lacking() != nil {
+		if len(c.Nodes) == 0 || !c.MissingLocally && found.firstMissing() != nil {
 			c.KeyConflict = KeyConflict{Topic: p.Topic(), TopicID: p.TP().Topic, Partition: p.TP().Partition, Node: peer.node,
-				KeyDifference: *cmp.Or(found.lacking(), found.first()), Lacks: found.lacking() != nil,
+				KeyDifference: *cmp.Or(found.firstMissing(), found.first()), MissingLocally: found.firstMissing() != nil,
 				PeerIsWrong: found.wrong[remote] != nil && found.wrong[local] == nil}
 		}
 		c.Nodes = append(c.Nodes, peer.node)
@@ -116,17 +116,17 @@ func (f *Fetcher) conflictAfter(p KeySource, vote keyVote) StoredConflict {
 // they might otherwise not compare their replicas until the next day.
 func (s *Scrubber) noteConflict(ctx context.Context, c *Fetcher, p ScrubTarget, period uint64, vote keyVote) (open bool, err error) {
 	now := c.conflictAfter(p, vote)
-	if _, known := p.Standing().Conflict(); !known && len(now.Nodes) > 0 {
+	if _, known := p.Trust().Conflict(); !known && len(now.Nodes) > 0 {
 		s.log.Warn("the last values of a partition's keys differ from those on another broker", "topic", p.Topic(), "partition", p.TP().Partition,
 			"reason", now.against(now.Node), "next", "lockstep status")
 	}
-	if err := p.Standing().setConflict(period, now); err != nil {
+	if err := p.Trust().setConflict(period, now); err != nil {
 		return true, fmt.Errorf("store a key conflict (check the disk of data_dir): %w", err)
 	}
 
 	for _, peer := range vote.differing() {
 		if !peer.disputed {
-			c.askStanding(ctx, peer.node, p.TP(), true)
+			c.askTrust(ctx, peer.node, p.TP(), true)
 		}
 	}
 	return len(now.Nodes) > 0, nil
@@ -135,14 +135,14 @@ func (s *Scrubber) noteConflict(ctx context.Context, c *Fetcher, p ScrubTarget, 
 // ResolveAgainstLocal decides a partition's conflict against this broker at an operator's request, by quarantining the replica. It
 // does nothing if none of the differing peers serves the partition, because their replicas may already have been quarantined. Any
 // goroutine may call it.
-func (f *Fetcher) Yield(p ScrubTarget) (yielded bool) {
-	c, _ := p.Standing().Conflict()
+func (f *Fetcher) ResolveAgainstLocal(p ScrubTarget) (quarantined bool) {
+	c, _ := p.Trust().Conflict()
 	serving := f.cfg.Peers.Complete(p.TP())
 	if !slices.ContainsFunc(c.Nodes, func(node int32) bool { return slices.Contains(serving, node) }) {
 		return false
 	}
 
-	p.Standing().giveUpFor(c.Nodes)
+	p.Trust().preferSources(c.Nodes)
 	p.Quarantine(CauseDivergent.Reasonf("offset %d: %s, and an operator has asked for a rebuild", c.Offset(), c.against(c.Node)))
 	return true
 }

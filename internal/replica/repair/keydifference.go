@@ -60,7 +60,9 @@ func (ds keyDifferences) first() *KeyDifference {
 }
 
 // firstMissing returns a difference in which the local log is missing a record, or nil if there is none.
-func (ds keyDifferences) lacking() *KeyDifference { return cmp.Or(ds.wrong[local], ds.more[remote]) }
+func (ds keyDifferences) firstMissing() *KeyDifference {
+	return cmp.Or(ds.wrong[local], ds.more[remote])
+}
 
 // lastRecords are the newest records of a key in both logs, by side.
 type lastRecords struct {

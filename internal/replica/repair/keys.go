@@ -23,7 +23,7 @@ type KeySource interface {
 	ServedEnd() (end int64, serves bool)
 	// HadTransactions reports whether the log has had a transaction's batch.
 	HadTransactions() bool
-	Standing() *Standing
+	Trust() *ReplicaTrust
 }
 
 // localKeys is the local broker's log.
@@ -125,15 +125,15 @@ func (f *Fetcher) compareCopy(ctx context.Context, p CopyTarget, peers []int32) 
 	end, _ := p.ServedEnd()
 
 	var partly []comparedPeer
-	for _, node := range matchingFirst(peers, func(node int32) bool { return !p.Standing().isSource(node) }) {
-		before := f.askStanding(ctx, node, p.TP(), false)
+	for _, node := range matchingFirst(peers, func(node int32) bool { return !p.Trust().isSource(node) }) {
+		before := f.askTrust(ctx, node, p.TP(), false)
 		found, err := f.compareCopyWith(ctx, p, node)
 		if err != nil {
 			problem = err.Error()
 			continue
 		}
 
-		peer := f.comparedWith(ctx, p, peerStanding{node, before}, found)
+		peer := f.comparedWith(ctx, p, peerTrust{node, before}, found)
 		if peer.agrees() && found.end < end { // it lags, or a transaction is open
 			partly = append(partly, peer)
 			continue
@@ -152,18 +152,18 @@ func (f *Fetcher) compareCopy(ctx context.Context, p CopyTarget, peers []int32) 
 }
 
 // comparedWith returns a peer's part in a vote. A peer whose period has ended during the comparison has no weight in it.
-func (f *Fetcher) comparedWith(ctx context.Context, p Partition, before peerStanding, found keyDifferences) comparedPeer {
-	if now := f.askStanding(ctx, before.node, p.TP(), false); now.period != before.period {
+func (f *Fetcher) comparedWith(ctx context.Context, p Partition, before peerTrust, found keyDifferences) comparedPeer {
+	if now := f.askTrust(ctx, before.node, p.TP(), false); now.period != before.period {
 		before.weight = weightNone
 	}
-	return comparedPeer{peerStanding: before, found: found}
+	return comparedPeer{peerTrust: before, found: found}
 }
 
 // judgeCopy is stricter than the scrub. It quarantines a copy that has an extra value and agrees with no peer, because that key
 // may have been deleted. The rebuild saves the value, unless a peer is known to be correct (onlyhere.go).
 func judgeCopy(p CopyTarget, vote keyVote) error {
-	if against, why := vote.against(); against != nil {
-		p.Standing().giveUpFor(against)
+	if against, why := vote.outvotedBy(); against != nil {
+		p.Trust().preferSources(against)
 		return CauseOutdated.Errorf("%s", why)
 	}
 
@@ -174,7 +174,7 @@ func judgeCopy(p CopyTarget, vote keyVote) error {
 
 	for _, peer := range differing {
 		if d := cmp.Or(peer.found.wrong[local], peer.found.more[local]); d != nil {
-			p.Standing().giveUpFor(nil)
+			p.Trust().preferSources(nil)
 			return CauseOutdated.Errorf("offset %d: %s: this broker may have missed a tombstone, which compaction has removed since", d.Offset(), d.against(peer.node))
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 // comparedPeer is the result of comparing the local replica's keys with one peer's.
 type comparedPeer struct {
-	peerStanding
+	peerTrust
 	found keyDifferences
 }
 
@@ -45,7 +45,7 @@ func (v keyVote) confirms(others []int32, known bool) bool {
 
 // outvotedBy returns the nodes whose replicas prove the local replica wrong, and the reason. It returns nil if there is no proof.
 // A peer that is wrong itself does not count: if all nodes quarantined their replicas, none would be left to copy from.
-func (v keyVote) against() (nodes []int32, why string) {
+func (v keyVote) outvotedBy() (nodes []int32, why string) {
 	sound := slices.DeleteFunc(v.differing(), func(peer comparedPeer) bool { return peer.found.wrong[remote] != nil })
 
 	for _, peer := range sound {

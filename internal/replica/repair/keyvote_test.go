@@ -48,7 +48,7 @@ func (m memConflicts) Delete(tps ...fsm.TP) error {
 	return nil
 }
 
-func newStandingStore() StandingStore { return StandingStore{make(memReplicas), make(memConflicts)} }
+func newTrustStore() TrustStore { return TrustStore{make(memReplicas), make(memConflicts)} }
 
 func compareKeys(t *testing.T, here, there keyLog, limit int) (*KeyDifference, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
@@ -59,17 +59,17 @@ func compareKeys(t *testing.T, here, there keyLog, limit int) (*KeyDifference, e
 }
 
 // respondTrust plays serveTrust. A node without a trust report is of an older release.
-func (p *memPeers) respondStanding(node int32, payload []byte) ([]byte, error) {
+func (p *memPeers) respondTrust(node int32, payload []byte) ([]byte, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	r, known := p.standings[node]
+	r, known := p.peerTrusts[node]
 	if !known {
 		return nil, errCopyMessage
 	}
-	if payload[standingRequestLen-1] == 1 {
+	if payload[trustRequestLen-1] == 1 {
 		r.disputed = true
-		p.standings[node] = r
+		p.peerTrusts[node] = r
 	}
 	return binary.BigEndian.AppendUint64([]byte{byte(r.weight), flagByte(r.disputed)}, r.period), nil
 }
@@ -107,7 +107,7 @@ func newVoters(t *testing.T, replicas ...replicaOf) *keyedWorld {
 		} else {
 			node := int32(i + 1)
 			log, others = w.peer(node), append(others, node)
-			w.peers.standings[node] = standingReport{weight: r.weight, period: 1}
+			w.peers.peerTrusts[node] = trustReport{weight: r.weight, period: 1}
 		}
 
 		cleaned := map[int64]bool{1: !slices.Contains(r.lost, newerValue), 2: !slices.Contains(r.lost, tombstone), tombstone: true, 6: true}
@@ -120,8 +120,8 @@ func newVoters(t *testing.T, replicas ...replicaOf) *keyedWorld {
 
 // setWeight takes the local replica through what gives it a weight.
 func (w *keyedWorld) setWeight(weight int) {
-	s := w.p.Standing()
-	err := s.Mixed()
+	s := w.p.Trust()
+	err := s.MarkCopied()
 	if weight >= weightIndependent {
 		err = errors.Join(err, s.confirm(s.report().period))
 	}
@@ -166,15 +166,15 @@ func oneRound(s *Scrubber) {
 
 // outcome is the cause of a quarantine, "lacks" or "has more" for a conflict, and otherwise the replica's weight.
 func (w *keyedWorld) outcome() string {
-	switch conflict, open := w.p.Standing().Conflict(); {
+	switch conflict, open := w.p.Trust().Conflict(); {
 	case len(w.p.findings) > 0:
 		return string(CauseOf(w.p.findings[0]))
-	case conflict.Lacks:
+	case conflict.MissingLocally:
 		return "lacks"
 	case open:
 		return "has more"
 	}
-	return fmt.Sprint("weight ", w.p.Standing().report().weight)
+	return fmt.Sprint("weight ", w.p.Trust().report().weight)
 }
 
 func TestWhoIsRightAboutAKey(t *testing.T) {
@@ -272,12 +272,12 @@ func TestCopyIsNoWitnessWhileAReplicaIsAway(t *testing.T) {
 }
 
 func TestKeysAreComparedAgainWhenThereIsAReason(t *testing.T) {
-	reasons := map[string]func(*Standing) error{
-		"":                         func(*Standing) error { return nil },
-		"the broker has restarted": func(s *Standing) error { return s.Connected(false) },
-		"something was copied":     (*Standing).Mixed,
-		"a peer has found a difference": func(s *Standing) error {
-			s.doubt()
+	reasons := map[string]func(*ReplicaTrust) error{
+		"":                         func(*ReplicaTrust) error { return nil },
+		"the broker has restarted": func(s *ReplicaTrust) error { return s.Connected(false) },
+		"something was copied":     (*ReplicaTrust).MarkCopied,
+		"a peer has found a difference": func(s *ReplicaTrust) error {
+			s.recordMismatch()
 			return nil
 		},
 	}
@@ -288,7 +288,7 @@ func TestKeysAreComparedAgainWhenThereIsAReason(t *testing.T) {
 			s := w.scrubKeys()
 
 			w.local.compact(t, w.rng, func(offset int64) bool { return offset != onlyValue })
-			if err := reason(w.p.Standing()); err != nil {
+			if err := reason(w.p.Trust()); err != nil {
 				t.Fatal(err)
 			}
 			oneRound(s)
@@ -304,8 +304,8 @@ func TestConflictIsToldAndEnds(t *testing.T) {
 		w := newVoters(t, replicaOf{nil, weightIndependent}, replicaOf{[]int64{onlyValue}, weightIndependent})
 		s := w.scrubKeys()
 		want := KeyConflict{Topic: "copied", TopicID: copyTP.Topic, Partition: copyTP.Partition, Node: 2, KeyDifference: KeyDifference{onlyValue, -1}}
-		if got, _ := w.p.Standing().Conflict(); got.KeyConflict != want || !w.peers.standings[2].disputed {
-			t.Fatalf("%+v, and the peer has %+v", got, w.peers.standings[2])
+		if got, _ := w.p.Trust().Conflict(); got.KeyConflict != want || !w.peers.peerTrusts[2].disputed {
+			t.Fatalf("%+v, and the peer has %+v", got, w.peers.peerTrusts[2])
 		}
 
 		calls := w.peers.calls[2]
@@ -322,9 +322,9 @@ func TestConflictIsToldAndEnds(t *testing.T) {
 
 		w.peers.order = []int32{2}
 		w.peers.logs[2].become(w.local, w.local.end)
-		w.peers.standings[2] = standingReport{period: 2, disputed: true}
+		w.peers.peerTrusts[2] = trustReport{period: 2, disputed: true}
 		oneRound(s)
-		if w.outcome() != "weight 2" || !w.p.Standing().report().trusted() {
+		if w.outcome() != "weight 2" || !w.p.Trust().report().trusted() {
 			t.Errorf("after the peer's rebuild: %s", w.outcome())
 		}
 	})
@@ -378,18 +378,18 @@ func TestCopyIsNotProvedByAPeerThatLags(t *testing.T) {
 func TestConflictsBeyondTheListCountToo(t *testing.T) {
 	var all []KeyConflict
 	for n := range int32(maxListedConflicts + 1) {
-		all = append(all, KeyConflict{Partition: n, Lacks: n > 0})
+		all = append(all, KeyConflict{Partition: n, MissingLocally: n > 0})
 	}
 
 	var s ScrubStatus
 	s.ListConflicts(slices.Values(all[:maxListedConflicts]))
-	if s.LacksKeys(all[0].TP()) || !s.LacksKeys(all[1].TP()) {
+	if s.MissesKeys(all[0].TP()) || !s.MissesKeys(all[1].TP()) {
 		t.Errorf("%+v", s)
 	}
 
-	all[0].Lacks = true
+	all[0].MissingLocally = true
 	s.ListConflicts(slices.Values(all))
-	if !s.LacksKeys(all[maxListedConflicts].TP()) {
+	if !s.MissesKeys(all[maxListedConflicts].TP()) {
 		t.Errorf("%+v", s)
 	}
 }
@@ -401,12 +401,12 @@ func TestOperatorDecidesAConflict(t *testing.T) {
 		w.scrubKeys()
 
 		w.peers.order = []int32{2}
-		if w.c.Yield(w.p) {
+		if w.c.ResolveAgainstLocal(w.p) {
 			t.Fatal("the replica is given up, although the one that differs is not served")
 		}
 
 		w.peers.order = []int32{2, 3}
-		if !w.c.Yield(w.p) || len(w.p.findings) != 1 {
+		if !w.c.ResolveAgainstLocal(w.p) || len(w.p.findings) != 1 {
 			t.Fatalf("quarantines: %q", w.p.findings)
 		}
 
@@ -435,10 +435,10 @@ func TestCopyIsComparedWithMoreThanItsSource(t *testing.T) {
 }
 
 func TestStandingOutlastsARestartButNoCopy(t *testing.T) {
-	stored := newStandingStore()
-	restarted := func() int { return NewStanding(copyTP, stored).report().weight }
+	stored := newTrustStore()
+	restarted := func() int { return NewReplicaTrust(copyTP, stored).report().weight }
 
-	s := NewStanding(copyTP, stored)
+	s := NewReplicaTrust(copyTP, stored)
 	period := s.report().period
 	if err := errors.Join(s.Connected(false), s.confirm(period)); err != nil || s.report().weight != weightNone {
 		t.Errorf("a comparison from before the broker's restart counts: %v", err)
@@ -446,7 +446,7 @@ func TestStandingOutlastsARestartButNoCopy(t *testing.T) {
 	if err := s.confirm(s.report().period); err != nil || restarted() != weightIndependent {
 		t.Errorf("a confirmed replica restarts with weight %d: %v", restarted(), err)
 	}
-	if err := s.Mixed(); err != nil || restarted() != weightNone {
+	if err := s.MarkCopied(); err != nil || restarted() != weightNone {
 		t.Errorf("a copy restarts with weight %d: %v", restarted(), err)
 	}
 
@@ -458,16 +458,16 @@ func TestStandingOutlastsARestartButNoCopy(t *testing.T) {
 }
 
 func FuzzStandingMessages(f *testing.F) {
-	f.Add(append([]byte{standingVersion}, make([]byte, standingRequestLen-1)...))
-	f.Add(make([]byte, standingResponseLen))
+	f.Add(append([]byte{trustVersion}, make([]byte, trustRequestLen-1)...))
+	f.Add(make([]byte, trustResponseLen))
 
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if r, err := decodeStanding(b); err == nil && r.weight > weightConfirmed {
+		if r, err := decodeTrust(b); err == nil && r.weight > weightConfirmed {
 			t.Errorf("%x has weight %d", b, r.weight)
 		}
 
-		response, err := serveStanding(b, func(fsm.TP) CopySource { return nil })
-		if r, malformed := decodeStanding(response); err == nil && (malformed != nil || r != standingReport{}) {
+		response, err := serveTrust(b, func(fsm.TP) CopySource { return nil })
+		if r, malformed := decodeTrust(response); err == nil && (malformed != nil || r != trustReport{}) {
 			t.Errorf("an unknown partition has %+v: %v", r, malformed)
 		}
 	})

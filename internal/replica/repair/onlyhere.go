@@ -79,14 +79,14 @@ func (f *Fetcher) OnlyHere(ctx context.Context, p KeySource, stale bool) (*Offse
 		return new(Offsets), nil
 	}
 
-	peers := f.standings(ctx, p.TP(), p.Standing().preferredFirst(f.cfg.Peers.Complete(p.TP())))
+	peers := f.peerTrusts(ctx, p.TP(), p.Trust().preferredFirst(f.cfg.Peers.Complete(p.TP())))
 	if len(peers) == 0 {
 		return nil, errors.New(noCompletePeer)
 	}
 
 	// A trusted peer is not sufficient. The local replica must be trusted too, or be stale, which explains its extra values.
 	_, serves := p.ServedEnd()
-	own := p.Standing().report()
+	own := p.Trust().report()
 	if peers[0].trusted() && serves && own.trusted() {
 		return new(Offsets), nil
 	}

@@ -30,20 +30,20 @@ func (w *keyedWorld) onlyHere(p KeySource, stale bool) (offsets []int64) {
 
 func TestGapOfAPeerCountsAsADeletionOnlyForTwoReasons(t *testing.T) {
 	for _, c := range []struct {
-		own, peer             int
-		served, stale, doubts bool
-		believed              bool
+		own, peer                 int
+		served, stale, mismatches bool
+		believed                  bool
 	}{
 		{own: weightNone, peer: weightConfirmed, stale: true, believed: true},
 		{own: weightConfirmed, peer: weightConfirmed, served: true, believed: true},
 		{own: weightNone, peer: weightIndependent, stale: true},
-		{own: weightNone, peer: weightConfirmed, stale: true, doubts: true},
+		{own: weightNone, peer: weightConfirmed, stale: true, mismatches: true},
 		{own: weightConfirmed, peer: weightConfirmed},
 		{own: weightIndependent, peer: weightConfirmed, served: true},
 		{own: weightConfirmed, peer: weightIndependent, served: true},
 	} {
 		w := newVoters(t, replicaOf{nil, c.own}, replicaOf{[]int64{onlyValue}, c.peer})
-		w.peers.standings[2] = standingReport{weight: c.peer, disputed: c.doubts}
+		w.peers.peerTrusts[2] = trustReport{weight: c.peer, disputed: c.mismatches}
 
 		var p KeySource = quarantined{w.p}
 		if c.served {

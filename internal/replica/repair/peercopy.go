@@ -143,7 +143,7 @@ func (pc *peerCopy) take(ctx context.Context, it partlog.Item) error {
 			return err
 		}
 	}
-	pc.hold(it)
+	pc.buffer(it)
 	for _, cp := range pc.r.want.HashPoints {
 		switch {
 		case cp.Offset == pc.at.Offset:
@@ -182,7 +182,7 @@ func (pc *peerCopy) advanceTo(ctx context.Context, to partlog.Position) error {
 }
 
 // buffer holds a complete item, which begins at pc.at.
-func (pc *peerCopy) hold(it partlog.Item) {
+func (pc *peerCopy) buffer(it partlog.Item) {
 	pc.at.Position = pc.at.Advance(it)
 	pc.buffered = append(pc.buffered, bufferedBatch{it, pc.at})
 	pc.bytes += int64(it.Length) + bufferedBatchBytes
@@ -192,7 +192,7 @@ func (pc *peerCopy) hold(it partlog.Item) {
 // compareHash checks the running hash against a hash point, or starts hashing there, and flushes the buffer.
 func (pc *peerCopy) compareHash(ctx context.Context, cp partlog.HashPoint) error {
 	if pc.at.anchored && pc.at.Hash != cp.Hash {
-		return pc.r.findFault(ctx, pc.node, cp)
+		return pc.r.findWrongLog(ctx, pc.node, cp)
 	}
 	pc.at.Hash, pc.at.anchored = cp.Hash, true
 	if err := pc.flush(); err != nil {
@@ -230,7 +230,7 @@ func (pc *peerCopy) finish(ctx context.Context) error {
 		return pc.flush()
 	}
 	if pc.at.anchored && pc.at.Hash != w.Hash {
-		return pc.r.findFault(ctx, pc.node, w.End().Point())
+		return pc.r.findWrongLog(ctx, pc.node, w.End().Point())
 	}
 	if n := len(pc.buffered); n > 0 && w.LastBatch.Count > 0 && pc.buffered[n-1].Kind.Committed() {
 		if got := pc.buffered[n-1].Header; got != w.LastBatch && (pc.at.anchored || !got.IsRestOf(w.LastBatch)) {

@@ -177,7 +177,7 @@ func (v *verification) step(ctx context.Context, sl *scrubbedLog, end int64, out
 	}
 
 	more, err = v.s.step(ctx, sl, budget)
-	out.read += sl.takeUnpaid()
+	out.read += sl.takeUncharged()
 	if err != nil {
 		return false, err
 	}
@@ -200,11 +200,11 @@ func (v *verification) choosePass(ctx context.Context, sl *scrubbedLog) {
 	sl.mark = bookmark{} // a resumed pass would prove nothing
 	background := v.s.logs[sl.p]
 	// The background scrub may take minutes to confirm a finding. An older pass must not vouch for the log meanwhile.
-	doubted := background != nil && sl.begun.Before(background.proof.suspectedAt)
+	suspected := background != nil && sl.begun.Before(background.proof.suspectedAt)
 	v.s.mu.Unlock()
 
 	view, _, _ := sl.p.View()
-	if !doubted && v.counts(&sl.pass, view) {
+	if !suspected && v.counts(&sl.pass, view) {
 		return
 	}
 

@@ -32,7 +32,7 @@ func TestFourLanesCopyAtOnce(t *testing.T) {
 			done <- w.c.Fill(copyContext(t), w.p, 0, nil, w.want(), func(int64, kafkawire.Batch) error { return nil })
 		}()
 	}
-	for range leastLanes {
+	for range minParallelCopies {
 		<-entered
 	}
 	select {
@@ -50,7 +50,7 @@ func TestFourLanesCopyAtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if most.Load() > leastLanes {
+	if most.Load() > minParallelCopies {
 		t.Errorf("%d lanes copied at once", most.Load())
 	}
 	close(entered)

@@ -13,8 +13,8 @@ import (
 // determines the offset of the next request. A copy that still has to wait, for example for a distant peer, therefore asks for
 // larger responses.
 const (
-	leastCopyBytes = 256 << 10
-	mostCopyBytes  = 8 << 20 // a peer of an earlier build returns copyBytes at most
+	minCopyBytes = 256 << 10
+	maxCopyBytes = 8 << 20 // a peer of an earlier build returns copyBytes at most
 
 	// Responses grow when a copy waited longer than starved. They shrink if one takes slowResponse, so that a slow
 	// network does not reach copyCallTimeout.
@@ -23,17 +23,19 @@ const (
 
 	// bytesPerCopy is the memory for one partition that is being copied: the batches that await verification, the response that is
 	// being written, and the next response.
-	laneBytes = maxBufferedBytes + 2*copyBytes
+	bytesPerCopy = maxBufferedBytes + 2*copyBytes
 	// A Produce request takes one batch of each partition, so small batches need many partitions at once.
-	leastLanes, mostLanes = 4, 32
+	minParallelCopies, maxParallelCopies = 4, 32
 	// A response has at least one batch, however large. At most maxLargeFetches copies at a time may therefore send a request
 	// whose response could exceed their memory: a copy's first request for batches, and the request after a response above
 	// largeResponse.
-	largeLanes, largeResponse = 4, 2 * copyBytes
+	maxLargeFetches, largeResponse = 4, 2 * copyBytes
 )
 
 // maxCopies returns how many partitions are copied at the same time. The others wait in order.
-func (cfg *CopyConfig) lanes() int { return int(min(max(cfg.Memory/laneBytes, leastLanes), mostLanes)) }
+func (cfg *CopyConfig) maxCopies() int {
+	return int(min(max(cfg.Memory/bytesPerCopy, minParallelCopies), maxParallelCopies))
+}
 
 // readAhead asks one peer for the responses of a copy. It belongs to the copy's goroutine.
 type readAhead struct {
@@ -102,7 +104,7 @@ func (a *readAhead) read(ctx context.Context, from int64) (copyResponse, error) 
 func (a *readAhead) begin(ctx context.Context, from int64) {
 	a.stop()
 	c := a.r.fetcher
-	a.size = max(min(a.size, c.maxFetchBytes()), leastCopyBytes)
+	a.size = max(min(a.size, c.maxFetchBytes()), minCopyBytes)
 	req := copyRequest{tp: a.r.p.TP(), from: from, max: int32(a.size)}
 	ctx, cancel := context.WithCancel(ctx)
 	q := &request{from: from, cancel: cancel, done: make(chan struct{})}
@@ -139,7 +141,7 @@ func (a *readAhead) stop() {
 // maxFetchBytes returns the largest response that fits one copy's share of the memory. Under a rate limit it is smaller, to
 // smooth the peer's load.
 func (f *Fetcher) maxFetchBytes() int64 {
-	most := min(max((f.cfg.Memory/int64(max(len(f.slots), 1))-maxBufferedBytes)/2, copyBytes), mostCopyBytes)
+	most := min(max((f.cfg.Memory/int64(max(len(f.slots), 1))-maxBufferedBytes)/2, copyBytes), maxCopyBytes)
 	for _, rate := range []int64{f.cfg.BytesPerSecond, f.cfg.Reads.Rate()} {
 		if rate > 0 {
 			most = min(most, rate/16)

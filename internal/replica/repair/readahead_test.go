@@ -137,7 +137,7 @@ func TestLargeBatchesAreCopiedByFewLanes(t *testing.T) {
 }
 
 func TestLanesFollowTheMemory(t *testing.T) {
-	for memory, want := range map[int64]int{8 << 20: leastLanes, 128 << 20: 21, 1 << 40: mostLanes} {
+	for memory, want := range map[int64]int{8 << 20: minParallelCopies, 128 << 20: 21, 1 << 40: maxParallelCopies} {
 		if got := cap(NewFetcher(t.Context(), CopyConfig{Memory: memory}, nil).slots); got != want {
 			t.Errorf("%d bytes: %d lanes, want %d", memory, got, want)
 		}

@@ -145,7 +145,7 @@ type scrubbedLog struct {
 	pass
 	start      int64 // the broker's log start at the last step
 	grown      bool  // at the last step the broker had batches that are not read yet
-	unpaid     int64 // bytes that were read, and not yet taken from a rate limit
+	uncharged  int64 // bytes that were read, and not yet taken from a rate limit
 	suspicion  *finding
 	timesFound int       // how often suspicion was found in a row
 	excess     Moment    // when the log end was first found above the committed log; zero: it is not
@@ -195,9 +195,9 @@ func (sl *scrubbedLog) lock(ctx context.Context) bool {
 func (sl *scrubbedLog) unlock() { <-sl.busy }
 
 // takeUncharged returns the bytes that were read since its last call. The caller charges them to a rate limit.
-func (sl *scrubbedLog) takeUnpaid() int64 {
-	n := sl.unpaid
-	sl.unpaid = 0
+func (sl *scrubbedLog) takeUncharged() int64 {
+	n := sl.uncharged
+	sl.uncharged = 0
 	return n
 }
 

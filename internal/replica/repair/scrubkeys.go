@@ -17,11 +17,11 @@ const keysEvery = 24
 
 // keyCheck is the comparison of one partition's keys with the peers', within one period of its ReplicaTrust.
 type keyCheck struct {
-	period uint64
-	doubts uint64 // ReplicaTrust.mismatchCount when the check began
-	began  time.Time
-	end    int64 // a comparison must reach it; −1 until the replica is served
-	done   bool  // the replica is confirmed
+	period     uint64
+	mismatches uint64 // ReplicaTrust.mismatchCount when the check began
+	began      time.Time
+	end        int64 // a comparison must reach it; −1 until the replica is served
+	done       bool  // the replica is confirmed
 
 	results map[int32]keyResult
 
@@ -38,7 +38,7 @@ type keyResult struct {
 
 // holds reports whether the cached result is still valid. Clients may overwrite a key that differs, so a difference expires after
 // an interval, or when the peer no longer reports it. A period of 0 means that the peer has not responded.
-func (r keyResult) holds(now peerStanding, interval time.Duration) bool {
+func (r keyResult) holds(now peerTrust, interval time.Duration) bool {
 	if r.period != now.period {
 		return false
 	}
@@ -73,7 +73,7 @@ func (s *Scrubber) RunKeys(ctx context.Context, c *Fetcher) {
 			}
 
 			for _, other := range compacted {
-				if other.Standing().report().disputed {
+				if other.Trust().report().disputed {
 					check(other)
 				}
 			}
@@ -93,10 +93,10 @@ func checksOf(partitions []ScrubTarget, checks map[ScrubTarget]*keyCheck) map[Sc
 
 // currentCheck returns k, or a new check if one is due.
 func (s *Scrubber) currentCheck(p ScrubTarget, k *keyCheck) *keyCheck {
-	period, doubts := p.Standing().report().period, p.Standing().doubtCount()
+	period, mismatches := p.Trust().report().period, p.Trust().mismatchCount()
 
-	if k == nil || k.doubts != doubts || k.period != period || time.Since(k.began)/keysEvery >= s.cfg.Interval {
-		return &keyCheck{period: period, doubts: doubts, began: time.Now(), end: -1, results: make(map[int32]keyResult)}
+	if k == nil || k.mismatches != mismatches || k.period != period || time.Since(k.began)/keysEvery >= s.cfg.Interval {
+		return &keyCheck{period: period, mismatches: mismatches, began: time.Now(), end: -1, results: make(map[int32]keyResult)}
 	}
 	return k
 }
@@ -118,11 +118,11 @@ func (s *Scrubber) scrubKeys(ctx context.Context, c *Fetcher, p ScrubTarget, k *
 	maps.DeleteFunc(k.results, func(node int32, _ keyResult) bool { return !slices.Contains(peers, node) })
 
 	vote, whole := s.compareWithPeers(ctx, c, p, k, peers)
-	if _, _, serves := p.View(); !serves || p.Standing().report().period != k.period {
+	if _, _, serves := p.View(); !serves || p.Trust().report().period != k.period {
 		return nil
 	}
-	if against, why := vote.against(); against != nil {
-		return s.giveUp(p, k, vote.own, against, why)
+	if against, why := vote.outvotedBy(); against != nil {
+		return s.quarantineForKeys(p, k, vote.own, against, why)
 	}
 
 	conflict, err := s.noteConflict(ctx, c, p, k.period, vote)
@@ -130,7 +130,7 @@ func (s *Scrubber) scrubKeys(ctx context.Context, c *Fetcher, p ScrubTarget, k *
 		return err
 	}
 
-	p.Standing().resolve(k.doubts)
+	p.Trust().resolveMismatches(k.mismatches)
 	if conflict {
 		k.tooFewAt = time.Time{}
 		return nil
@@ -141,7 +141,7 @@ func (s *Scrubber) scrubKeys(ctx context.Context, c *Fetcher, p ScrubTarget, k *
 	if !k.done && vote.own != weightConfirmed { // a replica that began empty is confirmed, but not yet stored as independent
 		return nil
 	}
-	return p.Standing().confirm(k.period)
+	return p.Trust().confirm(k.period)
 }
 
 func (f *Fetcher) others(p Partition) (nodes []int32, known bool) {
@@ -154,13 +154,13 @@ func (f *Fetcher) others(p Partition) (nodes []int32, known bool) {
 // compareWithPeers compares the replica with the peers, starting with the highest weight. Unless a difference is known, it stops
 // as soon as the replica is confirmed. whole is false if a comparison has failed.
 func (s *Scrubber) compareWithPeers(ctx context.Context, c *Fetcher, p ScrubTarget, k *keyCheck, peers []int32) (vote keyVote, whole bool) {
-	own := p.Standing().report()
+	own := p.Trust().report()
 	vote.own, whole = own.weight, true
 
-	for _, peer := range c.standings(ctx, p.TP(), peers) {
+	for _, peer := range c.peerTrusts(ctx, p.TP(), peers) {
 		r, known := k.results[peer.node]
 		if known && r.holds(peer, s.cfg.Interval) {
-			r.peerStanding = peer
+			r.peerTrust = peer
 		} else {
 			found, err := s.compareUpTo(ctx, c, p, peer.node, k.end)
 			if err != nil {
@@ -205,14 +205,14 @@ func (s *Scrubber) compareUpTo(ctx context.Context, c *Fetcher, p ScrubTarget, n
 // quarantineForKeys quarantines a replica that has lost the vote, which also ends its conflict. A replica without weight is
 // quarantined as outdated, so that other nodes' rebuilds do not wait for it. A replica with a hole and its copy can then be
 // rebuilt one after the other.
-func (s *Scrubber) giveUp(p ScrubTarget, k *keyCheck, weight int, against []int32, why string) error {
+func (s *Scrubber) quarantineForKeys(p ScrubTarget, k *keyCheck, weight int, against []int32, why string) error {
 	cause := CauseDivergent
 	if weight == weightNone {
 		cause = CauseOutdated
 	}
 
-	err := p.Standing().setConflict(k.period, StoredConflict{})
-	p.Standing().giveUpFor(against)
+	err := p.Trust().setConflict(k.period, StoredConflict{})
+	p.Trust().preferSources(against)
 	s.report(p, cause.Reasonf("%s", why))
 	return err
 }

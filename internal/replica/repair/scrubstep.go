@@ -248,7 +248,7 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 		case err != nil:
 			return nil, err
 		}
-		sl.unpaid += int64(len(raw))
+		sl.uncharged += int64(len(raw))
 		raw = p.AsCommitted(raw)
 		budget -= int64(len(raw))
 		r.size += int64(len(raw))

@@ -91,7 +91,7 @@ func (s *Scrubber) scrubPart(ctx context.Context, sl *scrubbedLog, budget int64)
 		sl.readyAt = time.Now().Add(time.Second)
 		s.log.Trace("cannot continue with a partition now", "topic", sl.p.Topic(), "partition", sl.p.TP().Partition, "reason", err)
 	}
-	read := sl.takeUnpaid()
+	read := sl.takeUncharged()
 	sl.unlock()
 
 	if read > 0 && s.limiter.take(ctx, read) != nil {

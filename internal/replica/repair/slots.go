@@ -16,7 +16,7 @@ const longCopy = 32 << 20
 // errLong means that a copy has turned out to be long, and must wait for a slot of that kind.
 var errLong = errors.New("the copy is a long one")
 
-func (cfg *CopyConfig) longLanes() int { return cfg.lanes() * 3 / 4 }
+func (cfg *CopyConfig) maxLongCopies() int { return cfg.maxCopies() * 3 / 4 }
 
 // slot permits one copy to fetch from a peer.
 type slot struct {

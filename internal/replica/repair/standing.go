@@ -41,7 +41,7 @@ type IndependentReplicas interface {
 }
 
 // TrustStore holds the parts of a node's ReplicaTrust values that survive a restart.
-type StandingStore struct {
+type TrustStore struct {
 	Independent IndependentReplicas
 	Conflicts   Conflicts
 }
@@ -51,29 +51,29 @@ type StandingStore struct {
 // The replica's history is divided into periods. Within a period, the log changes only by appends from the Raft log, so the result
 // of a comparison is valid only for the period in which it began. The first period is random, so that a peer does not mistake it
 // for a period from before a restart.
-type Standing struct {
+type ReplicaTrust struct {
 	tp     fsm.TP
-	stored StandingStore
+	stored TrustStore
 
 	storing sync.Mutex // serialises writes to stored; acquired before mu
 
-	mu        sync.Mutex // guards what follows
-	period    uint64     // changes whenever the log may have changed by other means than appends from the Raft log
-	confirmed bool
-	doubts    uint64  // how often peers have reported a difference
-	resolved  uint64  // how many of those a finished comparison has covered; at most mismatches
-	sources   []int32 // the nodes from which the replica was copied
-	preferred []int32 // the nodes that outvoted the replica; the next copy tries them first
+	mu         sync.Mutex // guards what follows
+	period     uint64     // changes whenever the log may have changed by other means than appends from the Raft log
+	confirmed  bool
+	mismatches uint64  // how often peers have reported a difference
+	resolved   uint64  // how many of those a finished comparison has covered; at most mismatches
+	sources    []int32 // the nodes from which the replica was copied
+	preferred  []int32 // the nodes that outvoted the replica; the next copy tries them first
 }
 
 // NewReplicaTrust returns the ReplicaTrust of a replica that this process has not seen yet.
-func NewStanding(tp fsm.TP, stored StandingStore) *Standing {
-	return &Standing{tp: tp, stored: stored, period: rand.Uint64()}
+func NewReplicaTrust(tp fsm.TP, stored TrustStore) *ReplicaTrust {
+	return &ReplicaTrust{tp: tp, stored: stored, period: rand.Uint64()}
 }
 
 // Connected records a new connection to the broker, and starts a new period. The broker may have restarted, so the replica is no
 // longer confirmed. An empty log is the exception: it cannot have a hole, and counts as confirmed.
-func (s *Standing) Connected(empty bool) error {
+func (s *ReplicaTrust) Connected(empty bool) error {
 	if empty {
 		return errors.Join(s.beginPeriod(true), s.stored.Conflicts.Delete(s.tp))
 	}
@@ -89,11 +89,11 @@ func (s *Standing) Connected(empty bool) error {
 
 // MarkCopied records that the replica receives batches that are not from the Raft log, which resets its weight. Call it before the
 // broker has the batches.
-func (s *Standing) Mixed() error { return s.beginPeriod(false) }
+func (s *ReplicaTrust) MarkCopied() error { return s.beginPeriod(false) }
 
 // beginPeriod starts a new period, and stores that the replica is not independent. It does so even for an empty log, because
 // segment files may replace that log.
-func (s *Standing) beginPeriod(confirmed bool) error {
+func (s *ReplicaTrust) beginPeriod(confirmed bool) error {
 	s.storing.Lock()
 	defer s.storing.Unlock()
 
@@ -105,7 +105,7 @@ func (s *Standing) beginPeriod(confirmed bool) error {
 }
 
 // confirm records that a vote has confirmed the replica. It does nothing if the period in which the comparison began has ended.
-func (s *Standing) confirm(period uint64) error {
+func (s *ReplicaTrust) confirm(period uint64) error {
 	s.storing.Lock()
 	defer s.storing.Unlock()
 
@@ -122,7 +122,7 @@ func (s *Standing) confirm(period uint64) error {
 	return s.store(true)
 }
 
-func (s *Standing) store(independent bool) error {
+func (s *ReplicaTrust) store(independent bool) error {
 	if before, _ := s.stored.Independent.Get(s.tp); before == independent {
 		return nil
 	}
@@ -133,12 +133,12 @@ func (s *Standing) store(independent bool) error {
 	return nil
 }
 
-func (s *Standing) report() standingReport {
+func (s *ReplicaTrust) report() trustReport {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	_, conflict := s.Conflict()
-	r := standingReport{period: s.period, disputed: conflict || s.doubts > s.resolved}
+	r := trustReport{period: s.period, disputed: conflict || s.mismatches > s.resolved}
 	if independent, _ := s.stored.Independent.Get(s.tp); independent {
 		r.weight = weightIndependent
 	}
@@ -149,26 +149,26 @@ func (s *Standing) report() standingReport {
 }
 
 // recordMismatch records that a peer has found a difference between its replica and this one.
-func (s *Standing) doubt() {
+func (s *ReplicaTrust) recordMismatch() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.doubts++
+	s.mismatches++
 }
 
 // resolveMismatches records the end of a comparison that began when mismatchCount had the given value.
-func (s *Standing) resolve(doubts uint64) {
+func (s *ReplicaTrust) resolveMismatches(mismatches uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.resolved = doubts
+	s.resolved = mismatches
 }
 
-func (s *Standing) doubtCount() uint64 {
+func (s *ReplicaTrust) mismatchCount() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.doubts
+	return s.mismatches
 }
 
-func (s *Standing) noteSource(node int32) {
+func (s *ReplicaTrust) noteSource(node int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -177,21 +177,21 @@ func (s *Standing) noteSource(node int32) {
 	}
 }
 
-func (s *Standing) isSource(node int32) bool {
+func (s *ReplicaTrust) isSource(node int32) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Contains(s.sources, node)
 }
 
 // preferSources makes the next copy try these nodes first, because any other peer may have the same damage as this replica.
-func (s *Standing) giveUpFor(nodes []int32) {
+func (s *ReplicaTrust) preferSources(nodes []int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sources, s.preferred = nil, nodes
 }
 
 // preferredFirst returns the nodes, with those from preferSources first.
-func (s *Standing) preferredFirst(nodes []int32) []int32 {
+func (s *ReplicaTrust) preferredFirst(nodes []int32) []int32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return matchingFirst(nodes, func(node int32) bool { return slices.Contains(s.preferred, node) })
@@ -208,22 +208,22 @@ func matchingFirst(nodes []int32, matches func(int32) bool) []int32 {
 //	request   version 1 | topic id 8 | partition 4 | the asking node has found a difference 1
 //	response  weight 1 | disputed 1 | period 8
 const (
-	standingVersion     = 4
-	standingRequestLen  = 14
-	standingResponseLen = 10
+	trustVersion     = 4
+	trustRequestLen  = 14
+	trustResponseLen = 10
 
-	standingTimeout = 5 * time.Second
+	trustTimeout = 5 * time.Second
 )
 
 // trustReport is a snapshot of a ReplicaTrust. The zero value describes a replica about which nothing is known.
-type standingReport struct {
+type trustReport struct {
 	weight   int
 	disputed bool
 	period   uint64
 }
 
 // trusted reports whether a key that is absent from the replica can be assumed to have been deleted.
-func (r standingReport) trusted() bool { return r.weight == weightConfirmed && !r.disputed }
+func (r trustReport) trusted() bool { return r.weight == weightConfirmed && !r.disputed }
 
 func flagByte(set bool) byte {
 	if set {
@@ -232,44 +232,44 @@ func flagByte(set bool) byte {
 	return 0
 }
 
-func serveStanding(payload []byte, find func(fsm.TP) CopySource) ([]byte, error) {
-	if len(payload) != standingRequestLen {
+func serveTrust(payload []byte, find func(fsm.TP) CopySource) ([]byte, error) {
+	if len(payload) != trustRequestLen {
 		return nil, fmt.Errorf("%w: a request of %d bytes", errCopyMessage, len(payload))
 	}
 
-	var r standingReport
+	var r trustReport
 	tp := fsm.TP{Topic: binary.BigEndian.Uint64(payload[1:]), Partition: int32(binary.BigEndian.Uint32(payload[9:]))}
 	if p := find(tp); p != nil {
 		if payload[13] == 1 {
-			p.Standing().doubt()
+			p.Trust().recordMismatch()
 		}
 		if _, serves := p.ServedEnd(); serves {
-			r = p.Standing().report()
+			r = p.Trust().report()
 		}
 	}
 	return binary.BigEndian.AppendUint64([]byte{byte(r.weight), flagByte(r.disputed)}, r.period), nil
 }
 
-func decodeStanding(raw []byte) (standingReport, error) {
-	if len(raw) != standingResponseLen || raw[0] > weightConfirmed {
-		return standingReport{}, fmt.Errorf("%w: a trust report of %d bytes", errCopyMessage, len(raw))
+func decodeTrust(raw []byte) (trustReport, error) {
+	if len(raw) != trustResponseLen || raw[0] > weightConfirmed {
+		return trustReport{}, fmt.Errorf("%w: a trust report of %d bytes", errCopyMessage, len(raw))
 	}
-	return standingReport{weight: int(raw[0]), disputed: raw[1] != 0, period: binary.BigEndian.Uint64(raw[2:])}, nil
+	return trustReport{weight: int(raw[0]), disputed: raw[1] != 0, period: binary.BigEndian.Uint64(raw[2:])}, nil
 }
 
 // askTrust requests a peer's trustReport. A peer that does not respond gets no weight. If differs is set, the peer records a
 // mismatch, and then compares its replica with all others.
-func (f *Fetcher) askStanding(ctx context.Context, node int32, tp fsm.TP, differs bool) standingReport {
-	ctx, cancel := context.WithTimeout(ctx, standingTimeout)
+func (f *Fetcher) askTrust(ctx context.Context, node int32, tp fsm.TP, differs bool) trustReport {
+	ctx, cancel := context.WithTimeout(ctx, trustTimeout)
 	defer cancel()
 
-	req := binary.BigEndian.AppendUint64([]byte{standingVersion}, tp.Topic)
+	req := binary.BigEndian.AppendUint64([]byte{trustVersion}, tp.Topic)
 	req = append(binary.BigEndian.AppendUint32(req, uint32(tp.Partition)), flagByte(differs))
 
-	var r standingReport
+	var r trustReport
 	raw, err := f.cfg.Peers.Call(ctx, node, f.cfg.Method, req)
 	if err == nil {
-		r, err = decodeStanding(raw)
+		r, err = decodeTrust(raw)
 	}
 	if err != nil {
 		f.log.Trace("a peer does not report the trust level of its replica", "node", node, "partition", tp, "reason", err)
@@ -278,18 +278,18 @@ func (f *Fetcher) askStanding(ctx context.Context, node int32, tp fsm.TP, differ
 }
 
 // peerTrust is the trustReport of one peer's replica.
-type peerStanding struct {
+type peerTrust struct {
 	node int32
-	standingReport
+	trustReport
 }
 
 // peerTrusts requests the nodes' reports, and sorts them by descending weight.
-func (f *Fetcher) standings(ctx context.Context, tp fsm.TP, nodes []int32) []peerStanding {
-	all := make([]peerStanding, len(nodes))
+func (f *Fetcher) peerTrusts(ctx context.Context, tp fsm.TP, nodes []int32) []peerTrust {
+	all := make([]peerTrust, len(nodes))
 	for i, node := range nodes {
-		all[i] = peerStanding{node, f.askStanding(ctx, node, tp, false)}
+		all[i] = peerTrust{node, f.askTrust(ctx, node, tp, false)}
 	}
 
-	slices.SortStableFunc(all, func(a, b peerStanding) int { return cmp.Compare(b.weight, a.weight) })
+	slices.SortStableFunc(all, func(a, b peerTrust) int { return cmp.Compare(b.weight, a.weight) })
 	return all
 }

@@ -86,14 +86,14 @@ func (c *comparison) unique(ctx context.Context, stored kafkawire.Batch) (kafkaw
 
 	// The cluster's retention and compaction never applied to an unrelated topic that merely has the same name.
 	mayBeDeleted := c.isReplica || partlog.Foreign(c.tp.Topic, stored) == ""
-	lacks, inGap, err := c.peerLacks(ctx, b, max(0, b.BaseOffset()-c.shift), mayBeDeleted)
-	if lacks && c.shift > 0 { // the foreign batches may have taken the place of committed ones
-		if lacks, inGap, err = c.peerLacks(ctx, b, b.BaseOffset(), mayBeDeleted); !lacks {
+	missing, inGap, err := c.missingOnPeer(ctx, b, max(0, b.BaseOffset()-c.shift), mayBeDeleted)
+	if missing && c.shift > 0 { // the foreign batches may have taken the place of committed ones
+		if missing, inGap, err = c.missingOnPeer(ctx, b, b.BaseOffset(), mayBeDeleted); !missing {
 			c.shift = 0
 		}
 	}
 
-	if lacks || err != nil {
+	if missing || err != nil {
 		return stored, err
 	}
 	return c.lastValuesOf(ctx, stored, inGap)
@@ -115,7 +115,7 @@ func (c *comparison) isRepeat(b kafkawire.Batch) bool {
 // missingOnPeer compares a batch with the peer's log from base on. Copies and compaction put the same records into different
 // batches, so batches that differ are compared record by record. inGap are the records that fall into a gap of the peer's log,
 // where compaction may have removed them.
-func (c *comparison) peerLacks(ctx context.Context, b kafkawire.Batch, base int64, mayBeDeleted bool) (lacks bool, inGap []kafkawire.Record, err error) {
+func (c *comparison) missingOnPeer(ctx context.Context, b kafkawire.Batch, base int64, mayBeDeleted bool) (missing bool, inGap []kafkawire.Record, err error) {
 	theirs, err := c.peerBatch(ctx, base)
 	if err != nil {
 		return false, nil, err
@@ -133,16 +133,16 @@ func (c *comparison) peerLacks(ctx context.Context, b kafkawire.Batch, base int6
 		case err != nil:
 			return false
 		case payload != nil:
-			lacks = !bytes.Equal(payload, r.Payload)
+			missing = !bytes.Equal(payload, r.Payload)
 		case offset < c.peer.start:
-			lacks = !mayBeDeleted
+			missing = !mayBeDeleted
 		default:
-			lacks = !mayBeDeleted || offset >= c.peer.end || c.committed.Lost.Cover(offset, offset+1)
+			missing = !mayBeDeleted || offset >= c.peer.end || c.committed.Lost.Cover(offset, offset+1)
 			inGap = append(inGap, r)
 		}
-		return !lacks
+		return !missing
 	})
-	return lacks || malformed != nil, inGap, err
+	return missing || malformed != nil, inGap, err
 }
 
 // peerRecord returns the key, value and headers that the peer has at an offset, nil if it has no record there.

@@ -57,7 +57,7 @@ func (s *Store) add(d *draft, e Entry, earlier []Entry) error {
 
 	var replaced []Entry
 	for _, old := range earlier {
-		if old.Produced == 0 && old.InDoubt == nil && old.begins(filepath.Join(d.dir, logFile)) == nil {
+		if old.Produced == 0 && old.InDoubt == nil && old.checkPrefixOf(filepath.Join(d.dir, logFile)) == nil {
 			replaced = append(replaced, old)
 		}
 	}
@@ -82,7 +82,7 @@ func (s *Store) add(d *draft, e Entry, earlier []Entry) error {
 }
 
 // checkPrefixOf returns nil if the file at path begins with the entry's bytes.
-func (e Entry) begins(path string) error {
+func (e Entry) checkPrefixOf(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err

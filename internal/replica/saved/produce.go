@@ -55,7 +55,7 @@ func RefuseCompacted(topic string) error {
 
 // Produce appends the saved records of a topic to the topic named to, and deletes the files that are done.
 func (s *Store) Produce(ctx context.Context, c Cluster, topic, to string) (r Result, err error) {
-	r.Records, err = s.decide(topic, func(e Entry) (int64, error) {
+	r.Records, err = s.forEachEntry(topic, func(e Entry) (int64, error) {
 		p := &producer{store: s, cluster: c, entry: e, maxBytes: produceBytes}
 		err := p.run(ctx, to)
 		r.Uncommitted += e.Records - p.entry.Produced
@@ -114,7 +114,7 @@ func (p *producer) run(ctx context.Context, to string) error {
 
 func (p *producer) sendFile(ctx context.Context) error {
 	path := p.store.path(p.entry.ID, logFile)
-	if err := p.entry.begins(path); err != nil {
+	if err := p.entry.checkPrefixOf(path); err != nil {
 		return err
 	}
 	file, err := os.Open(path)

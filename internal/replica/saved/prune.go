@@ -79,10 +79,10 @@ func (s *Store) prune(ctx context.Context, e Entry, t *Topic) error {
 	if p, _ := t.Partition(e.Partition); p.Served < e.Loss.To {
 		return errors.New("this node does not serve it yet")
 	}
-	if !s.deciding.TryLock() {
+	if !s.commandMu.TryLock() {
 		return errors.New("another command is working on this node's saved records")
 	}
-	defer s.deciding.Unlock()
+	defer s.commandMu.Unlock()
 	if s.where(func(now Entry) bool { return now.ID == e.ID && now.awaitsPruning() }) == nil {
 		return nil
 	}
@@ -133,7 +133,7 @@ func (s *Store) savedElsewhere(e Entry) map[batchKey]bool {
 
 func (s *Store) readFile(e Entry, each func(io.ReaderAt, int64, func(kafkawire.Batch) error) error, visit func(kafkawire.Batch) error) error {
 	path := s.path(e.ID, logFile)
-	if err := e.begins(path); err != nil {
+	if err := e.checkPrefixOf(path); err != nil {
 		return err
 	}
 

@@ -40,7 +40,7 @@ func (s *Store) CountWaiting(ctx context.Context, damaged func() map[uint64]bool
 
 			search := before[id]
 			if search == nil && waits {
-				search = s.Search(withoutNeedOfPeers(t), countOnly)
+				search = s.Search(ignoringPeerErrors(t), countOnly)
 			}
 			if search == nil {
 				continue
@@ -63,7 +63,7 @@ func (s *Store) CountWaiting(ctx context.Context, damaged func() map[uint64]bool
 
 // ignoringPeerErrors lets a count continue while no peer has the partition. The count then includes only foreign records and
 // records whose loss was accepted.
-func withoutNeedOfPeers(t Topic) Topic {
+func ignoringPeerErrors(t Topic) Topic {
 	read := t.ReadPeer
 	t.ReadPeer = func(ctx context.Context, tp fsm.TP, from int64) (repair.Stretch, error) {
 		if got, err := read(ctx, tp, from); err == nil {

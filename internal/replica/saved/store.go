@@ -67,8 +67,8 @@ type Store struct {
 
 	drafted atomic.Int64 // bytes that searches have written and not committed
 
-	pruning  sync.Mutex // held by Prune; acquired before commandMu
-	deciding sync.Mutex // held while records are produced or discarded
+	pruning   sync.Mutex // held by Prune; acquired before commandMu
+	commandMu sync.Mutex // held while records are produced or discarded
 
 	mu         sync.Mutex // guards what follows
 	entries    map[string]Entry
@@ -165,11 +165,11 @@ func (s *Store) List() []Entry {
 
 // forEachEntry calls do for each entry of a topic, and adds up the record counts that it returns. It fails if another command is
 // running.
-func (s *Store) decide(topic string, do func(Entry) (int64, error)) (records int64, err error) {
-	if !s.deciding.TryLock() {
+func (s *Store) forEachEntry(topic string, do func(Entry) (int64, error)) (records int64, err error) {
+	if !s.commandMu.TryLock() {
 		return 0, errors.New("another command is working on this node's saved records: wait until it has ended")
 	}
-	defer s.deciding.Unlock()
+	defer s.commandMu.Unlock()
 
 	entries := slices.DeleteFunc(s.List(), func(e Entry) bool { return e.Topic != topic })
 	if len(entries) == 0 {
@@ -188,7 +188,7 @@ func (s *Store) decide(topic string, do func(Entry) (int64, error)) (records int
 
 // Discard deletes the saved records of a topic. It returns how many of them were never produced.
 func (s *Store) Discard(topic string) (int64, error) {
-	return s.decide(topic, func(e Entry) (int64, error) {
+	return s.forEachEntry(topic, func(e Entry) (int64, error) {
 		if err := s.remove(e.ID); err != nil {
 			return 0, err
 		}

@@ -36,7 +36,7 @@ func (l Level) rank() int {
 }
 
 // BlocksMaintenance reports whether a finding of this level means that no further node should be stopped.
-func (l Level) HoldsMaintenance() bool { return l.rank() == 0 }
+func (l Level) BlocksMaintenance() bool { return l.rank() == 0 }
 
 // Finding is one thing that needs attention.
 //

@@ -10,7 +10,7 @@ const Other Kind = "other"
 
 const (
 	troubleshooting = "docs/operating/troubleshooting.md"
-	waitForIt       = "do not stop another node, and wait with lockstep status --wait 24h"
+	waitForCatchUp  = "do not stop another node, and wait with lockstep status --wait 24h"
 )
 
 // Description is what all findings of a kind have in common. A finding may have another level, and a more exact step or page.

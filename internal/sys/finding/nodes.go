@@ -90,7 +90,7 @@ var ofNodes = []Description{
 		"run lockstep status again in a few seconds",
 		"docs/operating/status.md#a-nodes-line"},
 	{NodeJoining, Problem, "A new node is joining. It becomes a voter when its broker has caught up.",
-		waitForIt,
+		waitForCatchUp,
 		"docs/operating/add-node.md"},
 	{NodeUnavailable, Problem, "A node or its broker is unavailable. Another finding usually names the cause.",
 		"wait a minute with lockstep status --wait 1m; if the problem persists, run lockstep doctor on that machine",

@@ -29,7 +29,7 @@ var ofRestarts = []Description{
 func (f Finding) ForbidsRestart() bool {
 	switch f.Kind {
 	case CannotRestart, LookupsFail, FilesDenied, DataDirMoved, DataDirDeleted:
-		return f.Level.HoldsMaintenance()
+		return f.Level.BlocksMaintenance()
 	default:
 		return false
 	}
@@ -37,6 +37,6 @@ func (f Finding) ForbidsRestart() bool {
 
 // IsAboutMissingFiles reports whether a kind is about a running node whose files were moved or deleted. Such a node still has the
 // files open, and can recover all of them.
-func (k Kind) IsOfMissingFiles() bool {
+func (k Kind) IsAboutMissingFiles() bool {
 	return k == DataDirMoved || k == DataDirDeleted || k == DataDirRewritten
 }

@@ -11,7 +11,7 @@ func TestAdviceAgainstAStopIsEnforced(t *testing.T) {
 	noRestart := regexp.MustCompile(`restart no |do not (restart|stop that) `)
 	for _, section := range Sections() {
 		for _, d := range section.Kinds {
-			if noStop.MatchString(d.Next) && !d.Level.HoldsMaintenance() {
+			if noStop.MatchString(d.Next) && !d.Level.BlocksMaintenance() {
 				t.Errorf("%s is no problem, and advises: %s", d.Kind, d.Next)
 			}
 			if noRestart.MatchString(d.Next) && !New(d.Kind, "").ForbidsRestart() {

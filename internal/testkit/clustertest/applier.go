@@ -179,7 +179,7 @@ func (a *FakeApplier) Dispensable(context.Context, uint64) []int32 {
 	return slices.Clone(a.Replica.Dispensable)
 }
 
-func (a *FakeApplier) YieldConflicts(string) (uint64, bool) { return 0, false }
+func (a *FakeApplier) QuarantineConflicts(string) (uint64, bool) { return 0, false }
 
 func (a *FakeApplier) OnlyHere(context.Context, fsm.TP) (*repair.Offsets, error) {
 	a.Mu.Lock()

@@ -17,7 +17,7 @@ const (
 	// entryOverhead is added to each entry's size. It covers the entry's memory, and bounds their number.
 	entryOverhead = 256
 
-	leastFill    = 16 << 10
+	minFillBytes = 16 << 10
 	quickRequest = time.Second
 	slowRequest  = 5 * time.Second // below the transport's timeout
 )
@@ -72,7 +72,7 @@ func (l *Leader) adaptFill(node int32, took time.Duration, err error) {
 
 	switch size := cmp.Or(l.fills[node], MaxBytes); {
 	case err != nil && took >= slowRequest:
-		l.fills[node] = max(size/4, leastFill)
+		l.fills[node] = max(size/4, minFillBytes)
 	case err == nil && took < quickRequest:
 		l.fills[node] = min(2*size, MaxBytes)
 	}

@@ -124,7 +124,7 @@ func (w *Watch) Write(write func() error) error {
 	}
 	err := write()
 	if err != nil {
-		w.lookNow()
+		w.scanNow()
 	}
 	if w.Problem().Text != "" {
 		w.lateWrites.Add(1)
@@ -145,17 +145,17 @@ func (w *Watch) Retry(operation func() error) error {
 			return err
 		}
 
-		w.lookNow()
+		w.scanNow()
 		if err := w.await(); err != nil {
 			return err
 		}
 	}
 }
 
-func (w *Watch) lookNow() {
+func (w *Watch) scanNow() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.look()
+	w.scan()
 }
 
 // AwaitInPlace checks one watched file at once, and waits while files are missing. Call it before creating or deleting a file in
@@ -163,7 +163,7 @@ func (w *Watch) lookNow() {
 func (w *Watch) AwaitInPlace(path string) error {
 	w.mu.Lock()
 	if f := w.files[path]; f != nil && !f.isAt(path) {
-		w.look()
+		w.scan()
 	}
 	w.mu.Unlock()
 	return w.await()
@@ -189,7 +189,7 @@ func (w *Watch) NoteOverwritten(path string) {
 	defer w.mu.Unlock()
 	if w.overwritten == "" {
 		w.overwritten = path
-		w.look()
+		w.scan()
 	}
 }
 
@@ -198,21 +198,21 @@ func (w *Watch) Check() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	deleted := w.look()
+	deleted := w.scan()
 	if deleted == nil {
 		return
 	}
 	if err := w.rewrite(deleted); err != nil {
-		w.report(finding.DataDirDeleted, "%s deleted while it ran, and it cannot write them again: %v", were(deleted), err)
+		w.report(finding.DataDirDeleted, "%s deleted while it ran, and it cannot write them again: %v", describeFiles(deleted), err)
 		return
 	}
-	w.report(finding.DataDirRewritten, "%s deleted while it ran, and it has written them again", were(deleted))
+	w.report(finding.DataDirRewritten, "%s deleted while it ran, and it has written them again", describeFiles(deleted))
 }
 
 // scan updates the problem, and returns the files to write again. It returns none if any missing file still exists under another
 // name. Otherwise the node would continue in a second data_dir, and the first would become an outdated copy that looks current.
 // The caller holds mu.
-func (w *Watch) look() (deleted []string) {
+func (w *Watch) scan() (deleted []string) {
 	var moved []string
 	for _, path := range slices.Sorted(maps.Keys(w.files)) {
 		switch f := w.files[path]; {
@@ -230,22 +230,22 @@ func (w *Watch) look() (deleted []string) {
 	case w.overwritten != "":
 		w.report(finding.WrongDataDir, "%s was overwritten while it ran", w.overwritten)
 	case moved != nil && deleted != nil: // only this process has the deleted ones, so nothing may restart it
-		w.report(finding.DataDirDeleted, "%s deleted while it ran, and it cannot write them again: %s was moved or has a hard link", were(deleted), moved[0])
+		w.report(finding.DataDirDeleted, "%s deleted while it ran, and it cannot write them again: %s was moved or has a hard link", describeFiles(deleted), moved[0])
 	case moved != nil:
-		w.report(finding.DataDirMoved, "%s moved or hidden while it ran", were(moved))
+		w.report(finding.DataDirMoved, "%s moved or hidden while it ran", describeFiles(moved))
 	case deleted == nil:
 		w.report("", "")
 	case w.Problem().Kind == finding.DataDirDeleted || w.Problem().Kind == finding.DataDirRewritten && w.allCopied(deleted):
 		return deleted
 	default:
-		w.report(finding.DataDirDeleted, "%s deleted while it ran, and it is writing them again", were(deleted))
+		w.report(finding.DataDirDeleted, "%s deleted while it ran, and it is writing them again", describeFiles(deleted))
 		return deleted
 	}
 	return nil
 }
 
 // describeFiles returns the subject and verb of a sentence about the files.
-func were(paths []string) string {
+func describeFiles(paths []string) string {
 	return fmt.Sprintf("files of its data_dir, such as %s, were", paths[0])
 }
 

@@ -27,10 +27,10 @@ type Guard struct {
 	// not block. Set it before the first write.
 	Holding func() bool
 
-	limit time.Duration
-	fatal func(error)
-	err   atomic.Pointer[error]
-	told  atomic.Bool // fatal was called
+	limit       time.Duration
+	fatal       func(error)
+	err         atomic.Pointer[error]
+	fatalCalled atomic.Bool // fatal was called
 }
 
 // New returns a guard that fails if a write takes longer than limit. A limit of 0 means no limit.
@@ -107,7 +107,7 @@ func (g *Guard) watch(what string) (done func()) {
 // Fail ends all writing. Only the first error counts.
 func (g *Guard) Fail(err error) {
 	g.err.CompareAndSwap(nil, &err)
-	if g.told.CompareAndSwap(false, true) {
+	if g.fatalCalled.CompareAndSwap(false, true) {
 		g.fatal(*g.err.Load())
 	}
 }

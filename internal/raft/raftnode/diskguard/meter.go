@@ -27,10 +27,10 @@ type Pace struct {
 // Meter times the writes that producers and elections wait for, in all Raft groups of a node. Any goroutine may use it. A nil
 // Meter measures nothing.
 type Meter struct {
-	mu        sync.Mutex  // guards what follows
-	underWay  []time.Time // when each began, the oldest first
-	samples   []time.Duration
-	sampledAt time.Time // when the newest sample ended
+	mu         sync.Mutex  // guards what follows
+	inProgress []time.Time // when each began, the oldest first
+	samples    []time.Duration
+	sampledAt  time.Time // when the newest sample ended
 }
 
 // Time runs and measures a write that consists of the given number of syncs.
@@ -49,7 +49,7 @@ func (m *Meter) begin() time.Time {
 	defer m.mu.Unlock()
 
 	now := time.Now()
-	m.underWay = append(m.underWay, now)
+	m.inProgress = append(m.inProgress, now)
 	return now
 }
 
@@ -57,8 +57,8 @@ func (m *Meter) end(began time.Time, syncs int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	i := slices.Index(m.underWay, began)
-	m.underWay = slices.Delete(m.underWay, i, i+1)
+	i := slices.Index(m.inProgress, began)
+	m.inProgress = slices.Delete(m.inProgress, i, i+1)
 
 	// One stall holds up a write of every group, and must count once.
 	if began.Before(m.sampledAt) {
@@ -76,8 +76,8 @@ func (m *Meter) Pace() (p Pace) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	if len(m.underWay) > 0 {
-		p.Waiting = time.Since(m.underWay[0])
+	if len(m.inProgress) > 0 {
+		p.Waiting = time.Since(m.inProgress[0])
 	}
 	if time.Since(m.sampledAt) < staleAfter || p.Waiting > 0 {
 		p.Usual = m.median()

@@ -41,7 +41,7 @@ func (f *Floor) Index() uint64 {
 }
 
 // Update is the input of Keeper.Note: what a node knows of the others now.
-type News struct {
+type Update struct {
 	// Awaited are the nodes that the log must wait for; none without a witness.
 	Awaited []int32
 	// Current is set if Awaited is from the newest catalog. Only then is a node dropped from the floor: a stale catalog may not list
@@ -129,7 +129,7 @@ func (k *Keeper) getOrZero() Floor {
 
 // Note updates the floor, and reports whether it has changed. A node's checkpoint only grows. The floor falls
 // only when the log begins to wait for another node.
-func (k *Keeper) Note(news News) bool {
+func (k *Keeper) Note(news Update) bool {
 	k.noting.Lock()
 	defer k.noting.Unlock()
 	old := k.getOrZero()

@@ -39,18 +39,18 @@ func TestFloorFollowsTheNews(t *testing.T) {
 	k := open(t, store, false)
 	for _, step := range []struct {
 		what string
-		news News
+		news Update
 		want marks
 	}{
-		{"no witness", News{Current: true, Checkpoints: marks{1: 50}}, nil},
-		{"node 2 is not heard of", News{Awaited: []int32{1, 2}, Checkpoints: marks{1: 50, 3: 70}}, marks{1: 50, 2: 0}},
-		{"it is", News{Awaited: []int32{1, 2}, Checkpoints: marks{2: 40}}, marks{1: 50, 2: 40}},
-		{"it restarted from an older checkpoint", News{Awaited: []int32{1, 2}, Current: true, Checkpoints: marks{1: 90, 2: 30}}, marks{1: 90, 2: 40}},
-		{"an old catalog has an excuse", News{Awaited: []int32{1}}, marks{1: 90, 2: 40}},
-		{"an old catalog has no witness", News{}, marks{1: 90, 2: 40}},
-		{"node 2 is excused", News{Awaited: []int32{1}, Current: true}, marks{1: 90}},
-		{"its excuse ends", News{Awaited: []int32{1, 2}, Checkpoints: marks{2: 80}}, marks{1: 90, 2: 80}},
-		{"the witness is gone", News{Current: true, Limit: 5}, nil},
+		{"no witness", Update{Current: true, Checkpoints: marks{1: 50}}, nil},
+		{"node 2 is not heard of", Update{Awaited: []int32{1, 2}, Checkpoints: marks{1: 50, 3: 70}}, marks{1: 50, 2: 0}},
+		{"it is", Update{Awaited: []int32{1, 2}, Checkpoints: marks{2: 40}}, marks{1: 50, 2: 40}},
+		{"it restarted from an older checkpoint", Update{Awaited: []int32{1, 2}, Current: true, Checkpoints: marks{1: 90, 2: 30}}, marks{1: 90, 2: 40}},
+		{"an old catalog has an excuse", Update{Awaited: []int32{1}}, marks{1: 90, 2: 40}},
+		{"an old catalog has no witness", Update{}, marks{1: 90, 2: 40}},
+		{"node 2 is excused", Update{Awaited: []int32{1}, Current: true}, marks{1: 90}},
+		{"its excuse ends", Update{Awaited: []int32{1, 2}, Checkpoints: marks{2: 80}}, marks{1: 90, 2: 80}},
+		{"the witness is gone", Update{Current: true, Limit: 5}, nil},
 	} {
 		k.Note(step.news)
 		if k.Note(step.news) {
@@ -73,7 +73,7 @@ func TestLimits(t *testing.T) {
 	if k.Get() == nil || k.TrimLimit() != 0 {
 		t.Errorf("a witness that knows nothing trims up to %d", k.TrimLimit())
 	}
-	k.Note(News{Awaited: []int32{1, 2}, Checkpoints: marks{1: 50, 2: 40}, Limit: 70})
+	k.Note(Update{Awaited: []int32{1, 2}, Checkpoints: marks{1: 50, 2: 40}, Limit: 70})
 	if k.Index() != 40 || k.TrimLimit() != 29 {
 		t.Errorf("the floor is %d, and the log is trimmed up to %d", k.Index(), k.TrimLimit())
 	}

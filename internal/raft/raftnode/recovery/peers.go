@@ -51,7 +51,7 @@ func CheckPeers(cfg transport.Config, voters [][]int32, patience time.Duration) 
 	for _, all := range voters {
 		responding := slices.DeleteFunc(slices.Clone(running), func(id int32) bool { return !slices.Contains(all, id) })
 		if 2*len(responding) > len(all) {
-			return fmt.Errorf("nothing was changed: nodes %v of this cluster respond, a majority of its %d voters; %s", responding, len(all), seeThere)
+			return fmt.Errorf("nothing was changed: nodes %v of this cluster respond, a majority of its %d voters; %s", responding, len(all), runningPeersAdvice)
 		}
 	}
 	if len(withMajority) == 0 {
@@ -63,10 +63,10 @@ func CheckPeers(cfg transport.Config, voters [][]int32, patience time.Duration) 
 	if _, withMajority, err = runningPeers(cfg); err != nil || len(withMajority) == 0 {
 		return err
 	}
-	return fmt.Errorf("nothing was changed: nodes %v of this cluster respond, and are in contact with a majority; %s", withMajority, seeThere)
+	return fmt.Errorf("nothing was changed: nodes %v of this cluster respond, and are in contact with a majority; %s", withMajority, runningPeersAdvice)
 }
 
-const seeThere = "run `lockstep status` on those nodes. For a recovery drill, use a network that cannot reach them. To abandon their data, stop them first"
+const runningPeersAdvice = "run `lockstep status` on those nodes. For a recovery drill, use a network that cannot reach them. To abandon their data, stop them first"
 
 // runningPeers returns the members that respond, and those of them that report a majority. It fails if a peer has already been
 // recovered.

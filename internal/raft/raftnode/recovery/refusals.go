@@ -24,7 +24,7 @@ import (
 // report.
 
 // showRefusalFor is how long status shows a rejected node. Such a node soon forgets its old peers and stops connecting.
-const shownFor = 10 * time.Minute
+const showRefusalFor = 10 * time.Minute
 
 // twoClustersFor is how long a split brain is reported after the last contact with the other cluster. The clusters connect
 // several times a second while both run.
@@ -49,9 +49,9 @@ func (e *Error) Stop() error {
 
 // Refusals is what a node remembers of recovered nodes. The zero value is ready. It is safe for concurrent use.
 type Refusals struct {
-	mu       sync.Mutex // guards what follows
-	last     map[int32]refusal
-	outvoted time.Time // see NoteRecoveredSeen
+	mu        sync.Mutex // guards what follows
+	last      map[int32]refusal
+	runningAt time.Time // see NoteRecoveredSeen
 
 	other   finding.Finding // the other cluster, as of otherAt
 	otherAt time.Time
@@ -76,19 +76,19 @@ func (r *Refusals) Refuse(node int32, number, own int16) error {
 // NoteRecoveredSeen is called whenever a recovered node is found at a member's address. led is set if this node's cluster has a
 // leader. From then on the cluster counts as running, even during elections, until the recovered node has not been seen for the
 // duration patience.
-func (r *Refusals) Outvote(led bool, patience time.Duration) {
+func (r *Refusals) NoteRecoveredSeen(led bool, patience time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if led || time.Since(r.outvoted) < patience {
-		r.outvoted = time.Now()
+	if led || time.Since(r.runningAt) < patience {
+		r.runningAt = time.Now()
 	}
 }
 
 // CountsAsRunning reports whether the cluster counts as running; see NoteRecoveredSeen.
-func (r *Refusals) Outvoted(patience time.Duration) bool {
+func (r *Refusals) CountsAsRunning(patience time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return time.Since(r.outvoted) < patience
+	return time.Since(r.runningAt) < patience
 }
 
 // NoteRecoveredMember notes that a recovered node runs at a member's address, where clients reach it, while this node's cluster
@@ -123,7 +123,7 @@ func (r *Refusals) Findings() (found []finding.Finding) {
 		found = append(found, r.other)
 	}
 	for _, id := range slices.Sorted(maps.Keys(r.last)) {
-		if l := r.last[id]; time.Since(l.at) < shownFor {
+		if l := r.last[id]; time.Since(l.at) < showRefusalFor {
 			found = append(found, finding.New(finding.RecoveredNodeRefused, "refused a recovered node %d (recovery number %d), which is a cluster of its own", id, l.number))
 		}
 	}

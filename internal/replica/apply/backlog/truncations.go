@@ -29,7 +29,7 @@ type Truncations []Truncation
 
 // With returns ts with c added, or with c replacing the truncation at the same log position. It reports whether that changed
 // anything.
-func (ts Truncations) With(c Truncation) (out Truncations, news bool) {
+func (ts Truncations) With(c Truncation) (out Truncations, changed bool) {
 	i := slices.IndexFunc(ts, func(o Truncation) bool { return o.Place() == c.Place() })
 	switch {
 	case i < 0:

@@ -29,8 +29,8 @@ func (t *TruncationVotes) Add(to int32, offset int64, index uint64, pauses bool)
 	(*t)[to] = TruncationVote{offset, index, time.Now().Add(voteLifetime), pauses}
 }
 
-func (t TruncationVotes) Drop(over func(*TruncationVote) bool) {
-	maps.DeleteFunc(t, func(_ int32, v TruncationVote) bool { return over(&v) })
+func (t TruncationVotes) Drop(obsolete func(*TruncationVote) bool) {
+	maps.DeleteFunc(t, func(_ int32, v TruncationVote) bool { return obsolete(&v) })
 }
 
 func (t TruncationVotes) dropExpired() {

@@ -17,7 +17,7 @@ func Foreign(configured []string, dirs []broker.LogDir, topic string, uuid [16]b
 	for _, d := range dirs {
 		for _, p := range d.Partitions {
 			elsewhere := uuid != [16]byte{} && isPartition(partitionDir(d.Path, topic, p), uuid) && !within(d.Path, configured)
-			if elsewhere || !slices.ContainsFunc(configured, func(dir string) bool { return !lacks(dir, topic, p, uuid) }) {
+			if elsewhere || !slices.ContainsFunc(configured, func(dir string) bool { return !knownAbsent(dir, topic, p, uuid) }) {
 				return true
 			}
 		}
@@ -46,7 +46,7 @@ func within(dir string, others []string) bool {
 }
 
 // knownAbsent reports whether logDir is a log directory of Kafka that is known not to have a partition.
-func lacks(logDir, topic string, partition int32, uuid [16]byte) bool {
+func knownAbsent(logDir, topic string, partition int32, uuid [16]byte) bool {
 	if _, err := os.Stat(filepath.Join(logDir, "meta.properties")); err != nil {
 		return false
 	}

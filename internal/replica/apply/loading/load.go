@@ -128,14 +128,14 @@ func (l *Load) allCopied(total int32) bool {
 
 	l.mu.Lock()
 	// A peer that has just supplied one partition will supply the others when they next ask.
-	patient := time.Since(l.advanced) < l.cfg.Patience
+	withinTimeout := time.Since(l.advanced) < l.cfg.StallTimeout
 	for n := range total {
 		switch p := l.partitions[n]; {
 		case p == nil || !p.complete && p.copies == 0:
 			absent = append(absent, n)
 		case p.complete:
 			complete = true
-		case !patient && p.stalled(l.cfg.Patience):
+		case !withinTimeout && p.stalled(l.cfg.StallTimeout):
 			stalled = true
 		default:
 			l.mu.Unlock()
@@ -150,7 +150,7 @@ func (l *Load) allCopied(total int32) bool {
 
 	for _, n := range absent {
 		need := l.cfg.Need(fsm.TP{Topic: l.topic, Partition: n})
-		if need == Copy || need == Unknown && patient {
+		if need == Copy || need == Unknown && withinTimeout {
 			return false
 		}
 	}

@@ -34,8 +34,8 @@ type Config struct {
 	Need   func(fsm.TP) Need
 	// StallTimeout is how long a Load waits for a partition that it cannot copy. The rest of that partition is then written by
 	// Produce.
-	Patience time.Duration
-	Logger   hclog.Logger
+	StallTimeout time.Duration
+	Logger       hclog.Logger
 }
 
 // Loader chooses for each topic whether it is written by Produce or loaded from segment files, and runs the Loads. Any goroutine

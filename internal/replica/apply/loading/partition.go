@@ -37,13 +37,13 @@ type partition struct {
 	copies   int
 	complete bool
 
-	troubled     atomic.Bool               // its copy cannot go on at the moment
-	troubleBegan atomic.Pointer[time.Time] // when the copy was first blocked after its newest batch; nil: never
+	blocked      atomic.Bool               // its copy cannot go on at the moment
+	blockedSince atomic.Pointer[time.Time] // when the copy was first blocked after its newest batch; nil: never
 }
 
-func (p *partition) stalled(patience time.Duration) bool {
-	began := p.troubleBegan.Load()
-	return p.troubled.Load() && began != nil && time.Since(*began) >= patience
+func (p *partition) stalled(timeout time.Duration) bool {
+	began := p.blockedSince.Load()
+	return p.blocked.Load() && began != nil && time.Since(*began) >= timeout
 }
 
 // Copy stages a partition up to the state want, in the background and until ctx ends. want is nil if there is nothing to copy.
@@ -121,9 +121,9 @@ type stagedLane struct {
 }
 
 func (s *stagedLane) ShowCopyError(reason string) {
-	s.p.troubled.Store(reason != "")
+	s.p.blocked.Store(reason != "")
 	if reason != "" {
-		s.p.troubleBegan.CompareAndSwap(nil, new(time.Now()))
+		s.p.blockedSince.CompareAndSwap(nil, new(time.Now()))
 	}
 	s.Lane.ShowCopyError(reason)
 }
@@ -150,7 +150,7 @@ func (s *stagedLane) Append(base int64, head [kafkawire.BatchHeaderLen]byte, bod
 	}
 
 	s.load.staged.Store(true)
-	s.p.troubleBegan.Store(nil)
+	s.p.blockedSince.Store(nil)
 	failpoint.Hit(failpoint.CopyPushed)
 	return nil
 }

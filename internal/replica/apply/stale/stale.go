@@ -89,7 +89,7 @@ func topicAhead(ctx context.Context, b EndsBroker, o *fsm.Open, partition func(i
 		}
 		stall.Progress(ctx)
 		later := last != nil && writtenLater(p, last)
-		if last != nil && lacksTopicID(p.TP.Topic, last) {
+		if last != nil && omitsTopicID(p.TP.Topic, last) {
 			if later, err = continuesLog(ctx, b, o, p); err != nil {
 				return nil, err
 			}
@@ -108,7 +108,7 @@ func writtenLater(p *fsm.Partition, b kafkawire.Batch) bool {
 }
 
 // omitsTopicID reports whether Lockstep wrote a batch under a producer id that does not encode its topic.
-func lacksTopicID(topic uint64, b kafkawire.Batch) bool {
+func omitsTopicID(topic uint64, b kafkawire.Batch) bool {
 	return partlog.Foreign(topic, b) == "" && !partlog.Of(b).EpochSequence().Known
 }
 
@@ -120,7 +120,7 @@ func continuesLog(ctx context.Context, b EndsBroker, o *fsm.Open, p *fsm.Partiti
 	switch {
 	case err != nil:
 		return false, err
-	case next != nil && !lacksTopicID(p.TP.Topic, next):
+	case next != nil && !omitsTopicID(p.TP.Topic, next):
 		return writtenLater(p, next), nil
 	case next != nil && next.IsControl() && !isOpen(p, partlog.Of(next).Writer()), p.Epoch > 0 && p.EpochStart == p.NextOffset:
 		return false, nil
@@ -161,7 +161,7 @@ func Newer(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, erro
 			if err != nil {
 				return "", err
 			}
-			if last != nil && known.lack(t.Name, n, last) {
+			if last != nil && known.isNewer(t.Name, n, last) {
 				return fmt.Sprintf("lockstep wrote %s-%d on the broker, and the raft log does not know it (if an earlier cluster wrote it, adopt or delete the topic before data_dir is moved)", t.Name, n), nil
 			}
 		}
@@ -180,12 +180,12 @@ type knownTopics struct {
 
 // isNewer reports whether Lockstep wrote a batch to a topic or partition that is newer than all known ones. A
 // transactional batch's producer id does not encode its topic, so the topic's name decides.
-func (k *knownTopics) lack(name string, partition int, b kafkawire.Batch) bool {
+func (k *knownTopics) isNewer(name string, partition int, b kafkawire.Batch) bool {
 	if id, ours := partlog.TopicOf(b); ours {
 		total, ok := k.partitions[id]
 		return id > k.newest || ok && partition >= total
 	}
-	return lacksTopicID(0, b) && partition >= k.named[name] && (k.catalog == nil || !k.catalog.DeletedName(name))
+	return omitsTopicID(0, b) && partition >= k.named[name] && (k.catalog == nil || !k.catalog.DeletedName(name))
 }
 
 func topicsKnownTo(groups []*fsm.Group) knownTopics {

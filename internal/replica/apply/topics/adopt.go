@@ -28,7 +28,7 @@ import (
 
 // handleAdopted handles an unbound topic on the broker with the name of an adopted one. It
 // reports whether nothing is left to do. The name is locked.
-func (k *Keeper) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo, ends []int64) (bool, error) {
+func (k *Keeper) handleAdopted(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo, ends []int64) (bool, error) {
 	if want.Adopted == nil {
 		return false, nil
 	}

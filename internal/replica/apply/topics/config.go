@@ -32,8 +32,8 @@ func (s seenConfig) has(revision, defaults uint64) bool {
 // configProgress says which settings the broker has. The keeper's mu guards it.
 type configProgress struct {
 	seen       map[uint64]seenConfig
-	sending    map[uint64]bool     // topics whose new settings are being sent
-	handedBack map[uint64]*freeing // topics that have the user's config on the broker; see handback.go
+	sending    map[uint64]bool         // topics whose new settings are being sent
+	handedBack map[uint64]*appendBlock // topics that have the user's config on the broker; see handback.go
 	changed    watch.Index
 	slots      chan struct{} // limits how many topics' settings are changed at the same time
 }

@@ -60,11 +60,11 @@ func (k *Keeper) forget(id uint64) {
 
 // RemoveDeleted deletes the broker's topics that the catalog has deleted. A leader's snapshot may have made this node skip the
 // entries that deleted them. The reader of the catalog's Raft log calls it.
-func (k *Keeper) RemoveDeleted(r LogReader, over func(topic uint64) bool) {
+func (k *Keeper) RemoveDeleted(r LogReader, wasDeleted func(topic uint64) bool) {
 	var gone []*fsm.Close
 	k.mu.Lock()
 	for id, b := range k.live {
-		if over(id) {
+		if wasDeleted(id) {
 			gone = append(gone, &fsm.Close{Topic: id, Name: b.Name})
 		}
 	}

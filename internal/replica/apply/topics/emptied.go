@@ -25,12 +25,12 @@ const settingDelay = 250 * time.Millisecond
 const showTimeout = time.Minute
 
 // appendBlock holds back all appends to a topic while the broker has settings that could lose them.
-type freeing struct {
+type appendBlock struct {
 	needed chan struct{} // signalled when an append waits; capacity 1
 	over   chan struct{} // closed at the end
 }
 
-func newFreeing() *freeing { return &freeing{make(chan struct{}, 1), make(chan struct{})} }
+func newAppendBlock() *appendBlock { return &appendBlock{make(chan struct{}, 1), make(chan struct{})} }
 
 // FreeEmptied lets the broker remove the last segments of a topic whose records are all deleted, unless it already did. ends is
 // the sum of the topic's log end offsets. within is how long the broker gets for it. idle reports whether no batch is on its way
@@ -55,7 +55,7 @@ func (k *Keeper) FreeEmptied(ctx context.Context, id uint64, ends int64, within 
 		return err
 	}
 
-	f, b := newFreeing(), h.binding
+	f, b := newAppendBlock(), h.binding
 	k.mu.Lock()
 	if due = k.freeing[id] == nil && idle(); due {
 		k.freeing[id] = f

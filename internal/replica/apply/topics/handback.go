@@ -78,7 +78,7 @@ func (k *Keeper) handBack(ctx context.Context, b OwnSettings, id uint64, idle fu
 	f, own := k.configs.handedBack[id], k.defaults.ownSettings(h.Open)
 	again := f != nil
 	if !again && k.freeing[id] == nil && idle(id) {
-		f = newFreeing()
+		f = newAppendBlock()
 		k.configs.handedBack[id] = f
 	}
 	k.mu.Unlock()

@@ -38,7 +38,7 @@ func (b *Binding) NotesAtReturn(partition int32) ReplicaNotes {
 
 // RemembersQuarantine reports whether a partition's quarantine is recorded under the id of a former topic, so that the quarantine
 // resumes if that topic's files return.
-func (b *Binding) RemembersFault(partition int32, reason string) bool {
+func (b *Binding) RemembersQuarantine(partition int32, reason string) bool {
 	return slices.ContainsFunc(b.FormerNotes, func(former FormerNotes) bool {
 		return former.UUID != b.UUID && former.Partitions[partition].Fault == reason
 	})

@@ -82,7 +82,7 @@ type Keeper struct {
 	uuids     map[[16]byte]int   // number of bindings per broker topic id, including Gone ones
 	defaults  brokerDefaults
 	compacted map[uint64]*atomic.Bool // topics whose log may have offset gaps; see compaction.go
-	freeing   map[uint64]*freeing     // see emptied.go
+	freeing   map[uint64]*appendBlock // see emptied.go
 
 	configs       configProgress
 	catalogTopics map[uint64]int32 // partition counts that CreateCatalogTopics has handled
@@ -94,8 +94,8 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 		defaults: brokerDefaults{awaited: cfg.AwaitDefaults},
 		permits:  make(map[uint64]*topicPermits), catalogTopics: make(map[uint64]int32), closed: make(map[uint64]bool),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
-		live: make(map[uint64]Binding), gaps: gapMarks{onlyLost: make(map[uint64]bool)}, freeing: make(map[uint64]*freeing), uuids: make(map[[16]byte]int),
-		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), handedBack: make(map[uint64]*freeing),
+		live: make(map[uint64]Binding), gaps: gapMarks{onlyLost: make(map[uint64]bool)}, freeing: make(map[uint64]*appendBlock), uuids: make(map[[16]byte]int),
+		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), handedBack: make(map[uint64]*appendBlock),
 			slots: make(chan struct{}, configuringAtOnce)}}
 	if k.bound.Table, err = store.OpenTable[uint64](cfg.File, "bindings", store.JSON[Binding]()); err != nil {
 		return nil, err
@@ -125,11 +125,11 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 	defer k.mu.Unlock()
 	for id, b := range k.live {
 		if b.Freeing {
-			k.freeing[id] = newFreeing()
+			k.freeing[id] = newAppendBlock()
 			k.wg.Go(func() { k.endFreeing(id, b.Name, b.Freed) })
 		}
 		if b.HandedBack {
-			k.configs.handedBack[id] = newFreeing()
+			k.configs.handedBack[id] = newAppendBlock()
 			k.wg.Go(func() { k.restoreLockstepConfig(id) })
 		}
 	}
@@ -206,7 +206,7 @@ func (k *Keeper) Ensure(ctx context.Context, tp fsm.TP) (*Permit, error) {
 	case !bound && k.wasLoaded(tp.Topic, info):
 		err = k.createAgain(ctx, tp.Topic, false, want)
 	case !bound:
-		err = k.takeOver(ctx, tp.Topic, want)
+		err = k.handleUnbound(ctx, tp.Topic, want)
 	default:
 		if err = k.extend(ctx, info, want); err == nil {
 			err = k.configure(ctx, want)
@@ -286,7 +286,7 @@ func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
 
 // handleUnbound handles a topic on the broker that is not bound. It replaces an empty topic. A topic with records is left alone,
 // unless it is an earlier replica, or an adoption selected or discarded it.
-func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error {
+func (k *Keeper) handleUnbound(ctx context.Context, id uint64, want *fsm.Open) error {
 	if err := k.revoke(ctx, id); err != nil {
 		return err
 	}
@@ -307,7 +307,7 @@ func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error 
 		}
 		return repair.CauseDivergent.Errorf(hasEarlierTopic + ", from before the topic was deleted and created again")
 	}
-	if done, err := k.takeAdopted(ctx, id, want, info, ends); done || err != nil {
+	if done, err := k.handleAdopted(ctx, id, want, info, ends); done || err != nil {
 		return err
 	}
 	if foreigntopics.HasRecords(ends) {
