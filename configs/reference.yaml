@@ -12,7 +12,7 @@
 # ignored, with a warning if it resembles a setting. A key without a value has its
 # default. An empty variable counts as not set.
 #
-# docs/reference/shared-settings.md lists the settings that all nodes must agree on.
+# docs/operating/configuration.md#settings-that-must-agree lists the settings that all nodes must agree on.
 #
 # Several nodes can share one file. {id} is replaced by node.id, and you can add or
 # subtract a number, as in {id+30090} or {id-1}. This works in node.rack, in the

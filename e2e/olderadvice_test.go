@@ -43,7 +43,7 @@ func TestAdviceBesideTheSixthRelease(t *testing.T) {
 	c.Node(2).Must(t, "undrain", "1")
 
 	stickADeadLetterOn(t, c, old)
-	advises(t, asked, `warning: node 1: \d+ dead letters of share group .*\n +next: +create or correct the topic.*dead-letters.md`)
+	advises(t, asked, `warning: node 1: \d+ dead letters of share group .*\n +next: +create or correct the topic.*(dead-letters|queues).md`)
 	for _, n := range asked {
 		n.Must(t, "status", "--wait", "1m")
 	}

@@ -182,7 +182,7 @@ func (a *adoptRun) adopt(ctx context.Context, names []string, o adopt.AdoptReque
 			if f.State == adopt.CopySingle || f.State == adopt.CopySame || f.State == adopt.CopyConflict || f.State == adopt.CopyEmpty {
 				names = append(names, f.Name)
 			} else {
-				fmt.Fprintf(a.progress, "warning: --all leaves out topic %s, whose state is %q: see docs/reference/adoption.md\n", f.Name, f.State)
+				fmt.Fprintf(a.progress, "warning: --all leaves out topic %s, whose state is %q: see docs/operating/adopt.md\n", f.Name, f.State)
 			}
 		}
 	}

@@ -1,5 +1,5 @@
 # Values that take over the release "kafka" of Bitnami's chart, with one pod and that chart's default
-# listeners and user. docs/start/kubernetes-takeover.md has the steps.
+# listeners and user. docs/start/kubernetes.md#migrate-an-existing-broker has the steps.
 internal: {protocol: SASL_PLAINTEXT}
 takeover:
   service: kafka

@@ -80,7 +80,7 @@ func sizeWarnings(s *session, f forecast) (all []finding.Finding) {
 	}
 	if s != nil && s.objects > manyObjects {
 		all = append(all, finding.New(finding.BackupStore, "has %d objects, whose listing takes the uploader's memory and delays points by %s", s.objects, meter.Span(s.took)).
-			WithNext("if nobody needs the oldest restore points, lower backup.keep").WithPage("docs/reference/backup-format.md"))
+			WithNext("if nobody needs the oldest restore points, lower backup.keep").WithPage("docs/operating/backup.md#limits"))
 	}
 	return all
 }

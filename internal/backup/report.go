@@ -79,7 +79,7 @@ func (u *Uploader) announceNotes(at time.Time) {
 			r.Forked, r.ForkFindings = "", nil
 		} else if !at.IsZero() {
 			moved := finding.New(finding.BackupStore, "has taken the folder %s, because %s; this cluster no longer writes or deletes in %s", folder, f.Why, f.From).
-				WithNext("keep the former folder while somebody may need it: lockstep restore --cluster FOLDER reads it").WithPage("docs/reference/backup-format.md#recovered-and-copied-clusters")
+				WithNext("keep the former folder while somebody may need it: lockstep restore --cluster FOLDER reads it").WithPage("docs/operating/backup.md#recovered-and-copied-clusters")
 			r.Forked, r.ForkFindings = moved.What+", and lockstep restore --cluster reads it", []finding.Finding{moved}
 		}
 	})

@@ -82,7 +82,7 @@ func (l batchLimit) warnings(topics map[uint64]*fsm.CatalogTopic, byDefault stri
 		which += fmt.Sprintf(" and %d more", len(names)-1)
 	}
 	return []finding.Finding{finding.New(finding.LimitNear, "batches above %d bytes are refused, although max.message.bytes of topic %s allows them", l.bytes, which).
-		WithNext("%s; or lower that config", l.advice).WithPage("docs/reference/broker-settings.md#size-limits")}
+		WithNext("%s; or lower that config", l.advice).WithPage("docs/reference/init.md#size-limits")}
 }
 
 func (n *Node) batchLimit() batchLimit {

@@ -83,7 +83,7 @@ external:
   annotations: {}
   loadBalancerSourceRanges: []
 
-# Node 1 takes the place of a single broker in this namespace: docs/start/kubernetes-takeover.md.
+# Node 1 takes the place of a single broker in this namespace: docs/start/kubernetes.md#migrate-an-existing-broker.
 takeover:
   # The Service by which its clients find it. Empty: the cluster starts empty.
   service: ""

@@ -103,7 +103,7 @@ type Point struct {
 	Size                int64
 }
 
-// Points reads the names of the objects, as docs/reference/backup-format.md describes them. The oldest is first.
+// Points reads the names of the objects, as docs/internals/backup.md describes them. The oldest is first.
 func (s *Store) Points() (all []Point) {
 	s.t.Helper()
 	for name, size := range s.list() {

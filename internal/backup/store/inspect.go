@@ -15,7 +15,7 @@ const (
 	inspectTimeout = 30 * time.Second
 	// versionPages bounds the search for a version among delete markers.
 	versionPages = 10
-	manual       = "see docs/operating/backup-store.md"
+	manual       = "see docs/operating/backup.md#configure-the-bucket"
 )
 
 // Concern is a bucket setting that harms the backup. What completes a sentence that starts with "the backup ".

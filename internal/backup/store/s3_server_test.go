@@ -53,7 +53,7 @@ func TestS3(t *testing.T) {
 	}
 }
 
-// inspectRealBucket takes the steps of docs/operating/backup-store.md.
+// inspectRealBucket takes the steps of docs/operating/backup.md#configure-the-bucket.
 func inspectRealBucket(t *testing.T, open func() *bucket) {
 	b, ctx := open(), t.Context()
 	must := func(_ any, err error) {

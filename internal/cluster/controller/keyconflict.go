@@ -26,5 +26,5 @@ func keyConflictWarnings(announced map[int32]*monitor.Announcement) []string {
 	if why == "" {
 		return nil
 	}
-	return []string{why + ": keep this node's broker's data, which may be the only right copy, and see docs/operating/key-conflicts.md"}
+	return []string{why + ": keep this node's broker's data, which may be the only right copy, and see docs/operating/quarantine.md#key-conflicts"}
 }

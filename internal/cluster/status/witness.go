@@ -52,7 +52,7 @@ func (s *Cluster) addLogWait(announced map[int32]*monitor.Announcement) {
 	}
 	s.LogWait = w
 
-	const page = "docs/operating/witness-failures.md#at-the-limit"
+	const page = "docs/start/witness.md#at-the-limit"
 	next := "bring that broker up to date"
 	if cause := copyCause(announced[w.Node], w.Group); cause != "" {
 		next = cause + ": wait for the copy"

@@ -190,7 +190,7 @@ func (b *Broker) flagSettings() (kafkaconf.Properties, error) {
 	}
 	args := call.fields()
 	if f.refused != "" && strings.Contains(strings.Join(args, " "), f.refused) {
-		return nil, fmt.Errorf("the container %q has %s, and its users cannot be read: set up the first node by hand (docs/start/by-hand.md)", b.Service, f.refused)
+		return nil, fmt.Errorf("the container %q has %s, and its users cannot be read: set up the first node by hand (docs/start/install.md#configure-a-cluster-by-hand)", b.Service, f.refused)
 	}
 	if values, _ := takeFlag(args, f.listen); values == nil && f.file != "" && b.HostPath(f.file) != "" {
 		return nil, fmt.Errorf("the container %q has its listeners in %s, which the new ones would silently replace: name them "+

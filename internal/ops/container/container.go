@@ -214,7 +214,7 @@ func (b *Broker) check() error {
 	case !b.HostNetwork && len(b.Networks) == 0:
 		return fmt.Errorf("the container %q has a network_mode that is neither host nor bridge: give it a network of its own", b.Service)
 	case byScript && b.family() == nil && !b.hasVariables():
-		return fmt.Errorf("the image of the container %q is not known, and neither a variable nor its command sets its listeners: %s; for a broker that is not Kafka, see docs/start/by-hand.md", b.Service, own)
+		return fmt.Errorf("the image of the container %q is not known, and neither a variable nor its command sets its listeners: %s; for a broker that is not Kafka, see docs/start/install.md#configure-a-cluster-by-hand", b.Service, own)
 	case byScript && setsListeners.MatchString(strings.Join(slices.Concat(b.start()), " ")):
 		return fmt.Errorf("the command of the container %q sets its listeners, over the new ones: %s", b.Service, own)
 	}

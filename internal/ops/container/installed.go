@@ -218,7 +218,7 @@ func (in *Installed) checkContainer(c *Broker) error {
 
 // bypassAdvice is for a broker whose records would be out of the node's sight in its next container.
 const bypassAdvice = "the broker has run without the override, and on other storage than the override's. " +
-	"Its next container would not have what clients wrote meanwhile, so nothing is changed: follow docs/operating/compose-project.md#a-forgotten-override"
+	"Its next container would not have what clients wrote meanwhile, so nothing is changed: follow docs/start/compose.md#a-forgotten-override"
 
 // checkBypass looks at a container of the broker that was made without the installed file.
 func (in *Installed) checkBypass(c *Broker) error {

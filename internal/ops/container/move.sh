@@ -54,7 +54,7 @@ each_copied_log_dir() { @copied_log_dirs@; }
 # The commands that run in the old container before it stops.
 each_preparation() { @preparations@; }
 
-way_back=docs/reference/containers.md#the-way-back
+way_back=docs/start/compose.md#the-way-back
 again="so nothing is changed: run lockstep init again while the broker runs, without --offline"
 
 fail() {
@@ -431,4 +431,4 @@ fi
 
 echo "The move now stays. If the node does not come to serve, see $way_back"
 compose exec -T lockstep lockstep status --wait 24h </dev/null ||
-  fail "the node does not serve yet: read the logs of both containers, and docs/reference/containers.md"
+  fail "the node does not serve yet: read the logs of both containers, and docs/start/compose.md#migrate-a-broker-in-a-container"

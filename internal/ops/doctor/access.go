@@ -79,7 +79,7 @@ func deniedHost(acl kafkawire.ACL, relay bool) []Finding {
 	return []Finding{{Severity: Warning, What: fmt.Sprintf("%s does not deny DESCRIBE through the relay in the broker's container", acl),
 		Why: "a client that reaches that container can see names and offsets from any host; the other operations are denied through the " +
 			"relay for every host",
-		Next: "keep that host out of the project's networks, or deny the principal; see docs/reference/containers.md"}}
+		Next: "keep that host out of the project's networks, or deny the principal; see docs/start/compose.md#migrate-a-broker-in-a-container"}}
 }
 
 var worst = map[Severity]int{Warning: 1, Error: 2}

@@ -200,7 +200,7 @@ func byConfig(kind string, configs map[string]map[string]string, ignoredOf func(
 
 		notes = append(notes, Note{
 			What: fmt.Sprintf("the cluster does not obey the %s config %q of %s", kind, name, named),
-			Next: "Check whether clients rely on it: see docs/reference/kafka-releases.md." + toEnd,
+			Next: "Check whether clients rely on it: see docs/reference/brokers.md#new-releases-of-kafka." + toEnd,
 		})
 	}
 	return notes

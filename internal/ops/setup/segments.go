@@ -27,7 +27,7 @@ ReadWritePaths=-%s
 // handOverText needs no lockstep, which may be gone after lockstep leave. Only the broker writes partition.metadata, so that
 // shows its user even if the unit was edited. A folder without it is still the node's to finish or remove.
 const handOverText = `# Written by lockstep init install. Gives the broker the folders that it has loaded from its node,
-# so that no chmod or copy keeps it from starting: docs/operating/loaded-files.md.
+# so that no chmod or copy keeps it from starting: docs/operating/segment-files.md#keep-loaded-files-writable-for-the-broker.
 [Service]
 # It starts one process for each such folder, once.
 TimeoutStartSec=15min

@@ -114,7 +114,7 @@ func (o UpdateOptions) checkProgram(ctx context.Context, m container.Move) error
 // followSettings brings up to date those of m.Lines that repeat a part of the user's settings. It returns notes on the rest.
 func followSettings(b *container.Broker, m container.Move, cfg configs.Config) (notes []string) {
 	if m.Settings[keyAuthorizer] != "" && m.Lines["super.users"] == "" {
-		notes = append(notes, "Your files add an authorizer, which only this broker gets. Before docker compose up, follow docs/operating/authorizer.md.")
+		notes = append(notes, "Your files add an authorizer, which only this broker gets. Before docker compose up, follow docs/operating/security.md#the-authorizer.")
 	}
 
 	authorizes := m.Settings[keyAuthorizer] != "" || m.Lines["super.users"] != ""
@@ -146,7 +146,7 @@ func followSettings(b *container.Broker, m container.Move, cfg configs.Config) (
 
 // listenerNotes names the differences between the listeners in the user's files and the node's.
 func listenerNotes(clients []kafkaconf.Listener, cfg configs.Config) (notes []string) {
-	const see = " See docs/operating/compose-project.md."
+	const see = " See docs/start/compose.md#update-a-migrated-project."
 	for _, l := range clients {
 		i := slices.IndexFunc(cfg.Listeners, func(own configs.Listener) bool { return own.Port == l.Bound.Port })
 		if i < 0 {

@@ -46,7 +46,7 @@ func (a *Applier) conflictOf(topic uint64) string {
 		return ""
 	}
 	return "the brokers differ in the last values of its keys, and a rebuild would discard this broker's values" +
-		advice.Next + "keep all brokers' files, and decide which is right, as in docs/operating/key-conflicts.md"
+		advice.Next + "keep all brokers' files, and decide which is right, as in docs/operating/quarantine.md#key-conflicts"
 }
 
 // QuarantineConflicts resolves a topic's key conflicts in favor of the other brokers, by quarantining the local replicas. If it

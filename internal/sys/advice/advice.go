@@ -25,7 +25,7 @@ func Defuse(text string) string { return strings.ReplaceAll(text, Next, ", next:
 // Replace is the advice for a member whose data_dir is unusable. The cluster rejects the replacement unless other brokers have all
 // of the member's records.
 const Replace = "keep the broker's data, which may be the only copy; stop this node, and run `lockstep members replace` with its id at another node, as in docs/operating/lost-machine.md. " +
-	"If there is no other node, or the command refuses, see docs/operating/broker-backup.md#if-no-other-broker-has-everything"
+	"If there is no other node, or the command refuses, see docs/operating/restore.md#if-no-other-broker-has-everything"
 
 // ReplaceWitness is the advice for a witness that needs a new data_dir. The Raft log in the old data_dir may have entries that a
 // broker has not stored yet.

@@ -22,7 +22,7 @@ var ofBackup = []Description{
 		"docs/operating/backup.md#how-it-checks-itself"},
 	{BackupStore, Warning, "The settings, size or contents of the backup's destination need attention.",
 		"keep the store's objects, and check its permissions and rules",
-		"docs/operating/backup-store.md"},
+		"docs/operating/backup.md#configure-the-bucket"},
 	{BackupNode, Warning, "A node could not take over the upload of the backup, or has a different encryption key.",
 		"compare that node's backup settings with those of the other nodes, and run lockstep doctor on its machine",
 		"docs/operating/backup.md#when-something-fails"},

@@ -25,7 +25,7 @@ var ofClients = []Description{
 		"docs/applications/queues.md#operate-them"},
 	{DeadLettersStuck, Warning, "A share group's dead letters cannot be written.",
 		"create or correct the topic named in the group's errors.deadletterqueue.topic.name",
-		"docs/applications/dead-letters.md#when-dead-letters-are-stuck"},
+		"docs/applications/queues.md#when-dead-letters-are-stuck"},
 	{TopicDefaults, Warning, "A default topic config is unknown, waits for more brokers to report it, or is refused by a broker.",
 		"start every broker, and check the defaults with kafka-configs.sh --describe --entity-type brokers --entity-default",
 		"docs/operating/retention.md#defaults-for-topics"},

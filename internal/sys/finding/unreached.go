@@ -6,5 +6,5 @@ const LeaderUnreached Kind = "leader-unreached"
 var ofAddresses = []Description{
 	{LeaderUnreached, Warning, "Clients keep asking for a leader's partitions, but no client connects to its advertised address.",
 		"check the network and firewalls between the clients and that address; if the address is wrong, correct advertised_listeners, and restart that node",
-		"docs/reference/advertised-addresses.md#a-leader-that-no-client-reaches"},
+		"docs/operating/configuration.md#a-leader-that-no-client-reaches"},
 }

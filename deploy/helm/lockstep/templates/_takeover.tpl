@@ -65,7 +65,7 @@ sasl: {mechanism: {{ .login.mechanism }}, username: {{ quote .login.username }},
 {{- fail "the exchange is done, and cannot be taken back, because the old broker lacks what was written since: do not repeat the installation; upgrade with --reset-then-reuse-values, or remove takeover from the values and keep replicas as the cluster has them" }}
 {{- end }}
 {{- if and (eq $now "exchanged") (not $members.installed) }}
-{{- fail "takeover.exchanged is the last step, and needs the installed release: to install an exchanged cluster again, remove takeover from the values, all of it, and keep replicas as the cluster had them; a new takeover begins with step 1 of docs/start/kubernetes-takeover.md" }}
+{{- fail "takeover.exchanged is the last step, and needs the installed release: to install an exchanged cluster again, remove takeover from the values, all of it, and keep replicas as the cluster had them; a new takeover begins with step 1 of docs/start/kubernetes.md#migrate-an-existing-broker" }}
 {{- end }}
 {{- if and (eq $now "exchanged") (eq $before "exchanged") (lt (int $v.replicas) 2) }}
 {{- fail "takeover.exchanged with replicas=1 would remove all other nodes: keep replicas as the cluster has them; to shrink it on purpose, remove takeover from the values" }}
@@ -75,7 +75,7 @@ sasl: {mechanism: {{ .login.mechanism }}, username: {{ quote .login.username }},
 {{- end }}
 {{- if eq $now "old-broker" }}
 {{- if and $members.removes (lt (int $v.replicas) 2) }}
-{{- fail "the cluster has grown, and replicas=1 would remove its other nodes: do not repeat step 1 of docs/start/kubernetes-takeover.md; upgrade with --reset-then-reuse-values, and keep replicas as the cluster has them" }}
+{{- fail "the cluster has grown, and replicas=1 would remove its other nodes: do not repeat step 1 of docs/start/kubernetes.md#migrate-an-existing-broker; upgrade with --reset-then-reuse-values, and keep replicas as the cluster has them" }}
 {{- end }}
 {{- /* Volumes outlive the release, and its note of the exchange. */}}
 {{- $second := printf "node-%s-2" .Release.Name }}
