@@ -40,7 +40,7 @@ stage_full_disk() {
 stage_loaded_files() {
   local data=$dir/2/docker/volumes/lockstep_kafka-data/_data
   chown 4242 "$data"/numbers-0/partition.metadata
-  runbook loaded-files 1 2
+  runbook segment-files 1 2
   [[ -z $(find "$data" -uid 4242) ]] || wrong "a file still has another owner than the broker"
 }
 
