@@ -13,6 +13,20 @@
 //  5. It adopts each topic, with the last five batches of each producer.
 //  6. It records the initial topic listing in the catalog, which ends the migration.
 //
+// A topic that cannot be adopted at once deduplicates retries of only its newest 2,000 batches, shared equally among its
+// partitions, with at least five for each.
+//
+// Kafka 4 clients that were connected before the migration add no partitions to their transactions (KIP-890). If the broker had
+// transactional ids, the cluster therefore offers Produce v12 and EndTxn v5, and the coordinator adds the partitions. The end of
+// each such transaction raises the producer's epoch, so that a delayed batch cannot join the next one.
+//
+// # Adopting from several brokers
+//
+// A topic keeps the topic id, leader epochs and committed offsets of the chosen replica's broker. Offsets that a group committed
+// for the topic on another broker are dropped. Transactional ids are kept only in a migration. Offset gaps in a topic that is not
+// compacted are refused, unless they lie next to a batch that Lockstep wrote, as the gaps of lockstep leave do. With
+// topics.adopt: ask, a new cluster does not wait for the topic list of a founder that has never been up.
+//
 // # Comparing adopted records
 //
 // Brokers compare adopted records as if Lockstep had written them (partlog.AsCommitted). New replicas are written in that form, and
@@ -39,6 +53,9 @@
 // The scan saves each producer's last five batches, and the node compares them with the broker's producer state. Transactions,
 // offsets and configs are read only during the migration. A batch that the disk damages after the scan is adopted, and is found by
 // the background verification or by the first copy.
+//
+// If the doctor cannot save its scan, that is a warning, and an error above 2 GiB of records. The node deletes the file after
+// the migration.
 //
 // This folder may import broker, cluster, fsm, kafkaconfig, proxy, raft, replica, security, sys, transport.
 package adopt

@@ -21,6 +21,12 @@
 // nodes, init refuses. For a keystore or truststore, the operator must add the PEM files. For a topic default, the new brokers
 // get the reference instead of the value. A value that the running broker reports always overrides a resolved one.
 //
+// # Settings
+//
+// A setting is reported only if the broker sets it and its value makes a difference. A line that does not look like a setting is
+// counted but not shown, because it may be part of a secret. A name that Kafka does not know is not copied, unless it begins with
+// "sasl.". With --offline, the new brokers lose Kafka 4's limit on future timestamps only if the file shows ZooKeeper.
+//
 // # Installing
 //
 // With --broker-config, a line that Kafka would refuse next to the appended lines, such as security.inter.broker.protocol,
@@ -40,4 +46,8 @@
 // responses, and not from --broker-kind. Until a new broker has joined, node 1 therefore applies the retention that Redpanda, or
 // any broker that describes itself as Kafka does, reports. Chronik reports 168 hours but does not apply them, so its retention
 // counts as unknown.
+//
+// Redpanda ignores topic configs that it does not know, such as min.compaction.lag.ms. A broker that reports several listeners is
+// refused without a redpanda.yaml, because its responses do not tell which listeners need a login. With Chronik, node 1 gets a
+// second listener, LOCALHOST, for clients that bootstrap at 127.0.0.1:9092. The other nodes bind it to an unused loopback port.
 package setup
