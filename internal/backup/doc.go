@@ -50,6 +50,10 @@
 // The other checks take up to 29,000 GET requests of one byte a day. A compacted partition whose copy takes more than half of
 // delete.retention.ms is read a second time, and no point is stored during that read.
 //
+// Verification starts again when the uploader restarts or another node takes over. A pass rereads as much as
+// backup.bytes_per_second allows in 20 hours. In a larger generation, damage that occurs after an object's first reading may be
+// found days later, or only by lockstep backup verify.
+//
 // This folder may import adopt, broker, cluster, configs, fsm, groups, kafkaconfig, kafkawire, raft, replica, security, segment,
 // sys, transport.
 package backup

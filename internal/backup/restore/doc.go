@@ -6,7 +6,13 @@
 //
 // A restore never changes or deletes an existing ACL, quota, user or group config, including one that was set directly on a
 // running broker. An existing user keeps its credentials, and gets none for the other SCRAM mechanism. Restored committed offsets
-// have no leader epoch.
+// have no leader epoch. A group's offsets are left out if a group of the other type (share or consumer) now has its name, and the
+// plan warns about that. A restore of one topic restores only the configs of that topic's groups. A topic default that differs in
+// the new cluster becomes the topic's own config.
+//
+// A plan for all topics names those that were deleted in the 24 hours before its point. Deletions within ten minutes of each other
+// count as one, and the suggested point precedes the first of them. Internal topics do not count towards the half that makes a
+// mass deletion. A topic that clients have created again counts as deleted until it has reached its old offsets.
 //
 // A plan's figures are estimates. The size of batches comes from a sample of the 32 largest topics, and the speed of the store is
 // unknown. A broker that is down, or that does not report its free space, is not counted. The plan adds up a broker's log
