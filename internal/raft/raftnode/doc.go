@@ -23,6 +23,9 @@
 // so that each can start an election. If a peer is already a member, the node waits until the catalog's leader adds it. The member
 // that admits it names the addresses of all members, because the node's raft.peers may not include the leader.
 //
+// A returning node may not know the members that joined in its absence. While it knows no leader, it accepts an unknown peer that
+// has a newer catalog and knows the node's incarnation (introduced.go).
+//
 // Two clusters may have the same cluster.id and certificates. To detect this split brain, members compare the random seeds of their
 // catalogs every 2 s. A member of another cluster is never admitted.
 //
@@ -35,6 +38,10 @@
 // The log is also trimmed by age, because it contains records that may have been deleted since. An entry's age counts from the
 // leader's append time, which is stored in the entry, so restarts do not affect it. Before a leader adds a server, it takes a
 // snapshot and trims the first entry, so that the new server gets the snapshot instead of old records.
+//
+// The newest entry is never trimmed, so in an idle log the leader appends harmless entries after the last records. raft-wal
+// deletes only whole segments, so a segment is sealed after 6 hours, at the default raft.log_max_age. BoltDB leaves deleted data
+// in free pages, which the node overwrites every hour.
 //
 // A witness is a voter without a broker. With a witness, the log is kept for all brokers; see package floor. The role is fixed for
 // an incarnation, and a start in the other role is refused. A witness that bootstraps the cluster votes immediately, but registers

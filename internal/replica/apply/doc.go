@@ -12,6 +12,8 @@
 // broker therefore rejects gaps and recognises duplicates. Start reading at feeder.go and lane.go. README.md lists the legal
 // states of a lane.
 //
+// The feeder's lock is always taken before a lane's lock, and the callbacks of waiters run with no lock held.
+//
 // # Invariants
 //
 //   - On every connection, a lane compares the broker's log end offset and last batch with the committed log before it appends.

@@ -107,6 +107,10 @@
 // then. If all brokers have quarantined the partition, the operator accepts the loss on the best one, and moves the data of
 // another aside.
 //
+// Other topics need not wait for the operator's decision. If a quarantined replica is missing no acknowledged record, lockstep
+// members excuse and lockstep members replace succeed without an accepted loss. The replica's node knows this if it has led the
+// partition's Raft group since before the damage.
+//
 // The catalog keeps the lost ranges until the topic is deleted, and a copy leaves out records in them. Unless the topic is
 // compacted, any other gap is damage: a copy rejects such a peer, and the scrub reports the gap. In a flat part, only lockstep
 // verify can find such a gap. Below feature level 10 the catalog keeps no ranges, and the topic counts as compacted (gaps.go).
