@@ -27,7 +27,7 @@ func TestCopiesWithoutIDsAreToldApart(t *testing.T) {
 			w.foreignTopic("old", 4)
 			a.Partitions = w.survey("old").Partitions
 			w.openAdopted("old", &a)
-			w.wantQuarantine(adoptedTP, "aside")
+			w.wantQuarantine(adoptedTP, "a copy of its own")
 			if n := len(w.local.brokerLog(t, "old", 0)); n != 4 {
 				t.Errorf("the broker holds %d batches, had 4", n)
 			}
@@ -55,8 +55,8 @@ func TestCopyKeptAsideComesBack(t *testing.T) {
 	restore()
 	w.broker.start()
 	w.restart() // the weak broker's front keeps idle connections open
-	w.wantQuarantine(adoptedTP, "aside")
-	w.wantQuarantine(second, "aside")
+	w.wantQuarantine(adoptedTP, "a copy of its own")
+	w.wantQuarantine(second, "a copy of its own")
 	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); !errors.Is(err, topics.ErrNotOurs) {
 		t.Errorf("a rebuild without force: %v, want %v", err, topics.ErrNotOurs)
 	}
@@ -74,7 +74,7 @@ func TestCopyThatReplacedADiscardedOneIsKept(t *testing.T) {
 	w.group(1)
 	w.start()
 	w.openAdopted("old", &fsm.Adopted{Sources: ofNode(2, end), Discard: ofNode(1, end), Partitions: w.survey("old").Partitions})
-	w.wantQuarantine(adoptedTP, "aside")
+	w.wantQuarantine(adoptedTP, "a copy of its own")
 }
 
 func TestDeletedTopicComesBack(t *testing.T) {

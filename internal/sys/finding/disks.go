@@ -20,7 +20,7 @@ const (
 
 var ofDisks = []Description{
 	{DiskFull, Warning, "The free space on a disk has fallen to `disk.reserve`.",
-		"add space, and do not delete files of Kafka or Lockstep by hand",
+		"add space, and do not remove files of Kafka or Lockstep by hand",
 		"docs/operating/full-disk.md"},
 	{ProducersRefused, Clients, "Producers are refused, because too many disks are full.",
 		"add space",
