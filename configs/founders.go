@@ -15,13 +15,13 @@ const (
 
 const quorumKey = "raft.bootstrap_quorum"
 
-// initHeader is the first line of a file that lockstep init wrote.
-var initHeader = regexp.MustCompile(`(?m)^# Node \d+ on \S+, written by lockstep init\.`)
+// earlierInitHeader is the first line of a file that lockstep init wrote up to release 1.2.0.
+var earlierInitHeader = regexp.MustCompile(`(?m)^# Node \d+ on \S+, written by lockstep init\.`)
 
-// defaultQuorum gives the files of lockstep init the quorum all. They lack the key, which 1.1.0 refuses, and
-// only their header tells them from hand-written ones, which may rely on a majority.
-func (c *Config) defaultQuorum(text []byte, from origins) {
-	if _, set := from[quorumKey]; !set && initHeader.MatchString(decodeText(text)) {
+// keepEarlierQuorum gives those files the quorum all, as 1.2.0 did. They do not have the key, and only their header
+// distinguishes them from hand-written files, which may rely on a majority. Newer files have the key and another header.
+func (c *Config) keepEarlierQuorum(text []byte, from origins) {
+	if _, set := from[quorumKey]; !set && earlierInitHeader.MatchString(decodeText(text)) {
 		c.Raft.BootstrapQuorum, from[quorumKey] = QuorumAll, Origin{Source: Derived}
 	}
 }

@@ -2,8 +2,8 @@ package configs
 
 import "testing"
 
-// The header is that of 1.0.0 and 1.1.0, whose files lack the key.
-func TestFilesOfInitWaitForAllPeers(t *testing.T) {
+// The header is that of 1.0.0 to 1.2.0, whose files lack the key.
+func TestFilesOfAnEarlierInitWaitForAllPeers(t *testing.T) {
 	const header = "# Node 1 on kafka-1.example, written by lockstep init. You may edit it:\n"
 	for name, c := range map[string]struct {
 		text    string

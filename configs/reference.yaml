@@ -233,7 +233,8 @@ raft:
   # Who must respond without state before empty nodes start a cluster. majority: most of
   # the founders, so two empty nodes of three start a second cluster while the third is
   # away. all: every node of raft.peers. lockstep init, the Helm chart and
-  # docker-compose.yml use all, and it is the default in a file with the header of init.
+  # docker-compose.yml set all. In a file that lockstep init wrote before 1.3.0, the
+  # default is all as long as the file keeps its first comment.
   bootstrap_quorum: majority
 
   # How many Raft groups share the partitions, 1 to 64. It cannot change after the

@@ -106,7 +106,8 @@ func (p *Plan) config(n Node) ([]byte, error) {
 		d.set(key, plain)
 	}
 	var out bytes.Buffer
-	fmt.Fprintf(&out, "# Node %d on %s, written by lockstep init. You may edit it:\n# /usr/share/doc/lockstep/configs/reference.yaml explains every key.\n", n.ID, n.Name)
+	// The first line must differ from that of 1.2.0 and earlier, which selects a default (configs.earlierInitHeader).
+	fmt.Fprintf(&out, "# Node %d on %s. lockstep init wrote this file, and you may edit it:\n# /usr/share/doc/lockstep/configs/reference.yaml explains every key.\n", n.ID, n.Name)
 	encoder := yaml.NewEncoder(&out)
 	encoder.SetIndent(2)
 	if err := encoder.Encode(&d.root); err != nil {
@@ -189,9 +190,8 @@ func (p *Plan) setRaft(d *document, n Node) {
 	d.set("raft.peers", peers)
 	founders := list(p.Founders...)
 	founders.Style = yaml.FlowStyle
-	// 1.1.0 refuses the key bootstrap_quorum, and a node may have to run it during an upgrade.
-	d.set("raft.founders", founders).HeadComment = "Keep the first line of this file: it implies bootstrap_quorum: all,\n" +
-		"so empty nodes start no second cluster while a peer is away.\nEvery node but these only joins."
+	d.set("raft.founders", founders).HeadComment = "Only these nodes may start a new cluster. All other nodes join it."
+	d.set("raft.bootstrap_quorum", configs.QuorumAll).HeadComment = "Empty nodes wait for every peer, so that they cannot start a second cluster."
 	d.set("raft.tls.cert_file", p.installed(n, nodeCert))
 	d.set("raft.tls.key_file", p.installed(n, nodeKey))
 	d.set("raft.tls.ca_file", p.installed(n, caFile))

@@ -4,6 +4,9 @@ package setup
 
 import (
 	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -29,13 +32,38 @@ func TestFounderWaitsForAddedNodes(t *testing.T) {
 	}
 }
 
-// 1.1.0 refuses the key, so the header decides.
-func TestFilesWaitForAllPeersWithoutTheKey(t *testing.T) {
-	file := newSite(t, plainBroker).create().file(1, configFile)
-	written := strings.Contains(string(must(os.ReadFile(file))), "\n  bootstrap_quorum:")
+// A tool that rewrites YAML drops comments, so no setting may depend on one.
+func TestCommentsOfNewFilesSelectNothing(t *testing.T) {
+	s := newSite(t, plainBroker).create()
+	must(Add(s.Dir, "small.example", true, s.Certificates))
+	without := func(id int32, lines string) configs.Config {
+		text := regexp.MustCompile(lines).ReplaceAllString(string(must(os.ReadFile(s.file(id, configFile)))), "")
+		return must(configs.Load(write(t, s.file(id, "rewritten.yaml"), text), nil, nil))
+	}
 
-	if got := must(configs.Load(file, nil, nil)).Raft.BootstrapQuorum; written || got != configs.QuorumAll {
-		t.Errorf("the key was written: %t; the quorum is %s", written, got)
+	for id := int32(1); id <= 4; id++ {
+		if got := without(id, `(?m)^ *#.*\n`); got.Raft.BootstrapQuorum != configs.QuorumAll || !reflect.DeepEqual(got, s.config(id)) {
+			t.Errorf("node %d has other settings without its comments; the quorum is %s", id, got.Raft.BootstrapQuorum)
+		}
+		if got := without(id, `(?m)^  bootstrap_quorum:.*\n`).Raft.BootstrapQuorum; got != configs.QuorumMajority {
+			t.Errorf("without the key, the comments of node %d select the quorum %s", id, got)
+		}
+	}
+}
+
+// The file is what lockstep init of 1.2.0 wrote. Only its header selects the quorum, so every edit must keep the header.
+func TestFileOfAnEarlierInitKeepsItsQuorum(t *testing.T) {
+	old := must(os.ReadFile("testdata/1.2.0/lockstep.yaml"))
+	for name, text := range map[string][]byte{
+		"unchanged":       old,
+		"a peer is added": withPeers(old, []byte("    - {id: 4, address: 'kafka-4.example:7400'}\n")),
+		"it only joins":   must(withJoin(old)),
+		"it is rewritten": must(turnedOn(old, segmentsKey, "")),
+	} {
+		cfg := must(configs.Load(write(t, filepath.Join(t.TempDir(), configFile), string(text)), nil, nil))
+		if cfg.Raft.BootstrapQuorum != configs.QuorumAll {
+			t.Errorf("%s: the quorum is %s", name, cfg.Raft.BootstrapQuorum)
+		}
 	}
 }
 
