@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
@@ -43,7 +44,9 @@ type metric struct {
 // registered returns all our metrics, by name.
 func registered(t *testing.T) map[string]*metric {
 	t.Helper()
-	srv, err := server.New(server.Config{Listeners: []server.Listener{{Name: "PLAINTEXT", Addr: "127.0.0.1:0"}}, Upstream: "127.0.0.1:1"}, nil, nil)
+	limits := server.Limits{MaxFrameBytes: 1 << 20, MaxInflightBytesPerConn: 1 << 20, MaxInflightBytes: 1 << 20, FetchSessionBytes: 1 << 20,
+		MaxConnections: 1, IdleTimeout: time.Minute, PartialRequestTimeout: time.Minute}
+	srv, err := server.New(server.Config{Listeners: []server.Listener{{Name: "PLAINTEXT", Addr: "127.0.0.1:0"}}, Upstream: "127.0.0.1:1", Limits: limits}, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -138,39 +138,45 @@ type Listener struct {
 	network network // nil: TCP
 }
 
-// Limits bound what clients can make the node hold or wait for. Zeros stand for defaults.
+// Limits bound what clients can make the node hold or wait for.
 type Limits struct {
+	// These limits follow from the node's settings, and are required. Their defaults are in package configs alone.
 	MaxFrameBytes           int           // largest request (Kafka: socket.request.max.bytes)
-	MaxResponseBytes        int           // largest response of the broker, and all of them together
 	MaxInflightBytesPerConn int64         // request bytes held for one connection
 	MaxInflightBytes        int64         // request bytes held for all connections
 	FetchSessionBytes       int64         // memory of all fetch sessions; share sessions have as much
 	MaxConnections          int           // more are closed at once
-	OpenFiles               uint64        // the limit of open files, if MaxConnections was lowered to fit it
 	IdleTimeout             time.Duration // silence between requests (Kafka: connections.max.idle.ms)
 	PartialRequestTimeout   time.Duration // without progress while a request comes in
-	WriteTimeout            time.Duration // without progress while a response is written
-	UpstreamTimeout         time.Duration // to dial the broker and for its response, beyond any wait the client asked for
-	ProbeTimeout            time.Duration // for an authorization probe, if no other response of the broker is pending
-	CutOffWait              time.Duration // how long a Produce waits for its result on a node that reaches no majority
+
+	OpenFiles uint64 // the limit of open files, if MaxConnections was lowered to fit it
+
+	// No setting changes these limits. Zeros stand for defaults.
+	MaxResponseBytes int           // largest response of the broker, and all of them together
+	WriteTimeout     time.Duration // without progress while a response is written
+	UpstreamTimeout  time.Duration // to dial the broker and for its response, beyond any wait the client asked for
+	ProbeTimeout     time.Duration // for an authorization probe, if no other response of the broker is pending
+	CutOffWait       time.Duration // how long a Produce waits for its result on a node that reaches no majority
 }
 
-func (l Limits) withDefaults() Limits {
-	return Limits{
-		MaxFrameBytes:           cmp.Or(l.MaxFrameBytes, kafkawire.MaxFrameSize),
-		MaxResponseBytes:        cmp.Or(l.MaxResponseBytes, 128<<20),
-		MaxInflightBytesPerConn: cmp.Or(l.MaxInflightBytesPerConn, 16<<20),
-		MaxInflightBytes:        cmp.Or(l.MaxInflightBytes, 256<<20),
-		FetchSessionBytes:       cmp.Or(l.FetchSessionBytes, 64<<20),
-		MaxConnections:          cmp.Or(l.MaxConnections, 10_000),
-		OpenFiles:               l.OpenFiles,
-		IdleTimeout:             cmp.Or(l.IdleTimeout, 10*time.Minute),
-		PartialRequestTimeout:   cmp.Or(l.PartialRequestTimeout, 10*time.Second),
-		WriteTimeout:            cmp.Or(l.WriteTimeout, 30*time.Second),
-		UpstreamTimeout:         cmp.Or(l.UpstreamTimeout, 30*time.Second),
-		ProbeTimeout:            cmp.Or(l.ProbeTimeout, 5*time.Second),
-		CutOffWait:              cmp.Or(l.CutOffWait, 5*time.Second),
+// complete fills in the defaults and validates the limits.
+func (l *Limits) complete() error {
+	l.MaxResponseBytes = cmp.Or(l.MaxResponseBytes, 128<<20)
+	l.WriteTimeout = cmp.Or(l.WriteTimeout, 30*time.Second)
+	l.UpstreamTimeout = cmp.Or(l.UpstreamTimeout, 30*time.Second)
+	l.ProbeTimeout = cmp.Or(l.ProbeTimeout, 5*time.Second)
+	l.CutOffWait = cmp.Or(l.CutOffWait, 5*time.Second)
+
+	switch {
+	case min(l.MaxFrameBytes, l.MaxConnections) <= 0, min(l.MaxInflightBytesPerConn, l.MaxInflightBytes, l.FetchSessionBytes) <= 0,
+		min(l.IdleTimeout, l.PartialRequestTimeout) <= 0:
+		return fmt.Errorf("limits %+v: every limit that follows from a setting must be positive", *l)
+	case l.MaxFrameBytes > kafkawire.MaxFrameSize:
+		return fmt.Errorf("max frame bytes %d: must be between 1 and %d", l.MaxFrameBytes, kafkawire.MaxFrameSize)
+	case l.MaxInflightBytes < int64(l.MaxFrameBytes):
+		return fmt.Errorf("in-flight limit %d: must hold one frame of %d bytes", l.MaxInflightBytes, l.MaxFrameBytes)
 	}
+	return nil
 }
 
 // maxRequestsInFlight bounds the pipelined requests of one connection.
@@ -198,15 +204,8 @@ func (c *Config) complete() error {
 	if c.Admission.Refuses == nil {
 		c.Admission.Refuses = neverRefuses
 	}
-	c.Limits = c.Limits.withDefaults()
-	if c.Limits.MaxFrameBytes < 0 || c.Limits.MaxFrameBytes > kafkawire.MaxFrameSize {
-		return fmt.Errorf("max frame bytes %d: must be between 1 and %d", c.Limits.MaxFrameBytes, kafkawire.MaxFrameSize)
-	}
-	if frame := int64(c.Limits.MaxFrameBytes); c.Limits.MaxInflightBytes < frame {
-		return fmt.Errorf("in-flight limit %d: must hold one frame of %d bytes", c.Limits.MaxInflightBytes, frame)
-	}
 	if c.Topics.MaxMessageBytes <= 0 {
 		c.Topics.MaxMessageBytes = topicsettings.MaxMessageBytes
 	}
-	return nil
+	return c.Limits.complete()
 }

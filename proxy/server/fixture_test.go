@@ -17,6 +17,7 @@ import (
 
 	"lockstep/internal/security/hostrules"
 	"lockstep/internal/security/quota"
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
 
@@ -53,8 +54,22 @@ func testConfig(upstream string) Config {
 		HostRules:        func(context.Context) *hostrules.Rules { return new(hostrules.Rules) },
 		Quotas:           func() *quota.Table { return nil },
 		BrokerDefects:    func() ReadDefects { return ReadDefects{} },
+		Limits:           testLimits(),
 		Logger:           hclog.NewNullLogger(),
 	}
+}
+
+// testLimits has the limits that a node takes from its settings.
+func testLimits() Limits {
+	return Limits{MaxFrameBytes: kafkawire.MaxFrameSize, MaxInflightBytesPerConn: 16 << 20, MaxInflightBytes: 256 << 20,
+		FetchSessionBytes: 64 << 20, MaxConnections: 10_000, IdleTimeout: 10 * time.Minute, PartialRequestTimeout: 10 * time.Second}
+}
+
+// brokerTimeouts returns testLimits with other timeouts for the broker.
+func brokerTimeouts(probe, upstream time.Duration) Limits {
+	l := testLimits()
+	l.ProbeTimeout, l.UpstreamTimeout = probe, upstream
+	return l
 }
 
 // noAuthorizer is for newFixture: the broker is known to have none.

@@ -118,7 +118,7 @@ func newFuzzFixture(f *testing.F) *fuzzFixture {
 	})
 	cfg := testConfig(ln.Addr().String())
 	cfg.Topics.AutoCreate = true
-	cfg.Limits = Limits{PartialRequestTimeout: time.Second, UpstreamTimeout: time.Second}
+	cfg.Limits.PartialRequestTimeout, cfg.Limits.UpstreamTimeout = time.Second, time.Second
 	cfg.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Error, Output: fx.log})
 	srv, err := New(cfg, fuzzCluster{fx.cluster}, fx.producer)
 	if err != nil {

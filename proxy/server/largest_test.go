@@ -131,7 +131,7 @@ func (s swollen) largest() int {
 }
 
 func newPatientNode(t testing.TB) *stubNode {
-	return newStubNode(t, route{listener: "PLAINTEXT", broker: "PLAINTEXT"}, Limits{ProbeTimeout: time.Hour, UpstreamTimeout: time.Hour})
+	return newStubNode(t, route{listener: "PLAINTEXT", broker: "PLAINTEXT"}, brokerTimeouts(time.Hour, time.Hour))
 }
 
 // exchange sends a request on a connection of its own, and returns the size of the response.

@@ -102,7 +102,7 @@ func (c control) passed(o outcome) bool {
 }
 
 func controls(t *testing.T) (all []control) {
-	n := newStubNode(t, route{listener: "PLAINTEXT", broker: "PLAINTEXT"}, Limits{})
+	n := newStubNode(t, route{listener: "PLAINTEXT", broker: "PLAINTEXT"}, testLimits())
 	for _, row := range matrixRows(t) {
 		c := control{matrixRow: row, granted: n.once(loginState{}, row)}
 		var changes []string
@@ -151,7 +151,7 @@ func TestMatrixOfLogins(t *testing.T) {
 		}
 	}
 	for _, sasl := range []bool{true, false} {
-		onRoutes(t, Limits{}, func(r route) bool { return hasSASL(r.broker) == sasl }, func(n *stubNode, c control, mine func(int) bool) {
+		onRoutes(t, testLimits(), func(r route) bool { return hasSASL(r.broker) == sasl }, func(n *stubNode, c control, mine func(int) bool) {
 			for i, s := range loginStates {
 				if mine(i) || len(s.steps) == 0 {
 					try(n, c, s)
@@ -185,7 +185,7 @@ func TestMatrixOfErrorCodes(t *testing.T) {
 	if len(codes) < 130 {
 		t.Fatalf("only %d codes", len(codes))
 	}
-	onRoutes(t, Limits{}, serving, func(n *stubNode, c control, mine func(int) bool) {
+	onRoutes(t, testLimits(), serving, func(n *stubNode, c control, mine func(int) bool) {
 		for _, question := range c.questions {
 			var conn *matrixConn
 			for i, code := range codes {
@@ -225,8 +225,8 @@ func TestMatrixOfSilence(t *testing.T) {
 	}
 
 	t.Parallel()
-	short := Limits{ProbeTimeout: 20 * time.Millisecond, UpstreamTimeout: 50 * time.Millisecond}
-	for limits, f := range map[Limits]fault{{}: {hangUp: true}, short: {silent: true}} {
+	short := brokerTimeouts(20*time.Millisecond, 50*time.Millisecond)
+	for limits, f := range map[Limits]fault{testLimits(): {hangUp: true}, short: {silent: true}} {
 		onRoutes(t, limits, serving, func(n *stubNode, c control, mine func(int) bool) {
 			for i, question := range c.questions {
 				if !mine(i) {
@@ -246,7 +246,7 @@ func TestMatrixOfSilence(t *testing.T) {
 // The broker allows everything, because it sees the node's address.
 func TestMatrixOfHosts(t *testing.T) {
 	t.Parallel()
-	onRoutes(t, Limits{}, serving, func(n *stubNode, c control, mine func(int) bool) {
+	onRoutes(t, testLimits(), serving, func(n *stubNode, c control, mine func(int) bool) {
 		try := func(what string, want bool, rules *hostrules.Rules) {
 			n.acls.Store(rules)
 			if o := n.once(loggedIn, c.matrixRow); c.passed(o) != want {
