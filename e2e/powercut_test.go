@@ -4,7 +4,9 @@ package e2e
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"os"
 	"testing"
 	"time"
 
@@ -18,10 +20,13 @@ import (
 // dirty: what a power cut of all machines at once leaves. Everything that was
 // acknowledged must be on every broker afterwards, although the brokers
 // themselves lose what they had not synced. No record comes again whose accept was confirmed.
+//
+// A cut that follows a flush costs the brokers nothing. So the first cut comes while the nodes'
+// flushes are held, and must cost them records. Later cuts come at any moment, also during a flush.
 func TestPowerCut(t *testing.T) {
 	for name, settings := range map[string]func(*harness.Node) []string{
 		"syncfs": flushedLog,
-		// The broker's own disk is not seen: age decides.
+		// Without broker.log_dirs, age decides until the node has found the broker's directories itself.
 		"age": func(*harness.Node) []string {
 			return []string{"broker.trust_after=60s", "raft.snapshot_bytes=256KiB", "raft.log_retain_bytes=0"}
 		},
@@ -72,7 +77,10 @@ func powerCutWithLoss(t *testing.T, opts harness.ClusterOpts) {
 
 func powerCut(t *testing.T, opts harness.ClusterOpts) {
 	d := harness.MountDisk(t, 3<<30)
-	opts.Dir = d.Dir
+	opts.Dir, opts.Program = d.Dir, &harness.Sabotaged
+	opts.Prepare = func(_ *testing.T, n *harness.Node) {
+		n.Env = append(n.Env, harness.FailpointVariable+"="+n.FailpointFile())
+	}
 	c := harness.NewClusterWith(t, opts)
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
@@ -85,23 +93,16 @@ func powerCut(t *testing.T, opts harness.ClusterOpts) {
 	w := harness.StartWorkload(t, c.Bootstrap(), topic, partitions, 5*time.Millisecond, "p1", "p2")
 	drain := sharesBeside(t, c, topic)
 	for round := range harness.EnvInt(t, "E2E_POWER_CUTS", 2) {
-		settle, cancelSettle := context.WithTimeout(ctx, harness.SettleWithin)
-		if err := w.H.WaitAcks(settle, partitions, time.Now(), 800); err != nil {
-			t.Fatal(err)
+		awaitAcks(ctx, t, w.H, partitions, 800)
+		held := round == 0
+		if held {
+			holdFlushes(c)
+			awaitAcks(ctx, t, w.H, partitions, 100)
 		}
-		cancelSettle()
 		before := endOffsets(c, topic, partitions)
 		w.BrokenDisks.Store(true)
-		if err := d.CutPower(); err != nil {
-			t.Fatal(err)
-		}
-		for _, n := range c.Nodes { // what still runs has no disk any more
-			c.KillNode(n.ID)
-		}
+		cutAllMachines(c, d)
 		ends := w.H.Ends()
-		if err := d.Remount(); err != nil {
-			t.Fatal(err)
-		}
 		for _, n := range c.Serving() {
 			c.RestartBrokerOf(n)
 		}
@@ -115,7 +116,7 @@ func powerCut(t *testing.T, opts harness.ClusterOpts) {
 		c.Trusted(ctx)
 		t.Logf("power cut %d: the brokers had lost %d offsets that they had acknowledged; shorter or replayed: %d lines",
 			round+1, lost, len(c.LogLines("filling it again")))
-		if lost == 0 {
+		if held && lost == 0 {
 			t.Errorf("power cut %d cost the brokers nothing: it proves nothing", round+1)
 		}
 	}
@@ -130,6 +131,50 @@ func powerCut(t *testing.T, opts harness.ClusterOpts) {
 	drain(ctx)
 	_, acked := w.H.Counts()
 	t.Logf("%d records acknowledged", acked)
+}
+
+// awaitAcks returns when every partition has n more acknowledged records.
+func awaitAcks(ctx context.Context, t *testing.T, h *harness.History, partitions int32, n int) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(ctx, harness.SettleWithin)
+	defer cancel()
+	if err := h.WaitAcks(ctx, partitions, time.Now(), n); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// holdFlushes returns when every node is paused just before its next flush, where it stays until it is killed. All
+// nodes must be paused, because the brokers share a file system, and one node's syncfs covers all of them.
+func holdFlushes(c *harness.Cluster) {
+	c.T.Helper()
+	for _, n := range c.Serving() {
+		n.ArmFailpoint(c.T, "flush-before", 1, "pause 1h")
+	}
+	harness.WaitFor(c.T, "every node's next flush", harness.HealthyWithin, func(context.Context) error {
+		for _, n := range c.Serving() {
+			if n.FailpointHit() == "" {
+				return fmt.Errorf("node %d has not begun a flush", n.ID)
+			}
+		}
+		return nil
+	})
+}
+
+// cutAllMachines cuts the power, and leaves the disk mounted again and all processes stopped.
+func cutAllMachines(c *harness.Cluster, d *harness.Disk) {
+	c.T.Helper()
+	if err := d.CutPower(); err != nil {
+		c.T.Fatal(err)
+	}
+	for _, n := range c.Nodes { // what still runs has no disk any more
+		c.KillNode(n.ID)
+	}
+	if err := d.Remount(); err != nil {
+		c.T.Fatal(err)
+	}
+	for _, n := range c.Nodes {
+		_ = os.Remove(n.FailpointFile()) // it exists only if the cut has undone its removal
+	}
 }
 
 // endOffsets asks each broker directly.
