@@ -35,8 +35,9 @@ to it only through Lockstep.
 If several brokers have a topic with the same name and records, all copies are used. If the
 records differ, choose the correct copy with --from. The other copies are kept aside, unchanged.
 Their brokers get no replica of the adopted topic until you delete the old copy with "lockstep
-rebuild TOPIC --force --admin THAT-NODE", or at once with --discard. A majority of the nodes must
-be able to hold the topic.
+rebuild TOPIC --force --admin THAT-NODE". To delete those copies during the adoption instead, run
+"lockstep adopt TOPIC --from ID --discard IDS". A majority of the nodes must be able to hold the
+topic.
 
 A topic may contain committed and aborted transactions, but an open transaction blocks the
 adoption. Let its producer finish it, or abort it with --abort-open.`,

@@ -16,6 +16,18 @@ func TestAwaitedCopyIsNotSlowed(t *testing.T) {
 	}
 }
 
+// In a migration, two new nodes read from the one broker that serves the clients.
+func TestTwoCopiesShareTheMinimumRate(t *testing.T) {
+	source := &Report{Clients: true, Slow: true}
+	for other, want := range map[Report]int64{{}: LeastRate, {Holds: true}: LeastRate / 2, {Healing: true}: LeastRate / 2} {
+		th := New(false)
+		th.step([]*Report{source, &other}, false)
+		if got := th.Writes.Rate(); got != want {
+			t.Errorf("while another node reports %+v: %d MiB/s, want %d", other, got/mib, want/mib)
+		}
+	}
+}
+
 func TestSmallBatchesAreNotStarved(t *testing.T) {
 	inWorld(t, false, func(t *testing.T, w *world) {
 		w.old.Store(true)

@@ -2,6 +2,7 @@ package throttle
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,8 +17,9 @@ const (
 	// gigabit link or of a small cloud volume, so the other half stays free for the clients.
 	LeastRate = 64 << 20
 
-	// fixedRate applies while a node of an older build reports no latency. It is the default rate of those builds.
-	fixedRate = 32 << 20
+	// sharedRate replaces LeastRate while another node copies too, because both may read from one broker, as in the migration
+	// from one broker to three. It is also the fixed rate while a node of an older build reports no latency.
+	sharedRate = LeastRate / 2
 
 	// openRate makes nothing wait. Unlike no limit, it still says that there are clients.
 	openRate = 1 << 36
@@ -64,7 +66,7 @@ type Throttle struct {
 // node sends no reports.
 func New(bounded bool) *Throttle {
 	t := &Throttle{bounded: bounded}
-	t.rate.Store(fixedRate)
+	t.rate.Store(sharedRate)
 	t.Reads, t.Writes = newGate(&t.rate), newGate(&t.rate)
 	return t
 }
@@ -108,14 +110,14 @@ func (t *Throttle) step(others []*Report, waiting bool) {
 
 	read, readsHeld := t.Reads.passed()
 	written, writesHeld := t.Writes.passed()
-	used, least := max(read, written)*int64(time.Second/step), LeastRate+all.Written
+	used, least := max(read, written)*int64(time.Second/step), leastRate(others)+all.Written
 	own.Holds = readsHeld || writesHeld
 	rate := int64(0)
 	if all.Clients {
 		rate = max(least, nextRate(t.rate.Load(), used, own.Holds, all.Slow))
 	}
 	if blind && !t.bounded {
-		rate = fixedRate + all.Written
+		rate = sharedRate + all.Written
 	}
 	if rate > 0 && t.Awaited != nil && t.Awaited() {
 		rate = max(rate, openRate)
@@ -126,6 +128,14 @@ func (t *Throttle) step(others []*Report, waiting bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.report = own
+}
+
+// leastRate returns this node's minimum rate, without what the clients write.
+func leastRate(others []*Report) int64 {
+	if slices.ContainsFunc(others, func(r *Report) bool { return r != nil && (r.Holds || r.Healing) }) {
+		return sharedRate
+	}
+	return LeastRate
 }
 
 // maxWritten bounds what one report adds to the rate, so that a bad report cannot overflow it.
