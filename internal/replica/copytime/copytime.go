@@ -78,12 +78,12 @@ func (w Work) BothWays(limit int64) string {
 	return fmt.Sprintf("about %s as segment files%s, or %s by Produce", progress.Estimate(seconds), slowed, progress.Estimate(w.Time(false, limit).Seconds()))
 }
 
-// Throttled returns the seconds that bytes take at the throttle's minimum, and whether that is notably longer than an estimate.
+// Throttled returns the seconds that bytes take at the lowest rate of the throttle, and whether that is notably longer than an estimate.
 func Throttled(bytes int64, estimate float64) (seconds float64, longer bool) {
 	const notable = 10 // seconds
 
-	seconds = float64(bytes) / throttle.LeastRate
-	return seconds, seconds > max(1.5*estimate, notable)
+	seconds = float64(bytes) / throttle.SharedRate
+	return seconds, seconds > max(2*estimate, notable)
 }
 
 func duration(seconds float64) time.Duration {

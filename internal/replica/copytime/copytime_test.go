@@ -23,7 +23,7 @@ func TestOnlyProduceDependsOnAge(t *testing.T) {
 
 func TestForecastNamesTheThrottle(t *testing.T) {
 	w := Work{Bytes: 2 << 30}
-	if got := w.BothWays(0); !strings.Contains(got, "(32 s if it is slowed") {
+	if got := w.BothWays(0); !strings.Contains(got, "(64 s if it is slowed") {
 		t.Errorf("without a limit: %s", got)
 	}
 	if got := w.BothWays(1 << 20); strings.Contains(got, "slowed") {

@@ -17,9 +17,9 @@ const (
 	// gigabit link or of a small cloud volume, so the other half stays free for the clients.
 	LeastRate = 64 << 20
 
-	// sharedRate replaces LeastRate while another node copies too, because both may read from one broker, as in the migration
+	// SharedRate replaces LeastRate while another node copies too, because both may read from one broker, as in the migration
 	// from one broker to three. It is also the fixed rate while a node of an older build reports no latency.
-	sharedRate = LeastRate / 2
+	SharedRate = LeastRate / 2
 
 	// openRate makes nothing wait. Unlike no limit, it still says that there are clients.
 	openRate = 1 << 36
@@ -66,7 +66,7 @@ type Throttle struct {
 // node sends no reports.
 func New(bounded bool) *Throttle {
 	t := &Throttle{bounded: bounded}
-	t.rate.Store(sharedRate)
+	t.rate.Store(SharedRate)
 	t.Reads, t.Writes = newGate(&t.rate), newGate(&t.rate)
 	return t
 }
@@ -117,7 +117,7 @@ func (t *Throttle) step(others []*Report, waiting bool) {
 		rate = max(least, nextRate(t.rate.Load(), used, own.Holds, all.Slow))
 	}
 	if blind && !t.bounded {
-		rate = sharedRate + all.Written
+		rate = SharedRate + all.Written
 	}
 	if rate > 0 && t.Awaited != nil && t.Awaited() {
 		rate = max(rate, openRate)
@@ -133,7 +133,7 @@ func (t *Throttle) step(others []*Report, waiting bool) {
 // leastRate returns this node's minimum rate, without what the clients write.
 func leastRate(others []*Report) int64 {
 	if slices.ContainsFunc(others, func(r *Report) bool { return r != nil && (r.Holds || r.Healing) }) {
-		return sharedRate
+		return SharedRate
 	}
 	return LeastRate
 }
