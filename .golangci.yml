@@ -49,8 +49,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/proxy/**", "${base-path}/transport/**", "!$test"]
           allow: [lockstep/internal/sys/watch, lockstep/internal/security/hostrules, lockstep/internal/security/quota, lockstep/internal/kafkaconfig,
-            lockstep/internal/sys/failpoint, lockstep/internal/sys/finding, lockstep/internal/sys/lookup, lockstep/internal/sys/mutant,
-            lockstep/internal/sys/poison]
+            lockstep/internal/sys/failpoint, lockstep/internal/sys/finding, lockstep/internal/sys/lookup, lockstep/internal/sys/poison]
           deny:
             - {pkg: lockstep/internal/, desc: "proxy and transport know the core by interfaces of their own"}
             - {pkg: lockstep/fsm, desc: "proxy and transport know the core by interfaces of their own"}
@@ -329,7 +328,7 @@ linters:
           files: ["${base-path}/e2e/**", "!${base-path}/e2e/protocol/groupsides_test.go", "!${base-path}/e2e/brokertransactions_test.go",
             "!${base-path}/e2e/settingstable_test.go", "!${base-path}/e2e/unknown_test.go",
             "!${base-path}/e2e/bench/bareraft/**", "!${base-path}/e2e/segmentfiles/**"]
-          allow: [lockstep/e2e, lockstep/internal/testkit/testcert]
+          allow: [lockstep/e2e, lockstep/internal/testkit/mutant, lockstep/internal/testkit/testcert]
           deny:
             - {pkg: lockstep/, desc: "e2e tests the binary from outside and shares none of its code"}
             - {pkg: github.com/hashicorp/raft, desc: "e2e tests the binary from outside"}

@@ -51,7 +51,7 @@ GO_TEST   = $(AS_BUILT) $(TOOLS_GC) $(GO) run ./internal/testkit/testrun -timeou
 # timers at once. So each test binary gets one thread. Races are found by missing order, and need no second one.
 RACE_FLAGS := -race -cpu 1 -gcflags=all=-dwarf=false
 # These start no goroutine (treetest checks it), so the race detector would only make them ten times slower.
-SEQUENTIAL := ./fsm/... ./kafkawire ./configs ./deploy ./e2e/check ./e2e/bench/report ./e2e/soak/growth ./internal/sys/boltfile ./internal/sys/failpoint ./internal/testkit/treetest
+SEQUENTIAL := ./fsm/... ./kafkawire ./configs ./deploy ./e2e/check ./e2e/bench/report ./e2e/soak/growth ./internal/sys/boltfile ./internal/sys/failpoint ./internal/testkit/mutant/overlay ./internal/testkit/treetest
 CONCURRENT  = $(filter-out $(shell $(GO) list $(SEQUENTIAL)),$(shell $(GO) list ./...))
 # They start first, so that none is left to run alone at the end.
 SLOWEST    := ./cmd/lockstep ./internal/raft/raftnode ./proxy/server

@@ -73,7 +73,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips progress aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-restart bench-backlog bench-backup compat copied-logs strangers fuzz
+.PHONY: test-busy matrix largest simulate slips progress backup-model mutant-overlay aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-restart bench-backlog bench-backup compat copied-logs strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -84,17 +84,28 @@ matrix: ## every API, login, listener and error code of the broker, in every com
 largest: ## ten times the request costs at most twelve times the statements; then time and memory
 	$(GO) test -count=1 -v -timeout 2h -run '^TestWorkGrowsWithTheRequest$$/$(ONLY)' -bench 'LargestRequests/$(ONLY)' -benchtime 1x ./proxy/server -largest
 
+# With MUTANT, these targets build the product with the patches of internal/testkit/mutant.
+WITH_MUTANTS = $(if $(MUTANT),-overlay bin/mutants/overlay.json)
+simulate slips progress backup-model: $(if $(MUTANT),mutant-overlay)
+
+mutant-overlay:
+	$(GO) run ./internal/testkit/mutant/overlay bin/mutants
+
 simulate: ## clusters in one process and simulated time: make simulate SEED=7 ROUNDS=100 (or TIME=1h)
 	SIM_SEED='$(SEED)' SIM_ROUNDS='$(if $(TIME),,$(or $(ROUNDS),100))' SIM_TIME='$(TIME)' SIM_ALL='$(ALL)' SIM_IGNORE='$(IGNORE)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
-	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSimulate$$' ./internal/raft/raftnode
+	  $(GO) test $(WITH_MUTANTS) -count=1 -v -timeout 12h -run '^TestSimulate$$' ./internal/raft/raftnode
 
 slips: ## whole nodes in simulated time, with an operator who makes mistakes or loses the majority: make slips SEED=1 ROUNDS=200 ONLY=Recover
 	SIM_SEED='$(SEED)' SIM_ROUNDS='$(or $(ROUNDS),200)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
-	  $(GO) test -tags 'synctests $(if $(MUTANT),mutants)' -count=1 -v -timeout 12h -run '^Test($(or $(ONLY),Slips|Recover.*))$$' ./internal/testkit/slips
+	  $(GO) test -tags synctests $(WITH_MUTANTS) -count=1 -v -timeout 12h -run '^Test($(or $(ONLY),Slips|Recover.*))$$' ./internal/testkit/slips
 
 progress: ## whole nodes in simulated time, on slow disks and sick machines: make progress SEED=1 ROUNDS=500
 	GOGC=400 SIM_SEED='$(SEED)' SIM_ROUNDS='$(or $(ROUNDS),500)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
-	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSickMachines$$' ./internal/testkit/slips
+	  $(GO) test $(WITH_MUTANTS) -count=1 -v -timeout 12h -run '^TestSickMachines$$' ./internal/testkit/slips
+
+backup-model: ## every restore point of a simulated cluster's backup must be right: make backup-model ROUNDS=500
+	LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
+	  $(GO) test $(WITH_MUTANTS) -count=1 -timeout 12h -run '^TestEveryPointIsRight$$' ./internal/backup -seeds $(or $(ROUNDS),40)
 
 # Its broker is Kafka, unless the caller names another.
 aged: ## years in minutes: work and memory at N and at 10 N: make aged ONLY=churn BROKER=embedded OLD=COMMIT

@@ -144,7 +144,7 @@ func (a *mergedArgs) appended(parts []PartResult) (kafkawire.Batch, error) {
 	}
 	stretches := make([]kafkawire.Stretch, len(parts))
 	for i, part := range parts {
-		stretches[i] = kafkawire.Stretch{Count: a.sender(i).Count, Keep: part.Verdict == Appended || KeepRepeats && part.Verdict == Duplicate}
+		stretches[i] = kafkawire.Stretch{Count: a.sender(i).Count, Keep: part.Verdict == Appended}
 	}
 	return kafkawire.Keep(a.batch, stretches)
 }

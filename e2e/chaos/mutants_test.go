@@ -4,7 +4,6 @@ package chaos
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -15,10 +14,11 @@ import (
 
 	"lockstep/e2e/check"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testkit/mutant"
 )
 
 // mutantVariable names the mistake that a test build makes.
-const mutantVariable = "LOCKSTEP_TEST_MUTANT"
+const mutantVariable = mutant.Variable
 
 // scheduleLimit bounds a mutant's schedule, from the first fault to the last.
 const scheduleLimit = 10 * time.Second
@@ -182,19 +182,8 @@ var mutantCases = []mutantCase{
 // of 20 runs, and stays green without the mistake. E2E_MUTANT_RUNS (1) says how
 // often, E2E_MUTANT runs only those whose name holds it.
 func TestMutants(t *testing.T) {
-	out := harness.NewLines()
-	p, err := harness.StartProcess("lockstep-mutants", harness.CommandTo(out, harness.Sabotaged.Get(t), "mutants"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := p.Wait(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	var known []string
-	if err := json.Unmarshal([]byte(out.Text()), &known); err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range known {
+	harness.Sabotaged.Get(t) // the build must not count towards the time limit of the first run
+	for _, name := range mutant.OfChaos() {
 		if !slices.ContainsFunc(mutantCases, func(m mutantCase) bool { return m.name == name }) {
 			t.Errorf("mutant %s has no schedule", name)
 		}

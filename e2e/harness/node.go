@@ -68,6 +68,7 @@ type (
 type Program struct {
 	Variable string // of the environment: a binary to use instead of building one
 	tags     string
+	mutants  bool   // it is built with the patches of internal/testkit/mutant
 	command  string // its folder, in place of cmd/lockstep
 	once     sync.Once
 	dir      string
@@ -79,7 +80,7 @@ var (
 	Built = Program{Variable: "LOCKSTEP_BIN"}
 	// Sabotaged can be killed at named places, be made to make mistakes, and
 	// takes marked batches unchecked.
-	Sabotaged = Program{Variable: "LOCKSTEP_TEST_BIN", tags: "failpoints,mutants,poison"}
+	Sabotaged = Program{Variable: "LOCKSTEP_TEST_BIN", tags: "failpoints,poison", mutants: true}
 	// BareRaftProgram is a node of hashicorp/raft alone.
 	BareRaftProgram = Program{Variable: "BARERAFT_BIN", command: "e2e/bench/bareraft"}
 	// BareBytesProgram moves bytes as three proxies must, and does nothing else.
@@ -115,10 +116,21 @@ func (p *Program) build() (err error) {
 	if os.Getenv("E2E_RACE") == "1" {
 		args, cgo = append(args, "-race"), "1"
 	}
-	cmd := exec.Command("go", append(args, "./"+command)...)
+	if p.mutants {
+		if err := runGo(cgo, "run", "-trimpath", "./internal/testkit/mutant/overlay", p.dir); err != nil {
+			return err
+		}
+		args = append(args, "-overlay", filepath.Join(p.dir, "overlay.json"))
+	}
+	return runGo(cgo, append(args, "./"+command)...)
+}
+
+// runGo runs the go command at the root of the checkout.
+func runGo(cgo string, args ...string) error {
+	cmd := exec.Command("go", args...)
 	cmd.Dir, cmd.Env = "..", append(os.Environ(), "CGO_ENABLED="+cgo)
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build %s: %w\n%s", command, err, out)
+		return fmt.Errorf("%s: %w\n%s", cmd, err, out)
 	}
 	return nil
 }

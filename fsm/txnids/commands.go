@@ -191,7 +191,7 @@ func (ts *Transactions) admit(env Env, by *Requester, stages bool) (*Transaction
 	if stages {
 		last = &t.staging
 	}
-	if !last.admits(by.Connection, by.Accepted) && !AcceptAbandonedConnection {
+	if !last.admits(by.Connection, by.Accepted) {
 		return nil, kerr.NotCoordinator
 	}
 	*last = lastRequest{by.Connection, env.Index}

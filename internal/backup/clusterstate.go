@@ -10,7 +10,6 @@ import (
 	"lockstep/internal/backup/format"
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/replica/repair"
-	"lockstep/internal/sys/mutant"
 )
 
 // Cluster is what the uploader reads. Any goroutine may call its methods.
@@ -116,9 +115,6 @@ func (u *Uploader) noteStarts(c *clusterState) (moved bool) {
 func readClusterState(ctx context.Context, cluster Cluster) (c *clusterState, err error) {
 	c = new(clusterState)
 	c.at, _ = cluster.Now()
-	if mutant.On(mutant.EndsBeforeCatalog) {
-		c.logs, c.missing = cluster.Logs(ctx)
-	}
 
 	c.Catalog, err = cluster.Catalog(ctx)
 	if err == nil && c.hasDeadLetterTopics() {
@@ -174,10 +170,10 @@ func (c *clusterState) shareOffsets(last map[format.GroupPlace]int64) map[format
 // is trusted only if the transaction completed before the copy. Otherwise other markers may lie above the log ends, and the copy
 // lacks its consumer offsets.
 func (c *Catalog) committed(w partlog.Writer, marker partlog.Outcome) bool {
-	if newest, known := c.Turns[w.Producer]; known && w.Turn == newest.Turn && !mutant.On(mutant.MarkersDecide) {
+	if newest, known := c.Turns[w.Producer]; known && w.Turn == newest.Turn {
 		return newest.Outcome == partlog.Commit
 	}
-	return marker == partlog.Commit && (c.endedBefore(w) || mutant.On(mutant.MarkersDecide) || mutant.On(mutant.CountLaterTransaction))
+	return marker == partlog.Commit && c.endedBefore(w)
 }
 
 // endedBefore reports whether a transaction is older than the newest that the copy has. Its markers then

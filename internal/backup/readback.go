@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"lockstep/internal/backup/archive"
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
 
@@ -178,7 +177,7 @@ func (k *keeper) read(ctx context.Context, r *reading) error {
 		}
 
 		k.u.readBack.Add(c.Point.Size)
-		if c.Damage != nil && !mutant.On(mutant.SkipReadBack) {
+		if c.Damage != nil {
 			k.u.noteDamage(r.of.Generation, r.began(), c.Damage)
 			k.u.listingDue.Store(true)
 			watch.Signal(k.u.wake)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"lockstep/internal/backup/format"
-	"lockstep/internal/sys/mutant"
 )
 
 // listingShare limits listing a very large folder to 1/listingShare of the time.
@@ -96,9 +95,6 @@ func (u *Uploader) refresh(ctx context.Context, c *clusterState, full bool, o *o
 	noted, folder := u.book.read()
 	s, asked := u.session, u.listingDue.Swap(false)
 	if s != nil && s.folder == folder {
-		if mutant.On(mutant.ResumeFromMemory) {
-			s.stale = false
-		}
 		if s.stale = s.stale || asked || time.Since(s.listedAt) > max(min(time.Hour, u.cfg.Keep/4), listingShare*s.took); !s.stale {
 			var err error
 			if s.stale, err = u.lacks(ctx, s, true); !s.stale {

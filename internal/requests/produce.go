@@ -14,7 +14,6 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/failpoint"
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
@@ -52,10 +51,6 @@ func newGroupAppends(rq *Requests) map[uint32]*groupAppends {
 // expired sends the timeout response. It first withdraws the proposal, unless Raft is already appending it, because the caller
 // releases the batch's memory reservation on the response.
 func (a *pendingAppend) expired() {
-	if mutant.On(mutant.TimeoutIsFailure) {
-		a.fail(kerr.InvalidRecord.Code, "")
-		return
-	}
 	a.of.group.Withdraw(&a.Batch)
 	a.unknown("not committed and visible in time; it may still be")
 	a.of.group.Withdraw(&a.Batch) // Append may have queued it between the two
@@ -132,11 +127,8 @@ func (rq *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partitio
 	now := time.Now()
 	a.Batch = proposer.Batch{Part: batch, Transaction: in, Proposed: now, OutcomeTimeout: outcomeTimeout(a.idempotent, deadline.Sub(now)), Owner: a}
 	a.of.deadlines.add(a, deadline)
-	if mutant.On(mutant.AckBeforeCommit) {
-		rq.ackUncommitted(g, tp, batch.Batch, a)
-	}
 	g.ProposeBatch(tp, &a.Batch, a.of)
-	if a.responded.Load() && !mutant.On(mutant.AckBeforeCommit) { // it may have expired before it was queued
+	if a.responded.Load() { // it may have expired before it was queued
 		g.Withdraw(&a.Batch)
 	}
 }
@@ -172,8 +164,6 @@ func (ga *groupAppends) Failed(b *proposer.Batch, err error) {
 	switch a := b.Owner.(*pendingAppend); {
 	case errors.Is(err, proposer.ErrNotLeader), errors.Is(err, proposer.ErrStopped):
 		a.fail(kerr.NotLeaderForPartition.Code, "")
-	case mutant.On(mutant.TimeoutIsFailure):
-		a.fail(kerr.InvalidRecord.Code, "")
 	default:
 		a.unknown("leadership was lost while the batch was in flight; it may be committed")
 	}

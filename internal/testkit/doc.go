@@ -2,7 +2,8 @@
 // messages on that network, raftcheck checks them against the Raft paper, slips simulates an operator's mistakes, nextsteps
 // follows the advice of status, brokertest, stagingtest and weakbroker play brokers, loadedtest their files, wiretest reads frames,
 // liveheap measures memory, treetest checks the tree and the manual, manualpage writes the manual's generated tables, testrun
-// shows the progress of make test, and nightly runs the long checks. The product never imports it.
+// shows the progress of make test, mutant has the deliberate bugs that tests must find, and nightly runs the long checks.
+// The product never imports it.
 //
 // This folder may import adopt, broker, cluster, demo, fsm, groups, kafkaconfig, kafkawire, node, proxy, raft, replica, requests,
 // segment, sys, transactions.

@@ -9,7 +9,6 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/sys/finding"
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
 
@@ -65,7 +64,7 @@ func (m *Monitor) judgeClock() (judged fitness.Clock, wallMs int64) {
 	var readings []fitness.Reading
 	for _, id := range voters {
 		switch a, asked := known[id], m.clocks.asked[id]; {
-		case id == m.cfg.Self || mutant.On(mutant.TrustOwnClock):
+		case id == m.cfg.Self:
 			readings = append(readings, fitness.Reading{WallMs: wallMs})
 		case a == nil:
 		case a.Clock.WallMs != 0:

@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"lockstep/internal/sys/mutant"
 	"lockstep/proxy"
 )
 
@@ -64,7 +63,7 @@ func (g *suspendGuard) check() time.Duration {
 func (g *suspendGuard) leadershipConfirmed() bool {
 	now := g.now()
 	looked := g.lastCheck.Load()
-	if looked == nil || mutant.On(mutant.ServeWhenDeposed) {
+	if looked == nil {
 		return true // this node leads nothing before begin
 	}
 	return gap(*looked, now) <= g.limit && g.suspensions.Load() == g.published.Load()

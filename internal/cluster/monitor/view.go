@@ -12,7 +12,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode"
-	"lockstep/internal/sys/mutant"
 	"lockstep/proxy"
 )
 
@@ -328,7 +327,7 @@ func (m *Monitor) localGroupLeader(g *raftnode.Group, announced map[int32]*Annou
 		}
 		return leader, report
 	}
-	if r := g.Raft(); r != nil && !mutant.On(mutant.ServeWhenDeposed) {
+	if g.Raft() != nil {
 		own := g.Leading.Get() != nil
 		elsewhere := report != nil && announced[leader].noted.relayed && g.Leader.Get() == 0 && !outdatedTerm(g, report)
 		if (leader == m.cfg.Self) != own || g.Leader.Get() != leader && !elsewhere {

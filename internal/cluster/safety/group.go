@@ -6,7 +6,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
-	"lockstep/internal/sys/mutant"
 )
 
 // countedGroup is a Raft group with each node's replica of it.
@@ -65,9 +64,6 @@ func (g *countedGroup) majority() int { return len(g.voters)/2 + 1 }
 // tolerates returns how many more failures the group survives. Only brokers that have the whole group count, because one leader
 // serves all of its partitions. For example, two brokers that are each missing a different partition cannot replace the third.
 func (g *countedGroup) tolerates() int {
-	if mutant.On(mutant.CountNoReplicas) {
-		return g.spareVotes()
-	}
 	return min(g.spareVotes(), g.spareLinks(), max(g.count((*replica).canLead)-1, 0))
 }
 

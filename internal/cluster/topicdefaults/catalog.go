@@ -12,7 +12,6 @@ import (
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/sys/finding"
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
 
@@ -40,7 +39,7 @@ func (d *Defaults) SetCatalog(c Catalog) { d.cfg.Catalog = c }
 
 // readCatalog reads the local copy of the catalog's defaults, and publishes a new state if they changed.
 func (d *Defaults) readCatalog() (kept fsm.Defaults, replicated bool, changed <-chan struct{}) {
-	if d.cfg.Catalog == nil || mutant.On(mutant.ForgetDefaults) {
+	if d.cfg.Catalog == nil {
 		return kept, false, nil
 	}
 	kept, replicated, changed = d.cfg.Catalog.Read()

@@ -7,7 +7,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/sys/mutant"
 	"lockstep/kafkawire"
 )
 
@@ -120,9 +119,7 @@ func (p *partition) read(w wanted, bytes int32) (c *chunk, end int64, err error)
 	if start > w.from || applier.Changes().Get() != changes {
 		gapsEnd = 0
 	}
-	if c, err = chunkOf(raw, offsets{First: w.from, End: end}, &statuses, gapsEnd); err == nil && mutant.On(mutant.ShortReadIsGap) {
-		c.End = end
-	}
+	c, err = chunkOf(raw, offsets{First: w.from, End: end}, &statuses, gapsEnd)
 	return c, end, err
 }
 

@@ -13,7 +13,6 @@ import (
 	"lockstep/fsm/sharestate"
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/replica/timesearch"
-	"lockstep/internal/sys/mutant"
 )
 
 // notLeader is the error for every unknown outcome. Java's client throws at codes that it does not expect.
@@ -160,9 +159,6 @@ func (q *served) searchAll(ctx context.Context, log timesearch.Log, ms int64) (i
 }
 
 func (q *served) inTerm() bool {
-	if mutant.On(mutant.ShareStateWithoutTerm) {
-		q.Term = termOf(q.of.group)
-	}
 	return q.Term == termOf(q.of.group)
 }
 

@@ -5,7 +5,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/sharestate"
-	"lockstep/internal/sys/mutant"
 )
 
 // stateUpdate is one write of a share-partition's state.
@@ -43,10 +42,6 @@ func (q *served) writeState(s stateUpdate, respond func(code int16)) {
 		return
 	}
 	q.undone.editRuns(s.runs, func(_ int, part *stretch) { part.acquiredBy, part.until, part.writing = nil, time.Time{}, true })
-	if mutant.On(mutant.AcceptBeforeCommit) {
-		respond(0)
-		respond = func(int16) {}
-	}
 
 	update := &sharestate.Update{Head: q.Head, Runs: s.runs}
 	if len(s.deadLetters) > 0 && q.m.hasDeadLetterTopic(q.Group) {

@@ -3,12 +3,10 @@ package filter
 import (
 	"context"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/sys/mutant"
 	"lockstep/transport"
 )
 
@@ -55,7 +53,7 @@ func (in incoming) with(request any) incoming {
 // newFilters returns the filters in the order in which a request passes them. A filter that waits comes before deposedLeader, and
 // a filter that rejects a response comes before the filters that count responses.
 func newFilters(t *Transport) []filter {
-	return slices.DeleteFunc([]filter{
+	return []filter{
 		durableTerm{t: t},
 		serverIdentity{},
 		t.suspension,
@@ -72,19 +70,7 @@ func newFilters(t *Transport) []filter {
 		t.replacedLog,
 		&backoffLimit{t: t, unreachable: make(map[int32]*dialFailures)},
 		observer{t: t},
-	}, leftOutByMutant)
-}
-
-func leftOutByMutant(f filter) bool {
-	switch f.(type) {
-	case *timeoutNow:
-		return mutant.On(mutant.LateTimeoutNow)
-	case anyCandidate:
-		return mutant.On(mutant.VoteByConfiguration)
-	case *nonVoters:
-		return mutant.On(mutant.RemovalReachesServer)
 	}
-	return false
 }
 
 // passAll is embedded by filters, for the directions that do not concern them.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 )
@@ -20,24 +19,21 @@ import (
 // that term. The main loop receives the heartbeat when it has time.
 type heartbeats struct {
 	passAll
-	t       *Transport
-	newest  chan *raft.AppendEntriesRequest // heartbeats that were answered here, and that forward passes to Raft
-	library func(raft.RPC)                  // set before Start
+	t      *Transport
+	newest chan *raft.AppendEntriesRequest // heartbeats that were answered here, and that forward passes to Raft
 }
 
 // followsAgainEvery is how often awaitNewLeader checks whether Raft follows the new leader. It is far below any leader's lease.
 const followsAgainEvery = 20 * time.Millisecond
 
-// SetHeartbeatHandler implements raft.Transport. Only a mutant uses the handler.
-func (t *Transport) SetHeartbeatHandler(handler func(raft.RPC)) { t.heartbeats.library = handler }
+// SetHeartbeatHandler implements raft.Transport. It ignores the handler, which is the library's fast path; see heartbeats.
+func (*Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 func (f *heartbeats) receive(in incoming, next receiver) (any, error) {
 	a, ok := in.request.(*raft.AppendEntriesRequest)
 	switch {
 	case !ok || !isHeartbeat(a):
 		return next(in)
-	case mutant.On(mutant.HeartbeatRaisesTerm):
-		return f.askLibrary(a)
 	case f.t.follows(a.ID, a.Term):
 		return f.respond(a)
 	}
@@ -77,17 +73,6 @@ func (f *heartbeats) awaitNewLeader(in incoming, next receiver) (any, error) {
 		case <-f.t.ctx.Done():
 			return nil, raft.ErrTransportShutdown
 		}
-	}
-}
-
-func (f *heartbeats) askLibrary(a *raft.AppendEntriesRequest) (any, error) {
-	responses := make(chan raft.RPCResponse, 1)
-	f.library(raft.RPC{Command: a, RespChan: responses})
-	select {
-	case r := <-responses:
-		return r.Response, r.Error
-	case <-f.t.ctx.Done():
-		return nil, raft.ErrTransportShutdown
 	}
 }
 

@@ -5,8 +5,6 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
-
-	"lockstep/internal/sys/mutant"
 )
 
 // serverIdentity keeps this invariant: no server is mistaken for another server.
@@ -47,7 +45,7 @@ func (serverIdentity) receive(in incoming, next receiver) (any, error) {
 // peerName is the name of a candidate or leader in Raft.
 func peerName(id, addr []byte) []byte {
 	mark := " (" + string(id) + ")"
-	if len(id) == 0 || bytes.HasSuffix(addr, []byte(mark)) || mutant.On(mutant.VoteByAddress) {
+	if len(id) == 0 || bytes.HasSuffix(addr, []byte(mark)) {
 		return addr
 	}
 	return append(bytes.Clone(addr), mark...)

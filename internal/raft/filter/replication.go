@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 )
@@ -31,7 +30,7 @@ func (commitLimit) receive(in incoming, next receiver) (any, error) {
 
 func limitCommitIndex(request any) any {
 	a, ok := request.(*raft.AppendEntriesRequest)
-	if !ok || a.LeaderCommitIndex <= lastIndex(a) || len(a.Entries) == 0 && mutant.On(mutant.CommitUnproven) {
+	if !ok || a.LeaderCommitIndex <= lastIndex(a) {
 		return request
 	}
 

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/sys/mutant"
 )
 
 // advanceClock returns how far the next entry advances the group's replicated clock, at most fsm.MaxElapsedMs. It counts only
@@ -12,7 +11,7 @@ import (
 func (pr *Proposer) advanceClock(now time.Time) time.Duration {
 	const longest = fsm.MaxElapsedMs * time.Millisecond
 	since, leads := pr.cfg.LeadingSince()
-	if leads && since.After(pr.clockAt) && (pr.clockAt.IsZero() || !mutant.On(mutant.CountTimeTwice)) {
+	if leads && since.After(pr.clockAt) {
 		pr.clockAt = since
 	}
 	passed := now.Sub(pr.clockAt)

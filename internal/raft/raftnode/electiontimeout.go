@@ -7,7 +7,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/internal/raft/raftnode/diskguard"
-	"lockstep/internal/sys/mutant"
 )
 
 // An election may have to wait for five fsyncs in sequence: two on the candidate, one that a voter has already begun, and two more
@@ -103,7 +102,7 @@ func (g *Group) adjustElectionTimeout(r *raft.Raft) {
 
 	c := r.ReloadableConfig()
 	fits := need == c.ElectionTimeout || need > least && (need-c.ElectionTimeout).Abs() < c.ElectionTimeout/8
-	if fits || mutant.On(mutant.FixedTimeouts) {
+	if fits {
 		return
 	}
 

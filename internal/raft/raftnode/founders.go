@@ -13,7 +13,6 @@ import (
 
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
-	"lockstep/internal/sys/mutant"
 	"lockstep/transport"
 )
 
@@ -53,7 +52,7 @@ func (n *Node) initialAddresses() map[int32]string {
 // would depend on that node until the first entries were replicated.
 func (n *Node) configurationFrom(admission joinResponse) *raft.Configuration {
 	_, listed := admission.FirstConfiguration[n.cfg.NodeID]
-	if !listed || admission.Server != string(transport.ServerID(n.cfg.NodeID)) || mutant.On(mutant.FounderWithoutConfiguration) {
+	if !listed || admission.Server != string(transport.ServerID(n.cfg.NodeID)) {
 		return nil
 	}
 	return firstConfiguration(admission.FirstConfiguration)
@@ -113,7 +112,7 @@ func (n *Node) unreachablePeers(responses map[int32]joinResponse) []int32 {
 // objects for this reason, because a migration begins before all machines are running.
 func (n *Node) needsAllPeers() bool {
 	early := n.cfg.Bootstrap.MayStartEarly != nil && n.cfg.Bootstrap.MayStartEarly()
-	return n.cfg.Bootstrap.AllPeers && !early && n.joinOnlySetting() == "" && !mutant.On(mutant.SilentPeerIsEmpty)
+	return n.cfg.Bootstrap.AllPeers && !early && n.joinOnlySetting() == ""
 }
 
 // isPendingPeer reports whether a node is in raft.peers, but is not a bootstrap node and has not been added yet. The cluster ignores

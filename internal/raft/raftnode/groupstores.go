@@ -21,7 +21,7 @@ func (g *Group) storeConfig(fatal func(error)) storeConfig {
 	return storeConfig{dir: groupDir(cfg.DataDir, g.ID), kind: cfg.LogStore, segmentBytes: cfg.SegmentBytes,
 		segmentAge: segmentSteps * cfg.Retention.ageStep(),
 		timeout:    cfg.Timing.StoreTimeout, meter: &g.n.disk, logger: g.log.Named("store"), fatal: fatal, retain: g.share(cfg.Retention.LogRetainBytes),
-		witness: cfg.Self.Witness, inFlight: appendsInFlight * uint64(cfg.Appends.Entries), group: g.ID, hooks: g.n.hooks, leads: g.raftLeads}
+		witness: cfg.Self.Witness, inFlight: appendsInFlight * uint64(cfg.Appends.Entries), group: g.ID, hooks: g.n.hooks}
 }
 
 // open opens and checks the stores of a member.

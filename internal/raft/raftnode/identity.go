@@ -15,7 +15,6 @@ import (
 
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/durable"
-	"lockstep/internal/sys/mutant"
 )
 
 // identity is data_dir/identity.json, written before the node contacts any peer. Its Incarnation is random, and identifies
@@ -175,7 +174,7 @@ func loadIdentity(dir, clusterID string, nodeID int32, groups uint32) (*identity
 	}
 	id := &identity{unchecked: !bytes.HasPrefix(raw, []byte(checksumField))}
 	_, rest, _ := bytes.Cut(raw, []byte(","))
-	if err = json.Unmarshal(raw, id); err == nil && !id.unchecked && !bytes.Equal(raw, withChecksum(rest)) && !mutant.On(mutant.SkipChecksum) {
+	if err = json.Unmarshal(raw, id); err == nil && !id.unchecked && !bytes.Equal(raw, withChecksum(rest)) {
 		err = errors.New("its checksum is wrong")
 	}
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"math"
 
-	"lockstep/internal/sys/mutant"
 	"lockstep/transport"
 )
 
@@ -96,7 +95,7 @@ func (n *Node) needsIntroductions() bool {
 // mayKnowNewerMembers reports whether a peer has a newer catalog with the same recovery number, and this node has no known leader
 // from which it could get that catalog.
 func (n *Node) mayKnowNewerMembers(peer transport.Hello, catalog uint64) bool {
-	return catalog > n.catalogVersion() && peer.Recovery == n.identity.Load().Recovery && n.needsIntroductions() && !mutant.On(mutant.RefuseNewMember)
+	return catalog > n.catalogVersion() && peer.Recovery == n.identity.Load().Recovery && n.needsIntroductions()
 }
 
 // noteNewerMember is called for each join request. Every member sends one to every other member when it compares their clusters.

@@ -13,7 +13,6 @@ import (
 	"lockstep/internal/raft/filter"
 	"lockstep/internal/raft/futures"
 	"lockstep/internal/raft/proposer"
-	"lockstep/internal/sys/mutant"
 )
 
 // Leadership describes a term in which this node leads. It exists once the node has applied every entry of earlier terms.
@@ -63,7 +62,7 @@ func (g *Group) watchLeading(ctx context.Context, notify <-chan bool) {
 
 // setLeading is called with g.mu held.
 func (g *Group) setLeading(l *Leadership) {
-	if old := g.Leading.Get(); l == nil && (old == nil || mutant.On(mutant.ServeWhenDeposed)) {
+	if l == nil && g.Leading.Get() == nil {
 		return
 	}
 	g.Leading.Set(l)
@@ -112,7 +111,7 @@ func (g *Group) HoldsLease() bool {
 		return false
 	}
 	now := time.Now()
-	if known := g.lease.Load(); known != nil && known.term == l.Term && now.Before(known.until) || mutant.On(mutant.ServeWhenDeposed) {
+	if known := g.lease.Load(); known != nil && known.term == l.Term && now.Before(known.until) {
 		return true
 	}
 	// Every Fetch asks, so the result is cached for a part of the lease.

@@ -19,7 +19,6 @@ import (
 	"lockstep/internal/raft/raftnode/logsize"
 	"lockstep/internal/raft/walstore"
 	"lockstep/internal/sys/failpoint"
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
 
@@ -146,7 +145,7 @@ func withChecksums(ls []*raft.Log) []*raft.Log {
 
 func stripChecksum(index uint64, l *raft.Log) error {
 	n := len(l.Extensions) - entryChecksumLen
-	if n < 0 || l.Index != index || entryChecksum(l, l.Extensions[:n]) != binary.BigEndian.Uint32(l.Extensions[n:]) && !mutant.On(mutant.SkipChecksum) {
+	if n < 0 || l.Index != index || entryChecksum(l, l.Extensions[:n]) != binary.BigEndian.Uint32(l.Extensions[n:]) {
 		return fmt.Errorf("entry %d is not what was written: %w", index, errDamaged)
 	}
 	if l.Extensions = l.Extensions[:n]; n == 0 {

@@ -15,7 +15,6 @@ import (
 	"lockstep/internal/raft/raftnode/recovery"
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/durable"
-	"lockstep/internal/sys/mutant"
 	"lockstep/transport"
 )
 
@@ -163,13 +162,6 @@ func (n *Node) planRecovery(logs []survivingLog, number int16) ([][]byte, error)
 	}
 
 	plan := fsm.PlanRecovery(groups)
-	if mutant.On(mutant.ReuseProducerIDs) {
-		plan.Catalog.NextProducer = 0
-	}
-	if mutant.On(mutant.ReuseTopicIDs) {
-		plan.Catalog.NextTopic = 0
-	}
-
 	entries := make([][]byte, len(logs))
 	for i, g := range n.groups {
 		entries[i] = fsm.EncodeEntry(0, plan.Commands(g.ID, number, n.cfg.NodeID))

@@ -9,7 +9,6 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/stall"
 	"lockstep/internal/sys/watch"
 )
@@ -38,10 +37,10 @@ const adviceStaleDataDir = "stop the node, and restore the newest data_dir. If t
 
 // checkStaleDataDir returns errStaleDataDir if the broker has committed records that are missing from this node's logs.
 func (n *Node) checkStaleDataDir(ctx context.Context, opened []*stores) error {
-	if n.cfg.Self.Witness && n.dataDirMoved() && !mutant.On(mutant.OldLogVotes) {
+	if n.cfg.Self.Witness && n.dataDirMoved() {
 		return fmt.Errorf("%w%s", errMovedWitness, advice.Next+advice.ReplaceWitness(n.cfg.NodeID))
 	}
-	if n.cfg.Broker == nil || mutant.On(mutant.OldLogVotes) {
+	if n.cfg.Broker == nil {
 		return nil
 	}
 	states := make([]*fsm.Group, len(opened))

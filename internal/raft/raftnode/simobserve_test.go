@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
+	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/testkit/raftcheck"
 	"lockstep/internal/testkit/raftwire"
 )
@@ -82,7 +82,7 @@ func (r simReplica) noteApplied() {
 }
 
 // simWritesMayWait is false for a mutant that holds a mutex during writes. A wait under it would stop the simulated clock.
-func simWritesMayWait() bool { return !mutant.On(mutant.CountUnwrittenLeader) }
+func simWritesMayWait() bool { return !mutant.On("count-unwritten-leader") }
 
 // compareDigests stands for the comparison that whole nodes make of their states.
 func (r simReplica) compareDigests() {

@@ -21,7 +21,6 @@ import (
 	"lockstep/internal/raft/raftnode/snapstore"
 	"lockstep/internal/raft/walstore"
 	"lockstep/internal/sys/boltfile"
-	"lockstep/internal/sys/mutant"
 )
 
 // Values of raft.log_store.
@@ -79,7 +78,6 @@ type storeConfig struct {
 	inFlight     uint64 // see floor.Keeper.Open
 	group        uint32 // for hooks
 	hooks        testHooks
-	leads        func() bool // only for mutation tests
 }
 
 func groupDir(dataDir string, group uint32) string {
@@ -112,12 +110,6 @@ func openStores(c storeConfig) (*stores, error) {
 	var inner raft.LogStore = s.end
 	if c.hooks.log != nil {
 		inner = c.hooks.log(c.group, inner)
-	}
-	if mutant.On(mutant.DropFsync) {
-		inner = writeLater(inner, func() bool { return true })
-	}
-	if mutant.On(mutant.CountUnwrittenLeader) && c.leads != nil {
-		inner = writeLater(inner, c.leads)
 	}
 	s.disk = newGuardedLog(meteredLog{inner, c.meter, c.kind}, stable, s.guard, c.logger)
 	s.disk.rules.retain, s.disk.marks.began = c.retain, s.hasMark(logBeganKey)

@@ -13,7 +13,6 @@ import (
 
 	"lockstep/internal/raft/futures"
 	"lockstep/internal/raft/proposer"
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
@@ -105,9 +104,6 @@ type transfer struct {
 }
 
 func (t *transfer) run(ctx context.Context, note transferNote) error {
-	if mutant.On(mutant.LibraryTransfer) {
-		return t.leaveToLibrary(ctx)
-	}
 	if err := t.reachTarget(ctx); err != nil {
 		return err
 	}
@@ -178,17 +174,6 @@ func (t *transfer) sendTimeoutNow(ctx context.Context) error {
 		return err
 	}
 	return nil
-}
-
-func (t *transfer) leaveToLibrary(ctx context.Context) error {
-	release, err := t.g.transfers.gate.hold(ctx)
-	if err != nil {
-		return err
-	}
-	defer release()
-
-	t.g.revokeLease(t.term)
-	return futures.Await(ctx, func() raft.Future { return t.raft.LeadershipTransferToServer(t.to.ID, t.to.Address) })
 }
 
 // revokeLease ends the read lease for the rest of a term; see HoldsLease.

@@ -11,8 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/types"
-
-	"lockstep/internal/sys/mutant"
 )
 
 // ErrDamaged is wrapped by all errors about a log that is not what was written.
@@ -53,9 +51,7 @@ func Open(c Config) (*Log, error) {
 	if c.Meta != nil {
 		l.meta = c.Meta(l.meta)
 	}
-	if !mutant.On(mutant.SealedTailStays) {
-		err = finishRotation(l.meta, f, c.SegmentBytes)
-	}
+	err = finishRotation(l.meta, f, c.SegmentBytes)
 	if err == nil {
 		l.WAL, err = wal.Open(c.Dir, wal.WithMetaStore(l.meta), wal.WithSegmentFiler(f), wal.WithSegmentSize(c.SegmentBytes), wal.WithLogger(c.Logger))
 	}

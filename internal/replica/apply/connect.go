@@ -11,7 +11,6 @@ import (
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/failpoint"
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
@@ -127,10 +126,6 @@ func (conn *connection) readBroker(ctx context.Context) error {
 // newest checkpoint.
 func (conn *connection) compareStart() error {
 	p, l := conn.p, conn.p.l
-	if mutant.On(mutant.SkipEndOffsetCheck) || mutant.On(mutant.StartOverOnEmptyBroker) && conn.end == 0 {
-		conn.agreed = true
-		return nil
-	}
 	acked := l.progress.acked // only this goroutine changes it
 	known := max(acked, l.progress.prevBatch.End())
 	if !p.restarting && conn.end < known {
@@ -256,9 +251,6 @@ func (conn *connection) skipPresent() error {
 		}
 		it := p.pending[0]
 		switch {
-		case mutant.On(mutant.MarkerTwice) && it.End() == conn.end && p.markers.inDoubt(&it):
-			conn.noteAgreed()
-			return nil
 		case it.End() < conn.end:
 			p.drop(0)
 		case it.End() == conn.end:

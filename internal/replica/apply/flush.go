@@ -9,7 +9,6 @@ import (
 
 	"lockstep/internal/replica/apply/brokerdisk"
 	"lockstep/internal/sys/failpoint"
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
 
@@ -116,9 +115,9 @@ func (fl *flusher) round(now time.Time) time.Duration {
 	hurry := need
 	for _, f := range fl.a.feeders {
 		some := f.markApplied(now, fl.count)
-		if fl.trustsAge() || mutant.On(mutant.CompactTooEarly) {
+		if fl.trustsAge() {
 			if c := f.promote(func(c *pendingCheckpoint) bool {
-				return now.Sub(c.applied) >= fl.a.cfg.TrustAfter || mutant.On(mutant.CompactTooEarly)
+				return now.Sub(c.applied) >= fl.a.cfg.TrustAfter
 			}); c != nil {
 				sooner(fl.a.cfg.TrustAfter - now.Sub(c.applied))
 			}

@@ -8,7 +8,6 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/repair"
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
 
@@ -52,7 +51,7 @@ func (l *lane) noteBrokerStart(start int64, connecting bool) {
 		s.have = start
 		watch.Signal(l.requests.wake)
 	}
-	if start <= s.want || mutant.On(mutant.BrokersDelete) {
+	if start <= s.want {
 		start = 0
 	}
 	before := s.inDoubt()

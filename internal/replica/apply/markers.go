@@ -13,7 +13,6 @@ import (
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/failpoint"
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
 
@@ -102,7 +101,7 @@ func (p *pipe) nextAttempt(it *backlog.Item) (int, error) {
 			m.storedAttempt, m.spent = stored, true
 		}
 	}
-	if !m.spent || mutant.On(mutant.MarkerTwice) {
+	if !m.spent {
 		return m.Attempt, nil
 	}
 	next := storedAttempt{m.Writer, m.Attempt + 1}

@@ -10,7 +10,6 @@ import (
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/failpoint"
-	"lockstep/internal/sys/mutant"
 )
 
 // maxSequenceRefusals is the number of consecutive sequence errors after which the lane quarantines the partition.
@@ -313,7 +312,7 @@ func (p *pipe) handleResponse(r *broker.Result, conn *connection) error {
 	}
 	it := p.pending[0]
 	switch {
-	case r.BaseOffset == it.Base, mutant.On(mutant.IgnoreBaseOffset), mutant.On(mutant.StartOverOnEmptyBroker):
+	case r.BaseOffset == it.Base:
 	case r.BaseOffset < 0: // unknown offset: reconnect, and read the log end offset
 		p.sequenceRefusals++
 		if p.sequenceRefusals >= maxSequenceRefusals {

@@ -7,7 +7,6 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/saved"
-	"lockstep/internal/sys/mutant"
 )
 
 // saving is where a rebuild saves the records that no other broker has.
@@ -60,7 +59,7 @@ func (a *Applier) partitionToSearch(tp fsm.TP) (p saved.Partition, inCluster boo
 
 // beginSearch returns nil if the rebuild saves nothing.
 func (a *Applier) beginSearch(topic uint64, o RebuildOptions) *saved.Search {
-	if a.saving.store == nil || o.Discard || mutant.On(mutant.RebuildWithoutSaving) {
+	if a.saving.store == nil || o.Discard {
 		return nil
 	}
 

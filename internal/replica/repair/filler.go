@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"lockstep/fsm/partlog"
-	"lockstep/internal/sys/mutant"
 	"lockstep/kafkawire"
 )
 
@@ -45,7 +44,7 @@ func (pc *peerCopy) checkGap(to int64) error {
 
 // noteGap records that the copy skips offsets. They may have held tombstones, so the copy's keys must be compared before it is served.
 func (pc *peerCopy) noteGap() error {
-	if pc.at.Offset == 0 || !pc.r.p.Gaps().Anywhere || mutant.On(mutant.ContinueCopy) {
+	if pc.at.Offset == 0 || !pc.r.p.Gaps().Anywhere {
 		return nil
 	}
 	if err := pc.r.p.NoteGap(); err != nil {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
 
@@ -48,7 +47,7 @@ func (r keyResult) holds(now peerTrust, interval time.Duration) bool {
 // RunKeys compares the keys of compacted partitions with the peers' until the context ends: after the start of the node or the
 // broker, after a copy, when a peer has found a difference, and regularly.
 func (s *Scrubber) RunKeys(ctx context.Context, c *Fetcher) {
-	if s.cfg.Interval <= 0 || mutant.On(mutant.ContinueCopy) {
+	if s.cfg.Interval <= 0 {
 		return
 	}
 

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/sys/mutant"
 )
 
 // No hash covers a compacted log, so replicas are compared by the last value of each key. If one replica has a value for a key and
@@ -76,9 +75,6 @@ func NewReplicaTrust(tp fsm.TP, stored TrustStore) *ReplicaTrust {
 func (s *ReplicaTrust) Connected(empty bool) error {
 	if empty {
 		return errors.Join(s.beginPeriod(true), s.stored.Conflicts.Delete(s.tp))
-	}
-	if mutant.On(mutant.OverlookHoles) {
-		return nil
 	}
 
 	s.mu.Lock()

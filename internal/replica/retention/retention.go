@@ -14,7 +14,6 @@ import (
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/finding"
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
 
@@ -102,9 +101,6 @@ func New(cfg Config, n *raftnode.Node) *Enforcer {
 
 // Open starts the checks. The applier is open.
 func (e *Enforcer) Open() {
-	if mutant.On(mutant.BrokersDelete) {
-		return
-	}
 	ctx, cancel := context.WithCancel(context.Background())
 	e.cancel = cancel
 	for _, g := range e.node.Groups() {

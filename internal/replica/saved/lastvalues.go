@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"lockstep/internal/sys/mutant"
 	"lockstep/kafkawire"
 )
 
@@ -29,7 +28,7 @@ func (c *comparison) findLastValues(ctx context.Context) error {
 // lastValuesOf returns a batch of those records in a peer's gap that are the last of their keys, nil if there are none. The
 // batch's other records would bring old values back.
 func (c *comparison) lastValuesOf(ctx context.Context, stored kafkawire.Batch, inGap []kafkawire.Record) (kafkawire.Batch, error) {
-	if len(inGap) == 0 || mutant.On(mutant.GapIsDeletion) {
+	if len(inGap) == 0 {
 		return nil, nil
 	}
 	if err := c.findLastValues(ctx); err != nil {

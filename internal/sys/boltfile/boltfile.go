@@ -19,7 +19,6 @@ import (
 	"go.etcd.io/bbolt"
 
 	"lockstep/internal/sys/durable"
-	"lockstep/internal/sys/mutant"
 )
 
 // ErrDamaged is wrapped by all errors about a file that is not what was written.
@@ -61,7 +60,7 @@ func Open(path string, buckets ...string) (*File, error) {
 		return nil, err
 	}
 	f := &File{Migrated: stored == nil || intact(stored) && binary.BigEndian.Uint64(stored) < txid}
-	if !f.Migrated && !bytes.Equal(stored, encodeSum(txid, sum)) && !mutant.On(mutant.SkipChecksum) {
+	if !f.Migrated && !bytes.Equal(stored, encodeSum(txid, sum)) {
 		return nil, fmt.Errorf("%s: its checksum is wrong: %w", path, ErrDamaged)
 	}
 	if f.db, err = bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockWait}); err != nil {

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/internal/sys/mutant"
+	"lockstep/internal/testkit/mutant"
 )
 
 // step is one check. It must end within its limit on two cores.
@@ -65,7 +65,7 @@ func table(root fs.FS) ([]step, error) {
 			{"failpoints", 8 * minute, "", "make failpoints"},
 			{"simulate", 11 * minute, "", "make simulate SEED=$SEED TIME=10m"},
 		},
-		each(mutant.List(), step{"mutants/%", minute, "", "E2E_MUTANT=% make mutants RUNS=1"}),
+		each(mutant.OfChaos(), step{"mutants/%", minute, "", "E2E_MUTANT=% make mutants RUNS=1"}),
 		each(t.fuzzed, step{"fuzz/%", 6 * minute, "", "make fuzz ONLY=^%"}),
 		each(both, step{"witness/Failures/%", 10 * minute, kafka, e2e(".", "TestWitnessFailures/%")}),
 		each(both, step{"witness/LeaderKills/%", 7 * minute, kafka, e2e(".", "TestWitnessLeaderKills/%")}),
@@ -87,7 +87,7 @@ func table(root fs.FS) ([]step, error) {
 			{"bench/restart", 3 * minute, "", "make bench-restart"},
 			{"bench/limits", 3 * minute, "", "make bench-limits ROUNDS=1"},
 		},
-		each(append(mutant.Simulated(), mutant.IgnoreFloor), step{"simulator-finds/%", 4 * minute, "", simulatorFinds}),
+		each(append(mutant.OfSimulator(), "ignore-floor"), step{"simulator-finds/%", 4 * minute, "", simulatorFinds}),
 		silentMachineSteps(),
 		newestKafkaSteps(),
 		slipsSteps(),
@@ -172,25 +172,25 @@ const simulatorFinds = `said=$(make simulate SEED=1 TIME=10m MUTANT=% 2>&1); ech
 
 // slipsSteps run 200 seeds, and want each oracle to find its own mutant.
 func slipsSteps() []step {
-	finds := func(rounds string, m mutant.Mutant, oracle string) step {
+	finds := func(rounds, m, oracle string) step {
 		const command = `said=$(make slips SEED=1 ROUNDS=20 ONLY=%s MUTANT=%s 2>&1); echo "$said"; echo "$said" | grep -q 'SIM_ROUNDS=1: %s:'`
-		return step{"simulator-finds/" + string(m), 4 * minute, "", fmt.Sprintf(command, rounds, m, oracle)}
+		return step{"simulator-finds/" + m, 4 * minute, "", fmt.Sprintf(command, rounds, m, oracle)}
 	}
 
 	seeds := each([]string{"1", "2"}, step{"slips/%", 13 * minute, "", "make slips SEED=$((SEED + 100 * %)) ROUNDS=100 ONLY=Slips"})
 	seeds = append(seeds, step{"slips/recover", 10 * minute, "", "make slips SEED=$SEED ROUNDS=200 ONLY=Recover"})
-	seeds = append(seeds, finds("Recover", mutant.ReuseProducerIDs, "producer ids"), finds("Recover", mutant.ReuseTopicIDs, "topic ids"))
-	seeds = append(seeds, finds("Slips", mutant.SilentPeerIsEmpty, "one cluster"))
-	seeds = append(seeds, finds("Slips", mutant.GapIsDeletion, "last copy"), finds("Slips", mutant.OverlookHoles, "last value"))
-	return append(seeds, finds("Slips", mutant.CountNoReplicas, "tolerance"), finds("Slips", mutant.RebuildWithoutSaving, "last copy"))
+	seeds = append(seeds, finds("Recover", "reuse-producer-ids", "producer ids"), finds("Recover", "reuse-topic-ids", "topic ids"))
+	seeds = append(seeds, finds("Slips", "silent-peer-is-empty", "one cluster"))
+	seeds = append(seeds, finds("Slips", "gap-is-deletion", "last copy"), finds("Slips", "overlook-holes", "last value"))
+	return append(seeds, finds("Slips", "count-no-replicas", "tolerance"), finds("Slips", "rebuild-without-saving", "last copy"))
 }
 
 // progressSteps run 500 seeds on sick machines, and want fixed timeouts to be found.
 func progressSteps() []step {
-	const finds = `said=$(make progress SEED=1 ROUNDS=20 MUTANT=%s 2>&1); echo "$said"; echo "$said" | grep -q 'SIM_ROUNDS=1: progress:'`
+	const finds = `said=$(make progress SEED=1 ROUNDS=20 MUTANT=fixed-timeouts 2>&1); echo "$said"; echo "$said" | grep -q 'SIM_ROUNDS=1: progress:'`
 	return []step{
 		{"progress", 10 * minute, "", "make progress SEED=$SEED ROUNDS=500"},
-		{"simulator-finds/" + string(mutant.FixedTimeouts), 3 * minute, "", fmt.Sprintf(finds, mutant.FixedTimeouts)},
+		{"simulator-finds/fixed-timeouts", 3 * minute, "", finds},
 	}
 }
 
@@ -199,14 +199,14 @@ func backupSteps() []step {
 		{"chaos/backup", 7 * minute, kafka, "make chaos SEED=$((SEED + 3000)) DURATION=2m BROKER=kafka BACKUP=1"},
 		{"chaos/backup-s3", 8 * minute, "micromamba " + kafka, "E2E_STORE=s3 make chaos SEED=$((SEED + 3500)) DURATION=2m BROKER=kafka BACKUP=1"},
 		{"bank/s3", 9 * minute, "micromamba " + kafka, "E2E_STORE=s3 " + e2e("backup", "TestBank")},
-		{"backup-model", 8 * minute, "", "go test -count=1 -run '^TestEveryPointIsRight$' ./internal/backup -seeds 500"},
+		{"backup-model", 8 * minute, "", "make backup-model ROUNDS=500"},
 		{"s3", 2 * minute, "micromamba", "go test -tags e2e -count=1 -v -run '^TestS3$' ./internal/backup/store"},
 		{"bench/backup", 15 * minute, "micromamba " + kafka, "make bench-backup ROUNDS=1 MIB=256"},
 	}, each(mutant.OfBackup(), step{"backup-finds/%", minute, "", backupFinds})...)
 }
 
 // backupFinds wants a point that restores something wrong, or none where one was promised.
-const backupFinds = `said=$(LOCKSTEP_TEST_MUTANT=% go test -tags mutants -count=1 -run '^TestEveryPointIsRight$' ./internal/backup -seeds 40 2>&1); echo "$said"; echo "$said" | grep -q 'a wrong point\|a broken promise'`
+const backupFinds = `said=$(make backup-model ROUNDS=40 MUTANT=% 2>&1); echo "$said"; echo "$said" | grep -q 'a wrong point\|a broken promise'`
 
 var both = []string{"embedded", "kafka"}
 
@@ -264,9 +264,9 @@ func parts(n int) (all []string) {
 }
 
 // each makes a step of every value, which it puts in place of %.
-func each[S ~string](values []S, s step) (steps []step) {
+func each(values []string, s step) (steps []step) {
 	for _, v := range values {
-		steps = append(steps, step{strings.ReplaceAll(s.name, "%", string(v)), s.guess, s.needs, strings.ReplaceAll(s.command, "%", string(v))})
+		steps = append(steps, step{strings.ReplaceAll(s.name, "%", v), s.guess, s.needs, strings.ReplaceAll(s.command, "%", v)})
 	}
 	return steps
 }

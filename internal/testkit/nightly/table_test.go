@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"lockstep/internal/testkit/mutant"
 )
 
 const root = "../../.."
@@ -34,6 +36,15 @@ func TestStepsAreDistinctAndShort(t *testing.T) {
 			t.Errorf("%s is there twice, or is expected to take %s", s.name, s.guess)
 		}
 		logs[log] = true
+	}
+}
+
+func TestEveryMutantIsInAStep(t *testing.T) {
+	steps := realTable(t)
+	for _, name := range mutant.All() {
+		if !slices.ContainsFunc(steps, func(s step) bool { return strings.Contains(s.command, "MUTANT="+name+" ") }) {
+			t.Errorf("no step runs the mutant %s", name)
+		}
 	}
 }
 

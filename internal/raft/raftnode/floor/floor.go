@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/watch"
 )
 
@@ -163,9 +162,6 @@ func (k *Keeper) Index() uint64 {
 // entry before the first that it sends, or else it sends a snapshot. inFlight earlier entries are kept too, because a leader
 // that missed a follower's last responses resends from there.
 func (k *Keeper) TrimLimit() uint64 {
-	if mutant.On(mutant.IgnoreFloor) {
-		return math.MaxUint64
-	}
 	return max(k.Index(), k.inFlight+1) - k.inFlight - 1
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/internal/sys/durable"
-	"lockstep/internal/sys/mutant"
 )
 
 // The files of a snapshot. raft.FileSnapshotStore writes the first two, and has a checksum only for
@@ -46,7 +45,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s or %s: %w", filepath.Join(dir, metaFile), filepath.Join(dir, stateFile), err)
 	}
-	if err := checkMeta(dir, m); err != nil && !mutant.On(mutant.SkipChecksum) {
+	if err := checkMeta(dir, m); err != nil {
 		return nil, nil, errors.Join(err, r.Close())
 	}
 	return m, r, nil

@@ -8,7 +8,6 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
-	"lockstep/internal/sys/mutant"
 	"lockstep/internal/sys/stall"
 	"lockstep/internal/sys/watch"
 )
@@ -18,9 +17,6 @@ import (
 
 // withoutRetention returns config with retention by time and by size turned off.
 func withoutRetention(config map[string]string) map[string]string {
-	if mutant.On(mutant.BrokersDelete) {
-		return config
-	}
 	out := map[string]string{}
 	maps.Copy(out, config)
 	out[kafkaconfig.RetentionMs], out[kafkaconfig.RetentionBytes] = "-1", "-1"
@@ -80,7 +76,7 @@ func (k *Keeper) SettingsAwaited(id uint64) <-chan struct{} {
 		return f.over
 	}
 	want, mark := k.want[id], k.compacted[id]
-	if want == nil || mark == nil || !mark.Load() || mutant.On(mutant.BrokersDelete) {
+	if want == nil || mark == nil || !mark.Load() {
 		return nil
 	}
 	if s, seen := k.configs.seen[id]; seen && s.has(want.Revision, k.defaults.number) {

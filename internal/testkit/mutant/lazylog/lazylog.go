@@ -1,28 +1,19 @@
-//go:build mutants
-
-package raftnode
+// Package lazylog is a Raft log that acknowledges entries before they are on disk. The mutants drop-fsync and
+// count-unwritten-leader use it.
+package lazylog
 
 import (
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"lockstep/fsm"
-	"lockstep/fsm/txnids"
-	"lockstep/internal/sys/mutant"
 )
-
-func init() {
-	fsm.KeepRepeats = mutant.On(mutant.KeepRepeatedPart)
-	txnids.AcceptAbandonedConnection = mutant.On(mutant.AcceptAbandonedConnection)
-}
 
 // laziness is how long entries stay in memory while Raft believes that they are on disk.
 const laziness = 2 * time.Second
 
-// writeLater is a deliberate bug for mutation tests: while lazy returns true, it acknowledges entries before writing them.
-func writeLater(s raft.LogStore, lazy func() bool) raft.LogStore {
+// New wraps a log. While lazy returns true, the wrapper acknowledges entries before it writes them.
+func New(s raft.LogStore, lazy func() bool) raft.LogStore {
 	return &lazyLog{LogStore: s, lazy: lazy, waiting: make(map[uint64]*raft.Log)}
 }
 
