@@ -84,28 +84,37 @@ func (s *Server) lostBatches(ctx context.Context, from transport.Hello, q reques
 	}
 
 	page, err := st.nextPage(ctx)
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if len(page) > 0 && ctx.Err() == nil {
-		s.streams[from.NodeID] = st
+		s.keepStream(from.NodeID, st)
 	} else {
-		st.reader.spooled.close()
+		st.close()
 	}
 	return page, err
 }
 
+// keepStream stores a stream until the caller's next call. It closes a stream that an overlapping call has stored.
+func (s *Server) keepStream(caller int32, st *stream) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.streams[caller].close()
+	s.streams[caller] = st
+}
+
+// takeStream returns the stream that a request continues or begins. It closes the caller's stream if the request does not
+// continue it.
 func (s *Server) takeStream(ctx context.Context, caller int32, q request) (*stream, error) {
 	s.mu.Lock()
 	st := s.streams[caller]
 	delete(s.streams, caller)
 	s.mu.Unlock()
 
-	if q.Page != 0 {
-		if st == nil || st.page != q.Page {
-			return nil, errors.New("the reading was interrupted")
-		}
+	if q.Page != 0 && st != nil && st.page == q.Page {
 		return st, nil
+	}
+
+	st.close()
+	if q.Page != 0 {
+		return nil, errors.New("the reading was interrupted")
 	}
 
 	first, err := s.logStart(ctx, q)
@@ -124,6 +133,13 @@ func (s *Server) takeStream(ctx context.Context, caller int32, q request) (*stre
 
 	r.spooled = spooled{open: s.spool, losses: q.Losses, first: first}
 	return &stream{reader: r}, nil
+}
+
+// close releases the stream's open spool file, if it has one. The stream may be nil.
+func (st *stream) close() {
+	if st != nil {
+		st.reader.spooled.close()
+	}
 }
 
 func (st *stream) nextPage(ctx context.Context) ([]byte, error) {
