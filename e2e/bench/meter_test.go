@@ -220,8 +220,11 @@ func get(ctx context.Context, url string) ([]byte, error) {
 // profileAs names the profiles of a side's next sample, if there are to be any.
 func (b *bench) profileAs(s *side, row report.Row) {
 	b.profiles = ""
-	if os.Getenv("BENCH_PROFILE") != "" && s.Name == report.Lockstep {
+	if os.Getenv("BENCH_PROFILE") != "" && (s.Name == report.Lockstep || s.Name == report.Older) {
 		b.profiles = fmt.Sprintf("%s.round%d", row.ID, len(b.run.Samples[row.ID][s.variant.Of(s.Name)])+1)
+		if s.Name == report.Older {
+			b.profiles = "older." + b.profiles
+		}
 		if s.variant.Name != "" {
 			b.profiles = strings.ReplaceAll(s.variant.Name, "/", "_") + "." + b.profiles
 		}
