@@ -132,7 +132,7 @@ func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog,
 	n.last = make(map[fsm.TP]backlogState, len(backlogs))
 	for tp, b := range backlogs {
 		before, known := last[tp]
-		if !known || b.Committed < before.Committed || b.Written < before.Written { // a new lane counts from 0
+		if !known || b.Committed < before.Committed || b.Written < before.Written { // the counters of a reopened partition start at 0
 			before, known = backlogState{Backlog: b}, false
 		}
 		p := before.advance(now, b)
