@@ -53,7 +53,7 @@ func (c *inCluster) foundAnew(said string) (command []string) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	steps := regexp.MustCompile("(?s)## If no other broker has everything.*Stop all nodes.*Move each `data_dir` aside.*?empty file `(\\S+)`" +
+	steps := regexp.MustCompile("(?s)## If no other broker has everything.*Stop all nodes.*Move each `data_dir` aside.*?empty file named `(\\S+)`" +
 		".*remove `raft.join` and `raft.founders`.*Start the nodes.*?Run `lockstep ([^`]+)`").FindStringSubmatch(string(manual))
 	if steps == nil {
 		c.t.Fatalf("%s lacks a step", page[1])
