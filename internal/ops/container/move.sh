@@ -164,11 +164,11 @@ try() {
 
   if [ -z "$on_host_network" ]; then
     each_mounted_file check_is_installed
-    try_broker || fail "the broker's new container cannot run, so nothing is changed: mend the cause above"
+    try_broker || fail "the broker's new container cannot run, so nothing is changed: fix the cause above"
   fi
 
   try_node </dev/null ||
-    fail "the node's container cannot run, so nothing is changed: mend the cause above. If a port is taken, free it. Or begin again: lockstep init with a new --dir picks another, and init install then needs --force"
+    fail "the node's container cannot run, so nothing is changed: fix the cause above. If a port is taken, free it. Or begin again: lockstep init with a new --dir picks another, and init install then needs --force"
 }
 
 # The engine would create a missing file as a directory.
@@ -319,7 +319,7 @@ stay_if_used() {
   if ! { compose stop lockstep && node_is_unused </dev/null >/dev/null 2>&1; }; then
     compose up --detach --no-deps "$service" lockstep
     keep
-    fail "the node may have served clients, so the move stays: mend what the logs above say, and run this again, or see $way_back"
+    fail "the node may have served clients, so the move stays: fix what the logs above say, and run this again, or see $way_back"
   fi
 }
 
@@ -349,7 +349,7 @@ recreate() {
   fi
 }
 
-stuck() { fail "the old container cannot be made again. Its records are where $file mounts them: mend the cause above, and run this again"; }
+stuck() { fail "the old container cannot be made again. Its records are where $file mounts them: fix the cause above, and run this again"; }
 
 copy_dir_back() {
   : >"$file.new"
@@ -374,7 +374,7 @@ start_old() {
   for _ in 1 2 3; do
     docker start "$old" >/dev/null && sleep 20
     [ "$(inspect '{{.State.Status}}')" != running ] ||
-      fail "the move is undone, and the broker's container runs as it did before: mend the cause above, and run this again"
+      fail "the move is undone, and the broker's container runs as it did before: fix the cause above, and run this again"
   done
   fail "the move is undone, but the broker does not stay up: see docker logs $old"
 }
