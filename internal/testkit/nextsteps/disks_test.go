@@ -29,7 +29,7 @@ var ofDisks = []scenario{
 
 	{kind: finding.DiskFull, symptoms: []finding.Kind{finding.DisksFilling}, fault: func(s *site) { s.report(fullDisk) }, steps: []step{
 		by(addSpace, endReport),
-		skip(", and do not delete files of Kafka or Lockstep by hand")}},
+		skip(", and do not remove files of Kafka or Lockstep by hand")}},
 
 	{kind: finding.DiskFull, name: "and a copy waits", only: besideWitness, symptoms: []finding.Kind{finding.ProducersRefused, finding.CopiesWait},
 		fault: func(s *site) {
@@ -39,7 +39,7 @@ var ofDisks = []scenario{
 			})
 		}, steps: []step{
 			by(addSpace, endReport),
-			skip(", and do not delete files of Kafka or Lockstep by hand")}},
+			skip(", and do not remove files of Kafka or Lockstep by hand")}},
 
 	{kind: finding.ProducersSlowed, only: besideWitness, settings: func(s *site) { s.LogLimit = clustertest.Groups << 20 }, fault: func(s *site) {
 		flush(s)
