@@ -87,7 +87,7 @@ func TestTwoNodesAndAWitness(t *testing.T) {
 	c.start(1)
 	c.led(1, "t", 2, 3)
 	c.produce(c.client(c.kafka(1)), "t", "alone", 3, 2)
-	c.awaitOutput(3, statusCommand, nil, 1, `the Raft logs keep what the broker of node 2 lacks`, `tolerates 0 failures`)
+	c.awaitOutput(3, statusCommand, nil, 1, `the Raft logs keep what the broker of node 2 is missing`, `tolerates 0 failures`)
 
 	c.awaitOutput(1, membersCommand, []string{"excuse", "2"}, 0)
 	c.awaitOutput(1, statusCommand, nil, 1, `NOT HEALTHY, one copy`, `unreachable, excused`)
