@@ -54,7 +54,7 @@ func (r *Reader) readRange(ctx context.Context, want scanRange) (fetched, error)
 			if len(out)+len(batch) > int(want.maxBytes) && len(out) > 0 {
 				return errStop
 			}
-			out = appendInPlace(out, batch)
+			out = append(out, batch...)
 			return nil
 		})
 		switch {
@@ -68,13 +68,4 @@ func (r *Reader) readRange(ctx context.Context, want scanRange) (fetched, error)
 			return fetched{}, err
 		}
 	}
-}
-
-// appendInPlace appends a batch that lies in the spare capacity of out. Usually no batch was skipped, and nothing has to move.
-func appendInPlace(out, batch []byte) []byte {
-	longer := out[:len(out)+len(batch)]
-	if &longer[len(out)] != &batch[0] {
-		copy(longer[len(out):], batch)
-	}
-	return longer
 }
