@@ -37,11 +37,13 @@ endif
 # Tests and the linter compile as make build does. With other flags, Go would compile all packages again.
 AS_BUILT ?= CGO_ENABLED=0 GOFLAGS='$(strip $(shell $(GO) env GOFLAGS) -trimpath)'
 
-# test, test-full: TEST_FLAGS=-count=1 takes no result from the cache. TEST_JOBS packages run at
+# test, test-race, test-full: TEST_FLAGS=-count=1 takes no result from the cache. TEST_JOBS packages run at
 # once, one more than there are cores, because some mostly wait. TEST_TIMEOUT is for each package.
 TEST_FLAGS   ?=
 TEST_JOBS    ?= $(shell echo $$(($$(nproc 2>/dev/null || echo 2) + 1)))
-TEST_TIMEOUT ?= $(if $(filter test-full,$@),45m,15m)
+TEST_TIMEOUT ?= $(if $(filter test-% false,$@ $(SHORT)),45m,15m)
+# test: SHORT=false adds the long tests.
+SHORT        := true
 # The compiler is a quarter quicker if it collects garbage less often. -exec gives the
 # tests the default again, and lets those that build the program do so as make build does.
 TOOLS_GC := GOGC=400
@@ -49,10 +51,13 @@ GO_TEST   = $(AS_BUILT) $(TOOLS_GC) $(GO) run ./internal/testkit/testrun -timeou
   $(GO) test -json -exec 'env GOGC=100 $(filter CGO_%,$(AS_BUILT))' -p $(TEST_JOBS) -vet=off -timeout $(TEST_TIMEOUT) $(TEST_FLAGS)
 # Go gives all timers of a synctest bubble one context in the race detector, which crashes if two threads fire
 # timers at once. So each test binary gets one thread. Races are found by missing order, and need no second one.
-RACE_FLAGS := -race -cpu 1 -gcflags=all=-dwarf=false
+RACE_TEST = $(call GO_TEST,CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE") -race -cpu 1 -gcflags=all=-dwarf=false
 # These start no goroutine (treetest checks it), so the race detector would only make them ten times slower.
 SEQUENTIAL := ./fsm/... ./kafkawire ./configs ./deploy ./e2e/check ./e2e/bench/report ./e2e/soak/growth ./internal/sys/boltfile ./internal/sys/failpoint ./internal/testkit/mutant/overlay ./internal/testkit/treetest
 CONCURRENT  = $(filter-out $(shell $(GO) list $(SEQUENTIAL)),$(shell $(GO) list ./...))
+# Their clusters run for many simulated minutes, at five times the cost under the race detector. test-race leaves
+# them to test-full, and runs their goroutines only in the whole nodes of ./internal/testkit/slips.
+SIMULATED  := ./internal/adopt ./internal/cluster/controller ./internal/cluster/divergence ./internal/cluster/monitor ./internal/testkit/nextsteps
 # They start first, so that none is left to run alone at the end.
 SLOWEST    := ./cmd/lockstep ./internal/raft/raftnode ./proxy/server
 
@@ -64,7 +69,7 @@ RECORD   ?= .cache/nightly
 override STEPS := $(value STEPS)
 export STEPS
 
-.PHONY: build help demo test test-full nightly release-check lint vuln rules helm-check image man dist dist-check clone-check macos-check docs cli-docs fmt clean
+.PHONY: build help demo test test-race test-full race-detector nightly release-check lint vuln rules helm-check image man dist dist-check clone-check macos-check docs cli-docs fmt clean
 
 build: ## bin/lockstep, static
 	CGO_ENABLED=0 $(TOOLS_GC) $(GO) build -trimpath -ldflags '-X main.version=$(VERSION)' -o $(BIN) ./cmd/lockstep
@@ -75,16 +80,22 @@ help: ## this list
 demo: build ## three nodes with embedded brokers on this machine
 	$(BIN) demo --data-dir data/demo
 
-test: ## every package, and a cluster of three processes that survives a kill; no long tests
-	@echo 'go test -short ./...'
-	@$(call GO_TEST) -short -parallel 4 $(SLOWEST) ./...
+test: ## every package, and a cluster of three processes that survives a kill; SHORT=false adds the long tests
+	@echo 'go test -short=$(SHORT) ./...'
+	@$(call GO_TEST) -short=$(SHORT) -parallel 4 $(SLOWEST) ./...
 
-test-full: ## the long tests too, and all under the race detector where there are goroutines; needs a C compiler
-	@test -n '$(RACE)' || { echo 'the race detector needs cgo and a C compiler: install one, or run go test -timeout 45m ./... without it'; exit 1; }
+test-race: race-detector ## the tests of make test under the race detector, except long simulations; needs a C compiler
+	@echo 'go test -short -race, in most packages with goroutines'
+	@$(RACE_TEST) -short $(SLOWEST) $(filter-out $(shell $(GO) list $(SIMULATED)),$(CONCURRENT))
+
+test-full: race-detector ## all tests, under the race detector where there are goroutines; needs a C compiler
 	@echo 'go test -race, in the packages with goroutines'
-	@$(call GO_TEST,CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE") $(RACE_FLAGS) $(SLOWEST) $(CONCURRENT)
+	@$(RACE_TEST) $(SLOWEST) $(CONCURRENT)
 	@echo 'go test, in the others'
 	@$(call GO_TEST) $(SEQUENTIAL)
+
+race-detector:
+	@test -n '$(RACE)' || { echo 'the race detector needs cgo and a C compiler: install one, or run make test SHORT=false'; exit 1; }
 
 nightly: ## the checks that have waited longest: make nightly BUDGET=30m STEPS='^(fuzz|chaos)'
 release-check: ## the checks of a release that have not passed on this commit; needs root and a Docker engine

@@ -71,7 +71,6 @@ var releaseSteps = []releaseStep{
 var stepsOfReleases = []step{
 	{"lint", 5 * minute, "", "make lint"},
 	{"test", 4 * minute, "", "make test"},
-	{"test-full", 16 * minute, "cc", "make test-full"},
 	{"rules-and-chart", minute, "promtool", "make rules helm-check"},
 	{"one-to-three/short", 4 * minute, "root python3 " + kafka, "make one-to-three MIB=16 ONLY='Java|streams-group'"},
 	{"cutoff/short", 3 * minute, clients, "make cutoff ONLY=lockstep/peers"},

@@ -48,6 +48,7 @@ func table(root fs.FS) ([]step, error) {
 	return slices.Concat(
 		t.shippedSteps(),
 		[]step{
+			{"test-full", 20 * minute, "cc", "make test-full"},
 			{"aged", 8 * minute, kafka, "make aged"},
 			{realSize, 45 * minute, kafka, "make real-size"},
 			{soak, 125 * minute, kafka, "make soak"},
@@ -225,10 +226,10 @@ var longer = map[string]time.Duration{
 	"TestMetrics": 8, "TestPowerCut": 5, "TestWitnessPowerCut": 5, "TestLateEndTxn": 8, "TestStreamsThroughKills": 10, "TestStreamsGroupThroughKills": 8, "TestBenchBacklog": 4, "TestScale": 8,
 	"TestAuthorizationMatrix": 8, "TestEachFileOfDataDir": 5, "TestMembers": 5, "TestStatusPage": 4, "TestBenchVerify": 5,
 	"TestBank": 8, "TestKindsOfTopics": 4, "TestSmallDisks": 5, "TestStreamsAfterAllMachinesAreLost": 5, "TestClientsThroughARestore": 6,
-	"TestKillAtEveryStepOfARestore": 5, "TestUpgradeContinuesTheBackup": 4, "TestLostSiteAfterADrill": 4, "TestRollingUpgradeOfTheFourthRelease": 4,
+	"TestKillAtEveryStepOfARestore": 5, "TestLostSiteAfterADrill": 4, "TestRollingUpgradeOfTheFourthRelease": 4,
 	"TestRollingUpgradeOfTheFifthRelease": 4, "TestEveryRepairLoadsSegments": 5, "TestKillsDuringALoad": 12, "TestPowerCutDuringALoad": 6,
 	"TestRollingUpgradeOfTheSixthRelease": 4, "TestCleanersRaiseNoAlarm": 12, "TestHoleInACompactedLog": 3, "TestAdviceBesideTheSixthRelease": 4,
-	"TestRollingUpgradeOfTheSeventhRelease": 4, "TestFloatingThroughAnUpgrade": 4, "TestFloatingDoesNoHarm": 3, "TestRefillReadsEachLogOnce": 7,
+	"TestFloatingThroughAnUpgrade": 4, "TestFloatingDoesNoHarm": 3, "TestRefillReadsEachLogOnce": 7,
 }
 
 func (t *tree) e2eSteps() (steps []step) {

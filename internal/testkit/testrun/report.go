@@ -117,7 +117,7 @@ func (r *report) showRunning() {
 func (r *report) summarize() {
 	r.show("%d packages and %d tests have passed, subtests included", r.packages, r.passed)
 	if r.long > 0 {
-		fmt.Fprintf(r.w, "%d long tests were left out: make test-full runs them\n", r.long)
+		fmt.Fprintf(r.w, "%d long tests were left out: make test SHORT=false runs them\n", r.long)
 	}
 	for _, note := range r.notes {
 		fmt.Fprintln(r.w, note)
