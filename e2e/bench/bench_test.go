@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -302,5 +303,15 @@ func machine(k *harness.KafkaDist) string {
 	if raw, err := os.ReadFile("/proc/meminfo"); err == nil {
 		_, _ = fmt.Sscanf(string(raw), "MemTotal: %d kB", &memory)
 	}
-	return fmt.Sprintf("%d cores, %d GiB, %s, %s, Apache Kafka %s", runtime.NumCPU(), memory>>20, kind, runtime.Version(), k.Version)
+	return fmt.Sprintf("%d cores (%s), %d GiB, %s, %s, Apache Kafka %s", runtime.NumCPU(), processor(), memory>>20, kind, runtime.Version(), k.Version)
+}
+
+// processor is part of a run's description, because machines with the same number of cores differ severalfold in speed.
+func processor() string {
+	raw, err := os.ReadFile("/proc/cpuinfo")
+	model := regexp.MustCompile(`(?m)^model name\s*: (.+)$`).FindSubmatch(raw)
+	if err != nil || model == nil {
+		return runtime.GOARCH
+	}
+	return strings.NewReplacer("(R)", "", "(TM)", "").Replace(string(model[1]))
 }
