@@ -41,7 +41,7 @@ until every broker has all markers, and turns the brokers' transaction verificat
 Any node accepts the command and forwards it to the others. You can repeat it, and the cluster
 keeps working.
 
-A copied log may contain fillers: empty batches that fill gaps in the offsets, and that the nodes
+A copied log may contain fillers: placeholder batches for gaps in the offsets, which the nodes
 hide from consumers. To remove them, stop the node and the broker that clients will use, and run
 the command on that machine as root, with --log-dir. It then contacts no node, removes the fillers
 from the broker's files, and makes the broker's user the owner of the files that the node created.`,

@@ -51,7 +51,7 @@ type LeaveReport struct {
 	Transactions []string `json:"open_transactions,omitempty"`
 	// Busy are topics that keep Lockstep's settings on the broker, because they are being written to.
 	Busy []string `json:"busy_topics,omitempty"`
-	// WithFillers counts the topics in which the broker may have fillers: empty batches that pad offset gaps.
+	// WithFillers counts the topics in which the broker may have fillers: placeholder batches that pad offset gaps.
 	WithFillers int `json:"topics_with_fillers,omitempty"`
 	// Loaded counts the partitions' folders that the node has made, and the broker does not own.
 	Loaded int    `json:"loaded_folders,omitempty"`

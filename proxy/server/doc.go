@@ -16,7 +16,7 @@
 // serves, and adds errors for the rest. Before a client gets OFFSET_OUT_OF_RANGE, the node compares the offset with the broker's
 // log start and the committed log end.
 //
-// Fillers, the empty batches that stand for offset gaps in a copied log, are removed from responses. If nothing else is left of a
+// Fillers, the placeholder batches that stand for offset gaps in a copied log, are removed from responses. If nothing else is left of a
 // partition, the node reads past them for up to 5 s, and the connection remembers how far it got.
 //
 // # Outdated metadata

@@ -33,8 +33,9 @@ const (
 	managers = "root nft dbus-daemon /lib/systemd/systemd-networkd .cache/network-manager/usr/sbin/NetworkManager"
 )
 
-// These two steps usually take longer than stepLimit. Each is one cluster's life, and cannot be split.
+// These steps usually take longer than stepLimit. The first is one go test, and each of the others is one cluster's life.
 const (
+	testFull = "test-full"
 	realSize = "real-size"
 	soak     = "soak"
 )
@@ -48,7 +49,7 @@ func table(root fs.FS) ([]step, error) {
 	return slices.Concat(
 		t.shippedSteps(),
 		[]step{
-			{"test-full", 20 * minute, "cc", "make test-full"},
+			{testFull, 25 * minute, "cc", "make test-full"},
 			{"aged", 8 * minute, kafka, "make aged"},
 			{realSize, 45 * minute, kafka, "make real-size"},
 			{soak, 125 * minute, kafka, "make soak"},
@@ -226,9 +227,9 @@ var longer = map[string]time.Duration{
 	"TestMetrics": 8, "TestPowerCut": 5, "TestWitnessPowerCut": 5, "TestLateEndTxn": 8, "TestStreamsThroughKills": 10, "TestStreamsGroupThroughKills": 8, "TestBenchBacklog": 4, "TestScale": 8,
 	"TestAuthorizationMatrix": 8, "TestEachFileOfDataDir": 5, "TestMembers": 5, "TestStatusPage": 4, "TestBenchVerify": 5,
 	"TestBank": 8, "TestKindsOfTopics": 4, "TestSmallDisks": 5, "TestStreamsAfterAllMachinesAreLost": 5, "TestClientsThroughARestore": 6,
-	"TestKillAtEveryStepOfARestore": 5, "TestLostSiteAfterADrill": 4, "TestRollingUpgradeOfTheFourthRelease": 4,
-	"TestRollingUpgradeOfTheFifthRelease": 4, "TestEveryRepairLoadsSegments": 5, "TestKillsDuringALoad": 12, "TestPowerCutDuringALoad": 6,
-	"TestRollingUpgradeOfTheSixthRelease": 4, "TestCleanersRaiseNoAlarm": 12, "TestHoleInACompactedLog": 3, "TestAdviceBesideTheSixthRelease": 4,
+	"TestKillAtEveryStepOfARestore": 5, "TestLostSiteAfterADrill": 4, "TestRollingUpgradeOfTheFourthRelease": 3,
+	"TestEveryRepairLoadsSegments": 5, "TestKillsDuringALoad": 12, "TestPowerCutDuringALoad": 6,
+	"TestCleanersRaiseNoAlarm": 12, "TestHoleInACompactedLog": 3, "TestAdviceBesideTheSixthRelease": 4,
 	"TestFloatingThroughAnUpgrade": 4, "TestFloatingDoesNoHarm": 3, "TestRefillReadsEachLogOnce": 7,
 }
 

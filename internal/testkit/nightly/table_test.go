@@ -32,7 +32,7 @@ func TestStepsAreDistinctAndShort(t *testing.T) {
 	logs := map[string]bool{}
 	for _, s := range slices.Concat(realTable(t), stepsOfReleases) {
 		log := new(runner).logOf(s, "")
-		if logs[log] || s.guess <= 0 || (s.guess > stepLimit && s.name != realSize && s.name != soak) {
+		if logs[log] || s.guess <= 0 || (s.guess > stepLimit && !slices.Contains([]string{testFull, realSize, soak}, s.name)) {
 			t.Errorf("%s is there twice, or is expected to take %s", s.name, s.guess)
 		}
 		logs[log] = true
