@@ -17,7 +17,7 @@ type Kind byte
 
 const (
 	Records       Kind = iota // a batch of clients' records
-	Filler                    // an empty batch that fills an offset gap in one broker's replica
+	Filler                    // a placeholder batch that fills an offset gap in one broker's replica
 	Transactional             // a batch of clients' records in a transaction
 	Marker                    // commits or aborts a transaction
 

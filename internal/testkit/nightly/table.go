@@ -48,8 +48,8 @@ func table(root fs.FS) ([]step, error) {
 	}
 	return slices.Concat(
 		t.shippedSteps(),
+		raceSteps(),
 		[]step{
-			{testFull, 25 * minute, "cc", "make test-full"},
 			{"aged", 8 * minute, kafka, "make aged"},
 			{realSize, 45 * minute, kafka, "make real-size"},
 			{soak, 125 * minute, kafka, "make soak"},
@@ -81,8 +81,6 @@ func table(root fs.FS) ([]step, error) {
 			{"cutoff/native", 7 * minute, clients, "make cutoff ONLY='native/(peers|power)'"},
 			{"sick/faults", 9 * minute, "root nft " + kafka, "make sick ROWS='^[^go]'"},
 			{"sick/compared", 15 * minute, "root nft", "make sick ROWS='^(good-kill|overload)'"},
-			{"core-race/A-K", 12 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[^A-K]'"},
-			{"core-race/L-Z", 14 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[A-K]'"},
 			// These measure, or are for trying things. One short run shows that they still work.
 			{"lab", minute, "kcat " + kafka, "make lab RUN='kcat -b $NODE -L'"},
 			{"bench/large", 9 * minute, kafka, "make bench ROWS='large|transactions|apart200|far|refill|refill-plain' ROUNDS=1 WARM=5"},
@@ -130,6 +128,15 @@ func (t *tree) shippedSteps() []step {
 		{"systemd", 6 * minute, "root systemd-nspawn kcat curl " + kafka, "deploy/systemd/check"},
 		{"systemd/floating", 2 * minute, "root systemd-nspawn kcat curl " + kafka, "deploy/systemd/check floating"},
 	}, each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba jq kcat gcc python3 " + kafka, "deploy/kubernetes-check %"})...)
+}
+
+// raceSteps run the race detector on the tests for which .ci/run has no time.
+func raceSteps() []step {
+	return []step{
+		{testFull, 25 * minute, "cc", "make test-full"},
+		{"core-race/A-K", 12 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[^A-K]'"},
+		{"core-race/L-Z", 14 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[A-K]'"},
+	}
 }
 
 // silentMachineSteps take a machine away without a word, with and without floating addresses.
