@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -32,6 +33,9 @@ const (
 type balancer struct {
 	links
 	contacts contacts
+	// stopping is set when TransferAllLeadership has finished, so that balanceLoop does not compete with its transfers. A
+	// transfer or an election that was under way can still make this node a leader, and balanceLoop then passes the group on.
+	stopping atomic.Bool
 }
 
 func (b *balancer) balanceLoop(ctx context.Context) {
@@ -66,7 +70,7 @@ func (b *balancer) balance(ctx context.Context, healthySince map[int32]time.Time
 	due := make(map[*raftnode.Group]transfer)
 	for _, g := range b.node.Groups() {
 		l := g.Leading.Get()
-		if l == nil || time.Since(moved[g.ID]) < minTransferInterval {
+		if l == nil || time.Since(moved[g.ID]) < minTransferInterval && !b.stopping.Load() {
 			continue
 		}
 		if t := b.transferTarget(g, l, healthySince); t.to != 0 {
@@ -119,6 +123,9 @@ func (b *balancer) noteHealthy(since map[int32]time.Time) {
 func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, healthySince map[int32]time.Time) transfer {
 	announced := b.view.Announcements()
 	s, self := b.succession(g, announced, healthySince), "node "+itoa(b.cfg.Self)
+	if b.stopping.Load() {
+		return planned(b.bestFollower(g, announced), self+" stops")
+	}
 	if b.leaving() {
 		return planned(s.best(fitness.Leave), self+" leaves the cluster")
 	}
@@ -228,6 +235,7 @@ func (b *balancer) TransferAllLeadership(ctx context.Context) {
 	}
 
 	b.runTransfers(ctx, due)
+	b.stopping.Store(true)
 	b.view.Announce()
 }
 

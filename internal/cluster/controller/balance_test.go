@@ -231,3 +231,30 @@ func TestHandOver(t *testing.T) {
 		r.Stop(3)
 	})
 }
+
+// A transfer that was under way when the node began to stop can arrive afterwards. The node passes that leadership on,
+// because clients would otherwise wait until it has stopped and the group has elected a leader.
+func TestStoppingNodePassesOnALateLeadership(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, func(c *clustertest.Config) { c.RebalanceDelay = time.Hour })
+		r.Create(r.Members[1], "t", 3) // leaders of empty groups would move at once
+		r.Members[3].Cluster.TransferAllLeadership(r.Ctx())
+
+		g := r.LeaderOf(1).Node.Groups()[1]
+		lateTerm := g.Leading.Get().Term + 1
+		if err := g.Transfer(r.Ctx(), 3, "decided before the stop"); err != nil {
+			t.Fatal(err)
+		}
+
+		transferred := time.Now()
+		leadsAfterwards := func(id int32) bool {
+			l := r.Members[id].Node.Groups()[1].Leading.Get()
+			return l != nil && l.Term > lateTerm
+		}
+		r.Until("another leader", func() bool { return leadsAfterwards(1) || leadsAfterwards(2) })
+		if kept := time.Since(transferred); kept > time.Second {
+			t.Errorf("the stopping node led the group for %s", kept)
+		}
+	})
+}
