@@ -124,7 +124,7 @@ func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	announced := b.view.Announcements()
 	s, self := b.succession(g, announced, healthySince), "node "+itoa(b.cfg.Self)
 	if b.stopping.Load() {
-		return planned(b.bestFollower(g, announced), self+" stops")
+		return planned(s.best(fitness.Leave), self+" stops")
 	}
 	if b.leaving() {
 		return planned(s.best(fitness.Leave), self+" leaves the cluster")
