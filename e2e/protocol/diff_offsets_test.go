@@ -44,6 +44,9 @@ func offsetCommitScript(r *recorder) {
 		q.Topics = append(q.Topics, harness.CommitOf("unknown", 0, 1)...)
 	})
 	commit("no topic", alone, "read", 0, func(q *kmsg.OffsetCommitRequest, _ *harness.Side) { q.Topics = nil })
+	noPartition := func(q *kmsg.OffsetCommitRequest, _ *harness.Side) { q.Topics[0].Partitions = nil }
+	commit("a topic without a partition", alone, "read", 0, noPartition)
+	commit("an unknown topic without a partition", alone, "unknown", 0, noPartition)
 	commit("long metadata", alone, "read", 0, func(q *kmsg.OffsetCommitRequest, _ *harness.Side) {
 		q.Topics[0].Partitions[0].Metadata = kmsg.StringPtr(strings.Repeat("x", 5000))
 	})

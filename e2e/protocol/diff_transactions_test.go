@@ -157,6 +157,9 @@ func txnOffsetCommitScript(r *recorder) {
 	stage("unknown topic", "unknown", 0, same)
 	stage("unknown partition", "read", 99, same)
 	stage("no topic", "read", 0, func(q *kmsg.TxnOffsetCommitRequest) { q.Topics = nil })
+	noPartition := func(q *kmsg.TxnOffsetCommitRequest) { q.Topics[0].Partitions = nil }
+	stage("a topic without a partition", "read", 0, noPartition)
+	stage("an unknown topic without a partition", "unknown", 0, noPartition)
 	stage("long metadata", "read", 0, func(q *kmsg.TxnOffsetCommitRequest) {
 		q.Topics[0].Partitions[0].Metadata = new(strings.Repeat("x", 5000))
 	})

@@ -20,13 +20,13 @@ func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Respon
 	}
 	unknown := nameCommitted(r, req)
 	allowed := topicPermissions(r, client.TopicNames(req))
-	resp := newCommitResponse(req, func(topic string, _ int32) int16 {
+	v := r.ViewWith(client.PartitionsOf(req))
+	resp := newCommitResponse(v, req, func(topic string) int16 {
 		if topic == "" && hasTopicIDs(r) {
 			return unknown
 		}
 		return allowed.May(rights.Read, topic).Code(kerr.CoordinatorNotAvailable)
 	})
-	v := r.ViewWith(client.PartitionsOf(req))
 	offsets, codes := toCommit(v, req, resp)
 	if len(offsets) == 0 {
 		return resp, nil
@@ -52,14 +52,17 @@ func hasAdopted(v *proxy.View, resp *kmsg.OffsetCommitResponse) bool {
 	return slices.ContainsFunc(resp.Topics, func(t kmsg.OffsetCommitResponseTopic) bool { return v.Topics[t.Topic].LeaderEpoch(0) >= 0 })
 }
 
-// newCommitResponse prepares the response. As in Kafka, topics without a partition are left out.
-func newCommitResponse(req *kmsg.OffsetCommitRequest, code func(topic string, partition int32) int16) *kmsg.OffsetCommitResponse {
-	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.OffsetCommitRequestTopic) bool { return len(t.Partitions) == 0 })
+// newCommitResponse prepares the response. As in Kafka, a topic that is named without a partition is left out, unless it is
+// unknown or the client may not read it.
+func newCommitResponse(v *proxy.View, req *kmsg.OffsetCommitRequest, code func(topic string) int16) *kmsg.OffsetCommitResponse {
+	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.OffsetCommitRequestTopic) bool {
+		return len(t.Partitions) == 0 && code(t.Topic) == 0 && v.Shown(t.Topic) != nil
+	})
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	client.Outline(resp, req)
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
-			t.Partitions[i].ErrorCode = code(t.Topic, t.Partitions[i].Partition)
+			t.Partitions[i].ErrorCode = code(t.Topic)
 		}
 	}
 	return resp

@@ -14,14 +14,18 @@ import (
 
 // TxnOffsetCommit 0 to 4 (5 is transaction protocol v2).
 func txnOffsetCommit(r *client.Request, req *kmsg.TxnOffsetCommitRequest) (kmsg.Response, error) {
-	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) bool { return len(t.Partitions) == 0 })
 	if code := cmp.Or(mayCommit(r, req.TransactionalID, req.Group), coordinates(r, r.CoordinatorView())); code != 0 {
 		return client.CodeResponse(req, code), nil
 	}
 	allowed := r.May().Topics(r.Context, client.TopicNames(req))
+	v := r.ViewWith(client.PartitionsOf(req))
+	// As in Kafka, a topic that is named without a partition is left out, unless it is unknown or the client may not read it.
+	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) bool {
+		return len(t.Partitions) == 0 && allowed.May(rights.Read, t.Topic).Code(kerr.CoordinatorNotAvailable) == 0 && v.Shown(t.Topic) != nil
+	})
 	resp := kmsg.NewPtrTxnOffsetCommitResponse()
 	client.Outline(resp, req)
-	offsets, codes := toStage(r.ViewWith(client.PartitionsOf(req)), req, resp, allowed)
+	offsets, codes := toStage(v, req, resp, allowed)
 	if len(offsets) == 0 {
 		return resp, nil
 	}
