@@ -56,7 +56,7 @@ func TestRollingUpgrade(t *testing.T) {
 		if err := w.H.WaitAcks(ctx, partitions, time.Now(), 20); err != nil {
 			t.Fatalf("after the upgrade of node %d: %v", n.ID, err)
 		}
-		gaps = append(gaps, w.H.WorstGap(f.all(), stopped, time.Now())-blocked)
+		gaps = append(gaps, longestPause(w.H, stopped, blocked))
 		if i == len(c.Nodes)-1 {
 			break
 		}
@@ -94,12 +94,51 @@ func TestRollingUpgrade(t *testing.T) {
 	c.Verify()
 }
 
-// stopOlderBuild stops a node, and returns for how long the node blocked a Raft group. Releases up to
-// 1.2.0 keep a leadership that they gain during their stop, and serve no client with it. This build
-// cannot prevent that, because a transfer may already be under way when the signal arrives. It is
-// responsible only for the rest of such a pause, in which the other nodes elect a leader.
-func stopOlderBuild(t *testing.T, n *harness.Node) time.Duration {
+// period is a span of time. Its zero value overlaps with nothing that happens in a test.
+type period struct{ from, until time.Time }
+
+func (p period) overlap(other period) time.Duration {
+	return max(0, min(p.until.Sub(p.from), p.until.Sub(other.from), other.until.Sub(p.from), other.until.Sub(other.from)))
+}
+
+// longestPause returns the longest time since from for which one partition had no acknowledgement.
+// The part of a pause that lies within blocked is not counted.
+func longestPause(h *harness.History, from time.Time, blocked period) (longest time.Duration) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	for _, times := range h.AckTimes {
+		acks := slices.SortedFunc(slices.Values(times), time.Time.Compare)
+		for i := 1; i < len(acks); i++ {
+			if acks[i].After(from) {
+				longest = max(longest, acks[i].Sub(acks[i-1])-blocked.overlap(period{acks[i-1], acks[i]}))
+			}
+		}
+	}
+	return longest
+}
+
+// TestLongestPause shows that only the blocked part of a pause is left out, and that a later pause counts in full.
+func TestLongestPause(t *testing.T) {
+	at := func(second int64) time.Time { return time.Unix(second, 0) }
+	h := &harness.History{AckTimes: map[int32][]time.Time{0: {at(1), at(8), at(12)}}}
+	for blocked, want := range map[period]time.Duration{
+		{}:             7 * time.Second,
+		{at(2), at(4)}: 5 * time.Second,
+		{at(2), at(7)}: 4 * time.Second,
+	} {
+		if got := longestPause(h, at(0), blocked); got != want {
+			t.Errorf("blocked from %d to %d: got %s, want %s", blocked.from.Unix(), blocked.until.Unix(), got, want)
+		}
+	}
+}
+
+// stopOlderBuild stops a node, and returns when the node blocked a Raft group. Releases up to 1.2.0
+// keep a leadership that they gain during their stop, and serve no client with it. This build cannot
+// prevent that if a transfer is already under way when the signal arrives. It is responsible for a
+// transfer that begins later, and for the election after the node has ended.
+func stopOlderBuild(t *testing.T, n *harness.Node) period {
 	t.Helper()
+	const transferUnderWay = time.Second
 	n.StopProxy(t)
 	ended := time.Now()
 	signalled := lastLogged(t, n, "stopping: signal=")
@@ -107,12 +146,11 @@ func stopOlderBuild(t *testing.T, n *harness.Node) time.Duration {
 		t.Fatalf("node %d did not log the signal that stopped it", n.ID)
 	}
 	elected := lastLogged(t, n, "entering leader state")
-	if elected.Before(signalled) {
-		return 0
+	if elected.Before(signalled) || elected.Sub(signalled) > transferUnderWay {
+		return period{}
 	}
-	blocked := ended.Sub(elected)
-	t.Logf("node %d became a leader while it stopped, so %s of the pause are not counted", n.ID, harness.Ms(blocked))
-	return blocked
+	t.Logf("node %d became a leader while it stopped, so the last %s of its stop do not count as a pause", n.ID, harness.Ms(ended.Sub(elected)))
+	return period{elected, ended}
 }
 
 // lastLogged returns when a node last logged a line with the text, or the zero time if it never did.
