@@ -15,10 +15,14 @@ import (
 // rebuildBytes is N. At the scrub's rate, 10 N take 27 minutes of the test build's time.
 const rebuildBytes = 4 * MiB
 
+// appendEntries is raft.max_append_entries. A leader keeps one request for a follower that is down, and delivers it when the
+// follower returns, even if the log has been trimmed meanwhile. So a node misses only what follows this number of entries.
+const appendEntries = 8
+
 // rebuild heals a node that was away for longer than the Raft log reaches. A few MiB stand for a reboot.
 func rebuild(t *testing.T, opts harness.ClusterOpts) {
 	opts.Groups = 1
-	c := newCluster(t, opts, "raft.snapshot_bytes=256KiB", "raft.log_retain_bytes=0")
+	c := newCluster(t, opts, "raft.snapshot_bytes=256KiB", "raft.log_retain_bytes=0", fmt.Sprint("raft.max_append_entries=", appendEntries))
 	c.awaitTransactionsOn()
 
 	for _, shape := range []struct {
@@ -48,7 +52,9 @@ func (c *cluster) outdateAndRebuild(t topic, l *load, total, recordBytes int) {
 	n.StopProxy(c.T)
 	loads := n.LoadsOf(t.name)
 
-	c.must(c.write(t, noise(100), t.all()...))
+	for range appendEntries + 1 {
+		c.must(c.write(t, noise(100), t.all()...))
+	}
 	loadBefore := l.bytes()
 	c.deleteRecords(t, c.ends(t, peers))
 	filled := c.fill(t, total, recordBytes)
@@ -56,7 +62,8 @@ func (c *cluster) outdateAndRebuild(t topic, l *load, total, recordBytes int) {
 
 	c.await("trimmed Raft logs", func(context.Context) error {
 		for _, peer := range peers {
-			if kept := c.metric(peer, "lockstep_raft_log_bytes"); kept > missed()-filled/2 {
+			written := missed()
+			if kept := c.currentLogBytes(peer); kept > written-filled/2 {
 				return fmt.Errorf("node %d keeps %.0f MiB", peer.ID, kept/MiB)
 			}
 		}
@@ -75,4 +82,20 @@ func (c *cluster) outdateAndRebuild(t topic, l *load, total, recordBytes int) {
 		c.T.Error("node 3 has healed without a rebuild, so none was tested")
 	}
 	c.awaitLoad(n, t, loads)
+}
+
+// currentLogBytes returns the size of a node's Raft log. The metric comes from the node's last announcement, which may predate
+// the latest writes and make the log look trimmed. The applied index comes from the same announcement, so this function first
+// waits until that index reaches the current end of the log. A load must be running, because the applied index does not count
+// Raft's own entries.
+func (c *cluster) currentLogBytes(n *harness.Node) float64 {
+	c.T.Helper()
+	last := c.metric(n, "lockstep_raft_last_index")
+	c.await("a current size of the Raft log", func(context.Context) error {
+		if applied := c.metric(n, "lockstep_raft_applied_index"); applied < last {
+			return fmt.Errorf("node %d has announced %.0f of %.0f entries", n.ID, applied, last)
+		}
+		return nil
+	})
+	return c.metric(n, "lockstep_raft_log_bytes")
 }
