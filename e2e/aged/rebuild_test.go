@@ -15,8 +15,9 @@ import (
 // rebuildBytes is N. At the scrub's rate, 10 N take 27 minutes of the test build's time.
 const rebuildBytes = 4 * MiB
 
-// appendEntries is raft.max_append_entries. A leader keeps one request for a follower that is down, and delivers it when the
-// follower returns, even if the log has been trimmed meanwhile. So a node misses only what follows this number of entries.
+// appendEntries is the value of raft.max_append_entries. A leader keeps one AppendEntries request for a follower that is down,
+// and delivers it when the follower returns, even if the log has been trimmed meanwhile. An explicit setting limits that request
+// to this many entries, so the follower is certain to miss any later entry.
 const appendEntries = 8
 
 // rebuild heals a node that was away for longer than the Raft log reaches. A few MiB stand for a reboot.
@@ -52,18 +53,20 @@ func (c *cluster) outdateAndRebuild(t topic, l *load, total, recordBytes int) {
 	n.StopProxy(c.T)
 	loads := n.LoadsOf(t.name)
 
+	// Fill the request that the leader keeps for node 3, so that the node misses the last write and the deletion.
 	for range appendEntries + 1 {
 		c.must(c.write(t, noise(100), t.all()...))
 	}
 	loadBefore := l.bytes()
 	c.deleteRecords(t, c.ends(t, peers))
+	loadAtDeletion := l.bytes()
 	filled := c.fill(t, total, recordBytes)
 	missed := func() float64 { return filled + l.bytes() - loadBefore }
 
 	c.await("trimmed Raft logs", func(context.Context) error {
 		for _, peer := range peers {
-			written := missed()
-			if kept := c.currentLogBytes(peer); kept > written-filled/2 {
+			sinceDeletion := filled + l.bytes() - loadAtDeletion
+			if kept := c.currentLogBytes(peer); kept > sinceDeletion-filled/2 {
 				return fmt.Errorf("node %d keeps %.0f MiB", peer.ID, kept/MiB)
 			}
 		}
@@ -86,8 +89,8 @@ func (c *cluster) outdateAndRebuild(t topic, l *load, total, recordBytes int) {
 
 // currentLogBytes returns the size of a node's Raft log. The metric comes from the node's last announcement, which may predate
 // the latest writes and make the log look trimmed. The applied index comes from the same announcement, so this function first
-// waits until that index reaches the current end of the log. A load must be running, because the applied index does not count
-// Raft's own entries.
+// waits until that index reaches the current end of the log. A producer must be writing, because the applied index does not
+// count Raft's own entries. The cluster must have one Raft group.
 func (c *cluster) currentLogBytes(n *harness.Node) float64 {
 	c.T.Helper()
 	last := c.metric(n, "lockstep_raft_last_index")
