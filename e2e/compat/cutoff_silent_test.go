@@ -103,7 +103,7 @@ func (r *silentRun) libraries() []string {
 }
 
 func (r *silentRun) startClients() {
-	judged := slices.Concat(ofEachRole(1, "producer", "commits", "transactions"), ofEachRole(3, "consumer"))
+	judged := slices.Concat(ofEachRole(1, "producer", "transactions"), ofEachRole(3, "consumer"))
 	for role, topic := range map[string]string{"producer": r.written, "consumer": r.read} {
 		for node, kind := range map[int32]string{1: ofThatNode, 2: ofAnotherNode} {
 			name := fmt.Sprintf("%s/only@%d", role, r.ledBy(topic, node))
@@ -111,7 +111,11 @@ func (r *silentRun) startClients() {
 		}
 	}
 
-	more := map[string][]string{libJava: ofEachRole(1, "share"), libRdkafka: ofEachRole(2, "idempotent")}
+	more := map[string][]string{
+		libJava:    ofEachRole(1, "commits", "share"),
+		libRdkafka: slices.Concat(ofEachRole(librdkafkaCommitters, "commits"), ofEachRole(2, "idempotent")),
+		libFranz:   ofEachRole(1, "commits"),
+	}
 	for _, library := range r.libraries() {
 		clients := ofEachRole(1, "producer", "consumer")
 		if slices.Contains(judgedLibraries, library) {

@@ -36,6 +36,7 @@ type pauses struct {
 	unended bool
 }
 
+func (p pauses) median() time.Duration  { return p.all[len(p.all)/2] }
 func (p pauses) longest() time.Duration { return p.all[len(p.all)-1] }
 
 // String is the shortest, the median and the longest. A + marks that one had not ended.
@@ -44,7 +45,7 @@ func (p pauses) String() string {
 		return "-"
 	}
 
-	text := fmt.Sprintf("%.1f %.1f %.1f", p.all[0].Seconds(), p.all[len(p.all)/2].Seconds(), p.longest().Seconds())
+	text := fmt.Sprintf("%.1f %.1f %.1f", p.all[0].Seconds(), p.median().Seconds(), p.longest().Seconds())
 	if p.unended {
 		text += "+"
 	}
@@ -103,8 +104,16 @@ func (table *pauseTable) String() string {
 // as a seed too, so it may wait twice.
 var franzConsumers = pauseRow{libFranz, "consumer"}
 
-// librdkafkaCommits that begin while the coordinator changes may wait for two turns of the library's main loop, of a second each.
+// librdkafkaCommits pause for a random time when the coordinator moves. When librdkafka learns the new coordinator's address,
+// it resets its coordinator connection, which fails a queued commit. It then marks the coordinator as dead and looks it up
+// again. This cycle can repeat several times, and each lookup waits up to 500 ms behind a Fetch request, as it does with Kafka.
+// The test therefore runs several clients. The row's limit applies to their median pause, and a looser limit to the longest.
 var librdkafkaCommits = pauseRow{libRdkafka, "commits"}
+
+const (
+	librdkafkaCommitters    = 7
+	longestLibrdkafkaCommit = 10 * time.Second
+)
 
 // limit returns how long a client may pause, 0 if that is only reported.
 func (row pauseRow) limit(column string) time.Duration {
@@ -141,7 +150,14 @@ func (table *pauseTable) judge(t *testing.T) {
 
 	for _, row := range table.rows() {
 		for column, cell := range table.cells[row] {
-			if limit := row.limit(column); limit > 0 && (cell.longest() > limit || cell.unended) {
+			limit := row.limit(column)
+			if limit > 0 && row == librdkafkaCommits {
+				if cell.median() > limit {
+					t.Errorf("%s: %s %s paused for %s s, with a median above %s", column, row.library, row.kind, cell, limit)
+				}
+				limit = longestLibrdkafkaCommit
+			}
+			if limit > 0 && (cell.longest() > limit || cell.unended) {
 				t.Errorf("%s: %s %s paused for %s s, above %s", column, row.library, row.kind, cell, limit)
 			}
 			if old := table.cells[row][oldCluster]; old.all != nil && row.comparable(column) && cell.longest() > old.longest()+2*steadyEvery {
