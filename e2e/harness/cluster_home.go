@@ -4,12 +4,16 @@ package harness
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // BringLeadersHome has the nodes with a broker lead the Raft groups in turn. A node that has failed repeatedly would get its group back only after minutes.
+// The transfers run in parallel, as those of a node's balancer do. If they ran in turn, franz-go would refresh its metadata
+// between two of them, and would then wait 5 s for its next refresh.
 func (c *Cluster) BringLeadersHome() {
 	c.T.Helper()
 	WaitFor(c.T, "each group's leader at home", HealthyWithin, func(ctx context.Context) error {
@@ -18,15 +22,19 @@ func (c *Cluster) BringLeadersHome() {
 			return err
 		}
 
-		serving := c.Serving()
+		serving, pending := c.Serving(), make([]error, len(leaders))
+		var transfers sync.WaitGroup
 		for group := range len(leaders) {
 			if home := serving[group%len(serving)]; leaders[group] != home.ID {
-				args := append(home.tokenFlag(), "--group", strconv.Itoa(group), "--to", strconv.Itoa(home.ID))
-				_, refused := home.CLI(ctx, append([]string{"transfer"}, args...)...)
-				return fmt.Errorf("the leaders were %v; a transfer said: %v", leaders, refused) //nolint:errorlint // it may be nil
+				transfers.Go(func() {
+					args := append(home.tokenFlag(), "--group", strconv.Itoa(group), "--to", strconv.Itoa(home.ID))
+					_, refused := home.CLI(ctx, append([]string{"transfer"}, args...)...)
+					pending[group] = fmt.Errorf("the leaders were %v; a transfer said: %v", leaders, refused) //nolint:errorlint // it may be nil
+				})
 			}
 		}
-		return nil
+		transfers.Wait()
+		return errors.Join(pending...)
 	})
 }
 
