@@ -11,9 +11,9 @@ import (
 	"sync"
 )
 
-// BringLeadersHome has the nodes with a broker lead the Raft groups in turn. A node that has failed repeatedly would get its group back only after minutes.
-// The transfers run in parallel, as those of a node's balancer do. If they ran in turn, franz-go would refresh its metadata
-// between two of them, and would then wait 5 s for its next refresh.
+// BringLeadersHome transfers each Raft group to its preferred leader. A node that has failed repeatedly would otherwise get its
+// groups back only after minutes. The transfers run in parallel, like those that one node's balancer starts together. If they
+// ran one after the other, franz-go could refresh its metadata between two of them, and would then wait 5 s for its next refresh.
 func (c *Cluster) BringLeadersHome() {
 	c.T.Helper()
 	WaitFor(c.T, "each group's leader at home", HealthyWithin, func(ctx context.Context) error {
