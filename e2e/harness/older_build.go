@@ -19,6 +19,7 @@ const (
 	FifthRelease   = "678b96a5d7cc3bd791b785be7a575b177fb451d6"
 	SixthRelease   = "36b4554f260a7bff0c3ee7d60c0a9a7a1c6163a8"
 	SeventhRelease = "313c7fe165d6743400bafcb88d966e64fe1d27d1"
+	EighthRelease  = "46f36cafa35f30ed963eff7b609fafb7b24be64a"
 
 	// The newest feature levels that they know.
 	SecondReleaseLevel  = 3
@@ -27,6 +28,7 @@ const (
 	FifthReleaseLevel   = 10
 	SixthReleaseLevel   = 11
 	SeventhReleaseLevel = 11
+	EighthReleaseLevel  = 12
 )
 
 // OlderBinary builds lockstep as it was at a commit of this repository.
@@ -51,9 +53,20 @@ func SixthReleaseBinary(t *testing.T) *Program {
 // SeventhReleaseBinary returns the program of 1.2.0: the one that LOCKSTEP_SEVENTH_RELEASE_BIN names, or else a new build.
 func SeventhReleaseBinary(t *testing.T) *Program {
 	t.Helper()
-	const variable = "LOCKSTEP_SEVENTH_RELEASE_BIN"
+	return namedOrOlderBinary(t, "LOCKSTEP_SEVENTH_RELEASE_BIN", SeventhRelease)
+}
+
+// EighthReleaseBinary returns the program of 1.3.0: the one that LOCKSTEP_EIGHTH_RELEASE_BIN names, or else a new build.
+func EighthReleaseBinary(t *testing.T) *Program {
+	t.Helper()
+	return namedOrOlderBinary(t, "LOCKSTEP_EIGHTH_RELEASE_BIN", EighthRelease)
+}
+
+// namedOrOlderBinary returns the program that an environment variable names, or else builds the commit.
+func namedOrOlderBinary(t *testing.T, variable, commit string) *Program {
+	t.Helper()
 	if os.Getenv(variable) == "" {
-		return OlderBinary(t, SeventhRelease)
+		return OlderBinary(t, commit)
 	}
 	return &Program{Variable: variable}
 }
