@@ -126,6 +126,9 @@ type AdoptTopic struct {
 	GroupConfigs []consumers.GroupConfig `json:"group_configs,omitempty"` // from ShareLevel on
 
 	Factor int32 `json:"factor,omitempty"` // CatalogTopic.Factor; from DeclaredLevel on
+
+	// EpochOffset is the lowest CatalogTopic.EpochOffset, for a topic whose clients knew another cluster. From RisingEpochsLevel on.
+	EpochOffset int32 `json:"epoch_offset,omitempty"`
 }
 
 // AdoptedOffset is an offset that a consumer group had committed.
@@ -223,6 +226,9 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	if a.Factor != 0 && c.FeatureLevel < DeclaredLevel {
 		return belowDeclaredLevel()
 	}
+	if a.EpochOffset != 0 && c.FeatureLevel < RisingEpochsLevel {
+		return belowRisingEpochsLevel()
+	}
 	for i := range a.Adopted.Partitions {
 		if why := a.Adopted.Partitions[i].problem(); why != "" {
 			return rejected(kerr.InvalidRequest.Code, "partition %d of topic %q: %s", i, a.Name, why)
@@ -231,6 +237,7 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	delete(c.names.reserved.names, a.Topic)
 	// Revision 1 makes the nodes send the settings to the brokers that hold the topic.
 	t := &CatalogTopic{ID: a.Topic, Name: a.Name, State: TopicOpening, Config: a.Config, Revision: 1, Configured: 1, Adopted: a.Adopted, KnownAs: a.KnownAs, Factor: a.Factor}
+	t.EpochOffset = c.epochOffset(a.Name, a.EpochOffset)
 	t.Groups = c.spread(nil, t.ID, int32(len(a.Adopted.Partitions)), a.Groups)
 	c.Topics[t.ID] = t
 	c.names.ids[t.Name] = t.ID

@@ -57,6 +57,8 @@ type CatalogTopic struct {
 	Losses []Loss `json:"losses,omitempty"` // from MajorityLevel on; replaced, never modified
 
 	Factor int32 `json:"factor,omitempty"` // shown to clients in place of Replicas; from DeclaredLevel on
+
+	EpochOffset int32 `json:"epoch_offset,omitempty"` // added to the partitions' leader epochs; from RisingEpochsLevel on
 }
 
 // CatalogNode is a node in the catalog.
@@ -117,9 +119,10 @@ type Catalog struct {
 }
 
 type topicNames struct {
-	ids      map[string]uint64
-	deleted  []string // the newest last
-	reserved reservations
+	ids        map[string]uint64
+	deleted    []string                // the newest last
+	remembered map[string]DeletedTopic // by name; from RisingEpochsLevel on
+	reserved   reservations
 }
 
 type entry struct {
@@ -168,6 +171,8 @@ type TopicOpened struct {
 // DeleteTopic starts the deletion of a topic.
 type DeleteTopic struct {
 	Topic uint64 `json:"topic"`
+	// Term is the highest term of the cluster's Raft groups, which the catalog cannot know. From RisingEpochsLevel on.
+	Term uint64 `json:"term,omitempty"`
 }
 
 // TopicClosed records that every group has closed a topic.
@@ -305,6 +310,7 @@ func (c *Catalog) createTopic(a *CreateTopic) Result {
 	t := &CatalogTopic{
 		ID: c.counters.nextTopic, Name: a.Name, State: TopicOpening,
 		Config: a.Config, Replicas: a.Replicas, Recreated: slices.Contains(c.names.deleted, a.Name),
+		EpochOffset: c.epochOffset(a.Name, 0),
 	}
 	t.Groups = c.spread(nil, t.ID, a.Partitions, a.Groups)
 	c.counters.nextTopic++
@@ -345,6 +351,7 @@ func (c *Catalog) deleteTopic(a *DeleteTopic, clockMs int64) (Result, bool) {
 		return Result{}, false
 	}
 	c.edit(t, func(t *CatalogTopic) { t.State = TopicDeleting })
+	c.rememberDeleted(t, a.Term)
 	c.Consumers.DeleteTopic(c.consumersEnv(clockMs), t.ID)
 	return Result{}, true
 }

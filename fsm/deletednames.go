@@ -19,7 +19,51 @@ func (c *Catalog) noteDeletedName(name string) {
 	}
 	c.names.deleted = slices.DeleteFunc(c.names.deleted, func(n string) bool { return n == name })
 	if c.names.deleted = append(c.names.deleted, name); len(c.names.deleted) > MaxDeletedNames {
-		c.names.deleted = slices.Delete(c.names.deleted, 0, len(c.names.deleted)-MaxDeletedNames)
+		c.forgetDeleted(c.names.deleted[0])
+		c.names.deleted = slices.Delete(c.names.deleted, 0, 1)
+	}
+}
+
+// DeletedTopic is what running clients may remember of the last topic that had a name.
+type DeletedTopic struct {
+	ID    []byte `json:"id"`    // as clients saw it
+	Epoch int32  `json:"epoch"` // the highest leader epoch of its partitions
+}
+
+// rememberDeleted is called when a deletion begins. The entry lasts until the name leaves the list of deleted names.
+func (c *Catalog) rememberDeleted(t *CatalogTopic, term uint64) {
+	if c.FeatureLevel < RisingEpochsLevel {
+		return
+	}
+	if c.names.remembered == nil {
+		c.names.remembered = make(map[string]DeletedTopic)
+	}
+	id := t.KafkaID(c.TopicSeed)
+	c.names.remembered[t.Name] = DeletedTopic{ID: id[:], Epoch: t.HighestEpoch(term)}
+}
+
+// forgetDeleted keeps the entry of a deletion that is under way, whose name is about to enter the list again.
+func (c *Catalog) forgetDeleted(name string) {
+	if t := c.TopicByName(name); t == nil || t.State != TopicDeleting {
+		delete(c.names.remembered, name)
+	}
+}
+
+// DeletedIDs returns the ids that clients knew for the last topic of each deleted name.
+func (c *Catalog) DeletedIDs() map[[16]byte]bool {
+	ids := make(map[[16]byte]bool, len(c.names.remembered))
+	for _, t := range c.names.remembered {
+		ids[[16]byte(t.ID)] = true
+	}
+	return ids
+}
+
+func (c *Catalog) decodeDeletedTopics(r *stateReader, remembered map[string]DeletedTopic) {
+	c.names.remembered = remembered
+	for name, t := range remembered {
+		if len(t.ID) != 16 || t.Epoch < 0 || c.FeatureLevel < RisingEpochsLevel {
+			r.Fail("deleted topic %q has an id of %d bytes and epoch %d, at feature level %d", name, len(t.ID), t.Epoch, c.FeatureLevel)
+		}
 	}
 }
 

@@ -37,7 +37,8 @@ import (
 //	12 two nodes may join a single member at the same time; a recovery reconciles the catalog with the groups;
 //	   a majority confirms each change of a topic; consumers may use topic ids;
 //	   a log with the offset gaps of lockstep leave can be adopted
-const FeatureLevel = 12
+//	13 leader epochs rise; the catalog keeps the ids and leader epochs of deleted topics
+const FeatureLevel = 13
 
 // MajorityLevel is the feature level from which destructive actions need a quorum.
 const MajorityLevel = 9

@@ -125,6 +125,8 @@ func (c *Catalog) putTopic(t CatalogTopic, clockMs int64) {
 	}
 	if old != nil {
 		t.Adopted, t.KnownAs = old.Adopted, old.KnownAs
+	} else {
+		t.EpochOffset = c.epochOffset(t.Name, 0)
 	}
 
 	t.State = TopicLive

@@ -92,7 +92,7 @@ func (h *history) step(rnd *rand.Rand) {
 
 	switch rnd.IntN(11) {
 	case 0, 10:
-		h.submit(CatalogGroup, Control(KindDeleteTopic, DeleteTopic{t.ID}))
+		h.submit(CatalogGroup, Control(KindDeleteTopic, DeleteTopic{Topic: t.ID}))
 	case 1:
 		h.submit(CatalogGroup, Control(KindCreatePartitions, CreatePartitions{t.ID, int32(len(t.Groups)) + 1, historyGroups}))
 	case 2:

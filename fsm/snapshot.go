@@ -266,6 +266,8 @@ type catalogState struct {
 	Lost             LostRanges           `json:"lost,omitempty"`
 	DeletedOffsets   []consumers.Deletion `json:"deleted_offsets,omitempty"`
 	Authorizer       Authorizer           `json:"authorizer,omitempty"`
+
+	DeletedTopics map[string]DeletedTopic `json:"deleted_topics,omitempty"` // from RisingEpochsLevel on
 }
 
 func (c *Catalog) state() *catalogState {
@@ -288,6 +290,7 @@ func (c *Catalog) state() *catalogState {
 		Lost:             c.Lost,
 		DeletedOffsets:   c.Consumers.Deletions(),
 		Authorizer:       c.Authorizer,
+		DeletedTopics:    c.names.remembered,
 	}
 	for slot, number := range c.counters.proposalNumbers {
 		if number != 0 {
@@ -349,6 +352,7 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 		r.Fail("feature level %d and the seed of topic ids do not fit", c.FeatureLevel)
 	}
 	c.decodeAuthorizer(r, s.Authorizer)
+	c.decodeDeletedTopics(r, s.DeletedTopics)
 	c.decodeReservations(r, s)
 	if c.FeatureLevel >= DeletionsLevel { // below that level, any deletions fail the comparison that follows
 		c.Consumers.Remember(s.DeletedOffsets)

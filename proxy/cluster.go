@@ -29,8 +29,8 @@ type Cluster interface {
 	// the call.
 	UpToDate(ctx context.Context) error
 
-	// AwaitTransfers waits briefly until the View shows the outcome of the leadership transfers that have begun.
-	AwaitTransfers(ctx context.Context)
+	// AwaitNewLeaders waits briefly until the View shows the outcome of the elections and leadership transfers that this node knows of.
+	AwaitNewLeaders(ctx context.Context)
 
 	// AboutToLead reports whether other nodes may already name this one as a partition's leader:
 	// it leads the Raft group, and its broker has the partition or is creating it.

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -11,7 +12,7 @@ type View struct {
 	ClusterID  string
 	Self       int32
 	Controller int32  // a live node; -1 if none is known
-	Nodes      []Node // every member with a broker, by ascending id
+	Nodes      []Node // every member with a broker, by ascending id; one that is being replaced is not alive
 	Witness    bool   // the cluster also has a witness: a voting member without a broker, hidden from clients
 	Topics     map[string]*Topic
 	Replicas   int32 // how many nodes hold a new partition, a witness included
@@ -31,7 +32,9 @@ type View struct {
 	// Starting is why this node has not finished its start, or empty. Until then the View may lack any member, topic or feature.
 	// Once it is empty, it stays so while the process runs.
 	Starting string
-	Expected ExpectedNodes
+	// OlderNodeLevel is the lowest feature level that a node of an older release announces while this one starts, or 0.
+	OlderNodeLevel int
+	Expected       ExpectedNodes
 
 	// CatalogReady says that this node has heard from the catalog's leader lately. Otherwise a
 	// topic that it does not know may exist.
@@ -45,6 +48,11 @@ type View struct {
 	// node may already show them.
 	Growing  []string
 	Adoption Adoption
+
+	// IDPrefix begins the id of every topic that did not bring its id from a broker. It is zero while topics have no ids.
+	IDPrefix [8]byte
+	// DeletedIDs has the ids of recently deleted topics.
+	DeletedIDs map[[16]byte]bool
 }
 
 // ExpectedNodes are about to become members, and are not among the View's Nodes yet.
@@ -76,9 +84,12 @@ func (v *View) Awaits(topic string) bool {
 // retriable error: after UNKNOWN_TOPIC_OR_PARTITION they would drop records, or create the topic.
 func (v *View) MayLack(topic string) bool { return !v.CatalogReady || v.Awaits(topic) }
 
-// MayLackID is MayLack for a topic that is named by its id.
-func (v *View) MayLackID() bool {
-	return !v.CatalogReady || v.Adoption.Unlisted || len(v.Adoption.Waiting) > 0
+// MayLackID is MayLack for a topic that is named by its id. The ids of the topics that await adoption are not known, but they are
+// neither the cluster's own nor those of deleted topics.
+func (v *View) MayLackID(id [16]byte) bool {
+	own := v.IDPrefix != [8]byte{} && v.IDPrefix == [8]byte(id[:8])
+	mayAwait := v.Adoption.Unlisted || len(v.Adoption.Waiting) > 0
+	return !v.CatalogReady || mayAwait && !own && !v.DeletedIDs[id]
 }
 
 // Contact is how well a node is connected with the others, from best to worst.
@@ -138,12 +149,14 @@ type Partition struct {
 	// NextLeader is the node that leads a new partition as soon as its broker has created it, else 0. Leader is -1 until then.
 	NextLeader int32
 
+	// EpochRise is how far the leader epoch is above that of the batches. It is 0 until the cluster's epochs rise. Without a leader
+	// it is that of the latest one.
+	EpochRise int32
+
 	// A witness is in neither list, but its Raft log keeps every record until the brokers have it.
 	WitnessIsReplica bool // the creator asked for more replicas than Replicas has
 	WitnessInSync    bool
 
-	// Replacing is set while the second replica's node is being replaced. That replica still counts for min.insync.replicas.
-	Replacing bool
 	// Full is set if at least half of the partition's running brokers are low on disk space.
 	Full bool
 	// AwaitsCopy is set if a replica that new records need is being copied, and its node has no room for more of them.
@@ -178,9 +191,6 @@ func (p *Partition) Copies() (inSync, all int) {
 	}
 	if p.WitnessIsReplica {
 		all++
-	}
-	if p.Replacing {
-		all = max(all, 2)
 	}
 	if p.MostRequired > 0 {
 		all = min(all, p.MostRequired)
@@ -243,12 +253,24 @@ func (t *Topic) Has(partition int32) bool {
 	return t != nil && partition >= 0 && int(partition) < len(t.Partitions)
 }
 
-// LeaderEpoch returns the leader epoch that clients see, -1 for none. It never changes.
-func (t *Topic) LeaderEpoch(partition int32) int32 {
+// AdoptedEpoch returns the leader epoch that a partition had on its broker, or -1 if it was not adopted.
+func (t *Topic) AdoptedEpoch(partition int32) int32 {
 	if t == nil || partition < 0 || int(partition) >= len(t.Epochs) {
 		return -1
 	}
 	return t.Epochs[partition]
+}
+
+// BatchEpoch returns the leader epoch of a partition's fetched batches. It never changes, because committed records are never
+// truncated, and it is not above the leader epoch of any node's Metadata.
+func (t *Topic) BatchEpoch(partition int32) int32 { return max(0, t.AdoptedEpoch(partition)) }
+
+// LeaderEpoch returns the epoch of an existing partition's leader, or -1 for none. An epoch that rises has only one leader.
+func (t *Topic) LeaderEpoch(partition int32) int32 {
+	if rise := t.Partitions[partition].EpochRise; rise > 0 {
+		return int32(min(int64(t.BatchEpoch(partition))+int64(rise), math.MaxInt32))
+	}
+	return t.AdoptedEpoch(partition)
 }
 
 // At names one of the topic's partitions.

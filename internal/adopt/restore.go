@@ -54,6 +54,7 @@ type Restored struct {
 	Offsets      []fsm.AdoptedOffset
 	GroupConfigs []consumers.GroupConfig // restored together with it
 	Epochs       []int32                 // as in fsm.KnownAs
+	EpochOffset  int32                   // as in fsm.AdoptTopic
 	LastProducer int64
 	Logs         foreigntopics.RestoredLogs
 }
@@ -219,6 +220,9 @@ func (a *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 		LastProducer: t.LastProducer, Adopted: &fsm.Adopted{Sources: []string{cmp.Or(scan.CopyID, noCopy)}, Partitions: scan.Partitions, Transactions: scan.Transactions}}
 	command.Factor = t.Factor
 	command.Adopted.Discard = a.unfinishedCopies(ctx, t.Name)
+	if a.node.FeatureLevel() >= fsm.RisingEpochsLevel {
+		command.EpochOffset = t.EpochOffset
+	}
 	if t.Epochs != nil {
 		command.KnownAs = &fsm.KnownAs{Epochs: t.Epochs}
 	}

@@ -74,9 +74,10 @@ func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 	}
 	c, announced := &Catalog{Turns: make(map[int64]Turn), Places: make(map[int32]string), Moved: make(map[int32]bool)}, l.Monitor.Announcements()
 	var offsets []format.Entry[format.GroupPlace, format.Offset] // a map would hold the catalog's lock longer
+	published, _ := l.Monitor.Published()
 	l.Node.Catalog().Read(func(g *fsm.Group) {
 		c.Origin, c.NextWriter = l.origin(g.Catalog), g.Catalog.Transactions.NextWriter(uint64(g.Catalog.TopicSeed), g.Recovery)
-		c.State, c.Notes, c.KeepsNotes = copyCatalog(g), g.Catalog.Backup, g.Catalog.FeatureLevel >= fsm.BackupLevel
+		c.State, c.Notes, c.KeepsNotes = copyCatalog(g, published.HighestTerm()), g.Catalog.Backup, g.Catalog.FeatureLevel >= fsm.BackupLevel
 		for id := range g.Catalog.Nodes {
 			// A starting node announces its data_dir soon. An older build never does, and counts as not moved.
 			if c.Places[id] = ""; announced[id] != nil && (announced[id].Place != "" || announced[id].FeatureLevel < fsm.BackupLevel) {
@@ -105,7 +106,8 @@ func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 	return c, nil
 }
 
-func copyCatalog(g *fsm.Group) format.State {
+// copyCatalog returns the catalog's part of a state. term is monitor.Published.HighestTerm.
+func copyCatalog(g *fsm.Group, term uint64) format.State {
 	c := g.Catalog
 	s := format.State{Cluster: format.Cluster{Recovery: g.Recovery, Version: c.Version, NextProducer: c.NextProducer()},
 		Topics: make(map[uint64]format.Topic, len(c.Topics)), ACLs: make(map[kafkawire.ACL]bool),
@@ -117,6 +119,9 @@ func copyCatalog(g *fsm.Group) format.State {
 		copied := format.Topic{Name: t.Name, Partitions: t.Opened, Config: t.Config, Factor: t.ShownFactor()}
 		if t.KnownAs != nil {
 			copied.Epochs = t.KnownAs.Epochs
+		}
+		if term > 0 {
+			s.Cluster.LeaderEpoch = max(s.Cluster.LeaderEpoch, t.HighestEpoch(term))
 		}
 		s.Topics[id] = copied
 	}

@@ -132,6 +132,6 @@ func (rq *Requests) removeUnwritten(id uint64, name string) error {
 	}
 	ctx, cancel := context.WithTimeout(rq.ctx, submitTimeout)
 	defer cancel()
-	_, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: id})
+	_, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteTopic, rq.deletionOf(id))
 	return err
 }

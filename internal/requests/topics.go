@@ -107,7 +107,7 @@ func (rq *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error
 // DeleteTopic implements proxy.Cluster.
 func (rq *Requests) DeleteTopic(ctx context.Context, topic *proxy.Topic) error {
 	id, name := topic.ID, topic.Name
-	if _, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: id}); err != nil {
+	if _, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteTopic, rq.deletionOf(id)); err != nil {
 		return err
 	}
 	for {
@@ -124,6 +124,12 @@ func (rq *Requests) DeleteTopic(ctx context.Context, topic *proxy.Topic) error {
 			return errClosing
 		}
 	}
+}
+
+// deletionOf returns the command that deletes a topic.
+func (rq *Requests) deletionOf(id uint64) fsm.DeleteTopic {
+	published, _ := rq.view.Published()
+	return fsm.DeleteTopic{Topic: id, Term: published.HighestTerm()}
 }
 
 // topicID returns the id of the topic with that name in the catalog, 0 if there is none.

@@ -49,7 +49,7 @@ func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Respon
 
 // hasAdopted reports whether a commit names a topic that was adopted.
 func hasAdopted(v *proxy.View, resp *kmsg.OffsetCommitResponse) bool {
-	return slices.ContainsFunc(resp.Topics, func(t kmsg.OffsetCommitResponseTopic) bool { return v.Topics[t.Topic].LeaderEpoch(0) >= 0 })
+	return slices.ContainsFunc(resp.Topics, func(t kmsg.OffsetCommitResponseTopic) bool { return v.Topics[t.Topic].AdoptedEpoch(0) >= 0 })
 }
 
 // newCommitResponse prepares the response. As in Kafka, a topic that is named without a partition is left out, unless it is

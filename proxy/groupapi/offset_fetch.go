@@ -185,11 +185,10 @@ func shownOffset(r *client.Request, partition int32, c *proxy.CommittedOffset, d
 
 // shownEpoch returns the committed leader epoch, or -1 where it would stop a consumer.
 //
-// A committed epoch above that of fetched batches comes from another cluster or an older version, and is never reached.
-// librdkafka would treat every new position as stale and stop committing, and Java would wait for Metadata with that epoch. Java
-// up to 2.4 waits briefly after each commit, whatever the epoch.
+// A committed epoch above that of fetched batches comes from Metadata, another cluster or an older version. No batch ever reaches
+// it, so librdkafka would treat every new position as stale and stop committing.
 func shownEpoch(r *client.Request, c *proxy.CommittedOffset) int32 {
-	if c.LeaderEpoch > max(0, r.Cluster.View().Topics[c.Topic].LeaderEpoch(c.Partition)) || r.Java && r.Version <= 6 {
+	if c.LeaderEpoch > r.Cluster.View().Topics[c.Topic].BatchEpoch(c.Partition) {
 		return -1
 	}
 	return c.LeaderEpoch

@@ -49,10 +49,10 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 	return resp, nil
 }
 
-// mayHaveLevel reports whether the cluster has reached a feature level, and assumes so on a node that has just started: if that
-// node omitted an API, librdkafka would fail permanently.
+// mayHaveLevel reports whether the cluster has reached a feature level. A node that has just started assumes so, unless it knows of
+// a node that lacks the level. Clients keep the response, and librdkafka would fail permanently if an API were missing from it.
 func mayHaveLevel(v *proxy.View, level int) bool {
-	return v.Starting != "" || !v.CatalogReady || v.FeatureLevel >= level
+	return v.FeatureLevel >= level || v.Starting != "" && (v.OlderNodeLevel == 0 || v.OlderNodeLevel >= level)
 }
 
 // newestFeatures is above any broker's FinalizedFeaturesEpoch. Java keeps the features with the highest epoch that it has seen,

@@ -40,12 +40,12 @@ func TestAPIVersions(t *testing.T) {
 	if served := f.srv.offered(); len(served) != len(kafkawire.Served())-11 {
 		t.Errorf("%d APIs are offered before every node knows the consumer protocol", len(served))
 	}
-	f.cluster.update(func(v *proxy.View) { v.CatalogReady = false })
+	f.cluster.update(func(v *proxy.View) { v.Starting = "it has just started" })
 	if served := f.srv.offered(); len(served) != len(kafkawire.Served()) {
 		t.Errorf("%d APIs are offered by a node that does not know yet what the others know", len(served))
 	}
 	f.cluster.update(func(v *proxy.View) {
-		v.CatalogReady, v.FeatureLevel, v.MetadataVersion = true, kafkawire.StreamsLevel, 21
+		v.Starting, v.FeatureLevel, v.MetadataVersion = "", kafkawire.StreamsLevel, 21
 	})
 	c := f.dial()
 	for version := int16(0); version <= 4; version++ {
@@ -115,16 +115,15 @@ func TestAPIVersionsFollowTheBrokers(t *testing.T) {
 	}
 	for _, key := range []kmsg.Key{kmsg.OffsetCommit, kmsg.OffsetFetch} {
 		for _, tc := range []struct {
-			catalogReady bool
-			level        int
-			want         int16
+			starting string
+			level    int
+			want     int16
 		}{
-			{true, 2, 8},
-			{true, 3, 9},
-			{false, 3, 10},
-			{false, 2, 10}, // the consumer protocol is offered, and the client keeps this response
+			{"", 2, 8},
+			{"", 3, 9},
+			{"it has just started", 2, 10}, // the consumer protocol is offered, and the client keeps this response
 		} {
-			f.cluster.update(func(v *proxy.View) { v.CatalogReady, v.FeatureLevel = tc.catalogReady, tc.level })
+			f.cluster.update(func(v *proxy.View) { v.Starting, v.FeatureLevel = tc.starting, tc.level })
 			if most, _ := ask([]kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(key), MaxVersion: 8}}, int16(key)); most != tc.want {
 				t.Errorf("%s, %+v: up to %d", key.Name(), tc, most)
 			}

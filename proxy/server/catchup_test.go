@@ -20,7 +20,7 @@ type fakeLag struct {
 	transfer    func()                          // ends when a request waits for it; may be nil
 }
 
-func (c *fakeCluster) AwaitTransfers(context.Context) {
+func (c *fakeCluster) AwaitNewLeaders(context.Context) {
 	var end func()
 	c.behave(func() { end = c.reads.lag.transfer })
 	if end != nil {

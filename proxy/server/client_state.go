@@ -5,7 +5,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/memory"
 )
@@ -30,27 +29,4 @@ type clientState struct {
 func (s *clientState) noteSoftware(req *kmsg.ApiVersionsRequest) {
 	s.java = s.java || req.Version == 1 || req.Version == 2 || req.ClientSoftwareName == "apache-kafka-java"
 	s.refresh.noteSoftware(req.ClientSoftwareName)
-}
-
-// hidesEpochs reports whether fetched batches must have leader epoch -1. Java's consumer commits with the batch's epoch. Releases
-// that use Fetch 11 mistake that epoch for a leader change if Metadata has none: after each commit they stop fetching and refresh
-// their metadata.
-func (r *request) hidesEpochs() bool { return r.c.clientState.java && r.Version == 11 }
-
-// batchEpoch returns the leader epoch of a partition's batches; p may be nil.
-func (f *fetchState) batchEpoch(p *fetchPart) int32 {
-	switch {
-	case f.noEpochs:
-		return -1
-	case p == nil:
-		return 0
-	}
-	return max(0, p.topic.LeaderEpoch(p.partition))
-}
-
-// showEpochs sets the batches' leader epoch. It runs after kafkawire.ShowBatches, which sets it to 0.
-func (f *fetchState) showEpochs(p *fetchPart, records []byte) {
-	if epoch := f.batchEpoch(p); epoch != 0 {
-		kafkawire.SetEpochs(records, epoch)
-	}
 }

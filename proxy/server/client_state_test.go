@@ -2,14 +2,12 @@ package server
 
 import (
 	"encoding/binary"
-	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
-	"lockstep/proxy/memory"
 )
 
 // dialAs connects, and asks for the versions as a client library does.
@@ -17,34 +15,6 @@ func (f *fixture) dialAs(version int16, software string) *rawClient {
 	c := f.dial()
 	do[*kmsg.ApiVersionsResponse](c, version, &kmsg.ApiVersionsRequest{ClientSoftwareName: software, ClientSoftwareVersion: "1"})
 	return c
-}
-
-// Java 2.3 to 2.6 see no leader epoch in batches, as they see none in Metadata. Others see 0.
-func TestOldJavaSeesNoLeaderEpochs(t *testing.T) {
-	f := newFixture(t, nil)
-	f.createTopic("orders", 1, nil)
-	f.fill("orders", 0, strings.Repeat("x", memory.MinFetch)) // large enough to be passed on while it comes
-	f.fill("orders", 0, "y")
-	for _, c := range []struct {
-		software           string
-		apiVersions, fetch int16
-		epoch              int32
-	}{{"", 2, 11, -1}, {"apache-kafka-java", 3, 11, -1}, {"apache-kafka-java", 3, 12, 0}, {"librdkafka", 3, 11, 0}, {"", 0, 11, 0}} {
-		conn := f.dialAs(c.apiVersions, c.software)
-		for _, parts := range [][]fetchPart{{{name: "orders"}}, {{name: "orders"}, {name: "unknown"}}} {
-			records := fetched(do[*kmsg.FetchResponse](conn, c.fetch, fetchOf(0, parts...)))[partitionKey{"orders", 0}].RecordBatches
-			for range 2 {
-				b, rest, err := kafkawire.ParseBatch(records)
-				if err != nil {
-					t.Fatal(err)
-				}
-				if epoch := int32(binary.BigEndian.Uint32(b[12:])); epoch != c.epoch || !b.ChecksumOK() {
-					t.Errorf("%+v, %d partitions: epoch %d, checksum right: %v", c, len(parts), epoch, b.ChecksumOK())
-				}
-				records = rest
-			}
-		}
-	}
 }
 
 // What a Fetch may bring does not depend on connections that do nothing, or that have closed.

@@ -14,10 +14,11 @@ import (
 
 // namedTopics are the topics of a request that has ids.
 type namedTopics struct {
-	byName  map[string]*namedTopic    // nil if the request has names
-	unknown []kmsg.FetchResponseTopic // the errors of ids that no topic has
-	entries int                       // in the broker's request, which may name a topic several times
-	growth  int                       // of a response with the same entries, when ids replace the names
+	byName      map[string]*namedTopic    // nil if the request has names
+	unknown     []kmsg.FetchResponseTopic // the errors of ids that no topic has
+	unknownCode int16                     // the error that they have
+	entries     int                       // in the broker's request, which may name a topic several times
+	growth      int                       // of a response with the same entries, when ids replace the names
 }
 
 type namedTopic struct {
@@ -32,9 +33,6 @@ func (f *fetchState) translate(req *kmsg.FetchRequest) {
 	}
 	if req.ReplicaState.ID != -1 { // it replaces the replica id from version 15 on
 		req.ReplicaID = req.ReplicaState.ID
-	}
-	if f.named.unknown != nil { // as in Kafka, an error ends a Fetch at once
-		req.MaxWaitMillis = 0
 	}
 
 	// Kafka refuses a tagged field in a version that lacks it.
@@ -88,7 +86,7 @@ func (n *namedTopics) addUnknown(asked *kmsg.FetchRequestTopic, code int16) {
 	for _, p := range asked.Partitions {
 		t.Partitions = append(t.Partitions, emptyPartition(p.Partition, code, unknownEnds))
 	}
-	n.unknown = append(n.unknown, t)
+	n.unknown, n.unknownCode = append(n.unknown, t), code
 }
 
 // idOf is a kafkawire.TopicIDOf.

@@ -27,8 +27,10 @@ func (f *fixture) idOf(name string) [16]byte {
 	if t := f.cluster.View().Shown(name); t != nil {
 		return t.KafkaID
 	}
-	return [16]byte{9, 9}
+	return unknownID
 }
+
+var unknownID = [16]byte{9, 9}
 
 func (f *fixture) recreate(name string, partitions int32) {
 	f.t.Helper()
@@ -62,7 +64,7 @@ func brokersOfferFetch(newest int16) func(*Config) {
 	}
 }
 
-// The broker's own ids are others. An error must end the long poll at once.
+// The broker's own ids are others.
 func TestFetchByID(t *testing.T) {
 	for _, brokers := range []int16{4, 11, 12, 18} {
 		f := newFixture(t, brokersOfferFetch(brokers))
@@ -80,7 +82,7 @@ func TestFetchByID(t *testing.T) {
 			}{
 				{[]fetchPart{orders, long}, []string{"[0: 1 batches]", "[0: 0 batches]"}},
 				{[]fetchPart{unknown, orders}, []string{"[4: UNKNOWN_TOPIC_ID]", "[0: 1 batches]"}},
-				{[]fetchPart{long, unknown}, []string{"[0: 0 batches]", "[4: UNKNOWN_TOPIC_ID]"}},
+				{[]fetchPart{unknown}, []string{"[4: UNKNOWN_TOPIC_ID]"}},
 				{[]fetchPart{{name: "orders", partition: 1}}, []string{"[1: NOT_LEADER_FOR_PARTITION]"}},
 				{[]fetchPart{{name: "orders", partition: 2}}, []string{"[2: UNKNOWN_TOPIC_OR_PARTITION]"}},
 			} {
@@ -96,7 +98,7 @@ func TestFetchByID(t *testing.T) {
 }
 
 func TestBrokerIsAskedByNameInItsVersion(t *testing.T) {
-	f, b := newHandFixture(t, brokersOfferFetch(11))
+	f, b := newHandFixture(t, brokersOfferFetch(11), noAuthorizer)
 	req := f.withIDs(fetchOf(0, fetchPart{name: "orders", offset: 7}))
 	req.SetVersion(18)
 	req.Topics[0].Partitions[0].HighWatermark = 5
@@ -164,6 +166,30 @@ func TestIDIsNotUnknownBeforeTheCatalogIsKnown(t *testing.T) {
 	}
 }
 
+// A topic may await adoption for ever. Its id is not known, but it is not one of the cluster's, nor that of a deleted topic.
+func TestIDIsUnknownBesideATopicThatAwaitsAdoption(t *testing.T) {
+	f, c := groupFixture(t)
+	own, deleted, other := [16]byte{1, 15: 99}, [16]byte{7}, [16]byte{8}
+	f.cluster.update(func(v *proxy.View) {
+		v.Adoption.Waiting, v.IDPrefix, v.DeletedIDs = []string{"left-behind"}, [8]byte{1}, map[[16]byte]bool{deleted: true}
+	})
+	for id, want := range map[[16]byte]*kerr.Error{own: kerr.UnknownTopicID, deleted: kerr.UnknownTopicID, other: kerr.CoordinatorNotAvailable} {
+		if got := commitByID(c, id, 5); got != want.Code {
+			t.Errorf("a commit for %x gets the code %d, want %s", id, got, want.Message)
+		}
+	}
+}
+
+// A consumer may ask for a deleted topic with every Fetch.
+func TestDeletedIDNeedsNoQuorum(t *testing.T) {
+	f, c := groupFixture(t)
+	f.cluster.update(func(v *proxy.View) { v.DeletedIDs = map[[16]byte]bool{unknownID: true} })
+	f.cluster.behave(func() { f.cluster.reads.lag.unreachable = io.EOF })
+	if got := outcomes(t, do[*kmsg.FetchResponse](c, 13, f.withIDs(fetchOf(0, fetchPart{name: "deleted"})))); got[unknownID] != "[0: UNKNOWN_TOPIC_ID]" {
+		t.Errorf("the deleted topic gets %v", got)
+	}
+}
+
 func TestReplicaStateClosesTheConnection(t *testing.T) {
 	f, c := groupFixture(t)
 	req := f.withIDs(fetchOf(0, fetchPart{name: "orders"}))
@@ -175,7 +201,7 @@ func TestReplicaStateClosesTheConnection(t *testing.T) {
 
 // The client has the first half of the response before the broker has written the second.
 func TestFetchByIDIsPassedOnWhileItComes(t *testing.T) {
-	f, b := newHandFixture(t)
+	f, b := newHandFixture(t, noAuthorizer)
 	c := f.dial()
 	req := inSession(0, 0, f.withIDs(oneFetch(16)))
 	corr := c.send(req)
@@ -287,16 +313,26 @@ func TestOffsetsByID(t *testing.T) {
 // Some clients ask one node for its versions, and use them with all.
 func TestIDsAreOfferedOnceEveryNodeServesThem(t *testing.T) {
 	f := newFixture(t, brokersOfferFetch(11))
-	for level, want := range map[int]string{kafkawire.ConsumeByIDLevel - 1: "[11 9 9]", kafkawire.ConsumeByIDLevel: "[18 10 10]"} {
-		f.cluster.update(func(v *proxy.View) { v.FeatureLevel = level })
+	const level = kafkawire.ConsumeByIDLevel
+	for _, tc := range []struct {
+		view proxy.View
+		want string
+	}{
+		{proxy.View{FeatureLevel: level, CatalogReady: true}, "[18 10 10]"},
+		{proxy.View{FeatureLevel: level - 1, CatalogReady: true}, "[11 9 9]"},
+		{proxy.View{FeatureLevel: level - 1}, "[11 9 9]"}, // during an election
+		{proxy.View{Starting: "it has just started", OlderNodeLevel: level - 1}, "[11 9 9]"},
+		{proxy.View{Starting: "it has just started", OlderNodeLevel: level}, "[18 10 10]"},
+	} {
+		f.cluster.update(func(v *proxy.View) { *v = tc.view })
 		var newest []int16
 		for _, api := range f.srv.offered() {
 			if api.Key == int16(kmsg.Fetch) || api.Key == int16(kmsg.OffsetCommit) || api.Key == int16(kmsg.OffsetFetch) {
 				newest = append(newest, api.Max)
 			}
 		}
-		if got := fmt.Sprint(newest); got != want {
-			t.Errorf("at level %d the newest versions are %s, want %s", level, got, want)
+		if got := fmt.Sprint(newest); got != tc.want {
+			t.Errorf("the newest versions are %s with %+v", got, tc)
 		}
 	}
 }

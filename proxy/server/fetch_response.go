@@ -13,6 +13,7 @@ import (
 	"lockstep/kafkawire"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
+	"lockstep/proxy/rights"
 	"lockstep/proxy/upstream"
 )
 
@@ -102,7 +103,7 @@ func (f *fetchState) patchResponse(raw []byte) (a patchedResponse, err error) {
 	if err != nil {
 		return a, err
 	}
-	decode, room := !f.sameEncoding(), int(f.req.MaxBytes)-len(body)
+	decode, room := f.partial || !f.sameEncoding(), int(f.req.MaxBytes)-len(body)
 	resp, err := kafkawire.WalkFetchResponse(f.version, body, func(p *kafkawire.FetchResponsePartition) {
 		var asked *fetchPart
 		if f.compacted || f.deleted || f.adopted || f.small {
@@ -117,7 +118,7 @@ func (f *fetchState) patchResponse(raw []byte) (a patchedResponse, err error) {
 				a.passedOver = a.passedOver || p.ErrorCode() == 0 && f.passedOver(asked, p.Records, ends{stable, end}, room)
 			}
 		}
-		f.showEpochs(asked, p.Records)
+		asked.showEpoch(p.Records)
 		a.records = a.records || len(p.Records) > 0
 		code := p.ErrorCode()
 		if a.first == 0 {
@@ -145,6 +146,17 @@ func (f *fetchState) patchResponse(raw []byte) (a patchedResponse, err error) {
 // reply sends resp, in the client's version.
 func (f *fetchState) reply(resp *kmsg.FetchResponse) {
 	f.named.identify(resp)
+	if !fetchWantsHints(f.r.Version, resp) {
+		f.send(resp)
+		return
+	}
+	f.r.replyWithHints(f.allowed, rights.Read, func(h *leaderHints) {
+		h.addToFetch(resp)
+		f.send(resp)
+	})
+}
+
+func (f *fetchState) send(resp *kmsg.FetchResponse) {
 	f.session.Respond(resp)
 	f.r.Reply(resp)
 }
@@ -194,8 +206,23 @@ func (f *fetchState) restoreAppendTime(p *fetchPart, records []byte) {
 // shown sets the timestamp type and leader epoch that consumers must see, in place.
 func (f *fetchState) shown(p *fetchPart, records []byte) []byte {
 	kafkawire.ShowBatches(records)
-	f.showEpochs(p, records)
+	p.showEpoch(records)
 	return records
+}
+
+// batchEpoch returns the leader epoch of a partition's batches; p may be nil.
+func (p *fetchPart) batchEpoch() int32 {
+	if p == nil {
+		return 0
+	}
+	return p.topic.BatchEpoch(p.partition)
+}
+
+// showEpoch sets the batches' leader epoch. It runs after kafkawire.ShowBatches, which sets it to 0.
+func (p *fetchPart) showEpoch(records []byte) {
+	if epoch := p.batchEpoch(); epoch != 0 {
+		kafkawire.SetEpochs(records, epoch)
+	}
 }
 
 // find returns the requested partition, nil if the broker responded with one that was not requested.

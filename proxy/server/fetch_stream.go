@@ -24,10 +24,10 @@ const (
 	streamPause = 30 * time.Second
 )
 
-// mayStream reports whether the response's length will be known from the broker's. It is not if the node hides fillers, splits a
-// merged batch to fit a small limit, or must encode the response in another way.
+// mayStream reports whether the response's length will be known from the broker's. It is not if the node adds partitions,
+// hides fillers, splits a merged batch to fit a small limit, or must encode the response in another way.
 func (f *fetchState) mayStream() bool {
-	return !f.compacted && !f.small && f.sameEncoding() && time.Now().UnixNano() >= f.r.c.clientState.fetches.noStreamUntil.Load()
+	return !f.partial && !f.compacted && !f.small && f.sameEncoding() && time.Now().UnixNano() >= f.r.c.clientState.fetches.noStreamUntil.Load()
 }
 
 // respondStream starts to stream a response of which only head has arrived, if it is the next one to be written.
@@ -77,5 +77,5 @@ func (f *fetchState) visitStreamed(p *kafkawire.FetchResponsePartition) (epoch i
 	if f.r.slot.code == 0 {
 		f.r.slot.code = code
 	}
-	return f.batchEpoch(asked)
+	return asked.batchEpoch()
 }

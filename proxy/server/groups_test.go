@@ -115,7 +115,7 @@ func TestGroupsOfOthers(t *testing.T) {
 func TestCommittedEpochsComeBack(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
-	c, java := f.dial(), f.dialAs(3, "apache-kafka-java")
+	c := f.dial()
 	commit, fetch := groupRequests("g")[kmsg.OffsetCommit].req.(*kmsg.OffsetCommitRequest), groupRequests("g")[kmsg.OffsetFetch].req
 	for _, tc := range []struct {
 		commitVersion            int16
@@ -129,16 +129,14 @@ func TestCommittedEpochsComeBack(t *testing.T) {
 		commit.Topics[0].Partitions[0].LeaderEpoch = tc.committed
 		do[*kmsg.OffsetCommitResponse](c, tc.commitVersion, commit)
 		for version := int16(5); version <= 9; version++ {
-			for conn, want := range map[*rawClient]int32{c: tc.want, java: map[bool]int32{true: -1, false: tc.want}[version <= 6]} {
-				var p kmsg.OffsetFetchResponseTopicPartition
-				if resp := do[*kmsg.OffsetFetchResponse](conn, version, fetch); version >= 8 {
-					p = kmsg.OffsetFetchResponseTopicPartition(resp.Groups[0].Topics[0].Partitions[0])
-				} else {
-					p = resp.Topics[0].Partitions[0]
-				}
-				if p.Offset != 1 || p.LeaderEpoch != want {
-					t.Errorf("%+v, OffsetFetch %d, Java %t: %+v", tc, version, conn == java, p)
-				}
+			var p kmsg.OffsetFetchResponseTopicPartition
+			if resp := do[*kmsg.OffsetFetchResponse](c, version, fetch); version >= 8 {
+				p = kmsg.OffsetFetchResponseTopicPartition(resp.Groups[0].Topics[0].Partitions[0])
+			} else {
+				p = resp.Topics[0].Partitions[0]
+			}
+			if p.Offset != 1 || p.LeaderEpoch != tc.want {
+				t.Errorf("%+v, OffsetFetch %d: %+v", tc, version, p)
 			}
 		}
 	}

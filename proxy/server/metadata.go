@@ -17,7 +17,7 @@ import (
 //
 // The response is built from the View, and the broker's authorizer decides what the client may see. Deviations from
 // Kafka:
-//   - Leader epochs are -1, because those of different brokers are unrelated. An adopted partition keeps its epoch.
+//   - Leader epochs follow the terms of the Raft groups, so they may rise by more than one.
 //   - A topic that awaits adoption is LEADER_NOT_AVAILABLE, which clients retry. So is any unknown topic until this
 //     node has heard from the catalog's leader.
 //   - An auto-created topic is shown with its leaders if it has them within autoCreateWait.
@@ -32,7 +32,7 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	if err := r.AwaitStart(); err != nil && asksForAll(r.Version, req) {
 		return nil, err
 	}
-	r.Cluster.AwaitTransfers(r.Context)
+	r.Cluster.AwaitNewLeaders(r.Context)
 	v := r.viewToList(namesInMetadata(r.Version, req))
 	asked := askedTopics(v, r.Version, req)
 	if asked.all {
@@ -75,6 +75,9 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 			continue
 		}
 		t := metadataTopic(v, nodes, name, created)
+		if r.isLibrdkafka() {
+			saveEpochsForLeaders(v.Shown(name), t.Partitions)
+		}
 		if req.IncludeTopicAuthorizedOperations && !rights.IsRefusal(t.ErrorCode) {
 			t.AuthorizedOperations = allowed.Operations(name)
 		}
@@ -106,17 +109,21 @@ func metadataOfCluster(v *proxy.View, listener string) *kmsg.MetadataResponse {
 		if !live {
 			continue
 		}
-		b := kmsg.NewMetadataResponseBroker()
-		b.NodeID, b.Host, b.Port = n.ID, ep.Host, ep.Port
-		if n.Rack != "" {
-			b.Rack = kmsg.StringPtr(n.Rack)
-		}
-		resp.Brokers = append(resp.Brokers, b)
+		resp.Brokers = append(resp.Brokers, shownBroker(n, ep))
 		if n.ID == v.Controller {
 			resp.ControllerID = n.ID
 		}
 	}
 	return resp
+}
+
+func shownBroker(n proxy.Node, at proxy.Endpoint) kmsg.MetadataResponseBroker {
+	b := kmsg.NewMetadataResponseBroker()
+	b.NodeID, b.Host, b.Port = n.ID, at.Host, at.Port
+	if n.Rack != "" {
+		b.Rack = kmsg.StringPtr(n.Rack)
+	}
+	return b
 }
 
 // onlyThisNode is the list of brokers while the node has not replayed the catalog. Kafka never sends an empty list, after which a
@@ -204,6 +211,17 @@ func metadataTopic(v *proxy.View, nodes map[int32]proxy.Endpoint, name string, c
 	return mt
 }
 
+// saveEpochsForLeaders lowers the epochs of the partitions without a leader by one. Such a partition may get its leader in the same
+// term, for example when the leader's broker has restarted. librdkafka 2.4.0 to 2.6.1 would never accept that leader if it had
+// already seen the epoch. Every release ignores an epoch below the one that it has.
+func saveEpochsForLeaders(t *proxy.Topic, shown []kmsg.MetadataResponseTopicPartition) {
+	for i := range shown {
+		if shown[i].Leader < 0 && t.Partitions[i].EpochRise > 0 {
+			shown[i].LeaderEpoch--
+		}
+	}
+}
+
 func missingTopicCode(v *proxy.View, name string, created map[string]error) int16 {
 	err, tried := created[name]
 	var ke *proxy.KafkaError
@@ -262,7 +280,7 @@ func askedTopics(v *proxy.View, version int16, req *kmsg.MetadataRequest) (a top
 		default:
 			mt := kmsg.NewMetadataResponseTopic()
 			mt.TopicID, mt.AuthorizedOperations, mt.ErrorCode = t.TopicID, rights.NoOperations, kerr.UnknownTopicID.Code
-			if v.MayLackID() {
+			if v.MayLackID(t.TopicID) {
 				mt.ErrorCode = kerr.LeaderNotAvailable.Code
 			}
 			a.unknown = append(a.unknown, mt)

@@ -44,7 +44,7 @@ func offsetsLog(r *client.Request, op rights.Operations, partition int32) (proxy
 	return nil, kerr.NotLeaderForPartition.Code
 }
 
-// readOffsets serves a Fetch of __consumer_offsets. It waits for records only if no other partition is requested.
+// readOffsets serves a Fetch of __consumer_offsets. It waits for records only if the broker serves no other partition.
 func (f *fetchState) readOffsets() {
 	i := slices.IndexFunc(f.parts, func(p fetchPart) bool { return p.name == proxy.OffsetsTopic && p.partition == 0 })
 	if i < 0 {
@@ -55,14 +55,16 @@ func (f *fetchState) readOffsets() {
 	if log, p.code = offsetsLog(&f.r.Request, rights.Read, 0); log == nil {
 		return
 	}
-	if f.req.MinBytes > 0 {
+	p.own = []byte{}
+	if f.req.MinBytes > 0 && !f.due() {
 		wait = min(time.Duration(f.req.MaxWaitMs)*time.Millisecond, maxOffsetsWait)
 	}
-	if len(f.parts) > 1 {
-		wait, f.emptyPause = 0, min(wait, maxEmptyPause)
+	if f.any((*fetchPart).served) { // the broker's wait would delay the next offset
+		f.req.MaxWaitMs = min(f.req.MaxWaitMs, int32(maxEmptyPause.Milliseconds()))
+		wait = 0
 	}
 	batches, end, code := log.Read(f.r.Context, p.offset, min(p.limit, memory.MinFetch), wait)
-	if p.code = code; code == 0 {
+	if p.code, p.own = code, nil; code == 0 {
 		p.own, p.ends = append([]byte{}, batches...), ends{end, end}
 	}
 }

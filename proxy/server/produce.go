@@ -20,9 +20,8 @@ import (
 // The node checks each batch for everything that a broker might refuse or rewrite, because a committed batch cannot be
 // taken back. It rewrites the batch if the topic's configs require it (produce_batch.go), and hands it to the Producer,
 // which replicates it through Raft. Batches keep the connection's order, and pipelined requests commit together. The
-// response is sent when every partition has its result, at the latest at the deadline. Deviations from Kafka: acks=1
-// waits for the commit, like acks=all; no current-leader hint is sent. For transactional batches see
-// produce_transaction.go.
+// response is sent when every partition has its result, at the latest at the deadline. Unlike in Kafka, acks=1 waits for
+// the commit, like acks=all. For transactional batches see produce_transaction.go.
 
 const (
 	// maxProduceWait bounds timeout_ms, which a client may set to 24 days.
@@ -41,6 +40,7 @@ type produceState struct {
 	open     atomic.Int32          // partitions without a result, plus one until all are checked
 	named    int                   // record errors listed in the response so far
 
+	allowed     rights.Topics
 	transaction *string           // the transactional id, if the request has a transactional batch
 	refused     *proxy.KafkaError // an error for all partitions; see checkTransaction
 
@@ -74,9 +74,9 @@ func handleProduce(r *request) error {
 		return err
 	}
 	v := p.viewToProduce(req)
-	allowed := r.May().Topics(r.Context, topicsOf(req))
+	p.allowed = r.May().Topics(r.Context, topicsOf(req))
 	for i, t := range req.Topics {
-		may := allowed.May(rights.Write, t.Topic)
+		may := p.allowed.May(rights.Write, t.Topic)
 		for j, part := range t.Partitions {
 			out := &p.resp.Topics[i].Partitions[j]
 			topic, code := servesProduce(v, &req.Topics[i], part.Partition)
@@ -225,12 +225,26 @@ func (p *produceState) partitionDone() {
 	if p.open.Add(-1) > 0 {
 		return
 	}
-	if p.acks != 0 {
-		failpoint.Hit(failpoint.ResponseBefore)
-		p.r.Reply(p.resp)
-		failpoint.Hit(failpoint.ResponseAfter)
-		return
+	switch {
+	case p.acks == 0:
+		p.closeIfFailed()
+	case produceWantsHints(p.r.Version, p.resp):
+		p.r.replyWithHints(p.allowed, rights.Write, func(h *leaderHints) {
+			h.addToProduce(p.resp)
+			p.reply()
+		})
+	default:
+		p.reply()
 	}
+}
+
+func (p *produceState) reply() {
+	failpoint.Hit(failpoint.ResponseBefore)
+	p.r.Reply(p.resp)
+	failpoint.Hit(failpoint.ResponseAfter)
+}
+
+func (p *produceState) closeIfFailed() {
 	for _, t := range p.resp.Topics {
 		for _, part := range t.Partitions {
 			if part.ErrorCode != 0 {

@@ -107,6 +107,47 @@ func TestWaitingShareFetchEnds(t *testing.T) {
 	f.sessionsHeard("waits", "waits", "closed")
 }
 
+// A consumer asks again at once, so a lasting error beside an idle partition must not end the wait.
+func TestWhichShareFetchesKeepTheirWait(t *testing.T) {
+	const idle, ledElsewhere, unknown = 1, 2, 9
+	topic := func(id [16]byte, partitions ...int32) kmsg.ShareFetchRequestTopic {
+		asked := kmsg.ShareFetchRequestTopic{TopicID: id}
+		for _, p := range partitions {
+			asked.Partitions = append(asked.Partitions, kmsg.ShareFetchRequestTopicPartition{Partition: p})
+		}
+		return asked
+	}
+	type topics = []kmsg.ShareFetchRequestTopic
+
+	for name, test := range map[string]struct {
+		topics topics
+		waits  bool
+	}{
+		"beside an unknown topic":           {topics{topic(firstTopicID, idle), topic([16]byte{9}, 0)}, true},
+		"beside an unknown partition":       {topics{topic(firstTopicID, idle, unknown)}, true},
+		"beside a partition that has moved": {topics{topic(firstTopicID, idle, ledElsewhere)}, false},
+		"only an unknown partition":         {topics{topic(firstTopicID, unknown)}, false},
+		"no partition":                      {nil, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, noAuthorizer)
+			f.createTopic("jobs", 3, nil)
+			f.cluster.setLeader("jobs", ledElsewhere, 2)
+			c, req := f.dial(), shareFetchOf(0, idle)
+			req.Topics, req.MaxWaitMillis = test.topics, math.MaxInt32
+
+			corr := c.send(req)
+			if test.waits {
+				f.sessionsHeard("waits")
+				return
+			}
+			if resp := receive[*kmsg.ShareFetchResponse](c, corr, req); resp.ErrorCode != 0 {
+				t.Errorf("code %d", resp.ErrorCode)
+			}
+		})
+	}
+}
+
 func TestShareConsumerAboveItsQuota(t *testing.T) {
 	table := quota.NewTable(map[kafkawire.Quota]float64{{ClientIs: kafkawire.NameDefault, Key: "consumer_byte_rate"}: 0.01})
 	f := newFixture(t, func(c *Config) { noAuthorizer(c); c.Quotas = func() *quota.Table { return table } })

@@ -115,11 +115,15 @@ func (f *fetchState) update(s *session) {
 	s.keep(kept)
 	f.read = make(map[proxy.TopicPartition]*part)
 	for _, p := range kept {
-		if p.delivery.Code = p.code; p.code != 0 {
-			f.asked.MaxWait = min(f.asked.MaxWait, proxy.ErrorPause)
-			continue
+		if p.delivery.Code = p.code; p.code == 0 {
+			f.read[p.at()], f.asked.Partitions = p, append(f.asked.Partitions, p.at())
 		}
-		f.read[p.at()], f.asked.Partitions = p, append(f.asked.Partitions, p.at())
+	}
+
+	// As in Kafka, an unknown or denied partition does not shorten the wait of the others: its error lasts, and the client would spin.
+	moved := slices.ContainsFunc(kept, func(p *part) bool { return p.code == kerr.NotLeaderForPartition.Code })
+	if moved || len(f.read) == 0 {
+		f.asked.MaxWait = min(f.asked.MaxWait, proxy.ErrorPause)
 	}
 }
 
@@ -173,7 +177,7 @@ func (f *fetchState) records(p *part) []byte {
 		kafkawire.ShowLostAppendTime(records)
 	}
 	kafkawire.ShowAppendTime(records)
-	kafkawire.SetEpochs(records, max(0, p.topic.LeaderEpoch(p.partition)))
+	kafkawire.SetEpochs(records, p.topic.BatchEpoch(p.partition))
 	return records
 }
 

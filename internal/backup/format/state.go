@@ -30,10 +30,13 @@ type Cluster struct {
 	Version      uint64            `json:"version"` // of the catalog
 	NextProducer int64             `json:"next_producer"`
 	Defaults     map[string]string `json:"defaults,omitempty"` // of topics' configs
+	// LeaderEpoch is the highest leader epoch that clients saw of any partition, or 0 if the cluster's epochs were constant.
+	LeaderEpoch int32 `json:"leader_epoch,omitempty"`
 }
 
 func (c Cluster) equal(o Cluster) bool {
-	return c.Recovery == o.Recovery && c.Version == o.Version && c.NextProducer == o.NextProducer && maps.Equal(c.Defaults, o.Defaults)
+	return c.Recovery == o.Recovery && c.Version == o.Version && c.NextProducer == o.NextProducer && c.LeaderEpoch == o.LeaderEpoch &&
+		maps.Equal(c.Defaults, o.Defaults)
 }
 
 // Topic is a topic that clients could see.

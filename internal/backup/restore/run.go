@@ -231,6 +231,7 @@ func (a *attempt) adopt(ctx context.Context, t Topic) error {
 		Epochs: s.Topics[t.ID].Epochs, Factor: s.Topics[t.ID].Factor}
 	if name, _ := format.ParseName(p.Point); name.Generation.Cluster != r.cfg.Setting().Folder {
 		restored.LastProducer = s.Cluster.NextProducer + producerDistance
+		restored.EpochOffset = s.Cluster.LeaderEpoch + fsm.SkippedEpochs
 	}
 
 	loaded, err := a.loaded(ctx, t)

@@ -62,7 +62,7 @@ func (m *Monitor) ReadReplicas(rack string, partitions []proxy.TopicPartition) [
 	announced := m.Announcements()
 	for _, n := range m.views.published.Get().View.Nodes {
 		a := announced[n.ID]
-		if n.Rack != rack || n.ID == m.cfg.Self || a == nil || a.Stopping || !a.Broker.servesClients() || a.MissingAddress() {
+		if n.Rack != rack || n.ID == m.cfg.Self || !n.Alive || a == nil || a.Stopping || !a.Broker.servesClients() || a.MissingAddress() {
 			continue
 		}
 		for i, g := range groups {

@@ -22,8 +22,9 @@ type incompleteReplica struct {
 // noteIncompleteReplicas collects these replicas from each node's last announcement. An expired announcement counts too, because a
 // replica stays incomplete while its node is down.
 func (in *topicInputs) noteIncompleteReplicas(last map[int32]*Announcement) {
-	copiesCount := in.witness || len(in.replicas) <= 2
-	for _, id := range in.replicas {
+	holders := in.holders()
+	copiesCount := in.witness || len(holders) <= 2
+	for _, id := range holders {
 		if last[id] == nil {
 			continue
 		}
@@ -83,14 +84,4 @@ func (in *topicInputs) receivingNodes(ids []int32, group uint32, tp fsm.TP, lead
 		return ids
 	}
 	return slices.DeleteFunc(slices.Clone(ids), isIncomplete)
-}
-
-// noteMembers records the full members that have a broker, and whether a node is being replaced.
-func (in *topicInputs) noteMembers(nodes []*fsm.CatalogNode) {
-	for _, n := range nodes {
-		if n.State == fsm.NodeMember && !n.Witness {
-			in.members = append(in.members, n.ID)
-		}
-		in.replacing = in.replacing || n.PreviousIncarnation != "" && (n.State == fsm.NodeAwaited || n.State == fsm.NodeJoining)
-	}
 }

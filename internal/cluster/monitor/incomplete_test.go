@@ -47,9 +47,9 @@ func TestWitnessCountsOnlyWithASecondBroker(t *testing.T) {
 		if _, err := one.Cluster.RemoveNode(r.Ctx(), 2, true); err != nil {
 			t.Fatal(err)
 		}
-		r.Sees(one, "one node", func(s *monitor.Published) bool { return len(s.View.Nodes) == 1 })
+		r.Sees(one, "an awaited node", func(s *monitor.Published) bool { return len(s.View.Nodes[1].Listeners) == 0 })
 		inSync("node 2 awaited", 1, 1)
-		if p := one.Cluster.View().Topics["t"].Partitions[0]; !p.Replacing {
+		if p := one.Cluster.View().Topics["t"].Partitions[0]; len(p.Replicas) != 2 {
 			t.Errorf("the awaited node is no replica: %+v", p)
 		}
 	})

@@ -133,6 +133,7 @@ type publisher struct {
 	viewStale chan struct{} // capacity 1
 
 	catalogSeen  catalogMark
+	terms        []uint64 // by group; see latestTerm
 	lastTopics   *publishedTopics
 	replacements uint64 // of the catalog's state, when lastTopics were built
 	visibility   visibility
@@ -157,7 +158,7 @@ func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 	if cfg.DiskPace == nil {
 		m.cfg.DiskPace = n.DiskPace
 	}
-	m.own.losses = make(lossesByNode)
+	m.own.losses, m.views.terms = make(lossesByNode), make([]uint64, len(n.Groups()))
 	m.suspension.limit, m.suspension.now = cfg.Lease/2, m.cfg.Clock
 	m.clocks.asked = make(map[int32]askedClock)
 	m.clocks.judged.Store(new(fitness.Clock))

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"slices"
 
 	"lockstep/fsm"
@@ -16,6 +17,7 @@ func (m *Monitor) addStart(v *proxy.View, nodes []*fsm.CatalogNode, last, announ
 
 	if !m.views.started {
 		v.Starting = whyStarting(v, registered[m.cfg.Self] != nil, last)
+		v.OlderNodeLevel = olderNodeLevel(last)
 		m.views.started = v.Starting == ""
 	}
 
@@ -27,7 +29,7 @@ func (m *Monitor) addStart(v *proxy.View, nodes []*fsm.CatalogNode, last, announ
 		}
 	}
 	for _, n := range nodes {
-		if n.State == fsm.NodeJoining && !v.HasNode(n.ID) {
+		if n.State == fsm.NodeJoining && !v.HasNode(n.ID) && !returns(n) {
 			v.Expected.Nodes = append(v.Expected.Nodes, n.ID)
 		}
 	}
@@ -46,6 +48,16 @@ func whyStarting(v *proxy.View, registered bool, last map[int32]*Announcement) s
 		return "the new cluster has no feature level yet"
 	}
 	return ""
+}
+
+// olderNodeLevel returns proxy.View.OlderNodeLevel.
+func olderNodeLevel(announced map[int32]*Announcement) (level int) {
+	for _, a := range announced {
+		if a.FeatureLevel < cmp.Or(level, fsm.FeatureLevel) {
+			level = max(a.FeatureLevel, 1)
+		}
+	}
+	return level
 }
 
 // anyOutdated reports whether a node's build can hold the cluster at feature level 0. Without one, a majority raises the level.

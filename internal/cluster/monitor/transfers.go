@@ -9,34 +9,45 @@ import (
 	"lockstep/internal/raft/raftnode"
 )
 
-// A leader refuses batches during a leadership transfer, and their producers immediately ask for Metadata. If the response names the
-// old leader or none, a producer waits for its whole backoff, which is 5 s with franz-go. Metadata therefore waits briefly for the
-// new leader.
+// A leader refuses batches during a leadership transfer. Their producers follow the leader that the error names, or immediately ask
+// for Metadata. If they learn of no new leader, they wait for their whole backoff, which is 5 s with franz-go. Both responses
+// therefore wait briefly for the new leader. They also do so after an election, because another node may already show its epoch.
 
-// transferWait is how long Metadata waits from the start of a transfer. The wait is bounded because the transfer may fail, or a
-// partition may stay offline.
+// transferWait is how long a response waits from the start of a transfer, or the end of an election. The wait is bounded because
+// the transfer may fail, or a partition may stay offline.
 const transferWait = 500 * time.Millisecond
 
-// AwaitTransfers implements proxy.Cluster.
-func (m *Monitor) AwaitTransfers(ctx context.Context) {
+// AwaitNewLeaders implements proxy.Cluster.
+func (m *Monitor) AwaitNewLeaders(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, transferWait) // more may begin meanwhile
 	defer cancel()
 
 	for _, g := range m.node.Groups() {
-		if from, began := g.LastTransfer(); time.Since(began) < transferWait {
-			m.awaitSuccessor(ctx, g, from, began.Add(transferWait))
-		}
+		from, began := g.LastTransfer()
+		m.awaitAfter(ctx, began, func(s *Published) bool { return m.servesAll(s, g) && s.Leaders[g.ID] != from })
+	}
+	for _, c := range m.node.LeaderChanges() {
+		m.awaitAfter(ctx, c.At, func(s *Published) bool { return s.topics.inputs.terms[c.Group] >= c.Term })
 	}
 }
 
-func (m *Monitor) awaitSuccessor(ctx context.Context, g *raftnode.Group, from int32, deadline time.Time) {
-	ctx, cancel := context.WithDeadline(ctx, deadline)
+// servesAll reports whether a view has a leader for every partition of a group.
+func (m *Monitor) servesAll(s *Published, g *raftnode.Group) bool {
+	inGroup := func(tp fsm.TP) bool { return m.GroupOf(tp.Topic, tp.Partition) == g }
+	return s.Leaders[g.ID] > 0 && !slices.ContainsFunc(s.topics.inputs.notReady, inGroup)
+}
+
+// awaitAfter waits for a view that fits, until transferWait has passed since an event.
+func (m *Monitor) awaitAfter(ctx context.Context, event time.Time, fits func(*Published) bool) {
+	if time.Since(event) >= transferWait {
+		return
+	}
+	ctx, cancel := context.WithDeadline(ctx, event.Add(transferWait))
 	defer cancel()
 
-	inGroup := func(tp fsm.TP) bool { return m.GroupOf(tp.Topic, tp.Partition) == g }
 	for ctx.Err() == nil {
 		s, changed := m.Published()
-		if leader := s.Leaders[g.ID]; leader > 0 && leader != from && !slices.ContainsFunc(s.topics.inputs.notReady, inGroup) {
+		if fits(s) {
 			return
 		}
 

@@ -42,7 +42,7 @@ func TestMetadataAwaitsTheEndOfATransfer(t *testing.T) {
 			var asked sync.WaitGroup
 			for _, m := range r.Members {
 				asked.Go(func() {
-					m.Cluster.AwaitTransfers(t.Context())
+					m.Cluster.AwaitNewLeaders(t.Context())
 					s, _ := m.Cluster.Published()
 					if got := clustertest.Leads(s, "t", 0); (got == to) != c.named || time.Since(began) > 600*time.Millisecond {
 						t.Errorf("%s: node %d names leader %d after %s; the successor is %d", name, m.ID, got, time.Since(began), to)

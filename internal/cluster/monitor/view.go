@@ -3,10 +3,8 @@ package monitor
 import (
 	"errors"
 	"maps"
-	"net"
 	"reflect"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -34,48 +32,6 @@ func (pub *Published) same(old *Published) bool {
 	a, b := *pub.View, *old.View
 	a.Topics, b.Topics = nil, nil // compared above, and too many to compare here
 	return reflect.DeepEqual(a, b)
-}
-
-// publishedTopics are the topics of a view. They are immutable. With ten thousand partitions
-// they are expensive to build, so they are only built again when their inputs have changed.
-type publishedTopics struct {
-	inputs topicInputs
-	topics map[string]*proxy.Topic
-	routes map[uint64][]uint32 // group by partition, by topic id
-
-	growing  []string
-	adopting []string // topics imported from the brokers, and not open yet
-}
-
-// topicInputs is everything that publishedTopics are built from.
-type topicInputs struct {
-	version            uint64              // of the catalog
-	seed               fsm.TopicSeed       // at that version
-	catalog            []*fsm.CatalogTopic // at that version
-	leaders            []int32             // by group
-	replicas           []int32
-	isr                []int32
-	groupISR           [][]int32 // by group: its in-sync replicas, in place of isr
-	groupReplicas      [][]int32 // by group: its replicas, the preferred leader first
-	notReady           []fsm.TP  // sorted
-	witness            bool      // the cluster has a witness
-	witnessed          []bool    // by group: the witness counts as an in-sync replica
-	members            []int32   // the full members that have a broker
-	replacing          bool      // a replacement node has not finished joining
-	incompleteReplicas []incompleteReplica
-	full               []bool   // by group: see disksFull
-	held               []fsm.TP // see heldForSpools
-
-	creating []partitionSet // by group: see GroupReport.Creating
-}
-
-func (in *topicInputs) same(old *topicInputs) bool {
-	return in.version == old.version && slices.Equal(in.leaders, old.leaders) && slices.Equal(in.replicas, old.replicas) &&
-		slices.Equal(in.isr, old.isr) && slices.EqualFunc(in.groupISR, old.groupISR, slices.Equal) &&
-		slices.EqualFunc(in.groupReplicas, old.groupReplicas, slices.Equal) && slices.Equal(in.notReady, old.notReady) &&
-		in.witness == old.witness && slices.Equal(in.witnessed, old.witnessed) && slices.Equal(in.members, old.members) &&
-		in.replacing == old.replacing && slices.Equal(in.incompleteReplicas, old.incompleteReplicas) && slices.Equal(in.full, old.full) && slices.Equal(in.held, old.held) &&
-		slices.EqualFunc(in.creating, old.creating, partitionSet.equal)
 }
 
 // View implements proxy.Cluster. After this process was suspended the view shows no partition
@@ -107,14 +63,13 @@ func (m *Monitor) buildView() *Published {
 	var places map[uint32]*fsm.Placement
 	var coordinates bool
 	m.node.Catalog().Read(func(g *fsm.Group) {
-		from.version, from.seed = g.Catalog.Version, g.Catalog.TopicSeed
 		if replacements := m.node.Catalog().StateReplacements(); replacements != m.views.replacements {
 			m.views.lastTopics, m.views.replacements = nil, replacements // the same version may have other topics now
 		}
-		if m.views.lastTopics != nil && m.views.lastTopics.inputs.version == from.version {
-			from.catalog = m.views.lastTopics.inputs.catalog
+		if m.views.lastTopics != nil && m.views.lastTopics.inputs.version == g.Catalog.Version {
+			from.catalogInputs = m.views.lastTopics.inputs.catalogInputs
 		} else {
-			from.catalog = slices.Collect(maps.Values(g.Catalog.Topics))
+			from.catalogInputs = catalogInputsOf(g.Catalog)
 		}
 		nodes = slices.Collect(maps.Values(g.Catalog.Nodes))
 		places, v.Adoption = g.Catalog.Placements, m.adoption(g.Catalog)
@@ -125,15 +80,12 @@ func (m *Monitor) buildView() *Published {
 			v.NoTransactions = outdatedForTransactions(announced)
 		}
 	})
-	v.Nodes, from.isr = m.visibleNodes(nodes, places, announced)
-	for i := range v.Nodes {
-		from.replicas = append(from.replicas, v.Nodes[i].ID)
-	}
-	m.views.visibility.hideNodes(v.Nodes, announced)
+	anyID := from.seed.ID(0)
+	v.IDPrefix, v.DeletedIDs = [8]byte(anyID[:8]), from.deletedIDs
+	m.addNodes(v, &from, nodes, places, announced)
 	m.addGroups(s, &from, places, last, announced)
 	m.addWitness(s, &from, nodes)
 	m.countSilentFailures(s, last, announced)
-	from.noteMembers(nodes)
 	from.noteIncompleteReplicas(last)
 	v.Controller = controllerNode(v.Nodes, from.leaders[fsm.CatalogGroup])
 	if coordinates {
@@ -147,83 +99,6 @@ func (m *Monitor) buildView() *Published {
 	s.topics, v.Topics, v.Growing = m.views.lastTopics, m.views.lastTopics.topics, m.views.lastTopics.growing
 	m.addStart(v, nodes, last, announced)
 	return s
-}
-
-// visibleNodes returns the nodes that clients may see, by ascending id, and the ids of those whose broker is up.
-func (m *Monitor) visibleNodes(nodes []*fsm.CatalogNode, places map[uint32]*fsm.Placement, announced map[int32]*Announcement) (out []proxy.Node, up []int32) {
-	slices.SortFunc(nodes, func(a, b *fsm.CatalogNode) int { return int(a.ID) - int(b.ID) })
-	for _, n := range nodes {
-		if n.Witness {
-			continue
-		}
-		if n.State != fsm.NodeMember && n.State != fsm.NodeLeaving && !(n.State == fsm.NodeJoining && m.leadsAny(n.ID, places, announced)) {
-			continue // not serving clients yet, or already removed
-		}
-		a := announced[n.ID]
-		if a != nil && n.ID != m.cfg.Self && (m.Gone(n.ID) || replaced(a, announced)) {
-			a = nil
-		}
-		alive := a != nil && !a.Stopping || n.ID == m.cfg.Self
-		out = append(out, proxy.Node{ID: n.ID, Rack: n.Rack, Alive: alive, Listeners: endpoints(n.Listeners)})
-		if a != nil && a.Broker.Up {
-			up = append(up, n.ID)
-		}
-	}
-	return out, up
-}
-
-// controllerNode returns the catalog's leader. If clients do not see that node it returns another one: every
-// node serves admin requests.
-func controllerNode(nodes []proxy.Node, leader int32) int32 {
-	first := int32(-1)
-	for _, n := range nodes {
-		if n.Alive && (first < 0 || n.ID == leader) {
-			first = n.ID
-		}
-	}
-	return first
-}
-
-// leadsAny reports whether a node leads a group. A joining node can, if it was leaving and its removal was cancelled.
-func (m *Monitor) leadsAny(id int32, places map[uint32]*fsm.Placement, announced map[int32]*Announcement) bool {
-	return slices.ContainsFunc(m.node.Groups(), func(g *raftnode.Group) bool {
-		leader, _ := m.groupLeader(g, places[g.ID], announced)
-		return leader == id
-	})
-}
-
-// previousSettings returns a lookup of the old topic config that a partition uses until its Raft group has applied the new
-// one. It returns nil if all groups are up to date.
-func (m *Monitor) previousSettings(t *fsm.CatalogTopic) func(int32) (map[string]string, bool) {
-	if t.Configured >= t.Revision {
-		return nil
-	}
-	return func(partition int32) (config map[string]string, before bool) {
-		m.node.Group(t.Groups[partition]).Read(func(g *fsm.Group) {
-			if o := g.Topics[t.ID]; o != nil && o.Revision < t.Revision {
-				config, before = o.Config, true
-			}
-		})
-		return config, before
-	}
-}
-
-// build builds the topics that clients see.
-func (in *topicInputs) build(before func(*fsm.CatalogTopic) func(int32) (map[string]string, bool)) *publishedTopics {
-	out := &publishedTopics{inputs: *in, topics: make(map[string]*proxy.Topic, len(in.catalog)), routes: make(map[uint64][]uint32, len(in.catalog))}
-	out.growing = growingTopics(in.catalog)
-	for _, t := range in.catalog {
-		if t.Adopted != nil && t.Opened == 0 && t.State != fsm.TopicDeleting {
-			out.adopting = append(out.adopting, t.Name)
-		}
-		if t.State == fsm.TopicDeleting || t.Opened == 0 {
-			continue
-		}
-		out.routes[t.ID] = t.Groups
-		out.topics[t.Name] = in.buildTopic(t)
-		out.topics[t.Name].Before = before(t)
-	}
-	return out
 }
 
 // notReadyIn lists the partitions of a group that its leader cannot serve, and those of them that are being created: as the
@@ -260,51 +135,6 @@ func (m *catalogMark) reached(leader int32, report *GroupReport, applied uint64)
 	return applied >= m.applied
 }
 
-func (in *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
-	out := &proxy.Topic{ID: t.ID, KafkaID: t.KafkaID(in.seed), Name: t.Name, Config: t.Config, Partitions: make([]proxy.Partition, t.Opened)}
-	if t.KnownAs != nil {
-		out.Epochs = t.KnownAs.Epochs
-	}
-	for n := range out.Partitions {
-		p := proxy.Partition{Leader: -1, Replicas: in.replicas, ISR: in.isr}
-		g := t.Groups[n]
-		if int(g) < len(in.leaders) {
-			p.Leader = in.leaders[g]
-		}
-		if int(g) < len(in.groupReplicas) && in.groupReplicas[g] != nil {
-			p.Replicas = in.groupReplicas[g]
-		}
-		if int(g) < len(in.groupISR) {
-			p.ISR = in.groupISR[g]
-		}
-		if len(p.Replicas) < len(in.replicas) {
-			p.ISR = intersect(p.ISR, p.Replicas)
-		}
-		tp := fsm.TP{Topic: t.ID, Partition: int32(n)}
-		if _, bad := slices.BinarySearchFunc(in.notReady, tp, fsm.TP.Compare); bad {
-			if int(g) < len(in.creating) && in.creating[g].has(tp) {
-				p.NextLeader = p.Leader
-			}
-			p.Leader = -1
-		}
-		p.ISR = in.receivingNodes(p.ISR, g, tp, p.ShownLeader())
-		if few := limitReplicas(p.Replicas, int(t.ShownFactor()), p.ShownLeader()); len(few) < len(p.Replicas) {
-			p.Shown = &proxy.ShownReplicas{Replicas: few, ISR: intersect(p.ISR, few)}
-		}
-		p.MostRequired = int(t.Replicas)
-		p.WitnessIsReplica = in.witness && (t.Replicas == 0 || int(t.Replicas) > len(p.Replicas))
-		p.WitnessInSync = int(g) < len(in.witnessed) && in.witnessed[g] && len(in.receivingNodes(in.members, g, tp, p.Leader)) >= 2
-		p.Replacing, p.Full = in.replacing && t.Replicas != 1, int(g) < len(in.full) && in.full[g]
-		_, p.AwaitsCopy = slices.BinarySearchFunc(in.held, tp, fsm.TP.Compare)
-		out.Partitions[n] = p
-	}
-	return out
-}
-
-func intersect(ids, replicas []int32) []int32 {
-	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return !slices.Contains(replicas, id) })
-}
-
 // groupLeader returns the leader that Metadata names for a group, with its report. On a node that does not host the group, it
 // also passes that leader to the idle Raft group, which has no other way to learn it.
 func (m *Monitor) groupLeader(g *raftnode.Group, p *fsm.Placement, announced map[int32]*Announcement) (int32, *GroupReport) {
@@ -335,22 +165,6 @@ func (m *Monitor) localGroupLeader(g *raftnode.Group, announced map[int32]*Annou
 		}
 	}
 	return leader, report
-}
-
-func endpoints(listeners map[string]string) map[string]proxy.Endpoint {
-	out := make(map[string]proxy.Endpoint, len(listeners))
-	for name, address := range listeners {
-		host, port, err := net.SplitHostPort(address)
-		if err != nil {
-			continue
-		}
-		n, err := strconv.ParseInt(port, 10, 32)
-		if err != nil {
-			continue
-		}
-		out[name] = proxy.Endpoint{Host: host, Port: int32(n)}
-	}
-	return out
 }
 
 // GroupOf returns the group of a partition, nil if the published view does not have the

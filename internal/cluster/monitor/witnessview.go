@@ -12,18 +12,21 @@ import (
 
 // addWitness applies these rules to the view that is being built. Call it after addGroups.
 func (m *Monitor) addWitness(s *Published, from *topicInputs, nodes []*fsm.CatalogNode) {
+	from.witness = slices.ContainsFunc(nodes, func(n *fsm.CatalogNode) bool { return n.Witness && returns(n) })
 	witness, excused := m.node.Witness(), m.node.Excused()
+	member := slices.ContainsFunc(nodes, func(n *fsm.CatalogNode) bool {
+		return n.ID == witness && (n.State == fsm.NodeMember || n.State == fsm.NodeLeaving)
+	})
+	if from.witness = from.witness || member; from.witness {
+		s.View.Witness = true
+		s.View.Replicas++
+	}
 	if witness == 0 {
 		return
 	}
-	from.witness = slices.ContainsFunc(nodes, func(n *fsm.CatalogNode) bool {
-		return n.ID == witness && (n.State == fsm.NodeMember || n.State == fsm.NodeLeaving)
-	})
-	if s.View.Witness = from.witness; from.witness {
-		s.View.Replicas++
-	}
+
 	a := m.Announcements()[witness]
-	counts := from.witness && len(excused) == 0 && CanVote(a) && !m.Gone(witness)
+	counts := member && len(excused) == 0 && CanVote(a) && !m.Gone(witness)
 	for g, leader := range from.leaders {
 		if leader == witness {
 			s.Leaders[g], from.leaders[g] = -1, -1

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -210,6 +211,18 @@ func (g *Group) storedEntry(index uint64) *raft.Log {
 		return nil
 	}
 	return e
+}
+
+// LastLogTerm returns the term of the group's last entry on this node, and 0 before Raft runs. Any goroutine.
+func (g *Group) LastLogTerm() uint64 {
+	r := g.Raft()
+	if r == nil {
+		return 0
+	}
+	stats := r.Stats()
+	inLog, _ := strconv.ParseUint(stats["last_log_term"], 10, 64) // the library has printed these numbers
+	inSnapshot, _ := strconv.ParseUint(stats["last_snapshot_term"], 10, 64)
+	return max(inLog, inSnapshot)
 }
 
 // term is 0 before Raft runs.

@@ -260,7 +260,7 @@ func (g *Group) appendRecovery(s *stores, r *RecoveredGroup, entry []byte) error
 	if err != nil {
 		return fmt.Errorf("read the term: %w", err)
 	}
-	r.NewTerm = max(term, r.LastTerm) + 1
+	r.NewTerm = max(term, r.LastTerm) + fsm.SkippedEpochs // clients may know the leader epochs of terms that this node has missed
 	if err := s.disk.marks.stable.SetUint64([]byte("CurrentTerm"), r.NewTerm); err != nil {
 		return fmt.Errorf("write the term: %w", err)
 	}

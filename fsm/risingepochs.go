@@ -1,0 +1,45 @@
+package fsm
+
+import "github.com/twmb/franz-go/pkg/kerr"
+
+// Clients ignore a leader whose epoch is below one that they have seen, and some also ignore a new leader in the same epoch. The
+// leader epoch of a partition is therefore the sum of three numbers, none of which ever falls:
+//
+//   - the epoch that the partition had on its broker, if it was adopted;
+//   - the topic's EpochOffset, which continues the epochs of an earlier topic with the same name;
+//   - the term of the partition's Raft group.
+
+// RisingEpochsLevel is the feature level from which leader epochs rise. An older node shows a constant epoch, which a client would
+// ignore after it had seen a higher one.
+const RisingEpochsLevel = 13
+
+// SkippedEpochs is how many elections a recovery or a restore assumes to have missed. Running clients may have seen their epochs.
+const SkippedEpochs = 10_000
+
+// maxEpochOffset leaves half of the epochs to the terms. A topic that would begin above it begins at 0, as every new topic does in
+// Kafka. Only a name that is deleted and created again a great many times gets there.
+const maxEpochOffset = 1 << 30
+
+// HighestEpoch returns the highest leader epoch of the topic's partitions, if no Raft group is beyond the given term.
+func (t *CatalogTopic) HighestEpoch(term uint64) int32 {
+	var adopted int32
+	if t.KnownAs != nil {
+		for _, epoch := range t.KnownAs.Epochs {
+			adopted = max(adopted, epoch)
+		}
+	}
+	return int32(min(uint64(adopted)+uint64(t.EpochOffset)+min(term, maxEpochOffset), maxEpochOffset+1))
+}
+
+// epochOffset returns the EpochOffset of a new topic, whose epochs must also exceed least.
+func (c *Catalog) epochOffset(name string, least int32) int32 {
+	offset := max(c.names.remembered[name].Epoch, least, 0)
+	if offset > maxEpochOffset {
+		return 0
+	}
+	return offset
+}
+
+func belowRisingEpochsLevel() Result {
+	return rejected(kerr.InvalidRequest.Code, "this needs feature level %d", RisingEpochsLevel)
+}

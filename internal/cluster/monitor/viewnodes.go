@@ -1,0 +1,96 @@
+package monitor
+
+import (
+	"net"
+	"slices"
+	"strconv"
+
+	"lockstep/fsm"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/proxy"
+)
+
+// In Kafka, a broker that is replaced under its old id stays registered, and is only down for a long time. Clients see a member
+// that is being replaced in the same way: it is a replica, but is neither alive nor in sync.
+
+// returns reports whether a node was a member, and is about to be one again. The removal of a founder may have been cancelled.
+func returns(n *fsm.CatalogNode) bool {
+	replaced := n.PreviousIncarnation != ""
+	return n.State == fsm.NodeAwaited && replaced || n.State == fsm.NodeJoining && (replaced || !n.JoinedLater)
+}
+
+// addNodes adds the nodes that clients may see to the view that is being built, by ascending id.
+func (m *Monitor) addNodes(v *proxy.View, from *topicInputs, nodes []*fsm.CatalogNode, places map[uint32]*fsm.Placement, announced map[int32]*Announcement) {
+	slices.SortFunc(nodes, func(a, b *fsm.CatalogNode) int { return int(a.ID) - int(b.ID) })
+	for _, n := range nodes {
+		serves := n.State == fsm.NodeMember || n.State == fsm.NodeLeaving || n.State == fsm.NodeJoining && m.leadsAny(n.ID, places, announced)
+		if n.Witness || !serves && !returns(n) {
+			continue
+		}
+
+		a := announced[n.ID]
+		if a != nil && n.ID != m.cfg.Self && (m.Gone(n.ID) || replaced(a, announced)) {
+			a = nil
+		}
+		alive := serves && (a != nil && !a.Stopping || n.ID == m.cfg.Self)
+		v.Nodes = append(v.Nodes, proxy.Node{ID: n.ID, Rack: n.Rack, Alive: alive, Listeners: endpoints(n.Listeners)})
+		from.replicas = append(from.replicas, n.ID)
+		if n.State == fsm.NodeMember {
+			from.members = append(from.members, n.ID)
+		}
+		if !serves {
+			from.replacing = append(from.replacing, n.ID)
+		} else if a != nil && a.Broker.Up {
+			from.isr = append(from.isr, n.ID)
+		}
+	}
+	m.views.visibility.hideNodes(v.Nodes, announced)
+}
+
+// holders returns the replicas that are not being replaced.
+func (in *topicInputs) holders() []int32 {
+	return slices.DeleteFunc(slices.Clone(in.replicas), func(id int32) bool { return slices.Contains(in.replacing, id) })
+}
+
+// placedReplicas is PlacedReplicas with the nodes that are being replaced. They keep their places, but are no voters meanwhile.
+func (in *topicInputs) placedReplicas(p *fsm.Placement, report *GroupReport) []int32 {
+	replicas := append(PlacedReplicas(p, report, in.holders()), PlacedReplicas(p, nil, in.replacing)...)
+	slices.Sort(replicas)
+	return replicas
+}
+
+// controllerNode returns the catalog's leader. If clients do not see that node it returns another one: every
+// node serves admin requests.
+func controllerNode(nodes []proxy.Node, leader int32) int32 {
+	first := int32(-1)
+	for _, n := range nodes {
+		if n.Alive && (first < 0 || n.ID == leader) {
+			first = n.ID
+		}
+	}
+	return first
+}
+
+// leadsAny reports whether a node leads a group. A joining node can, if it was leaving and its removal was cancelled.
+func (m *Monitor) leadsAny(id int32, places map[uint32]*fsm.Placement, announced map[int32]*Announcement) bool {
+	return slices.ContainsFunc(m.node.Groups(), func(g *raftnode.Group) bool {
+		leader, _ := m.groupLeader(g, places[g.ID], announced)
+		return leader == id
+	})
+}
+
+func endpoints(listeners map[string]string) map[string]proxy.Endpoint {
+	out := make(map[string]proxy.Endpoint, len(listeners))
+	for name, address := range listeners {
+		host, port, err := net.SplitHostPort(address)
+		if err != nil {
+			continue
+		}
+		n, err := strconv.ParseInt(port, 10, 32)
+		if err != nil {
+			continue
+		}
+		out[name] = proxy.Endpoint{Host: host, Port: int32(n)}
+	}
+	return out
+}

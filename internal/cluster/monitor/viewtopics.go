@@ -1,0 +1,145 @@
+package monitor
+
+import (
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/proxy"
+)
+
+// publishedTopics are the topics of a view. They are immutable. With ten thousand partitions
+// they are expensive to build, so they are only built again when their inputs have changed.
+type publishedTopics struct {
+	inputs topicInputs
+	topics map[string]*proxy.Topic
+	routes map[uint64][]uint32 // group by partition, by topic id
+
+	growing  []string
+	adopting []string // topics imported from the brokers, and not open yet
+}
+
+// topicInputs is everything that publishedTopics are built from.
+type topicInputs struct {
+	catalogInputs
+	leaders            []int32  // by group
+	terms              []uint64 // by group: see latestTerm
+	replicas           []int32
+	replacing          []int32 // those of replicas that are being replaced
+	isr                []int32
+	groupISR           [][]int32 // by group: its in-sync replicas, in place of isr
+	groupReplicas      [][]int32 // by group: its replicas, the preferred leader first
+	notReady           []fsm.TP  // sorted
+	witness            bool      // the cluster has a witness
+	witnessed          []bool    // by group: the witness counts as an in-sync replica
+	members            []int32   // the full members that have a broker
+	incompleteReplicas []incompleteReplica
+	full               []bool   // by group: see disksFull
+	held               []fsm.TP // see heldForSpools
+
+	creating []partitionSet // by group: see GroupReport.Creating
+}
+
+// catalogInputs are the topicInputs that change only with the catalog's version.
+type catalogInputs struct {
+	version    uint64
+	seed       fsm.TopicSeed
+	epochsRise bool
+	catalog    []*fsm.CatalogTopic
+	deletedIDs map[[16]byte]bool
+}
+
+func catalogInputsOf(c *fsm.Catalog) catalogInputs {
+	return catalogInputs{version: c.Version, seed: c.TopicSeed, epochsRise: c.FeatureLevel >= fsm.RisingEpochsLevel,
+		catalog: slices.Collect(maps.Values(c.Topics)), deletedIDs: c.DeletedIDs()}
+}
+
+func (in *topicInputs) same(old *topicInputs) bool {
+	sameGroups := slices.Equal(in.leaders, old.leaders) && slices.Equal(in.terms, old.terms) && slices.Equal(in.witnessed, old.witnessed) &&
+		slices.EqualFunc(in.groupISR, old.groupISR, slices.Equal) && slices.EqualFunc(in.groupReplicas, old.groupReplicas, slices.Equal) &&
+		slices.Equal(in.full, old.full) && slices.EqualFunc(in.creating, old.creating, partitionSet.equal)
+	sameNodes := slices.Equal(in.replicas, old.replicas) && slices.Equal(in.isr, old.isr) && slices.Equal(in.members, old.members) &&
+		in.witness == old.witness
+	samePartitions := slices.Equal(in.notReady, old.notReady) && slices.Equal(in.incompleteReplicas, old.incompleteReplicas) &&
+		slices.Equal(in.held, old.held)
+	return in.version == old.version && sameGroups && sameNodes && samePartitions
+}
+
+// previousSettings returns a lookup of the old topic config that a partition uses until its Raft group has applied the new
+// one. It returns nil if all groups are up to date.
+func (m *Monitor) previousSettings(t *fsm.CatalogTopic) func(int32) (map[string]string, bool) {
+	if t.Configured >= t.Revision {
+		return nil
+	}
+	return func(partition int32) (config map[string]string, before bool) {
+		m.node.Group(t.Groups[partition]).Read(func(g *fsm.Group) {
+			if o := g.Topics[t.ID]; o != nil && o.Revision < t.Revision {
+				config, before = o.Config, true
+			}
+		})
+		return config, before
+	}
+}
+
+// build builds the topics that clients see.
+func (in *topicInputs) build(before func(*fsm.CatalogTopic) func(int32) (map[string]string, bool)) *publishedTopics {
+	out := &publishedTopics{inputs: *in, topics: make(map[string]*proxy.Topic, len(in.catalog)), routes: make(map[uint64][]uint32, len(in.catalog))}
+	out.growing = growingTopics(in.catalog)
+	for _, t := range in.catalog {
+		if t.Adopted != nil && t.Opened == 0 && t.State != fsm.TopicDeleting {
+			out.adopting = append(out.adopting, t.Name)
+		}
+		if t.State == fsm.TopicDeleting || t.Opened == 0 {
+			continue
+		}
+		out.routes[t.ID] = t.Groups
+		out.topics[t.Name] = in.buildTopic(t)
+		out.topics[t.Name].Before = before(t)
+	}
+	return out
+}
+
+func (in *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
+	out := &proxy.Topic{ID: t.ID, KafkaID: t.KafkaID(in.seed), Name: t.Name, Config: t.Config, Partitions: make([]proxy.Partition, t.Opened)}
+	if t.KnownAs != nil {
+		out.Epochs = t.KnownAs.Epochs
+	}
+	for n := range out.Partitions {
+		g := t.Groups[n]
+		p := proxy.Partition{Leader: -1, Replicas: in.replicas, ISR: in.isr, EpochRise: in.epochRise(t, g)}
+		if int(g) < len(in.leaders) {
+			p.Leader = in.leaders[g]
+		}
+		if int(g) < len(in.groupReplicas) && in.groupReplicas[g] != nil {
+			p.Replicas = in.groupReplicas[g]
+		}
+		if int(g) < len(in.groupISR) {
+			p.ISR = in.groupISR[g]
+		}
+		if len(p.Replicas) < len(in.replicas) {
+			p.ISR = intersect(p.ISR, p.Replicas)
+		}
+		tp := fsm.TP{Topic: t.ID, Partition: int32(n)}
+		if _, bad := slices.BinarySearchFunc(in.notReady, tp, fsm.TP.Compare); bad {
+			if int(g) < len(in.creating) && in.creating[g].has(tp) {
+				p.NextLeader = p.Leader
+			}
+			p.Leader = -1
+		}
+		p.ISR = in.receivingNodes(p.ISR, g, tp, p.ShownLeader())
+		if few := limitReplicas(p.Replicas, int(t.ShownFactor()), p.ShownLeader()); len(few) < len(p.Replicas) {
+			p.Shown = &proxy.ShownReplicas{Replicas: few, ISR: intersect(p.ISR, few)}
+		}
+		p.MostRequired = int(t.Replicas)
+		p.WitnessIsReplica = in.witness && (t.Replicas == 0 || int(t.Replicas) > len(p.Replicas))
+		p.WitnessInSync = int(g) < len(in.witnessed) && in.witnessed[g] && len(in.receivingNodes(in.members, g, tp, p.Leader)) >= 2
+		p.Full = int(g) < len(in.full) && in.full[g]
+		_, p.AwaitsCopy = slices.BinarySearchFunc(in.held, tp, fsm.TP.Compare)
+		out.Partitions[n] = p
+	}
+	return out
+}
+
+func intersect(ids, replicas []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return !slices.Contains(replicas, id) })
+}
