@@ -42,7 +42,7 @@ func Examine(ctx context.Context, cfg configs.Config, others []string, commandCo
 	}
 	checks := append(nodeChecks(cfg, l), ownProfileCheck(cfg, bc, l.own.Admin), segmentsCheck(cfg, l.own), loadedFilesCheck(cfg, l.own.Admin))
 	checks = append(checks, Check{"broker's release", func(ctx context.Context) []Finding { return releaseFindings(ctx, l.own.CheckRelease) }})
-	checks = append(checks, ignoredCheck(ignoredCheckName, l.own.Admin))
+	checks = append(checks, ignoredCheck(ignoredCheckName, l.own.Admin), leaderEpochsCheck(cfg.Admin))
 	if movePending(cfg) {
 		checks = append(checks, takenAwayCheck(l.own.Offered))
 	}
