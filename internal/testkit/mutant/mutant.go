@@ -58,7 +58,7 @@ func OfSimulator() []string {
 func OfSlips() []string {
 	return []string{
 		"count-no-replicas", "rebuild-without-saving", "gap-is-deletion", "overlook-holes", "silent-peer-is-empty",
-		"fixed-timeouts", "reuse-producer-ids", "reuse-topic-ids",
+		"fixed-timeouts", "reuse-producer-ids", "reuse-topic-ids", "constant-epochs", "forget-latest-term",
 	}
 }
 

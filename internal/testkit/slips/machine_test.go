@@ -42,6 +42,8 @@ type machine struct {
 
 	ordered map[string]time.Time // when the operator last ordered the rebuild of a topic
 
+	shownEpochs map[partition]int32 // by its node; owned by the machine's observer
+
 	cleaned       time.Time // when the broker's log cleaner last ran
 	conflictSince time.Time // zero while the operator sees no conflict of keys
 }
@@ -54,7 +56,7 @@ type disk struct {
 
 func newMachine(r *round, id int32, parent string) *machine {
 	m := &machine{r: r, id: id, witness: int(id) > r.plan.brokers(), dir: filepath.Join(parent, fmt.Sprint(id)), host: r.net.Host(id),
-		pace: slowdisk.New(r.seed, id), conns: make(map[int]net.Conn), ordered: make(map[string]time.Time)}
+		pace: slowdisk.New(r.seed, id), conns: make(map[int]net.Conn), ordered: make(map[string]time.Time), shownEpochs: make(map[partition]int32)}
 	r.must(os.Mkdir(m.dir, 0o750))
 	m.disk = m.newDisk()
 

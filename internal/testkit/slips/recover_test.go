@@ -95,6 +95,7 @@ func (r *recoveryRound) play() {
 		m.start()
 	}
 	r.heal()
+	r.observeEpochs()
 	r.apps.start()
 	r.awaitApplications("the applications start", r.apps.groupHasCommitted)
 
@@ -104,6 +105,7 @@ func (r *recoveryRound) play() {
 	r.apps.run(6 * time.Second)
 	r.apps.stopWriting()
 	r.checkRecovery(kept)
+	r.checkEpochs()
 
 	if r.rnd.IntN(2) == 0 {
 		r.returnOldNodes()

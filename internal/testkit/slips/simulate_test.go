@@ -63,11 +63,12 @@ type round struct {
 	began time.Time
 
 	machines []*machine
-	records  []*record   // by number
-	keys     []*keyState // of the table, by number
-	chosen   *machine    // whose replica the operator prefers in conflicts; nil before the first
-	copies   census      // the latest
-	writing  bool        // clients write while time passes
+	records  []*record       // by number
+	keys     []*keyState     // of the table, by number
+	chosen   *machine        // whose replica the operator prefers in conflicts; nil before the first
+	copies   census          // the latest
+	epochs   *epochObservers // nil in rounds without that oracle
+	writing  bool            // clients write while time passes
 
 	story  []string
 	log    hclog.Logger
@@ -81,6 +82,7 @@ type counts struct {
 	Claims, Stops                    int // settled statuses that were tried; those for which nodes were stopped
 	NewDisks, Rebuilds               int // by the operator
 	Holes, Decisions                 int // of conflicts
+	Epochs                           int // with a leader, summed over the partitions
 }
 
 func newRound(t *testing.T, seed uint64, p plan, dir string) *round {
@@ -105,6 +107,7 @@ func (r *round) begin() {
 
 func (r *round) play() {
 	r.begin()
+	r.observeEpochs()
 	for range history {
 		r.mustWrite(partitions()[0])
 	}
@@ -116,12 +119,14 @@ func (r *round) play() {
 	r.startEmptyMachines()
 	r.tryEveryFailure()
 	r.produceSaved()
+	r.checkEpochs()
 
 	r.t.Logf("%s %+v", time.Since(r.began).Round(time.Second), r.counts)
 }
 
 // close stops everything. It leaves the nodes' log in a directory that go test -artifacts keeps.
 func (r *round) close(artifacts string) {
+	r.epochs.close()
 	for _, m := range r.machines {
 		m.stop()
 	}
