@@ -9,7 +9,7 @@
 //
 // A leader announces a group once it has applied every entry of earlier terms. It announces a partition once its broker has
 // everything that was committed before its term. The view names a leader only if that node's announcement is valid and Raft agrees.
-// During a leadership transfer, Metadata waits up to 0.5 s for the successor.
+// During a leadership transfer, Metadata waits up to 0.5 s for the successor. Leader epochs follow the announced terms.
 //
 // A new partition is an exception: the view names its leader while the broker is still creating it. The leader proposes nothing for
 // the partition until then, so a topic that the broker rejects can be deleted without loss.
