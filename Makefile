@@ -22,6 +22,11 @@ HELM ?= $(or $(shell command -v helm 2>/dev/null),$(CURDIR)/.cache/helm-$(HELM_V
 SHELLCHECK_VERSION := 0.10.0
 SHELLCHECK ?= $(or $(shell command -v shellcheck 2>/dev/null),$(CURDIR)/.cache/shellcheck-$(SHELLCHECK_VERSION)/bin/shellcheck)
 
+# lint checks the types of the applications that the tests run on every release of a Python library.
+MYPY_VERSION := 2.5.0
+MYPY := .cache/mypy-$(MYPY_VERSION)/bin/mypy
+TYPED_PYTHON := e2e/compat/python/ordinary*.py
+
 # image: its name, without a tag. ENGINE=podman builds with that.
 IMAGE ?= lockstep
 
@@ -99,21 +104,26 @@ race-detector:
 
 nightly: ## the checks that have waited longest: make nightly BUDGET=30m STEPS='^(fuzz|chaos)'
 release-check: ## the checks of a release that have not passed on this commit; needs root and a Docker engine
-release-check: BUDGET = 210m
+release-check: BUDGET = 235m
 nightly release-check:
 	-.ci/install nightly
 	$(GO) build -o bin/nightly ./internal/testkit/nightly
 	exec bin/nightly $(if $(filter release-check,$@),-release) -budget '$(BUDGET)' -steps "$$STEPS" -seed '$(SEED)' -record '$(RECORD)'
 
-lint: $(GOLANGCI) $(SHELLCHECK) ## gofmt, shellcheck on the scripts of init, then the linters and the import table of .golangci.yml
+lint: $(GOLANGCI) $(SHELLCHECK) $(MYPY) ## gofmt, shellcheck on the scripts of init, mypy, then the linters and the import table of .golangci.yml
 	@unformatted=$$(gofmt -l .); \
 	if [ -n "$$unformatted" ]; then echo "not formatted, run make fmt:"; echo "$$unformatted"; exit 1; fi
 	'$(SHELLCHECK)' internal/ops/container/*.sh
+	$(MYPY) --strict --ignore-missing-imports --cache-dir .cache/mypy $(TYPED_PYTHON)
 	$(AS_BUILT) $(GOLANGCI) run ./...
 
 $(CURDIR)/.cache/shellcheck-$(SHELLCHECK_VERSION)/bin/shellcheck:
 	micromamba create -qy -p '$(@D)/..' -c conda-forge --override-channels shellcheck=$(SHELLCHECK_VERSION) || \
 	  { echo 'make lint needs shellcheck: install it (Debian: shellcheck)'; exit 1; }
+
+$(MYPY):
+	python3 -m venv '$(@D)/..'
+	$(@D)/pip install -q --disable-pip-version-check mypy==$(MYPY_VERSION)
 
 # Renamed in one step, so that a build that was interrupted is not taken for
 # the linter.

@@ -35,7 +35,7 @@ func TestAnsibleComesToRest(t *testing.T) {
 	if a.role == "" {
 		t.Skip("not run: set ANSIBLE_KAFKA_ADMIN to the absolute path of a checkout of StephenSorriaux/ansible-kafka-admin")
 	}
-	python, err := virtualEnv(ctx, "ansible", "compat/ansible/requirements.txt")
+	python, err := harness.VirtualEnv(ctx, "ansible", "compat/ansible/requirements.txt")
 	a.must(err)
 	a.python = python
 

@@ -21,7 +21,7 @@ import (
 func TestBenchBacklog(t *testing.T) {
 	const records = 20_000
 	ctx, c := t.Context(), harness.NewCluster(t)
-	python, err := virtualEnv(ctx, "python", "compat/python/requirements.txt")
+	python, err := harness.VirtualEnv(ctx, "python", "compat/python/requirements.txt")
 	check(t, err)
 	sides := map[string]string{"nodes": c.Node(1).KafkaAddr(), "broker": c.Node(1).Broker.Addr()}
 	c.CreateTopic(c.Node(1), "nodes", 3)

@@ -129,33 +129,6 @@ func moduleVersion(path string) string {
 	return strings.TrimPrefix(strings.TrimSpace(string(out)), "v")
 }
 
-// virtualEnv returns the Python of a virtual environment with the packages of
-// a requirements file.
-func virtualEnv(ctx context.Context, name, requirements string) (string, error) {
-	const missing = "the Python clients need python3 with venv and pip (Debian, Ubuntu: apt-get install python3 python3-venv)"
-	wanted, err := os.ReadFile(requirements)
-	if err != nil {
-		return "", err
-	}
-	python, err := exec.LookPath("python3")
-	if err != nil {
-		return "", fmt.Errorf("%w: %s", err, missing)
-	}
-	version, err := harness.RunTool(ctx, python, "--version")
-	if err != nil {
-		return "", err
-	}
-	venv, err := harness.Cached(name, append([]byte(version), wanted...), func(into string) error {
-		if _, err := harness.RunTool(ctx, python, "-m", "venv", into); err != nil {
-			return fmt.Errorf("%w: %s", err, missing)
-		}
-		_, err := harness.RunTool(ctx, filepath.Join(into, "bin", "pip"), "install", "-q", "--disable-pip-version-check",
-			"--only-binary", ":all:", "-r", requirements)
-		return err
-	})
-	return filepath.Join(venv, "bin", "python"), err
-}
-
 // pythonClients live in a virtual environment with the versions of
 // requirements.txt.
 func pythonClients(ctx context.Context, _ *testing.T, _ string) ([]*compatClient, error) {
@@ -164,7 +137,7 @@ func pythonClients(ctx context.Context, _ *testing.T, _ string) ([]*compatClient
 	if err != nil {
 		return nil, err
 	}
-	venvPython, err := virtualEnv(ctx, "python", file)
+	venvPython, err := harness.VirtualEnv(ctx, "python", file)
 	if err != nil {
 		return nil, err
 	}

@@ -79,7 +79,7 @@ type cutBench struct {
 // newCutBench fetches what the clients need, and runs the test again in a network namespace. It returns nil outside of that.
 func newCutBench(t *testing.T, only *regexp.Regexp) *cutBench {
 	dist := harness.Kafka(t)
-	python, err := virtualEnv(t.Context(), "python", "compat/python/requirements.txt")
+	python, err := harness.VirtualEnv(t.Context(), "python", "compat/python/requirements.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

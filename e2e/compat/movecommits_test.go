@@ -23,7 +23,7 @@ const skippedMarkers = "Couldn't find leader endpoint for partitions"
 //
 // Environment: MOVE_ROUNDS (2). MOVE_CUT_OFF=0 stops the brokers without the cut-off, and the test must then fail.
 func TestMoveLosesNoCommit(t *testing.T) {
-	python, err := virtualEnv(t.Context(), "python", "compat/python/requirements.txt")
+	python, err := harness.VirtualEnv(t.Context(), "python", "compat/python/requirements.txt")
 	check(t, err)
 	harness.Kafka(t)
 	if !harness.InOwnNetwork(t) {

@@ -7,28 +7,19 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 const orderPartitions = 3
-
-// ordinaryEvent is a line of java/Ordinary.java.
-type ordinaryEvent struct {
-	at        time.Time
-	what      string // ok, aborted, unknown, failed or renewed
-	text      string // the id of a record or a transaction, or else an error
-	partition int32
-	offset    int64
-}
 
 // ordinary is an application that runs through the move. It belongs to the test's goroutine.
 type ordinary struct {
 	*runningApp
 	roles       []string
-	parsed      int                        // lines
-	events      map[string][]ordinaryEvent // by role
+	parsed      int                                // lines
+	events      map[string][]harness.OrdinaryEvent // by role
 	commitsSeen []commitSeen
 }
 
@@ -39,29 +30,20 @@ type commitSeen struct {
 }
 
 // of returns what a role has printed so far.
-func (o *ordinary) of(role string) []ordinaryEvent {
+func (o *ordinary) of(role string) []harness.OrdinaryEvent {
 	lines := o.said.Snapshot()
 	for _, line := range lines[o.parsed:] {
-		f := strings.SplitN(line, " ", 4)
-		ms, err := strconv.ParseInt(f[0], 10, 64)
-		if err != nil || len(f) < 4 {
-			continue // the library's log
+		if e, ok := harness.ParseOrdinary(line); ok {
+			o.events[e.Role] = append(o.events[e.Role], e)
 		}
-		e := ordinaryEvent{at: time.UnixMilli(ms), what: f[2], text: f[3]}
-		if e.what != "failed" && e.what != "renewed" {
-			if _, err := fmt.Sscan(f[3], &e.text, &e.partition, &e.offset); err != nil {
-				e.what, e.text = "failed", "the test cannot read "+line
-			}
-		}
-		o.events[f[1]] = append(o.events[f[1]], e)
 	}
 	o.parsed = len(lines)
 	return o.events[role]
 }
 
 // with returns a role's events of one kind.
-func (o *ordinary) with(role, what string) []ordinaryEvent {
-	return slices.DeleteFunc(slices.Clone(o.of(role)), func(e ordinaryEvent) bool { return e.what != what })
+func (o *ordinary) with(role, what string) []harness.OrdinaryEvent {
+	return slices.DeleteFunc(slices.Clone(o.of(role)), func(e harness.OrdinaryEvent) bool { return e.What != what })
 }
 
 func partitionsOf(role string) int {
@@ -73,11 +55,11 @@ func (o *ordinary) busySince(since time.Time) error {
 	for _, role := range o.roles {
 		used := map[int32]bool{}
 		for _, e := range slices.Backward(o.of(role)) {
-			if e.at.Before(since) {
+			if e.At.Before(since) {
 				break
 			}
-			if e.what == "ok" {
-				used[e.partition] = true
+			if e.What == "ok" {
+				used[e.Partition] = true
 			}
 		}
 		if len(used) < partitionsOf(role) {
@@ -91,8 +73,8 @@ func (o *ordinary) busySince(since time.Time) error {
 func (o *ordinary) errorsOf(role string) (text string) {
 	counts := map[string]int{}
 	for _, e := range o.of(role) {
-		if e.what == "failed" || e.what == "renewed" {
-			counts[fmt.Sprintf("%s: %.300s", e.what, e.text)]++
+		if e.What == "failed" || e.What == "renewed" {
+			counts[fmt.Sprintf("%s: %.300s", e.What, e.Text)]++
 		}
 	}
 	for i, what := range slices.Sorted(maps.Keys(counts)) {
@@ -107,10 +89,10 @@ func (o *ordinary) errorsOf(role string) (text string) {
 func (o *ordinary) pause(role string, from, to time.Time) (longest time.Duration) {
 	last := map[int32]time.Time{}
 	for _, e := range o.with(role, "ok") {
-		if before, ok := last[e.partition]; ok && e.at.After(from) && !e.at.After(to) {
-			longest = max(longest, e.at.Sub(before))
+		if before, ok := last[e.Partition]; ok && e.At.After(from) && !e.At.After(to) {
+			longest = max(longest, e.At.Sub(before))
 		}
-		last[e.partition] = e.at
+		last[e.Partition] = e.At
 	}
 	return longest
 }
@@ -124,8 +106,8 @@ func (o *ordinary) commitsPast(ctx context.Context, seeds []string, then time.Ti
 	}
 	read := map[int32]int64{}
 	for _, e := range o.with("consumer", "ok") {
-		if e.at.Before(then) {
-			read[e.partition] = max(read[e.partition], e.offset)
+		if e.At.Before(then) {
+			read[e.Partition] = max(read[e.Partition], e.Offset)
 		}
 	}
 	for p := range int32(orderPartitions) {
@@ -140,13 +122,13 @@ func (o *ordinary) commitsPast(ctx context.Context, seeds []string, then time.Ti
 // orderLog has the ids of the records of each partition, by offset.
 type orderLog [orderPartitions][]string
 
-func (l *orderLog) has(e ordinaryEvent) bool {
-	return e.offset >= 0 && e.offset < int64(len(l[e.partition])) && l[e.partition][e.offset] == e.text
+func (l *orderLog) has(e harness.OrdinaryEvent) bool {
+	return e.Offset >= 0 && e.Offset < int64(len(l[e.Partition])) && l[e.Partition][e.Offset] == e.Text
 }
 
 // judgeProducer wants each acknowledged record at its offset, and only once if the library's
 // default is idempotence.
-func (o *ordinary) judgeProducer(acked []ordinaryEvent, log *orderLog) (summary string, err error) {
+func (o *ordinary) judgeProducer(acked []harness.OrdinaryEvent, log *orderLog) (summary string, err error) {
 	copies := map[string]int{}
 	for _, id := range slices.Concat(log[:]...) {
 		copies[id]++
@@ -154,9 +136,9 @@ func (o *ordinary) judgeProducer(acked []ordinaryEvent, log *orderLog) (summary 
 	twice := 0
 	for _, e := range acked {
 		if !log.has(e) {
-			return "", fmt.Errorf("%s was acknowledged at %d/%d, and is not there", e.text, e.partition, e.offset)
+			return "", fmt.Errorf("%s was acknowledged at %d/%d, and is not there", e.Text, e.Partition, e.Offset)
 		}
-		twice += copies[e.text] - 1
+		twice += copies[e.Text] - 1
 	}
 	failed := len(o.with("producer", "failed"))
 	summary = fmt.Sprintf("%d acknowledged, %d stored twice, %d failed", len(acked), twice, failed)
@@ -168,37 +150,37 @@ func (o *ordinary) judgeProducer(acked []ordinaryEvent, log *orderLog) (summary 
 }
 
 // judgeConsumer wants the log's records without a gap, and none again that was committed.
-func (o *ordinary) judgeConsumer(read []ordinaryEvent, log *orderLog) (summary string, err error) {
+func (o *ordinary) judgeConsumer(read []harness.OrdinaryEvent, log *orderLog) (summary string, err error) {
 	next, again := map[int32]int64{}, 0
 	for _, e := range read {
-		want, began := next[e.partition]
+		want, began := next[e.Partition]
 		switch {
 		case !log.has(e):
-			return "", fmt.Errorf("it read %s at %d/%d, which is not there", e.text, e.partition, e.offset)
-		case began && e.offset > want:
-			return "", fmt.Errorf("at %s it skipped from %d/%d to %d", e.at.Format(time.TimeOnly), e.partition, want, e.offset)
-		case began && e.offset < want:
+			return "", fmt.Errorf("it read %s at %d/%d, which is not there", e.Text, e.Partition, e.Offset)
+		case began && e.Offset > want:
+			return "", fmt.Errorf("at %s it skipped from %d/%d to %d", e.At.Format(time.TimeOnly), e.Partition, want, e.Offset)
+		case began && e.Offset < want:
 			again++
 		}
 		for _, f := range o.commitsSeen {
-			if e.at.After(f.at) && e.offset < f.offsets[e.partition] {
-				return "", fmt.Errorf("at %s it went back to %d/%d, below its commit of %d", e.at.Format(time.TimeOnly), e.partition, e.offset, f.offsets[e.partition])
+			if e.At.After(f.at) && e.Offset < f.offsets[e.Partition] {
+				return "", fmt.Errorf("at %s it went back to %d/%d, below its commit of %d", e.At.Format(time.TimeOnly), e.Partition, e.Offset, f.offsets[e.Partition])
 			}
 		}
-		next[e.partition] = max(want, e.offset+1)
+		next[e.Partition] = max(want, e.Offset+1)
 	}
 	return fmt.Sprintf("%d read, %d of them again", len(read), again), nil
 }
 
 // judgeTransactions wants both records of a committed transaction once, and none of an aborted one.
-func (o *ordinary) judgeTransactions(events []ordinaryEvent, payments map[string]int) (summary string, err error) {
+func (o *ordinary) judgeTransactions(events []harness.OrdinaryEvent, payments map[string]int) (summary string, err error) {
 	counts := map[string]int{}
 	for _, e := range events {
-		counts[e.what]++
-		a, b := payments[e.text+"/a"], payments[e.text+"/b"]
-		want, ended := map[string]int{"ok": 1, "aborted": 0, "unknown": min(a, 1)}[e.what]
+		counts[e.What]++
+		a, b := payments[e.Text+"/a"], payments[e.Text+"/b"]
+		want, ended := map[string]int{"ok": 1, "aborted": 0, "unknown": min(a, 1)}[e.What]
 		if ended && (a != want || b != want) {
-			return "", fmt.Errorf("transaction %s ended with %q, and its records are there %d and %d times", e.text, e.what, a, b)
+			return "", fmt.Errorf("transaction %s ended with %q, and its records are there %d and %d times", e.Text, e.What, a, b)
 		}
 	}
 	summary = fmt.Sprintf("%d committed, %d aborted, %d unknown, %d new producers", counts["ok"], counts["aborted"], counts["unknown"], counts["renewed"])

@@ -41,7 +41,7 @@ var streamsGuarantees = map[string]string{"streams": "at_least_once", "streams-e
 // names, and MOVE_MINUTES (10) for a command or for the clients to come back.
 func TestFromOneToThree(t *testing.T) {
 	steps := guideSteps(t)
-	python, err := virtualEnv(t.Context(), "python", "compat/python/requirements.txt")
+	python, err := harness.VirtualEnv(t.Context(), "python", "compat/python/requirements.txt")
 	check(t, err)
 	_, err = harness.AppJars()
 	check(t, err)
@@ -207,7 +207,7 @@ func (m *moveRun) startOrdinary(python string, names ...string) (fed []string) {
 		dir := filepath.Join(m.dir, name)
 		check(t, os.Mkdir(dir, 0o755))
 		o := &ordinary{runningApp: &runningApp{name: name, said: harness.NewLines()},
-			roles: []string{"producer", "consumer", "transactions"}, events: map[string][]ordinaryEvent{}}
+			roles: []string{"producer", "consumer", "transactions"}, events: map[string][]harness.OrdinaryEvent{}}
 		switch name {
 		case "Java":
 			args := []string{m.seeds[0], name}
@@ -321,7 +321,7 @@ func (m *moveRun) goesOn(phase string) {
 
 // judgeApplications holds what the clients were told against the logs, and prints their pauses.
 func (m *moveRun) judgeApplications() {
-	told := map[string][]ordinaryEvent{}
+	told := map[string][]harness.OrdinaryEvent{}
 	for _, o := range m.apps {
 		told[o.name+" producer"], told[o.name+" consumer"] = o.with("producer", "ok"), o.with("consumer", "ok")
 		told[o.name+" transactions"] = o.of("transactions")

@@ -19,7 +19,7 @@ import (
 // TestClientsThroughARestore deletes the topic of running applications, and restores an earlier point.
 // The manual says to restart clients. These run on, and must be told nothing wrong.
 func TestClientsThroughARestore(t *testing.T) {
-	python, err := virtualEnv(t.Context(), "python", "compat/python/requirements.txt")
+	python, err := harness.VirtualEnv(t.Context(), "python", "compat/python/requirements.txt")
 	check(t, err)
 	for _, skip := range []int64{0, 100_000} {
 		t.Run(fmt.Sprint("skip-", skip), func(t *testing.T) {
@@ -75,9 +75,9 @@ func (m *moveRun) busy(when string, since time.Time) {
 
 // judgeRestored wants what was acknowledged or read before the point, or after the deletion, at its offset.
 func (m *moveRun) judgeRestored(c *harness.Cluster, point, deleted time.Time, noGaps bool) {
-	t, events := m.t, map[*ordinary][2][]ordinaryEvent{}
+	t, events := m.t, map[*ordinary][2][]harness.OrdinaryEvent{}
 	for _, o := range m.apps {
-		events[o] = [2][]ordinaryEvent{o.with("producer", "ok"), o.with("consumer", "ok")}
+		events[o] = [2][]harness.OrdinaryEvent{o.with("producer", "ok"), o.with("consumer", "ok")}
 	}
 	ends := map[int32]int64{}
 	for p := range int32(orderPartitions) {
@@ -88,23 +88,23 @@ func (m *moveRun) judgeRestored(c *harness.Cluster, point, deleted time.Time, no
 	}
 	log, err := harness.ReadTo(t.Context(), c.Bootstrap(), "orders", ends)
 	check(t, err)
-	find := func(e ordinaryEvent) (int, bool) {
-		return slices.BinarySearchFunc(log[e.partition], e.offset, func(s harness.Stored, offset int64) int { return int(s.Offset - offset) })
+	find := func(e harness.OrdinaryEvent) (int, bool) {
+		return slices.BinarySearchFunc(log[e.Partition], e.Offset, func(s harness.Stored, offset int64) int { return int(s.Offset - offset) })
 	}
 	for o, both := range events {
 		for _, e := range slices.Concat(both[:]...) {
-			if i, there := find(e); (e.at.Before(point) || e.at.After(deleted)) && (!there || log[e.partition][i].Value != e.text) {
-				t.Fatalf("%s was told at %s of %s at %d/%d, which is not there", o.name, stores.FormatTime(e.at), e.text, e.partition, e.offset)
+			if i, there := find(e); (e.At.Before(point) || e.At.After(deleted)) && (!there || log[e.Partition][i].Value != e.Text) {
+				t.Fatalf("%s was told at %s of %s at %d/%d, which is not there", o.name, stores.FormatTime(e.At), e.Text, e.Partition, e.Offset)
 			}
 		}
 		next := map[int32]int{}
 		for _, e := range both[1] {
 			i, there := find(e)
-			if want, began := next[e.partition]; noGaps && there && began && i > want {
-				t.Fatalf("%s skipped %d records before %d/%d", o.name, i-want, e.partition, e.offset)
+			if want, began := next[e.Partition]; noGaps && there && began && i > want {
+				t.Fatalf("%s skipped %d records before %d/%d", o.name, i-want, e.Partition, e.Offset)
 			}
 			if there {
-				next[e.partition] = max(next[e.partition], i+1)
+				next[e.Partition] = max(next[e.Partition], i+1)
 			}
 		}
 	}

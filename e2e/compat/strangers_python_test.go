@@ -49,7 +49,7 @@ func (p *pythonStranger) setUp(ctx context.Context, _ *testing.T) ([]string, err
 	if library == "" {
 		return nil, errors.New(file + " names no version of kafka-python")
 	}
-	if p.python, err = virtualEnv(ctx, "strangers-python", file); err != nil {
+	if p.python, err = harness.VirtualEnv(ctx, "strangers-python", file); err != nil {
 		return nil, err
 	}
 	into, err := harness.Cached("strangers-kafka-python", []byte(library), func(into string) error {

@@ -3,10 +3,12 @@
 package harness
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"sync"
@@ -72,3 +74,30 @@ func JarsOf(name, file, property string) func() (*KafkaDist, error) {
 
 // AppJars are those of Kafka Streams, Kafka Connect and MirrorMaker 2.
 var AppJars = JarsOf("apps", "compat/apps/pom.xml", "kafka.version")
+
+// VirtualEnv returns the Python of a virtual environment with the packages of
+// a requirements file.
+func VirtualEnv(ctx context.Context, name, requirements string) (string, error) {
+	const missing = "the Python clients need python3 with venv and pip (Debian, Ubuntu: apt-get install python3 python3-venv)"
+	wanted, err := os.ReadFile(requirements)
+	if err != nil {
+		return "", err
+	}
+	python, err := exec.LookPath("python3")
+	if err != nil {
+		return "", fmt.Errorf("%w: %s", err, missing)
+	}
+	version, err := RunTool(ctx, python, "--version")
+	if err != nil {
+		return "", err
+	}
+	venv, err := Cached(name, append([]byte(version), wanted...), func(into string) error {
+		if _, err := RunTool(ctx, python, "-m", "venv", into); err != nil {
+			return fmt.Errorf("%w: %s", err, missing)
+		}
+		_, err := RunTool(ctx, filepath.Join(into, "bin", "pip"), "install", "-q", "--disable-pip-version-check",
+			"--only-binary", ":all:", "-r", requirements)
+		return err
+	})
+	return filepath.Join(venv, "bin", "python"), err
+}

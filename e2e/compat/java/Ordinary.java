@@ -1,5 +1,5 @@
-// A producer, a consumer and a transactional producer with the library's defaults, for
-// TestFromOneToThree. Usage: Ordinary BOOTSTRAP NAME [LOGIN.properties]. ../README.md says what it prints.
+// A producer, a consumer and a transactional producer with the library's defaults, for TestFromOneToThree
+// and ../../releases. Usage: Ordinary BOOTSTRAP NAME [LOGIN.properties]. ../README.md says what it prints.
 import java.time.Duration;
 import java.util.*;
 import org.apache.kafka.clients.consumer.*;
@@ -12,11 +12,22 @@ public class Ordinary {
     static String bootstrap, name;
     static int transactions;
     static final Properties login = new Properties();
+    static final String firstTopic = setting("TOPIC", "orders"), secondTopic = setting("SECOND_TOPIC", "");
+    static final List<String> topics = secondTopic.isEmpty() ? List.of(firstTopic) : List.of(firstTopic, secondTopic);
 
-    static Properties with(Map<String, Object> conf) {
+    static String setting(String key, String otherwise) { return System.getenv().getOrDefault("ORDINARY_" + key, otherwise); }
+
+    static String roleOn(String topic, String role) { return topic.equals(secondTopic) ? "second-" + role : role; }
+
+    static void waitWhileIdle() {
+        while (new java.io.File(setting("IDLE_FILE", "")).exists()) pause(200);
+    }
+
+    static Properties with(String role, Map<String, Object> conf) {
         var all = new Properties();
         all.putAll(login);
         all.putAll(conf);
+        all.put("client.id", "ordinary." + name + "." + role);
         return all;
     }
 
@@ -26,26 +37,32 @@ public class Ordinary {
         try { Thread.sleep(ms); } catch (InterruptedException e) { throw new IllegalStateException(e); }
     }
 
-    static Producer<String, String> producer(Map<String, Object> conf) {
-        return new KafkaProducer<>(with(conf), new StringSerializer(), new StringSerializer());
+    static Producer<String, String> producer(String role, Map<String, Object> conf) {
+        return new KafkaProducer<>(with(role, conf), new StringSerializer(), new StringSerializer());
     }
 
-    static void produce() {
-        var producer = producer(Map.of("bootstrap.servers", bootstrap));
+    static void produce(String topic) {
+        String role = roleOn(topic, "producer");
+        var producer = producer(role, Map.of("bootstrap.servers", bootstrap));
         for (int n = 0; ; n++) {
+            waitWhileIdle();
             String id = name + "-" + n;
-            producer.send(new ProducerRecord<>("orders", id, id),
-                (m, e) -> say(e == null ? "producer ok " + id + " " + m.partition() + " " + m.offset() : "producer failed " + e));
-            pause(50);
+            try {
+                producer.send(new ProducerRecord<>(topic, id, id),
+                    (m, e) -> say(role + (e == null ? " ok " + id + " " + m.partition() + " " + m.offset() : " failed " + e)));
+            } catch (KafkaException e) {
+                say(role + " failed " + e);
+            }
+            pause(Integer.parseInt(setting("RECORD_MS", "50")));
         }
     }
 
     static void consume() {
-        var consumer = new KafkaConsumer<>(with(Map.of("bootstrap.servers", bootstrap, "group.id", name)), new StringDeserializer(), new StringDeserializer());
-        consumer.subscribe(List.of("orders"));
+        var consumer = new KafkaConsumer<>(with("consumer", Map.of("bootstrap.servers", bootstrap, "group.id", name)), new StringDeserializer(), new StringDeserializer());
+        consumer.subscribe(topics);
         while (true) {
             try {
-                for (var r : consumer.poll(Duration.ofSeconds(1))) say("consumer ok " + r.value() + " " + r.partition() + " " + r.offset());
+                for (var r : consumer.poll(Duration.ofSeconds(1))) say(roleOn(r.topic(), "consumer") + " ok " + r.value() + " " + r.partition() + " " + r.offset());
             } catch (KafkaException e) {
                 say("consumer failed " + e);
                 pause(1000);
@@ -61,11 +78,12 @@ public class Ordinary {
     }
 
     static void transaction(Producer<String, String> producer, String id) {
+        waitWhileIdle();
         try {
             producer.beginTransaction();
             for (String half : List.of(id + "/a", id + "/b")) {
                 producer.send(new ProducerRecord<>("payments", half, half));
-                pause(250);
+                pause(Integer.parseInt(setting("TRANSACTION_MS", "500")) / 2);
             }
             insist(producer::commitTransaction);
             say("transactions ok " + id + " 0 0");
@@ -78,7 +96,7 @@ public class Ordinary {
 
     static void transact() {
         while (true) {
-            var producer = producer(Map.of("bootstrap.servers", bootstrap, "transactional.id", name));
+            var producer = producer("transactions", Map.of("bootstrap.servers", bootstrap, "transactional.id", name));
             try {
                 insist(producer::initTransactions);
                 while (true) transaction(producer, name + "-" + transactions++);
@@ -94,6 +112,7 @@ public class Ordinary {
         if (a.length > 2) login.load(new java.io.FileReader(a[2]));
         bootstrap = a[0];
         name = a[1];
-        for (Runnable role : List.<Runnable>of(Ordinary::produce, Ordinary::consume, Ordinary::transact)) new Thread(role).start();
+        for (String topic : topics) new Thread(() -> produce(topic)).start();
+        for (Runnable role : List.<Runnable>of(Ordinary::consume, Ordinary::transact)) new Thread(role).start();
     }
 }

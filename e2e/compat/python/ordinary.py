@@ -1,41 +1,41 @@
 """java/Ordinary.java with librdkafka: the same arguments and the same lines."""
-import itertools
-import os
-import sys
-import threading
 import time
+from collections.abc import Callable
 
-from confluent_kafka import Consumer, KafkaException, Producer
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
 
-bootstrap, name = sys.argv[1:3]
-conf = {"bootstrap.servers": bootstrap}
-
-
-def say(what):
-    os.write(1, f"{time.time_ns() // 1_000_000} {what}\n".encode())
+from ordinary_common import bootstrap, client_id, every, halfway, ids, name, role_on, say, start, topics
 
 
-def report(role, error, m):
+def conf(role: str) -> dict[str, str]:
+    return {"bootstrap.servers": bootstrap, "client.id": client_id(role)}
+
+
+def report(role: str, error: KafkaError | None, m: Message) -> None:
     say(f"{role} failed {error}" if error else f"{role} ok {m.value().decode()} {m.partition()} {m.offset()}")
 
 
-def produce():
-    producer = Producer(conf)
-    for n in itertools.count():
-        producer.produce("orders", f"{name}-{n}", f"{name}-{n}", on_delivery=lambda e, m: report("producer", e, m))
-        time.sleep(0.05)
+def produce(topic: str) -> None:
+    role = role_on(topic, "producer")
+    producer = Producer(conf(role))
+    for record in ids():
+        try:
+            producer.produce(topic, record, record, on_delivery=lambda e, m: report(role, e, m))
+        except KafkaException as e:
+            say(f"{role} failed {e}")
+        time.sleep(every)
         producer.poll(0)
 
 
-def consume():
-    consumer = Consumer({**conf, "group.id": name})
-    consumer.subscribe(["orders"])
+def consume() -> None:
+    consumer = Consumer({**conf("consumer"), "group.id": name})
+    consumer.subscribe(topics)
     while True:
         if (m := consumer.poll(1)) is not None:
-            report("consumer", m.error(), m)
+            report(role_on(m.topic(), "consumer"), m.error(), m)
 
 
-def insist(call):
+def insist(call: Callable[[], None]) -> None:
     while True:
         try:
             return call()
@@ -45,12 +45,12 @@ def insist(call):
             say(f"transactions failed {e}")
 
 
-def transaction(producer, txn):
+def transaction(producer: Producer, txn: str) -> None:
     try:
         producer.begin_transaction()
         for half in (f"{txn}/a", f"{txn}/b"):
             producer.produce("payments", half, half)
-            time.sleep(0.25)
+            time.sleep(halfway)
         insist(producer.commit_transaction)
         say(f"transactions ok {txn} 0 0")
     except KafkaException as e:
@@ -59,18 +59,17 @@ def transaction(producer, txn):
         say(f"transactions aborted {txn} 0 0")
 
 
-def transact():
-    numbers = itertools.count()
+def transact() -> None:
+    transactions = ids()
     while True:
-        producer = Producer({**conf, "transactional.id": name})
+        producer = Producer({**conf("transactions"), "transactional.id": name})
         try:
             insist(producer.init_transactions)
-            for n in numbers:
-                transaction(producer, f"{name}-{n}")
+            for txn in transactions:
+                transaction(producer, txn)
         except KafkaException as e:
             say(f"transactions renewed {e}")
             time.sleep(1)
 
 
-for role in (produce, consume, transact):
-    threading.Thread(target=role).start()
+start(produce, consume, transact)
