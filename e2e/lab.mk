@@ -42,7 +42,7 @@ KEEP     ?=
 TRY      ?=
 RESUME   ?=
 FROM     ?= data/bench
-LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestRunbooks|TestDrill|TestLateEndTxn|TestStreamsThroughKills)$$
+LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestRunbooks|TestDrill|TestLateEndTxn|TestStreamsThroughKills|TestOldClients|TestPausesInPlannedTransfers)$$
 
 # sick: how long the row overload lasts. It also takes ROWS and OLD.
 OVERLOAD ?= 10m
@@ -66,6 +66,7 @@ export BROKER_EXTRA NODE_EXTRA RUN
 # a virtual environment with that schema registry. strangers: ON=kafka runs plain
 # Kafka alone; WRITE=1 with ONLY=requests keeps what clients send.
 # copied-logs: ONLY chooses the ways to a replica, and CLIENTS the clients.
+# old-clients: ONLY chooses the steps, and CLIENTS the releases.
 CLIENTS  ?=
 QUICK    ?=
 ONLY     ?=
@@ -73,7 +74,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips progress backup-model mutant-overlay aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-restart bench-backlog bench-backup compat copied-logs strangers fuzz
+.PHONY: test-busy matrix largest simulate slips progress backup-model mutant-overlay aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-restart bench-backlog bench-backup compat copied-logs old-clients transfer-pauses strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -215,6 +216,13 @@ compat: ## every client and feature; a full run writes docs/reference/compat.md:
 
 copied-logs: ## every client reads copied replicas, and must get what Kafka gave it: make copied-logs ONLY='move|leave' CLIENTS=kafka-go
 	COPIED_WAYS='$(ONLY)' COPIED_CLIENTS='$(CLIENTS)' $(GO) test -tags e2e -count=1 -v -timeout 40m -run '^TestCopiedLogs$$' ./e2e/compat
+
+old-clients: ## old client releases on Kafka and on Lockstep; a full run writes its table: make old-clients CLIENTS='librdkafka-2.6|Java' ONLY='kill|drain'
+	OLD_CLIENTS='$(CLIENTS)' OLD_CLIENTS_STEPS='$(ONLY)' OLD_CLIENTS_PAGE='$(CURDIR)/docs/reference/compat.md' \
+	  $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestOldClients$$' ./e2e/releases
+
+transfer-pauses: ## how long default producers pause in twenty planned transfers, beside 1.3.0
+	$(GO) test -tags e2e -count=1 -v -timeout 19m -run '^TestPausesInPlannedTransfers$$' ./e2e/releases
 
 strangers: ## the client libraries' own test suites: make strangers QUICK=1 ONLY=kgo/TestPing
 	STRANGERS_QUICK='$(QUICK)' STRANGERS_ONLY='$(ONLY)' STRANGERS_ON='$(ON)' STRANGERS_WRITE='$(WRITE)' \

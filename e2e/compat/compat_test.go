@@ -98,9 +98,8 @@ func TestCompat(t *testing.T) {
 	}
 	t.Log(said)
 	if path := os.Getenv("COMPAT_TABLE"); path != "" && !quick && os.Getenv("COMPAT_ONLY")+os.Getenv("E2E_SLICE") == "" {
-		if err := os.WriteFile(path, []byte(compatDocument(table, tools, apps)), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		_, oldClients, _ := harness.CutSection(t, path, harness.OldClientsHeading)
+		check(t, os.WriteFile(path, []byte(compatDocument(table, tools, apps, oldClients)), 0o644))
 	}
 }
 

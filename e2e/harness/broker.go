@@ -165,6 +165,9 @@ func (b *Broker) WriteProperties() error {
 	return nil
 }
 
+// JoinClusterOf makes Format give the broker the cluster id of another, which has been formatted.
+func (b *Broker) JoinClusterOf(other *Broker) { b.clusterID = other.clusterID }
+
 func newClusterID() string {
 	id := make([]byte, 16)
 	_, _ = rand.Read(id) // never fails (crypto/rand)

@@ -21,7 +21,7 @@ import (
 const guarded = `(read -r _ <&3; kill -TERM 0) & exec sh -c "$1" 3<&-`
 
 // narrowing are the variables that would make a step test less than its name says, or another build.
-var narrowing = regexp.MustCompile(`^(MAKEFLAGS|MFLAGS|MAKELEVEL|OLD|ONLY|SKIP|QUICK|ON|WRITE|FAULTS|DURATION|BROKER|WITNESS|MUTANT|LOCKSTEP_BIN|` +
+var narrowing = regexp.MustCompile(`^(MAKEFLAGS|MFLAGS|MAKELEVEL|OLD|ONLY|SKIP|QUICK|ON|WRITE|FAULTS|DURATION|BROKER|WITNESS|MUTANT|LOCKSTEP_BIN|OLD_CLIENTS\w*|` +
 	`E2E_(SLICE|POINT|MUTANT|FAULT|API|AS|BROKER)|(COMPAT|STRANGERS|LOSS|MOVE|CUTOFF)_(ONLY|QUICK|ON|WAY|WRITE|TABLE))=`)
 
 // execute runs a line of the shell in dir until it or ctx ends, and then ends all that it started.

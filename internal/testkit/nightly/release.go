@@ -7,7 +7,7 @@ import (
 )
 
 // releaseBudget is what the steps of a release may take together on two cores.
-const releaseBudget = 210 * minute
+const releaseBudget = 235 * minute
 
 // releaseStep names a step of the table that a release needs. shows has the beginning of each promise of
 // docs/applications/guarantees.md that it tests, or the way to install, or the release whose data it opens.
@@ -42,6 +42,7 @@ var releaseSteps = []releaseStep{
 	{"e2e/TestRollingUpgradeOfTheFifthRelease", []string{"1.0.0"}},
 	{"e2e/TestRollingUpgradeOfTheSixthRelease", []string{"1.1.0"}},
 	{"e2e/TestRollingUpgradeOfTheSeventhRelease", []string{"1.2.0"}},
+	{"old-clients/upgrade", []string{"1.3.0"}},
 	{"e2e/backup/TestUpgradeContinuesTheBackup", []string{"0.4.0"}},
 	{"e2e/TestFailover", []string{"An acknowledged record"}},
 	{"e2e/TestPowerCut", []string{"If nodes and brokers are killed", "A confirmed acknowledgement"}},
@@ -63,6 +64,7 @@ var releaseSteps = []releaseStep{
 	{"e2e/protocol/TestProtocolDifferences", nil},
 	{"compat/quick", nil},
 	{"compat/copied-logs", nil},
+	{"old-clients", nil},
 	{"strangers/quick", nil},
 	{"e2e/TestMetrics", nil},
 }

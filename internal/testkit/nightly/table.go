@@ -73,6 +73,7 @@ func table(root fs.FS) ([]step, error) {
 		each(both, step{"witness/LeaderKills/%", 7 * minute, kafka, e2e(".", "TestWitnessLeaderKills/%")}),
 		t.e2eSteps(),
 		compatSteps(),
+		oldClientSteps(),
 		[]step{
 			{"coordinators/killed", 6 * minute, clients, "LOSS_WAY='^k' make coordinators"},
 			{"coordinators/others", 8 * minute, clients, "LOSS_WAY='^[^k]' make coordinators"},
@@ -166,6 +167,16 @@ func compatSteps() []step {
 	return append(features, step{"compat/copied-logs", 6 * minute, clients, "make copied-logs"})
 }
 
+// oldClientSteps do not use make old-clients, which would change a page of the tree.
+func oldClientSteps() []step {
+	const needs = "nft micromamba " + clients
+	return []step{
+		{"old-clients", 18 * minute, needs, strings.Replace(e2e("releases", "TestOldClients"), "19m", "35m", 1)},
+		{"old-clients/upgrade", 3 * minute, needs, e2e("releases", "TestClientsThroughAnUpgrade")},
+		{"old-clients/transfers", 4 * minute, needs, "make transfer-pauses"},
+	}
+}
+
 func suiteSteps() []step {
 	return slices.Concat(
 		strangers("kgo", 4, kafka),
@@ -226,6 +237,7 @@ var ownSteps = []string{
 	"TestAged", "TestSoak", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
 	"TestAnsibleComesToRest", "TestRunbooks", "TestDrill", "TestSick", "TestFloatingFaults", "TestFloatingBesideNetworkManagers",
 	"TestCompat", "TestCopiedLogs", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestBenchRestart", "TestStrangers",
+	"TestOldClients", "TestClientsThroughAnUpgrade", "TestPausesInPlannedTransfers",
 }
 
 // longer has the minutes of the tests of e2e that take more than two.

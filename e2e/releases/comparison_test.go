@@ -1,0 +1,108 @@
+//go:build e2e
+
+package releases
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// requestFactor is how many times as many requests an idle application may send to Lockstep as to Kafka.
+const requestFactor = 3
+
+// comparison is the outcomes of the same releases and steps on both clusters.
+type comparison struct {
+	releases        []release
+	steps           []step
+	kafka, lockstep *outcome
+}
+
+func namesOf(steps []step) []string {
+	names := []string{plainBroker, migration}
+	for _, s := range steps {
+		names = append(names, s.name)
+	}
+	return names
+}
+
+// judge fails the test for everything that a client does worse on Lockstep.
+func (c comparison) judge(t *testing.T) {
+	for _, r := range c.releases {
+		for _, step := range namesOf(c.steps) {
+			for _, role := range c.stoppedOnlyOnLockstep(r, step) {
+				t.Errorf("%s: %s continues on Kafka, and not on Lockstep: %s", step, r.part(role), c.lockstep.Stopped[step][r.part(role)])
+			}
+			if onKafka, onLockstep := c.idleRequests(r, step); onLockstep.total() > requestFactor*onKafka.total() {
+				t.Errorf("%s: %s sends these requests in %s while idle: %v on Lockstep, %v on Kafka", step, r.name(), idleFor, onLockstep, onKafka)
+			}
+		}
+		for _, role := range c.lostOnLockstep(r) {
+			t.Errorf("%s: %s", r.part(role), c.lockstep.Losses[r.part(role)])
+		}
+	}
+}
+
+func (c comparison) stoppedOnlyOnLockstep(r release, step string) []string {
+	return slices.DeleteFunc(r.roles(), func(role string) bool {
+		return !c.lockstep.stoppedIn(step, r.part(role)) || c.kafka.stoppedIn(step, r.part(role))
+	})
+}
+
+// lostOnLockstep returns the roles that lost a record. Kafka excuses no producer, because with acks=1 it promises less than Lockstep.
+func (c comparison) lostOnLockstep(r release) []string {
+	return slices.DeleteFunc(r.roles(), func(role string) bool {
+		return c.lockstep.Losses[r.part(role)] == "" || role != producer && c.kafka.Losses[r.part(role)] != ""
+	})
+}
+
+// idleRequests adds up the requests of an application. It leaves out the clients that had stopped on Kafka, which may send nothing there.
+func (c comparison) idleRequests(r release, step string) (onKafka, onLockstep requestCounts) {
+	onKafka, onLockstep = requestCounts{}, requestCounts{}
+	for _, role := range r.roles() {
+		p := r.part(role)
+		if c.kafka.stoppedIn(step, p) {
+			continue
+		}
+		for api, n := range c.kafka.Requests[step][p] {
+			onKafka[role+" "+api] += n
+		}
+		for api, n := range c.lockstep.Requests[step][p] {
+			onLockstep[role+" "+api] += n
+		}
+	}
+	return onKafka, onLockstep
+}
+
+func (o *outcome) logFailures(t *testing.T, steps []step) {
+	logged := map[part]bool{}
+	for _, step := range namesOf(steps) {
+		for _, p := range slices.Sorted(maps.Keys(o.Stopped[step])) {
+			if !logged[p] {
+				t.Logf("%s: %s stops: %s", step, p, o.Stopped[step][p])
+			}
+			logged[p] = true
+		}
+	}
+	for p, loss := range o.Losses {
+		t.Logf("%s: %s", p, loss)
+	}
+}
+
+// wantMostToContinue fails the test if the native cluster itself seems broken, because it would then excuse every failure.
+func (o *outcome) wantMostToContinue(t *testing.T, applications int) {
+	for step, stopped := range o.Stopped {
+		for _, role := range []string{producer, consumer, transactions} {
+			parts := slices.DeleteFunc(slices.Collect(maps.Keys(stopped)), func(p part) bool { return !strings.HasSuffix(string(p), " "+role) })
+			if len(parts) > max(applications/2, 2) {
+				t.Errorf("%s: Kafka is no oracle, because so many clients stop on it: %q", step, parts)
+			}
+		}
+	}
+	for step, requests := range o.Requests {
+		if !slices.ContainsFunc(slices.Collect(maps.Values(requests)), func(c requestCounts) bool { return c["Fetch"] > 0 }) {
+			t.Errorf("%s: the capture has seen no Fetch", step)
+		}
+	}
+}

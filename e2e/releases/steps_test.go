@@ -1,0 +1,175 @@
+//go:build e2e
+
+package releases
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"lockstep/e2e/harness"
+)
+
+// A part has stopped on Kafka if it does not continue within kafkaLimit. lockstepLimit is longer, so that a client whose own
+// timeout is close to kafkaLimit cannot pass on one side and fail on the other by chance.
+const (
+	kafkaLimit    = 40 * time.Second
+	lockstepLimit = 90 * time.Second
+)
+
+// cluster is three machines, with Kafka alone or with Lockstep. Machine 1 has the coordinators. start, undrain and
+// replace return when all replicas are complete, and each machine leads its share of the partitions.
+type cluster interface {
+	kill(id int)
+	stop(id int)
+	start(id int)
+	drain(id int)
+	undrain(id int)
+	replace(id int)
+}
+
+// step is a change of the cluster. It calls observe wherever the clients must continue.
+type step struct {
+	name string
+	run  func(r *run)
+}
+
+// The names of what precedes all steps.
+const (
+	plainBroker = "plain broker"
+	migration   = "migration"
+)
+
+var allSteps = []step{
+	{"kill", func(r *run) {
+		r.cluster.kill(1)
+		r.observe()
+		r.countRequests()
+		r.cluster.start(1)
+		r.observe()
+	}},
+	{"drain", func(r *run) {
+		r.cluster.drain(1)
+		r.observe()
+		r.cluster.undrain(1)
+		r.observe()
+	}},
+	{"rolling restart", func(r *run) {
+		for id := 1; id <= 3; id++ {
+			r.cluster.stop(id)
+			r.cluster.start(id)
+		}
+		r.observe()
+	}},
+	{"replaced machine", func(r *run) {
+		r.cluster.replace(2)
+		r.observe()
+		r.countRequests()
+	}},
+	{"deleted topic", func(r *run) {
+		r.fleet.deleteSecondTopics()
+		// Some consumers stall only when they have noticed the deletion, so the count comes first.
+		r.countRequests()
+		r.observe()
+	}},
+	{"topic created again", func(r *run) {
+		if !r.fleet.deleted {
+			r.fleet.deleteSecondTopics()
+		}
+		r.avoidPeriodicRefresh()
+		r.fleet.createSecondTopics()
+		r.observe()
+		r.countRequests()
+	}},
+}
+
+// outcome is what the clients did on one cluster.
+type outcome struct {
+	Stopped  map[string]map[part]string        // by step, with the last words
+	Requests map[string]map[part]requestCounts // by step, while idle
+	Losses   map[part]string
+}
+
+func (o *outcome) stoppedIn(step string, p part) bool {
+	_, stopped := o.Stopped[step][p]
+	return stopped
+}
+
+// run takes the applications through the steps on one cluster.
+type run struct {
+	outcome
+	t       *testing.T
+	cluster cluster
+	fleet   *fleet
+	step    string
+	kafka   *outcome      // the oracle; nil in the run on Kafka
+	stopped map[part]bool // at the last observation, so that nobody waits for them again
+}
+
+// runSteps returns what the clients did. migrate makes the cluster out of a plain broker.
+func runSteps(t *testing.T, programs []program, steps []step, kafka *outcome, migrate func(onPlainBroker func([]string)) cluster) *outcome {
+	r := &run{t: t, kafka: kafka, outcome: outcome{Stopped: map[string]map[part]string{}, Requests: map[string]map[part]requestCounts{}}}
+	r.cluster = migrate(func(addrs []string) {
+		r.step = plainBroker
+		r.fleet = startFleet(t, programs, addrs, 500*time.Millisecond)
+		r.observe()
+		r.fleet.awaitCommits()
+		r.step = migration
+	})
+	r.observe()
+
+	for _, s := range steps {
+		r.step = s.name
+		s.run(r)
+	}
+	r.Losses = r.fleet.losses(r.fleet.finish())
+	return &r.outcome
+}
+
+// observe records the parts that do not continue from now on.
+func (r *run) observe() {
+	limit := lockstepLimit
+	if r.kafka == nil && r.step != plainBroker {
+		limit = kafkaLimit
+	}
+	began := time.Now()
+	stopped, slowest := r.fleet.stopped(began, limit, r.awaits)
+	r.t.Logf("%s %s: waited %s, last for %q; stopped: %q", began.Format(time.TimeOnly), r.step, time.Since(began).Round(time.Second),
+		slowest, slices.Sorted(maps.Keys(stopped)))
+
+	if r.Stopped[r.step] == nil {
+		r.Stopped[r.step] = map[part]string{}
+	}
+	maps.Copy(r.Stopped[r.step], stopped)
+	r.stopped = map[part]bool{}
+	for p := range stopped {
+		r.stopped[p] = true
+	}
+}
+
+// awaits reports whether observe must give a part its time. On Lockstep that is every part that continued on Kafka, unless it
+// has failed the test already.
+func (r *run) awaits(p part) bool {
+	if r.kafka == nil {
+		return !r.stopped[p]
+	}
+	for step, stopped := range r.Stopped {
+		if _, found := stopped[p]; found && !r.kafka.stoppedIn(step, p) {
+			return !r.stopped[p] && !r.kafka.stoppedIn(r.step, p)
+		}
+	}
+	return !r.kafka.stoppedIn(r.step, p)
+}
+
+// avoidPeriodicRefresh delays a step on Kafka that would meet the clients' refresh of their metadata, which comes every five
+// minutes from their start. A client that finds a new topic only in this way would pass on Kafka by chance.
+func (r *run) avoidPeriodicRefresh() {
+	const period, slowestStart, slowestCreation = 5 * time.Minute, 20 * time.Second, 10 * time.Second
+	untilAllHaveRefreshed := period - (time.Since(r.fleet.began)-slowestStart)%period
+	if r.kafka == nil && untilAllHaveRefreshed < slowestStart+slowestCreation+kafkaLimit {
+		harness.Pause(r.t.Context(), untilAllHaveRefreshed)
+	}
+}
+
+func (r *run) countRequests() { r.Requests[r.step] = r.fleet.countIdleRequests() }
