@@ -117,3 +117,12 @@ func (f *fetchState) refetchRequest(resp *kmsg.FetchResponse) (*kmsg.FetchReques
 	}
 	return req, empty
 }
+
+func recordBytes(resp *kmsg.FetchResponse) (n int) {
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			n += len(t.Partitions[i].RecordBatches)
+		}
+	}
+	return n
+}

@@ -3,12 +3,10 @@ package server
 import (
 	"context"
 	"encoding/binary"
-	"net"
 	"slices"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -96,8 +94,8 @@ func TestFetchHidesFillers(t *testing.T) {
 	}
 }
 
-// With a limit of one byte the broker returns one filler at a time, and nothing for the second partition.
-func TestEveryResponseMakesProgress(t *testing.T) {
+// With a limit of one byte the broker returns one filler at a time. The client asks for the same offset until it gets a batch.
+func TestEveryFetchMakesProgress(t *testing.T) {
 	const gapSize = 40
 	f := newFixture(t, nil)
 	for _, topic := range []string{"first", "second"} {
@@ -112,14 +110,20 @@ func TestEveryResponseMakesProgress(t *testing.T) {
 	}
 
 	c := f.dial()
-	for _, limit := range []int32{1, 200} {
-		for from, want := range map[int64]int64{0: gapSize, 17: gapSize, gapSize + 1: 2 * gapSize} {
-			req := withLimits(fetchOf(longPoll, fetchPart{name: "first", offset: from}, fetchPart{name: "second", offset: from}), 1<<20, limit)
-			got := fetched(do[*kmsg.FetchResponse](c, 11, req))
-			first, second := spans(t, got[partitionKey{"first", 0}].RecordBatches), spans(t, got[partitionKey{"second", 0}].RecordBatches)
-			if !slices.Equal(first, [][3]int64{{want, 0, 1}}) || limit > 1 && !slices.Equal(second, first) {
-				t.Errorf("from offset %d with the limit %d: batches %v and %v", from, limit, first, second)
-			}
+	for from, want := range map[int64]int64{0: gapSize, 17: gapSize, gapSize + 1: 2 * gapSize} {
+		unread := []fetchPart{{name: "first", offset: from}, {name: "second", offset: from}}
+		for range 2 * (want - from + 1) {
+			got := fetched(do[*kmsg.FetchResponse](c, 11, withLimits(fetchOf(longPoll, unread...), 1<<20, 1)))
+			unread = slices.DeleteFunc(unread, func(p fetchPart) bool {
+				batches := spans(t, got[partitionKey{p.name, 0}].RecordBatches)
+				if batches != nil && !slices.Equal(batches, [][3]int64{{want, 0, 1}}) {
+					t.Errorf("%s from offset %d: batches %v", p.name, from, batches)
+				}
+				return batches != nil
+			})
+		}
+		if len(unread) > 0 {
+			t.Errorf("from offset %d: %d partitions have not passed the gap", from, len(unread))
 		}
 	}
 }
@@ -131,7 +135,8 @@ func TestEndOfALogWithoutTransactions(t *testing.T) {
 	f.createTopic("kept", 1, map[string]string{"cleanup.policy": "compact"})
 	f.appendBehind("kept", kafkawire.AppendFiller(nil, 5, applier, 0, 0))
 	c := f.dial()
-	for version, want := range map[int16][][3]int64{lastFetchOfKafkaGo: nil, 11: {{0, 4, 0}}} {
+	for _, version := range []int16{lastFetchOfKafkaGo, 11} { // in this order, because kafka-go's progress must not hide the end
+		want := map[int16][][3]int64{11: {{0, 4, 0}}}[version]
 		p := do[*kmsg.FetchResponse](c, version, fetchOf(longPoll, fetchPart{name: "kept"})).Topics[0].Partitions[0]
 		if got := spans(t, p.RecordBatches); p.ErrorCode != 0 || !slices.Equal(got, want) {
 			t.Errorf("v%d: code %d, batches %v", version, p.ErrorCode, got)
@@ -171,71 +176,6 @@ func fillerAt(offset int64, count int32) []byte {
 	b := kafkawire.AppendFiller(nil, count, copyProducer, 0, 0)
 	binary.BigEndian.PutUint64(b, uint64(offset))
 	return b
-}
-
-// answerFetch checks the offset that the broker is asked for, and responds with one partition.
-func (b *handBroker) answerFetch(up net.Conn, offset int64, p kmsg.FetchResponseTopicPartition) {
-	b.t.Helper()
-	frame, err := wiretest.ReadResponseFrame(up, 1<<20)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	h, body, _ := kafkawire.ParseRequestHeader(frame)
-	req := kmsg.FetchRequest{Version: h.Version}
-	if err := req.ReadFrom(body); err != nil || req.Topics[0].Partitions[0].FetchOffset != offset || req.IsolationLevel != kafkawire.ReadCommitted {
-		b.t.Fatalf("the broker is asked %+v, want offset %d: %v", req, offset, err)
-	}
-
-	resp := &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Topic: "orders", Partitions: []kmsg.FetchResponseTopicPartition{p}}}}
-	if _, err := up.Write(kafkawire.AppendResponse(nil, h.Key, h.Version, h.CorrelationID, resp)); err != nil {
-		b.t.Fatal(err)
-	}
-}
-
-func TestReadCommittedBehindAGap(t *testing.T) {
-	f, b := newHandFixture(t)
-	f.cluster.update(func(v *proxy.View) {
-		compacted := *v.Topics["orders"]
-		compacted.Config = map[string]string{"cleanup.policy": "compact"}
-		v.Topics["orders"] = &compacted
-	})
-	c, req := f.dial(), oneFetch(12)
-	req.IsolationLevel = kafkawire.ReadCommitted
-	with := func(records []byte) kmsg.FetchResponseTopicPartition {
-		p := emptyPartition(0, 0, ends{stable: 50, end: 90})
-		p.RecordBatches = records
-		return p
-	}
-	shown := func(corr int32) kmsg.FetchResponseTopicPartition {
-		return receive[*kmsg.FetchResponse](c, corr, req).Topics[0].Partitions[0]
-	}
-
-	// The broker fails in the middle of the gap.
-	corr, up := c.send(req), b.next()
-	b.answerFetch(up, 0, with(fillerAt(0, 10)))
-	b.answerFetch(up, 10, with(fillerAt(10, 10)))
-	b.answerFetch(up, 20, emptyPartition(0, kerr.KafkaStorageError.Code, unknownEnds))
-	if p := shown(corr); p.ErrorCode != 0 || len(p.RecordBatches) != 0 {
-		t.Errorf("code %d, batches %v", p.ErrorCode, spans(t, p.RecordBatches))
-	}
-
-	// The next request continues where that one has ended. The records come with their aborted transactions.
-	aborted := with(batchOf("aborted"))
-	binary.BigEndian.PutUint64(aborted.RecordBatches, 20)
-	aborted.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{{ProducerID: 7, FirstOffset: 20}}
-	corr = c.send(req)
-	b.answerFetch(up, 0, with(fillerAt(0, 10)))
-	b.answerFetch(up, 20, aborted)
-	if p := shown(corr); len(p.AbortedTransactions) != 1 || !slices.Equal(spans(t, p.RecordBatches), [][3]int64{{20, 0, 1}}) {
-		t.Errorf("aborted are %v, of the batches %v", p.AbortedTransactions, spans(t, p.RecordBatches))
-	}
-
-	// This consumer's position must reach the last stable offset.
-	corr = c.send(req)
-	b.answerFetch(up, 0, with(fillerAt(0, 50)))
-	if got := spans(t, shown(corr).RecordBatches); !slices.Equal(got, [][3]int64{{49, 0, 1}}) {
-		t.Errorf("batches %v", got)
-	}
 }
 
 // TestConsumersPassOverFillers has a client read to the end.

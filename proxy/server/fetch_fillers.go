@@ -1,40 +1,33 @@
 package server
 
 import (
-	"bytes"
-	"context"
+	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/kafkawire"
 	"lockstep/proxy"
-	"lockstep/proxy/client"
 )
 
 // Clients never see a filler (kafkawire/withoutfillers.go). A broker responds from one segment and up to a size, so its response
-// for a partition may have nothing else. The client would ask for the same offset for ever, so the node reads on behind the fillers.
-
-// gapTimeout bounds how long one Fetch reads through fillers. It ends before clients' timeouts.
-const gapTimeout = 5 * time.Second
+// for a partition may have nothing else. The client then gets no records, and asks for the same offset again. The node notes where
+// those fillers ended, and the next Fetch for that offset continues there, on whichever connection it arrives.
+//
+// A Fetch thus costs one read at the broker, and no filler is read twice, so neither a quota nor a short timeout stops a consumer.
+// An empty batch would let the client keep this progress itself, but several clients cannot read one.
 
 // lastFetchOfKafkaGo is the newest version that the Reader of segmentio/kafka-go sends. It names no software, and after an empty
 // batch it reads the whole log again.
 const lastFetchOfKafkaGo = 10
 
-// gap is a partition for which the broker has returned only fillers so far.
-type gap struct {
-	asked *fetchPart
-	shown *kmsg.FetchResponseTopicPartition // its entry in the client's response
-	next  int64                             // the offset after those fillers
-}
+func (f *fetchState) readsNoEmptyBatch() bool { return f.r.Version <= lastFetchOfKafkaGo && !f.r.Java }
 
-// hideFillers removes the fillers from the broker's response, and returns the partitions that are left without records.
-func (f *fetchState) hideFillers(resp *kmsg.FetchResponse) (gaps []*gap) {
+// hideFillers removes the fillers from the broker's response, and notes the gap of each partition that is left without records.
+func (f *fetchState) hideFillers(resp *kmsg.FetchResponse) {
 	if !f.compacted {
-		return nil
+		return
 	}
 
 	for _, t := range resp.Topics {
@@ -45,136 +38,92 @@ func (f *fetchState) hideFillers(resp *kmsg.FetchResponse) (gaps []*gap) {
 				continue
 			}
 			if next := f.removeFillers(p); len(p.RecordBatches) == 0 && next > asked.offset {
-				gaps = append(gaps, &gap{asked, p, next})
+				f.r.c.srv.slots.gaps.extend(f.gapStartOf(asked), next)
 			}
 		}
 	}
-	return gaps
 }
 
 // removeFillers applies kafkawire.WithoutFillers to a partition.
 func (f *fetchState) removeFillers(p *kmsg.FetchResponseTopicPartition) (next int64) {
-	end := kafkawire.LogEnd{Offset: f.readable(ends{p.LastStableOffset, p.HighWatermark})}
+	end := kafkawire.LogEnd{Offset: f.readable(ends{p.LastStableOffset, p.HighWatermark}), NoEmptyBatch: f.readsNoEmptyBatch()}
 	if end.Offset < 0 { // a broker without transactions may name no stable offset
 		end.Offset = p.HighWatermark
 	}
-	end.NoEmptyBatch = f.r.Version <= lastFetchOfKafkaGo && !f.r.Java
 	p.RecordBatches, next = kafkawire.WithoutFillers(p.RecordBatches, end)
 	return next
 }
 
-// readBehind gives each partition the first batches after its gap, until the response is full. If the broker fails or the time is
-// up, the rest stay without records.
-func (f *fetchState) readBehind(gaps []*gap, resp *kmsg.FetchResponse) {
-	if len(gaps) == 0 {
-		return
+// skipKnownGaps moves the partitions' offsets past the fillers that earlier requests have read.
+func (f *fetchState) skipKnownGaps() {
+	for i := range f.parts {
+		if p := &f.parts[i]; p.served() && f.mayHaveFillers(p) {
+			end := f.r.c.srv.slots.gaps.endOf(f.gapStartOf(p))
+			p.offset, p.skipped = end, end-p.offset
+		}
 	}
-	f.r.Memory.Release() // the next responses may need this memory
-	ctx, cancel := context.WithTimeout(f.r.Context, gapTimeout)
-	defer cancel()
+}
 
-	known := &f.r.c.clientState.fetches.gaps
-	known.recall(gaps)
-	room := max(int(f.req.MaxBytes), 1) - recordBytes(resp)
-	for moved := true; moved && len(gaps) > 0 && room > 0; {
-		behind, err := client.AskInternal[*kmsg.FetchResponse](ctx, &f.r.Request, f.requestBehind(gaps, room))
-		if err != nil || f.lostSince() {
+// gapStart is an offset that clients ask for.
+type gapStart struct {
+	topic     string
+	partition proxy.TopicPartition
+	offset    int64
+
+	// The last filler of a log is shown to some clients, and must not be skipped for them. These fields decide which filler that
+	// is, and whether it is shown.
+	readCommitted, noEmptyBatch bool
+}
+
+func (f *fetchState) gapStartOf(p *fetchPart) gapStart {
+	return gapStart{p.topic.Name, p.topic.At(p.partition), p.offset - p.skipped, f.req.ReadCommitted, f.readsNoEmptyBatch()}
+}
+
+// knownGaps are ranges of offsets in which the local broker has nothing to show. Forgetting one only costs reading it again.
+type knownGaps struct {
+	mu   sync.RWMutex
+	ends map[gapStart]int64
+}
+
+// maxKnownGaps limits their memory to about 2 MiB.
+const maxKnownGaps = 16384
+
+// endOf returns the offset at which to read: the end of the gap, or its start if none is known.
+func (k *knownGaps) endOf(start gapStart) int64 {
+	k.mu.RLock()
+	defer k.mu.RUnlock()
+	if end, known := k.ends[start]; known {
+		return end
+	}
+	return start.offset
+}
+
+// extend notes that a gap reaches at least to end. It makes room by dropping an arbitrary gap, which is seldom one in use.
+func (k *knownGaps) extend(start gapStart, end int64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.ends == nil {
+		k.ends = make(map[gapStart]int64)
+	}
+	k.ends[start] = max(k.ends[start], end)
+
+	for other := range k.ends {
+		if len(k.ends) <= maxKnownGaps {
 			break
 		}
-		var taken int
-		taken, moved = f.takeBehind(gaps, behind)
-		room -= taken
-		gaps = slices.DeleteFunc(gaps, func(g *gap) bool { return len(g.shown.RecordBatches) > 0 })
-	}
-	known.keep(gaps)
-}
-
-// requestBehind returns a Fetch that does not wait, with the client's limits and isolation level.
-func (f *fetchState) requestBehind(gaps []*gap, room int) *kmsg.FetchRequest {
-	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.ReplicaID, req.MaxBytes = f.version, -1, int32(room)
-	if f.req.ReadCommitted {
-		req.IsolationLevel = kafkawire.ReadCommitted
-	}
-
-	for _, g := range gaps {
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != g.asked.name {
-			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: g.asked.name})
-		}
-		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.FetchOffset, p.PartitionMaxBytes = g.asked.partition, g.next, g.asked.maxBytes
-		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, p)
-	}
-	return req
-}
-
-// takeBehind moves each gap on by the broker's response. It returns the bytes that it has added to the client's response, and
-// whether any gap has moved or ended.
-func (f *fetchState) takeBehind(gaps []*gap, behind *kmsg.FetchResponse) (taken int, moved bool) {
-	open := make(map[partitionKey]*gap, len(gaps))
-	for _, g := range gaps {
-		open[partitionKey{g.asked.name, g.asked.partition}] = g
-	}
-
-	for _, t := range behind.Topics {
-		for _, p := range t.Partitions {
-			g := open[partitionKey{t.Topic, p.Partition}]
-			if g == nil || p.ErrorCode != 0 { // the client meets a lasting error with its next request
-				continue
-			}
-			if next := f.removeFillers(&p); next > g.next {
-				g.next, moved = next, true
-			}
-			if _, _, err := kafkawire.ParseBatch(p.RecordBatches); err == nil {
-				// The whole entry is replaced, because its aborted transactions and its ends belong to these records.
-				p.RecordBatches = bytes.Clone(p.RecordBatches)
-				*g.shown = p
-				taken, moved = taken+len(p.RecordBatches), true
-			}
+		if other != start {
+			delete(k.ends, other)
 		}
 	}
-	return taken, moved
 }
 
-func recordBytes(resp *kmsg.FetchResponse) (n int) {
-	for _, t := range resp.Topics {
-		for i := range t.Partitions {
-			n += len(t.Partitions[i].RecordBatches)
-		}
-	}
-	return n
-}
-
-// knownGaps remembers how far a connection's requests have got in gaps whose end they did not reach, so that the next request
-// continues there. A gap of any length is then passed in the end.
-type knownGaps struct {
-	mu      sync.Mutex
-	offsets map[proxy.TopicPartition]kafkawire.Offsets
-}
-
-// maxKnownGaps bounds the partitions that a connection remembers.
-const maxKnownGaps = 4096
-
-func (k *knownGaps) recall(gaps []*gap) {
+// forgetUntrusted drops the gaps of deleted topics, and of local replicas that are not in sync. Such a replica may be quarantined,
+// and its rebuild may put records into a gap.
+func (k *knownGaps) forgetUntrusted(v *proxy.View) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, g := range gaps {
-		at := g.asked.topic.At(g.asked.partition)
-		if known, ok := k.offsets[at]; ok && known.First == g.asked.offset {
-			g.next = max(g.next, known.End)
-		}
-		delete(k.offsets, at)
-	}
-}
-
-func (k *knownGaps) keep(gaps []*gap) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, g := range gaps {
-		if k.offsets == nil || len(k.offsets) >= maxKnownGaps {
-			k.offsets = make(map[proxy.TopicPartition]kafkawire.Offsets)
-		}
-		k.offsets[g.asked.topic.At(g.asked.partition)] = kafkawire.Offsets{First: g.asked.offset, End: g.next}
-	}
+	maps.DeleteFunc(k.ends, func(g gapStart, _ int64) bool {
+		t, n := v.Topics[g.topic], g.partition.Partition
+		return !t.Has(n) || t.ID != g.partition.Topic || !v.Leads(t, n) && !slices.Contains(t.Partitions[n].ISR, v.Self)
+	})
 }

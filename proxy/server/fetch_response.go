@@ -49,12 +49,13 @@ func (f *fetchState) passOn(a patchedResponse, raw []byte, mem *memory.Hold) {
 		f.relay(a.first, raw, mem)
 		return
 	}
-	if gaps := f.hideFillers(a.decoded); a.outOfRange || a.passedOver || len(gaps) > 0 {
+	f.hideFillers(a.decoded)
+	if a.outOfRange || a.passedOver {
 		// These cases need another broker request, so they cannot run on this goroutine, which reads the broker's responses.
 		// Release the memory first: a large response queued ahead may need it.
 		mem.Release()
 		f.emptyPause = 0 // respondWhole has paused
-		f.r.Go(f.r.API, func() { f.reply(f.completed(a.decoded, gaps)) })
+		f.r.Go(f.r.API, func() { f.reply(f.completed(a.decoded)) })
 		return
 	}
 	f.r.Memory = mem
@@ -75,11 +76,7 @@ func (f *fetchState) relay(code int16, raw []byte, mem *memory.Hold) {
 }
 
 // completed is finishResponse with all further requests to the broker that a response may need.
-func (f *fetchState) completed(resp *kmsg.FetchResponse, gaps []*gap) *kmsg.FetchResponse {
-	if len(gaps) > 0 { // the broker does not wait if it has a filler
-		f.emptyPause = min(time.Duration(f.req.MaxWaitMs)*time.Millisecond, maxEmptyPause)
-	}
-	f.readBehind(gaps, resp)
+func (f *fetchState) completed(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	return f.pauseIfEmpty(f.withPassedOver(f.finishResponse(resp)))
 }
 

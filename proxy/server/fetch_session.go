@@ -19,7 +19,6 @@ type fetches struct {
 	written watch.Index // responses written; raised by the writer
 	// noStreamUntil is the Unix time in nanoseconds before which no response is streamed; see visitStreamed.
 	noStreamUntil atomic.Int64
-	gaps          knownGaps
 }
 
 // rewriteRequest opens, continues or closes the connection's fetch session, as the request says. Afterwards the request is

@@ -11,6 +11,7 @@ import (
 type clientSlots struct {
 	fetchSessions     *fetchsession.Cache
 	shares            *shareapi.API
+	gaps              knownGaps
 	refusedConnection watch.Recent // at Limits.MaxConnections
 	forwarded         int          // connections that lead to another node; guarded by Server.mu
 }

@@ -205,10 +205,11 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 	})
 }
 
-// recheckCalls aborts long polls at the broker whose partitions have lost their leader here.
+// recheckCalls aborts long polls at the broker whose partitions have lost their leader here, and keeps knownGaps current.
 func (s *Server) recheckCalls() {
 	for {
-		_, changed := s.cluster.Changed()
+		v, changed := s.cluster.Changed()
+		s.slots.gaps.forgetUntrusted(v)
 		for _, c := range s.snapshot() {
 			c.Broker.Recheck(s.cluster.Changed())
 		}
