@@ -46,6 +46,7 @@ func TestEpochsContinueUnderTheSameName(t *testing.T) {
 	if same, other := createdOffset(m, "orders"), createdOffset(m, "other"); same != 27 || other != 0 {
 		t.Errorf("the epochs begin above %d under the same name, and above %d under another", same, other)
 	}
+	compareWithFile(t, m.Group, "testdata/state-v17-epochs.hex")
 
 	for _, restore := range []struct{ asked, want int32 }{{0, 48}, {500, 500}} {
 		deleteInTerm(m, "orders", 21)

@@ -164,7 +164,7 @@ func TestTakeOver(t *testing.T) {
 		close(entered)
 		r.Sees(m, "the end", func(s *monitor.Published) bool { return !s.View.Adoption.Unlisted })
 		v := m.Cluster.View()
-		if orders := v.Topics["orders"]; orders == nil || orders.KafkaID != [16]byte{'o'} || orders.LeaderEpoch(0) != 4 {
+		if orders := v.Topics["orders"]; orders == nil || orders.KafkaID != [16]byte{'o'} || orders.BatchEpoch(0) != 4 || orders.LeaderEpoch(0) <= 4 {
 			t.Fatalf("clients see %+v", orders)
 		}
 		if !access.Load() || !m.Cluster.Transactions.HasID("a") || !v.Adoption.Transactional || !v.Awaits("damaged") {

@@ -53,6 +53,9 @@ func TestRecoverFromLostQuorum(t *testing.T) {
 			}
 			c.start(3)
 			g := c.leader(1).Group(1)
+			if term := g.term(); term <= r.Groups[1].LastTerm+fsm.SkippedEpochs {
+				t.Errorf("the survivor leads in term %d, which the lost nodes may have used", term)
+			}
 			c.leader(0)
 			if got := c.nodes[3].loadEnd(); got != end {
 				t.Fatalf("the log ends at offset %d after the recovery, it was %d", got, end)
