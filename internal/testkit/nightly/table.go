@@ -201,6 +201,7 @@ func slipsSteps() []step {
 	seeds = append(seeds, step{"slips/recover", 10 * minute, "", "make slips SEED=$SEED ROUNDS=200 ONLY=Recover"})
 	seeds = append(seeds, finds("Recover", "reuse-producer-ids", "producer ids"), finds("Recover", "reuse-topic-ids", "topic ids"))
 	seeds = append(seeds, finds("Slips", "silent-peer-is-empty", "one cluster"))
+	seeds = append(seeds, finds("Slips", "constant-epochs", "leader epochs"), finds("Slips", "forget-latest-term", "leader epochs"))
 	seeds = append(seeds, finds("Slips", "gap-is-deletion", "last copy"), finds("Slips", "overlook-holes", "last value"))
 	return append(seeds, finds("Slips", "count-no-replicas", "tolerance"), finds("Slips", "rebuild-without-saving", "last copy"))
 }
