@@ -123,6 +123,7 @@ func authFetch(s *authScript) {
 	unknown := of(harness.OwnName, harness.OtherName)
 	unknown.Topics[0].Partitions[0].Partition, unknown.Topics[1].Partitions[0].Partition = 99, 99
 	s.add("unknown partitions", unknown)
+	authFetchWaits(s)
 	replica := of(harness.OwnName)
 	replica.ReplicaID = 5
 	s.add("as a replica", replica).fresh = true

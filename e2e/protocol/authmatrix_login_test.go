@@ -110,6 +110,7 @@ func (c *loginConn) exchange(x *exchange) (diffOutcome, error) {
 		raw = append(raw, kmsg.NewRequestFormatter(kmsg.FormatterClientID("e2e")).AppendRequest(nil, harness.APIVersionsRequest(0), probe)...)
 	}
 	var frame []byte
+	sent := time.Now()
 	_, err := c.nc.Write(raw)
 	if err == nil {
 		frame, err = harness.ReadResponse(c.nc)
@@ -127,5 +128,5 @@ func (c *loginConn) exchange(x *exchange) (diffOutcome, error) {
 	}
 	resp, err := harness.DecodeResponse(req, frame[4:])
 	nameAgain(c.side, req, resp)
-	return diffOutcome{"answered", resp}, err
+	return answered(req, resp, sent), err
 }

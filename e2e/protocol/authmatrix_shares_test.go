@@ -37,6 +37,7 @@ func ofShareGroups(of func(group string, topics ...string) kmsg.Request) func(*a
 }
 
 func authShareFetch(s *authScript) {
+	authShareFetchWaits(s)
 	for _, group := range []string{harness.OwnName, harness.OtherName} {
 		for _, topic := range []string{harness.OwnName, harness.OtherName} {
 			c := s.add("of "+group+", for "+topic, nil)

@@ -155,6 +155,9 @@ func (m *authMatrix) run(p *principal, c *authCase) {
 	}
 	m.sent++
 	out := m.exchange(m.as, c.exchange)
+	if c.held && !out[0].held {
+		m.t.Errorf("as %s: %s: Kafka does not hold the request, so it shows nothing", p.name, c.name)
+	}
 	m.halfway(p, c, &out)
 	diffs := m.unlisted(p, c, out)
 	for end := time.Now().Add(10 * time.Second); unsureToLead(diffs) && time.Now().Before(end); {

@@ -167,6 +167,7 @@ func fetchScript(r *recorder) {
 	changed("one byte of the whole", func(q *kmsg.FetchRequest) { q.MaxBytes = 1 })
 	changed("read committed", func(q *kmsg.FetchRequest) { q.IsolationLevel = 1 })
 	fetchTransactions(r)
+	fetchWaits(r)
 	changed("a short wait at the end", func(q *kmsg.FetchRequest) {
 		first(q).FetchOffset, q.MaxWaitMillis, q.MinBytes = 9, 20, 1
 	})

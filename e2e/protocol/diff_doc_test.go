@@ -79,7 +79,7 @@ func TestProtocolDiffTable(t *testing.T) {
 		r.Topics = append(r.Topics, tp)
 		return r
 	}
-	diffs := differences("ListOffsets", 4, "the end", harness.Normal{}, harness.Normal{}, diffOutcome{"answered", answer(0)}, diffOutcome{"answered", answer(-1)})
+	diffs := differences("ListOffsets", 4, "the end", harness.Normal{}, harness.Normal{}, diffOutcome{state: "answered", resp: answer(0)}, diffOutcome{state: "answered", resp: answer(-1)})
 	if len(diffs) != 1 || !docLists(d, diffs[0], true) {
 		t.Errorf("a listed difference: %v", diffs)
 	}
@@ -97,7 +97,7 @@ func TestProtocolDiffTable(t *testing.T) {
 	if stale := staleRows(d, ""); len(stale) != 3 {
 		t.Errorf("one field of four was seen in its version, but these are called stale: %v", stale)
 	}
-	if diffs := differences("ListOffsets", 4, "x", harness.Normal{}, harness.Normal{}, diffOutcome{"answered", answer(0)}, diffOutcome{"closed", nil}); len(diffs) != 1 {
+	if diffs := differences("ListOffsets", 4, "x", harness.Normal{}, harness.Normal{}, diffOutcome{state: "answered", resp: answer(0)}, diffOutcome{state: "closed"}); len(diffs) != 1 {
 		t.Errorf("a closed connection in place of an answer: %v", diffs)
 	}
 }

@@ -90,6 +90,7 @@ func joinGroupScript(r *recorder) {
 	join("a short session", r.of("short"), "", func(q *kmsg.JoinGroupRequest) { q.SessionTimeoutMillis = 1 })
 	join("another kind of group", group, "", func(q *kmsg.JoinGroupRequest) { q.ProtocolType = "connect" })
 	join("no common protocol", group, "", func(q *kmsg.JoinGroupRequest) { q.Protocols[0].Name = "other" })
+	joinGroupWaits(r)
 	join("no protocol", r.of("none"), "", func(q *kmsg.JoinGroupRequest) { q.Protocols = nil })
 	if r.version >= 5 {
 		join("a static member", r.of("static"), "", func(q *kmsg.JoinGroupRequest) { q.InstanceID = kmsg.StringPtr("one") })
@@ -106,6 +107,7 @@ func syncGroupScript(r *recorder) {
 	r.add("an unknown member", syncRequest(group, "nobody", 1))
 	r.add("unknown group", syncRequest(r.of("unknown"), "nobody", 1))
 	r.add("no group", syncRequest("", "nobody", 1))
+	syncGroupWaits(r)
 	if r.version >= 5 {
 		r.addFor("another protocol", func(s *harness.Side) kmsg.Request {
 			req := syncRequest(group, s.Members[group], 1)

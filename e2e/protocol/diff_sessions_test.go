@@ -21,6 +21,7 @@ type sessionStep struct {
 	forget    []int32
 	unknown   bool // it also names an unknown topic
 	reconnect bool
+	waits     bool // for a record, up to longWait
 }
 
 const unnamed = -9
@@ -28,14 +29,16 @@ const unnamed = -9
 // fetchSessionScript compares the last response of each conversation.
 func fetchSessionScript(r *recorder) {
 	version := r.version
-	talk := func(name string, steps ...sessionStep) {
-		r.add("in a session: "+name, nil).talk = func(ctx context.Context, s *harness.Side) (diffOutcome, error) {
+	talk := func(name string, steps ...sessionStep) *exchange {
+		x := r.add("in a session: "+name, nil)
+		x.talk = func(ctx context.Context, s *harness.Side) (diffOutcome, error) {
 			for {
-				if resp, err := converse(ctx, s, version, steps); !errors.Is(err, kerr.NotLeaderForPartition) {
-					return diffOutcome{"answered", resp}, err
+				if out, err := converse(ctx, s, version, steps); !errors.Is(err, kerr.NotLeaderForPartition) {
+					return out, err
 				}
 			}
 		}
+		return x
 	}
 	at := func(epoch int32, offsets ...int64) sessionStep { return sessionStep{epoch: epoch, offsets: offsets} }
 	idle := at(0, 9, 0)
@@ -61,11 +64,19 @@ func fetchSessionScript(r *recorder) {
 	talk("opened again", idle, at(0, 9, 0))
 	talk("after it was opened again", idle, at(0, 9, 0), at(1))
 	talk("on another connection", idle, sessionStep{epoch: 1, reconnect: true})
+
+	talk("a wait", idle, sessionStep{epoch: 1, waits: true}).held = true
+	talk("a wait after an unknown topic", idle, sessionStep{epoch: 1, unknown: true}, sessionStep{epoch: 2, waits: true}).held = true
+	talk("a wait after an error", idle, at(1, 10), sessionStep{epoch: 2, waits: true})
+	talk("a wait with all forgotten", idle, sessionStep{epoch: 1, forget: []int32{0, 1}, waits: true})
 }
 
 func (step sessionStep) request(version int16, id int32) *kmsg.FetchRequest {
 	req := fetchRequest("unknown", 0, 0)
 	req.Version, req.SessionID, req.SessionEpoch = version, id, step.epoch
+	if step.waits {
+		req.MaxWaitMillis, req.MinBytes = longWaitMillis, 1
+	}
 	if !step.unknown {
 		req.Topics = nil
 	}
@@ -85,44 +96,47 @@ func (step sessionStep) request(version int16, id int32) *kmsg.FetchRequest {
 }
 
 // converse returns the last response. A node that is not sure to lead ends it with that error.
-func converse(ctx context.Context, s *harness.Side, version int16, steps []sessionStep) (last *kmsg.FetchResponse, err error) {
+func converse(ctx context.Context, s *harness.Side, version int16, steps []sessionStep) (out diffOutcome, err error) {
 	var conn net.Conn
 	id, deadline := int32(0), time.Now().Add(recordedWithin)
 	for i, step := range steps {
 		if conn == nil || step.reconnect {
 			if conn, err = (&net.Dialer{Deadline: deadline}).DialContext(ctx, "tcp", s.Addr); err != nil {
-				return nil, err
+				return out, err
 			}
 			defer conn.Close()
 		}
 		req := step.request(version, id)
 		nameByIDs(s, req)
+		sent := time.Now()
 		err := conn.SetDeadline(deadline)
 		if err == nil {
 			_, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("e2e")).AppendRequest(nil, req, int32(i)))
 		}
 		if err != nil {
-			return nil, err
+			return out, err
 		}
 		frame, err := harness.ReadResponse(conn)
 		if err != nil {
-			return nil, err
+			return out, err
 		}
 		resp, err := harness.DecodeResponse(req, frame[4:])
 		if err != nil {
-			return nil, err
+			return out, err
 		}
 		nameAgain(s, req, resp)
-		if last = resp.(*kmsg.FetchResponse); i == 0 {
+		out = answered(req, resp, sent)
+		last := resp.(*kmsg.FetchResponse)
+		if i == 0 {
 			id = last.SessionID
 		}
 		for _, t := range last.Topics {
 			for _, p := range t.Partitions {
 				if p.ErrorCode == kerr.NotLeaderForPartition.Code {
-					return nil, kerr.NotLeaderForPartition
+					return out, kerr.NotLeaderForPartition
 				}
 			}
 		}
 	}
-	return last, nil
+	return out, nil
 }

@@ -23,6 +23,7 @@ type exchange struct {
 	talk         func(ctx context.Context, s *harness.Side) (diffOutcome, error) // several requests, in place of build
 	quiet        bool                                                            // prepares something; its response is not compared
 	ackless      bool                                                            // must not be answered
+	held         bool                                                            // Kafka holds it for longWait, so it is sent at the same time as the others of its kind
 	eventually   bool                                                            // repeated for some seconds until nothing unlisted differs: what it shows arrives a moment after it was made
 }
 

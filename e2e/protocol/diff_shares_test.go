@@ -34,6 +34,7 @@ type sharer struct {
 	group string
 	topic [16]byte
 	epoch int32
+	held  bool // its last request
 	err   error
 }
 
@@ -44,9 +45,10 @@ func acksOf(first, last int64, types ...int8) acks {
 }
 
 // asSharer compares the response to the request that last returns. It may send others first.
-func (r *recorder) asSharer(name string, last func(m *sharer) kmsg.Request) {
+func (r *recorder) asSharer(name string, last func(m *sharer) kmsg.Request) *exchange {
 	group, version := r.of(fmt.Sprint(len(r.list))), r.version
-	r.add(name, nil).talk = func(ctx context.Context, s *harness.Side) (diffOutcome, error) {
+	x := r.add(name, nil)
+	x.talk = func(ctx context.Context, s *harness.Side) (diffOutcome, error) {
 		ctx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
 		m := &sharer{ctx: ctx, conn: harness.KeptConn{Addr: s.Addr}, group: group, topic: s.Normal.TopicIDs["read"]}
@@ -55,13 +57,15 @@ func (r *recorder) asSharer(name string, last func(m *sharer) kmsg.Request) {
 		req := last(m)
 		req.SetVersion(version)
 		resp := m.ask(req)
-		return diffOutcome{"answered", resp}, m.err
+		return diffOutcome{"answered", resp, m.held}, m.err
 	}
+	return x
 }
 
 func (m *sharer) ask(req kmsg.Request) kmsg.Response {
+	sent := time.Now()
 	resp, err := m.conn.RoundTrip(m.ctx, req)
-	m.err = errors.Join(m.err, err)
+	m.held, m.err = wasHeld(req, sent), errors.Join(m.err, err)
 	return resp
 }
 
@@ -73,7 +77,7 @@ func (m *sharer) after(req kmsg.Request) *sharer {
 func (m *sharer) fetch(records int32, with ...acks) *kmsg.ShareFetchRequest {
 	m.epoch++
 	return &kmsg.ShareFetchRequest{Version: 1, GroupID: &m.group, MemberID: new("AAAAAAAAAAAAAAAAAAAAAg"), ShareSessionEpoch: m.epoch - 1,
-		MaxWaitMillis: 5000, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: records, BatchSize: 100,
+		MaxWaitMillis: longWaitMillis, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: records, BatchSize: 100,
 		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: m.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{AcknowledgementBatches: with}}}}}
 }
 
@@ -127,6 +131,7 @@ func shareFetchScript(r *recorder) {
 		req.MaxWaitMillis = 10
 		return req
 	})
+	shareFetchWaits(r)
 }
 
 func acknowledgementScript(r *recorder, of func(*sharer, ...acks) kmsg.Request) {

@@ -156,7 +156,7 @@ func (r *recorder) asStreamer(name string, topology func(*streamer), last func(m
 		if beat, ok := resp.(*kmsg.StreamsGroupHeartbeatResponse); ok {
 			plain(beat)
 		}
-		return diffOutcome{"answered", resp}, m.err
+		return diffOutcome{"answered", resp, m.held}, m.err
 	}
 }
 

@@ -21,9 +21,9 @@ import (
 
 // TestProtocolDifferences sends one set of requests, over every API and version
 // that the proxy advertises, to a Kafka broker and to a proxy in front of
-// another one, and compares the responses field by field. So it does with what
-// client libraries were seen to send. What differs must be in the table of
-// e2e/protocol/differences.md, and everything in that table must be seen.
+// another one, and compares the responses field by field, and whether they were
+// held. So it does with what client libraries were seen to send. What differs must be
+// in the table of e2e/protocol/differences.md, and everything in that table must be seen.
 //
 // Both are node 1 of a cluster of one, so that nothing has to be made equal
 // that need not be: see normal.
@@ -60,6 +60,7 @@ func TestProtocolDifferences(t *testing.T) {
 			p.run(&recorder{key: api.ApiKey, version: v}, recordedScript(recorded))
 		}
 		p.run(&recorder{key: api.ApiKey, version: 99}, unknownVersion)
+		p.runHeld(kmsg.NameForKey(api.ApiKey))
 	}
 	p.run(&recorder{key: 999}, unknownAPI)
 	for _, s := range staleRows(doc, only) {
@@ -133,14 +134,15 @@ func startPair(t *testing.T, dir string, with func(*harness.Broker) []string, se
 }
 
 // protocolDiff is one comparison. All of it is on the test's goroutine but the
-// two calls of an exchange.
+// calls of exchanges.
 type protocolDiff struct {
 	t                     *testing.T
 	ctx                   context.Context
 	doc                   *harness.ProtocolDoc
 	sides                 [2]*harness.Side
 	sent, found, unlisted int
-	repeated              int // requests to a proxy that was not sure to lead
+	repeated              int         // requests to a proxy that was not sure to lead
+	held                  []*exchange // that runHeld will send
 }
 
 // checkAdvertised compares what the proxy advertises with the document, and
@@ -167,32 +169,61 @@ func (p *protocolDiff) checkAdvertised() []kmsg.ApiVersionsResponseApiKey {
 	return resp.ApiKeys
 }
 
-// run makes a script's exchanges and sends them.
+// run makes a script's exchanges and sends them, except those that Kafka holds.
 func (p *protocolDiff) run(r *recorder, script func(*recorder)) {
 	script(r)
-	api := kmsg.NameForKey(r.key)
 	for _, x := range r.list {
-		p.sent++
-		out := p.exchange(x)
-		diffs := differences(api, r.version, x.name, p.sides[0].Normal, p.sides[1].Normal, out[0], out[1])
-		for end := time.Now().Add(10 * time.Second); unsureToLead(diffs) && time.Now().Before(end); {
-			p.repeated++
-			p.ask(1, x, &out)
-			diffs = differences(api, r.version, x.name, p.sides[0].Normal, p.sides[1].Normal, out[0], out[1])
-		}
-		if x.quiet {
+		if x.held {
+			p.held = append(p.held, x)
 			continue
 		}
-		for end := time.Now().Add(5 * time.Second); x.eventually && time.Now().Before(end) && !p.allListed(diffs); {
-			out = p.exchange(x)
-			diffs = differences(api, r.version, x.name, p.sides[0].Normal, p.sides[1].Normal, out[0], out[1])
+		p.judge(kmsg.NameForKey(r.key), r.version, x, p.exchange(x))
+	}
+}
+
+// runHeld sends an API's held requests of all versions at once, so that their waits overlap.
+func (p *protocolDiff) runHeld(api string) {
+	outs := make([][2]diffOutcome, len(p.held))
+	var wg sync.WaitGroup
+	for i, x := range p.held {
+		wg.Go(func() { outs[i] = p.exchange(x) })
+	}
+	wg.Wait()
+
+	for i, x := range p.held {
+		if !outs[i][0].held {
+			p.t.Errorf("%s %d, %s: Kafka does not hold the request, so it shows nothing", api, x.version, x.name)
 		}
-		for _, d := range diffs {
-			p.found++
-			if !docLists(p.doc, d, true) {
-				p.unlisted++
-				p.t.Errorf("not in e2e/protocol/differences.md: %v", d)
-			}
+		p.judge(api, x.version, x, outs[i])
+	}
+	p.held = nil
+}
+
+// judge reports the differences of an exchange that the table does not list.
+func (p *protocolDiff) judge(api string, version int16, x *exchange, out [2]diffOutcome) {
+	p.sent++
+	found := func() []difference {
+		return differences(api, version, x.name, p.sides[0].Normal, p.sides[1].Normal, out[0], out[1])
+	}
+	diffs := found()
+	for end := time.Now().Add(10 * time.Second); unsureToLead(diffs) && time.Now().Before(end); {
+		p.repeated++
+		p.ask(1, x, &out)
+		diffs = found()
+	}
+	if x.quiet {
+		return
+	}
+
+	for end := time.Now().Add(5 * time.Second); x.eventually && time.Now().Before(end) && !p.allListed(diffs); {
+		out = p.exchange(x)
+		diffs = found()
+	}
+	for _, d := range diffs {
+		p.found++
+		if !docLists(p.doc, d, true) {
+			p.unlisted++
+			p.t.Errorf("not in e2e/protocol/differences.md: %v", d)
 		}
 	}
 }
@@ -238,6 +269,9 @@ func differences(api string, version int16, request string, kn, on harness.Norma
 	var out []difference
 	report := func(field, k, o string) {
 		out = append(out, difference{api, version, request, field, k, o})
+	}
+	if kafka.held != ours.held {
+		report("time", kafka.when(), ours.when())
 	}
 	if kafka.state != ours.state || kafka.resp == nil || ours.resp == nil {
 		if kafka.state != ours.state {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -60,9 +61,10 @@ func (r *recorder) asProducer(name string, last func(p *transactor) kmsg.Request
 		req := last(p)
 		req.SetVersion(version)
 		nameByIDs(s, req)
+		sent := time.Now()
 		resp := p.ask(req)
 		nameAgain(s, req, resp)
-		return diffOutcome{"answered", resp}, p.err
+		return answered(req, resp, sent), p.err
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 type diffOutcome struct {
 	state string // answered, unanswered or closed
 	resp  kmsg.Response
+	held  bool // see wasHeld
 }
 
 const recordedWithin = 20 * time.Second
@@ -45,22 +46,23 @@ func sendTo(s *harness.Side, ctx context.Context, x *exchange) (diffOutcome, err
 	if x.ackless {
 		raw = append(raw, kmsg.NewRequestFormatter(kmsg.FormatterClientID("e2e")).AppendRequest(nil, harness.APIVersionsRequest(0), probe)...)
 	}
+	sent := time.Now()
 	if _, err := conn.Write(raw); err != nil {
 		return diffOutcome{}, err
 	}
 	frame, err := harness.ReadResponse(conn)
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
-		return diffOutcome{state: "closed"}, nil
+		return diffOutcome{state: "closed", held: wasHeld(req, sent)}, nil
 	case err != nil:
 		return diffOutcome{}, fmt.Errorf("%s %d: %w", kmsg.NameForKey(x.key), x.version, err)
 	}
 	if got := binary.BigEndian.Uint32(frame); x.ackless && got == probe {
-		return diffOutcome{state: "unanswered"}, nil
+		return diffOutcome{state: "unanswered", held: wasHeld(req, sent)}, nil
 	} else if got != correlation {
 		return diffOutcome{}, fmt.Errorf("correlation id %d, want %d", got, correlation)
 	}
 	resp, err := harness.DecodeResponse(req, frame[4:])
 	nameAgain(s, req, resp)
-	return diffOutcome{"answered", resp}, err
+	return answered(req, resp, sent), err
 }

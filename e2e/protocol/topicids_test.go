@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"reflect"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -56,6 +57,9 @@ func nameByIDs(s *harness.Side, req kmsg.Request) {
 
 // nameAgain puts the names of a request's topics into its response, whose order is not compared.
 func nameAgain(s *harness.Side, req kmsg.Request, resp kmsg.Response) {
+	if shared, ok := resp.(*kmsg.ShareFetchResponse); ok {
+		sortAsAsked(req.(*kmsg.ShareFetchRequest), shared)
+	}
 	if resp == nil || !namesTopicsByID[kmsg.Key(req.Key())] {
 		return
 	}
@@ -66,4 +70,12 @@ func nameAgain(s *harness.Side, req kmsg.Request, resp kmsg.Response) {
 	}
 	eachTopic(reflect.ValueOf(req).Elem(), func(name *string, id *[16]byte) { names[*id] = *name })
 	eachTopic(reflect.ValueOf(resp).Elem(), func(name *string, id *[16]byte) { *name = cmp.Or(*name, names[*id]) })
+}
+
+// sortAsAsked puts a response's topics into the order of the request, because ShareFetch has no field for their names.
+func sortAsAsked(req *kmsg.ShareFetchRequest, resp *kmsg.ShareFetchResponse) {
+	place := func(id [16]byte) int {
+		return slices.IndexFunc(req.Topics, func(t kmsg.ShareFetchRequestTopic) bool { return t.TopicID == id })
+	}
+	slices.SortStableFunc(resp.Topics, func(a, b kmsg.ShareFetchResponseTopic) int { return place(a.TopicID) - place(b.TopicID) })
 }
