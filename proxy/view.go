@@ -48,11 +48,6 @@ type View struct {
 	// node may already show them.
 	Growing  []string
 	Adoption Adoption
-
-	// IDPrefix begins the id of every topic that did not bring its id from a broker. It is zero while topics have no ids.
-	IDPrefix [8]byte
-	// DeletedIDs has the ids of recently deleted topics.
-	DeletedIDs map[[16]byte]bool
 }
 
 // ExpectedNodes are about to become members, and are not among the View's Nodes yet.
@@ -72,6 +67,10 @@ type Adoption struct {
 	Waiting  []string // sorted
 	// Transactional says that transactional producers were adopted with a broker.
 	Transactional bool
+
+	// The ids of the waiting topics are not known, but they are none of the following.
+	OwnIDPrefix [8]byte           // begins every id that the cluster has chosen; zero while topics have no ids
+	DeletedIDs  map[[16]byte]bool // of recently deleted topics
 }
 
 // Awaits reports whether a topic is not in the View, and may be adopted.
@@ -84,12 +83,11 @@ func (v *View) Awaits(topic string) bool {
 // retriable error: after UNKNOWN_TOPIC_OR_PARTITION they would drop records, or create the topic.
 func (v *View) MayLack(topic string) bool { return !v.CatalogReady || v.Awaits(topic) }
 
-// MayLackID is MayLack for a topic that is named by its id. The ids of the topics that await adoption are not known, but they are
-// neither the cluster's own nor those of deleted topics.
+// MayLackID is MayLack for a topic that is named by its id.
 func (v *View) MayLackID(id [16]byte) bool {
-	own := v.IDPrefix != [8]byte{} && v.IDPrefix == [8]byte(id[:8])
-	mayAwait := v.Adoption.Unlisted || len(v.Adoption.Waiting) > 0
-	return !v.CatalogReady || mayAwait && !own && !v.DeletedIDs[id]
+	a := &v.Adoption
+	own := a.OwnIDPrefix != [8]byte{} && a.OwnIDPrefix == [8]byte(id[:8])
+	return !v.CatalogReady || (a.Unlisted || len(a.Waiting) > 0) && !own && !a.DeletedIDs[id]
 }
 
 // Contact is how well a node is connected with the others, from best to worst.
@@ -129,6 +127,10 @@ type Topic struct {
 	Partitions []Partition
 	// Epochs are the leader epochs that an adopted topic had on its broker, by partition.
 	Epochs []int32
+	// EpochOffset is added to all leader epochs, so that they are above those of an earlier topic with this name.
+	EpochOffset int32
+	// Imported is set if the topic was adopted or restored, so its records may be those of that earlier topic.
+	Imported bool
 
 	// Before returns a partition's previous config while a config change is in progress, and false once Config applies to it. It
 	// is nil if Config applies to all partitions.
@@ -263,7 +265,12 @@ func (t *Topic) AdoptedEpoch(partition int32) int32 {
 
 // BatchEpoch returns the leader epoch of a partition's fetched batches. It never changes, because committed records are never
 // truncated, and it is not above the leader epoch of any node's Metadata.
-func (t *Topic) BatchEpoch(partition int32) int32 { return max(0, t.AdoptedEpoch(partition)) }
+func (t *Topic) BatchEpoch(partition int32) int32 {
+	if t == nil {
+		return 0
+	}
+	return max(0, t.AdoptedEpoch(partition)) + t.EpochOffset
+}
 
 // LeaderEpoch returns the epoch of an existing partition's leader, or -1 for none. An epoch that rises has only one leader.
 func (t *Topic) LeaderEpoch(partition int32) int32 {

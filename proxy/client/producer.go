@@ -7,13 +7,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Library is the client library according to ApiVersions. Transactions and share groups have workarounds that depend on it.
+// Library is the client library according to ApiVersions. Some workarounds depend on it.
 type Library int32
 
 // The libraries.
 const (
 	Unnamed    Library = iota // KafkaJS sends ApiVersions on its first connection only, and without a name
 	Librdkafka                // or a binding of it
+	KafkaPython
 	OtherLibrary
 )
 
@@ -31,6 +32,8 @@ func (p *Producer) NoteLibrary(req *kmsg.ApiVersionsRequest) {
 		library = Unnamed
 	case strings.Contains(name, "rdkafka"), strings.Contains(req.ClientSoftwareVersion, "rdkafka"), strings.HasPrefix(name, "confluent-kafka"):
 		library = Librdkafka
+	case name == "kafka-python":
+		library = KafkaPython
 	}
 	p.library.Store(int32(library))
 }

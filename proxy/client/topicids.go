@@ -13,7 +13,7 @@ import (
 func (r *Request) NamesOf(ids [][16]byte) (names []string, unknown int16) {
 	names = make([]string, len(ids))
 	v := r.Cluster.View()
-	if missing := r.findNames(v, ids, names); slices.ContainsFunc(missing, func(id [16]byte) bool { return !v.DeletedIDs[id] }) {
+	if missing := r.findNames(v, ids, names); slices.ContainsFunc(missing, func(id [16]byte) bool { return !v.Adoption.DeletedIDs[id] }) {
 		v = r.ViewFor(r.Context, func(*proxy.View) bool { return false })
 		if slices.ContainsFunc(r.findNames(v, ids, names), v.MayLackID) {
 			return names, kerr.NotLeaderForPartition.Code

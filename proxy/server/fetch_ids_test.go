@@ -171,7 +171,7 @@ func TestIDIsUnknownBesideATopicThatAwaitsAdoption(t *testing.T) {
 	f, c := groupFixture(t)
 	own, deleted, other := [16]byte{1, 15: 99}, [16]byte{7}, [16]byte{8}
 	f.cluster.update(func(v *proxy.View) {
-		v.Adoption.Waiting, v.IDPrefix, v.DeletedIDs = []string{"left-behind"}, [8]byte{1}, map[[16]byte]bool{deleted: true}
+		v.Adoption = proxy.Adoption{Waiting: []string{"left-behind"}, OwnIDPrefix: [8]byte{1}, DeletedIDs: map[[16]byte]bool{deleted: true}}
 	})
 	for id, want := range map[[16]byte]*kerr.Error{own: kerr.UnknownTopicID, deleted: kerr.UnknownTopicID, other: kerr.CoordinatorNotAvailable} {
 		if got := commitByID(c, id, 5); got != want.Code {
@@ -183,7 +183,7 @@ func TestIDIsUnknownBesideATopicThatAwaitsAdoption(t *testing.T) {
 // A consumer may ask for a deleted topic with every Fetch.
 func TestDeletedIDNeedsNoQuorum(t *testing.T) {
 	f, c := groupFixture(t)
-	f.cluster.update(func(v *proxy.View) { v.DeletedIDs = map[[16]byte]bool{unknownID: true} })
+	f.cluster.update(func(v *proxy.View) { v.Adoption.DeletedIDs = map[[16]byte]bool{unknownID: true} })
 	f.cluster.behave(func() { f.cluster.reads.lag.unreachable = io.EOF })
 	if got := outcomes(t, do[*kmsg.FetchResponse](c, 13, f.withIDs(fetchOf(0, fetchPart{name: "deleted"})))); got[unknownID] != "[0: UNKNOWN_TOPIC_ID]" {
 		t.Errorf("the deleted topic gets %v", got)

@@ -103,7 +103,7 @@ func (f *fetchState) patchResponse(raw []byte) (a patchedResponse, err error) {
 	decode, room := f.partial || !f.sameEncoding(), int(f.req.MaxBytes)-len(body)
 	resp, err := kafkawire.WalkFetchResponse(f.version, body, func(p *kafkawire.FetchResponsePartition) {
 		var asked *fetchPart
-		if f.compacted || f.deleted || f.adopted || f.small {
+		if f.compacted || f.deleted || f.epochs || f.small {
 			asked = f.find(string(p.Topic), p.Partition)
 			decode = decode || len(p.Records) > 0 && f.mayHaveFillers(asked) && kafkawire.HasHidden(p.Records)
 			if asked != nil {

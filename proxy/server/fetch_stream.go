@@ -62,7 +62,7 @@ func (f *fetchState) respondStream(head []byte, size int, rest *upstream.Stream)
 // visitStreamed patches one partition of a streamed response, on the connection's writer goroutine.
 func (f *fetchState) visitStreamed(p *kafkawire.FetchResponsePartition) (epoch int32) {
 	var asked *fetchPart
-	if f.deleted || f.adopted { // only then may its log start or leader epoch need a patch
+	if f.deleted || f.epochs { // only then may its log start or leader epoch need a patch
 		if asked = f.find(string(p.Topic), p.Partition); asked != nil {
 			p.RaiseLogStart(asked.start)
 		}

@@ -118,12 +118,15 @@ func TestCommittedEpochsComeBack(t *testing.T) {
 	c := f.dial()
 	commit, fetch := groupRequests("g")[kmsg.OffsetCommit].req.(*kmsg.OffsetCommitRequest), groupRequests("g")[kmsg.OffsetFetch].req
 	for _, tc := range []struct {
-		commitVersion            int16
-		adopted, committed, want int32
-	}{{8, -1, 0, 0}, {8, -1, 7, -1}, {8, -1, -1, -1}, {6, -1, 0, 0}, {5, -1, 0, -1}, {8, -1, -9, -1}, {8, 4, 4, 4}, {8, 4, 3, 3}, {8, 4, 5, -1}} {
+		commitVersion                    int16
+		adopted, offset, committed, want int32
+	}{
+		{8, -1, 0, 0, 0}, {8, -1, 0, 7, -1}, {8, -1, 0, -1, -1}, {6, -1, 0, 0, 0}, {5, -1, 0, 0, -1}, {8, -1, 0, -9, -1},
+		{8, 4, 0, 4, 4}, {8, 4, 0, 3, 3}, {8, 4, 0, 5, -1}, {8, -1, 7, 7, 7}, {8, -1, 7, 0, -1},
+	} {
 		f.cluster.update(func(v *proxy.View) {
 			orders := *v.Topics["orders"]
-			orders.Epochs = []int32{tc.adopted}
+			orders.Epochs, orders.EpochOffset = []int32{tc.adopted}, tc.offset
 			v.Topics["orders"] = &orders
 		})
 		commit.Topics[0].Partitions[0].LeaderEpoch = tc.committed

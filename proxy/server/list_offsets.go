@@ -26,15 +26,15 @@ const (
 //
 // The local broker is asked for the partitions that this node leads. The others get NOT_LEADER_OR_FOLLOWER. Leader
 // epochs are -1 both ways. With linearizable reads a majority first confirms that this node leads, except for the
-// earliest offsets. Deviation from Kafka: a request with a replica id other than -1, of a follower or the debugger, is
-// refused with INVALID_REQUEST, because followers see more than clients.
+// earliest offsets. Deviation from Kafka: the replica id is ignored, because followers see more than clients.
+// Some releases of kafka-python send 0.
 func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (kmsg.Response, error) {
 	resp := &offsetsResponse{kmsg.NewPtrListOffsetsResponse(), make(map[string]int, len(req.Topics))}
 	listOwnOffsets(r, req, resp)
 	refused := s.refusedOffsets(r, req)
 	kept := trimmedLogs(r, req)
 	brokerReq := *req
-	brokerReq.Topics = nil
+	brokerReq.Topics, brokerReq.ReplicaID = nil, -1
 	brokerReq.SetVersion(min(r.Version, 9)) // 10 and 11 are about tiered storage
 	for _, t := range req.Topics {
 		var parts []kmsg.ListOffsetsRequestTopicPartition
@@ -129,8 +129,6 @@ func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest)
 			switch {
 			case barred != 0:
 				refused[key] = barred
-			case req.ReplicaID != -1:
-				refused[key] = kerr.InvalidRequest.Code
 			case code != 0:
 				refused[key] = code
 			case (p.Timestamp >= 0 || p.Timestamp == maxTimestamp) && s.cfg.BrokerDefects().NoTimeSearch:

@@ -75,9 +75,7 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 			continue
 		}
 		t := metadataTopic(v, nodes, name, created)
-		if r.isLibrdkafka() {
-			saveEpochsForLeaders(v.Shown(name), t.Partitions)
-		}
+		r.saveEpochsForLeaders(v.Shown(name), t.Partitions)
 		if req.IncludeTopicAuthorizedOperations && !rights.IsRefusal(t.ErrorCode) {
 			t.AuthorizedOperations = allowed.Operations(name)
 		}
@@ -211,10 +209,13 @@ func metadataTopic(v *proxy.View, nodes map[int32]proxy.Endpoint, name string, c
 	return mt
 }
 
-// saveEpochsForLeaders lowers the epochs of the partitions without a leader by one. Such a partition may get its leader in the same
+// saveEpochsForLeaders shows librdkafka one epoch less for a partition without a leader. It may get its leader in the same
 // term, for example when the leader's broker has restarted. librdkafka 2.4.0 to 2.6.1 would never accept that leader if it had
 // already seen the epoch. Every release ignores an epoch below the one that it has.
-func saveEpochsForLeaders(t *proxy.Topic, shown []kmsg.MetadataResponseTopicPartition) {
+func (r *request) saveEpochsForLeaders(t *proxy.Topic, shown []kmsg.MetadataResponseTopicPartition) {
+	if !r.isLibrdkafka() {
+		return
+	}
 	for i := range shown {
 		if shown[i].Leader < 0 && t.Partitions[i].EpochRise > 0 {
 			shown[i].LeaderEpoch--

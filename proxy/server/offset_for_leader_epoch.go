@@ -16,7 +16,7 @@ import (
 // OffsetForLeaderEpoch 2 to 4.
 //
 // A client asks where the log of an epoch ended, to see whether its position was truncated. Committed records are never
-// truncated, so the response has the epoch of the request and the log end offset. A majority confirms that this node
+// truncated, so the response has the log end offset. A majority confirms that this node
 // leads: a consumer that is told of an older end goes back there, and reads records twice. Deviation from Kafka:
 // current leader epochs are not checked; replica ids are refused.
 func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLeaderEpochRequest) (kmsg.Response, error) {
@@ -47,13 +47,27 @@ func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLead
 				continue
 			}
 			if end, known := ends[partitionKey{t.Topic, asked.Partition}]; known {
-				p.LeaderEpoch, p.EndOffset = asked.LeaderEpoch, end
+				p.LeaderEpoch, p.EndOffset = endOfEpoch(r, v.Topics[t.Topic], asked, end)
 			} else {
 				p.ErrorCode = kerr.NotLeaderForPartition.Code
 			}
 		}
 	}
 	return resp, nil
+}
+
+// endOfEpoch returns the epoch and the offset for the response.
+func endOfEpoch(r *client.Request, t *proxy.Topic, asked kmsg.OffsetForLeaderEpochRequestTopicPartition, logEnd int64) (epoch int32, end int64) {
+	epoch, end = asked.LeaderEpoch, logEnd
+	if !t.Imported && epoch >= 0 && epoch < t.BatchEpoch(asked.Partition) {
+		// The position is in a deleted topic with this name. The consumer would skip the records that the new one already has.
+		end = 0
+	}
+	if _, library := r.Producer.Get(); library == client.KafkaPython {
+		// Releases 3.0.0 to 3.0.5 fetch nothing until a response has the epoch of Metadata, which no batch has.
+		epoch = max(epoch, t.LeaderEpoch(asked.Partition))
+	}
+	return epoch, end
 }
 
 // confirmedEnds returns the log end offsets of the partitions whose leadership a majority confirms.

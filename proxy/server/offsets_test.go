@@ -5,6 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/proxy"
 )
 
 func listOffsetsOf(topic string, partition int32, timestamp int64) *kmsg.ListOffsetsRequest {
@@ -50,8 +52,8 @@ func TestListOffsetsMerges(t *testing.T) {
 	}
 	asReplica := listOffsetsOf("orders", 0, -1)
 	asReplica.ReplicaID = 2
-	if code := do[*kmsg.ListOffsetsResponse](c, 7, asReplica).Topics[0].Partitions[0].ErrorCode; code != kerr.InvalidRequest.Code {
-		t.Errorf("as a replica: code %d", code)
+	if code := do[*kmsg.ListOffsetsResponse](c, 7, asReplica).Topics[0].Partitions[0].ErrorCode; code != 0 {
+		t.Errorf("with a replica id: code %d", code)
 	}
 }
 
@@ -79,6 +81,35 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 		}
 		if got[1].ErrorCode != kerr.NotLeaderForPartition.Code || got[1].EndOffset != -1 {
 			t.Errorf("v%d foreign: %+v", version, got[1])
+		}
+	}
+}
+
+func TestEndOfAnEpochThatNoBatchHas(t *testing.T) {
+	f := newFixture(t, nil)
+	f.createTopic("orders", 1, nil)
+	f.fill("orders", 0, "a", "b")
+	for _, tc := range []struct {
+		name, software   string
+		imported         bool
+		asked, wantEpoch int32
+		wantEnd          int64
+	}{
+		{"a position in this topic", "apache-kafka-java", false, 7, 7, 2},
+		{"a position in the deleted topic", "apache-kafka-java", false, 6, 6, 0},
+		{"a position in a topic that was restored", "apache-kafka-java", true, 6, 6, 2},
+		{"a client that waits for the epoch of Metadata", "kafka-python", false, 7, 10, 2},
+	} {
+		f.cluster.update(func(v *proxy.View) {
+			orders := *v.Topics["orders"]
+			orders.EpochOffset, orders.Imported, orders.Partitions = 7, tc.imported, []proxy.Partition{{Leader: 1, EpochRise: 3}}
+			v.Topics["orders"] = &orders
+		})
+		req := &kmsg.OffsetForLeaderEpochRequest{ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{
+			{Topic: "orders", Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: 10, LeaderEpoch: tc.asked}}}}}
+		p := do[*kmsg.OffsetForLeaderEpochResponse](f.dialAs(3, tc.software), 4, req).Topics[0].Partitions[0]
+		if p.ErrorCode != 0 || p.LeaderEpoch != tc.wantEpoch || p.EndOffset != tc.wantEnd {
+			t.Errorf("%s: %+v", tc.name, p)
 		}
 	}
 }

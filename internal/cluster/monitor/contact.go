@@ -55,9 +55,9 @@ func (m *Monitor) listUnreachablePeers(nodes []proxy.Node, last, known map[int32
 }
 
 // formerLeader returns a group's last known leader, -1 if that node is known to have lost leadership.
-func (m *Monitor) formerLeader(g *raftnode.Group, latestTerm uint64, last, known map[int32]*Announcement) (int32, *GroupReport) {
+func (m *Monitor) formerLeader(g *raftnode.Group, last, known map[int32]*Announcement) (int32, *GroupReport) {
 	leader, report := AnnouncedLeader(g.ID, last)
-	if leader < 0 || leader == m.cfg.Self || known[leader] != nil || m.Gone(leader) || report.Term < latestTerm || outdatedTerm(g, report) {
+	if leader < 0 || leader == m.cfg.Self || known[leader] != nil || m.Gone(leader) || outdatedTerm(g, report) {
 		return -1, nil
 	}
 	return leader, report
@@ -125,9 +125,8 @@ func (pub *Published) Unserved() (n int) {
 func (m *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*fsm.Placement, last, known map[int32]*Announcement) {
 	v, direct, cutOff := s.View, m.Announcements(), !m.hearsMajority(known)
 	for _, g := range m.node.Groups() {
-		term := m.latestTerm(g, last)
 		leader, report := m.groupLeader(g, places[g.ID], known)
-		if report != nil && report.Term < term {
+		if report != nil && superseded(g, report) {
 			leader, report = -1, nil
 		}
 		s.Leaders = append(s.Leaders, leader)
@@ -140,7 +139,7 @@ func (m *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*
 		}
 		isr := m.inSync(from.isr, leader, known, direct)
 		if leader < 0 && cutOff {
-			if leader, report = m.formerLeader(g, term, last, known); leader >= 0 {
+			if leader, report = m.formerLeader(g, last, known); leader >= 0 {
 				isr = m.inSync(raftnode.Without(from.holders(), m.cfg.Self), leader, last, nil)
 			}
 		}
@@ -150,7 +149,7 @@ func (m *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*
 		}
 		v.Replicas = max(v.Replicas, int32(len(replicas)))
 		from.leaders, from.groupISR = append(from.leaders, leader), append(from.groupISR, isr)
-		from.terms = append(from.terms, term)
+		from.terms = append(from.terms, m.shownTerm(g, report))
 		from.groupReplicas = append(from.groupReplicas, preferredFirst(replicas, int(g.ID)))
 		from.full = append(from.full, disksFull(g.ID, known))
 

@@ -133,7 +133,7 @@ type publisher struct {
 	viewStale chan struct{} // capacity 1
 
 	catalogSeen  catalogMark
-	terms        []uint64 // by group; see latestTerm
+	terms        []uint64 // by group; see shownTerm
 	lastTopics   *publishedTopics
 	replacements uint64 // of the catalog's state, when lastTopics were built
 	visibility   visibility

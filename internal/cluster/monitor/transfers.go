@@ -27,7 +27,7 @@ func (m *Monitor) AwaitNewLeaders(ctx context.Context) {
 		m.awaitAfter(ctx, began, func(s *Published) bool { return m.servesAll(s, g) && s.Leaders[g.ID] != from })
 	}
 	for _, c := range m.node.LeaderChanges() {
-		m.awaitAfter(ctx, c.At, func(s *Published) bool { return s.topics.inputs.terms[c.Group] >= c.Term })
+		m.awaitAfter(ctx, c.At, func(s *Published) bool { return s.Leaders[c.Group] > 0 && s.topics.inputs.terms[c.Group] >= c.Term })
 	}
 }
 

@@ -81,7 +81,7 @@ func (m *Monitor) buildView() *Published {
 		}
 	})
 	anyID := from.seed.ID(0)
-	v.IDPrefix, v.DeletedIDs = [8]byte(anyID[:8]), from.deletedIDs
+	v.Adoption.OwnIDPrefix, v.Adoption.DeletedIDs = [8]byte(anyID[:8]), from.deletedIDs
 	m.addNodes(v, &from, nodes, places, announced)
 	m.addGroups(s, &from, places, last, announced)
 	m.addWitness(s, &from, nodes)

@@ -23,7 +23,7 @@ type publishedTopics struct {
 type topicInputs struct {
 	catalogInputs
 	leaders            []int32  // by group
-	terms              []uint64 // by group: see latestTerm
+	terms              []uint64 // by group: see shownTerm
 	replicas           []int32
 	replacing          []int32 // those of replicas that are being replaced
 	isr                []int32
@@ -101,12 +101,13 @@ func (in *topicInputs) build(before func(*fsm.CatalogTopic) func(int32) (map[str
 
 func (in *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
 	out := &proxy.Topic{ID: t.ID, KafkaID: t.KafkaID(in.seed), Name: t.Name, Config: t.Config, Partitions: make([]proxy.Partition, t.Opened)}
+	out.EpochOffset, out.Imported = t.EpochOffset, t.Adopted != nil
 	if t.KnownAs != nil {
 		out.Epochs = t.KnownAs.Epochs
 	}
 	for n := range out.Partitions {
 		g := t.Groups[n]
-		p := proxy.Partition{Leader: -1, Replicas: in.replicas, ISR: in.isr, EpochRise: in.epochRise(t, g)}
+		p := proxy.Partition{Leader: -1, Replicas: in.replicas, ISR: in.isr, EpochRise: in.epochRise(g)}
 		if int(g) < len(in.leaders) {
 			p.Leader = in.leaders[g]
 		}

@@ -13,10 +13,10 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// The oracle of leader epochs: an epoch has one leader, and no response has a lower epoch than one that any node had sent before the
-// request. There are two exceptions, for which a node's epochs must only not fall below those that it has shown itself. A node that
-// is cut off cannot know the newest epoch, and closes the connection after its response. A node whose catalog is behind may still
-// show a deleted topic, which clients tell from its successor by the id.
+// The oracle of leader epochs: an epoch has one leader, and no node's epochs fall. No response names a leader with a lower epoch
+// than one that any node had sent before the request, with two exceptions. A node that is cut off cannot know the newest leader,
+// and closes the connection after its response. A node whose catalog is behind may still show a deleted topic, which clients tell
+// from its successor by the id.
 
 // observeEvery is how often each node is asked. It is no divisor of the nodes' intervals, so the requests meet every phase.
 const observeEvery = 130 * time.Millisecond
@@ -87,7 +87,7 @@ func (o *epochObservers) note(m *machine, resp *kmsg.MetadataResponse, before ma
 		}
 		for _, shown := range t.Partitions {
 			p, epoch := identified{partition{*t.Topic, shown.Partition}, t.TopicID}, shown.LeaderEpoch
-			if epoch < before[p] {
+			if epoch < before[p] && shown.Leader > 0 {
 				outdated = fmt.Sprintf("node %s shows epoch %d of %v after a node has shown %d", m, epoch, p.partition, before[p])
 			}
 			if own := m.shownEpochs[p.partition]; epoch < own {
