@@ -82,6 +82,10 @@ type CatalogNode struct {
 	ExcuseIndex uint64 `json:"excused_since,omitempty"` // Raft index at which Excused was set
 
 	Drained bool `json:"drained,omitempty"` // it leads only if no other node can; from MajorityLevel on
+
+	// AddedAgain says that the node was gone and has been added, so it enlarges the cluster and replaces no member. It is set from
+	// RisingEpochsLevel on, until the node has joined.
+	AddedAgain bool `json:"added_again,omitempty"`
 }
 
 // CoordinatorSlot says which node coordinates the consumer groups of a slot. The epoch

@@ -37,7 +37,8 @@ import (
 //	12 two nodes may join a single member at the same time; a recovery reconciles the catalog with the groups;
 //	   a majority confirms each change of a topic; consumers may use topic ids;
 //	   a log with the offset gaps of lockstep leave can be adopted
-//	13 leader epochs rise; the catalog keeps the ids and leader epochs of deleted topics
+//	13 leader epochs rise; the catalog keeps the ids and leader epochs of deleted topics;
+//	   a node that is added again differs from one that replaces a member
 const FeatureLevel = 13
 
 // MajorityLevel is the feature level from which destructive actions need a quorum.

@@ -43,6 +43,12 @@ func (n *CatalogNode) RaftServer() string {
 // BelongsInGroups says whether the groups' configurations shall contain the node.
 func (n *CatalogNode) BelongsInGroups() bool { return n.State == NodeMember || n.State == NodeJoining }
 
+// Returns reports whether the node is about to take the place of a member: it replaces one, or a founder's removal was cancelled.
+func (n *CatalogNode) Returns() bool {
+	replaces := n.PreviousIncarnation != "" && !n.AddedAgain
+	return n.State == NodeAwaited && replaces || n.State == NodeJoining && (replaces || !n.JoinedLater)
+}
+
 // AddNode adds a node: the next new incarnation with that id may join.
 type AddNode struct {
 	ID   int32  `json:"id"`
@@ -143,7 +149,9 @@ func (c *Catalog) addNode(index uint64, a *AddNode) (Result, bool) {
 	if why := c.witnessRefusal(a.ID); a.Witness && why != "" {
 		return rejected(kerr.InvalidRequest.Code, "%s", why), false
 	}
-	c.setNode(CatalogNode{ID: a.ID, Raft: a.Raft, State: NodeAwaited, PreviousIncarnation: old.PreviousIncarnation, StateIndex: index, Witness: a.Witness})
+	again := old.AddedAgain || old.State == NodeGone && c.FeatureLevel >= RisingEpochsLevel
+	c.setNode(CatalogNode{ID: a.ID, Raft: a.Raft, State: NodeAwaited, PreviousIncarnation: old.PreviousIncarnation, StateIndex: index,
+		Witness: a.Witness, AddedAgain: again})
 	return Result{}, true
 }
 
@@ -231,7 +239,9 @@ func (c *Catalog) nodeJoined(index uint64, a *NodeJoined) (Result, bool) {
 	if c.FeatureLevel >= JoinPairLevel && c.countNodes(NodeLeaving) > 0 {
 		return Result{}, false // the groups promote no joining node during a removal, so their reports prove nothing about it
 	}
-	c.setState(*n, NodeMember, n.Replace, index)
+	joined := *n
+	joined.AddedAgain = false
+	c.setState(joined, NodeMember, n.Replace, index)
 	return Result{}, true
 }
 
@@ -240,7 +250,7 @@ func (c *Catalog) registerNode(index uint64, a *CatalogNode) (Result, bool) {
 	old := c.Nodes[a.ID]
 	n := *a
 	n.State, n.JoinedLater, n.PreviousIncarnation, n.Replace, n.StateIndex = NodeMember, false, "", false, 0
-	n.Excused, n.ExcuseIndex, n.Drained = false, 0, false
+	n.Excused, n.ExcuseIndex, n.Drained, n.AddedAgain = false, 0, false, old != nil && old.AddedAgain
 	if why := c.RoleRefusal(a); why != "" {
 		return rejected(kerr.InvalidRequest.Code, "%s", why), false
 	}

@@ -15,8 +15,8 @@ import (
 
 // OffsetForLeaderEpoch 2 to 4.
 //
-// A client asks where the log of an epoch ended, to see whether its position was truncated. Committed records are never
-// truncated, so the response has the log end offset. A majority confirms that this node
+// A client asks where the log of an epoch ended, to see whether its position was truncated. Only a recovery or a restore
+// removes committed records from the end, so the response has the log end offset. A majority confirms that this node
 // leads: a consumer that is told of an older end goes back there, and reads records twice. Deviation from Kafka:
 // current leader epochs are not checked; replica ids are refused.
 func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLeaderEpochRequest) (kmsg.Response, error) {

@@ -29,7 +29,7 @@ func (m *Monitor) addStart(v *proxy.View, nodes []*fsm.CatalogNode, last, announ
 		}
 	}
 	for _, n := range nodes {
-		if n.State == fsm.NodeJoining && !v.HasNode(n.ID) && !returns(n) {
+		if n.State == fsm.NodeJoining && !v.HasNode(n.ID) && !n.Returns() {
 			v.Expected.Nodes = append(v.Expected.Nodes, n.ID)
 		}
 	}

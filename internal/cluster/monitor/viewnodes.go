@@ -13,18 +13,12 @@ import (
 // In Kafka, a broker that is replaced under its old id stays registered, and is only down for a long time. Clients see a member
 // that is being replaced in the same way: it is a replica, but is neither alive nor in sync.
 
-// returns reports whether a node was a member, and is about to be one again. The removal of a founder may have been cancelled.
-func returns(n *fsm.CatalogNode) bool {
-	replaced := n.PreviousIncarnation != ""
-	return n.State == fsm.NodeAwaited && replaced || n.State == fsm.NodeJoining && (replaced || !n.JoinedLater)
-}
-
 // addNodes adds the nodes that clients may see to the view that is being built, by ascending id.
 func (m *Monitor) addNodes(v *proxy.View, from *topicInputs, nodes []*fsm.CatalogNode, places map[uint32]*fsm.Placement, announced map[int32]*Announcement) {
 	slices.SortFunc(nodes, func(a, b *fsm.CatalogNode) int { return int(a.ID) - int(b.ID) })
 	for _, n := range nodes {
 		serves := n.State == fsm.NodeMember || n.State == fsm.NodeLeaving || n.State == fsm.NodeJoining && m.leadsAny(n.ID, places, announced)
-		if n.Witness || !serves && !returns(n) {
+		if n.Witness || !serves && !n.Returns() {
 			continue
 		}
 

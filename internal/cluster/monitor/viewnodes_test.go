@@ -52,3 +52,22 @@ func TestReplacedWitnessStillAllowsThreeReplicas(t *testing.T) {
 		}
 	})
 }
+
+// Otherwise the command that adds the node would stop the writes of a topic with min.insync.replicas=3.
+func TestNodeThatIsAddedAgainIsNoReplicaYet(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		one := r.Members[1]
+		r.LevelIs(one, fsm.FeatureLevel)
+		r.Create(one, "t", 1)
+		replaceNode3(r)
+		r.Submit(one.Node, fsm.CatalogGroup, fsm.KindRemoveNode, fsm.RemoveNode{ID: 3})
+		r.Submit(one.Node, fsm.CatalogGroup, fsm.KindAddNode, fsm.AddNode{ID: 3, Raft: r.Peers[3]})
+		r.Settle()
+
+		if inSync, all := one.Cluster.View().Topics["t"].Partitions[0].Copies(); inSync != 2 || all != 2 {
+			t.Errorf("%d of %d copies are in sync", inSync, all)
+		}
+	})
+}

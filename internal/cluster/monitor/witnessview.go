@@ -12,7 +12,7 @@ import (
 
 // addWitness applies these rules to the view that is being built. Call it after addGroups.
 func (m *Monitor) addWitness(s *Published, from *topicInputs, nodes []*fsm.CatalogNode) {
-	from.witness = slices.ContainsFunc(nodes, func(n *fsm.CatalogNode) bool { return n.Witness && returns(n) })
+	from.witness = slices.ContainsFunc(nodes, func(n *fsm.CatalogNode) bool { return n.Witness && n.Returns() })
 	witness, excused := m.node.Witness(), m.node.Excused()
 	member := slices.ContainsFunc(nodes, func(n *fsm.CatalogNode) bool {
 		return n.ID == witness && (n.State == fsm.NodeMember || n.State == fsm.NodeLeaving)
