@@ -64,7 +64,7 @@ func (a *application) with(role, what string) []harness.OrdinaryEvent {
 	return slices.DeleteFunc(slices.Clone(a.of(role)), func(e harness.OrdinaryEvent) bool { return e.What != what })
 }
 
-// continues reports whether a role has used each of its partitions since then, or has committed three transactions.
+// continues reports whether a role has used each of its partitions since then, or has committed two transactions.
 func (a *application) continues(role string, since time.Time) bool {
 	used := map[int32]bool{}
 	successes := 0
@@ -81,7 +81,7 @@ func (a *application) continues(role string, since time.Time) bool {
 	if role == producer || role == consumer {
 		return len(used) == partitions
 	}
-	return successes >= 3
+	return successes >= 2
 }
 
 // lastWords describes a role that does not continue.

@@ -30,7 +30,7 @@ func (c requestCounts) total() (n int) {
 
 const (
 	// idleAfter lets the producers finish their last records and transactions.
-	idleAfter = 3 * time.Second
+	idleAfter = 5 * time.Second
 	idleFor   = 10 * time.Second
 
 	clientIDPrefix = "ordinary."

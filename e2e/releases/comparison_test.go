@@ -46,7 +46,7 @@ func (c comparison) judge(t *testing.T) {
 
 func (c comparison) stoppedOnlyOnLockstep(r release, step string) []string {
 	return slices.DeleteFunc(r.roles(), func(role string) bool {
-		return !c.lockstep.stoppedIn(step, r.part(role)) || c.kafka.stoppedIn(step, r.part(role))
+		return !c.lockstep.stoppedIn(step, r.part(role)) || c.kafka.excuses(step, r.part(role))
 	})
 }
 
@@ -62,7 +62,7 @@ func (c comparison) idleRequests(r release, step string) (onKafka, onLockstep re
 	onKafka, onLockstep = requestCounts{}, requestCounts{}
 	for _, role := range r.roles() {
 		p := r.part(role)
-		if c.kafka.stoppedIn(step, p) {
+		if c.kafka.excuses(step, p) {
 			continue
 		}
 		for api, n := range c.kafka.Requests[step][p] {

@@ -27,6 +27,8 @@ type fleet struct {
 	idleFile    string
 	deleted     bool // the second topics are
 	stopFeeding func()
+	// observeUntil, if it is set, ends every wait for the parts to continue.
+	observeUntil time.Time
 }
 
 // startFleet creates the topics on a plain broker, and starts the applications. Each producer sends a record at every tick.
@@ -39,7 +41,7 @@ func startFleet(t *testing.T, programs []program, addrs []string, tick time.Dura
 		check(t, harness.CreateTopic(t.Context(), addrs[0], p.secondTopic(), 1, 1))
 	}
 
-	env := []string{"ORDINARY_IDLE_FILE=" + f.idleFile, "ORDINARY_TRANSACTION_MS=2000", fmt.Sprint("ORDINARY_RECORD_MS=", tick.Milliseconds())}
+	env := []string{"ORDINARY_IDLE_FILE=" + f.idleFile, "ORDINARY_TRANSACTION_MS=5000", fmt.Sprint("ORDINARY_RECORD_MS=", tick.Milliseconds())}
 	f.began = time.Now()
 	for _, p := range programs {
 		f.apps = append(f.apps, startApplication(t, p, dir, addrs, env))
@@ -49,7 +51,7 @@ func startFleet(t *testing.T, programs []program, addrs []string, tick time.Dura
 	return f
 }
 
-// feed writes a record to every partition every two seconds, until stopFeeding is called.
+// feed writes a record to every partition every three seconds, until stopFeeding is called.
 func (f *fleet) feed() {
 	cl, err := kgo.NewClient(append(harness.ClientOpts(f.addrs), kgo.DisableIdempotentWrite(), kgo.MetadataMinAge(time.Second),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))...) // KafkaJS lacks Snappy
@@ -68,7 +70,7 @@ func (f *fleet) feed() {
 	var feeding sync.WaitGroup
 	feeding.Go(func() {
 		defer cl.Close()
-		for harness.Pause(ctx, 2*time.Second) {
+		for harness.Pause(ctx, 3*time.Second) {
 			for _, record := range targets {
 				record.Value = strconv.AppendInt([]byte("fed-"), time.Now().UnixMilli(), 10)
 				cl.TryProduce(ctx, &record, nil)
@@ -117,24 +119,25 @@ func (r release) part(role string) part { return part(r.name() + " " + role) }
 
 func everyPart(part) bool { return true }
 
-// stopped waits until every awaited part continues, or until the limit. It returns the parts that do not continue, with
-// their last words, and the awaited part that continued last.
+// stopped waits until every awaited part continues, or none has begun to for the limit. It returns the parts that do not
+// continue, with their last words, and the awaited part that continued last.
 func (f *fleet) stopped(since time.Time, limit time.Duration, awaited func(part) bool) (stopped map[part]string, slowest part) {
-	ctx, cancel := context.WithTimeout(f.t.Context(), limit)
-	defer cancel()
+	deadline := time.Now().Add(limit)
 	var before map[part]string
 	for {
 		stopped = f.stoppedSince(since)
 		for p := range before {
 			if _, still := stopped[p]; !still && awaited(p) {
 				slowest = p
+				deadline = time.Now().Add(limit)
 			}
 		}
 		waiting := false
 		for p := range stopped {
 			waiting = waiting || awaited(p)
 		}
-		if !waiting || !harness.Pause(ctx, 500*time.Millisecond) {
+		over := time.Now().After(deadline) || !f.observeUntil.IsZero() && time.Now().After(f.observeUntil)
+		if !waiting || over || !harness.Pause(f.t.Context(), 500*time.Millisecond) {
 			return stopped, slowest
 		}
 		before = stopped

@@ -105,3 +105,23 @@ var allReleases = []release{
 func releasesNamed(names string) []release {
 	return slices.DeleteFunc(slices.Clone(allReleases), func(r release) bool { return !slices.Contains(strings.Fields(names), r.name()) })
 }
+
+// intermittent lists the clients that stop on Kafka in some runs and not in others, with the step, or "" for any step. One run on
+// Kafka is no oracle for them, so they need not continue. They must still lose no record. Add a client only after it has
+// stopped on Kafka.
+var intermittent = map[part]string{
+	// It gives up on AddPartitionsToTxn while the previous transaction is being completed, and then blocks for minutes.
+	"franz-go-1.7.0 transactions": "",
+	// After a change of its coordinator, it may need minutes to rejoin.
+	"kafka-python-3.0.2 consumer":        "",
+	"kafka-python-3.0.2 second-consumer": "",
+	// They wait for the coordinator that is down, unless the kill fails one of their requests.
+	"aiokafka-0.8.0 transactions":  "kill",
+	"aiokafka-0.10.0 transactions": "kill",
+	"aiokafka-0.12.0 transactions": "kill",
+}
+
+func (p part) intermittentIn(step string) bool {
+	only, listed := intermittent[p]
+	return listed && (only == "" || only == step)
+}

@@ -11,11 +11,11 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// A part has stopped on Kafka if it does not continue within kafkaLimit. lockstepLimit is longer, so that a client whose own
-// timeout is close to kafkaLimit cannot pass on one side and fail on the other by chance.
+// A part has stopped if it does not continue, and no other part has begun to for this long. Lockstep's time is longer, so that
+// a client whose own timeout is close to Kafka's time cannot pass on one side and fail on the other by chance.
 const (
-	kafkaLimit    = 40 * time.Second
-	lockstepLimit = 90 * time.Second
+	kafkaLimit    = 25 * time.Second
+	lockstepLimit = 75 * time.Second
 )
 
 // cluster is three machines, with Kafka alone or with Lockstep. Machine 1 has the coordinators. start, undrain and
@@ -42,17 +42,18 @@ const (
 )
 
 var allSteps = []step{
+	// The drain comes first, so that even a client whose partitions are all on machine 1 knows the other machines at the kill.
+	{"drain", func(r *run) {
+		r.cluster.drain(1)
+		r.observe()
+		r.cluster.undrain(1)
+		r.observe()
+	}},
 	{"kill", func(r *run) {
 		r.cluster.kill(1)
 		r.observe()
 		r.countRequests()
 		r.cluster.start(1)
-		r.observe()
-	}},
-	{"drain", func(r *run) {
-		r.cluster.drain(1)
-		r.observe()
-		r.cluster.undrain(1)
 		r.observe()
 	}},
 	{"rolling restart", func(r *run) {
@@ -96,6 +97,11 @@ func (o *outcome) stoppedIn(step string, p part) bool {
 	return stopped
 }
 
+// excuses reports whether a part need not continue on Lockstep, given this outcome on Kafka.
+func (o *outcome) excuses(step string, p part) bool {
+	return o.stoppedIn(step, p) || p.intermittentIn(step)
+}
+
 // run takes the applications through the steps on one cluster.
 type run struct {
 	outcome
@@ -112,7 +118,7 @@ func runSteps(t *testing.T, programs []program, steps []step, kafka *outcome, mi
 	r := &run{t: t, kafka: kafka, outcome: outcome{Stopped: map[string]map[part]string{}, Requests: map[string]map[part]requestCounts{}}}
 	r.cluster = migrate(func(addrs []string) {
 		r.step = plainBroker
-		r.fleet = startFleet(t, programs, addrs, 500*time.Millisecond)
+		r.fleet = startFleet(t, programs, addrs, time.Second)
 		r.observe()
 		r.fleet.awaitCommits()
 		r.step = migration
@@ -152,24 +158,28 @@ func (r *run) observe() {
 // has failed the test already.
 func (r *run) awaits(p part) bool {
 	if r.kafka == nil {
-		return !r.stopped[p]
+		return !r.stopped[p] && (r.step == plainBroker || !p.intermittentIn(r.step))
 	}
-	for step, stopped := range r.Stopped {
-		if _, found := stopped[p]; found && !r.kafka.stoppedIn(step, p) {
-			return !r.stopped[p] && !r.kafka.stoppedIn(r.step, p)
+	for step := range r.Stopped {
+		if r.stopped[p] && r.stoppedIn(step, p) && !r.kafka.excuses(step, p) {
+			return false
 		}
 	}
-	return !r.kafka.stoppedIn(r.step, p)
+	return !r.kafka.excuses(r.step, p) || r.step == plainBroker && !r.kafka.stoppedIn(r.step, p)
 }
 
-// avoidPeriodicRefresh delays a step on Kafka that would meet the clients' refresh of their metadata, which comes every five
-// minutes from their start. A client that finds a new topic only in this way would pass on Kafka by chance.
+// avoidPeriodicRefresh puts a step on Kafka between two periodic refreshes of the clients' metadata, which come every five minutes
+// from their start. A client that finds a new topic only in this way would otherwise pass on Kafka by chance.
 func (r *run) avoidPeriodicRefresh() {
-	const period, slowestStart, slowestCreation = 5 * time.Minute, 20 * time.Second, 10 * time.Second
-	untilAllHaveRefreshed := period - (time.Since(r.fleet.began)-slowestStart)%period
-	if r.kafka == nil && untilAllHaveRefreshed < slowestStart+slowestCreation+kafkaLimit {
-		harness.Pause(r.t.Context(), untilAllHaveRefreshed)
+	if r.kafka != nil {
+		return
 	}
+
+	const period, slowestStart, shortestStep = 5 * time.Minute, 20 * time.Second, 40 * time.Second
+	running := time.Since(r.fleet.began)
+	last := (running + shortestStep).Truncate(period)
+	harness.Pause(r.t.Context(), last+slowestStart-running)
+	r.fleet.observeUntil = r.fleet.began.Add(last + period)
 }
 
 func (r *run) countRequests() { r.Requests[r.step] = r.fleet.countIdleRequests() }

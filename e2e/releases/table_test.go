@@ -3,6 +3,7 @@
 package releases
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,14 +14,14 @@ import (
 // section is the part of docs/reference/compat.md that this test writes.
 func (c comparison) section(kafkaVersion string) string {
 	return harness.OldClientsHeading + fmt.Sprintf(`
-%s runs an application on each release below, with producers, a consumer in a group and a transactional producer. All run at once with default settings, first on a native cluster of Apache Kafka %s and then on Lockstep. They start on a single broker, and keep running through the migration, a kill, a drain, a rolling restart, a replaced machine, a deleted topic, and that topic's creation under the same name. [The test's README](../../e2e/releases/README.md) has the details.
+%s runs an application on each release below, with producers, a consumer in a group and a transactional producer. All run at once with default settings, first on a native cluster of Apache Kafka %s and then on Lockstep. They start on a single broker, and keep running through the migration, a drain, a kill, a rolling restart, a replaced machine, a deleted topic, and that topic's creation under the same name. [The test's README](../../e2e/releases/README.md) has the details.
 
 - **As on Kafka** says "yes" if every client continues on Lockstep wherever it continues on Kafka, loses no record, and sends at most %d times as many requests while idle.
 - **Idle requests** are those of %.0f seconds on Lockstep and on Kafka, after the step in which Lockstep compares worst.
-- **Fails on Kafka too** names the clients that did not continue on the native cluster within %.0f seconds, and the first step in which that happened. The second producer and the second consumer are those of the deleted topic.
+- **Fails on Kafka too** names the clients that had not continued on the native cluster %.0f seconds after the others, and the first step in which that happened. The second producer and the second consumer are those of the deleted topic. A producer whose default is %s can lose acknowledged records on Kafka when a leader changes.
 
 %s
-`, "`make old-clients`", kafkaVersion, requestFactor, idleFor.Seconds(), kafkaLimit.Seconds(), c.table())
+`, "`make old-clients`", kafkaVersion, requestFactor, idleFor.Seconds(), kafkaLimit.Seconds(), "`acks=1`", c.table())
 }
 
 func (c comparison) table() string {
@@ -65,6 +66,12 @@ func (c comparison) worstRequests(r release) (text string) {
 func (c comparison) failuresOnKafka(r release) string {
 	var failures []string
 	running := r.roles()
+	for _, role := range r.roles() {
+		if step, listed := intermittent[r.part(role)]; listed {
+			failures = append(failures, fmt.Sprintf("%s, in some runs: %s", cmp.Or(step, "any step"), strings.ReplaceAll(role, "-", " ")))
+			running = slices.DeleteFunc(running, func(other string) bool { return other == role })
+		}
+	}
 	for _, step := range namesOf(c.steps) {
 		stopped := slices.DeleteFunc(slices.Clone(running), func(role string) bool { return !c.kafka.stoppedIn(step, r.part(role)) })
 		if len(stopped) > 0 {

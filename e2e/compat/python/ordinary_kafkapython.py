@@ -1,6 +1,9 @@
 """java/Ordinary.java with kafka-python: the same arguments and the same lines."""
 import logging
+import threading
 import time
+from collections.abc import Callable
+from concurrent.futures import Future
 from typing import Any
 
 from kafka import KafkaConsumer, KafkaProducer
@@ -44,13 +47,31 @@ def consume() -> None:
             time.sleep(1)
 
 
+def with_deadline(call: Callable[[], None]) -> None:
+    """Raises TimeoutError after 15 s.
+
+    If the connection to the coordinator fails, the library drops the request that it was about to send, and the call never returns.
+    """
+    result: Future[None] = Future()
+
+    def run() -> None:
+        try:
+            call()
+            result.set_result(None)
+        except Exception as e:
+            result.set_exception(e)
+
+    threading.Thread(target=run, daemon=True).start()
+    result.result(timeout=15)
+
+
 def transaction(producer: KafkaProducer, txn: str) -> None:
     try:
         producer.begin_transaction()
         for half in (f"{txn}/a", f"{txn}/b"):
             producer.send("payments", key=half.encode(), value=half.encode())
             time.sleep(halfway)
-        producer.commit_transaction()
+        with_deadline(producer.commit_transaction)
     except Exception:
         say(f"transactions unknown {txn} 0 0")
         raise
@@ -63,7 +84,7 @@ def transact() -> None:
     while hasattr(KafkaProducer, "init_transactions"):
         producer = connect(KafkaProducer, "transactions", transactional_id=name)
         try:
-            producer.init_transactions()
+            with_deadline(producer.init_transactions)
             for txn in transactions:
                 transaction(producer, txn)
         except Exception as e:
