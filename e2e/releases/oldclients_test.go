@@ -29,6 +29,8 @@ func TestOldClients(t *testing.T) {
 	}
 
 	saved := os.Getenv("OLD_CLIENTS_KAFKA_OUTCOME")
+	_, err := os.Stat(saved)
+	whole := len(releases) == len(allReleases) && len(steps) == len(allSteps) && errors.Is(err, fs.ErrNotExist)
 	kafka := outcomeOnKafka(t, programs, steps, saved)
 	var c comparison
 	t.Run("Lockstep", func(t *testing.T) {
@@ -40,7 +42,6 @@ func TestOldClients(t *testing.T) {
 		t.Log("\n" + c.table())
 	})
 
-	whole := len(releases) == len(allReleases) && len(steps) == len(allSteps) && saved == ""
 	if page := os.Getenv("OLD_CLIENTS_PAGE"); page != "" && whole && c.lockstep != nil {
 		before, _, after := harness.CutSection(t, page, harness.OldClientsHeading)
 		check(t, os.WriteFile(page, []byte(before+c.section(harness.Kafka(t).Version)+after), 0o644))

@@ -1,4 +1,5 @@
 """java/Ordinary.java with kafka-python: the same arguments and the same lines."""
+import contextlib
 import logging
 import threading
 import time
@@ -89,7 +90,8 @@ def transact() -> None:
                 transaction(producer, txn)
         except Exception as e:
             say(f"transactions renewed {e!r}")
-            producer.close(timeout=1)
+            with contextlib.suppress(KafkaError):  # if it has records that it cannot send
+                producer.close(timeout=1)
             time.sleep(1)
 
 
