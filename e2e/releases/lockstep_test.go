@@ -20,6 +20,9 @@ import (
 // raftGroups is the number of partitions of an application's topic, so that each has a partition on every node.
 const raftGroups = partitions
 
+// noAutoCreation is what lockstep init takes over from a broker of the tests. Otherwise clients would create a deleted topic again.
+const noAutoCreation = "topics.auto_create_topics_enable=false"
+
 // lockstepCluster is three nodes, of which the first has adopted the topics of a plain broker.
 type lockstepCluster struct {
 	*harness.Cluster
@@ -65,7 +68,7 @@ func (c *lockstepCluster) moveBroker(n *harness.Node, port int) {
 	known, err := harness.RawCall[*kmsg.MetadataResponse](ctx, n.KafkaAddr(), &kmsg.MetadataRequest{Version: 9})
 	check(t, err)
 	c.id = *known.ClusterID
-	n.Settings = []string{"topics.adopt=all", "raft.founders=1", "cluster.id=" + c.id}
+	n.Settings = []string{"topics.adopt=all", "raft.founders=1", "cluster.id=" + c.id, noAutoCreation}
 	n.Upstream = harness.Loopback(port)
 	check(t, n.WriteConfig(c.Nodes, c.id, raftGroups, "wal"))
 
@@ -82,7 +85,7 @@ func (c *lockstepCluster) moveBroker(n *harness.Node, port int) {
 // startEmpty starts a machine with empty disks, whose node waits to be admitted.
 func (c *lockstepCluster) startEmpty(n *harness.Node) {
 	check(c.T, n.Broker.Format(c.T.Context()))
-	n.Settings = []string{"raft.join=true"}
+	n.Settings = []string{"raft.join=true", noAutoCreation}
 	n.Upstream = n.Broker.Addr()
 	check(c.T, n.WriteConfig(c.Nodes, c.id, raftGroups, "wal"))
 	c.RestartNode(n.ID)
