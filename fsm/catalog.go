@@ -83,9 +83,9 @@ type CatalogNode struct {
 
 	Drained bool `json:"drained,omitempty"` // it leads only if no other node can; from MajorityLevel on
 
-	// AddedAgain says that the node was gone and has been added, so it enlarges the cluster and replaces no member. It is set from
+	// Additional says that the node enlarges the cluster and replaces no member, even if an earlier node had its id. It is set from
 	// RisingEpochsLevel on, until the node has joined.
-	AddedAgain bool `json:"added_again,omitempty"`
+	Additional bool `json:"additional,omitempty"`
 }
 
 // CoordinatorSlot says which node coordinates the consumer groups of a slot. The epoch

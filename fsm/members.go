@@ -45,7 +45,7 @@ func (n *CatalogNode) BelongsInGroups() bool { return n.State == NodeMember || n
 
 // Returns reports whether the node is about to take the place of a member: it replaces one, or a founder's removal was cancelled.
 func (n *CatalogNode) Returns() bool {
-	replaces := n.PreviousIncarnation != "" && !n.AddedAgain
+	replaces := n.PreviousIncarnation != "" && !n.Additional
 	return n.State == NodeAwaited && replaces || n.State == NodeJoining && (replaces || !n.JoinedLater)
 }
 
@@ -138,7 +138,7 @@ func (c *Catalog) addNode(index uint64, a *AddNode) (Result, bool) {
 	old := c.Nodes[a.ID]
 	switch {
 	case old == nil:
-		old = &CatalogNode{ID: a.ID}
+		old = &CatalogNode{ID: a.ID, State: NodeGone}
 	case old.State == NodeAwaited && old.Raft == a.Raft && old.Witness == a.Witness:
 		return Result{}, false
 	case old.State == NodeLeaving:
@@ -149,9 +149,9 @@ func (c *Catalog) addNode(index uint64, a *AddNode) (Result, bool) {
 	if why := c.witnessRefusal(a.ID); a.Witness && why != "" {
 		return rejected(kerr.InvalidRequest.Code, "%s", why), false
 	}
-	again := old.AddedAgain || old.State == NodeGone && c.FeatureLevel >= RisingEpochsLevel
+	additional := old.Additional || old.State == NodeGone && c.FeatureLevel >= RisingEpochsLevel
 	c.setNode(CatalogNode{ID: a.ID, Raft: a.Raft, State: NodeAwaited, PreviousIncarnation: old.PreviousIncarnation, StateIndex: index,
-		Witness: a.Witness, AddedAgain: again})
+		Witness: a.Witness, Additional: additional})
 	return Result{}, true
 }
 
@@ -223,7 +223,8 @@ func (c *Catalog) endMembership(n *CatalogNode, replace bool, index uint64) {
 		next = NodeAwaited
 	}
 	seat := replace && n.Witness
-	c.setNode(CatalogNode{ID: n.ID, Raft: n.Raft, State: next, PreviousIncarnation: n.Incarnation, StateIndex: index, Witness: seat, Replace: seat})
+	c.setNode(CatalogNode{ID: n.ID, Raft: n.Raft, State: next, PreviousIncarnation: n.Incarnation, StateIndex: index, Witness: seat, Replace: seat,
+		Additional: replace && n.Additional})
 	for topic, node := range c.Rebuilds {
 		if node == n.ID {
 			c.dropRebuild(topic)
@@ -240,7 +241,7 @@ func (c *Catalog) nodeJoined(index uint64, a *NodeJoined) (Result, bool) {
 		return Result{}, false // the groups promote no joining node during a removal, so their reports prove nothing about it
 	}
 	joined := *n
-	joined.AddedAgain = false
+	joined.Additional = false
 	c.setState(joined, NodeMember, n.Replace, index)
 	return Result{}, true
 }
@@ -250,7 +251,7 @@ func (c *Catalog) registerNode(index uint64, a *CatalogNode) (Result, bool) {
 	old := c.Nodes[a.ID]
 	n := *a
 	n.State, n.JoinedLater, n.PreviousIncarnation, n.Replace, n.StateIndex = NodeMember, false, "", false, 0
-	n.Excused, n.ExcuseIndex, n.Drained, n.AddedAgain = false, 0, false, old != nil && old.AddedAgain
+	n.Excused, n.ExcuseIndex, n.Drained, n.Additional = false, 0, false, old != nil && old.Additional
 	if why := c.RoleRefusal(a); why != "" {
 		return rejected(kerr.InvalidRequest.Code, "%s", why), false
 	}
@@ -304,8 +305,15 @@ func (c *Catalog) recoverMembers(index uint64, survivor int32) bool {
 		changed = true
 	}
 	for id, n := range c.Nodes {
-		if id != survivor && n.State != NodeGone && n.State != NodeAwaited {
+		switch {
+		case id == survivor || n.State == NodeGone:
+		case n.State != NodeAwaited:
 			c.endMembership(n, false, index)
+			changed = true
+		case n.Returns() && c.FeatureLevel >= RisingEpochsLevel: // the cluster that it was to complete is gone
+			awaited := *n
+			awaited.Additional = true
+			c.setNode(awaited)
 			changed = true
 		}
 	}
