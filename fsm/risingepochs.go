@@ -33,7 +33,10 @@ func (t *CatalogTopic) HighestEpoch(term uint64) int32 {
 
 // epochOffset returns the EpochOffset of a new topic, whose epochs must also exceed least.
 func (c *Catalog) epochOffset(name string, least int32) int32 {
-	offset := max(c.names.remembered[name].Epoch, least, 0)
+	offset := max(least, 0)
+	if deleted, ok := c.names.remembered[name]; ok {
+		offset = max(offset, deleted.Epoch+1) // the epoch of a batch has no term, and must differ from every epoch of the deleted topic
+	}
 	if offset > maxEpochOffset {
 		return 0
 	}

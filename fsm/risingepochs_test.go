@@ -43,12 +43,12 @@ func TestEpochsContinueUnderTheSameName(t *testing.T) {
 	if dump(reload(t, m.Group)) != dump(m.Group) {
 		t.Error("the state does not come back")
 	}
-	if same, other := createdOffset(m, "orders"), createdOffset(m, "other"); same != 27 || other != 0 {
+	if same, other := createdOffset(m, "orders"), createdOffset(m, "other"); same != 28 || other != 0 {
 		t.Errorf("the epochs begin above %d under the same name, and above %d under another", same, other)
 	}
 	compareWithFile(t, m.Group, "testdata/state-v17-epochs.hex")
 
-	for _, restore := range []struct{ asked, want int32 }{{0, 48}, {500, 500}} {
+	for _, restore := range []struct{ asked, want int32 }{{0, 50}, {500, 500}} {
 		deleteInTerm(m, "orders", 21)
 		m.want("restore", adoption(m, "orders", restore.asked), Done, 0)
 		if got := m.Catalog.TopicByName("orders").EpochOffset; got != restore.want {

@@ -61,7 +61,7 @@ func endOfEpoch(r *client.Request, t *proxy.Topic, asked kmsg.OffsetForLeaderEpo
 	epoch, end = asked.LeaderEpoch, logEnd
 	if !t.Imported && epoch >= 0 && epoch < t.BatchEpoch(asked.Partition) {
 		// The position is in a deleted topic with this name. The consumer would skip the records that the new one already has.
-		end = 0
+		end = r.Cluster.LogStart(t.At(asked.Partition))
 	}
 	if _, library := r.Producer.Get(); library == client.KafkaPython {
 		// Releases 3.0.0 to 3.0.5 fetch nothing until a response has the epoch of Metadata, which no batch has.

@@ -89,6 +89,8 @@ func TestEndOfAnEpochThatNoBatchHas(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
 	f.fill("orders", 0, "a", "b")
+	first := f.cluster.View().Topics["orders"].At(0)
+	f.cluster.behave(func() { f.cluster.reads.starts = map[proxy.TopicPartition]int64{first: 1} })
 	for _, tc := range []struct {
 		name, software   string
 		imported         bool
@@ -96,7 +98,7 @@ func TestEndOfAnEpochThatNoBatchHas(t *testing.T) {
 		wantEnd          int64
 	}{
 		{"a position in this topic", "apache-kafka-java", false, 7, 7, 2},
-		{"a position in the deleted topic", "apache-kafka-java", false, 6, 6, 0},
+		{"a position in the deleted topic", "apache-kafka-java", false, 6, 6, 1},
 		{"a position in a topic that was restored", "apache-kafka-java", true, 6, 6, 2},
 		{"a client that waits for the epoch of Metadata", "kafka-python", false, 7, 10, 2},
 	} {
