@@ -74,13 +74,15 @@ const (
 )
 
 func recordRows() []matrixRow {
+	served := row(fetchByID(0), ofTopic(read))
+	served.onlyShows = kmsg.Metadata // the broker authorizes the Fetch itself, and the probe only decides about leader hints
 	return []matrixRow{
 		row(&kmsg.ApiVersionsRequest{ClientSoftwareName: "a", ClientSoftwareVersion: "1"}),
 		row(produceTo(secretTopic, 0, batchOf("a")), ofTopic(write)),
 		row(fetchOf(time.Millisecond, fetchPart{name: secretTopic}), ofTopic(read)),
 		row(fetchOf(time.Millisecond, fetchPart{name: secretTopic, partition: 9}), ofTopic(read)),
 		row(inSession(0, 0, fetchOf(time.Millisecond, fetchPart{name: secretTopic})), ofTopic(read)),
-		row(fetchByID(0), ofTopic(read)),
+		served,
 		row(fetchByID(9), ofTopic(read)),
 		row(&kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: secretTopic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1}}}}}, ofTopic(see)),
 		row(&kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: secretTopic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: 9}}}}}, ofTopic(see)),
