@@ -58,11 +58,12 @@ func (c comparison) lostOnLockstep(r release) []string {
 }
 
 // idleRequests adds up the requests of an application. It leaves out the clients that had stopped on Kafka, which may send nothing there.
+// It also leaves out the producer of a deleted topic, which is not idle if its last record came after the deletion.
 func (c comparison) idleRequests(r release, step string) (onKafka, onLockstep requestCounts) {
 	onKafka, onLockstep = requestCounts{}, requestCounts{}
 	for _, role := range r.roles() {
 		p := r.part(role)
-		if c.kafka.excuses(step, p) {
+		if c.kafka.excuses(step, p) || step == deletedTopic && role == secondProducer {
 			continue
 		}
 		for api, n := range c.kafka.Requests[step][p] {

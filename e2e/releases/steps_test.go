@@ -41,6 +41,8 @@ const (
 	migration   = "migration"
 )
 
+const deletedTopic = "deleted topic"
+
 var allSteps = []step{
 	// The drain comes first, so that even a client whose partitions are all on machine 1 knows the other machines at the kill.
 	{"drain", func(r *run) {
@@ -68,7 +70,7 @@ var allSteps = []step{
 		r.observe()
 		r.countRequests()
 	}},
-	{"deleted topic", func(r *run) {
+	{deletedTopic, func(r *run) {
 		r.fleet.deleteSecondTopics()
 		// Some consumers stall only when they have noticed the deletion, so the count comes first.
 		r.countRequests()

@@ -45,6 +45,9 @@ func message(topic, id string) *sarama.ProducerMessage {
 func (c client) saramaProduce(topic string) {
 	role := roleOn(topic, "producer")
 	p := must(sarama.NewAsyncProducer(c.bootstrap, c.saramaConfig(role)))
+	// Releases 1.37 and 1.38 can panic in newHighWatermark if several records are retried while no broker is reachable.
+	oneAtATime := !sarama.DefaultVersion.IsAtLeast(sarama.V2_1_0_0)
+	settled := make(chan struct{})
 	go func() {
 		for {
 			select {
@@ -53,9 +56,17 @@ func (c client) saramaProduce(topic string) {
 			case e := <-p.Errors():
 				say(role, "failed", e.Err)
 			}
+			if oneAtATime {
+				settled <- struct{}{}
+			}
 		}
 	}()
-	c.sendForEver(func(id string) { p.Input() <- message(topic, id) })
+	c.sendForEver(func(id string) {
+		p.Input() <- message(topic, id)
+		if oneAtATime {
+			<-settled
+		}
+	})
 }
 
 // saramaTransact makes a new producer after every error.
