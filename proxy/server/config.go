@@ -88,8 +88,8 @@ type Config struct {
 
 // Admission says when the server takes clients at all.
 type Admission struct {
-	// AwaitOpening, if not nil, returns when clients may be accepted. They wait in the listeners' queues
-	// meanwhile, as they do while a broker loads its logs.
+	// AwaitOpening, if not nil, returns when clients may be served. Their connections wait meanwhile, each for at most
+	// longestWaitForOpening.
 	AwaitOpening func(context.Context)
 
 	// Refuses, if not nil, reports whether the node serves no client now. The channel is closed when that may have changed.

@@ -117,13 +117,21 @@ func (s *Server) Addrs() []net.Addr {
 // Serve accepts clients until the server is closed, and returns ErrServerClosed
 // then.
 func (s *Server) Serve() error {
-	if s.cfg.Admission.AwaitOpening != nil {
-		s.cfg.Admission.AwaitOpening(s.stopCtx)
-	}
+	early := &opening{limit: s.cfg.Limits.MaxConnections}
 	s.mu.Lock()
 	if s.stopCtx.Err() == nil {
 		for i, ln := range s.listeners {
-			s.wg.Go(func() { s.accept(ln, s.cfg.Listeners[i]) })
+			s.wg.Go(func() { s.accept(ln, s.cfg.Listeners[i], early) })
+		}
+	}
+	s.mu.Unlock()
+	if s.cfg.Admission.AwaitOpening != nil {
+		s.cfg.Admission.AwaitOpening(s.stopCtx)
+	}
+	early.release(s.admit)
+	s.mu.Lock()
+	if s.stopCtx.Err() == nil {
+		for i, ln := range s.listeners {
 			s.cfg.Logger.Info("serving kafka clients", "listener", s.cfg.Listeners[i].Name, "address", ln.Addr().String(), "broker", s.cfg.Upstream)
 		}
 		s.wg.Go(s.recheckCalls)
@@ -138,14 +146,16 @@ func (s *Server) Serve() error {
 
 // accept serves one listener. If accepting fails, because no file descriptor is left, it waits a
 // little longer each time, as net/http does.
-func (s *Server) accept(ln net.Listener, l Listener) {
+func (s *Server) accept(ln net.Listener, l Listener, early *opening) {
 	const longest = time.Second
 	delay := 5 * time.Millisecond
 	for {
 		nc, err := ln.Accept()
 		if err == nil {
 			delay = 5 * time.Millisecond
-			s.admit(nc, l)
+			if !early.holds(nc, l) {
+				s.admit(nc, l)
+			}
 			continue
 		}
 		if s.stopCtx.Err() != nil {
