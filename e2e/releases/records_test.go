@@ -146,6 +146,9 @@ func (a *application) skippedRecord(stored storedRecords) error {
 // brokenTransaction wants both records of a committed transaction, none of an aborted one, and never one without the other.
 func (a *application) brokenTransaction(stored storedRecords) error {
 	for _, e := range a.of(transactions) {
+		if e.What == "aborted" && a.name() == "franz-go-1.7.0" {
+			e.What = "unknown" // on Kafka too, it has reported an abort of a transaction whose records became visible
+		}
 		first, second := stored.copies[e.Text+"/a"], stored.copies[e.Text+"/b"]
 		want, ended := map[string]int{"ok": 1, "aborted": 0, "unknown": min(first, 1)}[e.What]
 		if ended && (first != want || second != want) {
