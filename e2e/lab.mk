@@ -42,7 +42,7 @@ KEEP     ?=
 TRY      ?=
 RESUME   ?=
 FROM     ?= data/bench
-LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestRunbooks|TestDrill|TestLateEndTxn|TestStreamsThroughKills|TestOldClients|TestPausesInPlannedTransfers)$$
+LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestRunbooks|TestDrill|TestLateEndTxn|TestStreamsThroughKills|TestOldClients|TestClientsThroughAnUpgrade|TestPausesInPlannedTransfers)$$
 
 # sick: how long the row overload lasts. It also takes ROWS and OLD.
 OVERLOAD ?= 10m

@@ -62,6 +62,11 @@ func (f *fleet) countIdleRequests() map[part]requestCounts {
 	for {
 		n, _, err := conn.ReadFrom(buffer)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
+			stats, err := conn.Stats()
+			check(f.t, err)
+			if stats.Drops > stats.Packets/4 {
+				f.t.Errorf("the capture has lost %d of %d packets, so its counts are too low", stats.Drops, stats.Packets)
+			}
 			return counts
 		}
 		check(f.t, err)

@@ -25,7 +25,8 @@ type fleet struct {
 	apps        []*application
 	began       time.Time
 	idleFile    string
-	deleted     bool // the second topics are
+	deleted     bool      // the second topics are
+	created     time.Time // when the second topics were created again, if they were
 	stopFeeding func()
 	// observeUntil, if it is set, ends every wait for the parts to continue.
 	observeUntil time.Time
@@ -105,6 +106,7 @@ func (f *fleet) deleteSecondTopics() {
 
 func (f *fleet) createSecondTopics() {
 	f.stopFeeding()
+	f.created = time.Now()
 	for _, a := range f.apps {
 		check(f.t, harness.CreateTopic(f.t.Context(), f.addrs[0], a.secondTopic(), 1, 3))
 	}

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -36,23 +38,26 @@ func (s storedRecords) find(topic string, e harness.OrdinaryEvent) *kgo.Record {
 // finish ends the applications, and reads their own topics and that of the transactions.
 func (f *fleet) finish() storedRecords {
 	f.stopFeeding()
-	topics := []string{transactionsTopic}
+	topics := map[string]int32{transactionsTopic: partitions}
 	for _, a := range f.apps {
 		check(f.t, a.proc.Kill9())
-		topics = append(topics, a.name())
+		topics[a.name()] = partitions
+		if !f.created.IsZero() {
+			topics[a.secondTopic()] = 1
+		}
 	}
 	ctx, cancel := context.WithTimeout(f.t.Context(), 3*time.Minute)
 	defer cancel()
 	f.abortOpenTransactions(ctx)
 
 	cl, err := kgo.NewClient(append(harness.ClientOpts(f.addrs), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ConsumeTopics(topics...), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(500*time.Millisecond))...)
+		kgo.ConsumeTopics(slices.Collect(maps.Keys(topics))...), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(500*time.Millisecond))...)
 	check(f.t, err)
 	defer cl.Close()
 	const last = "the last record"
 	var ends []*kgo.Record
-	for _, topic := range topics {
-		for p := range int32(partitions) {
+	for topic, count := range topics {
+		for p := range count {
 			ends = append(ends, &kgo.Record{Topic: topic, Partition: p, Value: []byte(last)})
 		}
 	}
@@ -102,7 +107,16 @@ func (f *fleet) abortOpenTransactions(ctx context.Context) {
 func (f *fleet) losses(stored storedRecords) map[part]string {
 	losses := map[part]string{}
 	for _, a := range f.apps {
-		found := map[string]error{producer: a.lostRecord(stored), consumer: a.skippedRecord(stored), transactions: a.brokenTransaction(stored)}
+		found := map[string]error{
+			producer:     stored.lostRecord(a.name(), a.with(producer, "ok")),
+			consumer:     stored.skippedRecord(a.name(), a.with(consumer, "ok")),
+			transactions: a.brokenTransaction(stored),
+		}
+		if !f.created.IsZero() {
+			earlier := func(e harness.OrdinaryEvent) bool { return e.At.Before(f.created) }
+			found[secondProducer] = stored.lostRecord(a.secondTopic(), slices.DeleteFunc(a.with(secondProducer, "ok"), earlier))
+			found[secondConsumer] = stored.skippedRecord(a.secondTopic(), slices.DeleteFunc(a.with(secondConsumer, "ok"), earlier))
+		}
 		for role, err := range found {
 			if err != nil {
 				losses[a.part(role)] = err.Error()
@@ -118,9 +132,9 @@ func (f *fleet) wantNoLoss(stored storedRecords) {
 	}
 }
 
-func (a *application) lostRecord(stored storedRecords) error {
-	for _, e := range a.with(producer, "ok") {
-		if stored.find(a.name(), e) == nil {
+func (s storedRecords) lostRecord(topic string, acknowledged []harness.OrdinaryEvent) error {
+	for _, e := range acknowledged {
+		if s.find(topic, e) == nil {
 			return fmt.Errorf("%s was acknowledged at %s with the offset %d/%d, and is not there", e.Text, e.At.Format(time.TimeOnly), e.Partition, e.Offset)
 		}
 	}
@@ -128,12 +142,12 @@ func (a *application) lostRecord(stored storedRecords) error {
 }
 
 // skippedRecord allows a consumer to read records again.
-func (a *application) skippedRecord(stored storedRecords) error {
+func (s storedRecords) skippedRecord(topic string, read []harness.OrdinaryEvent) error {
 	next := map[int32]int64{}
-	for _, e := range a.with(consumer, "ok") {
+	for _, e := range read {
 		want, began := next[e.Partition]
 		switch {
-		case stored.find(a.name(), e) == nil:
+		case s.find(topic, e) == nil:
 			return fmt.Errorf("at %s it read %s at %d/%d, which is not there", e.At.Format(time.TimeOnly), e.Text, e.Partition, e.Offset)
 		case began && e.Offset > want:
 			return fmt.Errorf("at %s it skipped from %d/%d to %d", e.At.Format(time.TimeOnly), e.Partition, want, e.Offset)

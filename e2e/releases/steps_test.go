@@ -184,4 +184,10 @@ func (r *run) avoidPeriodicRefresh() {
 	r.fleet.observeUntil = r.fleet.began.Add(last + period)
 }
 
-func (r *run) countRequests() { r.Requests[r.step] = r.fleet.countIdleRequests() }
+func (r *run) countRequests() {
+	counts := r.fleet.countIdleRequests()
+	if !slices.ContainsFunc(slices.Collect(maps.Values(counts)), func(c requestCounts) bool { return c["Fetch"] > 0 }) {
+		r.t.Errorf("%s: the capture has seen no Fetch", r.step)
+	}
+	r.Requests[r.step] = counts
+}

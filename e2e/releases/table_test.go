@@ -36,8 +36,7 @@ func (c comparison) table() string {
 func (c comparison) verdict(r release) string {
 	var failed []string
 	for _, step := range namesOf(c.steps) {
-		onKafka, onLockstep := c.idleRequests(r, step)
-		if len(c.stoppedOnlyOnLockstep(r, step)) > 0 || onLockstep.total() > requestFactor*onKafka.total() {
+		if len(c.stoppedOnlyOnLockstep(r, step)) > 0 || len(c.busierOnLockstep(r, step)) > 0 {
 			failed = append(failed, step)
 		}
 	}
@@ -55,9 +54,9 @@ func (c comparison) worstRequests(r release) (text string) {
 	worst := 0.0
 	for _, step := range namesOf(c.steps) {
 		onKafka, onLockstep := c.idleRequests(r, step)
-		if ratio := float64(onLockstep.total()) / float64(max(onKafka.total(), 1)); ratio > worst {
+		if ratio := float64(onLockstep) / float64(max(onKafka, 1)); ratio > worst {
 			worst = ratio
-			text = fmt.Sprintf("%d and %d", onLockstep.total(), onKafka.total())
+			text = fmt.Sprintf("%d and %d", onLockstep, onKafka)
 		}
 	}
 	return text
