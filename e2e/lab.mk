@@ -218,7 +218,7 @@ copied-logs: ## every client reads copied replicas, and must get what Kafka gave
 	COPIED_WAYS='$(ONLY)' COPIED_CLIENTS='$(CLIENTS)' $(GO) test -tags e2e -count=1 -v -timeout 40m -run '^TestCopiedLogs$$' ./e2e/compat
 
 old-clients: ## old client releases on Kafka and on Lockstep; a full run writes its table: make old-clients CLIENTS='librdkafka-2.6|Java' ONLY='kill|drain'
-	OLD_CLIENTS='$(CLIENTS)' OLD_CLIENTS_STEPS='$(ONLY)' OLD_CLIENTS_PAGE='$(CURDIR)/docs/reference/compat.md' \
+	OLD_CLIENTS='$(CLIENTS)' OLD_CLIENTS_STEPS='$(ONLY)' OLD_CLIENTS_PAGE='$(if $(LOCKSTEP_BIN),,$(CURDIR)/docs/reference/compat.md)' \
 	  $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestOldClients$$' ./e2e/releases
 
 transfer-pauses: ## how long default producers pause in twenty planned transfers, beside 1.3.0

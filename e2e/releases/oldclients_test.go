@@ -45,7 +45,7 @@ func TestOldClients(t *testing.T) {
 		t.Log("\n" + c.table())
 	})
 
-	if page := os.Getenv("OLD_CLIENTS_PAGE"); page != "" && whole && os.Getenv("LOCKSTEP_BIN") == "" && c.lockstep != nil {
+	if page := os.Getenv("OLD_CLIENTS_PAGE"); page != "" && whole && c.lockstep != nil {
 		before, _, after := harness.CutSection(t, page, harness.OldClientsHeading)
 		check(t, os.WriteFile(page, []byte(before+c.section(harness.Kafka(t).Version)+after), 0o644))
 	}
