@@ -138,15 +138,16 @@ async function consume(o) {
   const c = consumer(o, `alone-${process.pid}-${Date.now()}`)
   await c.connect()
   await c.subscribe({ topics: [o.topic], fromBeginning: true })
-  let left = Number(o.count)
+  // The group commits nothing, so it reads from the beginning again when it rejoins. A record counts only once.
+  const count = Number(o.count), seen = new Set()
   await new Promise((done, fail) => {
     c.on(c.events.CRASH, (e) => crashed(e, fail))
-    if (left <= 0) done()
+    if (count <= 0) done()
     c.run({
       autoCommit: false,
       eachMessage: async ({ partition, message }) => {
         show(partition, message)
-        if (--left === 0) done()
+        if (seen.add(`${partition}/${message.offset}`).size === count) done()
       },
     }).catch(fail)
   }).finally(() => c.disconnect())
