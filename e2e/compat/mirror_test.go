@@ -32,6 +32,9 @@ func mirrorMaker(ctx context.Context, r *compatRun) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, plain.Proc.Kill9()) }()
+	if err := harness.CreateLocalTopic(ctx, plain.Addr(), "orders", 2); err != nil {
+		return err
+	}
 	if err := createConfigured(ctx, r.c.Node(1).KafkaAddr(), "invoices", 2); err != nil {
 		return err
 	}
