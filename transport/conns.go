@@ -119,12 +119,13 @@ func (r *registry) handshakes() (oldest *conn, n int) {
 	return oldest, n
 }
 
-// nodes returns the peers that have a connection.
+// nodes returns the peers that have a connection for calls. Raft streams do not count, because nothing reads an idle one, so it
+// stays open after its peer has died.
 func (r *registry) nodes() (nodes []int32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for c := range r.conns {
-		if c.node != noNode && !slices.Contains(nodes, c.node) {
+		if c.kind == kindCalls && !slices.Contains(nodes, c.node) {
 			nodes = append(nodes, c.node)
 		}
 	}

@@ -40,8 +40,8 @@ func (t *Transport) connect(ctx context.Context, address string) (net.Conn, erro
 	return t.dialer.Dial(ctx, address)
 }
 
-// connectedAddresses returns the addresses of the peers that have an open connection. Other peers need no background lookup, because
-// they have left the cluster or each dial looks them up.
+// connectedAddresses returns the addresses of the peers that have a connection for calls. Other peers need no background lookup,
+// because they have left the cluster or each dial looks them up.
 func (t *Transport) connectedAddresses() (addresses []string) {
 	for _, node := range t.reg.nodes() {
 		if address, err := t.peerAddr(node); err == nil {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -201,12 +202,20 @@ func (d *Dialer) lookUp(host string) *name {
 		defer cancel()
 
 		addresses, err := d.resolver.LookupHost(ctx, host)
-		d.finish(n, addresses, err)
+		d.finish(n, addresses, err, d.isInUse(host))
 	})
 	return n
 }
 
-func (d *Dialer) finish(n *name, addresses []string, err error) {
+// isInUse is asked at the end of each lookup, because a peer may have stopped since the last refresh.
+func (d *Dialer) isInUse(host string) bool {
+	return slices.ContainsFunc(d.cfg.InUse(), func(address string) bool {
+		used, _, _ := splitName(address)
+		return used == host
+	})
+}
+
+func (d *Dialer) finish(n *name, addresses []string, err error, inUse bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	close(n.running)
@@ -215,7 +224,7 @@ func (d *Dialer) finish(n *name, addresses []string, err error) {
 		return
 	}
 
-	n.err, n.took = err, time.Since(n.began)
+	n.err, n.took, n.inUse = err, time.Since(n.began), inUse
 	switch {
 	case err == nil:
 		n.addresses = addresses

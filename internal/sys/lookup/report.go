@@ -32,10 +32,16 @@ func (n *name) count() {
 	n.bad++
 	n.badFor = n.began.Sub(n.badSince)
 
-	// A peer's name may go when the peer does, as a pod's. Status reports that peer instead.
-	if n.took < verySlow && (n.err == nil || isNotFound(n.err) && !n.inUse) {
+	if n.took < verySlow && n.err == nil || n.isOfStoppedPeer() {
 		n.bad = 0
 	}
+}
+
+// isOfStoppedPeer reports whether failing lookups of the name may be a mere symptom. A container's name goes when the container
+// stops. Its name server then says so, or forwards the query to a server that fails or does not respond. Status reports the peer
+// instead, and a real outage shows in the names of the peers that run.
+func (n *name) isOfStoppedPeer() bool {
+	return !n.inUse && (n.addresses != nil || isNotFound(n.err))
 }
 
 // logChanges logs the beginning and the end of an outage. The caller holds mu.
@@ -55,6 +61,8 @@ func (d *Dialer) logChanges() {
 // trouble says what is wrong with the lookups of a name, or is empty.
 func (n *name) trouble() string {
 	switch age := time.Since(n.began); {
+	case n.isOfStoppedPeer():
+		return ""
 	case n.running != nil && age > overdue:
 		return noResponse
 	case age > staleAfter, n.took < overdue && (n.bad < failingAfter || n.badFor < refreshEvery/2):

@@ -2,6 +2,7 @@ package lookup
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -61,6 +62,53 @@ func TestLookupsThatFailForAMomentAreNotReported(t *testing.T) {
 		}
 		s.set(300*time.Millisecond, nil, "old") // so that status is read while the next lookup runs
 		if got := levels(d, time.Minute); !slices.Equal(got, []finding.Level{""}) {
+			t.Errorf("the levels are %q", got)
+		}
+	})
+}
+
+func TestStoppedPeerIsNotBlamedOnDNS(t *testing.T) {
+	for name, c := range map[string]struct {
+		delay time.Duration
+		err   error
+	}{
+		"its name is gone":                     {0, errNotFound},
+		"the name server fails":                {0, errTimeout},
+		"the query is forwarded and gets lost": {20 * time.Second, errTimeout},
+	} {
+		simulate(t, true, func(t *testing.T, s *site, d *Dialer) {
+			var stopped atomic.Bool
+			connected := d.cfg.InUse
+			d.cfg.InUse = func() []string {
+				if stopped.Load() {
+					return nil
+				}
+				return connected()
+			}
+			d.Open()
+			<-time.After(time.Second)
+
+			stopped.Store(true)
+			s.set(c.delay, c.err)
+			for range 60 {
+				_, _ = d.Dial(t.Context(), "kafka:1") // only the lookup matters
+				if got := levels(d, time.Second/2); !slices.Equal(got, []finding.Level{""}) {
+					t.Fatalf("%s: the levels are %q", name, got)
+				}
+			}
+		})
+	}
+}
+
+func TestPeerThatWasNeverFoundIsBlamedOnDNS(t *testing.T) {
+	simulate(t, true, func(t *testing.T, s *site, d *Dialer) {
+		d.cfg.InUse = func() []string { return nil }
+		s.set(0, errTimeout)
+		for range failingAfter {
+			<-time.After(refreshEvery)
+			_, _ = d.Dial(t.Context(), "kafka:1") // only the lookup matters
+		}
+		if got := levels(d, time.Second); !slices.Equal(got, []finding.Level{finding.Warning}) {
 			t.Errorf("the levels are %q", got)
 		}
 	})
