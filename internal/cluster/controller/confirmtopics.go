@@ -3,9 +3,9 @@ package controller
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"sync"
-	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode"
@@ -15,12 +15,13 @@ import (
 
 // A Raft group commits whatever the catalog's leader proposes, and cannot undo it. The leader's copy of the catalog may have
 // diverged, so the leader opens, configures or closes a topic only when a majority of the catalog's voters has the same change.
+//
+// A catalog that came from a leader's snapshot, and has not been confirmed since, is only a copy: it and its source are one opinion.
+// Yet a live majority must be able to complete a change. A majority that needs a copy therefore suffices only if all other voters
+// have the change too, except those that are absent. The leader is asked like any other voter, because its catalog may be the copy.
 
 // confirmTopicsLevel is the feature level from which every member serves transport.MethodConfirmTopics.
 const confirmTopicsLevel = 12
-
-// unconfirmedWarning is how long a change may wait for its confirmations before the leader logs a warning.
-const unconfirmedWarning = 5 * time.Second
 
 // topicChanges is the request of transport.MethodConfirmTopics. The response lists the ids of the confirmed topics.
 type topicChanges struct {
@@ -36,14 +37,18 @@ type topicChange struct {
 	Groups   []uint32          `json:"groups"`
 	Revision uint64            `json:"revision,omitempty"`
 	Config   map[string]string `json:"config,omitempty"`
-	// After is an index at which the leader's catalog did not have the change yet, or 0.
+	// After is the highest index of a snapshot whose unconfirmed copy may confirm the change. Release 1.3.0 sends an index from
+	// before the change. Later releases send 0 or math.MaxUint64.
 	After uint64 `json:"after,omitempty"`
 }
 
-func changeOf(pending *pendingChange) topicChange {
-	t := pending.topic
-	return topicChange{ID: t.ID, Deleting: t.State == fsm.TopicDeleting, Name: t.Name, Groups: t.Groups, Revision: t.Revision, Config: t.Config,
-		After: pending.after}
+func changesOf(index uint64, topics []*fsm.CatalogTopic, after uint64) topicChanges {
+	q := topicChanges{Index: index}
+	for _, t := range topics {
+		q.Topics = append(q.Topics, topicChange{ID: t.ID, Deleting: t.State == fsm.TopicDeleting, Name: t.Name, Groups: t.Groups,
+			Revision: t.Revision, Config: t.Config, After: after})
+	}
+	return q
 }
 
 // isIn reports whether a catalog has the change. A catalog that has a later change does not confirm this one: the leader asks
@@ -59,9 +64,7 @@ func (c topicChange) isIn(catalog *fsm.Catalog) bool {
 	return t.Name == c.Name && slices.Equal(t.Groups, c.Groups) && t.Revision == c.Revision && maps.Equal(t.Config, c.Config)
 }
 
-// handleConfirmTopics serves transport.MethodConfirmTopics. A catalog that is known to have diverged confirms nothing. A catalog
-// that was restored from a snapshot, and has not been confirmed since, is only a copy of a leader's state. It is no independent
-// evidence for the changes in the snapshot, so it confirms only later changes.
+// handleConfirmTopics serves transport.MethodConfirmTopics. A catalog that is known to have diverged confirms nothing.
 func (c *Controller) handleConfirmTopics(ctx context.Context, q topicChanges) (confirmed []uint64, err error) {
 	ctx, cancel := c.withTimeout(ctx, submitTimeout)
 	defer cancel()
@@ -83,28 +86,19 @@ func (c *Controller) handleConfirmTopics(ctx context.Context, q topicChanges) (c
 	return confirmed, nil
 }
 
-// unconfirmedTopics asks the voters to confirm the changes. For each topic that no majority confirms, it returns the number of
-// missing confirmations. It returns as soon as every change has a majority, so an unreachable voter causes no delay.
-func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, changes []*pendingChange) map[uint64]int {
-	voters := c.node.Catalog().Voters()
-	others := raftnode.Without(voters, c.cfg.Self)
-	needed := len(voters)/2 + 1
-	if slices.Contains(voters, c.cfg.Self) {
-		needed--
-	}
-	if needed == 0 || c.node.FeatureLevel() < confirmTopicsLevel {
-		return nil
-	}
+// confirmation is one voter's answer.
+type confirmation struct {
+	voter  int32
+	topics []uint64 // the topics whose change the voter has
+	copied bool     // the voter's catalog may be an unconfirmed copy
+}
 
-	q := topicChanges{Index: index}
-	missing := make(map[uint64]int)
-	anyNew := false
-	for _, change := range changes {
-		q.Topics = append(q.Topics, changeOf(change))
-		missing[change.topic.ID] = needed
-		if change.asked.IsZero() {
-			change.asked, anyNew = time.Now(), true
-		}
+// unconfirmedTopics asks the voters to confirm the changes of topics. For each change that must wait, it returns the voters that
+// have not confirmed it. It returns as soon as every change is confirmed, so an unreachable voter causes no delay.
+func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, topics []*fsm.CatalogTopic, anyNew bool) map[uint64][]int32 {
+	voters := slices.Sorted(slices.Values(c.node.Catalog().Voters()))
+	if slices.Equal(voters, []int32{c.cfg.Self}) || c.node.FeatureLevel() < confirmTopicsLevel {
+		return nil
 	}
 
 	var asking sync.WaitGroup
@@ -116,36 +110,55 @@ func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, change
 	if anyNew {
 		asking.Go(func() { _ = c.node.Catalog().Advance(ctx) })
 	}
-	responses := make(chan []uint64, len(others))
-	for _, id := range others {
-		asking.Go(func() { responses <- c.askToConfirm(ctx, id, q) })
+	responses := make(chan confirmation, len(voters))
+	for _, id := range voters {
+		asking.Go(func() { responses <- c.askToConfirm(ctx, id, index, topics) })
 	}
 
-	for n := 0; n < len(others) && len(missing) > 0; n++ {
-		for _, id := range <-responses {
-			missing[id]--
+	missing, independent := make(map[uint64][]int32), make(map[uint64]int)
+	for _, t := range topics {
+		missing[t.ID] = voters
+	}
+	absent, majority := c.cfg.AbsentVoters(), len(voters)/2+1
+	isPresent := func(id int32) bool { return !slices.Contains(absent, id) }
+	for n := 0; n < len(voters) && len(missing) > 0; n++ {
+		r := <-responses
+		for id, others := range missing {
+			if !slices.Contains(r.topics, id) {
+				continue
+			}
+			if !r.copied {
+				independent[id]++
+			}
+
+			others = raftnode.Without(others, r.voter)
+			missing[id] = others
+			if independent[id] >= majority || len(voters)-len(others) >= majority && !slices.ContainsFunc(others, isPresent) {
+				delete(missing, id)
+			}
 		}
-		maps.DeleteFunc(missing, func(_ uint64, voters int) bool { return voters <= 0 })
 	}
 	return missing
 }
 
-// warnOfUnconfirmed logs one warning for a change that has waited longer than unconfirmedWarning.
-func (c *Controller) warnOfUnconfirmed(change *pendingChange) {
-	if change.warned || time.Since(change.asked) < unconfirmedWarning {
-		return
+// askToConfirm asks one voter. The response does not say whether the voter's catalog is a copy, so a voter that confirms nothing
+// is asked again, in a way that lets a copy confirm.
+func (c *Controller) askToConfirm(ctx context.Context, voter int32, index uint64, topics []*fsm.CatalogTopic) confirmation {
+	ask := func(after uint64) ([]uint64, error) {
+		q := changesOf(index, topics, after)
+		if voter == c.cfg.Self {
+			return c.handleConfirmTopics(ctx, q)
+		}
+		return peercall.Ask[[]uint64](ctx, c.node, voter, transport.MethodConfirmTopics, q)
 	}
 
-	change.warned = true
-	c.log.Warn("a topic change is waiting for a majority of the voters to confirm it", "topic", change.topic.Name, "state", change.topic.State,
-		"next", "run lockstep status, start the nodes that are down, and resolve any divergence")
-}
-
-// askToConfirm returns the ids of the topics that a node confirms. A node that does not respond confirms none.
-func (c *Controller) askToConfirm(ctx context.Context, node int32, q topicChanges) []uint64 {
-	confirmed, err := peercall.Ask[[]uint64](ctx, c.node, node, transport.MethodConfirmTopics, q)
+	confirmed, err := ask(0)
+	copied := err == nil && len(confirmed) == 0
+	if copied {
+		confirmed, err = ask(math.MaxUint64)
+	}
 	if err != nil {
-		return nil
+		return confirmation{voter: voter}
 	}
-	return confirmed
+	return confirmation{voter, confirmed, copied}
 }

@@ -40,6 +40,9 @@ type Config struct {
 	UnreachableAfter time.Duration // a leader whose broker is down for longer transfers leadership
 	RebalanceDelay   time.Duration // how long a preferred leader must be healthy to get its group back
 
+	// AbsentVoters is divergence.Checker.AbsentCatalogVoters.
+	AbsentVoters func() []int32
+
 	Logger hclog.Logger
 }
 
@@ -109,6 +112,7 @@ type Controller struct {
 	*refusalResolver
 	replacer     replacer
 	exchangeWait exchangeWait
+	topics       topicWork
 
 	overdueLogs atomic.Int32 // Raft logs with entries beyond raft.log_max_age
 
@@ -128,6 +132,7 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, requests Proposer) *Co
 		balancer:         &balancer{links: l},
 		rebuilder:        &rebuilder{links: l, rebuilds: newRebuilds()},
 		refusalResolver:  &refusalResolver{links: l, refusals: refusals{byPeers: make(map[fsm.TP]peerRefusal), truncations: make(map[fsm.TP]apply.Batch)}}}
+	c.topics.claimed, c.topics.ended = make(map[uint64]struct{}), make(chan struct{}, 1)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	for method, h := range c.peerHandlers() {
 		n.Handle(method, h)

@@ -5,27 +5,21 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"lockstep/fsm"
-	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
 
 // The catalog's leader creates (opens), configures and deletes (closes) topics in the Raft groups of their partitions. It
 // compares states and does not rely on events, so after a failure the next leader finds the same difference.
 
-// topicWorkers is how many topics are opened, configured or closed at once.
-const topicWorkers = 32
-
 func (c *Controller) reconcileLoop(ctx context.Context) {
 	t := time.NewTicker(retryEvery)
 	defer t.Stop()
-	work := &topicWork{topics: make(map[uint64]struct{}), ended: make(chan struct{}, 1)}
-	defer work.wg.Wait()
+	defer c.topics.wg.Wait()
 	reaping := newReaper(c.cfg.ReapAfter)
 	var raise levelRaise
 	var excused excuses
@@ -34,7 +28,7 @@ func (c *Controller) reconcileLoop(ctx context.Context) {
 		_, changed := g.CatalogChanged().Changed()
 		_, leadershipChanged := g.Leading.Changed()
 		if g.Leading.Get() != nil {
-			c.reconcileTopics(ctx, work)
+			c.reconcileTopics(ctx)
 			c.advanceMembers(ctx)
 			c.reap(ctx, reaping)
 			c.raiseFeatureLevel(ctx, &raise)
@@ -42,48 +36,18 @@ func (c *Controller) reconcileLoop(ctx context.Context) {
 			c.reviewExcuses(ctx, &excused)
 		} else {
 			raise.majoritySince = time.Time{} // only the leader observes the majority
+			c.topics.claim(nil)
 			reaping.reset()
 			excused = excuses{}
 		}
 		select {
 		case <-changed:
 		case <-leadershipChanged:
-		case <-work.ended:
+		case <-c.topics.ended:
 		case <-t.C:
 		case <-ctx.Done():
 			return
 		}
-	}
-}
-
-// topicWork is the set of topics that are being reconciled. A topic whose group has no leader
-// delays no other topic.
-type topicWork struct {
-	wg      sync.WaitGroup
-	ended   chan struct{} // a topic is done; capacity 1
-	history changeHistory
-
-	mu     sync.Mutex // guards the fields below
-	topics map[uint64]struct{}
-}
-
-// begin claims a topic. It returns false if the topic is already claimed, or all workers are busy.
-func (t *topicWork) begin(id uint64) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if _, busy := t.topics[id]; busy || len(t.topics) >= topicWorkers {
-		return false
-	}
-	t.topics[id] = struct{}{}
-	return true
-}
-
-func (t *topicWork) end(id uint64, ok bool) {
-	t.mu.Lock()
-	delete(t.topics, id)
-	t.mu.Unlock()
-	if ok {
-		watch.Signal(t.ended) // there may be more to do; a failed topic waits for the ticker
 	}
 }
 
@@ -102,29 +66,19 @@ func (c *Controller) pendingTopics() (index uint64, topics []*fsm.CatalogTopic) 
 	return index, topics
 }
 
-func (c *Controller) reconcileTopics(ctx context.Context, work *topicWork) {
-	reached := c.node.Catalog().StateIndex()
-	index, topics := c.pendingTopics()
-
-	var claimed []*pendingChange
-	for i, change := range work.history.note(reached, topics) {
-		if work.begin(topics[i].ID) {
-			change.topic = topics[i]
-			claimed = append(claimed, change)
-		}
-	}
-	if len(claimed) > 0 {
-		work.wg.Go(func() { c.reconcileConfirmed(ctx, work, index, claimed) })
+func (c *Controller) reconcileTopics(ctx context.Context) {
+	index, pending := c.pendingTopics()
+	if claimed, anyNew := c.topics.claim(pending); len(claimed) > 0 {
+		c.topics.wg.Go(func() { c.reconcileConfirmed(ctx, index, claimed, anyNew) })
 	}
 }
 
-// reconcileConfirmed starts the work on those claimed topics whose change a majority confirms, and releases the others.
-func (c *Controller) reconcileConfirmed(ctx context.Context, work *topicWork, index uint64, changes []*pendingChange) {
-	unconfirmed := c.unconfirmedTopics(ctx, index, changes)
-	for _, change := range changes {
-		t := change.topic
-		if unconfirmed[t.ID] > 0 {
-			c.warnOfUnconfirmed(change)
+// reconcileConfirmed starts the work on those claimed topics whose change the voters confirm, and releases the others.
+func (c *Controller) reconcileConfirmed(ctx context.Context, index uint64, claimed []*fsm.CatalogTopic, anyNew bool) {
+	work, unconfirmed := &c.topics, c.unconfirmedTopics(ctx, index, claimed, anyNew)
+	for _, t := range claimed {
+		work.noteWait(t, unconfirmed[t.ID], c.log)
+		if _, waits := unconfirmed[t.ID]; waits {
 			work.end(t.ID, false)
 			continue
 		}

@@ -32,6 +32,8 @@ import (
 const (
 	compareEvery = time.Second
 	askTimeout   = time.Second
+	// absentAfter is the number of comparisons in a row that a voter must miss to count as absent. One late response is not enough.
+	absentAfter = 3
 )
 
 // DiffersEvent is the message that a node logs when it first sees that another voter has a different state.
@@ -69,6 +71,9 @@ type group struct {
 	verdict   verdict
 	differing map[int32]uint64 // the voters that had another digest at the newest common index, with that index
 	suspended []int32          // the other voters that had suspended the group at the newest comparison
+	copies    []int32          // the voters whose state was an unconfirmed copy at the newest comparison; sorted
+	missed    map[int32]int    // how many comparisons in a row each other voter has sent this leader no digests for
+	undecided bool             // all voters' digests are known at an index, and no majority decides between them
 	failure   error            // of the newest step of a repair
 }
 
@@ -155,7 +160,7 @@ func (g *group) hashIfIdle() {
 	g.applied = applied
 }
 
-// ask returns the reports of the nodes that respond with digests that can be compared. Older releases have none.
+// ask returns the reports of the nodes that respond. Older releases have none.
 func (c *Checker) ask(ctx context.Context, nodes []int32) map[int32]report {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -171,7 +176,7 @@ func (c *Checker) ask(ctx context.Context, nodes []int32) map[int32]report {
 
 	usable := make(map[int32]report)
 	for i, r := range reports {
-		if errs[i] == nil && r.Version == fsm.DigestVersion && len(r.Groups) == len(c.groups) {
+		if errs[i] == nil && len(r.Groups) == len(c.groups) {
 			usable[nodes[i]] = r
 		}
 	}
@@ -188,6 +193,12 @@ func (c *Checker) compare(g *group, reports map[int32]report) {
 	results := c.comparePeers(g, own, raftnode.Without(voters, c.self), reports)
 
 	g.verdict = judge(own, results.independent, slices.Contains(voters, c.self) && (copiedAt == 0 || results.chosenAgrees), len(voters))
+	g.undecided = len(results.samples) == len(raftnode.Without(voters, c.self)) && isUndecided(own, results.samples, g.verdict)
+	if copiedAt > 0 && slices.Contains(voters, c.self) {
+		g.copies = append(g.copies, c.self)
+	}
+	slices.Sort(g.copies)
+
 	switch v := g.verdict; {
 	case len(v.against) > 0 && g.Divergence() == nil:
 		g.failure = g.Suspend(fmt.Sprintf("at index %d its state differs from that of %s", v.index, status.NodeList(v.against)), 0)
@@ -201,6 +212,8 @@ func (c *Checker) compare(g *group, reports map[int32]report) {
 
 // peerResults are the results of comparing one group's state with the other voters.
 type peerResults struct {
+	// samples has the samples of each voter that has responded and has not suspended the group.
+	samples [][]digests.Sample
 	// independent has the samples of the voters that count towards a majority. A voter whose state came from a snapshot does not
 	// count, unless an operator has chosen that voter.
 	independent map[int32][]digests.Sample
@@ -219,10 +232,15 @@ func (c *Checker) comparePeers(g *group, own []digests.Sample, others []int32, r
 	}
 
 	results := peerResults{independent: make(map[int32][]digests.Sample), allAgreeAt: math.MaxUint64}
-	g.suspended = nil
+	missed := g.missed
+	g.suspended, g.copies, g.missed = nil, nil, make(map[int32]int)
 	for _, id := range others {
 		r, responded := reports[id]
-		if !responded { // keep the voter's previous result
+		// A new leader counts from zero, because a voter may be starting together with those that have elected it.
+		if g.Leading.Get() != nil && (!responded || len(r.Groups[g.ID].Samples) == 0) {
+			g.missed[id] = missed[id] + 1
+		}
+		if !responded || r.Version != fsm.DigestVersion { // keep the voter's previous result
 			results.allAgreeAt = 0
 			continue
 		}
@@ -235,6 +253,11 @@ func (c *Checker) comparePeers(g *group, own []digests.Sample, others []int32, r
 				results.allAgreeAt = 0
 			}
 			continue
+		}
+
+		results.samples = append(results.samples, theirs.Samples)
+		if theirs.Copied {
+			g.copies = append(g.copies, id)
 		}
 
 		agreesAt := c.compareWith(g, id, own, theirs.Samples)

@@ -201,6 +201,9 @@ func TestWithoutAMajorityTheOperatorDecides(t *testing.T) {
 			if m.Node.Group(group).Divergences() > 0 {
 				t.Fatalf("node %d was suspended on one node's word", m.ID)
 			}
+			if found := m.Cluster.Divergence.Findings(); len(found) != 1 || strings.Contains(found[0].Next, "all voters have responded") {
+				t.Errorf("while a voter is down, node %d reports %v", m.ID, found)
+			}
 		}
 
 		right := c.Members[2].Cluster.Divergence
@@ -236,6 +239,14 @@ func TestSnapshotOfALeaderIsNoSecondOpinion(t *testing.T) {
 		}
 
 		c.Start(1)
+		for id := range c.Members {
+			c.Until("a finding that names the copy, and asks for a choice", func() bool {
+				return slices.ContainsFunc(c.Members[id].Cluster.Divergence.Findings(), func(f finding.Finding) bool {
+					return strings.Contains(f.What, "does not count node 1, whose state began as a copy of another node's snapshot") &&
+						strings.Contains(f.Next, "all voters have responded")
+				})
+			})
+		}
 		if err := c.Members[wrong].Cluster.Divergence.TakeStateOf(group, right); err != nil {
 			t.Fatal(err)
 		}

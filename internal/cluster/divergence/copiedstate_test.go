@@ -1,6 +1,7 @@
 package divergence_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
@@ -85,6 +87,75 @@ func TestCatalogFromASnapshotConfirmsLaterChanges(t *testing.T) {
 
 		c.Submit(c.Members[leader].Node, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: c.topic.ID})
 		c.Until("the topic to be closed", func() bool { return c.openPartitions(leader) == 0 })
+	})
+}
+
+// copyWrongDeletion gives node 1 the snapshot of a leader whose catalog wrongly says that the topic is being deleted.
+func (c cluster) copyWrongDeletion() (right int32) {
+	c.stopUntilItNeedsASnapshot(1, fsm.CatalogGroup, func() {
+		right = 5 - c.LeaderOf(fsm.CatalogGroup).ID
+		c.spoil(5-right, fsm.CatalogGroup, editTopic(func(t *fsm.CatalogTopic) { t.State = fsm.TopicDeleting }))
+	})
+	c.Start(1)
+	c.Until("node 1 to lead the catalog", func() bool {
+		_ = c.LeaderOf(fsm.CatalogGroup).Node.Catalog().TransferUnplanned(c.Ctx(), 1, "a test") // it fails until node 1 has caught up
+		return c.Members[1].Node.Catalog().Leading.Get() != nil
+	})
+	return right
+}
+
+func (c cluster) awaitWaitingChange(at int32, words string) {
+	c.T.Helper()
+	c.Reports(c.Members[at], words, func(s status.Cluster) bool {
+		return slices.ContainsFunc(s.Shown(), func(f finding.Finding) bool {
+			return f.Kind == finding.TopicChangeWaits && strings.Contains(f.What, words)
+		})
+	})
+}
+
+func TestSourceDoesNotConfirmTheDeletionOfItsCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		right := c.copyWrongDeletion()
+		watch.Pause(t.Context(), 20*time.Second)
+		if left := c.openPartitions(right); left != clustertest.Groups {
+			t.Fatalf("the topic was closed: %d partitions are left", left)
+		}
+		c.awaitWaitingChange(right, fmt.Sprintf("the deletion of topic t waits for a confirmation from node %d", right))
+
+		c.Stop(right) // the leader remembers that this node differs
+		watch.Pause(t.Context(), 20*time.Second)
+		if left := c.openPartitions(1); left != clustertest.Groups {
+			t.Fatalf("the topic was closed while node %d was down: %d partitions are left", right, left)
+		}
+
+		c.Stop(1, 5-right) // a leader that has just started remembers nothing
+		c.Start(1, 2, 3)
+		watch.Pause(t.Context(), 20*time.Second)
+		if left := c.openPartitions(right); left != clustertest.Groups {
+			t.Fatalf("the topic was closed after a restart: %d partitions are left", left)
+		}
+	})
+}
+
+// The deletion is in node 3's snapshot, and the leader inherits it from before its restart.
+func TestMajorityWithACopyCompletesAnInheritedChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.stopUntilItNeedsASnapshot(3, fsm.CatalogGroup, func() {
+			for _, m := range c.Members {
+				m.Cluster.Controller.Close()
+			}
+			c.Submit(c.Members[1].Node, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: c.topic.ID})
+		})
+		c.Stop(1, 2)
+		c.Start(1, 3)
+
+		c.Until("the topic to be closed", func() bool { return c.openPartitions(1) == 0 })
+		c.Holds(c.Members[1], fsm.CatalogGroup, "the deletion", func(s *fsm.Group) bool { return s.Catalog.WasDeleted(c.topic.ID) })
+		if c.Members[3].Node.Catalog().CopiedAt() == 0 {
+			t.Error("node 3 has no unconfirmed snapshot")
+		}
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"lockstep/fsm"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/finding"
 )
@@ -31,9 +32,25 @@ func (c *Checker) Undisputed() bool {
 	})
 }
 
+// AbsentCatalogVoters returns the catalog's voters that have missed the latest comparisons, if this node leads the catalog. A voter
+// whose catalog differed from this node's when it last responded is not among them, because its objection stands.
+func (c *Checker) AbsentCatalogVoters() (absent []int32) {
+	g := c.groups[fsm.CatalogGroup]
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	for id, missed := range g.missed {
+		if missed >= absentAfter && g.differing[id] == 0 {
+			absent = append(absent, id)
+		}
+	}
+	return absent
+}
+
 func (c *Checker) findingOf(g *group) (f finding.Finding, found bool) {
 	g.mu.Lock()
 	v, differing, failure := g.verdict, slices.Sorted(maps.Keys(g.differing)), g.failure
+	copies, undecided := g.copies, g.undecided
 	g.mu.Unlock()
 	d := g.Divergence()
 	if d == nil && len(differing) == 0 || !c.holds(g) {
@@ -41,7 +58,7 @@ func (c *Checker) findingOf(g *group) (f finding.Finding, found bool) {
 	}
 
 	if d == nil {
-		return finding.New(finding.Diverged, "its state of Raft group %d differs from that of %s", g.ID, status.NodeList(differing)), true
+		return dispute(fmt.Sprintf("its state of Raft group %d differs from that of %s", g.ID, status.NodeList(differing)), copies, undecided), true
 	}
 
 	what := fmt.Sprintf("it serves nothing of Raft group %d, because %s", g.ID, d.Reason)
@@ -49,10 +66,25 @@ func (c *Checker) findingOf(g *group) (f finding.Finding, found bool) {
 	case failure != nil:
 		return finding.New(finding.Diverged, "%s, and it cannot repair its state yet: %v", what, failure), true
 	case len(v.against) == 0 && len(differing) > 0 && !v.confirms(d.Index):
-		return finding.New(finding.Diverged, "%s, and no majority decides between its state and that of %s", what, status.NodeList(differing)), true
+		return dispute(what+", and no majority decides between its state and that of "+status.NodeList(differing), copies, undecided), true
 	}
 	return finding.New(finding.Diverged, "%s", what).
 		WithNext("keep every disk, and keep a majority of the other voters running on this release: the node takes their state, and saves the records that only it has"), true
+}
+
+// dispute returns the finding of states that differ. It names the copies, because an operator would otherwise take a wrong node and
+// its copy for a majority.
+func dispute(what string, copies []int32, undecided bool) finding.Finding {
+	f := finding.New(finding.Diverged, "%s", what)
+	if len(copies) > 0 {
+		f.What += ", and the comparison does not count " + status.NodeList(copies) + ", whose state began as a copy of another node's snapshot"
+	}
+	if !undecided {
+		return f
+	}
+	return f.WithNext("keep every disk; all voters have responded and no majority decides, so you must choose which node is right, " +
+		"and make the nodes that differ take its state").
+		WithPage("docs/operating/quarantine.md#if-no-majority-agrees")
 }
 
 var (

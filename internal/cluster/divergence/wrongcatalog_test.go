@@ -1,6 +1,7 @@
 package divergence_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -45,6 +46,27 @@ func TestTopicChangeOfTheCatalogLeaderAloneReachesNoGroup(t *testing.T) {
 			})
 		})
 	}
+}
+
+// There are more changes that nobody confirms than the leader has workers, and their topics have the lower ids.
+func TestWaitingChangesDelayNoOtherTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		for n := range 40 {
+			c.Create(c.Members[1], fmt.Sprint("t", n), 1)
+		}
+		c.Stop(3)
+		c.spoil(1, fsm.CatalogGroup, func(s *fsm.Group) {
+			for id, topic := range s.Catalog.Topics {
+				deleting := *topic
+				deleting.State = fsm.TopicDeleting
+				s.Catalog.Topics[id] = &deleting
+			}
+		})
+
+		c.awaitWaitingChange(2, "the deletion of topic t waits for a confirmation from nodes 2 and 3 (41 topic changes are waiting)")
+		c.Create(c.Members[1], "new", 1)
+	})
 }
 
 func TestDivergedCatalogIsNotCurrent(t *testing.T) {

@@ -92,6 +92,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	cfg.SharePartitions.Self, cfg.SharePartitions.Logger = cfg.Requests.Self, cfg.Requests.Logger
 	p.SharePartitions = sharepartition.New(cfg.SharePartitions, n, p.Monitor, p.Requests)
 	cfg.Adopter.SharePositions = p.SharePartitions.SharePositions
+	cfg.Controller.AbsentVoters = p.Divergence.AbsentCatalogVoters
 	p.Controller = controller.New(cfg.Controller, n, a, p.Monitor, p.Requests)
 	p.Adopter = adopt.New(cfg.Adopter, n, p.Monitor, p.Requests, p.Transactions, brokers)
 	p.Reporter = status.NewReporter(cfg.Monitor.Self, cfg.Monitor.ClusterID, n, p.Monitor, p.Controller.Rebuilds, cfg.Transactions.BrokerSettings)
@@ -121,7 +122,8 @@ func (p *Parts) limitState(cfg *requests.Config, n *raftnode.Node) {
 }
 
 func (p *Parts) findings() []finding.Finding {
-	all := slices.Concat(p.Transactions.Findings(), p.Adopter.Findings(), p.LogAgeFindings(), p.SharePartitions.Findings(), p.StateSize.Findings())
+	all := slices.Concat(p.Transactions.Findings(), p.Adopter.Findings(), p.LogAgeFindings(), p.SharePartitions.Findings(), p.StateSize.Findings(),
+		p.WaitingChangeFindings())
 	if p.Divergence.Undisputed() { // otherwise another node may still have the partitions
 		all = append(all, p.MissingPartitionFindings()...)
 	}

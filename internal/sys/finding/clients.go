@@ -8,6 +8,7 @@ const (
 	QueueStuck       Kind = "queue-stuck"
 	DeadLettersStuck Kind = "dead-letters-stuck"
 	TopicDefaults    Kind = "topic-defaults"
+	TopicChangeWaits Kind = "topic-change-waits"
 )
 
 var ofClients = []Description{
@@ -29,4 +30,7 @@ var ofClients = []Description{
 	{TopicDefaults, Warning, "A default topic config is unknown, waits for more brokers to report it, or is refused by a broker.",
 		"start every broker, and check the defaults with kafka-configs.sh --describe --entity-type brokers --entity-default",
 		"docs/operating/retention.md#defaults-for-topics"},
+	{TopicChangeWaits, Clients, "The creation, change or deletion of a topic waits for other nodes to confirm it.",
+		"start the nodes that are down, and resolve the other findings about the nodes that have not confirmed it",
+		"docs/operating/quarantine.md#a-topic-change-waits"},
 }

@@ -91,6 +91,10 @@ var ofNodes = []scenario{
 		skip("keep every disk, and "),
 		by("start or upgrade the other voters, so that a majority decides", func(s *site) { s.Start(2) }),
 		skip("; if no majority can, you must choose which node is right")}},
+
+	{kind: finding.TopicChangeWaits, fault: deleteOnTheLeaderAlone, steps: []step{
+		by("start the nodes that are down", func(s *site) { s.Start(2) }),
+		skip(", and resolve the other findings about the nodes that have not confirmed it")}}, // the majority repairs node 1
 }
 
 // cut loses everything between the subject and other nodes.
@@ -154,4 +158,20 @@ func diverge(s *site) {
 	g := s.member().Node.Group(1)
 	g.Read(func(state *fsm.Group) { state.Partitions[fsm.TP{Topic: s.topic.ID, Partition: 1}].Hash++ })
 	s.write("third")
+}
+
+// deleteOnTheLeaderAlone makes the catalog of its leader, node 1, differ from the subject's while node 2 is down.
+func deleteOnTheLeaderAlone(s *site) {
+	s.Stop(2)
+	s.write("first")
+	s.Settle()
+
+	s.Members[1].Node.Catalog().Read(func(state *fsm.Group) {
+		deleting := *state.Catalog.Topics[s.topic.ID]
+		deleting.State = fsm.TopicDeleting
+		state.Catalog.Topics[deleting.ID] = &deleting
+	})
+	if err := s.Members[1].Node.Catalog().Advance(s.Ctx()); err != nil {
+		s.T.Fatal(err)
+	}
 }

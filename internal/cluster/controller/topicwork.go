@@ -1,0 +1,144 @@
+package controller
+
+import (
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/watch"
+)
+
+const (
+	// topicWorkers is how many topics are opened, configured or closed at once.
+	topicWorkers = 32
+	// reportWaitAfter is how long a change may wait for its confirmations before the leader reports it.
+	reportWaitAfter = 5 * time.Second
+)
+
+// topicWork has the unfinished topic changes that this node knows as the catalog's leader.
+type topicWork struct {
+	wg    sync.WaitGroup
+	ended chan struct{} // a topic is done; capacity 1
+
+	mu      sync.Mutex // guards the fields below, and those of each pendingChange
+	claimed map[uint64]struct{}
+	changes map[changeKey]*pendingChange
+}
+
+// changeKey tells the changes of one topic apart.
+type changeKey struct {
+	topic, revision uint64
+	partitions      int
+	deleting        bool
+}
+
+func keyOf(t *fsm.CatalogTopic) changeKey {
+	return changeKey{t.ID, t.Revision, len(t.Groups), t.State == fsm.TopicDeleting}
+}
+
+type pendingChange struct {
+	topic        *fsm.CatalogTopic
+	claimedAt    time.Time // of the newest attempt
+	waitingSince time.Time // the start of the first unconfirmed attempt in a row
+	waitsFor     []int32   // the voters that did not confirm the newest attempt, if it was not confirmed
+	reported     bool
+}
+
+// claim forgets all changes but those of the pending topics, and claims as many of these topics as there are free workers. The
+// changes take turns, so those that cannot complete do not block the others. anyNew says that a change has its first attempt.
+func (w *topicWork) claim(pending []*fsm.CatalogTopic) (claimed []*fsm.CatalogTopic, anyNew bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	known, queue := w.changes, make([]*pendingChange, len(pending))
+	w.changes = make(map[changeKey]*pendingChange, len(pending))
+	for i, t := range pending {
+		if queue[i] = known[keyOf(t)]; queue[i] == nil {
+			queue[i] = new(pendingChange)
+		}
+		queue[i].topic, w.changes[keyOf(t)] = t, queue[i]
+	}
+	slices.SortStableFunc(queue, func(a, b *pendingChange) int { return a.claimedAt.Compare(b.claimedAt) })
+
+	for _, change := range queue {
+		if _, busy := w.claimed[change.topic.ID]; !busy && len(w.claimed) < topicWorkers {
+			claimed, anyNew = append(claimed, change.topic), anyNew || change.claimedAt.IsZero()
+			w.claimed[change.topic.ID], change.claimedAt = struct{}{}, time.Now()
+		}
+	}
+	return claimed, anyNew
+}
+
+func (w *topicWork) end(id uint64, ok bool) {
+	w.mu.Lock()
+	delete(w.claimed, id)
+	w.mu.Unlock()
+	if ok {
+		watch.Signal(w.ended) // there may be more to do; a failed topic waits for the ticker
+	}
+}
+
+// noteWait records the voters for which a claimed topic's change waits, which are none if it is confirmed. It logs one warning for
+// a long wait.
+func (w *topicWork) noteWait(t *fsm.CatalogTopic, voters []int32, log hclog.Logger) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	change := w.changes[keyOf(t)]
+	if change == nil || change.claimedAt.IsZero() { // it was forgotten during the attempt
+		return
+	}
+	if change.waitsFor == nil {
+		change.waitingSince, change.reported = change.claimedAt, false
+	}
+	change.waitsFor = voters
+
+	if voters != nil && !change.reported && time.Since(change.waitingSince) >= reportWaitAfter {
+		change.reported = true
+		log.Warn("a topic change is waiting for a majority of the voters to confirm it", "topic", t.Name, "state", t.State,
+			"next", "run lockstep status, start the nodes that are down, and resolve any divergence")
+	}
+}
+
+// WaitingChangeFindings reports the topic changes that the voters do not confirm. Any goroutine may call it.
+func (c *Controller) WaitingChangeFindings() []finding.Finding {
+	c.topics.mu.Lock()
+	defer c.topics.mu.Unlock()
+
+	var first *pendingChange
+	waiting := 0
+	for _, change := range c.topics.changes {
+		if change.reported && change.waitsFor != nil {
+			waiting++
+			if first == nil || change.topic.ID < first.topic.ID {
+				first = change
+			}
+		}
+	}
+	if first == nil {
+		return nil
+	}
+
+	f := finding.New(finding.TopicChangeWaits, "%s topic %s waits for a confirmation from %s", describeChange(first.topic), first.topic.Name,
+		status.NodeList(first.waitsFor))
+	if waiting > 1 {
+		f.What += " (" + strconv.Itoa(waiting) + " topic changes are waiting)"
+	}
+	return []finding.Finding{f}
+}
+
+func describeChange(t *fsm.CatalogTopic) string {
+	switch {
+	case t.State == fsm.TopicDeleting:
+		return "the deletion of"
+	case t.Opened == 0:
+		return "the creation of"
+	}
+	return "a change of"
+}
