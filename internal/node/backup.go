@@ -45,16 +45,20 @@ func (n *Node) newSafeguards() (s *safeguards, err error) {
 	}
 	s.live.Serve()
 	n.raft.Handle(transport.MethodBackupNow, peercall.Handler("a request for a backup point", s.nowHere))
+	s.disk = diskspace.New(diskspace.Config{Reserve: cfg.Disk.ReserveOf, DataDirReserve: cfg.Disk.DataDirReserveOf, DataDir: cfg.DataDir, LogDirs: cfg.Broker.LogDirs,
+		BrokerDisks: n.broker.disks, TopicSizes: n.broker.space.TopicSizes, PendingBytes: m.PendingBytes, Logger: n.log.Named("disk")})
 	if cfg.Backup.To != "" {
 		if s.archive, err = archive.New(cfg.Backup); err != nil {
 			return nil, err
 		}
+		isDirectory := !strings.HasPrefix(cfg.Backup.To, configs.S3Scheme)
+		if isDirectory {
+			s.archive.Store = store.NewLimitedDirectory(cfg.Backup.To, s.disk.Spare)
+		}
 		s.uploader = backup.New(backup.Config{Self: self, Interval: cfg.Backup.Interval, Keep: cfg.Backup.Keep,
-			Store: store.ID(cfg.Backup), Directory: !strings.HasPrefix(cfg.Backup.To, configs.S3Scheme),
+			Store: store.ID(cfg.Backup), Directory: isDirectory,
 			BytesPerSecond: int64(cfg.Backup.BytesPerSecond), Reports: m.BackupReports, Logger: n.log.Named("backup")}, s.archive, s.live)
 	}
-	s.disk = diskspace.New(diskspace.Config{Reserve: cfg.Disk.ReserveOf, DataDirReserve: cfg.Disk.DataDirReserveOf, DataDir: cfg.DataDir, LogDirs: cfg.Broker.LogDirs,
-		BrokerDisks: n.broker.disks, TopicSizes: n.broker.space.TopicSizes, PendingBytes: m.PendingBytes, Logger: n.log.Named("disk")})
 	s.Restorer, err = restore.New(restore.Config{Self: self, DataDir: cfg.DataDir, Archive: s.archive, Setting: s.setting, Adopter: n.parts.Adopter,
 		Segments: n.segments, Broker: n.broker, Access: restoredAccess{n.parts.Requests, n}, Room: s.room, Whole: m.HasCompleteReplica,
 		Take: n.admitRestored, Gate: n.throttle.Writes, Logger: n.log.Named("restore")})

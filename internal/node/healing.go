@@ -84,21 +84,25 @@ func (n *Node) runThrottle(ctx context.Context) {
 	n.throttle.Run(ctx, n.throttleReports, n.parts.Requests.ProducersWait)
 }
 
-// spoolLimit implements apply.Config.SpoolLimit. The Raft groups get equal parts of recovery.spool_bytes.
+// spoolLimit implements apply.Config.SpoolLimit.
 func (n *Node) spoolLimit(held int64) int64 {
-	groups := int64(len(n.raft.Groups()))
-	if set := int64(n.cfg.Recovery.SpoolBytes); set > 0 {
-		return set / groups
+	total := int64(n.cfg.Recovery.SpoolBytes)
+	if total == 0 {
+		total = int64(n.cfg.Raft.Log.LogLimitBytes) / 2
+		if disk, err := diskspace.Stat(n.cfg.DataDir); err == nil {
+			total = (disk.Free + held) / 4
+		}
 	}
-
-	disk, err := diskspace.Stat(n.cfg.DataDir)
-	if err != nil {
-		return int64(n.cfg.Raft.Log.LogLimitBytes) / 2 / groups
-	}
-	return max(1, (disk.Free+held)/4/groups) // 0 would be no limit
+	return spoolShare(total, n.dataDirSpare(), held, int64(len(n.raft.Groups())))
 }
 
-// dataDirSpare implements repair.TempDir.Spare.
+// spoolShare returns the limit of a Raft group's spool, which now has held bytes. The groups get equal parts of the total limit,
+// and of the space above disk.reserve.
+func spoolShare(total, spare, held, groups int64) int64 {
+	return max(1, min(total/groups, held+spare/groups)) // 0 would be no limit
+}
+
+// dataDirSpare returns the space above disk.reserve on the disk of data_dir.
 func (n *Node) dataDirSpare() int64 { return n.safe.disk.DataDirSpare() }
 
 // admitRestored implements restore.Config.Take.

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/cluster/logrescue"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/kafkaconfig"
@@ -38,11 +37,7 @@ type savedRecords struct {
 }
 
 func (n *Node) newSavedRecords() (savedRecords, error) {
-	room := func() (int64, error) {
-		d, err := diskspace.Stat(n.cfg.DataDir)
-		return d.Free - n.cfg.Disk.DataDirReserveOf(d.Total), err
-	}
-	store, err := saved.Open(saved.Config{DataDir: n.cfg.DataDir, Limit: int64(n.cfg.Recovery.SaveBytes), Room: room, Logger: n.log.Named("saved")})
+	store, err := saved.Open(saved.Config{DataDir: n.cfg.DataDir, Limit: int64(n.cfg.Recovery.SaveBytes), Room: n.dataDirSpare, Logger: n.log.Named("saved")})
 	if err != nil {
 		return savedRecords{}, err
 	}

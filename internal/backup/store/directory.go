@@ -28,12 +28,17 @@ type directory struct {
 	root  string
 	calls chan struct{} // a token for each call in progress
 	sync  func(dir string) error
+	spare func(dir string) int64 // nil means no limit
 }
 
 // NewDirectory returns the store in a directory. That must exist: if it were created, a share that is
 // not mounted would leave the backup on the machine's own disk.
-func NewDirectory(root string) Store {
-	return &directory{root, make(chan struct{}, callsAtOnce), durable.SyncDir}
+func NewDirectory(root string) Store { return NewLimitedDirectory(root, nil) }
+
+// NewLimitedDirectory is NewDirectory for a directory that may share a disk with the node or its broker. spare returns how many
+// bytes may be written to a directory. The store is full for an object that is larger.
+func NewLimitedDirectory(root string, spare func(dir string) int64) Store {
+	return &directory{root, make(chan struct{}, callsAtOnce), durable.SyncDir, spare}
 }
 
 // call runs do in a goroutine, and abandons it when ctx ends: a system call on a lost network share cannot be interrupted.
@@ -71,6 +76,10 @@ func (d *directory) file(name string) string { return filepath.Join(d.root, file
 
 func (d *directory) Put(ctx context.Context, name string, data []byte) error {
 	_, err := call(ctx, d, func() (bool, error) {
+		if d.spare != nil && d.spare(d.root) < int64(len(data)) {
+			return false, fmt.Errorf("the disk of %s has reached disk.reserve: add space, or move backup.to to another disk", d.root)
+		}
+
 		file := d.file(name)
 		if err := os.MkdirAll(filepath.Dir(file), 0o750); err != nil {
 			return false, err

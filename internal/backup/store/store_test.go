@@ -134,3 +134,16 @@ func TestSecretInPlaceOfTheCredentialsFileIsNotShown(t *testing.T) {
 		t.Errorf("the error is %v", err)
 	}
 }
+
+func TestDirectoryLeavesTheReserveFree(t *testing.T) {
+	s, ctx := NewLimitedDirectory(t.TempDir(), func(string) int64 { return 4 }), t.Context()
+	if err := s.Put(ctx, "a/fits", []byte("four")); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Put(ctx, "a/large", []byte("seven")); err == nil || !strings.Contains(err.Error(), "disk.reserve") {
+		t.Errorf("an object that does not fit: %v", err)
+	}
+	if _, err := s.Get(ctx, "a/large", 0, 1); !errors.Is(err, ErrNotFound) {
+		t.Errorf("the refused object was written: %v", err)
+	}
+}

@@ -37,6 +37,9 @@ const (
 	staleAfter = time.Minute
 
 	largestTopics = 3
+
+	// NoLimit is the spare space of a disk that has no reserve. Callers may add to it.
+	NoLimit = math.MaxInt64 / 2
 )
 
 // ErrBrokerDown is the error of Config.BrokerDisks while the broker is not up.
@@ -106,11 +109,11 @@ type Config struct {
 
 // Guard measures the local free space. Raft leaders reject writes based on all nodes' reports.
 type Guard struct {
-	cfg           Config
-	report        atomic.Pointer[Report]
-	budget        budget
-	stop          func()
-	separateDisks atomic.Bool // the broker is known not to use the disk of data_dir
+	cfg        Config
+	report     atomic.Pointer[Report]
+	budget     budget
+	stop       func()
+	knownDisks atomic.Pointer[[]Disk] // the broker's disks; empty while they are unknown
 
 	// The measuring goroutine owns the fields below.
 	ofBroker    []Disk
@@ -128,6 +131,7 @@ func New(cfg Config) *Guard {
 	}
 	g := &Guard{cfg: cfg, stop: func() {}}
 	g.budget.spare.Set(unmeasured)
+	g.knownDisks.Store(new([]Disk))
 	return g
 }
 
@@ -152,15 +156,28 @@ func (g *Guard) Close() { g.stop() }
 func (g *Guard) Report() *Report { return g.report.Load() }
 
 // DataDirSpare returns how much can be written to data_dir now, before its disk is low on space. Any goroutine.
-func (g *Guard) DataDirSpare() int64 {
-	own, err := g.cfg.stat(g.cfg.DataDir)
-	switch {
-	case err != nil:
-		return math.MaxInt64 / 2 // the file system has no known size, and so no reserve
-	case g.separateDisks.Load():
-		return own.Free - g.cfg.DataDirReserve(own.Total)
+func (g *Guard) DataDirSpare() int64 { return g.Spare(g.cfg.DataDir) }
+
+// Spare returns how much can be written to a directory now, before its disk is low on space. A disk that is known to hold neither
+// topics nor data_dir has no reserve. Any goroutine.
+func (g *Guard) Spare(dir string) int64 {
+	d, err := g.cfg.stat(dir)
+	if err != nil {
+		return NoLimit // the file system has no known size, and so no reserve
 	}
-	return own.Free - g.cfg.Reserve(own.Total)
+	if g.mayHoldTopics(d) {
+		return d.Free - g.cfg.Reserve(d.Total)
+	}
+	if own, err := g.cfg.stat(g.cfg.DataDir); err == nil && own.Total == d.Total {
+		return d.Free - g.cfg.DataDirReserve(d.Total)
+	}
+	return NoLimit
+}
+
+// mayHoldTopics returns false only if the broker is known not to use a disk. Disks are told apart by their size.
+func (g *Guard) mayHoldTopics(d Disk) bool {
+	known := *g.knownDisks.Load()
+	return len(known) == 0 || slices.ContainsFunc(known, func(k Disk) bool { return k.Total == d.Total })
 }
 
 // measure updates the report, and returns the delay until the next measurement.
@@ -204,6 +221,7 @@ func (g *Guard) fullest(ctx context.Context, r *Report) (free int64, known bool)
 	}
 	began := time.Now()
 	disks, pending := g.brokerDisks(ctx), g.cfg.PendingBytes()
+	g.knownDisks.Store(new(disks))
 	own, err := g.cfg.stat(g.cfg.DataDir)
 	if r.BrokerUnknown = len(disks) == 0; r.BrokerUnknown && err == nil { // assume that the broker shares data_dir's disk
 		disks = []Disk{own}
@@ -226,8 +244,7 @@ func (g *Guard) fullest(ctx context.Context, r *Report) (free int64, known bool)
 	}
 	g.budget.measured(began, least)
 	if err == nil { // no pending bytes here: the Raft logs already hold them
-		g.separateDisks.Store(!slices.ContainsFunc(disks, func(d Disk) bool { return d.Total == own.Total }))
-		note(own, 0, g.cfg.DataDirReserve(own.Total), g.separateDisks.Load())
+		note(own, 0, g.cfg.DataDirReserve(own.Total), !g.mayHoldTopics(own))
 	}
 	return free, known
 }

@@ -103,6 +103,8 @@ type Retention struct {
 	LogLimitBytes int64
 	// LogMaxAge is the longest time that an entry stays on disk, provided that every broker has it (default 24 h).
 	LogMaxAge time.Duration
+	// RewriteRoom returns how many bytes the node may use in a directory to write deleted logs again (default: no limit).
+	RewriteRoom func(dir string) int64
 }
 
 func (r *Retention) defaults() {

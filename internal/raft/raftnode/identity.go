@@ -161,10 +161,11 @@ func CheckDataDir(cfg Config) error {
 		return err
 	}
 
-	if _, err := os.Stat(logStorePath(groupDir(cfg.DataDir, 0), cfg.LogStore)); err != nil {
+	_, err = os.Stat(logStorePath(groupDir(cfg.DataDir, 0), cfg.LogStore))
+	if errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("data_dir has no Raft log for raft.log_store %s, which cannot change once the node has data: %w", cfg.LogStore, err)
 	}
-	return nil
+	return err
 }
 
 func loadIdentity(dir, clusterID string, nodeID int32, groups uint32) (*identity, error) {

@@ -125,8 +125,8 @@ func (n *Node) fail(err error) {
 	})
 }
 
-// diskFailed is called when a write to data_dir fails or hangs. It closes the Raft streams, because Raft would otherwise keep
-// sending heartbeats, and the peers would not elect a new leader.
+// diskFailed is called when a write to data_dir fails or hangs, or its files cannot be examined. It closes the Raft streams, because
+// Raft would otherwise keep sending heartbeats, and the peers would not elect a new leader.
 func (n *Node) diskFailed(err error) {
 	n.DisableRaft()
 	n.fail(fmt.Errorf("the disk under data_dir failed: %w", err))

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode/datadir"
+	"lockstep/internal/raft/raftnode/diskguard"
 	"lockstep/internal/raft/raftnode/logend"
 	"lockstep/internal/raft/walstore"
 	"lockstep/internal/sys/finding"
@@ -30,7 +32,7 @@ func (n *Node) newWatch() *datadir.Watch {
 	save := func() error { return n.saveWithPlace(placeOf(n.cfg.DataDir)) }
 	recorded := filepath.Join(groupDir(n.cfg.DataDir, fsm.CatalogGroup), stableFile)
 	return datadir.New(n.life.ctx, datadir.Config{Identity: n.identityPath(), Recorded: recorded, SaveIdentity: save,
-		Removed: n.problems.removed.Load, Logger: n.log})
+		Removed: n.problems.removed.Load, Room: n.cfg.Retention.RewriteRoom, Logger: n.log})
 }
 
 func (n *Node) saveWithPlace(place string) error {
@@ -59,7 +61,10 @@ func (n *Node) startWatching() error {
 				}
 			}
 			n.updateRemoved()
-			n.files.Check()
+			if err := n.files.Check(); err != nil {
+				n.diskFailed(fmt.Errorf("%w; %s", err, diskguard.AdviceDisk))
+				return
+			}
 		}
 	})
 	return nil
@@ -74,7 +79,7 @@ func (n *Node) stopWatching() error {
 		return nil
 	}
 
-	n.files.Check()
+	_ = n.files.Check() // nothing can be restored on a failed disk, and the node is stopping anyway
 	switch problem := n.files.Problem(); problem.Kind {
 	case finding.WrongDataDir:
 		return n.saveWithPlace(overwrittenPlace)

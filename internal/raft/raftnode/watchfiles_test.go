@@ -68,7 +68,7 @@ func (w *watchedStores) holdsUntilMovedBack(write func() error) error {
 	}
 
 	w.must(os.Rename(w.dir+"-moved", w.dir))
-	w.files.Check()
+	w.must(w.files.Check())
 	return <-done
 }
 
@@ -147,7 +147,7 @@ func TestOldSnapshotIsReleasedAlthoughTheNewOneCannotBeOpened(t *testing.T) {
 
 	w.snaps.OnNewest([]string{filepath.Join(old, "below-a-file")})
 	w.must(os.Remove(old))
-	w.files.Check()
+	w.must(w.files.Check())
 	if problem := w.files.Problem(); problem.Text != "" {
 		t.Error(problem.Text)
 	}

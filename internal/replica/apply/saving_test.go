@@ -34,7 +34,7 @@ func (b *busyBroker) LogEnd(ctx context.Context, topic string, partition int32) 
 
 func newSavedStore(t *testing.T) *saved.Store {
 	store, err := saved.Open(saved.Config{DataDir: t.TempDir(), Limit: 1 << 20, Logger: hclog.NewNullLogger(),
-		Room: func() (int64, error) { return 1 << 30, nil }})
+		Room: func() int64 { return 1 << 30 }})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -76,16 +76,12 @@ func (c *Collector) Add(tp fsm.TP, raw []byte) error {
 	return c.flush()
 }
 
-func (c *Collector) flush() error {
+func (c *Collector) flush() (err error) {
 	if c.pending == 0 {
 		return nil
 	}
 
-	room, err := c.store.cfg.Room()
-	if err != nil {
-		return fmt.Errorf("measure the free space of data_dir: %w", err)
-	}
-	if room < int64(c.pending) {
+	if c.store.cfg.Room() < int64(c.pending) {
 		return errors.New("data_dir has no room for the saved records: free space on its disk")
 	}
 

@@ -39,7 +39,7 @@ func TestPruneKeepsOnlyWhatWasLost(t *testing.T) {
 		binary.BigEndian.PutUint64(b, offset)
 		return b
 	}
-	cfg := Config{DataDir: t.TempDir(), Room: func() (int64, error) { return 1 << 20, nil }, Logger: hclog.NewNullLogger()}
+	cfg := Config{DataDir: t.TempDir(), Room: func() int64 { return 1 << 20 }, Logger: hclog.NewNullLogger()}
 	s, err := Open(cfg)
 	check(err)
 

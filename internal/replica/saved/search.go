@@ -205,15 +205,12 @@ func (s *Search) write(p *partitionSearch, batches []byte) error {
 		return fmt.Errorf("%w, more than recovery.save_bytes allows%s", ErrNeedsOperator, advice.Next+advice.Rebuild(s.topic.Name))
 	}
 
-	room, err := s.store.cfg.Room()
-	if err != nil {
-		return fmt.Errorf("measure the free space of data_dir: %w", err)
-	}
-	if room < int64(len(batches)) {
+	if s.store.cfg.Room() < int64(len(batches)) {
 		return fmt.Errorf("%w, and data_dir has no room to save them"+advice.Next+"free space there, and %s", ErrNeedsOperator, advice.Rebuild(s.topic.Name))
 	}
 
 	if p.draft == nil {
+		var err error
 		if p.draft, err = s.store.newDraft(); err != nil {
 			return err
 		}

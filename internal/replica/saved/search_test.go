@@ -121,7 +121,7 @@ type scene struct {
 func newScene(t *testing.T, local, peer string) *scene {
 	s := &scene{t: t, local: logOf(t, local), peer: logOf(t, peer)}
 	s.committed.End = s.peer.end
-	s.cfg = Config{DataDir: testdir.InMemory(t), Limit: 1 << 20, Room: func() (int64, error) { return 1 << 30, nil }, Logger: hclog.NewNullLogger()}
+	s.cfg = Config{DataDir: testdir.InMemory(t), Limit: 1 << 20, Room: func() int64 { return 1 << 30 }, Logger: hclog.NewNullLogger()}
 	s.restart()
 	return s
 }
@@ -260,7 +260,7 @@ func TestWhatWaitsForAnOperator(t *testing.T) {
 
 func TestSavingLeavesTheReserve(t *testing.T) {
 	s := newScene(t, "!x", "")
-	s.cfg.Room = func() (int64, error) { return 10, nil }
+	s.cfg.Room = func() int64 { return 10 }
 	s.restart()
 	if err := s.save(SaveAll); !errors.Is(err, ErrNeedsOperator) {
 		t.Error(err)

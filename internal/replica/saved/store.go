@@ -56,7 +56,7 @@ type Config struct {
 	// Limit bounds the bytes in the store, unless an operator has requested the rebuild.
 	Limit int64
 	// Room returns how many bytes data_dir's disk has above its reserve.
-	Room   func() (int64, error)
+	Room   func() int64
 	Logger hclog.Logger
 }
 

@@ -15,7 +15,7 @@ var ofRestarts = []Description{
 		"move the files back, or undo the mount; the node then continues by itself",
 		lostFiles + "#the-files-were-moved"},
 	{DataDirDeleted, Problem, "Files in a running node's `data_dir` were deleted. Only the node's process still has them open, and the node does not vote.",
-		"do not stop that node, which writes the files again by itself; if it cannot, move away any files that have taken their place, and check that disk's space and permissions",
+		"do not stop that node, which writes the files again by itself; if it cannot, move away any files that have taken their place, and check that disk's space and permissions; if that does not help and the other nodes are healthy, replace the node",
 		lostFiles + "#the-files-were-deleted"},
 	{DataDirRewritten, Problem, "A node has written its deleted files again. It will vote again after a restart.",
 		"stop whatever deleted the files, then restart that node",

@@ -16,4 +16,6 @@
 //     nothing.
 //   - If the file became shorter, or log-end has other content, somebody has copied over it. That keeps the inodes by which a start
 //     recognizes an outdated copy. The node waits, and marks the data directory as a copy when it stops.
+//
+// If the file cannot be examined, as after an I/O error, the disk has failed. The node then stops, as it does after a failed write.
 package datadir

@@ -9,9 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"lockstep/internal/sys/durable"
+	"lockstep/internal/sys/progress"
 )
 
 // Every acknowledged write ended before the deletion was noticed, and later ones wait. So copies of the files are what a crash at
@@ -51,10 +53,12 @@ func (w *Watch) rewrite(deleted []string) error {
 		}
 	}
 
-	for _, path := range deleted {
-		if w.isCurrent(path) {
-			continue
-		}
+	outdated := slices.DeleteFunc(slices.Clone(deleted), w.isCurrent)
+	if err := w.checkRoom(outdated); err != nil {
+		return err
+	}
+
+	for _, path := range outdated {
 		if path == w.cfg.Identity || path == w.cfg.Recorded {
 			w.identityStale = true
 		}
@@ -67,6 +71,40 @@ func (w *Watch) rewrite(deleted []string) error {
 	}
 	return w.rewriteIdentity()
 }
+
+// checkRoom returns an error unless copies of all the files fit. The deleted files keep their space until the process ends, and the
+// broker may share the disk. Copying only some of them would take space without saving the node.
+func (w *Watch) checkRoom(paths []string) error {
+	if w.cfg.Room == nil || len(paths) == 0 {
+		return nil
+	}
+
+	var added, largestReplaced int64
+	for _, path := range paths {
+		f := w.files[path]
+		info, err := f.Stat()
+		if err != nil {
+			return err
+		}
+		if size := min(info.Size(), info.Sys().(*syscall.Stat_t).Blocks*statBlock); f.copy.isAt(path) {
+			largestReplaced = max(largestReplaced, size) // each new copy frees the one that it replaces
+		} else {
+			added += size
+		}
+	}
+
+	dir := filepath.Dir(paths[0])
+	if err := makeDir(dir); err != nil {
+		return err
+	}
+	if needed := added + largestReplaced; needed > w.cfg.Room(dir) {
+		return fmt.Errorf("they need %s, which would use up disk.reserve", progress.Bytes(needed))
+	}
+	return nil
+}
+
+// statBlock is the unit of Stat_t.Blocks.
+const statBlock = 512
 
 func (w *Watch) isCurrent(path string) bool {
 	f := w.files[path]

@@ -32,6 +32,8 @@ type Config struct {
 	SaveIdentity func() error
 	// Removed reports whether the node has left its cluster, so that its files may stay deleted. It must not block, and may be nil.
 	Removed func() bool
+	// Room returns how many bytes the copies of deleted files may take on the disk of a directory. nil means no limit.
+	Room func(dir string) int64
 
 	Logger hclog.Logger
 }
@@ -155,17 +157,20 @@ func (w *Watch) Retry(operation func() error) error {
 func (w *Watch) scanNow() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.scan()
+	_, _ = w.scan() // Check reports a failed disk
 }
 
 // AwaitInPlace checks one watched file at once, and waits while files are missing. Call it before creating or deleting a file in
 // the same directory, because the path may have been redirected to another directory since the last Check.
 func (w *Watch) AwaitInPlace(path string) error {
 	w.mu.Lock()
-	if f := w.files[path]; f != nil && !f.isAt(path) {
-		w.scan()
-	}
+	f := w.files[path]
 	w.mu.Unlock()
+	if f != nil {
+		if info, err := os.Stat(path); err != nil || !os.SameFile(info, f.opened) {
+			w.scanNow()
+		}
+	}
 	return w.await()
 }
 
@@ -189,46 +194,53 @@ func (w *Watch) NoteOverwritten(path string) {
 	defer w.mu.Unlock()
 	if w.overwritten == "" {
 		w.overwritten = path
-		w.scan()
+		w.reportOverwritten()
 	}
 }
 
-// Check looks at every file, and writes deleted ones again. While all are in place, it costs two stats for each.
-func (w *Watch) Check() {
+func (w *Watch) reportOverwritten() {
+	w.report(finding.WrongDataDir, "%s was overwritten while it ran", w.overwritten)
+}
+
+// Check looks at every file, and writes deleted ones again. While all are in place, it costs two stats for each. An error means
+// that the disk has failed, and that the node must stop.
+func (w *Watch) Check() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	deleted := w.scan()
+	deleted, err := w.scan()
 	if deleted == nil {
-		return
+		return err
 	}
 	if err := w.rewrite(deleted); err != nil {
 		w.report(finding.DataDirDeleted, "%s deleted while it ran, and it cannot write them again: %v", describeFiles(deleted), err)
-		return
+		return nil
 	}
 	w.report(finding.DataDirRewritten, "%s deleted while it ran, and it has written them again", describeFiles(deleted))
+	return nil
 }
 
 // scan updates the problem, and returns the files to write again. It returns none if any missing file still exists under another
 // name. Otherwise the node would continue in a second data_dir, and the first would become an outdated copy that looks current.
-// The caller holds mu.
-func (w *Watch) scan() (deleted []string) {
+// An error leaves the problem as it was. The caller holds mu.
+func (w *Watch) scan() (deleted []string, _ error) {
 	var moved []string
 	for _, path := range slices.Sorted(maps.Keys(w.files)) {
-		switch f := w.files[path]; {
-		case f.hasShrunk():
+		switch state, err := w.files[path].stateAt(path); {
+		case err != nil:
+			return nil, err
+		case state == fileShrunk:
 			w.overwritten = cmp.Or(w.overwritten, path)
-		case f.isAt(path):
-		case f.hasName():
+		case state == fileMoved:
 			moved = append(moved, path)
-		default:
+		case state == fileDeleted:
 			deleted = append(deleted, path)
 		}
 	}
 
 	switch {
 	case w.overwritten != "":
-		w.report(finding.WrongDataDir, "%s was overwritten while it ran", w.overwritten)
+		w.reportOverwritten()
 	case moved != nil && deleted != nil: // only this process has the deleted ones, so nothing may restart it
 		w.report(finding.DataDirDeleted, "%s deleted while it ran, and it cannot write them again: %s was moved or has a hard link", describeFiles(deleted), moved[0])
 	case moved != nil:
@@ -236,12 +248,12 @@ func (w *Watch) scan() (deleted []string) {
 	case deleted == nil:
 		w.report("", "")
 	case w.Problem().Kind == finding.DataDirDeleted || w.Problem().Kind == finding.DataDirRewritten && w.allCopied(deleted):
-		return deleted
+		return deleted, nil
 	default:
 		w.report(finding.DataDirDeleted, "%s deleted while it ran, and it is writing them again", describeFiles(deleted))
-		return deleted
+		return deleted, nil
 	}
-	return nil
+	return nil, nil
 }
 
 // describeFiles returns the subject and verb of a sentence about the files.
@@ -264,18 +276,32 @@ func (w *Watch) report(kind finding.Kind, format string, args ...any) {
 	w.cfg.Logger.Error("this node has stopped writing and voting", "reason", problem.Text, "next", finding.New(kind, "").Step())
 }
 
-func (f *file) isAt(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && os.SameFile(info, f.opened) // the open descriptor keeps the inode's number from being used again
-}
+// fileState is what has happened to a watched file.
+type fileState int
 
-func (f *file) hasShrunk() bool {
-	info, err := f.Stat()
-	return err == nil && info.Size() < f.opened.Size()
-}
+const (
+	fileInPlace fileState = iota
+	fileShrunk
+	fileMoved // or hidden: some directory still lists it
+	fileDeleted
+)
 
-// hasName reports whether any directory still lists the file. It returns true if it cannot tell.
-func (f *file) hasName() bool {
-	info, err := f.Stat()
-	return err != nil || info.Sys().(*syscall.Stat_t).Nlink > 0
+// stateAt compares the open file with its path. It returns any error that a move does not explain. For example, every stat fails
+// with EIO after XFS has shut down.
+func (f *file) stateAt(path string) (fileState, error) {
+	found, pathErr := os.Stat(path)
+	open, err := f.Stat()
+	switch {
+	case err != nil:
+		return 0, err
+	case open.Size() < f.opened.Size():
+		return fileShrunk, nil
+	case pathErr == nil && os.SameFile(found, open): // the open descriptor keeps the inode's number from being used again
+		return fileInPlace, nil
+	case open.Sys().(*syscall.Stat_t).Nlink == 0:
+		return fileDeleted, nil
+	case pathErr == nil, errors.Is(pathErr, fs.ErrNotExist), errors.Is(pathErr, syscall.ENOTDIR), errors.Is(pathErr, fs.ErrPermission):
+		return fileMoved, nil
+	}
+	return 0, pathErr
 }

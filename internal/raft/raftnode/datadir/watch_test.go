@@ -66,7 +66,7 @@ func (s *site) append() error {
 
 func (s *site) checks(kind finding.Kind, text string) {
 	s.t.Helper()
-	s.Check()
+	s.must(s.Check())
 	if got := s.Problem(); got.Kind != kind || !strings.Contains(got.Text, text) {
 		s.t.Fatalf("the problem is %+v, want %q with %q", got, kind, text)
 	}
@@ -243,4 +243,47 @@ func TestCopyLeavesOutZeros(t *testing.T) {
 	if used := info.Sys().(*syscall.Stat_t).Blocks * 512; !bytes.Equal(got, content) || used > 1<<20 {
 		t.Errorf("the copy has %d bytes and uses %d; equal to the original: %t", len(got), used, bytes.Equal(got, content))
 	}
+}
+
+func TestUnknownErrorIsAFailedDisk(t *testing.T) {
+	for want, fail := range map[error]func(*site){
+		os.ErrClosed: func(s *site) { s.must(s.files[s.log].Close()) },
+		syscall.ELOOP: func(s *site) {
+			s.must(os.Rename(s.dir, s.dir+"-moved"))
+			s.must(os.Symlink(s.dir, s.dir))
+		},
+	} {
+		s := newSite(t)
+		fail(s)
+		s.stop() // so that a write that is held back returns
+
+		if err := s.Check(); !errors.Is(err, want) || s.Problem().Text != "" {
+			t.Errorf("Check returned %v with the problem %q, want only %v", err, s.Problem().Text, want)
+		}
+		if err := s.Write(func() error { return syscall.EIO }); !errors.Is(err, syscall.EIO) {
+			t.Errorf("after %v, a failed write returned %v", want, err)
+		}
+	}
+}
+
+func TestRewriteWaitsForRoomForAllFiles(t *testing.T) {
+	s := newSite(t)
+	content := bytes.Repeat([]byte("x"), 100)
+	path := s.addFile(content)
+	room := int64(len(content) + len("log") + len("identity") - 1)
+	s.cfg.Room = func(string) int64 { return room }
+
+	s.must(os.RemoveAll(s.dir))
+	s.checks(finding.DataDirDeleted, "disk.reserve")
+	if _, err := os.Stat(s.log); err == nil {
+		t.Error("a file was copied although the others do not fit")
+	}
+
+	room++
+	s.checks(finding.DataDirRewritten, "")
+	s.holds(path, string(content))
+
+	room = int64(len(content)) // outdated copies are replaced one at a time
+	s.lateWrites.Add(1)
+	s.checks(finding.DataDirRewritten, "")
 }
