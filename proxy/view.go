@@ -110,6 +110,8 @@ type Node struct {
 	Rack      string
 	Alive     bool                // and its broker is up, unless no broker is
 	Listeners map[string]Endpoint // advertised, by listener name
+	// Bypassed is set only for this node: it is cut off and leads nothing, and the others may be serving without it.
+	Bypassed bool
 }
 
 // Endpoint is a host and port that clients dial.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -15,9 +16,29 @@ func (f *fixture) cutOff() {
 	f.cluster.update(func(v *proxy.View) {
 		v.Contact, v.CatalogReady, v.Coordinator, v.Controller = proxy.CutOff, false, -1, 2
 		for i := range v.Nodes {
-			v.Nodes[i].Alive = v.Nodes[i].ID != v.Self
+			v.Nodes[i].Alive, v.Nodes[i].Bypassed = true, v.Nodes[i].ID == v.Self
 		}
 	})
+}
+
+// Clients must still know a node without a majority when it is recovered. franz-go finds it again among its seeds.
+func TestCutOffNodeHidesOnlyFromFranzGo(t *testing.T) {
+	f := newFixture(t, noAuthorizer)
+	f.cutOff()
+	listsItself := func(software string) bool {
+		md := do[*kmsg.MetadataResponse](f.dialAs(3, software), 12, metadataOf(false))
+		return slices.ContainsFunc(md.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == f.cluster.View().Self })
+	}
+
+	for software, want := range map[string]bool{"librdkafka": true, "apache-kafka-java": true, "aiokafka": true, "kgo": false} {
+		if got := listsItself(software); got != want {
+			t.Errorf("the node lists itself for %s: %t, want %t", software, got, want)
+		}
+	}
+	f.cluster.update(func(v *proxy.View) { v.Nodes[0].Bypassed = false })
+	if !listsItself("kgo") {
+		t.Error("the node hides from franz-go although the others have stopped")
+	}
 }
 
 // A client asks the node that it is connected to again and again. One that is out of touch
@@ -30,13 +51,13 @@ func TestCutOffNodeSendsClientsAway(t *testing.T) {
 
 	c := f.dial()
 	md := do[*kmsg.MetadataResponse](c, 12, metadataOf(true, "orders", "new"))
-	if len(md.Brokers) != 2 || md.ControllerID != 2 || md.Topics[0].Partitions[0].Leader != 2 || md.Topics[1].ErrorCode != kerr.LeaderNotAvailable.Code {
+	if len(md.Brokers) != 3 || md.ControllerID != 2 || md.Topics[0].Partitions[0].Leader != 2 || md.Topics[1].ErrorCode != kerr.LeaderNotAvailable.Code {
 		t.Errorf("Metadata: %+v", md)
 	}
 	c.closed()
 
 	c = f.dial()
-	if resp := do[*kmsg.DescribeClusterResponse](c, 1, kmsg.NewPtrDescribeClusterRequest()); len(resp.Brokers) != 2 || resp.ControllerID != 2 {
+	if resp := do[*kmsg.DescribeClusterResponse](c, 1, kmsg.NewPtrDescribeClusterRequest()); len(resp.Brokers) != 3 || resp.ControllerID != 2 {
 		t.Errorf("DescribeCluster: %+v", resp)
 	}
 	c.closed()

@@ -54,7 +54,7 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 		v = r.Cluster.View()
 	}
 
-	resp := metadataOfCluster(v, r.Listener)
+	resp := r.hideFromFranzGo(v, metadataOfCluster(v, r.Listener))
 	if len(resp.Brokers) == 0 {
 		resp.Brokers = r.onlyThisNode(v)
 	}

@@ -28,6 +28,7 @@ const (
 // refresh is what a connection's client has been told of silent failures. The reader owns it.
 type refresh struct {
 	javaOrFranz bool
+	franz       bool
 	told        uint64 // View.SilentFailures when the connection began, or at its last error
 
 	turnedAway proxy.RefusedBatch // the batch that got the error
@@ -36,7 +37,8 @@ type refresh struct {
 
 // noteSoftware goes by the name alone. KafkaJS looks like an old Java client, and would rejoin its group after the error.
 func (r *refresh) noteSoftware(name string) {
-	r.javaOrFranz = name == "apache-kafka-java" || name == "kgo"
+	r.franz = name == "kgo"
+	r.javaOrFranz = r.franz || name == "apache-kafka-java"
 }
 
 // due reports whether the client has yet to be told of a failure, and counts it as told.

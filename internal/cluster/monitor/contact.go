@@ -9,8 +9,9 @@ import (
 )
 
 // A node that cannot reach a majority cannot tell whether the others are down or it is cut off itself. Clients forget every broker
-// that Metadata omits. Such a node therefore lists all other members and the last known leaders. It omits itself, as the majority's
-// Metadata does.
+// that Metadata omits. Such a node therefore lists all members and the last known leaders. It must not omit itself even briefly: if
+// the others are lost, a client that has forgotten this node may never learn of its recovery. Clients move on to a majority because
+// the node closes their connection after each Metadata response.
 
 // hearsMajority says whether a majority of the catalog's voters is among the known nodes.
 func (m *Monitor) hearsMajority(known map[int32]*Announcement) bool {
@@ -37,21 +38,21 @@ func (m *Monitor) contact(known map[int32]*Announcement, catalogLeader int32) pr
 	return proxy.InTouch
 }
 
-// listUnreachablePeers rewrites the broker list of a node that is cut off: unreachable peers are listed as alive. The node hides
-// itself, unless it still leads a group, or all those peers are known to have stopped.
-func (m *Monitor) listUnreachablePeers(nodes []proxy.Node, last, known map[int32]*Announcement, leaders []int32) {
-	peerMayBeUp := false
+// listUnreachablePeers lists the peers that a cut-off node cannot reach as alive. It returns the first of them that is not known
+// to have stopped, or -1.
+func (m *Monitor) listUnreachablePeers(nodes []proxy.Node, last, known map[int32]*Announcement) (mayBeUp int32) {
+	mayBeUp = -1
 	for i := range nodes {
-		if n := &nodes[i]; n.ID != m.cfg.Self && known[n.ID] == nil {
-			ended := m.Gone(n.ID) || last[n.ID] != nil && last[n.ID].Stopping
-			n.Alive, peerMayBeUp = true, peerMayBeUp || !ended
+		n := &nodes[i]
+		if n.ID == m.cfg.Self || known[n.ID] != nil {
+			continue
+		}
+		n.Alive = true
+		if ended := m.Gone(n.ID) || last[n.ID] != nil && last[n.ID].Stopping; mayBeUp < 0 && !ended {
+			mayBeUp = n.ID
 		}
 	}
-	for i := range nodes {
-		if n := &nodes[i]; n.ID == m.cfg.Self && peerMayBeUp && !slices.Contains(leaders, n.ID) {
-			n.Alive = false
-		}
-	}
+	return mayBeUp
 }
 
 // formerLeader returns a group's last known leader, -1 if that node is known to have lost leadership.
@@ -157,8 +158,15 @@ func (m *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*
 		from.notReady = append(from.notReady, notReady...)
 		from.creating = append(from.creating, creating)
 	}
+	v.Controller = from.leaders[fsm.CatalogGroup]
 	if cutOff {
-		m.listUnreachablePeers(v.Nodes, last, known, s.Leaders)
+		peer := m.listUnreachablePeers(v.Nodes, last, known)
+		for i, n := range v.Nodes {
+			v.Nodes[i].Bypassed = n.ID == m.cfg.Self && peer >= 0 && !slices.Contains(s.Leaders, n.ID)
+		}
+		if v.Controller < 0 {
+			v.Controller = peer // admin clients must not stay with this node
+		}
 	}
 }
 

@@ -38,7 +38,8 @@ func told(s *monitor.Published) []int32 {
 	return []int32{clustertest.Leads(s, "t", 0), clustertest.Leads(s, "t", 1), clustertest.Leads(s, "t", 2)}
 }
 
-// A node that hears no majority sends clients to the other members, and tells operators the truth.
+// A node that hears no majority sends clients to the other members, and tells operators the truth. It stays in the list, because
+// clients must still know it if the others are lost and it is recovered.
 func TestCutOffNodePointsToTheOthers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -50,7 +51,7 @@ func TestCutOffNodePointsToTheOthers(t *testing.T) {
 		})
 		s, _ := m.Cluster.Published()
 		v := s.View
-		if !slices.Equal(listed(v), []int32{2, 3}) || v.Controller < 2 || v.Coordinator != -1 || v.CatalogReady {
+		if !slices.Equal(listed(v), []int32{1, 2, 3}) || !v.Nodes[0].Bypassed || v.Controller < 2 || v.Coordinator != -1 || v.CatalogReady {
 			t.Errorf("it lists %v: %+v", listed(v), *v)
 		}
 		if p := v.Topics["t"].Partitions; !slices.Equal(told(s), []int32{-1, 2, 3}) || !slices.Equal(p[1].ISR, []int32{2, 3}) {
@@ -70,7 +71,7 @@ func TestCutOffNodePointsToTheOthers(t *testing.T) {
 	})
 }
 
-// If the others have stopped, the last node stays in the list, and names no dead leader.
+// If the others have stopped, the last node names no dead leader.
 func TestLastNodeListsItself(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -85,7 +86,7 @@ func TestLastNodeListsItself(t *testing.T) {
 		}
 		r.Stop(2, 3)
 		r.Sees(r.Members[1], "all members, and no leader", func(s *monitor.Published) bool {
-			return s.View.Contact == proxy.CutOff && len(listed(s.View)) == 3 && slices.Max(told(s)) == -1
+			return s.View.Contact == proxy.CutOff && len(listed(s.View)) == 3 && slices.Max(told(s)) == -1 && !s.View.Nodes[0].Bypassed
 		})
 	})
 }

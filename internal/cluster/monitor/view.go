@@ -87,7 +87,7 @@ func (m *Monitor) buildView() *Published {
 	m.addWitness(s, &from, nodes)
 	m.countSilentFailures(s, last, announced)
 	from.noteIncompleteReplicas(last)
-	v.Controller = controllerNode(v.Nodes, from.leaders[fsm.CatalogGroup])
+	v.Controller = controllerNode(v.Nodes, v.Controller)
 	if coordinates {
 		v.Coordinator = s.Leaders[fsm.CatalogGroup]
 	}
