@@ -10,38 +10,60 @@ import (
 
 // A commit is recorded in the catalog and in each of the transaction's partitions. If any log of the survivor has it, the recovery
 // commits the transaction wherever it is still open. The coordinator aborts all others after the start.
+//
+// A state remembers only each producer's newest transaction, so the commits are collected from the entries and from every snapshot.
+
+// NoteState adds the commits that a state of the group remembers.
+func (g *LoggedGroup) NoteState(state *Group) {
+	if state.Catalog != nil {
+		for t := range state.Catalog.Transactions.All() {
+			g.noteOutcome(t.Current.Number, t.Outcome)
+		}
+	}
+	for _, p := range state.Partitions {
+		for _, t := range p.transactions.byProducer {
+			g.noteOutcome(t.Number, t.outcome)
+		}
+	}
+}
+
+// NoteCompletions adds the commits that an entry of the catalog completes, after which the catalog may forget them. The entry does
+// not name their outcome, so this needs the state just before it.
+func (g *LoggedGroup) NoteCompletions(before *Catalog, data []byte) error {
+	return eachCommandOf(data, []Kind{KindCompleteTransaction}, func(args any) {
+		if a, ok := args.(*txnids.CompleteTransaction); ok {
+			g.noteOutcome(a.Number, before.Transactions.OutcomeOf(a.Number))
+		}
+	})
+}
+
+func (g *LoggedGroup) noteOutcome(number uint64, outcome partlog.Outcome) {
+	if outcome == partlog.Commit {
+		g.committed = append(g.committed, number)
+	}
+}
 
 // commitTransactions plans the commits that only some of the logs have.
 func (p *RecoveryPlan) commitTransactions(s survivor) {
-	committed := s.committedTransactions()
+	var all LoggedGroup
+	for _, g := range s.groups {
+		all.committed = append(all.committed, g.committed...)
+		all.NoteState(g.State)
+	}
+	slices.Sort(all.committed)
+	committed := func(number uint64) bool {
+		_, found := slices.BinarySearch(all.committed, number)
+		return found
+	}
+
 	for t := range s.catalog.Transactions.Uncompleted() {
-		if t.State == txnids.TransactionOpen && committed[t.Current.Number] {
+		if t.State == txnids.TransactionOpen && committed(t.Current.Number) {
 			p.Catalog.Committed = append(p.Catalog.Committed, t.Current.Number)
 		}
 	}
 	for _, g := range s.groups {
-		p.commits[g.State.ID] = g.State.EndsOfOpenTransactions(partlog.Commit, func(number uint64) bool { return committed[number] })
+		p.commits[g.State.ID] = g.State.EndsOfOpenTransactions(partlog.Commit, committed)
 	}
-}
-
-// committedTransactions returns the numbers of the transactions whose commit the catalog or a partition still remembers.
-func (s survivor) committedTransactions() map[uint64]bool {
-	committed := make(map[uint64]bool)
-	for t := range s.catalog.Transactions.All() {
-		if t.Outcome == partlog.Commit {
-			committed[t.Current.Number] = true
-		}
-	}
-	for _, g := range s.groups {
-		for _, p := range g.State.Partitions {
-			for _, t := range p.transactions.byProducer {
-				if t.outcome == partlog.Commit {
-					committed[t.Number] = true
-				}
-			}
-		}
-	}
-	return committed
 }
 
 // EndsOfOpenTransactions returns the commands that give an outcome to the selected transactions, in all partitions of the group

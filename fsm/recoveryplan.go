@@ -25,23 +25,17 @@ type LoggedGroup struct {
 	// Closed has the names of the topics for which the log holds a Close, by id. The state does not tell them from topics that were
 	// never opened.
 	Closed map[uint64]string
+
+	committed []uint64 // numbers of transactions, in no order; the logs may hold millions
 }
 
-// NoteEntry adds the topics that an entry closes to Closed. Call it for all entries, in order.
+// NoteEntry adds the topics that an entry closes, and the transactions that it commits in partitions. Call it for all entries, in
+// order.
 func (g *LoggedGroup) NoteEntry(data []byte) error {
-	_, commands, err := DecodeEntry(data)
 	if g.Closed == nil {
 		g.Closed = make(map[uint64]string)
 	}
-	for _, c := range commands {
-		if c.Kind != KindClose && c.Kind != KindRecover {
-			continue
-		}
-
-		args, err := decodeCommand(c)
-		if err != nil {
-			return err
-		}
+	return eachCommandOf(data, []Kind{KindClose, KindRecover, KindEndTransaction}, func(args any) {
 		switch a := args.(type) {
 		case *Close:
 			g.Closed[a.Topic] = a.Name
@@ -49,7 +43,24 @@ func (g *LoggedGroup) NoteEntry(data []byte) error {
 			if a.Reconcile == nil { // the ids of earlier topics may have been given out again since
 				clear(g.Closed)
 			}
+		case *EndTransaction:
+			g.noteOutcome(a.Number, a.Outcome)
 		}
+	})
+}
+
+// eachCommandOf decodes those commands of an entry that have one of the kinds.
+func eachCommandOf(entry []byte, kinds []Kind, f func(args any)) error {
+	_, commands, err := DecodeEntry(entry)
+	for _, c := range commands {
+		if !slices.Contains(kinds, c.Kind) {
+			continue
+		}
+		args, err := decodeCommand(c)
+		if err != nil {
+			return err
+		}
+		f(args)
 	}
 	return err
 }

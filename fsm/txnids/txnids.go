@@ -144,6 +144,14 @@ func (ts *Transactions) All() iter.Seq[*TransactionalID] { return maps.Values(ts
 // Uncompleted yields the ids with an open or prepared transaction, the oldest first.
 func (ts *Transactions) Uncompleted() iter.Seq[*TransactionalID] { return idsOf(&ts.uncompleted) }
 
+// OutcomeOf returns the outcome of a transaction that is prepared, and Undecided for any other.
+func (ts *Transactions) OutcomeOf(number uint64) partlog.Outcome {
+	if t := ts.byNumber[number]; t != nil {
+		return t.Outcome
+	}
+	return partlog.Undecided
+}
+
 // Count returns the number of transactional ids, and of their open or prepared transactions.
 func (ts *Transactions) Count() (ids, uncompleted int) { return len(ts.byName), len(ts.byNumber) }
 

@@ -231,8 +231,11 @@ func (g *Group) readLog(s *stores, r *survivingLog) (err error) {
 	}
 
 	r.Servers = len(votersIn(r.configuration))
-	r.State, err = s.lastState(g.ID)
-	return err
+	if r.State, err = s.lastState(g.ID); err != nil {
+		return err
+	}
+	g.noteEarlierCommits(s, r, metas)
+	return nil
 }
 
 // note takes the entries of the log in order.
