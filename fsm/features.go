@@ -38,6 +38,7 @@ import (
 //	   a majority confirms each change of a topic; consumers may use topic ids;
 //	   a log with the offset gaps of lockstep leave can be adopted
 //	13 leader epochs rise; the catalog keeps the ids and leader epochs of deleted topics;
+//	   a consumer group remembers the clients that a recovery has removed;
 //	   a node that enlarges the cluster differs from one that replaces a member
 const FeatureLevel = 13
 

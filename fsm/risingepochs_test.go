@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/consumers"
 )
 
 func catalogAt(t *testing.T, level int) *machine {
@@ -46,6 +48,8 @@ func TestEpochsContinueUnderTheSameName(t *testing.T) {
 	if same, other := createdOffset(m, "orders"), createdOffset(m, "other"); same != 28 || other != 0 {
 		t.Errorf("the epochs begin above %d under the same name, and above %d under another", same, other)
 	}
+	expect(t, m.inTerm(1, Binary(&consumers.BeginGeneration{Term: 1, Group: "g", Number: 1, Roster: twoMembers()})), "")
+	m.inTerm(2, recoverWithEnds()) // the format of this level also has the clients that a recovery has removed
 	compareWithFile(t, m.Group, "testdata/state-v17-epochs.hex")
 
 	for _, restore := range []struct{ asked, want int32 }{{0, 50}, {500, 500}} {

@@ -177,7 +177,7 @@ func (s *State) updateMembers(env Env, a *UpdateMembers) Result {
 	if g.Shared != nil {
 		g.Shared.addTargets(env, a.Changed)
 	}
-	g.Generation, g.Members, g.LastMemberMs = nil, next, env.ClockMs
+	g.Generation, g.Members, g.LastMemberMs, g.removed = nil, next, env.ClockMs, nil
 	s.Groups[a.Group] = g
 	return Result{}
 }

@@ -50,7 +50,7 @@ type Env struct {
 	StateEpoch sharestate.StateEpoch // of the entry
 
 	// What the catalog's feature level allows.
-	Generations, ConsumerProtocol, LeaderEpochs, Shares, Streams, Deletions bool
+	Generations, ConsumerProtocol, LeaderEpochs, Shares, Streams, Deletions, RemovedClients bool
 }
 
 // Result is the outcome of a command.
@@ -145,6 +145,8 @@ type Group struct {
 	Generation *Generation   // of the classic protocol; nil if there was none since CoordinatorLevel
 	Members    *EpochMembers // of the consumer protocol; nil if the last members used the classic one
 	Shared     SharedTopics  // nil unless it is a share group, which always has Members
+
+	removed []string // sorted: the clients that a recovery has removed, until a member joins; see MayBeLostPositions
 }
 
 // HasMembers says whether a consumer group has members.
@@ -167,6 +169,9 @@ func (g *Group) size() int {
 	}
 	for _, o := range g.Offsets {
 		n += offsetBytes + len(o.Metadata)
+	}
+	for _, client := range g.removed {
+		n += nameBytes + len(client)
 	}
 	if g.Generation != nil {
 		n += len(g.Generation.roster) + len(g.Generation.assignments)

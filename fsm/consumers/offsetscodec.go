@@ -29,6 +29,7 @@ import (
 //	               commit, clock at the expiry or 0; from LeaderEpochLevel on, leader epoch plus 1
 //	  generation   from CoordinatorLevel on: see generationcodec.go
 //	  members      from ConsumerProtocolLevel on: see consumerprotocolcodec.go
+//	  count        from RisingEpochsLevel on: clients that a recovery has removed, sorted: string
 
 // The smallest encodings in bytes, by which counts are checked before memory is allocated.
 const (
@@ -113,6 +114,9 @@ func (s *State) AppendTo(b []byte, env Env) []byte {
 		if env.ConsumerProtocol {
 			b = g.Members.appendTo(b)
 		}
+		if env.RemovedClients {
+			b = codec.AppendStrings(b, g.removed)
+		}
 	}
 	return b
 }
@@ -135,6 +139,9 @@ func (s *State) Read(r *codec.Reader, env Env) {
 		}
 		if env.ConsumerProtocol {
 			g.Members = readEpochMembers(r, env)
+		}
+		if env.RemovedClients {
+			g.removed = r.Strings("removed clients")
 		}
 		if g.Generation != nil && g.Members != nil {
 			r.Fail("a consumer group with members of both protocols")

@@ -2,6 +2,7 @@ package consumers
 
 import (
 	"math"
+	"slices"
 
 	"lockstep/fsm/partlog"
 )
@@ -27,6 +28,9 @@ func (s *State) Recover(env Env, end func(partlog.TP) (int64, bool)) {
 		if g.HasMembers() {
 			g.LastMemberMs = env.ClockMs // offsets expire from the time when the last member left
 		}
+		if env.RemovedClients {
+			g.noteRemovedClients()
+		}
 		g.removeMembers()
 	}
 }
@@ -47,6 +51,40 @@ func (g *Group) lowerOffsets(end func(partlog.TP) (int64, bool)) {
 			}
 		}
 	}
+}
+
+// noteRemovedClients remembers the clients of the members that use the classic protocol, in which a commit may name no member.
+func (g *Group) noteRemovedClients() {
+	if g.Generation != nil {
+		roster, _ := g.Generation.Roster() // it was checked when it was stored, as were the members below
+		for _, m := range roster.Members {
+			g.removed = append(g.removed, clientKey(m.ClientID, m.ClientHost))
+		}
+	}
+	if g.Members != nil {
+		members, _ := g.Members.All()
+		for _, m := range members {
+			if m.Classic != nil {
+				g.removed = append(g.removed, clientKey(m.ClientID, m.ClientHost))
+			}
+		}
+	}
+	slices.Sort(g.removed)
+	g.removed = slices.Compact(g.removed)
+}
+
+func clientKey(id, host string) string { return host + " " + id }
+
+// MayBeLostPositions reports whether a commit that names no member may carry positions from before a recovery. That is so if the
+// recovery has removed a member with this client id and host, nobody has joined since, and the commit moves an offset forward.
+//
+// An empty group accepts such commits, because tools send them. But aiokafka also sends one before it joins again, and would then
+// skip the new records that have got the offsets of lost ones. g may be nil.
+func (g *Group) MayBeLostPositions(clientID, host string, offsets []OffsetToCommit) bool {
+	if g == nil || len(g.removed) == 0 || !slices.Contains(g.removed, clientKey(clientID, host)) {
+		return false
+	}
+	return slices.ContainsFunc(offsets, func(o OffsetToCommit) bool { return o.Offset > g.Offsets[o.TP].Offset })
 }
 
 func (g *Group) removeMembers() {

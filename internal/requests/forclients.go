@@ -43,7 +43,7 @@ func (c forClients) ConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, f
 	c.EpochHeartbeat(h)
 }
 
-func (c forClients) Commit(req *kmsg.OffsetCommitRequest, retentionMs int64, offsets []proxy.OffsetToCommit, done func(int16, []int16)) {
+func (c forClients) Commit(req *kmsg.OffsetCommitRequest, from proxy.Sender, retentionMs int64, offsets []proxy.OffsetToCommit, done func(int16, []int16)) {
 	grace := idleAfter.Milliseconds()
 	if retentionMs >= 0 && retentionMs < math.MaxInt64-grace {
 		retentionMs += grace
@@ -53,7 +53,8 @@ func (c forClients) Commit(req *kmsg.OffsetCommitRequest, retentionMs int64, off
 	for i, o := range offsets {
 		commit.Offsets[i] = consumers.OffsetToCommit{TP: fsm.TP(o.Partition), Offset: o.Offset, Metadata: o.Metadata, LeaderEpoch: consumers.LeaderEpochOf(o.LeaderEpoch)}
 	}
-	c.Coordinator.Commit(coordinator.Committer{MemberID: req.MemberID, Instance: req.InstanceID, Generation: req.Generation, Version: req.Version}, commit, done)
+	by := coordinator.Committer{MemberID: req.MemberID, Instance: req.InstanceID, Generation: req.Generation, Version: req.Version, Client: coordinator.Client(from)}
+	c.Coordinator.Commit(by, commit, done)
 }
 
 func (c forClients) DeleteOffsets(group string, topics []proxy.TopicOffsets, done func(int16, map[string]bool)) {

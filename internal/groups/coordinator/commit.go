@@ -17,6 +17,7 @@ type Committer struct {
 	Instance   *string
 	Generation int32 // negative if MemberID is ""
 	Version    int16 // of OffsetCommit
+	Client     Client
 }
 
 // Commit commits offsets if the committer is allowed to. It calls done with one code for
@@ -48,6 +49,10 @@ func (c *Coordinator) Commit(by Committer, commit consumers.OffsetCommit, done f
 			done(code, nil)
 			return
 		}
+		if g != nil && !commit.Member && c.mayBeLostPositions(by.Client, commit) {
+			done(kerr.UnknownMemberID.Code, nil) // as if the group still had its members
+			return
+		}
 		if !commit.Member {
 			c.toolCommits.Add(1)
 		}
@@ -62,6 +67,13 @@ func (c *Coordinator) Commit(by Committer, commit consumers.OffsetCommit, done f
 			done(r.Code, r.Codes)
 		})
 	}, func() { done(kerr.NotCoordinator.Code, nil) })
+}
+
+func (c *Coordinator) mayBeLostPositions(by Client, commit consumers.OffsetCommit) (lost bool) {
+	c.log.Read(func(s *fsm.Group) {
+		lost = s.Catalog.Consumers.Groups[commit.Group].MayBeLostPositions(by.ID, by.Host, commit.Offsets)
+	})
+	return lost
 }
 
 // limitToLevel clears the leader epochs until every node's build can decode them.
