@@ -42,7 +42,7 @@ KEEP     ?=
 TRY      ?=
 RESUME   ?=
 FROM     ?= data/bench
-LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestRunbooks|TestDrill|TestLateEndTxn|TestStreamsThroughKills|TestOldClients|TestClientsThroughAnUpgrade|TestPausesInPlannedTransfers)$$
+LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestRunbooks|TestTutorial|TestDrill|TestLateEndTxn|TestStreamsThroughKills|TestOldClients|TestClientsThroughAnUpgrade|TestPausesInPlannedTransfers)$$
 
 # sick: how long the row overload lasts. It also takes ROWS and OLD.
 OVERLOAD ?= 10m
@@ -157,7 +157,7 @@ exchange: ## the way off ZooKeeper by the manual's commands; needs root: make ex
 	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestExchangeWith$(ONLY)' ./e2e/compat
 
 runbooks: ## break a cluster, and heal it by the commands of each runbook; needs root: make runbooks ONLY=full-disk
-	RUNBOOKS_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 30m -run '^TestRunbooks$$' ./e2e/compat
+	RUNBOOKS_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 30m -run '^(TestRunbooks|TestTutorial)$$' ./e2e/compat
 
 drill: ## five broken clusters for a person to heal through e2e/compat/drill; needs root: make drill FAULT=3
 	DRILL_FAULT='$(FAULT)' DRILL_RUN="$$RUN" $(GO) test -tags e2e -count=1 -v -timeout 12h -run '^TestDrill$$' ./e2e/compat

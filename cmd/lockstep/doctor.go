@@ -107,7 +107,7 @@ func doctorCommand() *cobra.Command {
 	cmd.Flags().StringVar(&running.CommandConfig, "command-config", "", "client properties for TLS and SASL, as for Kafka's tools; "+
 		"before the migration, use a super user's")
 	cmd.Flags().BoolVar(&running.WillCutOff, "cut-off", false, "before the migration: assume that lockstep cut-off will stop the "+
-		"broker, as in move.sh")
+		"broker, as lockstep migrate and move.sh do")
 	outputFlag(cmd, &output)
 	return cmd
 }

@@ -29,7 +29,8 @@ and no FOLDER. Only the systemd unit changes. See docs/operating/reboot.md for t
 
 With --broker-config, the command instead adds the required settings to an existing broker's file,
 and keeps a copy whose name ends with .before-lockstep. If the broker's storage is empty, it is
-formatted.
+formatted. For the broker that you migrate, use lockstep migrate instead, which changes the file
+only at the restart.
 
 With --join, the node never bootstraps a new cluster (raft.join). Pass it when you replace a
 machine or a data_dir. See docs/operating/lost-machine.md for the steps.
@@ -45,8 +46,8 @@ func initInstallCommand() *cobra.Command {
 		Use:   "install [FOLDER]",
 		Short: "Install a node's folder on its machine",
 		Long:  installHelp,
-		Example: `  sudo lockstep init install lockstep-cluster/node-1 --broker-config /etc/kafka/server.properties
-  sudo lockstep init install node-2 --kafka /opt/kafka_2.13-4.3.1
+		Example: `  sudo lockstep init install node-2 --kafka /opt/kafka_2.13-4.3.1
+  sudo lockstep init install node-2 --broker-config /etc/kafka/server.properties
   sudo lockstep init install --kafka /opt/kafka_2.13-4.4.0`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -56,7 +57,7 @@ func initInstallCommand() *cobra.Command {
 			if len(args) == 0 {
 				return installProgram(cmd, o)
 			}
-			o.Folder, o.Group = args[0], -1
+			o.Folder = args[0]
 			if o.NewBroker.Kafka == "" && (cmd.Flags().Changed("unit") || cmd.Flags().Changed("log-dir")) {
 				return errors.New("--unit and --log-dir need --kafka")
 			}
@@ -66,19 +67,9 @@ func initInstallCommand() *cobra.Command {
 			if !anyMachine {
 				o.Machine = whereis.This()
 			}
-			switch g, err := user.LookupGroup(group); {
-			case setup.IsForCompose(o.Folder) && !cmd.Flags().Changed("group"):
-				if o.Group = container.NodeGroup; os.Geteuid() != 0 {
-					return failed(errors.New("the node's container reads the secrets as another user, and only root can allow that: use sudo"))
-				}
-			case err != nil && cmd.Flags().Changed("group"):
-				return fmt.Errorf("--group: %w", err)
-			case err != nil:
-				fmt.Fprintln(cmd.ErrOrStderr(), "warning: there is no group lockstep, so only you can read the secrets; the package makes that group")
-			case os.Geteuid() == 0 || cmd.Flags().Changed("group"):
-				if o.Group, err = strconv.Atoi(g.Gid); err != nil {
-					return fmt.Errorf("--group: %w", err)
-				}
+			var err error
+			if o.Group, err = secretsGroup(cmd, o.Folder, group); err != nil {
+				return err
 			}
 			return printSteps(cmd.OutOrStdout())(setup.Install(o))
 		},
@@ -96,6 +87,29 @@ func initInstallCommand() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("certificates", "kafka")
 	cmd.MarkFlagsMutuallyExclusive("certificates", "broker-config")
 	return cmd
+}
+
+// secretsGroup returns the id of the group that may read a node's secrets, or -1 for none.
+func secretsGroup(cmd *cobra.Command, folder, name string) (int, error) {
+	named := cmd.Flags().Changed("group")
+	switch g, err := user.LookupGroup(name); {
+	case setup.IsForCompose(folder) && !named:
+		if os.Geteuid() != 0 {
+			return 0, failed(errors.New("the node's container reads the secrets as another user, and only root can allow that: use sudo"))
+		}
+		return container.NodeGroup, nil
+	case err != nil && named:
+		return 0, fmt.Errorf("--group: %w", err)
+	case err != nil:
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning: there is no group lockstep, so only you can read the secrets; the package makes that group")
+	case os.Geteuid() == 0 || named:
+		id, err := strconv.Atoi(g.Gid)
+		if err != nil {
+			return 0, fmt.Errorf("--group: %w", err)
+		}
+		return id, nil
+	}
+	return -1, nil
 }
 
 func upgradeKafka(cmd *cobra.Command, o setup.InstallOptions) error {

@@ -19,40 +19,58 @@ import (
 var errIncompleteLeave = errors.New("some brokers are missing committed offsets, markers or settings: see above, then run the " +
 	"command again; it does not change correct offsets")
 
+const leaveHelp = `With --keep-this-broker, end the cluster for good, and let this machine's broker serve the clients.
+Run the command as root, while all nodes are up. It asks first. It closes every node to clients,
+aborts the open transactions, and gives the broker the last records, the committed offsets and the
+topics' configs. The nodes then stop, and never start again. Last, the command takes Lockstep's
+lines out of the broker's file, and restarts the broker on the clients' port. After a crash or a
+reboot, the same command continues. Restart the applications afterwards.
+
+If systemd does not run the broker, add --nodes-only. Then stop the broker yourself, run the command
+as root with --log-dir, and give the broker its listeners. With --log-dir, the command contacts no
+node. It removes the fillers from the broker's files: placeholder batches for gaps in the offsets,
+which the nodes hide from consumers. It also makes the broker's user the owner of the files that
+the node created. See docs/operating/leave.md.
+
+Without these flags, the command only writes the committed offsets and the topics' own configs to
+every broker, and the cluster keeps working. It skips and lists the consumer groups that have
+members, and lists the open transactions, which --end-transactions aborts. A node overrides a
+topic's configs again when the node restarts or the topic is written to. This is not a backup:
+"lockstep backup now" takes a restore point, and "lockstep backup prepare" prepares the brokers for
+a copy of their files.`
+
+// stillRuns is for an operator who follows the steps of an earlier release.
+const stillRuns = "the nodes still start at the next boot, and would take the clients' port and change their brokers: run " +
+	"lockstep leave --keep-this-broker, or systemctl disable --now lockstep on every machine"
+
 func leaveCommand() *cobra.Command {
 	var f adminFlags
 	var o adopt.LeaveRequest
+	var keep keepFlags
 	var dirs []string
 	cmd := &cobra.Command{
 		Use:   "leave",
-		Short: "Write committed offsets and topic settings to every broker, before you stop using Lockstep",
-		Long: `Prepare every broker to run without Lockstep. This is not a backup: "lockstep backup now" takes a
-restore point, and "lockstep backup prepare" prepares the brokers for a copy of their files.
-
-Every broker already has every record at the same offset. The command writes the committed offsets
-to every broker, and restores each topic's own settings on the brokers. Stop the clients first:
-consumer groups that still have members are skipped and listed. A node overrides a topic's
-settings again when the node restarts or the topic is written to.
-
-The command lists open transactions. No broker would ever complete them, so pass
---end-transactions before you stop the nodes permanently. The command then aborts them, waits
-until every broker has all markers, and turns the brokers' transaction verification back on.
-
-Any node accepts the command and forwards it to the others. You can repeat it, and the cluster
-keeps working.
-
-A copied log may contain fillers: placeholder batches for gaps in the offsets, which the nodes
-hide from consumers. To remove them, stop the node and the broker that clients will use, and run
-the command on that machine as root, with --log-dir. It then contacts no node, removes the fillers
-from the broker's files, and makes the broker's user the owner of the files that the node created.`,
-		Example: `  lockstep leave --end-transactions
+		Short: "Return to a single broker",
+		Long:  leaveHelp,
+		Example: `  sudo lockstep leave --keep-this-broker
+  lockstep leave --keep-this-broker --nodes-only
   lockstep leave --log-dir /var/lib/kafka`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if keep.keep {
+				return keep.run(cmd, &f)
+			}
+			if err := keep.checkUnused(cmd); err != nil {
+				return err
+			}
 			if len(dirs) > 0 {
 				return leaveLogDirs(cmd, dirs, f.output)
 			}
-			return handBack(cmd, &f, o)
+			err := handBack(cmd, &f, o)
+			if err == nil && o.EndTransactions {
+				printWarnings(cmd, []string{stillRuns})
+			}
+			return err
 		},
 	}
 	f.add(cmd)
@@ -60,6 +78,7 @@ from the broker's files, and makes the broker's user the owner of the files that
 	cmd.Flags().StringSliceVar(&dirs, "log-dir", nil, "log.dirs of a stopped Apache Kafka broker: remove its fillers, and make the "+
 		"broker's user the owner of the node's files")
 	cmd.MarkFlagsMutuallyExclusive("end-transactions", "log-dir")
+	keep.add(cmd)
 	needsToken(cmd)
 	return cmd
 }

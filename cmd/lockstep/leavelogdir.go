@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -28,21 +29,28 @@ func leaveLogDirs(cmd *cobra.Command, dirs []string, output string) error {
 	}
 	ctx, cancel := interruptible()
 	defer cancel()
+	return failed(prepareLogDirs(ctx, cmd, dirs, true, output))
+}
 
+func prepareLogDirs(ctx context.Context, cmd *cobra.Command, dirs []string, removeFillers bool, output string) (err error) {
 	var results []leftDir
 	for _, dir := range dirs {
-		bar := progress.Start(cmd.ErrOrStderr(), "leave")
-		r, err := fillers.Remove(ctx, dir, func(done, total int) { bar.Set(int64(done), int64(total), "segments of "+dir) })
-		bar.Done()
-		if err != nil {
-			return failed(err)
+		left := leftDir{Result: fillers.Result{Dir: dir}}
+		if removeFillers {
+			bar := progress.Start(cmd.ErrOrStderr(), "leave")
+			left.Result, err = fillers.Remove(ctx, dir, func(done, total int) { bar.Set(int64(done), int64(total), "segments of "+dir) })
+			bar.Done()
+			if err != nil {
+				return err
+			}
 		}
 
-		folders, err := handOver(cmd, dir)
-		if err != nil {
-			return failed(err)
+		if left.HandedOver, err = handOver(cmd, dir); err != nil {
+			return err
 		}
-		results = append(results, leftDir{r, folders})
+		if removeFillers || left.HandedOver > 0 {
+			results = append(results, left)
+		}
 	}
 	return printResult(cmd.OutOrStdout(), output, results, printLeftDirs)
 }

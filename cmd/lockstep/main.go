@@ -45,7 +45,7 @@ You seldom need them on a node's machine, where the defaults come from the node'
 		SilenceUsage:  true,
 	}
 	connectToAny(root, new([]string)) // for its help, and so that it knows which flags take a value
-	addGroup(root, "Set up and run", initCommand(), serveCommand(), floatingCommand(), authorizerCommand(), demoCommand())
+	addGroup(root, "Set up and run", initCommand(), migrateCommand(), serveCommand(), floatingCommand(), authorizerCommand(), demoCommand())
 	addGroup(root, "Inspect", statusCommand(), topicsCommand(), groupsCommand(), configCommand(), doctorCommand(), verifyCommand(), bundleCommand(), logLevelCommand())
 	addGroup(root, "Members and leaders", membersCommand(), drainCommand(), undrainCommand(), exchangeCommand(), transferCommand(), rebalanceCommand())
 	addGroup(root, "Bring data in and out", adoptCommand(), cutOffCommand(), backupCommand(), restoreCommand(), leaveCommand())

@@ -16,9 +16,11 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/node"
+	"lockstep/internal/node/leaving"
 	"lockstep/internal/sys/logqueue"
 	"lockstep/internal/sys/maxprocs"
 	"lockstep/internal/sys/timerslack"
+	"lockstep/internal/sys/watch"
 )
 
 func serveCommand() *cobra.Command {
@@ -40,7 +42,11 @@ init writes the file, and lockstep config prints and checks the resulting config
 			}
 			queue := queueFor(cfg.Log, cmd.ErrOrStderr())
 			cmd.SetErr(queue) // main writes the last error there, and closes it
-			return failed(serve(cfg, queue))
+			err = serve(cfg, queue)
+			if errors.Is(err, leaving.ErrLeft) {
+				return err // the unit does not restart the node after the exit code of wrong usage
+			}
+			return failed(err)
 		},
 	}
 	configFlag(cmd, ownFileUsage)
@@ -76,7 +82,7 @@ func newLogger(cfg configs.Log, out io.Writer) hclog.Logger {
 	})
 }
 
-// untilStopped returns nil when a signal stops the node, or an error when the node cannot continue. It ignores SIGHUP, which
+// untilStopped returns nil when a signal stops the node or it has left, or an error when the node cannot continue. It ignores SIGHUP, which
 // operators send to reload settings, and which must not stop a leader.
 func untilStopped(n node.Process, log hclog.Logger, signals <-chan os.Signal) error {
 	raftFailed, applierFailed := n.Failed()
@@ -88,6 +94,9 @@ func untilStopped(n node.Process, log hclog.Logger, signals <-chan os.Signal) er
 				continue
 			}
 			log.Info("stopping", "signal", s.String())
+			return nil
+		case <-n.Left():
+			log.Info("stopping, because this node has left its cluster", "next", "disable this service")
 			return nil
 		case <-raftFailed:
 			return n.Err()
@@ -131,7 +140,7 @@ func serve(cfg configs.Config, queue *logqueue.Queue) error {
 	notify(notifyStopping, "transferring leadership and letting clients finish")
 	done := make(chan error, 1)
 	go func() {
-		if why == nil {
+		if why == nil && !watch.Closed(n.Left()) {
 			ctx, cancel := context.WithTimeout(context.Background(), node.StopTimeout)
 			defer cancel()
 			n.Drain(ctx)

@@ -119,13 +119,13 @@ func TestExchangeWithLogins(t *testing.T) {
 	r.startOrdinary("", "Java")
 	r.goesOn("before the move")
 
-	for i, line := range r.guide[0].lines { // as the page says for SASL
-		if strings.HasPrefix(line, "lockstep init ") || strings.HasSuffix(line, " doctor --cut-off") {
-			r.guide[0].lines[i] += " --command-config client.properties"
+	for _, step := range r.guide[:2] { // as the page says for SASL
+		for i, line := range step.lines {
+			if strings.HasPrefix(line, "lockstep init ") || line == "sudo lockstep migrate" {
+				step.lines[i] += " --command-config client.properties"
+			}
 		}
 	}
-	restart := r.guide[1].lines
-	restart[0] = strings.Replace(restart[0], " doctor ", " doctor --command-config client.properties ", 1)
 	r.afterRestart = func() {
 		r.refused("begin", "no other member has a broker")
 		r.setPassword("shop")

@@ -35,7 +35,7 @@ for d in etc opt var/lib var/log; do
   mkdir -p layers/$d/upper layers/$d/work
   mount -t overlay overlay -o "lowerdir=/$d,upperdir=layers/$d/upper,workdir=layers/$d/work" /$d
 done
-for d in etc/kafka etc/lockstep var/lib/kafka var/lib/lockstep var/lib/lockstep-kafka var/log/lockstep-kafka usr/local/bin; do
+for d in etc/kafka etc/lockstep var/lib/kafka var/lib/lockstep var/lib/lockstep-kafka var/log/lockstep-kafka var/backups usr/local/bin; do
   mkdir -p $d /$d
   mount --bind $d /$d
 done
@@ -170,6 +170,7 @@ func (h *host) shell(ctx context.Context, line string, out io.Writer) error {
 	defer answer.Close()
 
 	cmd := h.command("bash", "-ec", line)
+	cmd.Stdin = strings.NewReader("y\n") // the operator confirms
 	cmd.Stdout = out
 	cmd.Stderr = out
 	cmd.ExtraFiles = []*os.File{ordered, answers}
@@ -198,15 +199,37 @@ func (h *host) answer(ctx context.Context, order string) string {
 		return "inactive"
 	}
 
+	if units, asked := strings.CutPrefix(order, "show "); asked {
+		return h.show(strings.Fields(units))
+	}
+
 	if err := h.systemctl(ctx, order); err != nil {
 		return strings.ReplaceAll(err.Error(), "\n", " | ")
 	}
 	return "ok"
 }
 
+// show returns the properties of some units, with "|" for the end of a line.
+func (h *host) show(units []string) (text string) {
+	if slices.Equal(units, []string{"*"}) {
+		units = allUnits
+	}
+	for _, unit := range units {
+		pid, state := 0, "inactive"
+		if h.runs(unit) {
+			pid, state = h.units[unit].PID, "active"
+		}
+		text += fmt.Sprintf("Id=%s.service|LoadState=loaded|MainPID=%d|ActiveState=%s||", unit, pid, state)
+	}
+	return text
+}
+
+// allUnits are in the order in which they start.
+var allUnits = []string{"zookeeper", "kafka", "lockstep-kafka", "lockstep"}
+
 func (h *host) runs(unit string) bool { return h.units[unit] != nil && !h.units[unit].Exited() }
 
-var unitOrder = regexp.MustCompile(`^(start|enable --now|restart|stop|disable --now)((?: zookeeper| kafka| lockstep-kafka| lockstep)+)$`)
+var unitOrder = regexp.MustCompile(`^(start|enable|enable --now|restart|stop|disable --now)((?: zookeeper| kafka| lockstep-kafka| lockstep)+)$`)
 
 // systemctl stops the units in reverse order and starts them in order, as After= makes systemd do.
 func (h *host) systemctl(ctx context.Context, order string) error {
@@ -218,13 +241,16 @@ func (h *host) systemctl(ctx context.Context, order string) error {
 	if m == nil {
 		return fmt.Errorf("the stand-in does not know %q", order)
 	}
-	all, named, stops := []string{"zookeeper", "kafka", "lockstep-kafka", "lockstep"}, strings.Fields(m[2]), m[1] == "stop" || m[1] == "disable --now"
-	if strings.HasSuffix(m[1], "--now") {
+	named, stops := strings.Fields(m[2]), m[1] == "stop" || m[1] == "disable --now"
+	if m[1] == "enable" || strings.HasSuffix(m[1], "--now") {
 		for _, unit := range named {
 			h.enabled[unit] = !stops
 		}
 	}
-	for _, unit := range slices.Backward(all) {
+	if m[1] == "enable" {
+		return nil
+	}
+	for _, unit := range slices.Backward(allUnits) {
 		if p := h.units[unit]; p != nil && slices.Contains(named, unit) && (m[1] == "restart" || stops) {
 			if unit == "kafka" {
 				h.stopped = append(h.stopped, time.Now())
@@ -235,7 +261,7 @@ func (h *host) systemctl(ctx context.Context, order string) error {
 			delete(h.units, unit)
 		}
 	}
-	for _, unit := range all {
+	for _, unit := range allUnits {
 		if !h.runs(unit) && slices.Contains(named, unit) && !stops {
 			if err := h.start(ctx, unit); err != nil {
 				return err

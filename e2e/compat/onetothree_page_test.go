@@ -14,7 +14,7 @@ const (
 	guidePage    = "../docs/start/from-one-to-three.md"
 	exchangePage = "../docs/operating/exchange.md"
 	// mostLines lead from a clone to three members. One for both new machines counts once.
-	mostLines = 12
+	mostLines = 10
 )
 
 // pageStep is a block of commands of the page.

@@ -19,6 +19,9 @@ var kafkaScripts = map[string]string{
 	"kafka-storage.sh":      "kafka.tools.StorageTool",
 	"kafka-topics.sh":       "org.apache.kafka.tools.TopicCommand",
 	"kafka-configs.sh":      "kafka.admin.ConfigCommand",
+
+	"kafka-console-producer.sh": "org.apache.kafka.tools.ConsoleProducer",
+	"kafka-console-consumer.sh": "org.apache.kafka.tools.consumer.ConsoleConsumer",
 }
 
 // packKafka prepares what the stand-in for curl packs. A machine must mount the release's cache at jars, where

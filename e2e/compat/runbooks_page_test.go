@@ -31,13 +31,17 @@ var (
 )
 
 // readRunbook returns the commands of a page's console blocks. Only the sections on containers may have other commands.
-func readRunbook(t *testing.T, page string) (commands []*shownCommand) {
-	text, err := os.ReadFile("../docs/operating/" + page + ".md")
+func readRunbook(t *testing.T, page string) []*shownCommand {
+	return readCommands(t, "../docs/operating/"+page+".md", runbookStarts[page])
+}
+
+func readCommands(t *testing.T, page, firstHeading string) (commands []*shownCommand) {
+	text, err := os.ReadFile(page)
 	check(t, err)
 
-	start := strings.Index(string(text), runbookStarts[page])
+	start := strings.Index(string(text), firstHeading)
 	if start < 0 {
-		t.Fatalf("%s has no heading %q", page, runbookStarts[page])
+		t.Fatalf("%s has no heading %q", page, firstHeading)
 	}
 
 	for _, section := range anyHeading.Split(string(text[start:]), -1) {

@@ -35,12 +35,18 @@ var runbookCases = []struct {
 	{"another-name", (*site).loseMachine, "lost-machine", []string{"If the new machine has another name"}},
 }
 
+// tutorialCase selects TestTutorial, which needs machines of its own.
+const tutorialCase = "tutorial"
+
 // TestRunbooks is make runbooks: it breaks a cluster of Kafka brokers, and heals it with the commands of a runbook as they
 // stand. They must print what the page shows, and no acknowledged record may be lost.
 //
 // Environment: RUNBOOKS_ONLY, a regular expression on the cases' names.
 func TestRunbooks(t *testing.T) {
 	only := regexp.MustCompile(os.Getenv("RUNBOOKS_ONLY"))
+	if only.String() == tutorialCase {
+		t.Skip("RUNBOOKS_ONLY selects TestTutorial alone")
+	}
 	pages := map[string][]*shownCommand{}
 	for _, page := range runbookPages {
 		pages[page] = readRunbook(t, page)

@@ -80,15 +80,43 @@ func (a *Adopter) Leave(ctx context.Context, o LeaveRequest) map[int32]LeaveRepo
 		reports[id] = LeaveReport{Error: err.Error()}
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
-	defer cancel()
 	own := reports[a.cfg.Self]
-	var err error
-	if own.Transactions, err = a.openTransactions(ctx); err != nil {
-		own.Error = cmp.Or(own.Error, err.Error())
-	}
+	a.noteOpenTransactions(ctx, &own)
 	reports[a.cfg.Self] = own
 	return reports
+}
+
+// IsComplete reports whether the broker has all that it needs to run alone.
+func (r LeaveReport) IsComplete() bool {
+	return r.Error == "" && len(r.Occupied)+len(r.Unsupported)+len(r.Transactions)+len(r.Busy) == 0
+}
+
+// LeaveForGood is Leave for this node's broker alone, while no node serves clients. awaitRecords returns when the broker has every
+// committed record.
+func (a *Adopter) LeaveForGood(ctx context.Context, awaitRecords func(context.Context) error) LeaveReport {
+	if err := a.abortAll(ctx); err != nil {
+		return LeaveReport{Error: err.Error()}
+	}
+
+	wait, cancel := context.WithTimeout(ctx, markersTimeout)
+	defer cancel()
+	if err := awaitRecords(wait); err != nil {
+		return LeaveReport{Error: err.Error()}
+	}
+
+	r := a.leaveHere(ctx, LeaveRequest{EndTransactions: true, closed: true})
+	a.noteOpenTransactions(ctx, &r)
+	return r
+}
+
+func (a *Adopter) noteOpenTransactions(ctx context.Context, r *LeaveReport) {
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+
+	var err error
+	if r.Transactions, err = a.openTransactions(ctx); err != nil {
+		r.Error = cmp.Or(r.Error, err.Error())
+	}
 }
 
 // leaveAt waits for as long as the peer is connected, unless that is too old to time out by itself.
@@ -119,7 +147,7 @@ func (a *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {
 	defer cancel()
 
 	ended := a.handBackTransactions(ctx, o)
-	r, err := a.commitToBroker(ctx, o.Backup)
+	r, err := a.commitToBroker(ctx, o.ignoresMembers())
 	err = errors.Join(ended, err)
 	if !o.Backup {
 		err = errors.Join(err, a.awaitComplete(ctx))
@@ -139,8 +167,8 @@ func (a *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {
 }
 
 // commitToBroker commits the catalog's offsets to the local broker. It skips groups with members, which will commit again. With
-// backup it skips only the groups that have members on the broker itself.
-func (a *Adopter) commitToBroker(ctx context.Context, backup bool) (r LeaveReport, err error) {
+// ignoreMembers it skips only the groups that have members on the broker itself.
+func (a *Adopter) commitToBroker(ctx context.Context, ignoreMembers bool) (r LeaveReport, err error) {
 	b := a.cfg.Offsets
 	if b == nil {
 		return r, errors.New("the broker has no consumer groups")
@@ -153,7 +181,7 @@ func (a *Adopter) commitToBroker(ctx context.Context, backup bool) (r LeaveRepor
 		return r, fmt.Errorf("ask the broker which consumer groups have members: %w", err)
 	}
 	all, members := a.committedOffsets()
-	if !backup {
+	if !ignoreMembers {
 		occupied = append(occupied, members...)
 	}
 	for _, group := range slices.Sorted(maps.Keys(all)) {
@@ -173,7 +201,7 @@ func (a *Adopter) commitToBroker(ctx context.Context, backup bool) (r LeaveRepor
 		r.Groups, r.Missing, r.Offsets = r.Groups+1, r.Missing+missing, r.Offsets+len(all[group])-missing
 	}
 	a.log.Info("wrote the consumer groups' committed offsets to the broker", "groups", r.Groups, "offsets", r.Offsets, "groups-with-members", len(r.Occupied))
-	err = a.handBackShares(ctx, backup, &r)
+	err = a.handBackShares(ctx, ignoreMembers, &r)
 	return r, err
 }
 

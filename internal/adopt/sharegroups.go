@@ -25,7 +25,7 @@ type ShareBroker interface {
 }
 
 // handBackShares writes the group configs and share group offsets to the local broker. The caller has synced the catalog.
-func (a *Adopter) handBackShares(ctx context.Context, backup bool, r *LeaveReport) error {
+func (a *Adopter) handBackShares(ctx context.Context, ignoreMembers bool, r *LeaveReport) error {
 	var configs map[string]map[string]string
 	occupied, ours := make(map[string]bool), make(map[string]bool)
 	a.node.Catalog().Read(func(g *fsm.Group) {
@@ -35,7 +35,7 @@ func (a *Adopter) handBackShares(ctx context.Context, backup bool, r *LeaveRepor
 				ours[name] = true
 			}
 			if group.Of() == consumers.OfShareGroup {
-				occupied[name] = group.HasMembers() && !backup
+				occupied[name] = group.HasMembers() && !ignoreMembers
 			}
 		}
 	})

@@ -31,7 +31,7 @@ func (c brokerCheck) Objection(ctx context.Context, silentPeers bool) (string, e
 		return "", nil
 	}
 	if !c.health.State().Up {
-		return "", errAwaitingBroker
+		return "", fmt.Errorf("%w%swait while the broker starts; if it does not, read its log", errAwaitingBroker, advice.Next)
 	}
 	topic, empty, err := foreigntopics.New(c.cfg.Node.ID, nil, scannedBroker{c.localBroker}).Claimed(ctx)
 	var sign string

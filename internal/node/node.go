@@ -23,6 +23,8 @@ import (
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/floating"
 	"lockstep/internal/groups/sharepartition"
+	"lockstep/internal/node/firstwrite"
+	"lockstep/internal/node/leaving"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/raft/raftnode"
@@ -66,6 +68,7 @@ type Node struct {
 	exchange  *exchange.Exchange
 	throttle  *throttle.Throttle
 	segments  *staging.Area
+	leaver    *leaver
 
 	background background
 }
@@ -74,6 +77,7 @@ type Node struct {
 type clientPorts struct {
 	allowed  *allowlist.List
 	floating *floating.Keeper // nil without floating.addresses
+	writes   *firstwrite.Guard
 }
 
 // background tracks the goroutines that no component owns.
@@ -85,8 +89,10 @@ type background struct {
 }
 
 // newNode creates the parts of a node.
-func newNode(network transport.Network, cfg configs.Config, version string, log hclog.Logger, output LogOutput) (*Node, error) {
+func newNode(network transport.Network, cfg configs.Config, stage *leaving.Switch, version string, log hclog.Logger, output LogOutput) (*Node, error) {
 	n := &Node{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls")), background: background{stopPassing: func() {}, stopLinger: func() {}}}
+	n.leaver = &leaver{stage: stage, node: n}
+	n.ports.writes = firstwrite.NewGuard(cfg.DataDir)
 	n.throttle = throttle.New(cfg.Recovery.CopyBytesPerSecond > 0)
 	brokerTLS, brokerSASL, err := BrokerSecurity(cfg.Broker)
 	if err != nil {
@@ -171,6 +177,7 @@ func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output 
 func (n *Node) newProxy() (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
 	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Admission.Refuses = n.gate.Authorizes, n.gate.HostRules, n.gate.Refuses
+	cfg.Admission.Closed, cfg.Admission.BeforeChange = n.leaver.stage.RefusesClients, n.ports.writes.BeforeChange
 	cfg.Admission.LocalBroker = n.broker.forListings(n.cfg.Broker.AuthorizerHasACLs)
 	cfg.Quotas, cfg.OutdatedUsers = n.access.Quotas, n.access.OutdatedUsers
 	cfg.Transactions, cfg.Admission.AwaitOpening = n.parts.Transactions, n.parts.Adopter.AwaitTakeOver
@@ -217,6 +224,7 @@ func (n *Node) newAdmin(network transport.Network, output LogOutput) (*adminPort
 	n.exchange = n.newExchange()
 	cfg.Exchange = n.exchange
 	cfg.Saved = n.safe.saved
+	cfg.Leaver, cfg.BeforeChange = n.leaver, n.ports.writes.BeforeChange
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
 	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.parts.Divergence, n.proxy, n.parts.Transactions, n.parts.SharePartitions, n.parts.StateSize,
 		n.broker.network.Metric())

@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/groups/coordinator"
+	"lockstep/internal/node/leaving"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/ops/inventory"
 	"lockstep/internal/raft/raftnode"
@@ -34,6 +35,7 @@ type Process interface {
 	Addrs() []net.Addr
 	Failed() (raft, applier <-chan struct{})
 	Err() error
+	Left() <-chan struct{}
 	OnStateMemory(func(bytes int))
 }
 
@@ -44,10 +46,14 @@ func NewProcess(cfg configs.Config, version string, log hclog.Logger, output Log
 
 // NewProcessOn is NewProcess for the simulator: clients, peers, the broker and the admin port all use that network. nil is TCP.
 func NewProcessOn(network transport.Network, cfg configs.Config, version string, log hclog.Logger, output LogOutput) (Process, error) {
-	if cfg.Node.Witness {
-		return newWitness(network, cfg, version, log, output)
+	stage, err := leaving.OpenSwitch(cfg.DataDir)
+	if err != nil {
+		return nil, err
 	}
-	n, err := newNode(network, cfg, version, log, output)
+	if cfg.Node.Witness {
+		return newWitness(network, cfg, stage, version, log, output)
+	}
+	n, err := newNode(network, cfg, stage, version, log, output)
 	if err != nil {
 		return nil, err
 	}
@@ -64,11 +70,12 @@ type witness struct {
 	admin   *adminPort
 	certs   certificates
 	parts   *parts.Parts
+	stage   *leaving.Switch
 	topics  *topicdefaults.Defaults // of the others' brokers
 }
 
-func newWitness(network transport.Network, cfg configs.Config, version string, log hclog.Logger, output LogOutput) (Process, error) {
-	w := &witness{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls"))}
+func newWitness(network transport.Network, cfg configs.Config, stage *leaving.Switch, version string, log hclog.Logger, output LogOutput) (Process, error) {
+	w := &witness{cfg: cfg, stage: stage, version: version, log: log, certs: newCertificates(log.Named("tls"))}
 	raftCfg, err := raftConfig(cfg, version, w.certs, log)
 	if err != nil {
 		return nil, err
@@ -86,6 +93,7 @@ func newWitness(network transport.Network, cfg configs.Config, version string, l
 		return nil, err
 	}
 	adminCfg.Network, adminCfg.Metrics = network, append(adminCfg.Metrics, w.parts.Divergence)
+	adminCfg.Leaver = &leaver{stage: w.stage}
 	w.admin = newAdminPort(adminCfg, inventory.Config{Self: cfg.Node.ID, Node: w.raft, Parts: w.parts}, nil)
 	return w, nil
 }

@@ -95,6 +95,12 @@ type Admission struct {
 	// Refuses, if not nil, reports whether the node serves no client now. The channel is closed when that may have changed.
 	Refuses func() (bool, <-chan struct{})
 
+	// Closed, if not nil, says whether new connections are refused. Server.DisconnectClients ends the others. It must not wait.
+	Closed func() bool
+
+	// BeforeChange, if not nil, is called before each request that may change something. An error closes the connection.
+	BeforeChange func() error
+
 	// Forwards, if not nil, says whether a client may be passed to another node while this one's broker is down. It must not wait.
 	Forwards func(client net.Addr) bool
 
@@ -106,6 +112,18 @@ type Admission struct {
 
 	// LocalBroker is rights.Client.Local.
 	LocalBroker rights.LocalBroker
+}
+
+func (a *Admission) complete() {
+	if a.Refuses == nil {
+		a.Refuses = neverRefuses
+	}
+	if a.Closed == nil {
+		a.Closed = func() bool { return false }
+	}
+	if a.BeforeChange == nil {
+		a.BeforeChange = func() error { return nil }
+	}
 }
 
 // ReadDefects are bugs of the local broker that the node hides from consumers.
@@ -201,9 +219,7 @@ func (c *Config) complete() error {
 	if c.Upstream == "" {
 		return errors.New("no upstream: the broker's host:port is needed")
 	}
-	if c.Admission.Refuses == nil {
-		c.Admission.Refuses = neverRefuses
-	}
+	c.Admission.complete()
 	if c.Topics.MaxMessageBytes <= 0 {
 		c.Topics.MaxMessageBytes = topicsettings.MaxMessageBytes
 	}

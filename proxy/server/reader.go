@@ -166,6 +166,9 @@ func (c *conn) dispatch(frame []byte, s *slot) error {
 	if err := c.keepOrder(s); err != nil {
 		return err
 	}
+	if err := c.srv.beforeRequest(h.Key); err != nil {
+		return err
+	}
 	c.noteRequest(h.Key)
 	var failed error = errPanic
 	c.guard(api.Name, func() { failed = c.srv.handlers[h.Key](r) })

@@ -13,10 +13,7 @@ func (s *Server) disconnectRefused() {
 	for {
 		refuses, changed := s.cfg.Admission.Refuses()
 		if refuses {
-			for _, c := range s.snapshot() {
-				c.raw.Close() // closing TLS may wait for the client
-				c.kill(errRefusing)
-			}
+			s.killConnections()
 		}
 
 		select {
@@ -24,5 +21,12 @@ func (s *Server) disconnectRefused() {
 		case <-s.stopCtx.Done():
 			return
 		}
+	}
+}
+
+func (s *Server) killConnections() {
+	for _, c := range s.snapshot() {
+		c.raw.Close() // closing TLS may wait for the client
+		c.kill(errRefusing)
 	}
 }

@@ -184,7 +184,7 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	refuses, _ := s.cfg.Admission.Refuses() // under the lock, so that disconnectRefused misses no connection
-	if refuses || s.stopCtx.Err() != nil {
+	if refuses || s.cfg.Admission.Closed() || s.stopCtx.Err() != nil {
 		nc.Close()
 		return
 	}
@@ -291,6 +291,9 @@ func (s *Server) autoCreate(ctx context.Context, name string) error {
 	spec, wrong := adminapi.NewTopic(&s.settings, s.cluster.View(), &t)
 	if wrong != nil {
 		return wrong
+	}
+	if err := s.cfg.Admission.BeforeChange(); err != nil {
+		return err
 	}
 	spec.Auto = true
 	if err := s.cluster.CreateTopic(ctx, spec); err != nil {

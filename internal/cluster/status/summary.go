@@ -120,7 +120,7 @@ func (s *Cluster) whyUncounted() string {
 	asked := "node " + itoa(s.NodeID)
 	switch {
 	case s.AskedIsOutside():
-		return asked + " takes no part in the cluster; ask another node"
+		return asked + " takes no part in the cluster" + s.askAnother()
 	case s.Counted().Tolerates < 0:
 		return "the newest records may be only on the nodes that are missing, so keep their disks"
 	case s.Safety == nil:
@@ -131,15 +131,27 @@ func (s *Cluster) whyUncounted() string {
 	return ""
 }
 
+// askAnother is the advice of a node that takes no part. The first node of a migration knows no other.
+func (s *Cluster) askAnother() string {
+	if len(s.Nodes) == 1 {
+		return " yet"
+	}
+	return "; ask another node"
+}
+
 func (s *Cluster) clients() Answer {
 	if s.AskedIsOutside() {
-		return Answer{LevelBad, unknown, "node " + itoa(s.NodeID) + " serves no clients; ask another node"}
+		return Answer{LevelBad, unknown, "node " + itoa(s.NodeID) + " serves no clients" + s.askAnother()}
 	}
 	if !s.Counted().AnyMajority {
 		return s.clientsWithoutMajority()
 	}
 	if s.nodesWhere(func(n *Node) bool { return n.Broker.State == "up" }) == nil {
 		return Answer{LevelBad, notServed, "no broker is up"}
+	}
+
+	if s.has(finding.Leaving) {
+		return Answer{LevelBad, notServed, "nodes refuse clients while the cluster returns to a single broker"}
 	}
 
 	if s.catalogIsStale() && s.hasCoordinator() {

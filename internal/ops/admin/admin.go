@@ -78,6 +78,10 @@ type Config struct {
 	// Saved is nil on a witness too.
 	Saved Saved
 
+	Leaver Leaver
+	// BeforeChange, if not nil, must succeed before a request that changes something is executed.
+	BeforeChange func() error
+
 	// Metrics are the collectors of other packages.
 	Metrics []prometheus.Collector
 
@@ -144,6 +148,8 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("POST /adopt", s.needsBroker(s.adopt))
 	mux.HandleFunc("POST /before-move", s.needsBroker(s.storePrescan))
 	mux.HandleFunc("POST /leave", s.needsBroker(s.leave))
+	mux.HandleFunc("POST /leave/stage", s.changeStage)
+	mux.HandleFunc("POST /leave/keep", s.needsBroker(s.keepBroker))
 	mux.HandleFunc("POST /exchange", s.needsBroker(handleLong(s.exchange)))
 	s.handleBackups(mux)
 	s.handleSaved(mux)
@@ -269,17 +275,6 @@ func (s *Server) reach(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusOK, s.cluster.Reach(r.Context()))
 	case <-r.Context().Done():
 	}
-}
-
-// leave writes the committed offsets of consumer groups to every broker. The header is sent at once, so that the
-// client does not time out.
-func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(http.StatusOK)
-	// Both fail if the client is gone.
-	_ = http.NewResponseController(w).Flush()
-	q := r.URL.Query()
-	_ = json.NewEncoder(w).Encode(s.cluster.Leave(r.Context(), adopt.LeaveRequest{EndTransactions: q.Get("end_transactions") == "true", Backup: q.Get("backup") == "true"}))
 }
 
 // rebuild has this node delete its broker's replica of a topic and copy it again from a peer.

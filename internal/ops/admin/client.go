@@ -18,7 +18,6 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/internal/adopt"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
@@ -120,16 +119,6 @@ func (c *Client) Rebuild(ctx context.Context, addr, topic string, o apply.Rebuil
 		return fmt.Errorf("request a rebuild from %s: %w", addr, err)
 	}
 	return resp.Body.Close()
-}
-
-// Leave writes the committed offsets of consumer groups to every broker.
-func (c *Client) Leave(ctx context.Context, addr string, o adopt.LeaveRequest) (map[int32]adopt.LeaveReport, error) {
-	out := make(map[int32]adopt.LeaveReport)
-	q := url.Values{"end_transactions": {strconv.FormatBool(o.EndTransactions)}, "backup": {strconv.FormatBool(o.Backup)}}
-	if err := c.decode(ctx, &out, http.MethodPost, addr, "/leave", q); err != nil {
-		return nil, fmt.Errorf("have %s tell the brokers what was committed: %w", addr, err)
-	}
-	return out, nil
 }
 
 func digestQuery(topic string, partition int32) url.Values {

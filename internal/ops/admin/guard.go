@@ -62,6 +62,12 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			s.writeRefusal(w, code, err)
 			return
 		}
+		if s.cfg.BeforeChange != nil {
+			if err := s.cfg.BeforeChange(); err != nil {
+				writeError(w, http.StatusInternalServerError, err)
+				return
+			}
+		}
 		next.ServeHTTP(w, r)
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"lockstep/configs"
 )
 
 const (
@@ -24,6 +26,11 @@ func Translated() []string {
 
 // Lifted returns the broker limits that Verdict.Lines may raise or remove, because the nodes enforce them.
 func Lifted() []string { return []string{keyConnections, keyPerAddress, keyAddresses, keyRequest} }
+
+// IsLifted reports whether Lockstep gives this value to one of the Lifted settings.
+func IsLifted(value string) bool {
+	return value == "" || value == strconv.Itoa(math.MaxInt32) || value == strconv.FormatInt(int64(configs.MaxFrameBytesCeiling), 10)
+}
 
 // The highest values that a node's configuration accepts.
 const (

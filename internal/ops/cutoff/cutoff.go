@@ -12,6 +12,8 @@ import (
 	"os"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"lockstep/configs"
 	"lockstep/internal/sys/watch"
 )
@@ -69,6 +71,15 @@ func Find(ctx context.Context, listeners []configs.Listener, container int) (*Br
 	return b, nil
 }
 
+// Process returns the id of the Kafka process on this machine that listens at the port of one of the listeners.
+func Process(listeners []configs.Listener) (int, error) {
+	b, err := findKafka(listeners, 0)
+	if err != nil {
+		return 0, err
+	}
+	return b.pid, nil
+}
+
 // Close releases the network of the broker's container.
 func (b *Broker) Close() {
 	if b.firewall.network != nil {
@@ -76,9 +87,41 @@ func (b *Broker) Close() {
 	}
 }
 
-// Stop cuts the clients off, calls stop, and lets them in again when the broker has closed its ports. It also lets them in if
-// stop fails or ctx ends. It does not call stop unless the clients are cut off.
-func (b *Broker) Stop(ctx context.Context, stop func() error) (err error) {
+// Stop cuts the clients off, calls stop, and lets them in again when the broker has closed its ports, even if stop still runs. It
+// also lets them in if stop fails or ctx ends. It does not call stop unless the clients are cut off, and returns after stop.
+func (b *Broker) Stop(ctx context.Context, stop func() error) error {
+	var running errgroup.Group
+	err := b.whileCutOff(ctx, func() error {
+		returned := make(chan error, 1)
+		running.Go(func() error {
+			err := stop()
+			returned <- err
+			return err
+		})
+		return b.awaitClosed(ctx, returned)
+	})
+	return errors.Join(running.Wait(), err)
+}
+
+// awaitClosed returns an error if the broker keeps its ports although the command that stops it has succeeded.
+func (b *Broker) awaitClosed(ctx context.Context, returned <-chan error) error {
+	lasting := context.WithoutCancel(ctx) // the command ends with ctx
+	for len(returned) == 0 {
+		if await(lasting, pollEvery, b.hasClosed) {
+			return nil
+		}
+	}
+
+	if failed := <-returned != nil; failed {
+		await(lasting, failedStopTimeout, b.hasClosed)
+	} else if !await(ctx, stopTimeout, b.hasClosed) {
+		return fmt.Errorf("the broker (process %d) still has its ports, and its clients reach it again: name a command that stops it", b.pid)
+	}
+	return nil
+}
+
+// whileCutOff calls do when the broker has handled the last requests of its clients.
+func (b *Broker) whileCutOff(ctx context.Context, do func() error) (err error) {
 	lasting := context.WithoutCancel(ctx) // an interrupted nft would leave it unknown whether the rules exist
 	open, err := b.connections()
 	if err != nil {
@@ -103,15 +146,7 @@ func (b *Broker) Stop(ctx context.Context, stop func() error) (err error) {
 	if !watch.Pause(ctx, settle) {
 		return errors.New("interrupted before the broker was stopped: run the command again")
 	}
-
-	if err := stop(); err != nil {
-		await(lasting, failedStopTimeout, b.hasClosed)
-		return err
-	}
-	if !await(ctx, stopTimeout, b.hasClosed) {
-		return fmt.Errorf("the broker (process %d) still has its ports, and its clients reach it again: name a command that stops it", b.pid)
-	}
-	return nil
+	return do()
 }
 
 // renew keeps the rules in force until ctx ends. It returns the last failure.

@@ -26,6 +26,7 @@ type RunningBroker struct {
 	CommandConfig string // --command-config
 	Name          string // the host name in its certificate; default: the host of Addr
 
+	DryRun      bool                            // what is read is not saved for the node
 	InContainer bool                            // a container that init knows
 	WillCutOff  bool                            // --cut-off
 	CutOff      func(ctx context.Context) error // returns why lockstep cut-off would fail
@@ -33,29 +34,39 @@ type RunningBroker struct {
 
 // Find returns the connection settings for that broker, or nil if no move is pending.
 func (r RunningBroker) Find(ctx context.Context, cfg configs.Config) (*broker.Config, error) {
-	var props kafkaconf.Properties
-	var err error
-	if r.CommandConfig != "" {
-		if props, err = kafkaconf.ReadClient(r.CommandConfig); err != nil {
-			return nil, fmt.Errorf("--command-config: %w", err)
-		}
+	bc, _, err := r.AtClientsPort(cfg)
+	if err != nil {
+		return nil, err
 	}
-	addr, name := r.Addr, ""
-	if addr == "" && movePending(cfg) && refuses(ctx, cfg.Broker.BootstrapServer) {
-		if addr, name = formerListener(cfg, props.ClientProtocol()); refuses(ctx, addr) {
-			addr = ""
-		}
-	} else if name, _, err = net.SplitHostPort(addr); err != nil && addr != "" {
-		return nil, fmt.Errorf("--broker %q: write HOST:PORT", addr)
-	}
-	if addr == "" {
+	if r.Addr == "" && (!movePending(cfg) || !refuses(ctx, cfg.Broker.BootstrapServer) || refuses(ctx, bc.BootstrapServer)) {
 		return nil, nil
 	}
-	bc := &broker.Config{BootstrapServer: addr, RequestTimeout: min(cfg.Broker.RequestTimeout, requestTimeout), Logger: hclog.NewNullLogger()}
-	if bc.TLS, bc.SASL, err = kafkaconf.ClientSecurity(props, cmp.Or(r.Name, name)); err != nil {
-		return nil, fmt.Errorf("--command-config: %w", err)
+	return &bc, nil
+}
+
+// AtClientsPort returns how a client on this machine connects to a port of the node, whoever listens there. fits is false if no
+// listener has the protocol of CommandConfig.
+func (r RunningBroker) AtClientsPort(cfg configs.Config) (bc broker.Config, fits bool, err error) {
+	var props kafkaconf.Properties
+	if r.CommandConfig != "" {
+		if props, err = kafkaconf.ReadClient(r.CommandConfig); err != nil {
+			return bc, false, fmt.Errorf("--command-config: %w", err)
+		}
 	}
-	return bc, nil
+
+	addr, name := formerListener(cfg, props.ClientProtocol())
+	if r.Addr != "" {
+		addr = r.Addr
+		if name, _, err = net.SplitHostPort(addr); err != nil {
+			return bc, false, fmt.Errorf("--broker %q: write HOST:PORT", addr)
+		}
+	}
+	bc = broker.Config{BootstrapServer: addr, RequestTimeout: min(cfg.Broker.RequestTimeout, requestTimeout), Logger: hclog.NewNullLogger()}
+	if bc.TLS, bc.SASL, err = kafkaconf.ClientSecurity(props, cmp.Or(r.Name, name)); err != nil {
+		return bc, false, fmt.Errorf("--command-config: %w", err)
+	}
+	fits = slices.ContainsFunc(cfg.Listeners, func(l configs.Listener) bool { return l.SecurityProtocol() == props.ClientProtocol() })
+	return bc, fits, nil
 }
 
 // movePending reports whether the node's first start will adopt the broker's existing topics and clients.
@@ -107,7 +118,7 @@ func (r RunningBroker) ExamineBeforeMove(ctx context.Context, cfg configs.Config
 	}
 	first := Finding{Check: "broker", Severity: OK, What: "it still serves its clients at " + bc.BootstrapServer + ", where this node will"}
 	var file *prescanfile.File
-	if cfg.TakesOver() {
+	if cfg.TakesOver() && !r.DryRun {
 		file = new(prescanfile.Of(cfg))
 	}
 	var moved []Check
@@ -134,7 +145,9 @@ func (r RunningBroker) ExamineBeforeMove(ctx context.Context, cfg configs.Config
 		found = append(found, Finding{Check: "topics.adopt", Severity: Error, What: "it is " + cfg.Topics.Adopt,
 			Why: "running clients would wait for lockstep adopt, and their producers could not continue", Next: "set it to all"})
 	}
-	return slices.Concat([]Finding{first}, found, runChecks(ctx, append(moved, checks...))), nil
+	found = slices.Concat([]Finding{first}, found, runChecks(ctx, append(moved, checks...)))
+	// The other machines get their nodes after the migration.
+	return slices.DeleteFunc(found, func(f Finding) bool { return f.isPeerDown && cfg.FoundsAlone() }), nil
 }
 
 // newMove returns a Move without topics. They are read before the checks run, because that can exceed the timeout of a check.

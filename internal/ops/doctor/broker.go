@@ -101,7 +101,7 @@ func brokerChecks(b Broker, bootstrap, user string, advertised []string, maxMess
 		}},
 		{"broker's settings", func(ctx context.Context) []Finding { return brokerSettings(ctx, b, maxMessage) }},
 		{"quotas", func(ctx context.Context) []Finding { return quotas(ctx, b, user) }},
-		{"way around the proxy", func(ctx context.Context) []Finding { return bypass(ctx, b, advertised) }},
+		{"bypassing the node", func(ctx context.Context) []Finding { return bypass(ctx, b, advertised) }},
 	}
 }
 

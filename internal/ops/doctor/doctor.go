@@ -40,7 +40,11 @@ type Finding struct {
 	Next     string       `json:"next,omitempty"`
 	Kind     finding.Kind `json:"kind,omitempty"` // of a finding that lockstep status has too
 
+	// Pause is set on the finding that says how much longer than the broker's restart the clients of a migration wait.
+	Pause time.Duration `json:"-"`
+
 	setting      string // the broker's setting that it is about, if any
+	isPeerDown   bool   // another node does not listen
 	wantsLogDirs bool   // Next is to set broker.log_dirs
 }
 

@@ -120,14 +120,14 @@ func (m *Move) pause() Finding {
 	read := fmt.Sprintf("%s with %d MiB", topics(len(m.Topics)), bytes>>20)
 	if m.Unsaved != nil {
 		severity := Warning
-		if bytes > readInLongPause { // only an error stops move.sh, and the manual's line that restarts the broker
+		if bytes > readInLongPause { // only an error stops lockstep migrate and move.sh
 			severity = Error
 		}
-		return Finding{Severity: severity, What: fmt.Sprintf("%s, read but not saved for the node: %v", read, m.Unsaved),
+		return Finding{Severity: severity, Pause: wait, What: fmt.Sprintf("%s, read but not saved for the node: %v", read, m.Unsaved),
 			Why: "the node would read every record again while clients wait", Next: "remove that cause, and run doctor again, as root or as the node's user"}
 	}
 
-	f := Finding{Severity: OK, What: fmt.Sprintf("%s, read in advance: if the broker restarts now, clients wait about %s longer than "+
+	f := Finding{Severity: OK, Pause: wait, What: fmt.Sprintf("%s, read in advance: if the broker restarts now, clients wait about %s longer than "+
 		"the restart takes; if it restarts later, run doctor again just before, which reads "+
 		"only what is new", read, progress.Estimate(wait.Seconds()))}
 	if wait > longPause {

@@ -79,7 +79,7 @@ func connect(ctx context.Context, p Peer) (connection, []Finding) {
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", p.Address)
 	if err != nil {
 		return connection{}, []Finding{{Severity: Warning, What: fmt.Sprintf("%s: %v", p.Address, err), Why: "without a majority of the nodes nothing is acknowledged",
-			Next: "start that node, or open its internode port to this machine"}}
+			Next: "start that node, or open its internode port to this machine", isPeerDown: true}}
 	}
 	defer c.Close()
 

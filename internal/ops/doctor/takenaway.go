@@ -14,7 +14,7 @@ import (
 
 // After the move, clients get the nodes' response to ApiVersions in place of the broker's. Most choose a version that both have,
 // but some have no fallback. A broker does not tell which versions its clients need, so the doctor can only name the difference.
-// Nearly every Kafka has one, which is why it is no warning.
+// Nearly every Kafka has one, so it is a warning only where a client is known to depend on it.
 
 // A loss is a group of API versions and features that have the same consequence for clients.
 type loss struct {
@@ -59,7 +59,7 @@ var secondProtocolUpTo = map[kmsg.Key]int16{kmsg.InitProducerID: 5, kmsg.AddPart
 
 // takenAwayCheck names the API versions and features that the broker offers and the nodes do not.
 func takenAwayCheck(ask func(context.Context) (*kmsg.ApiVersionsResponse, error)) Check {
-	return Check{"ends with the move", func(ctx context.Context) []Finding {
+	return Check{"ends with the migration", func(ctx context.Context) []Finding {
 		offered, err := ask(ctx)
 		if err != nil {
 			return unknown("start the broker, then run doctor again", "the broker does not return its API versions: %v", err)
@@ -85,7 +85,11 @@ func takenAway(offered *kmsg.ApiVersionsResponse, served []kafkawire.API, featur
 
 	for _, l := range losses {
 		if items := lost[l]; len(items) > 0 {
-			found = append(found, Finding{Severity: OK, What: l.title + ": " + strings.Join(items, ", "), Why: l.why, Next: l.next})
+			f := Finding{Severity: OK, What: l.title + ": " + strings.Join(items, ", "), Why: l.why, Next: l.next}
+			if l.next != "" {
+				f.Severity = Warning
+			}
+			found = append(found, f)
 		}
 	}
 	if found == nil {

@@ -51,7 +51,7 @@ func (m *Move) commitsAtShutdown(ctx context.Context) []Finding {
 	case !m.WillCutOff && m.InContainer: // the flag alone would let the move.sh of 1.2.0 pass, which cuts nobody off
 		f.Next = "use the move.sh of this release, with an engine that root can reach: run lockstep init with a new --dir, and init install with --force; or " + stopThem
 	case !m.WillCutOff:
-		f.Next = "pass --cut-off to doctor, and restart the broker with lockstep cut-off, as docs/start/from-one-to-three.md shows; or " + stopThem
+		f.Next = "use lockstep migrate; or pass --cut-off to doctor, and restart the broker with lockstep cut-off; or " + stopThem
 	default:
 		obstacle := m.CutOff(ctx)
 		if obstacle == nil {

@@ -19,6 +19,9 @@ const (
 	blockEnd   = "# lockstep init: end"
 )
 
+// disabledPrefix turns a line that conflicts with Lockstep's into a comment.
+const disabledPrefix = "#lockstep# "
+
 // backupSuffix is appended to the name of the backup copy that Install makes of a file.
 const backupSuffix = ".before-lockstep"
 
@@ -67,21 +70,25 @@ func editBrokerFile(raw []byte, lines kafkaconf.Properties, node configs.Config)
 	done := 0
 	for _, e := range entries {
 		if conflicts(e.Key, own, lines) {
-			out = append(append(out, raw[done:e.From]...), lineStart.ReplaceAll(raw[e.From:e.To], []byte("#lockstep# $0"))...)
+			out = append(append(out, raw[done:e.From]...), lineStart.ReplaceAll(raw[e.From:e.To], []byte(disabledPrefix+"$0"))...)
 			done = e.To
 		}
 	}
 	out = append(out, raw[done:]...)
-	end := "\n"
-	if bytes.Contains(raw, []byte("\r\n")) {
-		end = "\r\n"
-	}
+	end := lineEnd(raw)
 	if !bytes.HasSuffix(out, []byte("\n")) {
 		out = append(out, end...)
 	}
 	// The leading empty line terminates a dangling line continuation.
 	block := slices.Concat([]string{"", blockBegin}, formatLines(lines, false), []string{blockEnd, ""})
 	return append(out, strings.Join(block, end)...), nil
+}
+
+func lineEnd(raw []byte) string {
+	if bytes.Contains(raw, []byte("\r\n")) {
+		return "\r\n"
+	}
+	return "\n"
 }
 
 // conflicts reports whether Kafka would reject key in combination with lines, even with an empty value.

@@ -146,6 +146,7 @@ func Create(o Options, b *Broker) (string, error) {
 		p.Settings = append(p.Settings, "topics.adopt="+configs.AdoptAll)
 	}
 	p.Settings = append(p.Settings, o.Sets...)
+	p.LocalBackup = len(p.Nodes) == 1 && p.Containers == nil && filepath.IsAbs(p.backup().To)
 	files, s, err := newSecrets(p, o.Certificates)
 	if err != nil {
 		return "", err
@@ -251,7 +252,7 @@ func (p *Plan) folder(n Node, s signers, shared tree) (t tree, notes []string, e
 	if err := errors.Join(s.putNodeCertificate(t, n), p.putBroker(t, n, password, storePassword)); err != nil || n.Witness {
 		return t, nil, err
 	}
-	if t[scramFile] = shared[scramFile]; p.makesBackupKey() {
+	if t[scramFile] = shared[scramFile]; p.makesBackupKey() && p.hasBackup(n) {
 		t[backupKeyFile] = shared[backupKeyFile]
 	}
 	if p.User != "" {

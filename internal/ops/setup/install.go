@@ -49,6 +49,8 @@ type installer struct {
 	notes   []string
 	did     []string // actions other than file changes, for the output
 
+	gainsPeers bool // the installed configuration changes only by nodes that were added
+
 	brokerFile string   // of a new broker
 	storage    []string // directories to chown to owner
 	owner      account
@@ -58,19 +60,8 @@ type installer struct {
 // Install copies a node's folder into place, all or nothing, and returns what it did and the next steps. It starts nothing, and
 // is idempotent.
 func Install(o InstallOptions) (string, error) {
-	cfg, err := configs.Load(filepath.Join(o.Folder, configFile), nil, nil)
+	in, err := newInstaller(o)
 	if err != nil {
-		return "", fmt.Errorf("%s must be the folder of one node, such as lockstep-cluster/node-1: %w", o.Folder, err)
-	}
-	dir, ok := strings.CutSuffix(cfg.Raft.TLS.CAFile, "/"+caFile)
-	if !ok || !filepath.IsAbs(dir) {
-		return "", fmt.Errorf("raft.tls.ca_file in %s does not end with /%s, so its place is not known: copy the files yourself", o.Folder, caFile)
-	}
-	in := &installer{InstallOptions: o, cfg: cfg, dir: dir}
-	if err := in.checkMachine(); err != nil {
-		return "", err
-	}
-	if err := in.checkNewBroker(); err != nil {
 		return "", err
 	}
 	if u, err := in.toUpgrade(o.NewBroker.LogDir != ""); err != nil {
@@ -79,41 +70,71 @@ func Install(o InstallOptions) (string, error) {
 		return in.upgradeKafka(u)
 	}
 
+	if err := in.plan(); err != nil {
+		return "", err
+	}
+	if err := in.commit(); err != nil {
+		return "", err
+	}
+	return in.steps(), nil
+}
+
+func newInstaller(o InstallOptions) (*installer, error) {
+	cfg, err := configs.Load(filepath.Join(o.Folder, configFile), nil, nil)
+	if err != nil {
+		return nil, fmt.Errorf("%s must be the folder of one node, such as lockstep-cluster/node-1: %w", o.Folder, err)
+	}
+	dir, ok := strings.CutSuffix(cfg.Raft.TLS.CAFile, "/"+caFile)
+	if !ok || !filepath.IsAbs(dir) {
+		return nil, fmt.Errorf("raft.tls.ca_file in %s does not end with /%s, so its place is not known: copy the files yourself", o.Folder, caFile)
+	}
+
+	in := &installer{InstallOptions: o, cfg: cfg, dir: dir}
+	if err := in.checkMachine(); err != nil {
+		return nil, err
+	}
+	return in, in.checkNewBroker()
+}
+
+// plan collects the changes to files.
+func (in *installer) plan() error {
 	files, err := in.readFolder()
 	if err != nil {
-		return "", err
+		return err
 	}
 	if err := in.keepSegments(files); err != nil {
-		return "", err
+		return err
 	}
 	if err := in.keepJoin(files); err != nil {
-		return "", err
+		return err
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if err := in.place(name, files[name]); err != nil {
-			return "", err
+			return err
 		}
 	}
 	if err := in.planJoin(); err != nil {
-		return "", err
+		return err
 	}
-	if err := in.planBroker(); err != nil {
-		return "", err
-	}
+	in.planBackup()
+	return in.planBroker()
+}
+
+func (in *installer) commit() error {
 	if err := in.prepareContainers(); err != nil {
-		return "", err
+		return err
 	}
 	if err := in.addUser(); err != nil {
-		return "", err
+		return err
 	}
 	if err := apply(in.changes, 0o755); err != nil {
-		return "", fmt.Errorf("nothing is changed: %w", err)
+		return fmt.Errorf("nothing is changed: %w", err)
 	}
-	if err := in.handOver(); err != nil {
-		return "", err
+	if err := in.makeBackupDir(); err != nil {
+		return err
 	}
-	return in.steps(), nil
+	return in.handOver()
 }
 
 func (in *installer) planBroker() error {
@@ -259,6 +280,7 @@ func (in *installer) place(name string, data []byte) error {
 		in.changes = append(in.changes, replace[1]) // an old key is not worth a copy
 	case name == configFile && onlyGainsPeers(c.path, data):
 		in.changes = append(in.changes, replace[1])
+		in.gainsPeers = true
 	case in.NewBroker.Kafka != "" && in.installed(): // a new broker for an installed node: Force covers only the broker's files
 		in.notes = append(in.notes, c.path+" has changed since it was installed, and those changes stay.")
 	case in.Force || name == configFile && unfilled(c.path):
@@ -306,12 +328,18 @@ func (in *installer) editBroker() error {
 		return err
 	}
 	in.changes = append(in.changes, replace...)
-	in.notes = append(in.notes, controllerNote(settings, in.cfg.Broker.SASL.Username)...)
-	// Warn instead of changing the mode: the broker's user may depend on the file being world-readable.
-	if info, _ := os.Stat(in.BrokerFile); info != nil && info.Mode()&0o004 != 0 && in.cfg.Broker.SASL.Username != "" {
-		in.notes = append(in.notes, fmt.Sprintf("%s now has the password of a super user, and every user of this machine can read it. Let only the broker's user read it.", shellWord(in.BrokerFile)))
-	}
+	in.notes = append(in.notes, in.brokerFileNotes(in.BrokerFile, settings)...)
 	return in.formatOwn(raw)
+}
+
+func (in *installer) brokerFileNotes(file string, settings kafkaconf.Properties) []string {
+	notes := controllerNote(settings, in.cfg.Broker.SASL.Username)
+	// Warn instead of changing the mode: the broker's user may depend on the file being world-readable.
+	if info, _ := os.Stat(file); info != nil && info.Mode()&0o004 != 0 && in.cfg.Broker.SASL.Username != "" {
+		notes = append(notes, fmt.Sprintf("With Lockstep's lines, %s has the password of a super user, and every user of this machine can read it. "+
+			"Let only the broker's user read it.", shellWord(file)))
+	}
+	return notes
 }
 
 // firstChange returns a setting that differs in an edited file, "" if none does.

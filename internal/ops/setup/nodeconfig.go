@@ -89,7 +89,7 @@ func (p *Plan) config(n Node) ([]byte, error) {
 		p.setBroker(d, n)
 	}
 	p.setRaft(d, n)
-	if p.makesBackupKey() {
+	if p.makesBackupKey() && p.hasBackup(n) {
 		d.set("backup.key_file", p.installed(n, backupKeyFile))
 	}
 	d.set("admin.listen", kafkaconf.Endpoint{Host: n.bind(), Port: p.AdminPort}.String())
@@ -98,6 +98,9 @@ func (p *Plan) config(n Node) ([]byte, error) {
 	d.set("admin.tls.key_file", p.installed(n, nodeKey))
 	for _, entry := range p.Settings {
 		key, value, _ := strings.Cut(entry, "=")
+		if strings.HasPrefix(key, "backup.") && !p.hasBackup(n) {
+			continue
+		}
 		// Without a tag a number or a boolean gets no quotes. Load reads all of them as text.
 		plain := &yaml.Node{Kind: yaml.ScalarNode, Value: value}
 		if plain.ShortTag() == "!!null" { // it would mean the default

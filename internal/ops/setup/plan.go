@@ -55,6 +55,8 @@ type Plan struct {
 	Shared kafkaconf.Properties `json:"shared,omitempty"`
 
 	Containers *Containers `json:"containers,omitempty"`
+	// LocalBackup says that backup.to is a directory of the first machine, which was the only one then.
+	LocalBackup bool `json:"local_backup,omitempty"`
 	// BootstrapName resolves to all nodes. It may be empty.
 	BootstrapName string `json:"bootstrap_name,omitempty"`
 }

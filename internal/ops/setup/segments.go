@@ -104,8 +104,7 @@ func (in *installer) allowSegments() error {
 // dropIn is the addition to the node's unit, under which all else but data_dir is read-only.
 func (in *installer) dropIn() change {
 	b := in.NewBroker
-	path := filepath.Join(in.root(), "etc/systemd/system/lockstep.service.d", b.Unit+".conf")
-	return change{path: path, data: fmt.Appendf(nil, dropInText, b.LogDir), mode: 0o644, uid: -1, gid: -1}
+	return NodeDropIn(filepath.Join(in.dir, configFile), b.Unit+".conf").change(fmt.Sprintf(dropInText, b.LogDir))
 }
 
 // placeHandOver plans an addition to the broker's unit. As a drop-in it also reaches a unit that an earlier release wrote.

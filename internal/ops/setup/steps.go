@@ -70,12 +70,12 @@ func (w *page) copy(dir string, n Node, others ...string) {
 }
 
 // brokerLines prints the settings in a folder's broker.properties, without secrets.
-func (w *page) brokerLines(whose, path string, raw []byte) {
+func (w *page) brokerLines(title, path string, raw []byte) {
 	if raw == nil { // they are in a Compose file
 		return
 	}
 	entries, _ := kafkaconf.Parse(raw) // it was just written
-	w.head("--broker-config adds these lines to the file of %s (%s):", whose, shellWord(path))
+	w.head("%s (%s):", title, shellWord(path))
 	for _, line := range formatLines(kafkaconf.Collect(entries), true) {
 		w.line("  %s", line)
 	}
@@ -125,20 +125,13 @@ func (w *page) swapBroker(program, oldUnit, newUnit string, flags ...string) {
 	w.command("%s exchange finish", program)
 }
 
-// someBrokerFile stands for a file whose name is not known.
-const someBrokerFile = "/path/to/server.properties"
-
 func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) string {
 	w, first, others := new(page), p.Nodes[0], p.Nodes
-	properties := someBrokerFile
-	if path, err := filepath.Abs(o.Source.File); err == nil && o.Source.File != "" {
-		properties = shellWord(path)
-	}
 	w.line("%s has a folder for each node of the cluster %s. Nothing else was changed.", shellWord(o.Dir), p.ClusterID)
 	w.line("The certificates are valid until %s.", files.validUntil())
 	if p.Moved {
 		others = others[1:]
-		w.brokerLines("the broker in service", filepath.Join(o.Dir, first.Folder(), brokerFile), files[filepath.Join(first.Folder(), brokerFile)])
+		w.brokerLines("lockstep migrate adds these lines to the file of the broker in service", filepath.Join(o.Dir, first.Folder(), brokerFile), files[filepath.Join(first.Folder(), brokerFile)])
 	}
 	if len(others) > 0 {
 		w.head("Copy the folders:")
@@ -151,10 +144,8 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 	} else if p.movesOtherBroker() {
 		w.moveOtherBroker(p, o, b, files)
 	} else if p.Moved {
-		w.head("On %s, as root. Clients pause while the broker restarts:", first.Name)
-		w.command("lockstep init install %s --broker-config %s", shellWord(filepath.Join(o.Dir, first.Folder())), properties)
-		w.startFloating(first)
-		w.moveBroker(p.program(first), o.Source.flags())
+		w.head("On %s. This checks the broker, and asks before it restarts it:", first.Name)
+		w.migrate(filepath.Join(o.Dir, first.Folder()), o.Source.flags())
 	}
 	for _, n := range others {
 		w.start(p, n)
@@ -168,6 +159,7 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 		}
 	}
 	w.command("%s %s", p.sudo()+p.program(first), last)
+	w.statusPage(p, o.Dir)
 	w.exchange(p, o.Dir)
 	w.notes(append(notes, fmt.Sprintf("Move %s to a safe place outside these machines. Anyone who has its %s can impersonate any "+
 		"node, and lockstep init add and renew need it.", shellWord(o.Dir), ownCAKey)))
@@ -177,10 +169,28 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 // restartBroker puts the node in front of its broker.
 const restartBroker = "systemctl restart kafka && systemctl enable --now lockstep"
 
-// moveBroker runs doctor twice. The second reads what was written since the first, so that clients need not wait for that.
-func (w *page) moveBroker(program, flags string) {
-	w.command("%s doctor --cut-off%s", program, flags)
-	w.command("%s doctor --cut-off%s && %[1]s cut-off %[3]s", program, flags, restartBroker)
+// FirstFolder is the default folder of lockstep migrate.
+const FirstFolder = OperatorDir + "/node-1"
+
+func (w *page) migrate(folder, flags string) {
+	if filepath.Clean(folder) != FirstFolder {
+		flags = " " + shellWord(folder) + flags
+	}
+	w.command("sudo lockstep migrate%s", flags)
+}
+
+// moveBroker prints the steps of a migration by hand. The second doctor reads what was written since the first, so that clients
+// need not wait for that.
+func (w *page) moveBroker(program string) {
+	w.command("%s doctor --cut-off", program)
+	w.command("%s doctor --cut-off && %[1]s cut-off %s", program, restartBroker)
+	w.head("Do this now. Until the node runs, any restart of the broker, such as at a reboot or after a crash, locks all clients out.")
+}
+
+// statusPage prints the address at which a browser reaches the first node. admin.tls is on, and the name is in its certificate.
+func (w *page) statusPage(p *Plan, dir string) {
+	w.head("The status page is then at https://%s/", kafkaconf.Endpoint{Host: p.Nodes[0].Name, Port: p.AdminPort})
+	w.line("Its certificate is from the CA in %s. Import that file into your browser, or accept its warning.", shellWord(filepath.Join(dir, ownCA)))
 }
 
 // flags returns the flags with which doctor reaches the broker before its restart.
@@ -210,7 +220,7 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 	if n.Witness {
 		flag = " --witness"
 	} else {
-		w.brokerLines("its broker", filepath.Join(dir, n.Folder(), brokerFile), folder[brokerFile])
+		w.brokerLines("--broker-config adds these lines to the file of its broker", filepath.Join(dir, n.Folder(), brokerFile), folder[brokerFile])
 	}
 	w.head("Copy the folder:")
 	w.copy(dir, n, p.programToCopy()...)
@@ -226,6 +236,10 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 	if n.Floating != nil {
 		notes = append(notes, fmt.Sprintf("Set floating.addresses to [%s] on the other nodes too, and restart lockstep-floating and lockstep on one machine at a time. "+
 			"With TLS, first renew their certificates.", strings.Join(p.floatingEntries(), ", ")))
+	}
+	if !n.Witness && !p.hasBackup(n) {
+		notes = append(notes, "Only the first machine has the backup's directory, so this node gets no backup settings, and the backup "+
+			"pauses while that machine is down. For a share or a bucket, see docs/operating/backup.md.")
 	}
 	if !n.Witness {
 		notes = append(notes, p.clientNameNotes(n)...)
@@ -283,13 +297,18 @@ func (in *installer) steps() string {
 	case in.cfg.Node.Witness:
 		w.head("Nothing is started yet. Next:")
 		w.command("systemctl enable --now lockstep")
+	case in.gainsPeers && in.hasRun():
+		w.line("The node needs no restart for its new peers.")
+	case in.BrokerFile == "" && in.inService() && !in.hasRun():
+		w.head("Nothing is started or restarted yet. Next:")
+		w.migrate(in.Folder, "")
 	default:
 		w.head("Nothing is started or restarted yet. Next:")
 		if in.BrokerFile == "" {
 			w.command("# add the lines of %s to the broker's file", shellWord(filepath.Join(in.Folder, brokerFile)))
 		}
 		if in.inService() && !in.hasRun() {
-			w.moveBroker(program, "")
+			w.moveBroker(program)
 			break
 		}
 		if slices.Equal(in.cfg.Raft.Founders, []int32{in.cfg.Node.ID}) {

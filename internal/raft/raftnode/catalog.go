@@ -30,6 +30,9 @@ func (n *Node) KnownNodes(nodes map[int32]*fsm.CatalogNode) []int32 {
 
 // ListedNodes returns the nodes that status shows: all but the removed ones, including unregistered initial members.
 func (n *Node) ListedNodes(nodes map[int32]*fsm.CatalogNode) []int32 {
+	if len(nodes) == 0 && n.isAboutToStartAlone() {
+		return []int32{n.cfg.NodeID}
+	}
 	return slices.DeleteFunc(n.KnownNodes(nodes), func(id int32) bool {
 		return nodes[id] != nil && nodes[id].State == fsm.NodeGone
 	})

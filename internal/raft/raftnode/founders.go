@@ -125,6 +125,16 @@ func (n *Node) isPendingPeer(id int32) bool {
 	return n.cfg.Peers[id] != "" && !slices.Contains(n.cfg.Bootstrap.Founders, id) && own.Known[id] == "" && own.Peers[id] == ""
 }
 
+// isAboutToStartAlone reports whether this node will bootstrap a cluster of one, and has no sign that its peers belong to a cluster.
+// In a migration their machines do not have Lockstep yet, so their silence is no failure.
+func (n *Node) isAboutToStartAlone() bool {
+	if n.Member() || n.needsAllPeers() || n.cfg.Join || !slices.Equal(n.cfg.Bootstrap.Founders, []int32{n.cfg.NodeID}) {
+		return false
+	}
+	own := n.bootstrap.objection.Load()
+	return (own == nil || own.broker.Text == "") && n.bootstrap.firstBlocker(false).Text == ""
+}
+
 // isRefusal reports whether a call failed because one side rejected the other's handshake. That node may be a
 // member of a cluster.
 func isRefusal(err error) bool {

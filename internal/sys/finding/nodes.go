@@ -29,8 +29,12 @@ const (
 	RecoveredNodeRefused Kind = "recovered-node-refused"
 	Drained              Kind = "drained"
 	Exchanging           Kind = "exchanging"
+	Leaving              Kind = "leaving"
 	LogOutputBlocked     Kind = "log-output-blocked"
 )
+
+// LeavingPage is the manual's page on returning to a single broker.
+const LeavingPage = "docs/operating/leave.md"
 
 // UndrainUnlessExchanged is the next step for a drained node whose broker may be in the middle of an exchange, which lockstep
 // undrain would cancel. It is a format string that takes the node's id.
@@ -120,6 +124,9 @@ var ofNodes = []Description{
 		"if the old broker still runs, repeat lockstep exchange begin on that machine, which reports when the broker may stop; " +
 			"once the new one runs, run lockstep exchange finish there",
 		"docs/operating/exchange.md"},
+	{Leaving, Clients, "A node refuses clients, because `lockstep leave --keep-this-broker` has begun and has not finished.",
+		"unless it still runs there, repeat lockstep leave --keep-this-broker on the machine whose broker is kept",
+		LeavingPage + "#if-the-command-does-not-finish"},
 	{LogOutputBlocked, Warning, "A node is dropping log lines, because its log output is blocked.",
 		"check what reads its standard error, or the disk of its log file; lockstep bundle has the newest lines",
 		"docs/operating/monitoring.md"},

@@ -236,7 +236,7 @@ var both = []string{"embedded", "kafka"}
 var ownSteps = []string{
 	"TestFromOneToThree", "TestMoveLosesNoCommit", "TestExchangeWithZooKeeper", "TestExchangeWithLogins", "TestReleases", "TestZooKeeperGetsNoFiles",
 	"TestAged", "TestSoak", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
-	"TestAnsibleComesToRest", "TestRunbooks", "TestDrill", "TestSick", "TestFloatingFaults", "TestFloatingBesideNetworkManagers",
+	"TestAnsibleComesToRest", "TestRunbooks", "TestTutorial", "TestDrill", "TestSick", "TestFloatingFaults", "TestFloatingBesideNetworkManagers",
 	"TestCompat", "TestCopiedLogs", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestBenchRestart", "TestStrangers",
 	"TestOldClients", "TestClientsThroughAnUpgrade", "TestPausesInPlannedTransfers",
 }

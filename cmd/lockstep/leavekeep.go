@@ -1,0 +1,73 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/internal/ops/migrate"
+)
+
+// keepFlags are those of lockstep leave --keep-this-broker.
+type keepFlags struct {
+	migrate.LeaveOptions
+	keep, yes bool
+}
+
+func (k *keepFlags) add(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&k.keep, "keep-this-broker", false, "end the cluster for good, and let this machine's broker serve the clients")
+	cmd.Flags().BoolVar(&k.NodesOnly, "nodes-only", false, "with --keep-this-broker: do not change or restart the broker, as in a container")
+	brokerFlags(cmd, &k.Broker, &k.Running)
+	yesFlag(cmd, &k.yes)
+	for _, other := range []string{"log-dir", "output"} {
+		cmd.MarkFlagsMutuallyExclusive("keep-this-broker", other)
+	}
+	for _, other := range []string{"unit", "broker-config", "command-config"} {
+		cmd.MarkFlagsMutuallyExclusive("nodes-only", other)
+	}
+}
+
+// checkUnused rejects the flags that would have no effect.
+func (k *keepFlags) checkUnused(cmd *cobra.Command) error {
+	for _, name := range []string{"nodes-only", "unit", "broker-config", "command-config", "yes"} {
+		if cmd.Flags().Changed(name) {
+			return fmt.Errorf("--%s needs --keep-this-broker", name)
+		}
+	}
+	return nil
+}
+
+func (k *keepFlags) run(cmd *cobra.Command, f *adminFlags) error {
+	if err := f.check(); err != nil {
+		return err
+	}
+	effective, err := loadToCheck(cmd, nil)
+	if err != nil {
+		return err
+	}
+	o := k.LeaveOptions
+	o.Config, o.ConfigFile = effective.Config, effective.File
+	if !o.NodesOnly {
+		if o.ConfigFile == "" {
+			return errors.New("the node has no configuration file, so systemd does not seem to run it: pass --nodes-only")
+		}
+		if err := needRoot(o.ConfigFile); err != nil {
+			return failed(err)
+		}
+	}
+
+	if o.Client, err = adminClient(cmd); err != nil {
+		return failed(err)
+	}
+	defer o.Client.Close()
+	ctx, cancel := untilHangUp()
+	defer cancel()
+
+	o.Addr, o.Console = f.addrs[0], console(ctx, cmd, k.yes)
+	o.PrepareLogDirs = func(ctx context.Context, dirs []string, removeFillers bool) error {
+		return prepareLogDirs(ctx, cmd, dirs, removeFillers, outputTable)
+	}
+	return failed(migrate.Leave(ctx, o))
+}

@@ -1,0 +1,109 @@
+package migrate
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"lockstep/configs"
+	"lockstep/internal/ops/cutoff"
+)
+
+// Broker names a broker's systemd unit and its server.properties.
+type Broker struct {
+	Unit string `json:"unit"`
+	File string `json:"file"`
+}
+
+// hasPort reports whether a Kafka process listens at the port of one of the listeners.
+func hasPort(listeners []configs.Listener) bool {
+	_, err := cutoff.Process(listeners)
+	return err == nil
+}
+
+// complete fills in what the operator has not named, from the process that listens at one of the ports.
+func (b Broker) complete(listeners []configs.Listener) (Broker, error) {
+	pid, err := cutoff.Process(listeners)
+	if err != nil {
+		return b, err
+	}
+
+	if b.File == "" {
+		if b.File, err = fileOf(pid); err != nil {
+			return b, fmt.Errorf("%w: name it with --broker-config", err)
+		}
+	}
+	if b.File, err = filepath.Abs(b.File); err != nil {
+		return b, err
+	}
+
+	units, err := showUnits(cmp.Or(b.Unit, "*.service"))
+	if err != nil {
+		return b, fmt.Errorf("this command needs systemd: %w", err)
+	}
+	b.Unit, err = unitOf(pid, units, b.Unit != "")
+	return b, err
+}
+
+// fileOf returns the argument after the main class.
+func fileOf(pid int) (string, error) {
+	proc := "/proc/" + strconv.Itoa(pid)
+	line, err := os.ReadFile(proc + "/cmdline")
+	if err != nil {
+		return "", err
+	}
+
+	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
+	i := slices.IndexFunc(args, func(arg string) bool { return arg == "kafka.Kafka" || strings.HasSuffix(arg, ".SupportedKafka") })
+	if i < 0 || i+1 == len(args) {
+		return "", fmt.Errorf("the command line of the broker (process %d) does not show its server.properties", pid)
+	}
+	if filepath.IsAbs(args[i+1]) {
+		return args[i+1], nil
+	}
+
+	dir, err := os.Readlink(proc + "/cwd")
+	return filepath.Join(dir, args[i+1]), err
+}
+
+// wrappers are programs that a unit may use to start Kafka, and that do nothing else. A supervisor of many programs is none.
+var wrappers = []string{"sh", "bash", "dash", "su", "sudo", "runuser"}
+
+// unitOf returns the unit whose main process is the broker or its wrapper. A unit that the operator has named may also have no main
+// process, as with an init script.
+func unitOf(pid int, units []unitState, named bool) (string, error) {
+	for ancestor := pid; ancestor > 1; ancestor = wrapperOf(ancestor) {
+		if i := slices.IndexFunc(units, func(u unitState) bool { return u.mainPID == ancestor }); i >= 0 {
+			return units[i].name, nil
+		}
+	}
+
+	switch {
+	case !named:
+		return "", fmt.Errorf("no systemd unit is known to run the broker (process %d): name its unit with --unit; "+
+			"if it has none, see docs/operating/adopt.md#migrate-by-hand", pid)
+	case len(units) != 1 || units[0].active != "active":
+		return "", errors.New("--unit names no single unit that is active: systemctl status " + strconv.Itoa(pid) + " shows the broker's")
+	}
+	return units[0].name, nil
+}
+
+// wrapperOf returns the parent of a process if that is one of the wrappers or a script, and otherwise 0.
+func wrapperOf(pid int) int {
+	text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status") // a process that has ended has no parent
+	_, rest, _ := strings.Cut(string(text), "\nPPid:")
+	parent, _, _ := strings.Cut(rest, "\n")
+	parent = strings.TrimSpace(parent)
+
+	program, err := os.Readlink("/proc/" + parent + "/exe")
+	if err != nil || !slices.Contains(wrappers, filepath.Base(program)) {
+		return 0
+	}
+	id, _ := strconv.Atoi(parent) // the link was found under this name
+	return id
+}

@@ -1,0 +1,275 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"lockstep/configs"
+	"lockstep/internal/adopt"
+	"lockstep/internal/node/leaving"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/ops/doctor"
+	"lockstep/internal/ops/setup"
+)
+
+// brokerWithin is how long the kept broker may take to start. Nothing is undone afterwards.
+const brokerWithin = 30 * time.Minute
+
+// LeaveOptions are the choices of lockstep leave --keep-this-broker.
+type LeaveOptions struct {
+	Console
+	Config     configs.Config
+	ConfigFile string
+	// Client reaches every node's admin port, and Addr is that of this machine's node.
+	Client *admin.Client
+	Addr   string
+
+	// NodesOnly leaves the broker and systemd to the operator.
+	NodesOnly bool
+	Broker    Broker // what is empty is found out
+	Running   doctor.RunningBroker
+	// PrepareLogDirs makes the files of a stopped broker fit for use without a node.
+	PrepareLogDirs func(ctx context.Context, dirs []string, removeFillers bool) error
+}
+
+// departure is one run of the command.
+type departure struct {
+	LeaveOptions
+	record *record // nil with NodesOnly
+
+	admins map[int32]string   // of all nodes
+	report *adopt.LeaveReport // nil if an earlier run has taken the decision
+	untold map[int32]error    // the nodes that have not confirmed that they have left
+}
+
+func (l *departure) self() int32 { return l.Config.Node.ID }
+
+// Leave returns nil when the nodes have left, and the broker serves a client.
+func Leave(ctx context.Context, o LeaveOptions) error {
+	if o.Config.Node.Witness {
+		return errors.New("a witness has no broker to keep: run the command on a machine with a broker")
+	}
+	if !o.NodesOnly { // a container cannot write there, and its node refuses to serve two commands
+		lock, err := lockMachine(o.ConfigFile)
+		if err != nil {
+			return err
+		}
+		defer lock.Close()
+	}
+
+	state, err := leaving.Read(o.Config.DataDir)
+	if err != nil {
+		return err
+	}
+	l := &departure{LeaveOptions: o, admins: state.Admins, untold: make(map[int32]error)}
+	if state.Stage != leaving.Open && state.Kept != l.self() {
+		return fmt.Errorf("the broker of node %d is the one that is kept: run the command on that machine", state.Kept)
+	}
+
+	if err := l.findBroker(state.Stage); err != nil {
+		return err
+	}
+	if state.Stage != leaving.Left {
+		if err := l.decide(ctx, state.Stage); err != nil {
+			return err
+		}
+	}
+	if err := l.finish(context.WithoutCancel(ctx)); err != nil {
+		return fmt.Errorf("%w\nThe cluster has ended, and this broker has its records. Remove that cause, and run the command again", err)
+	}
+	return nil
+}
+
+// findBroker sets the record, unless the broker is the operator's job, or serves its clients already.
+func (l *departure) findBroker(stage leaving.Stage) (err error) {
+	if l.record, err = readRecord(l.ConfigFile, leaveCommand); l.record != nil && l.NodesOnly {
+		l.record = nil
+		return removeRecord(l.ConfigFile)
+	}
+	if err != nil || l.record != nil || l.NodesOnly {
+		return err
+	}
+
+	private, err := configs.ParseListener("BROKER://" + l.Config.Broker.BootstrapServer)
+	if err != nil {
+		return fmt.Errorf("broker.bootstrap_server: %w", err)
+	}
+	if stage == leaving.Left && (hasPort(l.Config.Listeners) || !hasPort([]configs.Listener{private})) {
+		return nil
+	}
+	b, err := l.Broker.complete([]configs.Listener{private})
+	if err != nil {
+		return fmt.Errorf("the broker at %s is not found, so nothing is changed: %w\nIf systemd does not run it, pass --nodes-only", private.Address(), err)
+	}
+
+	file, err := setup.OpenBrokerFile(b.File)
+	if err != nil {
+		return err
+	}
+	l.record = &record{Command: leaveCommand, Broker: b, WasInService: file.IsMigrated() && l.Config.Topics.Adopt == configs.AdoptAll && l.isFounder()}
+	if _, err := file.WithoutNode(l.Config, l.record.WasInService); err != nil {
+		return fmt.Errorf("nothing is changed: %w", err)
+	}
+	_, _, err = l.Running.AtClientsPort(l.Config)
+	return err
+}
+
+// isFounder ignores raft.join, which the founder gets when its data_dir is replaced.
+func (l *departure) isFounder() bool {
+	cfg := l.Config
+	cfg.Raft.Join = false
+	return cfg.FoundsAlone()
+}
+
+// decide returns nil when this machine's node has left. Otherwise it tries to let the cluster serve again.
+func (l *departure) decide(ctx context.Context, stage leaving.Stage) error {
+	err := l.awaitNodes(ctx, l.patience(stage))
+	if err == nil && !l.confirm() {
+		err = errDeclined
+	}
+	if err != nil && stage == leaving.Open {
+		return err
+	}
+	if err == nil {
+		err = l.run(ctx,
+			step{"", l.noteBroker},
+			step{"Closing the nodes to clients.", l.closeNodes},
+			step{"Giving the broker the last records, the committed offsets and the topics' configs.", l.keepBroker})
+	}
+	if err == nil {
+		return nil
+	}
+
+	reopened := l.reopen(context.WithoutCancel(ctx))
+	if state, _ := leaving.Read(l.Config.DataDir); state.Stage == leaving.Left { // the response was lost
+		return nil
+	}
+	if reopened != nil {
+		return fmt.Errorf("%w\nNodes may still refuse clients: %w\nRun the command again", err, reopened)
+	}
+	if l.record != nil {
+		err = errors.Join(err, removeRecord(l.ConfigFile))
+	}
+	return fmt.Errorf("%w\nThe cluster serves its clients as before", err)
+}
+
+// patience is how long to wait for the nodes. A first run tells the operator soon what is wrong.
+func (l *departure) patience(stage leaving.Stage) time.Duration {
+	if stage == leaving.Open && !hasRecord(l.ConfigFile) {
+		return nodesWithin / 8
+	}
+	return nodesWithin
+}
+
+func (l *departure) confirm() bool {
+	l.say("The cluster ends for good, and only the broker of node %d is kept. Open transactions are aborted.", l.self())
+	if l.record != nil {
+		l.say("The command changes %q, and restarts %s. Clients pause until the broker is back.", l.record.File, l.record.Unit)
+	}
+	if l.Config.FloatingAddresses() != nil {
+		l.say("The floating addresses end too, so the clients' host names must lead to this machine afterwards.")
+	}
+	l.say("Applications that are still running must be restarted afterwards.")
+	return l.Confirm("Leave Lockstep now?")
+}
+
+func (l *departure) noteBroker(context.Context) error {
+	if l.record == nil {
+		return nil
+	}
+	if l.report != nil {
+		l.record.NoFillers = l.report.WithFillers == 0
+	}
+	return l.record.write(l.ConfigFile)
+}
+
+// finish is not interrupted, because nobody serves the clients meanwhile.
+func (l *departure) finish(ctx context.Context) error {
+	steps := []step{{"", l.noteBroker}, {"Stopping the nodes.", l.stopNodes}}
+	if l.record != nil {
+		steps = append(steps,
+			step{"", func(context.Context) error { return control("disable --now", nodeUnits(l.Config)...) }},
+			step{"Restarting the broker on the clients' port.", l.prepareBroker},
+			step{"", l.restoreBroker},
+			step{"", l.startBroker},
+			step{"", func(context.Context) error { return removeRecord(l.ConfigFile) }})
+	}
+	if err := l.run(ctx, steps...); err != nil {
+		return err
+	}
+
+	if l.report != nil && l.report.Again > 0 {
+		l.say("The broker will deliver up to %d records again that share groups have acknowledged.", l.report.Again)
+	}
+	l.say("The nodes have left their cluster, and do not start again.")
+	return l.tellAgain(ctx)
+}
+
+func (l *departure) brokerFile() (file *setup.BrokerFile, content []byte, err error) {
+	if file, err = setup.OpenBrokerFile(l.record.File); err != nil {
+		return nil, nil, err
+	}
+	content, err = file.WithoutNode(l.Config, l.record.WasInService)
+	return file, content, err
+}
+
+// prepareBroker leaves the broker alone if an earlier run has changed its file, because it may serve clients then.
+func (l *departure) prepareBroker(ctx context.Context) error {
+	file, content, err := l.brokerFile()
+	if err != nil || file.Has(content) && hasPort(l.Config.Listeners) {
+		return err
+	}
+	dirs, err := file.LogDirs()
+	if err != nil {
+		return err
+	}
+
+	if err := control("stop", l.record.Unit); err != nil {
+		return err
+	}
+	return l.PrepareLogDirs(ctx, dirs, !l.record.NoFillers && !file.Has(content))
+}
+
+func (l *departure) restoreBroker(context.Context) error {
+	file, content, err := l.brokerFile()
+	if err != nil {
+		return err
+	}
+	return file.Replace(content, !l.record.WasInService)
+}
+
+func (l *departure) startBroker(ctx context.Context) error {
+	access, fits, err := l.Running.AtClientsPort(l.Config)
+	if err != nil {
+		return err
+	}
+	if err := launch("start", l.record.Unit); err != nil {
+		return err
+	}
+
+	units := []string{l.record.Unit}
+	if err := l.awaitUnits(ctx, brokerWithin, units, func(context.Context) string { return whyClosed(access.BootstrapServer) }); err != nil {
+		return err
+	}
+	if !fits {
+		l.say("The broker listens at %s. No client was tried, because that needs --command-config.", access.BootstrapServer)
+		return nil
+	}
+	if err := l.awaitUnits(ctx, brokerWithin, units, newClient(access).pending); err != nil {
+		return err
+	}
+	l.say("The broker serves the clients at %s.", access.BootstrapServer)
+	return nil
+}
+
+func whyClosed(addr string) string {
+	conn, err := net.DialTimeout("tcp", addr, clientTimeout)
+	if err != nil {
+		return "the broker is starting"
+	}
+	_ = conn.Close() // nothing was sent
+	return ""
+}

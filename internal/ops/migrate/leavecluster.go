@@ -1,0 +1,225 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"lockstep/internal/adopt"
+	"lockstep/internal/cluster/status"
+	"lockstep/internal/node/leaving"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/sys/progress"
+	"lockstep/internal/sys/watch"
+)
+
+const (
+	// nodesWithin is how long the nodes get to come up, as after a reboot.
+	nodesWithin = 2 * time.Minute
+	// readyWithin is how long the hand-back is repeated while clients wait. The broker remembers the members of groups from before
+	// the migration for a session timeout after each of its starts.
+	readyWithin = 2 * time.Minute
+	repeatEvery = time.Second
+)
+
+// awaitNodes finds the admin addresses of all nodes, once all are up and the kept broker is complete.
+func (l *departure) awaitNodes(ctx context.Context, timeout time.Duration) error {
+	bar := progress.Start(l.Progress, "waiting")
+	defer bar.Done()
+
+	for end := time.Now().Add(timeout); ; {
+		admins, err := l.findNodes(ctx)
+		if err == nil {
+			l.admins = admins
+			return nil
+		}
+		bar.Set(0, 0, err.Error())
+		if time.Now().After(end) || !watch.Pause(ctx, repeatEvery) {
+			return err
+		}
+	}
+}
+
+func (l *departure) findNodes(ctx context.Context) (map[int32]string, error) {
+	st, _, err := l.Client.Status(ctx, l.Addr)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("this machine's node does not respond, so start it: %s", err.Error())
+	case st.NodeID != l.self():
+		return nil, fmt.Errorf("%s belongs to node %d, and this machine has node %d: leave out --admin", l.Addr, st.NodeID, l.self())
+	}
+
+	admins := map[int32]string{l.self(): l.Addr}
+	for i := range st.Nodes {
+		n := &st.Nodes[i]
+		if err := checkNode(&st, n); err != nil {
+			return nil, err
+		}
+		if n.ID == l.self() {
+			continue
+		}
+		admins[n.ID] = admin.RegisteredURL(n.Admin)
+		if theirs, _, err := l.Client.Status(ctx, admins[n.ID]); err != nil || theirs.NodeID != n.ID || theirs.ClusterID != st.ClusterID {
+			return nil, fmt.Errorf("node %d does not respond at %s: let this machine reach its admin port", n.ID, admins[n.ID])
+		}
+	}
+	return admins, checkKept(&st)
+}
+
+// checkNode demands every node, because one that is not told could serve clients later.
+func checkNode(st *status.Cluster, n *status.Node) error {
+	switch {
+	case n.Membership != "":
+		return fmt.Errorf("node %d is %s: wait for that, or run lockstep members remove %[1]d", n.ID, n.Membership)
+	case !n.Alive:
+		return fmt.Errorf("node %d is down: start it, or run lockstep members remove %[1]d if it is lost", n.ID)
+	case n.Problem != "":
+		return fmt.Errorf("node %d takes no part in the cluster: %s", n.ID, n.Problem)
+	case n.ID == st.NodeID && n.Broker.State != "up":
+		return fmt.Errorf("the broker of node %d is %s: start it", n.ID, n.Broker.State)
+	}
+	return nil
+}
+
+// leavingLevel is the feature level of the first release whose nodes know the stages of leaving.
+const leavingLevel = 13
+
+func checkKept(st *status.Cluster) error {
+	if st.FeatureLevel < leavingLevel {
+		return errors.New("not every node is known to run a release with this command: upgrade all nodes")
+	}
+	for _, g := range st.Groups {
+		if g.Placed != nil && !slices.Contains(g.Placed, st.NodeID) {
+			return fmt.Errorf("this broker does not have the partitions of Raft group %d: keep another broker, or reassign them", g.Group)
+		}
+	}
+	if why := st.Counted().IncompleteReason(st.NodeID); why != "" {
+		return fmt.Errorf("this broker %s: wait with lockstep status --wait 1h, or keep another broker", why)
+	}
+	return nil
+}
+
+// setStage tells one node. Only the kept node needs the addresses.
+func (l *departure) setStage(ctx context.Context, id int32, stage leaving.Stage) error {
+	next, addr := leaving.State{Stage: stage, Kept: l.self()}, l.admins[id]
+	if id == l.self() {
+		next.Admins, addr = l.admins, l.Addr
+	}
+	return l.Client.SetStage(ctx, addr, id, next)
+}
+
+// tellOthers tells all other nodes at once, and returns the failures by node.
+func (l *departure) tellOthers(ctx context.Context, stage leaving.Stage) map[int32]error {
+	others := slices.DeleteFunc(slices.Collect(maps.Keys(l.admins)), func(id int32) bool { return id == l.self() })
+	failures := watch.Gather(others, func(id int32) error { return l.setStage(ctx, id, stage) })
+	maps.DeleteFunc(failures, func(_ int32, err error) bool { return err == nil })
+	return failures
+}
+
+func joinByNode(failures map[int32]error) (err error) {
+	for _, id := range slices.Sorted(maps.Keys(failures)) {
+		err = errors.Join(err, fmt.Errorf("node %d: %s", id, failures[id].Error()))
+	}
+	return err
+}
+
+// closeNodes closes the kept node first, so that its file names the others before any of them is closed.
+func (l *departure) closeNodes(ctx context.Context) error {
+	if err := l.setStage(ctx, l.self(), leaving.Closed); err != nil {
+		return err
+	}
+	if err := joinByNode(l.tellOthers(ctx, leaving.Closed)); err != nil {
+		return err
+	}
+
+	closed := l.admins
+	if err := l.awaitNodes(ctx, nodesWithin); err != nil {
+		return err
+	}
+	if !maps.Equal(closed, l.admins) {
+		l.admins = closed
+		return errors.New("the cluster's members have changed meanwhile: run the command again")
+	}
+	return nil
+}
+
+// keepBroker ends with the decision.
+func (l *departure) keepBroker(ctx context.Context) error {
+	bar := progress.Start(l.Progress, "waiting")
+	defer bar.Done()
+
+	for end := time.Now().Add(readyWithin); ; {
+		report, err := l.Client.KeepBroker(ctx, l.Addr)
+		if err == nil && report.IsComplete() {
+			l.report = &report
+			return nil
+		}
+		if ctx.Err() != nil {
+			return errInterrupted
+		}
+		if err != nil {
+			return errors.New(err.Error()) // its cause would get advice on --admin
+		}
+
+		why := obstacles(report)
+		bar.Set(0, 0, why)
+		if len(report.Unsupported) > 0 || time.Now().After(end) || !watch.Pause(ctx, repeatEvery) {
+			return fmt.Errorf("the broker is not ready to run alone: %s", why)
+		}
+	}
+}
+
+func obstacles(r adopt.LeaveReport) string {
+	var all []string
+	add := func(format string, names []string) {
+		if len(names) > 0 {
+			all = append(all, fmt.Sprintf(format, names))
+		}
+	}
+
+	if r.Error != "" {
+		all = append(all, r.Error)
+	}
+	add("it still knows members of the groups %q, which expire by themselves", r.Occupied)
+	add("it does not support the share groups or group configs of %q: upgrade it, or delete them", r.Unsupported)
+	add("the transactions %q are still open", r.Transactions)
+	add("the topics %q are still being written to", r.Busy)
+	return strings.Join(all, "; ")
+}
+
+// reopen lets the nodes serve again. The kept node is asked first, because only it knows that the decision has not been taken.
+func (l *departure) reopen(ctx context.Context) error {
+	if err := l.setStage(ctx, l.self(), leaving.Open); err != nil {
+		return errors.New(err.Error()) // its cause would get advice on --admin
+	}
+	return joinByNode(l.tellOthers(ctx, leaving.Open))
+}
+
+// stopNodes tells the nodes that they have left. One that misses it stays closed to clients, so the broker need not wait for it.
+func (l *departure) stopNodes(ctx context.Context) error {
+	for id, err := range l.tellOthers(ctx, leaving.Left) {
+		l.untold[id] = err
+	}
+	if err := l.setStage(ctx, l.self(), leaving.Left); err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
+		l.untold[l.self()] = err
+	}
+	return nil
+}
+
+// tellAgain reaches the nodes that were still starting, and names those that it does not reach.
+func (l *departure) tellAgain(ctx context.Context) (refusal error) {
+	for _, id := range slices.Sorted(maps.Keys(l.untold)) {
+		err := l.setStage(ctx, id, leaving.Left)
+		if _, refused := errors.AsType[*admin.ResponseError](err); refused {
+			refusal = errors.Join(refusal, fmt.Errorf("node %d has not left: %w", id, err))
+		} else if err != nil && id != l.self() {
+			l.say("Node %d does not respond. Either it has left already, or it refuses clients until you repeat this command.", id)
+		}
+	}
+	return refusal
+}

@@ -1,0 +1,110 @@
+package migrate
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"lockstep/internal/sys/durable"
+)
+
+// recordName is the file beside the node's configuration that exists while a command is unfinished. It is not in data_dir, because
+// the node's user must not choose which file root edits.
+const recordName = "unfinished.json"
+
+// The commands that leave a record.
+const (
+	migrateCommand = "lockstep migrate"
+	leaveCommand   = "lockstep leave --keep-this-broker"
+)
+
+// record is what a command cannot find out again after the broker has stopped.
+type record struct {
+	Command string `json:"command"`
+	Broker
+
+	// Topics are the topics' own configs before the migration.
+	Topics map[string]map[string]string `json:"topics,omitempty"`
+
+	// WasInService says that the broker gets its own listeners back. NoFillers says that its segments need not be read.
+	WasInService bool `json:"was_in_service,omitempty"`
+	NoFillers    bool `json:"no_fillers,omitempty"`
+}
+
+func recordPath(configFile string) string { return filepath.Join(filepath.Dir(configFile), recordName) }
+
+// readRecord returns nil if no command is unfinished, and an error if another one is.
+func readRecord(configFile, command string) (*record, error) {
+	raw, err := os.ReadFile(recordPath(configFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	r, err := decodeRecord(raw)
+	if err != nil {
+		return nil, fmt.Errorf("%s is damaged: %w; start the broker, delete that file, and run the command again", recordPath(configFile), err)
+	}
+	if r.Command != command {
+		return nil, fmt.Errorf("%s has not finished on this machine: run it again first", r.Command)
+	}
+	return r, nil
+}
+
+func decodeRecord(raw []byte) (*record, error) {
+	r := new(record)
+	if err := json.Unmarshal(raw, r); err != nil {
+		return nil, err
+	}
+	if r.Command != migrateCommand && r.Command != leaveCommand || r.Unit == "" || !filepath.IsAbs(r.File) {
+		return nil, errors.New("it names no command, unit or file")
+	}
+	return r, nil
+}
+
+func (r *record) write(configFile string) error {
+	raw, err := json.MarshalIndent(r, "", "  ")
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(recordPath(configFile), append(raw, '\n'))
+}
+
+func removeRecord(configFile string) error {
+	if err := os.Remove(recordPath(configFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return durable.SyncDir(filepath.Dir(configFile))
+}
+
+// lockMachine keeps a second command from rolling back what the first is doing. Closing the file ends the lock.
+func lockMachine(configFile string) (*os.File, error) {
+	dir := filepath.Dir(configFile)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, err
+	}
+	f, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+
+	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		err = errors.New("another lockstep migrate or lockstep leave runs on this machine: wait until it has ended")
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+func hasRecord(configFile string) bool {
+	_, err := os.Lstat(recordPath(configFile))
+	return err == nil
+}

@@ -1,0 +1,247 @@
+package setup
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"lockstep/configs"
+	"lockstep/internal/ops/brokersettings"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+var (
+	disabledLine = regexp.MustCompile(`(?m)(^|\r)` + regexp.QuoteMeta(disabledPrefix))
+	// certificateKey matches what linesOf sets on the listener whose clients have certificates.
+	certificateKey = regexp.MustCompile(`^listener\.name\.[^.]+\.ssl\.(client\.auth|key\.password|(key|trust)store\.(type|location|password))$`)
+)
+
+// addressKeys lead to the node in any value, so an operator's change to them has no meaning without it.
+var addressKeys = []string{kafkaconf.KeyListeners, kafkaconf.KeyAdvertised, kafkaconf.KeyProtocols, kafkaconf.KeyControllers,
+	"inter.broker.listener.name", "sasl.mechanism.inter.broker.protocol"}
+
+// BrokerFile is the server.properties of a node's broker, as it was read.
+type BrokerFile struct {
+	Path     string
+	raw      []byte
+	settings kafkaconf.Properties
+}
+
+// OpenBrokerFile reads the file.
+func OpenBrokerFile(path string) (*BrokerFile, error) {
+	raw, settings, err := readBrokerFile(path)
+	if err != nil {
+		return nil, err
+	}
+	return &BrokerFile{Path: path, raw: raw, settings: settings}, nil
+}
+
+// MigratedLine is in a broker's file exactly while the file has Lockstep's lines.
+const MigratedLine = blockBegin
+
+// IsMigrated reports whether the file has Lockstep's lines.
+func (f *BrokerFile) IsMigrated() bool { return blockMark.Match(f.raw) }
+
+// Has reports whether the file has this content.
+func (f *BrokerFile) Has(content []byte) bool { return bytes.Equal(f.raw, content) }
+
+// LogDirs returns the directories with the broker's records.
+func (f *BrokerFile) LogDirs() ([]string, error) {
+	resolved, refs := f.settings.Resolve(kafkaconf.Here())
+	if err := refs.Need("log.dirs", "log.dir"); err != nil {
+		return nil, fmt.Errorf("%s: %w", f.Path, err)
+	}
+	for _, key := range []string{"log.dirs", "log.dir"} {
+		if dirs := resolved.List(key); len(dirs) > 0 {
+			return dirs, nil
+		}
+	}
+	return []string{"/tmp/kafka-logs"}, nil // Kafka's default
+}
+
+// Replace gives the file a new content in one step. With keepCopy it first copies the old content. Otherwise it then removes the
+// copies that equal the new content.
+func (f *BrokerFile) Replace(content []byte, keepCopy bool) error {
+	changes, err := replacing(f.Path, content)
+	if err != nil || changes == nil {
+		return err
+	}
+	if !keepCopy || f.IsMigrated() {
+		changes = changes[1:]
+	}
+	if err := apply(changes, 0o755); err != nil {
+		return err
+	}
+
+	for path, kept := range f.copies() {
+		if !keepCopy && bytes.Equal(kept, content) {
+			err = errors.Join(err, os.Remove(path))
+		}
+	}
+	return err
+}
+
+// copies returns what replacing has kept of the file, by path.
+func (f *BrokerFile) copies() map[string][]byte {
+	all := make(map[string][]byte)
+	target, err := filepath.EvalSymlinks(f.Path)
+	if err != nil {
+		return all
+	}
+
+	path := target + backupSuffix
+	for n := 2; exists(path); n++ {
+		if raw, err := kafkaconf.ReadFile(path); err == nil { // the file can be restored without its copy
+			all[path] = raw
+		}
+		path = fmt.Sprintf("%s%s.%d", target, backupSuffix, n)
+	}
+	return all
+}
+
+// Restored returns the content without what editBrokerFile has done to it. The operator's later changes stay, also those between
+// Lockstep's two comments.
+func (f *BrokerFile) Restored(node configs.Config) ([]byte, error) {
+	if !f.IsMigrated() {
+		return f.raw, nil
+	}
+	outside, err := withoutBlock(f.raw)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", f.Path, err)
+	}
+
+	copies := f.copies()
+	earlier := []kafkaconf.Properties{resolvedSettings(outside)}
+	for _, raw := range copies {
+		earlier = append(earlier, resolvedSettings(raw))
+	}
+	marks := blockMark.FindAllIndex(f.raw, -1)
+	kept, err := operatorsLines(f.raw[marks[0][1]:marks[1][0]], earlier, node)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", f.Path, err)
+	}
+	if kept != nil {
+		outside = slices.Concat(f.raw[:marks[0][0]], kept, f.raw[marks[1][1]:])
+	}
+
+	restored := disabledLine.ReplaceAll(outside, []byte("$1"))
+	for _, raw := range copies { // only a copy shows that the last line had no end
+		if end, ok := bytes.CutPrefix(restored, raw); ok && !bytes.HasSuffix(raw, []byte("\n")) && string(end) == lineEnd(raw) {
+			return raw, nil
+		}
+	}
+	return restored, nil
+}
+
+// resolvedSettings returns no settings for a text that Kafka could not read.
+func resolvedSettings(raw []byte) kafkaconf.Properties {
+	entries, _ := kafkaconf.Parse(raw)
+	settings, _ := kafkaconf.Collect(entries).Resolve(kafkaconf.Here())
+	return settings
+}
+
+// operatorsLines returns the lines of Lockstep's block that Lockstep has not written. earlier are the settings without the block.
+func operatorsLines(block []byte, earlier []kafkaconf.Properties, node configs.Config) (kept []byte, err error) {
+	entries, err := kafkaconf.Parse(block)
+	user := node.Broker.SASL.Username
+	for _, e := range entries {
+		value := strings.TrimSpace(e.Value)
+		switch {
+		case isLocksteps(e.Key, value, earlier, node):
+		case e.Key == "super.users":
+			others := slices.DeleteFunc(kafkaconf.Split(value, ";"), func(name string) bool { return name == "User:"+user })
+			kept = append(kept, kafkaconf.Line(e.Key, strings.Join(others, ";"))+lineEnd(block)...)
+		default:
+			kept = append(kept, block[e.From:e.To]...)
+		}
+	}
+	return kept, err
+}
+
+// isLocksteps reports whether linesOf writes this setting for a broker that was in service.
+func isLocksteps(key, value string, earlier []kafkaconf.Properties, node configs.Config) bool {
+	wasDerived := func(derive func(string) string) bool {
+		return slices.ContainsFunc(earlier, func(p kafkaconf.Properties) bool { return derive(p[key]) == value })
+	}
+
+	switch {
+	case slices.Contains(addressKeys, key), strings.HasPrefix(key, kafkaconf.Prefix(ownListener)):
+		return true
+	case certificateKey.MatchString(key):
+		return node.Broker.ClientCertificates.Enabled()
+	case key == "super.users":
+		return wasDerived(func(others string) string { return withSuperUser(others, node.Broker.SASL.Username) })
+	case slices.Contains(brokersettings.Lifted(), key):
+		return brokersettings.IsLifted(value) || wasDerived(func(same string) string { return same })
+	}
+	return singleBroker[key] != "" && singleBroker[key] == value
+}
+
+// ErrOwnListeners means that only the operator can give the broker the listeners that its clients need.
+var ErrOwnListeners = errors.New("leave with --nodes-only, and then give the broker its listeners yourself")
+
+// WithoutNode returns the content with which the broker serves the node's clients itself. wasInService says that it did so before
+// the migration, and gets its own settings back. Any other broker gets the node's listeners.
+func (f *BrokerFile) WithoutNode(node configs.Config, wasInService bool) (content []byte, err error) {
+	if wasInService {
+		content, err = f.Restored(node)
+	} else {
+		content, err = f.withNodesListeners(node)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	// A listener that was secured after the migration must not become open again.
+	clients, _, err := resolvedSettings(content).Listeners()
+	if err != nil {
+		return nil, fmt.Errorf("%s without Lockstep's lines: %w", f.Path, err)
+	}
+	for _, l := range node.Listeners {
+		replaces := func(own kafkaconf.Listener) bool { return own.Bound.Port == l.Port && own.Protocol == l.SecurityProtocol() }
+		if !slices.ContainsFunc(clients, replaces) {
+			return nil, fmt.Errorf("%s would have no %s listener at port %d, where the node has one: %w", f.Path, l.SecurityProtocol(), l.Port, ErrOwnListeners)
+		}
+	}
+	return content, nil
+}
+
+const leftComment = "# lockstep leave: this broker serves its clients itself."
+
+func (f *BrokerFile) withNodesListeners(node configs.Config) ([]byte, error) {
+	if bytes.Contains(f.raw, []byte(leftComment)) {
+		return f.raw, nil
+	}
+	clients, controllers, err := f.settings.Listeners()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", f.Path, err)
+	}
+	if len(node.AllowedClients) > 0 || node.FloatingAddresses() != nil {
+		return nil, fmt.Errorf("this broker never served clients itself, and Kafka has neither allowed_clients nor floating addresses: %w", ErrOwnListeners)
+	}
+
+	for _, l := range node.Listeners {
+		own := kafkaconf.Find(clients, l.Name)
+		if own == nil && node.Broker.SASL.Username == "" {
+			clients = append(clients, kafkaconf.Listener{Name: l.Name, Protocol: configs.ProtocolPlaintext})
+			own = &clients[len(clients)-1]
+		}
+		i := slices.IndexFunc(node.AdvertisedListeners, func(a configs.Listener) bool { return a.Name == l.Name })
+		if own == nil || i < 0 || l.Encrypted() {
+			return nil, fmt.Errorf("this broker never served clients itself, and lacks the certificates or logins of the listener %s: %w", l.Name, ErrOwnListeners)
+		}
+		own.Bound = kafkaconf.Endpoint{Host: l.Host, Port: l.Port}
+		own.Advertised = kafkaconf.Endpoint{Host: node.AdvertisedListeners[i].Host, Port: node.AdvertisedListeners[i].Port}
+	}
+
+	lines := kafkaconf.Properties{"auto.create.topics.enable": strconv.FormatBool(node.Topics.AutoCreateTopicsEnable)}
+	lines.SetListeners(slices.Concat(clients, controllers))
+	added := slices.Concat([]string{"", "", leftComment}, formatLines(lines, false), []string{""})
+	return slices.Concat(f.raw, []byte(strings.Join(added, lineEnd(f.raw)))), nil
+}
