@@ -13,6 +13,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
 	"lockstep/internal/cluster/controller"
+	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/statesize"
 	"lockstep/internal/groups/sharepartition"
@@ -60,7 +61,8 @@ func raftConfig(cfg configs.Config, version string, certs certificates, log hclo
 		},
 		// Zero would mean the default, so "retain nothing" is one byte.
 		Retention: raftnode.Retention{SnapshotBytes: int64(cfg.Raft.Log.SnapshotBytes), LogMaxAge: cfg.Raft.Log.LogMaxAge,
-			LogRetainBytes: max(1, int64(cfg.Raft.Log.LogRetainBytes)), LogLimitBytes: int64(cfg.Raft.Log.LogLimitBytes)},
+			LogRetainBytes: max(1, int64(cfg.Raft.Log.LogRetainBytes)), LogLimitBytes: int64(cfg.Raft.Log.LogLimitBytes),
+			RewriteRoom: rewriteRoom(cfg.Disk)},
 		Self:   fsm.CatalogNode{Rack: cfg.Node.Rack, Listeners: advertised, Admin: AdminAddress(cfg), Raft: peers[cfg.Node.ID], Witness: cfg.Node.Witness},
 		Logger: log,
 	}, nil
@@ -182,5 +184,18 @@ func (n *Node) partsConfig(groups uint32, output LogOutput) parts.Config {
 		Adopter: adopt.Config{Self: self, Groups: groups, AutoAdopt: cfg.Topics.Adopt != configs.AdoptAsk,
 			Broker: n.broker.Report, Offsets: n.broker, Shares: n.broker, HandBackRetention: n.handBackRetention,
 			AwaitMarkers: n.awaitMarkers, RestoreVerification: n.broker.RestoreVerification, Logger: n.log},
+	}
+}
+
+// rewriteRoom implements raftnode.Retention.RewriteRoom. Unlike other writers, a node that restores its deleted files may borrow half
+// of the reserve until its restart. Files are often deleted because the disks have reached the reserve, and the node's descriptors
+// may then be the only copy of acknowledged records.
+func rewriteRoom(disk configs.Disk) func(dir string) int64 {
+	return func(dir string) int64 {
+		d, err := diskspace.Stat(dir)
+		if err != nil {
+			return diskspace.NoLimit
+		}
+		return d.Free - disk.DataDirReserveOf(d.Total)/2
 	}
 }
