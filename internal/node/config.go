@@ -171,7 +171,7 @@ func (n *Node) partsConfig(groups uint32, output LogOutput) parts.Config {
 		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: n.version, Settings: cfg.Shared(),
 			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery, Reports: n.announce,
 			Findings: []func() []finding.Finding{n.access.Findings, n.certs.Findings, n.retentionFindings, n.topicFindings, n.batchFindings, n.savedFindings,
-				n.segments.Findings, n.broker.network.Findings, n.floatingFindings, n.leaver.stage.Findings, output.findings},
+				n.segments.Findings, n.broker.network.Findings, n.floatingFindings, n.ports.stage.Findings, output.findings},
 			Lease: cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log},
 		Requests: requests.Config{Self: self, Groups: groups, Acknowledged: n.throttle.Acknowledged, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
 			LargestBatch:     n.largestBatch,

@@ -68,16 +68,16 @@ type Node struct {
 	exchange  *exchange.Exchange
 	throttle  *throttle.Throttle
 	segments  *staging.Area
-	leaver    *leaver
 
 	background background
 }
 
-// clientPorts says who may reach the listeners, and at which addresses.
+// clientPorts says who may reach the listeners, when, and at which addresses.
 type clientPorts struct {
 	allowed  *allowlist.List
 	floating *floating.Keeper // nil without floating.addresses
 	writes   *firstwrite.Guard
+	stage    *leaving.Switch
 }
 
 // background tracks the goroutines that no component owns.
@@ -91,8 +91,7 @@ type background struct {
 // newNode creates the parts of a node.
 func newNode(network transport.Network, cfg configs.Config, stage *leaving.Switch, version string, log hclog.Logger, output LogOutput) (*Node, error) {
 	n := &Node{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls")), background: background{stopPassing: func() {}, stopLinger: func() {}}}
-	n.leaver = &leaver{stage: stage, node: n}
-	n.ports.writes = firstwrite.NewGuard(cfg.DataDir)
+	n.ports = clientPorts{stage: stage, writes: firstwrite.NewGuard(cfg.DataDir)}
 	n.throttle = throttle.New(cfg.Recovery.CopyBytesPerSecond > 0)
 	brokerTLS, brokerSASL, err := BrokerSecurity(cfg.Broker)
 	if err != nil {
@@ -177,7 +176,7 @@ func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output 
 func (n *Node) newProxy() (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
 	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Admission.Refuses = n.gate.Authorizes, n.gate.HostRules, n.gate.Refuses
-	cfg.Admission.Closed, cfg.Admission.BeforeChange = n.leaver.stage.RefusesClients, n.ports.writes.BeforeChange
+	cfg.Admission.Closed, cfg.Admission.BeforeChange = n.ports.stage.RefusesClients, n.ports.writes.BeforeChange
 	cfg.Admission.LocalBroker = n.broker.forListings(n.cfg.Broker.AuthorizerHasACLs)
 	cfg.Quotas, cfg.OutdatedUsers = n.access.Quotas, n.access.OutdatedUsers
 	cfg.Transactions, cfg.Admission.AwaitOpening = n.parts.Transactions, n.parts.Adopter.AwaitTakeOver
@@ -222,9 +221,8 @@ func (n *Node) newAdmin(network transport.Network, output LogOutput) (*adminPort
 	cfg.Gaps, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Gaps, n.applier.CompareKeys, n.broker.keepsDeletedRecords
 	cfg.Transactions = n.applier.Transactions
 	n.exchange = n.newExchange()
-	cfg.Exchange = n.exchange
 	cfg.Saved = n.safe.saved
-	cfg.Leaver, cfg.BeforeChange = n.leaver, n.ports.writes.BeforeChange
+	cfg.Migration = admin.Migration{Exchange: n.exchange, Leaver: &leaver{stage: n.ports.stage, node: n}, BeforeChange: n.ports.writes.BeforeChange}
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
 	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.parts.Divergence, n.proxy, n.parts.Transactions, n.parts.SharePartitions, n.parts.StateSize,
 		n.broker.network.Metric())

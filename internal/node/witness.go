@@ -93,7 +93,7 @@ func newWitness(network transport.Network, cfg configs.Config, stage *leaving.Sw
 		return nil, err
 	}
 	adminCfg.Network, adminCfg.Metrics = network, append(adminCfg.Metrics, w.parts.Divergence)
-	adminCfg.Leaver = &leaver{stage: w.stage}
+	adminCfg.Migration.Leaver = &leaver{stage: w.stage}
 	w.admin = newAdminPort(adminCfg, inventory.Config{Self: cfg.Node.ID, Node: w.raft, Parts: w.parts}, nil)
 	return w, nil
 }

@@ -21,7 +21,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
-	"lockstep/internal/adopt/exchange"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/divergence"
@@ -71,16 +70,11 @@ type Config struct {
 	// Differences returns the settings that differ between the nodes' brokers.
 	Differences func() []topicdefaults.Difference
 
-	// Backups and Exchange are nil on a witness, a node without a broker.
-	Backups  Backups
-	Exchange *exchange.Exchange
+	// Backups and Saved are nil on a witness, a node without a broker.
+	Backups Backups
+	Saved   Saved
 
-	// Saved is nil on a witness too.
-	Saved Saved
-
-	Leaver Leaver
-	// BeforeChange, if not nil, must succeed before a request that changes something is executed.
-	BeforeChange func() error
+	Migration
 
 	// Metrics are the collectors of other packages.
 	Metrics []prometheus.Collector

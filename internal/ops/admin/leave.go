@@ -11,8 +11,18 @@ import (
 	"strings"
 
 	"lockstep/internal/adopt"
+	"lockstep/internal/adopt/exchange"
 	"lockstep/internal/node/leaving"
 )
+
+// Migration has what puts a node in front of a broker, replaces that broker, or takes the node away.
+type Migration struct {
+	// BeforeChange, if not nil, must succeed before a request that changes something is executed.
+	BeforeChange func() error
+	// Exchange is nil on a witness.
+	Exchange *exchange.Exchange
+	Leaver   Leaver
+}
 
 // Leaver executes the stages of leaving for good on one node. Any goroutine may use it.
 type Leaver interface {

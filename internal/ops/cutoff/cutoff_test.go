@@ -163,6 +163,26 @@ func TestCutOffOutlastsACommandThatOnlySignals(t *testing.T) {
 	}
 }
 
+func TestCutOffEndsBeforeACommandThatKeepsRunning(t *testing.T) {
+	if !inOwnNetwork(t, "java") {
+		return
+	}
+	l := listen(t, brokerAddr)
+
+	err := must(Find(t.Context(), nodeListeners, 0)).Stop(t.Context(), func() error {
+		if err := l.Close(); err != nil {
+			return err
+		}
+		if !await(t.Context(), lease/2, func() bool { return ruleset(t) == "" }) {
+			return errors.New("the port is still blocked, although the broker has closed it")
+		}
+		return nil
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
 func TestClientsReturnAfterAFailure(t *testing.T) {
 	if !inOwnNetwork(t, "java") {
 		return

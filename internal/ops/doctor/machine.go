@@ -130,7 +130,7 @@ func judgeSyncs(dir string, took []time.Duration, storeTimeout time.Duration) []
 // the budget.
 func limitChecks(cfg configs.Config) []Check {
 	return []Check{
-		{"open files", func(context.Context) []Finding {
+		{OpenFilesCheck, func(context.Context) []Finding {
 			var l syscall.Rlimit
 			if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
 				return unknown("check ulimit -n", "%v", err)
@@ -185,3 +185,6 @@ func certificatesIn(file string) (out []string) {
 		}
 	}
 }
+
+// OpenFilesCheck names the check of this process's limit, which a node in a systemd unit does not share.
+const OpenFilesCheck = "open files"

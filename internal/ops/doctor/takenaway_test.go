@@ -47,7 +47,7 @@ func TestWhatTheMoveTakesAway(t *testing.T) {
 		var got []string
 		for _, f := range takenAway(offered, served, features) {
 			got = append(got, f.What)
-			if f.Severity != OK || strings.Contains(f.What, "KIP-890") && !strings.Contains(f.Why, "Klife") {
+			if (f.Severity == Warning) != (f.Next != "") || f.Severity == Error || strings.Contains(f.What, "KIP-890") && !strings.Contains(f.Why, "Klife") {
 				t.Errorf("%s: %+v", name, f)
 			}
 		}

@@ -81,7 +81,9 @@ func checkInstalled(names []string) error {
 	return err
 }
 
-func isFine(f doctor.Finding) bool { return f.Severity == doctor.OK }
+func isFine(f doctor.Finding) bool {
+	return f.Severity == doctor.OK || f.Check == doctor.OpenFilesCheck
+}
 
 func (m *migration) examine(ctx context.Context) ([]doctor.Finding, error) {
 	cfg, err := m.Node.ConfigToCheck()

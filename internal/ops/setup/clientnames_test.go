@@ -39,7 +39,7 @@ func TestFloatingAddressesTakeOneOption(t *testing.T) {
 		s.config(1).Floating.Addresses, s.config(1).AdvertisedListeners, s.config(2).Floating.Addresses, s.config(2).AdvertisedListeners, s.config(3).Floating.Addresses)
 	s.wantCertified(1, oldName, "alias.example", "192.0.2.12")
 	s.wantCertified(2, oldName, "alias.example", "192.0.2.12")
-	if strings.Count(s.steps, startFloating) != 2 || !strings.Contains(s.steps, "Let kafka.example resolve to 192.0.2.11") {
+	if strings.Count(s.steps, startFloating) != 1 || !strings.Contains(s.steps, "Let kafka.example resolve to 192.0.2.11") { // migrate starts the first
 		t.Errorf("the steps lack the helpers, or DNS:\n%s", s.steps)
 	}
 	if steps := must(Install(InstallOptions{Folder: s.file(2, ""), Group: -1})); !strings.Contains(steps, startFloating) {

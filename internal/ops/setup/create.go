@@ -142,11 +142,8 @@ func Create(o Options, b *Broker) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if notes = append(notes, p.resolveNames(o.Resolve)...); p.Moved {
-		p.Settings = append(p.Settings, "topics.adopt="+configs.AdoptAll)
-	}
-	p.Settings = append(p.Settings, o.Sets...)
-	p.LocalBackup = len(p.Nodes) == 1 && p.Containers == nil && filepath.IsAbs(p.backup().To)
+	notes = append(notes, p.resolveNames(o.Resolve)...)
+	p.takeOverrides(o.Sets)
 	files, s, err := newSecrets(p, o.Certificates)
 	if err != nil {
 		return "", err
@@ -174,6 +171,15 @@ func Create(o Options, b *Broker) (string, error) {
 		}
 		return nil
 	})
+}
+
+// takeOverrides adds the settings that come after those of the broker.
+func (p *Plan) takeOverrides(sets []string) {
+	if p.Moved {
+		p.Settings = append(p.Settings, "topics.adopt="+configs.AdoptAll)
+	}
+	p.Settings = append(p.Settings, sets...)
+	p.LocalBackup = len(p.Nodes) == 1 && p.Containers == nil && filepath.IsAbs(p.backup().To)
 }
 
 func (o Options) clusterID(b *Broker) (string, error) {

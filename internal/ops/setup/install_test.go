@@ -145,12 +145,24 @@ func TestRenew(t *testing.T) {
 	}
 }
 
-func TestStepsRunTheDoctorJustBeforeTheRestart(t *testing.T) {
+func TestStepsNameMigrate(t *testing.T) {
 	s := newSite(t, plainBroker).create()
-	installed := must(Install(InstallOptions{Folder: s.file(1, ""), BrokerFile: s.Source.File, Group: os.Getgid()}))
-	for _, steps := range []string{s.steps, installed} {
-		if !strings.Contains(steps, "lockstep doctor --cut-off && ") || !strings.Contains(steps, "lockstep cut-off systemctl restart kafka") {
-			t.Errorf("clients would wait for what is written after the first doctor:\n%s", steps)
+	for _, steps := range []string{s.steps, must(Install(InstallOptions{Folder: s.file(1, ""), Group: os.Getgid()}))} {
+		if !strings.Contains(steps, "sudo lockstep migrate "+s.file(1, "")+"\n") || strings.Contains(steps, "cut-off") {
+			t.Errorf("the steps do not name lockstep migrate alone:\n%s", steps)
+		}
+	}
+	if !strings.Contains(s.steps, "https://kafka-1.example:7501/\n") {
+		t.Errorf("the steps lack the status page:\n%s", s.steps)
+	}
+}
+
+func TestStepsByHandRunTheDoctorJustBeforeTheRestart(t *testing.T) {
+	s := newSite(t, plainBroker).create()
+	steps := must(Install(InstallOptions{Folder: s.file(1, ""), BrokerFile: s.Source.File, Group: os.Getgid()}))
+	for _, want := range []string{"lockstep doctor --cut-off && ", "lockstep cut-off systemctl restart kafka", "at a reboot"} {
+		if !strings.Contains(steps, want) {
+			t.Errorf("the steps lack %q:\n%s", want, steps)
 		}
 	}
 }

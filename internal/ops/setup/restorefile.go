@@ -204,7 +204,9 @@ func (f *BrokerFile) WithoutNode(node configs.Config, wasInService bool) (conten
 		return nil, fmt.Errorf("%s without Lockstep's lines: %w", f.Path, err)
 	}
 	for _, l := range node.Listeners {
-		replaces := func(own kafkaconf.Listener) bool { return own.Bound.Port == l.Port && own.Protocol == l.SecurityProtocol() }
+		replaces := func(own kafkaconf.Listener) bool {
+			return own.Bound.Port == l.Port && own.Protocol == l.SecurityProtocol()
+		}
 		if !slices.ContainsFunc(clients, replaces) {
 			return nil, fmt.Errorf("%s would have no %s listener at port %d, where the node has one: %w", f.Path, l.SecurityProtocol(), l.Port, ErrOwnListeners)
 		}

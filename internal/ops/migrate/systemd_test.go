@@ -1,0 +1,119 @@
+package migrate
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+const shownUnits = `MainPID=812
+NRestarts=2
+Id=kafka.service
+LoadState=loaded
+ActiveState=active
+Job=
+
+MainPID=0
+NRestarts=0
+Id=lockstep.service
+LoadState=not-found
+ActiveState=inactive
+Job=77
+`
+
+func TestParseUnits(t *testing.T) {
+	got := parseUnits(shownUnits)
+	kafka := unitState{name: "kafka.service", mainPID: 812, restarts: 2, active: "active"}
+	node := unitState{name: nodeUnit, active: "inactive", hasJob: true, missing: true}
+	if len(got) != 2 || got[0] != kafka || got[1] != node {
+		t.Errorf("%+v", got)
+	}
+}
+
+func FuzzParseUnits(f *testing.F) {
+	f.Add(shownUnits)
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, u := range parseUnits(text) {
+			if u.name == "" {
+				t.Error("a unit has no name")
+			}
+		}
+	})
+}
+
+func TestUnitFailsOnlyIfItWillNotComeUp(t *testing.T) {
+	failed, queued := unitState{active: "failed"}, unitState{active: "inactive", hasJob: true}
+	restarted := func(n int) unitState { return unitState{active: "activating", restarts: n} }
+	for name, c := range map[string]struct {
+		looks []unitState
+		since time.Duration
+		fails bool
+	}{
+		"it has failed":                  {[]unitState{failed, failed}, 0, true},
+		"it is about to be restarted":    {[]unitState{failed, restarted(1), failed}, time.Hour, false},
+		"it waits for the broker":        {[]unitState{queued, queued, queued}, time.Hour, false},
+		"ZooKeeper remembers the broker": {[]unitState{restarted(0), restarted(5)}, exitsGrace / 2, false},
+		"it keeps exiting":               {[]unitState{restarted(0), restarted(5)}, 2 * exitsGrace, true},
+		"it has exited long ago":         {[]unitState{restarted(9), restarted(9)}, 2 * exitsGrace, false},
+	} {
+		w := newUnitWatch()
+		w.began = w.began.Add(-c.since)
+		var err error
+		for _, u := range c.looks {
+			err = w.failure([]unitState{u})
+		}
+		if (err != nil) != c.fails {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// startWrapped returns a shell and its child, whose command line ends like a broker's.
+func startWrapped(t *testing.T, dir string) (shell, child int) {
+	cmd := exec.Command("sh", "-c", `sh -c 'echo $$; read line' kafka.Kafka config/server.properties; true`)
+	cmd.Dir = dir
+	input, errIn := cmd.StdinPipe()
+	output, errOut := cmd.StdoutPipe()
+	if errIn != nil || errOut != nil || cmd.Start() != nil {
+		t.Fatal("the shell does not start")
+	}
+	t.Cleanup(func() {
+		_ = input.Close() // both processes end then
+		_ = cmd.Wait()
+	})
+
+	line := make([]byte, 32)
+	n, _ := output.Read(line)
+	child, err := strconv.Atoi(strings.TrimSpace(string(line[:n])))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cmd.Process.Pid, child
+}
+
+func TestBrokersUnitAndFileAreFound(t *testing.T) {
+	if _, err := os.Stat("/proc/self/status"); err != nil {
+		t.Skip("it needs Linux's /proc")
+	}
+	dir := t.TempDir()
+	shell, broker := startWrapped(t, dir)
+
+	if file, err := fileOf(broker); err != nil || file != filepath.Join(dir, "config/server.properties") {
+		t.Errorf("the file is %q: %v", file, err)
+	}
+
+	supervisor := unitState{name: "supervisor.service", mainPID: os.Getpid(), active: "active"}
+	if unit, err := unitOf(broker, []unitState{supervisor, {name: "kafka.service", mainPID: shell}}, false); err != nil || unit != "kafka.service" {
+		t.Errorf("the unit is %q: %v", unit, err)
+	}
+	if unit, err := unitOf(broker, []unitState{supervisor}, false); err == nil {
+		t.Errorf("%s would be restarted, although it may run other programs", unit)
+	}
+	if unit, err := unitOf(broker, []unitState{supervisor}, true); err != nil || unit != supervisor.name {
+		t.Errorf("the operator's choice gives %q: %v", unit, err)
+	}
+}
