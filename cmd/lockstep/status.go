@@ -337,6 +337,8 @@ func tolerance(st *status.Cluster) string {
 	}
 
 	switch {
+	case st.AskedIsOutside() && len(st.Nodes) == 1:
+		return "this node takes no part yet"
 	case t.Spare < 0 && st.AskedIsOutside():
 		return "this node takes no part: ask another"
 	case t.Spare < 0 && t.AnyMajority:

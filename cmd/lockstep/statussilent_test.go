@@ -42,4 +42,9 @@ func TestOutsiderDoesNotJudgeTheCluster(t *testing.T) {
 	if got := st.StateOf(&st.Nodes[2]); got != "not known to node 2" {
 		t.Errorf("node 3 is %q", got)
 	}
+
+	st.Nodes = st.Nodes[1:2]
+	if got := tolerance(&st); got != "this node takes no part yet" {
+		t.Errorf("the headline of the only node has %q", got)
+	}
 }
