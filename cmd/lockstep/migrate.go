@@ -24,9 +24,9 @@ broker's machine, after lockstep init. FOLDER is the folder of node 1, by defaul
 ` + setup.FirstFolder + `.
 
 The command first checks the machine and the broker, and reads the records ahead. Clients are not
-affected by that. It says how long they will pause, and asks. Then it installs the node, cuts the
-clients off, adds Lockstep's lines to the broker's file, and restarts the broker together with the
-node. It returns when a Kafka client is served at the broker's old port.
+affected by that. It says how long they will pause, and asks for confirmation. Then it installs the
+node, cuts the clients off, adds Lockstep's lines to the broker's file, and restarts the broker
+together with the node. It returns when a Kafka client is served at the broker's old port.
 
 If the command fails or is interrupted before the node has received a write, the broker gets its
 own file back, and serves as before. After a crash or a reboot, either the broker or the node
@@ -113,7 +113,11 @@ func needRoot(configFile string) error {
 // untilHangUp is interruptible for a command that must clean up even if its terminal or its pipe is gone.
 func untilHangUp() (context.Context, context.CancelFunc) {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	return signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // nohup has asked for the command to continue
+		signals = append(signals, syscall.SIGHUP)
+	}
+	return signal.NotifyContext(context.Background(), signals...)
 }
 
 func console(ctx context.Context, cmd *cobra.Command, yes bool) migrate.Console {

@@ -53,7 +53,7 @@ func (n *Node) newSafeguards() (s *safeguards, err error) {
 		}
 		isDirectory := !strings.HasPrefix(cfg.Backup.To, configs.S3Scheme)
 		if isDirectory {
-			s.archive.Store = store.NewLimitedDirectory(cfg.Backup.To, s.disk.Spare)
+			s.archive.Store = store.NewLimitedDirectory(cfg.Backup.To, s.disk.BackupSpare)
 		}
 		s.uploader = backup.New(backup.Config{Self: self, Interval: cfg.Backup.Interval, Keep: cfg.Backup.Keep,
 			Store: store.ID(cfg.Backup), Directory: isDirectory,

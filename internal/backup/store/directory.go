@@ -77,7 +77,7 @@ func (d *directory) file(name string) string { return filepath.Join(d.root, file
 func (d *directory) Put(ctx context.Context, name string, data []byte) error {
 	_, err := call(ctx, d, func() (bool, error) {
 		if d.spare != nil && d.spare(d.root) < int64(len(data)) {
-			return false, fmt.Errorf("the disk of %s has reached disk.reserve: add space, or move backup.to to another disk", d.root)
+			return false, fmt.Errorf("the disk of %s has less than twice disk.reserve free: add space, or move backup.to to another disk", d.root)
 		}
 
 		file := d.file(name)

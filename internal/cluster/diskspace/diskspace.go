@@ -155,21 +155,26 @@ func (g *Guard) Close() { g.stop() }
 // Report returns nil while no free space is known. Any goroutine.
 func (g *Guard) Report() *Report { return g.report.Load() }
 
-// DataDirSpare returns how much can be written to data_dir now, before its disk is low on space. Any goroutine.
-func (g *Guard) DataDirSpare() int64 { return g.Spare(g.cfg.DataDir) }
+// BackupReserves is how many times disk.reserve a backup directory leaves free. Producers are refused at the reserve itself.
+const BackupReserves = 2
 
-// Spare returns how much can be written to a directory now, before its disk is low on space. A disk that is known to hold neither
-// topics nor data_dir has no reserve. Any goroutine.
-func (g *Guard) Spare(dir string) int64 {
+// DataDirSpare returns how much can be written to data_dir now, before its disk is low on space. Any goroutine.
+func (g *Guard) DataDirSpare() int64 { return g.spare(g.cfg.DataDir, 1) }
+
+// BackupSpare returns how much a backup may write to a directory now. Any goroutine.
+func (g *Guard) BackupSpare(dir string) int64 { return g.spare(dir, BackupReserves) }
+
+// spare returns the free space above some times the reserve. A disk that is known to hold neither topics nor data_dir has none.
+func (g *Guard) spare(dir string, reserves int64) int64 {
 	d, err := g.cfg.stat(dir)
 	if err != nil {
 		return NoLimit // the file system has no known size, and so no reserve
 	}
 	if g.mayHoldTopics(d) {
-		return d.Free - g.cfg.Reserve(d.Total)
+		return d.Free - reserves*g.cfg.Reserve(d.Total)
 	}
 	if own, err := g.cfg.stat(g.cfg.DataDir); err == nil && own.Total == d.Total {
-		return d.Free - g.cfg.DataDirReserve(d.Total)
+		return d.Free - reserves*g.cfg.DataDirReserve(d.Total)
 	}
 	return NoLimit
 }

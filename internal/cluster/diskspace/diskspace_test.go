@@ -55,21 +55,21 @@ func TestBrokersReserveAppliesOnlyToItsOwnDisk(t *testing.T) {
 	}
 }
 
-func TestOtherDirectoryHasTheReserveOfItsDisk(t *testing.T) {
+func TestBackupLeavesTwiceTheReserveOfItsDisk(t *testing.T) {
 	m := newMachine()
 	m.cfg.Reserve = func(int64) int64 { return 10 * gib }
 	m.dirs["data"] = Disk{9 * gib, 20 * gib}
 	m.measure(t.Context())
-	for total, want := range map[int64]int64{m.broker[0].Total: -gib, 20 * gib: 7 * gib, 500 * gib: NoLimit} {
+	for total, want := range map[int64]int64{m.broker[0].Total: -11 * gib, 20 * gib: 5 * gib, 500 * gib: NoLimit} {
 		m.dirs["backup"] = Disk{9 * gib, total}
-		if got := m.Spare("backup"); got != want {
+		if got := m.BackupSpare("backup"); got != want {
 			t.Errorf("a disk of %d GiB can spare %d bytes, want %d", total/gib, got, want)
 		}
 	}
 
 	m.broker, m.dirs["backup"] = nil, Disk{9 * gib, 500 * gib}
 	m.measure(t.Context())
-	if got := m.Spare("backup"); got != -gib {
+	if got := m.BackupSpare("backup"); got != -11*gib {
 		t.Errorf("while the broker's disks are unknown, a disk can spare %d bytes", got)
 	}
 }

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -11,13 +12,34 @@ import (
 	"strings"
 
 	"lockstep/configs"
+	"lockstep/internal/broker"
 	"lockstep/internal/ops/cutoff"
 )
 
-// Broker names a broker's systemd unit and its server.properties.
+// Broker names a broker's systemd unit, its server.properties and its log directories.
 type Broker struct {
 	Unit string `json:"unit"`
 	File string `json:"file"`
+	// LogDirs come from the broker, because its command line or its environment may override the file.
+	LogDirs []string `json:"log_dirs,omitempty"`
+}
+
+// askLogDirs returns the directories with the broker's records.
+func askLogDirs(ctx context.Context, bc broker.Config) (paths []string, err error) {
+	own := broker.NewAdmin(bc)
+	defer func() { err = errors.Join(err, own.Close()) }()
+
+	dirs, err := own.LogDirs(ctx, broker.ScratchTopic, 0)
+	if err != nil {
+		return nil, errors.New(err.Error()) // its cause would get advice on the admin port
+	}
+	for _, d := range dirs {
+		paths = append(paths, d.Path)
+	}
+	if paths == nil {
+		return nil, errors.New("the broker lists no log directory, which it shows only to a user with DESCRIBE on the cluster")
+	}
+	return paths, nil
 }
 
 // hasPort reports whether a Kafka process listens at the port of one of the listeners.
@@ -74,8 +96,8 @@ func fileOf(pid int) (string, error) {
 // wrappers are programs that a unit may use to start Kafka, and that do nothing else. A supervisor of many programs is none.
 var wrappers = []string{"sh", "bash", "dash", "su", "sudo", "runuser"}
 
-// unitOf returns the unit whose main process is the broker or its wrapper. A unit that the operator has named may also have no main
-// process, as with an init script.
+// unitOf returns the unit whose main process is the broker or its wrapper. The main process of a unit that the operator has named
+// may be any ancestor of the broker, or there may be none, as with an init script.
 func unitOf(pid int, units []unitState, named bool) (string, error) {
 	for ancestor := pid; ancestor > 1; ancestor = wrapperOf(ancestor) {
 		if i := slices.IndexFunc(units, func(u unitState) bool { return u.mainPID == ancestor }); i >= 0 {
@@ -89,21 +111,34 @@ func unitOf(pid int, units []unitState, named bool) (string, error) {
 			"if it has none, see docs/operating/adopt.md#migrate-by-hand", pid)
 	case len(units) != 1 || units[0].active != "active":
 		return "", errors.New("--unit names no single unit that is active: systemctl status " + strconv.Itoa(pid) + " shows the broker's")
+	case units[0].mainPID != 0 && !descends(pid, units[0].mainPID):
+		return "", fmt.Errorf("%s does not run the broker: systemctl status %d shows the unit that does", units[0].name, pid)
 	}
 	return units[0].name, nil
 }
 
 // wrapperOf returns the parent of a process if that is one of the wrappers or a script, and otherwise 0.
 func wrapperOf(pid int) int {
-	text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status") // a process that has ended has no parent
-	_, rest, _ := strings.Cut(string(text), "\nPPid:")
-	parent, _, _ := strings.Cut(rest, "\n")
-	parent = strings.TrimSpace(parent)
-
-	program, err := os.Readlink("/proc/" + parent + "/exe")
+	parent := parentOf(pid)
+	program, err := os.Readlink("/proc/" + strconv.Itoa(parent) + "/exe")
 	if err != nil || !slices.Contains(wrappers, filepath.Base(program)) {
 		return 0
 	}
-	id, _ := strconv.Atoi(parent) // the link was found under this name
+	return parent
+}
+
+func descends(pid, ancestor int) bool {
+	for pid > 1 && pid != ancestor {
+		pid = parentOf(pid)
+	}
+	return pid == ancestor
+}
+
+// parentOf returns 0 for a process that has ended.
+func parentOf(pid int) int {
+	text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
+	_, rest, _ := strings.Cut(string(text), "\nPPid:")
+	parent, _, _ := strings.Cut(rest, "\n")
+	id, _ := strconv.Atoi(strings.TrimSpace(parent))
 	return id
 }

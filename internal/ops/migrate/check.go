@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
+	"path/filepath"
 	"slices"
 	"time"
 
+	"lockstep/internal/broker"
+	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/ops/cutoff"
 	"lockstep/internal/ops/doctor"
 	"lockstep/internal/ops/setup"
@@ -23,8 +27,7 @@ func (m *migration) isDone(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	if hasPort(m.Config.Listeners) {
-		return true, fmt.Errorf("the broker has the clients' port, but %s has the state of a cluster, so nothing is changed. If the broker's file "+
-			"was overwritten, run lockstep init install with --broker-config, and restart the broker. If you have left that cluster, move the contents of that directory away", m.Config.DataDir)
+		return true, m.brokerHasPort()
 	}
 	if err := m.client.try(ctx); err != nil {
 		return true, fmt.Errorf("the migration has finished earlier, but %w; lockstep status says why", err)
@@ -32,6 +35,13 @@ func (m *migration) isDone(ctx context.Context) (bool, error) {
 
 	m.say("The migration has finished earlier, and the node serves the clients at %s.", m.client.Addr)
 	return true, nil
+}
+
+// brokerHasPort is the error for a node that has had writes, and whose broker serves the clients itself.
+func (m *migration) brokerHasPort() error {
+	return fmt.Errorf("the broker has the clients' port, although the node has a cluster in %s, so nothing is changed.\n"+
+		"If the broker's file was overwritten, run lockstep init install with --broker-config, and restart the broker.\n"+
+		"If you have left Lockstep with release 1.3.0 or earlier, the node's files are outdated: move them out of that directory", m.Config.DataDir)
 }
 
 // check examines the machine and the broker, reads the records ahead, and prints what the command will do.
@@ -46,7 +56,7 @@ func (m *migration) check(ctx context.Context) (err error) {
 	if m.Broker, err = m.Broker.complete(m.Config.Listeners); err != nil {
 		return err
 	}
-	if err := checkInstalled(nodeUnits(m.Config)); err != nil {
+	if err := checkUnits(m.Broker.Unit, nodeUnits(m.Config)); err != nil {
 		return err
 	}
 	file, err := setup.OpenBrokerFile(m.Broker.File)
@@ -68,17 +78,58 @@ func (m *migration) check(ctx context.Context) (err error) {
 	if err := m.checkClient(ctx); err != nil {
 		return err
 	}
-
-	m.printPlan(file, found)
-	return nil
+	if err := m.checkDisks(ctx); err != nil {
+		return err
+	}
+	return m.printPlan(file, found)
 }
 
-func checkInstalled(names []string) error {
-	units, err := showUnits(names...)
+func checkUnits(broker string, ofNode []string) error {
+	units, err := showUnits(append([]string{broker}, ofNode...)...)
+	if err != nil || len(units) == 0 {
+		return err
+	}
 	if i := slices.IndexFunc(units, func(u unitState) bool { return u.missing }); i >= 0 {
 		return fmt.Errorf("%s is missing or masked, so nothing is changed: install the package, as docs/start/install.md shows", units[i].name)
 	}
-	return err
+	return checkOrder(units[0])
+}
+
+// checkDisks notes the broker's directories, and fails if a backup directory has no room for the first copy of its records.
+func (m *migration) checkDisks(ctx context.Context) (err error) {
+	if m.Broker.LogDirs, err = askLogDirs(ctx, m.access); err != nil {
+		return fmt.Errorf("%w; nothing is changed: pass the properties of a super user as --command-config", err)
+	}
+	if !filepath.IsAbs(m.Config.Backup.To) {
+		return nil
+	}
+
+	own := broker.NewAdmin(m.access)
+	sizes, err := own.TopicSizes(ctx)
+	if err = errors.Join(err, own.Close()); err != nil {
+		return errors.New(err.Error())
+	}
+	var total int64
+	for _, size := range sizes {
+		total += size
+	}
+	return m.checkBackupRoom(total)
+}
+
+func (m *migration) checkBackupRoom(need int64) error {
+	dir := m.Config.Backup.To
+	disk, err := diskspace.Stat(dir)
+	for errors.Is(err, fs.ErrNotExist) && dir != "/" {
+		dir = filepath.Dir(dir)
+		disk, err = diskspace.Stat(dir)
+	}
+
+	room := disk.Free - diskspace.BackupReserves*m.Config.Disk.ReserveOf(disk.Total)
+	if err != nil || need <= room { // a file system of unknown size has no reserve
+		return nil
+	}
+	return fmt.Errorf("the backup needs %s for its first copy, and the disk of %s can spare %s, so nothing is changed: add space, or "+
+		"run lockstep init again with another backup.to", progress.Bytes(need), m.Config.Backup.To, progress.Bytes(max(room, 0)))
 }
 
 func isFine(f doctor.Finding) bool {
@@ -138,10 +189,14 @@ func (m *migration) checkClient(ctx context.Context) error {
 	return nil
 }
 
-func (m *migration) printPlan(file *setup.BrokerFile, found []doctor.Finding) {
+func (m *migration) printPlan(file *setup.BrokerFile, found []doctor.Finding) error {
 	var pause time.Duration
 	for _, f := range found {
 		pause += f.Pause
+	}
+	if need := 2 * pause; need > m.Timeout {
+		return fmt.Errorf("the node alone will take about %s to start, so the migration could be rolled back after %s, and nothing is changed: pass --timeout %s",
+			progress.Span(pause), progress.Span(m.Timeout), (need + m.Timeout).Round(time.Minute))
 	}
 
 	for _, note := range m.Node.Notes(file) {
@@ -149,6 +204,7 @@ func (m *migration) printPlan(file *setup.BrokerFile, found []doctor.Finding) {
 	}
 	m.say("\nThe command adds Lockstep's lines to %q, restarts %s, and starts the node on the broker's old port.", file.Path, m.Broker.Unit)
 	m.say("Clients pause for as long as the broker takes to restart, and for about %s more.", progress.Estimate((pause + fixedPause).Seconds()))
+	return nil
 }
 
 // fixedPause is what the cut-off and the node's first election add to the pause, whatever the broker holds.

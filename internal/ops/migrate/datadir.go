@@ -13,7 +13,6 @@ import (
 	"lockstep/internal/node/firstwrite"
 	"lockstep/internal/node/leaving"
 	"lockstep/internal/node/prescanfile"
-	"lockstep/internal/ops/setup"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/durable"
 )
@@ -78,11 +77,8 @@ func (m *migration) stateFiles() (names []string, err error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	others, err := m.otherPaths()
-	if err != nil {
-		return nil, err
-	}
 
+	others := m.otherPaths()
 	var last []string
 	for _, e := range entries {
 		name := e.Name()
@@ -103,12 +99,7 @@ func (m *migration) stateFiles() (names []string, err error) {
 }
 
 // otherPaths returns what may be in data_dir without belonging to a cluster.
-func (m *migration) otherPaths() ([]string, error) {
-	file, err := setup.OpenBrokerFile(m.Broker.File)
-	if err != nil {
-		return nil, err
-	}
-	logDirs, err := file.LogDirs()
+func (m *migration) otherPaths() []string {
 	marker, _ := m.Config.NewClusterFile()
-	return append(logDirs, marker, prescanfile.Of(m.Config).Path, m.Config.Backup.To, m.ConfigFile), err
+	return append(slices.Clone(m.Broker.LogDirs), marker, prescanfile.Of(m.Config).Path, m.Config.Backup.To, m.ConfigFile)
 }

@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -18,9 +19,9 @@ import (
 func withFiles(t *testing.T, files map[string]string) *migration {
 	dir := t.TempDir()
 	m := &migration{Options: Options{Console: Console{Out: io.Discard}, Config: configs.Default(), ConfigFile: "/etc/lockstep/lockstep.yaml"}}
-	m.Config.DataDir, m.Config.Backup.To, m.Broker.File = dir, filepath.Join(dir, "backup"), filepath.Join(t.TempDir(), "server.properties")
+	m.Config.DataDir, m.Config.Backup.To, m.Broker.LogDirs = dir, filepath.Join(dir, "backup"), []string{filepath.Join(dir, "kafka/logs")}
 
-	all := map[string]string{m.Broker.File: "log.dirs=" + filepath.Join(dir, "kafka/logs")}
+	all := make(map[string]string)
 	for _, name := range []string{"kafka/logs/meta.properties", "backup/point", prescanfile.Name, "bindings.db"} {
 		all[filepath.Join(dir, name)] = ""
 	}
@@ -73,7 +74,7 @@ func TestOnlyOneCommandIsUnfinished(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if r, err := readRecord(config, migrateCommand); err != nil || r.Broker != written.Broker {
+	if r, err := readRecord(config, migrateCommand); err != nil || !reflect.DeepEqual(r.Broker, written.Broker) {
 		t.Errorf("%+v: %v", r, err)
 	}
 	if _, err := readRecord(config, leaveCommand); err == nil || !strings.Contains(err.Error(), migrateCommand+" has not finished") {
@@ -97,4 +98,15 @@ func FuzzDecodeRecord(f *testing.F) {
 			t.Errorf("%+v", r)
 		}
 	})
+}
+
+func TestBackupNeedsRoomForItsFirstCopy(t *testing.T) {
+	m := withFiles(t, nil)
+	m.Config.Backup.To, m.Config.Disk.Reserve = filepath.Join(m.Config.DataDir, "not", "yet"), 1
+	if err := m.checkBackupRoom(1); err != nil {
+		t.Error(err)
+	}
+	if err := m.checkBackupRoom(1 << 60); err == nil {
+		t.Error("a backup that is larger than the disk is accepted")
+	}
 }

@@ -1,14 +1,21 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
 	"lockstep/internal/adopt"
+	"lockstep/internal/broker"
+	"lockstep/internal/node"
 	"lockstep/internal/node/leaving"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/doctor"
@@ -69,7 +76,7 @@ func Leave(ctx context.Context, o LeaveOptions) error {
 		return fmt.Errorf("the broker of node %d is the one that is kept: run the command on that machine", state.Kept)
 	}
 
-	if err := l.findBroker(state.Stage); err != nil {
+	if err := l.findBroker(ctx, state.Stage); err != nil {
 		return err
 	}
 	if state.Stage != leaving.Left {
@@ -84,10 +91,13 @@ func Leave(ctx context.Context, o LeaveOptions) error {
 }
 
 // findBroker sets the record, unless the broker is the operator's job, or serves its clients already.
-func (l *departure) findBroker(stage leaving.Stage) (err error) {
+func (l *departure) findBroker(ctx context.Context, stage leaving.Stage) (err error) {
 	if l.record, err = readRecord(l.ConfigFile, leaveCommand); l.record != nil && l.NodesOnly {
 		l.record = nil
 		return removeRecord(l.ConfigFile)
+	}
+	if l.record != nil {
+		l.record.Unit = cmp.Or(l.Broker.Unit, l.record.Unit)
 	}
 	if err != nil || l.record != nil || l.NodesOnly {
 		return err
@@ -110,11 +120,50 @@ func (l *departure) findBroker(stage leaving.Stage) (err error) {
 		return err
 	}
 	l.record = &record{Command: leaveCommand, Broker: b, WasInService: file.IsMigrated() && l.Config.Topics.Adopt == configs.AdoptAll && l.isFounder()}
-	if _, err := file.WithoutNode(l.Config, l.record.WasInService); err != nil {
+	if err := l.checkBroker(ctx, file, stage); err != nil {
 		return fmt.Errorf("nothing is changed: %w", err)
 	}
-	_, _, err = l.Running.AtClientsPort(l.Config)
+	return nil
+}
+
+// checkBroker completes the record, and finds now what would otherwise fail when there is no way back.
+func (l *departure) checkBroker(ctx context.Context, file *setup.BrokerFile, stage leaving.Stage) error {
+	content, err := file.WithoutNode(l.Config, l.record.WasInService)
+	if err != nil {
+		return err
+	}
+	if l.record.Dependants, err = runningDependants(l.record.Unit); err != nil {
+		return err
+	}
+	if l.record.LogDirs, err = l.logDirs(ctx); err != nil {
+		return err
+	}
+
+	access, fits, err := l.Running.AtClientsPort(l.Config)
+	if err == nil && fits && stage == leaving.Open && l.Running.CommandConfig != "" {
+		if err = newClient(access).try(ctx); err != nil {
+			err = fmt.Errorf("%w; check --command-config, and lockstep status", err)
+		}
+	}
+	for _, note := range setup.AdvertisedNotes(content, l.Config) {
+		l.say("Take care: %s", note)
+	}
 	return err
+}
+
+func (l *departure) logDirs(ctx context.Context) ([]string, error) {
+	secure, login, err := node.BrokerSecurity(l.Config.Broker)
+	if err != nil {
+		return nil, err
+	}
+	dirs, err := askLogDirs(ctx, broker.Config{BootstrapServer: l.Config.Broker.BootstrapServer, TLS: secure, SASL: login, Logger: hclog.NewNullLogger()})
+
+	for _, dir := range dirs {
+		if _, err := os.Stat(filepath.Join(dir, "meta.properties")); err != nil {
+			return nil, fmt.Errorf("the broker's log directory is not visible here (%s): pass --nodes-only", err.Error())
+		}
+	}
+	return dirs, err
 }
 
 // isFounder ignores raft.join, which the founder gets when its data_dir is replaced.
@@ -222,15 +271,11 @@ func (l *departure) prepareBroker(ctx context.Context) error {
 	if err != nil || file.Has(content) && hasPort(l.Config.Listeners) {
 		return err
 	}
-	dirs, err := file.LogDirs()
-	if err != nil {
-		return err
-	}
 
 	if err := control("stop", l.record.Unit); err != nil {
 		return err
 	}
-	return l.PrepareLogDirs(ctx, dirs, !l.record.NoFillers && !file.Has(content))
+	return l.PrepareLogDirs(ctx, l.record.LogDirs, !l.record.NoFillers && !file.Has(content))
 }
 
 func (l *departure) restoreBroker(context.Context) error {
@@ -246,7 +291,7 @@ func (l *departure) startBroker(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := launch("start", l.record.Unit); err != nil {
+	if err := launch("start", append([]string{l.record.Unit}, l.record.Dependants...)...); err != nil {
 		return err
 	}
 

@@ -185,8 +185,8 @@ func obstacles(r adopt.LeaveReport) string {
 	if r.Error != "" {
 		all = append(all, r.Error)
 	}
-	add("it still knows members of the groups %q, which expire by themselves", r.Occupied)
-	add("it does not support the share groups or group configs of %q: upgrade it, or delete them", r.Unsupported)
+	add("the broker still lists members of the groups %q, which expire by themselves", r.Occupied)
+	add("the broker does not support the share groups or group configs of %q: upgrade it, or delete them", r.Unsupported)
 	add("the transactions %q are still open", r.Transactions)
 	add("the topics %q are still being written to", r.Busy)
 	return strings.Join(all, "; ")
@@ -218,7 +218,7 @@ func (l *departure) tellAgain(ctx context.Context) (refusal error) {
 		if _, refused := errors.AsType[*admin.ResponseError](err); refused {
 			refusal = errors.Join(refusal, fmt.Errorf("node %d has not left: %w", id, err))
 		} else if err != nil && id != l.self() {
-			l.say("Node %d does not respond. Either it has left already, or it refuses clients until you repeat this command.", id)
+			l.say("Node %d does not respond. It has left, or at least refuses clients. To be sure that it has left, repeat this command when its machine is up.", id)
 		}
 	}
 	return refusal

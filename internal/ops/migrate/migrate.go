@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -115,6 +116,7 @@ func (m *migration) begin(ctx context.Context) error {
 
 // resume continues after a kill or a reboot. The broker's file shows how far the earlier run came.
 func (m *migration) resume(ctx context.Context) error {
+	m.record.Unit = cmp.Or(m.Broker.Unit, m.record.Unit)
 	m.Broker = m.record.Broker
 	file, err := setup.OpenBrokerFile(m.record.File)
 	switch {
@@ -125,7 +127,9 @@ func (m *migration) resume(ctx context.Context) error {
 		return nil
 	case !file.IsMigrated() || hasPort(m.Config.Listeners):
 		m.say("An earlier run has not finished, so the migration begins again.")
-		if err := m.rollBack(context.WithoutCancel(ctx)); err != nil {
+		if err := m.rollBack(context.WithoutCancel(ctx)); errors.Is(err, errWritten) {
+			return m.brokerHasPort()
+		} else if err != nil {
 			return err
 		}
 		m.record = nil

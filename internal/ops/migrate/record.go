@@ -33,6 +33,8 @@ type record struct {
 	// WasInService says that the broker gets its own listeners back. NoFillers says that its segments need not be read.
 	WasInService bool `json:"was_in_service,omitempty"`
 	NoFillers    bool `json:"no_fillers,omitempty"`
+	// Dependants are the services that stop with the broker.
+	Dependants []string `json:"dependants,omitempty"`
 }
 
 func recordPath(configFile string) string { return filepath.Join(filepath.Dir(configFile), recordName) }

@@ -13,7 +13,7 @@ import (
 	"lockstep/internal/ops/setup"
 )
 
-var errWritten = errors.New("clients may have written through the node, so the migration stays")
+var errWritten = errors.New("clients may have written through the node, so the migration is not rolled back")
 
 // undo returns the error of a run that has failed, with what became of the broker.
 func (m *migration) undo(ctx context.Context, failure error) error {
@@ -24,7 +24,7 @@ func (m *migration) undo(ctx context.Context, failure error) error {
 	m.say("Rolling back: %v", failure)
 	switch err := m.rollBack(ctx); {
 	case errors.Is(err, errWritten):
-		return fmt.Errorf("%w\n%w: lockstep status shows whether it serves; run this command again to finish", failure, err)
+		return fmt.Errorf("%w\n%w: lockstep status shows whether the node serves; run this command again to finish", failure, err)
 	case err != nil:
 		return fmt.Errorf("%w\nThe rollback has not finished: %w; remove that cause, and run this command again", failure, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -59,11 +60,15 @@ type unitState struct {
 	active   string
 	hasJob   bool
 	missing  bool
+
+	after      string // the units that start before it
+	dependants string // the units that stop with it
 }
 
 // showUnits takes names or patterns.
 func showUnits(units ...string) ([]unitState, error) {
-	out, err := systemctl(append([]string{"show", "--property=Id,MainPID,NRestarts,LoadState,ActiveState,Job", "--"}, units...)...)
+	const properties = "--property=Id,MainPID,NRestarts,LoadState,ActiveState,Job,After,RequiredBy,BoundBy,ConsistsOf"
+	out, err := systemctl(append([]string{"show", properties, "--"}, units...)...)
 	return parseUnits(out), err
 }
 
@@ -77,6 +82,7 @@ func parseUnits(text string) (all []unitState) {
 
 		u := unitState{name: values["Id"], active: values["ActiveState"], hasJob: values["Job"] != "" && values["Job"] != "0"}
 		u.missing = values["LoadState"] != "loaded"
+		u.after, u.dependants = values["After"], strings.TrimSpace(values["RequiredBy"]+" "+values["BoundBy"]+" "+values["ConsistsOf"])
 		u.mainPID, _ = strconv.Atoi(values["MainPID"])    // 0 means that there is none
 		u.restarts, _ = strconv.Atoi(values["NRestarts"]) // an old systemd does not count them
 		if u.name != "" {
@@ -84,6 +90,34 @@ func parseUnits(text string) (all []unitState) {
 		}
 	}
 	return all
+}
+
+// checkOrder fails if the node cannot start after the broker's unit. systemd would break that cycle at each boot, by starting only
+// one of the two.
+func checkOrder(broker unitState) error {
+	for _, target := range strings.Fields(broker.after) {
+		if slices.Contains([]string{"multi-user.target", "graphical.target", "default.target"}, target) {
+			return fmt.Errorf("%s starts after %s, which waits for the node, so nothing is changed: replace that target by network.target in "+
+				"the unit's After= line, and run systemctl daemon-reload", broker.name, target)
+		}
+	}
+	return nil
+}
+
+// runningDependants returns the services that systemd stops with a unit, and does not start with it again.
+func runningDependants(unit string) (names []string, err error) {
+	units, err := showUnits(unit)
+	if err != nil || len(units) != 1 || units[0].dependants == "" {
+		return nil, err
+	}
+
+	units, err = showUnits(strings.Fields(units[0].dependants)...)
+	for _, u := range units {
+		if u.active == "active" && strings.HasSuffix(u.name, ".service") && u.name != nodeUnit && u.name != floatingUnit {
+			names = append(names, u.name)
+		}
+	}
+	return names, err
 }
 
 // unitWatch tells a unit that will not come up from one that is starting.

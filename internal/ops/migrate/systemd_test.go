@@ -116,4 +116,15 @@ func TestBrokersUnitAndFileAreFound(t *testing.T) {
 	if unit, err := unitOf(broker, []unitState{supervisor}, true); err != nil || unit != supervisor.name {
 		t.Errorf("the operator's choice gives %q: %v", unit, err)
 	}
+	if unit, err := unitOf(shell, []unitState{{name: "zookeeper.service", mainPID: broker, active: "active"}}, true); err == nil {
+		t.Errorf("%s would be restarted, although it runs another process", unit)
+	}
+}
+
+func TestBrokerThatStartsAfterTheNodesTargetIsRefused(t *testing.T) {
+	for after, refused := range map[string]bool{"network.target basic.target": false, "network.target multi-user.target": true} {
+		if err := checkOrder(parseUnits("Id=kafka.service\nAfter=" + after)[0]); (err != nil) != refused {
+			t.Errorf("After=%s: %v", after, err)
+		}
+	}
 }

@@ -287,7 +287,8 @@ func (in *installer) place(name string, data []byte) error {
 		c.path = replace[1].path
 		in.changes = append(in.changes, replace[0], c)
 	default:
-		return fmt.Errorf("%s exists and differs, so nothing is changed: --certificates installs renewed certificates; --force replaces all files, and keeps copies", c.path)
+		return fmt.Errorf("%s exists and differs, so nothing is changed: lockstep init install --certificates installs renewed certificates; "+
+			"lockstep init install --force %s replaces all files, and keeps copies", c.path, shellWord(in.Folder))
 	}
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"lockstep/configs"
@@ -50,20 +49,6 @@ func (f *BrokerFile) IsMigrated() bool { return blockMark.Match(f.raw) }
 
 // Has reports whether the file has this content.
 func (f *BrokerFile) Has(content []byte) bool { return bytes.Equal(f.raw, content) }
-
-// LogDirs returns the directories with the broker's records.
-func (f *BrokerFile) LogDirs() ([]string, error) {
-	resolved, refs := f.settings.Resolve(kafkaconf.Here())
-	if err := refs.Need("log.dirs", "log.dir"); err != nil {
-		return nil, fmt.Errorf("%s: %w", f.Path, err)
-	}
-	for _, key := range []string{"log.dirs", "log.dir"} {
-		if dirs := resolved.List(key); len(dirs) > 0 {
-			return dirs, nil
-		}
-	}
-	return []string{"/tmp/kafka-logs"}, nil // Kafka's default
-}
 
 // Replace gives the file a new content in one step. With keepCopy it first copies the old content. Otherwise it then removes the
 // copies that equal the new content.
@@ -181,69 +166,4 @@ func isLocksteps(key, value string, earlier []kafkaconf.Properties, node configs
 		return brokersettings.IsLifted(value) || wasDerived(func(same string) string { return same })
 	}
 	return singleBroker[key] != "" && singleBroker[key] == value
-}
-
-// ErrOwnListeners means that only the operator can give the broker the listeners that its clients need.
-var ErrOwnListeners = errors.New("leave with --nodes-only, and then give the broker its listeners yourself")
-
-// WithoutNode returns the content with which the broker serves the node's clients itself. wasInService says that it did so before
-// the migration, and gets its own settings back. Any other broker gets the node's listeners.
-func (f *BrokerFile) WithoutNode(node configs.Config, wasInService bool) (content []byte, err error) {
-	if wasInService {
-		content, err = f.Restored(node)
-	} else {
-		content, err = f.withNodesListeners(node)
-	}
-	if err != nil {
-		return nil, err
-	}
-
-	// A listener that was secured after the migration must not become open again.
-	clients, _, err := resolvedSettings(content).Listeners()
-	if err != nil {
-		return nil, fmt.Errorf("%s without Lockstep's lines: %w", f.Path, err)
-	}
-	for _, l := range node.Listeners {
-		replaces := func(own kafkaconf.Listener) bool {
-			return own.Bound.Port == l.Port && own.Protocol == l.SecurityProtocol()
-		}
-		if !slices.ContainsFunc(clients, replaces) {
-			return nil, fmt.Errorf("%s would have no %s listener at port %d, where the node has one: %w", f.Path, l.SecurityProtocol(), l.Port, ErrOwnListeners)
-		}
-	}
-	return content, nil
-}
-
-const leftComment = "# lockstep leave: this broker serves its clients itself."
-
-func (f *BrokerFile) withNodesListeners(node configs.Config) ([]byte, error) {
-	if bytes.Contains(f.raw, []byte(leftComment)) {
-		return f.raw, nil
-	}
-	clients, controllers, err := f.settings.Listeners()
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", f.Path, err)
-	}
-	if len(node.AllowedClients) > 0 || node.FloatingAddresses() != nil {
-		return nil, fmt.Errorf("this broker never served clients itself, and Kafka has neither allowed_clients nor floating addresses: %w", ErrOwnListeners)
-	}
-
-	for _, l := range node.Listeners {
-		own := kafkaconf.Find(clients, l.Name)
-		if own == nil && node.Broker.SASL.Username == "" {
-			clients = append(clients, kafkaconf.Listener{Name: l.Name, Protocol: configs.ProtocolPlaintext})
-			own = &clients[len(clients)-1]
-		}
-		i := slices.IndexFunc(node.AdvertisedListeners, func(a configs.Listener) bool { return a.Name == l.Name })
-		if own == nil || i < 0 || l.Encrypted() {
-			return nil, fmt.Errorf("this broker never served clients itself, and lacks the certificates or logins of the listener %s: %w", l.Name, ErrOwnListeners)
-		}
-		own.Bound = kafkaconf.Endpoint{Host: l.Host, Port: l.Port}
-		own.Advertised = kafkaconf.Endpoint{Host: node.AdvertisedListeners[i].Host, Port: node.AdvertisedListeners[i].Port}
-	}
-
-	lines := kafkaconf.Properties{"auto.create.topics.enable": strconv.FormatBool(node.Topics.AutoCreateTopicsEnable)}
-	lines.SetListeners(slices.Concat(clients, controllers))
-	added := slices.Concat([]string{"", "", leftComment}, formatLines(lines, false), []string{""})
-	return slices.Concat(f.raw, []byte(strings.Join(added, lineEnd(f.raw)))), nil
 }

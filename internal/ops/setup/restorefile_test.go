@@ -91,13 +91,45 @@ func TestRestoredFileKeepsTheOperatorsChanges(t *testing.T) {
 	same(t, want, resolvedSettings(restored))
 }
 
-func TestLeavingOpensNoListenerThatWasSecuredSince(t *testing.T) {
-	s := migrated(t, plainBroker)
-	node := s.config(1)
-	node.Listeners[0].Protocol = "SASL_SSL"
+func TestLeavingOpensNothingThatWasClosedSince(t *testing.T) {
+	twoListeners := strings.NewReplacer("listeners=SASL_PLAINTEXT://:9092,", "listeners=SASL_PLAINTEXT://:9092,OPEN://:9094,",
+		"protocol.map=", "protocol.map=OPEN:PLAINTEXT,").Replace(securedBroker)
+	for name, secure := range map[string]func(*configs.Config){
+		"another protocol":   func(c *configs.Config) { c.Listeners[0].Protocol = "SASL_SSL" },
+		"a removed listener": func(c *configs.Config) { c.Listeners = c.Listeners[:1] },
+		"allowed clients":    func(c *configs.Config) { c.AllowedClients = []string{"OPEN:192.0.2.0/24"} },
+		"one address":        func(c *configs.Config) { c.Listeners[1].Host = "192.0.2.1" },
+	} {
+		s := migrated(t, twoListeners)
+		node := s.config(1)
+		if _, err := s.brokerFile().WithoutNode(node, true); err != nil {
+			t.Fatal(err)
+		}
 
-	if _, err := s.brokerFile().WithoutNode(node, true); !errors.Is(err, ErrOwnListeners) {
-		t.Errorf("the broker would get its plaintext listener back: %v", err)
+		secure(&node)
+		if _, err := s.brokerFile().WithoutNode(node, true); !errors.Is(err, ErrOwnListeners) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestLeavingChecksTheBrokersOwnTLS(t *testing.T) {
+	future := resolvedSettings([]byte("listeners=SSL://:9092\nssl.keystore.location=" + filepath.Join(t.TempDir(), "gone.p12")))
+	node := configs.Default()
+	node.Listeners = []configs.Listener{must(configs.ParseListener("SSL://:9092"))}
+	wantError(t, new(BrokerFile).checkListeners(future, node), "keystore of the listener SSL is missing")
+
+	node.SSL.ClientAuth = configs.ClientAuthRequired
+	wantError(t, new(BrokerFile).checkListeners(future, node), "would not require a client certificate")
+}
+
+func TestLeavingNamesAnotherAdvertisedHost(t *testing.T) {
+	node := configs.Default()
+	node.AdvertisedListeners = []configs.Listener{must(configs.ParseListener("PLAINTEXT://kafka-1.example:9092"))}
+	for host, want := range map[string]int{"localhost": 1, "kafka-1.example": 0} {
+		if notes := AdvertisedNotes([]byte("advertised.listeners=PLAINTEXT://"+host+":9092"), node); len(notes) != want {
+			t.Errorf("%s: %q", host, notes)
+		}
 	}
 }
 
