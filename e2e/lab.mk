@@ -42,7 +42,7 @@ KEEP     ?=
 TRY      ?=
 RESUME   ?=
 FROM     ?= data/bench
-LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestRunbooks|TestTutorial|TestDrill|TestLateEndTxn|TestStreamsThroughKills|TestOldClients|TestClientsThroughAnUpgrade|TestPausesInPlannedTransfers)$$
+LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestReboots|TestMachineByHand|TestRunbooks|TestTutorial|TestDrill|TestLateEndTxn|TestStreamsThroughKills|TestOldClients|TestClientsThroughAnUpgrade|TestPausesInPlannedTransfers)$$
 
 # sick: how long the row overload lasts. It also takes ROWS and OLD.
 OVERLOAD ?= 10m
@@ -74,7 +74,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips progress backup-model mutant-overlay aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-restart bench-backlog bench-backup compat copied-logs old-clients transfer-pauses strangers fuzz
+.PHONY: test-busy matrix largest simulate slips progress backup-model mutant-overlay aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange reboots machine runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-restart bench-backlog bench-backup compat copied-logs old-clients transfer-pauses strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -155,6 +155,12 @@ move-commits: ## moves of a broker under busy transactional producers lose no co
 
 exchange: ## the way off ZooKeeper by the manual's commands; needs root: make exchange ONLY=Logins
 	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestExchangeWith$(ONLY)' ./e2e/compat
+
+reboots: ## migrate and leave under a real systemd, with kills and reboots; needs root: make reboots ONLY=round-trip
+	LOCKSTEP_TEST_MUTANT='$(MUTANT)' $(AS_BUILT) $(GO) test -tags e2e -vet=off -count=1 -v -timeout 2h -run '^TestReboots$$/($(ONLY))' ./e2e/reboots
+
+machine: ## a machine with systemd and a running Kafka, to try the manual on; needs root: make machine DEB=dist/FILE.deb
+	MACHINE_DEB='$(abspath $(DEB))' MACHINE_RUN="$$RUN" $(AS_BUILT) $(GO) test -tags e2e -vet=off -count=1 -v -timeout 12h -run '^TestMachineByHand$$' ./e2e/reboots
 
 runbooks: ## break a cluster, and heal it by the commands of each runbook; needs root: make runbooks ONLY=full-disk
 	RUNBOOKS_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 30m -run '^(TestRunbooks|TestTutorial)$$' ./e2e/compat

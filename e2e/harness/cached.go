@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"sync"
+	"testing"
 )
 
 // Cached returns a folder of .cache/compat that fill has filled once for this
@@ -100,4 +101,27 @@ func VirtualEnv(ctx context.Context, name, requirements string) (string, error) 
 		return err
 	})
 	return filepath.Join(venv, "bin", "python"), err
+}
+
+// KafkaWithZooKeeper returns a release before Kafka 4. Its Conf is a file for log4j 1.
+func KafkaWithZooKeeper(t *testing.T, version string) *KafkaDist {
+	t.Helper()
+	pom, err := filepath.Abs("compat/zookeeper/pom.xml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(pom)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	d := &KafkaDist{Version: version, Java: Kafka(t).Java, Conf: filepath.Join(filepath.Dir(pom), "log4j.properties")}
+	d.Libs, err = Cached("zookeeper-kafka-"+version, text, func(into string) error {
+		d.Libs = into
+		return d.FetchJars(pom)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
 }

@@ -33,7 +33,7 @@ func Replace[T any](name string, right, wrong T) T {
 }
 
 // All returns the names of all mutants.
-func All() []string { return slices.Concat(OfChaos(), OfSimulator(), OfSlips(), OfBackup()) }
+func All() []string { return slices.Concat(OfChaos(), OfSimulator(), OfSlips(), OfBackup(), OfReboots()) }
 
 // OfChaos returns the mutants that the checker of e2e/chaos must find.
 func OfChaos() []string {
@@ -68,3 +68,6 @@ func OfBackup() []string {
 		"ends-before-catalog", "markers-decide", "count-later-transaction", "skip-read-back", "resume-from-memory",
 	}
 }
+
+// OfReboots returns the mutants that migrating under a real systemd must reveal (e2e/reboots).
+func OfReboots() []string { return []string{"no-rollback"} }

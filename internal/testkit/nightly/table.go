@@ -106,7 +106,7 @@ func table(root fs.FS) ([]step, error) {
 
 // shippedSteps install what is shipped, in each way.
 func (t *tree) shippedSteps() []step {
-	return append([]step{
+	return slices.Concat([]step{
 		{"dist-check", 8 * minute, "root dpkg", "make dist-check"},
 		{"clone-check", 8 * minute, "root", "make clone-check ARCHES=$(go env GOHOSTARCH)"},
 		{"macos", 4 * minute, "", "make macos-check"},
@@ -128,7 +128,19 @@ func (t *tree) shippedSteps() []step {
 		{"compose/segments", 8 * minute, engine, "deploy/compose-check --segments"},
 		{"systemd", 6 * minute, "root systemd-nspawn kcat curl " + kafka, "deploy/systemd/check"},
 		{"systemd/floating", 2 * minute, "root systemd-nspawn kcat curl " + kafka, "deploy/systemd/check floating"},
-	}, each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba jq kcat gcc python3 " + kafka, "deploy/kubernetes-check %"})...)
+	}, each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba jq kcat gcc python3 " + kafka, "deploy/kubernetes-check %"}), rebootSteps())
+}
+
+// rebootSteps migrate and leave under a real systemd, and want a missing rollback to be found.
+func rebootSteps() []step {
+	const finds = `said=$(make reboots ONLY=rollback-failure MUTANT=% 2>&1); echo "$said"; echo "$said" | grep -q "after the rollback, the broker.s file is not the original"`
+	const needs = "root systemd-nspawn nft python3 " + kafka
+	return slices.Concat(
+		each([]string{"kills-orderly", "kills-crash"}, step{"reboots/%", 12 * minute, needs, "make reboots ONLY=%"}),
+		each([]string{"kills-three", "rollback", "round-trip"}, step{"reboots/%", 7 * minute, needs, "make reboots ONLY=%"}),
+		each(mutant.OfReboots(), step{"reboots-finds/%", 2 * minute, needs, finds}),
+		[]step{{"reboots/machine", minute, needs, "make machine RUN='systemctl is-active kafka'"}},
+	)
 }
 
 // raceSteps run the race detector on the tests for which .ci/run has no time.
@@ -238,7 +250,7 @@ var ownSteps = []string{
 	"TestAged", "TestSoak", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
 	"TestAnsibleComesToRest", "TestRunbooks", "TestTutorial", "TestDrill", "TestSick", "TestFloatingFaults", "TestFloatingBesideNetworkManagers",
 	"TestCompat", "TestCopiedLogs", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestBenchRestart", "TestStrangers",
-	"TestOldClients", "TestClientsThroughAnUpgrade", "TestPausesInPlannedTransfers",
+	"TestOldClients", "TestClientsThroughAnUpgrade", "TestPausesInPlannedTransfers", "TestReboots", "TestMachineByHand",
 }
 
 // longer has the minutes of the tests of e2e that take more than two.
