@@ -194,7 +194,8 @@ func TestFirstWriteEndsTheRollback(t *testing.T) {
 			if !firstwrite.IsAwaited(dir) {
 				t.Fatal("adopting and reading count as a write")
 			}
-			if write(c); firstwrite.IsAwaited(dir) {
+			write(c)
+			if firstwrite.IsAwaited(dir) {
 				t.Error("a rollback would lose this write")
 			}
 		})

@@ -74,7 +74,7 @@ type Config struct {
 	Backups Backups
 	Saved   Saved
 
-	Migration
+	Migration Migration
 
 	// Metrics are the collectors of other packages.
 	Metrics []prometheus.Collector

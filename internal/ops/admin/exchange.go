@@ -18,9 +18,9 @@ const (
 func (s *Server) exchange(ctx context.Context, q url.Values) (exchange.Result, error) {
 	switch q.Get("step") {
 	case ExchangeBegin:
-		return s.cfg.Exchange.Begin(ctx, q["leave_behind"])
+		return s.cfg.Migration.Exchange.Begin(ctx, q["leave_behind"])
 	case ExchangeFinish:
-		return s.cfg.Exchange.Finish(ctx)
+		return s.cfg.Migration.Exchange.Finish(ctx)
 	}
 	return exchange.Result{}, fmt.Errorf("%w: ?step= is %s or %s", errBadRequest, ExchangeBegin, ExchangeFinish)
 }

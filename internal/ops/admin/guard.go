@@ -62,8 +62,8 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			s.writeRefusal(w, code, err)
 			return
 		}
-		if s.cfg.BeforeChange != nil {
-			if err := s.cfg.BeforeChange(); err != nil {
+		if s.cfg.Migration.BeforeChange != nil {
+			if err := s.cfg.Migration.BeforeChange(); err != nil {
 				writeError(w, http.StatusInternalServerError, err)
 				return
 			}

@@ -43,7 +43,7 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) keepBroker(w http.ResponseWriter, r *http.Request) {
-	respondLater(w, func() any { return s.cfg.Leaver.KeepBroker(r.Context()) })
+	respondLater(w, func() any { return s.cfg.Migration.Leaver.KeepBroker(r.Context()) })
 }
 
 func respondLater(w http.ResponseWriter, result func() any) {
@@ -59,7 +59,7 @@ func (s *Server) changeStage(w http.ResponseWriter, r *http.Request) {
 	handleChange(s.setStage)(w, r)
 	_ = http.NewResponseController(w).Flush() // fails if the client is gone
 	if r.URL.Query().Get("stage") == string(leaving.Left) {
-		s.cfg.Leaver.StopIfLeft()
+		s.cfg.Migration.Leaver.StopIfLeft()
 	}
 }
 
@@ -87,7 +87,7 @@ func (s *Server) setStage(ctx context.Context, q url.Values) ([]string, error) {
 	}
 
 	s.cfg.Logger.Warn("command to leave the cluster", "stage", next.Stage, "kept-node", next.Kept)
-	return nil, s.cfg.Leaver.SetStage(ctx, next)
+	return nil, s.cfg.Migration.Leaver.SetStage(ctx, next)
 }
 
 // Leave writes the committed offsets of consumer groups to every broker.
