@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"net"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,6 +31,15 @@ func (s *Server) DisconnectClients(ctx context.Context) {
 		}
 	}
 	s.killConnections()
+}
+
+// reset closes a connection as if nothing listened. After an orderly close, franz-go suspects a wrong security protocol, and its
+// transactional producer gives up for good.
+func reset(nc net.Conn) {
+	if tcp, ok := nc.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // the connection is closed in any case
+	}
+	nc.Close()
 }
 
 // beforeRequest calls Admission.BeforeChange, unless the API is known to change nothing. Metadata calls it when it creates a topic.

@@ -184,7 +184,11 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	refuses, _ := s.cfg.Admission.Refuses() // under the lock, so that disconnectRefused misses no connection
-	if refuses || s.cfg.Admission.Closed() || s.stopCtx.Err() != nil {
+	if s.cfg.Admission.Closed() {
+		reset(nc)
+		return
+	}
+	if refuses || s.stopCtx.Err() != nil {
 		nc.Close()
 		return
 	}
