@@ -49,9 +49,16 @@ func (s *site) killAfterEveryStep(how shutdown) {
 
 		line := fmt.Sprintf("log.retention.check.interval.ms=%d\n", 300_000+step)
 		s.first.write(brokerConfig, s.first.read(brokerConfig)+line, 0o640)
-		s.original += line
-
 		leavingKilled := s.leaveThroughKill(step, how)
+
+		// The empty line before Lockstep's lines may stay, because it could end a line that has a backslash.
+		if s.first.read(brokerConfig) == s.original+"\n"+line {
+			s.original += "\n"
+		}
+		s.original += line
+		s.verifyBrokerAlone(fmt.Sprintf("after leaving in round %d", step))
+		s.stopApplications()
+
 		if step <= fewestSteps && !(migrationKilled && leavingKilled) {
 			s.t.Fatalf("a command does not pass the failpoint after step %d", step)
 		}
@@ -80,15 +87,12 @@ func (s *site) migrateThroughKill(step int, how shutdown) (killed bool) {
 	return killed
 }
 
-// leaveThroughKill wants clients to be served at the latest after the same command.
+// leaveThroughKill repeats the command after the reboot, because clients need not be served before.
 func (s *site) leaveThroughKill(step int, how shutdown) (killed bool) {
 	if killed = s.killAfter(step, s.leaveLine()); killed {
 		s.reboot(how, s.first)
 		s.first.run(s.leaveLine())
 	}
-
-	s.verifyBrokerAlone(fmt.Sprintf("after leaving in round %d", step))
-	s.stopApplications()
 	return killed
 }
 
