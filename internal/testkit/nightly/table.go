@@ -136,8 +136,8 @@ func rebootSteps() []step {
 	const finds = `said=$(make reboots ONLY=rollback-failure MUTANT=% 2>&1); echo "$said"; echo "$said" | grep -q "after the rollback, the broker.s file is not the original"`
 	const needs = "root systemd-nspawn nft python3 " + kafka
 	return slices.Concat(
-		each([]string{"kills-orderly", "kills-crash"}, step{"reboots/%", 12 * minute, needs, "make reboots ONLY=%"}),
-		each([]string{"kills-three", "rollback", "round-trip"}, step{"reboots/%", 7 * minute, needs, "make reboots ONLY=%"}),
+		each([]string{"kills-orderly", "kills-crash"}, step{"reboots/%", 18 * minute, needs, "make reboots ONLY=%"}),
+		each([]string{"kills-three", "rollback", "round-trip"}, step{"reboots/%", 5 * minute, needs, "make reboots ONLY=%"}),
 		each(mutant.OfReboots(), step{"reboots-finds/%", 2 * minute, needs, finds}),
 		[]step{{"reboots/machine", minute, needs, "make machine RUN='systemctl is-active kafka'"}},
 	)
