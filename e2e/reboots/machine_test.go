@@ -63,6 +63,7 @@ func newMachine(t *testing.T, dir string, id int, lockstep string) *machine {
 	usr := filepath.Join(m.dir, "usr")
 	onHost(t, "mount", "-t", "overlay", "overlay", "-o", fmt.Sprintf("lowerdir=/usr,upperdir=%s/upper,workdir=%[1]s/work", usr), m.path("/usr"))
 	m.cgroups = makeCgroups(t, filepath.Base(dir)+"-"+m.name)
+	reapAtExit(t, m.cgroups)
 
 	t.Cleanup(func() {
 		if m.nspawn != nil {
@@ -72,9 +73,6 @@ func newMachine(t *testing.T, dir string, id int, lockstep string) *machine {
 			m.saveJournal()
 		}
 		check(t, syscall.Unmount(m.path("/usr"), 0))
-		for _, cgroup := range m.cgroups {
-			check(t, removeCgroup(cgroup))
-		}
 	})
 	return m
 }
@@ -98,6 +96,16 @@ func makeCgroups(t *testing.T, name string) (made []string) {
 		}
 	}
 	return made
+}
+
+// reapAtExit removes the cgroups when the test ends, even if it is killed.
+func reapAtExit(t *testing.T, cgroups []string) {
+	cmd := exec.Command("reboots/testdata/reap", cgroups...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	input, err := cmd.StdinPipe()
+	check(t, err)
+	check(t, cmd.Start())
+	t.Cleanup(func() { check(t, errors.Join(input.Close(), cmd.Wait())) })
 }
 
 func removeCgroup(dir string) error {
