@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/node/leaving"
 	"lockstep/internal/ops/migrate"
 )
 
@@ -70,4 +71,19 @@ func (k *keepFlags) run(cmd *cobra.Command, f *adminFlags) error {
 		return prepareLogDirs(ctx, cmd, dirs, removeFillers, outputTable)
 	}
 	return failed(migrate.Leave(ctx, o))
+}
+
+// afterLeaving replaces the advice to start a node that has left its cluster. It returns "" in any other case.
+func afterLeaving(cmd *cobra.Command, failure error) string {
+	if !errors.Is(failure, errNoNode) {
+		return ""
+	}
+	effective, err := loadEffective(cmd, nil)
+	if err != nil || effective.File == "" {
+		return ""
+	}
+	if state, err := leaving.Read(effective.Config.DataDir); err != nil || state.Stage != leaving.Left {
+		return ""
+	}
+	return "this machine's node has left its cluster, and does not start again; see docs/operating/leave.md"
 }

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -98,7 +99,7 @@ func reportEnd(cmd *cobra.Command, err error) int {
 		return 0
 	}
 	text, code := fmt.Sprintln("lockstep:", err), exitFailed
-	if next := nextStep(err); next != "" {
+	if next := cmp.Or(afterLeaving(cmd, err), nextStep(err)); next != "" {
 		text += fmt.Sprintln("next:", next)
 	}
 	if _, ok := errors.AsType[*failure](err); !ok {

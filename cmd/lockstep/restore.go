@@ -166,8 +166,8 @@ func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admi
 		_, err = fmt.Fprintln(out, "restored the access rules above, and no topic")
 		return err
 	}
-	_, err = fmt.Fprintf(out, "restored; until the other brokers have copied it, only the broker of node %d has it\nnext: lockstep "+
-		"status --wait 1h\n", plan.Node)
+	_, err = fmt.Fprintf(out, "restored; the broker of node %d has the records, and clients can read them\n"+
+		"next: if the cluster has more brokers, lockstep status --wait 1h returns when they have their copies\n", plan.Node)
 	return err
 }
 

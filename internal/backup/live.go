@@ -101,10 +101,12 @@ func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 		c.State.Offsets[e.Key] = e.Value
 	}
 	if c.State.Cluster.Defaults = l.Defaults(); c.Origin == "" || c.State.Cluster.Defaults == nil {
-		return nil, errors.New("the cluster has not begun yet, or the broker has not reported its default topic configs")
+		return nil, errNotBegun
 	}
 	return c, nil
 }
+
+var errNotBegun = errors.New("the cluster has not begun yet, or the broker has not reported its default topic configs")
 
 // copyCatalog returns the catalog's part of a state. term is monitor.Published.HighestTerm.
 func copyCatalog(g *fsm.Group, term uint64) format.State {

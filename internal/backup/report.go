@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"errors"
 	"context"
 	"fmt"
 	"time"
@@ -32,9 +33,15 @@ func (u *Uploader) update(change func(*Report)) {
 	u.report.Set(r)
 }
 
+// roundsToBegin is how many rounds may find a new cluster unfinished before that is a problem.
+const roundsToBegin = 3
+
 // announce updates the report with a round's outcome.
 func (u *Uploader) announce(o *outcome) {
 	problem, others := text(cmp.Or(o.failed, o.unread)), []string(nil)
+	if errors.Is(o.unread, errNotBegun) && o.round <= roundsToBegin {
+		problem = ""
+	}
 	if u.session != nil {
 		others = u.session.others
 	}

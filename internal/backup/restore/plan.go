@@ -304,7 +304,7 @@ func (p *Plan) warn(here Setting) {
 			progress.Estimate(p.CopySeconds), progress.Bytes(here.Spool)))
 	}
 	if p.Request.As == "" && p.Request.SkipOffsets == 0 {
-		p.Warnings = append(p.Warnings, "offsets beyond the point are assigned again: restart the clients, and pass --skip-offsets if "+
-			"one keeps its position outside Kafka")
+		p.Warnings = append(p.Warnings, "offsets beyond the restore point are assigned again: restart the clients that still use these topics, "+
+			"and pass --skip-offsets if one keeps its position outside Kafka")
 	}
 }

@@ -33,7 +33,7 @@ func (m *migration) isDone(ctx context.Context) (bool, error) {
 		return true, fmt.Errorf("the migration has finished earlier, but %w; lockstep status says why", err)
 	}
 
-	m.say("The migration has finished earlier, and the node serves the clients at %s.", m.client.Addr)
+	m.say("The migration has finished earlier, and the node serves the clients. A client was tried at %s.", m.client.Addr)
 	return true, nil
 }
 

@@ -306,7 +306,7 @@ func (l *departure) startBroker(ctx context.Context) error {
 	if err := l.awaitUnits(ctx, brokerWithin, units, newClient(access).pending); err != nil {
 		return err
 	}
-	l.say("The broker serves the clients at %s.", access.BootstrapServer)
+	l.say("The broker serves the clients itself. A client was tried at %s.", access.BootstrapServer)
 	return nil
 }
 

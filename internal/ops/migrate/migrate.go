@@ -244,12 +244,13 @@ func (m *migration) awaitServed(ctx context.Context) error {
 	defer node.Close()
 
 	var st status.Cluster
+	began := time.Now()
 	err = m.awaitUnits(ctx, m.Timeout, m.units(), func(ctx context.Context) string {
 		if st, _, err = node.Status(ctx, m.Config.Admin.Listen); err != nil {
 			return "the node has not started yet"
 		}
 		_, err := node.Ready(ctx, m.Config.Admin.Listen, false)
-		return whyNotReady(&st, err == nil)
+		return whyNotReady(&st, err == nil, time.Since(began) > explainAfter)
 	})
 	if err != nil {
 		return err
@@ -264,16 +265,21 @@ func (m *migration) awaitServed(ctx context.Context) error {
 	return nil
 }
 
+// explainAfter is the wait from which the node's own findings are shown. They sound alarming, but are normal during a start.
+const explainAfter = time.Minute
+
 // whyNotReady does not wait for a topic that cannot be adopted, which holds up only its own clients.
-func whyNotReady(st *status.Cluster, isReady bool) string {
+func whyNotReady(st *status.Cluster, isReady, explain bool) string {
 	takesOver := slices.ContainsFunc(st.Findings, func(f finding.Finding) bool { return f.Kind == finding.TakingOver })
 	switch shown := st.Shown(); {
 	case isReady && (!takesOver || st.Unadopted > 0):
 		return ""
-	case len(shown) > 0:
+	case explain && len(shown) > 0:
 		return shown[0].What
+	case takesOver:
+		return "the node is taking over the broker's topics"
 	}
-	return "the node is starting"
+	return "the broker and the node are starting"
 }
 
 // finish ends a run whose steps have returned failure.
@@ -289,7 +295,7 @@ func (m *migration) finish(ctx context.Context, failure error) error {
 		return fmt.Errorf("the node serves the clients, but the migration has not finished: %w; run the command again", err)
 	}
 
-	m.say("The node serves the clients at %s.", m.client.Addr)
+	m.say("The node serves the clients on the broker's old port. A client was tried at %s.", m.client.Addr)
 	if len(m.Config.Raft.Peers) > 1 {
 		m.say("Check your applications. Then start the other machines, as lockstep init has printed.")
 	}

@@ -132,6 +132,7 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 	if p.Moved {
 		others = others[1:]
 		w.brokerLines("lockstep migrate adds these lines to the file of the broker in service", filepath.Join(o.Dir, first.Folder(), brokerFile), files[filepath.Join(first.Folder(), brokerFile)])
+		w.line("The node takes over the broker's own values of these settings, so clients see no change.")
 	}
 	if len(others) > 0 {
 		w.head("Copy the folders:")
