@@ -2,8 +2,8 @@ package backup
 
 import (
 	"cmp"
-	"errors"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 

@@ -33,7 +33,9 @@ func Replace[T any](name string, right, wrong T) T {
 }
 
 // All returns the names of all mutants.
-func All() []string { return slices.Concat(OfChaos(), OfSimulator(), OfSlips(), OfBackup(), OfReboots()) }
+func All() []string {
+	return slices.Concat(OfChaos(), OfSimulator(), OfSlips(), OfBackup(), OfReboots())
+}
 
 // OfChaos returns the mutants that the checker of e2e/chaos must find.
 func OfChaos() []string {
