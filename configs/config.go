@@ -36,6 +36,7 @@ type Config struct {
 	Backup              Backup       `yaml:"backup"`
 	Disk                Disk         `yaml:"disk"`
 	Reads               string       `yaml:"reads"`
+	Acknowledge         string       `yaml:"acknowledge"`
 	Admin               Admin        `yaml:"admin"`
 	Log                 Log          `yaml:"log"`
 
@@ -199,6 +200,12 @@ const (
 	ReadsLinearizable = "linearizable"
 )
 
+// Values of acknowledge.
+const (
+	AcknowledgeCommit = "commit"
+	AcknowledgeBroker = "broker"
+)
+
 // Values of topics.adopt.
 const (
 	AdoptAsk  = "ask"
@@ -274,6 +281,9 @@ func Default() Config {
 		// old format.
 		Topics: Topics{AutoCreateTopicsEnable: true, MaxMessageBytes: MiB + 12, Adopt: AdoptAsk},
 		Reads:  ReadsLeader,
+
+		Acknowledge: AcknowledgeCommit,
+
 		Groups: Groups{OffsetsRetention: 7 * 24 * time.Hour},
 		Admin:  Admin{Listen: "127.0.0.1:7501"},
 		SSL:    SSL{ClientAuth: ClientAuthNone},

@@ -573,6 +573,14 @@ disk:
 # the end of the log.
 reads: leader
 
+# When a producer gets its acknowledgement: commit or broker. With commit, an
+# uncompressed batch outside a transaction is acknowledged as soon as a majority has it
+# on disk, and consumers at the end of a log are served from the node's memory. With
+# broker, every batch also waits for the leader's broker, and that broker serves every
+# Fetch. Choose broker if your brokers have a plug-in that may reject records, or that
+# must see each read. Brokers other than Apache Kafka are always treated in that way.
+acknowledge: commit
+
 admin:
   # The address on which the node serves /livez, /readyz, /status and /metrics over
   # HTTP, as host:port. Reading needs no authentication. On an address other than

@@ -27,6 +27,7 @@ var choices = map[string][]string{
 	"log.level":                       {"trace", "debug", "info", "warn", "error"},
 	"log.format":                      {LogFormatText, LogFormatJSON},
 	"reads":                           {ReadsLeader, ReadsLinearizable},
+	"acknowledge":                     {AcknowledgeCommit, AcknowledgeBroker},
 	"raft.bootstrap_quorum":           {QuorumMajority, QuorumAll},
 	"raft.log_store":                  {LogStoreWAL, LogStoreBoltDB},
 	"topics.adopt":                    {AdoptAsk, AdoptAuto, AdoptAll},

@@ -71,6 +71,6 @@ var (
 	sharedByAll = []string{"raft.heartbeat_timeout", "raft.election_timeout", "raft.leader_lease_timeout", "raft.excuse_at_limit", "raft.reap_after",
 		"replication.factor", "recovery.replace", "groups.offsets_retention", "transactions.max_ids"}
 	sharedByBrokerNodes = []string{"raft.max_entry_bytes", "topics.auto_create_topics_enable", "topics.num_partitions", "topics.max_message_bytes",
-		"transactions.enabled", "reads", "ssl.client_auth"}
+		"transactions.enabled", "reads", "acknowledge", "ssl.client_auth"}
 	sharedByUploaders = []string{"backup.interval", "backup.keep"}
 )

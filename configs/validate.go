@@ -369,6 +369,7 @@ func (c Config) validateRest(p *problems) {
 	between(p, "topics.retention_check_interval", t.RetentionCheckInterval, 0, 24*time.Hour)
 	c.validateAdopt(p)
 	p.oneOf("reads", c.Reads)
+	p.oneOf("acknowledge", c.Acknowledge)
 	between(p, "groups.offsets_retention", c.Groups.OffsetsRetention, time.Minute, 100*365*24*time.Hour)
 	between(p, "transactions.max_ids", c.Transactions.MaxIDs, 1, 10_000_000)
 	c.validateAdmin(p)

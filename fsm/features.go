@@ -39,8 +39,11 @@ import (
 //	   a log with the offset gaps of lockstep leave can be adopted
 //	13 leader epochs rise; the catalog keeps the ids and leader epochs of deleted topics;
 //	   a consumer group remembers the clients that a recovery has removed;
-//	   a node that enlarges the cluster differs from one that replaces a member
+//	   a node that enlarges the cluster differs from one that replaces a member; no node votes to truncate a certain batch
 const FeatureLevel = 13
+
+// CertainLevel is the feature level from which a leader may mark batches as certain, and acknowledge them at their commit.
+const CertainLevel = 13
 
 // MajorityLevel is the feature level from which destructive actions need a quorum.
 const MajorityLevel = 9

@@ -86,3 +86,15 @@ func (g *Group) EndsOfOpenTransactions(outcome partlog.Outcome, selected func(nu
 	}
 	return ends
 }
+
+// EndsOfTruncatedMarkers returns the commands that write again the markers which a truncation has removed.
+func (g *Group) EndsOfTruncatedMarkers() (ends []EndTransaction) {
+	for tp, p := range g.Partitions {
+		for _, t := range p.transactions.open {
+			if t.outcome != partlog.Undecided && t.Number >= p.transactions.completedBelow {
+				ends = append(ends, EndTransaction{Transaction: t.Transaction, Outcome: t.outcome, Partitions: []TP{tp}})
+			}
+		}
+	}
+	return ends
+}

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 	"math"
+	"slices"
 	"sync"
 )
 
@@ -123,7 +124,9 @@ func AppendMerged(dst []byte, parts []*Part) ([]byte, error) {
 			return dst, fmt.Errorf("compress merged records: %w", err)
 		}
 	}
-	w.writeHeader(out[len(dst):], codec)
+	merged := Batch(out[len(dst):])
+	w.writeHeader(merged, codec)
+	merged.SetCertainMark(!slices.ContainsFunc(parts, func(p *Part) bool { return !p.Batch.hasCertainMark() }))
 	return out, nil
 }
 

@@ -16,6 +16,7 @@ type Cluster interface {
 	ConsumerGroups
 	ShareGroups
 	AccessRules
+	Tails
 
 	// View returns the newest metadata snapshot. It is immutable, never nil, and cheap to get. This node's leaderships in it are
 	// current, even right after the process was suspended; in a View from Changed they may be stale.
@@ -70,8 +71,8 @@ type Cluster interface {
 	TopicHere(ctx context.Context, topic *Topic)
 
 	// Confirmed reports for each partition whether a majority confirmed, after the call, that
-	// this node leads it. If so, this node's broker has every batch that any node acknowledged
-	// before the call.
+	// this node leads it. If so, every batch that any node acknowledged before the call is in
+	// this node's broker after AwaitBroker.
 	Confirmed(ctx context.Context, partitions []TopicPartition) []bool
 
 	// Leads is Confirmed without a round trip: it relies on the leader's lease. A leader that has tried to transfer its
@@ -106,9 +107,9 @@ type Cluster interface {
 type Producer interface {
 	// Append queues one checked record batch (kafkawire.CheckPart) for commit. Batches that
 	// one goroutine appends to one partition are proposed in that order. done is called exactly
-	// once, from another goroutine: when the batch is committed and visible on this node's
-	// broker, when it is refused, or at the deadline. The batch is the Producer's from this
-	// call on, and is never modified. Append does not block, so the caller must bound the bytes
+	// once, from another goroutine: when the batch is committed and visible to this node's
+	// consumers, when it is refused, or at the deadline. The batch is the Producer's from this
+	// call on, and the caller must not use it. Append does not block, so the caller must bound the bytes
 	// in flight.
 	Append(topic *Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(AppendResult))
 

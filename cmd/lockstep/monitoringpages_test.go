@@ -24,7 +24,7 @@ type metricSection struct {
 // A metric belongs to the first section that has a prefix of its name.
 var metricSections = []metricSection{
 	{"Cluster health", []string{"failures_", "group_", "node_", "one_copy", "partitions_", "state_diverge", "unreplicated_"}},
-	{"Clients", []string{"client_", "connections_", "fetch_", "outdated_", "produce_", "request", "response_"}},
+	{"Clients", []string{"client_", "connections_", "fetch_", "memory_fetch", "outdated_", "produce_", "request", "response_"}},
 	{"The broker", []string{"apply_", "broker_"}},
 	{"Raft", []string{"follower_", "log_wait_", "raft_", "state_"}},
 	{"The machine", []string{"build_", "certificate_", "clock_", "disk_", "failing_", "log_lines_"}},

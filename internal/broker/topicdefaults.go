@@ -69,6 +69,26 @@ func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
 	return defaults, nil
 }
 
+// IsApacheKafka reports whether the broker is Apache Kafka, or is built from it.
+func (a *Admin) IsApacheKafka(ctx context.Context) (bool, error) {
+	node, err := a.nodeID(ctx)
+	if err != nil {
+		return false, err
+	}
+	meta, err := a.metadata(ctx, []kmsg.MetadataRequestTopic{})
+	if err != nil {
+		return false, fmt.Errorf("ask for the broker's cluster id: %w", err)
+	}
+
+	described := make(map[string]bool)
+	_, err = a.readSettings(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)), func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+		described[c.Name] = true
+		return false
+	})
+	isKafka, _ := judgeDefaults(meta.ClusterID, described)
+	return isKafka && err == nil, err
+}
+
 // judgeDefaults reports whether a broker is Apache Kafka, and whether it obeys the settings that it reports. No request can test
 // that: Chronik (a Kafka-compatible broker) reports Kafka's 168 hours, and keeps records for ever. Every Kafka describes log.dir
 // and broker.id, and one that was formatted with another broker's cluster id has process.roles.

@@ -205,7 +205,7 @@ func (b *localBroker) disks(ctx context.Context) (all []diskspace.Disk, err erro
 	if !b.health.State().Up {
 		return nil, diskspace.ErrBrokerDown
 	}
-	if !broker.TellsDisks(b.apis.Get()) {
+	if !broker.TellsDisks(b.features.apis.Get()) {
 		return nil, nil
 	}
 	disks, err := b.space.Disks(ctx)

@@ -6,13 +6,13 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// passLeader tells the applier whether another node leads a Raft group, until ctx ends. Only a follower may delay batches, as
-// with linger.ms. A candidate has no known leader, so delayed batches are sent before it wins the election.
-func passLeader(ctx context.Context, self int32, leader *watch.Value[int32], allowLinger func(bool)) {
-	defer allowLinger(false)
+// passLeader tells the applier this node's role in a Raft group, until ctx ends. A follower may delay batches, as with linger.ms, and
+// a leader may promise them. A candidate has no known leader, so delayed batches are sent before it wins the election.
+func passLeader(ctx context.Context, self int32, leader *watch.Value[int32], setRole func(follows, leads bool)) {
+	defer setRole(false, false)
 	for ctx.Err() == nil {
 		id, changed := leader.Changed()
-		allowLinger(id != 0 && id != self)
+		setRole(id != 0 && id != self, id == self)
 		select {
 		case <-changed:
 		case <-ctx.Done():

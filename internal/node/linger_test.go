@@ -12,7 +12,7 @@ func TestLingerOnlyWhileAnotherNodeLeads(t *testing.T) {
 	defer stop()
 	var leader watch.Value[int32]
 	allowed := make(chan bool, 1)
-	go passLeader(ctx, 1, &leader, func(ok bool) { allowed <- ok })
+	go passLeader(ctx, 1, &leader, func(follows, _ bool) { allowed <- follows })
 	if <-allowed {
 		t.Error("lingering batches without a leader")
 	}

@@ -58,8 +58,7 @@ type localBroker struct {
 		wg     sync.WaitGroup
 	}
 
-	apis        watch.Value[[][3]int16]          // key, lowest and highest version of each API
-	metadata    watch.Value[int16]               // its metadata.version
+	features    brokerFeatures
 	profile     watch.Value[*broker.Profile]     // nil before the broker was up
 	limitations watch.Value[[]broker.Limitation] // nil before they are known
 	// limitationsOf is the profile for which limitations was computed. A replaced broker has a different profile.
@@ -67,6 +66,13 @@ type localBroker struct {
 
 	transactions transactionSupport
 	auth         authorization
+}
+
+// brokerFeatures is what readFeatures has found.
+type brokerFeatures struct {
+	apis     watch.Value[[][3]int16] // key, lowest and highest version of each API
+	metadata watch.Value[int16]      // its metadata.version
+	isKafka  atomic.Bool             // false until the running broker is known to be Apache Kafka
 }
 
 func newLocalBroker(cfg broker.Config) *localBroker {
@@ -147,6 +153,7 @@ func (b *localBroker) watch(ctx context.Context) {
 // examine probes the broker to choose the append mode. The health check calls it before it reports the broker as up.
 func (b *localBroker) examine(ctx context.Context) error {
 	b.auth.noAuthorizer.Store(false) // the broker may have restarted with another configuration
+	b.features.isKafka.Store(false)
 	p, err := b.examiner.Examine(ctx)
 	if err != nil {
 		return err
@@ -219,13 +226,22 @@ func (b *localBroker) readFeatures(ctx context.Context, run <-chan struct{}) err
 	for _, k := range keys {
 		apis = append(apis, [3]int16{k.ApiKey, k.MinVersion, k.MaxVersion})
 	}
-	b.apis.Set(apis)
+	b.features.apis.Set(apis)
 	level, err := b.MetadataVersion(ctx)
 	if err != nil {
 		return err
 	}
-	b.metadata.Set(level)
-	return b.readAuthorizer(ctx, run)
+	b.features.metadata.Set(level)
+	if err := b.readAuthorizer(ctx, run); err != nil {
+		return err
+	}
+
+	isKafka, err := b.IsApacheKafka(ctx)
+	if _, refused := errors.AsType[*broker.CodeError](err); err != nil && !refused && !errors.Is(err, broker.ErrUnsupported) {
+		return err
+	}
+	b.features.isKafka.Store(isKafka && !watch.Closed(run) && b.profile.Get().AppendMode == broker.Pipelined)
+	return nil
 }
 
 // prepareGroups initializes the broker's own group coordinator, which is used while nodes of the first release run, and after
@@ -288,8 +304,8 @@ func (b *localBroker) Session(ctx context.Context) (apply.Session, error) {
 // Report returns what this node announces about its broker.
 func (b *localBroker) Report() monitor.BrokerReport {
 	s := b.health.State()
-	r := monitor.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Fault: s.Fault, Kind: s.Kind, Authorizer: b.auth.authorizer.Get().Has, APIs: b.apis.Get(),
-		AuthorizerSettings: b.auth.settings.Get(), MetadataVersion: b.metadata.Get()}
+	r := monitor.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Fault: s.Fault, Kind: s.Kind, Authorizer: b.auth.authorizer.Get().Has, APIs: b.features.apis.Get(),
+		AuthorizerSettings: b.auth.settings.Get(), MetadataVersion: b.features.metadata.Get(), ApacheKafka: b.features.isKafka.Load()}
 	if known := b.profile.Get(); known != nil {
 		p := *known
 		p.Limitations, p.Transactions = b.limitations.Get(), b.transactions.found.Get()

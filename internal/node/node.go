@@ -204,7 +204,8 @@ func (n *Node) newProxy() (*server.Server, error) {
 		*monitor.Monitor
 		*requests.Requests
 		*sharepartition.Manager
-	}{n.parts.Monitor, n.parts.Requests, n.parts.SharePartitions}
+		tails
+	}{n.parts.Monitor, n.parts.Requests, n.parts.SharePartitions, tails{n}}
 	s, err := server.New(cfg, forClients, n.parts.Requests)
 	if err != nil {
 		return nil, fmt.Errorf("kafka listeners: %w", err)
@@ -324,7 +325,10 @@ func (n *Node) Open() error {
 	n.background.stopLinger = stop
 	for _, g := range n.raft.Groups() {
 		n.background.passing.Go(func() {
-			passLeader(following, n.cfg.Node.ID, &g.Leader, func(ok bool) { n.applier.AllowLinger(g.ID, ok) })
+			passLeader(following, n.cfg.Node.ID, &g.Leader, func(follows, leads bool) {
+				n.applier.AllowLinger(g.ID, follows)
+				n.applier.AllowPromises(g.ID, leads)
+			})
 		})
 	}
 	n.parts.Open()
@@ -375,6 +379,9 @@ func (n *Node) Drain(ctx context.Context) {
 	}
 	if err := n.proxy.Shutdown(ctx); err != nil {
 		n.log.Warn("some clients were disconnected", "error", err)
+	}
+	if !n.applier.FlushPromised(ctx) {
+		n.log.Warn("the broker is missing acknowledged records, which the Raft logs keep", "next", "start this node again before you use its broker without it")
 	}
 }
 

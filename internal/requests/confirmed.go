@@ -12,8 +12,8 @@ import (
 )
 
 // Confirmed implements proxy.Cluster. A leader's broker has every record acknowledged before the leadership began, and the leader
-// acknowledges only records that its broker has. So if a quorum confirms that this node still leads, the local broker has every
-// acknowledged record.
+// acknowledges only records that it has promised or that its broker has. So if a quorum confirms that this node still leads, it can
+// serve every acknowledged record.
 func (rq *Requests) Confirmed(ctx context.Context, partitions []proxy.TopicPartition) []bool {
 	verdicts := make(map[*sharedCheck]chan error)
 	asked := make([]chan error, len(partitions))

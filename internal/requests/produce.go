@@ -38,6 +38,25 @@ type groupAppends struct {
 	group     *raftnode.Group
 	deadlines *deadlines
 	waiters   *brokerWaiters
+	marking   atomic.Pointer[marking] // nil before the first batch
+}
+
+// marking says whether a group's batches are marked as certain.
+type marking struct {
+	on    bool
+	until time.Time
+}
+
+// markingFor is how long a marking is used. The nodes report on their brokers as often.
+const markingFor = 250 * time.Millisecond
+
+func (ga *groupAppends) marksCertain(now time.Time) bool {
+	m := ga.marking.Load()
+	if rq := ga.requests; m == nil || now.After(m.until) {
+		m = &marking{rq.cfg.AcknowledgeAtCommit && rq.hasLevel(fsm.CertainLevel) && rq.view.MayPromise(ga.group), now.Add(markingFor)}
+		ga.marking.Store(m)
+	}
+	return m.on
 }
 
 func newGroupAppends(rq *Requests) map[uint32]*groupAppends {
@@ -75,9 +94,9 @@ func (a *pendingAppend) fail(code int16, message string) {
 	a.respond(proxy.AppendResult{Code: code, Message: message, BaseOffset: -1, LogStartOffset: -1})
 }
 
-// Append implements proxy.Producer. It proposes the batch, and acknowledges it once it is committed and this node's
-// broker has it. A node that lost leadership may still acknowledge it, also when only the new leader's broker has it
-// (formerleader.go).
+// Append implements proxy.Producer. It proposes the batch, and acknowledges it once it is committed, and this node
+// has promised it or its broker has it. A node that lost leadership may still acknowledge it, also when only the new leader's
+// broker has it (formerleader.go).
 //
 // If the outcome stays unknown, the error is REQUEST_TIMED_OUT. Every other error means that
 // this call added nothing to the partition's log.
@@ -125,6 +144,7 @@ func (rq *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partitio
 	}
 	a := &pendingAppend{of: rq.appends[g.ID], done: done, idempotent: batch.Batch.ProducerID() >= 0}
 	now := time.Now()
+	batch.Batch.SetCertainMark(batch.Batch.MayBeCertain() && a.of.marksCertain(now))
 	a.Batch = proposer.Batch{Part: batch, Transaction: in, Proposed: now, OutcomeTimeout: outcomeTimeout(a.idempotent, deadline.Sub(now)), Owner: a}
 	a.of.deadlines.add(a, deadline)
 	g.ProposeBatch(tp, &a.Batch, a.of)
@@ -197,7 +217,7 @@ func (ga *groupAppends) Committed(batches []*proposer.Batch, r *fsm.Result, stor
 	ga.respondWhenVisible(&brokerWaiter{appends: appended, alone: r.Kind != fsm.KindAppendMerged, since: now, batch: batch, logStart: r.LogStart}, stored)
 }
 
-// respondWhenVisible responds once this node's broker has the committed batch.
+// respondWhenVisible responds once this node has promised the committed batch, or its broker has it.
 func (ga *groupAppends) respondWhenVisible(w *brokerWaiter, stored func()) {
 	ws := ga.waiters
 	ws.add(w)

@@ -30,6 +30,9 @@ type Config struct {
 	MaxBatchBytes int              // a larger batch is refused before it is proposed
 	StateSize     *statesize.Meter // refuses new producers while the replicated state is at its limit
 
+	// AcknowledgeAtCommit lets this node mark batches as certain.
+	AcknowledgeAtCommit bool
+
 	// LargestBatch may allow more than MaxBatchBytes, and says what would allow yet more. It may be nil.
 	LargestBatch func() (bytes int, advice string)
 
@@ -67,6 +70,7 @@ type View interface {
 	Published() (*monitor.Published, <-chan struct{})
 	GroupOf(topic uint64, partition int32) *raftnode.Group
 	LeadershipConfirmed() bool
+	MayPromise(g *raftnode.Group) bool
 	AwaitFeatureLevel(ctx context.Context, level int) bool
 	RetentionSettings() monitor.RetentionSettings
 }

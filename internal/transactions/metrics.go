@@ -76,6 +76,9 @@ func (c *Transactions) watchPartitions() {
 					}
 				}
 			})
+			if _, hasOpen := oldest[g.ID]; hasOpen {
+				c.rewriteMarkers(g)
+			}
 		}
 		seen = open
 		c.ages.mu.Lock()

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/fsm/txnids"
 	"lockstep/internal/raft/proposer"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 )
@@ -18,8 +20,8 @@ import (
 // the recovery, except those that the coordinator is committing. No transaction begins until then.
 //
 // This does not wait for any broker, or one offline partition would stop all transactions. For that reason the partitions must not
-// forget these transactions yet: a marker that no broker has may still be truncated. The coordinator then writes it again if it has
-// the transaction. Otherwise the transaction stays open until the next one ends in that partition.
+// forget these transactions yet: a marker that no broker has may still be truncated. The coordinator may not know the
+// transaction, so the group's leader then writes the marker again.
 
 // endBelowRequest asks a group's leader to abort the open transactions below a number. It is a peer message.
 type endBelowRequest struct {
@@ -129,3 +131,26 @@ func (c *Transactions) endBelowHere(ctx context.Context, q endBelowRequest) (abo
 	}
 	return aborted, nil
 }
+
+// rewriteMarkers proposes the markers that a truncation has removed from a group that this node leads. The partition has kept their
+// outcomes, and writes each marker only once, so it does no harm if the coordinator proposes it too.
+func (c *Transactions) rewriteMarkers(g *raftnode.Group) {
+	if g.Leading.Get() == nil {
+		return
+	}
+	var ends []fsm.EndTransaction
+	g.Read(func(s *fsm.Group) { ends = s.EndsOfTruncatedMarkers() })
+
+	ctx, cancel := context.WithTimeout(c.ctx, rewriteTimeout)
+	defer cancel()
+	for _, end := range ends {
+		written := proposer.NewFuture()
+		g.Propose(fsm.Control(fsm.KindEndTransaction, end), written.Complete)
+		if err := failure(written.Wait(ctx)); err != nil {
+			c.log.Debug("cannot write a truncated marker again yet", "group", g.ID, "error", err)
+			return
+		}
+	}
+}
+
+const rewriteTimeout = 5 * time.Second

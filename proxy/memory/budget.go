@@ -33,8 +33,7 @@ func NewBudget(capacity int64) *Budget { return &Budget{capacity: capacity} }
 func (b *Budget) Acquire(ctx context.Context, n int64) (int64, error) {
 	n = min(n, b.capacity)
 	b.mu.Lock()
-	if len(b.waiters) == 0 && b.used+n <= b.capacity {
-		b.used += n
+	if b.takeLocked(n) {
 		b.mu.Unlock()
 		return n, nil
 	}
@@ -57,6 +56,24 @@ func (b *Budget) Acquire(ctx context.Context, n int64) (int64, error) {
 	}
 	b.grantLocked()
 	return 0, context.Cause(ctx)
+}
+
+// TryHold takes n bytes if they are free now. Otherwise it returns nil.
+func (b *Budget) TryHold(n int64) *Hold {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.takeLocked(n) {
+		return nil
+	}
+	return NewHold(nil, Part{b, n})
+}
+
+func (b *Budget) takeLocked(n int64) bool {
+	fits := len(b.waiters) == 0 && b.used+n <= b.capacity
+	if fits {
+		b.used += n
+	}
+	return fits
 }
 
 // Release gives bytes back.

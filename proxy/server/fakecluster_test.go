@@ -33,6 +33,7 @@ type fakeCluster struct {
 	reads   fakeReads
 	peers   fakePeers
 	fakeAccess
+	*fakeTails
 	next *proxy.View // replaces the view, unannounced, once it has been looked at
 }
 
@@ -59,7 +60,7 @@ func newFakeCluster(upstream endpoint) *fakeCluster {
 		v.Nodes = append(v.Nodes, proxy.Node{ID: id, Rack: fmt.Sprint("r", id), Alive: id == 1,
 			Listeners: map[string]proxy.Endpoint{testListener: {Host: "127.0.0.1", Port: 1}}})
 	}
-	return &fakeCluster{upstream: upstream, view: v, changed: make(chan struct{}), nextPID: 1 << 40, ends: map[partitionKey]int64{}}
+	return &fakeCluster{fakeTails: new(fakeTails), upstream: upstream, view: v, changed: make(chan struct{}), nextPID: 1 << 40, ends: map[partitionKey]int64{}}
 }
 
 func (c *fakeCluster) setEndpoint(addr string) {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,9 +15,10 @@ import (
 
 // fetches is a connection's state across its Fetch requests.
 type fetches struct {
-	client  fetchsession.Client
-	read    uint64      // requests read; owned by the reader
-	written watch.Index // responses written; raised by the writer
+	client    fetchsession.Client
+	read      uint64      // requests read; owned by the reader
+	written   watch.Index // responses written; raised by the writer
+	loginKept time.Time   // see keepLoginEvery; owned by the reader
 	// noStreamUntil is the Unix time in nanoseconds before which no response is streamed; see visitStreamed.
 	noStreamUntil atomic.Int64
 }

@@ -118,8 +118,8 @@ func trimmedLogs(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionK
 func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionKey]int16 {
 	v := r.ViewServing(r.Cluster.View, client.PartitionsOf(req))
 	refused := make(map[partitionKey]int16)
-	var led []partitionKey
-	var ids []proxy.TopicPartition
+	var led, atEnd []partitionKey
+	var ids, endIDs []proxy.TopicPartition
 	hosts := r.May().Hosts(r.Context)
 	for _, t := range req.Topics {
 		barred := hosts.Topic(rights.Describe, t.Topic).Code(kerr.NotLeaderForPartition)
@@ -136,6 +136,9 @@ func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest)
 			case p.Timestamp == earliestTimestamp || p.Timestamp == earliestLocalTimestamp:
 			case s.cfg.LinearizableReads || !r.Cluster.Leads(topic.At(p.Partition)):
 				led, ids = append(led, key), append(ids, topic.At(p.Partition))
+				fallthrough
+			default:
+				atEnd, endIDs = append(atEnd, key), append(endIDs, topic.At(p.Partition))
 			}
 		}
 	}
@@ -145,6 +148,9 @@ func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest)
 		if !ok {
 			refused[led[i]] = kerr.NotLeaderForPartition.Code
 		}
+	}
+	for _, i := range r.Cluster.AwaitBroker(ctx, endIDs, 0) {
+		refused[atEnd[i]] = kerr.NotLeaderForPartition.Code
 	}
 	var names []string
 	for key := range refused {

@@ -27,6 +27,8 @@ type metrics struct {
 
 	notAllowed *prometheus.CounterVec
 
+	fromMemory, bytesFromMemory prometheus.Counter
+
 	traffic map[string]*listenerTraffic // by listener, for status; the map does not change
 
 	mu   sync.Mutex // taken to add to seen
@@ -68,8 +70,17 @@ func newMetrics() *metrics {
 			Buckets: []float64{.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 30}}, []string{"api"}),
 	}
 	m.notAllowed = counter("connections_not_allowed_total", "Connections that were closed because the client's address is not in allowed_clients.", "listener")
+	m.fromMemory = prometheus.NewCounter(prometheus.CounterOpts{Namespace: "lockstep", Name: "memory_fetches_total",
+		Help: "Fetch requests that the node has served from its memory. The broker's metrics miss them."})
+	m.bytesFromMemory = prometheus.NewCounter(prometheus.CounterOpts{Namespace: "lockstep", Name: "memory_fetch_bytes_total",
+		Help: "Bytes of records that the node has served from its memory. The broker's BytesOutPerSec misses them."})
 	m.seen.Store(&map[responseKind]*responseCounters{})
 	return m
+}
+
+func (m *metrics) countFromMemory(bytes int) {
+	m.fromMemory.Inc()
+	m.bytesFromMemory.Add(float64(bytes))
 }
 
 // count counts one request and its response. Any goroutine may call it.
@@ -149,7 +160,7 @@ func (s *Server) Collect(ch chan<- prometheus.Metric) {
 }
 
 func (m *metrics) all() []prometheus.Collector {
-	return []prometheus.Collector{m.requests, m.in, m.out, m.seconds, m.throttled, m.outdated, m.notAllowed}
+	return []prometheus.Collector{m.requests, m.in, m.out, m.seconds, m.throttled, m.outdated, m.notAllowed, m.fromMemory, m.bytesFromMemory}
 }
 
 // firstError returns the first error code in a response, 0 if there is none.

@@ -19,9 +19,10 @@ import (
 )
 
 // A refusal is a broker's rejection of a committed batch; it blocks the partition. If another broker has the batch, the problem
-// lies with the rejecting broker, and its replica is quarantined. If no broker has stored the batch, nothing from that offset on
-// was acknowledged, and the group's leader truncates the partition. No truncation happens while a member does not respond. A
-// witness is not asked, because it has no broker.
+// lies with the rejecting broker, and its replica is quarantined. If no broker has stored the batch, and it is not certain,
+// nothing from that offset on was acknowledged, and the group's leader truncates the partition. A certain batch stays, and blocks
+// the partition until a broker takes it. No truncation happens while a member does not respond. A witness is not asked, because it
+// has no broker.
 
 const (
 	refusalsEvery      = 500 * time.Millisecond
@@ -134,7 +135,7 @@ func (rr *refusalResolver) resolveRefusal(ctx context.Context, r apply.Refusal, 
 	case holder != 0:
 		rr.applier.QuarantineRefused(r.Batch(), fmt.Sprintf("offset %d: %s, and the broker of node %d holds it", r.Offset, r.String(), holder))
 		return
-	case !all:
+	case !all, r.Certain:
 		return
 	}
 	g := rr.node.Group(r.Group)

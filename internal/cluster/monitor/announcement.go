@@ -34,6 +34,8 @@ type BrokerReport struct {
 	// AuthorizerSettings says which of the authorizer's settings the broker has. Kafka hides their values. It is nil if
 	// that is not known, as on older builds.
 	AuthorizerSettings map[string]bool `json:"authorizer_settings,omitempty"`
+	// ApacheKafka says that the broker accepts every certain batch. Older builds never send it.
+	ApacheKafka bool `json:"apache_kafka,omitempty"`
 	// Profile is nil until the broker has been up once.
 	Profile *broker.Profile `json:"profile,omitempty"`
 	// APIs are the broker's API keys, each with its lowest and highest version.

@@ -1,5 +1,11 @@
 package monitor
 
+import (
+	"slices"
+
+	"lockstep/internal/raft/raftnode"
+)
+
 // BrokerAPIs returns each broker's last known API versions. The proxy offers clients their intersection.
 func (m *Monitor) BrokerAPIs() [][][3]int16 {
 	var out [][][3]int16
@@ -29,4 +35,23 @@ func (m *Monitor) Authorizers() (with, without bool) {
 		}
 	}
 	return with, without
+}
+
+// MayPromise reports whether a Raft group's batches may be acknowledged before a broker has them. Every member's broker must be
+// known to be Apache Kafka. Another member must also have complete replicas, because a quarantined replica does not keep its
+// batches in the Raft log.
+func (m *Monitor) MayPromise(g *raftnode.Group) bool {
+	latest, live, hasSecond := m.store.latest(), m.Announcements(), false
+	for _, s := range g.Servers() {
+		if s.Node == m.node.Witness() {
+			continue
+		}
+		if a := latest[s.Node]; a == nil || !a.Broker.ApacheKafka {
+			return false
+		}
+		if a := live[s.Node]; a != nil && s.Node != m.cfg.Self && a.Broker.Up && a.Groups[g.ID].Incomplete == 0 {
+			hasSecond = hasSecond || slices.Contains(g.Voters(), s.Node)
+		}
+	}
+	return hasSecond
 }

@@ -74,6 +74,7 @@ func (s *Cluster) addCauses() {
 	}
 
 	s.addDiskCause()
+	s.addRefusedCause()
 	for i := range s.Nodes {
 		s.addNodeCause(&s.Nodes[i])
 	}

@@ -147,7 +147,7 @@ func (s *Cluster) lagCause(n *Node) (none finding.Finding) {
 	counted := s.Counted()
 	isIncomplete := func(p safety.UnderReplicated) bool { return slices.Contains(p.Incomplete, n.ID) }
 	switch {
-	case counted.Tolerates < 0 || s.hasNoCompleteReplica() || n.diskIsFull() || s.hasAt(n.ID, finding.BrokerStuck):
+	case counted.Tolerates < 0 || s.hasNoCompleteReplica() || n.diskIsFull() || s.hasAt(n.ID, finding.BrokerStuck) || s.has(finding.BatchRefused):
 		return none // waiting may not help, and another cause says why
 	case n.problemKind() == finding.NodeJoining:
 		return n.joinWait.cause(n.ID)

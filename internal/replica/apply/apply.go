@@ -221,11 +221,11 @@ func (a *Applier) WhenVisible(tp fsm.TP, end int64, fn func(error)) {
 	a.await(tp, waiter{end: end, fn: fn})
 }
 
-// WhenBatchVisible is WhenVisible for one batch, which ends at offset end and was committed at position at of the Raft log. If
-// the batch is truncated, fn gets a TruncationError, even if another batch has its offsets now. If a leader's snapshot replaced the
-// entries that may hold a truncation, fn gets ErrSkipped.
+// WhenBatchVisible is WhenVisible for one batch, which ends at offset end and was committed at position at of the Raft log. It
+// does not wait for the broker if the batch is promised. If the batch is truncated, fn gets a TruncationError, even if another batch
+// has its offsets now. If a leader's snapshot replaced the entries that may hold a truncation, fn gets ErrSkipped.
 func (a *Applier) WhenBatchVisible(tp fsm.TP, end int64, at fsm.LogPosition, fn func(error)) {
-	a.await(tp, waiter{end, at, fn})
+	a.await(tp, waiter{end: end, at: at, fn: fn, takesPromise: true})
 }
 
 func (a *Applier) await(tp fsm.TP, w waiter) {
@@ -300,6 +300,8 @@ type PartitionStatus struct {
 	Since  time.Time `json:"since"`            // when the state began
 	// Salvage is what can be recovered from this replica, if no other replica is complete.
 	Salvage *Salvage `json:"salvage,omitempty"`
+	// BatchKept is true if the broker refuses a batch that may have been acknowledged, and is therefore never truncated.
+	BatchKept bool `json:"batch_kept,omitempty"`
 
 	Attempt Attempt `json:"-"` // zero unless Reason comes from an attempt
 }

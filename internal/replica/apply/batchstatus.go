@@ -40,6 +40,8 @@ func (b Batch) truncatedBy(c backlog.Truncation) bool {
 // vote. A lane that reports "refused" then stops retrying, and one in the middle of a retry reports "unknown".
 // Each asking node gets its own vote, which only that node can release.
 //
+// A certain batch may have been acknowledged although no broker has it, so a node that knows the batch to be one never votes.
+//
 // Votes are kept in memory only. A restart also disconnects all waiting clients. After it, this node responds to
 // clients about that batch only as the leader of a later term. Such a leader has either applied the truncation, or the
 // truncation was never committed.
@@ -98,20 +100,26 @@ func (r batchReporter) rememberedRefusal() *Refusal {
 		return nil
 	}
 	return &Refusal{Group: r.f.id, TP: r.tp, Topic: r.name, Index: t.Index, Offset: t.Offset, Sequence: t.Details.Sequence,
-		Hash: t.Details.Hash, Code: t.Details.Code, Message: t.Details.Message, Since: r.shown.since}
+		Hash: t.Details.Hash, Code: t.Details.Code, Message: t.Details.Message, Since: r.shown.since, Certain: t.Details.Certain}
 }
 
-// addVote grants a truncation vote to the node with id to, or to nobody if to is 0. It returns false if the vote must pause
-// appends, but an attempt to append is in progress.
+// addVote grants a truncation vote to the node with id to, or to nobody if to is 0. It returns false if the batch is certain, or
+// if the vote must pause appends, but an attempt to append is in progress.
 func (r batchReporter) addVote(b Batch, to int32, pauses bool) bool {
 	if to == 0 {
 		return true
 	}
-	if pauses && r.requests.cancelAttempt != nil {
+	if r.mayBeAcknowledged(b) || pauses && r.requests.cancelAttempt != nil {
 		return false
 	}
 	r.refusal.votes.Add(to, b.Offset, b.Index, pauses)
 	return true
+}
+
+// mayBeAcknowledged reports whether this node has promised a batch, or knows that another may have.
+func (r batchReporter) mayBeAcknowledged(b Batch) bool {
+	saved := r.refusal.saved // it is set whenever a refusal begins
+	return b.Offset < r.clients.promises.End || saved != nil && saved.Offset == b.Offset && saved.Details != nil && saved.Details.Certain
 }
 
 // ReleaseVote releases the truncation vote of a node that will not truncate. Once no vote is left, the lane continues.

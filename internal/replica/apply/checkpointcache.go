@@ -96,10 +96,7 @@ func (f *feeder) loadCheckpoint() error {
 			"group", f.id, "from", f.cursor, "to", index)
 		f.a.countPath(PathSnapshot)
 	}
-	old := f.machine
-	f.machine, f.cursor = state, index
-	f.index.Reset(index)
-	f.cache.raiseCheckpointIndex(index)
+	old := f.continueFrom(state)
 	if !first {
 		f.closeMissing(old, state)
 	}
@@ -136,10 +133,19 @@ func (f *feeder) loadCheckpoint() error {
 	return nil
 }
 
+// continueFrom replaces the state machine, and returns the earlier one. f.mu is held.
+func (f *feeder) continueFrom(state *fsm.Group) (old *fsm.Group) {
+	old, f.machine = f.machine, state
+	f.setCursor(state.Index)
+	f.index.Reset(state.Index)
+	f.cache.raiseCheckpointIndex(state.Index)
+	return old
+}
+
 // skipEntries tells a lane that the Raft entries up to index are skipped. Their waiters get ErrSkipped. f.mu is held.
 func (f *feeder) skipEntries(l *lane, index uint64) {
 	skipped := laneInput{l}.skip(index)
-	f.callbacks = append(f.callbacks, func() { skipped.notify(ErrSkipped) })
+	f.afterUnlock.callbacks = append(f.afterUnlock.callbacks, func() { skipped.notify(ErrSkipped) })
 }
 
 // skipIfAhead calls skipEntries if a lane starts over at a checkpoint that the feeder has not reached. That checkpoint came from

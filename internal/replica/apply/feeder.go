@@ -23,8 +23,9 @@ type feeder struct {
 	id  uint32
 	log Log
 
-	load   backlog.GroupLoad // the memory that this group's lanes use
-	linger groupLinger
+	load     backlog.GroupLoad // the memory that this group's lanes use
+	linger   groupLinger
+	promises groupPromises
 
 	index *logindex.Index // locates each partition's batches in the entries up to cursor, for lanes that are behind
 	reads *backlog.Reads
@@ -41,12 +42,17 @@ type feeder struct {
 	spool       spooler
 	suspension  suspension
 
-	mu               sync.Mutex // guards what follows; held while an entry is dispatched
-	machine          *fsm.Group // nil until the first checkpoint is loaded
-	cursor           uint64     // newest dispatched entry
-	lanes            map[fsm.TP]laneInput
-	callbacks        []func() // to be called after mu is released
-	closedPartitions []fsm.TP // their rows in bindings.db are deleted after mu is released
+	mu          sync.Mutex // guards what follows; held while an entry is dispatched
+	machine     *fsm.Group // nil until the first checkpoint is loaded
+	cursor      uint64     // newest dispatched entry
+	lanes       map[fsm.TP]laneInput
+	afterUnlock afterUnlock
+}
+
+// afterUnlock is the work that waits until a feeder's mu is released.
+type afterUnlock struct {
+	callbacks        []func()
+	closedPartitions []fsm.TP // their rows in bindings.db are deleted
 }
 
 // leaderReport is a leader's applied index; n counts the reports.
@@ -179,11 +185,11 @@ func (f *feeder) dispatchEntry(index uint64) error {
 		f.dispatch(applied, len(data))
 		f.index.Add(data, applied)
 	}
-	f.cursor = index
+	f.setCursor(index)
 	f.unlock()
 	f.dispatchedIndex.Set(index)
 	failpoint.Hit(failpoint.DispatchAfter)
-	if index%lingerEntries == 0 && f.linger.allowed.Load() {
+	if index%lingerEntries == 0 && f.mayLinger() {
 		f.linger.hurry()
 	}
 	f.boundIndex()
@@ -193,10 +199,16 @@ func (f *feeder) dispatchEntry(index uint64) error {
 	return nil
 }
 
+// setCursor is called with f.mu held.
+func (f *feeder) setCursor(index uint64) {
+	f.cursor = index
+	f.promises.cursor.Store(index)
+}
+
 // unlock releases mu, then runs the callbacks, which may take any lock.
 func (f *feeder) unlock() {
-	due, closed := f.callbacks, f.closedPartitions
-	f.callbacks, f.closedPartitions = nil, nil
+	due, closed := f.afterUnlock.callbacks, f.afterUnlock.closedPartitions
+	f.afterUnlock.callbacks, f.afterUnlock.closedPartitions = nil, nil
 	for _, tp := range closed {
 		f.index.Remove(tp)
 	}
@@ -272,7 +284,7 @@ func (f *feeder) removeLane(tp fsm.TP) {
 	delete(f.lanes, tp)
 	f.a.dropLane(tp)
 	f.a.flusher.nudge()
-	f.closedPartitions = append(f.closedPartitions, tp)
+	f.afterUnlock.closedPartitions = append(f.afterUnlock.closedPartitions, tp)
 }
 
 // truncate removes the end of a partition's log. f.mu is held.
@@ -293,7 +305,7 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 	f.a.log.Warn("truncated the partition at a batch that all brokers reject: its producer gets an error, and later batches must be retried",
 		"topic", l.name, "partition", r.TP.Partition, "group", f.id, "offset", r.BaseOffset)
 	f.a.countPath(PathTruncate)
-	f.callbacks = append(f.callbacks, func() { gone.notify(why) })
+	f.afterUnlock.callbacks = append(f.afterUnlock.callbacks, func() { gone.notify(why) })
 }
 
 func (f *feeder) status() GroupStatus {

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"cmp"
+	"time"
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
@@ -16,6 +17,7 @@ type laneInput struct{ *lane }
 // push queues a batch from the feeder. If the lane has no room, it stops following the feeder instead. It does so only between
 // Raft entries, so a lane gets either all or none of an entry's batches.
 func (l laneInput) push(it backlog.Item, entryBytes int) {
+	certain := l.f.promises.allowed.Load() && it.IsCertain()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if it.Kind == partlog.Transactional {
@@ -32,7 +34,15 @@ func (l laneInput) push(it backlog.Item, entryBytes int) {
 
 	l.source.entry = it.Index
 	it.HoldIn(entryBytes, l.serves() && l.queue.MayShare(entryBytes, l.a.cfg.GroupBytes))
+	now := time.Now()
+	if certain {
+		l.clients.promises.Add(&it, now)
+	}
+	l.keepInTail(&it, now)
 	l.enqueue(it)
+	if served := l.takeServed(); len(served) > 0 {
+		l.f.afterUnlock.callbacks = append(l.f.afterUnlock.callbacks, func() { served.notify(nil) })
+	}
 }
 
 // hasRoomFor applies the memory limits that the package comment describes. A serving lane can use its even share of the group's
@@ -69,6 +79,7 @@ func (l laneInput) truncate(c backlog.Truncation) (gone waiters, why *Truncation
 	l.history.truncations, _ = l.history.truncations.With(c)
 	l.refusal.votes.Drop(func(p *backlog.TruncationVote) bool { return p.Index < c.Index })
 	l.progress.truncate(offset)
+	l.forgetAhead()
 	if l.shown.state.inactive() {
 		return nil, why
 	}
@@ -88,7 +99,7 @@ func (l laneInput) truncate(c backlog.Truncation) (gone waiters, why *Truncation
 		l.refusal.current, l.requests.restart = nil, true // the lane dropped what followed the refused batch
 	}
 	l.requests.interrupt(errReconnect)
-	return l.waiters.take(func(w *waiter) bool { return w.truncatedBy(c) }), why
+	return l.clients.waiters.take(func(w *waiter) bool { return w.truncatedBy(c) }), why
 }
 
 // raiseLogStart notes a committed log start.
@@ -126,5 +137,6 @@ func (l laneInput) skip(index uint64) waiters {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.history.skipped = max(l.history.skipped, index)
-	return l.waiters.take(func(w *waiter) bool { return w.skippedBy(index) })
+	l.forgetAhead()
+	return l.clients.waiters.take(func(w *waiter) bool { return w.skippedBy(index) })
 }

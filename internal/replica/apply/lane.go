@@ -54,6 +54,7 @@ func (s State) inactive() bool { return s.quarantined() || s == StateClosed }
 //	connection     compares the broker's log with the committed one after connecting (connect.go)
 //	pipe           appends, and checks the responses (pipe.go, markers.go)
 //	batchReporter  tells other nodes whether the broker has a refused batch (batchstatus.go)
+//	laneClients    acknowledges and serves batches ahead of the broker (promise.go, tail.go)
 type lane struct {
 	a    *Applier
 	f    *feeder
@@ -77,7 +78,7 @@ type lane struct {
 	refusal    laneRefusal
 	quarantine laneQuarantine
 	start      logStart
-	waiters    waiters
+	clients    laneClients
 }
 
 // laneStatus is the state of a lane. Only the lane's goroutine changes it, except for showRebuilding.
@@ -98,6 +99,7 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 		requests: newLaneRequests(), source: batchSource{following: true}, queue: backlog.Queue{Group: &f.load, Room: make(chan struct{}, 1)},
 		progress: laneProgress{oldest: max(index, 1)}, copying: laneCopy{startIndex: index}, quarantine: laneQuarantine{over: make(chan struct{}, 1)}}
 	l.ctx, l.cancel = context.WithCancelCause(f.a.ctx)
+	l.clients.tail.Group = &f.load
 	l.copying.trust = repair.NewReplicaTrust(tp, repair.TrustStore{Independent: f.a.notes.independent, Conflicts: f.a.notes.conflicts})
 	q, _ := f.a.notes.quarantines.Get(tp)
 	l.quarantine.pending = q.Reason
@@ -129,13 +131,20 @@ func lastBatchOf(p *fsm.Partition) backlog.Item {
 	return last
 }
 
-// takeServed removes the waiters whose offset is now visible. l.mu is held; the caller notifies them after it releases
-// l.mu.
+// takeServed follows each change of the lane's progress. It removes the waiters whose offset is now visible. l.mu is held; the caller
+// notifies them after it releases l.mu.
 func (l *lane) takeServed() waiters {
+	l.promise()
 	if !l.serves() {
 		return nil
 	}
-	return l.waiters.reached(l.progress.acked)
+	l.clients.tail.announce(l.visible())
+	return l.clients.waiters.take(l.reaches)
+}
+
+// reaches reports whether the lane has come as far as a waiter needs. l.mu is held.
+func (l *lane) reaches(w *waiter) bool {
+	return w.end <= l.progress.acked || w.takesPromise && w.end <= l.clients.promises.End
 }
 
 // blocks reports whether the lane holds back a checkpoint at index, because the broker may be missing a batch of an entry up to
@@ -158,9 +167,11 @@ func (l *lane) whenVisible(w waiter) {
 	if err == nil {
 		err = l.history.lost(&w)
 	}
-	if err == nil && (l.progress.acked < w.end || !l.serves()) {
-		l.waiters = append(l.waiters, w)
-		l.hurry()
+	if err == nil && (!l.reaches(&w) || !l.serves()) {
+		l.clients.waiters = append(l.clients.waiters, w)
+		if !w.takesPromise || w.end <= l.progress.maxQueued { // a batch that is yet to come may be promised, and otherwise does not linger
+			l.hurry()
+		}
 		l.mu.Unlock()
 		return
 	}
@@ -187,7 +198,7 @@ func (l *lane) ready(required int64) bool {
 	if l.progress.acked < required {
 		l.hurry()
 	}
-	return l.serves() && l.progress.acked >= max(required, l.progress.required) && !l.start.inDoubt()
+	return l.isWhole() && l.progress.acked >= required
 }
 
 // serves reports whether the broker's replica is a correct prefix of the committed log. It returns false as soon as a batch is
@@ -203,6 +214,7 @@ func (l *lane) setState(s State, reason string) {
 	if changed {
 		l.shown.state, l.shown.since = s, time.Now()
 		l.unblock()
+		l.clients.tail.wake()
 	}
 	l.shown.reason, l.shown.attempt = reason, Attempt{}
 	var served waiters
@@ -252,7 +264,7 @@ func (l *lane) status() (oldest uint64, offline *PartitionStatus) {
 		state, reason, since = StateConnecting, "comparing the broker's log with a newer checkpoint", time.Now()
 	}
 	return l.progress.oldest, l.addSalvage(&PartitionStatus{Topic: l.name, TopicID: l.tp.Topic, Partition: l.tp.Partition,
-		State: string(state), Reason: reason, Since: since, Attempt: l.shown.attempt})
+		State: string(state), Reason: reason, Since: since, Attempt: l.shown.attempt, BatchKept: l.refusal.current != nil && l.refusal.current.Certain})
 }
 
 // enqueue queues a batch and wakes the pipe. l.mu is held.

@@ -9,9 +9,9 @@ import (
 	"lockstep/internal/replica/apply/backlog"
 )
 
-// On a follower, nobody waits for most batches. They linger, as with a producer's linger.ms: the session holds them
-// until it sends a request anyway (internal/broker/linger.go). This file decides which batches may linger, and ends the
-// wait once somebody needs them.
+// Nobody waits for most batches of a follower, nor for those that a leader has promised. They linger, as with a producer's linger.ms:
+// the session holds them until it sends a request anyway (internal/broker/linger.go). This file decides which batches may linger, and
+// ends the wait once somebody needs them.
 
 const (
 	// maxLaneLingering is how many batches a lane may hold and still linger. With more it has a backlog, and needs all of
@@ -46,6 +46,9 @@ func (a *Applier) AllowLinger(group uint32, allowed bool) {
 	}
 }
 
+// mayLinger reports whether this node's role in the group lets any batch linger.
+func (f *feeder) mayLinger() bool { return f.linger.allowed.Load() || f.promises.allowed.Load() }
+
 // NoteFollowerRead says that a consumer reads a partition from this node, which does not lead it.
 func (a *Applier) NoteFollowerRead(tp fsm.TP) {
 	if l := a.lane(tp); l != nil {
@@ -63,9 +66,9 @@ func (l *lane) hurry() {
 	}
 }
 
-// unawaited reports whether nobody waits for the lane's batches. l.mu is held.
-func (l *lane) unawaited(now time.Time) bool {
-	return l.f.linger.allowed.Load() && len(l.waiters) == 0 && now.After(l.requests.readUntil) &&
+// unawaited reports whether nobody waits for the lane's batches below an offset. l.mu is held.
+func (l *lane) unawaited(end int64, now time.Time) bool {
+	return (l.f.linger.allowed.Load() || l.f.promises.allowed.Load() && end <= l.clients.promises.End) && len(l.clients.waiters) == 0 && now.After(l.requests.readUntil) &&
 		l.serves() && l.source.following && l.queue.Load.Batches <= maxLaneLingering &&
 		l.progress.acked >= max(l.progress.required, l.start.want)
 }
@@ -75,12 +78,12 @@ func (l *lane) unawaited(now time.Time) bool {
 // marker follows soon.
 func (p *pipe) mayLinger(conn *connection, it *backlog.Item, now time.Time) bool {
 	l, since := p.l, p.l.a.fencedSince(now)
-	if !l.f.linger.allowed.Load() || it.Kind == partlog.Transactional || !conn.success || !conn.sess.Fences() || !p.last.Fences(it, since) || !it.IsFenced(since) {
+	if !l.f.mayLinger() || it.Kind == partlog.Transactional || !conn.success || !conn.sess.Fences() || !p.last.Fences(it, since) || !it.IsFenced(since) {
 		return false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.unawaited(now) {
+	if !l.unawaited(it.End(), now) {
 		return false
 	}
 	l.progress.lingerEnd = it.End()
@@ -94,7 +97,7 @@ func (p *pipe) mayLinger(conn *connection, it *backlog.Item, now time.Time) bool
 func (p *pipe) checkLinger(conn *connection, now time.Time) {
 	p.l.mu.Lock()
 	defer p.l.mu.Unlock()
-	if !p.l.unawaited(now) {
+	if !p.l.unawaited(p.l.progress.lingerEnd, now) {
 		conn.sess.Hurry()
 	}
 }

@@ -33,6 +33,7 @@ type Refusal struct {
 	Code     int16 // Kafka error code
 	Message  string
 	Since    time.Time
+	Certain  bool // the batch may have been acknowledged, so it is never truncated
 }
 
 func (r *Refusal) String() string {
@@ -49,18 +50,20 @@ func (r *Refusal) Unexplained() bool { return r.Code == kerr.UnknownServerError.
 func (p *pipe) holdRefused(ref *appendError) {
 	l := p.l
 	it := p.pending[0]
+	certain := it.IsCertain()
 	l.mu.Lock()
-	if l.history.truncations.Removed(&it) { // truncated before the response came
+	certain = certain || it.Base < l.clients.promises.End // its bytes may have been damaged in memory since
+	if l.history.truncations.Removed(&it) {               // truncated before the response came
 		l.mu.Unlock()
 		return
 	}
 	clear(p.pending[1:])
 	p.pending = p.pending[:1]
 	first, stored := l.refusal.current == nil, storedRefusal{Batch: Batch{TP: l.tp, Offset: it.Base, Index: it.Index},
-		Details: &refusalDetails{Hash: it.HashBefore, Sequence: it.SeqBefore, Code: ref.code, Message: ref.message}}
+		Details: &refusalDetails{Hash: it.HashBefore, Sequence: it.SeqBefore, Code: ref.code, Message: ref.message, Certain: certain}}
 	if first {
 		l.refusal.current = &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: it.Index, Offset: it.Base, Sequence: it.SeqBefore,
-			Hash: it.HashBefore, Code: ref.code, Message: ref.message, Since: time.Now()}
+			Hash: it.HashBefore, Code: ref.code, Message: ref.message, Since: time.Now(), Certain: certain}
 		l.refusal.saved, p.oldRefusal = &stored, false
 	}
 	l.stopInput()
@@ -73,7 +76,7 @@ func (p *pipe) holdRefused(ref *appendError) {
 		}
 		l.a.bump()
 		l.a.log.Error("the broker permanently refuses a committed batch: this node does not serve the partition until the batch is truncated, because every broker refused it, or the topic is rebuilt here",
-			"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "offset", it.Base, "code", ref.code, "message", ref.message)
+			"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "offset", it.Base, "code", ref.code, "message", ref.message, "batch-kept", certain)
 	}
 }
 
@@ -151,6 +154,7 @@ type refusalDetails struct {
 	Sequence int32  `json:"sequence"`
 	Code     int16  `json:"code"`
 	Message  string `json:"message,omitempty"`
+	Certain  bool   `json:"certain,omitempty"`
 }
 
 // errVotedToTruncate keeps a lane from appending a batch that is about to be truncated.

@@ -13,7 +13,7 @@ type laneRequests struct {
 	restart       bool                    // start over at the newest checkpoint
 	truncateFrom  *int64                  // drop the pipe's batches from that offset on; nil: none
 	cancelAttempt context.CancelCauseFunc // ends the current connection attempt; nil during backoff
-	readUntil     time.Time               // until then consumers read the partition from this follower
+	readUntil     time.Time               // until then consumers wait at the broker for the partition's batches
 	wake          chan struct{}           // the pipe has something to do; capacity 1
 	retryNow      chan struct{}           // ends a pause between two attempts; capacity 1
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -55,7 +56,10 @@ func (f *feeder) suspend(ctx context.Context) {
 	f.mu.Lock()
 	clear(f.checkpoints.deleting)
 	f.suspension.unloaded = true
-	for tp := range f.lanes {
+	for tp, l := range f.lanes {
+		if _, pending := l.owed(time.Time{}); pending {
+			f.promises.orphaned.Store(f.cursor)
+		}
 		f.a.dropLane(tp)
 	}
 	clear(f.lanes)

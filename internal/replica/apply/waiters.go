@@ -10,6 +10,8 @@ type waiter struct {
 	end int64
 	at  fsm.LogPosition // of the batch that ends at end; zero: any batch will do
 	fn  func(error)
+
+	takesPromise bool // it is enough that the batch is promised
 }
 
 // truncatedBy reports whether c removed the awaited batch. Batches after c in the log may use its

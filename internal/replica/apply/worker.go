@@ -188,9 +188,10 @@ func (w *worker) stopServing(s State, reason string, err error) {
 	l.stopInput()
 	l.queue.Release(l.queue.Load) // with the batches in the pipe
 	l.requests.clear()
+	l.forgetAhead()
 	l.progress.oldest, l.refusal.current, l.progress.compared = 0, nil, false
-	all := append(l.waiters, l.start.waiters...)
-	l.waiters, l.start.waiters = nil, nil
+	all := append(l.clients.waiters, l.start.waiters...)
+	l.clients.waiters, l.start.waiters = nil, nil
 	l.mu.Unlock()
 	all.notify(err)
 }

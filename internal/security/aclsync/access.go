@@ -86,7 +86,7 @@ type Config struct {
 type Enforcer struct {
 	cfg     Config
 	log     hclog.Logger
-	applied watch.Index
+	applied appliedRevision
 	cancel  context.CancelFunc // nil before Open
 	wg      sync.WaitGroup
 
@@ -135,7 +135,7 @@ func (e *Enforcer) Close() error {
 }
 
 // Applied is the revision of the catalog's ACLs, quotas and users (fsm.Access) that the broker has.
-func (e *Enforcer) Applied() *watch.Index { return &e.applied }
+func (e *Enforcer) Applied() *watch.Index { return &e.applied.Index }
 
 func (e *Enforcer) run(ctx context.Context) {
 	if !e.awaitConfirmation(ctx) {
@@ -199,7 +199,7 @@ func (e *Enforcer) enforce(ctx context.Context) error {
 	s.whole = err == nil
 	e.compared.Store(s)
 	if err == nil {
-		e.applied.Set(want.Revision)
+		e.applied.note(want.Revision)
 	}
 	return err
 }

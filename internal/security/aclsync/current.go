@@ -2,6 +2,7 @@ package aclsync
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"lockstep/internal/sys/finding"
@@ -91,4 +92,24 @@ func (e *Enforcer) unconfirmed() []finding.Finding {
 	}
 	return []finding.Finding{finding.New(finding.ACLsUnconfirmed, "it authorizes no request and no SCRAM login, because its catalog "+
 		"may be missing changes to ACLs and users")}
+}
+
+// appliedRevision is the revision that the broker has, with the time at which it got it.
+type appliedRevision struct {
+	watch.Index
+	since atomic.Pointer[confirmation] // nil before the first comparison
+}
+
+func (a *appliedRevision) note(revision uint64) {
+	if known := a.since.Load(); known == nil || known.revision != revision {
+		a.since.Store(&confirmation{time.Now(), revision})
+	}
+	a.Set(revision)
+}
+
+// SettledFor reports whether the broker has had the catalog's ACLs, quotas and users for some time. What it has said about a client
+// within that time is then still true, as far as changes through a node are concerned.
+func (e *Enforcer) SettledFor(d time.Duration) bool {
+	known := e.applied.since.Load()
+	return known != nil && time.Since(known.asked) >= d && known.revision == e.revision()
 }

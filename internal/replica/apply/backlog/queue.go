@@ -3,7 +3,7 @@
 // Each partition's worker (a lane in package apply) has one Queue. A batch counts against the memory of its partition and of its
 // Raft group from when it is queued until it is released, so batches in flight count too. Package apply uses these totals to
 // decide when a slow partition must stop queueing and reread the Raft log later. The package also tracks committed and proposed
-// truncations, so that a truncated batch is never sent.
+// truncations, so that a truncated batch is never sent. Promises and Tail are what a leader shows to clients ahead of its broker.
 package backlog
 
 import (
@@ -16,15 +16,15 @@ import (
 // counts once for each of its batches.
 type Load struct{ Bytes, Batches, Pinned int64 }
 
-// GroupLoad is the load of all lanes of a group. Any goroutine may use it.
-type GroupLoad struct{ Bytes, Batches, Pinned atomic.Int64 }
+// GroupLoad is the load of all lanes of a group. Tails is the memory of their tails. Any goroutine may use it.
+type GroupLoad struct{ Bytes, Batches, Pinned, Tails atomic.Int64 }
 
 // itemBytes is the memory of an Item in a growing queue, which is more than that of a small batch.
 const itemBytes = 192
 
 // Memory returns how much the lanes keep in memory, at most.
 func (g *GroupLoad) Memory() int64 {
-	return g.Bytes.Load() + g.Pinned.Load() + itemBytes*g.Batches.Load()
+	return g.Bytes.Load() + g.Pinned.Load() + g.Tails.Load() + itemBytes*g.Batches.Load()
 }
 
 func (g *GroupLoad) add(n Load) {

@@ -1,0 +1,32 @@
+package status
+
+import (
+	"slices"
+
+	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/finding"
+)
+
+// addRefusedCause reports one batch that brokers refuse, and that is never truncated.
+func (s *Cluster) addRefusedCause() {
+	var first *apply.PartitionStatus
+	var nodes []int32
+	for i := range s.Nodes {
+		for _, m := range s.replicasOf(&s.Nodes[i]) {
+			for _, p := range m.Offline {
+				if p.BatchKept && (first == nil || first.TopicID == p.TopicID && first.Partition == p.Partition) {
+					first, nodes = &p, append(nodes, s.Nodes[i].ID)
+				}
+			}
+		}
+	}
+	if first == nil {
+		return
+	}
+
+	f := finding.New(finding.BatchRefused, "%s/%d waits on %s for a batch that may have been acknowledged, and is kept in the Raft logs: %s",
+		first.Topic, first.Partition, NodeList(nodes), first.Reason)
+	s.addCause(f, func(later finding.Finding) bool {
+		return slices.ContainsFunc(nodes, func(id int32) bool { return ofNode(id)(later) })
+	})
+}

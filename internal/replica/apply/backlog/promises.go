@@ -1,0 +1,66 @@
+package backlog
+
+import "time"
+
+// These limits say how far a partition's acknowledgements may be ahead of its broker. Beyond them producers wait for the broker,
+// which slows them down and lets the leader merge their batches.
+const (
+	maxPromisedBatches = 8
+	maxPromisedBytes   = 1 << 20
+	// maxPromisedAge stops the acknowledgements of a hanging broker even if batches are rare. It is five times as long as a batch
+	// lingers.
+	maxPromisedAge = 250 * time.Millisecond
+)
+
+// Promises tracks the certain batches (kafkawire.Batch.IsCertain) that a partition's broker does not have yet. The lane's mu
+// guards it.
+type Promises struct {
+	// End is the promised offset. Each batch below it is certain, or has been in the broker, so no truncation can remove it.
+	End int64
+
+	open []certainBatch // by offset; other batches may lie between them
+}
+
+type certainBatch struct {
+	base, end int64
+	size      int
+	committed time.Time
+}
+
+// Add notes the partition's newest batch, which is certain.
+func (p *Promises) Add(it *Item, now time.Time) {
+	p.open = append(p.open, certainBatch{it.Base, it.End(), len(it.Batch), now})
+}
+
+// Stored forgets the batches that the broker has.
+func (p *Promises) Stored(end int64) {
+	n := 0
+	for n < len(p.open) && p.open[n].end <= end {
+		n++
+	}
+	p.open = p.open[:copy(p.open, p.open[n:])]
+	if len(p.open) == 0 && cap(p.open) > 2*maxPromisedBatches {
+		p.open = nil
+	}
+}
+
+// Advance moves End over the certain batches that directly follow the broker's log, as far as the limits allow. It stops at any
+// other batch, because a truncation there would remove all that follow.
+func (p *Promises) Advance(stored int64) {
+	if len(p.open) == 0 || time.Since(p.open[0].committed) > maxPromisedAge {
+		return
+	}
+
+	at, bytes := stored, 0
+	for _, b := range p.open[:min(len(p.open), maxPromisedBatches)] {
+		bytes += b.size
+		if b.base != at || bytes > maxPromisedBytes {
+			break
+		}
+		at = b.end
+		p.End = max(p.End, at)
+	}
+}
+
+// Forget drops the batches that are not promised yet, because others may get their offsets.
+func (p *Promises) Forget() { p.open = nil }

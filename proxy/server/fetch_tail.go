@@ -1,0 +1,211 @@
+package server
+
+import (
+	"context"
+	"encoding/binary"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
+	"lockstep/proxy"
+	"lockstep/proxy/rights"
+	"lockstep/proxy/upstream"
+)
+
+// A consumer at the end of all its partitions is served from the node's memory, with the response that the broker would give. The
+// node does so only where that response is plain: it leads every partition, nothing is refused, and all records fit the limits. In
+// any other case the broker gets the request, also in the middle of its wait.
+
+// keepLoginEvery is how often the broker gets a Fetch of a client that has logged in. It would close an idle connection, and the
+// node cannot repeat the login.
+const keepLoginEvery = time.Minute
+
+// tailRead is a Fetch that is served from memory.
+type tailRead struct {
+	*fetchState
+	keys     []proxy.TopicPartition
+	wake     chan struct{}
+	stop     func()
+	deadline time.Time
+
+	batches []kafkawire.Batch // of all partitions, in their order
+	found   []foundTail       // by partition
+	bytes   int
+}
+
+type foundTail struct {
+	batches, bytes int
+	end            int64
+}
+
+// serveFromMemory reports whether it has taken the request.
+func (f *fetchState) serveFromMemory() bool {
+	if !f.mayUseMemory() {
+		return false
+	}
+
+	t := &tailRead{fetchState: f, keys: make([]proxy.TopicPartition, len(f.parts)), wake: make(chan struct{}, 1), deadline: time.Now().Add(f.maxWait())}
+	for i := range f.parts {
+		t.keys[i] = f.parts[i].topic.At(f.parts[i].partition)
+	}
+	var ok bool
+	if t.stop, ok = f.r.Cluster.WatchTails(t.keys, t.wake); !ok || !t.read() || !t.mayReadAll() {
+		t.stop()
+		return false
+	}
+
+	if t.hasEnough() || f.maxWait() == 0 {
+		t.stop()
+		return t.respond()
+	}
+	f.r.Go(f.r.API, t.wait)
+	return true
+}
+
+func (f *fetchState) maxWait() time.Duration {
+	return time.Duration(max(f.req.MaxWaitMs, 0)) * time.Millisecond
+}
+
+func (f *fetchState) mayUseMemory() bool {
+	c := f.r.c
+	all := &c.clientState.fetches
+	switch {
+	case f.named.unknown != nil, f.followed, f.any(func(p *fetchPart) bool { return !p.served() || p.skipped > 0 }):
+		return false
+	case all.read > all.written.Get()+2: // a client that reads no responses must not make the node hold many
+		return false
+	case c.srv.cfg.Quotas().LimitsConsumers(), !f.r.Cluster.MayReadTails(f.r.Authorizes):
+		return false
+	case c.session.mechanism != "" && time.Since(all.loginKept) > keepLoginEvery:
+		all.loginKept = time.Now()
+		return false
+	}
+	return true
+}
+
+// mayReadAll asks for the permission that the broker would check. If the client lacks it, the broker refuses and logs that.
+func (t *tailRead) mayReadAll() bool {
+	if !t.r.Authorizes {
+		return true
+	}
+
+	var names []string
+	for i := range t.parts {
+		if name := t.parts[i].name; names == nil || names[len(names)-1] != name {
+			names = append(names, name)
+		}
+	}
+	return t.r.May().Topics(t.r.Context, names).MayAll(rights.Read, names).Yes()
+}
+
+// read takes all that the tails have. It returns false if the broker must serve the request.
+func (t *tailRead) read() bool {
+	t.batches, t.found, t.bytes = t.batches[:0], t.found[:0], 0
+	for i, key := range t.keys {
+		before := len(t.batches)
+		batches, end, ok := t.r.Cluster.ReadTail(t.batches, key, t.parts[i].offset)
+		found := foundTail{batches: len(batches) - before, end: end}
+		for _, b := range batches[before:] {
+			found.bytes += len(b)
+		}
+
+		t.batches, t.found, t.bytes = batches, append(t.found, found), t.bytes+found.bytes
+		if !ok || found.bytes > int(t.parts[i].maxBytes) || t.bytes > int(t.req.MaxBytes) {
+			return false
+		}
+	}
+	return true
+}
+
+func (t *tailRead) hasEnough() bool { return t.bytes >= int(min(t.req.MinBytes, t.req.MaxBytes)) }
+
+// wait is the long poll. It ends for the same reasons as one at the broker.
+func (t *tailRead) wait() {
+	inMemory, err := t.awaitRecords()
+	t.stop()
+	switch {
+	case err != nil:
+		t.reply(t.failed(err))
+	case !inMemory || !t.respond():
+		t.req.MaxWaitMs = int32((max(time.Until(t.deadline), 0) + time.Millisecond - 1).Milliseconds())
+		binary.BigEndian.PutUint32(t.r.Body[4:], uint32(t.req.MaxWaitMs)) // max_wait_ms follows the replica id
+		if err := t.askBroker(); err != nil {
+			t.r.slot.abandon(err)
+		}
+	}
+}
+
+// awaitRecords returns when the response is due, or as soon as the broker must serve the request.
+func (t *tailRead) awaitRecords() (inMemory bool, err error) {
+	timer := time.NewTimer(time.Until(t.deadline))
+	defer timer.Stop()
+	for expired := false; !expired && !t.hasEnough(); {
+		view, changed := t.r.Cluster.Changed()
+		if view != t.view && t.endsPoll(view) {
+			return false, upstream.ErrLeadershipLost
+		}
+
+		select {
+		case <-t.wake:
+		case <-changed:
+		case <-timer.C:
+			expired = true
+		case <-t.r.Context.Done(): // the node stops, or the client is gone
+			return false, context.Cause(t.r.Context)
+		}
+		if !t.read() {
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
+// respond sends what was read. It returns false if the broker must serve the request after all.
+func (t *tailRead) respond() bool {
+	if t.lostSince() { // the high watermarks may be stale
+		t.reply(t.failed(upstream.ErrLeadershipLost))
+		return true
+	}
+	for i := range t.parts {
+		p := &t.parts[i]
+		if p.start = t.r.Cluster.LogStart(t.keys[i]); p.offset < p.start { // the records were deleted during the wait
+			p.code = kerr.OffsetOutOfRange.Code
+			return false
+		}
+	}
+	mem := t.r.c.srv.responses.TryHold(int64(t.bytes))
+	if mem == nil {
+		return false
+	}
+
+	t.r.Memory = mem
+	t.r.c.srv.metrics.countFromMemory(t.bytes)
+	t.reply(t.response())
+	return true
+}
+
+// response has one entry for each run of partitions of a topic, as Kafka's has.
+func (t *tailRead) response() *kmsg.FetchResponse {
+	resp, records, batches := kmsg.NewPtrFetchResponse(), make([]byte, 0, t.bytes), t.batches
+	for i, found := range t.found {
+		p, from := &t.parts[i], len(records)
+		for _, b := range batches[:found.batches] {
+			records = append(records, b...)
+		}
+		batches = batches[found.batches:]
+
+		fp := emptyPartition(p.partition, 0, ends{found.end, found.end})
+		fp.LogStartOffset, fp.RecordBatches = p.start, t.shown(p, records[from:])
+		if !t.req.ReadCommitted {
+			fp.AbortedTransactions = nil
+		}
+		if i == 0 || t.parts[i-1].name != p.name {
+			resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: p.name})
+		}
+		last := &resp.Topics[len(resp.Topics)-1]
+		last.Partitions = append(last.Partitions, fp)
+	}
+	return resp
+}

@@ -1,0 +1,109 @@
+package server
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/security/quota"
+	"lockstep/kafkawire"
+	"lockstep/proxy"
+)
+
+// tailFixture has a partition with one record on the broker, and two in its tail, so the high watermark shows who has served a Fetch.
+func tailFixture(t *testing.T, configure func(*Config)) (*fixture, proxy.TopicPartition) {
+	f := newFixture(t, configure)
+	f.createTopic("orders", 1, nil)
+	f.fill("orders", 0, "a")
+	p := f.cluster.View().Topics["orders"].At(0)
+	f.cluster.setTail(p, []kafkawire.Batch{batchOf("a", "b")})
+	return f, p
+}
+
+const endOfBroker, endOfTail = 1, 2
+
+func TestOnlyPlainResponsesComeFromMemory(t *testing.T) {
+	limited := func(c *Config) {
+		c.Quotas = func() *quota.Table {
+			return quota.NewTable(map[kafkawire.Quota]float64{{UserIs: kafkawire.NameDefault, Key: "consumer_byte_rate"}: 1})
+		}
+	}
+	for name, c := range map[string]struct {
+		configure func(*Config)
+		change    func(*kmsg.FetchRequest)
+		want      int64
+	}{
+		"at the end":          {nil, func(*kmsg.FetchRequest) {}, endOfTail},
+		"with a quota":        {limited, func(*kmsg.FetchRequest) {}, endOfBroker},
+		"a partition's limit": {nil, func(r *kmsg.FetchRequest) { r.Topics[0].Partitions[0].PartitionMaxBytes = 10 }, endOfBroker},
+		"the request's limit": {nil, func(r *kmsg.FetchRequest) { r.MaxBytes = 10 }, endOfBroker},
+		"an unknown topic": {nil, func(r *kmsg.FetchRequest) {
+			r.Topics = append(r.Topics, fetchOf(0, fetchPart{name: "unknown"}).Topics...)
+		}, endOfBroker},
+	} {
+		f, _ := tailFixture(t, c.configure)
+		req := fetchOf(0, fetchPart{name: "orders"})
+		c.change(req)
+		if p := fetched(do[*kmsg.FetchResponse](f.dial(), 12, req))[partitionKey{"orders", 0}]; p.ErrorCode != 0 || p.HighWatermark != c.want {
+			t.Errorf("%s: code %d, high watermark %d", name, p.ErrorCode, p.HighWatermark)
+		}
+	}
+}
+
+func TestPollInMemoryEnds(t *testing.T) {
+	for name, c := range map[string]struct {
+		event func(*fixture, proxy.TopicPartition)
+		code  int16
+		end   int64
+	}{
+		"at a record": {func(f *fixture, p proxy.TopicPartition) {
+			f.cluster.setTail(p, []kafkawire.Batch{batchOf("a", "b", "c")})
+		}, 0, 3},
+		"at a record that only the broker has": {func(f *fixture, p proxy.TopicPartition) {
+			f.fill("orders", 0, "b", "c", "d")
+			f.cluster.setTail(p, nil)
+		}, 0, 4},
+		"when another node leads": {func(f *fixture, _ proxy.TopicPartition) {
+			f.cluster.setLeader("orders", 0, 2)
+		}, kerr.NotLeaderForPartition.Code, -1},
+	} {
+		f, p := tailFixture(t, nil)
+		conn, req := f.dial(), fetchOf(longPoll, fetchPart{name: "orders", offset: endOfTail})
+		id := conn.send(req)
+		eventually(t, "the poll to wait", func() bool { return f.cluster.watchers() == 1 })
+
+		c.event(f, p)
+		got := fetched(receive[*kmsg.FetchResponse](conn, id, req))[partitionKey{"orders", 0}]
+		if got.ErrorCode != c.code || got.HighWatermark != c.end || c.code == 0 && len(got.RecordBatches) == 0 || f.cluster.watchers() != 0 {
+			t.Errorf("%s: code %d, high watermark %d, %d bytes", name, got.ErrorCode, got.HighWatermark, len(got.RecordBatches))
+		}
+	}
+}
+
+func TestPollInMemoryEndsWithItsConnection(t *testing.T) {
+	f, _ := tailFixture(t, nil)
+	conn := f.dial()
+	conn.send(fetchOf(longPoll, fetchPart{name: "orders", offset: endOfTail}))
+	eventually(t, "the poll to wait", func() bool { return f.cluster.watchers() == 1 })
+
+	conn.nc.Close()
+	eventually(t, "the poll to end", func() bool { return f.cluster.watchers() == 0 })
+}
+
+func TestBrokerThatIsBehindIsNotRead(t *testing.T) {
+	f, p := tailFixture(t, nil)
+	f.cluster.setTail(p, nil)
+	f.cluster.tailsMu.Lock()
+	f.cluster.behind = true
+	f.cluster.tailsMu.Unlock()
+
+	conn := f.dial()
+	fetch := fetched(do[*kmsg.FetchResponse](conn, 12, fetchOf(0, fetchPart{name: "orders"})))[partitionKey{"orders", 0}]
+	latest := &kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: "orders",
+		Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: latestTimestamp}}}}}
+	listed := do[*kmsg.ListOffsetsResponse](conn, 5, latest).Topics[0].Partitions[0]
+	if want := kerr.NotLeaderForPartition.Code; fetch.ErrorCode != want || listed.ErrorCode != want {
+		t.Errorf("Fetch has code %d, and ListOffsets %d", fetch.ErrorCode, listed.ErrorCode)
+	}
+}
