@@ -80,8 +80,10 @@ func (t *Tail) Expire(before time.Time) bool {
 
 // Clear drops all batches.
 func (t *Tail) Clear() {
-	t.count(-t.bytes)
-	t.batches = nil
+	if t.batches != nil {
+		t.count(-t.bytes)
+		t.batches = nil
+	}
 }
 
 // Read appends the batches with the offsets in [from, end). It returns false unless the tail has them all.
