@@ -39,8 +39,11 @@ func TestBench(t *testing.T) {
 	loads := of(report.Throughput, report.PerfTest, report.Consume, report.Latency, report.SlowFollower, report.Transactions, report.Accept, report.QueueDrain)
 	b.warmUp(append(loads, of(report.CatchUp, report.TransactionsCatchUp, report.Refill, report.Restore)...))
 	b.alternate(report.Keep(loads, func(r report.Row) bool { return !r.TLS && r.Apart == 0 }))
-	b.withDistance(report.Keep(loads, func(r report.Row) bool { return r.Apart > 0 }), b.alternate)
-	b.withTLS(report.Keep(loads, func(r report.Row) bool { return r.TLS }))
+	b.withTLS(report.Keep(loads, func(r report.Row) bool { return r.TLS && r.Apart == 0 }))
+	b.withDistance(report.Keep(loads, func(r report.Row) bool { return r.Apart > 0 }), func(rows []report.Row) {
+		b.alternate(report.Keep(rows, func(r report.Row) bool { return !r.TLS }))
+		b.withTLS(report.Keep(rows, func(r report.Row) bool { return r.TLS }))
+	})
 	b.oneByOne(of(report.QueueHang), b.briefly(b.hang))
 	b.oneByOne(of(report.QueueDeath), b.briefly(b.death))
 	b.oneByOne(of(report.CatchUp), b.catchUp)
@@ -152,6 +155,8 @@ func warmingLoads(rows []report.Row, key string) (loads []report.Load) {
 			load = row.Load
 		} else if row.Kind == report.Refill || row.Kind == report.Restore {
 			load = report.LargeLoad
+		} else if row.Kind == report.Latency {
+			load = report.WarmingLoad
 		}
 		if strings.Contains(row.Sides, key) && !slices.Contains(loads, load) {
 			loads = append(loads, load)
@@ -174,7 +179,12 @@ func (b *bench) warmOnce(s *side, loads []report.Load, turn time.Duration) float
 			}
 			p := b.producers(ctx, l, load)
 			defer p.close()
-			p.flood(ctx, turn, 0)
+			if load.Consumed {
+				defer b.follow(ctx, p).stop()
+				p.paceFor(ctx, turn)
+			} else {
+				p.flood(ctx, turn, 0)
+			}
 			b.settle(ctx, p)
 		})
 	}

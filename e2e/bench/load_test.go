@@ -201,7 +201,11 @@ func (p *producers) pace(ctx context.Context, burst int) (stop func()) {
 				return
 			}
 			i, first := turn%len(p.clients), turn/len(p.clients)*burst
-			p.clients[i].Produce(ctx, p.record(i, first), p.timed(due))
+			r := p.record(i, first)
+			if p.load.Consumed {
+				stamp(r, due)
+			}
+			p.clients[i].Produce(ctx, r, p.timed(due))
 			for n := 1; n < burst; n++ {
 				p.clients[i].Produce(ctx, p.record(i, first+n), done)
 			}
@@ -211,6 +215,11 @@ func (p *producers) pace(ctx context.Context, burst int) (stop func()) {
 		over.Store(true)
 		wg.Wait()
 	}
+}
+
+func (p *producers) paceFor(ctx context.Context, span time.Duration) {
+	defer p.pace(ctx, 1)()
+	harness.Pause(ctx, span)
 }
 
 // flush waits for every acknowledgement. A record that failed fails the run.
@@ -228,6 +237,6 @@ func (b *bench) flush(ctx context.Context, p *producers) {
 func (b *bench) settle(ctx context.Context, p *producers) time.Duration {
 	b.flush(ctx, p)
 	begin := time.Now()
-	b.must(p.log.drained(ctx, p.acked.Load()))
+	b.must(p.log.drained(ctx, p.log.earlier+p.acked.Load()))
 	return time.Since(begin)
 }

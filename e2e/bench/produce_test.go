@@ -57,6 +57,9 @@ func (b *bench) throughput(s *side, row report.Row) (sample report.Sample) {
 // latency sends single records at a rate. With a slow or far follower, it leaves out the partitions
 // that this one leads.
 func (b *bench) latency(s *side, row report.Row) (sample report.Sample) {
+	if row.Load.Consumed {
+		return b.delivery(s, row)
+	}
 	b.on(s, row.Load.Partitions, func(ctx context.Context, l *topicLog) {
 		p := b.producers(ctx, l, row.Load)
 		defer p.close()
@@ -72,8 +75,7 @@ func (b *bench) latency(s *side, row report.Row) (sample report.Sample) {
 		}
 		sample = b.measured(ctx, p, func(d time.Duration) {
 			defer b.stutter(ctx, slow)()
-			defer p.pace(ctx, 1)()
-			harness.Pause(ctx, d)
+			p.paceFor(ctx, d)
 		})
 	})
 	return sample

@@ -22,6 +22,7 @@ type topicLog struct {
 	side       *side
 	name       string
 	partitions int
+	earlier    int64              // its offsets from before the current producers
 	conns      []harness.KeptConn // to the brokers themselves
 }
 

@@ -4,7 +4,8 @@ package report
 // evaluator's first questions. The page beside the benchmark has all others.
 var headlines = [][2]string{
 	{FirstRow, MiB}, {"perf-test", MiB}, {largeRow, MiB}, {"transactions", MiB}, {"consume", MiB},
-	{"latency200", P50}, {"latency", P50}, {"latency", P99}, {"apart200", P50}, {"queue-accept", P50},
+	{"latency200", P50}, {"latency", P50}, {"latency", P99}, {"apart200", P50},
+	{"consumed200", P50}, {"consumed200", Delivery}, {"consumed1000", Delivery}, {"queue-accept", P50},
 	{"kill", Wait}, {"refill", MiB},
 }
 

@@ -80,8 +80,8 @@ func TestTable(t *testing.T) {
 func TestHeadlines(t *testing.T) {
 	r := &Run{Span: 3}
 	for _, row := range Keep(Rows(r.Span), func(row Row) bool { return !row.Extra }) {
-		r.Add(row.ID, Lockstep, Sample{MiB: 3, P50: 3, P99: 3, Wait: 3})
-		r.Add(row.ID, Native, Sample{MiB: 2, P50: 2, P99: 2, Wait: 2})
+		r.Add(row.ID, Lockstep, Sample{MiB: 3, P50: 3, P99: 3, Delivery: 3, Wait: 3})
+		r.Add(row.ID, Native, Sample{MiB: 2, P50: 2, P99: 2, Delivery: 2, Wait: 2})
 	}
 
 	table := r.Headlines()

@@ -61,6 +61,8 @@ type Load struct {
 	// Transaction is how long a producer sends before it commits; 0: there are none. With it, Rate
 	// counts transactions of one record for each partition.
 	Transaction time.Duration
+	// Consumed says that the topic is a migrated one, and that a consumer waits at its end.
+	Consumed bool
 }
 
 // Row is one experiment.
@@ -124,7 +126,7 @@ const FewRounds = 3
 
 // Rows are all rows, for samples of so many seconds.
 func Rows(span int) []Row {
-	return slices.Concat(throughputRows(), transactionRows(), consumeRows(), latencyRows(), distanceRows(), queueRows(), otherRows(span), refillRows(span), oldRows(), restoreRows(span))
+	return slices.Concat(throughputRows(), transactionRows(), consumeRows(), latencyRows(), consumedRows(), distanceRows(), queueRows(), otherRows(span), refillRows(span), oldRows(), restoreRows(span))
 }
 
 func throughputRows() []Row {
@@ -204,6 +206,29 @@ func latencyRows() []Row {
 			{Title: "Disk writes of one machine for each 1 kB record, at 50 records a second", Figure: RecordDisk, Unit: "kB", AtMost: 6}}},
 	}
 }
+
+// consumedRows have TLS between the nodes, as lockstep init sets it up. The native cluster has none.
+func consumedRows() []Row {
+	row := func(id, rate string, load Load, apart time.Duration, produce, deliver float64) Row {
+		load.Consumed = true
+		at := " at " + rate + " single records a second"
+		if apart > 0 {
+			at += ", machines 2 ms apart"
+		}
+		return Row{ID: id, Kind: Latency, Load: load, Sides: "bco", TLS: true, Apart: apart, Lines: []Line{
+			{Title: "Median latency with a consumer" + at, Figure: P50, Unit: "ms", Against: Native, AtMost: produce},
+			{Title: "Median time from producer to consumer" + at, Figure: Delivery, Unit: "ms", Against: Native, AtMost: deliver},
+			{Title: "CPU time of all nodes for each record with a consumer" + at, Figure: RecordCPU, Unit: "ms"}}}
+	}
+	return []Row{
+		row("consumed200", "200", calm, 0, 0.6, 0.6),
+		row("consumed1000", "1,000", busy, 0, 0, 0.8),
+		row("consumed-apart", "200", calm, near, 0.7, 0),
+	}
+}
+
+// WarmingLoad is a load with a consumer, at a rate at which a JVM soon compiles what it needs.
+var WarmingLoad = Load{Partitions: 6, Producers: 64, Record: 100, Window: 10000, Rate: 2000, Consumed: true}
 
 func distanceRows() []Row {
 	latency := func(id, rate string, load Load) Row {

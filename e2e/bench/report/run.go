@@ -20,6 +20,7 @@ const (
 	Records        = "records_per_second"
 	P50            = "p50_ms"
 	P99            = "p99_ms"
+	Delivery       = "delivery_p50_ms" // from when a record is due until a consumer has it
 	Transaction    = "transaction_p50_ms"
 	Wait           = "wait_seconds"
 	Bytes          = "bytes_per_record"
