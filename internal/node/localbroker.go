@@ -314,26 +314,33 @@ func (b *localBroker) Report() monitor.BrokerReport {
 	return r
 }
 
-// offeredByAll intersects the API version ranges of all brokers.
+// offeredByAll intersects the API version ranges of all brokers. Every Fetch needs it, and brokers list their APIs in the order of
+// their keys, so a search begins behind the last match.
 func offeredByAll(brokers [][][3]int16) []kmsg.ApiVersionsResponseApiKey {
 	if len(brokers) == 0 {
 		return nil
 	}
-	out := make([]kmsg.ApiVersionsResponseApiKey, 0, len(brokers[0]))
-	for _, api := range brokers[0] {
-		k := kmsg.NewApiVersionsResponseApiKey()
-		k.ApiKey, k.MinVersion, k.MaxVersion = api[0], api[1], api[2]
-		offered := 0
-		for _, apis := range brokers {
-			if i := slices.IndexFunc(apis, func(a [3]int16) bool { return a[0] == k.ApiKey }); i >= 0 {
-				k.MinVersion, k.MaxVersion = max(k.MinVersion, apis[i][1]), min(k.MaxVersion, apis[i][2])
-				offered++
+	out := make([]kmsg.ApiVersionsResponseApiKey, len(brokers[0]))
+	for i, api := range brokers[0] {
+		out[i].ApiKey, out[i].MinVersion, out[i].MaxVersion = api[0], api[1], api[2]
+	}
+
+	for _, apis := range brokers[1:] {
+		next := 0
+		for i := range out {
+			k := &out[i]
+			if next >= len(apis) || apis[next][0] != k.ApiKey {
+				next = slices.IndexFunc(apis, func(a [3]int16) bool { return a[0] == k.ApiKey })
 			}
-		}
-		if offered == len(brokers) && k.MinVersion <= k.MaxVersion {
-			out = append(out, k)
+			if next < 0 {
+				k.MaxVersion = -1
+			} else {
+				k.MinVersion, k.MaxVersion = max(k.MinVersion, apis[next][1]), min(k.MaxVersion, apis[next][2])
+			}
+			next++
 		}
 	}
+	out = slices.DeleteFunc(out, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.MinVersion > k.MaxVersion })
 	slices.SortFunc(out, func(a, b kmsg.ApiVersionsResponseApiKey) int { return int(a.ApiKey) - int(b.ApiKey) })
 	return out
 }

@@ -44,6 +44,7 @@ func Open(dir string, log raft.LogStore) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
+	stopAccessTimes(file)
 	var raw [noteLen]byte
 	if _, err := file.ReadAt(raw[:], 0); err != nil && !errors.Is(err, io.EOF) {
 		return nil, errors.Join(err, file.Close())
