@@ -20,7 +20,7 @@ func newStages() stages {
 	}
 	return stages{
 		commit:  stage("produce_commit_seconds", "Histogram of the time from a batch's proposal to its commit, including the wait for an entry."),
-		visible: stage("produce_visible_seconds", "Histogram of the time from a batch's commit until this node's broker has it."),
+		visible: stage("produce_visible_seconds", "Histogram of the time from a batch's commit until its acknowledgement, which may wait for this node's broker."),
 	}
 }
 

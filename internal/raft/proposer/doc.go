@@ -10,7 +10,7 @@
 // An idle group proposes immediately. There is no fixed delay like a producer's linger.ms, because it would slow down producers on
 // machines with time to spare. A batch waits only for these reasons:
 //
-//  1. The leader's broker has not yet stored an earlier command of the same partition. Small batches wait and are merged meanwhile.
+//  1. An earlier command of the same partition is not acknowledged yet. Small batches wait and are merged meanwhile.
 //     A full merged batch does not wait, up to five commands in flight. A batch that cannot be merged never waits for this reason,
 //     and no batch does during a leadership transfer.
 //  2. An entry is in flight and the queue does not fill another one, or too many entries are in flight.

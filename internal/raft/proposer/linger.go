@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// While a partition's last command has not reached the leader's broker, its next small batches linger and merge
-// into one. Unlike a producer's linger.ms, this has no timer: an idle partition sends at once.
+// While a partition's last command is neither promised nor in the leader's broker, its next small batches linger and
+// merge into one. Unlike a producer's linger.ms, this has no timer: an idle partition sends at once.
 
 const (
 	// maxPartitionInFlight is how many commands of a partition may be in flight before full

@@ -23,6 +23,8 @@
 //   - The checkpoint passes a batch only when the batch is on disk, on the broker or in package spool. The Raft log is never
 //     trimmed beyond the checkpoint. The exceptions are a leader's snapshot, and a full Raft log whose entries a majority of the
 //     other brokers has on disk. The lane then copies the missing batches from a peer (package repair).
+//   - The promised offset passes only certain batches that directly follow the broker's log, and no lane votes to truncate one of
+//     them (promise.go). Consumers may read up to that offset from the lane's tail (tail.go).
 //   - A partition that cannot be written never blocks the other partitions of its Raft group.
 //
 // # Memory and catching up
@@ -40,14 +42,14 @@
 //
 // # Lingering
 //
-// A broker's cost is mostly per request, so a follower delays batches that nobody waits for and sends them with the next request.
+// A broker's cost is mostly per request, so a lane delays batches that nobody waits for and sends them with the next request.
 // Their order and bytes do not change. Delayed batches are sent at once in these cases:
 //
 //   - 50 ms have passed since the last request, or 32 batches or 512 KiB are waiting.
-//   - The node leads the Raft group, knows no leader, or is stopping.
+//   - The node leads the Raft group and has not promised them, knows no leader, or is stopping.
 //   - The lane holds four batches, is catching up or copying, or could not pipeline its next batch.
 //   - A client request, a peer, a flush or a new log start offset waits for them.
-//   - A consumer has read the partition from this follower in the last 5 minutes.
+//   - A consumer has read the partition from this follower in the last 5 minutes, or waits for it at this leader's broker.
 //   - The group has applied 32 more entries. Other nodes would otherwise mistake the delay for lag.
 //
 // # Transactions
@@ -82,8 +84,8 @@
 // # Refused batches
 //
 // If the broker permanently rejects a committed batch, the lane keeps the batch and retries. The replica is quarantined if
-// another broker has the batch. If no broker has it, the leader truncates the partition after a vote (batchstatus.go). The
-// producer gets the brokers' error, with INVALID_RECORD in place of CORRUPT_MESSAGE, which clients would retry.
+// another broker has the batch. If no broker has it, the leader truncates the partition after a vote (batchstatus.go), unless
+// the batch is certain. The producer gets the brokers' error, with INVALID_RECORD in place of CORRUPT_MESSAGE, which clients would retry.
 // UNKNOWN_SERVER_ERROR counts as a refusal after ten times in a row, but never quarantines a replica, because it gives no reason.
 // The errors of Kafka's transaction verification are not refusals: the lane reports them and retries.
 //
@@ -93,7 +95,7 @@
 //
 // A crash during a truncation is harmless. An unrecorded refusal happens again, and an unrecorded truncation is read again from
 // the Raft log. A node that was down during the truncation does not append the batch until it has caught up with a leader. If a
-// truncation removes a marker, the coordinator has had no response for it, and ends the transaction again with the same outcome.
+// truncation removes a marker, the transaction is ended again with the same outcome.
 //
 // # Clusters with a witness
 //
