@@ -127,7 +127,11 @@ func (rs *refusals) truncationPending(b apply.Batch) bool {
 }
 
 func (rr *refusalResolver) resolveRefusal(ctx context.Context, r apply.Refusal, q batchQuery) {
-	switch holder, all := rr.askMembers(ctx, q); {
+	said := rr.askMembers(ctx, q)
+	switch holder := said.holder; {
+	case holder != 0 && r.Certain && said.refusing > said.holding:
+		// An operator is removing the cause from one broker after the other. Most replicas must not be quarantined meanwhile.
+		return
 	case holder != 0 && r.Unexplained():
 		// UNKNOWN_SERVER_ERROR: the broker may be failing as a whole, and other brokers too. Keep the replica and
 		// retry.
@@ -135,7 +139,7 @@ func (rr *refusalResolver) resolveRefusal(ctx context.Context, r apply.Refusal, 
 	case holder != 0:
 		rr.applier.QuarantineRefused(r.Batch(), fmt.Sprintf("offset %d: %s, and the broker of node %d holds it", r.Offset, r.String(), holder))
 		return
-	case !all, r.Certain:
+	case !said.allowTruncation, r.Certain:
 		return
 	}
 	g := rr.node.Group(r.Group)
@@ -143,7 +147,7 @@ func (rr *refusalResolver) resolveRefusal(ctx context.Context, r apply.Refusal, 
 		return // the leader resolves it
 	}
 	q.Vote = true
-	if holder, all := rr.askMembers(ctx, q); holder != 0 || !all {
+	if !rr.askMembers(ctx, q).allowTruncation {
 		// An earlier proposal may still be committed. It relies on the truncation votes.
 		if !rr.refusals.truncationPending(q.Batch) {
 			q.Vote, q.Release = false, true
@@ -185,12 +189,18 @@ func allowsTruncation(response string) bool {
 	return response == apply.BatchRefused || response == apply.BatchMissing
 }
 
-// askMembers asks all members with a broker, this node included. It returns a node whose broker
-// holds the batch, 0 if none does, and whether all responses allow the truncation.
-func (rr *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder int32, all bool) {
+// batchResponses sums up what the members say about a batch.
+type batchResponses struct {
+	holder            int32 // another node whose broker has it, 0 if there is none
+	holding, refusing int
+	allowTruncation   bool // all of them do
+}
+
+// askMembers asks all members with a broker, this node included.
+func (rr *refusalResolver) askMembers(ctx context.Context, q batchQuery) (said batchResponses) {
 	ctx, cancel := context.WithTimeout(ctx, batchStatusTimeout)
 	defer cancel()
-	all = allowsTruncation(rr.batchStatus(rr.cfg.Self, q))
+	own := rr.batchStatus(rr.cfg.Self, q)
 	responses := watch.Gather(raftnode.Without(rr.node.WithBroker(rr.replicaNodes(q.TP)), rr.cfg.Self), func(id int32) string {
 		response, err := peercall.Ask[string](ctx, rr.node, id, transport.MethodBatchStatus, q)
 		if err != nil {
@@ -198,13 +208,21 @@ func (rr *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder
 		}
 		return response
 	})
+
+	said.allowTruncation = allowsTruncation(own)
+	if own == apply.BatchRefused {
+		said.refusing++
+	}
 	for id, response := range responses {
-		all = all && allowsTruncation(response)
-		if response == apply.BatchPresent {
-			holder = id
+		said.allowTruncation = said.allowTruncation && allowsTruncation(response)
+		switch response {
+		case apply.BatchPresent:
+			said.holder, said.holding = id, said.holding+1
+		case apply.BatchRefused:
+			said.refusing++
 		}
 	}
-	return holder, all
+	return said
 }
 
 func (rr *refusalResolver) batchStatus(asks int32, q batchQuery) string {
