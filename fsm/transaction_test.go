@@ -82,6 +82,31 @@ func TestTruncationKeepsTheOutcome(t *testing.T) {
 	}
 }
 
+func TestEndsOfTruncatedMarkers(t *testing.T) {
+	m, ended, open := openMachine(t), turnOf(1, 0, 1), turnOf(2, 0, 2)
+	m.applyOne(inTransaction(ended, batchSpec{pid: 100}))
+	m.applyOne(inTransaction(open, batchSpec{pid: 200}))
+	refused := m.send(batchSpec{})
+	m.expectMarkers(endOf(ended, partlog.Commit, 1), MarkerAt{testTP, 3, partlog.Commit})
+	if ends := m.EndsOfTruncatedMarkers(); len(ends) > 0 {
+		t.Errorf("before the truncation: %+v", ends)
+	}
+
+	m.cut(refused)
+	ends := m.EndsOfTruncatedMarkers()
+	if len(ends) != 1 {
+		t.Fatalf("after the truncation: %+v", ends)
+	}
+	again := Control(KindEndTransaction, ends[0])
+	if r := m.applyOne(again); m.item(r).Outcome != partlog.Commit {
+		t.Errorf("appended %+v", m.item(r))
+	}
+	m.applyOne(again)
+	if ends, end := m.EndsOfTruncatedMarkers(), m.Partitions[testTP].NextOffset; len(ends) > 0 || end != 3 {
+		t.Errorf("after two proposals the log ends at %d, and lacks %+v", end, ends)
+	}
+}
+
 func TestTruncationBeyondTheRememberedBatches(t *testing.T) {
 	m, txn := openMachine(t), turnOf(1, 0, 1)
 	var results []Result

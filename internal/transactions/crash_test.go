@@ -169,6 +169,34 @@ func TestRecoveryEndsEveryTransaction(t *testing.T) {
 	})
 }
 
+// The catalog has lost the transaction, so no coordinator would end it a second time.
+func TestTruncatedMarkerOfARecoveryIsWrittenAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, clustertest.Running, nil)
+		m, lost := r.leader(1), &client{r: r}
+		lost.Producer = 99
+		command := fsm.AppendInTransactionCommand(r.at(1), partlog.Transaction{Number: 99, Writer: partlog.NewWriter(99)}, lost.batch(1))
+		if res, err := m.Node.Group(1).ProposeAndWait(r.Ctx(), command); err != nil || res.Verdict != fsm.Appended {
+			t.Fatalf("%+v, %v", res, err)
+		}
+		cut := fsm.Truncate{TP: r.at(1), Offset: 1}
+		m.Node.Group(1).Read(func(g *fsm.Group) { cut.Hash, cut.Sequence = g.Partitions[cut.TP].Hash, g.Partitions[cut.TP].Sequence })
+
+		r.recover(m.ID)
+		m = r.Members[m.ID]
+		r.ends(0, 2, 0)
+		r.Holds(m, fsm.CatalogGroup, "the end of the recovery", func(g *fsm.Group) bool { return g.Catalog.Transactions.FinishedRecovery == g.Recovery })
+
+		m.Node.Group(1).Read(func(g *fsm.Group) { cut.Index = g.Index })
+		if res, err := m.Node.Group(1).ProposeAndWait(r.Ctx(), fsm.Control(fsm.KindTruncate, cut)); err != nil || res.Verdict == fsm.Rejected {
+			t.Fatalf("%+v, %v", res, err)
+		}
+		r.ends(0, 2, 0)
+		r.lastIs(1, "abort")
+	})
+}
+
 // A topic that was created again takes any first sequence.
 func TestSecondBatchDoesNotOvertakeTheFirst(t *testing.T) {
 	t.Parallel()
