@@ -256,6 +256,28 @@ func TestRefusedByAllIsTruncated(t *testing.T) {
 	})
 }
 
+// The refusal may be older than the repair of its cause, so the quarantine waits for the lane's next attempt.
+func TestBrokerThatAloneRefusesACertainBatchIsQuarantinedAfterARetry(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		refusedBatch(t, r, map[int32]string{1: apply.BatchRefused, 2: apply.BatchPresent, 3: apply.BatchPresent})
+		a := r.Members[1].Applier
+		a.Edit(func() { a.Refused.Refused[0].Certain = true })
+		quarantined := func() bool {
+			a.Mu.Lock()
+			defer a.Mu.Unlock()
+			return len(a.Refused.Guilty) > 0
+		}
+
+		<-time.After(6 * time.Second)
+		if quarantined() {
+			t.Fatal("the replica was quarantined before a retry")
+		}
+		r.Until("the quarantine", quarantined)
+	})
+}
+
 // If another broker holds the refused batch, the refusing node is at fault. If one node cannot
 // say, or gives no truncation vote, nothing is truncated.
 func TestRefusedBySomeIsNotTruncated(t *testing.T) {

@@ -30,6 +30,9 @@ const (
 
 	// peerRefusalTTL is how long a leader keeps a refusal that a peer reported. The peer repeats it every round.
 	peerRefusalTTL = 5 * time.Second
+
+	// retryGrace is long enough for a lane to offer its broker a refused batch again.
+	retryGrace = 10 * time.Second
 )
 
 // batchQuery asks a node whether its broker has a batch. Vote requests a truncation vote: a promise not to append the batch
@@ -46,6 +49,13 @@ type batchQuery struct {
 type refusalResolver struct {
 	links
 	refusals refusals
+	kept     map[apply.Batch]keptBatch // the certain batches that this node's broker refuses; owned by refusalLoop
+}
+
+// keptBatch is what the other brokers have done with a certain batch.
+type keptBatch struct {
+	refusedByAll bool      // at some time
+	heldSince    time.Time // zero until another broker has it
 }
 
 // refusals holds at most one rejected batch per partition, because a broker is sent nothing after such a batch.
@@ -71,6 +81,7 @@ func (rr *refusalResolver) refusalLoop(ctx context.Context) {
 			return
 		}
 		own := rr.applier.Refusals()
+		rr.trackKept(own)
 		for _, r := range own {
 			rr.resolveRefusal(ctx, r, batchQuery{Batch: r.Batch(), Refusal: &r})
 		}
@@ -78,6 +89,35 @@ func (rr *refusalResolver) refusalLoop(ctx context.Context) {
 			rr.resolveRefusal(ctx, r, batchQuery{Batch: r.Batch()}) // without Refusal: only the node whose broker refuses the batch reports it
 		}
 	}
+}
+
+// trackKept forgets the batches that the broker no longer refuses, and adds the new ones.
+func (rr *refusalResolver) trackKept(own []apply.Refusal) {
+	before := rr.kept
+	rr.kept = make(map[apply.Batch]keptBatch)
+	for _, r := range own {
+		if r.Certain {
+			rr.kept[r.Batch()] = before[r.Batch()]
+		}
+	}
+}
+
+// awaitsRetry notes the other brokers' responses about a batch, and reports whether the local broker must get more attempts although
+// another has it. An operator repairs brokers that all refuse a certain batch one after the other, and each lane retries at its own
+// time. Beside a witness, two nodes could otherwise quarantine different partitions of a topic, and block each other's rebuilds.
+func (rr *refusalResolver) awaitsRetry(b apply.Batch, said batchResponses) bool {
+	k, isKept := rr.kept[b]
+	if !isKept {
+		return false
+	}
+
+	isHeld := said.holder != 0
+	k.refusedByAll = k.refusedByAll || said.allowTruncation
+	if isHeld && k.heldSince.IsZero() {
+		k.heldSince = time.Now()
+	}
+	rr.kept[b] = k
+	return isHeld && (k.refusedByAll || time.Since(k.heldSince) < retryGrace)
 }
 
 // notePeerRefusal stores a refusal that another node reported.
@@ -129,6 +169,8 @@ func (rs *refusals) truncationPending(b apply.Batch) bool {
 func (rr *refusalResolver) resolveRefusal(ctx context.Context, r apply.Refusal, q batchQuery) {
 	said := rr.askMembers(ctx, q)
 	switch holder := said.holder; {
+	case rr.awaitsRetry(q.Batch, said):
+		return
 	case holder != 0 && r.Certain && said.refusing > said.holding:
 		// An operator is removing the cause from one broker after the other. Most replicas must not be quarantined meanwhile.
 		return

@@ -73,6 +73,7 @@ var notOnAWitness = map[finding.Kind]string{
 	finding.BrokerHangs:           hasNoBroker,
 	finding.BrokerUnusable:        hasNoBroker,
 	finding.BrokerStuck:           hasNoBroker,
+	finding.BatchRefused:          hasNoBroker,
 	finding.SharedBroker:          hasNoBroker,
 	finding.BrokerSlow:            hasNoBroker,
 	finding.BadReplica:            hasNoBroker,

@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/apply/topics"
@@ -41,6 +44,11 @@ var ofReplicas = []scenario{
 	{kind: finding.BrokerStuck, only: onBroker, fault: func(s *site) { s.trouble(subject, apply.StateOpening, "create the topic: timeout") }, steps: []step{
 		skip("read Kafka's log on that machine, and fix the error that the broker reports; "),
 		by("if the broker hangs, restart it with its files", endTrouble)}},
+
+	// TestRefusedBatchIsKeptUntilTheCauseIsRemoved of package slips does this step with whole nodes, and finds every record.
+	{kind: finding.BatchRefused, only: onBroker, fault: refuseCertainBatch, steps: acceptCertainBatch},
+
+	{kind: finding.BatchRefused, only: besideWitness, fault: refuseCertainBatch, steps: acceptCertainBatch},
 
 	{kind: finding.SharedBroker, only: onBroker, fault: func(s *site) { bind(s, "one", 1, subject) }, steps: []step{
 		by("give each node a broker of its own (broker.bootstrap_server)", func(s *site) { bind(s, "another", subject) })}},
@@ -178,6 +186,46 @@ func breakBroker(fault finding.Kind, reason string) func(*site) {
 }
 
 func endTrouble(s *site) { s.trouble(subject, "", "") }
+
+// refuseCertainBatch lets every broker refuse the first batch of partition 0. The fake appliers would vote to truncate it.
+func refuseCertainBatch(s *site) {
+	s.write("acknowledged")
+	refusal := apply.Refusal{Group: clustertest.TopicGroup(s.topic, 0), TP: fsm.TP{Topic: s.topic.ID}, Topic: "t", Code: kerr.InvalidRecord.Code, Certain: true}
+	s.LeaderOf(refusal.Group).Node.Group(refusal.Group).Read(func(g *fsm.Group) { refusal.Index = g.Index })
+	for id, m := range s.Members {
+		if id == s.Witness {
+			continue
+		}
+		s.trouble(id, apply.StateRefused, refusal.String())
+		m.Applier.Edit(func() {
+			m.Applier.Trouble[refusal.Group][0].BatchKept = true
+			m.Applier.Refused = clustertest.FakeRefusals{Refused: []apply.Refusal{refusal}, BatchIs: apply.BatchRefused}
+		})
+	}
+}
+
+var acceptCertainBatch = []step{
+	by("remove what makes the brokers refuse it, such as a plug-in or a config that was set directly on them", repairEachBroker),
+	skip("; the nodes try again every 5 s"),
+}
+
+// repairEachBroker takes its time for each, as a restart would. No replica may be quarantined meanwhile, and the batch must stay.
+func repairEachBroker(s *site) {
+	for id, m := range s.Members {
+		if id == s.Witness {
+			continue
+		}
+		s.pass(15 * time.Second)
+		s.trouble(id, "", "")
+		m.Applier.Edit(func() {
+			if quarantined := m.Applier.Refused.Guilty; len(quarantined) > 0 {
+				s.T.Errorf("node %d has quarantined its replica: %s", id, quarantined[0])
+			}
+			m.Applier.Refused = clustertest.FakeRefusals{BatchIs: apply.BatchPresent}
+		})
+		s.HoldsPartition(m, clustertest.TopicGroup(s.topic, 0), fsm.TP{Topic: s.topic.ID}, "the batch", func(p *fsm.Partition) bool { return p.NextOffset == 1 })
+	}
+}
 
 func rebuildAutomatically(s *site) {
 	s.machine().parts = func(c *clustertest.Config) { c.Auto.AutoRebuild = true }
