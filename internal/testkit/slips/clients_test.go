@@ -110,6 +110,7 @@ func (r *round) write(p partition, size int) bool {
 		rec.state.unsure = false
 	}
 	r.counts.Acknowledged++
+	r.readers.acknowledged(m, p, placed{rec.number, rec.offset})
 	return true
 }
 
@@ -156,6 +157,7 @@ func (m *machine) consume(port int, p partition, from int64, found offsets) erro
 
 // deleteAllButNewest sends DeleteRecords.
 func (r *round) deleteAllButNewest(p partition) {
+	r.checkReads()
 	m, served := r.leader(p), r.served(p)
 	count := len(served) - 1
 	if m == nil || count < 1 {

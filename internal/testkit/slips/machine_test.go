@@ -31,6 +31,7 @@ type machine struct {
 	dir     string
 	host    simnet.Host
 	pace    *slowdisk.Disk // of data_dir
+	faults  brokerFaults
 
 	node   node.Process     // nil while it is stopped
 	broker *embedded.Broker // the same
@@ -149,8 +150,10 @@ func (m *machine) startBroker() {
 
 	ln, err := m.host.Listen(context.Background(), m.address(brokerPort))
 	m.r.must(err)
-	m.broker, err = embedded.OpenOn(ln, embedded.Config{DataDir: m.disk.dir, Settings: m.brokerSettings(), Logger: m.r.log.Named("broker-" + m.String())})
+	m.broker, err = embedded.OpenOn(slowListener{ln, &m.faults},
+		embedded.Config{DataDir: m.disk.dir, Settings: m.brokerSettings(), Logger: m.r.log.Named("broker-" + m.String())})
 	m.r.must(err)
+	m.faults.control(m.broker.Cluster)
 }
 
 func (m *machine) stop() {

@@ -8,7 +8,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/klauspost/compress/s2"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/kafkawire"
@@ -78,7 +80,9 @@ type record struct {
 	sent      time.Time
 	past      *machine // whose broker got it directly; nil if it went through the cluster
 
-	acknowledged bool
+	compressed bool
+
+	acknowledged bool // or delivered to a consumer
 	offset       int64
 	released     bool // a client has asked for its deletion, or has written its key again
 	destroyed    bool // the operator has discarded the disk with its last copy
@@ -131,6 +135,9 @@ func (rec *record) batch() []byte {
 	at := rec.sent.UnixMilli()
 	b := kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, FirstTimestamp: at, MaxTimestamp: at, ProducerID: -1, ProducerEpoch: -1,
 		FirstSequence: -1, NumRecords: 1, Records: one.AppendTo(nil)}
+	if rec.compressed {
+		b.Attributes, b.Records = int16(kgo.CodecSnappy), s2.EncodeSnappy(nil, b.Records)
+	}
 	raw := b.AppendTo(nil)
 	binary.BigEndian.PutUint32(raw[lengthEnd-4:], uint32(len(raw)-lengthEnd))
 	binary.BigEndian.PutUint32(raw[crcEnd-4:], crc32.Checksum(raw[crcEnd:], crc32.MakeTable(crc32.Castagnoli)))

@@ -43,8 +43,7 @@ func TestSickMachines(t *testing.T) {
 			dir, artifacts := testdir.InMemory(t), t.ArtifactDir()
 			synctest.Test(t, func(t *testing.T) {
 				p := newSickPlan(first + i)
-				r := &sickRound{round: newRound(t, first+i, plan{cluster: p.cluster}, dir), still: make(map[*machine]ailmentKind),
-					producers: producers{newest: make(map[partition]time.Time), acked: make(offsets)}}
+				r := newSickRound(t, first+i, p.cluster, dir)
 				defer r.close(artifacts)
 				defer r.cure()
 				r.play(p.trials)
@@ -63,17 +62,27 @@ type sickRound struct {
 	stopped   bool                     // a trial has stopped a node
 }
 
-func (r *sickRound) play(trials []trial) {
+func newSickRound(t *testing.T, seed uint64, c cluster, dir string) *sickRound {
+	return &sickRound{round: newRound(t, seed, plan{cluster: c}, dir), still: make(map[*machine]ailmentKind),
+		producers: producers{newest: make(map[partition]time.Time), acked: make(offsets)}}
+}
+
+// beginPlain starts a cluster with only the plain topic, and its consumers.
+func (r *sickRound) beginPlain() {
 	r.tell("%+v", r.plan.cluster)
 	for _, m := range r.machines {
 		m.start()
 	}
 	r.heal()
 	r.createTopics(plain)
+	r.startReaders()
 	for _, p := range plain.all() {
 		r.mustWrite(p)
 	}
+}
 
+func (r *sickRound) play(trials []trial) {
+	r.beginPlain()
 	for _, t := range trials {
 		r.try(t)
 	}
@@ -84,7 +93,8 @@ func (r *sickRound) play(trials []trial) {
 	if err := r.awaitReadable(); err != nil {
 		r.fail("records", "%v\n%s", err, r.problems())
 	}
-	r.t.Logf("%s, %d acknowledged, pauses %q", time.Since(r.began).Round(time.Second), r.counts.Acknowledged, r.pauses)
+	r.checkPaths()
+	r.t.Logf("%s, %d acknowledged, %+v, pauses %q", time.Since(r.began).Round(time.Second), r.counts.Acknowledged, r.counts.paths, r.pauses)
 }
 
 func (r *sickRound) try(t trial) {

@@ -39,7 +39,7 @@ func (r *sickRound) wait(limit time.Duration, done func() bool) bool {
 
 		if r.producers.busy {
 			for _, p := range plain.all() {
-				r.send(p)
+				r.send(p, false)
 			}
 		}
 		<-time.After(min(sickTick, time.Until(end)))
@@ -63,13 +63,14 @@ func (r *sickRound) namedLeader(p partition) *machine {
 }
 
 // send sends a new record once, and does not wait for the response.
-func (r *sickRound) send(p partition) {
+func (r *sickRound) send(p partition, compressed bool) {
 	m := r.namedLeader(p)
 	if !slices.Contains(r.responsive(), m) {
 		return
 	}
 
 	rec := r.newRecord(p, 100)
+	rec.compressed = compressed
 	req := rec.request(producerTimeout)
 	go func() {
 		c, err := m.host.Dial(context.Background(), m.address(kafkaPort))
@@ -84,13 +85,16 @@ func (r *sickRound) send(p partition) {
 			return
 		}
 
+		offset := resp.Topics[0].Partitions[0].BaseOffset
+		r.readers.acknowledged(m, p, placed{rec.number, offset})
 		r.producers.mu.Lock()
 		defer r.producers.mu.Unlock()
-		r.producers.acked[rec] = resp.Topics[0].Partitions[0].BaseOffset
+		r.producers.acked[rec] = offset
 	}()
 }
 
 func (r *sickRound) noteAcknowledged() {
+	r.checkReads()
 	p := &r.producers
 	p.mu.Lock()
 	defer p.mu.Unlock()

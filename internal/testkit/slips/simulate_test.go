@@ -68,6 +68,7 @@ type round struct {
 	chosen   *machine        // whose replica the operator prefers in conflicts; nil before the first
 	copies   census          // the latest
 	epochs   *epochObservers // nil in rounds without that oracle
+	readers  *readers        // the same
 	writing  bool            // clients write while time passes
 
 	story  []string
@@ -83,6 +84,7 @@ type counts struct {
 	NewDisks, Rebuilds               int // by the operator
 	Holes, Decisions                 int // of conflicts
 	Epochs                           int // with a leader, summed over the partitions
+	paths
 }
 
 func newRound(t *testing.T, seed uint64, p plan, dir string) *round {
@@ -108,6 +110,7 @@ func (r *round) begin() {
 func (r *round) play() {
 	r.begin()
 	r.observeEpochs()
+	r.startReaders()
 	for range history {
 		r.mustWrite(partitions()[0])
 	}
@@ -120,6 +123,7 @@ func (r *round) play() {
 	r.tryEveryFailure()
 	r.produceSaved()
 	r.checkEpochs()
+	r.checkPaths()
 
 	r.t.Logf("%s %+v", time.Since(r.began).Round(time.Second), r.counts)
 }
@@ -127,6 +131,7 @@ func (r *round) play() {
 // close stops everything. It leaves the nodes' log in a directory that go test -artifacts keeps.
 func (r *round) close(artifacts string) {
 	r.epochs.close()
+	r.readers.close()
 	for _, m := range r.machines {
 		m.stop()
 	}
@@ -175,6 +180,7 @@ func (r *round) pass(d time.Duration) {
 			m.tick()
 		}
 		<-time.After(tick)
+		r.checkReads()
 	}
 }
 
