@@ -43,6 +43,9 @@ func (b Batch) IsCertain() bool {
 	if uint16(b.Attributes())&attrLeaderTime != 0 {
 		lim.AppendTimeMs = b.MaxTimestamp()
 	}
+	if lim.AppendTimeMs < 0 { // Kafka would replace a max timestamp below -1, and no clock gives one
+		return false
+	}
 	if _, rejection := checkFrame(b); rejection != nil || checkBatchHeader(b, lim) != nil {
 		return false
 	}
@@ -51,5 +54,5 @@ func (b Batch) IsCertain() bool {
 		return false
 	}
 	head := storedHeader(b, &lim, found.newest)
-	return bytes.Equal(head[:], b[offAttributes:offProducerID]) && found.newest == b.MaxTimestamp()
+	return bytes.Equal(head[:], b[offAttributes:offProducerID])
 }
