@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/check"
 	"lockstep/e2e/harness"
@@ -106,6 +107,7 @@ func (l *load) askEnds(n *harness.Node, every time.Duration) {
 	l.clients.reading.Go(func() {
 		ticker := time.NewTicker(every)
 		defer ticker.Stop()
+		fetched := map[harness.TopicPartition]int64{}
 		for i := 0; ; i++ {
 			select {
 			case <-l.clients.readers.Done():
@@ -114,9 +116,33 @@ func (l *load) askEnds(n *harness.Node, every time.Duration) {
 			}
 			topic := l.topics[i%len(l.topics)]
 			p := int32(i/len(l.topics)) % topic.partitions
+			// The Fetch comes first, because ListOffsets makes the node's broker catch up.
+			at := harness.TopicPartition{Topic: topic.name, Partition: p}
+			fetched[at] = l.fetchEnd(fmt.Sprintf("fetches-%d", n.ID), n, at, fetched[at])
 			l.askEnd(by, n, topic.name, p)
 		}
 	})
+}
+
+// fetchEnd fetches from an offset without waiting, and returns the high watermark, or the offset after an error. The offset's age
+// decides whether the node's memory or its broker responds.
+func (l *load) fetchEnd(by string, n *harness.Node, at harness.TopicPartition, offset int64) int64 {
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = at.Partition, offset, 256<<10
+	req := kmsg.NewPtrFetchRequest()
+	req.Version, req.SessionEpoch = 11, -1
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: at.Topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+
+	l.log.Add(check.Event{Kind: check.Ask, By: by, Topic: at.Topic, Partition: at.Partition})
+	ctx, cancel := context.WithTimeout(l.clients.readers, time.Second)
+	defer cancel()
+	resp, err := harness.RawCall[*kmsg.FetchResponse](ctx, n.KafkaAddr(), req)
+	if err != nil || len(resp.Topics) == 0 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+		return offset
+	}
+	end := resp.Topics[0].Partitions[0].HighWatermark
+	l.log.Add(check.Event{Kind: check.End, By: by, Topic: at.Topic, Partition: at.Partition, Offset: end})
+	return end
 }
 
 // endsReader is who asks a node for end offsets.

@@ -8,7 +8,7 @@ import (
 
 // Findings by kind, with the usual number of the invariant:
 //
-//	lost           an acknowledged record is not at its offset on a broker (S1)
+//	lost           an acknowledged or delivered record is not at its offset on a broker (S1)
 //	different      two brokers hold different records, starts or ends (S2)
 //	inconsistent   two readers saw different values at an offset (S3)
 //	duplicate      the log has a record more often than it was sent (S4)
@@ -77,6 +77,7 @@ type producer struct {
 
 // part is the state of one partition on all nodes.
 type part struct {
+	deliveredEnd   int64         // the offset after the last record that a consumer got
 	at             map[int64]ref // the first value seen at each offset
 	maxAcked       int64         // -1 if none
 	held           map[int]*held // by node, read at the end
@@ -320,6 +321,7 @@ func (c *Checker) poll(k tp, e Event) {
 	c.r.Counts.Polled++
 	if c.known(k, e, e.By) {
 		c.see(k, e, e.By)
+		c.part(k).deliveredEnd = max(c.part(k).deliveredEnd, e.Offset+1)
 	}
 	s := c.session(e.By, k)
 	switch {

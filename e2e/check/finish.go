@@ -28,6 +28,8 @@ func (c *Checker) finishPart(k tp, p *part) {
 		h := p.held[n]
 		if h.end < 0 {
 			c.r.doubt("%s/%d was not read to its end from %s", k.topic, k.partition, nodeName(n))
+		} else if h.end < p.deliveredEnd { // a delivered record that another has replaced is reported as inconsistent
+			c.r.add("lost", "%s: %s/%d ends at %d, and a consumer was given offset %d", nodeName(n), k.topic, k.partition, h.end, p.deliveredEnd-1)
 		}
 		c.finishReplica(k, n, h)
 		if n != nodes[0] {

@@ -93,6 +93,10 @@ var planted = []struct {
 }{
 	{"clean", "", func(s *story) { s.end(four) }},
 	{"open record absent", "", func(s *story) { s.add(send("p1", 4), info("p1", 4)); s.end(four) }},
+	{"open record delivered, then absent", "lost", func(s *story) {
+		s.add(send("p1", 4), info("p1", 4), poll("c1", 4, "p1", 4))
+		s.end(four)
+	}},
 	{"open record present", "", func(s *story) {
 		s.add(send("p1", 4), info("p1", 4))
 		s.end(with(four, rec{"p1", 4}))
