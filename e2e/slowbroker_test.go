@@ -22,6 +22,16 @@ import (
 // startBrake returns the address of a relay to a broker. While on is set, each Produce takes a
 // second.
 func startBrake(t *testing.T, broker string, on *atomic.Bool) string {
+	return startProduceRelay(t, broker, func([]byte) {
+		if on.Load() {
+			<-time.After(time.Second)
+		}
+	})
+}
+
+// startProduceRelay returns the address of a relay to a broker. It passes each Produce request to intercept, which may delay or
+// modify it.
+func startProduceRelay(t *testing.T, broker string, intercept func(request []byte)) string {
 	ln, err := net.Listen("tcp", harness.Loopback(harness.FreePort(t)))
 	if err != nil {
 		t.Fatal(err)
@@ -35,16 +45,18 @@ func startBrake(t *testing.T, broker string, on *atomic.Bool) string {
 		}
 		defer to.Close()
 		go func() { _, _ = io.Copy(node, to); _ = node.Close() }()
-		for head := make([]byte, 6); err == nil; { // size and API key
-			if _, err = io.ReadFull(node, head); err != nil {
+		for size := make([]byte, 4); err == nil; {
+			if _, err = io.ReadFull(node, size); err != nil {
 				return
 			}
-			if binary.BigEndian.Uint16(head[4:]) == 0 && on.Load() {
-				<-time.After(time.Second)
+			request := make([]byte, binary.BigEndian.Uint32(size))
+			if _, err = io.ReadFull(node, request); err != nil {
+				return
 			}
-			if _, err = to.Write(head); err == nil {
-				_, err = io.CopyN(to, node, int64(binary.BigEndian.Uint32(head))-2)
+			if binary.BigEndian.Uint16(request) == 0 { // the API key
+				intercept(request)
 			}
+			_, err = (&net.Buffers{size, request}).WriteTo(to)
 		}
 	}
 	go func() {
