@@ -20,8 +20,8 @@ type LogStart struct {
 }
 
 // Truncate removes a partition's log from Offset on. It is proposed if every member's broker permanently rejects the batch at
-// Offset, and no broker holds anything from there on, so none of the removed records was acknowledged. The verdict is Done only
-// if the log was truncated. Then the result has TP, Offset as BaseOffset, and Hash.
+// Offset, that batch is not certain, and no broker holds anything from there on. None of the removed records was then acknowledged.
+// The verdict is Done only if the log was truncated. Then the result has TP, Offset as BaseOffset, and Hash.
 type Truncate struct {
 	TP TP `json:"tp"`
 	// Index is the Raft entry of the refused batch. Two nodes may propose the same

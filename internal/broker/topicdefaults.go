@@ -69,7 +69,8 @@ func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
 	return defaults, nil
 }
 
-// IsApacheKafka reports whether the broker is Apache Kafka, or is built from it.
+// IsApacheKafka reports whether the broker is Apache Kafka, or is built from it. Confluent Server does not count, because it may
+// validate records against their schemas.
 func (a *Admin) IsApacheKafka(ctx context.Context) (bool, error) {
 	node, err := a.nodeID(ctx)
 	if err != nil {
@@ -80,13 +81,13 @@ func (a *Admin) IsApacheKafka(ctx context.Context) (bool, error) {
 		return false, fmt.Errorf("ask for the broker's cluster id: %w", err)
 	}
 
-	described := make(map[string]bool)
+	described, isConfluent := make(map[string]bool), false
 	_, err = a.readSettings(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)), func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
-		described[c.Name] = true
+		described[c.Name], isConfluent = true, isConfluent || strings.HasPrefix(c.Name, "confluent.")
 		return false
 	})
 	isKafka, _ := judgeDefaults(meta.ClusterID, described)
-	return isKafka && err == nil, err
+	return isKafka && !isConfluent && err == nil, err
 }
 
 // judgeDefaults reports whether a broker is Apache Kafka, and whether it obeys the settings that it reports. No request can test

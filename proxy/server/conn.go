@@ -112,6 +112,7 @@ func (c *conn) serve(l Listener) {
 	// Long polls end now, so that a client that broke the protocol still gets its earlier responses before the connection
 	// closes.
 	c.Broker.Close(err)
+	c.endMemoryPoll()
 	writer.Wait()
 	c.kill(err)
 	c.Broker.Wait()

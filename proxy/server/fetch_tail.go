@@ -20,7 +20,7 @@ import (
 
 // keepLoginEvery is how often the broker gets a Fetch of a client that has logged in. It would close an idle connection, and the
 // node cannot repeat the login.
-const keepLoginEvery = time.Minute
+const keepLoginEvery = 10 * time.Second
 
 // tailRead is a Fetch that is served from memory.
 type tailRead struct {
@@ -33,6 +33,22 @@ type tailRead struct {
 	batches []kafkawire.Batch // of all partitions, in their order
 	found   []foundTail       // by partition
 	bytes   int
+}
+
+// memoryPoll is a connection's Fetch that waits in memory.
+type memoryPoll struct {
+	handOver chan struct{} // closed when the broker must get it
+	done     chan struct{} // closed when it has its response, or the broker has it
+}
+
+// endMemoryPoll passes a waiting Fetch to the broker. The reader calls it before the next request, because the broker must get a
+// connection's requests in their order, and when the connection ends.
+func (c *conn) endMemoryPoll() {
+	if poll := c.clientState.fetches.poll; poll != nil {
+		close(poll.handOver)
+		<-poll.done
+		c.clientState.fetches.poll = nil
+	}
 }
 
 type foundTail struct {
@@ -60,7 +76,12 @@ func (f *fetchState) serveFromMemory() bool {
 		t.stop()
 		return t.respond()
 	}
-	f.r.Go(f.r.API, t.wait)
+	poll := &memoryPoll{handOver: make(chan struct{}), done: make(chan struct{})}
+	f.r.c.clientState.fetches.poll = poll
+	f.r.Go(f.r.API, func() {
+		defer close(poll.done)
+		t.wait(poll.handOver)
+	})
 	return true
 }
 
@@ -122,8 +143,8 @@ func (t *tailRead) read() bool {
 func (t *tailRead) hasEnough() bool { return t.bytes >= int(min(t.req.MinBytes, t.req.MaxBytes)) }
 
 // wait is the long poll. It ends for the same reasons as one at the broker.
-func (t *tailRead) wait() {
-	inMemory, err := t.awaitRecords()
+func (t *tailRead) wait(handOver <-chan struct{}) {
+	inMemory, err := t.awaitRecords(handOver)
 	t.stop()
 	switch {
 	case err != nil:
@@ -138,7 +159,7 @@ func (t *tailRead) wait() {
 }
 
 // awaitRecords returns when the response is due, or as soon as the broker must serve the request.
-func (t *tailRead) awaitRecords() (inMemory bool, err error) {
+func (t *tailRead) awaitRecords(handOver <-chan struct{}) (inMemory bool, err error) {
 	timer := time.NewTimer(time.Until(t.deadline))
 	defer timer.Stop()
 	for expired := false; !expired && !t.hasEnough(); {
@@ -152,6 +173,8 @@ func (t *tailRead) awaitRecords() (inMemory bool, err error) {
 		case <-changed:
 		case <-timer.C:
 			expired = true
+		case <-handOver:
+			return false, nil
 		case <-t.r.Context.Done(): // the node stops, or the client is gone
 			return false, context.Cause(t.r.Context)
 		}

@@ -107,3 +107,29 @@ func TestBrokerThatIsBehindIsNotRead(t *testing.T) {
 		t.Errorf("Fetch has code %d, and ListOffsets %d", fetch.ErrorCode, listed.ErrorCode)
 	}
 }
+
+func TestPollInMemoryGoesToTheBrokerBeforeTheNextRequest(t *testing.T) {
+	f, _ := tailFixture(t, nil)
+	f.fill("orders", 0, "b")
+	conn, req := f.dial(), fetchOf(longPoll, fetchPart{name: "orders", offset: endOfTail})
+	id := conn.send(req)
+	eventually(t, "the poll to wait", func() bool { return f.cluster.watchers() == 1 })
+
+	conn.send(fetchOf(0, fetchPart{name: "orders"}))
+	f.waitUpstream(1)
+	f.fill("orders", 0, "c")
+	if got := fetched(receive[*kmsg.FetchResponse](conn, id, req))[partitionKey{"orders", 0}]; got.HighWatermark != 3 {
+		t.Errorf("code %d, high watermark %d", got.ErrorCode, got.HighWatermark)
+	}
+}
+
+func TestPollInMemoryEndsWhenTheClientBreaksTheProtocol(t *testing.T) {
+	f, _ := tailFixture(t, nil)
+	conn, req := f.dial(), fetchOf(longPoll, fetchPart{name: "orders", offset: endOfTail})
+	id := conn.send(req)
+	eventually(t, "the poll to wait", func() bool { return f.cluster.watchers() == 1 })
+
+	conn.write([]byte{0, 0, 0, 10, 0x7f, 0, 0, 0, 0, 0, 0, 9, 0xff, 0xff}) // an unknown API
+	receive[*kmsg.FetchResponse](conn, id, req)
+	conn.closed()
+}

@@ -38,8 +38,8 @@ func (m *Monitor) Authorizers() (with, without bool) {
 }
 
 // MayPromise reports whether a Raft group's batches may be acknowledged before a broker has them. Every member's broker must be
-// known to be Apache Kafka. Another member must also have complete replicas, because a quarantined replica does not keep its
-// batches in the Raft log.
+// known to be Apache Kafka. Another member must also have complete replicas, so that one quarantine cannot leave a batch
+// without a broker.
 func (m *Monitor) MayPromise(g *raftnode.Group) bool {
 	latest, live, hasSecond := m.store.latest(), m.Announcements(), false
 	for _, s := range g.Servers() {

@@ -47,7 +47,7 @@ func (m *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatu
 		}
 		l, accepted := m.node.AcceptedLoss(tp)
 		r.Accepted = accepted && l.Covers(r.Loss)
-		// A leader acknowledges only what its broker has. Earlier leaders acknowledged only offsets below Required.
+		// Short covers all that this leader has acknowledged. Earlier leaders acknowledged only offsets below Required.
 		term := g.Leading.Get()
 		r.Unacknowledged = r.NeedsBroker && term != nil && term.Required[tp] <= r.From && !left.Short
 		all = append(all, r)

@@ -20,11 +20,11 @@ func (s *Cluster) addRefusedCause() {
 			}
 		}
 	}
-	if first == nil {
+	if first == nil || len(nodes) == 1 && s.NotReady == 0 { // the trouble of one broker is reported as that
 		return
 	}
 
-	f := finding.New(finding.BatchRefused, "%s/%d waits on %s for a batch that may have been acknowledged, and is kept in the Raft logs: %s",
+	f := finding.New(finding.BatchRefused, "a batch of %s/%d may have been acknowledged, and is kept in the Raft logs, but on %s %s",
 		first.Topic, first.Partition, NodeList(nodes), first.Reason)
 	s.addCause(f, func(later finding.Finding) bool {
 		return slices.ContainsFunc(nodes, func(id int32) bool { return ofNode(id)(later) })

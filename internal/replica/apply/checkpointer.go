@@ -151,6 +151,7 @@ func (c *checkpointer) thin() {
 
 // markApplied marks the pending checkpoints whose batches the broker has, and reports whether there are any.
 func (f *feeder) markApplied(now time.Time, flushes uint64) bool {
+	f.releaseKept()
 	pass := f.shouldSpool()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -190,7 +191,7 @@ func (f *feeder) blocked(index uint64, pass bool) (copies map[fsm.TP]int64, bloc
 			f.checkpoints.blockedAt.Store(index)
 			f.checkpoints.blocker.Store(l.lane) // under the lane's lock, so that the lane sees it in unblock
 			l.hurry()
-			copies[tp], blocked = 0, !pass || !l.belowCheckpoint()
+			copies[tp], blocked = 0, !pass || l.shown.state.quarantined() || !l.belowCheckpoint()
 			if l.progress.compared { // otherwise the broker may have lost what it acknowledged
 				copies[tp] = l.progress.acked
 			}

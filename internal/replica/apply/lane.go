@@ -148,8 +148,12 @@ func (l *lane) reaches(w *waiter) bool {
 }
 
 // blocks reports whether the lane holds back a checkpoint at index, because the broker may be missing a batch of an entry up to
-// index. A quarantined replica never holds back a checkpoint, because it is not served. l.mu is held.
+// index. A quarantined replica is not served, so it holds back a checkpoint only for acknowledged batches that no broker may have.
+// l.mu is held.
 func (l *lane) blocks(index uint64) bool {
+	if l.shown.state.quarantined() {
+		return l.quarantine.keeps > 0 && l.quarantine.keeps <= index
+	}
 	return !l.shown.state.inactive() && l.progress.blocks(index)
 }
 

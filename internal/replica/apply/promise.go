@@ -3,6 +3,8 @@ package apply
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +32,7 @@ type groupPromises struct {
 	ended   watch.Index // grows when they stop being allowed
 	// orphaned is the newest Raft entry of which a dropped lane may have promised a batch. Its successor does not know the offset.
 	orphaned atomic.Uint64
+	keeping  atomic.Bool   // a quarantined lane may keep entries in the Raft log
 	cursor   atomic.Uint64 // the feeder's, which goes back when the lanes are dropped
 }
 
@@ -62,6 +65,49 @@ func (l *lane) isWhole() bool {
 func (l *lane) mayLackOrphans() bool {
 	index := l.f.promises.orphaned.Load()
 	return index > 0 && (l.f.promises.cursor.Load() < index || l.progress.blocks(index))
+}
+
+// keepInQuarantine is called when a quarantine begins. It keeps the Raft log's entries with the batches that may have been
+// acknowledged, and that this broker never got. The other replicas may be quarantined too. l.mu is held.
+func (l *lane) keepInQuarantine() {
+	switch saved := l.refusal.saved; {
+	case saved != nil && saved.Details != nil && saved.Details.Certain:
+		l.quarantine.keeps = max(saved.Index, 1)
+	case l.clients.promises.End > l.progress.maxAcked:
+		l.quarantine.keeps = max(l.progress.oldest, 1)
+	default:
+		l.quarantine.keeps = 0
+		return
+	}
+	l.f.promises.keeping.Store(true)
+}
+
+// releaseKept lets the checkpoint pass what keepInQuarantine has kept, once other brokers have it on disk. Only the flusher calls it.
+func (f *feeder) releaseKept() {
+	if f.a.cfg.OthersDurable == nil || !f.promises.keeping.Swap(false) {
+		return
+	}
+	f.mu.Lock()
+	lanes := slices.Collect(maps.Values(f.lanes))
+	f.mu.Unlock()
+
+	for _, l := range lanes {
+		l.mu.Lock()
+		from, upTo := l.quarantine.keeps, max(l.quarantine.keeps, l.quarantine.index)
+		l.mu.Unlock()
+		if from == 0 {
+			continue
+		}
+
+		safe := f.a.cfg.OthersDurable(f.id, upTo) // without a lock, because it may call this applier
+		l.mu.Lock()
+		if safe && l.quarantine.keeps == from && l.quarantine.index <= upTo {
+			l.quarantine.keeps = 0
+		} else {
+			f.promises.keeping.Store(true)
+		}
+		l.mu.Unlock()
+	}
 }
 
 // owed returns the promised offset, and whether the broker has yet to reach it. pollUntil is when a Fetch stops waiting at the
@@ -135,29 +181,27 @@ func (l *lane) awaitStored(ctx context.Context, end int64) error {
 	}
 }
 
-// FlushPromised gives the broker every promised batch before the node stops. It returns false if a broker that is up has not taken
-// them before ctx ends. The Raft log keeps them in any case.
+// FlushPromised gives the broker every promised batch before the node stops, and reports whether it has them all. It does not wait for
+// a broker that is down. The Raft log keeps the batches in any case.
 func (a *Applier) FlushPromised(ctx context.Context) bool {
 	a.mu.RLock()
-	lanes := make([]*lane, 0, len(a.lanes))
-	for _, l := range a.lanes {
-		lanes = append(lanes, l)
-	}
+	lanes := slices.Collect(maps.Values(a.lanes))
 	a.mu.RUnlock()
 
+	all := true
 	for _, l := range lanes {
-		for l.servesAndOwes() {
-			if !watch.Pause(ctx, time.Millisecond) {
-				return false
-			}
+		owes, serves := l.flushPromised()
+		for owes && serves && watch.Pause(ctx, time.Millisecond) {
+			owes, serves = l.flushPromised()
 		}
+		all = all && !owes
 	}
-	return true
+	return all
 }
 
-func (l *lane) servesAndOwes() bool {
+func (l *lane) flushPromised() (owes, serves bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.hurry()
-	return l.serves() && l.progress.acked < l.clients.promises.End
+	return l.progress.acked < l.clients.promises.End, l.serves()
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -208,4 +209,32 @@ func TestTailsStayWithinTheirShareAndExpire(t *testing.T) {
 	if !testing.Short() { // they expire after two seconds
 		w.await("the tails expire", func() bool { return used.Load() == 0 })
 	}
+}
+
+func TestQuarantineKeepsAcknowledgedBatchesInTheRaftLog(t *testing.T) {
+	var othersHaveIt atomic.Bool
+	w := leaderWorld(t, func(c *Config) { c.OthersDurable = func(uint32, uint64) bool { return othersHaveIt.Load() } })
+	w.refuse(tpA, kerr.InvalidRecord, -1)
+	at := w.end(tpA)
+	w.sendCertain(tpA, 10)
+	if w.applier.FlushPromised(t.Context()) {
+		t.Error("a node that stops takes the refused batch for stored")
+	}
+	w.refusedAt(tpA, at)
+
+	l, f := w.applier.lane(tpA), w.applier.feeders[1]
+	l.startQuarantine("a test")
+	w.quarantined(tpA)
+	isKept := func() bool {
+		f.releaseKept()
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		_, blocked := f.blocked(f.cursor, true)
+		return blocked
+	}
+	if !isKept() {
+		t.Error("the checkpoint may pass a batch that no broker has")
+	}
+	othersHaveIt.Store(true)
+	w.await("the checkpoint may pass the batch", func() bool { return !isKept() })
 }

@@ -16,6 +16,7 @@ var ErrNotQuarantined = errors.New("partition is not quarantined on this node")
 type laneQuarantine struct {
 	pending string        // reason of a quarantine that the lane's goroutine has not begun yet
 	index   uint64        // the broker has no batch from Raft entries after it; 0: unknown
+	keeps   uint64        // the Raft log is kept from this entry on; see keepInQuarantine
 	over    chan struct{} // ends the quarantine; capacity 1
 	refill  time.Time     // when it last ended because the replica was empty
 

@@ -75,9 +75,19 @@ func (p *pipe) holdRefused(ref *appendError) {
 			l.a.log.Error("cannot store that a batch is refused: check the disk of data_dir", "error", err)
 		}
 		l.a.bump()
-		l.a.log.Error("the broker permanently refuses a committed batch: this node does not serve the partition until the batch is truncated, because every broker refused it, or the topic is rebuilt here",
-			"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "offset", it.Base, "code", ref.code, "message", ref.message, "batch-kept", certain)
+		l.logRefusal(it.Base, ref, certain)
 	}
+}
+
+func (l *lane) logRefusal(offset int64, ref *appendError, certain bool) {
+	args := []any{"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "offset", offset, "code", ref.code, "message", ref.message}
+	if certain {
+		l.a.log.Error("the broker permanently refuses a committed batch: it may have been acknowledged, so it is kept, and this node does not serve the partition",
+			append(args, "next", "remove what makes the broker refuse it; lockstep status shows whether the other brokers do too")...)
+		return
+	}
+	l.a.log.Error("the broker permanently refuses a committed batch: this node does not serve the partition until the batch is truncated, because every broker refused it, or the topic is rebuilt here",
+		args...)
 }
 
 // Refusals lists every batch that the local broker refuses, or refused before a restart and has not accepted since.

@@ -9,7 +9,7 @@ import (
 // Salvage describes the intact part of the local replica when no other node has a complete one.
 type Salvage struct {
 	repair.Salvage
-	// Short is true if the broker has lost batches that it acknowledged since its node started.
+	// Short is true if the broker lacks batches that it has stored, or that its node may have promised, since the node started.
 	Short bool `json:"short,omitempty"`
 }
 
@@ -23,7 +23,8 @@ func (l *lane) addSalvage(p *PartitionStatus) *PartitionStatus {
 		return p
 	}
 	if left := l.a.fetcher.Salvage(l.tp); left != nil {
-		p.Salvage, p.Reason = &Salvage{*left, left.Kept < l.progress.maxAcked}, p.Reason+lastReplica
+		short := left.Kept < max(l.progress.maxAcked, l.clients.promises.End) || l.f.promises.orphaned.Load() > 0
+		p.Salvage, p.Reason = &Salvage{*left, short}, p.Reason+lastReplica
 	}
 	return p
 }

@@ -16,7 +16,7 @@ import (
 const (
 	// tailWantedFor is how long a tail is kept up after the last Fetch.
 	tailWantedFor = 5 * time.Second
-	// tailAge is how long a batch stays in the tail, up to twice. Idle partitions thus leave the memory to the busy ones.
+	// A batch stays in the tail for one to two times tailAge. Idle partitions thus leave the memory to the busy ones.
 	tailAge = time.Second
 	// tailsShare is the part of Config.GroupBytes that the group's tails may use.
 	tailsShare = 4

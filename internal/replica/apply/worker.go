@@ -160,6 +160,7 @@ func (w *worker) waitInQuarantine(reason string) bool {
 	}
 	l.mu.Lock()
 	l.quarantine.index = stored.From // before the state shows the quarantine
+	l.keepInQuarantine()
 	l.mu.Unlock()
 	w.stopServing(StateQuarantined, reason, ErrQuarantined)
 	l.mu.Lock()
@@ -177,6 +178,9 @@ func (w *worker) waitInQuarantine(reason string) bool {
 	p.renewAttempts()
 	p.startOver()
 	l.setState(StateOpening, "")
+	l.mu.Lock()
+	l.quarantine.keeps = 0 // the lane itself holds back the checkpoint again
+	l.mu.Unlock()
 	return true
 }
 

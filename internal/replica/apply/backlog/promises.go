@@ -7,8 +7,8 @@ import "time"
 const (
 	maxPromisedBatches = 8
 	maxPromisedBytes   = 1 << 20
-	// maxPromisedAge stops the acknowledgements of a hanging broker even if batches are rare. It is five times as long as a batch
-	// lingers.
+	// maxPromisedAge limits how long a promised batch is expected to wait for the broker, and how long the oldest one has waited. It
+	// is five times as long as a batch lingers.
 	maxPromisedAge = 250 * time.Millisecond
 )
 
@@ -19,6 +19,9 @@ type Promises struct {
 	End int64
 
 	open []certainBatch // by offset; other batches may lie between them
+
+	lastStored time.Time
+	perBatch   time.Duration // how long the broker took for the last one
 }
 
 type certainBatch struct {
@@ -38,6 +41,12 @@ func (p *Promises) Stored(end int64) {
 	for n < len(p.open) && p.open[n].end <= end {
 		n++
 	}
+	if n == 0 {
+		return
+	}
+
+	now := time.Now()
+	p.lastStored, p.perBatch = now, min(now.Sub(p.lastStored), now.Sub(p.open[0].committed))
 	p.open = p.open[:copy(p.open, p.open[n:])]
 	if len(p.open) == 0 && cap(p.open) > 2*maxPromisedBatches {
 		p.open = nil
@@ -51,8 +60,9 @@ func (p *Promises) Advance(stored int64) {
 		return
 	}
 
-	at, bytes := stored, 0
-	for _, b := range p.open[:min(len(p.open), maxPromisedBatches)] {
+	// Each batch needs a request of its own, whereas the batches that wait for an acknowledgement are merged.
+	at, bytes, most := stored, 0, min(maxPromisedBatches, int(maxPromisedAge/max(p.perBatch, time.Millisecond)))
+	for _, b := range p.open[:min(len(p.open), most)] {
 		bytes += b.size
 		if b.base != at || bytes > maxPromisedBytes {
 			break
