@@ -27,6 +27,13 @@ type Status struct {
 	FeatureLevel       int               `json:"feature_level"`
 	Problems           []string          `json:"problems"`
 	Warnings           []string          `json:"warnings"`
+	Findings           []StatusFinding   `json:"findings"`
+}
+
+// StatusFinding is a problem or a warning, or the cause of several.
+type StatusFinding struct {
+	Kind string `json:"kind"`
+	Text string `json:"what"`
 }
 
 type NodeStatus struct {
