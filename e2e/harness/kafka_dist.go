@@ -37,6 +37,9 @@ var errNeedsJava = errors.New("the e2e tests run real Apache Kafka and need Java
 // NewestKafka is the newest release that is tested. Most tests run on that of testdata/pom.xml.
 const NewestKafka = "4.4.0"
 
+// OldestKafka is the oldest release that is supported. KafkaWithZooKeeper fetches it.
+const OldestKafka = "2.5.0"
+
 var SharedDist = sync.OnceValues(func() (*KafkaDist, error) { return prepareKafka(os.Getenv("E2E_KAFKA")) })
 
 // Kafka returns the release to test against; the first call of a fresh clone

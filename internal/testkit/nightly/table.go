@@ -91,6 +91,7 @@ func table(root fs.FS) ([]step, error) {
 		each(append(mutant.OfSimulator(), "ignore-floor"), step{"simulator-finds/%", 4 * minute, "", simulatorFinds}),
 		silentMachineSteps(),
 		newestKafkaSteps(),
+		each([]string{"oldest", "newest"}, step{"certain-batches/%", 2 * minute, kafka, "E2E_SEED=$SEED " + e2e("protocol", "TestKafkaAcceptsCertainBatches/%")}),
 		slipsSteps(),
 		progressSteps(),
 		backupSteps(),
@@ -253,7 +254,7 @@ var ownSteps = []string{
 	"TestAged", "TestSoak", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
 	"TestAnsibleComesToRest", "TestRunbooks", "TestTutorial", "TestDrill", "TestSick", "TestFloatingFaults", "TestFloatingBesideNetworkManagers",
 	"TestCompat", "TestCopiedLogs", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestBenchRestart", "TestStrangers",
-	"TestOldClients", "TestClientsThroughAnUpgrade", "TestPausesInPlannedTransfers", "TestReboots", "TestMachineByHand",
+	"TestOldClients", "TestClientsThroughAnUpgrade", "TestPausesInPlannedTransfers", "TestReboots", "TestMachineByHand", "TestKafkaAcceptsCertainBatches",
 }
 
 // longer has the minutes of the tests of e2e that take more than two.
@@ -265,7 +266,7 @@ var longer = map[string]time.Duration{
 	"TestKillAtEveryStepOfARestore": 5, "TestLostSiteAfterADrill": 4, "TestRollingUpgradeOfTheFourthRelease": 3,
 	"TestEveryRepairLoadsSegments": 5, "TestKillsDuringALoad": 12, "TestPowerCutDuringALoad": 6,
 	"TestCleanersRaiseNoAlarm": 12, "TestHoleInACompactedLog": 3, "TestAdviceBesideTheSixthRelease": 4,
-	"TestFloatingThroughAnUpgrade": 4, "TestFloatingDoesNoHarm": 3, "TestRefillReadsEachLogOnce": 7,
+	"TestFloatingThroughAnUpgrade": 4, "TestFloatingDoesNoHarm": 3, "TestRefillReadsEachLogOnce": 7, "TestAcknowledgementAtTheCommit": 3,
 }
 
 func (t *tree) e2eSteps() (steps []step) {
