@@ -91,7 +91,8 @@ func (d *batchDamager) writeCertain(w *bufio.Writer, count int) {
 	}
 	for written := 0; written < count; {
 		k := &kinds[written%len(kinds)]
-		if k.tried++; k.tried > 1000+100*k.certain {
+		k.tried++
+		if k.tried > 1000+100*k.certain {
 			d.t.Fatalf("%s: only %d of %d batches are certain", k.name, k.certain, k.tried)
 		}
 		if b := k.make(); b.IsCertain() {

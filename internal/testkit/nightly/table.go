@@ -90,8 +90,7 @@ func table(root fs.FS) ([]step, error) {
 		},
 		each(append(mutant.OfSimulator(), "ignore-floor"), step{"simulator-finds/%", 4 * minute, "", simulatorFinds}),
 		silentMachineSteps(),
-		newestKafkaSteps(),
-		each([]string{"oldest", "newest"}, step{"certain-batches/%", 2 * minute, kafka, "E2E_SEED=$SEED " + e2e("protocol", "TestKafkaAcceptsCertainBatches/%")}),
+		kafkaReleaseSteps(),
 		slipsSteps(),
 		progressSteps(),
 		backupSteps(),
@@ -162,6 +161,12 @@ func silentMachineSteps() []step {
 		{"floating/faults", 11 * minute, "nft", "make floating ONLY=Faults SEED=$SEED DURATION=10m"},
 		{"floating/managers", 4 * minute, managers, "make floating ONLY=BesideNetworkManagers"},
 	}
+}
+
+// kafkaReleaseSteps run on other releases of Kafka than most tests do.
+func kafkaReleaseSteps() []step {
+	certain := step{"certain-batches/%", 2 * minute, kafka, "E2E_SEED=$SEED " + e2e("protocol", "TestKafkaAcceptsCertainBatches/%")}
+	return append(each([]string{"oldest", "newest"}, certain), newestKafkaSteps()...)
 }
 
 // newestKafkaSteps repeat, on the release of harness.NewestKafka, the tests that depend most on the broker.
