@@ -36,12 +36,13 @@ func TestRefusedBatchIsKeptUntilTheCauseIsRemoved(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			playAhead(t, seed, func(r aheadRound) {
 				r.compressed = 0
+				before := r.counts.Acknowledged
 				var repairs []func()
 				for _, m := range r.machines[:r.plan.brokers()] {
 					repairs = append(repairs, r.refuse(m))
 				}
 				r.produceFor(20 * time.Second)
-				if r.counts.Acknowledged <= len(plain.all()) {
+				if r.counts.Acknowledged == before {
 					r.fail("coverage", "no refused batch was acknowledged")
 				}
 				for _, m := range r.machines {
@@ -97,7 +98,6 @@ func playAhead(t *testing.T, seed uint64, play func(aheadRound)) {
 		defer r.close(artifacts)
 		defer r.cure()
 		r.beginPlain()
-		r.pass(settleTime) // every node has heard that the others' brokers are Apache Kafka
 		play(r)
 	})
 }
@@ -169,9 +169,10 @@ func (r aheadRound) slowAll(*machine) (undo func()) { return r.slow(r.machines..
 func (r aheadRound) slow(all ...*machine) (undo func()) {
 	delay := r.upTo(oneOf(r.rnd, 100*time.Millisecond, time.Second, 10*time.Second))
 	return r.setFault(fmt.Sprintf("an append takes %s", delay), all, func(f *brokerFaults, on bool) {
-		f.delay.Store(0)
 		if on {
-			f.delay.Store(int64(delay))
+			f.delay.Set(delay)
+		} else {
+			f.delay.Set(0)
 		}
 	})
 }

@@ -12,12 +12,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/sys/watch"
 )
 
 // brokerFaults concern only Produce, so the broker passes its node's health check, and serves reads at once.
 type brokerFaults struct {
-	refuses atomic.Bool  // every batch of the plain topic, as a plug-in might
-	delay   atomic.Int64 // of each request, as a time.Duration
+	refuses atomic.Bool                // every batch of the plain topic, as a plug-in might
+	delay   watch.Value[time.Duration] // of each request; a change ends the delays that have begun
 }
 
 func (f *brokerFaults) control(c *kfake.Cluster) {
@@ -74,8 +76,11 @@ func (c *slowConn) Read(b []byte) (int, error) {
 	if _, err := io.ReadFull(c.Conn, head); err != nil {
 		return 0, err
 	}
-	if delay := time.Duration(c.faults.delay.Load()); delay > 0 && kmsg.Key(binary.BigEndian.Uint16(head[sizeLen:])) == kmsg.Produce {
-		<-time.After(delay)
+	if delay, changed := c.faults.delay.Changed(); delay > 0 && kmsg.Key(binary.BigEndian.Uint16(head[sizeLen:])) == kmsg.Produce {
+		select {
+		case <-time.After(delay):
+		case <-changed:
+		}
 	}
 	c.request = io.MultiReader(bytes.NewReader(head), io.LimitReader(c.Conn, int64(binary.BigEndian.Uint32(head))-keyLen))
 	return c.request.Read(b)

@@ -76,8 +76,14 @@ func (r *sickRound) beginPlain() {
 	r.heal()
 	r.createTopics(plain)
 	r.startReaders()
-	for _, p := range plain.all() {
-		r.mustWrite(p)
+	r.pass(settleTime) // every node has heard that the others' brokers are Apache Kafka
+
+	// Some trials acknowledge too few records to show that both paths ahead of the broker are in use.
+	for range 5 {
+		for _, p := range plain.all() {
+			r.mustWrite(p)
+		}
+		r.pass(tick)
 	}
 }
 
