@@ -233,7 +233,7 @@ func (e *earlyTopic) shareFetch() {
 	conn := harness.KeptConn{Addr: e.lead.KafkaAddr()}
 	defer conn.Close()
 	req := &kmsg.ShareFetchRequest{Version: 1, GroupID: new(group), MemberID: new("member"),
-		MaxWaitMillis: 5000, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 100, BatchSize: 100,
+		MaxWaitMillis: 0, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 100, BatchSize: 100,
 		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: topicIDAt(e.t, e.lead, e.name), Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}}
 
 	for ; req.ShareSessionEpoch < 3; req.ShareSessionEpoch++ {

@@ -237,3 +237,13 @@ func (p *Partition) OpenTransactions() []OpenTransaction {
 	}
 	return open
 }
+
+// MarkersEndBelow returns the offset behind the newest marker of the remembered transactions with lower numbers, or 0.
+func (p *Partition) MarkersEndBelow(number uint64) (end int64) {
+	for _, t := range p.transactions.byProducer {
+		if t.Number < number {
+			end = max(end, t.marker+1)
+		}
+	}
+	return end
+}

@@ -135,6 +135,7 @@ func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output 
 		LogDirs: cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true, Transactions: n.broker.transactions.examination(),
 		// The monitor depends on the applier, so it is created later. These callbacks only run once both are open.
 		OthersDurable:  func(group uint32, index uint64) bool { return n.parts.Monitor.OthersDurable(group, index) },
+		AnotherDurable: func(group uint32, index uint64) bool { return n.parts.Monitor.AnotherDurable(group, index) },
 		LagsAsFollower: func(group uint32) bool { return n.parts.Monitor.LagsAsFollower(group) },
 		Awaited:        func(group uint32) bool { return n.raft.Group(group).Awaited() },
 		Logger:         log})

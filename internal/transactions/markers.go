@@ -133,6 +133,9 @@ func (c *Transactions) endHere(ctx context.Context, q endRequest) (response endR
 	key := endKey{leading, q.End.Number}
 	e, first := c.ends.join(key, q.End.Partitions)
 	if first {
+		if c.mayTruncateOlderMarkers(g, q.End.Partitions) {
+			q.End.CompletedBelow = 0
+		}
 		g.Propose(fsm.Control(fsm.KindEndTransaction, q.End), func(r fsm.Result, err error) { e.committed.Complete(r, failure(r, err)) })
 	}
 	result, err := e.committed.Wait(ctx)

@@ -154,3 +154,23 @@ func (c *Transactions) rewriteMarkers(g *raftnode.Group) {
 }
 
 const rewriteTimeout = 5 * time.Second
+
+// mayTruncateOlderMarkers reports whether one of the partitions has a marker of a transaction from before the last recovery that the
+// local broker lacks. The partition must not forget that transaction yet.
+func (c *Transactions) mayTruncateOlderMarkers(g *raftnode.Group, partitions []fsm.TP) bool {
+	ends := make(map[fsm.TP]int64)
+	g.Read(func(s *fsm.Group) {
+		for _, tp := range partitions {
+			if p := s.Partitions[tp]; p != nil && s.Recovery > 0 {
+				ends[tp] = p.MarkersEndBelow(txnids.FirstNumber(s.Recovery))
+			}
+		}
+	})
+
+	for tp, end := range ends {
+		if end > 0 && !c.applier.Ready(tp, end) {
+			return true
+		}
+	}
+	return false
+}

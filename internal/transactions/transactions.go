@@ -36,6 +36,7 @@ type Config struct {
 
 // Applier says when the local broker has what is committed.
 type Applier interface {
+	Ready(tp fsm.TP, required int64) bool
 	WhenBatchVisible(tp fsm.TP, end int64, at fsm.LogPosition, fn func(error))
 }
 

@@ -23,8 +23,10 @@ type fakeCluster struct {
 	mu      sync.Mutex
 	view    *proxy.View
 	changed chan struct{}
-	nextID  uint64
-	nextPID int64
+	last    struct {
+		topic    uint64
+		producer int64
+	}
 	ends    map[partitionKey]int64 // EndOffset; what is missing is asked of the broker
 	verify  func(partitionKey) (int64, error)
 	create  func(proxy.TopicSpec) error // before a topic is created
@@ -164,8 +166,8 @@ func (c *fakeCluster) CreateTopic(ctx context.Context, spec proxy.TopicSpec) err
 		return kerr.ErrorForCode(code)
 	}
 	c.update(func(v *proxy.View) {
-		c.nextID++
-		nt := &proxy.Topic{ID: c.nextID, KafkaID: [16]byte{1, 15: byte(c.nextID)}, Name: spec.Name, Config: spec.Config}
+		c.last.topic++
+		nt := &proxy.Topic{ID: c.last.topic, KafkaID: [16]byte{1, 15: byte(c.last.topic)}, Name: spec.Name, Config: spec.Config}
 		for range spec.Partitions {
 			nt.Partitions = append(nt.Partitions, proxy.Partition{Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3}})
 		}
@@ -296,8 +298,8 @@ func (c *fakeCluster) LogStart(p proxy.TopicPartition) int64 {
 func (c *fakeCluster) ProducerID(context.Context) (int64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.nextPID++
-	return c.nextPID, nil
+	c.last.producer++
+	return c.last.producer, nil
 }
 
 func (c *fakeCluster) EndOffset(ctx context.Context, topic *proxy.Topic, partition int32, verify bool) (int64, error) {

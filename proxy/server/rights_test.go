@@ -96,7 +96,7 @@ func TestInitProducerIDNeedsARight(t *testing.T) {
 		return do[*kmsg.InitProducerIDResponse](c, version, req)
 	}
 	half := func(q *kmsg.InitProducerIDRequest) { q.ProducerID = 5 }
-	before := f.cluster.nextPID
+	before := f.cluster.last.producer
 	c := f.dial()
 	for version := int16(0); version <= 4; version++ {
 		if got := ask(c, version, nil); got.ErrorCode != kerr.ClusterAuthorizationFailed.Code || got.ProducerID != -1 {
@@ -106,7 +106,7 @@ func TestInitProducerIDNeedsARight(t *testing.T) {
 	if got := ask(c, 4, half); got.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
 		t.Errorf("half an identity: %+v", got)
 	}
-	if f.cluster.nextPID != before {
+	if f.cluster.last.producer != before {
 		t.Error("an id was taken from the catalog for a client that may not have one")
 	}
 	for _, fine := range []int16{0, kerr.CoordinatorLoadInProgress.Code} {

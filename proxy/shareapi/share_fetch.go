@@ -2,6 +2,7 @@ package shareapi
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"time"
 
@@ -130,6 +131,7 @@ func (f *fetchState) update(s *session) {
 // deliver acquires records, and the memory for their response.
 func (a *API) deliver(c *connection, s *session, f *fetchState) {
 	f.asked.MaxBytes = int(a.responses.Claim(&c.claim, f, int64(f.req.MaxBytes)))
+	f.awaitBroker()
 	bytes := 0
 	for _, d := range s.Fetch(f.r.Context, f.asked) {
 		f.read[d.Partition].delivery, bytes = d, bytes+d.Bytes
@@ -145,6 +147,19 @@ func (a *API) deliver(c *connection, s *session, f *fetchState) {
 	for _, p := range f.read { // the connection has ended, and with it the locks
 		p.delivery = proxy.Delivery{Code: kerr.NotLeaderForPartition.Code}
 	}
+}
+
+// brokerWithin limits the wait for acknowledged records that the broker does not have yet.
+const brokerWithin = 5 * time.Second
+
+// awaitBroker lets a request see the records that were acknowledged before it, however short its own wait is.
+func (f *fetchState) awaitBroker() {
+	if f.asked.MaxRecords <= 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(f.r.Context, brokerWithin)
+	defer cancel()
+	f.r.Cluster.AwaitBroker(ctx, f.asked.Partitions, 0) // the share-partition reports a partition that cannot be read
 }
 
 // fill waits for the acknowledgements to commit, builds the response, and returns its record bytes. After a session's first

@@ -33,6 +33,8 @@ const (
 
 	// retryGrace is long enough for a lane to offer its broker a refused batch again.
 	retryGrace = 10 * time.Second
+	// repairGrace is long enough for an operator to repair and restart the other brokers.
+	repairGrace = 30 * time.Minute
 )
 
 // batchQuery asks a node whether its broker has a batch. Vote requests a truncation vote: a promise not to append the batch
@@ -113,11 +115,12 @@ func (rr *refusalResolver) awaitsRetry(b apply.Batch, said batchResponses) bool 
 
 	isHeld := said.holder != 0
 	k.refusedByAll = k.refusedByAll || said.allowTruncation
-	if isHeld && k.heldSince.IsZero() {
+	if isHeld && (k.heldSince.IsZero() || !rr.cfg.Broker().Up) { // a broker that restarts has had no attempt yet
 		k.heldSince = time.Now()
 	}
 	rr.kept[b] = k
-	return isHeld && (k.refusedByAll || time.Since(k.heldSince) < retryGrace)
+	waited := time.Since(k.heldSince)
+	return isHeld && (waited < retryGrace || k.refusedByAll && waited < repairGrace)
 }
 
 // notePeerRefusal stores a refusal that another node reported.

@@ -115,9 +115,18 @@ func (m *Monitor) OthersDurable(group uint32, index uint64) bool {
 	return g != nil && m.othersDurable(m.node.WithBroker(g.Voters()), group, index)
 }
 
+// AnotherDurable is OthersDurable for any one of the other brokers.
+func (m *Monitor) AnotherDurable(group uint32, index uint64) bool {
+	return m.countDurable(raftnode.Without(m.node.Peers(), m.cfg.Self), group, index) > 0
+}
+
 func (m *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool {
+	others := raftnode.Without(voters, m.cfg.Self)
+	return 2*m.countDurable(others, group, index) > len(others)
+}
+
+func (m *Monitor) countDurable(others []int32, group uint32, index uint64) (durable int) {
 	announced := m.Announcements()
-	others, durable := raftnode.Without(voters, m.cfg.Self), 0
 	for _, id := range others {
 		a := announced[id]
 		if !HasBroker(a) || int(group) >= len(a.Groups) {
@@ -127,7 +136,7 @@ func (m *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool
 			durable++
 		}
 	}
-	return 2*durable > len(others)
+	return durable
 }
 
 // Gone implements proxy.ConsumerGroups.

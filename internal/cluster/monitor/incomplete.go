@@ -9,8 +9,8 @@ import (
 )
 
 // Two kinds of replica are left out of the ISR, and the witness does not count in their place. The first is a quarantined replica:
-// its node's checkpoint skips the partition, so no Raft log retains records for it. The second is a replica that is being copied in
-// a cluster with a witness or only two brokers, because the older records then have only one copy.
+// its node's checkpoint skips the partition, so its Raft log retains no new records for it. The second is a replica that is being copied
+// in a cluster with a witness or only two brokers, because the older records then have only one copy.
 
 // incompleteReplica identifies one such replica.
 type incompleteReplica struct {

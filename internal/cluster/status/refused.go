@@ -2,10 +2,14 @@ package status
 
 import (
 	"slices"
+	"time"
 
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/finding"
 )
+
+// loneRefusalAfter is longer than a single refusing replica takes to be quarantined, which then is the finding.
+const loneRefusalAfter = 30 * time.Second
 
 // addRefusedCause reports one batch that brokers refuse, and that is never truncated.
 func (s *Cluster) addRefusedCause() {
@@ -20,7 +24,7 @@ func (s *Cluster) addRefusedCause() {
 			}
 		}
 	}
-	if first == nil || len(nodes) == 1 && s.NotReady == 0 { // the trouble of one broker is reported as that
+	if first == nil || len(nodes) == 1 && s.NotReady == 0 && time.Since(first.Since) < loneRefusalAfter {
 		return
 	}
 

@@ -50,6 +50,8 @@ type Config struct {
 	// then may this node trim entries that its own broker does not have yet. If OthersDurable is nil, the node never does so. One
 	// goroutine calls it, and it must not block.
 	OthersDurable func(group uint32, index uint64) bool
+	// AnotherDurable is OthersDurable for any one of the other brokers. It is called in the same way, and nil means never.
+	AnotherDurable func(group uint32, index uint64) bool
 	// LagsAsFollower reports whether the broker is falling behind in a Raft group that another node leads. A follower's lag does
 	// not slow the producers, so a full Raft log is then trimmed as if the broker were down. nil means never. It is called like
 	// OthersDurable.

@@ -152,7 +152,7 @@ func (l *lane) reaches(w *waiter) bool {
 // l.mu is held.
 func (l *lane) blocks(index uint64) bool {
 	if l.shown.state.quarantined() {
-		return l.quarantine.keeps > 0 && l.quarantine.keeps <= index
+		return l.quarantine.keeps.Index > 0 && l.quarantine.keeps.Index <= index
 	}
 	return !l.shown.state.inactive() && l.progress.blocks(index)
 }

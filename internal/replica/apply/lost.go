@@ -44,6 +44,7 @@ func (a *Applier) ReadLost(read func() fsm.LostRanges) {
 			watch.Signal(l.requests.wake)
 		}
 	}
+	a.flusher.nudge() // a quarantined lane may have kept these offsets
 }
 
 // Gaps says where the local broker's log of a partition may have offset gaps. Any goroutine may call it after Open.
@@ -121,7 +122,7 @@ func (a *Applier) GivenUp(ctx context.Context, ranges fsm.LostRanges) (bool, err
 func (a *Applier) checkpointsPassLost(topic uint64) error {
 	for _, lost := range a.lost.get().OfTopic(topic) {
 		l := a.lane(lost.TP)
-		if l == nil || !l.isQuarantined() { // only a quarantined partition is sure not to hold the checkpoint back
+		if l == nil || !l.isQuarantined() { // only a quarantined partition lets the checkpoint pass its lost offsets
 			continue
 		}
 		checkpoint, err := l.f.checkpoint()

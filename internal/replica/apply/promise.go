@@ -67,49 +67,6 @@ func (l *lane) mayLackOrphans() bool {
 	return index > 0 && (l.f.promises.cursor.Load() < index || l.progress.blocks(index))
 }
 
-// keepInQuarantine is called when a quarantine begins. It keeps the Raft log's entries with the batches that may have been
-// acknowledged, and that this broker never got. The other replicas may be quarantined too. l.mu is held.
-func (l *lane) keepInQuarantine() {
-	switch saved := l.refusal.saved; {
-	case saved != nil && saved.Details != nil && saved.Details.Certain:
-		l.quarantine.keeps = max(saved.Index, 1)
-	case l.clients.promises.End > l.progress.maxAcked:
-		l.quarantine.keeps = max(l.progress.oldest, 1)
-	default:
-		l.quarantine.keeps = 0
-		return
-	}
-	l.f.promises.keeping.Store(true)
-}
-
-// releaseKept lets the checkpoint pass what keepInQuarantine has kept, once other brokers have it on disk. Only the flusher calls it.
-func (f *feeder) releaseKept() {
-	if f.a.cfg.OthersDurable == nil || !f.promises.keeping.Swap(false) {
-		return
-	}
-	f.mu.Lock()
-	lanes := slices.Collect(maps.Values(f.lanes))
-	f.mu.Unlock()
-
-	for _, l := range lanes {
-		l.mu.Lock()
-		from, upTo := l.quarantine.keeps, max(l.quarantine.keeps, l.quarantine.index)
-		l.mu.Unlock()
-		if from == 0 {
-			continue
-		}
-
-		safe := f.a.cfg.OthersDurable(f.id, upTo) // without a lock, because it may call this applier
-		l.mu.Lock()
-		if safe && l.quarantine.keeps == from && l.quarantine.index <= upTo {
-			l.quarantine.keeps = 0
-		} else {
-			f.promises.keeping.Store(true)
-		}
-		l.mu.Unlock()
-	}
-}
-
 // owed returns the promised offset, and whether the broker has yet to reach it. pollUntil is when a Fetch stops waiting at the
 // broker. The batches must not linger until then.
 func (l *lane) owed(pollUntil time.Time) (end int64, pending bool) {

@@ -213,7 +213,7 @@ func TestTailsStayWithinTheirShareAndExpire(t *testing.T) {
 
 func TestQuarantineKeepsAcknowledgedBatchesInTheRaftLog(t *testing.T) {
 	var othersHaveIt atomic.Bool
-	w := leaderWorld(t, func(c *Config) { c.OthersDurable = func(uint32, uint64) bool { return othersHaveIt.Load() } })
+	w := leaderWorld(t, func(c *Config) { c.AnotherDurable = func(uint32, uint64) bool { return othersHaveIt.Load() } })
 	w.refuse(tpA, kerr.InvalidRecord, -1)
 	at := w.end(tpA)
 	w.sendCertain(tpA, 10)
@@ -222,9 +222,11 @@ func TestQuarantineKeepsAcknowledgedBatchesInTheRaftLog(t *testing.T) {
 	}
 	w.refusedAt(tpA, at)
 
-	l, f := w.applier.lane(tpA), w.applier.feeders[1]
-	l.startQuarantine("a test")
+	w.applier.lane(tpA).startQuarantine("a test")
 	w.quarantined(tpA)
+	w.restart()
+	w.quarantined(tpA)
+	f := w.applier.feeders[1]
 	isKept := func() bool {
 		f.releaseKept()
 		f.mu.Lock()

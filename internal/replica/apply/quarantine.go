@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"lockstep/internal/replica/apply/store"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
 )
@@ -16,7 +17,7 @@ var ErrNotQuarantined = errors.New("partition is not quarantined on this node")
 type laneQuarantine struct {
 	pending string        // reason of a quarantine that the lane's goroutine has not begun yet
 	index   uint64        // the broker has no batch from Raft entries after it; 0: unknown
-	keeps   uint64        // the Raft log is kept from this entry on; see keepInQuarantine
+	keeps   store.Kept    // the Raft log is kept from this batch on; see kept.go
 	over    chan struct{} // ends the quarantine; capacity 1
 	refill  time.Time     // when it last ended because the replica was empty
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"lockstep/internal/replica/apply/store"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/repair"
 )
@@ -143,7 +144,7 @@ func (w *worker) end(err error) error {
 // waitInQuarantine waits until the quarantine ends. It reports false when the lane is stopped.
 func (w *worker) waitInQuarantine(reason string) bool {
 	l, p := w.l, w.p
-	stored, known, err := l.a.notes.quarantines.Begin(l.tp, reason, l.f.newestDispatched()) // persist before publishing
+	stored, known, err := l.a.notes.quarantines.BeginKeeping(l.tp, reason, l.f.newestDispatched(), l.mustKeep()) // persist before publishing
 	if err != nil {
 		l.a.log.Error("cannot store that a partition is quarantined, so a restart forgets it: check the disk of data_dir",
 			"partition", l.tp, "error", err)
@@ -160,7 +161,7 @@ func (w *worker) waitInQuarantine(reason string) bool {
 	}
 	l.mu.Lock()
 	l.quarantine.index = stored.From // before the state shows the quarantine
-	l.keepInQuarantine()
+	l.keep(stored.Keeps)
 	l.mu.Unlock()
 	w.stopServing(StateQuarantined, reason, ErrQuarantined)
 	l.mu.Lock()
@@ -179,7 +180,7 @@ func (w *worker) waitInQuarantine(reason string) bool {
 	p.startOver()
 	l.setState(StateOpening, "")
 	l.mu.Lock()
-	l.quarantine.keeps = 0 // the lane itself holds back the checkpoint again
+	l.quarantine.keeps = store.Kept{} // the lane itself holds back the checkpoint again
 	l.mu.Unlock()
 	return true
 }

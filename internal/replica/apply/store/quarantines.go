@@ -16,6 +16,13 @@ type Quarantine struct {
 	Reason string    `json:"reason"`
 	Since  time.Time `json:"since"`
 	From   uint64    `json:"from,omitempty"` // the broker has no batch from Raft entries after it; 0: unknown
+	Keeps  Kept      `json:"keeps,omitzero"`
+}
+
+// Kept is the first batch that may have been acknowledged, and that the quarantined broker never got. The zero value means none.
+type Kept struct {
+	Index  uint64 `json:"index"` // of its Raft entry, or of an earlier one
+	Offset int64  `json:"offset"`
 }
 
 // Quarantines persists which partitions are quarantined, and which topics are being rebuilt: from before the old replica is
@@ -48,12 +55,17 @@ func (q *Quarantines) Get(tp fsm.TP) (Quarantine, bool) {
 // partition is quarantined already, Begin returns what is stored. After an error the quarantine
 // holds until the process ends.
 func (q *Quarantines) Begin(tp fsm.TP, reason string, from uint64) (v Quarantine, known bool, err error) {
+	return q.BeginKeeping(tp, reason, from, Kept{})
+}
+
+// BeginKeeping is Begin for a replica whose node must keep batches in its Raft log.
+func (q *Quarantines) BeginKeeping(tp fsm.TP, reason string, from uint64, keeps Kept) (v Quarantine, known bool, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if old, ok := q.parts.Get(tp); ok {
 		return old, true, nil
 	}
-	v = Quarantine{Reason: reason, Since: time.Now().UTC(), From: from}
+	v = Quarantine{Reason: reason, Since: time.Now().UTC(), From: from, Keeps: keeps}
 	q.counts[repair.CauseOf(reason)]++
 	q.parts.show(tp, v) // also if the write fails
 	return v, false, q.parts.Put(tp, v)

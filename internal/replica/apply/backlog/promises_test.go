@@ -1,0 +1,31 @@
+package backlog
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lockstep/fsm/partlog"
+)
+
+func TestSlowBrokerIsPromisedFewerBatches(t *testing.T) {
+	for perBatch, want := range map[time.Duration]int64{time.Millisecond: 8, 100 * time.Millisecond: 2, time.Second: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			var p Promises
+			add := func(offset int64) {
+				p.Add(&Item{Item: partlog.Item{Header: partlog.Header{Base: offset, Count: 1}}}, time.Now())
+			}
+			add(0)
+			time.Sleep(perBatch)
+			p.Stored(1)
+
+			for offset := range int64(20) {
+				add(1 + offset)
+			}
+			p.Advance(1)
+			if got := max(p.End-1, 0); got != want {
+				t.Errorf("with %s for a batch, %d are promised", perBatch, got)
+			}
+		})
+	}
+}
