@@ -23,10 +23,7 @@ type fakeCluster struct {
 	mu      sync.Mutex
 	view    *proxy.View
 	changed chan struct{}
-	last    struct {
-		topic    uint64
-		producer int64
-	}
+	last    lastIDs
 	ends    map[partitionKey]int64 // EndOffset; what is missing is asked of the broker
 	verify  func(partitionKey) (int64, error)
 	create  func(proxy.TopicSpec) error // before a topic is created
@@ -37,6 +34,12 @@ type fakeCluster struct {
 	fakeAccess
 	*fakeTails
 	next *proxy.View // replaces the view, unannounced, once it has been looked at
+}
+
+// lastIDs are the newest ids that were given out.
+type lastIDs struct {
+	topic    uint64
+	producer int64
 }
 
 // fakePeers is what is known from the other nodes.
@@ -62,7 +65,7 @@ func newFakeCluster(upstream endpoint) *fakeCluster {
 		v.Nodes = append(v.Nodes, proxy.Node{ID: id, Rack: fmt.Sprint("r", id), Alive: id == 1,
 			Listeners: map[string]proxy.Endpoint{testListener: {Host: "127.0.0.1", Port: 1}}})
 	}
-	return &fakeCluster{fakeTails: new(fakeTails), upstream: upstream, view: v, changed: make(chan struct{}), nextPID: 1 << 40, ends: map[partitionKey]int64{}}
+	return &fakeCluster{fakeTails: new(fakeTails), upstream: upstream, view: v, changed: make(chan struct{}), last: lastIDs{producer: 1 << 40}, ends: map[partitionKey]int64{}}
 }
 
 func (c *fakeCluster) setEndpoint(addr string) {
