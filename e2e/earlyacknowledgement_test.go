@@ -138,9 +138,11 @@ func (e *earlyTopic) brokerEnd() int64 {
 // wait for its broker instead, for example until the other nodes have reported on a new topic.
 func (e *earlyTopic) produceAhead() int64 {
 	e.t.Helper()
-	e.delayed.Store(true)
 	for range 10 {
+		e.delayed.Store(false) // nothing is promised ahead of a broker that was slow with the last batch
+		noError(e.t, e.produce(5*time.Second))
 		e.c.WaitBrokersHold(e.c.Nodes, e.name, map[int32]int64{0: e.end})
+		e.delayed.Store(true)
 		noError(e.t, e.produce(5*time.Second))
 		if e.brokerEnd() < e.end {
 			return e.end - 1
@@ -224,7 +226,7 @@ func (e *earlyTopic) listOffsets() {
 	e.wantEnd("the log, by the last record's timestamp,", list(e.timestampAt(e.produceAhead()))+1)
 }
 
-// shareFetch allows a wait, because the node reads for a ShareFetch in the background, and then waits for its broker.
+// shareFetch allows no wait. A response may have only the records that the node has read ahead, but it must not be empty.
 func (e *earlyTopic) shareFetch() {
 	const group = "queue"
 	harness.WaitFor(e.t, "a share group", time.Minute, func(ctx context.Context) error {
@@ -236,15 +238,24 @@ func (e *earlyTopic) shareFetch() {
 		MaxWaitMillis: 0, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 100, BatchSize: 100,
 		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: topicIDAt(e.t, e.lead, e.name), Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}}
 
-	for ; req.ShareSessionEpoch < 3; req.ShareSessionEpoch++ {
-		e.produceAhead()
+	next := func() (end int64) {
 		response, err := conn.RoundTrip(e.t.Context(), req)
 		noError(e.t, err)
-		resp, end := response.(*kmsg.ShareFetchResponse), int64(0)
+		resp := response.(*kmsg.ShareFetchResponse)
 		noError(e.t, kerr.ErrorForCode(resp.ErrorCode))
 		for _, topic := range resp.Topics {
 			noError(e.t, kerr.ErrorForCode(topic.Partitions[0].ErrorCode))
 			end = endOfBatches(topic.Partitions[0].Records, 0)
+		}
+		req.ShareSessionEpoch++
+		return end
+	}
+
+	for range 3 {
+		e.produceAhead()
+		end := next()
+		for end > 0 && end < e.end {
+			end = next()
 		}
 		e.wantEnd("the response to ShareFetch", end)
 	}

@@ -76,7 +76,11 @@ func TestOneBadPartitionOnTheLastBroker(t *testing.T) {
 }
 
 func oneBadPartition(t *testing.T, trim bool, retriedAt string) {
-	c := startConfigured(t, 3, smallLogs)
+	c := startConfigured(t, 3, func(cfg *configs.Config) {
+		smallLogs(cfg)
+		// Otherwise the batch may be acknowledged at its commit, for as long as the leader takes the lost node for alive.
+		cfg.Acknowledge = configs.AcknowledgeBroker
+	})
 	c.awaitOutput(1, statusCommand, nil, 0, `  healthy  `)
 	c.createTopic(1, "audit", 1)
 	c.createTopic(1, "orders", 1)

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,6 +20,9 @@ import (
 func (c *inCluster) askOnce(id int32, req kmsg.Request) (conn net.Conn, responded bool) {
 	c.t.Helper()
 	conn, err := new(net.Dialer).DialContext(c.ctx, "tcp", c.kafka(id))
+	if errors.Is(err, syscall.ECONNRESET) { // a closed node may be faster than the end of the dial
+		return nil, false
+	}
 	if err != nil {
 		c.t.Fatal(err)
 	}

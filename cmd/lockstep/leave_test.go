@@ -134,8 +134,7 @@ func TestClosedNodeStaysClosedUntilItIsOpened(t *testing.T) {
 	c := startInCluster(t)
 	c.awaitCatalog(2)
 	responds := func() bool {
-		conn, responded := c.askOnce(2, kmsg.NewPtrApiVersionsRequest())
-		_ = conn.Close() // the node may have closed it
+		_, responded := c.askOnce(2, kmsg.NewPtrApiVersionsRequest())
 		return responded
 	}
 

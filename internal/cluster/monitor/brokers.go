@@ -49,7 +49,7 @@ func (m *Monitor) MayPromise(g *raftnode.Group) bool {
 		if a := latest[s.Node]; a == nil || !a.Broker.ApacheKafka {
 			return false
 		}
-		if a := live[s.Node]; a != nil && s.Node != m.cfg.Self && a.Broker.Up && a.Groups[g.ID].Incomplete == 0 {
+		if a := live[s.Node]; a != nil && s.Node != m.cfg.Self && !m.Gone(s.Node) && a.Broker.Up && a.Groups[g.ID].Incomplete == 0 {
 			hasSecond = hasSecond || slices.Contains(g.Voters(), s.Node)
 		}
 	}
