@@ -334,13 +334,14 @@ func (r *poisonRun) leaderAmong(a, b *harness.Node) (lead, other *harness.Node) 
 }
 
 // oneRefuses changes a setting of the topic on a follower's broker,
-// so that it alone refuses a batch.
+// so that it alone refuses a batch. The batch is compressed, because a certain one gets another attempt, for which the node restores
+// the setting.
 func (r *poisonRun) oneRefuses() {
 	t := r.t
 	t.Helper()
 	lead := r.leader()
 	n := r.c.Others(lead.ID)[0]
-	if err := setTopic(r.ctx, n.Broker.Addr(), poisonTopic, "max.message.bytes", "50000"); err != nil {
+	if err := setTopic(r.ctx, n.Broker.Addr(), poisonTopic, "max.message.bytes", "1500"); err != nil {
 		t.Fatal(err)
 	}
 	begin := time.Now()
@@ -348,7 +349,7 @@ func (r *poisonRun) oneRefuses() {
 	for range 1000 {
 		b.Values = append(b.Values, harness.Payload("large", r.w.H.Sent("large", 0), 0))
 	}
-	base, code, err := harness.RawProduce(r.ctx, lead.KafkaAddr(), poisonTopic, 0, b)
+	base, code, _, err := harness.RawProduceBytes(r.ctx, lead.KafkaAddr(), poisonTopic, 0, gzipBatch(b.Encode()), 5*time.Second)
 	if err != nil || code != 0 {
 		t.Fatalf("a batch that one broker refuses: answered %v, %v", kerr.ErrorForCode(code), err)
 	}
@@ -370,6 +371,16 @@ func (r *poisonRun) oneRefuses() {
 	r.c.WaitHealthy()
 	t.Logf("refused by node %d alone: acknowledged after %s, out of service after %s, rebuilt and healthy after %s",
 		n.ID, harness.Ms(acked), harness.Ms(noticed), harness.Ms(time.Since(begin)))
+}
+
+// gzipBatch compresses the records of a batch.
+func gzipBatch(plain []byte) []byte {
+	const headerLen, attributes = 61, 21
+	raw := slices.Concat(plain[:headerLen], harness.Gzipped(plain[headerLen:]))
+	binary.BigEndian.PutUint16(raw[attributes:], 1)
+	binary.BigEndian.PutUint32(raw[8:], uint32(len(raw)-12))
+	binary.BigEndian.PutUint32(raw[17:], crc32.Checksum(raw[attributes:], harness.Castagnoli))
+	return raw
 }
 
 // setTopic changes one setting of a topic at one broker.
