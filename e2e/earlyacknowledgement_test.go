@@ -18,7 +18,6 @@ import (
 	"lockstep/e2e/harness"
 	"lockstep/e2e/harness/shares"
 	"lockstep/e2e/harness/stores"
-	"lockstep/kafkawire"
 )
 
 const (
@@ -178,7 +177,8 @@ func (e *earlyTopic) fetch(offset int64) (fromMemory bool) {
 
 // endOfBatches returns the offset after the last of some whole batches, or from if there are none.
 func endOfBatches(records []byte, from int64) int64 {
-	for len(records) >= kafkawire.BatchHeaderLen {
+	const batchHeaderLen = 61
+	for len(records) >= batchHeaderLen {
 		var b kmsg.RecordBatch
 		if b.ReadFrom(records) != nil {
 			break

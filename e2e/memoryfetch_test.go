@@ -5,7 +5,6 @@ package e2e
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,10 +16,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
-	"lockstep/kafkawire"
 )
 
 const (
@@ -218,6 +217,33 @@ func (f *fetchPaths) round() {
 
 func (f *fetchPaths) topics() []string { return slices.Sorted(maps.Keys(tailTopics)) }
 
+// randomBatch encodes records with random keys, values and times. The codec is given by its number in a batch's attributes.
+func (f *fetchPaths) randomBatch(records, codec int) []byte {
+	var encoded []byte
+	var latest int64
+	for i := range int32(records) {
+		r := kmsg.Record{OffsetDelta: i, TimestampDelta64: f.rnd.Int64N(1000), Key: []byte{'a' + byte(f.rnd.IntN(26))}}
+		r.Value = bytes.Repeat([]byte{'a' + byte(f.rnd.IntN(26))}, f.rnd.IntN(200))
+		r.Length = int32(len(r.AppendTo(nil)) - 1)
+		encoded = r.AppendTo(encoded)
+		latest = max(latest, r.TimestampDelta64)
+	}
+
+	if codec != 0 {
+		codecs := []kgo.CompressionCodec{1: kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()}
+		compressor, err := kgo.DefaultCompressor(codecs[codec])
+		noError(f.t, err)
+		encoded, _ = compressor.Compress(new(bytes.Buffer), encoded)
+	}
+
+	return harness.FixedBatch(make([]string, records)...).Fixed(func(b *kmsg.RecordBatch) {
+		b.Attributes = int16(codec)
+		b.Records = encoded
+		b.FirstTimestamp = time.Now().UnixMilli() - 1000
+		b.MaxTimestamp = b.FirstTimestamp + latest
+	})
+}
+
 // write appends a few batches. Those of mergedTopic arrive at once, so that the leader merges them.
 func (f *fetchPaths) write(to harness.TopicPartition) {
 	o := f.logs[to]
@@ -225,15 +251,8 @@ func (f *fetchPaths) write(to harness.TopicPartition) {
 	var batches [][]byte
 	for range 3 + f.rnd.IntN(3) {
 		codec := map[string]int{"compressed": 1 + f.rnd.IntN(3), zstdTopic: 4, mergedTopic: int(to.Partition) * 2}[to.Topic]
-		records := make([]kafkawire.Record, 1+f.rnd.IntN(4))
-		for i := range records {
-			value := bytes.Repeat([]byte{'a' + byte(f.rnd.IntN(26))}, f.rnd.IntN(200))
-			payload := binary.AppendVarint([]byte{2, 'a' + byte(f.rnd.IntN(26))}, int64(len(value))) // after a key of one byte
-			records[i] = kafkawire.Record{TimestampMs: time.Now().UnixMilli() - f.rnd.Int64N(1000), Payload: append(append(payload, value...), 0)}
-		}
-		batch, err := kafkawire.AppendBatch(nil, int8(codec), records, -1, -1, -1)
-		noError(f.t, err)
-		batches, o.end = append(batches, batch), o.end+int64(len(records))
+		records := 1 + f.rnd.IntN(4)
+		batches, o.end = append(batches, f.randomBatch(records, codec)), o.end+int64(records)
 	}
 
 	ctx, cancel := context.WithTimeout(f.t.Context(), 10*time.Second)

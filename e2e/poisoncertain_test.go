@@ -99,7 +99,7 @@ func waitBatchRefused(t *testing.T, c *harness.Cluster, topic string) {
 		at := slices.IndexFunc(s.Findings, func(f harness.StatusFinding) bool {
 			return f.Kind == "batch-refused" && strings.Contains(f.Text, topic+"/0") && strings.Contains(f.Text, fmt.Sprint("error ", kerr.CorruptMessage.Code))
 		})
-		if at < 0 || len(c.LogLines("batch-kept=true")) < len(c.Nodes) {
+		if at < 0 || len(c.LogLines("so it is kept")) < len(c.Nodes) {
 			return fmt.Errorf("the findings are %q", s.Findings)
 		}
 		t.Log(s.Findings[at].Text)

@@ -58,7 +58,7 @@ func TestOnlyCertainBatchesAreAcknowledgedAheadOfTheBroker(t *testing.T) {
 		"the broker is a MiB behind": {func(w *world) { w.sendCertain(tpA, 300<<10) }, 300 << 10, false},
 		"the broker has stopped taking": {func(w *world) {
 			w.sendCertain(tpA, 10)
-			time.Sleep(300 * time.Millisecond)
+			time.Sleep(300 * time.Millisecond) //nolint:forbidigo // the age of the batch is the case, and a longer sleep does no harm
 		}, 10, false},
 		"the broker is eight batches behind": {func(w *world) {
 			for range 8 {

@@ -16,7 +16,7 @@ func TestSlowBrokerIsPromisedFewerBatches(t *testing.T) {
 				p.Add(&Item{Item: partlog.Item{Header: partlog.Header{Base: offset, Count: 1}}}, time.Now())
 			}
 			add(0)
-			time.Sleep(perBatch)
+			time.Sleep(perBatch) //nolint:forbidigo // this advances the clock of synctest
 			p.Stored(1)
 
 			for offset := range int64(20) {
