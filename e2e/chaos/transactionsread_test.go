@@ -38,8 +38,10 @@ type committedReader struct {
 type progress struct {
 	next, stable, end int64
 	leads, answered   bool
-	// drained: the last response had nothing more below the stable offset.
+	// drained says that there is nothing more to read below the stable offset.
 	drained bool
+	// idle counts the responses in a row that did not advance the reader.
+	idle int
 }
 
 func (x *transactions) reader(n *harness.Node, name string, direct bool) *committedReader {
@@ -194,6 +196,10 @@ func (r *committedReader) fetch(ctx context.Context) error {
 	return err
 }
 
+// A compacted log may end below its stable offset, so a reader also ends when it stops advancing. One response does not show that:
+// a node returns no records for each segment that has only fillers, and continues after it when it is asked again.
+const idleResponsesAtTheEnd = 20
+
 // take writes the rows of one partition's response.
 func (r *committedReader) take(topic string, got *kmsg.FetchResponseTopicPartition) error {
 	p := r.parts[harness.TopicPartition{Topic: topic, Partition: got.Partition}]
@@ -216,7 +222,11 @@ func (r *committedReader) take(topic string, got *kmsg.FetchResponseTopicPartiti
 		}
 		r.x.l.log.Add(e)
 	}
-	p.answered, p.drained = true, next <= p.next || next >= got.LastStableOffset
+	p.idle++
+	if next > p.next {
+		p.idle = 0
+	}
+	p.answered, p.drained = true, p.idle >= idleResponsesAtTheEnd || next >= got.LastStableOffset
 	p.next, p.stable, p.end = max(p.next, next), got.LastStableOffset, got.HighWatermark
 	return nil
 }
