@@ -34,7 +34,8 @@ func TestLeaderThatNoClientReachesIsNamed(t *testing.T) {
 		partition = slices.IndexFunc(v.Topics["t"].Partitions, func(p proxy.Partition) bool { return p.Leader == 2 })
 		return partition >= 0
 	})
-	c.prints(1, statusCommand, nil, 0, `nothing to do`)
+	// Status counts a replica of the new topic only after its node has announced it.
+	c.awaitOutput(1, statusCommand, nil, 0, `nothing to do`)
 
 	written := make(chan error, 1)
 	cl := c.client(c.kafka(1), kgo.RetryBackoffFn(func(int) time.Duration { return 200 * time.Millisecond }))
