@@ -3,6 +3,8 @@
 // work.
 //
 // reference.yaml explains each key. A test compares that file with Config and Default.
+//
+// This package is not a public API. Only Lockstep uses it, and any release may change it.
 package configs
 
 import (

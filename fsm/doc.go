@@ -1,5 +1,7 @@
 // Package fsm implements the replicated state machines: what every node computes from a Raft group's log.
 //
+// This package is not a public API. Only Lockstep uses it, and any release may change it.
+//
 // A Group holds the state of its partitions: their offsets, their producers' sequence numbers, their open transactions, and a
 // running hash of each log. It holds no records, which the brokers store. Group 0 also holds the Catalog, the cluster's metadata:
 // topics, nodes, consumer groups, transactional ids, ACLs, quotas and users.

@@ -6,4 +6,6 @@
 // no input causes a panic. The functions may be called from any
 // goroutine. The caller may not change a slice during the call. If a result aliases an
 // argument, the function's comment says so.
+//
+// This package is not a public API. Only Lockstep uses it, and any release may change it.
 package kafkawire

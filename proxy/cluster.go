@@ -1,5 +1,7 @@
 // Package proxy has the interfaces that the Kafka-facing side of a node needs from the rest, and the View of the
 // cluster that clients are shown. Its subpackages serve the clients; internal/node connects them to the other parts.
+//
+// This package is not a public API. Only Lockstep uses it, and any release may change it.
 package proxy
 
 import (

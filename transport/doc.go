@@ -1,6 +1,8 @@
 // Package transport implements the TCP port over which nodes talk to each other, with optional mutual TLS. The port carries the
 // Raft streams of all Raft groups, and calls: request-response pairs, of which many may be in flight.
 //
+// This package is not a public API. Only Lockstep uses it, and any release may change it.
+//
 // # Handshake
 //
 // hashicorp/raft checks neither the membership nor the identity of a peer. A node that has lost its disk would vote with an empty
