@@ -138,7 +138,7 @@ func (rq *Requests) Open() {
 		rq.leaderChecks[g.ID] = b
 		rq.wg.Go(func() { b.run(rq.ctx, func(ctx context.Context) error { return rq.confirmLeader(ctx, g) }) })
 		rq.wg.Go(func() { rq.watchRemote(rq.ctx, g) })
-		rq.wg.Go(func() { rq.appends[g.ID].releaseAfterYields(rq.ctx) })
+		rq.wg.Go(func() { rq.appends[g.ID].releaseAfterStepDown(rq.ctx) })
 	}
 	rq.wg.Go(func() { rq.catalogCheck.run(rq.ctx, rq.followCatalog) })
 	rq.wg.Go(func() { rq.offsetsLoop(rq.ctx) })

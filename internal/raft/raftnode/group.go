@@ -39,7 +39,7 @@ type Group struct {
 	sources leaderSources
 	lease   atomic.Pointer[knownLease]
 
-	// SteppedDown is true while this node has stepped down, but hashicorp/raft still considers it the leader; see yield.go.
+	// SteppedDown is true while this node has stepped down, but hashicorp/raft still considers it the leader; see stepdown.go.
 	SteppedDown watch.Value[bool]
 	liveness    liveness
 	counts      leaderCounts

@@ -72,7 +72,7 @@
 //
 // # Compacted logs
 //
-// No hash covers a compacted log, so replicas are compared by the last committed value of each key. standing.go defines the
+// No hash covers a compacted log, so replicas are compared by the last committed value of each key. trust.go defines the
 // weight of a replica, and keyvote.go the vote. A copy that has passed a gap is compared first with a peer that was not its
 // source, and with the others only if that peer differs. An unserved copy is also quarantined if it has a value that a peer is
 // missing and agrees with no peer, because that key may have been deleted. A replica that loses a vote is outdated if it had no

@@ -434,7 +434,7 @@ func TestCopyIsComparedWithMoreThanItsSource(t *testing.T) {
 	w.same(w.peers.logs[3])
 }
 
-func TestStandingOutlastsARestartButNoCopy(t *testing.T) {
+func TestTrustOutlastsARestartButNoCopy(t *testing.T) {
 	stored := newTrustStore()
 	restarted := func() int { return NewReplicaTrust(copyTP, stored).report().weight }
 
@@ -457,7 +457,7 @@ func TestStandingOutlastsARestartButNoCopy(t *testing.T) {
 	}
 }
 
-func FuzzStandingMessages(f *testing.F) {
+func FuzzTrustMessages(f *testing.F) {
 	f.Add(append([]byte{trustVersion}, make([]byte, trustRequestLen-1)...))
 	f.Add(make([]byte, trustResponseLen))
 

@@ -72,125 +72,125 @@ func NewReplicaTrust(tp fsm.TP, stored TrustStore) *ReplicaTrust {
 
 // Connected records a new connection to the broker, and starts a new period. The broker may have restarted, so the replica is no
 // longer confirmed. An empty log is the exception: it cannot have a hole, and counts as confirmed.
-func (s *ReplicaTrust) Connected(empty bool) error {
+func (t *ReplicaTrust) Connected(empty bool) error {
 	if empty {
-		return errors.Join(s.beginPeriod(true), s.stored.Conflicts.Delete(s.tp))
+		return errors.Join(t.beginPeriod(true), t.stored.Conflicts.Delete(t.tp))
 	}
 
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.period, s.confirmed = s.period+1, false
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.period, t.confirmed = t.period+1, false
 	return nil
 }
 
 // MarkCopied records that the replica receives batches that are not from the Raft log, which resets its weight. Call it before the
 // broker has the batches.
-func (s *ReplicaTrust) MarkCopied() error { return s.beginPeriod(false) }
+func (t *ReplicaTrust) MarkCopied() error { return t.beginPeriod(false) }
 
 // beginPeriod starts a new period, and stores that the replica is not independent. It does so even for an empty log, because
 // segment files may replace that log.
-func (s *ReplicaTrust) beginPeriod(confirmed bool) error {
-	s.storing.Lock()
-	defer s.storing.Unlock()
+func (t *ReplicaTrust) beginPeriod(confirmed bool) error {
+	t.storing.Lock()
+	defer t.storing.Unlock()
 
-	s.mu.Lock()
-	s.period, s.confirmed = s.period+1, confirmed
-	s.mu.Unlock()
+	t.mu.Lock()
+	t.period, t.confirmed = t.period+1, confirmed
+	t.mu.Unlock()
 
-	return s.store(false)
+	return t.store(false)
 }
 
 // confirm records that a vote has confirmed the replica. It does nothing if the period in which the comparison began has ended.
-func (s *ReplicaTrust) confirm(period uint64) error {
-	s.storing.Lock()
-	defer s.storing.Unlock()
+func (t *ReplicaTrust) confirm(period uint64) error {
+	t.storing.Lock()
+	defer t.storing.Unlock()
 
-	s.mu.Lock()
-	valid := s.period == period
+	t.mu.Lock()
+	valid := t.period == period
 	if valid {
-		s.confirmed, s.sources, s.preferred = true, nil, nil
+		t.confirmed, t.sources, t.preferred = true, nil, nil
 	}
-	s.mu.Unlock()
+	t.mu.Unlock()
 
 	if !valid {
 		return nil
 	}
-	return s.store(true)
+	return t.store(true)
 }
 
-func (s *ReplicaTrust) store(independent bool) error {
-	if before, _ := s.stored.Independent.Get(s.tp); before == independent {
+func (t *ReplicaTrust) store(independent bool) error {
+	if before, _ := t.stored.Independent.Get(t.tp); before == independent {
 		return nil
 	}
 
-	if err := s.stored.Independent.PutTogether(s.tp, independent); err != nil {
+	if err := t.stored.Independent.PutTogether(t.tp, independent); err != nil {
 		return fmt.Errorf("store whether a replica is a copy (check the disk of data_dir): %w", err)
 	}
 	return nil
 }
 
-func (s *ReplicaTrust) report() trustReport {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (t *ReplicaTrust) report() trustReport {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 
-	_, conflict := s.Conflict()
-	r := trustReport{period: s.period, disputed: conflict || s.mismatches > s.resolved}
-	if independent, _ := s.stored.Independent.Get(s.tp); independent {
+	_, conflict := t.Conflict()
+	r := trustReport{period: t.period, disputed: conflict || t.mismatches > t.resolved}
+	if independent, _ := t.stored.Independent.Get(t.tp); independent {
 		r.weight = weightIndependent
 	}
-	if s.confirmed {
+	if t.confirmed {
 		r.weight = weightConfirmed
 	}
 	return r
 }
 
 // recordMismatch records that a peer has found a difference between its replica and this one.
-func (s *ReplicaTrust) recordMismatch() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mismatches++
+func (t *ReplicaTrust) recordMismatch() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mismatches++
 }
 
 // resolveMismatches records the end of a comparison that began when mismatchCount had the given value.
-func (s *ReplicaTrust) resolveMismatches(mismatches uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.resolved = mismatches
+func (t *ReplicaTrust) resolveMismatches(mismatches uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.resolved = mismatches
 }
 
-func (s *ReplicaTrust) mismatchCount() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.mismatches
+func (t *ReplicaTrust) mismatchCount() uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.mismatches
 }
 
-func (s *ReplicaTrust) noteSource(node int32) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (t *ReplicaTrust) noteSource(node int32) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 
-	if !slices.Contains(s.sources, node) {
-		s.sources = append(s.sources, node)
+	if !slices.Contains(t.sources, node) {
+		t.sources = append(t.sources, node)
 	}
 }
 
-func (s *ReplicaTrust) isSource(node int32) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Contains(s.sources, node)
+func (t *ReplicaTrust) isSource(node int32) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Contains(t.sources, node)
 }
 
 // preferSources makes the next copy try these nodes first, because any other peer may have the same damage as this replica.
-func (s *ReplicaTrust) preferSources(nodes []int32) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.sources, s.preferred = nil, nodes
+func (t *ReplicaTrust) preferSources(nodes []int32) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.sources, t.preferred = nil, nodes
 }
 
 // preferredFirst returns the nodes, with those from preferSources first.
-func (s *ReplicaTrust) preferredFirst(nodes []int32) []int32 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return matchingFirst(nodes, func(node int32) bool { return slices.Contains(s.preferred, node) })
+func (t *ReplicaTrust) preferredFirst(nodes []int32) []int32 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return matchingFirst(nodes, func(node int32) bool { return slices.Contains(t.preferred, node) })
 }
 
 func matchingFirst(nodes []int32, matches func(int32) bool) []int32 {

@@ -16,7 +16,7 @@ import (
 	"lockstep/proxy"
 )
 
-func TestLeaderThatYieldsReleasesItsProducers(t *testing.T) {
+func TestLeaderThatStepsDownReleasesItsProducers(t *testing.T) {
 	t.Parallel()
 	for _, pid := range []int64{fsm.ClientProducerBase, -1} {
 		synctest.Test(t, func(t *testing.T) {
@@ -26,7 +26,7 @@ func TestLeaderThatYieldsReleasesItsProducers(t *testing.T) {
 			lead := r.LeaderOf(group)
 			r.Produce(lead, topic, 0, clustertest.Batch(pid, 0, "first"))
 
-			snapshot, end := io.Pipe() // Raft's main loop reads it itself, and so stands still
+			snapshot, end := io.Pipe() // Raft's main loop reads it itself, and so stalls
 			defer func() { _ = end.CloseWithError(io.ErrClosedPipe) }()
 			go func() { _ = lead.Node.Group(group).Raft().Restore(&raft.SnapshotMeta{Version: 1}, snapshot, 0) }()
 

@@ -28,7 +28,7 @@ func (h heldRaft) SendAhead(entries []*raft.Log, commit uint64) {
 	h.groupTransport.SendAhead(entries, commit)
 }
 
-const testStandstill = 2 * time.Second
+const testStall = 2 * time.Second
 
 func newHeldCluster(t *testing.T, size int, wait func() time.Duration) *testCluster {
 	c := newTestCluster(t, size, func(cfg *Config) { cfg.Timing.StoreTimeout = 0 })
@@ -42,25 +42,25 @@ func newHeldCluster(t *testing.T, size int, wait func() time.Duration) *testClus
 }
 
 // A leader alone has no successor, and goes on afterwards.
-func TestLeaderThatStandsStillStepsAside(t *testing.T) {
+func TestStalledLeaderStepsDown(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{3, 1} {
 		synctest.Test(t, func(t *testing.T) {
 			var once atomic.Int64
 			c := newHeldCluster(t, size, func() time.Duration { return time.Duration(once.Swap(0)) })
 			old := c.leader(1)
-			once.Store(int64(4 * testStandstill))
+			once.Store(int64(4 * testStall))
 			old.Group(1).Raft().Barrier(0)
-			<-time.After(3 * testStandstill)
+			<-time.After(3 * testStall)
 			if got := old.Problem(); got.Kind != finding.StandsStill || !strings.Contains(got.Text, "Raft group 1 has stood still") {
 				t.Errorf("its problem is %q", got)
 			}
 			for _, n := range c.nodes {
 				if leader := n.Group(1).Leader.Get(); n != old && (leader == 0 || leader == old.cfg.NodeID || old.Group(1).HoldsLease()) {
-					t.Errorf("node %d follows node %d, and node %d stands still", n.cfg.NodeID, leader, old.cfg.NodeID)
+					t.Errorf("node %d follows node %d, and node %d is stalled", n.cfg.NodeID, leader, old.cfg.NodeID)
 				}
 			}
-			<-time.After(2 * testStandstill)
+			<-time.After(2 * testStall)
 			if got := old.Problem().Text; got != "" {
 				t.Errorf("it moves again, and its problem is %q", got)
 			}
@@ -73,7 +73,7 @@ func TestLeaderThatStandsStillStepsAside(t *testing.T) {
 }
 
 // Raft's main loop waits when 128 batches of entries are queued for the state machine, as in the replay at a start.
-func TestBusyStateMachineIsNoStandstill(t *testing.T) {
+func TestBusyStateMachineIsNoStall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var once atomic.Int64
@@ -93,7 +93,7 @@ func TestBusyStateMachineIsNoStandstill(t *testing.T) {
 		for range 3 * stallThreshold / stallCheckInterval {
 			<-time.After(stallCheckInterval)
 			if g.Stalled() {
-				t.Fatalf("the group stands still, and has applied entry %d", g.machine.applied.Get())
+				t.Fatalf("the group is stalled, and has applied entry %d", g.machine.applied.Get())
 			}
 		}
 		if g.Raft().AppliedIndex() >= g.Raft().CommitIndex() {
@@ -113,7 +113,7 @@ func (r lateReader) Read(b []byte) (int, error) {
 	return r.Reader.Read(b)
 }
 
-func TestFollowerThatReceivesASnapshotDoesNotStandStill(t *testing.T) {
+func TestFollowerThatReceivesASnapshotIsNotStalled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newHeldCluster(t, 3, func() time.Duration { return 0 })
@@ -126,14 +126,14 @@ func TestFollowerThatReceivesASnapshotDoesNotStandStill(t *testing.T) {
 		first := make([]byte, 1<<20)
 		args := &raft.InstallSnapshotRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, SnapshotVersion: raft.SnapshotVersionMax + 1,
 			Term: g.term(), LastLogIndex: 1 << 20, LastLogTerm: g.term(), Size: int64(len(first)) + 1}
-		body := io.MultiReader(bytes.NewReader(first), lateReader{strings.NewReader("x"), time.Now().Add(2 * testStandstill)})
+		body := io.MultiReader(bytes.NewReader(first), lateReader{strings.NewReader("x"), time.Now().Add(2 * testStall)})
 		sent := make(chan error)
 		go func() {
 			sent <- g.running.Load().trans.InstallSnapshot(at.ID, at.Address, args, new(raft.InstallSnapshotResponse), body)
 		}()
-		<-time.After(3 * testStandstill / 2)
+		<-time.After(3 * testStall / 2)
 		if !follower.running.Load().trans.ReceivesSnapshot() || follower.Stalled() {
-			t.Errorf("it stands still: %t", follower.Stalled())
+			t.Errorf("stalled: %t", follower.Stalled())
 		}
 		if err := <-sent; err == nil || !strings.Contains(err.Error(), "unsupported snapshot version") {
 			t.Errorf("the snapshot was not read to its end: %v", err)

@@ -96,51 +96,51 @@ func newStepDownMonitor(g *Group, r *raft.Raft, trans *filter.Transport) *stepDo
 }
 
 // evaluate is called after each check of the main loop. Its arguments are how long the loop and the commit index have not moved.
-func (y *stepDownMonitor) evaluate(ctx context.Context, stalledFor, uncommitted time.Duration) {
-	term := y.r.CurrentTerm()
-	leads := y.r.State() == raft.Leader
-	if !leads || term != y.steppedDownTerm {
-		y.resume()
+func (m *stepDownMonitor) evaluate(ctx context.Context, stalledFor, uncommitted time.Duration) {
+	term := m.r.CurrentTerm()
+	leads := m.r.State() == raft.Leader
+	if !leads || term != m.steppedDownTerm {
+		m.resume()
 	}
 
 	stuck := stalledFor >= stepDownStalledAfter || uncommitted >= stepDownUncommittedAfter
-	if !leads || !stuck || y.steppedDownTerm != 0 {
-		y.agreeingPolls = 0
+	if !leads || !stuck || m.steppedDownTerm != 0 {
+		m.agreeingPolls = 0
 		return
 	}
 
-	commit := y.r.CommitIndex()
-	if !y.hasHealthyMajority(ctx, term, stalledFor, uncommitted) || y.r.CommitIndex() != commit {
-		y.agreeingPolls = 0
+	commit := m.r.CommitIndex()
+	if !m.hasHealthyMajority(ctx, term, stalledFor, uncommitted) || m.r.CommitIndex() != commit {
+		m.agreeingPolls = 0
 		return
 	}
 
-	y.agreeingPolls++
-	if y.agreeingPolls >= stepDownPolls {
-		y.stepDown(term, stalledFor, uncommitted)
+	m.agreeingPolls++
+	if m.agreeingPolls >= stepDownPolls {
+		m.stepDown(term, stalledFor, uncommitted)
 	}
 }
 
 // hasHealthyMajority reports whether a majority of the voters, not counting this node, responds to heartbeats and is healthy.
-func (y *stepDownMonitor) hasHealthyMajority(ctx context.Context, term uint64, stalledFor, uncommitted time.Duration) bool {
+func (m *stepDownMonitor) hasHealthyMajority(ctx context.Context, term uint64, stalledFor, uncommitted time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, pacePollTimeout)
 	defer cancel()
 
-	voters := y.g.Voters()
-	others := Without(voters, y.g.n.cfg.NodeID)
+	voters := m.g.Voters()
+	others := Without(voters, m.g.n.cfg.NodeID)
 	paces, errs := make([]groupPace, len(others)), make([]error, len(others))
 	var asking sync.WaitGroup
 	for i, id := range others {
 		asking.Go(func() {
-			paces[i], errs[i] = peercall.Ask[groupPace](ctx, y.g.n, id, transport.MethodGroupPace, groupTerm{y.g.ID, term})
+			paces[i], errs[i] = peercall.Ask[groupPace](ctx, m.g.n, id, transport.MethodGroupPace, groupTerm{m.g.ID, term})
 		})
 	}
 	asking.Wait()
 
 	healthyVoters := 0
-	heardSince := time.Now().Add(-y.g.n.cfg.Timing.HeartbeatTimeout)
+	heardSince := time.Now().Add(-m.g.n.cfg.Timing.HeartbeatTimeout)
 	for i, id := range others {
-		if y.isHealthyFollower(id, paces[i], errs[i], stalledFor, uncommitted) && y.trans.Followed(id, term, heardSince) {
+		if m.isHealthyFollower(id, paces[i], errs[i], stalledFor, uncommitted) && m.trans.Followed(id, term, heardSince) {
 			healthyVoters++
 		}
 	}
@@ -148,12 +148,12 @@ func (y *stepDownMonitor) hasHealthyMajority(ctx context.Context, term uint64, s
 }
 
 // isHealthyFollower reports whether a follower would make a better leader, given its response p to the poll or the poll's error.
-func (y *stepDownMonitor) isHealthyFollower(id int32, p groupPace, err error, stalledFor, uncommitted time.Duration) bool {
+func (m *stepDownMonitor) isHealthyFollower(id int32, p groupPace, err error, stalledFor, uncommitted time.Duration) bool {
 	if _, refused := errors.AsType[*transport.RemoteError](err); refused {
 		return stalledFor >= stepDownWithOlderPeersAfter
 	}
 	if err != nil { // the network may pass only small packets, such as heartbeats
-		return time.Since(y.slowAt[id]) > slowReportValidFor && (uncommitted >= stepDownUncommittedAfter || stalledFor >= stepDownWithOlderPeersAfter)
+		return time.Since(m.slowAt[id]) > slowReportValidFor && (uncommitted >= stepDownUncommittedAfter || stalledFor >= stepDownWithOlderPeersAfter)
 	}
 
 	waited := stalledFor
@@ -163,35 +163,35 @@ func (y *stepDownMonitor) isHealthyFollower(id int32, p groupPace, err error, st
 
 	healthy := p.Slowest < waited/minFollowerSpeedup && !p.Receives
 	if healthy {
-		delete(y.slowAt, id)
+		delete(m.slowAt, id)
 	} else {
-		y.slowAt[id] = time.Now()
+		m.slowAt[id] = time.Now()
 	}
 	return healthy
 }
 
 // stepDown permanently abandons a term. Because heartbeats are suspended, Raft itself steps down as soon as its main loop moves.
-func (y *stepDownMonitor) stepDown(term uint64, stalledFor, uncommitted time.Duration) {
-	g := y.g
+func (m *stepDownMonitor) stepDown(term uint64, stalledFor, uncommitted time.Duration) {
+	g := m.g
 	g.log.Warn("this leader is making no progress while the other nodes are healthy: stepping down", "group", g.ID, "term", term,
 		"stands-still", stalledFor.String(), "uncommitted", uncommitted.String(),
 		"next", "check the disk of this node, and that large packets reach its peers")
 
-	y.steppedDownTerm, y.agreeingPolls = term, 0
+	m.steppedDownTerm, m.agreeingPolls = term, 0
 	g.abandonTerm(term)
 
 	// This node has the longest log, so it would win again. It starts no election until the other nodes have had time to elect a
 	// leader.
-	y.trans.Suspend(3*g.n.cfg.Timing.HeartbeatTimeout + 2*g.ElectionTimeout())
+	m.trans.Suspend(3*g.n.cfg.Timing.HeartbeatTimeout + 2*g.ElectionTimeout())
 	g.SteppedDown.Set(true)
 	g.n.notifyPeers(transport.MethodStepDown, groupTerm{g.ID, term})
 }
 
-func (y *stepDownMonitor) resume() {
-	if y.steppedDownTerm != 0 {
-		y.steppedDownTerm = 0
-		y.g.SteppedDown.Set(false)
-		y.trans.Resume()
+func (m *stepDownMonitor) resume() {
+	if m.steppedDownTerm != 0 {
+		m.steppedDownTerm = 0
+		m.g.SteppedDown.Set(false)
+		m.trans.Resume()
 	}
 }
 

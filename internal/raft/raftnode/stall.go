@@ -33,8 +33,8 @@ type progress struct {
 // watchMainLoop runs until ctx ends. It also adjusts the election timeout, and makes a leader step down if it makes no progress.
 func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *filter.Transport) {
 	var stalledFor, idleFor, uncommitted, leadingFor time.Duration
-	y := newStepDownMonitor(g, r, trans)
-	defer y.resume()
+	stepDown := newStepDownMonitor(g, r, trans)
+	defer stepDown.resume()
 
 	before, term := g.indexes(r), r.CurrentTerm()
 	for ctx.Err() == nil {
@@ -56,7 +56,8 @@ func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *filter.T
 		g.liveness.progress.idleFor.Store(int64(idleFor))
 		g.recordStall(stalledFor)
 		g.adjustElectionTimeout(r)
-		y.evaluate(ctx, min(stalledFor, leadingFor), min(uncommitted, leadingFor)) // a stall before this node became leader does not count
+		// A stall before this node became leader does not count.
+		stepDown.evaluate(ctx, min(stalledFor, leadingFor), min(uncommitted, leadingFor))
 	}
 }
 

@@ -14,8 +14,8 @@ import (
 	"lockstep/internal/testkit/clustertest"
 )
 
-// Every node names the one that stands still, and sends clients to its successor.
-func TestLeaderThatStandsStillIsNamed(t *testing.T) {
+// Every node names the stalled leader, and sends clients to its successor.
+func TestStalledLeaderIsNamed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.NewRig(t, nil)

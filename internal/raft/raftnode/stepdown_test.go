@@ -202,7 +202,7 @@ func TestElectionTakesOneTransactionOnEachSide(t *testing.T) {
 	})
 }
 
-func TestLeaderWithAStalledDiskYieldsAndGoesOn(t *testing.T) {
+func TestLeaderWithAStalledDiskStepsDownAndRecovers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newSickCluster(t, false)
@@ -247,7 +247,7 @@ func TestNothingMovesWithoutABetterMajority(t *testing.T) {
 	}
 }
 
-func TestLeaderThatCannotReplicateYields(t *testing.T) {
+func TestLeaderThatCannotReplicateStepsDown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newSickCluster(t, true)

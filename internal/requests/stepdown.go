@@ -7,7 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A leader that has yielded learns the outcome of its batches only when its disk goes on. Their producers should not wait for that.
+// A leader that has stepped down because of a stalled disk learns the outcome of its batches only when the disk responds again.
+// Their producers should not have to wait that long.
 
 const (
 	// successorWait bounds the wait for a successor. A client that asks for Metadata too early backs off for longer.
@@ -16,11 +17,11 @@ const (
 	notIdempotentWait = 5 * time.Second
 )
 
-// releaseAfterYields runs until ctx ends.
-func (ga *groupAppends) releaseAfterYields(ctx context.Context) {
+// releaseAfterStepDown runs until ctx ends.
+func (ga *groupAppends) releaseAfterStepDown(ctx context.Context) {
 	for {
-		yielded, changed := ga.group.SteppedDown.Changed()
-		if yielded {
+		steppedDown, changed := ga.group.SteppedDown.Changed()
+		if steppedDown {
 			ga.awaitSuccessor(ctx)
 			ga.release(false)
 
