@@ -48,7 +48,7 @@ stage_port_taken() {
 stage_broker_fails() {
   local override=lockstep-cluster/node-1/compose.override.yaml
   as_operator 1 sed -i '/KAFKA_NUM_IO_THREADS/d; s/^\( *\)BEHIND_LOCKSTEP:.*/&\n\1KAFKA_NUM_IO_THREADS: many/' $override
-  move_fails "the move is undone, and"
+  move_fails "the migration is rolled back, and"
   as_operator 1 sed -i /KAFKA_NUM_IO_THREADS/d $override
 }
 

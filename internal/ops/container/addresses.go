@@ -9,19 +9,19 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// startsFirst reports whether the broker has a static address in a network whose free addresses are not known. A node that
-// started before it might get that address.
+// startsFirst reports whether the broker has a static address in an external network. Docker might assign that address to the node, so
+// the broker must start first, and docker compose up must name both services.
 func (b *Broker) startsFirst() bool {
-	for name, place := range b.Networks {
-		if place.IPv4+place.IPv6 != "" && !b.Project.owns(name) {
+	for name, attachment := range b.Networks {
+		if attachment.IPv4+attachment.IPv6 != "" && !b.Project.createsNetwork(name) {
 			return true
 		}
 	}
 	return false
 }
 
-// nodeAddresses returns static addresses for the node if other services of a network have some. The node starts early, and the
-// engine reserves no address for a container that does not run.
+// nodeAddresses gives the node the highest free address of each subnet in which a service has a static address. Docker reserves no
+// address for a stopped container, so a node with a dynamic address could take another service's.
 func (p *Project) nodeAddresses(network string) (own Network) {
 	static := p.staticAddresses(network)
 	for _, pool := range p.model.Networks[network].Ipam.Config {
@@ -47,17 +47,17 @@ func (p *Project) nodeAddresses(network string) (own Network) {
 
 func (p *Project) staticAddresses(network string) (static []string) {
 	for _, s := range p.services() {
-		if place := s.Networks[network]; place != nil {
-			static = append(static, place.Ipv4Address, place.Ipv6Address)
+		if attachment := s.Networks[network]; attachment != nil {
+			static = append(static, attachment.Ipv4Address, attachment.Ipv6Address)
 		}
 	}
 	return static
 }
 
-// rulesOut reports whether text is an address that the node cannot get in a network, as after a release with another subnet.
-func (p *Project) rulesOut(network, text string) bool {
+// isUnusableAddress reports whether text is an IP address that is outside the network's subnets, or is assigned to another service.
+func (p *Project) isUnusableAddress(network, text string) bool {
 	addr, err := netip.ParseAddr(text)
-	if err != nil || !p.owns(network) {
+	if err != nil || !p.createsNetwork(network) {
 		return false
 	}
 
@@ -82,24 +82,25 @@ func lastAddress(subnet netip.Prefix) netip.Addr {
 	for bit := subnet.Bits(); bit < 8*len(raw); bit++ {
 		raw[bit/8] |= 0x80 >> (bit % 8)
 	}
-	last, _ := netip.AddrFromSlice(raw) // it has the length of an address
+	last, _ := netip.AddrFromSlice(raw) // raw has a valid length
 	return last
 }
 
-// checkPorts refuses a project in which another service publishes a port of the node. Only one of them would start.
+// checkPorts rejects a project in which another service publishes one of the node's ports, because only one of them could start.
 func checkPorts(model *types.Project) error {
-	everywhere := func(p Port) bool { return p.HostIP == "" || p.HostIP == "0.0.0.0" }
+	onAllInterfaces := func(p Port) bool { return p.HostIP == "" || p.HostIP == "0.0.0.0" }
 	for name, s := range model.Services {
 		if !s.HasProfile(model.Services[NodeService].Profiles) {
-			continue // it may be an alternative to the broker
+			continue // a service in another profile may be an alternative to the broker
 		}
 
 		for _, p := range servicePorts(s) {
-			same := func(own Port) bool {
-				return own.Published == p.Published && (own.HostIP == p.HostIP || everywhere(own) || everywhere(p))
+			conflicts := func(own Port) bool {
+				return own.Published == p.Published && (own.HostIP == p.HostIP || onAllInterfaces(own) || onAllInterfaces(p))
 			}
-			if name != NodeService && p.Published != "" && p.Is(p.Target) && slices.ContainsFunc(servicePorts(model.Services[NodeService]), same) {
-				return fmt.Errorf("the service %q publishes port %s, which the node has, so nothing is changed: take it out of its ports", name, p.Published)
+			if name != NodeService && p.Published != "" && p.Is(p.Target) && slices.ContainsFunc(servicePorts(model.Services[NodeService]), conflicts) {
+				return fmt.Errorf("the service %q publishes port %s, which the node has, so nothing is changed: "+
+					"remove the port from that service", name, p.Published)
 			}
 		}
 	}

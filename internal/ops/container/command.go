@@ -12,9 +12,9 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// start returns the container's entrypoint and command: from the Compose file, else from Docker, else the image family's default.
-func (b *Broker) start() (entrypoint, command []string) {
-	if b.Entrypoint != nil { // it clears the image's command
+// startCommand returns the container's entrypoint and command: from the Compose file, else from Docker, else the image family's default.
+func (b *Broker) startCommand() (entrypoint, command []string) {
+	if b.Entrypoint != nil { // setting an entrypoint clears the image's command
 		return b.Entrypoint, b.Command
 	}
 	img := b.image()
@@ -28,50 +28,51 @@ func (b *Broker) start() (entrypoint, command []string) {
 	return entrypoint, command
 }
 
-// call is the part of the container's command line that starts the broker, and takes more arguments.
-type call struct {
-	args []string
-	own  bool // it runs Kafka's script, not the image's
-	// words is the whole command line. If words[script] is a shell script, the arguments are its bytes [from, to).
+// invocation is the part of the container's command line that starts the broker. More arguments can be appended to it.
+type invocation struct {
+	args   []string
+	direct bool // the command runs kafka-server-start.sh itself, not the image's start script
+	// words is the whole command line. If words[script] is a shell script, the broker's arguments are its bytes [from, to). Otherwise
+	// script is -1, and the arguments follow words[:skip].
 	words          []string
-	script         int // -1: none
+	script         int
 	from, to, skip int
 }
 
 var serverStart = regexp.MustCompile(`kafka-server-start(\.sh)?["']?(\s|$)`)
 
-// call locates the broker's arguments. It returns nil if an image script that takes no arguments starts the broker.
-func (b *Broker) call() *call {
+// invocation locates the broker's arguments. It returns nil if the image's start script accepts no arguments.
+func (b *Broker) invocation() *invocation {
 	img := b.image()
-	words := slices.Concat(b.start())
+	words := slices.Concat(b.startCommand())
 	if img.flags != nil {
-		return findCall(words, regexp.MustCompile(`(^|\s)`+img.flags.after+`(\s|$)`), b.Env)
+		return findInvocation(words, regexp.MustCompile(`(^|\s)`+img.flags.subcommand+`(\s|$)`), b.Env)
 	}
-	if c := findCall(words, serverStart, b.Env); c != nil {
-		c.own = true
+	if c := findInvocation(words, serverStart, b.Env); c != nil {
+		c.direct = true
 		return c
 	}
 	if img.takesOverrides {
-		return findCall(words, regexp.MustCompile(`/run\.sh["']?(\s|$)`), b.Env)
+		return findInvocation(words, regexp.MustCompile(`/run\.sh["']?(\s|$)`), b.Env)
 	}
 	return nil
 }
 
 var shellFlag = regexp.MustCompile(`^-[a-z]*c[a-z]*$`)
 
-func findCall(words []string, program *regexp.Regexp, env map[string]string) *call {
+func findInvocation(words []string, program *regexp.Regexp, env map[string]string) *invocation {
 	for i, word := range slices.Backward(words) {
 		all := program.FindAllStringIndex(word, -1)
 		if all == nil {
 			continue
 		}
-		c := &call{words: words, script: -1, skip: i + 1, args: words[i+1:]}
+		c := &invocation{words: words, script: -1, skip: i + 1, args: words[i+1:]}
 		found := all[len(all)-1]
 		if slices.ContainsFunc(words[:i], shellFlag.MatchString) {
 			c.script, c.from = i, len(strings.TrimRight(word[:found[1]], " \t\r\n"))
 			c.args, c.to = shellWords(word[c.from:], env)
 			c.to += c.from
-		} else { // an entrypoint may split it
+		} else { // the entrypoint may split this word at spaces
 			c.args = slices.Concat(strings.Fields(word[found[1]:]), c.args)
 			c.words = slices.Concat(words[:i], strings.Fields(word[:found[1]]))
 			c.skip = len(c.words)
@@ -96,7 +97,7 @@ func shellWords(script string, env map[string]string) (words []string, end int) 
 			return words, end
 		}
 		if next := script[end+len(found[0]):]; len(found[1]) == 1 && strings.HasPrefix(next, ">") {
-			return words, end // the number of a redirection
+			return words, end // a file descriptor, as in 2>&1
 		}
 		end += len(found[0])
 		words = append(words, shellText.ReplaceAllStringFunc(found[1], func(part string) string {
@@ -114,13 +115,13 @@ func shellWords(script string, env map[string]string) (words []string, end int) 
 // expand fills in $NAME, ${NAME} and ${NAME:-DEFAULT}.
 func expand(text string, value func(string) string) string {
 	return os.Expand(text, func(name string) string {
-		name, otherwise, _ := strings.Cut(name, ":-")
-		return cmp.Or(value(name), otherwise)
+		name, fallback, _ := strings.Cut(name, ":-")
+		return cmp.Or(value(name), fallback)
 	})
 }
 
-// with returns the command line with more arguments appended for the broker.
-func (c *call) with(more []string) []string {
+// withAppendedArgs returns the command line with more arguments appended for the broker.
+func (c *invocation) withAppendedArgs(more []string) []string {
 	if c.script < 0 {
 		return slices.Concat(c.words[:c.skip], c.args, more)
 	}
@@ -129,18 +130,18 @@ func (c *call) with(more []string) []string {
 	return words
 }
 
-// only returns the command line with the broker's arguments replaced.
-func (c *call) only(args []string) []string {
+// withReplacedArgs returns the command line with the broker's arguments replaced.
+func (c *invocation) withReplacedArgs(args []string) []string {
 	bare := *c
 	if bare.args = nil; c.script >= 0 {
 		bare.words, bare.to = slices.Clone(c.words), c.from
 		bare.words[c.script] = c.words[c.script][:c.from] + c.words[c.script][c.to:]
 	}
-	return bare.with(args)
+	return bare.withAppendedArgs(args)
 }
 
-// file returns the settings file of kafka-server-start.sh.
-func (c *call) file() string {
+// file returns the properties file that is passed to kafka-server-start.sh.
+func (c *invocation) file() string {
 	if i := slices.IndexFunc(c.args, func(arg string) bool { return !strings.HasPrefix(arg, "-") }); i >= 0 {
 		return c.args[i]
 	}
@@ -149,9 +150,9 @@ func (c *call) file() string {
 
 const overrideFlag = "--override"
 
-func (c *call) overrides() kafkaconf.Properties {
+func (c *invocation) overrides() kafkaconf.Properties {
 	all := kafkaconf.Properties{}
-	values, _ := takeFlag(c.args, overrideFlag)
+	values, _ := extractFlag(c.args, overrideFlag)
 	for _, value := range values {
 		key, value, _ := strings.Cut(value, "=")
 		all[key] = value
@@ -159,8 +160,8 @@ func (c *call) overrides() kafkaconf.Properties {
 	return all
 }
 
-// takeFlag returns the values of a flag, and the other arguments.
-func takeFlag(args []string, flag string) (values, rest []string) {
+// extractFlag returns the values of a flag, and the other arguments.
+func extractFlag(args []string, flag string) (values, rest []string) {
 	for i := 0; i < len(args); i++ {
 		if value, ok := strings.CutPrefix(args[i], flag+"="); ok {
 			values = append(values, value)
@@ -174,8 +175,8 @@ func takeFlag(args []string, flag string) (values, rest []string) {
 	return values, rest
 }
 
-// fields returns the arguments as Redpanda's entrypoint passes them on: split at blanks.
-func (c *call) fields() []string {
+// fields returns the arguments split at spaces, as Redpanda's entrypoint splits them.
+func (c *invocation) fields() []string {
 	if c.script >= 0 {
 		return c.args
 	}
@@ -184,22 +185,24 @@ func (c *call) fields() []string {
 
 // flagSettings translates the flags of a broker other than Kafka (such as Redpanda) to Kafka settings.
 func (b *Broker) flagSettings() (kafkaconf.Properties, error) {
-	f, call := b.image().flags, b.call()
-	if call == nil {
-		return nil, fmt.Errorf("the command of the container %q does not have the word %s, so its address cannot be changed: start the broker with that and its flags", b.Service, f.after)
+	f, invocation := b.image().flags, b.invocation()
+	if invocation == nil {
+		return nil, fmt.Errorf("the command of the container %q does not have the word %s, so the broker's address cannot be changed: "+
+			"start the broker with this subcommand and its flags", b.Service, f.subcommand)
 	}
-	args := call.fields()
-	if f.refused != "" && strings.Contains(strings.Join(args, " "), f.refused) {
-		return nil, fmt.Errorf("the container %q has %s, and its users cannot be read: set up the first node by hand (docs/start/install.md#configure-a-cluster-by-hand)", b.Service, f.refused)
+	args := invocation.fields()
+	if f.saslArg != "" && strings.Contains(strings.Join(args, " "), f.saslArg) {
+		return nil, fmt.Errorf("the container %q has %s, and its users cannot be read: "+
+			"set up the first node by hand (docs/start/install.md#configure-a-cluster-by-hand)", b.Service, f.saslArg)
 	}
-	if values, _ := takeFlag(args, f.listen); values == nil && f.file != "" && b.HostPath(f.file) != "" {
-		return nil, fmt.Errorf("the container %q has its listeners in %s, which the new ones would silently replace: name them "+
-			"in %s and %s", b.Service, f.file, f.listen, f.advertise)
+	if values, _ := extractFlag(args, f.listen); values == nil && f.file != "" && b.HostPath(f.file) != "" {
+		return nil, fmt.Errorf("the container %q has its listeners in %s, which the generated flags would silently replace: "+
+			"set them with %s and %s", b.Service, f.file, f.listen, f.advertise)
 	}
 	settings := kafkaconf.Properties{kafkaconf.KeyListeners: "PLAINTEXT://:9092"}
 	var protocols []string
 	for key, flag := range map[string]string{kafkaconf.KeyListeners: f.listen, kafkaconf.KeyAdvertised: f.advertise} {
-		values, _ := takeFlag(args, flag)
+		values, _ := extractFlag(args, flag)
 		list := kafkaconf.Properties{"": strings.Join(values, ",")}.List("")
 		for i, item := range list {
 			name, addr, ok := strings.Cut(item, "://")
@@ -216,7 +219,7 @@ func (b *Broker) flagSettings() (kafkaconf.Properties, error) {
 		}
 	}
 	settings[kafkaconf.KeyProtocols] = strings.Join(distinct(protocols...), ",")
-	if dirs, _ := takeFlag(args, f.dataFlag); f.dataFlag != "" && dirs != nil {
+	if dirs, _ := extractFlag(args, f.dataFlag); f.dataFlag != "" && dirs != nil {
 		settings[keyLogDirs] = dirs[len(dirs)-1]
 	}
 	_, _, err := settings.Listeners()

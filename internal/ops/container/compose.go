@@ -52,13 +52,13 @@ func readCompose(ctx context.Context, s Source) (*Broker, error) {
 	if service := p.model.Services[b.Service]; service.GetScale() > 1 {
 		return nil, fmt.Errorf("the service %q has several containers: Lockstep works only with single-node brokers", b.Service)
 	}
-	if _, taken := p.model.Services[NodeService]; taken && !b.Moved() {
+	if _, taken := p.model.Services[NodeService]; taken && !b.IsMigrated() {
 		return nil, fmt.Errorf("the project has a service %q, and the node needs that name: rename it", NodeService)
 	}
 	return b, nil
 }
 
-// mergeRunning merges in what only the running container c shows: the image's variables and anonymous volumes.
+// mergeRunning adds what only the running container c knows: the image's variables and the anonymous volumes.
 func (b *Broker) mergeRunning(c *Broker) {
 	b.running, b.WorkingDir, b.OtherLogDriver = c.running, c.WorkingDir, c.OtherLogDriver
 	b.Names = distinct(append(b.Names, c.Service)...)
@@ -98,7 +98,7 @@ func fromService(project *types.Project, s types.ServiceConfig) *Broker {
 			b.inline[path.Join("/", cmp.Or(config.Target, config.Source))] = text
 		}
 	}
-	b.ownLogging = s.Logging != nil
+	b.customLogging = s.Logging != nil
 	b.hosts = slices.Collect(maps.Keys(s.ExtraHosts))
 	b.Names = distinct(s.Name, s.ContainerName, s.Hostname)
 	return b
@@ -127,7 +127,7 @@ func baseImage(build *types.BuildConfig) string {
 		if !filepath.IsAbs(file) {
 			file = filepath.Join(build.Context, file)
 		}
-		text, _ = kafkaconf.ReadFile(file) // the context may be a URL
+		text, _ = kafkaconf.ReadFile(file) // fails if the build context is a URL
 	}
 	if all := fromLine.FindAllSubmatch(text, -1); all != nil {
 		return string(all[len(all)-1][1])
@@ -144,7 +144,7 @@ func serviceMounts(project *types.Project, s types.ServiceConfig) (all []Mount) 
 		all = append(all, Mount{Type: tmpfs, Target: target})
 	}
 	file := func(source, target string) {
-		if _, err := os.Stat(source); err == nil { // else its content is in the Compose file, or in a variable
+		if _, err := os.Stat(source); err == nil { // otherwise the content is in the Compose file or in a variable
 			all = append(all, Mount{Type: bind, Source: source, Target: target, ReadOnly: true})
 		}
 	}

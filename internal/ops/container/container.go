@@ -16,7 +16,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Broker is the container of a broker. Its JSON is stored, for the nodes that are added later.
+// Broker describes the container of a broker. It is stored as JSON, so that nodes can be added later.
 type Broker struct {
 	Service    string            `json:"service"` // or the container's name
 	Image      string            `json:"image"`
@@ -32,22 +32,22 @@ type Broker struct {
 	Networks    map[string]Network `json:"networks,omitempty"`
 	HostNetwork bool               `json:"host_network,omitempty"`
 	WorkingDir  string             `json:"working_dir,omitempty"`
-	// Files are the Compose files that describe it; none for a container of docker run.
+	// Files are the Compose files that define the container. It is empty for a container started with docker run.
 	Files []string `json:"files,omitempty"`
-	// OtherLogDriver says that the running container has a log driver other than json-file.
+	// OtherLogDriver is true if the running container has a log driver other than json-file.
 	OtherLogDriver bool `json:"other_log_driver,omitempty"`
 	// Project is not stored, so it is nil in a Broker that was loaded from JSON.
 	Project *Project `json:"-"`
 
-	baseImage  string            // the base image of its Dockerfile
-	inline     map[string]string // files whose text is in the Compose file
-	hosts      []string          // the names in its extra_hosts
-	restarts   bool              // it has a restart policy
-	ownLogging bool              // the user has chosen a log driver or its options
-	running    *running          // nil if Docker was not queried
+	baseImage     string            // the base image of its Dockerfile
+	inline        map[string]string // files whose text is in the Compose file
+	hosts         []string          // the names in its extra_hosts
+	restarts      bool              // it has a restart policy
+	customLogging bool              // the user has chosen a log driver or its options
+	running       *running          // nil if Docker was not queried
 }
 
-// Mount is a volume or a path of the machine in the container.
+// Mount is a volume, bind mount or tmpfs of a container.
 type Mount struct {
 	Type     string `json:"type" yaml:"type"`
 	Source   string `json:"source,omitempty" yaml:"source,omitempty"` // empty for an anonymous volume
@@ -58,17 +58,16 @@ type Mount struct {
 	anonymous bool
 }
 
-// Types of mounts.
 const (
 	bind   = "bind"
 	volume = "volume"
 	tmpfs  = "tmpfs"
 )
 
-// Port is a published port.
+// Port is a port mapping.
 type Port struct {
 	HostIP    string `json:"host_ip,omitempty" yaml:"host_ip,omitempty"`
-	Published string `json:"published,omitempty" yaml:"published,omitempty"` // empty: the engine chooses
+	Published string `json:"published,omitempty" yaml:"published,omitempty"` // empty if Docker chooses the port
 	Target    int    `json:"target" yaml:"target"`
 	Protocol  string `json:"protocol,omitempty" yaml:"protocol,omitempty"`
 }
@@ -81,28 +80,28 @@ type Network struct {
 }
 
 var (
-	inspectStart = regexp.MustCompile(`^\s*(\[\s*)?\{[^}]*"Id"\s*:`)
-	composeKey   = regexp.MustCompile(`(?m)(^|\r)["']?(services|include)["']?\s*:`)
-	byteOrder    = []byte("\xef\xbb\xbf")
+	inspectStart  = regexp.MustCompile(`^\s*(\[\s*)?\{[^}]*"Id"\s*:`)
+	composeKey    = regexp.MustCompile(`(?m)(^|\r)["']?(services|include)["']?\s*:`)
+	byteOrderMark = []byte("\xef\xbb\xbf")
 )
 
-// Describes reports whether a file is a Compose file or the output of docker inspect.
-func Describes(raw []byte) bool {
-	raw = bytes.TrimPrefix(raw, byteOrder)
+// IsContainerFile reports whether a file is a Compose file or the output of docker inspect.
+func IsContainerFile(raw []byte) bool {
+	raw = bytes.TrimPrefix(raw, byteOrderMark)
 	return inspectStart.Match(raw) || composeKey.Match(raw)
 }
 
-// Source says where a broker is read.
+// Source is the input of Read.
 type Source struct {
 	File    string
-	Raw     []byte // its content
-	Service string // may be empty if it has only one broker
-	Engine  Engine // nil: only the file is read
+	Raw     []byte // the content of File
+	Service string // may be empty if the file has only one broker
+	Engine  Engine // nil to read only the file
 }
 
 // Read parses the broker from a Compose file or docker inspect output, and adds what Docker reports about its container.
 func Read(ctx context.Context, s Source) (b *Broker, err error) {
-	if raw := bytes.TrimPrefix(s.Raw, byteOrder); inspectStart.Match(raw) {
+	if raw := bytes.TrimPrefix(s.Raw, byteOrderMark); inspectStart.Match(raw) {
 		b, err = readDockerRun(ctx, raw, s)
 	} else {
 		b, err = readCompose(ctx, s)
@@ -129,8 +128,8 @@ func readDockerRun(ctx context.Context, raw []byte, s Source) (*Broker, error) {
 		return nil, err
 	}
 	if len(b.Files) > 0 {
-		return nil, fmt.Errorf("the container %q belongs to a Compose project, which would undo the migration: name "+
-			"its file, %s", b.Service, b.Files[0])
+		return nil, fmt.Errorf("the container %q belongs to a Compose project, and Compose would undo the migration: name its file, %s",
+			b.Service, b.Files[0])
 	}
 	b.Project = &Project{Name: NodeService}
 	b.Project.Dir, err = os.Getwd()
@@ -146,41 +145,42 @@ func choose(all []*Broker, service string) (*Broker, error) {
 		}
 	}
 	if i := slices.IndexFunc(all, func(b *Broker) bool { return b.Service == "kafka" }); found == nil && service == "" && i >= 0 {
-		return all[i], nil // of an image that is not known
+		return all[i], nil // its image is unknown, so go by the service's name
 	}
 	switch {
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:
-		return nil, fmt.Errorf("it has several containers with a broker, %s: Lockstep works only with single-node brokers; if they are "+
-			"unrelated, choose one with --service", strings.Join(names, ", "))
+		return nil, fmt.Errorf("several containers run a broker, %s: Lockstep works only with single-node brokers; "+
+			"if they are unrelated, choose one with --service", strings.Join(names, ", "))
 	case service != "":
-		return nil, fmt.Errorf("--service %q: it has no such service or container", service)
+		return nil, fmt.Errorf("--service %q: the file has no such service or container", service)
 	}
 	return nil, errors.New("none of its containers has a known broker's image, Kafka's variables or kafka-server-start.sh in its command: name the broker with --service")
 }
 
 func (b *Broker) looksLikeBroker() bool {
-	settings, _ := b.Settings() // the chosen one is read again
+	settings, _ := b.Settings() // for the chosen broker, a later call reports the error
 	if slices.Equal(settings.List(keyRoles), []string{"controller"}) {
 		return false
 	}
-	// With a command of its own, a known image usually runs ZooKeeper or one of Kafka's tools.
+	// A known image with a custom command usually runs ZooKeeper or one of Kafka's tools.
 	return b.startsBroker() || b.hasVariables() && !strings.Contains(b.startLine(), "zookeeper-server-start")
 }
 
-func (b *Broker) startLine() string { return strings.Join(slices.Concat(b.start()), " ") }
+func (b *Broker) startLine() string { return strings.Join(slices.Concat(b.startCommand()), " ") }
 
 // startsBroker reports whether the container's process or command is known to be a broker's.
 func (b *Broker) startsBroker() bool {
-	if b.running != nil && b.running.java != "" || b.call() != nil {
+	if b.running != nil && b.running.java != "" || b.invocation() != nil {
 		return true
 	}
 	img := b.family()
 	return img != nil && strings.Contains(b.startLine(), strings.Join(img.command, " "))
 }
 
-// isJobOf reports whether a service only shares a broker's variables: it depends on that broker, and runs something else.
+// isJobOf reports whether b is a helper job, such as one that creates topics. A job may have the variables of the broker other, but it
+// depends on that broker and runs a different image or command.
 func (b *Broker) isJobOf(other *Broker) bool {
 	if b.Project == nil || b.startsBroker() {
 		return false
@@ -189,8 +189,8 @@ func (b *Broker) isJobOf(other *Broker) bool {
 	return waits && other.looksLikeBroker() && (b.Image != other.Image || b.startLine() != other.startLine())
 }
 
-// Moved reports whether the broker stands behind a node.
-func (b *Broker) Moved() bool { return b.Env[movedMark] != "" }
+// IsMigrated reports whether the broker is already behind a node.
+func (b *Broker) IsMigrated() bool { return b.Env[migratedMark] != "" }
 
 // hasVariables reports whether the environment sets a broker-only setting, such as the listeners.
 func (b *Broker) hasVariables() bool {
@@ -202,26 +202,29 @@ var setsListeners = regexp.MustCompile(`KAFKA_\w*LISTENERS=`)
 
 // check rejects a container that the generated files could not put behind a node.
 func (b *Broker) check() error {
-	const own = "run init while the broker runs, without --offline and as a user of docker, or give it a command that runs kafka-server-start.sh with its settings file"
+	const advice = "run init while the broker runs, without --offline and with access to Docker, " +
+		"or give the container a command that runs kafka-server-start.sh with its settings file"
 	img := b.image()
 	byScript := img.flags == nil && !b.TakesArguments()
 	switch {
 	case img.tooOld != nil && img.name.MatchString(b.Image) && img.tooOld.MatchString(b.Image):
-		return fmt.Errorf("the image %s has a Kafka before 2.5, which Lockstep does not support: upgrade the broker to 2.5 "+
-			"or later first", b.Image)
-	case b.Service == NodeService || b.Moved():
-		return fmt.Errorf("the container %q is already behind a node, or has that name: lockstep init add adds a node to a cluster", b.Service)
+		return fmt.Errorf("the image %s has a Kafka before 2.5, which Lockstep does not support: "+
+			"upgrade the broker to 2.5 or later first", b.Image)
+	case b.Service == NodeService || b.IsMigrated():
+		return fmt.Errorf("the container %q is already behind a node, or has the name of the node's service: "+
+			"to add a node to a cluster, use lockstep init add", b.Service)
 	case !b.HostNetwork && len(b.Networks) == 0:
 		return fmt.Errorf("the container %q has a network_mode that is neither host nor bridge: give it a network of its own", b.Service)
 	case byScript && b.family() == nil && !b.hasVariables():
-		return fmt.Errorf("the image of the container %q is not known, and neither a variable nor its command sets its listeners: %s; for a broker that is not Kafka, see docs/start/install.md#configure-a-cluster-by-hand", b.Service, own)
-	case byScript && setsListeners.MatchString(strings.Join(slices.Concat(b.start()), " ")):
-		return fmt.Errorf("the command of the container %q sets its listeners, over the new ones: %s", b.Service, own)
+		return fmt.Errorf("the image of the container %q is not known, and neither a variable nor its command sets its listeners: %s; "+
+			"for a broker that is not Kafka, see docs/start/install.md#configure-a-cluster-by-hand", b.Service, advice)
+	case byScript && setsListeners.MatchString(b.startLine()):
+		return fmt.Errorf("the command of the container %q sets its listeners, and would override the new ones: %s", b.Service, advice)
 	}
 	return nil
 }
 
-// mountOf returns the mount that contains a path of the container, nil if it is on none.
+// mountOf returns the innermost mount that contains a path of the container, or nil if there is none.
 func (b *Broker) mountOf(file string) (deepest *Mount) {
 	for i := range b.Mounts {
 		m := &b.Mounts[i]
@@ -236,7 +239,7 @@ func below(file, dir string) bool {
 	return strings.HasPrefix(path.Clean(file)+"/", strings.TrimSuffix(path.Clean(dir), "/")+"/")
 }
 
-// HostPath returns where a path of the container is on this machine, "" if it is not mounted from there.
+// HostPath translates a path of the container to a path on this machine. It returns "" if the path is not on a bind mount.
 func (b *Broker) HostPath(file string) string {
 	m := b.mountOf(file)
 	if m == nil || m.Type != bind {
@@ -247,7 +250,8 @@ func (b *Broker) HostPath(file string) string {
 
 // ReadFile returns a file of the container.
 func (b *Broker) ReadFile(file string) (raw []byte, err error) {
-	err = fmt.Errorf("%s is only in the container: mount it from this machine, or let init ask the engine (%w)", file, fs.ErrNotExist)
+	err = fmt.Errorf("%s is only in the container: mount it from this machine, or run init with access to Docker (%w)",
+		file, fs.ErrNotExist)
 	if text, ok := b.inline[path.Clean(file)]; ok {
 		return []byte(text), nil
 	}
@@ -263,8 +267,8 @@ func (b *Broker) ReadFile(file string) (raw []byte, err error) {
 // IsKnownAs reports whether host is a container-local name or address of the broker, which other machines cannot reach.
 func (b *Broker) IsKnownAs(host string) bool {
 	own := slices.Clone(b.Names)
-	for _, place := range b.Networks {
-		own = append(append(own, place.Aliases...), place.IPv4, place.IPv6)
+	for _, attachment := range b.Networks {
+		own = append(append(own, attachment.Aliases...), attachment.IPv4, attachment.IPv6)
 	}
 	if b.running != nil {
 		own = append(append(own, b.running.addresses...), b.running.hostname)
@@ -286,7 +290,7 @@ func (b *Broker) Published(port int) kafkaconf.Endpoint {
 	return kafkaconf.Endpoint{}
 }
 
-// Is reports whether the mapping leads to a TCP port of the container.
+// Is reports whether p publishes the given TCP port of the container.
 func (p Port) Is(tcpPort int) bool {
 	return p.Target == tcpPort && (p.Protocol == "" || p.Protocol == "tcp")
 }

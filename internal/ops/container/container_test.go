@@ -13,8 +13,8 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// single has the variables of a broker that is its own controller, as a list.
-const single = `
+// combinedModeEnv lists the variables of a broker that is its own controller.
+const combinedModeEnv = `
       - KAFKA_NODE_ID=1
       - KAFKA_PROCESS_ROLES=broker,controller
       - KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER
@@ -22,9 +22,9 @@ const single = `
       - KAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093
 `
 
-// queue returns a Compose file with such a broker. more follows its variables.
-func queue(image, more string) string {
-	return "services:\n  queue:\n    image: " + image + "\n    environment:" + single + more
+// composeWith returns a Compose file with such a broker in the service "queue". more is appended after its variables.
+func composeWith(image, more string) string {
+	return "services:\n  queue:\n    image: " + image + "\n    environment:" + combinedModeEnv + more
 }
 
 // writeFiles writes pairs of a name and a text to a new directory, and returns the path of the first.
@@ -44,7 +44,7 @@ func writeFiles(t *testing.T, pairs ...string) string {
 
 func read(t *testing.T, file, service string) (b *Broker, settings kafkaconf.Properties, err error) {
 	raw, err := os.ReadFile(file)
-	if err != nil || !Describes(raw) {
+	if err != nil || !IsContainerFile(raw) {
 		t.Fatalf("%s is not recognised: %v", raw, err)
 	}
 	if b, err = Read(t.Context(), Source{File: file, Raw: raw, Service: service}); err == nil {
@@ -59,22 +59,22 @@ func TestSettingsAsTheImagesReadThem(t *testing.T) {
 		files []string
 		want  kafkaconf.Properties // "": not set
 	}{
-		"dots, underscores and dashes": {[]string{"compose.yaml", queue("apache/kafka", `      - KAFKA_LISTENER_NAME_MY__NET_SCRAM___SHA___256_SASL_JAAS_CONFIG=x
+		"dots, underscores and dashes": {[]string{"compose.yaml", composeWith("apache/kafka", `      - KAFKA_LISTENER_NAME_MY__NET_SCRAM___SHA___256_SASL_JAAS_CONFIG=x
       - KAFKA_HEAP_OPTS=-Xmx1G
       - KAFKA_LOG4J_LOGGERS=a=INFO
 `)}, kafkaconf.Properties{"listener.name.my_net.scram-sha-256.sasl.jaas.config": "x", "heap.opts": "", "log4j.loggers": "", "node.id": "1"}},
-		"env_file, .env, the shell and a default": {[]string{"docker-compose.yml", queue("apache/kafka:${TAG}", `      - KAFKA_NUM_PARTITIONS=${QUEUE_PARTITIONS}
+		"env_file, .env, the shell and a default": {[]string{"docker-compose.yml", composeWith("apache/kafka:${TAG}", `      - KAFKA_NUM_PARTITIONS=${QUEUE_PARTITIONS}
       - KAFKA_LOG_RETENTION_HOURS=${HOURS:-48}
       - KAFKA_COMPRESSION_TYPE
     env_file: queue.env
 `), ".env", "TAG=4.3.1\nKAFKA_COMPRESSION_TYPE=zstd\n", "queue.env", "# sizes\r\nKAFKA_MESSAGE_MAX_BYTES=2000000\r\nKAFKA_NODE_ID=9\r\n"},
 			kafkaconf.Properties{"num.partitions": "7", "log.retention.hours": "48", "compression.type": "zstd", "message.max.bytes": "2000000", "node.id": "1"}},
-		"an override, in map form": {[]string{"compose.yaml", queue("apache/kafka", ""),
+		"an override, in map form": {[]string{"compose.yaml", composeWith("apache/kafka", ""),
 			"compose.override.yaml", "services: {queue: {environment: {KAFKA_NODE_ID: 2, KAFKA_AUTO_CREATE_TOPICS_ENABLE: false}}}"},
 			kafkaconf.Properties{"node.id": "2", "auto.create.topics.enable": "false"}},
-		"a BOM and CRLF": {[]string{"stack.yml", "\ufeff" + strings.ReplaceAll(queue("apache/kafka", ""), "\n", "\r\n")}, kafkaconf.Properties{"node.id": "1"}},
-		"CR alone":       {[]string{"stack.yml", strings.ReplaceAll("#\n"+queue("apache/kafka", ""), "\n", "\r")}, kafkaconf.Properties{"node.id": "1"}},
-		"a mounted file under the variables": {[]string{"compose.yaml", queue("apache/kafka", "    volumes: ['./conf:/mnt/shared/config']\n"),
+		"a BOM and CRLF": {[]string{"stack.yml", "\ufeff" + strings.ReplaceAll(composeWith("apache/kafka", ""), "\n", "\r\n")}, kafkaconf.Properties{"node.id": "1"}},
+		"CR alone":       {[]string{"stack.yml", strings.ReplaceAll("#\n"+composeWith("apache/kafka", ""), "\n", "\r")}, kafkaconf.Properties{"node.id": "1"}},
+		"a mounted file under the variables": {[]string{"compose.yaml", composeWith("apache/kafka", "    volumes: ['./conf:/mnt/shared/config']\n"),
 			"conf/server.properties", "node.id=5\nnum.partitions=3\n"}, kafkaconf.Properties{"node.id": "1", "num.partitions": "3"}},
 		"Confluent derives listeners and stores": {[]string{"compose.yaml", `services:
   ui: {image: provectuslabs/kafka-ui, environment: {KAFKA_CLUSTERS_0_NAME: local}}
@@ -124,62 +124,62 @@ func TestSettingsAsTheImagesReadThem(t *testing.T) {
 
 func TestRefusalsNameTheCause(t *testing.T) {
 	for want, text := range map[string]string{
-		"none of its containers":  "services: {web: {image: nginx}}",
-		`"a", "b"`:                "services: {a: {image: apache/kafka}, b: {image: apache/kafka}}",
-		"COMPOSE_FILE=":           "services: {a: {image: apache/kafka, depends_on: [elsewhere]}}",
-		`"c", "d"`:                "services: {c: {image: apache/kafka}, d: {image: apache/kafka, depends_on: [c]}}",
-		"before 2.5":              "services: {a: {image: 'confluentinc/cp-kafka:5.4.1'}}",
-		"is not known":            "services: {kafka: {image: own}}",
-		"sets its listeners":      queue("apache/kafka", "    command: [sh, -c, 'KAFKA_LISTENERS=x /etc/kafka/docker/run']\n"),
-		"several containers:":     queue("apache/kafka", "    scale: 3\n"),
-		"needs that name":         queue("apache/kafka", "  lockstep: {image: own}\n"),
-		"silently replace":        "services: {a: {image: redpandadata/redpanda, volumes: ['./etc:/etc/redpanda']}}",
-		"enable_sasl":             "services: {a: {image: redpandadata/redpanda, command: redpanda start --set redpanda.enable_sasl=true}}",
-		"network_mode":            queue("apache/kafka", "    network_mode: none\n"),
-		"already behind a node":   queue("apache/kafka", "      - BEHIND_LOCKSTEP=yes\n"),
-		"as Compose does":         queue("apache/kafka:${TAG:?}", ""),
-		"name its file, /srv/c.y": `[{"Id": "1", "Name": "/q", "Config": {"Image": "apache/kafka", "Labels": {"com.docker.compose.project.config_files": "/srv/c.yaml"}}}]`,
-		"docker inspect":          `[{"Id": "1", "Name": `,
+		"none of its containers":   "services: {web: {image: nginx}}",
+		`"a", "b"`:                 "services: {a: {image: apache/kafka}, b: {image: apache/kafka}}",
+		"COMPOSE_FILE=":            "services: {a: {image: apache/kafka, depends_on: [elsewhere]}}",
+		`"c", "d"`:                 "services: {c: {image: apache/kafka}, d: {image: apache/kafka, depends_on: [c]}}",
+		"before 2.5":               "services: {a: {image: 'confluentinc/cp-kafka:5.4.1'}}",
+		"is not known":             "services: {kafka: {image: own}}",
+		"sets its listeners":       composeWith("apache/kafka", "    command: [sh, -c, 'KAFKA_LISTENERS=x /etc/kafka/docker/run']\n"),
+		"several containers:":      composeWith("apache/kafka", "    scale: 3\n"),
+		"needs that name":          composeWith("apache/kafka", "  lockstep: {image: own}\n"),
+		"silently replace":         "services: {a: {image: redpandadata/redpanda, volumes: ['./etc:/etc/redpanda']}}",
+		"enable_sasl":              "services: {a: {image: redpandadata/redpanda, command: redpanda start --set redpanda.enable_sasl=true}}",
+		"network_mode":             composeWith("apache/kafka", "    network_mode: none\n"),
+		"already behind a node":    composeWith("apache/kafka", "      - BEHIND_LOCKSTEP=yes\n"),
+		"load the Compose project": composeWith("apache/kafka:${TAG:?}", ""),
+		"name its file, /srv/c.y":  `[{"Id": "1", "Name": "/q", "Config": {"Image": "apache/kafka", "Labels": {"com.docker.compose.project.config_files": "/srv/c.yaml"}}}]`,
+		"docker inspect":           `[{"Id": "1", "Name": `,
 	} {
 		if _, _, err := read(t, writeFiles(t, "compose.yaml", text), ""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q: %v", want, err)
 		}
 	}
-	if Describes([]byte("listeners=PLAINTEXT://:9092\n# services:\n")) {
+	if IsContainerFile([]byte("listeners=PLAINTEXT://:9092\n# services:\n")) {
 		t.Error("a server.properties is taken for a Compose file")
 	}
 }
 
-func TestJobWithTheBrokersVariablesIsNoBroker(t *testing.T) {
-	job := "  topics:\n    image: apache/kafka\n    command: kafka-topics.sh --create\n    depends_on: [queue]\n    environment:" + single
-	if b, _, err := read(t, writeFiles(t, "compose.yaml", queue("apache/kafka", job)), ""); err != nil || b.Service != "queue" {
+func TestJobWithTheBrokersVariablesIsNotABroker(t *testing.T) {
+	job := "  topics:\n    image: apache/kafka\n    command: kafka-topics.sh --create\n    depends_on: [queue]\n    environment:" + combinedModeEnv
+	if b, _, err := read(t, writeFiles(t, "compose.yaml", composeWith("apache/kafka", job)), ""); err != nil || b.Service != "queue" {
 		t.Errorf("%+v, %v", b, err)
 	}
 }
 
-// The move replaces the container. Many files mount a volume where the broker does not write.
+// The migration replaces the container, and many Compose files mount a volume at a path that the broker does not use.
 func TestRecordsOnNoVolumeAreCopied(t *testing.T) {
 	const data, dirs = "    volumes: ['./data:/var/lib/kafka/data']\n", "      - KAFKA_LOG_DIRS=/var/lib/kafka/data\n"
 	for name, c := range map[string]struct{ file, copied, refused string }{
-		"Apache's default is elsewhere":     {queue("apache/kafka", data), "/tmp/kafka-logs", ""},
-		"Confluent's is not":                {queue("confluentinc/cp-kafka", data), "", ""},
-		"named":                             {queue("apache/kafka", dirs+data), "", ""},
-		"a longer name":                     {queue("apache/kafka", "      - KAFKA_LOG_DIRS=/var/lib/kafka/data2\n"+data), "/var/lib/kafka/data2", ""},
-		"the metadata elsewhere":            {queue("apache/kafka", dirs+"      - KAFKA_METADATA_LOG_DIR=/tmp/meta\n"+data), "/tmp/meta", ""},
-		"one directory in another":          {queue("apache/kafka", "      - KAFKA_LOG_DIRS=/a/b,/a\n"), "/a", ""},
-		"the image's volume is not guessed": {queue("apache/kafka", dirs), "/var/lib/kafka/data", ""},
-		"Bitnami's has none":                {queue("bitnami/kafka", ""), "/bitnami/kafka/data", ""},
-		"a volume above":                    {queue("bitnami/kafka", "    volumes: ['./data:/bitnami']\n"), "", ""},
-		"Debezium's has the node's id":      {queue("debezium/kafka", "      - NODE_ID=7\n"), "/kafka/data/7", ""},
-		"in memory":                         {queue("apache/kafka", dirs+"    tmpfs: ['/var/lib/kafka/data:size=1g']\n"), "", "in memory"},
-		"ZooKeeper in the same container":   {"services: {a: {image: own, command: [sh, -c, 'zookeeper-server-start.sh z & kafka-server-start.sh config/server.properties']}}", "", "in its own container"},
-		"relative":                          {queue("apache/kafka", "      - KAFKA_LOG_DIRS=logs\n"), "", "is relative"},
+		"Apache's default is elsewhere":     {composeWith("apache/kafka", data), "/tmp/kafka-logs", ""},
+		"Confluent's is not":                {composeWith("confluentinc/cp-kafka", data), "", ""},
+		"named":                             {composeWith("apache/kafka", dirs+data), "", ""},
+		"a longer name":                     {composeWith("apache/kafka", "      - KAFKA_LOG_DIRS=/var/lib/kafka/data2\n"+data), "/var/lib/kafka/data2", ""},
+		"the metadata elsewhere":            {composeWith("apache/kafka", dirs+"      - KAFKA_METADATA_LOG_DIR=/tmp/meta\n"+data), "/tmp/meta", ""},
+		"one directory in another":          {composeWith("apache/kafka", "      - KAFKA_LOG_DIRS=/a/b,/a\n"), "/a", ""},
+		"the image's volume is not guessed": {composeWith("apache/kafka", dirs), "/var/lib/kafka/data", ""},
+		"Bitnami's has none":                {composeWith("bitnami/kafka", ""), "/bitnami/kafka/data", ""},
+		"a volume above":                    {composeWith("bitnami/kafka", "    volumes: ['./data:/bitnami']\n"), "", ""},
+		"Debezium's has the node's id":      {composeWith("debezium/kafka", "      - NODE_ID=7\n"), "/kafka/data/7", ""},
+		"in memory":                         {composeWith("apache/kafka", dirs+"    tmpfs: ['/var/lib/kafka/data:size=1g']\n"), "", "in memory"},
+		"ZooKeeper in the same container":   {"services: {a: {image: own, command: [sh, -c, 'zookeeper-server-start.sh z & kafka-server-start.sh config/server.properties']}}", "", "in the broker's container"},
+		"relative":                          {composeWith("apache/kafka", "      - KAFKA_LOG_DIRS=logs\n"), "", "is relative"},
 	} {
 		b, settings, err := read(t, writeFiles(t, "compose.yaml", c.file), "")
 		if err != nil {
 			t.Fatal(name, err)
 		}
-		r, notes, err := b.Records(settings)
+		r, notes, err := b.Storage(settings)
 		if (err != nil) != (c.refused != "") || err != nil && !strings.Contains(err.Error(), c.refused) ||
 			strings.Join(r.copied, ",") != c.copied || (len(notes) > 0) != (c.copied != "") {
 			t.Errorf("%s: %+v, %q, %v", name, r, notes, err)
@@ -187,27 +187,27 @@ func TestRecordsOnNoVolumeAreCopied(t *testing.T) {
 	}
 }
 
-// moveOf returns the move of a broker with one listener.
-func moveOf(t *testing.T, b *Broker) Move {
+// migrationOf returns the migration of a broker with one listener.
+func migrationOf(t *testing.T, b *Broker) Migration {
 	t.Helper()
 	settings, err := b.Settings()
 	if err != nil {
 		t.Fatal(err)
 	}
-	records, _, err := b.Records(settings)
+	records, _, err := b.Storage(settings)
 	if err != nil {
 		t.Fatal(err)
 	}
-	lines := kafkaconf.Properties{"listeners": "PLAINTEXT://lockstep-broker:19092", "advertised.listeners": "PLAINTEXT://lockstep-broker:19092"}
-	return Move{Records: records, Settings: settings, Lines: lines, ClusterID: "c2hvcA", Relay: "/relay", Copies: "/copies", Starter: "/starter",
+	newSettings := kafkaconf.Properties{"listeners": "PLAINTEXT://lockstep-broker:19092", "advertised.listeners": "PLAINTEXT://lockstep-broker:19092"}
+	return Migration{Storage: records, Settings: settings, NewSettings: newSettings, ClusterID: "c2hvcA", Relay: "/relay", CopyDir: "/copies", StartScript: "/starter",
 		Node: Node{Image: "lockstep:1", Config: "/etc/lockstep/lockstep.yaml", Listeners: []Listener{{Port: 9092, Published: 29092}}, OwnPorts: []int{7400},
-			Broker: &Fresh{Image: DefaultImage, Settings: lines, At: kafkaconf.Endpoint{Host: BrokerHost, Port: 19092}}}}
+			Broker: &EmptyBroker{Image: DefaultImage, Settings: newSettings, At: kafkaconf.Endpoint{Host: BrokerHost, Port: 19092}}}}
 }
 
-// moved returns the broker's service and the node's after the move, as Compose reads them.
-func moved(t *testing.T, b *Broker) (broker, node *Broker) {
+// migrated returns the services of the broker and the node after the migration, as Compose reads them.
+func migrated(t *testing.T, b *Broker) (broker, node *Broker) {
 	t.Helper()
-	text, _, err := b.First(moveOf(t, b))
+	text, _, err := b.FirstCompose(migrationOf(t, b))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -218,18 +218,18 @@ func moved(t *testing.T, b *Broker) (broker, node *Broker) {
 	return fromService(p.model, p.model.Services[b.Service]), fromService(p.model, p.model.Services[NodeService])
 }
 
-func TestEachImageGetsItsListenersInItsWay(t *testing.T) {
-	const told = "--override advertised.listeners=PLAINTEXT://lockstep-broker:19092 --override listeners=PLAINTEXT://lockstep-broker:19092"
+func TestListenersArePassedAsEachImageRequires(t *testing.T) {
+	const overrideArgs = "--override advertised.listeners=PLAINTEXT://lockstep-broker:19092 --override listeners=PLAINTEXT://lockstep-broker:19092"
 	for service, want := range map[string]struct{ command, variable, value string }{
 		"image: apache/kafka":                                                  {"/etc/kafka/docker/run", "KAFKA_LOG_DIRS", "/tmp/kraft-combined-logs"},
-		"image: bitnami/kafka":                                                 {"/opt/bitnami/scripts/kafka/entrypoint.sh /opt/bitnami/scripts/kafka/run.sh " + told, "KAFKA_CFG_LISTENERS", ""},
+		"image: bitnami/kafka":                                                 {"/opt/bitnami/scripts/kafka/entrypoint.sh /opt/bitnami/scripts/kafka/run.sh " + overrideArgs, "KAFKA_CFG_LISTENERS", ""},
 		"image: debezium/kafka":                                                {"/docker-entrypoint.sh start", "KAFKA_LISTENERS", "PLAINTEXT://lockstep-broker:19092"},
 		"image: wurstmeister/kafka, hostname: h":                               {"start-kafka.sh", "KAFKA_LOG_DIRS", "/kafka/kafka-logs-h"},
 		"image: wurstmeister/kafka":                                            {"start-kafka.sh", "KAFKA_LOG_DIRS", "/kafka/kafka-logs-" + oldHostname},
-		"image: own, command: 'kafka-server-start /kraft'":                     {"kafka-server-start /kraft " + told, "KAFKA_LISTENERS", ""},
-		"image: own, command: [sh, -c, 'kafka-server-start.sh /kraft & wait']": {"sh -c kafka-server-start.sh /kraft " + told + " & wait", "KAFKA_LISTENERS", ""},
+		"image: own, command: 'kafka-server-start /kraft'":                     {"kafka-server-start /kraft " + overrideArgs, "KAFKA_LISTENERS", ""},
+		"image: own, command: [sh, -c, 'kafka-server-start.sh /kraft & wait']": {"sh -c kafka-server-start.sh /kraft " + overrideArgs + " & wait", "KAFKA_LISTENERS", ""},
 		"image: own, command: [sh, -c, 'kafka-storage.sh format -t $(kafka-storage.sh random-uuid) && kafka-server-start.sh kraft']": {
-			"sh -c kafka-storage.sh format --ignore-formatted -t c2hvcA && kafka-server-start.sh kraft " + told, "A", ""},
+			"sh -c kafka-storage.sh format --ignore-formatted -t c2hvcA && kafka-server-start.sh kraft " + overrideArgs, "A", ""},
 		"image: ghcr.io/lspecian/chronik-stream, command: start --bind 0.0.0.0": {
 			"chronik-server start --bind=lockstep-broker --advertise=lockstep-broker:19092", "CHRONIK_PRODUCE_PROFILE", "extreme"},
 		"image: redpandadata/redpanda, command: [redpanda, start, --kafka-addr 0.0.0.0:9092, --smp 1]": {
@@ -240,13 +240,13 @@ func TestEachImageGetsItsListenersInItsWay(t *testing.T) {
 		if err != nil {
 			t.Fatal(service, err)
 		}
-		if got, _ := moved(t, b); strings.Join(got.Command, " ") != want.command || got.Env[want.variable] != want.value || got.Entrypoint[0] != relayProgram {
+		if got, _ := migrated(t, b); strings.Join(got.Command, " ") != want.command || got.Env[want.variable] != want.value || got.Entrypoint[0] != relayProgram {
 			t.Errorf("%s starts as %q %q, with %v", service, got.Entrypoint, got.Command, got.Env)
 		}
 	}
 }
 
-const ofDockerRun = `[{"Id": "4f1c", "Name": "/queue",
+const dockerRunInspect = `[{"Id": "4f1c", "Name": "/queue",
  "Config": {"Image": "apache/kafka:4.3.1", "Hostname": "4f1c", "User": "appuser", "Healthcheck": {"Test": ["CMD", "true"]}, "Cmd": ["/etc/kafka/docker/run"],
   "Env": ["KAFKA_PROCESS_ROLES=broker,controller", "KAFKA_LOG_DIRS=/var/lib/kafka/data", "KAFKA_OPTS=-Dprice=$5"]},
  "HostConfig": {"ExtraHosts": ["keeper:10.0.0.1"], "Memory": 1000000000, "Ulimits": [{"Name": "nofile", "Soft": 1, "Hard": 2}], "LogConfig": {"Type": "local", "Config": {}},
@@ -254,13 +254,13 @@ const ofDockerRun = `[{"Id": "4f1c", "Name": "/queue",
  "Mounts": [{"Type": "volume", "Name": "queue-data", "Source": "/var/lib/docker/volumes/queue-data/_data", "Destination": "/var/lib/kafka/data", "RW": true}],
  "NetworkSettings": {"Networks": {"shop": {"Aliases": ["events"], "IPAMConfig": null}}}}]`
 
-// A container of docker run has no file to override. Its new one names its volumes and networks.
+// A container started with docker run has no file to override, so the generated file must declare its volumes and networks.
 func TestContainerOfDockerRun(t *testing.T) {
-	b, _, err := read(t, writeFiles(t, "inspect.json", ofDockerRun), "")
-	if err != nil || b.Published(9092).Port != 29092 || b.File() != WholeFile {
+	b, _, err := read(t, writeFiles(t, "inspect.json", dockerRunInspect), "")
+	if err != nil || b.Published(9092).Port != 29092 || b.ComposeFileName() != StandaloneFile {
 		t.Fatalf("%+v, %v", b, err)
 	}
-	broker, node := moved(t, b)
+	broker, node := migrated(t, b)
 	if node.Published(9092).Port != 29092 || !slices.Equal(broker.Networks["shop"].Aliases, []string{"4f1c", "events", "queue"}) ||
 		broker.Published(9092).Port != 0 || broker.Published(9999).Port != 9999 || broker.Env["KAFKA_OPTS"] != "-Dprice=$5" ||
 		!slices.Equal(slices.Sorted(maps.Keys(node.Networks)), []string{privateNetwork, "shop"}) || broker.Mounts[0] != b.Mounts[0] {
@@ -269,55 +269,55 @@ func TestContainerOfDockerRun(t *testing.T) {
 }
 
 func TestOptionsOfDockerRun(t *testing.T) {
-	b, _, _ := read(t, writeFiles(t, "inspect.json", ofDockerRun), "")
-	text, _, _ := b.First(moveOf(t, b))
+	b, _, _ := read(t, writeFiles(t, "inspect.json", dockerRunInspect), "")
+	text, _, _ := b.FirstCompose(migrationOf(t, b))
 	for _, want := range []string{"keeper:10.0.0.1", `mem_limit: "1000000000"`, "nofile:", "driver: local", `- "true"`} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("%s is lost:\n%s", want, text)
 		}
 	}
-	removed := strings.Replace(ofDockerRun, `"Memory"`, `"AutoRemove": true, "Memory"`, 1)
+	removed := strings.Replace(dockerRunInspect, `"Memory"`, `"AutoRemove": true, "Memory"`, 1)
 	for name, refused := range map[string]bool{"queue-data": false, strings.Repeat("9f", 32): true} {
 		b, settings, _ := read(t, writeFiles(t, "inspect.json", strings.Replace(removed, "queue-data", name, 1)), "")
-		if _, _, err := b.Records(settings); (err != nil) != refused {
+		if _, _, err := b.Storage(settings); (err != nil) != refused {
 			t.Errorf("with --rm and the volume %s: %v", name, err)
 		}
 	}
 }
 
 func FuzzInspect(f *testing.F) {
-	f.Add([]byte(ofDockerRun))
+	f.Add([]byte(dockerRunInspect))
 	f.Add([]byte(`{"Id": "1", "Config": {"Image": "bitnami/kafka", "Env": ["KAFKA_CFG_PROCESS_ROLES=broker,controller"]}, "HostConfig": {"NetworkMode": "host"}}`))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		if !inspectStart.Match(raw) || bytes.Contains(raw, []byte(bind)) {
-			return // Compose's own loader reads the others, and no file of this machine is read
+			return // skip Compose files, which a library parses, and bind mounts, which would read files of this machine
 		}
 		b, err := Read(t.Context(), Source{File: "inspect.json", Raw: raw})
 		if err != nil {
 			return
 		}
 		settings, err := b.Settings()
-		if _, _, noRecords := b.Records(settings); err != nil || noRecords != nil {
+		if _, _, noRecords := b.Storage(settings); err != nil || noRecords != nil {
 			return
 		}
-		if text, _, err := b.First(moveOf(t, b)); err == nil && !Describes(text) {
-			t.Errorf("that is no Compose file: %s", text)
+		if text, _, err := b.FirstCompose(migrationOf(t, b)); err == nil && !IsContainerFile(text) {
+			t.Errorf("the result is not a Compose file: %s", text)
 		}
 	})
 }
 
-// Arguments that are added to a script are read back as they were, whatever stands around them.
+// An argument that is appended to a shell script is parsed back unchanged, whatever surrounds it.
 func FuzzScript(f *testing.F) {
 	f.Add(` a "b c" \\
  'd;' 2>&1 | tee x`, "key=it's ${x}")
 	f.Add(" a # b\nc", "")
 	f.Fuzz(func(t *testing.T, rest, more string) {
 		words := []string{"sh", "-c", "kafka-server-start.sh " + rest}
-		c := findCall(words, serverStart, nil)
+		c := findInvocation(words, serverStart, nil)
 		if strings.Contains(more, "kafka-server-start") || !utf8.ValidString(rest+more) {
 			return
 		}
-		if got := findCall(c.with([]string{more}), serverStart, nil).args; !slices.Equal(got, append(c.args, more)) {
+		if got := findInvocation(c.withAppendedArgs([]string{more}), serverStart, nil).args; !slices.Equal(got, append(c.args, more)) {
 			t.Errorf("%q with %q gives %q", c.args, more, got)
 		}
 	})

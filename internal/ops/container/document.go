@@ -13,7 +13,6 @@ import (
 // mapping is a part of a Compose file that is edited in place, so that the user's additions and comments stay.
 type mapping struct{ *yaml.Node }
 
-// document is one YAML document of a Compose file.
 type document struct {
 	mapping
 	root *yaml.Node
@@ -29,12 +28,12 @@ func parseDocument(text []byte) (document, error) {
 		return document{}, errors.New("it is not a Compose file")
 	}
 	if err := decoder.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		return document{}, errors.New("it has a YAML document that lockstep did not write: move that to a file of your own")
+		return document{}, errors.New("it has a YAML document that lockstep did not write: move that document to a file of your own")
 	}
 	return document{mapping{root.Content[0]}, root}, nil
 }
 
-// documentOf returns a value as encode writes it.
+// documentOf encodes a value as YAML, and parses the result.
 func documentOf(value any) (document, error) {
 	text, err := encode("", value)
 	if err != nil {
@@ -54,7 +53,7 @@ func (m mapping) keys() (all []string) {
 
 func (m mapping) has(key string) bool { return slices.Contains(m.keys(), key) }
 
-// at returns the value of a key. That of a missing key is empty, and no part of the file.
+// at returns the value of a key. For a missing key it returns an empty mapping that is not attached to the document.
 func (m mapping) at(key string) mapping {
 	if i := slices.Index(m.keys(), key); i >= 0 {
 		return mapping{m.Content[2*i+1]}
@@ -82,8 +81,8 @@ func (m mapping) rename(key, to string) {
 	}
 }
 
-// take gives keys the values that they have in another mapping, or none.
-func (m mapping) take(from mapping, keys ...string) {
+// copyKeys copies keys from another mapping. A key that is missing from that mapping is removed from m.
+func (m mapping) copyKeys(from mapping, keys ...string) {
 	for _, key := range keys {
 		if from.has(key) {
 			m.set(key, from.at(key))
@@ -93,14 +92,14 @@ func (m mapping) take(from mapping, keys ...string) {
 	}
 }
 
-// fill is take for the keys that have no value yet.
-func (m mapping) fill(from mapping, keys ...string) {
-	m.take(from, slices.DeleteFunc(slices.Clone(keys), m.has)...)
+// copyMissingKeys copies those of the keys that m does not have yet.
+func (m mapping) copyMissingKeys(from mapping, keys ...string) {
+	m.copyKeys(from, slices.DeleteFunc(slices.Clone(keys), m.has)...)
 }
 
-// extend appends the items of another mapping's list that are missing in this one's. Mounts are told apart by their targets.
-func (m mapping) extend(from mapping, key string) {
-	m.fill(from, key)
+// appendMissing appends the items of the list from[key] that m[key] does not have yet. Mounts are compared by their targets.
+func (m mapping) appendMissing(from mapping, key string) {
+	m.copyMissingKeys(from, key)
 
 	list := m.at(key)
 	for _, item := range from.at(key).Content {

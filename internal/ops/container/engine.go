@@ -31,7 +31,7 @@ const (
 	maxOutput = 64 << 20
 )
 
-// Docker is the engine of this machine.
+// Docker is the Engine that runs this machine's docker command.
 func Docker(ctx context.Context, stdin io.Reader, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
 	defer cancel()
@@ -72,7 +72,6 @@ func (e Engine) containers(ctx context.Context, filters ...string) ([]*Broker, e
 	return readInspect(raw)
 }
 
-// readFile returns a file of a container.
 func (e Engine) readFile(ctx context.Context, id, file string) ([]byte, error) {
 	raw, err := e(ctx, nil, "cp", "--follow-link", id+":"+file, "-")
 	if err != nil {
@@ -99,11 +98,11 @@ type running struct {
 	zooKeeper kafkaconf.Properties
 	addresses []string
 	readFile  func(file string) ([]byte, error) // nil without an engine
-	// java is the command line of Kafka, and settings is the file that it names.
+	// java is the command line of the Kafka process, and settings is the properties file on that command line.
 	java     string
 	settings kafkaconf.Properties
-	// starter is the path of kafka-server-start.sh in the container, and starterText its content.
-	starter, starterText string
+	// startScript is the path of kafka-server-start.sh in the container, and startScriptText its content.
+	startScript, startScriptText string
 }
 
 var kafkaProcess = regexp.MustCompile(`(?m)^.*\s(?:kafka\.Kafka|io\.confluent\.support\.metrics\.SupportedKafka)\s+(\S+).*$`)
@@ -112,27 +111,27 @@ var zooKeeperProcess = regexp.MustCompile(`\.(?:QuorumPeerMain|ZooKeeperServerMa
 
 var kafkaHome = regexp.MustCompile(`[\s:]([^\s:]*?)(?:\./)?bin/\.\./libs/`)
 
-// readRunning reads the settings file of the running Kafka, whatever script has written it.
+// readRunning finds the Kafka and ZooKeeper processes in the container, and reads their properties files and Kafka's start script.
 func (b *Broker) readRunning(ctx context.Context, e Engine) {
 	r := b.running
 	r.readFile = func(file string) ([]byte, error) { return e.readFile(ctx, r.id, file) }
-	processes, _ := e(ctx, nil, "top", r.id, "-ww", "-o", "pid,args") // without it the variables are read
+	processes, _ := e(ctx, nil, "top", r.id, "-ww", "-o", "pid,args") // if this fails, settings come from environment variables
 	if found := kafkaProcess.FindSubmatch(processes); found != nil {
 		r.java = string(found[0])
 		r.settings, _ = b.readSettings(b.absolute(string(found[1])))
 	}
 	if found := zooKeeperProcess.FindSubmatch(processes); found != nil {
-		r.zooKeeper, _ = b.readSettings(b.absolute(string(found[1]))) // without it the container is refused
+		r.zooKeeper, _ = b.readSettings(b.absolute(string(found[1]))) // if this fails, embeddedZooKeeperDirs rejects the container
 	}
 	if found := kafkaHome.FindStringSubmatch(r.java); found != nil {
-		r.starter = b.absolute(found[1] + "bin/kafka-server-start.sh")
-		text, _ := r.readFile(r.starter) // without it the variables are set
-		r.starterText = string(text)
+		r.startScript = b.absolute(found[1] + "bin/kafka-server-start.sh")
+		text, _ := r.readFile(r.startScript) // if the script cannot be read, use environment variables
+		r.startScriptText = string(text)
 	}
 }
 
-// Reach returns where this machine reaches a port of the container. Its port is 0 if nowhere.
-func (b *Broker) Reach(ctx context.Context, port int) kafkaconf.Endpoint {
+// ReachableAddress returns the address at which this machine can connect to a port of the container. Its port is 0 if there is none.
+func (b *Broker) ReachableAddress(ctx context.Context, port int) kafkaconf.Endpoint {
 	if at := b.Published(port); at.Port != 0 || b.running == nil {
 		return at
 	}
@@ -146,22 +145,22 @@ func (b *Broker) Reach(ctx context.Context, port int) kafkaconf.Endpoint {
 	return kafkaconf.Endpoint{}
 }
 
-// Place identifies a broker's container, for Engine.Find.
-type Place struct {
-	Project string `json:"project,omitempty"` // empty for one of docker run
+// Ref identifies a broker's container, for Engine.Find.
+type Ref struct {
+	Project string `json:"project,omitempty"` // empty for a container started with docker run
 	Service string `json:"service"`
 }
 
-// Place returns where the broker is.
-func (b *Broker) Place() Place {
+// Ref returns the reference to the broker's container.
+func (b *Broker) Ref() Ref {
 	if b.Project == nil || len(b.Files) == 0 {
-		return Place{Service: b.Service}
+		return Ref{Service: b.Service}
 	}
-	return Place{b.Project.Name, b.Service}
+	return Ref{b.Project.Name, b.Service}
 }
 
 // Find returns the running container, nil if there is none.
-func (e Engine) Find(ctx context.Context, p Place) (*Broker, error) {
+func (e Engine) Find(ctx context.Context, p Ref) (*Broker, error) {
 	filters := []string{"status=running", "name=^/?" + regexp.QuoteMeta(p.Service) + "$"}
 	if p.Project != "" {
 		filters = append(filters[:1], "label="+labelProject+"="+p.Project, "label="+labelService+"="+p.Service, notOneOff)
@@ -173,7 +172,7 @@ func (e Engine) Find(ctx context.Context, p Place) (*Broker, error) {
 	return all[0], nil
 }
 
-// trustedCAs are the places of the system's CAs on the usual distributions.
+// trustedCAs are the paths of the system's CA bundle on common Linux distributions.
 var trustedCAs = []string{"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"}
 
 // HasImage reports whether the engine has an image.
@@ -186,7 +185,7 @@ func (e Engine) HasImage(ctx context.Context, name string) (bool, error) {
 func (e Engine) MakeImage(ctx context.Context, name string, program []byte) error {
 	var cas []byte
 	if i := slices.IndexFunc(trustedCAs, func(file string) bool { _, err := os.Stat(file); return err == nil }); i >= 0 {
-		cas, _ = os.ReadFile(trustedCAs[i]) // only a backup in a bucket needs them
+		cas, _ = os.ReadFile(trustedCAs[i]) // only backups to an object store need the CAs
 	}
 	var layer bytes.Buffer
 	w := tar.NewWriter(&layer)

@@ -14,8 +14,8 @@ import (
 	"testing"
 )
 
-// engineWith responds as docker does for one container. deploy/compose-move-check uses the real one.
-func engineWith(t *testing.T, config map[string]any, mounts []map[string]any, java string, files map[string]string) Engine {
+// fakeEngine responds as docker does for one container. deploy/compose-move-check uses the real one.
+func fakeEngine(t *testing.T, config map[string]any, mounts []map[string]any, java string, files map[string]string) Engine {
 	inspected, err := json.Marshal([]map[string]any{{"Id": "c1", "Name": "/shop-bus-1", "Config": config, "Mounts": mounts}})
 	if err != nil {
 		t.Fatal(err)
@@ -55,52 +55,52 @@ func readWith(t *testing.T, file string, e Engine) *Broker {
 	return b
 }
 
-// Its file tells nothing. The running container has the settings, the records and Kafka's script.
-func TestHomeMadeImageIsReadFromItsContainer(t *testing.T) {
+// The Compose file of a custom image has no settings. They, the volumes and Kafka's script are read from the running container.
+func TestCustomImageIsReadFromItsContainer(t *testing.T) {
 	file := writeFiles(t, "compose.yaml", "services: {bus: {build: .}, web: {image: nginx}}")
-	e := engineWith(t, map[string]any{"Entrypoint": []string{"/start"}, "Labels": labels("other", file)},
+	e := fakeEngine(t, map[string]any{"Entrypoint": []string{"/start"}, "Labels": labels("other", file)},
 		[]map[string]any{{"Type": "volume", "Name": "9f3a", "Destination": "/srv", "RW": true}},
 		"java -cp /k/bin/../libs/a.jar:/k/bin/../libs/b.jar -Djava.security.auth.login.config=/k/jaas kafka.Kafka /tmp/made\n8 java org.apache.zookeeper.server.quorum.QuorumPeerMain /zoo.cfg",
 		map[string]string{"/tmp/made": "log.dirs=/srv/logs\nsuper.users=User:root\nssl.key.credentials=word\n", "/k/jaas": "KafkaServer {};", "/zoo.cfg": "dataDir=/tmp/zookeeper",
 			"/k/bin/kafka-server-start.sh": "exec $base_dir/kafka-run-class.sh $EXTRA_ARGS kafka.Kafka \"$@\"\n"})
 	b := readWith(t, file, e)
-	m := moveOf(t, b)
-	text, starter, err := b.First(m)
+	m := migrationOf(t, b)
+	text, startScript, err := b.FirstCompose(m)
 	jaas, _ := b.JAAS()
-	if err != nil || b.Project.Name != "other" || m.Settings["super.users"] != "User:root" || len(m.Settings) != 2 || !slices.Equal(m.Records.copied, []string{"/tmp/zookeeper"}) || jaas != "KafkaServer {};" ||
-		!strings.Contains(string(starter), `kafka.Kafka "$@" --override advertised.listeners=`) || !strings.Contains(string(text), "name: 9f3a\n    external: true") {
-		t.Fatalf("%v, %+v:\n%s\n%s", err, m, text, starter)
+	if err != nil || b.Project.Name != "other" || m.Settings["super.users"] != "User:root" || len(m.Settings) != 2 || !slices.Equal(m.Storage.copied, []string{"/tmp/zookeeper"}) || jaas != "KafkaServer {};" ||
+		!strings.Contains(string(startScript), `kafka.Kafka "$@" --override advertised.listeners=`) || !strings.Contains(string(text), "name: 9f3a\n    external: true") {
+		t.Fatalf("%v, %+v:\n%s\n%s", err, m, text, startScript)
 	}
-	broker, _ := moved(t, b)
-	if !slices.Equal(broker.Command, []string{"/start"}) || broker.HostPath("/k/bin/kafka-server-start.sh") != "/starter" || !strings.Contains(b.Keeping(), "add --file") {
-		t.Errorf("%+v; %s", broker, b.Keeping())
+	broker, _ := migrated(t, b)
+	if !slices.Equal(broker.Command, []string{"/start"}) || broker.HostPath("/k/bin/kafka-server-start.sh") != "/starter" || !strings.Contains(b.OverrideAdvice(), "add --file") {
+		t.Errorf("%+v; %s", broker, b.OverrideAdvice())
 	}
 }
 
-func TestProjectIsTheOwners(t *testing.T) {
+func TestProjectIsFoundAsTheUserRunsIt(t *testing.T) {
 	const bus = "services: {bus: {image: apache/kafka}}"
 	file := writeFiles(t, "stack/compose.yaml", bus, ".env", "COMPOSE_PROJECT_NAME=shop\r\nCOMPOSE_FILE=stack/compose.yaml", "prod.yaml", "services: {bus: {hostname: prod}}")
 	top := filepath.Dir(filepath.Dir(file))
 	for _, dir := range []string{top, filepath.Dir(file), t.TempDir()} {
 		t.Chdir(dir)
 		b := readWith(t, file, nil)
-		if script := string(b.MoveScript(moveOf(t, b))); b.Project.Name != "shop" || b.Project.Dir != top || b.Keeping() != "" ||
-			!strings.Contains(script, "entry=COMPOSE_FILE=stack/compose.yaml:compose.lockstep.yaml\n") {
+		if script := string(b.MoveScript(migrationOf(t, b))); b.Project.Name != "shop" || b.Project.Dir != top || b.OverrideAdvice() != "" ||
+			!strings.Contains(script, "env_line=COMPOSE_FILE=stack/compose.yaml:compose.lockstep.yaml\n") {
 			t.Errorf("in %s: %+v\n%s", dir, b.Project, script)
 		}
 	}
 	prod := filepath.Join(top, "prod.yaml")
-	if b := readWith(t, file, engineWith(t, map[string]any{"Labels": labels("shop", file, prod)}, nil, "", nil)); b.Hostname != "prod" || b.Keeping() == "" {
+	if b := readWith(t, file, fakeEngine(t, map[string]any{"Labels": labels("shop", file, prod)}, nil, "", nil)); b.Hostname != "prod" || b.OverrideAdvice() == "" {
 		t.Errorf("the file with which it was started is not read: %+v", b)
 	}
 	for name, want := range map[string]string{"compose.yaml": "compose.override.yaml", "docker-compose.yml": "docker-compose.override.yml", "own.yml": "compose.lockstep.yaml"} {
-		if got := readWith(t, writeFiles(t, name, bus), nil).Installed(); filepath.Base(got) != want {
+		if got := readWith(t, writeFiles(t, name, bus), nil).InstallPath(); filepath.Base(got) != want {
 			t.Errorf("%s gets %s", name, got)
 		}
 	}
 }
 
-func TestImagesAreThoseOfTheRepository(t *testing.T) {
+func TestImagesMatchDockerfileAndComposeFile(t *testing.T) {
 	dockerfile, _ := os.ReadFile("../../../Dockerfile")
 	for _, line := range imageLines {
 		if !strings.Contains(string(dockerfile), "\n"+line+"\n") {

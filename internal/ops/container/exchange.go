@@ -7,14 +7,15 @@ import (
 	"strings"
 )
 
-// Exchange returns the YAML document that lockstep exchange appends to the first machine's Compose file. It replaces the broker's
+// ExchangeCompose returns the YAML document that exchange.sh appends to the first machine's Compose file. It replaces the broker's
 // service with an empty Kafka, and keeps the old volumes.
-func (b *Broker) Exchange(m Move) ([]byte, error) {
-	s, err := b.freshService(m.Broker)
+func (b *Broker) ExchangeCompose(m Migration) ([]byte, error) {
+	s, err := b.emptyBrokerService(m.Broker)
 	if err != nil {
 		return nil, err
 	}
-	// Keep JMX only if its options name no file: the new container lacks the file, and JMX without them has no authentication.
+	// Keep JMX only if its options name no file. The new container would not have the file, and dropping only the options would leave
+	// JMX without authentication.
 	if options := b.Env["KAFKA_JMX_OPTS"]; !strings.Contains(options, "/") {
 		for name, value := range map[string]string{"KAFKA_JMX_PORT": cmp.Or(b.Env["KAFKA_JMX_PORT"], b.Env["JMX_PORT"]), "KAFKA_JMX_OPTS": options} {
 			if value != "" {
@@ -22,10 +23,10 @@ func (b *Broker) Exchange(m Move) ([]byte, error) {
 			}
 		}
 	}
-	img := cmp.Or(b.freshImage(m.Broker.Image), apache)
+	img := cmp.Or(b.emptyBrokerImage(m.Broker.Image), apache)
 	words := slices.Concat(img.entrypoint, img.command)
 	if m.Broker.Image == "" {
-		words = slices.Concat(b.start())
+		words = slices.Concat(b.startCommand())
 	}
 	s.Entrypoint, s.Command = words[:1], words[1:]
 	if !b.HostNetwork {
@@ -33,9 +34,9 @@ func (b *Broker) Exchange(m Move) ([]byte, error) {
 		s.relay(m)
 	}
 	health := map[string]any{"test": []string{"CMD", "bash", "-c", fmt.Sprintf("exec 3<>/dev/tcp/%s/%d", m.Broker.At.Host, m.Broker.At.Port)},
-		"interval": "5s", "start_period": "180s"} // the old one may need the old image's tools
+		"interval": "5s", "start_period": "180s"} // the old health check may need the old image's tools
 	changes := map[string]any{"image": s.Image, "stop_grace_period": s.StopGrace, "entrypoint": s.Entrypoint, "command": s.Command,
-		"environment": replaced(s.Environment), "volumes": replaced(s.Volumes), "healthcheck": replaced(health), "depends_on": replaced(b.onNode())}
+		"environment": replaced(s.Environment), "volumes": replaced(s.Volumes), "healthcheck": replaced(health), "depends_on": replaced(b.dependencyOnNode())}
 	for _, key := range []string{"build", "pull_policy", "platform", "user", "working_dir", "links", "env_file", "volumes_from", "configs", "secrets", "read_only"} {
 		changes[key] = reset()
 	}
@@ -43,7 +44,7 @@ func (b *Broker) Exchange(m Move) ([]byte, error) {
 		changes["group_add"] = replaced(s.GroupAdd)
 	}
 	for i, mount := range s.Volumes {
-		if mount.Source == brokerVolume { // the user's may have that name
+		if mount.Source == brokerVolume { // the user's project may have a volume with this name
 			s.Volumes[i].Source = "lockstep-" + brokerVolume
 		}
 	}
@@ -58,7 +59,7 @@ func (b *Broker) Exchange(m Move) ([]byte, error) {
 	if configs := s.stopLogFiles(img); configs != nil {
 		document["configs"], changes["configs"] = configs, replaced(s.Options["configs"])
 	}
-	if !b.ownLogging && !b.OtherLogDriver {
+	if !b.customLogging && !b.OtherLogDriver {
 		changes["logging"] = replaced(s.Options["logging"])
 	}
 	return encode(exchangeHead, document)
@@ -67,5 +68,5 @@ func (b *Broker) Exchange(m Move) ([]byte, error) {
 // exchangeMark is the first line of the appended document.
 const (
 	exchangeMark = "--- # lockstep exchange"
-	exchangeHead = "\n" + exchangeMark + "\n# The new broker. The old one's volumes are untouched: without this document it is back.\n"
+	exchangeHead = "\n" + exchangeMark + "\n# The new broker. The old broker keeps its volumes: delete this document to get it back.\n"
 )

@@ -1,9 +1,9 @@
 #!/bin/sh
-# Replaces the first broker by an empty Apache Kafka, while clients continue. Its arguments go to lockstep exchange begin.
-# Written by lockstep init. Run it as you run docker compose.
+# Replaces the first broker with an empty Apache Kafka while clients run. Arguments are passed to lockstep exchange begin.
+# Written by lockstep init. Run it as the user who runs docker compose.
 set -eu
 
-# What lockstep init has found.
+# Values that lockstep init detected.
 project=@project@
 project_dir=@project_dir@
 # The broker's service, and its new image.
@@ -11,11 +11,11 @@ service=@service@
 image=@image@
 # The Compose file that move.sh has installed, and its copy.
 file=@file@
-kept_copy=@kept_copy@
+override_copy=@override_copy@
 
-# before is docker compose for the project as it was, and compose for it with the move.
-before() { docker compose --project-name "$project" @project_flags@ "$@"; }
-compose() { before --file "$file" "$@"; }
+# original_compose runs docker compose on the user's own files. compose adds the override.
+original_compose() { docker compose --project-name "$project" @project_flags@ "$@"; }
+compose() { original_compose --file "$file" "$@"; }
 
 node() { compose exec -T lockstep lockstep "$@" </dev/null; }
 
@@ -24,10 +24,10 @@ fail() {
   exit 1
 }
 
-# lockstep would print its help and succeed, and the script would go on to stop the broker.
+# Handle --help here. lockstep would print its help and succeed, and this script would then stop the broker.
 for word in "$@"; do
   case $word in -h | --help)
-    echo "Replaces the first broker by an empty Apache Kafka, while clients continue. Its arguments go to lockstep exchange begin."
+    echo "Replaces the first broker with an empty Apache Kafka while clients run. Arguments are passed to lockstep exchange begin."
     exit
     ;;
   esac
@@ -45,14 +45,14 @@ if ! grep -Fqx -e '--- # lockstep exchange' "$file"; then
   docker image inspect "$image" >/dev/null 2>&1 || docker pull "$image"
   (umask 077 && cat "$file" "$folder"/compose.exchange.yaml >"$file.new")
   trap 'rm -f "$file.new"' EXIT
-  before --file "$file.new" config --quiet
+  original_compose --file "$file.new" config --quiet
 
   node exchange begin "$@"
   compose stop --timeout 120 "$service"
-  compose rm --force "$service" # or the new container would inherit mounts; volumes stay
+  compose rm --force "$service" # otherwise the new container inherits the old mounts; the volumes are kept
   mv "$file.new" "$file"
 fi
-[ ! -w "$kept_copy" ] || cat "$file" >"$kept_copy"
+[ ! -w "$override_copy" ] || cat "$file" >"$override_copy"
 
 # The node restarts if it gets the new broker's volume. Wait until it responds.
 compose up --detach --no-deps "$service" lockstep

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,11 +25,11 @@ type image struct {
 	escapes bool
 	// aliases maps further variables to settings. They override the prefixed variables.
 	aliases map[string]string
-	// Variables override baseFile. If ownFile exists, the variables are ignored.
-	baseFile, ownFile string
-	// kraft are the image's default settings in KRaft mode. With onlyUnset, they apply only if no setting is given at all.
-	kraft     kafkaconf.Properties
-	onlyUnset bool
+	// baseFile and exclusiveFile are properties files. Variables override baseFile, and are ignored if exclusiveFile exists.
+	baseFile, exclusiveFile string
+	// kraft are the image's default settings in KRaft mode. With kraftOnlyIfEmpty, they apply only if the user gives no setting.
+	kraft            kafkaconf.Properties
+	kraftOnlyIfEmpty bool
 	// derives is true if the start script derives listeners and keystores from other variables.
 	derives bool
 	// logDir is the default log directory. With fixedLogDir, log.dirs is ignored.
@@ -40,8 +41,8 @@ type image struct {
 	takesOverrides bool
 	// flags is set for a broker that is configured by flags instead of a properties file.
 	flags *flags
-	// movedEnv are the variables to set behind a node. An empty value disables a feature that would bypass the node.
-	movedEnv map[string]string
+	// migratedEnv are the variables to set behind a node. An empty value disables a feature that would bypass the node.
+	migratedEnv map[string]string
 
 	// data is a directory that the image's user can write. If it is empty, the image cannot be used for new brokers.
 	data string
@@ -49,79 +50,79 @@ type image struct {
 	newEnv map[string]string
 }
 
-// flags are the arguments with which a broker other than Kafka learns its address.
+// flags describes the command line of a broker other than Kafka.
 type flags struct {
-	after             string // the argument that starts the broker
+	subcommand        string // the argument that starts the broker
 	listen, advertise string
-	hostOnly          bool       // listen has no port, because that is fixed
-	dataFlag          string     // names the log directory
-	atNode            []string   // point its own clients at the node: a host and a port are filled in
-	file              string     // has the listeners, if no flag does
-	before            [][]string // are run in its container before the move
-	refused           string     // a part of the command that means that it has users
+	hostOnly          bool       // the listen flag takes no port, because the port is fixed
+	dataFlag          string     // the flag that sets the log directory
+	clientArgs        []string   // point the broker's built-in clients at the node; %s and %d are its host and port
+	file              string     // the configuration file that sets the listeners if no flag does
+	preparations      [][]string // commands to run in the container before the migration
+	saslArg           string     // the argument that enables SASL; init rejects a broker that has it
 }
 
 const (
-	usualData  = "/var/lib/kafka/data"
-	secretsDir = "/etc/kafka/secrets/"
-	kafkaLogs  = "/tmp/kafka-logs"
-	apacheRun  = "/etc/kafka/docker/run"
-	apacheFile = "/mnt/shared/config/server.properties"
+	defaultDataDir = "/var/lib/kafka/data"
+	secretsDir     = "/etc/kafka/secrets/"
+	kafkaLogs      = "/tmp/kafka-logs"
+	apacheRun      = "/etc/kafka/docker/run"
+	apacheFile     = "/mnt/shared/config/server.properties"
 	// oldHostname is a placeholder for the old container's host name, which move.sh fills in.
 	oldHostname = "LOCKSTEP_OLD_HOSTNAME"
 )
 
-// stock are the non-default settings in the KRaft server.properties that Kafka ships.
-var stock = kafkaconf.Properties{
+// sampleSettings are the non-default settings in the KRaft server.properties that Kafka ships.
+var sampleSettings = kafkaconf.Properties{
 	"process.roles": "broker,controller", "node.id": "1", "controller.quorum.voters": "1@localhost:9093", kafkaconf.KeyControllers: "CONTROLLER",
 	kafkaconf.KeyListeners: "PLAINTEXT://:9092,CONTROLLER://:9093", keyLogDirs: "/tmp/kraft-combined-logs",
 	"offsets.topic.replication.factor": "1", "transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1",
 	"share.coordinator.state.topic.replication.factor": "1", "share.coordinator.state.topic.min.isr": "1",
 }
 
-var ownController = kafkaconf.Properties{"process.roles": "broker,controller", kafkaconf.KeyControllers: "CONTROLLER",
-	kafkaconf.KeyListeners: stock[kafkaconf.KeyListeners]}
+var combinedModeSettings = kafkaconf.Properties{"process.roles": "broker,controller", kafkaconf.KeyControllers: "CONTROLLER",
+	kafkaconf.KeyListeners: sampleSettings[kafkaconf.KeyListeners]}
 
 var before25 = regexp.MustCompile(`:(2\.1\d-)?([01]|2\.[0-4])(\.|$)`)
 
 // apache is also assumed for an unknown image.
 var apache = &image{name: named(`apache/kafka`), command: []string{apacheRun}, prefix: "KAFKA_", escapes: true, baseFile: apacheFile,
-	kraft: stock, onlyUnset: true, derives: true, logDir: kafkaLogs, data: usualData}
+	kraft: sampleSettings, kraftOnlyIfEmpty: true, derives: true, logDir: kafkaLogs, data: defaultDataDir}
 
 var images = []*image{
 	apache,
 	{name: named(`kafka-native`), command: []string{apacheRun}, prefix: "KAFKA_", escapes: true, baseFile: apacheFile,
-		kraft: stock, onlyUnset: true, derives: true, logDir: kafkaLogs, data: "/mnt/shared/config"},
+		kraft: sampleSettings, kraftOnlyIfEmpty: true, derives: true, logDir: kafkaLogs, data: "/mnt/shared/config"},
 	{name: named(`cp-(enterprise-)?kafka|cp-server`), command: []string{"/etc/confluent/docker/run"}, prefix: "KAFKA_", escapes: true,
-		derives: true, logDir: usualData, data: usualData, tooOld: regexp.MustCompile(`:([34]|5\.[0-4])\.`)},
+		derives: true, logDir: defaultDataDir, data: defaultDataDir, tooOld: regexp.MustCompile(`:([34]|5\.[0-4])\.`)},
 	{name: named(`confluent-local`), command: []string{"/etc/confluent/docker/run"}, prefix: "KAFKA_", escapes: true, logDir: "/tmp/kraft-combined-logs",
 		kraft: kafkaconf.Properties{"process.roles": "broker,controller", kafkaconf.KeyControllers: "CONTROLLER", "controller.quorum.voters": "1@localhost:29093",
 			kafkaconf.KeyListeners: "PLAINTEXT://localhost:29092,CONTROLLER://localhost:29093,PLAINTEXT_HOST://0.0.0.0:9092",
 			kafkaconf.KeyProtocols: "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT"}},
 	{name: named(`bitnami\w*/(.+/)?kafka`), entrypoint: []string{"/opt/bitnami/scripts/kafka/entrypoint.sh"}, command: []string{"/opt/bitnami/scripts/kafka/run.sh"},
-		prefix: "KAFKA_CFG_", ownFile: "/bitnami/kafka/config/server.properties", kraft: ownController, logDir: "/bitnami/kafka/data", takesOverrides: true,
+		prefix: "KAFKA_CFG_", exclusiveFile: "/bitnami/kafka/config/server.properties", kraft: combinedModeSettings, logDir: "/bitnami/kafka/data", takesOverrides: true,
 		tooOld: before25, data: "/bitnami/kafka", newEnv: map[string]string{"ALLOW_PLAINTEXT_LISTENER": "yes", "KAFKA_ENABLE_KRAFT": "yes"},
 		aliases: variablesFor("KAFKA_", `listeners advertised.listeners listener.security.protocol.map inter.broker.listener.name process.roles node.id
 			broker.id controller.quorum.voters log.dirs zookeeper.connect auto.create.topics.enable delete.topic.enable num.partitions message.max.bytes
 			log.retention.hours log.retention.bytes offsets.topic.replication.factor transaction.state.log.min.isr transaction.state.log.replication.factor`)},
 	{name: named(`wurstmeister/kafka`), command: []string{"start-kafka.sh"}, prefix: "KAFKA_", logDir: "/kafka/kafka-logs-${HOSTNAME}",
-		movedEnv: map[string]string{"KAFKA_CREATE_TOPICS": ""}, tooOld: before25},
+		migratedEnv: map[string]string{"KAFKA_CREATE_TOPICS": ""}, tooOld: before25},
 	{name: named(`debezium/kafka`), entrypoint: []string{"/docker-entrypoint.sh"}, command: []string{"start"}, prefix: "KAFKA_",
-		baseFile: "/kafka/config/server.properties", kraft: ownController, logDir: "${KAFKA_DATA:-/kafka/data}/${node.id:-1}", fixedLogDir: true,
+		baseFile: "/kafka/config/server.properties", kraft: combinedModeSettings, logDir: "${KAFKA_DATA:-/kafka/data}/${node.id:-1}", fixedLogDir: true,
 		aliases: map[string]string{"NODE_ID": "node.id", "BROKER_ID": "node.id", "NODE_ROLE": "process.roles", "ZOOKEEPER_CONNECT": "zookeeper.connect",
 			"ADVERTISED_HOST_NAME": "advertised.host.name", "ADVERTISED_PORT": "advertised.port"}},
 	{name: named(`redpanda(-unstable)?`), kind: "redpanda", entrypoint: []string{"/entrypoint.sh"}, command: []string{"redpanda", "start", "--overprovisioned"},
 		logDir: "/var/lib/redpanda/data",
-		flags: &flags{after: "start", listen: "--kafka-addr", advertise: "--advertise-kafka-addr", file: "/etc/redpanda/redpanda.yaml", refused: "enable_sasl=true",
-			before: [][]string{
+		flags: &flags{subcommand: "start", listen: "--kafka-addr", advertise: "--advertise-kafka-addr", file: "/etc/redpanda/redpanda.yaml", saslArg: "enable_sasl=true",
+			preparations: [][]string{
 				// The node must be able to change the configs of _schemas.
 				{"rpk", "cluster", "config", "set", "kafka_nodelete_topics", "[_redpanda.audit_log, __consumer_offsets]"},
 				{"rpk", "cluster", "config", "set", "auto_create_topics_enabled", "false"}},
-			atNode: []string{
+			clientArgs: []string{
 				"--set", `schema_registry_client.brokers=[{"address":"%s","port":%d}]`, "--set", `pandaproxy_client.brokers=[{"address":"%s","port":%d}]`}}},
 	{name: named(`chronik(-stream|-server)?`), kind: "chronik", entrypoint: []string{"chronik-server"}, command: []string{"start"},
-		logDir: "${CHRONIK_DATA_DIR:-/data}", movedEnv: map[string]string{"CHRONIK_PRODUCE_PROFILE": "extreme"},
-		flags: &flags{after: "start", listen: "--bind", advertise: "--advertise", hostOnly: true, dataFlag: "--data-dir"}},
+		logDir: "${CHRONIK_DATA_DIR:-/data}", migratedEnv: map[string]string{"CHRONIK_PRODUCE_PROFILE": "extreme"},
+		flags: &flags{subcommand: "start", listen: "--bind", advertise: "--advertise", hostOnly: true, dataFlag: "--data-dir"}},
 }
 
 func named(pattern string) *regexp.Regexp { return regexp.MustCompile(`(^|/)(` + pattern + `)(:|@|$)`) }
@@ -152,9 +153,9 @@ func (b *Broker) family() *image {
 	if b.running != nil {
 		entrypoint, command = b.running.Entrypoint, b.running.Command
 	}
-	start := strings.Join(slices.Concat(entrypoint, command), " ")
+	startCommand := strings.Join(slices.Concat(entrypoint, command), " ")
 	for _, img := range images {
-		if img.flags == nil && strings.Contains(start, strings.Join(slices.Concat(img.entrypoint, img.command), " ")) {
+		if img.flags == nil && strings.Contains(startCommand, strings.Join(slices.Concat(img.entrypoint, img.command), " ")) {
 			return img
 		}
 	}
@@ -168,15 +169,10 @@ func (b *Broker) family() *image {
 	return imageNamed(b.baseImage)
 }
 
-func (b *Broker) image() *image {
-	if img := b.family(); img != nil {
-		return img
-	}
-	return apache
-}
+func (b *Broker) image() *image { return cmp.Or(b.family(), apache) }
 
-// Kind is empty for Kafka, and else names the broker.
+// Kind returns the name of the broker's product, such as redpanda. It returns "" for Kafka.
 func (b *Broker) Kind() string { return b.image().kind }
 
-// KeepsPort reports whether the broker cannot change its port.
-func (b *Broker) KeepsPort() bool { return b.image().flags != nil && b.image().flags.hostOnly }
+// HasFixedPort reports whether the broker cannot change its port.
+func (b *Broker) HasFixedPort() bool { return b.image().flags != nil && b.image().flags.hostOnly }

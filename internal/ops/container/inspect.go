@@ -21,7 +21,7 @@ const (
 	notOneOff     = "label=com.docker.compose.oneoff=False"
 )
 
-// inspected is what is used of a container in the output of docker inspect.
+// inspected holds the fields of docker inspect's output that this package uses.
 type inspected struct {
 	ID     string `json:"Id"`
 	Name   string
@@ -68,8 +68,8 @@ type inspected struct {
 	}
 }
 
-// Process returns the id of the container's first process on the engine's machine, or 0 if it does not run.
-func (b *Broker) Process() int {
+// PID returns the host PID of the container's main process, or 0 if the container is not running.
+func (b *Broker) PID() int {
 	if b.running == nil {
 		return 0
 	}
@@ -77,12 +77,12 @@ func (b *Broker) Process() int {
 }
 
 func readInspect(raw []byte) ([]*Broker, error) {
-	if raw = bytes.TrimSpace(raw); bytes.HasPrefix(raw, []byte("{")) { // as from --format json
+	if raw = bytes.TrimSpace(raw); bytes.HasPrefix(raw, []byte("{")) { // --format json prints an object, not an array
 		raw = slices.Concat([]byte("["), raw, []byte("]"))
 	}
 	var containers []inspected
 	if err := json.Unmarshal(raw, &containers); err != nil {
-		return nil, fmt.Errorf("read it as the output of docker inspect: %w", err)
+		return nil, fmt.Errorf("parse the output of docker inspect: %w", err)
 	}
 	var all []*Broker
 	for i := range containers {
@@ -102,7 +102,7 @@ func (c *inspected) broker() *Broker {
 		b.hosts = append(b.hosts, name)
 	}
 	if b.HostNetwork {
-		b.Hostname = "" // the machine's
+		b.Hostname = "" // the container has the machine's host name
 	}
 	b.Names = distinct(b.Service, b.Hostname)
 	if files := c.Config.Labels[labelFiles]; files != "" {
@@ -124,14 +124,14 @@ func (c *inspected) broker() *Broker {
 	}
 	for _, port := range slices.Sorted(maps.Keys(c.HostConfig.PortBindings)) {
 		number, protocol, _ := strings.Cut(port, "/")
-		target, _ := strconv.Atoi(number) // no listener has the port 0
+		target, _ := strconv.Atoi(number) // an invalid port becomes 0, which matches no listener
 		for _, at := range c.HostConfig.PortBindings[port] {
 			b.Ports = append(b.Ports, Port{HostIP: at.HostIP, Published: at.HostPort, Target: target, Protocol: protocol})
 		}
 	}
 	log := c.HostConfig.LogConfig
 	b.OtherLogDriver = log.Type != "" && log.Type != "json-file"
-	b.ownLogging = len(log.Config) > 0
+	b.customLogging = len(log.Config) > 0
 	c.addNetworks(b)
 	return b
 }
@@ -159,7 +159,7 @@ func (c *inspected) healthCheck() map[string]any {
 	if h == nil || len(h.Test) == 0 {
 		return nil
 	}
-	// Zero means the default, also to Compose.
+	// For both Docker and Compose, zero means the default.
 	return map[string]any{"test": h.Test, "interval": h.Interval.String(), "timeout": h.Timeout.String(), "start_period": h.StartPeriod.String(), "retries": h.Retries}
 }
 
@@ -169,16 +169,16 @@ func (c *inspected) addNetworks(b *Broker) {
 		if n.IPAddress != "" {
 			b.running.addresses = append(b.running.addresses, n.IPAddress)
 		}
-		place := Network{Aliases: n.Aliases}
+		attachment := Network{Aliases: n.Aliases}
 		if n.IPAMConfig != nil {
-			place.IPv4, place.IPv6 = n.IPAMConfig.IPv4Address, n.IPAMConfig.IPv6Address
+			attachment.IPv4, attachment.IPv6 = n.IPAMConfig.IPv4Address, n.IPAMConfig.IPv6Address
 		}
 		switch name {
 		case "host", "none":
-		case "bridge": // it has no DNS, and Compose cannot combine it with other networks
+		case "bridge": // the default bridge has no DNS, and Compose cannot combine it with other networks
 			b.Networks[defaultNetwork] = Network{}
 		default:
-			b.Networks[name] = place
+			b.Networks[name] = attachment
 		}
 	}
 }

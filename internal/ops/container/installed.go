@@ -19,40 +19,40 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Installed is the Compose file that move.sh has put into a project, and that project as it is now. The file itself says what the
-// move has decided, so the folders of lockstep init are not needed.
+// Installed is the Compose file that move.sh installed, together with the current state of its project. The file records all decisions
+// of the migration, so it can be updated without the folders that lockstep init wrote.
 type Installed struct {
 	Path   string
-	Broker *Broker // as the user's files have it
+	Broker *Broker // as the user's own Compose files define it
 	Notes  []string
 
-	first    document
-	exchange *document // nil before the exchange
-	replaces []byte    // the line with runMark
-	service  string    // the broker's name in the file
-	restored bool      // it was read from the kept copy
+	first       document
+	exchange    *document // the document that exchange.sh appends; nil until it has run
+	runMarkLine []byte    // the line that starts with runMark
+	service     string    // the name of the broker's service in the file
+	restored    bool      // the project's file is missing, so the copy at OverrideCopyPath was read
 }
 
 var (
-	movedLine = regexp.MustCompile(`(?m)^ *` + movedMark + `:`)
-	runLine   = regexp.MustCompile(`(?m)^` + runMark + `.*\n`)
+	migratedLine = regexp.MustCompile(`(?m)^ *` + migratedMark + `:`)
+	runLine      = regexp.MustCompile(`(?m)^` + runMark + `.*\n`)
 )
 
-// ReadInstalled reads the moved project of the current directory. service is the broker's, if it has been renamed.
+// ReadInstalled reads the migrated project in the current directory. service is the broker's new service name, or empty.
 func ReadInstalled(ctx context.Context, e Engine, config, service string) (*Installed, error) {
 	dir, err := os.Getwd()
 	if err != nil {
 		return nil, err
 	}
 
-	in := &Installed{Path: filepath.Join(dir, namedFile), restored: true}
-	source := KeptCopy(config)
-	for _, name := range append([]string{namedFile}, cli.DefaultOverrideFileNames...) {
+	in := &Installed{Path: filepath.Join(dir, explicitOverrideFile), restored: true}
+	source := OverrideCopyPath(config)
+	for _, name := range append([]string{explicitOverrideFile}, cli.DefaultOverrideFileNames...) {
 		raw, err := kafkaconf.ReadFile(name)
 		if errors.Is(err, os.ErrPermission) {
 			return nil, fmt.Errorf("%w: run this as the user who runs docker compose", err)
 		}
-		if movedLine.Match(raw) {
+		if migratedLine.Match(raw) {
 			in.Path = filepath.Join(dir, name)
 			in.restored = false
 			source = in.Path
@@ -62,14 +62,15 @@ func ReadInstalled(ctx context.Context, e Engine, config, service string) (*Inst
 
 	raw, err := kafkaconf.ReadFile(source)
 	if err != nil {
-		return nil, fmt.Errorf("%s has no Compose file of %s, and its copy cannot be read: %w; run this in the project of the first machine", dir, MoveScript, err)
+		return nil, fmt.Errorf("%s has no Compose file of %s, and the copy of that file cannot be read: %w; "+
+			"run this in the project of the first machine", dir, MoveScript, err)
 	}
 	if err := in.parse(raw); err != nil {
 		return nil, fmt.Errorf("%s: %w", source, err)
 	}
 
-	if in.standsAlone() {
-		err = in.readAlone(ctx, source)
+	if in.isStandalone() {
+		err = in.readStandalone(ctx, source)
 	} else {
 		err = in.readProject(ctx, e, cmp.Or(service, in.service))
 	}
@@ -77,13 +78,13 @@ func ReadInstalled(ctx context.Context, e Engine, config, service string) (*Inst
 		err = in.checkProject(ctx, e)
 	}
 	if err == nil && in.restored {
-		err = in.placeCopy()
+		err = in.chooseRestorePath()
 	}
 	return in, err
 }
 
 func (in *Installed) parse(raw []byte) (err error) {
-	in.replaces = runLine.Find(raw)
+	in.runMarkLine = runLine.Find(raw)
 	first, second, exchanged := bytes.Cut(runLine.ReplaceAll(raw, nil), []byte("\n"+exchangeMark+"\n"))
 	if in.first, err = parseDocument(first); err != nil {
 		return err
@@ -98,25 +99,25 @@ func (in *Installed) parse(raw []byte) (err error) {
 
 	services := in.first.at("services")
 	for _, name := range services.keys() {
-		if services.at(name).at("environment").has(movedMark) {
+		if services.at(name).at("environment").has(migratedMark) {
 			in.service = name
 		}
 	}
 	if in.service == "" || !services.has(NodeService) {
-		return errors.New("the broker's or the node's service is missing from it: restore it")
+		return errors.New("the broker's or the node's service is missing: restore the file")
 	}
 	return nil
 }
 
-// standsAlone reports whether the broker came from docker run. The file then describes all of it.
-func (in *Installed) standsAlone() bool {
+// isStandalone reports whether the broker was migrated from docker run, in which case the file defines its whole service.
+func (in *Installed) isStandalone() bool {
 	return in.first.has("name") && in.first.service(in.service).has("image")
 }
 
-// FollowsProject reports whether the broker starts as the user's files say.
-func (in *Installed) FollowsProject() bool { return in.exchange == nil && !in.standsAlone() }
+// FollowsProject reports whether the user's own Compose files still define the broker's image and command.
+func (in *Installed) FollowsProject() bool { return in.exchange == nil && !in.isStandalone() }
 
-func (in *Installed) readAlone(ctx context.Context, file string) error {
+func (in *Installed) readStandalone(ctx context.Context, file string) error {
 	p := &Project{files: []string{file}}
 	if err := p.load(ctx, cli.WithOsEnv, cli.WithEnvFiles(), cli.WithDotEnv); err != nil {
 		return err
@@ -131,7 +132,7 @@ func (in *Installed) readAlone(ctx context.Context, file string) error {
 func (in *Installed) readProject(ctx context.Context, e Engine, service string) error {
 	started, err := e.containers(ctx, "label="+labelProject, notOneOff)
 	if err != nil {
-		return fmt.Errorf("%w: run this as a user of docker", err)
+		return fmt.Errorf("%w: run this as a user who may run docker", err)
 	}
 
 	p, err := in.findProject(ctx, started)
@@ -140,7 +141,8 @@ func (in *Installed) readProject(ctx context.Context, e Engine, service string) 
 	}
 	s, found := p.model.Services[service]
 	if !found {
-		return fmt.Errorf("%s has no service %q: name the broker's with --service, or the project's files in %s", Command(p.files...), service, consts.ComposeFilePath)
+		return fmt.Errorf("%s has no service %q: name the broker's service with --service, or the project's files in %s",
+			Command(p.files...), service, consts.ComposeFilePath)
 	}
 	if _, taken := p.model.Services[NodeService]; taken {
 		return fmt.Errorf("the project has a service %q, and the node needs that name: rename it", NodeService)
@@ -151,7 +153,8 @@ func (in *Installed) readProject(ctx context.Context, e Engine, service string) 
 	b.Project = p
 	in.Broker = b
 	if b.HostNetwork != (in.first.service(NodeService).at("network_mode").Value == "host") {
-		return fmt.Errorf("the network_mode of the service %q has changed, and the nodes' addresses depend on it: set it as it was", service)
+		return fmt.Errorf("the network_mode of the service %q has changed, and the nodes' addresses depend on it: "+
+			"restore the previous value", service)
 	}
 
 	for _, c := range started {
@@ -164,13 +167,13 @@ func (in *Installed) readProject(ctx context.Context, e Engine, service string) 
 	return nil
 }
 
-// findProject returns the user's files, without the installed one.
+// findProject loads the project from the user's own files, without the installed file.
 func (in *Installed) findProject(ctx context.Context, started []*Broker) (*Project, error) {
 	dir := filepath.Dir(in.Path)
-	files, _ := plainFiles(dir, true)
+	files, _ := defaultFiles(dir, true)
 	listed := slices.Contains(files, in.Path)
-	gone := func(file string) bool { return file == in.Path || missing(file) }
-	files = filesBeside(dir, in.Path)
+	isExcluded := func(file string) bool { return file == in.Path || missing(file) }
+	files = userFiles(dir, in.Path)
 
 	// Other projects may run from the same files.
 	if i := slices.IndexFunc(started, func(c *Broker) bool { return slices.Contains(c.Files, in.Path) }); i >= 0 {
@@ -181,7 +184,7 @@ func (in *Installed) findProject(ctx context.Context, started []*Broker) (*Proje
 	var own []*Broker
 	for _, c := range started {
 		ours := slices.Contains(c.Files, in.Path) || len(files) > 0 && slices.Contains(c.Files, files[0])
-		c.Files = slices.DeleteFunc(c.Files, gone)
+		c.Files = slices.DeleteFunc(c.Files, isExcluded)
 		if ours && len(c.Files) > 0 && os.Getenv(consts.ComposeFilePath) == "" {
 			own = append(own, c)
 		}
@@ -197,45 +200,44 @@ func (in *Installed) findProject(ctx context.Context, started []*Broker) (*Proje
 
 	p, err := findProject(ctx, files[0], in.Path, own)
 	if err == nil && own == nil && !listed && !in.restored && p.loadsOverride() {
-		return nil, unknown // the override would have the usual name, so the project is run with --file
+		return nil, unknown // the override does not have a default name, so the project must be run with --file
 	}
 	return p, err
 }
 
-// checkContainer refuses to go on if the broker's next container would have other records than its current one.
+// checkContainer returns an error if the broker's next container would not have the records of its current container.
 func (in *Installed) checkContainer(c *Broker) error {
-	if !c.Moved() {
+	if !c.IsMigrated() {
 		return in.checkBypass(c)
 	}
 
 	exchanged := slices.ContainsFunc(c.Mounts, func(m Mount) bool { return strings.HasSuffix(m.Source, "_lockstep-"+brokerVolume) })
 	if exchanged && in.restored && in.exchange == nil {
-		return fmt.Errorf("the override's copy is from before the exchange: append %s of the node's folder to %s next to the node's "+
-			"configuration", ExchangeFile, OverrideFile)
+		return fmt.Errorf("the override's copy is from before the exchange: "+
+			"append %s of the node's folder to %s next to the node's configuration", ExchangeFile, OverrideFile)
 	}
 	return nil
 }
 
-// bypassAdvice is for a broker whose records would be out of the node's sight in its next container.
-const bypassAdvice = "the broker has run without the override, and on other storage than the override's. " +
-	"Its next container would not have what clients wrote meanwhile, so nothing is changed: follow docs/start/compose.md#a-forgotten-override"
+const bypassAdvice = "the broker has run without the override, and on other storage than the override mounts. " +
+	"Its next container would lack what clients wrote meanwhile, so nothing is changed: follow docs/start/compose.md#a-forgotten-override"
 
-// checkBypass looks at a container of the broker that was made without the installed file.
+// checkBypass checks a broker container that was created without the installed file, so that its clients bypass the node.
 func (in *Installed) checkBypass(c *Broker) error {
-	elsewhere := in.exchange != nil || strings.Contains(in.Broker.image().logDir, "HOSTNAME") && in.Broker.Hostname == "" && c.Env["KAFKA_LOG_DIRS"] == ""
+	otherStorage := in.exchange != nil || strings.Contains(in.Broker.image().logDir, "HOSTNAME") && in.Broker.Hostname == "" && c.Env["KAFKA_LOG_DIRS"] == ""
 	for _, m := range in.recordMounts() {
-		elsewhere = elsewhere || !slices.ContainsFunc(c.Mounts, func(has Mount) bool { return has.Source == m.Source })
+		otherStorage = otherStorage || !slices.ContainsFunc(c.Mounts, func(has Mount) bool { return has.Source == m.Source })
 	}
-	if elsewhere {
+	if otherStorage {
 		return errors.New(bypassAdvice)
 	}
 
-	in.Notes = append(in.Notes, "The broker runs without the override, so clients bypass the node. After docker compose up, lockstep "+
-		"saved lists what they wrote.")
+	in.Notes = append(in.Notes, "The broker runs without the override, so clients bypass the node. After docker compose up, "+
+		"lockstep saved lists what they wrote.")
 	return nil
 }
 
-// recordMounts returns the mounts with which the move has kept the records, with the engine's names of the volumes.
+// recordMounts returns the mounts that the migration added to preserve the records. Volumes have their Docker names.
 func (in *Installed) recordMounts() (all []Mount) {
 	for _, item := range in.first.service(in.service).at("volumes").items() {
 		if source := item.at("source").text(); strings.Contains(source, "lockstep-records") {
@@ -246,43 +248,43 @@ func (in *Installed) recordMounts() (all []Mount) {
 	return all
 }
 
-// checkProject refuses another project than the moved one. There the file would start a node without state.
+// checkProject rejects a project other than the migrated one, because the file would start a node with an empty data_dir there.
 func (in *Installed) checkProject(ctx context.Context, e Engine) error {
 	name := in.Broker.Project.Name
 	if _, err := e(ctx, nil, "volume", "inspect", name+"_"+nodeVolume); err != nil {
-		return fmt.Errorf("the project %q has no node: %w; run this in the project that was "+
-			"migrated, with its %s", name, err, consts.ComposeProjectName)
+		return fmt.Errorf("the project %q has no node: %w; run this in the project that was migrated, with its %s",
+			name, err, consts.ComposeProjectName)
 	}
 	return nil
 }
 
-// placeCopy chooses where the kept copy goes.
-func (in *Installed) placeCopy() error {
-	in.Path = in.Broker.Installed()
+// chooseRestorePath sets the path to which the override is restored from its copy.
+func (in *Installed) chooseRestorePath() error {
+	in.Path = in.Broker.InstallPath()
 	if _, err := os.Lstat(in.Path); err == nil {
-		return fmt.Errorf("%s is in the override's place: run this in its folder, or move it away", in.Path)
+		return fmt.Errorf("%s is in the override's place: run this command in that file's folder, or move the file away", in.Path)
 	}
 	return nil
 }
 
-// Register makes Compose read the written file, and keeps that out of git. It returns what it has changed.
+// Register adds the installed file to COMPOSE_FILE in .env if needed, and to git's exclude list. It returns a report of the changes.
 func (in *Installed) Register(ctx context.Context) (string, error) {
 	p := in.Broker.Project
-	files, _ := plainFiles(p.Dir, true)
+	files, _ := defaultFiles(p.Dir, true)
 
 	var envLine string
-	if keeping := in.Broker.keeping(in.Path); keeping != "" {
-		in.Notes = append(in.Notes, keeping)
+	if overrideAdvice := in.Broker.overrideAdvice(in.Path); overrideAdvice != "" {
+		in.Notes = append(in.Notes, overrideAdvice)
 	} else if !slices.Equal(distinct(files...), distinct(append([]string{in.Path}, p.files...)...)) {
 		envLine = p.envLine(in.Path)
 	}
 
 	cmd := exec.CommandContext(ctx, "sh", "-euc", registerScript(in.Path, envLine))
 	cmd.Dir = p.Dir
-	said, err := cmd.CombinedOutput()
+	output, err := cmd.CombinedOutput()
 	if err != nil {
-		return "", fmt.Errorf("%s is written, but Compose may not read it: %s: %w; fix this error, and "+
-			"run this again", in.Path, bytes.TrimSpace(said), err)
+		return "", fmt.Errorf("%s is written, but Compose may not read it: %s: %w; fix this error, and run this again",
+			in.Path, bytes.TrimSpace(output), err)
 	}
-	return string(said), nil
+	return string(output), nil
 }

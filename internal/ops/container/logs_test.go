@@ -11,11 +11,11 @@ import (
 
 func TestNewServicesLimitTheirLogs(t *testing.T) {
 	for image, configs := range map[string]int{DefaultImage: 1, "confluentinc/cp-kafka:8.0.0": 0} {
-		text, err := new(Broker).Another(Node{Image: NodeImage, Config: "/etc/lockstep/lockstep.yaml", Broker: &Fresh{Image: image, Settings: stock}})
+		text, err := new(Broker).OtherCompose(Node{Image: NodeImage, Config: "/etc/lockstep/lockstep.yaml", Broker: &EmptyBroker{Image: image, Settings: sampleSettings}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		file := filepath.Join(t.TempDir(), WholeFile)
+		file := filepath.Join(t.TempDir(), StandaloneFile)
 		if err := os.WriteFile(file, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -48,7 +48,7 @@ func TestNewServicesKeepAnotherLogDriver(t *testing.T) {
 		}
 		b := new(Broker)
 		b.mergeRunning(started[0])
-		text, err := b.Another(Node{Image: NodeImage, Config: "/etc/lockstep/lockstep.yaml", Broker: &Fresh{Image: DefaultImage, Settings: stock}})
+		text, err := b.OtherCompose(Node{Image: NodeImage, Config: "/etc/lockstep/lockstep.yaml", Broker: &EmptyBroker{Image: DefaultImage, Settings: sampleSettings}})
 		if got := strings.Count(string(text), "driver: json-file"); err != nil || got != want {
 			t.Errorf("with %s, %d services name a driver, want %d (%v):\n%s", driver, got, want, err, text)
 		}

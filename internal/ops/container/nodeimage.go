@@ -16,33 +16,32 @@ const (
 	// PreviousImage is the nodes' image from before the last upgrade.
 	PreviousImage = "lockstep:previous"
 
-	// labelProgram has the hash of the program in an image of MakeImage.
+	// labelProgram is the image label in which MakeImage stores the hash of the lockstep binary.
 	labelProgram = "lockstep.program"
 )
 
 // versionedImage matches the default image of 1.0.0.
 var versionedImage = regexp.MustCompile(`^lockstep:[01]\.\d+\.0([-_].*)?$`)
 
-// InRegistry reports whether an image of the nodes is pulled, and not made on each machine.
+// InRegistry reports whether a node image is pulled from a registry, instead of being built on each machine.
 func InRegistry(image string) bool { return strings.Contains(image, "/") }
 
 func programHash(program []byte) string { return fmt.Sprintf("%x", sha256.Sum256(program)) }
 
-// ImageState says what KeepImage has found.
+// ImageState is the result of EnsureImage.
 type ImageState int
 
-// The states of the nodes' image.
 const (
 	ImageCurrent ImageState = iota
 	ImageMade
-	ImageOfUser // it was built or pulled, so it stays
+	ImageUserProvided // the user built or pulled the image, so it is not replaced
 )
 
-// KeepImage makes the nodes' image unless it has this program already. A name with the version of an earlier release gets the new
-// image too, because Compose files may still have it.
-func (e Engine) KeepImage(ctx context.Context, name string, read func() ([]byte, error)) (ImageState, error) {
+// EnsureImage builds the node image, unless it already contains the binary that read returns. If name has the version tag of an earlier
+// release, the new image gets that tag too, because Compose files may still refer to it.
+func (e Engine) EnsureImage(ctx context.Context, name string, read func() ([]byte, error)) (ImageState, error) {
 	if InRegistry(name) {
-		return ImageOfUser, nil
+		return ImageUserProvided, nil
 	}
 
 	names := []string{name}
@@ -53,16 +52,16 @@ func (e Engine) KeepImage(ctx context.Context, name string, read func() ([]byte,
 	var previous string
 	hashes := make([]string, len(names))
 	for i, name := range slices.Backward(names) {
-		// A missing image has no hash. If the engine fails, so does the import.
+		// An error means that the image is missing, or that Docker is failing, which MakeImage will report.
 		if raw, err := e(ctx, nil, "image", "inspect", "--format", "{{json .Config}}", "--", name); err == nil {
 			var config struct{ Labels map[string]string }
-			_ = json.Unmarshal(raw, &config) // then it has no label
+			_ = json.Unmarshal(raw, &config) // invalid output counts as no label
 			hashes[i] = config.Labels[labelProgram]
 			previous = name
 		}
 	}
 	if previous != "" && names[0] != NodeImage && hashes[0] == "" {
-		return ImageOfUser, nil
+		return ImageUserProvided, nil
 	}
 
 	program, err := read()

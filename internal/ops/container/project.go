@@ -20,35 +20,35 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Project is the Compose project of a broker, as its owner runs it.
+// Project is the Compose project of a broker, as the user runs it.
 type Project struct {
 	Name string
-	// Dir is where the owner runs docker compose.
+	// Dir is the directory in which the user runs docker compose.
 	Dir string
-	// EngineErr says why the engine could not be asked.
+	// EngineErr is the error from querying Docker, if any.
 	EngineErr error
 
 	files []string
-	// plain is true if docker compose finds the project in Dir without the flags below.
-	plain bool
-	flags []string
-	model *types.Project // nil for a container of docker run
+	// needsNoFlags is true if docker compose finds the project in Dir without the flags below.
+	needsNoFlags bool
+	flags        []string
+	model        *types.Project // nil for a container of docker run
 }
 
-// findProject returns the Compose project that includes file. The labels of the started containers show how it was launched. That
-// must match exactly: a different name or directory is a different project, with empty volumes. The file without is left out.
-func findProject(ctx context.Context, file, without string, started []*Broker) (*Project, error) {
+// findProject returns the Compose project that includes file, without the file excluded. The labels of the started containers show how
+// it was launched. They must match exactly: another name or directory would be another project, with empty volumes.
+func findProject(ctx context.Context, file, excluded string, started []*Broker) (*Project, error) {
 	var names []string
 	for _, c := range started {
 		names = append(names, c.running.labels[labelProject])
 	}
 	names = distinct(names...)
-	for _, dir := range usualDirs(file) {
-		p, err := plainProject(ctx, dir, file, without)
+	for _, dir := range candidateDirs(file) {
+		p, err := defaultProject(ctx, dir, file, excluded)
 		if err != nil && names == nil {
 			return nil, err
 		}
-		if p != nil && (names == nil || slices.ContainsFunc(started, p.made)) {
+		if p != nil && (names == nil || slices.ContainsFunc(started, p.hasContainer)) {
 			return p, nil
 		}
 	}
@@ -56,7 +56,8 @@ func findProject(ctx context.Context, file, without string, started []*Broker) (
 	var envFiles []string
 	switch {
 	case len(names) > 1:
-		return nil, fmt.Errorf("the projects %s were all started from it: choose one with %s", strings.Join(names, " and "), consts.ComposeProjectName)
+		return nil, fmt.Errorf("the projects %s were all started from this file: choose one with %s", strings.Join(names,
+			" and "), consts.ComposeProjectName)
 	case len(names) == 1:
 		// A container that was started later may have more files.
 		c := slices.MaxFunc(started, func(a, b *Broker) int { return cmp.Compare(len(a.Files), len(b.Files)) })
@@ -72,13 +73,13 @@ func findProject(ctx context.Context, file, without string, started []*Broker) (
 	return p, p.load(ctx, cli.WithWorkingDirectory(base), cli.WithOsEnv, cli.WithEnvFiles(envFiles...), cli.WithDotEnv, cli.WithName(p.Name))
 }
 
-// made reports whether a container was started from this project, and from no other files.
-func (p *Project) made(c *Broker) bool {
+// hasContainer reports whether c belongs to this project, and was started only from the project's files.
+func (p *Project) hasContainer(c *Broker) bool {
 	return c.running.labels[labelProject] == p.Name && !slices.ContainsFunc(c.Files, func(file string) bool { return !slices.Contains(p.files, file) })
 }
 
-// usualDirs returns the directories from which docker compose may be run for file. A parent's .env may list it in COMPOSE_FILE.
-func usualDirs(file string) (dirs []string) {
+// candidateDirs returns the directories from which docker compose may be run for file. A parent's .env may list it in COMPOSE_FILE.
+func candidateDirs(file string) (dirs []string) {
 	own := filepath.Dir(file)
 	if here, err := os.Getwd(); err == nil && here != own {
 		dirs = append(dirs, here)
@@ -92,11 +93,11 @@ func usualDirs(file string) (dirs []string) {
 	return append(dirs, own)
 }
 
-// plainFiles returns the files that docker compose reads in dir, and its variables. byName includes the files with default names.
-func plainFiles(dir string, byName bool) (files []string, env types.Mapping) {
+// defaultFiles returns the files that docker compose reads in dir, and its variables. byName includes the files with default names.
+func defaultFiles(dir string, byName bool) (files []string, env types.Mapping) {
 	envFiles := kafkaconf.Split(os.Getenv("COMPOSE_ENV_FILES"), ",")
 	o, err := cli.NewProjectOptions(nil, cli.WithWorkingDirectory(dir), cli.WithOsEnv, cli.WithEnvFiles(envFiles...), cli.WithDotEnv)
-	if err != nil { // the project's own .env is read again, with its error
+	if err != nil { // Project.load reads .env again, and reports the error
 		return nil, nil
 	}
 
@@ -118,17 +119,17 @@ func listedFiles(dir string, env types.Mapping) (files []string) {
 	return files
 }
 
-// plainProject returns the project that docker compose finds in dir, nil if that does not have the file.
-func plainProject(ctx context.Context, dir, file, without string) (*Project, error) {
-	files, env := plainFiles(dir, dir == filepath.Dir(file))
-	if without != "" && files != nil {
-		files = filesBeside(dir, without)
+// defaultProject returns the project that docker compose finds in dir without flags, or nil if that project does not include file.
+func defaultProject(ctx context.Context, dir, file, excluded string) (*Project, error) {
+	files, env := defaultFiles(dir, dir == filepath.Dir(file))
+	if excluded != "" && files != nil {
+		files = userFiles(dir, excluded)
 	}
-	p := &Project{Dir: dir, plain: true, files: files}
+	p := &Project{Dir: dir, needsNoFlags: true, files: files}
 	if !slices.Contains(p.files, file) {
-		return nil, nil //nolint:nilnil // there is none
+		return nil, nil //nolint:nilnil // no project is not an error
 	}
-	// Compose reads the .env of the current directory, and then that beside the first file.
+	// Compose reads the .env of the current directory, and then the .env next to the first file.
 	if err := p.load(ctx, cli.WithEnv(env.Values()), cli.WithEnvFiles(), cli.WithDotEnv); err != nil {
 		return nil, err
 	}
@@ -146,13 +147,12 @@ func (p *Project) load(ctx context.Context, options ...cli.ProjectOptionsFn) err
 		err = fmt.Errorf("%w; if the project has several files, name them all, as in %s=a.yaml:b.yaml", err, consts.ComposeFilePath)
 	}
 	if err != nil {
-		return fmt.Errorf("read it as Compose does: %w", err)
+		return fmt.Errorf("load the Compose project: %w", err)
 	}
 	p.Name = p.model.Name
 	return nil
 }
 
-// services returns the project's services, sorted by name.
 func (p *Project) services() (all []types.ServiceConfig) {
 	if p == nil || p.model == nil {
 		return nil
@@ -163,26 +163,26 @@ func (p *Project) services() (all []types.ServiceConfig) {
 	return all
 }
 
-// passes reports whether .env or the shell sets a variable. Compose then uses that value if the file gives none.
-func (p *Project) passes(variable string) bool {
+// setsVariable reports whether .env or the shell sets a variable. Compose then uses that value if the file gives none.
+func (p *Project) setsVariable(variable string) bool {
 	return p.model != nil && p.model.Environment[variable] != ""
 }
 
-// owns reports whether the project creates a network, which is then not external.
-func (p *Project) owns(network string) bool {
+// createsNetwork reports whether the network belongs to the project, as opposed to being external.
+func (p *Project) createsNetwork(network string) bool {
 	return p.model != nil && !bool(p.model.Networks[network].External)
 }
 
-// loadsOverride reports whether docker compose would read an override beside the project's file by itself.
+// loadsOverride reports whether docker compose would automatically load an override file next to the project's file.
 func (p *Project) loadsOverride() bool {
-	return p.plain && len(p.files) == 1 && !p.passes(consts.ComposeFilePath)
+	return p.needsNoFlags && len(p.files) == 1 && !p.setsVariable(consts.ComposeFilePath)
 }
 
-// Publisher returns the service that publishes a TCP port of the machine, "" if none does.
-func (b *Broker) Publisher(port int) string {
+// ServicePublishing returns the service that publishes a TCP port of the machine, "" if none does.
+func (b *Broker) ServicePublishing(port int) string {
 	has := func(p Port) bool {
 		from, to, _ := strings.Cut(p.Published, "-")
-		low, _ := strconv.Atoi(from) // 0: the engine chooses
+		low, _ := strconv.Atoi(from) // 0 if Docker chooses the port
 		high, _ := strconv.Atoi(cmp.Or(to, from))
 		return p.Is(p.Target) && low <= port && port <= high
 	}
@@ -213,36 +213,37 @@ func (b *Broker) Mentions(host string) bool {
 	return false
 }
 
-// CheckNeighbours refuses a project whose applications could not reach other machines, and returns
-// notes on the services around the broker.
+// CheckNeighbours rejects a project whose applications could not reach other machines. It returns notes on the other services.
 func (b *Broker) CheckNeighbours(settings kafkaconf.Properties) (notes []string, err error) {
 	model := b.Project.model
 	if model == nil {
 		return []string{"The broker's Compose file keeps its variables, mounts, networks, hosts, health check, memory limit, ulimits and logging. Add any other option of docker run to it."}, nil
 	}
-	closed := func(networks map[string]*types.ServiceNetworkConfig) bool {
+	allInternal := func(networks map[string]*types.ServiceNetworkConfig) bool {
 		return len(networks) > 0 && !slices.ContainsFunc(slices.Collect(maps.Keys(networks)), func(name string) bool { return !model.Networks[name].Internal })
 	}
 	own := model.Services[b.Service]
-	if closed(own.Networks) {
-		return nil, fmt.Errorf("all networks of the service %q are internal, so neither the node nor the applications would reach the other machines: take internal off one that they share", b.Service)
+	if allInternal(own.Networks) {
+		return nil, fmt.Errorf("all networks of the service %q are internal, so neither the node nor the applications would reach the "+
+			"other machines: remove internal: true from a network that they share", b.Service)
 	}
 	for _, s := range b.Project.services() {
 		_, needed := own.DependsOn[s.Name]
-		if _, waits := s.DependsOn[b.Service]; waits && closed(s.Networks) {
+		if _, dependsOnBroker := s.DependsOn[b.Service]; dependsOnBroker && allInternal(s.Networks) {
 			notes = append(notes, fmt.Sprintf("The service %q has only internal networks, and a client must reach all machines. Give it another network before the other nodes join.", s.Name))
 		}
 		if s.NetworkMode == types.NetworkModeServicePrefix+b.Service {
-			notes = append(notes, fmt.Sprintf("The service %q shares the broker's network namespace. Start it again after the migration, "+
-				"with docker compose up --detach.", s.Name))
+			notes = append(notes, fmt.Sprintf("The service %q shares the broker's network namespace. "+
+				"Start it again after the migration, with docker compose up --detach.", s.Name))
 		}
 		if names := []string{s.Name, s.ContainerName, s.Hostname}; !slices.ContainsFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool { return v.Source != "" && !v.ReadOnly }) &&
 			slices.ContainsFunc(metadataHosts(settings), func(host string) bool { return host != "" && slices.Contains(names, host) }) {
-			notes = append(notes, fmt.Sprintf("The service %q has the broker's metadata on no named volume. After docker compose down the broker would not start: exchange it before that.", s.Name))
+			notes = append(notes, fmt.Sprintf("The service %q has the broker's metadata on no named volume. After docker compose down "+
+				"the broker would not start: replace the broker with exchange.sh before you run that command.", s.Name))
 		}
 		if needed && !restarts(s) && own.DependsOn[s.Name].Condition != types.ServiceConditionCompletedSuccessfully {
-			notes = append(notes, fmt.Sprintf("The broker needs the service %q, which has no restart policy. After a reboot it waits until "+
-				"you start that service.", s.Name))
+			notes = append(notes, fmt.Sprintf("The broker needs the service %q, which has no restart policy. "+
+				"After a reboot the broker waits until you start that service.", s.Name))
 		}
 	}
 	return notes, nil

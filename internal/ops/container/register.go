@@ -13,13 +13,13 @@ import (
 	"github.com/compose-spec/compose-go/v2/dotenv"
 )
 
-// namedFile is the override's name where Compose does not find one by itself.
-const namedFile = "compose.lockstep.yaml"
+// explicitOverrideFile is the override's name in a project where Compose does not load an override automatically.
+const explicitOverrideFile = "compose.lockstep.yaml"
 
-// KeptCopy returns where the first machine keeps a copy of its Compose file, which a new release of the project may delete.
-func KeptCopy(config string) string { return path.Join(path.Dir(config), OverrideFile) }
+// OverrideCopyPath returns the path of the override's copy on the first machine. Redeploying the user's project may delete the original.
+func OverrideCopyPath(config string) string { return path.Join(path.Dir(config), OverrideFile) }
 
-// envLine returns the line of .env with which docker compose reads one more file.
+// envLine returns the COMPOSE_FILE line for .env that lists the project's files and the override.
 func (p *Project) envLine(override string) string {
 	var names []string
 	for _, file := range append(slices.Clone(p.files), override) {
@@ -38,23 +38,23 @@ func (p *Project) envLine(override string) string {
 
 // EnvLine returns the line that move.sh adds to the project's .env, or "".
 func (b *Broker) EnvLine() string {
-	if !b.Project.plain || filepath.Base(b.Installed()) != namedFile {
+	if !b.Project.needsNoFlags || filepath.Base(b.InstallPath()) != explicitOverrideFile {
 		return ""
 	}
-	return b.Project.envLine(b.Installed())
+	return b.Project.envLine(b.InstallPath())
 }
 
-// filesBeside returns the user's files in a moved project. The line that move.sh has added to .env may name files that are gone,
-// and hide a newer line of the project's own.
-func filesBeside(dir, override string) []string {
-	listed, env := plainFiles(dir, true)
+// userFiles returns the Compose files of a migrated project, without the override. The COMPOSE_FILE line that move.sh added to .env
+// may be stale: it may list deleted files, and hide a newer COMPOSE_FILE line of the user's.
+func userFiles(dir, override string) []string {
+	listed, env := defaultFiles(dir, true)
 	if !slices.Contains(listed, override) || os.Getenv(consts.ComposeFilePath) != "" {
 		return slices.DeleteFunc(listed, func(file string) bool { return file == override })
 	}
 
-	text, _ := os.ReadFile(filepath.Join(dir, ".env")) // there may be none
+	text, _ := os.ReadFile(filepath.Join(dir, ".env")) // the file may not exist
 	added := regexp.MustCompile(`(?m)^COMPOSE_FILE=.*` + regexp.QuoteMeta(filepath.Base(override)) + `.*$`)
-	own, _ := dotenv.UnmarshalBytesWithLookup(added.ReplaceAll(text, nil), env.Resolve) // plainFiles has read it
+	own, _ := dotenv.UnmarshalBytesWithLookup(added.ReplaceAll(text, nil), env.Resolve) // defaultFiles has already parsed it
 	files := listedFiles(dir, own)
 
 	if files == nil && missing(listed[0]) {
@@ -80,5 +80,5 @@ var registerFunction = regexp.MustCompile(`(?ms)^register\(\) \{$.*?^\}$`)
 
 // registerScript returns the commands of move.sh that make Compose read a file, and keep it out of git. envLine may be empty.
 func registerScript(file, envLine string) string {
-	return "file=" + Command(file) + "\nentry=" + Command(envLine) + "\n" + registerFunction.FindString(moveScript) + "\nregister\n"
+	return "file=" + Command(file) + "\nenv_line=" + Command(envLine) + "\n" + registerFunction.FindString(moveScript) + "\nregister\n"
 }

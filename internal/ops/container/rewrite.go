@@ -17,45 +17,45 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Rewrite returns the installed file for the project as it is now, and the text of Move.Starter if it needs one. It replaces only
-// what follows from the user's files.
-func (in *Installed) Rewrite(ctx context.Context, m Move) (file, starter []byte, err error) {
+// Rewrite regenerates the installed file for the current project. It also returns the text of Migration.StartScript if one is needed.
+// It replaces only the keys that are derived from the user's files.
+func (in *Installed) Rewrite(ctx context.Context, m Migration) (file, startScript []byte, err error) {
 	b := in.Broker
-	p := b.connected(m)
+	p := b.baseProject(m)
 	if in.FollowsProject() {
-		if starter, err = b.setStart(p, m); err != nil {
+		if startScript, err = b.setStart(p, m); err != nil {
 			return nil, nil, err
 		}
-		in.noteStorage(m)
-		in.noteOwnMounts()
+		in.warnOfUnmountedLogDirs(m)
+		in.adviseUserMounts()
 	}
-	fresh, err := documentOf(p)
+	generated, err := documentOf(p)
 	if err != nil {
 		return nil, nil, err
 	}
 
 	in.dropDependents()
-	in.rewriteBroker(fresh.service(b.Service), m)
-	in.rewriteNode(fresh.service(NodeService))
+	in.rewriteBroker(generated.service(b.Service), m)
+	in.rewriteNode(generated.service(NodeService))
 	in.first.at("services").rename(in.service, b.Service)
 
 	if file, err = write("", in.first.root); err != nil {
 		return nil, nil, err
 	}
-	file = append(file, in.replaces...)
+	file = append(file, in.runMarkLine...)
 
 	if in.exchange != nil {
-		if err := in.rewriteExchange(fresh.service(b.Service)); err != nil {
+		if err := in.rewriteExchange(generated.service(b.Service)); err != nil {
 			return nil, nil, err
 		}
 		if file, err = write(string(file)+"\n"+exchangeMark+"\n", in.exchange.root); err != nil {
 			return nil, nil, err
 		}
 	}
-	return file, starter, b.Project.accepts(ctx, in.Path, file)
+	return file, startScript, b.Project.validateWith(ctx, in.Path, file)
 }
 
-// dropDependents removes what 1.0.0 has written for the services that depend on the broker.
+// dropDependents removes the dependency on the node that release 1.0.0 added to the services that depend on the broker.
 func (in *Installed) dropDependents() {
 	services := in.first.at("services")
 	for _, name := range services.keys() {
@@ -75,80 +75,80 @@ func (in *Installed) dropDependents() {
 	}
 }
 
-func (in *Installed) rewriteNode(fresh mapping) {
+func (in *Installed) rewriteNode(generated mapping) {
 	node := in.first.service(NodeService)
-	mendNode(node, fresh)
+	upgradeNodeService(node, generated)
 
 	for _, name := range node.at("networks").keys() {
 		old := node.at("networks").at(name)
 		others := slices.DeleteFunc(old.keys(), func(key string) bool {
-			return key == "aliases" || in.Broker.Project.rulesOut(name, old.at(key).Value)
+			return key == "aliases" || in.Broker.Project.isUnusableAddress(name, old.at(key).Value)
 		})
-		fresh.at("networks").at(name).take(old, others...)
+		generated.at("networks").at(name).copyKeys(old, others...)
 	}
-	node.take(fresh, "depends_on", "profiles", "networks", "entrypoint")
+	node.copyKeys(generated, "depends_on", "profiles", "networks", "entrypoint")
 
-	// Its other mounts are the user's to change.
-	volumes := fresh.at("volumes")
+	// Only the relay's mount is restored. The user may change the node's other mounts.
+	volumes := generated.at("volumes")
 	volumes.Content = slices.DeleteFunc(volumes.Content, func(item *yaml.Node) bool { return itemName(item) != relayProgram })
-	node.extend(fresh, "volumes")
+	node.appendMissing(generated, "volumes")
 }
 
-// mendNode gives a node's service what earlier releases did not write.
-func mendNode(node, fresh mapping) {
+// upgradeNodeService adds the keys that earlier releases did not write to a node's service, and replaces a versioned image name.
+func upgradeNodeService(node, generated mapping) {
 	if versionedImage.MatchString(node.at("image").Value) {
-		node.take(fresh, "image")
+		node.copyKeys(generated, "image")
 	}
-	node.fill(fresh, "pull_policy")
-	node.at("environment").fill(fresh.at("environment"), forwardVariable)
+	node.copyMissingKeys(generated, "pull_policy")
+	node.at("environment").copyMissingKeys(generated.at("environment"), forwardVariable)
 }
 
-func currentName(image string) string {
+func currentImageName(image string) string {
 	if versionedImage.MatchString(image) {
 		return NodeImage
 	}
 	return image
 }
 
-func (in *Installed) rewriteBroker(fresh mapping, m Move) {
+func (in *Installed) rewriteBroker(generated mapping, m Migration) {
 	s := in.first.service(in.service)
-	if in.standsAlone() {
-		s.fill(fresh, "depends_on")
-		s.extend(fresh, "extra_hosts")
+	if in.isStandalone() {
+		s.copyMissingKeys(generated, "depends_on")
+		s.appendMissing(generated, "extra_hosts")
 	} else {
-		s.take(fresh, "depends_on", "restart", "network_mode", "networks", "ports", "extra_hosts")
+		s.copyKeys(generated, "depends_on", "restart", "network_mode", "networks", "ports", "extra_hosts")
 	}
 	if !in.Broker.HostNetwork {
-		s.take(fresh, "entrypoint")
+		s.copyKeys(generated, "entrypoint")
 	}
 	if !in.FollowsProject() {
 		return
 	}
 
-	s.take(fresh, "entrypoint", "command")
-	s.extend(fresh, "group_add")
+	s.copyKeys(generated, "entrypoint", "command")
+	s.appendMissing(generated, "group_add")
 
-	if target := in.starterTarget(m); target != "" && !in.Broker.needsStarter() {
+	if target := in.startScriptTarget(m); target != "" && !in.Broker.needsPatchedScript() {
 		volumes := s.at("volumes")
 		volumes.Content = slices.DeleteFunc(volumes.Content, func(item *yaml.Node) bool { return itemName(item) == target })
 	}
-	s.extend(fresh, "volumes")
+	s.appendMissing(generated, "volumes")
 
 	env := s.at("environment")
 	settings := slices.DeleteFunc(env.keys(), func(name string) bool { return settingOf(name) == "" })
-	env.take(fresh.at("environment"), append(settings, fresh.at("environment").keys()...)...)
+	env.copyKeys(generated.at("environment"), append(settings, generated.at("environment").keys()...)...)
 }
 
-func (in *Installed) rewriteExchange(fresh mapping) error {
-	wanted, err := documentOf(map[string]any{"depends_on": replaced(in.Broker.onNode())})
+func (in *Installed) rewriteExchange(generated mapping) error {
+	wanted, err := documentOf(map[string]any{"depends_on": replaced(in.Broker.dependencyOnNode())})
 	if err != nil {
 		return err
 	}
 
 	s := in.exchange.service(in.service)
-	s.take(wanted.mapping, "depends_on")
+	s.copyKeys(wanted.mapping, "depends_on")
 	if !in.Broker.HostNetwork {
-		s.take(fresh, "entrypoint")
+		s.copyKeys(generated, "entrypoint")
 	}
 	in.exchange.at("services").rename(in.service, in.Broker.Service)
 
@@ -157,28 +157,30 @@ func (in *Installed) rewriteExchange(fresh mapping) error {
 	return nil
 }
 
-// noteStorage warns of a release whose broker writes where the move has kept nothing.
-func (in *Installed) noteStorage(m Move) {
+// warnOfUnmountedLogDirs warns if the user's files now put a log directory outside every named volume and bind mount.
+func (in *Installed) warnOfUnmountedLogDirs(m Migration) {
 	b := *in.Broker
 	b.Mounts = append(in.recordMounts(), b.Mounts...)
 
 	settings := kafkaconf.Properties{}
 	maps.Copy(settings, m.Settings)
-	maps.Copy(settings, m.Lines)
-	if call := b.call(); settings[keyLogDirs] == "" && (b.family() == nil || call != nil && call.own) {
-		return // only the running broker knows
+	maps.Copy(settings, m.NewSettings)
+	if invocation := b.invocation(); settings[keyLogDirs] == "" && (b.family() == nil || invocation != nil && invocation.direct) {
+		return // the log directory is set inside the image
 	}
 
 	for _, dir := range b.logDirs(settings) {
 		if on := b.mountOf(b.absolute(dir)); on == nil || on.Source == "" {
-			in.Notes = append(in.Notes, fmt.Sprintf("The broker's log directory is now %s, which is on no named volume. A new container starts empty, and only other nodes can fill it. Mount its records there.", Command(dir)))
+			in.Notes = append(in.Notes, fmt.Sprintf("The broker's log directory is now %s, which is on no named volume. "+
+				"A new container starts empty, and only other nodes can fill it. "+
+				"Mount the volume with the broker's records at that path.", Command(dir)))
 		}
 	}
 }
 
-// noteOwnMounts asks for the records' mounts in the user's own files. Compose deletes a container before it starts anything of
-// the override, so only such a mount protects what clients write while the override is forgotten.
-func (in *Installed) noteOwnMounts() {
+// adviseUserMounts advises the user to mount the records in their own Compose file too. If the broker ever runs without the override,
+// only that mount protects new records, because Compose deletes the container before Lockstep can save them.
+func (in *Installed) adviseUserMounts() {
 	if len(in.Broker.Files) == 0 {
 		return
 	}
@@ -195,8 +197,8 @@ func (in *Installed) noteOwnMounts() {
 	}
 }
 
-// accepts returns an error unless Compose reads the project with one more file.
-func (p *Project) accepts(ctx context.Context, name string, text []byte) error {
+// validateWith checks that Compose can load the project together with one more file.
+func (p *Project) validateWith(ctx context.Context, name string, text []byte) error {
 	if p.model == nil {
 		return nil
 	}
@@ -210,7 +212,7 @@ func (p *Project) accepts(ctx context.Context, name string, text []byte) error {
 	return checkPorts(model)
 }
 
-// NodeFiles returns the Compose files with which the container of a node was made, none if it has no container.
+// NodeFiles returns the Compose files from which a node's container was created, or nil if the node has no container.
 func (e Engine) NodeFiles(ctx context.Context, config string) ([]string, error) {
 	all, err := e.containers(ctx, "label="+labelService+"="+NodeService, notOneOff)
 	for _, c := range all {
@@ -221,10 +223,10 @@ func (e Engine) NodeFiles(ctx context.Context, config string) ([]string, error) 
 	return nil, err
 }
 
-// IsOfMove reports whether a Compose file puts a broker behind a node.
-func IsOfMove(text []byte) bool { return movedLine.Match(text) }
+// IsMigrationFile reports whether a Compose file puts a broker behind a node.
+func IsMigrationFile(text []byte) bool { return migratedLine.Match(text) }
 
-// Relocate returns the Compose file of a machine other than the first, as it is to stand in dir.
+// Relocate returns the Compose file of a machine other than the first, updated for installation in dir.
 func Relocate(ctx context.Context, file, dir string) ([]byte, error) {
 	var models []*types.Project
 	for _, in := range []string{filepath.Dir(file), dir} {
@@ -248,10 +250,10 @@ func Relocate(ctx context.Context, file, dir string) ([]byte, error) {
 	}
 
 	node := models[0].Services[NodeService]
-	fresh, err := documentOf((&Broker{HostNetwork: node.NetworkMode == "host"}).newProject(Node{Image: currentName(node.Image)}))
+	generated, err := documentOf((&Broker{HostNetwork: node.NetworkMode == "host"}).newProject(Node{Image: currentImageName(node.Image)}))
 	if err != nil {
 		return nil, err
 	}
-	mendNode(d.service(NodeService), fresh.service(NodeService))
+	upgradeNodeService(d.service(NodeService), generated.service(NodeService))
 	return write("", d.root)
 }

@@ -2,10 +2,12 @@ package container
 
 import (
 	_ "embed"
+	"fmt"
 	"os"
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/cli"
@@ -22,7 +24,7 @@ const (
 // runMark starts a comment in the Compose file, in which move.sh records the old container's id and start time.
 const runMark = "# It replaces "
 
-// The scripts have each of their values as @name@.
+// The scripts are templates with placeholders of the form @name@.
 var (
 	//go:embed move.sh
 	moveScript string
@@ -30,8 +32,8 @@ var (
 	exchangeScript string
 )
 
-// Installed returns where move.sh installs the first machine's Compose file.
-func (b *Broker) Installed() string {
+// InstallPath returns where move.sh installs the first machine's Compose file.
+func (b *Broker) InstallPath() string {
 	p := b.Project
 	if p.loadsOverride() {
 		// Newer Compose releases only load an override whose name matches the main file's.
@@ -39,20 +41,20 @@ func (b *Broker) Installed() string {
 			return filepath.Join(p.Dir, name)
 		}
 	}
-	return filepath.Join(p.Dir, namedFile)
+	return filepath.Join(p.Dir, explicitOverrideFile)
 }
 
-// Keeping returns what the operator must do so that docker compose keeps loading the installed file, or "".
-func (b *Broker) Keeping() string { return b.keeping(b.Installed()) }
+// OverrideAdvice returns what the operator must do so that docker compose keeps loading the installed file, or "".
+func (b *Broker) OverrideAdvice() string { return b.overrideAdvice(b.InstallPath()) }
 
-func (b *Broker) keeping(installed string) string {
+func (b *Broker) overrideAdvice(installed string) string {
 	file := Command(installed)
 	switch {
 	case len(b.Files) == 0:
 		return "After the migration, manage the broker with docker compose --file " + file + ". Do not start the old container again."
-	case !b.Project.plain:
-		return "After the migration, add --file " + file + " to every docker compose command of this project. Without it clients " +
-			"bypass the node."
+	case !b.Project.needsNoFlags:
+		return "After the migration, add --file " + file + " to every docker compose command of this project. " +
+			"Without it clients bypass the node."
 	case os.Getenv(consts.ComposeFilePath) != "":
 		return "After the migration, add " + file + " to COMPOSE_FILE of your shell. Without it clients bypass the node."
 	}
@@ -60,60 +62,60 @@ func (b *Broker) keeping(installed string) string {
 }
 
 // MoveScript returns the commands that put the node in front of the broker.
-func (b *Broker) MoveScript(m Move) []byte {
+func (b *Broker) MoveScript(m Migration) []byte {
 	var copies string
-	if m.Records.copied != nil {
-		copies = m.Copies
+	if m.Storage.copied != nil {
+		copies = m.CopyDir
 	}
 
 	var preparations [][]string
 	if f := b.image().flags; f != nil {
-		preparations = f.before
+		preparations = f.preparations
 	}
 
-	relayOptions, relayCommand := relayTrial(m)
-	return b.fill(moveScript, m, values{
-		"source":      Command(b.File()),
-		"entry":       Command(b.EnvLine()),
-		"config":      Command(m.Config),
-		"image":       Command(m.Image),
-		"secrets":     Command(m.Secrets),
-		"copies":      Command(copies),
-		"usual_start": Command(strings.TrimRight(strings.Join(slices.Concat(b.start()), " "), "\n")),
+	relayOptions, relayCommand := relayTrialArgs(m)
+	return b.render(moveScript, m, values{
+		"source":          Command(b.ComposeFileName()),
+		"env_line":        Command(b.EnvLine()),
+		"config":          Command(m.Config),
+		"image":           Command(m.Image),
+		"secrets":         Command(m.Secrets),
+		"copies":          Command(copies),
+		"assumed_command": Command(strings.TrimRight(b.startLine(), "\n")),
 
 		"start_is_assumed":     yesIf(b.running == nil && b.Entrypoint == nil),
 		"has_compose_file":     yesIf(len(b.Files) > 0),
 		"removes_itself":       yesIf(len(b.Files) == 0 && b.running.autoRemove),
-		"needs_back_file":      yesIf(b.needsBack(m)),
+		"needs_rollback_file":  yesIf(b.needsRollbackFile(m)),
 		"on_host_network":      yesIf(b.HostNetwork),
 		"image_is_in_registry": yesIf(InRegistry(m.Image)),
 
 		"doctor_flags":  Command(m.DoctorFlags...),
 		"relay_options": Command(relayOptions...),
 		"relay_command": Command(relayCommand...),
-		"node_trial":    Command(b.nodeTrial(m)...),
-		"unused_check":  Command(b.inNode(nil, "--unused")...),
+		"node_trial":    Command(b.nodeTrialArgs(m)...),
+		"unused_check":  Command(b.initTryArgs(nil, "--unused")...),
 
-		"mounted_files":   list(append([]string{m.Relay}, m.Files...), func(file string) string { return Command(file) }),
-		"inner_dirs":      list(b.innerDirs(m), containerPath),
-		"kept_mounts":     list(m.Records.kept, b.sourceAndTarget),
-		"log_dirs":        list(b.formattedDirs(m), containerPath),
-		"copied_dirs":     list(m.Records.copied, containerPath),
-		"copied_log_dirs": list(b.copiedFormattedDirs(m), containerPath),
-		"preparations":    list(preparations, func(words []string) string { return Command(words...) }),
+		"mounted_files":   forEachBody(append([]string{m.Relay}, m.Files...), func(file string) string { return Command(file) }),
+		"inner_dirs":      forEachBody(b.innerDirs(m), containerPath),
+		"kept_mounts":     forEachBody(m.Storage.kept, b.sourceAndTarget),
+		"log_dirs":        forEachBody(b.formattedDirs(m), containerPath),
+		"copied_dirs":     forEachBody(m.Storage.copied, containerPath),
+		"copied_log_dirs": forEachBody(b.copiedFormattedDirs(m), containerPath),
+		"preparations":    forEachBody(preparations, func(words []string) string { return Command(words...) }),
 	})
 }
 
 // ExchangeScript returns the commands that replace the first broker by an empty one.
-func (b *Broker) ExchangeScript(m Move) []byte {
-	return b.fill(exchangeScript, m, values{"image": Command(b.imageName(m.Broker.Image))})
+func (b *Broker) ExchangeScript(m Migration) []byte {
+	return b.render(exchangeScript, m, values{"image": Command(b.imageName(m.Broker.Image))})
 }
 
-// values are shell code, so any text in them is quoted.
+// values maps placeholders to shell code, so any text in a value must already be quoted.
 type values map[string]string
 
-// fill puts its own values into a script, and those that both scripts have. It does not search a value for names again.
-func (b *Broker) fill(script string, m Move, own values) []byte {
+// render replaces a script's placeholders with own, and with the values that both scripts share. Values are not expanded again.
+func (b *Broker) render(script string, m Migration, own values) []byte {
 	flags := slices.Clone(b.Project.flags)
 	for _, file := range b.Project.files {
 		flags = append(flags, "--file", file)
@@ -124,8 +126,8 @@ func (b *Broker) fill(script string, m Move, own values) []byte {
 		"@project_dir@", Command(b.Project.Dir),
 		"@project_flags@", Command(flags...),
 		"@service@", Command(b.Service),
-		"@file@", Command(b.Installed()),
-		"@kept_copy@", Command(KeptCopy(m.Config)),
+		"@file@", Command(b.InstallPath()),
+		"@override_copy@", Command(OverrideCopyPath(m.Config)),
 	}
 	for name, value := range own {
 		pairs = append(pairs, "@"+name+"@", value)
@@ -133,15 +135,15 @@ func (b *Broker) fill(script string, m Move, own values) []byte {
 	return []byte(strings.NewReplacer(pairs...).Replace(script))
 }
 
-func yesIf(holds bool) string {
-	if holds {
+func yesIf(condition bool) string {
+	if condition {
 		return "yes"
 	}
 	return "''"
 }
 
-// list returns the body of a shell function that runs its arguments once for each item. A POSIX shell has no arrays.
-func list[T any](items []T, words func(T) string) string {
+// forEachBody returns the body of a shell function that runs its arguments once for each item. A POSIX shell has no arrays.
+func forEachBody[T any](items []T, words func(T) string) string {
 	if len(items) == 0 {
 		return ":"
 	}
@@ -153,7 +155,7 @@ func list[T any](items []T, words func(T) string) string {
 	return strings.Join(calls, "; ")
 }
 
-// containerPath quotes a path that may have the old container's host name, which only the script knows.
+// containerPath quotes a path for the script, and replaces oldHostname with the script's variable $host.
 func containerPath(dir string) string {
 	if Command(dir) == dir {
 		return strings.ReplaceAll(dir, oldHostname, `"$host"`)
@@ -161,13 +163,14 @@ func containerPath(dir string) string {
 	return strings.ReplaceAll(Command(dir), oldHostname, `'"$host"'`)
 }
 
-// innerDirs returns where the image may declare a volume that hides a log directory from the user's mount.
-func (b *Broker) innerDirs(m Move) (dirs []string) {
-	if b.running != nil { // its mounts are known
+// innerDirs returns the directories between each log directory and the user's mount above it. If the image declares a volume at one of
+// them, the records are not on the user's mount.
+func (b *Broker) innerDirs(m Migration) (dirs []string) {
+	if b.running != nil { // Docker has reported all mounts
 		return nil
 	}
 
-	for _, dir := range m.Records.dirs {
+	for _, dir := range m.Storage.dirs {
 		for inner := dir; b.mountOf(dir) != nil && inner != path.Clean(b.mountOf(dir).Target); inner = path.Dir(inner) {
 			dirs = append(dirs, inner)
 		}
@@ -184,18 +187,63 @@ func (b *Broker) sourceAndTarget(kept Mount) string {
 }
 
 // formattedDirs returns the log directories that have a meta.properties, which only Kafka writes.
-func (b *Broker) formattedDirs(m Move) []string {
+func (b *Broker) formattedDirs(m Migration) []string {
 	if b.Kind() != "" {
 		return nil
 	}
-	return m.Records.dirs
+	return m.Storage.dirs
 }
 
-func (b *Broker) copiedFormattedDirs(m Move) (dirs []string) {
+func (b *Broker) copiedFormattedDirs(m Migration) (dirs []string) {
 	for _, dir := range b.formattedDirs(m) {
-		if slices.ContainsFunc(m.Records.copied, func(copied string) bool { return below(dir, copied) }) {
+		if slices.ContainsFunc(m.Storage.copied, func(copied string) bool { return below(dir, copied) }) {
 			dirs = append(dirs, dir)
 		}
 	}
 	return dirs
+}
+
+// nodeTrialArgs returns the docker compose arguments that test the node's ports, DNS names and files while the broker still serves.
+func (b *Broker) nodeTrialArgs(m Migration) []string {
+	flags := []string{"--node"}
+	for _, name := range m.Machines {
+		if !b.HostNetwork && name != m.Alias {
+			flags = append(flags, "--resolve", name)
+		}
+	}
+	return b.initTryArgs(b.newPorts(m), flags...)
+}
+
+// initTryArgs returns the arguments of docker compose that run lockstep init try in a container of the node.
+func (b *Broker) initTryArgs(options []string, flags ...string) []string {
+	if !b.HostNetwork {
+		options = append(options, "--entrypoint", relayProgram)
+	}
+	return slices.Concat([]string{"run", "--rm", "--no-deps", "-T"}, options, []string{NodeService, "init", "try"}, flags)
+}
+
+// newPorts returns --publish flags for the node's ports, except for those that the broker still occupies.
+func (b *Broker) newPorts(m Migration) (flags []string) {
+	if b.HostNetwork {
+		return nil
+	}
+
+	ports, _ := b.splitPorts(m)
+	for _, p := range ports {
+		if number, err := strconv.Atoi(p.Published); err == nil && b.ServicePublishing(number) != b.Service {
+			flags = append(flags, "--publish", strings.TrimPrefix(fmt.Sprintf("%s:%d:%d", p.HostIP, number, p.Target), ":"))
+		}
+	}
+	return flags
+}
+
+// relayTrialArgs returns the docker run options and the command that test whether the broker's image can read its new files.
+func relayTrialArgs(m Migration) (options, command []string) {
+	options = []string{"--entrypoint", relayProgram, "--volume", m.Relay + ":" + relayProgram + ":ro"}
+	command = []string{"init", "try"}
+	for _, file := range m.Files {
+		options = append(options, "--volume", file+":"+file+":ro")
+		command = append(command, "--read", file)
+	}
+	return options, command
 }

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// fakeDocker notes what it is asked, and fails a command that has the text of $FAIL. Its container has
-// the directory $RECORDS/logs. deploy/compose-move-check runs the scripts on real engines.
+// fakeDocker logs its arguments, and fails any command that contains $FAIL. The container's log directory is $RECORDS/logs.
+// deploy/compose-move-check runs the scripts against real Docker daemons.
 const fakeDocker = `#!/bin/sh
 echo "$*" >>"$RECORDS/asked"
 case "$*" in *" cp bus:"*) tar -c -C "$RECORDS/logs" . ;; esac
@@ -38,30 +38,30 @@ case "$*" in
 esac
 `
 
-type scripted struct {
+type scriptFixture struct {
 	*testing.T
-	b    *Broker
-	m    Move
-	home string
-	said string // by the last run
+	b      *Broker
+	m      Migration
+	home   string
+	output string // of the last run
 }
 
 const withoutVolume = "services: {bus: {image: apache/kafka, environment: {KAFKA_LOG_DIRS: /tmp/logs}}}"
 
-func newScripted(t *testing.T, text string, others ...string) *scripted {
+func newScriptFixture(t *testing.T, text string, others ...string) *scriptFixture {
 	file := writeFiles(t, append([]string{"it's $here/compose.yaml", text}, others...)...)
-	s := &scripted{T: t, b: readWith(t, file, nil), home: filepath.Dir(writeFiles(t, "docker", fakeDocker, "lockstep", fakeDocker, "chown", fakeDocker, "sleep", "#!/bin/sh",
+	s := &scriptFixture{T: t, b: readWith(t, file, nil), home: filepath.Dir(writeFiles(t, "docker", fakeDocker, "lockstep", fakeDocker, "chown", fakeDocker, "sleep", "#!/bin/sh",
 		"date", `#!/bin/sh`+"\n"+`echo $(($(wc -l <"$RECORDS/asked") * 10))`, "sudo", "#!/bin/sh\nexec \"$@\"",
 		"logs/0.log", "records", "logs/meta.properties", "", "started", "at noon"))}
-	s.m = moveOf(t, s.b)
+	s.m = migrationOf(t, s.b)
 	s.m.Config = writeFiles(t, "lockstep.yaml", "")
-	s.m.Copies = filepath.Join(t.TempDir(), "the copies")
+	s.m.CopyDir = filepath.Join(t.TempDir(), "the copies")
 	s.m.Relay = writeFiles(t, "relay", "")
 	s.m.Secrets = writeFiles(t, "secrets", "")
 	s.m.Files = []string{s.m.Secrets}
 	s.m.Machines = []string{"kafka-2.example"}
-	first, _, err := s.b.First(s.m)
-	exchange, otherErr := s.b.Exchange(s.m)
+	first, _, err := s.b.FirstCompose(s.m)
+	exchange, otherErr := s.b.ExchangeCompose(s.m)
 	if err != nil || otherErr != nil {
 		t.Fatal(err, otherErr)
 	}
@@ -78,72 +78,72 @@ func newScripted(t *testing.T, text string, others ...string) *scripted {
 	return s
 }
 
-// run returns what the script has asked of docker, and the installed Compose file.
-func (s *scripted) run(script, fail string, succeeds bool, args ...string) (asked, installed string) {
+// run runs a script, and returns the docker commands that it issued and the installed Compose file.
+func (s *scriptFixture) run(script, fail string, succeeds bool, args ...string) (commands, installed string) {
 	s.Helper()
 	_ = os.Remove(filepath.Join(s.home, "asked"))
 	cmd := exec.CommandContext(s.Context(), "sh", append([]string{filepath.Join(s.home, script)}, args...)...)
 	cmd.Env = []string{"PATH=" + s.home + ":" + os.Getenv("PATH"), "RECORDS=" + s.home, "FAIL=" + fail}
 	out, err := cmd.CombinedOutput()
-	s.said = string(out)
+	s.output = string(out)
 	if (err == nil) != succeeds {
 		s.Fatalf("%s, where %s fails: %v\n%s", script, fail, err, out)
 	}
 	log, _ := os.ReadFile(filepath.Join(s.home, "asked"))
-	file, _ := os.ReadFile(s.b.Installed())
+	file, _ := os.ReadFile(s.b.InstallPath())
 	return string(log), string(file)
 }
 
 func TestMoveReplacesTheContainerOnlyAfterAWholeCopy(t *testing.T) {
-	s := newScripted(t, withoutVolume)
+	s := newScriptFixture(t, withoutVolume)
 	for fail, restarted := range map[string]bool{" ps ": false, ".Path": false, "meta.properties": false, "doctor --config": false, " config ": false, " cp bus:": true, "--no-start": true} {
-		asked, installed := s.run(MoveScript, fail, false)
+		commands, installed := s.run(MoveScript, fail, false)
 		left, _ := os.ReadDir(s.b.Project.Dir)
-		if installed != "" || len(left) != 1 || strings.Contains(asked, " up --detach") || strings.Contains(asked, "stop ") != restarted || strings.Contains(asked, "start c1") != restarted {
-			t.Errorf("where %s fails, %v is left of\n%s", fail, left, asked)
+		if installed != "" || len(left) != 1 || strings.Contains(commands, " up --detach") || strings.Contains(commands, "stop ") != restarted || strings.Contains(commands, "start c1") != restarted {
+			t.Errorf("where %s fails, %v is left of\n%s", fail, left, commands)
 		}
 	}
-	asked, installed := s.run(MoveScript, "nothing", true)
-	if copied, _ := os.ReadFile(s.m.Copies + "/tmp/logs/0.log"); string(copied) != "records" || !strings.Contains(installed, "the copies/tmp/logs") ||
-		!strings.Contains(asked, " up ") || strings.Contains(asked, "start c1") {
-		t.Errorf("%q was copied by\n%s\n%s", copied, asked, installed)
+	commands, installed := s.run(MoveScript, "nothing", true)
+	if copied, _ := os.ReadFile(s.m.CopyDir + "/tmp/logs/0.log"); string(copied) != "records" || !strings.Contains(installed, "the copies/tmp/logs") ||
+		!strings.Contains(commands, " up ") || strings.Contains(commands, "start c1") {
+		t.Errorf("%q was copied by\n%s\n%s", copied, commands, installed)
 	}
-	if asked, _ := s.run(MoveScript, "nothing", true); strings.Contains(asked, "cp ") || strings.Contains(asked, "stop ") {
-		t.Errorf("a second run asks\n%s", asked)
+	if commands, _ := s.run(MoveScript, "nothing", true); strings.Contains(commands, "cp ") || strings.Contains(commands, "stop ") {
+		t.Errorf("a second run asks\n%s", commands)
 	}
 	if err := os.WriteFile(filepath.Join(s.home, "started"), []byte("again"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if asked, _ := s.run(MoveScript, "nothing", false); strings.Contains(asked, " up ") {
-		t.Errorf("an outdated copy is mounted by\n%s", asked)
+	if commands, _ := s.run(MoveScript, "nothing", false); strings.Contains(commands, " up ") {
+		t.Errorf("an outdated copy is mounted by\n%s", commands)
 	}
 }
 
-func TestVolumeOfTheImageBelowTheUsersStopsTheMove(t *testing.T) {
+func TestImageVolumeInsideUserMountStopsTheMove(t *testing.T) {
 	const file = "{name: shop, volumes: {data: {}}, services: {bus: {image: apache/kafka, volumes: ['data:/var'], environment: {KAFKA_LOG_DIRS: %s}}}}"
-	newScripted(t, fmt.Sprintf(file, "/var/logs")).run(MoveScript, "nothing", true)
-	newScripted(t, fmt.Sprintf(file, "/var/lib/kafka/data/logs")).run(MoveScript, "nothing", false)
+	newScriptFixture(t, fmt.Sprintf(file, "/var/logs")).run(MoveScript, "nothing", true)
+	newScriptFixture(t, fmt.Sprintf(file, "/var/lib/kafka/data/logs")).run(MoveScript, "nothing", false)
 }
 
 func TestRefusedExchangeStopsNothing(t *testing.T) {
-	s := newScripted(t, withoutVolume)
+	s := newScriptFixture(t, withoutVolume)
 	s.run(ExchangeScript, "nothing", false)
 	_, before := s.run(MoveScript, "nothing", true)
-	if asked, installed := s.run(ExchangeScript, "exchange begin", false); installed != before || strings.Contains(asked, " stop ") {
-		t.Errorf("%s\n%s", asked, installed)
+	if commands, installed := s.run(ExchangeScript, "exchange begin", false); installed != before || strings.Contains(commands, " stop ") {
+		t.Errorf("%s\n%s", commands, installed)
 	}
 	s.run(ExchangeScript, "exchange finish", false)
-	if asked, installed := s.run(ExchangeScript, "nothing", true); strings.Count(installed, exchangeMark) != 1 || !strings.HasPrefix(installed, before) || strings.Contains(asked, "begin") {
-		t.Errorf("%s\n%s", asked, installed)
+	if commands, installed := s.run(ExchangeScript, "nothing", true); strings.Count(installed, exchangeMark) != 1 || !strings.HasPrefix(installed, before) || strings.Contains(commands, "begin") {
+		t.Errorf("%s\n%s", commands, installed)
 	}
 }
 
 func TestAskingAScriptForHelpStopsNothing(t *testing.T) {
-	s := newScripted(t, withoutVolume)
+	s := newScriptFixture(t, withoutVolume)
 	for _, script := range []string{MoveScript, ExchangeScript} {
 		for _, flag := range []string{"-h", "--help"} {
-			if asked, _ := s.run(script, "nothing", true, flag); asked != "" {
-				t.Errorf("%s %s asks\n%s", script, flag, asked)
+			if commands, _ := s.run(script, "nothing", true, flag); commands != "" {
+				t.Errorf("%s %s asks\n%s", script, flag, commands)
 			}
 		}
 		s.run(script, "nothing", true)
@@ -151,40 +151,40 @@ func TestAskingAScriptForHelpStopsNothing(t *testing.T) {
 }
 
 func TestMoveScriptPassesItsArgumentsToTheDoctor(t *testing.T) {
-	s := newScripted(t, withoutVolume)
+	s := newScriptFixture(t, withoutVolume)
 	s.run(MoveScript, "--command-config admin.properties", false, "--command-config", "admin.properties")
 	s.run(MoveScript, "doctor --config", true, "--without-doctor")
 }
 
 func TestMoveCutsTheClientsOffBeforeTheBrokerStops(t *testing.T) {
-	s := newScripted(t, withoutVolume)
+	s := newScriptFixture(t, withoutVolume)
 	stop := "\ncut-off --config " + s.m.Config + " docker stop -t 120 c1\n"
-	if asked, installed := s.run(MoveScript, "cut-off --config", false); installed != "" || !strings.Contains(asked, "start c1") {
-		t.Errorf("where the cut-off fails:\n%s", asked)
+	if commands, installed := s.run(MoveScript, "cut-off --config", false); installed != "" || !strings.Contains(commands, "start c1") {
+		t.Errorf("where the cut-off fails:\n%s", commands)
 	}
-	if asked, _ := s.run(MoveScript, "nothing", true); !strings.Contains(asked, stop) || strings.Count(asked, "stop ") != 1 || !strings.Contains(asked, " --cut-off=true") {
-		t.Errorf("the script asks\n%s", asked)
+	if commands, _ := s.run(MoveScript, "nothing", true); !strings.Contains(commands, stop) || strings.Count(commands, "stop ") != 1 || !strings.Contains(commands, " --cut-off=true") {
+		t.Errorf("the script asks\n%s", commands)
 	}
 }
 
-// A plain stop is safe only if doctor knows of it.
+// Stopping the broker without a cut-off is safe only if doctor has checked for that case.
 func TestDoctorIsToldThatRootCannotCutOff(t *testing.T) {
-	asked, _ := newScripted(t, withoutVolume).run(MoveScript, "inspect c1", true)
-	if !strings.Contains(asked, " --cut-off=false") || !strings.Contains(asked, "\nstop -t 120 c1\n") {
-		t.Errorf("the script asks\n%s", asked)
+	commands, _ := newScriptFixture(t, withoutVolume).run(MoveScript, "inspect c1", true)
+	if !strings.Contains(commands, " --cut-off=false") || !strings.Contains(commands, "\nstop -t 120 c1\n") {
+		t.Errorf("the script asks\n%s", commands)
 	}
 }
 
 func TestFailedTrialStopsNothing(t *testing.T) {
-	s := newScripted(t, withoutVolume)
+	s := newScriptFixture(t, withoutVolume)
 	for _, fail := range []string{"--publish 29092:9092", "--resolve kafka-2.example", "1001 " + s.m.Secrets, "--user 1001", "--read " + s.m.Secrets} {
-		if asked, installed := s.run(MoveScript, fail, false); installed != "" || strings.Contains(asked, "stop ") {
-			t.Errorf("where %s fails:\n%s", fail, asked)
+		if commands, installed := s.run(MoveScript, fail, false); installed != "" || strings.Contains(commands, "stop ") {
+			t.Errorf("where %s fails:\n%s", fail, commands)
 		}
 	}
 }
 
-func (s *scripted) crashing() *scripted {
+func (s *scriptFixture) crashing() *scriptFixture {
 	if err := os.WriteFile(filepath.Join(s.home, "crashes"), nil, 0o600); err != nil {
 		s.Fatal(err)
 	}
@@ -192,49 +192,49 @@ func (s *scripted) crashing() *scripted {
 }
 
 func TestMoveIsUndoneIfAContainerExits(t *testing.T) {
-	s := newScripted(t, withoutVolume).crashing()
-	asked, installed := s.run(MoveScript, "nothing", false)
+	s := newScriptFixture(t, withoutVolume).crashing()
+	commands, installed := s.run(MoveScript, "nothing", false)
 
 	records, _ := os.ReadFile(filepath.Join(s.home, "tmp/logs/0.log"))
-	if installed != "" || string(records) != "records" || !strings.Contains(asked, " logs ") || !strings.Contains(asked, "start c1") || !strings.Contains(s.said, "keeps exiting") {
-		t.Errorf("the container has %q after\n%s\n%s", records, asked, s.said)
+	if installed != "" || string(records) != "records" || !strings.Contains(commands, " logs ") || !strings.Contains(commands, "start c1") || !strings.Contains(s.output, "keeps exiting") {
+		t.Errorf("the container has %q after\n%s\n%s", records, commands, s.output)
 	}
 }
 
-func TestMoveStaysUnlessUndoingItIsSafe(t *testing.T) {
+func TestMoveIsRolledBackOnlyIfThatIsSafe(t *testing.T) {
 	for _, fail := range []string{"--unused", "stop lockstep", "cp - "} {
-		s := newScripted(t, withoutVolume).crashing()
-		asked, installed := s.run(MoveScript, fail, false)
+		s := newScriptFixture(t, withoutVolume).crashing()
+		commands, installed := s.run(MoveScript, fail, false)
 
-		records, _ := os.ReadFile(s.m.Copies + "/tmp/logs/0.log")
-		if installed == "" || string(records) != "records" || strings.Contains(asked, "start c1") {
-			t.Errorf("where %s fails:\n%s\n%s", fail, asked, s.said)
+		records, _ := os.ReadFile(s.m.CopyDir + "/tmp/logs/0.log")
+		if installed == "" || string(records) != "records" || strings.Contains(commands, "start c1") {
+			t.Errorf("where %s fails:\n%s\n%s", fail, commands, s.output)
 		}
 	}
 }
 
-func TestUndoneMoveKeepsWhatANewContainerWouldChange(t *testing.T) {
+func TestRollbackFileLetsANewContainerFindTheRecords(t *testing.T) {
 	for text, want := range map[string]string{
 		withoutVolume: "",
 		"services: {a: {image: wurstmeister/kafka}}": "hostname: " + oldHostname,
 		"services: {a: {image: own, command: [sh, -c, 'kafka-storage.sh format -t $(k random-uuid); kafka-server-start.sh kraft']}}": "--ignore-formatted -t c2hvcA",
-		strings.Replace(ofDockerRun, `"Memory"`, `"AutoRemove": true, "Memory"`, 1):                                                  `published: "29092"`,
+		strings.Replace(dockerRunInspect, `"Memory"`, `"AutoRemove": true, "Memory"`, 1):                                             `published: "29092"`,
 	} {
 		b := readWith(t, writeFiles(t, "compose.yaml", text), nil)
-		back, err := b.Back(moveOf(t, b))
+		back, err := b.RollbackCompose(migrationOf(t, b))
 		if err != nil || (back == nil) != (want == "") || !strings.Contains(string(back), want) {
 			t.Errorf("want %q: %v\n%s", want, err, back)
 		}
 
-		p := &Project{files: append(b.Files, writeFiles(t, BackFile, string(back)))}
+		p := &Project{files: append(b.Files, writeFiles(t, RollbackFile, string(back)))}
 		if err := p.load(t.Context()); back != nil && err != nil {
 			t.Errorf("%v:\n%s", err, back)
 		}
 	}
 }
 
-func TestMoveTellsOfEnvAndHidesTheOverrideFromGit(t *testing.T) {
-	s := newScripted(t, withoutVolume, "it's $here/compose.override.yaml", "services: {}", "it's $here/.env", "A=1")
+func TestMoveReportsEnvChangeAndExcludesOverrideFromGit(t *testing.T) {
+	s := newScriptFixture(t, withoutVolume, "it's $here/compose.override.yaml", "services: {}", "it's $here/.env", "A=1")
 	git := func(args ...string) string {
 		out, err := exec.CommandContext(t.Context(), "git", append([]string{"-C", filepath.Dir(s.b.Project.Dir)}, args...)...).CombinedOutput()
 		if err != nil {
@@ -246,21 +246,21 @@ func TestMoveTellsOfEnvAndHidesTheOverrideFromGit(t *testing.T) {
 	git("add", "--all")
 
 	_, installed := s.run(MoveScript, "nothing", true)
-	if !strings.Contains(s.said, ".env: COMPOSE_FILE=") || !strings.Contains(s.said, "git tracks .env") {
-		t.Errorf("the script says:\n%s", s.said)
+	if !strings.Contains(s.output, ".env: COMPOSE_FILE=") || !strings.Contains(s.output, "git tracks .env") {
+		t.Errorf("the script says:\n%s", s.output)
 	}
-	if kept, _ := os.ReadFile(KeptCopy(s.m.Config)); string(kept) != installed {
+	if kept, _ := os.ReadFile(OverrideCopyPath(s.m.Config)); string(kept) != installed {
 		t.Errorf("the copy has %q", kept)
 	}
 
 	git("add", "--all")
-	if files := git("ls-files"); strings.Contains(files, namedFile) {
+	if files := git("ls-files"); strings.Contains(files, explicitOverrideFile) {
 		t.Errorf("git takes\n%s", files)
 	}
 }
 
 func TestScriptsGetAllTheirValues(t *testing.T) {
-	s := newScripted(t, withoutVolume)
+	s := newScriptFixture(t, withoutVolume)
 	for _, script := range [][]byte{s.b.MoveScript(s.m), s.b.ExchangeScript(s.m)} {
 		if left := regexp.MustCompile(`@[a-z_]+@`).FindAll(script, -1); left != nil {
 			t.Errorf("%s is not filled in", left)
@@ -268,18 +268,18 @@ func TestScriptsGetAllTheirValues(t *testing.T) {
 	}
 
 	// The scripts repeat these, and the files that Go writes or reads must agree.
-	for _, word := range []string{runMark, movedMark, oldHostname, BackFile, notOneOff, labelProject, labelService, exchangeMark, ExchangeFile} {
+	for _, word := range []string{runMark, migratedMark, oldHostname, RollbackFile, notOneOff, labelProject, labelService, exchangeMark, ExchangeFile} {
 		if !strings.Contains(moveScript+exchangeScript, word) {
 			t.Errorf("no script has %q", word)
 		}
 	}
 }
 
-func TestUsersTextStaysTextInTheScript(t *testing.T) {
+func TestUserInputIsQuotedInTheScript(t *testing.T) {
 	const dir = `/tmp/it's "$(false)" * @file@;`
-	s := newScripted(t, "services: {bus: {image: apache/kafka, environment: {KAFKA_LOG_DIRS: "+strconv.Quote(strings.ReplaceAll(dir, "$", "$$"))+"}}}")
-	asked, _ := s.run(MoveScript, "nothing", true)
-	if copied, _ := os.ReadFile(s.m.Copies + dir + "/0.log"); string(copied) != "records" || !strings.Contains(asked, "cp bus:"+dir+"/. -\n") {
-		t.Errorf("%q was copied by\n%s", copied, asked)
+	s := newScriptFixture(t, "services: {bus: {image: apache/kafka, environment: {KAFKA_LOG_DIRS: "+strconv.Quote(strings.ReplaceAll(dir, "$", "$$"))+"}}}")
+	commands, _ := s.run(MoveScript, "nothing", true)
+	if copied, _ := os.ReadFile(s.m.CopyDir + dir + "/0.log"); string(copied) != "records" || !strings.Contains(commands, "cp bus:"+dir+"/. -\n") {
+		t.Errorf("%q was copied by\n%s", copied, commands)
 	}
 }

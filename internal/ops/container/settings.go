@@ -22,7 +22,7 @@ const (
 // scriptVariable matches variables that configure the images' start scripts, not Kafka.
 var scriptVariable = regexp.MustCompile(`^KAFKA_(VERSION|URL|HOME|DATA|OPTS|CREATE_TOPICS|\w+_OPTS|(TOOLS_)?LOG4J_\w+|(JMX|REST|CUB)_\w+|SSL_\w+_(FILENAME|CREDENTIALS))$`)
 
-// key returns the setting of a variable with the image's prefix, "" if it is none.
+// key returns the Kafka setting that an environment variable sets, or "" if the variable is not a setting.
 func (img *image) key(variable string) string {
 	name, ok := strings.CutPrefix(variable, img.prefix)
 	if !ok || scriptVariable.MatchString(variable) {
@@ -38,15 +38,16 @@ func (img *image) key(variable string) string {
 	return strings.ReplaceAll(name, "_", ".")
 }
 
-// variable returns the variable of a setting.
+// variable returns the environment variable that sets a Kafka setting.
 func (img *image) variable(key string) (string, error) {
-	spell := strings.NewReplacer(".", "_")
+	escaper := strings.NewReplacer(".", "_")
 	if img.escapes {
-		spell = strings.NewReplacer("-", "___", "_", "__", ".", "_")
+		escaper = strings.NewReplacer("-", "___", "_", "__", ".", "_")
 	}
-	name := img.prefix + strings.ToUpper(spell.Replace(key))
+	name := img.prefix + strings.ToUpper(escaper.Replace(key))
 	if img.key(name) != key {
-		return "", fmt.Errorf("the broker needs the setting %q, and its image has no variable for that name: rename it, or the listener in it", key)
+		return "", fmt.Errorf("the broker needs the setting %q, and its image has no variable for that name: rename the setting, "+
+			"or the listener that it names", key)
 	}
 	return name, nil
 }
@@ -64,27 +65,27 @@ func (b *Broker) variables(key string) (names []string) {
 
 // Settings returns the settings that the broker is started with, as far as they are known.
 func (b *Broker) Settings() (settings kafkaconf.Properties, err error) {
-	img, call := b.image(), b.call()
+	img, invocation := b.image(), b.invocation()
 	if img.flags != nil {
 		return b.flagSettings()
 	}
 	switch {
 	case b.running != nil && b.running.settings != nil:
 		settings = maps.Clone(b.running.settings)
-		// The scripts write their own variables into the file too.
+		// The images' start scripts also write variables into the file that are not Kafka settings.
 		maps.DeleteFunc(settings, func(key, _ string) bool {
 			return scriptVariable.MatchString(apache.prefix + strings.ToUpper(strings.ReplaceAll(key, ".", "_")))
 		})
-	case call != nil && call.own:
-		settings, err = b.calledFile(call.file())
+	case invocation != nil && invocation.direct:
+		settings, err = b.settingsFromFile(invocation.file())
 	default:
 		settings, err = b.imageSettings()
 	}
 	if err != nil {
 		return nil, err
 	}
-	if call != nil {
-		maps.Copy(settings, call.overrides())
+	if invocation != nil {
+		maps.Copy(settings, invocation.overrides())
 	}
 	if settings[keyRoles] != "" {
 		delete(settings, keyZooKeeper)
@@ -95,21 +96,21 @@ func (b *Broker) Settings() (settings kafkaconf.Properties, err error) {
 	}
 	if _, _, err := settings.Listeners(); err != nil {
 		if b.family() == nil && b.running == nil {
-			err = fmt.Errorf("%w; if its image sets that, run init while the broker runs, without --offline", err)
+			err = fmt.Errorf("%w; if the image provides this setting, run init while the broker runs, without --offline", err)
 		}
 		return nil, fmt.Errorf("the settings of the container %q: %w", b.Service, err)
 	}
 	return settings, nil
 }
 
-// calledFile reads the properties file named in a custom command. If it cannot be read, Kafka's sample file is assumed.
-func (b *Broker) calledFile(file string) (kafkaconf.Properties, error) {
+// settingsFromFile reads the properties file named in a custom command. If it cannot be read, Kafka's sample file is assumed.
+func (b *Broker) settingsFromFile(file string) (kafkaconf.Properties, error) {
 	settings, err := b.readSettings(b.absolute(file))
 	switch {
 	case !errors.Is(err, fs.ErrNotExist):
 		return settings, err
 	case strings.Contains(file, "kraft"):
-		return maps.Clone(stock), nil
+		return maps.Clone(sampleSettings), nil
 	}
 	return kafkaconf.Properties{keyZooKeeper: "localhost:2181"}, nil
 }
@@ -129,26 +130,26 @@ func (b *Broker) readSettings(file string) (kafkaconf.Properties, error) {
 	return kafkaconf.Collect(entries), nil
 }
 
-// imageSettings returns the server.properties that the image's script makes.
+// imageSettings returns the server.properties that the image's start script would generate.
 func (b *Broker) imageSettings() (kafkaconf.Properties, error) {
 	img := b.image()
-	if settings, err := b.readSettings(img.ownFile); !errors.Is(err, fs.ErrNotExist) {
+	if settings, err := b.readSettings(img.exclusiveFile); !errors.Is(err, fs.ErrNotExist) {
 		return settings, err
 	}
-	settings, err := b.writtenSettings()
+	settings, err := b.userSettings()
 	if err != nil {
 		return nil, err
 	}
-	if settings[keyZooKeeper] == "" && (!img.onlyUnset || len(settings) == 0) {
+	if settings[keyZooKeeper] == "" && (!img.kraftOnlyIfEmpty || len(settings) == 0) {
 		for key, value := range img.kraft {
 			settings[key] = cmp.Or(settings[key], value)
 		}
 	}
-	if strings.Contains(settings[kafkaconf.KeyListeners], "CONTROLLER://") && settings[keyZooKeeper] == "" { // the image may name it
+	if strings.Contains(settings[kafkaconf.KeyListeners], "CONTROLLER://") && settings[keyZooKeeper] == "" { // the image may set this
 		settings[kafkaconf.KeyControllers] = cmp.Or(settings[kafkaconf.KeyControllers], "CONTROLLER")
 	}
 	if settings[keyRoles] == "combined" {
-		settings[keyRoles] = stock[keyRoles]
+		settings[keyRoles] = sampleSettings[keyRoles]
 	}
 	if img.derives {
 		b.addDerived(settings)
@@ -160,8 +161,8 @@ func (b *Broker) imageSettings() (kafkaconf.Properties, error) {
 	return settings, nil
 }
 
-// writtenSettings returns the settings that the user gave, in the mounted file and in variables.
-func (b *Broker) writtenSettings() (kafkaconf.Properties, error) {
+// userSettings returns the settings that the user gave, in the mounted file and in variables.
+func (b *Broker) userSettings() (kafkaconf.Properties, error) {
 	img := b.image()
 	settings, err := b.readSettings(img.baseFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -207,7 +208,7 @@ func (b *Broker) addDerived(settings kafkaconf.Properties) {
 	}
 }
 
-// Surroundings returns what the broker's config providers read: its variables and its files.
+// Surroundings returns the container's variables and files, which the broker's config providers read.
 func (b *Broker) Surroundings() kafkaconf.Surroundings {
 	return kafkaconf.Surroundings{ReadFile: b.ReadFile, LookupEnv: func(name string) (string, bool) {
 		value, set := b.Env[name]
@@ -215,7 +216,7 @@ func (b *Broker) Surroundings() kafkaconf.Surroundings {
 	}}
 }
 
-// ClusterID returns the id with which the image formats the broker's disk, "" if it is random.
+// ClusterID returns the id with which the image formats the broker's storage, or "" if no variable sets it.
 func (b *Broker) ClusterID() string {
 	return cmp.Or(b.Env["CLUSTER_ID"], b.Env["KAFKA_KRAFT_CLUSTER_ID"], b.Env["KAFKA_CLUSTER_ID"])
 }
@@ -238,7 +239,7 @@ func (b *Broker) JAAS() (string, error) {
 	return string(raw), err
 }
 
-// HidesLogins reports whether the image's script generates SASL settings that are missing from Settings.
-func (b *Broker) HidesLogins() bool {
+// HasUnknownSASLSettings reports whether the image's script generates SASL settings that are missing from Settings.
+func (b *Broker) HasUnknownSASLSettings() bool {
 	return b.image().takesOverrides && (b.running == nil || b.running.settings == nil)
 }

@@ -13,18 +13,18 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Records locates a broker's data, which must survive the replacement of its container.
-type Records struct {
-	dirs []string // its log directories
-	// copied are the directories that are on no volume. kept are the mounts of the others.
+// Storage locates a broker's data, which must survive the replacement of its container.
+type Storage struct {
+	dirs []string // the log directories
+	// copied are the directories that are not on a volume, which move.sh copies out. kept are the mounts of the other directories.
 	copied []string
 	kept   []Mount
-	// pinned is the log.dirs value to set if the default depends on the container's host name.
-	pinned string
+	// pinnedLogDirs is the log.dirs value to set if the default depends on the container's host name.
+	pinnedLogDirs string
 }
 
 func (b *Broker) logDirs(settings kafkaconf.Properties) []string {
-	otherwise := expand(b.image().logDir, func(name string) string {
+	fallback := expand(b.image().logDir, func(name string) string {
 		if name != "HOSTNAME" {
 			return cmp.Or(b.Env[name], settings[name])
 		}
@@ -33,23 +33,24 @@ func (b *Broker) logDirs(settings kafkaconf.Properties) []string {
 		}
 		return cmp.Or(b.Hostname, oldHostname)
 	})
-	return kafkaconf.Properties{"": cmp.Or(settings[keyLogDirs], settings["log.dir"], otherwise)}.List("")
+	return kafkaconf.Properties{"": cmp.Or(settings[keyLogDirs], settings["log.dir"], fallback)}.List("")
 }
 
-// Records locates the broker's data, and returns notes for the operator. A volume whose name is unknown is treated as no volume.
-func (b *Broker) Records(settings kafkaconf.Properties) (r Records, notes []string, err error) {
+// Storage locates the broker's data, and returns notes for the operator. A volume whose name is unknown is treated as no volume.
+func (b *Broker) Storage(settings kafkaconf.Properties) (r Storage, notes []string, err error) {
 	dirs := b.logDirs(settings)
 	if strings.Contains(b.image().logDir, "HOSTNAME") {
-		r.pinned = strings.Join(dirs, ",")
+		r.pinnedLogDirs = strings.Join(dirs, ",")
 	}
 	dirs = append(dirs, settings.List("metadata.log.dir")...)
-	others, err := b.metadataInside(settings)
+	others, err := b.embeddedZooKeeperDirs(settings)
 	if err != nil {
 		return r, nil, err
 	}
 	for i, dir := range slices.Concat(dirs, others) {
 		if !path.IsAbs(dir) && b.WorkingDir == "" {
-			return r, nil, fmt.Errorf("the broker's log directory %q is relative, and its working directory is not known: write the whole path, or let init ask the engine", dir)
+			return r, nil, fmt.Errorf("the broker's log directory %q is relative, and its working directory is not known: "+
+				"use an absolute path, or run init with access to Docker", dir)
 		}
 		if dir = path.Clean(b.absolute(dir)); i < len(dirs) {
 			r.dirs = append(r.dirs, dir)
@@ -59,11 +60,11 @@ func (b *Broker) Records(settings kafkaconf.Properties) (r Records, notes []stri
 		}
 		switch m := b.mountOf(dir); {
 		case m != nil && m.Type == tmpfs:
-			return r, nil, fmt.Errorf("the broker keeps its records in memory (%s is a tmpfs), so its restart for the migration would lose "+
-				"them: make an empty cluster with --new, and copy the topics with MirrorMaker", m.Target)
-		case b.running != nil && b.running.autoRemove && (m == nil || engineNamed.MatchString(m.Source)):
-			return r, nil, fmt.Errorf("the container was started with --rm, so %s is deleted when it stops: docker pause it, copy the data "+
-				"out with docker cp, and start a new container without --rm that mounts the copy", dir)
+			return r, nil, fmt.Errorf("the broker keeps its records in memory (%s is a tmpfs), so its restart for the migration would "+
+				"lose them: make an empty cluster with --new, and copy the topics with MirrorMaker", m.Target)
+		case b.running != nil && b.running.autoRemove && (m == nil || anonymousVolumeName.MatchString(m.Source)):
+			return r, nil, fmt.Errorf("the container was started with --rm, so %s is deleted when it stops: docker pause it, "+
+				"copy the data out with docker cp, and start a new container without --rm that mounts the copy", dir)
 		case m != nil && m.Source != "":
 			r.kept = append(r.kept, *m)
 		case !slices.ContainsFunc(r.copied, func(above string) bool { return below(dir, above) }):
@@ -71,15 +72,15 @@ func (b *Broker) Records(settings kafkaconf.Properties) (r Records, notes []stri
 			notes = append(notes, fmt.Sprintf("The broker's %s is on no named volume, so the migration copies it out of the container. "+
 				"Clients also wait for this copy, and the machine needs disk space for it.", dir))
 			if len(b.Files) > 0 {
-				notes = append(notes, fmt.Sprintf("After the migration, lockstep init update names a mount for %s. Add it to your own file, or "+
-					"a forgotten override can cost records.", dir))
+				notes = append(notes, fmt.Sprintf("After the migration, lockstep init update names a mount for %s. "+
+					"Add it to your own file, or records can be lost if the broker is ever started without the override.", dir))
 			}
 		}
 	}
 	return r, notes, nil
 }
 
-var engineNamed = regexp.MustCompile(`^[0-9a-f]{64}$`)
+var anonymousVolumeName = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
 // metadataHosts returns the hosts of the broker's ZooKeeper or separate controller.
 func metadataHosts(settings kafkaconf.Properties) (hosts []string) {
@@ -99,23 +100,23 @@ func metadataHosts(settings kafkaconf.Properties) (hosts []string) {
 	return hosts
 }
 
-// metadataInside returns the directories of a ZooKeeper that shares the broker's container. Without them the
-// broker would not know its topics.
-func (b *Broker) metadataInside(settings kafkaconf.Properties) ([]string, error) {
+// embeddedZooKeeperDirs returns the data directories of a ZooKeeper in the broker's container, which hold the topics' metadata.
+func (b *Broker) embeddedZooKeeperDirs(settings kafkaconf.Properties) ([]string, error) {
 	if b.running != nil && b.running.zooKeeper["dataDir"] != "" {
 		return distinct(b.running.zooKeeper["dataDir"], b.running.zooKeeper["dataLogDir"]), nil
 	}
 	inside := func(host string) bool { return !b.HostNetwork && (kafkaconf.IsLoopback(host) || b.IsKnownAs(host)) }
 	if slices.ContainsFunc(metadataHosts(settings), inside) {
-		return nil, errors.New("the broker's ZooKeeper or controller runs in its own container, and where that keeps its data is not known: " +
-			"run init while the broker runs, without --offline and as a user of docker; a controller needs a service of its own first")
+		return nil, errors.New("the broker's ZooKeeper or controller runs in the broker's container, " +
+			"and its data directory is not known: run init while the broker runs, without --offline and with access to Docker; " +
+			"move a controller to a separate service first")
 	}
 	return nil, nil
 }
 
 // sharedFiles returns the bind mounts that new brokers with the same image need too, such as plug-ins.
 func (b *Broker) sharedFiles() []Mount {
-	settings, _ := b.Settings() // they were checked when the broker was read
+	settings, _ := b.Settings() // Read has reported any error
 	data := slices.Concat(b.logDirs(settings), settings.List("metadata.log.dir"), []string{b.image().data})
 	return slices.DeleteFunc(slices.Clone(b.Mounts), func(m Mount) bool {
 		return m.Type != bind || strings.HasSuffix(m.Target, ".sock") || slices.ContainsFunc(data, func(dir string) bool { return below(dir, m.Target) })

@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// NodeService is the node's service, and BrokerHost the name by which it reaches its broker.
+	// NodeService is the name of the node's service. BrokerHost is the host name by which the node reaches its broker.
 	NodeService = "lockstep"
 	BrokerHost  = "lockstep-broker"
 	// DataDir and NodeGroup are the data directory and the group id in the node's image.
 	DataDir   = "/var/lib/lockstep"
 	NodeGroup = 65532
 
-	// OverrideFile adds to the user's Compose file. WholeFile stands alone.
-	OverrideFile = "compose.override.yaml"
-	WholeFile    = "compose.yaml"
+	// OverrideFile extends the user's Compose file. StandaloneFile is a complete project.
+	OverrideFile   = "compose.override.yaml"
+	StandaloneFile = "compose.yaml"
 
 	// nodeHost is the name by which the broker's container reaches the node.
 	nodeHost       = "lockstep-node"
@@ -30,33 +30,33 @@ const (
 	privateNetwork = "lockstep-private"
 	nodeVolume     = "lockstep-data"
 	brokerVolume   = "kafka-data"
-	// movedMark is the environment variable that marks a broker as being behind a node.
-	movedMark  = "BEHIND_LOCKSTEP"
-	restarting = "unless-stopped"
+	// migratedMark is the environment variable that marks a broker as being behind a node.
+	migratedMark  = "BEHIND_LOCKSTEP"
+	restartPolicy = "unless-stopped"
 
 	configVariable = "LOCKSTEP_CONFIG"
-	// forwardVariable sets broker.forward_clients. An older image ignores a variable, and would refuse the key.
+	// forwardVariable sets broker.forward_clients. An older image ignores an unknown variable, but rejects an unknown key.
 	forwardVariable = "LOCKSTEP_BROKER_FORWARD_CLIENTS"
 )
 
-// Node is what one machine runs.
+// Node describes the containers of one machine.
 type Node struct {
 	Image  string
-	Config string // its directory is mounted
+	Config string // the path of lockstep.yaml, whose directory is mounted
 	// Alias is the machine's name, if containers are to reach the node by it directly.
 	Alias     string
 	Listeners []Listener
 	OwnPorts  []int
 	// Broker is the machine's new broker, nil on a witness. The first machine uses it in exchange.sh.
-	Broker *Fresh
+	Broker *EmptyBroker
 }
 
-// Listener is a port of the broker that the node takes.
+// Listener is a port of the broker that the node takes over.
 type Listener struct {
 	Port, Published int
-	// Loopback: it was reachable only inside the broker's container. Private: it was not reachable from other machines. Guarded:
-	// the node restricts it with allowed_clients.
-	Loopback, Private, Guarded bool
+	// Loopback is true if the listener was reachable only inside the broker's container, and Private if it was not reachable from
+	// other machines. Restricted is true if the node limits it with allowed_clients.
+	Loopback, Private, Restricted bool
 }
 
 type project struct {
@@ -129,7 +129,7 @@ func (b *Broker) newProject(n Node) *project {
 
 	if b.HostNetwork {
 		node.NetworkMode = "host"
-		node.Environment[forwardVariable] = new("loopback") // its networks have other machines
+		node.Environment[forwardVariable] = new("loopback") // the host's networks include other machines
 	} else if n.Broker != nil {
 		p.Networks[privateNetwork] = resource{}
 	}
@@ -170,8 +170,8 @@ func escapeDollars(n *yaml.Node) {
 
 func nodeService(n Node) *service {
 	dir := path.Dir(n.Config)
-	return &service{Image: n.Image, Command: []string{"serve", "--config", n.Config}, Restart: restarting,
-		StopGrace:   "45s", // to hand over leadership first
+	return &service{Image: n.Image, Command: []string{"serve", "--config", n.Config}, Restart: restartPolicy,
+		StopGrace:   "45s", // time for the leadership transfers
 		Environment: environment{configVariable: &n.Config, forwardVariable: new("local")},
 		Volumes:     []Mount{{Type: bind, Source: dir, Target: dir, ReadOnly: true}, {Type: volume, Source: nodeVolume, Target: DataDir}},
 		HealthCheck: map[string]any{"test": []string{"CMD", "lockstep", "status", "--ready", "--config", n.Config},
@@ -180,10 +180,10 @@ func nodeService(n Node) *service {
 
 func condition(name string) map[string]any { return map[string]any{"condition": name} }
 
-// port returns how a machine publishes a listener.
+// port returns the port mapping that publishes the listener.
 func (l Listener) port() Port {
 	p := Port{Published: strconv.Itoa(l.Published), Target: l.Port}
-	if l.Guarded {
+	if l.Restricted {
 		// Publish on IPv4 only: Docker proxies IPv6 connections from its own address, which the allowlist would admit.
 		p.HostIP = "0.0.0.0"
 	}
@@ -197,7 +197,7 @@ func (n Node) ownPorts() (all []Port) {
 	return all
 }
 
-// mountFiles mounts files of the node's directory into a broker, and adds the group that may read the secret ones.
+// mountFiles mounts files of the node's configuration directory into a broker, and adds the group that may read the secrets.
 func (s *service) mountFiles(files []string) {
 	for _, file := range files {
 		s.Volumes, s.GroupAdd = append(s.Volumes, Mount{Type: bind, Source: file, Target: file, ReadOnly: true}), []string{strconv.Itoa(NodeGroup)}

@@ -28,8 +28,8 @@ type machine struct {
 	// Relay is the host path of the lockstep binary that the broker's container mounts to forward its old ports.
 	Relay string `json:"relay,omitempty"`
 	// Broker identifies the existing broker's container. Hosts are its advertised host names by port, for TLS verification.
-	Broker *container.Place `json:"broker,omitempty"`
-	Hosts  map[int]string   `json:"hosts,omitempty"`
+	Broker *container.Ref `json:"broker,omitempty"`
+	Hosts  map[int]string `json:"hosts,omitempty"`
 }
 
 // putCompose adds a machine's Compose file to its folder, with the files that it mounts.
@@ -41,10 +41,10 @@ func (p *Plan) putCompose(t tree, n Node, password, storePassword string) (err e
 	}
 	for _, l := range p.Listeners {
 		node.Listeners = append(node.Listeners, container.Listener{Port: l.Bound.Port, Published: l.published(), Loopback: kafkaconf.IsLoopback(l.Bound.Host),
-			Private: slices.Equal(l.Allowed, []string{allowCluster, allowLocal}), Guarded: l.Allowed != nil})
+			Private: slices.Equal(l.Allowed, []string{allowCluster, allowLocal}), Restricted: l.Allowed != nil})
 	}
 	if !n.Witness {
-		node.Broker = &container.Fresh{Image: c.BrokerImage, Settings: p.freshBroker(n, password, storePassword),
+		node.Broker = &container.EmptyBroker{Image: c.BrokerImage, Settings: p.freshBroker(n, password, storePassword),
 			At: p.brokerAddress(n, p.OwnPort), Files: p.brokerStores(n)}
 		if node.Broker.Segments, err = p.allowsSegments(n); err != nil {
 			return err
@@ -58,7 +58,7 @@ func (p *Plan) putCompose(t tree, n Node, password, storePassword string) (err e
 	if p.isFirst(n) {
 		err = p.putMove(t, &m, node, p.brokerLines(n, password, storePassword))
 	} else {
-		t[container.WholeFile], err = c.Broker.Another(node)
+		t[container.StandaloneFile], err = c.Broker.OtherCompose(node)
 	}
 	text, jsonErr := json.MarshalIndent(m, "", "  ")
 	t[containersFile] = append(text, '\n')
@@ -81,8 +81,8 @@ func (p *Plan) brokerStores(n Node) []string {
 // putMove adds the files and scripts that put the existing broker's container behind node 1.
 func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf.Properties) error {
 	c, n := p.Containers, p.Nodes[0]
-	m := container.Move{Node: node, Records: c.records, ClusterID: cmp.Or(c.clusterID, p.ClusterID), Settings: c.settings, Lines: lines, Files: p.brokerStores(n),
-		Relay: p.path(n, "usr/local/lib/lockstep/relay"), Copies: p.path(n, "var/lib/lockstep-records"), Starter: p.installed(n, starterFile),
+	m := container.Migration{Node: node, Storage: c.records, ClusterID: cmp.Or(c.clusterID, p.ClusterID), Settings: c.settings, NewSettings: lines, Files: p.brokerStores(n),
+		Relay: p.path(n, "usr/local/lib/lockstep/relay"), CopyDir: p.path(n, "var/lib/lockstep-records"), StartScript: p.installed(n, starterFile),
 		DoctorFlags: c.source.scriptFlags()}
 	for _, n := range p.Nodes {
 		m.Machines = append(m.Machines, n.Name)
@@ -91,28 +91,28 @@ func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf
 		t[secretsFile] = secrets
 	}
 	if p.bridged() {
-		on.Relay, on.Broker, on.Hosts = m.Relay, new(c.Broker.Place()), map[int]string{}
+		on.Relay, on.Broker, on.Hosts = m.Relay, new(c.Broker.Ref()), map[int]string{}
 		old, _, _ := c.settings.Listeners() // they were checked when the broker was read
 		for _, l := range old {
 			on.Hosts[l.Bound.Port] = l.Advertised.Host
 		}
 	}
-	file, starter, err := c.Broker.First(m)
+	file, starter, err := c.Broker.FirstCompose(m)
 	if err != nil {
 		return err
 	}
-	if t[c.Broker.File()] = file; starter != nil {
+	if t[c.Broker.ComposeFileName()] = file; starter != nil {
 		t[starterFile] = starter
 	}
-	back, err := c.Broker.Back(m)
+	back, err := c.Broker.RollbackCompose(m)
 	if err != nil {
 		return err
 	}
 	if back != nil {
-		t[container.BackFile] = back
+		t[container.RollbackFile] = back
 	}
 	t[container.MoveScript], t[container.ExchangeScript] = c.Broker.MoveScript(m), c.Broker.ExchangeScript(m)
-	t[container.ExchangeFile], err = c.Broker.Exchange(m)
+	t[container.ExchangeFile], err = c.Broker.ExchangeCompose(m)
 	return err
 }
 
@@ -146,7 +146,7 @@ func moveSecrets(lines, own kafkaconf.Properties, file string) (text []byte) {
 
 // IsForCompose reports whether a node's folder has a Compose file.
 func IsForCompose(folder string) bool {
-	return exists(filepath.Join(folder, container.WholeFile)) || exists(filepath.Join(folder, container.OverrideFile))
+	return exists(filepath.Join(folder, container.StandaloneFile)) || exists(filepath.Join(folder, container.OverrideFile))
 }
 
 // programToCopy returns a shell expression for the lockstep binary, which machines with containers have not installed.
@@ -169,7 +169,7 @@ func (p *Plan) sudo() string {
 func (w *page) startContainers(p *Plan, n Node) {
 	w.head("On %s:", n.Name)
 	w.command("sudo install lockstep /usr/local/bin && sudo lockstep init install %s", n.Folder())
-	w.command("sudo docker compose --file %s up --detach", shellWord(p.installed(n, container.WholeFile)))
+	w.command("sudo docker compose --file %s up --detach", shellWord(p.installed(n, container.StandaloneFile)))
 }
 
 // moveContainer shows the commands on the existing broker's machine.

@@ -52,7 +52,7 @@ func (in *installer) prepareContainers() error {
 			in.changes[i].mode = 0o755
 		}
 	}
-	if file := filepath.Join(in.Folder, container.WholeFile); exists(file) && !exists(filepath.Join(in.Folder, container.MoveScript)) {
+	if file := filepath.Join(in.Folder, container.StandaloneFile); exists(file) && !exists(filepath.Join(in.Folder, container.MoveScript)) {
 		if err := in.placeCompose(file); err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func FindContainer(ctx context.Context, e container.Engine, cfg configs.Config, 
 	case c == nil:
 		return "", "", fmt.Errorf("the container of the broker %q does not run: start it; after the migration, run doctor in the "+
 			"node's container", m.Broker.Service)
-	case c.Moved():
+	case c.IsMigrated():
 		return "", "", ErrInContainer
 	}
 	protocol := client.ClientProtocol()
@@ -145,8 +145,8 @@ func ContainerProcess(ctx context.Context, e container.Engine, cfg configs.Confi
 	if err != nil {
 		return 0, fmt.Errorf("find the broker's container: %w", err)
 	}
-	if c == nil || c.Process() == 0 {
+	if c == nil || c.PID() == 0 {
 		return 0, fmt.Errorf("the engine shows no running container of the broker %q", m.Broker.Service)
 	}
-	return c.Process(), nil
+	return c.PID(), nil
 }

@@ -26,7 +26,7 @@ type Containers struct {
 	Aliased bool `json:"aliased,omitempty"`
 
 	// These only concern the existing broker.
-	records   container.Records
+	records   container.Storage
 	settings  kafkaconf.Properties
 	clusterID string
 	source    Source
@@ -60,7 +60,7 @@ func readContainer(ctx context.Context, s Source, raw []byte) (*Broker, error) {
 func (b *Broker) reached(ctx context.Context, l kafkaconf.Listener) kafkaconf.Endpoint {
 	at := l.Bound
 	if b.Container != nil && !b.Container.HostNetwork {
-		at = b.Container.Reach(ctx, at.Port)
+		at = b.Container.ReachableAddress(ctx, at.Port)
 	}
 	if at.Everywhere() {
 		at.Host = "127.0.0.1"
@@ -90,11 +90,11 @@ func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 		p.Containers.BrokerImage = ""
 	}
 	if p.Moved {
-		if p.Containers.records, notes, err = c.Records(b.Settings); err != nil {
+		if p.Containers.records, notes, err = c.Storage(b.Settings); err != nil {
 			return nil, err
 		}
-		if keeping := c.Keeping(); keeping != "" {
-			notes = append(notes, keeping)
+		if advice := c.OverrideAdvice(); advice != "" {
+			notes = append(notes, advice)
 		}
 		if line := c.EnvLine(); line != "" {
 			notes = append(notes, fmt.Sprintf("%s adds %s to the project's .env. Without that line clients "+
@@ -116,7 +116,7 @@ func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 		return nil, fmt.Errorf("in a container %s is that container itself: write the names by which the machines reach each other", first)
 	}
 	for flag, port := range map[string]int{"--raft-port": p.RaftPort, "--admin-port": p.AdminPort} {
-		if service := c.Publisher(port); service != "" {
+		if service := c.ServicePublishing(port); service != "" {
 			return nil, fmt.Errorf("the service %q publishes port %d: choose another %s", service, port, flag)
 		}
 	}
@@ -189,7 +189,7 @@ func (p *Plan) freePort(c *container.Broker, own int) (port int) {
 		if inUse := p.Containers.source.InUse; inUse != nil {
 			taken = taken || inUse(port)
 		}
-		if !taken && c.Publisher(port) == "" && port != p.RaftPort && port != p.AdminPort {
+		if !taken && c.ServicePublishing(port) == "" && port != p.RaftPort && port != p.AdminPort {
 			break
 		}
 	}
@@ -206,7 +206,7 @@ func (p *Plan) takeLogins(b *Broker) (notes []string, err error) {
 		if c.JAAS, err = c.Broker.JAAS(); err != nil {
 			return nil, fmt.Errorf("the new brokers need the JAAS file of the broker: %w", err)
 		}
-		if c.Broker.HidesLogins() {
+		if c.Broker.HasUnknownSASLSettings() {
 			notes = append(notes, "Bitnami's script writes the logins, and only the running container shows them. Run init again without "+
 				"--offline, or the new brokers will not have these logins.")
 		}

@@ -197,7 +197,7 @@ func (p *Plan) choosePorts(old []kafkaconf.Listener, offset int) error {
 		}
 	}
 	first := p.Listeners[0].Bound.Port
-	if p.bridged() && p.Containers.Broker.KeepsPort() {
+	if p.bridged() && p.Containers.Broker.HasFixedPort() {
 		p.OwnPort = first // at an address of its own
 		return nil
 	}

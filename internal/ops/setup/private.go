@@ -67,7 +67,7 @@ func (p *Plan) resolveNames(resolve func(string) ([]string, error)) (notes []str
 	if first := p.Nodes[0]; p.aliased(first) {
 		notes = append(notes, fmt.Sprintf("In the project's networks %s will resolve to the node. If a service reaches anything else by "+
 			"that name, delete the alias in %s of %s.",
-			first.Name, p.Containers.Broker.File(), first.Folder()))
+			first.Name, p.Containers.Broker.ComposeFileName(), first.Folder()))
 	}
 	return notes
 }

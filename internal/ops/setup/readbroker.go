@@ -71,7 +71,7 @@ func readSettings(ctx context.Context, s Source) (*Broker, error) {
 	}
 	if raw, _ := kafkaconf.ReadFile(s.File); isRedpandaFile(raw) { // readBrokerFile reports an error
 		return readRedpanda(s.File, raw)
-	} else if container.Describes(raw) {
+	} else if container.IsContainerFile(raw) {
 		b, err := readContainer(ctx, s, raw)
 		if err != nil {
 			return nil, fmt.Errorf("--broker-config %s: %w", s.File, err)

@@ -35,7 +35,7 @@ func Update(ctx context.Context, o UpdateOptions) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	m, err := in.Recall(ctx, o.Engine, moveOf(cfg, dir))
+	m, err := in.LoadMigration(ctx, o.Engine, moveOf(cfg, dir))
 	if err != nil {
 		return "", err
 	}
@@ -55,7 +55,7 @@ func Update(ctx context.Context, o UpdateOptions) (string, error) {
 
 	changes, err := changed(
 		change{path: m.Secrets, data: secrets, mode: 0o640, uid: -1, gid: container.NodeGroup},
-		change{path: m.Starter, data: starter, mode: 0o755, uid: -1, gid: -1},
+		change{path: m.StartScript, data: starter, mode: 0o755, uid: -1, gid: -1},
 		change{path: in.Path, data: file, mode: 0o600, uid: -1, gid: -1})
 	if err == nil {
 		changes = append(changes, ignoreKeys(filepath.Join(filepath.Dir(in.Path), OperatorDir))...)
@@ -71,10 +71,10 @@ func Update(ctx context.Context, o UpdateOptions) (string, error) {
 }
 
 // moveOf returns what a node's configuration says about its move.
-func moveOf(cfg configs.Config, dir string) container.Move {
-	m := container.Move{ClusterID: cfg.Cluster.ID, Starter: filepath.Join(dir, starterFile)}
+func moveOf(cfg configs.Config, dir string) container.Migration {
+	m := container.Migration{ClusterID: cfg.Cluster.ID, StartScript: filepath.Join(dir, starterFile)}
 	m.Config = filepath.Join(dir, configFile)
-	m.Broker = &container.Fresh{At: looseEndpoint(cfg.Broker.BootstrapServer)}
+	m.Broker = &container.EmptyBroker{At: looseEndpoint(cfg.Broker.BootstrapServer)}
 
 	m.OwnPorts = []int{looseEndpoint(cfg.Raft.Listen).Port, looseEndpoint(cfg.Admin.Listen).Port}
 	for _, l := range cfg.Listeners {
@@ -91,7 +91,7 @@ func moveOf(cfg configs.Config, dir string) container.Move {
 }
 
 // checkProgram refuses to write a file that the containers' program may not understand.
-func (o UpdateOptions) checkProgram(ctx context.Context, m container.Move) error {
+func (o UpdateOptions) checkProgram(ctx context.Context, m container.Migration) error {
 	const next = "so nothing is changed: run sudo lockstep init install first, which upgrades this machine's node at its next start"
 
 	if m.Relay != "" {
@@ -111,19 +111,19 @@ func (o UpdateOptions) checkProgram(ctx context.Context, m container.Move) error
 	return err
 }
 
-// followSettings brings up to date those of m.Lines that repeat a part of the user's settings. It returns notes on the rest.
-func followSettings(b *container.Broker, m container.Move, cfg configs.Config) (notes []string) {
-	if m.Settings[keyAuthorizer] != "" && m.Lines["super.users"] == "" {
+// followSettings brings up to date those of m.NewSettings that repeat a part of the user's settings. It returns notes on the rest.
+func followSettings(b *container.Broker, m container.Migration, cfg configs.Config) (notes []string) {
+	if m.Settings[keyAuthorizer] != "" && m.NewSettings["super.users"] == "" {
 		notes = append(notes, "Your files add an authorizer, which only this broker gets. Before docker compose up, follow docs/operating/security.md#the-authorizer.")
 	}
 
-	authorizes := m.Settings[keyAuthorizer] != "" || m.Lines["super.users"] != ""
+	authorizes := m.Settings[keyAuthorizer] != "" || m.NewSettings["super.users"] != ""
 	declared := m.Settings["super.users"] != "" || !b.TakesArguments() // or else a file of the image may have them
 	if user := cfg.Broker.SASL.Username; user != "" && authorizes && declared {
-		m.Lines["super.users"] = withSuperUser(m.Settings["super.users"], user)
+		m.NewSettings["super.users"] = withSuperUser(m.Settings["super.users"], user)
 	}
-	if own := m.Settings.List(kafkaconf.KeyProviders); own != nil && m.Lines[kafkaconf.KeyProviders] != "" {
-		m.Lines[kafkaconf.KeyProviders] = strings.Join(append(own, secretsProvider), ",")
+	if own := m.Settings.List(kafkaconf.KeyProviders); own != nil && m.NewSettings[kafkaconf.KeyProviders] != "" {
+		m.NewSettings[kafkaconf.KeyProviders] = strings.Join(append(own, secretsProvider), ",")
 	}
 
 	clients, controllers, err := m.Settings.Listeners()
@@ -131,14 +131,14 @@ func followSettings(b *container.Broker, m container.Move, cfg configs.Config) (
 		return notes // the image's script sets them
 	}
 
-	moved, old, _ := m.Lines.Listeners() // Recall has checked them
+	moved, old, _ := m.NewSettings.Listeners() // LoadMigration has checked them
 	same := slices.EqualFunc(old, controllers, func(old, now kafkaconf.Listener) bool {
 		host := old.Bound.Host
 		binds := host == now.Bound.Host || old.Bound.Everywhere() || b.IsKnownAs(host) || kafkaconf.IsLoopback(host)
 		return binds && old.Name == now.Name && old.Protocol == now.Protocol && old.Bound.Port == now.Bound.Port
 	})
 	if !same && controllers != nil {
-		m.Lines.SetListeners(slices.Concat(moved, controllersOnLoopback(m.Settings, controllers)))
+		m.NewSettings.SetListeners(slices.Concat(moved, controllersOnLoopback(m.Settings, controllers)))
 	}
 
 	return append(notes, listenerNotes(clients, cfg)...)
@@ -166,15 +166,15 @@ func listenerNotes(clients []kafkaconf.Listener, cfg configs.Config) (notes []st
 
 // fitLines notes which of the broker's settings must go, and keeps secrets off its command line. It returns the content of their
 // file, or nil.
-func fitLines(b *container.Broker, m *container.Move, file string) (secrets []byte) {
+func fitLines(b *container.Broker, m *container.Migration, file string) (secrets []byte) {
 	for _, key := range slices.Sorted(maps.Keys(m.Settings)) {
-		if conflicts(key, m.Settings, m.Lines) {
+		if conflicts(key, m.Settings, m.NewSettings) {
 			m.Unset = append(m.Unset, key)
 		}
 	}
 
-	if b.TakesArguments() && !slices.Contains(m.Lines.List(kafkaconf.KeyProviders), secretsProvider) {
-		secrets = moveSecrets(m.Lines, m.Settings, file)
+	if b.TakesArguments() && !slices.Contains(m.NewSettings.List(kafkaconf.KeyProviders), secretsProvider) {
+		secrets = moveSecrets(m.NewSettings, m.Settings, file)
 	}
 	if secrets != nil {
 		m.Secrets = file
@@ -210,7 +210,7 @@ func (o UpdateOptions) finish(ctx context.Context, in *container.Installed, file
 	}
 
 	// The copy is this user's, and its directory is root's. So it is written in place.
-	if err := os.WriteFile(container.KeptCopy(o.Config), file, 0o600); err != nil {
+	if err := os.WriteFile(container.OverrideCopyPath(o.Config), file, 0o600); err != nil {
 		in.Notes = append(in.Notes, fmt.Sprintf("The override has no current copy: %v. sudo lockstep init install makes one.", err))
 	}
 

@@ -73,7 +73,7 @@ func newMovedSite(t *testing.T, text, override string) *movedSite {
 
 	written := s.file(1, container.OverrideFile)
 	if !exists(written) {
-		written = s.file(1, container.WholeFile)
+		written = s.file(1, container.StandaloneFile)
 	}
 	write(t, override, textOf(written)+"# It replaces c1 at noon\n")
 

@@ -50,13 +50,13 @@ func InstallProgram(config string, o InstallOptions) (string, error) {
 
 // keepOverride plans the copy from which lockstep init update restores the first machine's Compose file.
 func (in *installer) keepOverride(files []string) {
-	kept := container.KeptCopy(filepath.Join(in.dir, configFile))
+	kept := container.OverrideCopyPath(filepath.Join(in.dir, configFile))
 	old, _ := os.ReadFile(kept) // 1.0.0 has made none
 
 	for _, file := range files {
 		text, _ := kafkaconf.ReadFile(file) // a release may have deleted it
 		info, err := os.Stat(file)
-		if err != nil || !container.IsOfMove(text) || bytes.Equal(text, old) {
+		if err != nil || !container.IsMigrationFile(text) || bytes.Equal(text, old) {
 			continue
 		}
 
@@ -71,7 +71,7 @@ func (in *installer) keepOverride(files []string) {
 
 // keepCompose plans to install the Compose file that 1.0.0 has left in the node's folder.
 func (in *installer) keepCompose(files []string) error {
-	installed := filepath.Join(in.dir, container.WholeFile)
+	installed := filepath.Join(in.dir, container.StandaloneFile)
 	switch {
 	case exists(installed):
 		in.Force = true // it may have been copied from a folder of 1.0.0
@@ -81,7 +81,7 @@ func (in *installer) keepCompose(files []string) error {
 		return nil
 	case len(files) == 0 || !exists(files[0]):
 		return fmt.Errorf("nothing is changed, because the node's Compose file is not found: copy %s/%s of lockstep init to %s, with the mode 0600",
-			Node{ID: in.cfg.Node.ID}.Folder(), container.WholeFile, installed)
+			Node{ID: in.cfg.Node.ID}.Folder(), container.StandaloneFile, installed)
 	}
 	return in.placeCompose(files[0])
 }
@@ -93,7 +93,7 @@ func (in *installer) placeCompose(file string) error {
 		in.notes = append(in.notes, fmt.Sprintf("%s is left as it is, so name that file to docker compose: %v.", shellWord(file), err))
 		return nil
 	}
-	return in.place(container.WholeFile, text)
+	return in.place(container.StandaloneFile, text)
 }
 
 // placeProgram makes the node's image, and plans the relay.
@@ -114,12 +114,12 @@ func (in *installer) placeProgram(m *machine) error {
 		return nil
 	}
 
-	switch state, err := in.Engine.KeepImage(context.Background(), m.Image, read); {
+	switch state, err := in.Engine.EnsureImage(context.Background(), m.Image, read); {
 	case err != nil:
 		return fmt.Errorf("nothing is changed: make the image %s: %w", m.Image, err)
 	case state == container.ImageMade:
 		in.did = append(in.did, "made the node's image from this program")
-	case state == container.ImageOfUser:
+	case state == container.ImageUserProvided:
 		in.notes = append(in.notes, fmt.Sprintf("The image %s is yours, so the node does not get this program. To upgrade it, name a new image in its Compose file.", shellWord(m.Image)))
 	}
 	return nil

@@ -12,13 +12,13 @@ import (
 	"lockstep/internal/ops/relay"
 )
 
-// connect ties the broker's service and the node's together. It names no other service, because the project's next release may
-// not have it.
-func (b *Broker) connect(p *project, m Move) {
+// linkServices sets up the dependency, networks, ports and relay between the broker's service and the node's. The override must mention no
+// other service, because the user may later remove that service from the project.
+func (b *Broker) linkServices(p *project, m Migration) {
 	node := p.Services[NodeService]
 	s := p.Services[b.Service]
 
-	s.DependsOn = b.onNode()
+	s.DependsOn = b.dependencyOnNode()
 	if b.startsFirst() {
 		node.DependsOn = map[string]any{b.Service: condition(types.ServiceConditionStarted)}
 	}
@@ -35,47 +35,47 @@ func (b *Broker) connect(p *project, m Move) {
 	node.mirror(m)
 }
 
-// onNode makes whatever starts the broker start the node too.
-func (b *Broker) onNode() map[string]any {
+// dependencyOnNode returns the broker's depends_on, which makes Compose start the node whenever it starts the broker.
+func (b *Broker) dependencyOnNode() map[string]any {
 	if b.startsFirst() {
 		return map[string]any{}
 	}
 	return map[string]any{NodeService: condition(types.ServiceConditionStarted)}
 }
 
-// setNetworks adds the node to the broker's networks, under the broker's names. The engine resolves only the names of running
-// containers, and applications must bootstrap while the broker is down.
-func (b *Broker) setNetworks(p *project, m Move) {
-	p.Networks[privateNetwork] = resource{Internal: true} // the broker keeps its gateway
-	ofNode := map[string]Network{privateNetwork: {Aliases: []string{nodeHost}}}
-	ofBroker := map[string]Network{privateNetwork: {Aliases: []string{BrokerHost}}}
+// setNetworks adds the node to the broker's networks, with the broker's names as aliases. Docker resolves only the names of running
+// containers, and applications must be able to bootstrap while the broker is down.
+func (b *Broker) setNetworks(p *project, m Migration) {
+	p.Networks[privateNetwork] = resource{Internal: true} // so that the broker's default gateway does not change
+	nodeSide := map[string]Network{privateNetwork: {Aliases: []string{nodeHost}}}
+	brokerSide := map[string]Network{privateNetwork: {Aliases: []string{BrokerHost}}}
 
 	var shared []string
-	for name, place := range b.Networks {
-		place.Aliases = distinct(slices.Concat(place.Aliases, b.Names, b.containerName())...)
-		shared = append(shared, place.Aliases...)
+	for name, attachment := range b.Networks {
+		attachment.Aliases = distinct(slices.Concat(attachment.Aliases, b.Names, b.containerName())...)
+		shared = append(shared, attachment.Aliases...)
 
-		ofBroker[name] = Network{}
+		brokerSide[name] = Network{}
 		if len(b.Files) == 0 {
-			ofBroker[name] = place
+			brokerSide[name] = attachment
 		}
 
-		ofNode[name] = Network{Aliases: place.Aliases}
-		if b.Project.owns(name) { // other projects may use the machine's name
+		nodeSide[name] = Network{Aliases: attachment.Aliases}
+		if b.Project.createsNetwork(name) { // in an external network, the machine's name as an alias would affect other projects
 			own := b.Project.nodeAddresses(name)
-			own.Aliases = distinct(append([]string{m.Alias}, place.Aliases...)...)
-			ofNode[name] = own
+			own.Aliases = distinct(append([]string{m.Alias}, attachment.Aliases...)...)
+			nodeSide[name] = own
 		}
 	}
 
 	s := p.Services[b.Service]
-	s.Networks = ofBroker
-	p.Services[NodeService].Networks = ofNode
+	s.Networks = brokerSide
+	p.Services[NodeService].Networks = nodeSide
 
-	// In the broker's container a name that it binds or dials must not lead to the node. The engine sees to that only for the
-	// host name.
+	// Inside the broker's container, a name that the broker binds or dials must not resolve to the node. Docker guarantees this only
+	// for the container's host name.
 	for _, name := range distinct(shared...) {
-		if name != b.Hostname && !slices.Contains(b.hosts, name) && b.usesItself(name, m) {
+		if name != b.Hostname && !slices.Contains(b.hosts, name) && b.refersToItself(name, m) {
 			s.ExtraHosts = append(s.ExtraHosts, name+":127.0.0.1")
 		}
 	}
@@ -86,11 +86,11 @@ func (b *Broker) setNetworks(p *project, m Move) {
 	}
 }
 
-// usesItself reports whether the moved broker still has an address with one of its names.
-func (b *Broker) usesItself(name string, m Move) bool {
-	texts := []string{b.startLine(), m.Lines[kafkaconf.KeyListeners], m.Lines[kafkaconf.KeyAdvertised]}
+// refersToItself reports whether the migrated broker's command, settings or variables still contain an address with this host name.
+func (b *Broker) refersToItself(name string, m Migration) bool {
+	texts := []string{b.startLine(), m.NewSettings[kafkaconf.KeyListeners], m.NewSettings[kafkaconf.KeyAdvertised]}
 
-	settings, _ := b.Settings() // then the variables tell
+	settings, _ := b.Settings() // after an error, only the variables are searched
 	_, controllers, _ := settings.Listeners()
 	for _, l := range controllers {
 		texts = append(texts, l.Bound.String(), l.Advertised.String())
@@ -107,7 +107,7 @@ func (b *Broker) usesItself(name string, m Move) bool {
 	return slices.ContainsFunc(texts, address.MatchString)
 }
 
-// containerName returns the name that Compose makes up for the broker's container, if it does.
+// containerName returns the name that Compose generates for the broker's container, or nil if the user chose the name.
 func (b *Broker) containerName() []string {
 	if len(b.Files) == 0 || b.Project.model.Services[b.Service].ContainerName != "" {
 		return nil
@@ -116,24 +116,24 @@ func (b *Broker) containerName() []string {
 }
 
 // splitPorts returns the ports that the node publishes, and those that the broker keeps.
-func (b *Broker) splitPorts(m Move) (ofNode, kept []Port) {
-	ofNode = m.ownPorts()
+func (b *Broker) splitPorts(m Migration) (nodeSide, kept []Port) {
+	nodeSide = m.ownPorts()
 	kept = slices.Clone(b.Ports)
 	for _, l := range m.Listeners {
 		old := slices.DeleteFunc(slices.Clone(kept), func(p Port) bool { return !p.Is(l.Port) })
 		kept = slices.DeleteFunc(kept, func(p Port) bool { return p.Is(l.Port) })
 		if l.Private || b.Published(l.Port).Port == 0 {
-			// Mappings to other ports of the machine stay.
+			// Keep the mappings that publish this listener on other host ports.
 			old = append(slices.DeleteFunc(old, func(p Port) bool { return p.Published == "" || p.Published == l.port().Published }), l.port())
 		}
-		ofNode = append(ofNode, old...)
+		nodeSide = append(nodeSide, old...)
 	}
-	return ofNode, kept
+	return nodeSide, kept
 }
 
-func (b *Broker) movePorts(p *project, m Move) {
-	ofNode, kept := b.splitPorts(m)
-	p.Services[NodeService].Ports = ofNode
+func (b *Broker) movePorts(p *project, m Migration) {
+	nodeSide, kept := b.splitPorts(m)
+	p.Services[NodeService].Ports = nodeSide
 
 	s := p.Services[b.Service]
 	if len(b.Files) > 0 {
@@ -144,8 +144,8 @@ func (b *Broker) movePorts(p *project, m Move) {
 	}
 }
 
-// relay makes lockstep relay the broker's entrypoint. It forwards the broker's old ports to the node.
-func (s *service) relay(m Move) {
+// relay sets the broker's entrypoint to lockstep relay, which forwards the broker's old ports to the node.
+func (s *service) relay(m Migration) {
 	flags := []string{"--to", nodeHost, "--beside", m.Broker.At.String(), "--list-port", strconv.Itoa(relay.ListPort)}
 	for _, l := range m.Listeners {
 		at := kafkaconf.Endpoint{Port: l.Port}
@@ -159,8 +159,9 @@ func (s *service) relay(m Move) {
 	s.Volumes = append(s.Volumes, m.relayMount())
 }
 
-// mirror makes lockstep mirror the node's entrypoint. The broker's names lead to both containers, so both must have all ports.
-func (s *service) mirror(m Move) {
+// mirror sets the node's entrypoint to lockstep mirror, which forwards the broker's other ports, such as JMX, to the broker. The
+// broker's names resolve to both containers, so both must accept connections on all ports.
+func (s *service) mirror(m Migration) {
 	var own []string
 	for _, port := range m.OwnPorts {
 		own = append(own, strconv.Itoa(port))
@@ -174,6 +175,6 @@ func (s *service) mirror(m Move) {
 	s.Volumes = append(s.Volumes, m.relayMount())
 }
 
-func (m Move) relayMount() Mount {
+func (m Migration) relayMount() Mount {
 	return Mount{Type: bind, Source: m.Relay, Target: relayProgram, ReadOnly: true}
 }

@@ -16,25 +16,25 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Recall completes a Move with what the installed file says. m has the node's ports, its machine's name as Alias, the cluster's
-// id, and Starter. Settings are only those that the user's files spell out.
-func (in *Installed) Recall(ctx context.Context, e Engine, m Move) (Move, error) {
+// LoadMigration completes m from the installed file. The caller sets the node's ports, Alias (the machine's name), ClusterID and
+// StartScript. The returned Settings are only those that the user's files set explicitly.
+func (in *Installed) LoadMigration(ctx context.Context, e Engine, m Migration) (Migration, error) {
 	node := in.first.service(NodeService)
-	m.Image = currentName(node.at("image").text())
+	m.Image = currentImageName(node.at("image").text())
 
 	networks := node.at("networks")
 	if !slices.ContainsFunc(networks.keys(), func(name string) bool { return slices.Contains(networks.at(name).at("aliases").words(), m.Alias) }) {
 		m.Alias = ""
 	}
 
-	if err := in.recallRelay(&m); err != nil {
+	if err := in.loadRelay(&m); err != nil {
 		return m, fmt.Errorf("the broker's entrypoint in %s: %w; restore it", in.Path, err)
 	}
 	if !in.FollowsProject() {
 		return m, nil
 	}
 
-	if err := in.readImage(ctx, e, in.starterTarget(m)); err != nil {
+	if err := in.readImage(ctx, e, in.startScriptTarget(m)); err != nil {
 		return m, err
 	}
 	if err := in.Broker.check(); err != nil {
@@ -46,11 +46,11 @@ func (in *Installed) Recall(ctx context.Context, e Engine, m Move) (Move, error)
 		return m, err
 	}
 	m.ClusterID = in.formattedID(m.ClusterID)
-	m.Lines, err = in.recallLines(m)
+	m.NewSettings, err = in.loadNewSettings(m)
 	return m, err
 }
 
-func (in *Installed) recallRelay(m *Move) error {
+func (in *Installed) loadRelay(m *Migration) error {
 	if in.Broker.HostNetwork {
 		return nil
 	}
@@ -62,14 +62,14 @@ func (in *Installed) recallRelay(m *Move) error {
 		}
 	}
 
-	addrs, _ := takeFlag(s.at("entrypoint").words(), "--listen")
+	addrs, _ := extractFlag(s.at("entrypoint").words(), "--listen")
 	if addrs == nil || m.Relay == "" {
-		return errors.New("it has no relay")
+		return errors.New("it does not run lockstep relay")
 	}
 
 	m.Listeners = nil
 	for _, addr := range addrs {
-		host, port, _ := net.SplitHostPort(addr) // then it has no port
+		host, port, _ := net.SplitHostPort(addr) // after an error port is empty, and Atoi fails
 		number, err := strconv.Atoi(port)
 		if err != nil {
 			return err
@@ -79,28 +79,30 @@ func (in *Installed) recallRelay(m *Move) error {
 	return nil
 }
 
-// starterTarget returns where the file mounts the patched kafka-server-start.sh, or "".
-func (in *Installed) starterTarget(m Move) string {
+// startScriptTarget returns where the file mounts the patched kafka-server-start.sh, or "".
+func (in *Installed) startScriptTarget(m Migration) string {
 	for _, item := range in.first.service(in.service).at("volumes").items() {
-		if item.at("source").text() == m.Starter {
+		if item.at("source").text() == m.StartScript {
 			return item.at("target").text()
 		}
 	}
 	return ""
 }
 
-// readImage adds what the broker's image says. Its container cannot tell: that has the relay, and may be of an older image.
-func (in *Installed) readImage(ctx context.Context, e Engine, starter string) error {
+// readImage adds the command and variables of the broker's image. They cannot be read from the container, because its entrypoint is
+// the relay and its image may be outdated.
+func (in *Installed) readImage(ctx context.Context, e Engine, startScript string) error {
 	b := in.Broker
 	name := cmp.Or(b.Image, b.Project.Name+"-"+b.Service)
 
 	raw, err := e(ctx, nil, "image", "inspect", "--format", "{{json .Config}}", "--", name)
-	if err != nil && (starter != "" || imageNamed(name) == nil && b.Entrypoint == nil) {
-		return fmt.Errorf("how the broker starts is not known: %w; pull or build its image first, with docker compose --file and only your own files", err)
+	if err != nil && (startScript != "" || imageNamed(name) == nil && b.Entrypoint == nil) {
+		return fmt.Errorf("the broker's start command is not known: %w; pull or build its image first, "+
+			"with docker compose --file and only your own files", err)
 	}
 	if err != nil {
-		in.Notes = append(in.Notes, fmt.Sprintf("The engine does not have the image %s, so it is only known by its name. Run this again "+
-			"after docker compose pull.", Command(name)))
+		in.Notes = append(in.Notes, fmt.Sprintf("Docker does not have the image %s, so its start command is assumed from its name. "+
+			"Run this again after docker compose pull.", Command(name)))
 		return nil
 	}
 
@@ -110,7 +112,7 @@ func (in *Installed) readImage(ctx context.Context, e Engine, starter string) er
 	}
 	image.Config.WorkingDir = cmp.Or(b.WorkingDir, image.Config.WorkingDir)
 	b.mergeRunning(image.broker())
-	if starter == "" {
+	if startScript == "" {
 		return nil
 	}
 
@@ -120,12 +122,12 @@ func (in *Installed) readImage(ctx context.Context, e Engine, starter string) er
 	}
 	id := strings.TrimSpace(string(created))
 
-	text, readErr := e.readFile(ctx, id, starter)
-	b.running.starter = starter
-	b.running.starterText = string(text)
+	text, readErr := e.readFile(ctx, id, startScript)
+	b.running.startScript = startScript
+	b.running.startScriptText = string(text)
 
 	_, err = e(context.WithoutCancel(ctx), nil, "rm", "--volumes", id)
-	if readErr != nil && b.family() == nil && b.call() == nil {
+	if readErr != nil && b.family() == nil && b.invocation() == nil {
 		return fmt.Errorf("the image %s: %w; correct the target of kafka-server-start.sh in %s", name, readErr, in.Path)
 	}
 	return err
@@ -133,18 +135,18 @@ func (in *Installed) readImage(ctx context.Context, e Engine, starter string) er
 
 // declaredSettings is Settings without guesses about the image's own files.
 func (b *Broker) declaredSettings() (kafkaconf.Properties, error) {
-	call := b.call()
-	if b.Kind() != "" || b.family() != nil && !b.needsStarter() && (call == nil || !call.own) {
+	invocation := b.invocation()
+	if b.Kind() != "" || b.family() != nil && !b.needsPatchedScript() && (invocation == nil || !invocation.direct) {
 		return b.Settings()
 	}
-	if call == nil {
-		return b.writtenSettings()
+	if invocation == nil {
+		return b.userSettings()
 	}
 
 	settings := kafkaconf.Properties{}
-	mounted, _ := b.readSettings(b.absolute(call.file())) // it may be only in the image
+	mounted, _ := b.readSettings(b.absolute(invocation.file())) // the file may exist only in the image
 	maps.Copy(settings, mounted)
-	maps.Copy(settings, call.overrides())
+	maps.Copy(settings, invocation.overrides())
 	return settings, nil
 }
 
@@ -153,12 +155,12 @@ func (in *Installed) words() []string {
 	return slices.Concat(s.at("entrypoint").words(), s.at("command").words())
 }
 
-// recallLines returns the settings that the file gives the broker, in whichever way.
-func (in *Installed) recallLines(m Move) (kafkaconf.Properties, error) {
-	lines := kafkaconf.Properties{}
+// loadNewSettings returns the settings that the file gives the broker, as variables, as arguments or in the patched start script.
+func (in *Installed) loadNewSettings(m Migration) (kafkaconf.Properties, error) {
+	newSettings := kafkaconf.Properties{}
 	if in.Broker.Kind() != "" {
-		lines.SetListeners([]kafkaconf.Listener{{Name: "PLAINTEXT", Protocol: "PLAINTEXT", Bound: m.Broker.At, Advertised: m.Broker.At}})
-		return lines, nil // its flags only have its address
+		newSettings.SetListeners([]kafkaconf.Listener{{Name: "PLAINTEXT", Protocol: "PLAINTEXT", Bound: m.Broker.At, Advertised: m.Broker.At}})
+		return newSettings, nil // the flags of such a broker set only its address
 	}
 
 	env := in.first.service(in.service).at("environment")
@@ -168,27 +170,28 @@ func (in *Installed) recallLines(m Move) (kafkaconf.Properties, error) {
 			if err != nil {
 				return nil, fmt.Errorf("%s in %s: %w", name, in.Path, err)
 			}
-			lines[key] = kafkaconf.Collect(entries)["key"]
+			newSettings[key] = kafkaconf.Collect(entries)["key"]
 		}
 	}
 
 	words := in.words()
-	if in.starterTarget(m) != "" {
-		text, err := kafkaconf.ReadFile(m.Starter)
+	if in.startScriptTarget(m) != "" {
+		text, err := kafkaconf.ReadFile(m.StartScript)
 		if err != nil {
 			return nil, err
 		}
 		words = []string{string(text)}
 	}
-	maps.Copy(lines, addedOverrides(words))
+	maps.Copy(newSettings, addedOverrides(words))
 
-	if clients, _, err := lines.Listeners(); err != nil || lines[kafkaconf.KeyListeners] == "" || clients == nil {
-		return nil, fmt.Errorf("%s does not have Kafka's listeners: restore it; only %s changes the kind of a broker", in.Path, ExchangeScript)
+	if clients, _, err := newSettings.Listeners(); err != nil || newSettings[kafkaconf.KeyListeners] == "" || clients == nil {
+		return nil, fmt.Errorf("%s does not have Kafka's listeners: restore the file; to change to another kind of broker, use %s",
+			in.Path, ExchangeScript)
 	}
-	return lines, nil
+	return newSettings, nil
 }
 
-// settingOf returns the setting that a variable of the override stands for, in any image.
+// settingOf returns the Kafka setting that a variable in the override sets, whichever image the variable was written for.
 func settingOf(variable string) string {
 	if bitnami := imageNamed("bitnami/kafka"); strings.HasPrefix(variable, bitnami.prefix) {
 		return bitnami.key(variable)
@@ -198,16 +201,16 @@ func settingOf(variable string) string {
 
 var firstOverride = regexp.MustCompile(` ` + overrideFlag + ` '?advertised\.listeners=`)
 
-// addedOverrides returns the arguments that setLines has added. They follow the user's and are sorted, so they begin at the last
-// advertised.listeners.
+// addedOverrides returns the --override arguments that applySettings added. They are sorted and follow the user's own, so they begin
+// at the last advertised.listeners.
 func addedOverrides(words []string) kafkaconf.Properties {
 	for i, word := range slices.Backward(words) {
 		if i > 0 && words[i-1] == overrideFlag && strings.HasPrefix(word, kafkaconf.KeyAdvertised+"=") {
-			return (&call{args: words[i-1:]}).overrides()
+			return (&invocation{args: words[i-1:]}).overrides()
 		}
 		if all := firstOverride.FindAllStringIndex(word, -1); all != nil {
 			args, _ := shellWords(word[all[len(all)-1][0]:], nil)
-			return (&call{args: args}).overrides()
+			return (&invocation{args: args}).overrides()
 		}
 	}
 	return nil
@@ -215,10 +218,10 @@ func addedOverrides(words []string) kafkaconf.Properties {
 
 var assignedID = regexp.MustCompile(`(?:-t |--cluster-id[ =]|\b\w*(?i:id)=)"?([\w-]{22})(?:[\s";&]|$)`)
 
-// formattedID returns the id that formatOnce has put into the command. It is the cluster's unless init had --cluster-id.
-func (in *Installed) formattedID(ofCluster string) string {
+// formattedID returns the id that formatOnce put into the command. It differs from clusterID only if init had --cluster-id.
+func (in *Installed) formattedID(clusterID string) string {
 	if found := assignedID.FindStringSubmatch(strings.Join(in.words(), " ")); found != nil {
 		return found[1]
 	}
-	return ofCluster
+	return clusterID
 }
