@@ -1,5 +1,6 @@
 // Command nightly is make nightly and make release-check. It runs the steps of table.go that have
-// waited longest, or those of release.go, until its budget is spent. It remembers at which commit each last passed.
+// waited longest, or those of release.go, until its budget is spent. It remembers with which sources each last
+// passed, and which seeds have failed.
 package main
 
 import (
@@ -8,7 +9,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"os/signal"
 	"regexp"
@@ -38,12 +38,13 @@ func main() {
 // command runs steps in the checkout at root, as the arguments say.
 func command(ctx context.Context, args []string, root string, steps []step, out io.Writer) error {
 	r := &runner{root: root, steps: steps, out: out, limit: stepLimit, grace: 15 * time.Second, now: time.Now}
+	r.buildPrevious = buildPreviousRelease
 	flags := flag.NewFlagSet("nightly", flag.ContinueOnError)
 	flags.SetOutput(out)
 	flags.DurationVar(&r.budget, "budget", time.Hour, "how long to run; 0s only prints the record")
-	flags.BoolVar(&r.release, "release", false, "run only steps that have not passed on this commit, and fail until all have")
+	flags.BoolVar(&r.release, "release", false, "run only the steps without a valid pass, and fail until all have one")
 	flags.StringVar(&r.dir, "record", ".cache/nightly", "the directory of the record and of the steps' output")
-	flags.StringVar(&r.seed, "seed", "", "the seed of chaos and the simulator; a new one if empty")
+	flags.StringVar(&r.seed, "seed", "", "the seed of the steps, after the seeds that have failed; a new one if empty")
 	only := flags.String("steps", "", "a regular expression on the names of the steps to run")
 	err := flags.Parse(args)
 	if err != nil {
@@ -55,10 +56,8 @@ func command(ctx context.Context, args []string, root string, steps []step, out 
 	if r.budget < 0 {
 		return errors.New("BUDGET is negative: give a time such as 60m")
 	}
-	if r.seed == "" {
-		r.seed = strconv.Itoa(1 + rand.IntN(1_000_000_000))
-	} else if _, err := strconv.ParseUint(r.seed, 10, 63); err != nil {
-		return fmt.Errorf("SEED is no number from 0 on: %w", err)
+	if n, err := strconv.ParseUint(r.seed, 10, 63); r.seed != "" && (err != nil || n == 0) {
+		return fmt.Errorf("SEED is %q: give a positive number", r.seed)
 	}
 	return r.run(ctx)
 }

@@ -4,10 +4,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -19,7 +19,7 @@ type outcome string
 
 const (
 	passed    outcome = "passed"
-	uncounted outcome = "passed, but not on a commit" // the tree was changed, or HEAD moved
+	uncounted outcome = "passed, but its sources changed meanwhile"
 	failed    outcome = "FAILED"
 	cannotRun outcome = "cannot run"
 	stopped   outcome = "stopped" // by the budget or a signal
@@ -32,18 +32,36 @@ type history struct {
 	Outcome outcome       `json:"outcome"`
 	Reason  string        `json:"reason,omitempty"`
 	Takes   time.Duration `json:"takes,omitempty"`
-	Passed  onCommit      `json:"passed,omitzero"`
-	Failed  onCommit      `json:"failed,omitzero"`
+	Passed  result        `json:"passed,omitzero"`
+	Failed  result        `json:"failed,omitzero"`
+	// FailedSeeds have failed and not passed since. They outlive every change of the sources, which may not have fixed the cause.
+	FailedSeeds []string `json:"failed_seeds,omitempty"`
 }
 
-type onCommit struct {
-	Commit string    `json:"commit"`
-	At     time.Time `json:"at"`
+// result says when a step passed or failed, and with which sources.
+type result struct {
+	Commit      string    `json:"commit"`
+	Fingerprint string    `json:"fingerprint"`
+	At          time.Time `json:"at"`
 }
 
-// passedOn says whether the step has passed on a commit, and not failed there since.
-func (h history) passedOn(commit string) bool {
-	return h.Passed.Commit == commit && (h.Failed.Commit != commit || h.Failed.At.Before(h.Passed.At))
+// validFor reports whether the step has passed with these sources, and whether every seed that ever failed has passed since.
+func (h history) validFor(fingerprint string) bool {
+	return h.Passed.Fingerprint == fingerprint && len(h.FailedSeeds) == 0
+}
+
+// note records a run with one seed.
+func (h *history) note(seed string, run result) {
+	switch h.Outcome {
+	case passed:
+		h.Passed = run
+		h.FailedSeeds = slices.DeleteFunc(slices.Clone(h.FailedSeeds), func(s string) bool { return s == seed })
+	case failed:
+		h.Failed = run
+		if !slices.Contains(h.FailedSeeds, seed) {
+			h.FailedSeeds = append(h.FailedSeeds, seed)
+		}
+	}
 }
 
 // record has the history of each step by its name. Steps that the table does not have stay in
@@ -72,8 +90,8 @@ func lock(dir string) (unlock func(), err error) {
 	}, nil
 }
 
-// load reads the record in dir. One that is damaged is set aside: that only costs time.
-func load(dir string, out io.Writer) (record, error) {
+// load reads the record in dir. It refuses a damaged one, because starting anew would forget the seeds that have failed.
+func load(dir string) (record, error) {
 	path := filepath.Join(dir, recordFile)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -83,8 +101,7 @@ func load(dir string, out io.Writer) (record, error) {
 	}
 	var r record
 	if json.Unmarshal(text, &r) != nil || r == nil {
-		fmt.Fprintf(out, "%s is damaged, and is kept as %[1]s.damaged; every step counts as never run\n", path)
-		return record{}, os.Rename(path, path+".damaged")
+		return nil, fmt.Errorf("%s is damaged: remove it, and then run each step that has a .failed.log with the SEED in that log", path)
 	}
 	return r, nil
 }

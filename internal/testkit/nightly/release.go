@@ -9,6 +9,11 @@ import (
 // releaseBudget is what the steps of a release may take together on two cores.
 const releaseBudget = 235 * minute
 
+// buildPreviousRelease builds 1.3.0, beside which pauses are judged.
+const buildPreviousRelease = `dir=$(dirname "$LOCKSTEP_BIN") && rm -rf "$dir" && mkdir -p "$dir" &&
+git archive 46f36cafa35f30ed963eff7b609fafb7b24be64a | tar -x -C "$dir" &&
+cd "$dir" && CGO_ENABLED=0 go build -trimpath -o lockstep ./cmd/lockstep`
+
 // releaseStep names a step of the table that a release needs. shows has the beginning of each promise of
 // docs/applications/guarantees.md that it tests, or the way to install, or the release whose data it opens.
 type releaseStep struct {

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// report prints every step with the commit at which it last passed.
+// report prints every step with the commit at which it last passed, and whether that pass is still valid.
 func (r *runner) report(at checkout) {
 	w := tabwriter.NewWriter(r.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "\nSTEP\tLAST PASSED\tNEEDS\tLAST RUN (* in this call)")
+	fmt.Fprintln(w, "\nSTEP\tLAST PASSED\tVALID\tNEEDS\tLAST RUN (* in this call)")
 	never := 0
 	for _, s := range r.steps {
 		h := r.record[s.name]
@@ -19,20 +19,27 @@ func (r *runner) report(at checkout) {
 		if h.Passed.Commit == "" {
 			pass = "never"
 			never++
-		} else if h.Outcome == passed && h.Failed.Commit == h.Passed.Commit {
-			last += ", after a failure on the same commit; see " + r.logOf(s, ".failed.log")
+		} else if h.Outcome == passed && h.Failed.Fingerprint == h.Passed.Fingerprint {
+			last += ", after a failure with the same sources; see " + r.logOf(s, ".failed.log")
+		}
+		if len(h.FailedSeeds) > 0 {
+			last += "; must pass with SEED=" + strings.Join(h.FailedSeeds, " and SEED=")
+		}
+		valid := "no"
+		if r.hasValidPass(s) {
+			valid = "yes"
 		}
 		if r.ran[s.name] != "" {
 			last = "* " + last
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", s.name, pass, r.takes(s).Round(time.Second), last)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", s.name, pass, valid, r.takes(s).Round(time.Second), last)
 	}
 	_ = w.Flush() // there is nobody else to tell
-	open, needs := r.open(at)
-	fmt.Fprintf(r.out, "\n%d of %d steps have passed on %.8s, and %d on no commit. The %d that are left need about %d min.\n",
+	open, needs := r.open()
+	fmt.Fprintf(r.out, "\n%d of %d steps have a valid pass for %.8s, and %d have never passed. The %d that are left need about %d min.\n",
 		len(r.steps)-open, len(r.steps), at.commit, never, open, int(needs.Round(time.Minute).Minutes()))
 	if at.changed {
-		fmt.Fprintln(r.out, "The tree differs from that commit, so no pass counts: see git status.")
+		fmt.Fprintln(r.out, "The tree differs from that commit: see git status.")
 	}
 }
 
@@ -46,10 +53,10 @@ func (h history) lastRun() string {
 	return string(h.Outcome) + ": " + strings.ReplaceAll(h.Reason, "\n", "; ")
 }
 
-// open counts the steps that have not passed on the commit, and their time.
-func (r *runner) open(at checkout) (n int, needs time.Duration) {
+// open counts the steps without a valid pass, and their time.
+func (r *runner) open() (n int, needs time.Duration) {
 	for _, s := range r.steps {
-		if !r.record[s.name].passedOn(at.commit) {
+		if !r.hasValidPass(s) {
 			n, needs = n+1, needs+r.takes(s)
 		}
 	}
@@ -68,14 +75,14 @@ func (r *runner) verdict(at checkout) error {
 			passes++
 		}
 	}
-	open, _ := r.open(at)
+	open, _ := r.open()
 	switch {
 	case len(failures) > 0:
 		return fmt.Errorf("failed: %s", strings.Join(failures, " "))
 	case r.release && at.changed:
 		return errChanged
 	case r.release && open > 0:
-		return fmt.Errorf("%d steps have not passed on this commit: call make release-check again", open)
+		return fmt.Errorf("%d steps have not passed with these sources: call make release-check again", open)
 	case !r.release && passes == 0 && r.budget > 0:
 		return errors.New("no step came to its end: raise BUDGET, or install what the steps need")
 	}

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -22,16 +24,19 @@ type runner struct {
 	root, dir string // of the checkout, and of the record
 	steps     []step
 	only      *regexp.Regexp
-	seed      string
+	seed      string // that the caller has chosen, or empty
 	release   bool
 	budget    time.Duration
 	limit     time.Duration // of one step
 	grace     time.Duration // from SIGTERM to SIGKILL
 	now       func() time.Time
 	out       io.Writer
+	// buildPrevious is a line of the shell that writes the previous release's program to $LOCKSTEP_BIN.
+	buildPrevious string
 
-	record record
-	ran    map[string]outcome // in this call
+	sources sources
+	record  record
+	ran     map[string]outcome // in this call
 }
 
 // run gives the steps their turns, prints the record, and returns why the answer is not "all is well".
@@ -42,7 +47,11 @@ func (r *runner) run(ctx context.Context) error {
 		return err
 	}
 	defer unlock()
-	if r.record, err = load(r.dir, r.out); err != nil {
+	if r.record, err = load(r.dir); err != nil {
+		return err
+	}
+	r.sources.root = r.root
+	if err := r.sources.read(); err != nil {
 		return err
 	}
 	err = r.turns(ctx)
@@ -63,8 +72,7 @@ func (r *runner) turns(ctx context.Context) error {
 	// By the last turn and not by the last pass, or steps that fail would take every budget.
 	slices.SortStableFunc(queue, func(a, b step) int { return r.record[a.name].Turn.Compare(r.record[b.name].Turn) })
 	for _, s := range queue {
-		left := end.Sub(r.now())
-		if r.takes(s) > left {
+		if r.takes(s) > end.Sub(r.now()) {
 			continue
 		}
 		at, err := checkoutAt(r.root)
@@ -74,10 +82,10 @@ func (r *runner) turns(ctx context.Context) error {
 		if r.release && at.changed {
 			return errChanged
 		}
-		if r.release && r.record[s.name].passedOn(at.commit) {
+		if r.release && r.hasValidPass(s) {
 			continue
 		}
-		if err := r.turn(ctx, s, at, left); err != nil {
+		if err := r.turn(ctx, s, end); err != nil {
 			return err
 		}
 		if ctx.Err() != nil {
@@ -103,36 +111,73 @@ func (r *runner) takes(s step) time.Duration {
 	return min(s.guess, r.limitOf(s))
 }
 
-// turn runs one step for at most the time that is left, and records it.
-func (r *runner) turn(ctx context.Context, s step, at checkout, left time.Duration) error {
+// hasValidPass is false if the step's sources cannot be determined. Its turn then reports why.
+func (r *runner) hasValidPass(s step) bool {
 	h := r.record[s.name]
+	if h.Passed.Fingerprint == "" {
+		return false
+	}
+	fingerprint, err := r.sources.fingerprint(s)
+	return err == nil && h.validFor(fingerprint)
+}
+
+// seedsOf returns the seeds that have failed, and the caller's. A new seed is drawn only if there is no other.
+func (r *runner) seedsOf(s step) []string {
+	seeds := slices.Clone(r.record[s.name].FailedSeeds)
+	if r.seed != "" && !slices.Contains(seeds, r.seed) {
+		seeds = append(seeds, r.seed)
+	}
+	if len(seeds) == 0 {
+		seeds = append(seeds, strconv.Itoa(1+rand.IntN(1_000_000_000)))
+	}
+	return seeds
+}
+
+// turn runs one step with each of its seeds, until one does not pass or the budget ends.
+func (r *runner) turn(ctx context.Context, s step, end time.Time) error {
 	if missing := s.missing(); missing != "" {
+		h := r.record[s.name]
 		h.Outcome, h.Reason = cannotRun, "it needs "+missing
 		return r.end(s, h, 0)
 	}
+	for _, seed := range r.seedsOf(s) {
+		if err := r.runWithSeed(ctx, s, seed, end.Sub(r.now())); err != nil || r.ran[s.name] != passed {
+			return err
+		}
+	}
+	return nil
+}
+
+// runWithSeed runs a step for at most the time that is left, and records it.
+func (r *runner) runWithSeed(ctx context.Context, s step, seed string, left time.Duration) error {
+	before, err := r.currentSources(s)
+	if err != nil {
+		return err
+	}
+
 	// Should a step take this program down, the next call begins with another.
+	h := r.record[s.name]
 	waitsSince, began := h.Turn, r.now()
 	h.Turn, h.Outcome, h.Reason = began, killed, ""
 	r.record[s.name] = h
 	if err := r.record.save(r.dir); err != nil {
 		return err
 	}
-	h.Outcome, h.Reason = r.attempt(ctx, s, left)
+
+	h.Outcome, h.Reason = r.attempt(ctx, s, seed, left)
 	took := r.now().Sub(began)
-	after, err := checkoutAt(r.root)
-	counts := err == nil && !at.changed && after == at
-	switch {
-	case h.Outcome == passed:
-		if h.Takes = took; counts {
-			h.Passed = onCommit{at.commit, r.now()}
-		} else {
+	after, err := r.currentSources(s)
+	switch h.Outcome {
+	case passed:
+		h.Takes = took
+		if err != nil || after.Fingerprint != before.Fingerprint {
 			h.Outcome = uncounted
 		}
-	case h.Outcome == failed && counts:
-		h.Failed = onCommit{at.commit, r.now()}
-	case h.Outcome == stopped:
+	case stopped:
 		h.Turn = waitsSince
 	}
+	h.note(seed, before)
+
 	// An early end says nothing about the time of a whole run, but a late one does.
 	if took > h.Takes && (h.Takes > 0 || took > s.guess) {
 		h.Takes = took
@@ -140,18 +185,35 @@ func (r *runner) turn(ctx context.Context, s step, at checkout, left time.Durati
 	return r.end(s, h, took)
 }
 
+// currentSources reads the tree again, and returns what a run of the step would test now.
+func (r *runner) currentSources(s step) (result, error) {
+	at, err := checkoutAt(r.root)
+	if err := errors.Join(err, r.sources.read()); err != nil {
+		return result{}, err
+	}
+	fingerprint, err := r.sources.fingerprint(s)
+	return result{at.commit, fingerprint, r.now()}, err
+}
+
 // skipped is how a test says that the machine lacks something. Go takes such a test for passed.
 var skipped = regexp.MustCompile(`(?m)^\s+\w+\.go:\d+: cannot run: (.*)`)
 
 // attempt runs a step's command, with its output in a file.
-func (r *runner) attempt(ctx context.Context, s step, left time.Duration) (_ outcome, reason string) {
-	line := "SEED=" + r.seed + "; " + s.command
+func (r *runner) attempt(ctx context.Context, s step, seed string, left time.Duration) (_ outcome, reason string) {
+	// Without E2E_SEED some tests would draw a seed of their own, which no later call could repeat.
+	line := "SEED=" + seed + "; export E2E_SEED=$SEED; " + s.command
+	if r.release {
+		line = reportPauses + line
+	}
 	fmt.Fprintf(r.out, "=== %s: %s\n", s.name, line)
 	bounded, cancel := context.WithTimeout(ctx, min(left, r.limitOf(s)))
 	defer cancel()
 	log := r.logOf(s, ".log")
 	err := execute(bounded, r.root, line, log, r.grace)
 	said, readErr := os.ReadFile(log)
+	if err == nil && r.release {
+		err = r.comparePauses(bounded, s, line, said)
+	}
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return stopped, "by a signal"

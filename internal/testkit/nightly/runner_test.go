@@ -48,6 +48,16 @@ func (g *rig) shell(line string) string {
 	return strings.TrimSpace(string(out))
 }
 
+// change commits a file's new text.
+func (g *rig) change(name, text string) {
+	g.t.Helper()
+	name = filepath.Join(g.root, name)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(text), 0o644)); err != nil {
+		g.t.Fatal(err)
+	}
+	g.shell("git add -A && " + commit)
+}
+
 func (g *rig) head() string { return g.shell("git rev-parse HEAD")[:8] }
 
 func (g *rig) add(name, line string) {
@@ -133,7 +143,7 @@ func TestNextCallContinues(t *testing.T) {
 	g.shows("a +"+g.head(), "b +"+first, "c +"+g.head())
 	g.expect(g.runner(time.Hour), "b c a", "")
 	g.expect(g.runner(0), "", "")
-	g.shows("3 of 3 steps have passed")
+	g.shows("3 of 3 steps have a valid pass")
 }
 
 func TestStepThatDoesNotFitIsNotBegun(t *testing.T) {
@@ -154,7 +164,7 @@ func TestFailingStepStarvesNoOther(t *testing.T) {
 	g.shows("    the cause", `bad +never .*FAILED: exit status 1; see .*bad.failed.log`)
 	g.shell("touch '" + g.dir + "/mended'")
 	g.expect(g.runner(twoSteps), "c bad", "")
-	g.shows("bad +" + g.head() + ".*after a failure on the same commit")
+	g.shows("bad +" + g.head() + ".*after a failure with the same sources")
 	if kept := strings.Join(g.words("bad.failed.log"), " "); !strings.HasSuffix(kept, "the cause") {
 		t.Errorf("the output of the failure is %q", kept)
 	}
@@ -243,29 +253,50 @@ func TestKilledRun(t *testing.T) {
 	g.shows("a +"+g.head(), "b +never .*killed")
 }
 
-func TestDamagedRecordIsSetAside(t *testing.T) {
+func TestDamagedRecordIsRefused(t *testing.T) {
 	g := newRig(t, "a")
 	for _, text := range []string{`{"a":{"tu`, "", "null", `{"a":7}`} {
 		if err := os.WriteFile(filepath.Join(g.dir, recordFile), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		g.expect(g.release(time.Hour), "a", "")
-		g.shows(".*is damaged")
-		if kept := strings.Join(g.words(recordFile+".damaged"), ""); kept != text {
-			t.Errorf("%q is kept as %q", text, kept)
-		}
+		g.expect(g.release(time.Hour), "", "is damaged")
 	}
 }
 
-func TestPassCountsOnlyOnACommit(t *testing.T) {
+func TestPassDoesNotCountIfItsSourcesChange(t *testing.T) {
 	g := newRig(t)
 	g.add("moves", commit)
 	g.add("dirties", "touch new")
 	g.add("cleans", "rm new")
 	g.expect(g.runner(time.Hour), "moves dirties cleans", "")
-	g.shows("moves +never .*not on a commit", "dirties +never .*not on a commit", "cleans +never .*not on a commit")
+	g.shows(`moves +\w+ \S+ +yes`, "dirties +never .*changed meanwhile", "cleans +never .*changed meanwhile")
 	g.shell("touch new")
 	g.expect(g.release(time.Hour), "", "the tree differs")
+}
+
+func TestFailedSeedKeepsTheCheckRed(t *testing.T) {
+	g := newRig(t, "other")
+	g.add("seeded", `echo $E2E_SEED >>"$D/seeds"; test $SEED != 7 || test -e fixed`)
+	withSeed := func(seed string) *runner {
+		r := g.release(time.Hour)
+		r.seed = seed
+		return r
+	}
+
+	g.expect(withSeed("7"), "other seeded", "failed: seeded")
+	g.expect(withSeed(""), "seeded", "failed: seeded")
+	g.expect(withSeed("8"), "seeded", "failed: seeded")
+	g.change("unrelated", "")
+	g.expect(withSeed(""), "other seeded", "failed: seeded")
+	g.expect(g.release(0), "", "1 steps have not passed")
+	g.shows("seeded +never .*must pass with SEED=7$")
+
+	g.change("fixed", "")
+	g.expect(withSeed("8"), "other seeded seeded", "")
+	g.expect(withSeed(""), "", "")
+	if seeds := strings.Join(g.words("seeds"), " "); seeds != "7 7 7 7 7 8" {
+		t.Errorf("the step ran with the seeds %s", seeds)
+	}
 }
 
 func TestMissingPrerequisiteIsNoPass(t *testing.T) {
@@ -281,7 +312,7 @@ func TestReleaseCheckTakesAsManyCallsAsItNeeds(t *testing.T) {
 	g.expect(g.release(twoSteps), "a b", "1 steps have not passed")
 	g.expect(g.release(twoSteps), "c", "")
 	g.expect(g.release(twoSteps), "", "")
-	g.shell(commit)
+	g.change("main.go", "package main")
 	r := g.release(time.Hour)
 	r.only = regexp.MustCompile("b")
 	g.expect(r, "b", "2 steps have not passed")

@@ -21,7 +21,7 @@ type step struct {
 	name    string
 	guess   time.Duration // its time, until the record knows better
 	needs   string        // programs, $VARIABLES, "root" and engine
-	command string        // for the shell; $SEED is the seed of the call
+	command string        // for the shell; $SEED is the seed of the run
 }
 
 const (
@@ -165,7 +165,7 @@ func silentMachineSteps() []step {
 
 // kafkaReleaseSteps run on other releases of Kafka than most tests do.
 func kafkaReleaseSteps() []step {
-	certain := step{"certain-batches/%", 2 * minute, kafka, "E2E_SEED=$SEED " + e2e("protocol", "TestKafkaAcceptsCertainBatches/%")}
+	certain := step{"certain-batches/%", 2 * minute, kafka, e2e("protocol", "TestKafkaAcceptsCertainBatches/%")}
 	return append(each([]string{"oldest", "newest"}, certain), newestKafkaSteps()...)
 }
 

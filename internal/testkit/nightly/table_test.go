@@ -48,10 +48,7 @@ func TestEveryMutantIsInAStep(t *testing.T) {
 	}
 }
 
-var (
-	makeTarget = regexp.MustCompile(`\bmake ([a-z-]+)`)
-	e2eRun     = regexp.MustCompile(`-tags e2e .*-run '([^'/]*)[^']*' \./(e2e[a-z/]*)(\s|$)`)
-)
+var makeTarget = regexp.MustCompile(`\bmake ([a-z-]+)`)
 
 // The tests are found as the compiler finds them, and the commands as make expands them.
 func TestEveryE2ETestIsInAStep(t *testing.T) {

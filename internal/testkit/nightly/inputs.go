@@ -1,0 +1,217 @@
+package main
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+)
+
+// sources is the working tree as one call last read it. A step's fingerprint is a hash of the files that can affect its result.
+// Every file counts for every step, unless a rule here shows that it cannot matter.
+type sources struct {
+	root   string
+	files  []*sourceFile
+	parsed map[string]*sourceFile // by name, so that a file is parsed again only when it has changed
+	scopes map[string]scope       // by command
+}
+
+type sourceFile struct {
+	name         string
+	verbatim     digest        // of the mode and the bytes
+	code         digest        // for Go, without comments; otherwise the same as verbatim
+	e2e          bool          // a test behind the build tag
+	declarations []declaration // of such a test
+}
+
+// read looks at every file that git does not ignore.
+func (s *sources) read() error {
+	listed, err := exec.Command("git", "-C", s.root, "ls-files", "-z", "--cached", "--others", "--exclude-standard").Output()
+	if err != nil {
+		return fmt.Errorf("git ls-files: %w; run this in a git checkout", err)
+	}
+	if s.parsed == nil {
+		s.parsed = map[string]*sourceFile{}
+	}
+
+	s.files = nil
+	for _, name := range slices.Sorted(strings.FieldsFuncSeq(string(listed), func(r rune) bool { return r == 0 })) {
+		mode, text, err := readEntry(filepath.Join(s.root, name))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		verbatim := sha256.Sum256(append([]byte{byte(mode & 0o100)}, text...))
+		if known := s.parsed[name]; known == nil || known.verbatim != verbatim {
+			s.parsed[name] = parseFile(name, text, verbatim)
+			s.scopes = nil // the Makefile may be what has changed
+		}
+		s.files = append(s.files, s.parsed[name])
+	}
+	return nil
+}
+
+// readEntry returns a file's bytes, or a link's target.
+func readEntry(name string) (fs.FileMode, []byte, error) {
+	info, err := os.Lstat(name)
+	if err != nil {
+		return 0, nil, err
+	}
+	if info.Mode()&fs.ModeSymlink != 0 {
+		target, err := os.Readlink(name)
+		return info.Mode(), []byte(target), err
+	}
+	text, err := os.ReadFile(name)
+	return info.Mode(), text, err
+}
+
+func parseFile(name string, text []byte, verbatim digest) *sourceFile {
+	f := &sourceFile{name: name, verbatim: verbatim, code: verbatim}
+	if !strings.HasSuffix(name, ".go") || isTestData(name) {
+		return f
+	}
+	f.code = scanCode(text).digest
+	header, _, _ := strings.Cut(string(text), "\nfunc ")
+	if f.e2e = isTest(name) && e2eTag.MatchString(header); isTest(name) && strings.HasPrefix(name, "e2e/") {
+		f.declarations = declarationsOf(text)
+	}
+	return f
+}
+
+func isTest(name string) bool     { return strings.HasSuffix(name, "_test.go") }
+func isTestData(name string) bool { return strings.Contains("/"+name, "/testdata/") }
+
+// fingerprint changes whenever something changes that can affect a step's result.
+func (s *sources) fingerprint(of step) (string, error) {
+	scope, err := s.scopeOf(of)
+	if err != nil {
+		return "", err
+	}
+
+	sum := sha256.New()
+	fmt.Fprintln(sum, runtime.Version(), of.command)
+	for _, run := range scope.runs {
+		for _, d := range reachable(s.declarationsIn(run.folder), run.selected) {
+			sum.Write(d.digest[:])
+			scope.noteLiterals(d.literals)
+		}
+	}
+	for _, f := range s.files {
+		if scope.verbatim {
+			fmt.Fprintf(sum, "%q %x\n", f.name, f.verbatim)
+		} else if scope.includes(f) {
+			fmt.Fprintf(sum, "%q %x\n", f.name, f.code)
+		}
+	}
+	return fmt.Sprintf("%.16x", sum.Sum(nil)), nil
+}
+
+func (s *sources) declarationsIn(folder string) (all []declaration) {
+	for _, f := range s.files {
+		if path.Dir(f.name) == folder {
+			all = append(all, f.declarations...)
+		}
+	}
+	return all
+}
+
+// scope says what a step reads besides the product and the code that the tests share.
+type scope struct {
+	verbatim  bool      // every byte of every file
+	unitTests bool      // the tests without the build tag e2e
+	e2eTests  bool      // all tests with that tag
+	runs      []testRun // some tests with that tag
+	manual    bool
+	testData  bool
+	mutants   bool
+}
+
+type testRun struct {
+	folder   string
+	selected *regexp.Regexp
+}
+
+func (s *scope) noteLiterals(text string) {
+	s.manual = s.manual || strings.Contains(text, ".md") || strings.Contains(text, "docs")
+	s.testData = s.testData || strings.Contains(text, "testdata")
+}
+
+func (s *scope) includes(f *sourceFile) bool {
+	switch {
+	case f.e2e:
+		return s.e2eTests
+	case isTest(f.name), strings.HasPrefix(f.name, "internal/testkit/nightly/"), strings.HasPrefix(f.name, ".github/"):
+		return s.unitTests
+	case isTestData(f.name) && !strings.HasPrefix(f.name, "e2e/"):
+		return s.unitTests || s.testData
+	case strings.HasSuffix(f.name, ".md"), strings.HasPrefix(f.name, "docs/images/"):
+		return s.unitTests || s.manual
+	case strings.HasSuffix(f.name, ".patch"):
+		return s.mutants
+	}
+	return true
+}
+
+var (
+	// The linter reads comments. So do the tests of the tree and of the mutants' patches, which are among the short tests.
+	readsComments = regexp.MustCompile(`^make (lint|test)( |$)`)
+	makeCall      = regexp.MustCompile(`\bmake((?: [a-z][a-z0-9-]*)+)(?:.*?( ONLY=(?:'[^']*'|\S+)))?`)
+	goTest        = regexp.MustCompile(`(?m)\bgo test .*`)
+	e2eRun        = regexp.MustCompile(`-tags e2e .*-run '([^'/]*)[^']*' \./(e2e[a-z/]*)(\s|$)`)
+)
+
+// scopeOf finds a step's tests in its command as make expands it, so that no list of them can become outdated.
+func (s *sources) scopeOf(of step) (scope, error) {
+	if readsComments.MatchString(of.command) {
+		return scope{verbatim: true}, nil
+	}
+	if known, ok := s.scopes[of.command]; ok {
+		return known, nil
+	}
+
+	commands := of.command
+	if m := makeCall.FindStringSubmatch(of.command); m != nil {
+		cmd := exec.Command("sh", "-c", "make --dry-run"+m[1]+m[2])
+		cmd.Dir = s.root
+		cmd.Env = slices.DeleteFunc(cmd.Environ(), narrowing.MatchString)
+		expanded, err := cmd.CombinedOutput()
+		if err != nil {
+			return scope{}, fmt.Errorf("make --dry-run%s: %w: %s", m[1], err, expanded)
+		}
+		commands += "\n" + strings.ReplaceAll(string(expanded), "\\\n", " ")
+	}
+
+	found := scopeOfCommands(commands)
+	found.mutants = strings.Contains(of.command, "MUTANT")
+	if s.scopes == nil {
+		s.scopes = map[string]scope{}
+	}
+	s.scopes[of.command] = found
+	return found, nil
+}
+
+func scopeOfCommands(commands string) scope {
+	tests := goTest.FindAllString(commands, -1)
+	s := scope{manual: len(tests) == 0} // scripts take commands from the manual, and packages contain it
+	s.noteLiterals(commands)
+	for _, line := range tests {
+		if m := e2eRun.FindStringSubmatch(line); m != nil {
+			if selected, err := regexp.Compile(m[1]); err == nil {
+				s.runs = append(s.runs, testRun{m[2], selected})
+				continue
+			}
+		}
+		s.unitTests = true
+		s.e2eTests = s.e2eTests || strings.Contains(line, "-tags e2e")
+	}
+	return s
+}
