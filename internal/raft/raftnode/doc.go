@@ -80,6 +80,6 @@
 //   - It writes the term and the vote separately, and leaves futures incomplete at shutdown. See packages ballot and futures.
 //   - Neither log store detects a flipped bit (TestDamagedLog). Every entry gets a checksum.
 //   - Both log stores read only whole entries (TestReadPart). The node locates a single batch in their encoding.
-//   - bbolt 1.4.3 has no checksums for data, and undoes the last transaction if a meta page is damaged (TestChangedBits). Package
+//   - bbolt 1.5.1 has no checksums for data, and undoes the last transaction if a meta page is damaged (TestChangedBits). Package
 //     boltfile checks the file first.
 package raftnode

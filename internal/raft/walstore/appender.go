@@ -57,6 +57,10 @@ func (a *appender) recover(raw []byte) error {
 // Sealed implements types.SegmentWriter.
 func (a *appender) Sealed() (bool, uint64, error) { return a.indexStart != 0, a.indexStart, nil }
 
+// ForceSeal implements types.SegmentWriter. raft-wal calls it before a truncation. It writes no index, because released builds
+// wrote none, so that filer.Open must read such segments anyway. A truncation therefore remains one atomic change of the list.
+func (a *appender) ForceSeal() (uint64, error) { return a.indexStart, nil }
+
 // Append implements types.SegmentWriter. Readers see the entries when they are on disk.
 func (a *appender) Append(entries []types.LogEntry) error {
 	switch {

@@ -26,7 +26,7 @@
 // the page cache, and small entries share the last 16 blocks that were read. A block that may still be written is never served from
 // those blocks.
 //
-// # Workarounds for raft-wal 0.4.0
+// # Workarounds for raft-wal 0.4.1
 //
 // Check these when you upgrade the library. The tests are in this package or in package raftnode.
 //
@@ -34,14 +34,14 @@
 //     the step at startup.
 //   - The library does not sync what a killed process had written (TestPowerCutAfterAKill). The node syncs it at startup.
 //   - A full disk is reported as "segment is sealed" (TestNextSegmentCannotBegin). The node reports the cause.
-//   - A truncation may overtake the start of the next segment, and damage the list (TestTruncationRightAfterASegmentIsSealed). The
-//     truncation waits.
 //   - The library waits forever for a locked file (TestLogOpenInAnotherProcess). Startup fails after a second.
-//   - It cannot read a truncated segment after a restart (TestLogIsReadableAfterTruncation). The node reads it frame by frame.
 //   - It leaves a torn batch in the file, which hides lost sectors of the next batch (TestTornBatchIsCleared). The node overwrites
 //     it.
 //   - It takes a missing or empty newest segment for a crash, and deletes all segments if their list is missing
 //     (TestEachFileDamaged). The node refuses to start.
+//
+// raft-wal 0.4.2 and raft-boltdb 2.3.1 differ from the versions in use only in their import of go-metrics. They import a package
+// that go-metrics no longer has in the version that hashicorp/raft requires, so they do not build beside it.
 //
 // # Rejected optimizations
 //

@@ -79,9 +79,8 @@ func (f *filer) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error)
 	return a, nil
 }
 
-// Open implements types.SegmentFiler. If Raft truncates a segment, as it does after a failover,
-// raft-wal 0.4.0 seals it without an index. Such a segment is read by its frames, without the
-// truncated entries, which are still in the file.
+// Open implements types.SegmentFiler. A segment that Raft has truncated, as it does after a failover, has no index (see
+// appender.ForceSeal). It is read by its frames, without the truncated entries, which are still in the file.
 func (f *filer) Open(info types.SegmentInfo) (types.SegmentReader, error) {
 	var opened *segmentFile
 	err := f.open(info, func(s *segmentFile, path string) error {

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// The frames of a raft-wal segment (v0.4.0). A frame begins with a header of eight bytes: its
+// The frames of a raft-wal segment. A frame begins with a header of eight bytes: its
 // type, and the length of the data. In a commit frame the length is replaced by the CRC-32C of
 // everything after the previous commit. The data follows, padded to eight bytes.
 const (

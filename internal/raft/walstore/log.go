@@ -32,7 +32,6 @@ type Config struct {
 type Log struct {
 	*wal.WAL
 	filer *filer
-	meta  types.MetaStore
 
 	storing sync.Mutex // held by StoreLogs and DeleteRange; guards filer.incoming
 }
@@ -47,24 +46,26 @@ func Open(c Config) (*Log, error) {
 	if f.list, err = openList(f); err != nil {
 		return nil, err
 	}
-	l := &Log{filer: f, meta: f.list}
+	var meta types.MetaStore = f.list
 	if c.Meta != nil {
-		l.meta = c.Meta(l.meta)
+		meta = c.Meta(meta)
 	}
-	err = finishRotation(l.meta, f, c.SegmentBytes)
+
+	l := &Log{filer: f}
+	err = finishRotation(meta, f, c.SegmentBytes)
 	if err == nil {
-		l.WAL, err = wal.Open(c.Dir, wal.WithMetaStore(l.meta), wal.WithSegmentFiler(f), wal.WithSegmentSize(c.SegmentBytes), wal.WithLogger(c.Logger))
+		l.WAL, err = wal.Open(c.Dir, wal.WithMetaStore(meta), wal.WithSegmentFiler(f), wal.WithSegmentSize(c.SegmentBytes), wal.WithLogger(c.Logger))
 	}
 	if err != nil {
-		return nil, errors.Join(err, l.meta.Close())
+		return nil, errors.Join(err, meta.Close())
 	}
 	return l, nil
 }
 
-// Close closes the log. raft-wal 0.4.0 does not close its list of segments.
+// Close closes the log.
 func (l *Log) Close() error {
 	defer l.filer.buffer.release()
-	return errors.Join(l.WAL.Close(), l.meta.Close())
+	return l.WAL.Close()
 }
 
 // StoreLog implements raft.LogStore.
@@ -86,24 +87,15 @@ func (l *Log) StoreLogs(es []*raft.Log) error {
 	return l.filer.rotation.cause(l.WAL.StoreLogs(pointers))
 }
 
-// DeleteRange implements raft.LogStore. raft-wal 0.4.0 does not wait for the goroutine that begins the next segment, which would
-// then seal the wrong segment. Only an append waits for that goroutine, so DeleteRange first makes a dummy append with an index
-// that raft-wal rejects.
+// DeleteRange implements raft.LogStore. raft-wal waits once for the goroutine that begins the next segment, and releases its lock
+// meanwhile. No append may seal another segment in that time.
 func (l *Log) DeleteRange(from, to uint64) error {
 	l.storing.Lock()
 	defer l.storing.Unlock()
-
-	last, err := l.LastIndex()
-	if err != nil {
-		return err
-	}
-	if last > 0 {
-		_ = l.WAL.StoreLogs([]*raft.Log{{Index: last}})
-	}
 	return l.WAL.DeleteRange(from, to)
 }
 
-// GetLog implements raft.LogStore. raft-wal 0.4.0 still returns entries before its first index if
+// GetLog implements raft.LogStore. raft-wal still returns entries before its first index if
 // they are in the newest segment. Raft would send them to a follower that needs a snapshot.
 func (l *Log) GetLog(index uint64, e *raft.Log) error {
 	first, err := l.FirstIndex()

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// raft-wal 0.4.0 begins a new segment in two steps. The write that fills a segment seals it.
+// raft-wal begins a new segment in two steps. The write that fills a segment seals it.
 // Later a goroutine saves that, with the name of the next segment. This file handles failures
 // and crashes between the two steps.
 
