@@ -4,33 +4,33 @@ on:
   push:
     branches: [main]
   pull_request:
-  schedule:
-    - cron: "17 4 * * 1" # vulnerabilities become known without a change here
+  workflow_call: # a release waits for this workflow
 
 permissions:
   contents: read
 
 jobs:
   check:
-    if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
     timeout-minutes: 90
-    # .ci/run needs Debian and root, and makes namespaces and mounts.
+    # .ci/run needs Debian and root, and makes namespaces and mounts. With Docker's 64 MiB of /dev/shm,
+    # the tests that keep their files in memory would wait for real fsyncs.
     container:
       image: golang:1.26-bookworm
-      options: --privileged --init --volume /tmp
+      options: --privileged --init --volume /tmp --shm-size=2g
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the tests of upgrades build the earlier releases
       - run: git config --global --add safe.directory "$PWD"
+      - uses: ./.github/actions/cache
       - run: .ci/run
 
   vulnerabilities:
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
           check-latest: true

@@ -1,4 +1,4 @@
-# Builds the packages of a tag, and leaves them in a draft. docs/internals/development.md has the other steps.
+# Builds the packages of a tag once CI has passed on it, and leaves them in a draft. docs/internals/development.md has the other steps.
 name: Release
 
 on:
@@ -6,20 +6,26 @@ on:
     tags: ["v[1-9]*"]
 
 permissions:
-  contents: write
+  contents: read
 
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yml
+
   build:
+    needs: ci
     runs-on: ubuntu-latest
+    permissions:
+      contents: write
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
           check-latest: true
       - name: The tag is the version
         run: test "$GITHUB_REF_NAME" = "v$(deploy/package/version)"
-      - run: make vuln dist
+      - run: make dist
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See CHANGELOG.md. Built with $(go env GOVERSION)." dist/*
         env:
           GH_TOKEN: ${{ github.token }}
