@@ -143,12 +143,8 @@ func (f *failover) summary() {
 	t.Logf("gaps of the partitions whose leader was killed: %s; median %s, worst %s", list(f.gaps), harness.Ms(harness.Median(f.gaps)), harness.Ms(slices.Max(f.gaps)))
 	t.Logf("gaps over all partitions together: %s; median %s, worst %s", list(f.overall), harness.Ms(harness.Median(f.overall)), harness.Ms(slices.Max(f.overall)))
 	t.Logf("gaps while the node came back: %s; median %s, worst %s", list(f.restarts), harness.Ms(harness.Median(f.restarts)), harness.Ms(slices.Max(f.restarts)))
-	if m := harness.Median(f.gaps); m > medianGap {
-		t.Errorf("median gap %s, want at most %s", harness.Ms(m), medianGap)
-	}
-	if m := slices.Max(f.gaps); m > worstGap {
-		t.Errorf("worst gap %s, want at most %s", harness.Ms(m), worstGap)
-	}
+	harness.WantMedianPause(t, "producers", f.gaps, medianGap)
+	harness.WantPause(t, "producers", slices.Max(f.gaps), worstGap)
 }
 
 func list(ds []time.Duration) string {

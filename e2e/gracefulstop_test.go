@@ -52,9 +52,8 @@ func TestGracefulStop(t *testing.T) {
 	}
 	t.Logf("gaps of the partitions whose leader was stopped: %s; median %s, worst %s", list(gaps), harness.Ms(harness.Median(gaps)), harness.Ms(slices.Max(gaps)))
 	t.Logf("gaps while it came back: %s; median %s, worst %s", list(returns), harness.Ms(harness.Median(returns)), harness.Ms(slices.Max(returns)))
-	if worst := slices.Max(gaps); worst > worstGap {
-		t.Errorf("producing stood still for %s", harness.Ms(worst))
-	}
+	harness.WantMedianPause(t, "producers", gaps, worstGap)
+	harness.WantPause(t, "producers", slices.Max(gaps), worstGap)
 	flush, cancelFlush := context.WithTimeout(ctx, time.Minute)
 	defer cancelFlush()
 	if err := w.StopProducing(flush); err != nil {

@@ -47,9 +47,7 @@ func TestCoordinatorKills(t *testing.T) {
 		pause := g.waitProcessed(ctx, fmt.Sprintf("after kill %d, of node %d", round+1, victim), died, time.Minute)
 		pauses = append(pauses, pause)
 		t.Logf("kill %d: node %d coordinated; every partition was read and committed after %s", round+1, victim, harness.Ms(pause))
-		if pause > resumeWithin {
-			t.Errorf("kill %d: the group stood still for %s, more than %s", round+1, harness.Ms(pause), resumeWithin)
-		}
+		harness.WantPause(t, "the group", pause, resumeWithin)
 		c.RestartNode(victim)
 		c.WaitHealthy()
 		harness.WaitFor(t, "a balanced group", time.Minute, func(context.Context) error { return g.balanced() })

@@ -76,9 +76,7 @@ func TestOverload(t *testing.T) {
 	if !maps.Equal(before.Terms(), after.Terms()) {
 		t.Errorf("leaders changed: terms %v before, %v after", before.Terms(), after.Terms())
 	}
-	if pause := time.Duration(o.pause.Load()); pause > overloadRecent {
-		t.Errorf("the consumer read nothing for %s", pause)
-	}
+	harness.WantPause(t, "the consumer", time.Duration(o.pause.Load()), overloadRecent)
 	c.WaitHealthy()
 	c.VerifyWithin(3 * time.Minute)
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"text/tabwriter"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // What follows a role in the kind of a client, and a cluster in a column.
@@ -150,15 +152,16 @@ func (table *pauseTable) judge(t *testing.T) {
 
 	for _, row := range table.rows() {
 		for column, cell := range table.cells[row] {
-			limit := row.limit(column)
+			limit, name := row.limit(column), fmt.Sprintf("%s, %s %s", column, row.library, row.kind)
 			if limit > 0 && row == librdkafkaCommits {
-				if cell.median() > limit {
-					t.Errorf("%s: %s %s paused for %s s, with a median above %s", column, row.library, row.kind, cell, limit)
-				}
+				harness.WantPause(t, name+", the median client", cell.median(), limit)
 				limit = longestLibrdkafkaCommit
 			}
-			if limit > 0 && (cell.longest() > limit || cell.unended) {
-				t.Errorf("%s: %s %s paused for %s s, above %s", column, row.library, row.kind, cell, limit)
+			if limit > 0 {
+				harness.WantPause(t, name, cell.longest(), limit)
+			}
+			if limit > 0 && cell.unended {
+				t.Errorf("%s did not continue: %s s", name, cell)
 			}
 			if old := table.cells[row][oldCluster]; old.all != nil && row.comparable(column) && cell.longest() > old.longest()+2*steadyEvery {
 				t.Errorf("%s: %s %s paused for %s s, and with 1.1.0 for %s s", column, row.library, row.kind, cell, old)

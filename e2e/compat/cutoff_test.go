@@ -221,7 +221,10 @@ func report(t *testing.T, s *steady, from, to time.Time, judged, reachable bool)
 				}
 
 				pauses, failed = pauses+fmt.Sprintf(" %5.1f%s", pause.Seconds(), mark), failed+all[name].failed
-				if judged && (reachable && pause > backWithin || !reachable && !back || all[name].failed > 0) {
+				if judged && reachable {
+					harness.WantPause(t, fmt.Sprintf("%s %s (%s)", c.library, role, c.label), pause, backWithin)
+				}
+				if judged && (!back && (!reachable || pause > backWithin) || all[name].failed > 0) {
 					t.Errorf("%s %s (%s) paused for %s, and %d records failed", c.library, name, c.label, harness.Ms(pause), all[name].failed)
 				}
 			}

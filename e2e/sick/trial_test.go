@@ -10,6 +10,8 @@ import (
 	"testing"
 	"text/tabwriter"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // trial is one run of a row.
@@ -40,15 +42,28 @@ func runRow(t *testing.T, s *site, r row) {
 // want notes a figure. If it is not as it must be, the row fails, unless an older build is only reported on.
 func (tr *trial) want(ok bool, format string, args ...any) {
 	tr.t.Helper()
+	figure := tr.note(ok, format, args...)
+	if !ok && os.Getenv("SICK_OLD") == "" {
+		tr.t.Error(figure)
+	}
+}
+
+func (tr *trial) note(ok bool, format string, args ...any) string {
 	figure := fmt.Sprintf(format, args...)
 	if !ok {
 		figure += " MISSED"
 		tr.missed = true
 	}
 	tr.figures = append(tr.figures, figure)
+	return figure
+}
 
-	if !ok && os.Getenv("SICK_OLD") == "" {
-		tr.t.Error(figure)
+// notePause notes a pause as a figure, and lets the harness judge it.
+func (tr *trial) notePause(client string, pause, limit time.Duration) {
+	tr.t.Helper()
+	tr.note(pause <= limit, "%s paused for %.2f s (at most %.0f)", client, pause.Seconds(), limit.Seconds())
+	if os.Getenv("SICK_OLD") == "" {
+		harness.WantPause(tr.t, client, pause, limit)
 	}
 }
 
@@ -60,11 +75,9 @@ func (tr *trial) wantPause(since time.Time, limit time.Duration) {
 	tr.t.Helper()
 	tr.load.awaitWrites()
 
-	pause := tr.load.prompt.pause(since)
-	tr.want(pause <= limit, "pause %.2f s (at most %.0f)", pause.Seconds(), limit.Seconds())
+	tr.notePause("prompt client", tr.load.prompt.pause(since), limit)
 	if p := tr.load.plain; p != nil {
-		pause = p.pause(since)
-		tr.want(pause <= limit+ownBackOff, "default client %.2f s", pause.Seconds())
+		tr.notePause("default client", p.pause(since), limit+ownBackOff)
 	}
 
 	if tr.missed {
