@@ -77,17 +77,12 @@ func (h *Health) Changed() <-chan struct{} {
 
 // WaitUp returns when the broker is up, or the cause why ctx ended.
 func (h *Health) WaitUp(ctx context.Context) error {
-	for {
-		state, changed := h.state.Changed()
+	for state := range watch.Changes(ctx, h.state.Changed) {
 		if state.Up {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
 	}
+	return context.Cause(ctx)
 }
 
 func (h *Health) setUp(kind string) {

@@ -10,12 +10,7 @@ import (
 // a leader may promise them. A candidate has no known leader, so delayed batches are sent before it wins the election.
 func passLeader(ctx context.Context, self int32, leader *watch.Value[int32], setRole func(follows, leads bool)) {
 	defer setRole(false, false)
-	for ctx.Err() == nil {
-		id, changed := leader.Changed()
+	for id := range watch.Changes(ctx, leader.Changed) {
 		setRole(id != 0 && id != self, id == self)
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
 	}
 }

@@ -4,18 +4,13 @@ import (
 	"context"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/watch"
 )
 
 // passLost gives the applier the catalog's lost ranges (offsets given up with accept-loss), until ctx ends.
 func (n *Node) passLost(ctx context.Context) {
-	for {
-		_, changed := n.raft.Catalog().CatalogChanged().Changed()
+	for range watch.Changes(ctx, n.raft.Catalog().CatalogChanged().Changed) {
 		n.applier.ReadLost(n.raft.LostRanges)
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
-		}
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/transport"
@@ -77,15 +78,9 @@ func exchangeDefaults(create func(topicdefaults.Config) *topicdefaults.Defaults,
 
 // passTopicDefaults passes changed defaults to the applier until ctx ends.
 func passTopicDefaults(ctx context.Context, d *topicdefaults.Defaults, a *apply.Applier) {
-	for {
-		s, changed := d.Changed()
+	for s := range watch.Changes(ctx, d.Changed) {
 		if s.Complete {
 			a.SetTopicDefaults(s.Own, s.Merged)
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
 		}
 	}
 }

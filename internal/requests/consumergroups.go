@@ -10,6 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
 
@@ -23,14 +24,7 @@ const (
 
 // offsetsLoop lets the offsets of consumer groups without members expire.
 func (rq *Requests) offsetsLoop(ctx context.Context) {
-	expire := time.NewTicker(expireEvery)
-	defer expire.Stop()
-	for {
-		select {
-		case <-expire.C:
-		case <-ctx.Done():
-			return
-		}
+	for range watch.Each(ctx, time.Tick(expireEvery)) {
 		if err := rq.expireOffsets(ctx); err != nil && ctx.Err() == nil {
 			rq.log.Debug("cannot update consumer groups now", "error", err)
 		}

@@ -54,12 +54,7 @@ func (c *sharedCheck) wait(ctx context.Context, closing <-chan struct{}) error {
 
 // run makes checks until the context ends.
 func (c *sharedCheck) run(ctx context.Context, round func(context.Context) error) {
-	for {
-		select {
-		case <-c.wake:
-		case <-ctx.Done():
-			return
-		}
+	for range watch.Each(ctx, c.wake) {
 		c.mu.Lock()
 		asked := c.waiting
 		c.waiting = nil

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/internal/sys/watch"
 )
 
 // A leader that has stepped down because of a stalled disk learns the outcome of its batches only when the disk responds again.
@@ -45,15 +47,9 @@ func (ga *groupAppends) awaitSuccessor(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, successorWait)
 	defer cancel()
 
-	for ctx.Err() == nil {
-		published, changed := ga.requests.view.Published()
+	for published := range watch.Changes(ctx, ga.requests.view.Published) {
 		if leader := published.Leaders[ga.group.ID]; leader > 0 && leader != ga.requests.cfg.Self {
 			return
-		}
-
-		select {
-		case <-changed:
-		case <-ctx.Done():
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/fsm/txnids"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
 
@@ -142,18 +143,16 @@ func (c *Transactions) AbortAll(ctx context.Context) error {
 			return fmt.Errorf("abort a transaction: %w", err)
 		}
 	}
-	for len(numbers) > 0 {
-		_, applied := c.node.Catalog().Log().Applied().Changed()
+	if len(numbers) == 0 {
+		return nil
+	}
+
+	for range watch.Changes(ctx, c.node.Catalog().Log().Applied().Changed) {
 		var completedBelow uint64
 		c.read(func(g *fsm.Group, _ *txnids.Transactions) { completedBelow = g.CompletedBelow() })
 		if completedBelow > numbers[len(numbers)-1] {
-			break
-		}
-		select {
-		case <-applied:
-		case <-ctx.Done():
-			return fmt.Errorf("the aborted transactions are missing markers; lockstep status names the partitions: %w", context.Cause(ctx))
+			return nil
 		}
 	}
-	return nil
+	return fmt.Errorf("the aborted transactions are missing markers; lockstep status names the partitions: %w", context.Cause(ctx))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/kafkaconfig/topicsettings"
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/memory"
@@ -157,17 +158,12 @@ func (r *Request) CloseAfterReply(cause error) error {
 func (r *Request) AwaitView(timeout time.Duration, fits func(*proxy.View) bool) bool {
 	ctx, cancel := context.WithTimeout(r.Context, timeout)
 	defer cancel()
-	for {
-		v, changed := r.Cluster.Changed()
+	for v := range watch.Changes(ctx, r.Cluster.Changed) {
 		if fits(v) {
 			return true
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return false
-		}
 	}
+	return false
 }
 
 // Each runs fn for 0 to n-1, several at a time, and returns when all have returned.

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
 
@@ -79,15 +80,8 @@ func (s *Server) forward(client net.Conn, l Listener, to proxy.Endpoint) {
 }
 
 func (s *Server) awaitServing(ctx context.Context, l Listener) {
-	for {
-		v, changed := s.cluster.Changed()
+	for v := range watch.Changes(ctx, s.cluster.Changed) {
 		if _, live := v.LiveNodes(l.Name)[v.Self]; live {
-			return
-		}
-
-		select {
-		case <-changed:
-		case <-ctx.Done():
 			return
 		}
 	}

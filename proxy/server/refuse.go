@@ -1,6 +1,10 @@
 package server
 
-import "errors"
+import (
+	"errors"
+
+	"lockstep/internal/sys/watch"
+)
 
 // errRefusing is the cause while Config.Admission.Refuses says so. Clients try another node after a closed connection, whereas they take a
 // denial as final.
@@ -10,16 +14,9 @@ func neverRefuses() (bool, <-chan struct{}) { return false, nil }
 
 // disconnectRefused ends all connections whenever the node begins to refuse clients, until the server ends.
 func (s *Server) disconnectRefused() {
-	for {
-		refuses, changed := s.cfg.Admission.Refuses()
+	for refuses := range watch.Changes(s.stopCtx, s.cfg.Admission.Refuses) {
 		if refuses {
 			s.killConnections()
-		}
-
-		select {
-		case <-changed:
-		case <-s.stopCtx.Done():
-			return
 		}
 	}
 }

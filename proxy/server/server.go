@@ -221,16 +221,10 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 
 // recheckCalls aborts long polls at the broker whose partitions have lost their leader here, and keeps knownGaps current.
 func (s *Server) recheckCalls() {
-	for {
-		v, changed := s.cluster.Changed()
+	for v := range watch.Changes(s.stopCtx, s.cluster.Changed) {
 		s.slots.gaps.forgetUntrusted(v)
 		for _, c := range s.snapshot() {
 			c.Broker.Recheck(s.cluster.Changed())
-		}
-		select {
-		case <-changed:
-		case <-s.stopCtx.Done():
-			return
 		}
 	}
 }

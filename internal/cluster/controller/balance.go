@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
 )
 
 // A leader transfers its leadership when its broker is down, when it is slow, when its clock is wrong, or when its node is
@@ -39,16 +40,9 @@ type balancer struct {
 }
 
 func (b *balancer) balanceLoop(ctx context.Context) {
-	t := time.NewTicker(balanceEvery)
-	defer t.Stop()
 	healthySince := make(map[int32]time.Time)
 	moved := make(map[uint32]time.Time)
-	for {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return
-		}
+	for range watch.Each(ctx, time.Tick(balanceEvery)) {
 		b.noteHealthy(healthySince)
 		b.contacts.note(b.cfg.Self, b.view.Known(), time.Now())
 		b.balance(ctx, healthySince, moved)

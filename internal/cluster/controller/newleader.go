@@ -18,8 +18,7 @@ func awaitNewLeader(ctx context.Context, timeout time.Duration, leader *watch.Va
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	for {
-		id, changed := leader.Changed()
+	for id := range watch.Changes(ctx, leader.Changed) {
 		switch {
 		case id == 0 || id == old:
 		case id == o.To || o.To == 0:
@@ -27,11 +26,6 @@ func awaitNewLeader(ctx context.Context, timeout time.Duration, leader *watch.Va
 		default:
 			return fmt.Errorf("node %d has won the election of Raft group %d, and not node %d: run the command again", id, o.Group, o.To)
 		}
-
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return fmt.Errorf("node %d has stepped down, but no other node is known to lead Raft group %d: see lockstep status", old, o.Group)
-		}
 	}
+	return fmt.Errorf("node %d has stepped down, but no other node is known to lead Raft group %d: see lockstep status", old, o.Group)
 }

@@ -74,14 +74,7 @@ type peerRefusal struct {
 
 // refusalLoop resolves the refusals of this node's broker, and those that other nodes reported.
 func (rr *refusalResolver) refusalLoop(ctx context.Context) {
-	t := time.NewTicker(refusalsEvery)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return
-		}
+	for range watch.Each(ctx, time.Tick(refusalsEvery)) {
 		own := rr.applier.Refusals()
 		rr.trackKept(own)
 		for _, r := range own {

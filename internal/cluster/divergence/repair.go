@@ -24,13 +24,7 @@ const (
 
 // repairLoop takes one step after each comparison of a diverged state.
 func (c *Checker) repairLoop(ctx context.Context, g *group) {
-	for {
-		select {
-		case <-g.due:
-		case <-ctx.Done():
-			return
-		}
-
+	for range watch.Each(ctx, g.due) {
 		err := c.repair(ctx, g)
 		g.mu.Lock()
 		if err != nil && g.failure == nil && ctx.Err() == nil {

@@ -95,16 +95,7 @@ func (r *Recorder) Hour() Hour {
 }
 
 func (r *Recorder) run(ctx context.Context) {
-	tick := time.NewTicker(Interval)
-	defer tick.Stop()
-
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-
+	for range watch.Each(ctx, time.Tick(Interval)) {
 		if r.poll(ctx) {
 			r.inherit(ctx)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
 )
 
 // featureLevelTimeout bounds the wait until the catalog has a feature level that all members announce.
@@ -19,8 +20,7 @@ const featureLevelTimeout = 5 * time.Second
 func (m *Monitor) AwaitFeatureLevel(ctx context.Context, level int) bool {
 	ctx, cancel := context.WithTimeout(ctx, featureLevelTimeout+DiskAllowance(m.Announcements()))
 	defer cancel()
-	for {
-		_, changed := m.node.Catalog().CatalogChanged().Changed()
+	for range watch.Changes(ctx, m.node.Catalog().CatalogChanged().Changed) {
 		if m.node.FeatureLevel() >= level {
 			return true
 		}
@@ -29,12 +29,8 @@ func (m *Monitor) AwaitFeatureLevel(ctx context.Context, level int) bool {
 		if known, _ := CommonFeatureLevel(m.node, nodes, announced); known < level {
 			return false
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return false
-		}
 	}
+	return false
 }
 
 // CommonFeatureLevel returns the highest feature level that every member supports, and what holds it back. A member that is

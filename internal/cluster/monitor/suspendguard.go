@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
 
@@ -77,16 +78,9 @@ func (g *suspendGuard) notePublished(confirmed uint64) { g.published.Store(confi
 // run checks the clock until ctx ends. confirm blocks until every earlier leadership is confirmed or lost, slept logs a
 // suspension, and shown triggers a new Metadata view.
 func (g *suspendGuard) run(ctx context.Context, confirm func(context.Context) error, slept func(time.Duration), shown func()) {
-	t := time.NewTicker(max(g.limit/checksPerLimit, time.Millisecond))
-	defer t.Stop()
 	stop := func() {}
 	defer func() { stop() }()
-	for {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return
-		}
+	for range watch.Each(ctx, time.Tick(max(g.limit/checksPerLimit, time.Millisecond))) {
 		suspended := g.check()
 		if suspended == 0 {
 			continue

@@ -7,6 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
 )
 
 // A leader refuses batches during a leadership transfer. Their producers follow the leader that the error names, or immediately ask
@@ -45,15 +46,9 @@ func (m *Monitor) awaitAfter(ctx context.Context, event time.Time, fits func(*Pu
 	ctx, cancel := context.WithDeadline(ctx, event.Add(transferWait))
 	defer cancel()
 
-	for ctx.Err() == nil {
-		s, changed := m.Published()
+	for s := range watch.Changes(ctx, m.Published) {
 		if fits(s) {
 			return
-		}
-
-		select {
-		case <-changed:
-		case <-ctx.Done():
 		}
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/sys/watch"
 )
 
 const clientID = "lockstep-kill-leader"
@@ -135,14 +137,8 @@ func (w *writer) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.cancel = cancel
 	w.writing.Go(func() {
-		tick := time.Tick(w.every)
-		for {
-			select {
-			case <-tick:
-				w.write(ctx)
-			case <-ctx.Done():
-				return
-			}
+		for range watch.Each(ctx, time.Tick(w.every)) {
+			w.write(ctx)
 		}
 	})
 }

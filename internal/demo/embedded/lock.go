@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"lockstep/internal/sys/watch"
 )
 
 // lockRetry is how often lockDir tries again. A blocking flock could not be cancelled.
@@ -30,9 +32,7 @@ func lockDir(ctx context.Context, dir string) (io.Closer, error) {
 		case !errors.Is(err, syscall.EWOULDBLOCK):
 			return nil, errors.Join(err, f.Close())
 		}
-		select {
-		case <-time.After(lockRetry):
-		case <-ctx.Done():
+		if !watch.Pause(ctx, lockRetry) {
 			return nil, errors.Join(context.Cause(ctx), f.Close())
 		}
 	}

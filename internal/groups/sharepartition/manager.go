@@ -126,8 +126,7 @@ func (m *Manager) Close() {
 
 // followLeadership unloads the share-partitions of a term that is over.
 func (m *Manager) followLeadership(g *raftnode.Group) {
-	for {
-		_, changed := g.Leading.Changed()
+	for range watch.Changes(m.ctx, g.Leading.Changed) {
 		m.mu.Lock()
 		m.eachServed(func(q *served) {
 			if q.of.group == g && !q.inTerm() {
@@ -135,11 +134,6 @@ func (m *Manager) followLeadership(g *raftnode.Group) {
 			}
 		})
 		m.mu.Unlock()
-		select {
-		case <-changed:
-		case <-m.ctx.Done():
-			return
-		}
 	}
 }
 

@@ -32,19 +32,14 @@ func newCache[T any](maxAge time.Duration, load func(context.Context) *T) *cache
 
 // get waits for a fresh value. If ctx ends first, it returns the expired one, which may be nil.
 func (c *cache[T]) get(ctx context.Context) (*T, error) {
-	for {
-		latest, changed := c.latest.Changed()
+	for latest := range watch.Changes(ctx, c.latest.Changed) {
 		if latest.fresh() {
 			return latest.value, nil
 		}
 
 		watch.Signal(c.wanted)
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return latest.value, context.Cause(ctx)
-		}
 	}
+	return c.latest.Get().value, context.Cause(ctx)
 }
 
 func (c *cache[T]) run(ctx context.Context) {

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/raft/filter"
 	"lockstep/internal/raft/futures"
 	"lockstep/internal/raft/proposer"
+	"lockstep/internal/sys/watch"
 )
 
 // Leadership describes a term in which this node leads. It exists once the node has applied every entry of earlier terms.
@@ -214,15 +215,10 @@ func (g *Group) Confirm(ctx context.Context) error {
 // awaitStepDown waits until Leading no longer has a given leadership. Raft reports the
 // loss shortly after a transfer.
 func (g *Group) awaitStepDown(ctx context.Context, old *Leadership) error {
-	for {
-		l, changed := g.Leading.Changed()
+	for l := range watch.Changes(ctx, g.Leading.Changed) {
 		if l == nil || l != old {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return fmt.Errorf("lose the leadership of Raft group %d: %w", g.ID, context.Cause(ctx))
-		}
 	}
+	return fmt.Errorf("lose the leadership of Raft group %d: %w", g.ID, context.Cause(ctx))
 }

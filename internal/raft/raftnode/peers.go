@@ -12,6 +12,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 )
 
@@ -100,15 +101,9 @@ func (n *Node) watchPeers() {
 
 // followCatalog copies the catalog's nodes to identity.json, which is available at startup before the catalog is.
 func (n *Node) followCatalog(ctx context.Context) {
-	for {
-		_, changed := n.Catalog().CatalogChanged().Changed()
+	for range watch.Changes(ctx, n.Catalog().CatalogChanged().Changed) {
 		if err := n.saveCatalogNodes(); err != nil {
 			n.fail(err)
-			return
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
 			return
 		}
 	}

@@ -113,12 +113,7 @@ func (l *raftLogLimiter) warnFull(retained, limit int64) {
 // run takes snapshots until the context ends.
 func (l *raftLogLimiter) run(ctx context.Context, r *raft.Raft) {
 	failing := false
-	for {
-		select {
-		case <-l.due:
-		case <-ctx.Done():
-			return
-		}
+	for range watch.Each(ctx, l.due) {
 		l.applied.Store(0)
 		l.entries.Store(0)
 		err := r.Snapshot().Error()

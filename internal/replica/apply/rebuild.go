@@ -11,6 +11,7 @@ import (
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/saved"
 	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/watch"
 )
 
 // A rebuild deletes a topic on this broker and creates it again, because a broker's log cannot be truncated. The topic's lanes
@@ -202,8 +203,7 @@ func (a *Applier) recreateTopic(ctx context.Context, held *topics.Locked) error 
 // awaitQuarantined waits until every requested quarantine of the topic has begun. Otherwise a lane could quarantine the new
 // replica for damage that was found in the old one.
 func (a *Applier) awaitQuarantined(ctx context.Context, topic uint64) error {
-	for {
-		_, changed := a.changes.Changed()
+	for range watch.Changes(ctx, a.changes.Changed) {
 		starting := 0
 		for _, l := range a.lanesOf(topic) {
 			_, noted := a.notes.quarantines.Get(l.tp)
@@ -217,10 +217,6 @@ func (a *Applier) awaitQuarantined(ctx context.Context, topic uint64) error {
 		if starting == 0 {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
 	}
+	return context.Cause(ctx)
 }

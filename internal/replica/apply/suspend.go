@@ -70,14 +70,8 @@ func (f *feeder) suspend(ctx context.Context) {
 	f.mu.Unlock()
 	f.a.bump()
 
-	for {
-		suspended, changed := f.log.Suspended().Changed()
+	for suspended := range watch.Changes(ctx, f.log.Suspended().Changed) {
 		if !suspended {
-			return
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
 			return
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"lockstep/internal/sys/watch"
 )
 
 const (
@@ -86,13 +88,8 @@ func (t *Throttle) Report() Report {
 // Run sets the rate until ctx ends. others returns the reports of the other nodes with a broker, and
 // nil for one that sends none. waiting reports whether a producer waits for its response.
 func (t *Throttle) Run(ctx context.Context, others func() []*Report, waiting func() bool) {
-	for tick := time.Tick(step); ; {
-		select {
-		case <-tick:
-			t.step(others(), waiting())
-		case <-ctx.Done():
-			return
-		}
+	for range watch.Each(ctx, time.Tick(step)) {
+		t.step(others(), waiting())
 	}
 }
 

@@ -55,18 +55,12 @@ func (e *Enforcer) checksClients() bool { return e.cfg.Authenticates || e.cfg.Au
 
 // renew extends a validity at each confirmation, once the broker has its revision.
 func (e *Enforcer) renew(ctx context.Context, l *validity) {
-	for {
-		c, changed := e.confirmed.Changed()
+	for c := range watch.Changes(ctx, e.confirmed.Changed) {
 		if c != nil {
 			if _, err := l.applied.Wait(ctx, c.revision); err != nil {
 				return
 			}
 			l.until.Set(uint64(c.asked.Sub(e.made) + e.cfg.CurrentFor))
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
 		}
 	}
 }

@@ -25,15 +25,10 @@ func (e *Enforcer) OutdatedUsers(ctx context.Context) (_ map[kafkawire.User]bool
 	if _, err := e.usersValidity.until.Wait(ctx, uint64(time.Since(e.made))); err != nil {
 		return nil, false
 	}
-	for {
-		o, changed := e.outdated.Changed()
+	for o := range watch.Changes(ctx, e.outdated.Changed) {
 		if o != nil && !watch.Closed(o.run) {
 			return o.users, true
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return nil, false
-		}
 	}
+	return nil, false
 }

@@ -175,17 +175,12 @@ func (w *Watch) AwaitInPlace(path string) error {
 }
 
 func (w *Watch) await() error {
-	for {
-		problem, changed := w.problem.Changed()
+	for problem := range watch.Changes(w.ctx, w.problem.Changed) {
 		if problem.Text == "" {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-w.ctx.Done():
-			return ErrStopped
-		}
 	}
+	return ErrStopped
 }
 
 // NoteOverwritten records that the content of a file was replaced. Nothing can bring it back, so the problem never ends.

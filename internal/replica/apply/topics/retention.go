@@ -45,9 +45,8 @@ func (k *Keeper) SetBrokerDeletes(deletes bool) {
 // AwaitConfigured returns when the broker has the newest settings of all its topics.
 func (k *Keeper) AwaitConfigured(ctx context.Context) error {
 	fewest := math.MaxInt
-	for {
+	for range watch.Changes(ctx, k.configs.changed.Changed) {
 		k.mu.Lock()
-		_, changed := k.configs.changed.Changed()
 		left := len(k.configs.sending) + len(k.freeing)
 		done := left == 0 && (k.defaults.number > 0 || !k.defaults.awaited)
 		k.mu.Unlock()
@@ -58,12 +57,8 @@ func (k *Keeper) AwaitConfigured(ctx context.Context) error {
 			fewest = left
 			stall.Progress(ctx)
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
 	}
+	return context.Cause(ctx)
 }
 
 // SettingsAwaited returns nil if appends to a topic may proceed. They must wait while the broker's config could delete the
