@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -13,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"lockstep/internal/sys/durable"
 )
 
 const (
@@ -88,11 +89,10 @@ type demoPorts struct {
 // internalPorts returns the ports of the data directory. The first call chooses them. A directory
 // with a witness sets c.Witness.
 func (c *Config) internalPorts() (demoPorts, error) {
-	var p demoPorts
 	file := filepath.Join(c.Dir, "ports.json")
-	raw, err := os.ReadFile(file)
-	if err == nil {
-		if err := json.Unmarshal(raw, &p); err != nil || len(p.Raft) != Nodes || len(p.Broker) != Nodes && len(p.Broker) != Nodes-1 {
+	p, found, err := durable.ReadJSON[demoPorts](file)
+	if found {
+		if err != nil || len(p.Raft) != Nodes || len(p.Broker) != Nodes && len(p.Broker) != Nodes-1 {
 			return p, fmt.Errorf("%s was not written by a demo; remove it to choose new ports", file)
 		}
 		if c.Witness && len(p.Broker) == Nodes {
@@ -101,7 +101,7 @@ func (c *Config) internalPorts() (demoPorts, error) {
 		c.Witness = len(p.Broker) < Nodes
 		return p, nil
 	}
-	if !errors.Is(err, fs.ErrNotExist) {
+	if err != nil {
 		return p, fmt.Errorf("read the demo's ports: %w", err)
 	}
 	free, err := freePorts(Nodes+c.brokers(), slices.Concat(c.KafkaPorts, c.AdminPorts))
@@ -109,10 +109,7 @@ func (c *Config) internalPorts() (demoPorts, error) {
 		return p, err
 	}
 	p = demoPorts{Raft: free[:Nodes], Broker: free[Nodes:]}
-	if raw, err = json.Marshal(p); err != nil {
-		return p, err
-	}
-	if err := os.WriteFile(file, raw, 0o640); err != nil {
+	if err := durable.WriteJSON(file, p); err != nil {
 		return p, fmt.Errorf("note the demo's ports: %w", err)
 	}
 	return p, nil

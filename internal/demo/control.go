@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net"
 	"net/http"
 	"net/url"
@@ -19,6 +18,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"lockstep/internal/sys/durable"
 )
 
 const (
@@ -203,17 +204,17 @@ type controlClient struct {
 // findDemo returns a client for the demo that runs in dir, and its nodes. If none runs,
 // it returns errNoDemo.
 func findDemo(ctx context.Context, dir string) (*controlClient, []demoMember, error) {
-	raw, err := os.ReadFile(filepath.Join(dir, controlFile))
-	if errors.Is(err, fs.ErrNotExist) {
+	at, found, err := durable.ReadJSON[controlAddress](filepath.Join(dir, controlFile))
+	switch {
+	case errors.Is(err, durable.ErrDamaged):
+		return nil, nil, fmt.Errorf("%w: %s was not written by one", errNoDemo, filepath.Join(dir, controlFile))
+	case err != nil:
+		return nil, nil, fmt.Errorf("read where the demo's control port is: %w; run this as the user who runs the demo", err)
+	case !found:
 		return nil, nil, errNoDemo
 	}
-	if err != nil {
-		return nil, nil, fmt.Errorf("read where the demo's control port is: %w; run this as the user who runs the demo", err)
-	}
-	c := &controlClient{http: &http.Client{Timeout: controlTimeout}}
-	if err := json.Unmarshal(raw, &c.at); err != nil {
-		return nil, nil, fmt.Errorf("%w: %s was not written by one", errNoDemo, filepath.Join(dir, controlFile))
-	}
+
+	c := &controlClient{at: at, http: &http.Client{Timeout: controlTimeout}}
 	nodes, err := c.do(ctx, "nodes", 0)
 	for _, gone := range []error{syscall.ECONNREFUSED, syscall.ECONNRESET, io.EOF, io.ErrUnexpectedEOF} {
 		if errors.Is(err, gone) {

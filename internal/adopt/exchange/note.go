@@ -3,7 +3,6 @@ package exchange
 import (
 	"context"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -111,25 +110,18 @@ func (e *Exchange) callOff(ctx context.Context) error {
 // readNote returns nil if there is none.
 func readNote(dir string) (*note, error) {
 	file := filepath.Join(dir, noteFile)
-	raw, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	} else if err != nil {
+	n, found, err := durable.ReadJSON[note](file)
+	if !found {
 		return nil, err
 	}
-	n := new(note)
-	if err := json.Unmarshal(raw, n); err != nil || n.Kind == "" {
+	if err != nil || n.Kind == "" {
 		return nil, fmt.Errorf("%s is damaged: delete it; if the new broker runs already, wait with lockstep status --wait, and run lockstep undrain", file)
 	}
-	return n, nil
+	return &n, nil
 }
 
 func (e *Exchange) writeNote(n *note) error {
-	raw, err := json.Marshal(n)
-	if err != nil {
-		return err
-	}
-	if err := durable.WriteFile(filepath.Join(e.cfg.DataDir, noteFile), raw); err != nil {
+	if err := durable.WriteJSON(filepath.Join(e.cfg.DataDir, noteFile), n); err != nil {
 		return err
 	}
 

@@ -40,10 +40,7 @@ func IsAwaited(dataDir string) bool {
 
 // Remove makes IsAwaited false for good.
 func Remove(dataDir string) error {
-	if err := os.Remove(filepath.Join(dataDir, FileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return durable.SyncDir(dataDir)
+	return durable.Remove(filepath.Join(dataDir, FileName))
 }
 
 // Guard belongs to a running node. Any goroutine may use it.

@@ -128,10 +128,7 @@ func (s *Switch) Set(next State) error {
 func write(dataDir string, s State) error {
 	path := filepath.Join(dataDir, FileName)
 	if s.Stage == Open {
-		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		return durable.SyncDir(dataDir)
+		return durable.Remove(path)
 	}
 
 	raw, err := json.Marshal(s)

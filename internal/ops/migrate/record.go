@@ -78,12 +78,7 @@ func (r *record) write(configFile string) error {
 	return durable.WriteFile(recordPath(configFile), append(raw, '\n'))
 }
 
-func removeRecord(configFile string) error {
-	if err := os.Remove(recordPath(configFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return durable.SyncDir(filepath.Dir(configFile))
-}
+func removeRecord(configFile string) error { return durable.Remove(recordPath(configFile)) }
 
 // lockMachine keeps a second command from rolling back what the first is doing. Closing the file ends the lock.
 func lockMachine(configFile string) (*os.File, error) {

@@ -1,10 +1,6 @@
 package repair
 
 import (
-	"encoding/json"
-	"errors"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -65,12 +61,8 @@ func (s *Scrubber) loadBookmarks() {
 		return
 	}
 
-	var all []storedBookmark
-	raw, err := os.ReadFile(filepath.Join(s.cfg.DataDir, bookmarksFile))
-	if err == nil {
-		err = json.Unmarshal(raw, &all)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	all, _, err := durable.ReadJSON[[]storedBookmark](filepath.Join(s.cfg.DataDir, bookmarksFile))
+	if err != nil {
 		s.log.Warn("cannot read the scrub's progress, so it begins again", "file", bookmarksFile, "error", err)
 		return
 	}
@@ -104,11 +96,7 @@ func (s *Scrubber) storeBookmarks(started time.Time) {
 		return
 	}
 
-	raw, err := json.Marshal(all)
-	if err == nil {
-		err = durable.WriteFile(filepath.Join(s.cfg.DataDir, bookmarksFile), raw)
-	}
-	if err != nil {
+	if err := durable.WriteJSON(filepath.Join(s.cfg.DataDir, bookmarksFile), all); err != nil {
 		s.log.Warn("cannot store the scrub's progress", "file", bookmarksFile, "error", err)
 	}
 }

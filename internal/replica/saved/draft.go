@@ -62,7 +62,7 @@ func (s *Store) add(d *draft, e Entry, earlier []Entry) error {
 		}
 	}
 
-	if err := writeEntry(d.dir, e); err != nil {
+	if err := durable.WriteJSON(filepath.Join(d.dir, metaFile), e); err != nil {
 		return err
 	}
 	if err := os.Rename(d.dir, s.path(e.ID)); err != nil {

@@ -127,17 +127,9 @@ func decodeEntry(raw []byte) (e Entry, err error) {
 	return e, nil
 }
 
-func writeEntry(dir string, e Entry) error {
-	raw, err := json.Marshal(e)
-	if err != nil {
-		return err
-	}
-	return durable.WriteFile(filepath.Join(dir, metaFile), raw)
-}
-
 // update stores how far an entry is produced.
 func (s *Store) update(e Entry) error {
-	if err := writeEntry(s.path(e.ID), e); err != nil {
+	if err := durable.WriteJSON(s.path(e.ID, metaFile), e); err != nil {
 		return fmt.Errorf("record the progress: %w", err)
 	}
 

@@ -1,8 +1,10 @@
-// Package durable writes files atomically, so that a power loss leaves the old or the new content.
+// Package durable reads and writes small state files. It replaces them atomically, so that a power loss leaves the old or the new
+// content.
 package durable
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 )
@@ -26,6 +28,14 @@ func WriteVia(tmp, path string, data []byte, flag int, perm os.FileMode) error {
 		return err
 	}
 	return os.Rename(tmp, path)
+}
+
+// Remove deletes a file so that it does not return after a crash. A missing file is not an error.
+func Remove(path string) error {
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return SyncDir(filepath.Dir(path))
 }
 
 // SyncDir makes the names in a directory durable.

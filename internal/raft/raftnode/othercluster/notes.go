@@ -7,9 +7,7 @@ package othercluster
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -46,15 +44,7 @@ func (s *Notes) Load(dataDir string) error {
 	defer s.mu.Unlock()
 	s.path = filepath.Join(dataDir, file)
 
-	raw, err := os.ReadFile(s.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-
-	var notes map[int32]Note
-	if err == nil {
-		err = json.Unmarshal(raw, &notes)
-	}
+	notes, _, err := durable.ReadJSON[map[int32]Note](s.path)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", s.path, err)
 	}
