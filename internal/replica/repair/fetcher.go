@@ -120,9 +120,7 @@ type topicNotes struct {
 
 // NewFetcher returns a Fetcher that serves other nodes until ctx ends.
 func NewFetcher(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Fetcher {
-	limiter := newRateLimiter(cfg.BytesPerSecond)
-	limiter.gate = cfg.Reads
-	return &Fetcher{ctx: ctx, cfg: cfg, log: log, limiter: limiter,
+	return &Fetcher{ctx: ctx, cfg: cfg, log: log, limiter: &rateLimiter{rate: cfg.BytesPerSecond, gate: cfg.Reads},
 		slots: make(chan struct{}, cfg.maxCopies()), longSlots: make(chan struct{}, cfg.maxLongCopies()), large: make(chan struct{}, maxLargeFetches),
 		serving: make(chan struct{}, RequestsAtOnce), comparing: newKeyComparisons(), reading: make(chan struct{}, comparedAtOnce),
 		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64), salvaged: make(map[fsm.TP]*salvaged),

@@ -74,7 +74,7 @@ func (f *Fetcher) Peek(ctx context.Context, node int32, tp fsm.TP, from int64, m
 // CompareKeys returns how the last values of a served partition's keys differ from those on a node's broker, nil if they do not.
 // An operator waits for it, so it bypasses the rate limit of copies. Any goroutine may call it.
 func (f *Fetcher) CompareKeys(ctx context.Context, p KeySource, node int32) (*KeyDifference, error) {
-	unlimited := newRateLimiter(0)
+	unlimited := new(rateLimiter)
 	found, err := f.compareInTurn(ctx, p, node, localKeys{f.cfg.Broker, p, unlimited, false}, peerKeys{f, p.TP(), node, unlimited})
 	return found.first(), err
 }

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"lockstep/fsm"
+	"lockstep/internal/replica/throttle"
 	"lockstep/kafkawire"
 )
 
@@ -232,8 +233,9 @@ func TestComparingKeysTakesNothingOfTheCopyRate(t *testing.T) {
 	w.plain("ab")
 	w.peer(2)
 	w.local.become(w.full, w.full.end)
-	w.c.limiter = newRateLimiter(1 << 20)
-	if d, err := w.c.CompareKeys(t.Context(), w.p, 2); d != nil || err != nil || w.c.limiter.have != 1<<20 || w.c.limiter.owed.Load() != 0 {
-		t.Errorf("%+v, %v, and %.0f bytes are left of the rate", d, err, w.c.limiter.have)
+	w.c.limiter = &rateLimiter{rate: 1 << 20}
+	d, err := w.c.CompareKeys(t.Context(), w.p, 2)
+	if untouched := w.c.limiter.bucket == (throttle.Bucket{}) && w.c.limiter.owed.Load() == 0; d != nil || err != nil || !untouched {
+		t.Errorf("%+v, %v; the limit is untouched: %t", d, err, untouched)
 	}
 }

@@ -49,7 +49,7 @@ func TestSlowComparisonOfKeysHoldsUpNoOther(t *testing.T) {
 func TestSmallComparisonDoesNotQueueBehindCopies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := missTombstone(t)
-		w.c.limiter = newRateLimiter(1 << 20)
+		w.c.limiter = &rateLimiter{rate: 1 << 20}
 		w.c.limiter.reserve(1 << 30)
 
 		began := time.Now()

@@ -91,7 +91,7 @@ func (s *Scrubber) Verify(ctx context.Context, req VerifyRequest, copies *Fetche
 		s.all() // Run does not forget deleted partitions then
 	}
 
-	v := verification{s: s, limiter: newRateLimiter(0), since: time.Now().Add(-max(req.Waited, 0)), until: time.Now().Add(verifyFor)}
+	v := verification{s: s, limiter: new(rateLimiter), since: time.Now().Add(-max(req.Waited, 0)), until: time.Now().Add(verifyFor)}
 	if copies != nil {
 		v.limiter = copies.limiter
 	}

@@ -18,7 +18,7 @@ type waiter struct {
 }
 
 func newWaiter(t *testing.T, node *shelf, scrub *Scrubber) *waiter {
-	w := &waiter{t: t, node: node, scrub: scrub, copies: &Fetcher{limiter: newRateLimiter(2 << 20)}, since: time.Now()}
+	w := &waiter{t: t, node: node, scrub: scrub, copies: &Fetcher{limiter: &rateLimiter{rate: 2 << 20}}, since: time.Now()}
 	for _, p := range node.logs {
 		w.logs = append(w.logs, LogToVerify{p.TP(), p.w.local.end})
 	}

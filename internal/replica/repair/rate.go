@@ -10,20 +10,15 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// rateLimiter is a token bucket of bytes per second. Rate 0 means no limit.
+// rateLimiter applies a setting in bytes per second. Rate 0 means no limit, as in the zero value. Unlike a throttle.Gate, it makes
+// a caller wait for its own bytes, so that even one large read keeps to the setting.
 type rateLimiter struct {
 	rate int64
-	now  func() time.Time
 	gate *throttle.Gate // an additional, adaptive limit; may be nil
 	owed atomic.Int64   // see takeInBulk
 
-	mu   sync.Mutex // guards what follows
-	have float64    // bytes; negative after a large request
-	at   time.Time
-}
-
-func newRateLimiter(rate int64) *rateLimiter {
-	return &rateLimiter{rate: rate, now: time.Now, have: float64(rate)}
+	mu     sync.Mutex // guards what follows
+	bucket throttle.Bucket
 }
 
 // take takes n bytes and waits until the rate allows them.
@@ -52,16 +47,7 @@ func (l *rateLimiter) reserve(n int64) time.Duration {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now, rate := l.now(), float64(l.rate)
-	if !l.at.IsZero() {
-		l.have = min(rate, l.have+rate*now.Sub(l.at).Seconds())
-	}
-	l.at = now
-	l.have -= float64(n)
-	if l.have >= 0 {
-		return 0
-	}
-	return time.Duration(-l.have / rate * float64(time.Second))
+	return l.bucket.Take(n, l.rate, time.Second)
 }
 
 // meterSeconds is the period that a meter covers.

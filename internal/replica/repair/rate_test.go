@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lockstep/configs"
@@ -135,29 +136,29 @@ func FuzzCopyFromAPeer(f *testing.F) {
 }
 
 func TestRateLimiterSpreadsRequests(t *testing.T) {
-	now := time.Unix(1000, 0)
-	b := newRateLimiter(1000)
-	b.now = func() time.Time { return now }
-	if d := b.reserve(1000); d != 0 {
-		t.Errorf("the first second's bytes wait %v", d)
-	}
-	if d := b.reserve(500); d != 500*time.Millisecond {
-		t.Errorf("500 more wait %v", d)
-	}
-	if d := b.reserve(500); d != time.Second {
-		t.Errorf("500 behind them wait %v", d)
-	}
-	now = now.Add(1500 * time.Millisecond)
-	if d := b.reserve(600); d != 100*time.Millisecond {
-		t.Errorf("600 after 1.5 s wait %v", d)
-	}
-	now = now.Add(time.Hour)
-	if d := b.reserve(1200); d != 200*time.Millisecond {
-		t.Errorf("an idle hour is worth more than a second: %v", d)
-	}
-	if d := newRateLimiter(0).reserve(1 << 60); d != 0 {
-		t.Errorf("no rate waits %v", d)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := &rateLimiter{rate: 1000}
+		if d := b.reserve(1000); d != 0 {
+			t.Errorf("the first second's bytes wait %v", d)
+		}
+		if d := b.reserve(500); d != 500*time.Millisecond {
+			t.Errorf("500 more wait %v", d)
+		}
+		if d := b.reserve(500); d != time.Second {
+			t.Errorf("500 behind them wait %v", d)
+		}
+		<-time.After(1500 * time.Millisecond)
+		if d := b.reserve(600); d != 100*time.Millisecond {
+			t.Errorf("600 after 1.5 s wait %v", d)
+		}
+		<-time.After(time.Hour)
+		if d := b.reserve(1200); d != 200*time.Millisecond {
+			t.Errorf("an idle hour is worth more than a second: %v", d)
+		}
+		if d := new(rateLimiter).reserve(1 << 60); d != 0 {
+			t.Errorf("no rate waits %v", d)
+		}
+	})
 }
 
 func TestMeterLooksBackTenSeconds(t *testing.T) {

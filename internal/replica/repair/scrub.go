@@ -206,7 +206,7 @@ func NewScrubber(host ScrubHost, cfg ScrubConfig, log hclog.Logger) *Scrubber {
 	if cfg.AwaitLost == nil {
 		cfg.AwaitLost = func(context.Context) error { return nil }
 	}
-	return &Scrubber{host: host, cfg: cfg, log: log, limiter: newRateLimiter(cfg.BytesPerSecond),
+	return &Scrubber{host: host, cfg: cfg, log: log, limiter: &rateLimiter{rate: cfg.BytesPerSecond},
 		reading: make(chan struct{}, VerifiedAtOnce), logs: make(map[ScrubTarget]*scrubbedLog), awaited: make(map[ScrubTarget]*scrubbedLog)}
 }
 

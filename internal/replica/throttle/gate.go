@@ -25,9 +25,8 @@ type Gate struct {
 	held atomic.Bool
 	owed atomic.Int64 // small pieces of work that have passed without a turn
 
-	turn chan struct{} // its token guards what follows
-	have float64       // negative after a large piece of work
-	at   time.Time
+	turn   chan struct{} // its token guards what follows
+	bucket Bucket
 }
 
 func newGate(rate *atomic.Int64) *Gate { return &Gate{rate: rate, turn: make(chan struct{}, 1)} }
@@ -64,17 +63,17 @@ func (g *Gate) Take(ctx context.Context, cost int64) error {
 		return context.Cause(ctx)
 	}
 	for {
-		now, rate := time.Now(), float64(g.Rate())
+		rate := g.Rate()
 		if rate == 0 {
 			return nil
 		}
-		g.have, g.at = min(g.have+rate*now.Sub(g.at).Seconds(), rate*burst.Seconds()), now
-		if g.have >= 0 {
-			g.have -= float64(cost)
+		debt := g.bucket.Take(0, rate, burst)
+		if debt == 0 {
+			g.bucket.Take(cost, rate, burst)
 			return nil
 		}
 		g.held.Store(true)
-		if !watch.Pause(ctx, min(time.Duration(-g.have/rate*float64(time.Second))+time.Millisecond, longestPause)) {
+		if !watch.Pause(ctx, min(debt+time.Millisecond, longestPause)) {
 			return context.Cause(ctx)
 		}
 	}
