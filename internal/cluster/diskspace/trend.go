@@ -1,6 +1,10 @@
 package diskspace
 
-import "time"
+import (
+	"time"
+
+	"lockstep/internal/sys/progress"
+)
 
 const (
 	sampleEvery = time.Minute
@@ -10,22 +14,14 @@ const (
 )
 
 // trend remembers the last hour's free space.
-type trend struct{ samples []sample }
-
-type sample struct {
-	at   time.Time
-	free int64
-}
+type trend struct{ samples progress.Samples }
 
 // shrinkRate records a sample, and returns the rate at which free space shrinks, in bytes per second.
 func (t *trend) shrinkRate(now time.Time, free int64) float64 {
-	if n := len(t.samples); n == 0 || now.Sub(t.samples[n-1].at) >= sampleEvery {
-		t.samples = append(t.samples, sample{now, free})
-	}
-	for now.Sub(t.samples[0].at) > trendOver {
-		t.samples = t.samples[1:]
-	}
-	span := now.Sub(t.samples[0].at)
+	t.samples.Add(now, free, sampleEvery)
+	t.samples.Expire(now, trendOver)
+
+	span := now.Sub(t.samples[0].At)
 	if span < leastTrend {
 		return 0
 	}
@@ -34,10 +30,10 @@ func (t *trend) shrinkRate(now time.Time, free int64) float64 {
 	return max(0, float64(lowest(t.samples[:half])-min(free, lowest(t.samples[half:])))/(span.Seconds()/2))
 }
 
-func lowest(samples []sample) int64 {
+func lowest(samples progress.Samples) int64 {
 	least := int64(1 << 62)
 	for _, s := range samples {
-		least = min(least, s.free)
+		least = min(least, s.Value)
 	}
 	return least
 }

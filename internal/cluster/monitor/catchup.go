@@ -17,12 +17,7 @@ const (
 
 // catchUpPace estimates when a replica will be complete, from how fast its lag shrinks. The estimate therefore includes the records
 // that producers write in the meantime, and entries that have not reached the node yet. announceLoop owns it.
-type catchUpPace struct{ samples []lagSample }
-
-type lagSample struct {
-	at      time.Time
-	entries uint64
-}
+type catchUpPace struct{ samples progress.Samples }
 
 // lagSum adds up the lag of all partitions, in entries. The maximum would not do, because the slowest partition shows no progress
 // until its turn comes. The sum is 0 if the broker has all entries up to due. It is also 0 during a copy, whose duration cannot be
@@ -43,19 +38,18 @@ func (p *catchUpPace) secondsLeft(now time.Time, lag uint64) float64 {
 	}
 
 	// Measure the rate from the highest lag. Before that point, the broker was down or was falling further behind.
-	for len(p.samples) > 0 && (p.samples[0].entries <= lag || now.Sub(p.samples[0].at) > catchUpWindow) {
+	p.samples.Expire(now, catchUpWindow)
+	for len(p.samples) > 0 && p.samples[0].Value <= int64(lag) {
 		p.samples = p.samples[1:]
 	}
-	if n := len(p.samples); n == 0 || now.Sub(p.samples[n-1].at) >= time.Second {
-		p.samples = append(p.samples, lagSample{now, lag})
-	}
+	p.samples.Add(now, int64(lag), time.Second)
 
 	first := p.samples[0]
-	if now.Sub(first.at) < catchUpKnown {
+	if now.Sub(first.At) < catchUpKnown {
 		return 0
 	}
 
-	left, _ := progress.Left(now.Sub(first.at), float64(first.entries-lag), float64(lag))
+	left, _ := progress.Left(now.Sub(first.At), float64(first.Value-int64(lag)), float64(lag))
 	return math.Ceil(left.Seconds())
 }
 

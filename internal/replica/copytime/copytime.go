@@ -28,9 +28,6 @@ const (
 // ComparedBytes is the assumed rate at which a comparison of keys reads its two logs together, per second.
 const ComparedBytes = 80 << 20
 
-// longest caps an estimate, so that a sum of several estimates still fits in a Duration.
-const longest = 50 * 365 * 24 * time.Hour
-
 // Work is what a copy has to write. What is not known is 0.
 type Work struct {
 	Bytes      int64
@@ -47,13 +44,13 @@ func (w Work) Plus(other Work) Work {
 // ByProduce is the time if the broker checks every record, and gets a filler for every offset without one.
 func (w Work) ByProduce() time.Duration {
 	records := max(float64(w.Bytes)/produceBytes, float64(w.Batches)/produceBatches)
-	return duration(records + float64(w.Fillers)/produceFillers + float64(w.Partitions)/producePartitions)
+	return progress.Duration(records + float64(w.Fillers)/produceFillers + float64(w.Partitions)/producePartitions)
 }
 
 // AsSegments is the time if the broker loads segment files, in which offsets without a record cost nothing.
 func (w Work) AsSegments() time.Duration {
 	records := max(float64(w.Bytes)/segmentBytes, float64(w.Batches)/segmentBatches)
-	return duration(records + float64(w.Partitions)/segmentPartitions)
+	return progress.Duration(records + float64(w.Partitions)/segmentPartitions)
 }
 
 // Time estimates the duration for segment files or for Produce. limit is recovery.copy_bytes_per_second, or 0 for no limit.
@@ -66,7 +63,7 @@ func (w Work) Time(asSegments bool, limit int64) time.Duration {
 	if limit <= 0 {
 		return unlimited
 	}
-	return max(unlimited, duration(counted/float64(limit)))
+	return max(unlimited, progress.Duration(counted/float64(limit)))
 }
 
 // BothWays describes the estimates for segment files and for Produce, for use in a message.
@@ -84,8 +81,4 @@ func Throttled(bytes int64, estimate float64) (seconds float64, longer bool) {
 
 	seconds = float64(bytes) / throttle.SharedRate
 	return seconds, seconds > max(2*estimate, notable)
-}
-
-func duration(seconds float64) time.Duration {
-	return time.Duration(min(seconds, longest.Seconds()) * float64(time.Second))
 }

@@ -38,7 +38,7 @@ func (f *Fetcher) Progress() CopyProgress { return f.progress(time.Now()) }
 func (f *Fetcher) progress(now time.Time) CopyProgress {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	p := CopyProgress{Percent: 100, BytesPerSecond: f.byteRate.perSecond(now), TotalBytes: f.total}
+	p := CopyProgress{Percent: 100, BytesPerSecond: f.byteRate.PerSecond(now), TotalBytes: f.total}
 	done, all := f.ended, f.ended
 	for tp, r := range f.runs {
 		p.Partitions = append(p.Partitions, r.shown)
@@ -114,7 +114,7 @@ func (r *copyRun) showBytes(n int) {
 	defer r.fetcher.mu.Unlock()
 	r.shown.Bytes += int64(n)
 	r.fetcher.total += int64(n)
-	r.fetcher.byteRate.add(time.Now(), int64(n))
+	r.fetcher.byteRate.Add(time.Now(), int64(n))
 }
 
 func (r *copyRun) showSample(s sample) {
@@ -129,6 +129,6 @@ func (r *copyRun) showSample(s sample) {
 func (r *copyRun) showAt(offset, cost int64) {
 	r.fetcher.mu.Lock()
 	defer r.fetcher.mu.Unlock()
-	r.fetcher.costRate.add(time.Now(), cost)
+	r.fetcher.costRate.Add(time.Now(), cost)
 	r.shown.At = offset
 }

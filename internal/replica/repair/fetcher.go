@@ -13,6 +13,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/throttle"
+	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 	"lockstep/transport"
@@ -105,11 +106,11 @@ type Fetcher struct {
 	salvaged  map[fsm.TP]*salvaged
 	logStarts map[fsm.TP]int64 // the peers' log start offsets, for logs that this process copied
 	topics    topicNotes
-	total     int64  // bytes received since the start
-	ended     int64  // offsets of the copies that ended while others ran, so that the percentage does not fall
-	byteRate  meter  // of received bytes
-	costRate  meter  // of pushed batches, by throttle.Cost
-	read      sample // of all responses since the fetcher was last idle
+	total     int64          // bytes received since the start
+	ended     int64          // offsets of the copies that ended while others ran, so that the percentage does not fall
+	byteRate  progress.Meter // of received bytes
+	costRate  progress.Meter // of pushed batches, by throttle.Cost
+	read      sample         // of all responses since the fetcher was last idle
 }
 
 // topicNotes is the state that the copies of a topic's partitions share, by topic id.

@@ -6,6 +6,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/copytime"
+	"lockstep/internal/sys/progress"
 )
 
 // A copy of a compacted log is not served until its keys are compared, so that comparison is a part of its progress.
@@ -14,7 +15,7 @@ import (
 type comparedCopies struct {
 	running map[fsm.TP]*comparedCopy // also those that wait for their turn
 	staged  map[fsm.TP]int64         // the sizes of logs that wait in segment files for the other partitions of their topic
-	rate    meter                    // of the bytes read from both logs
+	rate    progress.Meter           // of the bytes read from both logs
 }
 
 type comparedCopy struct {
@@ -53,7 +54,7 @@ func (m meteredKeys) read(ctx context.Context, from int64, maxBytes int32) (batc
 	}
 	m.progress.at = max(m.progress.at, from)
 	m.progress.read += int64(len(batches))
-	m.fetcher.comparing.copies.rate.add(time.Now(), int64(len(batches)))
+	m.fetcher.comparing.copies.rate.Add(time.Now(), int64(len(batches)))
 	return batches, start, end, err
 }
 
@@ -115,7 +116,7 @@ func (f *Fetcher) comparisonTimeLeft(now time.Time) time.Duration {
 	}
 
 	// While copies run, the measured rate would reflect only a few small comparisons with pauses between them.
-	rate := copies.rate.perSecond(now)
+	rate := copies.rate.PerSecond(now)
 	if len(f.runs) > 0 {
 		rate = copytime.ComparedBytes
 	}
@@ -125,5 +126,5 @@ func (f *Fetcher) comparisonTimeLeft(now time.Time) time.Duration {
 	if rate <= 0 {
 		return -1
 	}
-	return time.Duration(min(bytes/rate, 1e9) * float64(time.Second))
+	return progress.Duration(bytes / rate)
 }

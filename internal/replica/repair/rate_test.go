@@ -161,52 +161,10 @@ func TestRateLimiterSpreadsRequests(t *testing.T) {
 	})
 }
 
-func TestMeterLooksBackTenSeconds(t *testing.T) {
-	var m meter
-	at := time.Unix(5000, 0)
-	if got := m.perSecond(at); got != 0 {
-		t.Errorf("at the start: %v", got)
-	}
-	for range 30 {
-		m.add(at, 100)
-		at = at.Add(time.Second)
-	}
-	if got := m.perSecond(at); got != 100 {
-		t.Errorf("100 a second are %v", got)
-	}
-	if got := m.perSecond(at.Add(5 * time.Second)); got != 50 {
-		t.Errorf("5 s of silence later: %v", got)
-	}
-	if got := m.perSecond(at.Add(time.Minute)); got != 0 {
-		t.Errorf("a minute later: %v", got)
-	}
-	at = at.Add(time.Minute)
-	m.add(at, 700)
-	if got := m.perSecond(at.Add(2 * time.Second)); got != 350 {
-		t.Errorf("2 s after a new start: %v", got)
-	}
-}
-
 // A response with the largest batch fits into a message between nodes.
 func TestLargestBatchFitsAMessage(t *testing.T) {
 	const largestBatch = int(configs.MaxEntryBytesCeiling)
 	if n := copyResponseLen + largestBatch; n > transport.MaxResponse {
 		t.Errorf("%d bytes do not fit %d", n, transport.MaxResponse)
-	}
-}
-
-// Status reads the meter all the time, also between two copies.
-func TestMeterBeginsAgainAfterAPause(t *testing.T) {
-	var m meter
-	now := time.Unix(1000, 0)
-	m.add(now, 100)
-	for range 3 * meterSeconds {
-		now = now.Add(time.Second)
-		m.perSecond(now)
-	}
-
-	m.add(now, 200)
-	if got := m.perSecond(now.Add(2 * time.Second)); got != 100 {
-		t.Errorf("200 in 2 s are %v a second", got)
 	}
 }

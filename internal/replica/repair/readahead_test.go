@@ -152,7 +152,7 @@ func TestTimeLeftCountsFillersAndRecords(t *testing.T) {
 	r := &copyRun{shown: PartitionCopy{To: fillers + records}, logStart: fillers}
 	c.runs[copyTP] = r
 	left := func() time.Duration { return c.progress(now).Left.Round(time.Second) }
-	c.costRate.add(now, 16e6)
+	c.costRate.Add(now, 16e6)
 	if got := c.progress(now).Left; got >= 0 {
 		t.Errorf("%v, and the size of the records is not known", got)
 	}

@@ -222,7 +222,7 @@ func TestTimeLeftOfStagedCopies(t *testing.T) {
 		c, now := &Fetcher{runs: map[fsm.TP]*copyRun{copyTP: r}}, time.Now()
 		for range 20 {
 			now = now.Add(time.Second)
-			c.costRate.add(now, 1e6)
+			c.costRate.Add(now, 1e6)
 		}
 
 		if left := c.timeLeft(now); left < 8*time.Second || left > 12*time.Second {

@@ -6,6 +6,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/replica/copytime"
 	"lockstep/internal/replica/throttle"
+	"lockstep/internal/sys/progress"
 )
 
 // density is the average throttle cost and size per offset of a log.
@@ -112,9 +113,9 @@ func (f *Fetcher) timeLeft(now time.Time) time.Duration {
 		}
 	}
 
-	rate := f.costRate.perSecond(now)
+	rate := f.costRate.PerSecond(now)
 	if load.Partitions > 0 { // the first batches of each partition await their hash point
-		rate = max(rate, f.byteRate.perSecond(now))
+		rate = max(rate, f.byteRate.PerSecond(now))
 	}
 	if f.cfg.BytesPerSecond > 0 && f.limiter.reserve(0) > 0 { // at a low limit, batches await their hash point for minutes
 		rate = max(rate, float64(f.cfg.BytesPerSecond))
@@ -126,5 +127,5 @@ func (f *Fetcher) timeLeft(now time.Time) time.Duration {
 	if limit := f.cfg.BytesPerSecond; limit > 0 { // the limit does not apply to the spool, whose rate is therefore unknown
 		seconds = max(cost/rate, bytes/float64(limit))
 	}
-	return load.AsSegments() + time.Duration(min(max(seconds, 0), 1e9)*float64(time.Second))
+	return load.AsSegments() + progress.Duration(seconds)
 }

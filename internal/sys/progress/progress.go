@@ -1,4 +1,4 @@
-// Package progress shows people the progress of long work. On a terminal it draws a bar.
+// Package progress measures the progress of long work, and shows it to people. On a terminal it draws a bar.
 // Elsewhere it writes a plain line from time to time, so that log files stay readable.
 package progress
 

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// longest bounds an estimate in seconds, so that it fits a Duration.
+// longest bounds an estimate in seconds, so that a sum of several estimates still fits in a Duration.
 const longest = 1e9
 
 // Left estimates how long the rest of some work takes, at the pace of the part that is done. Both are in the same unit.
@@ -16,7 +16,12 @@ func Left(took time.Duration, done, rest float64) (left time.Duration, known boo
 	if done <= 0 || took <= 0 {
 		return 0, false
 	}
-	return time.Duration(min(took.Seconds()*max(rest, 0)/done, longest) * float64(time.Second)), true
+	return Duration(took.Seconds() * rest / done), true
+}
+
+// Duration converts an estimate in seconds, which may be negative or absurdly large.
+func Duration(seconds float64) time.Duration {
+	return time.Duration(min(max(seconds, 0), longest) * float64(time.Second))
 }
 
 // Span formats a length of time for people, in the unit that suits it.
