@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/watch"
+	"lockstep/internal/sys/words"
 )
 
 // A broker exchange swaps a node's broker, and with it all of that node's replicas at once. So the other brokers verify their
@@ -72,7 +73,7 @@ func (c *Controller) ExchangeReadiness(ctx context.Context) (s ExchangeReadiness
 	for _, d := range c.applier.Damaged() {
 		names = append(names, d.Name)
 	}
-	s.Quarantined = someNames(slices.Compact(slices.Sorted(slices.Values(names))))
+	s.Quarantined = words.List(slices.Compact(slices.Sorted(slices.Values(names))), maxNamed)
 	return s, nil
 }
 

@@ -3,10 +3,10 @@ package controller
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/words"
 )
 
 // ownTopicsWarnings warns of topics in which a node's broker may have unreplicated records: topics not yet adopted by the
@@ -28,7 +28,7 @@ func (c *Controller) ownTopicsWarnings(id int32) (warnings []string) {
 	}
 	warn := func(what string, topics []string) {
 		if len(topics) > 0 {
-			warnings = append(warnings, fmt.Sprintf("the broker of node %d may have the only copy of %s: %s; move its data aside, and do not delete it", id, what, someNames(topics)))
+			warnings = append(warnings, fmt.Sprintf("the broker of node %d may have the only copy of %s: %s; move its data aside, and do not delete it", id, what, words.List(topics, maxNamed)))
 		}
 	}
 	warn("topics that wait for adoption", waiting)
@@ -36,11 +36,5 @@ func (c *Controller) ownTopicsWarnings(id int32) (warnings []string) {
 	return warnings
 }
 
-// someNames lists the first names, and counts the others.
-func someNames(names []string) string {
-	const most = 20
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-}
+// maxNamed is how many topics a message names.
+const maxNamed = 20

@@ -12,6 +12,7 @@ import (
 
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/progress"
+	"lockstep/internal/sys/words"
 )
 
 // partitionName returns TOPIC/PARTITION.
@@ -53,18 +54,11 @@ func namedIDs[N int32 | uint32](noun string, ids []N) string {
 		noun += "s"
 	}
 
-	shown, more := atMost(ids, 7)
-
-	var words []string
-	for _, id := range shown {
-		words = append(words, fmt.Sprint(id))
+	var names []string
+	for _, id := range ids {
+		names = append(names, fmt.Sprint(id))
 	}
-
-	text := noun + " " + strings.Join(words, ", ")
-	if more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
+	return noun + " " + words.List(names, 7)
 }
 
 // shownName makes a name that a client chose readable. It is quoted if it has what a browser would hide or reorder.

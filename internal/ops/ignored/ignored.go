@@ -21,6 +21,7 @@ import (
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/ops/brokersettings"
+	"lockstep/internal/sys/words"
 )
 
 // Broker is the part of broker.Admin that Find reads.
@@ -193,10 +194,7 @@ func byConfig(kind string, configs map[string]map[string]string, ignoredOf func(
 
 	for _, name := range slices.Sorted(maps.Keys(owners)) {
 		all := owners[name]
-		named := strings.Join(all[:min(len(all), maxNamed)], ", ")
-		if len(all) > maxNamed {
-			named += fmt.Sprintf(" and %d more", len(all)-maxNamed)
-		}
+		named := words.List(all, maxNamed)
 
 		notes = append(notes, Note{
 			What: fmt.Sprintf("the cluster does not obey the %s config %q of %s", kind, name, named),

@@ -2,17 +2,16 @@ package saved
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
+	"lockstep/internal/sys/words"
 )
 
 const (
@@ -129,9 +128,5 @@ func sum(byTopic map[string]int64) (total int64) {
 }
 
 func names(byTopic map[string]int64) string {
-	all := slices.Sorted(maps.Keys(byTopic))
-	if len(all) > namedTopics {
-		return fmt.Sprintf("%s and %d more", strings.Join(all[:namedTopics], ", "), len(all)-namedTopics)
-	}
-	return strings.Join(all, ", ")
+	return words.List(slices.Sorted(maps.Keys(byTopic)), namedTopics)
 }

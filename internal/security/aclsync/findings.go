@@ -2,12 +2,11 @@ package aclsync
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
+	"lockstep/internal/sys/words"
 	"lockstep/kafkawire"
 )
 
@@ -44,9 +43,5 @@ func (e *Enforcer) Findings() []finding.Finding {
 // joinFirst joins the first maxNamed names, and counts the rest.
 func joinFirst(names []string) string {
 	slices.Sort(names)
-	text := strings.Join(names[:min(len(names), maxNamed)], ", ")
-	if more := len(names) - maxNamed; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
+	return words.List(names, maxNamed)
 }
