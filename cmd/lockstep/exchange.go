@@ -165,17 +165,15 @@ func (s *exchangeStep) await(ctx context.Context, cmd *cobra.Command, client *ad
 	deadline := newWaitDeadline(s.wait, cmd.Flags().Changed("wait"))
 	showing.Go(func() { s.showProgress(ctx, client, bar, waiting.Get, deadline) })
 
-	for {
+	for range watch.Polls(ctx, statusAskEvery) {
 		result, err := client.Exchange(ctx, s.addr, s.name, s.leave)
 		if err != nil || result.Waiting == "" || len(result.Refusals) > 0 || deadline.passed() {
 			return result, err
 		}
 
 		waiting.Set(result.Waiting)
-		if !watch.Pause(ctx, statusAskEvery) {
-			return nil, context.Cause(ctx)
-		}
 	}
+	return nil, context.Cause(ctx)
 }
 
 // showProgress follows the status until ctx ends, because one request lasts as long as the scrub.

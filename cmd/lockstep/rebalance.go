@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/progress"
+	"lockstep/internal/sys/watch"
 )
 
 const placementAskEvery = 500 * time.Millisecond
@@ -84,9 +85,8 @@ func printPlacement(w io.Writer, r *controller.PlacementReport) error {
 func rebalance(ctx context.Context, client *admin.Client, addr string, w io.Writer) error {
 	bar := progress.Start(w, "rebalance")
 	defer bar.Done()
-	tick := time.Tick(placementAskEvery)
 	var last error
-	for {
+	for range watch.Polls(ctx, placementAskEvery) {
 		r, _, err := client.Placement(ctx, addr)
 		if err != nil {
 			last = err // retry: the node may be restarting
@@ -103,12 +103,8 @@ func rebalance(ctx context.Context, client *admin.Client, addr string, w io.Writ
 		} else {
 			bar.Set(done, int64(len(r.Groups)), status)
 		}
-		select {
-		case <-tick:
-		case <-ctx.Done():
-			return errors.Join(context.Cause(ctx), last)
-		}
 	}
+	return errors.Join(context.Cause(ctx), last)
 }
 
 // moveNext requests the move of the next Raft group, unless one is moving. done is how many are in place. status

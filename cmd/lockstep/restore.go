@@ -277,7 +277,8 @@ func awaitRestore(ctx context.Context, client *admin.Client, addr, plan string, 
 	const goesOn = "the node keeps retrying: lockstep status shows it, and lockstep restore --cancel removes what is unfinished"
 	bar := progress.Start(stderr, "restore")
 	defer bar.Done()
-	for moved := time.Now(); ; {
+	moved := time.Now()
+	for range watch.Polls(ctx, restorePollEvery) {
 		p, err := client.RestoreProgress(ctx, addr)
 		switch {
 		case err == nil && p.Plan != plan:
@@ -295,8 +296,6 @@ func awaitRestore(ctx context.Context, client *admin.Client, addr, plan string, 
 			return fmt.Errorf("%w; %s", err, goesOn)
 		}
 		bar.Set(p.Bytes, p.Total, cmp.Or(p.Problem, p.Step))
-		if !watch.Pause(ctx, restorePollEvery) {
-			return errors.New("interrupted; " + goesOn)
-		}
 	}
+	return errors.New("interrupted; " + goesOn)
 }

@@ -18,13 +18,12 @@ func (a *Adopter) awaitComplete(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, fitness.MaxCompleteLag)
 	defer cancel()
 
-	for {
-		why := safety.Count(safety.Observe(a.node, a.view.Announcements(), true)).IncompleteReason(a.cfg.Self)
+	var why string
+	for range watch.Polls(ctx, recountEvery) {
+		why = safety.Count(safety.Observe(a.node, a.view.Announcements(), true)).IncompleteReason(a.cfg.Self)
 		if why == "" {
 			return nil
 		}
-		if !watch.Pause(ctx, recountEvery) {
-			return fmt.Errorf("its broker %s; wait with lockstep status --wait, or keep another broker", why)
-		}
 	}
+	return fmt.Errorf("its broker %s; wait with lockstep status --wait, or keep another broker", why)
 }

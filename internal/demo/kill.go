@@ -10,6 +10,7 @@ import (
 	"lockstep/internal/demo/drill"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/progress"
+	"lockstep/internal/sys/watch"
 )
 
 // ErrRecordsAtFault ends kill-leader with exit code 1. The output has the counts.
@@ -137,16 +138,12 @@ func (n *drillNodes) startAgain(bar *progress.Bar) {
 
 // Recovered implements drill.Nodes. It uses the same condition as the start of the demo.
 func (n *drillNodes) Recovered(ctx context.Context) error {
-	tick := time.Tick(demoAskEvery)
-	for {
-		why := notReady(ctx, n.client, n.members)
+	var why error
+	for range watch.Polls(ctx, demoAskEvery) {
+		why = notReady(ctx, n.client, n.members)
 		if why == nil {
 			return nil
 		}
-		select {
-		case <-tick:
-		case <-ctx.Done():
-			return why
-		}
 	}
+	return why
 }

@@ -53,7 +53,7 @@ func (c *Transactions) followLeadership() {
 
 // every repeats a task until the context ends. It does nothing below fsm.TransactionLevel.
 func (c *Transactions) every(ctx context.Context, pause time.Duration, duty func(context.Context)) {
-	for ok := true; ok; ok = watch.Pause(ctx, pause) {
+	for range watch.Polls(ctx, pause) {
 		if c.hasLevel() {
 			duty(ctx)
 		}

@@ -66,7 +66,7 @@ func (c *Transactions) finishRecovery(ctx context.Context) {
 		aborted = append(aborted, more...)
 	}
 	settle.Differences = c.differences(aborted)
-	for ok := true; ok; ok = watch.Pause(ctx, retryEvery) {
+	for range watch.Polls(ctx, retryEvery) {
 		if _, err := c.submit(ctx, fsm.KindFinishRecovery, settle); err == nil {
 			c.log.Info("ended the transactions from before the recovery", "left-open", len(aborted), "differences", len(settle.Differences))
 			return

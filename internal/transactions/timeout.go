@@ -46,7 +46,7 @@ func (c *Transactions) startTimeout(t *tracked, timeout time.Duration) {
 
 // timeOut aborts a transaction if it is still open.
 func (c *Transactions) timeOut(ctx context.Context, id string, number uint64, timeout time.Duration) {
-	for ok := true; ok; ok = watch.Pause(ctx, retryEvery) {
+	for range watch.Polls(ctx, retryEvery) {
 		aborted, err := c.submit(ctx, fsm.KindAbortTransaction, txnids.AbortTransaction{Number: number, TimedOut: true})
 		if aborted {
 			c.counts.timeouts.Add(1)

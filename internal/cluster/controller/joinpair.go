@@ -95,7 +95,7 @@ func (m *memberReconciler) confirmFollows(ctx context.Context, g *raftnode.Group
 	}
 
 	committed := g.Raft().CommitIndex()
-	for {
+	for range watch.Polls(ctx, followEvery) {
 		a := m.view.Announcements()[n.ID]
 		if err := checkHealthyVoter(n, a); err != nil {
 			return err
@@ -103,8 +103,6 @@ func (m *memberReconciler) confirmFollows(ctx context.Context, g *raftnode.Group
 		if a.Groups[g.ID].CommitIndex >= committed {
 			return nil
 		}
-		if !watch.Pause(ctx, followEvery) {
-			return fmt.Errorf("node %d does not confirm a new entry in time: check its disk and its connection to node %d", n.ID, m.cfg.Self)
-		}
 	}
+	return fmt.Errorf("node %d does not confirm a new entry in time: check its disk and its connection to node %d", n.ID, m.cfg.Self)
 }

@@ -89,19 +89,14 @@ func (w *writer) prepare(ctx context.Context) error {
 }
 
 // awaitLeaders returns when every partition has a leader.
-func (w *writer) awaitLeaders(ctx context.Context) ([]int32, error) {
-	tick := time.Tick(askLeadersEvery)
-	for {
-		leaders, err := w.leaders(ctx)
+func (w *writer) awaitLeaders(ctx context.Context) (leaders []int32, err error) {
+	for range watch.Polls(ctx, askLeadersEvery) {
+		leaders, err = w.leaders(ctx)
 		if err == nil || errors.Is(err, errOtherTopic) {
 			return leaders, err
 		}
-		select {
-		case <-tick:
-		case <-ctx.Done():
-			return nil, err
-		}
 	}
+	return nil, err
 }
 
 // leaders returns the node that leads each partition.

@@ -25,15 +25,13 @@ func lockDir(ctx context.Context, dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	for {
+	for range watch.Polls(ctx, lockRetry) {
 		switch err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); {
 		case err == nil:
 			return f, nil
 		case !errors.Is(err, syscall.EWOULDBLOCK):
 			return nil, errors.Join(err, f.Close())
 		}
-		if !watch.Pause(ctx, lockRetry) {
-			return nil, errors.Join(context.Cause(ctx), f.Close())
-		}
 	}
+	return nil, errors.Join(context.Cause(ctx), f.Close())
 }

@@ -121,7 +121,7 @@ func (s *Server) refusesInventory(w http.ResponseWriter, r *http.Request) bool {
 // readInventory says that a name does not exist only by a snapshot that is younger than the request.
 func (s *Server) readInventory(ctx context.Context, pick selection, q url.Values) (any, error) {
 	asked := time.Now()
-	for {
+	for range watch.Polls(ctx, inventory.MaxAge) {
 		snapshot, err := s.cluster.Inventory.Snapshot(ctx)
 		if err != nil {
 			return nil, err
@@ -131,10 +131,8 @@ func (s *Server) readInventory(ctx context.Context, pick selection, q url.Values
 		if !errors.Is(err, inventory.ErrNotFound) || !snapshot.TakenBefore(asked) {
 			return result, err
 		}
-		if !watch.Pause(ctx, inventory.MaxAge) {
-			return nil, context.Cause(ctx)
-		}
 	}
+	return nil, context.Cause(ctx)
 }
 
 // Topics lists the cluster's topics.

@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/stall"
+	"lockstep/internal/sys/watch"
 )
 
 // Config has the nodes that Run asks, and its callbacks.
@@ -34,11 +35,10 @@ type Config struct {
 // reject a request. If ctx ends, the error says what was left.
 // If ctx ends first, it returns the members that it saw last, with the error.
 func Run(ctx context.Context, client *admin.Client, cfg Config) ([]status.Member, error) {
-	tick := time.Tick(cfg.Every)
 	cfg.filled = copyProgress{}
 	left := "no node has responded"
 	var last []status.Member
-	for {
+	for range watch.Polls(ctx, cfg.Every) {
 		members, step, err := cfg.round(ctx, client)
 		if members != nil {
 			last = members
@@ -56,12 +56,8 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) ([]status.Member
 		default:
 			left = step.String()
 		}
-		select {
-		case <-tick:
-		case <-ctx.Done():
-			return last, fmt.Errorf("the members do not match the list yet: %s; run the command again to continue", left)
-		}
 	}
+	return last, fmt.Errorf("the members do not match the list yet: %s; run the command again to continue", left)
 }
 
 // goalError says that the goal does not fit the cluster.

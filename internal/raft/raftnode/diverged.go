@@ -242,15 +242,12 @@ const transferAgain = 100 * time.Millisecond
 
 // transferToAny tries to transfer leadership until ctx ends. It picks at random, because another voter may be suspended too.
 func (g *Group) transferToAny(ctx context.Context) {
-	for {
+	for range watch.Polls(ctx, transferAgain) {
 		if others := Without(g.Voters(), g.n.cfg.NodeID); len(others) > 0 {
 			to := others[rand.IntN(len(others))]
 			if err := g.TransferUnplanned(ctx, to, "its replicated state has diverged"); err != nil {
 				g.log.Debug("a suspended leader has not transferred its leadership yet", "to", to, "error", err)
 			}
-		}
-		if !watch.Pause(ctx, transferAgain) {
-			return
 		}
 	}
 }

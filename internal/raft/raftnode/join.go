@@ -131,16 +131,13 @@ func (f *bootstrapState) observe(id int32, incarnation string) (observedPeer, er
 // join asks the peers until this node is a member or the context ends.
 func (n *Node) join(ctx context.Context) {
 	var majoritySince time.Time
-	for {
+	for range watch.Polls(ctx, joinPause) {
 		done, err := n.joinRound(ctx, &majoritySince)
 		if err != nil {
 			n.fail(fmt.Errorf("enter the cluster: %w", err))
 			return
 		}
 		if done {
-			return
-		}
-		if !watch.Pause(ctx, joinPause) {
 			return
 		}
 	}

@@ -149,7 +149,7 @@ func (n *Node) noteOtherCluster(peer int32, incarnation, topicSummary string) fi
 
 // compareClusters compares this node's cluster with every peer's until the context ends.
 func (n *Node) compareClusters(ctx context.Context) {
-	for {
+	for range watch.Polls(ctx, compareEvery) {
 		peers := slices.Concat(n.Peers(), n.otherCluster.Nodes())
 		slices.Sort(peers)
 
@@ -159,10 +159,6 @@ func (n *Node) compareClusters(ctx context.Context) {
 		}
 		wg.Wait()
 		n.endIntroductions()
-
-		if !watch.Pause(ctx, compareEvery) {
-			return
-		}
 	}
 }
 

@@ -91,7 +91,7 @@ func (f *Fetcher) compareInTurn(ctx context.Context, p Partition, node int32, he
 // if the copy may have missed a tombstone or is missing a value. It retries until ctx ends.
 func (f *Fetcher) ProveKeys(ctx context.Context, p CopyTarget) error {
 	defer f.forgetSalvage(p.TP())
-	for backoff := minCopyPause; ; backoff = min(2*backoff, maxCopyPause) {
+	for range watch.Retries(ctx, minCopyPause, maxCopyPause) {
 		peers := f.cfg.Peers.Complete(p.TP())
 		_, lost := f.loss(p.TP())
 		if lost && len(peers) == 0 || f.cfg.Alone != nil && f.cfg.Alone() {
@@ -112,10 +112,8 @@ func (f *Fetcher) ProveKeys(ctx context.Context, p CopyTarget) error {
 		}
 
 		p.ShowCopyError(problem)
-		if !watch.Pause(ctx, backoff) {
-			return context.Cause(ctx)
-		}
 	}
+	return context.Cause(ctx)
 }
 
 // compareCopy compares a copy with the peers, starting with those that were not its source. A comparison with the source can only

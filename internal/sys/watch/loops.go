@@ -3,6 +3,7 @@ package watch
 import (
 	"context"
 	"iter"
+	"time"
 )
 
 // Changes yields a value at once, and again after each change, until ctx ends. next is a method such as Value.Changed.
@@ -40,4 +41,18 @@ func Each[T any](ctx context.Context, ch <-chan T) iter.Seq[T] {
 			}
 		}
 	}
+}
+
+// Retries runs the body of a loop at once, and again after each pause, until ctx ends. The pause doubles from first to longest.
+func Retries(ctx context.Context, first, longest time.Duration) func(yield func() bool) {
+	return func(yield func() bool) {
+		for pause := first; yield() && Pause(ctx, pause); {
+			pause = min(2*pause, longest)
+		}
+	}
+}
+
+// Polls is Retries with a constant pause.
+func Polls(ctx context.Context, pause time.Duration) func(yield func() bool) {
+	return Retries(ctx, pause, pause)
 }

@@ -47,3 +47,19 @@ func TestEachEndsWithItsContext(t *testing.T) {
 		}
 	})
 }
+
+func TestRetriesDoubleTheirPauseUpToTheLongest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+
+		began := time.Now()
+		var seconds []float64
+		for range Retries(ctx, time.Second, 3*time.Second) {
+			seconds = append(seconds, time.Since(began).Seconds())
+		}
+		if !slices.Equal(seconds, []float64{0, 1, 3, 6, 9}) {
+			t.Errorf("attempts after %v s", seconds)
+		}
+	})
+}

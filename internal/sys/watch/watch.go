@@ -9,42 +9,22 @@ import (
 
 // Index is a number that only grows. The zero value is ready and is 0. Any goroutine may
 // call its methods.
-type Index struct {
-	mu sync.Mutex
-	v  uint64
-	ch chan struct{} // closed when v grows; nil while no goroutine waits
-}
+type Index struct{ value Value[uint64] }
 
 // Set raises the index to v and wakes all waiting goroutines. It ignores a lower v.
 func (x *Index) Set(v uint64) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if v <= x.v {
-		return
-	}
-	x.v = v
-	if x.ch != nil {
-		close(x.ch)
-		x.ch = nil
+	x.value.mu.Lock()
+	defer x.value.mu.Unlock()
+	if v > x.value.v {
+		x.value.replace(v)
 	}
 }
 
 // Get returns the index.
-func (x *Index) Get() uint64 {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.v
-}
+func (x *Index) Get() uint64 { return x.value.Get() }
 
 // Changed returns the index and a channel that is closed when the index grows.
-func (x *Index) Changed() (uint64, <-chan struct{}) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.ch == nil {
-		x.ch = make(chan struct{})
-	}
-	return x.v, x.ch
-}
+func (x *Index) Changed() (uint64, <-chan struct{}) { return x.value.Changed() }
 
 // Wait returns the index when it is at least v, or the context's error.
 func (x *Index) Wait(ctx context.Context, v uint64) (uint64, error) {
@@ -66,13 +46,18 @@ func (x *Index) Wait(ctx context.Context, v uint64) (uint64, error) {
 type Value[T any] struct {
 	mu sync.Mutex
 	v  T
-	ch chan struct{}
+	ch chan struct{} // closed when v is replaced; nil while no goroutine waits
 }
 
 // Set replaces the value and wakes all waiting goroutines.
 func (x *Value[T]) Set(v T) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.replace(v)
+}
+
+// replace is Set for a caller that holds mu.
+func (x *Value[T]) replace(v T) {
 	x.v = v
 	if x.ch != nil {
 		close(x.ch)
