@@ -123,7 +123,7 @@ func (m *simMachine) newNode(cfg Config) *Node {
 	}
 	m.observeStores(n)
 	if simWritesMayWait() {
-		n.DelayWrites(m.pace.Wait)
+		n.WrapStores(slowdisk.Stores(m.pace.Wait))
 	}
 	return n
 }

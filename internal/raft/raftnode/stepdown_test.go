@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/testkit/slowdisk"
 )
 
 // sickMachine is what a test orders of one node's disk and network.
@@ -62,7 +63,7 @@ func newSickCluster(t *testing.T, lossy bool) *sickCluster {
 				return lossyRaft{inner.(*groupTransport), m}
 			}
 		}
-		n.DelayWrites(m.wait)
+		n.WrapStores(slowdisk.Stores(m.wait))
 		if err := errors.Join(n.Init(), n.Open()); err != nil {
 			t.Fatal(err)
 		}
@@ -195,7 +196,7 @@ func TestElectionTakesOneTransactionOnEachSide(t *testing.T) {
 		c.successor(old, 3*time.Second)
 		const newEntries = 2 // the new leader's own, and its barrier
 		for id := range c.nodes {
-			if got := c.machines[id].syncs.Load(); got > syncsOfTransaction+newEntries {
+			if got := c.machines[id].syncs.Load(); got > slowdisk.SyncsOfTransaction+newEntries {
 				t.Errorf("node %d has synced %d times", id, got)
 			}
 		}

@@ -139,7 +139,7 @@ func (m *machine) startNode() {
 func (m *machine) newNode() {
 	n, err := node.NewProcessOn(m.host, m.config(), "test", m.r.log.Named("node-"+m.String()), node.LogOutput{})
 	m.r.must(err)
-	node.DelayWrites(n, m.pace.Wait)
+	node.WrapStores(n, slowdisk.Stores(m.pace.Wait))
 	m.node = n
 }
 
