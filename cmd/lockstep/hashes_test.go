@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 
@@ -43,7 +44,7 @@ func TestAdminPortShowsNoPlainHash(t *testing.T) {
 	}
 	chain := fmt.Sprintf("%016x", partlog.Position{}.Advance(partlog.Of(b)).Hash)
 
-	d, err := client.Digest(c.ctx, addr, "codes", 0, true)
+	d, err := client.DigestBelow(c.ctx, addr, "codes", 0, math.MaxInt64, true)
 	if err != nil {
 		t.Fatal(err)
 	}

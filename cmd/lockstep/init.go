@@ -200,7 +200,7 @@ including those of nodes that you add later. These flags do not change any node'
 			if err != nil {
 				return err
 			}
-			return printSteps(cmd.OutOrStdout())(setup.RenewFor(dir, c, names))
+			return printSteps(cmd.OutOrStdout())(setup.Renew(dir, c, names))
 		},
 	}
 	clientNameFlags(cmd, &names)

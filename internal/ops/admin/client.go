@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"net"
 	"net/http"
 	"net/url"
@@ -224,13 +223,9 @@ type Digest struct {
 	stall  *time.Timer
 }
 
-// Digest opens the digest of a partition. The caller closes it. With records, each batch also lists its records, except for
-// transaction markers and fillers. Compacted topics need this: brokers compact independently, so their batches differ.
-func (c *Client) Digest(ctx context.Context, addr, topic string, partition int32, records bool) (*Digest, error) {
-	return c.DigestBelow(ctx, addr, topic, partition, math.MaxInt64, records)
-}
-
-// DigestBelow is Digest for the batches below an offset. A node of an older build sends the others too.
+// DigestBelow opens the digest of a partition's batches below an offset. A node of an older build sends the others too. The caller
+// closes it. With records, each batch also lists its records, except for transaction markers and fillers. Compacted topics need
+// this: brokers compact independently, so their batches differ.
 func (c *Client) DigestBelow(ctx context.Context, addr, topic string, partition int32, to int64, records bool) (*Digest, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	query := digestQuery(topic, partition)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -45,7 +46,7 @@ func TestInterruptedDigest(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			c := NewClient(nil)
 			defer c.Close()
-			d, err := c.Digest(t.Context(), serve(t, tt.h), "t", 0, false)
+			d, err := c.DigestBelow(t.Context(), serve(t, tt.h), "t", 0, math.MaxInt64, false)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -69,7 +70,7 @@ func TestStalledDigest(t *testing.T) {
 	c := NewClient(nil)
 	defer c.Close()
 	ctx, cancel := context.WithCancel(t.Context())
-	d, err := c.Digest(ctx, addr, "t", 0, false)
+	d, err := c.DigestBelow(ctx, addr, "t", 0, math.MaxInt64, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +88,7 @@ func TestInvalidAnswers(t *testing.T) {
 	refused := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadGateway, errors.New("broker away: "+r.URL.Query().Get("topic")))
 	})
-	if _, err := c.Digest(t.Context(), refused, "a&b", 1, false); err == nil || !strings.HasSuffix(err.Error(), "broker away: a&b") {
+	if _, err := c.DigestBelow(t.Context(), refused, "a&b", 1, math.MaxInt64, false); err == nil || !strings.HasSuffix(err.Error(), "broker away: a&b") {
 		t.Errorf("refused: %v", err)
 	}
 	other := serve(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "who?", http.StatusNotFound) })

@@ -70,7 +70,7 @@ func TestBootstrapNameIsNoNodesOwn(t *testing.T) {
 
 func TestRenewalAddsClientNames(t *testing.T) {
 	s := tlsSite(t).create()
-	must(RenewFor(s.Dir, s.Certificates, ClientNames{Floating: []string{"a.example=192.0.2.11", "b.example=192.0.2.12", "c.example=192.0.2.13"}}))
+	must(Renew(s.Dir, s.Certificates, ClientNames{Floating: []string{"a.example=192.0.2.11", "b.example=192.0.2.12", "c.example=192.0.2.13"}}))
 	s.wantCertified(2, "kafka-2.example", "a.example", "b.example", "c.example")
 
 	_, err := Add(s.Dir, "kafka-4.example", false, s.Certificates)
@@ -124,7 +124,7 @@ func TestBrokerKeepsTheNamesOfItsQuorum(t *testing.T) {
 			wantError(t, s.try(), want)
 
 			s.ClientNames = ClientNames{}
-			_, err := RenewFor(s.create().Dir, s.Certificates, names)
+			_, err := Renew(s.create().Dir, s.Certificates, names)
 			wantError(t, err, want)
 		}
 	}
@@ -160,7 +160,7 @@ func TestBootstrapNameNeedsALoginBesideKerberos(t *testing.T) {
 		wantError(t, s.try(), "Kerberos ticket")
 
 		s.BootstrapName = ""
-		_, err := RenewFor(s.create().Dir, s.Certificates, ClientNames{BootstrapName: oldName})
+		_, err := Renew(s.create().Dir, s.Certificates, ClientNames{BootstrapName: oldName})
 		wantError(t, err, "Kerberos ticket")
 	}
 

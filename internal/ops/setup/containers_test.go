@@ -266,7 +266,7 @@ func TestKeysStayOutOfGit(t *testing.T) {
 		t.Fatal("git would take the keys")
 	}
 
-	must(Renew(s.Dir, s.Certificates))
+	must(Renew(s.Dir, s.Certificates, ClientNames{}))
 	if !exists(file) {
 		t.Error("an older directory gets new keys, and no .gitignore")
 	}
@@ -275,7 +275,7 @@ func TestKeysStayOutOfGit(t *testing.T) {
 func TestStepsForContainersRunAsPrinted(t *testing.T) {
 	s := newComposeSite(t, shopCompose)
 	s.Root = ""
-	steps := s.create().steps + must(Renew(s.Dir, s.Certificates))
+	steps := s.create().steps + must(Renew(s.Dir, s.Certificates, ClientNames{}))
 
 	for _, want := range []string{"sudo lockstep members set", "sudo docker compose --file /etc/lockstep/compose.yaml up", "sudo ./lockstep init install node-ID --certificates"} {
 		if !strings.Contains(steps, want) {

@@ -133,7 +133,7 @@ func TestRenew(t *testing.T) {
 	must(Install(InstallOptions{Folder: o.Folder, Group: o.Group}))
 	write(t, s.installed(2, configFile), string(must(os.ReadFile(s.file(2, configFile))))+"reads: "+configs.ReadsLinearizable)
 	before := contents(s.Root)
-	must(Renew(s.Dir, s.Certificates))
+	must(Renew(s.Dir, s.Certificates, ClientNames{}))
 	must(Install(o))
 	for path, text := range contents(s.Root) {
 		if renewed := path == s.installed(2, nodeCert) || path == s.installed(2, nodeKey); renewed == (before[path] == text) {

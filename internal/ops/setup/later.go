@@ -148,12 +148,9 @@ func Add(dir, name string, witness bool, c Certificates, floating ...string) (st
 	return p.addSteps(dir, n, folder, notes), nil
 }
 
-// Renew gives every node's folder new certificates and keys, and returns the next steps.
-func Renew(dir string, c Certificates) (string, error) { return RenewFor(dir, c, ClientNames{}) }
-
-// RenewFor is Renew for a cluster that gets ClientNames. They go into the certificates and into the plan, for nodes that are added
-// later, and into no configuration.
-func RenewFor(dir string, c Certificates, names ClientNames) (string, error) {
+// Renew gives every node's folder new certificates and keys, and returns the next steps. Any ClientNames go into the certificates
+// and into the plan, for nodes that are added later, and into no configuration.
+func Renew(dir string, c Certificates, names ClientNames) (string, error) {
 	d, err := open(dir, c)
 	if err != nil {
 		return "", err

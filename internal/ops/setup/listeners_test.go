@@ -110,7 +110,7 @@ ssl.keystore.location=`)
 	}
 	_, err := Install(InstallOptions{Folder: s.file(3, ""), Group: -1})
 	wantError(t, err, "the node needs "+listenerCert)
-	must(Renew(s.Dir, Certificates{Life: day, ListenerCA: ca.CertFile, ListenerCAKey: ca.KeyFile}))
+	must(Renew(s.Dir, Certificates{Life: day, ListenerCA: ca.CertFile, ListenerCAKey: ca.KeyFile}, ClientNames{}))
 	for id, name := range map[int32]string{1: "public.example", 3: "kafka-3.example"} {
 		pair := must(tls.LoadX509KeyPair(s.file(id, listenerCert), s.file(id, listenerKey)))
 		if _, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: ca.Pool(), DNSName: name}); err != nil {
