@@ -13,123 +13,123 @@ import (
 
 const (
 	// An address is free if this many probes in a row get no response.
-	probes     = 3
-	probeEvery = 50 * time.Millisecond
-	// An occupied address is tried again soon at first, because its holder may be about to let go.
-	retrySoon   = 200 * time.Millisecond
-	retryLater  = time.Second
-	occupiedFor = 3 * time.Second
+	probeCount    = 3
+	probeInterval = 50 * time.Millisecond
+	// An address in use is probed often at first, because its holder may be about to release it, and slowly after occupiedAfter.
+	fastRetryInterval = 200 * time.Millisecond
+	slowRetryInterval = time.Second
+	occupiedAfter     = 3 * time.Second
 
-	// A holder renews and probes at this pace. Some switches close a port at 15 ARP packets a second.
-	renewEvery = time.Second
-	// It announces at each renewal at first, and later at this pace: after a cut, caches may name another holder.
-	announceEvery = 5 * time.Second
+	// A holder renews the address and probes at this interval. Some switches disable a port at 15 ARP packets a second.
+	renewInterval = time.Second
+	// A new holder announces at each renewal, and later at this interval: after a network partition, ARP caches may be stale.
+	announceInterval = 5 * time.Second
 
-	// lifetime is how long the kernel keeps another node's address without a renewal.
-	lifetime = 3 * time.Second
-	// contestedFor is how long a node keeps its own address while another machine responds to it. That outlasts a stand-in whose
-	// helper has died.
-	contestedFor = 2 * lifetime
-	// leaveAfter is the time for the node to close its connections.
-	leaveAfter = 200 * time.Millisecond
+	// standInLifetime is how long the kernel keeps another node's address without a renewal.
+	standInLifetime = 3 * time.Second
+	// ownerConflictTimeout is how long a node keeps its own address while another machine responds at it. By then the address has
+	// expired on a stand-in whose helper has died.
+	ownerConflictTimeout = 2 * standInLifetime
+	// releaseDelay is how long a released address stays on the interface, so that the node can close its connections.
+	releaseDelay = 200 * time.Millisecond
 )
 
-// wakeAfter are the times after an order at which connections are woken. Linux responds to one such segment in 0.5 s.
-var wakeAfter = []time.Duration{0, 600 * time.Millisecond, 1500 * time.Millisecond, 3 * time.Second}
+// resetDelays are the times of the attempts to reset stale connections. Linux responds to at most one such segment in 0.5 s.
+var resetDelays = []time.Duration{0, 600 * time.Millisecond, 1500 * time.Millisecond, 3 * time.Second}
 
 // ErrNoCarrier is returned when the interface in an address's subnet is down, or has lost its cable or its switch.
 var ErrNoCarrier = errors.New("no carrier")
 
-// link is a machine's network interface, as far as it concerns one floating address.
+// link manages one floating address on a network interface.
 type link interface {
-	// check returns why the interface must not have the address now.
+	// check returns an error if the interface must not have the address now.
 	check() error
-	// hardwareAddrs returns those with which this machine may respond, with spaces between them.
+	// hardwareAddrs returns the MAC addresses that this machine may respond with, separated by spaces.
 	hardwareAddrs() string
-	// subnet returns the one in which the interface had the address when the link was opened.
+	// subnet returns the interface's subnet as it was when the link was opened.
 	subnet() netip.Prefix
 	// add puts the address on the interface, or renews it. A lifetime of 0 is unlimited.
 	add(lifetime time.Duration) error
 	remove() error
-	// probe asks who else has the address. A response arrives as a claim.
+	// probe asks whether another machine has the address. A response arrives as a claim.
 	probe() error
-	// announce tells the subnet that the address is at that machine, or at this one for nil.
-	announce(at net.HardwareAddr) error
-	wake([]connection) error
+	// announce tells the subnet that the address belongs to the given MAC address, or to this machine if that is nil.
+	announce(mac net.HardwareAddr) error
+	resetConnections([]connection) error
 	close()
 }
 
-// claim says that another machine uses an address.
+// claim is an ARP or NDP packet which shows that another machine uses an address.
 type claim struct {
 	addr netip.Addr
-	by   net.HardwareAddr
+	mac  net.HardwareAddr
 }
 
-// address is a floating address on this machine. The helper's goroutine owns it.
+// address is the helper's state for one floating address. Only the goroutine of Helper.Run uses it.
 type address struct {
 	addr  netip.Addr
 	own   bool
-	ports []uint16 // of the node's listeners
+	ports []uint16 // the ports of the node's listeners
 	log   hclog.Logger
 	// open finds the interface, and reports whether it has the address already.
 	open func() (l link, present bool, err error)
 
-	link     link // nil if it is not open
-	unusable string
-	checked  time.Time
-	// firstSubnet is that of the first link. When its interface loses its own address, another network with a wider subnet may
-	// seem to fit, but the clients are not there.
+	link      link // nil if it is not open
+	unusable  string
+	checkedAt time.Time
+	// firstSubnet is the subnet of the first link that was opened. If that interface loses its own address, another interface with a
+	// wider subnet may seem to fit, but the clients would not reach it.
 	firstSubnet netip.Prefix
 
-	phase     phase
-	since     time.Time // of phase
-	due       time.Time // of the phase's next step
-	probed    int       // probes without a response
-	renewed   time.Time
-	announced time.Time
-	// redirected is set once the next holder was announced in this phase. Each announcement can cause further claims: with
-	// IPv6 the machine hears its own.
+	phase       phase
+	phaseSince  time.Time
+	nextStep    time.Time
+	probesSent  int // probes in a row without a response
+	renewedAt   time.Time
+	announcedAt time.Time
+	// redirected is set once the next holder has been announced in this phase. It prevents a loop: with IPv6, the machine receives its
+	// own announcement as another claim.
 	redirected bool
 
-	rival rival
-	// lastOccupant outlasts the rival: a machine that has fallen silent may only be restarting.
+	conflict conflict
+	// lastOccupant is kept after the conflict ends, because a machine that has stopped responding may only be restarting.
 	lastOccupant string
-	sleep        sleepers
+	stale        staleConnections
 }
 
-// rival is another machine that has claimed the address again and again.
-type rival struct {
-	at          net.HardwareAddr // nil if there is none
+// conflict records a series of claims of the address by another machine.
+type conflict struct {
+	mac         net.HardwareAddr // nil if there is no conflict
 	first, last time.Time
 }
 
-func (r rival) lasted() time.Duration { return r.last.Sub(r.first) }
+func (c conflict) duration() time.Duration { return c.last.Sub(c.first) }
 
-// sleepers are the connections of an earlier holder.
-type sleepers struct {
-	awaited bool // the node may name them once after each take
-	all     []connection
-	since   time.Time
-	woken   int // how often
+// staleConnections are the client connections of the address's previous holder, which this machine must reset.
+type staleConnections struct {
+	expected bool // the node may send them only once each time the address is taken
+	all      []connection
+	since    time.Time
+	attempts int
 }
 
-func (a *address) condition() condition {
-	c := condition{Phase: a.phase, Unusable: a.unusable, LastOccupant: a.lastOccupant}
+func (a *address) status() addressStatus {
+	s := addressStatus{Phase: a.phase, Unusable: a.unusable, LastOccupant: a.lastOccupant}
 	if a.link != nil {
-		c.HardwareAddrs = a.link.hardwareAddrs()
+		s.HardwareAddrs = a.link.hardwareAddrs()
 	}
-	if a.phase != held && a.rival.lasted() >= occupiedFor {
-		c.Occupant = a.rival.at.String()
+	if a.phase != held && a.conflict.duration() >= occupiedAfter {
+		s.Occupant = a.conflict.mac.String()
 	}
-	return c
+	return s
 }
 
-// step does what is due, and returns when it should be called again.
+// step does the work that is due, and returns when it should be called again.
 func (a *address) step(now time.Time, wanted, takeBack bool) time.Time {
-	if now.Sub(a.rival.last) > 3*renewEvery {
-		a.rival = rival{}
+	if now.Sub(a.conflict.last) > 3*renewInterval {
+		a.conflict = conflict{}
 	}
-	if a.link == nil && !now.Before(a.due) {
+	if a.link == nil && !now.Before(a.nextStep) {
 		a.reopen(now)
 	}
 
@@ -139,14 +139,14 @@ func (a *address) step(now time.Time, wanted, takeBack bool) time.Time {
 		a.stepFree(now, wanted, takeBack)
 	case a.phase == held:
 		a.stepHeld(now, wanted)
-	case !now.Before(a.due):
+	case !now.Before(a.nextStep):
 		a.remove(now)
 	}
 
-	if next, sleeps := a.wake(now); sleeps && next.Before(a.due) {
+	if next, pending := a.resetStaleConnections(now); pending && next.Before(a.nextStep) {
 		return next
 	}
-	return a.due
+	return a.nextStep
 }
 
 func (a *address) reopen(now time.Time) {
@@ -161,21 +161,22 @@ func (a *address) reopen(now time.Time) {
 		a.firstSubnet = l.subnet()
 	}
 	if l.subnet().Bits() < a.firstSubnet.Bits() {
-		a.fail(now, fmt.Errorf("no network interface of this machine is in its subnet %s any more, only in the wider %s", a.firstSubnet, l.subnet()))
+		a.fail(now, fmt.Errorf("no network interface of this machine is in its subnet %s any more, only in the wider %s",
+			a.firstSubnet, l.subnet()))
 		return
 	}
 
 	a.unusable = ""
-	if present { // an earlier helper has left it
-		a.enter(held, now, 0)
-		a.renewed = now
+	if present { // an earlier helper left the address on the interface
+		a.enterPhase(held, now, 0)
+		a.renewedAt = now
 	}
 }
 
-// check reports whether the interface can have the address. NetworkManager does not configure an interface again that it has
-// taken down, if somebody else has put an address there.
-func (a *address) check(now time.Time) bool {
-	a.checked = now
+// checkLink reports whether the interface can have the address, and calls fail if not. The address must be removed in that case,
+// because NetworkManager does not reconfigure an interface that still has an address from another program.
+func (a *address) checkLink(now time.Time) bool {
+	a.checkedAt = now
 	err := a.link.check()
 	if err != nil {
 		a.fail(now, err)
@@ -183,41 +184,41 @@ func (a *address) check(now time.Time) bool {
 	return err == nil
 }
 
-// fail removes the address and closes the link, which is opened again later. It skips the phase leaving: the clients would not
-// see their connections close, and the next holder wakes only those that are still open.
+// fail removes the address and closes the link, which step reopens later. It skips the leaving phase: clients would not see their
+// connections close, and the next holder resets only the connections that the node still lists as open.
 func (a *address) fail(now time.Time, err error) {
 	if a.unusable != err.Error() {
 		a.log.Warn("cannot use a floating address", "error", err, "next", "see docs/operating/floating-addresses.md")
 	}
 	if a.link != nil {
-		_ = a.link.remove() // the next attempt to open the link tries again
+		_ = a.link.remove() // if this fails, openLink tries again
 		a.link.close()
 	}
 
 	a.link, a.unusable = nil, err.Error()
-	a.enter(free, now, retryLater)
+	a.enterPhase(free, now, slowRetryInterval)
 }
 
-func (a *address) enter(p phase, now time.Time, nextStep time.Duration) {
-	a.phase, a.since, a.due = p, now, now.Add(nextStep)
-	a.probed, a.redirected, a.sleep = 0, false, sleepers{}
+func (a *address) enterPhase(p phase, now time.Time, delay time.Duration) {
+	a.phase, a.phaseSince, a.nextStep = p, now, now.Add(delay)
+	a.probesSent, a.redirected, a.stale = 0, false, staleConnections{}
 }
 
 func (a *address) stepFree(now time.Time, wanted, takeBack bool) {
 	switch {
 	case !wanted:
-		a.probed = 0
-		if now.Sub(a.checked) >= renewEvery { // so that the node offers to stand in only while it could
-			a.check(now)
+		a.probesSent = 0
+		if now.Sub(a.checkedAt) >= renewInterval { // the node must offer to stand in only while the interface works
+			a.checkLink(now)
 		}
 	case takeBack && a.own:
 		a.take(now)
-	case now.Before(a.due):
-	case a.probed == probes:
+	case now.Before(a.nextStep):
+	case a.probesSent == probeCount:
 		a.take(now)
-	case a.check(now): // without a carrier, a probe that gets no response proves nothing
-		a.probed++
-		a.due = now.Add(probeEvery)
+	case a.checkLink(now): // without a carrier, a probe that gets no response proves nothing
+		a.probesSent++
+		a.nextStep = now.Add(probeInterval)
 		if err := a.link.probe(); err != nil {
 			a.fail(now, err)
 		}
@@ -225,8 +226,8 @@ func (a *address) stepFree(now time.Time, wanted, takeBack bool) {
 }
 
 func (a *address) take(now time.Time) {
-	a.enter(held, now, 0)
-	a.rival, a.lastOccupant, a.sleep.awaited = rival{}, "", true
+	a.enterPhase(held, now, 0)
+	a.conflict, a.lastOccupant, a.stale.expected = conflict{}, "", true
 	if a.renew(now) {
 		a.log.Info("took a floating address")
 	}
@@ -235,45 +236,45 @@ func (a *address) take(now time.Time) {
 func (a *address) stepHeld(now time.Time, wanted bool) {
 	switch {
 	case !wanted:
-		a.leave(now, "the node does not want it, or does not respond")
-	case !a.own && now.Sub(a.renewed) >= lifetime: // this process was frozen
-		a.leave(now, "it was not renewed in time")
-	case !now.Before(a.due):
+		a.startRelease(now, "the node no longer requests the address, or does not respond")
+	case !a.own && now.Sub(a.renewedAt) >= standInLifetime: // this process was frozen
+		a.startRelease(now, "the helper did not renew the address in time")
+	case !now.Before(a.nextStep):
 		a.renew(now)
 	}
 }
 
-// renew also brings back an address that a network manager has removed. The node's own address has no lifetime, so that the
-// death of this process takes no node from its clients.
+// renew adds or renews the address, which also restores it if a network manager has removed it. The node's own address gets no
+// lifetime, so that the node stays reachable if the helper dies.
 func (a *address) renew(now time.Time) bool {
-	if !a.check(now) {
+	if !a.checkLink(now) {
 		return false
 	}
 
-	limit := lifetime
+	lifetime := standInLifetime
 	if a.own {
-		limit = 0
+		lifetime = 0
 	}
-	if err := a.link.add(limit); err != nil {
+	if err := a.link.add(lifetime); err != nil {
 		a.fail(now, err)
 		return false
 	}
-	a.renewed, a.due = now, now.Add(renewEvery)
+	a.renewedAt, a.nextStep = now, now.Add(renewInterval)
 
-	// Both may fail, and are repeated.
-	if now.Sub(a.since) < announceEvery || now.Sub(a.announced) >= announceEvery {
-		a.announced = now
+	// Errors are ignored, because the announcement and the probe are both repeated.
+	if now.Sub(a.phaseSince) < announceInterval || now.Sub(a.announcedAt) >= announceInterval {
+		a.announcedAt = now
 		_ = a.link.announce(nil)
 	}
 	_ = a.link.probe()
 	return true
 }
 
-// leave probes, so that clients can be sent to the next holder even if its helper is dead.
-func (a *address) leave(now time.Time, why string) {
-	a.log.Info("giving up a floating address", "why", why)
-	a.enter(leaving, now, leaveAfter)
-	_ = a.link.probe() // the next holder announces it too
+// startRelease enters the leaving phase. It probes for the next holder, in order to announce that machine even if its helper is dead.
+func (a *address) startRelease(now time.Time, reason string) {
+	a.log.Info("giving up a floating address", "why", reason)
+	a.enterPhase(leaving, now, releaseDelay)
+	_ = a.link.probe() // if this fails, the next holder normally announces itself
 }
 
 func (a *address) remove(now time.Time) {
@@ -281,64 +282,65 @@ func (a *address) remove(now time.Time) {
 		a.fail(now, err)
 		return
 	}
-	a.enter(free, now, 0)
+	a.enterPhase(free, now, 0)
 }
 
-// claimed takes note that another machine uses the address. A stand-in gives way at once.
-func (a *address) claimed(now time.Time, by net.HardwareAddr) {
-	if a.link == nil || a.phase == free && a.probed == 0 {
+// handleClaim records that another machine uses the address. A stand-in releases the address immediately.
+func (a *address) handleClaim(now time.Time, mac net.HardwareAddr) {
+	if a.link == nil || a.phase == free && a.probesSent == 0 {
 		return
 	}
-	if a.rival.at == nil {
-		a.rival.first = now
+	if a.conflict.mac == nil {
+		a.conflict.first = now
 	}
-	a.rival.at, a.rival.last = by, now
+	a.conflict.mac, a.conflict.last = mac, now
 
 	switch {
 	case a.phase == leaving && !a.redirected:
 		a.redirected = true
-		_ = a.link.announce(by) // that machine announces it too, if it can
-	case a.phase == held && (!a.own || a.rival.lasted() >= contestedFor):
-		a.leave(now, "the machine "+by.String()+" has it")
-	case a.phase == free && a.rival.lasted() < occupiedFor:
-		a.enter(free, now, retrySoon)
+		_ = a.link.announce(mac) // if this fails, the new holder normally announces itself
+	case a.phase == held && (!a.own || a.conflict.duration() >= ownerConflictTimeout):
+		a.startRelease(now, "the machine "+mac.String()+" also uses the address")
+	case a.phase == free && a.conflict.duration() < occupiedAfter:
+		a.enterPhase(free, now, fastRetryInterval)
 	case a.phase == free:
-		a.lastOccupant = by.String()
-		a.enter(free, now, retryLater)
+		a.lastOccupant = mac.String()
+		a.enterPhase(free, now, slowRetryInterval)
 	}
 }
 
-// noteSleepers takes those of the connections that were at a listener's port of this address, if it has just been taken.
-func (a *address) noteSleepers(now time.Time, all []connection) {
-	var here []connection
+// scheduleReset selects the connections to this address's listener ports for a reset, if the address has just been taken.
+func (a *address) scheduleReset(now time.Time, all []connection) {
+	var matching []connection
 	for _, c := range all {
-		if c.Server.Addr() == a.addr && slices.Contains(a.ports, c.Server.Port()) && c.Client.IsValid() && c.Client.Addr().Is4() == a.addr.Is4() {
-			here = append(here, c)
+		if c.Server.Addr() == a.addr && slices.Contains(a.ports, c.Server.Port()) && c.Client.IsValid() &&
+			c.Client.Addr().Is4() == a.addr.Is4() {
+			matching = append(matching, c)
 		}
 	}
 
-	if here != nil && a.sleep.awaited {
-		a.sleep = sleepers{all: here[:min(len(here), maxConnections)], since: now}
+	if matching != nil && a.stale.expected {
+		a.stale = staleConnections{all: matching[:min(len(matching), maxConnections)], since: now}
 	}
 }
 
-// wake wakes the sleepers if that is due, and returns the time of the next attempt.
-func (a *address) wake(now time.Time) (next time.Time, sleeps bool) {
-	s := &a.sleep
+// resetStaleConnections makes the next attempt to reset the connections if it is due, and returns the time of the following one.
+func (a *address) resetStaleConnections(now time.Time) (next time.Time, pending bool) {
+	s := &a.stale
 	if s.all == nil {
 		return next, false
 	}
-	if next = s.since.Add(wakeAfter[s.woken]); now.Before(next) {
+	if next = s.since.Add(resetDelays[s.attempts]); now.Before(next) {
 		return next, true
 	}
 
-	if err := a.link.wake(s.all); err != nil && s.woken == 0 {
-		a.log.Warn("cannot end the connections of the last holder; some clients wait for their own timeouts", "error", err)
+	if err := a.link.resetConnections(s.all); err != nil && s.attempts == 0 {
+		a.log.Warn("cannot reset the previous holder's connections; some clients will wait for their own timeouts", "error", err)
 	}
-	s.woken++
-	if s.woken == len(wakeAfter) {
-		*s = sleepers{}
+	s.attempts++
+	if s.attempts == len(resetDelays) {
+		*s = staleConnections{}
 		return next, false
 	}
-	return s.since.Add(wakeAfter[s.woken]), true
+	return s.since.Add(resetDelays[s.attempts]), true
 }

@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// Guard returns a listener's TLS configuration, which must choose one for each client. At another node's address it closes the
-// connection unless the certificate has the name that the client dialled. A wrong certificate is a fatal error to Java and
-// librdkafka, whereas they retry after a closed connection.
-func (k *Keeper) Guard(listener string, secure *tls.Config) *tls.Config {
-	guarded := secure.Clone()
+// Guard wraps a listener's TLS configuration, which must set GetConfigForClient. At another node's address, the result closes the
+// connection unless the certificate is valid for the name that the client dialled. The Java client and librdkafka treat a wrong
+// certificate as a fatal error, but retry after a closed connection.
+func (k *Keeper) Guard(listener string, base *tls.Config) *tls.Config {
+	guarded := base.Clone()
 	guarded.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		chosen, err := secure.GetConfigForClient(hello)
+		chosen, err := base.GetConfigForClient(hello)
 		local := addrPort(hello.Conn.LocalAddr()).Addr()
-		owner := k.otherOwner(local)
+		owner := k.peerThatOwns(local)
 		if err != nil || owner == 0 {
 			return chosen, err
 		}
@@ -31,11 +31,11 @@ func (k *Keeper) Guard(listener string, secure *tls.Config) *tls.Config {
 	return guarded
 }
 
-// StandsIn reports whether an address of this machine is another node's. Any goroutine.
-func (k *Keeper) StandsIn(local net.Addr) bool { return k.otherOwner(addrPort(local).Addr()) != 0 }
+// StandsIn reports whether a local address is another node's floating address. It is safe for concurrent use.
+func (k *Keeper) StandsIn(local net.Addr) bool { return k.peerThatOwns(addrPort(local).Addr()) != 0 }
 
-// otherOwner returns the node whose floating address it is, 0 for this node's and for any other address.
-func (k *Keeper) otherOwner(addr netip.Addr) int32 {
+// peerThatOwns returns the id of the other node that owns a floating address, or 0 if no other node does.
+func (k *Keeper) peerThatOwns(addr netip.Addr) int32 {
 	for _, a := range k.addresses {
 		if a.Address == addr && a.Node != k.self {
 			return a.Node
@@ -44,7 +44,7 @@ func (k *Keeper) otherOwner(addr netip.Addr) int32 {
 	return 0
 }
 
-// dialledName guesses the name if the client sent none: no client names an IP address, and Java names no host without a dot.
+// dialledName returns the client's SNI name, or guesses it: clients send no SNI for an IP address, nor Java for a host without a dot.
 func dialledName(sent, advertised string, local netip.Addr) string {
 	switch {
 	case sent != "":

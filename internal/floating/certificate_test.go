@@ -13,7 +13,7 @@ import (
 	"lockstep/internal/testkit/testcert"
 )
 
-func TestStandInShowsNoWrongCertificate(t *testing.T) {
+func TestStandInNeverPresentsAWrongCertificate(t *testing.T) {
 	ca := testcert.NewCA(t, "clients")
 	cert := ca.Issue(t, "node 2", func(c *x509.Certificate) { c.DNSNames = []string{"kafka-1.example", "kafka-2.example"} })
 	secure := &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
@@ -34,7 +34,7 @@ func TestStandInShowsNoWrongCertificate(t *testing.T) {
 		} {
 			client, server := net.Pipe()
 			ends := connection{Server: netip.AddrPortFrom(ip(c.at), 9093)}
-			go func() { _ = tls.Server(oneClient{Conn: server, ends: ends}, guarded).Handshake() }() // the client's side is judged
+			go func() { _ = tls.Server(oneClient{Conn: server, ends: ends}, guarded).Handshake() }() // only the client's result is checked
 
 			err := tls.Client(client, &tls.Config{ServerName: c.name, InsecureSkipVerify: true}).Handshake()
 			if errors.Is(err, io.EOF) != c.closed || !c.closed && err != nil {

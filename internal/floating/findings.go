@@ -5,40 +5,40 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-const startHelper = "run systemctl enable --now lockstep-floating on that machine, and read its log"
+const startHelperAdvice = "run systemctl enable --now lockstep-floating on that machine, and read its log"
 
-// leaveToStranger takes the id of the node whose helper remembers the stranger.
-const leaveToStranger = "choose another address. If that machine has released this address permanently, run systemctl restart " +
+// foreignMachineAdvice is a format. Its argument is the id of the node whose helper remembers the foreign machine.
+const foreignMachineAdvice = "choose another address. If that machine has released this address permanently, run systemctl restart " +
 	"lockstep-floating on the machine of node %d instead"
 
-// strangersUse stays the same whether or not that machine responds now, because the helper no longer asks.
-func (c condition) strangersUse() string {
-	return "the machine " + c.stranger + " has used it, and is not known as a member"
+// describeForeignUse does not say whether the foreign machine still responds, because the helper has stopped probing.
+func (s addressStatus) describeForeignUse() string {
+	return "the machine " + s.foreignMAC + " has used it, and is not known as a member"
 }
 
-// obstacle says why this machine could hold the address at no time, "" if it could.
-func (c condition) obstacle() string {
-	if c.Phase == "" {
-		return "the helper does not have it in its list: restart lockstep-floating"
+// unusableReason returns why this machine cannot hold the address at all, or "" if it can.
+func (s addressStatus) unusableReason() string {
+	if s.Phase == "" {
+		return "the address is missing from the helper's configuration: restart lockstep-floating"
 	}
-	return c.Unusable
+	return s.Unusable
 }
 
-// ofOwn says why the node does not hold its own address.
-func ofOwn(a configs.FloatingAddress, c condition, noHelper error) []finding.Finding {
+// ownAddressFindings explains why the node does not hold its own address.
+func ownAddressFindings(a configs.FloatingAddress, s addressStatus, helperErr error) []finding.Finding {
 	f := finding.New(finding.AddressNotHeld, "it does not hold its floating address %s", a.Address)
 	switch {
-	case c.Phase == held:
+	case s.Phase == held:
 		return nil
-	case noHelper != nil:
-		f = f.WithNext(startHelper)
-	case c.obstacle() != "":
-		f.What += ": " + c.obstacle()
-	case c.stranger != "":
-		f.What += ": " + c.strangersUse()
-		f = f.WithNext(leaveToStranger, a.Node)
-	case c.Occupant != "":
-		f.What += ": the machine " + c.Occupant + " responds to it"
+	case helperErr != nil:
+		f = f.WithNext(startHelperAdvice)
+	case s.unusableReason() != "":
+		f.What += ": " + s.unusableReason()
+	case s.foreignMAC != "":
+		f.What += ": " + s.describeForeignUse()
+		f = f.WithNext(foreignMachineAdvice, a.Node)
+	case s.Occupant != "":
+		f.What += ": the machine " + s.Occupant + " responds to it"
 	default:
 		f.What += " yet"
 		f = f.WithNext("run lockstep status again in a few seconds")
@@ -46,18 +46,19 @@ func ofOwn(a configs.FloatingAddress, c condition, noHelper error) []finding.Fin
 	return []finding.Finding{f}
 }
 
-// ofAnother says why the node cannot stand in. An owner that runs reports an occupant itself.
-func ofAnother(self int32, a configs.FloatingAddress, c condition, ownerRuns bool) []finding.Finding {
+// standInFindings explains why the node cannot stand in for another. It omits an occupant that the running owner reports itself.
+func standInFindings(self int32, a configs.FloatingAddress, s addressStatus, ownerRuns bool) []finding.Finding {
 	f := finding.New(finding.CannotStandIn, "it cannot take %s, the floating address of node %d: ", a.Address, a.Node)
 	switch {
-	case c.obstacle() != "":
-		f.What += c.obstacle()
-	case c.stranger != "" && !ownerRuns:
-		f.What += c.strangersUse()
-		f = f.WithNext("if that is the machine of node %d, bring the node back. Otherwise "+leaveToStranger, a.Node, self)
-	case c.Occupant != "" && !ownerRuns:
-		f.What += "the machine " + c.Occupant + " still responds to it"
-		f = f.WithNext("if that is the machine of node %d, bring the node back; only if it is another, free the address", a.Node)
+	case s.unusableReason() != "":
+		f.What += s.unusableReason()
+	case s.foreignMAC != "" && !ownerRuns:
+		f.What += s.describeForeignUse()
+		f = f.WithNext("if that is the machine of node %d, bring the node back. Otherwise "+foreignMachineAdvice, a.Node, self)
+	case s.Occupant != "" && !ownerRuns:
+		f.What += "the machine " + s.Occupant + " still responds to it"
+		f = f.WithNext("if that is the machine of node %d, bring the node back; if it is any other machine, remove the address from it",
+			a.Node)
 	default:
 		return nil
 	}

@@ -19,9 +19,9 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Helper holds and releases the floating addresses of one machine, as its node asks.
+// Helper adds and removes the floating addresses of one machine, as its node requests.
 type Helper struct {
-	// Alive is called at least once a second while the helper works.
+	// Alive is called at least once a second while Run makes progress.
 	Alive func()
 
 	listener  net.Listener
@@ -30,13 +30,13 @@ type Helper struct {
 	claims    chan claim
 
 	// Owned by Run.
-	node   net.Conn // nil if none is connected
-	order  order
-	silent time.Duration // since the last order, without the time in which this process did not run
-	told   conditions
+	node         net.Conn // nil if none is connected
+	request      helperRequest
+	sinceRequest time.Duration // excludes the time during which this process was frozen
+	lastSent     helperStatus
 }
 
-// opener is openLink, or a stand-in for it.
+// opener is the type of openLink, which tests replace.
 type opener func(addr netip.Addr, claims chan<- claim) (l link, present bool, err error)
 
 // NewHelper opens the socket, which only the process's user and group may use.
@@ -44,15 +44,15 @@ func NewHelper(cfg configs.Config, log hclog.Logger) (*Helper, error) {
 	path := cfg.Floating.Socket
 	if conn, err := net.Dial("unix", path); err == nil {
 		conn.Close()
-		return nil, fmt.Errorf("another helper has the socket %s: stop it first", path)
+		return nil, fmt.Errorf("another helper is listening on %s: stop that helper first", path)
 	}
 	if info, err := os.Lstat(path); err == nil && info.Mode().Type() == fs.ModeSocket {
-		_ = os.Remove(path) // a helper was killed; if this fails, so does Listen
+		_ = os.Remove(path) // left by a killed helper; if this fails, Listen fails too
 	}
 
 	ln, err := net.Listen("unix", path)
 	if err != nil {
-		return nil, fmt.Errorf("floating.socket: %w; the unit lockstep-floating makes its directory", err)
+		return nil, fmt.Errorf("floating.socket: %w; the unit lockstep-floating normally creates the socket's directory", err)
 	}
 	if err := os.Chmod(path, 0o660); err != nil {
 		return nil, errors.Join(err, ln.Close())
@@ -75,42 +75,42 @@ func newHelper(cfg configs.Config, ln net.Listener, open opener, log hclog.Logge
 	return h
 }
 
-// Run works until ctx ends. It then gives up the other nodes' addresses, and the node's own unless the node still runs.
+// Run serves the node until ctx ends. It then releases all addresses, except the node's own if the node is still running.
 func (h *Helper) Run(ctx context.Context) {
-	var parts sync.WaitGroup
-	defer parts.Wait()
+	var workers sync.WaitGroup
+	defer workers.Wait()
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 
-	nodes, orders := make(chan net.Conn), make(chan order)
-	parts.Go(func() { h.accept(serving, nodes) })
+	nodes, requests := make(chan net.Conn), make(chan helperRequest)
+	workers.Go(func() { h.accept(serving, nodes) })
 	defer h.listener.Close()
-	defer h.end()
+	defer h.shutDown()
 
-	h.keepWhatIsOwn()
+	h.keepAddressUntilNodeReconnects()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for last := time.Now(); ; {
 		select {
 		case conn := <-nodes:
-			h.connect(conn)
-			parts.Go(func() {
-				receive(serving, conn, orders)
+			h.setNodeConn(conn)
+			workers.Go(func() {
+				receive(serving, conn, requests)
 				conn.Close()
 			})
-		case o := <-orders:
-			h.follow(o)
+		case req := <-requests:
+			h.applyRequest(req)
 		case c := <-h.claims:
-			h.find(c.addr).claimed(time.Now(), c.by)
+			h.find(c.addr).handleClaim(time.Now(), c.mac)
 		case <-timer.C:
 		case <-ctx.Done():
 			return
 		}
 
 		now := time.Now()
-		h.silent, last = h.silent+min(now.Sub(last), orderEvery), now
+		h.sinceRequest, last = h.sinceRequest+min(now.Sub(last), requestInterval), now
 		timer.Reset(time.Until(h.step(now)))
-		h.tell()
+		h.sendStatus()
 		h.Alive()
 	}
 }
@@ -119,7 +119,7 @@ func (h *Helper) accept(ctx context.Context, nodes chan<- net.Conn) {
 	for {
 		conn, err := h.listener.Accept()
 		if err != nil {
-			if errors.Is(err, net.ErrClosed) || !watch.Pause(ctx, orderEvery) {
+			if errors.Is(err, net.ErrClosed) || !watch.Pause(ctx, requestInterval) {
 				return
 			}
 			continue
@@ -134,12 +134,12 @@ func (h *Helper) accept(ctx context.Context, nodes chan<- net.Conn) {
 	}
 }
 
-// keepWhatIsOwn gives a running node the time to connect to a helper that has restarted.
-func (h *Helper) keepWhatIsOwn() {
+// keepAddressUntilNodeReconnects keeps the node's own address across a restart of the helper, for at most responseTimeout.
+func (h *Helper) keepAddressUntilNodeReconnects() {
 	for _, a := range h.addresses {
 		a.reopen(time.Now())
 		if a.own && a.phase == held {
-			h.order.Hold = append(h.order.Hold, a.addr)
+			h.request.Hold = append(h.request.Hold, a.addr)
 		}
 	}
 }
@@ -148,76 +148,76 @@ func (h *Helper) find(addr netip.Addr) *address {
 	return h.addresses[slices.IndexFunc(h.addresses, func(a *address) bool { return a.addr == addr })]
 }
 
-// connect replaces the node's connection. nil only ends it.
-func (h *Helper) connect(conn net.Conn) {
+// setNodeConn closes the current connection to the node, and replaces it. conn may be nil.
+func (h *Helper) setNodeConn(conn net.Conn) {
 	if h.node != nil {
 		h.node.Close()
 	}
 	h.node = conn
 }
 
-func (h *Helper) follow(o order) {
-	h.order, h.silent, h.told = o, 0, nil
+func (h *Helper) applyRequest(req helperRequest) {
+	h.request, h.sinceRequest, h.lastSent = req, 0, nil
 	for _, a := range h.addresses {
-		a.noteSleepers(time.Now(), o.Wake)
-		if occupant, replaced := o.Occupants[a.addr]; replaced {
+		a.scheduleReset(time.Now(), req.Reset)
+		if occupant, replaced := req.Occupants[a.addr]; replaced {
 			a.lastOccupant = occupant
 		}
 	}
 }
 
-// step returns when it should be called again.
+// step does the work that is due for every address, and returns when it should be called again.
 func (h *Helper) step(now time.Time) time.Time {
-	if h.silent > patience {
-		h.order = order{}
+	if h.sinceRequest > responseTimeout {
+		h.request = helperRequest{}
 	}
 
-	next := now.Add(orderEvery)
+	next := now.Add(requestInterval)
 	for _, a := range h.addresses {
-		due := a.step(now, slices.Contains(h.order.Hold, a.addr), slices.Contains(h.order.TakeBack, a.addr))
+		due := a.step(now, slices.Contains(h.request.Hold, a.addr), slices.Contains(h.request.TakeBack, a.addr))
 		if due.After(now) && due.Before(next) {
 			next = due
 		}
 	}
 
-	h.order.TakeBack = nil // it was true when the node sent it
+	h.request.TakeBack = nil // valid only once, because it skips the probes and may soon be stale
 	return next
 }
 
-// tell sends the addresses' conditions after each order, and at each change.
-func (h *Helper) tell() {
-	now := make(conditions)
+// sendStatus sends the status of all addresses to the node, after each request and whenever the status changes.
+func (h *Helper) sendStatus() {
+	status := make(helperStatus)
 	for _, a := range h.addresses {
-		now[a.addr] = a.condition()
+		status[a.addr] = a.status()
 	}
-	if h.node == nil || maps.Equal(now, h.told) {
+	if h.node == nil || maps.Equal(status, h.lastSent) {
 		return
 	}
 
-	h.told = now
-	if send(h.node, now) != nil {
-		h.connect(nil)
+	h.lastSent = status
+	if send(h.node, status) != nil {
+		h.setNodeConn(nil)
 	}
 }
 
-func (h *Helper) end() {
+func (h *Helper) shutDown() {
 	now := time.Now()
-	h.told = nil
-	h.tell() // shows whether the node still runs
-	nodeRuns := h.node != nil && h.silent <= patience
-	h.connect(nil)
+	h.lastSent = nil
+	h.sendStatus() // a failed write shows that the node has stopped
+	nodeRuns := h.node != nil && h.sinceRequest <= responseTimeout
+	h.setNodeConn(nil)
 
 	for _, a := range h.addresses {
 		if a.link == nil {
 			continue
 		}
 		if a.phase != free && !(a.own && nodeRuns) {
-			a.leave(now, "the helper stops")
+			a.startRelease(now, "the helper is stopping")
 		}
 	}
 
 	if slices.ContainsFunc(h.addresses, func(a *address) bool { return a.phase == leaving }) {
-		watch.Pause(context.Background(), leaveAfter)
+		watch.Pause(context.Background(), releaseDelay)
 	}
 	for _, a := range h.addresses {
 		if a.phase == leaving {

@@ -22,7 +22,7 @@ import (
 	"lockstep/transport/peercall"
 )
 
-// Cluster is what the node knows of itself and the others.
+// Cluster is the node's view of itself and of the other nodes.
 type Cluster interface {
 	Changed() (*proxy.View, <-chan struct{})
 	FloatingReports() map[int32]*monitor.FloatingReport
@@ -36,7 +36,7 @@ type Peers interface {
 	Handle(method uint8, h transport.Handler)
 }
 
-// Keeper decides which floating addresses the node's machine holds, and has the helper hold them.
+// Keeper decides which floating addresses the node's machine should hold, and requests them from the helper.
 type Keeper struct {
 	self      int32
 	addresses []configs.FloatingAddress
@@ -46,45 +46,45 @@ type Keeper struct {
 	dial      func(context.Context) (net.Conn, error)
 	isLocal   func(netip.Addr) bool
 
-	clients *clients
-	members *members
-	state   watch.Value[state]
+	conns      *connTracker
+	memberMACs *memberMACs
+	state      watch.Value[state]
 
 	// Owned by Run.
-	chosen map[netip.Addr]time.Time // since when this node should stand in
+	chosenAt map[netip.Addr]time.Time // when this node was chosen as the stand-in for an address
 }
 
-// state is what the Keeper tells the rest of the node. It is immutable.
+// state is what the Keeper publishes to the rest of the node. It is immutable.
 type state struct {
 	report   *monitor.FloatingReport
 	findings []finding.Finding
 }
 
-// NewKeeper returns a Keeper that does nothing until Run. It registers a peer call, so the node must not be open yet.
+// NewKeeper returns a Keeper that is idle until Run. It registers a peer handler, so call it before the node accepts peers.
 func NewKeeper(cfg configs.Config, cluster Cluster, peers Peers, log hclog.Logger) *Keeper {
 	return newKeeper(cfg, cluster, peers, log, isLocal)
 }
 
 func newKeeper(cfg configs.Config, cluster Cluster, peers Peers, log hclog.Logger, isLocal func(netip.Addr) bool) *Keeper {
 	k := &Keeper{self: cfg.Node.ID, addresses: cfg.FloatingAddresses(), cluster: cluster, peers: peers, log: log, isLocal: isLocal,
-		chosen: make(map[netip.Addr]time.Time), members: loadMembers(cfg, log),
+		chosenAt: make(map[netip.Addr]time.Time), memberMACs: loadMemberMACs(cfg, log),
 		dial: func(ctx context.Context) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", cfg.Floating.Socket)
 		}}
-	k.clients = newClients(k.addresses)
-	k.state.Set(state{report: k.report(k.withoutHelper(), false)})
+	k.conns = newConnTracker(k.addresses)
+	k.state.Set(state{report: k.buildReport(k.statusFromKernel(), false)})
 
-	peers.Handle(transport.MethodFloatingClients, peercall.Handler("a request for connections", k.clients.list))
+	peers.Handle(transport.MethodFloatingClients, peercall.Handler("a request for connections", k.conns.serveList))
 	return k
 }
 
-// Report is for the node's announcement. Any goroutine.
+// Report returns the state of the addresses for the node's announcement to its peers. It is safe for concurrent use.
 func (k *Keeper) Report() *monitor.FloatingReport { return k.state.Get().report }
 
-// Findings are for status. Any goroutine.
+// Findings returns the problems that lockstep status shows. It is safe for concurrent use.
 func (k *Keeper) Findings() []finding.Finding { return k.state.Get().findings }
 
-// Held returns the addresses that some node holds. A stranger may have any other. Any goroutine.
+// Held returns the addresses that some node holds. Any other may belong to a foreign machine. It is safe for concurrent use.
 func (k *Keeper) Held() (all []string) {
 	reports := k.cluster.FloatingReports()
 	for _, a := range k.addresses {
@@ -95,46 +95,47 @@ func (k *Keeper) Held() (all []string) {
 	return all
 }
 
-// Run works until ctx ends. The helper gives up the addresses soon after.
+// Run directs the helper until ctx ends. The helper releases the addresses when the requests have stopped for responseTimeout.
 func (k *Keeper) Run(ctx context.Context) {
-	var parts sync.WaitGroup
-	defer parts.Wait()
-	parts.Go(func() { k.members.saveChanges(ctx) })
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	workers.Go(func() { k.memberMACs.saveChanges(ctx) })
 
 	var peers []int32
 	for _, a := range k.addresses {
 		if a.Node != k.self && !slices.Contains(peers, a.Node) {
 			peers = append(peers, a.Node)
-			parts.Go(func() { k.clients.follow(ctx, k.peers, a.Node) })
+			workers.Go(func() { k.conns.pollPeer(ctx, k.peers, a.Node) })
 		}
 	}
 
-	for complained := false; ; {
-		responded, err := k.direct(ctx)
+	for warned := false; ; {
+		responded, err := k.runHelperSession(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		if responded || !complained {
-			k.log.Warn("the helper for floating addresses does not respond", "error", err, "next", startHelper)
+		if responded || !warned {
+			k.log.Warn("the helper for floating addresses does not respond", "error", err, "next", startHelperAdvice)
 		}
-		complained = true
+		warned = true
 
-		k.decide(k.withoutHelper(), err)
-		if !watch.Pause(ctx, orderEvery) {
+		k.decide(k.statusFromKernel(), err)
+		if !watch.Pause(ctx, requestInterval) {
 			return
 		}
 	}
 }
 
-// direct sends orders to the helper until it fails. It counts them instead of the time, because this process may be frozen too.
-func (k *Keeper) direct(ctx context.Context) (responded bool, _ error) {
+// runHelperSession connects to the helper, and sends it requests until it fails to respond. The timeout counts ticks instead of
+// elapsed time, because this process may have been frozen too.
+func (k *Keeper) runHelperSession(ctx context.Context) (responded bool, _ error) {
 	conn, err := k.dial(ctx)
 	if err != nil {
 		return false, err
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
-	responses, ended := make(chan conditions), make(chan struct{})
+	responses, ended := make(chan helperStatus), make(chan struct{})
 	go func() {
 		defer close(ended)
 		receive(ctx, conn, responses)
@@ -145,133 +146,134 @@ func (k *Keeper) direct(ctx context.Context) (responded bool, _ error) {
 		<-ended
 	}()
 
-	tick := time.NewTicker(orderEvery)
+	tick := time.NewTicker(requestInterval)
 	defer tick.Stop()
-	var now conditions // nil until the helper has responded
-	var last order
-	for unanswered, due := 0, true; time.Duration(unanswered)*orderEvery < patience; {
+	var status helperStatus // nil until the helper has responded
+	var last helperRequest
+	for unanswered, due := 0, true; time.Duration(unanswered)*requestInterval < responseTimeout; {
 		_, changed := k.cluster.Changed()
-		if o := k.nextOrder(now); due || o.Wake != nil || !slices.Equal(o.Hold, last.Hold) {
-			if err := send(conn, o); err != nil {
-				return now != nil, err
+		if req := k.nextRequest(status); due || req.Reset != nil || !slices.Equal(req.Hold, last.Hold) {
+			if err := send(conn, req); err != nil {
+				return status != nil, err
 			}
-			last, due = o, false
+			last, due = req, false
 		}
 
 		select {
-		case now = <-responses:
+		case status = <-responses:
 			unanswered = 0
 		case <-tick.C:
 			unanswered, due = unanswered+1, true
 		case <-changed:
 		case <-ended:
-			return now != nil, errors.New("it has closed the connection")
+			return status != nil, errors.New("the helper closed the connection")
 		case <-ctx.Done():
-			return now != nil, ctx.Err()
+			return status != nil, ctx.Err()
 		}
 	}
-	return now != nil, fmt.Errorf("no response for %s", patience)
+	return status != nil, fmt.Errorf("no response for %s", responseTimeout)
 }
 
-// nextOrder asks a helper that has not responded yet only to leave things as they are.
-func (k *Keeper) nextOrder(now conditions) (o order) {
-	if now != nil {
-		return k.decide(now, nil)
+// nextRequest returns the next request. Until the helper has first responded, it asks only for the addresses that are already held.
+func (k *Keeper) nextRequest(status helperStatus) (req helperRequest) {
+	if status != nil {
+		return k.decide(status, nil)
 	}
 
 	for _, a := range k.addresses {
 		if k.Report().Of(a.Address).Held {
-			o.Hold = append(o.Hold, a.Address)
+			req.Hold = append(req.Hold, a.Address)
 		}
 	}
-	return o
+	return req
 }
 
-// withoutHelper returns what the kernel has. Another node's address is about to expire there.
-func (k *Keeper) withoutHelper() conditions {
-	now := make(conditions)
+// statusFromKernel replaces the helper's status while that is down. Another node's address is leaving, because it will expire.
+func (k *Keeper) statusFromKernel() helperStatus {
+	status := make(helperStatus)
 	for _, a := range k.addresses {
 		switch {
 		case !k.isLocal(a.Address):
-			now[a.Address] = condition{Phase: free}
+			status[a.Address] = addressStatus{Phase: free}
 		case a.Node == k.self:
-			now[a.Address] = condition{Phase: held}
+			status[a.Address] = addressStatus{Phase: held}
 		default:
-			now[a.Address] = condition{Phase: leaving}
+			status[a.Address] = addressStatus{Phase: leaving}
 		}
 	}
-	return now
+	return status
 }
 
-// decide publishes the machine's conditions, and returns what should follow. noHelper says why the helper did not report them.
-func (k *Keeper) decide(now conditions, noHelper error) (o order) {
+// decide publishes this machine's report and findings, and returns the next request. helperErr is set if the helper is down.
+func (k *Keeper) decide(status helperStatus, helperErr error) (req helperRequest) {
 	v, _ := k.cluster.Changed()
 	before := k.Report()
 	reports := k.cluster.FloatingReports()
-	now, o.Occupants = k.judgeOccupants(now, reports)
+	status, req.Occupants = k.markForeignOccupants(status, reports)
 
 	// A node without a majority may be the one that is cut off. It keeps its own address, and takes no other.
-	_, listed := slices.BinarySearch(listedNodes(v), k.self)
-	serves, inTouch := listed || k.cluster.BrokerServes(), v.Contact != proxy.CutOff
-	own := k.report(now, noHelper == nil && serves && inTouch)
+	_, alive := slices.BinarySearch(aliveNodes(v), k.self)
+	serves, hasQuorum := alive || k.cluster.BrokerServes(), v.Contact != proxy.CutOff
+	report := k.buildReport(status, helperErr == nil && serves && hasQuorum)
 
 	var findings []finding.Finding
 	for _, a := range k.addresses {
-		c, elsewhere := now[a.Address], heldElsewhere(a, reports, k.self)
+		s, elsewhere := status[a.Address], heldElsewhere(a, reports, k.self)
 		var wanted bool
 		if a.Node == k.self {
 			delete(reports, k.self)
-			wanted = serves || !inTouch || standIn(a, reports) == 0
+			wanted = serves || !hasQuorum || chooseStandIn(a, reports) == 0
 		} else {
-			reports[k.self] = own
-			wanted = k.standsIn(a, standIn(a, reports) == k.self, c, v)
+			reports[k.self] = report
+			wanted = k.shouldStandIn(a, chooseStandIn(a, reports) == k.self, s, v)
 		}
 
-		if wanted && c.stranger == "" {
-			o.Hold = append(o.Hold, a.Address)
+		if wanted && s.foreignMAC == "" {
+			req.Hold = append(req.Hold, a.Address)
 		}
-		if a.Node == k.self && elsewhere && serves && inTouch {
-			o.TakeBack = append(o.TakeBack, a.Address)
+		if a.Node == k.self && elsewhere && serves && hasQuorum {
+			req.TakeBack = append(req.TakeBack, a.Address)
 		}
-		if c.Phase == held && !before.Of(a.Address).Held {
-			o.Wake = append(o.Wake, k.clients.elsewhere(a.Address)...)
+		if s.Phase == held && !before.Of(a.Address).Held {
+			req.Reset = append(req.Reset, k.conns.peerConnections(a.Address)...)
 		}
 		if !wanted || elsewhere {
-			c.Occupant = ""
+			s.Occupant = ""
 		}
 		if a.Node != k.self {
-			findings = append(findings, ofAnother(k.self, a, c, reports[a.Node] != nil)...)
+			findings = append(findings, standInFindings(k.self, a, s, reports[a.Node] != nil)...)
 		} else if wanted {
-			findings = append(findings, ofOwn(a, c, noHelper)...)
+			findings = append(findings, ownAddressFindings(a, s, helperErr)...)
 		}
 	}
-	if noHelper != nil {
-		findings = append(findings, finding.New(finding.CannotStandIn, "its helper for floating addresses does not respond").WithNext(startHelper))
+	if helperErr != nil {
+		findings = append(findings, finding.New(finding.CannotStandIn, "its helper for floating addresses does not respond").
+			WithNext(startHelperAdvice))
 	}
 
-	k.clients.closeAt(func(addr netip.Addr) bool { return now[addr].Phase == leaving })
-	k.publish(state{own, findings})
-	o.Wake = o.Wake[:min(len(o.Wake), maxConnections)]
-	return o
+	k.conns.closeReleased(func(addr netip.Addr) bool { return status[addr].Phase == leaving })
+	k.publish(state{report, findings})
+	req.Reset = req.Reset[:min(len(req.Reset), maxConnections)]
+	return req
 }
 
-// standsIn reports whether the machine should hold another node's address now. Taking it ends the clients' connections. A client
-// that then finds no leader waits out its backoff, 5 s with franz-go, so a node that is chosen first waits for the elections.
-func (k *Keeper) standsIn(a configs.FloatingAddress, chosen bool, c condition, v *proxy.View) bool {
+// shouldStandIn reports whether the machine should hold another node's address now. Taking it resets the clients' connections. A
+// client that then finds no leader backs off (5 s in franz-go), so a newly chosen stand-in first waits for the elections.
+func (k *Keeper) shouldStandIn(a configs.FloatingAddress, chosen bool, s addressStatus, v *proxy.View) bool {
 	if !chosen {
-		delete(k.chosen, a.Address)
+		delete(k.chosenAt, a.Address)
 		return false
 	}
-	if k.chosen[a.Address].IsZero() {
-		k.chosen[a.Address] = time.Now()
+	if k.chosenAt[a.Address].IsZero() {
+		k.chosenAt[a.Address] = time.Now()
 	}
-	return c.Phase == held || time.Since(k.chosen[a.Address]) >= electionWait || ledByOthers(v, a.Node)
+	return s.Phase == held || time.Since(k.chosenAt[a.Address]) >= electionWait || allLedByOtherNodes(v, a.Node)
 }
 
-// electionWait bounds that wait: a partition may stay without a leader.
+// electionWait limits a stand-in's wait for the elections, because a partition may stay without a leader.
 const electionWait = 3 * time.Second
 
-func ledByOthers(v *proxy.View, node int32) bool {
+func allLedByOtherNodes(v *proxy.View, node int32) bool {
 	for _, t := range v.Topics {
 		if slices.ContainsFunc(t.Partitions, func(p proxy.Partition) bool { return p.Leader < 0 || p.Leader == node }) {
 			return false
@@ -280,7 +282,7 @@ func ledByOthers(v *proxy.View, node int32) bool {
 	return v.Coordinator >= 0 && v.Coordinator != node
 }
 
-func listedNodes(v *proxy.View) (ids []int32) {
+func aliveNodes(v *proxy.View) (ids []int32) {
 	for _, n := range v.Nodes {
 		if n.Alive {
 			ids = append(ids, n.ID)
@@ -289,14 +291,14 @@ func listedNodes(v *proxy.View) (ids []int32) {
 	return ids
 }
 
-// report offers to stand in where the helper could, if offers is set.
-func (k *Keeper) report(now conditions, offers bool) *monitor.FloatingReport {
+// buildReport builds the node's report. If offers is set, the node offers to stand in at every address that its helper can use.
+func (k *Keeper) buildReport(status helperStatus, offers bool) *monitor.FloatingReport {
 	r := new(monitor.FloatingReport)
 	for _, a := range k.addresses {
-		c, known := now[a.Address]
-		r.Addresses = append(r.Addresses, monitor.FloatingAddress{Node: a.Node, Address: a.Address, Held: c.Phase == held, Stranger: c.stranger,
-			Offered: offers && known && c.Unusable == "" && c.stranger == "" && a.Node != k.self})
-		r.HardwareAddrs = cmp.Or(r.HardwareAddrs, c.HardwareAddrs)
+		s, known := status[a.Address]
+		r.Addresses = append(r.Addresses, monitor.FloatingAddress{Node: a.Node, Address: a.Address, Held: s.Phase == held,
+			Stranger: s.foreignMAC, Offered: offers && known && s.Unusable == "" && s.foreignMAC == "" && a.Node != k.self})
+		r.HardwareAddrs = cmp.Or(r.HardwareAddrs, s.HardwareAddrs)
 	}
 	return r
 }
@@ -310,8 +312,8 @@ func (k *Keeper) publish(next state) {
 	}
 }
 
-// isLocal reports whether this machine has an address. It asks the kernel for a route, and sends nothing. The node's unit allows
-// no netlink, and binding proves nothing where ip_nonlocal_bind is set.
+// isLocal reports whether this machine has an address. It asks the kernel for a route, and sends nothing. The node's systemd unit
+// forbids netlink, and a successful bind proves nothing if ip_nonlocal_bind is set.
 func isLocal(addr netip.Addr) bool {
 	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 9)))
 	if err != nil {

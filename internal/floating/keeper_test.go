@@ -52,7 +52,7 @@ func (m *machine) wantFinding(kind finding.Kind, part string) {
 	}
 }
 
-func TestAddressOfASilentMachineMovesAndReturns(t *testing.T) {
+func TestAddressOfAnUnreachableMachineMovesAndReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := runningSubnet(t)
 		_, old := s.machines[1].connect(1)
@@ -61,8 +61,8 @@ func TestAddressOfASilentMachineMovesAndReturns(t *testing.T) {
 		s.change(func() { s.machines[1].unplugged = true })
 		s.wantHolders(time.Second, "after the cut", 2, 2, 3)
 		s.change(func() {
-			if !slices.Contains(s.woken, old) {
-				t.Errorf("woken are %v, and not %v", s.woken, old)
+			if !slices.Contains(s.reset, old) {
+				t.Errorf("reset %v, want %v", s.reset, old)
 			}
 			if s.machines[1].has(ip(2)) || s.machines[1].has(ip(3)) {
 				t.Error("a node without a majority stands in")
@@ -108,7 +108,7 @@ func TestAddressFollowsItsNodeAndItsBroker(t *testing.T) {
 	})
 }
 
-func TestDeadHelperTakesNoNodeFromItsClients(t *testing.T) {
+func TestNodeStaysReachableWhenItsHelperDies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := runningSubnet(t)
 		m := s.machines[1]
@@ -161,7 +161,7 @@ func TestHelperThatStopsAfterItsNodeLeavesNothing(t *testing.T) {
 	})
 }
 
-func TestHelperTouchesOnlyItsOwnList(t *testing.T) {
+func TestHelperManagesOnlyConfiguredAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSubnet(t)
 		m := s.machines[1]
@@ -175,22 +175,22 @@ func TestHelperTouchesOnlyItsOwnList(t *testing.T) {
 
 		asked, client := []netip.Addr{ip(1), ip(2), ip(9)}, netip.MustParseAddrPort("198.51.100.7:40000")
 		for range 4 {
-			wake := []connection{{netip.AddrPortFrom(ip(1), 22), client}, {netip.AddrPortFrom(ip(2), 9092), client}, {netip.AddrPortFrom(ip(9), 9092), client}}
-			if err := send(conn, order{Hold: asked, TakeBack: asked, Wake: wake}); err != nil {
+			reset := []connection{{netip.AddrPortFrom(ip(1), 22), client}, {netip.AddrPortFrom(ip(2), 9092), client}, {netip.AddrPortFrom(ip(9), 9092), client}}
+			if err := send(conn, helperRequest{Hold: asked, TakeBack: asked, Reset: reset}); err != nil {
 				t.Fatal(err)
 			}
-			s.wait(orderEvery)
+			s.wait(requestInterval)
 		}
 
 		s.change(func() {
-			if len(m.expires) != 1 || !m.has(ip(1)) || s.woken != nil {
-				t.Errorf("it holds %v, and has woken %v", m.expires, s.woken)
+			if len(m.expires) != 1 || !m.has(ip(1)) || s.reset != nil {
+				t.Errorf("it holds %v, and has reset %v", m.expires, s.reset)
 			}
 		})
 	})
 }
 
-// toggle begins or ends one fault of a machine.
+// toggle injects one kind of fault into a machine, or ends it.
 func (m *machine) toggle(fault int) {
 	switch {
 	case fault == 0:

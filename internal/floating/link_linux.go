@@ -24,17 +24,17 @@ type kernelLink struct {
 	addr   netip.Addr
 	device netlink.Link
 	prefix netip.Prefix
-	own    string // this machine's hardware addresses
+	macs   string // this machine's MAC addresses
 
 	closed atomic.Bool
 	reader sync.WaitGroup
 }
 
-// openLink removes an address that an earlier helper has left, if the link cannot be opened.
+// openLink opens the interface for an address. If that fails, it removes the address in case an earlier helper left it behind.
 func openLink(addr netip.Addr, claims chan<- claim) (_ link, present bool, err error) {
 	defer func() {
 		if err != nil {
-			_ = removeMarked(addr) // the next attempt tries again
+			_ = removeHelperAddress(addr) // the next attempt tries again
 		}
 	}()
 
@@ -47,32 +47,33 @@ func openLink(addr netip.Addr, claims chan<- claim) (_ link, present bool, err e
 		return nil, false, fmt.Errorf("list this machine's interfaces: %w", err)
 	}
 
-	at := device.Attrs()
-	n, err := openNeighbours(&net.Interface{Index: at.Index, MTU: at.MTU, Name: at.Name, HardwareAddr: at.HardwareAddr}, addr)
+	attrs := device.Attrs()
+	n, err := openNeighbours(&net.Interface{Index: attrs.Index, MTU: attrs.MTU, Name: attrs.Name, HardwareAddr: attrs.HardwareAddr}, addr)
 	if err != nil {
-		return nil, false, withCapability(fmt.Errorf("listen on %s: %w", at.Name, err), "CAP_NET_RAW")
+		return nil, false, withCapability(fmt.Errorf("listen on %s: %w", attrs.Name, err), "CAP_NET_RAW")
 	}
 
-	l := &kernelLink{neighbours: n, addr: addr, device: device, prefix: subnet, own: listHardwareAddrs(at.HardwareAddr, interfaces)}
-	l.reader.Go(func() { l.passClaims(interfaces, claims) })
+	l := &kernelLink{neighbours: n, addr: addr, device: device, prefix: subnet, macs: listHardwareAddrs(attrs.HardwareAddr, interfaces)}
+	l.reader.Go(func() { l.forwardClaims(interfaces, claims) })
 	return l, present, nil
 }
 
-// maxHardwareAddrs keeps the node's announcement small on a machine with many containers. Their interfaces come last.
+// maxHardwareAddrs keeps the node's report small on a machine with many containers, whose interfaces are listed last.
 const maxHardwareAddrs = 16
 
-// listHardwareAddrs has more than the first, because Linux responds on every interface of a subnet.
+// listHardwareAddrs lists first and the other interfaces' MAC addresses, because Linux responds to ARP on every interface in a subnet.
 func listHardwareAddrs(first net.HardwareAddr, interfaces []net.Interface) string {
 	all := []string{first.String()}
 	for _, i := range interfaces {
-		if text := i.HardwareAddr.String(); len(i.HardwareAddr) == len(first) && len(all) < maxHardwareAddrs && !slices.Contains(all, text) {
+		text := i.HardwareAddr.String()
+		if len(i.HardwareAddr) == len(first) && len(all) < maxHardwareAddrs && !slices.Contains(all, text) {
 			all = append(all, text)
 		}
 	}
 	return strings.Join(all, " ")
 }
 
-func (l *kernelLink) hardwareAddrs() string { return l.own }
+func (l *kernelLink) hardwareAddrs() string { return l.macs }
 
 func (l *kernelLink) subnet() netip.Prefix { return l.prefix }
 
@@ -83,24 +84,24 @@ func withCapability(err error, name string) error {
 	return err
 }
 
-// passClaims leaves out this machine's own: Linux responds on every interface of a subnet.
-func (l *kernelLink) passClaims(own []net.Interface, claims chan<- claim) {
+// forwardClaims passes other machines' claims to the helper. It skips the responses of this machine's other interfaces.
+func (l *kernelLink) forwardClaims(own []net.Interface, claims chan<- claim) {
 	for !l.closed.Load() {
-		by := l.nextClaim()
-		if by == nil || slices.ContainsFunc(own, func(i net.Interface) bool { return bytes.Equal(i.HardwareAddr, by) }) {
+		mac := l.nextClaim()
+		if mac == nil || slices.ContainsFunc(own, func(i net.Interface) bool { return bytes.Equal(i.HardwareAddr, mac) }) {
 			continue
 		}
 
 		select {
-		case claims <- claim{l.addr, by}:
+		case claims <- claim{l.addr, mac}:
 		default: // the next probe finds that machine again
 		}
 	}
 }
 
-// entry is a single address, so that it changes no route. For IPv6 it is deprecated, or the machine's own connections would
-// come from it.
-func (l *kernelLink) entry(lifetime time.Duration) *netlink.Addr {
+// netlinkAddr returns the address with a full-length prefix, so that it adds no route. An IPv6 address is marked as deprecated, or the
+// machine would use it as the source of its own connections.
+func (l *kernelLink) netlinkAddr(lifetime time.Duration) *netlink.Addr {
 	a := &netlink.Addr{IPNet: &net.IPNet{IP: l.addr.AsSlice(), Mask: net.CIDRMask(l.addr.BitLen(), l.addr.BitLen())}}
 	a.ValidLft = math.MaxUint32
 	if lifetime > 0 {
@@ -109,7 +110,7 @@ func (l *kernelLink) entry(lifetime time.Duration) *netlink.Addr {
 
 	if l.addr.Is4() {
 		a.PreferedLft = a.ValidLft
-		a.Label = fmt.Sprintf("%.*s%s", unix.IFNAMSIZ-1-len(labelEnd), l.device.Attrs().Name, labelEnd)
+		a.Label = fmt.Sprintf("%.*s%s", unix.IFNAMSIZ-1-len(labelSuffix), l.device.Attrs().Name, labelSuffix)
 	} else {
 		a.Flags = flagsV6
 	}
@@ -128,43 +129,43 @@ func (l *kernelLink) check() error {
 }
 
 func (l *kernelLink) add(lifetime time.Duration) error {
-	if err := netlink.AddrReplace(l.device, l.entry(lifetime)); err != nil {
-		return withCapability(fmt.Errorf("add it to %s: %w", l.device.Attrs().Name, err), "CAP_NET_ADMIN")
+	if err := netlink.AddrReplace(l.device, l.netlinkAddr(lifetime)); err != nil {
+		return withCapability(fmt.Errorf("add the address to %s: %w", l.device.Attrs().Name, err), "CAP_NET_ADMIN")
 	}
 	return nil
 }
 
-func (l *kernelLink) remove() error { return removeMarked(l.addr) }
+func (l *kernelLink) remove() error { return removeHelperAddress(l.addr) }
 
-// announce also asks each router for its hardware address, in the name of the floating address. A router may ignore announcements,
-// but it learns the sender of a request that it must respond to.
-func (l *kernelLink) announce(at net.HardwareAddr) error {
-	if at == nil {
-		at = l.device.Attrs().HardwareAddr
+// announce also sends each router a request for its MAC address, with the floating address as the sender. A router may ignore
+// announcements, but it learns the sender of a request that it must respond to.
+func (l *kernelLink) announce(mac net.HardwareAddr) error {
+	if mac == nil {
+		mac = l.device.Attrs().HardwareAddr
 	}
 
-	err := l.neighbours.announce(at)
+	err := l.neighbours.announce(mac)
 	for _, router := range findRouters(l.device, l.addr) {
-		err = errors.Join(err, l.solicit(router, at))
+		err = errors.Join(err, l.solicit(router, mac))
 	}
 	return err
 }
 
-// wake sends a SYN-ACK on each connection. The client responds with an ACK, and the kernel resets a connection that it does not know.
-func (l *kernelLink) wake(all []connection) error {
+// resetConnections sends a SYN-ACK on each connection. The client sends an ACK, to which this machine's kernel responds with a reset.
+func (l *kernelLink) resetConnections(all []connection) error {
 	raw, err := net.ListenIP("ip:tcp", &net.IPAddr{IP: l.addr.AsSlice()})
 	if err != nil {
 		return err
 	}
 	defer func() { _ = raw.Close() }() // everything is sent or lost by then
 
-	// The helper must go on renewing. Segments to a dead client fill the socket's buffer.
+	// Segments to a dead client fill the socket's buffer. The deadline keeps that from delaying the renewals.
 	_ = raw.SetWriteBuffer(4 << 20)
-	_ = raw.SetWriteDeadline(time.Now().Add(orderEvery))
+	_ = raw.SetWriteDeadline(time.Now().Add(requestInterval))
 
 	segments := []func(connection) []byte{synACK}
-	if tracksStrictly() {
-		segments = []func(connection) []byte{localSYN, synACK}
+	if conntrackIsStrict() {
+		segments = []func(connection) []byte{conntrackSYN, synACK}
 	}
 
 	for _, c := range all {
@@ -178,8 +179,8 @@ func (l *kernelLink) wake(all []connection) error {
 	return err
 }
 
-// tracksStrictly reports whether this machine's firewall takes an ACK as invalid unless it has seen the connection begin.
-func tracksStrictly() bool {
+// conntrackIsStrict reports whether connection tracking treats an ACK as invalid unless it has seen the connection start.
+func conntrackIsStrict() bool {
 	loose, _ := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_tcp_loose") // it is missing without connection tracking
 	return strings.TrimSpace(string(loose)) == "0"
 }

@@ -20,13 +20,13 @@ import (
 )
 
 const (
-	membersFile    = "hardware-addresses.json"
-	maxMembersFile = 64 << 10
+	membersFile         = "hardware-addresses.json"
+	maxMembersFileBytes = 64 << 10
 )
 
-// members has the hardware addresses that each node has reported last. They are kept in data_dir, because a node that starts
-// while a member is unreachable would otherwise take that member's machine for a stranger.
-type members struct {
+// memberMACs holds the MAC addresses that each node last reported. They are saved in data_dir, because a node that starts while a
+// member is unreachable would otherwise mistake that member for a foreign machine.
+type memberMACs struct {
 	path      string
 	addresses []configs.FloatingAddress
 	log       hclog.Logger
@@ -35,10 +35,11 @@ type members struct {
 	toSave watch.Value[map[int32]string] // immutable; nil until something has changed
 }
 
-// loadMembers knows no member if the file is missing or damaged. The nodes' reports fill it again.
-func loadMembers(cfg configs.Config, log hclog.Logger) *members {
-	m := &members{path: filepath.Join(cfg.DataDir, membersFile), addresses: cfg.FloatingAddresses(), log: log, known: make(map[int32]string)}
-	saved, err := readMembers(m.path)
+// loadMemberMACs starts empty if the file is missing or damaged. The nodes' reports then fill it again.
+func loadMemberMACs(cfg configs.Config, log hclog.Logger) *memberMACs {
+	m := &memberMACs{path: filepath.Join(cfg.DataDir, membersFile), addresses: cfg.FloatingAddresses(), log: log,
+		known: make(map[int32]string)}
+	saved, err := readMemberMACs(m.path)
 	if err == nil {
 		maps.Copy(m.known, saved)
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -47,19 +48,19 @@ func loadMembers(cfg configs.Config, log hclog.Logger) *members {
 	return m
 }
 
-func readMembers(path string) (saved map[int32]string, _ error) {
+func readMemberMACs(path string) (saved map[int32]string, _ error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
 
-	err = json.NewDecoder(io.LimitReader(f, maxMembersFile)).Decode(&saved)
+	err = json.NewDecoder(io.LimitReader(f, maxMembersFileBytes)).Decode(&saved)
 	return saved, err
 }
 
-// record ignores an empty report, which a node sends while it has no helper or no usable interface.
-func (m *members) record(node int32, hardwareAddrs string) {
+// record stores a node's MAC addresses. It ignores an empty list, which a node reports while it has no helper or no usable interface.
+func (m *memberMACs) record(node int32, hardwareAddrs string) {
 	if hardwareAddrs == "" || m.known[node] == hardwareAddrs {
 		return
 	}
@@ -75,7 +76,7 @@ func (m *members) record(node int32, hardwareAddrs string) {
 	m.toSave.Set(listed)
 }
 
-func (m *members) has(hardwareAddr string) bool {
+func (m *memberMACs) has(hardwareAddr string) bool {
 	for _, all := range m.known {
 		if slices.Contains(strings.Fields(all), hardwareAddr) {
 			return true
@@ -84,9 +85,9 @@ func (m *members) has(hardwareAddr string) bool {
 	return false
 }
 
-// saveChanges works until ctx ends. It needs its own goroutine: if a slow disk delayed the node's orders, the helper would give up
-// the addresses.
-func (m *members) saveChanges(ctx context.Context) {
+// saveChanges saves each change until ctx ends. It needs its own goroutine: if a slow disk delayed the node's requests, the helper
+// would release the addresses.
+func (m *memberMACs) saveChanges(ctx context.Context) {
 	var last map[int32]string
 	for {
 		next, changed := m.toSave.Changed()
@@ -104,7 +105,7 @@ func (m *members) saveChanges(ctx context.Context) {
 }
 
 // save never creates data_dir, which the operator may have moved away.
-func (m *members) save(all map[int32]string) {
+func (m *memberMACs) save(all map[int32]string) {
 	raw, err := json.Marshal(all)
 	if err == nil {
 		err = durable.WriteFile(m.path, raw)

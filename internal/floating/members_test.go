@@ -16,7 +16,7 @@ func TestRestartedOwnerKnowsItsStandIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := runningSubnet(t)
 		owner := s.machines[1]
-		s.machines[3].endHelper() // like a witness, it stands in for nobody
+		s.machines[3].endHelper() // like a witness, node 3 then never stands in
 		owner.killNode()
 		s.wait(5 * time.Second)
 
@@ -90,12 +90,12 @@ func FuzzMembersFile(f *testing.F) {
 			t.Fatal(err)
 		}
 
-		m := loadMembers(cfg, hclog.NewNullLogger())
-		m.record(2, mac(stranger).String())
+		m := loadMemberMACs(cfg, hclog.NewNullLogger())
+		m.record(2, mac(foreign).String())
 		m.record(2, mac(2).String())
 		m.save(m.toSave.Get())
 
-		m = loadMembers(cfg, hclog.NewNullLogger())
+		m = loadMemberMACs(cfg, hclog.NewNullLogger())
 		if !m.has(mac(2).String()) || m.known[9] != "" {
 			t.Errorf("after a restart the node knows %v", m.known)
 		}

@@ -11,67 +11,67 @@ import (
 
 // Keeper and Helper exchange lines of JSON on a Unix socket.
 const (
-	// orderEvery is the longest time between two orders. The helper responds to each.
-	orderEvery = 250 * time.Millisecond
-	// patience is how long either waits for the other. The node's peers wait as long for its announcement.
-	patience = 6 * orderEvery
+	// requestInterval is the longest time between two requests. The helper responds to each.
+	requestInterval = 250 * time.Millisecond
+	// responseTimeout is how long each side waits for the other. It equals the time that peers wait for the node's announcement.
+	responseTimeout = 6 * requestInterval
 
-	// maxConnections bounds a list of connections, and maxLine has room for it.
+	// maxConnections limits a list of connections, and maxLineBytes is large enough for such a list.
 	maxConnections = 1 << 16
-	maxLine        = 16 << 20
+	maxLineBytes   = 16 << 20
 )
 
-// order is what the node wants.
-type order struct {
+// helperRequest tells the helper which addresses to hold.
+type helperRequest struct {
 	Hold []netip.Addr `json:"hold"`
-	// TakeBack are those of its own addresses for which another node stands in. They need no probe.
+	// TakeBack lists the node's own addresses that a stand-in holds. The helper takes them without a probe.
 	TakeBack []netip.Addr `json:"take_back,omitempty"`
-	// Occupants replace the last occupants of these addresses. An empty one is forgotten.
+	// Occupants overwrites the helper's LastOccupant for these addresses. An empty value clears it.
 	Occupants map[netip.Addr]string `json:"occupants,omitempty"`
-	// Wake are the connections that other machines had at addresses which this one has just taken.
-	Wake []connection `json:"wake,omitempty"`
+	// Reset lists the connections that other machines had at addresses which this machine has just taken.
+	Reset []connection `json:"wake,omitempty"`
 }
 
-// connection is one of a client to a floating address.
+// connection identifies a client's TCP connection to a floating address.
 type connection struct {
 	Server netip.AddrPort `json:"s"`
 	Client netip.AddrPort `json:"c"`
 }
 
-// phase is how far a machine has an address.
+// phase says whether this machine holds an address.
 type phase string
 
 const (
 	free    phase = "free"
 	held    phase = "held"
-	leaving phase = "leaving" // the kernel keeps it for a moment, so that the node can close its connections
+	leaving phase = "leaving" // the address stays for releaseDelay, so that the node can close its connections
 )
 
-// condition is what the helper says of an address.
-type condition struct {
+// addressStatus is what the helper reports about one address.
+type addressStatus struct {
 	Phase    phase  `json:"phase"`
-	Unusable string `json:"unusable,omitempty"` // why this machine cannot hold it
-	Occupant string `json:"occupant,omitempty"` // the hardware address of a machine that keeps responding to it
-	// LastOccupant stays when that machine falls silent, until this one takes the address or an order replaces it.
+	Unusable string `json:"unusable,omitempty"` // why this machine cannot hold the address
+	Occupant string `json:"occupant,omitempty"` // the MAC address of another machine that keeps responding at the address
+	// LastOccupant remains after the occupant stops responding, until this machine takes the address or a request overwrites it.
 	LastOccupant  string `json:"last_occupant,omitempty"`
 	HardwareAddrs string `json:"hardware_addrs,omitempty"` // of this machine
 
-	stranger string // LastOccupant, if the Keeper does not know it as a member
+	foreignMAC string // set by the Keeper if the last occupant is not a known member
 }
 
-// conditions is the helper's response.
-type conditions map[netip.Addr]condition
+// helperStatus is the helper's response.
+type helperStatus map[netip.Addr]addressStatus
 
-// send never waits for long, because the other process may be frozen.
+// send writes a message with a short deadline, because the other process may be frozen.
 func send(conn net.Conn, message any) error {
-	conn.SetWriteDeadline(time.Now().Add(orderEvery))
+	conn.SetWriteDeadline(time.Now().Add(requestInterval))
 	return json.NewEncoder(conn).Encode(message)
 }
 
-// receive passes on a connection's messages until it ends, or one is malformed.
+// receive forwards a connection's messages until the connection ends or a message is malformed.
 func receive[T any](ctx context.Context, conn net.Conn, to chan<- T) {
 	lines := bufio.NewScanner(conn)
-	lines.Buffer(nil, maxLine)
+	lines.Buffer(nil, maxLineBytes)
 	for lines.Scan() {
 		var message T
 		if json.Unmarshal(lines.Bytes(), &message) != nil {

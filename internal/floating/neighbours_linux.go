@@ -11,23 +11,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// neighbours speaks to the other machines of a subnet about one address.
+// neighbours exchanges ARP or NDP packets about one address with the other machines of a subnet.
 type neighbours interface {
 	probe() error
-	announce(at net.HardwareAddr) error
-	// solicit asks for another machine's hardware address, and says that the floating address, at that machine, is asking.
-	solicit(target netip.Addr, at net.HardwareAddr) error
-	// nextClaim waits for a packet, and returns the machine that it names as the address's holder. It returns nil for any other
-	// packet, and after an error.
+	announce(mac net.HardwareAddr) error
+	// solicit asks for the target's MAC address. The request names the floating address and mac as its sender.
+	solicit(target netip.Addr, mac net.HardwareAddr) error
+	// nextClaim waits for a packet, and returns the MAC address that claims the address in it, or nil if there is none or on an error.
 	nextClaim() net.HardwareAddr
 	close()
 }
 
 func openNeighbours(device *net.Interface, addr netip.Addr) (neighbours, error) {
 	if addr.Is4() {
-		// With Datagram the kernel writes the frame's source. Another machine's would mislead the switch.
+		// With Datagram, the kernel fills in the frame's source. Another machine's MAC address there would mislead the switch.
 		conn, err := packet.Listen(device, packet.Datagram, unix.ETH_P_ARP, nil)
-		return &byARP{conn, addr, device.HardwareAddr}, err
+		return &arpNeighbours{conn, addr, device.HardwareAddr}, err
 	}
 
 	conn, _, err := ndp.Listen(device, ndp.LinkLocal)
@@ -35,30 +34,30 @@ func openNeighbours(device *net.Interface, addr netip.Addr) (neighbours, error) 
 		return nil, err
 	}
 
-	var only ipv6.ICMPFilter
-	only.SetAll(true)
-	only.Accept(ipv6.ICMPTypeNeighborAdvertisement)
-	_ = conn.SetICMPFilter(&only) // it only saves work
-	return &byNDP{conn, addr, device.HardwareAddr, device.Index}, nil
+	var filter ipv6.ICMPFilter
+	filter.SetAll(true)
+	filter.Accept(ipv6.ICMPTypeNeighborAdvertisement)
+	_ = conn.SetICMPFilter(&filter) // the filter is only an optimization
+	return &ndpNeighbours{conn, addr, device.HardwareAddr, device.Index}, nil
 }
 
-// byARP sends the probes and announcements of RFC 5227.
-type byARP struct {
-	conn *packet.Conn
-	addr netip.Addr
-	own  net.HardwareAddr
+// arpNeighbours sends the probes and announcements of RFC 5227.
+type arpNeighbours struct {
+	conn   *packet.Conn
+	addr   netip.Addr
+	ownMAC net.HardwareAddr
 }
 
-func (n *byARP) probe() error                       { return n.request(n.own, netip.IPv4Unspecified(), n.addr) }
-func (n *byARP) announce(at net.HardwareAddr) error { return n.request(at, n.addr, n.addr) }
-func (n *byARP) close()                             { _ = n.conn.Close() }
+func (n *arpNeighbours) probe() error                        { return n.request(n.ownMAC, netip.IPv4Unspecified(), n.addr) }
+func (n *arpNeighbours) announce(mac net.HardwareAddr) error { return n.request(mac, n.addr, n.addr) }
+func (n *arpNeighbours) close()                              { _ = n.conn.Close() }
 
-func (n *byARP) solicit(target netip.Addr, at net.HardwareAddr) error {
-	return n.request(at, n.addr, target)
+func (n *arpNeighbours) solicit(target netip.Addr, mac net.HardwareAddr) error {
+	return n.request(mac, n.addr, target)
 }
 
-func (n *byARP) request(at net.HardwareAddr, sender, target netip.Addr) error {
-	p, err := arp.NewPacket(arp.OperationRequest, at, sender, make(net.HardwareAddr, len(at)), target)
+func (n *arpNeighbours) request(mac net.HardwareAddr, sender, target netip.Addr) error {
+	p, err := arp.NewPacket(arp.OperationRequest, mac, sender, make(net.HardwareAddr, len(mac)), target)
 	if err != nil {
 		return err
 	}
@@ -71,7 +70,7 @@ func (n *byARP) request(at net.HardwareAddr, sender, target netip.Addr) error {
 	return err
 }
 
-func (n *byARP) nextClaim() net.HardwareAddr {
+func (n *arpNeighbours) nextClaim() net.HardwareAddr {
 	raw := make([]byte, 64)
 	size, _, err := n.conn.ReadFrom(raw)
 	if err != nil {
@@ -88,39 +87,39 @@ func claimInARP(raw []byte, addr netip.Addr) net.HardwareAddr {
 	return p.SenderHardwareAddr
 }
 
-// byNDP sends the solicitations and advertisements of RFC 4861. It probes from the link-local address: the detection of duplicates
-// in RFC 4862 could make another machine give up the address.
-type byNDP struct {
-	conn  *ndp.Conn
-	addr  netip.Addr
-	own   net.HardwareAddr
-	index int // of the interface
+// ndpNeighbours sends the solicitations and advertisements of RFC 4861. It probes from the link-local address, because duplicate
+// address detection (RFC 4862) could make another machine give up the address.
+type ndpNeighbours struct {
+	conn   *ndp.Conn
+	addr   netip.Addr
+	ownMAC net.HardwareAddr
+	index  int // of the interface
 }
 
-func (n *byNDP) probe() error { return n.request(n.own, nil, n.addr) }
+func (n *ndpNeighbours) probe() error { return n.request(n.ownMAC, nil, n.addr) }
 
-func (n *byNDP) solicit(target netip.Addr, at net.HardwareAddr) error {
-	return n.request(at, &ipv6.ControlMessage{HopLimit: ndp.HopLimit, Src: n.addr.AsSlice(), IfIndex: n.index}, target)
+func (n *ndpNeighbours) solicit(target netip.Addr, mac net.HardwareAddr) error {
+	return n.request(mac, &ipv6.ControlMessage{HopLimit: ndp.HopLimit, Src: n.addr.AsSlice(), IfIndex: n.index}, target)
 }
 
 // request sends from the link-local address if sender is nil.
-func (n *byNDP) request(at net.HardwareAddr, sender *ipv6.ControlMessage, target netip.Addr) error {
+func (n *ndpNeighbours) request(mac net.HardwareAddr, sender *ipv6.ControlMessage, target netip.Addr) error {
 	group, err := ndp.SolicitedNodeMulticast(target)
 	if err != nil {
 		return err
 	}
 
-	from := &ndp.LinkLayerAddress{Direction: ndp.Source, Addr: at}
+	from := &ndp.LinkLayerAddress{Direction: ndp.Source, Addr: mac}
 	return n.conn.WriteTo(&ndp.NeighborSolicitation{TargetAddress: target, Options: []ndp.Option{from}}, sender, group)
 }
 
-func (n *byNDP) announce(at net.HardwareAddr) error {
-	holder := &ndp.LinkLayerAddress{Direction: ndp.Target, Addr: at}
+func (n *ndpNeighbours) announce(mac net.HardwareAddr) error {
+	holder := &ndp.LinkLayerAddress{Direction: ndp.Target, Addr: mac}
 	message := &ndp.NeighborAdvertisement{Override: true, TargetAddress: n.addr, Options: []ndp.Option{holder}}
 	return n.conn.WriteTo(message, nil, netip.IPv6LinkLocalAllNodes())
 }
 
-func (n *byNDP) nextClaim() net.HardwareAddr {
+func (n *ndpNeighbours) nextClaim() net.HardwareAddr {
 	raw := make([]byte, 256)
 	size, _, _, err := n.conn.ReadRaw(raw)
 	if err != nil {
@@ -144,4 +143,4 @@ func claimInNDP(raw []byte, addr netip.Addr) net.HardwareAddr {
 	return nil
 }
 
-func (n *byNDP) close() { _ = n.conn.Close() }
+func (n *ndpNeighbours) close() { _ = n.conn.Close() }

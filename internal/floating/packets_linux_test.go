@@ -18,7 +18,7 @@ func TestSegments(t *testing.T) {
 		if got := hex.EncodeToString(synACK(c)); got != want {
 			t.Errorf("%v: %s, want %s", ends, got, want)
 		}
-		if bytes.Equal(localSYN(c), emptySegment(c, flagSYN)) {
+		if bytes.Equal(conntrackSYN(c), emptySegment(c, flagSYN)) {
 			t.Errorf("%v: other machines would respond to the SYN", ends)
 		}
 	}
@@ -26,7 +26,7 @@ func TestSegments(t *testing.T) {
 
 func TestOnlyThisMachinesAddressesAreLocal(t *testing.T) {
 	loopback := netip.MustParseAddr("127.0.0.1")
-	if !isLocal(loopback) || isLocal(netip.MustParseAddr("127.0.0.2")) { // the kernel routes the second, and has not got it
+	if !isLocal(loopback) || isLocal(netip.MustParseAddr("127.0.0.2")) { // the kernel has a route to the second address, but no interface has it
 		t.Error("isLocal does not tell the loopback interface's address from its subnet")
 	}
 	if _, err := Interface(loopback); err == nil {
@@ -39,7 +39,7 @@ func FuzzClaims(f *testing.F) {
 	v4, v6 := ip(1), netip.MustParseAddr("2001:db8::11")
 	reply, _ := hex.DecodeString("0001080006040002020000000004c000020b02000000000100000000")
 	advertisement, _ := hex.DecodeString("880000002000000020010db80000000000000000000000110201020000000004")
-	if !bytes.Equal(claimInARP(reply, v4), mac(stranger)) || !bytes.Equal(claimInNDP(advertisement, v6), mac(stranger)) {
+	if !bytes.Equal(claimInARP(reply, v4), mac(foreign)) || !bytes.Equal(claimInNDP(advertisement, v6), mac(foreign)) {
 		f.Fatal("a claim is not recognized")
 	}
 	f.Add(reply)
@@ -59,14 +59,14 @@ func FuzzClaims(f *testing.F) {
 func FuzzOrder(f *testing.F) {
 	f.Add([]byte(`{"hold":["192.0.2.11"],"wake":[{"s":"192.0.2.11:9092","c":"198.51.100.7:1"},{"s":"192.0.2.11:1","c":"[::1]:1"},{"s":"192.0.2.11:1"}]}`))
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		var o order
-		_ = json.Unmarshal(raw, &o) // what was read until an error is tried too
+		var o helperRequest
+		_ = json.Unmarshal(raw, &o) // a partly decoded request is tested too
 
-		a := &address{addr: ip(1), ports: []uint16{1, 9092}, sleep: sleepers{awaited: true}}
-		a.noteSleepers(time.Now(), o.Wake)
-		for _, c := range a.sleep.all {
+		a := &address{addr: ip(1), ports: []uint16{1, 9092}, stale: staleConnections{expected: true}}
+		a.scheduleReset(time.Now(), o.Reset)
+		for _, c := range a.stale.all {
 			if c.Server.Addr() != ip(1) || !c.Client.Addr().Is4() || len(synACK(c)) != 20 {
-				t.Errorf("it would wake %v", c)
+				t.Errorf("the helper would reset %v", c)
 			}
 		}
 	})

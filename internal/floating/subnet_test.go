@@ -21,15 +21,15 @@ import (
 	"lockstep/transport"
 )
 
-// subnet is three machines with real helpers and keepers, and a stranger. Only the kernels and the cluster are simulated.
+// subnet has three machines with real helpers and keepers, and a foreign machine. Only the kernels and the cluster are simulated.
 type subnet struct {
 	t       *testing.T
 	sockets *simnet.Network
 
 	mu       sync.Mutex
 	machines map[int32]*machine
-	cached   map[netip.Addr]int32 // where a client's cache has an address
-	woken    []connection
+	cached   map[netip.Addr]int32 // the machine that a client's ARP cache has for each address
+	reset    []connection
 	electing bool
 }
 
@@ -53,7 +53,7 @@ type machine struct {
 	widerOnly bool
 }
 
-const stranger = 4
+const foreign = 4
 
 func ip(node int32) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(10 + node)}) }
 
@@ -71,7 +71,7 @@ func configOf(id int32) configs.Config {
 // newSubnet starts nothing. Call it in a synctest bubble.
 func newSubnet(t *testing.T) *subnet {
 	s := &subnet{t: t, sockets: simnet.New(1), machines: make(map[int32]*machine), cached: make(map[netip.Addr]int32)}
-	for id := int32(1); id <= stranger; id++ {
+	for id := int32(1); id <= foreign; id++ {
 		s.machines[id] = &machine{id: id, s: s, dataDir: t.TempDir(),
 			expires: make(map[netip.Addr]time.Time), claims: make(map[netip.Addr]chan<- claim)}
 	}
@@ -127,7 +127,7 @@ func (m *machine) startHelper() {
 	m.stopHelper = run(newHelper(configOf(m.id), ln, m.open, hclog.NewNullLogger()).Run)
 }
 
-// killHelper lets nothing of the helper's last steps reach the kernel.
+// killHelper stops the helper like SIGKILL: its shutdown does not reach the kernel.
 func (m *machine) killHelper() {
 	m.s.change(func() { m.helperKilled = true })
 	m.endHelper()
@@ -315,8 +315,8 @@ func (l simLink) announce(at net.HardwareAddr) error {
 	})
 }
 
-func (l simLink) wake(all []connection) error {
-	return l.do(func() { l.s.woken = append(l.s.woken, all...) })
+func (l simLink) resetConnections(all []connection) error {
+	return l.do(func() { l.s.reset = append(l.s.reset, all...) })
 }
 
 func (l simLink) close() { l.s.change(func() { delete(l.claims, l.addr) }) }
@@ -336,14 +336,14 @@ func (s *subnet) holders(node int32) (ids []int32) {
 
 func (s *subnet) wait(d time.Duration) { watch.Pause(s.t.Context(), d) }
 
-// wantHolders waits, and then wants each node's address on that machine alone, also in the clients' caches.
+// wantHolders waits, and then checks that only the wanted machine has each node's address, and that the clients' caches agree.
 func (s *subnet) wantHolders(after time.Duration, when string, want ...int32) {
 	s.t.Helper()
 	s.wait(after)
 	for i, holder := range want {
 		node, cached := int32(i+1), int32(0)
 		s.change(func() { cached = s.cached[ip(node)] })
-		if got := s.holders(node); !slices.Equal(got, []int32{holder}) || holder != stranger && cached != holder {
+		if got := s.holders(node); !slices.Equal(got, []int32{holder}) || holder != foreign && cached != holder {
 			s.t.Fatalf("%s: the address of node %d is on %v, and clients look on %d; want %d", when, node, got, cached, holder)
 		}
 	}

@@ -10,22 +10,22 @@ const (
 	flagSYN = 0x02
 	flagACK = 0x10
 
-	checksumAt = 16
+	checksumOffset = 16
 )
 
 // synACK returns a segment to which an established connection responds with an ACK, whatever its sequence number (RFC 9293, section
 // 3.10.7.4). Linux's connection tracking passes it too, while it drops a plain ACK that is outside the window.
 func synACK(c connection) []byte { return emptySegment(c, flagSYN|flagACK) }
 
-// localSYN returns a segment that makes the sender's connection tracking expect the client's ACK. Its checksum is wrong, so that
-// no other machine responds to it: the reset of a NAT gateway would end that expectation.
-func localSYN(c connection) []byte {
+// conntrackSYN returns a segment that makes this machine's connection tracking expect the client's ACK. Its checksum is wrong on
+// purpose, so that no other machine responds: a reset from a NAT gateway would remove the tracking entry again.
+func conntrackSYN(c connection) []byte {
 	segment := emptySegment(c, flagSYN)
-	segment[checksumAt] ^= 1
+	segment[checksumOffset] ^= 1
 	return segment
 }
 
-// emptySegment returns a TCP segment from a connection's server.
+// emptySegment returns a TCP segment without data, from the connection's server to its client.
 func emptySegment(c connection, flags byte) []byte {
 	const size, window = 20, 1024
 
@@ -37,11 +37,11 @@ func emptySegment(c connection, flags byte) []byte {
 
 	// The pseudo-headers of IPv4 and IPv6 have the same sum.
 	summed := slices.Concat(c.Server.Addr().AsSlice(), c.Client.Addr().AsSlice(), []byte{0, syscall.IPPROTO_TCP, 0, size}, segment)
-	binary.BigEndian.PutUint16(segment[checksumAt:], checksum(summed))
+	binary.BigEndian.PutUint16(segment[checksumOffset:], checksum(summed))
 	return segment
 }
 
-// checksum is that of RFC 1071, for an even number of bytes.
+// checksum computes the Internet checksum (RFC 1071) of an even number of bytes.
 func checksum(b []byte) uint16 {
 	var sum uint32
 	for word := range slices.Chunk(b, 2) {

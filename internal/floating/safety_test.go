@@ -28,8 +28,8 @@ func TestInterfaceWithoutCarrierHasNoAddress(t *testing.T) {
 			if len(m.expires) > 0 || m.adds != adds {
 				t.Errorf("the interface has %v, after %d more additions", m.expires, m.adds-adds)
 			}
-			if !open || !slices.Contains(s.woken, ends) {
-				t.Errorf("the node has closed a connection that the stand-in must wake; woken are %v", s.woken)
+			if !open || !slices.Contains(s.reset, ends) {
+				t.Errorf("the node has closed a connection that the stand-in must reset; it has reset %v", s.reset)
 			}
 		})
 
@@ -57,10 +57,10 @@ func TestAddressDoesNotMoveToAWiderSubnet(t *testing.T) {
 }
 
 func (s *subnet) occupy(node int32) {
-	s.change(func() { s.machines[stranger].expires[ip(node)] = time.Time{} })
+	s.change(func() { s.machines[foreign].expires[ip(node)] = time.Time{} })
 }
 
-func (s *subnet) vacate() { s.change(func() { clear(s.machines[stranger].expires) }) }
+func (s *subnet) vacate() { s.change(func() { clear(s.machines[foreign].expires) }) }
 
 func (s *subnet) wantNoHolder(node int32, when string) {
 	s.t.Helper()
@@ -70,20 +70,20 @@ func (s *subnet) wantNoHolder(node int32, when string) {
 	}
 }
 
-func TestStrangersAddressIsNotTakenWhileItIsAway(t *testing.T) {
+func TestAddressOfAForeignMachineIsNotTakenWhileThatIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSubnet(t)
 		owner := s.machines[1]
 		s.occupy(1)
 		s.startAll()
-		s.wantHolders(time.Minute, "beside a stranger", stranger, 2, 3)
-		owner.wantFinding(finding.AddressNotHeld, mac(stranger).String())
+		s.wantHolders(time.Minute, "beside a foreign machine", foreign, 2, 3)
+		owner.wantFinding(finding.AddressNotHeld, mac(foreign).String())
 		if k := s.machines[2].keeper; k.Findings() != nil || slices.Contains(k.Held(), ip(1).String()) {
 			t.Errorf("node 2 reports %v, and takes %v for the cluster's", k.Findings(), k.Held())
 		}
 
 		s.vacate()
-		s.wantNoHolder(1, "while the stranger restarts")
+		s.wantNoHolder(1, "while the foreign machine restarts")
 		for _, id := range []int32{2, 3} {
 			s.machines[id].endHelper()
 			s.machines[id].startHelper()
@@ -91,12 +91,12 @@ func TestStrangersAddressIsNotTakenWhileItIsAway(t *testing.T) {
 		s.wantNoHolder(1, "after a restart of the other helpers")
 		owner.killNode()
 		s.wantNoHolder(1, "without the node")
-		s.machines[2].wantFinding(finding.CannotStandIn, mac(stranger).String())
+		s.machines[2].wantFinding(finding.CannotStandIn, mac(foreign).String())
 		owner.startNode()
 		s.wantNoHolder(1, "after the node's restart")
 		s.change(func() {
 			if by, announced := s.cached[ip(1)]; announced {
-				t.Errorf("machine %d has announced the stranger's address", by)
+				t.Errorf("machine %d has announced the foreign machine's address", by)
 			}
 		})
 
@@ -108,18 +108,18 @@ func TestStrangersAddressIsNotTakenWhileItIsAway(t *testing.T) {
 	})
 }
 
-func TestHolderGivesWayToAStrangerForGood(t *testing.T) {
+func TestHolderReleasesTheAddressToAForeignMachinePermanently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := runningSubnet(t)
 		s.occupy(1)
-		s.wantHolders(contestedFor+3*renewEvery, "after the stranger's arrival", stranger, 2, 3)
+		s.wantHolders(ownerConflictTimeout+3*renewInterval, "after the foreign machine's arrival", foreign, 2, 3)
 
 		s.vacate()
-		s.wantNoHolder(1, "while the stranger restarts")
+		s.wantNoHolder(1, "while the foreign machine restarts")
 	})
 }
 
-func TestMemberThatWasCutOffIsNoStranger(t *testing.T) {
+func TestMemberThatWasCutOffIsNotForeign(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := runningSubnet(t)
 		s.change(func() { s.machines[1].cutOff = true })
@@ -159,7 +159,7 @@ func TestLeavingMachineAnnouncesTheNextHolderOnce(t *testing.T) {
 				standIn.hear(ip(1), mac(1))
 			}
 		})
-		s.wait(leaveAfter)
+		s.wait(releaseDelay)
 		s.change(func() {
 			if standIn.redirects != 1 {
 				t.Errorf("the stand-in has announced the next holder %d times", standIn.redirects)
