@@ -27,7 +27,7 @@ func (c forClients) Join(req *kmsg.JoinGroupRequest, from proxy.Sender, respond 
 
 func (c forClients) ConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, from proxy.Sender, visible func([]string) ([]string, int16),
 	respond func(*kmsg.ConsumerGroupHeartbeatResponse)) {
-	h := &coordinator.EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Client: coordinator.Client(from), Respond: respond}
+	h := &coordinator.ModernHeartbeat{ConsumerGroupHeartbeatRequest: req, Client: coordinator.Client(from), Respond: respond}
 	if !c.Match(h) {
 		return
 	}
@@ -40,7 +40,7 @@ func (c forClients) ConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, f
 			return
 		}
 	}
-	c.EpochHeartbeat(h)
+	c.ModernHeartbeat(h)
 }
 
 func (c forClients) Commit(req *kmsg.OffsetCommitRequest, from proxy.Sender, retentionMs int64, offsets []proxy.OffsetToCommit, done func(int16, []int16)) {

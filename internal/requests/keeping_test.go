@@ -76,7 +76,7 @@ func TestStatusWarnsOfManyAssignedPartitions(t *testing.T) {
 		})
 		r.Create(r.Members[1], "orders", 2)
 		m, c := r.Coordinator()
-		c.EpochHeartbeat(&coordinator.EpochHeartbeat{Respond: func(*kmsg.ConsumerGroupHeartbeatResponse) {},
+		c.ModernHeartbeat(&coordinator.ModernHeartbeat{Respond: func(*kmsg.ConsumerGroupHeartbeatResponse) {},
 			ConsumerGroupHeartbeatRequest: &kmsg.ConsumerGroupHeartbeatRequest{Group: "g", SubscribedTopicNames: []string{"orders"}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}})
 		r.Reports(m, "the warning", func(s status.Cluster) bool {
 			return strings.Contains(fmt.Sprint(s.Warnings), fmt.Sprintf("node %d: the members of all groups have 2 partitions", m.ID))

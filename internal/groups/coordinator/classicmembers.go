@@ -11,17 +11,18 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// Classic members in a consumer-protocol group. JoinGroup reports the partitions that a member owns and returns at once, with its
-// epoch and no leader. SyncGroup returns its assignment. Heartbeat tells it when to rejoin.
+// This file serves classic members of a consumer-protocol group. JoinGroup reports the partitions that a member owns, and returns the
+// member epoch without waiting for other members or naming a leader. SyncGroup returns the member's assignment. Heartbeat tells the
+// member when to rejoin.
 
-func (c *Coordinator) joinEpochs(g *group, j *joinRequest) {
-	e, offered := g.epochs, j.offered()
-	if _, ok := e.commonProtocol(offered); !ok || j.ProtocolType != consumerProtocol || !c.settings().BothProtocols {
+func (c *Coordinator) joinModernGroup(g *group, j *joinRequest) {
+	modern, offered := g.modern, j.offered()
+	if _, ok := modern.commonProtocol(offered); !ok || j.ProtocolType != consumerProtocol || !c.settings().BothProtocols {
 		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
 		return
 	}
 	s, err := subscriptionOf(offered)
-	m, code := e.joining(j)
+	m, code := modern.findJoiningMember(j)
 	id := j.MemberID
 	if id == "" {
 		id = newMemberID(j.idPrefix())
@@ -31,40 +32,42 @@ func (c *Coordinator) joinEpochs(g *group, j *joinRequest) {
 		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
 	case code != codeNone:
 		j.refuse(code, j.MemberID)
-	case e.Group >= lastEpoch:
+	case modern.Group >= maxEpoch:
 		j.refuse(kerr.InvalidGroupID.Code, j.MemberID)
-	case m == nil && e.size() >= c.timingOf(g).maxSize:
+	case m == nil && modern.size() >= c.configOf(g).maxSize:
 		j.refuse(kerr.GroupMaxSizeReached.Code, "")
 	case j.MemberID == "" && j.InstanceID == nil && j.Version >= 4:
 		j.refuse(kerr.MemberIDRequired.Code, id)
 	default:
-		c.advance(g, m, j.asHeartbeat(e, id, s), c.latestTopics().ownedIn(s))
+		c.heartbeatMember(g, m, j.asHeartbeat(modern, id, s), c.latestTopics().ownedIn(s))
 	}
 }
 
-// joining returns the member that joins or is replaced, nil for a new one.
-func (g *modernGroup) joining(j *joinRequest) (*epochMember, int16) {
+// findJoiningMember returns the member that rejoins, or the static member that is replaced. It returns nil for a new member.
+func (g *modernGroup) findJoiningMember(j *joinRequest) (*modernMember, int16) {
 	switch {
 	case j.InstanceID == nil && g.members[j.MemberID] == nil:
 		return nil, codeNone
 	case j.InstanceID != nil && j.MemberID == "":
-		return g.members[g.static[*j.InstanceID]], codeNone
+		return g.members[g.staticMembers[*j.InstanceID]], codeNone
 	}
-	return g.findClassic(j.MemberID, j.InstanceID)
+	return g.findClassicMember(j.MemberID, j.InstanceID)
 }
 
 // asHeartbeat converts a JoinGroup to a ConsumerGroupHeartbeat.
-func (j *joinRequest) asHeartbeat(e *modernGroup, id string, s *kmsg.ConsumerMemberMetadata) *EpochHeartbeat {
-	req := &kmsg.ConsumerGroupHeartbeatRequest{Group: j.Group, MemberID: id, InstanceID: j.InstanceID, RackID: s.Rack, RebalanceTimeoutMillis: j.rebalanceMs(),
-		SubscribedTopicNames: append([]string{}, s.Topics...), SubscribedTopicRegex: new(""), ServerAssignor: new("")}
-	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Client: j.client, kind: consumerType{}, classic: &consumers.Classic{SessionMs: j.SessionTimeoutMillis, Protocols: j.offered()}}
+func (j *joinRequest) asHeartbeat(modern *modernGroup, id string, s *kmsg.ConsumerMemberMetadata) *ModernHeartbeat {
+	req := &kmsg.ConsumerGroupHeartbeatRequest{Group: j.Group, MemberID: id, InstanceID: j.InstanceID, RackID: s.Rack,
+		RebalanceTimeoutMillis: j.rebalanceMs(), SubscribedTopicNames: append([]string{}, s.Topics...),
+		SubscribedTopicRegex: new(""), ServerAssignor: new("")}
+	h := &ModernHeartbeat{ConsumerGroupHeartbeatRequest: req, Client: j.client, kind: consumerType{},
+		classic: &consumers.Classic{SessionMs: j.SessionTimeoutMillis, Protocols: j.offered()}}
 	h.Respond = func(resp *kmsg.ConsumerGroupHeartbeatResponse) {
 		if resp.ErrorCode != codeNone {
 			j.refuse(resp.ErrorCode, j.MemberID)
 			return
 		}
-		if m := e.members[id]; m != nil {
-			m.step.set(ms(m.RebalanceMs))
+		if m := modern.members[id]; m != nil {
+			m.joinSyncTimer.set(ms(m.RebalanceMs))
 		}
 		r := kmsg.NewPtrJoinGroupResponse()
 		r.Generation, r.MemberID, r.ProtocolType, r.Protocol = resp.MemberEpoch, id, new(consumerProtocol), &h.classic.Protocols[0].Name
@@ -76,7 +79,7 @@ func (j *joinRequest) asHeartbeat(e *modernGroup, id string, s *kmsg.ConsumerMem
 // commonProtocol returns the first offered protocol that every classic member supports. A downgrade to classic needs one.
 func (g *modernGroup) commonProtocol(offered []consumers.OfferedProtocol) (string, bool) {
 	for _, p := range offered {
-		if g.supporters[p.Name] == g.classic {
+		if g.protocolSupport[p.Name] == g.classicCount {
 			return p.Name, true
 		}
 	}
@@ -84,15 +87,15 @@ func (g *modernGroup) commonProtocol(offered []consumers.OfferedProtocol) (strin
 }
 
 // countClassic adds n (1 or -1) to the classic member and protocol counts, if m is a classic member.
-func (g *modernGroup) countClassic(m *epochMember, n int) {
+func (g *modernGroup) countClassic(m *modernMember, n int) {
 	if m.Classic != nil {
-		g.classic += n
-		countSupport(g.supporters, m.Classic.Protocols, n)
+		g.classicCount += n
+		countSupport(g.protocolSupport, m.Classic.Protocols, n)
 	}
 }
 
-func (g *modernGroup) findClassic(id string, instance *string) (*epochMember, int16) {
-	if code := fenced(g.static, id, instance); code != codeNone {
+func (g *modernGroup) findClassicMember(id string, instance *string) (*modernMember, int16) {
+	if code := checkInstanceID(g.staticMembers, id, instance); code != codeNone {
 		return nil, code
 	}
 	if m := g.members[id]; m != nil && m.Classic != nil {
@@ -101,86 +104,88 @@ func (g *modernGroup) findClassic(id string, instance *string) (*epochMember, in
 	return nil, kerr.UnknownMemberID.Code
 }
 
-// inEpoch is findClassic for a request that names a generation. It extends the member's session.
-func (g *modernGroup) inEpoch(id string, instance *string, generation int32) (*epochMember, int16) {
-	m, code := g.findClassic(id, instance)
+// validateClassicMember finds a classic member, checks that the generation equals its member epoch, and extends its session.
+func (g *modernGroup) validateClassicMember(id string, instance *string, generation int32) (*modernMember, int16) {
+	m, code := g.findClassicMember(id, instance)
 	switch {
 	case code != codeNone:
 		return nil, code
 	case generation != m.Epoch:
 		return nil, kerr.IllegalGeneration.Code
 	}
-	m.session.set(ms(m.Classic.SessionMs))
+	m.sessionTimer.set(ms(m.Classic.SessionMs))
 	return m, codeNone
 }
 
-// mustJoin starts the member's rebalance timeout, and returns the error that makes it rejoin.
-func (m *epochMember) mustJoin() int16 {
-	if !m.step.isSet() {
-		m.step.set(ms(m.RebalanceMs))
+// requestRejoin starts the member's rebalance timeout unless that is running, and returns the error that makes the member rejoin.
+func (m *modernMember) requestRejoin() int16 {
+	if !m.joinSyncTimer.isSet() {
+		m.joinSyncTimer.set(ms(m.RebalanceMs))
 	}
 	return kerr.RebalanceInProgress.Code
 }
 
-func (c *Coordinator) heartbeatInEpochs(g *group, req *kmsg.HeartbeatRequest) int16 {
-	e := g.epochs
-	m, code := e.inEpoch(req.MemberID, req.InstanceID, req.Generation)
+func (c *Coordinator) classicHeartbeatToModernGroup(g *group, req *kmsg.HeartbeatRequest) int16 {
+	modern := g.modern
+	m, code := modern.validateClassicMember(req.MemberID, req.InstanceID, req.Generation)
 	if code != codeNone {
 		return code
 	}
-	held := func(tp fsm.TP) bool { return !e.isFree(&m.EpochMember, tp) }
-	if m.Epoch < e.Group || len(m.Revoking) > 0 || m.Waits && !slices.ContainsFunc(m.Target, held) {
-		return m.mustJoin()
+	ownedByOther := func(tp fsm.TP) bool { return !modern.isFree(&m.EpochMember, tp) }
+	if m.Epoch < modern.Group || len(m.Revoking) > 0 || m.Waits && !slices.ContainsFunc(m.Target, ownedByOther) {
+		return m.requestRejoin()
 	}
-	c.resumeClassic(g)
+	c.maybeDowngrade(g)
 	return codeNone
 }
 
-// syncInEpochs responds from memory, after a quorum check: a deposed coordinator would return a stale assignment.
-func (c *Coordinator) syncInEpochs(req *kmsg.SyncGroupRequest, respond func(*kmsg.SyncGroupResponse)) {
+// syncModernGroup handles a classic member's SyncGroup. It checks the quorum first: a deposed coordinator's assignment may be stale.
+func (c *Coordinator) syncModernGroup(req *kmsg.SyncGroupRequest, respond func(*kmsg.SyncGroupResponse)) {
 	c.log.Confirm(func(err error) {
 		r := kmsg.NewPtrSyncGroupResponse()
 		r.ErrorCode = kerr.NotCoordinator.Code
 		c.withGroup(req.Group, func(g *group) {
 			if err == nil {
-				r.ErrorCode = c.fillAssignment(g, req, r)
+				r.ErrorCode = c.fillSyncResponse(g, req, r)
 			}
 			respond(r)
 		}, func() { respond(r) })
 	})
 }
 
-func (c *Coordinator) fillAssignment(g *group, req *kmsg.SyncGroupRequest, r *kmsg.SyncGroupResponse) int16 {
-	if g == nil || g.epochs == nil {
+func (c *Coordinator) fillSyncResponse(g *group, req *kmsg.SyncGroupRequest, r *kmsg.SyncGroupResponse) int16 {
+	if g == nil || g.modern == nil {
 		return kerr.RebalanceInProgress.Code
 	}
-	m, code := g.epochs.inEpoch(req.MemberID, req.InstanceID, req.Generation)
+	m, code := g.modern.validateClassicMember(req.MemberID, req.InstanceID, req.Generation)
 	if code != codeNone {
 		return code
 	}
-	// A member that joined before the conversion names its generation's protocol.
+	// A member that joined before the upgrade sends the protocol of its classic generation, which need not be its first choice.
 	i := slices.IndexFunc(m.Classic.Protocols, func(p consumers.OfferedProtocol) bool { return !differs(req.Protocol, p.Name) })
 	if i < 0 || differs(req.ProtocolType, consumerProtocol) {
 		return kerr.InconsistentGroupProtocol.Code
 	}
-	m.step.stop()
-	if m.Epoch < g.epochs.Target && len(m.Revoking) == 0 {
-		return m.mustJoin()
+	m.joinSyncTimer.stop()
+	if m.Epoch < g.modern.Target && len(m.Revoking) == 0 {
+		return m.requestRejoin()
 	}
-	r.ProtocolType, r.Protocol, r.MemberAssignment = new(consumerProtocol), &m.Classic.Protocols[i].Name, c.latestTopics().assignmentOf(&m.EpochMember)
+	r.ProtocolType, r.Protocol = new(consumerProtocol), &m.Classic.Protocols[i].Name
+	r.MemberAssignment = c.latestTopics().encodeAssignment(&m.EpochMember)
 	return codeNone
 }
 
-// leaveModernGroup removes classic members that leave, and static members that an administrator names.
-func (c *Coordinator) leaveModernGroup(g *group, req *kmsg.LeaveGroupRequest, respond func(*kmsg.LeaveGroupResponse), ended func()) {
-	e, r := g.epochs, kmsg.NewPtrLeaveGroupResponse()
+// classicLeaveFromModernGroup handles LeaveGroup. It removes classic members, and any static member that is named by instance id.
+func (c *Coordinator) classicLeaveFromModernGroup(g *group, req *kmsg.LeaveGroupRequest, respond func(*kmsg.LeaveGroupResponse),
+	ended func()) {
+	modern, r := g.modern, kmsg.NewPtrLeaveGroupResponse()
 	var ids []string
 	leave := func(id string, instance *string) (code int16) {
 		if instance == nil {
-			_, code = e.findClassic(id, nil)
+			_, code = modern.findClassicMember(id, nil)
 		} else {
-			id = cmp.Or(id, e.static[*instance])
-			code = fenced(e.static, id, instance)
+			id = cmp.Or(id, modern.staticMembers[*instance])
+			code = checkInstanceID(modern.staticMembers, id, instance)
 		}
 		if code == codeNone {
 			ids = append(ids, id)
@@ -191,7 +196,8 @@ func (c *Coordinator) leaveModernGroup(g *group, req *kmsg.LeaveGroupRequest, re
 		r.ErrorCode = leave(req.MemberID, nil)
 	}
 	for _, m := range req.Members {
-		r.Members = append(r.Members, kmsg.LeaveGroupResponseMember{MemberID: m.MemberID, InstanceID: m.InstanceID, ErrorCode: leave(m.MemberID, m.InstanceID)})
+		r.Members = append(r.Members, kmsg.LeaveGroupResponseMember{MemberID: m.MemberID, InstanceID: m.InstanceID,
+			ErrorCode: leave(m.MemberID, m.InstanceID)})
 	}
-	c.removeEpochMembers(g, ids, func() { respond(r) }, ended)
+	c.removeModernMembers(g, ids, func() { respond(r) }, ended)
 }

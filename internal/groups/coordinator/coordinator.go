@@ -29,35 +29,34 @@ type Settings struct {
 	ConsumerMaxSize   int           // group.consumer.max.size
 
 	MaxBytes    int  // raft.max_entry_bytes; see limits.go
-	MaxAssigned int  // partitions and tasks of all groups together; see assigned.go
-	Full        bool // consumer groups have reached their limit in the catalog
-	CatalogFull bool // the whole catalog has reached its limit: nothing may make it larger
+	MaxAssigned int  // limit for the partitions and tasks of all modern groups together; see assignmentlimit.go
+	Full        bool // the groups have used up their share of the catalog, so no group may be created
+	CatalogFull bool // the whole catalog has reached its size limit, so nothing may make it larger
 
 	LeaderEpochs  bool // every node can decode commits with leader epochs: fsm.LeaderEpochLevel
 	BothProtocols bool // a group may mix classic and consumer protocol members: fsm.ShareLevel
 	StaticStreams bool // streams groups may have static members: fsm.StaticStreamsLevel
 
-	Brokers map[string]string // the settings of all brokers together, for groupconfig.Config
+	Brokers map[string]string // the brokers' combined settings, which are the defaults for group configs
 }
 
-// Log is the catalog's log, as the leader of one term sees it. Propose and Confirm do not
-// block. They call done once, from another goroutine. An error means that the leadership
-// has ended or that the outcome is unknown: then a new Coordinator must start from what was
-// committed.
+// Log is the catalog's Raft log during one term of leadership. Propose and Confirm do not block, and call done once, from another
+// goroutine. An error means that the leadership has ended or that the outcome is unknown. A new Coordinator must then start from the
+// committed state.
 type Log interface {
 	// Propose commits commands in the order of the calls.
 	Propose(cmd fsm.Command, done func(fsm.Result, error))
 	// Confirm asks a majority whether this node still leads.
 	Confirm(done func(error))
-	// HasGroup reports whether the catalog has a consumer group.
+	// HasGroup reports whether the catalog has a group with this name.
 	HasGroup(group string) bool
-	// Topics returns the catalog's topics, nil if they still have the known version.
+	// Topics returns the catalog's topics, or nil if their version still equals known.
 	Topics(known uint64) *Topics
 	// Read calls f with the state of the catalog's Raft group, which f must neither keep nor change.
 	Read(f func(*fsm.Group))
 }
 
-// Coordinator manages the members of all consumer groups in one term.
+// Coordinator manages the members of all groups during one Raft term.
 type Coordinator struct {
 	term     uint64
 	settings func() Settings
@@ -65,37 +64,38 @@ type Coordinator struct {
 	logger   hclog.Logger
 	ended    chan struct{}
 
-	toolCommits atomic.Int64 // commits in flight from non-members: each may create a consumer group
-	assigned    atomic.Int64 // the sum of modernGroup.counted, and of upgrades in flight; changed only under mu
+	nonMemberCommits atomic.Int64 // offset commits in flight from clients that are not members; each may create a group
+	reserved         atomic.Int64 // sum of modernGroup.reserved and of the upgrades in flight; changed only under mu
 
-	mu      sync.Mutex // guards the following fields and every group
-	groups  map[string]*group
-	topics  *Topics // as last read
-	recent  recentIDs
-	unknown []func(code int16) // deletions that wait in respondUnknown
-	closed  bool
+	mu               sync.Mutex // guards the following fields and every group
+	groups           map[string]*group
+	topics           *Topics // cached by latestTopics
+	recentIDs        recentIDs
+	unknownDeletions []func(code int16) // deletions that wait in respondUnknown
+	closed           bool
 
-	refusalLogged time.Time  // by noRoomFor
-	turnedAway    turnedAway // safe for concurrent use
+	refusalLoggedAt time.Time    // when checkAssignmentLimit last logged a refusal
+	refusals        lastRefusals // safe for concurrent use
 }
 
-// Committed holds a consumer group's committed members, of one protocol or the other. If
-// both fields are nil, the last members are from below fsm.CoordinatorLevel.
+// Committed holds a group's committed members: Generation for a classic group, or Members for a modern group. If both are nil, the
+// group last had members at a feature level below fsm.CoordinatorLevel.
 type Committed struct {
 	Generation *consumers.Generation
 	Members    *consumers.EpochMembers
-	Of         consumers.UpdateOf // the type of the Members
+	Of         consumers.UpdateOf // the type of a modern group
 }
 
-// New returns a Coordinator with each group's committed members, whose timers all start at full length. settings is called on
-// each use, because the broker may report them only after the leadership has begun.
+// New returns a Coordinator with each group's committed members, and restarts their timeouts. The Coordinator calls settings whenever
+// it needs a value, because the broker may report its settings only after the term has begun.
 func New(term uint64, committed map[string]Committed, settings func() Settings, log Log, logger hclog.Logger) (*Coordinator, error) {
-	c := &Coordinator{term: term, settings: settings, log: log, logger: logger, ended: make(chan struct{}), groups: make(map[string]*group), topics: new(Topics)}
+	c := &Coordinator{term: term, settings: settings, log: log, logger: logger, ended: make(chan struct{}),
+		groups: make(map[string]*group), topics: new(Topics)}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for name, has := range committed {
+	for name, stored := range committed {
 		g := c.newGroup(name)
-		if err := c.load(g, has); err != nil {
+		if err := c.load(g, stored); err != nil {
 			c.close()
 			return nil, fmt.Errorf("consumer group %q: %w", name, err)
 		}
@@ -104,8 +104,7 @@ func New(term uint64, committed map[string]Committed, settings func() Settings, 
 	return c, nil
 }
 
-// Ended returns a channel that is closed when the coordinator has ended, by Close or
-// because a proposal failed.
+// Ended returns a channel that is closed after Close, or after a proposal has failed.
 func (c *Coordinator) Ended() <-chan struct{} { return c.ended }
 
 // Close fails all waiting requests with NOT_COORDINATOR.
@@ -122,13 +121,12 @@ func (c *Coordinator) close() {
 	c.closed = true
 	close(c.ended)
 	for _, g := range c.groups {
-		g.end()
+		g.close()
 	}
 }
 
-// withGroup calls f with a consumer group, nil if there is none. If a proposal of the group
-// is in flight, it waits, so that f sees the committed state. It calls ended if the
-// coordinator has ended.
+// withGroup calls f with the lock held, and passes nil if the group does not exist. While the group has a proposal in flight, the call
+// is deferred, so that f sees only committed state. If the coordinator is closed, ended is called instead of f.
 func (c *Coordinator) withGroup(name string, f func(g *group), ended func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -136,31 +134,30 @@ func (c *Coordinator) withGroup(name string, f func(g *group), ended func()) {
 }
 
 func (c *Coordinator) whenIdle(name string, f func(g *group), ended func()) {
-	g := c.lookUp(name)
+	g := c.lookUpGroup(name)
 	switch {
 	case c.closed:
 		ended()
 	case g != nil && g.proposing:
-		g.waiting = append(g.waiting, func() { c.whenIdle(name, f, ended) })
+		g.deferred = append(g.deferred, func() { c.whenIdle(name, f, ended) })
 	default:
 		f(g)
 	}
 }
 
-// propose commits a change of a consumer group and then calls then. If the coordinator ends, g.end responds to the
-// waiting members.
+// propose commits a change of a group, and then runs the callback. If that fails, group.close responds to the waiting members.
 func (c *Coordinator) propose(g *group, cmd fsm.Command, then func()) {
-	c.proposeFor(g, cmd, func(fsm.Result) { then() }, func() {})
+	c.proposeWithResult(g, cmd, func(fsm.Result) { then() }, func() {})
 }
 
-// proposeFor is propose with the command's result. It calls ended in place of then if the coordinator or the group has ended.
-func (c *Coordinator) proposeFor(g *group, cmd fsm.Command, then func(fsm.Result), ended func()) {
+// proposeWithResult is like propose, but passes on the result. It calls ended instead if the coordinator or the group is closed.
+func (c *Coordinator) proposeWithResult(g *group, cmd fsm.Command, then func(fsm.Result), ended func()) {
 	g.proposing = true
 	c.log.Propose(cmd, func(r fsm.Result, err error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if err == nil && r.Code == kerr.GroupIDNotFound.Code { // a group of another type has just taken the name
-			c.forget(g)
+			c.unload(g)
 			ended()
 			return
 		}
@@ -173,44 +170,45 @@ func (c *Coordinator) proposeFor(g *group, cmd fsm.Command, then func(fsm.Result
 		}
 		g.proposing = false
 		then(r)
-		for len(g.waiting) > 0 && !g.proposing {
-			next := g.waiting[0]
-			g.waiting = g.waiting[1:]
+		for len(g.deferred) > 0 && !g.proposing {
+			next := g.deferred[0]
+			g.deferred = g.deferred[1:]
 			next()
 		}
-		c.dropUnused(g)
+		c.dropIfUnused(g)
 	})
 }
 
-// forget drops a group from memory. Waiting requests look it up again.
-func (c *Coordinator) forget(g *group) {
+// unload drops a group from memory and closes it. Its deferred requests then look the name up again.
+func (c *Coordinator) unload(g *group) {
 	delete(c.groups, g.name)
-	c.stopCounting(g.epochs)
-	g.end()
+	c.releaseReservation(g.modern)
+	g.close()
 }
 
-// logRemoval tells the operator why a member loses its partitions without having left.
+// logRemoval logs why the coordinator removed a member that did not ask to leave.
 func (c *Coordinator) logRemoval(g *group, member, reason string) {
-	c.logger.Info("removed a member of a consumer group", "consumer-group", hclog.Quote(g.name), "member", hclog.Quote(member), "reason", reason)
+	c.logger.Info("removed a member of a consumer group", "consumer-group", hclog.Quote(g.name), "member", hclog.Quote(member),
+		"reason", reason)
 }
 
-// DropDeleted drops consumer groups without members that the catalog no longer has.
+// DropDeleted unloads the empty groups that the catalog no longer has.
 func (c *Coordinator) DropDeleted(known func(group string) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for name, g := range c.groups {
 		if !g.hasMembers() && !g.proposing && len(g.pendingIDs) == 0 && !known(name) {
-			c.forget(g)
+			c.unload(g)
 		}
 	}
 }
 
-// dropUnused drops a consumer group that never had a member.
-func (c *Coordinator) dropUnused(g *group) {
-	if g.epochs != nil && !g.epochs.committed && !g.proposing { // its first member was refused
-		g.epochs = nil
+// dropIfUnused drops a group that has never had a member, unless one is about to join.
+func (c *Coordinator) dropIfUnused(g *group) {
+	if g.modern != nil && !g.modern.committed && !g.proposing { // its first member was refused
+		g.modern = nil
 	}
-	hadMembers := g.generation > 0 || g.epochs != nil
+	hadMembers := g.generation > 0 || g.modern != nil
 	mayGetMembers := g.state != empty || len(g.pendingIDs) > 0 || g.proposing
 	if !hadMembers && !mayGetMembers && c.groups[g.name] == g {
 		delete(c.groups, g.name)

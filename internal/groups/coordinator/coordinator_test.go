@@ -15,7 +15,7 @@ import (
 // The members of a stable consumer group do not notice a new coordinator, and heartbeats
 // write nothing.
 func TestMembersDoNotNoticeANewCoordinator(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		a, b := w.consumer(""), w.consumer("")
 		start := time.Now()
 		w.settle(a, b)
@@ -24,14 +24,14 @@ func TestMembersDoNotNoticeANewCoordinator(t *testing.T) {
 		}
 		written := w.written()
 		for range 3 {
-			w.takeOver()
+			w.failOver()
 			for range 4 {
-				pass(9 * time.Second)
+				advanceClock(9 * time.Second)
 				if x, y := a.heartbeat(), b.heartbeat(); x != 0 || y != 0 {
 					t.Fatalf("heartbeats: codes %d and %d", x, y)
 				}
 			}
-			for _, m := range []*consumer{a, b} { // a member that missed the answer
+			for _, m := range []*consumer{a, b} { // as if the member had missed the response
 				m.sync()
 				if m.synced() != 0 || m.has != "for "+m.id {
 					t.Errorf("SyncGroup at the next coordinator: %q", m.has)
@@ -48,11 +48,11 @@ func TestMembersDoNotNoticeANewCoordinator(t *testing.T) {
 }
 
 // The members sync again in the same generation.
-func TestCoordinatorLostWhileAssigning(t *testing.T) {
-	inWorld(t, func(w *world) {
+func TestFailoverInCompletingRebalance(t *testing.T) {
+	withFixture(t, func(w *fixture) {
 		a, b := w.consumer(""), w.consumer("")
-		a.enter()
-		b.enter()
+		a.joinWithNewID()
+		b.joinWithNewID()
 		a.joined()
 		b.joined()
 		w.holdLog()
@@ -61,7 +61,7 @@ func TestCoordinatorLostWhileAssigning(t *testing.T) {
 		if code := a.heartbeat(); code != 0 {
 			t.Errorf("a heartbeat: code %d", code)
 		}
-		w.takeOver()
+		w.failOver()
 		if x, y := a.synced(), b.synced(); x != kerr.NotCoordinator.Code || y != kerr.NotCoordinator.Code {
 			t.Errorf("who waited heard codes %d and %d", x, y)
 		}
@@ -74,12 +74,12 @@ func TestCoordinatorLostWhileAssigning(t *testing.T) {
 }
 
 // The log holds proposals back, and no member gets a response.
-func TestAnswersWaitForTheCommit(t *testing.T) {
-	inWorld(t, func(w *world) {
+func TestResponsesWaitForTheCommit(t *testing.T) {
+	withFixture(t, func(w *fixture) {
 		a := w.consumer("")
 		w.holdLog()
-		a.enter()
-		pass(testSettings.InitialDelay + time.Second)
+		a.joinWithNewID()
+		advanceClock(testSettings.InitialDelay + time.Second)
 		if len(a.joins) > 0 {
 			t.Fatal("the generation was told")
 		}
@@ -89,7 +89,7 @@ func TestAnswersWaitForTheCommit(t *testing.T) {
 		}
 		w.holdLog()
 		a.sync()
-		pass(time.Second)
+		advanceClock(time.Second)
 		if len(a.syncs) > 0 {
 			t.Fatal("the assignment was told")
 		}
@@ -100,26 +100,26 @@ func TestAnswersWaitForTheCommit(t *testing.T) {
 	})
 }
 
-// The other members join again without it, and none of its state stays.
+// The other members rebalance without the dead member, and none of its state remains.
 func TestMemberDies(t *testing.T) {
-	for name, lose := range map[string]func(w *world, lost, other *consumer){
-		"its session ends": func(_ *world, lost, other *consumer) {
+	for name, lose := range map[string]func(w *fixture, lost, other *consumer){
+		"its session ends": func(_ *fixture, lost, other *consumer) {
 			for range 3 {
-				pass(4 * time.Second)
+				advanceClock(4 * time.Second)
 				other.heartbeat()
 			}
 			if code := lost.heartbeat(); code != kerr.UnknownMemberID.Code {
 				t.Errorf("the lost member's heartbeat: code %d", code)
 			}
 		},
-		"it leaves": func(w *world, lost, _ *consumer) {
+		"it leaves": func(w *fixture, lost, _ *consumer) {
 			if code := w.leave(lost); code != 0 {
 				t.Errorf("LeaveGroup: code %d", code)
 			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			withFixture(t, func(w *fixture) {
 				a, b := w.consumer(""), w.consumer("")
 				w.settle(a, b)
 				lose(w, a, b)
@@ -138,7 +138,7 @@ func TestMemberDies(t *testing.T) {
 				if w.state() != "Empty" {
 					t.Errorf("%s", w.state())
 				}
-				w.takeOver()
+				w.failOver()
 				if w.state() != "Empty" {
 					t.Errorf("at the next coordinator: %s", w.state())
 				}
@@ -147,12 +147,12 @@ func TestMemberDies(t *testing.T) {
 	}
 }
 
-// Its heartbeats do not keep the others waiting for ever.
+// A member that sends heartbeats but no SyncGroup does not block the group for ever.
 func TestMemberNeverSyncs(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		a, b := w.consumer(""), w.consumer("")
 		for _, m := range []*consumer{a, b} {
-			m.enter()
+			m.joinWithNewID()
 		}
 		a.joined()
 		b.joined()
@@ -160,8 +160,8 @@ func TestMemberNeverSyncs(t *testing.T) {
 			a, b = b, a
 		}
 		b.sync()
-		pass(time.Second)
-		for ; len(b.syncs) == 0; pass(3 * time.Second) {
+		advanceClock(time.Second)
+		for ; len(b.syncs) == 0; advanceClock(3 * time.Second) {
 			if code := a.heartbeat(); code != 0 {
 				t.Fatalf("its heartbeat: code %d", code)
 			}
@@ -176,10 +176,9 @@ func TestMemberNeverSyncs(t *testing.T) {
 	})
 }
 
-// Its next process gets the assignment at once, also from the next coordinator, and no
-// other member notices.
+// A restarted static member gets its assignment at once, also from the next coordinator, and causes no rebalance.
 func TestStaticMemberReturns(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		a, b := w.consumer("a"), w.consumer("b")
 		w.settle(a, b)
 		for _, old := range []*consumer{a, b} {
@@ -191,7 +190,7 @@ func TestStaticMemberReturns(t *testing.T) {
 			if lead := next.told.LeaderID == next.id; lead != next.told.SkipAssignment {
 				t.Error("the assigning member was not told that there is nothing to assign")
 			}
-			w.takeOver()
+			w.failOver()
 			next.told.Members = nil
 			next.sync()
 			if next.synced() != 0 || next.has != "for "+old.id {
@@ -206,11 +205,11 @@ func TestStaticMemberReturns(t *testing.T) {
 
 // New members beyond the limit are refused, and the existing ones stay.
 func TestGroupIsFull(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		all := []*consumer{w.consumer(""), w.consumer(""), w.consumer("")}
 		w.settle(all...)
 		late := w.consumer("")
-		late.enter()
+		late.joinWithNewID()
 		if late.told.ErrorCode != kerr.GroupMaxSizeReached.Code {
 			t.Errorf("code %d", late.told.ErrorCode)
 		}
@@ -223,12 +222,12 @@ func TestGroupIsFull(t *testing.T) {
 // If the outcome of a proposal is unknown, all waiting members look for another
 // coordinator, and this one ends.
 func TestProposalFails(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		a, b := w.consumer(""), w.consumer("")
 		w.holdLog()
-		a.enter()
-		b.enter()
-		pass(time.Minute)
+		a.joinWithNewID()
+		b.joinWithNewID()
+		advanceClock(time.Minute)
 		w.mu.Lock()
 		w.term++
 		w.mu.Unlock()
@@ -245,8 +244,8 @@ func TestProposalFails(t *testing.T) {
 
 // The offsets of a topic that the consumer group no longer reads expire, except newer
 // commits.
-func TestUnreadOffsetsExpire(t *testing.T) {
-	inWorld(t, func(w *world) {
+func TestUnsubscribedOffsetsExpire(t *testing.T) {
+	withFixture(t, func(w *fixture) {
 		w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "archive", Partitions: 2, Groups: 1}))
 		a := w.consumer("")
 		w.settle(a)
@@ -262,9 +261,9 @@ func TestUnreadOffsetsExpire(t *testing.T) {
 	})
 }
 
-// A response does not change while it is being sent, though the consumer group does.
-func TestAnswersAreNotModified(t *testing.T) {
-	inWorld(t, func(w *world) {
+// A response must not change while it is being sent, even if the group changes.
+func TestResponsesAreNotModified(t *testing.T) {
+	withFixture(t, func(w *fixture) {
 		a := w.consumer("")
 		a.protocols = []string{"range", "roundrobin"}
 		w.settle(a)
@@ -278,10 +277,10 @@ func TestAnswersAreNotModified(t *testing.T) {
 }
 
 func TestExpiredMemberIsLogged(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		a := w.consumer("")
 		w.settle(a)
-		pass(time.Minute)
+		advanceClock(time.Minute)
 		w.coordinator().Close()
 		if got := w.logged.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, a.id) || !strings.Contains(got, sessionExpired) {
 			t.Errorf("the log: %q", got)
@@ -291,7 +290,7 @@ func TestExpiredMemberIsLogged(t *testing.T) {
 
 // A member that names a protocol twice does not keep others out.
 func TestProtocolNamedTwice(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		a, b := w.consumer(""), w.consumer("")
 		a.protocols = []string{"sticky", "sticky", "range", "range"}
 		w.settle(a, b)

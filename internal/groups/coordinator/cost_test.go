@@ -17,39 +17,39 @@ func allocated(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-func TestUsualHeartbeatDoesNotCostTheSubscription(t *testing.T) {
-	inWorld(t, func(w *world) {
-		a := &epochClient{w: w, id: "a", topics: []string{"orders"}}
+func TestHeartbeatCostIsIndependentOfSubscriptionSize(t *testing.T) {
+	withFixture(t, func(w *fixture) {
+		a := &modernClient{w: w, id: "a", topics: []string{"orders"}}
 		for i := range 10_000 {
 			a.topics = append(a.topics, fmt.Sprint(i))
 		}
-		a.beat(true)
-		if n := allocated(func() { a.beat(false) }); n > 20_000 {
+		a.sendHeartbeat(true)
+		if n := allocated(func() { a.sendHeartbeat(false) }); n > 20_000 {
 			t.Errorf("%d bytes", n)
 		}
 		expectEpochs(t, "afterwards", "a@2:3", a)
 	})
 }
 
-func TestHeartbeatBeforeNewTargetsDoesNotCostTheMembers(t *testing.T) {
-	inWorld(t, func(w *world) {
+func TestHeartbeatCostBeforeReassignmentIsIndependentOfGroupSize(t *testing.T) {
+	withFixture(t, func(w *fixture) {
 		roomy := testSettings
 		roomy.ConsumerMaxSize, roomy.ConsumerInterval = 300, time.Second
 		w.settings.Store(&roomy)
-		var last *epochClient
+		var last *modernClient
 		for i := range roomy.ConsumerMaxSize {
-			last = &epochClient{w: w, id: fmt.Sprint(i), topics: []string{"orders"}}
-			last.beat(true)
+			last = &modernClient{w: w, id: fmt.Sprint(i), topics: []string{"orders"}}
+			last.sendHeartbeat(true)
 		}
-		if n := allocated(func() { last.beat(false) }); n > 20_000 {
+		if n := allocated(func() { last.sendHeartbeat(false) }); n > 20_000 {
 			t.Errorf("%d bytes", n)
 		}
 	})
 }
 
-// Every member joins in a rebalance, so a join must not visit the others. They are hidden here.
+// Every member joins in a rebalance, so a join must not visit the other members. The test hides them from the coordinator.
 func TestJoinDoesNotVisitOtherMembers(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		roomy := testSettings
 		roomy.MaxSize = 10
 		w.settings.Store(&roomy)
@@ -59,13 +59,13 @@ func TestJoinDoesNotVisitOtherMembers(t *testing.T) {
 		synctest.Wait()
 		g := w.coordinator().groups["g"]
 		func() {
-			order := g.order
+			order := g.memberList
 			defer func() {
-				if g.order = order; recover() != nil {
+				if g.memberList = order; recover() != nil {
 					t.Error("the join visited other members")
 				}
 			}()
-			g.order = make([]*member, len(order))
+			g.memberList = make([]*classicMember, len(order))
 			b.join()
 		}()
 		c.join()

@@ -12,11 +12,11 @@ import (
 	"lockstep/fsm"
 )
 
-// The world fails a test whose commands are too large.
+// The fixture fails the test if a command is too large.
 func TestStaticMemberNamedManyTimes(t *testing.T) {
-	inWorld(t, func(w *world) {
-		a := &epochClient{w: w, id: longestText, instance: "one", topics: []string{"orders"}}
-		a.beat(true)
+	withFixture(t, func(w *fixture) {
+		a := &modernClient{w: w, id: longestText, instance: "one", topics: []string{"orders"}}
+		a.sendHeartbeat(true)
 		req := &kmsg.LeaveGroupRequest{Version: 5, Group: "g", Members: slices.Repeat([]kmsg.LeaveGroupRequestMember{{InstanceID: &a.instance}}, 100)}
 		answers := make(chan *kmsg.LeaveGroupResponse, 1)
 		w.coordinator().Leave(req, func(r *kmsg.LeaveGroupResponse) { answers <- r })
@@ -29,7 +29,7 @@ func TestStaticMemberNamedManyTimes(t *testing.T) {
 	})
 }
 
-func (w *world) deleteOffsets(offsets []TopicOffsets) (code int16, subscribed map[string]bool) {
+func (w *fixture) deleteOffsets(offsets []TopicOffsets) (code int16, subscribed map[string]bool) {
 	done := make(chan struct{})
 	w.coordinator().DeleteOffsets("g", offsets, func(c int16, s map[string]bool) { code, subscribed = c, s; close(done) })
 	<-done
@@ -37,7 +37,7 @@ func (w *world) deleteOffsets(offsets []TopicOffsets) (code int16, subscribed ma
 }
 
 func TestSubscriptionsAreReadOnceForADeletion(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		a := w.consumer("")
 		for i := range 1000 {
 			a.topics = append(a.topics, fmt.Sprint("read-", i))
@@ -59,7 +59,7 @@ func TestSubscriptionsAreReadOnceForADeletion(t *testing.T) {
 }
 
 func TestDeletionOfOffsetsFitsIntoAnEntry(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		a := w.consumer("")
 		a.topics = []string{"bills"}
 		w.settle(a)
@@ -85,7 +85,7 @@ func TestDeletionOfOffsetsFitsIntoAnEntry(t *testing.T) {
 }
 
 func TestUnknownGroupsAreDeletedWithoutEntries(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		before, codes := w.written(), make(chan int16, 100)
 		for i := range cap(codes) {
 			w.coordinator().Delete(fmt.Sprint(i), func(code int16) { codes <- code })
@@ -99,7 +99,7 @@ func TestUnknownGroupsAreDeletedWithoutEntries(t *testing.T) {
 			t.Errorf("%d entries", n)
 		}
 		w.mu.Lock()
-		w.term++ // the next leader may know it
+		w.term++ // the next leader may know the group
 		w.mu.Unlock()
 		if code := w.delete("g"); code != kerr.NotCoordinator.Code {
 			t.Errorf("at a replaced coordinator: code %d", code)
@@ -107,9 +107,9 @@ func TestUnknownGroupsAreDeletedWithoutEntries(t *testing.T) {
 	})
 }
 
-// A consumer group that only has offsets is deleted, even if they are still on their way.
+// A group that has only offsets can be deleted, even while their commit is still in flight.
 func TestDeletionFollowsACommit(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		tool := w.consumer("")
 		tool.generation = -1
 		tool.commit(7)

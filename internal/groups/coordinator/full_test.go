@@ -6,9 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A full catalog takes no new consumer group, in any of the four ways. One that it has goes on.
-func TestFullCatalogTakesNoNewGroup(t *testing.T) {
-	inWorld(t, func(w *world) {
+// A full catalog refuses all four ways to create a group. Existing groups keep working.
+func TestFullCatalogRefusesNewGroups(t *testing.T) {
+	withFixture(t, func(w *fixture) {
 		full, stage, tool := testSettings, w.stager(), w.consumer("")
 		full.Full, tool.generation = true, -1
 		w.settings.Store(&full)
@@ -17,7 +17,7 @@ func TestFullCatalogTakesNoNewGroup(t *testing.T) {
 		if code := a.joined(); code != kerr.GroupMaxSizeReached.Code {
 			t.Errorf("JoinGroup: code %d", code)
 		}
-		if r := (&epochClient{w: w, id: "b", topics: []string{"orders"}}).beat(true); r.ErrorCode != kerr.GroupMaxSizeReached.Code {
+		if r := (&modernClient{w: w, id: "b", topics: []string{"orders"}}).sendHeartbeat(true); r.ErrorCode != kerr.GroupMaxSizeReached.Code {
 			t.Errorf("ConsumerGroupHeartbeat: code %d", r.ErrorCode)
 		}
 		if code := tool.commit(1); code != kerr.InvalidCommitOffsetSize.Code {
@@ -37,9 +37,9 @@ func TestFullCatalogTakesNoNewGroup(t *testing.T) {
 	})
 }
 
-// At the limit of its whole state, the catalog takes only commits that do not make it larger.
+// When the catalog has reached its size limit, it accepts only commits that do not make it larger.
 func TestCatalogAtItsLimitDoesNotGrow(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		full, stage, a, b := testSettings, w.stager(), w.consumer(""), w.consumer("")
 		w.settle(a)
 		full.CatalogFull = true

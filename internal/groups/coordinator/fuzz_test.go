@@ -31,15 +31,15 @@ func FuzzRequests(f *testing.F) {
 		f.Add(choices)
 	}
 	f.Fuzz(func(t *testing.T, choices []byte) {
-		inWorld(t, func(w *world) {
+		withFixture(t, func(w *fixture) {
 			w.catalog.Catalog.FeatureLevel = fsm.StreamsLevel
 			w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "log", Partitions: 3, Groups: 1}))
-			s := &oddClient{w: w, choices: choices}
+			s := &fuzzClient{w: w, choices: choices}
 			for len(s.choices) > 0 && !t.Failed() {
-				oneOf(s, s.join, s.join, s.join, s.sync, s.beat, s.beat, s.streamsBeat, s.streamsBeat, s.commit, s.leave, s.delete, s.wait, s.wait, w.takeOver)()
+				oneOf(s, s.join, s.join, s.join, s.sync, s.sendHeartbeat, s.sendHeartbeat, s.streamsHeartbeat, s.streamsHeartbeat, s.commit, s.leave, s.delete, s.wait, s.wait, w.failOver)()
 				synctest.Wait()
 				w.expectUsable()
-				w.expectSums()
+				w.expectTotals()
 			}
 			w.coordinator().Close()
 			if n := s.unanswered.Load(); n != 0 {
@@ -49,8 +49,8 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// expectUsable checks that the coordinator goes on, and that a snapshot can be read.
-func (w *world) expectUsable() {
+// expectUsable checks that the coordinator still runs, and that a snapshot can be decoded.
+func (w *fixture) expectUsable() {
 	w.t.Helper()
 	select {
 	case <-w.coordinator().Ended():
@@ -64,29 +64,29 @@ func (w *world) expectUsable() {
 	}
 }
 
-// expectSums checks what the consumer groups keep up to date about their members.
-func (w *world) expectSums() {
+// expectTotals checks the groups' running totals against their members.
+func (w *fixture) expectTotals() {
 	w.t.Helper()
 	c := w.coordinator()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, g := range c.groups {
 		bytes, joined := 0, 0
-		for _, m := range g.order {
+		for _, m := range g.memberList {
 			bytes += memberBytes(&m.GroupMember)
-			if m.join != nil {
+			if m.awaitingJoin != nil {
 				joined++
 			}
 		}
-		if bytes != g.sums.bytes || joined != g.sums.joined || len(g.order) != len(g.members) {
-			w.t.Errorf("%d of %d members have %d bytes and %d joins, but the sums are %d and %d", len(g.order), len(g.members), bytes, joined, g.sums.bytes, g.sums.joined)
+		if bytes != g.totals.bytes || joined != g.totals.awaitingJoin || len(g.memberList) != len(g.members) {
+			w.t.Errorf("%d of %d members have %d bytes and %d joins, but the sums are %d and %d", len(g.memberList), len(g.members), bytes, joined, g.totals.bytes, g.totals.awaitingJoin)
 		}
 	}
 }
 
-// oddClient makes requests from a list of choices.
-type oddClient struct {
-	w          *world
+// fuzzClient builds requests from the fuzzer's input.
+type fuzzClient struct {
+	w          *fixture
 	choices    []byte
 	unanswered atomic.Int64
 
@@ -100,7 +100,7 @@ type identity struct {
 	epoch int32 // or generation
 }
 
-func oneOf[T any](s *oddClient, values ...T) T {
+func oneOf[T any](s *fuzzClient, values ...T) T {
 	if len(s.choices) == 0 {
 		return values[0]
 	}
@@ -109,33 +109,33 @@ func oneOf[T any](s *oddClient, values ...T) T {
 	return v
 }
 
-// mostly returns the usual value seven times in eight, so that consumer groups get somewhere.
-func mostly[T any](s *oddClient, usual T, others ...T) T {
+// mostly returns the usual value seven times in eight, so that groups reach their later states.
+func mostly[T any](s *fuzzClient, usual T, others ...T) T {
 	return oneOf(s, usual, usual, usual, usual, usual, usual, usual, oneOf(s, others...))
 }
 
 var longestText = strings.Repeat("x", math.MaxInt16)
 
-func (s *oddClient) text(usual string) string {
+func (s *fuzzClient) text(usual string) string {
 	return mostly(s, usual, "", "\xff", "other", longestText)
 }
 
-func (s *oddClient) number(usual int32) int32 {
+func (s *fuzzClient) number(usual int32) int32 {
 	return mostly(s, usual, 0, 1, -1, -2, math.MinInt32, math.MaxInt32)
 }
 
-func (s *oddClient) bytes() []byte {
+func (s *fuzzClient) bytes() []byte {
 	return make([]byte, mostly(s, 10, 0, testSettings.MaxBytes/2, testSettings.MaxBytes))
 }
 
-func (s *oddClient) group(usual string) string {
+func (s *fuzzClient) group(usual string) string {
 	return mostly(s, usual, "", "g", "e", "s", longestText, longestText+"x")
 }
 
-func (s *oddClient) instance() *string { return oneOf(s, nil, nil, kmsg.StringPtr(s.text("static"))) }
+func (s *fuzzClient) instance() *string { return oneOf(s, nil, nil, kmsg.StringPtr(s.text("static"))) }
 
-// member picks the sender of a request. answered notes the response, and the identity in it.
-func (s *oddClient) member() (m identity, answered func(identity)) {
+// member picks the sender of a request. The caller passes the identity from the response to answered.
+func (s *fuzzClient) member() (m identity, answered func(identity)) {
 	i := oneOf(s, 0, 1, 2)
 	s.unanswered.Add(1)
 	s.mu.Lock()
@@ -151,7 +151,7 @@ func (s *oddClient) member() (m identity, answered func(identity)) {
 	}
 }
 
-func (s *oddClient) join() {
+func (s *fuzzClient) join() {
 	m, answered := s.member()
 	r := &kmsg.JoinGroupRequest{Version: oneOf[int16](s, 0, 3, 9), Group: s.group("g"), MemberID: oneOf(s, m.id, ""), InstanceID: s.instance(),
 		ProtocolType: s.text("consumer"), SessionTimeoutMillis: s.number(30_000), RebalanceTimeoutMillis: s.number(3_000)}
@@ -161,7 +161,7 @@ func (s *oddClient) join() {
 	s.w.coordinator().Join(r, Client{ID: s.text("app")}, func(r *kmsg.JoinGroupResponse) { answered(identity{r.MemberID, r.Generation}) })
 }
 
-func (s *oddClient) sync() {
+func (s *fuzzClient) sync() {
 	m, answered := s.member()
 	r := &kmsg.SyncGroupRequest{Version: 3, Group: s.group("g"), MemberID: m.id, Generation: m.epoch}
 	for _, o := range s.w.members() {
@@ -170,39 +170,39 @@ func (s *oddClient) sync() {
 	s.w.coordinator().Sync(r, func(*kmsg.SyncGroupResponse) { answered(m) })
 }
 
-func (s *oddClient) beat() {
+func (s *fuzzClient) sendHeartbeat() {
 	m, answered := s.member()
 	r := &kmsg.ConsumerGroupHeartbeatRequest{Version: oneOf[int16](s, 0, 1), Group: s.group("e"), MemberID: m.id, MemberEpoch: m.epoch,
 		InstanceID: s.instance(), RebalanceTimeoutMillis: s.number(3_000), SubscribedTopicNames: []string{s.text("orders"), string(s.bytes())},
 		SubscribedTopicRegex: mostly(s, nil, kmsg.StringPtr(".*"), kmsg.StringPtr(""), kmsg.StringPtr("(")),
 		Topics:               oneOf(s, []kmsg.ConsumerGroupHeartbeatRequestTopic{}, nil)}
-	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: r, Respond: func(r *kmsg.ConsumerGroupHeartbeatResponse) {
+	h := &ModernHeartbeat{ConsumerGroupHeartbeatRequest: r, Respond: func(r *kmsg.ConsumerGroupHeartbeatResponse) {
 		if r.MemberID != nil {
 			m.id = *r.MemberID
 		}
 		answered(identity{m.id, r.MemberEpoch})
 	}}
 	if c := s.w.coordinator(); c.Match(h) {
-		c.EpochHeartbeat(h)
+		c.ModernHeartbeat(h)
 	}
 }
 
-func (s *oddClient) commit() {
+func (s *fuzzClient) commit() {
 	m, answered := s.member()
 	commit := consumers.OffsetCommit{Group: s.group(oneOf(s, "g", "e", "s")), RetentionMs: oneOf[int64](s, -1, 0, math.MaxInt64),
 		Offsets: []consumers.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: int64(s.number(7)), Metadata: string(s.bytes())}}}
 	s.w.coordinator().Commit(Committer{MemberID: m.id, Generation: m.epoch, Version: 9}, commit, func(int16, []int16) { answered(m) })
 }
 
-func (s *oddClient) leave() {
+func (s *fuzzClient) leave() {
 	m, answered := s.member()
 	r := &kmsg.LeaveGroupRequest{Version: 5, Group: s.group("g"), Members: []kmsg.LeaveGroupRequestMember{{MemberID: m.id, InstanceID: s.instance()}}}
 	s.w.coordinator().Leave(r, func(*kmsg.LeaveGroupResponse) { answered(identity{}) })
 }
 
-func (s *oddClient) delete() {
+func (s *fuzzClient) delete() {
 	m, answered := s.member()
 	s.w.coordinator().Delete(s.group("g"), func(int16) { answered(m) })
 }
 
-func (s *oddClient) wait() { pass(mostly(s, 4*time.Second, time.Minute)) }
+func (s *fuzzClient) wait() { advanceClock(mostly(s, 4*time.Second, time.Minute)) }

@@ -11,84 +11,85 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// state is the rebalance state of a classic group.
-type state int
+// classicState is the rebalance state of a classic group.
+type classicState int
 
 const (
-	empty     state = iota // no members
-	joining                // members are joining for the next generation
-	assigning              // the members know the generation, but not their assignments
-	stable                 // the members have their assignments
+	empty               classicState = iota // no members
+	preparingRebalance                      // the coordinator waits for the members' JoinGroup requests
+	completingRebalance                     // the generation is committed, and the members wait for the group leader's assignment
+	stable                                  // the members have their assignments
 )
 
 // String returns the state's name in Kafka's tools.
-func (s state) String() string {
+func (s classicState) String() string {
 	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"}[s]
 }
 
-// group is a consumer group. Everything but joining members and pending ids is committed before a member learns of it.
+// group is a group of any type. Most fields hold the state of a classic group; a modern group has its members in the field modern.
+// Apart from pending ids and members that are still joining, all state is committed before a member learns of it.
 type group struct {
 	name         string
-	state        state
+	state        classicState
 	generation   int32
 	protocolType string
-	protocol     string // of the generation
+	protocol     string // the protocol that was selected for this generation
 	leader       string // member id of the group leader, which computes the assignment
 
-	order      []*member // in the order in which they joined
-	members    map[string]*member
-	static     map[string]string // member ids by group.instance.id
-	sums       *memberSums
-	pendingIDs map[string]*alarm // ids that were handed out and not used yet
+	memberList    []*classicMember // in the order in which they joined
+	members       map[string]*classicMember
+	staticMembers map[string]string // member ids by group.instance.id
+	totals        *memberTotals
+	pendingIDs    map[string]*deadlineTimer // ids that were sent with MEMBER_ID_REQUIRED, and have not joined yet
 
-	epochs *modernGroup // members of a consumer-protocol, share or streams group; nil for a classic group
+	modern *modernGroup // nil for a classic group
 
-	joinTimer    *alarm        // ends the join phase
-	wasEmpty     bool          // the group was empty before this join phase
-	grew         bool          // a member has joined since the timer was set
-	joinTimeLeft time.Duration // how much longer the initial join phase may be extended
-	syncTimer    *alarm        // removes members that do not sync
+	joinTimer        *deadlineTimer // ends the join phase
+	initialRebalance bool           // the group was empty before this join phase
+	newMemberAdded   bool           // a member was added since joinTimer was set
+	joinTimeLeft     time.Duration  // how much longer the initial join phase may be extended
+	syncTimer        *deadlineTimer // removes members that send no SyncGroup
 
 	proposing bool     // a proposal is in flight
-	waiting   []func() // requests that wait for that proposal
+	deferred  []func() // requests and timers that wait for the proposal
 }
 
-// memberSums are kept up to date, so that a join need not visit all members.
-type memberSums struct {
-	supporters map[string]int // how many members support a protocol
-	bytes      int            // see memberBytes
-	joined     int            // how many members have a waiting JoinGroup
+// memberTotals are running totals over a classic group's members, so that a join need not visit every member.
+type memberTotals struct {
+	protocolSupport map[string]int // by protocol name, how many members support it
+	bytes           int            // the sum of memberBytes
+	awaitingJoin    int            // how many members have a waiting JoinGroup
 }
 
-type member struct {
+type classicMember struct {
 	consumers.GroupMember
-	assignment []byte
-	session    *alarm
-	sums       *memberSums // of its consumer group
-	removed    bool        // purgeRemoved has yet to take it out of group.order
-	isNew      bool        // it does not know its id yet, and sends no heartbeats
-	unsynced   bool        // it has not fetched its assignment of this generation
+	assignment   []byte
+	sessionTimer *deadlineTimer
+	totals       *memberTotals // shared with the group
+	removed      bool          // purgeRemoved has yet to drop the member from group.memberList
+	isNew        bool          // the member's first JoinGroup is still waiting, so it sends no heartbeats
+	pendingSync  bool          // the member has sent no SyncGroup in this generation
 
-	join func(*kmsg.JoinGroupResponse) // nil: no JoinGroup is waiting
-	sync func(*kmsg.SyncGroupResponse) // nil: no SyncGroup is waiting
+	awaitingJoin func(*kmsg.JoinGroupResponse) // responds to the waiting JoinGroup; nil if there is none
+	awaitingSync func(*kmsg.SyncGroupResponse) // responds to the waiting SyncGroup; nil if there is none
 }
 
 func (c *Coordinator) newGroup(name string) *group {
-	g := &group{name: name, members: make(map[string]*member), static: make(map[string]string),
-		sums: &memberSums{supporters: make(map[string]int)}, pendingIDs: make(map[string]*alarm)}
-	g.joinTimer = c.newAlarm(name, c.joinTimeout)
-	g.syncTimer = c.newAlarm(name, c.dropUnsynced)
+	g := &group{name: name, members: make(map[string]*classicMember), staticMembers: make(map[string]string),
+		totals: &memberTotals{protocolSupport: make(map[string]int)}, pendingIDs: make(map[string]*deadlineTimer)}
+	g.joinTimer = c.newTimer(name, c.joinTimeout)
+	g.syncTimer = c.newTimer(name, c.syncTimeout)
 	return g
 }
 
-// load gives a new consumer group its committed members.
-func (c *Coordinator) load(g *group, has Committed) error {
-	if has.Members != nil {
-		return c.loadEpochs(g, has)
+// load restores a group's committed members.
+func (c *Coordinator) load(g *group, stored Committed) error {
+	if stored.Members != nil {
+		return c.loadModernGroup(g, stored)
 	}
-	committed := has.Generation
+	committed := stored.Generation
 	if committed == nil {
-		g.protocolType = consumerProtocol // its members are from below fsm.CoordinatorLevel, and join again
+		g.protocolType = consumerProtocol // members from below fsm.CoordinatorLevel were not stored, and must rejoin
 		return nil
 	}
 	roster, err := committed.Roster()
@@ -103,34 +104,34 @@ func (c *Coordinator) load(g *group, has Committed) error {
 	return nil
 }
 
-// loadGeneration gives a consumer group without members a generation. assignments is nil if it has none yet.
+// loadGeneration restores a generation into an empty group. assignments is nil if the group leader has not sent them yet.
 func (c *Coordinator) loadGeneration(g *group, number int32, roster consumers.Roster, assignments [][]byte) {
 	g.generation, g.protocolType, g.protocol = number, roster.ProtocolType, roster.Protocol
 	for i := range roster.Members {
-		m := &member{GroupMember: roster.Members[i], unsynced: assignments == nil}
+		m := &classicMember{GroupMember: roster.Members[i], pendingSync: assignments == nil}
 		if assignments != nil {
 			m.assignment = assignments[i]
 		}
-		c.add(g, m)
-		m.session.set(ms(m.SessionMs))
+		c.insertMember(g, m)
+		m.sessionTimer.set(ms(m.SessionMs))
 	}
 	g.leader = cmp.Or(roster.Leader, g.leader)
 	switch {
 	case len(roster.Members) == 0:
 		g.state = empty
 	case assignments != nil:
-		if g.state = stable; roster.Leader == "" { // see resumeClassic
-			c.startJoining(g)
+		if g.state = stable; roster.Leader == "" { // a downgraded group must rebalance to get a leader
+			c.prepareRebalance(g)
 		}
 	default:
-		g.state = assigning
+		g.state = completingRebalance
 		g.syncTimer.set(g.rebalanceTimeout())
 	}
 }
 
 func ms(n int32) time.Duration { return time.Duration(n) * time.Millisecond }
 
-// nullable returns nil for an empty string, as Kafka's optional fields have it.
+// nullable converts an empty string to the null of Kafka's nullable strings.
 func nullable(s string) *string {
 	if s == "" {
 		return nil
@@ -138,46 +139,46 @@ func nullable(s string) *string {
 	return &s
 }
 
-// end fails all waiting requests, because the coordinator has ended.
-func (g *group) end() {
+// close stops the group's timers, fails the waiting JoinGroup and SyncGroup requests, and runs the deferred requests.
+func (g *group) close() {
 	g.joinTimer.stop()
 	g.syncTimer.stop()
-	if g.epochs != nil {
-		g.epochs.end()
+	if g.modern != nil {
+		g.modern.stopTimers()
 	}
-	for _, a := range g.pendingIDs {
-		a.stop()
+	for _, t := range g.pendingIDs {
+		t.stop()
 	}
-	for _, m := range g.order {
-		m.session.stop()
-		m.respondToJoin(kerr.NotCoordinator.Code)
-		m.respondToSync(kerr.NotCoordinator.Code)
+	for _, m := range g.memberList {
+		m.sessionTimer.stop()
+		m.failJoin(kerr.NotCoordinator.Code)
+		m.failSync(kerr.NotCoordinator.Code)
 	}
-	waiting := g.waiting
-	g.waiting = nil
+	waiting := g.deferred
+	g.deferred = nil
 	for _, f := range waiting {
 		f()
 	}
 }
 
-func (c *Coordinator) add(g *group, m *member) {
-	m.session = c.newAlarm(g.name, func(g *group) { c.sessionTimeout(g, m.ID) })
-	m.sums = g.sums
+func (c *Coordinator) insertMember(g *group, m *classicMember) {
+	m.sessionTimer = c.newTimer(g.name, func(g *group) { c.sessionTimeout(g, m.ID) })
+	m.totals = g.totals
 	if g.leader == "" {
 		g.leader = m.ID
 	}
 	if m.Instance != "" {
-		g.static[m.Instance] = m.ID
+		g.staticMembers[m.Instance] = m.ID
 	}
-	g.order = append(g.order, m)
+	g.memberList = append(g.memberList, m)
 	g.members[m.ID] = m
-	g.count(m, 1)
+	g.addToTotals(m, 1)
 }
 
-// count adds (n = 1) or subtracts (n = -1) a member's size and protocols in g.sums. A repeated protocol counts once.
-func (g *group) count(m *member, n int) {
-	g.sums.bytes += n * memberBytes(&m.GroupMember)
-	countSupport(g.sums.supporters, m.Protocols, n)
+// addToTotals adds (n = 1) or subtracts (n = -1) a member's size and protocols. A protocol that is listed twice counts once.
+func (g *group) addToTotals(m *classicMember, n int) {
+	g.totals.bytes += n * memberBytes(&m.GroupMember)
+	countSupport(g.totals.protocolSupport, m.Protocols, n)
 }
 
 func countSupport(supporters map[string]int, protocols []consumers.OfferedProtocol, n int) {
@@ -194,36 +195,36 @@ func countSupport(supporters map[string]int, protocols []consumers.OfferedProtoc
 	}
 }
 
-// remove removes a member. Its waiting requests fail with UNKNOWN_MEMBER_ID, so it rejoins if alive. purgeRemoved must follow.
-func (g *group) remove(m *member) {
-	m.session.stop()
-	m.respondToJoin(kerr.UnknownMemberID.Code)
-	m.respondToSync(kerr.UnknownMemberID.Code)
+// remove removes a member and fails its waiting requests, so that a live client rejoins. The caller must then call purgeRemoved.
+func (g *group) remove(m *classicMember) {
+	m.sessionTimer.stop()
+	m.failJoin(kerr.UnknownMemberID.Code)
+	m.failSync(kerr.UnknownMemberID.Code)
 	m.removed = true
 	delete(g.members, m.ID)
-	g.count(m, -1)
+	g.addToTotals(m, -1)
 	if m.Instance != "" {
-		delete(g.static, m.Instance)
+		delete(g.staticMembers, m.Instance)
 	}
 }
 
-// purgeRemoved drops removed members from g.order in one pass, and picks a new leader if necessary.
+// purgeRemoved drops removed members from memberList in one pass, and picks a new group leader if necessary.
 func (g *group) purgeRemoved() {
-	if len(g.order) == len(g.members) {
+	if len(g.memberList) == len(g.members) {
 		return
 	}
-	g.order = slices.DeleteFunc(g.order, func(m *member) bool { return m.removed })
+	g.memberList = slices.DeleteFunc(g.memberList, func(m *classicMember) bool { return m.removed })
 	if g.members[g.leader] == nil {
 		g.leader = ""
-		if len(g.order) > 0 {
-			g.leader = g.order[0].ID
+		if len(g.memberList) > 0 {
+			g.leader = g.memberList[0].ID
 		}
 	}
 }
 
-// find returns the member that a request names, or the error code of the response.
-func (g *group) find(id string, instance *string) (*member, int16) {
-	if code := fenced(g.static, id, instance); code != codeNone {
+// findMember returns the member that a request names, or the error code of the response.
+func (g *group) findMember(id string, instance *string) (*classicMember, int16) {
+	if code := checkInstanceID(g.staticMembers, id, instance); code != codeNone {
 		return nil, code
 	}
 	m := g.members[id]
@@ -233,8 +234,17 @@ func (g *group) find(id string, instance *string) (*member, int16) {
 	return m, codeNone
 }
 
-// fenced returns the error code if a group.instance.id is unknown or belongs to another member id.
-func fenced(static map[string]string, id string, instance *string) int16 {
+// validateMember is like findMember, but also checks the request's generation.
+func (g *group) validateMember(id string, instance *string, generation int32) (*classicMember, int16) {
+	m, code := g.findMember(id, instance)
+	if code == codeNone && generation != g.generation {
+		return nil, kerr.IllegalGeneration.Code
+	}
+	return m, code
+}
+
+// checkInstanceID returns an error code if a group.instance.id is unknown, or if another member id has fenced this one.
+func checkInstanceID(static map[string]string, id string, instance *string) int16 {
 	switch {
 	case instance == nil:
 	case static[*instance] == "":
@@ -248,28 +258,30 @@ func fenced(static map[string]string, id string, instance *string) int16 {
 // rebalanceTimeout returns the longest rebalance timeout of the members.
 func (g *group) rebalanceTimeout() time.Duration {
 	longest := int32(0)
-	for _, m := range g.order {
+	for _, m := range g.memberList {
 		longest = max(longest, m.RebalanceMs)
 	}
 	return ms(longest)
 }
 
-// supports says whether a member with these protocols can join the others.
-func (g *group) supports(protocolType string, offered []kmsg.JoinGroupRequestProtocol) bool {
+// supportsProtocols reports whether the protocol type matches the group's, and all members support one of the offered protocols.
+func (g *group) supportsProtocols(protocolType string, offered []kmsg.JoinGroupRequestProtocol) bool {
 	if g.state == empty {
 		return protocolType != "" && len(offered) > 0
 	}
 	return g.protocolType == protocolType &&
-		slices.ContainsFunc(offered, func(p kmsg.JoinGroupRequestProtocol) bool { return g.sums.supporters[p.Name] == len(g.order) })
+		slices.ContainsFunc(offered, func(p kmsg.JoinGroupRequestProtocol) bool {
+			return g.totals.protocolSupport[p.Name] == len(g.memberList)
+		})
 }
 
-// choose returns the protocol that most members prefer among those that all support.
-func (g *group) choose() string {
+// selectProtocol returns the protocol that most members prefer among those that all support.
+func (g *group) selectProtocol() string {
 	votes := make(map[string]int)
 	best := ""
-	for _, m := range g.order {
+	for _, m := range g.memberList {
 		for _, p := range m.Protocols {
-			if g.sums.supporters[p.Name] < len(g.order) {
+			if g.totals.protocolSupport[p.Name] < len(g.memberList) {
 				continue
 			}
 			votes[p.Name]++
@@ -282,8 +294,7 @@ func (g *group) choose() string {
 	return best
 }
 
-// metadata returns the member's metadata for a protocol.
-func (m *member) metadata(protocol string) []byte {
+func (m *classicMember) metadata(protocol string) []byte {
 	for _, p := range m.Protocols {
 		if p.Name == protocol {
 			return p.Metadata
@@ -292,32 +303,32 @@ func (m *member) metadata(protocol string) []byte {
 	return nil
 }
 
-func (m *member) respondToJoin(code int16) {
+func (m *classicMember) failJoin(code int16) {
 	r := kmsg.NewPtrJoinGroupResponse()
 	r.ErrorCode, r.Generation = code, -1
 	if code != kerr.UnknownMemberID.Code {
 		r.MemberID = m.ID
 	}
-	m.joined(r)
+	m.completeJoin(r)
 }
 
-func (m *member) joined(r *kmsg.JoinGroupResponse) {
-	if m.join != nil {
-		m.join(r)
-		m.join = nil
-		m.sums.joined--
+func (m *classicMember) completeJoin(r *kmsg.JoinGroupResponse) {
+	if m.awaitingJoin != nil {
+		m.awaitingJoin(r)
+		m.awaitingJoin = nil
+		m.totals.awaitingJoin--
 	}
 }
 
-func (m *member) respondToSync(code int16) {
+func (m *classicMember) failSync(code int16) {
 	r := kmsg.NewPtrSyncGroupResponse()
 	r.ErrorCode = code
-	m.synced(r)
+	m.completeSync(r)
 }
 
-func (m *member) synced(r *kmsg.SyncGroupResponse) {
-	if m.sync != nil {
-		m.sync(r)
-		m.sync = nil
+func (m *classicMember) completeSync(r *kmsg.SyncGroupResponse) {
+	if m.awaitingSync != nil {
+		m.awaitingSync(r)
+		m.awaitingSync = nil
 	}
 }

@@ -9,42 +9,42 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// groupType is what differs between the groups whose members have epochs: consumerType, shareType and
-// streamsType. The coordinator's lock is held in all methods.
+// groupType holds the behaviour that differs between the types of modern groups: consumerType, shareType and streamsType. All methods
+// are called with the coordinator's lock held.
 type groupType interface {
-	// name is Kafka's name of the type. It is also the protocol type and the prefix of the configs.
+	// name returns Kafka's name for the type, which is also the protocol type and the prefix of the type's group configs.
 	name() string
-	// mark sets the group type in an update.
-	mark(e *modernGroup, u *consumers.UpdateMembers)
-	// state returns the state that Kafka's tools show for a non-empty group, "" if it follows from the epochs.
+	// fillUpdate sets the fields of an update that depend on the group type.
+	fillUpdate(modern *modernGroup, u *consumers.UpdateMembers)
+	// state returns the state of a non-empty group for Kafka's tools, or "" if the epochs determine the state.
 	state(t *Topics) string
 
-	// owned returns the partitions that a heartbeat reports, sorted; nil if it reports none.
-	owned(t *Topics, h *EpochHeartbeat) []fsm.TP
-	// admit may reject a heartbeat. next is the member's resulting state; changed says that its subscriptions differ.
-	admit(c *Coordinator, g *group, h *EpochHeartbeat, next *consumers.EpochMember, changed bool) *refusal
-	// wantsAssignment says whether the response has the assignment although it has not changed.
-	wantsAssignment(h *EpochHeartbeat, m *consumers.EpochMember, owned []fsm.TP) bool
-	respond(c *Coordinator, g *group, h *EpochHeartbeat, t timing, m *consumers.EpochMember, assignment bool)
+	// owned returns the sorted partitions that a heartbeat reports as owned, or nil if it omits them.
+	owned(t *Topics, h *ModernHeartbeat) []fsm.TP
+	// admit may refuse a heartbeat. next is the member's new state, and changed is true if it is new or its subscription changed.
+	admit(c *Coordinator, g *group, h *ModernHeartbeat, next *consumers.EpochMember, changed bool) *refusal
+	// needsFullResponse reports whether the response must include the assignment even if that has not changed.
+	needsFullResponse(h *ModernHeartbeat, m *consumers.EpochMember, owned []fsm.TP) bool
+	respond(c *Coordinator, g *group, h *ModernHeartbeat, cfg modernConfig, m *consumers.EpochMember, assignment bool)
 
-	// hash covers the assignor's inputs other than the members, to detect when targets are stale.
+	// hash returns a hash of the assignor's inputs other than the members. If it changes, the target assignment is stale.
 	hash(t *Topics, members []*consumers.EpochMember) uint64
-	// partitions returns how many partitions or tasks assign may put into the targets.
-	partitions(t *Topics, members []*consumers.EpochMember) int
-	// assign computes all members' targets.
+	// partitionCount returns how many partitions or tasks the target assignment will have.
+	partitionCount(t *Topics, members []*consumers.EpochMember) int
+	// assign computes the target assignment, and stores it in each member's Target.
 	assign(t *Topics, members []*consumers.EpochMember)
-	// reads says whether a member may have a partition of its target.
-	reads(t *Topics, m *consumers.EpochMember, tp fsm.TP) bool
+	// subscribesTo reports whether the member still subscribes to a partition of its target assignment.
+	subscribesTo(t *Topics, m *consumers.EpochMember, tp fsm.TP) bool
 	// claims returns what a member holds exclusively while it owns tp.
 	claims(m *consumers.EpochMember, tp fsm.TP) []claim
 
-	// assignedAs maps a partition to the unit that is assigned for it (for streams, its task), and false if there is none.
-	assignedAs(t *Topics, tp fsm.TP) (fsm.TP, bool)
-	// subscriptions calls note with the topics whose offsets the members need.
-	subscriptions(e *modernGroup, note func(topics []string))
+	// assignmentUnit maps a partition to the unit that is assigned for it (for streams, its task), and false if there is none.
+	assignmentUnit(t *Topics, tp fsm.TP) (fsm.TP, bool)
+	// forEachSubscription calls visit with the topics whose committed offsets the members need.
+	forEachSubscription(modern *modernGroup, visit func(topics []string))
 }
 
-// claim is owned by one member at a time: a partition or task, or (if local) a task's state store in one process.
+// claim is what only one member may own at a time: a partition, an active task, or (if local) a task's state store in a process.
 type claim struct {
 	tp      fsm.TP
 	local   bool
@@ -52,33 +52,36 @@ type claim struct {
 }
 
 // typeOf returns the type of a group in the catalog.
-func typeOf(has Committed) (groupType, error) {
-	switch has.Of {
+func typeOf(stored Committed) (groupType, error) {
+	switch stored.Of {
 	case consumers.OfShareGroup:
 		return shareType{}, nil
 	case consumers.OfStreamsGroup:
-		return loadStreams(has.Members.Topology)
+		return loadStreams(stored.Members.Topology)
 	default:
 		return consumerType{}, nil
 	}
 }
 
-// typeName returns the name of a group's type. A group of the classic protocol is a consumer group, and so is nil.
+// typeName returns the name of the group's type. It returns "consumer" for a classic group, and if g is nil.
 func (g *group) typeName() string {
-	if g == nil || g.epochs == nil {
+	if g == nil || g.modern == nil {
 		return consumerProtocol
 	}
-	return g.epochs.kind.name()
+	return g.modern.kind.name()
 }
+
+// consumerProtocol is the protocol type whose metadata contain the members' subscriptions.
+const consumerProtocol = "consumer"
 
 // consumerType is the groupType of the consumer protocol (KIP-848). shareType embeds it.
 type consumerType struct{}
 
-func (consumerType) name() string                                { return consumerProtocol }
-func (consumerType) mark(*modernGroup, *consumers.UpdateMembers) {}
-func (consumerType) state(*Topics) string                        { return "" }
+func (consumerType) name() string                                      { return consumerProtocol }
+func (consumerType) fillUpdate(*modernGroup, *consumers.UpdateMembers) {}
+func (consumerType) state(*Topics) string                              { return "" }
 
-func (consumerType) owned(t *Topics, h *EpochHeartbeat) []fsm.TP {
+func (consumerType) owned(t *Topics, h *ModernHeartbeat) []fsm.TP {
 	if h.Topics == nil {
 		return nil
 	}
@@ -92,20 +95,20 @@ func (consumerType) owned(t *Topics, h *EpochHeartbeat) []fsm.TP {
 	return all
 }
 
-func (consumerType) admit(*Coordinator, *group, *EpochHeartbeat, *consumers.EpochMember, bool) *refusal {
+func (consumerType) admit(*Coordinator, *group, *ModernHeartbeat, *consumers.EpochMember, bool) *refusal {
 	return nil
 }
 
-// wantsAssignment holds for a heartbeat with all fields, which a member sends after an error.
-func (consumerType) wantsAssignment(h *EpochHeartbeat, _ *consumers.EpochMember, _ []fsm.TP) bool {
-	return h.MemberEpoch == epochJoins || h.RebalanceTimeoutMillis != -1 && h.Topics != nil &&
+// needsFullResponse is true for a join, and for a full heartbeat with every field set, which a member sends after an error.
+func (consumerType) needsFullResponse(h *ModernHeartbeat, _ *consumers.EpochMember, _ []fsm.TP) bool {
+	return h.MemberEpoch == joinEpoch || h.RebalanceTimeoutMillis != -1 && h.Topics != nil &&
 		(h.SubscribedTopicNames != nil || h.SubscribedTopicRegex != nil)
 }
 
-func (consumerType) respond(c *Coordinator, _ *group, h *EpochHeartbeat, t timing, m *consumers.EpochMember, assignment bool) {
+func (consumerType) respond(c *Coordinator, _ *group, h *ModernHeartbeat, cfg modernConfig, m *consumers.EpochMember, assignment bool) {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.MemberID, resp.MemberEpoch = kmsg.StringPtr(m.ID), m.Epoch
-	resp.HeartbeatIntervalMillis = int32(t.heartbeat.Milliseconds())
+	resp.HeartbeatIntervalMillis = int32(cfg.heartbeat.Milliseconds())
 	if assignment {
 		a := kmsg.NewConsumerGroupHeartbeatResponseAssignment()
 		for _, tp := range m.Assigned {
@@ -124,7 +127,7 @@ func (consumerType) hash(t *Topics, members []*consumers.EpochMember) uint64 {
 	return t.hash(t.subscribedByAny(members))
 }
 
-func (consumerType) partitions(t *Topics, members []*consumers.EpochMember) (n int) {
+func (consumerType) partitionCount(t *Topics, members []*consumers.EpochMember) (n int) {
 	for _, topic := range t.subscribedByAny(members) {
 		n += int(t.ByName[t.names[topic]].Partitions)
 	}
@@ -132,14 +135,14 @@ func (consumerType) partitions(t *Topics, members []*consumers.EpochMember) (n i
 }
 
 func (consumerType) assign(t *Topics, members []*consumers.EpochMember) {
-	if assignorOf(members) == rangeAssignor {
-		t.assign(members, assignRanges)
+	if preferredAssignor(members) == rangeAssignor {
+		t.assign(members, assignRange)
 	} else {
-		t.assign(members, assignEvenly)
+		t.assign(members, assignUniform)
 	}
 }
 
-func (consumerType) reads(t *Topics, m *consumers.EpochMember, tp fsm.TP) bool {
+func (consumerType) subscribesTo(t *Topics, m *consumers.EpochMember, tp fsm.TP) bool {
 	name, exists := t.names[tp.Topic]
 	_, named := slices.BinarySearch(m.Topics, name)
 	_, matched := slices.BinarySearch(m.Matches, name)
@@ -148,11 +151,11 @@ func (consumerType) reads(t *Topics, m *consumers.EpochMember, tp fsm.TP) bool {
 
 func (consumerType) claims(_ *consumers.EpochMember, tp fsm.TP) []claim { return []claim{{tp: tp}} }
 
-func (consumerType) assignedAs(_ *Topics, tp fsm.TP) (fsm.TP, bool) { return tp, true }
+func (consumerType) assignmentUnit(_ *Topics, tp fsm.TP) (fsm.TP, bool) { return tp, true }
 
-func (consumerType) subscriptions(e *modernGroup, note func([]string)) {
-	for _, m := range e.members {
-		note(m.Topics)
-		note(m.Matches)
+func (consumerType) forEachSubscription(modern *modernGroup, visit func([]string)) {
+	for _, m := range modern.members {
+		visit(m.Topics)
+		visit(m.Matches)
 	}
 }

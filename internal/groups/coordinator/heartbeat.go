@@ -5,7 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Heartbeat extends a member's session and returns the error code of the response. It does not wait for proposals.
+// Heartbeat extends a classic member's session, and returns the response's error code. It does not wait for proposals.
 func (c *Coordinator) Heartbeat(req *kmsg.HeartbeatRequest) int16 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -19,25 +19,21 @@ func (c *Coordinator) Heartbeat(req *kmsg.HeartbeatRequest) int16 {
 	if g == nil {
 		return kerr.UnknownMemberID.Code
 	}
-	if g.epochs.size() > 0 {
-		return c.heartbeatInEpochs(g, req)
+	if g.modern.size() > 0 {
+		return c.classicHeartbeatToModernGroup(g, req)
 	}
-	m, code := g.find(req.MemberID, req.InstanceID)
-	switch {
-	case code != codeNone:
+	m, code := g.validateMember(req.MemberID, req.InstanceID, req.Generation)
+	if code != codeNone {
 		return code
-	case req.Generation != g.generation:
-		return kerr.IllegalGeneration.Code
 	}
-	m.session.set(ms(m.SessionMs))
-	if g.state == joining {
+	m.sessionTimer.set(ms(m.SessionMs))
+	if g.state == preparingRebalance {
 		return kerr.RebalanceInProgress.Code
 	}
 	return codeNone
 }
 
-// Leave removes members from a consumer group. They ask for it themselves, or an
-// administrator does.
+// Leave handles LeaveGroup, which either the member itself or an administrator sends.
 func (c *Coordinator) Leave(req *kmsg.LeaveGroupRequest, respond func(*kmsg.LeaveGroupResponse)) {
 	refuse := func(code int16) {
 		r := kmsg.NewPtrLeaveGroupResponse()
@@ -49,11 +45,11 @@ func (c *Coordinator) Leave(req *kmsg.LeaveGroupRequest, respond func(*kmsg.Leav
 		return
 	}
 	c.withGroup(req.Group, func(g *group) {
-		if g == nil { // it has no members
+		if g == nil { // treat an unknown group as an empty one
 			g = c.newGroup(req.Group)
 		}
-		if g.epochs.size() > 0 {
-			c.leaveModernGroup(g, req, respond, func() { refuse(kerr.NotCoordinator.Code) })
+		if g.modern.size() > 0 {
+			c.classicLeaveFromModernGroup(g, req, respond, func() { refuse(kerr.NotCoordinator.Code) })
 			return
 		}
 		r := kmsg.NewPtrLeaveGroupResponse()
@@ -73,20 +69,20 @@ func (c *Coordinator) Leave(req *kmsg.LeaveGroupRequest, respond func(*kmsg.Leav
 		if left && g.state != empty {
 			c.rebalance(g)
 		}
-		c.dropUnused(g)
+		c.dropIfUnused(g)
 	}, func() { refuse(kerr.NotCoordinator.Code) })
 }
 
-// leave removes a member. An administrator may name a static one without its id.
+// leave removes a member. An administrator may name a static member by its instance id alone.
 func (g *group) leave(id string, instance *string) int16 {
 	if id == "" && instance != nil {
-		id = g.static[*instance]
+		id = g.staticMembers[*instance]
 	}
 	if g.pendingIDs[id] == nil {
-		if _, code := g.find(id, instance); code != codeNone {
+		if _, code := g.findMember(id, instance); code != codeNone {
 			return code
 		}
 	}
-	g.dropID(id)
+	g.removeID(id)
 	return codeNone
 }

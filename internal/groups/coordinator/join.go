@@ -32,7 +32,6 @@ func (j *joinRequest) refuse(code int16, memberID string) {
 	j.respond(r)
 }
 
-// idPrefix returns how the id of a new member begins.
 func (j *joinRequest) idPrefix() string {
 	if j.InstanceID != nil {
 		return *j.InstanceID
@@ -56,12 +55,12 @@ func (j *joinRequest) offered() []consumers.OfferedProtocol {
 	return all
 }
 
-// Join handles a JoinGroup. That may take as long as the member's rebalance timeout.
+// Join handles JoinGroup. The response may take as long as the group's rebalance timeout.
 func (c *Coordinator) Join(req *kmsg.JoinGroupRequest, client Client, respond func(*kmsg.JoinGroupResponse)) {
 	j := &joinRequest{req, client, respond}
 	session := ms(req.SessionTimeoutMillis)
 	switch {
-	case !validGroup(req.Group):
+	case !validGroupID(req.Group):
 		j.refuse(kerr.InvalidGroupID.Code, req.MemberID)
 	case session < c.settings().MinSession || session > c.settings().MaxSession:
 		j.refuse(kerr.InvalidSessionTimeout.Code, req.MemberID)
@@ -83,43 +82,44 @@ func (c *Coordinator) join(g *group, j *joinRequest) {
 		g = c.newGroup(j.Group)
 		c.groups[j.Group] = g
 	}
-	defer c.dropUnused(g)
-	if g.isShare() || g.typeName() != consumerProtocol && g.epochs.size() > 0 {
+	defer c.dropIfUnused(g)
+	if g.isShare() || g.typeName() != consumerProtocol && g.modern.size() > 0 {
 		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
 		return
 	}
-	if g.epochs.size() > 0 {
-		c.joinEpochs(g, j)
+	if g.modern.size() > 0 {
+		c.joinModernGroup(g, j)
 		return
 	}
-	g.toClassic()
+	g.makeClassic()
 	switch {
-	case g.generation >= lastEpoch:
+	case g.generation >= maxEpoch:
 		j.refuse(kerr.InvalidGroupID.Code, j.MemberID)
 	case !c.hasRoom(g, j.MemberID):
-		g.dropID(j.MemberID)
+		g.removeID(j.MemberID)
 		g.purgeRemoved()
 		j.refuse(kerr.GroupMaxSizeReached.Code, "")
-	case !c.rosterFits(g, j):
+	case !c.generationFits(g, j):
 		j.refuse(kerr.GroupMaxSizeReached.Code, j.MemberID)
 		if g.pendingIDs[j.MemberID] != nil {
 			c.dropPendingID(g, j.MemberID)
 		}
-	case !g.supports(j.ProtocolType, j.Protocols):
+	case !g.supportsProtocols(j.ProtocolType, j.Protocols):
 		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
 	case j.MemberID != "":
-		c.joinKnown(g, j)
+		c.joinExistingMember(g, j)
 	case j.ownsPartitionsFromBeforeRecovery(g):
 		j.refuse(kerr.IllegalGeneration.Code, "")
 	default:
-		c.joinNew(g, j)
+		c.joinNewMember(g, j)
 	}
 }
 
-// ownsPartitionsFromBeforeRecovery reports whether a new member would continue at positions that a recovery has made invalid.
+// ownsPartitionsFromBeforeRecovery reports whether a new member still owns partitions from before a recovery from a lost quorum. Its
+// fetch positions may be beyond the end of the recovered logs.
 //
-// Kafka's own consumer gives up its partitions when it learns that its member id is unknown. The cooperative consumers of
-// franz-go and librdkafka can keep them, and would then skip new records. Both give them up at ILLEGAL_GENERATION.
+// The Java consumer drops its partitions after UNKNOWN_MEMBER_ID. The cooperative consumers of franz-go and librdkafka can keep them,
+// and would then skip new records. Both drop their partitions after ILLEGAL_GENERATION.
 func (j *joinRequest) ownsPartitionsFromBeforeRecovery(g *group) bool {
 	if j.ProtocolType != consumerProtocol {
 		return false
@@ -128,25 +128,25 @@ func (j *joinRequest) ownsPartitionsFromBeforeRecovery(g *group) bool {
 	return err == nil && len(s.OwnedPartitions) > 0 && consumers.PrecedesRecovery(s.Generation, g.generation)
 }
 
-// hasRoom says whether a member may join. During a join phase only members that have joined
-// count, so that the last ones are refused if there are too many.
+// hasRoom reports whether group.max.size lets a member join. In preparingRebalance only members that have rejoined count, so an
+// oversized group shrinks by refusing the last ones.
 func (c *Coordinator) hasRoom(g *group, id string) bool {
 	m := g.members[id]
 	switch g.state {
 	case empty:
 		return true
-	case joining:
-		return m != nil && m.join != nil || g.sums.joined < c.settings().MaxSize
+	case preparingRebalance:
+		return m != nil && m.awaitingJoin != nil || g.totals.awaitingJoin < c.settings().MaxSize
 	}
-	return m != nil || len(g.order) < c.settings().MaxSize
+	return m != nil || len(g.memberList) < c.settings().MaxSize
 }
 
-// joinNew handles a member without an id.
-func (c *Coordinator) joinNew(g *group, j *joinRequest) {
+// joinNewMember handles a JoinGroup without a member id.
+func (c *Coordinator) joinNewMember(g *group, j *joinRequest) {
 	id := newMemberID(j.idPrefix())
 	if j.InstanceID != nil {
-		if old := g.members[g.static[*j.InstanceID]]; old != nil {
-			c.replace(g, old, id, j)
+		if old := g.members[g.staticMembers[*j.InstanceID]]; old != nil {
+			c.replaceStaticMember(g, old, id, j)
 			return
 		}
 	}
@@ -155,25 +155,24 @@ func (c *Coordinator) joinNew(g *group, j *joinRequest) {
 		return
 	}
 	// Require a member id first (KIP-394), or each abandoned attempt would leave a dead member behind.
-	a := c.newAlarm(g.name, func(g *group) { c.dropPendingID(g, id) })
-	a.set(ms(j.SessionTimeoutMillis))
-	g.pendingIDs[id] = a
-	c.notePendingID(recentID{g.name, id})
+	t := c.newTimer(g.name, func(g *group) { c.dropPendingID(g, id) })
+	t.set(ms(j.SessionTimeoutMillis))
+	g.pendingIDs[id] = t
+	c.recordPendingID(recentID{g.name, id})
 	j.refuse(kerr.MemberIDRequired.Code, id)
 }
 
-// dropPendingID drops an id that was handed out and not used.
 func (c *Coordinator) dropPendingID(g *group, id string) {
-	g.dropID(id)
-	if g.state == joining && g.allJoined() {
-		c.endJoinPhase(g)
+	g.removeID(id)
+	if g.state == preparingRebalance && g.allJoined() {
+		c.completeJoinPhase(g)
 	}
 }
 
-// dropID drops an id, with its member if there is one. Then purgeRemoved must follow.
-func (g *group) dropID(id string) {
-	if a := g.pendingIDs[id]; a != nil {
-		a.stop()
+// removeID removes a pending id, or the member with that id. After removing a member, the caller must call purgeRemoved.
+func (g *group) removeID(id string) {
+	if t := g.pendingIDs[id]; t != nil {
+		t.stop()
 		delete(g.pendingIDs, id)
 	}
 	if m := g.members[id]; m != nil {
@@ -181,30 +180,30 @@ func (g *group) dropID(id string) {
 	}
 }
 
-// joinKnown handles a member with an id.
-func (c *Coordinator) joinKnown(g *group, j *joinRequest) {
+// joinExistingMember handles a JoinGroup with a member id.
+func (c *Coordinator) joinExistingMember(g *group, j *joinRequest) {
 	if g.pendingIDs[j.MemberID] != nil {
-		g.dropID(j.MemberID)
+		g.removeID(j.MemberID)
 		c.addMember(g, j.MemberID, j)
 		return
 	}
-	m, code := g.find(j.MemberID, j.InstanceID)
-	changed := m != nil && !m.offers(j.Protocols)
+	m, code := g.findMember(j.MemberID, j.InstanceID)
+	changed := m != nil && !m.hasSameProtocols(j.Protocols)
 	switch {
 	case code != codeNone:
 		j.refuse(code, j.MemberID)
 	case g.state == empty:
 		j.refuse(kerr.UnknownMemberID.Code, j.MemberID)
-	case g.state == joining, changed, g.state == stable && g.leader == m.ID:
+	case g.state == preparingRebalance, changed, g.state == stable && g.leader == m.ID:
 		// The group leader rejoins when a topic's partitions have changed.
-		g.update(m, j)
+		g.updateMember(m, j)
 		c.rebalance(g)
-	default: // it missed the response, or nothing changed
+	default: // the member missed the response, or nothing has changed
 		j.respond(g.joinResponse(m))
 	}
 }
 
-func (m *member) offers(protocols []kmsg.JoinGroupRequestProtocol) bool {
+func (m *classicMember) hasSameProtocols(protocols []kmsg.JoinGroupRequestProtocol) bool {
 	return slices.EqualFunc(m.Protocols, protocols, func(a consumers.OfferedProtocol, b kmsg.JoinGroupRequestProtocol) bool {
 		return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata)
 	})
@@ -212,41 +211,41 @@ func (m *member) offers(protocols []kmsg.JoinGroupRequestProtocol) bool {
 
 // addMember adds a member, which waits for the next generation.
 func (c *Coordinator) addMember(g *group, id string, j *joinRequest) {
-	m := &member{GroupMember: consumers.GroupMember{ID: id, ClientID: j.client.ID, ClientHost: j.client.Host}, isNew: true}
+	m := &classicMember{GroupMember: consumers.GroupMember{ID: id, ClientID: j.client.ID, ClientHost: j.client.Host}, isNew: true}
 	if j.InstanceID != nil {
 		m.Instance = *j.InstanceID
 	}
-	if len(g.order) == 0 {
+	if len(g.memberList) == 0 {
 		g.protocolType = j.ProtocolType
 	}
-	c.add(g, m)
-	g.update(m, j)
-	g.grew = true
-	m.session.set(newMemberTimeout)
+	c.insertMember(g, m)
+	g.updateMember(m, j)
+	g.newMemberAdded = true
+	m.sessionTimer.set(newMemberTimeout)
 	c.rebalance(g)
 }
 
-// update stores the fields of a member's request. The member waits for the next generation.
-func (g *group) update(m *member, j *joinRequest) {
-	g.count(m, -1)
+// updateMember stores the timeouts and protocols of a JoinGroup, and keeps the request waiting for its response.
+func (g *group) updateMember(m *classicMember, j *joinRequest) {
+	g.addToTotals(m, -1)
 	m.SessionMs, m.RebalanceMs = j.SessionTimeoutMillis, j.rebalanceMs()
 	m.Protocols = j.offered()
-	g.count(m, 1)
-	m.respondToJoin(kerr.RebalanceInProgress.Code) // an earlier request, whose connection is gone
-	m.join = j.respond
-	g.sums.joined++
+	g.addToTotals(m, 1)
+	m.failJoin(kerr.RebalanceInProgress.Code) // an earlier request, whose connection is gone
+	m.awaitingJoin = j.respond
+	g.totals.awaitingJoin++
 }
 
-// replace replaces a static member with its restarted instance.
-func (c *Coordinator) replace(g *group, old *member, id string, j *joinRequest) {
-	old.respondToJoin(kerr.FencedInstanceID.Code)
-	old.respondToSync(kerr.FencedInstanceID.Code)
-	next := &member{GroupMember: old.GroupMember, assignment: old.assignment, sums: g.sums}
+// replaceStaticMember replaces a static member with its restarted instance.
+func (c *Coordinator) replaceStaticMember(g *group, old *classicMember, id string, j *joinRequest) {
+	old.failJoin(kerr.FencedInstanceID.Code)
+	old.failSync(kerr.FencedInstanceID.Code)
+	next := &classicMember{GroupMember: old.GroupMember, assignment: old.assignment, totals: g.totals}
 	next.ID = id
-	g.swap(c, old, next)
-	g.update(next, j)
-	next.session.set(ms(next.SessionMs))
-	if g.state != stable || g.choose() != g.protocol {
+	g.swapMember(c, old, next)
+	g.updateMember(next, j)
+	next.sessionTimer.set(ms(next.SessionMs))
+	if g.state != stable || g.selectProtocol() != g.protocol {
 		c.rebalance(g) // the group leader may know only the old id
 		return
 	}
@@ -255,35 +254,35 @@ func (c *Coordinator) replace(g *group, old *member, id string, j *joinRequest) 
 		r := g.joinResponse(next)
 		r.SkipAssignment = j.Version >= 9 && g.leader == id
 		if j.Version < 9 && g.leader == id {
-			// Hide that it is the leader, or it would compute a needless assignment.
+			// Older versions have no SkipAssignment. Hide that the member is the leader, or it would compute a needless assignment.
 			r.LeaderID, r.Members = old.ID, nil
 		}
-		next.joined(r)
+		next.completeJoin(r)
 	})
 }
 
-func (g *group) swap(c *Coordinator, old, next *member) {
-	old.session.stop()
-	next.session = c.newAlarm(g.name, func(g *group) { c.sessionTimeout(g, next.ID) })
-	g.order[slices.Index(g.order, old)] = next
-	g.count(old, -1)
-	g.count(next, 1)
+func (g *group) swapMember(c *Coordinator, old, next *classicMember) {
+	old.sessionTimer.stop()
+	next.sessionTimer = c.newTimer(g.name, func(g *group) { c.sessionTimeout(g, next.ID) })
+	g.memberList[slices.Index(g.memberList, old)] = next
+	g.addToTotals(old, -1)
+	g.addToTotals(next, 1)
 	delete(g.members, old.ID)
-	g.members[next.ID], g.static[next.Instance] = next, next.ID
+	g.members[next.ID], g.staticMembers[next.Instance] = next, next.ID
 	if g.leader == old.ID {
 		g.leader = next.ID
 	}
 }
 
 // joinResponse returns the JoinGroup response for a member of the current generation.
-func (g *group) joinResponse(m *member) *kmsg.JoinGroupResponse {
+func (g *group) joinResponse(m *classicMember) *kmsg.JoinGroupResponse {
 	r := kmsg.NewPtrJoinGroupResponse()
 	r.Generation, r.ProtocolType, r.Protocol = g.generation, kmsg.StringPtr(g.protocolType), kmsg.StringPtr(g.protocol)
 	r.LeaderID, r.MemberID = g.leader, m.ID
 	if g.leader != m.ID {
 		return r
 	}
-	for _, o := range g.order {
+	for _, o := range g.memberList {
 		one := kmsg.NewJoinGroupResponseMember()
 		one.MemberID, one.ProtocolMetadata = o.ID, o.metadata(g.protocol)
 		one.InstanceID = nullable(o.Instance)
@@ -292,7 +291,7 @@ func (g *group) joinResponse(m *member) *kmsg.JoinGroupResponse {
 	return r
 }
 
-// newUUID returns the random part of a member's id in Kafka's form.
+// newUUID returns a random UUID, which Kafka uses in member ids.
 func newUUID() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails

@@ -13,7 +13,7 @@ import (
 
 // A member that would make the generation too large is refused, and the others notice nothing.
 func TestGenerationTooLarge(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		a, b := w.consumer(""), w.consumer("")
 		a.topics = slices.Repeat([]string{longestText}, 5)
 		b.topics = a.topics
@@ -30,9 +30,9 @@ func TestGenerationTooLarge(t *testing.T) {
 }
 
 func TestAssignmentsTooLarge(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		a := w.consumer("")
-		a.enter()
+		a.joinWithNewID()
 		a.joined()
 		codes := make(chan int16, 1)
 		w.coordinator().Sync(&kmsg.SyncGroupRequest{Group: "g", MemberID: a.id, Generation: a.generation,
@@ -48,7 +48,7 @@ func TestAssignmentsTooLarge(t *testing.T) {
 // A node is often elected before its broker has started. The broker's settings count from when
 // they are known.
 func TestSettingsArriveLater(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		stricter := testSettings
 		stricter.MinSession = time.Minute
 		w.settings.Store(&stricter)
@@ -60,13 +60,13 @@ func TestSettingsArriveLater(t *testing.T) {
 	})
 }
 
-// nearEnd are a generation or epoch that is nearly the last, and the last.
+// nearEnd holds a generation or epoch just below the maximum, and the maximum.
 var nearEnd = []int32{math.MaxInt32 - 1, math.MaxInt32}
 
 // expectDeletable checks that the members are removed, and that the name can then be used again.
-func (w *world) expectDeletable() {
+func (w *fixture) expectDeletable() {
 	w.t.Helper()
-	pass(time.Minute)
+	advanceClock(time.Minute)
 	w.expectUsable()
 	if code := w.delete("g"); code != codeNone {
 		w.t.Fatalf("DeleteGroups: code %d", code)
@@ -74,19 +74,19 @@ func (w *world) expectDeletable() {
 	w.settle(w.consumer(""))
 }
 
-func (w *world) delete(group string) int16 {
+func (w *fixture) delete(group string) int16 {
 	done := make(chan int16, 1)
 	w.coordinator().Delete(group, func(code int16) { done <- code })
 	return <-done
 }
 
-func TestLastGeneration(t *testing.T) {
+func TestMaxGeneration(t *testing.T) {
 	for _, number := range nearEnd {
-		inWorld(t, func(w *world) {
+		withFixture(t, func(w *fixture) {
 			a := w.consumer("")
 			w.settle(a)
 			w.catalog.Catalog.Consumers.Groups["g"].Generation.Number = number
-			w.takeOver()
+			w.failOver()
 			a.join()
 			if code := a.joined(); code != kerr.InvalidGroupID.Code {
 				t.Errorf("a join in generation %d: code %d", number, code)
@@ -96,18 +96,18 @@ func TestLastGeneration(t *testing.T) {
 	}
 }
 
-func TestLastEpoch(t *testing.T) {
+func TestMaxEpoch(t *testing.T) {
 	for _, number := range nearEnd {
-		inWorld(t, func(w *world) {
-			a, b, c := &epochClient{w: w, id: "a"}, &epochClient{w: w, id: "b"}, &epochClient{w: w, id: "c"}
-			a.beat(true)
-			b.beat(true)
+		withFixture(t, func(w *fixture) {
+			a, b, c := &modernClient{w: w, id: "a"}, &modernClient{w: w, id: "b"}, &modernClient{w: w, id: "c"}
+			a.sendHeartbeat(true)
+			b.sendHeartbeat(true)
 			w.catalog.Catalog.Consumers.Groups["g"].Members.Group = number
-			w.takeOver()
-			if code := c.beat(true).ErrorCode; code != kerr.InvalidGroupID.Code {
+			w.failOver()
+			if code := c.sendHeartbeat(true).ErrorCode; code != kerr.InvalidGroupID.Code {
 				t.Errorf("a join in epoch %d: code %d", number, code)
 			}
-			if code := a.leave(epochLeaves); code != codeNone {
+			if code := a.leave(leaveEpoch); code != codeNone {
 				t.Errorf("a member leaves in epoch %d: code %d", number, code)
 			}
 			w.expectDeletable()
@@ -115,10 +115,10 @@ func TestLastEpoch(t *testing.T) {
 	}
 }
 
-// Ids that nobody uses are forgotten, whichever consumer groups they are for.
+// Unused pending member ids are evicted, whichever group they belong to.
 func TestPendingIDsAreBounded(t *testing.T) {
 	for _, groups := range []int{1, 3000} {
-		inWorld(t, func(w *world) {
+		withFixture(t, func(w *fixture) {
 			c := w.coordinator()
 			for i := range 3000 {
 				req := w.consumer("").request()

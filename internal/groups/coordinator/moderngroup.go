@@ -13,43 +13,40 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// The members of a group that uses the consumer protocol (KIP-848), or one like it: see groupType. Each member reports
-// its subscriptions and its partitions. The coordinator computes the targets, and sends each member its assignment in
-// the response to the next heartbeat.
-
-// modernGroup holds the committed members of a consumer-protocol, share or streams group (in Kafka ModernGroup).
+// modernGroup holds the committed members of a consumer-protocol (KIP-848), share or streams group, like Kafka's ModernGroup. Members
+// report their subscriptions and owned partitions in heartbeats, and get their assignments in the responses.
 type modernGroup struct {
 	consumers.Epochs
-	kind    groupType
-	members map[string]*epochMember
-	static  map[string]string // member ids by group.instance.id
-	owners  map[claim]string  // member ids; a claim lasts until the member has revoked the partition
-	topics  uint64            // version of the topics that Epochs.Topics was computed from
+	kind          groupType
+	members       map[string]*modernMember
+	staticMembers map[string]string // member ids by group.instance.id
+	owners        map[claim]string  // the id of the member that holds each claim, until it has revoked the partition
+	topicsVersion uint64            // version of the topics that Epochs.Topics was computed from
 
-	assigned  time.Time // when the targets were last computed
-	delayed   time.Time // no targets are computed before this time
-	committed bool      // the group is in the catalog
+	lastAssignedAt time.Time // when the target assignment was last computed
+	delayedUntil   time.Time // the end of a streams group's initial rebalance delay
+	committed      bool      // the group is in the catalog
 
-	wanted     int // partitions in the targets, or in the next ones if these are out of date
-	held       int // partitions for which members have claims
-	counted    int // the group's part of Coordinator.assigned
-	mostOwners int // the largest size that the map owners has had
+	targetCount int // partitions in the target assignment, or in the next one if that is due
+	ownedCount  int // partitions that members own exclusively
+	reserved    int // the group's part of Coordinator.reserved
+	peakOwners  int // the largest size that the map owners has had
 
-	classic    int            // members of the classic protocol
-	supporters map[string]int // how many of them support a protocol
+	classicCount    int            // how many members use the classic protocol
+	protocolSupport map[string]int // by protocol name, how many classic members support it
 }
 
-type epochMember struct {
+type modernMember struct {
 	consumers.EpochMember
-	session *alarm
-	revoke  *alarm // removes the member if it does not give up its partitions in time
-	step    *alarm // removes a classic member that does not join or sync in time
+	sessionTimer    *deadlineTimer
+	revocationTimer *deadlineTimer // removes the member if it does not revoke its partitions in time
+	joinSyncTimer   *deadlineTimer // removes a classic member that does not join or sync in time
 
-	matched   uint64 // version of the topics that its pattern was matched against
-	matchedAt time.Time
+	matchedVersion uint64 // the Topics.Version that the member's pattern was last matched against
+	matchedAt      time.Time
 }
 
-// size returns the number of members; e may be nil.
+// size returns the number of members. g may be nil.
 func (g *modernGroup) size() int {
 	if g == nil {
 		return 0
@@ -57,116 +54,113 @@ func (g *modernGroup) size() int {
 	return len(g.members)
 }
 
-// hasMembers says whether a consumer group has members, or members are joining it.
-func (g *group) hasMembers() bool { return g.state != empty || g.epochs.size() > 0 }
+// hasMembers reports whether the group has members, including classic members that are still joining.
+func (g *group) hasMembers() bool { return g.state != empty || g.modern.size() > 0 }
 
-// newModernGroup continues from a generation of the classic protocol. As in Kafka the first
-// members join in epoch 2.
+// newModernGroup returns a group whose epoch continues from a classic generation. As in Kafka, a new group's first join is epoch 2.
 func newModernGroup(generation int32) *modernGroup {
 	epoch := max(generation, 1)
 	return &modernGroup{
-		Epochs:     consumers.Epochs{Group: epoch, Target: epoch},
-		members:    make(map[string]*epochMember),
-		static:     make(map[string]string),
-		owners:     make(map[claim]string),
-		supporters: make(map[string]int),
+		Epochs:          consumers.Epochs{Group: epoch, Target: epoch},
+		members:         make(map[string]*modernMember),
+		staticMembers:   make(map[string]string),
+		owners:          make(map[claim]string),
+		protocolSupport: make(map[string]int),
 	}
 }
 
-// useEpochs gives a group without members a type.
-func (g *group) useEpochs(kind groupType) {
-	g.epochs = newModernGroup(g.generation)
-	g.epochs.kind = kind
+// makeModern turns an empty group into a modern group of the given type.
+func (g *group) makeModern(kind groupType) {
+	g.modern = newModernGroup(g.generation)
+	g.modern.kind = kind
 }
 
-// loadEpochs is load for members with epochs. Their timers start at full length.
-func (c *Coordinator) loadEpochs(g *group, has Committed) error {
-	all, err := has.Members.All()
+// loadModernGroup restores a modern group's committed members, and restarts their timeouts.
+func (c *Coordinator) loadModernGroup(g *group, stored Committed) error {
+	all, err := stored.Members.All()
 	if err != nil {
 		return err
 	}
-	kind, err := typeOf(has)
+	kind, err := typeOf(stored)
 	if err != nil {
 		return err
 	}
-	g.useEpochs(kind)
+	g.makeModern(kind)
 	for i := range all {
-		g.epochs.wanted += len(all[i].Target)
+		g.modern.targetCount += len(all[i].Target)
 	}
-	c.applyUpdate(g, &consumers.UpdateMembers{Epochs: has.Members.Epochs, Changed: all})
+	c.applyUpdate(g, &consumers.UpdateMembers{Epochs: stored.Members.Epochs, Changed: all})
 	return nil
 }
 
-// applyUpdate applies a committed update.
 func (c *Coordinator) applyUpdate(g *group, update *consumers.UpdateMembers) {
-	e := g.epochs
-	e.Epochs, e.committed, g.protocolType = update.Epochs, true, e.kind.name()
+	modern := g.modern
+	modern.Epochs, modern.committed, g.protocolType = update.Epochs, true, modern.kind.name()
 	for _, id := range update.Removed {
-		if m := e.members[id]; m != nil {
-			e.drop(m)
+		if m := modern.members[id]; m != nil {
+			modern.remove(m)
 		}
 	}
 	for i := range update.Changed {
-		c.putEpochMember(g, &update.Changed[i])
+		c.putModernMember(g, &update.Changed[i])
 	}
-	if e.size() == 0 {
-		e.wanted = 0
+	if modern.size() == 0 {
+		modern.targetCount = 0
 	}
-	c.setWanted(e, e.wanted)
-	e.shrinkOwners()
+	c.setTargetCount(modern, modern.targetCount)
+	modern.shrinkOwners()
 }
 
-func (c *Coordinator) putEpochMember(g *group, committed *consumers.EpochMember) {
-	e, id := g.epochs, committed.ID
-	m := e.members[id]
+func (c *Coordinator) putModernMember(g *group, committed *consumers.EpochMember) {
+	modern, id := g.modern, committed.ID
+	m := modern.members[id]
 	isNew := m == nil
 	if isNew {
-		m = &epochMember{
-			step:    c.removalAlarm(g, id, "it did not join or fetch its assignment within the rebalance timeout"),
-			session: c.removalAlarm(g, id, sessionExpired),
-			revoke:  c.removalAlarm(g, id, "it did not give up partitions within the rebalance timeout"),
+		m = &modernMember{
+			joinSyncTimer:   c.newRemovalTimer(g, id, "it did not send JoinGroup or SyncGroup within the rebalance timeout"),
+			sessionTimer:    c.newRemovalTimer(g, id, sessionExpired),
+			revocationTimer: c.newRemovalTimer(g, id, "it did not revoke its partitions within the rebalance timeout"),
 		}
 	}
-	e.release(m)
+	modern.release(m)
 	revoking := m.Revoking
 	m.EpochMember = *committed
-	e.members[id] = m
-	e.countClassic(m, 1)
+	modern.members[id] = m
+	modern.countClassic(m, 1)
 	if isNew {
-		m.session.set(c.timingOf(g).sessionOf(m))
+		m.sessionTimer.set(c.configOf(g).sessionOf(m))
 	}
 	if m.Instance != "" {
-		e.static[m.Instance] = id
+		modern.staticMembers[m.Instance] = id
 	}
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
-		claims := e.kind.claims(committed, tp)
-		e.held += min(len(claims), 1)
+		claims := modern.kind.claims(committed, tp)
+		modern.ownedCount += min(len(claims), 1)
 		for _, one := range claims {
-			e.owners[one] = id
+			modern.owners[one] = id
 		}
 	}
 	switch {
 	case len(m.Revoking) == 0:
-		m.revoke.stop()
+		m.revocationTimer.stop()
 	case !slices.Equal(m.Revoking, revoking): // one heartbeat may end a revocation and begin the next
-		m.revoke.set(ms(m.RebalanceMs))
+		m.revocationTimer.set(ms(m.RebalanceMs))
 	}
 }
 
-// removalAlarm returns an alarm that removes a member.
-func (c *Coordinator) removalAlarm(g *group, id, reason string) *alarm {
-	return c.newAlarm(g.name, func(g *group) {
+func (c *Coordinator) newRemovalTimer(g *group, id, reason string) *deadlineTimer {
+	return c.newTimer(g.name, func(g *group) {
 		c.logRemoval(g, id, reason)
-		c.removeEpochMembers(g, []string{id}, func() {}, func() {})
+		c.removeModernMembers(g, []string{id}, func() {}, func() {})
 	})
 }
 
-// release removes the member's ownership of its partitions, and its protocols.
-func (g *modernGroup) release(m *epochMember) {
+// release drops the member's claims, and takes it out of the counts of classic members.
+func (g *modernGroup) release(m *modernMember) {
 	g.countClassic(m, -1)
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
 		claims := g.kind.claims(&m.EpochMember, tp)
-		g.held -= min(len(claims), 1)
+		g.ownedCount -= min(len(claims), 1)
 		for _, one := range claims {
 			if g.owners[one] == m.ID {
 				delete(g.owners, one)
@@ -175,17 +169,17 @@ func (g *modernGroup) release(m *epochMember) {
 	}
 }
 
-// isFree reports whether m may take tp, because no other member holds a conflicting claim. A static member that returns
-// inherits the claims of its last member id.
+// isFree reports whether m may take tp, which requires that no other member holds a conflicting claim. A static member that rejoins
+// inherits the claims of its previous member id.
 func (g *modernGroup) isFree(m *consumers.EpochMember, tp fsm.TP) bool {
 	return !slices.ContainsFunc(g.kind.claims(m, tp), func(one claim) bool {
 		owner := g.owners[one]
-		return owner != "" && owner != m.ID && owner != g.static[m.Instance]
+		return owner != "" && owner != m.ID && owner != g.staticMembers[m.Instance]
 	})
 }
 
-// allAway reports whether every member is a static one that has left.
-func (g *modernGroup) allAway() bool {
+// allLeftTemporarily reports whether every member is a static member that has left with staticLeaveEpoch.
+func (g *modernGroup) allLeftTemporarily() bool {
 	for _, m := range g.members {
 		if !m.Away {
 			return false
@@ -194,53 +188,51 @@ func (g *modernGroup) allAway() bool {
 	return true
 }
 
-// sorted returns the members in the order of their ids.
-func (g *modernGroup) sorted() (all []*consumers.EpochMember) {
+func (g *modernGroup) sortedMembers() (all []*consumers.EpochMember) {
 	for _, id := range slices.Sorted(maps.Keys(g.members)) {
 		all = append(all, &g.members[id].EpochMember)
 	}
 	return all
 }
 
-func (m *epochMember) stopAlarms() {
-	m.session.stop()
-	m.revoke.stop()
-	m.step.stop()
+func (m *modernMember) stopTimers() {
+	m.sessionTimer.stop()
+	m.revocationTimer.stop()
+	m.joinSyncTimer.stop()
 }
 
-func (g *modernGroup) drop(m *epochMember) {
-	m.stopAlarms()
+func (g *modernGroup) remove(m *modernMember) {
+	m.stopTimers()
 	g.release(m)
 	delete(g.members, m.ID)
-	if g.static[m.Instance] == m.ID {
-		delete(g.static, m.Instance)
+	if g.staticMembers[m.Instance] == m.ID {
+		delete(g.staticMembers, m.Instance)
 	}
 }
 
-func (g *modernGroup) end() {
+func (g *modernGroup) stopTimers() {
 	for _, m := range g.members {
-		m.stopAlarms()
+		m.stopTimers()
 	}
 }
 
-// removeEpochMembers removes members. The other members get their partitions with the next
-// heartbeats.
-func (c *Coordinator) removeEpochMembers(g *group, ids []string, then, ended func()) {
-	ids = slices.DeleteFunc(ids, func(id string) bool { return g.epochs.size() == 0 || g.epochs.members[id] == nil })
+// removeModernMembers commits the removal of members. The others get the freed partitions through their next heartbeats.
+func (c *Coordinator) removeModernMembers(g *group, ids []string, then, ended func()) {
+	ids = slices.DeleteFunc(ids, func(id string) bool { return g.modern.size() == 0 || g.modern.members[id] == nil })
 	slices.Sort(ids)
-	ids = slices.Compact(ids) // each member fits into the entry only once
+	ids = slices.Compact(ids) // repeated ids could make the entry too large
 	if len(ids) == 0 {
 		then()
 		return
 	}
-	u := &consumers.UpdateMembers{Epochs: g.epochs.Epochs, Removed: ids}
+	u := &consumers.UpdateMembers{Epochs: g.modern.Epochs, Removed: ids}
 	if u.Epochs.Group < math.MaxInt32 { // at the highest epoch, members are removed without a bump
 		u.Epochs.Group++
 	}
-	if len(ids) == g.epochs.size() {
+	if len(ids) == g.modern.size() {
 		u.Epochs.Shutdown = ""
 	}
-	c.update(g, u, then, ended)
+	c.commitUpdate(g, u, then, ended)
 }
 
 // state returns the state's name in Kafka's tools.
@@ -261,8 +253,8 @@ func (g *modernGroup) state(t *Topics) string {
 	return "Stable"
 }
 
-// assignorOf returns the assignor that most members ask for.
-func assignorOf(members []*consumers.EpochMember) string {
+// preferredAssignor returns the assignor that most members ask for.
+func preferredAssignor(members []*consumers.EpochMember) string {
 	votes := make(map[string]int)
 	for _, m := range members {
 		if m.Assignor != "" {
@@ -280,22 +272,21 @@ func (t *Topics) subscribed(m *consumers.EpochMember) []uint64 {
 	return t.numbers(slices.Concat(m.Topics, m.Matches))
 }
 
-// toClassic prepares a consumer group without members for the classic protocol. Its
-// generations continue from its epochs.
-func (g *group) toClassic() {
-	if g.epochs != nil {
-		g.generation, g.epochs = max(g.generation, g.epochs.Group), nil
+// makeClassic turns an empty modern group into a classic group, whose generation continues from the group epoch.
+func (g *group) makeClassic() {
+	if g.modern != nil {
+		g.generation, g.modern = max(g.generation, g.modern.Group), nil
 	}
 }
 
-// mayCommit decides whether a member of the consumer protocol may commit offsets.
-func (g *modernGroup) mayCommit(by Committer) int16 {
+// validateCommit returns the error code if a member of a modern group may not commit offsets.
+func (g *modernGroup) validateCommit(by Committer) int16 {
 	m := g.members[by.MemberID]
 	switch {
 	case m == nil:
 		return kerr.UnknownMemberID.Code
 	case m.Classic != nil:
-		_, code := g.inEpoch(by.MemberID, by.Instance, by.Generation)
+		_, code := g.validateClassicMember(by.MemberID, by.Instance, by.Generation)
 		return code
 	case by.Version < 9:
 		return kerr.UnsupportedVersion.Code
@@ -305,33 +296,34 @@ func (g *modernGroup) mayCommit(by Committer) int16 {
 	return codeNone
 }
 
-// olderEpoch returns the member if it commits with an earlier epoch, else nil. It may commit partitions owned since that epoch.
-func (g *group) olderEpoch(by Committer) *epochMember {
-	if g == nil || g.epochs.size() == 0 || g.isShare() || by.Version < 9 || by.Generation < 0 {
+// memberWithOlderEpoch returns the committer's member if the commit has an older member epoch, and otherwise nil. Such a member may
+// still commit offsets for the partitions that it has owned since that epoch.
+func (g *group) memberWithOlderEpoch(by Committer) *modernMember {
+	if g == nil || g.modern.size() == 0 || g.isShare() || by.Version < 9 || by.Generation < 0 {
 		return nil
 	}
-	if m := g.epochs.members[by.MemberID]; m != nil && m.Classic == nil && by.Generation < m.Epoch {
+	if m := g.modern.members[by.MemberID]; m != nil && m.Classic == nil && by.Generation < m.Epoch {
 		return m
 	}
 	return nil
 }
 
-// hasHad says whether a member has had a partition since an epoch.
-func (g *modernGroup) hasHad(m *epochMember, t *Topics, tp fsm.TP, epoch int32) bool {
-	tp, read := g.kind.assignedAs(t, tp)
-	since, has := m.Holds(tp)
-	return read && has && since <= epoch
+// hasOwnedSince reports whether the member has owned the partition without interruption since the given epoch.
+func (g *modernGroup) hasOwnedSince(m *modernMember, t *Topics, tp fsm.TP, epoch int32) bool {
+	tp, assignable := g.kind.assignmentUnit(t, tp)
+	since, owns := m.Holds(tp)
+	return assignable && owns && since <= epoch
 }
 
-// MayFetch decides whether a member may fetch committed offsets in an epoch.
+// MayFetch validates the member id and member epoch of an OffsetFetch, and returns the error code.
 func (c *Coordinator) MayFetch(group, member string, epoch int32) int16 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	g := c.groups[group]
-	if g == nil || g.epochs.size() == 0 {
+	if g == nil || g.modern.size() == 0 {
 		return codeNone
 	}
-	switch m := g.epochs.members[member]; {
+	switch m := g.modern.members[member]; {
 	case m == nil:
 		return kerr.UnknownMemberID.Code
 	case m.Epoch != epoch:
@@ -340,7 +332,7 @@ func (c *Coordinator) MayFetch(group, member string, epoch int32) int16 {
 	return codeNone
 }
 
-// isStable says whether all members have their assignments.
+// isStable reports whether the group has members, and all of them have their assignments.
 func (g *group) isStable(t *Topics) bool {
-	return g.state == stable || g.epochs.size() > 0 && g.epochs.state(t) == "Stable"
+	return g.state == stable || g.modern.size() > 0 && g.modern.state(t) == "Stable"
 }

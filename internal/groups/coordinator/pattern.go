@@ -11,23 +11,20 @@ import (
 )
 
 const (
-	// matchAgainAfter is how long a member keeps its matches while no topic changes. They depend on its permissions,
-	// and nothing tells the coordinator when those change.
-	matchAgainAfter = 10 * time.Second
-	// rememberedPatterns is the capacity of the pattern cache.
-	rememberedPatterns = 128
+	// matchRefreshInterval is how often a member's pattern is matched again even if no topic has changed. The result depends on the
+	// member's permissions, and the coordinator is not told when those change.
+	matchRefreshInterval = 10 * time.Second
+	patternCacheSize     = 128
 )
 
-// Matches are the topics that a member's pattern matches. The caller removes those that the
-// member may not read.
+// Matches are the topics that a member's pattern matches. The caller removes those that the member may not read.
 type Matches struct {
 	Topics  []string // sorted
-	version uint64   // of the catalog's topics
+	version uint64   // the Topics.Version that was matched
 }
 
-// Match finds the topics that the member's pattern matches, if that is necessary. If the pattern is invalid, it
-// responds with an error and returns false.
-func (c *Coordinator) Match(h *EpochHeartbeat) bool {
+// Match sets h.Matches if the member's pattern is due for matching. For an invalid pattern it sends an error and returns false.
+func (c *Coordinator) Match(h *ModernHeartbeat) bool {
 	topics, pattern := c.patternToMatch(h)
 	if pattern == "" {
 		return true
@@ -35,24 +32,25 @@ func (c *Coordinator) Match(h *EpochHeartbeat) bool {
 	var err error
 	if h.Matches, err = topics.matches(pattern); err != nil {
 		// A long pattern must not push the reason out of the message.
-		h.refuse(refused(kerr.InvalidRegularExpression, "SubscribedTopicRegex `%.200s` is not a valid regular expression: %v.", pattern, err))
+		h.refuse(refusalf(kerr.InvalidRegularExpression, "SubscribedTopicRegex `%.200s` is not a valid regular expression: %v.",
+			pattern, err))
 		return false
 	}
 	return true
 }
 
-// patternToMatch returns a pattern that the member sends now. Otherwise it returns the stored
-// pattern of a member that stays, if the catalog's topics have changed or its matches are old.
-// It returns "" if nothing is to be matched.
-func (c *Coordinator) patternToMatch(h *EpochHeartbeat) (*Topics, string) {
+// patternToMatch returns the pattern in the heartbeat, if there is one. Otherwise it returns the member's stored pattern if the topics
+// have changed or the matches are old, unless the member is leaving. It returns "" if nothing needs matching.
+func (c *Coordinator) patternToMatch(h *ModernHeartbeat) (*Topics, string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	topics := c.latestTopics()
 	if h.SubscribedTopicRegex != nil {
 		return topics, *h.SubscribedTopicRegex
 	}
-	if g := c.groups[h.Group]; g != nil && g.epochs.size() > 0 && h.MemberEpoch >= epochJoins {
-		if m := g.epochs.members[h.MemberID]; m != nil && (m.matched != topics.Version || time.Since(m.matchedAt) > matchAgainAfter) {
+	if g := c.groups[h.Group]; g != nil && g.modern.size() > 0 && h.MemberEpoch >= joinEpoch {
+		m := g.modern.members[h.MemberID]
+		if m != nil && (m.matchedVersion != topics.Version || time.Since(m.matchedAt) > matchRefreshInterval) {
 			return topics, m.Pattern
 		}
 	}
@@ -98,7 +96,7 @@ func (p *patternCache) put(pattern string, names []string) {
 		p.matches = make(map[string][]string)
 	}
 	for other := range p.matches { // evict an arbitrary entry
-		if len(p.matches) < rememberedPatterns {
+		if len(p.matches) < patternCacheSize {
 			break
 		}
 		delete(p.matches, other)

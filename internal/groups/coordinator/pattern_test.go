@@ -10,17 +10,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A right that is granted or withdrawn reaches a member although no topic changes.
-func TestPatternFollowsRights(t *testing.T) {
-	inWorld(t, func(w *world) {
-		a := &epochClient{w: w, id: "a", pattern: "ord.*", denied: []string{"orders"}}
+// A granted or revoked permission changes a member's matches even if no topic changes.
+func TestPatternFollowsPermissions(t *testing.T) {
+	withFixture(t, func(w *fixture) {
+		a := &modernClient{w: w, id: "a", pattern: "ord.*", denied: []string{"orders"}}
 		beatFor := func(d time.Duration) {
 			for range d / testSettings.ConsumerHeartbeat {
-				pass(testSettings.ConsumerHeartbeat)
-				a.beat(false)
+				advanceClock(testSettings.ConsumerHeartbeat)
+				a.sendHeartbeat(false)
 			}
 		}
-		a.beat(true)
+		a.sendHeartbeat(true)
 		expectEpochs(t, "without the right", "a@2:0", a)
 		a.denied = nil
 		beatFor(15 * time.Second)
@@ -37,7 +37,7 @@ func TestPatternFollowsRights(t *testing.T) {
 }
 
 func TestPatternSize(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		for pattern, want := range map[string]int16{
 			`[a-z0-9._-]{1,249}`:                               codeNone,
 			strings.Repeat(`(some|other)\.topic\.name|`, 100):  codeNone,
@@ -45,8 +45,8 @@ func TestPatternSize(t *testing.T) {
 			"[" + strings.Repeat("a", len(longestText)) + "]*": kerr.InvalidRegularExpression.Code,
 			`a)|(b`: kerr.InvalidRegularExpression.Code,
 		} {
-			a := &epochClient{w: w, id: "a", pattern: pattern}
-			if code := a.beat(true).ErrorCode; code != want {
+			a := &modernClient{w: w, id: "a", pattern: pattern}
+			if code := a.sendHeartbeat(true).ErrorCode; code != want {
 				t.Errorf("%.30s: code %d, want %d", pattern, code, want)
 			}
 		}
@@ -54,7 +54,7 @@ func TestPatternSize(t *testing.T) {
 }
 
 // A pattern is matched once for a version of the topics, and each caller may change its result.
-func TestMatchesAreRemembered(t *testing.T) {
+func TestMatchesAreCached(t *testing.T) {
 	topics := &Topics{ByName: map[string]Topic{"orders": {}, "bills": {}}}
 	allocs := testing.AllocsPerRun(5, func() {
 		m, err := topics.matches("ord.*")
@@ -68,14 +68,14 @@ func TestMatchesAreRemembered(t *testing.T) {
 	}
 }
 
-func TestRememberedPatternsAreBounded(t *testing.T) {
+func TestPatternCacheIsBounded(t *testing.T) {
 	topics := new(Topics)
-	for i := range 2 * rememberedPatterns {
+	for i := range 2 * patternCacheSize {
 		if _, err := topics.matches(fmt.Sprint(i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n := len(topics.patterns.matches); n != rememberedPatterns {
+	if n := len(topics.patterns.matches); n != patternCacheSize {
 		t.Errorf("%d patterns are remembered", n)
 	}
 }

@@ -17,7 +17,7 @@ import (
 func TestGroupsBecomeStable(t *testing.T) {
 	for seed := range uint64(300) {
 		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
-			inWorld(t, func(w *world) { w.disturb(rand.New(rand.NewPCG(seed, 0))) })
+			withFixture(t, func(w *fixture) { w.disturb(rand.New(rand.NewPCG(seed, 0))) })
 		})
 	}
 }
@@ -32,7 +32,7 @@ type process struct {
 	seen   int32 // the generation in which it is stable
 }
 
-func (w *world) disturb(rng *rand.Rand) {
+func (w *fixture) disturb(rng *rand.Rand) {
 	var running []*process
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -53,7 +53,7 @@ func (w *world) disturb(rng *rand.Rand) {
 	}
 	static := 0
 	for range 40 {
-		pass(time.Duration(rng.IntN(6000)) * time.Millisecond)
+		advanceClock(time.Duration(rng.IntN(6000)) * time.Millisecond)
 		switch n := rng.IntN(10); {
 		case n < 3 && len(running) < testSettings.MaxSize:
 			name := ""
@@ -71,20 +71,20 @@ func (w *world) disturb(rng *rand.Rand) {
 		case n == 8:
 			w.release()
 		default:
-			w.takeOver()
+			w.failOver()
 		}
 	}
 	w.release()
-	pass(3 * time.Minute)
+	advanceClock(3 * time.Minute)
 	synctest.Wait()
-	w.agree(running)
+	w.expectStable(running)
 	for len(running) > 0 {
 		stop(0)
 	}
 }
 
-// agree checks that the running members are stable in one generation.
-func (w *world) agree(running []*process) {
+// expectStable checks that the running members are stable in one generation.
+func (w *fixture) expectStable(running []*process) {
 	w.t.Helper()
 	d, _ := w.coordinator().Describe("g")
 	if len(d.Members) != len(running) {
@@ -99,7 +99,7 @@ func (w *world) agree(running []*process) {
 	}
 }
 
-func (p *process) is(stable bool) {
+func (p *process) setStable(stable bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stable, p.seen = stable, p.generation
@@ -108,15 +108,15 @@ func (p *process) is(stable bool) {
 // run joins, syncs and sends heartbeats, and reacts to the responses as clients do.
 func (p *process) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		p.is(false)
+		p.setStable(false)
 		if !p.joinAndSync(ctx) {
-			pass(100 * time.Millisecond)
+			advanceClock(100 * time.Millisecond)
 			continue
 		}
-		p.is(true)
+		p.setStable(true)
 		code := int16(codeNone)
 		for ctx.Err() == nil && (code == codeNone || code == kerr.NotCoordinator.Code) {
-			pass(3 * time.Second)
+			advanceClock(3 * time.Second)
 			code = p.heartbeat()
 		}
 		p.noteCode(code)
@@ -142,7 +142,7 @@ func (p *process) joinAndSync(ctx context.Context) bool {
 		p.noteCode(code)
 		return false
 	}
-	pass(500 * time.Millisecond) // the time to compute the assignments
+	advanceClock(500 * time.Millisecond) // the time to compute the assignments
 	if ctx.Err() != nil {
 		return false
 	}

@@ -10,99 +10,98 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// rebalance starts a join phase, or ends it if all members have joined.
+// rebalance moves the group to preparingRebalance. If it is in that state and all members have rejoined, the join phase ends.
 func (c *Coordinator) rebalance(g *group) {
-	if g.state != joining {
-		c.startJoining(g)
-	} else if !g.wasEmpty && g.allJoined() {
-		c.endJoinPhase(g)
+	if g.state != preparingRebalance {
+		c.prepareRebalance(g)
+	} else if !g.initialRebalance && g.allJoined() {
+		c.completeJoinPhase(g)
 	}
 }
 
-func (g *group) allJoined() bool { return len(g.pendingIDs) == 0 && g.sums.joined == len(g.order) }
+func (g *group) allJoined() bool {
+	return len(g.pendingIDs) == 0 && g.totals.awaitingJoin == len(g.memberList)
+}
 
-func (c *Coordinator) startJoining(g *group) {
-	for _, m := range g.order {
-		m.unsynced = false
-		if g.state == assigning {
+func (c *Coordinator) prepareRebalance(g *group) {
+	for _, m := range g.memberList {
+		m.pendingSync = false
+		if g.state == completingRebalance {
 			m.assignment = nil
 		}
-		if m.sync != nil {
-			m.respondToSync(kerr.RebalanceInProgress.Code)
-			m.session.set(ms(m.SessionMs))
+		if m.awaitingSync != nil {
+			m.failSync(kerr.RebalanceInProgress.Code)
+			m.sessionTimer.set(ms(m.SessionMs))
 		}
 	}
 	g.syncTimer.stop()
-	g.wasEmpty = g.state == empty
-	g.state = joining
+	g.initialRebalance = g.state == empty
+	g.state = preparingRebalance
 	switch {
-	case g.wasEmpty && c.settings().InitialDelay <= 0:
-		c.endJoinPhase(g)
-	case g.wasEmpty: // more members are likely to join
-		g.grew = false
+	case g.initialRebalance && c.settings().InitialDelay <= 0:
+		c.completeJoinPhase(g)
+	case g.initialRebalance: // more members are likely to join
+		g.newMemberAdded = false
 		g.joinTimer.set(c.settings().InitialDelay)
 		g.joinTimeLeft = g.rebalanceTimeout() - c.settings().InitialDelay
 	case g.allJoined():
-		c.endJoinPhase(g)
+		c.completeJoinPhase(g)
 	default:
 		g.joinTimer.set(g.rebalanceTimeout())
 	}
 }
 
-// joinTimeout ends the join phase after its time. The first join phase is extended while
-// members still join.
+// joinTimeout ends the join phase when joinTimer expires. The initial rebalance is extended while new members keep arriving.
 func (c *Coordinator) joinTimeout(g *group) {
-	if g.state != joining {
+	if g.state != preparingRebalance {
 		return
 	}
-	if g.wasEmpty && g.grew && g.joinTimeLeft > 0 {
-		g.grew = false
+	if g.initialRebalance && g.newMemberAdded && g.joinTimeLeft > 0 {
+		g.newMemberAdded = false
 		next := min(c.settings().InitialDelay, g.joinTimeLeft)
 		g.joinTimeLeft -= next
 		g.joinTimer.set(next)
 		return
 	}
-	c.endJoinPhase(g)
+	c.completeJoinPhase(g)
 }
 
-// endJoinPhase removes the members that have not joined, except static ones, and commits
-// the next generation.
-func (c *Coordinator) endJoinPhase(g *group) {
+// completeJoinPhase removes the dynamic members that have not rejoined, and commits the next generation.
+func (c *Coordinator) completeJoinPhase(g *group) {
 	g.joinTimer.stop()
-	for i := len(g.order) - 1; i >= 0; i-- {
-		if m := g.order[i]; m.join == nil && m.Instance == "" {
-			c.logRemoval(g, m.ID, "it did not join again within the rebalance timeout")
+	for i := len(g.memberList) - 1; i >= 0; i-- {
+		if m := g.memberList[i]; m.awaitingJoin == nil && m.Instance == "" {
+			c.logRemoval(g, m.ID, "it did not rejoin within the rebalance timeout")
 			g.remove(m)
 		}
 	}
 	g.purgeRemoved()
 	if !g.chooseLeader() {
-		g.joinTimer.set(g.rebalanceTimeout()) // until the static members' sessions expire
+		g.joinTimer.set(g.rebalanceTimeout()) // wait until a static member rejoins, or their sessions expire
 		return
 	}
 	if g.generation == math.MaxInt32 { // the generation would overflow, and nobody could join
 		g.state = empty
 		return
 	}
-	roster := consumers.Roster{ProtocolType: g.protocolType, Protocol: g.choose(), Leader: g.leader}
-	for _, m := range g.order {
+	roster := consumers.Roster{ProtocolType: g.protocolType, Protocol: g.selectProtocol(), Leader: g.leader}
+	for _, m := range g.memberList {
 		roster.Members = append(roster.Members, m.GroupMember)
 	}
 	next := consumers.BeginGeneration{Term: c.term, Group: g.name, Number: g.generation + 1, Roster: roster}
 	c.propose(g, fsm.Binary(&next), func() {
 		g.generation, g.protocol = next.Number, roster.Protocol
-		c.generationBegan(g)
+		c.sendJoinResponses(g)
 	})
 }
 
-// chooseLeader makes sure that the group leader is a member that has rejoined. It returns false if there are members but none
-// has.
+// chooseLeader makes sure that the group leader has rejoined. It returns false if the group has members, but none has rejoined.
 func (g *group) chooseLeader() bool {
-	if len(g.order) == 0 || g.members[g.leader].join != nil {
+	if len(g.memberList) == 0 || g.members[g.leader].awaitingJoin != nil {
 		return true
 	}
-	for _, m := range g.order {
-		if m.join != nil {
+	for _, m := range g.memberList {
+		if m.awaitingJoin != nil {
 			g.leader = m.ID
 			return true
 		}
@@ -110,55 +109,54 @@ func (g *group) chooseLeader() bool {
 	return false
 }
 
-// generationBegan sends the members their committed generation.
-func (c *Coordinator) generationBegan(g *group) {
-	if len(g.order) == 0 {
+// sendJoinResponses announces a committed generation to its members, and moves the group to completingRebalance.
+func (c *Coordinator) sendJoinResponses(g *group) {
+	if len(g.memberList) == 0 {
 		g.state = empty
 		return
 	}
-	g.state = assigning
-	for _, m := range g.order {
-		m.joined(g.joinResponse(m))
-		m.session.set(ms(m.SessionMs))
-		m.isNew, m.unsynced = false, true
+	g.state = completingRebalance
+	for _, m := range g.memberList {
+		m.completeJoin(g.joinResponse(m))
+		m.sessionTimer.set(ms(m.SessionMs))
+		m.isNew, m.pendingSync = false, true
 	}
 	g.syncTimer.set(g.rebalanceTimeout())
 }
 
-// dropUnsynced removes members that never fetched their assignment.
-func (c *Coordinator) dropUnsynced(g *group) {
-	if g.state != assigning && g.state != stable {
+// syncTimeout removes the members that sent no SyncGroup within the rebalance timeout, and starts a rebalance if there were any.
+func (c *Coordinator) syncTimeout(g *group) {
+	if g.state != completingRebalance && g.state != stable {
 		return
 	}
 	dropped := false
-	for i := len(g.order) - 1; i >= 0; i-- {
-		if m := g.order[i]; m.unsynced {
-			c.logRemoval(g, m.ID, "it did not fetch its assignment within the rebalance timeout")
+	for i := len(g.memberList) - 1; i >= 0; i-- {
+		if m := g.memberList[i]; m.pendingSync {
+			c.logRemoval(g, m.ID, "it did not send SyncGroup within the rebalance timeout")
 			g.remove(m)
 			dropped = true
 		}
 	}
 	if dropped {
 		g.purgeRemoved()
-		c.startJoining(g)
+		c.prepareRebalance(g)
 	}
 }
 
-// sessionTimeout removes a member that has sent nothing for its session timeout. A member
-// with a waiting request stays, unless it is new: a new one sends no heartbeats, and its
-// connection may be gone.
+// sessionTimeout removes a member whose session has expired. A member with a waiting JoinGroup or SyncGroup stays, unless it is new: a
+// new member sends no heartbeats, so only this timeout removes it if its connection is gone.
 func (c *Coordinator) sessionTimeout(g *group, id string) {
 	m := g.members[id]
-	if m == nil || !m.isNew && (m.join != nil || m.sync != nil) {
+	if m == nil || !m.isNew && (m.awaitingJoin != nil || m.awaitingSync != nil) {
 		return
 	}
 	c.logRemoval(g, id, sessionExpired)
 	g.remove(m)
 	g.purgeRemoved()
-	if g.state != joining {
-		c.startJoining(g)
+	if g.state != preparingRebalance {
+		c.prepareRebalance(g)
 	} else if g.allJoined() {
-		c.endJoinPhase(g)
+		c.completeJoinPhase(g)
 	}
 }
 

@@ -7,11 +7,10 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// reconcile moves a member towards its target, and notes in which epoch it got each
-// partition.
+// reconcile moves a member towards its target assignment, and records the epoch in which it got each partition.
 func (g *modernGroup) reconcile(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
 	before := *m
-	g.moveMember(m, target, topics, changed, owned)
+	g.updateAssignment(m, target, topics, changed, owned)
 	m.SinceEpoch = nil
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
 		epoch, had := before.Holds(tp)
@@ -22,17 +21,17 @@ func (g *modernGroup) reconcile(m *consumers.EpochMember, target int32, topics *
 	}
 }
 
-// moveMember moves a member towards its target. First the member gives up partitions that
-// it shall not keep; until then it stays in its epoch. Then it gets those that no other
-// member has. owned is what the member reports; nil if it reports nothing.
-func (g *modernGroup) moveMember(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
-	reads := func(tp fsm.TP) bool { return g.kind.reads(topics, m, tp) }
+// updateAssignment makes one step of the reconciliation. The member must first revoke the partitions that are not in its target
+// assignment, and keeps its member epoch until it has. It then moves to the target epoch, and gets the partitions that no other member
+// owns. owned is what the heartbeat reports, or nil if the heartbeat omits it.
+func (g *modernGroup) updateAssignment(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
+	subscribed := func(tp fsm.TP) bool { return g.kind.subscribesTo(topics, m, tp) }
 	released := func(partitions []fsm.TP) bool {
 		return len(partitions) == 0 || owned != nil && !overlap(owned, partitions)
 	}
 	if !released(m.Revoking) {
 		if changed {
-			lost := filter(m.Assigned, func(tp fsm.TP) bool { return !reads(tp) })
+			lost := filter(m.Assigned, func(tp fsm.TP) bool { return !subscribed(tp) })
 			m.Assigned, m.Revoking = without(m.Assigned, lost), union(m.Revoking, lost)
 		}
 		return
@@ -40,8 +39,8 @@ func (g *modernGroup) moveMember(m *consumers.EpochMember, target int32, topics 
 	if len(m.Revoking) == 0 && !m.Waits && m.Epoch == target && !changed {
 		return
 	}
-	wanted := filter(m.Target, reads)
-	kept := filter(m.Assigned, func(tp fsm.TP) bool { return has(wanted, tp) })
+	wanted := filter(m.Target, subscribed)
+	kept := filter(m.Assigned, func(tp fsm.TP) bool { return contains(wanted, tp) })
 	if lost := without(m.Assigned, kept); !released(lost) {
 		m.Assigned, m.Revoking = kept, lost
 		return
@@ -56,13 +55,13 @@ func (g *modernGroup) moveMember(m *consumers.EpochMember, target int32, topics 
 
 // The following functions take and return sorted partitions.
 
-func has(all []fsm.TP, tp fsm.TP) bool {
+func contains(all []fsm.TP, tp fsm.TP) bool {
 	_, ok := slices.BinarySearchFunc(all, tp, fsm.TP.Compare)
 	return ok
 }
 
 func overlap(a, b []fsm.TP) bool {
-	return slices.ContainsFunc(a, func(tp fsm.TP) bool { return has(b, tp) })
+	return slices.ContainsFunc(a, func(tp fsm.TP) bool { return contains(b, tp) })
 }
 
 func filter(all []fsm.TP, keep func(fsm.TP) bool) []fsm.TP {
@@ -70,7 +69,7 @@ func filter(all []fsm.TP, keep func(fsm.TP) bool) []fsm.TP {
 }
 
 func without(all, some []fsm.TP) []fsm.TP {
-	return filter(all, func(tp fsm.TP) bool { return !has(some, tp) })
+	return filter(all, func(tp fsm.TP) bool { return !contains(some, tp) })
 }
 
 func union(a, b []fsm.TP) []fsm.TP {

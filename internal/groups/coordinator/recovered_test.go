@@ -11,7 +11,7 @@ import (
 )
 
 // joinOwning sends the first JoinGroup of a cooperative consumer that got some partitions in a generation.
-func (w *world) joinOwning(generation int32, partitions ...int32) int16 {
+func (w *fixture) joinOwning(generation int32, partitions ...int32) int16 {
 	s := kmsg.ConsumerMemberMetadata{Version: 3, Topics: []string{"orders"}, Generation: generation}
 	if len(partitions) > 0 {
 		s.OwnedPartitions = []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: "orders", Partitions: partitions}}
@@ -25,7 +25,7 @@ func (w *world) joinOwning(generation int32, partitions ...int32) int16 {
 }
 
 func TestConsumerMustGiveUpItsPositionsAfterARecovery(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		m := w.consumer("")
 		w.settle(m)
 		if code := w.joinOwning(m.generation, 0); code != kerr.MemberIDRequired.Code {
@@ -35,7 +35,7 @@ func TestConsumerMustGiveUpItsPositionsAfterARecovery(t *testing.T) {
 		w.mu.Lock()
 		w.catalog.Catalog.Consumers.Recover(consumers.Env{}, func(fsm.TP) (int64, bool) { return 0, false })
 		w.mu.Unlock()
-		w.takeOver()
+		w.failOver()
 
 		for _, generation := range []int32{m.generation, m.generation + 3} { // the lost nodes may have known later ones
 			if code := w.joinOwning(generation, 0); code != kerr.IllegalGeneration.Code {
@@ -49,7 +49,7 @@ func TestConsumerMustGiveUpItsPositionsAfterARecovery(t *testing.T) {
 }
 
 // commitAs commits an offset without naming a member.
-func (w *world) commitAs(client Client, offset int64) int16 {
+func (w *fixture) commitAs(client Client, offset int64) int16 {
 	done := make(chan int16, 1)
 	w.coordinator().Commit(Committer{Generation: -1, Version: 2, Client: client},
 		consumers.OffsetCommit{Group: "g", RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: offset}}},
@@ -59,7 +59,7 @@ func (w *world) commitAs(client Client, offset int64) int16 {
 
 // After UNKNOWN_MEMBER_ID, aiokafka commits its position without a generation, and only then joins again.
 func TestRemovedConsumerCannotCommitItsLostPosition(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		w.catalog.Catalog.FeatureLevel = fsm.RisingEpochsLevel
 		m, app := w.consumer(""), Client{ID: "app", Host: "/127.0.0.1"}
 		w.settle(m)
@@ -68,7 +68,7 @@ func TestRemovedConsumerCannotCommitItsLostPosition(t *testing.T) {
 		w.mu.Lock()
 		w.apply(fsm.Control(fsm.KindRecover, fsm.Recover{Number: 1, Reconcile: &fsm.Reconciliation{Ends: map[uint64][]int64{1: {100}}}}))
 		w.mu.Unlock()
-		w.takeOver()
+		w.failOver()
 
 		for _, commit := range []struct {
 			what   string

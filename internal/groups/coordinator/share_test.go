@@ -15,8 +15,8 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// upgrade gives the world share groups, and consumer groups of both protocols.
-func (w *world) upgrade() {
+// upgrade raises the feature level, to allow share groups and groups that mix both protocols.
+func (w *fixture) upgrade() {
 	s := testSettings
 	s.BothProtocols, s.MaxSize, s.ConsumerMaxSize = true, 100, 100
 	s.StaticStreams = true
@@ -24,10 +24,10 @@ func (w *world) upgrade() {
 	w.catalog.Catalog.FeatureLevel = fsm.ShareLevel
 }
 
-func (w *world) shareBeat(id string, epoch int32, want string) {
+func (w *fixture) shareHeartbeat(id string, epoch int32, want string) {
 	w.t.Helper()
 	req := &kmsg.ShareGroupHeartbeatRequest{GroupID: "g", MemberID: id, MemberEpoch: epoch}
-	if epoch == epochJoins {
+	if epoch == joinEpoch {
 		req.SubscribedTopicNames = []string{"orders"}
 	}
 	answers := make(chan *kmsg.ShareGroupHeartbeatResponse, 1)
@@ -44,7 +44,7 @@ func (w *world) shareBeat(id string, epoch int32, want string) {
 	}
 }
 
-func (w *world) resetSharePartition() int16 {
+func (w *fixture) resetSharePartition() int16 {
 	done := make(chan int16, 1)
 	w.coordinator().AlterShareOffsets(consumers.AlterShareOffsets{Group: []byte("g"), Starts: []consumers.StartOffset{{TP: fsm.TP{Topic: 1}, Offset: 7}}},
 		func(code int16, _ string) { done <- code })
@@ -52,29 +52,29 @@ func (w *world) resetSharePartition() int16 {
 }
 
 func TestShareGroupMembers(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		w.upgrade()
 		w.apply(fsm.Control(fsm.KindAlterGroupConfig, consumers.GroupConfig{Group: []byte("g"), Set: map[string]string{"share.session.timeout.ms": "60000"}}))
-		w.shareBeat("a", 0, "epoch 2 has 3")
-		w.shareBeat("b", 0, "epoch 3 has 3")
-		w.shareBeat("c", 0, "epoch 4 has 2")
-		w.takeOver()
-		w.shareBeat("a", 2, "epoch 4 has 2")
-		w.shareBeat("a", 2, "epoch 4 has 2") // it has missed the answer
-		w.shareBeat("a", 9, "FENCED_MEMBER_EPOCH")
+		w.shareHeartbeat("a", 0, "epoch 2 has 3")
+		w.shareHeartbeat("b", 0, "epoch 3 has 3")
+		w.shareHeartbeat("c", 0, "epoch 4 has 2")
+		w.failOver()
+		w.shareHeartbeat("a", 2, "epoch 4 has 2")
+		w.shareHeartbeat("a", 2, "epoch 4 has 2") // the member has missed the response
+		w.shareHeartbeat("a", 9, "FENCED_MEMBER_EPOCH")
 		if code := w.resetSharePartition(); code != kerr.NonEmptyGroup.Code || w.catalog.Catalog.Consumers.Shared("g")[1] == nil {
 			t.Errorf("a reset beside members: code %d", code)
 		}
-		pass(50 * time.Second)
-		w.shareBeat("a", 4, "epoch 4")
-		pass(20 * time.Second)
-		w.shareBeat("b", 3, "UNKNOWN_MEMBER_ID")
-		w.shareBeat("a", 4, "epoch 6 has 3")
+		advanceClock(50 * time.Second)
+		w.shareHeartbeat("a", 4, "epoch 4")
+		advanceClock(20 * time.Second)
+		w.shareHeartbeat("b", 3, "UNKNOWN_MEMBER_ID")
+		w.shareHeartbeat("a", 4, "epoch 6 has 3")
 	})
 }
 
 func TestNameBelongsToOneType(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		w.upgrade()
 		notFound, tool, classic := kerr.GroupIDNotFound.Code, &consumer{w: w, generation: -1}, w.consumer("")
 		remove := func() int16 {
@@ -86,24 +86,24 @@ func TestNameBelongsToOneType(t *testing.T) {
 			t.Fatalf("code %d, %v", code, w.coordinator().List())
 		}
 		classic.join()
-		got := []int16{classic.joined(), (&epochClient{w: w, id: "a", topics: []string{"orders"}}).beat(true).ErrorCode, tool.commit(1), remove(), tool.commit(1), w.resetSharePartition()}
+		got := []int16{classic.joined(), (&modernClient{w: w, id: "a", topics: []string{"orders"}}).sendHeartbeat(true).ErrorCode, tool.commit(1), remove(), tool.commit(1), w.resetSharePartition()}
 		if want := []int16{kerr.InconsistentGroupProtocol.Code, notFound, notFound, 0, 0, notFound}; !slices.Equal(got, want) {
 			t.Errorf("codes %v, want %v", got, want)
 		}
-		w.shareBeat("a", 0, "GROUP_ID_NOT_FOUND")
+		w.shareHeartbeat("a", 0, "GROUP_ID_NOT_FOUND")
 
 		remove()
 		w.holdLog() // a commit takes the name while a member joins
 		go tool.commit(1)
 		synctest.Wait()
 		time.AfterFunc(time.Second, w.release)
-		w.shareBeat("a", 0, "NOT_COORDINATOR")
-		w.shareBeat("a", 0, "GROUP_ID_NOT_FOUND")
+		w.shareHeartbeat("a", 0, "NOT_COORDINATOR")
+		w.shareHeartbeat("a", 0, "GROUP_ID_NOT_FOUND")
 	})
 }
 
-func TestLimitOfQueues(t *testing.T) {
-	inWorld(t, func(w *world) {
+func TestSharePartitionLimit(t *testing.T) {
+	withFixture(t, func(w *fixture) {
 		w.upgrade()
 		w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "wide", Partitions: fsm.MaxPartitions, Groups: 1}))
 		if w.catalog.Catalog.Consumers.SharePartitionsFit(w.catalog.Catalog, longestText, []uint64{2}) {
@@ -112,13 +112,13 @@ func TestLimitOfQueues(t *testing.T) {
 		for i := range consumers.MaxSharePartitions / fsm.MaxPartitions {
 			w.apply(fsm.Control(fsm.KindAlterShareOffsets, consumers.AlterShareOffsets{Term: w.term, Group: fmt.Append(nil, i), Starts: []consumers.StartOffset{{TP: fsm.TP{Topic: 2}}}}))
 		}
-		w.shareBeat("a", 0, "GROUP_MAX_SIZE_REACHED")
+		w.shareHeartbeat("a", 0, "GROUP_MAX_SIZE_REACHED")
 		if code := w.resetSharePartition(); code != kerr.GroupMaxSizeReached.Code {
 			t.Errorf("a reset: code %d", code)
 		}
 
 		w.expectProblems("after the refusal", 1)
-		pass(refusalShownFor)
+		advanceClock(refusalShownFor)
 		w.expectProblems("later", 0)
 	})
 }
@@ -133,16 +133,16 @@ func TestSharedAssignments(t *testing.T) {
 			all, readers, moved := int(partitions[1]+partitions[2]), make(map[fsm.TP]int), 0
 			places := max(min(n, 2)*all, n)
 			for _, m := range members {
-				gets := union(m.gets, nil)
-				if len(gets) < places/n || len(m.gets) > (places+n-1)/n {
-					t.Fatalf("%v, %d members: one gets %v", partitions, n, m.gets)
+				gets := union(m.newTarget, nil)
+				if len(gets) < places/n || len(m.newTarget) > (places+n-1)/n {
+					t.Fatalf("%v, %d members: one gets %v", partitions, n, m.newTarget)
 				}
 				for _, tp := range gets {
 					readers[tp]++
 				}
-				m.has, m.gets, moved = gets, nil, moved+len(without(gets, m.has))
+				m.oldTarget, m.newTarget, moved = gets, nil, moved+len(without(gets, m.oldTarget))
 			}
-			if len(readers) != all || slices.Min(slices.Collect(maps.Values(readers))) < min(n, 2) || moved > 2*len(members[n-1].has)+2 {
+			if len(readers) != all || slices.Min(slices.Collect(maps.Values(readers))) < min(n, 2) || moved > 2*len(members[n-1].oldTarget)+2 {
 				t.Errorf("%v, %d members: %d moves to %v", partitions, n, moved, readers)
 			}
 		}

@@ -15,8 +15,8 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// offerStreams gives the world streams groups. g has one standby, and the topic of its state if that is asked for.
-func (w *world) offerStreams(changelog bool) {
+// enableStreams enables streams groups, and gives group g one standby. It also creates the changelog topic if asked to.
+func (w *fixture) enableStreams(changelog bool) {
 	w.upgrade()
 	w.catalog.Catalog.FeatureLevel = fsm.StreamsLevel
 	w.apply(fsm.Control(fsm.KindAlterGroupConfig, consumers.GroupConfig{Group: []byte("g"), Set: map[string]string{"streams.num.standby.replicas": "1"}}))
@@ -30,9 +30,9 @@ func topologyOf(source string) *kmsg.StreamsGroupHeartbeatRequestTopology {
 		{SubtopologyID: "0", SourceTopics: []string{source}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: "log"}}}}}
 }
 
-// streamThread does what Java's does: it reports its tasks when they have changed, and after a failure.
+// streamThread behaves like Java's stream thread: it reports its tasks when they have changed, and after a failure.
 type streamThread struct {
-	w           *world
+	w           *fixture
 	id, process string
 	instance    *string
 	port        uint16
@@ -46,18 +46,18 @@ type streamThread struct {
 	missing    []kmsg.CreateTopicsRequestTopic
 }
 
-func (w *world) thread(id string) *streamThread {
+func (w *fixture) thread(id string) *streamThread {
 	return &streamThread{w: w, id: id, process: id[:1], source: "orders", endpoints: -1}
 }
 
 func (m *streamThread) send() *kmsg.StreamsGroupHeartbeatResponse {
 	req := &kmsg.StreamsGroupHeartbeatRequest{Group: "g", MemberID: m.id, MemberEpoch: m.epoch, RebalanceTimeoutMillis: -1,
 		InstanceID: m.instance, EndpointInformationEpoch: m.endpoints, ShutdownApplication: m.shutdown}
-	if m.epoch == epochJoins {
+	if m.epoch == joinEpoch {
 		req.Topology, req.RebalanceTimeoutMillis, req.ProcessID = topologyOf(m.source), 300_000, &m.process
 		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: m.process, Port: m.port}
 	}
-	if none := []kmsg.TaskIDs{}; !m.reported || m.epoch == epochJoins {
+	if none := []kmsg.TaskIDs{}; !m.reported || m.epoch == joinEpoch {
 		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = append(none, m.runs.ActiveTasks...), append(none, m.runs.StandbyTasks...), none
 	}
 	m.reported = false
@@ -69,11 +69,11 @@ func (m *streamThread) send() *kmsg.StreamsGroupHeartbeatResponse {
 	return <-answers
 }
 
-// beat returns the error of a heartbeat, or its statuses.
-func (m *streamThread) beat() string {
+// sendHeartbeat returns the error of a heartbeat, or its statuses.
+func (m *streamThread) sendHeartbeat() string {
 	r := m.send()
 	if r.ErrorCode != 0 {
-		m.epoch, m.runs, m.told = epochJoins, kmsg.StreamsAssignment{}, kmsg.StreamsAssignment{}
+		m.epoch, m.runs, m.told = joinEpoch, kmsg.StreamsAssignment{}, kmsg.StreamsAssignment{}
 		return kerr.TypedErrorForCode(r.ErrorCode).Message
 	}
 	if m.epoch, m.endpoints, m.reported = r.MemberEpoch, r.EndpointInformationEpoch, true; r.ActiveTasks != nil {
@@ -86,32 +86,32 @@ func (m *streamThread) beat() string {
 	return fmt.Sprint(codes)
 }
 
-func (m *streamThread) hears(want string) {
+func (m *streamThread) expectStatus(want string) {
 	m.w.t.Helper()
-	if got := m.beat(); got != want {
+	if got := m.sendHeartbeat(); got != want {
 		m.w.t.Fatalf("%s hears %s, want %s", m.id, got, want)
 	}
 }
 
-func (m *streamThread) obey() {
+func (m *streamThread) applyAssignment() {
 	if fmt.Sprint(m.runs) != fmt.Sprint(m.told) {
 		m.runs, m.reported = m.told, false
 	}
 }
 
 func (m *streamThread) leave() {
-	m.epoch = epochLeaves
-	m.beat()
+	m.epoch = leaveEpoch
+	m.sendHeartbeat()
 }
 
-func (w *world) settleStreams(threads ...*streamThread) {
+func (w *fixture) settleStreams(threads ...*streamThread) {
 	w.t.Helper()
 	for range 8 {
 		for _, m := range threads {
-			m.beat()
-			m.obey()
+			m.sendHeartbeat()
+			m.applyAssignment()
 		}
-		pass(time.Second)
+		advanceClock(time.Second)
 	}
 	if d, _ := w.coordinator().DescribeStreams("g"); d.State != "Stable" || len(d.Members) != len(threads) {
 		w.t.Fatalf("%d threads have not settled: %+v", len(threads), d)
@@ -125,7 +125,7 @@ func partitionsOf(tasks []kmsg.TaskIDs) []int32 {
 	return tasks[0].Partitions
 }
 
-// expectNoTaskTwice counts what the threads run, and what they have been told to. It returns the active tasks.
+// expectNoTaskTwice checks both the tasks that the threads run and those assigned to them. It returns the number of active tasks.
 func expectNoTaskTwice(t *testing.T, threads []*streamThread) (active int) {
 	t.Helper()
 	holders := make(map[string]string)
@@ -149,11 +149,11 @@ func expectNoTaskTwice(t *testing.T, threads []*streamThread) (active int) {
 	return active
 }
 
-// Threads come and go and are slow to obey, responses are lost, and the coordinator changes.
+// Threads join, leave and are slow to apply their assignments, responses are lost, and the coordinator changes.
 func TestNoTaskHasTwoOwnersAtAnyMoment(t *testing.T) {
 	for seed := range uint64(40) {
-		inWorld(t, func(w *world) {
-			w.offerStreams(true)
+		withFixture(t, func(w *fixture) {
+			w.enableStreams(true)
 			rng, threads := rand.New(rand.NewPCG(seed, 62)), []*streamThread{w.thread("a")}
 			for step := range 200 {
 				i := rng.IntN(len(threads))
@@ -164,14 +164,14 @@ func TestNoTaskHasTwoOwnersAtAnyMoment(t *testing.T) {
 					threads[i].leave()
 					threads = slices.Delete(threads, i, i+1)
 				case n == 2:
-					w.takeOver()
+					w.failOver()
 				case n < 5:
 					threads[i].send()
 				case n < 10:
-					threads[i].obey()
+					threads[i].applyAssignment()
 				default:
-					threads[i].beat()
-					pass(200 * time.Millisecond)
+					threads[i].sendHeartbeat()
+					advanceClock(200 * time.Millisecond)
 				}
 				expectNoTaskTwice(t, threads)
 			}
@@ -185,10 +185,10 @@ func TestNoTaskHasTwoOwnersAtAnyMoment(t *testing.T) {
 }
 
 func TestStreamsGroupWaitsForItsTopics(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.offerStreams(false)
+	withFixture(t, func(w *fixture) {
+		w.enableStreams(false)
 		a, b, changed := w.thread("a"), w.thread("b"), w.thread("c")
-		a.hears("[5 3]")
+		a.expectStatus("[5 3]")
 		if len(a.missing) != 1 || a.missing[0].Topic != "log" || a.missing[0].NumPartitions != 3 || w.coordinator().List()[0].GroupState != "NotReady" {
 			t.Fatalf("%+v, %+v", a.missing, w.coordinator().List())
 		}
@@ -198,13 +198,13 @@ func TestStreamsGroupWaitsForItsTopics(t *testing.T) {
 			t.Errorf("%d standby tasks", n)
 		}
 
-		w.takeOver()
+		w.failOver()
 		written := w.written()
 		if r := a.send(); r.ErrorCode != 0 || r.MemberEpoch != a.epoch || r.PartitionsByUserEndpoint != nil || w.written() != written {
 			t.Errorf("the next coordinator writes %d entries, and says %+v", w.written()-written, r)
 		}
 		changed.source = "log"
-		changed.hears("INVALID_REQUEST")
+		changed.expectStatus("INVALID_REQUEST")
 
 		w.apply(fsm.Control(fsm.KindAlterGroupConfig, consumers.AlterConfig{GroupConfig: consumers.GroupConfig{Group: []byte("g")}, Deleted: []string{"streams.num.standby.replicas"}}))
 		w.settleStreams(a, b)
@@ -212,27 +212,27 @@ func TestStreamsGroupWaitsForItsTopics(t *testing.T) {
 			t.Error("the standby tasks outlast their config")
 		}
 		w.apply(fsm.Control(fsm.KindCreatePartitions, fsm.CreatePartitions{Topic: 1, Total: 4, Groups: 1}))
-		a.hears("[2]")
+		a.expectStatus("[2]")
 	})
 }
 
 func TestShutdownLastsUntilAllHaveLeft(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.offerStreams(true)
+	withFixture(t, func(w *fixture) {
+		w.enableStreams(true)
 		a, b := w.thread("a"), w.thread("b")
 		w.settleStreams(a, b)
 		a.shutdown = true
 		a.leave()
-		w.takeOver()
-		b.hears("[4]")
+		w.failOver()
+		b.expectStatus("[4]")
 		b.leave()
-		w.thread("c").hears("[5]")
+		w.thread("c").expectStatus("[5]")
 	})
 }
 
-func TestStreamsMemberCommitsWhatItHasHad(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.offerStreams(true)
+func TestStreamsMemberCommitsOwnedTasksWithAnOlderEpoch(t *testing.T) {
+	withFixture(t, func(w *fixture) {
+		w.enableStreams(true)
 		a, b := w.thread("a"), w.thread("b")
 		w.settleStreams(a)
 		old := a.epoch
@@ -258,16 +258,16 @@ func TestStreamsMemberCommitsWhatItHasHad(t *testing.T) {
 }
 
 func TestStoppedGroupChangesBetweenClassicAndStreams(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.offerStreams(true)
+	withFixture(t, func(w *fixture) {
+		w.enableStreams(true)
 		classic, a := w.consumer(""), w.thread("a")
 		w.settle(classic)
 		classic.commit(7)
-		a.hears("GROUP_ID_NOT_FOUND")
+		a.expectStatus("GROUP_ID_NOT_FOUND")
 		w.leave(classic)
-		pass(time.Second)
+		advanceClock(time.Second)
 		a.source = strings.Repeat("x", testSettings.MaxBytes-100)
-		a.hears("GROUP_MAX_SIZE_REACHED")
+		a.expectStatus("GROUP_MAX_SIZE_REACHED")
 		if w.coordinator().List()[0].GroupType != "classic" {
 			t.Error("a member that was refused has changed the type")
 		}
@@ -279,7 +279,7 @@ func TestStoppedGroupChangesBetweenClassicAndStreams(t *testing.T) {
 			t.Errorf("a classic member beside a streams member: %+v", classic.told)
 		}
 		a.leave()
-		if code := (&epochClient{w: w, id: "e", topics: []string{"orders"}}).beat(true).ErrorCode; code != kerr.GroupIDNotFound.Code {
+		if code := (&modernClient{w: w, id: "e", topics: []string{"orders"}}).sendHeartbeat(true).ErrorCode; code != kerr.GroupIDNotFound.Code {
 			t.Errorf("a member of the consumer protocol: code %d", code)
 		}
 		w.settle(classic)
@@ -289,7 +289,7 @@ func TestStoppedGroupChangesBetweenClassicAndStreams(t *testing.T) {
 	})
 }
 
-func (s *oddClient) streamsBeat() {
+func (s *fuzzClient) streamsHeartbeat() {
 	m, answered := s.member()
 	none := []kmsg.TaskIDs{}
 	r := &kmsg.StreamsGroupHeartbeatRequest{Group: s.group("s"), MemberID: oneOf(s, m.id, "a", "b"), MemberEpoch: oneOf(s, m.epoch, 0), RebalanceTimeoutMillis: s.number(3_000),
@@ -297,7 +297,7 @@ func (s *oddClient) streamsBeat() {
 		ProcessID: new(s.text("p")), UserEndpoint: &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: s.text("h")},
 		ClientTags: []kmsg.StreamsGroupHeartbeatRequestClientTag{{Key: string(s.bytes())}}, ShutdownApplication: mostly(s, false, true)}
 	r.InstanceID = mostly(s, nil, new("static"))
-	if r.MemberEpoch == epochJoins {
+	if r.MemberEpoch == joinEpoch {
 		r.Topology = topologyOf(s.text("orders"))
 		r.Topology.Epoch = s.number(0)
 	}

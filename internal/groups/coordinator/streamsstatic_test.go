@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func (w *world) staticThread(id, instance string) *streamThread {
+func (w *fixture) staticThread(id, instance string) *streamThread {
 	m := w.thread(id)
 	m.instance = &instance
 	return m
@@ -15,13 +15,13 @@ func (w *world) staticThread(id, instance string) *streamThread {
 
 // stop leaves as a static member does.
 func (m *streamThread) stop() {
-	m.epoch = epochReturns
-	m.beat()
+	m.epoch = staticLeaveEpoch
+	m.sendHeartbeat()
 }
 
-func withStaticThreads(t *testing.T, test func(w *world, a, b *streamThread)) {
-	inWorld(t, func(w *world) {
-		w.offerStreams(true)
+func withStaticThreads(t *testing.T, test func(w *fixture, a, b *streamThread)) {
+	withFixture(t, func(w *fixture) {
+		w.enableStreams(true)
 		a := w.staticThread("a", "first")
 		b := w.staticThread("b", "second")
 		w.settleStreams(a, b)
@@ -30,20 +30,20 @@ func withStaticThreads(t *testing.T, test func(w *world, a, b *streamThread)) {
 }
 
 func TestStaticThreadKeepsItsTasksAtTheNextCoordinator(t *testing.T) {
-	withStaticThreads(t, func(w *world, a, b *streamThread) {
+	withStaticThreads(t, func(w *fixture, a, b *streamThread) {
 		epoch := a.epoch
 		again := w.staticThread("a2", "first")
 		again.port = 81
-		again.hears("UNRELEASED_INSTANCE_ID")
+		again.expectStatus("UNRELEASED_INSTANCE_ID")
 
 		a.stop()
-		w.takeOver()
+		w.failOver()
 		d, _ := w.coordinator().DescribeStreams("g")
-		if m := d.Members[0]; m.InstanceID == nil || *m.InstanceID != "first" || m.MemberEpoch != epochReturns {
+		if m := d.Members[0]; m.InstanceID == nil || *m.InstanceID != "first" || m.MemberEpoch != staticLeaveEpoch {
 			t.Errorf("the stopped member is %+v", m)
 		}
 
-		again.hears("[]")
+		again.expectStatus("[]")
 		if again.epoch != epoch || fmt.Sprint(again.told) != fmt.Sprint(a.runs) {
 			t.Errorf("it had %v in epoch %d, and gets %v in %d", a.runs, epoch, again.told, again.epoch)
 		}
@@ -52,15 +52,15 @@ func TestStaticThreadKeepsItsTasksAtTheNextCoordinator(t *testing.T) {
 		}
 
 		a.epoch = epoch
-		a.hears("FENCED_INSTANCE_ID")
+		a.expectStatus("FENCED_INSTANCE_ID")
 	})
 }
 
 func TestStaticThreadWithANewProcessIDGetsItsTasksAtOnce(t *testing.T) {
-	withStaticThreads(t, func(w *world, a, _ *streamThread) {
+	withStaticThreads(t, func(w *fixture, a, _ *streamThread) {
 		a.stop()
 		again := w.staticThread("c", "first")
-		again.hears("[]")
+		again.expectStatus("[]")
 		if fmt.Sprint(again.told) != fmt.Sprint(a.runs) {
 			t.Errorf("it had %v, and gets %v", a.runs, again.told)
 		}
@@ -68,11 +68,11 @@ func TestStaticThreadWithANewProcessIDGetsItsTasksAtOnce(t *testing.T) {
 }
 
 func TestStaticThreadThatStaysAwayLosesItsTasks(t *testing.T) {
-	withStaticThreads(t, func(w *world, a, b *streamThread) {
+	withStaticThreads(t, func(w *fixture, a, b *streamThread) {
 		a.stop()
 		for range 10 {
-			b.beat()
-			pass(5 * time.Second)
+			b.sendHeartbeat()
+			advanceClock(5 * time.Second)
 		}
 
 		w.settleStreams(b)
@@ -83,32 +83,32 @@ func TestStaticThreadThatStaysAwayLosesItsTasks(t *testing.T) {
 }
 
 func TestShutdownEndsWhenAllStaticThreadsHaveStopped(t *testing.T) {
-	withStaticThreads(t, func(w *world, a, b *streamThread) {
+	withStaticThreads(t, func(w *fixture, a, b *streamThread) {
 		a.shutdown = true
 		a.stop()
-		w.takeOver()
-		b.hears("[4]")
+		w.failOver()
+		b.expectStatus("[4]")
 
 		b.stop()
-		w.staticThread("a2", "first").hears("[]")
+		w.staticThread("a2", "first").expectStatus("[]")
 	})
 }
 
-func TestStaticThreadWaitsForEveryBuild(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.offerStreams(true)
+func TestStaticThreadIsRefusedUntilAllNodesAreUpgraded(t *testing.T) {
+	withFixture(t, func(w *fixture) {
+		w.enableStreams(true)
 		s := *w.settings.Load()
 		s.StaticStreams = false
 		w.settings.Store(&s)
 
-		w.staticThread("a", "first").hears("INVALID_REQUEST")
+		w.staticThread("a", "first").expectStatus("INVALID_REQUEST")
 	})
 }
 
 // Static threads return in any process, responses are lost, and the coordinator changes.
 func TestNoTaskHasTwoStaticOwners(t *testing.T) {
 	for seed := range uint64(20) {
-		withStaticThreads(t, func(w *world, a, b *streamThread) {
+		withStaticThreads(t, func(w *fixture, a, b *streamThread) {
 			rng := rand.New(rand.NewPCG(seed, 74))
 			threads := []*streamThread{a, b, w.staticThread("c", "third")}
 			for step := range 150 {
@@ -118,14 +118,14 @@ func TestNoTaskHasTwoStaticOwners(t *testing.T) {
 					threads[i].stop()
 					threads[i] = w.staticThread(fmt.Sprint("abc"[rng.IntN(3):][:1], step), *threads[i].instance)
 				case n == 1:
-					w.takeOver()
+					w.failOver()
 				case n == 2:
 					threads[i].send()
 				case n < 6:
-					threads[i].obey()
+					threads[i].applyAssignment()
 				default:
-					threads[i].beat()
-					pass(200 * time.Millisecond)
+					threads[i].sendHeartbeat()
+					advanceClock(200 * time.Millisecond)
 				}
 				expectNoTaskTwice(t, threads)
 			}

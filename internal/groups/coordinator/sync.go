@@ -10,7 +10,7 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// Sync responds to a SyncGroup when the assignments are committed.
+// Sync handles SyncGroup. It responds once the assignments are committed.
 func (c *Coordinator) Sync(req *kmsg.SyncGroupRequest, respond func(*kmsg.SyncGroupResponse)) {
 	refuse := func(code int16) {
 		r := kmsg.NewPtrSyncGroupResponse()
@@ -26,92 +26,90 @@ func (c *Coordinator) Sync(req *kmsg.SyncGroupRequest, respond func(*kmsg.SyncGr
 		return
 	}
 	c.withGroup(req.Group, func(g *group) {
-		if g != nil && g.epochs.size() > 0 {
-			c.syncInEpochs(req, respond)
+		if g != nil && g.modern.size() > 0 {
+			c.syncModernGroup(req, respond)
 			return
 		}
 		if g == nil || g.state == empty {
 			refuse(kerr.UnknownMemberID.Code)
 			return
 		}
-		m, code := g.find(req.MemberID, req.InstanceID)
+		m, code := g.validateMember(req.MemberID, req.InstanceID, req.Generation)
 		switch {
 		case code != codeNone:
 			refuse(code)
-		case req.Generation != g.generation:
-			refuse(kerr.IllegalGeneration.Code)
 		case differs(req.ProtocolType, g.protocolType) || differs(req.Protocol, g.protocol):
 			refuse(kerr.InconsistentGroupProtocol.Code)
-		case g.state == joining:
+		case g.state == preparingRebalance:
 			refuse(kerr.RebalanceInProgress.Code)
 		default:
-			m.respondToSync(kerr.RebalanceInProgress.Code) // an earlier request, whose connection is gone
-			m.sync, m.unsynced = respond, false
+			m.failSync(kerr.RebalanceInProgress.Code) // an earlier request, whose connection is gone
+			m.awaitingSync, m.pendingSync = respond, false
 			c.sync(g, m, req)
 		}
 	}, func() { refuse(kerr.NotCoordinator.Code) })
 }
 
-// differs says whether a member names a protocol other than the group's.
-func differs(named *string, ours string) bool { return named != nil && *named != ours }
+// differs reports whether an optional field of a request is set, and differs from the group's value.
+func differs(requested *string, actual string) bool { return requested != nil && *requested != actual }
 
-// sync returns a member's assignment, or waits for the group leader's SyncGroup.
-func (c *Coordinator) sync(g *group, m *member, req *kmsg.SyncGroupRequest) {
+// sync responds in a stable group, and commits the group leader's assignments. Any other request keeps waiting for the leader's.
+func (c *Coordinator) sync(g *group, m *classicMember, req *kmsg.SyncGroupRequest) {
 	switch {
 	case g.state == stable:
-		c.confirm(g, m)
+		c.syncStableGroup(g, m)
 	case g.leader == m.ID:
-		c.assign(g, req)
+		c.commitAssignments(g, req)
 	}
 }
 
-// confirm responds from memory, after a quorum check: a deposed coordinator would return a stale assignment.
-func (c *Coordinator) confirm(g *group, m *member) {
+// syncStableGroup sends the stored assignment after a quorum check, because a deposed coordinator's assignment may be stale.
+func (c *Coordinator) syncStableGroup(g *group, m *classicMember) {
 	generation := g.generation
 	c.log.Confirm(func(err error) {
 		c.withGroup(g.name, func(g *group) {
 			switch {
 			case err != nil:
-				m.respondToSync(kerr.NotCoordinator.Code)
+				m.failSync(kerr.NotCoordinator.Code)
 			case g != nil && g.generation == generation && g.state == stable:
-				m.synced(g.assignmentOf(m))
-				m.session.set(ms(m.SessionMs))
+				m.completeSync(g.syncResponse(m))
+				m.sessionTimer.set(ms(m.SessionMs))
 			}
 		}, func() {})
 	})
 }
 
-// assign commits the assignments from the group leader's SyncGroup.
-func (c *Coordinator) assign(g *group, req *kmsg.SyncGroupRequest) {
+// commitAssignments commits the assignments from the group leader's SyncGroup.
+func (c *Coordinator) commitAssignments(g *group, req *kmsg.SyncGroupRequest) {
 	given := make(map[string][]byte, len(req.GroupAssignment))
 	for _, a := range req.GroupAssignment {
 		given[a.MemberID] = bytes.Clone(a.MemberAssignment)
 	}
 	next := consumers.AssignGeneration{Term: c.term, Group: g.name, Number: g.generation}
-	for _, m := range g.order {
+	for _, m := range g.memberList {
 		next.Assignments = append(next.Assignments, given[m.ID])
 	}
 	cmd := fsm.Binary(&next)
-	if !c.fits(cmd) || c.CatalogFull() && cmd.Size() > bytesWhenFull { // as in Kafka
+	if !c.fitsInEntry(cmd) || c.CatalogFull() && cmd.Size() > maxBytesWhenFull { // as in Kafka
 		leader := g.members[g.leader]
-		leader.respondToSync(kerr.UnknownServerError.Code)
-		leader.session.set(ms(leader.SessionMs))
-		c.startJoining(g)
+		leader.failSync(kerr.UnknownServerError.Code)
+		leader.sessionTimer.set(ms(leader.SessionMs))
+		c.prepareRebalance(g)
 		return
 	}
 	c.propose(g, cmd, func() {
 		g.state = stable
-		for _, m := range g.order {
+		for _, m := range g.memberList {
 			m.assignment = given[m.ID]
-			if m.sync != nil {
-				m.synced(g.assignmentOf(m))
-				m.session.set(ms(m.SessionMs))
+			if m.awaitingSync != nil {
+				m.completeSync(g.syncResponse(m))
+				m.sessionTimer.set(ms(m.SessionMs))
 			}
 		}
 	})
 }
 
-func (g *group) assignmentOf(m *member) *kmsg.SyncGroupResponse {
+func (g *group) syncResponse(m *classicMember) *kmsg.SyncGroupResponse {
 	r := kmsg.NewPtrSyncGroupResponse()
 	r.ProtocolType, r.Protocol, r.MemberAssignment = kmsg.StringPtr(g.protocolType), kmsg.StringPtr(g.protocol), m.assignment
 	return r

@@ -16,44 +16,46 @@ type Topics struct {
 	Seed    fsm.TopicSeed
 	ByName  map[string]Topic
 
-	names     map[uint64]string
-	adopted   map[uint64][16]byte // the ids that topics had on their broker
-	adoptedAs map[[16]byte]uint64 // the inverse
-	patterns  patternCache
+	names       map[uint64]string
+	adoptedIDs  map[uint64][16]byte // by Topic.Number, the Kafka topic id that an adopted topic had on its broker
+	byAdoptedID map[[16]byte]uint64
+	patterns    patternCache
 }
 
-// Topic is what the consumer protocol needs of a topic.
+// Topic is what the assignors need to know about a topic.
 type Topic struct {
 	Number     uint64 // the catalog's topic id
 	Partitions int32
 }
 
-// TopicsOf returns the topics of a catalog, nil if they still have the known version.
+// TopicsOf returns the topics of a catalog, or nil if the catalog's version still equals known.
 func TopicsOf(c *fsm.Catalog, known uint64) *Topics {
 	if c.Version == known {
 		return nil
 	}
 	t := &Topics{Version: c.Version, Seed: c.TopicSeed, ByName: make(map[string]Topic, len(c.Topics)),
-		adopted: make(map[uint64][16]byte), adoptedAs: make(map[[16]byte]uint64)}
+		adoptedIDs: make(map[uint64][16]byte), byAdoptedID: make(map[[16]byte]uint64)}
 	for id, topic := range c.Topics {
 		if topic.State != fsm.TopicDeleting {
 			t.ByName[topic.Name] = Topic{Number: id, Partitions: int32(len(topic.Groups))}
 		}
 		if topic.KnownAs != nil {
-			t.adopted[id] = topic.KafkaID(t.Seed)
-			t.adoptedAs[t.adopted[id]] = id
+			t.adoptedIDs[id] = topic.KafkaID(t.Seed)
+			t.byAdoptedID[t.adoptedIDs[id]] = id
 		}
 	}
 	return t
 }
 
 // kafkaID returns the id that clients see for a topic of the catalog.
-func (t *Topics) kafkaID(number uint64) [16]byte { return cmp.Or(t.adopted[number], t.Seed.ID(number)) }
+func (t *Topics) kafkaID(number uint64) [16]byte {
+	return cmp.Or(t.adoptedIDs[number], t.Seed.ID(number))
+}
 
 // number is the inverse of kafkaID. It returns 0 for ids of other clusters.
-func (t *Topics) number(id [16]byte) uint64 { return cmp.Or(t.adoptedAs[id], t.Seed.Topic(id)) }
+func (t *Topics) number(id [16]byte) uint64 { return cmp.Or(t.byAdoptedID[id], t.Seed.Topic(id)) }
 
-// latestTopics returns the catalog's current topics. The coordinator's lock is held.
+// latestTopics returns the catalog's current topics. The caller must hold the coordinator's lock.
 func (c *Coordinator) latestTopics() *Topics {
 	if next := c.log.Topics(c.topics.Version); next != nil {
 		next.names = make(map[uint64]string, len(next.ByName))
@@ -65,7 +67,7 @@ func (c *Coordinator) latestTopics() *Topics {
 	return c.topics
 }
 
-// numbers returns the ids of the existing topics among names, sorted.
+// numbers returns the sorted Topic.Number of each named topic that exists.
 func (t *Topics) numbers(names []string) []uint64 {
 	numbers := make([]uint64, 0, len(names))
 	for _, name := range names {
@@ -77,7 +79,7 @@ func (t *Topics) numbers(names []string) []uint64 {
 	return slices.Compact(numbers)
 }
 
-// hash returns a value that changes if the topics of a consumer group change.
+// hash returns a hash of the topics' ids, names and partition counts.
 func (t *Topics) hash(numbers []uint64) uint64 {
 	h := fnv.New64a()
 	var b []byte

@@ -8,39 +8,39 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// assignor divides the active tasks evenly among the members, and then each process's standby tasks among the members of all
-// other processes. A task stays where it is, or goes where its state is, while that keeps the balance.
+// assignor balances the active tasks among the members. It then spreads the standbys of each process's active tasks over the members
+// of all other processes. As far as the balance allows, a task stays with its owner or goes to a member that has its state.
 type assignor struct {
-	threads   []*thread
-	processes []*process
-	had       map[fsm.TP][]*thread // previous owners, by active or standby task
-	copies    map[placement]bool
-	busy      int  // members that had a task
-	moved     bool // an active task has a new owner
+	threads        []*thread
+	processes      []*process
+	previousOwners map[fsm.TP][]*thread // by active or standby task
+	hosted         map[placement]bool
+	busyMembers    int  // how many members had a task before
+	activeMoved    bool // some active task could not stay with its previous owner
 }
 
-// thread is a member. Its Target grows as tasks are given.
+// thread is a member of the group, which is one stream thread. Its Target grows as tasks are assigned.
 type thread struct {
 	*consumers.EpochMember
-	position
-	of    *process
-	backs int // its standby tasks for the process whose standbys are being spread
+	heapIndex
+	process       *process
+	standbysOfSet int // how many tasks it has of the standbySet that spreadStandbys is placing
 }
 
 // process is an instance of the application. It has one state store per task, so it hosts at most one copy of a task.
 type process struct {
-	position
+	heapIndex
 	id      string
-	threads byLoad[*thread]
+	threads loadHeap[*thread]
 	tasks   int
 }
 
 type placement struct {
-	task fsm.TP // active
-	in   *process
+	task    fsm.TP // always the active task, even if the process hosts a standby
+	process *process
 }
 
-// Assign computes each member's Target from its last one. The result does not depend on the members' order.
+// Assign replaces each member's Target, and moves few tasks. The result does not depend on the order of the members.
 func (p *Plan) Assign(members []*consumers.EpochMember, standbys int) {
 	a := newAssignor(members)
 	if !p.Ready() || len(members) == 0 {
@@ -48,7 +48,7 @@ func (p *Plan) Assign(members []*consumers.EpochMember, standbys int) {
 	}
 	var all, stateful []fsm.TP
 	for i := range p.subtopologies {
-		for n := range p.tasks(i) {
+		for n := range p.taskCount(i) {
 			if all = append(all, activeTask(i, n)); len(p.subtopologies[i].StateChangelogTopics) > 0 {
 				stateful = append(stateful, activeTask(i, n))
 			}
@@ -62,8 +62,8 @@ func (p *Plan) Assign(members []*consumers.EpochMember, standbys int) {
 	}
 }
 
-// Tasks returns how many tasks Assign gives. It is known before the internal topics exist.
-func (p *Plan) Tasks(members []*consumers.EpochMember, standbys int) (n int) {
+// TaskCount returns how many active and standby tasks Assign will distribute. It works even before the internal topics exist.
+func (p *Plan) TaskCount(members []*consumers.EpochMember, standbys int) (n int) {
 	if p.Invalid != nil || len(members) == 0 {
 		return 0
 	}
@@ -72,16 +72,16 @@ func (p *Plan) Tasks(members []*consumers.EpochMember, standbys int) (n int) {
 		processes[m.Streams.Process] = true
 	}
 	for i := range p.inputs {
-		n += int(p.tasks(i))
+		n += int(p.taskCount(i))
 		if len(p.subtopologies[i].StateChangelogTopics) > 0 {
-			n += min(standbys, len(processes)-1) * int(p.tasks(i))
+			n += min(standbys, len(processes)-1) * int(p.taskCount(i))
 		}
 	}
 	return n
 }
 
 func newAssignor(members []*consumers.EpochMember) *assignor {
-	a := &assignor{had: make(map[fsm.TP][]*thread), copies: make(map[placement]bool)}
+	a := &assignor{previousOwners: make(map[fsm.TP][]*thread), hosted: make(map[placement]bool)}
 	byID := make(map[string]*process)
 	for _, m := range slices.SortedFunc(slices.Values(members), func(a, b *consumers.EpochMember) int { return cmp.Compare(a.ID, b.ID) }) {
 		id := m.Streams.Process
@@ -89,67 +89,67 @@ func newAssignor(members []*consumers.EpochMember) *assignor {
 			byID[id] = &process{id: id}
 			a.processes = append(a.processes, byID[id])
 		}
-		t := &thread{EpochMember: m, of: byID[id]}
-		a.threads, t.of.threads = append(a.threads, t), append(t.of.threads, t)
+		t := &thread{EpochMember: m, process: byID[id]}
+		a.threads, t.process.threads = append(a.threads, t), append(t.process.threads, t)
 		for _, task := range m.Target {
-			a.had[task] = append(a.had[task], t)
+			a.previousOwners[task] = append(a.previousOwners[task], t)
 		}
-		a.busy += min(len(m.Target), 1)
+		a.busyMembers += min(len(m.Target), 1)
 		m.Target = nil
 	}
 	return a
 }
 
-func (a *assignor) give(t *thread, task fsm.TP) {
-	t.Target, t.of.tasks = append(t.Target, task), t.of.tasks+1
-	a.copies[placement{ActiveOf(task), t.of}] = true
+func (a *assignor) assign(t *thread, task fsm.TP) {
+	t.Target, t.process.tasks = append(t.Target, task), t.process.tasks+1
+	a.hosted[placement{ActiveOf(task), t.process}] = true
 }
 
 func (a *assignor) assignActive(tasks []fsm.TP) {
-	even, extra := len(tasks)/len(a.threads), len(tasks)%len(a.threads)
-	free := newQueue(a.processes)
+	quota, extra := len(tasks)/len(a.threads), len(tasks)%len(a.threads)
+	byLoad := newQueue(a.processes)
 
-	// keep gives each task to one of the candidates that has room, and returns the other tasks.
+	// keep assigns each task to its least loaded candidate if that is below its quota, and returns the remaining tasks.
 	keep := func(tasks []fsm.TP, candidates func(fsm.TP) []*thread) []fsm.TP {
 		return slices.DeleteFunc(tasks, func(task fsm.TP) bool {
 			if len(candidates(task)) == 0 {
 				return false
 			}
 			t := slices.MinFunc(candidates(task), (*thread).compare)
-			if len(t.Target) == even && extra > 0 {
+			if len(t.Target) == quota && extra > 0 {
 				extra--
-			} else if len(t.Target) >= even {
+			} else if len(t.Target) >= quota {
 				return false
 			}
-			a.give(t, task)
-			free.update(t)
+			a.assign(t, task)
+			byLoad.update(t)
 			return true
 		})
 	}
 	// Interleave the subtopologies, so that a member that loses tasks keeps some of each.
 	slices.SortStableFunc(tasks, func(a, b fsm.TP) int { return cmp.Compare(a.Partition, b.Partition) })
-	tasks = keep(tasks, func(task fsm.TP) []*thread { return a.had[task] })
-	a.moved = len(tasks) > 0
-	tasks = keep(tasks, func(task fsm.TP) []*thread { return a.had[standbyOf(task)] })
-	tasks = keep(tasks, a.nearState)
+	tasks = keep(tasks, func(task fsm.TP) []*thread { return a.previousOwners[task] })
+	a.activeMoved = len(tasks) > 0
+	tasks = keep(tasks, func(task fsm.TP) []*thread { return a.previousOwners[standbyOf(task)] })
+	tasks = keep(tasks, a.threadsWithState)
 
 	slices.SortFunc(tasks, fsm.TP.Compare)
 	for _, task := range tasks {
-		t := a.firstFor(task, free)
-		a.give(t, task)
-		free.update(t)
+		t := a.leastLoadedWithout(task, byLoad)
+		a.assign(t, task)
+		byLoad.update(t)
 	}
 }
 
-// nearState returns the idlest member of each process that had a copy of a task. A process's threads share its state directory.
-func (a *assignor) nearState(task fsm.TP) (idlest []*thread) {
-	for _, t := range slices.Concat(a.had[task], a.had[standbyOf(task)]) {
-		idlest = append(idlest, t.of.threads[0])
+// threadsWithState returns the least loaded thread of each process that hosted the task. A process's threads share its state stores.
+func (a *assignor) threadsWithState(task fsm.TP) (idlest []*thread) {
+	for _, t := range slices.Concat(a.previousOwners[task], a.previousOwners[standbyOf(task)]) {
+		idlest = append(idlest, t.process.threads[0])
 	}
 	return idlest
 }
 
-// firstFor returns the first member of the queue whose process has no copy of a task. Such a process must exist.
-func (a *assignor) firstFor(task fsm.TP, free *queue) *thread {
-	return free.first(func(p *process) bool { return !a.copies[placement{task, p}] })
+// leastLoadedWithout returns the least loaded thread whose process does not host the task. Such a process must exist.
+func (a *assignor) leastLoadedWithout(task fsm.TP, byLoad *queue) *thread {
+	return byLoad.first(func(p *process) bool { return !a.hosted[placement{task, p}] })
 }

@@ -33,7 +33,7 @@ func owners(t *testing.T, p *Plan, members []*consumers.EpochMember, standbys in
 	}
 	for i, s := range p.subtopologies {
 		want := 1 + min(len(s.StateChangelogTopics), 1)*min(standbys, len(processes)-1)
-		for n := range p.tasks(i) {
+		for n := range p.taskCount(i) {
 			if task := activeTask(i, n); active[task] == "" || len(copies[task]) != want {
 				t.Fatalf("%v is active at %q, and in the processes %v; want %d copies", task, active[task], copies[task], want)
 			}
@@ -66,7 +66,7 @@ func TestAssignorKeepsItsProperties(t *testing.T) {
 				members = append(members, threadOf(changed, fmt.Sprint("p", rng.IntN(4))))
 			}
 			p.Assign(members, standbys)
-			uncounted := -p.Tasks(members, standbys)
+			uncounted := -p.TaskCount(members, standbys)
 			for _, m := range members {
 				uncounted += len(m.Target)
 			}
@@ -85,7 +85,7 @@ func TestAssignorKeepsItsProperties(t *testing.T) {
 	}
 }
 
-// expectAtRest assigns again, which must move nothing.
+// expectAtRest runs the assignor again, and checks that no task moves.
 func expectAtRest(t *testing.T, p *Plan, members []*consumers.EpochMember, standbys int) {
 	t.Helper()
 	targets := func() (all [][]fsm.TP) {

@@ -9,15 +9,15 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// Describe returns the topology and the members of a group. As in Kafka, derived numbers of partitions are shown
-// once all topics exist.
+// Describe returns a group's topology and members. As in Kafka, derived partition counts appear only once all topics exist.
 func (p *Plan) Describe(members []*consumers.EpochMember) kmsg.StreamsGroupDescribeResponseGroup {
 	d := kmsg.NewStreamsGroupDescribeResponseGroup()
-	d.Topology = &kmsg.StreamsGroupDescribeResponseGroupTopology{Epoch: p.Epoch, Subtopologies: []kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{}}
+	d.Topology = &kmsg.StreamsGroupDescribeResponseGroupTopology{Epoch: p.Epoch,
+		Subtopologies: []kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{}}
 	internal := func(topics []kmsg.TopicInfo) []kmsg.TopicInfo {
 		all := slices.SortedFunc(slices.Values(topics), func(a, b kmsg.TopicInfo) int { return cmp.Compare(a.Topic, b.Topic) })
 		for i := 0; i < len(all) && p.Ready(); i++ {
-			all[i] = p.sized(all[i])
+			all[i] = p.withPartitionCount(all[i])
 		}
 		return all
 	}
@@ -34,17 +34,18 @@ func (p *Plan) Describe(members []*consumers.EpochMember) kmsg.StreamsGroupDescr
 	return d
 }
 
-// epochOfStopped is the epoch that Kafka shows for a static member that has left and will return.
-const epochOfStopped = -2
+// staticLeaveEpoch is the member epoch that Kafka shows for a static member that has left temporarily.
+const staticLeaveEpoch = -2
 
 func (t *Topology) describeMember(m *consumers.EpochMember) kmsg.StreamsGroupDescribeResponseGroupMember {
 	d := kmsg.StreamsGroupDescribeResponseGroupMember{MemberID: m.ID, MemberEpoch: m.Epoch, ClientID: m.ClientID, ClientHost: m.ClientHost,
-		TopologyEpoch: m.Streams.TopologyEpoch, ProcessID: m.Streams.Process, Assignment: t.show(m.Assigned), TargetAssignment: t.show(m.Target)}
+		TopologyEpoch: m.Streams.TopologyEpoch, ProcessID: m.Streams.Process, Assignment: t.toAssignment(m.Assigned),
+		TargetAssignment: t.toAssignment(m.Target)}
 	if m.Instance != "" {
 		d.InstanceID = new(m.Instance)
 	}
 	if m.Away {
-		d.MemberEpoch = epochOfStopped
+		d.MemberEpoch = staticLeaveEpoch
 	}
 	if m.Rack != "" {
 		d.RackID = new(m.Rack)

@@ -17,7 +17,7 @@ import (
 // Endpoints tell interactive queries which host has which partition. They are never modified.
 type Endpoints struct {
 	all []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint // never nil
-	// epoch is a hash of all. Members only test it for equality, so it stays valid across coordinators.
+	// epoch is a hash of the list. Members only compare it for equality, and a hash stays the same when the coordinator changes.
 	epoch int32
 }
 
@@ -56,15 +56,15 @@ func (p *Plan) partitionsOf(tasks []fsm.TP) (active, standby map[string][]int32)
 	active, standby = make(map[string][]int32), make(map[string][]int32)
 	slices.SortFunc(tasks, fsm.TP.Compare)
 	for _, task := range tasks {
-		role := standby
+		byTopic := standby
 		if task == ActiveOf(task) {
-			role = active
+			byTopic = active
 		}
 		for _, in := range p.inputs[subtopologyOf(task)] {
 			if task.Partition >= in.partitions {
 				break
 			}
-			role[in.topic] = append(role[in.topic], task.Partition)
+			byTopic[in.topic] = append(byTopic[in.topic], task.Partition)
 		}
 	}
 	return active, standby

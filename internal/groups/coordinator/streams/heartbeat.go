@@ -16,7 +16,7 @@ import (
 // Heartbeat is a StreamsGroupHeartbeat that has passed the checks that need no group state.
 type Heartbeat struct {
 	*kmsg.StreamsGroupHeartbeatRequest
-	Runs *Topology // the member's topology; nil unless it joins
+	MemberTopology *Topology // nil unless the member is joining
 }
 
 // Read validates the streams-specific fields. It rejects what Kafka 4.4 rejects, with the same messages.
@@ -30,35 +30,37 @@ func Read(req *kmsg.StreamsGroupHeartbeatRequest) (*Heartbeat, *Rejection) {
 	for _, s := range req.Topology.Subtopologies {
 		for _, t := range s.StateChangelogTopics {
 			if t.NumPartitions != 0 {
-				return nil, invalidTopology("Changelog topic %s must have an undefined partition count, but it is set to %d.", t.Topic, t.NumPartitions)
+				return nil, invalidTopology("Changelog topic %s must have an undefined partition count, but it is set to %d.",
+					t.Topic, t.NumPartitions)
 			}
 		}
 	}
-	t, p := newTopology(req.Topology)
-	return &Heartbeat{req, t}, p
+	t, rejection := newTopology(req.Topology)
+	return &Heartbeat{req, t}, rejection
 }
 
 func unsupported(req *kmsg.StreamsGroupHeartbeatRequest) string {
-	if req.Topology != nil && slices.ContainsFunc(req.Topology.Subtopologies, func(s subtopology) bool { return len(s.SourceTopicRegex) > 0 }) {
+	hasRegex := func(s subtopology) bool { return len(s.SourceTopicRegex) > 0 }
+	if req.Topology != nil && slices.ContainsFunc(req.Topology.Subtopologies, hasRegex) {
 		return "Regular expressions for source topics are not supported yet."
 	}
 	return ""
 }
 
 func malformed(req *kmsg.StreamsGroupHeartbeatRequest) string {
-	joins, named := req.MemberEpoch == 0, 0
+	joins, present := req.MemberEpoch == 0, 0
 	for i, tasks := range [][]kmsg.TaskIDs{req.ActiveTasks, req.StandbyTasks, req.WarmupTasks} {
 		if joins && (tasks == nil || len(tasks) > 0) {
 			return [...]string{"Active", "Standby", "Warmup"}[i] + "Tasks must be empty when (re-)joining."
 		}
 		if tasks != nil {
-			named++
+			present++
 		}
 	}
 	switch {
 	case joins && req.Topology == nil:
 		return "Topology must be non-null when (re-)joining."
-	case named != 0 && named != 3:
+	case present != 0 && present != 3:
 		return "If one task-type is non-null, all must be non-null."
 	case !joins && req.Topology != nil:
 		return "Topology can only be provided when (re-)joining."
@@ -66,10 +68,10 @@ func malformed(req *kmsg.StreamsGroupHeartbeatRequest) string {
 	return ""
 }
 
-// Admit checks a heartbeat against its group.
+// Admit validates a heartbeat against the group's topology and tasks.
 func (p *Plan) Admit(h *Heartbeat) *Rejection {
 	switch {
-	case h.Runs != nil && h.Runs.Epoch >= p.Epoch && !bytes.Equal(h.Runs.Encoded, p.Encoded):
+	case h.MemberTopology != nil && h.MemberTopology.Epoch >= p.Epoch && !bytes.Equal(h.MemberTopology.Encoded, p.Encoded):
 		return reject(kerr.InvalidRequest, "Topology updates are not supported yet.")
 	case p.Ready():
 		return p.checkOwned(h.StreamsGroupHeartbeatRequest)
@@ -77,15 +79,14 @@ func (p *Plan) Admit(h *Heartbeat) *Rejection {
 	return p.Invalid
 }
 
-// Update returns what a member has reported about itself, this heartbeat included. It returns before, which is
-// nil for a new member, if nothing has changed.
+// Update returns a copy of before with this heartbeat's fields applied, or before itself if nothing changed. before may be nil.
 func (h *Heartbeat) Update(before *consumers.StreamsMember) *consumers.StreamsMember {
 	var m consumers.StreamsMember
 	if before != nil {
 		m = *before
 	}
-	if h.Runs != nil {
-		m.TopologyEpoch = h.Runs.Epoch
+	if h.MemberTopology != nil {
+		m.TopologyEpoch = h.MemberTopology.Epoch
 		m.Endpoint = consumers.Endpoint{} // a static member may return without one
 	}
 	if h.ProcessID != nil {
@@ -114,8 +115,8 @@ func Interchangeable(a, b *consumers.StreamsMember) bool {
 	return a.TopologyEpoch == b.TopologyEpoch && a.Process == b.Process && slices.Equal(a.Tags, b.Tags)
 }
 
-// News is the coordinator's input to a heartbeat response.
-type News struct {
+// ResponseInput is the coordinator's input to a heartbeat response.
+type ResponseInput struct {
 	Member    *consumers.EpochMember
 	Tasks     bool   // include the member's tasks
 	Delay     string // the config that delays the assignment, if any
@@ -124,30 +125,33 @@ type News struct {
 }
 
 // Response returns the response to a heartbeat, without its interval.
-func (p *Plan) Response(h *Heartbeat, n News) *kmsg.StreamsGroupHeartbeatResponse {
-	m := n.Member
-	resp := &kmsg.StreamsGroupHeartbeatResponse{MemberID: m.ID, MemberEpoch: m.Epoch, EndpointInformationEpoch: n.Endpoints.epoch, Status: []status{}}
-	if n.Tasks {
-		a := p.show(m.Assigned)
+func (p *Plan) Response(h *Heartbeat, in ResponseInput) *kmsg.StreamsGroupHeartbeatResponse {
+	m := in.Member
+	resp := &kmsg.StreamsGroupHeartbeatResponse{MemberID: m.ID, MemberEpoch: m.Epoch, EndpointInformationEpoch: in.Endpoints.epoch,
+		Status: []status{}}
+	if in.Tasks {
+		a := p.toAssignment(m.Assigned)
 		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = a.ActiveTasks, a.StandbyTasks, a.WarmupTasks
 	}
-	if h.EndpointInformationEpoch != n.Endpoints.epoch {
-		resp.PartitionsByUserEndpoint = n.Endpoints.all
+	if h.EndpointInformationEpoch != in.Endpoints.epoch {
+		resp.PartitionsByUserEndpoint = in.Endpoints.all
 	}
-	tell := func(code int8, format string, args ...any) {
+	addStatus := func(code int8, format string, args ...any) {
 		resp.Status = append(resp.Status, status{StatusCode: code, StatusDetail: *kafkawire.Message(fmt.Sprintf(format, args...))})
 	}
 	if m.Streams.TopologyEpoch < p.Epoch {
-		tell(kafkawire.StaleTopology, "The member's topology epoch %d is behind the group's topology epoch %d.", m.Streams.TopologyEpoch, p.Epoch)
+		addStatus(kafkawire.StaleTopology, "The member's topology epoch %d is behind the group's topology epoch %d.",
+			m.Streams.TopologyEpoch, p.Epoch)
 	}
-	if n.Delay != "" {
-		tell(kafkawire.AssignmentDelayed, "Assignment delayed due to the configured %s.", n.Delay)
+	if in.Delay != "" {
+		addStatus(kafkawire.AssignmentDelayed, "Assignment delayed due to the configured %s.", in.Delay)
 	}
-	if p.waits != nil {
-		tell(p.waits.StatusCode, "%s", p.waits.StatusDetail)
+	if p.notReady != nil {
+		addStatus(p.notReady.StatusCode, "%s", p.notReady.StatusDetail)
 	}
-	if n.Shutdown != "" {
-		tell(kafkawire.ShutdownApplication, "Streams group member %s encountered a fatal error and requested a shutdown for the entire application.", n.Shutdown)
+	if in.Shutdown != "" {
+		addStatus(kafkawire.ShutdownApplication, "Streams group member %s encountered a fatal error and requested "+
+			"a shutdown for the entire application.", in.Shutdown)
 	}
 	return resp
 }

@@ -17,14 +17,14 @@ type status = kmsg.StreamsGroupHeartbeatResponseStatus
 // Plan is a topology resolved against the existing topics: task counts and missing internal topics. It is never modified.
 type Plan struct {
 	*Topology
-	// Invalid is the error for all heartbeats but those that leave.
+	// Invalid is set if the topology cannot be resolved. Every heartbeat then gets this error, unless its member is leaving.
 	Invalid *Rejection
 	// Missing are the internal topics to create.
 	Missing []kmsg.CreateTopicsRequestTopic
 
-	waits   *status          // why there are no tasks yet
-	decided map[string]int32 // derived partition counts of internal topics
-	inputs  [][]input        // by subtopology; the one with the most partitions is the first
+	notReady *status          // the status that tells members why no tasks are assigned yet
+	derived  map[string]int32 // derived partition counts of internal topics
+	inputs   [][]input        // by subtopology index; each list starts with the topic that has the most partitions
 }
 
 type input struct {
@@ -32,24 +32,24 @@ type input struct {
 	partitions int32
 }
 
-// Ready says whether all topics are as the topology needs them. Else nobody gets a task.
-func (p *Plan) Ready() bool { return p.Invalid == nil && p.waits == nil }
+// Ready reports whether all topics exist with the partition counts that the topology needs. Until then no task is assigned.
+func (p *Plan) Ready() bool { return p.Invalid == nil && p.notReady == nil }
 
-// tasks returns the number of a subtopology's tasks.
-func (p *Plan) tasks(subtopology int) int32 { return p.inputs[subtopology][0].partitions }
+// taskCount returns the number of a subtopology's tasks.
+func (p *Plan) taskCount(subtopology int) int32 { return p.inputs[subtopology][0].partitions }
 
 // planner derives partition counts. They must match Kafka's exactly: an application migrated from a broker already has its
 // internal topics, and stops if a count differs.
 type planner struct {
 	*Plan
-	existing func(topic string) int32 // 0: there is no such topic
+	existing func(topic string) int32 // returns a topic's partition count, or 0 if the topic does not exist
 	order    []*subtopology
 }
 
 // Plan resolves the topology. partitions returns a topic's partition count, 0 if it does not exist.
 func (t *Topology) Plan(partitions func(topic string) int32) *Plan {
-	p := planner{&Plan{Topology: t, decided: make(map[string]int32)}, partitions, t.inKafkasOrder()}
-	for _, step := range []func(){p.findSources, p.deriveRepartitions, p.copartition, p.countTasks, p.findInternal} {
+	p := planner{&Plan{Topology: t, derived: make(map[string]int32)}, partitions, t.inHashMapOrder()}
+	for _, step := range []func(){p.checkSourceTopics, p.deriveRepartitions, p.copartition, p.countTasks, p.checkInternalTopics} {
 		step()
 		if !p.Ready() {
 			break
@@ -58,8 +58,8 @@ func (t *Topology) Plan(partitions func(topic string) int32) *Plan {
 	return p.Plan
 }
 
-// inKafkasOrder returns the subtopologies in Java HashMap order of their ids, on which Kafka's derived counts depend.
-func (t *Topology) inKafkasOrder() (all []*subtopology) {
+// inHashMapOrder returns the subtopologies in Java HashMap order of their ids, on which Kafka's derived counts depend.
+func (t *Topology) inHashMapOrder() (all []*subtopology) {
 	buckets := uint32(16)
 	for len(t.subtopologies) > int(buckets/4*3) {
 		buckets *= 2
@@ -76,11 +76,11 @@ func (t *Topology) inKafkasOrder() (all []*subtopology) {
 	return all
 }
 
-func (p planner) wait(code int8, format string, args ...any) {
-	p.waits = &status{StatusCode: code, StatusDetail: fmt.Sprintf(format, args...)}
+func (p planner) setNotReady(code int8, format string, args ...any) {
+	p.notReady = &status{StatusCode: code, StatusDetail: fmt.Sprintf(format, args...)}
 }
 
-func (p planner) partitions(topic string) int32 { return cmp.Or(p.existing(topic), p.decided[topic]) }
+func (p planner) partitions(topic string) int32 { return cmp.Or(p.existing(topic), p.derived[topic]) }
 
 // summary lists the first three topics and counts the rest.
 func summary(topics []string) string {
@@ -92,7 +92,7 @@ func summary(topics []string) string {
 	return fmt.Sprintf("%s and %d additional topics", strings.Join(topics[:shown], ", "), len(topics)-shown)
 }
 
-func (p planner) findSources() {
+func (p planner) checkSourceTopics() {
 	var missing []string
 	for _, s := range p.order {
 		for _, name := range s.SourceTopics {
@@ -102,16 +102,16 @@ func (p planner) findSources() {
 		}
 	}
 	if missing != nil {
-		p.wait(kafkawire.MissingSourceTopics, "Source topics %s are missing.", summary(missing))
+		p.setNotReady(kafkawire.MissingSourceTopics, "Source topics %s are missing.", summary(missing))
 	}
 }
 
 // deriveRepartitions gives a repartition topic as many partitions as the largest known input of its first writer.
 func (p planner) deriveRepartitions() {
 	largest, readers := make([]int32, len(p.order)), make(map[string][]int)
-	decide := func(topic string, partitions int32) {
-		if p.decided[topic] == 0 && partitions > 0 {
-			p.decided[topic] = partitions
+	derive := func(topic string, partitions int32) {
+		if p.derived[topic] == 0 && partitions > 0 {
+			p.derived[topic] = partitions
 			for _, i := range readers[topic] {
 				largest[i] = max(largest[i], partitions)
 			}
@@ -127,7 +127,7 @@ func (p planner) deriveRepartitions() {
 		}
 	}
 	for _, t := range repartitions {
-		decide(t.Topic, t.NumPartitions)
+		derive(t.Topic, t.NumPartitions)
 	}
 	done := make([]bool, len(p.order))
 	for more := true; more; {
@@ -136,7 +136,7 @@ func (p planner) deriveRepartitions() {
 			if !done[i] && largest[i] > 0 {
 				done[i], more = true, true
 				for _, name := range s.RepartitionSinkTopics {
-					decide(name, largest[i])
+					derive(name, largest[i])
 				}
 			}
 		}
@@ -146,17 +146,17 @@ func (p planner) deriveRepartitions() {
 
 func (p planner) checkDerived(repartitions []kmsg.TopicInfo) {
 	const failed = "Failed to compute number of partitions for all repartition topics"
-	undecided := func(topic string) bool { return p.decided[topic] == 0 }
-	if slices.ContainsFunc(p.order, func(s *subtopology) bool { return slices.ContainsFunc(s.RepartitionSinkTopics, undecided) }) {
+	unknown := func(topic string) bool { return p.derived[topic] == 0 }
+	if slices.ContainsFunc(p.order, func(s *subtopology) bool { return slices.ContainsFunc(s.RepartitionSinkTopics, unknown) }) {
 		p.Invalid = invalidTopology(failed + ". There may be loops in the topology that cannot be resolved.")
-	} else if slices.ContainsFunc(namesOf(repartitions), undecided) {
+	} else if slices.ContainsFunc(namesOf(repartitions), unknown) {
 		p.Invalid = invalidTopology(failed + ", because a repartition source topic is never used as a sink topic.")
 	}
 }
 
 // copartition gives a join's repartition topics the partition count of the topics that they are joined with.
 func (p planner) copartition() {
-	fixed, fixedCounts := make(map[string]bool), make(map[int32]bool) // fixed has all repartition topics
+	fixed, fixedCounts := make(map[string]bool), make(map[int32]bool) // fixed has a key for every repartition topic
 	for _, s := range p.order {
 		for _, t := range s.RepartitionSourceTopics {
 			if fixed[t.Topic] = fixed[t.Topic] || t.NumPartitions != 0; t.NumPartitions != 0 {
@@ -173,7 +173,7 @@ func (p planner) copartition() {
 			for _, i := range g.RepartitionSourceTopics {
 				names = append(names, s.RepartitionSourceTopics[i].Topic)
 			}
-			p.join(names, fixed, fixedCounts)
+			p.enforceCopartitioning(names, fixed, fixedCounts)
 			if !p.Ready() {
 				return
 			}
@@ -181,7 +181,7 @@ func (p planner) copartition() {
 	}
 }
 
-func (p planner) join(names []string, fixed map[string]bool, fixedCounts map[int32]bool) {
+func (p planner) enforceCopartitioning(names []string, fixed map[string]bool, fixedCounts map[int32]bool) {
 	var sources, repartitions []string
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		if _, internal := fixed[name]; internal {
@@ -190,37 +190,39 @@ func (p planner) join(names []string, fixed map[string]bool, fixedCounts map[int
 			sources = append(sources, name)
 		}
 	}
-	counts, compared := make(map[int32]bool), sources // there must be one count
+	counts, compared := make(map[int32]bool), sources // the topics must all have the same count
 	for _, name := range sources {
 		counts[p.partitions(name)] = true
 	}
-	if sources == nil && repartitions != nil { // as in Kafka, a fixed topic anywhere in the topology counts
+	if sources == nil && repartitions != nil { // as in Kafka, every fixed partition count in the topology must then agree
 		counts, compared = fixedCounts, repartitions
 	}
 	if len(counts) > 1 {
 		for i, name := range compared {
 			compared[i] = fmt.Sprintf("%s=%d", name, p.partitions(name))
 		}
-		p.wait(kafkawire.IncorrectlyPartitionedTopics, "Following topics do not have the same number of partitions: [{%s}]", strings.Join(compared, ", "))
+		p.setNotReady(kafkawire.IncorrectlyPartitionedTopics, "Following topics do not have the same number of partitions: [{%s}]",
+			strings.Join(compared, ", "))
 		return
 	}
-	var largest, given int32
+	var largest, required int32
 	for _, name := range repartitions {
 		largest = max(largest, p.partitions(name))
 	}
 	for n := range counts {
-		given = n
+		required = n
 	}
 	for _, name := range repartitions {
-		if has := p.partitions(name); fixed[name] && has != given {
-			p.wait(kafkawire.IncorrectlyPartitionedTopics, "Number of partitions [%d] of repartition topic [%s] doesn't match number of partitions [%d] of the source topic.", has, name, given)
+		if actual := p.partitions(name); fixed[name] && actual != required {
+			p.setNotReady(kafkawire.IncorrectlyPartitionedTopics, "Number of partitions [%d] of repartition topic [%s] "+
+				"doesn't match number of partitions [%d] of the source topic.", actual, name, required)
 			return
 		}
-		p.decided[name] = cmp.Or(given, largest)
+		p.derived[name] = cmp.Or(required, largest)
 	}
 }
 
-// countTasks gives a subtopology a task, and its changelogs a partition, for each partition of its largest input.
+// countTasks gives each subtopology as many tasks, and its changelogs as many partitions, as its largest input has partitions.
 func (p planner) countTasks() {
 	p.inputs = make([][]input, len(p.order))
 	total := 0
@@ -236,47 +238,49 @@ func (p planner) countTasks() {
 		slices.SortStableFunc(all, func(a, b input) int { return cmp.Compare(b.partitions, a.partitions) })
 		p.inputs[p.byID[s.SubtopologyID]] = all
 		for _, t := range s.StateChangelogTopics {
-			p.decided[t.Topic] = all[0].partitions
+			p.derived[t.Topic] = all[0].partitions
 		}
 	}
 	if total > MaxPartitions {
-		p.Invalid = invalidTopology("A topology may read %d partitions, and this one reads %d: split the application.", MaxPartitions, total)
+		p.Invalid = invalidTopology("The topology reads %d partitions, but the limit is %d: split the application.", total, MaxPartitions)
 	}
 }
 
-// sized returns an internal topic with its number of partitions.
-func (p *Plan) sized(t kmsg.TopicInfo) kmsg.TopicInfo {
-	t.NumPartitions = cmp.Or(t.NumPartitions, p.decided[t.Topic])
+// withPartitionCount returns an internal topic with its derived partition count, unless the topology fixes the count.
+func (p *Plan) withPartitionCount(t kmsg.TopicInfo) kmsg.TopicInfo {
+	t.NumPartitions = cmp.Or(t.NumPartitions, p.derived[t.Topic])
 	return t
 }
 
-func (p planner) findInternal() {
+func (p planner) checkInternalTopics() {
 	internal := make(map[string]kmsg.TopicInfo)
 	for i := range p.subtopologies {
 		for _, t := range slices.Concat(p.subtopologies[i].RepartitionSourceTopics, p.subtopologies[i].StateChangelogTopics) {
-			internal[t.Topic] = p.sized(t)
+			internal[t.Topic] = p.withPartitionCount(t)
 		}
 	}
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(internal)) {
-		switch has, needs := p.existing(name), internal[name].NumPartitions; has {
+		switch actual, expected := p.existing(name), internal[name].NumPartitions; actual {
 		case 0:
 			names = append(names, name)
-		case needs:
+		case expected:
 		default:
-			p.wait(kafkawire.IncorrectlyPartitionedTopics, "Existing topic %s has different number of partitions: expected %d, found %d", name, needs, has)
+			p.setNotReady(kafkawire.IncorrectlyPartitionedTopics,
+				"Existing topic %s has different number of partitions: expected %d, found %d", name, expected, actual)
 			return
 		}
 	}
 	for _, name := range names {
 		t := internal[name]
-		one := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: t.NumPartitions, ReplicationFactor: cmp.Or(t.ReplicationFactor, -1)}
+		one := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: t.NumPartitions,
+			ReplicationFactor: cmp.Or(t.ReplicationFactor, -1)}
 		for _, c := range t.Configs {
 			one.Configs = append(one.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: c.Key, Value: &c.Value})
 		}
 		p.Missing = append(p.Missing, one)
 	}
 	if names != nil {
-		p.wait(kafkawire.MissingInternalTopics, "Internal topics are missing: %s", summary(names))
+		p.setNotReady(kafkawire.MissingInternalTopics, "Internal topics are missing: %s", summary(names))
 	}
 }

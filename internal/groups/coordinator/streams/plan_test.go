@@ -49,7 +49,7 @@ func planOf(t testing.TB, parts ...subtopology) *Plan {
 	if p != nil {
 		t.Fatal(p)
 	}
-	return h.Runs.Plan(existing)
+	return h.MemberTopology.Plan(existing)
 }
 
 func TestPlans(t *testing.T) {
@@ -65,10 +65,10 @@ func TestPlans(t *testing.T) {
 		"2 Following topics do not have the same number of partitions: [{t2=2, t3=3}]": {part("0", "t3 t2", "", "", true)},
 		"2 Number of partitions [3] of repartition topic [ra]":                         {part("0", "t2 ra=3", "", "", true)},
 		"2 Existing topic c4 has different number of partitions: expected 2, found 4":  {part("0", "t2", "", "c4", false)},
-		"loops":                {part("0", "ra", "rb", "", false), part("1", "rb", "ra", "", false)},
-		"never used as a sink": {part("0", "t2 ra", "", "", false)},
-		"No source topics":     {part("0", "", "", "", false)},
-		"this one reads 50001": {part("0", "t2 ra=49999", "", "", false)},
+		"loops":                  {part("0", "ra", "rb", "", false), part("1", "rb", "ra", "", false)},
+		"never used as a sink":   {part("0", "t2 ra", "", "", false)},
+		"No source topics":       {part("0", "", "", "", false)},
+		"reads 50001 partitions": {part("0", "t2 ra=49999", "", "", false)},
 	} {
 		p, got := planOf(t, parts...), "ready"
 		switch {
@@ -79,8 +79,8 @@ func TestPlans(t *testing.T) {
 			for _, topic := range p.Missing {
 				got += fmt.Sprintf(" %s=%d", topic.Topic, topic.NumPartitions)
 			}
-		case p.waits != nil:
-			got = fmt.Sprint(p.waits.StatusCode, " ", p.waits.StatusDetail)
+		case p.notReady != nil:
+			got = fmt.Sprint(p.notReady.StatusCode, " ", p.notReady.StatusDetail)
 		}
 		if !strings.Contains(got, want) || p.Ready() != (want == "ready") {
 			t.Errorf("%s, want %s", got, want)
@@ -92,11 +92,11 @@ func TestTopologiesThatAreRefused(t *testing.T) {
 	outside := part("0", "t1", "", "", true)
 	outside.CopartitionGroups[0].SourceTopics[0] = 1
 	for want, parts := range map[string][]subtopology{
-		"two subtopologies":  {part("0", "t1", "", "", false), part("0", "t2", "", "", false)},
-		"does not read":      {outside},
-		"negative":           {part("0", "ra=-1", "", "", false)},
-		"1000 subtopologies": make([]subtopology, MaxSubtopologies+1),
-		"262144 bytes":       {part("0", strings.Repeat("t1 ", MaxTopologyBytes/3+1), "", "", false)},
+		"two subtopologies":   {part("0", "t1", "", "", false), part("0", "t2", "", "", false)},
+		"does not read":       {outside},
+		"negative":            {part("0", "ra=-1", "", "", false)},
+		"1000 subtopologies":  make([]subtopology, MaxSubtopologies+1),
+		"the limit is 262144": {part("0", strings.Repeat("t1 ", MaxTopologyBytes/3+1), "", "", false)},
 	} {
 		if _, p := Read(joinWith(parts...)); p == nil || !strings.Contains(p.Message, want) {
 			t.Errorf("%v, want %s", p, want)
@@ -128,7 +128,7 @@ func TestHostIsNamedOnceWithThePartitionsOfAllItsThreads(t *testing.T) {
 	}
 }
 
-// FuzzTopology gives a group whatever a member may send. The next coordinator must read the same topology.
+// FuzzTopology sends arbitrary topologies. The next coordinator must decode the same topology from the stored bytes.
 func FuzzTopology(f *testing.F) {
 	f.Add(joinWith(part("0", "t5", "ra", "c5", false), part("1", "t2 ra rb=2", "", "log", true)).AppendTo(nil))
 	f.Add(joinWith(part("0", "t3 t2", "", "c3", false)).AppendTo(nil))
@@ -138,10 +138,10 @@ func FuzzTopology(f *testing.F) {
 			return
 		}
 		h, refused := Read(req)
-		if refused != nil || h.Runs == nil {
+		if refused != nil || h.MemberTopology == nil {
 			return
 		}
-		stored, err := ReadTopology(h.Runs.Encoded)
+		stored, err := ReadTopology(h.MemberTopology.Encoded)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -152,7 +152,7 @@ func FuzzTopology(f *testing.F) {
 		members := []*consumers.EpochMember{threadOf("a", "one"), threadOf("b", "other")}
 		p.Assign(members, 1)
 		members[0].Assigned = members[0].Target
-		p.Response(h, News{Member: members[0], Tasks: true, Endpoints: p.Endpoints(members)})
+		p.Response(h, ResponseInput{Member: members[0], Tasks: true, Endpoints: p.Endpoints(members)})
 		p.Describe(members)
 	})
 }

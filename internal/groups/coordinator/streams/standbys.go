@@ -6,47 +6,47 @@ import (
 	"lockstep/fsm"
 )
 
-// When a process stops, the other members take even shares of its active tasks. They have the state of those tasks only if they
-// had even shares of its standby tasks.
+// When a process stops, its active tasks are divided evenly among the other members. Those members already have the tasks' state only
+// if the standbys of these tasks were divided evenly too. Standbys are therefore balanced separately for each process.
 
-// standbySet is the standby tasks for the active tasks of one process.
+// standbySet holds the standbys for the active tasks of one process.
 type standbySet struct {
-	unplaced []fsm.TP // an active task, once for each standby that it lacks
+	unplaced []fsm.TP // lists an active task once for each standby that it still needs
 	placed   map[*thread]int
-	even     int // the share of each member of another process
-	extra    int // how many members may have one more
+	quota    int // how many standbys of the set each member of another process should get
+	extra    int // how many members may get one more than the quota
 }
 
-// assignStandby gives each task so many standbys. total counts the active and standby tasks of the group.
+// assignStandby assigns the given number of standbys to each task. total is the group's number of active and standby tasks.
 func (a *assignor) assignStandby(tasks []fsm.TP, standbys, total int) {
 	if standbys == 0 {
 		return
 	}
 
-	// Each move restores a store, so standbys move only with active tasks, or for a member without work.
-	stay := !a.moved && a.busy >= min(len(a.threads), total)
+	// Moving a standby means restoring its store. Standbys therefore move only if an active task has moved, or a member is idle.
+	keepAll := !a.activeMoved && a.busyMembers >= min(len(a.threads), total)
 	sets := a.standbySets(tasks, standbys)
 	for _, s := range sets {
-		a.keepStandbys(s, func(t *thread) bool { return stay || s.placed[t] < s.even })
+		a.keepStandbys(s, func(t *thread) bool { return keepAll || s.placed[t] < s.quota })
 	}
 
-	most := (total + len(a.threads) - 1) / len(a.threads)
+	maxLoad := (total + len(a.threads) - 1) / len(a.threads)
 	for _, s := range sets {
-		a.keepStandbys(s, func(t *thread) bool { return s.placed[t] == s.even && s.extra > 0 && len(t.Target) < most })
+		a.keepStandbys(s, func(t *thread) bool { return s.placed[t] == s.quota && s.extra > 0 && len(t.Target) < maxLoad })
 	}
 
-	free := newQueue(a.processes)
+	byLoad := newQueue(a.processes)
 	for _, s := range sets {
-		a.spreadStandbys(s, free)
+		a.spreadStandbys(s, byLoad)
 	}
 }
 
-// standbySets returns a set for each process. There must be two processes, and the targets must have only active tasks.
+// standbySets returns a set for each process. It requires at least two processes, and targets that have only active tasks so far.
 func (a *assignor) standbySets(tasks []fsm.TP, standbys int) (sets []*standbySet) {
 	owners := make(map[fsm.TP]*process)
 	for _, t := range a.threads {
 		for _, task := range t.Target {
-			owners[task] = t.of
+			owners[task] = t.process
 		}
 	}
 
@@ -61,16 +61,16 @@ func (a *assignor) standbySets(tasks []fsm.TP, standbys int) (sets []*standbySet
 	for _, p := range a.processes {
 		n := len(wanted[p])
 		others := len(a.threads) - len(p.threads)
-		sets = append(sets, &standbySet{unplaced: wanted[p], placed: make(map[*thread]int), even: n / others, extra: n % others})
+		sets = append(sets, &standbySet{unplaced: wanted[p], placed: make(map[*thread]int), quota: n / others, extra: n % others})
 	}
 	return sets
 }
 
-// keepStandbys places standbys at the members that have their state, and room.
+// keepStandbys assigns standbys to members that already have the task's state, if hasRoom allows it.
 func (a *assignor) keepStandbys(s *standbySet, hasRoom func(*thread) bool) {
 	s.unplaced = slices.DeleteFunc(s.unplaced, func(task fsm.TP) bool {
-		for _, t := range slices.Concat(a.had[task], a.had[standbyOf(task)]) {
-			if hasRoom(t) && !a.copies[placement{task, t.of}] {
+		for _, t := range slices.Concat(a.previousOwners[task], a.previousOwners[standbyOf(task)]) {
+			if hasRoom(t) && !a.hosted[placement{task, t.process}] {
 				a.placeStandby(s, t, task)
 				return true
 			}
@@ -80,29 +80,29 @@ func (a *assignor) keepStandbys(s *standbySet, hasRoom func(*thread) bool) {
 }
 
 func (a *assignor) placeStandby(s *standbySet, t *thread, task fsm.TP) {
-	a.give(t, standbyOf(task))
+	a.assign(t, standbyOf(task))
 	s.placed[t]++
-	if s.placed[t] > s.even {
+	if s.placed[t] > s.quota {
 		s.extra--
 	}
 }
 
-// spreadStandbys gives each remaining standby to the member with the fewest of this set, and among those to the least loaded.
-func (a *assignor) spreadStandbys(s *standbySet, free *queue) {
+// spreadStandbys gives each remaining standby to the member with the fewest standbys of this set. A tie goes to the least loaded.
+func (a *assignor) spreadStandbys(s *standbySet, byLoad *queue) {
 	for t, n := range s.placed {
-		t.backs = n
-		free.update(t)
+		t.standbysOfSet = n
+		byLoad.update(t)
 	}
 
 	for _, task := range s.unplaced {
-		t := a.firstFor(task, free)
+		t := a.leastLoadedWithout(task, byLoad)
 		a.placeStandby(s, t, task)
-		t.backs++
-		free.update(t)
+		t.standbysOfSet++
+		byLoad.update(t)
 	}
 
 	for t := range s.placed {
-		t.backs = 0
-		free.update(t)
+		t.standbysOfSet = 0
+		byLoad.update(t)
 	}
 }

@@ -23,7 +23,7 @@ func subtopologyOf(task fsm.TP) int { return int(task.Topic / 2) }
 
 func standbyOf(task fsm.TP) fsm.TP { return fsm.TP{Topic: task.Topic | 1, Partition: task.Partition} }
 
-// ActiveOf returns the active task of which a task is a copy, or the task itself.
+// ActiveOf returns the active task for a standby task, and an active task unchanged.
 func ActiveOf(task fsm.TP) fsm.TP { return fsm.TP{Topic: task.Topic &^ 1, Partition: task.Partition} }
 
 // TaskOf returns the active task that reads a partition.
@@ -32,19 +32,19 @@ func (t *Topology) TaskOf(topic string, partition int32) (fsm.TP, bool) {
 	return activeTask(i, partition), reads
 }
 
-// Owned returns the tasks that a member reports, sorted; nil if it reports nothing.
+// Owned returns the sorted tasks that a heartbeat reports as owned, or nil if it omits them.
 func (t *Topology) Owned(req *kmsg.StreamsGroupHeartbeatRequest) []fsm.TP {
 	if req.ActiveTasks == nil {
 		return nil
 	}
 	all := []fsm.TP{}
 	for role, tasks := range [][]kmsg.TaskIDs{req.ActiveTasks, req.StandbyTasks} {
-		for _, of := range tasks {
-			i, known := t.byID[of.SubtopologyID]
+		for _, ids := range tasks {
+			i, known := t.byID[ids.SubtopologyID]
 			if !known {
 				i = unknownSubtopology
 			}
-			for _, n := range of.Partitions {
+			for _, n := range ids.Partitions {
 				all = append(all, fsm.TP{Topic: 2*uint64(i) + uint64(role), Partition: n})
 			}
 		}
@@ -55,22 +55,23 @@ func (t *Topology) Owned(req *kmsg.StreamsGroupHeartbeatRequest) []fsm.TP {
 
 // checkOwned refuses tasks that do not exist.
 func (p *Plan) checkOwned(req *kmsg.StreamsGroupHeartbeatRequest) *Rejection {
-	for _, of := range slices.Concat(req.ActiveTasks, req.StandbyTasks, req.WarmupTasks) {
-		i, known := p.byID[of.SubtopologyID]
+	for _, ids := range slices.Concat(req.ActiveTasks, req.StandbyTasks, req.WarmupTasks) {
+		i, known := p.byID[ids.SubtopologyID]
 		if !known {
-			return reject(kerr.InvalidRequest, "Subtopology %.100s does not exist in the topology.", of.SubtopologyID)
+			return reject(kerr.InvalidRequest, "Subtopology %.100s does not exist in the topology.", ids.SubtopologyID)
 		}
-		for _, n := range of.Partitions {
-			if n < 0 || n >= p.tasks(i) {
-				return reject(kerr.InvalidRequest, "Task %d for subtopology %.100s is invalid. Number of tasks for this subtopology: %d", n, of.SubtopologyID, p.tasks(i))
+		for _, n := range ids.Partitions {
+			if n < 0 || n >= p.taskCount(i) {
+				return reject(kerr.InvalidRequest, "Task %d for subtopology %.100s is invalid. Number of tasks for this subtopology: %d",
+					n, ids.SubtopologyID, p.taskCount(i))
 			}
 		}
 	}
 	return nil
 }
 
-// show returns sorted tasks as clients name them. No list is nil.
-func (t *Topology) show(tasks []fsm.TP) kmsg.StreamsAssignment {
+// toAssignment converts sorted tasks to the protocol's format. No list in the result is nil.
+func (t *Topology) toAssignment(tasks []fsm.TP) kmsg.StreamsAssignment {
 	a := kmsg.StreamsAssignment{ActiveTasks: []kmsg.TaskIDs{}, StandbyTasks: []kmsg.TaskIDs{}, WarmupTasks: []kmsg.TaskIDs{}}
 	for i, task := range tasks {
 		list := &a.StandbyTasks

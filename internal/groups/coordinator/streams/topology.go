@@ -1,5 +1,5 @@
-// Package streams has the rules of streams groups (KIP-1071): what a topology needs of the topics, who gets which
-// task, and what members are told. It keeps no members and has no clock; package coordinator does.
+// Package streams implements the rules of streams groups (KIP-1071): which topics a topology needs, how tasks are assigned, and what a
+// heartbeat response contains. The members and all timers belong to package coordinator.
 package streams
 
 import (
@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The limits of one topology. The coordinator works on it while all other groups wait.
+// Limits for one topology. They are needed because all other groups wait while the coordinator processes a topology.
 const (
 	MaxSubtopologies = 1000
 	MaxTopologyBytes = 256 << 10
-	MaxPartitions    = 50_000 // that its subtopologies read together
+	MaxPartitions    = 50_000 // the sum over the inputs of all subtopologies
 )
 
 type (
@@ -25,10 +25,10 @@ type (
 	copartitionGroup = kmsg.StreamsGroupHeartbeatRequestTopologySubtopologyCopartitionGroup
 )
 
-// Topology is what an application's members run. It is never modified.
+// Topology is the processing topology of a Kafka Streams application. It is never modified.
 type Topology struct {
 	Epoch int32
-	// Encoded is how the catalog has it. Equal topologies have equal bytes.
+	// Encoded is the form that the catalog stores. Equal topologies have equal bytes.
 	Encoded []byte
 
 	subtopologies []subtopology  // sorted by id; tasks refer to them by index
@@ -56,16 +56,17 @@ func newTopology(sent *kmsg.StreamsGroupHeartbeatRequestTopology) (*Topology, *R
 	case sent.Epoch < 0:
 		return nil, invalidTopology("Topology epoch must be non-negative.")
 	case len(sent.Subtopologies) > MaxSubtopologies:
-		return nil, invalidTopology("A topology may have %d subtopologies: split the application.", MaxSubtopologies)
+		return nil, invalidTopology("A topology may have at most %d subtopologies: split the application.", MaxSubtopologies)
 	}
-	plain := &kmsg.StreamsGroupHeartbeatRequestTopology{Epoch: sent.Epoch}
+	canonical := &kmsg.StreamsGroupHeartbeatRequestTopology{Epoch: sent.Epoch}
 	for i := range sent.Subtopologies {
-		plain.Subtopologies = append(plain.Subtopologies, normalized(&sent.Subtopologies[i]))
+		canonical.Subtopologies = append(canonical.Subtopologies, normalized(&sent.Subtopologies[i]))
 	}
-	slices.SortFunc(plain.Subtopologies, func(a, b subtopology) int { return cmp.Compare(a.SubtopologyID, b.SubtopologyID) })
-	encoded := (&kmsg.StreamsGroupHeartbeatRequest{Topology: plain}).AppendTo(nil)
+	slices.SortFunc(canonical.Subtopologies, func(a, b subtopology) int { return cmp.Compare(a.SubtopologyID, b.SubtopologyID) })
+	encoded := (&kmsg.StreamsGroupHeartbeatRequest{Topology: canonical}).AppendTo(nil)
 	if len(encoded) > MaxTopologyBytes {
-		return nil, invalidTopology("A topology may have %d bytes, and this one has %d: split the application.", MaxTopologyBytes, len(encoded))
+		return nil, invalidTopology("The topology has %d bytes, but the limit is %d: split the application.",
+			len(encoded), MaxTopologyBytes)
 	}
 	t, err := ReadTopology(encoded)
 	if err != nil {
@@ -74,7 +75,7 @@ func newTopology(sent *kmsg.StreamsGroupHeartbeatRequestTopology) (*Topology, *R
 	return t, nil
 }
 
-// normalized returns a subtopology without tagged fields, and with its sets in order.
+// normalized returns a subtopology without tagged fields, and with its topic configs and copartition indexes sorted.
 func normalized(s *subtopology) subtopology {
 	topics := func(sent []kmsg.TopicInfo) (all []kmsg.TopicInfo) {
 		for _, t := range sent {
@@ -96,20 +97,20 @@ func normalized(s *subtopology) subtopology {
 	return out
 }
 
-// ReadTopology is the inverse of Encoded.
+// ReadTopology decodes and validates the bytes of Topology.Encoded.
 func ReadTopology(encoded []byte) (*Topology, error) {
 	var req kmsg.StreamsGroupHeartbeatRequest
 	if err := req.ReadFrom(encoded); err != nil || req.Topology == nil {
-		return nil, errors.New("the topology cannot be read")
+		return nil, errors.New("the topology cannot be decoded")
 	}
 	t := &Topology{Epoch: req.Topology.Epoch, Encoded: encoded, subtopologies: req.Topology.Subtopologies,
 		byID: make(map[string]int), readers: make(map[string]int)}
 	for i := range t.subtopologies {
 		s := &t.subtopologies[i]
-		if _, twice := t.byID[s.SubtopologyID]; twice {
+		if _, duplicate := t.byID[s.SubtopologyID]; duplicate {
 			return nil, fmt.Errorf("two subtopologies have the id %.100q", s.SubtopologyID)
 		}
-		if err := checkNumbers(s); err != nil {
+		if err := validateSubtopology(s); err != nil {
 			return nil, fmt.Errorf("subtopology %.100q: %w", s.SubtopologyID, err)
 		}
 		t.byID[s.SubtopologyID] = i
@@ -120,13 +121,13 @@ func ReadTopology(encoded []byte) (*Topology, error) {
 	return t, nil
 }
 
-func checkNumbers(s *subtopology) error {
-	outside := func(places []int16, n int) bool {
-		return slices.ContainsFunc(places, func(i int16) bool { return i < 0 || int(i) >= n })
+func validateSubtopology(s *subtopology) error {
+	outOfRange := func(indexes []int16, n int) bool {
+		return slices.ContainsFunc(indexes, func(i int16) bool { return i < 0 || int(i) >= n })
 	}
 	for _, g := range s.CopartitionGroups {
-		if outside(g.SourceTopics, len(s.SourceTopics)) || outside(g.RepartitionSourceTopics, len(s.RepartitionSourceTopics)) {
-			return errors.New("a copartition group names a topic that it does not read")
+		if outOfRange(g.SourceTopics, len(s.SourceTopics)) || outOfRange(g.RepartitionSourceTopics, len(s.RepartitionSourceTopics)) {
+			return errors.New("a copartition group refers to a topic that the subtopology does not read")
 		}
 	}
 	if slices.ContainsFunc(s.RepartitionSourceTopics, func(t kmsg.TopicInfo) bool { return t.NumPartitions < 0 }) {

@@ -25,14 +25,14 @@ type classicClient struct {
 	owns        []int32
 }
 
-func (w *world) classicClient(cooperative bool) *classicClient {
+func (w *fixture) classicClient(cooperative bool) *classicClient {
 	m := &classicClient{consumer: w.consumer(""), cooperative: cooperative}
 	m.next = m.sendJoin
 	return m
 }
 
-// again reports whether a code makes the member join again. None may make it lose its partitions.
-func (m *classicClient) again(code int16) bool {
+// mustRejoin reports whether an error code makes the member rejoin. No code may make it lose its partitions.
+func (m *classicClient) mustRejoin(code int16) bool {
 	if code == kerr.UnknownMemberID.Code && len(m.owns) == 0 { // it was joining at the last coordinator
 		m.id = ""
 	} else if !slices.Contains([]int16{0, kerr.RebalanceInProgress.Code, kerr.MemberIDRequired.Code, kerr.NotCoordinator.Code}, code) {
@@ -53,13 +53,13 @@ func (m *classicClient) sendJoin() {
 		OwnedPartitions: []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: "orders", Partitions: m.owns}}}).AppendTo(nil)
 	m.w.coordinator().Join(r, Client{}, func(r *kmsg.JoinGroupResponse) { answers <- r })
 	m.joins, m.next = answers, func() {
-		if len(answers) > 0 && !m.again(m.joined()) {
+		if len(answers) > 0 && !m.mustRejoin(m.joined()) {
 			m.next = m.sendSync
 		}
 	}
 }
 
-// sendSync deals the partitions out, but for those that another member still owns.
+// sendSync assigns the partitions, except those that another member still owns.
 func (m *classicClient) sendSync() {
 	r := &kmsg.SyncGroupRequest{Version: 5, Group: "g", MemberID: m.id, Generation: m.generation, ProtocolType: m.told.ProtocolType, Protocol: m.told.Protocol}
 	owners := make(map[int32]string)
@@ -79,12 +79,12 @@ func (m *classicClient) sendSync() {
 	answers := make(chan *kmsg.SyncGroupResponse, 1)
 	m.w.coordinator().Sync(r, func(r *kmsg.SyncGroupResponse) { answers <- r })
 	m.syncs, m.next = answers, func() {
-		if len(answers) == 0 || m.again(m.synced()) {
+		if len(answers) == 0 || m.mustRejoin(m.synced()) {
 			return
 		}
 		a, _ := kafkawire.ReadAssignment([]byte(m.has))
 		before := m.owns
-		if m.owns, m.next = nil, func() { _ = m.again(m.commit(1)) || m.again(m.heartbeat()) }; len(a.Topics) > 0 {
+		if m.owns, m.next = nil, func() { _ = m.mustRejoin(m.commit(1)) || m.mustRejoin(m.heartbeat()) }; len(a.Topics) > 0 {
 			m.owns = a.Topics[0].Partitions
 		}
 		if slices.ContainsFunc(before, func(p int32) bool { return !slices.Contains(m.owns, p) }) {
@@ -97,18 +97,18 @@ func (m *classicClient) sendSync() {
 // has two owners, no commit is refused, and in the end each member has one partition.
 func TestRollingChangeOfProtocol(t *testing.T) {
 	for seed := range uint64(40) {
-		inWorld(t, func(w *world) {
+		withFixture(t, func(w *fixture) {
 			w.upgrade()
 			rnd, cooperative := rand.New(rand.NewPCG(seed, 0)), seed%2 == 0
-			classic, modern := []*classicClient{w.classicClient(cooperative), w.classicClient(cooperative), w.classicClient(cooperative)}, make([]*epochClient, 3)
+			classic, modern := []*classicClient{w.classicClient(cooperative), w.classicClient(cooperative), w.classicClient(cooperative)}, make([]*modernClient, 3)
 			run := func(steps int) (owned []int32) {
 				for range steps {
 					if i := rnd.IntN(3); classic[i] != nil {
 						classic[i].next()
-					} else if r := modern[i].beat(false); r.ErrorCode != 0 {
+					} else if r := modern[i].sendHeartbeat(false); r.ErrorCode != 0 {
 						t.Fatalf("seed %d: %s", seed, *r.ErrorMessage)
 					}
-					pass(200 * time.Millisecond)
+					advanceClock(200 * time.Millisecond)
 					synctest.Wait()
 					if owned = ownedBy(classic, modern); len(slices.Compact(slices.Clone(owned))) < len(owned) {
 						t.Fatalf("seed %d: owned are %v", seed, owned)
@@ -120,13 +120,13 @@ func TestRollingChangeOfProtocol(t *testing.T) {
 				for i := range 3 {
 					run(rnd.IntN(60))
 					if rnd.IntN(3) == 0 {
-						w.takeOver()
+						w.failOver()
 					}
 					if classic[i] != nil {
 						w.leave(classic[i].consumer)
-						classic[i], modern[i] = nil, &epochClient{w: w, id: fmt.Sprint(i), topics: []string{"orders"}}
+						classic[i], modern[i] = nil, &modernClient{w: w, id: fmt.Sprint(i), topics: []string{"orders"}}
 					} else {
-						modern[i].leave(epochLeaves)
+						modern[i].leave(leaveEpoch)
 						classic[i] = w.classicClient(cooperative)
 					}
 				}
@@ -138,7 +138,7 @@ func TestRollingChangeOfProtocol(t *testing.T) {
 	}
 }
 
-func ownedBy(classic []*classicClient, modern []*epochClient) (owned []int32) {
+func ownedBy(classic []*classicClient, modern []*modernClient) (owned []int32) {
 	for i, m := range classic {
 		if m != nil {
 			owned = append(owned, m.owns...)
@@ -152,12 +152,12 @@ func ownedBy(classic []*classicClient, modern []*epochClient) (owned []int32) {
 	return owned
 }
 
-func TestCustomAssignorIsNotConverted(t *testing.T) {
-	inWorld(t, func(w *world) {
+func TestCustomAssignorPreventsUpgrade(t *testing.T) {
+	withFixture(t, func(w *fixture) {
 		w.upgrade()
 		m := w.consumer("")
 		w.settle(m)
-		if r := (&epochClient{w: w, id: "a", topics: []string{"orders"}}).beat(true); r.ErrorCode != kerr.GroupIDNotFound.Code || !strings.Contains(*r.ErrorMessage, "custom assignor") || m.heartbeat() != 0 {
+		if r := (&modernClient{w: w, id: "a", topics: []string{"orders"}}).sendHeartbeat(true); r.ErrorCode != kerr.GroupIDNotFound.Code || !strings.Contains(*r.ErrorMessage, "custom assignor") || m.heartbeat() != 0 {
 			t.Errorf("%+v", r)
 		}
 	})
@@ -165,44 +165,44 @@ func TestCustomAssignorIsNotConverted(t *testing.T) {
 
 // A classic member that only sends heartbeats is removed after its rebalance timeout.
 func TestClassicMemberThatNeverJoinsAgain(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		w.upgrade()
-		old, next := w.classicClient(false), &epochClient{w: w, id: "a", topics: []string{"orders"}}
+		old, next := w.classicClient(false), &modernClient{w: w, id: "a", topics: []string{"orders"}}
 		for len(old.owns) == 0 {
 			old.next()
-			pass(time.Second)
+			advanceClock(time.Second)
 		}
 		for range 7 {
-			next.beat(false)
+			next.sendHeartbeat(false)
 			if len(next.has) > 0 || old.heartbeat() != kerr.RebalanceInProgress.Code {
 				t.Fatalf("the new member has %v", next.has)
 			}
-			pass(3 * time.Second)
+			advanceClock(3 * time.Second)
 		}
-		next.beat(false)
+		next.sendHeartbeat(false)
 		if !slices.Equal(next.has, []fsm.TP{{Topic: 1}, {Topic: 1, Partition: 1}, {Topic: 1, Partition: 2}}) {
 			t.Errorf("the new member has %v", next.has)
 		}
 	})
 }
 
-func TestWhoOwnsAPartitionAtTheConversion(t *testing.T) {
+func TestPartitionOwnersAfterUpgrade(t *testing.T) {
 	claims := func(generation int32, partitions ...int32) consumers.OfferedProtocol {
 		return consumers.OfferedProtocol{Metadata: (&kmsg.ConsumerMemberMetadata{Version: 2, Generation: generation,
 			OwnedPartitions: []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: "orders", Partitions: partitions}}}).AppendTo(nil)}
 	}
-	stale, owner := new(member), new(member)
+	stale, owner := new(classicMember), new(classicMember)
 	stale.Protocols, owner.Protocols = []consumers.OfferedProtocol{claims(3, 0, 1)}, []consumers.OfferedProtocol{claims(-1), claims(4, 1, 2)}
 	g := new(group)
-	g.order = []*member{stale, owner}
-	all, ok := g.asEpochMembers(&Topics{ByName: map[string]Topic{"orders": {Partitions: 3}}}, 5)
+	g.memberList = []*classicMember{stale, owner}
+	all, ok := g.toModernMembers(&Topics{ByName: map[string]Topic{"orders": {Partitions: 3}}}, 5)
 	if !ok || !slices.Equal(all[0].Revoking, []fsm.TP{{}}) || !slices.Equal(all[1].Revoking, []fsm.TP{{Partition: 1}, {Partition: 2}}) {
 		t.Errorf("%+v", all)
 	}
 }
 
-func TestFullGroupIsNotConverted(t *testing.T) {
-	inWorld(t, func(w *world) {
+func TestFullGroupIsNotUpgraded(t *testing.T) {
+	withFixture(t, func(w *fixture) {
 		w.upgrade()
 		s := *w.settings.Load()
 		s.ConsumerMaxSize = 1
@@ -210,9 +210,9 @@ func TestFullGroupIsNotConverted(t *testing.T) {
 		old := w.classicClient(false)
 		for len(old.owns) == 0 {
 			old.next()
-			pass(time.Second)
+			advanceClock(time.Second)
 		}
-		r := (&epochClient{w: w, id: "a", topics: []string{"orders"}}).beat(true)
+		r := (&modernClient{w: w, id: "a", topics: []string{"orders"}}).sendHeartbeat(true)
 		if r.ErrorCode != kerr.GroupIDNotFound.Code || !strings.Contains(*r.ErrorMessage, "group.consumer.max.size") || old.heartbeat() != 0 {
 			t.Errorf("%+v", r)
 		}

@@ -21,8 +21,8 @@ import (
 var testSettings = Settings{MinSession: 6 * time.Second, MaxSession: 30 * time.Minute, InitialDelay: 3 * time.Second, MaxSize: 3,
 	ConsumerSession: 45 * time.Second, ConsumerHeartbeat: 5 * time.Second, ConsumerMaxSize: 3, MaxBytes: 256 << 10, MaxAssigned: 1 << 20}
 
-// world is a catalog with a coordinator. Its time is synctest's.
-type world struct {
+// fixture is a catalog with a coordinator. It runs on synctest's clock.
+type fixture struct {
 	t        *testing.T
 	current  atomic.Pointer[Coordinator]
 	settings atomic.Pointer[Settings]
@@ -36,23 +36,23 @@ type world struct {
 	hold    bool
 }
 
-// inWorld runs a test with one topic, orders, which has three partitions.
-func inWorld(t *testing.T, test func(w *world)) {
+// withFixture runs a test with one topic, orders, which has three partitions.
+func withFixture(t *testing.T, test func(w *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, catalog: fsm.NewGroup(fsm.CatalogGroup)}
+		w := &fixture{t: t, catalog: fsm.NewGroup(fsm.CatalogGroup)}
 		w.settings.Store(&testSettings)
 		w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "orders", Partitions: 3, Groups: 1}))
 		w.catalog.Catalog.FeatureLevel, w.catalog.Catalog.TopicSeed = fsm.ConsumerProtocolLevel, 1
-		w.takeOver()
+		w.failOver()
 		defer func() { w.coordinator().Close() }()
 		test(w)
 	})
 }
 
-func (w *world) coordinator() *Coordinator { return w.current.Load() }
+func (w *fixture) coordinator() *Coordinator { return w.current.Load() }
 
-// takeOver replaces the coordinator by another node's.
-func (w *world) takeOver() {
+// failOver replaces the coordinator by another node's.
+func (w *fixture) failOver() {
 	w.t.Helper()
 	if c := w.coordinator(); c != nil {
 		c.Close()
@@ -74,7 +74,7 @@ func (w *world) takeOver() {
 	w.current.Store(c)
 }
 
-func (w *world) apply(cmd fsm.Command) fsm.Result {
+func (w *fixture) apply(cmd fsm.Command) fsm.Result {
 	if cmd.Size() > testSettings.MaxBytes {
 		w.t.Errorf("a command of kind %d has %d bytes", cmd.Kind, cmd.Size())
 	}
@@ -89,7 +89,7 @@ func (w *world) apply(cmd fsm.Command) fsm.Result {
 
 // testLog is the log as the leader of one term sees it.
 type testLog struct {
-	w    *world
+	w    *fixture
 	term uint64
 }
 
@@ -154,13 +154,13 @@ func (l *testLog) Confirm(done func(error)) {
 }
 
 // holdLog holds back all proposals until release is called.
-func (w *world) holdLog() {
+func (w *fixture) holdLog() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.hold = true
 }
 
-func (w *world) release() {
+func (w *fixture) release() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, take := range w.held {
@@ -169,7 +169,7 @@ func (w *world) release() {
 	w.held, w.hold = nil, false
 }
 
-func (w *world) written() int {
+func (w *fixture) written() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.entries
@@ -177,7 +177,7 @@ func (w *world) written() int {
 
 // consumer is a client's side of a member.
 type consumer struct {
-	w          *world
+	w          *fixture
 	id         string
 	instance   *string
 	generation int32
@@ -190,7 +190,7 @@ type consumer struct {
 	has   string // its assignment
 }
 
-func (w *world) consumer(instance string) *consumer {
+func (w *fixture) consumer(instance string) *consumer {
 	m := &consumer{w: w, protocols: []string{"range"}, topics: []string{"orders"}}
 	if instance != "" {
 		m.instance = &instance
@@ -224,8 +224,8 @@ func (m *consumer) joined() int16 {
 	return m.told.ErrorCode
 }
 
-// enter joins as a client does, with the id that it gets.
-func (m *consumer) enter() {
+// joinWithNewID sends the first JoinGroup, and then joins with the member id that it gets.
+func (m *consumer) joinWithNewID() {
 	known := m.id != ""
 	m.join()
 	synctest.Wait()
@@ -269,10 +269,10 @@ func (m *consumer) commit(offset int64) (code int16) {
 }
 
 // settle lets members join and sync until the consumer group is stable.
-func (w *world) settle(members ...*consumer) {
+func (w *fixture) settle(members ...*consumer) {
 	w.t.Helper()
 	for _, m := range members {
-		m.enter()
+		m.joinWithNewID()
 	}
 	for _, m := range members {
 		if code := m.joined(); code != codeNone {
@@ -290,7 +290,7 @@ func (w *world) settle(members ...*consumer) {
 }
 
 // state returns the consumer group's state and its members, sorted.
-func (w *world) state() string {
+func (w *fixture) state() string {
 	d, ok := w.coordinator().Describe("g")
 	if !ok {
 		return "none"
@@ -303,7 +303,7 @@ func (w *world) state() string {
 }
 
 // leave sends a LeaveGroup and returns the member's code.
-func (w *world) leave(m *consumer) int16 {
+func (w *fixture) leave(m *consumer) int16 {
 	r := kmsg.NewPtrLeaveGroupRequest()
 	r.Version, r.Group = 5, "g"
 	r.Members = []kmsg.LeaveGroupRequestMember{{MemberID: m.id, InstanceID: m.instance}}
@@ -316,10 +316,10 @@ func (w *world) leave(m *consumer) int16 {
 	return answer.Members[0].ErrorCode
 }
 
-// pass advances synctest's time.
-func pass(d time.Duration) { <-time.After(d) }
+// advanceClock advances synctest's time.
+func advanceClock(d time.Duration) { <-time.After(d) }
 
-func (w *world) members() []kmsg.DescribeGroupsResponseGroupMember {
+func (w *fixture) members() []kmsg.DescribeGroupsResponseGroupMember {
 	d, _ := w.coordinator().Describe("g")
 	return d.Members
 }

@@ -14,10 +14,10 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// epochClient is a member that behaves like Java's consumer: it keeps its last assignment
+// modernClient is a member that behaves like Java's consumer: it keeps its last assignment
 // and reports it.
-type epochClient struct {
-	w        *world
+type modernClient struct {
+	w        *fixture
 	id       string
 	instance string
 	topics   []string
@@ -27,8 +27,8 @@ type epochClient struct {
 	has      []fsm.TP
 }
 
-// beat sends a heartbeat and handles its response. full sends all fields.
-func (m *epochClient) beat(full bool) *kmsg.ConsumerGroupHeartbeatResponse {
+// sendHeartbeat sends a heartbeat and handles its response. full sends all fields.
+func (m *modernClient) sendHeartbeat(full bool) *kmsg.ConsumerGroupHeartbeatResponse {
 	m.w.t.Helper()
 	seed := m.w.catalog.Catalog.TopicSeed
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
@@ -36,7 +36,7 @@ func (m *epochClient) beat(full bool) *kmsg.ConsumerGroupHeartbeatResponse {
 	if m.instance != "" {
 		req.InstanceID = &m.instance
 	}
-	if full || m.epoch == epochJoins {
+	if full || m.epoch == joinEpoch {
 		req.RebalanceTimeoutMillis, req.SubscribedTopicNames = 10_000, append([]string{}, m.topics...)
 		if m.pattern != "" {
 			req.SubscribedTopicRegex = &m.pattern
@@ -47,18 +47,18 @@ func (m *epochClient) beat(full bool) *kmsg.ConsumerGroupHeartbeatResponse {
 		req.Topics = append(req.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: seed.ID(tp.Topic), Partitions: []int32{tp.Partition}})
 	}
 	answers := make(chan *kmsg.ConsumerGroupHeartbeatResponse, 1)
-	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Respond: func(r *kmsg.ConsumerGroupHeartbeatResponse) { answers <- r }}
+	h := &ModernHeartbeat{ConsumerGroupHeartbeatRequest: req, Respond: func(r *kmsg.ConsumerGroupHeartbeatResponse) { answers <- r }}
 	c := m.w.coordinator()
 	if c.Match(h) {
 		if h.Matches != nil { // as the proxy does
 			h.Matches.Topics = slices.DeleteFunc(h.Matches.Topics, func(name string) bool { return slices.Contains(m.denied, name) })
 		}
-		c.EpochHeartbeat(h)
+		c.ModernHeartbeat(h)
 	}
 	resp := <-answers
 	switch {
 	case resp.ErrorCode == kerr.FencedMemberEpoch.Code, resp.ErrorCode == kerr.UnknownMemberID.Code:
-		m.epoch, m.has = epochJoins, nil // it has lost its partitions, and joins again
+		m.epoch, m.has = joinEpoch, nil // it has lost its partitions, and joins again
 	case resp.ErrorCode != 0:
 	default:
 		m.epoch = resp.MemberEpoch
@@ -74,14 +74,14 @@ func (m *epochClient) beat(full bool) *kmsg.ConsumerGroupHeartbeatResponse {
 	return resp
 }
 
-func (m *epochClient) leave(epoch int32) int16 {
+func (m *modernClient) leave(epoch int32) int16 {
 	m.epoch = epoch
-	code := m.beat(false).ErrorCode
-	m.epoch, m.has = epochJoins, nil
+	code := m.sendHeartbeat(false).ErrorCode
+	m.epoch, m.has = joinEpoch, nil
 	return code
 }
 
-func (m *epochClient) commit(epoch, partition int32) int16 {
+func (m *modernClient) commit(epoch, partition int32) int16 {
 	done := make(chan int16, 1)
 	m.w.coordinator().Commit(Committer{MemberID: m.id, Generation: epoch, Version: 9},
 		consumers.OffsetCommit{Group: "g", RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: fsm.TP{Topic: 1, Partition: partition}, Offset: 1}}},
@@ -90,7 +90,7 @@ func (m *epochClient) commit(epoch, partition int32) int16 {
 }
 
 // expectDisjoint fails the test if two members have the same partition.
-func expectDisjoint(t *testing.T, members ...*epochClient) (all []fsm.TP) {
+func expectDisjoint(t *testing.T, members ...*modernClient) (all []fsm.TP) {
 	t.Helper()
 	for _, m := range members {
 		if overlap(all, m.has) {
@@ -101,7 +101,7 @@ func expectDisjoint(t *testing.T, members ...*epochClient) (all []fsm.TP) {
 	return all
 }
 
-func expectEpochs(t *testing.T, what, want string, members ...*epochClient) {
+func expectEpochs(t *testing.T, what, want string, members ...*modernClient) {
 	t.Helper()
 	got := ""
 	for _, m := range members {
@@ -112,22 +112,22 @@ func expectEpochs(t *testing.T, what, want string, members ...*epochClient) {
 	}
 }
 
-// Partitions move from member to member, one heartbeat after the other. The next
-// coordinator continues with them, and a heartbeat without a change is not committed.
-func TestEpochs(t *testing.T) {
-	inWorld(t, func(w *world) {
-		a, b := &epochClient{w: w, id: "a", topics: []string{"orders"}}, &epochClient{w: w, id: "b", topics: []string{"orders"}}
-		a.beat(true)
+// Partitions move between members, one heartbeat at a time. The next coordinator continues the reconciliation, and a heartbeat that
+// changes nothing is not committed.
+func TestReconciliation(t *testing.T) {
+	withFixture(t, func(w *fixture) {
+		a, b := &modernClient{w: w, id: "a", topics: []string{"orders"}}, &modernClient{w: w, id: "b", topics: []string{"orders"}}
+		a.sendHeartbeat(true)
 		expectEpochs(t, "the first member", "a@2:3", a)
-		b.beat(true)
+		b.sendHeartbeat(true)
 		expectEpochs(t, "the second joins", "a@2:3 b@3:0", a, b)
-		a.beat(false)
+		a.sendHeartbeat(false)
 		expectEpochs(t, "the first is asked to give one up", "a@2:2 b@3:0", a, b)
-		w.takeOver()
-		b.beat(false)
+		w.failOver()
+		b.sendHeartbeat(false)
 		expectEpochs(t, "it has not said that it did", "a@2:2 b@3:0", a, b)
-		a.beat(false)
-		b.beat(false)
+		a.sendHeartbeat(false)
+		b.sendHeartbeat(false)
 		expectEpochs(t, "it has", "a@3:2 b@3:1", a, b)
 		for _, c := range []struct {
 			epoch, partition int32
@@ -139,10 +139,10 @@ func TestEpochs(t *testing.T) {
 		}
 		before := w.entries
 		for range 5 {
-			pass(5 * time.Second)
-			a.beat(false)
-			b.beat(true)
-			w.takeOver()
+			advanceClock(5 * time.Second)
+			a.sendHeartbeat(false)
+			b.sendHeartbeat(true)
+			w.failOver()
 		}
 		if w.entries != before {
 			t.Errorf("%d entries for heartbeats that change nothing", w.entries-before)
@@ -155,52 +155,52 @@ func TestEpochs(t *testing.T) {
 		if code := classic.joined(); code != kerr.InconsistentGroupProtocol.Code {
 			t.Errorf("a member of the classic protocol joins: code %d", code)
 		}
-		a.leave(epochLeaves)
-		b.beat(false)
+		a.leave(leaveEpoch)
+		b.sendHeartbeat(false)
 		expectEpochs(t, "the first has left", "b@4:3", b)
-		pass(46 * time.Second) // it sends nothing
-		if code := b.beat(false).ErrorCode; code != kerr.UnknownMemberID.Code {
+		advanceClock(46 * time.Second) // no heartbeat for a whole session timeout
+		if code := b.sendHeartbeat(false).ErrorCode; code != kerr.UnknownMemberID.Code {
 			t.Errorf("after its session: code %d", code)
 		}
 	})
 }
 
 // A static member that returns gets its partitions at once, and no other member notices.
-func TestStaticEpochMember(t *testing.T) {
-	inWorld(t, func(w *world) {
-		a, b := &epochClient{w: w, id: "a", instance: "one", topics: []string{"orders"}}, &epochClient{w: w, id: "b", topics: []string{"orders"}}
-		a.beat(true)
+func TestStaticMemberOfModernGroup(t *testing.T) {
+	withFixture(t, func(w *fixture) {
+		a, b := &modernClient{w: w, id: "a", instance: "one", topics: []string{"orders"}}, &modernClient{w: w, id: "b", topics: []string{"orders"}}
+		a.sendHeartbeat(true)
 		for range 3 {
-			b.beat(false)
-			a.beat(false)
+			b.sendHeartbeat(false)
+			a.sendHeartbeat(false)
 		}
 		expectEpochs(t, "at first", "a@3:2 b@3:1", a, b)
-		again := &epochClient{w: w, id: "a2", instance: "one", topics: []string{"orders"}}
-		if code := again.beat(true).ErrorCode; code != kerr.UnreleasedInstanceID.Code {
+		again := &modernClient{w: w, id: "a2", instance: "one", topics: []string{"orders"}}
+		if code := again.sendHeartbeat(true).ErrorCode; code != kerr.UnreleasedInstanceID.Code {
 			t.Errorf("while the first is there: code %d", code)
 		}
-		if code := a.leave(epochReturns); code != 0 {
+		if code := a.leave(staticLeaveEpoch); code != 0 {
 			t.Errorf("leaves for a while: code %d", code)
 		}
-		again.beat(true)
-		b.beat(false)
+		again.sendHeartbeat(true)
+		b.sendHeartbeat(false)
 		expectEpochs(t, "it is back", "a2@3:2 b@3:1", again, b)
 		a.epoch = 3
-		if code := a.beat(false).ErrorCode; code != kerr.FencedInstanceID.Code {
+		if code := a.sendHeartbeat(false).ErrorCode; code != kerr.FencedInstanceID.Code {
 			t.Errorf("the old one: code %d", code)
 		}
-		again.leave(epochReturns)
+		again.leave(staticLeaveEpoch)
 		again.epoch = 3
-		if code := again.beat(false).ErrorCode; code != kerr.FencedMemberEpoch.Code {
+		if code := again.sendHeartbeat(false).ErrorCode; code != kerr.FencedMemberEpoch.Code {
 			t.Errorf("it has left, and goes on: code %d", code)
 		}
-		again.beat(true)
-		a.epoch = epochJoins
-		if code := a.beat(true).ErrorCode; code != kerr.UnreleasedInstanceID.Code {
+		again.sendHeartbeat(true)
+		a.epoch = joinEpoch
+		if code := a.sendHeartbeat(true).ErrorCode; code != kerr.UnreleasedInstanceID.Code {
 			t.Errorf("its name, when it is back under the same id: code %d", code)
 		}
-		again.leave(epochLeaves)
-		b.leave(epochLeaves)
+		again.leave(leaveEpoch)
+		b.leave(leaveEpoch)
 		w.coordinator().DropDeleted(func(string) bool { return true })
 		if n := len(w.coordinator().List()); n != 1 {
 			t.Errorf("%d groups while the catalog has it", n)
@@ -214,24 +214,24 @@ func TestStaticEpochMember(t *testing.T) {
 
 // A pattern also matches new topics.
 func TestPattern(t *testing.T) {
-	inWorld(t, func(w *world) {
-		a := &epochClient{w: w, id: "a", pattern: "ord.*|bills"}
-		a.beat(true)
+	withFixture(t, func(w *fixture) {
+		a := &modernClient{w: w, id: "a", pattern: "ord.*|bills"}
+		a.sendHeartbeat(true)
 		expectEpochs(t, "one topic", "a@2:3", a)
 		w.mu.Lock()
 		w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "bills", Partitions: 2, Groups: 1}))
 		w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "my-orders", Partitions: 2, Groups: 1}))
 		w.mu.Unlock()
-		a.beat(false)
+		a.sendHeartbeat(false)
 		expectEpochs(t, "another", "a@3:5", a)
 		described, _ := w.coordinator().DescribeConsumer("g")
 		a.pattern = "ord.*"
-		a.beat(true)
+		a.sendHeartbeat(true)
 		if was := *described.Members[0].SubscribedTopicRegex; was != "ord.*|bills" {
 			t.Errorf("an answer changed with the group, while it may be on its way: %q", was)
 		}
 		a.pattern = "("
-		if code := a.beat(true).ErrorCode; code != kerr.InvalidRegularExpression.Code {
+		if code := a.sendHeartbeat(true).ErrorCode; code != kerr.InvalidRegularExpression.Code {
 			t.Errorf("no pattern: code %d", code)
 		}
 	})
@@ -239,41 +239,41 @@ func TestPattern(t *testing.T) {
 
 // Whatever the members do and whichever node coordinates, no two members have the same
 // partition at the same time. In the end every partition has an owner.
-func TestRandomEpochs(t *testing.T) {
+func TestRandomReconciliation(t *testing.T) {
 	for seed := range uint64(300) {
 		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
-			inWorld(t, func(w *world) { w.disturbEpochs(rand.New(rand.NewPCG(seed, 848))) })
+			withFixture(t, func(w *fixture) { w.disturbModernGroup(rand.New(rand.NewPCG(seed, 848))) })
 		})
 	}
 }
 
-func (w *world) disturbEpochs(r *rand.Rand) {
+func (w *fixture) disturbModernGroup(r *rand.Rand) {
 	t := w.t
 	w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "bills", Partitions: 2, Groups: 1}))
 	subscriptions := [][]string{{"orders"}, {"bills"}, {"bills", "orders"}}
-	members := make([]*epochClient, 3)
+	members := make([]*modernClient, 3)
 	for i := range members {
-		members[i] = &epochClient{w: w, id: string(rune('a' + i)), topics: subscriptions[2]}
+		members[i] = &modernClient{w: w, id: string(rune('a' + i)), topics: subscriptions[2]}
 	}
 	for range 60 {
 		m := members[r.IntN(len(members))]
 		switch r.IntN(12) {
 		case 0:
-			w.takeOver()
+			w.failOver()
 		case 1:
 			m.topics = subscriptions[r.IntN(len(subscriptions))]
-			m.beat(true)
+			m.sendHeartbeat(true)
 		case 2:
-			m.leave(epochLeaves)
+			m.leave(leaveEpoch)
 		case 3:
-			pass(time.Duration(r.IntN(12)) * time.Second)
+			advanceClock(time.Duration(r.IntN(12)) * time.Second)
 			for _, m := range members { // a removed member learns of it before others get its partitions
-				if m.epoch != epochJoins {
-					m.beat(false)
+				if m.epoch != joinEpoch {
+					m.sendHeartbeat(false)
 				}
 			}
 		default:
-			m.beat(r.IntN(3) == 0)
+			m.sendHeartbeat(r.IntN(3) == 0)
 		}
 		expectDisjoint(t, members...)
 	}
@@ -282,7 +282,7 @@ func (w *world) disturbEpochs(r *rand.Rand) {
 	}
 	for range 8 {
 		for _, m := range members {
-			m.beat(true)
+			m.sendHeartbeat(true)
 			expectDisjoint(t, members...)
 		}
 	}
@@ -305,31 +305,31 @@ func TestAssignors(t *testing.T) {
 	}
 	show := func(all []*subscriber) (s string) {
 		for _, m := range all {
-			slices.SortFunc(m.gets, fsm.TP.Compare)
-			s += m.id + fmt.Sprint(m.gets)
+			slices.SortFunc(m.newTarget, fsm.TP.Compare)
+			s += m.id + fmt.Sprint(m.newTarget)
 		}
 		return s
 	}
 	ranges := members()
-	assignRanges(ranges, partitions)
+	assignRange(ranges, partitions)
 	if got, want := show(ranges), "z[1/0 1/1 2/0 2/1 3/0]b[1/2 2/2]c[1/3 2/3]"; got != want {
 		t.Errorf("ranges: %s, want %s", got, want)
 	}
 	even := members()
-	assignEvenly(even, partitions)
+	assignUniform(even, partitions)
 	evenly := show(even)
 	for _, m := range even {
-		if len(m.gets) != 3 {
+		if len(m.newTarget) != 3 {
 			t.Errorf("evenly: %s", evenly)
 		}
-		m.has, m.gets = m.gets, nil
+		m.oldTarget, m.newTarget = m.newTarget, nil
 	}
 	again := even[:2]
-	kept := [][]fsm.TP{again[0].has, again[1].has}
-	assignEvenly(again, partitions)
+	kept := [][]fsm.TP{again[0].oldTarget, again[1].oldTarget}
+	assignUniform(again, partitions)
 	left := show(again)
 	for i, m := range again {
-		if len(without(kept[i], m.gets)) > 0 || len(m.gets) < 4 {
+		if len(without(kept[i], m.newTarget)) > 0 || len(m.newTarget) < 4 {
 			t.Errorf("when one has left, %s, which had %v", left, kept[i])
 		}
 	}

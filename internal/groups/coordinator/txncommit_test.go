@@ -13,7 +13,7 @@ import (
 )
 
 // stager returns a function that stages offsets of the consumer group g in an open transaction.
-func (w *world) stager() func(what string, by Committer, epoch int16, want *kerr.Error, partitions ...int32) {
+func (w *fixture) stager() func(what string, by Committer, epoch int16, want *kerr.Error, partitions ...int32) {
 	p := txnids.Requester{ID: "tx", ProducerEpoch: txnids.ProducerEpoch{Producer: 7}}
 	w.catalog.Catalog.FeatureLevel = fsm.TransactionLevel
 	w.apply(fsm.Control(fsm.KindSwitchTransactions, txnids.SwitchTransactions{On: true}))
@@ -34,12 +34,12 @@ func (w *world) stager() func(what string, by Committer, epoch int16, want *kerr
 }
 
 func TestStageInClassicGroups(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		stage := w.stager()
 		stage("a member of an unknown consumer group", Committer{MemberID: "m", Generation: 1}, 0, kerr.IllegalGeneration, 0)
 		stage("no member", Committer{Generation: -1}, 0, nil, 0)
 		m := w.consumer("one")
-		m.enter()
+		m.joinWithNewID()
 		m.joined()
 		synctest.Wait()
 		by := Committer{MemberID: m.id, Instance: m.instance, Generation: m.generation}
@@ -57,14 +57,14 @@ func TestStageInClassicGroups(t *testing.T) {
 }
 
 func TestStageInTheConsumerProtocol(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		stage := w.stager()
-		a, b := &epochClient{w: w, id: "a", topics: []string{"orders"}}, &epochClient{w: w, id: "b", topics: []string{"orders"}}
-		a.beat(true)
-		b.beat(true)
-		a.beat(false)
-		a.beat(false)
-		b.beat(false)
+		a, b := &modernClient{w: w, id: "a", topics: []string{"orders"}}, &modernClient{w: w, id: "b", topics: []string{"orders"}}
+		a.sendHeartbeat(true)
+		b.sendHeartbeat(true)
+		a.sendHeartbeat(false)
+		a.sendHeartbeat(false)
+		b.sendHeartbeat(false)
 		expectEpochs(t, "the first has given up partition 0", "a@3:2 b@3:1", a, b)
 		stage("its epoch", Committer{MemberID: "a", Generation: 3}, 0, nil, 1, 2)
 		stage("an older epoch", Committer{MemberID: "a", Generation: 2}, 0, nil, 1, 2)
@@ -78,7 +78,7 @@ func TestStageInTheConsumerProtocol(t *testing.T) {
 
 // An older build would stop at a commit with a leader epoch, so none is proposed until all know it.
 func TestLeaderEpochsWaitForTheirLevel(t *testing.T) {
-	inWorld(t, func(w *world) {
+	withFixture(t, func(w *fixture) {
 		w.stager()
 		w.catalog.Catalog.FeatureLevel = fsm.LeaderEpochLevel // it keeps what it is given
 		by, done := Committer{Generation: -1}, make(chan int16, 1)

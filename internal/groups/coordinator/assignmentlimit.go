@@ -1,0 +1,115 @@
+package coordinator
+
+import (
+	"fmt"
+	"maps"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/consumers"
+	"lockstep/internal/sys/finding"
+)
+
+// The coordinator's memory grows with the partitions and tasks that it assigns, and a small request can subscribe to many. A modern
+// group therefore reserves them against Settings.MaxAssigned before they are assigned, as soon as a subscription or a topic changes.
+// Classic groups reserve nothing, because their members compute and send the assignments.
+
+// setTargetCount records the size of a group's target assignment, and updates the group's reservation. Partitions that have left the
+// target assignment stay reserved until the members have revoked them.
+func (c *Coordinator) setTargetCount(modern *modernGroup, partitions int) {
+	reserved := max(partitions, modern.ownedCount)
+	c.reserved.Add(int64(reserved - modern.reserved))
+	modern.targetCount, modern.reserved = partitions, reserved
+}
+
+// extraReservation returns by how much a new target assignment would raise the group's reservation. If a subscription changes while
+// members own more than the current target assignment, the new partitions may all be additional, so they count in full.
+func (g *modernGroup) extraReservation(targetCount int, changed bool) int {
+	if changed && g.ownedCount > g.targetCount {
+		return targetCount
+	}
+	return targetCount - g.reserved
+}
+
+// shrinkOwners frees the memory of revoked partitions. A Go map never shrinks, and an empty group lives as long as its offsets.
+func (g *modernGroup) shrinkOwners() {
+	if g.peakOwners = max(g.peakOwners, len(g.owners)); 4*len(g.owners) < g.peakOwners {
+		g.owners, g.peakOwners = maps.Collect(maps.All(g.owners)), len(g.owners)
+	}
+}
+
+// releaseReservation releases all partitions that a group has reserved. The group may be nil.
+func (c *Coordinator) releaseReservation(modern *modernGroup) {
+	if modern != nil {
+		modern.ownedCount = 0
+		c.setTargetCount(modern, 0)
+	}
+}
+
+// checkAssignmentLimit returns a refusal if the group cannot reserve that many more partitions. New groups are refused at half of the
+// limit, so that the topics of running groups can still grow.
+func (c *Coordinator) checkAssignmentLimit(group string, more int, running bool) *refusal {
+	limit, reserved := c.settings().MaxAssigned, int(c.reserved.Load())
+	if !running {
+		limit /= 2
+	}
+	if more <= 0 || reserved+more <= limit {
+		return nil
+	}
+	c.refusals.recordAssignment(limit - more)
+	if time.Since(c.refusalLoggedAt) >= time.Minute {
+		c.refusalLoggedAt = time.Now()
+		c.logger.Warn("refused to assign more partitions", "consumer-group", hclog.Quote(group), "needs", more, "assigned", reserved,
+			"limit", limit, "next", "stop other groups, or raise limits.memory_budget on all nodes")
+	}
+	return refusalf(kerr.GroupMaxSizeReached, "The group needs %d more partitions or tasks, but all groups together already "+
+		"have %d of at most %d: stop other groups, or raise limits.memory_budget on all nodes.", more, reserved, limit)
+}
+
+// refusalShownFor is how long status reports a refused group. Most clients do not retry, so an operator needs time to notice.
+const refusalShownFor = 5 * time.Minute
+
+// lastRefusals records the latest refusal at each cluster-wide limit. The totals cannot show one: a refused group adds nothing.
+type lastRefusals struct {
+	assignment, shareGroup atomic.Pointer[pastRefusal]
+}
+
+type pastRefusal struct {
+	at     time.Time
+	fitsAt int // the highest Coordinator.reserved at which the group would have been accepted
+}
+
+func (r *lastRefusals) recordAssignment(fitsAt int) {
+	r.assignment.Store(&pastRefusal{time.Now(), fitsAt})
+}
+
+func (r *lastRefusals) recordShareGroup() { r.shareGroup.Store(&pastRefusal{at: time.Now()}) }
+
+func (r *pastRefusal) recent() bool { return r != nil && time.Since(r.at) < refusalShownFor }
+
+// Findings reports the limits that refuse groups, and warns when half of the limit for new groups is reserved. It does not block.
+func (c *Coordinator) Findings() (all []finding.Finding) {
+	reserved, limit := int(c.reserved.Load()), c.settings().MaxAssigned
+	text := fmt.Sprintf("the members of all groups have %d partitions and tasks; new groups are refused above %d, "+
+		"and running groups cannot grow above %d", reserved, limit/2, limit)
+	const next = "raise limits.memory_budget on all nodes"
+
+	switch last := c.refusals.assignment.Load(); {
+	case last.recent() && reserved > last.fitsAt:
+		all = append(all, finding.New(finding.LimitReached, "a group was refused (the log has its name): %s", text).WithNext(next))
+	case reserved >= limit/2:
+		all = append(all, finding.New(finding.LimitReached, "%s", text).WithNext(next))
+	case reserved >= limit/4:
+		all = append(all, finding.New(finding.LimitNear, "%s", text).WithNext(next))
+	}
+
+	if c.refusals.shareGroup.Load().recent() {
+		all = append(all, finding.New(finding.LimitReached,
+			"a share group was refused, because share groups would read more than %d partitions together", consumers.MaxSharePartitions).
+			WithNext("ask the owners which share groups are unused, and delete those"))
+	}
+	return all
+}
