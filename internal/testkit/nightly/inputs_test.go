@@ -24,7 +24,7 @@ func TestMain(m *testing.M) { start(1) }
 // TestKills kills nodes.
 func TestKills(t *testing.T) { fault{}.inject(2); rand.Int() }
 
-func TestPage(t *testing.T) { follow("docs/start.md", 3) }
+func TestPage(t *testing.T) { follow("guide.md", 3) }
 
 type fault struct{}
 
@@ -41,7 +41,7 @@ func TestChangeRepeatsOnlyWhatItCanAffect(t *testing.T) {
 		"node_test.go":      "package node\n\nfunc TestNode(t *testing.T) { check(1) }\n",
 		"e2e/all_test.go":   standInTests,
 		"e2e/harness/h.go":  "package harness\n\nconst nodes = 3\n",
-		"docs/start.md":     "Start it.\n",
+		"guide.md":          "Start it.\n",
 		"deploy/check":      "true\n",
 		"testdata/old.json": "{}",
 	}
@@ -66,7 +66,7 @@ func TestChangeRepeatsOnlyWhatItCanAffect(t *testing.T) {
 		{"e2e/all_test.go", "start(1)", "start(2)", "lint kills page"},
 		{"node_test.go", "check(1)", "check(2)", "lint unit"},
 		{"testdata/old.json", "{}", "[]", "lint unit"},
-		{"docs/start.md", "Start", "Stop", "lint unit page script"},
+		{"guide.md", "Start", "Stop", "lint unit page script"},
 		{"node.go", "limit = 1", "limit = 2", all},
 		{"node.go", "embed a", "embed b", all},
 		{"e2e/harness/h.go", "3", "5", all},
