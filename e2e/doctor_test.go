@@ -146,8 +146,8 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 		t.Fatalf("give the applier a quota: %+v, %v", resp, err)
 	}
 	spoilt := n.Findings(ctx, t, 1)
-	harness.Says(t, spoilt, "error", "compression.type is gzip in 1 topic of lockstep's on the broker: own")
-	harness.Says(t, spoilt, "error", "min.insync.replicas is 2 in 1 topic of lockstep's on the broker: orders")
+	harness.Says(t, spoilt, "error", "compression.type is gzip in 1 topic that lockstep manages: own")
+	harness.Says(t, spoilt, "error", "min.insync.replicas is 2 in 1 topic that lockstep manages: orders")
 	harness.Says(t, spoilt, "warning", "producer_byte_rate is 1.073741824e+09 for lockstep's own connection")
 
 	n.StopProxy(t)
@@ -180,5 +180,5 @@ func TestDoctorAmongPeers(t *testing.T) {
 	found := c.Node(2).Findings(ctx, t, 1)
 	harness.Says(t, found, "warning", "node 1 does not reach "+wrong)
 	harness.Says(t, found, "warning", "node 3 does not reach "+wrong)
-	harness.Says(t, c.Node(3).Findings(ctx, t, 0), "ok", "2 other nodes reach what it advertises")
+	harness.Says(t, c.Node(3).Findings(ctx, t, 0), "ok", "2 other nodes reach its advertised addresses")
 }

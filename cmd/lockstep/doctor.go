@@ -72,7 +72,7 @@ func doctorCommand() *cobra.Command {
 			cfg := effective.Config
 			ctx, cancel := interruptible()
 			defer cancel()
-			if found := doctor.WithoutPermissions(ctx, cfg); found != nil {
+			if found := doctor.CheckFileAccess(ctx, cfg); found != nil {
 				return failed(showFindings(cmd.OutOrStdout(), output, cfg, found))
 			}
 			if cfg.Node.Witness {
@@ -96,7 +96,7 @@ func doctorCommand() *cobra.Command {
 			}
 			running.InContainer = setup.MovesContainer(cfg, effective.File)
 			running.CutOff = func(ctx context.Context) error { return tryCutOff(ctx, effective) }
-			found, err := running.ExamineBeforeMove(ctx, cfg, *bc, cmd.ErrOrStderr())
+			found, err := running.ExamineBeforeMigration(ctx, cfg, *bc, cmd.ErrOrStderr())
 			return failed(cmp.Or(err, showFindings(cmd.OutOrStdout(), output, cfg, found)))
 		},
 	}
@@ -125,7 +125,7 @@ func showFindings(w io.Writer, output string, cfg configs.Config, found []doctor
 	if err := printResult(w, output, found, printFindings); err != nil {
 		return err
 	}
-	if doctor.Bad(found) {
+	if doctor.HasErrors(found) {
 		return errFindings
 	}
 	return nil

@@ -61,7 +61,7 @@ func TestPauseOfTheMoveDoesNotGrowWithTheData(t *testing.T) {
 		t.Run(fmt.Sprint(batches), func(t *testing.T) {
 			c := newFounderCluster(t, 2, moveSettings)
 			cfg, bc := c.nodes[1].cfg, c.fillBroker(batches)
-			if _, err := (doctor.RunningBroker{}).ExamineBeforeMove(c.ctx, cfg, bc, io.Discard); err != nil {
+			if _, err := (doctor.RunningBroker{}).ExamineBeforeMigration(c.ctx, cfg, bc, io.Discard); err != nil {
 				t.Fatal(err)
 			}
 			direct := c.client(bc.BootstrapServer)

@@ -113,7 +113,7 @@ func showCheck(w io.Writer, found []doctor.Finding, obstacles error, checkOnly b
 	switch err := printFindings(w, found); {
 	case err != nil:
 		return err
-	case doctor.Bad(found):
+	case doctor.HasErrors(found):
 		return errors.New("the broker is not migrated: follow the lines that begin with next, and install again")
 	case checkOnly:
 		return errors.New("nothing blocks the migration: install again without takeover.checkOnly")

@@ -51,7 +51,7 @@ func TestClientCertificates(t *testing.T) {
 	t.Run("doctor", func(t *testing.T) {
 		found := m.Findings(ctx, t, 0)
 		harness.Says(t, found, "ok", "the broker knows CN=lockstep-doctor as User:lockstep-doctor")
-		harness.Says(t, found, "warning", "the broker refuses them")
+		harness.Says(t, found, "warning", "the broker refuses such clients")
 		harness.Says(t, found, "ok", "the node enforces")
 		harness.Says(t, found, "warning", "10.1.2.3")
 	})

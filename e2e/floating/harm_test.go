@@ -147,7 +147,7 @@ func withoutHelpers(s *harness.Site, w *harness.Workload) {
 func askTheDoctor(s *harness.Site) {
 	t := s.T
 	t.Log("doctor tells a network that lets addresses move from one that does not, and names wrong addresses")
-	harness.Says(t, doctor(s, 1), "ok", "192.0.2.12 of node 2 is held by node 2, and is reached there")
+	harness.Says(t, doctor(s, 1), "ok", "192.0.2.12 of node 2 is held by node 2, and is reachable")
 
 	harness.RunOn(t, s.Machines[2], "nft add rule ip cut in ip saddr 192.0.2.1 ip daddr 192.0.2.12 drop")
 	harness.RunOn(t, s.Machines[1], "ip address add 192.0.2.14/32 dev eth0")

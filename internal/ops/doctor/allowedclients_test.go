@@ -20,7 +20,7 @@ func TestOpenListenersAndAllowedClients(t *testing.T) {
 		"A:cluster A:local B:cluster": {"A", Warning, "open; allowed_clients limits A to cluster, local"},
 	} {
 		cfg := configs.Config{Listeners: []configs.Listener{{Name: "A"}, {Name: "B"}}, AllowedClients: strings.Fields(entries)}
-		listener := mostOpen(cfg)
+		listener := leastRestrictedListener(cfg)
 		got := withAllowedClients(cfg, listener, Check{"", func(context.Context) []Finding { return []Finding{{Severity: Error, What: "open"}} }}).Run(t.Context())
 		if listener != want.listener || got[0].Severity != want.severity || got[0].What != want.what {
 			t.Errorf("%q: %s has %+v, want %+v", entries, listener, got, want)

@@ -18,7 +18,7 @@ import (
 
 const applicationCheckName = "as an application"
 
-// applicationCheck connects to every address that the cluster advertises. commandConfig is the client's file, or empty.
+// applicationCheck connects as a client to every advertised address. commandConfig is a client's properties file, or empty.
 func applicationCheck(cfg configs.Config, commandConfig string, ask func(context.Context) (status.Cluster, error)) Check {
 	return Check{applicationCheckName, func(ctx context.Context) []Finding {
 		cluster, err := ask(ctx)
@@ -39,34 +39,35 @@ func applicationCheck(cfg configs.Config, commandConfig string, ask func(context
 type application struct {
 	cfg     configs.Config
 	cluster status.Cluster
-	given   kafkaconf.Properties // of --command-config; nil without a usable file
+	props   kafkaconf.Properties // from --command-config; nil if there is no usable file
 }
 
-// readProperties sets a.given, or says why the file is of no use.
+// readProperties sets a.props, or returns a finding that says why the file cannot be used.
 func (a *application) readProperties(file string) []Finding {
 	if file == "" {
 		return nil
 	}
 
-	given, err := kafkaconf.ReadClient(file)
+	props, err := kafkaconf.ReadClient(file)
 	if err == nil {
-		_, _, err = kafkaconf.ClientSecurity(given, "")
+		_, _, err = kafkaconf.ClientSecurity(props, "")
 	}
 	if err != nil {
 		return unknown("correct the file, or try it with kafka-broker-api-versions.sh", "not checked with --command-config: %v", err)
 	}
 
-	fits := func(l configs.Listener) bool { return a.protocolOf(l) == given.ClientProtocol() }
-	if !slices.ContainsFunc(a.cfg.Listeners, fits) {
-		return []Finding{{Severity: Warning, What: "no listener has the protocol of --command-config, " + given.ClientProtocol(),
-			Why: "an application with this file is probably not served", Next: "correct security.protocol in the file, or listeners"}}
+	matches := func(l configs.Listener) bool { return a.protocolOf(l) == props.ClientProtocol() }
+	if !slices.ContainsFunc(a.cfg.Listeners, matches) {
+		return []Finding{{Severity: Warning, What: "no listener has the protocol of --command-config, " + props.ClientProtocol(),
+			Why:  "an application with this file probably cannot connect",
+			Next: "correct security.protocol in the file, or the node's listeners"}}
 	}
 
-	a.given = given
+	a.props = props
 	return nil
 }
 
-// protocolOf returns the security.protocol that a listener's clients need. The broker may want a login where the node does not.
+// protocolOf returns the security.protocol that a listener's clients need. The broker may require SASL where the node does not.
 func (a *application) protocolOf(l configs.Listener) string {
 	b := a.cfg.Broker
 	ownServer := b.ServerFor(l.Name) != "" || l.Encrypted() && b.ClientCertificates.Enabled()
@@ -76,7 +77,7 @@ func (a *application) protocolOf(l configs.Listener) string {
 	return l.SecurityProtocol()
 }
 
-// tryAll tries all addresses at once, so that a silent one does not use up the time of the others.
+// tryAll tries all addresses concurrently, so that an unresponsive address does not use up the timeout of the others.
 func (a *application) tryAll(ctx context.Context) []Finding {
 	advertised := make(map[string]map[int32]string)
 	for _, n := range a.cluster.Nodes {
@@ -100,18 +101,19 @@ func (a *application) tryAll(ctx context.Context) []Finding {
 	return slices.Concat(found...)
 }
 
-// tryListener uses the file only where its protocol is the listener's, so a password for TLS never travels in cleartext.
+// tryListener tries one listener on all nodes. It uses --command-config only if the protocols match, so that a password meant for a
+// TLS listener is never sent in cleartext.
 func (a *application) tryListener(ctx context.Context, name string, addrs map[int32]string) []Finding {
 	own := slices.IndexFunc(a.cfg.Listeners, func(l configs.Listener) bool { return l.Name == name })
 	if own < 0 {
-		return unknown("run doctor on a node that has it", "not checked: this node's configuration has no listener %s", name)
+		return unknown("run doctor on a node that has this listener", "not checked: this node's configuration has no listener %s", name)
 	}
 
 	l := clusterListener{name: name, clusterID: a.cluster.ClusterID, addrs: addrs}
 	switch protocol := a.protocolOf(a.cfg.Listeners[own]); protocol {
 	case configs.ProtocolPlaintext:
-	case a.given.ClientProtocol():
-		l.client = a.given
+	case a.props.ClientProtocol():
+		l.client = a.props
 	default:
 		return unknown("pass an application's properties as --command-config", "not checked: the listener %s needs security.protocol=%s", name, protocol)
 	}
@@ -139,10 +141,10 @@ func (l clusterListener) try(ctx context.Context, n status.Node, nodes []status.
 	addr := l.addrs[n.ID]
 	where := fmt.Sprintf("node %d at %s://%s", n.ID, l.name, addr)
 	if !n.Alive {
-		return unknown("run doctor again when it is up", "not checked: %s is down", where)
+		return unknown("run doctor again when that node is up", "not checked: %s is down", where)
 	}
 
-	// Metadata does not say which node has responded. The check of the node reports this as an error.
+	// Metadata does not say which node responded, so a shared address cannot be tested. The check "node" reports it as an error.
 	if i := slices.IndexFunc(nodes, func(o status.Node) bool { return o.Alive && o.ID != n.ID && l.addrs[o.ID] == addr }); i >= 0 {
 		return unknown("run doctor again when each node advertises its own address",
 			"not checked: %s: node %d advertises the same address", where, nodes[i].ID)
@@ -174,36 +176,37 @@ func (l clusterListener) metadata(ctx context.Context, addr string) (kafkaclient
 		return kafkaclient.Metadata{}, err
 	}
 
-	secure, login, err := kafkaconf.ClientSecurity(l.client, host)
+	tlsConfig, login, err := kafkaconf.ClientSecurity(l.client, host)
 	if err != nil {
 		return kafkaclient.Metadata{}, err
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return kafkaclient.Client{ID: "lockstep-doctor", Addr: addr, TLS: secure, Login: login}.Metadata(ctx)
+	return kafkaclient.Client{ID: "lockstep-doctor", Addr: addr, TLS: tlsConfig, Login: login}.Metadata(ctx)
 }
 
 func misdirected(format string, args ...any) []Finding {
-	return []Finding{{Severity: Warning, What: fmt.Sprintf(format, args...), Why: "clients that are sent there may not reach that node",
-		Next: "correct that node's advertised_listeners, DNS, or what forwards the port"}}
+	return []Finding{{Severity: Warning, What: fmt.Sprintf(format, args...), Why: "clients that use this address may not reach that node",
+		Next: "correct that node's advertised_listeners, DNS, or the port forwarding"}}
 }
 
-// clientFailure is an error only if it would be the same from anywhere. This machine or container may lack the applications' routes.
+// clientFailure returns an Error only for failures that would occur on any machine. A network failure is only a Warning, because this
+// machine or container may not have the applications' routes.
 func clientFailure(where string, err error) Finding {
-	const everywhere = "an application with this file fails when that node leads one of its partitions"
-	const here = "clients on this machine cannot use that node; those elsewhere were not checked"
+	const whyAnywhere = "an application with this file fails when that node leads one of its partitions"
+	const whyHere = "clients on this machine cannot use that node; clients elsewhere were not checked"
 	what := fmt.Sprintf("%s: %v", where, err)
 
 	switch {
 	case errors.Is(err, kafkaclient.ErrLogin):
-		return Finding{Severity: Error, What: what, Why: everywhere,
+		return Finding{Severity: Error, What: what, Why: whyAnywhere,
 			Next: "correct sasl.mechanism and sasl.jaas.config in the file, or give that node's broker the user and the mechanism"}
 	case errors.Is(err, kafkaclient.ErrTLS):
-		return Finding{Severity: Error, What: what, Why: everywhere,
+		return Finding{Severity: Error, What: what, Why: whyAnywhere,
 			Next: "compare the file's truststore and keystore with that node's ssl settings; its certificate must name the advertised host"}
 	case errors.Is(err, kafkaclient.ErrUnreachable), errors.Is(err, kafkaclient.ErrNotKafka):
-		return Finding{Severity: Warning, What: what, Why: here, Next: "check that node's advertised_listeners, DNS and the firewall"}
+		return Finding{Severity: Warning, What: what, Why: whyHere, Next: "check that node's advertised_listeners, DNS and the firewall"}
 	}
-	return Finding{Severity: Warning, What: what, Why: here, Next: "check that node's log, its broker, and its allowed_clients"}
+	return Finding{Severity: Warning, What: what, Why: whyHere, Next: "check that node's log, its broker, and its allowed_clients"}
 }

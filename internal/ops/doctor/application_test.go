@@ -19,15 +19,15 @@ import (
 	"lockstep/internal/testkit/testcert"
 )
 
-// advertising is two servers with the listener APPS, and what a node says of them.
-type advertising struct {
+// fakeCluster is two servers with the listener APPS, and the status that a node would report for them.
+type fakeCluster struct {
 	servers *kfake.Cluster
 	cfg     configs.Config
 	cluster status.Cluster
 	down    error
 }
 
-func newAdvertising(t *testing.T, protocol string, opts ...kfake.Opt) *advertising {
+func newFakeCluster(t *testing.T, protocol string, opts ...kfake.Opt) *fakeCluster {
 	t.Helper()
 	servers, err := kfake.NewCluster(append(opts, kfake.NumBrokers(2), kfake.ClusterID("ours"))...)
 	if err != nil {
@@ -35,7 +35,7 @@ func newAdvertising(t *testing.T, protocol string, opts ...kfake.Opt) *advertisi
 	}
 	t.Cleanup(servers.Close)
 
-	a := &advertising{servers: servers}
+	a := &fakeCluster{servers: servers}
 	a.cfg.Listeners = []configs.Listener{{Name: "APPS", Protocol: protocol}}
 	a.cluster.ClusterID = "ours"
 	for id, addr := range servers.ListenAddrs() {
@@ -44,7 +44,7 @@ func newAdvertising(t *testing.T, protocol string, opts ...kfake.Opt) *advertisi
 	return a
 }
 
-func (a *advertising) check(t *testing.T, properties string) []Finding {
+func (a *fakeCluster) check(t *testing.T, properties string) []Finding {
 	t.Helper()
 	file := ""
 	if properties != "" {
@@ -58,33 +58,33 @@ func (a *advertising) check(t *testing.T, properties string) []Finding {
 	return applicationCheck(a.cfg, file, ask).Run(t.Context())
 }
 
-// Scripts rely on the exit code, also where the advertised addresses lead nowhere.
+// Scripts rely on doctor's exit code, so an advertised address that this machine cannot reach must not be an Error.
 func TestApplicationWithoutAFileFindsNoError(t *testing.T) {
 	closed := testaddr.New().Free(t)
 	for _, tt := range []struct {
 		severity Severity
 		says     string
-		change   func(*advertising)
+		change   func(*fakeCluster)
 	}{
-		{OK, "node 1 at APPS://", func(*advertising) {}},
-		{Unknown, "the node does not run", func(a *advertising) { a.down = syscall.ECONNREFUSED }},
-		{Unknown, "no node advertises", func(a *advertising) { a.cluster.Nodes = nil }},
-		{Unknown, "is down", func(a *advertising) { a.cluster.Nodes[1].Alive = false }},
-		{Unknown, "has no listener APPS", func(a *advertising) { a.cfg.Listeners = nil }},
-		{Unknown, "protocol=SSL", func(a *advertising) { a.cfg.Listeners[0].Protocol = "SSL" }},
-		{Unknown, "protocol=SASL_PLAINTEXT", func(a *advertising) { a.cfg.Broker.SecurityProtocol = "SASL_SSL" }},
-		{Warning, "cannot connect", func(a *advertising) { a.cluster.Nodes[1].Kafka["APPS"] = closed }},
-		{Unknown, "the same address", func(a *advertising) { a.cluster.Nodes[1].Kafka = a.cluster.Nodes[0].Kafka }},
-		{Warning, `"ours" responds there`, func(a *advertising) { a.cluster.ClusterID = "other" }},
-		{Warning, "a broker or another listener", func(a *advertising) { a.cluster.Nodes[1].ID = 7 }},
+		{OK, "node 1 at APPS://", func(*fakeCluster) {}},
+		{Unknown, "the node does not run", func(a *fakeCluster) { a.down = syscall.ECONNREFUSED }},
+		{Unknown, "no node advertises", func(a *fakeCluster) { a.cluster.Nodes = nil }},
+		{Unknown, "is down", func(a *fakeCluster) { a.cluster.Nodes[1].Alive = false }},
+		{Unknown, "has no listener APPS", func(a *fakeCluster) { a.cfg.Listeners = nil }},
+		{Unknown, "protocol=SSL", func(a *fakeCluster) { a.cfg.Listeners[0].Protocol = "SSL" }},
+		{Unknown, "protocol=SASL_PLAINTEXT", func(a *fakeCluster) { a.cfg.Broker.SecurityProtocol = "SASL_SSL" }},
+		{Warning, "cannot connect", func(a *fakeCluster) { a.cluster.Nodes[1].Kafka["APPS"] = closed }},
+		{Unknown, "the same address", func(a *fakeCluster) { a.cluster.Nodes[1].Kafka = a.cluster.Nodes[0].Kafka }},
+		{Warning, `"ours" responds there`, func(a *fakeCluster) { a.cluster.ClusterID = "other" }},
+		{Warning, "a broker or another listener", func(a *fakeCluster) { a.cluster.Nodes[1].ID = 7 }},
 	} {
 		t.Run(tt.says, func(t *testing.T) {
-			a := newAdvertising(t, "PLAINTEXT")
+			a := newFakeCluster(t, "PLAINTEXT")
 			tt.change(a)
 
 			found := a.check(t, "")
 			has(t, found, tt.severity, tt.says)
-			if Bad(found) {
+			if HasErrors(found) {
 				t.Errorf("an error: %+v", found)
 			}
 		})
@@ -99,7 +99,7 @@ sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule require
 
 func TestApplicationWithAFile(t *testing.T) {
 	ca := testcert.NewCA(t, "company")
-	a := newAdvertising(t, "SASL_SSL", kfake.EnableSASL(), kfake.Superuser("PLAIN", "app", "hunter2"),
+	a := newFakeCluster(t, "SASL_SSL", kfake.EnableSASL(), kfake.Superuser("PLAIN", "app", "hunter2"),
 		kfake.TLS(&tls.Config{Certificates: []tls.Certificate{ca.Issue(t, "node").Certificate}}))
 	good := applicationLogin + "ssl.truststore.location=" + ca.CertFile + "\n"
 
@@ -128,8 +128,8 @@ func TestApplicationWithAFile(t *testing.T) {
 	}
 }
 
-func TestApplicationKeepsItsPasswordFromOtherListeners(t *testing.T) {
-	a := newAdvertising(t, "SASL_PLAINTEXT")
+func TestApplicationPasswordIsNotSentToOtherListeners(t *testing.T) {
+	a := newFakeCluster(t, "SASL_PLAINTEXT")
 	a.cfg.Listeners = append(a.cfg.Listeners, configs.Listener{Name: "SASL_SSL"})
 	a.servers.Control(func(req kmsg.Request) (kmsg.Response, error, bool) {
 		t.Errorf("the listener without TLS got %T", req)

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// pemAuthority is a certificate, as it stands in a file.
-func pemAuthority(t *testing.T) []byte {
+// pemCA returns a new CA certificate in PEM.
+func pemCA(t *testing.T) []byte {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -28,10 +28,10 @@ func pemAuthority(t *testing.T) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-// An authority that is among others in a bundle signs all the same.
+// A shared CA is also found if it is one of several in a bundle.
 func TestSharedAuthorityInABundle(t *testing.T) {
 	t.Parallel()
-	a, b, c := pemAuthority(t), pemAuthority(t), pemAuthority(t)
+	a, b, c := pemCA(t), pemCA(t), pemCA(t)
 	write := func(name string, parts ...[]byte) string {
 		var text []byte
 		for _, part := range parts {

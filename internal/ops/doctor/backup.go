@@ -12,30 +12,30 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// backupCheck reads the backup store and its newest point. Write access is reported by lockstep status.
+// backupCheck reads the backup store and its newest restore point. Write access is reported by lockstep status.
 func backupCheck(cfg configs.Config) Check {
 	return Check{"backup", func(ctx context.Context) []Finding {
 		b := cfg.Backup
 		if b.To == "" {
-			return ok("backup.to is not set on this node: replication does not protect against mistakes such as a deleted topic; see " +
-				"docs/operating/backup.md")
+			return ok("backup.to is not set on this node: replication does not protect against mistakes such as a deleted topic; " +
+				"see docs/operating/backup.md")
 		}
 		a, err := archive.New(b)
 		if err != nil {
 			return []Finding{{Severity: Error, What: err.Error(), Why: "the node does not start", Next: "correct backup.key_file"}}
 		}
 		found := storeFindings(ctx, a, b.To)
-		for _, c := range store.Concerns(ctx, a.Store) { // after the reading, whose responses it uses
+		for _, c := range store.Concerns(ctx, a.Store) { // Concerns uses the responses that storeFindings received
 			found = append(found, Finding{Severity: Warning, What: "the backup " + c.What, Why: c.Why, Next: c.Step()})
 		}
 		if filepath.IsAbs(b.To) && sameDisk(b.To, cfg.DataDir) {
-			found = append(found, Finding{Severity: Warning, What: b.To + " is on the disk of data_dir", Why: "the backup can fill that " +
-				"disk, and is lost if the disk fails",
-				Next: "name a bucket, or a directory of another machine"})
+			found = append(found, Finding{Severity: Warning, What: b.To + " is on the disk of data_dir",
+				Why:  "the backup can fill that disk, and is lost if the disk fails",
+				Next: "set backup.to to a bucket, or to a directory on another machine"})
 		}
 		if b.KeyFile == configs.NoKey {
-			found = append(found, Finding{Severity: Warning, What: "the backup is not encrypted", Why: "anyone who can read the store can " +
-				"read every record", Next: "set backup.key_file"})
+			found = append(found, Finding{Severity: Warning, What: "the backup is not encrypted",
+				Why: "anyone who can read the store can read every record", Next: "set backup.key_file"})
 		}
 		return found
 	}}

@@ -15,13 +15,11 @@ import (
 	"lockstep/internal/ops/container"
 )
 
-// Broker queries the local broker.
 type Broker interface {
 	// Describe returns which Kafka release the broker resembles.
 	Describe(ctx context.Context) (string, error)
-	// Nodes returns the brokers in its Metadata: host:port by id.
+	// Nodes returns the host:port of each broker in the Metadata response, by id.
 	Nodes(ctx context.Context) (map[int32]string, error)
-	// Settings returns the settings of a broker.
 	Settings(ctx context.Context, node int32) (map[string]string, error)
 	// TopicSettings returns the named settings in effect for topics.
 	TopicSettings(ctx context.Context, topics, settings []string) (map[string]map[string]string, error)
@@ -29,10 +27,10 @@ type Broker interface {
 	OwnQuotas(ctx context.Context, user string) (map[string]float64, error)
 }
 
-// setting is a rule for one broker setting: bad detects a harmful value, and Finding is what is then reported.
-type setting struct {
-	name string
-	bad  func(value string) bool
+// settingRule checks one setting: isHarmful tests its value, and Finding is reported for a harmful value.
+type settingRule struct {
+	name      string
+	isHarmful func(value string) bool
 	Finding
 }
 
@@ -48,42 +46,48 @@ func below(limit int64) func(string) bool {
 	return func(v string) bool { n, err := strconv.ParseInt(v, 10, 64); return err == nil && n < limit }
 }
 
-// settings returns the rules for the broker's settings. maxMessage is the largest batch that clients may send.
-func settings(maxMessage int64) []setting {
-	file := "set %s in the broker's configuration file and restart it"
-	return []setting{
+// brokerRules returns the rules for the broker's settings. maxMessage is the largest batch that clients may send.
+func brokerRules(maxMessage int64) []settingRule {
+	set := func(line string) string { return "set " + line + " in the broker's configuration file and restart it" }
+	const allowInPolicy = "let the policy accept lockstep's user, or remove it from the broker's configuration file and restart the broker"
+	return []settingRule{
 		{"auto.create.topics.enable", is("true"), Finding{Severity: Warning,
-			Why: "a reader of the broker creates topics that no other node has", Next: fmt.Sprintf(file, "auto.create.topics.enable=false")}},
+			Why: "a direct client of the broker can create topics that no other node has", Next: set("auto.create.topics.enable=false")}},
 		{"delete.topic.enable", is("false"), Finding{Severity: Error,
-			Why: "topics can neither be deleted nor rebuilt from other replicas", Next: fmt.Sprintf(file, "delete.topic.enable=true")}},
+			Why: "topics can neither be deleted nor rebuilt from other replicas", Next: set("delete.topic.enable=true")}},
 		{"offsets.topic.replication.factor", above(1), Finding{Severity: Error,
-			Why: "a single broker cannot create __consumer_offsets, and consumer groups wait forever", Next: fmt.Sprintf(file, "offsets.topic.replication.factor=1")}},
+			Why:  "a single broker cannot create __consumer_offsets, and consumer groups wait forever",
+			Next: set("offsets.topic.replication.factor=1")}},
 		{"transaction.state.log.replication.factor", above(1), Finding{Severity: Warning,
-			Why: "a single broker cannot create __transaction_state, and keeps trying when a transactional producer needs it", Next: fmt.Sprintf(file, "transaction.state.log.replication.factor=1")}},
+			Why:  "a single broker cannot create __transaction_state, and keeps trying when a transactional producer needs it",
+			Next: set("transaction.state.log.replication.factor=1")}},
 		{kafkaconfig.MinInSyncReplicas, above(1), Finding{Severity: Error,
-			Why: "a single broker refuses every write with acks=all, also to its own __consumer_offsets", Next: fmt.Sprintf(file, "min.insync.replicas=1")}},
+			Why:  "a single broker refuses every write with acks=all, also to its own __consumer_offsets",
+			Next: set("min.insync.replicas=1")}},
 		{"log.message.timestamp.type", isNot("CreateTime"), Finding{Severity: Warning,
-			Why:  "the broker replaces the timestamps of records. If a lockstep topic loses its own setting, its records differ from what was committed",
-			Next: fmt.Sprintf(file, "log.message.timestamp.type=CreateTime")}},
+			Why:  "if a replicated topic loses its own message.timestamp.type, the broker replaces the timestamps of committed records",
+			Next: set("log.message.timestamp.type=CreateTime")}},
 		{kafkaconfig.CompressionType, isNot("producer"), Finding{Severity: Warning,
-			Why:  "the broker compresses batches again in topics without their own setting. If a lockstep topic loses its setting, its replica differs and is quarantined",
-			Next: fmt.Sprintf(file, "compression.type=producer")}},
-		{"log.message.format.version", isPreBatchFormat, Finding{Severity: Error, Why: oldFormat,
+			Why: "if a replicated topic loses its own compression.type, the broker recompresses its batches, " +
+				"and the replica is quarantined",
+			Next: set("compression.type=producer")}},
+		{"log.message.format.version", isPreBatchFormat, Finding{Severity: Error, Why: whyOldFormat,
 			Next: "remove it from the broker's configuration file, raise inter.broker.protocol.version to the broker's release, and restart it"}},
 		{"create.topic.policy.class.name", isNot(""), Finding{Severity: Warning,
-			Why: "it may refuse topics that lockstep creates on the broker, which then has no replica of them", Next: "let the policy accept lockstep's user, or remove it from the broker's configuration file and restart the broker"}},
+			Why:  "the policy may refuse topics that lockstep creates on the broker, which then has no replica of them",
+			Next: allowInPolicy}},
 		{"alter.config.policy.class.name", isNot(""), Finding{Severity: Warning,
-			Why: "it may refuse the settings without which the broker rewrites or refuses what was committed", Next: "let the policy accept lockstep's user, or remove it from the broker's configuration file and restart the broker"}},
+			Why: "the policy may refuse the topic configs that keep the broker from changing committed batches", Next: allowInPolicy}},
 		{"max.connections.per.ip", below(math.MaxInt32), Finding{Severity: Warning,
-			Why: "the broker sees every client at this node's address, so the limit counts all clients together, unless an override names " +
-				"that address",
+			Why: "the broker sees every client at this node's address, so the limit counts all clients together, " +
+				"unless an override names that address",
 			Next: "remove it from the broker's configuration file and from its dynamic configs; limits.max_connections bounds this node's clients"}},
 		{"socket.request.max.bytes", below(maxMessage + 1<<20), Finding{Severity: Error,
-			Why:  "the largest batch that this node takes does not fit into a request to the broker",
-			Next: fmt.Sprintf(file, "socket.request.max.bytes=104857600") + ", or lower raft.max_entry_bytes on all nodes"}},
+			Why:  "the largest batch that this node accepts does not fit into a request to the broker",
+			Next: set("socket.request.max.bytes=104857600") + ", or lower raft.max_entry_bytes on all nodes"}},
 		{"socket.request.max.bytes", func(v string) bool { return !below(maxMessage+1<<20)(v) && below(31<<20)(v) }, Finding{Severity: Warning,
 			Why:  "unless raft.max_entry_bytes is set, topics may have batches of 30 MiB, which this broker could not accept",
-			Next: fmt.Sprintf(file, "socket.request.max.bytes=104857600")}},
+			Next: set("socket.request.max.bytes=104857600")}},
 	}
 }
 
@@ -108,19 +112,20 @@ func brokerChecks(b Broker, bootstrap, user string, advertised []string, maxMess
 func brokerSettings(ctx context.Context, b Broker, maxMessage int64) (out []Finding) {
 	nodes, err := b.Nodes(ctx)
 	if err != nil {
-		return unknown("start the broker, then run doctor again", "the broker cannot be queried: %v", err)
+		return unknown(startBroker, "the broker cannot be queried: %v", err)
 	}
 	if len(nodes) > 1 {
 		return []Finding{{Severity: Error, What: fmt.Sprintf("the broker belongs to a cluster of %d", len(nodes)),
-			Why: "its other brokers can change topics without this node", Next: "put every node in front of a broker of its own"}}
+			Why:  "the other brokers of that cluster can change topics without this node",
+			Next: "put every node in front of a broker of its own"}}
 	}
 	for id := range nodes {
 		have, err := b.Settings(ctx, id)
 		if err != nil {
 			return unknown("check them in the broker's configuration file", "the broker does not return its settings: %v", err)
 		}
-		for _, s := range settings(maxMessage) {
-			if v, reported := have[s.name]; reported && s.bad(v) {
+		for _, s := range brokerRules(maxMessage) {
+			if v, reported := have[s.name]; reported && s.isHarmful(v) {
 				f := s.Finding
 				f.What, f.setting = fmt.Sprintf("%s is %s", s.name, v), s.name
 				out = append(out, f)
@@ -128,7 +133,7 @@ func brokerSettings(ctx context.Context, b Broker, maxMessage int64) (out []Find
 		}
 	}
 	if out == nil {
-		return ok("they cause no problem")
+		return ok("no setting causes a problem")
 	}
 	return out
 }
@@ -145,7 +150,7 @@ func quotas(ctx context.Context, b Broker, user string) (out []Finding) {
 			Next: "remove the quota of " + cmp.Or(user, "ANONYMOUS") + ", or let lockstep authenticate as a user without one"})
 	}
 	if out == nil {
-		return ok("none applies to lockstep's own connection")
+		return ok("no quota applies to lockstep's own connection")
 	}
 	return out
 }
@@ -155,7 +160,7 @@ func quotas(ctx context.Context, b Broker, user string) (out []Finding) {
 func bypass(ctx context.Context, b Broker, advertised []string) []Finding {
 	nodes, err := b.Nodes(ctx)
 	if err != nil {
-		return unknown("start the broker, then run doctor again", "the broker cannot be queried: %v", err)
+		return unknown(startBroker, "the broker cannot be queried: %v", err)
 	}
 	for _, addr := range nodes {
 		if slices.Contains(advertised, addr) {
@@ -163,7 +168,7 @@ func bypass(ctx context.Context, b Broker, advertised []string) []Finding {
 				Why: "clients can reach only one of the two", Next: "give the broker's advertised.listeners another port, on loopback"}}
 		}
 		// In the Compose files from lockstep init, this host name is on a private network that only the node shares.
-		if local(addr) || strings.HasPrefix(addr, container.BrokerHost+":") {
+		if isLoopback(addr) || strings.HasPrefix(addr, container.BrokerHost+":") {
 			continue
 		}
 		return []Finding{{Severity: Warning, What: "the broker advertises " + addr + ", which other machines may reach",
@@ -173,7 +178,7 @@ func bypass(ctx context.Context, b Broker, advertised []string) []Finding {
 	return ok("the broker advertises itself to this machine only")
 }
 
-func local(addr string) bool {
+func isLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	return err == nil && (strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback())
 }

@@ -14,16 +14,16 @@ import (
 // installedBrokerFile is the file that lockstep init install writes for a new broker, beside the node's secrets.
 const installedBrokerFile = "lockstep-kafka.properties"
 
-// wantingLogDirs marks findings whose next step is to set broker.log_dirs.
-func wantingLogDirs(found []Finding) []Finding {
+// markAdvisesLogDirs marks findings whose next step is to set broker.log_dirs.
+func markAdvisesLogDirs(found []Finding) []Finding {
 	for i := range found {
-		found[i].wantsLogDirs = true
+		found[i].advisesLogDirs = true
 	}
 	return found
 }
 
-// explainStoppedBroker amends the findings if the broker does not respond. Only a running broker names its log directories, so
-// the advice to set them would mislead. An empty one may be why it does not run.
+// explainStoppedBroker adjusts the findings if the broker does not respond. It removes the advice to set broker.log_dirs, because the
+// broker may report its directories once it runs. It adds a warning for each empty log directory, which may be why the broker is down.
 func explainStoppedBroker(found []Finding, cfg configs.Config) []Finding {
 	down := slices.IndexFunc(found, func(f Finding) bool { return f.Check == "broker" && f.Severity == Error })
 	if down < 0 {
@@ -31,8 +31,8 @@ func explainStoppedBroker(found []Finding, cfg configs.Config) []Finding {
 	}
 
 	for i, f := range found {
-		if f.wantsLogDirs {
-			found[i] = Finding{Check: f.Check, Severity: Unknown, What: "this check needs the broker", Next: "start the broker, then run doctor again"}
+		if f.advisesLogDirs {
+			found[i] = Finding{Check: f.Check, Severity: Unknown, What: "this check needs the broker", Next: startBroker}
 		}
 	}
 
@@ -63,8 +63,8 @@ func emptyLogDirs(dirs []string) (found []Finding) {
 			continue
 		}
 
-		found = append(found, Finding{Check: "broker", Severity: Warning, What: "its log directory " + dir + " is empty or missing",
-			Why:  "its disk is not mounted or was replaced, and Kafka does not start on storage that is not formatted",
+		found = append(found, Finding{Check: "broker", Severity: Warning, What: "the broker's log directory " + dir + " is empty or missing",
+			Why:  "the disk is not mounted or was replaced, and Kafka does not start on storage that is not formatted",
 			Next: "mount the disk; if it is lost: " + status.LostBrokerDisk})
 	}
 	return found

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/x509"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,7 +14,7 @@ import (
 	"lockstep/internal/security/tlsfiles"
 )
 
-// certificateCheck checks the certificate of a PEM file that expires first.
+// certificateCheck checks the expiry of a PEM file, using the certificate in it that expires first.
 func certificateCheck(name, file string) Check {
 	next := certwatch.RenewStep
 	if strings.HasPrefix(name, "broker.") {
@@ -21,11 +23,10 @@ func certificateCheck(name, file string) Check {
 	return expiryCheck(name, file, next, tlsfiles.FirstToEnd)
 }
 
-// caCheck checks the CA of a PEM file that expires next. ownFile has the node's own certificate,
-// if it has one.
+// caCheck checks the expiry of the next CA to expire in a PEM file. ownFile is the node's own certificate, or empty.
 func caCheck(name, file, ownFile string) Check {
 	return expiryCheck(name, file, certwatch.NewCAStep, func(cas []*x509.Certificate) *x509.Certificate {
-		own, _ := tlsfiles.ReadCertificates(ownFile) // certificateCheck reports that
+		own, _ := tlsfiles.ReadCertificates(ownFile) // certificateCheck reports the error
 		return tlsfiles.NextCAToEnd(cas, own, time.Now())
 	})
 }
@@ -35,14 +36,14 @@ func expiryCheck(name, file, next string, pick func([]*x509.Certificate) *x509.C
 		certs, err := tlsfiles.ReadCertificates(file)
 		if err != nil {
 			return []Finding{{Severity: Error, What: err.Error(), Why: "the node does not start without it",
-				Next: "put the certificate there, in PEM and readable for the user who runs lockstep"}}
+				Next: "put a PEM certificate at that path, readable by the user who runs lockstep"}}
 		}
 		cert := pick(certs)
 		end := cert.NotAfter.UTC().Format(time.DateTime)
 		what := fmt.Sprintf("%s is valid until %s", file, end)
 		switch left := time.Until(cert.NotAfter); {
 		case left < 0:
-			return []Finding{{Severity: Error, What: fmt.Sprintf("%s expired on %s UTC", file, end), Why: "it is refused", Next: next}}
+			return []Finding{{Severity: Error, What: fmt.Sprintf("%s expired on %s UTC", file, end), Why: "TLS peers refuse it", Next: next}}
 		case left < certwatch.Notice:
 			return []Finding{{Severity: Warning, What: what, Why: "the certificate will be refused once it has expired", Next: next}}
 		}
@@ -67,4 +68,23 @@ func certificateChecks(cfg configs.Config) (checks []Check) {
 		checks = append(checks, sharedAuthorityCheck(ca, map[string]string{"ssl.ca_file": cfg.SSL.CAFile, "raft.tls.ca_file": cfg.Raft.TLS.CAFile, "broker.ssl.ca_file": cfg.Broker.SSL.CAFile}))
 	}
 	return checks
+}
+
+// sharedAuthorityCheck warns if the CA in file, which signs operators' certificates, is also used for other certificates. others
+// maps configuration keys to the other CA files.
+func sharedAuthorityCheck(file string, others map[string]string) Check {
+	return Check{"authority of admin.tls", func(context.Context) []Finding {
+		own, err := tlsfiles.ReadCertificates(file)
+		if err != nil {
+			return nil // caCheck reports the error
+		}
+		for _, key := range slices.Sorted(maps.Keys(others)) {
+			cas, _ := tlsfiles.ReadCertificates(others[key]) // caCheck reports the error
+			if slices.ContainsFunc(cas, func(c *x509.Certificate) bool { return slices.ContainsFunc(own, c.Equal) }) {
+				return []Finding{{Severity: Warning, What: "admin.tls.ca_file and " + key + " share a CA",
+					Why: "anyone with a certificate from this CA can change the cluster", Next: "use a separate CA for operators"}}
+			}
+		}
+		return ok("no other ca_file has the operators' CA")
+	}}
 }

@@ -21,27 +21,28 @@ const (
 	bootstrapPage = "docs/start/from-one-to-three.md#when-a-machine-is-down"
 )
 
-// clientNames checks what lets clients go on while a machine is down: floating addresses, and the bootstrap name.
+// clientNames checks the floating addresses (virtual IPs) and the bootstrap name, which let clients continue while a machine is down.
 type clientNames struct {
 	cfg configs.Config
 
-	settings   func(context.Context) (map[string]string, error) // of the broker
-	status     func(context.Context) (status.Cluster, error)
-	lookUp     func(ctx context.Context, network, host string) ([]netip.Addr, error)
-	dial       func(ctx context.Context, network, address string) (net.Conn, error)
-	deviceWith func(netip.Addr) (string, error)
+	settings     func(context.Context) (map[string]string, error) // the broker's settings
+	status       func(context.Context) (status.Cluster, error)
+	lookUp       func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	dial         func(ctx context.Context, network, address string) (net.Conn, error)
+	interfaceFor func(netip.Addr) (string, error)
 }
 
 func clientNameChecks(cfg configs.Config, own Broker) []Check {
-	c := clientNames{cfg: cfg, deviceWith: floating.Interface, lookUp: net.DefaultResolver.LookupNetIP, dial: (&net.Dialer{Timeout: dialLimit}).DialContext,
-		settings: func(ctx context.Context) (map[string]string, error) { return onlyBrokersSettings(ctx, own) },
+	c := clientNames{cfg: cfg, interfaceFor: floating.Interface, lookUp: net.DefaultResolver.LookupNetIP,
+		dial:     (&net.Dialer{Timeout: dialTimeout}).DialContext,
+		settings: func(ctx context.Context) (map[string]string, error) { return singleBrokerSettings(ctx, own) },
 		status:   func(ctx context.Context) (status.Cluster, error) { return askStatus(ctx, cfg.Admin) }}
 	return c.checks()
 }
 
-func onlyBrokersSettings(ctx context.Context, b Broker) (map[string]string, error) {
+func singleBrokerSettings(ctx context.Context, b Broker) (map[string]string, error) {
 	nodes, err := b.Nodes(ctx)
-	for id := range nodes { // brokerSettings reports a second one
+	for id := range nodes { // brokerSettings reports an error if there are several
 		return b.Settings(ctx, id)
 	}
 	return nil, cmp.Or(err, errors.New("it lists no broker"))
@@ -58,27 +59,28 @@ func (c clientNames) checks() (checks []Check) {
 		checks = append(checks, Check{"bootstrap name", c.bootstrapName})
 	}
 	if checks != nil {
-		checks = append(checks, Check{"broker's own names", c.brokersOwnNames})
+		checks = append(checks, Check{"broker's own names", c.quorumHostNames})
 	}
 	return checks
 }
 
-// brokersOwnNames checks that the broker finds its controller or ZooKeeper by no name that can lead to another machine.
-func (c clientNames) brokersOwnNames(ctx context.Context) []Finding {
+// quorumHostNames checks that the broker does not reach its controller or ZooKeeper by a name that can move to another machine.
+func (c clientNames) quorumHostNames(ctx context.Context) []Finding {
 	settings, err := c.settings(ctx)
 	if err != nil {
 		return unknown("if the broker does not start, check that its file has no floating or bootstrap name for its controller or ZooKeeper",
 			"the broker does not return its settings: %v", err)
 	}
 
-	// If raft.peers has IP addresses, an advertised name may be the machine's own, which the operator will replace and not move.
-	certain := c.cfg
+	// If raft.peers has IP addresses, an advertised name may be the machine's own name. The operator will probably advertise a new
+	// name instead of pointing this one at a floating address, so it gets only a warning below.
+	definite := c.cfg
 	if slices.ContainsFunc(c.cfg.Raft.Peers, c.isSelfByIP) {
-		certain.AdvertisedListeners = nil
+		definite.AdvertisedListeners = nil
 	}
 
-	needed, moving := kafkaconf.Properties(settings).QuorumHosts(), certain.MovingHosts()
-	for _, hosts := range needed {
+	quorumHosts, moving := kafkaconf.Properties(settings).QuorumHosts(), definite.MovingHosts()
+	for _, hosts := range quorumHosts {
 		for _, host := range hosts {
 			if slices.ContainsFunc(c.addressesOf(ctx, net.JoinHostPort(host, "0")), c.isFloating) {
 				moving = append(moving, host)
@@ -90,16 +92,16 @@ func (c clientNames) brokersOwnNames(ctx context.Context) []Finding {
 		what   = "the broker's %s has %s for its controller or ZooKeeper"
 		rename = "in the broker's configuration file, give that setting a name that stays on its machine, and restart the broker"
 	)
-	if key, host := needed.Among(moving); key != "" {
+	if key, host := quorumHosts.Among(moving); key != "" {
 		return []Finding{{Severity: Error, What: fmt.Sprintf(what, key, host),
 			Why: "a floating or bootstrap name can resolve to other machines, so the broker may fail to restart", Next: rename}}
 	}
-	if key, host := needed.Among(c.cfg.MovingHosts()); key != "" {
+	if key, host := quorumHosts.Among(c.cfg.MovingHosts()); key != "" {
 		return []Finding{{Severity: Warning, What: fmt.Sprintf(what, key, host),
 			Why:  "the node advertises that name too; if you let it resolve to a floating address, the broker may not start again",
 			Next: "leave that name as it is in DNS, and change advertised_listeners; or, before you change DNS, " + rename}}
 	}
-	return ok("it needs no floating or bootstrap name for its controller or ZooKeeper")
+	return ok("the broker needs no floating or bootstrap name for its controller or ZooKeeper")
 }
 
 func (c clientNames) isSelfByIP(p configs.Peer) bool {
@@ -111,7 +113,7 @@ func (c clientNames) isFloating(addr netip.Addr) bool {
 	return slices.ContainsFunc(c.cfg.FloatingAddresses(), func(a configs.FloatingAddress) bool { return a.Address == addr })
 }
 
-// addressesOf returns those of a host:port, none if it does not resolve. Other checks report that.
+// addressesOf resolves the host of a host:port. It ignores errors, because other checks report them.
 func (c clientNames) addressesOf(ctx context.Context, hostPort string) []netip.Addr {
 	host, _, _ := net.SplitHostPort(hostPort)
 	all, _ := c.lookUp(ctx, "ip", host)
@@ -125,54 +127,58 @@ func (c clientNames) floatingAddress(ctx context.Context, a configs.FloatingAddr
 	const choose = "choose an unused address of the subnet that the machines share; see " + floatingPage
 	for _, p := range c.cfg.Raft.Peers {
 		if slices.Contains(c.addressesOf(ctx, p.Address), a.Address) {
-			return []Finding{{Severity: Error, What: fmt.Sprintf("raft.peers has it for node %d, as %s", p.ID, p.Address),
+			return []Finding{{Severity: Error, What: fmt.Sprintf("raft.peers has this address for node %d, as %s", p.ID, p.Address),
 				Why: "the addresses in raft.peers must never move to another machine", Next: choose}}
 		}
 	}
 
-	device, err := c.deviceWith(a.Address)
+	device, err := c.interfaceFor(a.Address)
 	if errors.Is(err, floating.ErrNoCarrier) {
-		return []Finding{{Severity: Error, What: err.Error(), Why: "this machine cannot hold it", Next: "check that interface, its cable and its switch"}}
+		return []Finding{{Severity: Error, What: err.Error(), Why: "this machine cannot hold the address",
+			Next: "check that interface, its cable and its switch"}}
 	}
 	if err != nil {
-		return []Finding{{Severity: Error, What: err.Error(), Why: "this machine cannot hold it", Next: choose}}
+		return []Finding{{Severity: Error, What: err.Error(), Why: "this machine cannot hold the address", Next: choose}}
 	}
 
 	st, err := c.status(ctx)
 	i := slices.IndexFunc(st.Floating, func(f status.FloatingAddress) bool { return f.Address == a.Address && len(f.HeldBy) > 0 })
 	if err != nil || i < 0 {
-		return unknown("run doctor again when the nodes and their helpers run", "it fits %s; whether this network lets it move is not known, because no node is seen to hold it", device)
+		return unknown("run doctor again when the nodes and lockstep floating run",
+			"the address is in the subnet of %s; whether it can move is not known, because no node is seen to hold it", device)
 	}
-	return c.delivery(ctx, st.Floating[i])
+	return c.dialFloating(ctx, st.Floating[i])
 }
 
-// delivery dials an address that another machine holds. That node has opened its ports before it took the address.
-func (c clientNames) delivery(ctx context.Context, a status.FloatingAddress) []Finding {
+// dialFloating dials a floating address that another machine holds. A node opens its ports before it takes an address, so the connection
+// must succeed.
+func (c clientNames) dialFloating(ctx context.Context, a status.FloatingAddress) []Finding {
 	if slices.Contains(a.HeldBy, c.cfg.Node.ID) {
-		return ok("%s; doctor on another machine tries whether it is reached", a)
+		return ok("%s; run doctor on another machine to test whether it is reachable", a)
 	}
 
 	l := c.cfg.Listeners[slices.IndexFunc(c.cfg.Listeners, configs.Listener.OnEveryInterface)]
 	conn, err := c.dial(ctx, "tcp", netip.AddrPortFrom(a.Address, uint16(l.Port)).String())
 	if err != nil {
 		return []Finding{{Severity: Error, What: fmt.Sprintf("%s, and this machine does not reach it: %v", a, err),
-			Why:  "this network does not let addresses move, as in most clouds; or a firewall is in the way, or that node has another port",
-			Next: "let no advertised name resolve to it yet; check the firewall, or use a bootstrap name instead: " + bootstrapPage}}
+			Why:  "either addresses cannot move in this network, as in most clouds, or a firewall blocks it, or that node has another port",
+			Next: "do not point an advertised name at it yet; check the firewall, or use a bootstrap name instead: " + bootstrapPage}}
 	}
 	conn.Close()
 
 	if !slices.Contains(a.HeldBy, a.Node) {
-		return ok("%s, and is reached there: this subnet lets addresses move. Clients behind a router need a check of their own", a)
+		return ok("%s, and is reachable: this subnet lets addresses move. Clients behind a router need a check of their own", a)
 	}
-	return ok("%s, and is reached there: this subnet lets addresses move, unless the network has assigned this one to that machine", a)
+	return ok("%s, and is reachable: this subnet lets addresses move, unless the network has assigned this one to that machine", a)
 }
 
-// floatingNames checks that clients are sent to the floating address, and that this node could stand in for the others.
+// floatingNames checks that this node advertises its floating address, and that its certificate is also valid for the other nodes'
+// names, whose addresses it may take over.
 func (c clientNames) floatingNames(ctx context.Context) (found []Finding) {
 	isOwn := func(addr netip.Addr) bool {
 		return slices.Contains(c.cfg.FloatingAddresses(), configs.FloatingAddress{Node: c.cfg.Node.ID, Address: addr})
 	}
-	st, _ := c.status(ctx) // without it no other node's name is known
+	st, _ := c.status(ctx) // after an error, the other nodes' names are not checked
 
 	for _, l := range c.cfg.AdvertisedListeners {
 		if !slices.ContainsFunc(c.cfg.Listeners, func(own configs.Listener) bool { return own.Name == l.Name && own.OnEveryInterface() }) {
@@ -180,14 +186,15 @@ func (c clientNames) floatingNames(ctx context.Context) (found []Finding) {
 		}
 
 		if all := c.addressesOf(ctx, l.Address()); slices.ContainsFunc(all, func(addr netip.Addr) bool { return !isOwn(addr) }) {
-			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s leads to %v, and not only to this node's floating address", l, all),
-				Why: "clients that use another address wait for their own timeouts when this " +
-					"machine loses power", Next: "change DNS, or advertised_listeners; see " + floatingPage})
+			found = append(found, Finding{Severity: Warning,
+				What: fmt.Sprintf("%s resolves to %v, and not only to this node's floating address", l, all),
+				Why:  "clients that use another address wait for their own timeouts when this machine loses power",
+				Next: "change DNS, or advertised_listeners; see " + floatingPage})
 		}
 		for _, n := range st.Nodes {
 			if host, _, err := net.SplitHostPort(n.Kafka[l.Name]); err == nil && n.ID != c.cfg.Node.ID && l.Encrypted() {
-				found = append(found, c.certifiedFor(host, Warning, fmt.Sprintf("while this node holds the floating address of node %d, a "+
-					"client that knows only that name cannot start", n.ID))...)
+				found = append(found, c.checkCertName(host, Warning, fmt.Sprintf("while this node holds the floating address of "+
+					"node %d, a client that knows only that name cannot start", n.ID))...)
 			}
 		}
 	}
@@ -198,8 +205,8 @@ func (c clientNames) floatingNames(ctx context.Context) (found []Finding) {
 	return found
 }
 
-// certifiedFor returns a finding if the listeners' certificate lacks a host.
-func (c clientNames) certifiedFor(host string, severity Severity, why string) []Finding {
+// checkCertName returns a finding if the listeners' certificate is not valid for host.
+func (c clientNames) checkCertName(host string, severity Severity, why string) []Finding {
 	certs, err := tlsfiles.ReadCertificates(c.cfg.SSL.CertFile)
 	if err != nil || certs[0].VerifyHostname(host) == nil { // certificateCheck reports the error
 		return nil
@@ -211,7 +218,7 @@ func (c clientNames) certifiedFor(host string, severity Severity, why string) []
 func (c clientNames) bootstrapName(ctx context.Context) (found []Finding) {
 	name := c.cfg.BootstrapName
 	if slices.ContainsFunc(c.cfg.Listeners, configs.Listener.Encrypted) {
-		found = c.certifiedFor(name, Error, "a client that is sent here by that name fails, and tries no other node")
+		found = c.checkCertName(name, Error, "a client that reaches this node by that name fails, and tries no other node")
 	}
 
 	listed := c.addressesOf(ctx, net.JoinHostPort(name, "0"))
@@ -220,8 +227,8 @@ func (c clientNames) bootstrapName(ctx context.Context) (found []Finding) {
 		return append(found, unknown("run doctor again when the node runs", "%s resolves to %v; the members are not known", name, listed)...)
 	}
 
-	const change = "give it an address of each node with a broker in DNS, and no other; see " + bootstrapPage
-	strangers := slices.Clone(listed)
+	const change = "in DNS, point the name at every node with a broker, and at nothing else; see " + bootstrapPage
+	strays := slices.Clone(listed)
 	for _, n := range st.Nodes {
 		own := c.addressesOf(ctx, n.Raft)
 		for _, advertised := range n.Kafka {
@@ -232,15 +239,16 @@ func (c clientNames) bootstrapName(ctx context.Context) (found []Finding) {
 		}
 
 		isOwn := func(addr netip.Addr) bool { return slices.Contains(own, addr) }
-		strangers = slices.DeleteFunc(strangers, isOwn)
+		strays = slices.DeleteFunc(strays, isOwn)
 		if !slices.ContainsFunc(listed, isOwn) {
-			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s resolves to %v, and so not to node %d", name, listed, n.ID),
+			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s resolves to %v, but not to node %d",
+				name, listed, n.ID),
 				Why: "an application that has only this name cannot start while those machines are down", Next: change})
 		}
 	}
-	if len(strangers) > 0 {
-		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s resolves to %v, where no node with a broker is known", name, strangers),
-			Why: "clients that try it first start late, or reach another cluster", Next: change})
+	if len(strays) > 0 {
+		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s resolves to %v, where no node with a broker is known", name, strays),
+			Why: "clients that try such an address first start late, or reach another cluster", Next: change})
 	}
 
 	if found == nil {

@@ -17,9 +17,9 @@ import (
 	"lockstep/internal/testkit/testcert"
 )
 
-// namedSite is node 1 of two. hosts has the addresses of names, with spaces between them.
-func namedSite(t *testing.T, hosts map[string]string, certified ...string) *clientNames {
-	c := &clientNames{deviceWith: func(netip.Addr) (string, error) { return "eth0", nil }}
+// newClientNames returns the checks of node 1 of two. hosts maps each name to its addresses, separated by spaces.
+func newClientNames(t *testing.T, hosts map[string]string, certified ...string) *clientNames {
+	c := &clientNames{interfaceFor: func(netip.Addr) (string, error) { return "eth0", nil }}
 	c.cfg.Node.ID = 1
 	c.cfg.Raft.Peers = []configs.Peer{{ID: 1, Address: "m1:7400"}, {ID: 2, Address: "m2:7400"}}
 	c.cfg.Listeners = []configs.Listener{{Name: "SSL", Port: 9093}}
@@ -49,7 +49,7 @@ func namedSite(t *testing.T, hosts map[string]string, certified ...string) *clie
 
 func TestFloatingAddresses(t *testing.T) {
 	hosts := map[string]string{"m1": "192.0.2.1", "m2": "192.0.2.2", "k1": "192.0.2.11"}
-	c := namedSite(t, hosts, "k1")
+	c := newClientNames(t, hosts, "k1")
 	c.cfg.Floating.Addresses = []string{"1=192.0.2.11", "2=192.0.2.12"}
 	find := func() []Finding { return runChecks(t.Context(), c.checks()) }
 
@@ -64,19 +64,19 @@ func TestFloatingAddresses(t *testing.T) {
 
 	hosts["k1"], hosts["m2"] = "192.0.2.1", "192.0.2.12"
 	has(t, find(), Warning, "not only to this node's floating address")
-	has(t, find(), Error, "raft.peers has it for node 2")
+	has(t, find(), Error, "raft.peers has this address for node 2")
 
-	c.deviceWith = func(netip.Addr) (string, error) { return "", errors.New("no such subnet") }
+	c.interfaceFor = func(netip.Addr) (string, error) { return "", errors.New("no such subnet") }
 	has(t, find(), Error, "no such subnet")
 
-	c.deviceWith = func(netip.Addr) (string, error) { return "", floating.ErrNoCarrier }
+	c.interfaceFor = func(netip.Addr) (string, error) { return "", floating.ErrNoCarrier }
 	if found := find(); !strings.Contains(found[0].Next, "cable") {
 		t.Errorf("without a carrier it says %v", found[0])
 	}
 }
 
 func TestBrokerNeedsNoNameThatMoves(t *testing.T) {
-	c := namedSite(t, map[string]string{"m1": "192.0.2.1", "k1": "192.0.2.1", "alias": "192.0.2.12"})
+	c := newClientNames(t, map[string]string{"m1": "192.0.2.1", "k1": "192.0.2.1", "alias": "192.0.2.12"})
 	c.cfg.Floating.Addresses, c.cfg.BootstrapName = []string{"1=192.0.2.11", "2=192.0.2.12"}, "all"
 	find := func(host string) []Finding {
 		c.settings = func(context.Context) (map[string]string, error) {
@@ -98,15 +98,15 @@ func TestBrokerNeedsNoNameThatMoves(t *testing.T) {
 
 	c.cfg.Raft.Peers[0].Address = "m1:7400"
 	c.cfg.AdvertisedListeners[0].Host = "m1" // as before the operator advertises new names
-	has(t, find("m1"), OK, "it needs no floating or bootstrap name")
+	has(t, find("m1"), OK, "the broker needs no floating or bootstrap name")
 
 	c.settings = func(context.Context) (map[string]string, error) { return nil, syscall.ECONNREFUSED }
-	has(t, c.brokersOwnNames(t.Context()), Unknown, "does not return its settings")
+	has(t, c.quorumHostNames(t.Context()), Unknown, "does not return its settings")
 }
 
 func TestBootstrapName(t *testing.T) {
 	hosts := map[string]string{"m1": "192.0.2.1", "m2": "192.0.2.2", "witness": "192.0.2.3", "all": "192.0.2.2 192.0.2.1"}
-	c := namedSite(t, hosts, "k1", "all")
+	c := newClientNames(t, hosts, "k1", "all")
 	c.cfg.BootstrapName = "all"
 	has(t, c.bootstrapName(t.Context()), OK, "every node with a broker")
 

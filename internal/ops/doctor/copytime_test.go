@@ -9,13 +9,13 @@ import (
 )
 
 func TestTimeToCopySaysWhatItAssumes(t *testing.T) {
-	half := MovedTopic{Bytes: 250 << 30, Batches: 1e9, Fillers: 1e11, Partitions: 5000}
+	half := ScannedTopic{Bytes: 250 << 30, Batches: 1e9, Fillers: 1e11, Partitions: 5000}
 	whole := copytime.Work{Bytes: 500 << 30, Batches: 2e9, Fillers: 2e11, Partitions: 10_000}
 
-	for want, m := range map[string]Move{
-		whole.BothWays(0) + ", on a small machine":                 {Topics: []MovedTopic{half, half}},
-		"about 4.4 h as segment files, or 4.4 h by Produce, at 32": {Topics: []MovedTopic{{Bytes: 500 << 30}}, CopyRate: 32 << 20},
-		"is not known, because topic a was not":                    {Topics: []MovedTopic{{Name: "a", Err: errors.New("denied")}}},
+	for want, m := range map[string]Migration{
+		whole.BothWays(0) + ", on a small machine":                 {Topics: []ScannedTopic{half, half}},
+		"about 4.4 h as segment files, or 4.4 h by Produce, at 32": {Topics: []ScannedTopic{{Bytes: 500 << 30}}, CopyRate: 32 << 20},
+		"is not known, because topic a was not":                    {Topics: []ScannedTopic{{Name: "a", Err: errors.New("denied")}}},
 	} {
 		has(t, m.copyTime(), OK, want)
 	}
@@ -24,18 +24,18 @@ func TestTimeToCopySaysWhatItAssumes(t *testing.T) {
 func TestSegmentFindings(t *testing.T) {
 	young, old := &copytime.Work{Bytes: 1 << 30}, &copytime.Work{Bytes: 1 << 30, Fillers: 1e12}
 	for _, tc := range []struct {
-		facts    segmentFacts
+		facts    segmentState
 		severity Severity
 		says     string
 	}{
-		{segmentFacts{}, OK, "says how to allow them"},
-		{segmentFacts{work: young}, OK, young.BothWays(0)},
-		{segmentFacts{work: old}, Warning, "recovery.write_segments is off"},
-		{segmentFacts{allowed: true, work: old}, OK, "the running node examines"},
-		{segmentFacts{allowed: true, noDirs: true}, Warning, "are not found"},
-		{segmentFacts{allowed: true, running: &monitor.SegmentsReport{}}, Warning, "the node runs with false"},
-		{segmentFacts{allowed: true, running: &monitor.SegmentsReport{Enabled: true, Reason: "read-only"}}, Warning, "by Produce: read-only"},
-		{segmentFacts{allowed: true, running: &monitor.SegmentsReport{Enabled: true, Usable: true}}, OK, "writes new replicas as segment files"},
+		{segmentState{}, OK, "says how to allow them"},
+		{segmentState{work: young}, OK, young.BothWays(0)},
+		{segmentState{work: old}, Warning, "recovery.write_segments is off"},
+		{segmentState{allowed: true, work: old}, OK, "the node tests at run time"},
+		{segmentState{allowed: true, noDirs: true}, Warning, "are not found"},
+		{segmentState{allowed: true, running: &monitor.SegmentsReport{}}, Warning, "the node runs with false"},
+		{segmentState{allowed: true, running: &monitor.SegmentsReport{Enabled: true, Reason: "read-only"}}, Warning, "by Produce: read-only"},
+		{segmentState{allowed: true, running: &monitor.SegmentsReport{Enabled: true, Usable: true}}, OK, "writes new replicas as segment files"},
 	} {
 		has(t, tc.facts.findings(), tc.severity, tc.says)
 	}

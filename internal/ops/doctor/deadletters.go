@@ -12,19 +12,20 @@ import (
 	"lockstep/kafkawire"
 )
 
-// deadLetterBroker is the part of broker.Admin that tells where dead letters go.
+// deadLetterBroker is the part of broker.Admin that returns the configs of dead-letter topics.
 type deadLetterBroker interface {
 	GroupConfigs(ctx context.Context) (map[string]map[string]string, error)
 	TopicDefaults(ctx context.Context) (map[string]string, error)
 	TopicSettings(ctx context.Context, topics, settings []string) (map[string]map[string]string, error)
 }
 
-// deadLettersCheck names the share groups whose dead letters a broker drops. In a cluster they would be stuck.
+// deadLettersCheck reports share groups whose dead-letter topic cannot be written. Kafka drops such dead letters, but Lockstep keeps
+// them, which eventually stalls the group.
 func deadLettersCheck(b deadLetterBroker) Check {
 	return Check{"dead letters", func(ctx context.Context) []Finding {
 		found, err := droppedDeadLetters(ctx, b)
 		if err != nil {
-			return unknown("remove that cause, then run doctor again", "their topics were not checked: %v", err)
+			return unknown("fix this error, then run doctor again", "the dead-letter topics were not checked: %v", err)
 		}
 		return found
 	}}
@@ -56,8 +57,10 @@ func droppedDeadLetters(ctx context.Context, b deadLetterBroker) (found []Findin
 	for _, group := range slices.Sorted(maps.Keys(groups)) {
 		name := groups[group][groupconfig.DeadLetterTopic]
 		if obstacle := deadletter.Obstacle(name, settings, topics[name]); obstacle != nil {
-			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("share group %.255q has a dead-letter topic that may refuse them", group),
-				Why: "the broker drops such dead letters; a cluster keeps them, and in the end stops the group's deliveries", Next: obstacle.Error()})
+			found = append(found, Finding{Severity: Warning,
+				What: fmt.Sprintf("share group %.255q has a dead-letter topic that may refuse records", group),
+				Why:  "the broker drops such dead letters; Lockstep keeps them, and eventually stops delivering to the group",
+				Next: obstacle.Error()})
 		}
 	}
 	return found, nil

@@ -16,7 +16,8 @@ func diskGuardCheck(cfg configs.Config, disks func(context.Context) ([]broker.Di
 	return Check{"disk.reserve", func(ctx context.Context) []Finding {
 		const why = "disks of equal size fill up at the same moment, and all brokers crash"
 		if cfg.Disk.Reserve == 0 {
-			return []Finding{{Severity: Warning, What: "it is 0, so producers are never refused", Why: why, Next: "remove disk.reserve"}}
+			return []Finding{{Severity: Warning, What: "the reserve is 0, so producers are never refused", Why: why,
+				Next: "remove disk.reserve"}}
 		}
 		reported, err := disks(ctx)
 		if len(reported) == 0 {
@@ -32,16 +33,16 @@ func diskGuardCheck(cfg configs.Config, disks func(context.Context) ([]broker.Di
 		case len(cfg.Broker.LogDirs) > 0:
 			return unknown("run doctor as the node's user", "the broker does not report its free space, and broker.log_dirs cannot be measured")
 		case err != nil:
-			return wantingLogDirs(unknown("if the broker does not know DescribeLogDirs, set broker.log_dirs", "%v", err))
+			return markAdvisesLogDirs(unknown("if the broker does not support DescribeLogDirs, set broker.log_dirs", "%v", err))
 		}
-		return []Finding{{Severity: Warning, What: fmt.Sprintf("the broker does not report its free space, so only "+
-			"%s is watched", cfg.DataDir), Why: why, Next: "set broker.log_dirs", wantsLogDirs: true}}
+		return []Finding{{Severity: Warning, What: fmt.Sprintf("the broker does not report its free space, so only %s is watched",
+			cfg.DataDir), Why: why, Next: "set broker.log_dirs", advisesLogDirs: true}}
 	}}
 }
 
 func reserveFindings(cfg configs.Config, disks []broker.Disk) (found []Finding) {
 	var kept []string
-	judge := func(name string, free, reserve int64) {
+	checkReserve := func(name string, free, reserve int64) {
 		kept = append(kept, fmt.Sprintf("%d MiB of %s", reserve>>20, name))
 		if free < reserve {
 			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s has %d MiB free, and its reserve is %d MiB", name, free>>20, reserve>>20),
@@ -50,15 +51,16 @@ func reserveFindings(cfg configs.Config, disks []broker.Disk) (found []Finding) 
 	}
 	for _, d := range disks {
 		reserve := cfg.Disk.ReserveOf(d.Total)
-		judge("the broker's disk", d.Free, reserve)
+		checkReserve("the broker's disk", d.Free, reserve)
 		if cfg.Disk != configs.Default().Disk && reserve < int64(cfg.Disk.Reserve) {
-			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("it is %v, above half of the broker's disk of %d MiB", cfg.Disk.Reserve, d.Total>>20),
-				Why: "half of that disk stays free", Next: "lower disk.reserve"})
+			found = append(found, Finding{Severity: Warning,
+				What: fmt.Sprintf("the reserve is %v, above half of the broker's disk of %d MiB", cfg.Disk.Reserve, d.Total>>20),
+				Why:  "the reserve is capped, so half of that disk stays free", Next: "lower disk.reserve"})
 		}
 	}
 	// Before the first start there may be no data_dir.
 	if own, err := diskspace.Stat(cfg.DataDir); err == nil && !slices.ContainsFunc(disks, func(d broker.Disk) bool { return d.Total == own.Total }) {
-		judge("the disk of data_dir", own.Free, cfg.Disk.DataDirReserveOf(own.Total))
+		checkReserve("the disk of data_dir", own.Free, cfg.Disk.DataDirReserveOf(own.Total))
 	}
 	if found == nil {
 		return ok("%s stay free", strings.Join(slices.Compact(kept), " and "))

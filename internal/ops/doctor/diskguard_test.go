@@ -17,11 +17,11 @@ func TestDiskGuardCheck(t *testing.T) {
 		reported []broker.Disk
 		dataDir  string
 	}{
-		"ok 1024 MiB of the broker's disk stay":                     {usual, []broker.Disk{{Free: 9 << 30, Total: 10 << 30}}, ""},
-		"and 1 MiB of the disk of data_dir stay free":               {configs.MiB, []broker.Disk{{Free: 1 << 20, Total: 2 << 20}}, dir},
-		"warning the broker does not report":                        {usual, nil, ""},
-		"warning it is 20GiB, above half of the broker's disk":      {20 * configs.GiB, []broker.Disk{{Free: 9 << 30, Total: 10 << 30}}, ""},
-		"warning the broker's disk has 1 MiB free, and its reserve": {usual, []broker.Disk{{Free: 9 << 30, Total: 10 << 30}, {Free: 1 << 20, Total: 10 << 30}}, ""},
+		"ok 1024 MiB of the broker's disk stay":                         {usual, []broker.Disk{{Free: 9 << 30, Total: 10 << 30}}, ""},
+		"and 1 MiB of the disk of data_dir stay free":                   {configs.MiB, []broker.Disk{{Free: 1 << 20, Total: 2 << 20}}, dir},
+		"warning the broker does not report":                            {usual, nil, ""},
+		"warning the reserve is 20GiB, above half of the broker's disk": {20 * configs.GiB, []broker.Disk{{Free: 9 << 30, Total: 10 << 30}}, ""},
+		"warning the broker's disk has 1 MiB free, and its reserve":     {usual, []broker.Disk{{Free: 9 << 30, Total: 10 << 30}, {Free: 1 << 20, Total: 10 << 30}}, ""},
 	} {
 		cfg := configs.Default()
 		cfg.Disk.Reserve, cfg.DataDir = c.reserve, c.dataDir

@@ -1,11 +1,10 @@
-// Package doctor checks a node's surroundings, before it starts and while it runs. Each
-// finding says what is wrong, why it matters and what to do. It changes nothing, except that
-// it examines a new broker on scratch topics, and saves its progress before a migration.
+// Package doctor checks a node's machine, broker and network, before the node starts and while it runs. Each finding says what is
+// wrong, why it matters and what to do. Doctor changes nothing, except that it tests a new broker with scratch topics. Before a
+// migration it also scans the broker's topics and saves the result, so that the node has less to read while clients wait.
 //
-// Before a migration, a later scan rereads each partition's last known batch and what follows it. It rereads a whole topic that
-// was created again, or whose compaction was turned on or off, and a whole partition whose deletion of records a killed broker
-// has forgotten. After an unclean stop has truncated a log, it resumes from a batch below the truncation. If compaction has
-// removed the last known batch, a broker without topic ids or rising leader epochs may need the whole partition read again.
+// A later scan continues at each partition's last known batch, or below it if an unclean stop has truncated the log. It starts again
+// from the beginning if a topic was recreated, if compaction was turned on or off, or if a killed broker has forgotten a deletion of
+// records. It may also do so if compaction removed the last known batch, and the broker has no topic ids or rising leader epochs.
 package doctor
 
 import (
@@ -19,7 +18,6 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// Severity of a finding.
 type Severity string
 
 // Error means that the node cannot work or records are at risk. Warning means a problem
@@ -38,27 +36,31 @@ type Finding struct {
 	What     string       `json:"what"`
 	Why      string       `json:"why,omitempty"`
 	Next     string       `json:"next,omitempty"`
-	Kind     finding.Kind `json:"kind,omitempty"` // of a finding that lockstep status has too
+	Kind     finding.Kind `json:"kind,omitempty"` // set if lockstep status reports the finding too
 
-	// Pause is set on the finding that says how much longer than the broker's restart the clients of a migration wait.
+	// Pause estimates how long clients wait in a migration, in addition to the broker's restart. Only one finding has it.
 	Pause time.Duration `json:"-"`
 
-	setting      string // the broker's setting that it is about, if any
-	isPeerDown   bool   // another node does not listen
-	wantsLogDirs bool   // Next is to set broker.log_dirs
+	setting        string // the broker setting that the finding is about, if any
+	isPeerDown     bool   // the finding is that a peer accepts no connection
+	advisesLogDirs bool   // Next advises to set broker.log_dirs
 }
 
-// Check is one check. Run returns soon after its context has ended.
+// Check is a named check. Run must return soon after its context is canceled.
 type Check struct {
 	Name string
 	Run  func(ctx context.Context) []Finding
 }
 
-// limit is the timeout of each check. All checks run concurrently.
-const limit = 10 * time.Second
+// checkTimeout is the timeout of each check. All checks run concurrently.
+const checkTimeout = 10 * time.Second
+
+const startBroker = "start the broker, then run doctor again"
 
 // runChecks returns the findings in the order of the checks. A check that times out yields Unknown.
-func runChecks(ctx context.Context, checks []Check) []Finding { return runWithin(ctx, checks, limit) }
+func runChecks(ctx context.Context, checks []Check) []Finding {
+	return runWithin(ctx, checks, checkTimeout)
+}
 
 func runWithin(ctx context.Context, checks []Check, limit time.Duration) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -72,7 +74,8 @@ func runWithin(ctx context.Context, checks []Check, limit time.Duration) []Findi
 			select {
 			case found[i] = <-done:
 			case <-time.After(limit + limit/4):
-				found[i] = []Finding{{Severity: Unknown, What: fmt.Sprintf("no response within %s", limit), Next: "find out what hangs"}}
+				found[i] = []Finding{{Severity: Unknown, What: fmt.Sprintf("no response within %s", limit),
+					Next: "find out why the component that this check examines hangs"}}
 			}
 			for j := range found[i] {
 				found[i][j].Check = cmp.Or(found[i][j].Check, c.Name)
@@ -83,8 +86,8 @@ func runWithin(ctx context.Context, checks []Check, limit time.Duration) []Findi
 	return slices.Concat(found...)
 }
 
-// Bad reports whether there is an Error.
-func Bad(fs []Finding) bool {
+// HasErrors reports whether any finding is an Error.
+func HasErrors(fs []Finding) bool {
 	return slices.ContainsFunc(fs, func(f Finding) bool { return f.Severity == Error })
 }
 

@@ -19,8 +19,8 @@ import (
 	"lockstep/internal/testkit/testaddr"
 )
 
-// planted is a broker with what a test plants in it.
-type planted struct {
+// fakeBroker is a Broker that returns fixed values.
+type fakeBroker struct {
 	nodes    map[int32]string
 	settings map[string]string
 	topics   map[string]map[string]string
@@ -28,12 +28,12 @@ type planted struct {
 	err      error
 }
 
-func (p planted) Describe(context.Context) (string, error)        { return "kafka", p.err }
-func (p planted) Nodes(context.Context) (map[int32]string, error) { return p.nodes, p.err }
-func (p planted) Settings(context.Context, int32) (map[string]string, error) {
+func (p fakeBroker) Describe(context.Context) (string, error)        { return "kafka", p.err }
+func (p fakeBroker) Nodes(context.Context) (map[int32]string, error) { return p.nodes, p.err }
+func (p fakeBroker) Settings(context.Context, int32) (map[string]string, error) {
 	return p.settings, p.err
 }
-func (p planted) TopicSettings(_ context.Context, topics, _ []string) (map[string]map[string]string, error) {
+func (p fakeBroker) TopicSettings(_ context.Context, topics, _ []string) (map[string]map[string]string, error) {
 	out := make(map[string]map[string]string)
 	for _, name := range topics {
 		if have, ok := p.topics[name]; ok {
@@ -42,15 +42,15 @@ func (p planted) TopicSettings(_ context.Context, topics, _ []string) (map[strin
 	}
 	return out, p.err
 }
-func (p planted) OwnQuotas(context.Context, string) (map[string]float64, error) {
+func (p fakeBroker) OwnQuotas(context.Context, string) (map[string]float64, error) {
 	return p.quotas, p.err
 }
-func (p planted) find(t *testing.T) []Finding {
+func (p fakeBroker) find(t *testing.T) []Finding {
 	t.Helper()
 	return runChecks(t.Context(), brokerChecks(p, "b:1", "lockstep", []string{"here:9092"}, 8<<20))
 }
 
-// has fails unless something of that severity speaks of part, with a next step.
+// has requires a finding of severity s whose What contains part. Unless it is OK, the finding must have a next step.
 func has(t *testing.T, fs []Finding, s Severity, part string) {
 	t.Helper()
 	for _, f := range fs {
@@ -67,7 +67,7 @@ func has(t *testing.T, fs []Finding, s Severity, part string) {
 func TestBroker(t *testing.T) {
 	t.Parallel()
 	alone := map[int32]string{1: "127.0.0.1:19092"}
-	good := planted{nodes: alone, settings: map[string]string{"auto.create.topics.enable": "false", "offsets.topic.replication.factor": "1", "socket.request.max.bytes": "104857600",
+	good := fakeBroker{nodes: alone, settings: map[string]string{"auto.create.topics.enable": "false", "offsets.topic.replication.factor": "1", "socket.request.max.bytes": "104857600",
 		"log.segment.bytes": "1048576", "log.message.timestamp.type": "CreateTime", "compression.type": "producer", "create.topic.policy.class.name": ""}}
 	for _, f := range good.find(t) {
 		if f.Severity != OK {
@@ -84,28 +84,28 @@ func TestBroker(t *testing.T) {
 		"log.message.timestamp.type": {"LogAppendTime", Warning}, "compression.type": {"gzip", Warning},
 		"create.topic.policy.class.name": {"com.example.No", Warning}, "alter.config.policy.class.name": {"com.example.No", Warning},
 	} {
-		has(t, planted{nodes: alone, settings: map[string]string{name: want.value}}.find(t), want.Severity, name+" is "+want.value)
+		has(t, fakeBroker{nodes: alone, settings: map[string]string{name: want.value}}.find(t), want.Severity, name+" is "+want.value)
 	}
-	has(t, planted{nodes: alone, settings: map[string]string{"socket.request.max.bytes": "20000000"}}.find(t), Warning, "socket.request.max.bytes is 20000000")
-	has(t, planted{nodes: alone, quotas: map[string]float64{"producer_byte_rate": 1024}}.find(t), Warning, "producer_byte_rate is 1024 for lockstep's own connection")
-	has(t, planted{nodes: map[int32]string{1: "10.0.0.1:9092"}}.find(t), Warning, "other machines")
-	has(t, planted{nodes: map[int32]string{1: "here:9092"}}.find(t), Error, "where clients reach this node")
-	has(t, planted{nodes: map[int32]string{1: "a:1", 2: "b:1"}}.find(t), Error, "cluster of 2")
-	dead := planted{err: errors.New("refused")}.find(t)
+	has(t, fakeBroker{nodes: alone, settings: map[string]string{"socket.request.max.bytes": "20000000"}}.find(t), Warning, "socket.request.max.bytes is 20000000")
+	has(t, fakeBroker{nodes: alone, quotas: map[string]float64{"producer_byte_rate": 1024}}.find(t), Warning, "producer_byte_rate is 1024 for lockstep's own connection")
+	has(t, fakeBroker{nodes: map[int32]string{1: "10.0.0.1:9092"}}.find(t), Warning, "other machines")
+	has(t, fakeBroker{nodes: map[int32]string{1: "here:9092"}}.find(t), Error, "where clients reach this node")
+	has(t, fakeBroker{nodes: map[int32]string{1: "a:1", 2: "b:1"}}.find(t), Error, "cluster of 2")
+	dead := fakeBroker{err: errors.New("refused")}.find(t)
 	has(t, dead, Error, "no Kafka broker responds at b:1")
 	has(t, dead, Unknown, "cannot be queried")
-	if !Bad(dead) || Bad(good.find(t)) {
+	if !HasErrors(dead) || HasErrors(good.find(t)) {
 		t.Error("warnings count as errors")
 	}
 }
 
-func TestWhatADiskWillGive(t *testing.T) {
+func TestLatencyEstimateFromFsyncs(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
-	has(t, judgeSyncs("d", []time.Duration{ms}, 0), OK, "a produce takes 1ms more")
-	has(t, judgeSyncs("d", []time.Duration{300 * ms}, 0), Warning, "a failover about 2.7s")
-	has(t, judgeSyncs("d", []time.Duration{ms, ms, 6 * time.Second}, 0), Warning, "6s at worst")
-	has(t, judgeSyncs("d", []time.Duration{ms, ms, 6 * time.Second}, 5*time.Second), Error, "6s at worst")
+	has(t, syncFindings("d", []time.Duration{ms}, 0), OK, "a produce takes 1ms more")
+	has(t, syncFindings("d", []time.Duration{300 * ms}, 0), Warning, "a failover about 2.7s")
+	has(t, syncFindings("d", []time.Duration{ms, ms, 6 * time.Second}, 0), Warning, "6s at worst")
+	has(t, syncFindings("d", []time.Duration{ms, ms, 6 * time.Second}, 5*time.Second), Error, "6s at worst")
 }
 
 func TestMachine(t *testing.T) {
@@ -173,11 +173,11 @@ func TestPeers(t *testing.T) {
 	has(t, peers(monitor.PeerReach{Dialed: map[string]string{"127.0.0.1:9092": "connection refused"}}), Warning, "node 2 does not reach 127.0.0.1:9092")
 	has(t, peers(monitor.PeerReach{Clock: -3 * time.Second}), Warning, "the clock of node 2 is -3s off")
 	has(t, peers(monitor.PeerReach{Error: "no such method"}), Unknown, "no such method")
-	// What the way took may be all of it.
+	// The round trip may explain the whole difference between the clocks.
 	has(t, peers(monitor.PeerReach{Clock: 3 * time.Second, Within: 3 * time.Second}), OK, "healthy")
 }
 
-// A check that hangs, and does not even look at its context, is not waited for.
+// Doctor does not wait for a check that hangs and ignores its context.
 func TestHangingCheckIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})

@@ -27,24 +27,24 @@ import (
 // requestTimeout bounds each request to the broker.
 const requestTimeout = 5 * time.Second
 
-// Examine checks a node that has a broker. others are the brokers of other nodes, each as 2=HOST:PORT. commandConfig is a
-// file with an application's properties, or empty.
+// Examine checks a node that has a broker. others lists the brokers of other nodes, each as ID=HOST:PORT. commandConfig is the path of
+// a client's properties file, or empty.
 func Examine(ctx context.Context, cfg configs.Config, others []string, commandConfig string) ([]Finding, error) {
-	secure, user, err := node.BrokerSecurity(cfg.Broker)
+	tlsConfig, user, err := node.BrokerSecurity(cfg.Broker)
 	if err != nil {
 		return nil, err
 	}
-	bc := broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: secure, SASL: user,
+	bc := broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: tlsConfig, SASL: user,
 		RequestTimeout: min(cfg.Broker.RequestTimeout, requestTimeout), Logger: hclog.NewNullLogger()}
-	l := &topicLister{self: cfg.Node.ID, peers: len(cfg.Raft.Peers) - 1, admin: cfg.Admin, fresh: neverStarted(cfg.DataDir), own: newBrokerLists(bc)}
+	l := &topicLister{self: cfg.Node.ID, peers: len(cfg.Raft.Peers) - 1, admin: cfg.Admin, firstStart: neverStarted(cfg.DataDir), own: newBrokerClients(bc)}
 	if l.others, err = otherBrokers(others, cfg.Node.ID, cfg.Broker, bc); err != nil {
 		return nil, err
 	}
 	checks := append(nodeChecks(cfg, l), ownProfileCheck(cfg, bc, l.own.Admin), segmentsCheck(cfg, l.own), loadedFilesCheck(cfg, l.own.Admin))
 	checks = append(checks, Check{"broker's release", func(ctx context.Context) []Finding { return releaseFindings(ctx, l.own.CheckRelease) }})
 	checks = append(checks, ignoredCheck(ignoredCheckName, l.own.Admin), leaderEpochsCheck(cfg.Admin))
-	if movePending(cfg) {
-		checks = append(checks, takenAwayCheck(l.own.Offered))
+	if migrationPending(cfg) {
+		checks = append(checks, lostAPIsCheck(l.own.Offered))
 	}
 	for _, id := range slices.Sorted(maps.Keys(l.others)) {
 		checks = append(checks, ignoredCheck(ignoredCheckName+" at "+nodeName(id), l.others[id].Admin))
@@ -89,16 +89,16 @@ func machineChecks(cfg configs.Config, own *broker.Admin) []Check {
 	checks = append(checks, diskChecks(cfg.DataDir, cfg.Broker.LogDirs, cfg.Raft.Log.StoreTimeout, int64(cfg.Raft.Log.LogLimitBytes))...)
 	checks = append(checks, ownFlushCheck(cfg.Broker, own), diskGuardCheck(cfg, own.Disks), backupCheck(cfg))
 	checks = append(checks, limitChecks(cfg)...)
-	checks = append(checks, addressChecks(resolvedHere(cfg), otherPeers(cfg))...)
+	checks = append(checks, addressChecks(addressesToResolve(cfg), otherPeers(cfg))...)
 	checks = append(checks, clientNameChecks(cfg, own)...)
 	return append(checks, certificateChecks(cfg)...)
 }
 
-// resolvedHere returns the advertised addresses that must resolve on this host. It omits container-only names, because doctor
+// addressesToResolve returns the advertised addresses that must resolve on this host. It omits container-only names, because doctor
 // runs outside the containers.
-func resolvedHere(cfg configs.Config) []string {
+func addressesToResolve(cfg configs.Config) []string {
 	return slices.DeleteFunc(advertisedAddresses(cfg), func(addr string) bool {
-		host, _, _ := net.SplitHostPort(addr) // the configuration was checked
+		host, _, _ := net.SplitHostPort(addr) // the configuration is valid
 		return strings.HasPrefix(cfg.Broker.BootstrapServer, container.BrokerHost+":") && !strings.ContainsAny(host, ".:")
 	})
 }
@@ -124,7 +124,7 @@ func ownFlushCheck(cfg configs.Broker, own *broker.Admin) Check {
 	return flushCheck(func(ctx context.Context) bool { return len(cfg.LogDirs) > 0 || brokerdisk.HasLogDirs(ctx, own) }, after, brokerdisk.KernelWriteBack())
 }
 
-// askStatus does not wait, as askRunning does, while the other nodes dial this one.
+// askStatus returns the running node's status. Unlike askRunning, it does not wait for the other nodes to dial this one.
 func askStatus(ctx context.Context, cfg configs.Admin) (status.Cluster, error) {
 	client, err := admin.OwnClient(cfg)
 	if err != nil {
@@ -136,7 +136,7 @@ func askStatus(ctx context.Context, cfg configs.Admin) (status.Cluster, error) {
 	return st, err
 }
 
-// askRunning returns what the node reports, if it runs.
+// askRunning returns the running node's status, and whether the other nodes can reach it.
 func askRunning(ctx context.Context, cfg configs.Admin) (*Running, error) {
 	client, err := admin.OwnClient(cfg)
 	if err != nil {
@@ -151,14 +151,14 @@ func askRunning(ctx context.Context, cfg configs.Admin) (*Running, error) {
 		return nil, err
 	}
 
-	out := runningOf(&st)
+	out := runningFromStatus(&st)
 	if out.Peers, err = client.Reach(ctx, cfg.Listen); err != nil {
 		out.ReachError = err.Error()
 	}
 	return out, nil
 }
 
-func runningOf(st *status.Cluster) *Running {
+func runningFromStatus(st *status.Cluster) *Running {
 	out := &Running{Findings: st.Shown(), Nodes: st.Nodes, Versions: make(map[int32]string)}
 	for _, n := range st.Nodes {
 		if n.Alive {

@@ -13,8 +13,7 @@ import (
 	"lockstep/internal/testkit/testaddr"
 )
 
-// The doctor reaches a broker that lets only its user in as that user, and says
-// what is wrong where the password is.
+// Doctor logs in to the broker as the node's user. With a wrong password it names broker.sasl, and it never prints the password.
 func TestDoctorAuthenticates(t *testing.T) {
 	b, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.EnableSASL(), kfake.Superuser("PLAIN", "lockstep", "doctors-secret"))
 	if err != nil {

@@ -12,29 +12,29 @@ import (
 	"lockstep/kafkawire"
 )
 
-type plantedACLs []kafkawire.ACL
+type fakeACLs []kafkawire.ACL
 
-func (plantedACLs) Authorizer(context.Context) (string, error)      { return "StandardAuthorizer", nil }
-func (p plantedACLs) ACLs(context.Context) ([]kafkawire.ACL, error) { return p, nil }
+func (fakeACLs) Authorizer(context.Context) (string, error)      { return "StandardAuthorizer", nil }
+func (p fakeACLs) ACLs(context.Context) ([]kafkawire.ACL, error) { return p, nil }
 
-func TestAllowedHostStandsInTheWayOfTheMove(t *testing.T) {
+func TestAllowACLForOneHostBlocksTheMigration(t *testing.T) {
 	allow := func(principal, host string) kafkawire.ACL {
 		return kafkawire.ACL{Principal: principal, Host: host, Name: "orders", Permission: int8(kmsg.ACLPermissionTypeAllow)}
 	}
-	acls := plantedACLs{allow("User:both", "192.0.2.7"), allow("User:both", "*"), allow("User:local", "127.0.0.1"), allow("User:one", "192.0.2.7")}
+	acls := fakeACLs{allow("User:both", "192.0.2.7"), allow("User:both", "*"), allow("User:local", "127.0.0.1"), allow("User:one", "192.0.2.7")}
 	found := runChecks(t.Context(), []Check{hostACLCheck(acls, configs.Broker{}, true)})
 	has(t, found[:1], Error, "User:one")
 	has(t, found, Warning, "User:both")
 	has(t, found, Warning, "User:local")
 	if !strings.Contains(found[0].Why, "--allow-host '*'") {
-		t.Errorf("the way round is not named: %+v", found[0])
+		t.Errorf("the workaround is not named: %+v", found[0])
 	}
 	has(t, runChecks(t.Context(), []Check{hostACLCheck(acls, configs.Broker{}, false)}), Warning, "User:one")
 }
 
 func TestDeniedHostBehindTheRelay(t *testing.T) {
 	check := func(op kmsg.ACLOperation, b configs.Broker) []Finding {
-		acls := plantedACLs{{Principal: "User:a", Host: "192.0.2.7", Operation: int8(op), Permission: int8(kmsg.ACLPermissionTypeDeny)}}
+		acls := fakeACLs{{Principal: "User:a", Host: "192.0.2.7", Operation: int8(op), Permission: int8(kmsg.ACLPermissionTypeDeny)}}
 		return runChecks(t.Context(), []Check{hostACLCheck(acls, b, false)})
 	}
 	compose := configs.Broker{BootstrapServer: container.BrokerHost + ":19092"}
@@ -46,7 +46,7 @@ func TestDeniedHostBehindTheRelay(t *testing.T) {
 }
 
 func TestLimitForEachAddressCountsAllClients(t *testing.T) {
-	b := planted{nodes: map[int32]string{1: "127.0.0.1:19092"}, settings: map[string]string{"max.connections.per.ip": "100"}}
+	b := fakeBroker{nodes: map[int32]string{1: "127.0.0.1:19092"}, settings: map[string]string{"max.connections.per.ip": "100"}}
 	has(t, b.find(t), Warning, "max.connections.per.ip is 100")
-	has(t, runChecks(t.Context(), []Check{settingsAtRestart(b, 8<<20)}), OK, "with the lines of lockstep init")
+	has(t, runChecks(t.Context(), []Check{settingsAtRestart(b, 8<<20)}), OK, "once the settings of lockstep init are applied")
 }

@@ -21,25 +21,25 @@ import (
 
 // topicLister finds the topics that brokers had before Lockstep. It asks the node, or the brokers if the node is down.
 type topicLister struct {
-	self   int32
-	peers  int // number of other nodes
-	admin  configs.Admin
-	fresh  bool // the node was never started
-	own    brokerLists
-	others map[int32]brokerLists
+	self       int32
+	peers      int // number of other nodes
+	admin      configs.Admin
+	firstStart bool // the node was never started
+	own        brokerClients
+	others     map[int32]brokerClients
 }
 
-// brokerLists are the clients that list a broker's topics.
-type brokerLists struct {
+// brokerClients holds the admin client and the reader of one broker.
+type brokerClients struct {
 	*broker.Admin
 	*broker.Reader
 }
 
-func newBrokerLists(cfg broker.Config) brokerLists {
-	return brokerLists{broker.NewAdmin(cfg), broker.NewReader(cfg)}
+func newBrokerClients(cfg broker.Config) brokerClients {
+	return brokerClients{broker.NewAdmin(cfg), broker.NewReader(cfg)}
 }
 
-func (b brokerLists) close() error { return errors.Join(b.Admin.Close(), b.Reader.Close()) }
+func (b brokerClients) close() error { return errors.Join(b.Admin.Close(), b.Reader.Close()) }
 
 // neverStarted reports whether no node has started with this data directory.
 func neverStarted(dataDir string) bool {
@@ -48,8 +48,8 @@ func neverStarted(dataDir string) bool {
 }
 
 // otherBrokers parses --brokers 2=HOST:PORT,3=HOST:PORT.
-func otherBrokers(args []string, self int32, own configs.Broker, cfg broker.Config) (map[int32]brokerLists, error) {
-	out := make(map[int32]brokerLists)
+func otherBrokers(args []string, self int32, own configs.Broker, cfg broker.Config) (map[int32]brokerClients, error) {
+	out := make(map[int32]brokerClients)
 	for _, arg := range args {
 		id, addr, ok := strings.Cut(arg, "=")
 		n, err := strconv.ParseInt(id, 10, 32)
@@ -61,7 +61,7 @@ func otherBrokers(args []string, self int32, own configs.Broker, cfg broker.Conf
 				return nil, err
 			}
 		}
-		out[int32(n)] = newBrokerLists(cfg)
+		out[int32(n)] = newBrokerClients(cfg)
 	}
 	return out, nil
 }
@@ -88,11 +88,11 @@ func (l *topicLister) list(ctx context.Context) (*Topics, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !l.fresh {
-		return &Topics{Unsure: len(mine)}, nil
+	if !l.firstStart {
+		return &Topics{Unclassified: len(mine)}, nil
 	}
 	byNode := map[int32][]foreigntopics.ForeignTopic{l.self: mine}
-	silent := make(map[int32]string)
+	unreachable := make(map[int32]string)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for id, b := range l.others {
@@ -101,15 +101,15 @@ func (l *topicLister) list(ctx context.Context) (*Topics, error) {
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				silent[id] = err.Error()
+				unreachable[id] = err.Error()
 				return
 			}
 			byNode[id] = topics
 		})
 	}
 	wg.Wait()
-	out := topicsOf(adopt.CompareForeign(byNode), silent)
-	out.Alone = len(l.others) == 0 && l.peers > 0
+	out := topicsOf(adopt.CompareForeign(byNode), unreachable)
+	out.OnlyLocal = len(l.others) == 0 && l.peers > 0
 	return out, nil
 }
 
@@ -136,14 +136,14 @@ func (l *topicLister) running(ctx context.Context, report *adopt.ForeignReport) 
 
 func nodeName(id int32) string { return fmt.Sprintf("node %d", id) }
 
-func topicsOf(found []adopt.ForeignTopic, silent map[int32]string) *Topics {
-	out := &Topics{Silent: make(map[string]string)}
-	for id, why := range silent {
-		out.Silent[nodeName(id)] = why
+func topicsOf(found []adopt.ForeignTopic, unreachable map[int32]string) *Topics {
+	out := &Topics{Unreachable: make(map[string]string)}
+	for id, why := range unreachable {
+		out.Unreachable[nodeName(id)] = why
 	}
 	for _, f := range found {
-		h := Holding{Topic: f.Name, Records: make(map[string]int64), Conflict: f.State == adopt.CopyConflict, Aside: f.State == adopt.CopyAside,
-			Deleted: f.State == adopt.CopyDeleted, Unfinished: f.State == adopt.CopyUnfinished}
+		h := ForeignTopic{Topic: f.Name, Records: make(map[string]int64), Conflict: f.State == adopt.CopyConflict,
+			NameTaken: f.State == adopt.CopyAside, Deleted: f.State == adopt.CopyDeleted, Unfinished: f.State == adopt.CopyUnfinished}
 		for _, c := range f.Copies {
 			if c.End > 0 || f.State == adopt.CopyEmpty || h.Unfinished {
 				h.Records[nodeName(c.Node)] = c.Offsets

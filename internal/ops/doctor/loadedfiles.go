@@ -10,7 +10,8 @@ import (
 	"lockstep/internal/segment/loaded"
 )
 
-// loadedFilesCheck needs no running broker: one that may not write a folder does not start.
+// loadedFilesCheck checks that the broker may write the partition folders that the node created from segment files. It must work while
+// the broker is down, because a broker that cannot write such a folder does not start.
 func loadedFilesCheck(cfg configs.Config, own *broker.Admin) Check {
 	return Check{"loaded files", func(ctx context.Context) []Finding {
 		stored := loaded.StoredDirs(cfg.DataDir)
@@ -29,32 +30,33 @@ func loadedFilesCheck(cfg configs.Config, own *broker.Admin) Check {
 
 // reportedLogDirs returns nothing if the broker is down.
 func reportedLogDirs(ctx context.Context, own *broker.Admin) (dirs []string) {
-	ctx, cancel := context.WithTimeout(ctx, limit/4)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout/4)
 	defer cancel()
 
-	reported, _ := own.LogDirs(ctx, broker.ScratchTopic, 0) // another check reports the broker
+	reported, _ := own.LogDirs(ctx, broker.ScratchTopic, 0) // another check reports a broker that is down
 	for _, dir := range reported {
 		dirs = append(dirs, dir.Path)
 	}
 	return dirs
 }
 
-// loadedFindings says that it could not look only if loaded folders are expected.
+// loadedFindings examines dirs. A failure to read them is reported only if the node is expected to have created folders.
 func loadedFindings(dirs []string, expected bool) (found []Finding) {
 	if len(dirs) == 0 && expected {
-		return wantingLogDirs(unknown("run doctor again with --set broker.log_dirs=DIR", "the broker's log directories are not known, so it is not known whether it may write them"))
+		return markAdvisesLogDirs(unknown("run doctor again with --set broker.log_dirs=DIR",
+			"the broker's log directories are not known, so their permissions were not checked"))
 	}
 
 	for _, dir := range segment.LogDirsAt(dirs) {
 		switch r := loaded.Examine(dir); {
 		case len(r.Denied) > 0:
 			found = append(found, Finding{Severity: Error, What: "the broker may not write " + r.Names(),
-				Why: "the node created these folders, and a chmod or a copy has removed the broker's write permission; Kafka exits when it " +
-					"rolls the next segment, and does not start with such a folder",
+				Why: "the node created these folders, and a chmod or a copy has removed the broker's write permission; " +
+					"Kafka exits when it rolls the next segment, and does not start with such a folder",
 				Next: "as root, run " + r.Command()})
 		case r.Err != nil && expected:
-			found = append(found, unknown("run doctor as root", "it is not known whether the broker may write to all "+
-				"folders in %s: %v", dir, r.Err)...)
+			found = append(found, unknown("run doctor as root", "it is not known whether the broker may write to all folders in %s: %v",
+				dir, r.Err)...)
 		case r.Folders > 0:
 			found = append(found, ok("the broker may write the %d folders that the node made in %s", r.Folders, dir)...)
 		}

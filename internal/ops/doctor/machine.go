@@ -2,9 +2,8 @@ package doctor
 
 import (
 	"context"
-	"encoding/pem"
 	"fmt"
-	"maps"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,30 +14,31 @@ import (
 )
 
 const (
-	syncs       = 40
+	syncSamples = 40
 	syncBytes   = 4 << 10
 	slowSync    = 20 * time.Millisecond
 	stalledSync = time.Second
-	fullWarn    = 0.90
+	nearlyFull  = 0.90
 
-	// After a leader's process dies, the votes and the new leader's first entries take this many syncs in a row.
+	// failoverSyncs is the number of sequential fsyncs in a failover: for the votes, and for the new leader's first entries.
 	failoverSyncs = 8
 	failoverBase  = 300 * time.Millisecond
+
+	whyDataDir = "the node keeps its Raft log in this directory"
 )
 
 // diskChecks check data_dir and the broker's log directories. storeTimeout and logLimit are the Raft log's settings.
 func diskChecks(dataDir string, logDirs []string, storeTimeout time.Duration, logLimit int64) []Check {
 	checks := []Check{
-		{"disk of data_dir", func(context.Context) []Finding { return space(nearestExisting(dataDir), uint64(logLimit)) }},
-		{"fsync of data_dir", func(ctx context.Context) []Finding { return fsync(ctx, nearestExisting(dataDir), storeTimeout) }},
+		{"disk of data_dir", func(context.Context) []Finding { return freeSpaceFindings(nearestExisting(dataDir), uint64(logLimit)) }},
+		{"fsync of data_dir", func(ctx context.Context) []Finding { return measureFsync(ctx, nearestExisting(dataDir), storeTimeout) }},
 	}
 	for _, dir := range logDirs {
-		checks = append(checks, Check{"disk of " + dir, func(context.Context) []Finding { return space(dir, 0) }})
+		checks = append(checks, Check{"disk of " + dir, func(context.Context) []Finding { return freeSpaceFindings(dir, 0) }})
 	}
 	return checks
 }
 
-// nearestExisting returns dir, or its nearest parent that exists.
 func nearestExisting(dir string) string {
 	for {
 		if _, err := os.Stat(dir); err == nil || dir == filepath.Dir(dir) {
@@ -48,12 +48,12 @@ func nearestExisting(dir string) string {
 	}
 }
 
-func space(dir string, need uint64) []Finding {
+func freeSpaceFindings(dir string, need uint64) []Finding {
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(dir, &fs); os.IsPermission(err) {
-		return unknown(runAsNodeUser+"give yourself the right", "you may not look at %s", dir)
+		return unknown(runAsNodeUser, "you have no permission to access %s", dir)
 	} else if err != nil {
-		return []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", dir, err), Why: "the node keeps its Raft log in this directory",
+		return []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", dir, err), Why: whyDataDir,
 			Next: "create the directory, and make it writable for the user who runs lockstep"}}
 	}
 	unit := uint64(fs.Bsize)
@@ -63,35 +63,34 @@ func space(dir string, need uint64) []Finding {
 	case free < need:
 		return []Finding{{Severity: Warning, What: what, Why: fmt.Sprintf("the Raft log may grow to %d MiB (raft.log_limit_bytes) while the broker is down, and a full disk stops the node", need>>20),
 			Next: "free disk space, or lower raft.log_limit_bytes"}}
-	case all > 0 && float64(all-free) > fullWarn*float64(all):
+	case all > 0 && float64(all-free) > nearlyFull*float64(all):
 		return []Finding{{Severity: Warning, What: what, Why: "a full disk stops the broker or the node", Next: "free disk space, or shorten the topics' retention"}}
 	}
 	return ok("%s", what)
 }
 
-// fsync measures the disk, because every acknowledgement waits for an fsync.
-func fsync(ctx context.Context, dir string, storeTimeout time.Duration) []Finding {
+// measureFsync measures the disk, because every acknowledgement waits for an fsync.
+func measureFsync(ctx context.Context, dir string, storeTimeout time.Duration) []Finding {
 	f, err := os.CreateTemp(dir, ".doctor-*")
 	if os.IsPermission(err) {
-		return []Finding{{Severity: Error, What: "you cannot write in " + dir, Why: "the node keeps its Raft log in this directory, so " +
-			"the disk could not be measured",
-			Next: runAsNodeUser + "give yourself the right"}}
+		return []Finding{{Severity: Error, What: "you cannot write in " + dir,
+			Why:  whyDataDir + ", and its disk could not be measured",
+			Next: runAsNodeUser}}
 	}
 	if err != nil {
-		return []Finding{{Severity: Error, What: fmt.Sprintf("cannot write in %s: %v", dir, err), Why: "the node keeps its Raft log in " +
-			"this directory",
+		return []Finding{{Severity: Error, What: fmt.Sprintf("cannot write in %s: %v", dir, err), Why: whyDataDir,
 			Next: "make the directory writable for the user who runs lockstep"}}
 	}
 	defer func() { _ = os.Remove(f.Name()) }() // an empty file does no harm
 	defer f.Close()
 	var took []time.Duration
 	block := make([]byte, syncBytes)
-	for i := range syncs {
+	for i := range syncSamples {
 		if ctx.Err() != nil {
 			break
 		}
 		if _, err := f.WriteAt(block, int64(i)*syncBytes); err != nil {
-			return []Finding{{Severity: Error, What: err.Error(), Why: "the node keeps its Raft log in this directory", Next: "check the disk"}}
+			return []Finding{{Severity: Error, What: err.Error(), Why: whyDataDir, Next: "check the disk"}}
 		}
 		begin := time.Now()
 		if err := f.Sync(); err != nil {
@@ -101,17 +100,18 @@ func fsync(ctx context.Context, dir string, storeTimeout time.Duration) []Findin
 	}
 	slices.Sort(took)
 	if len(took) == 0 {
-		return unknown("try again", "nothing was measured in time")
+		return unknown("run doctor again", "no fsync finished in time")
 	}
-	return judgeSyncs(dir, took, storeTimeout)
+	return syncFindings(dir, took, storeTimeout)
 }
 
-// judgeSyncs says what a disk will give. took is sorted, and storeTimeout is 0 if there is none.
-func judgeSyncs(dir string, took []time.Duration, storeTimeout time.Duration) []Finding {
+// syncFindings estimates produce latency and failover time from the sorted fsync durations. storeTimeout is 0 if it is not set.
+func syncFindings(dir string, took []time.Duration, storeTimeout time.Duration) []Finding {
 	const exact, rough = 10 * time.Microsecond, 100 * time.Millisecond
 	median, worst := took[len(took)/2].Round(exact), took[len(took)-1].Round(exact)
-	what := fmt.Sprintf("%s: %d syncs of %d bytes took %s at the median, %s at worst; on such disks a produce takes %[4]s more than without Lockstep, "+
-		"besides the network, and a failover about %[6]s", dir, len(took), syncBytes, median, worst, (failoverBase + failoverSyncs*median).Round(rough))
+	what := fmt.Sprintf("%s: %d syncs of %d bytes took %s at the median, %s at worst; "+
+		"on such disks a produce takes %[4]s more than without Lockstep, besides the network, and a failover about %[6]s",
+		dir, len(took), syncBytes, median, worst, (failoverBase + failoverSyncs*median).Round(rough))
 
 	const faster = "put data_dir on a faster disk, not shared with the broker's logs"
 	switch {
@@ -126,8 +126,7 @@ func judgeSyncs(dir string, took []time.Duration, storeTimeout time.Duration) []
 	return ok("%s", what)
 }
 
-// limitChecks check the limits of the system: open files for connections, and memory for
-// the budget.
+// limitChecks check the limit of open files and the available memory against the node's configuration.
 func limitChecks(cfg configs.Config) []Check {
 	return []Check{
 		{OpenFilesCheck, func(context.Context) []Finding {
@@ -137,9 +136,9 @@ func limitChecks(cfg configs.Config) []Check {
 			}
 			if fit := cfg.ShareFiles(l.Cur).Clients; fit < cfg.Limits.MaxConnections {
 				return []Finding{{Severity: Warning, What: fmt.Sprintf("%d files may be open, limits.max_connections needs %d", l.Cur, cfg.FilesNeeded()),
-					Why: fmt.Sprintf("a node with this limit refuses clients above %d connections", fit), Next: moreFiles(os.DirFS("/"), os.Getenv)}}
+					Why: fmt.Sprintf("a node with this limit refuses clients above %d connections", fit), Next: openFilesAdvice(os.DirFS("/"), os.Getenv)}}
 			}
-			return ok("%d may be open", l.Cur)
+			return ok("%d files may be open", l.Cur)
 		}},
 		{"memory", func(context.Context) []Finding {
 			m, err := ReadMemory(os.DirFS("/"))
@@ -151,40 +150,19 @@ func limitChecks(cfg configs.Config) []Check {
 	}
 }
 
-// sharedAuthorityCheck warns if the CA in file, which signs operators' certificates, is also used for other certificates. others
-// maps configuration keys to the other CA files.
-func sharedAuthorityCheck(file string, others map[string]string) Check {
-	return Check{"authority of admin.tls", func(context.Context) []Finding {
-		own := certificatesIn(file)
-		if len(own) == 0 {
-			return nil // certificateCheck reports that
-		}
-		for _, key := range slices.Sorted(maps.Keys(others)) {
-			if slices.ContainsFunc(certificatesIn(others[key]), func(c string) bool { return slices.Contains(own, c) }) {
-				return []Finding{{Severity: Warning, What: "admin.tls.ca_file and " + key + " share a CA",
-					Why: "anyone with a certificate from this CA can change the cluster", Next: "use a separate CA for operators"}}
-			}
-		}
-		return ok("it signs no other certificates")
-	}}
-}
-
-// certificatesIn returns the certificates of a PEM file, or none if it cannot be read.
-func certificatesIn(file string) (out []string) {
-	rest, err := os.ReadFile(file)
-	if err != nil {
-		return nil
-	}
-	for {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
-			return out
-		}
-		if block.Type == "CERTIFICATE" {
-			out = append(out, string(block.Bytes))
-		}
-	}
-}
-
-// OpenFilesCheck names the check of this process's limit, which a node in a systemd unit does not share.
+// OpenFilesCheck is the name of the check of doctor's own file limit. A node that runs under systemd has a different limit.
 const OpenFilesCheck = "open files"
+
+// openFilesAdvice says how to raise the limit of open files. In a container, the container runtime sets the limit.
+func openFilesAdvice(root fs.FS, getenv func(string) string) string {
+	const lower = "lower limits.max_connections"
+	if getenv("KUBERNETES_SERVICE_HOST") != "" {
+		return lower + ": a pod gets its limit from the container runtime of its machine"
+	}
+	for _, mark := range []string{".dockerenv", "run/.containerenv"} {
+		if _, err := fs.Stat(root, mark); err == nil {
+			return "raise the container's limit (--ulimit nofile, or ulimits in a compose file), or " + lower
+		}
+	}
+	return "raise LimitNOFILE of the systemd unit (ulimit -n), or " + lower
+}

@@ -9,10 +9,10 @@ import (
 	"strings"
 )
 
-// Memory is what a process may use, in bytes.
+// Memory is the memory that a process may use, in bytes.
 type Memory struct {
-	Machine int64 // memory of the machine
-	Limit   int64 // of the process's container or service; at most Machine
+	Machine int64 // the total memory of the machine
+	Limit   int64 // the cgroup limit of the process, at most Machine
 }
 
 // ReadMemory reads /proc and /sys below root.
@@ -36,30 +36,29 @@ func ReadMemory(root fs.FS) (Memory, error) {
 	return m, nil
 }
 
-// groupLimit returns the lowest memory limit of a cgroup and its parents, capped at most. line is ID:CONTROLLERS:PATH from
-// /proc/self/cgroup; with cgroup v2, CONTROLLERS is empty.
-func groupLimit(root fs.FS, line string, most int64) int64 {
+// groupLimit returns the lowest of ceiling and the memory limits of a cgroup and its parents. line is ID:CONTROLLERS:PATH from
+// /proc/self/cgroup. With cgroup v2, CONTROLLERS is empty.
+func groupLimit(root fs.FS, line string, ceiling int64) int64 {
 	fields := strings.SplitN(line, ":", 3)
 	if len(fields) != 3 {
-		return most
+		return ceiling
 	}
 	top, file := "sys/fs/cgroup", "memory.max"
 	if fields[1] != "" {
 		top, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
 		if !slices.Contains(strings.Split(fields[1], ","), "memory") {
-			return most
+			return ceiling
 		}
 	}
-	// In a container, PATH may be the path on the host, although the process sees its own
-	// group at the top. So missing directories are skipped.
+	// Skip missing directories. In a container, PATH may be the host's path, while the container's cgroup is mounted at the root.
 	for dir := path.Clean("/" + fields[2]); ; dir = path.Dir(dir) {
 		if raw, err := fs.ReadFile(root, path.Join(top, dir, file)); err == nil {
 			if limit, err := strconv.ParseInt(strings.TrimSpace(string(raw)), 10, 64); err == nil { // "max" means no limit
-				most = min(most, limit)
+				ceiling = min(ceiling, limit)
 			}
 		}
 		if dir == "/" {
-			return most
+			return ceiling
 		}
 	}
 }
@@ -69,7 +68,7 @@ func memoryFindings(budget int64, m Memory) []Finding {
 	var found []Finding
 	if budget > m.Machine/2 {
 		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("limits.memory_budget is %d MiB, the machine has %d", budget>>20, m.Machine>>20),
-			Why: "the broker and the page cache need the rest", Next: "lower limits.memory_budget"})
+			Why: "too little memory remains for the broker and the page cache", Next: "lower limits.memory_budget"})
 	}
 	if need := budget + budget/4; m.Limit < m.Machine && need > m.Limit {
 		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("limits.memory_budget is %d MiB, this container or service may use %d", budget>>20, m.Limit>>20),

@@ -13,7 +13,7 @@ func memoryFiles(text map[string]string) fstest.MapFS {
 	return files
 }
 
-// The least limit counts, of whichever version of control groups has one.
+// The lowest limit applies, with both cgroup v1 and v2.
 func TestReadMemory(t *testing.T) {
 	t.Parallel()
 	const machine = 8 << 30
@@ -38,7 +38,7 @@ func TestReadMemory(t *testing.T) {
 			"sys/fs/cgroup/memory/kafka/memory.limit_in_bytes":          "3221225472\n"}, 3 << 30},
 		"another controller's group": {map[string]string{"proc/self/cgroup": "3:cpu:/small\n",
 			"sys/fs/cgroup/memory/small/memory.limit_in_bytes": "1048576\n"}, machine},
-		"lines that are none": {map[string]string{"proc/self/cgroup": "\nnothing\n"}, machine},
+		"malformed lines": {map[string]string{"proc/self/cgroup": "\nnothing\n"}, machine},
 	} {
 		got, err := ReadMemory(memoryFiles(tt.files))
 		if want := (Memory{Machine: machine, Limit: tt.limit}); err != nil || got != want {

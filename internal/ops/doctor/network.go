@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
@@ -16,20 +17,18 @@ import (
 )
 
 const (
-	dialLimit = 3 * time.Second
-	clockWarn = time.Second
+	dialTimeout  = 3 * time.Second
+	maxClockSkew = time.Second
 
-	lostDataDir = "docs/operating/lost-machine.md#if-only-data_dir-is-lost"
+	lostDataDirPage = "docs/operating/lost-machine.md#if-only-data_dir-is-lost"
 )
 
-// Peer is another node.
 type Peer struct {
 	ID      int32
 	Address string
 	TLS     bool
 }
 
-// addressChecks check the advertised addresses, and those of the peers.
 func addressChecks(advertised []string, peers []Peer) []Check {
 	var checks []Check
 	for _, addr := range advertised {
@@ -64,16 +63,17 @@ func dialPeer(ctx context.Context, p Peer) []Finding {
 
 // connection is what was measured of a connection to a peer.
 type connection struct {
-	took          time.Duration // to open it: one round trip, and looking up the name
+	took          time.Duration // the time to connect, including the DNS lookup
 	local, remote net.IP
 }
 
 // connect opens a connection and closes it, or returns why it cannot.
 func connect(ctx context.Context, p Peer) (connection, []Finding) {
 	if err := resolve(ctx, p.Address); err != nil {
-		return connection{}, []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", p.Address, err), Why: "this node cannot find it", Next: "correct raft.peers, or DNS"}}
+		return connection{}, []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", p.Address, err),
+			Why: "this node cannot resolve the peer's address", Next: "correct raft.peers, or DNS"}}
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialLimit)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	begin := time.Now()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", p.Address)
@@ -102,13 +102,13 @@ func readableTokenCheck(listen string) Check {
 type Running struct {
 	Findings   []finding.Finding
 	Nodes      []status.Node
-	Versions   map[int32]string            // of the nodes that are alive
+	Versions   map[int32]string            // the versions of the live nodes
 	Peers      map[int32]monitor.PeerReach // how other nodes see this one
-	ReachError string                      // why the node did not ask its peers
-	Rejected   string                      // why the cluster does not accept its data_dir
+	ReachError string                      // why Peers is not known
+	Rejected   string                      // why the cluster rejects this node's data_dir
 }
 
-// runningCheck asks the node. If the node does not run, its ports must be free.
+// runningCheck reports the findings of the running node. If the node is not running, it checks that the node's ports are free.
 func runningCheck(ask func(ctx context.Context) (*Running, error), ports map[string]string) Check {
 	return Check{"node", func(ctx context.Context) []Finding {
 		st, err := ask(ctx)
@@ -117,14 +117,15 @@ func runningCheck(ask func(ctx context.Context) (*Running, error), ports map[str
 			return portsFree(ctx, ports)
 		case err != nil:
 			return unknown("check the node's log", "the admin port does not respond: %v", err)
-		case st.Rejected != "": // its other problems follow from this one, and are not the cluster's
-			return []Finding{{Severity: Error, What: st.Rejected, Why: "this node takes no part in the cluster: lockstep status on another node shows the rest",
-				Next: "check that data_dir is the right one, and mounted; if it is lost, keep the broker's data: " + lostDataDir}}
+		case st.Rejected != "": // the node's other findings would only be consequences of this one
+			return []Finding{{Severity: Error, What: st.Rejected,
+				Why:  "this node takes no part in the cluster; run lockstep status on another node to see the cluster's state",
+				Next: "check that data_dir is the right one, and mounted; if it is lost, keep the broker's data: " + lostDataDirPage}}
 		}
 
 		var out []Finding
 		for _, f := range st.Findings {
-			out = append(out, ofStatus(f))
+			out = append(out, fromStatusFinding(f))
 		}
 		seen := make(map[string]int32)
 		for id, v := range st.Versions {
@@ -139,9 +140,9 @@ func runningCheck(ask func(ctx context.Context) (*Running, error), ports map[str
 			out = append(out, unknown("upgrade the node", "whether other nodes reach this one is not known: %s", st.ReachError)...)
 		}
 		if out == nil {
-			out = ok("it runs, and the cluster is healthy")
+			out = ok("the node runs, and the cluster is healthy")
 			if n := len(st.Peers); n > 0 {
-				out = append(out, ok("%d other nodes reach what it advertises; their clocks are within %s", n, clockWarn)...)
+				out = append(out, ok("%d other nodes reach its advertised addresses; their clocks are within %s", n, maxClockSkew)...)
 			}
 		}
 		return out
@@ -160,21 +161,21 @@ func portsFree(ctx context.Context, ports map[string]string) []Finding {
 		_ = ln.Close() // the port is free
 	}
 	if out == nil {
-		return ok("it does not run; its ports are free")
+		return ok("the node does not run; its ports are free")
 	}
 	return out
 }
 
-// unreached is an error only for an address that the nodes need themselves.
-func unreached(what, addr string, nodes []status.Node) Finding {
+// unreachableFinding reports an address that another node cannot dial. It is an Error only if the nodes themselves need the address.
+func unreachableFinding(what, addr string, nodes []status.Node) Finding {
 	f := Finding{Severity: Warning, What: what, Next: "correct advertised_listeners or raft.advertise, DNS, or the firewall between them"}
 	isListener := func(n status.Node) bool { return slices.Contains(slices.Collect(maps.Values(n.Kafka)), addr) }
 
 	switch {
-	case local(addr):
+	case isLoopback(addr):
 		f.Why = "only clients on this machine can use such an address, which may be intended"
 	case slices.ContainsFunc(nodes, isListener):
-		f.Why = "clients on that machine cannot use this listener, which may be intended; those elsewhere were not checked"
+		f.Why = "clients on that machine cannot use this listener, which may be intended; clients elsewhere were not checked"
 	default:
 		f.Severity, f.Why = Error, "that node cannot connect to this one"
 	}
@@ -191,10 +192,10 @@ func reachFindings(views map[int32]monitor.PeerReach, nodes []status.Node) (out 
 		}
 		for _, addr := range slices.Sorted(maps.Keys(v.Dialed)) {
 			if why := v.Dialed[addr]; why != "" {
-				out = append(out, unreached(fmt.Sprintf("node %d does not reach %s, which this node advertises: %s", id, addr, why), addr, nodes))
+				out = append(out, unreachableFinding(fmt.Sprintf("node %d does not reach %s, which this node advertises: %s", id, addr, why), addr, nodes))
 			}
 		}
-		if v.Clock.Abs() > clockWarn+v.Within {
+		if v.Clock.Abs() > maxClockSkew+v.Within {
 			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the clock of node %d is %s off, compared with this node's", id, v.Clock.Round(10*time.Millisecond)),
 				Why: "a node whose clock is far from the majority's does not lead, each broker compacts by its own clock, and logs cannot be compared", Next: "synchronize the clocks with chrony or ntpd"})
 		}
@@ -202,10 +203,24 @@ func reachFindings(views map[int32]monitor.PeerReach, nodes []status.Node) (out 
 	return out
 }
 
-// ofStatus returns a finding of the running cluster as one of the doctor.
-func ofStatus(f finding.Finding) Finding {
+// fromStatusFinding converts a finding of lockstep status.
+func fromStatusFinding(f finding.Finding) Finding {
 	if f.Level == finding.Warning {
 		return Finding{Severity: Warning, Kind: f.Kind, What: f.What, Why: "lockstep status warns of it", Next: f.Step()}
 	}
 	return Finding{Severity: Error, Kind: f.Kind, What: f.What, Why: "the cluster is not healthy", Next: f.Step()}
+}
+
+// stalledHandshake warns if a peer accepts a connection but the TLS handshake times out. This suggests an MTU problem, because the TLS
+// handshake needs full-size packets and the TCP handshake does not.
+func stalledHandshake(ctx context.Context, c net.Conn, p Peer) []Finding {
+	// Only the arrival of the peer's messages matters. Closing before the handshake ends keeps a warning out of the peer's log.
+	err := tls.Client(c, &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(tls.ConnectionState) error { return c.Close() }}).HandshakeContext(ctx)
+	if !errors.Is(err, context.DeadlineExceeded) {
+		return nil
+	}
+
+	return []Finding{{Severity: Warning, What: fmt.Sprintf("%s accepts a connection, but the TLS handshake times out", p.Address),
+		Why:  "large packets may be lost on the way, or that node hangs; nothing is replicated to it",
+		Next: "check the MTU of both machines and of tunnels between them (ping -M do -s 1472 HOST), and that firewalls pass ICMP"}}
 }

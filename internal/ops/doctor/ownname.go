@@ -21,10 +21,10 @@ func ownNameCheck(m *whereis.Machine, cfg configs.Config) Check {
 				Why: "the other nodes and the clients look for each node on its own machine", Next: fmt.Sprintf("install the configuration of node %d here, or correct raft.peers or DNS", r.Instead)}}
 		case r.Hidden != nil:
 			return []Finding{{Severity: Error, What: loopback, Why: "with that name in " + strings.Join(r.Hidden, " and ") + ", no other machine reaches the node",
-				Next: "give the name this machine's address in /etc/hosts, or listen on an address or on 0.0.0.0"}}
+				Next: "map the name to this machine's address in /etc/hosts, or listen on an address or on 0.0.0.0"}}
 		case r.Own.Place == whereis.Loopback && !r.Alone:
 			return []Finding{{Severity: Warning, What: loopback, Why: "a machine that resolves it in the same way connects to itself",
-				Next: "check the name on the other machines, or give it this machine's address in /etc/hosts"}}
+				Next: "check the name on the other machines, or map it to this machine's address in /etc/hosts"}}
 		}
 		return nil
 	}}

@@ -12,12 +12,12 @@ import (
 	"lockstep/internal/ops/whereis"
 )
 
-// runAsNodeUser starts the advice for a permission that the user running doctor lacks, but the node's user may have.
-const runAsNodeUser = "run doctor with sudo, or as the user who runs lockstep; if that is you, "
+// runAsNodeUser is the advice for a permission that the user running doctor lacks, but the node's user may have.
+const runAsNodeUser = "run doctor with sudo, or as the user who runs lockstep; if you are that user, correct the permissions"
 
-// WithoutPermissions returns nil if this user can read the node's files. Otherwise most checks would have to guess, so it returns
+// CheckFileAccess returns nil if this user can read the node's files. Otherwise most checks would have to guess, so it returns
 // an error finding, plus the findings of the checks that need no files.
-func WithoutPermissions(ctx context.Context, cfg configs.Config) []Finding {
+func CheckFileAccess(ctx context.Context, cfg configs.Config) []Finding {
 	found := deniedFiles(cfg, func(path string) error {
 		f, err := os.Open(path)
 		if err != nil {
@@ -31,7 +31,7 @@ func WithoutPermissions(ctx context.Context, cfg configs.Config) []Finding {
 	checks := []Check{noticeCheck(cfg.Notices(os.Environ())), ownNameCheck(whereis.This(), cfg)}
 	var advertised []string
 	if !cfg.Node.Witness {
-		advertised = resolvedHere(cfg)
+		advertised = addressesToResolve(cfg)
 	}
 	return append(found, runChecks(ctx, append(checks, addressChecks(advertised, otherPeers(cfg))...))...)
 }
@@ -60,5 +60,5 @@ func deniedFiles(cfg configs.Config, open func(path string) error) []Finding {
 		return nil
 	}
 	return []Finding{{Check: "rights", Severity: Error, What: "you may not read " + firstNames(denied),
-		Why: "the broker, the disks, the certificates and the node are not checked", Next: runAsNodeUser + "give yourself the right"}}
+		Why: "the broker, the disks, the certificates and the node are not checked", Next: runAsNodeUser}}
 }

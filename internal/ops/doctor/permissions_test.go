@@ -8,7 +8,7 @@ import (
 	"lockstep/configs"
 )
 
-// The tests may run as root, who is denied nothing. So the denials are planted.
+// The tests may run as root, who can open every file, so the permission errors are faked.
 func TestDeniedFilesAreNamed(t *testing.T) {
 	cfg := configs.Config{DataDir: "/closed/data"}
 	cfg.Raft.TLS = configs.TLS{CertFile: "/open/node.pem", KeyFile: "/closed/node.key", CAFile: "/missing/ca.pem"}
@@ -19,7 +19,7 @@ func TestDeniedFilesAreNamed(t *testing.T) {
 	has(t, deniedFiles(cfg, open), Error, "may not read /closed/data, /closed/scram.key, /closed/node.key")
 	cfg.Node.Witness = true
 	has(t, deniedFiles(cfg, open), Error, "may not read /closed/data, /closed/node.key")
-	if found := WithoutPermissions(t.Context(), configs.Config{DataDir: t.TempDir() + "/not/yet"}); found != nil {
+	if found := CheckFileAccess(t.Context(), configs.Config{DataDir: t.TempDir() + "/not/yet"}); found != nil {
 		t.Errorf("before the first start: %+v", found)
 	}
 }

@@ -19,33 +19,33 @@ import (
 )
 
 const (
-	// readAtOnce is how many logs the doctor reads at the same time, as the node will.
-	readAtOnce = 4
-	// shortPass is the duration of a pass after which too little is new for another.
-	shortPass = time.Second
-	showEvery = 200 * time.Millisecond
-	// maxRepeats bounds the passes that are made because a topic could not be read.
-	maxRepeats = 5
+	// parallelReads is how many logs the doctor reads at the same time, as the node will.
+	parallelReads = 4
+	// If a pass takes at most shortPass, clients have written too little meanwhile to justify another pass.
+	shortPass        = time.Second
+	progressInterval = 200 * time.Millisecond
+	// maxRetries bounds the passes that are made because a topic could not be read.
+	maxRetries = 5
 )
 
-// inspected is a broker on which Lockstep manages no topic yet.
-type inspected struct {
-	brokerLists
+// unmanagedBroker is a broker on which Lockstep manages no topic yet.
+type unmanagedBroker struct {
+	brokerClients
 	readers *broker.Readers
 }
 
-func (inspected) IsBound(broker.TopicInfo) bool { return false }
-func (inspected) HadTopic(string) bool          { return false }
+func (unmanagedBroker) IsBound(broker.TopicInfo) bool { return false }
+func (unmanagedBroker) HadTopic(string) bool          { return false }
 
-func (b inspected) Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func([]byte) error) error {
+func (b unmanagedBroker) Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func([]byte) error) error {
 	return b.readers.Batches(ctx, topic, partition, from, to, fn)
 }
 
 // Prescan reads the topics of a broker that serves clients, and returns the result for admin.Client.StorePrescan.
-func Prescan(ctx context.Context, bc broker.Config, bars io.Writer) ([]byte, error) {
-	own, m := newBrokerLists(bc), new(Move)
+func Prescan(ctx context.Context, bc broker.Config, w io.Writer) ([]byte, error) {
+	own, m := newBrokerClients(bc), new(Migration)
 	prescan := foreigntopics.NewPrescan(own)
-	err := m.read(ctx, bc, own, prescan, bars)
+	err := m.scan(ctx, bc, own, prescan, w)
 	for _, t := range m.Topics {
 		if t.Err != nil {
 			err = errors.Join(err, fmt.Errorf("topic %s: %w", t.Name, t.Err))
@@ -58,66 +58,66 @@ func Prescan(ctx context.Context, bc broker.Config, bars io.Writer) ([]byte, err
 	return prescan.Encode()
 }
 
-// readAndSave continues the last run's reading, and leaves the result to the node, also if it is interrupted. file may be nil.
-func (m *Move) readAndSave(ctx context.Context, bc broker.Config, own brokerLists, file *prescanfile.File, bars io.Writer) error {
+// scanAndSave continues the scan that file holds, and saves the result for the node even if it is interrupted. file may be nil.
+func (m *Migration) scanAndSave(ctx context.Context, bc broker.Config, own brokerClients, file *prescanfile.File, w io.Writer) error {
 	prescan := foreigntopics.NewPrescan(own)
 	if file == nil {
-		return m.read(ctx, bc, own, prescan, bars)
+		return m.scan(ctx, bc, own, prescan, w)
 	}
 
-	_ = file.Load(prescan) // a file that is missing or damaged is made again
-	readErr := m.read(ctx, bc, own, prescan, bars)
+	_ = file.Load(prescan) // if the file is missing or damaged, the scan starts from the beginning
+	readErr := m.scan(ctx, bc, own, prescan, w)
 
 	encoded, err := prescan.Encode()
 	if err == nil {
 		err = file.Save(encoded)
 	}
-	m.Unsaved = err
+	m.SaveErr = err
 	return readErr
 }
 
-// read reads all topics, and then what clients have written meanwhile, for as long as it gains on them.
-func (m *Move) read(ctx context.Context, bc broker.Config, own brokerLists, prescan *foreigntopics.Prescan, bars io.Writer) (err error) {
-	b := inspected{own, broker.NewReaders(bc, readAtOnce)}
+// scan reads all topics. It then repeatedly reads what clients have written meanwhile, for as long as the passes get shorter.
+func (m *Migration) scan(ctx context.Context, bc broker.Config, own brokerClients, prescan *foreigntopics.Prescan, w io.Writer) (err error) {
+	b := unmanagedBroker{own, broker.NewReaders(bc, parallelReads)}
 	defer func() { err = errors.Join(err, b.readers.Close()) }()
 
-	var before time.Duration
-	repeats := 0
+	var previous time.Duration
+	retries := 0
 	for what := "reading the topics"; ; what = "reading what was written meanwhile" {
 		began := time.Now()
-		stop := showProgress(ctx, bars, prescan, what)
+		stop := showProgress(ctx, w, prescan, what)
 		m.Topics, err = readTopics(ctx, b, prescan)
 		stop()
 
-		m.Reading = time.Since(began)
+		m.LastPass = time.Since(began)
 		switch {
 		case err != nil:
 			return err
-		case repeats < maxRepeats && slices.ContainsFunc(m.Topics, mayBeReadLater):
-			repeats++
-			before = 0 // the next pass reads the rest of that topic, so it may well be longer
-		case worthAnotherPass(before, m.Reading):
-			before = m.Reading
+		case retries < maxRetries && slices.ContainsFunc(m.Topics, hasRetriableError):
+			retries++
+			previous = 0 // the next pass reads the rest of that topic, so it may take longer
+		case worthAnotherPass(previous, m.LastPass):
+			previous = m.LastPass
 		default:
 			return nil
 		}
 	}
 }
 
-// mayBeReadLater reports whether a topic's error may pass, as that of a busy broker or of a topic that is being created.
-func mayBeReadLater(t MovedTopic) bool { return t.Err != nil && !broker.IsPermanent(t.Err) }
+// hasRetriableError reports whether a topic's error may be temporary, for example because the topic is being created.
+func hasRetriableError(t ScannedTopic) bool { return t.Err != nil && !broker.IsPermanent(t.Err) }
 
-// worthAnotherPass takes the durations of the last two passes, 0 for none. Passes must get shorter, so they end.
-func worthAnotherPass(before, last time.Duration) bool {
-	return last > shortPass && (before == 0 || last < before*9/10)
+// worthAnotherPass compares the durations of the last two passes. Each pass must be 10 % shorter, so that the scan terminates.
+func worthAnotherPass(previous, last time.Duration) bool {
+	return last > shortPass && (previous == 0 || last < previous*9/10)
 }
 
-func showProgress(ctx context.Context, bars io.Writer, prescan *foreigntopics.Prescan, what string) (stop func()) {
+func showProgress(ctx context.Context, w io.Writer, prescan *foreigntopics.Prescan, what string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	bar := progress.Start(bars, "doctor")
+	bar := progress.Start(w, "doctor")
 	var showing sync.WaitGroup
 	showing.Go(func() {
-		for watch.Pause(ctx, showEvery) {
+		for watch.Pause(ctx, progressInterval) {
 			p := prescan.Progress()
 			bar.Set(p.Read, p.Expected, what+": "+progress.Bytes(p.Read))
 		}
@@ -130,19 +130,19 @@ func showProgress(ctx context.Context, bars io.Writer, prescan *foreigntopics.Pr
 	}
 }
 
-func readTopics(ctx context.Context, b inspected, prescan *foreigntopics.Prescan) ([]MovedTopic, error) {
+func readTopics(ctx context.Context, b unmanagedBroker, prescan *foreigntopics.Prescan) ([]ScannedTopic, error) {
 	infos, err := b.Topics(ctx)
 	if err != nil {
 		return nil, err
 	}
 	infos = slices.DeleteFunc(infos, func(t broker.TopicInfo) bool { return t.Internal })
 
-	bounds, _ := foreigntopics.AllTopics(ctx, b) // only for the time left; a topic's own finding names its error
+	bounds, _ := foreigntopics.AllTopics(ctx, b) // only used to estimate the time left; inspect reports errors
 	prescan.Begin(ctx, bounds)
 
-	scanner, found := foreigntopics.New(0, b, b).Continuing(prescan), make([]MovedTopic, len(infos))
+	scanner, found := foreigntopics.New(0, b, b).Continuing(prescan), make([]ScannedTopic, len(infos))
 	var all errgroup.Group
-	all.SetLimit(readAtOnce)
+	all.SetLimit(parallelReads)
 	for i, info := range infos {
 		all.Go(func() error {
 			found[i] = inspect(ctx, scanner, info)
@@ -150,11 +150,11 @@ func readTopics(ctx context.Context, b inspected, prescan *foreigntopics.Prescan
 		})
 	}
 	err = all.Wait()
-	return slices.DeleteFunc(found, func(t MovedTopic) bool { return errors.Is(t.Err, broker.ErrNoTopic) }), err // deleted meanwhile
+	return slices.DeleteFunc(found, func(t ScannedTopic) bool { return errors.Is(t.Err, broker.ErrNoTopic) }), err // deleted meanwhile
 }
 
-func inspect(ctx context.Context, s *foreigntopics.Scanner, info broker.TopicInfo) MovedTopic {
-	t := MovedTopic{Name: info.Name, Partitions: int(info.Partitions)}
+func inspect(ctx context.Context, s *foreigntopics.Scanner, info broker.TopicInfo) ScannedTopic {
+	t := ScannedTopic{Name: info.Name, Partitions: int(info.Partitions)}
 	content, err := s.Inspect(ctx, info.Name)
 	if err != nil {
 		t.Err = err

@@ -36,7 +36,7 @@ func unreadyBroker(t *testing.T, unready func() bool) broker.Config {
 	return broker.Config{BootstrapServer: k.ListenAddrs()[0]}
 }
 
-func TestPrescanOutlastsAPassingError(t *testing.T) {
+func TestPrescanRetriesATemporaryError(t *testing.T) {
 	for failures, succeeds := range map[int32]bool{4: true, 1000: false} {
 		var asked atomic.Int32
 		bc := unreadyBroker(t, func() bool { return asked.Add(1) <= failures })
@@ -54,17 +54,17 @@ func TestInterruptedPrescanDoesNotBlameTheBroker(t *testing.T) {
 		return false
 	})
 
-	found, err := RunningBroker{}.ExamineBeforeMove(ctx, configs.Config{DataDir: t.TempDir()}, bc, io.Discard)
+	found, err := RunningBroker{}.ExamineBeforeMigration(ctx, configs.Config{DataDir: t.TempDir()}, bc, io.Discard)
 	if !errors.Is(err, errInterrupted) || found != nil {
 		t.Errorf("%v, %v", found, err)
 	}
 }
 
-func TestLongPauseIsForeseen(t *testing.T) {
-	for want, m := range map[Severity]*Move{
-		Error:   {Topics: []MovedTopic{{Bytes: 1 << 40}}, Unsaved: errors.New("the disk is full")},
-		Warning: {Topics: slices.Repeat([]MovedTopic{{Partitions: 1}}, 1000)},
-		OK:      {Topics: []MovedTopic{{Bytes: 1 << 40, Partitions: 1000}}},
+func TestLongPauseIsReported(t *testing.T) {
+	for want, m := range map[Severity]*Migration{
+		Error:   {Topics: []ScannedTopic{{Bytes: 1 << 40}}, SaveErr: errors.New("the disk is full")},
+		Warning: {Topics: slices.Repeat([]ScannedTopic{{Partitions: 1}}, 1000)},
+		OK:      {Topics: []ScannedTopic{{Bytes: 1 << 40, Partitions: 1000}}},
 	} {
 		if got := m.pause(); got.Severity != want {
 			t.Errorf("%+v, want %v", got, want)

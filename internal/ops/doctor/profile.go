@@ -10,7 +10,6 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/broker/examine"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 )
 
 // profileCheck reports where the broker differs from Kafka.
@@ -18,10 +17,10 @@ func profileCheck(profile func(ctx context.Context) (*broker.Profile, error)) Ch
 	return Check{"differences from Kafka", func(ctx context.Context) []Finding {
 		p, err := profile(ctx)
 		if err != nil {
-			return unknown("start the broker, then run doctor again", "the broker could not be examined: %v", err)
+			return unknown(startBroker, "the broker could not be examined: %v", err)
 		}
-		const next = "read docs/reference/brokers.md: it says which guarantees this weakens"
-		out := ok("none that lockstep depends on; batches are pipelined")
+		const next = "see docs/reference/brokers.md for which guarantees this weakens"
+		out := ok("no difference that affects lockstep; batches are pipelined")
 		switch {
 		case p.AppendMode == broker.Serial:
 			out = []Finding{{Severity: Warning, What: "append mode serial: " + p.Reason, Why: p.Effect, Next: next}}
@@ -39,13 +38,13 @@ func profileCheck(profile func(ctx context.Context) (*broker.Profile, error)) Ch
 // broker itself, and deletes the probe topics afterwards.
 func brokerProfile(ctx context.Context, cfg configs.Config, bc broker.Config, own *broker.Admin) (*broker.Profile, error) {
 	if p := runningNode(ctx, cfg.Admin).Broker.Profile; p != nil {
-		if p.Transactions == broker.TransactionsDisabled() { // the operator's choice is no finding
+		if p.Transactions == broker.TransactionsDisabled() { // the operator disabled them, so report nothing
 			p.Transactions = broker.TransactionSupport{}
 		}
 		return p, nil
 	}
 	_, err := own.Topic(ctx, broker.ScratchTopic)
-	fresh := errors.Is(err, broker.ErrNoTopic)
+	wasAbsent := errors.Is(err, broker.ErrNoTopic)
 	p, err := examine.New(bc, examine.ByDoctor).Examine(ctx)
 	if err != nil {
 		return nil, err
@@ -59,30 +58,25 @@ func brokerProfile(ctx context.Context, cfg configs.Config, bc broker.Config, ow
 	}
 	out.Limitations, err = own.Limitations(ctx, "doctor")
 	examined.Wait()
-	if fresh && !slices.Contains(out.Limitations, broker.NoDeletion) {
+	if wasAbsent && !slices.Contains(out.Limitations, broker.NoDeletion) {
 		err = errors.Join(err, own.DeleteTopic(ctx, broker.ScratchTopic))
 	}
 	return &out, err
 }
 
-// examineAhead examines the broker before the checks of a move run, and returns a function with the result. It has more time than
-// a check, because it must wait a whole requestTimeout to find that a broker never deletes a topic.
-func examineAhead(ctx context.Context, cfg configs.Config, bc broker.Config, own *broker.Admin) func(context.Context) (*broker.Profile, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit+requestTimeout)
+// examineInAdvance examines the broker before the migration checks run, and returns a function that yields the result. It needs more time
+// than a check gets, because detecting a broker that never deletes a topic takes a whole requestTimeout.
+func examineInAdvance(ctx context.Context, cfg configs.Config, bc broker.Config, own *broker.Admin) func(context.Context) (*broker.Profile, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout+requestTimeout)
 	defer cancel()
 
 	profile, err := brokerProfile(ctx, cfg, bc, own)
 	return func(context.Context) (*broker.Profile, error) { return profile, err }
 }
 
-// runningNode returns what the node reports of itself, nothing if it does not run.
+// runningNode returns the node's own entry in its status, or the zero value if the node does not respond.
 func runningNode(ctx context.Context, cfg configs.Admin) status.Node {
-	client, err := admin.OwnClient(cfg)
-	if err != nil {
-		return status.Node{}
-	}
-	defer client.Close()
-	st, _, err := client.Status(ctx, cfg.Listen)
+	st, err := askStatus(ctx, cfg)
 	if err != nil {
 		return status.Node{}
 	}

@@ -14,16 +14,16 @@ import (
 	"lockstep/internal/ops/admin"
 )
 
-// errAlone is returned when no other node's broker was asked.
-var errAlone = errors.New("only this node's broker was asked")
+// errOnlyLocalBroker is returned when no other node's broker was asked.
+var errOnlyLocalBroker = errors.New("only this node's broker was asked")
 
 // sameSettingsCheck reports settings that would make topics behave differently on each broker.
 func sameSettingsCheck(ask func(ctx context.Context) ([]topicdefaults.Difference, error)) Check {
 	return Check{"same settings", func(ctx context.Context) (out []Finding) {
 		found, err := ask(ctx)
 		switch {
-		case errors.Is(err, errAlone):
-			return unknown("name the others with --brokers, or run doctor again when the node runs", "%v", err)
+		case errors.Is(err, errOnlyLocalBroker):
+			return unknown("name the other brokers with --brokers, or run doctor again when the node runs", "%v", err)
 		case err != nil:
 			return unknown("run doctor again when the node and the brokers run", "the brokers' settings cannot be compared: %v", err)
 		case len(found) == 0:
@@ -31,8 +31,8 @@ func sameSettingsCheck(ask func(ctx context.Context) ([]topicdefaults.Difference
 		}
 		for _, d := range found {
 			out = append(out, Finding{Severity: Warning, What: d.Broker + " differs: " + byNode(d.Nodes),
-				Why: fmt.Sprintf("topics without a %s of their own have %s on all nodes, the most permissive of the "+
-					"brokers' values", d.Setting, cmp.Or(d.Counts, "none")),
+				Why: fmt.Sprintf("topics without a %s of their own have %s on all nodes, the most permissive of the brokers' values",
+					d.Setting, cmp.Or(d.Counts, "none")),
 				Next: fmt.Sprintf("set %s to one value in every broker's configuration file, or for all of them with kafka-configs --entity-type brokers --entity-default", d.Broker)})
 		}
 		return out
@@ -63,7 +63,7 @@ func (l *topicLister) differences(ctx context.Context) ([]topicdefaults.Differen
 
 func (l *topicLister) brokerDifferences(ctx context.Context) ([]topicdefaults.Difference, error) {
 	if len(l.others) == 0 && l.peers > 0 {
-		return nil, errAlone
+		return nil, errOnlyLocalBroker
 	}
 	own, err := l.own.TopicDefaults(ctx)
 	if err != nil {

@@ -16,7 +16,7 @@ func TestSameSettings(t *testing.T) {
 	if got := run(nil, nil); len(got) != 1 || got[0].Severity != OK {
 		t.Errorf("%+v", got)
 	}
-	if got := run(nil, errAlone); got[0].Severity != Unknown || !strings.Contains(got[0].Next, "--brokers") {
+	if got := run(nil, errOnlyLocalBroker); got[0].Severity != Unknown || !strings.Contains(got[0].Next, "--brokers") {
 		t.Errorf("%+v", got)
 	}
 	if got := run(nil, errors.New("silent")); got[0].Severity != Unknown {

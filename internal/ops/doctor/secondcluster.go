@@ -26,8 +26,8 @@ func secondClusterFindings(cfg configs.Config, members []status.Node) (out []Fin
 	if needed := cfg.BootstrapNodes(); needed < len(cfg.Raft.Peers) {
 		out = append(out, Finding{Severity: Warning,
 			What: fmt.Sprintf("%d of the %d nodes in raft.peers can start a cluster without the others", needed, len(cfg.Raft.Peers)),
-			Why: "if they start with empty disks while the others are unreachable, they start a second cluster (split brain), which has " +
-				"none of the old records and accepts new ones",
+			Why: "if they start with empty disks while the others are unreachable, they start a second cluster (split brain), " +
+				"which has none of the old records and accepts new ones",
 			Next: "set raft.bootstrap_quorum: all on every node" + rule})
 	}
 
@@ -39,7 +39,7 @@ func secondClusterFindings(cfg configs.Config, members []status.Node) (out []Fin
 	}
 	if unlisted != nil {
 		out = append(out, Finding{Severity: Warning, What: "raft.peers does not list " + status.NodeList(unlisted),
-			Why:  "after the loss of its disks this node waits only for the nodes that it lists, and may start a second cluster",
+			Why:  "if this node loses its disks, it waits only for the nodes that it lists, and may start a second cluster",
 			Next: "list every member in raft.peers, which needs no restart" + rule})
 	}
 

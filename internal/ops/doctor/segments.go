@@ -9,17 +9,18 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply/brokerdisk"
 	"lockstep/internal/replica/copytime"
+	"lockstep/internal/sys/progress"
 )
 
 const (
 	segmentsCheckName = "segment files"
 	allowSegments     = "let the node's user create files in the broker's log.dirs, and set broker.log_dirs and recovery.write_segments: see docs/operating/segment-files.md"
-	// worthAWarning is how much segment files must save before an owner who has not allowed them is warned.
-	worthAWarning = 30 * time.Minute
+	// minSavingToWarn is how much time segment files must save before doctor warns that they are disabled.
+	minSavingToWarn = 30 * time.Minute
 )
 
-// segmentFacts decide how a node's own broker would be refilled.
-type segmentFacts struct {
+// segmentState holds what decides whether a node copies replicas to its broker as segment files or with Produce requests.
+type segmentState struct {
 	allowed  bool                    // recovery.write_segments
 	copyRate int64                   // recovery.copy_bytes_per_second
 	noDirs   bool                    // the broker's log directories are neither set nor found
@@ -27,13 +28,13 @@ type segmentFacts struct {
 	work     *copytime.Work          // nil if it is not known
 }
 
-func segmentsCheck(cfg configs.Config, own brokerLists) Check {
+func segmentsCheck(cfg configs.Config, own brokerClients) Check {
 	return Check{segmentsCheckName, func(ctx context.Context) []Finding {
-		f := segmentFacts{allowed: cfg.Recovery.WriteSegments, copyRate: int64(cfg.Recovery.CopyBytesPerSecond)}
+		f := segmentState{allowed: cfg.Recovery.WriteSegments, copyRate: int64(cfg.Recovery.CopyBytesPerSecond)}
 		f.noDirs = len(cfg.Broker.LogDirs) == 0 && !brokerdisk.HasLogDirs(ctx, own.Admin)
 		f.running = runningNode(ctx, cfg.Admin).Segments
 
-		ctx, cancel := context.WithTimeout(ctx, limit/2) // the other checks need the same connections
+		ctx, cancel := context.WithTimeout(ctx, checkTimeout/2) // the other checks need the same connections
 		defer cancel()
 		if work, err := copytime.Survey(ctx, own); err == nil {
 			f.work = &work
@@ -42,7 +43,7 @@ func segmentsCheck(cfg configs.Config, own brokerLists) Check {
 	}}
 }
 
-func (f segmentFacts) findings() []Finding {
+func (f segmentState) findings() []Finding {
 	cost, saved := "a copy by Produce is slower, and takes minutes for every billion offsets that the topics ever had", time.Duration(0)
 	if f.work != nil {
 		cost = "a copy onto this broker takes " + f.work.BothWays(f.copyRate)
@@ -56,16 +57,52 @@ func (f segmentFacts) findings() []Finding {
 	switch r := f.running; {
 	case r != nil && r.Enabled != f.allowed:
 		return warn(fmt.Sprintf("recovery.write_segments is %t, but the node runs with %t", f.allowed, r.Enabled), "restart the node")
-	case !f.allowed && saved >= worthAWarning:
-		return wantingLogDirs(warn(off, allowSegments))
+	case !f.allowed && saved >= minSavingToWarn:
+		return markAdvisesLogDirs(warn(off, allowSegments))
 	case !f.allowed:
 		return ok("%s; %s; docs/operating/segment-files.md says how to allow them", off, cost)
 	case r != nil && r.Usable:
 		return ok("this node writes new replicas as segment files; %s", cost)
 	case r != nil && r.Reason != "":
-		return warn("they are allowed, but this node copies by Produce: "+r.Reason, "remove that cause: see docs/operating/segment-files.md")
+		return warn("segment files are allowed, but this node copies by Produce: "+r.Reason,
+			"fix this problem: see docs/operating/segment-files.md")
 	case f.noDirs:
-		return wantingLogDirs(warn("they are allowed, but the broker's log directories are not found", "set broker.log_dirs to the broker's log.dirs, as this node sees them"))
+		return markAdvisesLogDirs(warn("segment files are allowed, but the broker's log directories are not found",
+			"set broker.log_dirs to the broker's log.dirs, as this node sees them"))
 	}
-	return ok("they are allowed, and the running node examines whether its broker loads them; %s", cost)
+	return ok("segment files are allowed, and the node tests at run time whether its broker can load them; %s", cost)
+}
+
+// work returns how much a copy of all topics has to write. If a topic was not read to its end, it returns nil and that topic's name.
+func (m *Migration) work() (all *copytime.Work, unread string) {
+	all = new(copytime.Work)
+	for _, t := range m.Topics {
+		if t.Err != nil || t.Problem != "" { // its own finding says what to do
+			return nil, t.Name
+		}
+		*all = all.Plus(copytime.Work{Bytes: t.Bytes, Batches: t.Batches, Fillers: t.Fillers, Partitions: int64(t.Partitions)})
+	}
+	return all, ""
+}
+
+// copyTime estimates how long a joining node takes to copy the topics to its broker.
+func (m *Migration) copyTime() []Finding {
+	w, unread := m.work()
+	if w == nil {
+		return ok("the time is not known, because topic %s was not read to its end", unread)
+	}
+
+	assumed := "on a small machine"
+	if w.Time(true, m.CopyRate) > w.AsSegments() {
+		assumed = "at " + progress.Bytes(m.CopyRate) + " a second (recovery.copy_bytes_per_second)"
+	}
+	return ok("each broker that joins copies %s in %d batches, with %d offsets without a record: %s, %s; "+
+		"brokers from lockstep init use segment files; clients are served during the copy, which slows down if it delays them",
+		progress.Bytes(w.Bytes), w.Batches, w.Fillers, w.BothWays(m.CopyRate), assumed)
+}
+
+// segments reports how much time segment files would save in a later copy to this broker. The migration copies nothing to it.
+func (m *Migration) segments() []Finding {
+	w, _ := m.work()
+	return segmentState{allowed: m.WriteSegments, copyRate: m.CopyRate, work: w}.findings()
 }

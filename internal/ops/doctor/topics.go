@@ -10,47 +10,47 @@ import (
 	"lockstep/internal/kafkaconfig"
 )
 
-// Topics are the topics that the brokers hold.
 type Topics struct {
-	Foreign  []Holding         // not Lockstep's
-	Own      []string          // Lockstep's, on the local broker
-	Unsure   int               // count of local topics that cannot be classified while the node is down
-	Silent   map[string]string // brokers that could not be asked, and why
-	Alone    bool              // no other broker was asked
-	Rejected bool              // the cluster does not accept the node's data_dir, so the node has no catalog
+	Foreign      []ForeignTopic    // topics that Lockstep does not manage
+	Own          []string          // the local broker's topics that Lockstep manages
+	Unclassified int               // count of local topics that cannot be classified while the node is down
+	Unreachable  map[string]string // brokers that could not be asked, and why
+	OnlyLocal    bool              // no other broker was asked
+	Rejected     bool              // the cluster does not accept the node's data_dir, so the node has no catalog
 }
 
-// Holding is a topic that a broker had before Lockstep, and that is not replicated yet.
-type Holding struct {
+// ForeignTopic is a topic that a broker had before Lockstep, and that is not replicated yet.
+type ForeignTopic struct {
 	Topic      string
 	Records    map[string]int64 // number of offsets, by the broker that holds them
 	Conflict   bool             // the brokers have different logs
 	Deleted    bool             // it may be a topic that was deleted
 	Unfinished bool             // left behind by an interrupted restore
-	Aside      bool             // the cluster has another topic of that name
+	NameTaken  bool             // the cluster has another topic of that name
 }
 
-// topicChecks check the topics that the brokers hold.
 func topicChecks(b Broker, list func(ctx context.Context) (*Topics, error), maxMessage int64) []Check {
 	return []Check{{"topics", func(ctx context.Context) []Finding {
 		t, err := list(ctx)
 		if err != nil {
-			return unknown("start the broker, then run doctor again", "the brokers' topics cannot be listed: %v", err)
+			return unknown(startBroker, "the brokers' topics cannot be listed: %v", err)
 		}
 		if t.Rejected {
-			return unknown("keep the broker's data, and see "+lostDataDir, "without its data_dir this node cannot tell which topics are the cluster's")
+			return unknown("keep the broker's data, and see "+lostDataDirPage, "without its data_dir this node cannot tell which topics are the cluster's")
 		}
 
-		out := slices.Concat(t.holdings(), t.conflicts(), t.deleted())
-		for _, who := range slices.Sorted(maps.Keys(t.Silent)) {
-			out = append(out, unknown("if that node and its broker run, check the network and firewalls to them; otherwise start them", "the broker of %s cannot be queried for its topics: %s", who, t.Silent[who])...)
+		out := slices.Concat(t.unadopted(), t.conflicts(), t.deleted())
+		for _, who := range slices.Sorted(maps.Keys(t.Unreachable)) {
+			out = append(out, unknown("if that node and its broker run, check the network and firewalls to them; otherwise start them",
+				"the broker of %s cannot be queried for its topics: %s", who, t.Unreachable[who])...)
 		}
-		if t.Alone && len(out) > 0 {
-			out = append(out, unknown("name them with --brokers, or run doctor again once the nodes run",
+		if t.OnlyLocal && len(out) > 0 {
+			out = append(out, unknown("name the other brokers with --brokers, or run doctor again once the nodes run",
 				"whether other brokers hold topics of the same names is not known before the nodes run")...)
 		}
-		if t.Unsure > 0 {
-			out = append(out, unknown("start the node, then run doctor again", "the broker holds %d topics; only a running node knows which of them are lockstep's", t.Unsure)...)
+		if t.Unclassified > 0 {
+			out = append(out, unknown("start the node, then run doctor again",
+				"the broker holds %d topics; only a running node knows which of them lockstep manages", t.Unclassified)...)
 		}
 		if out == nil {
 			out = ok("no broker that was asked holds a topic from before lockstep")
@@ -59,12 +59,12 @@ func topicChecks(b Broker, list func(ctx context.Context) (*Topics, error), maxM
 	}}}
 }
 
-// holdings returns one finding for each broker with topics that wait to be adopted.
-func (t *Topics) holdings() (out []Finding) {
+// unadopted returns one finding for each broker with topics that wait to be adopted.
+func (t *Topics) unadopted() (out []Finding) {
 	names, records := make(map[string][]string), make(map[string]int64)
 	for _, h := range t.Foreign {
 		for who, n := range h.Records {
-			if !h.Aside && !h.Deleted && !h.Unfinished {
+			if !h.NameTaken && !h.Deleted && !h.Unfinished {
 				names[who] = append(names[who], h.Topic)
 				records[who] += n
 			}
@@ -74,7 +74,8 @@ func (t *Topics) holdings() (out []Finding) {
 		out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the broker of %s holds %s from before lockstep, %d records: %s",
 			who, topics(len(names[who])), records[who], firstNames(names[who])),
 			Why: "until they are adopted, their clients wait, and no topic with such a name can be created",
-			Next: "stop clients that write to the broker directly, start all nodes, then adopt the topics with `lockstep adopt` (docs/operating/adopt.md); " +
+			Next: "stop clients that write to the broker directly, start all nodes, " +
+				"then adopt the topics with `lockstep adopt` (docs/operating/adopt.md); " +
 				"but if this node was a member and has lost its data_dir, see docs/operating/lost-machine.md instead"})
 	}
 	return out
@@ -100,12 +101,13 @@ func (t *Topics) conflicts() (out []Finding) {
 	for _, h := range t.Foreign {
 		who := slices.Sorted(maps.Keys(h.Records))
 		switch {
-		case h.Aside:
+		case h.NameTaken:
 			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the broker of %s has a topic %s that differs from the cluster's", strings.Join(who, " and "), h.Topic),
 				Why: "that node has no replica of the cluster's topic", Next: fmt.Sprintf("copy what you need from it, then delete it with `lockstep rebuild %s --force --admin THAT-NODE`", h.Topic)})
 		case h.Unfinished:
 			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the broker of %s holds a part of topic %s, from a restore that was not finished", strings.Join(who, " and "), h.Topic),
-				Why: "it is never adopted, and its clients wait", Next: "restore it again, or run `lockstep restore --cancel` at that node"})
+				Why:  "the topic is never adopted, and its clients wait",
+				Next: "restore it again, or run `lockstep restore --cancel` at that node"})
 		case h.Conflict:
 			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("topic %s is in conflict: the brokers of %s hold different logs under that name", h.Topic, strings.Join(who, " and ")),
 				Why: "records are not merged: one copy becomes the cluster's", Next: fmt.Sprintf("when all nodes run, choose one with `lockstep adopt %s --from NODE`; the others are kept aside, unchanged", h.Topic)})
@@ -115,21 +117,21 @@ func (t *Topics) conflicts() (out []Finding) {
 }
 
 // topicRules are the topic settings with which a broker refuses or rewrites committed batches.
-func topicRules(maxMessage int64) []setting {
-	again := "restart this node, which restores the topic's settings, and change settings only through the proxies"
-	refuses := Finding{Severity: Error, Why: "the broker refuses committed batches, and then has no replica of the partition", Next: again}
-	rewrites := Finding{Severity: Error, Why: "the broker changes committed batches, and its replica is quarantined", Next: again}
-	forever := below(1 << 62)
-	return []setting{
+func topicRules(maxMessage int64) []settingRule {
+	next := "restart this node, which restores the topic's settings, and change settings only through the nodes"
+	refuses := Finding{Severity: Error, Why: "the broker refuses committed batches, and then has no replica of the partition", Next: next}
+	rewrites := Finding{Severity: Error, Why: "the broker changes committed batches, and its replica is quarantined", Next: next}
+	isBounded := below(1 << 62)
+	return []settingRule{
 		{kafkaconfig.CompressionType, isNot("producer"), rewrites},
 		{kafkaconfig.TimestampType, isNot("CreateTime"), rewrites},
 		{kafkaconfig.MaxMessageBytes, below(maxMessage), refuses},
 		{kafkaconfig.MaxDecompressedBytes, isNot(kafkaconfig.NoDecompressedLimit), refuses},
 		{kafkaconfig.SegmentBytes, below(maxMessage), refuses},
 		{kafkaconfig.MinInSyncReplicas, above(1), refuses},
-		{kafkaconfig.TimestampBeforeMaxMs, forever, refuses},
-		{kafkaconfig.TimestampAfterMaxMs, forever, refuses},
-		{kafkaconfig.TimestampDifferenceMaxMs, forever, refuses},
+		{kafkaconfig.TimestampBeforeMaxMs, isBounded, refuses},
+		{kafkaconfig.TimestampAfterMaxMs, isBounded, refuses},
+		{kafkaconfig.TimestampDifferenceMaxMs, isBounded, refuses},
 	}
 }
 
@@ -146,7 +148,7 @@ func topicSettings(ctx context.Context, b Broker, t *Topics, maxMessage int64) (
 	if err != nil {
 		return unknown("check them with kafka-configs --describe --entity-type topics", "the broker does not return its topics' settings: %v", err)
 	}
-	bad := func(among []string, name string, wrong func(string) bool) (topics []string, value string) {
+	matching := func(among []string, name string, wrong func(string) bool) (topics []string, value string) {
 		for _, topic := range among {
 			if v, reported := have[topic][name]; reported && wrong(v) {
 				topics, value = append(topics, topic), v
@@ -155,13 +157,13 @@ func topicSettings(ctx context.Context, b Broker, t *Topics, maxMessage int64) (
 		return topics, value
 	}
 	for _, r := range rules {
-		if found, value := bad(t.Own, r.name, r.bad); len(found) > 0 {
+		if found, value := matching(t.Own, r.name, r.isHarmful); len(found) > 0 {
 			f := r.Finding
-			f.What = fmt.Sprintf("%s is %s in %s of lockstep's on the broker: %s", r.name, value, topics(len(found)), firstNames(found))
+			f.What = fmt.Sprintf("%s is %s in %s that lockstep manages: %s", r.name, value, topics(len(found)), firstNames(found))
 			out = append(out, f)
 		}
 	}
-	if found, value := bad([]string{offsetsTopic}, kafkaconfig.MinInSyncReplicas, above(1)); len(found) > 0 {
+	if found, value := matching([]string{offsetsTopic}, kafkaconfig.MinInSyncReplicas, above(1)); len(found) > 0 {
 		out = append(out, Finding{Severity: Error, What: fmt.Sprintf("min.insync.replicas of %s is %s", offsetsTopic, value),
 			Why: "a single broker refuses the offsets of consumer groups", Next: "set min.insync.replicas=1 on that topic at the broker (kafka-configs --alter --entity-type topics)"})
 	}

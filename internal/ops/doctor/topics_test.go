@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func findTopics(t *testing.T, p planted, list *Topics, err error) []Finding {
+func findTopics(t *testing.T, p fakeBroker, list *Topics, err error) []Finding {
 	t.Helper()
 	return runChecks(t.Context(), topicChecks(p, func(context.Context) (*Topics, error) { return list, err }, 8<<20))
 }
@@ -14,63 +14,63 @@ func findTopics(t *testing.T, p planted, list *Topics, err error) []Finding {
 // Topics from before Lockstep are reported by broker, and conflicts by topic.
 func TestTopics(t *testing.T) {
 	t.Parallel()
-	has(t, findTopics(t, planted{}, &Topics{Alone: true}, nil), OK, "no broker that was asked")
-	has(t, findTopics(t, planted{}, nil, errors.New("refused")), Unknown, "refused")
-	many := &Topics{Silent: map[string]string{"node 3": "refused"}, Foreign: []Holding{
+	has(t, findTopics(t, fakeBroker{}, &Topics{OnlyLocal: true}, nil), OK, "no broker that was asked")
+	has(t, findTopics(t, fakeBroker{}, nil, errors.New("refused")), Unknown, "refused")
+	many := &Topics{Unreachable: map[string]string{"node 3": "refused"}, Foreign: []ForeignTopic{
 		{Topic: "a", Records: map[string]int64{"node 1": 5}},
 		{Topic: "b", Records: map[string]int64{"node 1": 7, "node 2": 7}},
 		{Topic: "c", Records: map[string]int64{"node 1": 1, "node 2": 9}, Conflict: true},
-		{Topic: "d", Records: map[string]int64{"node 2": 9}, Aside: true},
+		{Topic: "d", Records: map[string]int64{"node 2": 9}, NameTaken: true},
 	}}
-	found := findTopics(t, planted{}, many, nil)
+	found := findTopics(t, fakeBroker{}, many, nil)
 	has(t, found, Warning, "the broker of node 1 holds 3 topics from before lockstep, 13 records: a, b, c")
 	has(t, found, Warning, "the broker of node 2 holds 2 topics from before lockstep, 16 records: b, c")
 	has(t, found, Warning, "topic c is in conflict: the brokers of node 1 and node 2")
 	has(t, found, Warning, "the broker of node 2 has a topic d that differs")
 	has(t, found, Unknown, "node 3 cannot be queried")
-	many.Alone = true
-	has(t, findTopics(t, planted{}, many, nil), Unknown, "whether other brokers hold")
-	has(t, findTopics(t, planted{}, &Topics{Unsure: 1}, nil), Unknown, "only a running node knows")
-	has(t, findTopics(t, planted{}, &Topics{Foreign: holding("a", "b", "c", "d", "e", "f", "g")}, nil), Warning, "a, b, c, d, e and 2 more")
+	many.OnlyLocal = true
+	has(t, findTopics(t, fakeBroker{}, many, nil), Unknown, "whether other brokers hold")
+	has(t, findTopics(t, fakeBroker{}, &Topics{Unclassified: 1}, nil), Unknown, "only a running node knows")
+	has(t, findTopics(t, fakeBroker{}, &Topics{Foreign: foreignTopics("a", "b", "c", "d", "e", "f", "g")}, nil), Warning, "a, b, c, d, e and 2 more")
 }
 
-func holding(names ...string) (out []Holding) {
+func foreignTopics(names ...string) (out []ForeignTopic) {
 	for _, name := range names {
-		out = append(out, Holding{Topic: name, Records: map[string]int64{"node 1": 1}})
+		out = append(out, ForeignTopic{Topic: name, Records: map[string]int64{"node 1": 1}})
 	}
 	return out
 }
 
-// Settings by which a broker rewrites or refuses what is committed are errors in
-// Lockstep's topics. Adoption puts them right in others.
+// Settings that make a broker rewrite or refuse committed batches are errors in Lockstep's topics. In other topics they are not,
+// because adoption corrects them.
 func TestTopicSettings(t *testing.T) {
 	t.Parallel()
 	for name, value := range map[string]string{"compression.type": "gzip", "message.timestamp.type": "LogAppendTime", "max.message.bytes": "1048588",
 		"segment.bytes": "1048576", "min.insync.replicas": "2", "message.timestamp.before.max.ms": "3600000", "message.timestamp.after.max.ms": "3600000"} {
-		p := planted{topics: map[string]map[string]string{"t": {name: value}, "u": {name: value}, "elsewhere": {name: value}}}
-		has(t, findTopics(t, p, &Topics{Own: []string{"t", "u"}}, nil), Error, name+" is "+value+" in 2 topics of lockstep's on the broker: t, u")
-		before := &Topics{Foreign: append(holding("t"), Holding{Topic: "elsewhere", Records: map[string]int64{"node 2": 1}})}
+		p := fakeBroker{topics: map[string]map[string]string{"t": {name: value}, "u": {name: value}, "elsewhere": {name: value}}}
+		has(t, findTopics(t, p, &Topics{Own: []string{"t", "u"}}, nil), Error, name+" is "+value+" in 2 topics that lockstep manages: t, u")
+		before := &Topics{Foreign: append(foreignTopics("t"), ForeignTopic{Topic: "elsewhere", Records: map[string]int64{"node 2": 1}})}
 		found := findTopics(t, p, before, nil)
-		if Bad(found) {
+		if HasErrors(found) {
 			t.Errorf("%s of a topic that is not lockstep's yet: %+v", name, found)
 		}
 	}
-	well := planted{topics: map[string]map[string]string{"t": {"compression.type": "producer", "message.timestamp.type": "CreateTime", "max.message.bytes": "2147483647",
+	well := fakeBroker{topics: map[string]map[string]string{"t": {"compression.type": "producer", "message.timestamp.type": "CreateTime", "max.message.bytes": "2147483647",
 		"segment.bytes": "1073741824", "min.insync.replicas": "1", "message.timestamp.before.max.ms": "9223372036854775807", "message.timestamp.after.max.ms": "9223372036854775807"}}}
 	for _, f := range findTopics(t, well, &Topics{Own: []string{"t"}}, nil) {
 		if f.Severity != OK {
 			t.Errorf("unexpected finding: %+v", f)
 		}
 	}
-	offsets := planted{topics: map[string]map[string]string{offsetsTopic: {"min.insync.replicas": "2"}}}
+	offsets := fakeBroker{topics: map[string]map[string]string{offsetsTopic: {"min.insync.replicas": "2"}}}
 	has(t, findTopics(t, offsets, &Topics{}, nil), Error, "min.insync.replicas of __consumer_offsets is 2")
 }
 
 // The doctor does not advise to adopt what was deleted.
-func TestDeletedTopicIsNotFromBefore(t *testing.T) {
-	held := &Topics{Foreign: holding("customers")}
+func TestDeletedTopicIsNotOfferedForAdoption(t *testing.T) {
+	held := &Topics{Foreign: foreignTopics("customers")}
 	held.Foreign[0].Deleted = true
-	if before, deleted := held.holdings(), held.deleted(); len(before) != 0 || len(deleted) != 1 {
+	if before, deleted := held.unadopted(), held.deleted(); len(before) != 0 || len(deleted) != 1 {
 		t.Errorf("from before: %+v; deleted: %+v", before, deleted)
 	}
 }

@@ -12,17 +12,17 @@ import (
 // activeWithin is how long a transactional producer counts as running after it began its last transaction.
 const activeWithin = time.Minute
 
-// restingWithin is how long Kafka keeps an unused transactional id by default.
-const restingWithin = 7 * 24 * time.Hour
+// idleWithin is how long Kafka keeps an unused transactional id by default.
+const idleWithin = 7 * 24 * time.Hour
 
-// TransactionalBroker queries the transaction coordinator of a broker before the move.
+// TransactionalBroker queries the transaction coordinator of a broker before the migration.
 type TransactionalBroker interface {
 	SkipsMarkers(ctx context.Context) (bool, error)
 	ActiveTransactionalIDs(ctx context.Context, since time.Time) ([]string, error)
 	HangingTransactions(ctx context.Context) ([]broker.Hanging, error)
 }
 
-// ProducersAtRisk returns the transactional ids whose commits a move may lose unless the broker's clients are cut off.
+// ProducersAtRisk returns the transactional ids whose commits a migration may lose unless the broker's clients are cut off.
 func ProducersAtRisk(ctx context.Context, b TransactionalBroker) ([]string, error) {
 	if skips, err := b.SkipsMarkers(ctx); err != nil || !skips {
 		return nil, err
@@ -30,15 +30,15 @@ func ProducersAtRisk(ctx context.Context, b TransactionalBroker) ([]string, erro
 	return b.ActiveTransactionalIDs(ctx, time.Now().Add(-activeWithin))
 }
 
-// commitsAtShutdown refuses a move that may lose an acknowledged commit, also if it cannot tell.
-func (m *Move) commitsAtShutdown(ctx context.Context) []Finding {
-	const why = "Kafka 4.3 and later may acknowledge a commit during their shutdown without writing its markers, and the migration " +
-		"can then lose the transaction"
-	const stopThem = "stop the transactional producers until the node serves, and run this check again a minute after their last transaction"
+// commitsAtShutdown returns an Error if the migration could lose an acknowledged commit, or if that cannot be ruled out.
+func (m *Migration) commitsAtShutdown(ctx context.Context) []Finding {
+	const why = "Kafka 4.3 and later may acknowledge a commit during their shutdown without writing its markers, " +
+		"and the migration can then lose the transaction"
+	const stopProducers = "stop the transactional producers until the node serves, and check again a minute after their last transaction"
 
 	active, err := ProducersAtRisk(ctx, m.Broker)
 	if err == nil && len(active) == 0 {
-		return m.restingProducers(ctx, why)
+		return m.idleProducers(ctx, why)
 	}
 	f := Finding{Severity: Error, What: "the producers with these transactional ids are active: " + firstNames(active), Why: why}
 	if err != nil {
@@ -47,59 +47,60 @@ func (m *Move) commitsAtShutdown(ctx context.Context) []Finding {
 
 	switch {
 	case m.CutOff == nil:
-		f.Next = stopThem
-	case !m.WillCutOff && m.InContainer: // the flag alone would let the move.sh of 1.2.0 pass, which cuts nobody off
-		f.Next = "use the move.sh of this release, with an engine that root can reach: run lockstep init with a new --dir, and init install with --force; or " + stopThem
+		f.Next = stopProducers
+	case !m.WillCutOff && m.InContainer: // do not advise --cut-off: the move.sh of 1.2.0 would then pass without a cut-off
+		f.Next = "use the move.sh of this release, with a Docker daemon that root can reach: run lockstep init with a new --dir, " +
+			"and init install with --force; or " + stopProducers
 	case !m.WillCutOff:
-		f.Next = "use lockstep migrate; or pass --cut-off to doctor, and restart the broker with lockstep cut-off; or " + stopThem
+		f.Next = "use lockstep migrate; or pass --cut-off to doctor, and restart the broker with lockstep cut-off; or " + stopProducers
 	default:
 		obstacle := m.CutOff(ctx)
 		if obstacle == nil {
 			return ok("%s; lockstep cut-off can keep their commits safe, so stop the broker only with it", f.What)
 		}
 		f.What += fmt.Sprintf("; and the broker's clients cannot be cut off: %v", obstacle)
-		f.Next = "remove that cause, or " + stopThem
+		f.Next = "fix this error, or " + stopProducers
 	}
 	return []Finding{f}
 }
 
-// restingProducers warns of producers that are not active, if one of them could begin again and meet the shutdown.
-func (m *Move) restingProducers(ctx context.Context, why string) []Finding {
+// idleProducers warns of idle transactional producers, which could resume and commit during the broker's shutdown.
+func (m *Migration) idleProducers(ctx context.Context, why string) []Finding {
 	skips, err := m.Broker.SkipsMarkers(ctx)
-	var resting []string
+	var idle []string
 	if err == nil && skips {
-		resting, err = m.Broker.ActiveTransactionalIDs(ctx, time.Now().Add(-restingWithin))
+		idle, err = m.Broker.ActiveTransactionalIDs(ctx, time.Now().Add(-idleWithin))
 	}
 
 	switch {
 	case err != nil:
 		return unknown("run this check again", "the broker does not list its transactional producers: %v", err)
-	case len(resting) == 0, m.WillCutOff && m.CutOff != nil && m.CutOff(ctx) == nil:
+	case len(idle) == 0, m.WillCutOff && m.CutOff != nil && m.CutOff(ctx) == nil:
 		return ok("the broker's shutdown puts no commit at risk")
 	}
 	return []Finding{{Severity: Warning, Why: why, Next: "make sure that they stay stopped until the node serves",
-		What: "the clients will not be cut off, and the producers with these transactional ids have run within a week: " + firstNames(resting)}}
+		What: "the clients will not be cut off, and the producers with these transactional ids have run within a week: " + firstNames(idle)}}
 }
 
-// hangingTransactions reports those that only the operator may abort.
-func (m *Move) hangingTransactions(ctx context.Context) []Finding {
-	if !slices.ContainsFunc(m.Topics, func(t MovedTopic) bool { return t.Transactions }) {
+// hangingTransactions reports transactions that no coordinator will end. Only the operator may decide to abort them.
+func (m *Migration) hangingTransactions(ctx context.Context) []Finding {
+	if !slices.ContainsFunc(m.Topics, func(t ScannedTopic) bool { return t.Transactions }) {
 		return ok("no topic has had a transaction")
 	}
 	all, err := m.Broker.HangingTransactions(ctx)
 	if err != nil {
-		return unknown("look for them with kafka-transactions.sh find-hanging", "the broker does not return them: %v", err)
+		return unknown("look for them with kafka-transactions.sh find-hanging", "the broker does not list its transactions: %v", err)
 	}
 
 	var out []Finding
 	for _, h := range all {
-		if h.ID == broker.UnknownProducer { // its topic's own finding has the remedy
+		if h.ID == broker.UnknownProducer { // topicFindings reports this case
 			continue
 		}
 		out = append(out, hangingFinding(h))
 	}
 	if out == nil {
-		return ok("the broker has none")
+		return ok("no transaction is hanging")
 	}
 	return out
 }
@@ -107,9 +108,11 @@ func (m *Move) hangingTransactions(ctx context.Context) []Finding {
 func hangingFinding(h broker.Hanging) Finding {
 	f := Finding{Severity: Error,
 		What: fmt.Sprintf("a transaction of producer %d hangs in partition %d of %s, from offset %d on", h.ID, h.Partition, h.Topic, h.OpenFrom),
-		Why:  "no coordinator will end it, and its producer may have been told that it is committed; the node adopts neither such a topic nor such offsets",
-		Next: fmt.Sprintf("read its records with read_uncommitted, and keep what you need; then run kafka-transactions.sh --bootstrap-server BROKER "+
-			"abort --topic %s --partition %d --start-offset %d (docs/operating/adopt.md#open-transactions)", h.Topic, h.Partition, h.OpenFrom)}
+		Why: "no coordinator will end it, and its producer may have been told that it is committed; " +
+			"the node does not adopt a topic or offsets with a hanging transaction",
+		Next: fmt.Sprintf("read its records with read_uncommitted, and keep what you need; "+
+			"then run kafka-transactions.sh --bootstrap-server BROKER abort --topic %s --partition %d --start-offset %d "+
+			"(docs/operating/adopt.md#open-transactions)", h.Topic, h.Partition, h.OpenFrom)}
 	if h.Unlisted {
 		f.What += ", unless ACLs hide its transactional id from this login"
 		f.Next = "abort nothing before this check has run with the --command-config of a super user; then see docs/operating/adopt.md#open-transactions"

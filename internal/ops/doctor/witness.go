@@ -24,7 +24,8 @@ const (
 func witnessChecks(peers []Peer, logLimit int64, groups int) []Check {
 	checks := []Check{{"log limit", func(context.Context) []Finding {
 		part := logLimit / int64(groups)
-		return ok("while a broker is down, each Raft group takes %d MiB: that is %s at 1 MB/s", part>>20, time.Duration(part/1e6)*time.Second)
+		return ok("while a broker is down, each Raft group can store %d MiB, which lasts %s at 1 MB/s",
+			part>>20, time.Duration(part/1e6)*time.Second)
 	}}}
 	for _, p := range peers {
 		checks = append(checks, Check{fmt.Sprintf("peer %d", p.ID), func(ctx context.Context) []Finding { return measurePeer(ctx, p) }})
@@ -37,7 +38,7 @@ func measurePeer(ctx context.Context, p Peer) []Finding {
 	if failed != nil {
 		return failed
 	}
-	_, port, _ := net.SplitHostPort(p.Address) // it was dialed
+	_, port, _ := net.SplitHostPort(p.Address) // valid, because connect succeeded
 	for range roundTrips {
 		// Dial the IP address, so that DNS is not part of the measurement.
 		if c, failed := connect(ctx, Peer{ID: p.ID, Address: net.JoinHostPort(best.remote.String(), port)}); failed == nil {

@@ -151,7 +151,7 @@ func (m *migration) examine(ctx context.Context) ([]doctor.Finding, error) {
 		}
 		return err
 	}
-	found, err := running.ExamineBeforeMove(ctx, cfg, m.access, m.Progress)
+	found, err := running.ExamineBeforeMigration(ctx, cfg, m.access, m.Progress)
 	m.checked = time.Now()
 	return found, err
 }

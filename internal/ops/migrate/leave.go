@@ -139,7 +139,7 @@ func (l *departure) checkBroker(ctx context.Context, file *setup.BrokerFile, sta
 		return err
 	}
 
-	access, fits, err := l.Running.AtClientsPort(l.Config)
+	access, fits, err := l.Running.ClientConfig(l.Config)
 	if err == nil && fits && stage == leaving.Open && l.Running.CommandConfig != "" {
 		if err = newClient(access).try(ctx); err != nil {
 			err = fmt.Errorf("%w; check --command-config, and lockstep status", err)
@@ -287,7 +287,7 @@ func (l *departure) restoreBroker(context.Context) error {
 }
 
 func (l *departure) startBroker(ctx context.Context) error {
-	access, fits, err := l.Running.AtClientsPort(l.Config)
+	access, fits, err := l.Running.ClientConfig(l.Config)
 	if err != nil {
 		return err
 	}

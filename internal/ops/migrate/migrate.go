@@ -70,7 +70,7 @@ type migration struct {
 // Migrate returns nil when a client is served by the node, or after the checks of a dry run.
 func Migrate(ctx context.Context, o Options) (err error) {
 	m := &migration{Options: o}
-	if m.access, _, err = o.Running.AtClientsPort(o.Config); err != nil {
+	if m.access, _, err = o.Running.ClientConfig(o.Config); err != nil {
 		return err
 	}
 	m.client = newClient(m.access)

@@ -12,29 +12,29 @@ import (
 	"lockstep/kafkawire"
 )
 
-// After the move, clients get the nodes' response to ApiVersions in place of the broker's. Most choose a version that both have,
-// but some have no fallback. A broker does not tell which versions its clients need, so the doctor can only name the difference.
-// Nearly every Kafka has one, so it is a warning only where a client is known to depend on it.
+// After the migration, clients get the node's ApiVersions response instead of the broker's. Most clients pick a version that both
+// sides support, but some have no fallback. The broker does not know which versions its clients need, so doctor can only list the
+// differences. Nearly every Kafka release differs, so doctor warns only where a client is known to be affected.
 
-// A loss is a group of API versions and features that have the same consequence for clients.
-type loss struct {
+// A lossCategory groups API versions and features whose loss has the same consequence for clients.
+type lossCategory struct {
 	title, why, next string
 	apis             []kmsg.Key
 }
 
 var (
-	secondTransactionProtocol = &loss{title: "the second transaction protocol (KIP-890)",
+	secondTransactionProtocol = &lossCategory{title: "the second transaction protocol (KIP-890)",
 		why:  "Java and franz-go fall back to the first. kafkit-client (Rust) has no fallback, and Klife (Elixir) needs AddPartitionsToTxn 4",
 		next: "if an application uses transactions with kafkit-client or Klife, change its client before the migration"}
-	unjudgedVersions = &loss{title: "other versions and features",
+	otherVersions = &lossCategory{title: "other versions and features",
 		why: "no client is known to need them; most clients use the newest version that both sides have"}
-	droppedVersions = &loss{title: "old versions that Kafka 4 has dropped too",
+	droppedVersions = &lossCategory{title: "old versions that Kafka 4 has dropped too",
 		why:  "clients from before Kafka 0.11 need them, and so do clients that are configured for such a broker",
 		next: "upgrade such clients, and remove settings such as api_version or broker.version.fallback that name an old release"}
 )
 
-// losses is in the order of the report. An API that is listed here is lost as a whole.
-var losses = []*loss{
+// lossCategories is in the order of the report. The APIs in a category's apis are lost in all their versions.
+var lossCategories = []*lossCategory{
 	secondTransactionProtocol,
 	droppedVersions,
 	{title: "delegation tokens", why: "only clients that log in with a token need them, such as Spark jobs that are set up for it",
@@ -44,31 +44,31 @@ var losses = []*loss{
 	{title: "requests of admin tools", why: "applications do not send them; docs/reference/compat.md says what to use instead",
 		apis: []kmsg.Key{kmsg.WriteTxnMarkers, kmsg.AlterReplicaLogDirs, kmsg.UpdateFeatures, kmsg.UnregisterBroker, kmsg.AddRaftVoter,
 			kmsg.RemoveRaftVoter, kmsg.UnregisterController}},
-	unjudgedVersions,
-	betweenBrokers,
+	otherVersions,
+	interBrokerAPIs,
 }
 
-var betweenBrokers = &loss{title: "what only brokers and controllers use",
+var interBrokerAPIs = &lossCategory{title: "what only brokers and controllers use",
 	apis: []kmsg.Key{kmsg.LeaderAndISR, kmsg.StopReplica, kmsg.UpdateMetadata, kmsg.ControlledShutdown, kmsg.Vote, kmsg.BeginQuorumEpoch,
 		kmsg.EndQuorumEpoch, kmsg.AlterPartition, kmsg.Envelope, kmsg.FetchSnapshot, kmsg.BrokerRegistration, kmsg.BrokerHeartbeat,
 		kmsg.AllocateProducerIDs, kmsg.ControllerRegistration, kmsg.AssignReplicasToDirs, kmsg.UpdateRaftVoter, kmsg.InitializeShareGroupState,
 		kmsg.ReadShareGroupState, kmsg.WriteShareGroupState, kmsg.DeleteShareGroupState, kmsg.ReadShareGroupStateSummary}}
 
-// secondProtocolUpTo has the last version of each API that came with KIP-890. Later versions have other purposes.
-var secondProtocolUpTo = map[kmsg.Key]int16{kmsg.InitProducerID: 5, kmsg.AddPartitionsToTxn: 5, kmsg.TxnOffsetCommit: 5}
+// lastKIP890Version has, for each API, the last version that KIP-890 added.
+var lastKIP890Version = map[kmsg.Key]int16{kmsg.InitProducerID: 5, kmsg.AddPartitionsToTxn: 5, kmsg.TxnOffsetCommit: 5}
 
-// takenAwayCheck names the API versions and features that the broker offers and the nodes do not.
-func takenAwayCheck(ask func(context.Context) (*kmsg.ApiVersionsResponse, error)) Check {
+// lostAPIsCheck names the API versions and features that the broker offers and the nodes do not.
+func lostAPIsCheck(ask func(context.Context) (*kmsg.ApiVersionsResponse, error)) Check {
 	return Check{"ends with the migration", func(ctx context.Context) []Finding {
 		offered, err := ask(ctx)
 		if err != nil {
-			return unknown("start the broker, then run doctor again", "the broker does not return its API versions: %v", err)
+			return unknown(startBroker, "the broker does not return its API versions: %v", err)
 		}
-		return takenAway(offered, kafkawire.Served(), kafkawire.ServedFeatures())
+		return lostAPIs(offered, kafkawire.Served(), kafkawire.ServedFeatures())
 	}}
 }
 
-func takenAway(offered *kmsg.ApiVersionsResponse, served []kafkawire.API, features map[string]int16) (found []Finding) {
+func lostAPIs(offered *kmsg.ApiVersionsResponse, served []kafkawire.API, features map[string]int16) (found []Finding) {
 	lost := make(lostItems)
 	for _, f := range offered.FinalizedFeatures {
 		if f.Name != "metadata.version" && f.MaxVersionLevel > features[f.Name] {
@@ -83,7 +83,7 @@ func takenAway(offered *kmsg.ApiVersionsResponse, served []kafkawire.API, featur
 		}
 	}
 
-	for _, l := range losses {
+	for _, l := range lossCategories {
 		if items := lost[l]; len(items) > 0 {
 			f := Finding{Severity: OK, What: l.title + ": " + strings.Join(items, ", "), Why: l.why, Next: l.next}
 			if l.next != "" {
@@ -98,8 +98,8 @@ func takenAway(offered *kmsg.ApiVersionsResponse, served []kafkawire.API, featur
 	return found
 }
 
-// acceptedVersions returns the broker's APIs by ascending key. Kafka 4 advertises Produce 0 to 2 but refuses them (KAFKA-18659),
-// and can be told by the old versions of Fetch that it has dropped with them.
+// acceptedVersions returns the broker's APIs by ascending key. Kafka 4 advertises Produce 0 to 2 but refuses them (KAFKA-18659). It is
+// recognized by its minimum Fetch version of 4.
 func acceptedVersions(offered *kmsg.ApiVersionsResponse) []kmsg.ApiVersionsResponseApiKey {
 	apis := slices.SortedFunc(slices.Values(offered.ApiKeys), func(a, b kmsg.ApiVersionsResponseApiKey) int { return cmp.Compare(a.ApiKey, b.ApiKey) })
 	if len(apis) > 1 && apis[0].ApiKey == kmsg.Produce.Int16() && apis[1].ApiKey == kmsg.Fetch.Int16() && apis[1].MinVersion >= 4 {
@@ -108,32 +108,32 @@ func acceptedVersions(offered *kmsg.ApiVersionsResponse) []kmsg.ApiVersionsRespo
 	return apis
 }
 
-// lostItems has the names of the API versions and features of each loss.
-type lostItems map[*loss][]string
+// lostItems lists the lost API versions and features by category.
+type lostItems map[*lossCategory][]string
 
 func (lost lostItems) addFeature(name string, level int16) {
-	l := unjudgedVersions
+	l := otherVersions
 	switch {
 	case name == "transaction.version" && level == 2:
 		l = secondTransactionProtocol
 	case name == "kraft.version", name == "eligible.leader.replicas.version":
-		l = betweenBrokers
+		l = interBrokerAPIs
 	}
 	lost[l] = append(lost[l], fmt.Sprint(name, " ", level))
 }
 
 func (lost lostItems) addAPI(key kmsg.Key) {
-	l := unjudgedVersions
-	if i := slices.IndexFunc(losses, func(l *loss) bool { return slices.Contains(l.apis, key) }); i >= 0 {
-		l = losses[i]
+	l := otherVersions
+	if i := slices.IndexFunc(lossCategories, func(l *lossCategory) bool { return slices.Contains(l.apis, key) }); i >= 0 {
+		l = lossCategories[i]
 	}
 	lost[l] = append(lost[l], apiName(key))
 }
 
-func (lost lostItems) addVersionsBeyond(own kafkawire.API, theirs kmsg.ApiVersionsResponseApiKey) {
+func (lost lostItems) addVersionsBeyond(own kafkawire.API, offered kmsg.ApiVersionsResponseApiKey) {
 	key := kmsg.Key(own.Key)
-	add := func(l *loss, first, last int16) {
-		first, last = max(first, theirs.MinVersion), min(last, theirs.MaxVersion)
+	add := func(l *lossCategory, first, last int16) {
+		first, last = max(first, offered.MinVersion), min(last, offered.MaxVersion)
 		switch {
 		case first == last:
 			lost[l] = append(lost[l], fmt.Sprintf("%s %d", apiName(key), first))
@@ -142,10 +142,10 @@ func (lost lostItems) addVersionsBeyond(own kafkawire.API, theirs kmsg.ApiVersio
 		}
 	}
 
-	judged := max(own.Max, secondProtocolUpTo[key])
+	lastKnown := max(own.Max, lastKIP890Version[key])
 	add(droppedVersions, 0, own.Min-1)
-	add(secondTransactionProtocol, own.Max+1, judged)
-	add(unjudgedVersions, judged+1, theirs.MaxVersion)
+	add(secondTransactionProtocol, own.Max+1, lastKnown)
+	add(otherVersions, lastKnown+1, offered.MaxVersion)
 }
 
 // apiName returns Kafka's spelling of an API's name, or its key if this build does not know it.

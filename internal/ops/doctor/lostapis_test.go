@@ -12,7 +12,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-func TestWhatTheMoveTakesAway(t *testing.T) {
+func TestAPIsLostInTheMigration(t *testing.T) {
 	served := []kafkawire.API{{Key: 0, Min: 3, Max: 13}, {Key: 1, Min: 4, Max: 18}, {Key: 22, Max: 4}, {Key: 24, Max: 3}}
 	features := map[string]int16{"group.version": 1, "transaction.version": 1}
 
@@ -45,7 +45,7 @@ func TestWhatTheMoveTakesAway(t *testing.T) {
 		}
 
 		var got []string
-		for _, f := range takenAway(offered, served, features) {
+		for _, f := range lostAPIs(offered, served, features) {
 			got = append(got, f.What)
 			if (f.Severity == Warning) != (f.Next != "") || f.Severity == Error || strings.Contains(f.What, "KIP-890") && !strings.Contains(f.Why, "Klife") {
 				t.Errorf("%s: %+v", name, f)
@@ -57,8 +57,8 @@ func TestWhatTheMoveTakesAway(t *testing.T) {
 	}
 }
 
-func TestUnknownVersionsDoNotBlockTheMove(t *testing.T) {
-	found := takenAwayCheck(func(context.Context) (*kmsg.ApiVersionsResponse, error) { return nil, errors.New("refused") }).Run(t.Context())
+func TestUnknownVersionsDoNotBlockTheMigration(t *testing.T) {
+	found := lostAPIsCheck(func(context.Context) (*kmsg.ApiVersionsResponse, error) { return nil, errors.New("refused") }).Run(t.Context())
 	if len(found) != 1 || found[0].Severity != Unknown {
 		t.Errorf("%+v", found)
 	}

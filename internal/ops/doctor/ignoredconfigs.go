@@ -10,7 +10,7 @@ import (
 
 const ignoredCheckName = "configs in use"
 
-// ignoredCheck reports the configs of a broker, its groups and its topics that the cluster will not obey, and an untested release.
+// ignoredCheck reports broker, group and topic configs that Lockstep ignores, and a broker release that has not been tested.
 func ignoredCheck(name string, b *broker.Admin) Check {
 	return Check{name, func(ctx context.Context) (out []Finding) {
 		infos, listErr := b.Topics(ctx)
@@ -23,12 +23,12 @@ func ignoredCheck(name string, b *broker.Admin) Check {
 
 		notes, err := ignored.Find(ctx, b, names)
 		for _, n := range notes {
-			out = append(out, Finding{Severity: Warning, What: n.What, Why: "applications may behave differently than when they connect to " +
-				"the broker directly", Next: n.Next})
+			out = append(out, Finding{Severity: Warning, What: n.What,
+				Why: "applications may behave differently than when they connect to the broker directly", Next: n.Next})
 		}
 
 		if err := cmp.Or(listErr, err); err != nil {
-			return append(out, unknown("remove that cause, then run doctor again", "not all of them were checked: %v", err)...)
+			return append(out, unknown("fix this error, then run doctor again", "not all configs were checked: %v", err)...)
 		}
 		if out == nil {
 			return ok("the cluster honors every setting that the broker lists for itself, its groups and the topics to adopt")

@@ -8,6 +8,8 @@ import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"errors"
+	"fmt"
+	"slices"
 
 	"lockstep/configs"
 	"lockstep/internal/broker"
@@ -19,14 +21,14 @@ func accessChecks(cfg configs.Config, l *topicLister) (checks []Check) {
 	if b.AuthorizerHasACLs {
 		checks = append(checks, hostACLCheck(l.own.Admin, b, false))
 	}
-	if open := mostOpen(cfg); open != "" {
+	if open := leastRestrictedListener(cfg); open != "" {
 		checks = append(checks, withAllowedClients(cfg, open, anonymousCheck(l.own.Admin, open, func(ctx context.Context) (broker.ConnAuth, error) {
 			addr := cmp.Or(b.ClientServer, b.BootstrapServer)
-			secure, err := node.UpstreamTLS(b, addr)
+			tlsConfig, err := node.UpstreamTLS(b, addr)
 			if err != nil {
 				return broker.ConnAuth{}, err
 			}
-			return probeAsClient(ctx, addr, secure)
+			return probeAsClient(ctx, addr, tlsConfig)
 		})))
 	}
 	if b.ClientCertificates.Enabled() {
@@ -43,9 +45,8 @@ func accessChecks(cfg configs.Config, l *topicLister) (checks []Check) {
 	return checks
 }
 
-// withoutLogin returns a listener whose clients reach the broker without a login and without a
-// certificate, "" if there is none.
-func withoutLogin(cfg configs.Config) string {
+// unauthenticatedListener returns a listener whose clients reach the broker with neither a SASL login nor a certificate, or "".
+func unauthenticatedListener(cfg configs.Config) string {
 	certified := cfg.Broker.ClientCertificates.Enabled() && cfg.SSL.ClientAuth == configs.ClientAuthRequired
 	for _, l := range cfg.Listeners {
 		if !l.Authenticated() && !(l.Encrypted() && certified) && !configs.Authenticated(cfg.Broker.ClientProtocol()) {
@@ -56,8 +57,8 @@ func withoutLogin(cfg configs.Config) string {
 }
 
 // probeAsClient connects to the broker as a client would, and returns what that client may do.
-func probeAsClient(ctx context.Context, addr string, secure *tls.Config) (broker.ConnAuth, error) {
-	a := broker.NewAdmin(broker.Config{BootstrapServer: addr, TLS: secure, RequestTimeout: requestTimeout})
+func probeAsClient(ctx context.Context, addr string, tlsConfig *tls.Config) (broker.ConnAuth, error) {
+	a := broker.NewAdmin(broker.Config{BootstrapServer: addr, TLS: tlsConfig, RequestTimeout: requestTimeout})
 	s, err := a.ConnAuth(ctx)
 	return s, errors.Join(err, a.Close())
 }
@@ -72,6 +73,39 @@ func probeWithCertificate(ctx context.Context, b configs.Broker) (broker.ConnAut
 	if err != nil {
 		return broker.ConnAuth{}, err
 	}
-	addr, secure := certified(&x509.Certificate{RawSubject: subject})
-	return probeAsClient(ctx, addr, secure)
+	addr, tlsConfig := certified(&x509.Certificate{RawSubject: subject})
+	return probeAsClient(ctx, addr, tlsConfig)
+}
+
+// allowedClients returns the clients that allowed_clients admits to a listener, or "" if it admits everyone.
+func allowedClients(cfg configs.Config, listener string) string {
+	if who, limited := cfg.AllowedAt(listener); limited && !who.Everyone() {
+		return who.String()
+	}
+	return ""
+}
+
+// leastRestrictedListener returns an unauthenticated listener, preferably one without an allowed_clients entry.
+func leastRestrictedListener(cfg configs.Config) string {
+	public := cfg
+	public.Listeners = slices.DeleteFunc(slices.Clone(cfg.Listeners), func(l configs.Listener) bool { return allowedClients(cfg, l.Name) != "" })
+	return cmp.Or(unauthenticatedListener(public), unauthenticatedListener(cfg))
+}
+
+// withAllowedClients appends a listener's allowed_clients to the findings of c, and downgrades its errors to warnings.
+func withAllowedClients(cfg configs.Config, listener string, c Check) Check {
+	who := allowedClients(cfg, listener)
+	if who == "" {
+		return c
+	}
+	return Check{c.Name, func(ctx context.Context) []Finding {
+		found := c.Run(ctx)
+		for i := range found {
+			found[i].What += fmt.Sprintf("; allowed_clients limits %s to %s", listener, who)
+			if found[i].Severity == Error {
+				found[i].Severity = Warning
+			}
+		}
+		return found
+	}}
 }
