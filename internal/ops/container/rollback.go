@@ -21,7 +21,7 @@ func (b *Broker) needsRollbackFile(m Migration) bool {
 	return byHostname || anonymous && m.Storage.copied != nil || !slices.Equal(words, formatOnce(words, m.ClusterID))
 }
 
-// RollbackCompose returns the Compose file with which the broker finds its records after a failed move, nil if it needs none.
+// RollbackCompose returns the Compose file with which the broker finds its records after a rollback, or nil if none is needed.
 func (b *Broker) RollbackCompose(m Migration) ([]byte, error) {
 	if !b.needsRollbackFile(m) {
 		return nil, nil

@@ -110,13 +110,13 @@ func anonymousCheck(b Authorizer, listener string, connect func(context.Context)
 		case class == "":
 			return ok("the broker has no authorizer: such clients may do everything")
 		case s.AltersCluster:
-			return []Finding{{Severity: Error, What: fmt.Sprintf("their principal is %s, which may alter the cluster", cmp.Or(s.Principal,
+			return []Finding{{Severity: Error, What: fmt.Sprintf("such clients have the principal %s, which may alter the cluster", cmp.Or(s.Principal,
 				"anonymous")),
 				Why: "any client of the listener " + listener + " can grant itself every permission, despite the broker's authorizer",
 				Next: "remove that principal from super.users and its ACLs, or change the listener to SASL_PLAINTEXT or SASL_SSL; " +
 					"see docs/operating/security.md"}}
 		}
-		return ok("their principal is %s, which may not alter the cluster", cmp.Or(s.Principal, "anonymous"))
+		return ok("such clients have the principal %s, which may not alter the cluster", cmp.Or(s.Principal, "anonymous"))
 	}}
 }
 
@@ -185,7 +185,7 @@ func keyFileCheck(file, dataDir string, err error) Check {
 		dir, _ := filepath.Abs(dataDir)
 		switch {
 		case file == "":
-			return ok("it is not set, so SCRAM users must be set on each broker")
+			return ok("no key file is set, so SCRAM users must be set on each broker")
 		case err != nil:
 			return []Finding{{Severity: Error, What: err.Error(), Why: "the node does not start without it",
 				Next: "copy the key file from another node"}}

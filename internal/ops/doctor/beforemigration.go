@@ -119,7 +119,7 @@ func (r RunningBroker) ExamineBeforeMigration(ctx context.Context, cfg configs.C
 		checks = append(checks, keyFileCheck(cfg.SCRAM.KeyFile, cfg.DataDir, err))
 	}
 	head := Finding{Check: "broker", Severity: OK,
-		What: "it still serves its clients at " + bc.BootstrapServer + ", the node's future address"}
+		What: "the broker still serves its clients at " + bc.BootstrapServer + ", the node's future address"}
 	var file *prescanfile.File
 	if cfg.TakesOver() && !r.DryRun {
 		file = new(prescanfile.Of(cfg))
