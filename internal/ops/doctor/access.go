@@ -110,8 +110,8 @@ func anonymousCheck(b Authorizer, listener string, connect func(context.Context)
 		case class == "":
 			return ok("the broker has no authorizer: such clients may do everything")
 		case s.AltersCluster:
-			return []Finding{{Severity: Error, What: fmt.Sprintf("such clients have the principal %s, which may alter the cluster", cmp.Or(s.Principal,
-				"anonymous")),
+			return []Finding{{Severity: Error, What: fmt.Sprintf("such clients have the principal %s, which may alter the cluster",
+				cmp.Or(s.Principal, "anonymous")),
 				Why: "any client of the listener " + listener + " can grant itself every permission, despite the broker's authorizer",
 				Next: "remove that principal from super.users and its ACLs, or change the listener to SASL_PLAINTEXT or SASL_SSL; " +
 					"see docs/operating/security.md"}}
