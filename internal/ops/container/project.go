@@ -56,8 +56,8 @@ func findProject(ctx context.Context, file, excluded string, started []*Broker) 
 	var envFiles []string
 	switch {
 	case len(names) > 1:
-		return nil, fmt.Errorf("the projects %s were all started from this file: choose one with %s", strings.Join(names,
-			" and "), consts.ComposeProjectName)
+		return nil, fmt.Errorf("the projects %s were all started from this file: choose one with %s",
+			strings.Join(names, " and "), consts.ComposeProjectName)
 	case len(names) == 1:
 		// A container that was started later may have more files.
 		c := slices.MaxFunc(started, func(a, b *Broker) int { return cmp.Compare(len(a.Files), len(b.Files)) })
