@@ -217,13 +217,13 @@ func printHistory(w io.Writer, h *archive.History) error {
 	if h.Damage != "" {
 		fmt.Fprintf(w, "! %s\n", h.Damage)
 	}
-	if len(h.Lives) == 0 {
+	if len(h.Incarnations) == 0 {
 		_, err := fmt.Fprintln(w, "\nno point has a topic of that name")
 		return err
 	}
 	fmt.Fprintln(w)
 	t := newTable(w, "TOPIC ID\tFIRST POINT\tLAST\tPOINTS")
-	for _, l := range h.Lives {
+	for _, l := range h.Incarnations {
 		fmt.Fprintf(t, "%d\t%s\t%s\t%d\n", l.Topic, timeText(l.First), timeText(l.Last), l.Points)
 	}
 	if err := t.Flush(); err != nil {

@@ -12,38 +12,38 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// Cluster is what the uploader reads. Any goroutine may call its methods.
+// Cluster is the uploader's view of the cluster. It is safe for concurrent use.
 type Cluster interface {
 	// Catalog returns a copy of the cluster's metadata that includes every change acknowledged before the call.
 	Catalog(ctx context.Context) (*Catalog, error)
-	// Logs returns the bounds of the committed logs. It omits those of a Raft group without a leader, and then also returns an
-	// error.
+	// Logs returns the bounds of the committed logs. If a Raft group has no reachable leader, Logs returns the other groups' logs
+	// together with an error.
 	Logs(ctx context.Context) (map[fsm.TP]Log, error)
-	// Sources returns the nodes that may serve a partition, the best first.
+	// Sources returns the nodes from which a partition can be read, in order of preference.
 	Sources(tp fsm.TP) []int32
 	Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error)
-	// Note commits the backup's bookkeeping to the catalog. It may be committed despite an error.
-	Note(ctx context.Context, notes fsm.BackupNotes) error
+	// CommitNotes commits the backup's bookkeeping to the catalog. The notes may be committed even if it returns an error.
+	CommitNotes(ctx context.Context, notes fsm.BackupNotes) error
 	// Now returns the cluster's time, and whether a majority agrees with it.
 	Now() (time.Time, bool)
 }
 
-// Catalog is a copy of the catalog.
+// Catalog is a copy of the cluster's replicated metadata.
 type Catalog struct {
 	Origin string       // see format.ClusterFolder
 	State  format.State // without Partitions, Skipped and ShareOffsets
-	// Turns has the newest transaction of each broker-side producer id. The next transaction gets NextWriter.
-	Turns      map[int64]Turn
+	// LatestTxns has the newest transaction of each producer id that the brokers see. The next transaction gets NextWriter.
+	LatestTxns map[int64]LatestTxn
 	NextWriter partlog.Writer
 
-	Notes      fsm.BackupNotes
-	KeepsNotes bool             // the feature level allows Notes
-	Places     map[int32]string // identifies each member's data_dir; "" for one that has not announced it
-	Moved      map[int32]bool   // whether data_dir had changed at a member's last start, if announced
+	Notes         fsm.BackupNotes
+	SupportsNotes bool             // the feature level allows Notes
+	DataDirs      map[int32]string // identifies each member's data_dir; "" for one that has not announced it
+	DataDirMoved  map[int32]bool   // whether data_dir had changed at a member's last start, if announced
 }
 
-// Turn is a transaction's sequence number within its producer id, and its outcome if decided.
-type Turn struct {
+// LatestTxn is a transaction's sequence number (Turn) within its producer id, and its outcome if that is decided.
+type LatestTxn struct {
 	Turn    int16
 	Outcome partlog.Outcome
 }
@@ -65,19 +65,19 @@ type Log struct {
 // clusterState is the input of a point: the catalog, and the bounds of the logs.
 type clusterState struct {
 	*Catalog
-	at      time.Time
-	logs    map[fsm.TP]Log
-	missing error          // why some logs are not there
-	shares  map[fsm.TP]Log // for the start offsets of share groups
+	at        time.Time
+	logs      map[fsm.TP]Log
+	logsErr   error          // why some partitions are missing from logs
+	shareLogs map[fsm.TP]Log // the source of the share groups' start offsets
 }
 
-// clusterState returns a state whose log starts were all read before its catalog. A consumer may commit, and then delete
-// what it has read: a later log start would drop records that the point's offsets still need.
+// clusterState returns a state whose log start offsets were all read before its catalog. A consumer may commit an offset and then
+// delete the records below it, so a log start offset that was read later could drop records that the point still needs.
 func (u *Uploader) clusterState(ctx context.Context) (*clusterState, error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	c, err := readClusterState(ctx, u.cluster)
-	if err == nil && u.noteStarts(c) {
+	if err == nil && u.updateLogStarts(c) {
 		c, err = readClusterState(ctx, u.cluster)
 	}
 	if err != nil {
@@ -89,15 +89,15 @@ func (u *Uploader) clusterState(ctx context.Context) (*clusterState, error) {
 			c.logs[tp] = log
 		}
 	}
-	moved, err := u.book.follow(c.Catalog)
-	if moved && u.session != nil {
+	changed, err := u.notes.refresh(c.Catalog)
+	if changed && u.session != nil {
 		u.session.stale = true
 	}
 	return c, err
 }
 
-// noteStarts reports whether a log start has moved since the last call.
-func (u *Uploader) noteStarts(c *clusterState) (moved bool) {
+// updateLogStarts caches the log start offsets, and reports whether any has changed since the last call.
+func (u *Uploader) updateLogStarts(c *clusterState) (moved bool) {
 	if u.starts == nil {
 		u.starts = make(map[fsm.TP]int64)
 	}
@@ -110,27 +110,27 @@ func (u *Uploader) noteStarts(c *clusterState) (moved bool) {
 	return moved
 }
 
-// readClusterState copies the catalog first, and then asks for the log ends. So every record that an offset or a commit
-// of that copy refers to lies below an end.
+// readClusterState copies the catalog before it asks for the log end offsets. Every record that a consumer offset or a committed
+// transaction in that copy refers to is therefore below a log end offset.
 func readClusterState(ctx context.Context, cluster Cluster) (c *clusterState, err error) {
 	c = new(clusterState)
 	c.at, _ = cluster.Now()
 
 	c.Catalog, err = cluster.Catalog(ctx)
 	if err == nil && c.hasDeadLetterTopics() {
-		// A start offset refers to dead letters in another partition, whose topic may be new. So it is read before both.
+		// A share group's start offset implies dead letters in another, possibly new, topic. Read it before the catalog and the ends.
 		early, cancel := context.WithTimeout(ctx, clusterTimeout/4)
-		c.shares, _ = cluster.Logs(early) // shareOffsets makes up for missing partitions
+		c.shareLogs, _ = cluster.Logs(early) // shareOffsets handles missing partitions
 		cancel()
 
 		c.Catalog, err = cluster.Catalog(ctx)
 	}
 
 	if err == nil && c.logs == nil {
-		c.logs, c.missing = cluster.Logs(ctx)
+		c.logs, c.logsErr = cluster.Logs(ctx)
 	}
-	if c.shares == nil {
-		c.shares = c.logs
+	if c.shareLogs == nil {
+		c.shareLogs = c.logs
 	}
 	return c, err
 }
@@ -144,19 +144,19 @@ func (c *Catalog) hasDeadLetterTopics() bool {
 	return false
 }
 
-// shareOffsets returns the share groups' start offsets. A partition whose leader did not respond keeps the last ones.
-func (c *clusterState) shareOffsets(last map[format.GroupPlace]int64) map[format.GroupPlace]int64 {
+// shareOffsets returns the share groups' start offsets. A partition whose leader did not respond keeps its offsets from last.
+func (c *clusterState) shareOffsets(last map[format.GroupTP]int64) map[format.GroupTP]int64 {
 	all := cloneMap(last)
-	maps.DeleteFunc(all, func(at format.GroupPlace, _ int64) bool {
-		_, responded := c.shares[fsm.TP(at.Place)]
+	maps.DeleteFunc(all, func(at format.GroupTP, _ int64) bool {
+		_, responded := c.shareLogs[fsm.TP(at.TP)]
 		return responded || c.State.Topics[at.Topic].Partitions == 0
 	})
 
-	// Without any start offset a restored group would skip its backlog, so one that was read late is better than none.
-	for _, logs := range []map[fsm.TP]Log{c.shares, c.logs} {
+	// A restored group without a start offset would skip its backlog, so an offset that was read late is better than none.
+	for _, logs := range []map[fsm.TP]Log{c.shareLogs, c.logs} {
 		for tp, log := range logs {
 			for _, q := range log.ShareOffsets {
-				at := format.GroupPlace{Group: q.Key, Place: format.Place(tp)}
+				at := format.GroupTP{Group: q.Key, TP: format.TP(tp)}
 				if _, has := all[at]; !has && c.State.Topics[tp.Topic].Partitions > 0 {
 					all[at] = q.Value
 				}
@@ -166,20 +166,20 @@ func (c *clusterState) shareOffsets(last map[format.GroupPlace]int64) map[format
 	return all
 }
 
-// committed reports whether a transaction counts as committed at this copy of the catalog. marker, its outcome in one partition,
-// is trusted only if the transaction completed before the copy. Otherwise other markers may lie above the log ends, and the copy
-// lacks its consumer offsets.
+// committed reports whether a transaction counts as committed in this copy of the catalog. marker is its outcome in one
+// partition, and is trusted only if the transaction completed before the copy was made. Otherwise its other markers may lie
+// beyond the log end offsets, and its consumer offsets are missing from the copy.
 func (c *Catalog) committed(w partlog.Writer, marker partlog.Outcome) bool {
-	if newest, known := c.Turns[w.Producer]; known && w.Turn == newest.Turn {
+	if newest, known := c.LatestTxns[w.Producer]; known && w.Turn == newest.Turn {
 		return newest.Outcome == partlog.Commit
 	}
 	return marker == partlog.Commit && c.endedBefore(w)
 }
 
-// endedBefore reports whether a transaction is older than the newest that the copy has. Its markers then
-// lie below the log ends.
+// endedBefore reports whether a transaction completed before the catalog was copied, which a newer transaction of the same
+// producer id proves. Its markers then lie below the log end offsets.
 func (c *Catalog) endedBefore(w partlog.Writer) bool {
-	if newest, known := c.Turns[w.Producer]; known {
+	if newest, known := c.LatestTxns[w.Producer]; known {
 		return w.Turn < newest.Turn
 	}
 	return !w.NoOlderThan(c.NextWriter)

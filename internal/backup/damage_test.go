@@ -35,7 +35,7 @@ func TestEachObjectDamaged(t *testing.T) {
 	}
 
 	for _, keys := range []format.Keys{testKeys, nil} {
-		m, a := newMemory()
+		m, a := newMemoryStore()
 		a.Keys = keys
 		w := someBackup(t, a)
 		intact := maps.Clone(m.objects)
@@ -47,7 +47,7 @@ func TestEachObjectDamaged(t *testing.T) {
 				"longer": append(slices.Clone(data), 0), "swapped": intact[names[(i+1)%len(names)]], "version": flipped(5), "key": flipped(8),
 				"salt": flipped(20), "length": flipped(33), "header": flipped(50), "last byte": flipped(len(data) - 1)} {
 				if m.objects = maps.Clone(intact); how == "missing" && i == len(names)-1 {
-					continue // nothing tells that it was there
+					continue // the loss of this object cannot be detected
 				}
 				if m.objects[name] = damaged; damaged == nil {
 					delete(m.objects, name)
@@ -58,7 +58,7 @@ func TestEachObjectDamaged(t *testing.T) {
 	}
 }
 
-// checkDamage wants the object named, the points before it whole, and nothing wrong from those after it.
+// checkDamage expects a report that names the object, intact points before it, and no wrong data from the points after it.
 func (w *world) checkDamage(a *archive.Archive, name, how string) {
 	t, ctx := w.t, w.t.Context()
 	bad, _ := format.ParseName(name)
@@ -91,7 +91,7 @@ func (w *world) checkDamage(a *archive.Archive, name, how string) {
 }
 
 func TestKeys(t *testing.T) {
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	w := someBackup(t, a)
 	for name, data := range m.objects {
 		if strings.Contains(string(data), "plain") {
@@ -105,14 +105,14 @@ func TestKeys(t *testing.T) {
 			t.Errorf("with the keys %q: %v", keys, err)
 		}
 	}
-	// A new first key goes on with the same generation.
+	// Rotating the encryption key continues the same generation.
 	a.Keys = slices.Concat(other, testKeys)
 	w.steps(20)
 	if o := w.catchUp(newUploader(a, w)); w.checkAll(a) < 5 || o.point.Generation.Number != 1 {
 		t.Errorf("%+v", o)
 	}
-	// Whoever may write to the store could plant a plain backup.
-	m, a = newMemory()
+	// Anyone with write access to the store could plant an unencrypted backup.
+	m, a = newMemoryStore()
 	someBackup(t, &archive.Archive{Store: m})
 	if _, _, err := restore.MakePlan(t.Context(), a, restore.Request{}, restore.Setting{}); !errors.Is(err, format.ErrKey) {
 		t.Errorf("a plain store with a key: %v", err)
@@ -120,7 +120,7 @@ func TestKeys(t *testing.T) {
 }
 
 func TestChoiceOfThePoint(t *testing.T) {
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	w := someBackup(t, a)
 	u := newUploader(a, w)
 	good := w.catchUp(u).point
@@ -170,15 +170,15 @@ func TestChoiceOfThePoint(t *testing.T) {
 	expect(fmt.Sprint(must(a.Describe(t.Context(), "", "", "")).Foreign), "notes.txt")
 }
 
-// passing is a store whose first listing misses an object, as one may that is written meanwhile.
-type passing struct {
-	*memory
+// racyListStore is a store whose first listing misses an object, as can happen if the object is written during the listing.
+type racyListStore struct {
+	*memoryStore
 	missed *string
 }
 
-func (p passing) List(ctx context.Context, folder string, visit func(string, int64)) error {
+func (p racyListStore) List(ctx context.Context, folder string, visit func(string, int64)) error {
 	defer func() { *p.missed = "" }()
-	return p.memory.List(ctx, folder, func(name string, size int64) {
+	return p.memoryStore.List(ctx, folder, func(name string, size int64) {
 		if name != *p.missed {
 			visit(name, size)
 		}
@@ -186,10 +186,10 @@ func (p passing) List(ctx context.Context, folder string, visit func(string, int
 }
 
 func TestObjectThatAListingMissesIsNotLost(t *testing.T) {
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	someBackup(t, a)
 	missed := must(a.List(t.Context(), "")).Generations[0].Points[1].String()
-	a.Store = passing{m, &missed}
+	a.Store = racyListStore{m, &missed}
 	if r := must(a.Describe(t.Context(), "", "", "")); r.Generations[0].Problems != nil {
 		t.Error(r.Generations[0].Problems)
 	}
@@ -197,8 +197,8 @@ func TestObjectThatAListingMissesIsNotLost(t *testing.T) {
 
 var writeFixture = flag.Bool("write-fixture", false, "write testdata/version1, which must not exist: it is never written again")
 
-// The format is a promise. The fixture has open, aborted and committed transactions, compacted logs, and
-// log starts inside batches.
+// Every release must read format version 1. The fixture has open, aborted and committed transactions, compacted logs, and log
+// start offsets inside batches.
 func TestStoreOfVersion1(t *testing.T) {
 	const dir = "testdata/version1"
 	a := &archive.Archive{Store: store.NewDirectory(dir), Keys: testKeys}

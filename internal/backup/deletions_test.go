@@ -59,7 +59,7 @@ func TestRestoreAllLeadsToThePointBeforeAMassDeletion(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 1)
-			_, a := newMemory()
+			_, a := newMemoryStore()
 			before := w.play(newUploader(a, w), script)
 
 			_, _, err := restore.MakePlan(t.Context(), a, restore.Request{}, restore.Setting{})
@@ -94,7 +94,7 @@ func TestRestoreAllTakesTheLastPointAfterOtherDeletions(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 1)
-			_, a := newMemory()
+			_, a := newMemoryStore()
 			before := w.play(newUploader(a, w), c.script)
 
 			p, _, err := restore.MakePlan(t.Context(), a, restore.Request{}, restore.Setting{})

@@ -1,5 +1,5 @@
-// Package backup writes the continuous backup. One node, the uploader, stores a restore point every few seconds: the catalog (the
-// cluster's metadata), and the batches since the previous point. A generation is a full backup and the points after it.
+// Package backup writes the continuous backup. One node, the uploader, stores a restore point ("point") every few seconds: the
+// catalog (the cluster's metadata), and the batches since the previous point. A generation is a full backup and the points after it.
 //
 // # Invariants
 //
@@ -7,39 +7,39 @@
 //     blocks no producer.
 //   - A point is consistent across Raft groups, because the catalog is copied after the log start offsets and before the log end
 //     offsets. Every record that a consumer offset or a committed transaction refers to lies between them.
-//   - Only replicas that are being served are read, so no truncation removes what is stored. Their batches must lead to the
-//     committed hash. Compacted parts, and parts that were copied without their transactions, have only their checksums.
+//   - Only replicas that serve clients are read, so no truncation removes what is stored. Their batches must match the committed
+//     hash. Ranges that were compacted, or copied without their transactions, are verified only by their checksums.
 //   - No object name is written twice, so two concurrent uploaders are harmless.
 //   - A folder of the store holds one history. A recovered or cloned cluster takes a new folder before it writes (fork.go).
-//   - A generation is deleted only after backup.keep, and after its successor has been read back.
+//   - A generation is deleted only after backup.keep, and after its successor has been verified by reading it back from the store.
 //
 // # The uploader
 //
-// The uploader is the node with the lowest id that has backup.to set and whose broker is up. A node whose store has failed for 20
-// s announces this, and is the last choice from then on.
+// The uploader is the node with the lowest id that has backup.to set and whose broker is up. If a node cannot use the store for
+// 20 s, it announces this, and the other nodes are preferred from then on.
 //
 // An uploader resumes from the store, never from its own memory. It lists its folder when it becomes the uploader, after a failed
 // round, when another node has written, and every hour. It reads the cluster's state after the listing, so that state is never
 // older than the cluster's own objects.
 //
-// The listing is checked against notes in the catalog (notes.go), which the uploader replaces by compare-and-swap after each
-// point. The notes identify the cluster's own objects, and name the last complete point of each branch, whose loss nothing else
-// would reveal. If the notes cannot be written, points are still taken. Below feature level 10 the notes are only in memory. A
-// damaged generation continues until the next one is complete, but its points do not count.
+// The listing is checked against the backup's notes, its bookkeeping in the catalog (notes.go), which the uploader replaces by
+// compare-and-swap after each point. The notes identify the cluster's own objects, and name the last complete point of each branch,
+// whose loss nothing else would reveal. Points are taken even if the notes cannot be written. Below feature level 10 the notes are
+// only in memory. A damaged generation gets points until the next one is complete, but they are not reported as complete.
 //
 // # Taking a point
 //
-// An object is written at 4 MiB, and at the end of the point. Up to five objects are in flight, but a complete point is sent
-// alone. Memory is therefore the same for any backlog, a full backup can be resumed, and a distant store is kept busy.
+// An object is written when it reaches 4 MiB, and at the end of the point. Up to five objects are in flight, but a complete point
+// waits for all earlier ones. Memory use thus does not depend on the backlog, a full backup can be resumed, and latency is hidden.
 //
 // The uploader reads for 10 s for one point, beginning with the topics that have the smallest backlog, so a large copy does not
 // delay the points of other topics. A read that finishes a partition extends the time by four times its own duration, so that
 // thousands of active partitions still give complete points. Topics whose records are deleted within moments are read first
-// (purged.go). Compacted partitions need more care (compaction.go).
+// (purges.go). Compacted partitions need more care (compaction.go).
 //
 // # Checking the store
 //
-// Verifying and deleting generations (keeper.go) is independent of taking points, and continues while that fails.
+// Verifying and deleting generations (maintainer.go) is independent of taking points, and continues while that fails.
 //
 // Each point checks that the store still has the first and the last object of its generation. Each hour, and at lockstep backup
 // now, the uploader lists its folder, checks that no object is missing, and retries damaged objects. It stores no point during a

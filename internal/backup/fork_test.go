@@ -13,20 +13,20 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// in returns the names of a folder's objects.
-func (m *memory) in(folder string) []string {
+// namesIn returns the names of a folder's objects.
+func (m *memoryStore) namesIn(folder string) []string {
 	return slices.DeleteFunc(m.names(), func(name string) bool { return !strings.HasPrefix(name, folder+"/") })
 }
 
 func TestCopyNeverWritesOrDeletesInTheOriginsFolder(t *testing.T) {
-	for name, part := range map[string]func(w *world, r *replica, origin *Uploader){
-		"recovered":           func(_ *world, r *replica, _ *Uploader) { r.site.recovery++ },
-		"with copied files":   func(_ *world, r *replica, _ *Uploader) { r.site.places = map[int32]string{1: "x", 2: "y"} },
-		"with one node heard": func(_ *world, r *replica, _ *Uploader) { r.site.places = map[int32]string{1: "x", 2: ""} },
-		"of an older build's files": func(_ *world, r *replica, _ *Uploader) {
-			r.site.notes, r.site.moved = fsm.BackupNotes{}, map[int32]bool{1: true, 2: true}
+	for name, part := range map[string]func(w *world, r *clonedCluster, origin *Uploader){
+		"recovered":           func(_ *world, r *clonedCluster, _ *Uploader) { r.cloneState.recovery++ },
+		"with copied files":   func(_ *world, r *clonedCluster, _ *Uploader) { r.cloneState.places = map[int32]string{1: "x", 2: "y"} },
+		"with one node heard": func(_ *world, r *clonedCluster, _ *Uploader) { r.cloneState.places = map[int32]string{1: "x", 2: ""} },
+		"of an older build's files": func(_ *world, r *clonedCluster, _ *Uploader) {
+			r.cloneState.notes, r.cloneState.moved = fsm.BackupNotes{}, map[int32]bool{1: true, 2: true}
 		},
-		"of the disks, while the origin has gone on": func(w *world, _ *replica, origin *Uploader) {
+		"of the disks, while the origin has gone on": func(w *world, _ *clonedCluster, origin *Uploader) {
 			for range 2 {
 				w.commits++
 				w.catchUp(origin)
@@ -35,23 +35,23 @@ func TestCopyNeverWritesOrDeletesInTheOriginsFolder(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 1)
-			m, a := newMemory()
+			m, a := newMemoryStore()
 			var last format.Name
 			w.simulate(func(t *testing.T) {
 				origin := threePoints(w, a)
 				origin.fullDue.Store(true)
 				w.catchUp(origin)
-				r := &replica{w, w.site}
+				r := &clonedCluster{w, w.cloneState}
 				part(w, r, origin)
-				before, u := m.in(testFolder), newUploader(a, r)
+				before, u := m.namesIn(testFolder), newUploader(a, r)
 				for range 4 {
 					w.write(plain, nil)
-					w.tend(u)
-					w.pass(testKeep)
+					w.maintain(u)
+					w.advanceTime(testKeep)
 				}
 				folder := w.catchUp(u).point.Generation.Cluster
-				if !slices.Equal(m.in(testFolder), before) || folder == testFolder {
-					t.Fatalf("the copy writes %s, and has left of %d objects\n%v", folder, len(before), m.in(testFolder))
+				if !slices.Equal(m.namesIn(testFolder), before) || folder == testFolder {
+					t.Fatalf("the copy writes %s, and has left of %d objects\n%v", folder, len(before), m.namesIn(testFolder))
 				}
 				if again := w.catchUp(newUploader(a, r)).point.Generation.Cluster; again != folder {
 					t.Errorf("its next uploader writes %s, and not %s", again, folder)
@@ -77,7 +77,7 @@ func TestCopyNeverWritesOrDeletesInTheOriginsFolder(t *testing.T) {
 
 func TestNodesThatMoveOneByOneKeepTheirFolder(t *testing.T) {
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	threePoints(w, a)
 	for _, places := range []map[int32]string{{1: "x", 2: "b"}, {1: "x", 2: ""}, {1: "x", 2: "y"}, {2: "y", 3: "z"}, {3: "z"}} {
 		w.places = places
@@ -87,24 +87,24 @@ func TestNodesThatMoveOneByOneKeepTheirFolder(t *testing.T) {
 	}
 }
 
-// Nothing tells a copy of the disks from its origin, until one of them has written.
-func TestClusterThatFindsAnothersObjectsLeavesTheFolder(t *testing.T) {
+// A clone made from disk images cannot be told from the original until one of them has written to the store.
+func TestClusterThatFindsForeignObjectsSwitchesFolder(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	u := threePoints(w, a)
-	w.catchUp(newUploader(a, &replica{w, w.site}))
-	before := m.in(testFolder)
+	w.catchUp(newUploader(a, &clonedCluster{w, w.cloneState}))
+	before := m.namesIn(testFolder)
 	w.write(plain, nil)
-	p := w.tend(u).point
-	if r := u.Report(); !strings.HasPrefix(p.Generation.Cluster, testFolder+".copy-") || !slices.Equal(m.in(testFolder), before) || len(r.ForkFindings) != 1 || !strings.Contains(r.Forked, "another cluster has written") {
+	p := w.maintain(u).point
+	if r := u.Report(); !strings.HasPrefix(p.Generation.Cluster, testFolder+".copy-") || !slices.Equal(m.namesIn(testFolder), before) || len(r.ForkFindings) != 1 || !strings.Contains(r.Forked, "another cluster has written") {
 		t.Errorf("%s, %+v", p, r)
 	}
 }
 
-// Its notes are as old as its logs, and the store's objects have no writer tags.
-func TestClusterThatWentBackLeavesTheFolder(t *testing.T) {
+// The cluster is rolled back together with its notes, and the store's objects have no writer tags.
+func TestRolledBackClusterSwitchesFolder(t *testing.T) {
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	w.older = true
 	before := *w.logs[plain]
 	threePoints(w, a)
@@ -119,15 +119,15 @@ func TestClusterThatWentBackLeavesTheFolder(t *testing.T) {
 	}
 }
 
-// Two clusters whose uploaders look at nothing but their memory, as the first build's did.
+// Two clusters write to one folder, and their uploaders never check the store, as in the first release with backups.
 func TestHistoriesThatDivergeNeedAChoice(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	w.older = true
 	origin := threePoints(w, a)
-	own, _ := newMemory()
+	own, _ := newMemoryStore()
 	own.objects = maps.Clone(m.objects)
-	other := newUploader(&archive.Archive{Store: own, Keys: testKeys}, &replica{w, w.site})
+	other := newUploader(&archive.Archive{Store: own, Keys: testKeys}, &clonedCluster{w, w.cloneState})
 	origin.cfg.Keep, other.cfg.Keep = 100*time.Hour, 100*time.Hour
 	shared := time.UnixMilli(w.nowMs)
 	var last format.Name
@@ -158,10 +158,10 @@ func TestHistoriesThatDivergeNeedAChoice(t *testing.T) {
 
 const sideBySideMs = 10 * 60 * 1000
 
-// An earlier build's drill has left a generation with a higher number in the cluster's folder.
+// A recovery test with an earlier build has left a generation with a higher number in the cluster's folder.
 func TestGenerationOfADrillIsNeitherContinuedNorDeleted(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	w.older = true
 	u := threePoints(w, a)
 	drill := format.Name{Generation: &format.Generation{Cluster: testFolder, Number: 2, BeganMs: w.nowMs}}.Next(time.UnixMilli(w.nowMs), true)
@@ -169,7 +169,7 @@ func TestGenerationOfADrillIsNeitherContinuedNorDeleted(t *testing.T) {
 	w.older = false
 	for i := range 6 {
 		w.write(plain, nil)
-		if p := w.tend(u).point; p.Generation.Cluster != testFolder || p.Generation.Number == 2 || i == 0 && p.Generation.Number != 1 {
+		if p := w.maintain(u).point; p.Generation.Cluster != testFolder || p.Generation.Number == 2 || i == 0 && p.Generation.Number != 1 {
 			t.Fatal(p)
 		}
 		w.nowMs += testKeep.Milliseconds()
@@ -182,11 +182,11 @@ func TestGenerationOfADrillIsNeitherContinuedNorDeleted(t *testing.T) {
 func TestRecoveredClusterKeepsTheFolderThatItHasWritten(t *testing.T) {
 	for _, written := range []bool{false, true} {
 		w := newWorld(t, 1)
-		m, a := newMemory()
+		m, a := newMemoryStore()
 		w.older = true
 		first := w.catchUp(newUploader(a, w)).point
 		w.recovery++
-		if written { // by a build without forks
+		if written { // by a build that did not switch folders
 			first = format.Name{Generation: &format.Generation{Cluster: testFolder, Number: 2, BeganMs: w.nowMs}}.Next(time.UnixMilli(w.nowMs), true)
 			m.objects[first.String()] = must(must(format.NewWriter(testKeys)).Finish(first, &format.Header{Changes: format.Changes{Cluster: &format.Cluster{Recovery: 1}}}, nil))
 		}

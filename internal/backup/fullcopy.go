@@ -11,35 +11,34 @@ import (
 )
 
 const (
-	// gainWithin is how long a full copy may get no closer to its end before status warns.
-	gainWithin = time.Hour
-	// manyObjects take about 100 MiB in each listing, and a thousand requests to S3.
+	// fullCopyStallTimeout is how long a full copy may make no net progress before lockstep status warns.
+	fullCopyStallTimeout = time.Hour
+	// manyObjects is the size of a listing that causes a warning. It takes about 100 MiB of memory, and a thousand S3 requests.
 	manyObjects = 1_000_000
 )
 
-// pace keeps the backlog of a full copy within backup.bytes_per_second. All of the round's time counts, also that of other reads.
-func (p *point) pace(ctx context.Context, bytes int) {
-	p.paced = p.paced.Add(time.Duration(bytes) * time.Second / time.Duration(p.u.cfg.BytesPerSecond))
-	if wait := time.Until(p.paced); wait > 0 {
+// throttle limits a full copy's backlog to backup.bytes_per_second, averaged over the whole round including its other reads.
+func (p *pointWriter) throttle(ctx context.Context, bytes int) {
+	p.throttledUntil = p.throttledUntil.Add(time.Duration(bytes) * time.Second / time.Duration(p.u.cfg.BytesPerSecond))
+	if wait := time.Until(p.throttledUntil); wait > 0 {
 		watch.Pause(ctx, wait)
 	}
 }
 
-// remainder is how many offsets a full copy lacked at a time: of its backlog, and up to the log ends.
+// remainder is how many offsets a full copy still had to read at some time: of its initial backlog, and up to the current log ends.
 type remainder struct {
 	at           time.Time
 	backlog, all int64
 }
 
-// copyTrend follows a full copy from its first point on this node.
+// copyTrend tracks the progress of a full copy since its first point on this node.
 type copyTrend struct {
-	first, gained remainder
+	first, lastProgress remainder
 }
 
-// forecast is what a copyTrend says.
-type forecast struct {
-	seconds float64 // until the backlog is stored; 0 if unknown
-	losing  bool    // producers write faster than it is stored
+type copyForecast struct {
+	seconds       float64 // until the backlog is stored; 0 if unknown
+	fallingBehind bool    // producers write faster than the backup is stored
 }
 
 func (g *generation) remainder() remainder {
@@ -51,17 +50,17 @@ func (g *generation) remainder() remainder {
 	return r
 }
 
-func (t *copyTrend) note(now remainder) (f forecast) {
+func (t *copyTrend) update(now remainder) (f copyForecast) {
 	if t.first.at.IsZero() {
-		t.first, t.gained = now, now
+		t.first, t.lastProgress = now, now
 	}
-	if now.backlog < t.gained.backlog || now.all < t.gained.all {
-		t.gained = now
+	if now.backlog < t.lastProgress.backlog || now.all < t.lastProgress.all {
+		t.lastProgress = now
 	}
 
 	left, _ := meter.Left(now.at.Sub(t.first.at), float64(t.first.backlog-now.backlog), float64(now.backlog))
 	f.seconds = left.Seconds()
-	f.losing = now.at.Sub(t.gained.at) > gainWithin
+	f.fallingBehind = now.at.Sub(t.lastProgress.at) > fullCopyStallTimeout
 	return f
 }
 
@@ -72,14 +71,14 @@ func countObjects(generations []*archive.Generation) (n int) {
 	return n
 }
 
-// sizeWarnings says where the cluster outgrows its backup. s may be nil.
-func sizeWarnings(s *session, f forecast) (all []finding.Finding) {
-	if f.losing {
+// sizeWarnings returns warnings if the cluster is too large or too busy for its backup. s may be nil.
+func sizeWarnings(s *session, f copyForecast) (all []finding.Finding) {
+	if f.fallingBehind {
 		all = append(all, finding.New(finding.BackupFailing, "has a full copy that has come no closer to completion for an hour").
 			WithNext("let the uploader and the store take more than twice what producers write"))
 	}
 	if s != nil && s.objects > manyObjects {
-		all = append(all, finding.New(finding.BackupStore, "has %d objects, whose listing takes the uploader's memory and delays points by %s", s.objects, meter.Span(s.took)).
+		all = append(all, finding.New(finding.BackupStore, "has %d objects, whose listing takes the uploader's memory and delays points by %s", s.objects, meter.Span(s.listingTime)).
 			WithNext("if nobody needs the oldest restore points, lower backup.keep").WithPage("docs/operating/backup.md#limits"))
 	}
 	return all

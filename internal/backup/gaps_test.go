@@ -13,7 +13,7 @@ import (
 	"lockstep/internal/backup/restore"
 )
 
-// checkGaps wants nothing wrong, and of the plain topic every record that no gap names. It returns how many are missing.
+// checkGaps expects no wrong data, and every record of topic "plain" that is outside the gaps. It returns how many are missing.
 func (w *world) checkGaps(a *archive.Archive, c *archive.Choice) (missing int) {
 	w.t.Helper()
 	p := c.Chain[len(c.Chain)-1]
@@ -43,7 +43,7 @@ func (w *world) checkGaps(a *archive.Archive, c *archive.Choice) (missing int) {
 	return missing
 }
 
-// pointsOfOneTopicEach returns their names: the full copy, then one with topic "other" between two with "plain".
+// pointsOfOneTopicEach returns the names of the full copy and of three points, which change "plain", "other" and "plain".
 func pointsOfOneTopicEach(w *world, a *archive.Archive) (names []string) {
 	other := fsm.TP{Topic: w.create("other", 1, nil)}
 	u := newUploader(a, w)
@@ -56,7 +56,7 @@ func pointsOfOneTopicEach(w *world, a *archive.Archive) (names []string) {
 
 func TestLostObjectCostsOnlyItsTopics(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	names := pointsOfOneTopicEach(w, a)
 	delete(m.objects, names[2])
 	p, _, err := restore.MakePlan(t.Context(), a, restore.Request{Topic: "plain"}, restore.Setting{})
@@ -79,10 +79,10 @@ func TestLostObjectCostsOnlyItsTopics(t *testing.T) {
 	}
 }
 
-// Of two objects in a row, nothing tells what the first had.
-func TestGapOfWhichNothingIsKnown(t *testing.T) {
+// If two consecutive objects are lost, no copy of the first one's header remains.
+func TestGapWithoutAHeader(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	names := pointsOfOneTopicEach(w, a)
 	delete(m.objects, names[1])
 	clear(m.objects[names[2]])
@@ -91,7 +91,7 @@ func TestGapOfWhichNothingIsKnown(t *testing.T) {
 			t.Errorf("%q: %v", topic, err)
 		}
 		c := must(a.Choose(t.Context(), archive.Wanted{Topic: topic, AcceptGaps: true}))
-		if c.Chain[len(c.Chain)-1].String() != names[4] || !strings.Contains(c.Notes[0], "any topic may be missing records") {
+		if c.Chain[len(c.Chain)-1].String() != names[4] || !strings.Contains(c.Warnings[0], "any topic may be missing records") {
 			t.Errorf("%q: %+v", topic, c)
 		}
 	}
@@ -100,10 +100,10 @@ func TestGapOfWhichNothingIsKnown(t *testing.T) {
 	}
 }
 
-// An uploader was killed with objects in flight, and a later one had arrived.
-func TestObjectThatOvertookItsParentIsNoDamage(t *testing.T) {
+// An uploader was killed with several objects in flight, and a later object was stored while an earlier one was not.
+func TestObjectStoredBeforeItsParentIsNotDamage(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	first := w.catchUp(newUploader(a, w)).point
 	for range 100 {
 		w.write(plain, nil)
@@ -116,7 +116,7 @@ func TestObjectThatOvertookItsParentIsNoDamage(t *testing.T) {
 		}
 	}
 	w.notes = notes
-	for name, data := range m.objects { // its writer tag is of a later note
+	for name, data := range m.objects { // its writer tag belongs to later notes
 		if n, _ := format.ParseName(name); n.Number > first.Number {
 			clear(data)
 		}
@@ -129,7 +129,7 @@ func TestObjectThatOvertookItsParentIsNoDamage(t *testing.T) {
 		t.Error(r.Generations[0].Problems)
 	}
 	w.nowMs += 2 * testKeep.Milliseconds()
-	w.tend(u)
+	w.maintain(u)
 	if len(must(a.List(t.Context(), "")).Unfinished) != 0 {
 		t.Error("it stays for ever")
 	}
@@ -137,22 +137,22 @@ func TestObjectThatOvertookItsParentIsNoDamage(t *testing.T) {
 
 func TestPlanNamesNewerPoints(t *testing.T) {
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	u := newUploader(a, w)
 	first := w.catchUp(u).point
 	w.write(plain, nil)
-	w.down[1], w.down[2], u.cfg.passEvery = true, true, 1
+	w.down[1], w.down[2], u.cfg.readRetryDelay = true, true, 1
 	u.round(t.Context())
 	for want, wanted := range map[string]archive.Wanted{
 		"because they are missing some of plain: --incomplete": {},
 		"because they are missing part of topic plain":         {Topic: "plain"},
 		"skipped, as you asked":                                {Topic: "table", At: first.Time()},
 	} {
-		if c := must(a.Choose(t.Context(), wanted)); len(c.Notes) != 1 || !strings.Contains(c.Notes[0], want) {
-			t.Errorf("%+v: %q", wanted, c.Notes)
+		if c := must(a.Choose(t.Context(), wanted)); len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0], want) {
+			t.Errorf("%+v: %q", wanted, c.Warnings)
 		}
 	}
-	if c := must(a.Choose(t.Context(), archive.Wanted{Topic: "table"})); c.Notes != nil {
-		t.Errorf("for the newest point: %q", c.Notes)
+	if c := must(a.Choose(t.Context(), archive.Wanted{Topic: "table"})); c.Warnings != nil {
+		t.Errorf("for the newest point: %q", c.Warnings)
 	}
 }

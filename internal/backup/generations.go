@@ -17,37 +17,37 @@ const probeTimeout = 30 * time.Second
 // generation is the upload state of a generation: a full backup and its increments, the points.
 type generation struct {
 	position
-	first    format.Name // its Number is 0 before the first object
-	end      format.Name // the last complete point: one with every partition up to its log end
-	complete int64       // the number of its first complete point, 0 if there is none
+	first         format.Name // its Number is 0 before the first object
+	lastComplete  format.Name // the last point that has every partition up to its log end offset
+	firstComplete int64       // the number of its first complete point, 0 if there is none
 	// recent are the earlier positions, to resume from if an upload in progress fails.
 	recent []position
 
-	backlog map[format.Place]int64 // log end offsets when this node began the full copy; reads below them have a rate
-	trend   copyTrend
-	purges  purges
-	wrong   map[format.Place]wrongLog // partitions whose batches did not match the committed hash
+	backlog    map[format.TP]int64 // log end offsets when this node began the full copy; reads below them are throttled
+	trend      copyTrend
+	purges     purges
+	mismatches map[format.TP]hashMismatch // partitions whose batches did not match the committed hash
 	// unreadTopics are the topics with a partition whose read failed during the last point.
 	unreadTopics map[uint64]bool
 }
 
-// position is a generation's last object.
+// position is the upload state as of one object of a generation.
 type position struct {
-	last     format.Name // its Number is 0 before the first object
-	progress progress
-	copy     *format.Copy // its header, which the next object repeats in case this one is lost
-	quiet    int64        // consecutive points without changes, up to this one
+	last       format.Name // its Number is 0 before the first object
+	progress   progress
+	headerCopy *format.HeaderCopy // the next object repeats this header, in case this object is lost
+	unchanged  int64              // consecutive points without changes, up to this one
 }
 
-// choose decides which generations get the next point. It begins a new one if full is set, or if the newest is
-// missing, damaged, or older than backup.keep and changed since its first complete point.
-func (u *Uploader) choose(s *session, c *clusterState, full bool) {
-	notes, _ := u.book.read()
-	s.writing = slices.DeleteFunc(s.writing, func(g *generation) bool { return g.complete == 0 && (full || notes.damaged(g.last.Generation.ID)) })
+// chooseGenerations decides which generations get the next point. It begins a new generation if full is set or there is none, if
+// the newest is damaged, or if the newest is older than backup.keep and has changed since its first complete point.
+func (u *Uploader) chooseGenerations(s *session, c *clusterState, full bool) {
+	notes, _ := u.notes.read()
+	s.writing = slices.DeleteFunc(s.writing, func(g *generation) bool { return g.firstComplete == 0 && (full || notes.damaged(g.last.Generation.ID)) })
 	if n := len(s.writing); n > 0 {
 		g := s.writing[n-1]
 		old := c.at.Sub(time.UnixMilli(g.last.Generation.BeganMs)).Abs() > u.cfg.Keep
-		if g.complete == 0 || !full && !notes.damaged(g.last.Generation.ID) && !(old && g.last.Number-g.quiet > g.complete) {
+		if g.firstComplete == 0 || !full && !notes.damaged(g.last.Generation.ID) && !(old && g.last.Number-g.unchanged > g.firstComplete) {
 			return
 		}
 	}
@@ -56,12 +56,13 @@ func (u *Uploader) choose(s *session, c *clusterState, full bool) {
 	}
 	s.newest++
 	g := &format.Generation{Cluster: s.folder, Number: s.newest, BeganMs: c.at.UnixMilli(), ID: format.NewID()}
-	s.writing = append(s.writing, &generation{position: position{last: format.Name{Generation: g}, progress: progress{state: new(format.State)}}, wrong: map[format.Place]wrongLog{}})
+	s.writing = append(s.writing, &generation{position: position{last: format.Name{Generation: g}, progress: progress{state: new(format.State)}},
+		mismatches: map[format.TP]hashMismatch{}})
 	u.log.Info("the backup begins a full copy", "generation", g.String())
 }
 
-// noteDamage reports a generation of which something cannot be read, if err is not nil. Any goroutine may call it.
-func (u *Uploader) noteDamage(g *format.Generation, at time.Time, err error) {
+// recordDamage records that part of a generation cannot be read. It does nothing if err is nil. It is safe for concurrent use.
+func (u *Uploader) recordDamage(g *format.Generation, at time.Time, err error) {
 	if err == nil {
 		return
 	}
@@ -69,15 +70,15 @@ func (u *Uploader) noteDamage(g *format.Generation, at time.Time, err error) {
 	if of, ok := errors.AsType[*archive.ObjectError](err); ok {
 		d.Object = of.Name
 	}
-	u.book.edit(g.Cluster, func(n *notes) {
+	u.notes.edit(g.Cluster, func(n *notes) {
 		if n.addDamage(d) {
 			u.log.Warn("a generation of the backup is damaged", "generation", g.String(), "error", err)
 		}
 	})
 }
 
-// has returns an error unless the store has all these objects. Any goroutine may call it.
-func (u *Uploader) has(ctx context.Context, names ...string) error {
+// checkExists returns an error unless the store has all the named objects. It is safe for concurrent use.
+func (u *Uploader) checkExists(ctx context.Context, names ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	for _, name := range slices.Compact(names) {
@@ -88,25 +89,25 @@ func (u *Uploader) has(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// lacks reports whether an undamaged generation has lost its first object, which a lifecycle rule would delete first. With last
-// it checks the last object too. It also reports a directory that may have been unmounted.
-func (u *Uploader) lacks(ctx context.Context, s *session, last bool) (bool, error) {
+// lostObjects reports whether an undamaged generation has lost its first object, which a lifecycle rule would delete first. If
+// checkLast is set, it checks the last object too. It also returns true if the directory may have been unmounted.
+func (u *Uploader) lostObjects(ctx context.Context, s *session, checkLast bool) (bool, error) {
 	if err := u.checkMounted(ctx, s); isEmptied(err) {
 		return true, nil
 	} else if err != nil {
 		return false, err
 	}
 
-	notes, _ := u.book.read()
+	notes, _ := u.notes.read()
 	for _, g := range s.writing {
 		if g.last.Number == 0 || notes.damaged(g.last.Generation.ID) {
 			continue
 		}
 		names := []string{g.first.String()}
-		if last {
+		if checkLast {
 			names = append(names, g.last.String())
 		}
-		if err := u.has(ctx, names...); archive.IsPermanent(err) {
+		if err := u.checkExists(ctx, names...); archive.IsPermanent(err) {
 			return true, nil
 		} else if err != nil {
 			return false, err
@@ -115,7 +116,7 @@ func (u *Uploader) lacks(ctx context.Context, s *session, last bool) (bool, erro
 	return false, nil
 }
 
-// longestKeep is the longest backup.keep of all nodes, so that a wrong setting on one deletes nothing.
+// longestKeep returns the longest backup.keep of all nodes, so that a wrong setting on one node deletes nothing.
 func (u *Uploader) longestKeep() time.Duration {
 	keep := u.cfg.Keep
 	for _, r := range u.cfg.Reports() {

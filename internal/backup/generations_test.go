@@ -18,11 +18,10 @@ import (
 
 var testFolder = format.ClusterFolder("test", 1)
 
-// Time passes in steps, and at times jumps by a year and back. Deletions fail half way. Another cluster
-// has the same id.
+// Time passes in steps, and sometimes jumps a year ahead and back. Deletions fail halfway. Another cluster has the same id.
 func TestNoPointWithinKeepIsDeleted(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	other := strings.Replace(format.Name{Generation: &format.Generation{Cluster: testFolder, Number: 1}, Number: 1}.String(), testFolder, format.ClusterFolder("test", 2), 1)
 	m.objects[other] = []byte("x")
 	u, began := newUploader(a, w), w.nowMs
@@ -30,11 +29,11 @@ func TestNoPointWithinKeepIsDeleted(t *testing.T) {
 	for step := range 60 {
 		w.nowMs += testKeep.Milliseconds() / 7
 		w.write(plain, nil)
-		if step == 30 { // one that no majority vouches for
+		if step == 30 { // a clock jump that no majority confirms
 			w.nowMs += year
-			u = newUploader(a, unvouched{w})
+			u = newUploader(a, unconfirmedClock{w})
 			w.catchUp(u)
-			w.tend(u)
+			w.maintain(u)
 			w.nowMs -= year
 			u = newUploader(a, w)
 			continue
@@ -48,7 +47,7 @@ func TestNoPointWithinKeepIsDeleted(t *testing.T) {
 			}
 			return nil
 		}
-		w.tend(u) // it goes on the next time
+		w.maintain(u) // the deletion continues in the next round
 		m.fail = func() error { return nil }
 		generations := must(a.List(t.Context(), testFolder)).Generations
 		for ago := int64(0); ago <= testKeep.Milliseconds() && w.nowMs-ago > began+testKeep.Milliseconds()/7+1; ago += testKeep.Milliseconds() / 4 {
@@ -69,34 +68,34 @@ func TestNoPointWithinKeepIsDeleted(t *testing.T) {
 
 func TestOneNodesShortKeepDeletesNothing(t *testing.T) {
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	u := newUploader(a, w)
 	u.cfg.Reports = func() map[int32]Report { return map[int32]Report{2: {KeepMs: 100 * testKeep.Milliseconds()}} }
 	for range 20 {
 		w.nowMs += testKeep.Milliseconds() / 2
 		w.write(plain, nil)
 		w.catchUp(u)
-		w.tend(u)
+		w.maintain(u)
 	}
 	if all := must(a.List(t.Context(), testFolder)).Generations; len(all) < 5 || all[0].Number != 1 {
 		t.Errorf("%d generations from number %d on", len(all), all[0].Number)
 	}
 }
 
-type unvouched struct{ *world }
+type unconfirmedClock struct{ *world }
 
-func (w unvouched) Now() (time.Time, bool) {
+func (w unconfirmedClock) Now() (time.Time, bool) {
 	now, _ := w.world.Now()
 	return now, false
 }
 
 func TestUploaderThatWasCutOffContinuesFromTheStore(t *testing.T) {
-	for _, older := range []bool{false, true} { // without notes, only its own failed round tells it
+	for _, older := range []bool{false, true} { // without notes, only its own failed round makes it list the store
 		for _, full := range []bool{false, true} {
 			w := newWorld(t, 1)
 			w.older = older
-			_, a := newMemory()
-			link := &flaky{world: w}
+			_, a := newMemoryStore()
+			link := &flakyLink{world: w}
 			away, other := newUploader(a, link), newUploader(a, w)
 			w.catchUp(away)
 			w.catchUp(away)
@@ -115,9 +114,9 @@ func TestUploaderThatWasCutOffContinuesFromTheStore(t *testing.T) {
 	}
 }
 
-func TestOldGenerationGoesOnDuringAFullCopy(t *testing.T) {
+func TestOldGenerationContinuesDuringAFullCopy(t *testing.T) {
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	w.simulate(func(t *testing.T) {
 		u := newUploader(a, w)
 		for range 100 {
@@ -132,7 +131,7 @@ func TestOldGenerationGoesOnDuringAFullCopy(t *testing.T) {
 			if o = u.round(t.Context()); !o.complete || o.copying != (*o.point.Generation == *first.point.Generation) {
 				t.Fatalf("%+v", o)
 			}
-			u = newUploader(a, w) // which finds both
+			u = newUploader(a, w) // the new uploader finds both generations
 			u.cfg.BytesPerSecond = 100
 		}
 		if rounds < 3 {
@@ -142,40 +141,40 @@ func TestOldGenerationGoesOnDuringAFullCopy(t *testing.T) {
 	w.checkAll(a)
 }
 
-// hung is a store that takes an object only when it is told to.
-type hung struct {
-	*memory
+// blockingStore is a store whose Put waits until the test releases it.
+type blockingStore struct {
+	*memoryStore
 	back chan struct{}
 }
 
-func (h hung) Put(ctx context.Context, name string, data []byte) error {
+func (h blockingStore) Put(ctx context.Context, name string, data []byte) error {
 	select {
 	case <-h.back:
-		return h.memory.Put(ctx, name, data)
+		return h.memoryStore.Put(ctx, name, data)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-// quiet is a world that stands still, and whose clock another goroutine may read.
-type quiet struct{ *world }
+// idleWorld is a world without activity, whose clock another goroutine may read.
+type idleWorld struct{ *world }
 
-func (quiet) Now() (time.Time, bool) { return time.Now(), true }
+func (idleWorld) Now() (time.Time, bool) { return time.Now(), true }
 
 func TestUploaderWaitsForItsTurnAndForTheStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		m, a := newMemory()
-		h := hung{m, make(chan struct{})}
+		m, a := newMemoryStore()
+		h := blockingStore{m, make(chan struct{})}
 		a.Store = h
 		var reports watch.Value[map[int32]Report]
 		reports.Set(map[int32]Report{1: {IntervalMs: 1, CompleteMs: 5}, 2: {IntervalMs: 1}})
-		u := newUploader(a, quiet{w})
+		u := newUploader(a, idleWorld{w})
 		u.cfg.Self, u.cfg.Reports = 2, reports.Get
 		u.Open()
 		defer u.Close()
 		watch.Pause(t.Context(), time.Minute)
-		if r := u.Report(); r.Uploading || r.CompleteMs != 5 || u.begun.Load() != 0 {
+		if r := u.Report(); r.Uploading || r.CompleteMs != 5 || u.rounds.Load() != 0 {
 			t.Errorf("beside node 1: %+v", r)
 		}
 		reports.Set(map[int32]Report{1: {}, 2: {IntervalMs: 1}})
@@ -192,17 +191,17 @@ func TestUploaderWaitsForItsTurnAndForTheStore(t *testing.T) {
 	})
 }
 
-// Each node's store may be away. Node 2 is of a build that takes no turns.
+// The store may be unreachable from any node. Node 2 runs a build that does not hand the backup over.
 func TestAnotherNodeUploadsIfOneCannotReachTheStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, nodes := newWorld(t, 1), map[int32]*Uploader{}
-		m, _ := newMemory()
+		m, _ := newMemoryStore()
 		var away [4]atomic.Bool
 		reports := func() map[int32]Report {
 			return map[int32]Report{1: nodes[1].Report(), 2: {IntervalMs: 1}, 3: nodes[3].Report()}
 		}
 		for _, id := range []int32{1, 3} {
-			nodes[id] = newUploader(&archive.Archive{Store: unreachable{m, &away[id]}, Keys: testKeys}, locked{quiet{w}, &m.mu})
+			nodes[id] = newUploader(&archive.Archive{Store: unreachableStore{m, &away[id]}, Keys: testKeys}, lockedWorld{idleWorld{w}, &m.mu})
 			nodes[id].cfg.Self, nodes[id].cfg.Reports = id, reports
 		}
 		away[1].Store(true)
@@ -226,45 +225,45 @@ func TestAnotherNodeUploadsIfOneCannotReachTheStore(t *testing.T) {
 	})
 }
 
-type unreachable struct {
-	*memory
+type unreachableStore struct {
+	*memoryStore
 	away *atomic.Bool
 }
 
-func (s unreachable) List(ctx context.Context, folder string, visit func(string, int64)) error {
+func (s unreachableStore) List(ctx context.Context, folder string, visit func(string, int64)) error {
 	if s.away.Load() {
 		return errAway
 	}
-	return s.memory.List(ctx, folder, visit)
+	return s.memoryStore.List(ctx, folder, visit)
 }
 
-func (s unreachable) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+func (s unreachableStore) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
 	if s.away.Load() {
 		return nil, errAway
 	}
-	return s.memory.Get(ctx, name, offset, length)
+	return s.memoryStore.Get(ctx, name, offset, length)
 }
 
-// locked is a world without records that several uploaders may ask.
-type locked struct {
-	quiet
+// lockedWorld is a world without records that several uploaders may use concurrently.
+type lockedWorld struct {
+	idleWorld
 	mu *sync.Mutex
 }
 
-func (l locked) Catalog(ctx context.Context) (*Catalog, error) {
+func (l lockedWorld) Catalog(ctx context.Context) (*Catalog, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.quiet.Catalog(ctx)
+	return l.idleWorld.Catalog(ctx)
 }
 
-func (l locked) Logs(ctx context.Context) (map[fsm.TP]Log, error) {
+func (l lockedWorld) Logs(ctx context.Context) (map[fsm.TP]Log, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.quiet.Logs(ctx)
+	return l.idleWorld.Logs(ctx)
 }
 
-func (l locked) Note(ctx context.Context, notes fsm.BackupNotes) error {
+func (l lockedWorld) CommitNotes(ctx context.Context, notes fsm.BackupNotes) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.quiet.Note(ctx, notes)
+	return l.idleWorld.CommitNotes(ctx, notes)
 }

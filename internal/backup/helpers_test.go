@@ -26,16 +26,16 @@ import (
 
 var testKeys = format.Keys{"a key for tests, and for nothing else at all"}
 
-// memory is a store that may fail. The real ones have their own tests.
-type memory struct {
+// memoryStore is an in-memory store with injectable failures. The real stores have their own tests.
+type memoryStore struct {
 	mu      sync.Mutex
 	objects map[string][]byte
-	// fail is asked before and after each change.
+	// fail is called before and after each change.
 	fail       func() error
-	unreadable string // an object
+	unreadable string // the name of an object that cannot be read
 }
 
-func (m *memory) change(do func()) error {
+func (m *memoryStore) change(do func()) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.fail(); err != nil {
@@ -45,7 +45,7 @@ func (m *memory) change(do func()) error {
 	return m.fail()
 }
 
-func (m *memory) Put(_ context.Context, name string, data []byte) error {
+func (m *memoryStore) Put(_ context.Context, name string, data []byte) error {
 	return m.change(func() {
 		if m.objects[name] != nil {
 			panic("written twice: " + name)
@@ -54,11 +54,11 @@ func (m *memory) Put(_ context.Context, name string, data []byte) error {
 	})
 }
 
-func (m *memory) Delete(_ context.Context, name string) error {
+func (m *memoryStore) Delete(_ context.Context, name string) error {
 	return m.change(func() { delete(m.objects, name) })
 }
 
-func (m *memory) Get(_ context.Context, name string, offset, length int64) ([]byte, error) {
+func (m *memoryStore) Get(_ context.Context, name string, offset, length int64) ([]byte, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	data, there := m.objects[name]
@@ -72,7 +72,7 @@ func (m *memory) Get(_ context.Context, name string, offset, length int64) ([]by
 	return slices.Clone(data[min(offset, size):min(offset+length, size)]), nil
 }
 
-func (m *memory) List(_ context.Context, folder string, visit func(string, int64)) error {
+func (m *memoryStore) List(_ context.Context, folder string, visit func(string, int64)) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, data := range m.objects {
@@ -83,8 +83,8 @@ func (m *memory) List(_ context.Context, folder string, visit func(string, int64
 	return nil
 }
 
-func newMemory() (*memory, *archive.Archive) {
-	m := &memory{objects: map[string][]byte{}, fail: func() error { return nil }}
+func newMemoryStore() (*memoryStore, *archive.Archive) {
+	m := &memoryStore{objects: map[string][]byte{}, fail: func() error { return nil }}
 	return m, &archive.Archive{Store: m, Keys: testKeys}
 }
 
@@ -99,14 +99,14 @@ func newUploader(a *archive.Archive, c Cluster) *Uploader {
 	return u
 }
 
-// catchUp lets the world stand still. A compacted partition may need a second round.
+// catchUp pauses the world, and runs rounds until the backup is current. A compacted partition may need a second round.
 func (w *world) catchUp(u *Uploader) outcome {
 	w.t.Helper()
 	busy := w.busy
 	defer func() { w.busy = busy }()
 	w.busy = 0
 	o := u.round(w.t.Context())
-	if o.unfinished || o.overtaken {
+	if o.unfinished || o.deletedUnread {
 		o = u.round(w.t.Context())
 	}
 	if !o.complete || o.copying {
@@ -115,17 +115,17 @@ func (w *world) catchUp(u *Uploader) outcome {
 	return o
 }
 
-// tend looks at the store, and lets the keeper do all that is due.
-func (w *world) tend(u *Uploader) outcome {
+// maintain lists the store, and lets the maintainer do all work that is due.
+func (w *world) maintain(u *Uploader) outcome {
 	u.listingDue.Store(true)
 	o := u.round(w.t.Context())
-	for c := u.keeper.given.Get(); c != nil && u.keeper.step(w.t.Context(), c); {
+	for c := u.maintainer.listing.Get(); c != nil && u.maintainer.step(w.t.Context(), c); {
 	}
 	return o
 }
 
-// pass lets time go by, in a simulation.
-func (w *world) pass(d time.Duration) {
+// advanceTime lets simulated time pass.
+func (w *world) advanceTime(d time.Duration) {
 	w.nowMs += d.Milliseconds()
 	watch.Pause(w.t.Context(), d)
 }
@@ -140,15 +140,15 @@ func (w *world) lastPoint(a *archive.Archive) []archive.Point {
 	return c.Chain
 }
 
-// restored returns the records of the topics that are whole at the end of a chain.
-func restored(ctx context.Context, a *archive.Archive, chain []archive.Point) (*format.State, map[format.Place][]record, error) {
+// restored returns the records of the topics that are fully stored at the end of a chain.
+func restored(ctx context.Context, a *archive.Archive, chain []archive.Point) (*format.State, map[format.TP][]record, error) {
 	s, err := a.State(ctx, chain)
 	if err != nil {
 		return nil, nil, err
 	}
-	logs, got := map[format.Place]*restore.Log{}, map[format.Place][]record{}
+	logs, got := map[format.TP]*restore.Log{}, map[format.TP][]record{}
 	for at := range s.Partitions {
-		if !s.Whole(at.Topic) {
+		if !s.FullyStored(at.Topic) {
 			continue
 		}
 		end := int64(0)

@@ -27,7 +27,7 @@ type Requests interface {
 	Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error)
 }
 
-// Live is the Cluster of a running node.
+// Live implements Cluster for a running node.
 type Live struct {
 	Self            int32
 	ClusterID       string
@@ -35,9 +35,9 @@ type Live struct {
 	Monitor         *monitor.Monitor
 	Requests        Requests
 	SharePartitions *sharepartition.Manager
-	// Defaults returns the configs of a topic that sets none, nil while they are unknown.
+	// Defaults returns the default topic configs, or nil while they are unknown.
 	Defaults func() map[string]string
-	// Stretch is apply.Applier.Read.
+	// Stretch reads consecutive batches from a node's replica (apply.Applier.Read).
 	Stretch func(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error)
 }
 
@@ -54,8 +54,7 @@ func (l *Live) Folder() (folder string) {
 	return folder + n.Fork.Suffix
 }
 
-// Note implements Cluster.
-func (l *Live) Note(ctx context.Context, notes fsm.BackupNotes) error {
+func (l *Live) CommitNotes(ctx context.Context, notes fsm.BackupNotes) error {
 	_, err := l.Requests.Submit(ctx, fsm.CatalogGroup, fsm.KindNoteBackup, notes)
 	return err
 }
@@ -67,48 +66,48 @@ func (l *Live) origin(c *fsm.Catalog) string {
 	return format.ClusterFolder(l.ClusterID, uint64(c.TopicSeed))
 }
 
-// Catalog implements Cluster.
 func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 	if err := l.Requests.CatalogCurrent(ctx); err != nil {
 		return nil, err
 	}
-	c, announced := &Catalog{Turns: make(map[int64]Turn), Places: make(map[int32]string), Moved: make(map[int32]bool)}, l.Monitor.Announcements()
-	var offsets []format.Entry[format.GroupPlace, format.Offset] // a map would hold the catalog's lock longer
+	c := &Catalog{LatestTxns: make(map[int64]LatestTxn), DataDirs: make(map[int32]string), DataDirMoved: make(map[int32]bool)}
+	announced := l.Monitor.Announcements()
+	var offsets []format.Entry[format.GroupTP, format.Offset] // filling a map would hold the catalog's lock for longer
 	published, _ := l.Monitor.Published()
 	l.Node.Catalog().Read(func(g *fsm.Group) {
 		c.Origin, c.NextWriter = l.origin(g.Catalog), g.Catalog.Transactions.NextWriter(uint64(g.Catalog.TopicSeed), g.Recovery)
-		c.State, c.Notes, c.KeepsNotes = copyCatalog(g, published.HighestTerm()), g.Catalog.Backup, g.Catalog.FeatureLevel >= fsm.BackupLevel
+		c.State, c.Notes, c.SupportsNotes = copyCatalog(g, published.HighestTerm()), g.Catalog.Backup, g.Catalog.FeatureLevel >= fsm.BackupLevel
 		for id := range g.Catalog.Nodes {
 			// A starting node announces its data_dir soon. An older build never does, and counts as not moved.
-			if c.Places[id] = ""; announced[id] != nil && (announced[id].Place != "" || announced[id].FeatureLevel < fsm.BackupLevel) {
-				c.Places[id], c.Moved[id] = announced[id].Place, announced[id].Moved
+			if c.DataDirs[id] = ""; announced[id] != nil && (announced[id].Place != "" || announced[id].FeatureLevel < fsm.BackupLevel) {
+				c.DataDirs[id], c.DataDirMoved[id] = announced[id].Place, announced[id].Moved
 			}
 		}
 		for t := range g.Catalog.Transactions.All() {
 			if t.Current.Number != 0 {
-				c.Turns[t.Current.Producer] = Turn{t.Current.Turn, t.Outcome}
+				c.LatestTxns[t.Current.Producer] = LatestTxn{t.Current.Turn, t.Outcome}
 			}
 		}
 		for name, group := range g.Catalog.Consumers.Groups {
 			for tp, o := range group.Offsets {
-				offsets = append(offsets, format.Entry[format.GroupPlace, format.Offset]{
-					Key: format.GroupPlace{Group: format.Bytes(name), Place: format.Place(tp)}, Value: format.Offset{Offset: o.Offset, Metadata: format.Bytes(o.Metadata)}})
+				offsets = append(offsets, format.Entry[format.GroupTP, format.Offset]{
+					Key: format.GroupTP{Group: format.Bytes(name), TP: format.TP(tp)}, Value: format.Offset{Offset: o.Offset, Metadata: format.Bytes(o.Metadata)}})
 			}
 		}
 	})
-	c.State.Offsets = make(map[format.GroupPlace]format.Offset, len(offsets))
+	c.State.Offsets = make(map[format.GroupTP]format.Offset, len(offsets))
 	for _, e := range offsets {
 		c.State.Offsets[e.Key] = e.Value
 	}
 	if c.State.Cluster.Defaults = l.Defaults(); c.Origin == "" || c.State.Cluster.Defaults == nil {
-		return nil, errNotBegun
+		return nil, errNotInitialized
 	}
 	return c, nil
 }
 
-var errNotBegun = errors.New("the cluster has not begun yet, or the broker has not reported its default topic configs")
+var errNotInitialized = errors.New("the cluster has not begun yet, or the broker has not reported its default topic configs")
 
-// copyCatalog returns the catalog's part of a state. term is monitor.Published.HighestTerm.
+// copyCatalog returns the part of a point's state that comes from the catalog. term is monitor.Published.HighestTerm.
 func copyCatalog(g *fsm.Group, term uint64) format.State {
 	c := g.Catalog
 	s := format.State{Cluster: format.Cluster{Recovery: g.Recovery, Version: c.Version, NextProducer: c.NextProducer()},
@@ -145,7 +144,6 @@ func copyRules[K comparable, V any](to map[K]V, rules map[K]fsm.Rule, value func
 	}
 }
 
-// Logs implements Cluster.
 func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, missing error) {
 	type response struct {
 		logs []Log
@@ -180,7 +178,7 @@ func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, missing error) {
 	return all, missing
 }
 
-// groupLogs describes the logs of a group, once a majority has confirmed that this node leads it.
+// groupLogs returns the log bounds of a Raft group's partitions, once a majority has confirmed that this node is its leader.
 func (l *Live) groupLogs(ctx context.Context, group uint32) (logs []Log, err error) {
 	positions, err := l.SharePartitions.LedPositions(ctx, group, nil)
 	if err != nil {
@@ -206,13 +204,10 @@ func (l *Live) groupLogs(ctx context.Context, group uint32) (logs []Log, err err
 	return logs, nil
 }
 
-// Sources implements Cluster.
 func (l *Live) Sources(tp fsm.TP) []int32 { return append([]int32{l.Self}, l.Monitor.Complete(tp)...) }
 
-// Read implements Cluster.
 func (l *Live) Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error) {
 	return l.Stretch(ctx, node, tp, from)
 }
 
-// Now implements Cluster.
 func (l *Live) Now() (time.Time, bool) { return l.Monitor.ClusterTime() }

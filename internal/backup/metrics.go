@@ -21,7 +21,6 @@ var (
 	started = time.Now()
 )
 
-// Describe implements prometheus.Collector.
 func (u *Uploader) Describe(out chan<- *prometheus.Desc) {
 	out <- ageDesc
 	out <- uploadedDesc
@@ -31,7 +30,6 @@ func (u *Uploader) Describe(out chan<- *prometheus.Desc) {
 	out <- readBackDesc
 }
 
-// Collect implements prometheus.Collector.
 func (u *Uploader) Collect(out chan<- prometheus.Metric) {
 	if u.cfg.Interval == 0 {
 		return

@@ -23,7 +23,7 @@ func scrape(u *Uploader) map[string]float64 {
 
 func TestMetricsOfTheVerification(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	w.simulate(func(t *testing.T) {
 		u := threePoints(w, a)
 		u.cfg.Keep = 100 * time.Hour
@@ -33,7 +33,7 @@ func TestMetricsOfTheVerification(t *testing.T) {
 			t.Errorf("after a verification: %v", sound)
 		}
 
-		w.pass(time.Hour)
+		w.advanceTime(time.Hour)
 		if got := scrape(u); got["proven_age_seconds"] < sound["proven_age_seconds"]+3599 {
 			t.Errorf("an hour after %v: %v", sound, got)
 		}

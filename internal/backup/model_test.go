@@ -22,8 +22,10 @@ var seeds = flag.Uint64("seeds", 4, "how many worlds TestEveryPointIsRight runs"
 
 const modelKeep = 72 * time.Hour
 
-// Whatever was ever called complete and has not expired restores exactly, or the damage was reported before
-// the restore.
+// Every unexpired point that was ever reported as complete restores exactly, unless damage was reported before the restore.
+// Transactions, DeleteRecords and the log cleaners run at every step. Uploaders crash, are partitioned and return, and write
+// concurrently. Clones of the cluster write too. Brokers are down. The store fails before and after it has stored an object,
+// reorders uploads, is full, and loses or corrupts objects. Days pass, and generations expire meanwhile.
 //
 // Transactions, DeleteRecords and the cleaners go on at every step. Uploaders die, are cut off and return, and
 // write while another does. Copies of the cluster write too. Brokers are down. The store fails before and
@@ -42,7 +44,7 @@ func TestEveryPointIsRight(t *testing.T) {
 				}
 			})
 			for _, a := range m.audits {
-				m.judge(a)
+				m.checkAudit(a)
 			}
 			if len(m.called) < 3 {
 				t.Errorf("only %d points were called complete", len(m.called))
@@ -51,28 +53,28 @@ func TestEveryPointIsRight(t *testing.T) {
 	}
 }
 
-// flaky is a node's link to the world.
-type flaky struct {
+// flakyLink is a node's unreliable connection to the world.
+type flakyLink struct {
 	*world
 	cut bool
-	// loses is asked before and after notes are committed.
+	// loses is called before and after notes are committed.
 	loses func() bool
 }
 
 var errCut = errors.New("the node is cut off")
 
-func (f *flaky) Catalog(ctx context.Context) (*Catalog, error) {
+func (f *flakyLink) Catalog(ctx context.Context) (*Catalog, error) {
 	if f.cut {
 		return nil, errCut
 	}
 	return f.world.Catalog(ctx)
 }
 
-func (f *flaky) Note(ctx context.Context, notes fsm.BackupNotes) error {
+func (f *flakyLink) CommitNotes(ctx context.Context, notes fsm.BackupNotes) error {
 	if f.loses != nil && f.loses() {
 		return errCut
 	}
-	if err := f.world.Note(ctx, notes); err != nil || f.loses == nil || !f.loses() {
+	if err := f.world.CommitNotes(ctx, notes); err != nil || f.loses == nil || !f.loses() {
 		return err
 	}
 	return errCut
@@ -82,14 +84,14 @@ type model struct {
 	w       *world
 	store   *modelStore
 	archive *archive.Archive
-	links   [2]*flaky
+	links   [2]*flakyLink
 	nodes   [2]*Uploader
-	// called are the points that were called complete, and whether the catalog's notes have had them.
+	// called has the points that were reported as complete, and whether each was ever in the catalog's notes.
 	called map[string]bool
 	audits []audit
 }
 
-// audit is a moment at which all is restored.
+// audit is a moment at which all points are restored and checked.
 type audit struct {
 	objects  map[string][]byte
 	harmed   map[string]bool
@@ -100,11 +102,11 @@ type audit struct {
 
 func newModel(t *testing.T, seed uint64) *model {
 	m := &model{w: newWorld(t, seed), called: map[string]bool{}}
-	memory, a := newMemory()
-	m.store = &modelStore{memory: memory, m: m, seed: seed, written: map[uint64]format.Name{}, harmed: map[string]bool{}, read: map[string]bool{}}
+	memory, a := newMemoryStore()
+	m.store = &modelStore{memoryStore: memory, m: m, seed: seed, written: map[uint64]format.Name{}, harmed: map[string]bool{}, read: map[string]bool{}}
 	m.archive, a.Store, m.w.older = a, m.store, seed%6 == 3
 	for i := range m.nodes {
-		m.links[i] = &flaky{world: m.w, loses: func() bool { return m.store.fails && m.w.rng.IntN(15) == 0 }}
+		m.links[i] = &flakyLink{world: m.w, loses: func() bool { return m.store.fails && m.w.rng.IntN(15) == 0 }}
 		m.nodes[i] = m.newNode(m.links[i])
 	}
 	return m
@@ -120,7 +122,7 @@ func (m *model) step() {
 	w, rng := m.w, m.w.rng
 	w.busy, w.down, m.store.fails = []int{0, 1, 12}[rng.IntN(3)], map[int32]bool{rng.Int32N(8): true}, true
 	w.steps(rng.IntN(30))
-	w.pass([]time.Duration{0, 0, 10 * time.Second, 10 * time.Second, 2 * time.Hour, 30 * time.Hour}[rng.IntN(6)])
+	w.advanceTime([]time.Duration{0, 0, 10 * time.Second, 10 * time.Second, 2 * time.Hour, 30 * time.Hour}[rng.IntN(6)])
 	i := rng.IntN(5) / 3
 	switch roll := rng.IntN(28); {
 	case roll < 2:
@@ -130,7 +132,7 @@ func (m *model) step() {
 	case roll < 6:
 		m.links[i].cut = !m.links[i].cut
 	case roll < 9:
-		m.store.harm(rng)
+		m.store.damage(rng)
 	case roll < 11:
 		m.store.full = !m.store.full
 	case roll < 13:
@@ -138,13 +140,13 @@ func (m *model) step() {
 	case roll < 16:
 		m.once(func() { w.purge(fsm.TP{Topic: 1, Partition: rng.Int32N(2)}) })
 	case roll < 17 && !w.older:
-		m.drill(rng.IntN(3))
+		m.runClone(rng.IntN(3))
 	}
 	m.round(m.nodes[i])
 	w.meanwhile = nil
 }
 
-// once does something in the middle of the next point.
+// once runs do in the middle of the next point.
 func (m *model) once(do func()) {
 	m.w.meanwhile = func() {
 		if m.w.rng.IntN(3) == 0 {
@@ -154,48 +156,48 @@ func (m *model) once(do func()) {
 	}
 }
 
-// round is one of an uploader, with some steps of its keeper.
+// round runs one round of an uploader, and some steps of its maintainer.
 func (m *model) round(u *Uploader) outcome {
 	o := u.round(m.w.t.Context())
 	if o.complete {
 		m.called[o.point.String()] = m.called[o.point.String()] || strings.Contains(m.w.notes.Text, o.point.String())
 	}
-	for n, c := m.w.rng.IntN(6), u.keeper.given.Get(); n > 0 && c != nil && u.keeper.step(m.w.t.Context(), c); n-- {
+	for n, c := m.w.rng.IntN(6), u.maintainer.listing.Get(); n > 0 && c != nil && u.maintainer.step(m.w.t.Context(), c); n-- {
 	}
 	return o
 }
 
-// drill runs a copy of the cluster for a while.
-func (m *model) drill(kind int) {
-	r := &replica{m.w, m.w.site}
+// runClone runs a clone of the cluster for a while.
+func (m *model) runClone(kind int) {
+	r := &clonedCluster{m.w, m.w.cloneState}
 	switch kind {
 	case 0:
-		r.site.recovery++
+		r.cloneState.recovery++
 	case 1:
-		r.site.places = map[int32]string{1: "x", 2: "y"}
+		r.cloneState.places = map[int32]string{1: "x", 2: "y"}
 	}
-	n := must(readNotes(r.site.notes))
-	if kind < 2 && n.Places != nil { // else it is a copy of the disks, and cannot know
+	n := must(readNotes(r.cloneState.notes))
+	if kind < 2 && n.DataDirs != nil { // otherwise it is a disk image, and cannot detect that it is a clone
 		m.store.forbidden = testFolder + n.Fork.Suffix + "/"
 	}
 	u := m.newNode(r)
-	m.w.tend(u)
-	m.w.tend(u)
+	m.w.maintain(u)
+	m.w.maintain(u)
 	m.store.forbidden = ""
 }
 
-// audit lets a day pass without new trouble, and notes what status says then.
+// audit lets a day pass without new faults, and records what status reports then.
 func (m *model) audit() {
 	w, u := m.w, m.nodes[0]
 	w.busy, w.down, m.store.fails, m.store.full, m.links[0].cut = 0, nil, false, false, false
-	w.pass(24 * time.Hour)
+	w.advanceTime(24 * time.Hour)
 	var o outcome
 	verified := func() bool {
-		n, _ := u.book.read()
-		return o.complete && !o.copying && n.Verified.Generation == o.point.Generation.ID && u.Report().VerifiedMs > w.nowMs-quietEvery.Milliseconds()
+		n, _ := u.notes.read()
+		return o.complete && !o.copying && n.Verified.Generation == o.point.Generation.ID && u.Report().VerifiedMs > w.nowMs-idlePointInterval.Milliseconds()
 	}
-	for i := 0; i < 12 && !verified(); i++ { // to finish a copy, read it back, and make another
-		o = w.tend(u)
+	for i := 0; i < 12 && !verified(); i++ { // enough to finish a full copy, verify it, and make another
+		o = w.maintain(u)
 	}
 	if !verified() {
 		w.t.Fatalf("a broken promise: no complete and proven point in a cluster that stands still: %+v, %+v", o, u.Report())
@@ -204,9 +206,9 @@ func (m *model) audit() {
 	m.audits = append(m.audits, audit{maps.Clone(m.store.objects), maps.Clone(m.store.harmed), maps.Clone(m.called), o.point, u.Report().Damage})
 }
 
-// judge is the oracle.
-func (m *model) judge(at audit) {
-	t, a := m.w.t, &archive.Archive{Store: &memory{objects: at.objects}, Keys: testKeys}
+// checkAudit is the test's oracle.
+func (m *model) checkAudit(at audit) {
+	t, a := m.w.t, &archive.Archive{Store: &memoryStore{objects: at.objects}, Keys: testKeys}
 	folder := at.newest.Generation.Cluster
 	if err := m.restore(a, at.newest, archive.Wanted{Cluster: folder}); err != nil {
 		t.Fatalf("a broken promise: the newest point, which is proven: %v", err)
@@ -214,7 +216,7 @@ func (m *model) judge(at audit) {
 	verified := must(a.Verify(t.Context(), "", func(int64, int64, string) {}))
 	for name, noted := range at.called {
 		p, _ := format.ParseName(name)
-		if at.newest.Time().Sub(p.Time()) > modelKeep-quietEvery {
+		if at.newest.Time().Sub(p.Time()) > modelKeep-idlePointInterval {
 			continue
 		}
 		err := m.restore(a, p, archive.Wanted{Cluster: p.Generation.Cluster, At: p.Time()})
@@ -232,13 +234,13 @@ func (m *model) judge(at audit) {
 			if p.Generation.Cluster == folder && slices.ContainsFunc(at.reported, func(d string) bool { return strings.Contains(d, p.Generation.String()) }) {
 				return true
 			}
-			// Status knows what the cluster's own folder has lost. But only its newest point is read back.
+			// Status reports objects that are missing from the cluster's own folder, but only the newest point is verified.
 			lost := slices.ContainsFunc(m.store.chain(p), func(name string) bool { return at.objects[name] == nil })
 			return (!lost || p.Generation.Cluster != folder) && slices.ContainsFunc(verified.Generations, func(g archive.Summary) bool {
 				return g.Cluster == p.Generation.Cluster && g.Generation == p.Generation.Number && g.Problems != nil
 			})
 		})
-		// Nothing can tell of a last point that is gone, unless the notes of the folder's cluster have had it.
+		// The loss of a last point is undetectable, unless the point was in the notes of the folder's cluster.
 		untold := at.objects[name] == nil && (!noted || p.Generation.Cluster != folder)
 		if len(same) == 0 || !reported && !untold {
 			t.Fatalf("a broken promise: %s: %v; harmed: %v; reported: %q", p, err, same, at.reported)
@@ -246,7 +248,7 @@ func (m *model) judge(at audit) {
 	}
 }
 
-// restore returns an error unless it gets all that the point had.
+// restore returns an error unless it restores everything that the point had.
 func (m *model) restore(a *archive.Archive, p format.Name, wanted archive.Wanted) error {
 	c, err := a.Choose(m.w.t.Context(), wanted)
 	if err != nil {
@@ -258,20 +260,20 @@ func (m *model) restore(a *archive.Archive, p format.Name, wanted archive.Wanted
 	return m.w.check(a, c.Chain)
 }
 
-// modelStore has the store's troubles, and watches what is deleted.
+// modelStore injects the store's faults, and checks what is deleted.
 type modelStore struct {
-	*memory
+	*memoryStore
 	m           *model
 	seed        uint64
 	fails, full bool
-	forbidden   string // a folder
+	forbidden   string // a folder that must not be changed
 	written     map[uint64]format.Name
 	harmed      map[string]bool
-	read        map[string]bool // whole, while it was intact
+	read        map[string]bool // objects that were read in full while they were intact
 }
 
-// dice depend on no goroutine's timing.
-func (s *modelStore) dice(p format.Name, salt uint64) *rand.Rand {
+// rngFor returns a random number generator that does not depend on the timing of goroutines.
+func (s *modelStore) rngFor(p format.Name, salt uint64) *rand.Rand {
 	return rand.New(rand.NewPCG(s.seed<<20^salt, uint64(p.TimeMs)<<16^uint64(p.Number)<<4^uint64(p.Generation.Number)))
 }
 
@@ -287,21 +289,21 @@ func (s *modelStore) Put(ctx context.Context, name string, data []byte) error {
 	s.mu.Lock()
 	p, fails, full := s.touch(name), s.fails, s.full
 	s.mu.Unlock()
-	dice := s.dice(p, 0)
+	dice := s.rngFor(p, 0)
 	if !watch.Pause(ctx, time.Duration(dice.IntN(50))*time.Millisecond) || full || fails && dice.IntN(25) == 0 {
 		return errAway
 	}
 	s.mu.Lock()
 	s.written[p.ID] = p
 	s.mu.Unlock()
-	if err := s.memory.Put(ctx, name, data); err != nil || !fails || dice.IntN(25) > 0 {
+	if err := s.memoryStore.Put(ctx, name, data); err != nil || !fails || dice.IntN(25) > 0 {
 		return err
 	}
 	return errAway
 }
 
 func (s *modelStore) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
-	data, err := s.memory.Get(ctx, name, offset, length)
+	data, err := s.memoryStore.Get(ctx, name, offset, length)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil && len(data) == len(s.objects[name]) && !s.harmed[name] {
@@ -323,12 +325,12 @@ func (s *modelStore) Delete(ctx context.Context, name string) error {
 			s.m.w.t.Errorf("a broken promise: %s is deleted after %s; a successor was read back: %v", name, age, succeeded)
 		}
 	}
-	fails := s.fails && s.dice(p, uint64(s.m.w.nowMs)).IntN(25) == 0
+	fails := s.fails && s.rngFor(p, uint64(s.m.w.nowMs)).IntN(25) == 0
 	s.mu.Unlock()
 	if fails {
 		return errAway
 	}
-	return s.memory.Delete(ctx, name)
+	return s.memoryStore.Delete(ctx, name)
 }
 
 // chain returns the names of the objects that a point needs, as far as they were ever stored.
@@ -339,8 +341,8 @@ func (s *modelStore) chain(p format.Name) (names []string) {
 	return names
 }
 
-// harm loses or changes an object, the end or the beginning of the store, or all of it.
-func (s *modelStore) harm(rng *rand.Rand) {
+// damage loses or corrupts one object, the newest or the oldest objects, or all of them.
+func (s *modelStore) damage(rng *rand.Rand) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := slices.SortedFunc(maps.Keys(s.objects), func(a, b string) int {
@@ -358,7 +360,7 @@ func (s *modelStore) harm(rng *rand.Rand) {
 	}
 	if gone == nil && !s.harmed[all[i]] {
 		data := slices.Clone(s.objects[all[i]])                      // an audit may have the old bytes
-		data[int(min(1, 2*rng.Float64())*float64(len(data)-1))] ^= 1 // the last byte is a record's, if it has any
+		data[int(min(1, 2*rng.Float64())*float64(len(data)-1))] ^= 1 // the last byte belongs to a record, if there is one
 		s.objects[all[i]], s.harmed[all[i]] = data, true
 	}
 }

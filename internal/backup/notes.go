@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// The limits of the lists in notes. The oldest go first.
+// The maximum lengths of the lists in notes. The oldest entries are evicted first.
 const (
 	maxWriters = 16
 	maxEnds    = 16
@@ -26,16 +26,16 @@ const (
 type notes struct {
 	Fork     fork  `json:"fork,omitzero"`
 	Recovery int16 `json:"recovery,omitempty"`
-	// Places identify the members' data_dirs. If all have changed, this cluster is a clone.
-	Places map[int32]string `json:"places,omitempty"`
-	// Writers has each uploader's last tag. Forgotten is the number of the last tag that was evicted from the list.
-	Writers   []format.WriterTag `json:"writers,omitempty"`
-	Forgotten uint64             `json:"forgotten,omitempty"`
-	// Ends are the objects whose loss no child would reveal: each chain's last complete restore point, and a new full backup's
-	// first.
-	Ends     []end        `json:"ends,omitempty"`
+	// DataDirs identifies the members' data_dirs. If all have changed, this cluster is a clone.
+	DataDirs map[int32]string `json:"places,omitempty"`
+	// Writers has each uploader's last tag. Evicted is the number of the last tag that was evicted from the list.
+	Writers []format.WriterTag `json:"writers,omitempty"`
+	Evicted uint64             `json:"forgotten,omitempty"`
+	// Ends are the objects that have no child to reveal their loss: each branch's last complete point, and the first object of an
+	// unfinished full backup.
+	Ends     []branchEnd  `json:"ends,omitempty"`
 	Verified verification `json:"proof,omitzero"`
-	Pass     pass         `json:"pass,omitzero"`
+	Pass     passProgress `json:"pass,omitzero"`
 	Damage   []damage     `json:"damage,omitempty"`
 }
 
@@ -47,23 +47,23 @@ type fork struct {
 	AtMs   int64  `json:"at_ms"`
 }
 
-type end struct {
+type branchEnd struct {
 	Store string `json:"store"` // see Config.Store
 	Point string `json:"point"`
 }
 
-// verification is the last time at which a generation's newest complete point was read back.
+// verification records when a generation's newest complete point was last verified by reading it back.
 type verification struct {
 	Store      string `json:"store"`
 	Generation uint64 `json:"generation"`
 	AtMs       int64  `json:"at_ms"`
-	// Through is the number up to which every object was read at least once. Rereading continues with the number Next.
+	// Every object up to the number Through was read at least once. The next pass starts rereading at the number Next.
 	Through int64 `json:"through,omitempty"`
 	Next    int64 `json:"next,omitempty"`
 }
 
-// pass is an unfinished daily verification. It has read its objects below the number Reached.
-type pass struct {
+// passProgress is the state of an unfinished daily verification. It has read the objects with numbers below Reached.
+type passProgress struct {
 	Result  verification `json:"result"`
 	Reached int64        `json:"reached"`
 }
@@ -72,8 +72,8 @@ type damage struct {
 	Generation uint64 `json:"generation"`
 	Number     int    `json:"number"`
 	AtMs       int64  `json:"at_ms"`
-	// LastMs is the time of the generation's last complete point. If all its objects are lost, the warning lasts until then
-	// expires.
+	// LastMs is the time of the generation's last complete point. If all objects are lost, the warning lasts until that point
+	// would have expired.
 	LastMs int64  `json:"last_ms,omitempty"`
 	Object string `json:"object"` // see archive.ObjectError
 	Why    string `json:"why"`
@@ -83,46 +83,46 @@ func (n *notes) damaged(generation uint64) bool {
 	return slices.ContainsFunc(n.Damage, func(d damage) bool { return d.Generation == generation })
 }
 
-// addDamage reports whether the damage is new.
+// addDamage records d, and reports whether the generation was not known to be damaged before.
 func (n *notes) addDamage(d damage) bool {
 	if n.damaged(d.Generation) {
 		return false
 	}
-	if n.Damage = with(n.Damage, d, maxDamage); n.Verified.Generation == d.Generation {
+	if n.Damage = appendBounded(n.Damage, d, maxDamage); n.Verified.Generation == d.Generation {
 		n.Verified = verification{}
 	}
 	if n.Pass.Result.Generation == d.Generation {
-		n.Pass = pass{}
+		n.Pass = passProgress{}
 	}
 	return true
 }
 
-func (n *notes) addEnd(e end) {
+func (n *notes) addEnd(e branchEnd) {
 	if !slices.Contains(n.Ends, e) {
-		n.Ends = with(n.Ends, e, maxEnds)
+		n.Ends = appendBounded(n.Ends, e, maxEnds)
 	}
 }
 
-// foreign reports whether another cluster has written an object: its tag was never in this catalog.
-func (n *notes) foreign(s format.WriterTag) bool {
+// isForeign reports whether an object's tag was never in this catalog, which means that another cluster wrote the object.
+func (n *notes) isForeign(s format.WriterTag) bool {
 	if i := slices.IndexFunc(n.Writers, func(w format.WriterTag) bool { return w.Writer == s.Writer }); i >= 0 {
 		return s.Number > n.Writers[i].Number
 	}
-	return s.Number > n.Forgotten
+	return s.Number > n.Evicted
 }
 
-// with returns a new list with one appended, cut to the newest most elements.
-func with[T any](list []T, one T, most int) []T {
-	return append(slices.Clone(list[max(0, len(list)+1-most):]), one)
+// appendBounded returns a copy of list with item appended, and drops the oldest elements beyond limit.
+func appendBounded[T any](list []T, item T, limit int) []T {
+	return append(slices.Clone(list[max(0, len(list)+1-limit):]), item)
 }
 
-// without returns a new list, nil if it is empty.
-func without[T any](list []T, gone func(T) bool) []T {
-	return append([]T(nil), slices.DeleteFunc(slices.Clone(list), gone)...)
+// without returns a copy of list without the elements for which drop is true, or nil if none remain.
+func without[T any](list []T, drop func(T) bool) []T {
+	return append([]T(nil), slices.DeleteFunc(slices.Clone(list), drop)...)
 }
 
-// notebook holds the committed notes and this node's uncommitted edits. Any goroutine.
-type notebook struct {
+// notesCache holds the committed notes and this node's uncommitted edits. It is safe for concurrent use.
+type notesCache struct {
 	mu        sync.Mutex
 	origin    string // the cluster's folder, before any fork
 	number    uint64 // of the committed notes
@@ -140,8 +140,8 @@ func readNotes(stored fsm.BackupNotes) (n notes, err error) {
 	return n, err
 }
 
-// follow loads the catalog's notes, keeps uncommitted damage records, and reports whether another node has changed the notes.
-func (b *notebook) follow(c *Catalog) (moved bool, err error) {
+// refresh loads the catalog's notes, keeps uncommitted damage records, and reports whether another node has changed the notes.
+func (b *notesCache) refresh(c *Catalog) (changed bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if c.Origin == b.origin && c.Notes.Number <= b.number {
@@ -159,15 +159,15 @@ func (b *notebook) follow(c *Catalog) (moved bool, err error) {
 	return true, nil
 }
 
-// read returns the notes, and the folder that they are about.
-func (b *notebook) read() (notes, string) {
+// read returns the current notes, and the folder that they describe.
+func (b *notesCache) read() (notes, string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.current, b.origin + b.current.Fork.Suffix
 }
 
-// edit changes the notes, unless the cluster has left that folder.
-func (b *notebook) edit(folder string, change func(*notes)) {
+// edit changes the notes, unless the cluster has switched from folder to another one.
+func (b *notesCache) edit(folder string, change func(*notes)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if folder == b.origin+b.current.Fork.Suffix {
@@ -176,7 +176,7 @@ func (b *notebook) edit(folder string, change func(*notes)) {
 }
 
 // ownTag returns the tag for the next object.
-func (b *notebook) ownTag() format.WriterTag {
+func (b *notesCache) ownTag() format.WriterTag {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.tag.Number == 0 {
@@ -185,9 +185,9 @@ func (b *notebook) ownTag() format.WriterTag {
 	return b.tag
 }
 
-// commit writes changed notes to the catalog, with this node as the last writer. fresh, if not nil, replaces the current notes.
-// Only one goroutine may call commit and follow.
-func (b *notebook) commit(ctx context.Context, cluster Cluster, fresh *notes) error {
+// commit writes changed notes to the catalog, with this node as the last writer. If fresh is not nil, it replaces the current
+// notes. Only one goroutine may call commit and refresh.
+func (b *notesCache) commit(ctx context.Context, cluster Cluster, fresh *notes) error {
 	b.mu.Lock()
 	n, tag := *cmp.Or(fresh, &b.current), format.WriterTag{Writer: b.tag.Writer, Number: b.number + 1}
 	same := b.tag.Number == b.number && b.number > 0 && reflect.DeepEqual(n, b.committed)
@@ -196,15 +196,15 @@ func (b *notebook) commit(ctx context.Context, cluster Cluster, fresh *notes) er
 		return nil
 	}
 	if n.Writers = without(n.Writers, func(w format.WriterTag) bool { return w.Writer == tag.Writer }); len(n.Writers) >= maxWriters {
-		n.Forgotten = n.Writers[len(n.Writers)-maxWriters].Number
+		n.Evicted = n.Writers[len(n.Writers)-maxWriters].Number
 	}
-	n.Writers = with(n.Writers, tag, maxWriters)
+	n.Writers = appendBounded(n.Writers, tag, maxWriters)
 	text, err := json.Marshal(n)
 	if err == nil {
-		err = cluster.Note(ctx, fsm.BackupNotes{Number: tag.Number, Text: string(text)})
+		err = cluster.CommitNotes(ctx, fsm.BackupNotes{Number: tag.Number, Text: string(text)})
 	}
 	if err != nil {
-		return fmt.Errorf("enter the backup's notes in the catalog: %w", err)
+		return fmt.Errorf("commit the backup's notes to the catalog: %w", err)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -212,20 +212,20 @@ func (b *notebook) commit(ctx context.Context, cluster Cluster, fresh *notes) er
 		b.current = n
 	}
 	b.number, b.tag, b.committed = tag.Number, tag, n
-	b.current.Writers, b.current.Forgotten = n.Writers, n.Forgotten
+	b.current.Writers, b.current.Evicted = n.Writers, n.Evicted
 	return nil
 }
 
-// knownPlaces identifies the members' data_dirs: as announced, or else as noted.
-func knownPlaces(noted, announced map[int32]string) map[int32]string {
-	places := make(map[int32]string)
-	for id, place := range announced {
-		if place = cmp.Or(place, noted[id]); place != "" {
-			places[id] = place
+// mergeDataDirs returns each member's announced data_dir identity, or the one from the notes if it has not announced one.
+func mergeDataDirs(noted, announced map[int32]string) map[int32]string {
+	dataDirs := make(map[int32]string)
+	for id, dataDir := range announced {
+		if dataDir = cmp.Or(dataDir, noted[id]); dataDir != "" {
+			dataDirs[id] = dataDir
 		}
 	}
-	if maps.Equal(places, noted) {
+	if maps.Equal(dataDirs, noted) {
 		return noted
 	}
-	return places
+	return dataDirs
 }

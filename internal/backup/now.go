@@ -13,36 +13,36 @@ import (
 // unreadableTimeout is how long Now waits for a partition that cannot be read. An election takes far less.
 const unreadableTimeout = 30 * time.Second
 
-// unreadableRounds is the least number of tries, because in a large cluster one may take longer than that.
+// unreadableRounds is the minimum number of rounds that Now waits, because one round may take longer than unreadableTimeout.
 const unreadableRounds = 3
 
 // Taken is the result of lockstep backup now.
 type Taken struct {
 	Node int32 `json:"node"`
-	// Point is empty if the cluster has no topics. If nothing has changed, it is an earlier one.
+	// Point is empty if the cluster has no topics. If nothing has changed, it names an earlier point.
 	Point string    `json:"point,omitempty"`
 	Time  time.Time `json:"time,omitzero"`
 }
 
-// Now waits until a complete point covers all writes acknowledged before the call, and the store lists every object that it
-// needs. With full, it starts a new full backup. Any goroutine.
+// Now waits until a complete point covers all writes acknowledged before the call, and the store lists every object that the
+// point needs. If full is set, it starts a new full backup. It is safe for concurrent use.
 func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
 	if full {
 		u.fullDue.Store(true)
 	}
 	u.listingDue.Store(true)
-	seen, read := u.begun.Load(), time.Now()
-	readIn := seen
+	seen, lastReadAt := u.rounds.Load(), time.Now()
+	lastReadRound := seen
 	watch.Signal(u.wake)
 	for lost := false; ; {
 		o, changed := u.outcome.Changed()
 		if o.round > seen {
-			if seen = o.round; o.unread == nil {
-				read, readIn = time.Now(), seen
+			if seen = o.round; o.readErr == nil {
+				lastReadAt, lastReadRound = time.Now(), seen
 			}
 			switch {
-			case o.failed != nil:
-				return Taken{}, o.failed
+			case o.storeErr != nil:
+				return Taken{}, o.storeErr
 			case o.complete && o.point.Number == 0:
 				return Taken{Node: u.cfg.Self}, nil
 			case o.complete && !(full && o.copying):
@@ -52,13 +52,13 @@ func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
 				lost = true // retry once: the next rounds report the loss, or start a full backup
 				u.listingDue.Store(true)
 				watch.Signal(u.wake)
-			case time.Since(read) > unreadableTimeout && seen-readIn >= unreadableRounds:
-				return Taken{}, fmt.Errorf("the point is not complete, and lockstep status may say why: %w", o.unread)
+			case time.Since(lastReadAt) > unreadableTimeout && seen-lastReadRound >= unreadableRounds:
+				return Taken{}, fmt.Errorf("the point is not complete, and lockstep status may say why: %w", o.readErr)
 			}
 		}
 		select {
 		case <-changed:
-		case <-time.After(2 * lookEvery):
+		case <-time.After(2 * roleCheckInterval):
 			if !u.Report().Uploading {
 				return Taken{}, errors.New("another node has become the uploader: try again")
 			}
@@ -77,7 +77,7 @@ func (u *Uploader) confirm(ctx context.Context, o outcome) (Taken, error) {
 	}
 	g, p, err := l.Find(o.point.String())
 	if err == nil {
-		_, err = g.Intact(p)
+		_, err = g.IntactChain(p)
 	}
 	if err != nil {
 		return Taken{}, fmt.Errorf("the store loses what is written to it, so check its lifecycle rules and who else deletes there: %w", err)

@@ -21,27 +21,27 @@ const readTimeout = 5 * time.Second
 
 var (
 	errBehind = errors.New("its broker does not have the newest records yet")
-	// errOvertaken: the point has consumer offsets from before the deletion, so a consumer would miss records.
-	errOvertaken = errors.New("records were deleted before they could be stored")
-	errNoSource  = errors.New("no node that serves it responds")
+	// errDeletedUnread makes a point incomplete: its consumer offsets predate the deletion, so a consumer would miss records.
+	errDeletedUnread = errors.New("records were deleted before they could be stored")
+	errNoSource      = errors.New("no node that serves it responds")
 )
 
-// wrongLog is a partition whose batches did not lead to the committed hash.
-type wrongLog struct {
-	node  int32 // that served the last batch
+// hashMismatch records that a partition's batches did not match the committed hash.
+type hashMismatch struct {
+	node  int32 // the node that served the last batch
 	times int
-	until time.Time // it is skipped until then, so that it is not uploaded again and again
+	until time.Time // the partition is skipped until then, to avoid uploading it over and over
 }
 
-// beginPartition returns how many offsets must be read.
-func (p *point) beginPartition(at format.Place) int64 {
+// beginPartition updates a partition's bounds from the cluster's state, and returns how many offsets must be read.
+func (p *pointWriter) beginPartition(at format.TP) int64 {
 	part, known := p.state.Partitions[at]
 	defer func() { p.state.Partitions[at] = part }()
 	log, described := p.c.logs[fsm.TP(at)]
-	if part.Whole = false; !described {
+	if part.FullyStored = false; !described {
 		return 0
 	}
-	p.g.purges.note(at.Topic, part, log.Start)
+	p.g.purges.observe(at.Topic, part, log.Start)
 	if !known || part.Stored > log.End || part.Stored == log.End && part.Hashed && part.Hash != log.Hash {
 		part.Start = log.Start
 		part = p.restart(at, part)
@@ -49,56 +49,55 @@ func (p *point) beginPartition(at format.Place) int64 {
 	part.End = log.End
 	p.moveStart(&part, log.Start)
 	if part.Stored == part.End {
-		p.markWhole(at, &part)
+		p.markFullyStored(at, &part)
 	}
 	return part.End - part.Stored
 }
 
 // restart begins a new run: an upload from the log start, which supersedes the batches stored so far.
-func (p *point) restart(at format.Place, old format.Partition) format.Partition {
+func (p *pointWriter) restart(at format.TP, old format.Partition) format.Partition {
 	if old.Run > 0 {
-		maps.DeleteFunc(p.state.Skipped, func(t format.Transaction, _ format.Skipped) bool { return t.Place == at })
+		maps.DeleteFunc(p.state.Skipped, func(t format.Transaction, _ format.Skipped) bool { return t.TP == at })
 	}
 	delete(p.rereads, at)
 	return format.Partition{Start: old.Start, End: old.End, Run: old.Run + 1, Stored: old.Start, Hashed: old.Start == 0}
 }
 
 // moveStart advances the log start, and counts the offsets that retention deleted before they were backed up.
-func (p *point) moveStart(part *format.Partition, start int64) {
+func (p *pointWriter) moveStart(part *format.Partition, start int64) {
 	if part.Start = min(max(part.Start, start), part.End); part.Stored >= part.Start {
 		return
 	}
-	if part.WasWhole {
+	if part.WasFullyStored {
 		p.unstored += part.Start - part.Stored
 	}
 	part.Stored, part.Hash, part.Hashed = part.Start, 0, false
 }
 
-func (p *point) markWhole(at format.Place, part *format.Partition) {
-	part.Whole, part.WasWhole, part.Hash, part.Hashed = true, true, p.c.logs[fsm.TP(at)].Hash, true
+func (p *pointWriter) markFullyStored(at format.TP, part *format.Partition) {
+	part.FullyStored, part.WasFullyStored, part.Hash, part.Hashed = true, true, p.c.logs[fsm.TP(at)].Hash, true
 	delete(p.rereads, at)
-	delete(p.g.wrong, at)
+	delete(p.g.mismatches, at)
 }
 
-// readPartition reads a partition to its end, or until the point's time is up. unread is the brokers'
-// error, and err the store's.
-func (p *point) readPartition(ctx context.Context, at format.Place, lastTry bool) (unread, err error) {
-	if w := p.g.wrong[at]; time.Now().Before(w.until) {
-		return wrongHash(w.node), nil
+// readPartition reads a partition to its end, or until the point's deadline. readErr comes from the brokers, err from the store.
+func (p *pointWriter) readPartition(ctx context.Context, at format.TP, lastTry bool) (readErr, err error) {
+	if w := p.g.mismatches[at]; time.Now().Before(w.until) {
+		return mismatchError(w.node), nil
 	}
 	for part := p.state.Partitions[at]; part.Stored < part.End; part = p.state.Partitions[at] {
-		if time.Now().After(p.until) {
+		if time.Now().After(p.deadline) {
 			p.unfinished = true
 			return nil, nil
 		}
 		began := time.Now()
-		node, s, unread := p.readAny(ctx, at, part, lastTry)
+		node, s, readErr := p.readAny(ctx, at, part, lastTry)
 		answeredIn := time.Since(began)
-		if unread == nil {
-			unread = p.takeStretch(ctx, at, node, &s)
+		if readErr == nil {
+			readErr = p.addStretch(ctx, at, node, &s)
 		}
-		if unread != nil {
-			return unread, context.Cause(ctx)
+		if readErr != nil {
+			return readErr, context.Cause(ctx)
 		}
 		if p.state.Partitions[at].Stored >= part.End {
 			p.extend(answeredIn)
@@ -108,88 +107,88 @@ func (p *point) readPartition(ctx context.Context, at format.Place, lastTry bool
 				return nil, err
 			}
 		}
-		// Only the backlog has a rate. Otherwise a full copy would never catch up with faster producers.
+		// Only the backlog is throttled. Otherwise a full copy would never catch up with faster producers.
 		if p.u.cfg.BytesPerSecond > 0 && part.Stored < p.g.backlog[at] {
-			p.pace(ctx, len(s.Batches))
+			p.throttle(ctx, len(s.Batches))
 		}
 	}
 	return nil, nil
 }
 
 // readAny returns the next batches from the first node that can serve them.
-func (p *point) readAny(ctx context.Context, at format.Place, part format.Partition, lastTry bool) (node int32, s repair.Stretch, err error) {
+func (p *pointWriter) readAny(ctx context.Context, at format.TP, part format.Partition, lastTry bool) (node int32, s repair.Stretch, err error) {
 	nodes := p.u.cluster.Sources(fsm.TP(at))
-	if i := slices.Index(nodes, p.g.wrong[at].node); i >= 0 {
+	if i := slices.Index(nodes, p.g.mismatches[at].node); i >= 0 {
 		nodes = slices.Concat(nodes[i+1:], nodes[:i+1])
 	}
 	if r, pinned := p.rereads[at]; pinned && lastTry {
 		nodes = append([]int32{r.node}, nodes...)
-	} else if pinned { // another node would restart the run
+	} else if pinned { // reading from another node would restart the reread
 		nodes = []int32{r.node}
 	}
 	err = errNoSource
 	for _, node := range nodes {
-		if p.silent[node] {
+		if p.timedOut[node] {
 			continue
 		}
 		s, failed := p.read(ctx, node, at, part.Stored)
 		switch {
 		case failed != nil:
 		case len(s.Batches) == 0 && s.Start > part.Stored:
-			err = errOvertaken
+			err = errDeletedUnread
 			continue
 		case len(s.Batches) == 0 && s.End < part.End:
 			failed = errBehind
 		default:
 			return node, s, nil
 		}
-		if !errors.Is(err, errOvertaken) {
+		if !errors.Is(err, errDeletedUnread) {
 			err = fmt.Errorf("node %d: %w", node, failed)
 		}
 	}
 	return 0, s, err
 }
 
-func (p *point) read(ctx context.Context, node int32, at format.Place, from int64) (repair.Stretch, error) {
+func (p *pointWriter) read(ctx context.Context, node int32, at format.TP, from int64) (repair.Stretch, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	s, err := p.u.cluster.Read(ctx, node, fsm.TP(at), from)
-	p.silent[node] = ctx.Err() != nil
+	p.timedOut[node] = ctx.Err() != nil
 	return s, err
 }
 
-// takeStretch adds consecutive batches to the object. After a partition's last ones it checks the hash.
-func (p *point) takeStretch(ctx context.Context, at format.Place, node int32, s *repair.Stretch) (err error) {
+// addStretch adds consecutive batches to the object. At the end of the partition it checks the hash.
+func (p *pointWriter) addStretch(ctx context.Context, at format.TP, node int32, s *repair.Stretch) (err error) {
 	part, log := p.state.Partitions[at], p.c.logs[fsm.TP(at)]
 	defer func() { p.state.Partitions[at] = part }()
-	if s.Gaps && !p.pin(at, &part, node) {
+	if s.Gaps && !p.pinSource(at, &part, node) {
 		return nil
 	}
-	if err := p.takeBatches(at, &part, s); err != nil {
-		p.g.wrong[at] = wrongLog{node: node, times: p.g.wrong[at].times}
+	if err := p.addBatches(at, &part, s); err != nil {
+		p.g.mismatches[at] = hashMismatch{node: node, times: p.g.mismatches[at].times}
 		return fmt.Errorf("node %d: %w", node, err)
 	}
 	switch hashMatches := part.Hashed && part.Hash == log.Hash; {
 	case part.Stored < part.End:
 	case hashMatches, !part.Hashed && !s.Gaps:
-		p.markWhole(at, &part)
+		p.markFullyStored(at, &part)
 	case s.Gaps:
 		return p.checkCompacted(ctx, at, &part)
 	default:
-		times := p.g.wrong[at].times + 1
-		p.g.wrong[at] = wrongLog{node, times, time.Now().Add(min(time.Hour, time.Second<<min(times, 12)-2*time.Second))}
+		times := p.g.mismatches[at].times + 1
+		p.g.mismatches[at] = hashMismatch{node, times, time.Now().Add(min(time.Hour, time.Second<<min(times, 12)-2*time.Second))}
 		part = p.restart(at, part)
-		return wrongHash(node)
+		return mismatchError(node)
 	}
 	return nil
 }
 
-func wrongHash(node int32) error {
+func mismatchError(node int32) error {
 	return fmt.Errorf("the batches of node %d are not those that were committed: run lockstep verify", node)
 }
 
-// takeBatches adds batches to the object, except transaction markers, fillers and aborted batches.
-func (p *point) takeBatches(at format.Place, part *format.Partition, s *repair.Stretch) (err error) {
+// addBatches adds batches to the object, except transaction markers, fillers (placeholders for empty offsets) and aborted batches.
+func (p *pointWriter) addBatches(at format.TP, part *format.Partition, s *repair.Stretch) (err error) {
 	log := p.c.logs[fsm.TP(at)]
 	kept, newestMs := s.Batches[:0], int64(0) // filters in place
 	defer func() {
@@ -211,17 +210,17 @@ func (p *point) takeBatches(at format.Place, part *format.Partition, s *repair.S
 		}
 		status := s.TxnStatuses.Of(b)
 		if status == broker.Open && it.Base < log.Unhashed {
-			return fmt.Errorf("the transaction at offset %d is not decided there yet", it.Base)
+			return fmt.Errorf("the transaction at offset %d is still open on that broker", it.Base)
 		}
 		if err := advance(part, it, log, s.Gaps); err != nil || it.Base >= part.End {
 			return err
 		}
 		p.countRecords(at, b)
-		records := it.Kind != partlog.Marker && it.Kind != partlog.Filler && b.Count() > 0 && status != broker.Aborted
+		keep := it.Kind != partlog.Marker && it.Kind != partlog.Filler && b.Count() > 0 && status != broker.Aborted
 		if partlog.OfTransaction(b) && it.Base >= log.Unhashed {
-			p.noteTransaction(at, it, records, status)
+			p.trackTransaction(at, it, keep, status)
 		}
-		if records {
+		if keep {
 			newestMs = max(newestMs, b.MaxTimestamp())
 			kept = append(kept, b...)
 		}
@@ -233,9 +232,9 @@ func (p *point) takeBatches(at format.Place, part *format.Partition, s *repair.S
 func advance(part *format.Partition, it partlog.Item, log Log, offsetGaps bool) error {
 	switch {
 	case it.End() <= part.Stored:
-		return fmt.Errorf("the batch at offset %d comes when offset %d was asked for", it.Base, part.Stored)
+		return fmt.Errorf("got the batch at offset %d in response to a read from offset %d", it.Base, part.Stored)
 	case it.Base < part.End && it.End() > part.End && it.Kind != partlog.Filler:
-		return fmt.Errorf("the batch at offset %d passes the log end %d", it.Base, part.End) // as after a truncation
+		return fmt.Errorf("the batch at offset %d extends beyond the log end offset %d", it.Base, part.End) // as after a truncation
 	case it.Base > part.Stored:
 		if err := skipOffsetGap(part, min(it.Base, part.End), offsetGaps || it.Base <= log.Unhashed); err != nil || part.Stored == part.End {
 			return err

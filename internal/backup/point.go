@@ -18,19 +18,19 @@ import (
 )
 
 const (
-	// quietEvery is how often an unchanged point is stored, so that the store shows an idle cluster apart from a stopped backup.
-	quietEvery = time.Hour
-	// A broker gets a batch a moment after its commit, so a partition is tried several times.
-	passes    = 4
-	passEvery = 100 * time.Millisecond
-	// overheadFactor leaves a point three quarters of its time for records, however many partitions it visits.
+	// idlePointInterval is how often a point is stored without changes, so that an idle cluster does not look like a stopped backup.
+	idlePointInterval = time.Hour
+	// A broker receives a batch shortly after its commit, so reading a partition is tried several times.
+	readAttempts   = 4
+	readRetryDelay = 100 * time.Millisecond
+	// overheadFactor ensures that three quarters of a point's time remain for records, however many partitions it reads; see extend.
 	overheadFactor = 4
 )
 
-// progress is how far the logs have been read. It takes effect once its object is stored.
+// progress records how far the logs have been read. It takes effect once its object is stored.
 type progress struct {
 	state   *format.State
-	rereads map[format.Place]reread
+	rereads map[format.TP]reread
 }
 
 func (p progress) clone() progress {
@@ -46,109 +46,109 @@ func cloneMap[K comparable, V any](m map[K]V) map[K]V {
 	return maps.Clone(m)
 }
 
-// point takes one restore point: it uploads objects until a generation matches c.
-type point struct {
+// pointWriter takes one restore point: it uploads objects until generation g has caught up with the cluster state c.
+type pointWriter struct {
 	u *Uploader
 	g *generation
 	c *clusterState
 	progress
-	flight flight
+	uploads uploadQueue
 
-	until    time.Time      // deadline for reading, so that a large topic does not delay the others
-	overhead time.Duration  // of the reads that finished a partition
-	paced    time.Time      // when the backlog that was read is within its rate
-	silent   map[int32]bool // nodes on which a read timed out
-	result
+	deadline       time.Time      // for reading, so that a large topic does not delay the others
+	overhead       time.Duration  // total duration of the reads that finished a partition
+	throttledUntil time.Time      // when the rate limit allows the next read of the backlog
+	timedOut       map[int32]bool // nodes on which a read timed out
+	pointResult
 }
 
-// result is how a point went.
-type result struct {
-	unfinished bool  // the next one should follow at once
-	overtaken  bool  // a log start has passed records that the point needs
-	unread     error // why a partition could not be read
-	unstored   int64 // offsets that retention deleted before they were read
+type pointResult struct {
+	unfinished    bool  // more remains to be read, so the next point should follow at once
+	deletedUnread bool  // records that the point needs were deleted before they were read
+	readErr       error // why a partition could not be read
+	unstored      int64 // offsets that retention deleted before they were read
 }
 
 // take reads the partitions and uploads their new batches. It returns an error if the store fails.
-func (p *point) take(ctx context.Context) error {
-	defer p.flight.abandon()
-	var overtaken error
+func (p *pointWriter) take(ctx context.Context) error {
+	defer p.uploads.cancelAll()
+	var deletedErr error
 	todo := p.begin()
 	p.g.unreadTopics = make(map[uint64]bool)
-	for pass := 1; len(todo) > 0 && pass <= passes && !p.unfinished; pass++ {
-		if pass > 1 && !watch.Pause(ctx, p.u.cfg.passEvery) {
+	for attempt := 1; len(todo) > 0 && attempt <= readAttempts && !p.unfinished; attempt++ {
+		if attempt > 1 && !watch.Pause(ctx, p.u.cfg.readRetryDelay) {
 			return context.Cause(ctx)
 		}
-		var again []format.Place
+		var again []format.TP
 		for _, at := range todo {
-			unread, err := p.readPartition(ctx, at, pass == passes)
+			readErr, err := p.readPartition(ctx, at, attempt == readAttempts)
 			if err != nil {
 				return err
 			}
-			if unread == nil {
+			if readErr == nil {
 				continue
 			}
-			if unread = fmt.Errorf("%s/%d: %w", p.state.Topics[at.Topic].Name, at.Partition, unread); errors.Is(unread, errOvertaken) {
-				overtaken = unread
+			readErr = fmt.Errorf("%s/%d: %w", p.state.Topics[at.Topic].Name, at.Partition, readErr)
+			if errors.Is(readErr, errDeletedUnread) {
+				deletedErr = readErr
 				continue
 			}
-			p.g.unreadTopics[at.Topic] = p.g.unreadTopics[at.Topic] || !errors.Is(unread, errNoSource)
-			again, p.unread = append(again, at), unread
+			p.g.unreadTopics[at.Topic] = p.g.unreadTopics[at.Topic] || !errors.Is(readErr, errNoSource)
+			again, p.readErr = append(again, at), readErr
 		}
 		if todo = again; len(again) == 0 && !p.unfinished {
-			p.unread = nil
+			p.readErr = nil
 		}
 	}
-	p.unread, p.overtaken = cmp.Or(p.unread, overtaken), overtaken != nil
-	p.unfinished = p.unfinished || p.awaitsRange() && p.unread == nil && p.c.missing == nil
+	p.readErr, p.deletedUnread = cmp.Or(p.readErr, deletedErr), deletedErr != nil
+	p.unfinished = p.unfinished || p.needsUncompactedRange() && p.readErr == nil && p.c.logsErr == nil
 	if err := p.store(ctx); err != nil {
 		return err
 	}
-	if err := p.flight.await(0); err != nil {
+	if err := p.uploads.await(0); err != nil {
 		return err
 	}
 	p.g.recent = nil
 	return nil
 }
 
-// extend moves the deadline for a read that has finished a partition. Each written partition costs one, however little it got.
-// With a fixed deadline, thousands of them would use up every point, and the last would never be read.
-func (p *point) extend(took time.Duration) {
+// extend moves the deadline after a read that has finished a partition. Every partition with new records needs one such read, even
+// for a single record. With a fixed deadline, thousands of partitions would use up the time, and the last ones would never be read.
+func (p *pointWriter) extend(took time.Duration) {
 	p.overhead += took
-	p.until = p.until.Add(overheadFactor * took)
+	p.deadline = p.deadline.Add(overheadFactor * took)
 }
 
 // begin loads the catalog and log ends into the state, and returns the partitions to read. Topics with the smallest backlog come
-// first and those that failed last time last, so that neither a large nor a hanging topic delays the others.
-func (p *point) begin() (todo []format.Place) {
+// first, and topics whose last read failed come last, so that neither a large nor a hanging topic delays the others.
+func (p *pointWriter) begin() (todo []format.TP) {
 	p.progress = p.g.progress.clone()
 	s := p.c.State
 	s.Partitions, s.Skipped, s.ShareOffsets = p.state.Partitions, p.state.Skipped, p.c.shareOffsets(p.state.ShareOffsets)
 	p.state = &s
-	maps.DeleteFunc(s.Partitions, func(at format.Place, _ format.Partition) bool { return s.Topics[at.Topic].Partitions == 0 })
-	maps.DeleteFunc(p.rereads, func(at format.Place, _ reread) bool { return s.Topics[at.Topic].Partitions == 0 })
-	lacks := make(map[uint64]int64)
+	maps.DeleteFunc(s.Partitions, func(at format.TP, _ format.Partition) bool { return s.Topics[at.Topic].Partitions == 0 })
+	maps.DeleteFunc(p.rereads, func(at format.TP, _ reread) bool { return s.Topics[at.Topic].Partitions == 0 })
+	backlog := make(map[uint64]int64)
 	for id, t := range s.Topics {
 		for n := range t.Partitions {
-			at := format.Place{Topic: id, Partition: n}
+			at := format.TP{Topic: id, Partition: n}
 			if left := p.beginPartition(at); left > 0 {
-				todo, lacks[id] = append(todo, at), lacks[id]+left
+				todo, backlog[id] = append(todo, at), backlog[id]+left
 			}
 		}
 	}
 	for id := range p.g.purges.recent() {
-		lacks[id] = 0
+		backlog[id] = 0
 	}
 	for id, unread := range p.g.unreadTopics {
 		if unread {
-			lacks[id] = math.MaxInt64
+			backlog[id] = math.MaxInt64
 		}
 	}
-	slices.SortFunc(todo, func(a, b format.Place) int {
-		return cmp.Or(cmp.Compare(lacks[a.Topic], lacks[b.Topic]), fsm.TP(a).Compare(fsm.TP(b)))
+	slices.SortFunc(todo, func(a, b format.TP) int {
+		return cmp.Or(cmp.Compare(backlog[a.Topic], backlog[b.Topic]), fsm.TP(a).Compare(fsm.TP(b)))
 	})
-	if p.g.backlog == nil && p.g.complete == 0 {
-		p.g.backlog = make(map[format.Place]int64)
+	if p.g.backlog == nil && p.g.firstComplete == 0 {
+		p.g.backlog = make(map[format.TP]int64)
 		for _, at := range todo {
 			p.g.backlog[at] = s.Partitions[at].End
 		}
@@ -157,44 +157,44 @@ func (p *point) begin() (todo []format.Place) {
 }
 
 // store sends what was read as the next object, unless nothing has changed.
-func (p *point) store(ctx context.Context) error {
+func (p *pointWriter) store(ctx context.Context) error {
 	p.resolveSkipped()
 	g, w := p.g, p.u.writer
 	name := g.last.Next(p.c.at, p.state.Complete())
-	h := &format.Header{Changes: p.state.Since(g.progress.state), WriterTag: p.u.book.ownTag()}
-	if h.None() {
-		if h.Quiet = g.quiet + 1; !name.Complete || p.c.at.Sub(g.last.Time()).Abs() < quietEvery {
+	h := &format.Header{Changes: p.state.Since(g.progress.state), WriterTag: p.u.notes.ownTag()}
+	if h.IsEmpty() {
+		if h.Unchanged = g.unchanged + 1; !name.Complete || p.c.at.Sub(g.last.Time()).Abs() < idlePointInterval {
 			g.progress.rereads = cloneMap(p.rereads)
 			return w.Reset()
 		}
 	}
-	if name.Full() {
+	if name.IsSnapshot() {
 		h.Changes = p.state.Since(new(format.State))
 	}
-	object, err := w.Finish(name, h, g.copy)
+	object, err := w.Finish(name, h, g.headerCopy)
 	if err != nil {
 		return err
 	}
-	next := position{last: name, progress: p.clone(), quiet: h.Quiet}
-	if next.copy, err = h.Copy(name); err != nil {
+	next := position{last: name, progress: p.clone(), unchanged: h.Unchanged}
+	if next.headerCopy, err = h.Copy(name); err != nil {
 		return err
 	}
-	if err := p.flight.send(ctx, name, object); err != nil {
+	if err := p.uploads.send(ctx, name, object); err != nil {
 		return err
 	}
-	if g.recent, g.position = with(g.recent, g.position, format.InFlight), next; name.Number == 1 {
+	if g.recent, g.position = appendBounded(g.recent, g.position, format.MaxInFlight), next; name.Number == 1 {
 		g.first = name
 	}
-	if name.Complete && g.complete == 0 {
-		g.complete, g.backlog = name.Number, nil
+	if name.Complete && g.firstComplete == 0 {
+		g.firstComplete, g.backlog = name.Number, nil
 	}
 	return w.Reset()
 }
 
-// noteTransaction updates the uncommitted transactions (Skipped) for a batch or marker. stored means that the batch is uploaded.
-func (p *point) noteTransaction(at format.Place, it partlog.Item, stored bool, status broker.TxnStatus) {
+// trackTransaction updates the uncommitted transactions (Skipped) for a batch or marker. stored means that the batch is uploaded.
+func (p *pointWriter) trackTransaction(at format.TP, it partlog.Item, stored bool, status broker.TxnStatus) {
 	w := it.Writer()
-	key := format.Transaction{Place: at, Producer: w.Producer, Turn: w.Turn}
+	key := format.Transaction{TP: at, Producer: w.Producer, Turn: w.Turn}
 	s, skipped := p.state.Skipped[key]
 	switch {
 	case stored && status == broker.Committed:
@@ -206,26 +206,26 @@ func (p *point) noteTransaction(at format.Place, it partlog.Item, stored bool, s
 	default:
 		return
 	}
-	if p.state.Skipped[key] = s; p.counts(w, s) {
+	if p.state.Skipped[key] = s; p.isCommitted(w, s) {
 		delete(p.state.Skipped, key)
 	}
 }
 
-func (p *point) counts(w partlog.Writer, s format.Skipped) bool {
+func (p *pointWriter) isCommitted(w partlog.Writer, s format.Skipped) bool {
 	return p.c.committed(w, partlog.Outcome(s.Outcome))
 }
 
-// resolveSkipped stops skipping the transactions whose commit the copy of the catalog has.
-func (p *point) resolveSkipped() {
+// resolveSkipped removes the transactions from Skipped that are committed according to the copy of the catalog.
+func (p *pointWriter) resolveSkipped() {
 	for key, s := range p.state.Skipped {
-		part, known := p.state.Partitions[key.Place]
+		part, known := p.state.Partitions[key.TP]
 		w := partlog.Writer{Producer: key.Producer, Turn: key.Turn}
 		switch {
-		case !known, s.End <= part.Start, p.counts(w, s):
+		case !known, s.End <= part.Start, p.isCommitted(w, s):
 			delete(p.state.Skipped, key)
-		case s.Outcome == 0 && part.Whole && p.c.endedBefore(w):
+		case s.Outcome == 0 && part.FullyStored && p.c.endedBefore(w):
 			// The replica was rebuilt, and padding has replaced the marker. The outcome is unknown, so reread the log.
-			p.state.Partitions[key.Place] = p.restart(key.Place, part)
+			p.state.Partitions[key.TP] = p.restart(key.TP, part)
 		}
 	}
 }

@@ -17,24 +17,24 @@ import (
 
 func TestNothingIsWrittenOrReadWhileNothingChanges(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	w.steps(100)
 	first := w.catchUp(newUploader(a, w))
 	objects, reads := len(m.objects), w.reads
-	w.nowMs += quietEvery.Milliseconds() / 2
+	w.nowMs += idlePointInterval.Milliseconds() / 2
 	if next := w.catchUp(newUploader(a, w)); next.point.String() != first.point.String() || len(m.objects) != objects || w.reads != reads {
 		t.Errorf("the next uploader names %s after %s, with %d more objects and %d reads", next.point, first.point, len(m.objects)-objects, w.reads-reads)
 	}
 }
 
-// The store alone must tell an idle cluster from a backup that has stopped. That is no reason for a full copy.
+// The store alone must distinguish an idle cluster from a stopped backup. The hourly points must not cause a full copy.
 func TestIdleClusterStoresAPointEveryHour(t *testing.T) {
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	w.steps(100)
 	first := w.catchUp(newUploader(a, w)).point
 	for hour := range int64(5) {
-		w.nowMs += quietEvery.Milliseconds()
+		w.nowMs += idlePointInterval.Milliseconds()
 		if p := w.catchUp(newUploader(a, w)).point; *p.Generation != *first.Generation || p.Number != first.Number+hour+1 {
 			t.Fatalf("%s follows %s", p, first)
 		}
@@ -46,15 +46,15 @@ func TestIdleClusterStoresAPointEveryHour(t *testing.T) {
 	}
 }
 
-// A consumer commits, and deletes what it has read. The point has its offset from before.
+// A consumer commits, and deletes what it has read. The point has the consumer's earlier offset.
 func TestDeletionDuringAPoint(t *testing.T) {
 	for name, cluster := range map[string]func(*world, func()) Cluster{
 		"before the records are read":       func(w *world, purge func()) Cluster { w.meanwhile = purge; return w },
-		"before the log ends are asked for": func(w *world, purge func()) Cluster { return purging{w, purge} },
+		"before the log ends are asked for": func(w *world, purge func()) Cluster { return purgingWorld{w, purge} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 1)
-			_, a := newMemory()
+			_, a := newMemoryStore()
 			w.write(plain, nil)
 			w.catchUp(newUploader(a, w))
 			w.write(plain, nil)
@@ -71,25 +71,25 @@ func TestDeletionDuringAPoint(t *testing.T) {
 	}
 }
 
-// purging is a world in which records are deleted between the reads of catalog and log ends.
-type purging struct {
+// purgingWorld is a world in which records are deleted between the reads of catalog and log ends.
+type purgingWorld struct {
 	*world
 	purge func()
 }
 
-func (p purging) Logs(ctx context.Context) (map[fsm.TP]Log, error) {
+func (p purgingWorld) Logs(ctx context.Context) (map[fsm.TP]Log, error) {
 	p.purge()
 	return p.world.Logs(ctx)
 }
 
-// slow is a store that takes a while for each object, and counts those that it has at once.
-type slow struct {
-	*memory
+// slowStore is a store that takes some time for each object, and counts concurrent uploads.
+type slowStore struct {
+	*memoryStore
 	now, most *atomic.Int32
 	early     *atomic.Bool // a complete point came before its parent was stored
 }
 
-func (s slow) Put(ctx context.Context, name string, data []byte) error {
+func (s slowStore) Put(ctx context.Context, name string, data []byte) error {
 	n := s.now.Add(1)
 	defer s.now.Add(-1)
 	s.most.Store(max(s.most.Load(), n))
@@ -97,13 +97,13 @@ func (s slow) Put(ctx context.Context, name string, data []byte) error {
 		s.early.Store(true)
 	}
 	watch.Pause(ctx, 50*time.Millisecond)
-	return s.memory.Put(ctx, name, data)
+	return s.memoryStore.Put(ctx, name, data)
 }
 
 func TestSeveralObjectsAreInFlight(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
-	s := slow{m, new(atomic.Int32), new(atomic.Int32), new(atomic.Bool)}
+	m, a := newMemoryStore()
+	s := slowStore{m, new(atomic.Int32), new(atomic.Int32), new(atomic.Bool)}
 	a.Store = s
 	w.simulate(func(*testing.T) {
 		for range 400 {
@@ -112,7 +112,7 @@ func TestSeveralObjectsAreInFlight(t *testing.T) {
 		w.catchUp(newUploader(a, w))
 	})
 	w.checkAll(a)
-	if s.most.Load() != format.InFlight || s.early.Load() {
+	if s.most.Load() != format.MaxInFlight || s.early.Load() {
 		t.Errorf("%d objects at once; a complete point beside others: %v", s.most.Load(), s.early.Load())
 	}
 }
@@ -120,7 +120,7 @@ func TestSeveralObjectsAreInFlight(t *testing.T) {
 func TestClusterWithoutTopicsWritesNothing(t *testing.T) {
 	w := newWorld(t, 1)
 	clear(w.topics)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	if o := w.catchUp(newUploader(a, w)); o.point.Number != 0 || len(m.objects) != 0 {
 		t.Errorf("%+v, %d objects", o, len(m.objects))
 	}
@@ -130,7 +130,7 @@ var plain = fsm.TP{Topic: 1}
 
 func TestRetentionThatPassesTheUploaderIsCounted(t *testing.T) {
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	u := newUploader(a, w)
 	w.write(plain, nil)
 	w.catchUp(u)
@@ -146,15 +146,15 @@ func TestRetentionThatPassesTheUploaderIsCounted(t *testing.T) {
 	}
 }
 
-// One broker has other records than those that were committed, with checksums that fit.
-func TestWrongBrokerIsNotBelieved(t *testing.T) {
+// One broker has different records from the committed ones, with valid checksums.
+func TestBrokerWithDifferentRecordsIsRejected(t *testing.T) {
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	w.simulate(func(t *testing.T) {
 		u := newUploader(a, w)
 		w.write(plain, nil)
 		w.catchUp(u)
-		w.lie = func(node int32, s *repair.Stretch) {
+		w.editStretch = func(node int32, s *repair.Stretch) {
 			if b, _, err := kafkawire.ParseBatch(s.Batches); err == nil && node == 1 {
 				b[len(b)-2] ^= 1
 				kafkawire.SetProducer(b, b.ProducerID(), b.ProducerEpoch(), b.BaseSequence())
@@ -172,15 +172,15 @@ func TestWrongBrokerIsNotBelieved(t *testing.T) {
 	w.checkAll(a)
 }
 
-// The log has the same end again, and other records.
-func TestLogThatWentBackIsReadAgain(t *testing.T) {
+// The log reaches the same end offset again, with different records.
+func TestRolledBackLogIsReadAgain(t *testing.T) {
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	u, brief := newUploader(a, w), fsm.TP{Topic: 2}
 	before := *w.logs[brief]
 	w.write(brief, nil)
 	w.catchUp(u)
-	w.catchUp(u) // it does not look at the store again now, which would make it leave the folder
+	w.catchUp(u) // this does not list the store, which would make the uploader switch folders
 	*w.logs[brief] = before
 	w.write(brief, nil)
 	w.catchUp(u)
@@ -189,10 +189,10 @@ func TestLogThatWentBackIsReadAgain(t *testing.T) {
 	}
 }
 
-// unreadable is a world in which one partition cannot be read.
-type unreadable struct{ *world }
+// unreadableWorld is a world in which one partition cannot be read.
+type unreadableWorld struct{ *world }
 
-func (w unreadable) Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error) {
+func (w unreadableWorld) Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error) {
 	if tp == plain {
 		<-ctx.Done()
 		return repair.Stretch{}, ctx.Err()
@@ -200,16 +200,16 @@ func (w unreadable) Read(ctx context.Context, node int32, tp fsm.TP, from int64)
 	return w.world.Read(ctx, node, tp, from)
 }
 
-func TestUnreadablePartitionHoldsUpNoOther(t *testing.T) {
+func TestUnreadablePartitionDoesNotBlockOthers(t *testing.T) {
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	w.simulate(func(t *testing.T) {
 		w.write(plain, nil)
 		for range 10 {
 			w.write(fsm.TP{Topic: 3}, nil)
 		}
-		u := newUploader(a, unreadable{w})
-		for range 2 { // the first has spent its time on that one
+		u := newUploader(a, unreadableWorld{w})
+		for range 2 { // the first round spends its time on the unreadable partition
 			u.round(t.Context())
 		}
 		if _, err := a.Choose(t.Context(), archive.Wanted{}); err == nil || !strings.Contains(u.Report().Problem, "plain/0") {
@@ -225,11 +225,11 @@ func TestUnreadablePartitionHoldsUpNoOther(t *testing.T) {
 	w.checkAll(a)
 }
 
-func TestStateIsReadFromTheLastFullPoint(t *testing.T) {
+func TestStateIsReadFromTheLastSnapshot(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	u := newUploader(a, w)
-	for range format.FullEvery + 2 {
+	for range format.SnapshotEvery + 2 {
 		w.write(plain, nil)
 		w.catchUp(u)
 	}
@@ -237,7 +237,7 @@ func TestStateIsReadFromTheLastFullPoint(t *testing.T) {
 	if err := w.check(a, chain); err != nil {
 		t.Fatal(err)
 	}
-	clear(m.objects[chain[format.FullEvery-1].String()])
+	clear(m.objects[chain[format.SnapshotEvery-1].String()])
 	if s, err := a.State(t.Context(), chain); err != nil || len(s.Topics) != 3 || len(s.Partitions) != 4 {
 		t.Errorf("%+v, %v", s, err)
 	}

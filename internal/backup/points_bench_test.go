@@ -13,18 +13,18 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// distant is a store that takes a while for each request.
-type distant struct{ *memory }
+// distantStore is a store that takes some time for each request.
+type distantStore struct{ *memoryStore }
 
-func (d distant) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+func (d distantStore) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
 	watch.Pause(ctx, 20*time.Millisecond)
-	return d.memory.Get(ctx, name, offset, length)
+	return d.memoryStore.Get(ctx, name, offset, length)
 }
 
 // BenchmarkTopicOutOfAWeek finds and reads a topic of which each of a week's points has records.
 func BenchmarkTopicOutOfAWeek(b *testing.B) {
 	const points = 60_000
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	w, ctx, tp := newWorld(b, 1), b.Context(), fsm.TP{Topic: 1}
 	u := newUploader(a, w)
 	for range points {
@@ -32,7 +32,7 @@ func BenchmarkTopicOutOfAWeek(b *testing.B) {
 		w.write(tp, nil)
 		w.catchUp(u)
 	}
-	a.Store = distant{m}
+	a.Store = distantStore{m}
 	for b.Loop() {
 		c := must(a.Choose(ctx, archive.Wanted{Topic: "plain"}))
 		chain, topic := c.Chain, c.Topic
@@ -40,7 +40,7 @@ func BenchmarkTopicOutOfAWeek(b *testing.B) {
 			b.Fatal(len(chain))
 		}
 		batches := 0
-		logs := map[format.Place]*restore.Log{{Topic: topic}: {Append: func(partlog.Item) error { batches++; return nil }}}
+		logs := map[format.TP]*restore.Log{{Topic: topic}: {Append: func(partlog.Item) error { batches++; return nil }}}
 		if err := restore.Replay(ctx, a, chain, c.State, logs, 0, func(int64) {}); err != nil || batches != points {
 			b.Fatal(batches, err)
 		}

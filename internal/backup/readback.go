@@ -10,50 +10,50 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A generation grows by all that is written, up to many times the brokers' size. So a pass reads the objects that it must, and
-// of the others only what backup.bytes_per_second allows in passTime. A small generation is read whole.
+// A generation grows with everything that is produced, up to many times the brokers' size. A verification pass therefore reads the
+// required objects, and only as many others as backup.bytes_per_second allows in passTime. A small generation is read in full.
 const (
-	// readBackEvery is a day, less the time between two listings of the store.
+	// readBackEvery is one day minus the interval between two listings of the store.
 	readBackEvery = 23 * time.Hour
-	// passTime leaves a pass some hours to spare before the next is due.
+	// passTime is the target duration of a pass. It leaves a few hours before the next pass is due.
 	passTime = 20 * time.Hour
-	// lateObjects is how much older than a listing an object may be that the listing lacks, as that of a second uploader.
-	lateObjects = 10 * time.Minute
-	// readBackRate applies if backup.bytes_per_second is 0. An object counts as at least leastBytes, to limit the request rate.
-	readBackRate = 32 << 20
-	leastBytes   = 128 << 10
-	// stepBytes are read back at once, or half a second's worth if that is more, up to maxStepBytes.
+	// lateObjectMargin is how long before a listing an object may be dated and still be missing from it, as with a second uploader.
+	lateObjectMargin = 10 * time.Minute
+	// readBackRate applies if backup.bytes_per_second is 0. An object counts as at least minObjectBytes, to limit the request rate.
+	readBackRate   = 32 << 20
+	minObjectBytes = 128 << 10
+	// One step reads stepBytes, or as much as the rate allows in half a second if that is more, up to maxStepBytes.
 	stepBytes    = 16 << 20
 	maxStepBytes = 64 << 20
 )
 
-// reading is a verification pass over objects of a generation: a complete point also needs the incomplete ones before it.
+// verifyPass reads objects of a generation back from the store, including the incomplete points that a complete point needs.
 // Missing objects were already recorded as damage when the store was listed.
-type reading struct {
-	of     *archive.Generation
-	result verification // holds once nothing is left
-	whole  bool         // no object is left out
-	left   []archive.Point
+type verifyPass struct {
+	generation *archive.Generation
+	result     verification // valid once no objects remain
+	coversAll  bool         // the pass reads every object
+	remaining  []archive.Point
 
 	rate    float64     // bytes per second
-	due     time.Time   // of its next step
+	due     time.Time   // when the next step may run
 	ended   time.Time   // when its last step finished
-	listing *ownListing // the newest by which it is still needed
+	listing *ownListing // the newest listing that showed the pass to be still needed
 }
 
-func (r *reading) underWay() bool { return r != nil && len(r.left) > 0 }
+func (r *verifyPass) inProgress() bool { return r != nil && len(r.remaining) > 0 }
 
-// continues reports whether the next step needs no look at the listing. That would walk all objects.
-func (r *reading) continues(c *ownListing) bool { return r.underWay() && r.listing == c }
+// canContinue reports whether the pass was already checked against listing c, so that its next step need not scan all objects.
+func (r *verifyPass) canContinue(c *ownListing) bool { return r.inProgress() && r.listing == c }
 
-func (r *reading) began() time.Time { return time.UnixMilli(r.result.AtMs) }
+func (r *verifyPass) began() time.Time { return time.UnixMilli(r.result.AtMs) }
 
-func weight(p *archive.Point) float64 { return float64(max(p.Size, leastBytes)) }
+func weight(p *archive.Point) float64 { return float64(max(p.Size, minObjectBytes)) }
 
-// plan returns a pass over the objects up to result.Through: all that are required, and the others in turns, from the number
-// result.Next on.
-func (k *keeper) plan(g *archive.Generation, result verification, required func(*archive.Point) bool) *reading {
-	r := &reading{of: g, result: result, rate: float64(cmp.Or(k.u.cfg.BytesPerSecond, readBackRate))}
+// plan returns a pass over the objects up to result.Through. It includes all required objects, and as many others as the budget
+// allows, round-robin from the number result.Next.
+func (k *maintainer) plan(g *archive.Generation, result verification, required func(*archive.Point) bool) *verifyPass {
+	r := &verifyPass{generation: g, result: result, rate: float64(cmp.Or(k.u.cfg.BytesPerSecond, readBackRate))}
 	points := g.Points[:firstFrom(g.Points, result.Through+1)]
 	start, budget := firstFrom(points, result.Next), r.rate*passTime.Seconds()
 
@@ -70,36 +70,36 @@ func (k *keeper) plan(g *archive.Generation, result verification, required func(
 		default:
 			continue
 		}
-		r.left = append(r.left, *p)
+		r.remaining = append(r.remaining, *p)
 		bytes += weight(p)
 	}
-	slices.SortFunc(r.left, func(a, b archive.Point) int { return cmp.Compare(a.Number, b.Number) })
-	r.whole = len(r.left) == len(points)
+	slices.SortFunc(r.remaining, func(a, b archive.Point) int { return cmp.Compare(a.Number, b.Number) })
+	r.coversAll = len(r.remaining) == len(points)
 
-	// Reading must gain on writing: it takes passTime for each day of uploads.
+	// Verification must be faster than the upload, so it may take at most passTime for each day of uploads.
 	days := (time.Duration(lastMs-firstMs) * time.Millisecond).Hours() / 24
 	r.rate = max(r.rate, bytes/(max(1, days)*passTime.Seconds()))
 	return r
 }
 
-// firstFrom returns the index of the first point that has the number or a higher one.
+// firstFrom returns the index of the first point whose number is at least number.
 func firstFrom(points []archive.Point, number int64) int {
 	i, _ := slices.BinarySearchFunc(points, number, func(p archive.Point, n int64) int { return cmp.Compare(p.Number, n) })
 	return i
 }
 
-func (k *keeper) asListed(g *archive.Generation, c *ownListing) verification {
+func (k *maintainer) newVerification(g *archive.Generation, c *ownListing) verification {
 	return verification{Store: k.u.cfg.Store, Generation: g.ID, AtMs: c.at.UnixMilli(), Through: g.Points[len(g.Points)-1].Number}
 }
 
-// planSuccessor requires the first complete point, which is as new as anything in the generations before it.
-func (k *keeper) planSuccessor(g *archive.Generation, c *ownListing) *reading {
+// planSuccessor plans a pass that requires all objects up to the first complete point, which supersedes the earlier generations.
+func (k *maintainer) planSuccessor(g *archive.Generation, c *ownListing) *verifyPass {
 	first, _ := g.FirstComplete()
-	return k.plan(g, k.asListed(g, c), func(p *archive.Point) bool { return p.Number <= first.Number })
+	return k.plan(g, k.newVerification(g, c), func(p *archive.Point) bool { return p.Number <= first.Number })
 }
 
-// planDaily requires the objects that were never read back. It resumes the pass of an earlier uploader.
-func (k *keeper) planDaily(g *archive.Generation, c *ownListing, n *notes) *reading {
+// planDaily plans a pass that requires the objects which were never verified. It resumes an earlier uploader's unfinished pass.
+func (k *maintainer) planDaily(g *archive.Generation, c *ownListing, n *notes) *verifyPass {
 	var last verification
 	if n.Verified.Generation == g.ID {
 		last = n.Verified
@@ -107,20 +107,20 @@ func (k *keeper) planDaily(g *archive.Generation, c *ownListing, n *notes) *read
 
 	begun := n.Pass
 	if begun.Result.Generation != g.ID || begun.Result.Store != k.u.cfg.Store {
-		begun = pass{Result: k.asListed(g, c)}
+		begun = passProgress{Result: k.newVerification(g, c)}
 	}
 	begun.Result.Next = last.Next
 
 	r := k.plan(g, begun.Result, func(p *archive.Point) bool {
-		return p.Number > last.Through || p.TimeMs > last.AtMs-lateObjects.Milliseconds()
+		return p.Number > last.Through || p.TimeMs > last.AtMs-lateObjectMargin.Milliseconds()
 	})
-	r.left = r.left[firstFrom(r.left, begun.Reached):]
+	r.remaining = r.remaining[firstFrom(r.remaining, begun.Reached):]
 	return r
 }
 
-// verifyNewest reads the newest complete point back, once a day.
-func (k *keeper) verifyNewest(ctx context.Context, c *ownListing) (more bool, err error) {
-	if !k.daily.continues(c) && !c.verified {
+// verifyNewest runs one step of the daily verification of the newest complete point.
+func (k *maintainer) verifyNewest(ctx context.Context, c *ownListing) (more bool, err error) {
+	if !k.daily.canContinue(c) && !c.verified {
 		k.daily = k.dueDaily(c)
 		c.verified = k.daily == nil
 	}
@@ -129,20 +129,20 @@ func (k *keeper) verifyNewest(ctx context.Context, c *ownListing) (more bool, er
 	}
 
 	k.daily.listing = c
-	err = k.read(ctx, k.daily)
+	err = k.verifyStep(ctx, k.daily)
 	return err == nil, err
 }
 
-// dueDaily returns nil if no pass is due. One that is under way is finished first, even if its generation has a successor.
-func (k *keeper) dueDaily(c *ownListing) *reading {
-	n, folder := k.u.book.read()
+// dueDaily returns the daily pass to run, or nil. A pass in progress is finished first, even if its generation has a successor.
+func (k *maintainer) dueDaily(c *ownListing) *verifyPass {
+	n, folder := k.u.notes.read()
 	if folder != c.folder {
 		return nil
 	}
 
 	var newest *archive.Generation
 	for _, g := range c.generations {
-		if k.daily.underWay() && k.daily.of.ID == g.ID && !n.damaged(g.ID) {
+		if k.daily.inProgress() && k.daily.generation.ID == g.ID && !n.damaged(g.ID) {
 			return k.daily
 		}
 		if _, complete := g.Newest(time.Time{}, true); complete {
@@ -157,50 +157,50 @@ func (k *keeper) dueDaily(c *ownListing) *reading {
 	return k.planDaily(newest, c, &n)
 }
 
-// read verifies the next objects, if they are due. It returns an error if the store does not respond.
-func (k *keeper) read(ctx context.Context, r *reading) error {
+// verifyStep verifies the next objects of a pass, if they are due. It returns an error if the store does not respond.
+func (k *maintainer) verifyStep(ctx context.Context, r *verifyPass) error {
 	began := time.Now()
 	if began.Before(r.due) {
 		return nil
 	}
 
 	n, bytes := 0, 0.0
-	for ; n < len(r.left) && bytes < min(max(stepBytes, r.rate/2), maxStepBytes); n++ {
-		bytes += weight(&r.left[n])
+	for ; n < len(r.remaining) && bytes < min(max(stepBytes, r.rate/2), maxStepBytes); n++ {
+		bytes += weight(&r.remaining[n])
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	for c, err := range k.u.archive.Check(ctx, r.left[:n]) {
+	for c, err := range k.u.archive.Check(ctx, r.remaining[:n]) {
 		if err != nil {
 			return err
 		}
 
 		k.u.readBack.Add(c.Point.Size)
 		if c.Damage != nil {
-			k.u.noteDamage(r.of.Generation, r.began(), c.Damage)
+			k.u.recordDamage(r.generation.Generation, r.began(), c.Damage)
 			k.u.listingDue.Store(true)
 			watch.Signal(k.u.wake)
-			r.left = nil
+			r.remaining = nil
 			return nil
 		}
 	}
 
-	r.left = r.left[n:]
+	r.remaining = r.remaining[n:]
 	r.due = began.Add(time.Duration(bytes / r.rate * float64(time.Second)))
-	k.noteRead(r)
+	k.recordProgress(r)
 	return nil
 }
 
-func (k *keeper) noteRead(r *reading) {
-	k.u.book.edit(r.of.Cluster, func(n *notes) {
+func (k *maintainer) recordProgress(r *verifyPass) {
+	k.u.notes.edit(r.generation.Cluster, func(n *notes) {
 		switch {
-		case n.damaged(r.of.ID):
-		case r == k.daily && r.underWay():
-			n.Pass = pass{Result: r.result, Reached: r.left[0].Number}
+		case n.damaged(r.generation.ID):
+		case r == k.daily && r.inProgress():
+			n.Pass = passProgress{Result: r.result, Reached: r.remaining[0].Number}
 		case r == k.daily:
-			n.Verified, n.Pass = r.result, pass{}
-		case r.whole && !r.underWay() && n.Verified.Generation == r.of.ID:
+			n.Verified, n.Pass = r.result, passProgress{}
+		case r.coversAll && !r.inProgress() && n.Verified.Generation == r.generation.ID:
 			n.Verified = r.result
 		}
 	})

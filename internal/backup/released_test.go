@@ -58,18 +58,18 @@ func checkReleasedStore(t *testing.T, dir string) {
 }
 
 // describeReleased checks each record, and gives each partition's count and the offset of the group billing.
-func describeReleased(t *testing.T, s *format.State, records map[format.Place][]record) (text string) {
+func describeReleased(t *testing.T, s *format.State, records map[format.TP][]record) (text string) {
 	for _, id := range slices.Sorted(maps.Keys(s.Topics)) {
 		topic := s.Topics[id]
 		text += fmt.Sprint("; ", topic.Name, " ", topic.Config)
 		for p := range topic.Partitions {
-			at := format.Place{Topic: id, Partition: p}
+			at := format.TP{Topic: id, Partition: p}
 			for i, r := range records[at] {
 				if want := (record{int64(i), fmt.Sprint("k", i), fmt.Sprint(topic.Name, " ", p, " ", i)}); r != want {
 					t.Errorf("%v in place of %v", r, want)
 				}
 			}
-			text += fmt.Sprintf(": %d records, at %v", len(records[at]), s.Offsets[format.GroupPlace{Group: "billing", Place: at}])
+			text += fmt.Sprintf(": %d records, at %v", len(records[at]), s.Offsets[format.GroupTP{Group: "billing", TP: at}])
 		}
 	}
 	return text
@@ -85,7 +85,7 @@ func releasedRecords(t *testing.T, a *archive.Archive, w archive.Wanted) int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return len(records[format.Place{Topic: 1}])
+	return len(records[format.TP{Topic: 1}])
 }
 
 func TestBranchesOfTheReleaseAreReadWhole(t *testing.T) {

@@ -18,11 +18,11 @@ type Report = monitor.BackupReport
 const (
 	// giveUpAfter is how long the store may fail before another node takes over the upload.
 	giveUpAfter = 20 * time.Second
-	// probeEvery is how often a node that does not upload asks the store for the last complete point.
+	// probeEvery is how often a standby node checks that it can read the last complete point from the store.
 	probeEvery = time.Minute
 )
 
-// Report returns what this node announces. Any goroutine.
+// Report returns the status that this node announces. It is safe for concurrent use.
 func (u *Uploader) Report() Report { return u.report.Get() }
 
 func (u *Uploader) update(change func(*Report)) {
@@ -33,19 +33,19 @@ func (u *Uploader) update(change func(*Report)) {
 	u.report.Set(r)
 }
 
-// roundsToBegin is how many rounds may find a new cluster unfinished before that is a problem.
-const roundsToBegin = 3
+// startupRounds is how many rounds may fail with errNotInitialized before that is reported as a problem.
+const startupRounds = 3
 
 // announce updates the report with a round's outcome.
 func (u *Uploader) announce(o *outcome) {
-	problem, others := text(cmp.Or(o.failed, o.unread)), []string(nil)
-	if errors.Is(o.unread, errNotBegun) && o.round <= roundsToBegin {
+	problem, others := errorText(cmp.Or(o.storeErr, o.readErr)), []string(nil)
+	if errors.Is(o.readErr, errNotInitialized) && o.round <= startupRounds {
 		problem = ""
 	}
 	if u.session != nil {
 		others = u.session.others
 	}
-	emptied := isEmptied(o.failed)
+	emptied := isEmptied(o.storeErr)
 	u.update(func(r *Report) {
 		if problem != "" && r.Problem == "" {
 			u.log.Warn("the backup has no new complete point", "error", problem)
@@ -67,13 +67,13 @@ func (u *Uploader) announce(o *outcome) {
 	u.announceNotes(o.at)
 }
 
-// announceNotes copies verification, damage and folder changes from the backup's bookkeeping to the report. Any goroutine.
+// announceNotes copies verification, damage and folder changes from the notes to the report. It is safe for concurrent use.
 func (u *Uploader) announceNotes(at time.Time) {
 	u.update(func(r *Report) {
 		if !r.Uploading {
 			return
 		}
-		n, folder := u.book.read()
+		n, folder := u.notes.read()
 		r.VerifiedMs, r.Damage = n.Verified.AtMs, nil
 		for _, d := range n.Damage {
 			r.Damage = append(r.Damage, fmt.Sprintf("generation %d: %s", d.Number, d.Why))
@@ -97,8 +97,8 @@ func inGeneration(point string, generation uint64) bool {
 	return ok && name.Generation.ID == generation
 }
 
-// noteOthers caches the uploader's report, so that the age of the last restore point is known while the uploader is down.
-func (u *Uploader) noteOthers(uploader int32, reports map[int32]Report) {
+// mergeReports caches the uploader's report, so that the age of the last restore point is known while the uploader is down.
+func (u *Uploader) mergeReports(uploader int32, reports map[int32]Report) {
 	u.update(func(r *Report) {
 		if r.Uploading = uploader == u.cfg.Self; r.Uploading {
 			r.Unreached = ""
@@ -118,7 +118,7 @@ func (u *Uploader) noteOthers(uploader int32, reports map[int32]Report) {
 	})
 }
 
-// giveUp hands the upload to another node. If the store fails there too, the nodes rotate.
+// giveUp lets another node become the uploader, if there is one. If the store fails on every node, the nodes take turns.
 func (u *Uploader) giveUp(why error) {
 	turn, reports := u.Report().Turn, u.cfg.Reports()
 	for _, r := range reports {
@@ -130,15 +130,15 @@ func (u *Uploader) giveUp(why error) {
 	if others[u.cfg.Self] = own; monitor.Uploader(others) == u.cfg.Self {
 		return
 	}
-	u.log.Warn("this node cannot use the store, and leaves the backup to another", "error", why)
+	u.log.Warn("this node cannot use the store, so another node takes over the backup", "error", why)
 	u.update(func(r *Report) { r.Turn, r.Unreached = own.Turn, why.Error() })
 }
 
 // probe checks that this standby node can reach the store, before it has to take over.
 func (u *Uploader) probe(ctx context.Context) {
 	if r := u.Report(); r.Point != "" && !r.Incomplete {
-		if err := u.has(ctx, r.Point); ctx.Err() == nil {
-			u.update(func(r *Report) { r.Unreached = text(err) })
+		if err := u.checkExists(ctx, r.Point); ctx.Err() == nil {
+			u.update(func(r *Report) { r.Unreached = errorText(err) })
 		}
 	}
 }

@@ -13,16 +13,16 @@ import (
 
 // session caches the store's generations. It goes stale when anything fails, another node writes, or a new listing is due.
 type session struct {
-	folder   string
-	listedAt time.Time
-	took     time.Duration // how long the listing took
-	objects  int           // in the listing
-	stale    bool
-	newest   int // the highest number of a generation
+	folder      string
+	listedAt    time.Time
+	listingTime time.Duration
+	objects     int // in the listing
+	stale       bool
+	newest      int // the highest generation number
 	// writing are the generations that get new points, newest last. The previous one stays until the newest has a complete point.
 	writing []*generation
-	others  []string // generations from across a lockstep recover, which older builds wrote to the same folder
-	// lastListed is the newest object in the listing of a directory. It is empty for a bucket, and if there was none.
+	others  []string // generations from the other side of a lockstep recover, which older builds wrote to the same folder
+	// lastListed is the newest object in the listing of a directory. It is empty for a bucket and for an empty listing.
 	lastListed string
 }
 
@@ -32,10 +32,10 @@ type storeScan struct {
 	old     *session
 	listing *archive.Listing
 	c       *clusterState // read after the listing, so it covers all of the cluster's own objects
-	// noted is the catalog's bookkeeping from before the listing. Newer notes could name objects that the listing misses.
+	// noted is the catalog's notes from before the listing. Newer notes could name objects that the listing does not have.
 	noted notes
 	own   []*archive.Generation
-	// unreadable has an error of each generation of which a first or last object cannot be read.
+	// unreadable has the error for each generation whose first or last object cannot be read.
 	unreadable map[uint64]error
 	session
 }
@@ -50,7 +50,7 @@ func (s *storeScan) resume(ctx context.Context, full bool) error {
 			return err
 		}
 	}
-	// Without notes, only the store tells whether the recovered cluster has had this folder before.
+	// Without notes, only the store's objects show whether the cluster has written to this folder since its recovery.
 	if s.c.Notes.Number == 0 && s.c.State.Cluster.Recovery > 0 && s.noted.Fork.Suffix == "" && len(s.own) == len(s.unreadable) {
 		return &forkError{"recovered", "the cluster was recovered"}
 	}
@@ -58,16 +58,16 @@ func (s *storeScan) resume(ctx context.Context, full bool) error {
 		return err
 	}
 	s.findGaps()
-	if err := s.continueNewest(ctx); err != nil {
+	if err := s.resumeNewest(ctx); err != nil {
 		return err
 	}
-	s.noteEnds()
+	s.updateNotes()
 	return nil
 }
 
 // classify adds g to own or others, or returns a forkError if a clone wrote it. An unreadable generation counts as own.
 func (s *storeScan) classify(ctx context.Context, g *archive.Generation) error {
-	n, _ := s.u.book.read()
+	n, _ := s.u.notes.read()
 	var damage error
 	for o, err := range s.u.archive.Objects(ctx, append(g.Tips(time.Time{}, false), g.Points[0])) {
 		switch {
@@ -75,8 +75,8 @@ func (s *storeScan) classify(ctx context.Context, g *archive.Generation) error {
 			damage = err
 		case err != nil:
 			return err
-		case n.foreign(o.WriterTag):
-			return copied("another cluster has written " + o.Name.String())
+		case n.isForeign(o.WriterTag):
+			return clonedError("another cluster has written " + o.Name.String())
 		case o.Cluster != nil && o.Cluster.Recovery != s.c.State.Cluster.Recovery:
 			s.others = append(s.others, g.String())
 			return nil
@@ -111,37 +111,37 @@ func (s *storeScan) findGaps() {
 	expired := func(timeMs int64) bool { return timeMs < limit && timeMs < newest }
 	for _, name := range s.ends() {
 		if _, p, err := s.listing.Find(name.String()); (err != nil || p.Missing) && !expired(name.TimeMs) {
-			s.u.noteDamage(name.Generation, s.c.at, &archive.ObjectError{Name: name.String(), Err: store.ErrNotFound})
+			s.u.recordDamage(name.Generation, s.c.at, &archive.ObjectError{Name: name.String(), Err: store.ErrNotFound})
 		}
 	}
 	for _, g := range s.own {
 		if !expired(g.Points[len(g.Points)-1].TimeMs) {
-			s.u.noteDamage(g.Generation, s.c.at, cmp.Or(g.Gap(), s.unreadable[g.ID]))
+			s.u.recordDamage(g.Generation, s.c.at, cmp.Or(g.CheckMissing(), s.unreadable[g.ID]))
 		}
 	}
 }
 
-// continueNewest takes up the newest generation, and the newest with a complete point. A damaged one goes on
+// resumeNewest resumes the newest generation, and the newest one that has a complete point. A damaged generation is continued
 // until it has a successor, because most topics can still be restored from it.
-func (s *storeScan) continueNewest(ctx context.Context) error {
+func (s *storeScan) resumeNewest(ctx context.Context) error {
 	for i, g := range slices.Backward(s.own) {
 		first := slices.IndexFunc(g.Points, func(p archive.Point) bool { return p.Complete })
-		if n, _ := s.u.book.read(); first < 0 && (i < len(s.own)-1 || n.damaged(g.ID)) {
+		if n, _ := s.u.notes.read(); first < 0 && (i < len(s.own)-1 || n.damaged(g.ID)) {
 			continue // an abandoned full backup
 		}
-		resumed, err := s.continueOne(ctx, g)
+		resumed, err := s.resumeGeneration(ctx, g)
 		if archive.IsPermanent(err) {
-			s.u.noteDamage(g.Generation, s.c.at, err)
+			s.u.recordDamage(g.Generation, s.c.at, err)
 		} else if err != nil {
 			return err
 		} else if why := s.c.whyNotAncestor(resumed.progress.state); why != "" {
-			return copied(why)
+			return clonedError(why)
 		} else {
 			s.writing = slices.Insert(s.writing, 0, resumed)
 		}
 		if first >= 0 {
 			if err == nil {
-				resumed.complete = g.Points[first].Number
+				resumed.firstComplete = g.Points[first].Number
 			}
 			break
 		}
@@ -149,32 +149,32 @@ func (s *storeScan) continueNewest(ctx context.Context) error {
 	return nil
 }
 
-// continueOne resumes a generation from its last stored point. It reuses cached state only if that is of the same point.
-func (s *storeScan) continueOne(ctx context.Context, g *archive.Generation) (*generation, error) {
+// resumeGeneration resumes a generation from its last stored point. It reuses cached state only if that belongs to the same point.
+func (s *storeScan) resumeGeneration(ctx context.Context, g *archive.Generation) (*generation, error) {
 	last, found := g.Newest(time.Time{}, false)
-	if !found { // all its points have the time of a wrong clock
+	if !found { // all its points were dated by a wrong clock
 		last = g.Points[len(g.Points)-1]
 	}
 	chain, err := g.Chain(last)
 	if err != nil {
 		return nil, err
 	}
-	resumed := &generation{first: chain[0].Name, wrong: map[format.Place]wrongLog{}}
+	resumed := &generation{first: chain[0].Name, mismatches: map[format.TP]hashMismatch{}}
 	if p, found := g.Newest(time.Time{}, true); found {
-		resumed.end = p.Name
+		resumed.lastComplete = p.Name
 	}
 	for o, err := range s.u.archive.Objects(ctx, chain[len(chain)-1:]) {
 		if err == nil {
-			resumed.position = position{last: last.Name, quiet: o.Quiet}
-			resumed.copy, err = o.Copy(o.Name)
+			resumed.position = position{last: last.Name, unchanged: o.Unchanged}
+			resumed.headerCopy, err = o.Copy(o.Name)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
 	if was, at := s.old.cachedPosition(last.Name); was != nil {
-		resumed.progress, resumed.backlog, resumed.wrong, resumed.unreadTopics = at.progress, was.backlog, was.wrong, was.unreadTopics
-		resumed.trend, resumed.purges = was.trend, was.purges
+		resumed.progress, resumed.backlog, resumed.mismatches = at.progress, was.backlog, was.mismatches
+		resumed.trend, resumed.purges, resumed.unreadTopics = was.trend, was.purges, was.unreadTopics
 		return resumed, nil
 	}
 	resumed.progress.state, err = s.u.archive.State(ctx, chain)
@@ -193,8 +193,8 @@ func (s *session) cachedPosition(name format.Name) (*generation, position) {
 	return nil, position{}
 }
 
-// noteEnds updates the catalog's notes to match the listing, after findGaps has recorded the differences.
-func (s *storeScan) noteEnds() {
+// updateNotes updates the notes to match the listing, after findGaps has recorded the differences.
+func (s *storeScan) updateNotes() {
 	var ends []format.Name
 	listed := make(map[uint64]bool)
 	for _, g := range s.own {
@@ -209,10 +209,10 @@ func (s *storeScan) noteEnds() {
 	}
 	slices.SortStableFunc(ends, func(a, b format.Name) int { return a.Time().Compare(b.Time()) })
 	limit := s.c.at.Add(-s.u.longestKeep()).UnixMilli()
-	s.u.book.edit(s.folder, func(n *notes) {
-		n.Ends = without(n.Ends, func(e end) bool { return e.Store == s.u.cfg.Store && slices.Contains(s.noted.Ends, e) })
+	s.u.notes.edit(s.folder, func(n *notes) {
+		n.Ends = without(n.Ends, func(e branchEnd) bool { return e.Store == s.u.cfg.Store && slices.Contains(s.noted.Ends, e) })
 		for _, name := range ends {
-			n.addEnd(end{s.u.cfg.Store, name.String()})
+			n.addEnd(branchEnd{s.u.cfg.Store, name.String()})
 		}
 		n.Recovery = s.c.State.Cluster.Recovery
 		n.Damage = slices.Clone(n.Damage)
@@ -230,7 +230,7 @@ func (s *storeScan) noteEnds() {
 
 // oldest returns the time of the first complete point that is not known to be damaged, 0 if there is none.
 func (s *storeScan) oldest() int64 {
-	n, _ := s.u.book.read()
+	n, _ := s.u.notes.read()
 	for _, g := range s.own {
 		if first, ok := g.FirstComplete(); ok && !n.damaged(g.ID) {
 			return first.TimeMs

@@ -20,7 +20,7 @@ import (
 func TestPointsOfManyWrittenPartitionsAreComplete(t *testing.T) {
 	const partitions = 100
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	wide := w.create("wide", partitions, nil)
 	w.simulate(func(t *testing.T) {
 		w.meanwhile = func() { watch.Pause(t.Context(), 150*time.Millisecond) }
@@ -44,13 +44,13 @@ func TestPointsOfManyWrittenPartitionsAreComplete(t *testing.T) {
 func TestFullCopyReachesItsRateAndShowsTheTimeLeft(t *testing.T) {
 	const rate = 500
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	for range 1000 {
 		w.write(plain, nil)
 	}
 	w.simulate(func(t *testing.T) {
 		var atRate time.Duration
-		w.lie = func(_ int32, s *repair.Stretch) { // the broker is twice as fast as the rate
+		w.editStretch = func(_ int32, s *repair.Stretch) { // the broker is twice as fast as the rate
 			d := time.Duration(len(s.Batches)) * time.Second / rate
 			atRate += d
 			watch.Pause(t.Context(), d/2)
@@ -72,7 +72,7 @@ func TestFullCopyReachesItsRateAndShowsTheTimeLeft(t *testing.T) {
 
 func TestFullCopyThatFallsBehindWarns(t *testing.T) {
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	w.simulate(func(t *testing.T) {
 		w.meanwhile = func() { watch.Pause(t.Context(), 4*time.Second) }
 		u := newUploader(a, w)
@@ -80,7 +80,7 @@ func TestFullCopyThatFallsBehindWarns(t *testing.T) {
 			for range 80 {
 				w.write(plain, nil)
 			}
-			w.pass(10 * time.Minute)
+			w.advanceTime(10 * time.Minute)
 			u.round(t.Context())
 		}
 		if got := u.Report().OfSize; len(got) != 1 || !strings.Contains(got[0], "no closer") {
@@ -99,14 +99,14 @@ func TestFullCopyThatFallsBehindWarns(t *testing.T) {
 }
 
 func TestManyObjectsWarn(t *testing.T) {
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	s := threePoints(newWorld(t, 1), a).session
 	if s.objects != len(m.objects) {
 		t.Errorf("it counts %d of %d objects", s.objects, len(m.objects))
 	}
 
 	s.objects += manyObjects
-	if got := sizeWarnings(s, forecast{}); len(got) != 1 || !strings.Contains(got[0].String(), "lower backup.keep") {
+	if got := sizeWarnings(s, copyForecast{}); len(got) != 1 || !strings.Contains(got[0].String(), "lower backup.keep") {
 		t.Errorf("%q", got)
 	}
 }
@@ -114,8 +114,8 @@ func TestManyObjectsWarn(t *testing.T) {
 // A week of 50 MB/s follows a full copy of 1 TiB. One object stands for each minute.
 func TestReadBackOfAWeekOfHeavyWrites(t *testing.T) {
 	const minutes, written = 24 * 60, 50e6
-	_, a := newMemory()
-	k := &newUploader(a, newWorld(t, 1)).keeper
+	_, a := newMemoryStore()
+	k := &newUploader(a, newWorld(t, 1)).maintainer
 	g := &archive.Generation{Generation: &format.Generation{ID: 1}}
 	c := &ownListing{at: time.UnixMilli(1_800_000_000_000)}
 	name := format.Name{Generation: g.Generation}
@@ -129,14 +129,14 @@ func TestReadBackOfAWeekOfHeavyWrites(t *testing.T) {
 	}
 
 	reads := make(map[int64]int)
-	read := func(r *reading) {
+	read := func(r *verifyPass) {
 		var bytes float64
-		for _, p := range r.left {
+		for _, p := range r.remaining {
 			reads[p.Number]++
 			bytes += float64(p.Size)
 		}
 		if hours := bytes / r.rate / 3600; hours > 21 || r.rate > readBackRate+1.25*written {
-			t.Errorf("%d of %d objects take %.0f h at %.0f MB/s", len(r.left), len(g.Points), hours, r.rate/1e6)
+			t.Errorf("%d of %d objects take %.0f h at %.0f MB/s", len(r.remaining), len(g.Points), hours, r.rate/1e6)
 		}
 	}
 
@@ -167,34 +167,34 @@ func TestReadBackOfAWeekOfHeavyWrites(t *testing.T) {
 	}
 }
 
-// manyPoints stores three steps' worth of objects, and lists them.
+// manyPoints stores enough objects for three verification steps, and lists them.
 func (w *world) manyPoints(u *Uploader) *ownListing {
-	for range 3 * stepBytes / leastBytes {
+	for range 3 * stepBytes / minObjectBytes {
 		w.write(plain, nil)
 		w.catchUp(u)
 	}
 	u.listingDue.Store(true)
 	w.catchUp(u)
-	return u.keeper.given.Get()
+	return u.maintainer.listing.Get()
 }
 
 func TestNextUploaderContinuesTheReadBack(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	var requests, bytes int64
-	a.Store = counting{m, &requests, &bytes}
+	a.Store = countingStore{m, &requests, &bytes}
 	w.simulate(func(t *testing.T) {
 		u := newUploader(a, w)
 		first := w.manyPoints(u)
-		u.keeper.step(t.Context(), first)
+		u.maintainer.step(t.Context(), first)
 		w.catchUp(u)
 
 		u = newUploader(a, w)
 		w.catchUp(u)
 		requests = 0
-		for u.keeper.step(t.Context(), u.keeper.given.Get()) {
+		for u.maintainer.step(t.Context(), u.maintainer.listing.Get()) {
 		}
-		if requests != 2*stepBytes/leastBytes || u.Report().VerifiedMs != first.at.UnixMilli() {
+		if requests != 2*stepBytes/minObjectBytes || u.Report().VerifiedMs != first.at.UnixMilli() {
 			t.Errorf("%d requests for %d objects: %+v", requests, len(m.objects), u.Report())
 		}
 	})
@@ -202,41 +202,41 @@ func TestNextUploaderContinuesTheReadBack(t *testing.T) {
 
 func TestDailyReadBackDoesNotWaitForASuccessor(t *testing.T) {
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	w.simulate(func(t *testing.T) {
 		u := threePoints(w, a)
 		u.fullDue.Store(true)
 		w.manyPoints(u)
-		w.pass(2 * testKeep)
+		w.advanceTime(2 * testKeep)
 		w.catchUp(u)
 		w.catchUp(u)
 
-		c := u.keeper.given.Get()
-		u.keeper.step(t.Context(), c)
-		u.keeper.step(t.Context(), c)
-		if !u.keeper.successor.underWay() || u.Report().VerifiedMs != c.at.UnixMilli() {
+		c := u.maintainer.listing.Get()
+		u.maintainer.step(t.Context(), c)
+		u.maintainer.step(t.Context(), c)
+		if !u.maintainer.successor.inProgress() || u.Report().VerifiedMs != c.at.UnixMilli() {
 			t.Errorf("%+v", u.Report())
 		}
 	})
 }
 
-// far is a store in which each read takes a second, and fails if it is told to.
-type far struct {
-	*memory
+// slowReadStore is a store in which each read takes a second, and can be made to fail.
+type slowReadStore struct {
+	*memoryStore
 	fails *atomic.Bool
 }
 
-func (f far) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+func (f slowReadStore) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
 	if !watch.Pause(ctx, time.Second) || f.fails.Swap(false) {
 		return nil, errAway
 	}
-	return f.memory.Get(ctx, name, offset, length)
+	return f.memoryStore.Get(ctx, name, offset, length)
 }
 
 func TestReadBackContinuesSoonAfterAnError(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
-	s := far{m, new(atomic.Bool)}
+	m, a := newMemoryStore()
+	s := slowReadStore{m, new(atomic.Bool)}
 	a.Store = s
 	w.simulate(func(t *testing.T) {
 		u := newUploader(a, w)
@@ -246,7 +246,7 @@ func TestReadBackContinuesSoonAfterAnError(t *testing.T) {
 		s.fails.Store(true)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
-		u.keeper.run(ctx)
+		u.maintainer.run(ctx)
 		if r := u.Report(); r.VerifiedMs == 0 || r.Unverified != "" {
 			t.Errorf("%+v", r)
 		}
@@ -255,10 +255,10 @@ func TestReadBackContinuesSoonAfterAnError(t *testing.T) {
 
 func TestReadBackHasAsManyObjectsInFlightAsTheUpload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, a := newMemory()
-		a.Store = far{m, new(atomic.Bool)}
+		m, a := newMemoryStore()
+		a.Store = slowReadStore{m, new(atomic.Bool)}
 		var points []archive.Point
-		for range format.InFlight {
+		for range format.MaxInFlight {
 			points = append(points, archive.Point{Name: format.Name{Generation: new(format.Generation)}, Size: format.ObjectBytes + 1<<20})
 		}
 
@@ -271,13 +271,13 @@ func TestReadBackHasAsManyObjectsInFlightAsTheUpload(t *testing.T) {
 	})
 }
 
-// streaming is a world in which all partitions are written between two points, and one is purged during each.
-type streaming struct {
+// streamingWorld is a world in which all partitions are written between two points, and one is purged during each.
+type streamingWorld struct {
 	*world
 	repartition fsm.TP
 }
 
-func (s streaming) Logs(ctx context.Context) (map[fsm.TP]Log, error) {
+func (s streamingWorld) Logs(ctx context.Context) (map[fsm.TP]Log, error) {
 	for _, tp := range s.partitions() {
 		s.write(tp, nil)
 	}
@@ -287,7 +287,7 @@ func (s streaming) Logs(ctx context.Context) (map[fsm.TP]Log, error) {
 	return s.world.Logs(ctx)
 }
 
-func (s streaming) Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error) {
+func (s streamingWorld) Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error) {
 	if tp != s.repartition {
 		watch.Pause(ctx, 4*time.Second)
 		s.logs[s.repartition].start = s.logs[s.repartition].end.Offset
@@ -297,9 +297,9 @@ func (s streaming) Read(ctx context.Context, node int32, tp fsm.TP, from int64) 
 
 func TestBackupEndsBesideATopicThatIsPurgedInEveryPoint(t *testing.T) {
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	w.create("wide", 5, nil)
-	s := streaming{w, fsm.TP{Topic: w.create("repartition", 1, nil)}}
+	s := streamingWorld{w, fsm.TP{Topic: w.create("repartition", 1, nil)}}
 	w.simulate(func(t *testing.T) {
 		u := newUploader(a, s)
 		for generation, full := range []bool{false, true} {

@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// emptiedError is returned for a directory that has lost the whole backup. That is how a network share looks when it is
-// not mounted, so a new copy would fill the machine's own disk, and be lost with it.
+// emptiedError is returned for a directory that has lost the whole backup. An unmounted network share looks like that, and a new
+// full copy would then fill the machine's own disk and be lost with the machine.
 type emptiedError struct{ folder string }
 
 func (e *emptiedError) Error() string {
@@ -23,8 +23,8 @@ func isEmptied(err error) bool {
 	return is
 }
 
-// checkDirectory returns an emptiedError if the backup vanished before or during the scan. With full, the operator accepts a
-// directory that was empty before.
+// checkDirectory returns an emptiedError if the backup vanished before or during the scan. If full is set, the operator has
+// accepted that the directory was already empty.
 func (s *storeScan) checkDirectory(ctx context.Context, full bool) error {
 	if !s.u.cfg.Directory {
 		return nil
@@ -41,7 +41,7 @@ func (s *storeScan) checkDirectory(ctx context.Context, full bool) error {
 	return s.u.checkMounted(ctx, &s.session)
 }
 
-// emptied reports whether the backup has vanished, except for what one round wrote before it noticed.
+// emptied reports whether the backup has vanished. It ignores the objects that one round wrote before the loss was noticed.
 func (s *storeScan) emptied() bool {
 	for _, g := range s.own {
 		last := g.Points[len(g.Points)-1]
@@ -55,23 +55,23 @@ func (s *storeScan) emptied() bool {
 // checkMounted returns an emptiedError if a directory has lost the newest object of its listing. The next listing tells whether
 // all the others are gone too.
 //
-// A share can go at any moment, and whoever reads it then reports damage. So this check also holds for damaged generations.
+// A share can be unmounted at any time, and its readers then report damage. This check thus also applies to damaged generations.
 func (u *Uploader) checkMounted(ctx context.Context, s *session) error {
 	if s.lastListed == "" {
 		return nil
 	}
 
-	err := u.has(ctx, s.lastListed)
+	err := u.checkExists(ctx, s.lastListed)
 	switch {
 	case errors.Is(err, store.ErrNotFound):
 		return &emptiedError{s.folder}
-	case errors.Is(err, store.ErrUnreadable): // damaged, but there
+	case errors.Is(err, store.ErrUnreadable): // the object is damaged, but it exists
 		return nil
 	}
 	return err
 }
 
-// putFirst stores the first object of a full copy. It leaves none on an empty mount point, which would then pass for the store.
+// putFirst stores a full copy's first object, but never leaves it on an empty mount point, which would then look like the store.
 func (u *Uploader) putFirst(ctx context.Context, name string, object []byte) error {
 	if err := u.checkMounted(ctx, u.session); err != nil {
 		return err

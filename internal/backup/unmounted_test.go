@@ -13,30 +13,30 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// share is a directory that is unmounted just before one of its reads. Later writes go to the empty mount point.
-type share struct {
-	*memory
-	readsLeft  atomic.Int64
-	goesAtCopy bool              // it goes just before the first object of a full copy instead
-	remote     map[string][]byte // what it had then; nil while it is mounted
+// networkShare is a directory that is unmounted just before one of its reads. Later writes go to the empty mount point.
+type networkShare struct {
+	*memoryStore
+	readsLeft     atomic.Int64
+	unmountAtCopy bool              // unmount just before the first object of a full copy instead
+	remote        map[string][]byte // its contents when it was unmounted; nil while it is mounted
 }
 
-func (s *share) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+func (s *networkShare) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
 	if s.readsLeft.Add(-1) == 0 {
 		s.unmount()
 	}
-	return s.memory.Get(ctx, name, offset, length)
+	return s.memoryStore.Get(ctx, name, offset, length)
 }
 
-func (s *share) Put(ctx context.Context, object string, data []byte) error {
-	if name, _ := format.ParseName(object); name.Number == 1 && s.goesAtCopy {
-		s.goesAtCopy = false
+func (s *networkShare) Put(ctx context.Context, object string, data []byte) error {
+	if name, _ := format.ParseName(object); name.Number == 1 && s.unmountAtCopy {
+		s.unmountAtCopy = false
 		s.unmount()
 	}
-	return s.memory.Put(ctx, object, data)
+	return s.memoryStore.Put(ctx, object, data)
 }
 
-func (s *share) unmount() {
+func (s *networkShare) unmount() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.remote = maps.Clone(s.objects)
@@ -44,9 +44,9 @@ func (s *share) unmount() {
 }
 
 // onShare returns an uploader with a complete generation that has not been read back yet.
-func onShare(w *world) (*share, *Uploader) {
-	m, _ := newMemory()
-	s := &share{memory: m}
+func onShare(w *world) (*networkShare, *Uploader) {
+	m, _ := newMemoryStore()
+	s := &networkShare{memoryStore: m}
 	u := newUploader(&archive.Archive{Store: s, Keys: testKeys}, w)
 	u.cfg.Directory = true
 	for range 3 {
@@ -56,8 +56,8 @@ func onShare(w *world) (*share, *Uploader) {
 	return s, u
 }
 
-// waitsForShare checks that the backup stops until the share is mounted again, and then goes on.
-func (w *world) waitsForShare(s *share, u *Uploader) {
+// waitsForShare checks that the backup stops until the share is mounted again, and then continues.
+func (w *world) waitsForShare(s *networkShare, u *Uploader) {
 	w.t.Helper()
 	for range 3 {
 		w.write(plain, nil)
@@ -81,14 +81,14 @@ func (w *world) waitsForShare(s *share, u *Uploader) {
 	}
 }
 
-// The reads are those of a listing, a point and a verification. Each would take a missing object for damage.
-func TestShareThatGoesAtAnyRead(t *testing.T) {
+// The reads are those of a listing, a point and a verification. Each could mistake a missing object for damage.
+func TestShareUnmountedAtAnyRead(t *testing.T) {
 	for read := int64(1); ; read++ {
 		w := newWorld(t, 1)
 		s, u := onShare(w)
 		s.readsLeft.Store(read)
 		w.write(plain, nil)
-		w.tend(u)
+		w.maintain(u)
 		if s.remote == nil {
 			if read == 1 {
 				t.Fatal("nothing was read")
@@ -101,20 +101,20 @@ func TestShareThatGoesAtAnyRead(t *testing.T) {
 	}
 }
 
-// The verification has reported damage, but has not asked for a listing yet. Points of two rounds would make
-// the mount point pass for the store.
-func TestShareThatGoesDuringAPointAndAVerification(t *testing.T) {
+// The verification has reported damage, but has not requested a listing yet. Points from two rounds would make the empty mount
+// point look like the store.
+func TestShareUnmountedDuringAPointAndAVerification(t *testing.T) {
 	w := newWorld(t, 1)
 	s, u := onShare(w)
 	w.meanwhile = func() {
 		w.meanwhile = nil
 		s.unmount()
-		u.noteDamage(u.outcome.Get().point.Generation, time.UnixMilli(w.nowMs), store.ErrNotFound)
+		u.recordDamage(u.outcome.Get().point.Generation, time.UnixMilli(w.nowMs), store.ErrNotFound)
 	}
 	w.waitsForShare(s, u)
 }
 
-func TestShareThatGoesWhileAFullCopyBegins(t *testing.T) {
+func TestShareUnmountedWhileAFullCopyBegins(t *testing.T) {
 	w := newWorld(t, 1)
 	s, u := onShare(w)
 	w.nowMs += 2 * testKeep.Milliseconds()
@@ -125,16 +125,16 @@ func TestShareThatGoesWhileAFullCopyBegins(t *testing.T) {
 	w.waitsForShare(s, u)
 }
 
-func TestShareThatGoesAsTheFirstObjectIsWritten(t *testing.T) {
+func TestShareUnmountedAsTheFirstObjectIsWritten(t *testing.T) {
 	w := newWorld(t, 1)
 	s, u := onShare(w)
 	w.nowMs += 2 * testKeep.Milliseconds()
-	s.goesAtCopy = true
+	s.unmountAtCopy = true
 	w.waitsForShare(s, u)
 }
 
-// The operator asked while the share was there, and so has not accepted an empty directory.
-func TestShareThatGoesAfterAFullCopyWasRequested(t *testing.T) {
+// The operator requested the full copy while the share was mounted, and so has not accepted an empty directory.
+func TestShareUnmountedAfterAFullCopyWasRequested(t *testing.T) {
 	w := newWorld(t, 1)
 	s, u := onShare(w)
 	u.fullDue.Store(true)
@@ -146,8 +146,8 @@ func TestShareThatGoesAfterAFullCopyWasRequested(t *testing.T) {
 func TestDirectoryThatLosesOneObjectGetsAFullCopy(t *testing.T) {
 	w := newWorld(t, 1)
 	s, u := onShare(w)
-	last := w.tend(u).point
-	w.tend(u)
+	last := w.maintain(u).point
+	w.maintain(u)
 	delete(s.objects, last.String())
 
 	w.write(plain, nil)

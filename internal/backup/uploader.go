@@ -16,11 +16,11 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Config are the settings of an Uploader.
+// Config holds the settings of an Uploader.
 type Config struct {
 	Self           int32
 	Interval, Keep time.Duration
-	BytesPerSecond int64 // of a full copy, and of reading back; 0: no limit for a full copy
+	BytesPerSecond int64 // limits full copies and verification; 0: no limit for a full copy
 	// Store is the store.ID, which changes with backup.to. Directory is false for a bucket.
 	Store     string
 	Directory bool
@@ -28,39 +28,39 @@ type Config struct {
 	Reports func() map[int32]Report
 	Logger  hclog.Logger
 
-	objectBytes int // smaller in tests
-	passEvery   time.Duration
+	objectBytes    int // smaller in tests
+	readRetryDelay time.Duration
 }
 
 const (
-	// storeTimeout bounds one step that needs the store, and clusterTimeout one that needs the leaders.
+	// storeTimeout limits one step that uses the store, and clusterTimeout one that asks the Raft leaders.
 	storeTimeout   = 5 * time.Minute
 	clusterTimeout = 5 * time.Second
-	// longestRound bounds the reading for one point, and the pause after an incomplete one.
-	longestRound = 10 * time.Second
-	// lookEvery is how often a node checks whether it has become the uploader.
-	lookEvery = time.Second
-	// catchUpEvery is the pause while there is more to read.
-	catchUpEvery = 50 * time.Millisecond
+	// maxRoundTime limits how long one point reads, and the pause after an incomplete point.
+	maxRoundTime = 10 * time.Second
+	// roleCheckInterval is how often a node checks whether it has become the uploader.
+	roleCheckInterval = time.Second
+	// catchUpPause is the pause between rounds while there is more to read.
+	catchUpPause = 50 * time.Millisecond
 )
 
 // Uploader takes restore points while this node is the chosen uploader, and stands by otherwise.
 type Uploader struct {
-	cfg     Config
-	log     hclog.Logger
-	archive *archive.Archive
-	cluster Cluster
-	book    notebook
-	keeper  keeper
+	cfg        Config
+	log        hclog.Logger
+	archive    *archive.Archive
+	cluster    Cluster
+	notes      notesCache
+	maintainer maintainer
 
-	// These belong to the goroutine of run. The uploads that it waits for may read session.
+	// Only the goroutine of run uses these fields, except that the uploads which it waits for may read session.
 	session          *session
 	writer           *format.Writer
-	starts           map[fsm.TP]int64 // the log starts that were last read; without zeros
+	starts           map[fsm.TP]int64 // the log start offsets that were last read; zeros are omitted
 	cloneSuspectedAt time.Time        // since when all members seem to run on copied data_dirs
 
 	wake                chan struct{} // capacity 1
-	begun               atomic.Int64  // counts the rounds
+	rounds              atomic.Int64  // the number of rounds that have begun
 	fullDue, listingDue atomic.Bool
 	outcome             watch.Value[outcome]
 	uploaded, readBack  atomic.Int64 // bytes
@@ -73,14 +73,13 @@ type Uploader struct {
 
 // New returns an Uploader that does nothing until Open.
 func New(cfg Config, a *archive.Archive, c Cluster) *Uploader {
-	cfg.objectBytes, cfg.passEvery = cmp.Or(cfg.objectBytes, format.ObjectBytes), cmp.Or(cfg.passEvery, passEvery)
+	cfg.objectBytes, cfg.readRetryDelay = cmp.Or(cfg.objectBytes, format.ObjectBytes), cmp.Or(cfg.readRetryDelay, readRetryDelay)
 	u := &Uploader{cfg: cfg, log: cfg.Logger, archive: a, cluster: c, wake: make(chan struct{}, 1), stop: func() {}}
-	u.keeper.u, u.book.tag.Writer = u, format.NewID()
+	u.maintainer.u, u.notes.tag.Writer = u, format.NewID()
 	u.report.Set(Report{IntervalMs: cfg.Interval.Milliseconds(), KeepMs: cfg.Keep.Milliseconds(), Key: a.Keys.ID()})
 	return u
 }
 
-// Open starts the Uploader.
 func (u *Uploader) Open() {
 	if u.cfg.Interval == 0 {
 		return
@@ -88,7 +87,7 @@ func (u *Uploader) Open() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() { u.run(ctx) })
-	wg.Go(func() { u.keeper.run(ctx) })
+	wg.Go(func() { u.maintainer.run(ctx) })
 	u.stop = func() {
 		cancel()
 		wg.Wait()
@@ -103,21 +102,21 @@ func (u *Uploader) run(ctx context.Context) {
 	for {
 		reports := u.cfg.Reports()
 		uploader := monitor.Uploader(reports)
-		u.noteOthers(uploader, reports)
-		pause := lookEvery
+		u.mergeReports(uploader, reports)
+		pause := roleCheckInterval
 		if began := time.Now(); uploader != u.cfg.Self {
 			u.stepDown()
-			if due, failing = (time.Time{}), (time.Time{}); began.Sub(probed) > probeEvery || u.Report().Unreached != "" && began.Sub(probed) > longestRound {
+			if due, failing = (time.Time{}), (time.Time{}); began.Sub(probed) > probeEvery || u.Report().Unreached != "" && began.Sub(probed) > maxRoundTime {
 				u.probe(ctx)
 				probed = began
 			}
 		} else if !began.Before(due) {
 			before := u.outcome.Get()
 			o := u.round(ctx)
-			due, failing = began.Add(u.pauseAfter(before, o)), u.stillFailing(failing, began, o)
+			due, failing = began.Add(u.pauseAfter(before, o)), u.trackFailure(failing, began, o)
 		}
 		if !due.IsZero() {
-			pause = max(catchUpEvery, min(pause, time.Until(due)))
+			pause = max(catchUpPause, min(pause, time.Until(due)))
 		}
 		select {
 		case <-time.After(pause):
@@ -129,35 +128,35 @@ func (u *Uploader) run(ctx context.Context) {
 	}
 }
 
-// stepDown frees the memory of an uploader.
+// stepDown frees the state that only the active uploader needs.
 func (u *Uploader) stepDown() {
 	u.fullDue.Store(false)
-	if u.session, u.writer, u.starts = nil, nil, nil; u.keeper.given.Get() != nil {
-		u.keeper.give(nil)
+	if u.session, u.writer, u.starts = nil, nil, nil; u.maintainer.listing.Get() != nil {
+		u.maintainer.setListing(nil)
 	}
 }
 
-// stillFailing returns when the store began to fail, and hands over after giveUpAfter, unless this node is freeing space.
-func (u *Uploader) stillFailing(since, began time.Time, o outcome) time.Time {
+// trackFailure returns when the store began to fail. After giveUpAfter another node takes over, unless this one is freeing space.
+func (u *Uploader) trackFailure(since, began time.Time, o outcome) time.Time {
 	switch {
-	case o.failed == nil:
+	case o.storeErr == nil:
 		return time.Time{}
 	case since.IsZero():
 		since = began
 	}
-	if time.Since(since) < giveUpAfter || u.keeper.freeing.Load() {
+	if time.Since(since) < giveUpAfter || u.maintainer.freeing.Load() {
 		return since
 	}
-	u.giveUp(o.failed)
+	u.giveUp(o.storeErr)
 	return time.Time{}
 }
 
 func (u *Uploader) pauseAfter(before, o outcome) time.Duration {
 	switch {
-	case o.failed == nil && (o.unfinished || o.overtaken && !before.overtaken || u.listingDue.Load()):
+	case o.storeErr == nil && (o.unfinished || o.deletedUnread && !before.deletedUnread || u.listingDue.Load()):
 		return 0
 	case o.complete:
 		return u.cfg.Interval
 	}
-	return min(u.cfg.Interval, longestRound/2)
+	return min(u.cfg.Interval, maxRoundTime/2)
 }

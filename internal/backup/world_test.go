@@ -19,57 +19,57 @@ import (
 	"lockstep/kafkawire"
 )
 
-// world is a cluster with two brokers, whose clients, retention and cleaners go on between any two calls
-// of the uploader. Its logs are made by partlog, as the state machine's are. One goroutine uses it.
+// world is a simulated cluster with two brokers, whose clients, retention and log cleaners run between any two calls of the
+// uploader. Its logs are built by partlog, as in the state machine. It is not safe for concurrent use.
 type world struct {
 	t     testing.TB
 	rng   *rand.Rand
-	busy  int // the most steps between two calls
+	busy  int // the maximum number of steps between two calls
 	nowMs int64
-	site
+	cloneState
 	version uint64
 	topics  map[uint64]format.Topic
 	logs    map[fsm.TP]*worldLog
 	ids     []*worldID
 	number  uint64 // of the last transaction
 	commits int64
-	// truths are by the time of a point.
+	// truths has the expected state for each point, by the point's time.
 	truths map[int64]*truth
 	down   map[int32]bool
 	reads  int
-	// lie changes a stretch, and meanwhile runs before each read, if they are not nil.
-	lie       func(node int32, s *repair.Stretch)
-	meanwhile func()
+	// If set, editStretch changes the result of each read, and meanwhile runs before each read.
+	editStretch func(node int32, s *repair.Stretch)
+	meanwhile   func()
 }
 
-// site is what a copy of the cluster has for itself.
-type site struct {
+// cloneState is the state that each clone of the cluster has separately.
+type cloneState struct {
 	recovery int16
 	notes    fsm.BackupNotes
 	places   map[int32]string
 	moved    map[int32]bool
-	older    bool // its feature level has no notes
+	older    bool // its feature level does not support notes
 }
 
-// replica is a copy of the world's cluster. It has the same records, and another committed offset.
-type replica struct {
+// clonedCluster is a clone of the world's cluster. It has the same records, but a different committed offset.
+type clonedCluster struct {
 	*world
-	site
+	cloneState
 }
 
-func (r *replica) Catalog(ctx context.Context) (*Catalog, error) {
+func (r *clonedCluster) Catalog(ctx context.Context) (*Catalog, error) {
 	c, err := r.world.Catalog(ctx)
 	r.describe(c)
-	c.State.Offsets = map[format.GroupPlace]format.Offset{bankOffset: {Metadata: "of a copy"}}
+	c.State.Offsets = map[format.GroupTP]format.Offset{bankOffset: {Metadata: "of a copy"}}
 	return c, err
 }
 
-func (s *site) describe(c *Catalog) {
-	c.State.Cluster.Recovery, c.Notes, c.KeepsNotes, c.Places = s.recovery, s.notes, !s.older, s.places
-	c.Moved = s.moved
+func (s *cloneState) describe(c *Catalog) {
+	c.State.Cluster.Recovery, c.Notes, c.SupportsNotes, c.DataDirs = s.recovery, s.notes, !s.older, s.places
+	c.DataDirMoved = s.moved
 }
 
-func (s *site) Note(_ context.Context, notes fsm.BackupNotes) error {
+func (s *cloneState) CommitNotes(_ context.Context, notes fsm.BackupNotes) error {
 	if s.older || notes.Number != s.notes.Number+1 {
 		return errors.New("it is refused")
 	}
@@ -77,7 +77,7 @@ func (s *site) Note(_ context.Context, notes fsm.BackupNotes) error {
 	return nil
 }
 
-// worldSeed makes the broker producers wrap around.
+// worldSeed is chosen so that the brokers' producer ids wrap around.
 const worldSeed = 1<<62 - 5
 
 type truth struct {
@@ -95,7 +95,7 @@ type worldTransaction struct {
 	writer   partlog.Writer
 	outcome  partlog.Outcome
 	commit   int64            // its place among the commits
-	unmarked map[fsm.TP]int32 // with the number of records
+	unmarked map[fsm.TP]int32 // partitions without a marker yet, with their numbers of records
 }
 
 type worldLog struct {
@@ -108,7 +108,7 @@ type worldItem struct {
 	partlog.Item
 	records []record
 	of      *worldTransaction
-	// cleaned is by node: 1 if the cleaner has seen it, 2 if it has removed it.
+	// cleaned is, for each node, 1 if the log cleaner has seen the item, and 2 if it has removed it.
 	cleaned map[int32]int
 }
 
@@ -119,7 +119,7 @@ type record struct {
 
 func newWorld(t testing.TB, seed uint64) *world {
 	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 0)), nowMs: 1_800_000_000_000, topics: map[uint64]format.Topic{}, logs: map[fsm.TP]*worldLog{},
-		ids: []*worldID{{}, {}, {}}, truths: map[int64]*truth{}, down: map[int32]bool{}, site: site{places: map[int32]string{1: "a", 2: "b"}}}
+		ids: []*worldID{{}, {}, {}}, truths: map[int64]*truth{}, down: map[int32]bool{}, cloneState: cloneState{places: map[int32]string{1: "a", 2: "b"}}}
 	w.create("plain", 2, nil)
 	w.create("brief", 1, map[string]string{"cleanup.policy": "compact", "delete.retention.ms": "0"})
 	w.create("table", 1, map[string]string{"cleanup.policy": "compact"})
@@ -163,7 +163,7 @@ func (w *world) purge(tp fsm.TP) {
 	l.start += w.rng.Int64N(max(0, w.stable(tp)-l.start) + 1)
 }
 
-func (w *world) stir() { w.steps(w.rng.IntN(w.busy + 1)) }
+func (w *world) runRandomSteps() { w.steps(w.rng.IntN(w.busy + 1)) }
 
 // write appends a batch. Those of compacted topics have one record.
 func (w *world) write(tp fsm.TP, of *worldTransaction) {
@@ -234,7 +234,7 @@ func (w *world) stable(tp fsm.TP) int64 {
 	return w.logs[tp].end.Offset
 }
 
-// clean is a pass of a node's cleaner. It leaves the newest batch alone, and needs two passes for a tombstone.
+// clean runs one pass of a node's log cleaner. It skips the newest batch, and needs two passes to remove a tombstone.
 func (w *world) clean(tp fsm.TP, node int32) {
 	below, later := min(w.stable(tp), w.logs[tp].end.Offset-1), map[string]bool{}
 	for _, it := range slices.Backward(w.logs[tp].items) {
@@ -250,7 +250,7 @@ func (w *world) clean(tp fsm.TP, node int32) {
 	}
 }
 
-var bankOffset = format.GroupPlace{Group: "bank\xff", Place: format.Place{Topic: 1}}
+var bankOffset = format.GroupTP{Group: "bank\xff", TP: format.TP{Topic: 1}}
 
 func (w *world) Now() (time.Time, bool) {
 	w.nowMs++
@@ -265,13 +265,13 @@ func (w *world) truth() *truth {
 }
 
 func (w *world) Catalog(context.Context) (*Catalog, error) {
-	w.stir()
-	c := &Catalog{Origin: testFolder, Turns: map[int64]Turn{}, NextWriter: partlog.NewWriter(worldSeed + w.number + 1),
+	w.runRandomSteps()
+	c := &Catalog{Origin: testFolder, LatestTxns: map[int64]LatestTxn{}, NextWriter: partlog.NewWriter(worldSeed + w.number + 1),
 		State: format.State{Cluster: format.Cluster{Version: w.version, Defaults: map[string]string{"delete.retention.ms": "86400000"}},
-			Topics: maps.Clone(w.topics), Offsets: map[format.GroupPlace]format.Offset{bankOffset: {Offset: w.commits, Metadata: "\xfe"}}}}
+			Topics: maps.Clone(w.topics), Offsets: map[format.GroupTP]format.Offset{bankOffset: {Offset: w.commits, Metadata: "\xfe"}}}}
 	for _, id := range w.ids {
 		if id.current != nil {
-			c.Turns[id.writer.Producer] = Turn{id.writer.Turn, id.current.outcome}
+			c.LatestTxns[id.writer.Producer] = LatestTxn{id.writer.Turn, id.current.outcome}
 		}
 	}
 	w.describe(c)
@@ -285,7 +285,7 @@ func (w *world) Catalog(context.Context) (*Catalog, error) {
 func (w *world) Logs(context.Context) (map[fsm.TP]Log, error) {
 	all := make(map[fsm.TP]Log)
 	for _, tp := range w.partitions() {
-		w.stir()
+		w.runRandomSteps()
 		l := w.logs[tp]
 		all[tp], w.truth().ends[tp] = Log{TP: tp, Start: l.start, End: l.end.Offset, Hash: l.end.Hash}, l.end.Offset
 	}
@@ -298,7 +298,7 @@ func (w *world) Read(_ context.Context, node int32, tp fsm.TP, from int64) (repa
 	if w.meanwhile != nil {
 		w.meanwhile()
 	}
-	w.stir()
+	w.runRandomSteps()
 	if w.down[node] {
 		return repair.Stretch{}, errors.New("it is down")
 	}
@@ -321,13 +321,13 @@ func (w *world) Read(_ context.Context, node int32, tp fsm.TP, from int64) (repa
 			s.TxnStatuses.Aborted = append(s.TxnStatuses.Aborted, it.Base)
 		}
 	}
-	if w.lie != nil {
-		w.lie(node, &s)
+	if w.editStretch != nil {
+		w.editStretch(node, &s)
 	}
 	return s, nil
 }
 
-// want returns what a restore must give from an offset on, for the point at a time.
+// want returns the records from an offset on that a restore of the point at timeMs must produce.
 func (w *world) want(tp fsm.TP, from, timeMs int64) (all []record) {
 	was := w.truths[timeMs]
 	for _, it := range w.logs[tp].items {

@@ -11,7 +11,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Positions in a batch's header, which kafkawire describes.
+// Byte positions in the header of a record batch; see package kafkawire.
 const (
 	lengthAt     = 8
 	lengthEnd    = 12
@@ -23,7 +23,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // ErrInvalid is returned for bytes that Kafka could not load.
 var ErrInvalid = errors.New("invalid segment data")
 
-// Place sets what a broker sets when it appends a batch: the base offset, and the leader epoch of a new partition.
+// Place sets the header fields that a broker sets on append: the base offset, and the leader epoch (0, as in a new partition).
 func Place(header kafkawire.Batch, base int64) {
 	binary.BigEndian.PutUint64(header, uint64(base))
 	kafkawire.SetEpochs(header[:kafkawire.BatchHeaderLen], 0)
@@ -50,7 +50,7 @@ func readMarker(header kafkawire.Batch, body []byte) (commit bool, coordinatorEp
 	return commit, int32(binary.BigEndian.Uint32(value[2:])), nil
 }
 
-// checkBatch does what a broker does when it recovers a segment. It checks nothing when it loads one.
+// checkBatch validates a batch as a broker does during log recovery. A broker that merely loads a segment validates nothing.
 func checkBatch(header kafkawire.Batch, body []byte) error {
 	switch {
 	case header.Magic() != 2 || sizeOf(header) != int64(len(header)+len(body)):

@@ -10,20 +10,20 @@ import (
 	"lockstep/kafkawire"
 )
 
-// The lengths of the indexes' entries. Offsets in them are relative to the segment's base offset.
+// The sizes of index entries. Their offsets are relative to the segment's base offset.
 const (
 	indexEntryLen     = 8  // a batch's last offset, and its position
 	timeIndexEntryLen = 12 // the highest timestamp so far, and the last offset of its batch
 )
 
-// Each segment costs the broker a descriptor and two mappings, so segment.ms does not end a segment that is too small.
+// Each segment costs the broker a file descriptor and two memory mappings, so segment.ms does not roll a segment that is too small.
 const (
-	freeTimeRolls     = 32       // this many segments may be of any size, unless the log is only compacted
-	minTimeRollBytes  = 1 << 20  // the others
-	minCompactedBytes = 16 << 20 // retention frees nothing there, and the peer's cleaner has merged its segments too
+	maxSmallSegments  = 32       // the first segments may have any size, unless Limits.OnlyCompacted
+	minTimeRollBytes  = 1 << 20  // the minimum size of later segments
+	minCompactedBytes = 16 << 20 // the minimum if Limits.OnlyCompacted, where retention frees nothing and the cleaner merges segments
 )
 
-// Limits are the topic configs that shape segments.
+// Limits are the topic configs that decide when a segment is rolled and how it is indexed.
 type Limits struct {
 	Bytes         int64 // segment.bytes
 	Ms            int64 // segment.ms
@@ -32,27 +32,27 @@ type Limits struct {
 	OnlyCompacted bool  // cleanup.policy is compact, without delete
 }
 
-// Extent says what a segment holds.
+// Extent is the range of offsets and bytes in a segment.
 type Extent struct {
-	Base, End    int64 // the offset in its name, and the one after its last batch; equal if it is empty
+	Base, End    int64 // its base offset, and the offset after its last batch; equal if it is empty
 	Size, LastAt int64 // its length, and the position of its last batch
 }
 
-// marks is what a Builder remembers of its batches.
-type marks struct {
-	Number         int64 // of segments before this one
+// indexState is what a Builder must remember of earlier batches to index and roll a segment.
+type indexState struct {
+	Number         int64 // the number of segments before this one
 	IndexedAt      int64 // the position in the last index entry
 	FirstTimestamp int64 // -1: none
-	MaxTimestamp   int64 // likewise
+	MaxTimestamp   int64 // -1: none
 	MaxAt          int64 // the last offset of the first batch with MaxTimestamp
 }
 
-// Builder is told the batches of a segment, and makes the files that go with its .log file. With them a broker loads the
-// segment without reading it. It is not safe for concurrent use.
+// Builder receives the batches of a segment, and builds the indexes and the producer snapshot for its .log file. With these files
+// a broker loads the segment without reading it. A Builder is not safe for concurrent use.
 type Builder struct {
 	Extent
 	limits    Limits
-	marks     marks
+	state     indexState
 	producers producers
 
 	index, timeIndex, txnIndex []byte
@@ -61,20 +61,20 @@ type Builder struct {
 // NewBuilder begins the first segment of a log.
 func NewBuilder(base int64, limits Limits) *Builder {
 	return &Builder{Extent: Extent{Base: base, End: base}, limits: limits, producers: newProducers(),
-		marks: marks{FirstTimestamp: -1, MaxTimestamp: -1}}
+		state: indexState{FirstTimestamp: -1, MaxTimestamp: -1}}
 }
 
-// Next begins the following segment, which takes over the producers. Do not use b afterwards.
+// Next begins the following segment, which inherits the producer state. Do not use b afterwards.
 func (b *Builder) Next(base int64) *Builder {
 	next := NewBuilder(base, b.limits)
-	next.producers, next.marks.Number = b.producers, b.marks.Number+1
+	next.producers, next.state.Number = b.producers, b.state.Number+1
 	return next
 }
 
 // Fits reports whether a batch belongs in this segment rather than in a new one.
 func (b *Builder) Fits(header kafkawire.Batch) bool {
 	switch {
-	case !b.reaches(header):
+	case !b.canIndex(header):
 		return false
 	case b.Size == 0:
 		return true
@@ -85,28 +85,28 @@ func (b *Builder) Fits(header kafkawire.Batch) bool {
 	return b.Size+sizeOf(header) <= b.limits.Bytes && int64(indexBytes) <= b.limits.IndexBytes && !b.tooOldFor(header)
 }
 
-// reaches reports whether an index can name the batch.
-func (b *Builder) reaches(header kafkawire.Batch) bool {
+// canIndex reports whether the batch's relative offset and position fit into the 32 bits of an index entry.
+func (b *Builder) canIndex(header kafkawire.Batch) bool {
 	return LastOffset(header)-b.Base <= math.MaxInt32 && b.Size+sizeOf(header) <= math.MaxInt32
 }
 
 func (b *Builder) tooOldFor(header kafkawire.Batch) bool {
 	switch {
-	case b.marks.FirstTimestamp < 0 || header.MaxTimestamp()-b.marks.FirstTimestamp <= b.limits.Ms:
+	case b.state.FirstTimestamp < 0 || header.MaxTimestamp()-b.state.FirstTimestamp <= b.limits.Ms:
 		return false
 	case b.limits.OnlyCompacted:
 		return b.Size >= minCompactedBytes
 	}
-	return b.marks.Number < freeTimeRolls || b.Size >= minTimeRollBytes
+	return b.state.Number < maxSmallSegments || b.Size >= minTimeRollBytes
 }
 
-// Add notes the segment's next batch. It returns ErrInvalid, and changes nothing, if a broker could not recover a log with it.
+// Add indexes the segment's next batch. If the batch would break a broker's log recovery, it returns ErrInvalid and changes nothing.
 func (b *Builder) Add(header kafkawire.Batch, body []byte) error {
 	if err := checkBatch(header, body); err != nil {
 		return err
 	}
-	if header.BaseOffset() < b.End || !b.reaches(header) {
-		return invalid(header, "is outside the offsets that its segment has left")
+	if header.BaseOffset() < b.End || !b.canIndex(header) {
+		return invalid(header, "is outside the remaining offset range of its segment")
 	}
 
 	aborted, err := b.producers.add(header, body)
@@ -118,18 +118,18 @@ func (b *Builder) Add(header kafkawire.Batch, body []byte) error {
 	}
 
 	last := LastOffset(header)
-	if header.MaxTimestamp() > b.marks.MaxTimestamp {
-		b.marks.MaxTimestamp, b.marks.MaxAt = header.MaxTimestamp(), last
+	if header.MaxTimestamp() > b.state.MaxTimestamp {
+		b.state.MaxTimestamp, b.state.MaxAt = header.MaxTimestamp(), last
 	}
-	if b.marks.FirstTimestamp < 0 && !header.MayBeFiller() {
-		b.marks.FirstTimestamp = header.MaxTimestamp()
+	if b.state.FirstTimestamp < 0 && !header.MayBeFiller() {
+		b.state.FirstTimestamp = header.MaxTimestamp()
 	}
 
-	if b.Size-b.marks.IndexedAt > b.limits.IndexInterval {
+	if b.Size-b.state.IndexedAt > b.limits.IndexInterval {
 		b.index = binary.BigEndian.AppendUint32(b.index, uint32(last-b.Base))
 		b.index = binary.BigEndian.AppendUint32(b.index, uint32(b.Size))
 		b.timeIndex = b.withMaxTimestamp(b.timeIndex)
-		b.marks.IndexedAt = b.Size
+		b.state.IndexedAt = b.Size
 	}
 
 	b.End, b.LastAt = last+1, b.Size
@@ -143,15 +143,15 @@ func (b *Builder) withMaxTimestamp(timeIndex []byte) []byte {
 	if len(timeIndex) > 0 {
 		indexed = int64(binary.BigEndian.Uint64(timeIndex[len(timeIndex)-timeIndexEntryLen:]))
 	}
-	if b.marks.MaxTimestamp <= indexed {
+	if b.state.MaxTimestamp <= indexed {
 		return timeIndex
 	}
 
-	timeIndex = binary.BigEndian.AppendUint64(timeIndex, uint64(b.marks.MaxTimestamp))
-	return binary.BigEndian.AppendUint32(timeIndex, uint32(b.marks.MaxAt-b.Base))
+	timeIndex = binary.BigEndian.AppendUint64(timeIndex, uint64(b.state.MaxTimestamp))
+	return binary.BigEndian.AppendUint32(timeIndex, uint32(b.state.MaxAt-b.Base))
 }
 
-// Recover adds the batches that a .log file of this size has beyond b.Size, up to the first invalid one.
+// Recover adds the batches that follow position b.Size in a .log file of the given size. It stops at the first invalid batch.
 func (b *Builder) Recover(file io.ReaderAt, size int64) (err error) {
 	var raw []byte
 	s := NewScanner(file, b.Size, size)
@@ -168,7 +168,7 @@ func (b *Builder) Recover(file io.ReaderAt, size int64) (err error) {
 	return errors.Join(err, s.Err())
 }
 
-// Position returns where a scan for an offset may begin.
+// Position returns a position in the .log file from which a scan finds the offset.
 func (b *Builder) Position(offset int64) int64 {
 	above := sort.Search(len(b.index)/indexEntryLen, func(i int) bool {
 		return b.Base+int64(binary.BigEndian.Uint32(b.index[i*indexEntryLen:])) > offset
@@ -179,14 +179,14 @@ func (b *Builder) Position(offset int64) int64 {
 	return int64(binary.BigEndian.Uint32(b.index[above*indexEntryLen-4:]))
 }
 
-// StableOffset returns the first offset of the oldest open transaction, or else End.
+// StableOffset returns the last stable offset: the first offset of the oldest open transaction, or End if none is open.
 func (b *Builder) StableOffset() int64 { return b.producers.stableOffset(b.End) }
 
-// Files returns the segment's indexes and the producer snapshot that follows it, by name. They are valid until the next Add.
-// next is the base offset of the next segment, or End: a broker deletes other snapshots.
+// Files returns the segment's indexes and the producer snapshot that follows it, by file name. They are valid until the next Add.
+// next must be the base offset of the next segment, or End, because a broker deletes snapshots at other offsets.
 //
-// A broker fails if its last segment has an index above segment.index.bytes, which may have changed. So only the last entries
-// that fit are kept.
+// A broker fails if an index of its last segment exceeds segment.index.bytes, which may have been lowered since the segment was
+// written. Only the last entries that fit are therefore returned.
 func (b *Builder) Files(next int64) map[string][]byte {
 	files := map[string][]byte{
 		FileName(b.Base, IndexSuffix):     lastEntries(b.index, indexEntryLen, b.limits.IndexBytes),

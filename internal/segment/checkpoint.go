@@ -7,11 +7,11 @@ import (
 	"slices"
 )
 
-// A checkpoint is Lockstep's own format: checkpointHead, the three indexes, the producer snapshot, and the CRC-32C of all that.
+// A checkpoint is in Lockstep's own format: checkpointHead, the three indexes, the producer snapshot, and a CRC-32C of them all.
 type checkpointHead struct {
 	Version                    int16
 	Extent                     Extent
-	Marks                      marks
+	Marks                      indexState
 	Index, TimeIndex, TxnIndex uint32 // lengths
 }
 
@@ -19,15 +19,15 @@ const checkpointVersion = 1
 
 var errCheckpoint = fmt.Errorf("%w: a damaged checkpoint", ErrInvalid)
 
-// Checkpoint returns the Builder's state, with which Resume continues without reading the batches again.
+// Checkpoint encodes the Builder's state, so that Resume can continue without reading the batches again.
 func (b *Builder) Checkpoint() []byte {
-	head := appendFields(nil, checkpointHead{Version: checkpointVersion, Extent: b.Extent, Marks: b.marks,
+	head := appendFields(nil, checkpointHead{Version: checkpointVersion, Extent: b.Extent, Marks: b.state,
 		Index: uint32(len(b.index)), TimeIndex: uint32(len(b.timeIndex)), TxnIndex: uint32(len(b.txnIndex))})
 	raw := slices.Concat(head, b.index, b.timeIndex, b.txnIndex, b.producers.snapshot())
 	return binary.BigEndian.AppendUint32(raw, crc32.Checksum(raw, castagnoli))
 }
 
-// Resume returns the Builder of a checkpoint, which it aliases, or ErrInvalid.
+// Resume restores a Builder from a checkpoint, or returns ErrInvalid. The Builder keeps references to the checkpoint's memory.
 func Resume(checkpoint []byte, limits Limits) (*Builder, error) {
 	end := len(checkpoint) - crc32.Size
 	if end < 0 || binary.BigEndian.Uint32(checkpoint[end:]) != crc32.Checksum(checkpoint[:end], castagnoli) {
@@ -45,7 +45,7 @@ func Resume(checkpoint []byte, limits Limits) (*Builder, error) {
 		part, rest = rest[:n:n], rest[n:]
 		return part
 	}
-	b := &Builder{Extent: head.Extent, limits: limits, marks: head.Marks}
+	b := &Builder{Extent: head.Extent, limits: limits, state: head.Marks}
 	b.index = take(head.Index)
 	b.timeIndex = take(head.TimeIndex)
 	b.txnIndex = take(head.TxnIndex)

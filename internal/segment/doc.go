@@ -3,7 +3,7 @@
 //
 // The command lockstep leave --log-dir uses the same format.
 //
-// Kafka checks nothing when it loads such files, so each must be complete and right:
+// Kafka checks nothing when it loads such files, so each must be complete and correct:
 //
 //   - Without .index and .timeindex, Kafka reads the whole segment, and creates no other topic meanwhile.
 //   - The .txnindex names the aborted transactions.

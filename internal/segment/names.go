@@ -21,11 +21,11 @@ const (
 // The files that only the broker writes.
 const (
 	MetaProperties    = "meta.properties"    // in a log directory
-	LockFile          = ".lock"              // likewise
+	LockFile          = ".lock"              // in a log directory
 	PartitionMetadata = "partition.metadata" // in a partition's folder
 )
 
-// StraySuffix ends the name that a starting broker gives to the folder of a partition that it does not know.
+// StraySuffix is appended by a starting broker to the folder name of a partition that it does not know.
 const StraySuffix = "-stray"
 
 // FileName returns the name of a segment's file, or of the producer snapshot at an offset.
@@ -36,7 +36,7 @@ func Folder(logDir, topic string, partition int32) string {
 	return filepath.Join(logDir, fmt.Sprintf("%s-%d", topic, partition))
 }
 
-// LogDirsAt returns the paths, and the log directories just below them: broker.log_dirs may name the volume above one.
+// LogDirsAt returns the paths and the log directories directly below them, because broker.log_dirs may name a parent volume.
 func LogDirsAt(paths []string) (dirs []string) {
 	isLogDir := func(path string) bool {
 		_, err := os.Lstat(filepath.Join(path, MetaProperties))
@@ -59,21 +59,21 @@ func LogDirsAt(paths []string) (dirs []string) {
 	return dirs
 }
 
-// CanChooseLogDir reports whether a broker accepts AlterReplicaLogDirs for a partition. It wants room in the folder's name for
-// the suffix of a log that is moved.
+// CanChooseLogDir reports whether a broker accepts AlterReplicaLogDirs for a partition. The broker requires that the folder's
+// name is short enough for the suffix of a future replica.
 func CanChooseLogDir(topic string, partition int32) bool {
 	const maxNameLen, uniqueLen = 255, 32
 	return len(Folder("", topic, partition))+len(".")+uniqueLen+len("-future") <= maxNameLen
 }
 
-// SkippedFolder returns a path at which a starting broker does not look into a folder, whatever its contents and permissions.
-// Kafka refuses to start if a folder's name is not that of a partition, and loads all but those of the metadata topic
-// (LogManager.loadLogs). The metadata log itself is partition 0. label has no dot.
+// SkippedFolder returns the path of a folder that a starting broker ignores, whatever its contents and permissions. Kafka refuses
+// to start if a folder is not named like a partition, and loads every folder except those of the metadata topic
+// (LogManager.loadLogs). Partition 0 is avoided, because it is the real metadata log. label must not contain a dot.
 func SkippedFolder(logDir, label string, n int32) string {
 	return Folder(logDir, "__cluster_metadata", n+1) + "." + label + StraySuffix
 }
 
-// TopicID returns the topic id in a partition's folder. A broker writes it a moment after it has opened the log.
+// TopicID reads the topic id from a partition's folder. A broker writes the id shortly after it has opened the log.
 func TopicID(folder string) ([16]byte, error) {
 	raw, err := os.ReadFile(filepath.Join(folder, PartitionMetadata))
 	return parseTopicID(string(raw)), err

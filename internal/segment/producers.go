@@ -11,7 +11,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// producer is an entry of a producer snapshot, field by field (ProducerSnapshot.json). -1 stands for none.
+// producer is an entry of a producer snapshot, with the fields of Kafka's ProducerSnapshot.json. -1 means none.
 type producer struct {
 	ID               int64
 	Epoch            int16
@@ -20,10 +20,10 @@ type producer struct {
 	OffsetDelta      int32
 	Timestamp        int64
 	CoordinatorEpoch int32
-	OpenFrom         int64
+	TxnFirstOffset   int64
 }
 
-// abortedTxn is an entry of a transaction index, field by field (AbortedTxn).
+// abortedTxn is an entry of a transaction index, with the fields of Kafka's AbortedTxn.
 type abortedTxn struct {
 	Version                             int16
 	Producer, First, Last, StableOffset int64
@@ -37,17 +37,17 @@ const (
 	snapshotEntriesAt = 10
 )
 
-// producers follows a log as Kafka's ProducerStateManager does on a follower.
+// producers tracks the producer state of a log, as Kafka's ProducerStateManager does on a follower.
 type producers struct {
 	all  map[int64]producer
-	open map[int64]int64 // OpenFrom of those that have one, so that an abort need not visit all
+	open map[int64]int64 // the first offset of each open transaction, so that an abort need not scan all producers
 }
 
 func newProducers() producers {
 	return producers{all: make(map[int64]producer), open: make(map[int64]int64)}
 }
 
-// add returns the transaction that the batch aborts, if any. After an error nothing has changed.
+// add applies a batch, and returns the transaction that it aborts, if any. After an error the state is unchanged.
 func (ps producers) add(header kafkawire.Batch, body []byte) (*abortedTxn, error) {
 	if header.ProducerID() < 0 || header.IsControl() && header.Count() == 0 {
 		return nil, nil
@@ -55,7 +55,7 @@ func (ps producers) add(header kafkawire.Batch, body []byte) (*abortedTxn, error
 
 	p, known := ps.all[header.ProducerID()]
 	if !known {
-		p = producer{ID: header.ProducerID(), CoordinatorEpoch: -1, OpenFrom: -1}
+		p = producer{ID: header.ProducerID(), CoordinatorEpoch: -1, TxnFirstOffset: -1}
 	}
 	if !known || p.Epoch != header.ProducerEpoch() {
 		p.Epoch, p.LastSequence, p.LastOffset, p.OffsetDelta = header.ProducerEpoch(), -1, -1, 0
@@ -64,12 +64,12 @@ func (ps producers) add(header kafkawire.Batch, body []byte) (*abortedTxn, error
 
 	switch {
 	case header.IsControl():
-		return ps.end(p, header, body)
-	case p.OpenFrom >= 0 && !header.IsTransactional():
-		// A broker that met this while it recovers the log would not start.
+		return ps.applyMarker(p, header, body)
+	case p.TxnFirstOffset >= 0 && !header.IsTransactional():
+		// A broker that found such a batch during log recovery would not start.
 		return nil, invalid(header, "is outside its producer's open transaction")
-	case p.OpenFrom < 0 && header.IsTransactional():
-		p.OpenFrom = header.BaseOffset()
+	case p.TxnFirstOffset < 0 && header.IsTransactional():
+		p.TxnFirstOffset = header.BaseOffset()
 	}
 
 	p.LastSequence, p.LastOffset, p.OffsetDelta = -1, LastOffset(header), header.LastOffsetDelta()
@@ -80,15 +80,14 @@ func (ps producers) add(header kafkawire.Batch, body []byte) (*abortedTxn, error
 	return nil, nil
 }
 
-// end applies a marker.
-func (ps producers) end(p producer, header kafkawire.Batch, body []byte) (*abortedTxn, error) {
+func (ps producers) applyMarker(p producer, header kafkawire.Batch, body []byte) (*abortedTxn, error) {
 	commit, coordinatorEpoch, err := readMarker(header, body)
 	if err != nil {
 		return nil, err
 	}
 
-	first := p.OpenFrom
-	p.OpenFrom, p.CoordinatorEpoch = -1, coordinatorEpoch
+	first := p.TxnFirstOffset
+	p.TxnFirstOffset, p.CoordinatorEpoch = -1, coordinatorEpoch
 	ps.set(p)
 	if commit || first < 0 {
 		return nil, nil
@@ -100,8 +99,8 @@ func (ps producers) end(p producer, header kafkawire.Batch, body []byte) (*abort
 
 func (ps producers) set(p producer) {
 	ps.all[p.ID] = p
-	if p.OpenFrom >= 0 {
-		ps.open[p.ID] = p.OpenFrom
+	if p.TxnFirstOffset >= 0 {
+		ps.open[p.ID] = p.TxnFirstOffset
 	} else {
 		delete(ps.open, p.ID)
 	}
@@ -148,6 +147,6 @@ func decodeSnapshot(raw []byte) (producers, error) {
 
 // appendFields appends a struct of integers.
 func appendFields(dst []byte, fields any) []byte {
-	dst, _ = binary.Append(dst, binary.BigEndian, fields) // it fails only for other types
+	dst, _ = binary.Append(dst, binary.BigEndian, fields) // fails only for types without a fixed size
 	return dst
 }

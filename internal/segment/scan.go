@@ -7,10 +7,10 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Scanner walks over the batches of a segment by their headers. Like Kafka, it stops at the first invalid length.
+// Scanner iterates over the batches of a segment by reading their headers. Like Kafka, it stops at the first invalid length.
 type Scanner struct {
-	At, Size int64           // of the current batch, in bytes
-	Header   kafkawire.Batch // its first bytes, valid until the next call of Next
+	At, Size int64           // the current batch's position and length
+	Header   kafkawire.Batch // the current batch's header, valid until the next call of Next
 
 	file io.ReaderAt
 	end  int64
@@ -22,7 +22,7 @@ func NewScanner(file io.ReaderAt, from, to int64) *Scanner {
 	return &Scanner{At: from, Header: make(kafkawire.Batch, kafkawire.BatchHeaderLen), file: file, end: to}
 }
 
-// Next moves to the next batch, and reports whether there is one. It may be of an older format, and shorter than Header.
+// Next moves to the next batch, and reports whether there is one. A batch in an older format may be shorter than Header.
 func (s *Scanner) Next() bool {
 	s.At, s.Size = s.At+s.Size, 0
 	if s.err != nil || s.At+kafkawire.BatchHeaderLen > s.end {

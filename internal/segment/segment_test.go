@@ -90,7 +90,7 @@ func TestWhereSegmentsEnd(t *testing.T) {
 		"segment.bytes":       {func(l *Limits) { l.Bytes = 750 }, 2, 10},
 		"segment.index.bytes": {func(l *Limits) { l.IndexBytes = 36 }, 2, 20},
 		"segment.ms":          {func(l *Limits) { l.Ms = 240 }, 2, 4},
-		"tiny segments":       {func(l *Limits) { l.Ms = 1 }, 2, freeTimeRolls + 1},
+		"tiny segments":       {func(l *Limits) { l.Ms = 1 }, 2, maxSmallSegments + 1},
 		"compacted":           {func(l *Limits) { l.Ms, l.OnlyCompacted = 1, true }, 2, 1},
 	} {
 		limits := wide
@@ -129,7 +129,7 @@ func TestWhatKafkaCouldNotRecoverIsRefused(t *testing.T) {
 	}
 }
 
-// FuzzRecover wants the same files from one pass as from a checkpoint on the way.
+// FuzzRecover expects the same files from one pass as from resuming at an intermediate checkpoint.
 func FuzzRecover(f *testing.F) {
 	_, log := sample(f)
 	for _, cut := range []uint16{0, 80, 160, 240} {

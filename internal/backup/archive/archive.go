@@ -1,13 +1,13 @@
 // Package archive reads a backup without a cluster. It lists the generations (a full backup and its increments) and their restore
 // points, and reads the metadata and the batches of a point.
 //
-// Each point names its parent, so points form chains, and two concurrent uploaders leave two branches. The newest point is chosen
-// only if it continues the last point of every other branch. It must not have a lower recovery number, a shorter log, or another
-// hash at the same offset, and the branches must not both have had complete points for ten minutes. Otherwise the operator must
-// choose (branches.go).
+// Each point names its parent, so points form chains, and two concurrent uploaders create two branches. The newest point is
+// chosen automatically only if it is consistent with the last point of every other branch. It must not have a lower recovery
+// number, a shorter log, or a different hash at the same offset, and the branches must not have received complete points in
+// parallel for ten minutes. Otherwise the operator must choose a branch (branches.go).
 //
-// Nothing wrong is ever returned from a damaged store. Each header repeats its parent's, so the metadata survives one lost
-// object, and the offsets that were lost with it can be named (gaps.go).
+// A damaged store never causes wrong data to be returned. Each header includes a copy of its parent's header, so the metadata
+// survives the loss of one object, and the lost offsets can be reported (gaps.go).
 package archive
 
 import (
@@ -29,13 +29,13 @@ import (
 // ErrEmpty is returned for a store without points.
 var ErrEmpty = errors.New("the store holds no backup: check backup.to; lockstep status says whether one is being written")
 
-// Archive is a store with its keys.
+// Archive is a store together with the keys that decrypt its objects.
 type Archive struct {
 	Store store.Store
 	Keys  format.Keys
 }
 
-// New returns the archive that a node's settings name.
+// New returns the archive that the backup settings describe.
 func New(cfg configs.Backup) (*Archive, error) {
 	a := &Archive{Store: store.New(cfg)}
 	if cfg.KeyFile == configs.NoKey {
@@ -60,25 +60,25 @@ type Point struct {
 	// Missing means that the store has lost the object. It is known from the copy of its header in the next point.
 	Missing bool
 
-	child         *Point   // any point that has this one as its parent
+	child         *Point   // any point whose parent is this point
 	skippedTopics []uint64 // topics whose unreadable batches are skipped; see Gap
 }
 
 // Listing is the store's objects, grouped by generation.
 type Listing struct {
 	Generations []*Generation // by cluster, the oldest first
-	Foreign     []string      // a sample of the objects whose names are not those of points
+	Foreign     []string      // a sample of the objects that are not named like points
 	// Unfinished are objects whose parent's upload never finished. No restore needs them.
 	Unfinished []Point
 }
 
 const (
 	maxForeign = 20
-	// listIdleTimeout bounds the wait for a listing's next name. The whole listing may take any time.
+	// listIdleTimeout limits the wait for the next name of a listing. The listing as a whole has no time limit.
 	listIdleTimeout = 5 * time.Minute
 )
 
-var errSilent = errors.New("the store does not respond")
+var errListTimeout = errors.New("the store does not respond")
 
 // List lists the folder of a cluster, or the whole store for "".
 func (a *Archive) List(ctx context.Context, cluster string) (*Listing, error) {
@@ -105,8 +105,8 @@ func (a *Archive) List(ctx context.Context, cluster string) (*Listing, error) {
 	return l, nil
 }
 
-// markWrongClocks detects that the cluster's clock was set back: a generation's last point is much older than its earlier ones.
-// It caps the times of the preceding generations, whose future-dated points would otherwise look newest.
+// markWrongClocks detects that the cluster's clock was set back, so that a generation's last point is much older than its earlier
+// points. It then sets untilMs on the preceding generations, whose points are dated in the future and would otherwise seem newest.
 func (l *Listing) markWrongClocks() {
 	for i, g := range l.Generations {
 		last := g.Points[len(g.Points)-1].TimeMs
@@ -121,7 +121,7 @@ func (l *Listing) markWrongClocks() {
 	}
 }
 
-// listAgain lists a generation's objects again, up to its last number so far.
+// listAgain replaces a generation's points with those of a new listing, and ignores points with a higher number than before.
 func (a *Archive) listAgain(ctx context.Context, g *Generation) error {
 	l, err := a.list(ctx, g.String())
 	if err != nil {
@@ -138,10 +138,10 @@ func (a *Archive) list(ctx context.Context, cluster string) (*Listing, error) {
 	l, found := new(Listing), make(map[format.Generation]*Generation)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(listIdleTimeout, func() { cancel(errSilent) })
-	defer silence.Stop()
+	idle := time.AfterFunc(listIdleTimeout, func() { cancel(errListTimeout) })
+	defer idle.Stop()
 	err := a.Store.List(ctx, cluster, func(text string, size int64) {
-		silence.Reset(listIdleTimeout)
+		idle.Reset(listIdleTimeout)
 		name, ok := format.ParseName(text)
 		if !ok {
 			if len(l.Foreign) < maxForeign {
@@ -154,7 +154,7 @@ func (a *Archive) list(ctx context.Context, cluster string) (*Listing, error) {
 			g = &Generation{Generation: name.Generation}
 			found[*name.Generation] = g
 		}
-		name.Generation = g.Generation // one for all its points
+		name.Generation = g.Generation // all points of a generation share one value
 		g.Points = append(g.Points, Point{Name: name, Size: size})
 	})
 	if err != nil {
@@ -177,11 +177,11 @@ func (l *Listing) Clusters() (all []string) {
 	return slices.Compact(all)
 }
 
-// Of returns one cluster's generations: those of named (a folder or cluster id), else of the folder own, else of the only cluster
-// in the store.
+// Of returns the generations of one cluster. It selects the cluster by named (a folder or cluster id) if that is set, and
+// otherwise by the folder own. If the store has no such folder, it must hold exactly one cluster.
 func (l *Listing) Of(named, own string) ([]*Generation, error) {
 	all := l.Clusters()
-	meant := slices.DeleteFunc(slices.Clone(all), func(folder string) bool {
+	matches := slices.DeleteFunc(slices.Clone(all), func(folder string) bool {
 		if named == "" {
 			return folder != own && slices.Contains(all, own)
 		}
@@ -190,13 +190,12 @@ func (l *Listing) Of(named, own string) ([]*Generation, error) {
 	switch {
 	case len(all) == 0:
 		return nil, ErrEmpty
-	case len(meant) != 1:
+	case len(matches) != 1:
 		return nil, fmt.Errorf("the store has the backups of %s: choose one with --cluster; lockstep backup list shows their times", strings.Join(all, ", "))
 	}
-	return slices.DeleteFunc(slices.Clone(l.Generations), func(g *Generation) bool { return g.Cluster != meant[0] }), nil
+	return slices.DeleteFunc(slices.Clone(l.Generations), func(g *Generation) bool { return g.Cluster != matches[0] }), nil
 }
 
-// Find returns the point of that name.
 func (l *Listing) Find(name string) (*Generation, Point, error) {
 	wanted, ok := format.ParseName(name)
 	for _, g := range l.Generations {
@@ -226,7 +225,7 @@ func (a *Archive) addMissing(ctx context.Context, g *Generation) error {
 	return nil
 }
 
-// ObjectError says which object cannot be read.
+// ObjectError is an error in reading one object.
 type ObjectError struct {
 	Name string
 	Err  error

@@ -11,29 +11,29 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// A branch is a chain of points, each the child of the one before; its last point is its tip. Two uploaders of one cluster
-// leave branches of the same history, so the newest tip is the one to restore. But a clone of the cluster may have written a
-// different history to the folder before it detected that it is a clone. This file detects that.
+// A branch is a chain of points in which each is the child of the one before. Its last point is its tip. Two uploaders of one cluster
+// create branches of the same history, so the newest tip is the one to restore. But a clone of the cluster may have written a
+// different history to the folder before it noticed that it is a clone. This file detects such a conflict. It uses these terms:
 //
-//   - Whole, of a partition: all its records up to the log end are stored.
-//   - Complete, of a point: all its partitions are Whole.
-//   - Full, of a point: its header is a snapshot of the metadata, not a delta. That says nothing about records.
+//   - A partition is FullyStored if all its records up to the log end offset are stored.
+//   - A point is Complete if all its partitions are FullyStored.
+//   - A point IsSnapshot if its header has all metadata instead of a delta. This says nothing about its records.
 
 const (
-	// stateReadTime is how long reading the cluster's state may take. Points closer than this may have their log ends in either
-	// order.
+	// stateReadTime is how long an uploader may take to read the cluster's state. If two points are closer in time than this, the
+	// later one may have the lower log end offsets.
 	stateReadTime = 10 * time.Second
-	// maxUploaderOverlap is longer than two nodes of one cluster ever upload complete points concurrently.
+	// maxUploaderOverlap is an upper bound for how long two nodes of one cluster upload complete points concurrently.
 	maxUploaderOverlap = 10 * time.Minute
 )
 
 // tip is a point with its generation.
 type tip struct {
-	of *Generation
+	generation *Generation
 	Point
 }
 
-// Branch names the branch of a point for --branch.
+// Branch returns the value of --branch that selects a point's branch.
 func Branch(p format.Name) string { return fmt.Sprintf("%012x", p.ID) }
 
 // onBranch returns the generation with the point that --branch names, without the points of its other branches.
@@ -92,10 +92,10 @@ func (e *DivergedError) Error() string {
 		Branch(e.Last), FormatTime(e.Last.Time()), e.Last.Generation.Number, Branch(e.Other), FormatTime(e.Other.Time()), e.Other.Generation.Number)
 }
 
-// checkSingleHistory returns a DivergedError unless the newest point is consistent with the tips of all other branches. note
-// warns if that point follows a lockstep recover, which may have been a drill on a clone.
-func (a *Archive) checkSingleHistory(ctx context.Context, generations []*Generation, at time.Time) (note string, err error) {
-	type known struct {
+// checkSingleHistory returns a DivergedError unless the newest point is consistent with the tips of all other branches. It
+// returns a warning if that point was written after lockstep recover, which may have been a test on a clone.
+func (a *Archive) checkSingleHistory(ctx context.Context, generations []*Generation, at time.Time) (warning string, err error) {
+	type tipState struct {
 		tip
 		state *format.State
 	}
@@ -104,7 +104,7 @@ func (a *Archive) checkSingleHistory(ctx context.Context, generations []*Generat
 		return "", nil
 	}
 	slices.SortStableFunc(tips, func(a, b tip) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
-	var last known
+	var last tipState
 	for _, t := range slices.Backward(tips) {
 		state, err := a.stateAt(ctx, t)
 		switch {
@@ -113,33 +113,35 @@ func (a *Archive) checkSingleHistory(ctx context.Context, generations []*Generat
 		case err != nil:
 			return "", err
 		case last.state == nil:
-			last = known{t, state}
+			last = tipState{t, state}
 			continue
 		}
 		if why := diverges(last.tip, t, last.state, state); why != "" {
 			return "", &DivergedError{why, last.Name, t.Name}
 		}
-		if state.Cluster.Recovery < last.state.Cluster.Recovery && note == "" {
-			note = fmt.Sprintf("this point follows a lockstep recover: if that was a drill on a copy, pass --branch %s for the point of %s", Branch(t.Name), FormatTime(t.Time()))
+		if state.Cluster.Recovery < last.state.Cluster.Recovery && warning == "" {
+			warning = fmt.Sprintf("this point follows a lockstep recover: if that was a drill on a copy, pass --branch %s for the point of %s",
+				Branch(t.Name), FormatTime(t.Time()))
 		}
 	}
-	return note, nil
+	return warning, nil
 }
 
 func (a *Archive) stateAt(ctx context.Context, t tip) (*format.State, error) {
-	chain, _ := t.of.chain(t.Point, func(string) bool { return true }) // every gap is accepted
-	if chain = chain[lastFull(chain):]; !chain[0].Full() || t.Number-chain[0].Number != int64(len(chain)-1) {
-		_, err := t.of.Chain(t.Point)
+	chain, _ := t.generation.chain(t.Point, func(string) bool { return true }) // every gap is accepted
+	if chain = chain[lastSnapshot(chain):]; !chain[0].IsSnapshot() || t.Number-chain[0].Number != int64(len(chain)-1) {
+		_, err := t.generation.Chain(t.Point)
 		return nil, err
 	}
 	return a.State(ctx, chain)
 }
 
-// diverges returns why the later point (state now) cannot descend from the earlier one (state was), or "" if it can.
+// diverges returns why the later point (with state now) cannot descend from the earlier one (with state was), or "" if it can.
 func diverges(later, earlier tip, now, was *format.State) string {
 	const recovered = "a copy of the cluster was recovered while the cluster kept running"
-	switch goesOn, _ := earlier.of.Newest(time.Time{}, false); {
-	case now.Cluster.Recovery < was.Cluster.Recovery, now.Cluster.Recovery > was.Cluster.Recovery && goesOn.TimeMs > later.of.BeganMs:
+	switch earlierEnd, _ := earlier.generation.Newest(time.Time{}, false); {
+	case now.Cluster.Recovery < was.Cluster.Recovery,
+		now.Cluster.Recovery > was.Cluster.Recovery && earlierEnd.TimeMs > later.generation.BeganMs:
 		return recovered
 	case now.Cluster.Recovery > was.Cluster.Recovery:
 		return ""
@@ -149,28 +151,28 @@ func diverges(later, earlier tip, now, was *format.State) string {
 	apart := later.Time().Sub(earlier.Time()) > stateReadTime
 	for id, t := range was.Topics {
 		if other, known := now.Topics[id]; known && other.Name != t.Name {
-			return "they have other topics"
+			return "they have different topics"
 		}
 	}
 	for at, old := range was.Partitions {
 		switch part := now.Partitions[at]; {
 		case part.Hashed && old.Hashed && part.Stored == old.Stored && part.Hash != old.Hash:
 			return "they have different records in topic " + was.Topics[at.Topic].Name
-		case apart && part.Whole && part.End < old.Stored:
+		case apart && part.FullyStored && part.End < old.Stored:
 			return "the one that ends earlier has more records in topic " + was.Topics[at.Topic].Name
 		}
 	}
 	if apart && now.Cluster.Version < was.Cluster.Version {
-		return "the one that ends earlier has later changes of topics"
+		return "the one that ends earlier has newer topic metadata"
 	}
 	return ""
 }
 
-// interleaved reports whether two branches alternate in complete points beyond maxUploaderOverlap, as two clusters would.
+// interleaved reports whether two branches alternately got complete points for longer than maxUploaderOverlap, as two clusters would.
 func interleaved(a, b tip) bool {
 	var chains [2][]Point
 	for i, t := range []tip{a, b} {
-		chains[i], _ = t.of.chain(t.Point, func(string) bool { return true }) // every gap is accepted
+		chains[i], _ = t.generation.chain(t.Point, func(string) bool { return true }) // every gap is accepted
 	}
 	for len(chains[0]) > 0 && len(chains[1]) > 0 && chains[0][0].ID == chains[1][0].ID {
 		chains[0], chains[1] = chains[0][1:], chains[1][1:]
@@ -188,7 +190,7 @@ func interleaved(a, b tip) bool {
 		}
 	}
 	slices.SortStableFunc(marks, func(x, y mark) int { return cmp.Compare(x.ms, y.ms) })
-	// Ignore the first and last alternations, which a node causes by going down and coming back.
+	// Ignore the first and last alternations, which can be caused by a node that goes down and comes back.
 	turns := slices.CompactFunc(marks, func(x, y mark) bool { return x.side == y.side })
 	return len(turns) > 4 && turns[len(turns)-2].ms-turns[2].ms > maxUploaderOverlap.Milliseconds()
 }

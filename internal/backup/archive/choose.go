@@ -12,7 +12,7 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// Wanted selects a point, from the flags of lockstep restore.
+// Wanted selects a restore point. Its fields come from the flags of lockstep restore.
 type Wanted struct {
 	Topic   string    // empty: all
 	At      time.Time // zero: the last
@@ -24,22 +24,21 @@ type Wanted struct {
 	AcceptGaps bool
 }
 
-// Choice is a point to restore.
+// Choice is the restore point that Choose has selected.
 type Choice struct {
 	Chain []Point // the objects to read, ending with the chosen point
 	State *format.State
 	Topic uint64 // the id of Wanted.Topic
 	Gaps  []Gap  // for Generation.ChainWith
-	// Notes are warnings: data lost to unreadable objects (gaps), and newer points that were skipped.
-	Notes []string
+	// Warnings describe data that is lost with unreadable objects (gaps), and newer points that were skipped.
+	Warnings []string
 
-	generations []*Generation // those from which it was chosen
+	generations []*Generation // the candidates from which the point was chosen
 }
 
-// damageAdvice is the advice appended to errors about damaged objects.
 const damageAdvice = "--accept-gaps restores what is left and names what is not; lockstep backup verify says which points are intact, and --at or --branch takes one"
 
-// Choose finds the point to restore. Skipped newer points and lost data always cause a note or an error.
+// Choose finds the point to restore. If it skips newer points or finds lost data, it always returns a warning or an error.
 func (a *Archive) Choose(ctx context.Context, w Wanted) (*Choice, error) {
 	l, err := a.List(ctx, "")
 	if err != nil {
@@ -49,89 +48,90 @@ func (a *Archive) Choose(ctx context.Context, w Wanted) (*Choice, error) {
 	if err != nil {
 		return nil, a.explainEmpty(ctx, err)
 	}
-	c, err := a.chooseOf(ctx, generations, w)
+	c, err := a.chooseAmong(ctx, generations, w)
 	if all := l.Clusters(); err != nil && len(all) > 1 {
 		return nil, fmt.Errorf("in the backup of %s, %w; --cluster chooses among %s", generations[0].Cluster, err, strings.Join(all, ", "))
 	} else if err != nil {
 		return nil, err
 	}
-	c.noteNewer(l, w)
+	c.warnOfNewerPoints(l, w)
 	return c, nil
 }
 
-func (a *Archive) chooseOf(ctx context.Context, generations []*Generation, w Wanted) (c *Choice, err error) {
+func (a *Archive) chooseAmong(ctx context.Context, generations []*Generation, w Wanted) (c *Choice, err error) {
 	if w.Branch != "" {
 		if generations, err = onBranch(generations, w.Branch); err != nil {
 			return nil, err
 		}
 	}
 	c = &Choice{generations: generations}
-	if note, err := a.checkSingleHistory(ctx, generations, w.At); err != nil {
+	if warning, err := a.checkSingleHistory(ctx, generations, w.At); err != nil {
 		return nil, err
-	} else if note != "" {
-		c.Notes = append(c.Notes, note)
+	} else if warning != "" {
+		c.Warnings = append(c.Warnings, warning)
 	}
 	if w.Topic != "" {
-		return c, a.forTopic(ctx, c, generations, w)
+		return c, a.chooseForTopic(ctx, c, generations, w)
 	}
-	return c, a.forAll(ctx, c, generations, w)
+	return c, a.chooseForAll(ctx, c, generations, w)
 }
 
-// forTopic takes the last point from which a topic can be restored.
-func (a *Archive) forTopic(ctx context.Context, c *Choice, generations []*Generation, w Wanted) error {
+// chooseForTopic selects the last point from which a topic can be restored.
+func (a *Archive) chooseForTopic(ctx context.Context, c *Choice, generations []*Generation, w Wanted) error {
 	h, err := a.History(ctx, generations, w.Topic, w.At, w.AcceptGaps)
 	if err != nil {
 		return err
 	}
-	lives := slices.DeleteFunc(slices.Clone(h.Lives), func(l *Life) bool { return l.Points == 0 })
+	incarnations := slices.DeleteFunc(slices.Clone(h.Incarnations), func(l *Incarnation) bool { return l.Points == 0 })
 	switch {
-	case len(lives) == 0 && h.damage != nil:
+	case len(incarnations) == 0 && h.damage != nil:
 		return fmt.Errorf("%w; %s", h.damage, damageAdvice)
-	case len(lives) == 0 && len(h.Lives) > 0:
-		return fmt.Errorf("no point%s has all partitions of topic %q: lockstep backup list --topic shows its points", until(w.At), w.Topic)
-	case len(lives) == 0:
-		return fmt.Errorf("no point%s has a topic %q; %s", until(w.At), w.Topic, extent(generations))
-	case len(h.Lives) > 1 && w.At.IsZero(): // a client may have created an empty one after the deletion
+	case len(incarnations) == 0 && len(h.Incarnations) > 0:
+		return fmt.Errorf("no point%s has all partitions of topic %q: lockstep backup list --topic shows its points",
+			describeLimit(w.At), w.Topic)
+	case len(incarnations) == 0:
+		return fmt.Errorf("no point%s has a topic %q; %s", describeLimit(w.At), w.Topic, describeExtent(generations))
+	case len(h.Incarnations) > 1 && w.At.IsZero(): // a client may have recreated the topic empty after its deletion
 		var all []string
-		for _, l := range lives {
+		for _, l := range incarnations {
 			all = append(all, fmt.Sprintf("--at %s for the one since %s", FormatTime(l.Last), FormatTime(l.First)))
 		}
-		return fmt.Errorf("%d topics have had the name %q: pass %s", len(h.Lives), w.Topic, strings.Join(all, ", or "))
+		return fmt.Errorf("%d topics have had the name %q: pass %s", len(h.Incarnations), w.Topic, strings.Join(all, ", or "))
 	}
-	l := lives[len(lives)-1]
+	l := incarnations[len(incarnations)-1]
 	if h.damagedAt.After(l.Last) {
 		return fmt.Errorf("%w; pass --at %s for the last point before it, or --accept-gaps for what is left of later ones", h.damage, FormatTime(l.Last))
 	}
-	if newest := h.Lives[len(h.Lives)-1]; newest.existsTo.After(l.Last) {
-		c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are skipped, because they are missing "+
+	if newest := h.Incarnations[len(h.Incarnations)-1]; newest.existsTo.After(l.Last) {
+		c.Warnings = append(c.Warnings, fmt.Sprintf("newer points, up to %s, are skipped, because they are missing "+
 			"part of topic %s", FormatTime(newest.existsTo), w.Topic))
 	}
 	c.Topic = l.Topic
-	return a.setPoint(ctx, c, l.last, w, h.lost)
+	return a.setPoint(ctx, c, l.last, w, h.usedHeaderCopy)
 }
 
-// forAll takes the newest complete point, or with w.Incomplete a later one with newer data.
-func (a *Archive) forAll(ctx context.Context, c *Choice, generations []*Generation, w Wanted) error {
+// chooseForAll selects the newest complete point. With w.Incomplete, it selects a later incomplete point if that has newer data.
+func (a *Archive) chooseForAll(ctx context.Context, c *Choice, generations []*Generation, w Wanted) error {
 	t, found := latest(generations, w.At, true)
 	newer, _ := latest(generations, w.At, false)
-	if newer.of != nil && (!found || newer.TimeMs > t.TimeMs) {
+	if newer.generation != nil && (!found || newer.TimeMs > t.TimeMs) {
 		state, _ := a.stateAt(ctx, newer) // if unreadable, assume that it has newer data
 		switch {
 		case found && state != nil && a.sameContents(ctx, t, state): // a full backup of an idle cluster is in progress
 		case w.Incomplete:
 			t, found = newer, true
 		case found:
-			c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are skipped, because they are missing %s: --incomplete takes the "+
-				"newest without those topics", FormatTime(newer.Time()), lacking(state)))
+			c.Warnings = append(c.Warnings, fmt.Sprintf("newer points, up to %s, are skipped, because they are missing %s: "+
+				"--incomplete takes the newest without those topics", FormatTime(newer.Time()), describeIncomplete(state)))
 		}
 	}
 	if !found {
-		return fmt.Errorf("there is no complete point%s; %s", until(w.At), extent(generations))
+		return fmt.Errorf("there is no complete point%s; %s", describeLimit(w.At), describeExtent(generations))
 	}
 	return a.setPoint(ctx, c, t, w, true)
 }
 
-// sameContents reports whether a later state differs from a point's only in the progress of the upload.
+// sameContents reports whether a later state differs from the state at t only in the progress of the upload.
 func (a *Archive) sameContents(ctx context.Context, t tip, later *format.State) bool {
 	was, err := a.stateAt(ctx, t)
 	if err != nil || !maps.EqualFunc(was.Partitions, later.Partitions, func(a, b format.Partition) bool { return a.End == b.End }) {
@@ -139,53 +139,53 @@ func (a *Archive) sameContents(ctx context.Context, t tip, later *format.State) 
 	}
 	was.Partitions, was.Skipped = later.Partitions, later.Skipped
 	changes := later.Since(was)
-	return changes.None()
+	return changes.IsEmpty()
 }
 
-func lacking(s *format.State) string {
+func describeIncomplete(s *format.State) string {
 	if s == nil {
 		return "some topics"
 	}
 	var names []string
 	for _, id := range slices.Sorted(maps.Keys(s.Topics)) {
-		if !s.Whole(id) {
+		if !s.FullyStored(id) {
 			names = append(names, s.Topics[id].Name)
 		}
 	}
 	return "some of " + joinFirst(names, ", ")
 }
 
-// setPoint fills in the choice for a point. doubted means that some headers may be unreadable, so it searches for gaps.
-func (a *Archive) setPoint(ctx context.Context, c *Choice, t tip, w Wanted, doubted bool) (err error) {
-	s := &gapFinder{a: a, topic: c.Topic, batches: w.AcceptGaps}
-	if doubted || w.AcceptGaps {
+// setPoint fills in c for point t. It searches for gaps if mayHaveGaps is set, or if the operator accepts gaps.
+func (a *Archive) setPoint(ctx context.Context, c *Choice, t tip, w Wanted, mayHaveGaps bool) (err error) {
+	s := &gapFinder{a: a, topic: c.Topic, readBatches: w.AcceptGaps}
+	if mayHaveGaps || w.AcceptGaps {
 		if err := s.run(ctx, t); IsPermanent(err) {
 			return fmt.Errorf("%w; lockstep backup verify says which points are intact, and --at or --branch takes one", err)
 		} else if err != nil {
 			return err
 		}
 	}
-	if c.Chain, err = t.of.ChainWith(t.Point, s.unknowns()); err != nil {
+	if c.Chain, err = t.generation.ChainWith(t.Point, s.headerGaps()); err != nil {
 		return err
 	}
 	if c.State, err = a.State(ctx, c.Chain); err != nil {
 		return err
 	}
 	var named []string
-	c.Gaps = s.at(c.State)
+	c.Gaps = s.relevantGaps(c.State)
 	for _, g := range c.Gaps {
-		if g.Costs() {
+		if g.LosesData() {
 			named = append(named, g.String())
 		}
 	}
 	switch {
 	case len(named) > 0 && len(c.State.Topics) == 0:
-		return fmt.Errorf("%s, and nothing that is left names a topic", joinFirst(named, "; "))
+		return fmt.Errorf("%s, and the readable objects contain no topic", joinFirst(named, "; "))
 	case len(named) > 0 && !w.AcceptGaps:
 		return &GapError{joinFirst(named, "; ")}
 	}
-	c.Notes = append(c.Notes, named...)
-	c.Chain, err = t.of.ChainWith(t.Point, c.Gaps)
+	c.Warnings = append(c.Warnings, named...)
+	c.Chain, err = t.generation.ChainWith(t.Point, c.Gaps)
 	return err
 }
 
@@ -197,29 +197,30 @@ func (e *GapError) Error() string { return e.gaps + "; " + damageAdvice }
 // Is makes IsPermanent return true for a GapError.
 func (e *GapError) Is(target error) bool { return errors.Is(target, format.ErrDamaged) }
 
-// noteNewer names the newer points that the operator's flags have ruled out.
-func (c *Choice) noteNewer(l *Listing, w Wanted) {
+// warnOfNewerPoints adds a warning about newer points that the operator's flags have excluded.
+func (c *Choice) warnOfNewerPoints(l *Listing, w Wanted) {
 	chosen := c.Chain[len(c.Chain)-1]
 	for _, folder := range l.Clusters() {
-		generations, _ := l.Of(folder, "") // it is there
+		generations, _ := l.Of(folder, "") // cannot fail: the folder is from this listing
 		switch t, _ := latest(generations, time.Time{}, false); {
 		case t.TimeMs <= chosen.TimeMs || format.ClusterID(folder) != format.ClusterID(chosen.Generation.Cluster):
 		case folder != chosen.Generation.Cluster:
-			c.Notes = append(c.Notes, fmt.Sprintf("the backup of %s has newer points, up to %s: --cluster takes it", folder, FormatTime(t.Time())))
+			c.Warnings = append(c.Warnings, fmt.Sprintf("the backup of %s has newer points, up to %s: --cluster takes it",
+				folder, FormatTime(t.Time())))
 		case w.Branch != "" || !w.At.IsZero() && t.Time().After(w.At):
-			c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are skipped, as you asked", FormatTime(t.Time())))
+			c.Warnings = append(c.Warnings, fmt.Sprintf("newer points, up to %s, are skipped, as you asked", FormatTime(t.Time())))
 		}
 	}
 }
 
-func until(at time.Time) string {
+func describeLimit(at time.Time) string {
 	if at.IsZero() {
 		return ""
 	}
 	return " up to " + FormatTime(at)
 }
 
-func extent(generations []*Generation) string {
+func describeExtent(generations []*Generation) string {
 	for _, g := range generations {
 		if first, ok := g.FirstComplete(); ok {
 			return "the backup goes back to " + FormatTime(first.Time())

@@ -12,37 +12,37 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// The backup follows the cluster, so seconds after a mass deletion its newest point lacks the topics too. This file finds the
-// point before.
+// The backup follows the cluster, so seconds after a mass deletion, the newest point no longer has the topics either. This file
+// finds the last point before the deletion.
 
 const (
-	// recentDeletion is how far before a point deletions are looked for. If the point has no records, all of the backup is read.
-	recentDeletion = 24 * time.Hour
-	// deletionPause is the longest pause between two topics of one deletion.
-	deletionPause = 10 * time.Minute
+	// deletionWindow is how far back from a point the search for deletions goes. If the point has no records, there is no limit.
+	deletionWindow = 24 * time.Hour
+	// maxDeletionPause is the longest time between two topic deletions that count as one deletion.
+	maxDeletionPause = 10 * time.Minute
 )
 
-// internalTopic matches the usual names of what Kafka, schema registries, Streams, Connect and MirrorMaker keep for themselves.
-// A script that deletes "all topics" often spares them.
+// internalTopic matches the usual names of the internal topics of Kafka, schema registries, Streams, Connect and MirrorMaker. A
+// script that deletes "all topics" often skips them.
 var internalTopic = regexp.MustCompile(`^_|-(changelog|repartition)$|connect.*[-_](configs?|offsets|status)$|\.internal$`)
 
-// lifetime is the range of points that have a topic.
+// lifetime is the time range of the points in which a topic exists.
 type lifetime struct {
 	name            string
 	firstMs, lastMs int64
 	end             int64 // the sum of its partitions' end offsets
 	internal        bool
-	deleted         bool // the chosen point lacks it
+	deleted         bool // the topic is not in the chosen point
 }
 
 func (l *lifetime) covers(ms int64) bool { return l.firstMs <= ms && ms <= l.lastMs }
 
-// deletion is a run of deleted topics, which may span many points.
+// deletion is a series of topic deletions, which may span many points.
 type deletion struct {
-	beforeMs int64    // the last point before it began
-	names    []string // the topics of that point that the chosen one lacks
-	offsets  int64    // of these topics
-	mass     bool     // they are most of that point's topics, without internal ones
+	beforeMs int64    // the time of the last point before the deletion began
+	names    []string // the topics that are in that point, but not in the chosen one
+	offsets  int64    // the sum of these topics' log end offsets
+	mass     bool     // they are over half of that point's topics, not counting internal ones
 }
 
 func (d deletion) weight() int64 { return d.offsets + int64(len(d.names)) }
@@ -51,17 +51,17 @@ func (d deletion) String() string {
 	return fmt.Sprintf("--at %s has %s (%d offsets)", FormatTime(time.UnixMilli(d.beforeMs)), joinFirst(d.names, ", "), d.offsets)
 }
 
-// CheckDeletions adds a note that names the topics which were deleted shortly before the chosen point. If that was most of
-// them, and the operator has named no time, it returns an error instead: only the operator knows whether it was a mistake.
+// CheckDeletions adds a warning that lists the topics deleted shortly before the chosen point. If most topics were deleted and
+// the operator has not passed --at, it returns an error instead, because only the operator knows whether that was a mistake.
 func (a *Archive) CheckDeletions(ctx context.Context, c *Choice, w Wanted) error {
 	chosen := c.Chain[len(c.Chain)-1]
 	s := &topicScan{a: a, incomplete: w.Incomplete, topics: make(map[uint64]*lifetime), seen: make(map[uint64]bool)}
 	if hasRecords(c.State) {
-		s.sinceMs = chosen.TimeMs - recentDeletion.Milliseconds()
+		s.sinceMs = chosen.TimeMs - deletionWindow.Milliseconds()
 	}
 
 	for _, t := range tipsOf(c.generations, chosen.Time(), !w.Incomplete) {
-		if err := s.branch(ctx, t); err != nil {
+		if err := s.scanBranch(ctx, t); err != nil {
 			return err
 		}
 	}
@@ -79,7 +79,7 @@ func (a *Archive) CheckDeletions(ctx context.Context, c *Choice, w Wanted) error
 		return fmt.Errorf("most topics were deleted before the last point, so choose a point: %s; --at %s is the last point, without them",
 			joinFirst(lines, "; "), FormatTime(chosen.Time()))
 	case len(lines) > 0:
-		c.Notes = append(c.Notes, "topics that were deleted before this point are not restored: "+joinFirst(lines, "; "))
+		c.Warnings = append(c.Warnings, "topics that were deleted before this point are not restored: "+joinFirst(lines, "; "))
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func hasRecords(s *format.State) bool {
 
 func endOf(s *format.State, topic uint64) (sum int64) {
 	for n := range s.Topics[topic].Partitions {
-		sum += s.Partitions[format.Place{Topic: topic, Partition: n}].End
+		sum += s.Partitions[format.TP{Topic: topic, Partition: n}].End
 	}
 	return sum
 }
@@ -105,31 +105,31 @@ func endOf(s *format.State, topic uint64) (sum int64) {
 type topicScan struct {
 	a          *Archive
 	sinceMs    int64
-	incomplete bool // incomplete points count too
+	incomplete bool // whether to include incomplete points
 
 	topics map[uint64]*lifetime
-	times  []int64         // of the points that count
+	times  []int64         // the times of the included points
 	seen   map[uint64]bool // points, by id
 }
 
-// branch reads the points up to t that are recent, and that no other branch has had.
-func (s *topicScan) branch(ctx context.Context, t tip) error {
-	chain, _ := t.of.chain(t.Point, func(string) bool { return true }) // every gap is accepted
+// scanBranch reads the recent points up to t, except those that were already read as part of another branch.
+func (s *topicScan) scanBranch(ctx context.Context, t tip) error {
+	chain, _ := t.generation.chain(t.Point, func(string) bool { return true }) // every gap is accepted
 	fresh := slices.IndexFunc(chain, func(p Point) bool { return p.TimeMs >= s.sinceMs && !s.seen[p.ID] })
 	if fresh < 0 {
 		return nil
 	}
 
 	state := new(format.State)
-	var unchanged []int64 // the times of the points that have the topics of state
-	for o, err := range s.a.Objects(ctx, chain[lastFull(chain[:fresh+1]):]) {
+	var unchanged []int64 // the times of the consecutive points that have the same topics as state
+	for o, err := range s.a.Objects(ctx, chain[lastSnapshot(chain[:fresh+1]):]) {
 		if IsPermanent(err) { // a restore that needs this object reports it
 			continue
 		} else if err != nil {
 			return err
 		}
 
-		if o.Name.Full() || len(o.Topics.Set)+len(o.Topics.Gone) > 0 {
+		if o.Name.IsSnapshot() || len(o.Topics.Set)+len(o.Topics.Gone) > 0 {
 			s.add(state, unchanged)
 			unchanged = nil
 		}
@@ -144,7 +144,7 @@ func (s *topicScan) branch(ctx context.Context, t tip) error {
 	return nil
 }
 
-// add notes that the points of these times have the topics of state.
+// add records that the topics of state existed at the given times.
 func (s *topicScan) add(state *format.State, times []int64) {
 	if len(times) == 0 {
 		return
@@ -163,8 +163,8 @@ func (s *topicScan) add(state *format.State, times []int64) {
 	}
 }
 
-// markDeleted marks the topics that the chosen state lacks. A name that is back with at least its old offsets was restored. With
-// fewer, a client has only created it again.
+// markDeleted marks the topics that are not in the chosen state. If a topic of the same name has reached the old offsets, it was
+// restored, and does not count as deleted. With lower offsets, a client has merely recreated it.
 func (s *topicScan) markDeleted(chosen *format.State) {
 	ends := make(map[string]int64, len(chosen.Topics))
 	for id, t := range chosen.Topics {
@@ -179,8 +179,8 @@ func (s *topicScan) markDeleted(chosen *format.State) {
 	}
 }
 
-// deletions returns the largest first. One reaches back as long as an earlier point has more of what is missing, so
-// applications that create and delete topics all day do not prolong it.
+// deletions returns the deletions, largest first. A deletion is extended backwards only while an earlier point has more of the
+// missing data, so that applications which create and delete topics all day do not extend it indefinitely.
 func (s *topicScan) deletions() (all []deletion) {
 	lasts := make(map[int64]bool)
 	for _, l := range s.topics {
@@ -193,7 +193,7 @@ func (s *topicScan) deletions() (all []deletion) {
 	for _, ms := range slices.Backward(slices.Sorted(maps.Keys(lasts))) {
 		d := s.deletionAfter(ms)
 		switch n := len(all) - 1; {
-		case n < 0 || s.after(all[n].beforeMs)-s.after(ms) > deletionPause.Milliseconds():
+		case n < 0 || s.nextPointTime(all[n].beforeMs)-s.nextPointTime(ms) > maxDeletionPause.Milliseconds():
 			all = append(all, d)
 		case d.weight() > all[n].weight():
 			d.mass = d.mass || all[n].mass
@@ -204,8 +204,8 @@ func (s *topicScan) deletions() (all []deletion) {
 	return largestFirst(all)
 }
 
-// largestFirst orders deletions, given with the newest first, by what each has removed itself. The point before an early small
-// deletion has the topics of a later large one too, but lacks their newest records.
+// largestFirst takes deletions with the newest first, and sorts them by the amount that each one removed by itself. The point
+// before an early small deletion also has the topics of a later large one, but not their newest records.
 func largestFirst(all []deletion) []deletion {
 	own := make(map[int64]int64, len(all))
 	var later int64
@@ -218,8 +218,8 @@ func largestFirst(all []deletion) []deletion {
 	return all
 }
 
-// after returns the time of the next point. That dates a deletion: in an idle cluster, the point before may be an hour old.
-func (s *topicScan) after(ms int64) int64 {
+// nextPointTime returns the time of the first point after ms. It dates a deletion better than ms, which may be an hour earlier.
+func (s *topicScan) nextPointTime(ms int64) int64 {
 	i, _ := slices.BinarySearch(s.times, ms+1)
 	return s.times[min(i, len(s.times)-1)]
 }

@@ -29,11 +29,11 @@ type Range struct {
 	Last      int64 `json:"last"`
 }
 
-// namedRanges is how many ranges of a gap, and how many gaps of a restore, a message names.
-const namedRanges = 5
+// maxListed is how many items, such as ranges, gaps or topics, a message lists.
+const maxListed = 5
 
-// Costs reports whether the restore may lack anything.
-func (g Gap) Costs() bool { return g.Topic == "" || len(g.Ranges) > 0 }
+// LosesData reports whether the gap may affect the restored data.
+func (g Gap) LosesData() bool { return g.Topic == "" || len(g.Ranges) > 0 }
 
 func (g Gap) String() string {
 	if g.Topic == "" {
@@ -42,7 +42,7 @@ func (g Gap) String() string {
 			since = fmt.Sprintf("between %s and %s", FormatTime(g.Since), FormatTime(g.Until))
 		}
 		return fmt.Sprintf("any topic may be missing records, offsets and configs that were stored %s, and topics, ACLs and users that "+
-			"were deleted then may return, because object %s cannot be read", since, g.Object)
+			"were deleted then may reappear, because object %s cannot be read", since, g.Object)
 	}
 	var ranges []string
 	for _, r := range g.Ranges {
@@ -52,10 +52,10 @@ func (g Gap) String() string {
 		"cannot be read", g.Topic, joinFirst(ranges, ", "), g.Object)
 }
 
-// joinFirst joins the first namedRanges strings, and counts the rest.
+// joinFirst joins the first maxListed strings, and counts the rest.
 func joinFirst(all []string, separator string) string {
-	text := strings.Join(all[:min(len(all), namedRanges)], separator)
-	if more := len(all) - namedRanges; more > 0 {
+	text := strings.Join(all[:min(len(all), maxListed)], separator)
+	if more := len(all) - maxListed; more > 0 {
 		text += fmt.Sprintf("%sand %d more", separator, more)
 	}
 	return text
@@ -63,12 +63,12 @@ func joinFirst(all []string, separator string) string {
 
 // ChainWith returns the objects that a restore point needs, skipping the gaps that the operator has accepted.
 func (g *Generation) ChainWith(last Point, gaps []Gap) ([]Point, error) {
-	unknown, givenUp := make(map[string]bool), make(map[string][]uint64)
+	unknown, skipped := make(map[string]bool), make(map[string][]uint64)
 	for _, gap := range gaps {
 		if gap.Topic == "" {
 			unknown[gap.Object] = true
 		} else {
-			givenUp[gap.Object] = append(givenUp[gap.Object], gap.TopicID)
+			skipped[gap.Object] = append(skipped[gap.Object], gap.TopicID)
 		}
 	}
 	chain, err := g.chain(last, func(name string) bool { return unknown[name] })
@@ -76,25 +76,25 @@ func (g *Generation) ChainWith(last Point, gaps []Gap) ([]Point, error) {
 		return chain, err
 	}
 	for i := range chain {
-		chain[i].skippedTopics = givenUp[chain[i].String()]
+		chain[i].skippedTopics = skipped[chain[i].String()]
 	}
 	return slices.DeleteFunc(chain, func(p Point) bool { return unknown[p.String()] }), nil
 }
 
 // gapFinder finds a point's gaps in one topic, or in all if topic is 0. It reads every header, and every batch if batches is set.
 type gapFinder struct {
-	a       *Archive
-	topic   uint64
-	batches bool
+	a           *Archive
+	topic       uint64
+	readBatches bool
 
 	gaps   []Gap
-	stored map[format.Place]format.Partition // as of the last header read
-	runs   [][]uint64                        // the Partition.Run of each range of each gap
+	stored map[format.TP]format.Partition // as of the last header read
+	runs   [][]uint64                     // runs[i][n] is the Partition.Run of gaps[i].Ranges[n]
 }
 
 func (f *gapFinder) run(ctx context.Context, t tip) error {
-	chain, _ := t.of.chain(t.Point, func(string) bool { return true }) // the loop reports the missing objects
-	f.stored = make(map[format.Place]format.Partition)
+	chain, _ := t.generation.chain(t.Point, func(string) bool { return true }) // the loop reports the missing objects
+	f.stored = make(map[format.TP]format.Partition)
 	var before Point
 	for c, err := range f.read(ctx, chain) {
 		if err != nil {
@@ -102,15 +102,15 @@ func (f *gapFinder) run(ctx context.Context, t tip) error {
 		}
 		p := c.Point
 		if p.Parent != before.ID {
-			f.unknown(parentOf(p), before, p)
+			f.addHeaderGap(parentPattern(p), before, p)
 		}
 		switch {
 		case c.Object != nil:
-			f.note(c)
+			f.addBatchGaps(c)
 		case p.ID == t.ID:
 			return c.Damage
 		default:
-			f.unknown(p.String(), before, p)
+			f.addHeaderGap(p.String(), before, p)
 		}
 		before = p
 	}
@@ -118,7 +118,7 @@ func (f *gapFinder) run(ctx context.Context, t tip) error {
 }
 
 func (f *gapFinder) read(ctx context.Context, chain []Point) iter.Seq2[Checked, error] {
-	if f.batches {
+	if f.readBatches {
 		return f.a.Check(ctx, chain)
 	}
 	return func(yield func(Checked, error) bool) {
@@ -139,7 +139,7 @@ func (f *gapFinder) read(ctx context.Context, chain []Point) iter.Seq2[Checked, 
 	}
 }
 
-func (f *gapFinder) unknown(object string, before, after Point) {
+func (f *gapFinder) addHeaderGap(object string, before, after Point) {
 	g := Gap{Object: object, Until: after.Time()}
 	if before.Number > 0 {
 		g.Since = before.Time()
@@ -147,8 +147,8 @@ func (f *gapFinder) unknown(object string, before, after Point) {
 	f.gaps, f.runs = append(f.gaps, g), append(f.runs, nil)
 }
 
-// note records which offsets of its damaged topics an object held.
-func (f *gapFinder) note(c Checked) {
+// addBatchGaps records which offsets an object held for each of its damaged topics.
+func (f *gapFinder) addBatchGaps(c Checked) {
 	gaps := make(map[uint64]int)
 	for _, topic := range c.Topics {
 		if _, has := gaps[topic]; !has && (f.topic == 0 || f.topic == topic) {
@@ -168,16 +168,16 @@ func (f *gapFinder) note(c Checked) {
 	}
 }
 
-// at trims the gaps to what the restore needs: it drops unrestored topics, superseded runs, and offsets below the log start.
-func (f *gapFinder) at(state *format.State) (gaps []Gap) {
+// relevantGaps trims the gaps to what the restore needs. It drops other topics, superseded runs, and offsets below the log start.
+func (f *gapFinder) relevantGaps(state *format.State) (gaps []Gap) {
 	for i, g := range f.gaps {
-		if g.TopicID != 0 && !state.Whole(g.TopicID) {
+		if g.TopicID != 0 && !state.FullyStored(g.TopicID) {
 			continue
 		}
 		all := g.Ranges
 		g.Topic, g.Ranges = state.Topics[g.TopicID].Name, nil
 		for n, r := range all {
-			if part := state.Partitions[format.Place{Topic: g.TopicID, Partition: r.Partition}]; part.Run == f.runs[i][n] && r.Last >= part.Start {
+			if part := state.Partitions[format.TP{Topic: g.TopicID, Partition: r.Partition}]; part.Run == f.runs[i][n] && r.Last >= part.Start {
 				g.Ranges = append(g.Ranges, Range{r.Partition, max(r.First, part.Start), r.Last})
 			}
 		}
@@ -187,7 +187,7 @@ func (f *gapFinder) at(state *format.State) (gaps []Gap) {
 	return gaps
 }
 
-// unknowns returns the gaps whose header is lost too, so that metadata changes are missing.
-func (f *gapFinder) unknowns() []Gap {
+// headerGaps returns the gaps whose header is lost too, so that metadata changes are missing.
+func (f *gapFinder) headerGaps() []Gap {
 	return slices.DeleteFunc(slices.Clone(f.gaps), func(g Gap) bool { return g.TopicID != 0 })
 }

@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// Generation is a full backup and its increments: points, sorted by number, then time. Each point names its parent. Two
-// concurrent uploaders leave two valid branches.
+// Generation is a full backup and its increments. Its points are sorted by number, and then by time. Each point names its parent,
+// and two concurrent uploaders create two valid branches.
 type Generation struct {
 	*format.Generation
 	Points []Point
@@ -36,11 +36,11 @@ func (g *Generation) link() {
 	}
 }
 
-// orphans returns the points whose parent is not there.
+// orphans returns the points whose parent is not in the listing.
 func (g *Generation) orphans() (all []Point) {
-	there := map[uint64]bool{0: true}
+	listed := map[uint64]bool{0: true}
 	for _, p := range g.Points {
-		if there[p.ID] = true; !there[p.Parent] {
+		if listed[p.ID] = true; !listed[p.Parent] {
 			all = append(all, p)
 		}
 	}
@@ -49,17 +49,17 @@ func (g *Generation) orphans() (all []Point) {
 
 func (g *Generation) hasGap() bool { return len(g.orphans()) > 0 }
 
-// dropUnfinished removes and returns the objects that follow an upload which may never have finished. A missing object was
-// certainly stored, and then lost, if a complete point follows it, or more objects than are ever uploaded concurrently.
+// dropUnfinished removes and returns the objects that follow an upload which may never have finished. A missing object is known
+// to have been stored and then lost if it is followed by a complete point, or by more objects than are uploaded concurrently.
 func (g *Generation) dropUnfinished() (dropped []Point) {
 	missing := map[uint64]int64{0: 0} // by point id: the number of its last missing ancestor, or 0
 	certain := int64(0)               // missing objects up to this number were stored, then lost
 	for _, p := range g.Points {
-		gap, there := missing[p.Parent]
-		if !there {
+		gap, listed := missing[p.Parent]
+		if !listed {
 			gap = p.Number - 1
 		}
-		if missing[p.ID] = gap; gap > 0 && (p.Complete || p.Number-gap >= format.InFlight) {
+		if missing[p.ID] = gap; gap > 0 && (p.Complete || p.Number-gap >= format.MaxInFlight) {
 			certain = max(certain, gap)
 		}
 	}
@@ -72,8 +72,8 @@ func (g *Generation) dropUnfinished() (dropped []Point) {
 	return dropped
 }
 
-// Tips returns each branch's last point up to the time at (zero: any time), and with complete its last complete point. Within a
-// branch, numbers decide the order, so that a clock that was wrong for a while hides no later point.
+// Tips returns each branch's last point up to the time at (zero: no limit). If complete is set, only complete points count.
+// Within a branch, points are ordered by number, so that a temporarily wrong clock hides no later point.
 func (g *Generation) Tips(at time.Time, complete bool) (tips []Point) {
 	passed := make(map[uint64]bool) // ancestors of a tip
 	for _, p := range slices.Backward(g.Points) {
@@ -98,7 +98,7 @@ func (g *Generation) Newest(at time.Time, complete bool) (newest Point, found bo
 	return slices.MaxFunc(tips, func(a, b Point) int { return cmp.Compare(a.TimeMs, b.TimeMs) }), true
 }
 
-// Chain returns the objects that a point needs, from the first to itself. Some may be Missing.
+// Chain returns the objects that a point needs, from the generation's first to the point itself. Some may be Missing.
 func (g *Generation) Chain(last Point) ([]Point, error) {
 	return g.chain(last, func(string) bool { return false })
 }
@@ -115,8 +115,8 @@ func (g *Generation) chain(last Point, accepted func(name string) bool) ([]Point
 			i--
 		}
 		if i < 0 || rest[i].Number != at.Number-1 {
-			if !accepted(parentOf(at)) {
-				return nil, &ObjectError{parentOf(at), store.ErrNotFound}
+			if !accepted(parentPattern(at)) {
+				return nil, &ObjectError{parentPattern(at), store.ErrNotFound}
 			} else if i < 0 {
 				break
 			}
@@ -127,13 +127,13 @@ func (g *Generation) chain(last Point, accepted func(name string) bool) ([]Point
 	return chain, nil
 }
 
-// parentOf returns a glob for the name of a point's parent, whose time is unknown.
-func parentOf(p Point) string {
+// parentPattern returns a glob pattern for the name of a point's parent, because the parent's time is unknown.
+func parentPattern(p Point) string {
 	return fmt.Sprintf("%s/%010d-*-%012x-*", p.Generation, p.Number-1, p.Parent)
 }
 
-// Intact is Chain, but fails if an object is Missing.
-func (g *Generation) Intact(last Point) ([]Point, error) {
+// IntactChain is like Chain, but fails if an object is Missing.
+func (g *Generation) IntactChain(last Point) ([]Point, error) {
 	chain, err := g.Chain(last)
 	if i := slices.IndexFunc(chain, func(p Point) bool { return p.Missing }); i >= 0 {
 		return nil, &ObjectError{chain[i].String(), store.ErrNotFound}
@@ -141,23 +141,23 @@ func (g *Generation) Intact(last Point) ([]Point, error) {
 	return chain, err
 }
 
-// FirstComplete returns the oldest complete point, and whether it has all its objects.
+// FirstComplete returns the oldest complete point, and whether all objects that it needs are listed.
 func (g *Generation) FirstComplete() (Point, bool) {
 	i := slices.IndexFunc(g.Points, func(p Point) bool { return p.Complete })
 	if i < 0 {
 		return Point{}, false
 	}
-	_, err := g.Intact(g.Points[i])
+	_, err := g.IntactChain(g.Points[i])
 	return g.Points[i], err == nil
 }
 
-// Gap returns an error that names an object which the listing lacks, nil if it has all.
-func (g *Generation) Gap() error {
+// CheckMissing returns an error that names a missing object of the generation, or nil if none is missing.
+func (g *Generation) CheckMissing() error {
 	if i := slices.IndexFunc(g.Points, func(p Point) bool { return p.Missing }); i >= 0 {
 		return &ObjectError{g.Points[i].String(), store.ErrNotFound}
 	}
 	if orphans := g.orphans(); len(orphans) > 0 {
-		return &ObjectError{parentOf(orphans[0]), store.ErrNotFound}
+		return &ObjectError{parentPattern(orphans[0]), store.ErrNotFound}
 	}
 	return nil
 }

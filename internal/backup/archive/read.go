@@ -15,18 +15,18 @@ import (
 
 // A remote store has high latency, so reads are prefetched concurrently.
 const (
-	requestsAtOnce = 32
-	bytesAhead     = 16 << 20
-	// checkedAhead lets Check use as many connections as the upload, which it must keep up with.
-	checkedAhead = 32 << 20
-	// unpackedBytes is the usual size of a frame. Check unpacks one at a time.
+	maxConcurrentReads = 32
+	prefetchBytes      = 16 << 20
+	// checkPrefetchBytes lets Check use as many connections as the upload does, so that it can keep up with the upload.
+	checkPrefetchBytes = 32 << 20
+	// unpackedBytes is the usual uncompressed size of a frame. Check decompresses one frame at a time.
 	unpackedBytes = 1 << 20
 )
 
 // Objects yields the headers of points in order, and continues after an error. For an unreadable object it yields the copy of
 // its header that the next point holds, if any.
 func (a *Archive) Objects(ctx context.Context, points []Point) iter.Seq2[*format.Object, error] {
-	return prefetch(ctx, bytesAhead, func(yield func(request[*format.Object]) bool) {
+	return prefetch(ctx, prefetchBytes, func(yield func(request[*format.Object]) bool) {
 		for _, p := range points {
 			if !yield(request[*format.Object]{0, func(ctx context.Context) (*format.Object, error) { return a.open(ctx, p) }}) {
 				return
@@ -68,7 +68,7 @@ func (a *Archive) openFrom(ctx context.Context, p Point, read reader) (o *format
 // State returns the state at the last point of a chain.
 func (a *Archive) State(ctx context.Context, chain []Point) (*format.State, error) {
 	s := new(format.State)
-	for o, err := range a.Objects(ctx, chain[lastFull(chain):]) {
+	for o, err := range a.Objects(ctx, chain[lastSnapshot(chain):]) {
 		if err != nil {
 			return nil, err
 		}
@@ -77,10 +77,10 @@ func (a *Archive) State(ctx context.Context, chain []Point) (*format.State, erro
 	return s, nil
 }
 
-// lastFull returns the index of the last point whose header is a snapshot and not a delta, or 0 if all those are lost.
-func lastFull(chain []Point) int {
+// lastSnapshot returns the index of the last point whose header is a snapshot instead of a delta, or 0 if there is none.
+func lastSnapshot(chain []Point) int {
 	i := len(chain) - 1
-	for i > 0 && !chain[i].Full() {
+	for i > 0 && !chain[i].IsSnapshot() {
 		i--
 	}
 	return max(i, 0)
@@ -92,7 +92,7 @@ type Frame struct {
 	Sections []format.Section
 }
 
-// Frames yields the frames of points in order. wanted returns an object's topic filter; another goroutine calls it serially.
+// Frames yields the frames of points in order. wanted returns an object's topic filter, and is called serially in another goroutine.
 func (a *Archive) Frames(ctx context.Context, points []Point, wanted func(*format.Object) func(topic uint64) bool) iter.Seq2[Frame, error] {
 	return func(yield func(Frame, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -115,7 +115,7 @@ func (a *Archive) Frames(ctx context.Context, points []Point, wanted func(*forma
 				}
 			}
 		}
-		for f, err := range prefetch(ctx, bytesAhead, requests) {
+		for f, err := range prefetch(ctx, prefetchBytes, requests) {
 			if !yield(f, err) {
 				cancel() // do not wait for prefetched headers
 				return
@@ -147,18 +147,18 @@ func readFrame(o *format.Object, i int, read reader) (Frame, error) {
 	return f, nil
 }
 
-// Checked is an object of which every byte was read.
+// Checked is the result of reading and verifying a whole object.
 type Checked struct {
 	Point  Point
-	Object *format.Object // nil if not even its header is known
+	Object *format.Object // nil if the header is lost too
 	Damage error          // the first error found
 	Topics []uint64       // whose batches cannot be read
 }
 
-// Check reads points in their order, each with one request, and checks every batch. It yields an error only
-// if the store does not respond.
+// Check reads the points in order, normally with one request each, and verifies every batch. It yields an error only if the store
+// fails; damage is reported in Checked.
 func (a *Archive) Check(ctx context.Context, points []Point) iter.Seq2[Checked, error] {
-	return prefetch(ctx, checkedAhead, func(yield func(request[Checked]) bool) {
+	return prefetch(ctx, checkPrefetchBytes, func(yield func(request[Checked]) bool) {
 		for _, p := range points {
 			if !yield(request[Checked]{p.Size + min(p.Size, unpackedBytes), func(ctx context.Context) (Checked, error) { return a.check(ctx, p) }}) {
 				return
@@ -169,7 +169,7 @@ func (a *Archive) Check(ctx context.Context, points []Point) iter.Seq2[Checked, 
 
 func (a *Archive) check(ctx context.Context, p Point) (c Checked, err error) {
 	read := a.reader(ctx, p)
-	if 0 < p.Size && p.Size <= bytesAhead {
+	if 0 < p.Size && p.Size <= prefetchBytes {
 		data, err := read(0, p.Size)
 		read = func(offset, length int64) ([]byte, error) {
 			return data[min(offset, int64(len(data))):min(offset+length, int64(len(data)))], err
@@ -200,7 +200,7 @@ type request[T any] struct {
 }
 
 // prefetch runs requests concurrently, and yields their results in order. If ctx ends, it yields that error last.
-func prefetch[T any](ctx context.Context, mostBytes int64, requests iter.Seq[request[T]]) iter.Seq2[T, error] {
+func prefetch[T any](ctx context.Context, maxBytes int64, requests iter.Seq[request[T]]) iter.Seq2[T, error] {
 	type result struct {
 		value T
 		err   error
@@ -212,11 +212,11 @@ func prefetch[T any](ctx context.Context, mostBytes int64, requests iter.Seq[req
 		defer wg.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		results, memory := make(chan *result, requestsAtOnce), semaphore.NewWeighted(mostBytes)
+		results, memory := make(chan *result, maxConcurrentReads), semaphore.NewWeighted(maxBytes)
 		wg.Go(func() {
 			defer close(results)
 			for q := range requests {
-				r := &result{bytes: min(q.bytes, mostBytes), done: make(chan struct{})}
+				r := &result{bytes: min(q.bytes, maxBytes), done: make(chan struct{})}
 				if memory.Acquire(ctx, r.bytes) != nil {
 					return
 				}

@@ -31,14 +31,14 @@ type Report struct {
 	Generations []Summary `json:"generations"`
 	Foreign     []string  `json:"foreign,omitempty"` // a sample of the objects that are not restore points
 	Warnings    []string  `json:"warnings,omitempty"`
-	// Topic is set if one was asked for.
+	// Topic is set if the caller asked for a topic's history.
 	Topic *History `json:"topic,omitempty"`
 }
 
 const maxProblems = 10
 
-// Describe reports on a store from its listing and the last point of each branch. Given a topic, it adds that topic's history in
-// one cluster: the one that is named, else the one in this cluster's own folder, else the only one.
+// Describe reports on a store from its listing and the last point of each branch. If topic is set, it adds that topic's history
+// in the cluster that Listing.Of selects with cluster and own.
 func (a *Archive) Describe(ctx context.Context, topic, cluster, own string) (*Report, error) {
 	l, r, err := a.report(ctx)
 	if err != nil {
@@ -95,7 +95,7 @@ func (a *Archive) explainEmpty(ctx context.Context, err error) error {
 	return err
 }
 
-// summary covers every branch. bad has the errors of unreadable objects, by their ids.
+// summary describes all branches of the generation. bad has the errors of unreadable objects, by id.
 func (g *Generation) summary(bad map[uint64]error) Summary {
 	s := Summary{Cluster: g.Cluster, Generation: g.Number}
 	problem := func(err error) {
@@ -107,7 +107,7 @@ func (g *Generation) summary(bad map[uint64]error) Summary {
 	for _, p := range g.Points {
 		parent, known := intact[p.Parent]
 		if !known {
-			problem(&ObjectError{parentOf(p), store.ErrNotFound})
+			problem(&ObjectError{parentPattern(p), store.ErrNotFound})
 		}
 		if intact[p.ID] = parent && !p.Missing && bad[p.ID] == nil; p.Missing {
 			problem(&ObjectError{p.String(), store.ErrNotFound})
@@ -178,8 +178,8 @@ func (a *Archive) withoutDeleted(ctx context.Context, g *Generation) (*Generatio
 	return left, err
 }
 
-// Verdict returns an error unless the newest complete point of each cluster is intact, and no older than maxAge; 0
-// allows any age. Damage that only older points need gives a warning.
+// Verdict returns an error unless the newest complete point of each cluster is intact and no older than maxAge (0: any age).
+// Damage that affects only older points adds a warning.
 func (r *Report) Verdict(now time.Time, maxAge time.Duration) error {
 	var clusters []Summary // for each cluster, the generation with the newest complete point
 	for _, g := range r.Generations {

@@ -10,14 +10,14 @@ import (
 type Changes struct {
 	Cluster    *Cluster                        `json:"cluster,omitempty"`
 	Topics     Edits[uint64, Topic]            `json:"topics,omitzero"`
-	Partitions Edits[Place, Partition]         `json:"partitions,omitzero"`
+	Partitions Edits[TP, Partition]            `json:"partitions,omitzero"`
 	Skipped    Edits[Transaction, Skipped]     `json:"skipped,omitzero"`
-	Offsets    Edits[GroupPlace, Offset]       `json:"offsets,omitzero"`
+	Offsets    Edits[GroupTP, Offset]          `json:"offsets,omitzero"`
 	ACLs       Edits[kafkawire.ACL, bool]      `json:"acls,omitzero"`
 	Quotas     Edits[kafkawire.Quota, float64] `json:"quotas,omitzero"`
 	Users      Edits[kafkawire.User, Bytes]    `json:"users,omitzero"`
 
-	ShareOffsets Edits[GroupPlace, int64]        `json:"queues,omitzero"`
+	ShareOffsets Edits[GroupTP, int64]           `json:"queues,omitzero"`
 	GroupConfigs Edits[Bytes, map[string]string] `json:"group_configs,omitzero"`
 }
 
@@ -33,7 +33,7 @@ type Entry[K comparable, V any] struct {
 	Value V `json:"value"`
 }
 
-// Since returns what has changed since an earlier state.
+// Since returns the changes from an earlier state to s.
 func (s *State) Since(old *State) Changes {
 	c := Changes{Topics: edits(old.Topics, s.Topics, Topic.equal), Partitions: edits(old.Partitions, s.Partitions, same),
 		Skipped: edits(old.Skipped, s.Skipped, same), Offsets: edits(old.Offsets, s.Offsets, same),
@@ -71,15 +71,14 @@ func edits[K comparable, V any](old, now map[K]V, equal func(V, V) bool) (e Edit
 
 func (e Edits[K, V]) count() int { return len(e.Set) + len(e.Gone) }
 
-// None reports whether the two states are equal.
-func (c *Changes) None() bool {
+func (c *Changes) IsEmpty() bool {
 	return c.Cluster == nil && c.Topics.count()+c.Partitions.count()+c.Skipped.count()+c.Offsets.count()+c.ACLs.count()+c.Quotas.count()+c.Users.count()+
 		c.ShareOffsets.count()+c.GroupConfigs.count() == 0
 }
 
 // Apply advances the state by the next object's changes.
 func (s *State) Apply(o *Object) {
-	if o.Name.Full() {
+	if o.Name.IsSnapshot() {
 		*s = State{}
 	}
 	c := &o.Changes

@@ -12,22 +12,22 @@ import (
 	"slices"
 )
 
-// Permanent errors of an object, unlike those of the store.
+// Errors in an object's content. Unlike errors of the store, they are permanent.
 var (
 	ErrDamaged = errors.New("it is damaged, or was not written under this name")
-	ErrKey     = errors.New("backup.key_file does not fit it")
+	ErrKey     = errors.New("backup.key_file does not match it")
 	ErrVersion = errors.New("this build does not know its format")
 )
 
-// IsPermanent reports whether an error is one of those above.
+// IsPermanent reports whether err is ErrDamaged, ErrKey or ErrVersion.
 func IsPermanent(err error) bool {
 	return errors.Is(err, ErrDamaged) || errors.Is(err, ErrKey) || errors.Is(err, ErrVersion)
 }
 
-// Keys are the lines of backup.key_file. The first encrypts, and any decrypts. Without one, objects are plain.
+// Keys are the lines of backup.key_file. The first key encrypts, and all are used to decrypt. Without keys, nothing is encrypted.
 type Keys []string
 
-// ID names the key that encrypts, and reveals nothing about it.
+// ID identifies the encryption key without revealing anything about it.
 func (k Keys) ID() string {
 	if len(k) == 0 {
 		return "none"
@@ -44,7 +44,7 @@ func derive(secret, purpose string) []byte {
 	return key
 }
 
-// partCipher encrypts the parts of one object, and binds each to the object's name and to its position.
+// partCipher encrypts the parts (header and frames) of one object, and binds each to the object and to its position in it.
 type partCipher struct {
 	id   keyID
 	salt [16]byte
@@ -58,7 +58,7 @@ func (k Keys) partCipher(id keyID, salt [16]byte) (*partCipher, error) {
 	switch plain := id == (keyID{}); {
 	case plain && len(k) == 0:
 		return s, nil
-	case plain: // anybody who may write to the store could have made it
+	case plain: // anyone with write access to the store could have forged the object
 		return nil, fmt.Errorf("%w: it is not encrypted; set backup.key_file to none if that is right", ErrKey)
 	case i < 0:
 		return nil, fmt.Errorf("%w: it was encrypted with another key; add that one to the file, as a line of its own", ErrKey)
@@ -70,9 +70,9 @@ func (k Keys) partCipher(id keyID, salt [16]byte) (*partCipher, error) {
 	return s, err
 }
 
-// bound returns a part's nonce and associated data. The name is chosen last, so only the header (part 0) authenticates it. The
-// salt ties the frames to the header.
-func (c *partCipher) bound(part int) (nonce, context []byte) {
+// nonceAndContext returns a part's nonce and associated data. The object's name is chosen last, so only the header (part 0)
+// authenticates it. The salt ties the frames to the header.
+func (c *partCipher) nonceAndContext(part int) (nonce, context []byte) {
 	nonce = binary.BigEndian.AppendUint64(make([]byte, 4), uint64(part))
 	context = slices.Concat(c.salt[:], nonce)
 	if part == 0 {
@@ -82,7 +82,7 @@ func (c *partCipher) bound(part int) (nonce, context []byte) {
 }
 
 func (c *partCipher) encrypt(dst []byte, part int, plain []byte) []byte {
-	nonce, context := c.bound(part)
+	nonce, context := c.nonceAndContext(part)
 	if c.aead != nil {
 		return c.aead.Seal(dst, nonce, plain, context)
 	}
@@ -90,7 +90,7 @@ func (c *partCipher) encrypt(dst []byte, part int, plain []byte) []byte {
 }
 
 func (c *partCipher) decrypt(part int, encrypted []byte) ([]byte, error) {
-	nonce, context := c.bound(part)
+	nonce, context := c.nonceAndContext(part)
 	if c.aead != nil {
 		plain, err := c.aead.Open(nil, nonce, encrypted, context)
 		if err != nil {

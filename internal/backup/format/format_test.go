@@ -17,16 +17,16 @@ var testName = Name{Generation: &Generation{Cluster: ClusterFolder("a.b-c_d", 7)
 var encoder = newEncoder()
 
 func everything() *State {
-	at := Place{3, 1}
+	at := TP{3, 1}
 	return &State{Cluster: Cluster{1, 2, 3, map[string]string{"retention.ms": "5"}, 0},
 		Topics:       map[uint64]Topic{3: {"orders", 2, map[string]string{"cleanup.policy": "compact"}, []int32{4, 5}, 0}},
-		Partitions:   map[Place]Partition{at: {1, 9, true, 2, 9, 1<<64 - 1, true, true}},
+		Partitions:   map[TP]Partition{at: {1, 9, true, 2, 9, 1<<64 - 1, true, true}},
 		Skipped:      map[Transaction]Skipped{{at, 1<<62 + 1, 7}: {8, 2}},
-		Offsets:      map[GroupPlace]Offset{{"\xff", at}: {6, "\x00\xfe"}},
+		Offsets:      map[GroupTP]Offset{{"\xff", at}: {6, "\x00\xfe"}},
 		ACLs:         map[kafkawire.ACL]bool{{Resource: 2, Name: "orders", Pattern: 3, Principal: "User:a", Host: "*", Operation: 3, Permission: 3}: true},
 		Quotas:       map[kafkawire.Quota]float64{{UserIs: 2, User: "a", Key: "producer_byte_rate"}: 1.5},
 		Users:        map[kafkawire.User]Bytes{{Name: "a", Mechanism: 1}: "\x01\x80"},
-		ShareOffsets: map[GroupPlace]int64{{"s", at}: 4},
+		ShareOffsets: map[GroupTP]int64{{"s", at}: 4},
 		GroupConfigs: map[Bytes]map[string]string{"s": {"share.delivery.count.limit": "7"}}}
 }
 
@@ -34,7 +34,7 @@ func open(name Name, keys Keys, data []byte) (*Object, error) {
 	return Open(name, int64(len(data)), keys, func(offset, length int64) ([]byte, error) { return slices.Clone(data[offset : offset+length]), nil })
 }
 
-// The names in the JSON are the format. The fixture of package backup has only some of them.
+// The JSON field names are part of the format. The fixture of package backup covers only some of them.
 func TestHeaderOfVersion1(t *testing.T) {
 	const want = `{"cluster":{"recovery":1,"version":2,"next_producer":3,"defaults":{"retention.ms":"5"}},` +
 		`"topics":{"set":[{"key":3,"value":{"name":"orders","partitions":2,"config":{"cleanup.policy":"compact"},"epochs":[4,5]}}]},` +
@@ -57,12 +57,12 @@ func TestHeaderOfVersion1(t *testing.T) {
 	}
 	o.Name.Number, o.Changes = 2, new(State).Since(got)
 	got.Apply(o)
-	if !new(got.Since(new(State))).None() {
+	if !new(got.Since(new(State))).IsEmpty() {
 		t.Errorf("after everything is gone: %+v", got)
 	}
 }
 
-// plainObject has checksums that fit, whatever its parts are.
+// plainObject returns an unencrypted object with valid checksums, whatever its header and frame contain.
 func plainObject(header, frame []byte) []byte {
 	s := &partCipher{name: testName.String()}
 	encrypted := s.encrypt(nil, 0, encoder.EncodeAll(header, nil))
@@ -78,19 +78,19 @@ func TestLargeObject(t *testing.T) {
 	keys := Keys{strings.Repeat("k", 32)}
 	w, _ := NewWriter(keys)
 	s := everything()
-	for i := range int32(20_000) { // a header beyond the first read
-		s.Partitions[Place{4, i}] = Partition{Hash: NewID()}
+	for i := range int32(20_000) { // makes the header larger than the first read
+		s.Partitions[TP{4, i}] = Partition{Hash: NewID()}
 	}
 	batch, _ := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{Payload: make([]byte, frameBytes)}}, 1, 0, 0)
-	w.Add(Place{3, 0}, 1, batch, 5)
-	w.Add(Place{3, 1}, 2, batch, 6)
+	w.Add(TP{3, 0}, 1, batch, 5)
+	w.Add(TP{3, 1}, 2, batch, 6)
 	data, _ := w.Finish(testName, &Header{Changes: s.Since(new(State))}, nil)
 	o, err := open(testName, keys, data)
-	if err != nil || len(o.Frames) != 2 || len(o.Partitions.Set) != 20_001 || o.Start(0) < firstRead {
+	if err != nil || len(o.Frames) != 2 || len(o.Partitions.Set) != 20_001 || o.Start(0) < firstReadBytes {
 		t.Fatalf("%v", err)
 	}
 	second := data[o.Start(1):]
-	if got, err := o.Sections(1, second); err != nil || got[0].Place != (Place{3, 1}) || got[0].Run != 2 || !bytes.Equal(got[0].Batches[0], batch) {
+	if got, err := o.Sections(1, second); err != nil || got[0].TP != (TP{3, 1}) || got[0].Run != 2 || !bytes.Equal(got[0].Batches[0], batch) {
 		t.Errorf("%v", err)
 	}
 	if _, err := o.Sections(0, second); !errors.Is(err, ErrDamaged) {
@@ -104,7 +104,7 @@ func TestLargeObject(t *testing.T) {
 
 func TestChildRepeatsItsParent(t *testing.T) {
 	const want = `{"stamp":{"writer":1,"number":2},"quiet":3}`
-	parent, _ := (&Header{WriterTag: WriterTag{1, 2}, Quiet: 3}).Copy(testName)
+	parent, _ := (&Header{WriterTag: WriterTag{1, 2}, Unchanged: 3}).Copy(testName)
 	if string(parent.Header) != want {
 		t.Errorf("%s", parent.Header)
 	}
@@ -115,7 +115,7 @@ func TestChildRepeatsItsParent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p := o.Parent(ErrDamaged); (p != nil) != fits || fits && (p.Name != testName || p.Quiet != 3 || !errors.Is(p.Lost, ErrDamaged)) {
+		if p := o.Parent(ErrDamaged); (p != nil) != fits || fits && (p.Name != testName || p.Unchanged != 3 || !errors.Is(p.Lost, ErrDamaged)) {
 			t.Errorf("the parent of %s is %+v", child, p)
 		}
 	}
@@ -139,7 +139,7 @@ func FuzzParseName(f *testing.F) {
 	})
 }
 
-// FuzzOpen gives the reader an object as it comes, and a header and a frame with checksums that fit.
+// FuzzOpen gives the reader arbitrary bytes as an object, and an arbitrary header and frame with valid checksums.
 func FuzzOpen(f *testing.F) {
 	batch, _ := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{Payload: []byte{1, 1, 0}}}, 1, 0, 0)
 	header := []byte(`{"topics":{"set":[{"key":1,"value":{"name":"a","partitions":1}}]},"partitions":{"set":[{"key":{"topic":1},"value":{"end":1}}]}}`)

@@ -17,15 +17,15 @@ import (
 	"time"
 )
 
-// FullEvery is how often a header is a snapshot of the State instead of a delta, starting with a generation's first.
-const FullEvery = 360
+// SnapshotEvery is the interval of the points whose header is a snapshot of the State, starting with a generation's first point.
+const SnapshotEvery = 360
 
 const timeLayout = "20060102T150405.000Z"
 
 // Generation is a folder with one full backup and its increments.
 type Generation struct {
 	Cluster string // see ClusterFolder
-	Number  int    // a later generation has a higher one, whatever the clocks said
+	Number  int    // increases with each generation, independently of clocks
 	BeganMs int64
 	ID      uint64 // random
 }
@@ -40,7 +40,7 @@ func ForkSuffix(why string) string { return fmt.Sprintf(".%s-%016x", why, NewID(
 
 var forkPattern = regexp.MustCompile(`\.(recovered|copy)-[0-9a-f]{16}$`)
 
-// Origin returns a folder without its ForkSuffix.
+// Origin returns a folder's name without its ForkSuffix.
 func Origin(folder string) string { return forkPattern.ReplaceAllString(folder, "") }
 
 // ClusterID returns the cluster.id in a folder's name.
@@ -50,20 +50,20 @@ func ClusterID(folder string) string {
 }
 
 func (g Generation) String() string {
-	return fmt.Sprintf("%s/%06d-%s-%012x", g.Cluster, g.Number, tag(g.BeganMs), g.ID)
+	return fmt.Sprintf("%s/%06d-%s-%012x", g.Cluster, g.Number, formatTime(g.BeganMs), g.ID)
 }
 
-// Name is the name of an object. Each object is one point. The names alone tell which earlier objects a
-// point needs, so no reader has to follow them one by one.
+// Name is the name of an object, which holds one restore point. The names alone show which earlier objects a point needs, so a
+// reader does not have to open the objects one by one to find them.
 type Name struct {
 	Generation *Generation
-	Number     int64 // from 1 on; the parent's is one less
+	Number     int64 // starts at 1; the parent's number is one less
 	TimeMs     int64
 	ID, Parent uint64 // random, so that no name is ever used twice
 	Complete   bool   // every partition is stored up to its log end, so all topics can be restored
 }
 
-// Next returns the name of an object that follows this one. Number 0 stands before a generation's first.
+// Next returns a name for the child of this object. Call it on a Name with Number 0 to get a generation's first name.
 func (n Name) Next(at time.Time, complete bool) Name {
 	return Name{n.Generation, n.Number + 1, at.UnixMilli(), NewID(), n.ID, complete}
 }
@@ -75,8 +75,8 @@ func NewID() uint64 {
 	return binary.BigEndian.Uint64(b[:])
 }
 
-// Full reports whether the header is a snapshot of the State instead of a delta. It says nothing about batches; see Complete.
-func (n Name) Full() bool { return n.Number%FullEvery == 1 }
+// IsSnapshot reports whether the header has the whole State instead of a delta. It says nothing about batches; see Complete.
+func (n Name) IsSnapshot() bool { return n.Number%SnapshotEvery == 1 }
 
 // Time returns when the point was taken.
 func (n Name) Time() time.Time { return time.UnixMilli(n.TimeMs).UTC() }
@@ -86,14 +86,14 @@ func (n Name) String() string {
 	if n.Complete {
 		kind = "complete"
 	}
-	return fmt.Sprintf("%s/%010d-%s-%012x-%012x.%s", n.Generation, n.Number, tag(n.TimeMs), n.ID, n.Parent, kind)
+	return fmt.Sprintf("%s/%010d-%s-%012x-%012x.%s", n.Generation, n.Number, formatTime(n.TimeMs), n.ID, n.Parent, kind)
 }
 
-func tag(ms int64) string { return time.UnixMilli(ms).UTC().Format(timeLayout) }
+func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(timeLayout) }
 
 var namePattern = regexp.MustCompile(`^([\w.-]+-[0-9a-f]{16})/(\d{6})-([\dT.]{19}Z)-([0-9a-f]{12})/(\d{10})-([\dT.]{19}Z)-([0-9a-f]{12})-([0-9a-f]{12})\.(complete|partial)$`)
 
-// ParseName returns false for a name that no uploader gives.
+// ParseName parses an object's name. It returns false if no uploader could have written that name.
 func ParseName(text string) (Name, bool) {
 	m := namePattern.FindStringSubmatch(text)
 	if m == nil {

@@ -10,20 +10,20 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Object is an object whose header is read and checked.
+// Object is an object whose header has been read and verified.
 type Object struct {
 	Name Name
 	Header
-	// Lost is set if the object is unreadable, and Header is the copy that the next object holds.
+	// Lost is the read error if the object is unreadable. Header then comes from the copy in the next object.
 	Lost error
 
-	parent     *Copy
-	starts     []int64 // of the frames
+	parent     *HeaderCopy
+	starts     []int64 // the frames' positions in the object
 	partCipher *partCipher
 }
 
-// firstRead is how much of an object is asked for to get its header.
-const firstRead = 32 << 10
+// firstReadBytes is the size of the first read of an object, which usually covers its header.
+const firstReadBytes = 32 << 10
 
 // maxPartitions is the format's limit for one topic.
 const maxPartitions = 1 << 20
@@ -35,7 +35,7 @@ func Open(name Name, size int64, keys Keys, read func(offset, length int64) ([]b
 	if size < preludeLen {
 		return nil, ErrDamaged
 	}
-	head, err := read(0, min(size, firstRead))
+	head, err := read(0, min(size, firstReadBytes))
 	switch {
 	case err != nil:
 		return nil, err
@@ -74,7 +74,7 @@ func Open(name Name, size int64, keys Keys, read func(offset, length int64) ([]b
 	return o, nil
 }
 
-// Parent returns the previous object from the copy of its header in o, with Lost set to why; nil if there is no valid copy.
+// Parent builds the previous object from the copy of its header in o, and sets its Lost to why. It returns nil without a valid copy.
 func (o *Object) Parent(why error) *Object {
 	if o.parent == nil {
 		return nil
@@ -91,7 +91,7 @@ func (o *Object) Parent(why error) *Object {
 	return p
 }
 
-// valid reports whether the header is one that a Writer makes.
+// valid reports whether a Writer could have produced the header.
 func (h *Header) valid() bool {
 	for _, f := range h.Frames {
 		if f.Size <= 0 || f.Size > maxFrameBytes || f.Bytes <= 0 || f.Bytes > maxFrameBytes {
@@ -122,14 +122,14 @@ func (o *Object) unpack(part int, encrypted []byte, bytes int64) ([]byte, error)
 // Start returns where a frame begins in the object.
 func (o *Object) Start(frame int) int64 { return o.starts[frame] }
 
-// Section is consecutive batches of a partition.
+// Section is a sequence of consecutive batches of one partition.
 type Section struct {
-	Place
+	TP
 	Run     uint64
 	Batches []kafkawire.Batch
 }
 
-// Sections opens a frame, and checks each of its batches.
+// Sections decrypts and decompresses a frame, and verifies each of its batches.
 func (o *Object) Sections(frame int, encrypted []byte) (all []Section, err error) {
 	f := o.Frames[frame]
 	plain, err := o.unpack(frame+1, encrypted, f.Bytes)
@@ -148,7 +148,7 @@ func (o *Object) Sections(frame int, encrypted []byte) (all []Section, err error
 		if numbers[0] >= maxPartitions || numbers[2] > uint64(len(plain)) {
 			return nil, ErrDamaged
 		}
-		s := Section{Place: Place{f.Topic, int32(numbers[0])}, Run: numbers[1]}
+		s := Section{TP: TP{f.Topic, int32(numbers[0])}, Run: numbers[1]}
 		for raw := plain[:numbers[2]]; len(raw) > 0; {
 			var b kafkawire.Batch
 			if b, raw, err = kafkawire.ParseBatch(raw); err != nil || !b.ChecksumOK() || b.LastOffsetDelta() < 0 {

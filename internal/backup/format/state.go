@@ -12,15 +12,15 @@ import (
 type State struct {
 	Cluster    Cluster
 	Topics     map[uint64]Topic // by the catalog's id
-	Partitions map[Place]Partition
+	Partitions map[TP]Partition
 	// Skipped are the transactions with stored batches that are not committed at this point. A restore omits them.
 	Skipped map[Transaction]Skipped
-	Offsets map[GroupPlace]Offset
+	Offsets map[GroupTP]Offset
 	ACLs    map[kafkawire.ACL]bool
 	Quotas  map[kafkawire.Quota]float64
-	Users   map[kafkawire.User]Bytes // encrypted with scram.key_file
+	Users   map[kafkawire.User]Bytes // credentials, encrypted with scram.key_file
 
-	ShareOffsets map[GroupPlace]int64 // start offsets of share groups; -1: not decided yet
+	ShareOffsets map[GroupTP]int64 // start offsets of share groups; -1: not decided yet
 	GroupConfigs map[Bytes]map[string]string
 }
 
@@ -29,7 +29,7 @@ type Cluster struct {
 	Recovery     int16             `json:"recovery,omitempty"`
 	Version      uint64            `json:"version"` // of the catalog
 	NextProducer int64             `json:"next_producer"`
-	Defaults     map[string]string `json:"defaults,omitempty"` // of topics' configs
+	Defaults     map[string]string `json:"defaults,omitempty"` // the default topic configs
 	// LeaderEpoch is the highest leader epoch that clients saw of any partition, or 0 if the cluster's epochs were constant.
 	LeaderEpoch int32 `json:"leader_epoch,omitempty"`
 }
@@ -39,44 +39,44 @@ func (c Cluster) equal(o Cluster) bool {
 		maps.Equal(c.Defaults, o.Defaults)
 }
 
-// Topic is a topic that clients could see.
+// Topic is a topic that was visible to clients at the point.
 type Topic struct {
 	Name       string            `json:"name"`
 	Partitions int32             `json:"partitions"`
 	Config     map[string]string `json:"config,omitempty"`
 	Epochs     []int32           `json:"epochs,omitempty"`             // the leader epochs that clients saw
-	Factor     int32             `json:"replication_factor,omitempty"` // that clients saw; 0: all nodes
+	Factor     int32             `json:"replication_factor,omitempty"` // as shown to clients; 0: all nodes
 }
 
 func (t Topic) equal(o Topic) bool {
 	return t.Name == o.Name && t.Partitions == o.Partitions && t.Factor == o.Factor && maps.Equal(t.Config, o.Config) && slices.Equal(t.Epochs, o.Epochs)
 }
 
-// Place names a partition.
-type Place struct {
+// TP identifies a partition of a topic.
+type TP struct {
 	Topic     uint64 `json:"topic"`
 	Partition int32  `json:"partition"`
 }
 
-// Partition is a partition's log, and how much of it is stored.
+// Partition describes a partition's log, and how much of it is stored.
 type Partition struct {
 	Start int64 `json:"start,omitempty"`
 	End   int64 `json:"end,omitempty"`
-	// Whole means that the log is fully stored, from Start to End, so the partition can be restored.
-	Whole bool `json:"whole,omitempty"`
-	// Run increases whenever the upload restarts from the log start. Batches of other runs are ignored.
+	// FullyStored means that the backup has the log from Start to End, so the partition can be restored.
+	FullyStored bool `json:"whole,omitempty"`
+	// Run numbers the uploads of the partition, and increases when one restarts at the log start. Batches of other runs are ignored.
 	Run    uint64 `json:"run,omitempty"`
 	Stored int64  `json:"stored,omitempty"` // the next offset to read
 
 	// The remaining fields let another uploader resume.
-	Hash     uint64 `json:"hash,omitempty"` // the log's running hash at Stored, if Hashed
-	Hashed   bool   `json:"hashed,omitempty"`
-	WasWhole bool   `json:"was_whole,omitempty"` // Whole at an earlier point of this run
+	Hash           uint64 `json:"hash,omitempty"` // the log's running hash at Stored, if Hashed
+	Hashed         bool   `json:"hashed,omitempty"`
+	WasFullyStored bool   `json:"was_whole,omitempty"` // at an earlier point of this run
 }
 
-// Transaction names a transaction within a partition, as its batches do.
+// Transaction identifies a transaction within a partition, by the producer id and epoch of its batches; see partlog.Writer.
 type Transaction struct {
-	Place
+	TP
 	Producer int64 `json:"producer"`
 	Turn     int16 `json:"turn"`
 }
@@ -87,48 +87,46 @@ type Skipped struct {
 	Outcome byte  `json:"outcome,omitempty"` // as in partlog
 }
 
-// GroupPlace names a committed offset.
-type GroupPlace struct {
+// GroupTP is the key of a committed offset.
+type GroupTP struct {
 	Group Bytes `json:"group"`
-	Place
+	TP
 }
 
-// Offset is a committed offset.
+// Offset is a committed offset with its metadata.
 type Offset struct {
 	Offset   int64 `json:"offset"`
 	Metadata Bytes `json:"metadata,omitempty"`
 }
 
-// Bytes need not be UTF-8, so JSON has them in Base64.
+// Bytes is a string that need not be valid UTF-8. It is encoded as Base64 in JSON.
 type Bytes string
 
-// MarshalText implements encoding.TextMarshaler.
 func (b Bytes) MarshalText() ([]byte, error) {
 	return base64.StdEncoding.AppendEncode(nil, []byte(b)), nil
 }
 
-// UnmarshalText implements encoding.TextUnmarshaler.
 func (b *Bytes) UnmarshalText(text []byte) error {
 	raw, err := base64.StdEncoding.AppendDecode(nil, text)
 	*b = Bytes(raw)
 	return err
 }
 
-// Whole reports whether a topic can be restored from the point.
-func (s *State) Whole(topic uint64) bool {
+// FullyStored reports whether all partitions of a topic are fully stored, so that it can be restored from the point.
+func (s *State) FullyStored(topic uint64) bool {
 	t, known := s.Topics[topic]
 	for n := range t.Partitions {
-		if !s.Partitions[Place{topic, n}].Whole {
+		if !s.Partitions[TP{topic, n}].FullyStored {
 			return false
 		}
 	}
 	return known
 }
 
-// Complete reports whether every topic is Whole.
+// Complete reports whether every topic is FullyStored.
 func (s *State) Complete() bool {
 	for id := range s.Topics {
-		if !s.Whole(id) {
+		if !s.FullyStored(id) {
 			return false
 		}
 	}

@@ -22,12 +22,12 @@ const (
 	Version    = 1
 	preludeLen = 34
 
-	// ObjectBytes is the size at which an object should be finished. Readers take any.
+	// ObjectBytes is the size at which an uploader should finish an object. Readers accept any size.
 	ObjectBytes = 4 << 20
-	// InFlight is the maximum of concurrent uploads. A complete restore point waits for all earlier ones.
-	InFlight   = 5
-	frameBytes = 1 << 20
-	// The limits of a reader. A frame may end with a batch of the largest size.
+	// MaxInFlight is the maximum number of concurrent uploads. A complete restore point waits for all earlier uploads.
+	MaxInFlight = 5
+	frameBytes  = 1 << 20
+	// The largest sizes that a reader accepts. A frame can exceed frameBytes by one batch of the maximum size.
 	maxFrameBytes  = 64 << 20
 	maxHeaderBytes = 1 << 30
 )
@@ -37,44 +37,44 @@ type Header struct {
 	Changes
 	Frames    []Frame   `json:"frames,omitempty"`
 	WriterTag WriterTag `json:"stamp,omitzero"`
-	// Quiet counts the consecutive restore points without changes, up to this one.
-	Quiet int64 `json:"quiet,omitempty"`
+	// Unchanged counts the consecutive restore points without changes, up to and including this one.
+	Unchanged int64 `json:"quiet,omitempty"`
 }
 
-// WriterTag tells a cluster's own objects from those of its clones. It is zero if the uploader could not commit it to the
-// catalog.
+// WriterTag distinguishes a cluster's own objects from those of its clones. It is zero if the uploader could not commit the tag
+// to the catalog.
 type WriterTag struct {
 	Writer uint64 `json:"writer"` // random, for each uploader
 	Number uint64 `json:"number"` // of the uploader's last fsm.BackupNotes
 }
 
-// Copy is an object's name and header, repeated in the next object, so that losing an object loses only its batches.
-type Copy struct {
+// HeaderCopy is an object's name and header, repeated in the next object, so that losing an object loses only its batches.
+type HeaderCopy struct {
 	Name   string          `json:"name"`
 	Header json.RawMessage `json:"header"`
 }
 
 // Copy returns the header's copy for the next object.
-func (h *Header) Copy(name Name) (*Copy, error) {
+func (h *Header) Copy(name Name) (*HeaderCopy, error) {
 	text, err := json.Marshal(h)
 	if err != nil {
 		return nil, fmt.Errorf("encode a point: %w", err)
 	}
-	return &Copy{name.String(), text}, nil
+	return &HeaderCopy{name.String(), text}, nil
 }
 
-// storedHeader is all of part 0.
+// storedHeader is the JSON content of an object's header (part 0).
 type storedHeader struct {
 	*Header
-	Parent *Copy `json:"parent,omitempty"`
+	Parent *HeaderCopy `json:"parent,omitempty"`
 }
 
-// Frame describes a frame.
+// Frame is the header's entry for a frame, which holds batches of one topic.
 type Frame struct {
 	Topic    uint64 `json:"topic"`
-	Size     int64  `json:"size"`   // in the object
-	Bytes    int64  `json:"bytes"`  // of its sections
-	NewestMs int64  `json:"newest"` // of its records' timestamps
+	Size     int64  `json:"size"`   // compressed and encrypted
+	Bytes    int64  `json:"bytes"`  // uncompressed
+	NewestMs int64  `json:"newest"` // the highest record timestamp
 }
 
 func newEncoder() *zstd.Encoder {
@@ -83,7 +83,7 @@ func newEncoder() *zstd.Encoder {
 	return e
 }
 
-// Writer makes one object after the other.
+// Writer encodes objects, one at a time.
 type Writer struct {
 	keys       Keys
 	encoder    *zstd.Encoder
@@ -91,12 +91,11 @@ type Writer struct {
 	frames     []Frame
 	body       []byte
 	open       Frame  // the frame that is being filled
-	plain      []byte // its sections
+	plain      []byte // the uncompressed sections of that frame
 	packed     []byte
 	spare      [][]byte // buffers of finished uploads, for reuse
 }
 
-// NewWriter returns a Writer with an empty object.
 func NewWriter(keys Keys) (*Writer, error) {
 	w := &Writer{keys: keys, encoder: newEncoder()}
 	return w, w.Reset()
@@ -116,7 +115,7 @@ func (w *Writer) Reset() (err error) {
 }
 
 // Add adds consecutive batches of a partition.
-func (w *Writer) Add(at Place, run uint64, batches []byte, newestMs int64) {
+func (w *Writer) Add(at TP, run uint64, batches []byte, newestMs int64) {
 	if w.open.Topic != at.Topic {
 		w.closeFrame()
 	}
@@ -146,7 +145,7 @@ func (w *Writer) closeFrame() {
 	w.frames, w.plain = append(w.frames, w.open), w.plain[:0]
 }
 
-// grow allocates in one step: append would leave four times as much behind as garbage.
+// grow enlarges the body in one step. Repeated appends would allocate four times its size as garbage.
 func (w *Writer) grow(need int) {
 	if n := len(w.spare) - 1; n >= 0 && cap(w.spare[n]) >= need {
 		w.body, w.spare = append(w.spare[n][:0], w.body...), slices.Delete(w.spare, n, n+1)
@@ -155,19 +154,19 @@ func (w *Writer) grow(need int) {
 	w.body = slices.Grow(w.body, max(need, ObjectBytes+2*frameBytes)-len(w.body))
 }
 
-// Reuse takes back the memory of an object that the store no longer reads.
+// Reuse recycles the buffer of an object. The store must have finished reading it.
 func (w *Writer) Reuse(object []byte) {
-	if cap(object) >= ObjectBytes && len(w.spare) <= InFlight {
+	if cap(object) >= ObjectBytes && len(w.spare) <= MaxInFlight {
 		w.spare = append(w.spare, object)
 	}
 }
 
-// Len returns about how large the object is by now.
+// Len returns the approximate size of the object so far.
 func (w *Writer) Len() int { return len(w.body) + len(w.plain) }
 
-// Finish returns the object, whose memory is the caller's, and gives the header its frames. Reset must come
-// next. parent is nil for the first of a generation.
-func (w *Writer) Finish(name Name, h *Header, parent *Copy) ([]byte, error) {
+// Finish sets h.Frames and returns the encoded object, which the caller then owns. Call Reset before the next Add. parent is nil
+// for the first object of a generation.
+func (w *Writer) Finish(name Name, h *Header, parent *HeaderCopy) ([]byte, error) {
 	w.closeFrame()
 	h.Frames = w.frames
 	text, err := json.Marshal(storedHeader{h, parent})

@@ -20,12 +20,12 @@ import (
 	"lockstep/kafkawire"
 )
 
-// rulesBytes is the approximate size of a Raft entry with restored ACLs, quotas and users (rules).
-const rulesBytes = 32 << 10
+// rulesEntryBytes is the approximate size of each Raft entry that carries restored rules (ACLs, quotas and users).
+const rulesEntryBytes = 32 << 10
 
 var errOlderNodes = errors.New("ACLs, quotas and users are restored once every node is upgraded, because an older build would overwrite those that exist; lockstep status names their versions")
 
-// Rules is what a plan does to ACLs, quotas, users and group configs. Names in it are quoted.
+// Rules lists what a plan does to ACLs, quotas, users and group configs, as lines for the operator with quoted names.
 type Rules struct {
 	// Revision is the revision of the cluster's rules when the plan was made. Later changes are not overwritten.
 	Revision uint64   `json:"revision"`
@@ -33,81 +33,84 @@ type Rules struct {
 	Stay     []string `json:"stay,omitempty"`   // rules to keep, although the restore point differs
 }
 
-// clusterNow is the target cluster's current metadata.
-type clusterNow struct {
+// targetMetadata is the current metadata of the cluster that is restored into.
+type targetMetadata struct {
 	access       *fsm.Access
 	onBrokers    aclsync.OnBrokers
 	groupConfigs map[string]map[string]string
 	adopted      map[string]adoptedTopic
 	noTopics     bool
-	shares       map[string]bool // by group: whether it is a share group
+	isShareGroup map[string]bool // by group name; it has every existing group
 }
 
-func (r *Restorer) clusterNow(ctx context.Context) (l clusterNow, err error) {
+func (r *Restorer) readTargetMetadata(ctx context.Context) (meta targetMetadata, err error) {
 	err = r.cfg.Access.ReadCatalog(ctx, func(c *fsm.Catalog) {
-		l = clusterNow{access: c.Access.Clone(), groupConfigs: maps.Clone(c.Consumers.Configs), adopted: make(map[string]adoptedTopic), noTopics: len(c.Topics) == 0}
-		l.shares = make(map[string]bool, len(c.Consumers.Groups))
+		meta = targetMetadata{access: c.Access.Clone(), groupConfigs: maps.Clone(c.Consumers.Configs),
+			adopted: make(map[string]adoptedTopic), noTopics: len(c.Topics) == 0}
+		meta.isShareGroup = make(map[string]bool, len(c.Consumers.Groups))
 		for name, g := range c.Consumers.Groups {
-			l.shares[name] = g.Shared != nil
+			meta.isShareGroup[name] = g.Shared != nil
 		}
 		for _, t := range c.Topics {
 			if t.Adopted != nil && t.State != fsm.TopicDeleting {
-				l.adopted[t.Name] = adoptedTopic{id: t.ID, logs: t.Adopted, knownAs: *cmp.Or(t.KnownAs, new(fsm.KnownAs)), whole: r.cfg.Whole}
+				meta.adopted[t.Name] = adoptedTopic{id: t.ID, logs: t.Adopted, knownAs: *cmp.Or(t.KnownAs, new(fsm.KnownAs)),
+					hasFullReplica: r.cfg.Whole}
 			}
 		}
 	})
-	return l, err
+	return meta, err
 }
 
-// missing returns the point's rules that the cluster lacks, in the order in which they are entered.
-func (r *Restorer) missing(ctx context.Context, l *clusterNow, o Request, s *format.State, since uint64) (all fsm.RestoreAccess, err error) {
-	if o.Topic != "" {
+// missingRules returns the restore point's rules that the cluster does not have, in the order in which they must be created.
+func (r *Restorer) missingRules(ctx context.Context, meta *targetMetadata, req Request, s *format.State, since uint64) (all fsm.RestoreAccess, err error) {
+	if req.Topic != "" {
 		return all, nil
 	}
-	if len(s.Quotas) > 0 || len(s.Users) > 0 && !o.WithoutUsers {
-		if l.onBrokers, err = r.cfg.Access.OnBrokers(ctx); err != nil {
+	if len(s.Quotas) > 0 || len(s.Users) > 0 && !req.WithoutUsers {
+		if meta.onBrokers, err = r.cfg.Access.OnBrokers(ctx); err != nil {
 			return all, err
 		}
 	}
 	all.Since, all.ACLs = since, slices.Collect(maps.Keys(s.ACLs))
-	allows := func(acl kafkawire.ACL) int { return cmp.Compare(acl.Permission, int8(kmsg.ACLPermissionTypeDeny)) }
-	slices.SortFunc(all.ACLs, func(a, b kafkawire.ACL) int { return allows(a) - allows(b) })
+	denyFirst := func(acl kafkawire.ACL) int { return cmp.Compare(acl.Permission, int8(kmsg.ACLPermissionTypeDeny)) }
+	slices.SortFunc(all.ACLs, func(a, b kafkawire.ACL) int { return denyFirst(a) - denyFirst(b) })
 	for q, value := range s.Quotas {
-		if !l.onBrokers.HasQuota(q) {
+		if !meta.onBrokers.HasQuota(q) {
 			all.Quotas = append(all.Quotas, kafkawire.QuotaChange{Quota: q, Value: value})
 		}
 	}
 	for user, encrypted := range s.Users {
-		if !o.WithoutUsers && !l.onBrokers.HasUser(user.Name) {
+		if !req.WithoutUsers && !meta.onBrokers.HasUser(user.Name) {
 			all.Users = append(all.Users, fsm.EncryptedUser{User: user, Encrypted: []byte(encrypted)})
 		}
 	}
 	slices.SortFunc(all.Users, func(a, b fsm.EncryptedUser) int { return cmp.Compare(a.User.Name, b.User.Name) })
-	return l.access.Missing(all), nil
+	return meta.access.Missing(all), nil
 }
 
 func aclLine(acl kafkawire.ACL) string { return "ACL " + acl.String() }
 func quotaLine(c kafkawire.QuotaChange) string {
-	return fmt.Sprintf("quota %s = %s", c.Quota, number(c.Value))
+	return fmt.Sprintf("quota %s = %s", c.Quota, formatQuota(c.Value))
 }
 func userLine(u fsm.EncryptedUser) string { return "user " + u.User.String() }
 func configsLine(group format.Bytes) string {
 	return fmt.Sprintf("configs of group %.100q", string(group))
 }
-func number(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) }
+func formatQuota(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) }
 
-// planRules says which rules are restored and which stay as they are, or why the cluster cannot take them.
-func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, l clusterNow) error {
-	missing, err := r.missing(ctx, &l, p.Request, s, l.access.Revision)
+// planRules decides which rules are restored and which are kept. It returns an error if the cluster cannot accept them.
+func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, meta targetMetadata) error {
+	missing, err := r.missingRules(ctx, &meta, p.Request, s, meta.access.Revision)
 	switch {
 	case err != nil:
 		return err
-	case missing.Len() > 0 && l.access.Live()+missing.Len() > access.MaxRules:
-		return fmt.Errorf("%w; it has %d, and %d would return: delete some first, or pass --topic", access.ErrTooMany, l.access.Live(), missing.Len())
+	case missing.Len() > 0 && meta.access.Live()+missing.Len() > access.MaxRules:
+		return fmt.Errorf("%w; it has %d, and %d would be restored: delete some first, or pass --topic",
+			access.ErrTooMany, meta.access.Live(), missing.Len())
 	case missing.Len() > 0 && !r.cfg.Access.AwaitFeatureLevel(ctx, fsm.RestoreLevel):
 		return errOlderNodes
 	}
-	rules := &Rules{Revision: l.access.Revision}
+	rules := &Rules{Revision: meta.access.Revision}
 	for _, acl := range missing.ACLs {
 		rules.Return = append(rules.Return, aclLine(acl))
 	}
@@ -118,15 +121,16 @@ func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, l cl
 		if err := r.cfg.Access.Opens(u); err != nil {
 			return fmt.Errorf("the user %s: %w; give every node the old cluster's scram.key_file, or pass --without-users", u.User, err)
 		}
-		if rules.Return = append(rules.Return, userLine(u)); l.access.Users[u.User].Deleted {
-			p.Warnings = append(p.Warnings, userLine(u)+" was deleted in this cluster, and returns with its old password: --without-users prevents that")
+		if rules.Return = append(rules.Return, userLine(u)); meta.access.Users[u.User].Deleted {
+			p.Warnings = append(p.Warnings, userLine(u)+" was deleted in this cluster, and is restored with its old password: "+
+				"--without-users prevents that")
 		}
 	}
 	if p.Request.Topic == "" {
-		rules.Stay = l.differences(s, p.Request, missing)
+		rules.Stay = meta.differences(s, p.Request, missing)
 	}
-	for _, group := range groupsOf(p, s, l.noTopics) {
-		if has := l.groupConfigs[string(group)]; has == nil {
+	for _, group := range groupsToRestore(p, s, meta.noTopics) {
+		if has := meta.groupConfigs[string(group)]; has == nil {
 			rules.Return = append(rules.Return, configsLine(group))
 		} else if !maps.Equal(has, s.GroupConfigs[group]) {
 			rules.Stay = append(rules.Stay, fmt.Sprintf("%s: %.100q, and at the point %.100q", configsLine(group), has, s.GroupConfigs[group]))
@@ -138,8 +142,8 @@ func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, l cl
 	return nil
 }
 
-// differences lists the rules that the cluster keeps although they differ from the point's, or the point lacks them.
-func (c *clusterNow) differences(s *format.State, o Request, missing fsm.RestoreAccess) (lines []string) {
+// differences lists the cluster's rules that are kept although the restore point has another value or does not have them.
+func (c *targetMetadata) differences(s *format.State, req Request, missing fsm.RestoreAccess) (lines []string) {
 	const onBroker, isNew = ": it was set on a broker directly", ": it is missing from the point"
 	for acl, has := range c.access.ACLs {
 		if !has.Deleted && !s.ACLs[acl] {
@@ -151,7 +155,7 @@ func (c *clusterNow) differences(s *format.State, o Request, missing fsm.Restore
 		if was, known := s.Quotas[q]; !has.Deleted && !known {
 			lines = append(lines, line+isNew)
 		} else if !has.Deleted && was != has.Value {
-			lines = append(lines, line+": at the point "+number(was))
+			lines = append(lines, line+": at the point "+formatQuota(was))
 		}
 	}
 	for q := range s.Quotas {
@@ -159,12 +163,12 @@ func (c *clusterNow) differences(s *format.State, o Request, missing fsm.Restore
 			lines = append(lines, "quota "+q.String()+onBroker)
 		}
 	}
-	if o.WithoutUsers {
+	if req.WithoutUsers {
 		return lines
 	}
-	returns := make(map[kafkawire.User]bool)
+	restored := make(map[kafkawire.User]bool)
 	for _, u := range missing.Users {
-		returns[u.User] = true
+		restored[u.User] = true
 	}
 	for u, has := range c.access.Users {
 		if _, known := s.Users[u]; !has.Deleted && !known {
@@ -173,7 +177,7 @@ func (c *clusterNow) differences(s *format.State, o Request, missing fsm.Restore
 	}
 	for u, was := range s.Users {
 		switch has := c.access.Users[u]; {
-		case returns[u], has.Encrypted == string(was):
+		case restored[u], has.Encrypted == string(was):
 		case has.Encrypted != "":
 			lines = append(lines, "user "+u.String()+": its password was set again since the point")
 		case c.onBrokers.HasUser(u.Name):
@@ -185,17 +189,17 @@ func (c *clusterNow) differences(s *format.State, o Request, missing fsm.Restore
 	return lines
 }
 
-// otherTypes warns of the groups whose offsets cannot be restored, because their name has another group type now.
-func (c *clusterNow) otherTypes(topic string, offsets []fsm.AdoptedOffset) (warnings []string) {
+// groupTypeConflicts warns about groups whose offsets cannot be restored, because a group of the other type now has their name.
+func (c *targetMetadata) groupTypeConflicts(topic string, offsets []fsm.AdoptedOffset) (warnings []string) {
 	lost := make(map[string]bool)
 	for _, o := range offsets {
-		if share, exists := c.shares[string(o.Group)]; exists && share != o.Share {
+		if share, exists := c.isShareGroup[string(o.Group)]; exists && share != o.Share {
 			lost[string(o.Group)] = true
 		}
 	}
 	for _, group := range slices.Sorted(maps.Keys(lost)) {
 		was, is := "share", "consumer"
-		if c.shares[group] {
+		if c.isShareGroup[group] {
 			was, is = is, was
 		}
 		warnings = append(warnings, fmt.Sprintf("%s group %.100q gets no offsets of topic %s, because a %s group has its name: delete that first", was, group, topic, is))
@@ -203,8 +207,8 @@ func (c *clusterNow) otherTypes(topic string, offsets []fsm.AdoptedOffset) (warn
 	return warnings
 }
 
-// groupsOf returns the groups whose configs come with a plan's topics: those that read one, or all.
-func groupsOf(p *Plan, s *format.State, all bool) []format.Bytes {
+// groupsToRestore returns the groups whose configs are restored: those that read the requested topic, or else all groups.
+func groupsToRestore(p *Plan, s *format.State, all bool) []format.Bytes {
 	if len(p.Topics) == 0 {
 		return nil
 	}
@@ -212,11 +216,11 @@ func groupsOf(p *Plan, s *format.State, all bool) []format.Bytes {
 	if all || p.Request.Topic == "" {
 		return groups
 	}
-	reads := readers(s)[p.Topics[0].ID]
+	reads := groupsByTopic(s)[p.Topics[0].ID]
 	return slices.DeleteFunc(groups, func(group format.Bytes) bool { return !reads[group] })
 }
 
-// omits reports whether the plan did not list a rule as restored. A plan of an older build lists none.
+// omits reports whether the plan does not list a rule as restored. A plan from an older build has nil Rules, and omits nothing.
 func (r *Rules) omits(line string) bool {
 	if r == nil {
 		return false
@@ -227,7 +231,7 @@ func (r *Rules) omits(line string) bool {
 
 // groupConfigs returns the group configs to restore. The catalog does not overwrite configs that were set meanwhile.
 func groupConfigs(p *Plan, s *format.State) (configs []consumers.GroupConfig) {
-	for _, group := range groupsOf(p, s, p.Rules != nil) {
+	for _, group := range groupsToRestore(p, s, p.Rules != nil) {
 		if !p.Rules.omits(configsLine(group)) {
 			configs = append(configs, consumers.GroupConfig{Group: []byte(group), Set: s.GroupConfigs[group]})
 		}
@@ -239,11 +243,11 @@ func groupConfigs(p *Plan, s *format.State) (configs []consumers.GroupConfig) {
 func (r *Restorer) restoreAccess(ctx context.Context, p *Plan, s *format.State) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*maxPause)
 	defer cancel()
-	l, err := r.clusterNow(ctx)
+	meta, err := r.readTargetMetadata(ctx)
 	if err != nil {
 		return err
 	}
-	all, err := r.missing(ctx, &l, p.Request, s, cmp.Or(p.Rules, new(Rules)).Revision)
+	all, err := r.missingRules(ctx, &meta, p.Request, s, cmp.Or(p.Rules, new(Rules)).Revision)
 	if err != nil {
 		return err
 	}
@@ -253,17 +257,17 @@ func (r *Restorer) restoreAccess(ctx context.Context, p *Plan, s *format.State) 
 	if all.Len() > 0 && !r.cfg.Access.AwaitFeatureLevel(ctx, fsm.RestoreLevel) {
 		return errOlderNodes
 	}
-	return r.cfg.Access.RestoreAccess(ctx, inParts(all))
+	return r.cfg.Access.RestoreAccess(ctx, splitIntoEntries(all))
 }
 
-// inParts splits rules into Raft entries. The credentials of a user stay together.
-func inParts(all fsm.RestoreAccess) (parts []fsm.RestoreAccess) {
+// splitIntoEntries splits rules into Raft entries. The credentials of a user stay in one entry.
+func splitIntoEntries(all fsm.RestoreAccess) (parts []fsm.RestoreAccess) {
 	room := 0
 	next := func(rule any, together bool) *fsm.RestoreAccess {
 		if room <= 0 && !together {
-			parts, room = append(parts, fsm.RestoreAccess{Since: all.Since}), rulesBytes
+			parts, room = append(parts, fsm.RestoreAccess{Since: all.Since}), rulesEntryBytes
 		}
-		text, _ := json.Marshal(rule) // it came from JSON
+		text, _ := json.Marshal(rule) // cannot fail: the rule was decoded from JSON
 		room -= len(text)
 		return &parts[len(parts)-1]
 	}

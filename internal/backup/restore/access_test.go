@@ -14,22 +14,24 @@ import (
 	"lockstep/kafkawire"
 )
 
-// rulesOf is a cluster's catalog, without Raft.
-type rulesOf struct {
+// fakeCatalog is a cluster's catalog, without Raft.
+type fakeCatalog struct {
 	*fsm.Catalog
 	onBrokers aclsync.OnBrokers
 }
 
-func (c rulesOf) ReadCatalog(_ context.Context, read func(*fsm.Catalog)) error {
+func (c fakeCatalog) ReadCatalog(_ context.Context, read func(*fsm.Catalog)) error {
 	read(c.Catalog)
 	return nil
 }
 
-func (c rulesOf) AwaitFeatureLevel(_ context.Context, level int) bool  { return c.FeatureLevel >= level }
-func (c rulesOf) OnBrokers(context.Context) (aclsync.OnBrokers, error) { return c.onBrokers, nil }
-func (c rulesOf) Opens(fsm.EncryptedUser) error                        { return nil }
+func (c fakeCatalog) AwaitFeatureLevel(_ context.Context, level int) bool {
+	return c.FeatureLevel >= level
+}
+func (c fakeCatalog) OnBrokers(context.Context) (aclsync.OnBrokers, error) { return c.onBrokers, nil }
+func (c fakeCatalog) Opens(fsm.EncryptedUser) error                        { return nil }
 
-func (c rulesOf) RestoreAccess(_ context.Context, parts []fsm.RestoreAccess) (err error) {
+func (c fakeCatalog) RestoreAccess(_ context.Context, parts []fsm.RestoreAccess) (err error) {
 	for _, part := range parts {
 		err = errors.Join(err, c.Access.Restore(part))
 	}
@@ -40,14 +42,14 @@ func readOf(topic string) kafkawire.ACL {
 	return kafkawire.ACL{Resource: 2, Name: topic, Pattern: 3, Principal: "User:a", Host: "*", Operation: 3, Permission: 3}
 }
 
-func TestPlanNamesTheRulesThatReturn(t *testing.T) {
+func TestPlanListsTheRestoredRules(t *testing.T) {
 	admin := kafkawire.User{Name: "admin", Mechanism: kafkawire.ScramSHA512}
-	c := rulesOf{fsm.NewGroup(fsm.CatalogGroup).Catalog, aclsync.OnBrokers{kafkawire.User{Name: "admin", Mechanism: kafkawire.ScramSHA256}.String(): true}}
+	c := fakeCatalog{fsm.NewGroup(fsm.CatalogGroup).Catalog, aclsync.OnBrokers{kafkawire.User{Name: "admin", Mechanism: kafkawire.ScramSHA256}.String(): true}}
 	r, p := &Restorer{cfg: Config{Access: c}}, new(Plan)
 	s := &format.State{ACLs: map[kafkawire.ACL]bool{readOf("kept"): true, readOf("lost\n"): true}, Users: map[kafkawire.User]format.Bytes{admin: "old"}}
 	plan := func(acls ...kafkawire.ACL) error {
 		err := c.Access.CreateACLs(acls)
-		l, unread := r.clusterNow(t.Context())
+		l, unread := r.readTargetMetadata(t.Context())
 		return errors.Join(err, unread, r.planRules(t.Context(), p, s, l))
 	}
 	if err := plan(readOf("kept"), readOf("new")); !errors.Is(err, errOlderNodes) {
@@ -60,7 +62,7 @@ func TestPlanNamesTheRulesThatReturn(t *testing.T) {
 		t.Fatalf("%+v, %v", p.Rules, err)
 	}
 
-	clear(c.onBrokers) // the plan has not said that the user returns
+	clear(c.onBrokers) // the plan did not list the user as restored
 	if err := r.restoreAccess(t.Context(), p, s); err != nil || len(c.Access.ACLs) != 3 || len(c.Access.Users) != 0 {
 		t.Errorf("%+v, %v", c.Access, err)
 	}

@@ -17,20 +17,20 @@ import (
 )
 
 const (
-	// maxKeys bounds the node's memory. Each takes up to 100 bytes.
+	// maxKeys limits the memory that --compact uses. Each key takes up to 100 bytes.
 	maxKeys = 20_000_000
-	// recordBytes is about what a record takes besides its payload.
-	recordBytes = 8
+	// recordOverhead is the approximate size of a record without its payload.
+	recordOverhead = 8
 	// offsetGapBytes is the cost of an offset gap: a filler, and the header of the next batch.
-	offsetGapBytes = 2*kafkawire.BatchHeaderLen + 2*recordBytes
+	offsetGapBytes = 2*kafkawire.BatchHeaderLen + 2*recordOverhead
 )
 
 var errTooManyKeys = fmt.Errorf("--compact takes at most %d keys at once: restore the compacted topics one by one with --topic, or without --compact", maxKeys)
 
-// lastRecords knows the last record of each key of a partition. A nil one keeps all records.
+// lastRecords indexes the last record of each key in a partition. A nil *lastRecords keeps all records.
 type lastRecords struct {
 	byKey      map[[16]byte]lastRecord
-	bytes      int64 // of the records that stay, uncompressed
+	bytes      int64 // uncompressed size of the records that are kept
 	superseded int64 // the number of records that are dropped
 }
 
@@ -41,10 +41,10 @@ func hashOf(key []byte) [16]byte {
 	return [16]byte(sum[:16])
 }
 
-// note takes consecutive records, in the order of the log.
-func (l *lastRecords) note(base int64, records []kafkawire.Record) {
+// add indexes records with consecutive offsets, starting at base. Calls must be in offset order.
+func (l *lastRecords) add(base int64, records []kafkawire.Record) {
 	for i, r := range records {
-		now := lastRecord{base + int64(i), int64(len(r.Payload) + recordBytes)}
+		now := lastRecord{base + int64(i), int64(len(r.Payload) + recordOverhead)}
 		l.bytes += now.bytes
 		if r.Key == nil {
 			continue
@@ -57,7 +57,7 @@ func (l *lastRecords) note(base int64, records []kafkawire.Record) {
 	}
 }
 
-// keeps drops a record only if a later one with its key was seen.
+// keeps reports whether a record survives compaction, which is the case unless a later record has the same key.
 func (l *lastRecords) keeps(offset int64, r kafkawire.Record) bool {
 	return l == nil || r.Key == nil || l.byKey[hashOf(r.Key)].offset <= offset
 }
@@ -74,8 +74,9 @@ func (l *lastRecords) keepsAll(it partlog.Item) bool {
 	return all && err == nil
 }
 
-// runs yields the records that stay, with the first one's offset: all at once with gaps, otherwise each sequence of consecutive ones.
-func (l *lastRecords) runs(base int64, records []kafkawire.Record, gaps bool) iter.Seq2[int64, []kafkawire.Record] {
+// keptBatches yields the records that are kept, with the first one's offset. If gaps are allowed, they form one batch. Otherwise
+// each sequence of consecutive offsets is a batch.
+func (l *lastRecords) keptBatches(base int64, records []kafkawire.Record, gaps bool) iter.Seq2[int64, []kafkawire.Record] {
 	offsetOf := func(r kafkawire.Record) int64 { return base + int64(r.OffsetDelta-records[0].OffsetDelta) }
 
 	return func(yield func(int64, []kafkawire.Record) bool) {
@@ -99,9 +100,9 @@ func (l *lastRecords) runs(base int64, records []kafkawire.Record, gaps bool) it
 // indexingLog returns a Log that only indexes its records in l. keys counts the keys of all partitions.
 func (l *lastRecords) indexingLog(keys *int) *Log {
 	l.byKey = make(map[[16]byte]lastRecord)
-	return &Log{note: func(base int64, records []kafkawire.Record) error {
+	return &Log{index: func(base int64, records []kafkawire.Record) error {
 		had := len(l.byKey)
-		l.note(base, records)
+		l.add(base, records)
 		*keys += len(l.byKey) - had
 		if *keys > maxKeys {
 			return errTooManyKeys
@@ -110,13 +111,13 @@ func (l *lastRecords) indexingLog(keys *int) *Log {
 	}}
 }
 
-// findLast finds each key's last record in the topics with Compact set. It always reads from the log start, so that a resumed
-// restore keeps the same records.
-func findLast(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, topics []Topic) (map[format.Place]*lastRecords, error) {
-	last, logs, keys := make(map[format.Place]*lastRecords), make(map[format.Place]*Log), 0
+// findLastRecords finds each key's last record in the topics that have Compact set. It always reads from the log start offset, so
+// that a resumed restore keeps the same records.
+func findLastRecords(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, topics []Topic) (map[format.TP]*lastRecords, error) {
+	last, logs, keys := make(map[format.TP]*lastRecords), make(map[format.TP]*Log), 0
 	for _, t := range topics {
 		for n := int32(0); t.Compact && n < t.Partitions; n++ {
-			at := format.Place{Topic: t.ID, Partition: n}
+			at := format.TP{Topic: t.ID, Partition: n}
 			last[at] = new(lastRecords)
 			logs[at] = last[at].indexingLog(&keys)
 		}
@@ -127,16 +128,16 @@ func findLast(ctx context.Context, a *archive.Archive, chain []archive.Point, s 
 	return last, Replay(ctx, a, chain, s, logs, 0, func(int64) {})
 }
 
-// compact sets Compact on the topics that --compact applies to, and estimates their size after compaction.
-func (p *Plan) compact(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, here Setting) error {
+// planCompaction sets Compact on the topics that --compact applies to, and estimates their size after compaction.
+func (p *Plan) planCompaction(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, target Setting) error {
 	for i := range p.Topics {
 		t := &p.Topics[i]
-		compacted := strings.Contains(cmp.Or(t.Config[kafkaconfig.CleanupPolicy], here.Defaults[kafkaconfig.CleanupPolicy]), "compact")
+		compacted := strings.Contains(cmp.Or(t.Config[kafkaconfig.CleanupPolicy], target.Defaults[kafkaconfig.CleanupPolicy]), "compact")
 		if t.Compact = compacted && p.Request.Compact; compacted && !t.Compact {
 			p.Compactable += t.Bytes
 		}
 	}
-	last, err := findLast(ctx, a, chain, s, p.Topics)
+	last, err := findLastRecords(ctx, a, chain, s, p.Topics)
 	if err != nil {
 		return err
 	}
@@ -148,7 +149,7 @@ func (p *Plan) compact(ctx context.Context, a *archive.Archive, chain []archive.
 		}
 		var bytes, offsetGaps int64
 		for n := range t.Partitions {
-			l := last[format.Place{Topic: t.ID, Partition: n}]
+			l := last[format.TP{Topic: t.ID, Partition: n}]
 			bytes, offsetGaps = bytes+l.bytes, offsetGaps+min(l.superseded, int64(len(l.byKey)))
 		}
 		bytes = min(bytes, t.Bytes) + offsetGaps*offsetGapBytes

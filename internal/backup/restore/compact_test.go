@@ -37,16 +37,16 @@ func tombstones(t *testing.T, base, producer int64, keys string) kafkawire.Batch
 }
 
 func TestCompactKeepsTheLastRecords(t *testing.T) {
-	at := format.Place{Topic: 1}
-	s := &format.State{Partitions: map[format.Place]format.Partition{at: {Start: 1, End: 13, Run: 1}}}
+	at := format.TP{Topic: 1}
+	s := &format.State{Partitions: map[format.TP]format.Partition{at: {Start: 1, End: 13, Run: 1}}}
 	sections := []format.Section{
-		{Place: at, Run: 1, Batches: []kafkawire.Batch{tombstones(t, 0, 1, "zabc-ad"), tombstones(t, 7, 1, "ef")}},
-		{Place: at, Batches: []kafkawire.Batch{tombstones(t, 9, 1, "c")}}, // of another run
-		{Place: at, Run: 1, Batches: []kafkawire.Batch{tombstones(t, 10, 1, "b-bde")}},
+		{TP: at, Run: 1, Batches: []kafkawire.Batch{tombstones(t, 0, 1, "zabc-ad"), tombstones(t, 7, 1, "ef")}},
+		{TP: at, Batches: []kafkawire.Batch{tombstones(t, 9, 1, "c")}}, // of another run
+		{TP: at, Run: 1, Batches: []kafkawire.Batch{tombstones(t, 10, 1, "b-bde")}},
 	}
 	replay := func(l *Log) {
 		for _, section := range sections {
-			if err := l.take(section, s); err != nil {
+			if err := l.appendSection(section, s); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -54,12 +54,12 @@ func TestCompactKeepsTheLastRecords(t *testing.T) {
 	last, keys := new(lastRecords), 0
 	replay(last.indexingLog(&keys))
 	want := map[int64]string{3: "c", 4: "", 5: "a", 6: "d", 7: "e", 8: "f", 11: "", 12: "b"}
-	if bytes := int64(6*4 + 2*3 + len(want)*recordBytes); last.bytes != bytes || keys != 6 {
+	if bytes := int64(6*4 + 2*3 + len(want)*recordOverhead); last.bytes != bytes || keys != 6 {
 		t.Errorf("%d keys and %d bytes, want 6 and %d", keys, last.bytes, bytes)
 	}
-	for from := range int64(13) { // where a crash has left the broker
+	for from := range int64(13) { // the log end offset at which a crash has left the broker
 		got, end := make(map[int64]string), from
-		replay(&Log{At: from, last: last, Append: func(it partlog.Item) error {
+		replay(&Log{End: from, last: last, Append: func(it partlog.Item) error {
 			if it.Base != end {
 				return fmt.Errorf("offset %d follows %d", it.Base, end)
 			}
@@ -77,7 +77,7 @@ func TestCompactKeepsTheLastRecords(t *testing.T) {
 		delete(want, from)
 	}
 	keys = maxKeys
-	if err := new(lastRecords).indexingLog(&keys).take(sections[0], s); !errors.Is(err, errTooManyKeys) {
+	if err := new(lastRecords).indexingLog(&keys).appendSection(sections[0], s); !errors.Is(err, errTooManyKeys) {
 		t.Errorf("beyond the limit: %v", err)
 	}
 }
@@ -85,12 +85,12 @@ func TestCompactKeepsTheLastRecords(t *testing.T) {
 func TestRefusalNamesCompactIfThatHelps(t *testing.T) {
 	var got []bool
 	for _, policy := range []string{"delete", "compact,delete"} {
-		here := Setting{Room: 100, Defaults: map[string]string{"cleanup.policy": policy}}
-		p := &Plan{Cost: Cost{Room: here.Room}, Topics: []Topic{{Bytes: 1000}}}
-		if err := p.compact(t.Context(), nil, nil, nil, here); err != nil {
+		here := Setting{FreeSpace: 100, Defaults: map[string]string{"cleanup.policy": policy}}
+		p := &Plan{Cost: Cost{Room: here.FreeSpace}, Topics: []Topic{{Bytes: 1000}}}
+		if err := p.planCompaction(t.Context(), nil, nil, nil, here); err != nil {
 			t.Fatal(err)
 		}
-		p.count(new(format.State), here)
+		p.estimateCost(new(format.State), here)
 		if !errors.Is(p.Refusal(), ErrTooLarge) {
 			t.Fatal(p.Refusal())
 		}

@@ -5,11 +5,11 @@ import (
 	"testing"
 )
 
-// The time of the copies counts, not their bytes: fillers may take hours.
+// The warning depends on the duration of the copies, not on their size, because fillers may take hours.
 func TestPlanWarnsOfLongCopies(t *testing.T) {
 	for seconds, want := range map[float64]bool{0: false, 3: false, 7200: true} {
 		p := Plan{Bytes: 1, Cost: Cost{CopySeconds: seconds}}
-		p.warn(Setting{Spool: 1 << 30})
+		p.addWarnings(Setting{Spool: 1 << 30})
 		if got := strings.Join(p.Warnings, "\n"); strings.Contains(got, "on one broker for about") != want {
 			t.Errorf("copies of %.0f s: %s", seconds, got)
 		}

@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	// fillersPerByte is how many offsets without a record one byte of a filler pads.
+	// fillersPerByte is how many empty offsets one byte of a filler (a batch of placeholder records) covers.
 	fillersPerByte = 12
-	// longAfter is the padding time above which a plan warns.
-	longAfter = 10 * time.Second
+	// warnAfter is the estimated duration of padding or copying above which a plan has a warning.
+	warnAfter = 10 * time.Second
 )
 
-// ErrTooLarge refuses a plan that is TooLarge.
+// ErrTooLarge is returned for a plan that needs more disk space than a broker has.
 var ErrTooLarge = errors.New("the restore does not fit: delete a topic, lower a retention or add space, or restore less with --topic")
 
-// Refusal returns why the plan is not carried out, nil if it may be.
+// Refusal returns the reason why the plan cannot be executed, or nil if it can.
 func (p *Plan) Refusal() error {
 	switch {
 	case p.empty():
@@ -44,8 +44,8 @@ type Room struct {
 	Bytes int64 // -1 if no broker reports it
 }
 
-// lacks returns why the bytes do not fit on every broker, or "" if they do.
-func (r Room) lacks(bytes int64) string {
+// shortage returns a message if the bytes do not fit on every broker, and "" if they do.
+func (r Room) shortage(bytes int64) string {
 	if r.Bytes < 0 || bytes <= r.Bytes {
 		return ""
 	}
@@ -53,11 +53,11 @@ func (r Room) lacks(bytes int64) string {
 		"disk.reserve", progress.Bytes(bytes), r.Node, progress.Bytes(r.Bytes))
 }
 
-// fillers estimates the offsets of a topic that have no record. The store does not count records. So every offset of a
-// compacted topic counts, and of another topic those that exceed its bytes.
-func fillers(s *format.State, t Topic, skip int64) (n int64) {
+// estimateFillers estimates how many offsets of a topic have no record. The backup does not count records, so it assumes that
+// every offset of a compacted topic is empty, and that another topic has at most one record per byte.
+func estimateFillers(s *format.State, t Topic, skip int64) (n int64) {
 	for p := range t.Partitions {
-		n += s.Partitions[format.Place{Topic: t.ID, Partition: p}].Start + skip
+		n += s.Partitions[format.TP{Topic: t.ID, Partition: p}].Start + skip
 	}
 	config := make(map[string]string)
 	maps.Copy(config, s.Cluster.Defaults)
@@ -69,22 +69,22 @@ func fillers(s *format.State, t Topic, skip int64) (n int64) {
 }
 
 func (t *Topic) countFillers(s *format.State, skip int64) {
-	t.Fillers, t.FileFillers = fillers(s, *t, skip), 0
+	t.Fillers, t.FileFillers = estimateFillers(s, *t, skip), 0
 	if t.keepsGaps() {
 		return
 	}
 
 	t.FileFillers = t.Fillers
 	for n := range t.Partitions {
-		t.FileFillers -= s.Partitions[t.place(n)].Start
+		t.FileFillers -= s.Partitions[t.tp(n)].Start
 	}
 }
 
-// readsOf returns how often a restore as segment files reads each topic's frames in an object; see openLogs.
-func readsOf(o *format.Object, s *format.State) map[uint64]int64 {
-	reads, counted := make(map[uint64]int64), make(map[format.Place]bool)
+// readsPerTopic returns how many times each topic's frames in an object are read to write segment files; see maxOpenLogs.
+func readsPerTopic(o *format.Object, s *format.State) map[uint64]int64 {
+	reads, counted := make(map[uint64]int64), make(map[format.TP]bool)
 	for _, e := range o.Partitions.Set {
-		now, chunk := s.Partitions[e.Key], format.Place{Topic: e.Key.Topic, Partition: e.Key.Partition / openLogs}
+		now, chunk := s.Partitions[e.Key], format.TP{Topic: e.Key.Topic, Partition: e.Key.Partition / maxOpenLogs}
 		if e.Value.Run == now.Run && e.Value.Stored > now.Start && !counted[chunk] {
 			counted[chunk] = true
 			reads[chunk.Topic]++
@@ -93,7 +93,7 @@ func readsOf(o *format.Object, s *format.State) map[uint64]int64 {
 	return reads
 }
 
-// space is about what the topic takes on a broker, until the fillers are deleted.
+// space estimates the topic's size on a broker, including fillers that are deleted later.
 func (t Topic) space(asSegments bool) int64 {
 	if asSegments {
 		return t.Bytes + t.FileFillers/fillersPerByte
@@ -101,8 +101,8 @@ func (t Topic) space(asSegments bool) int64 {
 	return t.Bytes + t.Fillers/fillersPerByte
 }
 
-// time is how long one broker takes to get the topic; see copytime.Work.Time.
-func (t Topic) time(asSegments bool, limit int64) time.Duration {
+// writeTime estimates how long it takes to write the topic to one broker; see copytime.Work.Time.
+func (t Topic) writeTime(asSegments bool, limit int64) time.Duration {
 	w := copytime.Work{Bytes: t.Bytes, Batches: t.Batches, Fillers: t.Fillers, Partitions: int64(t.Partitions)}
 	if asSegments {
 		w.Bytes = t.space(true)
@@ -110,9 +110,9 @@ func (t Topic) time(asSegments bool, limit int64) time.Duration {
 	return w.Time(asSegments, limit)
 }
 
-// seconds is the time on the restoring node. With --compact it reads all of a topic's records twice.
+// seconds estimates how long the restoring node needs for the topic. With --compact it reads all records twice.
 func (t Topic) seconds(asSegments bool) float64 {
-	writing := t.time(asSegments, 0)
+	writing := t.writeTime(asSegments, 0)
 	if asSegments {
 		writing += copytime.Work{Bytes: t.Reread}.AsSegments()
 	}
@@ -120,7 +120,7 @@ func (t Topic) seconds(asSegments bool) float64 {
 		return writing.Seconds()
 	}
 
-	// It looks at every record, as a broker does with those of a Produce.
+	// The first pass decodes every record, which costs about as much as a broker's validation of a Produce request.
 	reading := copytime.Work{Bytes: t.Bytes + 2*t.Superseded}.ByProduce()
 	return (writing + reading).Seconds()
 }
@@ -132,9 +132,9 @@ func spaceOf(topics []Topic, asSegments bool) (bytes int64) {
 	return bytes
 }
 
-// count estimates the plan's disk space and duration, and adds warnings.
-func (p *Plan) count(s *format.State, here Setting) {
-	p.Segments, p.CopySegments = here.Segments, here.OtherBrokers && here.CopySegments
+// estimateCost estimates the plan's disk space and duration, and adds warnings.
+func (p *Plan) estimateCost(s *format.State, target Setting) {
+	p.Segments, p.CopySegments = target.Segments, target.OtherBrokers && target.CopySegments
 
 	var padding copytime.Work
 	for i := range p.Topics {
@@ -142,25 +142,25 @@ func (p *Plan) count(s *format.State, here Setting) {
 		t.countFillers(s, p.Request.SkipOffsets)
 		padding.Fillers += t.Fillers
 		p.Seconds += t.seconds(p.Segments)
-		if here.OtherBrokers {
-			p.CopySeconds += t.time(p.CopySegments, here.CopyRate).Seconds()
+		if target.OtherBrokers {
+			p.CopySeconds += t.writeTime(p.CopySegments, target.CopyRate).Seconds()
 		}
 	}
 
-	everywhere := p.Segments && (p.CopySegments || !here.OtherBrokers)
-	if !everywhere && padding.ByProduce() > longAfter {
+	everywhere := p.Segments && (p.CopySegments || !target.OtherBrokers)
+	if !everywhere && padding.ByProduce() > warnAfter {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("not every node writes segment files (recovery.write_segments), so up to %d offsets without a record are filled: "+
 			"that takes each such broker about %s and %s", padding.Fillers, progress.Estimate(padding.ByProduce().Seconds()), progress.Bytes(padding.Fillers/fillersPerByte)))
 	}
 
 	p.Space = spaceOf(p.Topics, everywhere)
-	if why := (Room{here.RoomOf, here.Room}).lacks(p.Space); why != "" {
+	if why := (Room{target.FullestNode, target.FreeSpace}).shortage(p.Space); why != "" {
 		p.TooLarge, p.Warnings = true, append(p.Warnings, why)
 	}
 }
 
-// quickestFirst divides topics into passes. Each pass reads the header of every object, so there are few: the
-// first has the topics that take less than a second, and each next one those that take up to eight times as long.
+// quickestFirst groups topics into passes over the backup. Each pass reads every object's header, so there should be few. The
+// first has the topics that take under a second, and each further pass has those that take up to eight times as long.
 func quickestFirst(topics []Topic, asSegments bool) (passes [][]Topic) {
 	seconds := func(t Topic) float64 { return t.seconds(asSegments) }
 	class := func(t Topic) int { return (bits.Len64(uint64(seconds(t))) + 2) / 3 }

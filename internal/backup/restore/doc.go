@@ -1,8 +1,8 @@
-// Package restore restores topics from a point of the backup. It writes the committed records to the node's own broker at their
-// original offsets, hidden from clients. It then adopts each topic, which enters it in the cluster's catalog, and the other
-// brokers copy it.
+// Package restore restores topics from a restore point of the backup. It writes the committed records to the node's own broker at
+// their original offsets, hidden from clients. It then adopts each topic: it adds the topic to the catalog (the cluster's
+// replicated metadata), and the other brokers copy it.
 //
-// The invariants are that no client sees half a topic, and that a consumer never sees a topic without its committed offsets.
+// The invariants are that no client sees a partly restored topic, and that no consumer sees a topic without its committed offsets.
 //
 // A restore never changes or deletes an existing ACL, quota, user or group config, including one that was set directly on a
 // running broker. An existing user keeps its credentials, and gets none for the other SCRAM mechanism. Restored committed offsets
@@ -10,9 +10,9 @@
 // plan warns about that. A restore of one topic restores only the configs of that topic's groups. A topic default that differs in
 // the new cluster becomes the topic's own config.
 //
-// A plan for all topics names those that were deleted in the 24 hours before its point. Deletions within ten minutes of each other
-// count as one, and the suggested point precedes the first of them. Internal topics do not count towards the half that makes a
-// mass deletion. A topic that clients have created again counts as deleted until it has reached its old offsets.
+// A plan for all topics lists the topics that were deleted in the 24 hours before its restore point. Deletions within ten minutes
+// of each other count as one, and the plan suggests the point before the first of them. A mass deletion is one of more than half
+// of the topics that are not internal. A topic that clients have recreated counts as deleted until it reaches its old offsets.
 //
 // A plan's figures are estimates. The size of batches comes from a sample of the 32 largest topics, and the speed of the store is
 // unknown. A broker that is down, or that does not report its free space, is not counted. The plan adds up a broker's log
@@ -26,32 +26,32 @@
 // staged files or of the broker's logs, and a new attempt to adopt drops the consumer offsets that were sent in advance. ACLs,
 // quotas and users are created again only while no topic is served yet.
 //
-// If data_dir is lost, half a topic stays on the broker without a plan. The topic lockstep-scratch-restore therefore has a record
-// for each topic that was begun, and one for each that was finished. An unfinished topic that only a restore has written is never
-// adopted. It is not continued either, because it may come from another point. A new restore deletes it. If a broker that has
-// part of an unfinished topic is down while the topic is restored again, its node later sets that part aside.
+// If data_dir is lost, a partly restored topic stays on the broker without a plan. The topic lockstep-scratch-restore therefore
+// gets a record when a topic's restore begins, and another when it ends. An unfinished topic that only a restore has written is
+// never adopted. It is not resumed either, because it may come from another restore point. A new restore deletes it. If the
+// broker with the unfinished topic is down while the topic is restored again, its node later sets the unfinished copy aside.
 //
 // # Passes
 //
 // A pass over the backup reads the header of every object, so topics share passes. The first pass has the topics that need less
 // than a second, and each further pass those that need up to eight times as long (cost.go). Segment files are written for 512
-// partitions at a time, so the batches of a wider topic may be read several times.
+// partitions at a time, so the batches of a topic with more partitions may be read several times.
 //
 // # Writing
 //
-// Topics are written as segment files if possible, and by Produce otherwise. By Produce, 10^9 offsets without a record take 83
-// MB. If segment files become usable during a restore, a topic starts again if its remaining fillers (placeholder records for
-// missing offsets) would take more than twice as long. This happens once for each topic and start of the node. A restore by
-// Produce spreads its partitions over four connections, and writes their leading and trailing fillers in turns.
+// Topics are written as segment files if possible, and with Produce requests otherwise. Produce cannot skip offsets, so empty
+// offsets are padded with fillers (batches of placeholder records), which take 83 MB for 10^9 offsets. If segment files become
+// usable during a restore, a topic is restarted if its remaining fillers would take more than twice as long as the files. This
+// happens at most once per topic until the node restarts. Produce uses four connections, and pads the partitions round-robin.
 //
-// Segment files begin at the log start offset. They have gaps only if the restored topic is compacted, and then one filler if the
-// last offset is empty. Any other topic gets fillers for all inner gaps, because the scrub, copies and share groups would take a
-// missing batch for damage.
+// Segment files begin at the log start offset. They have offset gaps only if the restored topic is compacted, and then one filler
+// if the last offset is empty. Any other topic gets fillers for all inner gaps, because replica verification, replica copies and
+// share groups would treat a missing batch as corruption.
 //
-// The adoption reads a produced topic from end to end. Of a loaded topic it reads only each partition's last batch, because every
-// checksum was checked while writing, and no hash describes a restored log.
+// Adoption reads the whole log of a topic that was written with Produce. For segment files it reads only each partition's last
+// batch, because every checksum was checked while writing, and a restored log has no committed hash to compare with.
 //
-// With --compact, a first reading finds the last offset of each key, identified by 128 bits of its SHA-256. That reading always
-// begins at the log start offset, so every attempt chooses the same records. Tombstones and records without a key stay, and
+// With --compact, a first pass finds the last offset of each key, identified by 128 bits of its SHA-256. That pass always begins
+// at the log start offset, so every attempt chooses the same records. Tombstones and records without a key are kept, and
 // min.compaction.lag.ms does not apply.
 package restore

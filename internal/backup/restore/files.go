@@ -19,21 +19,23 @@ import (
 
 const (
 	ownerPrefix = "restore-"
-	// openLogs bounds the descriptors and buffers. Every object of the backup may have batches of every partition, and a staged log
-	// is slow to open again, so the backup is read once for each so many partitions.
-	openLogs = 512
+	// maxOpenLogs limits open files and buffers. Any object may have batches of every partition, and reopening a staged log is
+	// slow, so the backup is read once for each chunk of this many partitions.
+	maxOpenLogs = 512
 )
 
-var errStartsOver = errors.New("the node can write segment files now, so a topic begins again")
+var errStartsOver = errors.New("the node can write segment files now, so it restarts the restore of a topic")
 
-func (p *Plan) key(t Topic) staging.Key { return staging.Key{Name: t.Name, Owner: ownerPrefix + p.ID} }
+func (p *Plan) stagingKey(t Topic) staging.Key {
+	return staging.Key{Name: t.Name, Owner: ownerPrefix + p.ID}
+}
 
-// keepsGaps reports whether the topic's logs may lack batches above their start. Nodes accept that only of a compacted topic.
-// Its own config must say so, because a default may change before the adoption.
+// keepsGaps reports whether the topic's logs may have offset gaps, which nodes accept only in a compacted topic. Only the topic's
+// own config counts, because the cluster's default may change before the topic is adopted.
 func (t Topic) keepsGaps() bool { return broker.NamesCompact(t.Config) }
 
 // writeFiles restores the topics that are still empty on the broker as segment files, and has the broker load them.
-func (a *attempt) writeFiles(ctx context.Context, topics []Topic, last map[format.Place]*lastRecords) error {
+func (a *attempt) writeFiles(ctx context.Context, topics []Topic, last map[format.TP]*lastRecords) error {
 	if !a.cfg.Segments.Status().Enabled {
 		a.discardFiles(everyKey)
 		return nil
@@ -58,14 +60,14 @@ func (a *attempt) writeFiles(ctx context.Context, topics []Topic, last map[forma
 	}
 
 	a.plan.Segments = true
-	for some := range slices.Chunk(partitions, openLogs) {
+	for some := range slices.Chunk(partitions, maxOpenLogs) {
 		if err := a.appendToFiles(ctx, some, last); err != nil {
 			return err
 		}
 	}
 
-	a.step(a.plan, "loading")
-	return each(empty, func(t Topic) error { return a.loadFiles(ctx, t, staged[t.Name]) })
+	a.setStep(a.plan, "loading")
+	return forEachTopic(empty, func(t Topic) error { return a.loadFiles(ctx, t, staged[t.Name]) })
 }
 
 type stagedPartition struct {
@@ -74,8 +76,8 @@ type stagedPartition struct {
 	files  *staging.Topic
 }
 
-// appendToFiles continues some partitions at the ends of their files.
-func (a *attempt) appendToFiles(ctx context.Context, partitions []stagedPartition, last map[format.Place]*lastRecords) (err error) {
+// appendToFiles appends the backup's batches to the partitions' staged files, resuming at their log end offsets.
+func (a *attempt) appendToFiles(ctx context.Context, partitions []stagedPartition, last map[format.TP]*lastRecords) (err error) {
 	var opened []*staging.Log
 	defer func() {
 		for _, l := range opened {
@@ -83,7 +85,7 @@ func (a *attempt) appendToFiles(ctx context.Context, partitions []stagedPartitio
 		}
 	}()
 
-	logs := make(map[format.Place]*Log)
+	logs := make(map[format.TP]*Log)
 	for _, p := range partitions {
 		out, err := p.files.Partition(p.number)
 		if err != nil {
@@ -91,15 +93,15 @@ func (a *attempt) appendToFiles(ctx context.Context, partitions []stagedPartitio
 		}
 		opened = append(opened, out)
 
-		at := p.topic.place(p.number)
-		if out.End() == 0 { // also for a start of 0: else the log would start at its first batch
+		at := p.topic.tp(p.number)
+		if out.End() == 0 { // even at offset 0, or the log would start at its first batch
 			if err := out.StartAt(a.state.Partitions[at].Start); err != nil {
 				return err
 			}
 		}
 
 		logs[at] = a.newLog(ctx, p.topic, out.End(), last[at], func(it partlog.Item) error {
-			if err := a.cfg.Gate.Take(ctx, int64(it.Length)); err != nil { // no broker reads the records, so only bytes count
+			if err := a.cfg.Gate.Take(ctx, int64(it.Length)); err != nil { // the broker parses no records here, so only bytes count
 				return err
 			}
 			head, body := it.Wire(noTopic)
@@ -110,20 +112,20 @@ func (a *attempt) appendToFiles(ctx context.Context, partitions []stagedPartitio
 	return a.replay(ctx, logs)
 }
 
-// emptyTopics returns the topics of which the broker has nothing yet. It first empties those that start over.
+// emptyTopics returns the topics that have no records on the broker yet. It first recreates those that should start over.
 func (a *attempt) emptyTopics(ctx context.Context, topics []Topic) (empty []Topic, _ error) {
-	partial, err := a.incomplete(ctx, topics)
+	partial, err := a.partialTopics(ctx, topics)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, t := range partial {
-		if t.written > 0 && !a.startsOver(t) {
+		if t.written > 0 && !a.shouldStartOver(t) {
 			continue
 		}
 
 		if t.written > 0 {
-			a.log.Info("restoring a topic again as segment files, which is quicker than its fillers", "topic", t.Name)
+			a.log.Info("restoring a topic again as segment files, which is faster than padding its empty offsets", "topic", t.Name)
 			a.discardFiles(func(key staging.Key) bool { return key.Name == t.Name })
 			if err := a.recreate(ctx, t.Topic); err != nil {
 				return nil, fmt.Errorf("topic %s: %w", t.Name, err)
@@ -135,11 +137,11 @@ func (a *attempt) emptyTopics(ctx context.Context, topics []Topic) (empty []Topi
 	return empty, nil
 }
 
-// startsOver reports whether a topic that goes by Produce is better written again as files, as after an operator has allowed
-// that. It happens once: files that keep failing must not keep the restore from ending.
-func (a *attempt) startsOver(t partialTopic) bool {
-	fillers := copytime.Work{Fillers: min(t.Fillers, t.lacking)}
-	return fillers.ByProduce() > 2*t.time(true, 0)+longAfter && !a.startedOver[t.Name] && a.cfg.Segments.Status().Usable
+// shouldStartOver reports whether a topic that is being written with Produce would finish sooner as segment files, for example
+// after an operator has enabled them. A topic starts over only once, so that failing files cannot block the restore forever.
+func (a *attempt) shouldStartOver(t partialTopic) bool {
+	fillers := copytime.Work{Fillers: min(t.Fillers, t.remaining)}
+	return fillers.ByProduce() > 2*t.writeTime(true, 0)+warnAfter && !a.startedOver[t.Name] && a.cfg.Segments.Status().Usable
 }
 
 func (a *attempt) stage(ctx context.Context, t Topic) (*staging.Topic, error) {
@@ -151,10 +153,10 @@ func (a *attempt) stage(ctx context.Context, t Topic) (*staging.Topic, error) {
 	config := make(map[string]string)
 	maps.Copy(config, a.cfg.Setting().Defaults)
 	maps.Copy(config, t.Config)
-	return a.cfg.Segments.Stage(ctx, a.plan.key(t), empty, config)
+	return a.cfg.Segments.Stage(ctx, a.plan.stagingKey(t), empty, config)
 }
 
-// loadFiles replaces the empty topic by one that is made of the files.
+// loadFiles replaces the broker's empty topic with one that is loaded from the staged files.
 func (a *attempt) loadFiles(ctx context.Context, t Topic, staged *staging.Topic) error {
 	if err := staged.Seal(ctx); err != nil {
 		return err
@@ -162,10 +164,10 @@ func (a *attempt) loadFiles(ctx context.Context, t Topic, staged *staging.Topic)
 	return a.recreate(ctx, t)
 }
 
-// loaded reports whether the broker's topic was made of this restore's files.
-func (a *attempt) loaded(ctx context.Context, t Topic) (bool, error) {
+// isLoaded reports whether the broker's topic was loaded from this restore's files.
+func (a *attempt) isLoaded(ctx context.Context, t Topic) (bool, error) {
 	info, err := a.cfg.Broker.Topic(ctx, t.Name)
-	return err == nil && a.cfg.Segments.Loaded(a.plan.key(t), info), err
+	return err == nil && a.cfg.Segments.Loaded(a.plan.stagingKey(t), info), err
 }
 
 // recreate deletes a topic on the broker and creates it again, unless something else has written to it.
@@ -179,7 +181,7 @@ func (a *attempt) recreate(ctx context.Context, t Topic) error {
 
 func everyKey(staging.Key) bool { return true }
 
-// discardFiles removes staged files of restores. A failure stops no restore, and the node's next start tries again.
+// discardFiles removes staged files of restores. A failure is only logged, because the node tries again when it next starts.
 func (r *Restorer) discardFiles(unwanted func(staging.Key) bool) {
 	for _, key := range r.cfg.Segments.Keys() {
 		if !strings.HasPrefix(key.Owner, ownerPrefix) || !unwanted(key) {

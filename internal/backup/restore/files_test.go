@@ -15,14 +15,14 @@ const high = 1_000_000_000_000
 
 var errCrash = errors.New("the node stops")
 
-// withAborts lacks offsets at its start, in its middle and at its end.
+// withAborts returns a log with empty offsets at its start, in its middle and at its end.
 func withAborts(start int64) backedUp {
 	return backedUp{"delete", 2, start, start + 12, []int64{start + 1, start + 7}}
 }
 
 const withAbortsAbove = "[0+1] 1+2 [3+4] 7+2 [9+3]"
 
-func (s *site) crashAtBatch(n int) {
+func (s *testNode) crashAtBatch(n int) {
 	s.t.Helper()
 	s.beforeBatch = func() error {
 		if s.batches == n {
@@ -44,7 +44,7 @@ func TestFilesHaveGapsOnlyIfCompacted(t *testing.T) {
 		"[8+1]":         {"compact", 1, high, high + 9, nil},
 		"100000000000+2 200000000000+2 [299999999999+1]": {"compact", 2, 0, 3e11, []int64{1e11, 2e11}},
 	} {
-		t.Run(want, func(t *testing.T) { newSite(t, log).expect("loaded from 0: " + want) })
+		t.Run(want, func(t *testing.T) { newTestNode(t, log).expect("loaded from 0: " + want) })
 	}
 }
 
@@ -52,11 +52,11 @@ func TestMorePartitionsThanOpenFiles(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: it syncs thousands of files")
 	}
-	newSite(t, backedUp{"delete", openLogs + 1, high, high + 2, []int64{high}}).expect("loaded from 0: 0+2")
+	newTestNode(t, backedUp{"delete", maxOpenLogs + 1, high, high + 2, []int64{high}}).expect("loaded from 0: 0+2")
 }
 
-func TestFillersGiveWayToFiles(t *testing.T) {
-	s := newSite(t, withAborts(high))
+func TestRestoreSwitchesFromFillersToFiles(t *testing.T) {
+	s := newTestNode(t, withAborts(high))
 	s.restart(false)
 	s.crashAtBatch(40) // more than are in flight
 
@@ -74,7 +74,7 @@ func TestFillersGiveWayToFiles(t *testing.T) {
 }
 
 func TestFilesAreContinued(t *testing.T) {
-	s := newSite(t, withAborts(high))
+	s := newTestNode(t, withAborts(high))
 	s.crashAtBatch(6)
 
 	for _, request := range []string{"delete", "create"} {
@@ -92,25 +92,25 @@ func TestFilesAreContinued(t *testing.T) {
 
 	s.restart(true)
 	s.expect("loaded from 0: " + withAbortsAbove)
-	if s.batches != 2*5+1 || !must(s.loaded(t.Context(), s.plan.Topics[0])) {
+	if s.batches != 2*5+1 || !must(s.isLoaded(t.Context(), s.plan.Topics[0])) {
 		t.Errorf("%d batches were written, or the load is forgotten", s.batches)
 	}
 }
 
 func TestOnlyARestoresFilesAreDiscarded(t *testing.T) {
-	for name, end := range map[string]func(*site){
-		"a lost plan": func(s *site) {
+	for name, end := range map[string]func(*testNode){
+		"a lost plan": func(s *testNode) {
 			s.Open()
 			s.Close()
 		},
-		"a cancel": func(s *site) {
+		"a cancel": func(s *testNode) {
 			s.begin(s.plan)
 			if err := s.Cancel(t.Context()); err != nil {
 				t.Error(err)
 			}
 		},
 	} {
-		s, other := newSite(t, withAborts(high)), staging.Key{Name: "other", Owner: "topic-7"}
+		s, other := newTestNode(t, withAborts(high)), staging.Key{Name: "other", Owner: "topic-7"}
 		s.crashAtBatch(6)
 		must(s.cfg.Segments.Stage(t.Context(), other, must(s.broker.CreateTopic(t.Context(), other.Name, 1, nil)), nil))
 
@@ -123,12 +123,12 @@ func TestOnlyARestoresFilesAreDiscarded(t *testing.T) {
 }
 
 func TestFailedFilesLeadToProduce(t *testing.T) {
-	for name, fail := range map[string]func(*site){
-		"no longer allowed": func(s *site) {
+	for name, fail := range map[string]func(*testNode){
+		"no longer allowed": func(s *testNode) {
 			s.crashAtBatch(6)
 			s.restart(false)
 		},
-		"while they are written": func(s *site) {
+		"while they are written": func(s *testNode) {
 			s.beforeBatch = func() error {
 				if s.batches == 6 {
 					return staging.ErrUnusable
@@ -138,7 +138,7 @@ func TestFailedFilesLeadToProduce(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSite(t, withAborts(50))
+			s := newTestNode(t, withAborts(50))
 			fail(s)
 
 			s.expect("produced: [-50+50] " + withAbortsAbove)
@@ -149,15 +149,15 @@ func TestFailedFilesLeadToProduce(t *testing.T) {
 	}
 }
 
-func TestPlanCountsTheWayOfEachNode(t *testing.T) {
+func TestPlanCountsTheWriteMethodOfEachNode(t *testing.T) {
 	const minute, day = 60, 24 * 3600
-	state := &format.State{Partitions: map[format.Place]format.Partition{{}: {Start: high}}}
+	state := &format.State{Partitions: map[format.TP]format.Partition{{}: {Start: high}}}
 
 	for _, here := range []Setting{{}, {Segments: true}, {CopySegments: true}, {Segments: true, CopySegments: true}} {
-		here.OtherBrokers, here.Room, here.Defaults = true, 2<<30, map[string]string{"cleanup.policy": "compact"}
+		here.OtherBrokers, here.FreeSpace, here.Defaults = true, 2<<30, map[string]string{"cleanup.policy": "compact"}
 		p := &Plan{Topics: []Topic{{Partitions: 1, Bytes: 1 << 30, Offsets: 1e11}}}
 		p.pinCompaction(here)
-		p.count(state, here)
+		p.estimateCost(state, here)
 
 		everywhere := here.Segments && here.CopySegments
 		if (p.Seconds < minute) != here.Segments || (p.CopySeconds < day) != here.CopySegments || p.TooLarge == everywhere || (p.Warnings == nil) != everywhere {
@@ -173,7 +173,7 @@ func TestPlanCountsSmallBatches(t *testing.T) {
 		log.batches = append(log.batches, 2*i)
 	}
 
-	s := newSite(t, log)
+	s := newTestNode(t, log)
 	if err := s.plan.measure(t.Context(), s.cfg.Archive, s.chain, s.state, Setting{}); err != nil {
 		t.Fatal(err)
 	}

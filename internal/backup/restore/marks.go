@@ -19,16 +19,16 @@ import (
 )
 
 const (
-	// marksAtOnce keeps a batch below every broker's default limit.
-	marksAtOnce = 1000
-	// removeTimeout bounds the deletion of a topic. Some brokers report success, and keep it.
+	// marksPerBatch keeps a batch of marks below every broker's default size limit.
+	marksPerBatch = 1000
+	// removeTimeout limits the wait for a topic's deletion, because some brokers report success but keep the topic.
 	removeTimeout = 30 * time.Second
 )
 
 // marksConfig disables retention for the marks (see mark), and flushes each one.
 var marksConfig = map[string]string{kafkaconfig.CleanupPolicy: "delete", kafkaconfig.RetentionMs: "-1", kafkaconfig.RetentionBytes: "-1", "flush.messages": "1"}
 
-// mark records in foreigntopics.MarksTopic whether topics are partly restored. Unlike the plan, that survives a lost data_dir.
+// mark records in the broker's foreigntopics.MarksTopic whether topics are partly restored. Marks survive the loss of data_dir.
 func (r *Restorer) mark(ctx context.Context, names []string, unfinished bool) error {
 	marked, err := foreigntopics.Marks(ctx, r.cfg.Broker)
 	if err != nil {
@@ -45,10 +45,10 @@ func (r *Restorer) mark(ctx context.Context, names []string, unfinished bool) er
 	}
 	end, err := r.appendMarks(ctx, records)
 	if err != nil {
-		return fmt.Errorf("note the unfinished topics in topic %s on the broker: %w", foreigntopics.MarksTopic, err)
+		return fmt.Errorf("record the unfinished topics in topic %s on the broker: %w", foreigntopics.MarksTopic, err)
 	}
 	if !unfinished && len(records) == len(marked) {
-		_, _ = r.cfg.Broker.DeleteRecords(ctx, foreigntopics.MarksTopic, 0, end) // it only saves reading them
+		_, _ = r.cfg.Broker.DeleteRecords(ctx, foreigntopics.MarksTopic, 0, end) // optional: it only shortens later reads
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func (r *Restorer) appendMarks(ctx context.Context, records []kafkawire.Record) 
 	if err != nil {
 		return 0, err
 	}
-	for some := range slices.Chunk(records, marksAtOnce) {
+	for some := range slices.Chunk(records, marksPerBatch) {
 		raw, err := partlog.WithoutProducer(some, !session.Fences())
 		if err != nil {
 			return 0, err
@@ -86,9 +86,9 @@ func (r *Restorer) appendMarks(ctx context.Context, records []kafkawire.Record) 
 	return end, nil
 }
 
-// removeLost deletes the wanted topics that are partly restored, and whose plan is lost. They may be from another restore point,
-// so they cannot be resumed.
-func (r *Restorer) removeLost(ctx context.Context, wanted func(name string) bool) (names []string, err error) {
+// removeOrphans deletes those of the wanted topics that are partly restored but have no plan. They may be from another restore
+// point, so they cannot be resumed.
+func (r *Restorer) removeOrphans(ctx context.Context, wanted func(name string) bool) (names []string, err error) {
 	marked, err := foreigntopics.Marks(ctx, r.cfg.Broker)
 	if err != nil {
 		return nil, err
@@ -102,18 +102,18 @@ func (r *Restorer) removeLost(ctx context.Context, wanted func(name string) bool
 	return names, r.mark(ctx, names, false)
 }
 
-// remove deletes a topic on the broker, if no cluster has it and only a restore has written to it.
+// remove deletes a topic on the broker, but only if it belongs to no cluster and only a restore has written to it.
 func (r *Restorer) remove(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
-	if left, err := r.cfg.Adopter.Unadopted(ctx, name); !left {
+	if unadopted, err := r.cfg.Adopter.Unadopted(ctx, name); !unadopted {
 		return err
 	}
 	info, err := r.cfg.Broker.Topic(ctx, name)
 	if err != nil {
 		return err
 	}
-	if _, err := r.ownEnds(ctx, name, info.Partitions); errors.Is(err, errWrittenTo) {
+	if _, err := r.checkedLogEnds(ctx, name, info.Partitions); errors.Is(err, errForeignWrite) {
 		r.log.Warn("a topic of the restore stays on the broker", "topic", name, "reason", err)
 		return nil
 	} else if err != nil {
@@ -122,8 +122,8 @@ func (r *Restorer) remove(ctx context.Context, name string) error {
 	return r.cfg.Broker.DeleteTopic(ctx, name)
 }
 
-// ownEnds returns a topic's log ends on the broker, or errWrittenTo if anything but a restore wrote to it.
-func (r *Restorer) ownEnds(ctx context.Context, topic string, partitions int32) (map[int32]int64, error) {
+// checkedLogEnds returns a topic's log end offsets on the broker, or errForeignWrite if anything but a restore wrote to it.
+func (r *Restorer) checkedLogEnds(ctx context.Context, topic string, partitions int32) (map[int32]int64, error) {
 	starts, ends, err := r.cfg.Broker.LogEnds(ctx, topic, partitions)
 	if err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func (r *Restorer) ownEnds(ctx context.Context, topic string, partitions int32) 
 	}
 	own, err := foreigntopics.OnlyRestored(ctx, r.cfg.Broker, topic, logs)
 	if err == nil && !own {
-		err = errWrittenTo
+		err = errForeignWrite
 	}
 	return ends, err
 }

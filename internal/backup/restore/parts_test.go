@@ -27,19 +27,19 @@ func TestQuickTopicsGoFirst(t *testing.T) {
 
 func TestFillersAreCounted(t *testing.T) {
 	s := &format.State{Topics: map[uint64]format.Topic{1: {}, 2: {Config: map[string]string{"cleanup.policy": "compact"}}},
-		Partitions: map[format.Place]format.Partition{{Topic: 1}: {Start: 500}, {Topic: 1, Partition: 1}: {Start: 700}}}
+		Partitions: map[format.TP]format.Partition{{Topic: 1}: {Start: 500}, {Topic: 1, Partition: 1}: {Start: 700}}}
 	for want, topic := range map[int64]Topic{
 		1200 + 2*5:     {ID: 1, Partitions: 2, Offsets: 10, Bytes: 1000},
 		500 + 5 + 9000: {ID: 1, Partitions: 1, Offsets: 10_000, Bytes: 1000},
 		5 + 900:        {ID: 2, Partitions: 1, Offsets: 900, Bytes: 1000},
 	} {
-		if got := fillers(s, topic, 5); got != want {
+		if got := estimateFillers(s, topic, 5); got != want {
 			t.Errorf("%+v has %d, want %d", topic, got, want)
 		}
 	}
 }
 
-func TestRulesGoInSmallParts(t *testing.T) {
+func TestRulesAreSplitIntoSmallEntries(t *testing.T) {
 	all, long := fsm.RestoreAccess{Since: 7}, strings.Repeat("\x01", 4000)
 	for n := range 50 {
 		all.ACLs = append(all.ACLs, kafkawire.ACL{Name: fmt.Sprint(long, n)})
@@ -49,10 +49,10 @@ func TestRulesGoInSmallParts(t *testing.T) {
 		}
 	}
 	rules := 0
-	for _, part := range inParts(all) {
+	for _, part := range splitIntoEntries(all) {
 		size := fsm.Control(fsm.KindRestoreAccess, part).Size()
 		rules += part.Len()
-		if size > 4*rulesBytes || len(part.Users)%2 != 0 || part.Since != 7 {
+		if size > 4*rulesEntryBytes || len(part.Users)%2 != 0 || part.Since != 7 {
 			t.Errorf("a part of %d bytes with %d credentials, since %d", size, len(part.Users), part.Since)
 		}
 	}
@@ -62,19 +62,19 @@ func TestRulesGoInSmallParts(t *testing.T) {
 }
 
 func TestOffsetsOfAnotherTypeOfGroupAreNamed(t *testing.T) {
-	l := clusterNow{shares: map[string]bool{"queue": true, "plain": false}}
-	got := l.otherTypes("t", []fsm.AdoptedOffset{{Group: []byte("queue")}, {Group: []byte("queue"), Partition: 1}, {Group: []byte("plain")}, {Group: []byte("new"), Share: true}})
+	l := targetMetadata{isShareGroup: map[string]bool{"queue": true, "plain": false}}
+	got := l.groupTypeConflicts("t", []fsm.AdoptedOffset{{Group: []byte("queue")}, {Group: []byte("queue"), Partition: 1}, {Group: []byte("plain")}, {Group: []byte("new"), Share: true}})
 	if len(got) != 1 || !strings.HasPrefix(got[0], `consumer group "queue" gets no offsets of topic t, because a share group has`) {
 		t.Errorf("%q", got)
 	}
 }
 
-func TestFillersGoSideBySide(t *testing.T) {
+func TestPartitionsArePaddedRoundRobin(t *testing.T) {
 	const start = 3*kafkawire.MaxFillerCount + 5
-	s, logs := &format.State{Partitions: map[format.Place]format.Partition{}}, map[format.Place]*Log{}
-	written := map[format.Place]int{}
+	s, logs := &format.State{Partitions: map[format.TP]format.Partition{}}, map[format.TP]*Log{}
+	written := map[format.TP]int{}
 	for n := range int32(3) {
-		at := format.Place{Topic: 1, Partition: n}
+		at := format.TP{Topic: 1, Partition: n}
 		s.Partitions[at], written[at] = format.Partition{Start: start, End: start}, 0
 		logs[at] = &Log{Append: func(partlog.Item) error {
 			if written[at] > slices.Min(slices.Collect(maps.Values(written))) {
@@ -88,8 +88,8 @@ func TestFillersGoSideBySide(t *testing.T) {
 		t.Fatal(err)
 	}
 	for at, l := range logs {
-		if l.At != 2*start {
-			t.Errorf("%v ends at offset %d", at, l.At)
+		if l.End != 2*start {
+			t.Errorf("%v ends at offset %d", at, l.End)
 		}
 	}
 }

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// pipeBytes limits the bytes in flight to the broker. Each batch counts as at least itemBytes.
-	pipeBytes = 8 << 20
-	itemBytes = 1 << 10
+	// maxInFlightBytes limits the unacknowledged bytes. Each batch counts as at least minBatchBytes.
+	maxInFlightBytes = 8 << 20
+	minBatchBytes    = 1 << 10
 	// A broker works on one request of a connection at a time, so the partitions are spread over several.
 	connections = 4
 )
@@ -25,16 +25,16 @@ const (
 // the restore resumes from the log ends.
 type pipe struct {
 	appenders []*broker.Appender
-	sessions  []*broker.Session // a partition keeps to one
+	sessions  []*broker.Session // each partition always uses the same session
 	gate      *throttle.Gate
-	room      *semaphore.Weighted
+	inFlight  *semaphore.Weighted
 
 	mu  sync.Mutex
-	err error // the first
+	err error // the first failed append
 }
 
 func newPipe(gate *throttle.Gate) *pipe {
-	return &pipe{gate: gate, room: semaphore.NewWeighted(pipeBytes)}
+	return &pipe{gate: gate, inFlight: semaphore.NewWeighted(maxInFlightBytes)}
 }
 
 func (p *pipe) connect(ctx context.Context, b Broker) error {
@@ -51,7 +51,7 @@ func (p *pipe) connect(ctx context.Context, b Broker) error {
 
 func (p *pipe) close() {
 	for _, a := range p.appenders {
-		_ = a.Close() // drain has reported every append
+		_ = a.Close() // drain reports the errors of appends
 	}
 }
 
@@ -59,24 +59,24 @@ func (p *pipe) append(ctx context.Context, session *broker.Session, topic string
 	if err := p.gate.Take(ctx, throttle.Cost(it.Length, int64(it.Count))); err != nil {
 		return err
 	}
-	// A broker reads every record, so an offset counts as a byte.
-	size := min(int64(max(it.Length, int(it.Count), itemBytes)), pipeBytes)
+	// The broker parses every record, so each offset counts as at least one byte.
+	size := min(int64(max(it.Length, int(it.Count), minBatchBytes)), maxInFlightBytes)
 	if !session.Fences() {
-		size = pipeBytes
+		size = maxInFlightBytes
 	}
-	if err := p.wait(ctx, size); err != nil {
+	if err := p.reserve(ctx, size); err != nil {
 		return err
 	}
 	a := broker.Append{Topic: topic, Partition: partition}
 	a.Head, a.Body = it.Wire(noTopic)
 	session.Append(a, func(r broker.Result) {
-		defer p.room.Release(size)
+		defer p.inFlight.Release(size)
 		switch {
 		case r.Err != nil:
 		case r.Code != 0:
 			r.Err = fmt.Errorf("%w %s", kerr.ErrorForCode(r.Code), r.Message)
 		case r.BaseOffset != it.Base:
-			r.Err = fmt.Errorf("%w: it put the batch at offset %d", errWrittenTo, r.BaseOffset)
+			r.Err = fmt.Errorf("%w: it put the batch at offset %d", errForeignWrite, r.BaseOffset)
 		default:
 			return
 		}
@@ -89,9 +89,9 @@ func (p *pipe) append(ctx context.Context, session *broker.Session, topic string
 	return nil
 }
 
-// wait reserves size bytes of the pipe, unless an append has failed.
-func (p *pipe) wait(ctx context.Context, size int64) error {
-	if err := p.room.Acquire(ctx, size); err != nil {
+// reserve waits until size more bytes may be in flight. It returns an error if an earlier append has failed.
+func (p *pipe) reserve(ctx context.Context, size int64) error {
+	if err := p.inFlight.Acquire(ctx, size); err != nil {
 		return err
 	}
 	p.mu.Lock()
@@ -99,5 +99,5 @@ func (p *pipe) wait(ctx context.Context, size int64) error {
 	return p.err
 }
 
-// drain returns when the broker has everything. Nothing is appended after it.
-func (p *pipe) drain(ctx context.Context) error { return p.wait(ctx, pipeBytes) }
+// drain waits until the broker has acknowledged every append. The pipe cannot be used afterwards.
+func (p *pipe) drain(ctx context.Context) error { return p.reserve(ctx, maxInFlightBytes) }

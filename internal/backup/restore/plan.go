@@ -20,26 +20,26 @@ import (
 	"lockstep/internal/sys/progress"
 )
 
-// Plan is what a restore will do. The node keeps it in data_dir until it is done.
+// Plan describes what a restore will do. The node keeps it in data_dir until the restore has ended.
 type Plan struct {
 	ID      string    `json:"id"`
 	Node    int32     `json:"node"`
 	Request Request   `json:"order"`
-	Point   string    `json:"point"` // the name of its object
+	Point   string    `json:"point"` // the object name of the restore point
 	Time    time.Time `json:"time"`
 	Topics  []Topic   `json:"topics"`
-	Bytes   int64     `json:"bytes"` // of the records
+	Bytes   int64     `json:"bytes"` // the total size of the records
 	// Kept are the point's topics that an earlier restore has finished.
 	Kept []string `json:"kept_topics,omitempty"`
-	// Served are the finished topics, which are not restored again if a client deletes them. Only the restore's goroutine uses
-	// it.
+	// Served are the topics that this restore has finished. They are not restored again if a client deletes them. Only the
+	// restore's goroutine uses this field.
 	Served []string `json:"served,omitempty"`
 	// Gaps are the unreadable objects that the operator accepted, or that the restore does not need.
 	Gaps []archive.Gap `json:"gaps,omitempty"`
 
 	Cost
 
-	// How many of each the point has.
+	// The numbers of ACLs, quotas and users in the restore point.
 	ACLs   int    `json:"acls"`
 	Quotas int    `json:"quotas"`
 	Users  int    `json:"users"`
@@ -53,14 +53,14 @@ type Cost struct {
 	Space int64 `json:"space"` // on each broker
 	// Room is the free space above disk.reserve on the fullest broker, -1 if unknown.
 	Room     int64 `json:"room"`
-	TooLarge bool  `json:"too_large,omitempty"` // so the plan is refused
-	// Compactable is the part of Space that Request.Compact would lessen.
+	TooLarge bool  `json:"too_large,omitempty"` // Space exceeds Room, so the plan is refused
+	// Compactable is the part of Space that belongs to compacted topics, and that Request.Compact could reduce.
 	Compactable int64 `json:"compactable_bytes,omitempty"`
-	// Seconds pass until the last topic is served, and CopySeconds more until every broker has it.
+	// Seconds is the time until the last topic is served. CopySeconds is the additional time until every broker has it.
 	Seconds     float64 `json:"seconds"`
 	CopySeconds float64 `json:"copy_seconds"`
-	// Segments says that the restoring node writes segment files, and CopySegments that all others do. If the restore goes the
-	// other way, its goroutine changes Segments.
+	// Segments means that the restoring node writes segment files, and CopySegments that all other nodes do. The restore's
+	// goroutine updates Segments if it ends up using the other method.
 	Segments     bool `json:"segments,omitempty"`
 	CopySegments bool `json:"copy_segments,omitempty"`
 }
@@ -72,23 +72,23 @@ type Topic struct {
 	Partitions int32             `json:"partitions"`
 	Offsets    int64             `json:"offsets"`
 	Bytes      int64             `json:"bytes"`
-	Fillers    int64             `json:"fillers"`       // about how many offsets get no record
-	Expired    int64             `json:"expired_bytes"` // about what retention deletes at once
+	Fillers    int64             `json:"fillers"`       // estimated number of offsets without a record
+	Expired    int64             `json:"expired_bytes"` // estimated bytes that retention deletes at once
 	Groups     int               `json:"groups"`
 	Config     map[string]string `json:"config,omitempty"`
-	// Compact says that it gets only the last record of each key. Bytes is then without the Superseded ones.
+	// Compact means that only the last record of each key is restored. Bytes then excludes the Superseded bytes.
 	Compact    bool  `json:"compact,omitempty"`
 	Superseded int64 `json:"superseded_bytes,omitempty"`
-	// Batches is an estimate, 0 for a small topic.
+	// Batches is the estimated number of batches, or 0 if the topic was not sampled.
 	Batches int64 `json:"batches,omitempty"`
-	// FileFillers are those of Fillers that segment files need too; see keepsGaps.
+	// FileFillers is the part of Fillers that is also needed in segment files; see keepsGaps.
 	FileFillers int64 `json:"fillers_in_segments,omitempty"`
-	// Reread is how much more than once the backup is read for segment files.
+	// Reread is the number of bytes that are read repeatedly to write segment files; see maxOpenLogs.
 	Reread int64 `json:"reread_bytes,omitempty"`
 }
 
-func (t Topic) place(partition int32) format.Place {
-	return format.Place{Topic: t.ID, Partition: partition}
+func (t Topic) tp(partition int32) format.TP {
+	return format.TP{Topic: t.ID, Partition: partition}
 }
 
 func (p *Plan) names() []string { return namesOf(p.Topics) }
@@ -98,7 +98,7 @@ var errEmpty = errors.New("there is nothing to restore: the point has no complet
 
 // empty reports whether the plan would change nothing.
 func (p *Plan) empty() bool {
-	if p.Rules == nil { // an older node does not say which of them return
+	if p.Rules == nil { // an older node does not list the rules that it restores
 		return len(p.Topics)+p.ACLs+p.Quotas+p.Users == 0
 	}
 	return len(p.Topics)+len(p.Rules.Return) == 0
@@ -112,8 +112,8 @@ func (p *Plan) pending() []Topic {
 	})
 }
 
-// total is the byte count at 100% progress.
-func (p *Plan) total() int64 { return spaceOf(p.Topics, p.Segments) }
+// totalBytes is the value of Progress.Bytes when the restore is finished.
+func (p *Plan) totalBytes() int64 { return spaceOf(p.Topics, p.Segments) }
 
 func namesOf(topics []Topic) (names []string) {
 	for _, t := range topics {
@@ -122,64 +122,64 @@ func namesOf(topics []Topic) (names []string) {
 	return names
 }
 
-// Setting describes the cluster that a restore goes into.
+// Setting describes the cluster that is restored into.
 type Setting struct {
-	Folder   string            // the cluster's own, in the store
-	Defaults map[string]string // of topics' configs
+	Folder   string            // the cluster's own folder in the store
+	Defaults map[string]string // the default topic configs
 	Now      time.Time
-	Spool    int64 // a Raft group's part of recovery.spool_bytes, on this node
+	Spool    int64 // one Raft group's share of recovery.spool_bytes on this node
 
-	Room   int64 // as in Cost
-	RoomOf int32 // the node of that broker
+	FreeSpace   int64 // as in Cost
+	FullestNode int32 // the node whose broker has the least free space
 
 	OtherBrokers bool
 	CopyRate     int64 // recovery.copy_bytes_per_second
 
 	Segments, CopySegments bool // as in Cost
 
-	adopted map[string]adoptedTopic // see clusterNow
+	adopted map[string]adoptedTopic // by topic name
 }
 
-// MakePlan reads the store, and changes nothing.
-func MakePlan(ctx context.Context, a *archive.Archive, o Request, here Setting) (*Plan, *format.State, error) {
-	chosen, err := choose(ctx, a, o, here.Folder)
+// MakePlan plans a restore from the store's contents. It changes nothing.
+func MakePlan(ctx context.Context, a *archive.Archive, req Request, target Setting) (*Plan, *format.State, error) {
+	chosen, err := choosePoint(ctx, a, req, target.Folder)
 	if err != nil {
 		return nil, nil, err
 	}
 	chain, state, id := chosen.Chain, chosen.State, chosen.Topic
 	last := chain[len(chain)-1]
-	p := &Plan{ID: strconv.FormatUint(format.NewID(), 16), Request: o, Point: last.String(), Time: last.Time(), Cost: Cost{Room: here.Room}}
-	p.Gaps, p.Warnings = chosen.Gaps, chosen.Notes
+	p := &Plan{ID: strconv.FormatUint(format.NewID(), 16), Request: req, Point: last.String(), Time: last.Time(),
+		Cost: Cost{Room: target.FreeSpace}}
+	p.Gaps, p.Warnings = chosen.Gaps, chosen.Warnings
 	ids := []uint64{id}
-	if o.Topic == "" {
+	if req.Topic == "" {
 		ids, p.ACLs, p.Quotas = slices.Sorted(maps.Keys(state.Topics)), len(state.ACLs), len(state.Quotas)
-		if !o.WithoutUsers {
+		if !req.WithoutUsers {
 			p.Users = len(state.Users)
 		}
-		if ids, err = p.keep(state, ids, here.adopted); err != nil {
+		if ids, err = p.skipRestored(state, ids, target.adopted); err != nil {
 			return nil, nil, err
 		}
 	}
-	p.addTopics(state, ids, here.Defaults)
-	p.pinCompaction(here)
-	if err := p.measure(ctx, a, chain, state, here); err != nil {
+	p.addTopics(state, ids, target.Defaults)
+	p.pinCompaction(target)
+	if err := p.measure(ctx, a, chain, state, target); err != nil {
 		return nil, nil, err
 	}
-	if err := p.compact(ctx, a, chain, state, here); err != nil {
+	if err := p.planCompaction(ctx, a, chain, state, target); err != nil {
 		return nil, nil, err
 	}
-	p.count(state, here)
-	p.warn(here)
+	p.estimateCost(state, target)
+	p.addWarnings(target)
 	return p, state, nil
 }
 
-// intoEmpty reports whether the plan needs a cluster without topics.
-func (p *Plan) intoEmpty() bool {
+func (p *Plan) needsEmptyCluster() bool {
 	return p.Request.Topic == "" && (len(p.Kept) == 0 || len(p.Topics) == 0)
 }
 
-// readers returns the groups of each topic.
-func readers(s *format.State) map[uint64]map[format.Bytes]bool {
+// groupsByTopic returns the groups that have offsets for each topic.
+func groupsByTopic(s *format.State) map[uint64]map[format.Bytes]bool {
 	groups := make(map[uint64]map[format.Bytes]bool)
 	for _, at := range slices.AppendSeq(slices.Collect(maps.Keys(s.Offsets)), maps.Keys(s.ShareOffsets)) {
 		if groups[at.Topic] == nil {
@@ -191,20 +191,20 @@ func readers(s *format.State) map[uint64]map[format.Bytes]bool {
 }
 
 func (p *Plan) addTopics(s *format.State, ids []uint64, defaults map[string]string) {
-	groups := readers(s)
+	groups := groupsByTopic(s)
 	// A default that differs in this cluster becomes the topic's own config.
 	differ, _ := topicsettings.Adoptable(s.Cluster.Defaults)
 	maps.DeleteFunc(differ, func(name, value string) bool { return defaults[name] == value })
 	for _, id := range ids {
 		was := s.Topics[id]
-		if !s.Whole(id) {
+		if !s.FullyStored(id) {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("topic %s is left out, because this point is missing part of it: restore --topic "+
 				"uses the topic's own last point", was.Name))
 			continue
 		}
 		config := maps.Clone(differ)
 		for name := range synonyms.ForKafka4(was.Config) {
-			delete(config, name) // a default must not override the topic's own limit of timestamps
+			delete(config, name) // a default must not override the topic's timestamp limit under its other name
 		}
 		maps.Copy(config, was.Config)
 		maps.Copy(config, p.Request.Config)
@@ -217,20 +217,20 @@ func (p *Plan) addTopics(s *format.State, ids []uint64, defaults map[string]stri
 			p.Warnings = append(p.Warnings, fmt.Sprintf("topic %s loses configs that this cluster cannot keep: %s", t.Name, strings.Join(dropped, ", ")))
 		}
 		for n := range t.Partitions {
-			part := s.Partitions[format.Place{Topic: id, Partition: n}]
+			part := s.Partitions[format.TP{Topic: id, Partition: n}]
 			t.Offsets += part.End - part.Start
 		}
 		p.Topics = append(p.Topics, t)
 	}
 }
 
-// pinCompaction makes a default of compaction the topics' own config, as an adoption does, so that their files may have gaps.
-func (p *Plan) pinCompaction(here Setting) {
-	if !here.Segments || !broker.NamesCompact(here.Defaults) {
+// pinCompaction copies a default cleanup.policy of compact into each topic's config, as adoption does; see keepsGaps.
+func (p *Plan) pinCompaction(target Setting) {
+	if !target.Segments || !broker.NamesCompact(target.Defaults) {
 		return
 	}
 
-	policy := here.Defaults[kafkaconfig.CleanupPolicy]
+	policy := target.Defaults[kafkaconfig.CleanupPolicy]
 	for i := range p.Topics {
 		if _, own := p.Topics[i].Config[kafkaconfig.CleanupPolicy]; own {
 			continue
@@ -243,7 +243,7 @@ func (p *Plan) pinCompaction(here Setting) {
 }
 
 // measure estimates each topic's total and already expired bytes from the objects' headers.
-func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, here Setting) error {
+func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, target Setting) error {
 	topics := make(map[uint64]*Topic)
 	for i := range p.Topics {
 		topics[p.Topics[i].ID] = &p.Topics[i]
@@ -255,8 +255,8 @@ func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.
 		if err != nil {
 			return fmt.Errorf("%w; lockstep backup verify says which points are left, and --at takes one", err)
 		}
-		needed := needs(o, s, func(at format.Place) int64 { return s.Partitions[at].Start })
-		reads := readsOf(o, s)
+		needed := neededTopics(o, s, func(at format.TP) int64 { return s.Partitions[at].Start })
+		reads := readsPerTopic(o, s)
 		for i, f := range o.Frames {
 			t := topics[f.Topic]
 			if t == nil || !needed[f.Topic] {
@@ -267,41 +267,41 @@ func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.
 			if f.Bytes > samples[t].bytes {
 				samples[t] = sample{chain[point], i, f.Bytes}
 			}
-			if ms := t.retention(kafkaconfig.RetentionMs, here); ms >= 0 && f.NewestMs > 0 && f.NewestMs < here.Now.UnixMilli()-ms {
+			if ms := t.retention(kafkaconfig.RetentionMs, target); ms >= 0 && f.NewestMs > 0 && f.NewestMs < target.Now.UnixMilli()-ms {
 				t.Expired += f.Bytes
 			}
 		}
 	}
 
-	countBatches(ctx, a, samples)
+	estimateBatches(ctx, a, samples)
 	return nil
 }
 
-// retention returns a limit of the restored topic, -1 if it has none.
-func (t *Topic) retention(name string, here Setting) int64 {
-	limit, err := strconv.ParseInt(strings.TrimSpace(cmp.Or(t.Config[name], here.Defaults[name])), 10, 64)
-	if err != nil || !strings.Contains(cmp.Or(t.Config[kafkaconfig.CleanupPolicy], here.Defaults[kafkaconfig.CleanupPolicy]), "delete") {
+// retention returns the value of retention.ms or retention.bytes for the restored topic, or -1 if no such limit applies.
+func (t *Topic) retention(name string, target Setting) int64 {
+	limit, err := strconv.ParseInt(strings.TrimSpace(cmp.Or(t.Config[name], target.Defaults[name])), 10, 64)
+	if err != nil || !strings.Contains(cmp.Or(t.Config[kafkaconfig.CleanupPolicy], target.Defaults[kafkaconfig.CleanupPolicy]), "delete") {
 		return -1
 	}
 	return limit
 }
 
-func (p *Plan) warn(here Setting) {
+func (p *Plan) addWarnings(target Setting) {
 	var expired int64
 	for i := range p.Topics {
 		t := &p.Topics[i]
-		if each := t.retention(kafkaconfig.RetentionBytes, here); each >= 0 && each < t.Bytes/int64(t.Partitions) {
-			t.Expired = max(t.Expired, t.Bytes-each*int64(t.Partitions))
+		if limit := t.retention(kafkaconfig.RetentionBytes, target); limit >= 0 && limit < t.Bytes/int64(t.Partitions) {
+			t.Expired = max(t.Expired, t.Bytes-limit*int64(t.Partitions))
 		}
 		expired += t.Expired
 	}
 	if expired > 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("retention will delete about %s at once: --topic-config retention.ms=-1 and --topic-config retention.bytes=-1 keep it", progress.Bytes(expired)))
 	}
-	if p.CopySeconds > longAfter.Seconds() {
+	if p.CopySeconds > warnAfter.Seconds() {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the restored records are on one broker for about %s, until the others have copied them; "+
 			"if the restored topics get more than about %s meanwhile (recovery.spool_bytes), their producers wait for the copy; other topics do not",
-			progress.Estimate(p.CopySeconds), progress.Bytes(here.Spool)))
+			progress.Estimate(p.CopySeconds), progress.Bytes(target.Spool)))
 	}
 	if p.Request.As == "" && p.Request.SkipOffsets == 0 {
 		p.Warnings = append(p.Warnings, "offsets beyond the restore point are assigned again: restart the clients that still use these topics, "+

@@ -13,11 +13,11 @@ import (
 	"lockstep/internal/sys/durable"
 )
 
-// FileName is the file of data_dir that has the plan of an unfinished restore: a line with the SHA-256 of
-// the rest, and JSON.
+// FileName is the file in data_dir that holds the plan of an unfinished restore, as JSON. A line with the SHA-256 of the JSON
+// comes first.
 const FileName = "restore"
 
-func sumLine(text []byte) []byte { return fmt.Appendf(nil, "%x\n", sha256.Sum256(text)) }
+func checksumLine(text []byte) []byte { return fmt.Appendf(nil, "%x\n", sha256.Sum256(text)) }
 
 // readPlan returns nil if no restore is unfinished.
 func readPlan(dataDir string) (*Plan, error) {
@@ -29,21 +29,21 @@ func readPlan(dataDir string) (*Plan, error) {
 		return nil, err
 	}
 	p := new(Plan)
-	if _, text, _ := bytes.Cut(raw, []byte("\n")); !bytes.HasPrefix(raw, sumLine(text)) || json.Unmarshal(text, p) != nil {
+	if _, text, _ := bytes.Cut(raw, []byte("\n")); !bytes.HasPrefix(raw, checksumLine(text)) || json.Unmarshal(text, p) != nil {
 		return nil, fmt.Errorf("%s is damaged, and it names the topics of an unfinished restore: delete those directly on this node's broker, delete the file, and restore again", file)
 	}
 	return p, nil
 }
 
-// writePlan removes the file for nil.
+// writePlan stores the plan durably, or removes the file if p is nil.
 func writePlan(dataDir string, p *Plan) error {
-	if err := replace(filepath.Join(dataDir, FileName), p); err != nil {
-		return fmt.Errorf("note the restore in data_dir: %w", err)
+	if err := writeOrRemove(filepath.Join(dataDir, FileName), p); err != nil {
+		return fmt.Errorf("write the restore's plan to data_dir: %w", err)
 	}
 	return nil
 }
 
-func replace(file string, p *Plan) error {
+func writeOrRemove(file string, p *Plan) error {
 	if p == nil {
 		if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -54,5 +54,5 @@ func replace(file string, p *Plan) error {
 	if err != nil {
 		return err
 	}
-	return durable.WriteFile(file, append(sumLine(text), text...))
+	return durable.WriteFile(file, append(checksumLine(text), text...))
 }

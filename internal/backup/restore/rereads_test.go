@@ -11,13 +11,13 @@ import (
 )
 
 func TestPlanCountsEachReadOfAWideTopic(t *testing.T) {
-	s := newSite(t, backedUp{"delete", 2*openLogs + 1, 0, 2, []int64{0}})
+	s := newTestNode(t, backedUp{"delete", 2*maxOpenLogs + 1, 0, 2, []int64{0}})
 	if err := s.plan.measure(t.Context(), s.cfg.Archive, s.chain, s.state, Setting{}); err != nil {
 		t.Fatal(err)
 	}
 
 	topic := s.plan.Topics[0]
-	if topic.Reread != 2*topic.Bytes || topic.seconds(true) <= topic.time(true, 0).Seconds() {
+	if topic.Reread != 2*topic.Bytes || topic.seconds(true) <= topic.writeTime(true, 0).Seconds() {
 		t.Errorf("%d bytes are read three times, but the plan counts %d more, or no time for them", topic.Bytes, topic.Reread)
 	}
 }
@@ -33,12 +33,12 @@ func (s *countedStore) Get(ctx context.Context, name string, offset, length int6
 }
 
 func TestBatchesAreNotReadForOtherPartitions(t *testing.T) {
-	s := newSite(t, backedUp{"delete", 2, 0, 2, []int64{0}})
+	s := newTestNode(t, backedUp{"delete", 2, 0, 2, []int64{0}})
 	counted := &countedStore{Store: s.cfg.Archive.Store}
 	s.cfg.Archive.Store = counted
 
 	getsFrom := func(offset int64) int64 {
-		logs := map[format.Place]*Log{{Topic: 1}: {At: offset, Append: func(partlog.Item) error { return nil }}}
+		logs := map[format.TP]*Log{{Topic: 1}: {End: offset, Append: func(partlog.Item) error { return nil }}}
 		if err := s.replay(t.Context(), logs); err != nil {
 			t.Fatal(err)
 		}

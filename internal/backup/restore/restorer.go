@@ -29,11 +29,11 @@ type Config struct {
 	// Archive is nil without backup.to. An unfinished restore can then only be cancelled.
 	Archive *archive.Archive
 	Setting func() Setting
-	// Room returns the free space of the fullest broker; with others, it ignores this node's.
+	// Room returns the free space of the fullest broker. If others is set, it ignores this node's broker.
 	Room func(others bool) Room
-	// Whole reports whether a running broker is known to have all of a partition.
+	// Whole reports whether a running broker is known to have all records of a partition.
 	Whole func(fsm.TP) bool
-	// Take is diskspace.Guard.Take.
+	// Take waits until the disk has space for the bytes, and passes the reason for a wait to show (diskspace.Guard.Take).
 	Take func(ctx context.Context, bytes int64, show func(why string)) error
 	// Gate slows the restore down in favour of clients; it may be nil.
 	Gate     *throttle.Gate
@@ -64,13 +64,13 @@ type Broker interface {
 	DeleteTopic(ctx context.Context, name string) error
 	DeleteRecords(ctx context.Context, topic string, partition int32, offset int64) (int64, error)
 	LogEnds(ctx context.Context, topic string, partitions int32) (starts, ends map[int32]int64, err error)
-	// NewAppender returns one with its own connection, so that replication never waits for a restore.
+	// NewAppender returns an Appender with its own connection, so that replication never waits for a restore.
 	NewAppender() *broker.Appender
 }
 
 // Access writes ACLs, quotas and users (rules) to the catalog.
 type Access interface {
-	// ReadCatalog calls read with a current catalog, which it must neither keep nor change.
+	// ReadCatalog calls read with an up-to-date catalog. read must not keep or modify the catalog.
 	ReadCatalog(ctx context.Context, read func(*fsm.Catalog)) error
 	AwaitFeatureLevel(ctx context.Context, level int) bool
 	OnBrokers(ctx context.Context) (aclsync.OnBrokers, error)
@@ -80,11 +80,11 @@ type Access interface {
 	Opens(user fsm.EncryptedUser) error
 }
 
-// Progress is how far the node's last restore is.
+// Progress is the state of the node's current or last restore.
 type Progress struct {
-	Plan  string `json:"plan,omitempty"` // its id; empty if there was none since the node started
+	Plan  string `json:"plan,omitempty"` // the plan's id; empty if there was no restore since the node started
 	Done  bool   `json:"done,omitempty"`
-	Ended bool   `json:"ended,omitempty"` // done or not
+	Ended bool   `json:"ended,omitempty"` // it has finished, failed or been cancelled
 	Bytes int64  `json:"bytes"`
 	Total int64  `json:"total"`
 	Step  string `json:"step,omitempty"`
@@ -98,18 +98,18 @@ type Restorer struct {
 	cfg Config
 	log hclog.Logger
 
-	progress watch.Value[Progress] // except Bytes
+	progress watch.Value[Progress] // Bytes is kept in bytes instead
 	bytes    atomic.Int64
 	plan     atomic.Pointer[Plan] // of the unfinished restore
 
-	startedOver map[string]bool // see attempt.startsOver; only the restore's goroutine uses it
+	startedOver map[string]bool // see attempt.shouldStartOver; only the restore's goroutine uses it
 
 	mu      sync.Mutex // held while a restore starts or is cancelled
 	offered *Plan      // the last result of Plan
 	stop    func()     // returns when the goroutine has ended
 }
 
-// New reads the plan of an unfinished restore, and keeps its names from being adopted.
+// New reads the plan of an unfinished restore, if there is one, and prevents the adoption of its partly restored topics.
 func New(cfg Config) (*Restorer, error) {
 	r := &Restorer{cfg: cfg, log: cfg.Logger, stop: func() {}}
 	p, err := readPlan(cfg.DataDir)
@@ -122,7 +122,7 @@ func New(cfg Config) (*Restorer, error) {
 func (r *Restorer) begin(p *Plan) {
 	r.plan.Store(p)
 	r.cfg.Adopter.Restoring(namesOf(p.pending()))
-	r.progress.Set(Progress{Plan: p.ID, Total: p.total()})
+	r.progress.Set(Progress{Plan: p.ID, Total: p.totalBytes()})
 }
 
 // Open resumes an unfinished restore, and removes the staged files of any other.
@@ -157,35 +157,35 @@ func (r *Restorer) Close() {
 
 var errBusy = errors.New("this node has not finished another restore: lockstep status shows it, and lockstep restore --cancel removes it")
 
-// Plan says what a request would do, and changes nothing.
-func (r *Restorer) Plan(ctx context.Context, o Request) (*Plan, error) {
+// Plan returns what a request would do. It changes nothing.
+func (r *Restorer) Plan(ctx context.Context, req Request) (*Plan, error) {
 	if r.plan.Load() != nil {
 		return nil, errBusy
 	}
-	here := r.cfg.Setting()
-	if here.Defaults == nil {
+	target := r.cfg.Setting()
+	if target.Defaults == nil {
 		return nil, errors.New("the broker has not reported its default topic configs yet: lockstep status --wait 5m")
 	}
-	if err := o.Check(); err != nil {
+	if err := req.Check(); err != nil {
 		return nil, err
 	}
-	l, err := r.clusterNow(ctx)
+	meta, err := r.readTargetMetadata(ctx)
 	if err != nil {
 		return nil, err
 	}
-	room := r.cfg.Room(false)
-	here.Room, here.RoomOf, here.adopted = room.Bytes, room.Node, l.adopted
-	p, state, err := MakePlan(ctx, r.cfg.Archive, o, here)
+	free := r.cfg.Room(false)
+	target.FreeSpace, target.FullestNode, target.adopted = free.Bytes, free.Node, meta.adopted
+	p, state, err := MakePlan(ctx, r.cfg.Archive, req, target)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.cfg.Adopter.MayRestore(ctx, p.names(), p.intoEmpty()); err != nil {
+	if err := r.cfg.Adopter.MayRestore(ctx, p.names(), p.needsEmptyCluster()); err != nil {
 		if len(p.Kept) > 0 && len(p.Topics) == 0 {
 			err = fmt.Errorf("every topic of the point was restored before, and a running broker has it; %w", err)
 		}
 		return nil, err
 	}
-	if err := r.planRules(ctx, p, state, l); err != nil {
+	if err := r.planRules(ctx, p, state, meta); err != nil {
 		return nil, err
 	}
 	offsets := committedOffsets(state)
@@ -193,7 +193,7 @@ func (r *Restorer) Plan(ctx context.Context, o Request) (*Plan, error) {
 		if err := r.cfg.Adopter.MayEnter(ctx, offsets[t.ID]); err != nil {
 			return nil, fmt.Errorf("topic %s: %w", t.Name, err)
 		}
-		p.Warnings = append(p.Warnings, l.otherTypes(t.Name, offsets[t.ID])...)
+		p.Warnings = append(p.Warnings, meta.groupTypeConflicts(t.Name, offsets[t.ID])...)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -201,7 +201,7 @@ func (r *Restorer) Plan(ctx context.Context, o Request) (*Plan, error) {
 	return p, nil
 }
 
-// Start begins the last plan that was made. From then on the restore outlasts the node's restarts.
+// Start executes the plan that Plan returned last. From then on, the restore resumes after a restart of the node.
 func (r *Restorer) Start(ctx context.Context, id string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -214,14 +214,14 @@ func (r *Restorer) Start(ctx context.Context, id string) error {
 	case p.empty():
 		return errEmpty
 	}
-	if why := r.cfg.Room(false).lacks(p.Space); why != "" {
+	if why := r.cfg.Room(false).shortage(p.Space); why != "" {
 		return fmt.Errorf("%s; %w", why, ErrTooLarge)
 	}
 	names := p.names()
-	if err := r.cfg.Adopter.MayRestore(ctx, names, p.intoEmpty()); err != nil {
+	if err := r.cfg.Adopter.MayRestore(ctx, names, p.needsEmptyCluster()); err != nil {
 		return err
 	}
-	if _, err := r.removeLost(ctx, func(name string) bool { return slices.Contains(names, name) }); err != nil {
+	if _, err := r.removeOrphans(ctx, func(name string) bool { return slices.Contains(names, name) }); err != nil {
 		return fmt.Errorf("%w; if that broker deletes no topics, pass another name with --as", err)
 	}
 	if err := writePlan(r.cfg.DataDir, p); err != nil {
@@ -244,15 +244,15 @@ func (r *Restorer) Cancel(ctx context.Context) error {
 	r.discardFiles(everyKey)
 	p := r.plan.Load()
 	if p == nil {
-		lost, err := r.removeLost(ctx, func(string) bool { return true })
+		lost, err := r.removeOrphans(ctx, func(string) bool { return true })
 		if err == nil && len(lost) == 0 {
-			return errors.New("this node has no unfinished restore: lockstep status names the one that has")
+			return errors.New("this node has no unfinished restore: lockstep status shows which node has one")
 		}
 		return err
 	}
 	for _, t := range p.pending() {
 		if err := r.remove(ctx, t.Name); err != nil {
-			r.progress.Set(Progress{Plan: p.ID, Total: p.total(), Problem: "it is being cancelled: " + err.Error(), Permanent: true})
+			r.progress.Set(Progress{Plan: p.ID, Total: p.totalBytes(), Problem: "it is being cancelled: " + err.Error(), Permanent: true})
 			return fmt.Errorf("remove topic %s from the broker: %w; run the command again", t.Name, err)
 		}
 	}
@@ -275,14 +275,14 @@ func (r *Restorer) end(ctx context.Context, p *Plan, last Progress) error {
 	return nil
 }
 
-// Progress says how far the last restore is.
+// Progress returns the state of the current or last restore.
 func (r *Restorer) Progress() Progress {
 	p := r.progress.Get()
 	p.Bytes = min(r.bytes.Load(), p.Total)
 	return p
 }
 
-// SecondsLeft estimates what the unfinished restore still takes, as segment files or by Produce. It is 0 without one.
+// SecondsLeft estimates the remaining time of the restore, with segment files or with Produce. It is 0 if none is running.
 func (r *Restorer) SecondsLeft(asSegments bool) (seconds float64) {
 	plan, p := r.plan.Load(), r.Progress()
 	if plan == nil || p.Total == 0 {
@@ -290,12 +290,12 @@ func (r *Restorer) SecondsLeft(asSegments bool) (seconds float64) {
 	}
 
 	for _, t := range plan.Topics {
-		seconds += t.time(asSegments, 0).Seconds()
+		seconds += t.writeTime(asSegments, 0).Seconds()
 	}
 	return seconds * float64(p.Total-p.Bytes) / float64(p.Total)
 }
 
-// Report returns what the node announces, nil unless a restore is unfinished.
+// Report returns the restore status that the node announces to its peers, or nil if no restore is unfinished.
 func (r *Restorer) Report() *monitor.RestoreReport {
 	plan := r.plan.Load()
 	if plan == nil {

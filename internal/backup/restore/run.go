@@ -25,18 +25,18 @@ import (
 
 const (
 	minPause, maxPause = 200 * time.Millisecond, 30 * time.Second
-	roomEvery          = 200 * time.Millisecond
+	spacePollInterval  = 200 * time.Millisecond
 	// topicsAtOnce is how many topics are created, or adopted, concurrently.
 	topicsAtOnce = 8
-	// producerDistance makes new producer ids skip those that running clients got after the restore point. Otherwise the broker
-	// could deduplicate one producer's batch as another's retry.
-	producerDistance = 1 << 32
+	// producerIDGap makes new producer ids skip those that clients were given after the restore point. Otherwise the broker could
+	// discard one producer's batch as a retry of another producer's.
+	producerIDGap = 1 << 32
 )
 
 var (
-	errWrittenTo = errors.New("something else writes to that topic on the broker")
-	errTaken     = errors.New("another topic has taken the name in the meantime: delete that topic and restore again, or pass --as")
-	errNoStore   = errors.New("backup.to is no longer set")
+	errForeignWrite = errors.New("something else writes to that topic on the broker")
+	errNameTaken    = errors.New("another topic has taken the name in the meantime: delete that topic and restore again, or pass --as")
+	errNoStore      = errors.New("backup.to is no longer set")
 
 	errCreatedMeanwhile = errors.New("it was created meanwhile")
 )
@@ -49,8 +49,8 @@ func (r *Restorer) run(ctx context.Context, p *Plan) {
 	r.startedOver = make(map[string]bool)
 	for pause, logged := minPause, ""; ; pause = min(2*pause, maxPause) {
 		err := r.try(ctx, p)
-		if err == nil || errors.Is(err, errTaken) {
-			last := Progress{Plan: p.ID, Total: p.total(), Done: err == nil}
+		if err == nil || errors.Is(err, errNameTaken) {
+			last := Progress{Plan: p.ID, Total: p.totalBytes(), Done: err == nil}
 			if err != nil {
 				last.Problem, last.Permanent = err.Error(), true
 			}
@@ -66,15 +66,16 @@ func (r *Restorer) run(ctx context.Context, p *Plan) {
 			logged = err.Error()
 			r.log.Warn("the restore makes no progress, and is being retried", "error", err)
 		}
-		r.progress.Set(Progress{Plan: p.ID, Total: p.total(), Problem: err.Error(), Permanent: archive.IsPermanent(err) || errors.Is(err, errWrittenTo) || errors.Is(err, errNoStore)})
+		r.progress.Set(Progress{Plan: p.ID, Total: p.totalBytes(), Problem: err.Error(),
+			Permanent: archive.IsPermanent(err) || errors.Is(err, errForeignWrite) || errors.Is(err, errNoStore)})
 		if !watch.Pause(ctx, pause) {
 			return
 		}
 	}
 }
 
-func (r *Restorer) step(p *Plan, what string) {
-	r.progress.Set(Progress{Plan: p.ID, Total: p.total(), Step: what})
+func (r *Restorer) setStep(p *Plan, what string) {
+	r.progress.Set(Progress{Plan: p.ID, Total: p.totalBytes(), Step: what})
 }
 
 func (r *Restorer) try(ctx context.Context, p *Plan) error {
@@ -88,7 +89,7 @@ func (r *Restorer) try(ctx context.Context, p *Plan) error {
 	if err := r.mark(ctx, namesOf(todo), true); err != nil {
 		return err
 	}
-	chain, state, err := r.load(ctx, p)
+	chain, state, err := r.loadPoint(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -101,44 +102,44 @@ func (r *Restorer) try(ctx context.Context, p *Plan) error {
 			return fmt.Errorf("restore the ACLs, quotas and users: %w", err)
 		}
 	}
-	r.bytes.Store(max(0, p.total()-spaceOf(todo, p.Segments)))
-	for i := range todo { // a plan of an older build has not counted them
+	r.bytes.Store(max(0, p.totalBytes()-spaceOf(todo, p.Segments)))
+	for i := range todo { // a plan from an older build has no filler counts
 		todo[i].countFillers(state, p.Request.SkipOffsets)
 	}
-	for _, topics := range quickestFirst(todo, r.cfg.Setting().Segments) { // a topic that fails holds up no later pass
+	for _, topics := range quickestFirst(todo, r.cfg.Setting().Segments) { // a failed pass does not stop the later ones
 		err = cmp.Or(err, a.pass(ctx, topics))
 	}
 	return cmp.Or(err, taken)
 }
 
-// attempt is what the passes of one attempt share.
+// attempt is the state that the passes of one attempt to restore share.
 type attempt struct {
 	*Restorer
 	plan    *Plan
 	chain   []archive.Point
 	state   *format.State
 	offsets map[uint64][]fsm.AdoptedOffset // by topic
-	configs []consumers.GroupConfig        // come with the first topics
+	configs []consumers.GroupConfig        // group configs, which are adopted with the first pass
 }
 
-// pass writes some topics, and has them adopted.
+// pass writes some topics to the broker, and adopts them.
 func (a *attempt) pass(ctx context.Context, topics []Topic) error {
 	if err := a.write(ctx, topics); err != nil {
 		return err
 	}
-	if err := a.awaitRoom(ctx, topics); err != nil {
+	if err := a.awaitFreeSpace(ctx, topics); err != nil {
 		return err
 	}
-	a.step(a.plan, "adopting")
-	if err := each(topics, func(t Topic) error { return a.adopt(ctx, t) }); err != nil {
+	a.setStep(a.plan, "adopting")
+	if err := forEachTopic(topics, func(t Topic) error { return a.adopt(ctx, t) }); err != nil {
 		return err
 	}
 	a.configs = nil
-	return a.noteServed(ctx, a.plan, namesOf(topics))
+	return a.markServed(ctx, a.plan, namesOf(topics))
 }
 
-// noteServed records topics as finished, and releases their reserved names.
-func (r *Restorer) noteServed(ctx context.Context, p *Plan, names []string) error {
+// markServed records topics as finished, and releases their reserved names.
+func (r *Restorer) markServed(ctx context.Context, p *Plan, names []string) error {
 	if len(names) == 0 {
 		return nil
 	}
@@ -151,26 +152,26 @@ func (r *Restorer) noteServed(ctx context.Context, p *Plan, names []string) erro
 	return writePlan(r.cfg.DataDir, p)
 }
 
-// awaitRoom waits until the other brokers have space to copy the topics. Otherwise the Raft logs would grow, and slow producers.
-func (a *attempt) awaitRoom(ctx context.Context, topics []Topic) error {
+// awaitFreeSpace waits until the other brokers have space to copy the topics. Otherwise the Raft logs would grow, and slow producers.
+func (a *attempt) awaitFreeSpace(ctx context.Context, topics []Topic) error {
 	for {
-		why := a.cfg.Room(true).lacks(spaceOf(topics, a.cfg.Setting().CopySegments))
+		why := a.cfg.Room(true).shortage(spaceOf(topics, a.cfg.Setting().CopySegments))
 		if why == "" {
 			return nil
 		}
-		a.show("it waits, because " + why + ": delete a topic, lower a retention or add space")
-		if !watch.Pause(ctx, roomEvery) {
+		a.showWaiting("it waits, because " + why + ": delete a topic, lower a retention or add space")
+		if !watch.Pause(ctx, spacePollInterval) {
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// show says why the restore waits, or with "" that it writes.
-func (a *attempt) show(why string) {
-	a.progress.Set(Progress{Plan: a.plan.ID, Total: a.plan.total(), Step: "writing", Problem: why})
+// showWaiting publishes the reason why the restore is waiting. An empty reason means that it is writing.
+func (a *attempt) showWaiting(why string) {
+	a.progress.Set(Progress{Plan: a.plan.ID, Total: a.plan.totalBytes(), Step: "writing", Problem: why})
 }
 
-func each(topics []Topic, do func(Topic) error) error {
+func forEachTopic(topics []Topic, do func(Topic) error) error {
 	var g errgroup.Group
 	var failed atomic.Bool
 	g.SetLimit(topicsAtOnce)
@@ -189,8 +190,8 @@ func each(topics []Topic, do func(Topic) error) error {
 	return g.Wait()
 }
 
-// unfinished returns the topics that the catalog lacks. If a name was taken meanwhile, it deletes the partial topic on this
-// broker, which would block the new topic's replica.
+// unfinished returns the topics that are not in the catalog yet. If another topic has taken a name, it deletes the partly
+// restored topic on this broker, which would block the new topic's replica, and reports the conflict in taken.
 func (r *Restorer) unfinished(ctx context.Context, p *Plan) (todo []Topic, taken, err error) {
 	var served []string
 	for _, t := range p.pending() {
@@ -198,20 +199,20 @@ func (r *Restorer) unfinished(ctx context.Context, p *Plan) (todo []Topic, taken
 			todo = append(todo, t)
 			continue
 		}
-		left, err := r.cfg.Adopter.Unadopted(ctx, t.Name)
-		if left || !r.cfg.Adopter.Adopted(t.Name) {
-			taken = fmt.Errorf("topic %s: %w", t.Name, errTaken)
+		unadopted, err := r.cfg.Adopter.Unadopted(ctx, t.Name)
+		if unadopted || !r.cfg.Adopter.Adopted(t.Name) {
+			taken = fmt.Errorf("topic %s: %w", t.Name, errNameTaken)
 		} else {
 			served = append(served, t.Name)
 		}
-		if left {
+		if unadopted {
 			err = r.remove(ctx, t.Name)
 		}
 		if err != nil {
 			return nil, nil, err
 		}
 	}
-	return todo, taken, r.noteServed(ctx, p, served)
+	return todo, taken, r.markServed(ctx, p, served)
 }
 
 func committedOffsets(s *format.State) map[uint64][]fsm.AdoptedOffset {
@@ -230,11 +231,11 @@ func (a *attempt) adopt(ctx context.Context, t Topic) error {
 	restored := adopt.Restored{Name: t.Name, Config: t.Config, Offsets: a.offsets[t.ID], GroupConfigs: a.configs,
 		Epochs: s.Topics[t.ID].Epochs, Factor: s.Topics[t.ID].Factor}
 	if name, _ := format.ParseName(p.Point); name.Generation.Cluster != r.cfg.Setting().Folder {
-		restored.LastProducer = s.Cluster.NextProducer + producerDistance
+		restored.LastProducer = s.Cluster.NextProducer + producerIDGap
 		restored.EpochOffset = s.Cluster.LeaderEpoch + fsm.SkippedEpochs
 	}
 
-	loaded, err := a.loaded(ctx, t)
+	loaded, err := a.isLoaded(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -245,7 +246,7 @@ func (a *attempt) adopt(ctx context.Context, t Topic) error {
 		return err
 	}
 	for n := range t.Partitions {
-		part := s.Partitions[t.place(n)]
+		part := s.Partitions[t.tp(n)]
 		restored.Ends = append(restored.Ends, part.End+p.Request.SkipOffsets)
 		if part.Start <= starts[n] {
 			continue

@@ -10,11 +10,11 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// Small batches take far longer than their bytes suggest, and the store's headers do not count batches. So a plan reads one
-// frame of each of its largest topics.
+// Small batches take much longer to write than their size suggests, and the objects' headers do not count batches. A plan
+// therefore samples one frame of each of its largest topics.
 const (
-	sampledTopics = 32
-	sampledFrom   = 1 << 20
+	maxSampledTopics = 32
+	minSampledBytes  = 1 << 20
 )
 
 // sample is the largest frame of a topic.
@@ -24,18 +24,17 @@ type sample struct {
 	bytes int64
 }
 
-// countBatches estimates the topics' Batches.
-func countBatches(ctx context.Context, a *archive.Archive, samples map[*Topic]sample) {
+func estimateBatches(ctx context.Context, a *archive.Archive, samples map[*Topic]sample) {
 	largest := slices.SortedFunc(maps.Keys(samples), func(a, b *Topic) int { return cmp.Compare(b.Bytes, a.Bytes) })
-	for _, t := range largest[:min(len(largest), sampledTopics)] {
-		if t.Bytes >= sampledFrom {
+	for _, t := range largest[:min(len(largest), maxSampledTopics)] {
+		if t.Bytes >= minSampledBytes {
 			s := samples[t]
 			t.Batches = int64(float64(s.batches(ctx, a)) * float64(t.Bytes) / float64(s.bytes))
 		}
 	}
 }
 
-// batches returns 0 if the frame cannot be read. The restore reports that.
+// batches counts the frame's batches. It returns 0 if the frame cannot be read; the restore reports that error later.
 func (s sample) batches(ctx context.Context, a *archive.Archive) (n int) {
 	frame := -1
 	only := func(*format.Object) func(uint64) bool {

@@ -13,14 +13,14 @@ import (
 	"lockstep/internal/segment/staging"
 )
 
-// write copies the topics from the backup to the broker: as segment files where it can, and all the rest by Produce.
+// write copies the topics from the backup to the broker, as segment files if possible, and otherwise with Produce requests.
 func (a *attempt) write(ctx context.Context, topics []Topic) error {
-	if err := each(topics, func(t Topic) error { return a.create(ctx, t) }); err != nil {
+	if err := forEachTopic(topics, func(t Topic) error { return a.create(ctx, t) }); err != nil {
 		return err
 	}
 
-	a.step(a.plan, "reading")
-	last, err := findLast(ctx, a.cfg.Archive, a.chain, a.state, topics)
+	a.setStep(a.plan, "reading")
+	last, err := findLastRecords(ctx, a.cfg.Archive, a.chain, a.state, topics)
 	if err != nil {
 		return err
 	}
@@ -28,15 +28,15 @@ func (a *attempt) write(ctx context.Context, topics []Topic) error {
 	before := a.bytes.Load()
 	err = a.writeFiles(ctx, topics, last)
 	if errors.Is(err, staging.ErrUnusable) {
-		a.log.Debug("the restore goes by Produce", "reason", err)
+		a.log.Debug("the restore uses Produce requests", "reason", err)
 		a.discardFiles(func(key staging.Key) bool { return slices.Contains(namesOf(topics), key.Name) })
-		err = each(topics, func(t Topic) error { return a.create(ctx, t) })
+		err = forEachTopic(topics, func(t Topic) error { return a.create(ctx, t) })
 	}
 	if err != nil {
 		return err
 	}
 
-	left, err := a.incomplete(ctx, topics)
+	left, err := a.partialTopics(ctx, topics)
 	if err != nil {
 		return err
 	}
@@ -49,26 +49,26 @@ func (a *attempt) write(ctx context.Context, topics []Topic) error {
 	return a.produce(ctx, left, last)
 }
 
-// create makes a topic on the broker, or completes the one of an earlier attempt. If that had sealed its files, they are loaded.
+// create creates a topic on the broker, or completes an interrupted creation. The broker loads any files that are already sealed.
 func (a *attempt) create(ctx context.Context, t Topic) error {
-	left, err := a.cfg.Adopter.Unadopted(ctx, t.Name)
+	unadopted, err := a.cfg.Adopter.Unadopted(ctx, t.Name)
 	switch {
 	case err != nil:
 		return err
-	case left:
-		return a.complete(ctx, t)
+	case unadopted:
+		return a.completeCreation(ctx, t)
 	case a.cfg.Adopter.NameTaken(t.Name):
 		return errCreatedMeanwhile
 	}
 
-	// This fails while the broker still has the deleted topic of that name.
-	_, err = a.cfg.Segments.CreateTopic(ctx, a.plan.key(t), t.Partitions, noRetentionConfig)
+	// This fails while the broker is still deleting an earlier topic with this name.
+	_, err = a.cfg.Segments.CreateTopic(ctx, a.plan.stagingKey(t), t.Partitions, noRetentionConfig)
 	return err
 }
 
-// complete adds the partitions that an interrupted creation has left out.
-func (a *attempt) complete(ctx context.Context, t Topic) error {
-	loaded, err := a.loaded(ctx, t)
+// completeCreation adds the partitions that an interrupted creation did not create.
+func (a *attempt) completeCreation(ctx context.Context, t Topic) error {
+	loaded, err := a.isLoaded(ctx, t)
 	switch {
 	case err != nil:
 		return err
@@ -76,19 +76,19 @@ func (a *attempt) complete(ctx context.Context, t Topic) error {
 		return a.cfg.Broker.ExtendTopic(ctx, t.Name, t.Partitions)
 	}
 
-	_, err = a.cfg.Segments.CreateTopic(ctx, a.plan.key(t), t.Partitions, noRetentionConfig)
+	_, err = a.cfg.Segments.CreateTopic(ctx, a.plan.stagingKey(t), t.Partitions, noRetentionConfig)
 	return err
 }
 
-// partialTopic is a topic of which the broker lacks something.
+// partialTopic is a topic that has not reached its final log end offsets on the broker.
 type partialTopic struct {
 	Topic
-	ends    map[int32]int64
-	written int64 // offsets
-	lacking int64
+	ends      map[int32]int64
+	written   int64 // offsets, summed over all partitions
+	remaining int64
 }
 
-func (a *attempt) incomplete(ctx context.Context, topics []Topic) (all []partialTopic, _ error) {
+func (a *attempt) partialTopics(ctx context.Context, topics []Topic) (all []partialTopic, _ error) {
 	for _, t := range topics {
 		_, ends, err := a.cfg.Broker.LogEnds(ctx, t.Name, t.Partitions)
 		if err != nil {
@@ -98,40 +98,40 @@ func (a *attempt) incomplete(ctx context.Context, topics []Topic) (all []partial
 		p := partialTopic{Topic: t, ends: ends}
 		for n := range t.Partitions {
 			p.written += ends[n]
-			p.lacking += max(0, a.state.Partitions[t.place(n)].End+a.plan.Request.SkipOffsets-ends[n])
+			p.remaining += max(0, a.state.Partitions[t.tp(n)].End+a.plan.Request.SkipOffsets-ends[n])
 		}
 
 		if p.written > 0 {
-			if _, err := a.ownEnds(ctx, t.Name, t.Partitions); err != nil {
+			if _, err := a.checkedLogEnds(ctx, t.Name, t.Partitions); err != nil {
 				return nil, fmt.Errorf("topic %s: %w", t.Name, err)
 			}
 		}
-		if p.lacking > 0 {
+		if p.remaining > 0 {
 			all = append(all, p)
 		}
 	}
 	return all, nil
 }
 
-// produce continues the topics at the broker's log ends.
-func (a *attempt) produce(ctx context.Context, topics []partialTopic, last map[format.Place]*lastRecords) error {
+// produce writes the topics with Produce requests, resuming at the broker's log end offsets.
+func (a *attempt) produce(ctx context.Context, topics []partialTopic, last map[format.TP]*lastRecords) error {
 	out := newPipe(a.cfg.Gate)
 	defer out.close()
 	if err := out.connect(ctx, a.cfg.Broker); err != nil {
 		return fmt.Errorf("connect to the broker: %w", err)
 	}
 
-	logs := make(map[format.Place]*Log)
+	logs := make(map[format.TP]*Log)
 	for _, t := range topics {
 		a.bytes.Add(-t.space(false))
 		for n := range t.Partitions {
-			at, session := t.place(n), out.sessions[len(logs)%len(out.sessions)]
+			at, session := t.tp(n), out.sessions[len(logs)%len(out.sessions)]
 			a.bytes.Add(min(t.ends[n], a.state.Partitions[at].Start) / fillersPerByte)
 			logs[at] = a.newLog(ctx, t.Topic, t.ends[n], last[at], func(it partlog.Item) error {
-				if it.Kind == partlog.Filler && a.startsOver(t) {
+				if it.Kind == partlog.Filler && a.shouldStartOver(t) {
 					return errStartsOver
 				}
-				t.lacking -= int64(it.Count)
+				t.remaining -= int64(it.Count)
 				return out.append(ctx, session, t.Name, n, it)
 			})
 		}
@@ -143,16 +143,16 @@ func (a *attempt) produce(ctx context.Context, topics []partialTopic, last map[f
 	return out.drain(ctx)
 }
 
-// newLog returns a log that ends at an offset, and gives its batches to one of the two destinations.
+// newLog returns a Log that resumes at offset end. It reserves disk space for each batch, and then passes the batch to write.
 func (a *attempt) newLog(ctx context.Context, t Topic, end int64, last *lastRecords, write func(partlog.Item) error) *Log {
 	timestamps := cmp.Or(a.state.Topics[t.ID].Config[kafkaconfig.TimestampType], a.state.Cluster.Defaults[kafkaconfig.TimestampType])
-	show := a.show
+	show := a.showWaiting
 
-	return &Log{At: end, LogAppendTime: timestamps == "LogAppendTime", last: last, Append: func(it partlog.Item) error {
+	return &Log{End: end, LogAppendTime: timestamps == "LogAppendTime", last: last, Append: func(it partlog.Item) error {
 		if err := a.cfg.Take(ctx, int64(it.Length), show); err != nil {
 			return err
 		}
-		if a.cfg.Adopter.NameTaken(t.Name) { // by a client, a moment before the restore began
+		if a.cfg.Adopter.NameTaken(t.Name) { // a client created the topic just before the restore began
 			return fmt.Errorf("topic %s: %w", t.Name, errCreatedMeanwhile)
 		}
 
@@ -165,7 +165,7 @@ func (a *attempt) newLog(ctx context.Context, t Topic, end int64, last *lastReco
 	}}
 }
 
-func (a *attempt) replay(ctx context.Context, logs map[format.Place]*Log) error {
-	a.show("")
+func (a *attempt) replay(ctx context.Context, logs map[format.TP]*Log) error {
+	a.showWaiting("")
 	return Replay(ctx, a.cfg.Archive, a.chain, a.state, logs, a.plan.Request.SkipOffsets, func(n int64) { a.bytes.Add(n) })
 }

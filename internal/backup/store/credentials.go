@@ -19,17 +19,17 @@ import (
 const (
 	// credentialsTTL is how long credentials are cached before their file is read again.
 	credentialsTTL = time.Minute
-	// renewEarly is how long before their end a role's credentials are replaced.
+	// renewEarly is how long before their expiry a role's credentials are renewed.
 	renewEarly  = 5 * time.Minute
 	roleTimeout = 30 * time.Second
 )
 
-// credentials come from the file, or else the environment. The machine's IAM role is used only if configured, because looking it
-// up contacts an address that the operator did not name.
+// credentials reads S3 credentials from the configured file, or else from the environment. It uses the machine's IAM role only if
+// that is configured, because the lookup contacts an address that the operator did not specify.
 type credentials struct {
 	cfg    configs.S3
 	region string
-	client aws.HTTPClient // of the request for a role's credentials; nil is the library's
+	client aws.HTTPClient // fetches a role's credentials; nil selects the SDK's default
 }
 
 type credentialsError struct{ error }
@@ -73,7 +73,7 @@ func credentialsOf(get func(string) string) aws.Credentials {
 		CanExpire: true, Expires: time.Now().Add(credentialsTTL)}
 }
 
-// CheckCredentialsFile reads backup.s3.credentials_file, if the store uses it. It contacts nothing.
+// CheckCredentialsFile validates backup.s3.credentials_file, if the store uses it. It makes no network request.
 func CheckCredentialsFile(cfg configs.Backup) error {
 	if !strings.HasPrefix(cfg.To, configs.S3Scheme) || cfg.S3.CredentialsFile == "" {
 		return nil
@@ -87,7 +87,7 @@ func CheckCredentialsFile(cfg configs.Backup) error {
 func readCredentials(file string) (aws.Credentials, error) {
 	text, err := os.ReadFile(file)
 	if unread, ok := errors.AsType[*os.PathError](err); ok {
-		err = unread.Err // status shows this error to anyone, and the name may be a misplaced secret
+		err = unread.Err // omit the path: status is public, and the setting may hold a secret by mistake
 	}
 	if err != nil {
 		return aws.Credentials{}, fmt.Errorf("backup.s3.credentials_file: %w", err)
@@ -103,7 +103,7 @@ func readCredentials(file string) (aws.Credentials, error) {
 			if profiles[name] == nil {
 				profiles[name] = map[string]string{}
 			}
-			value, _, _ = strings.Cut(strings.TrimSpace(value), " ") // before a comment
+			value, _, _ = strings.Cut(strings.TrimSpace(value), " ") // drop a trailing comment
 			profiles[name][strings.ToUpper(strings.TrimSpace(key))] = strings.Trim(value, `"'`)
 		}
 	}

@@ -18,27 +18,27 @@ import (
 )
 
 const (
-	// unfinished ends the name of a file that is being written, or whose writer was killed.
-	unfinished = ".unfinished"
-	// callsAtOnce bounds the threads that a hanging file system can block for ever.
-	callsAtOnce = 32
+	// tempSuffix ends the name of a file that is being written, or whose writer was killed.
+	tempSuffix = ".unfinished"
+	// maxConcurrentCalls limits the number of threads that a hung file system can block forever.
+	maxConcurrentCalls = 32
 )
 
 type directory struct {
-	root  string
-	calls chan struct{} // a token for each call in progress
-	sync  func(dir string) error
-	spare func(dir string) int64 // nil means no limit
+	root      string
+	calls     chan struct{} // a token for each call in progress
+	sync      func(dir string) error
+	freeSpace func(dir string) int64 // nil means no limit
 }
 
-// NewDirectory returns the store in a directory. That must exist: if it were created, a share that is
-// not mounted would leave the backup on the machine's own disk.
+// NewDirectory returns a store in an existing directory. The directory is never created, because the backup would then go to the
+// machine's own disk if a network share is not mounted.
 func NewDirectory(root string) Store { return NewLimitedDirectory(root, nil) }
 
-// NewLimitedDirectory is NewDirectory for a directory that may share a disk with the node or its broker. spare returns how many
-// bytes may be written to a directory. The store is full for an object that is larger.
-func NewLimitedDirectory(root string, spare func(dir string) int64) Store {
-	return &directory{root, make(chan struct{}, callsAtOnce), durable.SyncDir, spare}
+// NewLimitedDirectory is NewDirectory for a directory that may share a disk with the node or its broker. freeSpace returns how
+// many bytes may still be written to a directory. Put fails for a larger object.
+func NewLimitedDirectory(root string, freeSpace func(dir string) int64) Store {
+	return &directory{root, make(chan struct{}, maxConcurrentCalls), durable.SyncDir, freeSpace}
 }
 
 // call runs do in a goroutine, and abandons it when ctx ends: a system call on a lost network share cannot be interrupted.
@@ -46,7 +46,7 @@ func call[T any](ctx context.Context, d *directory, do func() (T, error)) (none 
 	select {
 	case d.calls <- struct{}{}:
 	case <-ctx.Done():
-		return none, d.hangs(ctx)
+		return none, d.timeoutError(ctx)
 	}
 	var result T
 	done := make(chan error, 1)
@@ -64,11 +64,11 @@ func call[T any](ctx context.Context, d *directory, do func() (T, error)) (none 
 	case err := <-done:
 		return result, err
 	case <-ctx.Done():
-		return none, d.hangs(ctx)
+		return none, d.timeoutError(ctx)
 	}
 }
 
-func (d *directory) hangs(ctx context.Context) error {
+func (d *directory) timeoutError(ctx context.Context) error {
 	return fmt.Errorf("%s does not respond: %w", d.root, context.Cause(ctx))
 }
 
@@ -76,7 +76,7 @@ func (d *directory) file(name string) string { return filepath.Join(d.root, file
 
 func (d *directory) Put(ctx context.Context, name string, data []byte) error {
 	_, err := call(ctx, d, func() (bool, error) {
-		if d.spare != nil && d.spare(d.root) < int64(len(data)) {
+		if d.freeSpace != nil && d.freeSpace(d.root) < int64(len(data)) {
 			return false, fmt.Errorf("the disk of %s has less than twice disk.reserve free: add space, or move backup.to to another disk", d.root)
 		}
 
@@ -84,11 +84,11 @@ func (d *directory) Put(ctx context.Context, name string, data []byte) error {
 		if err := os.MkdirAll(filepath.Dir(file), 0o750); err != nil {
 			return false, err
 		}
-		if err := durable.WriteVia(file+unfinished, file, data, os.O_EXCL, 0o640); err != nil {
-			_ = os.Remove(file + unfinished) // it may not exist
+		if err := durable.WriteVia(file+tempSuffix, file, data, os.O_EXCL, 0o640); err != nil {
+			_ = os.Remove(file + tempSuffix) // it may not exist
 			return false, err
 		}
-		// A folder that exists may not be durable yet: the call that made it may still run, or have failed.
+		// Sync every ancestor, even if it existed: the call that created it may still be running, or may have failed.
 		for folder := path.Dir(name); ; folder = path.Dir(folder) {
 			if err := d.sync(d.file(folder)); err != nil || folder == "." {
 				return true, err
@@ -104,7 +104,7 @@ func (d *directory) Get(ctx context.Context, name string, offset, length int64) 
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, ErrNotFound
 		} else if err != nil {
-			return nil, ofFile(err)
+			return nil, wrapFileError(err)
 		}
 		defer f.Close()
 		data := make([]byte, length)
@@ -112,12 +112,12 @@ func (d *directory) Get(ctx context.Context, name string, offset, length int64) 
 		if errors.Is(err, io.EOF) {
 			err = nil
 		}
-		return data[:n], ofFile(err)
+		return data[:n], wrapFileError(err)
 	})
 }
 
-// ofFile wraps the errors that mean a damaged file in ErrUnreadable. call has just checked the directory itself.
-func ofFile(err error) error {
+// wrapFileError wraps errors that indicate a damaged file in ErrUnreadable. The function call has already checked the directory.
+func wrapFileError(err error) error {
 	if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG) || errors.Is(err, syscall.EISDIR) {
 		return fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
@@ -136,7 +136,7 @@ func (d *directory) List(ctx context.Context, folder string, visit func(string, 
 	if f == nil {
 		return err
 	}
-	var reading sync.Mutex // a Readdir that was given up may still run, and panics if its file is closed
+	var reading sync.Mutex // an abandoned Readdir may still be running, and panics if its file is closed
 	defer func() {
 		if reading.TryLock() {
 			defer reading.Unlock()
@@ -149,14 +149,14 @@ func (d *directory) List(ctx context.Context, folder string, visit func(string, 
 			defer reading.Unlock()
 			return f.Readdir(1000)
 		})
-		if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) { // or it was deleted meanwhile
+		if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) { // the folder may have been deleted meanwhile
 			return nil
 		} else if err != nil {
 			return err
 		}
 		for _, info := range infos {
 			switch name := path.Join(folder, info.Name()); {
-			case name == "lost+found" || strings.HasSuffix(name, unfinished):
+			case name == "lost+found" || strings.HasSuffix(name, tempSuffix):
 			case !info.IsDir():
 				visit(name, info.Size())
 			default:
@@ -174,22 +174,22 @@ func (d *directory) Delete(ctx context.Context, name string) error {
 			return false, err
 		}
 		if folder := path.Dir(name); folder != "." { // keep the root, which is never recreated
-			removeIfSpent(d.file(folder))
+			removeIfOnlyTempFiles(d.file(folder))
 		}
 		return true, nil
 	})
 	return err
 }
 
-// removeIfSpent removes a folder that has nothing left but a few unfinished files. If it stays, it harms nothing.
-func removeIfSpent(dir string) {
+// removeIfOnlyTempFiles removes a folder that is empty except for a few temporary files. A failure is harmless.
+func removeIfOnlyTempFiles(dir string) {
 	f, err := os.Open(dir)
 	if err != nil {
 		return
 	}
 	defer f.Close()
 	names, _ := f.Readdirnames(16)
-	if slices.ContainsFunc(names, func(name string) bool { return !strings.HasSuffix(name, unfinished) }) {
+	if slices.ContainsFunc(names, func(name string) bool { return !strings.HasSuffix(name, tempSuffix) }) {
 		return
 	}
 	for _, name := range names {

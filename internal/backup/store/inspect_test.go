@@ -18,8 +18,8 @@ import (
 	"lockstep/configs"
 )
 
-// responses are a bucket's, by the method for an object and by the query's key for the bucket. An object's is
-// a header. One of the bucket is a body, or an error's code; other stands for those that are not named.
+// responses are a fake bucket's responses. For an object, the key is the HTTP method and the value is a header. For the bucket,
+// the key is the query parameter and the value is a body or an error code. The key "other" matches all remaining requests.
 type responses map[string]string
 
 func (all responses) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -161,7 +161,7 @@ func TestObjectInAnArchiveClass(t *testing.T) {
 	}
 }
 
-func TestConnectionsAreKeptForRequestsAtOnce(t *testing.T) {
+func TestConcurrentRequestsReuseConnections(t *testing.T) {
 	const atOnce, rounds = 32, 6
 	var arrived [rounds]sync.WaitGroup
 	var requests atomic.Int32

@@ -20,7 +20,7 @@ import (
 	"lockstep/configs"
 )
 
-// roleServer is STS, the agent of EKS Pod Identity and a bucket. A key is named after the token that it was given for.
+// roleServer fakes STS, the EKS Pod Identity agent and a bucket. An access key is named after the token that it was issued for.
 func roleServer(ends time.Time) http.Handler {
 	mux, expiry := http.NewServeMux(), ends.UTC().Format(time.RFC3339)
 	mux.HandleFunc("POST /sts/", func(w http.ResponseWriter, r *http.Request) {
@@ -49,7 +49,7 @@ func roleServer(ends time.Time) http.Handler {
 
 const testRole = "arn:aws:iam::111122223333:role/backup"
 
-// onlyVariables leaves the library no other source of credentials.
+// onlyVariables sets environment variables, and leaves the SDK no other source of credentials.
 func onlyVariables(t *testing.T, server string, variables map[string]string) {
 	for _, v := range os.Environ() {
 		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "AWS_") {
@@ -114,10 +114,10 @@ func TestRole(t *testing.T) {
 	}
 }
 
-// silence never responds. The library's own request outlives the call, so the test ends it.
-type silence chan struct{}
+// hangingClient never responds. The SDK's request outlives the call, so the test must end it.
+type hangingClient chan struct{}
 
-func (s silence) Do(*http.Request) (*http.Response, error) {
+func (s hangingClient) Do(*http.Request) (*http.Response, error) {
 	<-s
 	return nil, &aws.RequestCanceledError{Err: context.Canceled}
 }
@@ -129,7 +129,7 @@ func TestRequestForARoleEnds(t *testing.T) {
 	}
 	onlyVariables(t, "http://127.0.0.1", map[string]string{"AWS_ROLE_ARN": testRole, "AWS_WEB_IDENTITY_TOKEN_FILE": token})
 	synctest.Test(t, func(t *testing.T) {
-		sts := make(silence)
+		sts := make(hangingClient)
 		defer close(sts)
 		role := &credentials{configs.S3{Role: true}, "eu-west-1", sts}
 		if _, err := role.Retrieve(t.Context()); err == nil || !strings.Contains(err.Error(), "deadline exceeded") {

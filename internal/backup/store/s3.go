@@ -25,14 +25,14 @@ import (
 const (
 	// requestTimeout is long enough for an object of the usual size at 1 Mbit/s.
 	requestTimeout = 3 * time.Minute
-	// idleConnections saves concurrent requests a handshake each. A reader uses 32 for headers, and 32 for batches.
+	// idleConnections is enough to reuse a connection for every request. A reader uses 32 for headers, and 32 for batches.
 	idleConnections = 96
 )
 
 type bucket struct {
 	client       *s3.Client
 	name, prefix string
-	seen         seen
+	observed     observations
 }
 
 func newS3(name, prefix string, cfg configs.S3) *bucket {
@@ -41,7 +41,7 @@ func newS3(name, prefix string, cfg configs.S3) *bucket {
 		HTTPClient: awshttp.NewBuildableClient().WithTimeout(requestTimeout).WithTransportOptions(func(t *http.Transport) {
 			t.MaxIdleConns, t.MaxIdleConnsPerHost = idleConnections, idleConnections
 		}),
-		// Other stores than Amazon's refuse the checksums that the library would add.
+		// Some S3-compatible stores reject the checksums that the SDK adds by default.
 		RequestChecksumCalculation: aws.RequestChecksumCalculationWhenRequired,
 		ResponseChecksumValidation: aws.ResponseChecksumValidationWhenRequired}
 	if cfg.Endpoint != "" {
@@ -52,22 +52,24 @@ func newS3(name, prefix string, cfg configs.S3) *bucket {
 
 func (b *bucket) key(name string) *string { return new(path.Join(b.prefix, name)) }
 
-// below is the prefix of the keys in a folder.
-func (b *bucket) below(folder string) string { return strings.TrimPrefix(*b.key(folder)+"/", "/") }
+// folderPrefix returns the common prefix of the keys in a folder.
+func (b *bucket) folderPrefix(folder string) string {
+	return strings.TrimPrefix(*b.key(folder)+"/", "/")
+}
 
 func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
-	sum := md5.Sum(data) // a bucket with a lock demands it
+	sum := md5.Sum(data) // required by buckets with Object Lock
 	out, err := b.client.PutObject(ctx, &s3.PutObjectInput{Bucket: &b.name, Key: b.key(name), Body: bytes.NewReader(data),
 		ContentMD5: new(base64.StdEncoding.EncodeToString(sum[:]))})
 	if err == nil {
-		b.seen.object(out.VersionId, out.Expiration)
+		b.observed.recordObject(out.VersionId, out.Expiration)
 	}
 	return b.explain(err)
 }
 
 func (b *bucket) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
 	out, err := b.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &b.name, Key: b.key(name), Range: new(fmt.Sprintf("bytes=%d-%d", offset, offset+length-1))})
-	switch code(err) {
+	switch errorCode(err) {
 	case "InvalidRange":
 		return nil, nil
 	case "NoSuchKey":
@@ -79,15 +81,15 @@ func (b *bucket) Get(ctx context.Context, name string, offset, length int64) ([]
 		return nil, b.explain(err)
 	}
 	defer out.Body.Close()
-	b.seen.object(out.VersionId, out.Expiration)
+	b.observed.recordObject(out.VersionId, out.Expiration)
 	data := bytes.NewBuffer(make([]byte, 0, length+bytes.MinRead))
 	_, err = data.ReadFrom(io.LimitReader(out.Body, length))
 	return data.Bytes(), b.explain(err)
 }
 
 func (b *bucket) List(ctx context.Context, folder string, visit func(string, int64)) error {
-	below := b.below(folder)
-	pages := s3.NewListObjectsV2Paginator(b.client, &s3.ListObjectsV2Input{Bucket: &b.name, Prefix: &below})
+	prefix := b.folderPrefix(folder)
+	pages := s3.NewListObjectsV2Paginator(b.client, &s3.ListObjectsV2Input{Bucket: &b.name, Prefix: &prefix})
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
@@ -95,7 +97,7 @@ func (b *bucket) List(ctx context.Context, folder string, visit func(string, int
 		}
 		for _, o := range page.Contents {
 			if key := aws.ToString(o.Key); !strings.HasSuffix(key, "/") { // some stores list folders
-				visit(path.Join(folder, strings.TrimPrefix(key, below)), aws.ToInt64(o.Size))
+				visit(path.Join(folder, strings.TrimPrefix(key, prefix)), aws.ToInt64(o.Size))
 			}
 		}
 	}
@@ -105,21 +107,21 @@ func (b *bucket) List(ctx context.Context, folder string, visit func(string, int
 func (b *bucket) Delete(ctx context.Context, name string) error {
 	out, err := b.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b.name, Key: b.key(name)})
 	if err == nil {
-		b.seen.deletion(out.DeleteMarker, out.VersionId)
-	} else if code(err) == "NoSuchKey" {
+		b.observed.recordDeletion(out.DeleteMarker, out.VersionId)
+	} else if errorCode(err) == "NoSuchKey" {
 		return nil
 	}
 	return b.explain(err)
 }
 
-func code(err error) string {
+func errorCode(err error) string {
 	if refused, ok := errors.AsType[smithy.APIError](err); ok {
 		return refused.ErrorCode()
 	}
 	return ""
 }
 
-// remedies are by S3's error code.
+// remedies maps S3 error codes to advice for the operator.
 var remedies = map[string]string{
 	"NoSuchBucket":                 "create the bucket, or correct backup.to",
 	"InvalidAccessKeyId":           "correct the key in backup.s3.credentials_file",
@@ -127,16 +129,16 @@ var remedies = map[string]string{
 	"AccessDenied":                 "check backup.s3.credentials_file, or the role; it must be allowed to put, get, list and delete objects there",
 	"AuthorizationHeaderMalformed": "correct backup.s3.region",
 	"PermanentRedirect":            "correct backup.s3.region",
-	"InvalidObjectState":           "the object is in an archive class; have the store restore it, and exclude the backup from the lifecycle rule that moved it, " + manual,
+	"InvalidObjectState":           "the object is in an archive class; have the store restore it, and exclude the backup from the lifecycle rule that moved it, " + seeManual,
 	"RequestTimeTooSkewed":         "set this machine's clock",
 }
 
-// explain leaves out the store's own text, which may quote the request with its credentials.
+// explain adds advice to an error. It omits the store's own message, which may quote the request with its credentials.
 func (b *bucket) explain(err error) error {
 	if missing, ok := errors.AsType[*credentialsError](err); ok {
 		return missing
 	}
-	switch code := code(err); {
+	switch code := errorCode(err); {
 	case err == nil:
 		return nil
 	case code != "":

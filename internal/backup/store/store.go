@@ -6,20 +6,22 @@ package store
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"strings"
 
 	"lockstep/configs"
 )
 
-// Get's errors about one object, while the store itself may be healthy.
+// Errors of Get that concern one object, while the store itself may be healthy.
 var (
 	ErrNotFound = errors.New("the store does not have it")
 	// ErrUnreadable is returned for a bad sector, and for an object in an archive class.
 	ErrUnreadable = errors.New("the store cannot read it")
 )
 
-// Store is safe for use by many goroutines. Every call returns when its context ends. Names have slashes.
+// Store is safe for concurrent use. Every call returns when its context ends. Object names are slash-separated paths.
 type Store interface {
 	// Put returns when the object is durable. After an error the object may exist, and Put may still be reading data.
 	Put(ctx context.Context, name string, data []byte) error
@@ -27,7 +29,7 @@ type Store interface {
 	Get(ctx context.Context, name string, offset, length int64) ([]byte, error)
 	// List visits the objects below a folder, or all for "".
 	List(ctx context.Context, folder string, visit func(name string, size int64)) error
-	// Delete succeeds for an object that is not there.
+	// Delete also succeeds if the object does not exist.
 	Delete(ctx context.Context, name string) error
 }
 
@@ -38,4 +40,10 @@ func New(cfg configs.Backup) Store {
 		return newS3(bucket, prefix, cfg.S3)
 	}
 	return NewDirectory(cfg.To)
+}
+
+// ID identifies a store by a hash of its location and endpoint.
+func ID(cfg configs.Backup) string {
+	sum := sha256.Sum256([]byte(strings.TrimRight(cfg.To, "/") + " " + cfg.S3.Endpoint))
+	return fmt.Sprintf("%x", sum[:6])
 }

@@ -21,12 +21,12 @@ import (
 func TestDirectory(t *testing.T) {
 	root := t.TempDir()
 	storetest.Run(t, NewDirectory(root), ErrNotFound)
-	// What a killed writer left is no object, and goes with the last one.
+	// A temporary file of a killed writer is not listed, and is removed with the folder's last object.
 	s := NewDirectory(root)
 	if err := s.Put(t.Context(), "c/g/1", nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(root, "c/g/2"+unfinished), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(root, "c/g/2"+tempSuffix), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.List(t.Context(), "c", func(name string, _ int64) { _ = s.Delete(t.Context(), name) }); err != nil {
@@ -59,11 +59,11 @@ func TestPutIntoAFolderThatAnotherPutMade(t *testing.T) {
 func TestManyPutsIntoANewFolder(t *testing.T) {
 	s := NewDirectory(t.TempDir())
 	var puts errgroup.Group
-	for i := range 2 * callsAtOnce {
+	for i := range 2 * maxConcurrentCalls {
 		puts.Go(func() error { return s.Put(t.Context(), fmt.Sprint("c/g/", i), []byte{1}) })
 	}
 	err, stored := puts.Wait(), int64(0)
-	if err = errors.Join(err, s.List(t.Context(), "", func(_ string, size int64) { stored += size })); err != nil || stored != 2*callsAtOnce {
+	if err = errors.Join(err, s.List(t.Context(), "", func(_ string, size int64) { stored += size })); err != nil || stored != 2*maxConcurrentCalls {
 		t.Errorf("%d are stored: %v", stored, err)
 	}
 }
@@ -102,7 +102,7 @@ func TestCredentialsFile(t *testing.T) {
 	}
 }
 
-// Nothing is sent without credentials, and no machine's role is asked for.
+// Without credentials nothing is sent, and the machine's IAM role is not looked up.
 func TestBucketWithoutCredentials(t *testing.T) {
 	t.Setenv(keyVariable, "")
 	s := New(configs.Backup{To: "s3://acme", S3: configs.S3{Endpoint: "http://127.0.0.1:1"}})
@@ -111,7 +111,7 @@ func TestBucketWithoutCredentials(t *testing.T) {
 	}
 }
 
-func TestListingMayBeGivenUpAtAnyMoment(t *testing.T) {
+func TestListingMayBeCancelledAtAnyMoment(t *testing.T) {
 	dir := t.TempDir()
 	for i := range 1500 {
 		if err := os.WriteFile(filepath.Join(dir, strconv.Itoa(i)), nil, 0o600); err != nil {

@@ -1,16 +1,15 @@
-// Package loaded keeps a broker able to write the partition directories that its node has created from segment files.
+// Package loaded ensures that a broker can still write the partition directories that its node has created from segment files.
 //
-// Such a directory belongs to the node's user, because only root can give a file away, so the broker writes it through a POSIX
-// ACL. A chmod narrows that ACL, and a plain copy drops it. Kafka then exits when it rolls its next segment, and does not start
-// again. A Guard restores the ACL, and reports the directories for which it cannot. HandOver changes the owner, which ends the
-// need for the ACL.
+// Such a directory belongs to the node's user, because only root can change a file's owner, so the broker writes it through a POSIX ACL.
+// A chmod restricts that ACL, and a plain copy drops it. Kafka then exits when it rolls its next segment, and does not start again. A
+// Guard restores the ACL, and reports the directories for which it cannot. HandOver changes the owner, which makes the ACL unnecessary.
 //
-// A directory counts as loaded if its partition.metadata has a different owner than the directory. Only the broker writes that
-// file, so it also identifies the broker's user. A directory without the file is still the node's to finish or remove.
+// A directory counts as loaded if its partition.metadata has a different owner than the directory. Only the broker writes that file,
+// so it also identifies the broker's user. A directory without the file is unfinished, and the node completes or removes it.
 //
 // A broker that does not start cannot report its log directories, so the node keeps them in log-dirs.json in data_dir. The Guard
-// polls, for at most a hundredth of its time, and so also notices a directory that was replaced. It pauses for a second between
-// polls, and for up to 30 s if there are many thousands of files.
+// polls, and so also notices a directory that was replaced. To use at most 1% of a core, it pauses for a second between polls,
+// and for up to 30 s if there are many thousands of files.
 //
 // lockstep doctor makes the same check, even while the broker and the node are down. It takes the log directories from
 // broker.log_dirs, or else from the broker, or else from log-dirs.json.
@@ -18,9 +17,9 @@
 // A node in a container does not simply run as the broker's user, because an existing data_dir and the directories loaded earlier
 // belong to the node's user.
 //
-// The Guard gives no other user more than the chmod has left. It cannot restore the ACL on a read-only mount, on files of another
-// owner, or on a file system without ACLs. After chmod -R go-rwx it cannot even read the folders: status then warns, and lockstep
-// doctor must run as root. A copy that is under way during a chown may start again by Produce.
+// The Guard restores only the broker's access, and adds no rights for other users. It cannot restore the ACL on a read-only mount, on
+// files of another owner, or on a file system without ACLs. After chmod -R go-rwx it cannot even read the folders: status then warns,
+// and lockstep doctor must run as root. A replica copy that is running during a chown may restart with Produce requests.
 //
 // chmod -R go-w also keeps the node from creating files in the log directory. Status then warns that the node copies by Produce.
 package loaded

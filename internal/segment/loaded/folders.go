@@ -13,7 +13,6 @@ import (
 	"lockstep/internal/sys/acl"
 )
 
-// owner is a file's user and group.
 type owner struct{ uid, gid uint32 }
 
 func ownerOf(info fs.FileInfo) owner {
@@ -21,14 +20,13 @@ func ownerOf(info fs.FileInfo) owner {
 	return owner{stat.Uid, stat.Gid}
 }
 
-// folder is a partition's folder that the broker has loaded, and does not own.
+// folder is a partition's folder that the broker has loaded but does not own.
 type folder struct {
 	dir, name string
 	broker    owner
 }
 
-// foldersIn lists a log directory. Only the broker writes a folder's topic id, so that file shows its user. A folder without one
-// is still the node's to finish or remove.
+// foldersIn returns the loaded folders in a log directory. The package comment explains how they are recognised.
 func foldersIn(dir string) (folders []folder, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
@@ -39,7 +37,7 @@ func foldersIn(dir string) (folders []folder, err error) {
 		id, idErr := os.Lstat(filepath.Join(dir, e.Name(), segment.PartitionMetadata))
 		info, infoErr := e.Info()
 		if idErr != nil || infoErr != nil {
-			err = firstOf(err, idErr, infoErr)
+			err = firstRealError(err, idErr, infoErr)
 			continue
 		}
 
@@ -47,11 +45,11 @@ func foldersIn(dir string) (folders []folder, err error) {
 			folders = append(folders, folder{dir, e.Name(), broker})
 		}
 	}
-	return folders, firstOf(err)
+	return folders, firstRealError(err)
 }
 
-// firstOf ignores files that are gone: a running broker deletes and renames them at any time.
-func firstOf(errs ...error) error {
+// firstRealError returns the first error that is not about a missing file. A running broker deletes and renames files at any time.
+func firstRealError(errs ...error) error {
 	for _, err := range errs {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -60,7 +58,7 @@ func firstOf(errs ...error) error {
 	return nil
 }
 
-// visit calls do for what the broker does not own, with its path in the log directory. The folder itself comes last.
+// visit calls do for each file that the broker does not own, and then for the folder. name is relative to the log directory.
 func (f folder) visit(do func(name string, info fs.FileInfo) error) error {
 	entries, err := os.ReadDir(filepath.Join(f.dir, f.name))
 	var names []string
@@ -75,31 +73,31 @@ func (f folder) visit(do func(name string, info fs.FileInfo) error) error {
 		if failed == nil && ownerOf(info).uid != f.broker.uid {
 			failed = do(name, info)
 		}
-		err = firstOf(err, failed)
+		err = firstRealError(err, failed)
 	}
 	return err
 }
 
-func neededFor(info fs.FileInfo) uint16 {
+func requiredRights(info fs.FileInfo) uint16 {
 	if info.IsDir() {
 		return 0o7
 	}
 	return 0o6
 }
 
-// mayWrite reports whether the broker may write a file, after an attempt to let it if mend is set.
-func (f folder) mayWrite(name string, info fs.FileInfo, mend func(name string, l acl.List) bool) (bool, error) {
+// mayWrite reports whether the broker may write a file. If fix is not nil, it is called to add a missing permission.
+func (f folder) mayWrite(name string, info fs.FileInfo, fix func(name string, l acl.List) bool) (bool, error) {
 	list, err := acl.Read(filepath.Join(f.dir, name), info.Mode())
 	if err != nil {
 		return true, err
 	}
 
-	needed := neededFor(info)
+	needed := requiredRights(info)
 	rights, named := list.Rights(acl.User, f.broker.uid)
 	if rights&needed == needed {
 		return true, nil
 	}
-	if mend != nil && int(ownerOf(info).uid) == os.Geteuid() && mend(name, list.With(acl.Entry{Tag: acl.User, Rights: needed, ID: f.broker.uid})) {
+	if fix != nil && int(ownerOf(info).uid) == os.Geteuid() && fix(name, list.With(acl.Entry{Tag: acl.User, Rights: needed, ID: f.broker.uid})) {
 		return true, nil
 	}
 
@@ -113,30 +111,30 @@ func (f folder) mayWrite(name string, info fs.FileInfo, mend func(name string, l
 	return rights&needed == needed, nil
 }
 
-// Report is what was found in one log directory.
+// Report is the result of checking one log directory.
 type Report struct {
 	Dir     string
-	Folders int      // that the broker has loaded, and does not own
-	Denied  []string // those of them that it may not write, or not all of their files
-	Broker  uint32   // its user, if there are such folders
-	Err     error    // not all could be looked at
+	Folders int      // how many folders the broker has loaded but does not own
+	Denied  []string // those folders in which the broker lacks some write permission
+	Broker  uint32   // the broker's user id, if Folders is not 0
+	Err     error    // why some files could not be checked
 }
 
-// Examine looks at a log directory, and changes nothing. The broker need not run.
+// Examine checks a log directory without changing anything. The broker need not be running.
 func Examine(dir string) Report { return examine(dir, nil) }
 
-func examine(dir string, mend func(name string, l acl.List) bool) Report {
+func examine(dir string, fix func(name string, l acl.List) bool) Report {
 	folders, err := foldersIn(dir)
 	r := Report{Dir: dir, Folders: len(folders), Err: err}
 	for _, f := range folders {
 		writable := true
 		err := f.visit(func(name string, info fs.FileInfo) error {
-			ok, err := f.mayWrite(name, info, mend)
+			ok, err := f.mayWrite(name, info, fix)
 			writable = writable && ok
 			return err
 		})
 
-		r.Broker, r.Err = f.broker.uid, firstOf(r.Err, err)
+		r.Broker, r.Err = f.broker.uid, firstRealError(r.Err, err)
 		if !writable {
 			r.Denied = append(r.Denied, f.name)
 		}
@@ -144,7 +142,7 @@ func examine(dir string, mend func(name string, l acl.List) bool) Report {
 	return r
 }
 
-// Names lists the first of the denied folders.
+// Names lists the first few denied folders.
 func (r Report) Names() string {
 	const named = 3
 	if len(r.Denied) > named {
@@ -153,9 +151,9 @@ func (r Report) Names() string {
 	return strings.Join(r.Denied, ", ") + " in " + r.Dir
 }
 
-// Command gives the broker its files for good. It needs root, and the broker may run.
+// Command returns a shell command that makes the broker the owner of its files. It needs root, and is safe while the broker runs.
 func (r Report) Command() string {
-	dir := strings.TrimSuffix(r.Dir, "/") + "/" // or chown would change only a link
+	dir := strings.TrimSuffix(r.Dir, "/") + "/" // without the slash, chown would change only a symbolic link
 	if strings.ContainsFunc(dir, needsQuotes) {
 		dir = "'" + strings.ReplaceAll(dir, "'", `'\''`) + "'"
 	}
@@ -167,8 +165,8 @@ func needsQuotes(c rune) bool {
 	return !isPlain
 }
 
-// HandOver gives the loaded folders of a log directory to the broker's user, and returns how many there were. It needs root.
-// After an interruption it continues.
+// HandOver makes the broker's user the owner of the loaded folders in a log directory, and returns their number. It needs root,
+// and can be repeated after an interruption.
 func HandOver(dir string) (int, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {

@@ -17,17 +17,17 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// dirsFile in data_dir has the log directories of a broker with loaded folders. One that does not start cannot name them.
+// dirsFile, in data_dir, lists the log directories with loaded folders, because a broker that fails to start cannot report them.
 const dirsFile = "log-dirs.json"
 
-// A Guard looks as often as a hundredth of one core allows, within these bounds. Without loaded folders it takes the longer one.
+// A Guard polls as often as 1% of a core allows, within these bounds. Without loaded folders it uses the longest pause.
 const (
 	shortestPause = time.Second
 	longestPause  = 30 * time.Second
-	pausePerLook  = 100
+	pauseFactor   = 100
 )
 
-// Guard gives the broker back its right to write loaded folders, and reports those for which it cannot.
+// Guard restores the broker's permission to write loaded folders, and reports the folders for which it cannot.
 type Guard struct {
 	dataDir string
 	log     hclog.Logger
@@ -37,38 +37,35 @@ type Guard struct {
 	reports watch.Value[[]Report]
 }
 
-// NewGuard takes broker.log_dirs, which may be empty.
+// NewGuard returns a Guard for dirs, the value of broker.log_dirs, which may be empty.
 func NewGuard(dataDir string, dirs []string, log hclog.Logger) *Guard {
 	g := &Guard{dataDir: dataDir, log: log, loads: make(chan struct{}, 1)}
 	g.dirs.Set(dirs)
 	return g
 }
 
-// Watch replaces the log directories.
+// Watch replaces the log directories to check. An empty list is ignored.
 func (g *Guard) Watch(dirs []string) {
 	if len(dirs) > 0 && !slices.Equal(dirs, g.dirs.Get()) {
 		g.dirs.Set(dirs)
 	}
 }
 
-// NoteLoad says that the broker has loaded more folders.
+// NoteLoad tells the Guard that the broker has loaded more folders.
 func (g *Guard) NoteLoad() {
-	select {
-	case g.loads <- struct{}{}:
-	default:
-	}
+	watch.Signal(g.loads)
 }
 
 // StoredDirs returns the log directories in which a node has last seen loaded folders.
 func StoredDirs(dataDir string) (dirs []string) {
 	raw, err := os.ReadFile(filepath.Join(dataDir, dirsFile))
 	if err != nil || json.Unmarshal(raw, &dirs) != nil {
-		return nil // a running broker names them again
+		return nil // a running broker reports them again
 	}
 	return dirs
 }
 
-// Run returns when ctx ends.
+// Run polls the log directories until ctx ends.
 func (g *Guard) Run(ctx context.Context) {
 	stored := StoredDirs(g.dataDir)
 	for {
@@ -78,12 +75,12 @@ func (g *Guard) Run(ctx context.Context) {
 		}
 
 		began := time.Now()
-		if g.look(dirs, stored) && !slices.Equal(dirs, stored) {
+		if g.check(dirs, stored) && !slices.Equal(dirs, stored) {
 			stored = dirs
 			g.store(dirs)
 		}
 
-		pause := min(max(pausePerLook*time.Since(began), shortestPause), longestPause)
+		pause := min(max(pauseFactor*time.Since(began), shortestPause), longestPause)
 		if !watch.Pause(ctx, pause) {
 			return
 		}
@@ -107,16 +104,16 @@ func (g *Guard) store(dirs []string) {
 		err = durable.WriteFile(filepath.Join(g.dataDir, dirsFile), raw)
 	}
 	if err != nil {
-		g.log.Warn("cannot note the broker's log directories", "error", err)
+		g.log.Warn("cannot store the broker's log directories", "error", err)
 	}
 }
 
-// look reports whether there are loaded folders.
-func (g *Guard) look(dirs, stored []string) (found bool) {
+// check repairs the log directories, updates the reports, and returns whether there are loaded folders.
+func (g *Guard) check(dirs, stored []string) (found bool) {
 	var reports []Report
 	for _, dir := range segment.LogDirsAt(dirs) {
-		r := g.mend(dir)
-		if r.Folders == 0 && !slices.Equal(dirs, stored) { // a node need not be able to read its broker's files
+		r := g.repair(dir)
+		if r.Folders == 0 && !slices.Equal(dirs, stored) { // without loaded folders, an unreadable directory is no problem
 			continue
 		}
 		reports, found = append(reports, r), found || r.Folders > 0
@@ -126,10 +123,10 @@ func (g *Guard) look(dirs, stored []string) (found bool) {
 	return found
 }
 
-func (g *Guard) mend(dir string) Report {
-	mended := 0
+func (g *Guard) repair(dir string) Report {
+	repaired := 0
 	r := examine(dir, func(name string, l acl.List) bool {
-		f, err := os.OpenInRoot(dir, name) // no link leads to this node's other files
+		f, err := os.OpenInRoot(dir, name) // a symbolic link must not lead to this node's other files
 		if err != nil {
 			return false
 		}
@@ -138,17 +135,17 @@ func (g *Guard) mend(dir string) Report {
 		if l.Write(f) != nil {
 			return false
 		}
-		mended++
+		repaired++
 		return true
 	})
 
-	if mended > 0 {
-		g.log.Warn("restored the broker's permission to write loaded segment files", "dir", dir, "files", mended)
+	if repaired > 0 {
+		g.log.Warn("restored the broker's permission to write loaded segment files", "dir", dir, "files", repaired)
 	}
 	return r
 }
 
-// Folders counts the loaded folders that the last look has found.
+// Folders returns the number of loaded folders at the last check.
 func (g *Guard) Folders() (n int) {
 	for _, r := range g.reports.Get() {
 		n += r.Folders
@@ -156,13 +153,13 @@ func (g *Guard) Folders() (n int) {
 	return n
 }
 
-// Findings are for lockstep status. A denied folder is a problem, because a rolling restart would not get that broker back.
+// Findings returns the problems for lockstep status. A denied folder matters because that broker would not survive a restart.
 func (g *Guard) Findings() (all []finding.Finding) {
 	for _, r := range g.reports.Get() {
 		switch {
 		case len(r.Denied) > 0:
 			all = append(all, finding.New(finding.FilesDenied, "its broker may not write %s, so it will exit and not start again", r.Names()).
-				WithNext("as root there, run %s", r.Command()))
+				WithNext("as root on that machine, run %s", r.Command()))
 		case r.Err != nil:
 			all = append(all, finding.New(finding.FilesUnchecked, "it cannot see whether its broker may still write loaded segment files (%v)", r.Err).
 				WithNext("run lockstep doctor on that machine as root, and let the node read %s", r.Dir))

@@ -20,7 +20,7 @@ const thisNode = 0
 
 var harms = map[string]string{"chmod": loadedtest.Chmod, "tar": loadedtest.PlainTar, "chmod of files": "chmod 644 orders-0/0.log"}
 
-// guard returns after the first look.
+// guard starts a Guard, and returns after its first check.
 func guard(t *testing.T, dataDir string, dirs ...string) (_ *Guard, stop func()) {
 	ctx, stop := context.WithCancel(t.Context())
 	g := NewGuard(dataDir, dirs, hclog.NewNullLogger())
@@ -29,7 +29,7 @@ func guard(t *testing.T, dataDir string, dirs ...string) (_ *Guard, stop func())
 	return g, stop
 }
 
-func harm(t *testing.T, d loadedtest.Dir, script string) {
+func runScript(t *testing.T, d loadedtest.Dir, script string) {
 	t.Helper()
 	before := d.BrokerMayWrite()
 	d.Run(script)
@@ -38,20 +38,20 @@ func harm(t *testing.T, d loadedtest.Dir, script string) {
 	}
 }
 
-func awaitLook(t *testing.T) {
+func awaitCheck(t *testing.T) {
 	watch.Pause(t.Context(), shortestPause)
 	synctest.Wait()
 }
 
-func TestGuardRestoresTheBrokersRight(t *testing.T) {
+func TestGuardRestoresTheBrokersPermission(t *testing.T) {
 	for name, script := range harms {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := loadedtest.New(t, thisNode)
 				g, _ := guard(t, t.TempDir(), d.Path)
-				harm(t, d, script)
+				runScript(t, d, script)
 
-				awaitLook(t)
+				awaitCheck(t)
 				if problems, warnings := finding.Messages(g.Findings()); !d.BrokerMayWrite() || problems != nil || warnings != nil {
 					t.Errorf("the broker may write: %t; %q, %q", d.BrokerMayWrite(), problems, warnings)
 				}
@@ -60,7 +60,7 @@ func TestGuardRestoresTheBrokersRight(t *testing.T) {
 	}
 }
 
-func TestGuardKeepsWhatChmodWasFor(t *testing.T) {
+func TestGuardGrantsNothingToOtherUsers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := loadedtest.New(t, thisNode)
 		d.Run(loadedtest.PlainTar + " && chmod -R g+w,o+w . && " + loadedtest.Chmod)
@@ -80,10 +80,10 @@ func TestGuardNeedsNoRunningBroker(t *testing.T) {
 		d, dataDir := loadedtest.New(t, thisNode), t.TempDir()
 		g, stop := guard(t, dataDir)
 		g.Watch([]string{d.Path})
-		awaitLook(t)
+		awaitCheck(t)
 		stop()
 
-		harm(t, d, loadedtest.Chmod)
+		runScript(t, d, loadedtest.Chmod)
 		guard(t, dataDir)
 		if !d.BrokerMayWrite() {
 			t.Error("after its restart, the node does not find the log directory")
@@ -91,7 +91,7 @@ func TestGuardNeedsNoRunningBroker(t *testing.T) {
 	})
 }
 
-func TestGuardNamesWhatItCannotMend(t *testing.T) {
+func TestGuardReportsWhatItCannotRepair(t *testing.T) {
 	for name, script := range harms {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -101,8 +101,8 @@ func TestGuardNamesWhatItCannotMend(t *testing.T) {
 					t.Fatalf("before: %q, %q", problems, warnings)
 				}
 
-				harm(t, d, script)
-				awaitLook(t)
+				runScript(t, d, script)
+				awaitCheck(t)
 				problems, _ := finding.Messages(g.Findings())
 				what, command, _ := strings.Cut(strings.Join(problems, "\n"), "run ")
 				if !strings.Contains(what, "write orders-0 in "+d.Path) {
@@ -110,7 +110,7 @@ func TestGuardNamesWhatItCannotMend(t *testing.T) {
 				}
 
 				d.Run(command)
-				awaitLook(t)
+				awaitCheck(t)
 				if problems, _ := finding.Messages(g.Findings()); problems != nil || !d.BrokerMayWrite() {
 					t.Errorf("after %s: %q", command, problems)
 				}
@@ -119,7 +119,7 @@ func TestGuardNamesWhatItCannotMend(t *testing.T) {
 	}
 }
 
-func TestTheBrokersGroupIsAWayIn(t *testing.T) {
+func TestGroupPermissionIsSufficient(t *testing.T) {
 	d := loadedtest.New(t, loadedtest.OtherNode)
 	d.Run(fmt.Sprint(loadedtest.PlainTar, " && chgrp -R ", loadedtest.Broker, " ."))
 	if r := Examine(d.Path); r.Folders != 1 || r.Denied != nil || !d.BrokerMayWrite() {
@@ -140,7 +140,7 @@ func TestHandOverEndsTheNeedForAnACL(t *testing.T) {
 	}
 }
 
-func TestCommandTakesAnyPathAsText(t *testing.T) {
+func TestCommandQuotesAnyPath(t *testing.T) {
 	if got := (Report{Dir: "/a b/it's", Broker: 7}).Command(); got != `chown -R 7 '/a b/it'\''s/'` {
 		t.Error(got)
 	}

@@ -11,19 +11,19 @@ import (
 	"lockstep/internal/sys/acl"
 )
 
-// access is the owner and the mode of a folder that the broker has made. So UID is the broker's user. GID need not be one of
-// its groups: a directory with the set-group-id bit hands down its own.
+// access is the owner and the mode of a folder that the broker has created, so UID is the broker's user. GID need not be one of
+// that user's groups, because a folder inherits the group of a parent directory with the setgid bit.
 type access struct {
 	UID  int         `json:"uid"`
 	GID  int         `json:"gid"`
 	Mode fs.FileMode `json:"mode"`
 }
 
-func accessLike(folder string) (access, error) {
+func accessOf(folder string) (access, error) {
 	info, err := os.Stat(folder)
 	parent, parentErr := os.Stat(filepath.Dir(folder))
 	if err := errors.Join(err, parentErr); err != nil {
-		return access{}, refusal("%v", err)
+		return access{}, checkFailed("%v", err)
 	}
 
 	ac := access{Mode: info.Mode().Perm()&0o755 | 0o700}
@@ -31,9 +31,9 @@ func accessLike(folder string) (access, error) {
 	parentUID, _ := ownerOf(parent)
 	switch {
 	case mayBeUnmapped(ac.UID):
-		return access{}, refusal("the broker's user is unknown in this node's user namespace: run both in the same one")
+		return access{}, checkFailed("the broker's user is unknown in this node's user namespace: run both in the same one")
 	case parent.Mode()&fs.ModeSticky != 0 && ac.UID != os.Geteuid() && ac.UID != parentUID:
-		return access{}, refusal("the broker could not rename this node's folders: remove the sticky bit from %s", filepath.Dir(folder))
+		return access{}, checkFailed("the broker could not rename this node's folders: remove the sticky bit from %s", filepath.Dir(folder))
 	}
 	return ac, nil
 }
@@ -43,7 +43,7 @@ func ownerOf(info fs.FileInfo) (uid, gid int) {
 	return int(stat.Uid), int(stat.Gid)
 }
 
-// grant lets the broker read and write a file or a folder that this node has made, whatever the umask.
+// grant lets the broker read and write a file or a folder that this node has created, whatever the umask.
 func (ac access) grant(f *os.File) error {
 	info, err := f.Stat()
 	if err != nil {
@@ -59,12 +59,12 @@ func (ac access) grant(f *os.File) error {
 		return err
 	}
 
-	// Only root tries: a system call filter may kill others for it. Root in a container may lack the capability.
+	// Only root tries chown, because a seccomp filter may kill other users for it. Root in a container may lack the capability.
 	if uid == 0 && f.Chown(ac.UID, ac.GID) == nil {
 		return nil
 	}
 
-	// The group is a second way in, for the day when the directory is copied without its ACLs.
+	// Group permissions are a fallback in case the directory is later copied without its ACLs.
 	mode &^= 0o070
 	if gid == ac.GID {
 		mode |= mode & 0o700 >> 3
@@ -90,7 +90,7 @@ func (ac access) create(path string) (*os.File, error) {
 	return f, nil
 }
 
-// writeFile replaces a file, and does not wait for the disk.
+// writeFile replaces a file without syncing it.
 func (ac access) writeFile(path string, content []byte) error {
 	if err := remove(path); err != nil {
 		return err
@@ -112,11 +112,11 @@ func (ac access) grantPath(path string) error {
 	return errors.Join(ac.grant(f), f.Close())
 }
 
-// explain words an error of a write for Status.
+// explain turns a write error into a message with advice, for Status.
 func explain(err error) string {
 	where, cause := "", err
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
-		where, cause = " in "+filepath.Dir(pathErr.Path), pathErr.Err // the file's own name differs every time
+		where, cause = " in "+filepath.Dir(pathErr.Path), pathErr.Err // omit the file's name, which differs every time
 	}
 
 	next := ""

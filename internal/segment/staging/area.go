@@ -20,19 +20,19 @@ import (
 )
 
 var (
-	// ErrUnusable means that the copy must go by Produce. Status says why.
+	// ErrUnusable means that the topic must be copied with Produce requests instead of segment files. Status gives the reason.
 	ErrUnusable = errors.New("segment files cannot be used")
-	// ErrLost means that the staged files are gone, or are no longer in the broker's directories. Stage begins anew.
+	// ErrLost means that the staged files are gone, or are no longer in the broker's directories. The next Stage starts over.
 	ErrLost = errors.New("the staged segment files are gone")
 )
 
-// Key names the staged files of one topic.
+// Key identifies the staged files of one topic.
 type Key struct {
 	Name  string `json:"name"`  // the broker's topic
 	Owner string `json:"owner"` // "topic-<catalog id>" or "restore-<id>"
 }
 
-// Broker is the local broker, as broker.Admin and broker.Reader reach it.
+// Broker is the local broker. Its methods are those of broker.Admin and broker.Reader.
 type Broker interface {
 	ApiVersions(ctx context.Context) ([]kmsg.ApiVersionsResponseApiKey, error)
 	TopicDefaults(ctx context.Context) (map[string]string, error)
@@ -48,7 +48,7 @@ type Broker interface {
 	StableOffset(ctx context.Context, topic string, partition int32) (int64, error)
 }
 
-// Health says whether the broker is up, as broker.Health does. It has broker.ScratchTopic by then.
+// Health reports whether the broker is up, as broker.Health does. A broker that is up has broker.ScratchTopic.
 type Health interface {
 	State() broker.HealthState
 	Changed() <-chan struct{}
@@ -56,16 +56,16 @@ type Health interface {
 
 // Config configures an Area.
 type Config struct {
-	Enabled bool     // recovery.write_segments; without it the Area only removes what is left, and guards what was loaded
-	DataDir string   // for the notes
+	Enabled bool     // recovery.write_segments; if false, the Area only removes leftovers and guards loaded folders
+	DataDir string   // holds the manifests
 	LogDirs []string // broker.log_dirs; without them, the paths that the broker reports
 	Broker  Broker
 	Health  Health // nil: the broker is always up
 	Logger  hclog.Logger
 }
 
-// Area holds the staged files of all topics. It is safe for concurrent use. A nil Area is one that is not enabled, but it
-// cannot create topics.
+// Area manages the staged files of all topics. It is safe for concurrent use. A nil Area behaves like a disabled one, except that
+// CreateTopic must not be called.
 type Area struct {
 	cfg    Config
 	ctx    context.Context // ends at Close
@@ -73,11 +73,11 @@ type Area struct {
 	wg     sync.WaitGroup
 	guard  *loaded.Guard
 
-	verdict      watch.Value[verdict] // set under mu
-	loads, bytes atomic.Int64
-	blocks       atomic.Int32  // that are in use for direct writes
-	swept        atomic.Bool   // the files without a note were looked for
-	diskSlots    chan struct{} // one for each file operation in progress
+	usability      watch.Value[usability] // set under mu
+	loads, bytes   atomic.Int64
+	blocks         atomic.Int32  // the number of buffers in use for direct I/O
+	orphansScanned atomic.Bool   // findOrphans has succeeded
+	diskSlots      chan struct{} // one for each file operation in progress
 
 	mu       sync.Mutex // guards the fields below, and is never held during I/O
 	topics   map[Key]*Topic
@@ -85,13 +85,13 @@ type Area struct {
 	defaults map[string]string        // the broker's topic defaults; nil: not read yet
 }
 
-// Open reads the notes of staged files, and starts to examine the broker, which need not run yet. The Area works until ctx
-// ends or Close is called.
+// Open reads the manifests of staged files, and starts the self-test of the broker, which need not be running yet. The Area works
+// until ctx ends or Close is called.
 func Open(ctx context.Context, cfg Config) (*Area, error) {
 	cfg.Logger = cmp.Or(cfg.Logger, hclog.NewNullLogger())
 	a := &Area{cfg: cfg, topics: make(map[Key]*Topic), busy: make(map[string]chan struct{}), diskSlots: make(chan struct{}, diskSlots)}
-	if err := a.readNotes(); err != nil {
-		return nil, fmt.Errorf("read the notes of staged segment files: %w", err)
+	if err := a.readManifests(); err != nil {
+		return nil, fmt.Errorf("read the manifests of staged segment files: %w", err)
 	}
 
 	a.ctx, a.cancel = context.WithCancel(ctx)
@@ -101,7 +101,7 @@ func Open(ctx context.Context, cfg Config) (*Area, error) {
 	return a, nil
 }
 
-// Close returns when the Area's goroutines have ended. Staged files stay. Each Log is closed by its user.
+// Close waits for the Area's goroutines to end. It keeps the staged files. Callers must close their Logs themselves.
 func (a *Area) Close() error {
 	if a != nil {
 		a.cancel()
@@ -110,7 +110,7 @@ func (a *Area) Close() error {
 	return nil
 }
 
-// Keys returns the keys that have files or a note. Each owner discards those that it no longer wants.
+// Keys returns the keys that have files or a manifest. Each owner must discard the keys that it no longer needs.
 func (a *Area) Keys() (keys []Key) {
 	if a == nil {
 		return nil
@@ -123,7 +123,7 @@ func (a *Area) Keys() (keys []Key) {
 	return keys
 }
 
-// ownedByArea reports whether no caller knows of the files: they are the examination's, or their note was lost.
+// ownedByArea reports whether no caller knows of the files, because they belong to the self-test or their manifest was lost.
 func (t *Topic) ownedByArea() bool {
 	return t.key.Owner == t.id || kafkawire.IsScratchTopic(t.key.Name)
 }
@@ -150,7 +150,7 @@ func (a *Area) topicsWhere(wanted func(*Topic) bool) (found []*Topic) {
 	return found
 }
 
-// lock gives the caller the folders and notes of a topic name, whoever owns them.
+// lock gives the caller exclusive access to the folders and manifests of a topic name, for all owners.
 func (a *Area) lock(ctx context.Context, name string) (unlock func(), err error) {
 	mine := make(chan struct{})
 	for {

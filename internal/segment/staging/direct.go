@@ -6,37 +6,37 @@ import (
 	"unsafe"
 )
 
-// A large file is written past the page cache. That saves the kernel a copy of each page, and the broker keeps the pages that
-// its consumers read.
+// Large files are written with direct I/O, which bypasses the page cache. That saves the kernel a copy of each page, and does not
+// evict the pages that the broker's consumers read.
 const (
-	// directAfter is how much of a file goes through the page cache first. Most partitions are smaller, and need no block.
+	// directAfter is how much of a file goes through the page cache first. Most partitions are smaller, and need no block buffer.
 	directAfter = 1 << 20
 	blockBytes  = 1 << 20
-	// maxBlocks bounds their memory, however many files are open.
+	// maxBlocks limits the number of block buffers, however many files are open.
 	maxBlocks = 32
-	// alignment suits the memory, the position and the length of a direct write on nearly every disk.
+	// alignment satisfies direct I/O's requirements for the address, file position and length on nearly every disk.
 	alignment = 4 << 10
 )
 
-// beginDirect writes as much of data as aligns the file's end, and returns the rest. The buffer is empty.
+// beginDirect writes enough of data to align the file's end, enables direct I/O if it can, and returns the rest. Flush w first.
 func (w *writer) beginDirect(data []byte) (rest []byte, err error) {
 	info, err := w.file.Stat()
 	if err != nil {
 		return nil, err
 	}
 
-	odd := int(-info.Size() & (alignment - 1))
-	if odd > len(data) {
+	unaligned := int(-info.Size() & (alignment - 1))
+	if unaligned > len(data) {
 		return data, nil
 	}
-	if _, err := w.file.Write(data[:odd]); err != nil {
+	if _, err := w.file.Write(data[:unaligned]); err != nil {
 		return nil, err
 	}
 
 	if w.blocks.Add(1) > maxBlocks {
 		w.blocks.Add(-1)
-		w.written = 0 // it asks again later
-		return data[odd:], nil
+		w.written = 0 // try again after another directAfter bytes
+		return data[unaligned:], nil
 	}
 
 	w.cachedOnly = setDirect(w.file, true) != nil
@@ -47,10 +47,10 @@ func (w *writer) beginDirect(data []byte) (rest []byte, err error) {
 		skip := int(-uintptr(unsafe.Pointer(unsafe.SliceData(memory))) % alignment)
 		w.block = memory[skip : skip : skip+blockBytes]
 	}
-	return data[odd:], nil
+	return data[unaligned:], nil
 }
 
-// writeBlocks returns what it could not take, because the file system refuses direct writes.
+// writeBlocks writes data with direct I/O. It returns the part that must go through the page cache because direct I/O is off.
 func (w *writer) writeBlocks(data []byte) (rest []byte, err error) {
 	for w.block != nil && len(data) > 0 {
 		taken := min(len(data), blockBytes-len(w.block))
@@ -74,7 +74,7 @@ func (w *writer) writeBlocks(data []byte) (rest []byte, err error) {
 	return data, nil
 }
 
-// endDirect writes an incomplete block through the page cache.
+// endDirect turns direct I/O off, and writes the incomplete last block through the page cache.
 func (w *writer) endDirect() error {
 	if w.block == nil {
 		return nil

@@ -18,12 +18,12 @@ import (
 
 const (
 	barrierTopic = broker.ScratchTopic + "-barrier"
-	// brokerTimeout bounds the work with the broker for which no caller gives a context.
+	// brokerTimeout limits requests to the broker for which no caller provides a context.
 	brokerTimeout = time.Minute
 )
 
-// Discard removes key's staged files, unused folders and note, but nothing that a topic of the broker uses. If there are unused
-// folders, it fails while the broker is down.
+// Discard removes key's staged files, unused folders and manifest, but nothing that a topic of the broker uses. If there are
+// unused folders, it fails while the broker is down.
 func (a *Area) Discard(key Key) error {
 	if a.topic(key) == nil {
 		return nil
@@ -43,19 +43,19 @@ func (a *Area) Discard(key Key) error {
 	return nil
 }
 
-// discard needs the name locked.
+// discard implements Discard. The caller must hold the name's lock.
 func (t *Topic) discard(ctx context.Context) error {
-	t.end(ErrLost)
-	if err := t.withdraw(ctx); err != nil {
+	t.invalidate(ErrLost)
+	if err := t.cleanFolders(ctx); err != nil {
 		return fmt.Errorf("remove the staged folders of topic %s: %w", t.key.Name, err)
 	}
 
-	// Plain files harm nothing, so they must not hold up a copy by Produce. findOrphans comes back to them.
+	// Leftover plain files are harmless, so they must not block a copy with Produce. findOrphans removes them later.
 	if err := t.removeFiles(); err != nil {
 		t.area.cfg.Logger.Warn("cannot remove staged segment files", "topic", t.key.Name, "error", err)
 	}
 	t.hit(failpoint.SegmentsDiscarding)
-	return t.forget()
+	return t.removeManifest()
 }
 
 func (t *Topic) removeLogs() (err error) {
@@ -72,8 +72,8 @@ func (t *Topic) removeFiles() error {
 		return err
 	}
 
-	for _, dir := range t.note.Get().Layout.Dirs {
-		names, err := t.listIfUntidy(dir)
+	for _, dir := range t.manifest.Get().Layout.Dirs {
+		names, err := t.listIfNeeded(dir)
 		for _, name := range names {
 			if strings.HasPrefix(name, t.id+"_") {
 				err = errors.Join(err, remove(filepath.Join(dir.Path, name)))
@@ -89,9 +89,9 @@ func (t *Topic) removeFiles() error {
 	return nil
 }
 
-// listIfUntidy spares thousands of topics a listing each of a directory with thousands of names.
-func (t *Topic) listIfUntidy(dir logDir) ([]string, error) {
-	if !t.untidy {
+// listIfNeeded lists a log directory only if needsListing is set. Otherwise thousands of topics would each list thousands of names.
+func (t *Topic) listIfNeeded(dir logDir) ([]string, error) {
+	if !t.needsListing {
 		return nil, nil
 	}
 
@@ -106,44 +106,44 @@ func (t *Topic) listIfUntidy(dir logDir) ([]string, error) {
 	return f.Readdirnames(0)
 }
 
-// withdraw removes the topic's folders that the broker does not use, and takes the tags out of the others. The name is locked.
-func (t *Topic) withdraw(ctx context.Context) error {
-	n := t.note.Get()
+// cleanFolders removes the topic's folders that the broker does not use, and untags the others. The caller holds the name's lock.
+func (t *Topic) cleanFolders(ctx context.Context) error {
+	n := t.manifest.Get()
 	if !n.Sealed {
 		return nil
 	}
 
 	if n.isLoaded() {
-		for _, p := range n.filled(0, int32(len(n.Logs))) {
+		for _, p := range n.nonEmpty(0, int32(len(n.Logs))) {
 			folder := t.log(p).folder()
-			if !t.untidy || !t.waits(folder) {
+			if !t.needsListing || !t.awaitsLoad(folder) {
 				t.untag(folder)
 			}
 		}
 	}
 
 	for _, dir := range n.Layout.Dirs {
-		if err := t.withdrawFrom(ctx, dir); err != nil {
+		if err := t.cleanFoldersIn(ctx, dir); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// untag leaves a folder to the broker.
+// untag removes the tag file from a folder, which then belongs to the broker alone.
 func (t *Topic) untag(folder string) {
 	if err := remove(t.tag(folder)); err != nil {
 		t.area.cfg.Logger.Warn("cannot remove an empty file from a partition's folder", "error", err)
 	}
 }
 
-func (t *Topic) withdrawFrom(ctx context.Context, dir logDir) error {
+func (t *Topic) cleanFoldersIn(ctx context.Context, dir logDir) error {
 	folders, err := t.findFolders(dir)
 	if err != nil || len(folders) == 0 {
 		return err
 	}
 
-	// A broker that loses a folder while it opens it shuts down. It may be starting, or have a request whose response was lost.
+	// A broker shuts down if a folder disappears while it is being opened. Wait for its startup and for any earlier request.
 	if err := t.area.barrier(ctx); err != nil {
 		return err
 	}
@@ -162,8 +162,8 @@ func (t *Topic) withdrawFrom(ctx context.Context, dir logDir) error {
 	var unused []string
 	for _, folder := range folders {
 		partition, isPartition := t.partitionOf(filepath.Base(folder))
-		if isPartition && (ends[partition] > 0 || !t.waits(folder)) {
-			t.end(ErrLost) // the staged files are the broker's segments now
+		if isPartition && (ends[partition] > 0 || !t.awaitsLoad(folder)) {
+			t.invalidate(ErrLost) // the staged files have become the broker's segments
 			t.untag(folder)
 			continue
 		}
@@ -172,8 +172,8 @@ func (t *Topic) withdrawFrom(ctx context.Context, dir logDir) error {
 	return t.removeFolders(dir, unused)
 }
 
-// removeFolders first makes work folders of them all. So the broker never sees half a folder, even after a power cut, and has
-// no time to restart after the barrier.
+// removeFolders renames all folders to work folders before it deletes any. The broker thus never sees a partly deleted folder,
+// even after a power failure, and has no time to restart between the barrier and the last rename.
 func (t *Topic) removeFolders(dir logDir, folders []string) error {
 	var n int32
 	for _, folder := range folders {
@@ -184,7 +184,7 @@ func (t *Topic) removeFolders(dir logDir, folders []string) error {
 		err := os.Rename(folder, segment.SkippedFolder(dir.Path, t.id, n))
 		switch {
 		case err == nil:
-		case strings.HasSuffix(folder, segment.StraySuffix): // no topic loads it, so it must not hold up a copy by Produce
+		case strings.HasSuffix(folder, segment.StraySuffix): // a stray folder is never loaded, so it must not block the copy
 			t.area.cfg.Logger.Warn("cannot remove staged segment files", "topic", t.key.Name, "error", err)
 		default:
 			return fmt.Errorf("%w: let this node write to the log directory, or restart the broker", err)
@@ -198,9 +198,9 @@ func (t *Topic) removeFolders(dir logDir, folders []string) error {
 	return err
 }
 
-// findFolders returns the partitions' folders and the strays that have the topic's tag. It removes work folders on the way.
+// findFolders returns the partition folders and stray folders that have the topic's tag. It also removes the topic's work folders.
 func (t *Topic) findFolders(dir logDir) (folders []string, err error) {
-	names, err := t.listIfUntidy(dir)
+	names, err := t.listIfNeeded(dir)
 	for _, name := range names {
 		path := filepath.Join(dir.Path, name)
 		_, isPartition := t.partitionOf(name)
@@ -222,8 +222,8 @@ func (t *Topic) partitionOf(folderName string) (int32, bool) {
 	return int32(partition), ok && err == nil
 }
 
-// barrier returns when the broker has started, and has done to its folders what earlier requests asked for. It applies
-// changes of topics in their order, so it is enough to see it create one more.
+// barrier waits until the broker has started, and has applied all earlier requests to its folders. The broker applies topic
+// changes in order, so it is enough to wait for the creation of one more topic.
 func (a *Area) barrier(ctx context.Context) error {
 	unlock, err := a.lock(ctx, barrierTopic)
 	if err != nil {
@@ -240,7 +240,7 @@ func (a *Area) barrier(ctx context.Context) error {
 	return a.cfg.Broker.DeleteTopic(ctx, barrierTopic)
 }
 
-// dropScratch deletes a scratch topic that a crash has left.
+// dropScratch deletes a scratch topic if it exists, for example after a crash.
 func (a *Area) dropScratch(ctx context.Context, name string) error {
 	_, err := a.cfg.Broker.Topic(ctx, name)
 	if errors.Is(err, broker.ErrNoTopic) {

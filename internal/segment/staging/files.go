@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// prefix begins the name of every staged file. A topic's id follows, and not its name, which may fill a file name by itself.
+// prefix begins the name of every staged file. A random id follows instead of the topic's name, which could be too long.
 const (
 	prefix = "lockstep-staged-"
 	idLen  = len(prefix) + 16
 )
 
-// diskSlots bounds the concurrent file operations. A file system serves concurrent fsyncs with one commit of its journal.
+// diskSlots limits the concurrent file operations. Concurrent fsyncs are faster, because they share a commit of the journal.
 const diskSlots = 16
 
 // inParallel calls do for all items, and returns the first error. do must not call inParallel.
@@ -32,7 +32,7 @@ func inParallel[T any](a *Area, items []T, do func(T) error) error {
 	return group.Wait()
 }
 
-// open follows no symbolic link, because another user can write to the directory.
+// open does not follow a symbolic link, because another user can write to the directory.
 func open(path string, flag int) (*os.File, error) {
 	return os.OpenFile(path, flag|syscall.O_NOFOLLOW, 0)
 }
@@ -50,13 +50,13 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// missing is not the opposite of exists: after other errors neither is known.
+// missing reports whether a path is known not to exist. After any other error, both missing and exists return false.
 func missing(path string) bool {
 	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// remove succeeds if the file is missing, also on a read-only mount.
+// remove deletes a file. It succeeds if the file does not exist, even on a read-only mount.
 func remove(path string) error {
 	err := os.Remove(path)
 	if err != nil && missing(path) {

@@ -14,15 +14,15 @@ import (
 
 func (l *Log) folder() string { return segment.Folder(l.dir.Path, l.topic.key.Name, l.partition) }
 
-// workFolder is where the folder is made. A broker would not start with one that it may not write yet.
+// workFolder is where the folder is built. Kafka skips it, and so starts even if it may not write the folder yet.
 func (l *Log) workFolder() string { return segment.SkippedFolder(l.dir.Path, l.topic.id, l.partition) }
 
-// waits reports whether a folder is one of the topic's, and no topic of the broker has taken it.
-func (t *Topic) waits(folder string) bool {
+// awaitsLoad reports whether a folder has the topic's tag, and has not been loaded by the broker yet.
+func (t *Topic) awaitsLoad(folder string) bool {
 	return exists(t.tag(folder)) && missing(filepath.Join(folder, segment.PartitionMetadata))
 }
 
-// place gives partitions that the broker lacks their folders. Each appears at once: whole, durable, and writable by the broker.
+// place creates the folders of partitions that the broker does not have yet. Each appears atomically, durable and writable.
 func (t *Topic) place(ctx context.Context, partitions []int32) error {
 	if err := t.awaitDeleted(ctx, partitions); err != nil {
 		return err
@@ -30,7 +30,7 @@ func (t *Topic) place(ctx context.Context, partitions []int32) error {
 
 	var logs []*Log
 	for _, p := range partitions {
-		if !t.waits(t.log(p).folder()) {
+		if !t.awaitsLoad(t.log(p).folder()) {
 			logs = append(logs, t.log(p))
 		}
 	}
@@ -45,7 +45,7 @@ func (t *Topic) place(ctx context.Context, partitions []int32) error {
 		}
 		t.hit(failpoint.SegmentsFolderPlaced)
 	}
-	for _, dir := range t.note.Get().Layout.Dirs {
+	for _, dir := range t.manifest.Get().Layout.Dirs {
 		if err := syncPath(dir.Path); err != nil {
 			return t.fail(err)
 		}
@@ -53,16 +53,16 @@ func (t *Topic) place(ctx context.Context, partitions []int32) error {
 	return nil
 }
 
-// awaitDeleted waits until the broker has renamed the folders of the deleted topic, which it does after it stops listing it.
+// awaitDeleted waits until the broker has renamed the deleted topic's folders, which happens after the topic has left its metadata.
 func (t *Topic) awaitDeleted(ctx context.Context, partitions []int32) error {
 	var folders []string
-	for _, dir := range t.note.Get().Layout.Dirs {
+	for _, dir := range t.manifest.Get().Layout.Dirs {
 		for _, p := range partitions {
 			folders = append(folders, segment.Folder(dir.Path, t.key.Name, p))
 		}
 	}
 	gone := func() bool {
-		folders = slices.DeleteFunc(folders, func(folder string) bool { return missing(folder) || t.waits(folder) })
+		folders = slices.DeleteFunc(folders, func(folder string) bool { return missing(folder) || t.awaitsLoad(folder) })
 		return len(folders) == 0
 	}
 	if poll(ctx, renameWait, gone) {
@@ -75,10 +75,10 @@ func (t *Topic) awaitDeleted(ctx context.Context, partitions []int32) error {
 	if exists(t.tag(folders[0])) {
 		return errors.New("the broker has executed an earlier request to create the topic")
 	}
-	return failure("%s is still there after its topic was deleted: see the broker's log", folders[0])
+	return writeFailed("%s is still there after its topic was deleted: see the broker's log", folders[0])
 }
 
-// assemble makes the logs' work folders. It writes all files before it syncs any, so that they share the journal's commits.
+// assemble builds the logs' work folders. It writes all files before it syncs any, so that the fsyncs share journal commits.
 func (t *Topic) assemble(logs []*Log) error {
 	var paths []string
 	for _, l := range logs {
@@ -94,12 +94,12 @@ func (t *Topic) assemble(logs []*Log) error {
 	return inParallel(t.area, paths, syncPath)
 }
 
-// assemble returns the paths that it has made.
+// assemble builds the log's work folder, and returns the paths to sync.
 func (l *Log) assemble() ([]string, error) {
 	if err := l.recover(); err != nil {
 		return nil, err
 	}
-	if l.bounds() != l.topic.note.Get().Logs[l.partition] {
+	if l.bounds() != l.topic.manifest.Get().Logs[l.partition] {
 		return nil, ErrLost
 	}
 
@@ -113,7 +113,7 @@ func (l *Log) assemble() ([]string, error) {
 	var b *segment.Builder
 	for i, s := range l.segments {
 		var err error
-		if b, err = l.rebuildWhole(s, b); err != nil {
+		if b, err = l.rebuildExact(s, b); err != nil {
 			return nil, err
 		}
 
@@ -130,8 +130,8 @@ func (l *Log) assemble() ([]string, error) {
 	return paths, errors.Join(l.dir.Access.writeFile(l.topic.tag(folder), nil), l.dir.Access.grantPath(folder))
 }
 
-// export puts a segment into the work folder. The staged file stays, so a folder that becomes a stray costs no new copy.
-func (l *Log) export(s staged, files map[string][]byte) (paths []string, err error) {
+// export links a segment into the work folder. The staged file is kept, in case the broker renames the folder as a stray.
+func (l *Log) export(s stagedSegment, files map[string][]byte) (paths []string, err error) {
 	log := filepath.Join(l.workFolder(), segment.FileName(s.Base, segment.LogSuffix))
 	if err := os.Link(l.path(s), log); err != nil {
 		return nil, err
@@ -140,8 +140,8 @@ func (l *Log) export(s staged, files map[string][]byte) (paths []string, err err
 	if s.Size == 0 && len(l.segments) > 1 {
 		// Kafka takes an empty segment's modification time for its highest timestamp. A lookup of any earlier time would end
 		// there without a result, and retention would stop there.
-		beforeAll := time.Unix(-1, 0)
-		if err := os.Chtimes(log, beforeAll, beforeAll); err != nil {
+		beforeEpoch := time.Unix(-1, 0)
+		if err := os.Chtimes(log, beforeEpoch, beforeEpoch); err != nil {
 			return nil, err
 		}
 		paths = append(paths, log)

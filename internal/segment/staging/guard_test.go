@@ -14,7 +14,7 @@ func TestLoadedFoldersAreGuardedFromTheLoadOn(t *testing.T) {
 		r.key.Name = "payments"
 		watch.Pause(r.Context(), 5*time.Second)
 
-		// This test's broker is the node's user, so it needs a folder of another.
+		// This test's broker runs as the node's user, so the test needs a folder of another user.
 		d := loadedtest.At(r.T, r.broker.Dirs[0], 0)
 		d.Run(loadedtest.Chmod + " && rm -r own-0 waiting-0")
 		r.fill()

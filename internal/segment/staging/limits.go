@@ -14,7 +14,7 @@ const (
 	indexBytesConfig    = "segment.index.bytes"
 	indexIntervalConfig = "index.interval.bytes"
 
-	// minSegmentBytes is the least that package broker passes on, so the peers' segments are no smaller.
+	// minSegmentBytes is the lowest segment.bytes that package broker sets, so the other replicas' segments are no smaller.
 	minSegmentBytes = 32 << 20
 )
 
@@ -50,7 +50,7 @@ func withConfig(l segment.Limits, config map[string]string) segment.Limits {
 	return l
 }
 
-// topicDefaults asks the broker only once in each round of watchBroker, not for each of thousands of topics.
+// topicDefaults caches the broker's defaults for one round of watchBroker, instead of asking for each of thousands of topics.
 func (a *Area) topicDefaults(ctx context.Context) (map[string]string, error) {
 	a.mu.Lock()
 	defaults := a.defaults

@@ -12,19 +12,19 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
-// loadAttempts is how often a topic is created before the files are given up. A broker that restarts just before the
-// request sets the folders aside, and creates empty logs.
+// loadAttempts is how many times a topic is created before its files are abandoned. A broker that restarts just before the
+// request renames the folders as strays, and creates empty logs.
 const loadAttempts = 3
 
-var errNotLoaded = failure("the broker did not load the segment files of a new topic: see its log")
+var errNotLoaded = writeFailed("the broker did not load the segment files of a new topic: see its log")
 
-// CreateTopic is broker.Admin.CreateTopic, but the broker loads key's files if they are sealed. Every topic must be created in
-// this way, because the broker would load another owner's folders as well.
+// CreateTopic is like broker.Admin.CreateTopic, but the broker loads key's files if they are sealed. Every topic must be created
+// through this method, because the broker would otherwise load folders that another owner has left under the same name.
 //
-// With sealed files it can be repeated after any error or crash, even if the topic exists by then, and may replace that topic.
-// If the files cannot be loaded, it still returns a topic, whose partitions are each empty or whole.
+// With sealed files, the call can be repeated after any error or crash, even if the topic exists by then, and may replace that
+// topic. If the files cannot be loaded, it still returns a topic, in which each partition is either empty or completely loaded.
 func (a *Area) CreateTopic(ctx context.Context, key Key, partitions int32, config map[string]string) (broker.TopicInfo, error) {
-	if a.cfg.Enabled && !a.swept.Load() {
+	if a.cfg.Enabled && !a.orphansScanned.Load() {
 		if err := a.findOrphans(ctx); err != nil {
 			return broker.TopicInfo{}, err
 		}
@@ -35,12 +35,12 @@ func (a *Area) CreateTopic(ctx context.Context, key Key, partitions int32, confi
 	}
 	defer unlock()
 
-	if err := a.withdrawOthers(ctx, key); err != nil {
+	if err := a.cleanOtherOwners(ctx, key); err != nil {
 		return broker.TopicInfo{}, err
 	}
 
 	t := a.topic(key)
-	if t == nil || !t.note.Get().Sealed {
+	if t == nil || !t.manifest.Get().Sealed {
 		return a.cfg.Broker.CreateTopic(ctx, key.Name, partitions, config)
 	}
 
@@ -51,82 +51,82 @@ func (a *Area) CreateTopic(ctx context.Context, key Key, partitions int32, confi
 	return info, err
 }
 
-func (a *Area) withdrawOthers(ctx context.Context, key Key) error {
+func (a *Area) cleanOtherOwners(ctx context.Context, key Key) error {
 	for _, other := range a.topicsWhere(func(t *Topic) bool { return t.key.Name == key.Name && t.key != key }) {
-		if err := other.withdraw(ctx); err != nil {
+		if err := other.cleanFolders(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Loaded reports whether a topic of the broker was made of key's files. If CreateTopic has not returned it, it may still lack
-// partitions: call CreateTopic again.
+// Loaded reports whether a topic of the broker was loaded from key's files. Unless CreateTopic has returned the topic, it may
+// still lack partitions, and CreateTopic must be called again.
 func (a *Area) Loaded(key Key, info broker.TopicInfo) bool {
 	t := a.topic(key)
 	if t == nil {
 		return false
 	}
 
-	n := t.note.Get()
+	n := t.manifest.Get()
 	if n.isLoaded() {
-		return n.Loaded == info.UUID
+		return n.LoadedTopicID == info.UUID
 	}
-	return n.Sealed && n.Empty != info.UUID && slices.ContainsFunc(n.filled(0, info.Partitions), t.hasFolder)
+	return n.Sealed && n.EmptyTopicID != info.UUID && slices.ContainsFunc(n.nonEmpty(0, info.Partitions), t.hasFolder)
 }
 
 func (t *Topic) hasFolder(partition int32) bool { return exists(t.tag(t.log(partition).folder())) }
 
-// load creates the topic from sealed files. The name is locked.
+// load creates the topic from sealed files. The caller must hold the name's lock.
 func (t *Topic) load(ctx context.Context, partitions int32, config map[string]string) (broker.TopicInfo, error) {
-	if t.note.Get().isLoaded() {
+	if t.manifest.Get().isLoaded() {
 		return t.loadedBefore(ctx, partitions)
 	}
 	t.hit(failpoint.SegmentsLoadBefore)
 
-	wasUntidy := t.untidy
-	t.untidy = true
+	neededListing := t.needsListing
+	t.needsListing = true
 	for attempt := range loadAttempts {
 		info, err := t.create(ctx, partitions, config)
 		if err != nil {
 			return broker.TopicInfo{}, err
 		}
 
-		whole, err := t.compare(ctx, info)
-		if err == nil && whole {
+		complete, err := t.compare(ctx, info)
+		if err == nil && complete {
 			err = t.awaitTopicID(ctx, info)
 		}
 		if err != nil {
 			return broker.TopicInfo{}, err
 		}
-		if whole {
-			t.untidy = wasUntidy || attempt > 0
-			return info, t.noteLoaded(info)
+		if complete {
+			t.needsListing = neededListing || attempt > 0
+			return info, t.recordLoaded(info)
 		}
 
 		if err := t.area.cfg.Broker.DeleteTopic(ctx, t.key.Name); err != nil {
 			return broker.TopicInfo{}, err
 		}
-		if err := t.withdraw(ctx); err != nil {
+		if err := t.cleanFolders(ctx); err != nil {
 			return broker.TopicInfo{}, err
 		}
 	}
 	return broker.TopicInfo{}, errNotLoaded
 }
 
-// loadedBefore returns the topic that has loaded the files. They are never loaded twice: the broker may have appended to them.
+// loadedBefore returns the topic that has loaded the files. Files are never loaded twice, because the broker may have changed them.
 func (t *Topic) loadedBefore(ctx context.Context, partitions int32) (broker.TopicInfo, error) {
 	info, err := t.existing(ctx)
 	if err != nil {
 		return info, err
 	}
-	if info.UUID != t.note.Get().Loaded {
+	if info.UUID != t.manifest.Get().LoadedTopicID {
 		return broker.TopicInfo{}, ErrLost
 	}
 	return t.grow(ctx, max(partitions, info.Partitions))
 }
 
-// existing returns the broker's topic, which has no partitions if there is none.
+// existing returns the broker's topic, or a TopicInfo without partitions if the topic does not exist.
 func (t *Topic) existing(ctx context.Context) (broker.TopicInfo, error) {
 	info, err := t.area.cfg.Broker.Topic(ctx, t.key.Name)
 	if errors.Is(err, broker.ErrNoTopic) {
@@ -142,14 +142,14 @@ func (t *Topic) grow(ctx context.Context, partitions int32) (broker.TopicInfo, e
 	return t.area.cfg.Broker.Topic(ctx, t.key.Name)
 }
 
-// create places the folders and creates the topic, or does what an earlier call has left of that.
+// create places the folders and creates the topic. It skips the steps that an earlier call has completed.
 func (t *Topic) create(ctx context.Context, partitions int32, config map[string]string) (broker.TopicInfo, error) {
 	info, err := t.existing(ctx)
 	if err == nil && info.Partitions > 0 {
 		_, err = t.compare(ctx, info)
 	}
 	if err == nil && info.Partitions < partitions {
-		err = t.prepare(ctx, t.note.Get().filled(info.Partitions, partitions), config)
+		err = t.prepare(ctx, t.manifest.Get().nonEmpty(info.Partitions, partitions), config)
 	}
 	if err != nil {
 		return broker.TopicInfo{}, err
@@ -165,7 +165,7 @@ func (t *Topic) create(ctx context.Context, partitions int32, config map[string]
 	return info, err
 }
 
-// prepare makes the broker find these partitions' files when it creates them.
+// prepare places the partitions' folders, and tells a broker with several log directories which one to use for each.
 func (t *Topic) prepare(ctx context.Context, partitions []int32, config map[string]string) error {
 	if t.err() != nil || t.wiped() {
 		return t.fail(ErrLost)
@@ -179,8 +179,8 @@ func (t *Topic) prepare(ctx context.Context, partitions []int32, config map[stri
 	}
 	t.limits.Set(limits)
 
-	l := t.note.Get().Layout
-	if err := t.place(ctx, partitions); err != nil || !l.Several {
+	l := t.manifest.Get().Layout
+	if err := t.place(ctx, partitions); err != nil || !l.MultipleDirs {
 		return err
 	}
 
@@ -189,20 +189,20 @@ func (t *Topic) prepare(ctx context.Context, partitions []int32, config map[stri
 		dir := l.dirOf(p).OnBroker
 		byDir[dir] = append(byDir[dir], p)
 	}
-	for dir, its := range byDir {
-		if err := t.area.cfg.Broker.PreferLogDir(ctx, dir, t.key.Name, its); err != nil {
+	for dir, inDir := range byDir {
+		if err := t.area.cfg.Broker.PreferLogDir(ctx, dir, t.key.Name, inDir); err != nil {
 			return refusedByBroker(err)
 		}
 	}
 	return nil
 }
 
-// compare reports whether each partition of the broker's topic has its staged log. Without an error the topic has no other
-// records, or is whole. So one that is not whole may be deleted.
-func (t *Topic) compare(ctx context.Context, info broker.TopicInfo) (whole bool, err error) {
-	n := t.note.Get()
+// compare reports whether every partition of the broker's topic has its staged log. If it returns false without an error, the
+// topic has no records other than the staged ones, and may be deleted.
+func (t *Topic) compare(ctx context.Context, info broker.TopicInfo) (complete bool, err error) {
+	n := t.manifest.Get()
 	errExists := fmt.Errorf("create topic %s: %w", t.key.Name, &broker.CodeError{Code: kerr.TopicAlreadyExists.Code})
-	if info.UUID == n.Empty {
+	if info.UUID == n.EmptyTopicID {
 		return false, errExists
 	}
 	starts, ends, err := t.area.cfg.Broker.LogEnds(ctx, t.key.Name, info.Partitions)
@@ -210,7 +210,7 @@ func (t *Topic) compare(ctx context.Context, info broker.TopicInfo) (whole bool,
 		return false, err
 	}
 
-	whole = true
+	complete = true
 	hasOthers := false
 	for p := range info.Partitions {
 		var want bounds
@@ -221,36 +221,36 @@ func (t *Topic) compare(ctx context.Context, info broker.TopicInfo) (whole bool,
 		ours := want.End > 0 && t.hasFolder(p)
 		hasOthers = hasOthers || ends[p] > want.End || ends[p] > 0 && !ours
 		// The broker's retention may have moved the start already.
-		whole = whole && (want.End == 0 || ours && starts[p] >= want.Start && ends[p] >= want.End)
+		complete = complete && (want.End == 0 || ours && starts[p] >= want.Start && ends[p] >= want.End)
 	}
 
-	if hasOthers && (!whole || len(n.filled(0, info.Partitions)) == 0) {
+	if hasOthers && (!complete || len(n.nonEmpty(0, info.Partitions)) == 0) {
 		return false, errExists
 	}
-	return whole, nil
+	return complete, nil
 }
 
-// awaitTopicID returns when the loaded folders would outlast a crash of the broker. It serves a log before it has written the
-// topic id, and at a start it replaces a folder without one by an empty log.
+// awaitTopicID waits until the loaded folders would survive a crash of the broker. The broker serves a log before it has written
+// the topic id, and at startup it replaces a folder without a topic id by an empty log.
 func (t *Topic) awaitTopicID(ctx context.Context, info broker.TopicInfo) error {
-	for _, p := range t.note.Get().filled(0, info.Partitions) {
+	for _, p := range t.manifest.Get().nonEmpty(0, info.Partitions) {
 		folder := t.log(p).folder()
-		if !poll(ctx, topicIDWait, func() bool { return !t.waits(folder) }) || !t.hasFolder(p) {
+		if !poll(ctx, topicIDWait, func() bool { return !t.awaitsLoad(folder) }) || !t.hasFolder(p) {
 			return fmt.Errorf("%s: %w", folder, errNoTopicID)
 		}
 	}
 	return nil
 }
 
-func (t *Topic) noteLoaded(info broker.TopicInfo) error {
-	n := t.note.Get()
-	n.Loaded = info.UUID
+func (t *Topic) recordLoaded(info broker.TopicInfo) error {
+	n := t.manifest.Get()
+	n.LoadedTopicID = info.UUID
 	if err := t.save(n); err != nil || t.ownedByArea() {
 		return err
 	}
 
 	var bytes int64
-	for _, p := range n.filled(0, info.Partitions) {
+	for _, p := range n.nonEmpty(0, info.Partitions) {
 		bytes += n.Logs[p].Bytes
 	}
 	t.area.loads.Add(1)
@@ -261,9 +261,9 @@ func (t *Topic) noteLoaded(info broker.TopicInfo) error {
 	return nil
 }
 
-// abandon gives up files that cannot be loaded, and creates the partitions that the broker lacks without them.
+// abandon discards files that cannot be loaded, and creates the missing partitions empty.
 func (t *Topic) abandon(ctx context.Context, cause error, partitions int32, config map[string]string) (broker.TopicInfo, error) {
-	_ = t.fail(cause) // it returns the cause
+	_ = t.fail(cause) // the caller already knows the cause
 
 	info, err := t.existing(ctx)
 	if err == nil {
@@ -273,7 +273,7 @@ func (t *Topic) abandon(ctx context.Context, cause error, partitions int32, conf
 		return broker.TopicInfo{}, err
 	}
 
-	if info.Partitions > 0 && !t.note.Get().isLoaded() { // load has compared it
+	if info.Partitions > 0 && !t.manifest.Get().isLoaded() { // load has checked that it has no other records
 		return t.grow(ctx, max(partitions, info.Partitions))
 	}
 	return t.area.cfg.Broker.CreateTopic(ctx, t.key.Name, partitions, config)

@@ -94,7 +94,7 @@ func TestLoadContinues(t *testing.T) {
 	}
 }
 
-// restartBeforeCreate makes the broker set the folders aside just before its next creations of the topic.
+// restartBeforeCreate makes the broker rename the folders as strays just before the next times that it creates the topic.
 func (r *rig) restartBeforeCreate(times int) {
 	r.broker.Create = func(_ context.Context, name string, n int32, _ map[string]string) (broker.TopicInfo, error) {
 		if times > 0 {
@@ -107,7 +107,7 @@ func (r *rig) restartBeforeCreate(times int) {
 	}
 }
 
-func TestUnnoticedRestartOfTheBrokerCostsNoCopy(t *testing.T) {
+func TestUnnoticedBrokerRestartDoesNotRepeatTheCopy(t *testing.T) {
 	run(t, func(r *rig) {
 		r.fill()
 		r.seal()
@@ -150,7 +150,7 @@ func TestUnwantedFoldersAreNotLoaded(t *testing.T) {
 		"another owner": func(r *rig) { r.key.Owner = "topic-2" },
 		"discarded":     func(r *rig) { r.check(r.area.Discard(r.key)) },
 		"lost data_dir": func(r *rig) { r.cfg.DataDir = r.TempDir() },
-		"damaged note":  func(r *rig) { r.check(os.Truncate(r.area.notePath(r.area.topic(r.key).id), 9)) },
+		"damaged note":  func(r *rig) { r.check(os.Truncate(r.area.manifestPath(r.area.topic(r.key).id), 9)) },
 		"turned off":    func(r *rig) { r.cfg.Enabled = false },
 		"wiped broker":  func(r *rig) { r.broker.Wipe() },
 		"a newer broker": func(r *rig) {
@@ -242,7 +242,7 @@ func TestAnotherBrokersDirectoriesAreLeftAlone(t *testing.T) {
 	})
 }
 
-func TestMendedMountIsNoticed(t *testing.T) {
+func TestFixedMountIsNoticed(t *testing.T) {
 	run(t, func(r *rig) {
 		mount := filepath.Join(r.TempDir(), "volume")
 		r.cfg.LogDirs = []string{mount}
@@ -278,12 +278,12 @@ func TestNilArea(t *testing.T) {
 	}
 }
 
-func FuzzNoteAndName(f *testing.F) {
+func FuzzManifestAndName(f *testing.F) {
 	f.Add(`{"id":"lockstep-staged-0123456789abcdef","layout":{"dirs":[{}],"partitions":[0]},"logs":[{"end":1}]}`)
 	f.Add("_3_-1_1000")
 	f.Fuzz(func(t *testing.T, text string) {
-		if n, ok := decodeNote([]byte(text)); ok {
-			for _, p := range n.filled(0, 1<<30) {
+		if n, ok := decodeManifest([]byte(text)); ok {
+			for _, p := range n.nonEmpty(0, 1<<30) {
 				n.Layout.dirOf(p)
 			}
 		}

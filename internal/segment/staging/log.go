@@ -11,27 +11,27 @@ import (
 	"lockstep/kafkawire"
 )
 
-// checkpointBytes is how much of a segment is rather read again than synced and checkpointed.
+// checkpointBytes is the amount of new data from which a sync and a checkpoint are cheaper than reading it again after a restart.
 const checkpointBytes = 1 << 20
 
 var errSealed = errors.New("the staged segment files are sealed")
 
-// Log is the staged log of one partition. It holds a descriptor and memory only between an Append and Close. An error of the
-// disk, or a batch that a broker could not load, ends the whole Topic with ErrUnusable.
+// Log is the staged log of one partition. It holds a file descriptor and buffers only between an Append and Close. A disk error,
+// or a batch that a broker could not load, fails the whole Topic with ErrUnusable.
 type Log struct {
 	topic     *Topic
 	partition int32
 	dir       logDir
 
-	mu        sync.Mutex // guards the fields below, because the Topic may end at any time
-	segments  []staged
+	mu        sync.Mutex // guards the fields below, because the Topic may be discarded at any time
+	segments  []stagedSegment
 	recovered bool             // segments has been compared with the files
 	builder   *segment.Builder // of the last segment; nil while the log is closed
-	out       *writer          // likewise
+	out       *writer          // nil while the log is closed
 	lastRead  cursor
 }
 
-// do calls step with the log locked. Its error ends the topic.
+// do calls step with the log locked. An error from step fails the whole topic.
 func (l *Log) do(step func() error) error {
 	l.mu.Lock()
 	err := l.topic.err()
@@ -46,9 +46,9 @@ func (l *Log) do(step func() error) error {
 	return nil
 }
 
-// change is do for a step that changes the files. The broker may have opened those that are sealed.
+// change is like do, for a step that modifies the files. It rejects sealed files, because the broker may have opened them.
 func (l *Log) change(step func() error) error {
-	if l.topic.note.Get().Sealed && l.topic.err() == nil {
+	if l.topic.manifest.Get().Sealed && l.topic.err() == nil {
 		return errSealed
 	}
 	return l.do(step)
@@ -68,7 +68,7 @@ func (l *Log) end() int64 {
 	return l.active().End
 }
 
-func (l *Log) active() *staged { return &l.segments[len(l.segments)-1] }
+func (l *Log) active() *stagedSegment { return &l.segments[len(l.segments)-1] }
 
 func (l *Log) bounds() bounds {
 	if len(l.segments) == 0 {
@@ -82,7 +82,7 @@ func (l *Log) bounds() bounds {
 	return b
 }
 
-// StartAt sets the log start offset of a log without a batch. Otherwise a log starts at its first batch.
+// StartAt sets the log start offset of an empty log. Without this call, a log starts at its first batch.
 func (l *Log) StartAt(offset int64) error {
 	return l.change(func() error {
 		if offset < 0 || l.bounds().Bytes > 0 {
@@ -136,7 +136,7 @@ func (l *Log) reopen() error {
 	var b *segment.Builder
 	for _, s := range l.segments[from:] {
 		var err error
-		if b, err = l.rebuildWhole(s, b); err != nil {
+		if b, err = l.rebuildExact(s, b); err != nil {
 			return err
 		}
 	}
@@ -149,7 +149,7 @@ func (l *Log) reopen() error {
 	return nil
 }
 
-// roll begins a segment. The log is open, or has no segment.
+// roll begins a new segment. The log must be open, or have no segment.
 func (l *Log) roll(base int64) error {
 	previous := l.builder
 	if err := l.close(); err != nil {
@@ -157,12 +157,12 @@ func (l *Log) roll(base int64) error {
 	}
 
 	b := l.builderAfter(previous, base)
-	s := staged{Extent: b.Extent, follows: noSegment}
+	s := stagedSegment{Extent: b.Extent, previousEnd: noSegment}
 	if previous != nil {
-		s.follows = l.end()
+		s.previousEnd = l.end()
 	}
 
-	// A power cut may have taken a segment of this name, and left its checkpoint.
+	// A power failure may have lost an earlier segment with this name, but kept its checkpoint.
 	if err := remove(l.path(s) + checkpointSuffix); err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func (l *Log) roll(base int64) error {
 	return nil
 }
 
-// Close frees the log's descriptor and memory. The log can be used again.
+// Close flushes the log, and frees its file descriptor and buffers. The log can still be used afterwards.
 func (l *Log) Close() error { return l.do(l.close) }
 
 func (l *Log) close() error {
@@ -191,7 +191,7 @@ func (l *Log) close() error {
 	return errors.Join(err, l.release())
 }
 
-// release closes the log without writing.
+// release closes the log without flushing it.
 func (l *Log) release() (err error) {
 	if l.out != nil {
 		l.out.dropBlock()
@@ -204,10 +204,10 @@ func (l *Log) release() (err error) {
 // Reset makes the log empty.
 func (l *Log) Reset() error { return l.change(l.reset) }
 
-func (l *Log) reset() error { return errors.Join(l.release(), l.cut(0)) }
+func (l *Log) reset() error { return errors.Join(l.release(), l.truncate(0)) }
 
-// cut removes all but the first n segments for good. One that came back after a power cut could seem to follow a new one.
-func (l *Log) cut(n int) error {
+// truncate durably removes all but the first n segments. A segment that reappeared after a power failure could seem to be valid.
+func (l *Log) truncate(n int) error {
 	if n == len(l.segments) {
 		return nil
 	}

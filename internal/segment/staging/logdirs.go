@@ -17,29 +17,29 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// How long the broker gets for what it does just after a response.
+// How long to wait for work that the broker does shortly after its response.
 const (
 	topicIDWait = 10 * time.Second // to write a new partition's topic id, which may queue behind flushes
 	renameWait  = time.Second      // to rename a deleted partition's folder
 )
 
-// abandonedAfter is the age at which a folder without a topic id is taken for another broker's.
+// abandonedAfter is the age at which a folder without a topic id is assumed to belong to another broker.
 const abandonedAfter = 5 * time.Minute
 
 var errNoTopicID = errors.New("the broker has not written the topic id yet")
 
-// logDir is a directory that was seen to be one of the broker's log directories.
+// logDir is a directory that is confirmed to be one of the broker's log directories.
 type logDir struct {
 	Path     string `json:"path"`      // as this node sees it
-	OnBroker string `json:"on_broker"` // as the broker does
+	OnBroker string `json:"on_broker"` // as the broker sees it
 	Access   access `json:"access"`
 }
 
-// layout says where a topic's partitions are.
+// layout records the log directory of each partition of a topic.
 type layout struct {
-	Dirs       []logDir `json:"dirs"`
-	Partitions []int    `json:"partitions"` // indexes of Dirs
-	Several    bool     `json:"several"`    // the broker has more than one log directory
+	Dirs         []logDir `json:"dirs"`
+	Partitions   []int    `json:"partitions"` // for each partition, an index into Dirs
+	MultipleDirs bool     `json:"several"`    // the broker has more than one log directory
 }
 
 func (l layout) dirOf(partition int32) logDir { return l.Dirs[l.Partitions[partition]] }
@@ -49,14 +49,14 @@ func (l layout) covers(other layout) bool {
 	return !slices.ContainsFunc(other.Dirs, func(d logDir) bool { return !slices.Contains(l.Dirs, d) })
 }
 
-// locate finds the folders of a topic. Paths prove nothing, since containers have their own: only the topic's id does.
+// locate finds a topic's folders. They are identified by topic id, because paths may differ between containers.
 func (a *Area) locate(ctx context.Context, info broker.TopicInfo) (layout, error) {
 	l, err := a.findFolders(ctx, info)
 	if !errors.Is(err, ErrUnusable) {
 		return l, err
 	}
 
-	// The directories are not to blame if the broker is down, still opens its logs, or has lost the topic.
+	// The failure says nothing about the directories if the broker is down, is still opening its logs, or has lost the topic.
 	if _, _, err := a.cfg.Broker.LogEnds(ctx, info.Name, info.Partitions); err != nil {
 		return l, err
 	}
@@ -67,7 +67,7 @@ func (a *Area) locate(ctx context.Context, info broker.TopicInfo) (layout, error
 	if now.UUID != info.UUID {
 		return l, fmt.Errorf("the broker's topic %s was replaced", info.Name)
 	}
-	return a.findFolders(ctx, info) // it may have opened the logs only just now
+	return a.findFolders(ctx, info) // the broker may have just finished opening the logs
 }
 
 func (a *Area) findFolders(ctx context.Context, info broker.TopicInfo) (layout, error) {
@@ -76,7 +76,7 @@ func (a *Area) findFolders(ctx context.Context, info broker.TopicInfo) (layout, 
 		return layout{}, refusedByBroker(err)
 	}
 
-	l := layout{Partitions: slices.Repeat([]int{-1}, int(info.Partitions)), Several: len(reported) > 1}
+	l := layout{Partitions: slices.Repeat([]int{-1}, int(info.Partitions)), MultipleDirs: len(reported) > 1}
 	candidates := a.candidates(reported)
 	for _, r := range reported {
 		if len(r.Partitions) == 0 {
@@ -96,15 +96,15 @@ func (a *Area) findFolders(ctx context.Context, info broker.TopicInfo) (layout, 
 	}
 
 	if slices.Contains(l.Partitions, -1) {
-		return layout{}, refusal("the broker does not say in which log directories its partitions are: allow this node Describe on the cluster")
+		return layout{}, checkFailed("the broker does not say in which log directories its partitions are: allow this node Describe on the cluster")
 	}
 	return l, nil
 }
 
-// refusedByBroker makes an ErrUnusable of a response that would be the same next time.
+// refusedByBroker converts a broker error that a retry would not fix into ErrUnusable.
 func refusedByBroker(err error) error {
 	if broker.IsPermanent(err) || broker.HasCode(err, kerr.KafkaStorageError) {
-		return refusal("%v", err)
+		return checkFailed("%v", err)
 	}
 	return err
 }
@@ -122,7 +122,7 @@ func (a *Area) candidates(reported []broker.LogDir) (paths []string) {
 }
 
 func findLogDir(ctx context.Context, candidates []string, r broker.LogDir, info broker.TopicInfo) (logDir, error) {
-	notFound := refusal("the broker's log directory %s is not at %s: set broker.log_dirs to where this node sees it",
+	notFound := checkFailed("the broker's log directory %s is not at %s: set broker.log_dirs to where this node sees it",
 		r.Path, strings.Join(candidates, ", "))
 	for _, path := range candidates {
 		folder := segment.Folder(path, info.Name, slices.Min(r.Partitions))
@@ -135,10 +135,10 @@ func findLogDir(ctx context.Context, candidates []string, r broker.LogDir, info 
 
 		switch {
 		case id == info.UUID && id != [16]byte{}:
-			access, err := accessLike(folder)
+			access, err := accessOf(folder)
 			return logDir{Path: path, OnBroker: r.Path, Access: access}, err
 		case errors.Is(err, fs.ErrPermission):
-			notFound = refusal("this node may not read the broker's folders in %s: add its user to the broker's group", path)
+			notFound = checkFailed("this node may not read the broker's folders in %s: add its user to the broker's group", path)
 		case errors.Is(err, fs.ErrNotExist) && isNew(folder):
 			notFound = fmt.Errorf("%s: %w", folder, errNoTopicID)
 		}
@@ -151,7 +151,7 @@ func isNew(folder string) bool {
 	return err == nil && time.Since(info.ModTime()) < abandonedAfter
 }
 
-// poll reports whether a condition came true in time. A broker does not announce what it does to its files.
+// poll reports whether a condition became true within limit. It polls because a broker does not announce changes to its files.
 func poll(ctx context.Context, limit time.Duration, done func() bool) bool {
 	deadline := time.Now().Add(limit)
 	for pause := time.Millisecond; !done(); pause = min(2*pause, 50*time.Millisecond) {

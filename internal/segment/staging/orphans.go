@@ -11,10 +11,10 @@ import (
 	"lockstep/internal/segment"
 )
 
-// orphansLock is no valid name of a topic.
+// orphansLock is the lock name of findOrphans. No topic can have this name.
 const orphansLock = "/orphans"
 
-// findOrphans looks for staged files without a note, as a lost data_dir leaves them, and makes them the Area's own to discard.
+// findOrphans finds staged files without a manifest, as after the loss of data_dir, and registers them so that sweep discards them.
 func (a *Area) findOrphans(ctx context.Context) error {
 	unlock, err := a.lock(ctx, orphansLock)
 	if err != nil {
@@ -33,21 +33,21 @@ func (a *Area) findOrphans(ctx context.Context) error {
 		a.guard.Watch(a.candidates(reported))
 	}
 
-	orphans := make(map[string]note)
+	orphans := make(map[string]manifest)
 	for _, dir := range a.candidates(reported) {
 		if err := a.addOrphansIn(ctx, dir, orphans); err != nil {
 			return err
 		}
 	}
 	for _, n := range orphans {
-		a.add(n, true).end(ErrLost)
+		a.add(n, true).invalidate(ErrLost)
 	}
-	a.swept.Store(true)
+	a.orphansScanned.Store(true)
 	return nil
 }
 
-func (a *Area) addOrphansIn(ctx context.Context, dir string, orphans map[string]note) error {
-	staged, _ := stagedIn(dir) // the examination reports a directory that cannot be read
+func (a *Area) addOrphansIn(ctx context.Context, dir string, orphans map[string]manifest) error {
+	staged, _ := stagedIn(dir) // the self-test reports an unreadable directory
 	for _, t := range a.topicsWhere(func(*Topic) bool { return true }) {
 		delete(staged, t.id)
 	}
@@ -55,8 +55,8 @@ func (a *Area) addOrphansIn(ctx context.Context, dir string, orphans map[string]
 		return nil
 	}
 
-	// With a wrong broker.log_dirs they are another node's.
-	ours, err := a.isBrokers(ctx, dir)
+	// If broker.log_dirs is wrong, the files may belong to another node.
+	ours, err := a.belongsToBroker(ctx, dir)
 	if err != nil || !ours {
 		return err
 	}
@@ -66,7 +66,7 @@ func (a *Area) addOrphansIn(ctx context.Context, dir string, orphans map[string]
 		n.ID, n.Key.Owner, n.Sealed = id, id, true
 		n.Layout.Dirs = append(n.Layout.Dirs, logDir{Path: dir})
 		name, err := os.ReadFile(filepath.Join(dir, id))
-		if err == nil && len(name) > 0 { // without a durable tag there is no folder
+		if err == nil && len(name) > 0 { // folders are created only after the tag is durable
 			n.Key.Name = string(name)
 		}
 		orphans[id] = n
@@ -74,9 +74,9 @@ func (a *Area) addOrphansIn(ctx context.Context, dir string, orphans map[string]
 	return nil
 }
 
-// isBrokers reports whether a directory has the folder of one of the broker's topics.
-func (a *Area) isBrokers(ctx context.Context, dir string) (bool, error) {
-	entries, _ := os.ReadDir(dir) // what cannot be read proves nothing
+// belongsToBroker reports whether a directory has the folder of one of the broker's topics.
+func (a *Area) belongsToBroker(ctx context.Context, dir string) (bool, error) {
+	entries, _ := os.ReadDir(dir) // an unreadable directory is not treated as the broker's
 	for _, e := range entries {
 		dash := strings.LastIndexByte(e.Name(), '-')
 		id, err := segment.TopicID(filepath.Join(dir, e.Name()))

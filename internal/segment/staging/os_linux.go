@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mayBeUnmapped reports whether a file's owner may stand for a user that this user namespace has no id for.
+// mayBeUnmapped reports whether uid may be the placeholder for a user that has no id in this user namespace.
 func mayBeUnmapped(uid int) bool {
 	const overflowUID = 65534
 	if uid != overflowUID {
@@ -20,7 +20,7 @@ func mayBeUnmapped(uid int) bool {
 	return err == nil && !slices.Equal(strings.Fields(string(raw)), []string{"0", "0", "4294967295"})
 }
 
-// writeBack waits for what the disk was given of a file before, and gives it the rest. It makes nothing durable.
+// writeBack waits for the file's previous write-back, and starts one for its remaining dirty pages. It does not make them durable.
 func writeBack(f *os.File) error {
 	err := unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE)
 	if errors.Is(err, errors.ErrUnsupported) {
@@ -29,7 +29,7 @@ func writeBack(f *os.File) error {
 	return err
 }
 
-// setDirect says whether writes bypass the page cache.
+// setDirect turns direct I/O, which bypasses the page cache, on or off.
 func setDirect(f *os.File, direct bool) error {
 	flags, err := unix.FcntlInt(f.Fd(), unix.F_GETFL, 0)
 	if err != nil {

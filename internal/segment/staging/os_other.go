@@ -9,7 +9,6 @@ import (
 
 func mayBeUnmapped(int) bool { return false }
 
-// writeBack leaves it to the kernel.
 func writeBack(*os.File) error { return nil }
 
 func setDirect(*os.File, bool) error { return errors.ErrUnsupported }

@@ -10,10 +10,10 @@ import (
 	"lockstep/kafkawire"
 )
 
-// cursor is where a read ended, so that the next one needs no index.
+// cursor records where the last read ended, so that a sequential read needs no index lookup.
 type cursor struct{ base, offset, position int64 }
 
-// Last returns the last batch. It returns nil if there is none, and after an error, which the next call then returns.
+// Last returns the last batch, or nil if there is none. It also returns nil after an error, which the Log's next call reports.
 func (l *Log) Last() (last kafkawire.Batch) {
 	err := l.do(func() (err error) {
 		if len(l.segments) > 0 {
@@ -28,13 +28,13 @@ func (l *Log) Last() (last kafkawire.Batch) {
 	return last
 }
 
-// Read returns up to maxBytes of whole batches, but at least one, as broker.Reader.Range does: from the one that holds or
-// follows offset from, and none that begins at to or above. It returns broker.ErrNoBatch if from is outside the log.
+// Read returns up to maxBytes of whole batches, but at least one, as broker.Reader.Range does. It starts with the batch that
+// contains or follows offset from, and stops before offset to. It returns broker.ErrNoBatch if from is outside the log.
 func (l *Log) Read(from, to int64, maxBytes int32) (batches []byte, err error) {
 	outside := false
 	err = l.do(func() (err error) {
 		outside = from < l.bounds().Start || from > l.end()
-		i := slices.IndexFunc(l.segments, func(s staged) bool { return s.End > from })
+		i := slices.IndexFunc(l.segments, func(s stagedSegment) bool { return s.End > from })
 		if !outside && i >= 0 && from < to {
 			s := l.segments[i]
 			batches, err = l.read(s, l.position(s, from), from, to, int64(maxBytes))
@@ -47,8 +47,8 @@ func (l *Log) Read(from, to int64, maxBytes int32) (batches []byte, err error) {
 	return batches, err
 }
 
-// position returns where a scan for an offset may begin.
-func (l *Log) position(s staged, offset int64) int64 {
+// position returns a position in the segment's file from which a scan finds the offset.
+func (l *Log) position(s stagedSegment, offset int64) int64 {
 	if l.lastRead.base == s.Base && l.lastRead.offset == offset {
 		return l.lastRead.position
 	}
@@ -63,7 +63,7 @@ func (l *Log) position(s staged, offset int64) int64 {
 	return b.Position(offset)
 }
 
-func (l *Log) read(s staged, position, from, to, maxBytes int64) (batches []byte, err error) {
+func (l *Log) read(s stagedSegment, position, from, to, maxBytes int64) (batches []byte, err error) {
 	if l.out != nil {
 		if err := l.out.flush(); err != nil {
 			return nil, err

@@ -35,14 +35,14 @@ func (r *rig) readOnly(do func()) {
 	do()
 }
 
-// disklessBroker creates no folders, since the fake has no more rights than the node.
+// disklessBroker creates no folders, because the fake broker has no more permissions than the node.
 type disklessBroker struct{ *stagingtest.Broker }
 
 func (b disklessBroker) CreateTopic(_ context.Context, name string, partitions int32, _ map[string]string) (broker.TopicInfo, error) {
 	return stagingtest.NewTopic(name, partitions), nil
 }
 
-func TestStraysOnAReadOnlyMountHoldUpNoTopic(t *testing.T) {
+func TestStraysOnAReadOnlyMountDoNotBlockATopic(t *testing.T) {
 	run(t, func(r *rig) {
 		r.fill()
 		r.seal()

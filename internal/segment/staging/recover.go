@@ -11,33 +11,33 @@ import (
 	"lockstep/internal/segment"
 )
 
-// staged is a staged segment. Its file becomes the .log file.
-type staged struct {
+// stagedSegment is a segment whose staged file becomes the broker's .log file.
+type stagedSegment struct {
 	segment.Extent
-	// follows is the end of the segment before it. It is part of the file's name, so that lost batches are never taken for a gap.
-	follows      int64
+	// previousEnd is the end offset of the previous segment. It is in the file's name, so lost batches are never mistaken for a gap.
+	previousEnd  int64
 	checkpointed int64 // the size that its checkpoint covers
 }
 
 const (
-	noSegment = -1 // what the first segment follows
+	noSegment = -1 // the previousEnd of the first segment
 
-	stagedName       = "_%d_%d_%d" // after the id: partition, follows, base offset
+	stagedName       = "_%d_%d_%d" // follows the id: partition, previousEnd, base offset
 	checkpointSuffix = ".checkpoint"
 )
 
-func (l *Log) path(s staged) string {
-	return filepath.Join(l.dir.Path, l.topic.id+fmt.Sprintf(stagedName, l.partition, s.follows, s.Base))
+func (l *Log) path(s stagedSegment) string {
+	return filepath.Join(l.dir.Path, l.topic.id+fmt.Sprintf(stagedName, l.partition, s.previousEnd, s.Base))
 }
 
-func parseStagedName(name string) (partition int32, s staged, ok bool) {
-	_, err := fmt.Sscanf(name, stagedName, &partition, &s.follows, &s.Base)
-	exact := err == nil && name == fmt.Sprintf(stagedName, partition, s.follows, s.Base)
-	return partition, s, exact && partition >= 0 && s.Base >= max(0, s.follows)
+func parseStagedName(name string) (partition int32, s stagedSegment, ok bool) {
+	_, err := fmt.Sscanf(name, stagedName, &partition, &s.previousEnd, &s.Base)
+	exact := err == nil && name == fmt.Sprintf(stagedName, partition, s.previousEnd, s.Base)
+	return partition, s, exact && partition >= 0 && s.Base >= max(0, s.previousEnd)
 }
 
-// checkpoint saves reading the segment again. It is written once the batches are durable, and need not be durable itself.
-func (l *Log) checkpoint(s *staged, b *segment.Builder, file *os.File) error {
+// checkpoint syncs the segment and saves b's state, so that a restart need not read it again. The checkpoint itself is not synced.
+func (l *Log) checkpoint(s *stagedSegment, b *segment.Builder, file *os.File) error {
 	if s.Size-s.checkpointed < checkpointBytes {
 		return nil
 	}
@@ -49,8 +49,8 @@ func (l *Log) checkpoint(s *staged, b *segment.Builder, file *os.File) error {
 	return l.dir.Access.writeFile(l.path(*s)+checkpointSuffix, b.Checkpoint())
 }
 
-// readCheckpoint returns nil if the segment has no valid one.
-func (l *Log) readCheckpoint(s staged) *segment.Builder {
+// readCheckpoint returns nil if the segment has no valid checkpoint.
+func (l *Log) readCheckpoint(s stagedSegment) *segment.Builder {
 	raw, err := os.ReadFile(l.path(s) + checkpointSuffix)
 	if err != nil {
 		return nil
@@ -70,8 +70,8 @@ func (l *Log) builderAfter(previous *segment.Builder, base int64) *segment.Build
 	return previous.Next(base)
 }
 
-// rebuild reads a segment from its checkpoint on, as far as it is valid, and updates s. It also returns the file's size.
-func (l *Log) rebuild(s *staged, previous *segment.Builder) (*segment.Builder, int64, error) {
+// rebuild reads a segment from its checkpoint up to the first invalid batch, and updates s. It also returns the file's size.
+func (l *Log) rebuild(s *stagedSegment, previous *segment.Builder) (*segment.Builder, int64, error) {
 	f, err := open(l.path(*s), os.O_RDONLY)
 	if err != nil {
 		return nil, 0, err
@@ -85,8 +85,8 @@ func (l *Log) rebuild(s *staged, previous *segment.Builder) (*segment.Builder, i
 
 	b := l.readCheckpoint(*s)
 	switch {
-	case b == nil && previous == nil && s.follows != noSegment, b != nil && b.Size > info.Size():
-		return nil, 0, ErrLost // no crash does this
+	case b == nil && previous == nil && s.previousEnd != noSegment, b != nil && b.Size > info.Size():
+		return nil, 0, ErrLost // a crash cannot cause this, so the files were changed from outside
 	case b == nil:
 		b = l.builderAfter(previous, s.Base)
 	}
@@ -97,8 +97,8 @@ func (l *Log) rebuild(s *staged, previous *segment.Builder) (*segment.Builder, i
 	return b, info.Size(), err
 }
 
-// rebuildWhole is rebuild for a segment whose extent is known.
-func (l *Log) rebuildWhole(s staged, previous *segment.Builder) (*segment.Builder, error) {
+// rebuildExact is like rebuild, but fails unless the file still has exactly the extent in s.
+func (l *Log) rebuildExact(s stagedSegment, previous *segment.Builder) (*segment.Builder, error) {
 	want := s.Extent
 	b, size, err := l.rebuild(&s, previous)
 	if err == nil && (s.Extent != want || size != want.Size) {
@@ -107,28 +107,28 @@ func (l *Log) rebuildWhole(s staged, previous *segment.Builder) (*segment.Builde
 	return b, err
 }
 
-// recover keeps the longest valid beginning of the log that an earlier process left.
+// recover keeps the longest valid prefix of the log that an earlier process has left.
 func (l *Log) recover() error {
 	if l.recovered {
 		return nil
 	}
 	l.recovered = true
-	slices.SortFunc(l.segments, func(a, b staged) int { return cmp.Compare(a.Base, b.Base) })
+	slices.SortFunc(l.segments, func(a, b stagedSegment) int { return cmp.Compare(a.Base, b.Base) })
 
 	var previous *segment.Builder
 	end := int64(noSegment)
 	for i := range l.segments {
 		s := &l.segments[i]
-		if s.follows != end {
-			return l.cut(i)
+		if s.previousEnd != end {
+			return l.truncate(i)
 		}
 
 		b, size, err := l.rebuild(s, previous)
 		if err != nil {
 			return err
 		}
-		if i > 0 && s.Size == 0 { // its name alone must not move the log's end
-			return l.cut(i)
+		if i > 0 && s.Size == 0 { // an empty segment must not advance the log end offset
+			return l.truncate(i)
 		}
 		if err := l.trim(s, b, size); err != nil {
 			return err
@@ -138,9 +138,9 @@ func (l *Log) recover() error {
 	return nil
 }
 
-// trim cuts a torn batch from a recovered segment. It also grants access again, since a crash may have come before that.
-func (l *Log) trim(s *staged, b *segment.Builder, size int64) error {
-	if l.topic.note.Get().Sealed {
+// trim removes a partly written batch from a recovered segment. It also grants access again, in case a crash prevented that.
+func (l *Log) trim(s *stagedSegment, b *segment.Builder, size int64) error {
+	if l.topic.manifest.Get().Sealed {
 		return nil
 	}
 

@@ -119,7 +119,7 @@ func (r *rig) create() broker.TopicInfo {
 	return info
 }
 
-// interrupt loses the response to a CreateTopic that has made this many partitions.
+// interrupt loses the response to a CreateTopic after it has created this many partitions.
 func (r *rig) interrupt(partitions int32) {
 	r.broker.Create = func(_ context.Context, name string, _ int32, _ map[string]string) (broker.TopicInfo, error) {
 		if partitions > 0 {
@@ -133,7 +133,7 @@ func (r *rig) interrupt(partitions int32) {
 	r.broker.Create = nil
 }
 
-// finish creates the topic, and wants its batches on the broker and nothing else left.
+// finish creates the topic, and expects its batches on the broker and no leftover files.
 func (r *rig) finish() {
 	r.Helper()
 	r.create()
@@ -148,7 +148,7 @@ func (r *rig) finish() {
 		}
 	}
 
-	notes, _ := os.ReadDir(filepath.Join(r.cfg.DataDir, notesDir))
+	notes, _ := os.ReadDir(filepath.Join(r.cfg.DataDir, manifestDir))
 	if left := r.broker.Leftovers(); len(left)+len(notes) > 0 {
 		r.Errorf("left behind: %v %v", left, notes)
 	}

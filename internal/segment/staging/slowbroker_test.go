@@ -13,7 +13,7 @@ import (
 	"lockstep/internal/testkit/stagingtest"
 )
 
-// delayTopicID makes a partition's folder look as it does until the broker's scheduler comes to it.
+// delayTopicID makes a partition's folder look as it does before the broker has written the topic id.
 func (r *rig) delayTopicID(partition int32) (write func()) {
 	folder := r.broker.Logs(r.key.Name)[partition].Folder
 	path := filepath.Join(folder, segment.PartitionMetadata)
@@ -37,7 +37,7 @@ func TestLoadCountsOnlyWithTheTopicID(t *testing.T) {
 	})
 }
 
-func TestLateTopicIDCostsNoCopy(t *testing.T) {
+func TestLateTopicIDDoesNotRepeatTheCopy(t *testing.T) {
 	run(t, func(r *rig) {
 		r.fill()
 		staged := r.stage()
@@ -78,7 +78,7 @@ func (b *openingBroker) LogDirs(ctx context.Context, name string, partitions int
 	return b.Broker.LogDirs(ctx, name, partitions)
 }
 
-func TestLogsThatAreBeingOpenedAreNoObstacle(t *testing.T) {
+func TestStagingWorksWhileLogsAreBeingOpened(t *testing.T) {
 	run(t, func(r *rig) {
 		r.cfg.Broker = &openingBroker{Broker: r.broker, topic: r.key.Name}
 		r.restart()

@@ -12,78 +12,78 @@ import (
 // Status says whether new replicas are written as segment files.
 type Status struct {
 	Enabled  bool
-	Examined bool   // Usable is known
-	Usable   bool   // the broker has loaded the examination's files, and nothing has failed lately
-	Reason   string // why not, and what to do
+	Examined bool   // whether Usable is known yet
+	Usable   bool   // the broker has passed the self-test, and nothing has failed recently
+	Reason   string // why Usable is false, and what to do
 
-	Topics, Bytes int64 // loaded since the start
+	Topics, Bytes int64 // loaded since the node started
 }
 
-// How long segment files are not used. A restart of the broker ends each pause.
+// How long segment files are not used after a failure. A restart of the broker ends each pause.
 const (
-	pauseAfterCheck   = 5 * time.Second  // the examination's checks are cheap, and the owner may be mending the cause
-	pauseAfterTopic   = time.Minute      // the cause may be in a log directory that the examination does not use
-	pauseAfterFailure = 10 * time.Minute // a copy may have been lost
+	pauseAfterCheck   = 5 * time.Second  // the self-test's checks are cheap, and the operator may be fixing the cause
+	pauseAfterTopic   = time.Minute      // the cause may be in a log directory that the self-test does not use
+	pauseAfterFailure = 10 * time.Minute // the work of a whole copy may have been wasted
 )
 
 const reasonOff = "recovery.write_segments is off"
 
-// verdict is what is known of the broker.
-type verdict struct {
-	passed bool   // it has loaded the examination's files
+// usability records whether segment files can be used with the broker.
+type usability struct {
+	passed bool   // the broker has passed the self-test
 	reason string // why no copy may begin
 	until  time.Time
 }
 
-// unusable is an ErrUnusable with its reason.
-type unusable struct {
+// unusableError is an ErrUnusable with its reason, and with the time for which segment files are not used.
+type unusableError struct {
 	reason string
 	pause  time.Duration
 }
 
-func (u *unusable) Error() string { return ErrUnusable.Error() + ": " + u.reason }
-func (u *unusable) Unwrap() error { return ErrUnusable }
+func (u *unusableError) Error() string { return ErrUnusable.Error() + ": " + u.reason }
+func (u *unusableError) Unwrap() error { return ErrUnusable }
 
-// refusal is the error of a check.
-func refusal(format string, args ...any) error {
-	return &unusable{reason: fmt.Sprintf(format, args...), pause: pauseAfterCheck}
+// checkFailed returns the ErrUnusable for a failed check of a precondition.
+func checkFailed(format string, args ...any) error {
+	return &unusableError{reason: fmt.Sprintf(format, args...), pause: pauseAfterCheck}
 }
 
-// failure is the error of a write or a load.
-func failure(format string, args ...any) error {
-	return &unusable{reason: fmt.Sprintf(format, args...), pause: pauseAfterFailure}
+// writeFailed returns the ErrUnusable for a failed write or load, which causes the longest pause.
+func writeFailed(format string, args ...any) error {
+	return &unusableError{reason: fmt.Sprintf(format, args...), pause: pauseAfterFailure}
 }
 
-// Status never blocks.
+// Status returns the current status. It never blocks.
 func (a *Area) Status() Status {
 	if a == nil || !a.cfg.Enabled {
 		return Status{Reason: reasonOff}
 	}
 
-	v := a.verdict.Get()
+	v := a.usability.Get()
 	return Status{Enabled: true, Examined: v.passed || v.reason != "", Usable: v.passed && v.reason == "", Reason: v.reason,
 		Topics: a.loads.Load(), Bytes: a.bytes.Load()}
 }
 
-// Findings name the loaded folders that the broker may not write. It never blocks.
+// Findings reports the loaded folders that the broker may not write. It never blocks.
 func (a *Area) Findings() []finding.Finding { return a.guard.Findings() }
 
 // LoadedFolders counts the partitions' folders that still belong to the node's user.
 func (a *Area) LoadedFolders() int { return a.guard.Folders() }
 
-// Usable is Status().Usable, but waits for the end of an examination.
+// Usable returns Status().Usable, but first waits for the result of the self-test.
 func (a *Area) Usable(ctx context.Context) bool {
-	return a.Status().Enabled && a.awaitExamination(ctx) == nil && a.Status().Usable
+	return a.Status().Enabled && a.awaitSelfTest(ctx) == nil && a.Status().Usable
 }
 
-// report shows an ErrUnusable in Status for at least a while. It ignores other errors.
+// report shows an ErrUnusable in Status for the error's pause, or for atLeast if that is longer. It ignores other errors.
 func (a *Area) report(err error, atLeast time.Duration) {
-	u, ok := errors.AsType[*unusable](err)
+	u, ok := errors.AsType[*unusableError](err)
 	if !ok {
 		return
 	}
 
-	before := a.changeVerdict(func(v *verdict) {
+	before := a.updateUsability(func(v *usability) {
 		v.reason, v.until = u.reason, time.Now().Add(max(u.pause, atLeast, time.Until(v.until)))
 	})
 	if before.reason != u.reason {
@@ -91,26 +91,26 @@ func (a *Area) report(err error, atLeast time.Duration) {
 	}
 }
 
-func (a *Area) changeVerdict(change func(*verdict)) (before verdict) {
+func (a *Area) updateUsability(change func(*usability)) (before usability) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	before = a.verdict.Get()
+	before = a.usability.Get()
 	v := before
 	change(&v)
-	a.verdict.Set(v)
+	a.usability.Set(v)
 	return before
 }
 
-// awaitExamination returns nil once the broker has passed. Another topic's failure does not end a copy that is under way.
-func (a *Area) awaitExamination(ctx context.Context) error {
+// awaitSelfTest returns nil once the broker has passed the self-test, even if another topic has failed since then.
+func (a *Area) awaitSelfTest(ctx context.Context) error {
 	for {
-		v, changed := a.verdict.Changed()
+		v, changed := a.usability.Changed()
 		switch {
 		case v.passed:
 			return nil
 		case v.reason != "":
-			return refusal("%s", v.reason)
+			return checkFailed("%s", v.reason)
 		}
 
 		select {

@@ -16,31 +16,31 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// errLongName does not show in Status, which would send all other topics by Produce too.
+// errLongName is not shown in Status, because all other topics would then be copied with Produce too.
 var errLongName = fmt.Errorf("%w: the broker has several log directories, and cannot be told which one to use for so long a name", ErrUnusable)
 
-// Topic is the staged files of one topic. It is safe for concurrent use.
+// Topic manages the staged files of one topic. It is safe for concurrent use.
 //
-// Each of its log directories has its tag: a file that is named by its id, and holds its name. The tag is made first and
-// removed last, so it shows a wiped directory, and files whose note was lost. Each of its folders has an empty tag.
+// Each of its log directories has a tag file, which is named after id and holds the topic's name. The tag is created first and
+// removed last, so it reveals a wiped directory, and files whose manifest was lost. Each partition folder has an empty tag file.
 type Topic struct {
 	area *Area
 	key  Key
 	id   string
 
-	note   watch.Value[note] // set while the name is locked
-	limits watch.Value[segment.Limits]
-	ended  atomic.Pointer[error] // why the files are of no more use
-	// untidy says that there may be files or folders which only a listing finds. The name's lock guards it.
-	untidy bool
+	manifest watch.Value[manifest] // set while the name is locked
+	limits   watch.Value[segment.Limits]
+	failure  atomic.Pointer[error] // why the files can no longer be used
+	// needsListing means that there may be files or folders which only a directory listing finds. The name's lock guards it.
+	needsListing bool
 
 	mu   sync.Mutex // guards logs
 	logs map[int32]*Log
 }
 
-func (a *Area) add(n note, untidy bool) *Topic {
-	t := &Topic{area: a, key: n.Key, id: n.ID, untidy: untidy, logs: make(map[int32]*Log)}
-	t.note.Set(n)
+func (a *Area) add(n manifest, needsListing bool) *Topic {
+	t := &Topic{area: a, key: n.Key, id: n.ID, needsListing: needsListing, logs: make(map[int32]*Log)}
+	t.manifest.Set(n)
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -48,13 +48,13 @@ func (a *Area) add(n note, untidy bool) *Topic {
 	return t
 }
 
-// Stage begins or continues the files that will replace an empty topic, and unseals them. config has the topic's configs; the
-// others are the broker's defaults. After ErrUnusable the copy must go by Produce. After other errors, try again.
+// Stage begins or resumes the files that will replace an empty topic, and unseals them. config overrides the broker's default
+// topic configs. After ErrUnusable, the topic must be copied with Produce requests. After other errors, try again.
 func (a *Area) Stage(ctx context.Context, key Key, empty broker.TopicInfo, config map[string]string) (*Topic, error) {
 	status, t := a.Status(), a.topic(key)
-	underWay := t != nil && t.err() == nil && a.verdict.Get().passed
-	if status.Reason != "" && !underWay {
-		return nil, refusal("%s", status.Reason)
+	inProgress := t != nil && t.err() == nil && a.usability.Get().passed
+	if status.Reason != "" && !inProgress {
+		return nil, checkFailed("%s", status.Reason)
 	}
 
 	unlock, err := a.lock(ctx, key.Name)
@@ -68,8 +68,8 @@ func (a *Area) Stage(ctx context.Context, key Key, empty broker.TopicInfo, confi
 	return t, err
 }
 
-// stage puts the files into the log directories of the topic like. The name is locked.
-func (a *Area) stage(ctx context.Context, key Key, like broker.TopicInfo, config map[string]string) (*Topic, error) {
+// stage stages files in the log directories of the topic template. The caller must hold the name's lock.
+func (a *Area) stage(ctx context.Context, key Key, template broker.TopicInfo, config map[string]string) (*Topic, error) {
 	if _, err := a.checkRelease(ctx); err != nil {
 		return nil, err
 	}
@@ -77,57 +77,57 @@ func (a *Area) stage(ctx context.Context, key Key, like broker.TopicInfo, config
 	if err != nil {
 		return nil, err
 	}
-	found, err := a.locate(ctx, like)
+	found, err := a.locate(ctx, template)
 	if err != nil {
 		return nil, err
 	}
-	if found.Several && !segment.CanChooseLogDir(key.Name, like.Partitions-1) {
+	if found.MultipleDirs && !segment.CanChooseLogDir(key.Name, template.Partitions-1) {
 		a.cfg.Logger.Warn("a topic is copied by Produce, not as segment files", "topic", key.Name, "error", errLongName)
 		return nil, errLongName
 	}
 
 	t := a.topic(key)
 	if t != nil {
-		if err := t.withdraw(ctx); err != nil {
+		if err := t.cleanFolders(ctx); err != nil {
 			return nil, err
 		}
 	}
-	if t != nil && !t.continuesIn(found) {
+	if t != nil && !t.canResumeIn(found) {
 		if err := t.discard(ctx); err != nil {
 			return nil, err
 		}
 		t = nil
 	}
 	if t == nil {
-		t = a.add(note{Key: key, ID: fmt.Sprintf("%s%016x", prefix, rand.Uint64())}, false)
+		t = a.add(manifest{Key: key, ID: fmt.Sprintf("%s%016x", prefix, rand.Uint64())}, false)
 	}
 
 	t.limits.Set(limits)
-	if err := t.extend(found, like.UUID); err != nil {
-		return nil, errors.Join(refusal("%s", explain(err)), t.discard(ctx))
+	if err := t.extend(found, template.UUID); err != nil {
+		return nil, errors.Join(checkFailed("%s", explain(err)), t.discard(ctx))
 	}
 	return t, nil
 }
 
-func (t *Topic) continuesIn(found layout) bool {
-	n := t.note.Get()
+func (t *Topic) canResumeIn(found layout) bool {
+	n := t.manifest.Get()
 	return t.err() == nil && !n.isLoaded() && found.covers(n.Layout) && !t.wiped()
 }
 
 func (t *Topic) wiped() bool {
-	return slices.ContainsFunc(t.note.Get().Layout.Dirs, func(d logDir) bool { return missing(t.tag(d.Path)) })
+	return slices.ContainsFunc(t.manifest.Get().Layout.Dirs, func(d logDir) bool { return missing(t.tag(d.Path)) })
 }
 
 func (t *Topic) tag(dir string) string { return filepath.Join(dir, t.id) }
 
-// extend unseals the note, and adds the partitions and directories that it lacks. Writing a tag tests the permissions.
+// extend unseals the manifest, and adds missing partitions and directories to it. Writing a tag also tests the permissions.
 func (t *Topic) extend(found layout, empty [16]byte) error {
-	old := t.note.Get()
-	if !old.Sealed && old.Empty == empty && len(old.Layout.Partitions) >= len(found.Partitions) {
+	old := t.manifest.Get()
+	if !old.Sealed && old.EmptyTopicID == empty && len(old.Layout.Partitions) >= len(found.Partitions) {
 		return nil
 	}
 
-	l := layout{Dirs: slices.Clone(old.Layout.Dirs), Partitions: slices.Clone(old.Layout.Partitions), Several: found.Several}
+	l := layout{Dirs: slices.Clone(old.Layout.Dirs), Partitions: slices.Clone(old.Layout.Partitions), MultipleDirs: found.MultipleDirs}
 	for p := len(l.Partitions); p < len(found.Partitions); p++ {
 		dir := found.dirOf(int32(p))
 		if !slices.Contains(l.Dirs, dir) {
@@ -135,7 +135,7 @@ func (t *Topic) extend(found layout, empty [16]byte) error {
 		}
 		l.Partitions = append(l.Partitions, slices.Index(l.Dirs, dir))
 	}
-	if err := t.save(note{Key: t.key, ID: t.id, Layout: l, Empty: empty}); err != nil {
+	if err := t.save(manifest{Key: t.key, ID: t.id, Layout: l, EmptyTopicID: empty}); err != nil {
 		return err
 	}
 	t.hit(failpoint.SegmentsNoted)
@@ -148,16 +148,16 @@ func (t *Topic) extend(found layout, empty [16]byte) error {
 	return nil
 }
 
-// hit passes a failpoint, but not in the examination: a test waits for its own topic.
+// hit triggers a failpoint, except for the Area's own topics, because a test waits for the topic that it has created.
 func (t *Topic) hit(point failpoint.Point) {
 	if failpoint.Enabled && !t.ownedByArea() {
 		failpoint.Hit(point)
 	}
 }
 
-// Partition returns the log of a partition, for one user at a time. For a partition that was added, call Stage again first.
+// Partition returns a partition's log, for use by one goroutine at a time. After adding partitions, call Stage again first.
 func (t *Topic) Partition(n int32) (*Log, error) {
-	if n < 0 || int(n) >= len(t.note.Get().Layout.Partitions) {
+	if n < 0 || int(n) >= len(t.manifest.Get().Layout.Partitions) {
 		return nil, fmt.Errorf("partition %d of topic %s is not staged", n, t.key.Name)
 	}
 
@@ -173,13 +173,13 @@ func (t *Topic) log(partition int32) *Log {
 	defer t.mu.Unlock()
 
 	if t.logs[partition] == nil {
-		t.logs[partition] = &Log{topic: t, partition: partition, dir: t.note.Get().Layout.dirOf(partition)}
+		t.logs[partition] = &Log{topic: t, partition: partition, dir: t.manifest.Get().Layout.dirOf(partition)}
 	}
 	return t.logs[partition]
 }
 
 func (t *Topic) allLogs() []*Log {
-	logs := make([]*Log, len(t.note.Get().Layout.Partitions))
+	logs := make([]*Log, len(t.manifest.Get().Layout.Partitions))
 	for p := range logs {
 		logs[p] = t.log(int32(p))
 	}
@@ -187,36 +187,36 @@ func (t *Topic) allLogs() []*Log {
 }
 
 func (t *Topic) err() error {
-	if err := t.ended.Load(); err != nil {
+	if err := t.failure.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
-// end makes every later use of the files fail, and reports whether it was the first to do so.
-func (t *Topic) end(why error) bool { return t.ended.CompareAndSwap(nil, &why) }
+// invalidate makes every later use of the files fail, and reports whether this was the first call.
+func (t *Topic) invalidate(why error) bool { return t.failure.CompareAndSwap(nil, &why) }
 
-// fail gives the files up after an error, and frees their space at once: the broker needs it if the disk is full. It returns
-// ErrLost or an ErrUnusable. No Log is locked.
+// fail invalidates the files after an error, and frees their space at once, because the broker needs it if the disk is full. It
+// returns ErrLost or an ErrUnusable. The caller must not hold the lock of any Log.
 func (t *Topic) fail(cause error) error {
 	switch {
 	case errors.Is(cause, ErrLost) || t.wiped():
 		cause = ErrLost
 	case !errors.Is(cause, ErrUnusable):
-		cause = failure("%s", explain(cause))
+		cause = writeFailed("%s", explain(cause))
 	}
 
-	if t.end(cause) {
+	if t.invalidate(cause) {
 		t.area.report(cause, pauseAfterTopic)
 		_ = t.removeLogs() // discard tries again
 	}
 	return t.err()
 }
 
-// Seal makes the files durable, and notes that the next CreateTopic loads them. The broker still has the empty topic, and all
-// Logs are closed. Seal waits for the examination.
+// Seal makes the files durable, and records that the next CreateTopic loads them. The broker must still have the empty topic, and
+// all Logs must be closed. Seal waits for the result of the self-test.
 func (t *Topic) Seal(ctx context.Context) error {
-	if err := t.area.awaitExamination(ctx); err != nil {
+	if err := t.area.awaitSelfTest(ctx); err != nil {
 		return err
 	}
 	unlock, err := t.area.lock(ctx, t.key.Name)
@@ -225,7 +225,7 @@ func (t *Topic) Seal(ctx context.Context) error {
 	}
 	defer unlock()
 
-	if err := t.err(); err != nil || t.note.Get().Sealed {
+	if err := t.err(); err != nil || t.manifest.Get().Sealed {
 		return err
 	}
 	empty, err := t.area.cfg.Broker.Topic(ctx, t.key.Name)
@@ -239,15 +239,15 @@ func (t *Topic) Seal(ctx context.Context) error {
 		return t.fail(err)
 	case err != nil:
 		return err
-	case !t.continuesIn(found):
+	case !t.canResumeIn(found):
 		return t.fail(ErrLost)
 	}
-	return t.seal(empty.UUID, found.Several)
+	return t.seal(empty.UUID, found.MultipleDirs)
 }
 
 func (t *Topic) seal(empty [16]byte, several bool) error {
-	n := t.note.Get()
-	n.Sealed, n.Empty, n.Layout.Several = true, empty, several
+	n := t.manifest.Get()
+	n.Sealed, n.EmptyTopicID, n.Layout.MultipleDirs = true, empty, several
 
 	var paths []string
 	for _, l := range t.allLogs() {

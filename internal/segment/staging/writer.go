@@ -6,10 +6,10 @@ import (
 )
 
 const (
-	// bufferBytes is how much of small batches is collected for one write. A larger batch is not copied.
+	// bufferBytes is the size of the buffer that combines small batches into one write. A larger batch is not copied.
 	bufferBytes = 64 << 10
-	// writeBackBytes is how much of a file is given to the disk at a time. Left to itself the kernel would collect gigabytes,
-	// and the fsyncs of Raft logs on that disk would wait for them.
+	// writeBackBytes is the amount of dirty data at which write-back is started. The kernel would otherwise accumulate gigabytes,
+	// and the fsyncs of Raft logs on the same disk would wait for them.
 	writeBackBytes = 2 << 20
 )
 
@@ -17,10 +17,10 @@ const (
 type writer struct {
 	file    *os.File
 	buffer  []byte
-	written int64 // through the page cache
-	dirty   int   // bytes that the disk was not given yet
+	written int64 // bytes written through the page cache
+	dirty   int   // bytes for which write-back has not been started
 
-	blocks     *atomic.Int32 // of all writers
+	blocks     *atomic.Int32 // counts the block buffers of all writers
 	block      []byte        // see direct.go; nil while writes go through the page cache
 	cachedOnly bool          // the file system refuses direct writes
 }

@@ -60,7 +60,7 @@ func TestWritersShareFewBlocks(t *testing.T) {
 	}
 }
 
-// Some file systems accept O_DIRECT, and then refuse a write. An odd position has that effect on most.
+// Some file systems accept O_DIRECT, and then refuse a write. An unaligned position has that effect on most.
 func TestRefusedDirectWriteLosesNothing(t *testing.T) {
 	f, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {

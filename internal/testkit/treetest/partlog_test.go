@@ -18,7 +18,7 @@ var ofClients = []string{
 	"internal/replica/saved/produce.go",    // produces as a client does
 	"internal/groups/deadletter/letter.go", // so do dead letters
 	"internal/segment/producers.go",        // Kafka's own state of any producer
-	"internal/segment/staging/examine.go",  // loads a scratch topic
+	"internal/segment/staging/selftest.go", // loads a scratch topic
 }
 
 // TestOnlyPartlogKnowsTheLog holds the hash, the applier's producer id and the arithmetic of its

@@ -11,33 +11,33 @@ import (
 	"lockstep/internal/sys/durable"
 )
 
-// notesDir is the folder of the notes in data_dir.
-const notesDir = "segments"
+// manifestDir is the folder in data_dir that holds the manifests.
+const manifestDir = "segments"
 
-// note is what data_dir holds of a topic's staged files. It is written before the first of them, and removed after the last.
-type note struct {
-	Key    Key      `json:"key"`
-	ID     string   `json:"id"` // begins the names of its files
-	Layout layout   `json:"layout"`
-	Empty  [16]byte `json:"empty"` // the id of the empty topic that the files replace
+// manifest describes a topic's staged files. It is written to data_dir before the first file, and removed after the last.
+type manifest struct {
+	Key          Key      `json:"key"`
+	ID           string   `json:"id"` // the prefix of the files' names
+	Layout       layout   `json:"layout"`
+	EmptyTopicID [16]byte `json:"empty"` // the topic that the files replace
 
-	// Sealed says that the next CreateTopic loads the files, and so that there may be folders.
-	Sealed bool     `json:"sealed,omitempty"`
-	Logs   []bounds `json:"logs,omitempty"`  // by partition, if sealed
-	Loaded [16]byte `json:"loaded,omitzero"` // the id of the topic that has loaded them
+	// Sealed means that the next CreateTopic loads the files, so partition folders may already exist.
+	Sealed        bool     `json:"sealed,omitempty"`
+	Logs          []bounds `json:"logs,omitempty"`  // by partition, if sealed
+	LoadedTopicID [16]byte `json:"loaded,omitzero"` // the topic that has loaded the files
 }
 
-// bounds describes a staged log. One that ends at 0 gets no folder.
+// bounds describes a staged log. A log whose End is 0 gets no folder.
 type bounds struct {
 	Start int64 `json:"start"`
 	End   int64 `json:"end"`
 	Bytes int64 `json:"bytes"`
 }
 
-func (n note) isLoaded() bool { return n.Loaded != [16]byte{} }
+func (n manifest) isLoaded() bool { return n.LoadedTopicID != [16]byte{} }
 
-// filled returns the partitions in [from, to) that get a folder.
-func (n note) filled(from, to int32) (partitions []int32) {
+// nonEmpty returns the partitions in [from, to) that have a staged log, and so get a folder.
+func (n manifest) nonEmpty(from, to int32) (partitions []int32) {
 	for p := from; p < min(to, int32(len(n.Logs))); p++ {
 		if n.Logs[p].End > 0 {
 			partitions = append(partitions, p)
@@ -46,22 +46,24 @@ func (n note) filled(from, to int32) (partitions []int32) {
 	return partitions
 }
 
-func decodeNote(raw []byte) (n note, ok bool) {
+func decodeManifest(raw []byte) (n manifest, ok bool) {
 	err := json.Unmarshal(raw, &n)
 	outside := func(dir int) bool { return dir < 0 || dir >= len(n.Layout.Dirs) }
 	return n, err == nil && validID(n.ID) && len(n.Logs) <= len(n.Layout.Partitions) && !slices.ContainsFunc(n.Layout.Partitions, outside)
 }
 
-func (a *Area) notePath(id string) string { return filepath.Join(a.cfg.DataDir, notesDir, id+".json") }
+func (a *Area) manifestPath(id string) string {
+	return filepath.Join(a.cfg.DataDir, manifestDir, id+".json")
+}
 
-// save replaces the topic's note. Its name is locked.
-func (t *Topic) save(n note) error {
+// save replaces the topic's manifest. The caller must hold the name's lock.
+func (t *Topic) save(n manifest) error {
 	raw, err := json.Marshal(n)
 	if err != nil {
 		return err
 	}
 
-	path := t.area.notePath(t.id)
+	path := t.area.manifestPath(t.id)
 	if !exists(filepath.Dir(path)) {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), durable.SyncDir(t.area.cfg.DataDir)); err != nil {
 			return err
@@ -71,13 +73,13 @@ func (t *Topic) save(n note) error {
 		return err
 	}
 
-	t.note.Set(n)
+	t.manifest.Set(n)
 	return nil
 }
 
-// forget removes the topic's note. Its name is locked.
-func (t *Topic) forget() error {
-	path := t.area.notePath(t.id)
+// removeManifest deletes the manifest, and removes the topic from the Area. The caller must hold the name's lock.
+func (t *Topic) removeManifest() error {
+	path := t.area.manifestPath(t.id)
 	if !missing(path) {
 		if err := errors.Join(os.Remove(path), durable.SyncDir(filepath.Dir(path))); err != nil {
 			return err
@@ -90,9 +92,9 @@ func (t *Topic) forget() error {
 	return nil
 }
 
-// readNotes removes a damaged note. Its files are then found like those of a lost data_dir.
-func (a *Area) readNotes() error {
-	dir := filepath.Join(a.cfg.DataDir, notesDir)
+// readManifests loads all manifests. It deletes a damaged one, whose files findOrphans then removes.
+func (a *Area) readManifests() error {
+	dir := filepath.Join(a.cfg.DataDir, manifestDir)
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -106,8 +108,8 @@ func (a *Area) readNotes() error {
 			return err
 		}
 
-		n, ok := decodeNote(raw)
-		if ok && path == a.notePath(n.ID) {
+		n, ok := decodeManifest(raw)
+		if ok && path == a.manifestPath(n.ID) {
 			a.add(n, true).resume(listings)
 		} else if err := os.Remove(path); err != nil {
 			return err
@@ -116,14 +118,14 @@ func (a *Area) readNotes() error {
 	return nil
 }
 
-// resume gives each log the files that an earlier process left.
+// resume assigns the files that an earlier process has left to the topic's logs.
 func (t *Topic) resume(listings map[string]map[string][]string) {
-	l := t.note.Get().Layout
+	l := t.manifest.Get().Layout
 	for _, dir := range l.Dirs {
 		if listings[dir.Path] == nil {
 			staged, err := stagedIn(dir.Path)
 			if err != nil {
-				t.end(ErrLost)
+				t.invalidate(ErrLost)
 				return
 			}
 			listings[dir.Path] = staged
@@ -139,6 +141,6 @@ func (t *Topic) resume(listings map[string]map[string][]string) {
 	}
 
 	if !t.area.cfg.Enabled || t.ownedByArea() {
-		t.end(ErrLost)
+		t.invalidate(ErrLost)
 	}
 }

@@ -13,53 +13,53 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-func (m *memory) names() []string { return slices.Sorted(maps.Keys(m.objects)) }
+func (m *memoryStore) names() []string { return slices.Sorted(maps.Keys(m.objects)) }
 
-// flip changes a record of an object, and not its header.
-func (m *memory) flip(name string) { m.objects[name][len(m.objects[name])-1] ^= 1 }
+// flip corrupts a record of an object, but not its header.
+func (m *memoryStore) flip(name string) { m.objects[name][len(m.objects[name])-1] ^= 1 }
 
-// threePoints returns an uploader whose generation is read back.
+// threePoints returns an uploader whose generation has been verified.
 func threePoints(w *world, a *archive.Archive) *Uploader {
 	u := newUploader(a, w)
 	for range 3 {
 		w.write(plain, nil)
 		w.catchUp(u)
 	}
-	w.tend(u)
+	w.maintain(u)
 	return u
 }
 
 func TestDamageBeginsAGenerationAndWarns(t *testing.T) {
 	nextRound := func(w *world, u *Uploader) *Uploader { return u }
 	for name, c := range map[string]struct {
-		harm func(m *memory)
+		harm func(m *memoryStore)
 		then func(*world, *Uploader) *Uploader
 	}{
-		"the store is emptied":    {func(m *memory) { clear(m.objects) }, nextRound},
-		"it loses its beginning":  {func(m *memory) { delete(m.objects, m.names()[0]) }, nextRound},
-		"it loses its last point": {func(m *memory) { delete(m.objects, m.names()[2]) }, nextRound},
-		"the same, and the node restarts": {func(m *memory) { delete(m.objects, m.names()[2]) },
+		"the store is emptied":    {func(m *memoryStore) { clear(m.objects) }, nextRound},
+		"it loses its beginning":  {func(m *memoryStore) { delete(m.objects, m.names()[0]) }, nextRound},
+		"it loses its last point": {func(m *memoryStore) { delete(m.objects, m.names()[2]) }, nextRound},
+		"the same, and the node restarts": {func(m *memoryStore) { delete(m.objects, m.names()[2]) },
 			func(w *world, u *Uploader) *Uploader { return newUploader(u.archive, w) }},
-		"it loses a point in between, within the hour": {func(m *memory) { delete(m.objects, m.names()[1]) },
-			func(w *world, u *Uploader) *Uploader { w.pass(time.Hour + time.Second); return u }},
-		"a record changes, within the day": {func(m *memory) { m.flip(m.names()[1]) },
+		"it loses a point in between, within the hour": {func(m *memoryStore) { delete(m.objects, m.names()[1]) },
+			func(w *world, u *Uploader) *Uploader { w.advanceTime(time.Hour + time.Second); return u }},
+		"a record changes, within the day": {func(m *memoryStore) { m.flip(m.names()[1]) },
 			func(w *world, u *Uploader) *Uploader {
-				w.pass(24 * time.Hour)
-				w.tend(u)
+				w.advanceTime(24 * time.Hour)
+				w.maintain(u)
 				if !u.Report().Incomplete || u.Report().VerifiedMs != 0 {
 					w.t.Errorf("once it is read back: %+v", u.Report())
 				}
 				return u
 			}},
-		"the first object is cut off, within the hour": {func(m *memory) { m.objects[m.names()[0]] = []byte{} },
+		"the first object is cut off, within the hour": {func(m *memoryStore) { m.objects[m.names()[0]] = []byte{} },
 			func(w *world, u *Uploader) *Uploader { u.listingDue.Store(true); return u }},
-		"an object is on a bad sector": {func(m *memory) { m.unreadable = m.names()[0] }, nextRound},
-		"the last header is damaged": {func(m *memory) { m.objects[m.names()[2]][40] ^= 1 },
+		"an object is on a bad sector": {func(m *memoryStore) { m.unreadable = m.names()[0] }, nextRound},
+		"the last header is damaged": {func(m *memoryStore) { m.objects[m.names()[2]][40] ^= 1 },
 			func(w *world, u *Uploader) *Uploader { return newUploader(u.archive, w) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 1)
-			m, a := newMemory()
+			m, a := newMemoryStore()
 			w.simulate(func(t *testing.T) {
 				u := threePoints(w, a)
 				u.cfg.Keep = 100 * time.Hour
@@ -88,13 +88,13 @@ func TestDamageBeginsAGenerationAndWarns(t *testing.T) {
 }
 
 func TestEmptiedDirectoryIsAnError(t *testing.T) {
-	for name, empty := range map[string]func(*world, *memory){
-		"between two points": func(_ *world, m *memory) { clear(m.objects) },
-		"during a point":     func(w *world, m *memory) { w.meanwhile = func() { clear(m.objects); w.meanwhile = nil } },
+	for name, empty := range map[string]func(*world, *memoryStore){
+		"between two points": func(_ *world, m *memoryStore) { clear(m.objects) },
+		"during a point":     func(w *world, m *memoryStore) { w.meanwhile = func() { clear(m.objects); w.meanwhile = nil } },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 1)
-			m, a := newMemory()
+			m, a := newMemoryStore()
 			u := threePoints(w, a)
 			w.catchUp(u)
 			empty(w, m)
@@ -119,28 +119,28 @@ func TestEmptiedDirectoryIsAnError(t *testing.T) {
 	}
 }
 
-// forgetful is a store that acknowledges one object, and loses it.
-type forgetful struct {
-	*memory
+// lossyStore is a store that acknowledges one object, but loses it.
+type lossyStore struct {
+	*memoryStore
 	number int64
 }
 
-func (f forgetful) Put(ctx context.Context, name string, data []byte) error {
+func (f lossyStore) Put(ctx context.Context, name string, data []byte) error {
 	if n, _ := format.ParseName(name); n.Number == f.number && n.Generation.Number == 1 {
 		return nil
 	}
-	return f.memory.Put(ctx, name, data)
+	return f.memoryStore.Put(ctx, name, data)
 }
 
 func TestNowChecksItsChainInTheStore(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
-	a.Store = forgetful{m, 2}
+	m, a := newMemoryStore()
+	a.Store = lossyStore{m, 2}
 	w.simulate(func(t *testing.T) {
 		for range 100 {
 			w.write(plain, nil)
 		}
-		u := newUploader(a, quiet{w})
+		u := newUploader(a, idleWorld{w})
 		u.Open()
 		defer u.Close()
 		taken, err := u.Now(t.Context(), false)
@@ -152,7 +152,7 @@ func TestNowChecksItsChainInTheStore(t *testing.T) {
 
 func TestNothingIsDeletedBeforeItsSuccessorIsReadBack(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	generations := func() (numbers []int) {
 		for _, g := range must(a.List(t.Context(), "")).Generations {
 			numbers = append(numbers, g.Number)
@@ -162,56 +162,56 @@ func TestNothingIsDeletedBeforeItsSuccessorIsReadBack(t *testing.T) {
 	u := threePoints(w, a)
 	u.fullDue.Store(true)
 	second := w.catchUp(u).point
-	w.tend(u) // so it is verified, and that is not enough
+	w.maintain(u) // verifies it once, which must not be enough
 	m.flip(second.String())
 	for _, want := range [][]int{{1, 2}, {1, 2, 3}, {3}} {
 		w.nowMs += 2 * testKeep.Milliseconds()
-		w.tend(u)
+		w.maintain(u)
 		if !slices.Equal(generations(), want) {
 			t.Fatalf("the generations are %v, want %v", generations(), want)
 		}
 	}
 }
 
-// full is a store that takes nothing while it has more objects than that.
-type full struct {
-	*memory
+// fullStore is a store that rejects writes while it has more objects than its limit.
+type fullStore struct {
+	*memoryStore
 	most *int
 }
 
-func (f full) Put(ctx context.Context, name string, data []byte) error {
+func (f fullStore) Put(ctx context.Context, name string, data []byte) error {
 	if len(f.objects) >= *f.most {
 		return errors.New("the quota is exceeded")
 	}
-	return f.memory.Put(ctx, name, data)
+	return f.memoryStore.Put(ctx, name, data)
 }
 
 func TestFullStoreFreesWhatHasExpired(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	most := 100
-	a.Store = full{m, &most}
+	a.Store = fullStore{m, &most}
 	u := threePoints(w, a)
 	u.fullDue.Store(true)
 	w.catchUp(u)
 	most = len(m.objects)
 	w.write(plain, nil)
 	w.nowMs += 2 * testKeep.Milliseconds()
-	if o := w.tend(u); o.failed == nil {
+	if o := w.maintain(u); o.storeErr == nil {
 		t.Fatalf("%+v", o)
 	}
 	w.catchUp(u)
 	w.checkAll(a)
 }
 
-// counting is a store that counts what is read.
-type counting struct {
-	*memory
+// countingStore is a store that counts reads.
+type countingStore struct {
+	*memoryStore
 	requests, bytes *int64
 }
 
-func (c counting) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
-	data, err := c.memory.Get(ctx, name, offset, length)
+func (c countingStore) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	data, err := c.memoryStore.Get(ctx, name, offset, length)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	*c.requests, *c.bytes = *c.requests+1, *c.bytes+int64(len(data))
@@ -222,9 +222,9 @@ func (c counting) Get(ctx context.Context, name string, offset, length int64) ([
 func TestReadBackTakesOneRequestForEachObjectAndKeepsItsRate(t *testing.T) {
 	const points = 300
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	var requests, bytes, size int64
-	a.Store = counting{m, &requests, &bytes}
+	a.Store = countingStore{m, &requests, &bytes}
 	w.simulate(func(t *testing.T) {
 		u := newUploader(a, w)
 		u.cfg.Keep, u.cfg.BytesPerSecond = 100*time.Hour, 1<<20
@@ -244,7 +244,7 @@ func TestReadBackTakesOneRequestForEachObjectAndKeepsItsRate(t *testing.T) {
 			u.prepare(t.Context(), false, new(outcome))
 			requests, bytes = 0, 0
 			began := time.Now()
-			for u.keeper.step(t.Context(), u.keeper.given.Get()) {
+			for u.maintainer.step(t.Context(), u.maintainer.listing.Get()) {
 			}
 			if took := time.Since(began); requests != want.reads*points || bytes != want.reads*size || took < time.Duration(want.reads)*30*time.Second {
 				t.Errorf("after %s: %d requests for %d of %d bytes in %s", want.after, requests, bytes, size, took)

@@ -27,7 +27,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// loadingBroker is an embedded broker with one topic, which loads the files that it finds when it creates that.
+// loadingBroker is an embedded broker with one topic. When it creates the topic, it loads the segment files that it finds.
 type loadingBroker struct {
 	*broker.Admin
 	*broker.Reader
@@ -35,7 +35,7 @@ type loadingBroker struct {
 	disk   *stagingtest.Broker
 	loaded []stagingtest.Log // nil if it found none
 
-	// after is called with "create" or "delete", and its error is that request's.
+	// after is called with "create" or "delete", and that request returns its error.
 	after func(request string) error
 }
 
@@ -94,14 +94,14 @@ func (c emptyCatalog) Unadopted(ctx context.Context, name string) (bool, error) 
 	return err == nil, nil
 }
 
-// site is a node that restores one topic.
-type site struct {
+// testNode is a node that restores one topic.
+type testNode struct {
 	*attempt
 	t       *testing.T
 	broker  *loadingBroker
 	dataDir string
 
-	batches     int          // that were written, in either way
+	batches     int          // written so far, as segment files or with Produce
 	beforeBatch func() error // its error ends the attempt
 }
 
@@ -113,14 +113,14 @@ type backedUp struct {
 	batches    []int64 // their first offsets; each has two records
 }
 
-func newSite(t *testing.T, log backedUp) *site {
+func newTestNode(t *testing.T, log backedUp) *testNode {
 	_, addr := brokertest.NewEmbedded(t)
 	cfg := broker.Config{BootstrapServer: addr, RequestTimeout: time.Minute, Logger: hclog.NewNullLogger()}
 	b := &loadingBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), cfg: cfg, disk: stagingtest.NewBroker(t, 1),
 		after: func(string) error { return nil }}
 	b.disk.Create, b.disk.Delete = b.CreateTopic, b.DeleteTopic
 
-	s := &site{t: t, broker: b, dataDir: t.TempDir(), beforeBatch: func() error { return nil }}
+	s := &testNode{t: t, broker: b, dataDir: t.TempDir(), beforeBatch: func() error { return nil }}
 	s.attempt = &attempt{Restorer: must(New(Config{DataDir: s.dataDir, Archive: &archive.Archive{Store: store.NewDirectory(t.TempDir())},
 		Setting: func() Setting { return Setting{} }, Adopter: emptyCatalog{broker: b}, Broker: b, Logger: cfg.Logger,
 		Take: func(context.Context, int64, func(string)) error {
@@ -138,17 +138,17 @@ func newSite(t *testing.T, log backedUp) *site {
 	return s
 }
 
-func (s *site) backUp(log backedUp) {
+func (s *testNode) backUp(log backedUp) {
 	topic := Topic{ID: 1, Name: "t", Partitions: log.partitions, Config: map[string]string{"cleanup.policy": log.policy}}
-	s.state = &format.State{Topics: map[uint64]format.Topic{1: {Name: "t", Partitions: log.partitions}}, Partitions: map[format.Place]format.Partition{}}
+	s.state = &format.State{Topics: map[uint64]format.Topic{1: {Name: "t", Partitions: log.partitions}}, Partitions: map[format.TP]format.Partition{}}
 	for n := range log.partitions {
-		s.state.Partitions[topic.place(n)] = format.Partition{Start: log.start, End: log.end, Stored: log.end, Run: 1, Whole: true}
+		s.state.Partitions[topic.tp(n)] = format.Partition{Start: log.start, End: log.end, Stored: log.end, Run: 1, FullyStored: true}
 	}
 
 	w := must(format.NewWriter(nil))
 	for _, base := range log.batches {
 		for n := range log.partitions {
-			w.Add(topic.place(n), 1, tombstones(s.t, base, 1, "ab"), 1)
+			w.Add(topic.tp(n), 1, tombstones(s.t, base, 1, "ab"), 1)
 		}
 	}
 
@@ -163,16 +163,16 @@ func (s *site) backUp(log backedUp) {
 }
 
 // restart forgets what is only in the node's memory.
-func (s *site) restart(writeSegments bool) {
+func (s *testNode) restart(writeSegments bool) {
 	s.cfg.Segments.Close()
 	s.cfg.Segments = must(staging.Open(s.t.Context(), staging.Config{Enabled: writeSegments, DataDir: s.dataDir, Broker: s.broker.disk}))
 	s.startedOver = make(map[string]bool)
 }
 
-func (s *site) restore() error { return s.write(s.t.Context(), s.plan.Topics) }
+func (s *testNode) restore() error { return s.write(s.t.Context(), s.plan.Topics) }
 
 // expect restores, and compares each partition on the broker. Offsets count from the backup's log start, and fillers are in brackets.
-func (s *site) expect(want string) {
+func (s *testNode) expect(want string) {
 	s.t.Helper()
 	if err := s.restore(); err != nil {
 		s.t.Fatal(err)
@@ -180,13 +180,13 @@ func (s *site) expect(want string) {
 
 	topic := s.plan.Topics[0]
 	for n := range topic.Partitions {
-		if got := s.describe(n, s.state.Partitions[topic.place(n)]); got != want {
+		if got := s.describe(n, s.state.Partitions[topic.tp(n)]); got != want {
 			s.t.Fatalf("partition %d is %q, want %q", n, got, want)
 		}
 	}
 }
 
-func (s *site) describe(n int32, part format.Partition) string {
+func (s *testNode) describe(n int32, part format.Partition) string {
 	var words []string
 	add := func(raw []byte) error {
 		it, form := partlog.Of(kafkawire.Batch(raw)), "%d+%d"

@@ -7,8 +7,8 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// flight tracks the uploads in progress. They overlap, to hide the latency of a remote store.
-type flight struct {
+// uploadQueue tracks the uploads in progress. They run concurrently, to hide the latency of a remote store.
+type uploadQueue struct {
 	u       *Uploader
 	pending []*upload // the oldest first
 }
@@ -21,12 +21,12 @@ type upload struct {
 }
 
 // send starts an upload. A complete restore point waits for all earlier uploads, so it never appears without its ancestors.
-func (f *flight) send(ctx context.Context, name format.Name, object []byte) error {
-	beside := format.InFlight - 1
+func (f *uploadQueue) send(ctx context.Context, name format.Name, object []byte) error {
+	maxPending := format.MaxInFlight - 1
 	if name.Complete {
-		beside = 0
+		maxPending = 0
 	}
-	if err := f.await(beside); err != nil {
+	if err := f.await(maxPending); err != nil {
 		return err
 	}
 
@@ -45,9 +45,9 @@ func (f *flight) send(ctx context.Context, name format.Name, object []byte) erro
 	return nil
 }
 
-// await returns when at most left objects are pending. It also collects those that are done anyway.
-func (f *flight) await(left int) error {
-	for len(f.pending) > left || len(f.pending) > 0 && watch.Closed(f.pending[0].done) {
+// await waits until at most maxPending uploads are pending. It also collects the uploads that have already finished.
+func (f *uploadQueue) await(maxPending int) error {
+	for len(f.pending) > maxPending || len(f.pending) > 0 && watch.Closed(f.pending[0].done) {
 		up := f.pending[0]
 		<-up.done
 		up.cancel()
@@ -60,8 +60,8 @@ func (f *flight) await(left int) error {
 	return nil
 }
 
-// abandon cancels all uploads, and waits for them.
-func (f *flight) abandon() {
+// cancelAll cancels all uploads, and waits for them to return.
+func (f *uploadQueue) cancelAll() {
 	for _, up := range f.pending {
 		up.cancel()
 	}

@@ -17,23 +17,22 @@ import (
 )
 
 const (
-	// readAgainAfter is the pause of a verification after an error of the store.
-	readAgainAfter = time.Minute
-	// deletesAtOnce is how many objects are deleted at the same time.
-	deletesAtOnce = 8
+	// verifyRetryDelay is how long verification pauses after an error of the store.
+	verifyRetryDelay     = time.Minute
+	maxConcurrentDeletes = 8
 )
 
-// keeper verifies the backup by reading it back, and deletes expired generations. Both are slow, so it has its own goroutine.
-// It keeps running while uploads fail, because deleting may free a full store.
-type keeper struct {
-	u     *Uploader
-	given watch.Value[*ownListing] // nil while this node is not the uploader
-	// freeing says that a generation has expired, and is deleted once its successor is verified.
+// maintainer verifies the backup by reading it back, and deletes expired generations. Both are slow, so it has its own goroutine.
+// It keeps running while uploads fail, because deleting may free space in a full store.
+type maintainer struct {
+	u       *Uploader
+	listing watch.Value[*ownListing] // nil while this node is not the uploader
+	// freeing means that a generation has expired, and will be deleted once its successor is verified.
 	freeing atomic.Bool
 
-	// Only the goroutine of run uses these.
-	successor, daily *reading
-	inspected        time.Time
+	// Only the goroutine of run uses these fields. successor verifies the generation that replaces the expired ones.
+	successor, daily *verifyPass
+	inspectedAt      time.Time
 }
 
 // ownListing is the cluster's own part of a listing of the store.
@@ -45,26 +44,27 @@ type ownListing struct {
 	rechecked   bool // recheckDamage has run
 	verified    bool // no daily pass is due
 
-	// expiredAll says that expire has done what it can, and undeleted why that was not all.
-	expiredAll bool
-	undeleted  error
+	// expiryDone means that expire has nothing more to do for this listing. expiryErr is the error of its last call.
+	expiryDone bool
+	expiryErr  error
 }
 
-var errSlow = errors.New("the next one must be read back first, and that takes more than half of backup.keep: raise backup.bytes_per_second")
+var errVerifyTooSlow = errors.New("the next generation must be read back first, and that takes more than half of backup.keep: " +
+	"raise backup.bytes_per_second")
 
-func (k *keeper) give(c *ownListing) { k.given.Set(c) }
+func (k *maintainer) setListing(c *ownListing) { k.listing.Set(c) }
 
-func (k *keeper) run(ctx context.Context) {
+func (k *maintainer) run(ctx context.Context) {
 	for {
-		c, changed := k.given.Changed()
+		c, changed := k.listing.Changed()
 		var again <-chan time.Time
 		switch {
 		case c == nil:
 			k.successor, k.daily = nil, nil
 		case k.step(ctx, c) && ctx.Err() == nil:
 			continue
-		case k.daily.underWay() || k.successor.underWay():
-			again = time.After(readAgainAfter)
+		case k.daily.inProgress() || k.successor.inProgress():
+			again = time.After(verifyRetryDelay)
 		default:
 			c.generations = nil // free the large listing; the next one comes within the hour
 		}
@@ -78,42 +78,42 @@ func (k *keeper) run(ctx context.Context) {
 	}
 }
 
-// step does the next piece of work, and reports whether more can be done.
-func (k *keeper) step(ctx context.Context, c *ownListing) bool {
-	if !c.expiredAll || !k.daily.continues(c) {
+// step does the next unit of work, and reports whether more work remains.
+func (k *maintainer) step(ctx context.Context, c *ownListing) bool {
+	if !c.expiryDone || !k.daily.canContinue(c) {
 		more, err := k.expire(ctx, c)
-		c.expiredAll, c.undeleted = !more, err
+		c.expiryDone, c.expiryErr = !more, err
 	}
-	k.freeing.Store(!c.expiredAll)
+	k.freeing.Store(!c.expiryDone)
 
-	// Reading a successor may take most of a day, so the daily pass runs beside it.
+	// Verifying a successor may take most of a day, so the daily pass is interleaved with it.
 	var due []time.Time
-	if !c.expiredAll && k.successor.continues(c) {
+	if !c.expiryDone && k.successor.canContinue(c) {
 		due = append(due, k.successor.due)
 	}
 
 	var verifying bool
-	var unread error
-	if c.expiredAll || due != nil {
+	var verifyErr error
+	if c.expiryDone || due != nil {
 		k.inspect(ctx)
 		k.recheckDamage(ctx, c)
-		verifying, unread = k.verifyNewest(ctx, c)
+		verifying, verifyErr = k.verifyNewest(ctx, c)
 	}
-	if verifying && k.daily.underWay() {
+	if verifying && k.daily.inProgress() {
 		due = append(due, k.daily.due)
 	}
 
 	if ctx.Err() == nil {
-		k.u.update(func(r *Report) { r.Undeleted, r.Unverified = text(c.undeleted), text(unread) })
+		k.u.update(func(r *Report) { r.Undeleted, r.Unverified = errorText(c.expiryErr), errorText(verifyErr) })
 		k.u.announceNotes(c.at)
 	}
 	if due != nil {
 		watch.Pause(ctx, time.Until(slices.MinFunc(due, time.Time.Compare)))
 	}
-	return !c.expiredAll || verifying
+	return !c.expiryDone || verifying
 }
 
-func text(err error) string {
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}
@@ -121,8 +121,8 @@ func text(err error) string {
 }
 
 // inspect periodically checks the bucket's versioning and lifecycle rules for settings that harm the backup.
-func (k *keeper) inspect(ctx context.Context) {
-	if time.Since(k.inspected) < min(time.Hour, k.u.cfg.Keep/4) {
+func (k *maintainer) inspect(ctx context.Context) {
+	if time.Since(k.inspectedAt) < min(time.Hour, k.u.cfg.Keep/4) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -135,27 +135,27 @@ func (k *keeper) inspect(ctx context.Context) {
 		findings = append(findings, finding.New(finding.BackupStore, "%s: %s", c.What, c.Why).WithNext("%s", c.Next))
 	}
 
-	k.inspected = time.Now()
+	k.inspectedAt = time.Now()
 	k.u.update(func(r *Report) { r.OfStore, r.StoreFindings = warnings, findings })
 }
 
 // recheckDamage clears a damage record if its object is readable again, as after fixing a key or removing a delete marker.
-func (k *keeper) recheckDamage(ctx context.Context, c *ownListing) {
+func (k *maintainer) recheckDamage(ctx context.Context, c *ownListing) {
 	if c.rechecked {
 		return
 	}
 	c.rechecked = true
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	n, _ := k.u.book.read()
+	n, _ := k.u.notes.read()
 	for _, d := range n.Damage {
 		i := slices.IndexFunc(c.generations, func(g *archive.Generation) bool { return g.ID == d.Generation })
-		if i < 0 || d.AtMs >= c.at.UnixMilli() || c.generations[i].Gap() != nil {
+		if i < 0 || d.AtMs >= c.at.UnixMilli() || c.generations[i].CheckMissing() != nil {
 			continue
 		}
 		points := c.generations[i].Points
 		at := slices.IndexFunc(points, func(p archive.Point) bool {
-			named, _ := path.Match(d.Object, p.String()) // the star is the only wildcard that a name can have
+			named, _ := path.Match(d.Object, p.String()) // names contain no wildcard other than the * of a missing parent
 			return named
 		})
 		if at < 0 {
@@ -163,7 +163,7 @@ func (k *keeper) recheckDamage(ctx context.Context, c *ownListing) {
 		}
 		for checked, err := range k.u.archive.Check(ctx, points[at:at+1]) {
 			if err == nil && checked.Damage == nil {
-				k.u.book.edit(c.folder, func(n *notes) {
+				k.u.notes.edit(c.folder, func(n *notes) {
 					n.Damage = without(n.Damage, func(other damage) bool { return other.Generation == d.Generation })
 				})
 				k.u.log.Info("an object of the backup can be read again", "object", checked.Point.String())
@@ -173,20 +173,20 @@ func (k *keeper) recheckDamage(ctx context.Context, c *ownListing) {
 	}
 }
 
-// expire deletes the generations that no point within backup.keep needs, right after their successor was read back.
-func (k *keeper) expire(ctx context.Context, c *ownListing) (more bool, err error) {
-	now, vouched := k.u.cluster.Now()
-	if _, folder := k.u.book.read(); !vouched || folder != c.folder {
+// expire deletes the generations that no point within backup.keep needs, as soon as their successor has been verified.
+func (k *maintainer) expire(ctx context.Context, c *ownListing) (more bool, err error) {
+	now, clockAgreed := k.u.cluster.Now()
+	if _, folder := k.u.notes.read(); !clockAgreed || folder != c.folder {
 		return false, nil
 	}
-	if k.successor.continues(c) {
+	if k.successor.canContinue(c) {
 		return k.readSuccessor(ctx, now)
 	}
 
 	expired, successor := k.expired(c.generations, now)
-	if r := k.successor; r != nil { // finish the pass in progress, or a slow one would restart for ever
-		i := slices.IndexFunc(c.generations, func(g *archive.Generation) bool { return g.ID == r.of.ID })
-		if before, begun := k.expired(c.generations[:i+1], now); len(before) > 0 && begun.ID == r.of.ID {
+	if r := k.successor; r != nil { // finish the pass in progress, or a slow pass would restart forever
+		i := slices.IndexFunc(c.generations, func(g *archive.Generation) bool { return g.ID == r.generation.ID })
+		if before, begun := k.expired(c.generations[:i+1], now); len(before) > 0 && begun.ID == r.generation.ID {
 			expired, successor = before, begun
 		}
 	}
@@ -195,17 +195,17 @@ func (k *keeper) expire(ctx context.Context, c *ownListing) (more bool, err erro
 		return false, k.deleteUnfinished(ctx, c, now)
 	}
 	// Reuse a recent verification, or a store that rejects deletions would be reread every hour.
-	if r := k.successor; r == nil || r.of.ID != successor.ID || len(r.left) == 0 && c.at.Sub(r.ended) > readBackEvery {
+	if r := k.successor; r == nil || r.generation.ID != successor.ID || len(r.remaining) == 0 && c.at.Sub(r.ended) > readBackEvery {
 		k.successor = k.planSuccessor(successor, c)
 		return true, nil
 	}
-	if k.successor.underWay() {
+	if k.successor.inProgress() {
 		k.successor.listing = c
 		return k.readSuccessor(ctx, now)
 	}
 
 	g := expired[0]
-	if k.daily != nil && k.daily.of.ID == g.ID { // it would take the deletion for damage
+	if k.daily != nil && k.daily.generation.ID == g.ID { // the daily pass would report the deleted objects as damage
 		k.daily = nil
 	}
 	if err := k.delete(ctx, g.Points); err != nil {
@@ -217,26 +217,26 @@ func (k *keeper) expire(ctx context.Context, c *ownListing) (more bool, err erro
 	return true, nil
 }
 
-func (k *keeper) readSuccessor(ctx context.Context, now time.Time) (more bool, err error) {
+func (k *maintainer) readSuccessor(ctx context.Context, now time.Time) (more bool, err error) {
 	k.freeing.Store(true)
-	if err := k.read(ctx, k.successor); err != nil {
+	if err := k.verifyStep(ctx, k.successor); err != nil {
 		return false, err
 	}
 
 	k.successor.ended = now
 	if now.Sub(k.successor.began()) > k.u.cfg.Keep/2 {
-		return true, errSlow
+		return true, errVerifyTooSlow
 	}
 	return true, nil
 }
 
-// expired returns the deletable generations, and the undamaged newer one that covers all of backup.keep.
-func (k *keeper) expired(generations []*archive.Generation, now time.Time) ([]*archive.Generation, *archive.Generation) {
-	n, _ := k.u.book.read()
+// expired returns the generations that can be deleted, and their successor: an undamaged generation that covers all of backup.keep.
+func (k *maintainer) expired(generations []*archive.Generation, now time.Time) ([]*archive.Generation, *archive.Generation) {
+	n, _ := k.u.notes.read()
 	keep := k.u.longestKeep()
 	limit := now.Add(-keep).UnixMilli()
 	for i, g := range slices.Backward(generations) {
-		if first, ok := g.FirstComplete(); !ok || first.TimeMs >= limit || n.damaged(g.ID) || g.Gap() != nil {
+		if first, ok := g.FirstComplete(); !ok || first.TimeMs >= limit || n.damaged(g.ID) || g.CheckMissing() != nil {
 			continue
 		}
 		young := slices.IndexFunc(generations[:i], func(g *archive.Generation) bool {
@@ -251,16 +251,16 @@ func (k *keeper) expired(generations []*archive.Generation, now time.Time) ([]*a
 }
 
 // deleteUnfinished deletes the leftovers of failed uploads, but only after backup.keep: they may belong to a damaged chain.
-func (k *keeper) deleteUnfinished(ctx context.Context, c *ownListing, now time.Time) error {
+func (k *maintainer) deleteUnfinished(ctx context.Context, c *ownListing, now time.Time) error {
 	limit, all := now.Add(-k.u.longestKeep()).UnixMilli(), c.unfinished
 	c.unfinished = nil
 	return k.delete(ctx, without(all, func(p archive.Point) bool { return p.TimeMs >= limit }))
 }
 
-// delete begins with the newest objects, so that what a crash leaves can still be restored.
-func (k *keeper) delete(ctx context.Context, points []archive.Point) error {
+// delete removes the newest objects first, so that the objects that remain after a crash can still be restored.
+func (k *maintainer) delete(ctx context.Context, points []archive.Point) error {
 	for len(points) > 0 {
-		n := max(0, len(points)-deletesAtOnce)
+		n := max(0, len(points)-maxConcurrentDeletes)
 		step, cancel := context.WithTimeout(ctx, storeTimeout)
 		var deletes errgroup.Group
 		for _, p := range points[n:] {

@@ -14,7 +14,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// MaxSkipOffsets is a limit: skipping that many takes each broker about half an hour per partition by Produce.
+// MaxSkipOffsets limits --skip-offsets. With Produce, padding this many takes a broker about half an hour per partition.
 const MaxSkipOffsets = 10_000_000_000
 
 // Request is what an operator asks for.
@@ -26,17 +26,17 @@ type Request struct {
 	Branch  string    `json:"branch,omitempty"`
 	// AcceptGaps restores the readable part of a restore point that has damaged objects.
 	AcceptGaps bool `json:"accept_gaps,omitempty"`
-	// Compact gives compacted topics only the last record of each key.
+	// Compact restores only the last record of each key in compacted topics.
 	Compact bool `json:"compact,omitempty"`
 	// Config overrides the topics' configs.
 	Config map[string]string `json:"config,omitempty"`
-	// SkipOffsets are added to each partition, without records.
+	// SkipOffsets is the number of empty offsets that are appended to each partition.
 	SkipOffsets  int64 `json:"skip_offsets,omitempty"`
 	WithoutUsers bool  `json:"without_users,omitempty"`
 	Incomplete   bool  `json:"incomplete,omitempty"` // take the newest point, and omit topics that are not fully stored
 }
 
-// Check returns what is wrong with a request, whatever the store holds.
+// Check validates the request without reading the store.
 func (r Request) Check() error {
 	for _, name := range []string{r.Topic, r.As} {
 		if why := kafkawire.TopicNameProblem(name); name != "" && why != "" {
@@ -61,10 +61,11 @@ func (r Request) Check() error {
 	return nil
 }
 
-func choose(ctx context.Context, a *archive.Archive, o Request, own string) (*archive.Choice, error) {
-	w := archive.Wanted{Topic: o.Topic, At: o.At, Cluster: o.Cluster, Branch: o.Branch, Incomplete: o.Incomplete, AcceptGaps: o.AcceptGaps}
-	if o.Topic != "" {
-		w.Own = own // a full restore does not prefer this cluster's own backup
+func choosePoint(ctx context.Context, a *archive.Archive, req Request, ownFolder string) (*archive.Choice, error) {
+	w := archive.Wanted{Topic: req.Topic, At: req.At, Cluster: req.Cluster, Branch: req.Branch,
+		Incomplete: req.Incomplete, AcceptGaps: req.AcceptGaps}
+	if req.Topic != "" {
+		w.Own = ownFolder // a full restore does not prefer this cluster's own backup
 		return a.Choose(ctx, w)
 	}
 
@@ -75,8 +76,8 @@ func choose(ctx context.Context, a *archive.Archive, o Request, own string) (*ar
 	return c, a.CheckDeletions(ctx, c, w)
 }
 
-func (r *Restorer) load(ctx context.Context, p *Plan) ([]archive.Point, *format.State, error) {
-	name, _ := format.ParseName(p.Point) // the plan has a checksum
+func (r *Restorer) loadPoint(ctx context.Context, p *Plan) ([]archive.Point, *format.State, error) {
+	name, _ := format.ParseName(p.Point) // cannot fail: the plan's checksum was verified
 	if r.cfg.Archive == nil {
 		return nil, nil, errNoStore
 	}

@@ -9,18 +9,18 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// namedTopics is how many topics a refusal names.
-const namedTopics = 20
+// maxListedTopics is how many topics an error or warning lists.
+const maxListedTopics = 20
 
 // adoptedTopic is a topic that the cluster imported from one broker's log, as it does with restored topics.
 type adoptedTopic struct {
-	id      uint64
-	logs    *fsm.Adopted
-	knownAs fsm.KnownAs
-	whole   func(fsm.TP) bool // Config.Whole
+	id             uint64
+	logs           *fsm.Adopted
+	knownAs        fsm.KnownAs
+	hasFullReplica func(fsm.TP) bool
 }
 
-// restoredFrom reports whether the topic's imported logs match a restore of the state s. The catalog does not record its origin.
+// restoredFrom reports whether the topic's logs match a restore of state s. The catalog does not record where a topic came from.
 func (t adoptedTopic) restoredFrom(s *format.State, id uint64, skip int64) bool {
 	was := s.Topics[id]
 	if t.knownAs.ID != [16]byte{} || !slices.Equal(t.knownAs.Epochs, was.Epochs) || len(t.logs.Partitions) != int(was.Partitions) {
@@ -28,7 +28,7 @@ func (t adoptedTopic) restoredFrom(s *format.State, id uint64, skip int64) bool 
 	}
 	for n, log := range t.logs.Partitions {
 		flat := t.logs.Transactions || log.Start == log.End
-		if !flat || log.End != s.Partitions[format.Place{Topic: id, Partition: int32(n)}].End+skip {
+		if !flat || log.End != s.Partitions[format.TP{Topic: id, Partition: int32(n)}].End+skip {
 			return false
 		}
 	}
@@ -37,15 +37,15 @@ func (t adoptedTopic) restoredFrom(s *format.State, id uint64, skip int64) bool 
 
 func (t adoptedTopic) lost() bool {
 	for n := range t.logs.Partitions {
-		if !t.whole(fsm.TP{Topic: t.id, Partition: int32(n)}) {
+		if !t.hasFullReplica(fsm.TP{Topic: t.id, Partition: int32(n)}) {
 			return true
 		}
 	}
 	return false
 }
 
-// keep lets --all resume after the restoring node was lost: it puts finished topics in p.Kept, and returns the others.
-func (p *Plan) keep(s *format.State, ids []uint64, adopted map[string]adoptedTopic) (others []uint64, err error) {
+// skipRestored lets --all resume after the restoring node was lost. It adds finished topics to p.Kept, and returns the others.
+func (p *Plan) skipRestored(s *format.State, ids []uint64, adopted map[string]adoptedTopic) (others []uint64, err error) {
 	var lost, foreign []string
 	for _, id := range ids {
 		name := s.Topics[id].Name
@@ -75,8 +75,8 @@ func (p *Plan) keep(s *format.State, ids []uint64, adopted map[string]adoptedTop
 }
 
 func joinFirst(names []string) string {
-	if more := len(names) - namedTopics; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:namedTopics], ", "), more)
+	if more := len(names) - maxListedTopics; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListedTopics], ", "), more)
 	}
 	return strings.Join(names, ", ")
 }

@@ -10,7 +10,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Kafka never merges batches, so a batch for each run of survivors would take its room for good.
+// Kafka never merges batches, so a batch for each sequence of surviving records would waste space permanently.
 func TestSurvivorsStayOneBatchInFiles(t *testing.T) {
 	var records []kafkawire.Record
 	for _, key := range []byte("abacad") {
@@ -28,10 +28,10 @@ func TestSurvivorsStayOneBatchInFiles(t *testing.T) {
 		got = append(got, batch)
 		return err
 	}}
-	l.last.note(0, records)
+	l.last.add(0, records)
 
-	s := &format.State{Partitions: map[format.Place]format.Partition{{}: {End: 6}}}
-	err := l.take(format.Section{Batches: []kafkawire.Batch{b}}, s)
+	s := &format.State{Partitions: map[format.TP]format.Partition{{}: {End: 6}}}
+	err := l.appendSection(format.Section{Batches: []kafkawire.Batch{b}}, s)
 	if want := []string{"1+5: b@1 c@3 a@4 d@5"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q: %v", got, want, err)
 	}

@@ -13,15 +13,15 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// lingering is a store whose listings take a while for each name, and are followed by something.
-type lingering struct {
-	*memory
+// slowListStore is a store whose listings take some time for each name, and which runs a hook after a listing.
+type slowListStore struct {
+	*memoryStore
 	each time.Duration
 	then func()
 }
 
-func (s *lingering) List(ctx context.Context, folder string, visit func(string, int64)) error {
-	for _, name := range s.in(folder) {
+func (s *slowListStore) List(ctx context.Context, folder string, visit func(string, int64)) error {
+	for _, name := range s.namesIn(folder) {
 		if s.each > 0 && !watch.Pause(ctx, s.each) {
 			return context.Cause(ctx)
 		}
@@ -36,10 +36,10 @@ func (s *lingering) List(ctx context.Context, folder string, visit func(string, 
 
 func TestPointThatIsStoredDuringAListingIsNotLost(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	leaving := threePoints(w, a)
 	var last format.Name
-	u := newUploader(&archive.Archive{Keys: testKeys, Store: &lingering{memory: m, then: func() {
+	u := newUploader(&archive.Archive{Keys: testKeys, Store: &slowListStore{memoryStore: m, then: func() {
 		w.write(plain, nil)
 		last = w.catchUp(leaving).point
 	}}}, w)
@@ -48,45 +48,45 @@ func TestPointThatIsStoredDuringAListingIsNotLost(t *testing.T) {
 	}
 }
 
-func TestLongListingStopsNoBackup(t *testing.T) {
+func TestSlowListingDoesNotStopTheBackup(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	w.simulate(func(t *testing.T) {
 		threePoints(w, a)
-		s := &lingering{memory: m, each: 2 * time.Minute}
+		s := &slowListStore{memoryStore: m, each: 2 * time.Minute}
 		u := newUploader(&archive.Archive{Store: s, Keys: testKeys}, w)
 		w.catchUp(u)
 		s.then = func() { t.Error("it is listed again within the hour") }
-		w.pass(time.Hour)
+		w.advanceTime(time.Hour)
 		w.catchUp(u)
-		if s.each, s.then = time.Hour, nil; w.tend(u).failed == nil {
+		if s.each, s.then = time.Hour, nil; w.maintain(u).storeErr == nil {
 			t.Error("it waits for a store that is silent")
 		}
 	})
 }
 
-func TestShareThatGoesDuringTheFirstCopy(t *testing.T) {
+func TestShareUnmountedDuringTheFirstCopy(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	for range 300 {
 		w.write(plain, nil)
 	}
 	u := newUploader(a, w)
-	u.cfg.Directory, u.cfg.passEvery = true, 1
+	u.cfg.Directory, u.cfg.readRetryDelay = true, 1
 	w.meanwhile = func() { w.down[1], w.down[2] = w.reads > 10, w.reads > 10 }
 	u.round(t.Context())
 	w.meanwhile, w.down = nil, nil
 	clear(m.objects)
-	if o := w.tend(u); o.complete || len(m.objects) > 0 {
+	if o := w.maintain(u); o.complete || len(m.objects) > 0 {
 		t.Errorf("%+v, and %d objects", o, len(m.objects))
 	}
 }
 
-func TestShareThatGoesRightAfterItWasListed(t *testing.T) {
+func TestShareUnmountedRightAfterItWasListed(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	threePoints(w, a)
-	u := newUploader(&archive.Archive{Keys: testKeys, Store: &lingering{memory: m, then: func() { clear(m.objects) }}}, w)
+	u := newUploader(&archive.Archive{Keys: testKeys, Store: &slowListStore{memoryStore: m, then: func() { clear(m.objects) }}}, w)
 	if u.cfg.Directory = true; u.round(t.Context()).complete || len(m.objects) > 0 {
 		t.Errorf("%+v, and %d objects", u.Report(), len(m.objects))
 	}
@@ -94,34 +94,34 @@ func TestShareThatGoesRightAfterItWasListed(t *testing.T) {
 
 func TestDamageEndsWhenItsObjectCanBeReadAgain(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	threePoints(w, a)
 	other := format.Keys{"another key, which only one node has, by mistake"}
 	wrong := newUploader(&archive.Archive{Store: m, Keys: other}, w)
 	for range 2 {
-		w.tend(wrong)
+		w.maintain(wrong)
 		if len(wrong.Report().Damage) != 1 {
 			t.Fatalf("%+v", wrong.Report())
 		}
 	}
 	a.Keys = slices.Concat(testKeys, other)
 	u := newUploader(a, w)
-	w.tend(u)
+	w.maintain(u)
 	if u.Report().Damage != nil {
 		t.Errorf("with both keys: %q", u.Report().Damage)
 	}
 }
 
-// The damage was found long ago, the generation went on, and then the store loses it whole.
+// The damage was found long ago, the generation was continued, and then the store loses all of its objects.
 func TestWarningLastsAsLongAsTheLostPoints(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	u := threePoints(w, a)
 	last := w.catchUp(u).point
-	u.noteDamage(last.Generation, last.Time().Add(-2*testKeep), errAway)
+	u.recordDamage(last.Generation, last.Time().Add(-2*testKeep), errAway)
 	clear(m.objects)
 	for _, want := range []int{1, 0} {
-		w.tend(u)
+		w.maintain(u)
 		if len(u.Report().Damage) != want {
 			t.Errorf("%q, want %d", u.Report().Damage, want)
 		}
@@ -129,11 +129,11 @@ func TestWarningLastsAsLongAsTheLostPoints(t *testing.T) {
 	}
 }
 
-func TestProofIsOfOneStore(t *testing.T) {
+func TestVerificationAppliesToOneStore(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	w.catchUp(threePoints(w, a))
-	moved, b := newMemory()
+	moved, b := newMemoryStore()
 	moved.objects = maps.Clone(m.objects)
 	u := newUploader(b, w)
 	u.cfg.Store = "another"
@@ -143,10 +143,10 @@ func TestProofIsOfOneStore(t *testing.T) {
 	}
 }
 
-// Each step of the keeper takes so long that the next generation is old enough before the reading ends.
-func TestSlowReadingStillLetsGenerationsExpire(t *testing.T) {
+// Each step of the maintainer takes so long that the next generation becomes the successor before the verification ends.
+func TestSlowVerificationStillLetsGenerationsExpire(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	w.simulate(func(t *testing.T) {
 		u, warned := newUploader(a, w), false
 		u.cfg.objectBytes = 1
@@ -158,7 +158,7 @@ func TestSlowReadingStillLetsGenerationsExpire(t *testing.T) {
 			w.nowMs += testKeep.Milliseconds() + 1
 			w.catchUp(u)
 			u.prepare(t.Context(), false, new(outcome))
-			u.keeper.step(t.Context(), u.keeper.given.Get())
+			u.maintainer.step(t.Context(), u.maintainer.listing.Get())
 			warned = warned || strings.Contains(u.Report().Undeleted, "raise backup.bytes_per_second")
 		}
 		if first := m.names()[0]; strings.Contains(first, "/000001-") || !warned {
@@ -170,7 +170,7 @@ func TestSlowReadingStillLetsGenerationsExpire(t *testing.T) {
 func TestPointsOfAClockThatWasAheadAreNotTheNewest(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	w := newWorld(t, 1)
-	_, a := newMemory()
+	_, a := newMemoryStore()
 	u := threePoints(w, a)
 	verdict := func(after time.Duration) error {
 		return must(a.Verify(t.Context(), "", func(int64, int64, string) {})).Verdict(time.UnixMilli(w.nowMs).Add(after), time.Hour)
@@ -179,7 +179,7 @@ func TestPointsOfAClockThatWasAheadAreNotTheNewest(t *testing.T) {
 	for _, jump := range []time.Duration{year, 0, 0, time.Minute - year, time.Minute, time.Minute} {
 		w.nowMs += jump.Milliseconds()
 		w.write(plain, nil)
-		if last = w.tend(u).point; jump == year && verdict(-year) == nil {
+		if last = w.maintain(u).point; jump == year && verdict(-year) == nil {
 			t.Error("verify passes a point of the future")
 		}
 	}
@@ -188,9 +188,9 @@ func TestPointsOfAClockThatWasAheadAreNotTheNewest(t *testing.T) {
 	}
 }
 
-func TestIncompleteTakesNoFullCopyOfAQuietCluster(t *testing.T) {
+func TestIncompleteSkipsAnUnfinishedFullCopyOfAnIdleCluster(t *testing.T) {
 	w := newWorld(t, 1)
-	m, a := newMemory()
+	m, a := newMemoryStore()
 	for range 300 {
 		w.write(plain, nil)
 	}
@@ -202,8 +202,8 @@ func TestIncompleteTakesNoFullCopyOfAQuietCluster(t *testing.T) {
 		delete(m.objects, name)
 	}
 	for _, incomplete := range []bool{false, true} {
-		if c := must(a.Choose(t.Context(), archive.Wanted{Incomplete: incomplete})); !c.State.Complete() || c.Notes != nil {
-			t.Errorf("%s, %q", c.Chain[len(c.Chain)-1], c.Notes)
+		if c := must(a.Choose(t.Context(), archive.Wanted{Incomplete: incomplete})); !c.State.Complete() || c.Warnings != nil {
+			t.Errorf("%s, %q", c.Chain[len(c.Chain)-1], c.Warnings)
 		}
 	}
 }
