@@ -16,12 +16,16 @@ import (
 	"github.com/yuin/goldmark/extension"
 	"github.com/yuin/goldmark/renderer/html"
 	"github.com/yuin/goldmark/text"
+	"github.com/yuin/goldmark/util"
 
 	"lockstep/docs"
 )
 
 // Index is the page that lists all others.
 const Index = "README.md"
+
+// longPage is the size in bytes from which a page gets a table of contents. It is about two screens.
+const longPage = 5000
 
 // Page is one rendered page.
 type Page struct {
@@ -57,7 +61,7 @@ func render(files fs.FS, name string) (Page, error) {
 		goldmark.WithRendererOptions(html.WithUnsafe()))
 	tree := markdown.Parser().Parse(text.NewReader(source))
 
-	title := addAnchors(tree, source)
+	title, sections := addAnchors(tree, source)
 	unlinkMissing(tree, files, path.Dir(name))
 	if err := inlinePictures(tree, files, path.Dir(name)); err != nil {
 		return Page{}, err
@@ -65,7 +69,12 @@ func render(files fs.FS, name string) (Page, error) {
 
 	var out strings.Builder
 	err = markdown.Renderer().Render(&out, source, tree)
-	return Page{Title: title, HTML: out.String()}, err
+	page := Page{Title: title, HTML: out.String()}
+	if len(source) >= longPage && len(sections) > 1 {
+		contents := `<ul class="contents" aria-label="Contents">` + strings.Join(sections, "") + "</ul>"
+		page.HTML = strings.Replace(page.HTML, "</h1>", "</h1>"+contents, 1)
+	}
+	return page, err
 }
 
 // find returns the nodes of one type, in the order of the text.
@@ -81,16 +90,14 @@ func find[N ast.Node](parent ast.Node) (all []N) {
 
 var notInAnchor = regexp.MustCompile(`[^\w -]`)
 
-// addAnchors gives headings the ids that GitHub gives them, because the manual's links use those. It returns the first heading.
-func addAnchors(tree ast.Node, source []byte) (title string) {
+// addAnchors gives headings the ids that GitHub gives them, because the manual's links use those. It returns the first heading,
+// and an HTML list item that links to each of the others.
+func addAnchors(tree ast.Node, source []byte) (title string, sections []string) {
 	seen := make(map[string]int)
 	for i, heading := range find[*ast.Heading](tree) {
 		var words strings.Builder
 		for _, t := range find[*ast.Text](heading) {
 			words.Write(t.Value(source))
-		}
-		if i == 0 {
-			title = words.String()
 		}
 
 		anchor := strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(words.String()), ""), " ", "-")
@@ -100,11 +107,18 @@ func addAnchors(tree ast.Node, source []byte) (title string) {
 		}
 		seen[anchor]++
 		heading.SetAttributeString("id", []byte(id))
+
+		if i == 0 {
+			title = words.String()
+			continue
+		}
+		label := util.EscapeHTML([]byte(words.String()))
+		sections = append(sections, fmt.Sprintf(`<li class="level%d"><a href="#%s">%s</a></li>`, heading.Level, id, label))
 	}
-	return title
+	return title, sections
 }
 
-// unlinkMissing turns links to the source tree's other files, such as the changelog, into their text.
+// unlinkMissing turns links to the source tree's other files, such as the changelog, into their text and the file's path.
 func unlinkMissing(tree ast.Node, files fs.FS, dir string) {
 	for _, link := range find[*ast.Link](tree) {
 		target, err := url.Parse(string(link.Destination))
@@ -116,7 +130,8 @@ func unlinkMissing(tree ast.Node, files fs.FS, dir string) {
 		for link.HasChildren() {
 			parent.InsertBefore(parent, link, link.FirstChild())
 		}
-		parent.RemoveChild(parent, link)
+		where := fmt.Sprintf(" (%s in the source tree)", path.Join("docs", dir, target.Path))
+		parent.ReplaceChild(parent, link, ast.NewString([]byte(where)))
 	}
 }
 

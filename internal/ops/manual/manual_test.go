@@ -74,10 +74,33 @@ func TestRender(t *testing.T) {
 	if err != nil || p.Title != "Set data_dir, now" {
 		t.Fatalf("%+v, %v", p, err)
 	}
-	for _, want := range []string{`id="set-data_dir-now"`, `id="steps"`, `id="steps-1"`, "<p>the <em>change</em>log, ", `href="../b.md#x"`,
-		`href="https://kafka.example/"`, `<td align="right">`} {
+	for _, want := range []string{`id="set-data_dir-now"`, `id="steps"`, `id="steps-1"`, `href="../b.md#x"`,
+		"<p>the <em>change</em>log (CHANGELOG.md in the source tree), ", `href="https://kafka.example/"`, `<td align="right">`} {
 		if !strings.Contains(p.HTML, want) {
 			t.Errorf("no %s in %s", want, p.HTML)
+		}
+	}
+}
+
+func TestLongPagesHaveContents(t *testing.T) {
+	const headings = "# Title\n## Run `<script>` & wait\n### Steps\n## Steps\n```sh\n# on kafka-1\n```\n"
+	filling := strings.Repeat("x", longPage)
+	files := fstest.MapFS{
+		"short.md":       {Data: []byte(headings)},
+		"long.md":        {Data: []byte(headings + filling)},
+		"one-section.md": {Data: []byte("# Title\n## Steps\n" + filling)},
+	}
+
+	for name, want := range map[string]string{
+		"short.md":       "</h1>\n<h2",
+		"one-section.md": "</h1>\n<h2",
+		"long.md": `</h1><ul class="contents" aria-label="Contents">` +
+			`<li class="level2"><a href="#run-script--wait">Run &lt;script&gt; &amp; wait</a></li>` +
+			`<li class="level3"><a href="#steps">Steps</a></li>` +
+			`<li class="level2"><a href="#steps-1">Steps</a></li></ul>`,
+	} {
+		if p, err := render(files, name); err != nil || !strings.Contains(p.HTML, want) {
+			t.Errorf("%s: no %q in %.500s (%v)", name, want, p.HTML, err)
 		}
 	}
 }
