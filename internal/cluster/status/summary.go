@@ -108,11 +108,7 @@ func (s *Cluster) replicatedRecords() Answer {
 		return Answer{LevelWarn, atRisk, "some records may be on one disk only; " + count}
 	}
 
-	safe := Answer{LevelGood, "safe", fmt.Sprintf("%s; each has %d or more complete replicas", count, r.Fewest)}
-	if r.UnderReplicated > 0 {
-		safe.Level = LevelWarn
-	}
-	return safe
+	return Answer{LevelGood, "safe", fmt.Sprintf("%s; each has %d or more complete replicas", count, r.Fewest)}
 }
 
 // whyUncounted returns why the count of replicas cannot be trusted, or "" if it can.

@@ -66,6 +66,9 @@ func TestSummaryWhileNodesStop(t *testing.T) {
 		watch.Pause(t.Context(), 20*time.Second)
 		summarizes(t, asked.Cluster.Status(), "records: safe: 4 of 4 .* 2 or more", "clients: served", "1 causes",
 			`node 2 is down for 2\d s: nothing listens .*lost-machine.md`)
+		if st := asked.Cluster.Status(); st.Summary().Records.Level != status.LevelGood {
+			t.Errorf("the answer \"safe\" is shown as a warning: %+v", st.Summary().Records)
+		}
 		if m := asked.Cluster.Members()[1]; m.Absence == nil || m.Absence.Seconds < 20 || m.Problem != "" {
 			t.Errorf("member %+v", m)
 		}

@@ -103,7 +103,11 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 func (p *Parts) newLastHour(self int32, n *raftnode.Node) *lasthour.Recorder {
 	serving := func() []int32 {
 		_, registered := n.CatalogNodes()
-		return slices.DeleteFunc(n.ListedNodes(registered), func(id int32) bool { return id == n.Witness() })
+		return slices.DeleteFunc(n.ListedNodes(registered), func(id int32) bool {
+			// A peer that has not joined serves no clients, so the sums are complete without it.
+			joined := id == self || registered[id] != nil && registered[id].State != fsm.NodeAwaited
+			return !joined || id == n.Witness()
+		})
 	}
 	alive := func(id int32) bool { return p.Monitor.Announcements()[id] != nil }
 

@@ -1,11 +1,15 @@
 package admin
 
 import (
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lockstep/internal/cluster/lasthour"
+	"lockstep/internal/sys/watch"
+	"lockstep/internal/testkit/clustertest"
 )
 
 // troubledHour lacks node 2 from minute 20 to 30, and has no requests in its last minute.
@@ -50,4 +54,30 @@ func TestPageDrawsTheLastHour(t *testing.T) {
 
 	p.Hour.Samples = p.Hour.Samples[360:]
 	wantText(t, renderedView(t, p, ""), "Traffic since 11:30")
+}
+
+// A node that has not joined serves no clients, so the charts are complete without it.
+func TestChartsMissOnlyNodesThatHaveJoined(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		one := r.Members[1].Cluster
+		missing := func() []int32 {
+			watch.Pause(t.Context(), 3*lasthour.Interval)
+			samples := one.LastHour.Hour().Samples
+			return samples[len(samples)-1].Missing
+		}
+
+		r.Stop(3)
+		if got := missing(); !slices.Equal(got, []int32{3}) {
+			t.Errorf("while node 3 is down, the nodes %v are missing", got)
+		}
+
+		if _, err := one.RemoveNode(r.Ctx(), 3, true); err != nil {
+			t.Fatal(err)
+		}
+		if got := missing(); got != nil {
+			t.Errorf("while a new node 3 is awaited, the nodes %v are missing", got)
+		}
+	})
 }
