@@ -16,6 +16,28 @@ var writePage = flag.Bool("write-page", false, "write docs/reference/settings.md
 
 const settingsPage = "../docs/reference/settings.md"
 
+// commonSettings begins the page. A test of lockstep init checks that it names exactly the settings that init writes.
+const commonSettings = `
+Most clusters need only the settings in this table, and ''lockstep init'' writes them for you. It adds settings under [ssl](#ssl) and [broker](#broker) if your broker uses TLS or SASL. You can leave all others at their defaults.
+
+| Settings | Purpose |
+|---|---|
+| [''node.id''](#node), [''cluster.id''](#cluster) | Identify the node and its cluster. |
+| [''data_dir''](#data_dir) | Where the node keeps its Raft logs. |
+| [''listeners''](#listeners), [''advertised_listeners''](#advertised_listeners) | Where clients connect, as in Kafka. |
+| [''broker.bootstrap_server''](#broker) | Where the node reaches its own broker. |
+| [''raft.listen''](#raft), [''raft.peers''](#raft) | Where the nodes reach each other. |
+| [''raft.founders''](#raft), [''raft.bootstrap_quorum''](#raft) | Which nodes may start a new cluster, and when. |
+| [''raft.tls.cert_file''](#raft), [''raft.tls.key_file''](#raft), [''raft.tls.ca_file''](#raft) | Mutual TLS between the nodes. |
+| [''admin.listen''](#admin), [''admin.token_file''](#admin), [''admin.tls.cert_file''](#admin), [''admin.tls.key_file''](#admin) | The port for commands, metrics and the status page, and its protection. |
+| [''scram.key_file''](#scram) | The key that encrypts the passwords of SCRAM users. |
+| [''topics.adopt''](#topics) | Whether the cluster takes over the topics that the broker already has. |
+| [''backup.to''](#backup), [''backup.key_file''](#backup) | Where the backup is stored, and its encryption key. **There is no backup until you set ''backup.to''**, for example with ''lockstep init --set''. |
+
+## How to set a value
+
+`
+
 // TestSettingsPage generates the page of settings from reference.yaml.
 func TestSettingsPage(t *testing.T) {
 	raw, err := os.ReadFile("reference.yaml")
@@ -23,7 +45,8 @@ func TestSettingsPage(t *testing.T) {
 	if err != nil || yaml.Unmarshal(raw, &doc) != nil {
 		t.Fatal("reference.yaml cannot be read: ", err)
 	}
-	page := "# Settings\n\n<!-- make docs writes this page from configs/reference.yaml. -->\n\n" + prose(doc.HeadComment) + "\n"
+	page := "# Settings\n\n<!-- make docs writes this page from configs/reference.yaml. -->\n"
+	page += strings.ReplaceAll(commonSettings, "''", "`") + prose(doc.HeadComment) + "\n"
 	top := doc.Content[0].Content
 	for i := 0; i < len(top); i += 2 {
 		page += "\n## " + top[i].Value + "\n\n" + describeSetting(t, top[i].Value, top[i], top[i+1])
@@ -63,7 +86,7 @@ func describeSetting(t *testing.T, path string, key, value *yaml.Node) (text str
 	return text
 }
 
-var namedPage = regexp.MustCompile(`docs/([\w/-]+\.md)`)
+var namedPage = regexp.MustCompile(`docs/([\w/-]+\.md(?:#[\w-]+)?)`)
 
 // prose joins the lines of a comment, and links the pages that it names.
 func prose(comment string) string {

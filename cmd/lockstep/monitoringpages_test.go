@@ -49,13 +49,39 @@ func metricType(name, help string) string {
 	return "gauge"
 }
 
+// metricUsers returns, for each metric that the alerts or the dashboard query, which of the two do.
+func metricUsers(t *testing.T) map[string][]string {
+	t.Helper()
+	dashboard, err := os.ReadFile("../../deploy/grafana/lockstep.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var alerts string
+	for _, rule := range alertRules(t) {
+		alerts += rule.Expr + "\n"
+	}
+
+	users := make(map[string][]string)
+	for name := range registered(t) {
+		query := regexp.MustCompile(name + `(_bucket|_count|_sum)?\b`)
+		if query.MatchString(alerts) {
+			users[name] = append(users[name], "alerts")
+		}
+		if query.Match(dashboard) {
+			users[name] = append(users[name], "dashboard")
+		}
+	}
+	return users
+}
+
 func TestMetricsPage(t *testing.T) {
 	t.Parallel()
 	left := registered(t)
+	users := metricUsers(t)
 
 	var page strings.Builder
 	for _, section := range metricSections {
-		fmt.Fprintf(&page, "\n## %s\n\n| Metric | Type | Meaning |\n|---|---|---|\n", section.title)
+		var used, unused string
 		for _, name := range slices.Sorted(maps.Keys(left)) {
 			if !section.holds(name) {
 				continue
@@ -64,8 +90,14 @@ func TestMetricsPage(t *testing.T) {
 			m := left[name]
 			delete(left, name)
 			series := strings.TrimSuffix(name+"{"+strings.Join(m.labels, ",")+"}", "{}")
-			fmt.Fprintf(&page, "| `%s` | %s | %s |\n", series, metricType(name, m.help), manualpage.Markdown(m.help))
+			row := fmt.Sprintf("| `%s` | %s | %s |", series, metricType(name, m.help), manualpage.Markdown(m.help))
+			if by := users[name]; by != nil {
+				used += row + " " + strings.Join(by, ", ") + " |\n"
+			} else {
+				unused += row + " |\n"
+			}
 		}
+		fmt.Fprintf(&page, "\n## %s\n\n| Metric | Type | Meaning | Used by |\n|---|---|---|---|\n%s%s", section.title, used, unused)
 	}
 	if len(left) > 0 {
 		t.Fatalf("add a prefix to metricSections for %v", slices.Sorted(maps.Keys(left)))
