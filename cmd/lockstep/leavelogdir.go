@@ -79,7 +79,11 @@ func printLeftDirs(w io.Writer, results []leftDir) error {
 		if r.HandedOver > 0 {
 			fmt.Fprintf(w, "%s: gave the broker's user %d folders that the node had made\n", r.Dir, r.HandedOver)
 		}
-		fmt.Fprintf(w, "%s: removed %d fillers from %d segments; the broker may be started\n", r.Dir, r.Fillers, r.Segments)
+		if r.Fillers > 0 {
+			fmt.Fprintf(w, "%s: removed %d fillers (Lockstep's placeholder batches for gaps in the offsets) from %d segments\n",
+				r.Dir, r.Fillers, r.Segments)
+		}
+		fmt.Fprintf(w, "%s: the log is ready for use without Lockstep; the broker may be started\n", r.Dir)
 		if len(r.EndEmpty) > 0 {
 			fmt.Fprintf(w, "%s: these partitions end in an empty batch, after which kafka-go reads the log again; write a record to each before it reads them: %s\n",
 				r.Dir, strings.Join(r.EndEmpty, ", "))

@@ -46,11 +46,12 @@ You seldom need them on a node's machine, where the defaults come from the node'
 		SilenceUsage:  true,
 	}
 	connectToAny(root, new([]string)) // for its help, and so that it knows which flags take a value
-	addGroup(root, "Set up and run", initCommand(), migrateCommand(), serveCommand(), floatingCommand(), authorizerCommand(), demoCommand())
+	addGroup(root, "Set up and run", initCommand(), migrateCommand(), serveCommand(), demoCommand())
 	addGroup(root, "Inspect", statusCommand(), topicsCommand(), groupsCommand(), configCommand(), doctorCommand(), verifyCommand(), bundleCommand(), logLevelCommand())
-	addGroup(root, "Members and leaders", membersCommand(), drainCommand(), undrainCommand(), exchangeCommand(), transferCommand(), rebalanceCommand())
+	addGroup(root, "Members and maintenance", membersCommand(), drainCommand(), undrainCommand(), exchangeCommand())
 	addGroup(root, "Bring data in and out", adoptCommand(), cutOffCommand(), backupCommand(), restoreCommand(), leaveCommand())
 	addGroup(root, "Repair (these can lose records)", rebuildCommand(), savedCommand(), acceptLossCommand(), recoverCommand())
+	addGroup(root, "Advanced", floatingCommand(), authorizerCommand(), transferCommand(), rebalanceCommand())
 	addGroup(root, otherCommands, versionCommand(), embeddedBrokerCommand(), relayCommand(), mirrorCommand(), takeoverCommand(), manCommand())
 	root.SetHelpCommandGroupID(otherCommands)
 	root.SetCompletionCommandGroupID(otherCommands)
