@@ -63,8 +63,8 @@ export BROKER_EXTRA NODE_EXTRA RUN
 
 # compat, strangers: QUICK=1 runs the most important features and cases; ONLY is a
 # regular expression on "client/feature", or on "suite/case". compat: KARAPACE is
-# a virtual environment with that schema registry. strangers: ON=kafka runs plain
-# Kafka alone; WRITE=1 with ONLY=requests keeps what clients send.
+# a virtual environment with that schema registry, and KAFDROP the jar of that web UI.
+# strangers: ON=kafka runs plain Kafka alone; WRITE=1 with ONLY=requests keeps what clients send.
 # copied-logs: ONLY chooses the ways to a replica, and CLIENTS the clients.
 # old-clients: ONLY chooses the steps, and CLIENTS the releases.
 CLIENTS  ?=
@@ -72,6 +72,7 @@ QUICK    ?=
 ONLY     ?=
 ON       ?=
 KARAPACE ?=
+KAFDROP  ?=
 WRITE    ?=
 
 .PHONY: test-busy matrix largest simulate slips progress backup-model mutant-overlay aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange reboots machine runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-restart bench-backlog bench-backup compat copied-logs old-clients transfer-pauses strangers fuzz
@@ -216,8 +217,8 @@ bench-backup: ## what the backup costs, beside its goals: make bench-backup ONLY
 	$(if $(ONLY),,$(GO) test -run '^$$' -bench TopicOutOfAWeek -benchtime 1x ./internal/backup)
 
 compat: ## every client and feature; a full run writes docs/reference/compat.md: make compat QUICK=1 ONLY=kcat
-	COMPAT_QUICK='$(QUICK)' COMPAT_ONLY='$(ONLY)' COMPAT_KARAPACE='$(abspath $(KARAPACE))' COMPAT_TABLE='$(CURDIR)/docs/reference/compat.md' \
-	  $(GO) test -tags e2e -count=1 -v -timeout 60m -run '^TestCompat$$' ./e2e/compat
+	COMPAT_QUICK='$(QUICK)' COMPAT_ONLY='$(ONLY)' COMPAT_KARAPACE='$(abspath $(KARAPACE))' COMPAT_KAFDROP='$(abspath $(KAFDROP))' \
+	  COMPAT_TABLE='$(CURDIR)/docs/reference/compat.md' $(GO) test -tags e2e -count=1 -v -timeout 60m -run '^TestCompat$$' ./e2e/compat
 	$(if $(QUICK)$(ONLY),,$(MAKE) copied-logs)
 
 copied-logs: ## every client reads copied replicas, and must get what Kafka gave it: make copied-logs ONLY='move|leave' CLIENTS=kafka-go

@@ -36,6 +36,7 @@ var compatApps = []*compatFeature{
 	{name: "kafkatop: lag of a consumer group", install: needs(appVenv), run: lagMonitor},
 	{name: "OpenTelemetry Collector, kafkametrics: brokers, partitions, lag", install: needs(exporterProgram), run: metricsExporter},
 	{name: "Karapace: Avro schemas in two instances, the elected one killed", install: needs(karapacePython), run: schemaRegistry},
+	{name: "Kafdrop: brokers, topics, configs, messages and lag; create and delete a topic", install: needs(kafdropJar), run: kafdropUI},
 }
 
 func needs[T any](get func() (T, error)) func() error {
@@ -178,7 +179,7 @@ func appVersions() string {
 	python := strings.ReplaceAll(strings.TrimSpace(string(requirements)), "==", " ")
 	return "Kafka Streams, Kafka Connect and MirrorMaker 2 " + jarsVersion(harness.AppJars) + ", Flink's connector " + jarsVersion(flinkJars) +
 		", Spring for Apache Kafka " + jarsVersion(springJars) + ", " + strings.ReplaceAll(python, "\n", ", ") +
-		", kafkametrics " + exporterVersion() + ", Karapace " + karapaceVersion()
+		", kafkametrics " + exporterVersion() + ", Karapace " + karapaceVersion() + ", Kafdrop " + kafdropVersion()
 }
 
 func jarsVersion(jars func() (*harness.KafkaDist, error)) string {

@@ -25,8 +25,8 @@ import (
 //
 // Environment: COMPAT_QUICK=1 (the features of the quick form), COMPAT_ONLY (a
 // regular expression on "client/feature"), COMPAT_KARAPACE (a virtual environment
-// with that schema registry), COMPAT_TABLE (a file for the table, written by a
-// complete run only, whatever its outcome).
+// with that schema registry), COMPAT_KAFDROP (the jar of that web UI), COMPAT_TABLE
+// (a file for the table, written by a complete run only, whatever its outcome).
 func TestCompat(t *testing.T) {
 	quick, only := os.Getenv("COMPAT_QUICK") == "1", regexp.MustCompile(os.Getenv("COMPAT_ONLY"))
 	begin := time.Now()

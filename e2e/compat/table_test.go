@@ -27,7 +27,6 @@ type compatGap struct {
 // compatGaps is the list that a run is held to, in both directions: what fails
 // must stand here, and what stands here must fail.
 var compatGaps = []compatGap{
-	{feature: "kafka-acls: list", errors: []string{"No Authorizer is configured"}, why: "the test brokers have no authorizer"},
 	{
 		client: "franz-go", feature: "idempotent producer goes on when its topic is created again", errors: []string{"UNKNOWN_TOPIC_ID"},
 		why: "the client fails the producer, with plain Kafka too",
@@ -214,12 +213,18 @@ The tests cover only what these tables show. Kafka features that Lockstep does n
 %s
 %s## Apache Kafka's own tools
 
-%s
+%sWith an authorizer, kafka-acls adds, lists and removes [ACLs](../operating/security.md) through any node. TestAccessReplicated tests that on brokers that have one.
+
 ## Applications
 
 Each application is configured as its documentation describes for a cluster of three, with its defaults and the three nodes as bootstrap servers. The test runs a job, restarts the application midway, and checks the result on the brokers. The versions are %s.
 
-%s
+%s### Web UIs and schema registries
+
+Kafdrop is the only web UI that is tested. The test checks the brokers, in-sync replicas, topic configs, messages and consumer lag that Kafdrop shows. It also creates a topic, writes a record and deletes the topic through Kafdrop's forms. It does not cover TLS, SASL, the page of ACLs, the search of messages, a failover, or decoding with a schema registry. The tested jar was built from Kafdrop's source with newer patch releases of its Spring libraries, and without its Avro and Protobuf codecs for Confluent's registry.
+
+Kafbat UI (Kafka UI), AKHQ, Redpanda Console and Confluent's Schema Registry are **not tested**. Karapace, which is tested, implements the REST API of Confluent's registry, and also keeps its schemas in a topic. In any UI, a function that needs one of the features in the next section fails.
+
 ## What does not work yet
 
 Lockstep does not support the following Kafka features.

@@ -30,7 +30,7 @@ var compatTools = []*compatFeature{
 	{name: "kafka-share-groups: list, describe, reset and delete offsets, delete", run: shareGroupsTool},
 	{name: "kafka-features: describe", run: featuresTool},
 	{name: "kafka-delete-records", run: deleteRecordsTool},
-	{name: "kafka-acls: list", run: aclsTool},
+	{name: "kafka-acls: reports that these brokers have no authorizer", run: aclsTool},
 	{name: "kafka-producer-perf-test", run: perfTool},
 	{name: "kafka-producer-perf-test, with transactions", run: transactionalPerfTool},
 	{name: "kafka-transactions: list, describe, describe-producers, find-hanging", run: transactionsTool},
@@ -287,9 +287,13 @@ func deleteRecordsTool(ctx context.Context, r *compatRun) error {
 	return r.startsAt(ctx, topic, 30)
 }
 
+// aclsTool wants Kafka's own error. TestAccessReplicated in e2e/auth runs the tool on brokers that have an authorizer.
 func aclsTool(ctx context.Context, r *compatRun) error {
-	_, err := r.tool(ctx, "", "org.apache.kafka.tools.AclCommand", "--list")
-	return err
+	out, err := r.tool(ctx, "", "org.apache.kafka.tools.AclCommand", "--list")
+	if err == nil {
+		return fmt.Errorf("it lists ACLs without an authorizer: %s", out)
+	}
+	return wantText(err.Error(), "No Authorizer is configured")
 }
 
 func perfTool(ctx context.Context, r *compatRun) error {
