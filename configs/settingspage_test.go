@@ -34,7 +34,7 @@ Most clusters need only the settings in this table, and ''lockstep init'' writes
 | [''topics.adopt''](#topics) | Whether the cluster takes over the topics that the broker already has. |
 | [''backup.to''](#backup), [''backup.key_file''](#backup) | Where the backup is stored, and its encryption key. **There is no backup until you set ''backup.to''**, for example with ''lockstep init --set''. |
 
-## How to set a value
+## All settings
 
 `
 

@@ -204,7 +204,7 @@ func kafdropShowsConfigs(ctx context.Context, r *compatRun, k *kafdrop) error {
 		return err
 	}
 
-	// Kafka 4 makes this config a dynamic default when it formats its storage, and Kafdrop lists those for every topic.
+	// Kafka 4 makes this config a dynamic default at its first start, and Kafdrop lists those for every topic.
 	delete(shown.Config, "min.insync.replicas")
 	if len(shown.Config) != 1 || shown.Config["retention.ms"] != "7200000" {
 		return fmt.Errorf("it shows the configs %v, want only retention.ms=7200000", shown.Config)
