@@ -220,7 +220,7 @@ func (in *Installed) checkContainer(c *Broker) error {
 }
 
 const bypassAdvice = "the broker has run without the override, and on other storage than the override mounts. " +
-	"Its next container would lack what clients wrote meanwhile, so nothing is changed: follow docs/start/compose.md#a-forgotten-override"
+	"Its next container would lack what clients wrote meanwhile, so nothing is changed: follow docs/start/compose.md#if-the-update-refuses"
 
 // checkBypass checks a broker container that was created without the installed file, so that its clients bypass the node.
 func (in *Installed) checkBypass(c *Broker) error {

@@ -53,8 +53,8 @@ func freeSpaceFindings(dir string, need uint64) []Finding {
 	if err := syscall.Statfs(dir, &fs); os.IsPermission(err) {
 		return unknown(runAsNodeUser, "you have no permission to access %s", dir)
 	} else if err != nil {
-		return []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", dir, err), Why: whyDataDir,
-			Next: "create the directory, and make it writable for the user who runs lockstep"}}
+		return []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", dir, err), Why: "the node cannot watch the free space of this disk",
+			Next: "correct the path in data_dir or broker.log_dirs, or mount the disk"}}
 	}
 	unit := uint64(fs.Bsize)
 	free, all := fs.Bavail*unit, fs.Blocks*unit
