@@ -89,28 +89,17 @@ func (m *memberMACs) has(hardwareAddr string) bool {
 // would release the addresses.
 func (m *memberMACs) saveChanges(ctx context.Context) {
 	var last map[int32]string
-	for {
-		next, changed := m.toSave.Changed()
+	for next := range watch.Changes(ctx, m.toSave.Changed) {
 		if !maps.Equal(next, last) {
 			m.save(next)
 			last = next
-		}
-
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
 		}
 	}
 }
 
 // save never creates data_dir, which the operator may have moved away.
 func (m *memberMACs) save(all map[int32]string) {
-	raw, err := json.Marshal(all)
-	if err == nil {
-		err = durable.WriteFile(m.path, raw)
-	}
-	if err != nil {
+	if err := durable.WriteJSON(m.path, all); err != nil {
 		m.log.Warn("cannot save the members' hardware addresses", "file", m.path, "error", err)
 	}
 }

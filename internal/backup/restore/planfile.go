@@ -45,10 +45,7 @@ func writePlan(dataDir string, p *Plan) error {
 
 func writeOrRemove(file string, p *Plan) error {
 	if p == nil {
-		if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		return durable.SyncDir(filepath.Dir(file))
+		return durable.Remove(file)
 	}
 	text, err := json.Marshal(p)
 	if err != nil {

@@ -3,10 +3,10 @@ package restore
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"lockstep/fsm"
 	"lockstep/internal/backup/format"
+	"lockstep/internal/sys/words"
 )
 
 // maxListedTopics is how many topics an error or warning lists.
@@ -74,9 +74,4 @@ func (p *Plan) skipRestored(s *format.State, ids []uint64, adopted map[string]ad
 	return others, nil
 }
 
-func joinFirst(names []string) string {
-	if more := len(names) - maxListedTopics; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListedTopics], ", "), more)
-	}
-	return strings.Join(names, ", ")
-}
+func joinFirst(names []string) string { return words.List(names, maxListedTopics) }

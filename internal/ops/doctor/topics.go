@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/sys/words"
 )
 
 type Topics struct {
@@ -178,10 +179,4 @@ func topics(n int) string {
 }
 
 // firstNames joins the first five names, and counts the rest.
-func firstNames(names []string) string {
-	const most = 5
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-}
+func firstNames(names []string) string { return words.List(names, 5) }

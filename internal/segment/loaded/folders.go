@@ -11,6 +11,7 @@ import (
 
 	"lockstep/internal/segment"
 	"lockstep/internal/sys/acl"
+	"lockstep/internal/sys/words"
 )
 
 type owner struct{ uid, gid uint32 }
@@ -145,10 +146,7 @@ func examine(dir string, fix func(name string, l acl.List) bool) Report {
 // Names lists the first few denied folders.
 func (r Report) Names() string {
 	const named = 3
-	if len(r.Denied) > named {
-		return fmt.Sprintf("%s and %d more in %s", strings.Join(r.Denied[:named], ", "), len(r.Denied)-named, r.Dir)
-	}
-	return strings.Join(r.Denied, ", ") + " in " + r.Dir
+	return words.List(r.Denied, named) + " in " + r.Dir
 }
 
 // Command returns a shell command that makes the broker the owner of its files. It needs root, and is safe while the broker runs.

@@ -2,7 +2,6 @@ package loaded
 
 import (
 	"context"
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"slices"
@@ -57,11 +56,8 @@ func (g *Guard) NoteLoad() {
 }
 
 // StoredDirs returns the log directories in which a node has last seen loaded folders.
-func StoredDirs(dataDir string) (dirs []string) {
-	raw, err := os.ReadFile(filepath.Join(dataDir, dirsFile))
-	if err != nil || json.Unmarshal(raw, &dirs) != nil {
-		return nil // a running broker reports them again
-	}
+func StoredDirs(dataDir string) []string {
+	dirs, _, _ := durable.ReadJSON[[]string](filepath.Join(dataDir, dirsFile)) // after an error, a running broker reports them again
 	return dirs
 }
 
@@ -99,11 +95,7 @@ func (g *Guard) Run(ctx context.Context) {
 }
 
 func (g *Guard) store(dirs []string) {
-	raw, err := json.Marshal(dirs)
-	if err == nil {
-		err = durable.WriteFile(filepath.Join(g.dataDir, dirsFile), raw)
-	}
-	if err != nil {
+	if err := durable.WriteJSON(filepath.Join(g.dataDir, dirsFile), dirs); err != nil {
 		g.log.Warn("cannot store the broker's log directories", "error", err)
 	}
 }

@@ -58,18 +58,13 @@ func (a *Area) manifestPath(id string) string {
 
 // save replaces the topic's manifest. The caller must hold the name's lock.
 func (t *Topic) save(n manifest) error {
-	raw, err := json.Marshal(n)
-	if err != nil {
-		return err
-	}
-
 	path := t.area.manifestPath(t.id)
 	if !exists(filepath.Dir(path)) {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), durable.SyncDir(t.area.cfg.DataDir)); err != nil {
 			return err
 		}
 	}
-	if err := durable.WriteFile(path, raw); err != nil {
+	if err := durable.WriteJSON(path, n); err != nil {
 		return err
 	}
 
