@@ -161,5 +161,8 @@ func (d *runningDemo) interruptedDrill() {
 	if code := cmd.ProcessState.ExitCode(); code != exitFailed || !strings.Contains(d.out.String(), "not finished") {
 		d.t.Errorf("exit %d\n%s", code, d.out)
 	}
+	if strings.Contains(d.out.String(), "stays dead") {
+		d.t.Errorf("the drill waited for a demo that was stopping to start a node\n%s", d.out)
+	}
 	gone(d.t, slices.Concat(nodes, brokers)...)
 }

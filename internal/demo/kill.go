@@ -41,21 +41,21 @@ func (c *KillConfig) Check() error {
 func KillLeader(ctx context.Context, demo *Config, cfg *KillConfig, steps io.Writer) error {
 	bar := progress.Start(steps, "kill-leader")
 	defer bar.Done()
-	kill := func(ctx context.Context) error { return killOnce(ctx, demo.Dir, cfg, bar) }
 	switch _, members, err := findDemo(ctx, demo.Dir); {
 	case err == nil && demo.Witness && len(withBrokers(members)) == Nodes:
 		return demo.errNoWitness()
 	case err == nil:
-		return kill(ctx)
+		return killOnce(ctx, demo.Dir, cfg, bar, true)
 	case !errors.Is(err, errNoDemo):
 		return err
 	}
 	bar.Printf("no demo runs in %s: starting one", demo.Dir)
-	return Run(ctx, *demo, bar, kill)
+	return Run(ctx, *demo, bar, func(ctx context.Context) error { return killOnce(ctx, demo.Dir, cfg, bar, false) })
 }
 
-// killOnce runs the drill on the demo that runs in dir.
-func killOnce(ctx context.Context, dir string, cfg *KillConfig, bar *progress.Bar) error {
+// killOnce runs the drill on the demo that runs in dir. If the drill fails and the demo outlives it, the killed node is started
+// again. A demo that stops with the drill does not respond to that request.
+func killOnce(ctx context.Context, dir string, cfg *KillConfig, bar *progress.Bar, demoOutlives bool) error {
 	control, members, err := findDemo(ctx, dir)
 	if err != nil {
 		return err
@@ -73,7 +73,9 @@ func killOnce(ctx context.Context, dir string, cfg *KillConfig, bar *progress.Ba
 	result, err := drill.Run(ctx, d, nodes)
 	bar.Done()
 	if err != nil {
-		nodes.startAgain(bar)
+		if demoOutlives {
+			nodes.startAgain(bar)
+		}
 		return fmt.Errorf("not finished, so lost records were not counted: %w", err)
 	}
 	err = cfg.Report(result)
