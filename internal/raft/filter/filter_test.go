@@ -1,8 +1,10 @@
 package filter
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -59,11 +61,23 @@ func TestEveryFilterIsNeeded(t *testing.T) {
 	}
 }
 
-// Entries arrive once and in order, although they are sent ahead, in a pipeline, and after a failure alone.
+// Entries arrive once and in order, although the leader sends them ahead of its own write and Raft then asks to send
+// them again. After a broken connection they first arrive outside a pipeline.
 func TestEntriesArriveInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "")
 		r.lead([]int32{1, 2})
+		r.sendAhead()
+		r.store.stall.Store(int64(5 * time.Millisecond)) // longer than the way to the follower
+		var ahead atomic.Int32
+		r.peers[2].disturbWith(func(req any) error {
+			written, err := r.store.LastIndex()
+			if a, ok := req.(*raft.AppendEntriesRequest); ok && lastIndex(a) > written {
+				ahead.Add(1)
+			}
+			return err
+		})
+
 		for i := range 200 {
 			if i == 100 {
 				r.peers[2].port.DropPeer(1)
@@ -83,6 +97,9 @@ func TestEntriesArriveInOrder(t *testing.T) {
 		}
 		if next != 203 {
 			t.Errorf("the entries before %d have arrived", next)
+		}
+		if n := ahead.Load(); n <= 100 {
+			t.Errorf("%d of 200 entries arrived before the leader had written them, want some on each of the two connections", n)
 		}
 	})
 }

@@ -133,6 +133,11 @@ func (r *rig) lead(voters []int32, learners ...int32) {
 	pass(timeout / 4)
 }
 
+// sendAhead lets the leader send its entries before it writes them, as package raftnode does.
+func (r *rig) sendAhead() {
+	r.store.beforeWrite.Store(new(func(entries []*raft.Log) { r.trans.SendAhead(entries, r.raft.CommitIndex()) }))
+}
+
 func pass(d time.Duration) { <-time.After(d) }
 
 func within(d time.Duration, done func() bool) bool {
@@ -147,12 +152,16 @@ func within(d time.Duration, done func() bool) bool {
 // store is deleted by a snapshot and writes a vote in one step, as the real stores do.
 type store struct {
 	*raft.InmemStore
-	stall atomic.Int64 // nanoseconds that an append takes
+	stall       atomic.Int64                      // nanoseconds that an append takes
+	beforeWrite atomic.Pointer[func([]*raft.Log)] // called with the entries of each append, if it is set
 }
 
 func (*store) IsMonotonic() bool { return true }
 
 func (s *store) StoreLogs(entries []*raft.Log) error {
+	if hook := s.beforeWrite.Load(); hook != nil {
+		(*hook)(entries)
+	}
 	pass(time.Duration(s.stall.Load()))
 	return s.InmemStore.StoreLogs(entries)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -135,19 +136,22 @@ func TestProposalErrors(t *testing.T) {
 
 // An advance of the replicated clock is capped, never negative, and rounding loses no time.
 func TestProposerClock(t *testing.T) {
-	start := time.Now()
-	r := newRig(t, 100, 1)
-	var sum time.Duration
-	for range 20 {
-		r.propose("x", 1)
-		f := r.entry()
-		sum += time.Duration(f.elapsed) * time.Millisecond
-		f.commit()
-		<-time.After(1500 * time.Microsecond) // the test is about real time
-	}
-	if real := time.Since(start); sum > real || sum < real-20*time.Millisecond {
-		t.Errorf("the entries say %s, the clock %s", sum, real)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		r := newRig(t, 100, 1)
+		var sum time.Duration
+		for range 20 {
+			r.propose("x", 1)
+			f := r.entry()
+			sum += time.Duration(f.elapsed) * time.Millisecond
+			if passed := time.Since(start); sum != passed.Truncate(time.Millisecond) {
+				t.Fatalf("the entries say %s, the clock %s", sum, passed)
+			}
+			f.commit()
+			<-time.After(1500 * time.Microsecond) // entries count whole milliseconds
+		}
+	})
+
 	cfg := testConfig(100, 1, func(data []byte) (raft.ApplyFuture, uint64) {
 		elapsed, _, err := fsm.DecodeEntry(data)
 		if err != nil || elapsed != fsm.MaxElapsedMs {

@@ -65,6 +65,14 @@ type memPartition struct {
 	flatEnd   int64
 	findings  []string // reasons of quarantines
 	replaying bool     // the node has not read its Raft log to the end
+
+	onCopyError func(problem string) // may be nil
+}
+
+func (p *memPartition) ShowCopyError(problem string) {
+	if p.onCopyError != nil {
+		p.onCopyError(problem)
+	}
 }
 
 func (p *memPartition) TP() fsm.TP      { return copyTP }
@@ -83,7 +91,6 @@ func (p *memPartition) Gaps() Gaps {
 	return Gaps{Some: p.Compacted(), Anywhere: p.Compacted() && !p.onlyLost, Lost: p.lost, SourceGapsEnd: p.sourceGapsEnd}
 }
 func (p *memPartition) UsesLogAppendTime() bool { return p.stamps }
-func (p *memPartition) ShowCopyError(string)    {}
 func (p *memPartition) View() (View, int64, bool) {
 	return View{Since: time.Unix(1, 0)}, p.w.want().NextOffset, true
 }

@@ -286,37 +286,62 @@ func TestAdoptedLogIsCopiedFlat(t *testing.T) {
 
 // lockstep leave has removed an earlier cluster's fillers. Any other gap in a log that is not compacted is a missing batch.
 func TestGapInAnAdoptedLog(t *testing.T) {
-	for gapsEnd, copied := range map[int64]bool{15: true, 9: false, 0: false} {
-		w := newTxnWorld(t, false, 2)
-		w.p.sourceGapsEnd = gapsEnd
-		holder := w.adopt()
-		record := func(offset byte) kafkawire.Batch {
-			b := w.batch(partlog.ProducerID(copyTP.Topic+1), 0, "a")
-			kafkawire.LeaveTransaction(b)
-			b[7] = offset
-			return b
-		}
-		holder.batches = []kafkawire.Batch{record(3), record(9), record(15)}
-
-		ctx, cancel := context.WithCancel(copyContext(t))
-		asked := 0
-		w.peers.hook = func() {
-			asked++
-			if asked > 10 {
-				cancel()
+	for _, c := range []struct {
+		gapsEnd        int64
+		copying, scrub string // what the copy and the scrub report
+	}{
+		{15, "", ""},
+		{9, "the batch at offset 15 should be at offset 10", "there is no batch: the next one is at offset 15"},
+		{0, "the batch at offset 3 should be at offset 0", "there is no batch: the next one is at offset 3"},
+	} {
+		t.Run(fmt.Sprint("gaps up to offset ", c.gapsEnd), func(t *testing.T) {
+			w := newTxnWorld(t, false, 2)
+			w.p.sourceGapsEnd = c.gapsEnd
+			holder := w.adopt()
+			record := func(offset byte) kafkawire.Batch {
+				b := w.batch(partlog.ProducerID(copyTP.Topic+1), 0, "a")
+				kafkawire.LeaveTransaction(b)
+				b[7] = offset
+				return b
 			}
-		}
-		err := w.fill(ctx)
-		cancel()
-		if got := len(w.local.committed(t, w.local.end)); (err == nil) != copied || (got == 3) != copied {
-			t.Errorf("with gaps up to offset %d, %d records were copied: %v", gapsEnd, got, err)
-		}
+			holder.batches = []kafkawire.Batch{record(3), record(9), record(15)}
 
-		w.local.become(holder, holder.end)
-		w.local.adopted = holder.adopted
-		if why := w.scrub(); (why == "") != copied {
-			t.Errorf("with gaps up to offset %d, the scrub of the adopted broker finds %q", gapsEnd, why)
+			wantReport(t, "the copy", w.fillUntilProblem(), c.copying)
+			if got := len(w.local.committed(t, w.local.end)); (got == 3) != (c.copying == "") {
+				t.Errorf("%d records were copied", got)
+			}
+
+			w.local.become(holder, holder.end)
+			w.local.adopted = holder.adopted
+			wantReport(t, "the scrub of the adopted broker", w.scrub(), c.scrub)
+		})
+	}
+}
+
+// fillUntilProblem returns the first problem that a copy reports, or "" if the copy completes without one. Left alone, the copy
+// would try again for ever.
+func (w *copyWorld) fillUntilProblem() (problem string) {
+	w.t.Helper()
+	ctx, cancel := context.WithCancel(copyContext(w.t))
+	defer cancel()
+	w.p.onCopyError = func(reported string) {
+		if reported != "" {
+			problem = reported
+			cancel()
 		}
+	}
+
+	if err := w.fill(ctx); err != nil && problem == "" {
+		w.t.Fatalf("the copy ends without reporting a problem: %v", err)
+	}
+	return problem
+}
+
+// wantReport requires a report that contains want, or no report if want is empty.
+func wantReport(t *testing.T, who, got, want string) {
+	t.Helper()
+	if !strings.Contains(got, want) || want == "" && got != "" {
+		t.Errorf("%s reports %q, want %q", who, got, want)
 	}
 }
 
