@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,25 +28,22 @@ func TestLimitations(t *testing.T) {
 		{"everything", weakbroker.All, []Limitation{noTopicIDs, noTopicConfig, NoDeletion}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			_, addr := brokertest.New(t)
-			cfg := Config{BootstrapServer: brokertest.Weaken(t, addr, c.weak...)}
-			if slices.Contains(c.want, NoDeletion) { // it waits that long for a deletion
-				cfg.RequestTimeout = 3 * time.Second
-			}
-			a := NewAdmin(cfg)
-			defer a.Close()
-			for _, attempt := range []string{"the first process", "the next one"} {
-				got, err := a.Limitations(brokertest.Context(t), "test")
-				if err != nil {
-					t.Fatalf("%s: %v", attempt, err)
+			synctest.Test(t, func(t *testing.T) {
+				_, network := brokertest.Simulated(t, c.weak...)
+				a := NewAdmin(Config{BootstrapServer: brokertest.SimulatedAddr, Network: network})
+				defer a.Close()
+				for _, attempt := range []string{"the first process", "the next one"} {
+					got, err := a.Limitations(brokertest.Context(t), "test")
+					if err != nil {
+						t.Fatalf("%s: %v", attempt, err)
+					}
+					slices.SortFunc(got, byWhat)
+					want := slices.SortedFunc(slices.Values(c.want), byWhat)
+					if !slices.Equal(got, want) {
+						t.Errorf("%s finds %v, want %v", attempt, got, want)
+					}
 				}
-				slices.SortFunc(got, byWhat)
-				want := slices.SortedFunc(slices.Values(c.want), byWhat)
-				if !slices.Equal(got, want) {
-					t.Errorf("%s finds %v, want %v", attempt, got, want)
-				}
-			}
+			})
 		})
 	}
 }

@@ -31,7 +31,11 @@ func TestRequestsWaitForTheCoordinator(t *testing.T) {
 
 // The node's connections say who their clients are, so that transactionapi.Reconnect finds them.
 func TestLibrdkafkaLosesAConnectionIfItsOffsetsAreOverdue(t *testing.T) {
-	f := newFixture(t, noAuthorizer)
+	simulate(t, librdkafkaLosesAConnectionIfItsOffsetsAreOverdue)
+}
+
+func librdkafkaLosesAConnectionIfItsOffsetsAreOverdue(t *testing.T, on network) {
+	f := newFixtureOn(t, on, noAuthorizer)
 	producerAs := func(software, id string) *rawClient {
 		c := f.dialAs(3, software)
 		do[*kmsg.FindCoordinatorResponse](c, 2, &kmsg.FindCoordinatorRequest{CoordinatorKey: id, CoordinatorType: 1})

@@ -52,9 +52,12 @@ func TestLocalClientsAreForwardedWhileTheBrokerIsDown(t *testing.T) {
 }
 
 func TestForwardedConnectionEndsBeforeANewACLCounts(t *testing.T) {
-	t.Parallel()
-	other := newFixture(t, nil)
-	f := newFixture(t, func(c *Config) {
+	simulate(t, forwardedConnectionEndsBeforeANewACLCounts)
+}
+
+func forwardedConnectionEndsBeforeANewACLCounts(t *testing.T, on network) {
+	other := newFixtureOn(t, on, nil)
+	f := newFixtureOn(t, on, func(c *Config) {
 		c.Admission.Forwards = func(net.Addr) bool { return true }
 		c.BrokerAuthorizes = func() bool { return true }
 	})

@@ -146,8 +146,10 @@ func TestCommittedEpochsComeBack(t *testing.T) {
 }
 
 // TestFindCoordinator in every version, for consumer groups and for other types.
-func TestFindCoordinator(t *testing.T) {
-	f := newFixture(t, nil)
+func TestFindCoordinator(t *testing.T) { simulate(t, findCoordinator) }
+
+func findCoordinator(t *testing.T, on network) {
+	f := newFixtureOn(t, on, nil)
 	f.cluster.update(func(v *proxy.View) {
 		v.Nodes[1] = proxy.Node{ID: 2, Alive: true, Listeners: map[string]proxy.Endpoint{testListener: {Host: "two.example", Port: 9093}}}
 		v.Coordinator = 2

@@ -194,56 +194,52 @@ func TestRequestBufferGrows(t *testing.T) {
 
 // TestLargeAnswerToASlowReader reads the metadata of many topics slowly. Another client is
 // served in the meantime.
-func TestLargeAnswerToASlowReader(t *testing.T) {
-	t.Parallel()
-	const timeout, topics = 3 * time.Second, 10_000
-	f := newFixture(t, func(cfg *Config) {
-		noAuthorizer(cfg)
-		cfg.Limits.WriteTimeout = timeout
-	})
+func TestLargeAnswerToASlowReader(t *testing.T) { simulate(t, largeAnswerToASlowReader) }
+
+func largeAnswerToASlowReader(t *testing.T, on network) {
+	const topics = 10_000
+	f := newFixtureOn(t, partialWrites{on}, noAuthorizer)
 	f.cluster.update(func(v *proxy.View) {
 		for i := range topics {
 			name := fmt.Sprintf("%05d-%s", i, strings.Repeat("n", 243))
 			v.Topics[name] = &proxy.Topic{ID: uint64(i), Name: name, Partitions: []proxy.Partition{{Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1}}}}
 		}
 	})
+	timeout := f.srv.cfg.Limits.WriteTimeout
 	c, other := f.dial(), f.dial()
-	eventually(t, "the connection", func() bool { return len(f.srv.snapshot()) == 2 })
-	for _, open := range f.srv.snapshot() {
-		if err := open.raw.(interface{ SetWriteBuffer(int) error }).SetWriteBuffer(16 << 10); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := c.nc.(*net.TCPConn).SetReadBuffer(16 << 10); err != nil {
+	deadline := time.Now().Add(10 * timeout)
+	if err := errors.Join(c.nc.SetDeadline(deadline), other.nc.SetDeadline(deadline)); err != nil {
 		t.Fatal(err)
 	}
+
 	req := kmsg.NewPtrMetadataRequest()
 	req.SetVersion(9)
 	corr := c.send(req)
-	answer := &slowReader{r: c.nc, line: time.NewTicker(timeout / 10)}
-	defer answer.line.Stop()
-	frame, err := wiretest.ReadResponseFrame(answer, kafkawire.MaxFrameSize)
+	answer := &slowReader{r: c.nc, pause: func() {
+		<-time.After(timeout / 10) // ten reads are less than writePiece, so the server's writes time out
+		other.alive()
+	}}
+	frame, err := wiretest.ReadResponseFrame(bufio.NewReaderSize(answer, socketChunk), kafkawire.MaxFrameSize)
 	if err != nil {
-		t.Fatalf("after %d bytes: %v", answer.bytes, err)
+		t.Fatalf("after %d bytes: %v; the log has %q", answer.bytes, err, f.log.lines())
 	}
 	resp, err := decodeAny[*kmsg.MetadataResponse](req, frame)
 	if err != nil || len(resp.Topics) != topics {
 		t.Fatalf("answer %d: %d topics, %v", corr, len(resp.Topics), err)
 	}
-	other.alive()
 }
 
-// slowReader reads a little at each tick, until it has seen some pieces.
+// slowReader pauses before each small read, until it has seen some pieces.
 type slowReader struct {
 	r     io.Reader
-	line  *time.Ticker
+	pause func()
 	bytes int
 }
 
 func (s *slowReader) Read(b []byte) (int, error) {
 	if s.bytes < 3*writePiece {
-		<-s.line.C
-		b = b[:min(len(b), 20<<10)]
+		s.pause()
+		b = b[:min(len(b), socketChunk)]
 	}
 	n, err := s.r.Read(b)
 	s.bytes += n

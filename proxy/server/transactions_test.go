@@ -265,8 +265,11 @@ func (f *fixture) mayUseIDs(ids ...string) *atomic.Int32 {
 
 // While transactions are off, a client without the permission to its id is told that, and a new id is refused
 // with errors that do not speak of permissions. An id that the catalog has can end its transaction.
-func TestWhileTransactionsAreOff(t *testing.T) {
-	f := transactionFixture(t, nil)
+func TestWhileTransactionsAreOff(t *testing.T) { simulate(t, whileTransactionsAreOff) }
+
+func whileTransactionsAreOff(t *testing.T, on network) {
+	f := newFixtureOn(t, on, nil)
+	f.createTopic("orders", 2, nil)
 	f.mayUseIDs("new", "open")
 	f.transactions.behave(func() { f.transactions.ids = map[string]proxy.TransactionState{"open": {}} })
 	const why = "the broker of node 3 takes no markers"

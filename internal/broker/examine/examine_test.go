@@ -4,7 +4,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/broker"
@@ -19,6 +21,13 @@ func mustExamine(t *testing.T, e *Examiner) *broker.Profile {
 		t.Fatal(err)
 	}
 	return p
+}
+
+// simulatedBroker starts a broker inside synctest.Test. The examination measures how long a Fetch waits, and in simulated time a busy
+// machine adds nothing to that.
+func simulatedBroker(t *testing.T, weak ...weakbroker.Weakness) (*kfake.Cluster, broker.Config) {
+	c, network := brokertest.Simulated(t, weak...)
+	return c, broker.Config{BootstrapServer: brokertest.SimulatedAddr, Network: network}
 }
 
 // The append mode depends on how the broker treats a producer's batches.
@@ -37,30 +46,30 @@ func TestExamine(t *testing.T) {
 		{"settings and ids", []weakbroker.Weakness{weakbroker.NoSettings, weakbroker.NoTopicIDs, weakbroker.NoDelete}, broker.Pipelined, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			_, addr := brokertest.New(t)
-			cfg := broker.Config{BootstrapServer: brokertest.Weaken(t, addr, c.weak...)}
-			node, doctor := New(cfg, ByNode), New(cfg, ByDoctor)
-			for range 3 {
-				for _, e := range []*Examiner{node, doctor} {
-					p := mustExamine(t, e)
-					if p.AppendMode != c.way || !strings.HasPrefix(p.Reason, c.says) || (c.says == "") != (p.Reason == "") {
-						t.Fatalf("%+v", p)
-					}
-					// A slow machine may make any broker in serial mode look like that.
-					if want := slices.Contains(c.weak, weakbroker.WaitsEach); p.WaitsPerPartition != want && (want || c.way == broker.Pipelined) {
-						t.Fatalf("waits per partition: %t", p.WaitsPerPartition)
-					}
-					if p.NoTimeSearch != slices.Contains(c.weak, weakbroker.NoTimeSearch) {
-						t.Fatalf("no search by timestamp: %t", p.NoTimeSearch)
-					}
-					if refuses := slices.Contains(c.weak, weakbroker.Codecs); refuses != (strings.Join(p.RefusedCodecs, ",") == "snappy,lz4") || !refuses && p.RefusedCodecs != nil {
-						t.Fatalf("refused codecs: %v", p.RefusedCodecs)
+			synctest.Test(t, func(t *testing.T) {
+				_, cfg := simulatedBroker(t, c.weak...)
+				node, doctor := New(cfg, ByNode), New(cfg, ByDoctor)
+				for range 3 {
+					for _, e := range []*Examiner{node, doctor} {
+						p := mustExamine(t, e)
+						if p.AppendMode != c.way || !strings.HasPrefix(p.Reason, c.says) || (c.says == "") != (p.Reason == "") {
+							t.Fatalf("%+v", p)
+						}
+						if p.WaitsPerPartition != slices.Contains(c.weak, weakbroker.WaitsEach) {
+							t.Fatalf("waits per partition: %t", p.WaitsPerPartition)
+						}
+						if p.NoTimeSearch != slices.Contains(c.weak, weakbroker.NoTimeSearch) {
+							t.Fatalf("no search by timestamp: %t", p.NoTimeSearch)
+						}
+						if refuses := slices.Contains(c.weak, weakbroker.Codecs); refuses != (strings.Join(p.RefusedCodecs, ",") == "snappy,lz4") || !refuses && p.RefusedCodecs != nil {
+							t.Fatalf("refused codecs: %v", p.RefusedCodecs)
+						}
 					}
 				}
-			}
-			if p := mustExamine(t, New(cfg, ByNode)); p.AppendMode != c.way { // the node was restarted
-				t.Errorf("the next process: %+v", p)
-			}
+				if p := mustExamine(t, New(cfg, ByNode)); p.AppendMode != c.way { // the node was restarted
+					t.Errorf("the next process: %+v", p)
+				}
+			})
 		})
 	}
 }

@@ -1,12 +1,11 @@
 package examine
 
 import (
-	"context"
 	"errors"
 	"io"
 	"slices"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,7 +25,7 @@ func isSearchTest(req kmsg.Request) bool {
 }
 
 // failRequests closes the connection at each matching request. If err is nil, the request gets no
-// respond instead.
+// response instead.
 func failRequests(c *kfake.Cluster, key kmsg.Key, matches func(kmsg.Request) bool, err error) {
 	c.ControlKey(int16(key), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
@@ -50,33 +49,33 @@ func TestExamineGoesOnAfterFailedReadTests(t *testing.T) {
 		{"a search by timestamp", kmsg.ListOffsets, isSearchTest, broker.ReadDefects{WaitsPerPartition: true}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c, addr := brokertest.New(t)
-			failRequests(c, tc.key, tc.matches, io.EOF)
-			front := brokertest.Weaken(t, addr, weakbroker.Sequences, weakbroker.WaitsEach, weakbroker.Codecs)
-			e := New(broker.Config{BootstrapServer: front}, ByNode)
-			for i := range maxLost - 1 {
-				if p, err := e.Examine(brokertest.Context(t)); !errors.Is(err, broker.ErrConnLost) {
-					t.Fatalf("examination %d: %+v, %v", i+1, p, err)
+			synctest.Test(t, func(t *testing.T) {
+				c, cfg := simulatedBroker(t, weakbroker.Sequences, weakbroker.WaitsEach, weakbroker.Codecs)
+				failRequests(c, tc.key, tc.matches, io.EOF)
+				e := New(cfg, ByNode)
+				for i := range maxLost - 1 {
+					if p, err := e.Examine(brokertest.Context(t)); !errors.Is(err, broker.ErrConnLost) {
+						t.Fatalf("examination %d: %+v, %v", i+1, p, err)
+					}
 				}
-			}
-			p := mustExamine(t, e)
-			if p.AppendMode != broker.Serial || p.ReadDefects != tc.want || !slices.Equal(p.RefusedCodecs, []string{"snappy", "lz4"}) {
-				t.Errorf("%+v", p)
-			}
+				p := mustExamine(t, e)
+				if p.AppendMode != broker.Serial || p.ReadDefects != tc.want || !slices.Equal(p.RefusedCodecs, []string{"snappy", "lz4"}) {
+					t.Errorf("%+v", p)
+				}
+			})
 		})
 	}
 }
 
 // A read test that gets no response must leave time for the rest of the examination.
 func TestExamineGoesOnAfterUnansweredReadTests(t *testing.T) {
-	t.Parallel()
-	c, addr := brokertest.New(t)
-	failRequests(c, kmsg.ListOffsets, isSearchTest, nil)
-	e := New(broker.Config{BootstrapServer: brokertest.Weaken(t, addr, weakbroker.Sequences)}, ByNode)
-	e.lost = maxLost - 1
-	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second) // stands for examineTimeout
-	defer cancel()
-	if p, err := e.Examine(ctx); err != nil || p.AppendMode != broker.Serial || p.NoTimeSearch {
-		t.Errorf("%+v, %v", p, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c, cfg := simulatedBroker(t, weakbroker.Sequences)
+		failRequests(c, kmsg.ListOffsets, isSearchTest, nil)
+		e := New(cfg, ByNode)
+		e.lost = maxLost - 1
+		if p := mustExamine(t, e); p.AppendMode != broker.Serial || p.NoTimeSearch {
+			t.Errorf("%+v", p)
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -53,9 +54,11 @@ func TestRefusalKeepsTheLastAnswer(t *testing.T) {
 
 // A broker confirms a change before it takes effect.
 func TestChangeTakesEffectLater(t *testing.T) {
-	old := map[string]string{"retention.ms": "5"}
-	d := asked(t, old, old, old, map[string]string{"retention.ms": "6"})
-	until(t, d, "told", func(s *State) bool { return s.Merged["retention.ms"] == "5" })
-	d.Refresh()
-	until(t, d, "told of the change", func(s *State) bool { return s.Merged["retention.ms"] == "6" })
+	synctest.Test(t, func(t *testing.T) {
+		old := map[string]string{"retention.ms": "5"}
+		d := asked(t, old, old, old, map[string]string{"retention.ms": "6"})
+		until(t, d, "told", func(s *State) bool { return s.Merged["retention.ms"] == "5" })
+		d.Refresh()
+		until(t, d, "told of the change", func(s *State) bool { return s.Merged["retention.ms"] == "6" })
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"lockstep/internal/demo/embedded"
+	"lockstep/internal/testkit/simnet"
 	"lockstep/internal/testkit/weakbroker"
 )
 
@@ -55,6 +56,24 @@ func Weaken(t *testing.T, addr string, weak ...weakbroker.Weakness) string {
 	f := weakbroker.Serve(ln, addr, weak...)
 	t.Cleanup(f.Close)
 	return ln.Addr().String()
+}
+
+// SimulatedAddr is the address of the broker that Simulated starts.
+const SimulatedAddr = "broker:9092"
+
+// Simulated is New and Weaken for a test inside synctest.Test. It returns the network on which the broker has SimulatedAddr.
+func Simulated(t *testing.T, weak ...weakbroker.Weakness) (*kfake.Cluster, simnet.Host) {
+	t.Helper()
+	host := simnet.New(1).Host(1)
+	c, addr := New(t, kfake.ListenFn(func(string, string) (net.Listener, error) { return host.Listen(t.Context(), "broker:19092") }))
+
+	ln, err := host.Listen(t.Context(), SimulatedAddr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	front := weakbroker.ServeDialing(ln, func(ctx context.Context) (net.Conn, error) { return host.Dial(ctx, addr) }, weak...)
+	t.Cleanup(front.Close)
+	return c, host
 }
 
 // NewEmbedded starts a broker that holds transactions, with Topic of 8 partitions.

@@ -110,7 +110,7 @@ func (c *client) pass(frame []byte) []byte {
 	case broker = <-c.idle:
 	default:
 		var err error
-		if broker, err = new(net.Dialer).DialContext(c.ctx, "tcp", c.f.upstream); err != nil {
+		if broker, err = c.f.dial(c.ctx); err != nil {
 			return nil
 		}
 		context.AfterFunc(c.ctx, func() { _ = broker.Close() })

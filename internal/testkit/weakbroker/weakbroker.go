@@ -78,12 +78,12 @@ func Parse(names string) ([]Weakness, error) {
 
 // Front is the proxy in front of a broker.
 type Front struct {
-	ln       net.Listener
-	upstream string
-	weak     map[Weakness]bool
-	ctx      context.Context // ended by Close
-	cancel   context.CancelFunc
-	wg       sync.WaitGroup
+	ln     net.Listener
+	dial   func(context.Context) (net.Conn, error) // connects to the broker
+	weak   map[Weakness]bool
+	ctx    context.Context // ended by Close
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
 
 	mu        sync.Mutex
 	producers map[sequenceOf]int32 // the next sequence of each
@@ -100,7 +100,12 @@ func Before(weak ...Weakness) func(net.Listener, string) func() {
 
 // Serve starts a Front for the broker at upstream.
 func Serve(ln net.Listener, upstream string, weak ...Weakness) *Front {
-	f := &Front{ln: ln, upstream: upstream, weak: make(map[Weakness]bool),
+	return ServeDialing(ln, func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", upstream) }, weak...)
+}
+
+// ServeDialing starts a Front for the broker that dial connects to.
+func ServeDialing(ln net.Listener, dial func(context.Context) (net.Conn, error), weak ...Weakness) *Front {
+	f := &Front{ln: ln, dial: dial, weak: make(map[Weakness]bool),
 		producers: make(map[sequenceOf]int32), offsets: make(map[partitionOf]offsets)}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	for _, w := range weak {
