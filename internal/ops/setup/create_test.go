@@ -13,6 +13,7 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/security/tlsfiles"
+	"lockstep/internal/testkit/testdir"
 )
 
 // plainBroker has the listeners of the file that Kafka ships.
@@ -51,9 +52,9 @@ func write(t *testing.T, path, text string) string {
 // newSite plans three machines. Their broker is only read from its file.
 func newSite(t *testing.T, brokerFile string) *site {
 	return &site{t: t, Options: &Options{
-		Dir: filepath.Join(t.TempDir(), "cluster"), Root: t.TempDir(), ClusterID: "MkU3OEVBNTcwNTJENDM2Qk",
+		Dir: filepath.Join(testdir.InMemory(t), "cluster"), Root: testdir.InMemory(t), ClusterID: "MkU3OEVBNTcwNTJENDM2Qk",
 		Names: []string{"kafka-1.example", "kafka-2.example", "kafka-3.example"}, RaftPort: 7400, AdminPort: 7501, PortOffset: 10000,
-		Certificates: Certificates{Life: 730 * day}, Source: Source{Offline: true, File: write(t, filepath.Join(t.TempDir(), "server.properties"), brokerFile)},
+		Certificates: Certificates{Life: 730 * day}, Source: Source{Offline: true, File: write(t, filepath.Join(testdir.InMemory(t), "server.properties"), brokerFile)},
 	}}
 }
 

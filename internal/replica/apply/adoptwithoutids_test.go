@@ -7,6 +7,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/testkit/testdir"
 )
 
 // ofNode is the id of a node's copy with one partition, on a broker without topic ids.
@@ -70,7 +71,7 @@ func TestCopyThatReplacedADiscardedOneIsKept(t *testing.T) {
 	w.settled()
 	end := w.end(adoptedTP)
 	w.stop()
-	w.cfg.DataDir = t.TempDir()
+	w.cfg.DataDir = testdir.InMemory(t)
 	w.group(1)
 	w.start()
 	w.openAdopted("old", &fsm.Adopted{Sources: ofNode(2, end), Discard: ofNode(1, end), Partitions: w.survey("old").Partitions})

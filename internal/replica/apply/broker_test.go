@@ -7,7 +7,6 @@ import (
 	"hash/crc32"
 	"net"
 	"os"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/testkit/testaddr"
+	"lockstep/internal/testkit/testdir"
 	"lockstep/kafkawire"
 )
 
@@ -28,12 +29,12 @@ const testWait = 15 * time.Second
 type testBroker struct {
 	t       *testing.T
 	dir     string
-	addr    string
+	addr    string         // no other test can take it while the broker is stopped
 	cluster *kfake.Cluster // nil while it is stopped
 }
 
 func newTestBroker(t *testing.T) *testBroker {
-	b := &testBroker{t: t, dir: t.TempDir()}
+	b := &testBroker{t: t, dir: testdir.InMemory(t), addr: testaddr.New().Free(t)}
 	b.start()
 	t.Cleanup(b.stop)
 	return b
@@ -42,21 +43,12 @@ func newTestBroker(t *testing.T) *testBroker {
 // start starts the broker, on the address it had before.
 func (b *testBroker) start() {
 	b.t.Helper()
-	port := 0
-	if b.addr != "" {
-		_, p, err := net.SplitHostPort(b.addr)
-		if err != nil {
-			b.t.Fatal(err)
-		}
-		if port, err = strconv.Atoi(p); err != nil {
-			b.t.Fatal(err)
-		}
-	}
-	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(port), kfake.DataDir(b.dir), kfake.MaxVersions(kversion.V4_0_0()))
+	listen := func(network, _ string) (net.Listener, error) { return net.Listen(network, b.addr) }
+	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.ListenFn(listen), kfake.DataDir(b.dir), kfake.MaxVersions(kversion.V4_0_0()))
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	b.cluster, b.addr = c, c.ListenAddrs()[0]
+	b.cluster = c
 }
 
 // stop stops it cleanly: kfake forgets the producers' sequences otherwise.
@@ -73,7 +65,7 @@ func (b *testBroker) stop() {
 func (b *testBroker) saved() (restore func()) {
 	b.t.Helper()
 	b.stop()
-	old := b.t.TempDir()
+	old := testdir.InMemory(b.t)
 	if err := os.CopyFS(old, os.DirFS(b.dir)); err != nil {
 		b.t.Fatal(err)
 	}

@@ -181,6 +181,7 @@ func TestCopyWithAHoleWaitsForItsKeys(t *testing.T) {
 
 // While the broker may delete everything of a topic, the topic has no records and gets none.
 func TestEmptiedTopicIsFreed(t *testing.T) {
+	t.Parallel()
 	w := newTrustingWorld(t, 1, nil)
 	w.open(1, 1, "a", 0, 1)
 	free := func(within time.Duration, want string) {

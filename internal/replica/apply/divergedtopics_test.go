@@ -52,6 +52,7 @@ func TestPendingDeletionOfADivergedStateIsCancelled(t *testing.T) {
 }
 
 func TestDeletionWaitsUntilItsGroupResumes(t *testing.T) {
+	t.Parallel()
 	w, _ := closeWhileTheBrokerIsDown(t)
 	w.broker.start()
 	if err := w.local.WaitUp(t.Context()); err != nil {

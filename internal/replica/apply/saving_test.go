@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/saved"
+	"lockstep/internal/testkit/testdir"
 )
 
 // ReadComplete plays a peer whose retention has passed all that was committed.
@@ -33,7 +34,7 @@ func (b *busyBroker) LogEnd(ctx context.Context, topic string, partition int32) 
 }
 
 func newSavedStore(t *testing.T) *saved.Store {
-	store, err := saved.Open(saved.Config{DataDir: t.TempDir(), Limit: 1 << 20, Logger: hclog.NewNullLogger(),
+	store, err := saved.Open(saved.Config{DataDir: testdir.InMemory(t), Limit: 1 << 20, Logger: hclog.NewNullLogger(),
 		Room: func() int64 { return 1 << 30 }})
 	if err != nil {
 		t.Fatal(err)
@@ -42,6 +43,7 @@ func newSavedStore(t *testing.T) *saved.Store {
 }
 
 func TestRebuildSavesAllThatADirectWriterWasPromised(t *testing.T) {
+	t.Parallel()
 	w, broken := quarantinedWorld(t)
 	store := newSavedStore(t)
 	busy := &busyBroker{local: w.local, t: t}

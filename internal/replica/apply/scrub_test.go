@@ -182,6 +182,7 @@ func TestScrubFromAHashPoint(t *testing.T) {
 // The scrub reports no fault while records come, retention deletes, the broker restarts, and
 // the topic is deleted, created again and lost.
 func TestScrubReportsNoFalseFindings(t *testing.T) {
+	t.Parallel()
 	w, _ := newScrubbed(t, 2, nil)
 	w.open(1, 1, "a", 0, 1)
 	w.open(2, 1, "a", 2)

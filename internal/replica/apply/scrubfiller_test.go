@@ -21,6 +21,7 @@ func fillerAt(offset byte) func(kafkawire.Batch) kafkawire.Batch {
 
 // No deletion explains a filler between two records.
 func TestScrubFindsAFillerBetweenRecords(t *testing.T) {
+	t.Parallel()
 	w, weak := newScrubbed(t, 1, nil)
 	w.open(1, 1, "a", 0)
 	for range 3 {

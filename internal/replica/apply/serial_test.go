@@ -80,6 +80,7 @@ func TestSerialHasOneBatchInFlight(t *testing.T) {
 // If the broker appends a batch long after its connection was lost, the log has it twice. The
 // next response shows that, and the partition is quarantined before anybody reads the repeat.
 func TestSerialFindsALateAppend(t *testing.T) {
+	t.Parallel()
 	w := serial(t)
 	w.send(tpA, 3)
 	w.settled()

@@ -292,6 +292,7 @@ func TestForeignTopic(t *testing.T) {
 }
 
 func TestOpenFailsOnBadBindings(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 1, nil)
 	w.stop()
 	a := New(w.cfg)

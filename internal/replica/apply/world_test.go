@@ -15,6 +15,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/testkit/testdir"
 	"lockstep/internal/testkit/weakbroker"
 	"lockstep/kafkawire"
 )
@@ -57,7 +58,7 @@ func (w *world) setUp(t *testing.T, groups uint32, edit func(*Config)) {
 	for id := uint32(1); id <= groups; id++ {
 		w.group(id)
 	}
-	w.cfg = Config{Self: 1, Broker: w.local, DataDir: t.TempDir(), Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: &testLog{t: t}})}
+	w.cfg = Config{Self: 1, Broker: w.local, DataDir: testdir.InMemory(t), Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: &testLog{t: t}})}
 	if edit != nil {
 		edit(&w.cfg)
 	}
