@@ -204,7 +204,7 @@ func TestNodeReturnsWithRecordsThatWereGivenUp(t *testing.T) {
 	c.start(1)
 	c.awaitOutput(2, statusCommand, nil, 1, `NOT HEALTHY`, `node 1 quarantines plain/0: given-up: offset 2: `)
 	c.awaitOutput(1, statusCommand, nil, 1, `waiting for lockstep rebuild.* only copy`)
-	c.prints(2, verifyCommand, []string{"--topic", "plain", "--wait", "1s"}, 1, `offset 2: its loss was accepted, but node 1 has a record`)
+	c.awaitOutput(2, verifyCommand, []string{"--topic", "plain", "--wait", "1s"}, 1, `offset 2: its loss was accepted, but node 1 has a record`)
 	if kept := c.offsetsAt(c.nodes[1].cfg.Broker.BootstrapServer, "plain", "\x00"); !strings.HasPrefix(kept[2], "2 ") {
 		t.Errorf("the broker that returned has %q", kept)
 	}

@@ -67,9 +67,7 @@ func TestExchangeAndTheWayBack(t *testing.T) {
 	c.startBroker(1, t.TempDir())
 	c.prints(1, exchangeCommand, []string{"finish"}, 0, "has everything")
 	c.brokerHas(1, "orders", want)
-	if c.differs(1, membersCommand, []string{"list"}, 0, "drained") == nil {
-		t.Error("a node is still drained")
-	}
+	c.omits(1, membersCommand, []string{"list"}, "drained")
 
 	// The old broker has missed records, a new topic, and a topic that was deleted and created again.
 	c.deleteTopic(2, "orders")
@@ -154,9 +152,7 @@ func TestExchangeIsRefusedWhileOnlyThisBrokerHasSomething(t *testing.T) {
 	c.stop(3)
 	c.awaitOutput(1, exchangeCommand, anyway, exitFailed, "node 3 is (unreachable|stopping)")
 	c.prints(3, exchangeCommand, beginNow, exitFailed, "refused")
-	if c.differs(1, membersCommand, []string{"list"}, 0, "drained") == nil {
-		t.Error("a refusal has drained the node")
-	}
+	c.omits(1, membersCommand, []string{"list"}, "drained")
 	c.startBroker(3, c.firstBrokerDir(3))
 	c.start(3)
 	c.awaitOutput(1, exchangeCommand, anyway, 0, "node 1 is drained")

@@ -27,7 +27,7 @@ func TestMissingKeyForbidsARestart(t *testing.T) {
 		`node 2: it could not come back after a restart: raft.tls`, `node 3: it could not come back`, `next: +restore or replace that file`)
 	for id := range aside {
 		c.prints(id, statusCommand, []string{"--ready", "--strict"}, exitFailed, `\[-\]restart failed`)
-		c.prints(id, statusCommand, []string{"--ready"}, 0)
+		c.awaitOutput(id, statusCommand, []string{"--ready"}, 0)
 	}
 	c.awaitOutput(1, statusCommand, []string{"--ready", "--strict"}, 0, `\[\+\]restart ok`)
 	c.awaitOutput(1, drainCommand, []string{"2", "--wait", "100ms"}, exitFailed, `could not come back.*do not stop it yet`)

@@ -33,9 +33,7 @@ func TestVolumesAreMountedAgain(t *testing.T) {
 	c.swapBroker(1, t.TempDir())
 	c.startBroker(2, t.TempDir())
 	c.awaitOutput(1, acceptLossCommand, nil, 0, `ledger/0:0-2`, `start it with them`)
-	if c.differs(1, acceptLossCommand, nil, 0, `delete`) == nil {
-		t.Error("accept-loss advises a deletion")
-	}
+	c.omits(1, acceptLossCommand, nil, `delete`)
 
 	c.nodes[2].stopBroker()
 	c.swapBroker(1, c.brokerDir(1))

@@ -38,6 +38,15 @@ func (c *inCluster) prints(id int32, command func() *cobra.Command, args []strin
 	}
 }
 
+// omits requires that a command succeeds, and that its output does not contain text.
+func (c *inCluster) omits(id int32, command func() *cobra.Command, args []string, text string) {
+	c.t.Helper()
+	out, code, err := runCommand(command(), append(args, "--admin", c.nodes[id].cfg.Admin.Listen)...)
+	if code != 0 || strings.Contains(out, text) {
+		c.t.Errorf("%s %v at node %d: code %d, %v; want success without %q:\n%s", command().Name(), args, id, code, err, text, out)
+	}
+}
+
 // awaitOutput repeats a command whose result rests on announcements, which come in real time here.
 func (c *inCluster) awaitOutput(id int32, command func() *cobra.Command, args []string, code int, patterns ...string) {
 	c.t.Helper()
@@ -57,6 +66,7 @@ func TestTwoNodesAndAWitness(t *testing.T) {
 	c := startWithWitness(t, 3)
 	c.awaitOutput(3, statusCommand, nil, 0, `  healthy  .*3/3 nodes, tolerates 1 failure`, `(?m)^3 +- +\S+ +witness +alive`, `transactions: on`)
 	c.awaitOutput(3, statusCommand, []string{"--ready"}, 0, `\[\+\]votes ok`)
+	c.awaitHealthy() // node 1 may get the announcements later than the witness
 	c.prints(1, membersListCommand, nil, 0, `(?m)^3 +member,witness `)
 	c.prints(1, rebalanceCommand, nil, 1, `node 3 is a witness`)
 	c.prints(3, leaveCommand, nil, 1, `node 3 is a witness, and has no broker`)
