@@ -44,11 +44,13 @@ AS_BUILT ?= CGO_ENABLED=0 GOFLAGS='$(strip $(shell $(GO) env GOFLAGS) -trimpath)
 
 # test, test-race, test-full: TEST_FLAGS=-count=1 takes no result from the cache. TEST_JOBS packages run at
 # once, one more than there are cores, because some mostly wait. TEST_TIMEOUT is for each package.
+CORES        := $(shell nproc 2>/dev/null || echo 2)
 TEST_FLAGS   ?=
-TEST_JOBS    ?= $(shell echo $$(($$(nproc 2>/dev/null || echo 2) + 1)))
+TEST_JOBS    ?= $(shell echo $$(($(CORES) + 1)))
 TEST_TIMEOUT ?= $(if $(filter test-% false,$@ $(SHORT)),45m,15m)
-# test: SHORT=false adds the long tests.
+# test: SHORT=false adds the long tests. TEST_PARALLEL tests of one package run at once.
 SHORT        := true
+TEST_PARALLEL ?= $(shell echo $$(($(CORES) + 2)))
 # The compiler is a quarter quicker if it collects garbage less often. -exec gives the
 # tests the default again, and lets those that build the program do so as make build does.
 TOOLS_GC := GOGC=400
@@ -64,7 +66,7 @@ CONCURRENT  = $(filter-out $(shell $(GO) list $(SEQUENTIAL)),$(shell $(GO) list 
 # them to test-full, and runs their goroutines only in the whole nodes of ./internal/testkit/slips.
 SIMULATED  := ./internal/adopt ./internal/cluster/controller ./internal/cluster/divergence ./internal/cluster/monitor ./internal/testkit/nextsteps
 # They start first, so that none is left to run alone at the end.
-SLOWEST    := ./cmd/lockstep ./internal/raft/raftnode ./proxy/server
+SLOWEST    := ./cmd/lockstep ./internal/replica/apply ./internal/raft/raftnode ./internal/testkit/slips
 
 # nightly, release-check: how long they run, a regular expression on the steps' names, and
 # where the record and the steps' output are.
@@ -87,7 +89,7 @@ demo: build ## three nodes with embedded brokers on this machine
 
 test: ## every package, and a cluster of three processes that survives a kill; SHORT=false adds the long tests
 	@echo 'go test -short=$(SHORT) ./...'
-	@$(call GO_TEST) -short=$(SHORT) -parallel 4 $(SLOWEST) ./...
+	@$(call GO_TEST) -short=$(SHORT) -parallel $(TEST_PARALLEL) $(SLOWEST) ./...
 
 test-race: race-detector ## the tests of make test under the race detector, except long simulations; needs a C compiler
 	@echo 'go test -short -race, in most packages with goroutines'
