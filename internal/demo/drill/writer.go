@@ -14,8 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"lockstep/internal/sys/watch"
 )
 
 const clientID = "lockstep-kill-leader"
@@ -89,14 +87,19 @@ func (w *writer) prepare(ctx context.Context) error {
 }
 
 // awaitLeaders returns when every partition has a leader.
-func (w *writer) awaitLeaders(ctx context.Context) (leaders []int32, err error) {
-	for range watch.Polls(ctx, askLeadersEvery) {
-		leaders, err = w.leaders(ctx)
+func (w *writer) awaitLeaders(ctx context.Context) ([]int32, error) {
+	tick := time.Tick(askLeadersEvery)
+	for {
+		leaders, err := w.leaders(ctx)
 		if err == nil || errors.Is(err, errOtherTopic) {
 			return leaders, err
 		}
+		select {
+		case <-tick:
+		case <-ctx.Done():
+			return nil, err
+		}
 	}
-	return nil, err
 }
 
 // leaders returns the node that leads each partition.
@@ -132,8 +135,14 @@ func (w *writer) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.cancel = cancel
 	w.writing.Go(func() {
-		for range watch.Each(ctx, time.Tick(w.every)) {
-			w.write(ctx)
+		tick := time.Tick(w.every)
+		for {
+			select {
+			case <-tick:
+				w.write(ctx)
+			case <-ctx.Done():
+				return
+			}
 		}
 	})
 }
