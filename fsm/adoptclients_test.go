@@ -215,7 +215,7 @@ func TestMovedProducerRepeatsItsCommit(t *testing.T) {
 func TestAdoptionAndWhatClientsKnow(t *testing.T) {
 	l := &ledger{machine: newMachine(t, CatalogGroup)}
 	note := Control(KindNoteBrokerTopics, NoteBrokerTopics{Waiting: []string{"b", "a", "b"}})
-	if l.step(note).Verdict != Rejected || !l.Catalog.AwaitsBrokerTopics() {
+	if l.step(note).Verdict != Rejected || !l.Catalog.BrokersUnasked() {
 		t.Fatal("a new cluster notes the brokers' topics below the feature level")
 	}
 	l.step(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: WitnessLevel, Seed: seedA}))
@@ -225,8 +225,8 @@ func TestAdoptionAndWhatClientsKnow(t *testing.T) {
 			Adopted: &Adopted{Sources: []string{"x"}, Partitions: make([]AdoptedPartition, 1)}}))
 		return l.Catalog.Topics[id]
 	}
-	if got := adopt("c", &KnownAs{ID: [16]byte{9}, Epochs: []int32{4}}); got.KafkaID(seedA) != [16]byte{9} || got.KnownAs.Epochs[0] != 4 || !l.Catalog.AwaitsBrokerTopics() {
-		t.Errorf("adopted before the note: %+v, which is awaited: %t", got, l.Catalog.AwaitsBrokerTopics())
+	if got := adopt("c", &KnownAs{ID: [16]byte{9}, Epochs: []int32{4}}); got.KafkaID(seedA) != [16]byte{9} || got.KnownAs.Epochs[0] != 4 || !l.Catalog.BrokersUnasked() {
+		t.Errorf("adopted before the note: %+v, which is awaited: %t", got, l.Catalog.BrokersUnasked())
 	}
 	l.step(note)
 	if got := adopt("a", &KnownAs{}); got.KafkaID(seedA) != TopicSeed(seedA).ID(got.ID) {
@@ -249,7 +249,7 @@ func TestAnUpgradedClusterOfAdoptedTopicsIsNotNew(t *testing.T) {
 	id := l.step(Control(KindReserveTopic, ReserveTopic{Name: "a"})).Topic
 	l.step(Control(KindAdoptTopic, AdoptTopic{Topic: id, Name: "a", Groups: 1, Adopted: &Adopted{Sources: []string{"x"}, Partitions: make([]AdoptedPartition, 1)}}))
 	l.step(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: WitnessLevel}))
-	if len(l.Catalog.Topics) != 1 || l.Catalog.AwaitsBrokerTopics() || !l.Catalog.Upgraded() {
+	if len(l.Catalog.Topics) != 1 || l.Catalog.BrokersUnasked() || !l.Catalog.Upgraded() {
 		t.Errorf("with %d topics its adoption is %+v", len(l.Catalog.Topics), l.Catalog.Adoption)
 	}
 }

@@ -52,11 +52,6 @@ func (c *Catalog) BrokersUnasked() bool {
 	return true
 }
 
-// AwaitsBrokerTopics reports BrokersUnasked at the feature levels that lead to a NoteBrokerTopics. New clusters begin at 0.
-func (c *Catalog) AwaitsBrokerTopics() bool {
-	return (c.FeatureLevel == 0 || c.FeatureLevel >= WitnessLevel) && c.BrokersUnasked()
-}
-
 // Upgraded reports whether the cluster has run a build that does not ask the brokers for their topics. Its clients may count on creating
 // a topic although a broker has an empty one of that name. A new cluster may pause at CoordinatorLevel.
 func (c *Catalog) Upgraded() bool {

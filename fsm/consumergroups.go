@@ -1,9 +1,6 @@
 package fsm
 
-import (
-	"lockstep/fsm/consumers"
-	"lockstep/kafkawire"
-)
+import "lockstep/fsm/consumers"
 
 // Consumer group state is in package consumers. This file fences outdated coordinators and gates features by level.
 
@@ -14,14 +11,14 @@ const CoordinatorLevel = 2
 
 // ConsumerProtocolLevel is the feature level from which on members may use the consumer
 // protocol.
-const ConsumerProtocolLevel = kafkawire.ConsumerProtocolLevel
+const ConsumerProtocolLevel = 3
 
 // LeaderEpochLevel is the feature level from which committed offsets keep their leader epoch. An older
 // build stops at a commit that has one.
 const LeaderEpochLevel = WitnessLevel
 
 // StreamsLevel is the feature level from which there are streams groups.
-const StreamsLevel = kafkawire.StreamsLevel
+const StreamsLevel = 10
 
 // StaticStreamsLevel is the feature level from which streams groups may have static members.
 const StaticStreamsLevel = 11

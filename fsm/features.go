@@ -42,6 +42,11 @@ import (
 //	   a node that enlarges the cluster differs from one that replaces a member; no node votes to truncate a certain batch
 const FeatureLevel = 13
 
+// MinServingLevel is the feature level of release 1.0.0. A node serves no client and changes nothing but the membership until the
+// catalog has reached it. Lower levels occur while a new cluster starts, and in the stored logs and snapshots of earlier releases,
+// so only this package distinguishes them.
+const MinServingLevel = 10
+
 // CertainLevel is the feature level from which a leader may mark batches as certain, and acknowledge them at their commit.
 const CertainLevel = 13
 

@@ -20,15 +20,6 @@ import (
 //	a batch without a producer, with the records of all parts in their order
 const MergeLevel = 6
 
-// MergeLevelOf returns the feature level from which a batch may be merged. If its compressed records begin with their
-// decompressed size (Batch.Sized), older builds would re-encode them differently, and their brokers would diverge.
-func MergeLevelOf(b kafkawire.Batch) int {
-	if b.Sized() {
-		return MajorityLevel // the level that also brought this
-	}
-	return MergeLevel
-}
-
 // PartResult is the result for one producer's batch.
 type PartResult struct {
 	BaseOffset int64 // Appended, Duplicate

@@ -306,9 +306,6 @@ func TestMergedFormatOfSizedParts(t *testing.T) {
 			record.Sized = true
 			parts = append(parts, checkedPart(t, codec, kafkawire.Sender{ID: id}, []kafkawire.Record{record}))
 		}
-		if sized, stream := MergeLevelOf(parts[0].Batch), MergeLevelOf(fixedParts(t, codec, 300)[0].Batch); sized != MajorityLevel || stream != MergeLevel {
-			t.Errorf("codec %d merges from level %d on, and as a stream from %d", codec, sized, stream)
-		}
 		m := openMachine(t)
 		m.applyOne(AppendCommand(testTP, parts[0].Batch))
 		a, err := m.Apply(m.Index+1, EncodeEntry(0, []Command{mergedCommand(t, parts...)}))

@@ -9,7 +9,7 @@ import (
 
 // ShareLevel is the feature level from which there are share groups and group configs, and a consumer
 // group may have members of both protocols.
-const ShareLevel = kafkawire.ShareLevel
+const ShareLevel = 9
 
 const sharesStateVersion = placesStateVersion + ShareLevel
 

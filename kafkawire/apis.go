@@ -14,18 +14,10 @@ type API struct {
 	Name          string
 	// NeedsNoBroker is set if the proxy serves the API itself, so the brokers' supported versions do not matter.
 	NeedsNoBroker bool
-	// Level is the lowest cluster feature level at which the API is advertised.
-	Level int
 }
 
-// Feature levels of package fsm that clients notice.
-const (
-	TopicIDLevel          = 1
-	ConsumerProtocolLevel = 3
-	ShareLevel            = 9
-	StreamsLevel          = 10
-	ConsumeByIDLevel      = 12
-)
+// ConsumeByIDLevel is the feature level from which consumers may name topics by their ids.
+const ConsumeByIDLevel = 12
 
 // kmsg has constants for the type Key only, but its messages return int16.
 const (
@@ -92,19 +84,19 @@ var served = []API{
 	{Key: int16(kmsg.DescribeProducers), Min: 0, Max: 0, NeedsNoBroker: true},
 	{Key: int16(kmsg.DescribeTransactions), Min: 0, Max: 0, NeedsNoBroker: true},
 	{Key: int16(kmsg.ListTransactions), Min: 0, Max: 2, NeedsNoBroker: true},
-	{Key: int16(kmsg.ConsumerGroupHeartbeat), Min: 0, Max: 1, NeedsNoBroker: true, Level: ConsumerProtocolLevel},
-	{Key: int16(kmsg.ConsumerGroupDescribe), Min: 0, Max: 1, NeedsNoBroker: true, Level: ConsumerProtocolLevel},
+	{Key: int16(kmsg.ConsumerGroupHeartbeat), Min: 0, Max: 1, NeedsNoBroker: true},
+	{Key: int16(kmsg.ConsumerGroupDescribe), Min: 0, Max: 1, NeedsNoBroker: true},
 	{Key: int16(kmsg.ListConfigResources), Min: 0, Max: 1, NeedsNoBroker: true},
 	{Key: int16(kmsg.DescribeTopicPartitions), Min: 0, Max: 0, NeedsNoBroker: true},
-	{Key: int16(kmsg.ShareGroupHeartbeat), Min: 1, Max: 1, NeedsNoBroker: true, Level: ShareLevel},
-	{Key: int16(kmsg.ShareGroupDescribe), Min: 1, Max: 1, NeedsNoBroker: true, Level: ShareLevel},
-	{Key: int16(kmsg.ShareFetch), Min: 1, Max: 2, NeedsNoBroker: true, Level: ShareLevel},
-	{Key: int16(kmsg.ShareAcknowledge), Min: 1, Max: 2, NeedsNoBroker: true, Level: ShareLevel},
-	{Key: int16(kmsg.StreamsGroupHeartbeat), Min: 0, Max: 0, NeedsNoBroker: true, Level: StreamsLevel},
-	{Key: int16(kmsg.StreamsGroupDescribe), Min: 0, Max: 0, NeedsNoBroker: true, Level: StreamsLevel},
-	{Key: int16(kmsg.DescribeShareGroupOffsets), Min: 0, Max: 1, NeedsNoBroker: true, Level: ShareLevel},
-	{Key: int16(kmsg.AlterShareGroupOffsets), Min: 0, Max: 0, NeedsNoBroker: true, Level: ShareLevel},
-	{Key: int16(kmsg.DeleteShareGroupOffsets), Min: 0, Max: 0, NeedsNoBroker: true, Level: ShareLevel},
+	{Key: int16(kmsg.ShareGroupHeartbeat), Min: 1, Max: 1, NeedsNoBroker: true},
+	{Key: int16(kmsg.ShareGroupDescribe), Min: 1, Max: 1, NeedsNoBroker: true},
+	{Key: int16(kmsg.ShareFetch), Min: 1, Max: 2, NeedsNoBroker: true},
+	{Key: int16(kmsg.ShareAcknowledge), Min: 1, Max: 2, NeedsNoBroker: true},
+	{Key: int16(kmsg.StreamsGroupHeartbeat), Min: 0, Max: 0, NeedsNoBroker: true},
+	{Key: int16(kmsg.StreamsGroupDescribe), Min: 0, Max: 0, NeedsNoBroker: true},
+	{Key: int16(kmsg.DescribeShareGroupOffsets), Min: 0, Max: 1, NeedsNoBroker: true},
+	{Key: int16(kmsg.AlterShareGroupOffsets), Min: 0, Max: 0, NeedsNoBroker: true},
+	{Key: int16(kmsg.DeleteShareGroupOffsets), Min: 0, Max: 0, NeedsNoBroker: true},
 }
 
 func init() {

@@ -4,9 +4,8 @@ import (
 	"context"
 	"time"
 
-	"lockstep/kafkawire"
-
 	"github.com/twmb/franz-go/pkg/kerr"
+
 	"lockstep/internal/kafkaconfig"
 )
 
@@ -36,11 +35,8 @@ func (v *View) Shown(name string) *Topic {
 			p.ISR = append(p.ISR, n.ID)
 		}
 	}
-	t := &Topic{Name: name, Config: map[string]string{kafkaconfig.CleanupPolicy: "compact"}, Partitions: []Partition{p}}
-	if v.FeatureLevel >= kafkawire.TopicIDLevel {
-		t.KafkaID = [16]byte([]byte("consumer_offsets"))
-	}
-	return t
+	return &Topic{Name: name, KafkaID: [16]byte([]byte("consumer_offsets")), Config: map[string]string{kafkaconfig.CleanupPolicy: "compact"},
+		Partitions: []Partition{p}}
 }
 
 // ServesOffsets is Serves for the OffsetsTopic.

@@ -18,9 +18,9 @@ type View struct {
 	Replicas   int32 // how many nodes hold a new partition, a witness included
 
 	// Coordinator is the node that coordinates all consumer groups: the catalog's leader. It is -1
-	// if there is none, if that is the witness, or if the catalog is below fsm.CoordinatorLevel.
+	// if there is none, if that is the witness, or if the catalog is below fsm.MinServingLevel.
 	Coordinator int32
-	// FeatureLevel is the cluster's feature level, which gates APIs; see kafkawire.API.
+	// FeatureLevel is the cluster's feature level, on which some features and versions of APIs depend.
 	FeatureLevel int
 	// MetadataVersion is the lowest metadata.version of the brokers, 0 if none names one.
 	MetadataVersion int16
@@ -123,7 +123,7 @@ type Endpoint struct {
 // Topic is a replicated topic, with the settings that the catalog has.
 type Topic struct {
 	ID         uint64
-	KafkaID    [16]byte // the id that clients know; zeros in a cluster of mixed builds
+	KafkaID    [16]byte // the id that clients know; zeros at feature level 0
 	Name       string
 	Config     map[string]string
 	Partitions []Partition

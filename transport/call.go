@@ -148,7 +148,7 @@ func (cc *callConn) run() {
 
 // read delivers responses to the waiting calls.
 func (cc *callConn) read() error {
-	fr := &frameReader{r: bufio.NewReaderSize(idleReader{cc.c, cc.t.limits.idle}, maxChunk), max: cc.t.limits.responseLimit(cc.t.cfg.Self),
+	fr := &frameReader{r: bufio.NewReaderSize(idleReader{cc.c, cc.t.limits.idle}, maxChunk), max: cc.t.limits.response,
 		onPart: cc.idle.notePart}
 	for {
 		m, err := fr.next()

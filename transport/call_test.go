@@ -220,7 +220,7 @@ func TestCallNotDialled(t *testing.T) {
 func TestCallLimits(t *testing.T) {
 	a, b := pair(t)
 	for _, n := range []*testNode{a, b} {
-		n.limits.handlers, n.limits.message = 1, 200_000
+		n.limits.handlers, n.limits.message, n.limits.response = 1, 200_000, 200_000
 	}
 	h := newHeld()
 	b.Handle(methodHold, h.handle)

@@ -70,17 +70,17 @@ type Hello struct {
 	Catalog uint64 `json:"catalog,omitempty"`
 	// HasMajority says that the node has been in contact with a majority of its cluster recently. Older builds send none.
 	HasMajority bool `json:"has_majority,omitempty"`
-	// LargeResponses is set if the node accepts responses of up to MaxResponse. A node without it would close the connection.
+	// LargeResponses is set by every release from 1.0.0 on. Releases up to 1.3.0 send no response above MaxMessage to a node without it.
 	LargeResponses bool `json:"large_answers,omitempty"`
 	// RaftProgress is set if the node accepts progress reports before a Raft response. See raftprogress.go.
 	RaftProgress bool `json:"raft_progress,omitempty"`
 	// TimeoutNowTerm is set if the node accepts a term in TimeoutNow. A node without it would close the connection.
 	TimeoutNowTerm bool `json:"timeout_now_term,omitempty"`
 
-	// HeartbeatTimeout is the node's raft.heartbeat_timeout. It is 0 if its build does not report it.
+	// HeartbeatTimeout is the node's raft.heartbeat_timeout.
 	HeartbeatTimeout time.Duration `json:"heartbeat_timeout,omitempty"`
 	// ReadLease is how long the node votes for no other leader after it has accepted a leader's request, and
-	// the longest lease that it takes as a leader. It is 0 if its build does not report it.
+	// the longest lease that it takes as a leader.
 	ReadLease time.Duration `json:"read_lease,omitempty"`
 }
 

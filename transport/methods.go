@@ -38,7 +38,6 @@ const (
 	MethodInventory      uint8 = 85 // partition sizes, rates and the states of groups, for operators
 	MethodVerify         uint8 = 88 // verify replicas for a moment, and report the progress
 
-	// From feature level 7 on.
 	MethodEndTransaction       uint8 = 90 // a group's leader ends a transaction, and waits until its broker has the markers
 	MethodEndTransactionsBelow uint8 = 91 // a group's leader aborts the transactions that lockstep recover left open
 	MethodVerifyTransaction    uint8 = 92 // which transaction a batch belongs to

@@ -120,7 +120,7 @@ func (s *server) handle(ctx context.Context, cancel context.CancelFunc, h Handle
 	defer cancel()
 	payload, err := h(ctx, s.from, m.payload)
 	reply := message{id: m.id, kind: frameResponse, payload: payload}
-	if most := s.t.limits.responseLimit(s.from); err == nil && len(payload) > most {
+	if most := s.t.limits.response; err == nil && len(payload) > most {
 		err = fmt.Errorf("response of %d bytes, at most %d are allowed", len(payload), most)
 	}
 	if err != nil {

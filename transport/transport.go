@@ -16,10 +16,10 @@ import (
 	"lockstep/internal/sys/lookup"
 )
 
-// MaxMessage is the largest request in bytes, and the largest response that every build accepts.
+// MaxMessage is the largest request in bytes.
 const MaxMessage = 24 << 20
 
-// MaxResponse is the largest response to a node with Hello.LargeResponses. It has room for the largest batch.
+// MaxResponse is the largest response in bytes. It has room for the largest batch.
 const MaxResponse = 32 << 20
 
 // Config describes the internode port of one node.
@@ -58,8 +58,8 @@ type limits struct {
 	ping      time.Duration // the dialling side of a call connection sends something at least this often
 	idle      time.Duration // a call connection that receives nothing for longer is closed
 	write     time.Duration // a connection is closed if one write takes longer
-	message   int           // bytes of the largest payload
-	response  int           // the same for a response to a node with LargeResponses
+	message   int           // bytes of the largest request
+	response  int           // bytes of the largest response
 
 	// handlers that may run for one connection. Further calls are refused with ErrBusy,
 	// never queued: two nodes that call each other would wait for each other.
@@ -69,14 +69,6 @@ type limits struct {
 func defaultLimits() limits {
 	return limits{handshake: 5 * time.Second, ping: 3 * time.Second, idle: 10 * time.Second, write: 10 * time.Second,
 		message: MaxMessage, response: MaxResponse, handlers: 256}
-}
-
-// responseLimit returns the largest response that a node reads.
-func (l limits) responseLimit(h Hello) int {
-	if h.LargeResponses {
-		return l.response
-	}
-	return l.message
 }
 
 // Gate decides which peers get a stream. Admit is called in every handshake, incoming and

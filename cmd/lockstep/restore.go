@@ -144,9 +144,6 @@ func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admi
 	if err != nil {
 		return err
 	}
-	if err := checkOlderNode(f.request, plan); err != nil {
-		return err
-	}
 	if err := printResult(out, f.output, plan, printPlan); err != nil {
 		return err
 	}
@@ -190,25 +187,6 @@ func (f *restoreFlags) cancelRestore(ctx context.Context, cmd *cobra.Command, cl
 		return err
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "the unfinished topics are removed; topics that clients can already see are kept")
-	return nil
-}
-
-// checkOlderNode rejects a plan from an older build that ignored a flag, and warns if that build would overwrite users or quotas.
-func checkOlderNode(o restore.Request, p *restore.Plan) error {
-	const next = "upgrade it, or name an upgraded node with --admin"
-	var ignored []string
-	for flag, differs := range map[string]bool{"--branch": o.Branch != p.Request.Branch, "--accept-gaps": o.AcceptGaps != p.Request.AcceptGaps, "--compact": o.Compact != p.Request.Compact} {
-		if differs {
-			ignored = append(ignored, flag)
-		}
-	}
-	slices.Sort(ignored)
-	if len(ignored) > 0 {
-		return fmt.Errorf("node %d runs an older build, which ignores %s: %s", p.Node, strings.Join(ignored, " and "), next)
-	}
-	if p.Rules == nil && p.Users+p.Quotas > 0 {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("node %d runs an older build, which overwrites the cluster's passwords and quotas with those of the point: %s", p.Node, next))
-	}
 	return nil
 }
 
@@ -259,7 +237,7 @@ func printCost(w io.Writer, p *restore.Plan) {
 		room = "the fullest has " + progress.Bytes(p.Room) + " above its reserve"
 	}
 	fmt.Fprintf(w, "\n%s for each broker; %s\n", progress.Bytes(max(p.Space, p.Bytes)), room)
-	if p.Seconds == 0 { // an older node does not report it
+	if p.Seconds == 0 { // there are no records to restore
 		return
 	}
 	fmt.Fprintf(w, "about %s until all is served", progress.Estimate(p.Seconds))

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"strings"
@@ -12,30 +11,6 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/backup/restore"
 )
-
-func TestPlanOfAnOlderNode(t *testing.T) {
-	const older, newer = `{"node":2,"order":{},"users":1}`, `{"node":2,"order":{"branch":"b","accept_gaps":true,"compact":true},"users":1,"rules":{"revision":0}}`
-	flags := restore.Request{Branch: "b", AcceptGaps: true, Compact: true}
-	for _, c := range []struct {
-		order      restore.Request
-		plan, want string
-	}{
-		{flags, older, "node 2 runs an older build, which ignores --accept-gaps and --branch and --compact"},
-		{restore.Request{}, older, "<nil> [node 2 runs an older build, which overwrites"},
-		{restore.Request{}, `{"node":2,"order":{},"quotas":1}`, "<nil> [node 2 runs an older build, which overwrites"},
-		{restore.Request{}, `{"node":2,"order":{},"acls":1}`, "<nil> []"},
-		{flags, newer, "<nil> []"},
-	} {
-		p := new(restore.Plan)
-		if err := json.Unmarshal([]byte(c.plan), p); err != nil {
-			t.Fatal(err)
-		}
-		err := checkOlderNode(c.order, p)
-		if got := fmt.Sprint(err, p.Warnings); !strings.HasPrefix(got, c.want) {
-			t.Errorf("%s: %s, want %s", c.plan, got, c.want)
-		}
-	}
-}
 
 func TestCompactRestore(t *testing.T) {
 	c := startBackedUp(t, func(*configs.Config) {})

@@ -255,7 +255,7 @@ func printShareGroups(w io.Writer, s status.ShareGroups) {
 	}
 }
 
-// printTransactions prints nothing for a build without transactions.
+// printTransactions prints nothing while the node does not know whether transactions are on.
 func printTransactions(w io.Writer, t status.Transactions) {
 	switch {
 	case t.On:

@@ -18,7 +18,6 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
-	"lockstep/transport"
 )
 
 func TestAdoptTakesTheOnlyCopy(t *testing.T) {
@@ -108,36 +107,6 @@ func TestAdoptLeavesAConflictToTheOperator(t *testing.T) {
 			return top != nil && len(top.Adopted.Discard) == 1 && top.Adopted.Discard[0] == "three-3" &&
 				len(top.Adopted.Sources) == 1 && top.Adopted.Sources[0] == "three-2"
 		})
-	})
-}
-
-func TestCopyOfAnOlderBuildWithoutIDsIsNotDiscarded(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		r, held := clustertest.ForeignRig(t)
-		held[1].Put("old", 5, 1)
-		held[2].Put("old", 6, 2)
-		held[2].Edit("old", func(f *foreigntopics.ForeignTopic) { f.CopyID = strings.Repeat("00", 16) })
-		_, err := r.Members[1].Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old", From: 1, Discard: []int32{2}})
-		if !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "node 2") {
-			t.Errorf("got %v, want that node 2 must be upgraded", err)
-		}
-	})
-}
-
-func TestOlderBuildCannotAdoptACopyWithoutAnID(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		r, held := clustertest.ForeignRig(t)
-		held[2].Put("old", 5, 1)
-		held[2].Edit("old", func(f *foreigntopics.ForeignTopic) { f.CopyID = foreigntopics.CopyID(2, [16]byte{}, []int64{5}) })
-		raw, err := r.Members[1].Node.Call(r.Ctx(), 2, transport.MethodScanTopic, []byte(`{"name":"old","topic":1}`))
-		if err != nil || !strings.Contains(string(raw), `"problem"`) {
-			t.Errorf("an older build is answered %s, %v", raw, err)
-		}
-		if _, err := r.Members[1].Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old"}); err != nil {
-			t.Errorf("this build: %v", err)
-		}
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 type Config struct {
@@ -63,7 +64,7 @@ type Requests interface {
 	// CatalogCurrent waits until this node's catalog has every acknowledged change.
 	CatalogCurrent(ctx context.Context) error
 	// CheckSettingsKnown refuses settings that an older build in the cluster would ignore.
-	CheckSettingsKnown(ctx context.Context, before, config map[string]string) error
+	CheckSettingsKnown(ctx context.Context, config map[string]string) error
 	// AwaitPartitions waits until clients see that many partitions of a topic.
 	AwaitPartitions(ctx context.Context, id uint64, name string, total int) error
 }
@@ -103,7 +104,7 @@ func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions T
 		brokers.tookOver = cfg.TakeOver != nil && cfg.TakeOver.Founder
 	}
 	adopter.ctx, adopter.cancel = context.WithCancel(context.Background())
-	n.Handle(transport.MethodLeave, adopter.handleLeave)
+	n.Handle(transport.MethodLeave, peercall.Handler("the request to leave", adopter.handleLeave))
 	return adopter
 }
 

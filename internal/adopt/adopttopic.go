@@ -12,6 +12,8 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/sys/quorum"
+	"lockstep/transport/peercall"
 )
 
 // AdoptRequest is the admin request to adopt a foreign topic: to import a topic that brokers held before Lockstep.
@@ -102,12 +104,8 @@ func (a *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 	r := &p.result
 	command := fsm.AdoptTopic{Topic: r.TopicID, Name: r.Topic, Groups: a.cfg.Groups, Config: config, Adopted: p.adopted(), Offsets: p.scan.Offsets}
 	command.Factor = 1 // as on its single broker, so that tools which declare topics find no change
-	if a.node.FeatureLevel() >= fsm.WitnessLevel {
-		command.KnownAs, command.LastProducer = &p.scan.KnownAs, p.scan.LastProducer
-	}
-	if err := a.addGroupConfigs(ctx, &command, p.scan.GroupConfigs); err != nil {
-		return nil, err
-	}
+	command.KnownAs, command.LastProducer = &p.scan.KnownAs, p.scan.LastProducer
+	a.addGroupConfigs(&command, p.scan.GroupConfigs)
 	if err := a.submitAdoption(ctx, command); err != nil {
 		return nil, err
 	}
@@ -122,7 +120,7 @@ func (a *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 	}
 	err := a.requests.AwaitPartitions(ctx, r.TopicID, r.Topic, r.Partitions)
 	// Producer state can be too large for the catalog. No client is accepted yet, so it can follow in separate entries.
-	if err == nil && a.brokers.tookOver && command.KnownAs != nil && !p.served {
+	if err == nil && a.brokers.tookOver && !p.served {
 		err = a.adoptProducers(ctx, r.Topic, p.scan)
 	}
 	return r, err
@@ -211,7 +209,7 @@ func (a *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 			nodes = append(nodes, id)
 		}
 	}
-	contents, errs := askEach(nodes, func(id int32) (*foreigntopics.Content, error) {
+	contents, errs := peercall.AskAll(nodes, func(id int32) (*foreigntopics.Content, error) {
 		return a.brokers.scan(ctx, id, scanQuery{Name: p.request.Topic, Topic: topic, CopyIDs: true, Gaps: true, Transactions: true, Shares: true,
 			AbortOpen: slices.Contains(abort, id), Senders: p.served, ByGroup: true, NoOffsets: id != p.source,
 			Ignored: id == p.source && a.asksForIgnored(p.request)})
@@ -238,21 +236,11 @@ func (a *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 // checkTopicKnown refuses a topic whose settings or records an older build in the cluster would
 // not understand.
 func (a *Adopter) checkTopicKnown(ctx context.Context, s *foreigntopics.Content, config map[string]string) error {
-	if s.LogAppendTime && !a.view.AwaitFeatureLevel(ctx, 1) {
-		return fmt.Errorf("%w: its records have their broker's time (LogAppendTime), and not every node runs a build that can copy them; upgrade the others first", ErrNotAdoptable)
-	}
-	if (s.Transactions || s.Open != "") && !a.view.AwaitFeatureLevel(ctx, fsm.TransactionLevel) {
-		return fmt.Errorf("%w: it has records of transactions, and not every node runs a build that can copy them; upgrade the others first", ErrNotAdoptable)
-	}
 	if fsm.HasGaps(s.Partitions) && !a.view.AwaitFeatureLevel(ctx, fsm.AdoptedGapsLevel) {
 		return fmt.Errorf("%w: it has offset gaps from lockstep leave, and not every node runs a build that can copy them; upgrade the others first", ErrNotAdoptable)
 	}
-	return a.requests.CheckSettingsKnown(ctx, nil, config)
+	return a.requests.CheckSettingsKnown(ctx, config)
 }
-
-// sharedCopyID is the id that builds before 0.2.0 give every copy on a broker without topic ids. Discarding it would delete the
-// copies on all such brokers.
-const sharedCopyID = "00000000000000000000000000000000"
 
 // decide determines what happens to each node's copy. A majority must be able to hold the topic, to store new writes.
 func (p *adoptPlan) decide(nodes []int32) error {
@@ -274,9 +262,6 @@ func (p *adoptPlan) decide(nodes []int32) error {
 		case p.same[id] != nil:
 			r.Sources = append(r.Sources, id)
 		case has && slices.Contains(p.request.Discard, id):
-			if t.CopyID == sharedCopyID {
-				return fmt.Errorf("%w: node %d runs a build that cannot tell its broker's copy from others; upgrade it first", ErrNotAdoptable, id)
-			}
 			r.Discarded = append(r.Discarded, id)
 			r.Copying = append(r.Copying, id)
 			p.discard = append(p.discard, t.CopyID)
@@ -291,7 +276,7 @@ func (p *adoptPlan) decide(nodes []int32) error {
 		return fmt.Errorf("adopt topic %s: %w: that of node %d, and others on %s; say which with --from NODE, the others' are kept aside",
 			p.request.Topic, ErrConflict, p.source, strings.Join(differ, ", "))
 	}
-	if able := len(r.Sources) + len(r.Copying); 2*able <= len(nodes) {
+	if able := len(r.Sources) + len(r.Copying); able < quorum.Majority(len(nodes)) {
 		return fmt.Errorf("adopt topic %s: %w: only %d of %d nodes could hold it, and a majority must: save what only another copy has, and then discard it with --discard NODE (node %s)%s",
 			p.request.Topic, ErrConflict, able, len(nodes), strings.Join(differ, " or "), p.silence())
 	}

@@ -61,19 +61,18 @@ func NewBrokerTopics(self int32, foreign ForeignTopics, n *raftnode.Node, v View
 type scanQuery struct {
 	Name  string `json:"name,omitempty"`
 	Topic uint64 `json:"topic,omitempty"`
-	// Most flags declare what the requesting build supports. CopyIDs: distinct ids for copies on brokers without topic ids.
-	CopyIDs bool `json:"copy_ids,omitempty"`
-	// Transactions: it can adopt logs with transactions.
+	// Releases up to 1.3.0 expect these four flags from every requester that is not older than 1.0.0. This release ignores them.
+	CopyIDs      bool `json:"copy_ids,omitempty"`
 	Transactions bool `json:"transactions,omitempty"`
-	AbortOpen    bool `json:"abort_open,omitempty"` // before the topic is read
-	// Shares: it does not mistake a share group's offsets for a consumer group's.
-	Shares bool `json:"shares,omitempty"`
+	Shares       bool `json:"shares,omitempty"`
+	ByGroup      bool `json:"by_group,omitempty"`
+
+	AbortOpen bool `json:"abort_open,omitempty"` // before the topic is read
 	// Senders: include the producer state, because clients are accepted and may retry as soon as the partitions open.
 	Senders bool `json:"senders,omitempty"`
-	// ByGroup: it can decode scanResponse.ByGroup. NoOffsets: it takes the committed offsets from another broker.
-	ByGroup   bool `json:"by_group,omitempty"`
+	// NoOffsets: the requester takes the committed offsets from another broker.
 	NoOffsets bool `json:"no_offsets,omitempty"`
-	// Gaps: it knows fsm.AdoptedPartition.GapsEnd.
+	// Gaps: the requester's release knows fsm.AdoptedPartition.GapsEnd.
 	Gaps bool `json:"gaps,omitempty"`
 	// Ignored asks for Content.Ignored.
 	Ignored bool `json:"ignored,omitempty"`
@@ -89,14 +88,8 @@ func (b *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntop
 	content, err := b.foreign.Scan(ctx, q.Name, q.Topic)
 	switch {
 	case err != nil:
-	case !q.CopyIDs && foreigntopics.NamesNode(content.CopyID):
-		content.Problem = "has no topic id: run the command against an upgraded node"
-	case !q.Transactions && (content.Transactions || content.Open != ""):
-		content.Problem = "has records of transactions: upgrade all nodes first"
 	case !q.Gaps && fsm.HasGaps(content.Partitions):
 		content.Problem = "has offset gaps from lockstep leave: upgrade all nodes first"
-	case !q.Shares && slices.ContainsFunc(content.Offsets, func(o fsm.AdoptedOffset) bool { return o.Share }):
-		content.Problem = "is read by share groups: upgrade all nodes first"
 	case q.Senders && b.tookOver: // producer ids of different brokers collide, so only the founder's are kept
 		content.KeepSenders()
 	}
@@ -135,7 +128,7 @@ func (b *BrokerTopics) byNode(ctx context.Context, name string) (topics map[int3
 // askBrokers asks every node whose broker is up; for this node it calls here.
 func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method uint8, q Q, here func(context.Context, Q) (A, error)) (responses map[int32]A, silent map[int32]string) {
 	announced := c.view.Announcements()
-	responses, errs := askEach(c.node.WithBroker(c.node.Peers()), func(id int32) (none A, err error) {
+	responses, errs := peercall.AskAll(c.node.WithBroker(c.node.Peers()), func(id int32) (none A, err error) {
 		switch a := announced[id]; {
 		case a == nil:
 			return none, errors.New("the node is unreachable")

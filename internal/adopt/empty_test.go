@@ -20,17 +20,15 @@ func TestEmptyTopicsLeaveTheirNamesFreeAfterAnUpgrade(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		held := map[int32]*clustertest.ForeignBroker{1: {}, 2: {}, 3: {}}
-		for _, name := range []string{"created-during", "named-during", "created-after", "named-after", "no-id"} {
+		for _, name := range []string{"created-after", "named-after", "no-id"} {
 			held[2].Put(name, 0, 1)
 		}
 		held[2].Edit("no-id", func(t *foreigntopics.ForeignTopic) { t.CopyID = "" })
 		held[2].Put("orders", 5, 1)
-		older := fsm.FeatureLevel - fsm.ConsumerProtocolLevel // of node 3; only changed while that is stopped
-		r := clustertest.Running(t, func(c *clustertest.Config) {
-			if c.Auto.Foreign, c.Auto.AdoptEvery = held[c.Self], 20*time.Millisecond; c.Self == 3 {
-				c.UnknownLevels = older
-			}
+		r := clustertest.StoppedAtLevel(t, fsm.ConsumerProtocolLevel, func(c *clustertest.Config) {
+			c.Auto.Foreign, c.Auto.AdoptEvery = held[c.Self], 20*time.Millisecond
 		})
+		r.Start(1, 2, 3)
 		m := r.Members[1]
 		create := func(name string, auto bool, partitions int, retention string) {
 			t.Helper()
@@ -42,13 +40,6 @@ func TestEmptyTopicsLeaveTheirNamesFreeAfterAnUpgrade(t *testing.T) {
 				t.Errorf("%s has %d partitions and %v", name, len(got.Partitions), got.Config)
 			}
 		}
-		r.LevelIs(m, fsm.ConsumerProtocolLevel)
-		allBrokersRespond(r, m)
-		create("created-during", false, 2, "")
-		create("named-during", true, 1, "9")
-		r.Stop(3)
-		older = 0
-		r.Start(3)
 		r.Sees(m, "that only records wait", func(s *monitor.Published) bool { return slices.Equal(s.View.Adoption.Waiting, []string{"orders"}) })
 		allBrokersRespond(r, m)
 		create("created-after", false, 2, "")

@@ -12,23 +12,8 @@ import (
 	"lockstep/transport"
 )
 
-const (
-	// partBytes is the approximate size of a Raft entry with committed consumer offsets.
-	partBytes = 512 << 10
-	// oneEntryBytes is how many bytes of offsets fit in a message to the catalog's leader, beside the partitions.
-	oneEntryBytes = transport.MaxMessage - 2<<20
-)
-
-// MayEnter returns an error if the cluster cannot import that many committed offsets with one topic. Any goroutine.
-func (a *Adopter) MayEnter(ctx context.Context, offsets []fsm.AdoptedOffset) error {
-	if a.node.FeatureLevel() >= fsm.RestoreLevel {
-		return nil
-	}
-	if text, _ := json.Marshal(offsets); len(text) > oneEntryBytes && !a.view.AwaitFeatureLevel(ctx, fsm.RestoreLevel) { // numbers and bytes always marshal
-		return fmt.Errorf("its %d committed offsets do not fit one Raft entry, and not every node runs a build that takes them in parts; upgrade the others first", len(offsets))
-	}
-	return nil
-}
+// partBytes is the approximate size of a Raft entry with committed consumer offsets.
+const partBytes = 512 << 10
 
 // submitAdoption enters a topic in the catalog. Large sets of offsets are sent first, in parts. After an error, the next
 // reservation of a topic id discards the parts.
@@ -36,14 +21,9 @@ func (a *Adopter) submitAdoption(ctx context.Context, command fsm.AdoptTopic) er
 	if err := a.checkDeadLettersKnown(ctx, command.GroupConfigs); err != nil {
 		return err
 	}
-	if err := a.MayEnter(ctx, command.Offsets); err != nil {
-		return fmt.Errorf("%w: %w", ErrNotAdoptable, err)
-	}
-	if a.node.FeatureLevel() >= fsm.RestoreLevel {
-		for _, part := range command.InParts(partBytes) {
-			if _, err := a.submit(ctx, fsm.KindAdoptGroups, part); err != nil {
-				return err
-			}
+	for _, part := range command.InParts(partBytes) {
+		if _, err := a.submit(ctx, fsm.KindAdoptGroups, part); err != nil {
+			return err
 		}
 	}
 
@@ -62,7 +42,7 @@ func (a *Adopter) submit(ctx context.Context, kind fsm.Kind, body any) (fsm.Resu
 	return a.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
 }
 
-// scanResponse is a Content sent to a peer. On request the offsets are encoded in ByGroup, which takes a quarter of the bytes.
+// scanResponse is a Content sent to a peer. The offsets are encoded in ByGroup, which takes a quarter of the bytes.
 type scanResponse struct {
 	foreigntopics.Content
 	ByGroup []fsm.GroupOffsets `json:"offsets_by_group,omitempty"`
@@ -74,7 +54,7 @@ func (b *BrokerTopics) respondToScan(ctx context.Context, q scanQuery) (*scanRes
 		return nil, err
 	}
 	a := &scanResponse{Content: *content}
-	if q.ByGroup && !q.NoOffsets {
+	if !q.NoOffsets {
 		slices.SortStableFunc(a.Offsets, func(x, y fsm.AdoptedOffset) int { return slices.Compare(x.Group, y.Group) })
 		for i, o := range a.Offsets {
 			if i == 0 || o.Share != a.Offsets[i-1].Share || !slices.Equal(o.Group, a.Offsets[i-1].Group) {
@@ -84,9 +64,7 @@ func (b *BrokerTopics) respondToScan(ctx context.Context, q scanQuery) (*scanRes
 			g.Offsets = append(g.Offsets, fsm.PartitionOffset{Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata})
 		}
 	}
-	if q.ByGroup || q.NoOffsets {
-		a.Offsets = nil
-	}
+	a.Offsets = nil
 	if text, _ := json.Marshal(a); len(text) > transport.MaxMessage { // plain data always marshals
 		return nil, fmt.Errorf("its offsets are too many to be sent to another node: run lockstep adopt at node %d", b.self)
 	}

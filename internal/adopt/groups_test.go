@@ -1,7 +1,6 @@
 package adopt_test
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -18,7 +17,7 @@ func TestMoreOffsetsThanOneEntryTakes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const groups, partitions = 20, 40
-		older, held := fsm.FeatureLevel-fsm.RestoreLevel+1, map[int32]*clustertest.ForeignBroker{1: {}, 2: {}, 3: {}}
+		held := map[int32]*clustertest.ForeignBroker{1: {}, 2: {}, 3: {}}
 		for n := range groups {
 			name := fmt.Append(nil, n, strings.Repeat("g", 32_000))
 			for p := range int32(partitions) {
@@ -31,20 +30,8 @@ func TestMoreOffsetsThanOneEntryTakes(t *testing.T) {
 				f.Partitions = append(f.Partitions, make([]foreigntopics.ForeignPartition, partitions-1)...)
 			})
 		}
-		r := clustertest.NewRig(t, func(cfg *clustertest.Config) {
-			if cfg.Auto.Foreign = held[cfg.Self]; cfg.Self == 3 {
-				cfg.UnknownLevels = older
-			}
-		})
-		r.Start(1, 2, 3)
+		r := clustertest.Running(t, func(cfg *clustertest.Config) { cfg.Auto.Foreign = held[cfg.Self] })
 		one := r.Members[1]
-		r.LevelIs(one, fsm.RestoreLevel-1)
-		if _, err := one.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "adopted"}); !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "upgrade") {
-			t.Errorf("beside an older build: %v", err)
-		}
-		r.Stop(3)
-		older = 0
-		r.Start(3)
 		r.LevelIs(one, fsm.FeatureLevel)
 		two := r.Members[2] // it must ask node 1 for the offsets
 		r.LevelIs(two, fsm.FeatureLevel)

@@ -67,7 +67,7 @@ func (a *Adopter) Leave(ctx context.Context, o LeaveRequest) map[int32]LeaveRepo
 		}
 	}
 	announced := a.view.Announcements()
-	reports, errs := askEach(a.node.WithBroker(a.node.Peers()), func(id int32) (LeaveReport, error) {
+	reports, errs := peercall.AskAll(a.node.WithBroker(a.node.Peers()), func(id int32) (LeaveReport, error) {
 		switch {
 		case id == a.cfg.Self:
 			return a.leaveHere(ctx, o), nil
@@ -129,13 +129,9 @@ func (a *Adopter) leaveAt(ctx context.Context, id int32, level int, o LeaveReque
 	return peercall.Ask[LeaveReport](ctx, a.node, id, transport.MethodLeave, o)
 }
 
-// handleLeave serves transport.MethodLeave. Builds without transactions send no request body.
-func (a *Adopter) handleLeave(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
-	if len(payload) == 0 {
-		payload = []byte("{}")
-	}
-	leave := func(ctx context.Context, o LeaveRequest) (LeaveReport, error) { return a.leaveHere(ctx, o), nil }
-	return peercall.Handler("the request to leave", leave)(ctx, from, payload)
+// handleLeave serves transport.MethodLeave.
+func (a *Adopter) handleLeave(ctx context.Context, o LeaveRequest) (LeaveReport, error) {
+	return a.leaveHere(ctx, o), nil
 }
 
 func (a *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {

@@ -131,8 +131,6 @@ func (a *Adopter) MayRestore(ctx context.Context, names []string, onlyOnes bool)
 
 func mayRestore(c *fsm.Catalog, names []string, onlyOnes bool) error {
 	switch {
-	case c.FeatureLevel < fsm.MajorityLevel: // an older build might adopt a half-restored topic
-		return errors.New("a restore needs every node to be upgraded; lockstep status names their versions")
 	case len(c.Placements) > 0:
 		return errors.New("topics are restored while every node holds every Raft group, and lockstep rebalance has placed them: restore into a new cluster, and copy from there")
 	case !c.Adoption.Done:

@@ -93,18 +93,11 @@ func (a *Adopter) handBackShareOffsets(ctx context.Context, name string, r *Leav
 
 // addGroupConfigs adds the configs of the groups that read the topic. The cluster's first topic imports all group configs; later
 // ones do not, which would resurrect deleted ones.
-func (a *Adopter) addGroupConfigs(ctx context.Context, command *fsm.AdoptTopic, all []consumers.GroupConfig) error {
-	first, shares, reads := false, false, make(map[string]bool)
+func (a *Adopter) addGroupConfigs(command *fsm.AdoptTopic, all []consumers.GroupConfig) {
+	first, reads := false, make(map[string]bool)
 	for _, o := range command.Offsets {
-		reads[string(o.Group)], shares = true, shares || o.Share
-	}
-	if (shares || len(all) > 0) && !a.view.AwaitFeatureLevel(ctx, fsm.ShareLevel) {
-		if shares {
-			return fmt.Errorf("%w: share groups read it, and not every node runs a build that has them; upgrade the others first", ErrNotAdoptable)
-		}
-		return nil
+		reads[string(o.Group)] = true
 	}
 	a.node.Catalog().Read(func(g *fsm.Group) { first = len(g.Catalog.Topics) == 0 })
 	command.GroupConfigs = slices.DeleteFunc(slices.Clone(all), func(config consumers.GroupConfig) bool { return !first && !reads[string(config.Group)] })
-	return nil
 }

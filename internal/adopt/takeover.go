@@ -76,11 +76,9 @@ func (a *Adopter) mustTakeOver() bool {
 }
 
 // served reports whether clients may be connected, so that a topic can get batches as soon as it is adopted.
-func (a *Adopter) served() (yes bool) {
-	a.node.Catalog().Read(func(g *fsm.Group) {
-		yes = g.Catalog.FeatureLevel >= fsm.WitnessLevel && (g.Catalog.Adoption.Done || watch.Closed(a.takenOver))
-	})
-	return yes
+func (a *Adopter) served() bool {
+	known, _ := topicListing(a.node)
+	return known.Done || watch.Closed(a.takenOver)
 }
 
 // takeOver returns when the catalog has its initial topic listing.
@@ -117,11 +115,8 @@ func (a *Adopter) takeOver(ctx context.Context) {
 }
 
 func (a *Adopter) mayTakeOver(ctx context.Context) error {
-	switch own := a.view.Announcements()[a.cfg.Self]; {
-	case own == nil || !own.Broker.Up:
+	if own := a.view.Announcements()[a.cfg.Self]; own == nil || !own.Broker.Up {
 		return errors.New("the broker does not respond yet")
-	case a.node.FeatureLevel() < fsm.WitnessLevel:
-		return errors.New("the cluster has not begun yet")
 	}
 	return a.requests.CatalogCurrent(ctx)
 }

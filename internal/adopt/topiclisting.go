@@ -32,7 +32,7 @@ const (
 
 // topicListing returns the listing in the catalog, and whether the initial one is still awaited.
 func topicListing(n *raftnode.Node) (s fsm.Adoption, awaited bool) {
-	n.Catalog().Read(func(g *fsm.Group) { s, awaited = g.Catalog.Adoption, g.Catalog.AwaitsBrokerTopics() })
+	n.Catalog().Read(func(g *fsm.Group) { s, awaited = g.Catalog.Adoption, g.Catalog.BrokersUnasked() })
 	return s, awaited
 }
 
@@ -41,24 +41,23 @@ type topicLister struct {
 	adopter *Adopter
 	at      time.Time // of the last listing
 	silent  []int32   // the nodes that did not respond then
-	level   int       // the feature level then
 }
 
 // due reports whether the brokers must be asked.
 func (l *topicLister) due() bool {
 	known, _ := topicListing(l.adopter.node)
-	announced, level := l.adopter.view.Announcements(), l.adopter.node.FeatureLevel()
-	return level >= fsm.WitnessLevel && (!known.Done || l.level != level) || len(known.Waiting) > 0 || time.Since(l.at) > quietListingEvery ||
+	announced := l.adopter.view.Announcements()
+	return !known.Done || len(known.Waiting) > 0 || time.Since(l.at) > quietListingEvery ||
 		slices.ContainsFunc(l.silent, func(id int32) bool { return announced[id] != nil && announced[id].Broker.Up })
 }
 
 // note commits the brokers' topics to the catalog, if they have changed.
 func (l *topicLister) note(ctx context.Context, r *ForeignReport) error {
-	l.at, l.silent, l.level = time.Now(), slices.Collect(maps.Keys(r.Silent)), l.adopter.node.FeatureLevel()
+	l.at, l.silent = time.Now(), slices.Collect(maps.Keys(r.Silent))
 	known, _ := topicListing(l.adopter.node)
 	missing := l.adopter.brokers.unlisted(r.Silent)
 	l.adopter.unlisted.Set(missing)
-	if l.level < fsm.WitnessLevel || !known.Done && missing != "" {
+	if !known.Done && missing != "" {
 		return nil
 	}
 	var waiting, deleted []string

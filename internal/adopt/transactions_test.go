@@ -9,7 +9,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
-	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -39,22 +38,5 @@ func TestOpenTransactionIsAnObstacle(t *testing.T) {
 			t.Errorf("it has topic id %d, and a broker knows an applier of id 3", got.TopicID)
 		}
 		r.Holds(m, 0, "that its hash begins at the end", func(g *fsm.Group) bool { return g.Catalog.TopicByName("old").Adopted.Unhashed(0) == 6 })
-	})
-}
-
-func TestTransactionsWaitForEveryBuild(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.NewRig(t, func(cfg *clustertest.Config) {
-			if cfg.Self == 3 {
-				cfg.UnknownLevels = fsm.FeatureLevel - fsm.TransactionLevel + 1
-			}
-		})
-		r.Start(1, 2, 3)
-		one := r.Members[1]
-		r.Until("all nodes are heard of", func() bool { return len(one.Cluster.Announcements()) == 3 })
-		if err := one.Cluster.CheckTopicKnown(r.Ctx(), &foreigntopics.Content{Transactions: true}, nil); !errors.Is(err, adopt.ErrNotAdoptable) {
-			t.Errorf("beside an older build: %v", err)
-		}
 	})
 }

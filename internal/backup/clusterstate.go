@@ -36,10 +36,9 @@ type Catalog struct {
 	LatestTxns map[int64]LatestTxn
 	NextWriter partlog.Writer
 
-	Notes         fsm.BackupNotes
-	SupportsNotes bool             // the feature level allows Notes
-	DataDirs      map[int32]string // identifies each member's data_dir; "" for one that has not announced it
-	DataDirMoved  map[int32]bool   // whether data_dir had changed at a member's last start, if announced
+	Notes        fsm.BackupNotes
+	DataDirs     map[int32]string // identifies each member's data_dir; "" for one that has not announced it
+	DataDirMoved map[int32]bool   // whether data_dir had changed at a member's last start, if announced
 }
 
 // LatestTxn is a transaction's sequence number (Turn) within its producer id, and its outcome if that is decided.

@@ -24,8 +24,8 @@
 //
 // The listing is checked against the backup's notes, its bookkeeping in the catalog (notes.go), which the uploader replaces by
 // compare-and-swap after each point. The notes identify the cluster's own objects, and name the last complete point of each branch,
-// whose loss nothing else would reveal. Points are taken even if the notes cannot be written. Below feature level 10 the notes are
-// only in memory. A damaged generation gets points until the next one is complete, but they are not reported as complete.
+// whose loss nothing else would reveal. Points are taken even if the notes cannot be written.
+// A damaged generation gets points until the next one is complete, but they are not reported as complete.
 //
 // # Taking a point
 //

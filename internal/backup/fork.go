@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"lockstep/fsm"
@@ -66,10 +65,6 @@ func (u *Uploader) checkOrigin(c *Catalog) error {
 // fork switches to a new folder, and commits that to the catalog before anything is written there.
 func (u *Uploader) fork(ctx context.Context, c *clusterState, p *forkError) error {
 	_, from := u.notes.read()
-	if !c.SupportsNotes {
-		return fmt.Errorf("the folder %s is another cluster's, because %s: the backup switches to a folder of its own when all nodes "+
-			"are upgraded", from, p.why)
-	}
 	if l, err := u.archive.List(ctx, from); err == nil && len(l.Generations) == 0 {
 		from = "" // the old folder is empty, so no warning is needed
 	}

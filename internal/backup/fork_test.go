@@ -110,7 +110,7 @@ func TestRolledBackClusterSwitchesFolder(t *testing.T) {
 	threePoints(w, a)
 	*w.logs[plain] = before
 	u := newUploader(a, w)
-	if o := u.round(t.Context()); o.complete || !strings.Contains(u.Report().Problem, "when all nodes are upgraded") {
+	if o := u.round(t.Context()); o.complete || !strings.Contains(u.Report().Problem, "it is refused") {
 		t.Errorf("%+v", u.Report())
 	}
 	w.older = false

@@ -198,7 +198,7 @@ func TestAnotherNodeUploadsIfOneCannotReachTheStore(t *testing.T) {
 		m, _ := newMemoryStore()
 		var away [4]atomic.Bool
 		reports := func() map[int32]Report {
-			return map[int32]Report{1: nodes[1].Report(), 2: {IntervalMs: 1}, 3: nodes[3].Report()}
+			return map[int32]Report{1: nodes[1].Report(), 3: nodes[3].Report()}
 		}
 		for _, id := range []int32{1, 3} {
 			nodes[id] = newUploader(&archive.Archive{Store: unreachableStore{m, &away[id]}, Keys: testKeys}, lockedWorld{idleWorld{w}, &m.mu})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -15,7 +14,6 @@ import (
 	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/repair"
-	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
@@ -76,10 +74,10 @@ func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 	published, _ := l.Monitor.Published()
 	l.Node.Catalog().Read(func(g *fsm.Group) {
 		c.Origin, c.NextWriter = l.origin(g.Catalog), g.Catalog.Transactions.NextWriter(uint64(g.Catalog.TopicSeed), g.Recovery)
-		c.State, c.Notes, c.SupportsNotes = copyCatalog(g, published.HighestTerm()), g.Catalog.Backup, g.Catalog.FeatureLevel >= fsm.BackupLevel
+		c.State, c.Notes = copyCatalog(g, published.HighestTerm()), g.Catalog.Backup
 		for id := range g.Catalog.Nodes {
-			// A starting node announces its data_dir soon. An older build never does, and counts as not moved.
-			if c.DataDirs[id] = ""; announced[id] != nil && (announced[id].Place != "" || announced[id].FeatureLevel < fsm.BackupLevel) {
+			// A starting node announces its data_dir soon.
+			if c.DataDirs[id] = ""; announced[id] != nil && announced[id].Place != "" {
 				c.DataDirs[id], c.DataDirMoved[id] = announced[id].Place, announced[id].Moved
 			}
 		}
@@ -145,33 +143,27 @@ func copyRules[K comparable, V any](to map[K]V, rules map[K]fsm.Rule, value func
 }
 
 func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, missing error) {
-	type response struct {
-		logs []Log
-		err  error
-	}
 	published, _ := l.Monitor.Published()
 	var groups []int32
 	for _, g := range l.Node.Groups() {
 		groups = append(groups, int32(g.ID))
 	}
-	responses := watch.Gather(groups, func(group int32) (a response) {
+	logs, errs := peercall.AskAll(groups, func(group int32) ([]Log, error) {
 		switch leader := published.Leaders[group]; {
 		case leader <= 0:
-			a.err = errors.New("it has no leader")
+			return nil, errors.New("it has no leader")
 		case leader == l.Self:
-			a.logs, a.err = l.groupLogs(ctx, uint32(group))
+			return l.groupLogs(ctx, uint32(group))
 		default:
-			a.logs, a.err = peercall.Ask[[]Log](ctx, l.Node, leader, transport.MethodLogEnds, group)
+			return peercall.Ask[[]Log](ctx, l.Node, leader, transport.MethodLogEnds, group)
 		}
-		return a
 	})
 	all = make(map[fsm.TP]Log)
-	for _, group := range slices.Sorted(maps.Keys(responses)) {
-		if err := responses[group].err; err != nil {
-			missing = fmt.Errorf("ask Raft group %d for its log ends: %w", group, err)
-			continue
+	for _, group := range groups {
+		if errs[group] != nil {
+			missing = fmt.Errorf("ask Raft group %d for its log ends: %w", group, errs[group])
 		}
-		for _, log := range responses[group].logs {
+		for _, log := range logs[group] {
 			all[log.TP] = log
 		}
 	}

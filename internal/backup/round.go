@@ -33,9 +33,9 @@ func (u *Uploader) round(ctx context.Context) outcome {
 	c := u.prepare(ctx, full, &o)
 	if c != nil {
 		o.at = c.at
-		u.commitNotes(ctx, c)
+		u.commitNotes(ctx)
 		o.storeErr = u.takePoints(ctx, c, full, &o)
-		u.commitNotes(ctx, c)
+		u.commitNotes(ctx)
 	} else if full && o.storeErr == nil { // retry --full, unless the operator receives an error
 		u.fullDue.Store(true)
 	}
@@ -52,10 +52,7 @@ func (u *Uploader) round(ctx context.Context) outcome {
 }
 
 // commitNotes commits the backup's bookkeeping. A failure, as with a full Raft log, stops no upload; the next round retries.
-func (u *Uploader) commitNotes(ctx context.Context, c *clusterState) {
-	if !c.SupportsNotes {
-		return
-	}
+func (u *Uploader) commitNotes(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	if err := u.notes.commit(ctx, u.cluster, nil); err != nil {

@@ -48,7 +48,7 @@ type cloneState struct {
 	notes    fsm.BackupNotes
 	places   map[int32]string
 	moved    map[int32]bool
-	older    bool // its feature level does not support notes
+	older    bool // it commits no notes, so the store is like one of release 0.4.0
 }
 
 // clonedCluster is a clone of the world's cluster. It has the same records, but a different committed offset.
@@ -65,7 +65,7 @@ func (r *clonedCluster) Catalog(ctx context.Context) (*Catalog, error) {
 }
 
 func (s *cloneState) describe(c *Catalog) {
-	c.State.Cluster.Recovery, c.Notes, c.SupportsNotes, c.DataDirs = s.recovery, s.notes, !s.older, s.places
+	c.State.Cluster.Recovery, c.Notes, c.DataDirs = s.recovery, s.notes, s.places
 	c.DataDirMoved = s.moved
 }
 

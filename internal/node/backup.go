@@ -104,8 +104,8 @@ func (s *safeguards) setting() restore.Setting {
 func (s *safeguards) room(others bool) restore.Room {
 	least := restore.Room{Bytes: -1}
 	for id, d := range s.n.parts.Monitor.Disks() {
-		if spare, known := d.BrokerSpare(); known && (!others || id != s.n.cfg.Node.ID) && (least.Bytes < 0 || spare < least.Bytes) {
-			least = restore.Room{Node: id, Bytes: spare}
+		if spare := d.Spare; spare != nil && (!others || id != s.n.cfg.Node.ID) && (least.Bytes < 0 || *spare < least.Bytes) {
+			least = restore.Room{Node: id, Bytes: *spare}
 		}
 	}
 	return least
@@ -175,10 +175,6 @@ func (a restoredAccess) Opens(u fsm.EncryptedUser) error { return a.n.access.Ope
 
 func (a restoredAccess) OnBrokers(ctx context.Context) (aclsync.OnBrokers, error) {
 	return a.n.access.OnBrokers(ctx)
-}
-
-func (a restoredAccess) AwaitFeatureLevel(ctx context.Context, level int) bool {
-	return a.n.parts.Monitor.AwaitFeatureLevel(ctx, level)
 }
 
 func (a restoredAccess) ReadCatalog(ctx context.Context, read func(*fsm.Catalog)) error {

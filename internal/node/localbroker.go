@@ -244,15 +244,15 @@ func (b *localBroker) readFeatures(ctx context.Context, run <-chan struct{}) err
 	return nil
 }
 
-// prepareGroups initializes the broker's own group coordinator, which is used while nodes of the first release run, and after
-// lockstep leave. It runs in the background, because a slow broker takes seconds to create __consumer_offsets.
+// prepareGroups initializes the broker's own group coordinator, which is used after lockstep leave. It runs in the background,
+// because a slow broker takes seconds to create __consumer_offsets.
 func (b *localBroker) prepareGroups(ctx context.Context) {
 	b.watchers.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, groupsTimeout)
 		defer cancel()
 		if err := b.PrepareGroups(ctx); err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 			b.log.Warn("the broker itself cannot coordinate consumer groups yet", "error", err,
-				"effect", "none while all nodes run this build; lockstep leave may fail to write their offsets to it",
+				"effect", "lockstep leave may fail to write their offsets to it",
 				"next", "check offsets.topic.replication.factor=1 in its configuration file")
 		}
 	})

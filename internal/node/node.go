@@ -151,11 +151,10 @@ func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output 
 	n.retention = n.newRetention()
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: copiedBroker{n.broker}, Method: transport.MethodCopyBatches,
 		Reads: n.throttle.Reads, Writes: n.throttle.Writes, Memory: cfg.CopyBytes(), Sizes: n.applier.LogSizes, RebuildPeers: n.rebuildPeers,
-		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), Room: n.awaitRoom, GapsKnown: func() bool { return n.raft.FeatureLevel() >= 1 },
+		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), Room: n.awaitRoom,
 		Alone: func() bool { return len(n.brokerNodes()) == 1 }, Others: n.parts.Monitor.OtherReplicas,
 		KeyFiles: repair.TempDir{Path: cfg.DataDir, Spare: n.dataDirSpare}, Self: cfg.Node.ID, Forget: n.parts.Controller.ForgetLostBatches,
-		Loss: func(tp fsm.TP) (fsm.Loss, bool) { return n.raft.AcceptedLoss(tp) }, Lose: n.loseOffsets,
-		KeepsLost: func() bool { return n.raft.FeatureLevel() >= fsm.LostRangesLevel }})
+		Loss: func(tp fsm.TP) (fsm.Loss, bool) { return n.raft.AcceptedLoss(tp) }, Lose: n.loseOffsets})
 	n.applier.ScrubWith(repair.ScrubConfig{Broker: n.broker.scrubReaders, DataDir: cfg.DataDir, Interval: cfg.Recovery.ScrubInterval,
 		BytesPerSecond: int64(cfg.Recovery.ScrubBytesPerSecond), AwaitLost: n.awaitLost})
 	n.raft.Handle(transport.MethodCopyBatches, func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {

@@ -37,11 +37,11 @@ func newTopicDefaults(self int32, b *localBroker, n *raftnode.Node, log hclog.Lo
 // catalogDefaults implements topicdefaults.Catalog.
 type catalogDefaults struct{ n *Node }
 
-func (c catalogDefaults) Read() (d fsm.Defaults, replicated bool, changed <-chan struct{}) {
+func (c catalogDefaults) Read() (d fsm.Defaults, changed <-chan struct{}) {
 	catalog := c.n.raft.Catalog()
 	_, changed = catalog.CatalogChanged().Changed()
-	catalog.Read(func(g *fsm.Group) { d, replicated = g.Catalog.Defaults, g.Catalog.FeatureLevel >= fsm.MajorityLevel })
-	return d, replicated, changed
+	catalog.Read(func(g *fsm.Group) { d = g.Catalog.Defaults })
+	return d, changed
 }
 
 func (c catalogDefaults) Current(ctx context.Context) error {

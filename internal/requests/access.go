@@ -8,7 +8,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/security/aclsync"
-	"lockstep/internal/security/hostrules"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
@@ -18,9 +17,6 @@ const maxAccessPerEntry = 100
 
 // CreateACLs implements proxy.AccessRules.
 func (rq *Requests) CreateACLs(ctx context.Context, acls []kafkawire.ACL) error {
-	if slices.ContainsFunc(acls, hostrules.NamesHost) && !rq.view.AwaitFeatureLevel(ctx, fsm.IdentityLevel) {
-		return errOlderNodes("ACLs that name a host")
-	}
 	return changeAccess(ctx, rq, acls, func(part []kafkawire.ACL) (fsm.Kind, any) {
 		return fsm.KindCreateACLs, fsm.CreateACLs{ACLs: part}
 	})
@@ -60,10 +56,6 @@ func (rq *Requests) AlterQuotas(ctx context.Context, changes []kafkawire.QuotaCh
 	})
 }
 
-func errOlderNodes(what string) *proxy.KafkaError {
-	return proxy.Errorf(kerr.UnsupportedVersion, "%s need every node to be upgraded; lockstep status names their versions", what)
-}
-
 // AlterUsers implements proxy.AccessRules.
 func (rq *Requests) AlterUsers(ctx context.Context, changes []kafkawire.UserChange) []*proxy.KafkaError {
 	refusals, err := rq.alterUsers(ctx, changes)
@@ -79,9 +71,6 @@ func (rq *Requests) AlterUsers(ctx context.Context, changes []kafkawire.UserChan
 func (rq *Requests) alterUsers(ctx context.Context, changes []kafkawire.UserChange) ([]*aclsync.Refusal, error) {
 	if err := rq.CatalogCurrent(ctx); err != nil {
 		return nil, proxy.Errorf(kerr.NotController, "%v", err)
-	}
-	if !rq.view.AwaitFeatureLevel(ctx, fsm.IdentityLevel) {
-		return nil, errOlderNodes("SCRAM users")
 	}
 	encrypted, refusals, err := rq.cfg.EncryptUsers(ctx, changes)
 	if err != nil {

@@ -2,7 +2,6 @@ package requests
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -153,14 +152,6 @@ func (rq *Requests) askLeader(ctx context.Context, g *raftnode.Group, waiting []
 		batches[i] = w.batch
 	}
 	visible, err := rq.visibleAt(ctx, leader, batches)
-	if errors.Is(err, transport.ErrUnknownMethod) { // an older build leads, and waiting would not help
-		for _, w := range waiting {
-			for _, a := range w.appends {
-				a.unknown("committed, but the new leader cannot tell whether its broker has the batch")
-			}
-		}
-		return
-	}
 	if err != nil {
 		rq.log.Trace("cannot ask the leader about committed batches", "group", g.ID, "node", leader, "error", err)
 		return

@@ -28,8 +28,6 @@ func (rq *Requests) GroupConfigs(ctx context.Context) (all map[string]map[string
 // AlterGroupConfig implements proxy.ConsumerGroups.
 func (rq *Requests) AlterGroupConfig(ctx context.Context, group string, set map[string]string, deleted []string) error {
 	switch {
-	case !rq.view.AwaitFeatureLevel(ctx, fsm.ShareLevel):
-		return proxy.Errorf(kerr.InvalidRequest, "group configs need every node to be upgraded; lockstep status names their versions")
 	case set[groupconfig.DeadLetterTopic] != "" && !rq.view.AwaitFeatureLevel(ctx, fsm.DeadLetterLevel):
 		return proxy.Errorf(kerr.InvalidConfig, "dead-letter topics need every node to be upgraded; lockstep status names their versions")
 	case len(set) > 0 && rq.cfg.GroupSettings().Full && rq.GroupConfig(group).Own == nil:

@@ -15,8 +15,8 @@ import (
 	"lockstep/proxy"
 )
 
-// From feature level fsm.CoordinatorLevel on, the leader of the catalog coordinates all consumer groups. The coordinator starts
-// from the committed state, and stops when the leadership ends.
+// The leader of the catalog coordinates all consumer groups. The coordinator starts from the committed state, and stops when the
+// leadership ends.
 
 // groupCoordinator holds this node's coordinator of consumer groups, if it has one.
 type groupCoordinator struct {
@@ -63,7 +63,7 @@ func (rq *Requests) manageGroups(ctx context.Context) {
 		leading, leadershipChanged := g.Leading.Changed()
 		_, changed := g.CatalogChanged().Changed()
 		var raised <-chan struct{}
-		if rq.node.FeatureLevel() < fsm.CoordinatorLevel {
+		if rq.node.FeatureLevel() < fsm.MinServingLevel {
 			leading, raised = nil, changed
 		}
 		rq.keepOffsetsLog(g, leading)
@@ -96,7 +96,6 @@ func (rq *Requests) endCoordinator() {
 
 func (rq *Requests) groupSettings() coordinator.Settings {
 	s := rq.cfg.GroupSettings()
-	s.LeaderEpochs, s.BothProtocols = rq.hasLevel(fsm.LeaderEpochLevel), rq.hasLevel(fsm.ShareLevel)
 	s.StaticStreams = rq.hasLevel(fsm.StaticStreamsLevel)
 	return s
 }

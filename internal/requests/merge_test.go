@@ -152,40 +152,23 @@ func TestNeighboursOfARefusedPart(t *testing.T) {
 	})
 }
 
-// While a member runs a build that cannot read merged commands, batches go alone and do not wait.
-func TestNothingMergesBelowItsLevel(t *testing.T) {
+func TestBareSnappyMerges(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m := newMerging(t, clustertest.Running(t, func(cfg *clustertest.Config) { cfg.UnknownLevels = fsm.FeatureLevel - fsm.MergeLevel + 1 }), "t")
-		for producer := range 3 {
-			m.send(producer, time.Hour)
+		m := newMerging(t, clustertest.Running(t, nil), "t")
+		m.send(0, time.Hour)
+		stored := m.waiters(1)[0]
+		for range 2 {
+			bare, err := kafkawire.AppendBatch(nil, 2, []kafkawire.Record{{TimestampMs: 1000, Payload: []byte{1, 1, 0}, Sized: true}}, -1, -1, -1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			m.sendBatch(bare, time.Hour)
 		}
-		m.waiters(3)
-	})
-}
-
-// A build of level 8 would take a repeated part out of a bare snappy block in another way.
-func TestBareSnappyMergesOnlyFromItsLevel(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		for level, commands := range map[int]int{fsm.MajorityLevel - 1: 2, fsm.FeatureLevel: 1} {
-			r := clustertest.Running(t, func(cfg *clustertest.Config) { cfg.UnknownLevels = fsm.FeatureLevel - level })
-			r.LevelIs(r.Members[1], level)
-			m := newMerging(t, r, "t")
-			m.send(0, time.Hour)
-			stored := m.waiters(1)[0]
-			for range 2 {
-				bare, err := kafkawire.AppendBatch(nil, 2, []kafkawire.Record{{TimestampMs: 1000, Payload: []byte{1, 1, 0}, Sized: true}}, -1, -1, -1)
-				if err != nil {
-					t.Fatal(err)
-				}
-				m.sendBatch(bare, time.Hour)
-			}
-			stored(nil)
-			m.waiters(commands)
-			if p, _ := m.partition(); p.NextOffset != 3 || int(p.LastBatch.Count) != 2/commands {
-				t.Errorf("level %d: %d records, the last batch is %+v", level, p.NextOffset, p.LastBatch)
-			}
+		stored(nil)
+		m.waiters(1)
+		if p, _ := m.partition(); p.NextOffset != 3 || p.LastBatch.Count != 2 {
+			t.Errorf("%d records, the last batch is %+v", p.NextOffset, p.LastBatch)
 		}
 	})
 }

@@ -139,8 +139,6 @@ func (rq *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partitio
 	case !rq.cfg.StateSize.AdmitsBatch(g, tp, batch.Batch.Sender()) && g.Leading.Get() != nil:
 		refuse(kerr.NotEnoughReplicas.Code, "the cluster has no memory for another producer until idle ones are evicted; see lockstep status")
 		return
-	case batch.Merges() && !rq.mayMerge(batch.Batch):
-		batch = kafkawire.Part{Batch: batch.Batch}
 	}
 	a := &pendingAppend{of: rq.appends[g.ID], done: done, idempotent: batch.Batch.ProducerID() >= 0}
 	now := time.Now()
@@ -151,11 +149,6 @@ func (rq *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partitio
 	if a.responded.Load() { // it may have expired before it was queued
 		g.Withdraw(&a.Batch)
 	}
-}
-
-// mayMerge reports whether every node's version can apply this batch merged with other producers' batches.
-func (rq *Requests) mayMerge(b kafkawire.Batch) bool {
-	return rq.hasLevel(int32(fsm.MergeLevelOf(b)))
 }
 
 // hasLevel reports whether the cluster has reached a feature level. It caches the level, which never decreases.

@@ -13,7 +13,7 @@ import (
 func (rq *Requests) Refused(b proxy.RefusedBatch, deadline time.Time, done func(noted bool)) {
 	tp := fsm.TP{Topic: b.Partition.Topic, Partition: b.Partition.Partition}
 	g, first := rq.view.GroupOf(tp.Topic, tp.Partition), false
-	if g != nil && rq.node.FeatureLevel() >= fsm.RetentionLevel {
+	if g != nil {
 		g.Read(func(s *fsm.Group) { first = s.Partitions[tp] == nil || s.Partitions[tp].AwaitsFirstBatch(b.Producer) })
 	}
 	if !first {

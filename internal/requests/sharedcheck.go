@@ -89,8 +89,10 @@ func (rq *Requests) followCatalog(ctx context.Context) error {
 		leading, leadershipChanged := g.Leading.Changed()
 		index, err := rq.readIndex(ctx, g, leader, leading)
 		if err == nil {
-			_, err = g.Log().Applied().Wait(ctx, index)
-			return err
+			if _, err = g.Log().Applied().Wait(ctx, index); err != nil {
+				return err
+			}
+			return rq.awaitMinLevel(ctx)
 		}
 		select {
 		case <-leaderChanged:

@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/broker"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
@@ -35,7 +33,7 @@ func (rq *Requests) AlterTopicConfig(ctx context.Context, name string, change fu
 		if err != nil {
 			return err
 		}
-		if err := rq.CheckSettingsKnown(ctx, t.Config, config); err != nil {
+		if err := rq.CheckSettingsKnown(ctx, config); err != nil {
 			return err
 		}
 		config = rq.knownToAll(ctx, config)
@@ -71,26 +69,12 @@ func (rq *Requests) knownToAll(ctx context.Context, config map[string]string) ma
 }
 
 // CheckSettingsKnown refuses settings that an older build in the cluster would ignore when it
-// leads partitions. before is nil for a new topic.
-func (rq *Requests) CheckSettingsKnown(ctx context.Context, before, config map[string]string) error {
-	news := ""
-	level := 1
-	switch policy, own := config[kafkaconfig.CleanupPolicy]; {
-	case config[kafkaconfig.DeadLetterEnable] != "":
-		news = kafkaconfig.DeadLetterEnable
-		level = fsm.DeadLetterLevel
-	case before != nil && broker.NamesCompact(config) != broker.NamesCompact(before):
-		news = "a change to or from cleanup.policy=compact"
-	case own && strings.TrimSpace(policy) == "":
-		news = "an empty cleanup.policy"
-	case config[kafkaconfig.TimestampType] == "LogAppendTime":
-		news = "message.timestamp.type=LogAppendTime"
-	}
-	if news == "" || rq.view.AwaitFeatureLevel(ctx, level) {
+// leads partitions.
+func (rq *Requests) CheckSettingsKnown(ctx context.Context, config map[string]string) error {
+	if config[kafkaconfig.DeadLetterEnable] == "" || rq.view.AwaitFeatureLevel(ctx, fsm.DeadLetterLevel) {
 		return nil
 	}
-	return &proxy.KafkaError{Code: kerr.InvalidConfig.Code,
-		Message: news + " is possible once every node runs a build that knows it: upgrade the others first"}
+	return proxy.Errorf(kerr.InvalidConfig, "%s is possible once every node runs a build that knows it: upgrade the others first", kafkaconfig.DeadLetterEnable)
 }
 
 // awaitConfigured waits until the topic's Raft groups and the metadata that clients see have the given config revision.

@@ -16,6 +16,11 @@ import (
 // Submit proposes a command to a group's leader. It turns refusals into errors that Kafka
 // clients understand.
 func (rq *Requests) Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error) {
+	if kind != fsm.KindRaiseFeatureLevel {
+		if err := rq.awaitMinLevel(ctx); err != nil {
+			return fsm.Result{}, err
+		}
+	}
 	r, err := rq.node.Submit(ctx, group, fsm.Control(kind, body))
 	switch {
 	case errors.Is(err, proposer.ErrNotLeader):
@@ -90,13 +95,10 @@ func (rq *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error
 			return err
 		}
 	}
-	if err := rq.CheckSettingsKnown(ctx, nil, spec.Config); err != nil {
+	if err := rq.CheckSettingsKnown(ctx, spec.Config); err != nil {
 		return err
 	}
-	t := fsm.CreateTopic{Name: spec.Name, Partitions: spec.Partitions, Groups: rq.cfg.Groups, Config: rq.knownToAll(ctx, spec.Config)}
-	if rq.node.FeatureLevel() >= 1 {
-		t.Replicas = spec.Replicas
-	}
+	t := fsm.CreateTopic{Name: spec.Name, Partitions: spec.Partitions, Replicas: spec.Replicas, Groups: rq.cfg.Groups, Config: rq.knownToAll(ctx, spec.Config)}
 	r, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindCreateTopic, t)
 	if err != nil {
 		return err

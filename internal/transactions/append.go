@@ -149,14 +149,7 @@ func (c *Transactions) find(ctx context.Context, g *raftnode.Group, id string, p
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(time.Until(deadline), submitTimeout))
 	defer cancel()
-	// Below fsm.TransactionLevel, the leader may run a build that does not know the request.
-	if !c.hasLevel() && c.requests.CatalogCurrent(ctx) != nil {
-		return partlog.Transaction{}, kerr.NotEnoughReplicas.Code
-	}
 	for _, current := range []bool{false, true} {
-		if !c.hasLevel() {
-			break
-		}
 		a, err := leaderCall[verifyRequest, verifyResponse]{group: c.node.Catalog(), method: transport.MethodVerifyTransaction, here: c.verifyHere,
 			newRequest: func() verifyRequest { return verifyRequest{[]byte(id), p.Producer, p.Epoch, tp, current} }}.ask(ctx, c)
 		switch {

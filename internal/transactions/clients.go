@@ -54,11 +54,8 @@ func requester(p proxy.TransactionalProducer) txnids.Requester {
 
 // unavailable returns the error code if this node cannot act as the coordinator, else 0.
 func (c *Transactions) unavailable() int16 {
-	switch {
-	case c.node.Catalog().Leading.Get() == nil:
+	if c.node.Catalog().Leading.Get() == nil {
 		return kerr.NotCoordinator.Code
-	case !c.hasLevel():
-		return kerr.CoordinatorNotAvailable.Code
 	}
 	return 0
 }

@@ -51,12 +51,10 @@ func (c *Transactions) followLeadership() {
 	}
 }
 
-// every repeats a task until the context ends. It does nothing below fsm.TransactionLevel.
+// every repeats a task until the context ends.
 func (c *Transactions) every(ctx context.Context, pause time.Duration, duty func(context.Context)) {
 	for range watch.Polls(ctx, pause) {
-		if c.hasLevel() {
-			duty(ctx)
-		}
+		duty(ctx)
 	}
 }
 

@@ -60,9 +60,6 @@ func (c *Transactions) watchPartitions() {
 		c.verified.clear() // this node's catalog has caught up with the cached results by now
 		c.putOff.expire()
 		c.ends.expire()
-		if !c.hasLevel() {
-			continue
-		}
 		now, open, oldest := time.Now(), make(map[openIn]time.Time), make(map[uint32]time.Time)
 		for _, g := range c.node.Groups() {
 			g.Read(func(s *fsm.Group) {

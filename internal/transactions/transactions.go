@@ -3,7 +3,6 @@ package transactions
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -70,7 +69,6 @@ type Transactions struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	atLevel   atomic.Bool
 	calls     callSlots
 	verified  verified
 	putOff    putOff
@@ -126,14 +124,6 @@ func (c *Transactions) Open() {
 func (c *Transactions) Close() {
 	c.cancel()
 	c.wg.Wait()
-}
-
-// hasLevel reports whether every member knows the commands and the peer calls. The level is never lowered.
-func (c *Transactions) hasLevel() bool {
-	if !c.atLevel.Load() && c.node.FeatureLevel() >= fsm.TransactionLevel {
-		c.atLevel.Store(true)
-	}
-	return c.atLevel.Load()
 }
 
 // read calls f with this node's catalog, which f must neither keep nor change.

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
@@ -59,9 +58,8 @@ func (a *API) Handlers() map[kmsg.Key]client.Handler {
 // the error after which clients look for it again.
 func coordinatorHere(r *client.Request) (proxy.Coordinator, int16) {
 	v := r.CoordinatorView()
-	api, _ := kafkawire.Lookup(r.Key)
 	switch id := v.Coordinator; {
-	case id == -1, !v.CatalogReady, v.FeatureLevel < api.Level:
+	case id == -1, !v.CatalogReady:
 		return nil, kerr.CoordinatorNotAvailable.Code
 	case id != v.Self, r.MustMove:
 		return nil, kerr.NotCoordinator.Code

@@ -39,12 +39,12 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 		}
 	}
 	on := map[bool]int16{true: 1}
-	add("group.version", on[mayHaveLevel(v, kafkawire.ConsumerProtocolLevel)])
+	add("group.version", 1)
 	if v.MetadataVersion > 0 {
 		add("metadata.version", v.MetadataVersion)
 	}
-	add("share.version", on[mayHaveLevel(v, kafkawire.ShareLevel)]+on[mayHaveLevel(v, kafkawire.DeadLetterLevel)])
-	add("streams.version", on[mayHaveLevel(v, kafkawire.StreamsLevel)])
+	add("share.version", 1+on[mayHaveLevel(v, kafkawire.DeadLetterLevel)])
+	add("streams.version", 1)
 	add("transaction.version", 1)
 	return resp, nil
 }
@@ -69,9 +69,8 @@ func (r *request) unsupportedAPIVersions() error {
 
 // offered returns the APIs and versions that can be served now.
 func (s *Server) offered() []kafkawire.API {
-	v := s.cluster.View()
-	served := slices.DeleteFunc(kafkawire.Served(), func(a kafkawire.API) bool { return !mayHaveLevel(v, a.Level) })
-	byID := mayHaveLevel(v, kafkawire.ConsumeByIDLevel)
+	served := kafkawire.Served()
+	byID := mayHaveLevel(s.cluster.View(), kafkawire.ConsumeByIDLevel)
 	for i := range served {
 		if !byID { // some clients ask one node for its versions, and use them with an older one
 			served[i] = served[i].ByName()
@@ -80,13 +79,7 @@ func (s *Server) offered() []kafkawire.API {
 		case kmsg.Fetch:
 			served[i].NeedsNoBroker = byID // the node translates to the broker's version
 		case kmsg.OffsetCommit, kmsg.OffsetFetch:
-			// Members of the consumer protocol need version 9 of these, which a broker may lack. At that feature level
-			// the node serves both from the catalog.
-			served[i].NeedsNoBroker = mayHaveLevel(v, kafkawire.ConsumerProtocolLevel)
-		case kmsg.Produce:
-			if v.Starting == "" && v.FeatureLevel < kafkawire.TopicIDLevel {
-				served[i].Max = 12
-			}
+			served[i].NeedsNoBroker = true // members of the consumer protocol need version 9, which a broker may lack
 		}
 	}
 	if brokers := s.cfg.BrokerVersions(); len(brokers) > 0 {

@@ -36,17 +36,7 @@ func TestEveryServedAPIHasAHandler(t *testing.T) {
 // TestAPIVersions in every version, and above.
 func TestAPIVersions(t *testing.T) {
 	f := newFixture(t, nil)
-	f.cluster.update(func(v *proxy.View) { v.FeatureLevel = 2 })
-	if served := f.srv.offered(); len(served) != len(kafkawire.Served())-11 {
-		t.Errorf("%d APIs are offered before every node knows the consumer protocol", len(served))
-	}
-	f.cluster.update(func(v *proxy.View) { v.Starting = "it has just started" })
-	if served := f.srv.offered(); len(served) != len(kafkawire.Served()) {
-		t.Errorf("%d APIs are offered by a node that does not know yet what the others know", len(served))
-	}
-	f.cluster.update(func(v *proxy.View) {
-		v.Starting, v.FeatureLevel, v.MetadataVersion = "", kafkawire.StreamsLevel, 21
-	})
+	f.cluster.update(func(v *proxy.View) { v.FeatureLevel, v.MetadataVersion = kafkawire.DeadLetterLevel-1, 21 })
 	c := f.dial()
 	for version := int16(0); version <= 4; version++ {
 		req := kmsg.NewPtrApiVersionsRequest()
@@ -119,9 +109,8 @@ func TestAPIVersionsFollowTheBrokers(t *testing.T) {
 			level    int
 			want     int16
 		}{
-			{"", 2, 8},
-			{"", 3, 9},
-			{"it has just started", 2, 10}, // the consumer protocol is offered, and the client keeps this response
+			{"", 10, 9},
+			{"it has just started", 0, 10}, // the client keeps this response
 		} {
 			f.cluster.update(func(v *proxy.View) { v.Starting, v.FeatureLevel = tc.starting, tc.level })
 			if most, _ := ask([]kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(key), MaxVersion: 8}}, int16(key)); most != tc.want {

@@ -50,7 +50,7 @@ func coordinateAt(tb testing.TB, cluster *fakeCluster) *fakeCatalog {
 	}
 	c.state.Catalog.FeatureLevel, c.state.Catalog.TopicSeed = fsm.FeatureLevel, 1<<56 // as of the cluster's topics
 	settings := coordinator.Settings{MinSession: 10 * time.Millisecond, MaxSession: time.Hour, MaxSize: 100, MaxAssigned: 1 << 20,
-		ConsumerHeartbeat: 50 * time.Millisecond, ConsumerMaxSize: 100, ConsumerSession: time.Hour, MaxBytes: 8 << 20, LeaderEpochs: true}
+		ConsumerHeartbeat: 50 * time.Millisecond, ConsumerMaxSize: 100, ConsumerSession: time.Hour, MaxBytes: 8 << 20}
 	var err error
 	c.Coordinator, err = coordinator.New(1, nil, func() coordinator.Settings { return settings }, c, hclog.NewNullLogger())
 	if err != nil {

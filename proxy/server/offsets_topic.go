@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/sys/watch"
-	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
@@ -25,7 +24,7 @@ const maxOffsetsWait = 5 * time.Second
 // allTopics returns all topic names, sorted. As in Kafka, __consumer_offsets is listed once a group exists.
 func (r *request) allTopics(v *proxy.View) []string {
 	names := slices.Collect(maps.Keys(v.Topics))
-	if v.FeatureLevel >= kafkawire.ShareLevel && r.Cluster.HasGroups() { // an older node could not describe it
+	if r.Cluster.HasGroups() {
 		names = append(names, proxy.OffsetsTopic)
 	}
 	slices.Sort(names)

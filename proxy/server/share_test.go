@@ -208,10 +208,7 @@ func TestOffsetsTopic(t *testing.T) {
 	if p := do[*kmsg.OffsetCommitResponse](c, 8, own).Topics[0].Partitions[0]; p.ErrorCode != 0 {
 		t.Errorf("its reader's commit: %+v", p)
 	}
-	f.cluster.update(func(v *proxy.View) { v.Coordinator, v.FeatureLevel = 2, kafkawire.ShareLevel-1 })
-	if shown := do[*kmsg.MetadataResponse](c, 12, &kmsg.MetadataRequest{}).Topics; len(shown) != 1 {
-		t.Errorf("beside an older node: %+v", shown)
-	}
+	f.cluster.update(func(v *proxy.View) { v.Coordinator = 2 })
 	if p := do[*kmsg.FetchResponse](c, 12, both).Topics[1].Partitions[0]; p.ErrorCode != kerr.NotLeaderForPartition.Code {
 		t.Errorf("another node coordinates: %+v", p)
 	}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 )
 
@@ -29,6 +30,29 @@ func Ask[A any](ctx context.Context, c Caller, node int32, method uint8, request
 		err = decode(raw, &response)
 	}
 	return response, err
+}
+
+// AskAll calls ask for all keys at the same time, and waits for every call. A key is a node, or a Raft group whose leader is asked.
+// Each key is either in responses or in errs.
+func AskAll[K comparable, A any](keys []K, ask func(K) (A, error)) (responses map[K]A, errs map[K]error) {
+	type outcome struct {
+		response A
+		err      error
+	}
+	outcomes := watch.Gather(keys, func(key K) (o outcome) {
+		o.response, o.err = ask(key)
+		return o
+	})
+
+	responses, errs = make(map[K]A), make(map[K]error)
+	for key, o := range outcomes {
+		if o.err != nil {
+			errs[key] = o.err
+		} else {
+			responses[key] = o.response
+		}
+	}
+	return responses, errs
 }
 
 // Handler serves calls with f. what names the request in the error if it cannot be read.

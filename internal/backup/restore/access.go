@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -22,8 +21,6 @@ import (
 
 // rulesEntryBytes is the approximate size of each Raft entry that carries restored rules (ACLs, quotas and users).
 const rulesEntryBytes = 32 << 10
-
-var errOlderNodes = errors.New("ACLs, quotas and users are restored once every node is upgraded, because an older build would overwrite those that exist; lockstep status names their versions")
 
 // Rules lists what a plan does to ACLs, quotas, users and group configs, as lines for the operator with quoted names.
 type Rules struct {
@@ -107,8 +104,6 @@ func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, meta
 	case missing.Len() > 0 && meta.access.Live()+missing.Len() > access.MaxRules:
 		return fmt.Errorf("%w; it has %d, and %d would be restored: delete some first, or pass --topic",
 			access.ErrTooMany, meta.access.Live(), missing.Len())
-	case missing.Len() > 0 && !r.cfg.Access.AwaitFeatureLevel(ctx, fsm.RestoreLevel):
-		return errOlderNodes
 	}
 	rules := &Rules{Revision: meta.access.Revision}
 	for _, acl := range missing.ACLs {
@@ -254,9 +249,6 @@ func (r *Restorer) restoreAccess(ctx context.Context, p *Plan, s *format.State) 
 	all.ACLs = slices.DeleteFunc(all.ACLs, func(acl kafkawire.ACL) bool { return p.Rules.omits(aclLine(acl)) })
 	all.Quotas = slices.DeleteFunc(all.Quotas, func(c kafkawire.QuotaChange) bool { return p.Rules.omits(quotaLine(c)) })
 	all.Users = slices.DeleteFunc(all.Users, func(u fsm.EncryptedUser) bool { return p.Rules.omits(userLine(u)) })
-	if all.Len() > 0 && !r.cfg.Access.AwaitFeatureLevel(ctx, fsm.RestoreLevel) {
-		return errOlderNodes
-	}
 	return r.cfg.Access.RestoreAccess(ctx, splitIntoEntries(all))
 }
 

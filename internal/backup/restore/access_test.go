@@ -25,9 +25,6 @@ func (c fakeCatalog) ReadCatalog(_ context.Context, read func(*fsm.Catalog)) err
 	return nil
 }
 
-func (c fakeCatalog) AwaitFeatureLevel(_ context.Context, level int) bool {
-	return c.FeatureLevel >= level
-}
 func (c fakeCatalog) OnBrokers(context.Context) (aclsync.OnBrokers, error) { return c.onBrokers, nil }
 func (c fakeCatalog) Opens(fsm.EncryptedUser) error                        { return nil }
 
@@ -52,11 +49,7 @@ func TestPlanListsTheRestoredRules(t *testing.T) {
 		l, unread := r.readTargetMetadata(t.Context())
 		return errors.Join(err, unread, r.planRules(t.Context(), p, s, l))
 	}
-	if err := plan(readOf("kept"), readOf("new")); !errors.Is(err, errOlderNodes) {
-		t.Errorf("beside an older build: %v", err)
-	}
-	c.FeatureLevel = fsm.RestoreLevel
-	err := plan()
+	err := plan(readOf("kept"), readOf("new"))
 	stay := []string{`ACL ALLOW "User:a" from "*" to READ LITERAL TOPIC "new": it is missing from the point`, `user "admin" (SCRAM-SHA-512): it was set on a broker directly`}
 	if err != nil || !slices.Equal(p.Rules.Return, []string{`ACL ALLOW "User:a" from "*" to READ LITERAL TOPIC "lost\n"`}) || !slices.Equal(p.Rules.Stay, stay) {
 		t.Fatalf("%+v, %v", p.Rules, err)

@@ -47,7 +47,6 @@ type Config struct {
 // Adopter reserves the topics' names, and enters the finished topics in the cluster's catalog (adopt.Adopter).
 type Adopter interface {
 	MayRestore(ctx context.Context, names []string, onlyOnes bool) error
-	MayEnter(ctx context.Context, offsets []fsm.AdoptedOffset) error
 	Restoring(names []string)
 	AwaitRestored(ctx context.Context) error
 	AdoptRestored(ctx context.Context, t adopt.Restored) error
@@ -72,7 +71,6 @@ type Broker interface {
 type Access interface {
 	// ReadCatalog calls read with an up-to-date catalog. read must not keep or modify the catalog.
 	ReadCatalog(ctx context.Context, read func(*fsm.Catalog)) error
-	AwaitFeatureLevel(ctx context.Context, level int) bool
 	OnBrokers(ctx context.Context) (aclsync.OnBrokers, error)
 	// RestoreAccess returns when the local broker has the rules.
 	RestoreAccess(ctx context.Context, parts []fsm.RestoreAccess) error
@@ -190,9 +188,6 @@ func (r *Restorer) Plan(ctx context.Context, req Request) (*Plan, error) {
 	}
 	offsets := committedOffsets(state)
 	for _, t := range p.Topics {
-		if err := r.cfg.Adopter.MayEnter(ctx, offsets[t.ID]); err != nil {
-			return nil, fmt.Errorf("topic %s: %w", t.Name, err)
-		}
 		p.Warnings = append(p.Warnings, meta.groupTypeConflicts(t.Name, offsets[t.ID])...)
 	}
 	r.mu.Lock()

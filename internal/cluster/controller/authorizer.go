@@ -3,12 +3,14 @@ package controller
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/quorum"
 )
 
 // The cluster starts to require an authorizer automatically, once most brokers have one. Only an operator can lift the
@@ -45,7 +47,7 @@ func (c *Controller) nextAuthorizer(now fsm.Authorizer, known map[int32]*monitor
 		return fsm.AuthorizerNone
 	case now != fsm.AuthorizerRemoving && with == all:
 		return fsm.AuthorizerRequired
-	case now == fsm.AuthorizerNone && 2*with > all && c.canLeadAll(brokers.With, known):
+	case now == fsm.AuthorizerNone && with >= quorum.Majority(all) && c.canLeadAll(brokers.With, known):
 		return fsm.AuthorizerRequired
 	}
 	return now
@@ -75,8 +77,8 @@ func (c *Controller) ChangeAuthorizer(ctx context.Context, to fsm.Authorizer) (w
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)
 	}
-	if err := c.checkLevel(fsm.AuthorizerLevel, "a required authorizer"); err != nil {
-		return nil, err
+	if c.node.FeatureLevel() < fsm.AuthorizerLevel {
+		return nil, errors.New("the cluster cannot have a required authorizer yet: upgrade every node, and make sure that all nodes run at the same time")
 	}
 
 	from := c.node.Authorizer()

@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/quorum"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
@@ -119,7 +120,7 @@ func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, topics
 	for _, t := range topics {
 		missing[t.ID] = voters
 	}
-	absent, majority := c.cfg.AbsentVoters(), len(voters)/2+1
+	absent, majority := c.cfg.AbsentVoters(), quorum.Majority(len(voters))
 	isPresent := func(id int32) bool { return !slices.Contains(absent, id) }
 	for n := 0; n < len(voters) && len(missing) > 0; n++ {
 		r := <-responses

@@ -16,9 +16,6 @@ func (c *Controller) Drain(ctx context.Context, id int32, drained bool) (warning
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)
 	}
-	if err := c.checkLevel(fsm.MajorityLevel, "a drained node"); err != nil {
-		return nil, err
-	}
 	if err := c.proposeRequest(ctx, fsm.KindDrainNode, fsm.DrainNode{ID: id, Drained: drained}); err != nil || !drained {
 		return nil, err
 	}

@@ -40,9 +40,6 @@ func (c *Controller) Excuse(ctx context.Context, id int32) (warnings []string, e
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)
 	}
-	if err := c.checkLevel(fsm.WitnessLevel, "a witness"); err != nil {
-		return nil, err
-	}
 	known := c.view.Known()
 	if err := c.checkExcuse(id, known); err != nil {
 		return nil, err

@@ -141,23 +141,3 @@ func TestExcuseAtTheLimit(t *testing.T) {
 		}
 	})
 }
-
-// An older build stops at a command about a witness.
-func TestWitnessWaitsForEveryBuild(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.Running(t, func(c *clustertest.Config) {
-			if c.Self == 2 {
-				c.UnknownLevels = fsm.FeatureLevel - fsm.WitnessLevel + 1
-			}
-		})
-		m := r.Members[1]
-		r.LevelIs(m, fsm.WitnessLevel-1)
-		_, excuse := m.Cluster.Excuse(r.Ctx(), 3)
-		for _, err := range []error{m.Cluster.AddWitness(r.Ctx(), 4, "node-4:7400"), excuse} {
-			if err == nil || !strings.Contains(err.Error(), "cannot have a witness yet") {
-				t.Errorf("the order is answered with %v", err)
-			}
-		}
-	})
-}

@@ -2,18 +2,21 @@ package controller_test
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
+	"lockstep/transport"
 )
 
 // A new cluster gets the newest feature level by itself, and keeps its topic ids when all nodes
@@ -48,7 +51,7 @@ func TestANewClusterHasTheNewestFeatureLevel(t *testing.T) {
 func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		older := fsm.FeatureLevel // of node 3; only changed while that is stopped
+		older := fsm.FeatureLevel - fsm.MinServingLevel // of node 3; only changed while that is stopped
 		r := clustertest.NewRig(t, func(cfg *clustertest.Config) {
 			if cfg.Self == 3 {
 				cfg.UnknownLevels = older
@@ -60,7 +63,7 @@ func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 			for _, m := range r.Members {
 				_, nodes := m.Node.CatalogNodes()
 				announced := m.Cluster.Announcements()
-				if level, said := monitor.CommonFeatureLevel(m.Node, nodes, announced); level != 0 || !strings.Contains(said, why) {
+				if level, said := monitor.CommonFeatureLevel(m.Node, nodes, announced); level > fsm.MinServingLevel || !strings.Contains(said, why) {
 					t.Errorf("node %d would raise the level to %d: %q, want %q", m.ID, level, said, why)
 				}
 			}
@@ -68,33 +71,18 @@ func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 			one.Cluster.RaiseFeatureLevel(r.Ctx())
 			// When this is applied, everything that the leader proposed earlier is, too.
 			r.Create(one, "after-"+strings.ReplaceAll(why, " ", "-"), 1)
-			if got := one.Node.FeatureLevel(); got != 0 {
+			if got := one.Node.FeatureLevel(); got != fsm.MinServingLevel {
 				t.Fatalf("the level is %d", got)
 			}
 		}
 		for _, m := range r.Members {
 			r.Until("everybody is heard of", func() bool { return len(m.Cluster.Announcements()) == 3 })
 		}
-		begun := time.Now()
-		r.Reports(r.Members[1], "both ways to upgrade", func(s status.Cluster) bool {
-			said := strings.Join(s.Problems, "\n")
-			return strings.Contains(said, "node 3 runs a build that is too old") && strings.Contains(said, "stop all nodes") && strings.Contains(said, "5ecf3f4")
-		})
-		r.Until("node 3 was told, and is heard again", func() bool {
-			return time.Since(begun) > 3*time.Second && len(r.Members[1].Cluster.Announcements())+len(r.Members[2].Cluster.Announcements())+len(r.Members[3].Cluster.Announcements()) == 9
-		})
 		stays("runs an older build")
-		if id := r.Members[1].Cluster.View().Coordinator; id != -1 {
-			t.Errorf("node %d is shown as the coordinator at level 0", id)
-		}
-		for name, config := range map[string]map[string]string{
-			"stamped": {"message.timestamp.type": "LogAppendTime"}, "kept": {"cleanup.policy": ""},
-		} {
-			err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: 1, Config: config})
-			var ke *proxy.KafkaError
-			if !errors.As(err, &ke) || ke.Code != kerr.InvalidConfig.Code {
-				t.Errorf("%v beside an older build: %v", config, err)
-			}
+		deadLetters := proxy.TopicSpec{Name: "dead-letters", Partitions: 1, Config: map[string]string{kafkaconfig.DeadLetterEnable: "true"}}
+		err := r.Members[1].Cluster.CreateTopic(r.Ctx(), deadLetters)
+		if ke, ok := errors.AsType[*proxy.KafkaError](err); !ok || ke.Code != kerr.InvalidConfig.Code {
+			t.Errorf("a dead-letter topic beside an older build: %v", err)
 		}
 		r.Stop(3)
 		awaitDown(r, r.Members[1], 3)
@@ -105,7 +93,7 @@ func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 		for _, m := range r.Members {
 			r.LevelIs(m, fsm.FeatureLevel)
 		}
-		if err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "stamped", Partitions: 1, Config: map[string]string{"message.timestamp.type": "LogAppendTime"}}); err != nil {
+		if err := r.Members[1].Cluster.CreateTopic(r.Ctx(), deadLetters); err != nil {
 			t.Error(err)
 		}
 	})
@@ -124,25 +112,67 @@ func TestALateFounderDoesNotDelayTheFeatureLevel(t *testing.T) {
 	})
 }
 
-// A cluster from below fsm.CoordinatorLevel gets consumer groups although a member stays down. Higher
-// levels wait for that member.
-func TestConsumerGroupsDoNotWaitForAMemberThatIsDown(t *testing.T) {
+// A cluster of a release before 1.0.0 is started with this release, and one member stays down. The others serve nothing and say
+// why, until they raise the level without that member. Higher levels wait for it.
+func TestOldClusterIsServedWithoutAMemberThatIsDown(t *testing.T) {
+	t.Parallel()
+	for _, level := range []int{0, fsm.ConsumerProtocolLevel, fsm.MinServingLevel - 1} {
+		synctest.Test(t, func(t *testing.T) {
+			r := clustertest.StoppedAtLevel(t, level, nil)
+			r.Start(1, 2)
+			one := r.Members[1]
+			r.Reports(one, "why no client is served", func(s status.Cluster) bool {
+				return strings.Contains(strings.Join(s.Problems, "\n"), "no client is served until the cluster has feature level 10: node 3 is down")
+			})
+			if clients := new(one.Cluster.Status()).Summary().Clients; clients.Verdict != "NOT SERVED" {
+				t.Errorf("level %d: status says %+v about clients", level, clients)
+			}
+
+			// Only older code could create a topic now.
+			r.Submit(one.Node, fsm.CatalogGroup, fsm.KindCreateTopic, fsm.CreateTopic{Name: "old", Partitions: 1, Groups: clustertest.Groups})
+			r.Submit(one.Node, fsm.CatalogGroup, fsm.KindOpen, fsm.Open{Topic: 1, Name: "old", Total: 1, Partitions: []int32{0}})
+			r.Submit(one.Node, fsm.CatalogGroup, fsm.KindTopicOpened, fsm.TopicOpened{Topic: 1, Partitions: 1})
+			r.Sees(one, "the topic", func(s *monitor.Published) bool { return s.View.Topics["old"] != nil })
+			if _, err := one.Cluster.Submit(r.Ctx(), fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: 1}); err == nil {
+				t.Errorf("level %d: a topic is deleted", level)
+			}
+			if v := one.Cluster.View(); v.Starting == "" || v.CatalogReady || v.Coordinator != -1 || v.Topics["old"].Partitions[0].Leader != -1 {
+				t.Errorf("level %d: clients see %+v", level, v)
+			}
+
+			r.Sees(one, "a leader and a coordinator", func(s *monitor.Published) bool {
+				return s.View.Starting == "" && s.View.Coordinator > 0 && s.View.Topics["old"].Partitions[0].Leader > 0
+			})
+			if got := one.Node.FeatureLevel(); got != fsm.MinServingLevel {
+				t.Errorf("without node 3 the level is %d", got)
+			}
+			r.Start(3)
+			r.LevelIs(r.Members[3], fsm.FeatureLevel)
+		})
+	}
+}
+
+// The first node of a cluster before 1.0.0 is upgraded alone. Its status must not advise a recovery, and names both ways forward.
+func TestStatusBesideNodesBeforeTheFirstStableRelease(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		unknown := fsm.FeatureLevel // only changed while all are stopped
-		r := clustertest.Running(t, func(cfg *clustertest.Config) { cfg.UnknownLevels = unknown })
-		r.Stop(1, 2, 3)
-		unknown = 0
-		r.Start(1, 2)
-		r.Reports(r.Members[1], "why there are no consumer groups", func(s status.Cluster) bool {
-			return strings.Contains(strings.Join(s.Problems, "\n"), "no consumer groups until the cluster has feature level 2: node 3")
-		})
-		leader, _ := r.Coordinator()
-		leader.Cluster.RaiseFeatureLevel(r.Ctx())
-		if got := leader.Node.FeatureLevel(); got != fsm.CoordinatorLevel {
-			t.Errorf("without node 3 the level is %d", got)
+		r := clustertest.StoppedAtLevel(t, fsm.MinServingLevel-1, nil)
+		r.Start(1)
+		one := r.Members[1]
+		for _, id := range []int32{2, 3} {
+			if one.Node.Admit(transport.Hello{NodeID: id}, false) == nil {
+				t.Errorf("node %d is admitted", id)
+			}
 		}
-		r.Start(3)
-		r.LevelIs(r.Members[3], fsm.FeatureLevel)
+
+		findings := one.Cluster.Status().Findings
+		first := findings[0]
+		if first.Kind != finding.OldRelease || !strings.Contains(first.What, "node 2 runs a release before 1.0.0") ||
+			!strings.Contains(first.Next, "1.3.0") || !strings.Contains(first.Next, "stop all nodes") {
+			t.Errorf("the first finding is %+v", first)
+		}
+		if slices.ContainsFunc(findings, func(f finding.Finding) bool { return f.Kind == finding.NoMajority }) {
+			t.Errorf("status reports a lost majority: %+v", findings)
+		}
 	})
 }

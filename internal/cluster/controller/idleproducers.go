@@ -20,9 +20,6 @@ func (c *Controller) producerLoop(ctx context.Context) {
 
 // expireProducers drops the idle producers of the groups that this node leads.
 func (c *Controller) expireProducers(ctx context.Context) {
-	if c.node.FeatureLevel() < fsm.IdentityLevel {
-		return
-	}
 	for _, g := range c.node.Groups() {
 		due := false
 		if g.Leading.Get() != nil {

@@ -53,9 +53,6 @@ func (c *Controller) CheckLosses(ctx context.Context, named []NamedLoss) (planne
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)
 	}
-	if level := c.node.FeatureLevel(); level < fsm.MajorityLevel {
-		return nil, fmt.Errorf("accepting a loss needs feature level %d, and the cluster has %d: upgrade every node, and make sure that all nodes run at the same time", fsm.MajorityLevel, level)
-	}
 
 	last := c.view.LastReplicas()
 	for _, n := range named {

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/quorum"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
@@ -46,25 +47,7 @@ func (c *Controller) addNode(ctx context.Context, order fsm.AddNode) error {
 	if other := c.nodeAt(address, id, nodes); other != 0 {
 		return fmt.Errorf("node %d is at %s: give node %d another address, or remove node %d first", other, address, id, other)
 	}
-	if order.Witness {
-		if err := c.checkLevel(fsm.WitnessLevel, "a witness"); err != nil {
-			return err
-		}
-	}
 	return c.proposeRequest(ctx, fsm.KindAddNode, order)
-}
-
-// checkLevel fails if the cluster is below a feature level, because an older build would stop when it applied the command. what
-// names the feature.
-func (c *Controller) checkLevel(level int, what string) error {
-	if c.node.FeatureLevel() >= level {
-		return nil
-	}
-	_, nodes := c.node.CatalogNodes()
-	if _, why := monitor.CommonFeatureLevel(c.node, nodes, c.view.Announcements()); why != "" {
-		return fmt.Errorf("the cluster cannot have %s yet: %s; upgrade every node, and make sure that all nodes run at the same time", what, why)
-	}
-	return fmt.Errorf("the cluster is about to reach feature level %d, which %s needs: try again", level, what)
 }
 
 // nodeAt returns another node of the cluster that has the Raft address, 0 if there is none.
@@ -155,12 +138,12 @@ func (c *Controller) checkLeave(id int32) error {
 	if group, ok := c.completeWithout(id, announced); !ok {
 		return fmt.Errorf("without node %d a majority of the others that hold Raft group %d would not be healthy: %w; fix that first", id, group, errors.Join(bad...))
 	}
-	if 2*len(bad) >= len(stay) {
+	if len(stay)-len(bad) < quorum.Majority(len(stay)) {
 		return fmt.Errorf("without node %d a majority of the other %d would not be healthy: %w; %s", id, len(stay), errors.Join(bad...), lossHint)
 	}
 	// A witness votes but has no replicas, so also check the brokers alone. The catalog never removes the last broker.
 	brokers := c.node.WithBroker(stay)
-	if bad := unfit(brokers); len(brokers) > 0 && 2*len(bad) >= len(brokers) {
+	if bad := unfit(brokers); len(brokers) > 0 && len(brokers)-len(bad) < quorum.Majority(len(brokers)) {
 		return fmt.Errorf("without node %d a majority of the other %d brokers would not be healthy: %w; %s", id, len(brokers), errors.Join(bad...), lossHint)
 	}
 
@@ -254,7 +237,7 @@ func (c *Controller) completeWithout(id int32, announced map[int32]*monitor.Anno
 	for _, group := range slices.Sorted(maps.Keys(places)) {
 		p := places[group]
 		others := slices.DeleteFunc(raftnode.Without(p.Nodes, id), joining)
-		if p.Includes(id) && len(others) > 0 && 2*len(c.unfit(others, announced)) >= len(others) {
+		if p.Includes(id) && len(others) > 0 && len(others)-len(c.unfit(others, announced)) < quorum.Majority(len(others)) {
 			return group, false
 		}
 	}

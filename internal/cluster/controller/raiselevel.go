@@ -14,9 +14,9 @@ import (
 // message while the nodes of a new cluster start one by one.
 const logLevelAfter = 10 * time.Second
 
-// coordinateAfter is how long a member that is down may block the upgrade to fsm.CoordinatorLevel, which consumer groups need.
-// It is longer than a restart takes.
-const coordinateAfter = 10 * time.Second
+// serveAfter is how long a member that is down may keep the cluster below fsm.MinServingLevel, and thus out of service. It is longer
+// than a restart takes.
+const serveAfter = 10 * time.Second
 
 // levelRaise tracks why the feature level cannot be raised. It belongs to reconcileLoop's goroutine.
 type levelRaise struct {
@@ -24,7 +24,7 @@ type levelRaise struct {
 	since  time.Time
 	logged bool
 
-	majoritySince time.Time // since when monitor.MajorityCoordinates holds; zero if it does not
+	majoritySince time.Time // since when monitor.MajorityCanServe holds; zero if it does not
 }
 
 // raiseFeatureLevel raises the feature level to the highest that every member supports. Only the catalog's leader calls it.
@@ -33,28 +33,24 @@ func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
 	_, nodes := c.node.CatalogNodes()
 	announced := c.view.Announcements()
 	level, why := monitor.CommonFeatureLevel(c.node, nodes, announced)
-	// Consumer groups need CoordinatorLevel, so after coordinateAfter a majority is enough for that level.
-	early := max(now, level) < fsm.CoordinatorLevel && w.majorityIsStable(monitor.MajorityCoordinates(c.node, announced))
+	early := max(now, level) < fsm.MinServingLevel && w.majorityIsStable(monitor.MajorityCanServe(c.node, announced))
 	if early {
-		level = fsm.CoordinatorLevel
+		level = fsm.MinServingLevel
 	}
-	if level <= now {
+	if level <= now || level < fsm.MinServingLevel {
 		if now < fsm.FeatureLevel {
 			w.logWaiting(c, why)
 		}
 		return
 	}
-	order := fsm.RaiseFeatureLevel{Level: level, Seed: fsm.TopicSeed(rand.Uint64()>>1 | 1)}
-	if level >= fsm.MajorityLevel {
-		order.HashKey = secret.Text()
-	}
+	order := fsm.RaiseFeatureLevel{Level: level, Seed: fsm.TopicSeed(rand.Uint64()>>1 | 1), HashKey: secret.Text()}
 	if err := c.submit(ctx, fsm.KindRaiseFeatureLevel, order); err != nil {
 		c.log.Debug("cannot raise the feature level yet", "level", level, "error", err)
 		return
 	}
 	if early {
-		c.log.Warn("raised the feature level without a member, so that consumer groups work", "level", level, "reason", why,
-			"next", "start that node with this build; a build that does not support this level will stop")
+		c.log.Warn("raised the feature level without a member, so that clients are served", "level", level, "reason", why,
+			"next", "start that node with this release, or replace it")
 		return
 	}
 	c.log.Info("raised the feature level, which every member supports; an older build can no longer join", "level", level)
@@ -71,12 +67,12 @@ func (r *levelRaise) logWaiting(c *Controller, why string) {
 	}
 }
 
-// majorityIsStable records whether a majority supports CoordinatorLevel, and reports whether that has held for coordinateAfter.
+// majorityIsStable records whether a majority can serve, and reports whether that has held for serveAfter.
 func (r *levelRaise) majorityIsStable(holds bool) bool {
 	if !holds {
 		r.majoritySince = time.Time{}
 	} else if r.majoritySince.IsZero() {
 		r.majoritySince = time.Now()
 	}
-	return holds && time.Since(r.majoritySince) >= coordinateAfter
+	return holds && time.Since(r.majoritySince) >= serveAfter
 }

@@ -27,15 +27,19 @@ func (c *Controller) reconcileLoop(ctx context.Context) {
 		g := c.node.Catalog()
 		_, changed := g.CatalogChanged().Changed()
 		_, leadershipChanged := g.Leading.Changed()
-		if g.Leading.Get() != nil {
+		leads := g.Leading.Get() != nil
+		if leads {
+			c.raiseFeatureLevel(ctx, &raise)
+		} else {
+			raise.majoritySince = time.Time{} // only the leader observes the majority
+		}
+		if leads && c.node.FeatureLevel() >= fsm.MinServingLevel { // other proposals would wait for the level, and delay its rise
 			c.reconcileTopics(ctx)
 			c.advanceMembers(ctx)
 			c.reap(ctx, reaping)
-			c.raiseFeatureLevel(ctx, &raise)
 			c.reviewAuthorizer(ctx)
 			c.reviewExcuses(ctx, &excused)
 		} else {
-			raise.majoritySince = time.Time{} // only the leader observes the majority
 			c.topics.claim(nil)
 			reaping.reset()
 			excused = excuses{}

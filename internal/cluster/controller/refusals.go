@@ -239,15 +239,11 @@ func (rr *refusalResolver) askMembers(ctx context.Context, q batchQuery) (said b
 	ctx, cancel := context.WithTimeout(ctx, batchStatusTimeout)
 	defer cancel()
 	own := rr.batchStatus(rr.cfg.Self, q)
-	responses := watch.Gather(raftnode.Without(rr.node.WithBroker(rr.replicaNodes(q.TP)), rr.cfg.Self), func(id int32) string {
-		response, err := peercall.Ask[string](ctx, rr.node, id, transport.MethodBatchStatus, q)
-		if err != nil {
-			return apply.BatchUnknown
-		}
-		return response
+	responses, errs := peercall.AskAll(raftnode.Without(rr.node.WithBroker(rr.replicaNodes(q.TP)), rr.cfg.Self), func(id int32) (string, error) {
+		return peercall.Ask[string](ctx, rr.node, id, transport.MethodBatchStatus, q)
 	})
 
-	said.allowTruncation = allowsTruncation(own)
+	said.allowTruncation = allowsTruncation(own) && len(errs) == 0
 	if own == apply.BatchRefused {
 		said.refusing++
 	}

@@ -12,6 +12,7 @@ import (
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // With recovery.replace: auto, a node with an empty data_dir and an empty broker asks to replace the member with its id. The
@@ -58,16 +59,11 @@ func (c *Controller) askOnce(ctx context.Context) (why string) {
 		}
 	}
 	request := []byte(addressAndRole(c.node.Address(c.cfg.Self), witness))
-	responses := make(chan string)
-	peers := raftnode.Without(c.node.Peers(), c.cfg.Self)
-	for _, id := range peers {
-		go func() {
-			response, _ := c.node.Call(ctx, id, transport.MethodReplace, request) // the join code reports unreachable peers
-			responses <- string(response)
-		}()
-	}
-	for range peers {
-		why = max(why, <-responses) // only the catalog's leader gives a reason
+	responses, _ := peercall.AskAll(raftnode.Without(c.node.Peers(), c.cfg.Self), func(id int32) ([]byte, error) {
+		return c.node.Call(ctx, id, transport.MethodReplace, request) // the join code reports unreachable peers
+	})
+	for _, response := range responses {
+		why = max(why, string(response)) // only the catalog's leader gives a reason
 	}
 	return why
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/quorum"
 )
 
 // A rebuild deletes every partition of a topic on this broker, so each needs verified copies elsewhere:
@@ -74,7 +75,7 @@ func (t *tally) result() (why error, stuck bool) {
 		}
 		n := t.count(p)
 		countedPeers := len(p.others) - n[copyDispensable]
-		need := countedPeers/2 + 1
+		need := quorum.Majority(countedPeers)
 		if t.force || t.dispensable[p.number] {
 			need = 1
 		}

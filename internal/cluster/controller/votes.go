@@ -9,6 +9,7 @@ import (
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/quorum"
 )
 
 // reconciledIndexes holds, for each Raft group that this node leads, the catalog index that its configuration matches.
@@ -86,7 +87,7 @@ func (m *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Ser
 			here++
 		}
 	}
-	if 2*here <= voters {
+	if here < quorum.Majority(voters) {
 		return fmt.Errorf("remove node %d: of the %d remaining voters only %d are up", gone.Node, voters, here)
 	}
 

@@ -85,13 +85,13 @@ func TestSpareIsThatOfTheBrokersDisks(t *testing.T) {
 	m.broker, m.pending = []Disk{{50 * gib, 100 * gib}, {50 * gib, 100 * gib}, {12 * gib, 100 * gib}}, gib
 	m.dirs["data"] = Disk{3 * gib, 8 * gib}
 	m.measure(t.Context())
-	if spare, known := m.Report().BrokerSpare(); !known || spare != 57*gib {
-		t.Errorf("%d GiB, known: %t", spare/gib, known)
+	if spare := m.Report().Spare; spare == nil || *spare != 57*gib {
+		t.Errorf("the report is %+v", m.Report())
 	}
 	m.broker = nil
 	m.measure(t.Context())
-	if spare, known := m.Report().BrokerSpare(); known {
-		t.Errorf("a broker that does not tell has %d bytes", spare)
+	if spare := m.Report().Spare; spare != nil {
+		t.Errorf("a broker that does not tell has %d bytes", *spare)
 	}
 }
 

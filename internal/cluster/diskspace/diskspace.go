@@ -76,14 +76,6 @@ func (r *Report) Soon() bool { return r.FullIn > 0 && r.FullIn < WarnAhead.Secon
 
 func (r *Report) namesLargest() bool { return (r.Low || r.Soon() || r.CopiesWait) && !r.InDataDir }
 
-// BrokerSpare returns Spare. For an older build, which reports only its fullest disk, it derives it from Room.
-func (r *Report) BrokerSpare() (bytes int64, known bool) {
-	if r.Spare != nil {
-		return *r.Spare, true
-	}
-	return max(0, r.Room-r.Reserve), !r.InDataDir && !r.BrokerUnknown
-}
-
 // TopicSize is a topic's size on the broker.
 type TopicSize struct {
 	Topic string `json:"topic"` // the topic's name

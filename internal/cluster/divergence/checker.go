@@ -165,22 +165,11 @@ func (c *Checker) ask(ctx context.Context, nodes []int32) map[int32]report {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 
-	reports, errs := make([]report, len(nodes)), make([]error, len(nodes))
-	var asking sync.WaitGroup
-	for i, id := range nodes {
-		asking.Go(func() {
-			reports[i], errs[i] = peercall.Ask[report](ctx, c.node, id, transport.MethodDigests, peercall.None{})
-		})
-	}
-	asking.Wait()
-
-	usable := make(map[int32]report)
-	for i, r := range reports {
-		if errs[i] == nil && len(r.Groups) == len(c.groups) {
-			usable[nodes[i]] = r
-		}
-	}
-	return usable
+	reports, _ := peercall.AskAll(nodes, func(id int32) (report, error) {
+		return peercall.Ask[report](ctx, c.node, id, transport.MethodDigests, peercall.None{})
+	})
+	maps.DeleteFunc(reports, func(_ int32, r report) bool { return len(r.Groups) != len(c.groups) })
+	return reports
 }
 
 // compare compares one group's state with the other voters' states, and suspends the group if a majority has a different state.

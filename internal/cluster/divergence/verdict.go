@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"lockstep/internal/raft/digests"
+	"lockstep/internal/sys/quorum"
 )
 
 // verdict is the result of comparing this node's state with a majority of a Raft group's voters. The zero value means that no
@@ -32,12 +33,12 @@ func judge(own []digests.Sample, others map[int32][]digests.Sample, votes bool, 
 		if votes {
 			agreeing++
 		}
-		if agreeing > voters/2 {
+		if agreeing >= quorum.Majority(voters) {
 			return verdict{index: sample.Index, with: slices.Sorted(slices.Values(byDigest[sample.Digest]))}
 		}
 
 		for _, nodes := range byDigest {
-			if len(nodes) > voters/2 {
+			if len(nodes) >= quorum.Majority(voters) {
 				slices.Sort(nodes)
 				return verdict{index: sample.Index, against: nodes}
 			}

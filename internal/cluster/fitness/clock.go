@@ -3,6 +3,8 @@ package fitness
 import (
 	"slices"
 	"time"
+
+	"lockstep/internal/sys/quorum"
 )
 
 // MaxClockOff is how far two clocks may differ and still agree. It is far above an announcement's network delay, and far below
@@ -54,7 +56,7 @@ func (c Clock) Next(wallMs int64, readings []Reading, voters int, now time.Time)
 		times[i] = bounded(r.WallMs)
 	}
 	slices.Sort(times)
-	majority := voters/2 + 1
+	majority := quorum.Majority(voters)
 	for i := 0; majority > 1 && i+majority <= len(times); i++ {
 		next.Agreed = next.Agreed || agree(times[i], times[i+majority-1])
 	}

@@ -9,7 +9,7 @@ import (
 
 // adoption returns the progress of adoption: importing the topics that the brokers had before Lockstep.
 func (m *Monitor) adoption(catalog *fsm.Catalog) proxy.Adoption {
-	return proxy.Adoption{Unlisted: m.cfg.ListsTopics && catalog.AwaitsBrokerTopics(), Waiting: catalog.Adoption.Waiting, Transactional: catalog.Adoption.Transactional}
+	return proxy.Adoption{Unlisted: m.cfg.ListsTopics && catalog.BrokersUnasked(), Waiting: catalog.Adoption.Waiting, Transactional: catalog.Adoption.Transactional}
 }
 
 // withOpening adds the adopted topics that clients cannot see yet.

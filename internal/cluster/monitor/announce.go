@@ -61,9 +61,6 @@ func (m *Monitor) ownAnnouncement() *Announcement {
 	a.Broker.Topics = m.applier.BoundTopics(maxBoundTopics)
 	announced := m.Announcements()
 	announced[m.cfg.Self] = a // the store has none before the first announcement and after a suspension
-	if a.Problem == "" {
-		a.setReason(m.outdatedProblem(announced))
-	}
 	m.addLosses(a, announced)
 	a.Hears, a.Misses = slices.Sorted(maps.Keys(announced)), m.missedPeers(announced)
 	rebuilds := m.changes.Rebuilds()
@@ -228,7 +225,6 @@ func (m *Monitor) handleAnnouncement(_ context.Context, from transport.Hello, pa
 	}
 	if fresh {
 		m.node.NoteRole(a.Node, a.IsWitness())
-		m.tellIfOutdated(a)
 		m.noteLeadersApplied(a)
 		m.noteFollowers()
 		m.refreshView()

@@ -24,7 +24,7 @@ type BackupReport struct {
 	Problem   string `json:"problem,omitempty"`   // why the last point failed
 	Undeleted string `json:"undeleted,omitempty"` // why old generations were not deleted
 
-	// Key identifies the encryption key. Older builds send none, and never let another node take over the upload.
+	// Key identifies the encryption key.
 	Key string `json:"key,omitempty"`
 	// Turn grows when the node gives up uploading, so that another takes over. Unreached says why it cannot upload now.
 	Turn      int64  `json:"turn,omitempty"`
@@ -75,11 +75,10 @@ func (m *Monitor) BackupReports() map[int32]BackupReport {
 	return reports
 }
 
-// Uploader returns the node that uploads the backup, or 0: the lowest Turn wins, then the lowest id. An older build compares
-// only ids, so it never takes over from a node with a lower id.
+// Uploader returns the node that uploads the backup, or 0: the lowest Turn wins, then the lowest id.
 func Uploader(reports map[int32]BackupReport) (uploader int32) {
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
-		if r := reports[id]; r.IntervalMs > 0 && (uploader == 0 || r.Key != "" && r.Turn < reports[uploader].Turn) {
+		if r := reports[id]; r.IntervalMs > 0 && (uploader == 0 || r.Turn < reports[uploader].Turn) {
 			uploader = id
 		}
 	}

@@ -1,18 +1,15 @@
 package monitor
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"lockstep/fsm"
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/sys/finding"
-	"lockstep/internal/sys/watch"
 )
 
-// ClockReport is a node's report on its wall clock. Older builds do not send it.
+// ClockReport is a node's report on its wall clock.
 type ClockReport struct {
 	WallMs int64 `json:"wall_ms"`
 	// OffsetSeconds is the node's estimate of how far its clock is ahead of the majority's. If the clocks have never agreed,
@@ -32,26 +29,10 @@ func (r ClockReport) Off() time.Duration {
 	return seconds(r.OffsetSeconds)
 }
 
-const (
-	// An older build reports its time only in the response to transport.MethodReach. That call makes it open connections, so
-	// it is polled rarely, and this node extrapolates.
-	askClockEvery = 5 * time.Minute
-	askClockAgain = time.Second
-)
-
-// clocks holds the verdict on the local wall clock, and the polled clocks of older builds.
+// clocks holds the verdict on the local wall clock.
 type clocks struct {
+	mu     sync.Mutex
 	judged atomic.Pointer[fitness.Clock] // never nil; written with mu held
-
-	mu    sync.Mutex
-	asked map[int32]askedClock
-}
-
-// askedClock is the time that an older build reported, and when the response arrived.
-type askedClock struct {
-	process string
-	wallMs  int64
-	at      time.Time
 }
 
 // judgeClock compares the local wall clock with the clocks of the catalog's voters. Network delay is ignored, so a peer's time
@@ -63,14 +44,11 @@ func (m *Monitor) judgeClock() (judged fitness.Clock, wallMs int64) {
 	known, wallMs, now := m.Known(), m.cfg.Clock().UnixMilli(), time.Now()
 	var readings []fitness.Reading
 	for _, id := range voters {
-		switch a, asked := known[id], m.clocks.asked[id]; {
+		switch a := known[id]; {
 		case id == m.cfg.Self:
 			readings = append(readings, fitness.Reading{WallMs: wallMs})
-		case a == nil:
-		case a.Clock.WallMs != 0:
+		case a != nil && a.Clock.WallMs != 0:
 			readings = append(readings, fitness.Reading{WallMs: a.Clock.WallMs + now.Sub(a.receivedAt).Milliseconds(), Confirmed: a.Clock.Confirmed})
-		case asked.wallMs != 0 && asked.process == a.Process:
-			readings = append(readings, fitness.Reading{WallMs: asked.wallMs + now.Sub(asked.at).Milliseconds()})
 		}
 	}
 	before := m.clocks.judged.Load()
@@ -87,14 +65,11 @@ func (m *Monitor) judgeClock() (judged fitness.Clock, wallMs int64) {
 // addClock adds the clock report to this node's announcement.
 func (m *Monitor) addClock(a *Announcement) {
 	judged, wallMs := m.judgeClock()
-	if a.FeatureLevel < fsm.MajorityLevel { // a test simulates an older build
-		return
-	}
 	a.Clock = ClockReport{WallMs: wallMs, OffsetSeconds: judged.Offset.Seconds(), Wrong: judged.Wrong(), Confirmed: judged.Confirmed}
 	if !judged.Agreed && !judged.Confirmed && !judged.Wrong() && judged.Spread > fitness.MaxClockOff {
 		a.Clock.OffsetSeconds = judged.Spread.Seconds() // it is unknown which clock is wrong
 	}
-	for g := range a.Groups { // older builds ignore Clock, but do not transfer leadership to a node that backs off
+	for g := range a.Groups { // leaders avoid a successor that backs off
 		a.Groups[g].Pace.BackingOff = a.Groups[g].Pace.BackingOff || judged.Wrong()
 	}
 	a.Findings.add(clockFindings(judged))
@@ -140,26 +115,4 @@ func (m *Monitor) NowMs() int64 {
 		return again.TimestampMs(wallMs)
 	}
 	return judged.TimestampMs(wallMs)
-}
-
-// askClocks polls the clocks of older builds, which do not announce their time, until ctx ends.
-func (m *Monitor) askClocks(ctx context.Context) {
-	for watch.Pause(ctx, askClockAgain) {
-		for id, a := range m.Announcements() {
-			m.clocks.mu.Lock()
-			last := m.clocks.asked[id]
-			m.clocks.mu.Unlock()
-			if id == m.cfg.Self || a.Clock.WallMs != 0 || last.process == a.Process && time.Since(last.at) < askClockEvery {
-				continue
-			}
-			response, err := m.askReach(ctx, id)
-			if err != nil {
-				m.log.Debug("a node of an older version does not report its time", "node", id, "error", err)
-				continue
-			}
-			m.clocks.mu.Lock()
-			m.clocks.asked[id] = askedClock{a.Process, time.Unix(0, response.Sent).UnixMilli(), time.Now()}
-			m.clocks.mu.Unlock()
-		}
-	}
 }

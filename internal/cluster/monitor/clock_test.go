@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/testkit/clustertest"
@@ -59,33 +58,5 @@ func TestANodeWhoseClockIsOff(t *testing.T) {
 			off.Store(0)
 			r.Reports(one, "health", func(s status.Cluster) bool { return s.Healthy })
 		}
-	})
-}
-
-// Older builds announce no clock. They are asked for it, so one upgraded node is still outvoted.
-func TestClocksOfOlderBuilds(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.NewRig(t, func(c *clustertest.Config) {
-			if c.Self == 2 {
-				c.Machine.Clock = func() time.Time { return time.Now().Add(year).Round(0) }
-			} else {
-				c.UnknownLevels = fsm.FeatureLevel - fsm.MajorityLevel + 1
-			}
-		})
-		r.Start(1, 2, 3)
-		two := r.Members[2]
-		r.Until("the time of the older nodes", func() bool {
-			ms, known := two.Cluster.DeleteByMs()
-			if ms > time.Now().UnixMilli() {
-				t.Fatalf("it deletes by %s", time.UnixMilli(ms))
-			}
-			return known && isNow(ms)
-		})
-		r.Reports(two, "its own clock, and no other", func(s status.Cluster) bool {
-			return len(s.Nodes) == 3 && s.Nodes[0].Alive && s.Nodes[0].ClockOffset == nil &&
-				slices.ContainsFunc(s.Problems, func(p string) bool { return strings.HasPrefix(p, "node 2: its clock is 365 days ahead") })
-		})
-		r.Until("it rests, which older builds understand", func() bool { return r.Members[1].Cluster.Announcements()[2].Replica(1).BackingOff })
 	})
 }

@@ -5,6 +5,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/quorum"
 	"lockstep/proxy"
 )
 
@@ -15,16 +16,11 @@ import (
 
 // hearsMajority says whether a majority of the catalog's voters is among the known nodes.
 func (m *Monitor) hearsMajority(known map[int32]*Announcement) bool {
-	voters, heard := m.node.Catalog().Voters(), 0
+	voters := m.node.Catalog().Voters()
 	if len(voters) == 0 { // it has not received its first configuration
 		voters = m.node.Peers()
 	}
-	for _, id := range voters {
-		if id == m.cfg.Self || known[id] != nil {
-			heard++
-		}
-	}
-	return 2*heard > len(voters)
+	return quorum.Includes(voters, func(id int32) bool { return id == m.cfg.Self || known[id] != nil })
 }
 
 // contact says how well this node is connected to the cluster. catalogLeader is the one that Metadata names.

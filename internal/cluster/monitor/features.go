@@ -2,13 +2,12 @@ package monitor
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"strconv"
 	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/quorum"
 	"lockstep/internal/sys/watch"
 )
 
@@ -54,32 +53,13 @@ func CommonFeatureLevel(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode, anno
 	return level, why
 }
 
-// MajorityCoordinates reports whether a majority of the members is up, and every running node supports fsm.CoordinatorLevel.
-// Raising the level is then safe: a node that returns with an older build stops, which is no worse than its being down.
-func MajorityCoordinates(n *raftnode.Node, announced map[int32]*Announcement) bool {
-	for _, a := range announced {
-		if a.FeatureLevel < fsm.CoordinatorLevel {
-			return false
-		}
-	}
-	voters, up := n.Catalog().Voters(), 0
-	for _, id := range voters {
-		if a := announced[id]; a != nil && !a.Stopping {
-			up++
-		}
-	}
-	return 2*up > len(voters)
-}
-
-// outdatedForTransactions returns the client's error message below fsm.TransactionLevel: which node runs an older build. It is
-// empty if none does; the level is then about to rise, and clients should retry.
-func outdatedForTransactions(announced map[int32]*Announcement) string {
-	for _, id := range slices.Sorted(maps.Keys(announced)) {
-		if a := announced[id]; a.FeatureLevel < fsm.TransactionLevel {
-			return "node " + itoa(id) + " runs an older build: " + a.Version
-		}
-	}
-	return ""
+// MajorityCanServe reports whether a majority of the voters is up, and supports fsm.MinServingLevel. A member that is down need not
+// hold that level back: if it returned with an older release, this release would reject it anyway.
+func MajorityCanServe(n *raftnode.Node, announced map[int32]*Announcement) bool {
+	return quorum.Includes(n.Catalog().Voters(), func(id int32) bool {
+		a := announced[id]
+		return a != nil && !a.Stopping && a.FeatureLevel >= fsm.MinServingLevel
+	})
 }
 
 func itoa(n int32) string { return strconv.Itoa(int(n)) }

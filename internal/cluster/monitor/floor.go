@@ -52,7 +52,7 @@ func (m *Monitor) moveFloors() {
 		voters := g.Voters()
 		for id, a := range last {
 			rep := &a.Groups[g.ID]
-			reported[id] = max(reported[id], rep.DurableIndex) // older builds report only this index
+			reported[id] = max(reported[id], rep.DurableIndex) // a node that has no floor yet reports only this index
 			f := rep.Log.Floor
 			if f == nil {
 				continue

@@ -7,6 +7,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/quorum"
 	"lockstep/proxy"
 )
 
@@ -122,7 +123,7 @@ func (m *Monitor) AnotherDurable(group uint32, index uint64) bool {
 
 func (m *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool {
 	others := raftnode.Without(voters, m.cfg.Self)
-	return 2*m.countDurable(others, group, index) > len(others)
+	return m.countDurable(others, group, index) >= quorum.Majority(len(others))
 }
 
 func (m *Monitor) countDurable(others []int32, group uint32, index uint64) (durable int) {

@@ -1,13 +1,11 @@
 package monitor
 
 import (
-	"slices"
-
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 )
 
-// GroupLogReport is a node's report on its Raft log of one group. Older builds do not send it.
+// GroupLogReport is a node's report on its Raft log of one group.
 type GroupLogReport struct {
 	Room *raftnode.LogRoom `json:"room,omitempty"`
 	// FullFollowers are the followers whose full Raft logs make this leader block producers.
@@ -34,16 +32,10 @@ func (m *Monitor) noteFollowers() {
 	}
 }
 
-// Room returns the free space in a node's Raft log of a group, nil if unknown. Older builds only report a full log.
+// Room returns the free space in a node's Raft log of a group, nil if unknown.
 func (a *Announcement) Room(group uint32) *raftnode.LogRoom {
 	if a == nil {
 		return nil
 	}
-	if r := a.Groups[group].Log.Room; r != nil {
-		return r
-	}
-	if a.Recovery != nil && slices.Contains(a.Recovery.Log.Throttled, group) {
-		return &raftnode.LogRoom{Bytes: -1}
-	}
-	return nil
+	return a.Groups[group].Log.Room
 }

@@ -104,7 +104,6 @@ type Monitor struct {
 	store      *store
 	readiness  readiness
 	suspension suspendGuard
-	outdated   outdatedNodes
 	clocks     clocks
 }
 
@@ -160,7 +159,6 @@ func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 	}
 	m.own.losses, m.views.terms = make(lossesByNode), make([]uint64, len(n.Groups()))
 	m.suspension.limit, m.suspension.now = cfg.Lease/2, m.cfg.Clock
-	m.clocks.asked = make(map[int32]askedClock)
 	m.clocks.judged.Store(new(fitness.Clock))
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.views.published.Set(m.buildView())
@@ -182,7 +180,6 @@ func (m *Monitor) Open(changes Changes) {
 	m.wg.Go(func() { m.announceChanges(m.ctx, m.applierChanged) })
 	m.wg.Go(func() { m.announceLoop(m.ctx) })
 	m.wg.Go(func() { m.publishLoop(m.ctx) })
-	m.wg.Go(func() { m.askClocks(m.ctx) })
 	m.wg.Go(func() { m.watchReach(m.ctx) })
 }
 

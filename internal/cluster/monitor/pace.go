@@ -20,7 +20,7 @@ const (
 	peakHalfLife = time.Second
 )
 
-// PaceReport says how well a node's broker keeps up with a group. Older builds do not send it.
+// PaceReport says how well a node's broker keeps up with a group.
 type PaceReport struct {
 	Slow         bool    `json:"slow,omitempty"`
 	RecentlyLate bool    `json:"unsteady,omitempty"`

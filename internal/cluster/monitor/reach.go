@@ -46,8 +46,10 @@ func (m *Monitor) Reach(ctx context.Context) map[int32]PeerReach {
 }
 
 func (m *Monitor) reachFrom(ctx context.Context, id int32) PeerReach {
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
 	begin := m.suspension.now()
-	a, err := m.askReach(ctx, id)
+	a, err := peercall.Ask[reachResponse](ctx, m.node, id, transport.MethodReach, peercall.None{})
 	end := m.suspension.now()
 	if err != nil {
 		return PeerReach{Error: err.Error()}
@@ -56,12 +58,6 @@ func (m *Monitor) reachFrom(ctx context.Context, id int32) PeerReach {
 	// trip.
 	came, went := time.Unix(0, a.Received).Sub(begin), time.Unix(0, a.Sent).Sub(end)
 	return PeerReach{Dialed: a.Dialed, Clock: (came + went) / 2, Within: ((came - went) / 2).Abs()}
-}
-
-func (m *Monitor) askReach(ctx context.Context, id int32) (a reachResponse, err error) {
-	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
-	defer cancel()
-	return peercall.Ask[reachResponse](ctx, m.node, id, transport.MethodReach, peercall.None{})
 }
 
 // handleReach serves transport.MethodReach.

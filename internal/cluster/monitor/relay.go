@@ -13,8 +13,6 @@ import (
 // Two nodes that cannot reach each other may both reach a third. An announcement lists the nodes whose announcements its sender is
 // missing, and the receiver responds with those. Relayed announcements are used only for the clients' Metadata, and to choose a
 // better connected leader.
-//
-// An older build neither requests nor relays announcements.
 
 // missedAfter is the age at which a peer's announcement is overdue, and is requested from the other nodes. It is short enough for
 // their response to arrive before Raft's election timeout.

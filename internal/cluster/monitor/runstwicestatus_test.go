@@ -34,7 +34,7 @@ func TestNodeThatRunsTwiceIsKeptOut(t *testing.T) {
 		r := clustertest.Running(t, nil)
 		m := r.Members[1]
 		a := r.Members[3].Cluster.FirstAnnouncement()
-		from := transport.Hello{NodeID: 3, Incarnation: a.Incarnation}
+		from := transport.Hello{NodeID: 3, Incarnation: a.Incarnation, LargeResponses: true}
 		for range 5 {
 			a.Number++
 			for _, a.Process = range []string{"a", "b"} {

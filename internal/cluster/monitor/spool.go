@@ -9,6 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/quorum"
 	"lockstep/proxy"
 )
 
@@ -50,7 +51,7 @@ func HeldForSpool(group uint32, node int32, announced map[int32]*Announcement) [
 				withRoom++
 			}
 		}
-		return 2*withRoom > voters
+		return withRoom >= quorum.Majority(voters)
 	})
 }
 

@@ -2,21 +2,33 @@ package monitor
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/proxy"
 )
 
+// withholdBelowMinLevel makes the view that of a node which has not caught up, as long as the catalog is below
+// fsm.MinServingLevel. Clients then find no leader and no coordinator, and retry. Call it after addGroups.
+func withholdBelowMinLevel(s *Published, from *topicInputs) {
+	v := s.View
+	if v.FeatureLevel >= fsm.MinServingLevel {
+		return
+	}
+	s.AwaitsLevel, v.CatalogReady, v.Coordinator = v.CatalogReady, false, -1
+	from.leaders = slices.Repeat([]int32{-1}, len(from.leaders))
+}
+
 // addStart adds the startup progress of this node and of its cluster to the view. Call it after addGroups.
-func (m *Monitor) addStart(v *proxy.View, nodes []*fsm.CatalogNode, last, announced map[int32]*Announcement) {
+func (m *Monitor) addStart(s *Published, nodes []*fsm.CatalogNode, last, announced map[int32]*Announcement) {
+	v := s.View
 	registered := make(map[int32]*fsm.CatalogNode, len(nodes))
 	for _, n := range nodes {
 		registered[n.ID] = n
 	}
 
 	if !m.views.started {
-		v.Starting = whyStarting(v, registered[m.cfg.Self] != nil, last)
+		v.Starting = whyStarting(s, registered[m.cfg.Self] != nil)
 		v.OlderNodeLevel = olderNodeLevel(last)
 		m.views.started = v.Starting == ""
 	}
@@ -38,14 +50,14 @@ func (m *Monitor) addStart(v *proxy.View, nodes []*fsm.CatalogNode, last, announ
 
 // whyStarting returns proxy.View.Starting for a node that has not finished its start. Each condition needs only a majority, so
 // that no node waits for one that is started after it.
-func whyStarting(v *proxy.View, registered bool, last map[int32]*Announcement) string {
+func whyStarting(s *Published, registered bool) string {
 	switch {
-	case !v.CatalogReady:
+	case s.AwaitsLevel:
+		return fmt.Sprintf("the cluster has not reached feature level %d yet", fsm.MinServingLevel)
+	case !s.View.CatalogReady:
 		return "it has not caught up with the catalog's leader yet"
 	case !registered:
 		return "it is not registered in the catalog yet"
-	case v.FeatureLevel == 0 && !anyOutdated(last):
-		return "the new cluster has no feature level yet"
 	}
 	return ""
 }
@@ -58,14 +70,4 @@ func olderNodeLevel(announced map[int32]*Announcement) (level int) {
 		}
 	}
 	return level
-}
-
-// anyOutdated reports whether a node's build can hold the cluster at feature level 0. Without one, a majority raises the level.
-func anyOutdated(announced map[int32]*Announcement) bool {
-	for _, a := range announced {
-		if a.FeatureLevel < fsm.CoordinatorLevel {
-			return true
-		}
-	}
-	return false
 }

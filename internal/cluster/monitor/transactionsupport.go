@@ -21,8 +21,6 @@ func transactionSupport(members []int32, nodes map[int32]*fsm.CatalogNode, annou
 		case nodes[id] != nil && nodes[id].State == fsm.NodeAwaited: // no member yet
 		case a == nil:
 			why = cmp.Or(why, node+" is down")
-		case a.FeatureLevel < fsm.TransactionLevel:
-			why = cmp.Or(why, node+" runs an older build: "+a.Version)
 		case a.Broker.Profile == nil:
 			why = cmp.Or(why, "the broker of "+node+" is down")
 		default:

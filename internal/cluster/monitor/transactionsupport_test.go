@@ -22,10 +22,6 @@ func TestTransactionSupport(t *testing.T) {
 		return a
 	}
 	passed := with(broker.TransactionSupport{Examined: true, Able: true})
-	older, err := ParseAnnouncement([]byte(`{"node":2,"version":"0.1","feature_level":4,"broker":{"up":true,"profile":{"append_mode":"pipelined"}}}`), 2, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, c := range []struct {
 		second, third *Announcement
 		state         fsm.NodeState // of the second
@@ -35,7 +31,6 @@ func TestTransactionSupport(t *testing.T) {
 		{passed, passed, fsm.NodeMember, true, true, ""},
 		{nil, passed, fsm.NodeAwaited, true, true, ""},
 		{nil, passed, fsm.NodeMember, false, false, "node 2 is down"},
-		{older, passed, fsm.NodeMember, false, false, "node 2 runs an older build"},
 		{&Announcement{FeatureLevel: fsm.TransactionLevel}, passed, fsm.NodeMember, false, false, "broker of node 2 is down"},
 		{with(broker.TransactionSupport{}), passed, fsm.NodeJoining, false, false, "not been examined"},
 		{with(broker.TransactionSupport{Reason: "it hangs"}), passed, fsm.NodeMember, false, false, "it hangs"},

@@ -21,6 +21,9 @@ type Published struct {
 	expires time.Time // when the first announcement that it was built from expires
 	heard   int       // number of unexpired announcements; a change must wake the view's waiters
 
+	// AwaitsLevel is set if the local catalog is current, but below fsm.MinServingLevel.
+	AwaitsLevel bool
+
 	unconfirmed func() *proxy.View // withoutOwnLeaders of View, built at the first call
 }
 
@@ -56,12 +59,11 @@ func (m *Monitor) buildView() *Published {
 	last := m.store.lastKnown()
 	announced, expires := unexpired(last)
 	s := &Published{expires: expires, heard: len(m.Announcements())}
-	v := &proxy.View{ClusterID: m.cfg.ClusterID, Self: m.cfg.Self, Coordinator: -1, MetadataVersion: metadataVersion(last)}
+	v := &proxy.View{ClusterID: m.cfg.ClusterID, Self: m.cfg.Self, MetadataVersion: metadataVersion(last)}
 	s.View, s.unconfirmed = v, sync.OnceValue(func() *proxy.View { return withoutOwnLeaders(v) })
 	from := topicInputs{held: heldForSpools(announced)}
 	var nodes []*fsm.CatalogNode
 	var places map[uint32]*fsm.Placement
-	var coordinates bool
 	m.node.Catalog().Read(func(g *fsm.Group) {
 		if replacements := m.node.Catalog().StateReplacements(); replacements != m.views.replacements {
 			m.views.lastTopics, m.views.replacements = nil, replacements // the same version may have other topics now
@@ -73,12 +75,8 @@ func (m *Monitor) buildView() *Published {
 		}
 		nodes = slices.Collect(maps.Values(g.Catalog.Nodes))
 		places, v.Adoption = g.Catalog.Placements, m.adoption(g.Catalog)
-		coordinates = g.Catalog.FeatureLevel >= fsm.CoordinatorLevel
 		v.FeatureLevel = g.Catalog.FeatureLevel
 		v.Transactions, v.NoTransactions = g.Catalog.Transactions.On, g.Catalog.Transactions.WhyOff
-		if g.Catalog.FeatureLevel < fsm.TransactionLevel {
-			v.NoTransactions = outdatedForTransactions(announced)
-		}
 	})
 	anyID := from.seed.ID(0)
 	v.Adoption.OwnIDPrefix, v.Adoption.DeletedIDs = [8]byte(anyID[:8]), from.deletedIDs
@@ -88,16 +86,15 @@ func (m *Monitor) buildView() *Published {
 	m.countSilentFailures(s, last, announced)
 	from.noteIncompleteReplicas(last)
 	v.Controller = controllerNode(v.Nodes, v.Controller)
-	if coordinates {
-		v.Coordinator = s.Leaders[fsm.CatalogGroup]
-	}
+	v.Coordinator = s.Leaders[fsm.CatalogGroup]
+	withholdBelowMinLevel(s, &from)
 	slices.SortFunc(from.notReady, fsm.TP.Compare)
 	if m.views.lastTopics == nil || !from.same(&m.views.lastTopics.inputs) {
 		m.views.lastTopics = from.build(m.previousSettings)
 	}
 	v.Adoption.Waiting = withOpening(v.Adoption.Waiting, m.views.lastTopics)
 	s.topics, v.Topics, v.Growing = m.views.lastTopics, m.views.lastTopics.topics, m.views.lastTopics.growing
-	m.addStart(v, nodes, last, announced)
+	m.addStart(s, nodes, last, announced)
 	return s
 }
 

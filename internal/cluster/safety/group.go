@@ -6,6 +6,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/quorum"
 )
 
 // countedGroup is a Raft group with each node's replica of it.
@@ -59,7 +60,7 @@ func (g *countedGroup) spareVotes() int {
 	return g.count((*replica).votes) - g.majority()
 }
 
-func (g *countedGroup) majority() int { return len(g.voters)/2 + 1 }
+func (g *countedGroup) majority() int { return quorum.Majority(len(g.voters)) }
 
 // tolerates returns how many more failures the group survives. Only brokers that have the whole group count, because one leader
 // serves all of its partitions. For example, two brokers that are each missing a different partition cannot replace the third.

@@ -1,6 +1,10 @@
 package safety
 
-import "slices"
+import (
+	"slices"
+
+	"lockstep/internal/sys/quorum"
+)
 
 // reaches reports whether both nodes vote, and the network between them is not known to be cut in either direction.
 func (r *replica) reaches(o *replica) bool {
@@ -38,6 +42,6 @@ func (g *countedGroup) splitWithout(gone *replica, enough int) bool {
 func (r *Report) RemovalBreaksQuorum(id int32) bool {
 	return slices.ContainsFunc(r.groups, func(g countedGroup) bool {
 		remaining := len(g.voters) - 1
-		return slices.Contains(g.voters, g.replicas[id]) && g.splitWithout(g.replicas[id], remaining/2+1)
+		return slices.Contains(g.voters, g.replicas[id]) && g.splitWithout(g.replicas[id], quorum.Majority(remaining))
 	})
 }

@@ -51,6 +51,10 @@ func (s *Cluster) addClusterCause() {
 }
 
 func (s *Cluster) majorityCause(missing []int32) finding.Finding {
+	if old := s.nodesWhere(func(n *Node) bool { return n.problemKind() == finding.OldRelease }); old != nil {
+		return s.node(old[0]).problemCause().At(old[0])
+	}
+
 	// Never advise a recovery while the missing nodes still run, because it would cause a split brain.
 	if running := s.nodesWhere(func(n *Node) bool { return n.absence().rejected() }); running != nil {
 		return finding.New(finding.NoMajority, "node %d has no majority, because its handshake with %s fails", s.NodeID, NodeList(running)).

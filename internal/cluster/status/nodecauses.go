@@ -74,8 +74,6 @@ func (n *Node) problemCause() finding.Finding {
 	switch kind := n.problemKind(); kind {
 	case finding.StandsStill:
 		return finding.New(kind, "node %d runs, but a Raft group makes no progress on it, for example because its disk has stalled", n.ID)
-	case finding.OldRelease:
-		return because(finding.New(kind, "node %d reports", n.ID), n.Problem)
 	default:
 		return because(finding.New(kind, "node %d runs, but does not vote", n.ID), n.Problem)
 	}

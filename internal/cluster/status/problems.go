@@ -130,16 +130,12 @@ func (s *Cluster) addRecovery(id int32, r *monitor.RecoveryReport) {
 	}
 }
 
-// addLevelProblem says why consumer groups have no coordinator yet.
+// addLevelProblem says why no client is served. Call it only while the catalog is current and below fsm.MinServingLevel.
 func (s *Cluster) addLevelProblem(n *raftnode.Node, announced map[int32]*monitor.Announcement) {
-	if s.FeatureLevel >= fsm.CoordinatorLevel {
-		return
-	}
-
-	f := finding.New(finding.OldRelease, "this build serves no consumer groups until the cluster has feature level %d", fsm.CoordinatorLevel).
-		WithNext("wait: the level rises by itself once a majority is up, and every node that is up runs this build")
+	f := finding.New(finding.OldRelease, "no client is served until the cluster has feature level %d", fsm.MinServingLevel).
+		WithNext("run this release on every node that is up, and wait: the level rises by itself, without a member that stays down for 10 s")
 	_, nodes := n.CatalogNodes()
-	if level, why := monitor.CommonFeatureLevel(n, nodes, announced); level < fsm.CoordinatorLevel {
+	if level, why := monitor.CommonFeatureLevel(n, nodes, announced); level < fsm.MinServingLevel {
 		f.What += ": " + why
 	}
 	s.add(f)

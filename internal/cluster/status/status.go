@@ -283,7 +283,7 @@ func (r *Reporter) addClusterFindings(out *Cluster, published *monitor.Published
 	if r.node.Witness() != 0 {
 		out.addLogWait(announced)
 	}
-	if published.View.CatalogReady { // a stale catalog may have an old feature level
+	if published.AwaitsLevel {
 		out.addLevelProblem(r.node, announced)
 	}
 	for i := range out.Groups {

@@ -5,7 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/fsm"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/quorum"
 	"lockstep/transport"
 )
 
@@ -146,6 +148,10 @@ func (s *Cluster) clients() Answer {
 		return Answer{LevelBad, notServed, "no broker is up"}
 	}
 
+	if s.has(finding.OldRelease) && s.FeatureLevel < fsm.MinServingLevel {
+		return Answer{LevelBad, notServed, "the cluster's feature level is too low"}
+	}
+
 	if s.has(finding.Leaving) {
 		return Answer{LevelBad, notServed, "nodes refuse clients while the cluster returns to a single broker"}
 	}
@@ -180,7 +186,7 @@ func (s *Cluster) clients() Answer {
 func (s *Cluster) clientsWithoutMajority() Answer {
 	detail := "node " + itoa(s.NodeID) + " reaches no majority"
 	mayRun := s.nodesWhere(func(n *Node) bool { return !n.Alive && n.absence().Fault != transport.FaultNoListener })
-	if 2*len(mayRun) > len(s.Nodes) {
+	if len(mayRun) >= quorum.Majority(len(s.Nodes)) {
 		detail += "; if only this node is cut off, the other nodes serve the clients"
 	}
 	return Answer{LevelBad, notServed, detail}

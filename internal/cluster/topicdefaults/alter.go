@@ -8,13 +8,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig/synonyms"
+	"lockstep/transport/peercall"
 )
 
 // Alter changes the dynamic config of all brokers in three steps: every broker validates the change, it is committed to the
@@ -29,8 +29,7 @@ func (d *Defaults) Alter(ctx context.Context, c broker.SettingsChange) error {
 	if c.ValidateOnly {
 		return nil
 	}
-	replicated, err := d.commit(ctx, c)
-	if err != nil {
+	if err := d.commit(ctx, c); err != nil {
 		return fmt.Errorf("the change may not have been made; repeat it: %w", err)
 	}
 	if errs := d.alterAll(ctx, c); len(errs) > 0 {
@@ -40,35 +39,30 @@ func (d *Defaults) Alter(ctx context.Context, c broker.SettingsChange) error {
 		}
 		return fmt.Errorf("the brokers of nodes %s may not have the change, although the others have it; repeat the change: %w", strings.Join(nodes, ", "), lowestNodeError(errs))
 	}
-	if !replicated { // if the feature level rose meanwhile, the catalog may have imported the old values
-		if _, replicated, err = d.readCurrent(ctx); replicated {
-			return d.Alter(ctx, c)
-		}
-	}
-	return err
+	return nil
 }
 
 // ErrStale says that the catalog's defaults have changed since they were read.
 var ErrStale = errors.New("the cluster's defaults were changed meanwhile")
 
-// commit makes a change in the catalog, if the feature level allows it.
-func (d *Defaults) commit(ctx context.Context, c broker.SettingsChange) (replicated bool, err error) {
+// commit makes a change in the catalog.
+func (d *Defaults) commit(ctx context.Context, c broker.SettingsChange) error {
 	for {
-		_, _, changed := d.readCatalog()
-		kept, replicated, err := d.readCurrent(ctx)
-		if err != nil || !replicated {
-			return false, err
+		_, changed := d.readCatalog()
+		kept, err := d.readCurrent(ctx)
+		if err != nil || d.cfg.Catalog == nil {
+			return err
 		}
 		if kept.TakenOver { // otherwise wait for the import, which is imminent: all brokers just responded
 			if err := d.cfg.Catalog.Replace(ctx, edited(kept, c)); !errors.Is(err, ErrStale) {
-				return true, err
+				return err
 			}
 			continue
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return true, fmt.Errorf("the cluster has not read every broker's dynamic defaults yet: %w", context.Cause(ctx))
+			return fmt.Errorf("the cluster has not read every broker's dynamic defaults yet: %w", context.Cause(ctx))
 		}
 	}
 }
@@ -127,26 +121,13 @@ func missingEdits(want, has map[string]string) (edits []broker.SettingEdit) {
 }
 
 func lowestNodeError(errs map[int32]error) error {
-	return errs[slices.Min(slices.Collect(maps.Keys(errs)))]
+	id := slices.Min(slices.Collect(maps.Keys(errs)))
+	return fmt.Errorf("node %d: %w", id, errs[id])
 }
 
 // alterAll makes the change at every node, and returns the errors by node.
 func (d *Defaults) alterAll(ctx context.Context, c broker.SettingsChange) map[int32]error {
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	errs := make(map[int32]error)
-	for _, id := range d.brokers() {
-		wg.Go(func() {
-			err := d.alterAt(ctx, id, c)
-			if err == nil {
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			errs[id] = fmt.Errorf("node %d: %w", id, err)
-		})
-	}
-	wg.Wait()
+	_, errs := peercall.AskAll(d.brokers(), func(id int32) (peercall.None, error) { return peercall.None{}, d.alterAt(ctx, id, c) })
 	return errs
 }
 
@@ -158,11 +139,7 @@ func (d *Defaults) alterAt(ctx context.Context, node int32, c broker.SettingsCha
 	if err != nil {
 		return fmt.Errorf("encode a change of brokers' settings: %w", err)
 	}
-	response, err := d.cfg.Call(ctx, node, raw)
-	if err != nil {
-		return err
-	}
-	m, err := d.read(node, response)
+	m, err := d.exchange(ctx, node, raw)
 	if err == nil && m.Refused != nil {
 		return m.Refused
 	}
@@ -176,7 +153,7 @@ func (d *Defaults) alterHere(ctx context.Context, c broker.SettingsChange) error
 	}
 	d.altering.Lock()
 	defer d.altering.Unlock()
-	if _, _, err := d.readCurrent(ctx); err != nil {
+	if _, err := d.readCurrent(ctx); err != nil {
 		return err
 	}
 	defer d.Refresh()

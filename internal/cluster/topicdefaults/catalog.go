@@ -24,9 +24,8 @@ const (
 
 // Catalog is the replicated store of the cluster-wide topic defaults. It is safe for concurrent use.
 type Catalog interface {
-	// Read returns the local copy, whether the feature level supports replicated defaults, and a channel that is closed when
-	// either may have changed.
-	Read() (d fsm.Defaults, replicated bool, changed <-chan struct{})
+	// Read returns the local copy, and a channel that is closed when it may have changed.
+	Read() (d fsm.Defaults, changed <-chan struct{})
 	// Current blocks until Read reflects all earlier commits.
 	Current(ctx context.Context) error
 	Leads() bool
@@ -38,42 +37,42 @@ type Catalog interface {
 func (d *Defaults) SetCatalog(c Catalog) { d.cfg.Catalog = c }
 
 // readCatalog reads the local copy of the catalog's defaults, and publishes a new state if they changed.
-func (d *Defaults) readCatalog() (kept fsm.Defaults, replicated bool, changed <-chan struct{}) {
+func (d *Defaults) readCatalog() (kept fsm.Defaults, changed <-chan struct{}) {
 	if d.cfg.Catalog == nil {
-		return kept, false, nil
+		return kept, nil
 	}
-	kept, replicated, changed = d.cfg.Catalog.Read()
+	kept, changed = d.cfg.Catalog.Read()
 	d.mu.Lock()
-	isNewer := replicated && (d.kept == nil || kept.Revision > d.kept.Revision)
+	isNewer := kept.Revision > d.kept.Revision
 	if isNewer {
-		d.kept = new(kept)
+		d.kept = kept
 	}
 	d.mu.Unlock()
 	if isNewer {
 		d.publish()
 		watch.Signal(d.again)
 	}
-	return kept, replicated, changed
+	return kept, changed
 }
 
 // readCurrent is like readCatalog, but first catches up with the catalog's leader.
-func (d *Defaults) readCurrent(ctx context.Context) (kept fsm.Defaults, replicated bool, err error) {
+func (d *Defaults) readCurrent(ctx context.Context) (kept fsm.Defaults, err error) {
 	if d.cfg.Catalog == nil {
-		return kept, false, nil
+		return kept, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
 	if err := d.cfg.Catalog.Current(ctx); err != nil {
-		return kept, false, fmt.Errorf("read the cluster's defaults: %w", err)
+		return kept, fmt.Errorf("read the cluster's defaults: %w", err)
 	}
-	kept, replicated, _ = d.readCatalog()
-	return kept, replicated, nil
+	kept, _ = d.readCatalog()
+	return kept, nil
 }
 
 // catalogLoop follows the catalog. On its leader it also records what the brokers report.
 func (d *Defaults) catalogLoop(ctx context.Context) {
 	for { // catch up first: defaults restored from disk may be stale, with a shorter retention
-		if _, _, err := d.readCurrent(ctx); err == nil {
+		if _, err := d.readCurrent(ctx); err == nil {
 			break
 		}
 		if !watch.Pause(ctx, askFirst) {
@@ -85,8 +84,8 @@ func (d *Defaults) catalogLoop(ctx context.Context) {
 	d.mu.Unlock()
 	d.publish()
 	for {
-		_, replicated, changed := d.readCatalog()
-		if replicated && d.cfg.Catalog.Leads() && d.State().Complete {
+		_, changed := d.readCatalog()
+		if d.cfg.Catalog.Leads() && d.State().Complete {
 			d.record(ctx)
 		}
 		select {
@@ -128,13 +127,13 @@ func (d *Defaults) record(ctx context.Context) {
 // restore sets the cluster-wide configs that are missing from has, the local broker's dynamic defaults, and reports whether it
 // tried. It never deletes a config, because that could shorten the retention.
 func (d *Defaults) restore(ctx context.Context, has map[string]string) (tried bool) {
-	if kept, _, _ := d.readCatalog(); len(missingEdits(d.supportedByBroker(kept.Set), has)) == 0 {
+	if kept, _ := d.readCatalog(); len(missingEdits(d.supportedByBroker(kept.Set), has)) == 0 {
 		d.refused.Set("")
 		return false
 	}
 	d.altering.Lock()
 	defer d.altering.Unlock()
-	kept, _, err := d.readCurrent(ctx) // a stale copy could undo a newer change on the broker
+	kept, err := d.readCurrent(ctx) // a stale copy could undo a newer change on the broker
 	if err != nil {
 		return true
 	}

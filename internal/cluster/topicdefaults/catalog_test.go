@@ -38,10 +38,10 @@ type cluster struct {
 	refuses int32
 }
 
-func newCluster(t *testing.T, witness int32, level int, files ...string) *cluster {
+func newCluster(t *testing.T, witness int32, files ...string) *cluster {
 	c := &cluster{t: t, witness: witness, catalog: fsm.NewGroup(fsm.CatalogGroup), nodes: map[int32]*Defaults{},
 		files: map[int32]map[string]string{}, dynamic: map[int32]map[string]string{}}
-	c.raise(level)
+	c.apply(fsm.KindRaiseFeatureLevel, fsm.RaiseFeatureLevel{Level: fsm.MinServingLevel, Seed: 1})
 	for i, value := range files {
 		c.files[int32(i+1)], c.dynamic[int32(i+1)] = map[string]string{retention: value}, map[string]string{}
 	}
@@ -67,20 +67,16 @@ func (c *cluster) apply(kind fsm.Kind, body any) (r fsm.Result) {
 	return r
 }
 
-func (c *cluster) raise(level int) {
-	c.apply(fsm.KindRaiseFeatureLevel, fsm.RaiseFeatureLevel{Level: level, Seed: 1})
-}
-
 type catalogOf struct {
 	*cluster
 	self int32
 }
 
-func (c catalogOf) Read() (fsm.Defaults, bool, <-chan struct{}) {
+func (c catalogOf) Read() (fsm.Defaults, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, changed := c.changes.Changed()
-	return c.catalog.Catalog.Defaults, c.catalog.Catalog.FeatureLevel >= fsm.MajorityLevel, changed
+	return c.catalog.Catalog.Defaults, changed
 }
 func (c catalogOf) Current(context.Context) error { return nil }
 func (c catalogOf) Leads() bool                   { return c.self == 1 }
@@ -213,7 +209,7 @@ func set(name, value string) broker.SettingEdit { return broker.SettingEdit{Name
 
 // All brokers lose their disks at once, and one no longer takes the setting.
 func TestDefaultsOutliveTheBrokersDisks(t *testing.T) {
-	c := newCluster(t, 0, fsm.MajorityLevel, week, week, week)
+	c := newCluster(t, 0, week, week, week)
 	c.alter(set(retention, "-1"), set("log.cleaner.threads", "2"), set("ssl.keystore.password", "secret"))
 	c.goesBy(3, "-1")
 	c.stop(1, 2, 3)
@@ -235,7 +231,7 @@ func TestDefaultsOutliveTheBrokersDisks(t *testing.T) {
 
 // One broker and the witness are a majority of the nodes, but not of the brokers.
 func TestOneBrokersFileShortensNothing(t *testing.T) {
-	c := newCluster(t, 3, fsm.MajorityLevel, "-1", "-1")
+	c := newCluster(t, 3, "-1", "-1")
 	c.awaitInForce("-1")
 	c.stop(1, 2, 3)
 	c.locked(func() { c.files[1][retention], c.files[2][retention] = week, week })
@@ -253,10 +249,10 @@ func TestOneBrokersFileShortensNothing(t *testing.T) {
 
 // Two brokers have lost the setting before the upgrade.
 func TestUpgradeTakesTheDefaultsOver(t *testing.T) {
-	c := newCluster(t, 0, fsm.MajorityLevel-1, week, week, week)
-	c.alter(set(retention, "-1"))
-	c.locked(func() { clear(c.dynamic[1]); clear(c.dynamic[2]) })
-	c.raise(fsm.MajorityLevel)
+	c := newCluster(t, 0, week, week, week)
+	c.stop(1, 2, 3)
+	c.locked(func() { c.catalog.Catalog.Defaults, c.dynamic[3][retention] = fsm.Defaults{}, "-1" })
+	c.start(1, 2, 3)
 	c.await("on all brokers", func(kept fsm.Defaults) bool {
 		return kept.Set[retention] == "-1" && c.dynamic[1][retention] == "-1" && c.dynamic[2][retention] == "-1"
 	})

@@ -8,13 +8,14 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
+	"lockstep/internal/sys/quorum"
 )
 
 // safetyCritical are the topic configs for which a wrong default can lose records.
 var safetyCritical = []string{kafkaconfig.CleanupPolicy, kafkaconfig.DeleteRetentionMs, kafkaconfig.MaxCompactionLagMs, kafkaconfig.MinCompactionLagMs,
 	kafkaconfig.MinInSyncReplicas, kafkaconfig.RetentionBytes, kafkaconfig.RetentionMs}
 
-// report is what a node sends about its own broker once the defaults are replicated. Peers never forward it.
+// report is what a node sends about its own broker. Peers never forward it.
 type report struct {
 	// Revision is the revision of the catalog's defaults just before the broker was queried.
 	Revision uint64 `json:"revision"`
@@ -43,10 +44,7 @@ type knowledge struct {
 
 // knowledge collects the known settings of the members. d.mu is held.
 func (d *Defaults) knowledge(members, brokers []int32) knowledge {
-	k := knowledge{brokers: brokers, nodes: make(map[int32]map[string]string), reports: maps.Clone(d.reports)}
-	if d.kept != nil {
-		k.kept = *d.kept
-	}
+	k := knowledge{kept: d.kept, brokers: brokers, nodes: make(map[int32]map[string]string), reports: maps.Clone(d.reports)}
 	for _, id := range members {
 		if settings, ok := d.nodes[id]; ok {
 			k.nodes[id] = settings
@@ -131,7 +129,7 @@ func (k knowledge) count(is func(node int32) bool) (n int) {
 	return n
 }
 
-func (k knowledge) majority(is func(node int32) bool) bool { return 2*k.count(is) > len(k.brokers) }
+func (k knowledge) majority(is func(node int32) bool) bool { return quorum.Includes(k.brokers, is) }
 
 // next returns the defaults to store in the catalog. One broker is enough to retain more data. Retaining less needs fresh
 // reports from a majority, and no known broker that retains more.

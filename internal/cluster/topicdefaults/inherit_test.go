@@ -18,7 +18,7 @@ func TestTimestampsOfAnEarlierKafkaOutliveIt(t *testing.T) {
 	}
 	fresh, set := map[string]string{after: hour, synonyms.Unset: after}, map[string]string{after: hour}
 	d := New(Config{})
-	d.kept = &fsm.Defaults{}
+	d.kept = fsm.Defaults{}
 	for _, step := range []struct {
 		what    string
 		brokers []map[string]string
@@ -38,7 +38,7 @@ func TestTimestampsOfAnEarlierKafkaOutliveIt(t *testing.T) {
 		if step.cluster != "" {
 			d.kept.Set = map[string]string{"log." + after: step.cluster}
 		}
-		*d.kept = d.knowledge([]int32{1, 2}, []int32{1, 2}).next()
+		d.kept = d.knowledge([]int32{1, 2}, []int32{1, 2}).next()
 		k := d.knowledge([]int32{1, 2}, []int32{1, 2})
 		if all, _ := k.defaults(); len(all) != 1 || all[after] != step.want {
 			t.Errorf("%s: %v, want %s", step.what, all, step.want)
@@ -66,12 +66,12 @@ func TestAnUnknownRetentionDeletesNothing(t *testing.T) {
 		"when the operator sets one": {map[int32]map[string]string{1: unknown}, edited(fsm.Defaults{}, broker.SettingsChange{Settings: missingEdits(map[string]string{"log." + name: "7"}, nil)}), "7"},
 	} {
 		d := New(Config{})
-		d.nodes, d.kept = c.nodes, &c.kept
+		d.nodes, d.kept = c.nodes, c.kept
 		ids := slices.Collect(maps.Keys(c.nodes))
 		for _, id := range ids {
 			d.reports[id] = &report{}
 		}
-		*d.kept = d.knowledge(ids, ids).next()
+		d.kept = d.knowledge(ids, ids).next()
 		if all, _ := d.knowledge(ids, ids).defaults(); all[name] != c.want {
 			t.Errorf("%s: %v, want %s", what, all, c.want)
 		}

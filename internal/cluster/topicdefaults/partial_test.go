@@ -3,13 +3,10 @@ package topicdefaults
 import (
 	"context"
 	"errors"
-	"fmt"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-
-	"lockstep/transport"
 )
 
 // waited returns a node that has waited long enough for the others.
@@ -32,16 +29,6 @@ func TestMinorityIsNeverComplete(t *testing.T) {
 	d := waited(t, func(int32, []byte) ([]byte, error) { return nil, errAway })
 	if s := d.State(); s.Complete {
 		t.Errorf("alone of three it is sure of %v", s.Merged)
-	}
-}
-
-// Nodes of an older build, which do not send their settings, are not awaited.
-func TestOlderNodesAreNotWaitedFor(t *testing.T) {
-	d := waited(t, func(int32, []byte) ([]byte, error) {
-		return nil, fmt.Errorf("%w: %w", transport.ErrNotSent, transport.ErrUnknownMethod)
-	})
-	if s := d.State(); !s.Complete || s.Merged["retention.ms"] != "5" {
-		t.Errorf("%+v", s)
 	}
 }
 

@@ -27,9 +27,10 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig/synonyms"
+	"lockstep/internal/sys/quorum"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
-	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 const (
@@ -111,8 +112,8 @@ type Defaults struct {
 	mu       sync.Mutex // guards began and what follows, and orders the changes of state
 	nodes    map[int32]map[string]string
 	reports  map[int32]*report
-	kept     *fsm.Defaults // the catalog's defaults; nil below feature level fsm.MajorityLevel
-	caughtUp bool          // the local catalog has caught up at least once
+	kept     fsm.Defaults // the catalog's defaults
+	caughtUp bool         // the local catalog has caught up at least once
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -213,12 +214,12 @@ func (d *Defaults) ask(ctx context.Context) (again time.Duration) {
 	return askEvery
 }
 
-// askDynamic returns the local broker's report, nil while the defaults are not replicated.
+// askDynamic returns the local broker's report, nil without a catalog.
 func (d *Defaults) askDynamic(ctx context.Context) (*report, error) {
-	kept, replicated, _ := d.readCatalog()
-	if !replicated {
+	if d.cfg.Catalog == nil {
 		return nil, nil
 	}
+	kept, _ := d.readCatalog()
 	all, err := d.cfg.AskDynamic(ctx)
 	if err != nil && !responded(err) {
 		return nil, err
@@ -280,24 +281,20 @@ func (d *Defaults) tell(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, tellTimeout)
 	defer cancel()
-	var wg sync.WaitGroup
-	for _, id := range d.cfg.Nodes() {
-		if id == d.cfg.Self {
-			continue
-		}
-		wg.Go(func() {
-			response, err := d.cfg.Call(ctx, id, raw)
-			if err == nil {
-				_, err = d.read(id, response)
-			} else if errors.Is(err, transport.ErrUnknownMethod) {
-				d.noteRelayed(id, map[string]string{}) // an older build, which never sends its settings
-			}
-			if err != nil {
-				d.cfg.Logger.Trace("a node does not return its broker's settings", "node", id, "error", err)
-			}
-		})
+	others := slices.DeleteFunc(slices.Clone(d.cfg.Nodes()), func(id int32) bool { return id == d.cfg.Self })
+	_, errs := peercall.AskAll(others, func(id int32) (message, error) { return d.exchange(ctx, id, raw) })
+	for id, err := range errs {
+		d.cfg.Logger.Trace("a node does not return its broker's settings", "node", id, "error", err)
 	}
-	wg.Wait()
+}
+
+// exchange sends an encoded message to a node, and stores the settings in its response.
+func (d *Defaults) exchange(ctx context.Context, node int32, raw []byte) (message, error) {
+	response, err := d.cfg.Call(ctx, node, raw)
+	if err != nil {
+		return message{}, err
+	}
+	return d.read(node, response)
 }
 
 // HandleCall serves another node's message. Any goroutine.
@@ -388,7 +385,7 @@ func (d *Defaults) publish() {
 	}
 	s.Merged, s.Deferred = k.defaults()
 	all := !slices.ContainsFunc(brokers, func(id int32) bool { _, known := s.Nodes[id]; return !known })
-	s.Complete = s.Own != nil && (d.caughtUp || d.cfg.Catalog == nil) && (all || 2*len(s.Nodes) > len(members) && time.Since(d.began) > nodeTimeout)
+	s.Complete = s.Own != nil && (d.caughtUp || d.cfg.Catalog == nil) && (all || len(s.Nodes) >= quorum.Majority(len(members)) && time.Since(d.began) > nodeTimeout)
 	if !reflect.DeepEqual(d.state.Get(), s) {
 		d.state.Set(s)
 	}

@@ -17,7 +17,7 @@ import (
 
 func (c *Coordinator) joinModernGroup(g *group, j *joinRequest) {
 	modern, offered := g.modern, j.offered()
-	if _, ok := modern.commonProtocol(offered); !ok || j.ProtocolType != consumerProtocol || !c.settings().BothProtocols {
+	if _, ok := modern.commonProtocol(offered); !ok || j.ProtocolType != consumerProtocol {
 		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
 		return
 	}

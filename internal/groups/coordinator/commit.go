@@ -20,7 +20,6 @@ type Committer struct {
 // Commit validates the committer and commits its offsets. done gets one error code for all partitions, or one for each.
 func (c *Coordinator) Commit(by Committer, commit consumers.OffsetCommit, done func(code int16, codes []int16)) {
 	commit.Epoch, commit.Member = int64(c.term), by.Generation >= 0
-	c.clearUnsupportedLeaderEpochs(commit.Offsets)
 	cmd := fsm.CommitCommand([]consumers.OffsetCommit{commit})
 	if !c.fitsInEntry(cmd) {
 		done(kerr.InvalidCommitOffsetSize.Code, nil)
@@ -70,15 +69,6 @@ func (c *Coordinator) mayBeLostPositions(by Client, commit consumers.OffsetCommi
 		lost = s.Catalog.Consumers.Groups[commit.Group].MayBeLostPositions(by.ID, by.Host, commit.Offsets)
 	})
 	return lost
-}
-
-// clearUnsupportedLeaderEpochs clears the offsets' leader epochs unless every node can decode them.
-func (c *Coordinator) clearUnsupportedLeaderEpochs(offsets []consumers.OffsetToCommit) {
-	if !c.settings().LeaderEpochs {
-		for i := range offsets {
-			offsets[i].LeaderEpoch = 0
-		}
-	}
 }
 
 // validateCommit returns the error code if the client may not commit offsets. g may be nil.
@@ -139,7 +129,6 @@ func (c *Coordinator) commitAccepted(g *group, commit consumers.OffsetCommit, ac
 // validates the producer. done gets one error code for all partitions, or one for each.
 func (c *Coordinator) Stage(by Committer, stage txnids.StageOffsets, done func(code int16, codes []int16)) {
 	stage.Term = c.term
-	c.clearUnsupportedLeaderEpochs(stage.Offsets)
 	cmd := fsm.Binary(&stage)
 	if !c.fitsInEntry(cmd) {
 		done(kerr.InvalidCommitOffsetSize.Code, nil)

@@ -33,8 +33,6 @@ type Settings struct {
 	Full        bool // the groups have used up their share of the catalog, so no group may be created
 	CatalogFull bool // the whole catalog has reached its size limit, so nothing may make it larger
 
-	LeaderEpochs  bool // every node can decode commits with leader epochs: fsm.LeaderEpochLevel
-	BothProtocols bool // a group may mix classic and consumer protocol members: fsm.ShareLevel
 	StaticStreams bool // streams groups may have static members: fsm.StaticStreamsLevel
 
 	Brokers map[string]string // the brokers' combined settings, which are the defaults for group configs

@@ -150,11 +150,6 @@ func TestReconciliation(t *testing.T) {
 		if d, ok := w.coordinator().DescribeConsumer("g"); !ok || d.State != "Stable" || len(d.Members) != 2 || d.AssignorName != uniformAssignor {
 			t.Errorf("%+v", d)
 		}
-		classic := w.consumer("")
-		classic.join()
-		if code := classic.joined(); code != kerr.InconsistentGroupProtocol.Code {
-			t.Errorf("a member of the classic protocol joins: code %d", code)
-		}
 		a.leave(leaveEpoch)
 		b.sendHeartbeat(false)
 		expectEpochs(t, "the first has left", "b@4:3", b)

@@ -15,10 +15,10 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// upgrade raises the feature level, to allow share groups and groups that mix both protocols.
+// upgrade raises the feature level, to allow share groups.
 func (w *fixture) upgrade() {
 	s := testSettings
-	s.BothProtocols, s.MaxSize, s.ConsumerMaxSize = true, 100, 100
+	s.MaxSize, s.ConsumerMaxSize = 100, 100
 	s.StaticStreams = true
 	w.settings.Store(&s)
 	w.catalog.Catalog.FeatureLevel = fsm.ShareLevel

@@ -76,11 +76,10 @@ func TestStageInTheConsumerProtocol(t *testing.T) {
 	})
 }
 
-// An older build would stop at a commit with a leader epoch, so none is proposed until all know it.
-func TestLeaderEpochsWaitForTheirLevel(t *testing.T) {
+func TestCommitsKeepTheirLeaderEpochs(t *testing.T) {
 	withFixture(t, func(w *fixture) {
 		w.stager()
-		w.catalog.Catalog.FeatureLevel = fsm.LeaderEpochLevel // it keeps what it is given
+		w.catalog.Catalog.FeatureLevel = fsm.LeaderEpochLevel
 		by, done := Committer{Generation: -1}, make(chan int16, 1)
 		answer := func(code int16, _ []int16) { done <- code }
 		at := func(n int32) []consumers.OffsetToCommit {
@@ -91,13 +90,8 @@ func TestLeaderEpochsWaitForTheirLevel(t *testing.T) {
 		<-done
 		w.coordinator().Stage(by, txnids.StageOffsets{Requester: producer, Group: "g", Offsets: at(1)}, answer)
 		<-done
-		upgraded := testSettings
-		upgraded.LeaderEpochs = true
-		w.settings.Store(&upgraded)
-		w.coordinator().Stage(by, txnids.StageOffsets{Requester: producer, Group: "g", Offsets: at(2)}, answer)
-		<-done
 		w.apply(fsm.Binary(&txnids.DecideTransaction{Requester: producer, Commit: true}))
-		for n, want := range []consumers.LeaderEpoch{0, 0, 5} {
+		for n, want := range []consumers.LeaderEpoch{5, 5} {
 			if o, has := w.catalog.Catalog.Consumers.Groups["g"].Offsets[fsm.TP{Topic: 1, Partition: int32(n)}]; !has || o.LeaderEpoch != want {
 				t.Errorf("partition %d: %+v, committed: %t", n, o, has)
 			}

@@ -19,8 +19,6 @@ func (c *Coordinator) upgradeToConsumerGroup(g *group, h *ModernHeartbeat) *refu
 			g.name, why)
 	}
 	switch maxSize := c.settings().ConsumerMaxSize; {
-	case !c.settings().BothProtocols:
-		return refuse("not every node is upgraded")
 	case g.protocolType != consumerProtocol:
 		return refuse("its members are not consumers")
 	case len(g.memberList) > maxSize || len(g.memberList) == maxSize && (h.InstanceID == nil || g.staticMembers[*h.InstanceID] == ""):

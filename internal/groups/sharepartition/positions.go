@@ -12,7 +12,6 @@ import (
 	"lockstep/fsm/consumers"
 	"lockstep/fsm/sharestate"
 	"lockstep/internal/raft/raftnode"
-	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
@@ -133,26 +132,22 @@ func (m *Manager) SharePositions(ctx context.Context, name string) (all []proxy.
 	for _, o := range entries {
 		groups[int32(o.group)] = true
 	}
-	type response struct {
-		positions []position
-		err       error
-	}
 	published, _ := m.view.Published()
-	for group, a := range watch.Gather(slices.Collect(maps.Keys(groups)), func(group int32) (a response) {
+	positions, errs := peercall.AskAll(slices.Collect(maps.Keys(groups)), func(group int32) ([]position, error) {
 		switch leader, q := published.Leaders[group], (positionsRequest{uint32(group), []byte(name)}); {
 		case leader <= 0:
-			a.err = errors.New("it has no leader")
+			return nil, errors.New("it has no leader")
 		case leader == m.cfg.Self:
-			a.positions, a.err = m.handlePositions(ctx, q)
+			return m.handlePositions(ctx, q)
 		default:
-			a.positions, a.err = peercall.Ask[[]position](ctx, m.node, leader, transport.MethodSharePositions, q)
+			return peercall.Ask[[]position](ctx, m.node, leader, transport.MethodSharePositions, q)
 		}
-		return a
-	}) {
-		if a.err != nil {
-			return nil, fmt.Errorf("ask Raft group %d for its share-partitions: %w", group, a.err)
+	})
+	for group := range groups {
+		if errs[group] != nil {
+			return nil, fmt.Errorf("ask Raft group %d for its share-partitions: %w", group, errs[group])
 		}
-		for _, p := range a.positions {
+		for _, p := range positions[group] {
 			all = append(all, proxy.SharePosition(p))
 		}
 	}

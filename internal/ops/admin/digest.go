@@ -26,7 +26,7 @@ type PartitionInfo struct {
 	Start     int64  `json:"start"` // committed log start offset
 	End       int64  `json:"end"`   // log end offset
 	Hash      string `json:"hash"`  // of the log below End
-	// HashKey identifies the key of this node's hashes: empty if they are plain, UnknownKey if Hash is withheld.
+	// HashKey identifies the key of this node's hashes. It is UnknownKey if Hash is withheld.
 	HashKey string `json:"hash_key,omitempty"`
 	// Compacted is true if the log may have offset gaps, which can differ because brokers compact independently.
 	Compacted bool `json:"compacted,omitempty"`

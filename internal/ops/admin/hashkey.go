@@ -6,16 +6,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash"
-	"hash/fnv"
 
 	"lockstep/fsm"
 )
 
 // Reading digests needs no authentication, and a plain hash or CRC would let anyone test guesses at a record's content. So each
-// hash is an HMAC with a secret from the catalog. It includes the position, to hide which records are equal. While a node may
-// run an older build without the key, hashes stay plain so that they remain comparable.
+// hash is an HMAC with a secret from the catalog. It includes the position, to hide which records are equal.
 
-// UnknownKey is the key id of a node that cannot tell yet whether its cluster has a key.
+// UnknownKey is the key id of a node that has not read its cluster's key yet.
 const UnknownKey = "unknown"
 
 var errUnknownKey = errors.New("this node has not read the catalog yet, which has the key of the hashes: see lockstep status")
@@ -28,38 +26,31 @@ const (
 	ofRecord
 )
 
-// hashKey is the catalog's key. The zero value leaves hashes plain.
+// hashKey is the catalog's key.
 type hashKey string
 
-// hashKey returns the key, or errUnknownKey if the local catalog has none but may be stale.
+// hashKey returns the key, or errUnknownKey if the local catalog has none yet.
 func (s *Server) hashKey() (key hashKey, err error) {
-	current, level := s.cluster.View().CatalogReady, 0
-	s.node.Catalog().Read(func(g *fsm.Group) { key, level = hashKey(g.Catalog.HashKey), g.Catalog.FeatureLevel })
-	if key == "" && (!current || level >= fsm.MajorityLevel) {
+	s.node.Catalog().Read(func(g *fsm.Group) { key = hashKey(g.Catalog.HashKey) })
+	if key == "" {
 		return "", errUnknownKey
 	}
 	return key, nil
 }
 
-// id identifies the key. It is empty for plain hashes.
+// id identifies the key.
 func (k hashKey) id() string {
-	if k == "" {
-		return ""
-	}
 	return hashText(k.of(fsm.TP{}).sum(ofKey, 0, 0, nil))
 }
 
 // of returns the hasher of a partition.
 func (k hashKey) of(tp fsm.TP) *hasher {
-	if k == "" {
-		return &hasher{}
-	}
 	return &hasher{mac: hmac.New(sha256.New, []byte(k)), tp: tp}
 }
 
 // hasher makes the hashes of one partition. One goroutine uses it.
 type hasher struct {
-	mac hash.Hash // nil: plain
+	mac hash.Hash
 	tp  fsm.TP
 	buf []byte
 }
@@ -78,28 +69,15 @@ func (h *hasher) sum(what byte, offset int64, value uint64, data []byte) uint64 
 
 // chain returns the published form of a log's running hash.
 func (h *hasher) chain(plain uint64) string {
-	if h.mac == nil {
-		return hashText(plain)
-	}
 	return hashText(h.sum(ofChain, 0, plain, nil))
 }
 
 // batch returns the published form of a batch's CRC.
 func (h *hasher) batch(base int64, crc uint32) uint32 {
-	if h.mac == nil {
-		return crc
-	}
 	return uint32(h.sum(ofBatch, base, uint64(crc), nil))
 }
 
 // record hashes the timestamp, key, value and headers of a record.
 func (h *hasher) record(offset, timestampMs int64, payload []byte) uint64 {
-	if h.mac != nil {
-		return h.sum(ofRecord, offset, uint64(timestampMs), payload)
-	}
-	plain := fnv.New64a()
-	h.buf = binary.BigEndian.AppendUint64(h.buf[:0], uint64(timestampMs))
-	plain.Write(h.buf)
-	plain.Write(payload)
-	return plain.Sum64()
+	return h.sum(ofRecord, offset, uint64(timestampMs), payload)
 }

@@ -26,11 +26,3 @@ func TestKeyedHashesDependOnKeyAndPlace(t *testing.T) {
 		}
 	}
 }
-
-// Without a key the hashes are those of older builds: the last is FNV-1a of the time and the record.
-func TestPlainHashes(t *testing.T) {
-	h := hashKey("").of(fsm.TP{Topic: 1})
-	if h.chain(7) != "0000000000000007" || h.batch(5, 7) != 7 || h.record(5, 7, []byte("a")) != 0xe5ec593a247b5233 {
-		t.Errorf("%s, %d, %x", h.chain(7), h.batch(5, 7), h.record(5, 7, []byte("a")))
-	}
-}

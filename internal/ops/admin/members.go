@@ -26,7 +26,7 @@ const (
 	MemberExcuse  = "excuse"
 	MemberDrain   = "drain"
 	MemberUndrain = "undrain"
-	// MemberAddWitness adds a node without a broker. It is no parameter of MemberAdd, because older nodes would ignore that.
+	// MemberAddWitness adds a node without a broker.
 	MemberAddWitness = "add-witness"
 )
 

@@ -17,7 +17,7 @@ var three = []int32{1, 2, 3}
 // scenarios are the tests of each filter, by its type.
 var scenarios = map[string]map[string]scenario{
 	"filter.durableTerm":       {"refused vote": termOfRefusedVoteIsOnDisk},
-	"filter.serverIdentity":    {"same address": candidatesWithOneAddressGetOneVote, "replaced server": successorOfAServerDoesNotVoteForIt},
+	"filter.serverIdentity":    {"replaced server": successorOfAServerDoesNotVoteForIt},
 	"*filter.suspension":       {"leader": suspendedLeaderStepsDown},
 	"*filter.nonVoters":        {"removal": serverGetsItsRemovalWhenCommitted, "learner": learnerWaitsForTheFirstCommit},
 	"filter.deposedLeader":     {"hanging request": deposedLeaderFallsSilent},

@@ -1,7 +1,6 @@
 package filter
 
 import (
-	"cmp"
 	"sync"
 	"time"
 
@@ -114,14 +113,9 @@ type pacedFollower struct {
 	responded time.Time
 }
 
-// assumedTimeout is the default heartbeat timeout, used for a node that does not report its own. The resulting interval is also
-// short enough for a timeout of one fifth of the default. A still shorter timeout only causes elections: no lease depends on this
-// value.
-const assumedTimeout = 500 * time.Millisecond
-
 func (f *heartbeatPace) afterResponse(out *outgoing) error {
 	a, ok := out.request.(*raft.AppendEntriesRequest)
-	timeout := cmp.Or(out.peer.HeartbeatTimeout, assumedTimeout)
+	timeout := out.peer.HeartbeatTimeout
 	if !ok || out.extra || timeout >= f.t.wire.Self().HeartbeatTimeout {
 		return nil
 	}

@@ -23,25 +23,6 @@ func (serverIdentity) afterResponse(out *outgoing) error {
 	return nil
 }
 
-// receive adds the server id for an older build, which does not send it in the address.
-func (serverIdentity) receive(in incoming, next receiver) (any, error) {
-	var h *raft.RPCHeader
-	switch req := in.request.(type) {
-	case *raft.AppendEntriesRequest:
-		h = &req.RPCHeader
-	case *raft.RequestVoteRequest:
-		h = &req.RPCHeader
-	case *raft.RequestPreVoteRequest:
-		h = &req.RPCHeader
-	case *raft.InstallSnapshotRequest:
-		h = &req.RPCHeader
-	}
-	if h != nil && len(h.Addr) > 0 {
-		h.Addr = peerName(h.ID, h.Addr) // nobody else has this request yet
-	}
-	return next(in)
-}
-
 // peerName is the name of a candidate or leader in Raft.
 func peerName(id, addr []byte) []byte {
 	mark := " (" + string(id) + ")"

@@ -93,13 +93,7 @@ func (f *readLease) awaitPromise(ctx context.Context, req *raft.RequestVoteReque
 
 // promise is called before an AppendEntries is accepted, and reports whether it may be.
 func (f *readLease) promise(term uint64, leader *transport.Hello) bool {
-	self := f.t.wire.Self()
-	lease := min(leader.ReadLease, self.ReadLease)
-	if leader.ReadLease == 0 {
-		// A leader of feature level 9 or lower leases for a quarter of its heartbeat timeout, and reports neither value. The
-		// intervals of its heartbeats are too noisy to infer it, so assume this node's timeout.
-		lease = self.HeartbeatTimeout / 4
-	}
+	lease := min(leader.ReadLease, f.t.wire.Self().ReadLease)
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -130,8 +124,7 @@ func (t *Transport) Followed(node int32, term uint64, since time.Time) bool {
 	return c.term != 0 && !c.sent.Before(since)
 }
 
-// LeasedUntil returns until when a node has promised not to vote against the term's leader. An older build that reports no read
-// lease promises nothing.
+// LeasedUntil returns until when a node has promised not to vote against the term's leader.
 func (t *Transport) LeasedUntil(node int32, term uint64) time.Time {
 	return t.lease.confirmation(node, term).until
 }

@@ -273,7 +273,8 @@ func (p *peer) gotEntry(kind raft.LogType) bool {
 }
 
 func (p *peer) header() raft.RPCHeader {
-	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(transport.ServerID(p.id)), Addr: []byte("localhost:7400")}
+	id := []byte(transport.ServerID(p.id))
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: id, Addr: peerName(id, []byte("localhost:7400"))}
 }
 
 // ask sends a request to node 1, and returns its response.

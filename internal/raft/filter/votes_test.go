@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
@@ -25,18 +27,20 @@ func termOfRefusedVoteIsOnDisk(r *rig) error {
 	return nil
 }
 
-func candidatesWithOneAddressGetOneVote(r *rig) error {
-	r.start(three)
-	for range 2 {
-		if !r.peers[2].getsVote(2, first) {
-			r.t.Fatal("the first candidate gets no vote, or none when it asks again")
+// All peers of the rig have the same address. Their requests name them as EncodePeer does.
+func TestCandidatesWithOneAddressGetOneVote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "")
+		r.start(three)
+		for range 2 {
+			if !r.peers[2].getsVote(2, first) {
+				t.Fatal("the first candidate gets no vote, or none when it asks again")
+			}
 		}
-	}
-
-	if r.peers[3].getsVote(2, first) {
-		return errors.New("the node votes twice in a term")
-	}
-	return nil
+		if r.peers[3].getsVote(2, first) {
+			t.Error("the node votes twice in a term")
+		}
+	})
 }
 
 func successorOfAServerDoesNotVoteForIt(r *rig) error {

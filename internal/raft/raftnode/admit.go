@@ -17,7 +17,7 @@ var errNotRegistered = errors.New("not registered yet")
 // change, because older builds search for them.
 var errOtherRegistered = finding.Mark(finding.WrongDataDir, errors.New("is registered: its data_dir is new"))
 
-// Admit implements transport.Gate. It checks a peer's incarnation, and its recovery number.
+// Admit implements transport.Gate. It checks a peer's recovery number, its release and its incarnation.
 func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 	member := n.Member()
 	// A member of another cluster may make calls whatever its recovery number is, so that both sides can detect the split brain.
@@ -30,8 +30,12 @@ func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 	if member && peer.HasMajority && peer.Recovery < n.identity.Load().Recovery && fsm.TopicSeed(peer.Seed) == n.seed() {
 		n.rejectedPeers.recovered.NoteFormerCluster(peer.NodeID)
 	}
+	if err := n.checkRelease(peer); err != nil {
+		n.rejectedPeers.note(peer.NodeID, err)
+		return err
+	}
 	if !raftStream {
-		return n.rejectedPeers.message(peer.NodeID) // rejected peers reach only handleJoin and the handlers of HandleNonMembers
+		return nil // rejected peers reach only handleJoin and the handlers of HandleNonMembers
 	}
 	if !member {
 		return errors.New("this node is not a member yet")
@@ -45,6 +49,21 @@ func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 	}
 	n.rejectedPeers.note(peer.NodeID, err)
 	return err
+}
+
+// checkRelease rejects a peer whose release is older than 1.0.0, for calls as well as for Raft. To such a peer this node is
+// therefore down, and it never receives an entry that it cannot read. Every release logs the reason for a rejected handshake.
+func (n *Node) checkRelease(peer transport.Hello) error {
+	if peer.LargeResponses { // every release from 1.0.0 on sets it, and no earlier one does
+		return nil
+	}
+
+	next := "upgrade every node to release 1.3.0 first, or stop all nodes and start them all with the new release"
+	if n.FeatureLevel() >= fsm.MinServingLevel {
+		next = fmt.Sprintf("start node %d with the release of the other nodes", peer.NodeID)
+	}
+	return finding.Mark(finding.OldRelease, fmt.Errorf("node %d runs a release before 1.0.0, which is too old for the release of node %d%s",
+		peer.NodeID, n.cfg.NodeID, advice.Next+next))
 }
 
 // checkRecovery rejects a node that missed a recovery of the cluster. It may hold records that the recovery discarded.

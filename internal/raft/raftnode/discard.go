@@ -4,7 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
+	"maps"
+	"slices"
 
 	"lockstep/transport"
 	"lockstep/transport/peercall"
@@ -17,25 +18,20 @@ func (n *Node) Discard(ctx context.Context, id int32) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 
-	members := n.Peers()
-	errs := make([]error, len(members))
-	var wg sync.WaitGroup
-	for i, member := range members {
-		wg.Go(func() {
-			var err error
-			if member == n.cfg.NodeID {
-				err = n.forgetOtherCluster(id)
-			} else {
-				_, err = peercall.Ask[peercall.None](ctx, n.transport, member, transport.MethodDiscard, id)
-			}
+	_, errs := peercall.AskAll(n.Peers(), func(member int32) (peercall.None, error) {
+		if member == n.cfg.NodeID {
+			return n.handleDiscard(ctx, id)
+		}
+		return peercall.Ask[peercall.None](ctx, n.transport, member, transport.MethodDiscard, id)
+	})
 
-			if err != nil && !errors.Is(err, transport.ErrUnknownMethod) { // an older build does not record other clusters
-				errs[i] = fmt.Errorf("node %d was not notified: %w", member, err)
-			}
-		})
+	var all error
+	for _, member := range slices.Sorted(maps.Keys(errs)) {
+		if !errors.Is(errs[member], transport.ErrUnknownMethod) { // an older build does not record other clusters
+			all = errors.Join(all, fmt.Errorf("node %d was not notified: %w", member, errs[member]))
+		}
 	}
-	wg.Wait()
-	return errors.Join(errs...)
+	return all
 }
 
 func (n *Node) handleDiscard(_ context.Context, id int32) (peercall.None, error) {

@@ -3,9 +3,11 @@ package raftnode
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strconv"
 	"time"
 
+	"lockstep/internal/sys/quorum"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
@@ -120,24 +122,16 @@ func (g *Group) electEarly(ctx context.Context, dead int32) {
 func (g *Group) mayCampaign(ctx context.Context, q leaderGone, own electionPoll) bool {
 	ctx, cancel := context.WithTimeout(ctx, earlyPollTimeout)
 	defer cancel()
-	voters, votes := g.Voters(), false
-	responses, asked := make(chan electionPoll, len(voters)), 0
-	for _, id := range voters {
-		if votes = votes || id == own.Node; id != own.Node && id != q.Leader {
-			asked++
-			go func() {
-				s, _ := peercall.Ask[electionPoll](ctx, g.n, id, transport.MethodLeaderGone, q) // an older build does not agree
-				responses <- s
-			}()
+	voters := g.Voters()
+	polls, _ := peercall.AskAll(Without(Without(voters, own.Node), q.Leader), func(id int32) (electionPoll, error) {
+		return peercall.Ask[electionPoll](ctx, g.n, id, transport.MethodLeaderGone, q)
+	})
+	for _, poll := range polls {
+		if poll.Agrees && !own.outranks(poll) {
+			return false
 		}
 	}
-	agreed, first := 1, true
-	for range asked {
-		if s := <-responses; s.Agrees {
-			agreed, first = agreed+1, first && own.outranks(s)
-		}
-	}
-	return votes && first && agreed > len(voters)/2
+	return slices.Contains(voters, own.Node) && quorum.Includes(voters, func(id int32) bool { return id == own.Node || polls[id].Agrees })
 }
 
 // campaign starts the election, after one more check: a leader's request may have come during the poll.

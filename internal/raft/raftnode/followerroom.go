@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"lockstep/internal/sys/quorum"
 )
 
 // A follower stores every entry that it receives, even if its log is over the limit. If it rejected entries, a new leader could
@@ -106,7 +108,7 @@ func (g *Group) needsFullFollower() bool {
 			copies++
 		}
 	}
-	if 2*copies > len(fs.rooms)+1 {
+	if copies >= quorum.Majority(len(fs.rooms)+1) {
 		full = nil
 	}
 	if len(full) > 0 && len(fs.full) == 0 {

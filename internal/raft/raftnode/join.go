@@ -17,6 +17,7 @@ import (
 	"lockstep/internal/raft/proposer"
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/quorum"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
@@ -40,7 +41,7 @@ type joinRequest struct {
 	// that a member that knows another incarnation of the node can object first.
 	Enter bool            `json:"enter,omitempty"`
 	Node  fsm.CatalogNode `json:"node"`
-	// EnterAsWitness replaces Enter on a witness, which an older build would register as a full node.
+	// EnterAsWitness replaces Enter on a witness.
 	EnterAsWitness bool `json:"enter_as_witness,omitempty"`
 	// Served is set if this data_dir has belonged to a member before.
 	Served bool `json:"served,omitempty"`
@@ -173,7 +174,7 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 	bootstrapNodes, unanswered := n.bootstrapNodes(), len(n.cfg.Peers)-1-len(responses)
 	maps.DeleteFunc(responses, func(id int32, _ joinResponse) bool { return !slices.Contains(bootstrapNodes, id) })
 	reached := len(responses) + 1
-	if 2*reached <= len(bootstrapNodes) {
+	if reached < quorum.Majority(len(bootstrapNodes)) {
 		*majoritySince = time.Time{}
 		n.setJoinProblem(notVoting(fmt.Sprintf("waiting for a majority of the bootstrap nodes: %d of %d are reachable and have checked their brokers", reached, len(bootstrapNodes))))
 		return false, nil
@@ -197,10 +198,7 @@ func (n *Node) enterExisting(ctx context.Context, responses map[int32]joinRespon
 		admission, problem = admissionFrom(n.askAll(ctx, true))
 	}
 	if admission == nil {
-		unanswered := "the cluster has no leader yet that could register the node"
-		if n.cfg.Self.Witness {
-			unanswered += ", or a node's build is too old for a witness"
-		}
+		const unanswered = "the cluster has no leader yet that could register the node"
 		n.setJoinProblem(cmp.Or(problem, notVoting(unanswered)).After("the cluster does not let this node in: "))
 		return false, nil
 	}
@@ -243,39 +241,18 @@ func (r *joinResponse) newerThan(other *joinResponse) bool {
 
 // askAll asks all peers at once and returns the responses, by node.
 func (n *Node) askAll(ctx context.Context, enter bool) map[int32]joinResponse {
-	out := make(map[int32]joinResponse)
-	n.askEach(ctx, enter, func(id int32, a joinResponse, err error) {
-		if err != nil {
-			n.log.Debug("peer does not respond", "node", id, "error", err)
-			return
-		}
-		out[id] = a
-	})
-	return out
-}
-
-// askEach asks all peers at once, and passes each outcome to note, one call at a time.
-func (n *Node) askEach(ctx context.Context, enter bool, note func(id int32, a joinResponse, err error)) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	witness := n.cfg.Self.Witness
-	request := joinRequest{Enter: enter && !witness, EnterAsWitness: enter && witness, Node: n.cfg.Self, Served: n.Member()}
-
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for _, id := range Without(n.Peers(), n.cfg.NodeID) {
-		wg.Go(func() {
-			a, err := n.ask(ctx, id, request)
-			mu.Lock()
-			defer mu.Unlock()
-			note(id, a, err)
-		})
+	responses, errs := peercall.AskAll(Without(n.Peers(), n.cfg.NodeID), func(id int32) (joinResponse, error) { return n.ask(ctx, id, enter) })
+	for id, err := range errs {
+		n.log.Debug("peer does not respond", "node", id, "error", err)
 	}
-	wg.Wait()
+	return responses
 }
 
-func (n *Node) ask(ctx context.Context, id int32, request joinRequest) (joinResponse, error) {
-	request.Cluster = n.summaryFor(id, false)
+func (n *Node) ask(ctx context.Context, id int32, enter bool) (joinResponse, error) {
+	witness := n.cfg.Self.Witness
+	request := joinRequest{Enter: enter && !witness, EnterAsWitness: enter && witness, Node: n.cfg.Self, Served: n.Member(), Cluster: n.summaryFor(id, false)}
 	a, err := n.callJoin(ctx, id, request)
 	n.noteOutcome(id, a, err)
 	if err == nil && !a.Member {

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/raft/filter"
 	"lockstep/internal/raft/futures"
 	"lockstep/internal/raft/proposer"
+	"lockstep/internal/sys/quorum"
 	"lockstep/internal/sys/watch"
 )
 
@@ -181,13 +182,9 @@ func (g *Group) VerifyLeader(ctx context.Context) error {
 
 // majorityAcknowledged reports whether a majority of the voters was in this leader's term at the time since, or later.
 func (g *Group) majorityAcknowledged(term uint64, since time.Time) bool {
-	i, voters, followed := g.running.Load(), g.Voters(), 0
-	for _, id := range voters {
-		if id == g.n.cfg.NodeID || i.trans.Followed(id, term, since) {
-			followed++
-		}
-	}
-	return followed > len(voters)/2 && i.raft.CurrentTerm() == term
+	i := g.running.Load()
+	followed := func(id int32) bool { return id == g.n.cfg.NodeID || i.trans.Followed(id, term, since) }
+	return quorum.Includes(g.Voters(), followed) && i.raft.CurrentTerm() == term
 }
 
 // Confirm returns nil once a majority has confirmed this node's leadership after the call, or Leading is nil. It commits a

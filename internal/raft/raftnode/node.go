@@ -61,7 +61,7 @@ func New(cfg Config) *Node {
 	n := &Node{cfg: cfg, log: cfg.Logger, life: newLifecycle(), queued: newQueued(),
 		bootstrap:     bootstrapState{observedPeers: make(map[int32]observedPeer), blockers: make(map[int32]bootstrapBlocker)},
 		peers:         peerList{addresses: maps.Clone(cfg.Peers), watched: make(map[int32]context.CancelFunc)},
-		rejectedPeers: rejectedPeers{seen: make(map[int32]rejection), fenced: make(map[int32]rejection), messages: make(map[int32]rejection)},
+		rejectedPeers: rejectedPeers{seen: make(map[int32]rejection), fenced: make(map[int32]rejection)},
 		problems:      problems{noVote: notVoting(askingPeers), removal: make(map[int32]string)}}
 	n.files = n.newWatch()
 	for id := range cfg.Groups {

@@ -42,7 +42,7 @@ func (g *Group) ProposeRefused(b fsm.RefusedBatch, outcomeTimeout time.Duration,
 	return g.proposer.Propose(b.TP, fsm.Control(fsm.KindRefusedBatch, b), outcomeTimeout, done)
 }
 
-// ProposeBatch queues a batch without blocking. Callers may mark it mergeable only from feature level fsm.MergeLevel on.
+// ProposeBatch queues a batch without blocking.
 func (g *Group) ProposeBatch(tp fsm.TP, b *proposer.Batch, sink proposer.Sink) {
 	if g.Leading.Get() == nil {
 		go sink.Failed(b, proposer.ErrNotLeader)

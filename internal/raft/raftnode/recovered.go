@@ -3,12 +3,14 @@ package raftnode
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
 	"lockstep/internal/raft/raftnode/recovery"
 	"lockstep/internal/sys/finding"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // Findings reports the peers from which lockstep recover has separated this node.
@@ -51,18 +53,18 @@ func (n *Node) checkNotSuperseded(ctx context.Context) error {
 // lookForMajority asks the other members, for at most askTimeout, whether any of them is in contact with a majority of this node's
 // cluster. If one of the members turns out to have been recovered, recovered is the error of its handshake.
 func (n *Node) lookForMajority(ctx context.Context) (recovered *recovery.Error, majority bool) {
-	ctx, found := context.WithCancel(ctx)
+	ctx, found := context.WithTimeout(ctx, askTimeout)
 	defer found()
 
 	own := n.identity.Load().Recovery
-	n.askEach(ctx, false, func(id int32, a joinResponse, err error) {
-		if refusal, ok := errors.AsType[*recovery.Error](err); ok {
-			recovered = refusal
-		}
-		if err == nil && a.HasMajority && a.Recovery == own && n.checkIdentity(id, a.Incarnation) == nil {
-			majority = true
+	hasMajority, errs := peercall.AskAll(Without(n.Peers(), n.cfg.NodeID), func(id int32) (bool, error) {
+		a, err := n.ask(ctx, id, false)
+		has := err == nil && a.HasMajority && a.Recovery == own && n.checkIdentity(id, a.Incarnation) == nil
+		if has {
 			found()
 		}
+		return has, err
 	})
-	return recovered, majority
+	recovered, _ = errors.AsType[*recovery.Error](errors.Join(slices.Collect(maps.Values(errs))...))
+	return recovered, slices.Contains(slices.Collect(maps.Values(hasMajority)), true)
 }

@@ -15,10 +15,9 @@ const rejectionTimeout = 10 * time.Second
 
 // rejectedPeers are the peers that get no Raft stream, such as nodes that lost their data_dir.
 type rejectedPeers struct {
-	mu       sync.Mutex          // guards what follows
-	seen     map[int32]rejection // all of them
-	fenced   map[int32]rejection // only those passed to Fence
-	messages map[int32]rejection // those passed to RejectWithMessage
+	mu     sync.Mutex          // guards what follows
+	seen   map[int32]rejection // all of them
+	fenced map[int32]rejection // only those passed to Fence
 
 	recovered recovery.Refusals // separate from seen, because the real member with that id may be healthy
 }
@@ -77,28 +76,6 @@ func (p *rejectedPeers) fenceReason(id int32) error {
 	defer p.mu.Unlock()
 	if k, ok := p.fenced[id]; ok && !k.expired() {
 		return errors.New(k.why.Text)
-	}
-	return nil
-}
-
-// messageRejectionTime is how long RejectWithMessage rejects a peer's calls. It is long enough for the peer to redial several times.
-const messageRejectionTime = time.Second
-
-// RejectWithMessage makes a message appear in a peer's log, even if the peer runs an old build. Every build logs why its handshake
-// was rejected, so the method closes the peer's connections and briefly rejects its call handshakes with the message.
-func (n *Node) RejectWithMessage(id int32, message string) {
-	n.rejectedPeers.mu.Lock()
-	n.rejectedPeers.messages[id] = rejection{notVoting(message), time.Now()}
-	n.rejectedPeers.mu.Unlock()
-	n.transport.DropPeer(id)
-}
-
-// message returns the current message of RejectWithMessage for a peer, or nil.
-func (p *rejectedPeers) message(id int32) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if m, ok := p.messages[id]; ok && time.Since(m.seen) < messageRejectionTime {
-		return errors.New(m.why.Text)
 	}
 	return nil
 }

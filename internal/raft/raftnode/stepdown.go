@@ -3,12 +3,12 @@ package raftnode
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"lockstep/internal/raft/filter"
+	"lockstep/internal/sys/quorum"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
@@ -126,25 +126,15 @@ func (m *stepDownMonitor) hasHealthyMajority(ctx context.Context, term uint64, s
 	ctx, cancel := context.WithTimeout(ctx, pacePollTimeout)
 	defer cancel()
 
-	voters := m.g.Voters()
-	others := Without(voters, m.g.n.cfg.NodeID)
-	paces, errs := make([]groupPace, len(others)), make([]error, len(others))
-	var asking sync.WaitGroup
-	for i, id := range others {
-		asking.Go(func() {
-			paces[i], errs[i] = peercall.Ask[groupPace](ctx, m.g.n, id, transport.MethodGroupPace, groupTerm{m.g.ID, term})
-		})
-	}
-	asking.Wait()
+	voters, self := m.g.Voters(), m.g.n.cfg.NodeID
+	paces, errs := peercall.AskAll(Without(voters, self), func(id int32) (groupPace, error) {
+		return peercall.Ask[groupPace](ctx, m.g.n, id, transport.MethodGroupPace, groupTerm{m.g.ID, term})
+	})
 
-	healthyVoters := 0
 	heardSince := time.Now().Add(-m.g.n.cfg.Timing.HeartbeatTimeout)
-	for i, id := range others {
-		if m.isHealthyFollower(id, paces[i], errs[i], stalledFor, uncommitted) && m.trans.Followed(id, term, heardSince) {
-			healthyVoters++
-		}
-	}
-	return healthyVoters > len(voters)/2
+	return quorum.Includes(voters, func(id int32) bool {
+		return id != self && m.isHealthyFollower(id, paces[id], errs[id], stalledFor, uncommitted) && m.trans.Followed(id, term, heardSince)
+	})
 }
 
 // isHealthyFollower reports whether a follower would make a better leader, given its response p to the poll or the poll's error.

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"lockstep/transport"
 )
 
 const usualTimeout, longTimeout, shortTimeout = 500 * time.Millisecond, 10 * time.Second, 60 * time.Millisecond
@@ -18,13 +16,9 @@ func (t *Timing) setTimeouts(d time.Duration) {
 	t.HeartbeatTimeout, t.ElectionTimeout, t.LeaseTimeout = d, d, d*4/5
 }
 
-// asOlderBuild makes a node tell no timeouts, and act on none that it is told.
-func asOlderBuild(h *transport.Hello) { h.HeartbeatTimeout, h.ReadLease = 0, 0 }
-
 // mixedCluster is three nodes, of which node 1 leads group 1.
 type mixedCluster struct {
-	leader, followers           time.Duration
-	olderLeader, olderFollowers bool
+	leader, followers time.Duration
 }
 
 func (m mixedCluster) run(t *testing.T, f func(*testing.T, *testCluster, *Group)) {
@@ -37,13 +31,7 @@ func (m mixedCluster) run(t *testing.T, f func(*testing.T, *testCluster, *Group)
 					cfg.Timing.setTimeouts(m.leader)
 				}
 			})
-			for id := range c.peers {
-				var hooks testHooks
-				if id == 1 && m.olderLeader || id != 1 && m.olderFollowers {
-					hooks.hello = asOlderBuild
-				}
-				c.startHooked(id, hooks)
-			}
+			c.start(1, 2, 3)
 			c.waitReady()
 			g := c.nodes[1].Group(1)
 			c.eventually("node 1 leads", func() (bool, string) {
@@ -71,7 +59,7 @@ func (c *testCluster) successor() bool {
 
 func TestIdleLeaderWithALongerTimeoutStays(t *testing.T) {
 	t.Parallel()
-	for _, m := range []mixedCluster{{longTimeout, usualTimeout, false, false}, {longTimeout, usualTimeout, false, true}} {
+	for _, m := range []mixedCluster{{longTimeout, usualTimeout}, {longTimeout, 2 * shortTimeout}} {
 		m.run(t, func(t *testing.T, c *testCluster, _ *Group) {
 			for range 1000 {
 				<-time.After(10 * time.Millisecond)
@@ -87,9 +75,9 @@ func TestIdleLeaderWithALongerTimeoutStays(t *testing.T) {
 
 func TestLeaseEndsBeforeFollowersWithShorterTimeoutsElect(t *testing.T) {
 	t.Parallel()
-	for _, m := range []mixedCluster{{longTimeout, usualTimeout, false, false}, {longTimeout, shortTimeout, false, false}, {longTimeout, 2 * shortTimeout, false, true}} {
+	for _, m := range []mixedCluster{{longTimeout, usualTimeout}, {longTimeout, shortTimeout}} {
 		m.run(t, func(t *testing.T, c *testCluster, g *Group) {
-			if err := g.VerifyLeader(c.ctx()); err != nil || g.HoldsLease() == m.olderFollowers {
+			if err := g.VerifyLeader(c.ctx()); err != nil || !g.HoldsLease() {
 				t.Fatalf("it holds the lease: %t, %v", g.HoldsLease(), err)
 			}
 			c.isolate(1)
@@ -98,28 +86,6 @@ func TestLeaseEndsBeforeFollowersWithShorterTimeoutsElect(t *testing.T) {
 				t.Error("its lease outlasts that of its followers")
 			}
 			c.eventually("a successor", func() (bool, string) { return c.successor(), "none" })
-		})
-	}
-}
-
-// An older leader takes a quarter of its own timeout as its lease. Its followers also see a false end of its process.
-func TestFollowersWaitOutTheLeaseOfAnOlderLeader(t *testing.T) {
-	t.Parallel()
-	for _, m := range []mixedCluster{{longTimeout, longTimeout, true, false}, {usualTimeout, usualTimeout, true, false}} {
-		m.run(t, func(t *testing.T, c *testCluster, g *Group) {
-			<-time.After(m.leader)
-			if err := g.VerifyLeader(c.ctx()); err != nil {
-				t.Fatal(err)
-			}
-			cut := time.Now()
-			c.isolate(1)
-			for _, n := range []*Node{c.nodes[2], c.nodes[3]} {
-				n.notePeerDeath(n.life.ctx, 1)
-			}
-			c.eventually("a successor", func() (bool, string) { return c.successor(), "none" })
-			if took := time.Since(cut); took < m.leader/4 || took > m.leader*3/4 {
-				t.Errorf("it took %s", took)
-			}
 		})
 	}
 }

@@ -69,13 +69,11 @@ func (n *Node) Excused() []int32 {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(id int32) bool { return !nodes[id].Excused })
 }
 
-// submitRegistration registers a node in the catalog. A witness must wait for the feature level fsm.WitnessLevel, because an
-// older build would stop at the unknown field.
+// submitRegistration registers a node in the catalog. The catalog of a new cluster would reject a witness until its feature
+// level has risen, and the witness would take that for a final answer.
 func (n *Node) submitRegistration(ctx context.Context, node fsm.CatalogNode) (fsm.Result, error) {
-	level := 0
-	n.Catalog().Read(func(g *fsm.Group) { level = g.Catalog.FeatureLevel })
-	if node.Witness && level < fsm.WitnessLevel {
-		return fsm.Result{}, fmt.Errorf("a witness needs feature level %d, and the cluster has %d: upgrade every node, and have all of them up once", fsm.WitnessLevel, level)
+	if node.Witness && n.FeatureLevel() < fsm.WitnessLevel {
+		return fsm.Result{}, errors.New("the cluster has not finished its start")
 	}
 	return n.Submit(ctx, fsm.CatalogGroup, fsm.Control(fsm.KindRegisterNode, fsm.RegisterNode{Node: node}))
 }

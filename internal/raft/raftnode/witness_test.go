@@ -1,8 +1,6 @@
 package raftnode
 
 import (
-	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,11 +10,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
-	"lockstep/transport"
 )
 
 func raiseToWitnessLevel() fsm.Command {
@@ -100,47 +96,6 @@ func TestWitnessInEveryOrderOfFirstStarts(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-// A member of an older build reads Enter, and drops the fields that it does not know.
-func TestWitnessDoesNotAskOlderBuildsToRegisterIt(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newWitnessCluster(t)
-		older := transport.New(transport.Config{Self: transport.Hello{ClusterID: "test", NodeID: 1, Incarnation: "older", Groups: 2, Version: "older"},
-			Listen: c.peers[1], Peers: maps.Clone(c.peers), Network: c.net.Host(1), Logger: hclog.NewNullLogger()}, openGate{})
-		asked := make(chan joinRequest, 100)
-		older.Handle(transport.MethodJoin, respondAsMember(asked))
-		if err := older.Open(); err != nil {
-			t.Fatal(err)
-		}
-		defer older.Close()
-		c.start(3)
-		c.waitProblem(c.nodes[3], "too old for a witness")
-		for len(asked) > 0 {
-			if req := <-asked; req.Enter {
-				t.Fatalf("it asks %+v", req)
-			}
-		}
-	})
-}
-
-type openGate struct{}
-
-func (openGate) Admit(transport.Hello, bool) error { return nil }
-
-func respondAsMember(asked chan<- joinRequest) transport.Handler {
-	return func(_ context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
-		var req joinRequest
-		if err := json.Unmarshal(payload, &req); err != nil {
-			return nil, err
-		}
-		select {
-		case asked <- req:
-		default:
-		}
-		return json.Marshal(joinResponse{Member: true, Problem: "node 3 is not registered yet"})
 	}
 }
 

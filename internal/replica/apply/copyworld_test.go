@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"lockstep/fsm"
@@ -215,36 +214,32 @@ func TestReadyLanesAnswerRequestsForCopies(t *testing.T) {
 }
 
 // The response says that a compacted log has offset gaps, because the peer may not know the topic's
-// settings yet. Older builds rely on the settings.
+// settings yet.
 func TestCopiesOfCompactedLogsSaySo(t *testing.T) {
 	w, p := newCopyingWorld(t)
-	var known atomic.Bool
 	w.edit = func(a *Applier) {
 		quickly(a)
-		a.CopyFrom(repair.CopyConfig{Peers: p, Broker: w.local, Method: 17, GapsKnown: known.Load})
+		a.CopyFrom(repair.CopyConfig{Peers: p, Broker: w.local, Method: 17})
 	}
 	w.restart()
 	w.open(1, 1, "a", 0)
 	w.send(tpA, 3)
 	w.settled()
-	want := func(what string, older, newer byte) {
+	want := func(what string, want byte) {
 		t.Helper()
-		for all, want := range map[bool]byte{false: older, true: newer} {
-			known.Store(all)
-			if got := w.askCopy(copyRequest{tpA, 0, 1 << 20}); got.status != want || len(got.batches) == 0 {
-				t.Errorf("%s, all nodes know holes %v: %v with %d bytes, want %v", what, all, got.status, len(got.batches), want)
-			}
+		if got := w.askCopy(copyRequest{tpA, 0, 1 << 20}); got.status != want || len(got.batches) == 0 {
+			t.Errorf("%s: %v with %d bytes, want %v", what, got.status, len(got.batches), want)
 		}
 	}
-	want("a whole log", copyOK, copyOK)
+	want("a whole log", copyOK)
 	open := w.applier.topics.Opened(1)
 	if err := w.applier.topics.NoteCompacted(open); err != nil {
 		t.Fatal(err)
 	}
-	want("compacted by default", copyGaps, copyGaps)
+	want("compacted by default", copyGaps)
 	w.setConfig(1, 1, map[string]string{"cleanup.policy": "compact"}, 1)
 	w.settled()
-	want("compacted by its settings", copyOK, copyGaps)
+	want("compacted by its settings", copyGaps)
 }
 
 // An interrupted copy of a compacted log may end inside a batch that the Raft log still has.

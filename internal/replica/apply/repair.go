@@ -19,8 +19,8 @@ type fetcher interface {
 	ForgetLogStart(tp fsm.TP)
 	StartsAboveZero(tp fsm.TP) bool
 	RestoreLogStart(ctx context.Context, p repair.Partition, committed, start, end int64) (int64, error)
-	Serve(ctx context.Context, payload []byte, find func(fsm.TP) repair.CopySource) ([]byte, error)
-	Read(ctx context.Context, node int32, tp fsm.TP, from int64, find func(fsm.TP) repair.CopySource) (repair.Stretch, error)
+	Serve(ctx context.Context, payload []byte, find func(fsm.TP) repair.KeySource) ([]byte, error)
+	Read(ctx context.Context, node int32, tp fsm.TP, from int64, find func(fsm.TP) repair.KeySource) (repair.Stretch, error)
 	ReadComplete(ctx context.Context, tp fsm.TP, from int64) (repair.Stretch, error)
 	Progress() repair.CopyProgress
 	Peek(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error)
@@ -52,7 +52,7 @@ func (a *Applier) HandleCopy(ctx context.Context, payload []byte) ([]byte, error
 	return a.fetcher.Serve(ctx, payload, a.copySource)
 }
 
-func (a *Applier) copySource(tp fsm.TP) repair.CopySource {
+func (a *Applier) copySource(tp fsm.TP) repair.KeySource {
 	if l := a.lane(tp); l != nil {
 		return repairLane{l}
 	}

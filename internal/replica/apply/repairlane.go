@@ -18,7 +18,7 @@ type repairLane struct{ l *lane }
 
 var (
 	_ repair.CopyTarget  = repairLane{}
-	_ repair.CopySource  = repairLane{}
+	_ repair.KeySource   = repairLane{}
 	_ repair.ScrubTarget = repairLane{}
 )
 
@@ -50,11 +50,6 @@ func (r repairLane) AllowGaps(anywhere bool) error {
 
 func (r repairLane) UsesLogAppendTime() bool {
 	return r.l.a.topics.Setting(r.l.tp.Topic, kafkaconfig.TimestampType) == "LogAppendTime"
-}
-
-func (r repairLane) SettingsAllowGaps() bool {
-	open := r.settings()
-	return open == nil || broker.NamesCompact(open.Config)
 }
 
 func (r repairLane) ServedEnd() (end int64, serves bool) {

@@ -79,7 +79,7 @@ type ForeignTopic struct {
 	// Restoring says that the node is restoring the topic from a backup. Only the name is set then.
 	Restoring bool `json:"restoring,omitempty"`
 	// Unfinished says that a restore created the topic, and the node has lost track of that restore. All fields are set then,
-	// also Restoring: it keeps an older build from adopting the topic.
+	// also Restoring, which keeps the topic from being adopted.
 	Unfinished bool `json:"unfinished,omitempty"`
 }
 

@@ -44,7 +44,7 @@ const (
 	copyBelowStart            // the offset is below the peer's log start
 	copyUnknown               // the peer does not have the partition
 	copyGaps                  // like copyOK, but the log is compacted; see responseStatus
-	copyLost                  // like copyOK, but with gaps of accepted data loss; from fsm.LostRangesLevel on
+	copyLost                  // like copyOK, but with gaps of accepted data loss
 )
 
 // hasGaps reports whether the status is that of a served log that may have gaps.

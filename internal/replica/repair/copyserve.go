@@ -14,7 +14,7 @@ import (
 // partition, because only then is the log known to be correct, or if an operator has accepted a data loss and this replica is the
 // survivor. It blocks while RequestsAtOnce other fetches are in progress. find looks up a partition, and returns nil if this node
 // does not hold it. Any goroutine may call Serve.
-func (f *Fetcher) Serve(ctx context.Context, payload []byte, find func(fsm.TP) CopySource) ([]byte, error) {
+func (f *Fetcher) Serve(ctx context.Context, payload []byte, find func(fsm.TP) KeySource) ([]byte, error) {
 	if len(payload) > 0 && payload[0] == sizesVersion && f.cfg.Sizes != nil {
 		return f.serveSizes(ctx, payload)
 	}
@@ -44,7 +44,7 @@ func (f *Fetcher) Serve(ctx context.Context, payload []byte, find func(fsm.TP) C
 
 // response reads the local broker's log up to the offset that was compared with the committed
 // log.
-func (f *Fetcher) response(ctx context.Context, req copyRequest, p CopySource) (copyResponse, error) {
+func (f *Fetcher) response(ctx context.Context, req copyRequest, p KeySource) (copyResponse, error) {
 	if p == nil {
 		return copyResponse{status: copyUnknown}, nil
 	}
@@ -67,26 +67,19 @@ func (f *Fetcher) response(ctx context.Context, req copyRequest, p CopySource) (
 	if _, still := p.ServedEnd(); !still {
 		return copyResponse{status: copyNotReady}, nil // another topic may have the name now
 	}
-	a.status = f.responseStatus(p)
+	a.status = responseStatus(p)
 	return a, nil
 }
 
 // responseStatus tells a peer whether the log may have offset gaps. The peer may not know the topic's settings yet, and would
-// otherwise mistake gaps for damage. An older release that does not know copyGaps gets copyOK if the topic's own settings name
-// compaction. The topic is marked as compacted before the broker compacts it, so the status covers every batch that was read
-// before this call.
-func (f *Fetcher) responseStatus(p CopySource) copyStatus {
+// otherwise mistake gaps for damage. The topic is marked as compacted before the broker compacts it, so the status covers every
+// batch that was read before this call.
+func responseStatus(p KeySource) copyStatus {
 	if !p.Compacted() {
 		return copyOK
 	}
 	if !p.Gaps().Anywhere {
 		return copyLost
-	}
-	if f.cfg.GapsKnown != nil && f.cfg.GapsKnown() {
-		return copyGaps
-	}
-	if p.SettingsAllowGaps() {
-		return copyOK
 	}
 	return copyGaps
 }

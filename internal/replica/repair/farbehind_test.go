@@ -146,7 +146,6 @@ func TestAcceptedLossIsStaged(t *testing.T) {
 			}
 		}
 		w.c.cfg.Loss = func(fsm.TP) (fsm.Loss, bool) { return fsm.Loss{TP: copyTP, To: w.want().NextOffset}, true }
-		w.c.cfg.KeepsLost = func() bool { return true }
 		w.c.cfg.Lose = func(context.Context, fsm.Loss) error {
 			lost = true
 			return nil

@@ -59,8 +59,6 @@ type CopyConfig struct {
 	// automatically. It waits for the broker's examination. If it is nil, a copy never requests a rebuild. Any goroutine may call
 	// it.
 	RebuildPeers func(context.Context) (needed int, allowed bool)
-	// GapsKnown reports whether every node understands the status copyGaps. nil: no. Any goroutine may call it.
-	GapsKnown func() bool
 	// Alone reports whether this node is the only member with a broker. nil: no. Any goroutine may call it.
 	Alone func() bool
 	// Others returns the other nodes that should have a replica of a partition. If it is nil, they are unknown. Any goroutine may
@@ -71,10 +69,9 @@ type CopyConfig struct {
 	Loss func(fsm.TP) (fsm.Loss, bool)
 	// Forget clears the deduplication state of lost batches (fsm.ForgetLostBatches). It is set with Loss.
 	Forget func(context.Context, fsm.Loss) error
-	// KeepsLost reports whether the catalog can record lost ranges, and Lose records one. They are set with Loss.
-	KeepsLost func() bool
-	Lose      func(context.Context, fsm.Loss) error
-	Self      int32
+	// Lose records a lost range in the catalog. It is set with Loss.
+	Lose func(context.Context, fsm.Loss) error
+	Self int32
 }
 
 const (

@@ -466,7 +466,7 @@ func FuzzTrustMessages(f *testing.F) {
 			t.Errorf("%x has weight %d", b, r.weight)
 		}
 
-		response, err := serveTrust(b, func(fsm.TP) CopySource { return nil })
+		response, err := serveTrust(b, func(fsm.TP) KeySource { return nil })
 		if r, malformed := decodeTrust(response); err == nil && (malformed != nil || r != trustReport{}) {
 			t.Errorf("an unknown partition has %+v: %v", r, malformed)
 		}

@@ -31,11 +31,3 @@ type CopyTarget interface {
 	// ShowCopyError records why the copy is stalled, empty if it is not.
 	ShowCopyError(reason string)
 }
-
-// CopySource is a partition that other nodes copy.
-type CopySource interface {
-	KeySource
-	// SettingsAllowGaps reports whether the topic's own settings say that its log may have
-	// gaps, or are unknown.
-	SettingsAllowGaps() bool
-}

@@ -31,7 +31,7 @@ func (f *Fetcher) ReadComplete(ctx context.Context, tp fsm.TP, from int64) (got 
 
 // Read fetches batches of a node's log from an offset on, as the replica fetcher does. The node may be this one: find is as for
 // Serve. Any goroutine may call it.
-func (f *Fetcher) Read(ctx context.Context, node int32, tp fsm.TP, from int64, find func(fsm.TP) CopySource) (Stretch, error) {
+func (f *Fetcher) Read(ctx context.Context, node int32, tp fsm.TP, from int64, find func(fsm.TP) KeySource) (Stretch, error) {
 	req := copyRequest{tp: tp, from: from, max: copyBytes}
 	var a copyResponse
 	var err error

@@ -14,7 +14,7 @@ import (
 // larger responses.
 const (
 	minCopyBytes = 256 << 10
-	maxCopyBytes = 8 << 20 // a peer of an earlier build returns copyBytes at most
+	maxCopyBytes = 8 << 20
 
 	// Responses grow when a copy waited longer than starved. They shrink if one takes slowResponse, so that a slow
 	// network does not reach copyCallTimeout.

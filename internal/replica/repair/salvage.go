@@ -216,24 +216,20 @@ func (r *copyRun) fillAcceptedLoss(ctx context.Context) error {
 	return err
 }
 
-// recordLostRange records the lost range in the catalog, before the rest of the copy is padded from offset from. If the catalog
-// cannot record ranges yet, the topic is marked as having gaps anywhere.
+// recordLostRange records the lost range in the catalog, before the rest of the copy is padded from offset from.
 func (r *copyRun) recordLostRange(ctx context.Context, accepted fsm.Loss, from int64) error {
 	l := accepted
 	if l.From, l.To = max(from, l.From), min(r.want.NextOffset, l.To); l.From >= l.To {
 		return nil
 	}
-	kept := r.fetcher.cfg.KeepsLost()
-	if kept {
-		if err := r.fetcher.cfg.Lose(ctx, l); err != nil {
-			return fmt.Errorf("record the lost offsets in the catalog: %w", err)
-		}
+	if err := r.fetcher.cfg.Lose(ctx, l); err != nil {
+		return fmt.Errorf("record the lost offsets in the catalog: %w", err)
 	}
-	return r.p.AllowGaps(!kept)
+	return r.p.AllowGaps(false)
 }
 
 // respondSalvaged responds for the survivor of an accepted loss: its intact part, and a gap up to the end of the loss.
-func (f *Fetcher) respondSalvaged(ctx context.Context, req copyRequest, p CopySource) (copyResponse, error) {
+func (f *Fetcher) respondSalvaged(ctx context.Context, req copyRequest, p KeySource) (copyResponse, error) {
 	s := f.salvageOf(req.tp)
 	l, accepted := f.loss(req.tp)
 	if s == nil || !accepted || l.Node != f.cfg.Self || l.From > s.Kept {
@@ -241,7 +237,7 @@ func (f *Fetcher) respondSalvaged(ctx context.Context, req copyRequest, p CopySo
 	}
 	a, err := readLocal(ctx, f.cfg.Broker, p, req.from, l.From, min(req.max, copyBytes))
 	a.status, a.end = copyGaps, max(l.To, a.start)
-	if f.cfg.KeepsLost() && !p.Gaps().Anywhere {
+	if !p.Gaps().Anywhere {
 		a.status = copyLost
 	}
 	if errors.Is(err, broker.ErrNoBatch) && a.start > req.from {

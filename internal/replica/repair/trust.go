@@ -228,7 +228,7 @@ func flagByte(set bool) byte {
 	return 0
 }
 
-func serveTrust(payload []byte, find func(fsm.TP) CopySource) ([]byte, error) {
+func serveTrust(payload []byte, find func(fsm.TP) KeySource) ([]byte, error) {
 	if len(payload) != trustRequestLen {
 		return nil, fmt.Errorf("%w: a request of %d bytes", errCopyMessage, len(payload))
 	}

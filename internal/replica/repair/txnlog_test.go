@@ -125,7 +125,6 @@ type servedLog struct {
 }
 
 func (s servedLog) ServedEnd() (int64, bool) { return s.end, true }
-func (s servedLog) SettingsAllowGaps() bool  { return true }
 func (s servedLog) HadTransactions() bool    { return true }
 
 // serveWithTxnStatus responds as a node does, a few batches at a time.

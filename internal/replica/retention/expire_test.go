@@ -128,13 +128,13 @@ func TestNothingEarlyAndLittleLate(t *testing.T) {
 		for step := range 1200 {
 			w.pass(rng.Uint32N(1 << rng.IntN(12)))
 			w.write(w.nowMs()-rng.Int64N(200), rng.IntN(1+rng.IntN(largest)))
-			if step == 400 && seed%3 == 1 {
+			if step == 400*int(seed%3) {
 				w.keepSpans()
 			}
 			if rng.IntN(150) == 0 {
 				l = limits{[]int64{-1, 1000, 20_000, 100_000}[rng.IntN(4)], []int64{-1, -1, 0, 200_000, 2_000_000}[rng.IntN(5)]}
 			}
-			if rng.IntN(10) > 0 {
+			if rng.IntN(10) > 0 || !w.KeepsSpans {
 				continue
 			}
 			before, start := w.log.start, w.check(retention(l.ms, l.bytes))

@@ -45,11 +45,11 @@ func (l *leader) run(ctx context.Context) {
 	}
 }
 
-// keepSpans turns on the Raft group's record of spans once every node supports it, and advances the group's clock.
+// keepSpans turns on the Raft group's record of spans, and advances the group's clock.
 func (l *leader) keepSpans(ctx context.Context) {
 	due := l.needsClock.Load() && time.Since(l.ticked) >= clockStep
 	l.g.Read(func(s *fsm.Group) { due = due || !s.KeepsSpans })
-	if !due || l.e.node.FeatureLevel() < fsm.RetentionLevel {
+	if !due {
 		return
 	}
 	l.ticked = time.Now()
@@ -63,9 +63,8 @@ func (l *leader) check(ctx context.Context, defaults map[string]string) {
 	l.more.Store(false)
 	l.needsClock.Store(false)
 	var logs []*partitionLog
-	var fenced bool
 	now := l.e.now()
-	l.g.Read(func(s *fsm.Group) { logs, now.clockMs, fenced = limitedLogs(s, defaults), s.ClockMs, s.KeepsSpans })
+	l.g.Read(func(s *fsm.Group) { logs, now.clockMs = limitedLogs(s, defaults), s.ClockMs })
 	before := l.readings
 	l.readings = make(map[fsm.TP]*readings, len(logs))
 	for _, p := range logs {
@@ -74,7 +73,7 @@ func (l *leader) check(ctx context.Context, defaults map[string]string) {
 		}
 	}
 	each(ctx, logs, func(p *partitionLog) {
-		err := l.expire(ctx, &expiry{partitionLog: p, readings: l.readings[p.tp], broker: l.e.cfg.Broker, now: now, budget: roundBytes}, fenced)
+		err := l.expire(ctx, &expiry{partitionLog: p, readings: l.readings[p.tp], broker: l.e.cfg.Broker, now: now, budget: roundBytes})
 		if errors.Is(err, errMore) {
 			l.more.Store(true)
 		} else if err != nil && ctx.Err() == nil {
@@ -83,19 +82,15 @@ func (l *leader) check(ctx context.Context, defaults map[string]string) {
 	})
 }
 
-// limitedLogs returns the partitions that have records and a retention.
+// limitedLogs returns the partitions that have records and a retention. Nothing expires before the group keeps spans.
 func limitedLogs(s *fsm.Group, defaults map[string]string) (logs []*partitionLog) {
 	for tp, p := range s.Partitions {
 		o := s.Topics[tp.Topic]
 		limits := limitsOf(o.Config, defaults)
-		if limits.none() || p.NextOffset == p.LogStart {
+		if !s.KeepsSpans || limits.none() || p.NextOffset == p.LogStart {
 			continue
 		}
-		spans := slices.Clone(p.Spans)
-		if !s.KeepsSpans { // a node of an older build is a member
-			spans = []fsm.Span{fsm.UnreadSpan(p.NextOffset, s.ClockMs)}
-		}
-		logs = append(logs, &partitionLog{tp: tp, topic: p.Name, revision: o.Revision, limits: limits, start: p.LogStart, spans: spans,
+		logs = append(logs, &partitionLog{tp: tp, topic: p.Name, revision: o.Revision, limits: limits, start: p.LogStart, spans: slices.Clone(p.Spans),
 			stable: p.StableOffset(), deadLetter: firstDeadLetter(s, tp), transactions: p.HadTransactions() || o.Adopted.Unhashed(tp.Partition) > 0})
 	}
 	return logs
@@ -103,7 +98,7 @@ func limitedLogs(s *fsm.Group, defaults map[string]string) (logs []*partitionLog
 
 // expire commits a partition's new log start. It never passes the end of the local broker's log: a
 // batch above that may still be truncated.
-func (l *leader) expire(ctx context.Context, x *expiry, fenced bool) error {
+func (l *leader) expire(ctx context.Context, x *expiry) error {
 	var serves bool
 	if x.end, serves = l.e.cfg.Applier.Served(x.tp); !serves || x.end <= x.start || x.waitsForCopy(l.e.cfg.Copies) {
 		return nil
@@ -120,14 +115,7 @@ func (l *leader) expire(ctx context.Context, x *expiry, fenced bool) error {
 	if start <= x.start {
 		return readErr
 	}
-	order := fsm.LogStart{TP: x.tp, Offset: start, Revision: &x.revision}
-	if !fenced { // older builds cannot read the revision, so check it in the catalog just before proposing
-		order.Revision = nil
-		if t, err := l.e.currentTopic(ctx, x.tp.Topic); err != nil || t.Revision != x.revision {
-			return err
-		}
-	}
-	if err := l.e.submit(ctx, l.g.ID, fsm.KindLogStart, order); err != nil {
+	if err := l.e.submit(ctx, l.g.ID, fsm.KindLogStart, fsm.LogStart{TP: x.tp, Offset: start, Revision: &x.revision}); err != nil {
 		return err
 	}
 	l.e.log.Debug("records have expired", "topic", x.topic, "partition", x.tp.Partition, "from", x.start, "to", start)

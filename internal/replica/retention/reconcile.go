@@ -11,8 +11,10 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/quorum"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
+	"lockstep/transport/peercall"
 )
 
 // A broker may have deleted records by itself: under an older Lockstep build, after lockstep leave, or after a direct
@@ -34,64 +36,47 @@ type unreconciled struct {
 	partitionLog
 	group  uint32
 	voters []int32 // the Raft voters that have a broker
-	// ahead is the local broker's log start if that is surely above the committed one, else 0.
+	// ahead is the local broker's log start, which is above the committed one.
 	ahead int64
 	// brokerRetentionEnd is the offset below which the brokers, not the leader, were responsible for retention.
 	brokerRetentionEnd int64
 }
 
 func (e *Enforcer) reconcileLoop(ctx context.Context) {
-	checked := make(map[fsm.TP]time.Time) // last check, for Raft groups that keep no spans
 	for watch.Pause(ctx, reconcileAgain) {
 		defaults, known := e.cfg.Defaults()
 		if !known {
 			continue
 		}
-		ahead, before := e.cfg.Applier.StartsAhead(), checked
-		checked = make(map[fsm.TP]time.Time)
+		ahead := e.cfg.Applier.StartsAhead()
 		var all []*unreconciled
 		for _, g := range e.node.Groups() {
 			if !e.cfg.Away(g) {
 				all = append(all, e.unreconciledOf(g, ahead)...)
 			}
 		}
-		all = slices.DeleteFunc(all, func(u *unreconciled) bool {
-			checked[u.tp] = before[u.tp]
-			return u.ahead == 0 && time.Since(before[u.tp]) < e.checkInterval(defaults)
-		})
-		done := make(chan fsm.TP, len(all))
 		each(ctx, all, func(u *unreconciled) {
-			if reconciled, err := e.reconcile(ctx, u, defaults); reconciled {
-				done <- u.tp
-			} else if err != nil && ctx.Err() == nil {
+			if err := e.reconcile(ctx, u, defaults); err != nil && ctx.Err() == nil {
 				e.log.Debug("cannot compare the brokers' log starts now", "topic", u.topic, "partition", u.tp.Partition, "error", err)
 			}
 		})
-		for range len(done) {
-			checked[<-done] = time.Now()
-		}
 	}
 }
 
-// unreconciledOf returns a group's partitions that are ahead on the local broker. While the group keeps no spans it returns all
-// that have records, because the brokers of older builds delete by themselves.
+// unreconciledOf returns a group's partitions that are ahead on the local broker. It waits until the group keeps spans,
+// because the first span says up to where the brokers were responsible for retention.
 func (e *Enforcer) unreconciledOf(g *raftnode.Group, ahead map[fsm.TP]int64) (all []*unreconciled) {
 	voters := e.node.WithBroker(g.Voters())
 	g.Read(func(s *fsm.Group) {
-		if s.KeepsSpans && len(ahead) == 0 {
+		if !s.KeepsSpans || len(ahead) == 0 {
 			return
 		}
 		for tp, p := range s.Partitions {
-			if ahead[tp] <= p.LogStart && (s.KeepsSpans || p.LogStart == p.NextOffset) {
+			if ahead[tp] <= p.LogStart {
 				continue
 			}
-			u := &unreconciled{partitionLog: partitionLog{tp: tp, topic: p.Name, start: p.LogStart}, group: g.ID, voters: voters}
-			if ahead[tp] > p.LogStart {
-				u.ahead = ahead[tp]
-			}
-			if !s.KeepsSpans {
-				u.brokerRetentionEnd = math.MaxInt64
-			} else if len(p.Spans) > 0 && p.Spans[0].Unread {
+			u := &unreconciled{partitionLog: partitionLog{tp: tp, topic: p.Name, start: p.LogStart}, group: g.ID, voters: voters, ahead: ahead[tp]}
+			if len(p.Spans) > 0 && p.Spans[0].Unread {
 				u.brokerRetentionEnd = p.Spans[0].End
 			}
 			all = append(all, u)
@@ -101,10 +86,10 @@ func (e *Enforcer) unreconciledOf(g *raftnode.Group, ahead map[fsm.TP]int64) (al
 }
 
 // reconcile commits the brokers' legitimate deletions, and quarantines the local replica if it is missing any other records.
-func (e *Enforcer) reconcile(ctx context.Context, u *unreconciled, defaults map[string]string) (reconciled bool, err error) {
+func (e *Enforcer) reconcile(ctx context.Context, u *unreconciled, defaults map[string]string) error {
 	var serves bool
 	if u.end, serves = e.cfg.Applier.Served(u.tp); !serves {
-		return false, nil
+		return nil
 	}
 	limitations := e.cfg.Limitations()
 	if broker.DeletesByItself(limitations) {
@@ -112,23 +97,23 @@ func (e *Enforcer) reconcile(ctx context.Context, u *unreconciled, defaults map[
 	}
 	s := &reconciliation{unreconciled: u, self: e.cfg.Self, broker: e.cfg.Broker, peers: e.cfg.Applier}
 	if err := s.askStarts(ctx); err != nil {
-		return false, err
+		return err
 	}
 	if s.highest() > u.end { // this broker must catch up first
-		return false, nil
+		return nil
 	}
 	if s.highest() <= u.start {
 		e.cfg.Applier.AcceptStart(u.tp)
-		return len(s.starts) > 1 || len(u.voters) == 1, nil
+		return nil
 	}
 	t, err := e.currentTopic(ctx, u.tp.Topic)
 	if err != nil {
-		return false, err
+		return err
 	}
 	u.limits = limitsOf(t.Config, defaults)
 	now := e.now()
 	if now.wallMs == 0 { // without an agreed time, expired records would look lost
-		return false, nil
+		return nil
 	}
 	start, err := s.committableStart(ctx, now)
 	if err == nil && start > u.start {
@@ -138,17 +123,17 @@ func (e *Enforcer) reconcile(ctx context.Context, u *unreconciled, defaults map[
 	}
 	switch holder := s.longest(); {
 	case err != nil:
-		return false, err
+		return err
 	case u.ahead <= start:
 	case limitations == nil || broker.DeletesByItself(limitations): // a new copy might lose the same records
 		e.cfg.Applier.AcceptStart(u.tp)
 	case s.starts[holder] < u.ahead && holder != e.cfg.Self:
 		e.cfg.Applier.QuarantineStart(u.tp, u.ahead, repair.CauseDivergent.Reasonf(
 			"offset %d: the broker's log starts at offset %d: it deleted records that the topic's settings keep, and that node %d has", start, u.ahead, holder))
-	case 2*len(s.starts) > len(u.voters): // only a node that is down may have more
+	case len(s.starts) >= quorum.Majority(len(u.voters)): // only a node that is down may have more
 		e.cfg.Applier.AcceptStart(u.tp)
 	}
-	return true, nil
+	return nil
 }
 
 // peerLogs reads other nodes' brokers.
@@ -184,14 +169,10 @@ func (r *reconciliation) askStarts(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	others := slices.DeleteFunc(slices.Clone(r.voters), func(id int32) bool { return id == r.self })
-	r.starts = watch.Gather(others, func(id int32) int64 {
-		if start, _, err := r.peers.PeerLog(ctx, id, r.tp, math.MaxInt64, 1); err == nil {
-			return start
-		}
-		return -1
+	r.starts, _ = peercall.AskAll(raftnode.Without(r.voters, r.self), func(id int32) (int64, error) {
+		start, _, err := r.peers.PeerLog(ctx, id, r.tp, math.MaxInt64, 1)
+		return start, err
 	})
-	maps.DeleteFunc(r.starts, func(_ int32, start int64) bool { return start < 0 })
 	r.starts[r.self] = own
 	return nil
 }

@@ -83,7 +83,7 @@ func TestDeletionsDoNotQueueAtTheBroker(t *testing.T) {
 		d := &serialDeleter{deleted: make(map[fsm.TP]time.Time)}
 		l := &leader{e: New(Config{Applier: d, Proposer: d, Logger: hclog.NewNullLogger()}, nil), g: new(raftnode.Group)}
 		each(t.Context(), all, func(x *expiry) {
-			if err := l.expire(t.Context(), x, true); err != nil {
+			if err := l.expire(t.Context(), x); err != nil {
 				t.Error(err)
 			}
 		})

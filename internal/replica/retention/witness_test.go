@@ -16,6 +16,7 @@ func TestWitnessHasNoLogStart(t *testing.T) {
 		topic := r.Create(r.Members[1], "t", 1)
 		group := clustertest.TopicGroup(topic, 0)
 		m, tp := r.LeaderOf(group), fsm.TP{Topic: topic.ID}
+		r.Submit(m.Node, group, fsm.KindKeepSpans, fsm.KeepSpans{})
 		found := (&Enforcer{node: m.Node}).unreconciledOf(m.Node.Group(group), map[fsm.TP]int64{tp: 5})
 		if len(found) != 1 {
 			t.Fatalf("unsettled: %+v", found)

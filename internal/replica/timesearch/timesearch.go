@@ -52,7 +52,7 @@ func LogOf(topic string, p *fsm.Partition, committed bool) Log {
 	if committed {
 		l.End = p.StableOffset()
 	}
-	if len(l.Spans) == 0 { // below fsm.RetentionLevel
+	if len(l.Spans) == 0 { // the Raft group does not keep spans yet
 		l.Spans = []fsm.Span{{End: p.NextOffset, Unread: true}}
 	}
 	return l

@@ -91,7 +91,7 @@ func parseHoldings(raw []byte) (*Holdings, error) {
 	return h, json.Unmarshal(raw, h)
 }
 
-// askPeers returns the Holdings of the other nodes that respond. An older build does not.
+// askPeers returns the Holdings of the other nodes that respond.
 func (e *Enforcer) askPeers(ctx context.Context) map[int32]*Holdings {
 	last := e.peers.Get()
 	all := watch.Gather(e.cfg.Peers(), func(node int32) *Holdings {

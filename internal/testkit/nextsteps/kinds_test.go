@@ -59,7 +59,7 @@ var notShown = map[finding.Kind]string{
 	finding.Exchanging:           "lockstep exchange works on two real brokers",
 	finding.TopicDefaults:        "the fake brokers have no configs",
 	finding.LogOutputBlocked:     "the simulated nodes write their logs to no output",
-	finding.OldRelease:           "it needs a binary from before 0.2.0",
+	finding.OldRelease:           "it needs a binary from before 1.0.0",
 	finding.Other:                "only releases up to 1.1.0 send messages without a kind",
 }
 

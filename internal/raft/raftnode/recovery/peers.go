@@ -14,10 +14,10 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"sync"
 	"time"
 
 	"lockstep/internal/sys/advice"
+	"lockstep/internal/sys/quorum"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
@@ -50,7 +50,7 @@ func CheckPeers(cfg transport.Config, voters [][]int32, patience time.Duration) 
 	}
 	for _, all := range voters {
 		responding := slices.DeleteFunc(slices.Clone(running), func(id int32) bool { return !slices.Contains(all, id) })
-		if 2*len(responding) > len(all) {
+		if len(responding) >= quorum.Majority(len(all)) {
 			return fmt.Errorf("nothing was changed: nodes %v of this cluster respond, a majority of its %d voters; %s", responding, len(all), runningPeersAdvice)
 		}
 	}
@@ -99,28 +99,19 @@ func askPeers(cfg transport.Config) map[int32]response {
 	defer func() { _ = t.Close() }() // never fails
 	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
 	defer cancel()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	responses := make(map[int32]response)
-	for id := range peers {
-		wg.Go(func() {
-			if a, ok := ask(ctx, t, self, id); ok {
-				mu.Lock()
-				defer mu.Unlock()
-				responses[id] = a
-			}
-		})
-	}
-	wg.Wait()
+	responses, _ := peercall.AskAll(slices.Collect(maps.Keys(peers)), func(id int32) (response, error) { return ask(ctx, t, self, id) })
 	return responses
 }
 
-func ask(ctx context.Context, t *transport.Transport, self transport.Hello, id int32) (a response, ok bool) {
-	if id == self.NodeID { // the original rejects a handshake with its own id, which proves that it runs
-		_, err := peercall.Ask[peercall.None](ctx, t, ownAddress, transport.MethodJoin, struct{}{})
-		_, refused := errors.AsType[*transport.RefusedError](err)
-		return response{Member: true, Recovery: self.Recovery}, refused
+func ask(ctx context.Context, t *transport.Transport, self transport.Hello, id int32) (response, error) {
+	if id != self.NodeID {
+		return peercall.Ask[response](ctx, t, id, transport.MethodJoin, struct{}{})
 	}
-	a, err := peercall.Ask[response](ctx, t, id, transport.MethodJoin, struct{}{})
-	return a, err == nil
+
+	// The original rejects a handshake with its own id, which proves that it runs.
+	_, err := peercall.Ask[peercall.None](ctx, t, ownAddress, transport.MethodJoin, struct{}{})
+	if _, refused := errors.AsType[*transport.RefusedError](err); !refused {
+		return response{}, errors.New("no other node with this id runs at its address")
+	}
+	return response{Member: true, Recovery: self.Recovery}, nil
 }
