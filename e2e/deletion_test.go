@@ -214,8 +214,8 @@ func (d deleting) freed(topic string) {
 	})
 }
 
-// TestUpgradeWithOtherLogStarts upgrades a cluster whose brokers have each deleted by their own
-// clocks and settings. Consumers see no record return, and none vanish that has not expired.
+// TestUpgradeWithOtherLogStarts upgrades a cluster of 0.2.0, whose brokers have each deleted by their own clocks and settings. All
+// brokers get one log start offset, and no record vanishes that has not expired, unless a majority has deleted it.
 func TestUpgradeWithOtherLogStarts(t *testing.T) {
 	d := newDeleting(t, harness.OlderBinary(t, harness.SecondRelease))
 	d.fill("aged", 0, "retention.ms", "3600000", "message.timestamp.before.max.ms", "86400000")
@@ -244,26 +244,14 @@ func TestUpgradeWithOtherLogStarts(t *testing.T) {
 	<-time.After(time.Until(expires))
 
 	final := map[string]int64{"aged": 10, "purged": 20, "raised": 0}
-	stop := d.watchLogStarts(final)
-	for _, id := range []int{3, 1, 2} { // node 2, which has deleted nothing, may lead with the older build
-		restartWith(d.Node(id), t, newer.Bin)
-		d.WaitHealthyWithin(2 * time.Minute)
-		if id == 3 {
-			harness.WaitFor(t, "broker 2 to get the deletions", time.Minute, func(ctx context.Context) error {
-				aged, agedErr := startOffset(ctx, d.Node(2).Broker.Addr(), "aged", 0)
-				purged, purgedErr := startOffset(ctx, d.Node(2).Broker.Addr(), "purged", 0)
-				if aged < 8 || purged < 20 {
-					return errors.Join(fmt.Errorf("its logs start at %d and %d", aged, purged), agedErr, purgedErr)
-				}
-				return nil
-			})
-		}
-		for _, n := range d.Nodes {
-			d.lead(n, "aged", "purged", "raised")
-		}
-	}
+	upgradeAfterAFullStop(t, d.Cluster)
+	d.WaitHealthyWithin(2 * time.Minute)
 	waitLevel(d.Node(1), t, newestLevel)
 	d.startsEverywhere(final)
+	stop := d.watchLogStarts(final)
+	for _, n := range d.Nodes {
+		d.lead(n, "aged", "purged", "raised")
+	}
 	stop()
 	d.Verify()
 }

@@ -24,7 +24,7 @@ const unknownCommand = "a command this build does not know: upgrade this node"
 // entry, says so, and does so again when it is started again; it never skips it. The others go
 // on serving. Upgraded, it goes on from there, and has what they have.
 func TestOldBuildStopsAtANewCommand(t *testing.T) {
-	old := harness.OlderBinary(t, harness.SecondRelease)
+	old := harness.OlderBinary(t, harness.FifthRelease)
 	const topic, partitions, each, late = "mixed", 6, 50, 3
 	c := harness.NewCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -82,6 +82,19 @@ func restartWith(n *harness.Node, t *testing.T, bin string) {
 	n.StartProxy(t)
 }
 
+// upgradeAfterAFullStop stops all nodes, and then starts them all with this build.
+func upgradeAfterAFullStop(t *testing.T, c *harness.Cluster) {
+	t.Helper()
+	bin := harness.LockstepBinary(t)
+	for _, n := range c.Nodes {
+		n.StopProxy(t)
+		n.Bin = bin
+	}
+	for _, n := range c.Nodes {
+		n.StartProxy(t)
+	}
+}
+
 // stopsAtUnknown returns when the node's process has ended by itself, with an
 // exit code and, for the nth time, a line that say why.
 func stopsAtUnknown(n *harness.Node, t *testing.T, ctx context.Context, nth int) {
@@ -112,12 +125,12 @@ func stopsAtUnknown(n *harness.Node, t *testing.T, ctx context.Context, nth int)
 // until all nodes are upgraded, and then one of them start with the older build
 // again. It stops, and says why; upgraded once more, it goes on.
 func TestOldBuildComesBackLater(t *testing.T) {
-	old := harness.OlderBinary(t, harness.SecondRelease)
+	old := harness.OlderBinary(t, harness.FifthRelease)
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: old})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	for _, n := range c.Nodes {
-		waitLevel(n, t, harness.SecondReleaseLevel)
+		waitLevel(n, t, harness.FifthReleaseLevel)
 		restartWith(n, t, harness.LockstepBinary(t))
 		c.WaitHealthy()
 	}

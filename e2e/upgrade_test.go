@@ -19,16 +19,15 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// TestRollingUpgrade begins with three nodes of an older build (harness.SecondRelease, or
+// TestRollingUpgrade begins with three nodes of an older build (harness.FifthRelease, or
 // UPGRADE_FROM) and puts this one in their place, one after the other, by planned
 // stops and under load. In between, when builds are mixed, the leader of a partition
 // is killed, broker and proxy. Nothing is lost, repeated or refused for good. The members
 // of a consumer group go on all the while: no offset goes back, and in the end they
-// stay in one generation. Batches of small producers are merged, and transactions are offered,
-// once no older node is left.
+// stay in one generation.
 func TestRollingUpgrade(t *testing.T) {
 	harness.LockstepBinary(t) // or it would be compiled while a node is stopped
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.SecondRelease))})
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.FifthRelease))})
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
 	defer cancel()
 	const topic, partitions = "upgrade", 6
@@ -45,11 +44,8 @@ func TestRollingUpgrade(t *testing.T) {
 	var gaps []time.Duration
 	for i, n := range c.Nodes {
 		f.inService(ctx, t)
-		small.noneMerged(ctx)
-		noTransactionsYet(t, c)
 		stopped := time.Now()
 		blocked := stopOlderBuild(t, n)
-		small.noneMerged(ctx)
 		n.Bin = harness.LockstepBinary(t)
 		n.StartProxy(t)
 		c.WaitHealthy()
@@ -62,7 +58,6 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 		victim, led := f.chooseVictim()
 		f.lastVictim = victim
-		small.noneMerged(ctx)
 		c.KillNode(victim)
 		if err := w.H.WaitAcks(ctx, partitions, time.Now(), 20); err != nil {
 			t.Fatalf("after the kill of node %d, with %d nodes upgraded: %v", victim, i+1, err)

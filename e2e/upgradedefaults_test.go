@@ -17,19 +17,20 @@ import (
 
 	"lockstep/e2e/harness"
 	"lockstep/e2e/harness/shares"
+	"lockstep/fsm"
 )
 
-// TestRollingUpgradeKeepsEverything upgrades a cluster of harness.ThirdRelease node by node, while small
+// TestRollingUpgradeKeepsEverything upgrades a cluster of 1.3.0 node by node, while small
 // producers' batches are merged and a transaction stays open. Only the cluster-wide retention keeps a
 // topic's old records: the brokers' files would delete them. They must outlive the upgrade, and then
 // brokers that have forgotten that setting with their disks. A share group reads all of it.
 func TestRollingUpgradeKeepsEverything(t *testing.T) {
-	upgradeKeepsEverything(t, harness.ThirdRelease, harness.ThirdReleaseLevel)
+	upgradeKeepsEverything(t, harness.EighthRelease, harness.EighthReleaseLevel)
 }
 
-// TestRollingUpgradeOfTheFourthRelease is the same from harness.FourthRelease.
-func TestRollingUpgradeOfTheFourthRelease(t *testing.T) {
-	upgradeKeepsEverything(t, harness.FourthRelease, harness.FourthReleaseLevel)
+// TestFullStopKeepsEverything is the same from 0.3.0, whose nodes must all be stopped. Only its brokers know the retention.
+func TestFullStopKeepsEverything(t *testing.T) {
+	upgradeKeepsEverything(t, harness.ThirdRelease, harness.ThirdReleaseLevel)
 }
 
 // TestRollingUpgradeOfTheFifthRelease is the same from harness.FifthRelease.
@@ -70,20 +71,20 @@ func remembersProducersFor(t *testing.T, n *harness.Node, want string) {
 	})
 }
 
-// offersStreams wants streams groups from every node or from none. If they are offered, a member joins.
-func offersStreams(t *testing.T, c *harness.Cluster, topic string, want bool) {
+// offersStreams waits until every node offers streams groups, and a member can join one.
+func offersStreams(t *testing.T, c *harness.Cluster, topic string) {
 	none := []kmsg.TaskIDs{}
 	join := &kmsg.StreamsGroupHeartbeatRequest{Group: "streams", MemberID: "member", ActiveTasks: none, StandbyTasks: none, WarmupTasks: none,
 		Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SourceTopics: []string{topic}}}}}
-	harness.WaitFor(t, fmt.Sprint("streams groups: ", want), time.Minute, func(ctx context.Context) error {
+	harness.WaitFor(t, "streams groups", time.Minute, func(ctx context.Context) error {
 		for _, n := range c.Nodes {
 			resp, err := harness.RawCall[*kmsg.ApiVersionsResponse](ctx, n.KafkaAddr(), harness.APIVersionsRequest(3))
-			if err != nil || slices.ContainsFunc(resp.ApiKeys, func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey == join.Key() }) != want {
+			if err != nil || !slices.ContainsFunc(resp.ApiKeys, func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey == join.Key() }) {
 				return errors.Join(err, fmt.Errorf("not so at node %d", n.ID))
 			}
 		}
 		addr, err := shares.Coordinator(ctx, c.Node(1).KafkaAddr(), join.Group)
-		if err != nil || !want {
+		if err != nil {
 			return err
 		}
 		resp, err := harness.RawCall[*kmsg.StreamsGroupHeartbeatResponse](ctx, addr, join)
@@ -114,13 +115,19 @@ func upgradeKeepsEverything(t *testing.T, release string, level int) {
 	open := newTransactor(t, c, "across", kgo.TransactionTimeout(10*time.Minute))
 	open.write(pending, partitions, "before")
 	want := []string{"before"}
+	rolling := level >= fsm.MinServingLevel
+	if !rolling {
+		upgradeAfterAFullStop(t, c)
+	}
 	for _, n := range c.Nodes {
-		waitLevel(n, t, level)
-		offersStreams(t, c, ledger, level >= harness.FifthReleaseLevel)
-		if level < harness.SixthReleaseLevel {
-			remembersProducersFor(t, n, "2147483647")
+		if rolling {
+			waitLevel(n, t, level)
+			offersStreams(t, c, ledger)
+			if level < harness.SixthReleaseLevel {
+				remembersProducersFor(t, n, "2147483647")
+			}
+			restartWith(n, t, harness.LockstepBinary(t))
 		}
-		restartWith(n, t, harness.LockstepBinary(t))
 		c.WaitHealthy()
 		remembersProducersFor(t, n, "")
 		if err := small.w.H.WaitAcks(ctx, smallPartitions, time.Now(), 100); err != nil {
@@ -130,7 +137,7 @@ func upgradeKeepsEverything(t *testing.T, release string, level int) {
 		open.produce(pending, partitions, want[len(want)-1])
 	}
 	waitLevel(c.Node(1), t, newestLevel)
-	offersStreams(t, c, ledger, true)
+	offersStreams(t, c, ledger)
 	drain := sharesBeside(t, c, ledger, pending, small.w.H.Topic)
 	open.commit()
 	readsCommitted(t, c.Bootstrap(), pending, partitions, want...)

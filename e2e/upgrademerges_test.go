@@ -30,15 +30,13 @@ const smallTopic, smallPartitions = "small", 6
 // under way, and sends as fast as they are acknowledged. The older build's brokers lag under that, so
 // the cluster is never healthy, and the next node is stopped when the last one has the Raft logs.
 func TestRollingUpgradeUnderFlood(t *testing.T) {
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.SecondRelease))})
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.FifthRelease))})
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
 	small := startSmallProducers(t, c, time.Millisecond, kgo.MaxBufferedRecords(64))
 	for _, n := range c.Nodes {
 		small.goOn(ctx)
-		small.noneMerged(ctx)
 		n.StopProxy(t)
-		small.noneMerged(ctx)
 		n.Bin = harness.LockstepBinary(t)
 		n.StartProxy(t)
 		waitForRaftLogs(t, n)
@@ -100,28 +98,6 @@ func startSmallProducers(t *testing.T, c *harness.Cluster, tick time.Duration, o
 		names = append(names, fmt.Sprintf("producer-of-small-batches-%03d", i))
 	}
 	return &smallProducers{t, c, harness.StartWorkloadWith(t, append(opts, uncompressed...), c.Bootstrap(), smallTopic, smallPartitions, tick, names...)}
-}
-
-// noneMerged fails if a running node has applied a merged batch. A node forgets its counters
-// when it ends, so this comes before each end.
-func (s *smallProducers) noneMerged(ctx context.Context) {
-	s.t.Helper()
-	for _, n := range s.c.Nodes {
-		if lines := n.LogLines(unknownCommand); len(lines) > 0 {
-			s.t.Fatalf("node %d stopped: %s", n.ID, lines[0])
-		}
-		if !n.Running() {
-			continue
-		}
-		var counted harness.Merges
-		harness.WaitFor(s.t, "the counters", time.Minute, func(context.Context) (err error) {
-			counted, err = n.Merges(ctx)
-			return err
-		})
-		if counted != (harness.Merges{}) {
-			s.t.Fatalf("node %d counts %+v while a member has the older build", n.ID, counted)
-		}
-	}
 }
 
 // waitMerged returns when every node has applied merged batches.

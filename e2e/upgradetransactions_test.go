@@ -8,33 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
 )
-
-// noTransactionsYet fails unless every node refuses a transactional producer in a way that clients
-// report, and do not retry.
-func noTransactionsYet(t *testing.T, c *harness.Cluster) {
-	t.Helper()
-	req := &kmsg.InitProducerIDRequest{Version: 4, TransactionalID: new("early"), TransactionTimeoutMillis: 10_000, ProducerID: -1, ProducerEpoch: -1}
-	for _, n := range c.Nodes {
-		harness.WaitFor(t, "the refusal of a transactional producer", time.Minute, func(ctx context.Context) error {
-			resp, err := harness.RawCall[*kmsg.InitProducerIDResponse](ctx, n.KafkaAddr(), req)
-			switch {
-			case err != nil:
-				return err
-			case resp.ErrorCode == 0:
-				t.Fatalf("node %d offers transactions while a member has the older build", n.ID)
-			case resp.ErrorCode != kerr.InvalidTransactionTimeout.Code:
-				return kerr.ErrorForCode(resp.ErrorCode)
-			}
-			return nil
-		})
-	}
-}
 
 // waitTransactions returns when a transaction with all partitions of a new topic is on every broker.
 func waitTransactions(t *testing.T, c *harness.Cluster) {

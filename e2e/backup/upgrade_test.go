@@ -13,12 +13,17 @@ import (
 	"lockstep/e2e/harness/stores"
 )
 
-// TestUpgradeContinuesTheBackup upgrades a cluster of harness.FourthRelease node by node, under load. The
-// builds take over from each other in both directions, and all write one generation. Then the site is lost.
+// TestUpgradeContinuesTheBackup upgrades a cluster under load, and all builds write one generation. Then the site is lost. In the
+// rolling upgrade, the builds take over from each other in both directions.
 func TestUpgradeContinuesTheBackup(t *testing.T) {
+	t.Run("from 0.4.0 after a full stop", func(t *testing.T) { upgradeContinuesTheBackup(t, harness.FourthRelease, false) })
+	t.Run("from 1.0.0 node by node", func(t *testing.T) { upgradeContinuesTheBackup(t, harness.FifthRelease, true) })
+}
+
+func upgradeContinuesTheBackup(t *testing.T, release string, rolling bool) {
 	const topic, partitions = "orders", 3
 	store := stores.Chosen(t)
-	s := newSite(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.FourthRelease), Settings: store.With("backup.interval=1s")})
+	s := newSite(t, harness.ClusterOpts{Program: harness.OlderBinary(t, release), Settings: store.With("backup.interval=1s")})
 	s.create(topic, partitions)
 	stop := s.load(topic, partitions)
 	goesOn := func(when string) {
@@ -33,17 +38,26 @@ func TestUpgradeContinuesTheBackup(t *testing.T) {
 	}
 	goesOn("before the upgrade")
 	first := store.Points()[0]
+	bin := harness.LockstepBinary(t)
 	for _, n := range s.Nodes { // the first is the uploader
 		n.StopProxy(t)
-		goesOn(fmt.Sprint("without node ", n.ID))
-		n.Bin = harness.LockstepBinary(t)
-		n.StartProxy(t)
+		n.Bin = bin
+		if rolling {
+			goesOn(fmt.Sprint("without node ", n.ID))
+			n.StartProxy(t)
+			s.WaitHealthy()
+			goesOn(fmt.Sprint("after the upgrade of node ", n.ID))
+		}
+	}
+	if !rolling {
+		for _, n := range s.Nodes {
+			n.StartProxy(t)
+		}
 		s.WaitHealthy()
-		goesOn(fmt.Sprint("after the upgrade of node ", n.ID))
 	}
 	harness.WaitFor(t, "the new feature level", time.Minute, func(ctx context.Context) error {
 		st, err := s.Node(1).Status(ctx)
-		if err == nil && st.FeatureLevel <= harness.FourthReleaseLevel {
+		if err == nil && st.FeatureLevel <= harness.FifthReleaseLevel {
 			err = fmt.Errorf("it is %d", st.FeatureLevel)
 		}
 		return err

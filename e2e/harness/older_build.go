@@ -22,9 +22,7 @@ const (
 	EighthRelease  = "46f36cafa35f30ed963eff7b609fafb7b24be64a"
 
 	// The newest feature levels that they know.
-	SecondReleaseLevel  = 3
 	ThirdReleaseLevel   = 8
-	FourthReleaseLevel  = 9
 	FifthReleaseLevel   = 10
 	SixthReleaseLevel   = 11
 	SeventhReleaseLevel = 11
