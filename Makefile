@@ -42,20 +42,23 @@ endif
 # Tests and the linter compile as make build does. With other flags, Go would compile all packages again.
 AS_BUILT ?= CGO_ENABLED=0 GOFLAGS='$(strip $(shell $(GO) env GOFLAGS) -trimpath)'
 
-# test, test-race, test-full: TEST_FLAGS=-count=1 takes no result from the cache. TEST_JOBS packages run at
-# once, one more than there are cores, because some mostly wait. TEST_TIMEOUT is for each package.
-CORES        := $(shell nproc 2>/dev/null || echo 2)
+# test: SHORT=false adds the long tests.
+SHORT := true
+# LONG_RUN is not empty for the long tests and under the race detector, which need more time and memory.
+LONG_RUN = $(filter test-% false,$@ $(SHORT))
+CORES := $(shell nproc 2>/dev/null || echo 2)
+# test, test-race, test-full: TEST_FLAGS=-count=1 takes no result from the cache. TEST_JOBS packages run at once,
+# more than there are cores, because some mostly wait. TEST_TIMEOUT is for each package.
 TEST_FLAGS   ?=
-TEST_JOBS    ?= $(shell echo $$(($(CORES) + 1)))
-TEST_TIMEOUT ?= $(if $(filter test-% false,$@ $(SHORT)),45m,15m)
-# test: SHORT=false adds the long tests. TEST_PARALLEL tests of one package run at once.
-SHORT        := true
+TEST_JOBS    ?= $(shell echo $$(($(CORES) + $(if $(LONG_RUN),1,2))))
+TEST_TIMEOUT ?= $(if $(LONG_RUN),45m,15m)
+# test: TEST_PARALLEL tests of one package run at once.
 TEST_PARALLEL ?= $(shell echo $$(($(CORES) + 2)))
-# The compiler is a quarter quicker if it collects garbage less often. -exec gives the
-# tests the default again, and lets those that build the program do so as make build does.
+# The compiler is a quarter quicker if it collects garbage less often, and simulated clusters are a twelfth quicker.
+# -exec gives long tests the default again, and lets tests that build the program do so as make build does.
 TOOLS_GC := GOGC=400
 GO_TEST   = $(AS_BUILT) $(TOOLS_GC) $(GO) run ./internal/testkit/testrun -timeout $(TEST_TIMEOUT) env $(1) \
-  $(GO) test -json -exec 'env GOGC=100 $(filter CGO_%,$(AS_BUILT))' -p $(TEST_JOBS) -vet=off -timeout $(TEST_TIMEOUT) $(TEST_FLAGS)
+  $(GO) test -json -exec 'env $(if $(LONG_RUN),GOGC=100) $(filter CGO_%,$(AS_BUILT))' -p $(TEST_JOBS) -vet=off -timeout $(TEST_TIMEOUT) $(TEST_FLAGS)
 # Go gives all timers of a synctest bubble one context in the race detector, which crashes if two threads fire
 # timers at once. So each test binary gets one thread. Races are found by missing order, and need no second one.
 RACE_TEST = $(call GO_TEST,CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE") -race -cpu 1 -gcflags=all=-dwarf=false
@@ -66,7 +69,7 @@ CONCURRENT  = $(filter-out $(shell $(GO) list $(SEQUENTIAL)),$(shell $(GO) list 
 # them to test-full, and runs their goroutines only in the whole nodes of ./internal/testkit/slips.
 SIMULATED  := ./internal/adopt ./internal/cluster/controller ./internal/cluster/divergence ./internal/cluster/monitor ./internal/testkit/nextsteps
 # They start first, so that none is left to run alone at the end.
-SLOWEST    := ./cmd/lockstep ./internal/replica/apply ./internal/raft/raftnode ./internal/testkit/slips
+SLOWEST    := ./cmd/lockstep ./internal/replica/apply ./internal/testkit/slips ./internal/raft/raftnode ./proxy/server
 
 # nightly, release-check: how long they run, a regular expression on the steps' names, and
 # where the record and the steps' output are.
