@@ -7,12 +7,14 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
@@ -128,7 +130,7 @@ func TestOldClusterIsServedWithoutAMemberThatIsDown(t *testing.T) {
 				t.Errorf("level %d: status says %+v about clients", level, clients)
 			}
 
-			// Only older code could create a topic now.
+			// The old release has left a topic. It is proposed to Raft directly, because the node would wait for the level.
 			r.Submit(one.Node, fsm.CatalogGroup, fsm.KindCreateTopic, fsm.CreateTopic{Name: "old", Partitions: 1, Groups: clustertest.Groups})
 			r.Submit(one.Node, fsm.CatalogGroup, fsm.KindOpen, fsm.Open{Topic: 1, Name: "old", Total: 1, Partitions: []int32{0}})
 			r.Submit(one.Node, fsm.CatalogGroup, fsm.KindTopicOpened, fsm.TopicOpened{Topic: 1, Partitions: 1})
@@ -150,6 +152,43 @@ func TestOldClusterIsServedWithoutAMemberThatIsDown(t *testing.T) {
 			r.LevelIs(r.Members[3], fsm.FeatureLevel)
 		})
 	}
+}
+
+// A member of a cluster before 1.0.0 is lost during the full stop. Once it is being replaced, it holds no level back.
+func TestLostMemberOfAnOldClusterIsReplaced(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.StoppedAtLevel(t, fsm.MinServingLevel-1, nil)
+		r.Start(1, 2)
+		one := r.Members[1]
+		r.LevelIs(one, fsm.MinServingLevel)
+		if _, err := one.Cluster.RemoveNode(r.Ctx(), 3, true); err != nil {
+			t.Fatal(err)
+		}
+		r.LevelIs(one, fsm.FeatureLevel)
+	})
+}
+
+// Only one node of a cluster before 1.0.0 survives, and this release recovers it.
+func TestOldClusterIsRecovered(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.StoppedAtLevel(t, fsm.ConsumerProtocolLevel, nil)
+		survivor := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: 1, DataDir: r.DataDir(1), Peers: r.Peers, Groups: clustertest.Groups,
+			LogStore: raftnode.StoreWAL, SegmentBytes: 1 << 20, Timing: raftnode.Timing{StoreTimeout: clustertest.Wait}, Logger: hclog.NewNullLogger()})
+		survivor.UseNetwork(r.Net.Host(1))
+		if _, err := survivor.Recover(); err != nil {
+			t.Fatal(err)
+		}
+
+		r.Start(1)
+		one := r.Members[1]
+		r.LevelIs(one, fsm.FeatureLevel)
+		topic := r.Create(one, "t", 1)
+		if a := r.Produce(one, topic, 0, clustertest.Batch(-1, -1, "v")); a.Code != 0 {
+			t.Errorf("%+v", a)
+		}
+	})
 }
 
 // The first node of a cluster before 1.0.0 is upgraded alone. Its status must not advise a recovery, and names both ways forward.
