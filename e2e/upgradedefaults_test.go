@@ -17,7 +17,6 @@ import (
 
 	"lockstep/e2e/harness"
 	"lockstep/e2e/harness/shares"
-	"lockstep/fsm"
 )
 
 // TestRollingUpgradeKeepsEverything upgrades a cluster of 1.3.0 node by node, while small
@@ -115,7 +114,7 @@ func upgradeKeepsEverything(t *testing.T, release string, level int) {
 	open := newTransactor(t, c, "across", kgo.TransactionTimeout(10*time.Minute))
 	open.write(pending, partitions, "before")
 	want := []string{"before"}
-	rolling := level >= fsm.MinServingLevel
+	rolling := level >= harness.FifthReleaseLevel
 	if !rolling {
 		upgradeAfterAFullStop(t, c)
 	}

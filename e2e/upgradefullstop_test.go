@@ -12,11 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
-	"lockstep/fsm"
 )
 
 // newestLevel is the feature level of this build.
-const newestLevel = fsm.FeatureLevel
+const newestLevel = 13
 
 // TestUpgradeAfterAFullStop takes a cluster of each release before 1.0.0 to this build. First one node is upgraded alone, which is
 // not supported, and must do no harm. Then all nodes are stopped, and only two are started again. Records and committed offsets stay.
@@ -36,7 +35,7 @@ func TestUpgradeAfterAFullStop(t *testing.T) {
 			}
 			c.Node(1).StartProxy(t)
 			c.Node(2).StartProxy(t)
-			waitLevel(c.Node(1), t, fsm.MinServingLevel) // although node 3 is down
+			waitLevel(c.Node(1), t, harness.FifthReleaseLevel) // although node 3 is down
 			c.hasOffset(t)
 			c.Node(3).StartProxy(t)
 			c.isUpgraded(t)

@@ -3,8 +3,6 @@ package fitness
 import (
 	"slices"
 	"time"
-
-	"lockstep/internal/sys/quorum"
 )
 
 // MaxClockOff is how far two clocks may differ and still agree. It is far above an announcement's network delay, and far below
@@ -56,7 +54,7 @@ func (c Clock) Next(wallMs int64, readings []Reading, voters int, now time.Time)
 		times[i] = bounded(r.WallMs)
 	}
 	slices.Sort(times)
-	majority := quorum.Majority(voters)
+	majority := voters/2 + 1
 	for i := 0; majority > 1 && i+majority <= len(times); i++ {
 		next.Agreed = next.Agreed || agree(times[i], times[i+majority-1])
 	}
