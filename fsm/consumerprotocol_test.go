@@ -10,11 +10,11 @@ import (
 )
 
 func epochUpdate(term uint64) *consumers.UpdateMembers {
-	return &consumers.UpdateMembers{Term: term, Group: "g", Epochs: consumers.Epochs{Group: 3, Target: 2, Topics: 1 << 63}, Changed: []consumers.EpochMember{
+	return &consumers.UpdateMembers{Term: term, Group: "g", Metadata: consumers.GroupMetadata{GroupEpoch: 3, AssignmentEpoch: 2, TopicsHash: 1 << 63}, Changed: []consumers.ModernMember{
 		{ID: "a", Instance: "one", Rack: "r", ClientID: "app", ClientHost: "/127.0.0.1", RebalanceMs: 300_000, Assignor: "range",
-			Topics: []string{"orders"}, Pattern: "o.*", Matches: []string{"orders"}, Epoch: 3, Previous: 2, Waits: true,
-			Assigned: []TP{{Topic: 1, Partition: 0}, {Topic: 1, Partition: 2}}, Revoking: []TP{{Topic: 1, Partition: 1}}, Target: []TP{{Topic: 1, Partition: 0}}, SinceEpoch: []int32{2, 3, 1}},
-		{ID: "b", Away: true},
+			Topics: []string{"orders"}, Pattern: "o.*", MatchedTopics: []string{"orders"}, Epoch: 3, PreviousEpoch: 2, AwaitsPartitions: true,
+			Assigned: []TP{{Topic: 1, Partition: 0}, {Topic: 1, Partition: 2}}, Revoking: []TP{{Topic: 1, Partition: 1}}, Target: []TP{{Topic: 1, Partition: 0}}, AssignedEpochs: []int32{2, 3, 1}},
+		{ID: "b", LeftTemporarily: true},
 	}}
 }
 
@@ -32,13 +32,13 @@ func TestEpochMembersAreKept(t *testing.T) {
 		t.Errorf("%+v %v", all, err)
 	}
 	begin := consumers.BeginGeneration{Term: 3, Group: "g", Number: 9, Roster: twoMembers()}
-	behind := &consumers.UpdateMembers{Term: 3, Group: "g", Epochs: consumers.Epochs{Group: 2, Target: 2}}
+	behind := &consumers.UpdateMembers{Term: 3, Group: "g", Metadata: consumers.GroupMetadata{GroupEpoch: 2, AssignmentEpoch: 2}}
 	for name, cmd := range map[string]Command{"decided before": Binary(epochUpdate(2)), "an epoch that is over": Binary(behind), "a generation": Binary(&begin)} {
 		if r := m.in(3, cmd); r.Verdict != Rejected {
 			t.Errorf("%s: %+v", name, r)
 		}
 	}
-	gone := &consumers.UpdateMembers{Term: 3, Group: "g", Epochs: consumers.Epochs{Group: 4, Target: 2}, Removed: []string{"a", "b"}}
+	gone := &consumers.UpdateMembers{Term: 3, Group: "g", Metadata: consumers.GroupMetadata{GroupEpoch: 4, AssignmentEpoch: 2}, Removed: []string{"a", "b"}}
 	if r := m.in(3, Binary(gone)); r.Verdict != Done || m.Catalog.Consumers.Groups["g"].HasMembers() {
 		t.Errorf("the last members leave: %+v", r)
 	}

@@ -62,11 +62,11 @@ func TestDeletedOffsetsAreRemembered(t *testing.T) {
 
 // A task takes a few bytes in the catalog, and two hundred at the coordinator.
 func TestAssignmentsCountWithTheirMemory(t *testing.T) {
-	g, m := NewGroup(CatalogGroup), consumers.EpochMember{ID: "m", Streams: new(consumers.StreamsMember)}
+	g, m := NewGroup(CatalogGroup), consumers.ModernMember{ID: "m", Streams: new(consumers.StreamsMember)}
 	for n := range int32(10_000) {
 		m.Target, m.Topics = append(m.Target, TP{Partition: n}), append(m.Topics, "t")
 	}
-	update := &consumers.UpdateMembers{Term: 1, Group: "app", Epochs: consumers.Epochs{Group: 2, Target: 2}, Of: consumers.OfStreamsGroup, Topology: []byte{1}, Changed: []consumers.EpochMember{m}}
+	update := &consumers.UpdateMembers{Term: 1, Group: "app", Metadata: consumers.GroupMetadata{GroupEpoch: 2, AssignmentEpoch: 2}, Type: consumers.StreamsGroupUpdate, Topology: []byte{1}, Changed: []consumers.ModernMember{m}}
 	for _, c := range []Command{Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: StreamsLevel, Seed: 1}), Binary(update)} {
 		if r, err := g.ApplyInTerm(1, g.Index+1, EncodeEntry(1, []Command{c})); err != nil || r[0].Verdict != Done {
 			t.Fatal(r, err)

@@ -35,8 +35,8 @@ func groupsBeyondTheEnd(t *testing.T) *machine {
 		}
 	}
 	expect(t, m.inTerm(1, Binary(&consumers.BeginGeneration{Term: 1, Group: "classic", Number: 4, Roster: twoMembers()})), "")
-	expect(t, m.inTerm(1, Binary(&consumers.UpdateMembers{Term: 1, Group: "consumer", Epochs: consumers.Epochs{Group: 4, Target: 4},
-		Changed: []consumers.EpochMember{{ID: "a", Epoch: 4}}})), "")
+	expect(t, m.inTerm(1, Binary(&consumers.UpdateMembers{Term: 1, Group: "consumer", Metadata: consumers.GroupMetadata{GroupEpoch: 4, AssignmentEpoch: 4},
+		Changed: []consumers.ModernMember{{ID: "a", Epoch: 4}}})), "")
 	return m
 }
 
@@ -67,7 +67,7 @@ func TestRecoveryLowersOffsetsAndRemovesMembers(t *testing.T) {
 			t.Errorf("group %s has members: %t, and had them at %d ms", name, g.HasMembers(), g.LastMemberMs)
 		}
 	}
-	if generation, epoch := groups["classic"].Generation.Number, groups["consumer"].Members.Group; generation < 1000 || epoch < 1000 {
+	if generation, epoch := groups["classic"].Generation.Number, groups["consumer"].Members.GroupEpoch; generation < 1000 || epoch < 1000 {
 		t.Errorf("generation %d and epoch %d may have been used by the lost entries", generation, epoch)
 	}
 }
@@ -81,7 +81,7 @@ func TestRemovedClientsNeedTheirLevel(t *testing.T) {
 		m.inTerm(3, Control(KindRecover, Recover{Number: 2, Reconcile: &Reconciliation{}})) // as after an interruption
 
 		for _, g := range []*Group{m.Group, reload(t, m.Group)} {
-			if got := g.Catalog.Consumers.Groups["classic"].MayBeLostPositions("app", "/127.0.0.1", lost); got != want {
+			if got := g.Catalog.Consumers.Groups["classic"].MayPredateRecovery("app", "/127.0.0.1", lost); got != want {
 				t.Errorf("at level %d the client is remembered: %t", level, got)
 			}
 		}

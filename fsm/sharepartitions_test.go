@@ -44,14 +44,14 @@ func TestQueuesFollowTheirPartition(t *testing.T) {
 
 // sharesState has all that ShareLevel adds, after each of it was refused below.
 func sharesState(t testing.TB) *Group {
-	member := consumers.EpochMember{ID: "m", Epoch: 1, Target: []TP{jobs}}
+	member := consumers.ModernMember{ID: "m", Epoch: 1, Target: []TP{jobs}}
 	cmds := []Command{
 		Control(KindAlterShareOffsets, consumers.AlterShareOffsets{Term: 3, Group: []byte("s"), Starts: []consumers.StartOffset{{TP: jobs, Offset: 7}}}),
-		Binary(&consumers.UpdateMembers{Term: 3, Group: "joined", Of: consumers.OfShareGroup, Epochs: consumers.Epochs{Group: 2, Target: 2}, Changed: []consumers.EpochMember{member}}),
+		Binary(&consumers.UpdateMembers{Term: 3, Group: "joined", Type: consumers.ShareGroupUpdate, Metadata: consumers.GroupMetadata{GroupEpoch: 2, AssignmentEpoch: 2}, Changed: []consumers.ModernMember{member}}),
 		Control(KindAlterGroupConfig, consumers.GroupConfig{Group: []byte("s"), Set: map[string]string{"a": "1", "b": "2"}}),
 	}
 	member.Classic = &consumers.Classic{SessionMs: 9, Protocols: []consumers.OfferedProtocol{{Name: "range", Metadata: []byte{1}}}}
-	cmds = append(cmds, Binary(&consumers.UpdateMembers{Term: 3, Group: "c", Of: consumers.FromClassic, Epochs: consumers.Epochs{Group: 1}, Changed: []consumers.EpochMember{member}}))
+	cmds = append(cmds, Binary(&consumers.UpdateMembers{Term: 3, Group: "c", Type: consumers.ClassicGroupUpgrade, Metadata: consumers.GroupMetadata{GroupEpoch: 1}, Changed: []consumers.ModernMember{member}}))
 	g := inTerm(t, NewGroup(CatalogGroup), Done, Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: ShareLevel - 1, Seed: seedA}),
 		Control(KindCreateTopic, CreateTopic{Name: "jobs", Partitions: 1, Groups: 1}), openJobs, Binary(&consumers.BeginGeneration{Term: 3, Group: "c", Number: 1, Roster: twoMembers()}))
 	g = inTerm(t, inTerm(t, g, Rejected, cmds...), Done, Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: ShareLevel}))
@@ -67,7 +67,7 @@ func TestShareGroupsInTheCatalog(t *testing.T) {
 			t.Errorf("%v begins at %+v, want %d", k, start, want)
 		}
 	}
-	g = inTerm(t, g, Rejected, Binary(&consumers.BeginGeneration{Term: 3, Group: "s", Number: 9}), Binary(&consumers.UpdateMembers{Term: 3, Group: "s", Epochs: consumers.Epochs{Group: 9, Target: 9}}))
+	g = inTerm(t, g, Rejected, Binary(&consumers.BeginGeneration{Term: 3, Group: "s", Number: 9}), Binary(&consumers.UpdateMembers{Term: 3, Group: "s", Metadata: consumers.GroupMetadata{GroupEpoch: 9, AssignmentEpoch: 9}}))
 	if g = inTerm(t, g, Done, Control(KindDeleteTopic, DeleteTopic{Topic: 1})); g.Catalog.Consumers.Shared("s") == nil || len(g.Catalog.Consumers.Shared("s")) > 0 {
 		t.Errorf("without its topic the share group has %v", g.Catalog.Consumers.Shared("s"))
 	}

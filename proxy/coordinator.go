@@ -29,7 +29,7 @@ type Coordinator interface {
 	DescribeConsumer(group string) (d kmsg.ConsumerGroupDescribeResponseGroup, known bool)
 	Delete(group string, done func(code int16))
 
-	MayFetch(group, member string, epoch int32) int16
+	ValidateOffsetFetch(group, member string, epoch int32) int16
 	// Commit calls done with one code for the whole request, or with one for each offset.
 	Commit(req *kmsg.OffsetCommitRequest, from Sender, retentionMs int64, offsets []OffsetToCommit, done func(code int16, each []int16))
 	// DeleteOffsets skips the topics that members subscribe to, and reports them in subscribed.

@@ -79,11 +79,11 @@ func doctorCommand() *cobra.Command {
 				return failed(showFindings(cmd.OutOrStdout(), output, cfg, doctor.ExamineWitness(ctx, cfg)))
 			}
 			if _, err := exec.LookPath("docker"); err == nil && running.Addr == "" { // absent inside the node's container
-				if running.Addr, running.Name, err = setup.FindContainer(ctx, container.Docker, cfg, effective.File, running.CommandConfig); err != nil {
+				if running.Addr, running.TLSServerName, err = setup.FindContainer(ctx, container.Docker, cfg, effective.File, running.CommandConfig); err != nil {
 					return failed(err)
 				}
 			}
-			bc, err := running.Find(ctx, cfg)
+			bc, err := running.ConfigIfMigrationPending(ctx, cfg)
 			if err != nil {
 				return err
 			}
@@ -95,7 +95,7 @@ func doctorCommand() *cobra.Command {
 				return failed(showFindings(cmd.OutOrStdout(), output, cfg, found))
 			}
 			running.InContainer = setup.MovesContainer(cfg, effective.File)
-			running.CutOff = func(ctx context.Context) error { return tryCutOff(ctx, effective) }
+			running.CheckCutOff = func(ctx context.Context) error { return tryCutOff(ctx, effective) }
 			found, err := running.ExamineBeforeMigration(ctx, cfg, *bc, cmd.ErrOrStderr())
 			return failed(cmp.Or(err, showFindings(cmd.OutOrStdout(), output, cfg, found)))
 		},

@@ -42,7 +42,7 @@ still running.`,
 
 			ctx, cancel := interruptible()
 			defer cancel()
-			helper.Alive = feedWatchdog()
+			helper.OnProgress = feedWatchdog()
 			helper.Run(ctx)
 			return nil
 		},

@@ -23,7 +23,7 @@ func limitMemory(budget configs.Size) (followState func(bytes int)) {
 	m, _ := doctor.ReadMemory(os.DirFS("/")) // if this is not Linux, only the budget limits
 	var current configs.Size
 	followState = func(bytes int) {
-		if goal := memoryGoal(budget, configs.Size(bytes), configs.Size(m.Limit)); goal != current {
+		if goal := memoryGoal(budget, configs.Size(bytes), configs.Size(m.LimitBytes)); goal != current {
 			current = goal
 			debug.SetMemoryLimit(int64(goal)) // it stops the world
 		}

@@ -87,7 +87,7 @@ func addedByTheOperator(s *harness.Site) {
 	signal(syscall.SIGSTOP, ofHelper)(s, 2)
 	harness.RunOn(t, m, "ip address flush dev eth0 to 192.0.2.11; ip address add 192.0.2.11/32 dev eth0")
 	signal(syscall.SIGCONT, ofHelper)(s, 2)
-	awaitStatus(s.Node(2), t, "that is already this machine's own address")
+	awaitStatus(s.Node(2), t, "already one of this machine's own addresses")
 	harness.Pause(t.Context(), settleWithin/2) // longer than any address lives without a renewal
 
 	harness.RunOn(t, m, "ip address del 192.0.2.11/32 dev eth0") // it fails if the address is gone

@@ -119,7 +119,7 @@ func newLockstepSide(t *testing.T) *lockstepSide {
 	s.Propose(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: scriptTopic, Partitions: 1, Groups: 1}), func(fsm.Result, error) {})
 	s.quiet()
 	s.catalog.Catalog.FeatureLevel = 2
-	settings := coordinator.Settings{MinSession: 6 * time.Second, MaxSession: 30 * time.Minute, MaxSize: math.MaxInt, MaxBytes: 8 << 20, MaxAssigned: 1 << 20}
+	settings := coordinator.Settings{MinSession: 6 * time.Second, MaxSession: 30 * time.Minute, MaxSize: math.MaxInt, MaxEntryBytes: 8 << 20, MaxAssignedPartitions: 1 << 20}
 	c, err := coordinator.New(1, nil, func() coordinator.Settings { return settings }, s, hclog.NewNullLogger())
 	if err != nil {
 		t.Fatal(err)
@@ -158,8 +158,8 @@ func (s *lockstepSide) Topics(known uint64) *coordinator.Topics {
 	return coordinator.TopicsOf(s.catalog.Catalog, known)
 }
 
-// Confirm implements coordinator.Log.
-func (s *lockstepSide) Confirm(done func(error)) { s.pending.Go(func() { done(nil) }) }
+// ConfirmLeadership implements coordinator.Log.
+func (s *lockstepSide) ConfirmLeadership(done func(error)) { s.pending.Go(func() { done(nil) }) }
 
 func (s *lockstepSide) quiet() { s.pending.Wait() }
 

@@ -14,11 +14,11 @@ import (
 // are uvarints, strings and bytes have their length before them.
 //
 //	update   number term, string group, epochs, count members: bytes of each,
-//	         count removed: string id; byte UpdateOf, unless it is 0; for a streams group see streams.go
+//	         count removed: string id; byte UpdateType, unless it is 0; for a streams group see streams.go
 //	epochs   number group epoch, number target epoch, 8 bytes hash of the topics
 //	member   string id, instance, rack, client id, client host, assignor, pattern, number
 //	         rebalance timeout, count topics: string each, count matches: string each,
-//	         number epoch, number previous epoch, byte flags (1 away, 2 waits, 4 classic, 8 streams), partitions
+//	         number epoch, number previous epoch, byte flags (1 left, 2 awaits, 4 classic, 8 streams), partitions
 //	         assigned, revoking, target, number epoch of each assigned and revoking;
 //	         if classic: number session timeout, protocols as in generationcodec.go; if streams: see streams.go
 //	partitions  count, number topic and partition each
@@ -27,16 +27,16 @@ import (
 // streams.go has for a streams group; epochs, count members: bytes of each, in the order of their ids.
 
 const (
-	memberAway    = 1
-	memberWaits   = 2
-	memberClassic = 4
-	memberStreams = 8
+	memberLeftTemporarily  = 1
+	memberAwaitsPartitions = 2
+	memberClassic          = 4
+	memberStreams          = 8
 
 	ofStreamsGroup = 2 // in a state
 
 	// The smallest encodings in bytes, by which counts are checked before memory is
 	// allocated.
-	minEpochMemberSize    = 18
+	minModernMemberSize   = 18
 	minEpochPartitionSize = 2
 )
 
@@ -44,44 +44,44 @@ const (
 func (a *UpdateMembers) Body() []byte {
 	b := binary.AppendUvarint(nil, a.Term)
 	b = codec.AppendString(b, a.Group)
-	b = a.Epochs.appendTo(b)
+	b = a.Metadata.appendTo(b)
 	b = binary.AppendUvarint(b, uint64(len(a.Changed)))
 	for i := range a.Changed {
-		b = codec.AppendBytes(b, appendEpochMember(nil, &a.Changed[i]))
+		b = codec.AppendBytes(b, appendModernMember(nil, &a.Changed[i]))
 	}
 	b = codec.AppendStrings(b, a.Removed)
-	if a.Of != OfConsumerGroup {
-		b = append(b, byte(a.Of))
+	if a.Type != ConsumerGroupUpdate {
+		b = append(b, byte(a.Type))
 	}
-	if a.Of == OfStreamsGroup {
-		b = codec.AppendString(codec.AppendBytes(b, a.Topology), a.Epochs.Shutdown)
+	if a.Type == StreamsGroupUpdate {
+		b = codec.AppendString(codec.AppendBytes(b, a.Topology), a.Metadata.ShutdownMemberID)
 	}
 	return b
 }
 
-func (e *Epochs) appendTo(b []byte) []byte {
-	b = binary.AppendUvarint(b, uint64(e.Group))
-	b = binary.AppendUvarint(b, uint64(e.Target))
-	return binary.LittleEndian.AppendUint64(b, e.Topics)
+func (e *GroupMetadata) appendTo(b []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(e.GroupEpoch))
+	b = binary.AppendUvarint(b, uint64(e.AssignmentEpoch))
+	return binary.LittleEndian.AppendUint64(b, e.TopicsHash)
 }
 
-func appendEpochMember(b []byte, m *EpochMember) []byte {
+func appendModernMember(b []byte, m *ModernMember) []byte {
 	for _, s := range []string{m.ID, m.Instance, m.Rack, m.ClientID, m.ClientHost, m.Assignor, m.Pattern} {
 		b = codec.AppendString(b, s)
 	}
 	b = binary.AppendUvarint(b, uint64(m.RebalanceMs))
-	b = codec.AppendStrings(codec.AppendStrings(b, m.Topics), m.Matches)
+	b = codec.AppendStrings(codec.AppendStrings(b, m.Topics), m.MatchedTopics)
 	b = binary.AppendUvarint(b, uint64(m.Epoch))
-	b = binary.AppendUvarint(b, uint64(m.Previous))
-	b = append(b, codec.Flag(m.Away)*memberAway|codec.Flag(m.Waits)*memberWaits|codec.Flag(m.Classic != nil)*memberClassic|
-		codec.Flag(m.Streams != nil)*memberStreams)
+	b = binary.AppendUvarint(b, uint64(m.PreviousEpoch))
+	b = append(b, codec.Flag(m.LeftTemporarily)*memberLeftTemporarily|codec.Flag(m.AwaitsPartitions)*memberAwaitsPartitions|
+		codec.Flag(m.Classic != nil)*memberClassic|codec.Flag(m.Streams != nil)*memberStreams)
 	for _, partitions := range [][]partlog.TP{m.Assigned, m.Revoking, m.Target} {
 		b = binary.AppendUvarint(b, uint64(len(partitions)))
 		for _, tp := range partitions {
 			b = tp.AppendTo(b)
 		}
 	}
-	for _, epoch := range m.SinceEpoch {
+	for _, epoch := range m.AssignedEpochs {
 		b = binary.AppendUvarint(b, uint64(epoch))
 	}
 	if c := m.Classic; c != nil {
@@ -98,56 +98,56 @@ func ReadUpdateMembers(r *codec.Reader) *UpdateMembers {
 	a := new(UpdateMembers)
 	a.Term = r.Number("term", math.MaxUint64)
 	a.Group = r.String("consumer group")
-	a.Epochs = readEpochs(r)
-	for range r.Each("members", minEpochMemberSize) {
+	a.Metadata = readGroupMetadata(r)
+	for range r.Each("members", minModernMemberSize) {
 		raw := r.Sized("member")
-		a.Changed, a.encoded = append(a.Changed, readEpochMemberIn(r, raw)), append(a.encoded, raw)
+		a.Changed, a.encoded = append(a.Changed, readModernMemberIn(r, raw)), append(a.encoded, raw)
 	}
 	a.Removed = r.Strings("removed member")
-	if len(r.Rest) > 0 && r.Rest[0] != byte(OfConsumerGroup) {
-		a.Of = UpdateOf(r.Number("kind of update", uint64(OfStreamsGroup)))
+	if len(r.Rest) > 0 && r.Rest[0] != byte(ConsumerGroupUpdate) {
+		a.Type = UpdateType(r.Number("kind of update", uint64(StreamsGroupUpdate)))
 	}
-	if a.Of == OfStreamsGroup {
-		a.Topology, a.Epochs.Shutdown = r.Owned("topology"), r.String("member")
+	if a.Type == StreamsGroupUpdate {
+		a.Topology, a.Metadata.ShutdownMemberID = r.Owned("topology"), r.String("member")
 	}
 	for i := range a.Changed {
-		checkMember(r, &a.Changed[i], a.Of == OfStreamsGroup)
+		checkMember(r, &a.Changed[i], a.Type == StreamsGroupUpdate)
 	}
 	return a
 }
 
-func readEpochs(r *codec.Reader) (e Epochs) {
-	if e.Group = r.Int31("epoch"); e.Group == 0 {
+func readGroupMetadata(r *codec.Reader) (e GroupMetadata) {
+	if e.GroupEpoch = r.Int31("epoch"); e.GroupEpoch == 0 {
 		r.Fail("members without an epoch")
 	}
-	if e.Target = r.Int31("target epoch"); e.Target > e.Group {
-		r.Fail("targets of epoch %d, the consumer group is in %d", e.Target, e.Group)
+	if e.AssignmentEpoch = r.Int31("target epoch"); e.AssignmentEpoch > e.GroupEpoch {
+		r.Fail("targets of epoch %d, the consumer group is in %d", e.AssignmentEpoch, e.GroupEpoch)
 	}
-	e.Topics = r.Uint64("hash of topics")
+	e.TopicsHash = r.Uint64("hash of topics")
 	return e
 }
 
-// readEpochMemberIn decodes a member whose bytes r has read.
-func readEpochMemberIn(r *codec.Reader, raw []byte) EpochMember {
-	m, err := codec.ReadWhole(raw, readEpochMember)
+// readModernMemberIn decodes a member whose bytes r has read.
+func readModernMemberIn(r *codec.Reader, raw []byte) ModernMember {
+	m, err := codec.ReadWhole(raw, readModernMember)
 	if err != nil {
 		r.Fail("%v", err)
 	}
 	return m
 }
 
-func readEpochMember(r *codec.Reader) (m EpochMember) {
+func readModernMember(r *codec.Reader) (m ModernMember) {
 	for _, s := range []*string{&m.ID, &m.Instance, &m.Rack, &m.ClientID, &m.ClientHost, &m.Assignor, &m.Pattern} {
 		*s = r.String("member")
 	}
 	m.RebalanceMs = r.Int31("rebalance timeout")
-	m.Topics, m.Matches = r.Strings("topic"), r.Strings("match")
-	m.Epoch, m.Previous = r.Int31("epoch"), r.Int31("previous epoch")
-	flags := r.Number("flags", memberAway|memberWaits|memberClassic|memberStreams)
-	m.Away, m.Waits = flags&memberAway != 0, flags&memberWaits != 0
+	m.Topics, m.MatchedTopics = r.Strings("topic"), r.Strings("match")
+	m.Epoch, m.PreviousEpoch = r.Int31("epoch"), r.Int31("previous epoch")
+	flags := r.Number("flags", memberLeftTemporarily|memberAwaitsPartitions|memberClassic|memberStreams)
+	m.LeftTemporarily, m.AwaitsPartitions = flags&memberLeftTemporarily != 0, flags&memberAwaitsPartitions != 0
 	m.Assigned, m.Revoking, m.Target = readPartitions(r), readPartitions(r), readPartitions(r)
 	for range len(m.Assigned) + len(m.Revoking) {
-		m.SinceEpoch = append(m.SinceEpoch, r.Int31("epoch of a partition"))
+		m.AssignedEpochs = append(m.AssignedEpochs, r.Int31("epoch of a partition"))
 	}
 	if flags&memberClassic != 0 {
 		m.Classic = &Classic{r.Int31("session timeout"), readProtocols(r)}
@@ -174,16 +174,16 @@ func readPartitions(r *codec.Reader) (all []partlog.TP) {
 }
 
 // appendTo encodes the members of a state; m may be nil.
-func (m *EpochMembers) appendTo(b []byte) []byte {
+func (m *ModernMembers) appendTo(b []byte) []byte {
 	switch {
 	case m == nil:
 		return append(b, 0)
 	case m.Topology == nil:
 		b = append(b, 1)
 	default:
-		b = codec.AppendString(codec.AppendBytes(append(b, ofStreamsGroup), m.Topology), m.Shutdown)
+		b = codec.AppendString(codec.AppendBytes(append(b, ofStreamsGroup), m.Topology), m.ShutdownMemberID)
 	}
-	b = m.Epochs.appendTo(b)
+	b = m.GroupMetadata.appendTo(b)
 	b = binary.AppendUvarint(b, uint64(len(m.members)))
 	for _, id := range slices.Sorted(maps.Keys(m.members)) {
 		b = codec.AppendBytes(b, m.members[id].raw)
@@ -192,23 +192,23 @@ func (m *EpochMembers) appendTo(b []byte) []byte {
 }
 
 // readEpochMembers reads what appendTo wrote. The result does not alias the input.
-func readEpochMembers(r *codec.Reader, env Env) *EpochMembers {
+func readEpochMembers(r *codec.Reader, env Env) *ModernMembers {
 	kind := r.Number("type of members", 1+uint64(codec.Flag(env.Streams)))
 	if kind == 0 {
 		return nil
 	}
-	m, shutdown := &EpochMembers{members: make(map[string]encodedMember)}, ""
+	m, shutdown := &ModernMembers{members: make(map[string]encodedMember)}, ""
 	if kind == ofStreamsGroup {
 		if m.Topology, shutdown = r.Owned("topology"), r.String("member"); len(m.Topology) == 0 {
 			r.Fail("a streams group without a topology")
 		}
 	}
-	m.Epochs = readEpochs(r)
-	m.Shutdown = shutdown
+	m.GroupMetadata = readGroupMetadata(r)
+	m.ShutdownMemberID = shutdown
 	last := ""
-	for range r.Each("members", minEpochMemberSize) {
+	for range r.Each("members", minModernMemberSize) {
 		raw := r.Owned("member")
-		member := readEpochMemberIn(r, raw)
+		member := readModernMemberIn(r, raw)
 		checkMember(r, &member, kind == ofStreamsGroup)
 		id := member.ID
 		if id <= last {

@@ -142,11 +142,11 @@ type Group struct {
 	LastMemberMs int64 // the replicated clock when the consumer group last had members; 0: never
 	Offsets      map[partlog.TP]CommittedOffset
 
-	Generation *Generation   // of the classic protocol; nil if there was none since CoordinatorLevel
-	Members    *EpochMembers // of the consumer protocol; nil if the last members used the classic one
-	Shared     SharedTopics  // nil unless it is a share group, which always has Members
+	Generation *Generation    // of the classic protocol; nil if there was none since CoordinatorLevel
+	Members    *ModernMembers // of the consumer protocol; nil if the last members used the classic one
+	Shared     SharedTopics   // nil unless it is a share group, which always has Members
 
-	removed []string // sorted: the clients that a recovery has removed, until a member joins; see MayBeLostPositions
+	removed []string // sorted: the clients that a recovery has removed, until a member joins; see MayPredateRecovery
 }
 
 // HasMembers says whether a consumer group has members.
@@ -177,7 +177,7 @@ func (g *Group) size() int {
 		n += len(g.Generation.roster) + len(g.Generation.assignments)
 	}
 	if g.Members != nil {
-		n += topologyFactor*len(g.Members.Topology) + len(g.Members.Shutdown)
+		n += topologyFactor*len(g.Members.Topology) + len(g.Members.ShutdownMemberID)
 		for id, m := range g.Members.members {
 			n += 8 + len(id) + len(m.raw) + m.decoded
 		}

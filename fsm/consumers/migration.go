@@ -6,10 +6,10 @@ import (
 	"lockstep/fsm/codec"
 )
 
-// While a consumer group migrates between protocols, its classic members are stored as EpochMembers too. UpdateMembers with
-// FromClassic upgrades the group, and ResumeGeneration downgrades it.
+// While a consumer group migrates between protocols, its classic members are stored as ModernMembers too. UpdateMembers with
+// ClassicGroupUpgrade upgrades the group, and ResumeGeneration downgrades it.
 
-// Classic holds the GroupMember fields that a classic member keeps as an EpochMember.
+// Classic holds the GroupMember fields that a classic member keeps as an ModernMember.
 type Classic struct {
 	SessionMs int32
 	Protocols []OfferedProtocol
@@ -33,7 +33,7 @@ func ReadResumeGeneration(r *codec.Reader) *ResumeGeneration {
 
 func (s *State) resumeGeneration(env Env, a *ResumeGeneration) Result {
 	g, size := s.Groups[a.Group], len(a.Roster.Members)
-	if !env.Shares || g == nil || g.Of() != OfConsumerGroup || size == 0 || g.Members.Size() != size || len(a.Assignments) != size || g.Members.Group != a.Number {
+	if !env.Shares || g == nil || g.UpdateType() != ConsumerGroupUpdate || size == 0 || g.Members.Size() != size || len(a.Assignments) != size || g.Members.GroupEpoch != a.Number {
 		return rejected(kerr.IllegalGeneration.Code, "the consumer group does not have %d members in epoch %d", size, a.Number)
 	}
 	g.Members, g.LastMemberMs = nil, env.ClockMs

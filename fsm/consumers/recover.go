@@ -75,12 +75,12 @@ func (g *Group) noteRemovedClients() {
 
 func clientKey(id, host string) string { return host + " " + id }
 
-// MayBeLostPositions reports whether a commit that names no member may carry positions from before a recovery. That is so if the
+// MayPredateRecovery reports whether a commit that names no member may carry positions from before a recovery. That is so if the
 // recovery has removed a member with this client id and host, nobody has joined since, and the commit moves an offset forward.
 //
 // An empty group accepts such commits, because tools send them. But aiokafka also sends one before it joins again, and would then
 // skip the new records that have got the offsets of lost ones. g may be nil.
-func (g *Group) MayBeLostPositions(clientID, host string, offsets []OffsetToCommit) bool {
+func (g *Group) MayPredateRecovery(clientID, host string, offsets []OffsetToCommit) bool {
 	if g == nil || len(g.removed) == 0 || !slices.Contains(g.removed, clientKey(clientID, host)) {
 		return false
 	}
@@ -93,8 +93,8 @@ func (g *Group) removeMembers() {
 		g.Generation = &Generation{Number: skipEpochs(old.Number), roster: appendRoster(nil, &Roster{ProtocolType: roster.ProtocolType})}
 	}
 	if old := g.Members; old != nil {
-		epoch := skipEpochs(old.Group)
-		g.Members = &EpochMembers{Epochs: Epochs{Group: epoch, Target: epoch}, Topology: old.Topology, members: make(map[string]encodedMember)}
+		epoch := skipEpochs(old.GroupEpoch)
+		g.Members = &ModernMembers{GroupMetadata: GroupMetadata{GroupEpoch: epoch, AssignmentEpoch: epoch}, Topology: old.Topology, members: make(map[string]encodedMember)}
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"lockstep/fsm/sharestate"
 )
 
-// A share group has EpochMembers, and no committed offsets. Its progress is in the partitions' own Raft groups (package
+// A share group has ModernMembers, and no committed offsets. Its progress is in the partitions' own Raft groups (package
 // sharestate). The catalog says which share-partitions it has, and where they begin.
 
 // MaxSharePartitions limits the share-partitions of all share groups together. Each stores a copy of its group's name, so it
@@ -109,7 +109,7 @@ func (s *State) shareGroup(env Env, name string) (*Group, Result) {
 		return nil, rejected(kerr.InvalidGroupID.Code, "the name of a share group has 1 to %d bytes", MaxGroupID)
 	case !s.Has(name):
 		s.Groups[name] = &Group{Offsets: make(map[partlog.TP]CommittedOffset), Shared: make(SharedTopics),
-			Members: &EpochMembers{Epochs: Epochs{Group: 1, Target: 1}, members: make(map[string]encodedMember)}}
+			Members: &ModernMembers{GroupMetadata: GroupMetadata{GroupEpoch: 1, AssignmentEpoch: 1}, members: make(map[string]encodedMember)}}
 	case s.Shared(name) == nil:
 		return nil, otherType()
 	}
@@ -128,7 +128,7 @@ func (ts SharedTopics) add(env Env, tp partlog.TP) bool {
 }
 
 // addTargets adds the topics of the members' target assignments to the share group.
-func (ts SharedTopics) addTargets(env Env, members []EpochMember) {
+func (ts SharedTopics) addTargets(env Env, members []ModernMember) {
 	for i := range members {
 		for _, tp := range members[i].Target {
 			ts.add(env, tp)

@@ -9,7 +9,7 @@ import (
 	"lockstep/fsm/codec"
 )
 
-// A streams group (KIP-1071) has EpochMembers and a topology. Only the coordinator decodes the topology, and maps a member's
+// A streams group (KIP-1071) has ModernMembers and a topology. Only the coordinator decodes the topology, and maps a member's
 // partitions to tasks. The encoding:
 //
 //	of a group   bytes topology, string the member that asked for a shutdown
@@ -32,25 +32,25 @@ type Endpoint struct {
 // Tag is one of Kafka Streams' client.tag configs.
 type Tag struct{ Key, Value string }
 
-// Of returns the kind of update that changes a group's Members.
-func (g *Group) Of() UpdateOf {
+// UpdateType returns the kind of update that changes a group's Members.
+func (g *Group) UpdateType() UpdateType {
 	switch {
 	case g.Shared != nil:
-		return OfShareGroup
+		return ShareGroupUpdate
 	case g.Members != nil && g.Members.Topology != nil:
-		return OfStreamsGroup
+		return StreamsGroupUpdate
 	}
-	return OfConsumerGroup
+	return ConsumerGroupUpdate
 }
 
 // topologyAfter returns a group's topology after an update, nil if it is no streams group then. A group changes
 // its type only while it has no members.
 func (g *Group) topologyAfter(env Env, a *UpdateMembers) ([]byte, Result) {
-	streams, occupied := a.Of == OfStreamsGroup, g.Members.Size() > 0
+	streams, occupied := a.Type == StreamsGroupUpdate, g.Members.Size() > 0
 	switch {
 	case streams && !env.Streams:
 		return nil, rejected(kerr.InvalidRequest.Code, "not every node knows streams groups yet")
-	case occupied && streams != (g.Of() == OfStreamsGroup):
+	case occupied && streams != (g.UpdateType() == StreamsGroupUpdate):
 		return nil, otherType()
 	case occupied:
 		return g.Members.Topology, Result{}
@@ -79,7 +79,7 @@ func readStreamsMember(r *codec.Reader) *StreamsMember {
 }
 
 // checkMember fails unless all members of a streams group, and only they, have a StreamsMember.
-func checkMember(r *codec.Reader, m *EpochMember, streams bool) {
+func checkMember(r *codec.Reader, m *ModernMember, streams bool) {
 	if (m.Streams != nil) != streams {
 		r.Fail("member %q is of another type than its group", m.ID)
 	}

@@ -31,10 +31,10 @@ func (a *Adopter) handBackShares(ctx context.Context, ignoreMembers bool, r *Lea
 	a.node.Catalog().Read(func(g *fsm.Group) {
 		configs = maps.Clone(g.Catalog.Consumers.Configs)
 		for name, group := range g.Catalog.Consumers.Groups {
-			if group.Of() != consumers.OfConsumerGroup { // a consumer group's configs may never have been imported
+			if group.UpdateType() != consumers.ConsumerGroupUpdate { // a consumer group's configs may never have been imported
 				ours[name] = true
 			}
-			if group.Of() == consumers.OfShareGroup {
+			if group.UpdateType() == consumers.ShareGroupUpdate {
 				occupied[name] = group.HasMembers() && !ignoreMembers
 			}
 		}

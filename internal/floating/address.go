@@ -15,14 +15,14 @@ const (
 	// An address is free if this many probes in a row get no response.
 	probeCount    = 3
 	probeInterval = 50 * time.Millisecond
-	// An address in use is probed often at first, because its holder may be about to release it, and slowly after occupiedAfter.
+	// An address in use is probed often at first, because its holder may be about to release it, and slowly after occupantThreshold.
 	fastRetryInterval = 200 * time.Millisecond
 	slowRetryInterval = time.Second
-	occupiedAfter     = 3 * time.Second
+	occupantThreshold = 3 * time.Second
 
 	// A holder renews the address and probes at this interval. Some switches disable a port at 15 ARP packets a second.
 	renewInterval = time.Second
-	// A new holder announces at each renewal, and later at this interval: after a network partition, ARP caches may be stale.
+	// A new holder announces at each renewal. It later announces at this interval, in case a network partition has left stale ARP caches.
 	announceInterval = 5 * time.Second
 
 	// standInLifetime is how long the kernel keeps another node's address without a renewal.
@@ -34,7 +34,7 @@ const (
 	releaseDelay = 200 * time.Millisecond
 )
 
-// resetDelays are the times of the attempts to reset stale connections. Linux responds to at most one such segment in 0.5 s.
+// resetDelays says when to try to reset stale connections. The tries are spaced, because Linux responds to one SYN-ACK in 0.5 s at most.
 var resetDelays = []time.Duration{0, 600 * time.Millisecond, 1500 * time.Millisecond, 3 * time.Second}
 
 // ErrNoCarrier is returned when the interface in an address's subnet is down, or has lost its cable or its switch.
@@ -51,7 +51,7 @@ type link interface {
 	// add puts the address on the interface, or renews it. A lifetime of 0 is unlimited.
 	add(lifetime time.Duration) error
 	remove() error
-	// probe asks whether another machine has the address. A response arrives as a claim.
+	// probe asks whether another machine has the address. A response arrives on the channel Helper.claims.
 	probe() error
 	// announce tells the subnet that the address belongs to the given MAC address, or to this machine if that is nil.
 	announce(mac net.HardwareAddr) error
@@ -68,57 +68,57 @@ type claim struct {
 // address is the helper's state for one floating address. Only the goroutine of Helper.Run uses it.
 type address struct {
 	addr  netip.Addr
-	own   bool
+	isOwn bool
 	ports []uint16 // the ports of the node's listeners
 	log   hclog.Logger
 	// open finds the interface, and reports whether it has the address already.
 	open func() (l link, present bool, err error)
 
 	link      link // nil if it is not open
-	unusable  string
+	linkError string
 	checkedAt time.Time
 	// firstSubnet is the subnet of the first link that was opened. If that interface loses its own address, another interface with a
 	// wider subnet may seem to fit, but the clients would not reach it.
 	firstSubnet netip.Prefix
 
 	phase       phase
-	phaseSince  time.Time
-	nextStep    time.Time
+	phaseStart  time.Time
+	nextStepAt  time.Time
 	probesSent  int // probes in a row without a response
 	renewedAt   time.Time
 	announcedAt time.Time
-	// redirected is set once the next holder has been announced in this phase. It prevents a loop: with IPv6, the machine receives its
+	// nextHolderAnnounced allows one announcement of the next holder per phase. It prevents a loop: with IPv6, the machine receives its
 	// own announcement as another claim.
-	redirected bool
+	nextHolderAnnounced bool
 
 	conflict conflict
-	// lastOccupant is kept after the conflict ends, because a machine that has stopped responding may only be restarting.
+	// lastOccupant is the occupant's MAC address. It outlasts the conflict, because an unresponsive machine may only be restarting.
 	lastOccupant string
-	stale        staleConnections
+	staleConns   staleConnections
 }
 
 // conflict records a series of claims of the address by another machine.
 type conflict struct {
-	mac         net.HardwareAddr // nil if there is no conflict
-	first, last time.Time
+	mac             net.HardwareAddr // nil if there is no conflict
+	firstAt, lastAt time.Time
 }
 
-func (c conflict) duration() time.Duration { return c.last.Sub(c.first) }
+func (c conflict) duration() time.Duration { return c.lastAt.Sub(c.firstAt) }
 
 // staleConnections are the client connections of the address's previous holder, which this machine must reset.
 type staleConnections struct {
-	expected bool // the node may send them only once each time the address is taken
-	all      []connection
-	since    time.Time
-	attempts int
+	acceptsList bool // true from when the address is taken until the node has sent the list
+	conns       []connection
+	start       time.Time
+	attempts    int
 }
 
 func (a *address) status() addressStatus {
-	s := addressStatus{Phase: a.phase, Unusable: a.unusable, LastOccupant: a.lastOccupant}
+	s := addressStatus{Phase: a.phase, LinkError: a.linkError, LastOccupant: a.lastOccupant}
 	if a.link != nil {
 		s.HardwareAddrs = a.link.hardwareAddrs()
 	}
-	if a.phase != held && a.conflict.duration() >= occupiedAfter {
+	if a.phase != held && a.conflict.duration() >= occupantThreshold {
 		s.Occupant = a.conflict.mac.String()
 	}
 	return s
@@ -126,10 +126,10 @@ func (a *address) status() addressStatus {
 
 // step does the work that is due, and returns when it should be called again.
 func (a *address) step(now time.Time, wanted, takeBack bool) time.Time {
-	if now.Sub(a.conflict.last) > 3*renewInterval {
+	if now.Sub(a.conflict.lastAt) > 3*renewInterval {
 		a.conflict = conflict{}
 	}
-	if a.link == nil && !now.Before(a.nextStep) {
+	if a.link == nil && !now.Before(a.nextStepAt) {
 		a.reopen(now)
 	}
 
@@ -139,20 +139,20 @@ func (a *address) step(now time.Time, wanted, takeBack bool) time.Time {
 		a.stepFree(now, wanted, takeBack)
 	case a.phase == held:
 		a.stepHeld(now, wanted)
-	case !now.Before(a.nextStep):
+	case !now.Before(a.nextStepAt):
 		a.remove(now)
 	}
 
-	if next, pending := a.resetStaleConnections(now); pending && next.Before(a.nextStep) {
+	if next, pending := a.resetStaleConnections(now); pending && next.Before(a.nextStepAt) {
 		return next
 	}
-	return a.nextStep
+	return a.nextStepAt
 }
 
 func (a *address) reopen(now time.Time) {
 	l, present, err := a.open()
 	if err != nil {
-		a.fail(now, err)
+		a.closeAfterError(now, err)
 		return
 	}
 
@@ -161,33 +161,33 @@ func (a *address) reopen(now time.Time) {
 		a.firstSubnet = l.subnet()
 	}
 	if l.subnet().Bits() < a.firstSubnet.Bits() {
-		a.fail(now, fmt.Errorf("no network interface of this machine is in its subnet %s any more, only in the wider %s",
+		a.closeAfterError(now, fmt.Errorf("no network interface of this machine is in its subnet %s any more, only in the wider %s",
 			a.firstSubnet, l.subnet()))
 		return
 	}
 
-	a.unusable = ""
+	a.linkError = ""
 	if present { // an earlier helper left the address on the interface
 		a.enterPhase(held, now, 0)
 		a.renewedAt = now
 	}
 }
 
-// checkLink reports whether the interface can have the address, and calls fail if not. The address must be removed in that case,
-// because NetworkManager does not reconfigure an interface that still has an address from another program.
+// checkLink reports whether the interface can have the address, and calls closeAfterError if not. The address must be removed in that
+// case, because NetworkManager does not reconfigure an interface that still has an address from another program.
 func (a *address) checkLink(now time.Time) bool {
 	a.checkedAt = now
 	err := a.link.check()
 	if err != nil {
-		a.fail(now, err)
+		a.closeAfterError(now, err)
 	}
 	return err == nil
 }
 
-// fail removes the address and closes the link, which step reopens later. It skips the leaving phase: clients would not see their
-// connections close, and the next holder resets only the connections that the node still lists as open.
-func (a *address) fail(now time.Time, err error) {
-	if a.unusable != err.Error() {
+// closeAfterError removes the address and closes the link, which step reopens later. It skips the releasing phase, in which the node would
+// close its connections. Clients would not see that over a broken link, and the next holder resets only connections that are still open.
+func (a *address) closeAfterError(now time.Time, err error) {
+	if a.linkError != err.Error() {
 		a.log.Warn("cannot use a floating address", "error", err, "next", "see docs/operating/floating-addresses.md")
 	}
 	if a.link != nil {
@@ -195,39 +195,39 @@ func (a *address) fail(now time.Time, err error) {
 		a.link.close()
 	}
 
-	a.link, a.unusable = nil, err.Error()
+	a.link, a.linkError = nil, err.Error()
 	a.enterPhase(free, now, slowRetryInterval)
 }
 
 func (a *address) enterPhase(p phase, now time.Time, delay time.Duration) {
-	a.phase, a.phaseSince, a.nextStep = p, now, now.Add(delay)
-	a.probesSent, a.redirected, a.stale = 0, false, staleConnections{}
+	a.phase, a.phaseStart, a.nextStepAt = p, now, now.Add(delay)
+	a.probesSent, a.nextHolderAnnounced, a.staleConns = 0, false, staleConnections{}
 }
 
 func (a *address) stepFree(now time.Time, wanted, takeBack bool) {
 	switch {
 	case !wanted:
 		a.probesSent = 0
-		if now.Sub(a.checkedAt) >= renewInterval { // the node must offer to stand in only while the interface works
+		if now.Sub(a.checkedAt) >= renewInterval { // keep checking: the node may offer to stand in only while the link works
 			a.checkLink(now)
 		}
-	case takeBack && a.own:
+	case takeBack && a.isOwn:
 		a.take(now)
-	case now.Before(a.nextStep):
+	case now.Before(a.nextStepAt):
 	case a.probesSent == probeCount:
 		a.take(now)
 	case a.checkLink(now): // without a carrier, a probe that gets no response proves nothing
 		a.probesSent++
-		a.nextStep = now.Add(probeInterval)
+		a.nextStepAt = now.Add(probeInterval)
 		if err := a.link.probe(); err != nil {
-			a.fail(now, err)
+			a.closeAfterError(now, err)
 		}
 	}
 }
 
 func (a *address) take(now time.Time) {
 	a.enterPhase(held, now, 0)
-	a.conflict, a.lastOccupant, a.stale.expected = conflict{}, "", true
+	a.conflict, a.lastOccupant, a.staleConns.acceptsList = conflict{}, "", true
 	if a.renew(now) {
 		a.log.Info("took a floating address")
 	}
@@ -237,9 +237,9 @@ func (a *address) stepHeld(now time.Time, wanted bool) {
 	switch {
 	case !wanted:
 		a.startRelease(now, "the node no longer requests the address, or does not respond")
-	case !a.own && now.Sub(a.renewedAt) >= standInLifetime: // this process was frozen
+	case !a.isOwn && now.Sub(a.renewedAt) >= standInLifetime: // this process was frozen, so the address has expired
 		a.startRelease(now, "the helper did not renew the address in time")
-	case !now.Before(a.nextStep):
+	case !now.Before(a.nextStepAt):
 		a.renew(now)
 	}
 }
@@ -252,17 +252,17 @@ func (a *address) renew(now time.Time) bool {
 	}
 
 	lifetime := standInLifetime
-	if a.own {
+	if a.isOwn {
 		lifetime = 0
 	}
 	if err := a.link.add(lifetime); err != nil {
-		a.fail(now, err)
+		a.closeAfterError(now, err)
 		return false
 	}
-	a.renewedAt, a.nextStep = now, now.Add(renewInterval)
+	a.renewedAt, a.nextStepAt = now, now.Add(renewInterval)
 
 	// Errors are ignored, because the announcement and the probe are both repeated.
-	if now.Sub(a.phaseSince) < announceInterval || now.Sub(a.announcedAt) >= announceInterval {
+	if now.Sub(a.phaseStart) < announceInterval || now.Sub(a.announcedAt) >= announceInterval {
 		a.announcedAt = now
 		_ = a.link.announce(nil)
 	}
@@ -270,16 +270,16 @@ func (a *address) renew(now time.Time) bool {
 	return true
 }
 
-// startRelease enters the leaving phase. It probes for the next holder, in order to announce that machine even if its helper is dead.
+// startRelease enters the releasing phase. It probes for the next holder, so that it can announce a holder whose own helper is dead.
 func (a *address) startRelease(now time.Time, reason string) {
 	a.log.Info("giving up a floating address", "why", reason)
-	a.enterPhase(leaving, now, releaseDelay)
+	a.enterPhase(releasing, now, releaseDelay)
 	_ = a.link.probe() // if this fails, the next holder normally announces itself
 }
 
 func (a *address) remove(now time.Time) {
 	if err := a.link.remove(); err != nil {
-		a.fail(now, err)
+		a.closeAfterError(now, err)
 		return
 	}
 	a.enterPhase(free, now, 0)
@@ -291,17 +291,17 @@ func (a *address) handleClaim(now time.Time, mac net.HardwareAddr) {
 		return
 	}
 	if a.conflict.mac == nil {
-		a.conflict.first = now
+		a.conflict.firstAt = now
 	}
-	a.conflict.mac, a.conflict.last = mac, now
+	a.conflict.mac, a.conflict.lastAt = mac, now
 
 	switch {
-	case a.phase == leaving && !a.redirected:
-		a.redirected = true
+	case a.phase == releasing && !a.nextHolderAnnounced:
+		a.nextHolderAnnounced = true
 		_ = a.link.announce(mac) // if this fails, the new holder normally announces itself
-	case a.phase == held && (!a.own || a.conflict.duration() >= ownerConflictTimeout):
+	case a.phase == held && (!a.isOwn || a.conflict.duration() >= ownerConflictTimeout):
 		a.startRelease(now, "the machine "+mac.String()+" also uses the address")
-	case a.phase == free && a.conflict.duration() < occupiedAfter:
+	case a.phase == free && a.conflict.duration() < occupantThreshold:
 		a.enterPhase(free, now, fastRetryInterval)
 	case a.phase == free:
 		a.lastOccupant = mac.String()
@@ -319,22 +319,22 @@ func (a *address) scheduleReset(now time.Time, all []connection) {
 		}
 	}
 
-	if matching != nil && a.stale.expected {
-		a.stale = staleConnections{all: matching[:min(len(matching), maxConnections)], since: now}
+	if matching != nil && a.staleConns.acceptsList {
+		a.staleConns = staleConnections{conns: matching[:min(len(matching), maxConnections)], start: now}
 	}
 }
 
 // resetStaleConnections makes the next attempt to reset the connections if it is due, and returns the time of the following one.
 func (a *address) resetStaleConnections(now time.Time) (next time.Time, pending bool) {
-	s := &a.stale
-	if s.all == nil {
+	s := &a.staleConns
+	if s.conns == nil {
 		return next, false
 	}
-	if next = s.since.Add(resetDelays[s.attempts]); now.Before(next) {
+	if next = s.start.Add(resetDelays[s.attempts]); now.Before(next) {
 		return next, true
 	}
 
-	if err := a.link.resetConnections(s.all); err != nil && s.attempts == 0 {
+	if err := a.link.resetConnections(s.conns); err != nil && s.attempts == 0 {
 		a.log.Warn("cannot reset the previous holder's connections; some clients will wait for their own timeouts", "error", err)
 	}
 	s.attempts++
@@ -342,5 +342,5 @@ func (a *address) resetStaleConnections(now time.Time) (next time.Time, pending 
 		*s = staleConnections{}
 		return next, false
 	}
-	return s.since.Add(resetDelays[s.attempts]), true
+	return s.start.Add(resetDelays[s.attempts]), true
 }

@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// Guard wraps a listener's TLS configuration, which must set GetConfigForClient. At another node's address, the result closes the
-// connection unless the certificate is valid for the name that the client dialled. The Java client and librdkafka treat a wrong
-// certificate as a fatal error, but retry after a closed connection.
-func (k *Keeper) Guard(listener string, base *tls.Config) *tls.Config {
+// GuardTLS wraps a listener's TLS configuration, which must set GetConfigForClient. At another node's address, it closes the connection
+// unless the certificate is valid for the name that the client dialled. The Java client and librdkafka treat a wrong certificate as a
+// fatal error, but retry after a closed connection.
+func (k *Keeper) GuardTLS(listener string, base *tls.Config) *tls.Config {
 	guarded := base.Clone()
 	guarded.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		chosen, err := base.GetConfigForClient(hello)
@@ -44,11 +44,11 @@ func (k *Keeper) peerThatOwns(addr netip.Addr) int32 {
 	return 0
 }
 
-// dialledName returns the client's SNI name, or guesses it: clients send no SNI for an IP address, nor Java for a host without a dot.
-func dialledName(sent, advertised string, local netip.Addr) string {
+// dialledName returns the client's SNI name, or a guess. No client sends SNI for an IP address, and Java sends none for a dotless host.
+func dialledName(sni, advertised string, local netip.Addr) string {
 	switch {
-	case sent != "":
-		return sent
+	case sni != "":
+		return sni
 	case advertised != "" && !strings.ContainsAny(advertised, ".:"):
 		return advertised
 	}

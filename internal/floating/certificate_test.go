@@ -21,7 +21,7 @@ func TestStandInNeverPresentsAWrongCertificate(t *testing.T) {
 	}}
 
 	synctest.Test(t, func(t *testing.T) {
-		guarded := runningSubnet(t).machines[2].keeper.Guard("SSL", secure)
+		guarded := runningSubnet(t).machines[2].keeper.GuardTLS("SSL", secure)
 		for _, c := range []struct {
 			at     int32
 			name   string

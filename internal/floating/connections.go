@@ -17,28 +17,28 @@ import (
 
 // connTracker tracks this node's client connections at floating addresses, and keeps the last known list of each peer.
 type connTracker struct {
-	floating map[netip.Addr]bool
-	opened   watch.Index // the number of the last change that opened a connection
+	isFloating  map[netip.Addr]bool
+	lastOpening watch.Index // the version.ChangeCount at which a connection was last opened
 
 	mu        sync.Mutex
 	conns     map[*trackedConn]struct{}
-	closing   map[netip.Addr]bool
+	isClosing map[netip.Addr]bool
 	version   listVersion // the version of conns
-	recent    []change    // the latest changes, ending at version
+	history   []change    // the latest changes, ending at version
 	peerLists map[int32]connectionCounts
 }
 
 func newConnTracker(all []configs.FloatingAddress) *connTracker {
-	c := &connTracker{floating: make(map[netip.Addr]bool), version: listVersion{Process: rand.Text()},
-		conns: make(map[*trackedConn]struct{}), closing: make(map[netip.Addr]bool), peerLists: make(map[int32]connectionCounts)}
+	c := &connTracker{isFloating: make(map[netip.Addr]bool), version: listVersion{Process: rand.Text()},
+		conns: make(map[*trackedConn]struct{}), isClosing: make(map[netip.Addr]bool), peerLists: make(map[int32]connectionCounts)}
 	for _, a := range all {
-		c.floating[a.Address] = true
+		c.isFloating[a.Address] = true
 	}
 	return c
 }
 
-// Track wraps a listener. Its connections at floating addresses are listed for the peers, and closed when their address is released.
-func (k *Keeper) Track(ln net.Listener) net.Listener { return trackedListener{ln, k.conns} }
+// TrackConnections wraps a listener. Its connections at floating addresses are listed for the peers, and closed on a release.
+func (k *Keeper) TrackConnections(ln net.Listener) net.Listener { return trackedListener{ln, k.conns} }
 
 type trackedListener struct {
 	net.Listener
@@ -54,7 +54,7 @@ func (l trackedListener) Accept() (net.Conn, error) {
 		}
 
 		endpoints := connection{addrPort(conn.LocalAddr()), addrPort(conn.RemoteAddr())}
-		if !l.tracker.floating[endpoints.Server.Addr()] {
+		if !l.tracker.isFloating[endpoints.Server.Addr()] {
 			return conn, nil
 		}
 		if tracked := (&trackedConn{conn, endpoints, l.tracker}); l.tracker.add(tracked) {
@@ -87,7 +87,7 @@ func (c *trackedConn) Close() error {
 func (c *connTracker) add(conn *trackedConn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closing[conn.endpoints.Server.Addr()] {
+	if c.isClosing[conn.endpoints.Server.Addr()] {
 		return false
 	}
 
@@ -105,15 +105,15 @@ func (c *connTracker) remove(conn *trackedConn) {
 	}
 }
 
-// closeReleased closes the connections at addresses that are being released, and refuses new ones there until a later call reopens
-// them. The clients would otherwise wait on dead connections when the address has moved.
-func (c *connTracker) closeReleased(isLeaving func(netip.Addr) bool) {
+// closeReleased closes the connections at addresses that are being released, and refuses new ones there until a later call finds that the
+// release is over. The clients would otherwise wait on dead connections when the address has moved.
+func (c *connTracker) closeReleased(isReleasing func(netip.Addr) bool) {
 	var toClose []*trackedConn
 	c.mu.Lock()
-	for addr := range c.floating {
-		wasClosing := c.closing[addr]
-		c.closing[addr] = isLeaving(addr)
-		if wasClosing || !c.closing[addr] {
+	for addr := range c.isFloating {
+		wasClosing := c.isClosing[addr]
+		c.isClosing[addr] = isReleasing(addr)
+		if wasClosing || !c.isClosing[addr] {
 			continue
 		}
 
@@ -137,20 +137,20 @@ const (
 	pollTimeout = 5 * time.Second
 	// pollPause is the time between a response and the peer's next poll.
 	pollPause = 50 * time.Millisecond
-	// keptChanges is how many changes a node keeps at least. A peer that is further behind may get the whole list.
-	keptChanges = 4096
+	// minKeptChanges is how many changes a node keeps at least. A peer that is further behind may get the whole list.
+	minKeptChanges = 4096
 )
 
 // listVersion is the request of transport.MethodFloatingClients.
 type listVersion struct {
-	Process string `json:"process"`
-	Changes uint64 `json:"changes"`
+	Process     string `json:"process"`
+	ChangeCount uint64 `json:"changes"`
 }
 
 // listUpdate is the response of transport.MethodFloatingClients.
 type listUpdate struct {
 	Version listVersion `json:"version"`
-	Full    bool        `json:"whole,omitempty"` // the changes apply to an empty list
+	Full    bool        `json:"whole,omitempty"` // Changes is the whole list, and replaces the peer's copy
 	Changes []change    `json:"changes,omitempty"`
 }
 
@@ -173,34 +173,35 @@ func (counts connectionCounts) apply(c change) {
 	}
 }
 
-// recordChange requires c.mu. Only a new connection ends the peers' polls early, because resetting a closed one does no harm.
+// recordChange requires c.mu. A closed connection does not end the peers' polls early, because a needless reset of it does no harm.
 func (c *connTracker) recordChange(next change) {
-	if len(c.recent) == 2*keptChanges {
-		c.recent = slices.Delete(c.recent, 0, keptChanges)
+	if len(c.history) == 2*minKeptChanges {
+		c.history = slices.Delete(c.history, 0, minKeptChanges)
 	}
-	c.recent = append(c.recent, next)
-	c.version.Changes++
+	c.history = append(c.history, next)
+	c.version.ChangeCount++
 
 	if !next.Closed {
-		c.opened.Set(c.version.Changes)
+		c.lastOpening.Set(c.version.ChangeCount)
 	}
 }
 
 // serveList serves transport.MethodFloatingClients.
-func (c *connTracker) serveList(ctx context.Context, known listVersion) (listUpdate, error) {
-	if known.Process == c.version.Process { // Process never changes, so this needs no lock
+func (c *connTracker) serveList(ctx context.Context, peerVersion listVersion) (listUpdate, error) {
+	if peerVersion.Process == c.version.Process { // Process never changes, so this needs no lock
 		wait, cancel := context.WithTimeout(ctx, pollTimeout)
 		defer cancel()
-		_, _ = c.opened.Wait(wait, known.Changes+1) // after a timeout, the peer still learns of closed connections
+		_, _ = c.lastOpening.Wait(wait, peerVersion.ChangeCount+1) // after a timeout, the peer still learns of closed connections
 	}
-	return c.changesSince(known), ctx.Err()
+	return c.changesSince(peerVersion), ctx.Err()
 }
 
-func (c *connTracker) changesSince(known listVersion) listUpdate {
+func (c *connTracker) changesSince(peerVersion listVersion) listUpdate {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if behind := c.version.Changes - known.Changes; known.Process == c.version.Process && behind <= uint64(len(c.recent)) {
-		return listUpdate{Version: c.version, Changes: slices.Clone(c.recent[len(c.recent)-int(behind):])}
+	behind := c.version.ChangeCount - peerVersion.ChangeCount
+	if peerVersion.Process == c.version.Process && behind <= uint64(len(c.history)) {
+		return listUpdate{Version: c.version, Changes: slices.Clone(c.history[len(c.history)-int(behind):])}
 	}
 
 	full := listUpdate{Version: c.version, Full: true}
@@ -214,16 +215,16 @@ func (c *connTracker) changesSince(known listVersion) listUpdate {
 
 // pollPeer keeps the copy of a peer's list up to date until ctx ends.
 func (c *connTracker) pollPeer(ctx context.Context, peers peercall.Caller, peer int32) {
-	var known listVersion
+	var peerVersion listVersion
 	for {
 		call, cancel := context.WithTimeout(ctx, pollTimeout+responseTimeout)
-		u, err := peercall.Ask[listUpdate](call, peers, peer, transport.MethodFloatingClients, known)
+		u, err := peercall.Ask[listUpdate](call, peers, peer, transport.MethodFloatingClients, peerVersion)
 		cancel()
 
 		pause := requestInterval
 		if err == nil {
 			c.applyUpdate(peer, u)
-			known, pause = u.Version, pollPause
+			peerVersion, pause = u.Version, pollPause
 		}
 		if !watch.Pause(ctx, pause) {
 			return

@@ -29,7 +29,7 @@ func (c *churn) step(random *rand.Rand) {
 func TestPeerRebuildsTheListFromChanges(t *testing.T) {
 	random, peer := rand.New(rand.NewPCG(1, 0)), newConnTracker(nil)
 	var known listVersion
-	for _, process := range [][]int{{20}, {30, 0, 1, 70, keptChanges, keptChanges, 2*keptChanges + 1, 5}} {
+	for _, process := range [][]int{{20}, {30, 0, 1, 70, minKeptChanges, minKeptChanges, 2*minKeptChanges + 1, 5}} {
 		node := &churn{connTracker: newConnTracker(nil)}
 		for i, changes := range process {
 			for range changes {
@@ -37,7 +37,7 @@ func TestPeerRebuildsTheListFromChanges(t *testing.T) {
 			}
 
 			u := node.changesSince(known)
-			if whole := i == 0 || changes > keptChanges; u.Full != whole || !whole && len(u.Changes) != changes {
+			if whole := i == 0 || changes > minKeptChanges; u.Full != whole || !whole && len(u.Changes) != changes {
 				t.Errorf("after %d changes the peer gets %d; the whole list: %t", changes, len(u.Changes), u.Full)
 			}
 			peer.applyUpdate(1, u)

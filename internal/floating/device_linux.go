@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Interface returns the name of the network interface on which this machine would hold an address. It needs no capability.
-func Interface(addr netip.Addr) (string, error) {
+// InterfaceFor returns the name of the network interface on which this machine would hold an address. It needs no capability.
+func InterfaceFor(addr netip.Addr) (string, error) {
 	device, _, _, err := findDevice(addr)
 	if err != nil {
 		return "", err
@@ -32,7 +32,7 @@ func findDevice(addr netip.Addr) (device netlink.Link, subnet netip.Prefix, pres
 	for _, a := range all {
 		switch p := prefixOf(&a); {
 		case p.Addr() == addr && !addedByHelper(&a):
-			return nil, subnet, false, errors.New("that is already this machine's own address")
+			return nil, subnet, false, errors.New("the address is already one of this machine's own addresses")
 		case p.Addr() == addr:
 			present = true
 		case p.Contains(addr) && p.Bits() > subnet.Bits():
@@ -44,7 +44,7 @@ func findDevice(addr netip.Addr) (device netlink.Link, subnet netip.Prefix, pres
 		return nil, subnet, false, errors.New("no network interface of this machine is in its subnet")
 	}
 	if subnet.Bits() < addr.BitLen()-1 && (addr == subnet.Addr() || addr.Is4() && !subnet.Contains(addr.Next())) {
-		return nil, subnet, false, fmt.Errorf("that is a reserved address of the subnet %s", subnet)
+		return nil, subnet, false, fmt.Errorf("the address is reserved in the subnet %s", subnet)
 	}
 
 	if device, err = netlink.LinkByIndex(index); err != nil {
@@ -115,7 +115,7 @@ func removeHelperAddress(addr netip.Addr) error {
 		device := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: a.LinkIndex}}
 		err := netlink.AddrDel(device, &netlink.Addr{IPNet: a.IPNet, Label: a.Label})
 		if err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) { // it may have expired meanwhile
-			return withCapability(fmt.Errorf("remove the address: %w", err), "CAP_NET_ADMIN")
+			return explainPermissionError(fmt.Errorf("remove the address: %w", err), "CAP_NET_ADMIN")
 		}
 	}
 	return nil

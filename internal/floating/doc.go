@@ -14,19 +14,19 @@
 // An address is taken only after three ARP or NDP probes get no response. This protects every running machine, and a node that is
 // merely cut off from its peers keeps its clients. Only an owner takes its address without a probe, if a peer reports holding it.
 //
-// A stand-in must be in contact with a majority, because a machine with an unplugged cable would otherwise take all addresses. A
-// stand-in that holds the address keeps it; otherwise the node with the next id after the owner's takes it. The stand-in first waits
-// up to 3 s until every partition has a leader, because a client that reconnects earlier would back off.
+// A stand-in must be in contact with a majority of the nodes, because a machine with an unplugged cable would otherwise take all
+// addresses. A stand-in that holds the address keeps it; otherwise the node with the next id after the owner's takes it. The stand-in
+// first waits up to 3 s until every partition has a leader, because a client that reconnects earlier would back off.
 //
 // A foreign machine (one outside the cluster) that stops using the address may only be restarting, and its clients must not write to
 // this cluster. The helper therefore remembers the occupant: any machine that has responded at the address for 3 s. If no member has
 // reported the occupant's MAC address, no node takes the address until a member holds it or the helper restarts. Nodes save the
 // members' MAC addresses in hardware-addresses.json, so that a restarted node still recognizes an unreachable member.
 //
-// The interface must have a carrier and an address of its own in the subnet. The helper checks both before each probe and renewal. If
-// one is missing it removes the floating address, because NetworkManager does not reconfigure an interface with an address from
-// another program. The node then closes no connections, so that the stand-in can still reset them. The helper also remembers the first
-// subnet of each address, and until it restarts uses no interface in a wider subnet, where the clients would not reach it.
+// The interface must have a carrier and an address of its own in the subnet. The helper checks both before each probe and renewal. If one
+// is missing it removes the floating address, because NetworkManager does not reconfigure an interface with an address from another
+// program. The node then closes no connections, so that they stay in its list, and the stand-in can reset them. The helper also remembers
+// the first subnet of each address, and until it restarts uses no interface in a wider subnet, where the clients would not reach it.
 //
 // A router may ignore gratuitous ARP, but it learns the sender of a request. The helper therefore also sends an ordinary request
 // from the floating address to up to two gateways.
@@ -37,10 +37,10 @@
 // because a dead helper must not make a healthy node unreachable. The helper removes that address when the node has sent no request
 // for 1.5 s. If both processes hang, the address stays.
 //
-// Holders probe every second. In a conflict a stand-in releases the address immediately, and an owner after 6 s, when a dead
-// stand-in's copy has expired. The releasing machine keeps the address for another 0.2 s while its node closes the connections. It
-// also announces the other holder, whose helper may be dead. A node without its own address is omitted from Metadata and transfers its
-// leaderships, because no client could reach it.
+// Holders probe every second. In a conflict a stand-in releases the address immediately, and an owner after 6 s, by when the address has
+// expired on a dead stand-in. The releasing machine keeps the address for another 0.2 s while its node closes the connections. It also
+// announces the other holder's MAC address, in case that holder's helper is dead. A node without its own address is omitted from Metadata
+// and transfers its leaderships, because no client could reach it.
 //
 // # Resetting connections
 //

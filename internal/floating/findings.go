@@ -11,7 +11,7 @@ const startHelperAdvice = "run systemctl enable --now lockstep-floating on that 
 const foreignMachineAdvice = "choose another address. If that machine has released this address permanently, run systemctl restart " +
 	"lockstep-floating on the machine of node %d instead"
 
-// describeForeignUse does not say whether the foreign machine still responds, because the helper has stopped probing.
+// describeForeignUse names the foreign machine. Whether it still responds is unknown, because the helper has stopped probing.
 func (s addressStatus) describeForeignUse() string {
 	return "the machine " + s.foreignMAC + " has used it, and is not known as a member"
 }
@@ -21,7 +21,7 @@ func (s addressStatus) unusableReason() string {
 	if s.Phase == "" {
 		return "the address is missing from the helper's configuration: restart lockstep-floating"
 	}
-	return s.Unusable
+	return s.LinkError
 }
 
 // ownAddressFindings explains why the node does not hold its own address.
@@ -46,7 +46,7 @@ func ownAddressFindings(a configs.FloatingAddress, s addressStatus, helperErr er
 	return []finding.Finding{f}
 }
 
-// standInFindings explains why the node cannot stand in for another. It omits an occupant that the running owner reports itself.
+// standInFindings explains why the node cannot stand in for another. While the owner runs, only the owner reports an occupant.
 func standInFindings(self int32, a configs.FloatingAddress, s addressStatus, ownerRuns bool) []finding.Finding {
 	f := finding.New(finding.CannotStandIn, "it cannot take %s, the floating address of node %d: ", a.Address, a.Node)
 	switch {

@@ -21,8 +21,8 @@ import (
 
 // Helper adds and removes the floating addresses of one machine, as its node requests.
 type Helper struct {
-	// Alive is called at least once a second while Run makes progress.
-	Alive func()
+	// OnProgress is called at least once a second while Run makes progress.
+	OnProgress func()
 
 	listener  net.Listener
 	log       hclog.Logger
@@ -30,10 +30,10 @@ type Helper struct {
 	claims    chan claim
 
 	// Owned by Run.
-	node         net.Conn // nil if none is connected
-	request      helperRequest
-	sinceRequest time.Duration // excludes the time during which this process was frozen
-	lastSent     helperStatus
+	nodeConn   net.Conn // nil if the node is not connected
+	request    helperRequest
+	requestAge time.Duration // the time since the last request, without any time during which this process was frozen
+	lastStatus helperStatus
 }
 
 // opener is the type of openLink, which tests replace.
@@ -66,9 +66,9 @@ func newHelper(cfg configs.Config, ln net.Listener, open opener, log hclog.Logge
 		ports = append(ports, uint16(l.Port))
 	}
 
-	h := &Helper{Alive: func() {}, listener: ln, log: log, claims: make(chan claim, 64)}
+	h := &Helper{OnProgress: func() {}, listener: ln, log: log, claims: make(chan claim, 64)}
 	for _, a := range cfg.FloatingAddresses() {
-		h.addresses = append(h.addresses, &address{addr: a.Address, own: a.Node == cfg.Node.ID, ports: ports, phase: free,
+		h.addresses = append(h.addresses, &address{addr: a.Address, isOwn: a.Node == cfg.Node.ID, ports: ports, phase: free,
 			log:  log.With("address", a.Address.String(), "of", a.Node),
 			open: func() (link, bool, error) { return open(a.Address, h.claims) }})
 	}
@@ -108,10 +108,10 @@ func (h *Helper) Run(ctx context.Context) {
 		}
 
 		now := time.Now()
-		h.sinceRequest, last = h.sinceRequest+min(now.Sub(last), requestInterval), now
+		h.requestAge, last = h.requestAge+min(now.Sub(last), requestInterval), now
 		timer.Reset(time.Until(h.step(now)))
 		h.sendStatus()
-		h.Alive()
+		h.OnProgress()
 	}
 }
 
@@ -138,8 +138,8 @@ func (h *Helper) accept(ctx context.Context, nodes chan<- net.Conn) {
 func (h *Helper) keepAddressUntilNodeReconnects() {
 	for _, a := range h.addresses {
 		a.reopen(time.Now())
-		if a.own && a.phase == held {
-			h.request.Hold = append(h.request.Hold, a.addr)
+		if a.isOwn && a.phase == held {
+			h.request.WantedAddrs = append(h.request.WantedAddrs, a.addr)
 		}
 	}
 }
@@ -150,16 +150,16 @@ func (h *Helper) find(addr netip.Addr) *address {
 
 // setNodeConn closes the current connection to the node, and replaces it. conn may be nil.
 func (h *Helper) setNodeConn(conn net.Conn) {
-	if h.node != nil {
-		h.node.Close()
+	if h.nodeConn != nil {
+		h.nodeConn.Close()
 	}
-	h.node = conn
+	h.nodeConn = conn
 }
 
 func (h *Helper) applyRequest(req helperRequest) {
-	h.request, h.sinceRequest, h.lastSent = req, 0, nil
+	h.request, h.requestAge, h.lastStatus = req, 0, nil
 	for _, a := range h.addresses {
-		a.scheduleReset(time.Now(), req.Reset)
+		a.scheduleReset(time.Now(), req.StaleConns)
 		if occupant, replaced := req.Occupants[a.addr]; replaced {
 			a.lastOccupant = occupant
 		}
@@ -168,19 +168,19 @@ func (h *Helper) applyRequest(req helperRequest) {
 
 // step does the work that is due for every address, and returns when it should be called again.
 func (h *Helper) step(now time.Time) time.Time {
-	if h.sinceRequest > responseTimeout {
+	if h.requestAge > responseTimeout {
 		h.request = helperRequest{}
 	}
 
 	next := now.Add(requestInterval)
 	for _, a := range h.addresses {
-		due := a.step(now, slices.Contains(h.request.Hold, a.addr), slices.Contains(h.request.TakeBack, a.addr))
+		due := a.step(now, slices.Contains(h.request.WantedAddrs, a.addr), slices.Contains(h.request.TakeBackAddrs, a.addr))
 		if due.After(now) && due.Before(next) {
 			next = due
 		}
 	}
 
-	h.request.TakeBack = nil // valid only once, because it skips the probes and may soon be stale
+	h.request.TakeBackAddrs = nil // use the list only once, because it skips the probes and may soon be stale
 	return next
 }
 
@@ -190,37 +190,37 @@ func (h *Helper) sendStatus() {
 	for _, a := range h.addresses {
 		status[a.addr] = a.status()
 	}
-	if h.node == nil || maps.Equal(status, h.lastSent) {
+	if h.nodeConn == nil || maps.Equal(status, h.lastStatus) {
 		return
 	}
 
-	h.lastSent = status
-	if send(h.node, status) != nil {
+	h.lastStatus = status
+	if send(h.nodeConn, status) != nil {
 		h.setNodeConn(nil)
 	}
 }
 
 func (h *Helper) shutDown() {
 	now := time.Now()
-	h.lastSent = nil
+	h.lastStatus = nil
 	h.sendStatus() // a failed write shows that the node has stopped
-	nodeRuns := h.node != nil && h.sinceRequest <= responseTimeout
+	nodeRuns := h.nodeConn != nil && h.requestAge <= responseTimeout
 	h.setNodeConn(nil)
 
 	for _, a := range h.addresses {
 		if a.link == nil {
 			continue
 		}
-		if a.phase != free && !(a.own && nodeRuns) {
+		if a.phase != free && !(a.isOwn && nodeRuns) {
 			a.startRelease(now, "the helper is stopping")
 		}
 	}
 
-	if slices.ContainsFunc(h.addresses, func(a *address) bool { return a.phase == leaving }) {
+	if slices.ContainsFunc(h.addresses, func(a *address) bool { return a.phase == releasing }) {
 		watch.Pause(context.Background(), releaseDelay)
 	}
 	for _, a := range h.addresses {
-		if a.phase == leaving {
+		if a.phase == releasing {
 			a.remove(now)
 		}
 		if a.link != nil {

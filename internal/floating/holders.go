@@ -8,18 +8,18 @@ import (
 	"lockstep/internal/cluster/monitor"
 )
 
-// chooseStandIn returns the node that should hold another node's address, or 0. All nodes compute this from the same reports. A
-// stand-in that holds the address keeps it. Otherwise the next node id after the owner's is chosen, which spreads the addresses.
+// chooseStandIn returns the node that should hold another node's address, or 0. All nodes compute this from the same reports. A stand-in
+// that holds the address keeps it. Otherwise the next node id after the owner's is chosen, so that the addresses get different stand-ins.
 func chooseStandIn(a configs.FloatingAddress, reports map[int32]*monitor.FloatingReport) (best int32) {
-	if reports[a.Node].Of(a.Address).Held {
+	if reports[a.Node].Entry(a.Address).Held {
 		return 0
 	}
 
 	distance := func(id int32) uint32 { return uint32(id - a.Node) } // lower ids come after all higher ones
 	bestHolds := false
 	for id, r := range reports {
-		entry := r.Of(a.Address)
-		if id == a.Node || !entry.Offered {
+		entry := r.Entry(a.Address)
+		if id == a.Node || !entry.CanStandIn {
 			continue
 		}
 		if best == 0 || entry.Held && !bestHolds || entry.Held == bestHolds && distance(id) < distance(best) {
@@ -32,7 +32,7 @@ func chooseStandIn(a configs.FloatingAddress, reports map[int32]*monitor.Floatin
 // heldElsewhere reports whether any node other than self reports that it holds the address.
 func heldElsewhere(a configs.FloatingAddress, reports map[int32]*monitor.FloatingReport, self int32) bool {
 	for id, r := range reports {
-		if id != self && r.Of(a.Address).Held {
+		if id != self && r.Entry(a.Address).Held {
 			return true
 		}
 	}
@@ -43,8 +43,8 @@ func heldElsewhere(a configs.FloatingAddress, reports map[int32]*monitor.Floatin
 // stops responding: it may be restarting, and its clients would connect to this cluster. The helper remembers the occupant, so that
 // the mark survives a restart of the node.
 //
-// occupants has the corrections for the helper: no occupant once a member holds the address, and otherwise the foreign machine that
-// the address's owner has seen.
+// occupants corrects the helper's LastOccupant. The value is empty once a member holds the address. Otherwise it is the foreign machine
+// that the address's owner has seen.
 func (k *Keeper) markForeignOccupants(status helperStatus, reports map[int32]*monitor.FloatingReport) (marked helperStatus,
 	occupants map[netip.Addr]string) {
 	k.memberMACs.record(k.self, k.Report().HardwareAddrs)
@@ -59,7 +59,7 @@ func (k *Keeper) markForeignOccupants(status helperStatus, reports map[int32]*mo
 			continue
 		}
 
-		occupant := cmp.Or(reports[a.Node].Of(a.Address).Stranger, s.LastOccupant)
+		occupant := cmp.Or(reports[a.Node].Entry(a.Address).ForeignMAC, s.LastOccupant)
 		if s.Phase == held || heldElsewhere(a, reports, k.self) {
 			occupant = ""
 		}

@@ -84,11 +84,11 @@ func (k *Keeper) Report() *monitor.FloatingReport { return k.state.Get().report 
 // Findings returns the problems that lockstep status shows. It is safe for concurrent use.
 func (k *Keeper) Findings() []finding.Finding { return k.state.Get().findings }
 
-// Held returns the addresses that some node holds. Any other may belong to a foreign machine. It is safe for concurrent use.
-func (k *Keeper) Held() (all []string) {
+// HeldAddresses returns the addresses that a node holds; the rest may belong to foreign machines. It is safe for concurrent use.
+func (k *Keeper) HeldAddresses() (all []string) {
 	reports := k.cluster.FloatingReports()
 	for _, a := range k.addresses {
-		if k.Report().Of(a.Address).Held || heldElsewhere(a, reports, k.self) {
+		if k.Report().Entry(a.Address).Held || heldElsewhere(a, reports, k.self) {
 			all = append(all, a.Address.String())
 		}
 	}
@@ -119,15 +119,15 @@ func (k *Keeper) Run(ctx context.Context) {
 		}
 		warned = true
 
-		k.decide(k.statusFromKernel(), err)
+		k.publishAndPlan(k.statusFromKernel(), err)
 		if !watch.Pause(ctx, requestInterval) {
 			return
 		}
 	}
 }
 
-// runHelperSession connects to the helper, and sends it requests until it fails to respond. The timeout counts ticks instead of
-// elapsed time, because this process may have been frozen too.
+// runHelperSession connects to the helper, and sends it requests until it fails to respond. The timeout counts ticks instead of elapsed
+// time, so that a freeze of this process is not mistaken for a dead helper.
 func (k *Keeper) runHelperSession(ctx context.Context) (responded bool, _ error) {
 	conn, err := k.dial(ctx)
 	if err != nil {
@@ -152,7 +152,7 @@ func (k *Keeper) runHelperSession(ctx context.Context) (responded bool, _ error)
 	var last helperRequest
 	for unanswered, due := 0, true; time.Duration(unanswered)*requestInterval < responseTimeout; {
 		_, changed := k.cluster.Changed()
-		if req := k.nextRequest(status); due || req.Reset != nil || !slices.Equal(req.Hold, last.Hold) {
+		if req := k.nextRequest(status); due || req.StaleConns != nil || !slices.Equal(req.WantedAddrs, last.WantedAddrs) {
 			if err := send(conn, req); err != nil {
 				return status != nil, err
 			}
@@ -177,18 +177,18 @@ func (k *Keeper) runHelperSession(ctx context.Context) (responded bool, _ error)
 // nextRequest returns the next request. Until the helper has first responded, it asks only for the addresses that are already held.
 func (k *Keeper) nextRequest(status helperStatus) (req helperRequest) {
 	if status != nil {
-		return k.decide(status, nil)
+		return k.publishAndPlan(status, nil)
 	}
 
 	for _, a := range k.addresses {
-		if k.Report().Of(a.Address).Held {
-			req.Hold = append(req.Hold, a.Address)
+		if k.Report().Entry(a.Address).Held {
+			req.WantedAddrs = append(req.WantedAddrs, a.Address)
 		}
 	}
 	return req
 }
 
-// statusFromKernel replaces the helper's status while that is down. Another node's address is leaving, because it will expire.
+// statusFromKernel is used while the helper is down. It reports another node's address as releasing, because that address will expire.
 func (k *Keeper) statusFromKernel() helperStatus {
 	status := make(helperStatus)
 	for _, a := range k.addresses {
@@ -198,16 +198,16 @@ func (k *Keeper) statusFromKernel() helperStatus {
 		case a.Node == k.self:
 			status[a.Address] = addressStatus{Phase: held}
 		default:
-			status[a.Address] = addressStatus{Phase: leaving}
+			status[a.Address] = addressStatus{Phase: releasing}
 		}
 	}
 	return status
 }
 
-// decide publishes this machine's report and findings, and returns the next request. helperErr is set if the helper is down.
-func (k *Keeper) decide(status helperStatus, helperErr error) (req helperRequest) {
+// publishAndPlan publishes this machine's report and findings, and returns the next request. helperErr is set if the helper is down.
+func (k *Keeper) publishAndPlan(status helperStatus, helperErr error) (req helperRequest) {
 	v, _ := k.cluster.Changed()
-	before := k.Report()
+	oldReport := k.Report()
 	reports := k.cluster.FloatingReports()
 	status, req.Occupants = k.markForeignOccupants(status, reports)
 
@@ -229,13 +229,13 @@ func (k *Keeper) decide(status helperStatus, helperErr error) (req helperRequest
 		}
 
 		if wanted && s.foreignMAC == "" {
-			req.Hold = append(req.Hold, a.Address)
+			req.WantedAddrs = append(req.WantedAddrs, a.Address)
 		}
 		if a.Node == k.self && elsewhere && serves && hasQuorum {
-			req.TakeBack = append(req.TakeBack, a.Address)
+			req.TakeBackAddrs = append(req.TakeBackAddrs, a.Address)
 		}
-		if s.Phase == held && !before.Of(a.Address).Held {
-			req.Reset = append(req.Reset, k.conns.peerConnections(a.Address)...)
+		if s.Phase == held && !oldReport.Entry(a.Address).Held {
+			req.StaleConns = append(req.StaleConns, k.conns.peerConnections(a.Address)...)
 		}
 		if !wanted || elsewhere {
 			s.Occupant = ""
@@ -251,9 +251,9 @@ func (k *Keeper) decide(status helperStatus, helperErr error) (req helperRequest
 			WithNext(startHelperAdvice))
 	}
 
-	k.conns.closeReleased(func(addr netip.Addr) bool { return status[addr].Phase == leaving })
+	k.conns.closeReleased(func(addr netip.Addr) bool { return status[addr].Phase == releasing })
 	k.publish(state{report, findings})
-	req.Reset = req.Reset[:min(len(req.Reset), maxConnections)]
+	req.StaleConns = req.StaleConns[:min(len(req.StaleConns), maxConnections)]
 	return req
 }
 
@@ -291,13 +291,13 @@ func aliveNodes(v *proxy.View) (ids []int32) {
 	return ids
 }
 
-// buildReport builds the node's report. If offers is set, the node offers to stand in at every address that its helper can use.
-func (k *Keeper) buildReport(status helperStatus, offers bool) *monitor.FloatingReport {
+// buildReport builds the node's report. With canStandIn, the node offers to stand in at every address that its helper can use.
+func (k *Keeper) buildReport(status helperStatus, canStandIn bool) *monitor.FloatingReport {
 	r := new(monitor.FloatingReport)
 	for _, a := range k.addresses {
 		s, known := status[a.Address]
 		r.Addresses = append(r.Addresses, monitor.FloatingAddress{Node: a.Node, Address: a.Address, Held: s.Phase == held,
-			Stranger: s.foreignMAC, Offered: offers && known && s.Unusable == "" && s.foreignMAC == "" && a.Node != k.self})
+			ForeignMAC: s.foreignMAC, CanStandIn: canStandIn && known && s.LinkError == "" && s.foreignMAC == "" && a.Node != k.self})
 		r.HardwareAddrs = cmp.Or(r.HardwareAddrs, s.HardwareAddrs)
 	}
 	return r
@@ -312,8 +312,8 @@ func (k *Keeper) publish(next state) {
 	}
 }
 
-// isLocal reports whether this machine has an address. It asks the kernel for a route, and sends nothing. The node's systemd unit
-// forbids netlink, and a successful bind proves nothing if ip_nonlocal_bind is set.
+// isLocal reports whether this machine has an address. It connects a UDP socket without sending, and compares the source address. Netlink
+// is forbidden by the node's systemd unit, and a successful bind proves nothing if ip_nonlocal_bind is set.
 func isLocal(addr netip.Addr) bool {
 	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 9)))
 	if err != nil {

@@ -32,7 +32,7 @@ func (c oneClient) RemoteAddr() net.Addr      { return net.TCPAddrFromAddrPort(c
 func (m *machine) connect(node int32) (net.Conn, connection) {
 	ends := connection{netip.AddrPortFrom(ip(node), 9092), netip.MustParseAddrPort("198.51.100.7:40000")}
 	client, server := net.Pipe()
-	if _, err := m.keeper.Track(oneClient{Conn: server, ends: ends}).Accept(); err != nil {
+	if _, err := m.keeper.TrackConnections(oneClient{Conn: server, ends: ends}).Accept(); err != nil {
 		m.s.t.Fatal(err)
 	}
 	return client, ends
@@ -118,7 +118,7 @@ func TestNodeStaysReachableWhenItsHelperDies(t *testing.T) {
 			end()
 			s.wantHolders(time.Minute, "without the helper", 1, 2, 3)
 			m.wantFinding(finding.CannotStandIn, "helper")
-			if isClosed(client) || !m.keeper.Report().Of(ip(1)).Held {
+			if isClosed(client) || !m.keeper.Report().Entry(ip(1)).Held {
 				t.Errorf("the connection is closed, or the node reports %v", m.keeper.Report())
 			}
 
@@ -176,7 +176,7 @@ func TestHelperManagesOnlyConfiguredAddresses(t *testing.T) {
 		asked, client := []netip.Addr{ip(1), ip(2), ip(9)}, netip.MustParseAddrPort("198.51.100.7:40000")
 		for range 4 {
 			reset := []connection{{netip.AddrPortFrom(ip(1), 22), client}, {netip.AddrPortFrom(ip(2), 9092), client}, {netip.AddrPortFrom(ip(9), 9092), client}}
-			if err := send(conn, helperRequest{Hold: asked, TakeBack: asked, Reset: reset}); err != nil {
+			if err := send(conn, helperRequest{WantedAddrs: asked, TakeBackAddrs: asked, StaleConns: reset}); err != nil {
 				t.Fatal(err)
 			}
 			s.wait(requestInterval)

@@ -50,7 +50,7 @@ func openLink(addr netip.Addr, claims chan<- claim) (_ link, present bool, err e
 	attrs := device.Attrs()
 	n, err := openNeighbours(&net.Interface{Index: attrs.Index, MTU: attrs.MTU, Name: attrs.Name, HardwareAddr: attrs.HardwareAddr}, addr)
 	if err != nil {
-		return nil, false, withCapability(fmt.Errorf("listen on %s: %w", attrs.Name, err), "CAP_NET_RAW")
+		return nil, false, explainPermissionError(fmt.Errorf("listen on %s: %w", attrs.Name, err), "CAP_NET_RAW")
 	}
 
 	l := &kernelLink{neighbours: n, addr: addr, device: device, prefix: subnet, macs: listHardwareAddrs(attrs.HardwareAddr, interfaces)}
@@ -61,12 +61,12 @@ func openLink(addr netip.Addr, claims chan<- claim) (_ link, present bool, err e
 // maxHardwareAddrs keeps the node's report small on a machine with many containers, whose interfaces are listed last.
 const maxHardwareAddrs = 16
 
-// listHardwareAddrs lists first and the other interfaces' MAC addresses, because Linux responds to ARP on every interface in a subnet.
-func listHardwareAddrs(first net.HardwareAddr, interfaces []net.Interface) string {
-	all := []string{first.String()}
+// listHardwareAddrs lists all MAC addresses, starting with primary, because Linux responds to ARP on every interface in a subnet.
+func listHardwareAddrs(primary net.HardwareAddr, interfaces []net.Interface) string {
+	all := []string{primary.String()}
 	for _, i := range interfaces {
 		text := i.HardwareAddr.String()
-		if len(i.HardwareAddr) == len(first) && len(all) < maxHardwareAddrs && !slices.Contains(all, text) {
+		if len(i.HardwareAddr) == len(primary) && len(all) < maxHardwareAddrs && !slices.Contains(all, text) {
 			all = append(all, text)
 		}
 	}
@@ -77,7 +77,7 @@ func (l *kernelLink) hardwareAddrs() string { return l.macs }
 
 func (l *kernelLink) subnet() netip.Prefix { return l.prefix }
 
-func withCapability(err error, name string) error {
+func explainPermissionError(err error, name string) error {
 	if errors.Is(err, os.ErrPermission) {
 		return fmt.Errorf("%w: the helper needs %s", err, name)
 	}
@@ -85,16 +85,16 @@ func withCapability(err error, name string) error {
 }
 
 // forwardClaims passes other machines' claims to the helper. It skips the responses of this machine's other interfaces.
-func (l *kernelLink) forwardClaims(own []net.Interface, claims chan<- claim) {
+func (l *kernelLink) forwardClaims(localInterfaces []net.Interface, claims chan<- claim) {
 	for !l.closed.Load() {
 		mac := l.nextClaim()
-		if mac == nil || slices.ContainsFunc(own, func(i net.Interface) bool { return bytes.Equal(i.HardwareAddr, mac) }) {
+		if mac == nil || slices.ContainsFunc(localInterfaces, func(i net.Interface) bool { return bytes.Equal(i.HardwareAddr, mac) }) {
 			continue
 		}
 
 		select {
 		case claims <- claim{l.addr, mac}:
-		default: // the next probe finds that machine again
+		default: // dropping the claim is safe, because the next probe finds that machine again
 		}
 	}
 }
@@ -130,7 +130,7 @@ func (l *kernelLink) check() error {
 
 func (l *kernelLink) add(lifetime time.Duration) error {
 	if err := netlink.AddrReplace(l.device, l.netlinkAddr(lifetime)); err != nil {
-		return withCapability(fmt.Errorf("add the address to %s: %w", l.device.Attrs().Name, err), "CAP_NET_ADMIN")
+		return explainPermissionError(fmt.Errorf("add the address to %s: %w", l.device.Attrs().Name, err), "CAP_NET_ADMIN")
 	}
 	return nil
 }
@@ -159,7 +159,7 @@ func (l *kernelLink) resetConnections(all []connection) error {
 	}
 	defer func() { _ = raw.Close() }() // everything is sent or lost by then
 
-	// Segments to a dead client fill the socket's buffer. The deadline keeps that from delaying the renewals.
+	// Segments to a dead client fill the socket's buffer. The deadline keeps a blocked write from delaying the renewals.
 	_ = raw.SetWriteBuffer(4 << 20)
 	_ = raw.SetWriteDeadline(time.Now().Add(requestInterval))
 

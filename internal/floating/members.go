@@ -31,17 +31,17 @@ type memberMACs struct {
 	addresses []configs.FloatingAddress
 	log       hclog.Logger
 
-	known  map[int32]string              // owned by Keeper.Run
+	byNode map[int32]string              // owned by Keeper.Run
 	toSave watch.Value[map[int32]string] // immutable; nil until something has changed
 }
 
 // loadMemberMACs starts empty if the file is missing or damaged. The nodes' reports then fill it again.
 func loadMemberMACs(cfg configs.Config, log hclog.Logger) *memberMACs {
 	m := &memberMACs{path: filepath.Join(cfg.DataDir, membersFile), addresses: cfg.FloatingAddresses(), log: log,
-		known: make(map[int32]string)}
+		byNode: make(map[int32]string)}
 	saved, err := readMemberMACs(m.path)
 	if err == nil {
-		maps.Copy(m.known, saved)
+		maps.Copy(m.byNode, saved)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("cannot read the members' hardware addresses, so the node learns them again", "file", m.path, "error", err)
 	}
@@ -61,15 +61,15 @@ func readMemberMACs(path string) (saved map[int32]string, _ error) {
 
 // record stores a node's MAC addresses. It ignores an empty list, which a node reports while it has no helper or no usable interface.
 func (m *memberMACs) record(node int32, hardwareAddrs string) {
-	if hardwareAddrs == "" || m.known[node] == hardwareAddrs {
+	if hardwareAddrs == "" || m.byNode[node] == hardwareAddrs {
 		return
 	}
-	m.known[node] = hardwareAddrs
+	m.byNode[node] = hardwareAddrs
 
 	// Only nodes of floating.addresses are saved, so that the file does not grow as members come and go.
 	listed := make(map[int32]string)
 	for _, a := range m.addresses {
-		if all, known := m.known[a.Node]; known {
+		if all, known := m.byNode[a.Node]; known {
 			listed[a.Node] = all
 		}
 	}
@@ -77,7 +77,7 @@ func (m *memberMACs) record(node int32, hardwareAddrs string) {
 }
 
 func (m *memberMACs) has(hardwareAddr string) bool {
-	for _, all := range m.known {
+	for _, all := range m.byNode {
 		if slices.Contains(strings.Fields(all), hardwareAddr) {
 			return true
 		}
@@ -97,7 +97,7 @@ func (m *memberMACs) saveChanges(ctx context.Context) {
 	}
 }
 
-// save never creates data_dir, which the operator may have moved away.
+// save writes the file. It never creates data_dir, which the operator may have moved away.
 func (m *memberMACs) save(all map[int32]string) {
 	if err := durable.WriteJSON(m.path, all); err != nil {
 		m.log.Warn("cannot save the members' hardware addresses", "file", m.path, "error", err)

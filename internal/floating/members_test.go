@@ -96,8 +96,8 @@ func FuzzMembersFile(f *testing.F) {
 		m.save(m.toSave.Get())
 
 		m = loadMemberMACs(cfg, hclog.NewNullLogger())
-		if !m.has(mac(2).String()) || m.known[9] != "" {
-			t.Errorf("after a restart the node knows %v", m.known)
+		if !m.has(mac(2).String()) || m.byNode[9] != "" {
+			t.Errorf("after a restart the node knows %v", m.byNode)
 		}
 	})
 }

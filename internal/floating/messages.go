@@ -23,13 +23,13 @@ const (
 
 // helperRequest tells the helper which addresses to hold.
 type helperRequest struct {
-	Hold []netip.Addr `json:"hold"`
-	// TakeBack lists the node's own addresses that a stand-in holds. The helper takes them without a probe.
-	TakeBack []netip.Addr `json:"take_back,omitempty"`
+	WantedAddrs []netip.Addr `json:"hold"`
+	// TakeBackAddrs lists the node's own addresses that a stand-in holds. The helper takes them without a probe.
+	TakeBackAddrs []netip.Addr `json:"take_back,omitempty"`
 	// Occupants overwrites the helper's LastOccupant for these addresses. An empty value clears it.
 	Occupants map[netip.Addr]string `json:"occupants,omitempty"`
-	// Reset lists the connections that other machines had at addresses which this machine has just taken.
-	Reset []connection `json:"wake,omitempty"`
+	// StaleConns lists the connections that other machines had at addresses which this machine has just taken.
+	StaleConns []connection `json:"wake,omitempty"`
 }
 
 // connection identifies a client's TCP connection to a floating address.
@@ -42,19 +42,19 @@ type connection struct {
 type phase string
 
 const (
-	free    phase = "free"
-	held    phase = "held"
-	leaving phase = "leaving" // the address stays for releaseDelay, so that the node can close its connections
+	free      phase = "free"
+	held      phase = "held"
+	releasing phase = "leaving" // the address stays for releaseDelay, so that the node can close its connections
 )
 
 // addressStatus is what the helper reports about one address.
 type addressStatus struct {
-	Phase    phase  `json:"phase"`
-	Unusable string `json:"unusable,omitempty"` // why this machine cannot hold the address
-	Occupant string `json:"occupant,omitempty"` // the MAC address of another machine that keeps responding at the address
+	Phase     phase  `json:"phase"`
+	LinkError string `json:"unusable,omitempty"` // why this machine cannot hold the address
+	Occupant  string `json:"occupant,omitempty"` // the MAC address of another machine that keeps responding at the address
 	// LastOccupant remains after the occupant stops responding, until this machine takes the address or a request overwrites it.
 	LastOccupant  string `json:"last_occupant,omitempty"`
-	HardwareAddrs string `json:"hardware_addrs,omitempty"` // of this machine
+	HardwareAddrs string `json:"hardware_addrs,omitempty"` // this machine's MAC addresses
 
 	foreignMAC string // set by the Keeper if the last occupant is not a known member
 }

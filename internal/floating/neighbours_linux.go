@@ -93,7 +93,7 @@ type ndpNeighbours struct {
 	conn   *ndp.Conn
 	addr   netip.Addr
 	ownMAC net.HardwareAddr
-	index  int // of the interface
+	index  int // the index of the interface
 }
 
 func (n *ndpNeighbours) probe() error { return n.request(n.ownMAC, nil, n.addr) }
@@ -102,7 +102,7 @@ func (n *ndpNeighbours) solicit(target netip.Addr, mac net.HardwareAddr) error {
 	return n.request(mac, &ipv6.ControlMessage{HopLimit: ndp.HopLimit, Src: n.addr.AsSlice(), IfIndex: n.index}, target)
 }
 
-// request sends from the link-local address if sender is nil.
+// request sends a neighbor solicitation. If sender is nil, its source is the link-local address.
 func (n *ndpNeighbours) request(mac net.HardwareAddr, sender *ipv6.ControlMessage, target netip.Addr) error {
 	group, err := ndp.SolicitedNodeMulticast(target)
 	if err != nil {

@@ -29,7 +29,7 @@ func TestOnlyThisMachinesAddressesAreLocal(t *testing.T) {
 	if !isLocal(loopback) || isLocal(netip.MustParseAddr("127.0.0.2")) { // the kernel has a route to the second address, but no interface has it
 		t.Error("isLocal does not tell the loopback interface's address from its subnet")
 	}
-	if _, err := Interface(loopback); err == nil {
+	if _, err := InterfaceFor(loopback); err == nil {
 		t.Error("a machine's own address is taken for a floating one")
 	}
 }
@@ -62,9 +62,9 @@ func FuzzOrder(f *testing.F) {
 		var o helperRequest
 		_ = json.Unmarshal(raw, &o) // a partly decoded request is tested too
 
-		a := &address{addr: ip(1), ports: []uint16{1, 9092}, stale: staleConnections{expected: true}}
-		a.scheduleReset(time.Now(), o.Reset)
-		for _, c := range a.stale.all {
+		a := &address{addr: ip(1), ports: []uint16{1, 9092}, staleConns: staleConnections{acceptsList: true}}
+		a.scheduleReset(time.Now(), o.StaleConns)
+		for _, c := range a.staleConns.conns {
 			if c.Server.Addr() != ip(1) || !c.Client.Addr().Is4() || len(synACK(c)) != 20 {
 				t.Errorf("the helper would reset %v", c)
 			}

@@ -78,8 +78,8 @@ func TestAddressOfAForeignMachineIsNotTakenWhileThatIsDown(t *testing.T) {
 		s.startAll()
 		s.wantHolders(time.Minute, "beside a foreign machine", foreign, 2, 3)
 		owner.wantFinding(finding.AddressNotHeld, mac(foreign).String())
-		if k := s.machines[2].keeper; k.Findings() != nil || slices.Contains(k.Held(), ip(1).String()) {
-			t.Errorf("node 2 reports %v, and takes %v for the cluster's", k.Findings(), k.Held())
+		if k := s.machines[2].keeper; k.Findings() != nil || slices.Contains(k.HeldAddresses(), ip(1).String()) {
+			t.Errorf("node 2 reports %v, and takes %v for the cluster's", k.Findings(), k.HeldAddresses())
 		}
 
 		s.vacate()

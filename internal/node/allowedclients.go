@@ -53,7 +53,7 @@ func (n *Node) memberHosts() (hosts []string) {
 		add(p.Address)
 	}
 	if n.ports.floating != nil {
-		hosts = append(hosts, n.ports.floating.Held()...) // a client on the machine that holds one may connect from it
+		hosts = append(hosts, n.ports.floating.HeldAddresses()...) // a client on the machine that holds one may connect from it
 	}
 	_, nodes := n.raft.CatalogNodes()
 	for _, id := range n.raft.ListedNodes(nodes) {

@@ -115,9 +115,9 @@ func (c certificates) watchBroker(files configs.TLS) {
 	own, _ := tlsfiles.ReadCertificates(files.CertFile)
 	cas, _ := tlsfiles.ReadCertificates(files.CAFile)
 	c.Add(certwatch.Source{Name: "broker.ssl", Next: "replace " + files.CertFile + " and its key, and restart the node",
-		InUse: func(time.Time) *x509.Certificate { return tlsfiles.FirstToEnd(own) }})
+		InUse: func(time.Time) *x509.Certificate { return tlsfiles.FirstToExpire(own) }})
 	c.Add(certwatch.Source{Name: "broker.ssl.ca_file", Next: "replace it in " + files.CAFile + ", and restart the node",
-		InUse: func(now time.Time) *x509.Certificate { return tlsfiles.NextCAToEnd(cas, own, now) }})
+		InUse: func(now time.Time) *x509.Certificate { return tlsfiles.NextCAToExpire(cas, own, now) }})
 }
 
 // watchPresented monitors the expiry of the certificate that the broker last presented on connections that use secure (nil for
@@ -128,7 +128,7 @@ func (c certificates) watchPresented(setting string, secure *tls.Config) {
 	}
 	shown := new(atomic.Pointer[x509.Certificate])
 	secure.VerifyConnection = func(s tls.ConnectionState) error {
-		shown.Store(tlsfiles.FirstToEnd(s.PeerCertificates))
+		shown.Store(tlsfiles.FirstToExpire(s.PeerCertificates))
 		return nil
 	}
 	c.Add(certwatch.Source{Name: setting, Next: "renew it in the broker's keystore", InUse: func(time.Time) *x509.Certificate { return shown.Load() }})

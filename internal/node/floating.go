@@ -21,7 +21,7 @@ func (f floatingNetwork) Listen(ctx context.Context, address string) (net.Listen
 	if err != nil {
 		return nil, err
 	}
-	return f.keeper.Track(ln), nil
+	return f.keeper.TrackConnections(ln), nil
 }
 
 // floatListeners prepares the listeners for floating.addresses, if there are any.
@@ -36,7 +36,7 @@ func (n *Node) floatListeners(cfg *server.Config) {
 		l := &cfg.Listeners[i]
 		l.UseNetwork(floatingNetwork{n.broker.network, n.ports.floating})
 		if l.TLS != nil {
-			l.TLS = n.ports.floating.Guard(l.Name, l.TLS)
+			l.TLS = n.ports.floating.GuardTLS(l.Name, l.TLS)
 		}
 	}
 }

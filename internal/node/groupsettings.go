@@ -13,7 +13,7 @@ import (
 func (n *Node) coordinatorSettings() coordinator.Settings {
 	s := groupSettings(n.topics.State().Own, int(n.cfg.Raft.MaxEntryBytes))
 	s.InitialDelay = n.parts.Adopter.InitialRebalanceDelay(s.InitialDelay, time.Now())
-	s.Brokers, s.MaxAssigned = n.topics.State().Merged, n.cfg.AssignedPartitions()
+	s.BrokerSettings, s.MaxAssignedPartitions = n.topics.State().Merged, n.cfg.AssignedPartitions()
 	return s
 }
 
@@ -34,11 +34,11 @@ func groupSettings(own map[string]string, maxEntryBytes int) coordinator.Setting
 		InitialDelay: ms(synonyms.GroupInitialDelay, 3_000),
 		MaxSize:      int(number(synonyms.GroupMaxSize, math.MaxInt32)),
 
-		ConsumerHeartbeat: ms(synonyms.GroupConsumerHeartbeat, 5_000),
-		ConsumerInterval:  ms(synonyms.GroupConsumerInterval, 1_000),
-		ConsumerMaxSize:   int(number(synonyms.GroupConsumerMaxSize, math.MaxInt32)),
-		ConsumerSession:   ms(synonyms.GroupConsumerSession, 45_000),
+		ConsumerHeartbeat:  ms(synonyms.GroupConsumerHeartbeat, 5_000),
+		AssignmentInterval: ms(synonyms.GroupConsumerInterval, 1_000),
+		ConsumerMaxSize:    int(number(synonyms.GroupConsumerMaxSize, math.MaxInt32)),
+		ConsumerSession:    ms(synonyms.GroupConsumerSession, 45_000),
 
-		MaxBytes: maxEntryBytes,
+		MaxEntryBytes: maxEntryBytes,
 	}
 }

@@ -28,7 +28,7 @@ func (c forClients) Join(req *kmsg.JoinGroupRequest, from proxy.Sender, respond 
 func (c forClients) ConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, from proxy.Sender, visible func([]string) ([]string, int16),
 	respond func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	h := &coordinator.ModernHeartbeat{ConsumerGroupHeartbeatRequest: req, Client: coordinator.Client(from), Respond: respond}
-	if !c.Match(h) {
+	if !c.MatchPattern(h) {
 		return
 	}
 	if h.Matches != nil {
@@ -58,7 +58,7 @@ func (c forClients) Commit(req *kmsg.OffsetCommitRequest, from proxy.Sender, ret
 }
 
 func (c forClients) DeleteOffsets(group string, topics []proxy.TopicOffsets, done func(int16, map[string]bool)) {
-	offsets := make([]coordinator.TopicOffsets, len(topics))
+	offsets := make([]coordinator.TopicPartitions, len(topics))
 	for i, t := range topics {
 		offsets[i].Topic = t.Topic
 		for _, p := range t.Partitions {

@@ -14,7 +14,7 @@ import (
 
 // GroupConfig returns a group's effective config, from the local catalog.
 func (rq *Requests) GroupConfig(group string) groupconfig.Config {
-	config := groupconfig.Config{Brokers: rq.cfg.GroupSettings().Brokers}
+	config := groupconfig.Config{Brokers: rq.cfg.GroupSettings().BrokerSettings}
 	rq.node.Catalog().Read(func(s *fsm.Group) { config.Own = s.Catalog.Consumers.Configs[group] })
 	return config
 }
@@ -30,7 +30,7 @@ func (rq *Requests) AlterGroupConfig(ctx context.Context, group string, set map[
 	switch {
 	case set[groupconfig.DeadLetterTopic] != "" && !rq.view.AwaitFeatureLevel(ctx, fsm.DeadLetterLevel):
 		return proxy.Errorf(kerr.InvalidConfig, "dead-letter topics need every node to be upgraded; lockstep status names their versions")
-	case len(set) > 0 && rq.cfg.GroupSettings().Full && rq.GroupConfig(group).Own == nil:
+	case len(set) > 0 && rq.cfg.GroupSettings().GroupLimitReached && rq.GroupConfig(group).Own == nil:
 		return proxy.Errorf(kerr.PolicyViolation, "the cluster has no room for the configs of another group: delete unused groups and their configs")
 	}
 	_, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindAlterGroupConfig,

@@ -96,7 +96,7 @@ func (rq *Requests) endCoordinator() {
 
 func (rq *Requests) groupSettings() coordinator.Settings {
 	s := rq.cfg.GroupSettings()
-	s.StaticStreams = rq.hasLevel(fsm.StaticStreamsLevel)
+	s.AllowsStaticStreams = rq.hasLevel(fsm.StaticStreamsLevel)
 	return s
 }
 
@@ -121,7 +121,7 @@ func (rq *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading
 	g.Read(func(s *fsm.Group) {
 		for name, consumer := range s.Catalog.Consumers.Groups {
 			if consumer.Generation != nil || consumer.Members != nil || consumer.LastMemberMs != 0 {
-				committed[name] = coordinator.Committed{Generation: consumer.Generation, Members: consumer.Members, Of: consumer.Of()}
+				committed[name] = coordinator.Committed{Generation: consumer.Generation, Members: consumer.Members, Type: consumer.UpdateType()}
 			}
 		}
 	})
@@ -156,8 +156,8 @@ func (l *groupsLog) Topics(known uint64) (topics *coordinator.Topics) {
 	return topics
 }
 
-// Confirm implements coordinator.Log.
-func (l *groupsLog) Confirm(done func(error)) {
+// ConfirmLeadership implements coordinator.Log.
+func (l *groupsLog) ConfirmLeadership(done func(error)) {
 	go func() {
 		err := l.requests.leaderChecks[l.g.ID].wait(l.requests.ctx, l.requests.ctx.Done())
 		if r := l.g.Raft(); err == nil && (r == nil || r.CurrentTerm() != l.term) {
@@ -170,7 +170,7 @@ func (l *groupsLog) Confirm(done func(error)) {
 // expireUnsubscribed passes the expired offsets of non-empty groups to the coordinator, which deletes the offsets of topics that
 // the members no longer subscribe to.
 func (rq *Requests) expireUnsubscribed(co *coordinator.Coordinator, retention time.Duration) {
-	old := make(map[string][]coordinator.TopicOffsets)
+	old := make(map[string][]coordinator.TopicPartitions)
 	var before int64
 	rq.node.Catalog().Read(func(s *fsm.Group) {
 		before = s.ClockMs - retention.Milliseconds()
@@ -180,7 +180,7 @@ func (rq *Requests) expireUnsubscribed(co *coordinator.Coordinator, retention ti
 			}
 			for tp, o := range g.Offsets {
 				if o.CommitMs < before {
-					old[name] = append(old[name], coordinator.TopicOffsets{Topic: s.Catalog.Topics[tp.Topic].Name, Partitions: []fsm.TP{tp}})
+					old[name] = append(old[name], coordinator.TopicPartitions{Topic: s.Catalog.Topics[tp.Topic].Name, Partitions: []fsm.TP{tp}})
 				}
 			}
 		}

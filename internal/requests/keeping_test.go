@@ -71,7 +71,7 @@ func TestStatusWarnsOfManyAssignedPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.Running(t, func(c *clustertest.Config) {
 			s := c.GroupSettings()
-			s.ConsumerSession, s.ConsumerMaxSize, s.MaxAssigned = time.Hour, 1, 8
+			s.ConsumerSession, s.ConsumerMaxSize, s.MaxAssignedPartitions = time.Hour, 1, 8
 			c.GroupSettings = func() coordinator.Settings { return s }
 		})
 		r.Create(r.Members[1], "orders", 2)

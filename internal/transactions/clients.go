@@ -166,7 +166,7 @@ func (c *Transactions) StageOffsets(p proxy.TransactionalProducer, req *kmsg.Txn
 	unasked := false
 	c.read(func(_ *fsm.Group, ts *txnids.Transactions) { unasked = addsNothing(ts, p.ID) })
 	if !unasked {
-		groups.Stage(by, stage, done)
+		groups.StageTxnOffsets(by, stage, done)
 		return
 	}
 	c.addUnasked(txnids.AddToTransaction{Requester: stage.Requester, Groups: []string{stage.Group}}, func(again int16) {
@@ -174,6 +174,6 @@ func (c *Transactions) StageOffsets(p proxy.TransactionalProducer, req *kmsg.Txn
 			done(again, nil)
 			return
 		}
-		groups.Stage(by, stage, done)
+		groups.StageTxnOffsets(by, stage, done)
 	})
 }

@@ -81,7 +81,7 @@ func fetchDenied(r *client.Request, asked []kmsg.OffsetFetchRequestGroup) []int1
 			codes[i] = allowed(g.Group)
 		}
 		if codes[i] == 0 && g.MemberID != nil && g.MemberEpoch >= 0 {
-			codes[i] = c.MayFetch(g.Group, *g.MemberID, g.MemberEpoch)
+			codes[i] = c.ValidateOffsetFetch(g.Group, *g.MemberID, g.MemberEpoch)
 		}
 	}
 	return codes

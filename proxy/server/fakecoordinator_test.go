@@ -49,8 +49,8 @@ func coordinateAt(tb testing.TB, cluster *fakeCluster) *fakeCatalog {
 		}
 	}
 	c.state.Catalog.FeatureLevel, c.state.Catalog.TopicSeed = fsm.FeatureLevel, 1<<56 // as of the cluster's topics
-	settings := coordinator.Settings{MinSession: 10 * time.Millisecond, MaxSession: time.Hour, MaxSize: 100, MaxAssigned: 1 << 20,
-		ConsumerHeartbeat: 50 * time.Millisecond, ConsumerMaxSize: 100, ConsumerSession: time.Hour, MaxBytes: 8 << 20}
+	settings := coordinator.Settings{MinSession: 10 * time.Millisecond, MaxSession: time.Hour, MaxSize: 100, MaxAssignedPartitions: 1 << 20,
+		ConsumerHeartbeat: 50 * time.Millisecond, ConsumerMaxSize: 100, ConsumerSession: time.Hour, MaxEntryBytes: 8 << 20}
 	var err error
 	c.Coordinator, err = coordinator.New(1, nil, func() coordinator.Settings { return settings }, c, hclog.NewNullLogger())
 	if err != nil {
@@ -90,8 +90,8 @@ func (c *fakeCatalog) Topics(known uint64) *coordinator.Topics {
 	return coordinator.TopicsOf(c.state.Catalog, known)
 }
 
-// Confirm implements coordinator.Log.
-func (c *fakeCatalog) Confirm(done func(error)) { go done(nil) }
+// ConfirmLeadership implements coordinator.Log.
+func (c *fakeCatalog) ConfirmLeadership(done func(error)) { go done(nil) }
 
 func (c *fakeCatalog) committed(group string) (out []proxy.CommittedOffset, known bool) {
 	c.mu.Lock()

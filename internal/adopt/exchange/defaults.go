@@ -50,7 +50,7 @@ func keepsMost(name string, values ...string) string {
 		brokers[int32(i)] = map[string]string{name: value}
 	}
 	if d := topicdefaults.Differences(brokers); len(d) > 0 {
-		return d[0].Counts
+		return d[0].EffectiveValue
 	}
 	return values[0]
 }

@@ -15,16 +15,16 @@ type FloatingReport struct {
 
 // FloatingAddress is the state of one floating address on the reporting node's machine.
 type FloatingAddress struct {
-	Node    int32      `json:"node"` // whose address it is
-	Address netip.Addr `json:"address"`
-	Held    bool       `json:"held,omitempty"`
-	Offered bool       `json:"offered,omitempty"` // the reporting node could take the address over
-	// Stranger is the MAC address of a machine that has used the address, and that the reporting node does not know as a member.
-	Stranger string `json:"stranger,omitempty"`
+	Node       int32      `json:"node"` // the node that owns the address
+	Address    netip.Addr `json:"address"`
+	Held       bool       `json:"held,omitempty"`
+	CanStandIn bool       `json:"offered,omitempty"` // the reporting node could take the address over
+	// ForeignMAC is the MAC address of a machine that has used the address, and that the reporting node does not know as a member.
+	ForeignMAC string `json:"stranger,omitempty"`
 }
 
-// Of returns the entry of an address, which is zero if there is none. r may be nil.
-func (r *FloatingReport) Of(addr netip.Addr) FloatingAddress {
+// Entry returns the entry of an address, which is zero if there is none. r may be nil.
+func (r *FloatingReport) Entry(addr netip.Addr) FloatingAddress {
 	if r != nil {
 		for _, a := range r.Addresses {
 			if a.Address == addr {

@@ -29,11 +29,11 @@ type reachResponse struct {
 
 // PeerReach is a peer's result of dialing this node's advertised addresses.
 type PeerReach struct {
-	Error  string            `json:"error,omitempty"` // why the node could not be asked
-	Dialed map[string]string `json:"dialed,omitempty"`
-	// Clock is how far the other node's clock is ahead of this one's, give or take Within.
-	Clock  time.Duration `json:"clock_ns"`
-	Within time.Duration `json:"within_ns"`
+	Error      string            `json:"error,omitempty"` // why the node could not be asked
+	DialErrors map[string]string `json:"dialed,omitempty"`
+	// ClockOffset is how far the other node's clock is ahead of this one's, give or take Uncertainty.
+	ClockOffset time.Duration `json:"clock_ns"`
+	Uncertainty time.Duration `json:"within_ns"`
 }
 
 // Reach asks the live nodes whether they reach the addresses that this node advertises, and
@@ -57,7 +57,7 @@ func (m *Monitor) reachFrom(ctx context.Context, id int32) PeerReach {
 	// The four times of NTP (RFC 5905, section 8). The time for dialing is no part of the round
 	// trip.
 	came, went := time.Unix(0, a.Received).Sub(begin), time.Unix(0, a.Sent).Sub(end)
-	return PeerReach{Dialed: a.Dialed, Clock: (came + went) / 2, Within: ((came - went) / 2).Abs()}
+	return PeerReach{DialErrors: a.Dialed, ClockOffset: (came + went) / 2, Uncertainty: ((came - went) / 2).Abs()}
 }
 
 // handleReach serves transport.MethodReach.

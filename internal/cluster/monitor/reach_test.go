@@ -42,17 +42,17 @@ func TestReach(t *testing.T) {
 		}
 		for id, want := range map[int32]time.Duration{2: 0, 3: ahead} {
 			v := got[id]
-			if off := v.Clock - want; v.Error != "" || off.Abs() > v.Within+time.Millisecond {
-				t.Errorf("the clock of node %d is %s ahead within %s, want %s (%s)", id, v.Clock, v.Within, want, v.Error)
+			if off := v.ClockOffset - want; v.Error != "" || off.Abs() > v.Uncertainty+time.Millisecond {
+				t.Errorf("the clock of node %d is %s ahead within %s, want %s (%s)", id, v.ClockOffset, v.Uncertainty, want, v.Error)
 			}
 			for _, addr := range []string{r.Clients[1], r.Peers[1]} {
-				if why, tried := v.Dialed[addr]; !tried || why != "" {
+				if why, tried := v.DialErrors[addr]; !tried || why != "" {
 					t.Errorf("node %d, which can reach %s: tried %t, %q", id, addr, tried, why)
 				}
 			}
 		}
 		for _, from := range []int32{1, 3} {
-			if why := r.Members[2].Cluster.Reach(r.Ctx())[from].Dialed[closed]; why == "" {
+			if why := r.Members[2].Cluster.Reach(r.Ctx())[from].DialErrors[closed]; why == "" {
 				t.Errorf("node %d reaches a port that nobody listens on", from)
 			}
 		}

@@ -80,7 +80,7 @@ func whyUnreached(address, raft string, peers map[int32]PeerReach) (why string) 
 	}
 
 	for _, peer := range peers {
-		switch failure, tried := peer.Dialed[address]; {
+		switch failure, tried := peer.DialErrors[address]; {
 		case tried && failure == "":
 			return ""
 		case tried:

@@ -24,7 +24,9 @@ func TestLeaderIsAwaitedInVain(t *testing.T) {
 }
 
 func TestUnreachedNeedsAFailedDial(t *testing.T) {
-	dialed := func(address, failure string) PeerReach { return PeerReach{Dialed: map[string]string{address: failure}} }
+	dialed := func(address, failure string) PeerReach {
+		return PeerReach{DialErrors: map[string]string{address: failure}}
+	}
 	for name, c := range map[string]struct {
 		address, raft string
 		peers         map[int32]PeerReach

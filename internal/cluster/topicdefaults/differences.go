@@ -9,10 +9,10 @@ import (
 
 // Difference is a setting that differs between the nodes' brokers.
 type Difference struct {
-	Setting string           `json:"setting"` // the topic config name
-	Broker  string           `json:"broker"`  // the broker config that it defaults to
-	Nodes   map[int32]string `json:"nodes"`
-	Counts  string           `json:"counts"` // the effective value
+	Setting        string           `json:"setting"` // the topic config name
+	Broker         string           `json:"broker"`  // the broker config that it defaults to
+	Nodes          map[int32]string `json:"nodes"`
+	EffectiveValue string           `json:"counts"`
 }
 
 // Differences compares the brokers' settings, given by node, without a catalog (the cluster's stored defaults).
@@ -26,7 +26,7 @@ func Differences(nodes map[int32]map[string]string) []Difference {
 func (s *State) Differences() []Difference {
 	out := []Difference{}
 	for _, name := range slices.Sorted(maps.Keys(s.Merged)) {
-		d := Difference{Setting: name, Broker: synonyms.BrokerSettingOf(name), Nodes: make(map[int32]string), Counts: s.Merged[name]}
+		d := Difference{Setting: name, Broker: synonyms.BrokerSettingOf(name), Nodes: make(map[int32]string), EffectiveValue: s.Merged[name]}
 		same := true
 		for id, settings := range s.Nodes {
 			value, ok := settings[name]
@@ -34,7 +34,7 @@ func (s *State) Differences() []Difference {
 				continue // a broker of another version may not have this setting
 			}
 			d.Nodes[id] = value
-			same = same && value == d.Counts
+			same = same && value == d.EffectiveValue
 		}
 		if !same {
 			out = append(out, d)

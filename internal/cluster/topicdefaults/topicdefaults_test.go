@@ -113,7 +113,7 @@ func TestNodesAgree(t *testing.T) {
 			t.Errorf("node %d: %+v", i+1, s)
 		}
 		diff := s.Differences()
-		if len(diff) != 1 || diff[0].Setting != "retention.ms" || diff[0].Counts != "9" || len(diff[0].Nodes) != 3 {
+		if len(diff) != 1 || diff[0].Setting != "retention.ms" || diff[0].EffectiveValue != "9" || len(diff[0].Nodes) != 3 {
 			t.Errorf("node %d: %+v", i+1, diff)
 		}
 	}

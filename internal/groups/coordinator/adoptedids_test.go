@@ -12,8 +12,8 @@ func TestAdoptedTopicKeepsItsID(t *testing.T) {
 	topics := TopicsOf(&fsm.Catalog{Version: 1, TopicSeed: seed, Topics: map[uint64]*fsm.CatalogTopic{
 		1: {ID: 1, Name: "adopted", KnownAs: &fsm.KnownAs{ID: [16]byte{9}}}, 2: {ID: 2, Name: "new"}}}, 0)
 	for number, id := range map[uint64][16]byte{1: {9}, 2: seed.ID(2)} {
-		if topics.kafkaID(number) != id || topics.number(id) != number {
-			t.Errorf("topic %d has the id %x, and %x is topic %d", number, topics.kafkaID(number), id, topics.number(id))
+		if topics.kafkaID(number) != id || topics.catalogID(id) != number {
+			t.Errorf("topic %d has the id %x, and %x is topic %d", number, topics.kafkaID(number), id, topics.catalogID(id))
 		}
 	}
 }

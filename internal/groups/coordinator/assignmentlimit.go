@@ -13,31 +13,31 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// The coordinator's memory grows with the partitions and tasks that it assigns, and a small request can subscribe to many. A modern
-// group therefore reserves them against Settings.MaxAssigned before they are assigned, as soon as a subscription or a topic changes.
+// The coordinator's memory grows with the partitions and tasks that it assigns, and a small request can subscribe to many. A modern group
+// therefore reserves them against Settings.MaxAssignedPartitions before they are assigned, as soon as a subscription or a topic changes.
 // Classic groups reserve nothing, because their members compute and send the assignments.
 
 // setTargetCount records the size of a group's target assignment, and updates the group's reservation. Partitions that have left the
 // target assignment stay reserved until the members have revoked them.
 func (c *Coordinator) setTargetCount(modern *modernGroup, partitions int) {
 	reserved := max(partitions, modern.ownedCount)
-	c.reserved.Add(int64(reserved - modern.reserved))
-	modern.targetCount, modern.reserved = partitions, reserved
+	c.totalReserved.Add(int64(reserved - modern.reservedCount))
+	modern.targetCount, modern.reservedCount = partitions, reserved
 }
 
-// extraReservation returns by how much a new target assignment would raise the group's reservation. If a subscription changes while
-// members own more than the current target assignment, the new partitions may all be additional, so they count in full.
+// extraReservation returns by how much a new target assignment would raise the group's reservation. If a subscription has changed while
+// members are still revoking partitions, the new assignment may share none with those that they own, so it counts in full.
 func (g *modernGroup) extraReservation(targetCount int, changed bool) int {
 	if changed && g.ownedCount > g.targetCount {
 		return targetCount
 	}
-	return targetCount - g.reserved
+	return targetCount - g.reservedCount
 }
 
 // shrinkOwners frees the memory of revoked partitions. A Go map never shrinks, and an empty group lives as long as its offsets.
 func (g *modernGroup) shrinkOwners() {
-	if g.peakOwners = max(g.peakOwners, len(g.owners)); 4*len(g.owners) < g.peakOwners {
-		g.owners, g.peakOwners = maps.Collect(maps.All(g.owners)), len(g.owners)
+	if g.maxOwnersLen = max(g.maxOwnersLen, len(g.owners)); 4*len(g.owners) < g.maxOwnersLen {
+		g.owners, g.maxOwnersLen = maps.Collect(maps.All(g.owners)), len(g.owners)
 	}
 }
 
@@ -49,56 +49,56 @@ func (c *Coordinator) releaseReservation(modern *modernGroup) {
 	}
 }
 
-// checkAssignmentLimit returns a refusal if the group cannot reserve that many more partitions. New groups are refused at half of the
-// limit, so that the topics of running groups can still grow.
-func (c *Coordinator) checkAssignmentLimit(group string, more int, running bool) *refusal {
-	limit, reserved := c.settings().MaxAssigned, int(c.reserved.Load())
-	if !running {
+// checkAssignmentLimit returns a refusal if the group cannot reserve the extra partitions. A group that is not running yet is refused at
+// half of the limit, so that the topics of running groups can still grow.
+func (c *Coordinator) checkAssignmentLimit(group string, extra int, isRunning bool) *refusal {
+	limit, reserved := c.settings().MaxAssignedPartitions, int(c.totalReserved.Load())
+	if !isRunning {
 		limit /= 2
 	}
-	if more <= 0 || reserved+more <= limit {
+	if extra <= 0 || reserved+extra <= limit {
 		return nil
 	}
-	c.refusals.recordAssignment(limit - more)
+	c.refusals.recordAssignment(limit - extra)
 	if time.Since(c.refusalLoggedAt) >= time.Minute {
 		c.refusalLoggedAt = time.Now()
-		c.logger.Warn("refused to assign more partitions", "consumer-group", hclog.Quote(group), "needs", more, "assigned", reserved,
+		c.logger.Warn("refused to assign more partitions", "consumer-group", hclog.Quote(group), "needs", extra, "assigned", reserved,
 			"limit", limit, "next", "stop other groups, or raise limits.memory_budget on all nodes")
 	}
 	return refusalf(kerr.GroupMaxSizeReached, "The group needs %d more partitions or tasks, but all groups together already "+
-		"have %d of at most %d: stop other groups, or raise limits.memory_budget on all nodes.", more, reserved, limit)
+		"have %d of at most %d: stop other groups, or raise limits.memory_budget on all nodes.", extra, reserved, limit)
 }
 
-// refusalShownFor is how long status reports a refused group. Most clients do not retry, so an operator needs time to notice.
-const refusalShownFor = 5 * time.Minute
+// refusalReportPeriod is how long status reports a refused group. Most clients do not retry, so an operator needs time to notice.
+const refusalReportPeriod = 5 * time.Minute
 
-// lastRefusals records the latest refusal at each cluster-wide limit. The totals cannot show one: a refused group adds nothing.
+// lastRefusals records the latest refusal at each cluster-wide limit, because a refused group leaves no trace in the totals.
 type lastRefusals struct {
 	assignment, shareGroup atomic.Pointer[pastRefusal]
 }
 
 type pastRefusal struct {
-	at     time.Time
-	fitsAt int // the highest Coordinator.reserved at which the group would have been accepted
+	at          time.Time
+	maxReserved int // the highest Coordinator.totalReserved at which the group would have been accepted
 }
 
-func (r *lastRefusals) recordAssignment(fitsAt int) {
-	r.assignment.Store(&pastRefusal{time.Now(), fitsAt})
+func (r *lastRefusals) recordAssignment(maxReserved int) {
+	r.assignment.Store(&pastRefusal{time.Now(), maxReserved})
 }
 
 func (r *lastRefusals) recordShareGroup() { r.shareGroup.Store(&pastRefusal{at: time.Now()}) }
 
-func (r *pastRefusal) recent() bool { return r != nil && time.Since(r.at) < refusalShownFor }
+func (r *pastRefusal) isRecent() bool { return r != nil && time.Since(r.at) < refusalReportPeriod }
 
-// Findings reports the limits that refuse groups, and warns when half of the limit for new groups is reserved. It does not block.
+// Findings reports the limits that refuse groups, and warns when the limit for new groups is half used. It does not block.
 func (c *Coordinator) Findings() (all []finding.Finding) {
-	reserved, limit := int(c.reserved.Load()), c.settings().MaxAssigned
+	reserved, limit := int(c.totalReserved.Load()), c.settings().MaxAssignedPartitions
 	text := fmt.Sprintf("the members of all groups have %d partitions and tasks; new groups are refused above %d, "+
 		"and running groups cannot grow above %d", reserved, limit/2, limit)
 	const next = "raise limits.memory_budget on all nodes"
 
 	switch last := c.refusals.assignment.Load(); {
-	case last.recent() && reserved > last.fitsAt:
+	case last.isRecent() && reserved > last.maxReserved:
 		all = append(all, finding.New(finding.LimitReached, "a group was refused (the log has its name): %s", text).WithNext(next))
 	case reserved >= limit/2:
 		all = append(all, finding.New(finding.LimitReached, "%s", text).WithNext(next))
@@ -106,7 +106,7 @@ func (c *Coordinator) Findings() (all []finding.Finding) {
 		all = append(all, finding.New(finding.LimitNear, "%s", text).WithNext(next))
 	}
 
-	if c.refusals.shareGroup.Load().recent() {
+	if c.refusals.shareGroup.Load().isRecent() {
 		all = append(all, finding.New(finding.LimitReached,
 			"a share group was refused, because share groups would read more than %d partitions together", consumers.MaxSharePartitions).
 			WithNext("ask the owners which share groups are unused, and delete those"))

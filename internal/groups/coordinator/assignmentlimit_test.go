@@ -56,13 +56,13 @@ func (m *soleSubscriber) sendHeartbeat() int16 {
 
 func (w *fixture) limitAssigned(partitions int) {
 	s := *w.settings.Load()
-	s.MaxAssigned = partitions
+	s.MaxAssignedPartitions = partitions
 	w.settings.Store(&s)
 }
 
 func (w *fixture) expectReserved(want int64) {
 	w.t.Helper()
-	if got := w.coordinator().reserved.Load(); got != want {
+	if got := w.coordinator().totalReserved.Load(); got != want {
 		w.t.Fatalf("%d partitions count, want %d", got, want)
 	}
 }

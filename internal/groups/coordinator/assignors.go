@@ -19,7 +19,7 @@ const (
 // subscriber is a member as an assignor sees it.
 type subscriber struct {
 	id, instance string
-	topics       []uint64 // subscriptions, sorted
+	topics       []uint64 // the catalog ids of the subscribed topics, sorted
 	oldTarget    []fsm.TP
 	newTarget    []fsm.TP
 	load         int // how many partitions the assignor has given the member so far
@@ -119,8 +119,8 @@ func partitionsBySubscriberCount(topics map[uint64][]*subscriber, partitions map
 const shareAssignor = "simple"
 
 // assignShared gives each member at least one partition, and each partition two members if possible, so that a dead member stalls no
-// partition. It does not assign every partition to every member, because a client acquires records from all nodes at once. Topics with
-// the same subscribers form a pool, and are balanced together.
+// partition. A client acquires records from all nodes at once, so a member with every partition would lock more records than it needs.
+// Topics with the same subscribers form a pool, and are balanced together.
 func assignShared(members []*subscriber, partitions map[uint64]int32) {
 	topics, subscribers, oldReaders := subscribersByTopic(members, partitions), make(map[uint64][]byte), make(map[fsm.TP][]*subscriber)
 	for i, m := range members {

@@ -16,7 +16,7 @@ import (
 // member when to rejoin.
 
 func (c *Coordinator) joinModernGroup(g *group, j *joinRequest) {
-	modern, offered := g.modern, j.offered()
+	modern, offered := g.modern, j.offeredProtocols()
 	if _, ok := modern.commonProtocol(offered); !ok || j.ProtocolType != consumerProtocol {
 		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
 		return
@@ -32,14 +32,14 @@ func (c *Coordinator) joinModernGroup(g *group, j *joinRequest) {
 		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
 	case code != codeNone:
 		j.refuse(code, j.MemberID)
-	case modern.Group >= maxEpoch:
+	case modern.GroupEpoch >= maxEpoch:
 		j.refuse(kerr.InvalidGroupID.Code, j.MemberID)
 	case m == nil && modern.size() >= c.configOf(g).maxSize:
 		j.refuse(kerr.GroupMaxSizeReached.Code, "")
 	case j.MemberID == "" && j.InstanceID == nil && j.Version >= 4:
 		j.refuse(kerr.MemberIDRequired.Code, id)
 	default:
-		c.heartbeatMember(g, m, j.asHeartbeat(modern, id, s), c.latestTopics().ownedIn(s))
+		c.heartbeatMember(g, m, j.asHeartbeat(modern, id, s), c.latestTopics().ownedPartitions(s))
 	}
 }
 
@@ -60,7 +60,7 @@ func (j *joinRequest) asHeartbeat(modern *modernGroup, id string, s *kmsg.Consum
 		RebalanceTimeoutMillis: j.rebalanceMs(), SubscribedTopicNames: append([]string{}, s.Topics...),
 		SubscribedTopicRegex: new(""), ServerAssignor: new("")}
 	h := &ModernHeartbeat{ConsumerGroupHeartbeatRequest: req, Client: j.client, kind: consumerType{},
-		classic: &consumers.Classic{SessionMs: j.SessionTimeoutMillis, Protocols: j.offered()}}
+		classic: &consumers.Classic{SessionMs: j.SessionTimeoutMillis, Protocols: j.offeredProtocols()}}
 	h.Respond = func(resp *kmsg.ConsumerGroupHeartbeatResponse) {
 		if resp.ErrorCode != codeNone {
 			j.refuse(resp.ErrorCode, j.MemberID)
@@ -76,7 +76,7 @@ func (j *joinRequest) asHeartbeat(modern *modernGroup, id string, s *kmsg.Consum
 	return h
 }
 
-// commonProtocol returns the first offered protocol that every classic member supports. A downgrade to classic needs one.
+// commonProtocol returns the first offered protocol that every classic member supports. Without one, no downgrade could follow.
 func (g *modernGroup) commonProtocol(offered []consumers.OfferedProtocol) (string, bool) {
 	for _, p := range offered {
 		if g.protocolSupport[p.Name] == g.classicCount {
@@ -117,7 +117,7 @@ func (g *modernGroup) validateClassicMember(id string, instance *string, generat
 	return m, codeNone
 }
 
-// requestRejoin starts the member's rebalance timeout unless that is running, and returns the error that makes the member rejoin.
+// requestRejoin starts the member's rebalance timeout unless it has started, and returns the error that triggers a rejoin.
 func (m *modernMember) requestRejoin() int16 {
 	if !m.joinSyncTimer.isSet() {
 		m.joinSyncTimer.set(ms(m.RebalanceMs))
@@ -131,8 +131,8 @@ func (c *Coordinator) classicHeartbeatToModernGroup(g *group, req *kmsg.Heartbea
 	if code != codeNone {
 		return code
 	}
-	ownedByOther := func(tp fsm.TP) bool { return !modern.isFree(&m.EpochMember, tp) }
-	if m.Epoch < modern.Group || len(m.Revoking) > 0 || m.Waits && !slices.ContainsFunc(m.Target, ownedByOther) {
+	ownedByOther := func(tp fsm.TP) bool { return !modern.isFree(&m.ModernMember, tp) }
+	if m.Epoch < modern.GroupEpoch || len(m.Revoking) > 0 || m.AwaitsPartitions && !slices.ContainsFunc(m.Target, ownedByOther) {
 		return m.requestRejoin()
 	}
 	c.maybeDowngrade(g)
@@ -141,7 +141,7 @@ func (c *Coordinator) classicHeartbeatToModernGroup(g *group, req *kmsg.Heartbea
 
 // syncModernGroup handles a classic member's SyncGroup. It checks the quorum first: a deposed coordinator's assignment may be stale.
 func (c *Coordinator) syncModernGroup(req *kmsg.SyncGroupRequest, respond func(*kmsg.SyncGroupResponse)) {
-	c.log.Confirm(func(err error) {
+	c.log.ConfirmLeadership(func(err error) {
 		r := kmsg.NewPtrSyncGroupResponse()
 		r.ErrorCode = kerr.NotCoordinator.Code
 		c.withGroup(req.Group, func(g *group) {
@@ -167,17 +167,17 @@ func (c *Coordinator) fillSyncResponse(g *group, req *kmsg.SyncGroupRequest, r *
 		return kerr.InconsistentGroupProtocol.Code
 	}
 	m.joinSyncTimer.stop()
-	if m.Epoch < g.modern.Target && len(m.Revoking) == 0 {
+	if m.Epoch < g.modern.AssignmentEpoch && len(m.Revoking) == 0 {
 		return m.requestRejoin()
 	}
 	r.ProtocolType, r.Protocol = new(consumerProtocol), &m.Classic.Protocols[i].Name
-	r.MemberAssignment = c.latestTopics().encodeAssignment(&m.EpochMember)
+	r.MemberAssignment = c.latestTopics().encodeAssignment(&m.ModernMember)
 	return codeNone
 }
 
 // classicLeaveFromModernGroup handles LeaveGroup. It removes classic members, and any static member that is named by instance id.
 func (c *Coordinator) classicLeaveFromModernGroup(g *group, req *kmsg.LeaveGroupRequest, respond func(*kmsg.LeaveGroupResponse),
-	ended func()) {
+	onClose func()) {
 	modern, r := g.modern, kmsg.NewPtrLeaveGroupResponse()
 	var ids []string
 	leave := func(id string, instance *string) (code int16) {
@@ -199,5 +199,5 @@ func (c *Coordinator) classicLeaveFromModernGroup(g *group, req *kmsg.LeaveGroup
 		r.Members = append(r.Members, kmsg.LeaveGroupResponseMember{MemberID: m.MemberID, InstanceID: m.InstanceID,
 			ErrorCode: leave(m.MemberID, m.InstanceID)})
 	}
-	c.removeModernMembers(g, ids, func() { respond(r) }, ended)
+	c.removeModernMembers(g, ids, func() { respond(r) }, onClose)
 }

@@ -13,13 +13,13 @@ type Committer struct {
 	MemberID   string // "" for admin tools, and for consumers that assign their partitions manually
 	Instance   *string
 	Generation int32 // the generation or member epoch; negative if MemberID is ""
-	Version    int16 // of OffsetCommit
+	Version    int16 // the version of the OffsetCommit request
 	Client     Client
 }
 
 // Commit validates the committer and commits its offsets. done gets one error code for all partitions, or one for each.
-func (c *Coordinator) Commit(by Committer, commit consumers.OffsetCommit, done func(code int16, codes []int16)) {
-	commit.Epoch, commit.Member = int64(c.term), by.Generation >= 0
+func (c *Coordinator) Commit(sender Committer, commit consumers.OffsetCommit, done func(code int16, codes []int16)) {
+	commit.Epoch, commit.Member = int64(c.term), sender.Generation >= 0
 	cmd := fsm.CommitCommand([]consumers.OffsetCommit{commit})
 	if !c.fitsInEntry(cmd) {
 		done(kerr.InvalidCommitOffsetSize.Code, nil)
@@ -30,22 +30,22 @@ func (c *Coordinator) Commit(by Committer, commit consumers.OffsetCommit, done f
 			done(kerr.InvalidCommitOffsetSize.Code, nil)
 			return
 		}
-		if m := g.memberWithOlderEpoch(by); m != nil {
+		if m := g.memberWithOlderEpoch(sender); m != nil {
 			topics := c.latestTopics()
 			c.commitAccepted(g, commit, func(o *consumers.OffsetToCommit) (bool, int16) {
-				if !g.modern.hasOwnedSince(m, topics, o.TP, by.Generation) {
+				if !g.modern.hasOwnedSince(m, topics, o.TP, sender.Generation) {
 					return false, kerr.StaleMemberEpoch.Code
 				}
 				return true, codeNone
 			}, done)
 			return
 		}
-		if code := g.validateCommit(by); code != codeNone {
+		if code := g.validateCommit(sender); code != codeNone {
 			done(code, nil)
 			return
 		}
-		if g != nil && !commit.Member && c.mayBeLostPositions(by.Client, commit) {
-			done(kerr.UnknownMemberID.Code, nil) // as if the group still had its members
+		if g != nil && !commit.Member && c.mayPredateRecovery(sender.Client, commit) {
+			done(kerr.UnknownMemberID.Code, nil) // the sender may have been a member before a recovery, and must rejoin
 			return
 		}
 		if !commit.Member {
@@ -64,31 +64,31 @@ func (c *Coordinator) Commit(by Committer, commit consumers.OffsetCommit, done f
 	}, func() { done(kerr.NotCoordinator.Code, nil) })
 }
 
-func (c *Coordinator) mayBeLostPositions(by Client, commit consumers.OffsetCommit) (lost bool) {
+func (c *Coordinator) mayPredateRecovery(client Client, commit consumers.OffsetCommit) (predates bool) {
 	c.log.Read(func(s *fsm.Group) {
-		lost = s.Catalog.Consumers.Groups[commit.Group].MayBeLostPositions(by.ID, by.Host, commit.Offsets)
+		predates = s.Catalog.Consumers.Groups[commit.Group].MayPredateRecovery(client.ID, client.Host, commit.Offsets)
 	})
-	return lost
+	return predates
 }
 
 // validateCommit returns the error code if the client may not commit offsets. g may be nil.
-func (g *group) validateCommit(by Committer) int16 {
-	nonMember := by.Generation < 0 && by.MemberID == "" && by.Instance == nil
+func (g *group) validateCommit(sender Committer) int16 {
+	nonMember := sender.Generation < 0 && sender.MemberID == "" && sender.Instance == nil
 	switch {
 	case g.isShare():
 		return kerr.GroupIDNotFound.Code
 	case g != nil && g.modern.size() > 0:
-		return g.modern.validateCommit(by)
-	case by.Generation < 0 && (g == nil || g.state == empty):
+		return g.modern.validateCommit(sender)
+	case sender.Generation < 0 && (g == nil || g.state == empty):
 		return codeNone
-	case g == nil && by.Version >= 9:
+	case g == nil && sender.Version >= 9:
 		return kerr.GroupIDNotFound.Code
 	case g == nil:
 		return kerr.IllegalGeneration.Code
 	case nonMember:
 		return kerr.UnknownMemberID.Code
 	}
-	m, code := g.validateMember(by.MemberID, by.Instance, by.Generation)
+	m, code := g.validateMember(sender.MemberID, sender.Instance, sender.Generation)
 	switch {
 	case code != codeNone:
 		return code
@@ -104,7 +104,7 @@ func (c *Coordinator) commitAccepted(g *group, commit consumers.OffsetCommit, ac
 	done func(code int16, codes []int16)) {
 	codes := make([]int16, len(commit.Offsets))
 	var offsets []consumers.OffsetToCommit
-	var indexes []int // of offsets, in commit.Offsets
+	var indexes []int // the index in commit.Offsets of each accepted offset
 	for i := range commit.Offsets {
 		o := &commit.Offsets[i]
 		ok, code := accept(o)
@@ -125,9 +125,9 @@ func (c *Coordinator) commitAccepted(g *group, commit consumers.OffsetCommit, ac
 	}, func() { done(kerr.NotCoordinator.Code, nil) })
 }
 
-// Stage handles TxnOffsetCommit: it validates the member, and stores the offsets as pending in the transaction. The state machine
-// validates the producer. done gets one error code for all partitions, or one for each.
-func (c *Coordinator) Stage(by Committer, stage txnids.StageOffsets, done func(code int16, codes []int16)) {
+// StageTxnOffsets handles TxnOffsetCommit: it validates the member, and stores the offsets as pending in the transaction. The state
+// machine validates the producer. done gets one error code for all partitions, or one for each.
+func (c *Coordinator) StageTxnOffsets(sender Committer, stage txnids.StageOffsets, done func(code int16, codes []int16)) {
 	stage.Term = c.term
 	cmd := fsm.Binary(&stage)
 	if !c.fitsInEntry(cmd) {
@@ -135,7 +135,7 @@ func (c *Coordinator) Stage(by Committer, stage txnids.StageOffsets, done func(c
 		return
 	}
 	c.withGroup(stage.Group, func(g *group) {
-		if c.CatalogFull() { // the client retries, and transactions free space when they complete
+		if c.CatalogFull() { // the error is retriable, because completing transactions free space
 			done(kerr.CoordinatorLoadInProgress.Code, nil)
 			return
 		}
@@ -143,12 +143,12 @@ func (c *Coordinator) Stage(by Committer, stage txnids.StageOffsets, done func(c
 			done(kerr.InvalidCommitOffsetSize.Code, nil)
 			return
 		}
-		if code := c.validateTxnCommit(g, by, stage.Offsets); code != codeNone {
+		if code := c.validateTxnCommit(g, sender, stage.Offsets); code != codeNone {
 			done(code, nil)
 			return
 		}
 		nonMember := int64(0)
-		if by.Generation < 0 {
+		if sender.Generation < 0 {
 			nonMember = 1
 		}
 		c.nonMemberCommits.Add(nonMember)
@@ -165,35 +165,35 @@ func (c *Coordinator) Stage(by Committer, stage txnids.StageOffsets, done func(c
 
 // validateTxnCommit is like validateCommit for TxnOffsetCommit. Older producers send no member id, and are accepted even if the group
 // has members. A rebalance does not block the commit. g may be nil.
-func (c *Coordinator) validateTxnCommit(g *group, by Committer, offsets []consumers.OffsetToCommit) int16 {
+func (c *Coordinator) validateTxnCommit(g *group, sender Committer, offsets []consumers.OffsetToCommit) int16 {
 	switch {
 	case g.isShare():
 		return kerr.GroupIDNotFound.Code
-	case by.Generation < 0 && (g == nil || !g.hasMembers() || by.MemberID == "" && by.Instance == nil):
+	case sender.Generation < 0 && (g == nil || !g.hasMembers() || sender.MemberID == "" && sender.Instance == nil):
 		return codeNone
 	case g == nil:
 		return kerr.IllegalGeneration.Code
 	case g.modern.size() > 0:
-		return g.modern.validateTxnCommit(c.latestTopics(), by, offsets)
+		return g.modern.validateTxnCommit(c.latestTopics(), sender, offsets)
 	}
-	_, code := g.validateMember(by.MemberID, by.Instance, by.Generation)
+	_, code := g.validateMember(sender.MemberID, sender.Instance, sender.Generation)
 	return code
 }
 
 // validateTxnCommit accepts an older member epoch if the member has owned all the partitions since that epoch. Otherwise it returns
 // ILLEGAL_GENERATION, because producers do not know STALE_MEMBER_EPOCH.
-func (g *modernGroup) validateTxnCommit(t *Topics, by Committer, offsets []consumers.OffsetToCommit) int16 {
-	m := g.members[by.MemberID]
+func (g *modernGroup) validateTxnCommit(t *Topics, sender Committer, offsets []consumers.OffsetToCommit) int16 {
+	m := g.members[sender.MemberID]
 	switch {
 	case m == nil:
 		return kerr.UnknownMemberID.Code
-	case by.Generation == m.Epoch:
+	case sender.Generation == m.Epoch:
 		return codeNone
-	case by.Generation > m.Epoch || by.Generation < 0:
+	case sender.Generation > m.Epoch || sender.Generation < 0:
 		return kerr.IllegalGeneration.Code
 	}
 	for i := range offsets {
-		if !g.hasOwnedSince(m, t, offsets[i].TP, by.Generation) {
+		if !g.hasOwnedSince(m, t, offsets[i].TP, sender.Generation) {
 			return kerr.IllegalGeneration.Code
 		}
 	}

@@ -23,33 +23,33 @@ type Settings struct {
 	InitialDelay time.Duration // group.initial.rebalance.delay.ms
 	MaxSize      int           // group.max.size
 
-	ConsumerSession   time.Duration // group.consumer.session.timeout.ms
-	ConsumerHeartbeat time.Duration // group.consumer.heartbeat.interval.ms
-	ConsumerInterval  time.Duration // group.consumer.assignment.interval.ms
-	ConsumerMaxSize   int           // group.consumer.max.size
+	ConsumerSession    time.Duration // group.consumer.session.timeout.ms
+	ConsumerHeartbeat  time.Duration // group.consumer.heartbeat.interval.ms
+	AssignmentInterval time.Duration // group.consumer.assignment.interval.ms
+	ConsumerMaxSize    int           // group.consumer.max.size
 
-	MaxBytes    int  // raft.max_entry_bytes; see limits.go
-	MaxAssigned int  // limit for the partitions and tasks of all modern groups together; see assignmentlimit.go
-	Full        bool // the groups have used up their share of the catalog, so no group may be created
-	CatalogFull bool // the whole catalog has reached its size limit, so nothing may make it larger
+	MaxEntryBytes         int  // raft.max_entry_bytes; see limits.go
+	MaxAssignedPartitions int  // limit for the partitions and tasks of all modern groups together; see assignmentlimit.go
+	GroupLimitReached     bool // the groups have used up their share of the catalog, so no group may be created
+	CatalogFull           bool // the whole catalog has reached its size limit, so nothing may make it larger
 
-	StaticStreams bool // streams groups may have static members: fsm.StaticStreamsLevel
+	AllowsStaticStreams bool // streams groups may have static members: fsm.StaticStreamsLevel
 
-	Brokers map[string]string // the brokers' combined settings, which are the defaults for group configs
+	BrokerSettings map[string]string // the brokers' combined settings, which are the defaults for group configs
 }
 
-// Log is the catalog's Raft log during one term of leadership. Propose and Confirm do not block, and call done once, from another
-// goroutine. An error means that the leadership has ended or that the outcome is unknown. A new Coordinator must then start from the
-// committed state.
+// Log is the catalog's Raft log during one term of leadership. Propose and ConfirmLeadership do not block, and call done once, from
+// another goroutine. An error means that the leadership has ended or that the outcome is unknown. A new Coordinator must then start from
+// the committed state.
 type Log interface {
 	// Propose commits commands in the order of the calls.
 	Propose(cmd fsm.Command, done func(fsm.Result, error))
-	// Confirm asks a majority whether this node still leads.
-	Confirm(done func(error))
+	// ConfirmLeadership makes a quorum check: it asks a majority whether this node still leads.
+	ConfirmLeadership(done func(error))
 	// HasGroup reports whether the catalog has a group with this name.
 	HasGroup(group string) bool
-	// Topics returns the catalog's topics, or nil if their version still equals known.
-	Topics(known uint64) *Topics
+	// Topics returns the catalog's topics, or nil if their version still equals cachedVersion.
+	Topics(cachedVersion uint64) *Topics
 	// Read calls f with the state of the catalog's Raft group, which f must neither keep nor change.
 	Read(f func(*fsm.Group))
 }
@@ -60,17 +60,17 @@ type Coordinator struct {
 	settings func() Settings
 	log      Log
 	logger   hclog.Logger
-	ended    chan struct{}
+	closedCh chan struct{}
 
 	nonMemberCommits atomic.Int64 // offset commits in flight from clients that are not members; each may create a group
-	reserved         atomic.Int64 // sum of modernGroup.reserved and of the upgrades in flight; changed only under mu
+	totalReserved    atomic.Int64 // partitions that all modern groups and upgrades in flight have reserved; changed only under mu
 
-	mu               sync.Mutex // guards the following fields and every group
-	groups           map[string]*group
-	topics           *Topics // cached by latestTopics
-	recentIDs        recentIDs
-	unknownDeletions []func(code int16) // deletions that wait in respondUnknown
-	closed           bool
+	mu                    sync.Mutex // guards the following fields and every group
+	groups                map[string]*group
+	topics                *Topics // cached by latestTopics
+	recentIDs             recentIDs
+	unknownGroupDeletions []func(code int16) // deletions that wait in respondUnknown
+	closed                bool
 
 	refusalLoggedAt time.Time    // when checkAssignmentLimit last logged a refusal
 	refusals        lastRefusals // safe for concurrent use
@@ -80,14 +80,14 @@ type Coordinator struct {
 // group last had members at a feature level below fsm.CoordinatorLevel.
 type Committed struct {
 	Generation *consumers.Generation
-	Members    *consumers.EpochMembers
-	Of         consumers.UpdateOf // the type of a modern group
+	Members    *consumers.ModernMembers
+	Type       consumers.UpdateType // the type of a modern group
 }
 
 // New returns a Coordinator with each group's committed members, and restarts their timeouts. The Coordinator calls settings whenever
 // it needs a value, because the broker may report its settings only after the term has begun.
 func New(term uint64, committed map[string]Committed, settings func() Settings, log Log, logger hclog.Logger) (*Coordinator, error) {
-	c := &Coordinator{term: term, settings: settings, log: log, logger: logger, ended: make(chan struct{}),
+	c := &Coordinator{term: term, settings: settings, log: log, logger: logger, closedCh: make(chan struct{}),
 		groups: make(map[string]*group), topics: new(Topics)}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -103,7 +103,7 @@ func New(term uint64, committed map[string]Committed, settings func() Settings, 
 }
 
 // Ended returns a channel that is closed after Close, or after a proposal has failed.
-func (c *Coordinator) Ended() <-chan struct{} { return c.ended }
+func (c *Coordinator) Ended() <-chan struct{} { return c.closedCh }
 
 // Close fails all waiting requests with NOT_COORDINATOR.
 func (c *Coordinator) Close() {
@@ -117,60 +117,60 @@ func (c *Coordinator) close() {
 		return
 	}
 	c.closed = true
-	close(c.ended)
+	close(c.closedCh)
 	for _, g := range c.groups {
 		g.close()
 	}
 }
 
-// withGroup calls f with the lock held, and passes nil if the group does not exist. While the group has a proposal in flight, the call
-// is deferred, so that f sees only committed state. If the coordinator is closed, ended is called instead of f.
-func (c *Coordinator) withGroup(name string, f func(g *group), ended func()) {
+// withGroup calls f with the lock held, and passes nil if the group does not exist. While the group has a proposal in flight, the call is
+// deferred, so that f sees only committed state. If the coordinator is closed, onClose is called instead of f.
+func (c *Coordinator) withGroup(name string, f func(g *group), onClose func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.whenIdle(name, f, ended)
+	c.whenIdle(name, f, onClose)
 }
 
-func (c *Coordinator) whenIdle(name string, f func(g *group), ended func()) {
+func (c *Coordinator) whenIdle(name string, f func(g *group), onClose func()) {
 	g := c.lookUpGroup(name)
 	switch {
 	case c.closed:
-		ended()
-	case g != nil && g.proposing:
-		g.deferred = append(g.deferred, func() { c.whenIdle(name, f, ended) })
+		onClose()
+	case g != nil && g.isProposing:
+		g.deferredCalls = append(g.deferredCalls, func() { c.whenIdle(name, f, onClose) })
 	default:
 		f(g)
 	}
 }
 
-// propose commits a change of a group, and then runs the callback. If that fails, group.close responds to the waiting members.
-func (c *Coordinator) propose(g *group, cmd fsm.Command, then func()) {
-	c.proposeWithResult(g, cmd, func(fsm.Result) { then() }, func() {})
+// propose commits a change of a group, and then calls onCommit. If the proposal fails, group.close responds to the waiting members.
+func (c *Coordinator) propose(g *group, cmd fsm.Command, onCommit func()) {
+	c.proposeWithResult(g, cmd, func(fsm.Result) { onCommit() }, func() {})
 }
 
-// proposeWithResult is like propose, but passes on the result. It calls ended instead if the coordinator or the group is closed.
-func (c *Coordinator) proposeWithResult(g *group, cmd fsm.Command, then func(fsm.Result), ended func()) {
-	g.proposing = true
+// proposeWithResult is like propose, but gives onCommit the result. It calls onClose instead if the coordinator or the group is closed.
+func (c *Coordinator) proposeWithResult(g *group, cmd fsm.Command, onCommit func(fsm.Result), onClose func()) {
+	g.isProposing = true
 	c.log.Propose(cmd, func(r fsm.Result, err error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if err == nil && r.Code == kerr.GroupIDNotFound.Code { // a group of another type has just taken the name
 			c.unload(g)
-			ended()
+			onClose()
 			return
 		}
 		if err != nil || r.Verdict != fsm.Done {
 			c.close()
 		}
 		if c.closed {
-			ended()
+			onClose()
 			return
 		}
-		g.proposing = false
-		then(r)
-		for len(g.deferred) > 0 && !g.proposing {
-			next := g.deferred[0]
-			g.deferred = g.deferred[1:]
+		g.isProposing = false
+		onCommit(r)
+		for len(g.deferredCalls) > 0 && !g.isProposing {
+			next := g.deferredCalls[0]
+			g.deferredCalls = g.deferredCalls[1:]
 			next()
 		}
 		c.dropIfUnused(g)
@@ -191,11 +191,11 @@ func (c *Coordinator) logRemoval(g *group, member, reason string) {
 }
 
 // DropDeleted unloads the empty groups that the catalog no longer has.
-func (c *Coordinator) DropDeleted(known func(group string) bool) {
+func (c *Coordinator) DropDeleted(inCatalog func(group string) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for name, g := range c.groups {
-		if !g.hasMembers() && !g.proposing && len(g.pendingIDs) == 0 && !known(name) {
+		if !g.hasMembers() && !g.isProposing && len(g.pendingIDs) == 0 && !inCatalog(name) {
 			c.unload(g)
 		}
 	}
@@ -203,11 +203,11 @@ func (c *Coordinator) DropDeleted(known func(group string) bool) {
 
 // dropIfUnused drops a group that has never had a member, unless one is about to join.
 func (c *Coordinator) dropIfUnused(g *group) {
-	if g.modern != nil && !g.modern.committed && !g.proposing { // its first member was refused
+	if g.modern != nil && !g.modern.isCommitted && !g.isProposing { // its first member was refused
 		g.modern = nil
 	}
 	hadMembers := g.generation > 0 || g.modern != nil
-	mayGetMembers := g.state != empty || len(g.pendingIDs) > 0 || g.proposing
+	mayGetMembers := g.state != empty || len(g.pendingIDs) > 0 || g.isProposing
 	if !hadMembers && !mayGetMembers && c.groups[g.name] == g {
 		delete(c.groups, g.name)
 	}

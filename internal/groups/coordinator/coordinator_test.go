@@ -253,7 +253,7 @@ func TestUnsubscribedOffsetsExpire(t *testing.T) {
 		w.mu.Lock()
 		w.catalog.Catalog.Consumers.Groups["g"].Offsets = map[fsm.TP]consumers.CommittedOffset{read: {CommitMs: 1}, unread: {CommitMs: 1}, again: {CommitMs: 10}}
 		w.mu.Unlock()
-		w.coordinator().Expire("g", []TopicOffsets{{"orders", []fsm.TP{read}}, {"archive", []fsm.TP{unread, again}}}, 10)
+		w.coordinator().Expire("g", []TopicPartitions{{"orders", []fsm.TP{read}}, {"archive", []fsm.TP{unread, again}}}, 10)
 		got := (&testLog{w, w.term}).Committed("g")
 		if _, kept := got[unread]; kept || len(got) != 2 {
 			t.Errorf("left are %v", got)

@@ -34,7 +34,7 @@ func TestHeartbeatCostIsIndependentOfSubscriptionSize(t *testing.T) {
 func TestHeartbeatCostBeforeReassignmentIsIndependentOfGroupSize(t *testing.T) {
 	withFixture(t, func(w *fixture) {
 		roomy := testSettings
-		roomy.ConsumerMaxSize, roomy.ConsumerInterval = 300, time.Second
+		roomy.ConsumerMaxSize, roomy.AssignmentInterval = 300, time.Second
 		w.settings.Store(&roomy)
 		var last *modernClient
 		for i := range roomy.ConsumerMaxSize {

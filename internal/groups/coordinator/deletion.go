@@ -23,7 +23,7 @@ func (c *Coordinator) Delete(name string, done func(code int16)) {
 			return
 		}
 		cmd := fsm.Control(fsm.KindDeleteGroup, consumers.DeleteGroup{Group: []byte(name), Epoch: int64(c.term)})
-		if g.isShare() { // unload it only after the commit, or lookUpGroup would load it again
+		if g.isShare() { // unload a share group only after the commit, or lookUpGroup would load it again
 			c.proposeWithResult(g, cmd, func(fsm.Result) {
 				c.unload(g)
 				done(codeNone)
@@ -31,7 +31,7 @@ func (c *Coordinator) Delete(name string, done func(code int16)) {
 			return
 		}
 		respond := done
-		if g != nil { // the log orders any later join after the deletion
+		if g != nil { // unloading first is safe, because the Raft log orders any later join after the deletion
 			c.unload(g)
 			respond = func(code int16) {
 				if code == kerr.GroupIDNotFound.Code { // the group existed only in memory
@@ -53,14 +53,14 @@ func (c *Coordinator) commitDeletion(cmd fsm.Command, done func(code int16)) {
 	})
 }
 
-// TopicOffsets names partitions of one topic.
-type TopicOffsets struct {
+// TopicPartitions names partitions of one topic.
+type TopicPartitions struct {
 	Topic      string
 	Partitions []fsm.TP
 }
 
 // byTopicName merges the entries of each topic, and deduplicates partitions. It needs no lock.
-func byTopicName(offsets []TopicOffsets) map[string][]fsm.TP {
+func byTopicName(offsets []TopicPartitions) map[string][]fsm.TP {
 	merged := make(map[string][]fsm.TP)
 	for _, o := range offsets {
 		merged[o.Topic] = append(merged[o.Topic], o.Partitions...)
@@ -72,7 +72,7 @@ func byTopicName(offsets []TopicOffsets) map[string][]fsm.TP {
 }
 
 // DeleteOffsets deletes a group's offsets, except those of topics that a member subscribes to. done gets the subscribed topics.
-func (c *Coordinator) DeleteOffsets(name string, offsets []TopicOffsets, done func(code int16, subscribed map[string]bool)) {
+func (c *Coordinator) DeleteOffsets(name string, offsets []TopicPartitions, done func(code int16, subscribed map[string]bool)) {
 	if name == "" {
 		done(kerr.InvalidGroupID.Code, nil)
 		return
@@ -93,17 +93,17 @@ func (c *Coordinator) DeleteOffsets(name string, offsets []TopicOffsets, done fu
 	}, func() { done(kerr.NotCoordinator.Code, nil) })
 }
 
-// Expire deletes the offsets of topics that the group no longer subscribes to, if they were committed before the given time of the
-// replicated clock. As in Kafka, the group must be stable, because its subscriptions are unknown during a rebalance. Offsets that do
-// not fit into one Raft entry are left for the next call.
-func (c *Coordinator) Expire(name string, offsets []TopicOffsets, before int64) {
+// Expire deletes the offsets of topics that the group no longer subscribes to, if they were committed before cutoffMs on the replicated
+// clock. As in Kafka, the group must be stable, because its subscriptions are unknown during a rebalance. Offsets that do not fit into one
+// Raft entry are left for the next call.
+func (c *Coordinator) Expire(name string, offsets []TopicPartitions, cutoffMs int64) {
 	topics := byTopicName(offsets)
 	c.withGroup(name, func(g *group) {
 		if g == nil || !g.isStable(c.latestTopics()) || !g.hasKnownSubscriptions() {
 			return
 		}
 		deletion, _ := c.offsetDeletion(g, name, topics)
-		deletion.Before = before
+		deletion.Before = cutoffMs
 		for ; len(deletion.Partitions) > 0; deletion.Partitions = deletion.Partitions[:len(deletion.Partitions)/2] {
 			if cmd := fsm.Control(fsm.KindDeleteOffsets, deletion); c.fitsInEntry(cmd) {
 				c.commitDeletion(cmd, func(int16) {})
@@ -130,7 +130,7 @@ func (g *group) hasKnownSubscriptions() bool {
 	return g.protocolType == consumerProtocol || g.typeName() == streamsProtocol
 }
 
-// subscribedTopics returns which of the topics have a subscriber: all, if a member's metadata cannot be parsed. g may be nil.
+// subscribedTopics returns the topics that have a subscriber, or all of them if a member's metadata cannot be parsed. g may be nil.
 func (g *group) subscribedTopics(topics map[string][]fsm.TP) map[string]bool {
 	subscribed := make(map[string]bool)
 	if g == nil || !g.hasKnownSubscriptions() {
@@ -166,25 +166,25 @@ func (c *Coordinator) isUnknown(name string) bool {
 
 // respondUnknown responds with GROUP_ID_NOT_FOUND after a quorum check, because a deposed coordinator may not know a new group.
 func (c *Coordinator) respondUnknown(done func(code int16)) {
-	if c.unknownDeletions = append(c.unknownDeletions, done); len(c.unknownDeletions) == 1 {
+	if c.unknownGroupDeletions = append(c.unknownGroupDeletions, done); len(c.unknownGroupDeletions) == 1 {
 		c.confirmUnknown()
 	}
 }
 
 // confirmUnknown makes one quorum check for all waiting requests. Later requests wait for the next check.
 func (c *Coordinator) confirmUnknown() {
-	n := len(c.unknownDeletions)
-	c.log.Confirm(func(err error) {
+	n := len(c.unknownGroupDeletions)
+	c.log.ConfirmLeadership(func(err error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		code := kerr.GroupIDNotFound.Code
 		if err != nil {
 			code = kerr.NotCoordinator.Code
 		}
-		for _, done := range c.unknownDeletions[:n] {
+		for _, done := range c.unknownGroupDeletions[:n] {
 			done(code)
 		}
-		if c.unknownDeletions = slices.Clone(c.unknownDeletions[n:]); len(c.unknownDeletions) > 0 {
+		if c.unknownGroupDeletions = slices.Clone(c.unknownGroupDeletions[n:]); len(c.unknownGroupDeletions) > 0 {
 			c.confirmUnknown()
 		}
 	})

@@ -29,7 +29,7 @@ func TestStaticMemberNamedManyTimes(t *testing.T) {
 	})
 }
 
-func (w *fixture) deleteOffsets(offsets []TopicOffsets) (code int16, subscribed map[string]bool) {
+func (w *fixture) deleteOffsets(offsets []TopicPartitions) (code int16, subscribed map[string]bool) {
 	done := make(chan struct{})
 	w.coordinator().DeleteOffsets("g", offsets, func(c int16, s map[string]bool) { code, subscribed = c, s; close(done) })
 	<-done
@@ -43,9 +43,9 @@ func TestSubscriptionsAreReadOnceForADeletion(t *testing.T) {
 			a.topics = append(a.topics, fmt.Sprint("read-", i))
 		}
 		w.settle(a)
-		offsets := []TopicOffsets{{Topic: "orders"}}
+		offsets := []TopicPartitions{{Topic: "orders"}}
 		for i := range 100 {
-			offsets = append(offsets, TopicOffsets{Topic: fmt.Sprint("unread-", i)})
+			offsets = append(offsets, TopicPartitions{Topic: fmt.Sprint("unread-", i)})
 		}
 		allocs := testing.AllocsPerRun(1, func() {
 			if code, subscribed := w.deleteOffsets(offsets); code != codeNone || !subscribed["orders"] || subscribed["unread-1"] {
@@ -64,7 +64,7 @@ func TestDeletionOfOffsetsFitsIntoAnEntry(t *testing.T) {
 		a.topics = []string{"bills"}
 		w.settle(a)
 		a.commit(7)
-		many := []TopicOffsets{{Topic: "orders"}}
+		many := []TopicPartitions{{Topic: "orders"}}
 		for p := range int32(20_000) {
 			many[0].Partitions = append(many[0].Partitions, fsm.TP{Topic: 1, Partition: p})
 		}
@@ -77,7 +77,7 @@ func TestDeletionOfOffsetsFitsIntoAnEntry(t *testing.T) {
 			t.Error("of too many offsets none expires")
 		}
 		a.commit(8)
-		repeated := slices.Repeat([]TopicOffsets{{Topic: "orders", Partitions: []fsm.TP{{Topic: 1}, {Topic: 1}}}}, 20_000)
+		repeated := slices.Repeat([]TopicPartitions{{Topic: "orders", Partitions: []fsm.TP{{Topic: 1}, {Topic: 1}}}}, 20_000)
 		if code, _ := w.deleteOffsets(repeated); code != codeNone || left() != 0 {
 			t.Errorf("one partition many times: code %d, %d offsets are left", code, left())
 		}

@@ -88,7 +88,8 @@ func (c *Coordinator) describeModernGroup(name, typeName string) (d kmsg.Consume
 		one.Assignment, one.TargetAssignment = topics.describeAssignment(m.Assigned), topics.describeAssignment(m.Target)
 		d.Members = append(d.Members, one)
 	}
-	d.State, d.Epoch, d.AssignmentEpoch, d.AssignorName = modern.state(topics), modern.Group, modern.Target, preferredAssignor(all)
+	d.State, d.AssignorName = modern.state(topics), preferredAssignor(all)
+	d.Epoch, d.AssignmentEpoch = modern.GroupEpoch, modern.AssignmentEpoch
 	return d, true
 }
 

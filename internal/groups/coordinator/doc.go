@@ -1,6 +1,7 @@
 // Package coordinator is the group coordinator for consumer groups, share groups and streams groups. It runs on the Raft leader of the
-// catalog, the cluster's replicated metadata. It commits each change of a group before it responds to the member. The next leader
-// continues from the committed state, so a failover causes no rebalance.
+// catalog. The catalog is the cluster's replicated metadata: the topics, and each group's members and offsets. The coordinator commits
+// each change of a group before it responds to the member. The next leader continues from the committed state, so a failover causes no
+// rebalance.
 //
 // As in Kafka, a classic group rebalances with JoinGroup and SyncGroup, and its group leader computes the assignment. In a modern
 // group (a consumer-protocol, share or streams group), the coordinator computes a target assignment, and each member reconciles

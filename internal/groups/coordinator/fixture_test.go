@@ -19,7 +19,7 @@ import (
 )
 
 var testSettings = Settings{MinSession: 6 * time.Second, MaxSession: 30 * time.Minute, InitialDelay: 3 * time.Second, MaxSize: 3,
-	ConsumerSession: 45 * time.Second, ConsumerHeartbeat: 5 * time.Second, ConsumerMaxSize: 3, MaxBytes: 256 << 10, MaxAssigned: 1 << 20}
+	ConsumerSession: 45 * time.Second, ConsumerHeartbeat: 5 * time.Second, ConsumerMaxSize: 3, MaxEntryBytes: 256 << 10, MaxAssignedPartitions: 1 << 20}
 
 // fixture is a catalog with a coordinator. It runs on synctest's clock.
 type fixture struct {
@@ -63,7 +63,7 @@ func (w *fixture) failOver() {
 	committed := make(map[string]Committed)
 	for name, g := range w.catalog.Catalog.Consumers.Groups {
 		if g.Generation != nil || g.Members != nil || g.LastMemberMs != 0 {
-			committed[name] = Committed{g.Generation, g.Members, g.Of()}
+			committed[name] = Committed{g.Generation, g.Members, g.UpdateType()}
 		}
 	}
 	w.mu.Unlock()
@@ -75,7 +75,7 @@ func (w *fixture) failOver() {
 }
 
 func (w *fixture) apply(cmd fsm.Command) fsm.Result {
-	if cmd.Size() > testSettings.MaxBytes {
+	if cmd.Size() > testSettings.MaxEntryBytes {
 		w.t.Errorf("a command of kind %d has %d bytes", cmd.Kind, cmd.Size())
 	}
 	r, err := w.catalog.ApplyInTerm(w.term, w.catalog.Index+1, fsm.EncodeEntry(0, []fsm.Command{cmd}))
@@ -143,7 +143,7 @@ func (l *testLog) HasGroup(group string) bool {
 	return l.w.catalog.Catalog.Consumers.Groups[group] != nil
 }
 
-func (l *testLog) Confirm(done func(error)) {
+func (l *testLog) ConfirmLeadership(done func(error)) {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()
 	if l.term != l.w.term {

@@ -10,7 +10,7 @@ import (
 func TestFullCatalogRefusesNewGroups(t *testing.T) {
 	withFixture(t, func(w *fixture) {
 		full, stage, tool := testSettings, w.stager(), w.consumer("")
-		full.Full, tool.generation = true, -1
+		full.GroupLimitReached, tool.generation = true, -1
 		w.settings.Store(&full)
 		a := w.consumer("")
 		a.join()

@@ -125,7 +125,7 @@ func (s *fuzzClient) number(usual int32) int32 {
 }
 
 func (s *fuzzClient) bytes() []byte {
-	return make([]byte, mostly(s, 10, 0, testSettings.MaxBytes/2, testSettings.MaxBytes))
+	return make([]byte, mostly(s, 10, 0, testSettings.MaxEntryBytes/2, testSettings.MaxEntryBytes))
 }
 
 func (s *fuzzClient) group(usual string) string {
@@ -182,7 +182,7 @@ func (s *fuzzClient) sendHeartbeat() {
 		}
 		answered(identity{m.id, r.MemberEpoch})
 	}}
-	if c := s.w.coordinator(); c.Match(h) {
+	if c := s.w.coordinator(); c.MatchPattern(h) {
 		c.ModernHeartbeat(h)
 	}
 }

@@ -50,8 +50,8 @@ type group struct {
 	joinTimeLeft     time.Duration  // how much longer the initial join phase may be extended
 	syncTimer        *deadlineTimer // removes members that send no SyncGroup
 
-	proposing bool     // a proposal is in flight
-	deferred  []func() // requests and timers that wait for the proposal
+	isProposing   bool     // a proposal is in flight
+	deferredCalls []func() // requests and timers that wait for the proposal
 }
 
 // memberTotals are running totals over a classic group's members, so that a join need not visit every member.
@@ -67,7 +67,7 @@ type classicMember struct {
 	sessionTimer *deadlineTimer
 	totals       *memberTotals // shared with the group
 	removed      bool          // purgeRemoved has yet to drop the member from group.memberList
-	isNew        bool          // the member's first JoinGroup is still waiting, so it sends no heartbeats
+	isNew        bool          // the member still waits for its first JoinGroup response, so it sends no heartbeats
 	pendingSync  bool          // the member has sent no SyncGroup in this generation
 
 	awaitingJoin func(*kmsg.JoinGroupResponse) // responds to the waiting JoinGroup; nil if there is none
@@ -89,7 +89,7 @@ func (c *Coordinator) load(g *group, stored Committed) error {
 	}
 	committed := stored.Generation
 	if committed == nil {
-		g.protocolType = consumerProtocol // members from below fsm.CoordinatorLevel were not stored, and must rejoin
+		g.protocolType = consumerProtocol // below fsm.CoordinatorLevel members were not stored, so they must rejoin
 		return nil
 	}
 	roster, err := committed.Roster()
@@ -154,8 +154,8 @@ func (g *group) close() {
 		m.failJoin(kerr.NotCoordinator.Code)
 		m.failSync(kerr.NotCoordinator.Code)
 	}
-	waiting := g.deferred
-	g.deferred = nil
+	waiting := g.deferredCalls
+	g.deferredCalls = nil
 	for _, f := range waiting {
 		f()
 	}

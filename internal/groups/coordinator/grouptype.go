@@ -19,24 +19,25 @@ type groupType interface {
 	// state returns the state of a non-empty group for Kafka's tools, or "" if the epochs determine the state.
 	state(t *Topics) string
 
-	// owned returns the sorted partitions that a heartbeat reports as owned, or nil if it omits them.
-	owned(t *Topics, h *ModernHeartbeat) []fsm.TP
-	// admit may refuse a heartbeat. next is the member's new state, and changed is true if it is new or its subscription changed.
-	admit(c *Coordinator, g *group, h *ModernHeartbeat, next *consumers.EpochMember, changed bool) *refusal
+	// ownedPartitions returns the sorted partitions that a heartbeat reports as owned, or nil if the heartbeat omits them.
+	ownedPartitions(t *Topics, h *ModernHeartbeat) []fsm.TP
+	// admit accepts or refuses a heartbeat. next is the member's new state. changed is true for a new member or a new subscription.
+	admit(c *Coordinator, g *group, h *ModernHeartbeat, next *consumers.ModernMember, changed bool) *refusal
 	// needsFullResponse reports whether the response must include the assignment even if that has not changed.
-	needsFullResponse(h *ModernHeartbeat, m *consumers.EpochMember, owned []fsm.TP) bool
-	respond(c *Coordinator, g *group, h *ModernHeartbeat, cfg modernConfig, m *consumers.EpochMember, assignment bool)
+	needsFullResponse(h *ModernHeartbeat, m *consumers.ModernMember, owned []fsm.TP) bool
+	// respond sends the heartbeat's response. If full is true, the response includes the member's assignment.
+	respond(c *Coordinator, g *group, h *ModernHeartbeat, cfg modernConfig, m *consumers.ModernMember, full bool)
 
-	// hash returns a hash of the assignor's inputs other than the members. If it changes, the target assignment is stale.
-	hash(t *Topics, members []*consumers.EpochMember) uint64
+	// inputHash hashes the assignor's inputs other than the members. If the hash changes, the target assignment is stale.
+	inputHash(t *Topics, members []*consumers.ModernMember) uint64
 	// partitionCount returns how many partitions or tasks the target assignment will have.
-	partitionCount(t *Topics, members []*consumers.EpochMember) int
+	partitionCount(t *Topics, members []*consumers.ModernMember) int
 	// assign computes the target assignment, and stores it in each member's Target.
-	assign(t *Topics, members []*consumers.EpochMember)
+	assign(t *Topics, members []*consumers.ModernMember)
 	// subscribesTo reports whether the member still subscribes to a partition of its target assignment.
-	subscribesTo(t *Topics, m *consumers.EpochMember, tp fsm.TP) bool
-	// claims returns what a member holds exclusively while it owns tp.
-	claims(m *consumers.EpochMember, tp fsm.TP) []claim
+	subscribesTo(t *Topics, m *consumers.ModernMember, tp fsm.TP) bool
+	// exclusiveResources returns the resources that no other member may have while m owns tp.
+	exclusiveResources(m *consumers.ModernMember, tp fsm.TP) []resource
 
 	// assignmentUnit maps a partition to the unit that is assigned for it (for streams, its task), and false if there is none.
 	assignmentUnit(t *Topics, tp fsm.TP) (fsm.TP, bool)
@@ -44,19 +45,19 @@ type groupType interface {
 	forEachSubscription(modern *modernGroup, visit func(topics []string))
 }
 
-// claim is what only one member may own at a time: a partition, an active task, or (if local) a task's state store in a process.
-type claim struct {
-	tp      fsm.TP
-	local   bool
-	process string
+// resource is what only one member may own at a time: a partition, an active task, or a task's state store in one process.
+type resource struct {
+	tp           fsm.TP
+	isStateStore bool
+	process      string
 }
 
 // typeOf returns the type of a group in the catalog.
 func typeOf(stored Committed) (groupType, error) {
-	switch stored.Of {
-	case consumers.OfShareGroup:
+	switch stored.Type {
+	case consumers.ShareGroupUpdate:
 		return shareType{}, nil
-	case consumers.OfStreamsGroup:
+	case consumers.StreamsGroupUpdate:
 		return loadStreams(stored.Members.Topology)
 	default:
 		return consumerType{}, nil
@@ -81,35 +82,35 @@ func (consumerType) name() string                                      { return 
 func (consumerType) fillUpdate(*modernGroup, *consumers.UpdateMembers) {}
 func (consumerType) state(*Topics) string                              { return "" }
 
-func (consumerType) owned(t *Topics, h *ModernHeartbeat) []fsm.TP {
+func (consumerType) ownedPartitions(t *Topics, h *ModernHeartbeat) []fsm.TP {
 	if h.Topics == nil {
 		return nil
 	}
 	all := []fsm.TP{}
 	for _, one := range h.Topics {
 		for _, p := range one.Partitions {
-			all = append(all, fsm.TP{Topic: t.number(one.TopicID), Partition: p})
+			all = append(all, fsm.TP{Topic: t.catalogID(one.TopicID), Partition: p})
 		}
 	}
 	slices.SortFunc(all, fsm.TP.Compare)
 	return all
 }
 
-func (consumerType) admit(*Coordinator, *group, *ModernHeartbeat, *consumers.EpochMember, bool) *refusal {
+func (consumerType) admit(*Coordinator, *group, *ModernHeartbeat, *consumers.ModernMember, bool) *refusal {
 	return nil
 }
 
 // needsFullResponse is true for a join, and for a full heartbeat with every field set, which a member sends after an error.
-func (consumerType) needsFullResponse(h *ModernHeartbeat, _ *consumers.EpochMember, _ []fsm.TP) bool {
+func (consumerType) needsFullResponse(h *ModernHeartbeat, _ *consumers.ModernMember, _ []fsm.TP) bool {
 	return h.MemberEpoch == joinEpoch || h.RebalanceTimeoutMillis != -1 && h.Topics != nil &&
 		(h.SubscribedTopicNames != nil || h.SubscribedTopicRegex != nil)
 }
 
-func (consumerType) respond(c *Coordinator, _ *group, h *ModernHeartbeat, cfg modernConfig, m *consumers.EpochMember, assignment bool) {
+func (consumerType) respond(c *Coordinator, _ *group, h *ModernHeartbeat, cfg modernConfig, m *consumers.ModernMember, full bool) {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.MemberID, resp.MemberEpoch = kmsg.StringPtr(m.ID), m.Epoch
 	resp.HeartbeatIntervalMillis = int32(cfg.heartbeat.Milliseconds())
-	if assignment {
+	if full {
 		a := kmsg.NewConsumerGroupHeartbeatResponseAssignment()
 		for _, tp := range m.Assigned {
 			if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != c.topics.kafkaID(tp.Topic) {
@@ -123,18 +124,18 @@ func (consumerType) respond(c *Coordinator, _ *group, h *ModernHeartbeat, cfg mo
 	h.Respond(resp)
 }
 
-func (consumerType) hash(t *Topics, members []*consumers.EpochMember) uint64 {
-	return t.hash(t.subscribedByAny(members))
+func (consumerType) inputHash(t *Topics, members []*consumers.ModernMember) uint64 {
+	return t.hash(t.allSubscribedIDs(members))
 }
 
-func (consumerType) partitionCount(t *Topics, members []*consumers.EpochMember) (n int) {
-	for _, topic := range t.subscribedByAny(members) {
+func (consumerType) partitionCount(t *Topics, members []*consumers.ModernMember) (n int) {
+	for _, topic := range t.allSubscribedIDs(members) {
 		n += int(t.ByName[t.names[topic]].Partitions)
 	}
 	return n
 }
 
-func (consumerType) assign(t *Topics, members []*consumers.EpochMember) {
+func (consumerType) assign(t *Topics, members []*consumers.ModernMember) {
 	if preferredAssignor(members) == rangeAssignor {
 		t.assign(members, assignRange)
 	} else {
@@ -142,20 +143,22 @@ func (consumerType) assign(t *Topics, members []*consumers.EpochMember) {
 	}
 }
 
-func (consumerType) subscribesTo(t *Topics, m *consumers.EpochMember, tp fsm.TP) bool {
+func (consumerType) subscribesTo(t *Topics, m *consumers.ModernMember, tp fsm.TP) bool {
 	name, exists := t.names[tp.Topic]
 	_, named := slices.BinarySearch(m.Topics, name)
-	_, matched := slices.BinarySearch(m.Matches, name)
+	_, matched := slices.BinarySearch(m.MatchedTopics, name)
 	return exists && (named || matched)
 }
 
-func (consumerType) claims(_ *consumers.EpochMember, tp fsm.TP) []claim { return []claim{{tp: tp}} }
+func (consumerType) exclusiveResources(_ *consumers.ModernMember, tp fsm.TP) []resource {
+	return []resource{{tp: tp}}
+}
 
 func (consumerType) assignmentUnit(_ *Topics, tp fsm.TP) (fsm.TP, bool) { return tp, true }
 
 func (consumerType) forEachSubscription(modern *modernGroup, visit func([]string)) {
 	for _, m := range modern.members {
 		visit(m.Topics)
-		visit(m.Matches)
+		visit(m.MatchedTopics)
 	}
 }

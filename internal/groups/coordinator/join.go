@@ -46,8 +46,8 @@ func (j *joinRequest) rebalanceMs() int32 {
 	return j.RebalanceTimeoutMillis
 }
 
-// offered returns a copy of the request's protocols.
-func (j *joinRequest) offered() []consumers.OfferedProtocol {
+// offeredProtocols returns a copy of the request's protocols.
+func (j *joinRequest) offeredProtocols() []consumers.OfferedProtocol {
 	all := make([]consumers.OfferedProtocol, len(j.Protocols))
 	for i, p := range j.Protocols {
 		all[i] = consumers.OfferedProtocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)}
@@ -124,12 +124,12 @@ func (j *joinRequest) ownsPartitionsFromBeforeRecovery(g *group) bool {
 	if j.ProtocolType != consumerProtocol {
 		return false
 	}
-	s, err := subscriptionOf(j.offered())
+	s, err := subscriptionOf(j.offeredProtocols())
 	return err == nil && len(s.OwnedPartitions) > 0 && consumers.PrecedesRecovery(s.Generation, g.generation)
 }
 
-// hasRoom reports whether group.max.size lets a member join. In preparingRebalance only members that have rejoined count, so an
-// oversized group shrinks by refusing the last ones.
+// hasRoom reports whether group.max.size lets a member join. In preparingRebalance only members that have rejoined count, so an oversized
+// group shrinks: the members that rejoin last are refused.
 func (c *Coordinator) hasRoom(g *group, id string) bool {
 	m := g.members[id]
 	switch g.state {
@@ -229,9 +229,9 @@ func (c *Coordinator) addMember(g *group, id string, j *joinRequest) {
 func (g *group) updateMember(m *classicMember, j *joinRequest) {
 	g.addToTotals(m, -1)
 	m.SessionMs, m.RebalanceMs = j.SessionTimeoutMillis, j.rebalanceMs()
-	m.Protocols = j.offered()
+	m.Protocols = j.offeredProtocols()
 	g.addToTotals(m, 1)
-	m.failJoin(kerr.RebalanceInProgress.Code) // an earlier request, whose connection is gone
+	m.failJoin(kerr.RebalanceInProgress.Code) // fail any earlier JoinGroup, whose connection is gone
 	m.awaitingJoin = j.respond
 	g.totals.awaitingJoin++
 }
@@ -246,7 +246,7 @@ func (c *Coordinator) replaceStaticMember(g *group, old *classicMember, id strin
 	g.updateMember(next, j)
 	next.sessionTimer.set(ms(next.SessionMs))
 	if g.state != stable || g.selectProtocol() != g.protocol {
-		c.rebalance(g) // the group leader may know only the old id
+		c.rebalance(g) // rebalance, because the group leader may be assigning partitions to the old id
 		return
 	}
 	cmd := consumers.ReplaceMember{Term: c.term, Group: g.name, Number: g.generation, Old: old.ID, Member: next.GroupMember}

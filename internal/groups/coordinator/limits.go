@@ -9,7 +9,7 @@ import (
 )
 
 // A group's members are committed in one Raft entry, and so are their assignments. A request that would make such an entry larger than
-// Settings.MaxBytes is refused before it changes anything, so that it harms neither other members nor other groups.
+// Settings.MaxEntryBytes is refused before it changes anything, so that it harms neither other members nor other groups.
 
 func validGroupID(name string) bool { return name != "" && len(name) <= consumers.MaxGroupID }
 
@@ -19,11 +19,13 @@ func newMemberID(prefix string) string {
 	return prefix[:min(len(prefix), math.MaxInt16-len(suffix))] + suffix
 }
 
-func (c *Coordinator) fitsInEntry(cmd fsm.Command) bool { return cmd.Size() <= c.settings().MaxBytes }
+func (c *Coordinator) fitsInEntry(cmd fsm.Command) bool {
+	return cmd.Size() <= c.settings().MaxEntryBytes
+}
 
 // exceedsGroupLimit reports whether the group is new and the catalog's limit for groups is reached. g may be nil.
 func (c *Coordinator) exceedsGroupLimit(g *group, name string) bool {
-	return g == nil && c.settings().Full && !c.log.HasGroup(name)
+	return g == nil && c.settings().GroupLimitReached && !c.log.HasGroup(name)
 }
 
 // CatalogFull reports whether the catalog has reached its size limit.
@@ -56,7 +58,7 @@ const (
 
 // generationFits reports whether the next generation still fits into one Raft entry, and into the catalog, if the member joins.
 func (c *Coordinator) generationFits(g *group, j *joinRequest) bool {
-	joiner := consumers.GroupMember{ID: j.MemberID, ClientID: j.client.ID, ClientHost: j.client.Host, Protocols: j.offered()}
+	joiner := consumers.GroupMember{ID: j.MemberID, ClientID: j.client.ID, ClientHost: j.client.Host, Protocols: j.offeredProtocols()}
 	if j.InstanceID != nil {
 		joiner.Instance = *j.InstanceID
 	}
@@ -65,18 +67,18 @@ func (c *Coordinator) generationFits(g *group, j *joinRequest) bool {
 	}
 	size := len(g.name) + len(j.ProtocolType) + memberBytes(&joiner) + g.totals.bytes
 	for _, id := range slices.Compact([]string{j.MemberID, g.staticMembers[joiner.Instance]}) {
-		if m := g.members[id]; m != nil { // the join replaces this member, but may keep these strings
+		if m := g.members[id]; m != nil { // the join replaces this member, but may keep its client id, host and instance id
 			size += len(m.ClientID) + len(m.ClientHost) + len(m.Instance) - memberBytes(&m.GroupMember)
 		}
 	}
 	known := g.members[j.MemberID] != nil || g.staticMembers[joiner.Instance] != ""
-	return size <= c.settings().MaxBytes && (!c.CatalogFull() || known && memberBytes(&joiner) <= maxBytesWhenFull)
+	return size <= c.settings().MaxEntryBytes && (!c.CatalogFull() || known && memberBytes(&joiner) <= maxBytesWhenFull)
 }
 
 // maxBytesWhenFull limits a rejoining member's metadata, and a group's assignments, while the catalog is full.
 const maxBytesWhenFull = 64 << 10
 
-// memberBytes bounds a member's encoded size. Its id and protocol names count twice: the roster also names its leader and protocol.
+// memberBytes bounds a member's encoded size. Its id and protocol names count twice, in case they become the leader and the protocol.
 func memberBytes(m *consumers.GroupMember) int {
 	size := memberOverhead + 2*len(m.ID) + len(m.Instance) + len(m.ClientID) + len(m.ClientHost)
 	for _, p := range m.Protocols {
@@ -85,24 +87,24 @@ func memberBytes(m *consumers.GroupMember) int {
 	return size
 }
 
-// membersFit is like generationFits for a modern group, where a new target assignment may write every member in one entry. next
-// replaces before. Partitions are not counted, because members do not control them.
-func (c *Coordinator) membersFit(g *group, before, next *consumers.EpochMember) bool {
+// membersFit is like generationFits for a modern group, where a new target assignment may write every member in one entry. before and next
+// are the member's old and new states. Partitions are not counted, because members do not control them.
+func (c *Coordinator) membersFit(g *group, before, next *consumers.ModernMember) bool {
 	size := modernMemberBytes(next)
 	if before.ID != "" && size <= modernMemberBytes(before) {
 		return true
 	}
 	for id, m := range g.modern.members {
 		if id != before.ID {
-			size += modernMemberBytes(&m.EpochMember)
+			size += modernMemberBytes(&m.ModernMember)
 		}
 	}
 	var update consumers.UpdateMembers
 	g.modern.kind.fillUpdate(g.modern, &update)
-	return len(g.name)+len(update.Topology)+size <= c.settings().MaxBytes && !c.CatalogFull()
+	return len(g.name)+len(update.Topology)+size <= c.settings().MaxEntryBytes && !c.CatalogFull()
 }
 
-func modernMemberBytes(m *consumers.EpochMember) int {
+func modernMemberBytes(m *consumers.ModernMember) int {
 	size := memberOverhead + 2*len(m.ID) + len(m.Instance) + len(m.Rack) + len(m.ClientID) + len(m.ClientHost) + len(m.Pattern)
 	if m.Classic != nil {
 		size += memberBytes(&consumers.GroupMember{Protocols: m.Classic.Protocols})
@@ -113,7 +115,7 @@ func modernMemberBytes(m *consumers.EpochMember) int {
 			size += stringOverhead + len(tag.Key) + len(tag.Value)
 		}
 	}
-	for _, names := range [][]string{m.Topics, m.Matches} {
+	for _, names := range [][]string{m.Topics, m.MatchedTopics} {
 		for _, name := range names {
 			size += stringOverhead + len(name)
 		}

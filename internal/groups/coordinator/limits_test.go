@@ -36,7 +36,7 @@ func TestAssignmentsTooLarge(t *testing.T) {
 		a.joined()
 		codes := make(chan int16, 1)
 		w.coordinator().Sync(&kmsg.SyncGroupRequest{Group: "g", MemberID: a.id, Generation: a.generation,
-			GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberID: a.id, MemberAssignment: make([]byte, testSettings.MaxBytes)}}},
+			GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberID: a.id, MemberAssignment: make([]byte, testSettings.MaxEntryBytes)}}},
 			func(r *kmsg.SyncGroupResponse) { codes <- r.ErrorCode })
 		if code := <-codes; code != kerr.UnknownServerError.Code {
 			t.Errorf("code %d", code)
@@ -102,7 +102,7 @@ func TestMaxEpoch(t *testing.T) {
 			a, b, c := &modernClient{w: w, id: "a"}, &modernClient{w: w, id: "b"}, &modernClient{w: w, id: "c"}
 			a.sendHeartbeat(true)
 			b.sendHeartbeat(true)
-			w.catalog.Catalog.Consumers.Groups["g"].Members.Group = number
+			w.catalog.Catalog.Consumers.Groups["g"].Members.GroupEpoch = number
 			w.failOver()
 			if code := c.sendHeartbeat(true).ErrorCode; code != kerr.InvalidGroupID.Code {
 				t.Errorf("a join in epoch %d: code %d", number, code)

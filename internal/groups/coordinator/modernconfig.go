@@ -13,14 +13,14 @@ type modernConfig struct {
 	assignmentInterval time.Duration // the minimum time between two computations of the target assignment
 	maxSize            int
 
-	initialDelay time.Duration // initialDelay and standbys apply only to streams groups
-	standbys     int
+	initialDelay time.Duration // streams groups only: the delay of the first rebalance
+	standbys     int           // streams groups only: the standby replicas per task
 }
 
 // configOf returns the brokers' settings for the group's type, overridden by the group's own configs.
 func (c *Coordinator) configOf(g *group) modernConfig {
 	settings := c.settings()
-	config := groupconfig.Config{Brokers: settings.Brokers}
+	config := groupconfig.Config{Brokers: settings.BrokerSettings}
 	c.log.Read(func(state *fsm.Group) { config.Own = state.Catalog.Consumers.Configs[g.name] })
 	kind := g.typeName()
 	get := func(name string, consumerDefault time.Duration) time.Duration {
@@ -31,7 +31,7 @@ func (c *Coordinator) configOf(g *group) modernConfig {
 	}
 	cfg := modernConfig{session: get(groupconfig.Session, settings.ConsumerSession), maxSize: settings.ConsumerMaxSize,
 		heartbeat:          get(groupconfig.Heartbeat, settings.ConsumerHeartbeat),
-		assignmentInterval: get(groupconfig.Interval, settings.ConsumerInterval)}
+		assignmentInterval: get(groupconfig.Interval, settings.AssignmentInterval)}
 	if kind != consumerProtocol {
 		cfg.maxSize = config.MaxMembers(kind)
 		cfg.initialDelay, cfg.standbys = config.Duration(groupconfig.InitialDelay), config.Number(groupconfig.Standbys)

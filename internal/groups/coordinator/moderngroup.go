@@ -16,28 +16,29 @@ import (
 // modernGroup holds the committed members of a consumer-protocol (KIP-848), share or streams group, like Kafka's ModernGroup. Members
 // report their subscriptions and owned partitions in heartbeats, and get their assignments in the responses.
 type modernGroup struct {
-	consumers.Epochs
+	consumers.GroupMetadata
 	kind          groupType
 	members       map[string]*modernMember
-	staticMembers map[string]string // member ids by group.instance.id
-	owners        map[claim]string  // the id of the member that holds each claim, until it has revoked the partition
-	topicsVersion uint64            // version of the topics that Epochs.Topics was computed from
+	staticMembers map[string]string   // member ids by group.instance.id
+	owners        map[resource]string // the id of the member that owns each resource, until that member has revoked it
+	topicsVersion uint64              // the Topics.Version from which TopicsHash was computed
 
-	lastAssignedAt time.Time // when the target assignment was last computed
-	delayedUntil   time.Time // the end of a streams group's initial rebalance delay
-	committed      bool      // the group is in the catalog
+	lastAssignedAt  time.Time // when the target assignment was last computed
+	initialDelayEnd time.Time // the end of a streams group's initial rebalance delay
+	isCommitted     bool      // the group has been committed to the replicated state
 
-	targetCount int // partitions in the target assignment, or in the next one if that is due
-	ownedCount  int // partitions that members own exclusively
-	reserved    int // the group's part of Coordinator.reserved
-	peakOwners  int // the largest size that the map owners has had
+	targetCount   int // how many partitions the target assignment has, or will have once it is recomputed
+	ownedCount    int // how many partitions the members own exclusively
+	reservedCount int // how many partitions the group has reserved; see assignmentlimit.go
+	maxOwnersLen  int // the largest len(owners) since that map was allocated
 
 	classicCount    int            // how many members use the classic protocol
 	protocolSupport map[string]int // by protocol name, how many classic members support it
 }
 
+// modernMember adds the coordinator's timers to a member's committed state.
 type modernMember struct {
-	consumers.EpochMember
+	consumers.ModernMember
 	sessionTimer    *deadlineTimer
 	revocationTimer *deadlineTimer // removes the member if it does not revoke its partitions in time
 	joinSyncTimer   *deadlineTimer // removes a classic member that does not join or sync in time
@@ -57,14 +58,14 @@ func (g *modernGroup) size() int {
 // hasMembers reports whether the group has members, including classic members that are still joining.
 func (g *group) hasMembers() bool { return g.state != empty || g.modern.size() > 0 }
 
-// newModernGroup returns a group whose epoch continues from a classic generation. As in Kafka, a new group's first join is epoch 2.
+// newModernGroup continues the epoch from a classic generation. A new group starts at 1, so its first join raises it to 2, as in Kafka.
 func newModernGroup(generation int32) *modernGroup {
 	epoch := max(generation, 1)
 	return &modernGroup{
-		Epochs:          consumers.Epochs{Group: epoch, Target: epoch},
+		GroupMetadata:   consumers.GroupMetadata{GroupEpoch: epoch, AssignmentEpoch: epoch},
 		members:         make(map[string]*modernMember),
 		staticMembers:   make(map[string]string),
-		owners:          make(map[claim]string),
+		owners:          make(map[resource]string),
 		protocolSupport: make(map[string]int),
 	}
 }
@@ -89,13 +90,13 @@ func (c *Coordinator) loadModernGroup(g *group, stored Committed) error {
 	for i := range all {
 		g.modern.targetCount += len(all[i].Target)
 	}
-	c.applyUpdate(g, &consumers.UpdateMembers{Epochs: stored.Members.Epochs, Changed: all})
+	c.applyUpdate(g, &consumers.UpdateMembers{Metadata: stored.Members.GroupMetadata, Changed: all})
 	return nil
 }
 
 func (c *Coordinator) applyUpdate(g *group, update *consumers.UpdateMembers) {
 	modern := g.modern
-	modern.Epochs, modern.committed, g.protocolType = update.Epochs, true, modern.kind.name()
+	modern.GroupMetadata, modern.isCommitted, g.protocolType = update.Metadata, true, modern.kind.name()
 	for _, id := range update.Removed {
 		if m := modern.members[id]; m != nil {
 			modern.remove(m)
@@ -111,7 +112,7 @@ func (c *Coordinator) applyUpdate(g *group, update *consumers.UpdateMembers) {
 	modern.shrinkOwners()
 }
 
-func (c *Coordinator) putModernMember(g *group, committed *consumers.EpochMember) {
+func (c *Coordinator) putModernMember(g *group, committed *consumers.ModernMember) {
 	modern, id := g.modern, committed.ID
 	m := modern.members[id]
 	isNew := m == nil
@@ -122,9 +123,9 @@ func (c *Coordinator) putModernMember(g *group, committed *consumers.EpochMember
 			revocationTimer: c.newRemovalTimer(g, id, "it did not revoke its partitions within the rebalance timeout"),
 		}
 	}
-	modern.release(m)
-	revoking := m.Revoking
-	m.EpochMember = *committed
+	modern.releaseResources(m)
+	oldRevoking := m.Revoking
+	m.ModernMember = *committed
 	modern.members[id] = m
 	modern.countClassic(m, 1)
 	if isNew {
@@ -134,16 +135,16 @@ func (c *Coordinator) putModernMember(g *group, committed *consumers.EpochMember
 		modern.staticMembers[m.Instance] = id
 	}
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
-		claims := modern.kind.claims(committed, tp)
-		modern.ownedCount += min(len(claims), 1)
-		for _, one := range claims {
-			modern.owners[one] = id
+		resources := modern.kind.exclusiveResources(committed, tp)
+		modern.ownedCount += min(len(resources), 1)
+		for _, r := range resources {
+			modern.owners[r] = id
 		}
 	}
 	switch {
 	case len(m.Revoking) == 0:
 		m.revocationTimer.stop()
-	case !slices.Equal(m.Revoking, revoking): // one heartbeat may end a revocation and begin the next
+	case !slices.Equal(m.Revoking, oldRevoking): // one heartbeat may end a revocation and begin the next
 		m.revocationTimer.set(ms(m.RebalanceMs))
 	}
 }
@@ -155,25 +156,25 @@ func (c *Coordinator) newRemovalTimer(g *group, id, reason string) *deadlineTime
 	})
 }
 
-// release drops the member's claims, and takes it out of the counts of classic members.
-func (g *modernGroup) release(m *modernMember) {
+// releaseResources frees the member's exclusive resources, and takes the member out of the counts of classic members.
+func (g *modernGroup) releaseResources(m *modernMember) {
 	g.countClassic(m, -1)
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
-		claims := g.kind.claims(&m.EpochMember, tp)
-		g.ownedCount -= min(len(claims), 1)
-		for _, one := range claims {
-			if g.owners[one] == m.ID {
-				delete(g.owners, one)
+		resources := g.kind.exclusiveResources(&m.ModernMember, tp)
+		g.ownedCount -= min(len(resources), 1)
+		for _, r := range resources {
+			if g.owners[r] == m.ID {
+				delete(g.owners, r)
 			}
 		}
 	}
 }
 
-// isFree reports whether m may take tp, which requires that no other member holds a conflicting claim. A static member that rejoins
-// inherits the claims of its previous member id.
-func (g *modernGroup) isFree(m *consumers.EpochMember, tp fsm.TP) bool {
-	return !slices.ContainsFunc(g.kind.claims(m, tp), func(one claim) bool {
-		owner := g.owners[one]
+// isFree reports whether m may take tp, which requires that no other member owns one of its exclusive resources. A static member that
+// rejoins inherits the resources of its previous member id.
+func (g *modernGroup) isFree(m *consumers.ModernMember, tp fsm.TP) bool {
+	return !slices.ContainsFunc(g.kind.exclusiveResources(m, tp), func(r resource) bool {
+		owner := g.owners[r]
 		return owner != "" && owner != m.ID && owner != g.staticMembers[m.Instance]
 	})
 }
@@ -181,16 +182,16 @@ func (g *modernGroup) isFree(m *consumers.EpochMember, tp fsm.TP) bool {
 // allLeftTemporarily reports whether every member is a static member that has left with staticLeaveEpoch.
 func (g *modernGroup) allLeftTemporarily() bool {
 	for _, m := range g.members {
-		if !m.Away {
+		if !m.LeftTemporarily {
 			return false
 		}
 	}
 	return true
 }
 
-func (g *modernGroup) sortedMembers() (all []*consumers.EpochMember) {
+func (g *modernGroup) sortedMembers() (all []*consumers.ModernMember) {
 	for _, id := range slices.Sorted(maps.Keys(g.members)) {
-		all = append(all, &g.members[id].EpochMember)
+		all = append(all, &g.members[id].ModernMember)
 	}
 	return all
 }
@@ -203,7 +204,7 @@ func (m *modernMember) stopTimers() {
 
 func (g *modernGroup) remove(m *modernMember) {
 	m.stopTimers()
-	g.release(m)
+	g.releaseResources(m)
 	delete(g.members, m.ID)
 	if g.staticMembers[m.Instance] == m.ID {
 		delete(g.staticMembers, m.Instance)
@@ -216,23 +217,24 @@ func (g *modernGroup) stopTimers() {
 	}
 }
 
-// removeModernMembers commits the removal of members. The others get the freed partitions through their next heartbeats.
-func (c *Coordinator) removeModernMembers(g *group, ids []string, then, ended func()) {
+// removeModernMembers commits the removal of members. The remaining members get the freed partitions through their next heartbeats.
+// onCommit and onClose are called as in commitUpdate.
+func (c *Coordinator) removeModernMembers(g *group, ids []string, onCommit, onClose func()) {
 	ids = slices.DeleteFunc(ids, func(id string) bool { return g.modern.size() == 0 || g.modern.members[id] == nil })
 	slices.Sort(ids)
 	ids = slices.Compact(ids) // repeated ids could make the entry too large
 	if len(ids) == 0 {
-		then()
+		onCommit()
 		return
 	}
-	u := &consumers.UpdateMembers{Epochs: g.modern.Epochs, Removed: ids}
-	if u.Epochs.Group < math.MaxInt32 { // at the highest epoch, members are removed without a bump
-		u.Epochs.Group++
+	u := &consumers.UpdateMembers{Metadata: g.modern.GroupMetadata, Removed: ids}
+	if u.Metadata.GroupEpoch < math.MaxInt32 { // at the highest epoch, members are removed without raising it
+		u.Metadata.GroupEpoch++
 	}
 	if len(ids) == g.modern.size() {
-		u.Epochs.Shutdown = ""
+		u.Metadata.ShutdownMemberID = ""
 	}
-	c.commitUpdate(g, u, then, ended)
+	c.commitUpdate(g, u, onCommit, onClose)
 }
 
 // state returns the state's name in Kafka's tools.
@@ -242,11 +244,11 @@ func (g *modernGroup) state(t *Topics) string {
 		return "Empty"
 	case g.kind.state(t) != "":
 		return g.kind.state(t)
-	case g.Group > g.Target:
+	case g.GroupEpoch > g.AssignmentEpoch:
 		return "Assigning"
 	}
 	for _, m := range g.members {
-		if m.Epoch != g.Target || m.Waits || len(m.Revoking) > 0 {
+		if m.Epoch != g.AssignmentEpoch || m.AwaitsPartitions || len(m.Revoking) > 0 {
 			return "Reconciling"
 		}
 	}
@@ -254,7 +256,7 @@ func (g *modernGroup) state(t *Topics) string {
 }
 
 // preferredAssignor returns the assignor that most members ask for.
-func preferredAssignor(members []*consumers.EpochMember) string {
+func preferredAssignor(members []*consumers.ModernMember) string {
 	votes := make(map[string]int)
 	for _, m := range members {
 		if m.Assignor != "" {
@@ -267,30 +269,30 @@ func preferredAssignor(members []*consumers.EpochMember) string {
 	return slices.MaxFunc(slices.Sorted(maps.Keys(votes)), func(a, b string) int { return cmp.Compare(votes[a], votes[b]) })
 }
 
-// subscribed returns the existing topics that a member subscribes to.
-func (t *Topics) subscribed(m *consumers.EpochMember) []uint64 {
-	return t.numbers(slices.Concat(m.Topics, m.Matches))
+// subscribedIDs returns the catalog ids of the existing topics that a member subscribes to.
+func (t *Topics) subscribedIDs(m *consumers.ModernMember) []uint64 {
+	return t.catalogIDs(slices.Concat(m.Topics, m.MatchedTopics))
 }
 
 // makeClassic turns an empty modern group into a classic group, whose generation continues from the group epoch.
 func (g *group) makeClassic() {
 	if g.modern != nil {
-		g.generation, g.modern = max(g.generation, g.modern.Group), nil
+		g.generation, g.modern = max(g.generation, g.modern.GroupEpoch), nil
 	}
 }
 
 // validateCommit returns the error code if a member of a modern group may not commit offsets.
-func (g *modernGroup) validateCommit(by Committer) int16 {
-	m := g.members[by.MemberID]
+func (g *modernGroup) validateCommit(sender Committer) int16 {
+	m := g.members[sender.MemberID]
 	switch {
 	case m == nil:
 		return kerr.UnknownMemberID.Code
 	case m.Classic != nil:
-		_, code := g.validateClassicMember(by.MemberID, by.Instance, by.Generation)
+		_, code := g.validateClassicMember(sender.MemberID, sender.Instance, sender.Generation)
 		return code
-	case by.Version < 9:
+	case sender.Version < 9:
 		return kerr.UnsupportedVersion.Code
-	case by.Generation != m.Epoch:
+	case sender.Generation != m.Epoch:
 		return kerr.StaleMemberEpoch.Code
 	}
 	return codeNone
@@ -298,11 +300,11 @@ func (g *modernGroup) validateCommit(by Committer) int16 {
 
 // memberWithOlderEpoch returns the committer's member if the commit has an older member epoch, and otherwise nil. Such a member may
 // still commit offsets for the partitions that it has owned since that epoch.
-func (g *group) memberWithOlderEpoch(by Committer) *modernMember {
-	if g == nil || g.modern.size() == 0 || g.isShare() || by.Version < 9 || by.Generation < 0 {
+func (g *group) memberWithOlderEpoch(sender Committer) *modernMember {
+	if g == nil || g.modern.size() == 0 || g.isShare() || sender.Version < 9 || sender.Generation < 0 {
 		return nil
 	}
-	if m := g.modern.members[by.MemberID]; m != nil && m.Classic == nil && by.Generation < m.Epoch {
+	if m := g.modern.members[sender.MemberID]; m != nil && m.Classic == nil && sender.Generation < m.Epoch {
 		return m
 	}
 	return nil
@@ -311,12 +313,12 @@ func (g *group) memberWithOlderEpoch(by Committer) *modernMember {
 // hasOwnedSince reports whether the member has owned the partition without interruption since the given epoch.
 func (g *modernGroup) hasOwnedSince(m *modernMember, t *Topics, tp fsm.TP, epoch int32) bool {
 	tp, assignable := g.kind.assignmentUnit(t, tp)
-	since, owns := m.Holds(tp)
+	since, owns := m.OwnedSince(tp)
 	return assignable && owns && since <= epoch
 }
 
-// MayFetch validates the member id and member epoch of an OffsetFetch, and returns the error code.
-func (c *Coordinator) MayFetch(group, member string, epoch int32) int16 {
+// ValidateOffsetFetch validates the member id and member epoch of an OffsetFetch, and returns the error code.
+func (c *Coordinator) ValidateOffsetFetch(group, member string, epoch int32) int16 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	g := c.groups[group]

@@ -49,7 +49,7 @@ func (m *modernClient) sendHeartbeat(full bool) *kmsg.ConsumerGroupHeartbeatResp
 	answers := make(chan *kmsg.ConsumerGroupHeartbeatResponse, 1)
 	h := &ModernHeartbeat{ConsumerGroupHeartbeatRequest: req, Respond: func(r *kmsg.ConsumerGroupHeartbeatResponse) { answers <- r }}
 	c := m.w.coordinator()
-	if c.Match(h) {
+	if c.MatchPattern(h) {
 		if h.Matches != nil { // as the proxy does
 			h.Matches.Topics = slices.DeleteFunc(h.Matches.Topics, func(name string) bool { return slices.Contains(m.denied, name) })
 		}

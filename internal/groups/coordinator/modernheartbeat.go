@@ -32,16 +32,16 @@ func refusalf(err *kerr.Error, format string, args ...any) *refusal {
 type ModernHeartbeat struct {
 	*kmsg.ConsumerGroupHeartbeatRequest
 	Client  Client
-	Matches *Matches // set by Match; the caller removes the topics that the member may not read
+	Matches *Matches // set by MatchPattern; the caller removes the topics that the member may not read
 	Respond func(*kmsg.ConsumerGroupHeartbeatResponse)
 
 	kind    groupType          // the type that the group must have, or is created with
 	classic *consumers.Classic // set if the heartbeat was converted from a JoinGroup
 
 	// These fields are set if the heartbeat was converted from a StreamsGroupHeartbeat.
-	streams        *streams.Heartbeat
-	shutdown       bool
-	respondStreams func(*kmsg.StreamsGroupHeartbeatResponse, []kmsg.CreateTopicsRequestTopic)
+	streams          *streams.Heartbeat
+	requestsShutdown bool
+	respondStreams   func(*kmsg.StreamsGroupHeartbeatResponse, []kmsg.CreateTopicsRequestTopic)
 }
 
 func (h *ModernHeartbeat) refuse(r *refusal) {
@@ -57,14 +57,14 @@ func (h *ModernHeartbeat) refuseNotCoordinator() {
 // maxShutdownIDBytes limits the stored id of the member that requested a shutdown.
 const maxShutdownIDBytes = 200
 
-// updateShutdown records in next the first member that asks a streams application to shut down. The request is cleared when a member
-// joins after all have left. Otherwise static members that restart within their session timeout would be stopped for ever.
-func (h *ModernHeartbeat) updateShutdown(modern *modernGroup, next *consumers.Epochs) {
-	if h.MemberEpoch == joinEpoch && next.Shutdown != "" && modern.allLeftTemporarily() {
-		next.Shutdown = ""
+// updateShutdown records in next the first member that asks a streams application to shut down. The request is cleared when a member joins
+// after all have left temporarily. Otherwise restarting static members would be told to shut down for ever.
+func (h *ModernHeartbeat) updateShutdown(modern *modernGroup, next *consumers.GroupMetadata) {
+	if h.MemberEpoch == joinEpoch && next.ShutdownMemberID != "" && modern.allLeftTemporarily() {
+		next.ShutdownMemberID = ""
 	}
-	if h.shutdown {
-		next.Shutdown = cmp.Or(next.Shutdown, h.MemberID[:min(len(h.MemberID), maxShutdownIDBytes)])
+	if h.requestsShutdown {
+		next.ShutdownMemberID = cmp.Or(next.ShutdownMemberID, h.MemberID[:min(len(h.MemberID), maxShutdownIDBytes)])
 	}
 }
 
@@ -135,12 +135,12 @@ func (c *Coordinator) handleModernHeartbeat(g *group, h *ModernHeartbeat) *refus
 	if g.modern == nil {
 		g.makeModern(h.kind)
 	}
-	owned := g.modern.kind.owned(c.latestTopics(), h)
+	owned := g.modern.kind.ownedPartitions(c.latestTopics(), h)
 	m, r := g.modern.findMember(h, owned)
 	switch {
 	case r != nil:
 		return r
-	case h.MemberEpoch >= joinEpoch && g.modern.Group >= maxEpoch:
+	case h.MemberEpoch >= joinEpoch && g.modern.GroupEpoch >= maxEpoch:
 		return refusalf(kerr.InvalidGroupID, "Group %s has reached the highest group epoch: delete it, or use another group id.", h.Group)
 	case m == nil && g.modern.size() >= c.configOf(g).maxSize:
 		return refusalf(kerr.GroupMaxSizeReached, "The %s group has reached its maximum capacity of %d members.", g.typeName(),
@@ -164,7 +164,7 @@ func (g *modernGroup) findMember(h *ModernHeartbeat, owned []fsm.TP) (*modernMem
 		case holder != nil && holder.ID != h.MemberID && h.MemberEpoch != joinEpoch:
 			return nil, refusalf(kerr.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", h.MemberID,
 				*h.InstanceID, holder.ID)
-		case holder != nil && holder.ID != h.MemberID && !holder.Away && holder.Classic == nil:
+		case holder != nil && holder.ID != h.MemberID && !holder.LeftTemporarily && holder.Classic == nil:
 			return nil, refusalf(kerr.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because "+
 				"the instance id is owned by %s member.", h.MemberID, *h.InstanceID, holder.ID)
 		}
@@ -173,11 +173,12 @@ func (g *modernGroup) findMember(h *ModernHeartbeat, owned []fsm.TP) (*modernMem
 	if m == nil && h.MemberEpoch != joinEpoch {
 		return nil, refusalf(kerr.UnknownMemberID, "Member %s is not a member of group %s.", h.MemberID, h.Group)
 	}
-	if h.MemberEpoch <= joinEpoch || h.MemberEpoch == m.Epoch && !m.Away {
+	if h.MemberEpoch <= joinEpoch || h.MemberEpoch == m.Epoch && !m.LeftTemporarily {
 		return m, nil
 	}
 	// The member may have missed the response with the newer epoch.
-	if !m.Away && h.MemberEpoch == m.Previous && h.MemberEpoch < m.Epoch && owned != nil && len(without(owned, m.Assigned)) == 0 {
+	if !m.LeftTemporarily && h.MemberEpoch == m.PreviousEpoch && h.MemberEpoch < m.Epoch &&
+		owned != nil && len(without(owned, m.Assigned)) == 0 {
 		return m, nil
 	}
 	return nil, refusalf(kerr.FencedMemberEpoch, "The %s group member has epoch %d, the group coordinator knows %d. "+
@@ -191,25 +192,26 @@ func (c *Coordinator) leaveModernGroup(g *group, m *modernMember, h *ModernHeart
 		resp.MemberID, resp.MemberEpoch = &h.MemberID, h.MemberEpoch
 		h.Respond(resp)
 	}
-	h.updateShutdown(g.modern, &g.modern.Epochs) // both paths below commit this change
+	h.updateShutdown(g.modern, &g.modern.GroupMetadata) // both paths below commit this change
 	if h.MemberEpoch == leaveEpoch {
 		c.removeModernMembers(g, []string{m.ID}, respond, h.refuseNotCoordinator)
 		return
 	}
-	away := m.EpochMember
-	away.Away, away.Revoking, away.SinceEpoch = true, nil, away.SinceEpoch[:len(away.Assigned)]
-	c.commitUpdate(g, &consumers.UpdateMembers{Epochs: g.modern.Epochs, Changed: []consumers.EpochMember{away}}, respond,
+	next := m.ModernMember
+	next.LeftTemporarily, next.Revoking, next.AssignedEpochs = true, nil, next.AssignedEpochs[:len(next.Assigned)]
+	c.commitUpdate(g, &consumers.UpdateMembers{Metadata: g.modern.GroupMetadata, Changed: []consumers.ModernMember{next}}, respond,
 		h.refuseNotCoordinator)
 }
 
-// commitUpdate commits a change of a modern group's members, and then applies it in memory.
-func (c *Coordinator) commitUpdate(g *group, u *consumers.UpdateMembers, then, ended func()) {
+// commitUpdate commits a change of a modern group's members, applies it in memory, and then calls onCommit. If the proposal fails or the
+// coordinator is closed, it calls onClose instead.
+func (c *Coordinator) commitUpdate(g *group, u *consumers.UpdateMembers, onCommit, onClose func()) {
 	u.Term, u.Group = c.term, g.name
 	g.modern.kind.fillUpdate(g.modern, u)
 	c.proposeWithResult(g, fsm.Binary(u), func(fsm.Result) {
 		c.applyUpdate(g, u)
-		then()
-	}, ended)
+		onCommit()
+	}, onClose)
 }
 
 // checkGroupType refuses a heartbeat if the group has another type. A classic group may become a consumer-protocol group at any time,

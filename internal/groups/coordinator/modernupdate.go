@@ -16,28 +16,28 @@ import (
 // commits any change before it responds. m is nil for a new member.
 func (c *Coordinator) heartbeatMember(g *group, m *modernMember, h *ModernHeartbeat, owned []fsm.TP) {
 	modern, cfg := g.modern, c.configOf(g)
-	u := &consumers.UpdateMembers{Epochs: modern.Epochs}
-	var before consumers.EpochMember
+	u := &consumers.UpdateMembers{Metadata: modern.GroupMetadata}
+	var before consumers.ModernMember
 	if m != nil {
 		m.sessionTimer.set(cfg.sessionOf(m))
-		before = m.EpochMember
+		before = m.ModernMember
 	}
 	next := before
 	if next.ID != h.MemberID { // a new member, or a static member that rejoins with a new member id
 		if m != nil {
 			u.Removed = []string{m.ID}
 		}
-		next.ID, next.Epoch, next.Previous = h.MemberID, 0, 0
+		next.ID, next.Epoch, next.PreviousEpoch = h.MemberID, 0, 0
 	}
-	next.Away = false
+	next.LeftTemporarily = false
 	h.applyTo(&next)
-	h.updateShutdown(modern, &u.Epochs)
+	h.updateShutdown(modern, &u.Metadata)
 	// Compare the topic names only once: a heartbeat that omits them must stay cheap.
 	changed := m == nil || !sameNames(next.Topics, before.Topics) || next.Pattern != before.Pattern ||
-		!sameNames(next.Matches, before.Matches) || !streams.Interchangeable(next.Streams, before.Streams)
+		!sameNames(next.MatchedTopics, before.MatchedTopics) || !streams.Interchangeable(next.Streams, before.Streams)
 	if (changed || modernMemberBytes(withoutTopics(next)) > modernMemberBytes(withoutTopics(before))) && !c.membersFit(g, &before, &next) {
 		h.refuse(refusalf(kerr.GroupMaxSizeReached, "The group's members and subscriptions would exceed %d bytes "+
-			"(raft.max_entry_bytes), or the cluster's metadata has reached its size limit: see lockstep status.", c.settings().MaxBytes))
+			"(raft.max_entry_bytes), or the cluster's metadata has reached its size limit: see lockstep status.", c.settings().MaxEntryBytes))
 		return
 	}
 	if r := modern.kind.admit(c, g, h, &next, changed); r != nil {
@@ -52,7 +52,7 @@ func (c *Coordinator) heartbeatMember(g *group, m *modernMember, h *ModernHeartb
 		h.refuse(r)
 		return
 	}
-	modern.reconcile(&next, u.Epochs.Target, c.topics, changed, owned)
+	modern.reconcile(&next, u.Metadata.AssignmentEpoch, c.topics, changed, owned)
 	respond := func() {
 		if h.Matches != nil {
 			stored := modern.members[next.ID]
@@ -64,7 +64,7 @@ func (c *Coordinator) heartbeatMember(g *group, m *modernMember, h *ModernHeartb
 		u.Changed = append(u.Changed, next)
 	}
 	switch {
-	case u.Epochs != modern.Epochs || len(u.Changed) > 0:
+	case u.Metadata != modern.GroupMetadata || len(u.Changed) > 0:
 		c.commitUpdate(g, u, respond, h.refuseNotCoordinator)
 	case fullResponse:
 		c.respondAfterQuorumCheck(next.ID, h)
@@ -79,43 +79,44 @@ func sameNames(a, b []string) bool {
 }
 
 // withoutTopics returns a copy of m without its subscribed and matched topic names.
-func withoutTopics(m consumers.EpochMember) *consumers.EpochMember {
-	m.Topics, m.Matches = nil, nil
+func withoutTopics(m consumers.ModernMember) *consumers.ModernMember {
+	m.Topics, m.MatchedTopics = nil, nil
 	return &m
 }
 
 // updateTargets bumps the group epoch if the member's subscription or the subscribed topics have changed, and recomputes the target
-// assignment when that is due. It adds the results to u. next is the new state of the member that sent the heartbeat.
-func (c *Coordinator) updateTargets(g *group, next *consumers.EpochMember, u *consumers.UpdateMembers, changed bool,
+// assignment if that is stale and no delay applies. It adds the results to u. next is the new state of the member that sent the heartbeat.
+func (c *Coordinator) updateTargets(g *group, next *consumers.ModernMember, u *consumers.UpdateMembers, changed bool,
 	interval time.Duration) *refusal {
 	modern := g.modern
 	// The interval lets members that join together share one computation, because each computation may rewrite every member.
-	due := func() bool {
-		return u.Epochs.Group > u.Epochs.Target && time.Since(modern.lastAssignedAt) >= interval && !time.Now().Before(modern.delayedUntil)
+	assignmentDue := func() bool {
+		return u.Metadata.GroupEpoch > u.Metadata.AssignmentEpoch && time.Since(modern.lastAssignedAt) >= interval &&
+			!time.Now().Before(modern.initialDelayEnd)
 	}
-	if !changed && modern.topicsVersion == c.topics.Version && !due() {
+	if !changed && modern.topicsVersion == c.topics.Version && !assignmentDue() {
 		return nil // the usual heartbeat, whose cost must not grow with the number of members
 	}
 	topics, all := c.topics, modern.membersAfter(next, u.Removed)
 	count := modern.kind.partitionCount(topics, all)
 	if changed || modern.topicsVersion != topics.Version {
-		if hash := modern.kind.hash(topics, all); changed || hash != modern.Topics {
-			u.Epochs.Group, u.Epochs.Topics = modern.Group+1, hash
+		if hash := modern.kind.inputHash(topics, all); changed || hash != modern.TopicsHash {
+			u.Metadata.GroupEpoch, u.Metadata.TopicsHash = modern.GroupEpoch+1, hash
 		}
-		if u.Epochs.Group > u.Epochs.Target { // also true if the previous coordinator left a stale target assignment
-			if r := c.checkAssignmentLimit(g.name, modern.extraReservation(count, changed), modern.reserved > 0); r != nil {
+		if u.Metadata.GroupEpoch > u.Metadata.AssignmentEpoch { // also true if the previous coordinator left a stale target assignment
+			if r := c.checkAssignmentLimit(g.name, modern.extraReservation(count, changed), modern.reservedCount > 0); r != nil {
 				return r
 			}
 		}
 		modern.topicsVersion = topics.Version
 	}
 	c.setTargetCount(modern, count)
-	if !due() {
+	if !assignmentDue() {
 		return nil
 	}
 	modern.kind.assign(topics, all)
-	// The interval starts after the assignment, so that a slow assignor leaves time for other groups.
-	u.Epochs.Target, modern.lastAssignedAt = u.Epochs.Group, time.Now()
+	// The interval starts after the assignment, so that a slow assignor cannot hold the coordinator's lock all the time.
+	u.Metadata.AssignmentEpoch, modern.lastAssignedAt = u.Metadata.GroupEpoch, time.Now()
 	for _, m := range all {
 		if m.ID != next.ID && !slices.Equal(m.Target, modern.members[m.ID].Target) {
 			u.Changed = append(u.Changed, *m)
@@ -124,9 +125,9 @@ func (c *Coordinator) updateTargets(g *group, next *consumers.EpochMember, u *co
 	return nil
 }
 
-// respondAfterQuorumCheck sends an unchanged assignment after a quorum check, because a deposed coordinator's may be stale.
+// respondAfterQuorumCheck sends an unchanged assignment. The check is needed because a deposed coordinator's assignment may be stale.
 func (c *Coordinator) respondAfterQuorumCheck(member string, h *ModernHeartbeat) {
-	c.log.Confirm(func(err error) {
+	c.log.ConfirmLeadership(func(err error) {
 		if err != nil {
 			h.refuseNotCoordinator()
 			return
@@ -136,13 +137,13 @@ func (c *Coordinator) respondAfterQuorumCheck(member string, h *ModernHeartbeat)
 				h.refuse(refusalf(kerr.UnknownMemberID, "Member %s is not a member of group %s.", member, h.Group))
 				return
 			}
-			g.modern.kind.respond(c, g, h, c.configOf(g), &g.modern.members[member].EpochMember, true)
+			g.modern.kind.respond(c, g, h, c.configOf(g), &g.modern.members[member].ModernMember, true)
 		}, h.refuseNotCoordinator)
 	})
 }
 
 // applyTo copies what the member reports about itself into m. Fields that the heartbeat omits stay unchanged.
-func (h *ModernHeartbeat) applyTo(m *consumers.EpochMember) {
+func (h *ModernHeartbeat) applyTo(m *consumers.ModernMember) {
 	for _, field := range []struct {
 		to       *string
 		reported *string
@@ -158,9 +159,9 @@ func (h *ModernHeartbeat) applyTo(m *consumers.EpochMember) {
 		m.Topics = slices.Compact(slices.Sorted(slices.Values(h.SubscribedTopicNames)))
 	}
 	if m.Pattern == "" {
-		m.Matches = nil
+		m.MatchedTopics = nil
 	} else if h.Matches != nil {
-		m.Matches = h.Matches.Topics
+		m.MatchedTopics = h.Matches.Topics
 	}
 	m.ClientID, m.ClientHost, m.Classic = h.Client.ID, h.Client.Host, h.classic
 	if h.streams != nil {
@@ -170,46 +171,46 @@ func (h *ModernHeartbeat) applyTo(m *consumers.EpochMember) {
 
 // applyStreamsFields is the part of applyTo for a streams member. A static member that rejoins from another process loses its
 // assignment and must acquire its tasks again, because a thread of that process may already host a copy of one.
-func (h *ModernHeartbeat) applyStreamsFields(m *consumers.EpochMember) {
+func (h *ModernHeartbeat) applyStreamsFields(m *consumers.ModernMember) {
 	before := m.Streams
-	m.Streams = h.streams.Update(before)
+	m.Streams = h.streams.ApplyTo(before)
 
 	if h.MemberEpoch == joinEpoch && before != nil && before.Process != m.Streams.Process {
-		m.Assigned, m.Revoking, m.SinceEpoch = nil, nil, nil
+		m.Assigned, m.Revoking, m.AssignedEpochs = nil, nil, nil
 	}
 }
 
 // membersAfter returns the members as they will be after an update: next, and copies of all others that are not removed.
-func (g *modernGroup) membersAfter(next *consumers.EpochMember, removed []string) []*consumers.EpochMember {
-	all := []*consumers.EpochMember{next}
+func (g *modernGroup) membersAfter(next *consumers.ModernMember, removed []string) []*consumers.ModernMember {
+	all := []*consumers.ModernMember{next}
 	for _, id := range slices.Sorted(maps.Keys(g.members)) {
 		if id != next.ID && !slices.Contains(removed, id) {
-			m := g.members[id].EpochMember
+			m := g.members[id].ModernMember
 			all = append(all, &m)
 		}
 	}
 	return all
 }
 
-// subscribedByAny returns the topics with at least one subscriber.
-func (t *Topics) subscribedByAny(members []*consumers.EpochMember) (all []uint64) {
+// allSubscribedIDs returns the catalog ids of the topics with at least one subscriber.
+func (t *Topics) allSubscribedIDs(members []*consumers.ModernMember) (all []uint64) {
 	for _, m := range members {
-		all = append(all, t.subscribed(m)...)
+		all = append(all, t.subscribedIDs(m)...)
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
 // assign runs an assignor, and stores each member's target assignment in its Target.
-func (t *Topics) assign(members []*consumers.EpochMember, assignor func([]*subscriber, map[uint64]int32)) {
+func (t *Topics) assign(members []*consumers.ModernMember, assignor func([]*subscriber, map[uint64]int32)) {
 	partitions := make(map[uint64]int32)
 	subscribers := make([]*subscriber, len(members))
-	byID := make(map[string]*consumers.EpochMember, len(members))
+	byID := make(map[string]*consumers.ModernMember, len(members))
 	for i, m := range members {
-		subscribers[i] = &subscriber{id: m.ID, instance: m.Instance, topics: t.subscribed(m), oldTarget: m.Target}
+		subscribers[i] = &subscriber{id: m.ID, instance: m.Instance, topics: t.subscribedIDs(m), oldTarget: m.Target}
 		byID[m.ID] = m
 	}
-	for _, topic := range t.subscribedByAny(members) {
+	for _, topic := range t.allSubscribedIDs(members) {
 		partitions[topic] = t.ByName[t.names[topic]].Partitions
 	}
 	sortSubscribers(subscribers)

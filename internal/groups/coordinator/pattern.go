@@ -23,14 +23,14 @@ type Matches struct {
 	version uint64   // the Topics.Version that was matched
 }
 
-// Match sets h.Matches if the member's pattern is due for matching. For an invalid pattern it sends an error and returns false.
-func (c *Coordinator) Match(h *ModernHeartbeat) bool {
+// MatchPattern sets h.Matches if patternToMatch returns a pattern. For an invalid pattern it responds with an error, and returns false.
+func (c *Coordinator) MatchPattern(h *ModernHeartbeat) bool {
 	topics, pattern := c.patternToMatch(h)
 	if pattern == "" {
 		return true
 	}
 	var err error
-	if h.Matches, err = topics.matches(pattern); err != nil {
+	if h.Matches, err = topics.matchPattern(pattern); err != nil {
 		// A long pattern must not push the reason out of the message.
 		h.refuse(refusalf(kerr.InvalidRegularExpression, "SubscribedTopicRegex `%.200s` is not a valid regular expression: %v.",
 			pattern, err))
@@ -40,7 +40,7 @@ func (c *Coordinator) Match(h *ModernHeartbeat) bool {
 }
 
 // patternToMatch returns the pattern in the heartbeat, if there is one. Otherwise it returns the member's stored pattern if the topics
-// have changed or the matches are old, unless the member is leaving. It returns "" if nothing needs matching.
+// have changed or matchRefreshInterval has passed, unless the member is leaving. It returns "" if nothing needs matching.
 func (c *Coordinator) patternToMatch(h *ModernHeartbeat) (*Topics, string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -57,8 +57,8 @@ func (c *Coordinator) patternToMatch(h *ModernHeartbeat) (*Topics, string) {
 	return topics, ""
 }
 
-// matches returns the topics whose whole names match. The caller may change the result.
-func (t *Topics) matches(pattern string) (*Matches, error) {
+// matchPattern returns the topics whose whole names match. The caller may change the result.
+func (t *Topics) matchPattern(pattern string) (*Matches, error) {
 	names, known := t.patterns.get(pattern)
 	if !known {
 		re, err := kafkawire.CompilePattern(pattern)
@@ -76,7 +76,7 @@ func (t *Topics) matches(pattern string) (*Matches, error) {
 	return &Matches{Topics: slices.Clone(names), version: t.Version}, nil
 }
 
-// patternCache caches each pattern's matches, before authorization. It has its own lock: matching runs outside the coordinator's.
+// patternCache caches matches before authorization. It has its own lock, because patterns are matched without the coordinator's lock.
 type patternCache struct {
 	mu      sync.Mutex
 	matches map[string][]string

@@ -57,7 +57,7 @@ func TestPatternSize(t *testing.T) {
 func TestMatchesAreCached(t *testing.T) {
 	topics := &Topics{ByName: map[string]Topic{"orders": {}, "bills": {}}}
 	allocs := testing.AllocsPerRun(5, func() {
-		m, err := topics.matches("ord.*")
+		m, err := topics.matchPattern("ord.*")
 		if err != nil || !slices.Equal(m.Topics, []string{"orders"}) {
 			t.Fatalf("%v, %v", m, err)
 		}
@@ -71,7 +71,7 @@ func TestMatchesAreCached(t *testing.T) {
 func TestPatternCacheIsBounded(t *testing.T) {
 	topics := new(Topics)
 	for i := range 2 * patternCacheSize {
-		if _, err := topics.matches(fmt.Sprint(i)); err != nil {
+		if _, err := topics.matchPattern(fmt.Sprint(i)); err != nil {
 			t.Fatal(err)
 		}
 	}

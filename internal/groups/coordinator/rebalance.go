@@ -77,7 +77,7 @@ func (c *Coordinator) completeJoinPhase(g *group) {
 	}
 	g.purgeRemoved()
 	if !g.chooseLeader() {
-		g.joinTimer.set(g.rebalanceTimeout()) // wait until a static member rejoins, or their sessions expire
+		g.joinTimer.set(g.rebalanceTimeout()) // only static members are left: wait until one rejoins, or their sessions expire
 		return
 	}
 	if g.generation == math.MaxInt32 { // the generation would overflow, and nobody could join

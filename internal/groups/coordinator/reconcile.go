@@ -8,23 +8,23 @@ import (
 )
 
 // reconcile moves a member towards its target assignment, and records the epoch in which it got each partition.
-func (g *modernGroup) reconcile(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
+func (g *modernGroup) reconcile(m *consumers.ModernMember, targetEpoch int32, topics *Topics, changed bool, owned []fsm.TP) {
 	before := *m
-	g.updateAssignment(m, target, topics, changed, owned)
-	m.SinceEpoch = nil
+	g.updateAssignment(m, targetEpoch, topics, changed, owned)
+	m.AssignedEpochs = nil
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
-		epoch, had := before.Holds(tp)
+		epoch, had := before.OwnedSince(tp)
 		if !had {
 			epoch = m.Epoch
 		}
-		m.SinceEpoch = append(m.SinceEpoch, epoch)
+		m.AssignedEpochs = append(m.AssignedEpochs, epoch)
 	}
 }
 
 // updateAssignment makes one step of the reconciliation. The member must first revoke the partitions that are not in its target
 // assignment, and keeps its member epoch until it has. It then moves to the target epoch, and gets the partitions that no other member
-// owns. owned is what the heartbeat reports, or nil if the heartbeat omits it.
-func (g *modernGroup) updateAssignment(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
+// owns. owned are the partitions that the heartbeat reports, or nil if it omits them. changed is true if the member's subscription is new.
+func (g *modernGroup) updateAssignment(m *consumers.ModernMember, targetEpoch int32, topics *Topics, changed bool, owned []fsm.TP) {
 	subscribed := func(tp fsm.TP) bool { return g.kind.subscribesTo(topics, m, tp) }
 	released := func(partitions []fsm.TP) bool {
 		return len(partitions) == 0 || owned != nil && !overlap(owned, partitions)
@@ -36,7 +36,7 @@ func (g *modernGroup) updateAssignment(m *consumers.EpochMember, target int32, t
 		}
 		return
 	}
-	if len(m.Revoking) == 0 && !m.Waits && m.Epoch == target && !changed {
+	if len(m.Revoking) == 0 && !m.AwaitsPartitions && m.Epoch == targetEpoch && !changed {
 		return
 	}
 	wanted := filter(m.Target, subscribed)
@@ -47,9 +47,9 @@ func (g *modernGroup) updateAssignment(m *consumers.EpochMember, target int32, t
 	}
 	free := filter(without(wanted, kept), func(tp fsm.TP) bool { return g.isFree(m, tp) })
 	m.Assigned, m.Revoking = union(kept, free), nil
-	m.Waits = len(m.Assigned) < len(wanted)
-	if m.Epoch != target {
-		m.Previous, m.Epoch = m.Epoch, target
+	m.AwaitsPartitions = len(m.Assigned) < len(wanted)
+	if m.Epoch != targetEpoch {
+		m.PreviousEpoch, m.Epoch = m.Epoch, targetEpoch
 	}
 }
 

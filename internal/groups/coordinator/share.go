@@ -24,28 +24,30 @@ type shareType struct{ consumerType }
 
 func (shareType) name() string { return shareProtocol }
 func (shareType) fillUpdate(_ *modernGroup, u *consumers.UpdateMembers) {
-	u.Of = consumers.OfShareGroup
+	u.Type = consumers.ShareGroupUpdate
 }
-func (shareType) state(*Topics) string                               { return "Stable" }
-func (shareType) assign(t *Topics, members []*consumers.EpochMember) { t.assign(members, assignShared) }
-func (shareType) claims(*consumers.EpochMember, fsm.TP) []claim      { return nil }
-func (shareType) forEachSubscription(*modernGroup, func([]string))   {}
+func (shareType) state(*Topics) string { return "Stable" }
+func (shareType) assign(t *Topics, members []*consumers.ModernMember) {
+	t.assign(members, assignShared)
+}
+func (shareType) exclusiveResources(*consumers.ModernMember, fsm.TP) []resource { return nil }
+func (shareType) forEachSubscription(*modernGroup, func([]string))              {}
 
-// partitionCount counts each partition twice, because two members share it. Further readers are added only for members that would
-// otherwise be idle. Those are not counted, because the size limit for members and their subscriptions bounds them.
-func (s shareType) partitionCount(t *Topics, members []*consumers.EpochMember) int {
+// partitionCount counts each partition twice, because two members share it. A member that would otherwise be idle gets one more partition.
+// That one is not counted, because the size limit for members already bounds their number.
+func (s shareType) partitionCount(t *Topics, members []*consumers.ModernMember) int {
 	return min(2, len(members)) * s.consumerType.partitionCount(t, members)
 }
 
-func (shareType) admit(c *Coordinator, g *group, _ *ModernHeartbeat, next *consumers.EpochMember, changed bool) *refusal {
+func (shareType) admit(c *Coordinator, g *group, _ *ModernHeartbeat, next *consumers.ModernMember, changed bool) *refusal {
 	if changed || g.modern.topicsVersion != c.topics.Version {
-		return c.checkSharePartitionLimit(g.name, c.topics.subscribed(next))
+		return c.checkSharePartitionLimit(g.name, c.topics.subscribedIDs(next))
 	}
 	return nil
 }
 
 // needsFullResponse is also true if the member's epoch shows that it has missed a response.
-func (s shareType) needsFullResponse(h *ModernHeartbeat, m *consumers.EpochMember, owned []fsm.TP) bool {
+func (s shareType) needsFullResponse(h *ModernHeartbeat, m *consumers.ModernMember, owned []fsm.TP) bool {
 	return h.MemberEpoch != m.Epoch || s.consumerType.needsFullResponse(h, m, owned)
 }
 
@@ -56,7 +58,7 @@ func (c *Coordinator) lookUpGroup(name string) *group {
 			if stored := s.Catalog.Consumers.Groups[name]; stored != nil && stored.Shared != nil {
 				g := c.newGroup(name)
 				g.makeModern(shareType{})
-				c.applyUpdate(g, &consumers.UpdateMembers{Epochs: stored.Members.Epochs})
+				c.applyUpdate(g, &consumers.UpdateMembers{Metadata: stored.Members.GroupMetadata})
 				c.groups[name] = g
 			}
 		})
@@ -73,10 +75,10 @@ func (c *Coordinator) loadShareGroups() {
 }
 
 // ShareHeartbeat converts a ShareGroupHeartbeat, and passes it to ModernHeartbeat.
-func (c *Coordinator) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from Client, respond func(*kmsg.ShareGroupHeartbeatResponse)) {
+func (c *Coordinator) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, client Client, respond func(*kmsg.ShareGroupHeartbeatResponse)) {
 	converted := &kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: req.GroupID, MemberID: req.MemberID, MemberEpoch: req.MemberEpoch,
 		RackID: req.RackID, SubscribedTopicNames: req.SubscribedTopicNames, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}
-	h := &ModernHeartbeat{ConsumerGroupHeartbeatRequest: converted, Client: from, kind: shareType{}}
+	h := &ModernHeartbeat{ConsumerGroupHeartbeatRequest: converted, Client: client, kind: shareType{}}
 	h.Respond = func(r *kmsg.ConsumerGroupHeartbeatResponse) {
 		resp := &kmsg.ShareGroupHeartbeatResponse{ErrorCode: r.ErrorCode, ErrorMessage: r.ErrorMessage, MemberID: r.MemberID,
 			MemberEpoch: r.MemberEpoch, HeartbeatIntervalMillis: r.HeartbeatIntervalMillis}

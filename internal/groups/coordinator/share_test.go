@@ -19,7 +19,7 @@ import (
 func (w *fixture) upgrade() {
 	s := testSettings
 	s.MaxSize, s.ConsumerMaxSize = 100, 100
-	s.StaticStreams = true
+	s.AllowsStaticStreams = true
 	w.settings.Store(&s)
 	w.catalog.Catalog.FeatureLevel = fsm.ShareLevel
 }
@@ -118,7 +118,7 @@ func TestSharePartitionLimit(t *testing.T) {
 		}
 
 		w.expectProblems("after the refusal", 1)
-		advanceClock(refusalShownFor)
+		advanceClock(refusalReportPeriod)
 		w.expectProblems("later", 0)
 	})
 }

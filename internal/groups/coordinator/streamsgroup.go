@@ -32,9 +32,9 @@ func loadStreams(encoded []byte) (groupType, error) {
 
 // StreamsHeartbeat converts a StreamsGroupHeartbeat, and passes it to ModernHeartbeat. respond also gets the missing internal topics,
 // and must not modify them.
-func (c *Coordinator) StreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest, from Client,
+func (c *Coordinator) StreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest, client Client,
 	respond func(*kmsg.StreamsGroupHeartbeatResponse, []kmsg.CreateTopicsRequestTopic)) {
-	h := &ModernHeartbeat{Client: from, respondStreams: respond, shutdown: req.ShutdownApplication,
+	h := &ModernHeartbeat{Client: client, respondStreams: respond, requestsShutdown: req.ShutdownApplication,
 		ConsumerGroupHeartbeatRequest: &kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: req.Group, MemberID: req.MemberID,
 			MemberEpoch: req.MemberEpoch, InstanceID: req.InstanceID, RackID: req.RackID, SubscribedTopicNames: []string{},
 			RebalanceTimeoutMillis: req.RebalanceTimeoutMillis, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}}
@@ -46,7 +46,7 @@ func (c *Coordinator) StreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest, f
 		}
 		respond(resp, nil)
 	}
-	parsed, rejection := streams.Read(req)
+	parsed, rejection := streams.ParseHeartbeat(req)
 	if rejection != nil {
 		h.refuse(&refusal{rejection.Code, rejection.Message})
 		return
@@ -67,7 +67,7 @@ func (c *Coordinator) DescribeStreams(name string) (d kmsg.StreamsGroupDescribeR
 	s, ok := modern.kind.(*streamsType)
 	if ok {
 		d = s.planFor(topics).Describe(modern.sortedMembers())
-		d.Group, d.State, d.Epoch, d.AssignmentEpoch = name, modern.state(topics), modern.Group, modern.Target
+		d.Group, d.State, d.Epoch, d.AssignmentEpoch = name, modern.state(topics), modern.GroupEpoch, modern.AssignmentEpoch
 	}
 	return d, ok
 }
@@ -84,7 +84,7 @@ func (*streamsType) name() string { return streamsProtocol }
 
 // fillUpdate includes the topology if the group is empty, because the catalog may have dropped a group without members and offsets.
 func (s *streamsType) fillUpdate(modern *modernGroup, u *consumers.UpdateMembers) {
-	if u.Of, s.endpoints = consumers.OfStreamsGroup, nil; modern.size() == 0 {
+	if u.Type, s.endpoints = consumers.StreamsGroupUpdate, nil; modern.size() == 0 {
 		u.Topology = s.topology.Encoded
 	}
 }
@@ -96,17 +96,17 @@ func (s *streamsType) state(t *Topics) string {
 	return ""
 }
 
-func (s *streamsType) owned(_ *Topics, h *ModernHeartbeat) []fsm.TP {
-	return s.topology.Owned(h.streams.StreamsGroupHeartbeatRequest)
+func (s *streamsType) ownedPartitions(_ *Topics, h *ModernHeartbeat) []fsm.TP {
+	return s.topology.OwnedTasks(h.streams.StreamsGroupHeartbeatRequest)
 }
 
-func (s *streamsType) admit(c *Coordinator, g *group, h *ModernHeartbeat, _ *consumers.EpochMember, _ bool) *refusal {
-	// A node of an older release would stop the application as soon as that node became the coordinator.
-	if h.InstanceID != nil && h.MemberEpoch == joinEpoch && !c.settings().StaticStreams {
+func (s *streamsType) admit(c *Coordinator, g *group, h *ModernHeartbeat, _ *consumers.ModernMember, _ bool) *refusal {
+	// An older release refuses static members, so the application would stop as soon as such a node became the coordinator.
+	if h.InstanceID != nil && h.MemberEpoch == joinEpoch && !c.settings().AllowsStaticStreams {
 		return refusalf(kerr.InvalidRequest, "Static membership is not supported until all nodes are upgraded.")
 	}
 
-	if rejection := s.planFor(c.topics).Admit(h.streams); rejection != nil {
+	if rejection := s.planFor(c.topics).ValidateHeartbeat(h.streams); rejection != nil {
 		return &refusal{rejection.Code, rejection.Message}
 	}
 	modern, cfg := g.modern, c.configOf(g)
@@ -114,51 +114,51 @@ func (s *streamsType) admit(c *Coordinator, g *group, h *ModernHeartbeat, _ *con
 		s.standbys, modern.topicsVersion = cfg.standbys, 0 // makes updateTargets compute the hash again
 	}
 	if modern.size() == 0 {
-		modern.delayedUntil = time.Now().Add(cfg.initialDelay)
+		modern.initialDelayEnd = time.Now().Add(cfg.initialDelay)
 	}
 	return nil
 }
 
 // needsFullResponse is true if the member joins or may have missed a response. A member reports its tasks after each error.
-func (*streamsType) needsFullResponse(h *ModernHeartbeat, m *consumers.EpochMember, owned []fsm.TP) bool {
+func (*streamsType) needsFullResponse(h *ModernHeartbeat, m *consumers.ModernMember, owned []fsm.TP) bool {
 	return h.MemberEpoch == joinEpoch || h.MemberEpoch != m.Epoch || owned != nil && !slices.Equal(owned, m.Assigned)
 }
 
-func (s *streamsType) respond(c *Coordinator, g *group, h *ModernHeartbeat, cfg modernConfig, m *consumers.EpochMember, assignment bool) {
+func (s *streamsType) respond(c *Coordinator, g *group, h *ModernHeartbeat, cfg modernConfig, m *consumers.ModernMember, full bool) {
 	modern, plan := g.modern, s.planFor(c.topics)
 	if s.endpoints == nil {
 		s.endpoints = plan.Endpoints(modern.sortedMembers())
 	}
-	input := streams.ResponseInput{Member: m, Tasks: assignment, Shutdown: modern.Shutdown, Endpoints: s.endpoints}
-	if time.Now().Before(modern.delayedUntil) {
-		input.Delay = "initial rebalance delay"
-	} else if modern.Group > modern.Target {
-		input.Delay = "assignment interval"
+	input := streams.ResponseInput{Member: m, WithTasks: full, ShutdownMemberID: modern.ShutdownMemberID, Endpoints: s.endpoints}
+	if time.Now().Before(modern.initialDelayEnd) {
+		input.DelayReason = "initial rebalance delay"
+	} else if modern.GroupEpoch > modern.AssignmentEpoch {
+		input.DelayReason = "assignment interval"
 	}
 	resp := plan.Response(h.streams, input)
 	resp.HeartbeatIntervalMillis = int32(cfg.heartbeat.Milliseconds())
-	h.respondStreams(resp, plan.Missing)
+	h.respondStreams(resp, plan.MissingTopics)
 }
 
-func (s *streamsType) hash(t *Topics, _ []*consumers.EpochMember) uint64 {
-	return t.hash(t.numbers(s.topology.Topics())) + uint64(s.standbys)
+func (s *streamsType) inputHash(t *Topics, _ []*consumers.ModernMember) uint64 {
+	return t.hash(t.catalogIDs(s.topology.Topics())) + uint64(s.standbys)
 }
 
-func (s *streamsType) partitionCount(t *Topics, members []*consumers.EpochMember) int {
+func (s *streamsType) partitionCount(t *Topics, members []*consumers.ModernMember) int {
 	return s.planFor(t).TaskCount(members, s.standbys)
 }
 
-func (s *streamsType) assign(t *Topics, members []*consumers.EpochMember) {
+func (s *streamsType) assign(t *Topics, members []*consumers.ModernMember) {
 	s.planFor(t).Assign(members, s.standbys)
 }
 
-func (*streamsType) subscribesTo(*Topics, *consumers.EpochMember, fsm.TP) bool { return true }
+func (*streamsType) subscribesTo(*Topics, *consumers.ModernMember, fsm.TP) bool { return true }
 
-// claims keeps a task from being active twice, and a process from hosting two copies of it, which would share one state store.
-func (*streamsType) claims(m *consumers.EpochMember, task fsm.TP) []claim {
-	all := []claim{{streams.ActiveOf(task), true, m.Streams.Process}}
+// exclusiveResources keeps a task from being active twice, and a process from hosting two copies, which would share one state store.
+func (*streamsType) exclusiveResources(m *consumers.ModernMember, task fsm.TP) []resource {
+	all := []resource{{streams.ActiveOf(task), true, m.Streams.Process}}
 	if task == streams.ActiveOf(task) {
-		all = append(all, claim{tp: task})
+		all = append(all, resource{tp: task})
 	}
 	return all
 }

@@ -250,7 +250,7 @@ func TestStreamsMemberCommitsOwnedTasksWithAnOlderEpoch(t *testing.T) {
 			}
 		}
 		read := make(chan map[string]bool, 1)
-		w.coordinator().DeleteOffsets("g", []TopicOffsets{{"orders", []fsm.TP{{Topic: 1}}}}, func(_ int16, subscribed map[string]bool) { read <- subscribed })
+		w.coordinator().DeleteOffsets("g", []TopicPartitions{{"orders", []fsm.TP{{Topic: 1}}}}, func(_ int16, subscribed map[string]bool) { read <- subscribed })
 		if !(<-read)["orders"] {
 			t.Error("the offsets of a source topic can be deleted")
 		}
@@ -266,7 +266,7 @@ func TestStoppedGroupChangesBetweenClassicAndStreams(t *testing.T) {
 		a.expectStatus("GROUP_ID_NOT_FOUND")
 		w.leave(classic)
 		advanceClock(time.Second)
-		a.source = strings.Repeat("x", testSettings.MaxBytes-100)
+		a.source = strings.Repeat("x", testSettings.MaxEntryBytes-100)
 		a.expectStatus("GROUP_MAX_SIZE_REACHED")
 		if w.coordinator().List()[0].GroupType != "classic" {
 			t.Error("a member that was refused has changed the type")

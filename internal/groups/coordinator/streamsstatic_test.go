@@ -98,7 +98,7 @@ func TestStaticThreadIsRefusedUntilAllNodesAreUpgraded(t *testing.T) {
 	withFixture(t, func(w *fixture) {
 		w.enableStreams(true)
 		s := *w.settings.Load()
-		s.StaticStreams = false
+		s.AllowsStaticStreams = false
 		w.settings.Store(&s)
 
 		w.staticThread("a", "first").expectStatus("INVALID_REQUEST")

@@ -43,7 +43,7 @@ func (c *Coordinator) Sync(req *kmsg.SyncGroupRequest, respond func(*kmsg.SyncGr
 		case g.state == preparingRebalance:
 			refuse(kerr.RebalanceInProgress.Code)
 		default:
-			m.failSync(kerr.RebalanceInProgress.Code) // an earlier request, whose connection is gone
+			m.failSync(kerr.RebalanceInProgress.Code) // fail any earlier SyncGroup, whose connection is gone
 			m.awaitingSync, m.pendingSync = respond, false
 			c.sync(g, m, req)
 		}
@@ -53,7 +53,7 @@ func (c *Coordinator) Sync(req *kmsg.SyncGroupRequest, respond func(*kmsg.SyncGr
 // differs reports whether an optional field of a request is set, and differs from the group's value.
 func differs(requested *string, actual string) bool { return requested != nil && *requested != actual }
 
-// sync responds in a stable group, and commits the group leader's assignments. Any other request keeps waiting for the leader's.
+// sync responds at once in a stable group. Otherwise it commits the group leader's assignments, for which the other members wait.
 func (c *Coordinator) sync(g *group, m *classicMember, req *kmsg.SyncGroupRequest) {
 	switch {
 	case g.state == stable:
@@ -66,7 +66,7 @@ func (c *Coordinator) sync(g *group, m *classicMember, req *kmsg.SyncGroupReques
 // syncStableGroup sends the stored assignment after a quorum check, because a deposed coordinator's assignment may be stale.
 func (c *Coordinator) syncStableGroup(g *group, m *classicMember) {
 	generation := g.generation
-	c.log.Confirm(func(err error) {
+	c.log.ConfirmLeadership(func(err error) {
 		c.withGroup(g.name, func(g *group) {
 			switch {
 			case err != nil:
@@ -81,16 +81,16 @@ func (c *Coordinator) syncStableGroup(g *group, m *classicMember) {
 
 // commitAssignments commits the assignments from the group leader's SyncGroup.
 func (c *Coordinator) commitAssignments(g *group, req *kmsg.SyncGroupRequest) {
-	given := make(map[string][]byte, len(req.GroupAssignment))
+	assignments := make(map[string][]byte, len(req.GroupAssignment))
 	for _, a := range req.GroupAssignment {
-		given[a.MemberID] = bytes.Clone(a.MemberAssignment)
+		assignments[a.MemberID] = bytes.Clone(a.MemberAssignment)
 	}
 	next := consumers.AssignGeneration{Term: c.term, Group: g.name, Number: g.generation}
 	for _, m := range g.memberList {
-		next.Assignments = append(next.Assignments, given[m.ID])
+		next.Assignments = append(next.Assignments, assignments[m.ID])
 	}
 	cmd := fsm.Binary(&next)
-	if !c.fitsInEntry(cmd) || c.CatalogFull() && cmd.Size() > maxBytesWhenFull { // as in Kafka
+	if !c.fitsInEntry(cmd) || c.CatalogFull() && cmd.Size() > maxBytesWhenFull { // Kafka fails in the same way
 		leader := g.members[g.leader]
 		leader.failSync(kerr.UnknownServerError.Code)
 		leader.sessionTimer.set(ms(leader.SessionMs))
@@ -100,7 +100,7 @@ func (c *Coordinator) commitAssignments(g *group, req *kmsg.SyncGroupRequest) {
 	c.propose(g, cmd, func() {
 		g.state = stable
 		for _, m := range g.memberList {
-			m.assignment = given[m.ID]
+			m.assignment = assignments[m.ID]
 			if m.awaitingSync != nil {
 				m.completeSync(g.syncResponse(m))
 				m.sessionTimer.set(ms(m.SessionMs))

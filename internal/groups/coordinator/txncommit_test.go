@@ -26,7 +26,7 @@ func (w *fixture) stager() func(what string, by Committer, epoch int16, want *ke
 			stage.Offsets = append(stage.Offsets, consumers.OffsetToCommit{TP: fsm.TP{Topic: 1, Partition: n}})
 		}
 		stage.Epoch = epoch
-		w.coordinator().Stage(by, stage, func(code int16, each []int16) { done <- slices.Max(append(each, code)) })
+		w.coordinator().StageTxnOffsets(by, stage, func(code int16, each []int16) { done <- slices.Max(append(each, code)) })
 		if got := kerr.TypedErrorForCode(<-done); got != want {
 			w.t.Errorf("%s: %v, want %v", what, got, want)
 		}
@@ -88,7 +88,7 @@ func TestCommitsKeepTheirLeaderEpochs(t *testing.T) {
 		producer := txnids.Requester{ID: "tx", ProducerEpoch: txnids.ProducerEpoch{Producer: 7}}
 		w.coordinator().Commit(by, consumers.OffsetCommit{Group: "g", RetentionMs: -1, Offsets: at(0)}, answer)
 		<-done
-		w.coordinator().Stage(by, txnids.StageOffsets{Requester: producer, Group: "g", Offsets: at(1)}, answer)
+		w.coordinator().StageTxnOffsets(by, txnids.StageOffsets{Requester: producer, Group: "g", Offsets: at(1)}, answer)
 		<-done
 		w.apply(fsm.Binary(&txnids.DecideTransaction{Requester: producer, Commit: true}))
 		for n, want := range []consumers.LeaderEpoch{5, 5} {

@@ -24,9 +24,10 @@ func (c *Coordinator) upgradeToConsumerGroup(g *group, h *ModernHeartbeat) *refu
 	case len(g.memberList) > maxSize || len(g.memberList) == maxSize && (h.InstanceID == nil || g.staticMembers[*h.InstanceID] == ""):
 		return refuse("it would have more members than group.consumer.max.size")
 	}
-	u := &consumers.UpdateMembers{Term: c.term, Group: g.name, Of: consumers.FromClassic, Epochs: newModernGroup(g.generation).Epochs}
+	u := &consumers.UpdateMembers{Term: c.term, Group: g.name, Type: consumers.ClassicGroupUpgrade,
+		Metadata: newModernGroup(g.generation).GroupMetadata}
 	var ok bool
-	if u.Changed, ok = g.toModernMembers(c.latestTopics(), u.Epochs.Group); !ok {
+	if u.Changed, ok = g.toModernMembers(c.latestTopics(), u.Metadata.GroupEpoch); !ok {
 		return refuse("a custom assignor is in use")
 	}
 	cmd := fsm.Binary(u)
@@ -35,14 +36,14 @@ func (c *Coordinator) upgradeToConsumerGroup(g *group, h *ModernHeartbeat) *refu
 	}
 	owned := 0
 	for i := range u.Changed {
-		owned += len(u.Changed[i].SinceEpoch)
+		owned += len(u.Changed[i].AssignedEpochs)
 	}
 	if r := c.checkAssignmentLimit(g.name, owned, true); r != nil {
 		return r
 	}
-	c.reserved.Add(int64(owned)) // reserve the partitions while the proposal is in flight
+	c.totalReserved.Add(int64(owned)) // reserve the partitions while the proposal is in flight
 	c.proposeWithResult(g, cmd, func(fsm.Result) {
-		c.reserved.Add(-int64(owned))
+		c.totalReserved.Add(-int64(owned))
 		g.clearClassicState()
 		g.makeModern(consumerType{})
 		g.modern.targetCount = owned
@@ -55,10 +56,10 @@ func (c *Coordinator) upgradeToConsumerGroup(g *group, h *ModernHeartbeat) *refu
 }
 
 // toModernMembers converts the classic members, or returns false if a subscription or assignment cannot be converted. A member may own
-// both its committed assignment and the partitions that it reported in JoinGroup, because cooperative members revoke later. If several
-// members report the same partition, only a report from the newest generation counts.
-func (g *group) toModernMembers(topics *Topics, epoch int32) (all []consumers.EpochMember, ok bool) {
-	taken, newestClaim := make(map[fsm.TP]bool), make(map[fsm.TP]int32)
+// both its committed assignment and the partitions that it reported in JoinGroup, because a cooperative member keeps its partitions until
+// after SyncGroup. If several members report the same partition, only a report from the newest generation counts.
+func (g *group) toModernMembers(topics *Topics, epoch int32) (all []consumers.ModernMember, ok bool) {
+	taken, newestGeneration := make(map[fsm.TP]bool), make(map[fsm.TP]int32)
 	var generations []int32
 	take := func(tp fsm.TP) bool {
 		free := !taken[tp]
@@ -72,25 +73,25 @@ func (g *group) toModernMembers(topics *Topics, epoch int32) (all []consumers.Ep
 			return nil, false
 		}
 		assigned := filter(topics.existingPartitions(a.Topics), take)
-		all = append(all, consumers.EpochMember{ID: m.ID, Instance: m.Instance, ClientID: m.ClientID, ClientHost: m.ClientHost,
+		all = append(all, consumers.ModernMember{ID: m.ID, Instance: m.Instance, ClientID: m.ClientID, ClientHost: m.ClientHost,
 			RebalanceMs: m.RebalanceMs, Topics: slices.Compact(slices.Sorted(slices.Values(s.Topics))),
 			Classic: &consumers.Classic{SessionMs: m.SessionMs, Protocols: m.Protocols},
-			Epoch:   epoch, Previous: epoch, Assigned: assigned, Target: assigned, Revoking: topics.ownedIn(s)})
+			Epoch:   epoch, PreviousEpoch: epoch, Assigned: assigned, Target: assigned, Revoking: topics.ownedPartitions(s)})
 		generations = append(generations, max(s.Generation, 0))
 		for _, tp := range all[len(all)-1].Revoking {
-			newestClaim[tp] = max(newestClaim[tp], s.Generation)
+			newestGeneration[tp] = max(newestGeneration[tp], s.Generation)
 		}
 	}
 	for i := range all {
 		m := &all[i]
-		m.Revoking = filter(m.Revoking, func(tp fsm.TP) bool { return generations[i] == newestClaim[tp] && take(tp) })
-		m.SinceEpoch = slices.Repeat([]int32{epoch}, len(m.Assigned)+len(m.Revoking))
+		m.Revoking = filter(m.Revoking, func(tp fsm.TP) bool { return generations[i] == newestGeneration[tp] && take(tp) })
+		m.AssignedEpochs = slices.Repeat([]int32{epoch}, len(m.Assigned)+len(m.Revoking))
 	}
 	return all, true
 }
 
-// subscriptionOf parses a member's first protocol, and adds the owned partitions of its other protocols. An eager protocol lists no
-// owned partitions, although the member may currently be using a cooperative one.
+// subscriptionOf parses a member's first protocol, and adds the owned partitions of its other protocols. The first may be an eager
+// protocol, which lists no owned partitions, while the member is using a cooperative one.
 func subscriptionOf(offered []consumers.OfferedProtocol) (*kmsg.ConsumerMemberMetadata, error) {
 	s, err := kafkawire.ReadSubscription(offered[0].Metadata)
 	for _, p := range offered[1:] {
@@ -121,10 +122,10 @@ func (g *group) clearClassicState() {
 // generation, so offset commits stay valid. The generation has no leader, so a rebalance follows to choose one.
 func (c *Coordinator) maybeDowngrade(g *group) {
 	modern := g.modern
-	if g.proposing || modern.classicCount < modern.size() || modern.state(c.topics) != "Stable" {
+	if g.isProposing || modern.classicCount < modern.size() || modern.state(c.topics) != "Stable" {
 		return
 	}
-	resume := &consumers.ResumeGeneration{BeginGeneration: consumers.BeginGeneration{Term: c.term, Group: g.name, Number: modern.Group}}
+	resume := &consumers.ResumeGeneration{BeginGeneration: consumers.BeginGeneration{Term: c.term, Group: g.name, Number: modern.GroupEpoch}}
 	for _, id := range slices.Sorted(maps.Keys(modern.members)) {
 		m := modern.members[id]
 		if m.joinSyncTimer.isSet() { // the member has yet to sync, and may name a protocol other than the generation's
@@ -132,7 +133,7 @@ func (c *Coordinator) maybeDowngrade(g *group) {
 		}
 		resume.Roster.Members = append(resume.Roster.Members, consumers.GroupMember{ID: id, Instance: m.Instance, ClientID: m.ClientID,
 			ClientHost: m.ClientHost, SessionMs: m.Classic.SessionMs, RebalanceMs: m.RebalanceMs, Protocols: m.Classic.Protocols})
-		resume.Assignments = append(resume.Assignments, c.latestTopics().encodeAssignment(&m.EpochMember))
+		resume.Assignments = append(resume.Assignments, c.latestTopics().encodeAssignment(&m.ModernMember))
 	}
 	resume.Roster.ProtocolType = consumerProtocol
 	resume.Roster.Protocol, _ = modern.commonProtocol(resume.Roster.Members[0].Protocols)
@@ -152,15 +153,15 @@ func (t *Topics) existingPartitions(named []kmsg.ConsumerMemberAssignmentTopic) 
 		topic := t.ByName[one.Topic]
 		for _, p := range one.Partitions {
 			if p >= 0 && p < topic.Partitions {
-				all = append(all, fsm.TP{Topic: topic.Number, Partition: p})
+				all = append(all, fsm.TP{Topic: topic.CatalogID, Partition: p})
 			}
 		}
 	}
 	return union(all, nil)
 }
 
-// ownedIn returns the partitions that a subscription reports as owned, never nil. A member with an eager assignor reports none.
-func (t *Topics) ownedIn(s *kmsg.ConsumerMemberMetadata) []fsm.TP {
+// ownedPartitions returns what a subscription reports as owned, and never nil. A member with an eager assignor reports no partitions.
+func (t *Topics) ownedPartitions(s *kmsg.ConsumerMemberMetadata) []fsm.TP {
 	var named []kmsg.ConsumerMemberAssignmentTopic
 	for _, one := range s.OwnedPartitions {
 		named = append(named, kmsg.ConsumerMemberAssignmentTopic(one))
@@ -169,7 +170,7 @@ func (t *Topics) ownedIn(s *kmsg.ConsumerMemberMetadata) []fsm.TP {
 }
 
 // encodeAssignment encodes a classic member's partitions, in the version of its subscription.
-func (t *Topics) encodeAssignment(m *consumers.EpochMember) []byte {
+func (t *Topics) encodeAssignment(m *consumers.ModernMember) []byte {
 	a := kmsg.ConsumerMemberAssignment{Version: kafkawire.ConsumerVersion(m.Classic.Protocols[0].Metadata)}
 	for _, one := range t.describeAssignment(m.Assigned).TopicPartitions {
 		a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: one.Topic, Partitions: one.Partitions})

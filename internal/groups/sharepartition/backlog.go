@@ -47,8 +47,8 @@ func (q *served) hasBacklog() bool {
 }
 
 // assignment returns the session's member as the catalog has it; without partitions if it has none.
-func (s *session) assignment() consumers.EpochMember {
-	var members *consumers.EpochMembers
+func (s *session) assignment() consumers.ModernMember {
+	var members *consumers.ModernMembers
 	s.m.node.Catalog().Read(func(g *fsm.Group) {
 		if group := g.Catalog.Consumers.Groups[s.group]; group != nil {
 			members = group.Members
@@ -73,7 +73,7 @@ func (s *session) elsewhere() (all []fsm.TP) {
 	}
 	member := s.assignment()
 	return slices.DeleteFunc(all, func(tp fsm.TP) bool {
-		_, has := member.Holds(tp)
+		_, has := member.OwnedSince(tp)
 		return !has
 	})
 }

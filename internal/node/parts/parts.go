@@ -65,7 +65,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	ofBroker := cfg.Requests.GroupSettings
 	cfg.Requests.GroupSettings = func() coordinator.Settings {
 		s := ofBroker()
-		s.Full, s.CatalogFull = p.StateSize.ConsumerGroupsFull(), p.StateSize.CatalogFull()
+		s.GroupLimitReached, s.CatalogFull = p.StateSize.ConsumerGroupsFull(), p.StateSize.CatalogFull()
 		return s
 	}
 	cfg.Monitor.RetentionSettings = monitor.RetentionSettings{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs),

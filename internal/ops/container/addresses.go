@@ -9,9 +9,9 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// startsFirst reports whether the broker has a static address in an external network. Docker might assign that address to the node, so
-// the broker must start first, and docker compose up must name both services.
-func (b *Broker) startsFirst() bool {
+// mustStartFirst reports whether the broker has a static address in an external network. Docker might give that address to the node, so the
+// broker must start first. It then cannot depend on the node, so docker compose up must name both services.
+func (b *Broker) mustStartFirst() bool {
 	for name, attachment := range b.Networks {
 		if attachment.IPv4+attachment.IPv6 != "" && !b.Project.createsNetwork(name) {
 			return true
@@ -22,7 +22,7 @@ func (b *Broker) startsFirst() bool {
 
 // nodeAddresses gives the node the highest free address of each subnet in which a service has a static address. Docker reserves no
 // address for a stopped container, so a node with a dynamic address could take another service's.
-func (p *Project) nodeAddresses(network string) (own Network) {
+func (p *Project) nodeAddresses(network string) (addrs Network) {
 	static := p.staticAddresses(network)
 	for _, pool := range p.model.Networks[network].Ipam.Config {
 		subnet, err := netip.ParsePrefix(pool.Subnet)
@@ -37,12 +37,12 @@ func (p *Project) nodeAddresses(network string) (own Network) {
 		}
 
 		if addr.Is4() {
-			own.IPv4 = addr.String()
+			addrs.IPv4 = addr.String()
 		} else {
-			own.IPv6 = addr.String()
+			addrs.IPv6 = addr.String()
 		}
 	}
-	return own
+	return addrs
 }
 
 func (p *Project) staticAddresses(network string) (static []string) {
@@ -98,8 +98,8 @@ func checkPorts(model *types.Project) error {
 			conflicts := func(own Port) bool {
 				return own.Published == p.Published && (own.HostIP == p.HostIP || onAllInterfaces(own) || onAllInterfaces(p))
 			}
-			if name != NodeService && p.Published != "" && p.Is(p.Target) && slices.ContainsFunc(servicePorts(model.Services[NodeService]), conflicts) {
-				return fmt.Errorf("the service %q publishes port %s, which the node has, so nothing is changed: "+
+			if name != NodeService && p.Published != "" && p.TargetsTCP(p.Target) && slices.ContainsFunc(servicePorts(model.Services[NodeService]), conflicts) {
+				return fmt.Errorf("the service %q publishes port %s, which the node also publishes, so nothing is changed: "+
 					"remove the port from that service", name, p.Published)
 			}
 		}

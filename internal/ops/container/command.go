@@ -17,10 +17,10 @@ func (b *Broker) startCommand() (entrypoint, command []string) {
 	if b.Entrypoint != nil { // setting an entrypoint clears the image's command
 		return b.Entrypoint, b.Command
 	}
-	img := b.image()
+	img := b.family()
 	entrypoint, command = img.entrypoint, img.command
-	if b.running != nil && len(b.running.Entrypoint)+len(b.running.Command) > 0 {
-		entrypoint, command = b.running.Entrypoint, b.running.Command
+	if b.docker != nil && len(b.docker.Entrypoint)+len(b.docker.Command) > 0 {
+		entrypoint, command = b.docker.Entrypoint, b.docker.Command
 	}
 	if b.Command != nil {
 		command = b.Command
@@ -30,26 +30,26 @@ func (b *Broker) startCommand() (entrypoint, command []string) {
 
 // invocation is the part of the container's command line that starts the broker. More arguments can be appended to it.
 type invocation struct {
-	args   []string
-	direct bool // the command runs kafka-server-start.sh itself, not the image's start script
-	// words is the whole command line. If words[script] is a shell script, the broker's arguments are its bytes [from, to). Otherwise
-	// script is -1, and the arguments follow words[:skip].
-	words          []string
-	script         int
-	from, to, skip int
+	args     []string
+	isDirect bool // the command runs kafka-server-start.sh itself, not the image's start script
+	// words is the whole command line. If words[scriptIndex] is a shell script, the broker's arguments are its bytes from argsStart up to
+	// argsEnd. Otherwise scriptIndex is -1, and the arguments follow words[:prefixLen].
+	words                         []string
+	scriptIndex                   int
+	argsStart, argsEnd, prefixLen int
 }
 
 var serverStart = regexp.MustCompile(`kafka-server-start(\.sh)?["']?(\s|$)`)
 
 // invocation locates the broker's arguments. It returns nil if the image's start script accepts no arguments.
 func (b *Broker) invocation() *invocation {
-	img := b.image()
+	img := b.family()
 	words := slices.Concat(b.startCommand())
 	if img.flags != nil {
 		return findInvocation(words, regexp.MustCompile(`(^|\s)`+img.flags.subcommand+`(\s|$)`), b.Env)
 	}
 	if c := findInvocation(words, serverStart, b.Env); c != nil {
-		c.direct = true
+		c.isDirect = true
 		return c
 	}
 	if img.takesOverrides {
@@ -66,16 +66,16 @@ func findInvocation(words []string, program *regexp.Regexp, env map[string]strin
 		if all == nil {
 			continue
 		}
-		c := &invocation{words: words, script: -1, skip: i + 1, args: words[i+1:]}
+		c := &invocation{words: words, scriptIndex: -1, prefixLen: i + 1, args: words[i+1:]}
 		found := all[len(all)-1]
 		if slices.ContainsFunc(words[:i], shellFlag.MatchString) {
-			c.script, c.from = i, len(strings.TrimRight(word[:found[1]], " \t\r\n"))
-			c.args, c.to = shellWords(word[c.from:], env)
-			c.to += c.from
+			c.scriptIndex, c.argsStart = i, len(strings.TrimRight(word[:found[1]], " \t\r\n"))
+			c.args, c.argsEnd = shellWords(word[c.argsStart:], env)
+			c.argsEnd += c.argsStart
 		} else { // the entrypoint may split this word at spaces
 			c.args = slices.Concat(strings.Fields(word[found[1]:]), c.args)
 			c.words = slices.Concat(words[:i], strings.Fields(word[:found[1]]))
-			c.skip = len(c.words)
+			c.prefixLen = len(c.words)
 		}
 		return c
 	}
@@ -122,26 +122,26 @@ func expand(text string, value func(string) string) string {
 
 // withAppendedArgs returns the command line with more arguments appended for the broker.
 func (c *invocation) withAppendedArgs(more []string) []string {
-	if c.script < 0 {
-		return slices.Concat(c.words[:c.skip], c.args, more)
+	if c.scriptIndex < 0 {
+		return slices.Concat(c.words[:c.prefixLen], c.args, more)
 	}
-	words, script := slices.Clone(c.words), c.words[c.script]
-	words[c.script] = script[:c.to] + " " + Command(more...) + script[c.to:]
+	words, script := slices.Clone(c.words), c.words[c.scriptIndex]
+	words[c.scriptIndex] = script[:c.argsEnd] + " " + quote(more...) + script[c.argsEnd:]
 	return words
 }
 
 // withReplacedArgs returns the command line with the broker's arguments replaced.
 func (c *invocation) withReplacedArgs(args []string) []string {
 	bare := *c
-	if bare.args = nil; c.script >= 0 {
-		bare.words, bare.to = slices.Clone(c.words), c.from
-		bare.words[c.script] = c.words[c.script][:c.from] + c.words[c.script][c.to:]
+	if bare.args = nil; c.scriptIndex >= 0 {
+		bare.words, bare.argsEnd = slices.Clone(c.words), c.argsStart
+		bare.words[c.scriptIndex] = c.words[c.scriptIndex][:c.argsStart] + c.words[c.scriptIndex][c.argsEnd:]
 	}
 	return bare.withAppendedArgs(args)
 }
 
-// file returns the properties file that is passed to kafka-server-start.sh.
-func (c *invocation) file() string {
+// propertiesFile returns the properties file that is passed to kafka-server-start.sh.
+func (c *invocation) propertiesFile() string {
 	if i := slices.IndexFunc(c.args, func(arg string) bool { return !strings.HasPrefix(arg, "-") }); i >= 0 {
 		return c.args[i]
 	}
@@ -177,7 +177,7 @@ func extractFlag(args []string, flag string) (values, rest []string) {
 
 // fields returns the arguments split at spaces, as Redpanda's entrypoint splits them.
 func (c *invocation) fields() []string {
-	if c.script >= 0 {
+	if c.scriptIndex >= 0 {
 		return c.args
 	}
 	return strings.Fields(strings.Join(c.args, " "))
@@ -185,7 +185,7 @@ func (c *invocation) fields() []string {
 
 // flagSettings translates the flags of a broker other than Kafka (such as Redpanda) to Kafka settings.
 func (b *Broker) flagSettings() (kafkaconf.Properties, error) {
-	f, invocation := b.image().flags, b.invocation()
+	f, invocation := b.family().flags, b.invocation()
 	if invocation == nil {
 		return nil, fmt.Errorf("the command of the container %q does not have the word %s, so the broker's address cannot be changed: "+
 			"start the broker with this subcommand and its flags", b.Service, f.subcommand)
@@ -195,13 +195,13 @@ func (b *Broker) flagSettings() (kafkaconf.Properties, error) {
 		return nil, fmt.Errorf("the container %q has %s, and its users cannot be read: "+
 			"set up the first node by hand (docs/start/install.md#configure-a-cluster-by-hand)", b.Service, f.saslArg)
 	}
-	if values, _ := extractFlag(args, f.listen); values == nil && f.file != "" && b.HostPath(f.file) != "" {
+	if values, _ := extractFlag(args, f.listenFlag); values == nil && f.configFile != "" && b.HostPath(f.configFile) != "" {
 		return nil, fmt.Errorf("the container %q has its listeners in %s, which the generated flags would silently replace: "+
-			"set them with %s and %s", b.Service, f.file, f.listen, f.advertise)
+			"set them with %s and %s", b.Service, f.configFile, f.listenFlag, f.advertiseFlag)
 	}
 	settings := kafkaconf.Properties{kafkaconf.KeyListeners: "PLAINTEXT://:9092"}
 	var protocols []string
-	for key, flag := range map[string]string{kafkaconf.KeyListeners: f.listen, kafkaconf.KeyAdvertised: f.advertise} {
+	for key, flag := range map[string]string{kafkaconf.KeyListeners: f.listenFlag, kafkaconf.KeyAdvertised: f.advertiseFlag} {
 		values, _ := extractFlag(args, flag)
 		list := kafkaconf.Properties{"": strings.Join(values, ",")}.List("")
 		for i, item := range list {
@@ -231,17 +231,17 @@ var (
 	formatCall     = regexp.MustCompile(`(kafka-storage(?:\.sh)?\s+format)\b`)
 )
 
-// formatOnce makes a kafka-storage format call safe to repeat: it fixes the cluster id, and adds --ignore-formatted.
-func formatOnce(words []string, clusterID string) []string {
+// makeFormatRepeatable makes a kafka-storage format call safe to repeat: it pins the cluster id, and adds --ignore-formatted.
+func makeFormatRepeatable(words []string, clusterID string) []string {
 	words = slices.Clone(words)
 	for i, word := range words {
-		words[i] = formatCall.ReplaceAllString(randomUUIDCall.ReplaceAllLiteralString(word, Command(clusterID)), "$1 --ignore-formatted")
+		words[i] = formatCall.ReplaceAllString(randomUUIDCall.ReplaceAllLiteralString(word, quote(clusterID)), "$1 --ignore-formatted")
 	}
 	return words
 }
 
-// absolute resolves a path against the container's working directory.
-func (b *Broker) absolute(file string) string {
+// absPath resolves a path against the container's working directory.
+func (b *Broker) absPath(file string) string {
 	if file == "" || path.IsAbs(file) {
 		return file
 	}
@@ -250,8 +250,8 @@ func (b *Broker) absolute(file string) string {
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:=,@+-]+$`)
 
-// Command joins words, quoted for a shell.
-func Command(words ...string) string {
+// quote joins words, quoted for a shell.
+func quote(words ...string) string {
 	quoted := make([]string, len(words))
 	for i, word := range words {
 		if quoted[i] = word; !plainWord.MatchString(word) {

@@ -22,30 +22,30 @@ func readCompose(ctx context.Context, s Source) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	var started []*Broker
+	var containers []*Broker
 	var engineErr error
 	if s.Engine != nil {
-		started, engineErr = s.Engine.containers(ctx, "label="+labelProject, notOneOff)
-		started = slices.DeleteFunc(started, func(c *Broker) bool { return !slices.Contains(c.Files, file) })
+		containers, engineErr = s.Engine.containers(ctx, "label="+labelProject, notOneOff)
+		containers = slices.DeleteFunc(containers, func(c *Broker) bool { return !slices.Contains(c.ComposeFiles, file) })
 	}
-	p, err := findProject(ctx, file, "", started)
+	p, err := findProject(ctx, file, "", containers)
 	if err != nil {
 		return nil, err
 	}
 	var all []*Broker
 	for _, name := range slices.Sorted(maps.Keys(p.model.Services)) {
 		b := fromService(p.model, p.model.Services[name])
-		b.Files, b.Project = p.files, p
-		for _, c := range started {
-			if c.running.labels[labelProject] == p.Name && c.running.labels[labelService] == name {
-				b.mergeRunning(c)
-				b.readRunning(ctx, s.Engine)
+		b.ComposeFiles, b.Project = p.files, p
+		for _, c := range containers {
+			if c.docker.labels[labelProject] == p.Name && c.docker.labels[labelService] == name {
+				b.mergeDockerInfo(c)
+				b.readProcesses(ctx, s.Engine)
 			}
 		}
 		all = append(all, b)
 	}
 	p.EngineErr = engineErr
-	b, err := choose(all, s.Service)
+	b, err := chooseBroker(all, s.Service)
 	if err != nil {
 		return nil, err
 	}
@@ -58,9 +58,9 @@ func readCompose(ctx context.Context, s Source) (*Broker, error) {
 	return b, nil
 }
 
-// mergeRunning adds what only the running container c knows: the image's variables and the anonymous volumes.
-func (b *Broker) mergeRunning(c *Broker) {
-	b.running, b.WorkingDir, b.OtherLogDriver = c.running, c.WorkingDir, c.OtherLogDriver
+// mergeDockerInfo adds what only Docker knows about the container c: the image's variables and the anonymous volumes.
+func (b *Broker) mergeDockerInfo(c *Broker) {
+	b.docker, b.WorkingDir, b.OtherLogDriver = c.docker, c.WorkingDir, c.OtherLogDriver
 	b.Names = distinct(append(b.Names, c.Service)...)
 	for name, value := range c.Env {
 		if _, set := b.Env[name]; !set {
@@ -80,7 +80,7 @@ func (b *Broker) mergeRunning(c *Broker) {
 func fromService(project *types.Project, s types.ServiceConfig) *Broker {
 	b := &Broker{Service: s.Name, Image: s.Image, Hostname: s.Hostname, User: s.User, Entrypoint: s.Entrypoint, Command: s.Command,
 		Env: map[string]string{}, Networks: map[string]Network{}, HostNetwork: s.NetworkMode == "host", WorkingDir: s.WorkingDir,
-		Mounts: serviceMounts(project, s), Ports: servicePorts(s), restarts: restarts(s), baseImage: baseImage(s.Build), inline: map[string]string{}}
+		Mounts: serviceMounts(project, s), Ports: servicePorts(s), hasRestartPolicy: hasRestartPolicy(s), baseImage: baseImage(s.Build), inlineFiles: map[string]string{}}
 	for name, value := range s.Environment {
 		if value != nil {
 			b.Env[name] = *value
@@ -95,11 +95,11 @@ func fromService(project *types.Project, s types.ServiceConfig) *Broker {
 	}
 	for _, config := range s.Configs {
 		if text := project.Configs[config.Source].Content; text != "" {
-			b.inline[path.Join("/", cmp.Or(config.Target, config.Source))] = text
+			b.inlineFiles[path.Join("/", cmp.Or(config.Target, config.Source))] = text
 		}
 	}
-	b.customLogging = s.Logging != nil
-	b.hosts = slices.Collect(maps.Keys(s.ExtraHosts))
+	b.hasLogOptions = s.Logging != nil
+	b.extraHostNames = slices.Collect(maps.Keys(s.ExtraHosts))
 	b.Names = distinct(s.Name, s.ContainerName, s.Hostname)
 	return b
 }
@@ -111,13 +111,13 @@ func servicePorts(s types.ServiceConfig) (all []Port) {
 	return all
 }
 
-func restarts(s types.ServiceConfig) bool {
+func hasRestartPolicy(s types.ServiceConfig) bool {
 	return s.Restart != "" && s.Restart != types.RestartPolicyNo || s.Deploy != nil && s.Deploy.RestartPolicy != nil
 }
 
 var fromLine = regexp.MustCompile(`(?im)^\s*FROM\s+(?:--\S+\s+)*(\S+)`)
 
-// baseImage returns the base of the last stage of a service's Dockerfile, "" if it is not known.
+// baseImage returns the base image of the last stage of a service's Dockerfile, or "" if it is not known.
 func baseImage(build *types.BuildConfig) string {
 	if build == nil {
 		return ""

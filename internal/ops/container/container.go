@@ -18,7 +18,7 @@ import (
 
 // Broker describes the container of a broker. It is stored as JSON, so that nodes can be added later.
 type Broker struct {
-	Service    string            `json:"service"` // or the container's name
+	Service    string            `json:"service"` // the Compose service, or the container's name after docker run
 	Image      string            `json:"image"`
 	Hostname   string            `json:"hostname,omitempty"`
 	User       string            `json:"user,omitempty"`
@@ -32,19 +32,19 @@ type Broker struct {
 	Networks    map[string]Network `json:"networks,omitempty"`
 	HostNetwork bool               `json:"host_network,omitempty"`
 	WorkingDir  string             `json:"working_dir,omitempty"`
-	// Files are the Compose files that define the container. It is empty for a container started with docker run.
-	Files []string `json:"files,omitempty"`
+	// ComposeFiles are the Compose files that define the container. It is empty for a container started with docker run.
+	ComposeFiles []string `json:"files,omitempty"`
 	// OtherLogDriver is true if the running container has a log driver other than json-file.
 	OtherLogDriver bool `json:"other_log_driver,omitempty"`
 	// Project is not stored, so it is nil in a Broker that was loaded from JSON.
 	Project *Project `json:"-"`
 
-	baseImage     string            // the base image of its Dockerfile
-	inline        map[string]string // files whose text is in the Compose file
-	hosts         []string          // the names in its extra_hosts
-	restarts      bool              // it has a restart policy
-	customLogging bool              // the user has chosen a log driver or its options
-	running       *running          // nil if Docker was not queried
+	baseImage        string            // the base image of the service's Dockerfile
+	inlineFiles      map[string]string // by path, the files whose text is in the Compose file
+	extraHostNames   []string          // the host names in extra_hosts
+	hasRestartPolicy bool
+	hasLogOptions    bool        // the user has chosen a log driver or its options
+	docker           *dockerInfo // nil if Docker was not queried
 }
 
 // Mount is a volume, bind mount or tmpfs of a container.
@@ -120,23 +120,23 @@ func readDockerRun(ctx context.Context, raw []byte, s Source) (*Broker, error) {
 	}
 	for _, b := range all {
 		if s.Engine != nil {
-			b.readRunning(ctx, s.Engine)
+			b.readProcesses(ctx, s.Engine)
 		}
 	}
-	b, err := choose(all, s.Service)
+	b, err := chooseBroker(all, s.Service)
 	if err != nil {
 		return nil, err
 	}
-	if len(b.Files) > 0 {
+	if len(b.ComposeFiles) > 0 {
 		return nil, fmt.Errorf("the container %q belongs to a Compose project, and Compose would undo the migration: name its file, %s",
-			b.Service, b.Files[0])
+			b.Service, b.ComposeFiles[0])
 	}
 	b.Project = &Project{Name: NodeService}
 	b.Project.Dir, err = os.Getwd()
 	return b, err
 }
 
-func choose(all []*Broker, service string) (*Broker, error) {
+func chooseBroker(all []*Broker, service string) (*Broker, error) {
 	var names []string
 	var found []*Broker
 	for _, b := range all {
@@ -145,7 +145,7 @@ func choose(all []*Broker, service string) (*Broker, error) {
 		}
 	}
 	if i := slices.IndexFunc(all, func(b *Broker) bool { return b.Service == "kafka" }); found == nil && service == "" && i >= 0 {
-		return all[i], nil // its image is unknown, so go by the service's name
+		return all[i], nil // no image is recognized, so choose the service named kafka
 	}
 	switch {
 	case len(found) == 1:
@@ -165,21 +165,21 @@ func (b *Broker) looksLikeBroker() bool {
 		return false
 	}
 	// A known image with a custom command usually runs ZooKeeper or one of Kafka's tools.
-	return b.startsBroker() || b.hasVariables() && !strings.Contains(b.startLine(), "zookeeper-server-start")
+	return b.startsBroker() || b.hasBrokerVariables() && !strings.Contains(b.startLine(), "zookeeper-server-start")
 }
 
 func (b *Broker) startLine() string { return strings.Join(slices.Concat(b.startCommand()), " ") }
 
 // startsBroker reports whether the container's process or command is known to be a broker's.
 func (b *Broker) startsBroker() bool {
-	if b.running != nil && b.running.java != "" || b.invocation() != nil {
+	if b.docker != nil && b.docker.kafkaCommand != "" || b.invocation() != nil {
 		return true
 	}
-	img := b.family()
+	img := b.knownFamily()
 	return img != nil && strings.Contains(b.startLine(), strings.Join(img.command, " "))
 }
 
-// isJobOf reports whether b is a helper job, such as one that creates topics. A job may have the variables of the broker other, but it
+// isJobOf reports whether b is a helper job of other, such as one that creates topics. A job may have its broker's variables, but it
 // depends on that broker and runs a different image or command.
 func (b *Broker) isJobOf(other *Broker) bool {
 	if b.Project == nil || b.startsBroker() {
@@ -190,12 +190,12 @@ func (b *Broker) isJobOf(other *Broker) bool {
 }
 
 // IsMigrated reports whether the broker is already behind a node.
-func (b *Broker) IsMigrated() bool { return b.Env[migratedMark] != "" }
+func (b *Broker) IsMigrated() bool { return b.Env[migratedVariable] != "" }
 
-// hasVariables reports whether the environment sets a broker-only setting, such as the listeners.
-func (b *Broker) hasVariables() bool {
+// hasBrokerVariables reports whether the environment sets a broker-only setting, such as the listeners.
+func (b *Broker) hasBrokerVariables() bool {
 	return slices.ContainsFunc([]string{keyRoles, kafkaconf.KeyListeners, kafkaconf.KeyAdvertised, "advertised.host.name"},
-		func(key string) bool { return b.variables(key) != nil })
+		func(key string) bool { return b.variablesFor(key) != nil })
 }
 
 var setsListeners = regexp.MustCompile(`KAFKA_\w*LISTENERS=`)
@@ -204,10 +204,10 @@ var setsListeners = regexp.MustCompile(`KAFKA_\w*LISTENERS=`)
 func (b *Broker) check() error {
 	const advice = "run init while the broker runs, without --offline and with access to Docker, " +
 		"or give the container a command that runs kafka-server-start.sh with its settings file"
-	img := b.image()
+	img := b.family()
 	byScript := img.flags == nil && !b.TakesArguments()
 	switch {
-	case img.tooOld != nil && img.name.MatchString(b.Image) && img.tooOld.MatchString(b.Image):
+	case img.unsupportedTags != nil && img.name.MatchString(b.Image) && img.unsupportedTags.MatchString(b.Image):
 		return fmt.Errorf("the image %s has a Kafka before 2.5, which Lockstep does not support: "+
 			"upgrade the broker to 2.5 or later first", b.Image)
 	case b.Service == NodeService || b.IsMigrated():
@@ -215,7 +215,7 @@ func (b *Broker) check() error {
 			"to add a node to a cluster, use lockstep init add", b.Service)
 	case !b.HostNetwork && len(b.Networks) == 0:
 		return fmt.Errorf("the container %q has a network_mode that is neither host nor bridge: give it a network of its own", b.Service)
-	case byScript && b.family() == nil && !b.hasVariables():
+	case byScript && b.knownFamily() == nil && !b.hasBrokerVariables():
 		return fmt.Errorf("the image of the container %q is not known, and neither a variable nor its command sets its listeners: %s; "+
 			"for a broker that is not Kafka, see docs/start/install.md#configure-a-cluster-by-hand", b.Service, advice)
 	case byScript && setsListeners.MatchString(b.startLine()):
@@ -228,14 +228,14 @@ func (b *Broker) check() error {
 func (b *Broker) mountOf(file string) (deepest *Mount) {
 	for i := range b.Mounts {
 		m := &b.Mounts[i]
-		if below(file, m.Target) && (deepest == nil || len(path.Clean(m.Target)) > len(path.Clean(deepest.Target))) {
+		if isWithin(file, m.Target) && (deepest == nil || len(path.Clean(m.Target)) > len(path.Clean(deepest.Target))) {
 			deepest = m
 		}
 	}
 	return deepest
 }
 
-func below(file, dir string) bool {
+func isWithin(file, dir string) bool {
 	return strings.HasPrefix(path.Clean(file)+"/", strings.TrimSuffix(path.Clean(dir), "/")+"/")
 }
 
@@ -252,45 +252,45 @@ func (b *Broker) HostPath(file string) string {
 func (b *Broker) ReadFile(file string) (raw []byte, err error) {
 	err = fmt.Errorf("%s is only in the container: mount it from this machine, or run init with access to Docker (%w)",
 		file, fs.ErrNotExist)
-	if text, ok := b.inline[path.Clean(file)]; ok {
+	if text, ok := b.inlineFiles[path.Clean(file)]; ok {
 		return []byte(text), nil
 	}
 	if here := b.HostPath(file); here != "" {
 		raw, err = kafkaconf.ReadFile(here)
 	}
-	if err != nil && b.running != nil && b.running.readFile != nil {
-		return b.running.readFile(file)
+	if err != nil && b.docker != nil && b.docker.readFile != nil {
+		return b.docker.readFile(file)
 	}
 	return raw, err
 }
 
 // IsKnownAs reports whether host is a container-local name or address of the broker, which other machines cannot reach.
 func (b *Broker) IsKnownAs(host string) bool {
-	own := slices.Clone(b.Names)
+	names := slices.Clone(b.Names)
 	for _, attachment := range b.Networks {
-		own = append(append(own, attachment.Aliases...), attachment.IPv4, attachment.IPv6)
+		names = append(append(names, attachment.Aliases...), attachment.IPv4, attachment.IPv6)
 	}
-	if b.running != nil {
-		own = append(append(own, b.running.addresses...), b.running.hostname)
+	if b.docker != nil {
+		names = append(append(names, b.docker.addresses...), b.docker.hostname)
 	}
-	return slices.ContainsFunc(own, func(name string) bool { return strings.EqualFold(name, host) })
+	return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, host) })
 }
 
-// Published returns the host address of a container port. Its port is 0 if it is not published, or if Docker chooses it.
-func (b *Broker) Published(port int) kafkaconf.Endpoint {
+// PublishedAddress returns the host address of a container port. Its port is 0 if it is not published, or if Docker chooses it.
+func (b *Broker) PublishedAddress(port int) kafkaconf.Endpoint {
 	if b.HostNetwork {
 		return kafkaconf.Endpoint{Port: port}
 	}
 	for _, p := range b.Ports {
 		var number int
-		if _, err := fmt.Sscan(p.Published, &number); p.Is(port) && err == nil {
+		if _, err := fmt.Sscan(p.Published, &number); p.TargetsTCP(port) && err == nil {
 			return kafkaconf.Endpoint{Host: p.HostIP, Port: number}
 		}
 	}
 	return kafkaconf.Endpoint{}
 }
 
-// Is reports whether p publishes the given TCP port of the container.
-func (p Port) Is(tcpPort int) bool {
+// TargetsTCP reports whether p publishes the given TCP port of the container.
+func (p Port) TargetsTCP(tcpPort int) bool {
 	return p.Target == tcpPort && (p.Protocol == "" || p.Protocol == "tcp")
 }

@@ -181,7 +181,7 @@ func TestRecordsOnNoVolumeAreCopied(t *testing.T) {
 		}
 		r, notes, err := b.Storage(settings)
 		if (err != nil) != (c.refused != "") || err != nil && !strings.Contains(err.Error(), c.refused) ||
-			strings.Join(r.copied, ",") != c.copied || (len(notes) > 0) != (c.copied != "") {
+			strings.Join(r.copiedDirs, ",") != c.copied || (len(notes) > 0) != (c.copied != "") {
 			t.Errorf("%s: %+v, %q, %v", name, r, notes, err)
 		}
 	}
@@ -199,19 +199,19 @@ func migrationOf(t *testing.T, b *Broker) Migration {
 		t.Fatal(err)
 	}
 	newSettings := kafkaconf.Properties{"listeners": "PLAINTEXT://lockstep-broker:19092", "advertised.listeners": "PLAINTEXT://lockstep-broker:19092"}
-	return Migration{Storage: records, Settings: settings, NewSettings: newSettings, ClusterID: "c2hvcA", Relay: "/relay", CopyDir: "/copies", StartScript: "/starter",
-		Node: Node{Image: "lockstep:1", Config: "/etc/lockstep/lockstep.yaml", Listeners: []Listener{{Port: 9092, Published: 29092}}, OwnPorts: []int{7400},
-			Broker: &EmptyBroker{Image: DefaultImage, Settings: newSettings, At: kafkaconf.Endpoint{Host: BrokerHost, Port: 19092}}}}
+	return Migration{Storage: records, Settings: settings, NewSettings: newSettings, ClusterID: "c2hvcA", BinaryPath: "/relay", CopyDir: "/copies", StartScript: "/starter",
+		Node: Node{Image: "lockstep:1", Config: "/etc/lockstep/lockstep.yaml", Listeners: []Listener{{Port: 9092, HostPort: 29092}}, AdditionalPorts: []int{7400},
+			Broker: &EmptyBroker{Image: DefaultImage, Settings: newSettings, Address: kafkaconf.Endpoint{Host: BrokerHost, Port: 19092}}}}
 }
 
 // migrated returns the services of the broker and the node after the migration, as Compose reads them.
 func migrated(t *testing.T, b *Broker) (broker, node *Broker) {
 	t.Helper()
-	text, _, err := b.FirstCompose(migrationOf(t, b))
+	text, _, err := b.FirstMachineCompose(migrationOf(t, b))
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &Project{files: append(slices.Clone(b.Files), writeFiles(t, "lockstep.yaml", string(text)))}
+	p := &Project{files: append(slices.Clone(b.ComposeFiles), writeFiles(t, "lockstep.yaml", string(text)))}
 	if err := p.load(t.Context()); err != nil {
 		t.Fatalf("%v:\n%s", err, text)
 	}
@@ -240,7 +240,7 @@ func TestListenersArePassedAsEachImageRequires(t *testing.T) {
 		if err != nil {
 			t.Fatal(service, err)
 		}
-		if got, _ := migrated(t, b); strings.Join(got.Command, " ") != want.command || got.Env[want.variable] != want.value || got.Entrypoint[0] != relayProgram {
+		if got, _ := migrated(t, b); strings.Join(got.Command, " ") != want.command || got.Env[want.variable] != want.value || got.Entrypoint[0] != mountedBinary {
 			t.Errorf("%s starts as %q %q, with %v", service, got.Entrypoint, got.Command, got.Env)
 		}
 	}
@@ -257,12 +257,12 @@ const dockerRunInspect = `[{"Id": "4f1c", "Name": "/queue",
 // A container started with docker run has no file to override, so the generated file must declare its volumes and networks.
 func TestContainerOfDockerRun(t *testing.T) {
 	b, _, err := read(t, writeFiles(t, "inspect.json", dockerRunInspect), "")
-	if err != nil || b.Published(9092).Port != 29092 || b.ComposeFileName() != StandaloneFile {
+	if err != nil || b.PublishedAddress(9092).Port != 29092 || b.ComposeFileName() != StandaloneFile {
 		t.Fatalf("%+v, %v", b, err)
 	}
 	broker, node := migrated(t, b)
-	if node.Published(9092).Port != 29092 || !slices.Equal(broker.Networks["shop"].Aliases, []string{"4f1c", "events", "queue"}) ||
-		broker.Published(9092).Port != 0 || broker.Published(9999).Port != 9999 || broker.Env["KAFKA_OPTS"] != "-Dprice=$5" ||
+	if node.PublishedAddress(9092).Port != 29092 || !slices.Equal(broker.Networks["shop"].Aliases, []string{"4f1c", "events", "queue"}) ||
+		broker.PublishedAddress(9092).Port != 0 || broker.PublishedAddress(9999).Port != 9999 || broker.Env["KAFKA_OPTS"] != "-Dprice=$5" ||
 		!slices.Equal(slices.Sorted(maps.Keys(node.Networks)), []string{privateNetwork, "shop"}) || broker.Mounts[0] != b.Mounts[0] {
 		t.Errorf("%+v\n%+v", broker, node)
 	}
@@ -270,7 +270,7 @@ func TestContainerOfDockerRun(t *testing.T) {
 
 func TestOptionsOfDockerRun(t *testing.T) {
 	b, _, _ := read(t, writeFiles(t, "inspect.json", dockerRunInspect), "")
-	text, _, _ := b.FirstCompose(migrationOf(t, b))
+	text, _, _ := b.FirstMachineCompose(migrationOf(t, b))
 	for _, want := range []string{"keeper:10.0.0.1", `mem_limit: "1000000000"`, "nofile:", "driver: local", `- "true"`} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("%s is lost:\n%s", want, text)
@@ -300,7 +300,7 @@ func FuzzInspect(f *testing.F) {
 		if _, _, noRecords := b.Storage(settings); err != nil || noRecords != nil {
 			return
 		}
-		if text, _, err := b.FirstCompose(migrationOf(t, b)); err == nil && !IsContainerFile(text) {
+		if text, _, err := b.FirstMachineCompose(migrationOf(t, b)); err == nil && !IsContainerFile(text) {
 			t.Errorf("the result is not a Compose file: %s", text)
 		}
 	})

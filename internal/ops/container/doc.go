@@ -1,7 +1,8 @@
 // Package container reads a broker that runs in a container, from a Compose file or from the output of docker inspect. It writes
 // the Compose files that put a node in front of the broker, and the scripts move.sh (migrate) and exchange.sh (replace the broker).
 //
-// The first broker is the user's existing one. The override is the Compose file that move.sh adds to the user's project. The engine
+// The first broker is the user's existing broker, and the first machine is the one on which it runs. To exchange that broker is to replace
+// it with an empty Kafka, which the node then fills. The override is the Compose file that move.sh adds to the user's project. The engine
 // is the Docker daemon. docs/start/compose.md describes what users see.
 //
 // # Reading a broker
@@ -29,7 +30,7 @@
 //
 // The node and the broker share no network namespace: a restart of the namespace's owner would disconnect the other container,
 // and after a reboot Docker starts them in any order. The broker's service depends on the node's, unless the broker has a static
-// address in an external network (see startsFirst).
+// address in an external network (see mustStartFirst).
 //
 // If the broker advertised its container's name, the node gets the machine's name as an alias, so that containers reach the local
 // node directly. The node gets no alias in an external network, with --offline, if a service's variables or command mention that

@@ -35,14 +35,14 @@ func parseDocument(text []byte) (document, error) {
 
 // documentOf encodes a value as YAML, and parses the result.
 func documentOf(value any) (document, error) {
-	text, err := encode("", value)
+	text, err := encodeEscaped("", value)
 	if err != nil {
 		return document{}, err
 	}
 	return parseDocument(text)
 }
 
-func (d document) service(name string) mapping { return d.at("services").at(name) }
+func (d document) service(name string) mapping { return d.get("services").get(name) }
 
 func (m mapping) keys() (all []string) {
 	for i := 0; m.Kind == yaml.MappingNode && i < len(m.Content); i += 2 {
@@ -53,8 +53,8 @@ func (m mapping) keys() (all []string) {
 
 func (m mapping) has(key string) bool { return slices.Contains(m.keys(), key) }
 
-// at returns the value of a key. For a missing key it returns an empty mapping that is not attached to the document.
-func (m mapping) at(key string) mapping {
+// get returns the value of a key. For a missing key it returns an empty mapping that is not attached to the document.
+func (m mapping) get(key string) mapping {
 	if i := slices.Index(m.keys(), key); i >= 0 {
 		return mapping{m.Content[2*i+1]}
 	}
@@ -85,7 +85,7 @@ func (m mapping) rename(key, to string) {
 func (m mapping) copyKeys(from mapping, keys ...string) {
 	for _, key := range keys {
 		if from.has(key) {
-			m.set(key, from.at(key))
+			m.set(key, from.get(key))
 		} else {
 			m.remove(key)
 		}
@@ -101,8 +101,8 @@ func (m mapping) copyMissingKeys(from mapping, keys ...string) {
 func (m mapping) appendMissing(from mapping, key string) {
 	m.copyMissingKeys(from, key)
 
-	list := m.at(key)
-	for _, item := range from.at(key).Content {
+	list := m.get(key)
+	for _, item := range from.get(key).Content {
 		same := func(other *yaml.Node) bool { return itemName(other) == itemName(item) }
 		if list.Kind == yaml.SequenceNode && !slices.ContainsFunc(list.Content, same) {
 			list.Content = append(list.Content, item)
@@ -110,7 +110,7 @@ func (m mapping) appendMissing(from mapping, key string) {
 	}
 }
 
-func itemName(item *yaml.Node) string { return item.Value + mapping{item}.at("target").Value }
+func itemName(item *yaml.Node) string { return item.Value + mapping{item}.get("target").Value }
 
 // text returns a scalar as Compose reads it.
 func (m mapping) text() string { return strings.ReplaceAll(m.Value, "$$", "$") }
@@ -122,7 +122,7 @@ func (m mapping) items() (all []mapping) {
 	return all
 }
 
-func (m mapping) words() (all []string) {
+func (m mapping) texts() (all []string) {
 	for _, item := range m.items() {
 		all = append(all, item.text())
 	}

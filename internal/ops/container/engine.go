@@ -79,13 +79,13 @@ func (e Engine) readFile(ctx context.Context, id, file string) ([]byte, error) {
 	}
 	archive := tar.NewReader(bytes.NewReader(raw))
 	if header, err := archive.Next(); err != nil || header.Typeflag != tar.TypeReg {
-		return nil, fmt.Errorf("%s of the container is not a file", file)
+		return nil, fmt.Errorf("%s in the container is not a file", file)
 	}
 	return io.ReadAll(archive)
 }
 
-// running is what Docker reports about a broker's container, beyond the Compose file.
-type running struct {
+// dockerInfo is what Docker reports about a broker's container, beyond the Compose file.
+type dockerInfo struct {
 	pid                  int
 	id                   string
 	Entrypoint, Command  []string
@@ -94,13 +94,13 @@ type running struct {
 	autoRemove           bool
 	extraHosts           []string
 	options, healthCheck map[string]any
-	// zooKeeper is the settings file of a ZooKeeper in the same container.
-	zooKeeper kafkaconf.Properties
-	addresses []string
-	readFile  func(file string) ([]byte, error) // nil without an engine
-	// java is the command line of the Kafka process, and settings is the properties file on that command line.
-	java     string
-	settings kafkaconf.Properties
+	// zooKeeperSettings are those of a ZooKeeper in the same container.
+	zooKeeperSettings kafkaconf.Properties
+	addresses         []string
+	readFile          func(file string) ([]byte, error) // nil without an engine
+	// kafkaCommand is the command line of the Kafka process, and settings are read from the properties file on that command line.
+	kafkaCommand string
+	settings     kafkaconf.Properties
 	// startScript is the path of kafka-server-start.sh in the container, and startScriptText its content.
 	startScript, startScriptText string
 }
@@ -111,20 +111,20 @@ var zooKeeperProcess = regexp.MustCompile(`\.(?:QuorumPeerMain|ZooKeeperServerMa
 
 var kafkaHome = regexp.MustCompile(`[\s:]([^\s:]*?)(?:\./)?bin/\.\./libs/`)
 
-// readRunning finds the Kafka and ZooKeeper processes in the container, and reads their properties files and Kafka's start script.
-func (b *Broker) readRunning(ctx context.Context, e Engine) {
-	r := b.running
+// readProcesses finds the Kafka and ZooKeeper processes in the container, and reads their properties files and Kafka's start script.
+func (b *Broker) readProcesses(ctx context.Context, e Engine) {
+	r := b.docker
 	r.readFile = func(file string) ([]byte, error) { return e.readFile(ctx, r.id, file) }
 	processes, _ := e(ctx, nil, "top", r.id, "-ww", "-o", "pid,args") // if this fails, settings come from environment variables
 	if found := kafkaProcess.FindSubmatch(processes); found != nil {
-		r.java = string(found[0])
-		r.settings, _ = b.readSettings(b.absolute(string(found[1])))
+		r.kafkaCommand = string(found[0])
+		r.settings, _ = b.readSettings(b.absPath(string(found[1])))
 	}
 	if found := zooKeeperProcess.FindSubmatch(processes); found != nil {
-		r.zooKeeper, _ = b.readSettings(b.absolute(string(found[1]))) // if this fails, embeddedZooKeeperDirs rejects the container
+		r.zooKeeperSettings, _ = b.readSettings(b.absPath(string(found[1]))) // if this fails, embeddedZooKeeperDirs rejects the container
 	}
-	if found := kafkaHome.FindStringSubmatch(r.java); found != nil {
-		r.startScript = b.absolute(found[1] + "bin/kafka-server-start.sh")
+	if found := kafkaHome.FindStringSubmatch(r.kafkaCommand); found != nil {
+		r.startScript = b.absPath(found[1] + "bin/kafka-server-start.sh")
 		text, _ := r.readFile(r.startScript) // if the script cannot be read, use environment variables
 		r.startScriptText = string(text)
 	}
@@ -132,10 +132,10 @@ func (b *Broker) readRunning(ctx context.Context, e Engine) {
 
 // ReachableAddress returns the address at which this machine can connect to a port of the container. Its port is 0 if there is none.
 func (b *Broker) ReachableAddress(ctx context.Context, port int) kafkaconf.Endpoint {
-	if at := b.Published(port); at.Port != 0 || b.running == nil {
+	if at := b.PublishedAddress(port); at.Port != 0 || b.docker == nil {
 		return at
 	}
-	for _, host := range b.running.addresses {
+	for _, host := range b.docker.addresses {
 		at := kafkaconf.Endpoint{Host: host, Port: port}
 		if c, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", at.String()); err == nil {
 			_ = c.Close() // nothing was sent
@@ -153,13 +153,13 @@ type Ref struct {
 
 // Ref returns the reference to the broker's container.
 func (b *Broker) Ref() Ref {
-	if b.Project == nil || len(b.Files) == 0 {
+	if b.Project == nil || len(b.ComposeFiles) == 0 {
 		return Ref{Service: b.Service}
 	}
 	return Ref{b.Project.Name, b.Service}
 }
 
-// Find returns the running container, nil if there is none.
+// Find returns the running container, or nil if there is none.
 func (e Engine) Find(ctx context.Context, p Ref) (*Broker, error) {
 	filters := []string{"status=running", "name=^/?" + regexp.QuoteMeta(p.Service) + "$"}
 	if p.Project != "" {
@@ -181,8 +181,8 @@ func (e Engine) HasImage(ctx context.Context, name string) (bool, error) {
 	return len(bytes.TrimSpace(ids)) > 0, err
 }
 
-// MakeImage builds a node image from the lockstep binary with docker import. It is equivalent to the Dockerfile's.
-func (e Engine) MakeImage(ctx context.Context, name string, program []byte) error {
+// MakeImage builds a node image from the lockstep binary with docker import. The Dockerfile builds an equivalent image.
+func (e Engine) MakeImage(ctx context.Context, name string, binary []byte) error {
 	var cas []byte
 	if i := slices.IndexFunc(trustedCAs, func(file string) bool { _, err := os.Stat(file); return err == nil }); i >= 0 {
 		cas, _ = os.ReadFile(trustedCAs[i]) // only backups to an object store need the CAs
@@ -201,11 +201,11 @@ func (e Engine) MakeImage(ctx context.Context, name string, program []byte) erro
 	}
 	add(tar.Header{Name: DataDir, Typeflag: tar.TypeDir, Mode: 0o755, Uid: NodeGroup, Gid: NodeGroup}, nil)
 	add(tar.Header{Name: trustedCAs[0], Mode: 0o644}, cas)
-	add(tar.Header{Name: "/usr/local/bin/lockstep", Mode: 0o755}, program)
+	add(tar.Header{Name: "/usr/local/bin/lockstep", Mode: 0o755}, binary)
 	if err := errors.Join(append(errs, w.Close())...); err != nil {
 		return err
 	}
-	args := []string{"import", "--change", "LABEL " + labelProgram + "=" + programHash(program)}
+	args := []string{"import", "--change", "LABEL " + labelBinaryHash + "=" + binaryHash(binary)}
 	for _, line := range imageLines {
 		args = append(args, "--change", line)
 	}

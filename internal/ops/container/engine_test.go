@@ -65,9 +65,9 @@ func TestCustomImageIsReadFromItsContainer(t *testing.T) {
 			"/k/bin/kafka-server-start.sh": "exec $base_dir/kafka-run-class.sh $EXTRA_ARGS kafka.Kafka \"$@\"\n"})
 	b := readWith(t, file, e)
 	m := migrationOf(t, b)
-	text, startScript, err := b.FirstCompose(m)
+	text, startScript, err := b.FirstMachineCompose(m)
 	jaas, _ := b.JAAS()
-	if err != nil || b.Project.Name != "other" || m.Settings["super.users"] != "User:root" || len(m.Settings) != 2 || !slices.Equal(m.Storage.copied, []string{"/tmp/zookeeper"}) || jaas != "KafkaServer {};" ||
+	if err != nil || b.Project.Name != "other" || m.Settings["super.users"] != "User:root" || len(m.Settings) != 2 || !slices.Equal(m.Storage.copiedDirs, []string{"/tmp/zookeeper"}) || jaas != "KafkaServer {};" ||
 		!strings.Contains(string(startScript), `kafka.Kafka "$@" --override advertised.listeners=`) || !strings.Contains(string(text), "name: 9f3a\n    external: true") {
 		t.Fatalf("%v, %+v:\n%s\n%s", err, m, text, startScript)
 	}

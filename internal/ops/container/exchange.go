@@ -23,7 +23,7 @@ func (b *Broker) ExchangeCompose(m Migration) ([]byte, error) {
 			}
 		}
 	}
-	img := cmp.Or(b.emptyBrokerImage(m.Broker.Image), apache)
+	img := cmp.Or(b.emptyBrokerFamily(m.Broker.Image), apache)
 	words := slices.Concat(img.entrypoint, img.command)
 	if m.Broker.Image == "" {
 		words = slices.Concat(b.startCommand())
@@ -31,17 +31,17 @@ func (b *Broker) ExchangeCompose(m Migration) ([]byte, error) {
 	s.Entrypoint, s.Command = words[:1], words[1:]
 	if !b.HostNetwork {
 		s.Command = words
-		s.relay(m)
+		s.addRelay(m)
 	}
-	health := map[string]any{"test": []string{"CMD", "bash", "-c", fmt.Sprintf("exec 3<>/dev/tcp/%s/%d", m.Broker.At.Host, m.Broker.At.Port)},
+	health := map[string]any{"test": []string{"CMD", "bash", "-c", fmt.Sprintf("exec 3<>/dev/tcp/%s/%d", m.Broker.Address.Host, m.Broker.Address.Port)},
 		"interval": "5s", "start_period": "180s"} // the old health check may need the old image's tools
 	changes := map[string]any{"image": s.Image, "stop_grace_period": s.StopGrace, "entrypoint": s.Entrypoint, "command": s.Command,
-		"environment": replaced(s.Environment), "volumes": replaced(s.Volumes), "healthcheck": replaced(health), "depends_on": replaced(b.dependencyOnNode())}
+		"environment": overrideTag(s.Environment), "volumes": overrideTag(s.Volumes), "healthcheck": overrideTag(health), "depends_on": overrideTag(b.dependencyOnNode())}
 	for _, key := range []string{"build", "pull_policy", "platform", "user", "working_dir", "links", "env_file", "volumes_from", "configs", "secrets", "read_only"} {
-		changes[key] = reset()
+		changes[key] = resetTag()
 	}
 	if s.GroupAdd != nil {
-		changes["group_add"] = replaced(s.GroupAdd)
+		changes["group_add"] = overrideTag(s.GroupAdd)
 	}
 	for i, mount := range s.Volumes {
 		if mount.Source == brokerVolume { // the user's project may have a volume with this name
@@ -56,17 +56,17 @@ func (b *Broker) ExchangeCompose(m Migration) ([]byte, error) {
 		services[NodeService] = node
 	}
 	document := map[string]any{"services": services, "volumes": map[string]resource{"lockstep-" + brokerVolume: {}}}
-	if configs := s.stopLogFiles(img); configs != nil {
-		document["configs"], changes["configs"] = configs, replaced(s.Options["configs"])
+	if configs := s.logToStdout(img); configs != nil {
+		document["configs"], changes["configs"] = configs, overrideTag(s.Options["configs"])
 	}
-	if !b.customLogging && !b.OtherLogDriver {
-		changes["logging"] = replaced(s.Options["logging"])
+	if !b.hasLogOptions && !b.OtherLogDriver {
+		changes["logging"] = overrideTag(s.Options["logging"])
 	}
-	return encode(exchangeHead, document)
+	return encodeEscaped(exchangeHeader, document)
 }
 
 // exchangeMark is the first line of the appended document.
 const (
-	exchangeMark = "--- # lockstep exchange"
-	exchangeHead = "\n" + exchangeMark + "\n# The new broker. The old broker keeps its volumes: delete this document to get it back.\n"
+	exchangeMark   = "--- # lockstep exchange"
+	exchangeHeader = "\n" + exchangeMark + "\n# The new broker. The old broker keeps its volumes: delete this document to get it back.\n"
 )

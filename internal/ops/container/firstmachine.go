@@ -15,26 +15,26 @@ import (
 type Migration struct {
 	Node
 	Storage Storage
-	// Settings are the broker's current settings. NewSettings are added or overridden, and the settings in Unset are removed.
+	// Settings are the broker's current settings. The migration adds or overrides NewSettings, and removes RemovedSettings.
 	Settings, NewSettings kafkaconf.Properties
-	Unset                 []string
+	RemovedSettings       []string
 	ClusterID             string   // the id with which the broker's storage was formatted
 	Files                 []string // files in the node's configuration directory that the broker mounts
-	Secrets               string   // the file in Files that holds secrets, or empty
+	SecretsFile           string   // the file in Files that holds secrets, or empty
 	Machines              []string // the host names of all nodes
-	// These are paths on the host. Relay is the lockstep binary. CopyDir receives the log directories that are not on a volume.
+	// These are paths on the host. BinaryPath is the lockstep binary. CopyDir receives the log directories that are not on a volume.
 	// StartScript is where the patched kafka-server-start.sh is installed, if the broker needs one.
-	Relay, CopyDir, StartScript string
+	BinaryPath, CopyDir, StartScript string
 	// DoctorFlags tell lockstep doctor how to connect to the broker.
 	DoctorFlags []string
 }
 
-// relayProgram is where Migration.Relay is mounted in the containers.
-const relayProgram = "/.lockstep"
+// mountedBinary is where Migration.BinaryPath is mounted in the containers.
+const mountedBinary = "/.lockstep"
 
 // ComposeFileName returns the name of the Compose file in the folder that init writes for the first machine.
 func (b *Broker) ComposeFileName() string {
-	if len(b.Files) > 0 {
+	if len(b.ComposeFiles) > 0 {
 		return OverrideFile
 	}
 	return StandaloneFile
@@ -49,47 +49,47 @@ const kafkaMainCall = `kafka.Kafka "$@"`
 // needsPatchedScript reports whether the new settings must be passed through a patched copy of kafka-server-start.sh. This is needed
 // if the container's start script is unknown, or would overwrite the variables that carry the settings.
 func (b *Broker) needsPatchedScript() bool {
-	if b.running == nil || !strings.Contains(b.running.startScriptText, kafkaMainCall) || b.invocation() != nil {
+	if b.docker == nil || !strings.Contains(b.docker.startScriptText, kafkaMainCall) || b.invocation() != nil {
 		return false
 	}
-	img := b.family()
+	img := b.knownFamily()
 	return img == nil || img.takesOverrides || setsListeners.MatchString(b.startLine())
 }
 
-// FirstCompose returns the Compose file for the existing broker's machine, and the text of Migration.StartScript if one is needed.
-func (b *Broker) FirstCompose(m Migration) (file, startScript []byte, err error) {
+// FirstMachineCompose returns the Compose file for the existing broker's machine, and the text of Migration.StartScript if one is needed.
+func (b *Broker) FirstMachineCompose(m Migration) (file, startScript []byte, err error) {
 	p := b.baseProject(m)
-	if startScript, err = b.setStart(p, m); err != nil {
+	if startScript, err = b.configureStart(p, m); err != nil {
 		return nil, nil, err
 	}
 
-	head := fileHead
-	if len(b.Files) > 0 {
-		head += "# Without this file, Compose would give the broker its ports back, and clients would bypass the node.\n" +
+	header := fileHeader
+	if len(b.ComposeFiles) > 0 {
+		header += "# Without this file, Compose would give the broker its ports back, and clients would bypass the node.\n" +
 			"# Run lockstep init update after each change to the project's files.\n"
 	}
-	file, err = encode(head, p)
+	file, err = encodeEscaped(header, p)
 	return file, startScript, err
 }
 
 // baseProject returns the first machine's services, without the broker's command and settings.
 func (b *Broker) baseProject(m Migration) *project {
 	p := b.newProject(m.Node)
-	s := &service{Environment: environment{migratedMark: new("yes")}}
+	s := &service{Environment: environment{migratedVariable: new("yes")}}
 	p.Services[b.Service] = s
 
-	if len(b.Files) == 0 && b.running != nil {
+	if len(b.ComposeFiles) == 0 && b.docker != nil {
 		b.defineService(p, s)
 	}
-	if !b.restarts {
+	if !b.hasRestartPolicy {
 		s.Restart = restartPolicy
 	}
 	b.linkServices(p, m)
 	return p
 }
 
-// setStart adds the broker's command, settings and mounts. It returns the text of Migration.StartScript if one is needed.
-func (b *Broker) setStart(p *project, m Migration) (startScript []byte, _ error) {
+// configureStart adds the broker's command, settings and mounts. It returns the text of Migration.StartScript if one is needed.
+func (b *Broker) configureStart(p *project, m Migration) (startScript []byte, _ error) {
 	s := p.Services[b.Service]
 	words, args, err := b.applySettings(s, m)
 	if err != nil {
@@ -97,13 +97,13 @@ func (b *Broker) setStart(p *project, m Migration) (startScript []byte, _ error)
 	}
 
 	if b.needsPatchedScript() {
-		startScript = []byte(strings.ReplaceAll(b.running.startScriptText, kafkaMainCall, kafkaMainCall+" "+Command(args...)))
-		s.Volumes = append(s.Volumes, Mount{Type: bind, Source: m.StartScript, Target: b.running.startScript, ReadOnly: true})
+		startScript = []byte(strings.ReplaceAll(b.docker.startScriptText, kafkaMainCall, kafkaMainCall+" "+quote(args...)))
+		s.Volumes = append(s.Volumes, Mount{Type: bind, Source: m.StartScript, Target: b.docker.startScript, ReadOnly: true})
 	}
 	m.mountStorage(p, s)
 	s.mountFiles(m.Files)
 
-	words = formatOnce(words, m.ClusterID)
+	words = makeFormatRepeatable(words, m.ClusterID)
 	if !b.HostNetwork {
 		s.Command = words
 	} else if !slices.Equal(words, slices.Concat(b.startCommand())) {
@@ -114,9 +114,9 @@ func (b *Broker) setStart(p *project, m Migration) (startScript []byte, _ error)
 
 // defineService writes the full service definition. A container started with docker run has no Compose file to override.
 func (b *Broker) defineService(p *project, s *service) {
-	p.Name, s.Options, s.HealthCheck = b.Project.Name, b.running.options, b.running.healthCheck
+	p.Name, s.Options, s.HealthCheck = b.Project.Name, b.docker.options, b.docker.healthCheck
 	s.Image, s.Hostname, s.User, s.WorkingDir, s.Entrypoint, s.Command = b.Image, b.Hostname, b.User, b.WorkingDir, b.Entrypoint, b.Command
-	s.ExtraHosts = slices.Clone(b.running.extraHosts)
+	s.ExtraHosts = slices.Clone(b.docker.extraHosts)
 	for name, value := range b.Env {
 		s.Environment[name] = &value
 	}
@@ -133,11 +133,11 @@ func (b *Broker) defineService(p *project, s *service) {
 
 // mountStorage mounts the copied log directories, and names anonymous volumes, which docker compose down would orphan.
 func (m Migration) mountStorage(p *project, s *service) {
-	for _, dir := range m.Storage.copied {
+	for _, dir := range m.Storage.copiedDirs {
 		s.Volumes = append(s.Volumes, Mount{Type: bind, Source: m.CopyDir + dir, Target: dir})
 	}
-	for i, kept := range m.Storage.kept {
-		if kept.anonymous && !slices.Contains(m.Storage.kept[:i], kept) {
+	for i, kept := range m.Storage.keptMounts {
+		if kept.anonymous && !slices.Contains(m.Storage.keptMounts[:i], kept) {
 			name := "lockstep-records-" + strconv.Itoa(i+1)
 			p.Volumes[name] = resource{Name: kept.Source, External: true}
 			s.Volumes = append(s.Volumes, Mount{Type: volume, Source: name, Target: kept.Target})
@@ -148,7 +148,7 @@ func (m Migration) mountStorage(p *project, s *service) {
 // applySettings applies the new settings as flags, variables or --override, depending on the image. It returns the command line, and
 // the --override arguments.
 func (b *Broker) applySettings(s *service, m Migration) (words, args []string, err error) {
-	img, invocation, newSettings := b.image(), b.invocation(), maps.Clone(m.NewSettings)
+	img, invocation, newSettings := b.family(), b.invocation(), maps.Clone(m.NewSettings)
 	for name, value := range img.migratedEnv {
 		s.Environment[name] = &value
 	}
@@ -158,7 +158,7 @@ func (b *Broker) applySettings(s *service, m Migration) (words, args []string, e
 	if m.Storage.pinnedLogDirs != "" {
 		newSettings[keyLogDirs] = m.Storage.pinnedLogDirs
 	}
-	if err := b.unset(s, m, newSettings); err != nil {
+	if err := b.removeSettings(s, m, newSettings); err != nil {
 		return nil, nil, err
 	}
 	words = slices.Concat(b.startCommand())
@@ -175,9 +175,9 @@ func (b *Broker) applySettings(s *service, m Migration) (words, args []string, e
 }
 
 func (b *Broker) setVariables(s *service, m Migration, newSettings kafkaconf.Properties) error {
-	img := b.image()
+	img := b.family()
 	if written, _ := b.userSettings(); img.kraftOnlyIfEmpty && len(written) == 0 { // Read has reported any error
-		for key, value := range img.kraft {
+		for key, value := range img.kraftDefaults {
 			newSettings[key] = cmp.Or(newSettings[key], m.Settings[key], value)
 		}
 	}
@@ -185,28 +185,29 @@ func (b *Broker) setVariables(s *service, m Migration, newSettings kafkaconf.Pro
 		s.Environment["ALLOW_PLAINTEXT_LISTENER"] = new("yes") // TLS ends at the node
 	}
 	for key, value := range newSettings {
-		variable, err := img.variable(key)
+		variable, err := img.variableFor(key)
 		if err != nil {
 			return err
 		}
-		for _, name := range append(b.variables(key), variable) {
-			s.Environment.setting(name, value)
+		for _, name := range append(b.variablesFor(key), variable) {
+			s.Environment.setProperty(name, value)
 		}
 	}
 	return nil
 }
 
-// unset removes the variables of m.Unset. If a setting cannot be removed, it drops the conflicting keys from lines, or fails.
-func (b *Broker) unset(s *service, m Migration, newSettings kafkaconf.Properties) error {
-	inFile, _ := b.readSettings(b.image().baseFile) // Read has reported any error
+// removeSettings removes the variables of m.RemovedSettings. If security.inter.broker.protocol cannot be removed, it tries to keep that
+// setting by dropping the conflicting keys from newSettings. Any other setting that cannot be removed is an error.
+func (b *Broker) removeSettings(s *service, m Migration, newSettings kafkaconf.Properties) error {
+	inFile, _ := b.readSettings(b.family().baseFile) // Read has reported any error
 	invocation := b.invocation()
-	readsVariables := (invocation == nil || !invocation.direct) && !b.needsPatchedScript()
-	for _, key := range m.Unset {
-		variables := b.variables(key)
+	readsVariables := (invocation == nil || !invocation.isDirect) && !b.needsPatchedScript()
+	for _, key := range m.RemovedSettings {
+		variables := b.variablesFor(key)
 		if readsVariables && variables != nil && inFile[key] == "" && !slices.ContainsFunc(variables, b.Project.setsVariable) {
 			for _, variable := range variables {
 				delete(s.Environment, variable)
-				if len(b.Files) > 0 {
+				if len(b.ComposeFiles) > 0 {
 					s.Environment[variable] = nil
 				}
 			}
@@ -226,13 +227,13 @@ func (b *Broker) unset(s *service, m Migration, newSettings kafkaconf.Properties
 
 // withFlags returns the command line that starts a broker other than Kafka at its new address.
 func (b *Broker) withFlags(invocation *invocation, m Migration) []string {
-	f, at := b.image().flags, m.Broker.At
+	f, at := b.family().flags, m.Broker.Address
 	listeners, _, _ := m.NewSettings.Listeners() // init generated them, so they are valid
 	if len(listeners) > 0 {
 		at = listeners[0].Advertised
 	}
-	_, args := extractFlag(invocation.fields(), f.listen)
-	_, args = extractFlag(args, f.advertise)
+	_, args := extractFlag(invocation.fields(), f.listenFlag)
+	_, args = extractFlag(args, f.advertiseFlag)
 	listen, host := at.String(), nodeHost
 	if f.hostOnly {
 		listen = at.Host
@@ -240,7 +241,7 @@ func (b *Broker) withFlags(invocation *invocation, m Migration) []string {
 	if b.HostNetwork {
 		host = "127.0.0.1"
 	}
-	args = append(args, f.listen+"="+listen, f.advertise+"="+at.String())
+	args = append(args, f.listenFlag+"="+listen, f.advertiseFlag+"="+at.String())
 	for _, arg := range f.clientArgs {
 		if strings.Contains(arg, "%") {
 			arg = fmt.Sprintf(arg, host, m.Listeners[0].Port)

@@ -12,26 +12,26 @@ import (
 // DefaultImage is the default image of new brokers.
 const DefaultImage = "apache/kafka:4.3.1"
 
-// image describes a family of broker images: its start command, the source of its settings, and its data directory. Whether that
+// imageFamily describes similar broker images: their start command, the source of their settings, and their data directory. Whether that
 // directory is a volume is always read from the container.
-type image struct {
+type imageFamily struct {
 	name                *regexp.Regexp
-	kind                string         // empty for Kafka
-	tooOld              *regexp.Regexp // the tags with a Kafka before 2.5
+	kind                string         // the broker's product, such as redpanda; empty for Kafka
+	unsupportedTags     *regexp.Regexp // matches the tags that have a Kafka older than 2.5
 	entrypoint, command []string
 
-	// Environment variables with this prefix are settings. With escapes, __ stands for _ and ___ for -.
-	prefix  string
-	escapes bool
+	// Environment variables with this prefix are settings. With usesEscapes, __ stands for _ and ___ for -.
+	prefix      string
+	usesEscapes bool
 	// aliases maps further variables to settings. They override the prefixed variables.
 	aliases map[string]string
 	// baseFile and exclusiveFile are properties files. Variables override baseFile, and are ignored if exclusiveFile exists.
 	baseFile, exclusiveFile string
-	// kraft are the image's default settings in KRaft mode. With kraftOnlyIfEmpty, they apply only if the user gives no setting.
-	kraft            kafkaconf.Properties
+	// kraftDefaults are the image's default settings in KRaft mode. With kraftOnlyIfEmpty, they apply only if the user gives no setting.
+	kraftDefaults    kafkaconf.Properties
 	kraftOnlyIfEmpty bool
-	// derives is true if the start script derives listeners and keystores from other variables.
-	derives bool
+	// derivesSettings is true if the start script derives listeners and keystores from other variables.
+	derivesSettings bool
 	// logDir is the default log directory. With fixedLogDir, log.dirs is ignored.
 	logDir      string
 	fixedLogDir bool
@@ -40,26 +40,26 @@ type image struct {
 	// overwrites those from variables.
 	takesOverrides bool
 	// flags is set for a broker that is configured by flags instead of a properties file.
-	flags *flags
+	flags *flagSyntax
 	// migratedEnv are the variables to set behind a node. An empty value disables a feature that would bypass the node.
 	migratedEnv map[string]string
 
-	// data is a directory that the image's user can write. If it is empty, the image cannot be used for new brokers.
-	data string
-	// newEnv are extra variables that a new broker with this image needs.
-	newEnv map[string]string
+	// writableDir is a directory that the image's user can write. If it is empty, the image cannot be used for new brokers.
+	writableDir string
+	// newBrokerEnv are extra variables that a new broker with this image needs.
+	newBrokerEnv map[string]string
 }
 
-// flags describes the command line of a broker other than Kafka.
-type flags struct {
-	subcommand        string // the argument that starts the broker
-	listen, advertise string
-	hostOnly          bool       // the listen flag takes no port, because the port is fixed
-	dataFlag          string     // the flag that sets the log directory
-	clientArgs        []string   // point the broker's built-in clients at the node; %s and %d are its host and port
-	file              string     // the configuration file that sets the listeners if no flag does
-	preparations      [][]string // commands to run in the container before the migration
-	saslArg           string     // the argument that enables SASL; init rejects a broker that has it
+// flagSyntax describes the command line of a broker other than Kafka.
+type flagSyntax struct {
+	subcommand                string // the argument that starts the broker
+	listenFlag, advertiseFlag string
+	hostOnly                  bool       // the listen flag takes no port, because the port is fixed
+	dataFlag                  string     // the flag that sets the log directory
+	clientArgs                []string   // point the broker's built-in clients at the node; %s and %d are its host and port
+	configFile                string     // the configuration file that sets the listeners if no flag does
+	preparations              [][]string // commands to run in the container before the migration
+	saslArg                   string     // the argument that enables SASL; init rejects a broker that has it
 }
 
 const (
@@ -83,52 +83,54 @@ var sampleSettings = kafkaconf.Properties{
 var combinedModeSettings = kafkaconf.Properties{"process.roles": "broker,controller", kafkaconf.KeyControllers: "CONTROLLER",
 	kafkaconf.KeyListeners: sampleSettings[kafkaconf.KeyListeners]}
 
-var before25 = regexp.MustCompile(`:(2\.1\d-)?([01]|2\.[0-4])(\.|$)`)
+var tagsBefore25 = regexp.MustCompile(`:(2\.1\d-)?([01]|2\.[0-4])(\.|$)`)
 
 // apache is also assumed for an unknown image.
-var apache = &image{name: named(`apache/kafka`), command: []string{apacheRun}, prefix: "KAFKA_", escapes: true, baseFile: apacheFile,
-	kraft: sampleSettings, kraftOnlyIfEmpty: true, derives: true, logDir: kafkaLogs, data: defaultDataDir}
+var apache = &imageFamily{name: namePattern(`apache/kafka`), command: []string{apacheRun}, prefix: "KAFKA_", usesEscapes: true, baseFile: apacheFile,
+	kraftDefaults: sampleSettings, kraftOnlyIfEmpty: true, derivesSettings: true, logDir: kafkaLogs, writableDir: defaultDataDir}
 
-var images = []*image{
+var imageFamilies = []*imageFamily{
 	apache,
-	{name: named(`kafka-native`), command: []string{apacheRun}, prefix: "KAFKA_", escapes: true, baseFile: apacheFile,
-		kraft: sampleSettings, kraftOnlyIfEmpty: true, derives: true, logDir: kafkaLogs, data: "/mnt/shared/config"},
-	{name: named(`cp-(enterprise-)?kafka|cp-server`), command: []string{"/etc/confluent/docker/run"}, prefix: "KAFKA_", escapes: true,
-		derives: true, logDir: defaultDataDir, data: defaultDataDir, tooOld: regexp.MustCompile(`:([34]|5\.[0-4])\.`)},
-	{name: named(`confluent-local`), command: []string{"/etc/confluent/docker/run"}, prefix: "KAFKA_", escapes: true, logDir: "/tmp/kraft-combined-logs",
-		kraft: kafkaconf.Properties{"process.roles": "broker,controller", kafkaconf.KeyControllers: "CONTROLLER", "controller.quorum.voters": "1@localhost:29093",
+	{name: namePattern(`kafka-native`), command: []string{apacheRun}, prefix: "KAFKA_", usesEscapes: true, baseFile: apacheFile,
+		kraftDefaults: sampleSettings, kraftOnlyIfEmpty: true, derivesSettings: true, logDir: kafkaLogs, writableDir: "/mnt/shared/config"},
+	{name: namePattern(`cp-(enterprise-)?kafka|cp-server`), command: []string{"/etc/confluent/docker/run"}, prefix: "KAFKA_", usesEscapes: true,
+		derivesSettings: true, logDir: defaultDataDir, writableDir: defaultDataDir, unsupportedTags: regexp.MustCompile(`:([34]|5\.[0-4])\.`)},
+	{name: namePattern(`confluent-local`), command: []string{"/etc/confluent/docker/run"}, prefix: "KAFKA_", usesEscapes: true, logDir: "/tmp/kraft-combined-logs",
+		kraftDefaults: kafkaconf.Properties{"process.roles": "broker,controller", kafkaconf.KeyControllers: "CONTROLLER", "controller.quorum.voters": "1@localhost:29093",
 			kafkaconf.KeyListeners: "PLAINTEXT://localhost:29092,CONTROLLER://localhost:29093,PLAINTEXT_HOST://0.0.0.0:9092",
 			kafkaconf.KeyProtocols: "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT"}},
-	{name: named(`bitnami\w*/(.+/)?kafka`), entrypoint: []string{"/opt/bitnami/scripts/kafka/entrypoint.sh"}, command: []string{"/opt/bitnami/scripts/kafka/run.sh"},
-		prefix: "KAFKA_CFG_", exclusiveFile: "/bitnami/kafka/config/server.properties", kraft: combinedModeSettings, logDir: "/bitnami/kafka/data", takesOverrides: true,
-		tooOld: before25, data: "/bitnami/kafka", newEnv: map[string]string{"ALLOW_PLAINTEXT_LISTENER": "yes", "KAFKA_ENABLE_KRAFT": "yes"},
-		aliases: variablesFor("KAFKA_", `listeners advertised.listeners listener.security.protocol.map inter.broker.listener.name process.roles node.id
+	{name: namePattern(`bitnami\w*/(.+/)?kafka`), entrypoint: []string{"/opt/bitnami/scripts/kafka/entrypoint.sh"}, command: []string{"/opt/bitnami/scripts/kafka/run.sh"},
+		prefix: "KAFKA_CFG_", exclusiveFile: "/bitnami/kafka/config/server.properties", kraftDefaults: combinedModeSettings, logDir: "/bitnami/kafka/data", takesOverrides: true,
+		unsupportedTags: tagsBefore25, writableDir: "/bitnami/kafka", newBrokerEnv: map[string]string{"ALLOW_PLAINTEXT_LISTENER": "yes", "KAFKA_ENABLE_KRAFT": "yes"},
+		aliases: aliasesFor("KAFKA_", `listeners advertised.listeners listener.security.protocol.map inter.broker.listener.name process.roles node.id
 			broker.id controller.quorum.voters log.dirs zookeeper.connect auto.create.topics.enable delete.topic.enable num.partitions message.max.bytes
 			log.retention.hours log.retention.bytes offsets.topic.replication.factor transaction.state.log.min.isr transaction.state.log.replication.factor`)},
-	{name: named(`wurstmeister/kafka`), command: []string{"start-kafka.sh"}, prefix: "KAFKA_", logDir: "/kafka/kafka-logs-${HOSTNAME}",
-		migratedEnv: map[string]string{"KAFKA_CREATE_TOPICS": ""}, tooOld: before25},
-	{name: named(`debezium/kafka`), entrypoint: []string{"/docker-entrypoint.sh"}, command: []string{"start"}, prefix: "KAFKA_",
-		baseFile: "/kafka/config/server.properties", kraft: combinedModeSettings, logDir: "${KAFKA_DATA:-/kafka/data}/${node.id:-1}", fixedLogDir: true,
+	{name: namePattern(`wurstmeister/kafka`), command: []string{"start-kafka.sh"}, prefix: "KAFKA_", logDir: "/kafka/kafka-logs-${HOSTNAME}",
+		migratedEnv: map[string]string{"KAFKA_CREATE_TOPICS": ""}, unsupportedTags: tagsBefore25},
+	{name: namePattern(`debezium/kafka`), entrypoint: []string{"/docker-entrypoint.sh"}, command: []string{"start"}, prefix: "KAFKA_",
+		baseFile: "/kafka/config/server.properties", kraftDefaults: combinedModeSettings, logDir: "${KAFKA_DATA:-/kafka/data}/${node.id:-1}", fixedLogDir: true,
 		aliases: map[string]string{"NODE_ID": "node.id", "BROKER_ID": "node.id", "NODE_ROLE": "process.roles", "ZOOKEEPER_CONNECT": "zookeeper.connect",
 			"ADVERTISED_HOST_NAME": "advertised.host.name", "ADVERTISED_PORT": "advertised.port"}},
-	{name: named(`redpanda(-unstable)?`), kind: "redpanda", entrypoint: []string{"/entrypoint.sh"}, command: []string{"redpanda", "start", "--overprovisioned"},
+	{name: namePattern(`redpanda(-unstable)?`), kind: "redpanda", entrypoint: []string{"/entrypoint.sh"}, command: []string{"redpanda", "start", "--overprovisioned"},
 		logDir: "/var/lib/redpanda/data",
-		flags: &flags{subcommand: "start", listen: "--kafka-addr", advertise: "--advertise-kafka-addr", file: "/etc/redpanda/redpanda.yaml", saslArg: "enable_sasl=true",
+		flags: &flagSyntax{subcommand: "start", listenFlag: "--kafka-addr", advertiseFlag: "--advertise-kafka-addr", configFile: "/etc/redpanda/redpanda.yaml", saslArg: "enable_sasl=true",
 			preparations: [][]string{
 				// The node must be able to change the configs of _schemas.
 				{"rpk", "cluster", "config", "set", "kafka_nodelete_topics", "[_redpanda.audit_log, __consumer_offsets]"},
 				{"rpk", "cluster", "config", "set", "auto_create_topics_enabled", "false"}},
 			clientArgs: []string{
 				"--set", `schema_registry_client.brokers=[{"address":"%s","port":%d}]`, "--set", `pandaproxy_client.brokers=[{"address":"%s","port":%d}]`}}},
-	{name: named(`chronik(-stream|-server)?`), kind: "chronik", entrypoint: []string{"chronik-server"}, command: []string{"start"},
+	{name: namePattern(`chronik(-stream|-server)?`), kind: "chronik", entrypoint: []string{"chronik-server"}, command: []string{"start"},
 		logDir: "${CHRONIK_DATA_DIR:-/data}", migratedEnv: map[string]string{"CHRONIK_PRODUCE_PROFILE": "extreme"},
-		flags: &flags{subcommand: "start", listen: "--bind", advertise: "--advertise", hostOnly: true, dataFlag: "--data-dir"}},
+		flags: &flagSyntax{subcommand: "start", listenFlag: "--bind", advertiseFlag: "--advertise", hostOnly: true, dataFlag: "--data-dir"}},
 }
 
-func named(pattern string) *regexp.Regexp { return regexp.MustCompile(`(^|/)(` + pattern + `)(:|@|$)`) }
+func namePattern(pattern string) *regexp.Regexp {
+	return regexp.MustCompile(`(^|/)(` + pattern + `)(:|@|$)`)
+}
 
-// variablesFor maps the environment variable name of each key to that key.
-func variablesFor(prefix, keys string) map[string]string {
+// aliasesFor maps the environment variable name of each key to that key.
+func aliasesFor(prefix, keys string) map[string]string {
 	all := map[string]string{}
 	for key := range strings.FieldsSeq(keys) {
 		all[prefix+strings.ToUpper(strings.ReplaceAll(key, ".", "_"))] = key
@@ -136,43 +138,43 @@ func variablesFor(prefix, keys string) map[string]string {
 	return all
 }
 
-func imageNamed(name string) *image {
-	if i := slices.IndexFunc(images, func(img *image) bool { return img.name.MatchString(name) }); i >= 0 {
-		return images[i]
+func familyOf(name string) *imageFamily {
+	if i := slices.IndexFunc(imageFamilies, func(img *imageFamily) bool { return img.name.MatchString(name) }); i >= 0 {
+		return imageFamilies[i]
 	}
 	return nil
 }
 
-// family returns the family of the container's image, or nil. A derived image is recognized by its start command, its variables
+// knownFamily returns the family of the container's image, or nil. A derived image is recognized by its start command, its variables
 // or its Dockerfile's base image.
-func (b *Broker) family() *image {
-	if img := imageNamed(b.Image); img != nil {
+func (b *Broker) knownFamily() *imageFamily {
+	if img := familyOf(b.Image); img != nil {
 		return img
 	}
 	entrypoint, command := b.Entrypoint, b.Command
-	if b.running != nil {
-		entrypoint, command = b.running.Entrypoint, b.running.Command
+	if b.docker != nil {
+		entrypoint, command = b.docker.Entrypoint, b.docker.Command
 	}
 	startCommand := strings.Join(slices.Concat(entrypoint, command), " ")
-	for _, img := range images {
+	for _, img := range imageFamilies {
 		if img.flags == nil && strings.Contains(startCommand, strings.Join(slices.Concat(img.entrypoint, img.command), " ")) {
 			return img
 		}
 	}
-	for _, img := range images {
+	for _, img := range imageFamilies {
 		for variable := range b.Env {
 			if img.prefix != "" && img.prefix != apache.prefix && strings.HasPrefix(variable, img.prefix) {
 				return img
 			}
 		}
 	}
-	return imageNamed(b.baseImage)
+	return familyOf(b.baseImage)
 }
 
-func (b *Broker) image() *image { return cmp.Or(b.family(), apache) }
+func (b *Broker) family() *imageFamily { return cmp.Or(b.knownFamily(), apache) }
 
 // Kind returns the name of the broker's product, such as redpanda. It returns "" for Kafka.
-func (b *Broker) Kind() string { return b.image().kind }
+func (b *Broker) Kind() string { return b.family().kind }
 
 // HasFixedPort reports whether the broker cannot change its port.
-func (b *Broker) HasFixedPort() bool { return b.image().flags != nil && b.image().flags.hostOnly }
+func (b *Broker) HasFixedPort() bool { return b.family().flags != nil && b.family().flags.hostOnly }

@@ -21,8 +21,8 @@ const (
 	notOneOff     = "label=com.docker.compose.oneoff=False"
 )
 
-// inspected holds the fields of docker inspect's output that this package uses.
-type inspected struct {
+// inspectOutput holds the fields of docker inspect's output that this package uses.
+type inspectOutput struct {
 	ID     string `json:"Id"`
 	Name   string
 	State  struct{ Pid int }
@@ -70,17 +70,17 @@ type inspected struct {
 
 // PID returns the host PID of the container's main process, or 0 if the container is not running.
 func (b *Broker) PID() int {
-	if b.running == nil {
+	if b.docker == nil {
 		return 0
 	}
-	return b.running.pid
+	return b.docker.pid
 }
 
 func readInspect(raw []byte) ([]*Broker, error) {
 	if raw = bytes.TrimSpace(raw); bytes.HasPrefix(raw, []byte("{")) { // --format json prints an object, not an array
 		raw = slices.Concat([]byte("["), raw, []byte("]"))
 	}
-	var containers []inspected
+	var containers []inspectOutput
 	if err := json.Unmarshal(raw, &containers); err != nil {
 		return nil, fmt.Errorf("parse the output of docker inspect: %w", err)
 	}
@@ -91,22 +91,22 @@ func readInspect(raw []byte) ([]*Broker, error) {
 	return all, nil
 }
 
-func (c *inspected) broker() *Broker {
+func (c *inspectOutput) broker() *Broker {
 	b := &Broker{Service: strings.TrimPrefix(c.Name, "/"), Image: c.Config.Image, Hostname: c.Config.Hostname, User: c.Config.User,
 		Entrypoint: c.Config.Entrypoint, Command: c.Config.Cmd, Env: map[string]string{}, Networks: map[string]Network{},
 		HostNetwork: c.HostConfig.NetworkMode == "host", WorkingDir: c.Config.WorkingDir,
-		running: &running{id: c.ID, pid: c.State.Pid, Entrypoint: c.Config.Entrypoint, Command: c.Config.Cmd, hostname: c.Config.Hostname, labels: c.Config.Labels,
+		docker: &dockerInfo{id: c.ID, pid: c.State.Pid, Entrypoint: c.Config.Entrypoint, Command: c.Config.Cmd, hostname: c.Config.Hostname, labels: c.Config.Labels,
 			autoRemove: c.HostConfig.AutoRemove, options: c.options(), healthCheck: c.healthCheck(), extraHosts: c.HostConfig.ExtraHosts}}
 	for _, entry := range c.HostConfig.ExtraHosts {
 		name, _, _ := strings.Cut(entry, ":")
-		b.hosts = append(b.hosts, name)
+		b.extraHostNames = append(b.extraHostNames, name)
 	}
 	if b.HostNetwork {
 		b.Hostname = "" // the container has the machine's host name
 	}
 	b.Names = distinct(b.Service, b.Hostname)
 	if files := c.Config.Labels[labelFiles]; files != "" {
-		b.Files = strings.Split(files, ",")
+		b.ComposeFiles = strings.Split(files, ",")
 	}
 	for _, entry := range c.Config.Env {
 		if name, value, set := strings.Cut(entry, "="); set {
@@ -131,13 +131,13 @@ func (c *inspected) broker() *Broker {
 	}
 	log := c.HostConfig.LogConfig
 	b.OtherLogDriver = log.Type != "" && log.Type != "json-file"
-	b.customLogging = len(log.Config) > 0
+	b.hasLogOptions = len(log.Config) > 0
 	c.addNetworks(b)
 	return b
 }
 
 // options returns the docker run options that are carried over to the Compose file, under Compose's names.
-func (c *inspected) options() map[string]any {
+func (c *inspectOutput) options() map[string]any {
 	all, host, limits := map[string]any{}, c.HostConfig, map[string]any{}
 	for _, u := range host.Ulimits {
 		limits[u.Name], all["ulimits"] = map[string]int64{"soft": u.Soft, "hard": u.Hard}, limits
@@ -154,7 +154,7 @@ func (c *inspected) options() map[string]any {
 	return all
 }
 
-func (c *inspected) healthCheck() map[string]any {
+func (c *inspectOutput) healthCheck() map[string]any {
 	h := c.Config.Healthcheck
 	if h == nil || len(h.Test) == 0 {
 		return nil
@@ -163,11 +163,11 @@ func (c *inspected) healthCheck() map[string]any {
 	return map[string]any{"test": h.Test, "interval": h.Interval.String(), "timeout": h.Timeout.String(), "start_period": h.StartPeriod.String(), "retries": h.Retries}
 }
 
-func (c *inspected) addNetworks(b *Broker) {
+func (c *inspectOutput) addNetworks(b *Broker) {
 	for _, name := range slices.Sorted(maps.Keys(c.NetworkSettings.Networks)) {
 		n := c.NetworkSettings.Networks[name]
 		if n.IPAddress != "" {
-			b.running.addresses = append(b.running.addresses, n.IPAddress)
+			b.docker.addresses = append(b.docker.addresses, n.IPAddress)
 		}
 		attachment := Network{Aliases: n.Aliases}
 		if n.IPAMConfig != nil {

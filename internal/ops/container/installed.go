@@ -19,33 +19,33 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Installed is the Compose file that move.sh installed, together with the current state of its project. The file records all decisions
+// InstalledFile is the Compose file that move.sh installed, together with the current state of its project. The file records all decisions
 // of the migration, so it can be updated without the folders that lockstep init wrote.
-type Installed struct {
+type InstalledFile struct {
 	Path   string
-	Broker *Broker // as the user's own Compose files define it
+	Broker *Broker // the broker as the user's own Compose files define it
 	Notes  []string
 
-	first       document
-	exchange    *document // the document that exchange.sh appends; nil until it has run
-	runMarkLine []byte    // the line that starts with runMark
-	service     string    // the name of the broker's service in the file
-	restored    bool      // the project's file is missing, so the copy at OverrideCopyPath was read
+	mainDoc          document
+	exchangeDoc      *document // the document that exchange.sh appends; nil until it has run
+	oldContainerLine []byte    // the line that starts with oldContainerMark
+	service          string    // the name of the broker's service in the file
+	isFromCopy       bool      // the project's file is missing, so the copy at OverrideCopyPath was read
 }
 
 var (
-	migratedLine = regexp.MustCompile(`(?m)^ *` + migratedMark + `:`)
-	runLine      = regexp.MustCompile(`(?m)^` + runMark + `.*\n`)
+	migratedLine     = regexp.MustCompile(`(?m)^ *` + migratedVariable + `:`)
+	oldContainerLine = regexp.MustCompile(`(?m)^` + oldContainerMark + `.*\n`)
 )
 
 // ReadInstalled reads the migrated project in the current directory. service is the broker's new service name, or empty.
-func ReadInstalled(ctx context.Context, e Engine, config, service string) (*Installed, error) {
+func ReadInstalled(ctx context.Context, e Engine, config, service string) (*InstalledFile, error) {
 	dir, err := os.Getwd()
 	if err != nil {
 		return nil, err
 	}
 
-	in := &Installed{Path: filepath.Join(dir, explicitOverrideFile), restored: true}
+	in := &InstalledFile{Path: filepath.Join(dir, explicitOverrideFile), isFromCopy: true}
 	source := OverrideCopyPath(config)
 	for _, name := range append([]string{explicitOverrideFile}, cli.DefaultOverrideFileNames...) {
 		raw, err := kafkaconf.ReadFile(name)
@@ -54,7 +54,7 @@ func ReadInstalled(ctx context.Context, e Engine, config, service string) (*Inst
 		}
 		if migratedLine.Match(raw) {
 			in.Path = filepath.Join(dir, name)
-			in.restored = false
+			in.isFromCopy = false
 			source = in.Path
 			break
 		}
@@ -77,29 +77,29 @@ func ReadInstalled(ctx context.Context, e Engine, config, service string) (*Inst
 	if err == nil {
 		err = in.checkProject(ctx, e)
 	}
-	if err == nil && in.restored {
+	if err == nil && in.isFromCopy {
 		err = in.chooseRestorePath()
 	}
 	return in, err
 }
 
-func (in *Installed) parse(raw []byte) (err error) {
-	in.runMarkLine = runLine.Find(raw)
-	first, second, exchanged := bytes.Cut(runLine.ReplaceAll(raw, nil), []byte("\n"+exchangeMark+"\n"))
-	if in.first, err = parseDocument(first); err != nil {
+func (in *InstalledFile) parse(raw []byte) (err error) {
+	in.oldContainerLine = oldContainerLine.Find(raw)
+	first, second, exchanged := bytes.Cut(oldContainerLine.ReplaceAll(raw, nil), []byte("\n"+exchangeMark+"\n"))
+	if in.mainDoc, err = parseDocument(first); err != nil {
 		return err
 	}
 
 	if exchanged {
-		in.exchange = new(document)
-		if *in.exchange, err = parseDocument(second); err != nil {
+		in.exchangeDoc = new(document)
+		if *in.exchangeDoc, err = parseDocument(second); err != nil {
 			return err
 		}
 	}
 
-	services := in.first.at("services")
+	services := in.mainDoc.get("services")
 	for _, name := range services.keys() {
-		if services.at(name).at("environment").has(migratedMark) {
+		if services.get(name).get("environment").has(migratedVariable) {
 			in.service = name
 		}
 	}
@@ -110,14 +110,16 @@ func (in *Installed) parse(raw []byte) (err error) {
 }
 
 // isStandalone reports whether the broker was migrated from docker run, in which case the file defines its whole service.
-func (in *Installed) isStandalone() bool {
-	return in.first.has("name") && in.first.service(in.service).has("image")
+func (in *InstalledFile) isStandalone() bool {
+	return in.mainDoc.has("name") && in.mainDoc.service(in.service).has("image")
 }
 
-// FollowsProject reports whether the user's own Compose files still define the broker's image and command.
-func (in *Installed) FollowsProject() bool { return in.exchange == nil && !in.isStandalone() }
+// UsesProjectDefinition reports whether the user's own Compose files still define the broker's image and command.
+func (in *InstalledFile) UsesProjectDefinition() bool {
+	return in.exchangeDoc == nil && !in.isStandalone()
+}
 
-func (in *Installed) readStandalone(ctx context.Context, file string) error {
+func (in *InstalledFile) readStandalone(ctx context.Context, file string) error {
 	p := &Project{files: []string{file}}
 	if err := p.load(ctx, cli.WithOsEnv, cli.WithEnvFiles(), cli.WithDotEnv); err != nil {
 		return err
@@ -129,36 +131,36 @@ func (in *Installed) readStandalone(ctx context.Context, file string) error {
 	return nil
 }
 
-func (in *Installed) readProject(ctx context.Context, e Engine, service string) error {
-	started, err := e.containers(ctx, "label="+labelProject, notOneOff)
+func (in *InstalledFile) readProject(ctx context.Context, e Engine, service string) error {
+	containers, err := e.containers(ctx, "label="+labelProject, notOneOff)
 	if err != nil {
 		return fmt.Errorf("%w: run this as a user who may run docker", err)
 	}
 
-	p, err := in.findProject(ctx, started)
+	p, err := in.findProject(ctx, containers)
 	if err != nil {
 		return err
 	}
 	s, found := p.model.Services[service]
 	if !found {
 		return fmt.Errorf("%s has no service %q: name the broker's service with --service, or the project's files in %s",
-			Command(p.files...), service, consts.ComposeFilePath)
+			quote(p.files...), service, consts.ComposeFilePath)
 	}
 	if _, taken := p.model.Services[NodeService]; taken {
 		return fmt.Errorf("the project has a service %q, and the node needs that name: rename it", NodeService)
 	}
 
 	b := fromService(p.model, s)
-	b.Files = p.files
+	b.ComposeFiles = p.files
 	b.Project = p
 	in.Broker = b
-	if b.HostNetwork != (in.first.service(NodeService).at("network_mode").Value == "host") {
+	if b.HostNetwork != (in.mainDoc.service(NodeService).get("network_mode").Value == "host") {
 		return fmt.Errorf("the network_mode of the service %q has changed, and the nodes' addresses depend on it: "+
 			"restore the previous value", service)
 	}
 
-	for _, c := range started {
-		if labels := c.running.labels; labels[labelProject] == p.Name && labels[labelService] == service {
+	for _, c := range containers {
+		if labels := c.docker.labels; labels[labelProject] == p.Name && labels[labelService] == service {
 			if err := in.checkContainer(c); err != nil {
 				return err
 			}
@@ -168,29 +170,29 @@ func (in *Installed) readProject(ctx context.Context, e Engine, service string) 
 }
 
 // findProject loads the project from the user's own files, without the installed file.
-func (in *Installed) findProject(ctx context.Context, started []*Broker) (*Project, error) {
+func (in *InstalledFile) findProject(ctx context.Context, containers []*Broker) (*Project, error) {
 	dir := filepath.Dir(in.Path)
 	files, _ := defaultFiles(dir, true)
 	listed := slices.Contains(files, in.Path)
-	isExcluded := func(file string) bool { return file == in.Path || missing(file) }
+	isExcluded := func(file string) bool { return file == in.Path || isMissing(file) }
 	files = userFiles(dir, in.Path)
 
 	// Other projects may run from the same files.
-	if i := slices.IndexFunc(started, func(c *Broker) bool { return slices.Contains(c.Files, in.Path) }); i >= 0 {
-		name := started[i].running.labels[labelProject]
-		started = slices.DeleteFunc(slices.Clone(started), func(c *Broker) bool { return c.running.labels[labelProject] != name })
+	if i := slices.IndexFunc(containers, func(c *Broker) bool { return slices.Contains(c.ComposeFiles, in.Path) }); i >= 0 {
+		name := containers[i].docker.labels[labelProject]
+		containers = slices.DeleteFunc(slices.Clone(containers), func(c *Broker) bool { return c.docker.labels[labelProject] != name })
 	}
 
-	var own []*Broker
-	for _, c := range started {
-		ours := slices.Contains(c.Files, in.Path) || len(files) > 0 && slices.Contains(c.Files, files[0])
-		c.Files = slices.DeleteFunc(c.Files, isExcluded)
-		if ours && len(c.Files) > 0 && os.Getenv(consts.ComposeFilePath) == "" {
-			own = append(own, c)
+	var members []*Broker
+	for _, c := range containers {
+		ours := slices.Contains(c.ComposeFiles, in.Path) || len(files) > 0 && slices.Contains(c.ComposeFiles, files[0])
+		c.ComposeFiles = slices.DeleteFunc(c.ComposeFiles, isExcluded)
+		if ours && len(c.ComposeFiles) > 0 && os.Getenv(consts.ComposeFilePath) == "" {
+			members = append(members, c)
 		}
 	}
-	if own != nil && !(listed && slices.Contains(files, own[0].Files[0])) {
-		files = own[0].Files
+	if members != nil && !(listed && slices.Contains(files, members[0].ComposeFiles[0])) {
+		files = members[0].ComposeFiles
 	}
 
 	unknown := fmt.Errorf("the project's files are not known: name them in %s, as in %[1]s=a.yaml:b.yaml lockstep init update", consts.ComposeFilePath)
@@ -198,34 +200,34 @@ func (in *Installed) findProject(ctx context.Context, started []*Broker) (*Proje
 		return nil, unknown
 	}
 
-	p, err := findProject(ctx, files[0], in.Path, own)
-	if err == nil && own == nil && !listed && !in.restored && p.loadsOverride() {
+	p, err := findProject(ctx, files[0], in.Path, members)
+	if err == nil && members == nil && !listed && !in.isFromCopy && p.loadsOverride() {
 		return nil, unknown // the override does not have a default name, so the project must be run with --file
 	}
 	return p, err
 }
 
 // checkContainer returns an error if the broker's next container would not have the records of its current container.
-func (in *Installed) checkContainer(c *Broker) error {
+func (in *InstalledFile) checkContainer(c *Broker) error {
 	if !c.IsMigrated() {
 		return in.checkBypass(c)
 	}
 
 	exchanged := slices.ContainsFunc(c.Mounts, func(m Mount) bool { return strings.HasSuffix(m.Source, "_lockstep-"+brokerVolume) })
-	if exchanged && in.restored && in.exchange == nil {
+	if exchanged && in.isFromCopy && in.exchangeDoc == nil {
 		return fmt.Errorf("the override's copy is from before the exchange: "+
 			"append %s of the node's folder to %s next to the node's configuration", ExchangeFile, OverrideFile)
 	}
 	return nil
 }
 
-const bypassAdvice = "the broker has run without the override, and on other storage than the override mounts. " +
+const bypassAdvice = "the broker has run without the override, on storage that the override does not mount. " +
 	"Its next container would lack what clients wrote meanwhile, so nothing is changed: follow docs/start/compose.md#if-the-update-refuses"
 
 // checkBypass checks a broker container that was created without the installed file, so that its clients bypass the node.
-func (in *Installed) checkBypass(c *Broker) error {
-	otherStorage := in.exchange != nil || strings.Contains(in.Broker.image().logDir, "HOSTNAME") && in.Broker.Hostname == "" && c.Env["KAFKA_LOG_DIRS"] == ""
-	for _, m := range in.recordMounts() {
+func (in *InstalledFile) checkBypass(c *Broker) error {
+	otherStorage := in.exchangeDoc != nil || strings.Contains(in.Broker.family().logDir, "HOSTNAME") && in.Broker.Hostname == "" && c.Env["KAFKA_LOG_DIRS"] == ""
+	for _, m := range in.dataMounts() {
 		otherStorage = otherStorage || !slices.ContainsFunc(c.Mounts, func(has Mount) bool { return has.Source == m.Source })
 	}
 	if otherStorage {
@@ -237,19 +239,19 @@ func (in *Installed) checkBypass(c *Broker) error {
 	return nil
 }
 
-// recordMounts returns the mounts that the migration added to preserve the records. Volumes have their Docker names.
-func (in *Installed) recordMounts() (all []Mount) {
-	for _, item := range in.first.service(in.service).at("volumes").items() {
-		if source := item.at("source").text(); strings.Contains(source, "lockstep-records") {
-			name := in.first.at("volumes").at(source).at("name").text()
-			all = append(all, Mount{Source: cmp.Or(name, source), Target: item.at("target").text()})
+// dataMounts returns the mounts that the migration added to preserve the records. Volumes have their Docker names.
+func (in *InstalledFile) dataMounts() (all []Mount) {
+	for _, item := range in.mainDoc.service(in.service).get("volumes").items() {
+		if source := item.get("source").text(); strings.Contains(source, "lockstep-records") {
+			name := in.mainDoc.get("volumes").get(source).get("name").text()
+			all = append(all, Mount{Source: cmp.Or(name, source), Target: item.get("target").text()})
 		}
 	}
 	return all
 }
 
 // checkProject rejects a project other than the migrated one, because the file would start a node with an empty data_dir there.
-func (in *Installed) checkProject(ctx context.Context, e Engine) error {
+func (in *InstalledFile) checkProject(ctx context.Context, e Engine) error {
 	name := in.Broker.Project.Name
 	if _, err := e(ctx, nil, "volume", "inspect", name+"_"+nodeVolume); err != nil {
 		return fmt.Errorf("the project %q has no node: %w; run this in the project that was migrated, with its %s",
@@ -259,16 +261,16 @@ func (in *Installed) checkProject(ctx context.Context, e Engine) error {
 }
 
 // chooseRestorePath sets the path to which the override is restored from its copy.
-func (in *Installed) chooseRestorePath() error {
+func (in *InstalledFile) chooseRestorePath() error {
 	in.Path = in.Broker.InstallPath()
 	if _, err := os.Lstat(in.Path); err == nil {
-		return fmt.Errorf("%s is in the override's place: run this command in that file's folder, or move the file away", in.Path)
+		return fmt.Errorf("the override cannot be restored, because %s exists: run this in that file's folder, or move it away", in.Path)
 	}
 	return nil
 }
 
 // Register adds the installed file to COMPOSE_FILE in .env if needed, and to git's exclude list. It returns a report of the changes.
-func (in *Installed) Register(ctx context.Context) (string, error) {
+func (in *InstalledFile) Register(ctx context.Context) (string, error) {
 	p := in.Broker.Project
 	files, _ := defaultFiles(p.Dir, true)
 

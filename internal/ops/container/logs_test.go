@@ -11,7 +11,7 @@ import (
 
 func TestNewServicesLimitTheirLogs(t *testing.T) {
 	for image, configs := range map[string]int{DefaultImage: 1, "confluentinc/cp-kafka:8.0.0": 0} {
-		text, err := new(Broker).OtherCompose(Node{Image: NodeImage, Config: "/etc/lockstep/lockstep.yaml", Broker: &EmptyBroker{Image: image, Settings: sampleSettings}})
+		text, err := new(Broker).OtherMachineCompose(Node{Image: NodeImage, Config: "/etc/lockstep/lockstep.yaml", Broker: &EmptyBroker{Image: image, Settings: sampleSettings}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -34,7 +34,7 @@ func TestNewServicesLimitTheirLogs(t *testing.T) {
 			}
 		}
 		got := project.Services[BrokerHost].Configs
-		if len(got) != configs || configs > 0 && (project.Configs[got[0].Source].Content != logToOutput || *got[0].Mode != 0o644) {
+		if len(got) != configs || configs > 0 && (project.Configs[got[0].Source].Content != log4jConfig || *got[0].Mode != 0o644) {
 			t.Errorf("%s has the wrong configs:\n%s", image, text)
 		}
 	}
@@ -47,8 +47,8 @@ func TestNewServicesKeepAnotherLogDriver(t *testing.T) {
 			t.Fatal(err)
 		}
 		b := new(Broker)
-		b.mergeRunning(started[0])
-		text, err := b.OtherCompose(Node{Image: NodeImage, Config: "/etc/lockstep/lockstep.yaml", Broker: &EmptyBroker{Image: DefaultImage, Settings: sampleSettings}})
+		b.mergeDockerInfo(started[0])
+		text, err := b.OtherMachineCompose(Node{Image: NodeImage, Config: "/etc/lockstep/lockstep.yaml", Broker: &EmptyBroker{Image: DefaultImage, Settings: sampleSettings}})
 		if got := strings.Count(string(text), "driver: json-file"); err != nil || got != want {
 			t.Errorf("with %s, %d services name a driver, want %d (%v):\n%s", driver, got, want, err, text)
 		}
@@ -56,7 +56,7 @@ func TestNewServicesKeepAnotherLogDriver(t *testing.T) {
 }
 
 func TestChartHasTheSameLogConfig(t *testing.T) {
-	if chart, err := os.ReadFile("../../../deploy/helm/lockstep/files/log4j2.yaml"); string(chart) != logToOutput {
+	if chart, err := os.ReadFile("../../../deploy/helm/lockstep/files/log4j2.yaml"); string(chart) != log4jConfig {
 		t.Errorf("the chart's log4j2.yaml differs from this package's (%v)", err)
 	}
 }

@@ -19,7 +19,7 @@ func (b *Broker) linkServices(p *project, m Migration) {
 	s := p.Services[b.Service]
 
 	s.DependsOn = b.dependencyOnNode()
-	if b.startsFirst() {
+	if b.mustStartFirst() {
 		node.DependsOn = map[string]any{b.Service: condition(types.ServiceConditionStarted)}
 	}
 	if b.Project.model != nil {
@@ -31,22 +31,22 @@ func (b *Broker) linkServices(p *project, m Migration) {
 
 	b.setNetworks(p, m)
 	b.movePorts(p, m)
-	s.relay(m)
-	node.mirror(m)
+	s.addRelay(m)
+	node.addMirror(m)
 }
 
 // dependencyOnNode returns the broker's depends_on, which makes Compose start the node whenever it starts the broker.
 func (b *Broker) dependencyOnNode() map[string]any {
-	if b.startsFirst() {
+	if b.mustStartFirst() {
 		return map[string]any{}
 	}
 	return map[string]any{NodeService: condition(types.ServiceConditionStarted)}
 }
 
-// setNetworks adds the node to the broker's networks, with the broker's names as aliases. Docker resolves only the names of running
-// containers, and applications must be able to bootstrap while the broker is down.
+// setNetworks adds the node to the broker's networks, with the broker's names as aliases. Applications need these aliases to bootstrap
+// while the broker is down, because Docker resolves only the names of running containers.
 func (b *Broker) setNetworks(p *project, m Migration) {
-	p.Networks[privateNetwork] = resource{Internal: true} // so that the broker's default gateway does not change
+	p.Networks[privateNetwork] = resource{Internal: true} // an internal network leaves the broker's default gateway unchanged
 	nodeSide := map[string]Network{privateNetwork: {Aliases: []string{nodeHost}}}
 	brokerSide := map[string]Network{privateNetwork: {Aliases: []string{BrokerHost}}}
 
@@ -56,15 +56,15 @@ func (b *Broker) setNetworks(p *project, m Migration) {
 		shared = append(shared, attachment.Aliases...)
 
 		brokerSide[name] = Network{}
-		if len(b.Files) == 0 {
+		if len(b.ComposeFiles) == 0 {
 			brokerSide[name] = attachment
 		}
 
 		nodeSide[name] = Network{Aliases: attachment.Aliases}
 		if b.Project.createsNetwork(name) { // in an external network, the machine's name as an alias would affect other projects
-			own := b.Project.nodeAddresses(name)
-			own.Aliases = distinct(append([]string{m.Alias}, attachment.Aliases...)...)
-			nodeSide[name] = own
+			addrs := b.Project.nodeAddresses(name)
+			addrs.Aliases = distinct(append([]string{m.Alias}, attachment.Aliases...)...)
+			nodeSide[name] = addrs
 		}
 	}
 
@@ -75,12 +75,12 @@ func (b *Broker) setNetworks(p *project, m Migration) {
 	// Inside the broker's container, a name that the broker binds or dials must not resolve to the node. Docker guarantees this only
 	// for the container's host name.
 	for _, name := range distinct(shared...) {
-		if name != b.Hostname && !slices.Contains(b.hosts, name) && b.refersToItself(name, m) {
+		if name != b.Hostname && !slices.Contains(b.extraHostNames, name) && b.refersToItself(name, m) {
 			s.ExtraHosts = append(s.ExtraHosts, name+":127.0.0.1")
 		}
 	}
 
-	// With two networks, the image's scripts may advertise the private address to JMX clients.
+	// Pin the JMX host name. The broker now has two networks, and the image's scripts might advertise its private address.
 	if b.Env["KAFKA_JMX_PORT"] != "" && b.Env["KAFKA_JMX_HOSTNAME"] == "" {
 		s.Environment["KAFKA_JMX_HOSTNAME"] = &b.Service
 	}
@@ -109,7 +109,7 @@ func (b *Broker) refersToItself(name string, m Migration) bool {
 
 // containerName returns the name that Compose generates for the broker's container, or nil if the user chose the name.
 func (b *Broker) containerName() []string {
-	if len(b.Files) == 0 || b.Project.model.Services[b.Service].ContainerName != "" {
+	if len(b.ComposeFiles) == 0 || b.Project.model.Services[b.Service].ContainerName != "" {
 		return nil
 	}
 	return []string{b.Project.Name + "-" + b.Service + "-1"}
@@ -117,14 +117,14 @@ func (b *Broker) containerName() []string {
 
 // splitPorts returns the ports that the node publishes, and those that the broker keeps.
 func (b *Broker) splitPorts(m Migration) (nodeSide, kept []Port) {
-	nodeSide = m.ownPorts()
+	nodeSide = m.additionalPortMappings()
 	kept = slices.Clone(b.Ports)
 	for _, l := range m.Listeners {
-		old := slices.DeleteFunc(slices.Clone(kept), func(p Port) bool { return !p.Is(l.Port) })
-		kept = slices.DeleteFunc(kept, func(p Port) bool { return p.Is(l.Port) })
-		if l.Private || b.Published(l.Port).Port == 0 {
+		old := slices.DeleteFunc(slices.Clone(kept), func(p Port) bool { return !p.TargetsTCP(l.Port) })
+		kept = slices.DeleteFunc(kept, func(p Port) bool { return p.TargetsTCP(l.Port) })
+		if l.IsPrivate || b.PublishedAddress(l.Port).Port == 0 {
 			// Keep the mappings that publish this listener on other host ports.
-			old = append(slices.DeleteFunc(old, func(p Port) bool { return p.Published == "" || p.Published == l.port().Published }), l.port())
+			old = append(slices.DeleteFunc(old, func(p Port) bool { return p.Published == "" || p.Published == l.portMapping().Published }), l.portMapping())
 		}
 		nodeSide = append(nodeSide, old...)
 	}
@@ -136,45 +136,45 @@ func (b *Broker) movePorts(p *project, m Migration) {
 	p.Services[NodeService].Ports = nodeSide
 
 	s := p.Services[b.Service]
-	if len(b.Files) > 0 {
-		s.NetworkMode = reset()
-		s.Ports = replaced(append([]Port{}, kept...))
+	if len(b.ComposeFiles) > 0 {
+		s.NetworkMode = resetTag()
+		s.Ports = overrideTag(append([]Port{}, kept...))
 	} else if len(kept) > 0 {
 		s.Ports = kept
 	}
 }
 
-// relay sets the broker's entrypoint to lockstep relay, which forwards the broker's old ports to the node.
-func (s *service) relay(m Migration) {
-	flags := []string{"--to", nodeHost, "--beside", m.Broker.At.String(), "--list-port", strconv.Itoa(relay.ListPort)}
+// addRelay sets the broker's entrypoint to lockstep relay, which forwards the broker's old ports to the node.
+func (s *service) addRelay(m Migration) {
+	flags := []string{"--to", nodeHost, "--beside", m.Broker.Address.String(), "--list-port", strconv.Itoa(relay.ListPort)}
 	for _, l := range m.Listeners {
 		at := kafkaconf.Endpoint{Port: l.Port}
-		if l.Loopback {
+		if l.IsLoopback {
 			at.Host = "127.0.0.1"
 		}
 		flags = append(flags, "--listen", at.String())
 	}
 
-	s.Entrypoint = slices.Concat([]string{relayProgram, "relay"}, flags, []string{"--"})
+	s.Entrypoint = slices.Concat([]string{mountedBinary, "relay"}, flags, []string{"--"})
 	s.Volumes = append(s.Volumes, m.relayMount())
 }
 
-// mirror sets the node's entrypoint to lockstep mirror, which forwards the broker's other ports, such as JMX, to the broker. The
+// addMirror sets the node's entrypoint to lockstep mirror, which forwards the broker's other ports, such as JMX, to the broker. The
 // broker's names resolve to both containers, so both must accept connections on all ports.
-func (s *service) mirror(m Migration) {
-	var own []string
-	for _, port := range m.OwnPorts {
-		own = append(own, strconv.Itoa(port))
+func (s *service) addMirror(m Migration) {
+	var nodePorts []string
+	for _, port := range m.AdditionalPorts {
+		nodePorts = append(nodePorts, strconv.Itoa(port))
 	}
 	for _, l := range m.Listeners {
-		own = append(own, strconv.Itoa(l.Port))
+		nodePorts = append(nodePorts, strconv.Itoa(l.Port))
 	}
 
 	list := kafkaconf.Endpoint{Host: BrokerHost, Port: relay.ListPort}
-	s.Entrypoint = []string{relayProgram, "mirror", "--list", list.String(), "--except", strings.Join(distinct(own...), ","), "--", "lockstep"}
+	s.Entrypoint = []string{mountedBinary, "mirror", "--list", list.String(), "--except", strings.Join(distinct(nodePorts...), ","), "--", "lockstep"}
 	s.Volumes = append(s.Volumes, m.relayMount())
 }
 
 func (m Migration) relayMount() Mount {
-	return Mount{Type: bind, Source: m.Relay, Target: relayProgram, ReadOnly: true}
+	return Mount{Type: bind, Source: m.BinaryPath, Target: mountedBinary, ReadOnly: true}
 }

@@ -16,17 +16,17 @@ const (
 	// PreviousImage is the nodes' image from before the last upgrade.
 	PreviousImage = "lockstep:previous"
 
-	// labelProgram is the image label in which MakeImage stores the hash of the lockstep binary.
-	labelProgram = "lockstep.program"
+	// labelBinaryHash is the image label in which MakeImage stores the hash of the lockstep binary.
+	labelBinaryHash = "lockstep.program"
 )
 
-// versionedImage matches the default image of 1.0.0.
+// versionedImage matches the name of the default node image up to release 1.0.0, which had the version as its tag.
 var versionedImage = regexp.MustCompile(`^lockstep:[01]\.\d+\.0([-_].*)?$`)
 
 // InRegistry reports whether a node image is pulled from a registry, instead of being built on each machine.
 func InRegistry(image string) bool { return strings.Contains(image, "/") }
 
-func programHash(program []byte) string { return fmt.Sprintf("%x", sha256.Sum256(program)) }
+func binaryHash(binary []byte) string { return fmt.Sprintf("%x", sha256.Sum256(binary)) }
 
 // ImageState is the result of EnsureImage.
 type ImageState int
@@ -37,8 +37,8 @@ const (
 	ImageUserProvided // the user built or pulled the image, so it is not replaced
 )
 
-// EnsureImage builds the node image, unless it already contains the binary that read returns. If name has the version tag of an earlier
-// release, the new image gets that tag too, because Compose files may still refer to it.
+// EnsureImage builds the node image, unless it already contains the lockstep binary that read returns. If name has the version tag of an
+// earlier release, the new image gets that tag too, because Compose files may still refer to it.
 func (e Engine) EnsureImage(ctx context.Context, name string, read func() ([]byte, error)) (ImageState, error) {
 	if InRegistry(name) {
 		return ImageUserProvided, nil
@@ -56,7 +56,7 @@ func (e Engine) EnsureImage(ctx context.Context, name string, read func() ([]byt
 		if raw, err := e(ctx, nil, "image", "inspect", "--format", "{{json .Config}}", "--", name); err == nil {
 			var config struct{ Labels map[string]string }
 			_ = json.Unmarshal(raw, &config) // invalid output counts as no label
-			hashes[i] = config.Labels[labelProgram]
+			hashes[i] = config.Labels[labelBinaryHash]
 			previous = name
 		}
 	}
@@ -64,19 +64,19 @@ func (e Engine) EnsureImage(ctx context.Context, name string, read func() ([]byt
 		return ImageUserProvided, nil
 	}
 
-	program, err := read()
+	binary, err := read()
 	if err != nil {
 		return 0, err
 	}
 
 	state := ImageCurrent
-	if hashes[0] != programHash(program) {
+	if hashes[0] != binaryHash(binary) {
 		state = ImageMade
 		if previous != "" {
 			_, err = e(ctx, nil, "tag", "--", previous, PreviousImage)
 		}
 		if err == nil {
-			err = e.MakeImage(ctx, names[0], program)
+			err = e.MakeImage(ctx, names[0], binary)
 		}
 	}
 	if err == nil && name != names[0] {

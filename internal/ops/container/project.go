@@ -29,18 +29,18 @@ type Project struct {
 	EngineErr error
 
 	files []string
-	// needsNoFlags is true if docker compose finds the project in Dir without the flags below.
+	// needsNoFlags is true if a plain docker compose finds the project in Dir. Otherwise it needs flags, and --file for each file.
 	needsNoFlags bool
 	flags        []string
-	model        *types.Project // nil for a container of docker run
+	model        *types.Project // nil for a container started with docker run
 }
 
-// findProject returns the Compose project that includes file, without the file excluded. The labels of the started containers show how
-// it was launched. They must match exactly: another name or directory would be another project, with empty volumes.
-func findProject(ctx context.Context, file, excluded string, started []*Broker) (*Project, error) {
+// findProject returns the Compose project that includes file, and leaves out the file named by excluded. The labels of the containers show
+// how the project was started. They must match exactly: another name or directory would be another project, with empty volumes.
+func findProject(ctx context.Context, file, excluded string, containers []*Broker) (*Project, error) {
 	var names []string
-	for _, c := range started {
-		names = append(names, c.running.labels[labelProject])
+	for _, c := range containers {
+		names = append(names, c.docker.labels[labelProject])
 	}
 	names = distinct(names...)
 	for _, dir := range candidateDirs(file) {
@@ -48,7 +48,7 @@ func findProject(ctx context.Context, file, excluded string, started []*Broker) 
 		if err != nil && names == nil {
 			return nil, err
 		}
-		if p != nil && (names == nil || slices.ContainsFunc(started, p.hasContainer)) {
+		if p != nil && (names == nil || slices.ContainsFunc(containers, p.hasContainer)) {
 			return p, nil
 		}
 	}
@@ -60,9 +60,9 @@ func findProject(ctx context.Context, file, excluded string, started []*Broker) 
 			strings.Join(names, " and "), consts.ComposeProjectName)
 	case len(names) == 1:
 		// A container that was started later may have more files.
-		c := slices.MaxFunc(started, func(a, b *Broker) int { return cmp.Compare(len(a.Files), len(b.Files)) })
-		p.Name, p.files, base = names[0], c.Files, cmp.Or(c.running.labels[labelDir], base)
-		envFiles = distinct(strings.Split(c.running.labels[labelEnvFiles], ",")...)
+		c := slices.MaxFunc(containers, func(a, b *Broker) int { return cmp.Compare(len(a.ComposeFiles), len(b.ComposeFiles)) })
+		p.Name, p.files, base = names[0], c.ComposeFiles, cmp.Or(c.docker.labels[labelDir], base)
+		envFiles = distinct(strings.Split(c.docker.labels[labelEnvFiles], ",")...)
 	}
 	if base != filepath.Dir(p.files[0]) {
 		p.flags = []string{"--project-directory", base}
@@ -75,25 +75,25 @@ func findProject(ctx context.Context, file, excluded string, started []*Broker) 
 
 // hasContainer reports whether c belongs to this project, and was started only from the project's files.
 func (p *Project) hasContainer(c *Broker) bool {
-	return c.running.labels[labelProject] == p.Name && !slices.ContainsFunc(c.Files, func(file string) bool { return !slices.Contains(p.files, file) })
+	return c.docker.labels[labelProject] == p.Name && !slices.ContainsFunc(c.ComposeFiles, func(file string) bool { return !slices.Contains(p.files, file) })
 }
 
 // candidateDirs returns the directories from which docker compose may be run for file. A parent's .env may list it in COMPOSE_FILE.
 func candidateDirs(file string) (dirs []string) {
-	own := filepath.Dir(file)
-	if here, err := os.Getwd(); err == nil && here != own {
+	fileDir := filepath.Dir(file)
+	if here, err := os.Getwd(); err == nil && here != fileDir {
 		dirs = append(dirs, here)
 	}
-	for dir := own; dir != filepath.Dir(dir); {
+	for dir := fileDir; dir != filepath.Dir(dir); {
 		dir = filepath.Dir(dir)
 		if _, err := os.Stat(filepath.Join(dir, ".env")); err == nil {
 			dirs = append(dirs, dir)
 		}
 	}
-	return append(dirs, own)
+	return append(dirs, fileDir)
 }
 
-// defaultFiles returns the files that docker compose reads in dir, and its variables. byName includes the files with default names.
+// defaultFiles returns the Compose files and variables that apply in dir. Without byName, only the files in COMPOSE_FILE count.
 func defaultFiles(dir string, byName bool) (files []string, env types.Mapping) {
 	envFiles := kafkaconf.Split(os.Getenv("COMPOSE_ENV_FILES"), ",")
 	o, err := cli.NewProjectOptions(nil, cli.WithWorkingDirectory(dir), cli.WithOsEnv, cli.WithEnvFiles(envFiles...), cli.WithDotEnv)
@@ -178,13 +178,13 @@ func (p *Project) loadsOverride() bool {
 	return p.needsNoFlags && len(p.files) == 1 && !p.setsVariable(consts.ComposeFilePath)
 }
 
-// ServicePublishing returns the service that publishes a TCP port of the machine, "" if none does.
+// ServicePublishing returns the service that publishes a TCP port of the machine, or "" if none does.
 func (b *Broker) ServicePublishing(port int) string {
 	has := func(p Port) bool {
 		from, to, _ := strings.Cut(p.Published, "-")
 		low, _ := strconv.Atoi(from) // 0 if Docker chooses the port
 		high, _ := strconv.Atoi(cmp.Or(to, from))
-		return p.Is(p.Target) && low <= port && port <= high
+		return p.TargetsTCP(p.Target) && low <= port && port <= high
 	}
 	if slices.ContainsFunc(b.Ports, has) {
 		return b.Service
@@ -197,8 +197,8 @@ func (b *Broker) ServicePublishing(port int) string {
 	return ""
 }
 
-// Mentions reports whether host appears in any service's command or environment, other than in advertised listeners.
-func (b *Broker) Mentions(host string) bool {
+// MentionsHost reports whether host appears in any service's command or environment, other than in advertised listeners.
+func (b *Broker) MentionsHost(host string) bool {
 	for _, s := range b.Project.services() {
 		words := slices.Concat(s.Command, s.Entrypoint, s.ExtraHosts.AsList("="))
 		for name, value := range s.Environment {
@@ -213,8 +213,8 @@ func (b *Broker) Mentions(host string) bool {
 	return false
 }
 
-// CheckNeighbours rejects a project whose applications could not reach other machines. It returns notes on the other services.
-func (b *Broker) CheckNeighbours(settings kafkaconf.Properties) (notes []string, err error) {
+// CheckOtherServices rejects a project whose applications could not reach other machines. It returns notes on the other services.
+func (b *Broker) CheckOtherServices(settings kafkaconf.Properties) (notes []string, err error) {
 	model := b.Project.model
 	if model == nil {
 		return []string{"The broker's Compose file keeps its variables, mounts, networks, hosts, health check, memory limit, ulimits and logging. Add any other option of docker run to it."}, nil
@@ -222,13 +222,13 @@ func (b *Broker) CheckNeighbours(settings kafkaconf.Properties) (notes []string,
 	allInternal := func(networks map[string]*types.ServiceNetworkConfig) bool {
 		return len(networks) > 0 && !slices.ContainsFunc(slices.Collect(maps.Keys(networks)), func(name string) bool { return !model.Networks[name].Internal })
 	}
-	own := model.Services[b.Service]
-	if allInternal(own.Networks) {
+	broker := model.Services[b.Service]
+	if allInternal(broker.Networks) {
 		return nil, fmt.Errorf("all networks of the service %q are internal, so neither the node nor the applications would reach the "+
 			"other machines: remove internal: true from a network that they share", b.Service)
 	}
 	for _, s := range b.Project.services() {
-		_, needed := own.DependsOn[s.Name]
+		_, needed := broker.DependsOn[s.Name]
 		if _, dependsOnBroker := s.DependsOn[b.Service]; dependsOnBroker && allInternal(s.Networks) {
 			notes = append(notes, fmt.Sprintf("The service %q has only internal networks, and a client must reach all machines. Give it another network before the other nodes join.", s.Name))
 		}
@@ -241,7 +241,7 @@ func (b *Broker) CheckNeighbours(settings kafkaconf.Properties) (notes []string,
 			notes = append(notes, fmt.Sprintf("The service %q has the broker's metadata on no named volume. After docker compose down "+
 				"the broker would not start: replace the broker with exchange.sh before you run that command.", s.Name))
 		}
-		if needed && !restarts(s) && own.DependsOn[s.Name].Condition != types.ServiceConditionCompletedSuccessfully {
+		if needed && !hasRestartPolicy(s) && broker.DependsOn[s.Name].Condition != types.ServiceConditionCompletedSuccessfully {
 			notes = append(notes, fmt.Sprintf("The broker needs the service %q, which has no restart policy. "+
 				"After a reboot the broker waits until you start that service.", s.Name))
 		}

@@ -16,7 +16,7 @@ import (
 // explicitOverrideFile is the override's name in a project where Compose does not load an override automatically.
 const explicitOverrideFile = "compose.lockstep.yaml"
 
-// OverrideCopyPath returns the path of the override's copy on the first machine. Redeploying the user's project may delete the original.
+// OverrideCopyPath returns the path of the override's copy on the first machine. A redeployment of the project may delete the original.
 func OverrideCopyPath(config string) string { return path.Join(path.Dir(config), OverrideFile) }
 
 // envLine returns the COMPOSE_FILE line for .env that lists the project's files and the override.
@@ -30,7 +30,7 @@ func (p *Project) envLine(override string) string {
 	}
 
 	value := strings.Join(names, separator(p.model.Environment))
-	if Command(value) != value {
+	if quote(value) != value {
 		value = `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`).Replace(value) + `"`
 	}
 	return consts.ComposeFilePath + "=" + value
@@ -54,24 +54,24 @@ func userFiles(dir, override string) []string {
 
 	text, _ := os.ReadFile(filepath.Join(dir, ".env")) // the file may not exist
 	added := regexp.MustCompile(`(?m)^COMPOSE_FILE=.*` + regexp.QuoteMeta(filepath.Base(override)) + `.*$`)
-	own, _ := dotenv.UnmarshalBytesWithLookup(added.ReplaceAll(text, nil), env.Resolve) // defaultFiles has already parsed it
-	files := listedFiles(dir, own)
+	userEnv, _ := dotenv.UnmarshalBytesWithLookup(added.ReplaceAll(text, nil), env.Resolve) // defaultFiles has already parsed it
+	files := listedFiles(dir, userEnv)
 
-	if files == nil && missing(listed[0]) {
+	if files == nil && isMissing(listed[0]) {
 		if o, err := cli.NewProjectOptions(nil, cli.WithWorkingDirectory(dir), cli.WithDefaultConfigPath); err == nil {
 			files = o.ConfigPaths
 		}
 	}
 
 	for _, file := range listed {
-		if !missing(file) && !slices.Contains(files, file) {
+		if !isMissing(file) && !slices.Contains(files, file) {
 			files = append(files, file)
 		}
 	}
 	return slices.DeleteFunc(files, func(file string) bool { return file == override })
 }
 
-func missing(file string) bool {
+func isMissing(file string) bool {
 	_, err := os.Stat(file)
 	return err != nil
 }
@@ -80,5 +80,5 @@ var registerFunction = regexp.MustCompile(`(?ms)^register\(\) \{$.*?^\}$`)
 
 // registerScript returns the commands of move.sh that make Compose read a file, and keep it out of git. envLine may be empty.
 func registerScript(file, envLine string) string {
-	return "file=" + Command(file) + "\nenv_line=" + Command(envLine) + "\n" + registerFunction.FindString(moveScript) + "\nregister\n"
+	return "file=" + quote(file) + "\nenv_line=" + quote(envLine) + "\n" + registerFunction.FindString(moveScript) + "\nregister\n"
 }

@@ -19,11 +19,11 @@ import (
 
 // Rewrite regenerates the installed file for the current project. It also returns the text of Migration.StartScript if one is needed.
 // It replaces only the keys that are derived from the user's files.
-func (in *Installed) Rewrite(ctx context.Context, m Migration) (file, startScript []byte, err error) {
+func (in *InstalledFile) Rewrite(ctx context.Context, m Migration) (file, startScript []byte, err error) {
 	b := in.Broker
 	p := b.baseProject(m)
-	if in.FollowsProject() {
-		if startScript, err = b.setStart(p, m); err != nil {
+	if in.UsesProjectDefinition() {
+		if startScript, err = b.configureStart(p, m); err != nil {
 			return nil, nil, err
 		}
 		in.warnOfUnmountedLogDirs(m)
@@ -34,39 +34,39 @@ func (in *Installed) Rewrite(ctx context.Context, m Migration) (file, startScrip
 		return nil, nil, err
 	}
 
-	in.dropDependents()
+	in.dropNodeDependencies()
 	in.rewriteBroker(generated.service(b.Service), m)
 	in.rewriteNode(generated.service(NodeService))
-	in.first.at("services").rename(in.service, b.Service)
+	in.mainDoc.get("services").rename(in.service, b.Service)
 
-	if file, err = write("", in.first.root); err != nil {
+	if file, err = formatYAML("", in.mainDoc.root); err != nil {
 		return nil, nil, err
 	}
-	file = append(file, in.runMarkLine...)
+	file = append(file, in.oldContainerLine...)
 
-	if in.exchange != nil {
+	if in.exchangeDoc != nil {
 		if err := in.rewriteExchange(generated.service(b.Service)); err != nil {
 			return nil, nil, err
 		}
-		if file, err = write(string(file)+"\n"+exchangeMark+"\n", in.exchange.root); err != nil {
+		if file, err = formatYAML(string(file)+"\n"+exchangeMark+"\n", in.exchangeDoc.root); err != nil {
 			return nil, nil, err
 		}
 	}
 	return file, startScript, b.Project.validateWith(ctx, in.Path, file)
 }
 
-// dropDependents removes the dependency on the node that release 1.0.0 added to the services that depend on the broker.
-func (in *Installed) dropDependents() {
-	services := in.first.at("services")
+// dropNodeDependencies removes the dependency on the node that release 1.0.0 added to the services that depend on the broker.
+func (in *InstalledFile) dropNodeDependencies() {
+	services := in.mainDoc.get("services")
 	for _, name := range services.keys() {
-		s := services.at(name)
-		on := s.at("depends_on")
-		if name == in.service || !on.has(NodeService) {
+		s := services.get(name)
+		dependencies := s.get("depends_on")
+		if name == in.service || !dependencies.has(NodeService) {
 			continue
 		}
 
-		on.remove(NodeService)
-		if len(on.Content) == 0 {
+		dependencies.remove(NodeService)
+		if len(dependencies.Content) == 0 {
 			s.remove("depends_on")
 		}
 		if len(s.Content) == 0 {
@@ -75,32 +75,32 @@ func (in *Installed) dropDependents() {
 	}
 }
 
-func (in *Installed) rewriteNode(generated mapping) {
-	node := in.first.service(NodeService)
+func (in *InstalledFile) rewriteNode(generated mapping) {
+	node := in.mainDoc.service(NodeService)
 	upgradeNodeService(node, generated)
 
-	for _, name := range node.at("networks").keys() {
-		old := node.at("networks").at(name)
+	for _, name := range node.get("networks").keys() {
+		old := node.get("networks").get(name)
 		others := slices.DeleteFunc(old.keys(), func(key string) bool {
-			return key == "aliases" || in.Broker.Project.isUnusableAddress(name, old.at(key).Value)
+			return key == "aliases" || in.Broker.Project.isUnusableAddress(name, old.get(key).Value)
 		})
-		generated.at("networks").at(name).copyKeys(old, others...)
+		generated.get("networks").get(name).copyKeys(old, others...)
 	}
 	node.copyKeys(generated, "depends_on", "profiles", "networks", "entrypoint")
 
 	// Only the relay's mount is restored. The user may change the node's other mounts.
-	volumes := generated.at("volumes")
-	volumes.Content = slices.DeleteFunc(volumes.Content, func(item *yaml.Node) bool { return itemName(item) != relayProgram })
+	volumes := generated.get("volumes")
+	volumes.Content = slices.DeleteFunc(volumes.Content, func(item *yaml.Node) bool { return itemName(item) != mountedBinary })
 	node.appendMissing(generated, "volumes")
 }
 
 // upgradeNodeService adds the keys that earlier releases did not write to a node's service, and replaces a versioned image name.
 func upgradeNodeService(node, generated mapping) {
-	if versionedImage.MatchString(node.at("image").Value) {
+	if versionedImage.MatchString(node.get("image").Value) {
 		node.copyKeys(generated, "image")
 	}
 	node.copyMissingKeys(generated, "pull_policy")
-	node.at("environment").copyMissingKeys(generated.at("environment"), forwardVariable)
+	node.get("environment").copyMissingKeys(generated.get("environment"), forwardVariable)
 }
 
 func currentImageName(image string) string {
@@ -110,8 +110,8 @@ func currentImageName(image string) string {
 	return image
 }
 
-func (in *Installed) rewriteBroker(generated mapping, m Migration) {
-	s := in.first.service(in.service)
+func (in *InstalledFile) rewriteBroker(generated mapping, m Migration) {
+	s := in.mainDoc.service(in.service)
 	if in.isStandalone() {
 		s.copyMissingKeys(generated, "depends_on")
 		s.appendMissing(generated, "extra_hosts")
@@ -121,7 +121,7 @@ func (in *Installed) rewriteBroker(generated mapping, m Migration) {
 	if !in.Broker.HostNetwork {
 		s.copyKeys(generated, "entrypoint")
 	}
-	if !in.FollowsProject() {
+	if !in.UsesProjectDefinition() {
 		return
 	}
 
@@ -129,63 +129,63 @@ func (in *Installed) rewriteBroker(generated mapping, m Migration) {
 	s.appendMissing(generated, "group_add")
 
 	if target := in.startScriptTarget(m); target != "" && !in.Broker.needsPatchedScript() {
-		volumes := s.at("volumes")
+		volumes := s.get("volumes")
 		volumes.Content = slices.DeleteFunc(volumes.Content, func(item *yaml.Node) bool { return itemName(item) == target })
 	}
 	s.appendMissing(generated, "volumes")
 
-	env := s.at("environment")
+	env := s.get("environment")
 	settings := slices.DeleteFunc(env.keys(), func(name string) bool { return settingOf(name) == "" })
-	env.copyKeys(generated.at("environment"), append(settings, generated.at("environment").keys()...)...)
+	env.copyKeys(generated.get("environment"), append(settings, generated.get("environment").keys()...)...)
 }
 
-func (in *Installed) rewriteExchange(generated mapping) error {
-	wanted, err := documentOf(map[string]any{"depends_on": replaced(in.Broker.dependencyOnNode())})
+func (in *InstalledFile) rewriteExchange(generated mapping) error {
+	wanted, err := documentOf(map[string]any{"depends_on": overrideTag(in.Broker.dependencyOnNode())})
 	if err != nil {
 		return err
 	}
 
-	s := in.exchange.service(in.service)
+	s := in.exchangeDoc.service(in.service)
 	s.copyKeys(wanted.mapping, "depends_on")
 	if !in.Broker.HostNetwork {
 		s.copyKeys(generated, "entrypoint")
 	}
-	in.exchange.at("services").rename(in.service, in.Broker.Service)
+	in.exchangeDoc.get("services").rename(in.service, in.Broker.Service)
 
 	in.Notes = append(in.Notes, fmt.Sprintf("The broker has been exchanged, and is %s. Its image, command, variables and mounts are those in the second document of %s. Those in your own files have no effect.",
-		Command(s.at("image").text()), Command(in.Path)))
+		quote(s.get("image").text()), quote(in.Path)))
 	return nil
 }
 
 // warnOfUnmountedLogDirs warns if the user's files now put a log directory outside every named volume and bind mount.
-func (in *Installed) warnOfUnmountedLogDirs(m Migration) {
+func (in *InstalledFile) warnOfUnmountedLogDirs(m Migration) {
 	b := *in.Broker
-	b.Mounts = append(in.recordMounts(), b.Mounts...)
+	b.Mounts = append(in.dataMounts(), b.Mounts...)
 
 	settings := kafkaconf.Properties{}
 	maps.Copy(settings, m.Settings)
 	maps.Copy(settings, m.NewSettings)
-	if invocation := b.invocation(); settings[keyLogDirs] == "" && (b.family() == nil || invocation != nil && invocation.direct) {
+	if invocation := b.invocation(); settings[keyLogDirs] == "" && (b.knownFamily() == nil || invocation != nil && invocation.isDirect) {
 		return // the log directory is set inside the image
 	}
 
 	for _, dir := range b.logDirs(settings) {
-		if on := b.mountOf(b.absolute(dir)); on == nil || on.Source == "" {
+		if mount := b.mountOf(b.absPath(dir)); mount == nil || mount.Source == "" {
 			in.Notes = append(in.Notes, fmt.Sprintf("The broker's log directory is now %s, which is on no named volume. "+
 				"A new container starts empty, and only other nodes can fill it. "+
-				"Mount the volume with the broker's records at that path.", Command(dir)))
+				"Mount the volume with the broker's records at that path.", quote(dir)))
 		}
 	}
 }
 
-// adviseUserMounts advises the user to mount the records in their own Compose file too. If the broker ever runs without the override,
-// only that mount protects new records, because Compose deletes the container before Lockstep can save them.
-func (in *Installed) adviseUserMounts() {
-	if len(in.Broker.Files) == 0 {
+// adviseUserMounts advises the user to mount the records in their own Compose file too. If the broker ever runs without the override, only
+// that mount keeps new records outside the container, which Compose deletes before Lockstep can save them.
+func (in *InstalledFile) adviseUserMounts() {
+	if len(in.Broker.ComposeFiles) == 0 {
 		return
 	}
 
-	for _, kept := range in.recordMounts() {
+	for _, kept := range in.dataMounts() {
 		own := in.Broker.mountOf(kept.Target)
 		if own != nil && own.Source == kept.Source {
 			continue
@@ -193,7 +193,7 @@ func (in *Installed) adviseUserMounts() {
 
 		in.Notes = append(in.Notes, fmt.Sprintf("Only the override mounts %s at %s. Mount it in your own file too. "+
 			"Otherwise a broker without the override starts empty, and the next docker compose up deletes its new records.",
-			Command(kept.Source), Command(kept.Target)))
+			quote(kept.Source), quote(kept.Target)))
 	}
 }
 
@@ -217,7 +217,7 @@ func (e Engine) NodeFiles(ctx context.Context, config string) ([]string, error) 
 	all, err := e.containers(ctx, "label="+labelService+"="+NodeService, notOneOff)
 	for _, c := range all {
 		if c.Env[configVariable] == config {
-			return c.Files, nil
+			return c.ComposeFiles, nil
 		}
 	}
 	return nil, err
@@ -229,15 +229,15 @@ func IsMigrationFile(text []byte) bool { return migratedLine.Match(text) }
 // Relocate returns the Compose file of a machine other than the first, updated for installation in dir.
 func Relocate(ctx context.Context, file, dir string) ([]byte, error) {
 	var models []*types.Project
-	for _, in := range []string{filepath.Dir(file), dir} {
+	for _, workDir := range []string{filepath.Dir(file), dir} {
 		p := &Project{files: []string{file}}
-		if err := p.load(ctx, cli.WithWorkingDirectory(in), cli.WithEnvFiles(), cli.WithDotEnv); err != nil {
+		if err := p.load(ctx, cli.WithWorkingDirectory(workDir), cli.WithEnvFiles(), cli.WithDotEnv); err != nil {
 			return nil, err
 		}
 		models = append(models, p.model)
 	}
 	if models[0].Name != models[1].Name || !reflect.DeepEqual(models[0].Services, models[1].Services) {
-		return nil, errors.New("it depends on other files of its folder")
+		return nil, errors.New("it depends on other files in its folder")
 	}
 
 	raw, err := kafkaconf.ReadFile(file)
@@ -255,5 +255,5 @@ func Relocate(ctx context.Context, file, dir string) ([]byte, error) {
 		return nil, err
 	}
 	upgradeNodeService(d.service(NodeService), generated.service(NodeService))
-	return write("", d.root)
+	return formatYAML("", d.root)
 }

@@ -14,15 +14,15 @@ import (
 	"github.com/compose-spec/compose-go/v2/consts"
 )
 
-// Files of the first machine's folder.
+// These files are in the folder that lockstep init writes for the first machine.
 const (
 	MoveScript     = "move.sh"
 	ExchangeScript = "exchange.sh"
 	ExchangeFile   = "compose.exchange.yaml"
 )
 
-// runMark starts a comment in the Compose file, in which move.sh records the old container's id and start time.
-const runMark = "# It replaces "
+// oldContainerMark starts a comment in the Compose file, in which move.sh records the old container's id and start time.
+const oldContainerMark = "# It replaces "
 
 // The scripts are templates with placeholders of the form @name@.
 var (
@@ -48,9 +48,9 @@ func (b *Broker) InstallPath() string {
 func (b *Broker) OverrideAdvice() string { return b.overrideAdvice(b.InstallPath()) }
 
 func (b *Broker) overrideAdvice(installed string) string {
-	file := Command(installed)
+	file := quote(installed)
 	switch {
-	case len(b.Files) == 0:
+	case len(b.ComposeFiles) == 0:
 		return "After the migration, manage the broker with docker compose --file " + file + ". Do not start the old container again."
 	case !b.Project.needsNoFlags:
 		return "After the migration, add --file " + file + " to every docker compose command of this project. " +
@@ -64,72 +64,72 @@ func (b *Broker) overrideAdvice(installed string) string {
 // MoveScript returns the commands that put the node in front of the broker.
 func (b *Broker) MoveScript(m Migration) []byte {
 	var copies string
-	if m.Storage.copied != nil {
+	if m.Storage.copiedDirs != nil {
 		copies = m.CopyDir
 	}
 
 	var preparations [][]string
-	if f := b.image().flags; f != nil {
+	if f := b.family().flags; f != nil {
 		preparations = f.preparations
 	}
 
 	relayOptions, relayCommand := relayTrialArgs(m)
-	return b.render(moveScript, m, values{
-		"source":          Command(b.ComposeFileName()),
-		"env_line":        Command(b.EnvLine()),
-		"config":          Command(m.Config),
-		"image":           Command(m.Image),
-		"secrets":         Command(m.Secrets),
-		"copies":          Command(copies),
-		"assumed_command": Command(strings.TrimRight(b.startLine(), "\n")),
+	return b.render(moveScript, m, placeholders{
+		"source":          quote(b.ComposeFileName()),
+		"env_line":        quote(b.EnvLine()),
+		"config":          quote(m.Config),
+		"image":           quote(m.Image),
+		"secrets":         quote(m.SecretsFile),
+		"copies":          quote(copies),
+		"assumed_command": quote(strings.TrimRight(b.startLine(), "\n")),
 
-		"start_is_assumed":     yesIf(b.running == nil && b.Entrypoint == nil),
-		"has_compose_file":     yesIf(len(b.Files) > 0),
-		"removes_itself":       yesIf(len(b.Files) == 0 && b.running.autoRemove),
+		"start_is_assumed":     yesIf(b.docker == nil && b.Entrypoint == nil),
+		"has_compose_file":     yesIf(len(b.ComposeFiles) > 0),
+		"removes_itself":       yesIf(len(b.ComposeFiles) == 0 && b.docker.autoRemove),
 		"needs_rollback_file":  yesIf(b.needsRollbackFile(m)),
 		"on_host_network":      yesIf(b.HostNetwork),
 		"image_is_in_registry": yesIf(InRegistry(m.Image)),
 
-		"doctor_flags":  Command(m.DoctorFlags...),
-		"relay_options": Command(relayOptions...),
-		"relay_command": Command(relayCommand...),
-		"node_trial":    Command(b.nodeTrialArgs(m)...),
-		"unused_check":  Command(b.initTryArgs(nil, "--unused")...),
+		"doctor_flags":  quote(m.DoctorFlags...),
+		"relay_options": quote(relayOptions...),
+		"relay_command": quote(relayCommand...),
+		"node_trial":    quote(b.nodeTrialArgs(m)...),
+		"unused_check":  quote(b.initTryArgs(nil, "--unused")...),
 
-		"mounted_files":   forEachBody(append([]string{m.Relay}, m.Files...), func(file string) string { return Command(file) }),
-		"inner_dirs":      forEachBody(b.innerDirs(m), containerPath),
-		"kept_mounts":     forEachBody(m.Storage.kept, b.sourceAndTarget),
-		"log_dirs":        forEachBody(b.formattedDirs(m), containerPath),
-		"copied_dirs":     forEachBody(m.Storage.copied, containerPath),
-		"copied_log_dirs": forEachBody(b.copiedFormattedDirs(m), containerPath),
-		"preparations":    forEachBody(preparations, func(words []string) string { return Command(words...) }),
+		"mounted_files":   forEachBody(append([]string{m.BinaryPath}, m.Files...), func(file string) string { return quote(file) }),
+		"inner_dirs":      forEachBody(b.innerDirs(m), quoteContainerPath),
+		"kept_mounts":     forEachBody(m.Storage.keptMounts, b.sourceAndTarget),
+		"log_dirs":        forEachBody(b.formattedDirs(m), quoteContainerPath),
+		"copied_dirs":     forEachBody(m.Storage.copiedDirs, quoteContainerPath),
+		"copied_log_dirs": forEachBody(b.copiedFormattedDirs(m), quoteContainerPath),
+		"preparations":    forEachBody(preparations, func(words []string) string { return quote(words...) }),
 	})
 }
 
-// ExchangeScript returns the commands that replace the first broker by an empty one.
+// ExchangeScript returns the commands that replace the first broker with an empty one.
 func (b *Broker) ExchangeScript(m Migration) []byte {
-	return b.render(exchangeScript, m, values{"image": Command(b.imageName(m.Broker.Image))})
+	return b.render(exchangeScript, m, placeholders{"image": quote(b.imageName(m.Broker.Image))})
 }
 
-// values maps placeholders to shell code, so any text in a value must already be quoted.
-type values map[string]string
+// placeholders maps placeholders to shell code, so any text in a value must already be quoted.
+type placeholders map[string]string
 
-// render replaces a script's placeholders with own, and with the values that both scripts share. Values are not expanded again.
-func (b *Broker) render(script string, m Migration, own values) []byte {
+// render replaces a script's placeholders with its specific values, and with those that both scripts share. Values are not expanded again.
+func (b *Broker) render(script string, m Migration, specific placeholders) []byte {
 	flags := slices.Clone(b.Project.flags)
 	for _, file := range b.Project.files {
 		flags = append(flags, "--file", file)
 	}
 
 	pairs := []string{
-		"@project@", Command(b.Project.Name),
-		"@project_dir@", Command(b.Project.Dir),
-		"@project_flags@", Command(flags...),
-		"@service@", Command(b.Service),
-		"@file@", Command(b.InstallPath()),
-		"@override_copy@", Command(OverrideCopyPath(m.Config)),
+		"@project@", quote(b.Project.Name),
+		"@project_dir@", quote(b.Project.Dir),
+		"@project_flags@", quote(flags...),
+		"@service@", quote(b.Service),
+		"@file@", quote(b.InstallPath()),
+		"@override_copy@", quote(OverrideCopyPath(m.Config)),
 	}
-	for name, value := range own {
+	for name, value := range specific {
 		pairs = append(pairs, "@"+name+"@", value)
 	}
 	return []byte(strings.NewReplacer(pairs...).Replace(script))
@@ -155,18 +155,18 @@ func forEachBody[T any](items []T, words func(T) string) string {
 	return strings.Join(calls, "; ")
 }
 
-// containerPath quotes a path for the script, and replaces oldHostname with the script's variable $host.
-func containerPath(dir string) string {
-	if Command(dir) == dir {
+// quoteContainerPath quotes a path for the script, and replaces oldHostname with the script's variable $host.
+func quoteContainerPath(dir string) string {
+	if quote(dir) == dir {
 		return strings.ReplaceAll(dir, oldHostname, `"$host"`)
 	}
-	return strings.ReplaceAll(Command(dir), oldHostname, `'"$host"'`)
+	return strings.ReplaceAll(quote(dir), oldHostname, `'"$host"'`)
 }
 
 // innerDirs returns the directories between each log directory and the user's mount above it. If the image declares a volume at one of
 // them, the records are not on the user's mount.
 func (b *Broker) innerDirs(m Migration) (dirs []string) {
-	if b.running != nil { // Docker has reported all mounts
+	if b.docker != nil { // Docker has reported all mounts
 		return nil
 	}
 
@@ -183,7 +183,7 @@ func (b *Broker) sourceAndTarget(kept Mount) string {
 	if kept.Type == volume && !kept.anonymous && b.Project.model != nil {
 		kept.Source = b.Project.model.Volumes[kept.Source].Name
 	}
-	return Command(path.Clean(kept.Source)) + " " + containerPath(path.Clean(kept.Target))
+	return quote(path.Clean(kept.Source)) + " " + quoteContainerPath(path.Clean(kept.Target))
 }
 
 // formattedDirs returns the log directories that have a meta.properties, which only Kafka writes.
@@ -196,7 +196,7 @@ func (b *Broker) formattedDirs(m Migration) []string {
 
 func (b *Broker) copiedFormattedDirs(m Migration) (dirs []string) {
 	for _, dir := range b.formattedDirs(m) {
-		if slices.ContainsFunc(m.Storage.copied, func(copied string) bool { return below(dir, copied) }) {
+		if slices.ContainsFunc(m.Storage.copiedDirs, func(copied string) bool { return isWithin(dir, copied) }) {
 			dirs = append(dirs, dir)
 		}
 	}
@@ -217,7 +217,7 @@ func (b *Broker) nodeTrialArgs(m Migration) []string {
 // initTryArgs returns the arguments of docker compose that run lockstep init try in a container of the node.
 func (b *Broker) initTryArgs(options []string, flags ...string) []string {
 	if !b.HostNetwork {
-		options = append(options, "--entrypoint", relayProgram)
+		options = append(options, "--entrypoint", mountedBinary)
 	}
 	return slices.Concat([]string{"run", "--rm", "--no-deps", "-T"}, options, []string{NodeService, "init", "try"}, flags)
 }
@@ -239,7 +239,7 @@ func (b *Broker) newPorts(m Migration) (flags []string) {
 
 // relayTrialArgs returns the docker run options and the command that test whether the broker's image can read its new files.
 func relayTrialArgs(m Migration) (options, command []string) {
-	options = []string{"--entrypoint", relayProgram, "--volume", m.Relay + ":" + relayProgram + ":ro"}
+	options = []string{"--entrypoint", mountedBinary, "--volume", m.BinaryPath + ":" + mountedBinary + ":ro"}
 	command = []string{"init", "try"}
 	for _, file := range m.Files {
 		options = append(options, "--volume", file+":"+file+":ro")

@@ -56,11 +56,11 @@ func newScriptFixture(t *testing.T, text string, others ...string) *scriptFixtur
 	s.m = migrationOf(t, s.b)
 	s.m.Config = writeFiles(t, "lockstep.yaml", "")
 	s.m.CopyDir = filepath.Join(t.TempDir(), "the copies")
-	s.m.Relay = writeFiles(t, "relay", "")
-	s.m.Secrets = writeFiles(t, "secrets", "")
-	s.m.Files = []string{s.m.Secrets}
+	s.m.BinaryPath = writeFiles(t, "relay", "")
+	s.m.SecretsFile = writeFiles(t, "secrets", "")
+	s.m.Files = []string{s.m.SecretsFile}
 	s.m.Machines = []string{"kafka-2.example"}
-	first, _, err := s.b.FirstCompose(s.m)
+	first, _, err := s.b.FirstMachineCompose(s.m)
 	exchange, otherErr := s.b.ExchangeCompose(s.m)
 	if err != nil || otherErr != nil {
 		t.Fatal(err, otherErr)
@@ -177,7 +177,7 @@ func TestDoctorIsToldThatRootCannotCutOff(t *testing.T) {
 
 func TestFailedTrialStopsNothing(t *testing.T) {
 	s := newScriptFixture(t, withoutVolume)
-	for _, fail := range []string{"--publish 29092:9092", "--resolve kafka-2.example", "1001 " + s.m.Secrets, "--user 1001", "--read " + s.m.Secrets} {
+	for _, fail := range []string{"--publish 29092:9092", "--resolve kafka-2.example", "1001 " + s.m.SecretsFile, "--user 1001", "--read " + s.m.SecretsFile} {
 		if commands, installed := s.run(MoveScript, fail, false); installed != "" || strings.Contains(commands, "stop ") {
 			t.Errorf("where %s fails:\n%s", fail, commands)
 		}
@@ -226,7 +226,7 @@ func TestRollbackFileLetsANewContainerFindTheRecords(t *testing.T) {
 			t.Errorf("want %q: %v\n%s", want, err, back)
 		}
 
-		p := &Project{files: append(b.Files, writeFiles(t, RollbackFile, string(back)))}
+		p := &Project{files: append(b.ComposeFiles, writeFiles(t, RollbackFile, string(back)))}
 		if err := p.load(t.Context()); back != nil && err != nil {
 			t.Errorf("%v:\n%s", err, back)
 		}
@@ -268,7 +268,7 @@ func TestScriptsGetAllTheirValues(t *testing.T) {
 	}
 
 	// The scripts repeat these, and the files that Go writes or reads must agree.
-	for _, word := range []string{runMark, migratedMark, oldHostname, RollbackFile, notOneOff, labelProject, labelService, exchangeMark, ExchangeFile} {
+	for _, word := range []string{oldContainerMark, migratedVariable, oldHostname, RollbackFile, notOneOff, labelProject, labelService, exchangeMark, ExchangeFile} {
 		if !strings.Contains(moveScript+exchangeScript, word) {
 			t.Errorf("no script has %q", word)
 		}

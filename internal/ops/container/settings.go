@@ -22,15 +22,15 @@ const (
 // scriptVariable matches variables that configure the images' start scripts, not Kafka.
 var scriptVariable = regexp.MustCompile(`^KAFKA_(VERSION|URL|HOME|DATA|OPTS|CREATE_TOPICS|\w+_OPTS|(TOOLS_)?LOG4J_\w+|(JMX|REST|CUB)_\w+|SSL_\w+_(FILENAME|CREDENTIALS))$`)
 
-// key returns the Kafka setting that an environment variable sets, or "" if the variable is not a setting.
-func (img *image) key(variable string) string {
+// settingFor returns the Kafka setting that an environment variable sets, or "" if the variable is not a setting.
+func (img *imageFamily) settingFor(variable string) string {
 	name, ok := strings.CutPrefix(variable, img.prefix)
 	if !ok || scriptVariable.MatchString(variable) {
 		return ""
 	}
 	name = strings.ToLower(name)
 	switch {
-	case img.escapes:
+	case img.usesEscapes:
 		return strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(name)
 	case img.takesOverrides:
 		return strings.NewReplacer("sasl_ssl", "sasl_ssl", "sasl_plaintext", "sasl_plaintext", "_", ".").Replace(name)
@@ -38,25 +38,25 @@ func (img *image) key(variable string) string {
 	return strings.ReplaceAll(name, "_", ".")
 }
 
-// variable returns the environment variable that sets a Kafka setting.
-func (img *image) variable(key string) (string, error) {
+// variableFor returns the environment variable that sets a Kafka setting.
+func (img *imageFamily) variableFor(key string) (string, error) {
 	escaper := strings.NewReplacer(".", "_")
-	if img.escapes {
+	if img.usesEscapes {
 		escaper = strings.NewReplacer("-", "___", "_", "__", ".", "_")
 	}
 	name := img.prefix + strings.ToUpper(escaper.Replace(key))
-	if img.key(name) != key {
+	if img.settingFor(name) != key {
 		return "", fmt.Errorf("the broker needs the setting %q, and its image has no variable for that name: rename the setting, "+
 			"or the listener that it names", key)
 	}
 	return name, nil
 }
 
-// variables returns every variable of the container that sets key.
-func (b *Broker) variables(key string) (names []string) {
-	img := b.image()
+// aliasesFor returns every variable of the container that sets key.
+func (b *Broker) variablesFor(key string) (names []string) {
+	img := b.family()
 	for name := range b.Env {
-		if img.key(name) == key || img.aliases[name] == key {
+		if img.settingFor(name) == key || img.aliases[name] == key {
 			names = append(names, name)
 		}
 	}
@@ -65,19 +65,19 @@ func (b *Broker) variables(key string) (names []string) {
 
 // Settings returns the settings that the broker is started with, as far as they are known.
 func (b *Broker) Settings() (settings kafkaconf.Properties, err error) {
-	img, invocation := b.image(), b.invocation()
+	img, invocation := b.family(), b.invocation()
 	if img.flags != nil {
 		return b.flagSettings()
 	}
 	switch {
-	case b.running != nil && b.running.settings != nil:
-		settings = maps.Clone(b.running.settings)
+	case b.docker != nil && b.docker.settings != nil:
+		settings = maps.Clone(b.docker.settings)
 		// The images' start scripts also write variables into the file that are not Kafka settings.
 		maps.DeleteFunc(settings, func(key, _ string) bool {
 			return scriptVariable.MatchString(apache.prefix + strings.ToUpper(strings.ReplaceAll(key, ".", "_")))
 		})
-	case invocation != nil && invocation.direct:
-		settings, err = b.settingsFromFile(invocation.file())
+	case invocation != nil && invocation.isDirect:
+		settings, err = b.settingsFromFile(invocation.propertiesFile())
 	default:
 		settings, err = b.imageSettings()
 	}
@@ -95,7 +95,7 @@ func (b *Broker) Settings() (settings kafkaconf.Properties, err error) {
 		delete(settings, kafkaconf.KeyAdvertised)
 	}
 	if _, _, err := settings.Listeners(); err != nil {
-		if b.family() == nil && b.running == nil {
+		if b.knownFamily() == nil && b.docker == nil {
 			err = fmt.Errorf("%w; if the image provides this setting, run init while the broker runs, without --offline", err)
 		}
 		return nil, fmt.Errorf("the settings of the container %q: %w", b.Service, err)
@@ -105,7 +105,7 @@ func (b *Broker) Settings() (settings kafkaconf.Properties, err error) {
 
 // settingsFromFile reads the properties file named in a custom command. If it cannot be read, Kafka's sample file is assumed.
 func (b *Broker) settingsFromFile(file string) (kafkaconf.Properties, error) {
-	settings, err := b.readSettings(b.absolute(file))
+	settings, err := b.readSettings(b.absPath(file))
 	switch {
 	case !errors.Is(err, fs.ErrNotExist):
 		return settings, err
@@ -132,7 +132,7 @@ func (b *Broker) readSettings(file string) (kafkaconf.Properties, error) {
 
 // imageSettings returns the server.properties that the image's start script would generate.
 func (b *Broker) imageSettings() (kafkaconf.Properties, error) {
-	img := b.image()
+	img := b.family()
 	if settings, err := b.readSettings(img.exclusiveFile); !errors.Is(err, fs.ErrNotExist) {
 		return settings, err
 	}
@@ -141,7 +141,7 @@ func (b *Broker) imageSettings() (kafkaconf.Properties, error) {
 		return nil, err
 	}
 	if settings[keyZooKeeper] == "" && (!img.kraftOnlyIfEmpty || len(settings) == 0) {
-		for key, value := range img.kraft {
+		for key, value := range img.kraftDefaults {
 			settings[key] = cmp.Or(settings[key], value)
 		}
 	}
@@ -151,7 +151,7 @@ func (b *Broker) imageSettings() (kafkaconf.Properties, error) {
 	if settings[keyRoles] == "combined" {
 		settings[keyRoles] = sampleSettings[keyRoles]
 	}
-	if img.derives {
+	if img.derivesSettings {
 		b.addDerived(settings)
 	}
 	if img.fixedLogDir {
@@ -163,7 +163,7 @@ func (b *Broker) imageSettings() (kafkaconf.Properties, error) {
 
 // userSettings returns the settings that the user gave, in the mounted file and in variables.
 func (b *Broker) userSettings() (kafkaconf.Properties, error) {
-	img := b.image()
+	img := b.family()
 	settings, err := b.readSettings(img.baseFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		settings, err = kafkaconf.Properties{}, nil
@@ -179,7 +179,7 @@ func (b *Broker) userSettings() (kafkaconf.Properties, error) {
 	}
 	variables := slices.Sorted(maps.Keys(b.Env))
 	for _, variable := range variables {
-		set(img.key(variable), variable)
+		set(img.settingFor(variable), variable)
 	}
 	for _, variable := range variables {
 		set(img.aliases[variable], variable)
@@ -200,7 +200,7 @@ func (b *Broker) addDerived(settings kafkaconf.Properties) {
 			settings["ssl."+store+".location"] = secretsDir + file
 		}
 		if file := b.Env[variable+"_CREDENTIALS"]; file != "" {
-			// Without the password the store cannot be opened, which is reported later.
+			// An error is ignored here, because opening the store without its password reports one later.
 			if password, err := b.ReadFile(secretsDir + file); err == nil {
 				settings["ssl."+store+".password"] = strings.TrimSpace(string(password))
 			}
@@ -208,9 +208,9 @@ func (b *Broker) addDerived(settings kafkaconf.Properties) {
 	}
 }
 
-// Surroundings returns the container's variables and files, which the broker's config providers read.
-func (b *Broker) Surroundings() kafkaconf.Surroundings {
-	return kafkaconf.Surroundings{ReadFile: b.ReadFile, LookupEnv: func(name string) (string, bool) {
+// ProviderInputs returns the container's variables and files, which the broker's config providers read.
+func (b *Broker) ProviderInputs() kafkaconf.ProviderInputs {
+	return kafkaconf.ProviderInputs{ReadFile: b.ReadFile, LookupEnv: func(name string) (string, bool) {
 		value, set := b.Env[name]
 		return value, set
 	}}
@@ -225,21 +225,21 @@ const jaasOption = "-Djava.security.auth.login.config="
 
 var jaasFile = regexp.MustCompile(regexp.QuoteMeta(jaasOption) + `["']?([^\s"']+)`)
 
-// JAAS returns the text of the broker's JAAS file, "" if it has none.
+// JAAS returns the text of the broker's JAAS file, or "" if it has none.
 func (b *Broker) JAAS() (string, error) {
 	options := strings.Join([]string{b.Env["KAFKA_OPTS"], b.Env["JAVA_TOOL_OPTIONS"], b.Env["KAFKA_HEAP_OPTS"]}, " ")
-	if b.running != nil {
-		options = b.running.java + " " + options
+	if b.docker != nil {
+		options = b.docker.kafkaCommand + " " + options
 	}
 	found := jaasFile.FindStringSubmatch(options)
 	if found == nil {
 		return "", nil
 	}
-	raw, err := b.ReadFile(b.absolute(found[1]))
+	raw, err := b.ReadFile(b.absPath(found[1]))
 	return string(raw), err
 }
 
 // HasUnknownSASLSettings reports whether the image's script generates SASL settings that are missing from Settings.
 func (b *Broker) HasUnknownSASLSettings() bool {
-	return b.image().takesOverrides && (b.running == nil || b.running.settings == nil)
+	return b.family().takesOverrides && (b.docker == nil || b.docker.settings == nil)
 }

@@ -16,68 +16,68 @@ import (
 // Storage locates a broker's data, which must survive the replacement of its container.
 type Storage struct {
 	dirs []string // the log directories
-	// copied are the directories that are not on a volume, which move.sh copies out. kept are the mounts of the other directories.
-	copied []string
-	kept   []Mount
+	// copiedDirs are not on a volume, so move.sh copies them out of the container. keptMounts hold the other directories.
+	copiedDirs []string
+	keptMounts []Mount
 	// pinnedLogDirs is the log.dirs value to set if the default depends on the container's host name.
 	pinnedLogDirs string
 }
 
 func (b *Broker) logDirs(settings kafkaconf.Properties) []string {
-	fallback := expand(b.image().logDir, func(name string) string {
+	fallback := expand(b.family().logDir, func(name string) string {
 		if name != "HOSTNAME" {
 			return cmp.Or(b.Env[name], settings[name])
 		}
-		if b.running != nil {
-			return b.running.hostname
+		if b.docker != nil {
+			return b.docker.hostname
 		}
 		return cmp.Or(b.Hostname, oldHostname)
 	})
 	return kafkaconf.Properties{"": cmp.Or(settings[keyLogDirs], settings["log.dir"], fallback)}.List("")
 }
 
-// Storage locates the broker's data, and returns notes for the operator. A volume whose name is unknown is treated as no volume.
-func (b *Broker) Storage(settings kafkaconf.Properties) (r Storage, notes []string, err error) {
+// Storage locates the broker's data, and returns notes for the operator. A directory on a volume of unknown name is copied too.
+func (b *Broker) Storage(settings kafkaconf.Properties) (s Storage, notes []string, err error) {
 	dirs := b.logDirs(settings)
-	if strings.Contains(b.image().logDir, "HOSTNAME") {
-		r.pinnedLogDirs = strings.Join(dirs, ",")
+	if strings.Contains(b.family().logDir, "HOSTNAME") {
+		s.pinnedLogDirs = strings.Join(dirs, ",")
 	}
 	dirs = append(dirs, settings.List("metadata.log.dir")...)
 	others, err := b.embeddedZooKeeperDirs(settings)
 	if err != nil {
-		return r, nil, err
+		return s, nil, err
 	}
 	for i, dir := range slices.Concat(dirs, others) {
 		if !path.IsAbs(dir) && b.WorkingDir == "" {
-			return r, nil, fmt.Errorf("the broker's log directory %q is relative, and its working directory is not known: "+
+			return s, nil, fmt.Errorf("the broker's log directory %q is relative, and its working directory is not known: "+
 				"use an absolute path, or run init with access to Docker", dir)
 		}
-		if dir = path.Clean(b.absolute(dir)); i < len(dirs) {
-			r.dirs = append(r.dirs, dir)
+		if dir = path.Clean(b.absPath(dir)); i < len(dirs) {
+			s.dirs = append(s.dirs, dir)
 		}
 		if strings.Contains(dir, oldHostname) {
 			dir = path.Dir(dir)
 		}
 		switch m := b.mountOf(dir); {
 		case m != nil && m.Type == tmpfs:
-			return r, nil, fmt.Errorf("the broker keeps its records in memory (%s is a tmpfs), so its restart for the migration would "+
+			return s, nil, fmt.Errorf("the broker keeps its records in memory (%s is a tmpfs), so its restart for the migration would "+
 				"lose them: make an empty cluster with --new, and copy the topics with MirrorMaker", m.Target)
-		case b.running != nil && b.running.autoRemove && (m == nil || anonymousVolumeName.MatchString(m.Source)):
-			return r, nil, fmt.Errorf("the container was started with --rm, so %s is deleted when it stops: docker pause it, "+
+		case b.docker != nil && b.docker.autoRemove && (m == nil || anonymousVolumeName.MatchString(m.Source)):
+			return s, nil, fmt.Errorf("the container was started with --rm, so %s is deleted when it stops: docker pause it, "+
 				"copy the data out with docker cp, and start a new container without --rm that mounts the copy", dir)
 		case m != nil && m.Source != "":
-			r.kept = append(r.kept, *m)
-		case !slices.ContainsFunc(r.copied, func(above string) bool { return below(dir, above) }):
-			r.copied = append(slices.DeleteFunc(r.copied, func(other string) bool { return below(other, dir) }), dir)
+			s.keptMounts = append(s.keptMounts, *m)
+		case !slices.ContainsFunc(s.copiedDirs, func(above string) bool { return isWithin(dir, above) }):
+			s.copiedDirs = append(slices.DeleteFunc(s.copiedDirs, func(other string) bool { return isWithin(other, dir) }), dir)
 			notes = append(notes, fmt.Sprintf("The broker's %s is on no named volume, so the migration copies it out of the container. "+
 				"Clients also wait for this copy, and the machine needs disk space for it.", dir))
-			if len(b.Files) > 0 {
+			if len(b.ComposeFiles) > 0 {
 				notes = append(notes, fmt.Sprintf("After the migration, lockstep init update names a mount for %s. "+
 					"Add it to your own file, or records can be lost if the broker is ever started without the override.", dir))
 			}
 		}
 	}
-	return r, notes, nil
+	return s, notes, nil
 }
 
 var anonymousVolumeName = regexp.MustCompile(`^[0-9a-f]{64}$`)
@@ -102,8 +102,8 @@ func metadataHosts(settings kafkaconf.Properties) (hosts []string) {
 
 // embeddedZooKeeperDirs returns the data directories of a ZooKeeper in the broker's container, which hold the topics' metadata.
 func (b *Broker) embeddedZooKeeperDirs(settings kafkaconf.Properties) ([]string, error) {
-	if b.running != nil && b.running.zooKeeper["dataDir"] != "" {
-		return distinct(b.running.zooKeeper["dataDir"], b.running.zooKeeper["dataLogDir"]), nil
+	if b.docker != nil && b.docker.zooKeeperSettings["dataDir"] != "" {
+		return distinct(b.docker.zooKeeperSettings["dataDir"], b.docker.zooKeeperSettings["dataLogDir"]), nil
 	}
 	inside := func(host string) bool { return !b.HostNetwork && (kafkaconf.IsLoopback(host) || b.IsKnownAs(host)) }
 	if slices.ContainsFunc(metadataHosts(settings), inside) {
@@ -114,11 +114,11 @@ func (b *Broker) embeddedZooKeeperDirs(settings kafkaconf.Properties) ([]string,
 	return nil, nil
 }
 
-// sharedFiles returns the bind mounts that new brokers with the same image need too, such as plug-ins.
-func (b *Broker) sharedFiles() []Mount {
+// sharedMounts returns the bind mounts that new brokers with the same image need too, such as plug-ins.
+func (b *Broker) sharedMounts() []Mount {
 	settings, _ := b.Settings() // Read has reported any error
-	data := slices.Concat(b.logDirs(settings), settings.List("metadata.log.dir"), []string{b.image().data})
+	data := slices.Concat(b.logDirs(settings), settings.List("metadata.log.dir"), []string{b.family().writableDir})
 	return slices.DeleteFunc(slices.Clone(b.Mounts), func(m Mount) bool {
-		return m.Type != bind || strings.HasSuffix(m.Target, ".sock") || slices.ContainsFunc(data, func(dir string) bool { return below(dir, m.Target) })
+		return m.Type != bind || strings.HasSuffix(m.Target, ".sock") || slices.ContainsFunc(data, func(dir string) bool { return isWithin(dir, m.Target) })
 	})
 }

@@ -30,12 +30,12 @@ const (
 	privateNetwork = "lockstep-private"
 	nodeVolume     = "lockstep-data"
 	brokerVolume   = "kafka-data"
-	// migratedMark is the environment variable that marks a broker as being behind a node.
-	migratedMark  = "BEHIND_LOCKSTEP"
-	restartPolicy = "unless-stopped"
+	// migratedVariable is the environment variable that marks a broker as being behind a node.
+	migratedVariable = "BEHIND_LOCKSTEP"
+	restartPolicy    = "unless-stopped"
 
 	configVariable = "LOCKSTEP_CONFIG"
-	// forwardVariable sets broker.forward_clients. An older image ignores an unknown variable, but rejects an unknown key.
+	// forwardVariable sets broker.forward_clients. It is not a key in lockstep.yaml, because an older node image rejects unknown keys.
 	forwardVariable = "LOCKSTEP_BROKER_FORWARD_CLIENTS"
 )
 
@@ -43,20 +43,21 @@ const (
 type Node struct {
 	Image  string
 	Config string // the path of lockstep.yaml, whose directory is mounted
-	// Alias is the machine's name, if containers are to reach the node by it directly.
+	// Alias is the machine's host name, or empty. Containers then resolve that name to the node's container, and skip the published port.
 	Alias     string
 	Listeners []Listener
-	OwnPorts  []int
-	// Broker is the machine's new broker, nil on a witness. The first machine uses it in exchange.sh.
+	// AdditionalPorts are ports that the node opens besides Listeners, such as its Raft and admin ports.
+	AdditionalPorts []int
+	// Broker is the machine's new broker, or nil on a witness. On the existing broker's machine, exchange.sh replaces that broker with it.
 	Broker *EmptyBroker
 }
 
 // Listener is a port of the broker that the node takes over.
 type Listener struct {
-	Port, Published int
-	// Loopback is true if the listener was reachable only inside the broker's container, and Private if it was not reachable from
-	// other machines. Restricted is true if the node limits it with allowed_clients.
-	Loopback, Private, Restricted bool
+	Port, HostPort int
+	// IsLoopback is true if the listener was reachable only inside the broker's container, and IsPrivate if it was not reachable from
+	// other machines. IsRestricted is true if the node limits it with allowed_clients.
+	IsLoopback, IsPrivate, IsRestricted bool
 }
 
 type project struct {
@@ -99,20 +100,21 @@ type service struct {
 // environment has nil for a variable that is not set.
 type environment map[string]*string
 
-func (e environment) setting(variable, value string) {
+// setProperty sets a variable to a value that is escaped as a Java property, because the image copies it into a properties file.
+func (e environment) setProperty(variable, value string) {
 	e[variable] = new(strings.TrimPrefix(kafkaconf.Line("key", value), "key="))
 }
 
-// tagged is a value with the Compose tag !reset or !override, which prevents merging with the user's file.
-type tagged struct {
+// taggedValue is a value with the Compose tag !reset or !override, which prevents merging with the user's file.
+type taggedValue struct {
 	tag   string
 	value any
 }
 
-func reset() tagged             { return tagged{"!reset", nil} }
-func replaced(value any) tagged { return tagged{"!override", value} }
+func resetTag() taggedValue             { return taggedValue{"!reset", nil} }
+func overrideTag(value any) taggedValue { return taggedValue{"!override", value} }
 
-func (t tagged) MarshalYAML() (any, error) {
+func (t taggedValue) MarshalYAML() (any, error) {
 	n := new(yaml.Node)
 	err := n.Encode(t.value)
 	n.Tag = t.tag
@@ -129,26 +131,27 @@ func (b *Broker) newProject(n Node) *project {
 
 	if b.HostNetwork {
 		node.NetworkMode = "host"
-		node.Environment[forwardVariable] = new("loopback") // the host's networks include other machines
+		node.Environment[forwardVariable] = new("loopback") // the usual value, "local", would include other machines in the host's subnets
 	} else if n.Broker != nil {
 		p.Networks[privateNetwork] = resource{}
 	}
 	return p
 }
 
-const fileHead = "# Written by lockstep init. It needs Compose 2.24.4 or later.\n"
+const fileHeader = "# Written by lockstep init. It needs Compose 2.24.4 or later.\n"
 
-func encode(head string, value any) ([]byte, error) {
+// encodeEscaped returns header and value as a Compose file. Unlike formatYAML, it escapes the dollar signs in values.
+func encodeEscaped(header string, value any) ([]byte, error) {
 	var root yaml.Node
 	if err := root.Encode(value); err != nil {
 		return nil, fmt.Errorf("write a Compose file: %w", err)
 	}
 	escapeDollars(&root)
-	return write(head, &root)
+	return formatYAML(header, &root)
 }
 
-func write(head string, root *yaml.Node) ([]byte, error) {
-	out := bytes.NewBufferString(head)
+func formatYAML(header string, root *yaml.Node) ([]byte, error) {
+	out := bytes.NewBufferString(header)
 	encoder := yaml.NewEncoder(out)
 	encoder.SetIndent(2)
 	if err := encoder.Encode(root); err != nil {
@@ -180,19 +183,19 @@ func nodeService(n Node) *service {
 
 func condition(name string) map[string]any { return map[string]any{"condition": name} }
 
-// port returns the port mapping that publishes the listener.
-func (l Listener) port() Port {
-	p := Port{Published: strconv.Itoa(l.Published), Target: l.Port}
-	if l.Restricted {
+// portMapping returns the port mapping that publishes the listener.
+func (l Listener) portMapping() Port {
+	p := Port{Published: strconv.Itoa(l.HostPort), Target: l.Port}
+	if l.IsRestricted {
 		// Publish on IPv4 only: Docker proxies IPv6 connections from its own address, which the allowlist would admit.
 		p.HostIP = "0.0.0.0"
 	}
 	return p
 }
 
-func (n Node) ownPorts() (all []Port) {
-	for _, port := range n.OwnPorts {
-		all = append(all, Listener{Port: port, Published: port}.port())
+func (n Node) additionalPortMappings() (all []Port) {
+	for _, port := range n.AdditionalPorts {
+		all = append(all, Listener{Port: port, HostPort: port}.portMapping())
 	}
 	return all
 }

@@ -26,12 +26,12 @@ type Authorizer interface {
 	ACLs(ctx context.Context) ([]kafkawire.ACL, error)
 }
 
-// maxListed is how many ACLs get a finding of their own.
-const maxListed = 20
+// maxACLFindings is how many ACLs get a finding of their own.
+const maxACLFindings = 20
 
 // hostACLCheck reports the broker's host-specific ACLs. Before the broker is put behind a node, an ACL that would lock out a
 // working client is an error.
-func hostACLCheck(b Authorizer, cfg configs.Broker, beforeMove bool) Check {
+func hostACLCheck(b Authorizer, cfg configs.Broker, beforeMigration bool) Check {
 	return Check{"hosts in ACLs", func(ctx context.Context) (out []Finding) {
 		if class, err := b.Authorizer(ctx); err == nil && class == "" {
 			return ok("the broker has no authorizer")
@@ -41,13 +41,13 @@ func hostACLCheck(b Authorizer, cfg configs.Broker, beforeMove bool) Check {
 			return []Finding{{Severity: Error, What: err.Error(), Why: "the node serves no clients until it has read the ACLs",
 				Next: "make lockstep's user one of the broker's super.users, or set broker.authorizer_has_acls to false"}}
 		} else if err != nil && !errors.Is(err, broker.ErrNoAuthorizer) {
-			return unknown(startBroker, "the broker does not return its ACLs: %v", err)
+			return unknown(startBrokerAdvice, "the broker does not return its ACLs: %v", err)
 		}
 		for _, acl := range acls {
 			if why := hostrules.Problem(acl); why != "" {
 				f := Finding{Severity: Warning, What: acl.String(), Why: "this ACL may lock clients out; " + why,
 					Next: "add its replacement with kafka-acls.sh, then remove it"}
-				if beforeMove && locksOut(acl, acls) {
+				if beforeMigration && locksOut(acl, acls) {
 					f.Severity = Error
 				}
 				out = append(out, f)
@@ -58,8 +58,8 @@ func hostACLCheck(b Authorizer, cfg configs.Broker, beforeMove bool) Check {
 		slices.SortFunc(out, func(a, b Finding) int {
 			return cmp.Or(severityRank[b.Severity]-severityRank[a.Severity], cmp.Compare(a.What, b.What))
 		})
-		if more := len(out) - maxListed; more > 0 {
-			out = append(out[:maxListed], Finding{Severity: out[maxListed].Severity, What: fmt.Sprintf("and %d more; kafka-acls.sh --list shows them", more)})
+		if more := len(out) - maxACLFindings; more > 0 {
+			out = append(out[:maxACLFindings], Finding{Severity: out[maxACLFindings].Severity, What: fmt.Sprintf("and %d more; kafka-acls.sh --list shows them", more)})
 		}
 		if out == nil {
 			return ok("no ACL names a host")
@@ -99,7 +99,7 @@ func anonymousCheck(b Authorizer, listener string, connect func(context.Context)
 	return Check{"clients without a login", func(ctx context.Context) []Finding {
 		class, err := b.Authorizer(ctx)
 		if err != nil {
-			return unknown(startBroker, "the broker cannot be queried: %v", err)
+			return unknown(startBrokerAdvice, "the broker cannot be queried: %v", err)
 		}
 		s, err := connect(ctx)
 		switch {
@@ -144,25 +144,25 @@ type UserLister interface {
 	Users(ctx context.Context) ([]kafkawire.User, error)
 }
 
-// usersCheck reports SCRAM users that are missing on some brokers. brokers is keyed by node id, and own is the user as which the nodes
-// log in. A running node makes this comparison itself.
-func usersCheck(brokers map[int32]UserLister, own string) Check {
+// usersCheck reports SCRAM users that are missing on some brokers. brokers is keyed by node id, and nodeUser is the user as which the
+// nodes log in. A running node makes this comparison itself.
+func usersCheck(brokers map[int32]UserLister, nodeUser string) Check {
 	return Check{"SCRAM users", func(ctx context.Context) (out []Finding) {
 		if len(brokers) < 2 {
 			return ok("a running node compares the users; before the first start, name the other brokers with --brokers")
 		}
-		ids, has := slices.Sorted(maps.Keys(brokers)), make(map[int32]*aclsync.Holdings)
+		ids, holdings := slices.Sorted(maps.Keys(brokers)), make(map[int32]*aclsync.Holdings)
 		for _, id := range ids {
 			users, err := brokers[id].Users(ctx)
 			if err != nil {
 				return unknown("compare them with kafka-configs.sh --describe --entity-type users",
 					"the broker of node %d does not list its users: %v", id, err)
 			}
-			has[id] = aclsync.HoldingUsers(own, users)
+			holdings[id] = aclsync.HoldingUsers(nodeUser, users)
 		}
 		for _, id := range ids {
 			for _, other := range ids {
-				if users, _, _ := has[id].Lacks(has[other]); users != "" {
+				if users, _, _ := holdings[id].Lacks(holdings[other]); users != "" {
 					out = append(out, Finding{Severity: Error,
 						What: fmt.Sprintf("the broker of node %d is missing users that node %d has: %s", id, other, users),
 						Why:  "their logins fail as soon as that node leads",
@@ -187,7 +187,7 @@ func keyFileCheck(file, dataDir string, err error) Check {
 		case file == "":
 			return ok("no key file is set, so SCRAM users must be set on each broker")
 		case err != nil:
-			return []Finding{{Severity: Error, What: err.Error(), Why: "the node does not start without it",
+			return []Finding{{Severity: Error, What: err.Error(), Why: "the node does not start without the key file",
 				Next: "copy the key file from another node"}}
 		case strings.HasPrefix(abs, dir+string(filepath.Separator)):
 			return []Finding{{Severity: Warning, What: file + " is below data_dir", Why: "anyone who gets a copy of data_dir can log " +

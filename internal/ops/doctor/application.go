@@ -29,21 +29,21 @@ func applicationCheck(cfg configs.Config, commandConfig string, ask func(context
 			return unknown("check the node's log", "not checked: the node does not report the cluster's addresses")
 		}
 
-		a := application{cfg: cfg, cluster: cluster}
+		a := testClient{cfg: cfg, cluster: cluster}
 		found := a.readProperties(commandConfig)
 		return append(found, a.tryAll(ctx)...)
 	}}
 }
 
-// application is a client on this machine.
-type application struct {
+// testClient is a client on this machine.
+type testClient struct {
 	cfg     configs.Config
 	cluster status.Cluster
 	props   kafkaconf.Properties // from --command-config; nil if there is no usable file
 }
 
 // readProperties sets a.props, or returns a finding that says why the file cannot be used.
-func (a *application) readProperties(file string) []Finding {
+func (a *testClient) readProperties(file string) []Finding {
 	if file == "" {
 		return nil
 	}
@@ -68,7 +68,7 @@ func (a *application) readProperties(file string) []Finding {
 }
 
 // protocolOf returns the security.protocol that a listener's clients need. The broker may require SASL where the node does not.
-func (a *application) protocolOf(l configs.Listener) string {
+func (a *testClient) protocolOf(l configs.Listener) string {
 	b := a.cfg.Broker
 	ownServer := b.ServerFor(l.Name) != "" || l.Encrypted() && b.ClientCertificates.Enabled()
 	if !l.Authenticated() && !ownServer && configs.Authenticated(b.ClientProtocol()) {
@@ -78,7 +78,7 @@ func (a *application) protocolOf(l configs.Listener) string {
 }
 
 // tryAll tries all addresses concurrently, so that an unresponsive address does not use up the timeout of the others.
-func (a *application) tryAll(ctx context.Context) []Finding {
+func (a *testClient) tryAll(ctx context.Context) []Finding {
 	advertised := make(map[string]map[int32]string)
 	for _, n := range a.cluster.Nodes {
 		for name, addr := range n.Kafka {
@@ -103,7 +103,7 @@ func (a *application) tryAll(ctx context.Context) []Finding {
 
 // tryListener tries one listener on all nodes. It uses --command-config only if the protocols match, so that a password meant for a
 // TLS listener is never sent in cleartext.
-func (a *application) tryListener(ctx context.Context, name string, addrs map[int32]string) []Finding {
+func (a *testClient) tryListener(ctx context.Context, name string, addrs map[int32]string) []Finding {
 	own := slices.IndexFunc(a.cfg.Listeners, func(l configs.Listener) bool { return l.Name == name })
 	if own < 0 {
 		return unknown("run doctor on a node that has this listener", "not checked: this node's configuration has no listener %s", name)
@@ -113,7 +113,7 @@ func (a *application) tryListener(ctx context.Context, name string, addrs map[in
 	switch protocol := a.protocolOf(a.cfg.Listeners[own]); protocol {
 	case configs.ProtocolPlaintext:
 	case a.props.ClientProtocol():
-		l.client = a.props
+		l.clientProps = a.props
 	default:
 		return unknown("pass an application's properties as --command-config", "not checked: the listener %s needs security.protocol=%s", name, protocol)
 	}
@@ -131,10 +131,10 @@ func (a *application) tryListener(ctx context.Context, name string, addrs map[in
 
 // clusterListener is one listener on all nodes.
 type clusterListener struct {
-	name      string
-	clusterID string
-	addrs     map[int32]string // by node
-	client    kafkaconf.Properties
+	name        string
+	clusterID   string
+	addrs       map[int32]string // by node id
+	clientProps kafkaconf.Properties
 }
 
 func (l clusterListener) try(ctx context.Context, n status.Node, nodes []status.Node) []Finding {
@@ -156,15 +156,15 @@ func (l clusterListener) try(ctx context.Context, n status.Node, nodes []status.
 	}
 
 	if m.ClusterID != l.clusterID {
-		return misdirected("%s: the cluster %q responds there, and this one is %q", where, m.ClusterID, l.clusterID)
+		return misdirectedFindings("%s: the cluster %q responds there, and this cluster is %q", where, m.ClusterID, l.clusterID)
 	}
 	for _, id := range slices.Sorted(maps.Keys(m.Brokers)) {
 		if m.Brokers[id] != l.addrs[id] {
-			return misdirected("%s: a broker or another listener responds at this address, and sends clients to %q", where, m.Brokers[id])
+			return misdirectedFindings("%s: a broker or another listener responds at this address, and sends clients to %q", where, m.Brokers[id])
 		}
 	}
 
-	if configs.Authenticated(l.client.ClientProtocol()) {
+	if configs.Authenticated(l.clientProps.ClientProtocol()) {
 		return ok("%s accepts the login, and returns Metadata", where)
 	}
 	return ok("%s returns Metadata", where)
@@ -176,7 +176,7 @@ func (l clusterListener) metadata(ctx context.Context, addr string) (kafkaclient
 		return kafkaclient.Metadata{}, err
 	}
 
-	tlsConfig, login, err := kafkaconf.ClientSecurity(l.client, host)
+	tlsConfig, login, err := kafkaconf.ClientSecurity(l.clientProps, host)
 	if err != nil {
 		return kafkaclient.Metadata{}, err
 	}
@@ -186,7 +186,7 @@ func (l clusterListener) metadata(ctx context.Context, addr string) (kafkaclient
 	return kafkaclient.Client{ID: "lockstep-doctor", Addr: addr, TLS: tlsConfig, Login: login}.Metadata(ctx)
 }
 
-func misdirected(format string, args ...any) []Finding {
+func misdirectedFindings(format string, args ...any) []Finding {
 	return []Finding{{Severity: Warning, What: fmt.Sprintf(format, args...), Why: "clients that use this address may not reach that node",
 		Next: "correct that node's advertised_listeners, DNS, or the port forwarding"}}
 }

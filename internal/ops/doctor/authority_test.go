@@ -45,7 +45,7 @@ func TestSharedAuthorityInABundle(t *testing.T) {
 	}
 	own := write("own.pem", a)
 	examine := func(file string, others map[string]string) []Finding {
-		return runChecks(t.Context(), []Check{sharedAuthorityCheck(file, others)})
+		return runChecks(t.Context(), []Check{sharedCACheck(file, others)})
 	}
 	shared := map[string]string{"ssl.ca_file": write("other.pem", b), "raft.tls.ca_file": write("bundle.pem", b, a, c)}
 	has(t, examine(own, shared), Warning, "admin.tls.ca_file and raft.tls.ca_file share a CA")

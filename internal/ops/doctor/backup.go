@@ -12,7 +12,7 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// backupCheck reads the backup store and its newest restore point. Write access is reported by lockstep status.
+// backupCheck reads the backup store and its newest restore point. It does not test write access, which lockstep status reports.
 func backupCheck(cfg configs.Config) Check {
 	return Check{"backup", func(ctx context.Context) []Finding {
 		b := cfg.Backup
@@ -49,7 +49,7 @@ func storeFindings(ctx context.Context, a *archive.Archive, to string) []Finding
 	case err != nil:
 		return []Finding{{Severity: Error, What: err.Error(), Why: "nothing is backed up, and nothing can be restored", Next: "correct the settings under backup"}}
 	case len(l.Generations) == 0:
-		return ok("%s can be read, and has no points yet", to)
+		return ok("%s can be read, and has no restore points yet", to)
 	}
 	var newest archive.Point
 	for _, g := range l.Generations {
@@ -59,10 +59,10 @@ func storeFindings(ctx context.Context, a *archive.Archive, to string) []Finding
 	}
 	for _, err := range a.Objects(ctx, []archive.Point{newest}) {
 		if err != nil {
-			return []Finding{{Severity: Warning, What: err.Error(), Why: "this node could not restore the newest point", Next: "run lockstep backup verify"}}
+			return []Finding{{Severity: Warning, What: err.Error(), Why: "this node could not restore the newest restore point", Next: "run lockstep backup verify"}}
 		}
 	}
-	return ok("%s has a point of %s", to, archive.FormatTime(newest.Time()))
+	return ok("%s has a restore point from %s", to, archive.FormatTime(newest.Time()))
 }
 
 func sameDisk(a, b string) bool {

@@ -25,16 +25,16 @@ import (
 type RunningBroker struct {
 	Addr          string // --broker
 	CommandConfig string // --command-config
-	Name          string // the host name in its certificate; default: the host of Addr
+	TLSServerName string // the host name in the broker's certificate; by default the host of Addr
 
 	DryRun      bool                            // do not save the scan of the topics for the node
 	InContainer bool                            // the broker runs in a container that init has configured
-	WillCutOff  bool                            // --cut-off
-	CutOff      func(ctx context.Context) error // returns why lockstep cut-off would fail
+	WillCutOff  bool                            // --cut-off: lockstep cut-off will disconnect the clients before the broker stops
+	CheckCutOff func(ctx context.Context) error // returns why lockstep cut-off would fail
 }
 
-// Find returns the connection settings for that broker, or nil if no migration is pending.
-func (r RunningBroker) Find(ctx context.Context, cfg configs.Config) (*broker.Config, error) {
+// ConfigIfMigrationPending returns the connection settings for the running broker, or nil if no migration is pending.
+func (r RunningBroker) ConfigIfMigrationPending(ctx context.Context, cfg configs.Config) (*broker.Config, error) {
 	bc, _, err := r.ClientConfig(cfg)
 	if err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ func (r RunningBroker) ClientConfig(cfg configs.Config) (bc broker.Config, match
 		}
 	}
 	bc = broker.Config{BootstrapServer: addr, RequestTimeout: min(cfg.Broker.RequestTimeout, requestTimeout), Logger: hclog.NewNullLogger()}
-	if bc.TLS, bc.SASL, err = kafkaconf.ClientSecurity(props, cmp.Or(r.Name, name)); err != nil {
+	if bc.TLS, bc.SASL, err = kafkaconf.ClientSecurity(props, cmp.Or(r.TLSServerName, name)); err != nil {
 		return bc, false, fmt.Errorf("--command-config: %w", err)
 	}
 	matches = slices.ContainsFunc(cfg.Listeners, func(l configs.Listener) bool { return l.SecurityProtocol() == props.ClientProtocol() })
@@ -106,14 +106,14 @@ var errInterrupted = errors.New("interrupted while reading the topics: run docto
 // ExamineBeforeMigration runs doctor's checks while the broker is still on its old port, without its new listeners.
 func (r RunningBroker) ExamineBeforeMigration(ctx context.Context, cfg configs.Config, bc broker.Config,
 	w io.Writer) (found []Finding, err error) {
-	own := newBrokerClients(bc)
-	defer func() { err = errors.Join(err, own.close()) }()
-	if old := releaseFindings(ctx, own.CheckRelease); old != nil {
+	local := newBrokerClients(bc)
+	defer func() { err = errors.Join(err, local.close()) }()
+	if old := releaseFindings(ctx, local.CheckRelease); old != nil {
 		return old, nil
 	}
 	ports := map[string]string{"raft.listen": cfg.Raft.Listen, "admin.listen": cfg.Admin.Listen}
-	checks := append(machineChecks(cfg, own.Admin),
-		runningCheck(func(ctx context.Context) (*Running, error) { return askRunning(ctx, cfg.Admin) }, ports))
+	checks := append(machineChecks(cfg, local.Admin),
+		runningNodeCheck(func(ctx context.Context) (*NodeReport, error) { return askNodeReport(ctx, cfg.Admin) }, ports))
 	if cfg.Broker.AuthenticatesClients() {
 		_, err := node.SCRAMKeys(cfg)
 		checks = append(checks, keyFileCheck(cfg.SCRAM.KeyFile, cfg.DataDir, err))
@@ -125,9 +125,9 @@ func (r RunningBroker) ExamineBeforeMigration(ctx context.Context, cfg configs.C
 		file = new(prescanfile.Of(cfg))
 	}
 	var migration []Check
-	m := newMigration(cfg, own)
-	m.WillCutOff, m.CutOff, m.InContainer = r.WillCutOff, r.CutOff, r.InContainer
-	err = m.scanAndSave(ctx, bc, own, file, w)
+	m := newMigration(cfg, local)
+	m.WillCutOff, m.CheckCutOff, m.InContainer = r.WillCutOff, r.CheckCutOff, r.InContainer
+	err = m.scanAndSave(ctx, bc, local, file, w)
 	if ctx.Err() != nil {
 		return nil, errors.Join(errInterrupted, m.SaveErr)
 	}
@@ -136,16 +136,16 @@ func (r RunningBroker) ExamineBeforeMigration(ctx context.Context, cfg configs.C
 		head.Why, head.Next = "doctor cannot tell whether anything blocks the migration",
 			"if it needs TLS or a login, pass a super user's properties as --command-config; if it has another port, pass --broker"
 	} else {
-		m.Profile = examineInAdvance(ctx, cfg, bc, own.Admin)
-		migration = append(migrationChecks(m), ignoredCheck(ignoredCheckName, own.Admin), deadLettersCheck(own.Admin))
-		checks = append(checks, settingsAtRestart(own.Admin, int64(cfg.Raft.MaxEntryBytes)), profileCheck(m.Profile))
-		migration = append(migration, lostAPIsCheck(own.Offered))
+		m.Profile = examineInAdvance(ctx, cfg, bc, local.Admin)
+		migration = append(migrationChecks(m), ignoredConfigsCheck(ignoredCheckName, local.Admin), deadLettersCheck(local.Admin))
+		checks = append(checks, settingsAtRestartCheck(local.Admin, int64(cfg.Raft.MaxEntryBytes)), profileCheck(m.Profile))
+		migration = append(migration, lostAPIsCheck(local.Offered))
 		if cfg.Broker.AuthorizerHasACLs {
-			checks = append(checks, hostACLCheck(own.Admin, cfg.Broker, true))
+			checks = append(checks, hostACLCheck(local.Admin, cfg.Broker, true))
 		}
 	}
 	if cfg.Topics.Adopt != configs.AdoptAll {
-		found = append(found, Finding{Check: "topics.adopt", Severity: Error, What: "it is set to " + cfg.Topics.Adopt,
+		found = append(found, Finding{Check: "topics.adopt", Severity: Error, What: "topics.adopt is set to " + cfg.Topics.Adopt,
 			Why: "running clients would wait for lockstep adopt, and their producers could not continue", Next: "set topics.adopt to all"})
 	}
 	found = slices.Concat([]Finding{head}, found, runChecks(ctx, append(migration, checks...)))
@@ -155,10 +155,10 @@ func (r RunningBroker) ExamineBeforeMigration(ctx context.Context, cfg configs.C
 
 // newMigration returns a Migration without Topics. The caller scans them before it runs the checks, because a scan can take longer than a
 // check may.
-func newMigration(cfg configs.Config, own brokerClients) *Migration {
-	m := &Migration{Broker: own.Admin, ClusterID: cfg.Cluster.ID, MaxPartitions: fsm.MaxPartitions,
-		WriteSegments: cfg.Recovery.WriteSegments, MaxBatchBytes: int64(cfg.LargestBatch()), Transactions: cfg.Transactions.Enabled,
-		CopyRate: int64(cfg.Recovery.CopyBytesPerSecond), KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username,
+func newMigration(cfg configs.Config, local brokerClients) *Migration {
+	m := &Migration{Broker: local.Admin, ClusterID: cfg.Cluster.ID, MaxPartitions: fsm.MaxPartitions,
+		WriteSegments: cfg.Recovery.WriteSegments, MaxBatchBytes: int64(cfg.LargestBatch()), TransactionsEnabled: cfg.Transactions.Enabled,
+		CopyRate: int64(cfg.Recovery.CopyBytesPerSecond), HasKeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username,
 		HasPeers: len(cfg.Raft.Peers) > 1}
 	if file, exists := cfg.NewClusterFile(); !exists {
 		m.NewClusterFile = file
@@ -166,41 +166,41 @@ func newMigration(cfg configs.Config, own brokerClients) *Migration {
 	return m
 }
 
-// ExamineBroker runs the broker checks before a broker in Kubernetes is put behind a node. It skips the machine checks, because it
-// does not run on the node's machine. It does not report users, whose SCRAM passwords the migration sets again.
+// ExamineBroker runs the broker checks before a broker in Kubernetes is put behind a node. It skips the machine checks, because it does
+// not run on the node's machine. It does not report the given users, because the migration sets their SCRAM passwords again.
 func ExamineBroker(ctx context.Context, cfg configs.Config, bc broker.Config, users []string, w io.Writer) (found []Finding, err error) {
-	own := newBrokerClients(bc)
-	defer func() { err = errors.Join(err, own.close()) }()
-	if old := releaseFindings(ctx, own.CheckRelease); old != nil {
+	local := newBrokerClients(bc)
+	defer func() { err = errors.Join(err, local.close()) }()
+	if old := releaseFindings(ctx, local.CheckRelease); old != nil {
 		return old, nil
 	}
-	m := newMigration(cfg, own)
-	m.Profile = examineInAdvance(ctx, cfg, bc, own.Admin)
-	if err := m.scanAndSave(ctx, bc, own, nil, w); err != nil {
+	m := newMigration(cfg, local)
+	m.Profile = examineInAdvance(ctx, cfg, bc, local.Admin)
+	if err := m.scanAndSave(ctx, bc, local, nil, w); err != nil {
 		return nil, err
 	}
-	otherUsers := &Migration{Broker: withoutUsers{own.Admin, users}, KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username}
+	otherUsers := &Migration{Broker: userFilter{local.Admin, users}, HasKeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username}
 	checks := append(slices.DeleteFunc(migrationChecks(m), func(c Check) bool { return c.Name == "SCRAM users" }),
-		Check{"other SCRAM users", otherUsers.users},
+		Check{"other SCRAM users", otherUsers.checkUsers},
 		Check{"broker's settings", func(ctx context.Context) []Finding {
-			return brokerSettings(ctx, own.Admin, int64(cfg.Raft.MaxEntryBytes))
+			return settingFindings(ctx, local.Admin, int64(cfg.Raft.MaxEntryBytes))
 		}},
-		ignoredCheck(ignoredCheckName, own.Admin),
-		deadLettersCheck(own.Admin),
+		ignoredConfigsCheck(ignoredCheckName, local.Admin),
+		deadLettersCheck(local.Admin),
 		profileCheck(m.Profile))
 	if cfg.Broker.AuthorizerHasACLs {
-		checks = append(checks, hostACLCheck(own.Admin, cfg.Broker, true))
+		checks = append(checks, hostACLCheck(local.Admin, cfg.Broker, true))
 	}
 	return runChecks(ctx, checks), nil
 }
 
-// withoutUsers is a broker with some users left out of the findings.
-type withoutUsers struct {
+// userFilter is a broker whose Users method leaves out the named users.
+type userFilter struct {
 	*broker.Admin
 	names []string
 }
 
-func (b withoutUsers) Users(ctx context.Context) ([]kafkawire.User, error) {
+func (b userFilter) Users(ctx context.Context) ([]kafkawire.User, error) {
 	users, err := b.Admin.Users(ctx)
 	return slices.DeleteFunc(users, func(u kafkawire.User) bool { return slices.Contains(b.names, u.Name) }), err
 }

@@ -46,8 +46,8 @@ func below(limit int64) func(string) bool {
 	return func(v string) bool { n, err := strconv.ParseInt(v, 10, 64); return err == nil && n < limit }
 }
 
-// brokerRules returns the rules for the broker's settings. maxMessage is the largest batch that clients may send.
-func brokerRules(maxMessage int64) []settingRule {
+// brokerRules returns the rules for the broker's settings. maxBatch is the size in bytes of the largest batch that clients may send.
+func brokerRules(maxBatch int64) []settingRule {
 	set := func(line string) string { return "set " + line + " in the broker's configuration file and restart it" }
 	const allowInPolicy = "let the policy accept lockstep's user, or remove it from the broker's configuration file and restart the broker"
 	return []settingRule{
@@ -82,18 +82,18 @@ func brokerRules(maxMessage int64) []settingRule {
 			Why: "the broker sees every client at this node's address, so the limit counts all clients together, " +
 				"unless an override names that address",
 			Next: "remove it from the broker's configuration file and from its dynamic configs; limits.max_connections bounds this node's clients"}},
-		{"socket.request.max.bytes", below(maxMessage + 1<<20), Finding{Severity: Error,
+		{"socket.request.max.bytes", below(maxBatch + 1<<20), Finding{Severity: Error,
 			Why:  "the largest batch that this node accepts does not fit into a request to the broker",
 			Next: set("socket.request.max.bytes=104857600") + ", or lower raft.max_entry_bytes on all nodes"}},
-		{"socket.request.max.bytes", func(v string) bool { return !below(maxMessage+1<<20)(v) && below(31<<20)(v) }, Finding{Severity: Warning,
+		{"socket.request.max.bytes", func(v string) bool { return !below(maxBatch+1<<20)(v) && below(31<<20)(v) }, Finding{Severity: Warning,
 			Why:  "unless raft.max_entry_bytes is set, topics may have batches of 30 MiB, which this broker could not accept",
 			Next: set("socket.request.max.bytes=104857600")}},
 	}
 }
 
-// brokerChecks returns the checks of the broker. The node connects to it at bootstrap, as user if that is set. advertised are the
+// brokerChecks returns the checks of the broker. bootstrap is its address, and user is the node's login or empty. advertised are the
 // node's own client addresses.
-func brokerChecks(b Broker, bootstrap, user string, advertised []string, maxMessage int64) []Check {
+func brokerChecks(b Broker, bootstrap, user string, advertised []string, maxBatch int64) []Check {
 	return []Check{
 		{"broker", func(ctx context.Context) []Finding {
 			kind, err := b.Describe(ctx)
@@ -103,16 +103,16 @@ func brokerChecks(b Broker, bootstrap, user string, advertised []string, maxMess
 			}
 			return ok("%s responds at %s", kind, bootstrap)
 		}},
-		{"broker's settings", func(ctx context.Context) []Finding { return brokerSettings(ctx, b, maxMessage) }},
-		{"quotas", func(ctx context.Context) []Finding { return quotas(ctx, b, user) }},
-		{"bypassing the node", func(ctx context.Context) []Finding { return bypass(ctx, b, advertised) }},
+		{"broker's settings", func(ctx context.Context) []Finding { return settingFindings(ctx, b, maxBatch) }},
+		{"quotas", func(ctx context.Context) []Finding { return quotaFindings(ctx, b, user) }},
+		{"bypassing the node", func(ctx context.Context) []Finding { return bypassFindings(ctx, b, advertised) }},
 	}
 }
 
-func brokerSettings(ctx context.Context, b Broker, maxMessage int64) (out []Finding) {
+func settingFindings(ctx context.Context, b Broker, maxBatch int64) (out []Finding) {
 	nodes, err := b.Nodes(ctx)
 	if err != nil {
-		return unknown(startBroker, "the broker cannot be queried: %v", err)
+		return unknown(startBrokerAdvice, "the broker cannot be queried: %v", err)
 	}
 	if len(nodes) > 1 {
 		return []Finding{{Severity: Error, What: fmt.Sprintf("the broker belongs to a cluster of %d", len(nodes)),
@@ -120,12 +120,12 @@ func brokerSettings(ctx context.Context, b Broker, maxMessage int64) (out []Find
 			Next: "put every node in front of a broker of its own"}}
 	}
 	for id := range nodes {
-		have, err := b.Settings(ctx, id)
+		settings, err := b.Settings(ctx, id)
 		if err != nil {
 			return unknown("check them in the broker's configuration file", "the broker does not return its settings: %v", err)
 		}
-		for _, s := range brokerRules(maxMessage) {
-			if v, reported := have[s.name]; reported && s.isHarmful(v) {
+		for _, s := range brokerRules(maxBatch) {
+			if v, reported := settings[s.name]; reported && s.isHarmful(v) {
 				f := s.Finding
 				f.What, f.setting = fmt.Sprintf("%s is %s", s.name, v), s.name
 				out = append(out, f)
@@ -138,8 +138,8 @@ func brokerSettings(ctx context.Context, b Broker, maxMessage int64) (out []Find
 	return out
 }
 
-// quotas reports quotas that apply to the node's own connection, because they throttle the writes of all clients together.
-func quotas(ctx context.Context, b Broker, user string) (out []Finding) {
+// quotaFindings reports quotas that apply to the node's own connection, because they throttle the writes of all clients together.
+func quotaFindings(ctx context.Context, b Broker, user string) (out []Finding) {
 	found, err := b.OwnQuotas(ctx, user)
 	if err != nil {
 		return unknown("check them with kafka-configs --describe --entity-type users, and clients", "the broker does not return its quotas: %v", err)
@@ -155,17 +155,17 @@ func quotas(ctx context.Context, b Broker, user string) (out []Finding) {
 	return out
 }
 
-// bypass reports whether clients on other machines can write to the broker directly. Such records are not replicated, and the
+// bypassFindings reports whether clients on other machines can write to the broker directly. Such records are not replicated, and the
 // node then quarantines its replica.
-func bypass(ctx context.Context, b Broker, advertised []string) []Finding {
+func bypassFindings(ctx context.Context, b Broker, advertised []string) []Finding {
 	nodes, err := b.Nodes(ctx)
 	if err != nil {
-		return unknown(startBroker, "the broker cannot be queried: %v", err)
+		return unknown(startBrokerAdvice, "the broker cannot be queried: %v", err)
 	}
 	for _, addr := range nodes {
 		if slices.Contains(advertised, addr) {
 			return []Finding{{Severity: Error, What: "the broker advertises " + addr + ", which is where clients reach this node",
-				Why: "clients can reach only one of the two", Next: "give the broker's advertised.listeners another port, on loopback"}}
+				Why: "the broker and the node cannot share it", Next: "give the broker's advertised.listeners another port, on loopback"}}
 		}
 		// In the Compose files from lockstep init, this host name is on a private network that only the node shares.
 		if isLoopback(addr) || strings.HasPrefix(addr, container.BrokerHost+":") {

@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// installedBrokerFile is the file that lockstep init install writes for a new broker, beside the node's secrets.
+// installedBrokerFile is the file that lockstep init install writes for a new broker, in the directory of the node's secrets.
 const installedBrokerFile = "lockstep-kafka.properties"
 
 // markAdvisesLogDirs marks findings whose next step is to set broker.log_dirs.
@@ -32,7 +32,7 @@ func explainStoppedBroker(found []Finding, cfg configs.Config) []Finding {
 
 	for i, f := range found {
 		if f.advisesLogDirs {
-			found[i] = Finding{Check: f.Check, Severity: Unknown, What: "this check needs the broker", Next: startBroker}
+			found[i] = Finding{Check: f.Check, Severity: Unknown, What: "this check needs the broker", Next: startBrokerAdvice}
 		}
 	}
 

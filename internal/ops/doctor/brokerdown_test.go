@@ -23,7 +23,7 @@ func TestStoppedBrokerWithAnEmptyDisk(t *testing.T) {
 		}
 	}
 
-	noDirs := segmentState{allowed: true, noDirs: true}.findings()
+	noDirs := segmentState{isAllowed: true, lacksLogDirs: true}.findings()
 	has(t, explainStoppedBroker(noDirs, cfg), Warning, "are not found")
 
 	found := explainStoppedBroker([]Finding{{Check: "broker", Severity: Error}, noDirs[0]}, cfg)
@@ -38,7 +38,7 @@ func TestNodeWithoutItsPeers(t *testing.T) {
 	st := status.Cluster{NodeID: 1, Safety: &safety.Report{Tolerates: -1},
 		Findings: []finding.Finding{finding.New(finding.NoMajority, "the majority is lost")},
 		Nodes:    []status.Node{{ID: 1, Alive: true}, {ID: 2}, {ID: 3}}}
-	check := runningCheck(func(context.Context) (*Running, error) { return runningFromStatus(&st), nil }, nil)
+	check := runningNodeCheck(func(context.Context) (*NodeReport, error) { return reportFromStatus(&st), nil }, nil)
 	has(t, check.Run(t.Context()), Error, "the majority is lost")
 
 	st.Nodes[0].Problem = "its data_dir is new; run `lockstep members replace 1`"
@@ -46,5 +46,5 @@ func TestNodeWithoutItsPeers(t *testing.T) {
 	if found := check.Run(t.Context()); len(found) != 1 || !HasErrors(found) || !strings.Contains(found[0].Next, "lost-machine.md") {
 		t.Errorf("%+v", found)
 	}
-	has(t, findTopics(t, fakeBroker{}, &Topics{Rejected: true}, nil), Unknown, "without its data_dir")
+	has(t, findTopics(t, fakeBroker{}, &Topics{NodeIsRejected: true}, nil), Unknown, "without its data_dir")
 }

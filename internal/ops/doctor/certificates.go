@@ -20,14 +20,14 @@ func certificateCheck(name, file string) Check {
 	if strings.HasPrefix(name, "broker.") {
 		next = `renew it, as "Certificates expire" in docs/operating/certificates.md says`
 	}
-	return expiryCheck(name, file, next, tlsfiles.FirstToEnd)
+	return expiryCheck(name, file, next, tlsfiles.FirstToExpire)
 }
 
 // caCheck checks the expiry of the next CA to expire in a PEM file. ownFile is the node's own certificate, or empty.
 func caCheck(name, file, ownFile string) Check {
 	return expiryCheck(name, file, certwatch.NewCAStep, func(cas []*x509.Certificate) *x509.Certificate {
 		own, _ := tlsfiles.ReadCertificates(ownFile) // certificateCheck reports the error
-		return tlsfiles.NextCAToEnd(cas, own, time.Now())
+		return tlsfiles.NextCAToExpire(cas, own, time.Now())
 	})
 }
 
@@ -35,7 +35,7 @@ func expiryCheck(name, file, next string, pick func([]*x509.Certificate) *x509.C
 	return Check{"certificate of " + name, func(context.Context) []Finding {
 		certs, err := tlsfiles.ReadCertificates(file)
 		if err != nil {
-			return []Finding{{Severity: Error, What: err.Error(), Why: "the node does not start without it",
+			return []Finding{{Severity: Error, What: err.Error(), Why: "the node does not start without the certificate",
 				Next: "put a PEM certificate at that path, readable by the user who runs lockstep"}}
 		}
 		cert := pick(certs)
@@ -65,14 +65,14 @@ func certificateChecks(cfg configs.Config) (checks []Check) {
 		}
 	}
 	if ca := cfg.Admin.TLS.CAFile; ca != "" {
-		checks = append(checks, sharedAuthorityCheck(ca, map[string]string{"ssl.ca_file": cfg.SSL.CAFile, "raft.tls.ca_file": cfg.Raft.TLS.CAFile, "broker.ssl.ca_file": cfg.Broker.SSL.CAFile}))
+		checks = append(checks, sharedCACheck(ca, map[string]string{"ssl.ca_file": cfg.SSL.CAFile, "raft.tls.ca_file": cfg.Raft.TLS.CAFile, "broker.ssl.ca_file": cfg.Broker.SSL.CAFile}))
 	}
 	return checks
 }
 
-// sharedAuthorityCheck warns if the CA in file, which signs operators' certificates, is also used for other certificates. others
+// sharedCACheck warns if the CA in file, which signs operators' certificates, is also used for other certificates. others
 // maps configuration keys to the other CA files.
-func sharedAuthorityCheck(file string, others map[string]string) Check {
+func sharedCACheck(file string, others map[string]string) Check {
 	return Check{"authority of admin.tls", func(context.Context) []Finding {
 		own, err := tlsfiles.ReadCertificates(file)
 		if err != nil {

@@ -16,13 +16,13 @@ import (
 	"lockstep/internal/node"
 )
 
-func accessChecks(cfg configs.Config, l *topicLister) (checks []Check) {
+func accessChecks(cfg configs.Config, set *brokerSet) (checks []Check) {
 	b := cfg.Broker
 	if b.AuthorizerHasACLs {
-		checks = append(checks, hostACLCheck(l.own.Admin, b, false))
+		checks = append(checks, hostACLCheck(set.local.Admin, b, false))
 	}
 	if open := leastRestrictedListener(cfg); open != "" {
-		checks = append(checks, withAllowedClients(cfg, open, anonymousCheck(l.own.Admin, open, func(ctx context.Context) (broker.ConnAuth, error) {
+		checks = append(checks, withAllowedClients(cfg, open, anonymousCheck(set.local.Admin, open, func(ctx context.Context) (broker.ConnAuth, error) {
 			addr := cmp.Or(b.ClientServer, b.BootstrapServer)
 			tlsConfig, err := node.UpstreamTLS(b, addr)
 			if err != nil {
@@ -35,8 +35,8 @@ func accessChecks(cfg configs.Config, l *topicLister) (checks []Check) {
 		checks = append(checks, clientCertificateCheck(func(ctx context.Context) (broker.ConnAuth, error) { return probeWithCertificate(ctx, b) }))
 	}
 	if b.AuthenticatesClients() {
-		brokers := map[int32]UserLister{l.self: l.own.Admin}
-		for id, other := range l.others {
+		brokers := map[int32]UserLister{set.self: set.local.Admin}
+		for id, other := range set.others {
 			brokers[id] = other.Admin
 		}
 		_, err := node.SCRAMKeys(cfg)

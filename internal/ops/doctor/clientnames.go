@@ -21,8 +21,8 @@ const (
 	bootstrapPage = "docs/start/from-one-to-three.md#when-a-machine-is-down"
 )
 
-// clientNames checks the floating addresses (virtual IPs) and the bootstrap name, which let clients continue while a machine is down.
-type clientNames struct {
+// clientNameChecker checks the floating addresses (virtual IPs) and the bootstrap name, which let clients continue while a machine is down.
+type clientNameChecker struct {
 	cfg configs.Config
 
 	settings     func(context.Context) (map[string]string, error) // the broker's settings
@@ -32,54 +32,54 @@ type clientNames struct {
 	interfaceFor func(netip.Addr) (string, error)
 }
 
-func clientNameChecks(cfg configs.Config, own Broker) []Check {
-	c := clientNames{cfg: cfg, interfaceFor: floating.Interface, lookUp: net.DefaultResolver.LookupNetIP,
+func clientNameChecks(cfg configs.Config, local Broker) []Check {
+	c := clientNameChecker{cfg: cfg, interfaceFor: floating.InterfaceFor, lookUp: net.DefaultResolver.LookupNetIP,
 		dial:     (&net.Dialer{Timeout: dialTimeout}).DialContext,
-		settings: func(ctx context.Context) (map[string]string, error) { return singleBrokerSettings(ctx, own) },
+		settings: func(ctx context.Context) (map[string]string, error) { return singleBrokerSettings(ctx, local) },
 		status:   func(ctx context.Context) (status.Cluster, error) { return askStatus(ctx, cfg.Admin) }}
 	return c.checks()
 }
 
 func singleBrokerSettings(ctx context.Context, b Broker) (map[string]string, error) {
 	nodes, err := b.Nodes(ctx)
-	for id := range nodes { // brokerSettings reports an error if there are several
+	for id := range nodes { // settingFindings reports an error if there are several
 		return b.Settings(ctx, id)
 	}
 	return nil, cmp.Or(err, errors.New("it lists no broker"))
 }
 
-func (c clientNames) checks() (checks []Check) {
+func (c clientNameChecker) checks() (checks []Check) {
 	for _, a := range c.cfg.FloatingAddresses() {
-		checks = append(checks, Check{"floating " + a.Address.String(), func(ctx context.Context) []Finding { return c.floatingAddress(ctx, a) }})
+		checks = append(checks, Check{"floating " + a.Address.String(), func(ctx context.Context) []Finding { return c.checkFloatingAddress(ctx, a) }})
 	}
 	if checks != nil {
-		checks = append(checks, Check{"floating names", c.floatingNames})
+		checks = append(checks, Check{"floating names", c.checkFloatingNames})
 	}
 	if c.cfg.BootstrapName != "" {
-		checks = append(checks, Check{"bootstrap name", c.bootstrapName})
+		checks = append(checks, Check{"bootstrap name", c.checkBootstrapName})
 	}
 	if checks != nil {
-		checks = append(checks, Check{"broker's own names", c.quorumHostNames})
+		checks = append(checks, Check{"broker's own names", c.checkQuorumHosts})
 	}
 	return checks
 }
 
-// quorumHostNames checks that the broker does not reach its controller or ZooKeeper by a name that can move to another machine.
-func (c clientNames) quorumHostNames(ctx context.Context) []Finding {
+// checkQuorumHosts checks that the broker's name for its controller or ZooKeeper cannot move to another machine.
+func (c clientNameChecker) checkQuorumHosts(ctx context.Context) []Finding {
 	settings, err := c.settings(ctx)
 	if err != nil {
 		return unknown("if the broker does not start, check that its file has no floating or bootstrap name for its controller or ZooKeeper",
 			"the broker does not return its settings: %v", err)
 	}
 
-	// If raft.peers has IP addresses, an advertised name may be the machine's own name. The operator will probably advertise a new
-	// name instead of pointing this one at a floating address, so it gets only a warning below.
-	definite := c.cfg
+	// If raft.peers has IP addresses, an advertised name may be the machine's own name. The operator will then probably advertise a new
+	// name instead of pointing that name at a floating address, so it gets only a warning below.
+	certainCfg := c.cfg
 	if slices.ContainsFunc(c.cfg.Raft.Peers, c.isSelfByIP) {
-		definite.AdvertisedListeners = nil
+		certainCfg.AdvertisedListeners = nil
 	}
 
-	quorumHosts, moving := kafkaconf.Properties(settings).QuorumHosts(), definite.MovingHosts()
+	quorumHosts, moving := kafkaconf.Properties(settings).QuorumHosts(), certainCfg.MovingHosts()
 	for _, hosts := range quorumHosts {
 		for _, host := range hosts {
 			if slices.ContainsFunc(c.addressesOf(ctx, net.JoinHostPort(host, "0")), c.isFloating) {
@@ -104,17 +104,17 @@ func (c clientNames) quorumHostNames(ctx context.Context) []Finding {
 	return ok("the broker needs no floating or bootstrap name for its controller or ZooKeeper")
 }
 
-func (c clientNames) isSelfByIP(p configs.Peer) bool {
+func (c clientNameChecker) isSelfByIP(p configs.Peer) bool {
 	_, err := netip.ParseAddrPort(p.Address)
 	return p.ID == c.cfg.Node.ID && err == nil
 }
 
-func (c clientNames) isFloating(addr netip.Addr) bool {
+func (c clientNameChecker) isFloating(addr netip.Addr) bool {
 	return slices.ContainsFunc(c.cfg.FloatingAddresses(), func(a configs.FloatingAddress) bool { return a.Address == addr })
 }
 
 // addressesOf resolves the host of a host:port. It ignores errors, because other checks report them.
-func (c clientNames) addressesOf(ctx context.Context, hostPort string) []netip.Addr {
+func (c clientNameChecker) addressesOf(ctx context.Context, hostPort string) []netip.Addr {
 	host, _, _ := net.SplitHostPort(hostPort)
 	all, _ := c.lookUp(ctx, "ip", host)
 	for i := range all {
@@ -123,7 +123,7 @@ func (c clientNames) addressesOf(ctx context.Context, hostPort string) []netip.A
 	return all
 }
 
-func (c clientNames) floatingAddress(ctx context.Context, a configs.FloatingAddress) []Finding {
+func (c clientNameChecker) checkFloatingAddress(ctx context.Context, a configs.FloatingAddress) []Finding {
 	const choose = "choose an unused address of the subnet that the machines share; see " + floatingPage
 	for _, p := range c.cfg.Raft.Peers {
 		if slices.Contains(c.addressesOf(ctx, p.Address), a.Address) {
@@ -152,7 +152,7 @@ func (c clientNames) floatingAddress(ctx context.Context, a configs.FloatingAddr
 
 // dialFloating dials a floating address that another machine holds. A node opens its ports before it takes an address, so the connection
 // must succeed.
-func (c clientNames) dialFloating(ctx context.Context, a status.FloatingAddress) []Finding {
+func (c clientNameChecker) dialFloating(ctx context.Context, a status.FloatingAddress) []Finding {
 	if slices.Contains(a.HeldBy, c.cfg.Node.ID) {
 		return ok("%s; run doctor on another machine to test whether it is reachable", a)
 	}
@@ -172,9 +172,9 @@ func (c clientNames) dialFloating(ctx context.Context, a status.FloatingAddress)
 	return ok("%s, and is reachable: this subnet lets addresses move, unless the network has assigned this one to that machine", a)
 }
 
-// floatingNames checks that this node advertises its floating address, and that its certificate is also valid for the other nodes'
+// checkFloatingNames checks that this node advertises its floating address, and that its certificate is also valid for the other nodes'
 // names, whose addresses it may take over.
-func (c clientNames) floatingNames(ctx context.Context) (found []Finding) {
+func (c clientNameChecker) checkFloatingNames(ctx context.Context) (found []Finding) {
 	isOwn := func(addr netip.Addr) bool {
 		return slices.Contains(c.cfg.FloatingAddresses(), configs.FloatingAddress{Node: c.cfg.Node.ID, Address: addr})
 	}
@@ -206,7 +206,7 @@ func (c clientNames) floatingNames(ctx context.Context) (found []Finding) {
 }
 
 // checkCertName returns a finding if the listeners' certificate is not valid for host.
-func (c clientNames) checkCertName(host string, severity Severity, why string) []Finding {
+func (c clientNameChecker) checkCertName(host string, severity Severity, why string) []Finding {
 	certs, err := tlsfiles.ReadCertificates(c.cfg.SSL.CertFile)
 	if err != nil || certs[0].VerifyHostname(host) == nil { // certificateCheck reports the error
 		return nil
@@ -215,7 +215,7 @@ func (c clientNames) checkCertName(host string, severity Severity, why string) [
 		Next: "add that name, as lockstep init renew --help says"}}
 }
 
-func (c clientNames) bootstrapName(ctx context.Context) (found []Finding) {
+func (c clientNameChecker) checkBootstrapName(ctx context.Context) (found []Finding) {
 	name := c.cfg.BootstrapName
 	if slices.ContainsFunc(c.cfg.Listeners, configs.Listener.Encrypted) {
 		found = c.checkCertName(name, Error, "a client that reaches this node by that name fails, and tries no other node")
@@ -228,7 +228,7 @@ func (c clientNames) bootstrapName(ctx context.Context) (found []Finding) {
 	}
 
 	const change = "in DNS, point the name at every node with a broker, and at nothing else; see " + bootstrapPage
-	strays := slices.Clone(listed)
+	unknownAddrs := slices.Clone(listed)
 	for _, n := range st.Nodes {
 		own := c.addressesOf(ctx, n.Raft)
 		for _, advertised := range n.Kafka {
@@ -239,15 +239,15 @@ func (c clientNames) bootstrapName(ctx context.Context) (found []Finding) {
 		}
 
 		isOwn := func(addr netip.Addr) bool { return slices.Contains(own, addr) }
-		strays = slices.DeleteFunc(strays, isOwn)
+		unknownAddrs = slices.DeleteFunc(unknownAddrs, isOwn)
 		if !slices.ContainsFunc(listed, isOwn) {
 			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s resolves to %v, but not to node %d",
 				name, listed, n.ID),
-				Why: "an application that has only this name cannot start while those machines are down", Next: change})
+				Why: "an application that has only this name cannot start while the machines at those addresses are down", Next: change})
 		}
 	}
-	if len(strays) > 0 {
-		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s resolves to %v, where no node with a broker is known", name, strays),
+	if len(unknownAddrs) > 0 {
+		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s resolves to %v, where no node with a broker is known", name, unknownAddrs),
 			Why: "clients that try such an address first start late, or reach another cluster", Next: change})
 	}
 

@@ -18,8 +18,8 @@ import (
 )
 
 // newClientNames returns the checks of node 1 of two. hosts maps each name to its addresses, separated by spaces.
-func newClientNames(t *testing.T, hosts map[string]string, certified ...string) *clientNames {
-	c := &clientNames{interfaceFor: func(netip.Addr) (string, error) { return "eth0", nil }}
+func newClientNames(t *testing.T, hosts map[string]string, certified ...string) *clientNameChecker {
+	c := &clientNameChecker{interfaceFor: func(netip.Addr) (string, error) { return "eth0", nil }}
 	c.cfg.Node.ID = 1
 	c.cfg.Raft.Peers = []configs.Peer{{ID: 1, Address: "m1:7400"}, {ID: 2, Address: "m2:7400"}}
 	c.cfg.Listeners = []configs.Listener{{Name: "SSL", Port: 9093}}
@@ -101,19 +101,19 @@ func TestBrokerNeedsNoNameThatMoves(t *testing.T) {
 	has(t, find("m1"), OK, "the broker needs no floating or bootstrap name")
 
 	c.settings = func(context.Context) (map[string]string, error) { return nil, syscall.ECONNREFUSED }
-	has(t, c.quorumHostNames(t.Context()), Unknown, "does not return its settings")
+	has(t, c.checkQuorumHosts(t.Context()), Unknown, "does not return its settings")
 }
 
 func TestBootstrapName(t *testing.T) {
 	hosts := map[string]string{"m1": "192.0.2.1", "m2": "192.0.2.2", "witness": "192.0.2.3", "all": "192.0.2.2 192.0.2.1"}
 	c := newClientNames(t, hosts, "k1", "all")
 	c.cfg.BootstrapName = "all"
-	has(t, c.bootstrapName(t.Context()), OK, "every node with a broker")
+	has(t, c.checkBootstrapName(t.Context()), OK, "every node with a broker")
 
 	hosts["all"] = "192.0.2.1 192.0.2.3"
-	has(t, c.bootstrapName(t.Context()), Warning, "not to node 2")
-	has(t, c.bootstrapName(t.Context()), Warning, "[192.0.2.3], where no node")
+	has(t, c.checkBootstrapName(t.Context()), Warning, "not to node 2")
+	has(t, c.checkBootstrapName(t.Context()), Warning, "[192.0.2.3], where no node")
 
 	c.cfg.BootstrapName = "other"
-	has(t, c.bootstrapName(t.Context()), Error, "is not valid for other")
+	has(t, c.checkBootstrapName(t.Context()), Error, "is not valid for other")
 }

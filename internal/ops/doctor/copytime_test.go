@@ -17,7 +17,7 @@ func TestTimeToCopySaysWhatItAssumes(t *testing.T) {
 		"about 4.4 h as segment files, or 4.4 h by Produce, at 32": {Topics: []ScannedTopic{{Bytes: 500 << 30}}, CopyRate: 32 << 20},
 		"is not known, because topic a was not":                    {Topics: []ScannedTopic{{Name: "a", Err: errors.New("denied")}}},
 	} {
-		has(t, m.copyTime(), OK, want)
+		has(t, m.checkCopyTime(), OK, want)
 	}
 }
 
@@ -31,11 +31,11 @@ func TestSegmentFindings(t *testing.T) {
 		{segmentState{}, OK, "says how to allow them"},
 		{segmentState{work: young}, OK, young.BothWays(0)},
 		{segmentState{work: old}, Warning, "recovery.write_segments is off"},
-		{segmentState{allowed: true, work: old}, OK, "the node tests at run time"},
-		{segmentState{allowed: true, noDirs: true}, Warning, "are not found"},
-		{segmentState{allowed: true, running: &monitor.SegmentsReport{}}, Warning, "the node runs with false"},
-		{segmentState{allowed: true, running: &monitor.SegmentsReport{Enabled: true, Reason: "read-only"}}, Warning, "by Produce: read-only"},
-		{segmentState{allowed: true, running: &monitor.SegmentsReport{Enabled: true, Usable: true}}, OK, "writes new replicas as segment files"},
+		{segmentState{isAllowed: true, work: old}, OK, "the node tests at run time"},
+		{segmentState{isAllowed: true, lacksLogDirs: true}, Warning, "are not found"},
+		{segmentState{isAllowed: true, nodeReport: &monitor.SegmentsReport{}}, Warning, "the node runs with false"},
+		{segmentState{isAllowed: true, nodeReport: &monitor.SegmentsReport{Enabled: true, Reason: "read-only"}}, Warning, "by Produce: read-only"},
+		{segmentState{isAllowed: true, nodeReport: &monitor.SegmentsReport{Enabled: true, Usable: true}}, OK, "writes new replicas as segment files"},
 	} {
 		has(t, tc.facts.findings(), tc.severity, tc.says)
 	}

@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/cluster/diskspace"
 )
 
-// diskGuardCheck checks that the node can monitor its broker's free disk space, and reports the reserve of each disk.
+// diskGuardCheck checks that the node can monitor its broker's free disk space, and reports how much space each disk keeps in reserve.
 func diskGuardCheck(cfg configs.Config, disks func(context.Context) ([]broker.Disk, error)) Check {
 	return Check{"disk.reserve", func(ctx context.Context) []Finding {
 		const why = "disks of equal size fill up at the same moment, and all brokers crash"
@@ -41,9 +41,9 @@ func diskGuardCheck(cfg configs.Config, disks func(context.Context) ([]broker.Di
 }
 
 func reserveFindings(cfg configs.Config, disks []broker.Disk) (found []Finding) {
-	var kept []string
+	var reserves []string
 	checkReserve := func(name string, free, reserve int64) {
-		kept = append(kept, fmt.Sprintf("%d MiB of %s", reserve>>20, name))
+		reserves = append(reserves, fmt.Sprintf("%d MiB of %s", reserve>>20, name))
 		if free < reserve {
 			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s has %d MiB free, and its reserve is %d MiB", name, free>>20, reserve>>20),
 				Why: "producers are refused while half of the nodes are below their reserve", Next: "free or add space, or lower disk.reserve"})
@@ -63,7 +63,7 @@ func reserveFindings(cfg configs.Config, disks []broker.Disk) (found []Finding) 
 		checkReserve("the disk of data_dir", own.Free, cfg.Disk.DataDirReserveOf(own.Total))
 	}
 	if found == nil {
-		return ok("%s stay free", strings.Join(slices.Compact(kept), " and "))
+		return ok("%s stay free", strings.Join(slices.Compact(reserves), " and "))
 	}
 	return slices.Compact(found)
 }

@@ -1,10 +1,11 @@
-// Package doctor checks a node's machine, broker and network, before the node starts and while it runs. Each finding says what is
-// wrong, why it matters and what to do. Doctor changes nothing, except that it tests a new broker with scratch topics. Before a
-// migration it also scans the broker's topics and saves the result, so that the node has less to read while clients wait.
+// Package doctor checks a node's machine, broker and network, before the node starts and while it runs. Each finding says what is wrong,
+// why it matters and what to do. Doctor changes nothing, except that it tests a new broker with scratch topics. Before a migration it also
+// scans the broker's topics and saves the result, so that the node has less to read while clients wait. A migration puts a running single
+// broker behind a node, which then adopts the broker's topics: it makes them topics of the cluster.
 //
-// A later scan continues at each partition's last known batch, or below it if an unclean stop has truncated the log. It starts again
-// from the beginning if a topic was recreated, if compaction was turned on or off, or if a killed broker has forgotten a deletion of
-// records. It may also do so if compaction removed the last known batch, and the broker has no topic ids or rising leader epochs.
+// A later scan continues at each partition's last known batch, or below it if an unclean stop has truncated the log. It starts again from
+// the beginning if a topic was recreated, if compaction was turned on or off, or if a killed broker has forgotten a deletion of records.
+// It may also start again if compaction removed the last known batch, and the broker has neither topic ids nor rising leader epochs.
 package doctor
 
 import (
@@ -55,7 +56,7 @@ type Check struct {
 // checkTimeout is the timeout of each check. All checks run concurrently.
 const checkTimeout = 10 * time.Second
 
-const startBroker = "start the broker, then run doctor again"
+const startBrokerAdvice = "start the broker, then run doctor again"
 
 // runChecks returns the findings in the order of the checks. A check that times out yields Unknown.
 func runChecks(ctx context.Context, checks []Check) []Finding {

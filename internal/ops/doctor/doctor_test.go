@@ -147,34 +147,34 @@ func TestNetwork(t *testing.T) {
 	has(t, found, Warning, closed)
 	has(t, found, Error, "no-such-host.invalid")
 
-	running := func(st *Running, err error, ports map[string]string) []Finding {
-		return runChecks(t.Context(), []Check{runningCheck(func(context.Context) (*Running, error) { return st, err }, ports)})
+	running := func(st *NodeReport, err error, ports map[string]string) []Finding {
+		return runChecks(t.Context(), []Check{runningNodeCheck(func(context.Context) (*NodeReport, error) { return st, err }, ports)})
 	}
 	has(t, running(nil, syscall.ECONNREFUSED, map[string]string{"raft.listen": closed}), OK, "does not run")
 	has(t, running(nil, syscall.ECONNREFUSED, map[string]string{"raft.listen": taken}), Error, "raft.listen")
 	has(t, running(nil, errors.New("odd"), nil), Unknown, "odd")
-	has(t, running(&Running{Findings: []finding.Finding{finding.New(finding.NoLeader, "group 1 has no leader")}}, nil, nil), Error, "group 1 has no leader")
-	has(t, running(&Running{Versions: map[int32]string{1: "a", 2: "b"}}, nil, nil), Warning, "2 versions")
-	has(t, running(&Running{Versions: map[int32]string{1: "a", 2: "a"}}, nil, nil), OK, "healthy")
-	has(t, running(&Running{ReachError: "404"}, nil, nil), Unknown, "404")
+	has(t, running(&NodeReport{Findings: []finding.Finding{finding.New(finding.NoLeader, "group 1 has no leader")}}, nil, nil), Error, "group 1 has no leader")
+	has(t, running(&NodeReport{Versions: map[int32]string{1: "a", 2: "b"}}, nil, nil), Warning, "2 versions")
+	has(t, running(&NodeReport{Versions: map[int32]string{1: "a", 2: "a"}}, nil, nil), OK, "healthy")
+	has(t, running(&NodeReport{ReachError: "404"}, nil, nil), Unknown, "404")
 }
 
 func TestPeers(t *testing.T) {
 	t.Parallel()
 	peers := func(v monitor.PeerReach) []Finding {
-		return runChecks(t.Context(), []Check{runningCheck(func(context.Context) (*Running, error) {
-			return &Running{Nodes: []status.Node{{ID: 1, Kafka: map[string]string{"APPS": "here:9092"}}},
-				Peers: map[int32]monitor.PeerReach{2: v, 3: {Dialed: map[string]string{"here:9092": ""}}}}, nil
+		return runChecks(t.Context(), []Check{runningNodeCheck(func(context.Context) (*NodeReport, error) {
+			return &NodeReport{Nodes: []status.Node{{ID: 1, Kafka: map[string]string{"APPS": "here:9092"}}},
+				PeerViews: map[int32]monitor.PeerReach{2: v, 3: {DialErrors: map[string]string{"here:9092": ""}}}}, nil
 		}, nil)})
 	}
-	has(t, peers(monitor.PeerReach{Dialed: map[string]string{"here:9092": ""}, Clock: 20 * time.Millisecond}), OK, "2 other nodes reach")
-	has(t, peers(monitor.PeerReach{Dialed: map[string]string{"here:9092": "connection refused"}}), Warning, "node 2 does not reach here:9092")
-	has(t, peers(monitor.PeerReach{Dialed: map[string]string{"here:7400": "connection refused"}}), Error, "node 2 does not reach here:7400")
-	has(t, peers(monitor.PeerReach{Dialed: map[string]string{"127.0.0.1:9092": "connection refused"}}), Warning, "node 2 does not reach 127.0.0.1:9092")
-	has(t, peers(monitor.PeerReach{Clock: -3 * time.Second}), Warning, "the clock of node 2 is -3s off")
+	has(t, peers(monitor.PeerReach{DialErrors: map[string]string{"here:9092": ""}, ClockOffset: 20 * time.Millisecond}), OK, "2 other nodes reach")
+	has(t, peers(monitor.PeerReach{DialErrors: map[string]string{"here:9092": "connection refused"}}), Warning, "node 2 does not reach here:9092")
+	has(t, peers(monitor.PeerReach{DialErrors: map[string]string{"here:7400": "connection refused"}}), Error, "node 2 does not reach here:7400")
+	has(t, peers(monitor.PeerReach{DialErrors: map[string]string{"127.0.0.1:9092": "connection refused"}}), Warning, "node 2 does not reach 127.0.0.1:9092")
+	has(t, peers(monitor.PeerReach{ClockOffset: -3 * time.Second}), Warning, "the clock of node 2 is -3s off")
 	has(t, peers(monitor.PeerReach{Error: "no such method"}), Unknown, "no such method")
 	// The round trip may explain the whole difference between the clocks.
-	has(t, peers(monitor.PeerReach{Clock: 3 * time.Second, Within: 3 * time.Second}), OK, "healthy")
+	has(t, peers(monitor.PeerReach{ClockOffset: 3 * time.Second, Uncertainty: 3 * time.Second}), OK, "healthy")
 }
 
 // Doctor does not wait for a check that hangs and ignores its context.

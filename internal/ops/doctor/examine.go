@@ -36,24 +36,24 @@ func Examine(ctx context.Context, cfg configs.Config, others []string, commandCo
 	}
 	bc := broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: tlsConfig, SASL: user,
 		RequestTimeout: min(cfg.Broker.RequestTimeout, requestTimeout), Logger: hclog.NewNullLogger()}
-	l := &topicLister{self: cfg.Node.ID, peers: len(cfg.Raft.Peers) - 1, admin: cfg.Admin, firstStart: neverStarted(cfg.DataDir), own: newBrokerClients(bc)}
-	if l.others, err = otherBrokers(others, cfg.Node.ID, cfg.Broker, bc); err != nil {
+	set := &brokerSet{self: cfg.Node.ID, peerCount: len(cfg.Raft.Peers) - 1, admin: cfg.Admin, firstStart: neverStarted(cfg.DataDir), local: newBrokerClients(bc)}
+	if set.others, err = otherBrokers(others, cfg.Node.ID, cfg.Broker, bc); err != nil {
 		return nil, err
 	}
-	checks := append(nodeChecks(cfg, l), ownProfileCheck(cfg, bc, l.own.Admin), segmentsCheck(cfg, l.own), loadedFilesCheck(cfg, l.own.Admin))
-	checks = append(checks, Check{"broker's release", func(ctx context.Context) []Finding { return releaseFindings(ctx, l.own.CheckRelease) }})
-	checks = append(checks, ignoredCheck(ignoredCheckName, l.own.Admin), leaderEpochsCheck(cfg.Admin))
+	checks := append(nodeChecks(cfg, set), ownProfileCheck(cfg, bc, set.local.Admin), segmentsCheck(cfg, set.local), loadedFilesCheck(cfg, set.local.Admin))
+	checks = append(checks, Check{"broker's release", func(ctx context.Context) []Finding { return releaseFindings(ctx, set.local.CheckRelease) }})
+	checks = append(checks, ignoredConfigsCheck(ignoredCheckName, set.local.Admin), leaderEpochsCheck(cfg.Admin))
 	if migrationPending(cfg) {
-		checks = append(checks, lostAPIsCheck(l.own.Offered))
+		checks = append(checks, lostAPIsCheck(set.local.Offered))
 	}
-	for _, id := range slices.Sorted(maps.Keys(l.others)) {
-		checks = append(checks, ignoredCheck(ignoredCheckName+" at "+nodeName(id), l.others[id].Admin))
+	for _, id := range slices.Sorted(maps.Keys(set.others)) {
+		checks = append(checks, ignoredConfigsCheck(ignoredCheckName+" at "+nodeName(id), set.others[id].Admin))
 	}
 	checks = append(checks, applicationCheck(cfg, commandConfig, func(ctx context.Context) (status.Cluster, error) { return askStatus(ctx, cfg.Admin) }))
 
 	found := explainStoppedBroker(runChecks(ctx, checks), cfg)
-	err = l.own.close()
-	for _, b := range l.others {
+	err = set.local.close()
+	for _, b := range set.others {
 		err = errors.Join(err, b.close())
 	}
 	if err != nil {
@@ -62,7 +62,7 @@ func Examine(ctx context.Context, cfg configs.Config, others []string, commandCo
 	return found, nil
 }
 
-func nodeChecks(cfg configs.Config, l *topicLister) []Check {
+func nodeChecks(cfg configs.Config, set *brokerSet) []Check {
 	ports := map[string]string{"raft.listen": cfg.Raft.Listen, "admin.listen": cfg.Admin.Listen}
 	for _, l := range cfg.Listeners {
 		ports["listeners "+l.Name] = l.Address()
@@ -71,26 +71,26 @@ func nodeChecks(cfg configs.Config, l *topicLister) []Check {
 	if configs.Authenticated(cfg.Broker.SecurityProtocol) {
 		user = cfg.Broker.SASL.Username
 	}
-	checks := brokerChecks(l.own.Admin, cfg.Broker.BootstrapServer, user, advertisedAddresses(cfg), int64(cfg.Raft.MaxEntryBytes))
-	checks = append(checks, sameSettingsCheck(l.differences))
-	checks = append(checks, topicChecks(l.own.Admin, l.list, int64(cfg.Raft.MaxEntryBytes))...)
-	checks = append(checks, machineChecks(cfg, l.own.Admin)...)
+	checks := brokerChecks(set.local.Admin, cfg.Broker.BootstrapServer, user, advertisedAddresses(cfg), int64(cfg.Raft.MaxEntryBytes))
+	checks = append(checks, sameSettingsCheck(set.differences))
+	checks = append(checks, topicChecks(set.local.Admin, set.listTopics, int64(cfg.Raft.MaxEntryBytes))...)
+	checks = append(checks, machineChecks(cfg, set.local.Admin)...)
 	checks = append(checks, secondClusterCheck(cfg))
-	checks = append(checks, accessChecks(cfg, l)...)
+	checks = append(checks, accessChecks(cfg, set)...)
 	if cfg.Admin.ReadableToken() {
 		checks = append(checks, readableTokenCheck(cfg.Admin.Listen))
 	}
-	return append(checks, runningCheck(func(ctx context.Context) (*Running, error) { return askRunning(ctx, cfg.Admin) }, ports))
+	return append(checks, runningNodeCheck(func(ctx context.Context) (*NodeReport, error) { return askNodeReport(ctx, cfg.Admin) }, ports))
 }
 
 // machineChecks returns the checks that work both before and after the broker has moved to its new port.
-func machineChecks(cfg configs.Config, own *broker.Admin) []Check {
+func machineChecks(cfg configs.Config, local *broker.Admin) []Check {
 	checks := []Check{noticeCheck(cfg.Notices(os.Environ())), ownNameCheck(whereis.This(), cfg)}
 	checks = append(checks, diskChecks(cfg.DataDir, cfg.Broker.LogDirs, cfg.Raft.Log.StoreTimeout, int64(cfg.Raft.Log.LogLimitBytes))...)
-	checks = append(checks, ownFlushCheck(cfg.Broker, own), diskGuardCheck(cfg, own.Disks), backupCheck(cfg))
+	checks = append(checks, ownFlushCheck(cfg.Broker, local), diskGuardCheck(cfg, local.Disks), backupCheck(cfg))
 	checks = append(checks, limitChecks(cfg)...)
 	checks = append(checks, addressChecks(addressesToResolve(cfg), otherPeers(cfg))...)
-	checks = append(checks, clientNameChecks(cfg, own)...)
+	checks = append(checks, clientNameChecks(cfg, local)...)
 	return append(checks, certificateChecks(cfg)...)
 }
 
@@ -119,12 +119,12 @@ func otherPeers(cfg configs.Config) (peers []Peer) {
 	return peers
 }
 
-func ownFlushCheck(cfg configs.Broker, own *broker.Admin) Check {
-	after := cmp.Or(cfg.TrustAfter, brokerdisk.TrustAfter())
-	return flushCheck(func(ctx context.Context) bool { return len(cfg.LogDirs) > 0 || brokerdisk.HasLogDirs(ctx, own) }, after, brokerdisk.KernelWriteBack())
+func ownFlushCheck(cfg configs.Broker, local *broker.Admin) Check {
+	trustAfter := cmp.Or(cfg.TrustAfter, brokerdisk.TrustAfter())
+	return flushCheck(func(ctx context.Context) bool { return len(cfg.LogDirs) > 0 || brokerdisk.HasLogDirs(ctx, local) }, trustAfter, brokerdisk.KernelWriteBack())
 }
 
-// askStatus returns the running node's status. Unlike askRunning, it does not wait for the other nodes to dial this one.
+// askStatus returns the running node's status. Unlike askNodeReport, it does not wait for the other nodes to dial this one.
 func askStatus(ctx context.Context, cfg configs.Admin) (status.Cluster, error) {
 	client, err := admin.OwnClient(cfg)
 	if err != nil {
@@ -136,8 +136,8 @@ func askStatus(ctx context.Context, cfg configs.Admin) (status.Cluster, error) {
 	return st, err
 }
 
-// askRunning returns the running node's status, and whether the other nodes can reach it.
-func askRunning(ctx context.Context, cfg configs.Admin) (*Running, error) {
+// askNodeReport returns the running node's status, and whether the other nodes can reach it.
+func askNodeReport(ctx context.Context, cfg configs.Admin) (*NodeReport, error) {
 	client, err := admin.OwnClient(cfg)
 	if err != nil {
 		return nil, err
@@ -151,21 +151,21 @@ func askRunning(ctx context.Context, cfg configs.Admin) (*Running, error) {
 		return nil, err
 	}
 
-	out := runningFromStatus(&st)
-	if out.Peers, err = client.Reach(ctx, cfg.Listen); err != nil {
+	out := reportFromStatus(&st)
+	if out.PeerViews, err = client.Reach(ctx, cfg.Listen); err != nil {
 		out.ReachError = err.Error()
 	}
 	return out, nil
 }
 
-func runningFromStatus(st *status.Cluster) *Running {
-	out := &Running{Findings: st.Shown(), Nodes: st.Nodes, Versions: make(map[int32]string)}
+func reportFromStatus(st *status.Cluster) *NodeReport {
+	out := &NodeReport{Findings: st.Shown(), Nodes: st.Nodes, Versions: make(map[int32]string)}
 	for _, n := range st.Nodes {
 		if n.Alive {
 			out.Versions[n.ID] = n.Version
 		}
 		if n.ID == st.NodeID && n.MustBeReplaced() {
-			out.Rejected = n.Problem
+			out.RejectionReason = n.Problem
 		}
 	}
 	return out

@@ -21,7 +21,7 @@ func flushCheck(canFlush func(ctx context.Context) bool, trustAfter, writeBack t
 		case trustAfter > 2*time.Minute:
 			return []Finding{{Severity: Warning, What: fmt.Sprintf("the node waits %s until the broker's files count as durable, "+
 				"because the kernel writes late (vm.dirty_expire_centisecs)", trustAfter),
-				Why:  "the Raft log keeps all records of that time, and slows producers down when it is full",
+				Why:  "the Raft log keeps all records until then, and slows producers down when it is full",
 				Next: next, advisesLogDirs: true}}
 		}
 		return ok("the broker's files count as written after %s", trustAfter)

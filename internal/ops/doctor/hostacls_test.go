@@ -48,5 +48,5 @@ func TestDeniedHostBehindTheRelay(t *testing.T) {
 func TestLimitForEachAddressCountsAllClients(t *testing.T) {
 	b := fakeBroker{nodes: map[int32]string{1: "127.0.0.1:19092"}, settings: map[string]string{"max.connections.per.ip": "100"}}
 	has(t, b.find(t), Warning, "max.connections.per.ip is 100")
-	has(t, runChecks(t.Context(), []Check{settingsAtRestart(b, 8<<20)}), OK, "once the settings of lockstep init are applied")
+	has(t, runChecks(t.Context(), []Check{settingsAtRestartCheck(b, 8<<20)}), OK, "once the settings of lockstep init are applied")
 }

@@ -10,8 +10,8 @@ import (
 
 const ignoredCheckName = "configs in use"
 
-// ignoredCheck reports broker, group and topic configs that Lockstep ignores, and a broker release that has not been tested.
-func ignoredCheck(name string, b *broker.Admin) Check {
+// ignoredConfigsCheck reports broker, group and topic configs that Lockstep ignores, and a broker release that has not been tested.
+func ignoredConfigsCheck(name string, b *broker.Admin) Check {
 	return Check{name, func(ctx context.Context) (out []Finding) {
 		infos, listErr := b.Topics(ctx)
 		var names []string

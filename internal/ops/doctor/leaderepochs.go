@@ -14,7 +14,7 @@ func leaderEpochsCheck(cfg configs.Admin) Check {
 	return Check{"leader epochs", func(ctx context.Context) []Finding {
 		st, err := askStatus(ctx, cfg)
 		if err != nil {
-			return nil // another check says that the node does not run
+			return nil // runningNodeCheck reports that the node does not run
 		}
 		return leaderEpochFindings(&st)
 	}}

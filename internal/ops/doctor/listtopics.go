@@ -19,13 +19,13 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 )
 
-// topicLister finds the topics that brokers had before Lockstep. It asks the node, or the brokers if the node is down.
-type topicLister struct {
+// brokerSet compares the topics and settings of the nodes' brokers. It asks the node, or the brokers themselves if the node is down.
+type brokerSet struct {
 	self       int32
-	peers      int // number of other nodes
+	peerCount  int
 	admin      configs.Admin
 	firstStart bool // the node was never started
-	own        brokerClients
+	local      brokerClients
 	others     map[int32]brokerClients
 }
 
@@ -48,7 +48,7 @@ func neverStarted(dataDir string) bool {
 }
 
 // otherBrokers parses --brokers 2=HOST:PORT,3=HOST:PORT.
-func otherBrokers(args []string, self int32, own configs.Broker, cfg broker.Config) (map[int32]brokerClients, error) {
+func otherBrokers(args []string, self int32, local configs.Broker, cfg broker.Config) (map[int32]brokerClients, error) {
 	out := make(map[int32]brokerClients)
 	for _, arg := range args {
 		id, addr, ok := strings.Cut(arg, "=")
@@ -57,7 +57,7 @@ func otherBrokers(args []string, self int32, own configs.Broker, cfg broker.Conf
 			return nil, fmt.Errorf("--brokers %q: name another node and its broker, as in 2=HOST:PORT", arg)
 		}
 		if cfg.BootstrapServer = addr; cfg.TLS != nil {
-			if cfg.TLS, err = node.BrokerTLS(own.SSL, addr); err != nil {
+			if cfg.TLS, err = node.BrokerTLS(local.SSL, addr); err != nil {
 				return nil, err
 			}
 		}
@@ -66,36 +66,36 @@ func otherBrokers(args []string, self int32, own configs.Broker, cfg broker.Conf
 	return out, nil
 }
 
-func (l *topicLister) list(ctx context.Context) (*Topics, error) {
-	client, err := admin.OwnClient(l.admin)
+func (set *brokerSet) listTopics(ctx context.Context) (*Topics, error) {
+	client, err := admin.OwnClient(set.admin)
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
 
-	if self := runningNode(ctx, l.admin); self.MustBeReplaced() {
-		return &Topics{Rejected: true}, nil
+	if self := runningNode(ctx, set.admin); self.MustBeReplaced() {
+		return &Topics{NodeIsRejected: true}, nil
 	}
 
-	report, err := client.Foreign(ctx, l.admin.Listen)
+	report, err := client.Foreign(ctx, set.admin.Listen)
 	switch {
 	case err == nil:
-		return l.running(ctx, report)
+		return set.topicsFromReport(ctx, report)
 	case !errors.Is(err, syscall.ECONNREFUSED):
 		return nil, err
 	}
-	mine, err := foreigntopics.AllTopics(ctx, l.own)
+	localTopics, err := foreigntopics.AllTopics(ctx, set.local)
 	if err != nil {
 		return nil, err
 	}
-	if !l.firstStart {
-		return &Topics{Unclassified: len(mine)}, nil
+	if !set.firstStart {
+		return &Topics{UnclassifiedCount: len(localTopics)}, nil
 	}
-	byNode := map[int32][]foreigntopics.ForeignTopic{l.self: mine}
+	byNode := map[int32][]foreigntopics.ForeignTopic{set.self: localTopics}
 	unreachable := make(map[int32]string)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for id, b := range l.others {
+	for id, b := range set.others {
 		wg.Go(func() {
 			topics, err := foreigntopics.AllTopics(ctx, b)
 			mu.Lock()
@@ -109,26 +109,26 @@ func (l *topicLister) list(ctx context.Context) (*Topics, error) {
 	}
 	wg.Wait()
 	out := topicsOf(adopt.CompareForeign(byNode), unreachable)
-	out.OnlyLocal = len(l.others) == 0 && l.peers > 0
+	out.AskedOnlyLocal = len(set.others) == 0 && set.peerCount > 0
 	return out, nil
 }
 
-// running converts a running node's report, and adds the Lockstep-managed topics on its broker.
-func (l *topicLister) running(ctx context.Context, report *adopt.ForeignReport) (*Topics, error) {
+// topicsFromReport converts a running node's report, and adds the topics that Lockstep manages on the local broker.
+func (set *brokerSet) topicsFromReport(ctx context.Context, report *adopt.ForeignReport) (*Topics, error) {
 	out := topicsOf(report.Topics, report.Silent)
-	infos, err := l.own.Topics(ctx)
+	infos, err := set.local.Topics(ctx)
 	if err != nil {
 		return nil, err
 	}
 	foreign := make(map[string]bool)
 	for _, t := range report.Topics {
 		for _, c := range t.Copies {
-			foreign[t.Name] = foreign[t.Name] || c.Node == l.self
+			foreign[t.Name] = foreign[t.Name] || c.Node == set.self
 		}
 	}
 	for _, info := range infos {
 		if !info.Internal && !foreign[info.Name] {
-			out.Own = append(out.Own, info.Name)
+			out.ManagedNames = append(out.ManagedNames, info.Name)
 		}
 	}
 	return out, nil
@@ -137,20 +137,20 @@ func (l *topicLister) running(ctx context.Context, report *adopt.ForeignReport) 
 func nodeName(id int32) string { return fmt.Sprintf("node %d", id) }
 
 func topicsOf(found []adopt.ForeignTopic, unreachable map[int32]string) *Topics {
-	out := &Topics{Unreachable: make(map[string]string)}
+	out := &Topics{BrokerErrors: make(map[string]string)}
 	for id, why := range unreachable {
-		out.Unreachable[nodeName(id)] = why
+		out.BrokerErrors[nodeName(id)] = why
 	}
 	for _, f := range found {
-		h := ForeignTopic{Topic: f.Name, Records: make(map[string]int64), Conflict: f.State == adopt.CopyConflict,
-			NameTaken: f.State == adopt.CopyAside, Deleted: f.State == adopt.CopyDeleted, Unfinished: f.State == adopt.CopyUnfinished}
+		h := UnmanagedTopic{Topic: f.Name, OffsetCounts: make(map[string]int64), HasConflict: f.State == adopt.CopyConflict,
+			NameTaken: f.State == adopt.CopyAside, MayBeDeleted: f.State == adopt.CopyDeleted, IsPartialRestore: f.State == adopt.CopyUnfinished}
 		for _, c := range f.Copies {
-			if c.End > 0 || f.State == adopt.CopyEmpty || h.Unfinished {
-				h.Records[nodeName(c.Node)] = c.Offsets
+			if c.End > 0 || f.State == adopt.CopyEmpty || h.IsPartialRestore {
+				h.OffsetCounts[nodeName(c.Node)] = c.Offsets
 			}
 		}
-		if len(h.Records) > 0 {
-			out.Foreign = append(out.Foreign, h)
+		if len(h.OffsetCounts) > 0 {
+			out.UnmanagedTopics = append(out.UnmanagedTopics, h)
 		}
 	}
 	return out

@@ -12,9 +12,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// After the migration, clients get the node's ApiVersions response instead of the broker's. Most clients pick a version that both
-// sides support, but some have no fallback. The broker does not know which versions its clients need, so doctor can only list the
-// differences. Nearly every Kafka release differs, so doctor warns only where a client is known to be affected.
+// After the migration, clients get the node's ApiVersions response instead of the broker's. Most clients pick a version that both sides
+// support, but some have no fallback. The broker does not know which versions its clients need, so doctor can only list the differences.
+// Nearly every Kafka release has some, so doctor warns only where a client is known to be affected.
 
 // A lossCategory groups API versions and features whose loss has the same consequence for clients.
 type lossCategory struct {
@@ -62,7 +62,7 @@ func lostAPIsCheck(ask func(context.Context) (*kmsg.ApiVersionsResponse, error))
 	return Check{"ends with the migration", func(ctx context.Context) []Finding {
 		offered, err := ask(ctx)
 		if err != nil {
-			return unknown(startBroker, "the broker does not return its API versions: %v", err)
+			return unknown(startBrokerAdvice, "the broker does not return its API versions: %v", err)
 		}
 		return lostAPIs(offered, kafkawire.Served(), kafkawire.ServedFeatures())
 	}}
@@ -76,7 +76,7 @@ func lostAPIs(offered *kmsg.ApiVersionsResponse, served []kafkawire.API, feature
 		}
 	}
 	for _, api := range acceptedVersions(offered) {
-		if i := slices.IndexFunc(served, func(own kafkawire.API) bool { return own.Key == api.ApiKey }); i >= 0 {
+		if i := slices.IndexFunc(served, func(served kafkawire.API) bool { return served.Key == api.ApiKey }); i >= 0 {
 			lost.addVersionsBeyond(served[i], api)
 		} else {
 			lost.addAPI(kmsg.Key(api.ApiKey))
@@ -93,13 +93,13 @@ func lostAPIs(offered *kmsg.ApiVersionsResponse, served []kafkawire.API, feature
 		}
 	}
 	if found == nil {
-		return ok("nothing: the nodes offer every API version and feature that the broker does")
+		return ok("nothing ends: the nodes offer every API version and feature that the broker does")
 	}
 	return found
 }
 
-// acceptedVersions returns the broker's APIs by ascending key. Kafka 4 advertises Produce 0 to 2 but refuses them (KAFKA-18659). It is
-// recognized by its minimum Fetch version of 4.
+// acceptedVersions returns the broker's APIs by ascending key. Kafka 4 advertises Produce 0 to 2 but refuses them (KAFKA-18659). Kafka 4
+// is recognized by its minimum Fetch version of 4.
 func acceptedVersions(offered *kmsg.ApiVersionsResponse) []kmsg.ApiVersionsResponseApiKey {
 	apis := slices.SortedFunc(slices.Values(offered.ApiKeys), func(a, b kmsg.ApiVersionsResponseApiKey) int { return cmp.Compare(a.ApiKey, b.ApiKey) })
 	if len(apis) > 1 && apis[0].ApiKey == kmsg.Produce.Int16() && apis[1].ApiKey == kmsg.Fetch.Int16() && apis[1].MinVersion >= 4 {
@@ -130,8 +130,8 @@ func (lost lostItems) addAPI(key kmsg.Key) {
 	lost[l] = append(lost[l], apiName(key))
 }
 
-func (lost lostItems) addVersionsBeyond(own kafkawire.API, offered kmsg.ApiVersionsResponseApiKey) {
-	key := kmsg.Key(own.Key)
+func (lost lostItems) addVersionsBeyond(served kafkawire.API, offered kmsg.ApiVersionsResponseApiKey) {
+	key := kmsg.Key(served.Key)
 	add := func(l *lossCategory, first, last int16) {
 		first, last = max(first, offered.MinVersion), min(last, offered.MaxVersion)
 		switch {
@@ -142,9 +142,9 @@ func (lost lostItems) addVersionsBeyond(own kafkawire.API, offered kmsg.ApiVersi
 		}
 	}
 
-	lastKnown := max(own.Max, lastKIP890Version[key])
-	add(droppedVersions, 0, own.Min-1)
-	add(secondTransactionProtocol, own.Max+1, lastKnown)
+	lastKnown := max(served.Max, lastKIP890Version[key])
+	add(droppedVersions, 0, served.Min-1)
+	add(secondTransactionProtocol, served.Max+1, lastKnown)
 	add(otherVersions, lastKnown+1, offered.MaxVersion)
 }
 

@@ -22,7 +22,7 @@ func TestAPIsLostInTheMigration(t *testing.T) {
 		want     []string
 	}{
 		"a broker with less": {[][3]int16{{0, 3, 9}, {1, 4, 11}}, map[string]int16{"group.version": 1, "metadata.version": 30}, []string{
-			"nothing: the nodes offer every API version and feature that the broker does"}},
+			"nothing ends: the nodes offer every API version and feature that the broker does"}},
 		"Kafka 3": {[][3]int16{{1, 0, 17}, {0, 0, 11}, {4, 0, 7}}, nil, []string{
 			"old versions that Kafka 4 has dropped too: Produce 0-2, Fetch 0-3",
 			"what only brokers and controllers use: LeaderAndIsr"}},

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	syncSamples = 40
-	syncBytes   = 4 << 10
-	slowSync    = 20 * time.Millisecond
-	stalledSync = time.Second
-	nearlyFull  = 0.90
+	syncSamples      = 40
+	syncBytes        = 4 << 10
+	slowSync         = 20 * time.Millisecond
+	stalledSync      = time.Second
+	fullDiskFraction = 0.90
 
 	// failoverSyncs is the number of sequential fsyncs in a failover: for the votes, and for the new leader's first entries.
 	failoverSyncs = 8
@@ -27,7 +27,7 @@ const (
 	whyDataDir = "the node keeps its Raft log in this directory"
 )
 
-// diskChecks check data_dir and the broker's log directories. storeTimeout and logLimit are the Raft log's settings.
+// diskChecks check data_dir and the broker's log directories. storeTimeout is raft.store_timeout, and logLimit is raft.log_limit_bytes.
 func diskChecks(dataDir string, logDirs []string, storeTimeout time.Duration, logLimit int64) []Check {
 	checks := []Check{
 		{"disk of data_dir", func(context.Context) []Finding { return freeSpaceFindings(nearestExisting(dataDir), uint64(logLimit)) }},
@@ -51,7 +51,7 @@ func nearestExisting(dir string) string {
 func freeSpaceFindings(dir string, need uint64) []Finding {
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(dir, &fs); os.IsPermission(err) {
-		return unknown(runAsNodeUser, "you have no permission to access %s", dir)
+		return unknown(nodeUserAdvice, "you have no permission to access %s", dir)
 	} else if err != nil {
 		return []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", dir, err), Why: "the node cannot watch the free space of this disk",
 			Next: "correct the path in data_dir or broker.log_dirs, or mount the disk"}}
@@ -63,7 +63,7 @@ func freeSpaceFindings(dir string, need uint64) []Finding {
 	case free < need:
 		return []Finding{{Severity: Warning, What: what, Why: fmt.Sprintf("the Raft log may grow to %d MiB (raft.log_limit_bytes) while the broker is down, and a full disk stops the node", need>>20),
 			Next: "free disk space, or lower raft.log_limit_bytes"}}
-	case all > 0 && float64(all-free) > nearlyFull*float64(all):
+	case all > 0 && float64(all-free) > fullDiskFraction*float64(all):
 		return []Finding{{Severity: Warning, What: what, Why: "a full disk stops the broker or the node", Next: "free disk space, or shorten the topics' retention"}}
 	}
 	return ok("%s", what)
@@ -75,15 +75,15 @@ func measureFsync(ctx context.Context, dir string, storeTimeout time.Duration) [
 	if os.IsPermission(err) {
 		return []Finding{{Severity: Error, What: "you cannot write in " + dir,
 			Why:  whyDataDir + ", and its disk could not be measured",
-			Next: runAsNodeUser}}
+			Next: nodeUserAdvice}}
 	}
 	if err != nil {
 		return []Finding{{Severity: Error, What: fmt.Sprintf("cannot write in %s: %v", dir, err), Why: whyDataDir,
 			Next: "make the directory writable for the user who runs lockstep"}}
 	}
-	defer func() { _ = os.Remove(f.Name()) }() // an empty file does no harm
+	defer func() { _ = os.Remove(f.Name()) }() // a leftover file is small, and does no harm
 	defer f.Close()
-	var took []time.Duration
+	var durations []time.Duration
 	block := make([]byte, syncBytes)
 	for i := range syncSamples {
 		if ctx.Err() != nil {
@@ -96,26 +96,26 @@ func measureFsync(ctx context.Context, dir string, storeTimeout time.Duration) [
 		if err := f.Sync(); err != nil {
 			return []Finding{{Severity: Error, What: err.Error(), Why: "without fsync no record is durable", Next: "replace the disk"}}
 		}
-		took = append(took, time.Since(begin))
+		durations = append(durations, time.Since(begin))
 	}
-	slices.Sort(took)
-	if len(took) == 0 {
+	slices.Sort(durations)
+	if len(durations) == 0 {
 		return unknown("run doctor again", "no fsync finished in time")
 	}
-	return syncFindings(dir, took, storeTimeout)
+	return syncFindings(dir, durations, storeTimeout)
 }
 
 // syncFindings estimates produce latency and failover time from the sorted fsync durations. storeTimeout is 0 if it is not set.
-func syncFindings(dir string, took []time.Duration, storeTimeout time.Duration) []Finding {
+func syncFindings(dir string, durations []time.Duration, storeTimeout time.Duration) []Finding {
 	const exact, rough = 10 * time.Microsecond, 100 * time.Millisecond
-	median, worst := took[len(took)/2].Round(exact), took[len(took)-1].Round(exact)
+	median, worst := durations[len(durations)/2].Round(exact), durations[len(durations)-1].Round(exact)
 	what := fmt.Sprintf("%s: %d syncs of %d bytes took %s at the median, %s at worst; "+
 		"on such disks a produce takes %[4]s more than without Lockstep, besides the network, and a failover about %[6]s",
-		dir, len(took), syncBytes, median, worst, (failoverBase + failoverSyncs*median).Round(rough))
+		dir, len(durations), syncBytes, median, worst, (failoverBase + failoverSyncs*median).Round(rough))
 
 	const faster = "put data_dir on a faster disk, not shared with the broker's logs"
 	switch {
-	case storeTimeout > 0 && took[len(took)-1] > storeTimeout/2:
+	case storeTimeout > 0 && durations[len(durations)-1] > storeTimeout/2:
 		return []Finding{{Severity: Error, What: what, Why: fmt.Sprintf("a write that takes longer than raft.store_timeout (%s) stops the node", storeTimeout),
 			Next: "remove raft.store_timeout, or use another disk"}}
 	case median > slowSync:
@@ -150,7 +150,7 @@ func limitChecks(cfg configs.Config) []Check {
 	}
 }
 
-// OpenFilesCheck is the name of the check of doctor's own file limit. A node that runs under systemd has a different limit.
+// OpenFilesCheck names the check of doctor's own limit of open files. A node that runs under systemd has a different limit.
 const OpenFilesCheck = "open files"
 
 // openFilesAdvice says how to raise the limit of open files. In a container, the container runtime sets the limit.

@@ -11,8 +11,8 @@ import (
 
 // Memory is the memory that a process may use, in bytes.
 type Memory struct {
-	Machine int64 // the total memory of the machine
-	Limit   int64 // the cgroup limit of the process, at most Machine
+	MachineBytes int64 // the total memory of the machine
+	LimitBytes   int64 // the cgroup limit of the process, at most MachineBytes
 }
 
 // ReadMemory reads /proc and /sys below root.
@@ -25,20 +25,20 @@ func ReadMemory(root fs.FS) (Memory, error) {
 	if _, err := fmt.Sscanf(string(raw), "MemTotal: %d kB", &kib); err != nil {
 		return Memory{}, fmt.Errorf("read MemTotal in /proc/meminfo: %w", err)
 	}
-	m := Memory{Machine: kib << 10, Limit: kib << 10}
-	groups, err := fs.ReadFile(root, "proc/self/cgroup")
+	m := Memory{MachineBytes: kib << 10, LimitBytes: kib << 10}
+	cgroups, err := fs.ReadFile(root, "proc/self/cgroup")
 	if err != nil {
 		return m, nil // the kernel has no control groups
 	}
-	for line := range strings.Lines(string(groups)) {
-		m.Limit = min(m.Limit, groupLimit(root, strings.TrimSpace(line), m.Machine))
+	for line := range strings.Lines(string(cgroups)) {
+		m.LimitBytes = min(m.LimitBytes, cgroupLimit(root, strings.TrimSpace(line), m.MachineBytes))
 	}
 	return m, nil
 }
 
-// groupLimit returns the lowest of ceiling and the memory limits of a cgroup and its parents. line is ID:CONTROLLERS:PATH from
+// cgroupLimit returns the lowest of ceiling and the memory limits of a cgroup and its parents. line is ID:CONTROLLERS:PATH from
 // /proc/self/cgroup. With cgroup v2, CONTROLLERS is empty.
-func groupLimit(root fs.FS, line string, ceiling int64) int64 {
+func cgroupLimit(root fs.FS, line string, ceiling int64) int64 {
 	fields := strings.SplitN(line, ":", 3)
 	if len(fields) != 3 {
 		return ceiling
@@ -66,17 +66,17 @@ func groupLimit(root fs.FS, line string, ceiling int64) int64 {
 // memoryFindings compares limits.memory_budget with the memory that the process may use.
 func memoryFindings(budget int64, m Memory) []Finding {
 	var found []Finding
-	if budget > m.Machine/2 {
-		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("limits.memory_budget is %d MiB, the machine has %d", budget>>20, m.Machine>>20),
+	if budget > m.MachineBytes/2 {
+		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("limits.memory_budget is %d MiB, and the machine has %d MiB", budget>>20, m.MachineBytes>>20),
 			Why: "too little memory remains for the broker and the page cache", Next: "lower limits.memory_budget"})
 	}
-	if need := budget + budget/4; m.Limit < m.Machine && need > m.Limit {
-		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("limits.memory_budget is %d MiB, this container or service may use %d", budget>>20, m.Limit>>20),
+	if need := budget + budget/4; m.LimitBytes < m.MachineBytes && need > m.LimitBytes {
+		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("limits.memory_budget is %d MiB, and this container or service may use %d MiB", budget>>20, m.LimitBytes>>20),
 			Why:  "a node may need a quarter more than its budget, and is killed when it exceeds the limit",
 			Next: fmt.Sprintf("raise the limit of the container or service to %d MiB, or lower limits.memory_budget", need>>20)})
 	}
 	if found == nil {
-		return ok("the budget is %d MiB of %d", budget>>20, m.Limit>>20)
+		return ok("the budget is %d MiB of %d MiB", budget>>20, m.LimitBytes>>20)
 	}
 	return found
 }

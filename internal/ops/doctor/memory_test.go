@@ -41,7 +41,7 @@ func TestReadMemory(t *testing.T) {
 		"malformed lines": {map[string]string{"proc/self/cgroup": "\nnothing\n"}, machine},
 	} {
 		got, err := ReadMemory(memoryFiles(tt.files))
-		if want := (Memory{Machine: machine, Limit: tt.limit}); err != nil || got != want {
+		if want := (Memory{MachineBytes: machine, LimitBytes: tt.limit}); err != nil || got != want {
 			t.Errorf("%s: %+v, %v; want %+v", name, got, err, want)
 		}
 	}
@@ -55,8 +55,8 @@ func TestReadMemory(t *testing.T) {
 
 func TestMemoryFindings(t *testing.T) {
 	t.Parallel()
-	has(t, memoryFindings(1<<30, Memory{Machine: 8 << 30, Limit: 8 << 30}), OK, "1024 MiB of 8192")
-	has(t, memoryFindings(1<<30, Memory{Machine: 8 << 30, Limit: 1280 << 20}), OK, "1024 MiB of 1280")
-	has(t, memoryFindings(1<<30, Memory{Machine: 8 << 30, Limit: 1 << 30}), Warning, "container or service may use 1024")
-	has(t, memoryFindings(1<<30, Memory{Machine: 1 << 30, Limit: 1 << 30}), Warning, "the machine has 1024")
+	has(t, memoryFindings(1<<30, Memory{MachineBytes: 8 << 30, LimitBytes: 8 << 30}), OK, "1024 MiB of 8192")
+	has(t, memoryFindings(1<<30, Memory{MachineBytes: 8 << 30, LimitBytes: 1280 << 20}), OK, "1024 MiB of 1280")
+	has(t, memoryFindings(1<<30, Memory{MachineBytes: 8 << 30, LimitBytes: 1 << 30}), Warning, "container or service may use 1024")
+	has(t, memoryFindings(1<<30, Memory{MachineBytes: 1 << 30, LimitBytes: 1 << 30}), Warning, "the machine has 1024")
 }

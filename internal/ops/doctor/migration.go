@@ -22,24 +22,25 @@ type Migration struct {
 	Broker    MigratingBroker
 	ClusterID string // cluster.id
 
-	Topics   []ScannedTopic
-	LastPass time.Duration // the duration of the last scan, which read only new records
-	SaveErr  error         // why the scan could not be saved for the node
+	Topics       []ScannedTopic
+	LastPassTime time.Duration // how long the scan's last pass took, which read only the new records
+	SaveErr      error         // why the scan could not be saved for the node
 
 	CopyRate      int64 // recovery.copy_bytes_per_second
 	WriteSegments bool  // recovery.write_segments
 	MaxPartitions int
 	MaxBatchBytes int64 // the largest batch that the node accepts from a client
-	// Transactions is transactions.enabled. KeyFile is true if scram.key_file is set.
-	Transactions, KeyFile bool
-	User                  string // the user as which the node will log in
+	// TransactionsEnabled is transactions.enabled. HasKeyFile is true if scram.key_file is set.
+	TransactionsEnabled, HasKeyFile bool
+	User                            string // the user as which the node will log in
 
 	// NewClusterFile is the path of the file that confirms that no earlier cluster is left. It is "" if the file already exists.
 	NewClusterFile string
 	HasPeers       bool
 
-	// CutOff returns why lockstep cut-off would fail. It is nil where that command cannot be used. WillCutOff is doctor --cut-off.
-	CutOff      func(ctx context.Context) error
+	// CheckCutOff returns why lockstep cut-off, which disconnects the clients before it stops the broker, would fail. It is nil where that
+	// command cannot be used. WillCutOff is doctor's flag --cut-off.
+	CheckCutOff func(ctx context.Context) error
 	WillCutOff  bool
 	InContainer bool // move.sh performs the migration
 
@@ -63,13 +64,13 @@ type ScannedTopic struct {
 	Partitions int
 	Bytes      int64
 	Batches    int64
-	Fillers    int64               // offsets without a record, such as those that compaction removed
+	Fillers    int64               // how many offsets have no record, for example after compaction
 	Config     map[string]string   // topic-level configs
-	Problem    string              // why it cannot be adopted
+	Problem    string              // why the topic cannot be adopted
 	Cause      foreigntopics.Cause // the category of Problem
-	Err        error               // why it could not be read
+	Err        error               // why the topic could not be read
 
-	Transactions, Open bool // it has had transactions; a transaction is open now
+	HadTransactions, HasOpenTransaction bool
 }
 
 // longPause is the outage after which clients with default settings start to fail requests.
@@ -78,25 +79,25 @@ const longPause = 20 * time.Second
 // migrationChecks report what blocks the migration, and what clients will notice.
 func migrationChecks(m *Migration) []Check {
 	return []Check{
-		{"topics to adopt", func(context.Context) []Finding { return m.topics() }},
-		{"time to copy", func(context.Context) []Finding { return m.copyTime() }},
-		{segmentsCheckName, func(context.Context) []Finding { return m.segments() }},
-		{"earlier cluster", func(context.Context) []Finding { return m.earlierCluster() }},
-		{"transactions", m.transactions},
-		{"commits at the restart", m.commitsAtShutdown},
-		{"hanging transactions", m.hangingTransactions},
-		{"cluster id", m.clusterID},
-		{"consumer groups", m.groups},
-		{"SCRAM users", m.users},
-		{"quotas", m.quotas},
+		{"topics to adopt", func(context.Context) []Finding { return m.checkTopics() }},
+		{"time to copy", func(context.Context) []Finding { return m.checkCopyTime() }},
+		{segmentsCheckName, func(context.Context) []Finding { return m.checkSegmentFiles() }},
+		{"earlier cluster", func(context.Context) []Finding { return m.checkEarlierCluster() }},
+		{"transactions", m.checkTransactions},
+		{"commits at the restart", m.checkCommitsAtShutdown},
+		{"hanging transactions", m.checkHangingTransactions},
+		{"cluster id", m.checkClusterID},
+		{"consumer groups", m.checkGroups},
+		{"SCRAM users", m.checkUsers},
+		{"quotas", m.checkQuotas},
 	}
 }
 
-func (m *Migration) topics() (out []Finding) {
+func (m *Migration) checkTopics() (out []Finding) {
 	for i := range m.Topics {
 		out = append(out, m.topicFindings(&m.Topics[i])...)
 	}
-	return append(out, m.pause())
+	return append(out, m.pauseFinding())
 }
 
 const (
@@ -108,19 +109,19 @@ const (
 	bytesReadInLongPause = 2 << 30
 )
 
-// pause estimates how long clients will wait, in addition to the broker's restart.
-func (m *Migration) pause() Finding {
+// pauseFinding estimates how long clients will wait, in addition to the broker's restart.
+func (m *Migration) pauseFinding() Finding {
 	var bytes int64
-	wait := m.LastPass
+	wait := m.LastPassTime
 	for _, t := range m.Topics {
 		bytes += t.Bytes
 		wait += timePerTopic + time.Duration(t.Partitions)*timePerPartition
 	}
 
-	read := fmt.Sprintf("%s with %d MiB", topics(len(m.Topics)), bytes>>20)
+	read := fmt.Sprintf("%s with %d MiB", topicCount(len(m.Topics)), bytes>>20)
 	if m.SaveErr != nil {
 		severity := Warning
-		if bytes > bytesReadInLongPause { // only an error stops lockstep migrate and move.sh
+		if bytes > bytesReadInLongPause { // the migration must stop, and lockstep migrate and move.sh stop only at an error
 			severity = Error
 		}
 		return Finding{Severity: severity, Pause: wait, What: fmt.Sprintf("%s, read but not saved for the node: %v", read, m.SaveErr),
@@ -173,7 +174,7 @@ func (m *Migration) topicFindings(t *ScannedTopic) (out []Finding) {
 	return out
 }
 
-func (m *Migration) earlierCluster() []Finding {
+func (m *Migration) checkEarlierCluster() []Finding {
 	const why = "the node cannot tell a first start from a lost data_dir, and clients would wait"
 	switch i := slices.IndexFunc(m.Topics, func(t ScannedTopic) bool { return broker.HasPermissive(t.Config) }); {
 	case m.NewClusterFile == "":
@@ -188,18 +189,18 @@ func (m *Migration) earlierCluster() []Finding {
 	return ok("no topic has the configs that Lockstep gives its topics")
 }
 
-func (m *Migration) transactions(ctx context.Context) []Finding {
+func (m *Migration) checkTransactions(ctx context.Context) []Finding {
 	var used, open []string
 	for _, t := range m.Topics {
-		if t.Transactions {
+		if t.HadTransactions {
 			used = append(used, t.Name)
 		}
-		if t.Open {
+		if t.HasOpenTransaction {
 			open = append(open, t.Name)
 		}
 	}
 	unsupported := ""
-	if len(used) > 0 && m.Transactions {
+	if len(used) > 0 && m.TransactionsEnabled {
 		if p, err := m.Profile(ctx); err == nil && p.Transactions.Examined { // profileCheck reports an error
 			unsupported = p.Transactions.Reason
 		}
@@ -210,7 +211,7 @@ func (m *Migration) transactions(ctx context.Context) []Finding {
 			"transactions, because " + unsupported + "; these topics have transactions: " + firstNames(used),
 			Why:  "a node with such a broker serves no partition that has had a transaction",
 			Next: "fix the broker; or copy these topics to new ones with read_committed and without transactions, and delete them"}}
-	case len(used) > 0 && !m.Transactions:
+	case len(used) > 0 && !m.TransactionsEnabled:
 		return []Finding{{Severity: Error, What: "transactions.enabled is false, and these topics have transactions: " + firstNames(used),
 			Why: "their producers would be refused", Next: "set transactions.enabled to true on all nodes"}}
 	case len(open) > 0:
@@ -221,7 +222,7 @@ func (m *Migration) transactions(ctx context.Context) []Finding {
 	return ok("no transaction is open now")
 }
 
-func (m *Migration) clusterID(ctx context.Context) []Finding {
+func (m *Migration) checkClusterID(ctx context.Context) []Finding {
 	switch id, err := m.Broker.ClusterID(ctx); {
 	case err != nil:
 		return unknown("compare cluster.id with the broker's meta.properties", "the broker cannot be queried: %v", err)
@@ -233,7 +234,7 @@ func (m *Migration) clusterID(ctx context.Context) []Finding {
 	return ok("clients see the same cluster id as before")
 }
 
-func (m *Migration) groups(ctx context.Context) []Finding {
+func (m *Migration) checkGroups(ctx context.Context) []Finding {
 	groups, err := m.Broker.GroupsByProtocol(ctx)
 	if err != nil {
 		return unknown("list them with kafka-groups.sh", "the broker does not list its groups: %v", err)
@@ -244,12 +245,12 @@ func (m *Migration) groups(ctx context.Context) []Finding {
 	}
 	out := ok("all groups (%d) continue at their committed offsets; their members join again", n)
 	if len(groups["share"]) > 0 {
-		out = append(out, m.shareGroups(ctx, slices.Sorted(slices.Values(groups["share"])))...)
+		out = append(out, m.checkShareGroups(ctx, slices.Sorted(slices.Values(groups["share"])))...)
 	}
 	return out
 }
 
-func (m *Migration) shareGroups(ctx context.Context, names []string) []Finding {
+func (m *Migration) checkShareGroups(ctx context.Context, names []string) []Finding {
 	out := []Finding{{Severity: Warning, What: fmt.Sprintf("these are share groups: %q", firstNames(names)),
 		Why: "by default Java's share consumer locks max.poll.records records on each node; with three nodes, " +
 			"locks can expire before the records are polled, and those records are processed twice",
@@ -268,10 +269,10 @@ func (m *Migration) shareGroups(ctx context.Context, names []string) []Finding {
 	return out
 }
 
-func (m *Migration) users(ctx context.Context) []Finding {
+func (m *Migration) checkUsers(ctx context.Context) []Finding {
 	users, err := m.Broker.Users(ctx)
 	if errors.Is(err, broker.ErrUnsupported) {
-		return m.unlistableUsers(ctx)
+		return m.checkUnlistableUsers(ctx)
 	} else if err != nil {
 		return unknown("list them with kafka-configs.sh --describe --entity-type users", "the broker does not list its users: %v", err)
 	}
@@ -286,17 +287,17 @@ func (m *Migration) users(ctx context.Context) []Finding {
 	f := Finding{Severity: Warning, What: "only this broker has " + firstNames(names),
 		Why:  "Kafka does not reveal passwords, so these users can log in on this node, but not on the nodes that join",
 		Next: "when this node runs, and before others join, set the same passwords through it with kafka-configs.sh"}
-	if !m.KeyFile {
+	if !m.HasKeyFile {
 		f.Next = "set scram.key_file on all nodes; " + f.Next
 	}
 	return []Finding{f}
 }
 
-// settingsAtRestart checks the running broker's settings, except for those that init overrides at the next restart.
-func settingsAtRestart(b Broker, maxMessage int64) Check {
+// settingsAtRestartCheck checks the running broker's settings, except for those that init overrides at the next restart.
+func settingsAtRestartCheck(b Broker, maxBatch int64) Check {
 	return Check{"broker's settings", func(ctx context.Context) (out []Finding) {
-		for _, f := range brokerSettings(ctx, b, maxMessage) {
-			if !slices.Contains(writtenByInit, f.setting) {
+		for _, f := range settingFindings(ctx, b, maxBatch) {
+			if !slices.Contains(settingsWrittenByInit, f.setting) {
 				out = append(out, f)
 			}
 		}
@@ -307,6 +308,6 @@ func settingsAtRestart(b Broker, maxMessage int64) Check {
 	}}
 }
 
-// writtenByInit are the settings that lockstep init puts into the broker's file.
-var writtenByInit = []string{"auto.create.topics.enable", "delete.topic.enable", "min.insync.replicas", "offsets.topic.replication.factor",
+// settingsWrittenByInit are the settings that lockstep init puts into the broker's file.
+var settingsWrittenByInit = []string{"auto.create.topics.enable", "delete.topic.enable", "min.insync.replicas", "offsets.topic.replication.factor",
 	"transaction.state.log.replication.factor", "max.connections.per.ip", "socket.request.max.bytes"}

@@ -76,7 +76,7 @@ func (b fakeMigratingBroker) AllOffsets(context.Context) (map[string][]broker.Gr
 func TestMigrationWarnsOfShareGroups(t *testing.T) {
 	m := &Migration{Broker: fakeMigratingBroker{groups: map[string][]string{"share": {"q"}}, offsets: map[string][]broker.GroupOffset{
 		"jobs": {{Group: "q", Again: 3}, {Group: "q", Partition: 1, Again: 4}, {Group: "q", Partition: 2, Guessed: true}}, "done": {{Group: "q"}}}}}
-	found := m.groups(t.Context())
+	found := m.checkGroups(t.Context())
 	if len(found) != 3 || !strings.Contains(found[1].Next, "share.acquire.mode=record_limit") ||
 		!strings.Contains(found[2].What, "up to 7 acknowledged") || !strings.Contains(found[2].What, "partitions [2]") {
 		t.Errorf("%+v", found)
@@ -96,14 +96,14 @@ func TestEveryMigrationProblemHasANextStep(t *testing.T) {
 		"holes":                 {topic(ScannedTopic{Problem: "has holes, though it is not compacted"}), Error},
 		"tiered":                {topic(ScannedTopic{Config: map[string]string{"remote.storage.enable": "true"}}), Error},
 		"max.message.bytes":     {topic(ScannedTopic{Config: map[string]string{"max.message.bytes": "2147483648"}}), Warning},
-		"a transaction is open": {topic(ScannedTopic{Open: true}), Warning},
-		"transactions.enabled":  {topic(ScannedTopic{Transactions: true}), Error},
+		"a transaction is open": {topic(ScannedTopic{HasOpenTransaction: true}), Warning},
+		"transactions.enabled":  {topic(ScannedTopic{HadTransactions: true}), Error},
 		"not saved":             {func(m *Migration) { m.SaveErr = errors.New("denied") }, Warning},
-		"about 60 s longer":     {func(m *Migration) { m.LastPass = time.Minute }, Warning},
+		"about 60 s longer":     {func(m *Migration) { m.LastPassTime = time.Minute }, Warning},
 		"Lockstep gives": {topic(ScannedTopic{Config: map[string]string{"compression.type": "producer", "max.message.bytes": "2147483647",
 			"message.timestamp.type": "CreateTime", "min.insync.replicas": "1", "segment.jitter.ms": "0"}}), Error},
 		"cannot hold": {func(m *Migration) {
-			m.Topics, m.Transactions = []ScannedTopic{{Transactions: true}}, true
+			m.Topics, m.TransactionsEnabled = []ScannedTopic{{HadTransactions: true}}, true
 			m.Profile = func(context.Context) (*broker.Profile, error) {
 				return &broker.Profile{Transactions: broker.TransactionSupport{Examined: true, Reason: "it has no markers"}}, nil
 			}

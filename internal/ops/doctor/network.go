@@ -55,22 +55,22 @@ func resolve(ctx context.Context, addr string) error {
 }
 
 func dialPeer(ctx context.Context, p Peer) []Finding {
-	if _, failed := connect(ctx, p); failed != nil {
+	if _, failed := probePeer(ctx, p); failed != nil {
 		return failed
 	}
 	return ok("%s is reachable", p.Address)
 }
 
-// connection is what was measured of a connection to a peer.
-type connection struct {
-	took          time.Duration // the time to connect, including the DNS lookup
+// peerProbe is the result of one test connection to a peer.
+type peerProbe struct {
+	duration      time.Duration // the time to connect, including the DNS lookup
 	local, remote net.IP
 }
 
-// connect opens a connection and closes it, or returns why it cannot.
-func connect(ctx context.Context, p Peer) (connection, []Finding) {
+// probePeer opens a connection to a peer and closes it. It returns findings if that fails.
+func probePeer(ctx context.Context, p Peer) (peerProbe, []Finding) {
 	if err := resolve(ctx, p.Address); err != nil {
-		return connection{}, []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", p.Address, err),
+		return peerProbe{}, []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", p.Address, err),
 			Why: "this node cannot resolve the peer's address", Next: "correct raft.peers, or DNS"}}
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
@@ -78,14 +78,14 @@ func connect(ctx context.Context, p Peer) (connection, []Finding) {
 	begin := time.Now()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", p.Address)
 	if err != nil {
-		return connection{}, []Finding{{Severity: Warning, What: fmt.Sprintf("%s: %v", p.Address, err), Why: "without a majority of the nodes nothing is acknowledged",
+		return peerProbe{}, []Finding{{Severity: Warning, What: fmt.Sprintf("%s: %v", p.Address, err), Why: "without a majority of the nodes nothing is acknowledged",
 			Next: "start that node, or open its internode port to this machine", isPeerDown: true}}
 	}
 	defer c.Close()
 
-	measured := connection{time.Since(begin), c.LocalAddr().(*net.TCPAddr).IP, c.RemoteAddr().(*net.TCPAddr).IP}
+	measured := peerProbe{time.Since(begin), c.LocalAddr().(*net.TCPAddr).IP, c.RemoteAddr().(*net.TCPAddr).IP}
 	if p.TLS {
-		return measured, stalledHandshake(ctx, c, p)
+		return measured, handshakeFindings(ctx, c, p)
 	}
 	return measured, nil
 }
@@ -98,27 +98,27 @@ func readableTokenCheck(listen string) Check {
 	}}
 }
 
-// Running is what a running node reports.
-type Running struct {
-	Findings   []finding.Finding
-	Nodes      []status.Node
-	Versions   map[int32]string            // the versions of the live nodes
-	Peers      map[int32]monitor.PeerReach // how other nodes see this one
-	ReachError string                      // why Peers is not known
-	Rejected   string                      // why the cluster rejects this node's data_dir
+// NodeReport is what a running node reports.
+type NodeReport struct {
+	Findings        []finding.Finding
+	Nodes           []status.Node
+	Versions        map[int32]string            // the versions of the live nodes
+	PeerViews       map[int32]monitor.PeerReach // by node id, whether that node reaches this node, and the offset of its clock
+	ReachError      string                      // why PeerViews could not be fetched
+	RejectionReason string                      // why the cluster rejects this node's data_dir, or ""
 }
 
-// runningCheck reports the findings of the running node. If the node is not running, it checks that the node's ports are free.
-func runningCheck(ask func(ctx context.Context) (*Running, error), ports map[string]string) Check {
+// runningNodeCheck reports the findings of the running node. If the node is not running, it checks that the node's ports are free.
+func runningNodeCheck(ask func(ctx context.Context) (*NodeReport, error), ports map[string]string) Check {
 	return Check{"node", func(ctx context.Context) []Finding {
 		st, err := ask(ctx)
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
-			return portsFree(ctx, ports)
+			return portFindings(ctx, ports)
 		case err != nil:
 			return unknown("check the node's log", "the admin port does not respond: %v", err)
-		case st.Rejected != "": // the node's other findings would only be consequences of this one
-			return []Finding{{Severity: Error, What: st.Rejected,
+		case st.RejectionReason != "": // the node's other findings would only be consequences of this one
+			return []Finding{{Severity: Error, What: st.RejectionReason,
 				Why:  "this node takes no part in the cluster; run lockstep status on another node to see the cluster's state",
 				Next: "check that data_dir is the right one, and mounted; if it is lost, keep the broker's data: " + lostDataDirPage}}
 		}
@@ -135,13 +135,13 @@ func runningCheck(ask func(ctx context.Context) (*Running, error), ports map[str
 			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the nodes run %d versions: %v", len(seen), st.Versions),
 				Why: "an older node stops at the first command that it does not know", Next: "finish the upgrade"})
 		}
-		out = slices.Concat(out, reachFindings(st.Peers, st.Nodes), witnessFindings(st.Nodes))
+		out = slices.Concat(out, reachFindings(st.PeerViews, st.Nodes), witnessFindings(st.Nodes))
 		if st.ReachError != "" {
 			out = append(out, unknown("upgrade the node", "whether other nodes reach this one is not known: %s", st.ReachError)...)
 		}
 		if out == nil {
 			out = ok("the node runs, and the cluster is healthy")
-			if n := len(st.Peers); n > 0 {
+			if n := len(st.PeerViews); n > 0 {
 				out = append(out, ok("%d other nodes reach its advertised addresses; their clocks are within %s", n, maxClockSkew)...)
 			}
 		}
@@ -149,7 +149,7 @@ func runningCheck(ask func(ctx context.Context) (*Running, error), ports map[str
 	}}
 }
 
-func portsFree(ctx context.Context, ports map[string]string) []Finding {
+func portFindings(ctx context.Context, ports map[string]string) []Finding {
 	var out []Finding
 	for key, addr := range ports {
 		ln, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
@@ -190,13 +190,13 @@ func reachFindings(views map[int32]monitor.PeerReach, nodes []status.Node) (out 
 			out = append(out, unknown("check that node's log; a node of an older version cannot be queried", "node %d does not say whether it reaches this one: %s", id, v.Error)...)
 			continue
 		}
-		for _, addr := range slices.Sorted(maps.Keys(v.Dialed)) {
-			if why := v.Dialed[addr]; why != "" {
+		for _, addr := range slices.Sorted(maps.Keys(v.DialErrors)) {
+			if why := v.DialErrors[addr]; why != "" {
 				out = append(out, unreachableFinding(fmt.Sprintf("node %d does not reach %s, which this node advertises: %s", id, addr, why), addr, nodes))
 			}
 		}
-		if v.Clock.Abs() > maxClockSkew+v.Within {
-			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the clock of node %d is %s off, compared with this node's", id, v.Clock.Round(10*time.Millisecond)),
+		if v.ClockOffset.Abs() > maxClockSkew+v.Uncertainty {
+			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the clock of node %d is %s off, compared with this node's", id, v.ClockOffset.Round(10*time.Millisecond)),
 				Why: "a node whose clock is far from the majority's does not lead, each broker compacts by its own clock, and logs cannot be compared", Next: "synchronize the clocks with chrony or ntpd"})
 		}
 	}
@@ -211,9 +211,9 @@ func fromStatusFinding(f finding.Finding) Finding {
 	return Finding{Severity: Error, Kind: f.Kind, What: f.What, Why: "the cluster is not healthy", Next: f.Step()}
 }
 
-// stalledHandshake warns if a peer accepts a connection but the TLS handshake times out. This suggests an MTU problem, because the TLS
+// handshakeFindings warns if a peer accepts a connection but the TLS handshake times out. This suggests an MTU problem, because the TLS
 // handshake needs full-size packets and the TCP handshake does not.
-func stalledHandshake(ctx context.Context, c net.Conn, p Peer) []Finding {
+func handshakeFindings(ctx context.Context, c net.Conn, p Peer) []Finding {
 	// Only the arrival of the peer's messages matters. Closing before the handshake ends keeps a warning out of the peer's log.
 	err := tls.Client(c, &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(tls.ConnectionState) error { return c.Close() }}).HandshakeContext(ctx)
 	if !errors.Is(err, context.DeadlineExceeded) {

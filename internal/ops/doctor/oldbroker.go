@@ -22,8 +22,8 @@ var isPreBatchFormat = regexp.MustCompile(`^0\.(8|9|10)\b`).MatchString
 
 const whyOldFormat = "the broker converts every batch to a format without producers and headers"
 
-// unlistableUsers warns about SCRAM users on a broker without DescribeUserScramCredentials, such as Kafka before 2.7.
-func (m *Migration) unlistableUsers(ctx context.Context) []Finding {
+// checkUnlistableUsers warns about SCRAM users on a broker without DescribeUserScramCredentials, such as Kafka before 2.7.
+func (m *Migration) checkUnlistableUsers(ctx context.Context) []Finding {
 	nodes, err := m.Broker.Nodes(ctx)
 	scram := false
 	for id := range nodes {
@@ -44,8 +44,8 @@ func (m *Migration) unlistableUsers(ctx context.Context) []Finding {
 			"broker before its node starts, also on this broker's replacement. Then set them again through a node"}}
 }
 
-// quotas warns that a Kafka before 2.6 cannot list its quotas.
-func (m *Migration) quotas(ctx context.Context) []Finding {
+// checkQuotas warns that a Kafka before 2.6 cannot list its quotas.
+func (m *Migration) checkQuotas(ctx context.Context) []Finding {
 	switch _, err := m.Broker.OwnQuotas(ctx, m.User); {
 	case errors.Is(err, broker.ErrUnsupported):
 		return []Finding{{Severity: Warning,

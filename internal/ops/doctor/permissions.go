@@ -12,8 +12,8 @@ import (
 	"lockstep/internal/ops/whereis"
 )
 
-// runAsNodeUser is the advice for a permission that the user running doctor lacks, but the node's user may have.
-const runAsNodeUser = "run doctor with sudo, or as the user who runs lockstep; if you are that user, correct the permissions"
+// nodeUserAdvice is the advice for a permission that the user running doctor lacks, but the node's user may have.
+const nodeUserAdvice = "run doctor with sudo, or as the user who runs lockstep; if you are that user, correct the permissions"
 
 // CheckFileAccess returns nil if this user can read the node's files. Otherwise most checks would have to guess, so it returns
 // an error finding, plus the findings of the checks that need no files.
@@ -60,5 +60,5 @@ func deniedFiles(cfg configs.Config, open func(path string) error) []Finding {
 		return nil
 	}
 	return []Finding{{Check: "rights", Severity: Error, What: "you may not read " + firstNames(denied),
-		Why: "the broker, the disks, the certificates and the node are not checked", Next: runAsNodeUser}}
+		Why: "the broker, the disks, the certificates and the node are not checked", Next: nodeUserAdvice}}
 }

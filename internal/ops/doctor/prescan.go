@@ -41,32 +41,32 @@ func (b unmanagedBroker) Batches(ctx context.Context, topic string, partition in
 	return b.readers.Batches(ctx, topic, partition, from, to, fn)
 }
 
-// Prescan reads the topics of a broker that serves clients, and returns the result for admin.Client.StorePrescan.
+// Prescan reads a broker's topics in advance, while it serves clients, and returns the result for admin.Client.StorePrescan.
 func Prescan(ctx context.Context, bc broker.Config, w io.Writer) ([]byte, error) {
-	own, m := newBrokerClients(bc), new(Migration)
-	prescan := foreigntopics.NewPrescan(own)
-	err := m.scan(ctx, bc, own, prescan, w)
+	local, m := newBrokerClients(bc), new(Migration)
+	prescan := foreigntopics.NewPrescan(local)
+	err := m.scan(ctx, bc, local, prescan, w)
 	for _, t := range m.Topics {
 		if t.Err != nil {
 			err = errors.Join(err, fmt.Errorf("topic %s: %w", t.Name, t.Err))
 		}
 	}
 
-	if err := errors.Join(err, own.close()); err != nil {
+	if err := errors.Join(err, local.close()); err != nil {
 		return nil, err
 	}
 	return prescan.Encode()
 }
 
 // scanAndSave continues the scan that file holds, and saves the result for the node even if it is interrupted. file may be nil.
-func (m *Migration) scanAndSave(ctx context.Context, bc broker.Config, own brokerClients, file *prescanfile.File, w io.Writer) error {
-	prescan := foreigntopics.NewPrescan(own)
+func (m *Migration) scanAndSave(ctx context.Context, bc broker.Config, local brokerClients, file *prescanfile.File, w io.Writer) error {
+	prescan := foreigntopics.NewPrescan(local)
 	if file == nil {
-		return m.scan(ctx, bc, own, prescan, w)
+		return m.scan(ctx, bc, local, prescan, w)
 	}
 
 	_ = file.Load(prescan) // if the file is missing or damaged, the scan starts from the beginning
-	readErr := m.scan(ctx, bc, own, prescan, w)
+	readErr := m.scan(ctx, bc, local, prescan, w)
 
 	encoded, err := prescan.Encode()
 	if err == nil {
@@ -77,8 +77,8 @@ func (m *Migration) scanAndSave(ctx context.Context, bc broker.Config, own broke
 }
 
 // scan reads all topics. It then repeatedly reads what clients have written meanwhile, for as long as the passes get shorter.
-func (m *Migration) scan(ctx context.Context, bc broker.Config, own brokerClients, prescan *foreigntopics.Prescan, w io.Writer) (err error) {
-	b := unmanagedBroker{own, broker.NewReaders(bc, parallelReads)}
+func (m *Migration) scan(ctx context.Context, bc broker.Config, local brokerClients, prescan *foreigntopics.Prescan, w io.Writer) (err error) {
+	b := unmanagedBroker{local, broker.NewReaders(bc, parallelReads)}
 	defer func() { err = errors.Join(err, b.readers.Close()) }()
 
 	var previous time.Duration
@@ -89,15 +89,15 @@ func (m *Migration) scan(ctx context.Context, bc broker.Config, own brokerClient
 		m.Topics, err = readTopics(ctx, b, prescan)
 		stop()
 
-		m.LastPass = time.Since(began)
+		m.LastPassTime = time.Since(began)
 		switch {
 		case err != nil:
 			return err
 		case retries < maxRetries && slices.ContainsFunc(m.Topics, hasRetriableError):
 			retries++
 			previous = 0 // the next pass reads the rest of that topic, so it may take longer
-		case worthAnotherPass(previous, m.LastPass):
-			previous = m.LastPass
+		case worthAnotherPass(previous, m.LastPassTime):
+			previous = m.LastPassTime
 		default:
 			return nil
 		}
@@ -107,7 +107,7 @@ func (m *Migration) scan(ctx context.Context, bc broker.Config, own brokerClient
 // hasRetriableError reports whether a topic's error may be temporary, for example because the topic is being created.
 func hasRetriableError(t ScannedTopic) bool { return t.Err != nil && !broker.IsPermanent(t.Err) }
 
-// worthAnotherPass compares the durations of the last two passes. Each pass must be 10 % shorter, so that the scan terminates.
+// worthAnotherPass reports whether the scan should go on. Each pass must be 10 % shorter than the one before, so that the scan ends.
 func worthAnotherPass(previous, last time.Duration) bool {
 	return last > shortPass && (previous == 0 || last < previous*9/10)
 }
@@ -161,7 +161,7 @@ func inspect(ctx context.Context, s *foreigntopics.Scanner, info broker.TopicInf
 		return t
 	}
 
-	t.Config, t.Problem, t.Transactions, t.Open = content.Config, content.Problem, content.Transactions, content.Open != ""
+	t.Config, t.Problem, t.HadTransactions, t.HasOpenTransaction = content.Config, content.Problem, content.Transactions, content.Open != ""
 	t.Cause = content.Cause
 	t.Bytes, t.Batches, t.Fillers = content.Bytes, content.Batches, content.Fillers
 	return t

@@ -66,7 +66,7 @@ func TestLongPauseIsReported(t *testing.T) {
 		Warning: {Topics: slices.Repeat([]ScannedTopic{{Partitions: 1}}, 1000)},
 		OK:      {Topics: []ScannedTopic{{Bytes: 1 << 40, Partitions: 1000}}},
 	} {
-		if got := m.pause(); got.Severity != want {
+		if got := m.pauseFinding(); got.Severity != want {
 			t.Errorf("%+v, want %v", got, want)
 		}
 	}

@@ -17,7 +17,7 @@ func profileCheck(profile func(ctx context.Context) (*broker.Profile, error)) Ch
 	return Check{"differences from Kafka", func(ctx context.Context) []Finding {
 		p, err := profile(ctx)
 		if err != nil {
-			return unknown(startBroker, "the broker could not be examined: %v", err)
+			return unknown(startBrokerAdvice, "the broker could not be examined: %v", err)
 		}
 		const next = "see docs/reference/brokers.md for which guarantees this weakens"
 		out := ok("no difference that affects lockstep; batches are pipelined")
@@ -34,16 +34,16 @@ func profileCheck(profile func(ctx context.Context) (*broker.Profile, error)) Ch
 	}}
 }
 
-// brokerProfile returns how the broker differs from Kafka, as reported by the running node. If the node is down, it probes the
-// broker itself, and deletes the probe topics afterwards.
-func brokerProfile(ctx context.Context, cfg configs.Config, bc broker.Config, own *broker.Admin) (*broker.Profile, error) {
+// brokerProfile returns how the broker differs from Kafka, as reported by the running node. If the node is down, doctor examines the
+// broker itself, and deletes the scratch topics afterwards.
+func brokerProfile(ctx context.Context, cfg configs.Config, bc broker.Config, local *broker.Admin) (*broker.Profile, error) {
 	if p := runningNode(ctx, cfg.Admin).Broker.Profile; p != nil {
-		if p.Transactions == broker.TransactionsDisabled() { // the operator disabled them, so report nothing
+		if p.Transactions == broker.TransactionsDisabled() { // the operator has disabled transactions, so report nothing about them
 			p.Transactions = broker.TransactionSupport{}
 		}
 		return p, nil
 	}
-	_, err := own.Topic(ctx, broker.ScratchTopic)
+	_, err := local.Topic(ctx, broker.ScratchTopic)
 	wasAbsent := errors.Is(err, broker.ErrNoTopic)
 	p, err := examine.New(bc, examine.ByDoctor).Examine(ctx)
 	if err != nil {
@@ -56,21 +56,21 @@ func brokerProfile(ctx context.Context, cfg configs.Config, bc broker.Config, ow
 			out.Transactions, _ = examine.NewTransactions(bc, examine.ByDoctor).Examine(ctx, p)
 		})
 	}
-	out.Limitations, err = own.Limitations(ctx, "doctor")
+	out.Limitations, err = local.Limitations(ctx, "doctor")
 	examined.Wait()
 	if wasAbsent && !slices.Contains(out.Limitations, broker.NoDeletion) {
-		err = errors.Join(err, own.DeleteTopic(ctx, broker.ScratchTopic))
+		err = errors.Join(err, local.DeleteTopic(ctx, broker.ScratchTopic))
 	}
 	return &out, err
 }
 
 // examineInAdvance examines the broker before the migration checks run, and returns a function that yields the result. It needs more time
 // than a check gets, because detecting a broker that never deletes a topic takes a whole requestTimeout.
-func examineInAdvance(ctx context.Context, cfg configs.Config, bc broker.Config, own *broker.Admin) func(context.Context) (*broker.Profile, error) {
+func examineInAdvance(ctx context.Context, cfg configs.Config, bc broker.Config, local *broker.Admin) func(context.Context) (*broker.Profile, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout+requestTimeout)
 	defer cancel()
 
-	profile, err := brokerProfile(ctx, cfg, bc, own)
+	profile, err := brokerProfile(ctx, cfg, bc, local)
 	return func(context.Context) (*broker.Profile, error) { return profile, err }
 }
 
@@ -88,6 +88,6 @@ func runningNode(ctx context.Context, cfg configs.Admin) status.Node {
 	return status.Node{}
 }
 
-func ownProfileCheck(cfg configs.Config, bc broker.Config, own *broker.Admin) Check {
-	return profileCheck(func(ctx context.Context) (*broker.Profile, error) { return brokerProfile(ctx, cfg, bc, own) })
+func ownProfileCheck(cfg configs.Config, bc broker.Config, local *broker.Admin) Check {
+	return profileCheck(func(ctx context.Context) (*broker.Profile, error) { return brokerProfile(ctx, cfg, bc, local) })
 }

@@ -30,16 +30,16 @@ func sameSettingsCheck(ask func(ctx context.Context) ([]topicdefaults.Difference
 			return ok("the nodes' brokers have the same defaults for topics")
 		}
 		for _, d := range found {
-			out = append(out, Finding{Severity: Warning, What: d.Broker + " differs: " + byNode(d.Nodes),
+			out = append(out, Finding{Severity: Warning, What: d.Broker + " differs: " + describeByNode(d.Nodes),
 				Why: fmt.Sprintf("topics without a %s of their own have %s on all nodes, the most permissive of the brokers' values",
-					d.Setting, cmp.Or(d.Counts, "none")),
+					d.Setting, cmp.Or(d.EffectiveValue, "none")),
 				Next: fmt.Sprintf("set %s to one value in every broker's configuration file, or for all of them with kafka-configs --entity-type brokers --entity-default", d.Broker)})
 		}
 		return out
 	}}
 }
 
-func byNode(values map[int32]string) string {
+func describeByNode(values map[int32]string) string {
 	var out []string
 	for _, id := range slices.Sorted(maps.Keys(values)) {
 		out = append(out, fmt.Sprintf("%s on node %d", cmp.Or(values[id], "none"), id))
@@ -48,29 +48,29 @@ func byNode(values map[int32]string) string {
 }
 
 // differences returns the settings that differ between the brokers. It asks the node, or the brokers if the node is down.
-func (l *topicLister) differences(ctx context.Context) ([]topicdefaults.Difference, error) {
-	client, err := admin.OwnClient(l.admin)
+func (set *brokerSet) differences(ctx context.Context) ([]topicdefaults.Difference, error) {
+	client, err := admin.OwnClient(set.admin)
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
-	found, err := client.Differences(ctx, l.admin.Listen)
+	found, err := client.Differences(ctx, set.admin.Listen)
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		return l.brokerDifferences(ctx)
+		return set.brokerDifferences(ctx)
 	}
 	return found, err
 }
 
-func (l *topicLister) brokerDifferences(ctx context.Context) ([]topicdefaults.Difference, error) {
-	if len(l.others) == 0 && l.peers > 0 {
+func (set *brokerSet) brokerDifferences(ctx context.Context) ([]topicdefaults.Difference, error) {
+	if len(set.others) == 0 && set.peerCount > 0 {
 		return nil, errOnlyLocalBroker
 	}
-	own, err := l.own.TopicDefaults(ctx)
+	own, err := set.local.TopicDefaults(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defaults := map[int32]map[string]string{l.self: own}
-	for id, b := range l.others {
+	defaults := map[int32]map[string]string{set.self: own}
+	for id, b := range set.others {
 		if defaults[id], err = b.TopicDefaults(ctx); err != nil {
 			return nil, fmt.Errorf("node %d: %w", id, err)
 		}

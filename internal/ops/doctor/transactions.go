@@ -9,11 +9,11 @@ import (
 	"lockstep/internal/broker"
 )
 
-// activeWithin is how long a transactional producer counts as running after it began its last transaction.
-const activeWithin = time.Minute
+// activeProducerAge is how long a transactional producer counts as running after it began its last transaction.
+const activeProducerAge = time.Minute
 
-// idleWithin is how long Kafka keeps an unused transactional id by default.
-const idleWithin = 7 * 24 * time.Hour
+// transactionalIDExpiry is how long Kafka keeps an unused transactional id by default.
+const transactionalIDExpiry = 7 * 24 * time.Hour
 
 // TransactionalBroker queries the transaction coordinator of a broker before the migration.
 type TransactionalBroker interface {
@@ -22,23 +22,23 @@ type TransactionalBroker interface {
 	HangingTransactions(ctx context.Context) ([]broker.Hanging, error)
 }
 
-// ProducersAtRisk returns the transactional ids whose commits a migration may lose unless the broker's clients are cut off.
+// ProducersAtRisk returns the transactional ids whose commits may be lost if the broker stops while they are connected.
 func ProducersAtRisk(ctx context.Context, b TransactionalBroker) ([]string, error) {
 	if skips, err := b.SkipsMarkers(ctx); err != nil || !skips {
 		return nil, err
 	}
-	return b.ActiveTransactionalIDs(ctx, time.Now().Add(-activeWithin))
+	return b.ActiveTransactionalIDs(ctx, time.Now().Add(-activeProducerAge))
 }
 
-// commitsAtShutdown returns an Error if the migration could lose an acknowledged commit, or if that cannot be ruled out.
-func (m *Migration) commitsAtShutdown(ctx context.Context) []Finding {
+// checkCommitsAtShutdown returns an Error if the migration could lose an acknowledged commit, or if that cannot be ruled out.
+func (m *Migration) checkCommitsAtShutdown(ctx context.Context) []Finding {
 	const why = "Kafka 4.3 and later may acknowledge a commit during their shutdown without writing its markers, " +
 		"and the migration can then lose the transaction"
 	const stopProducers = "stop the transactional producers until the node serves, and check again a minute after their last transaction"
 
 	active, err := ProducersAtRisk(ctx, m.Broker)
 	if err == nil && len(active) == 0 {
-		return m.idleProducers(ctx, why)
+		return m.checkIdleProducers(ctx, why)
 	}
 	f := Finding{Severity: Error, What: "the producers with these transactional ids are active: " + firstNames(active), Why: why}
 	if err != nil {
@@ -46,15 +46,15 @@ func (m *Migration) commitsAtShutdown(ctx context.Context) []Finding {
 	}
 
 	switch {
-	case m.CutOff == nil:
+	case m.CheckCutOff == nil:
 		f.Next = stopProducers
-	case !m.WillCutOff && m.InContainer: // do not advise --cut-off: the move.sh of 1.2.0 would then pass without a cut-off
+	case !m.WillCutOff && m.InContainer: // with --cut-off, the move.sh of 1.2.0 would pass without cutting off clients
 		f.Next = "use the move.sh of this release, with a Docker daemon that root can reach: run lockstep init with a new --dir, " +
 			"and init install with --force; or " + stopProducers
 	case !m.WillCutOff:
 		f.Next = "use lockstep migrate; or pass --cut-off to doctor, and restart the broker with lockstep cut-off; or " + stopProducers
 	default:
-		obstacle := m.CutOff(ctx)
+		obstacle := m.CheckCutOff(ctx)
 		if obstacle == nil {
 			return ok("%s; lockstep cut-off can keep their commits safe, so stop the broker only with it", f.What)
 		}
@@ -64,27 +64,27 @@ func (m *Migration) commitsAtShutdown(ctx context.Context) []Finding {
 	return []Finding{f}
 }
 
-// idleProducers warns of idle transactional producers, which could resume and commit during the broker's shutdown.
-func (m *Migration) idleProducers(ctx context.Context, why string) []Finding {
+// checkIdleProducers warns of idle transactional producers, which could resume and commit during the broker's shutdown.
+func (m *Migration) checkIdleProducers(ctx context.Context, why string) []Finding {
 	skips, err := m.Broker.SkipsMarkers(ctx)
 	var idle []string
 	if err == nil && skips {
-		idle, err = m.Broker.ActiveTransactionalIDs(ctx, time.Now().Add(-idleWithin))
+		idle, err = m.Broker.ActiveTransactionalIDs(ctx, time.Now().Add(-transactionalIDExpiry))
 	}
 
 	switch {
 	case err != nil:
 		return unknown("run this check again", "the broker does not list its transactional producers: %v", err)
-	case len(idle) == 0, m.WillCutOff && m.CutOff != nil && m.CutOff(ctx) == nil:
+	case len(idle) == 0, m.WillCutOff && m.CheckCutOff != nil && m.CheckCutOff(ctx) == nil:
 		return ok("the broker's shutdown puts no commit at risk")
 	}
 	return []Finding{{Severity: Warning, Why: why, Next: "make sure that they stay stopped until the node serves",
 		What: "the clients will not be cut off, and the producers with these transactional ids have run within a week: " + firstNames(idle)}}
 }
 
-// hangingTransactions reports transactions that no coordinator will end. Only the operator may decide to abort them.
-func (m *Migration) hangingTransactions(ctx context.Context) []Finding {
-	if !slices.ContainsFunc(m.Topics, func(t ScannedTopic) bool { return t.Transactions }) {
+// checkHangingTransactions reports transactions that no coordinator will end. Only the operator may decide to abort them.
+func (m *Migration) checkHangingTransactions(ctx context.Context) []Finding {
+	if !slices.ContainsFunc(m.Topics, func(t ScannedTopic) bool { return t.HadTransactions }) {
 		return ok("no topic has had a transaction")
 	}
 	all, err := m.Broker.HangingTransactions(ctx)

@@ -22,16 +22,16 @@ func TestMoveIsRefusedWhileCommitsAreAtRisk(t *testing.T) {
 	}{
 		"an older Kafka":        {Migration{Broker: fakeMigratingBroker{active: busy.active}}, OK, "no commit", ""},
 		"no producers":          {Migration{Broker: fakeMigratingBroker{skipsMarkers: true}}, OK, "no commit", ""},
-		"the commands of 1.2.0": {Migration{Broker: busy, CutOff: works}, Error, "ledger, outbox", "pass --cut-off"},
-		"the move.sh of 1.2.0":  {Migration{Broker: busy, CutOff: works, InContainer: true}, Error, "ledger, outbox", "move.sh of this release"},
-		"idle producers":        {Migration{Broker: idle, CutOff: fails, WillCutOff: true}, Warning, "nightly", "stay stopped"},
-		"idle and cut off":      {Migration{Broker: idle, CutOff: works, WillCutOff: true}, OK, "no commit", ""},
-		"with the cut-off":      {Migration{Broker: busy, CutOff: works, WillCutOff: true}, OK, "ledger, outbox", ""},
-		"without nft":           {Migration{Broker: busy, CutOff: fails, WillCutOff: true}, Error, "outbox; and the broker's clients cannot be cut off: nft", "stop the"},
+		"the commands of 1.2.0": {Migration{Broker: busy, CheckCutOff: works}, Error, "ledger, outbox", "pass --cut-off"},
+		"the move.sh of 1.2.0":  {Migration{Broker: busy, CheckCutOff: works, InContainer: true}, Error, "ledger, outbox", "move.sh of this release"},
+		"idle producers":        {Migration{Broker: idle, CheckCutOff: fails, WillCutOff: true}, Warning, "nightly", "stay stopped"},
+		"idle and cut off":      {Migration{Broker: idle, CheckCutOff: works, WillCutOff: true}, OK, "no commit", ""},
+		"with the cut-off":      {Migration{Broker: busy, CheckCutOff: works, WillCutOff: true}, OK, "ledger, outbox", ""},
+		"without nft":           {Migration{Broker: busy, CheckCutOff: fails, WillCutOff: true}, Error, "outbox; and the broker's clients cannot be cut off: nft", "stop the"},
 		"in Kubernetes":         {Migration{Broker: busy}, Error, "ledger, outbox", "stop the"},
 		"the ids are not known": {Migration{Broker: fakeMigratingBroker{skipsMarkers: true, unlisted: context.DeadlineExceeded}}, Error, "not known", "stop the"},
 	} {
-		f := c.move.commitsAtShutdown(t.Context())[0]
+		f := c.move.checkCommitsAtShutdown(t.Context())[0]
 		if f.Severity != c.want || !strings.Contains(f.What, c.what) || !strings.Contains(f.Next, c.next) {
 			t.Errorf("%s: %+v", name, f)
 		}
@@ -40,9 +40,9 @@ func TestMoveIsRefusedWhileCommitsAreAtRisk(t *testing.T) {
 
 func TestHangingTransactionStopsTheMigration(t *testing.T) {
 	hanging := broker.Hanging{Topic: "debit", Producer: broker.Producer{ID: 7, Partition: 2, OpenFrom: 40}}
-	m := &Migration{Broker: fakeMigratingBroker{hanging: []broker.Hanging{hanging}}, Topics: []ScannedTopic{{Transactions: true}}}
+	m := &Migration{Broker: fakeMigratingBroker{hanging: []broker.Hanging{hanging}}, Topics: []ScannedTopic{{HadTransactions: true}}}
 
-	found := m.hangingTransactions(t.Context())
+	found := m.checkHangingTransactions(t.Context())
 	if !HasErrors(found) || !strings.Contains(found[0].Next, "abort --topic debit --partition 2 --start-offset 40") {
 		t.Errorf("%+v", found)
 	}

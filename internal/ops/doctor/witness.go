@@ -16,7 +16,7 @@ import (
 const (
 	// slowRoundTrip is the RTT above which a witness slows producers while a broker is down.
 	slowRoundTrip = 20 * time.Millisecond
-	// roundTrips is the number of samples. The shortest is used.
+	// roundTrips is how many round trips are measured. The shortest one is reported.
 	roundTrips = 3
 )
 
@@ -34,27 +34,27 @@ func witnessChecks(peers []Peer, logLimit int64, groups int) []Check {
 }
 
 func measurePeer(ctx context.Context, p Peer) []Finding {
-	best, failed := connect(ctx, p)
+	best, failed := probePeer(ctx, p)
 	if failed != nil {
 		return failed
 	}
 	_, port, _ := net.SplitHostPort(p.Address) // valid, because connect succeeded
 	for range roundTrips {
 		// Dial the IP address, so that DNS is not part of the measurement.
-		if c, failed := connect(ctx, Peer{ID: p.ID, Address: net.JoinHostPort(best.remote.String(), port)}); failed == nil {
-			best.took = min(best.took, c.took)
+		if c, failed := probePeer(ctx, Peer{ID: p.ID, Address: net.JoinHostPort(best.remote.String(), port)}); failed == nil {
+			best.duration = min(best.duration, c.duration)
 		}
 	}
 	return distanceFindings(p, best)
 }
 
-func distanceFindings(p Peer, c connection) []Finding {
-	what := fmt.Sprintf("a round trip to %s takes %s", p.Address, c.took.Round(10*time.Microsecond))
+func distanceFindings(p Peer, c peerProbe) []Finding {
+	what := fmt.Sprintf("a round trip to %s takes %s", p.Address, c.duration.Round(10*time.Microsecond))
 	switch {
 	case c.remote.IsLoopback() || c.remote.Equal(c.local):
 		return []Finding{{Severity: Warning, What: fmt.Sprintf("node %d is on this machine: %s", p.ID, what),
 			Why: "if the machine fails, two of three votes are gone", Next: "run the witness on a machine without a broker"}}
-	case c.took > slowRoundTrip:
+	case c.duration > slowRoundTrip:
 		return []Finding{{Severity: Warning, What: what, Why: "while a broker is down, every acknowledgement waits for the witness",
 			Next: "run the witness closer to the brokers"}}
 	}
@@ -88,7 +88,7 @@ func ExamineWitness(ctx context.Context, cfg configs.Config) []Finding {
 	if cfg.Admin.ReadableToken() {
 		checks = append(checks, readableTokenCheck(cfg.Admin.Listen))
 	}
-	checks = append(checks, runningCheck(func(ctx context.Context) (*Running, error) { return askRunning(ctx, cfg.Admin) },
+	checks = append(checks, runningNodeCheck(func(ctx context.Context) (*NodeReport, error) { return askNodeReport(ctx, cfg.Admin) },
 		map[string]string{"raft.listen": cfg.Raft.Listen, "admin.listen": cfg.Admin.Listen}))
 	return runChecks(ctx, checks)
 }

@@ -12,14 +12,14 @@ import (
 func TestDistanceOfAWitness(t *testing.T) {
 	here, there := net.IPv4(192, 0, 2, 1), net.IPv4(192, 0, 2, 2)
 	for _, c := range []struct {
-		to       connection
+		to       peerProbe
 		severity Severity
 		words    string
 	}{
-		{connection{time.Millisecond, here, there}, OK, "takes 1ms"},
-		{connection{80 * time.Millisecond, here, there}, Warning, "waits for the witness"},
-		{connection{time.Millisecond, here, here}, Warning, "node 2 is on this machine"},
-		{connection{time.Millisecond, net.IPv4(127, 0, 0, 1), net.IPv4(127, 0, 0, 2)}, Warning, "node 2 is on this machine"},
+		{peerProbe{time.Millisecond, here, there}, OK, "takes 1ms"},
+		{peerProbe{80 * time.Millisecond, here, there}, Warning, "waits for the witness"},
+		{peerProbe{time.Millisecond, here, here}, Warning, "node 2 is on this machine"},
+		{peerProbe{time.Millisecond, net.IPv4(127, 0, 0, 1), net.IPv4(127, 0, 0, 2)}, Warning, "node 2 is on this machine"},
 	} {
 		if f := distanceFindings(Peer{ID: 2, Address: "b:7400"}, c.to); len(f) != 1 || f[0].Severity != c.severity || !strings.Contains(f[0].What+f[0].Why, c.words) {
 			t.Errorf("%+v: %+v", c.to, f)

@@ -45,7 +45,7 @@ type response struct {
 type storedGroup struct {
 	kind       string
 	generation *consumers.Generation
-	members    *consumers.EpochMembers
+	members    *consumers.ModernMembers
 	offsets    []committedOffset
 
 	// The leaders of a share group's partitions have its positions.

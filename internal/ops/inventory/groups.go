@@ -24,9 +24,9 @@ func kindOf(g *consumers.Group) string {
 	switch {
 	case g.Members == nil:
 		return typeClassic
-	case g.Of() == consumers.OfShareGroup:
+	case g.UpdateType() == consumers.ShareGroupUpdate:
 		return typeShare
-	case g.Of() == consumers.OfStreamsGroup:
+	case g.UpdateType() == consumers.StreamsGroupUpdate:
 		return typeStreams
 	}
 	return typeConsumer

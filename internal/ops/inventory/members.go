@@ -76,7 +76,7 @@ func (s *Snapshot) readAssignment(raw []byte) (partitions []fsm.TP, readable boo
 	return partitions, true
 }
 
-func (s *Snapshot) epochMembers(stored *consumers.EpochMembers) ([]assignedMember, error) {
+func (s *Snapshot) epochMembers(stored *consumers.ModernMembers) ([]assignedMember, error) {
 	members, err := stored.All()
 	if err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func (s *Snapshot) epochMembers(stored *consumers.EpochMembers) ([]assignedMembe
 }
 
 // tasksToPartitions replaces the tasks of a streams group's members by the partitions that their active tasks read.
-func (s *Snapshot) tasksToPartitions(encoded []byte, members []consumers.EpochMember) error {
+func (s *Snapshot) tasksToPartitions(encoded []byte, members []consumers.ModernMember) error {
 	topology, err := streams.ReadTopology(encoded)
 	if err != nil {
 		return err

@@ -132,9 +132,9 @@ func TestStreamsMembersHaveThePartitionsOfTheirActiveTasks(t *testing.T) {
 
 	active := fsm.TP{Topic: 0, Partition: 1}
 	standby := fsm.TP{Topic: 1, Partition: 0}
-	g := commit(t, consumers.New(), consumers.ReadUpdateMembers, &consumers.UpdateMembers{Term: 1, Group: "g", Of: consumers.OfStreamsGroup,
-		Topology: join.AppendTo(nil), Epochs: consumers.Epochs{Group: 1, Target: 1}, Changed: []consumers.EpochMember{
-			{ID: "a", Epoch: 1, Streams: &consumers.StreamsMember{}, Assigned: []fsm.TP{active, standby}, SinceEpoch: []int32{1, 1}}}})
+	g := commit(t, consumers.New(), consumers.ReadUpdateMembers, &consumers.UpdateMembers{Term: 1, Group: "g", Type: consumers.StreamsGroupUpdate,
+		Topology: join.AppendTo(nil), Metadata: consumers.GroupMetadata{GroupEpoch: 1, AssignmentEpoch: 1}, Changed: []consumers.ModernMember{
+			{ID: "a", Epoch: 1, Streams: &consumers.StreamsMember{}, Assigned: []fsm.TP{active, standby}, AssignedEpochs: []int32{1, 1}}}})
 	groupHas(t, healthy(3, 2), g, "type:streams", "partition_count:2", "topic:t2,partition:1", "topic:t3,partition:1")
 }
 

@@ -14,14 +14,14 @@ import (
 // KeyProviders lists the config providers (KIP-421). Their own settings begin with it.
 const KeyProviders = "config.providers"
 
-// Surroundings give access to the files and the environment that config providers read.
-type Surroundings struct {
+// ProviderInputs give access to the files and the environment that config providers read.
+type ProviderInputs struct {
 	ReadFile  func(path string) ([]byte, error)
 	LookupEnv func(name string) (string, bool)
 }
 
 // Here returns this program's own surroundings.
-func Here() Surroundings { return Surroundings{ReadFile: ReadFile, LookupEnv: os.LookupEnv} }
+func Here() ProviderInputs { return ProviderInputs{ReadFile: ReadFile, LookupEnv: os.LookupEnv} }
 
 // Reference is a setting's value that contains config provider variables.
 type Reference struct {
@@ -55,7 +55,7 @@ var variable = regexp.MustCompile(`\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}`)
 
 // Resolve substitutes config provider variables. As in Kafka, a variable with an unknown provider stays plain text, and
 // substitution is not recursive. A setting that cannot be resolved keeps its text.
-func (p Properties) Resolve(s Surroundings) (Properties, References) {
+func (p Properties) Resolve(s ProviderInputs) (Properties, References) {
 	out, refs := make(Properties, len(p)), References{}
 	providers := p.List(KeyProviders)
 	for key, text := range p {
@@ -84,7 +84,7 @@ func (p Properties) Resolve(s Surroundings) (Properties, References) {
 }
 
 // provide matches on the simple class name, because other projects ship the same three providers in their own packages.
-func (s Surroundings) provide(class, path, key string) (string, error) {
+func (s ProviderInputs) provide(class, path, key string) (string, error) {
 	switch class[strings.LastIndexByte(class, '.')+1:] {
 	case "EnvVarConfigProvider":
 		if value, ok := s.LookupEnv(key); ok {
@@ -103,7 +103,7 @@ func (s Surroundings) provide(class, path, key string) (string, error) {
 	return "", fmt.Errorf("only Java can run %q: name a copy of the file that has the value itself", class)
 }
 
-func (s Surroundings) read(path string) ([]byte, error) {
+func (s ProviderInputs) read(path string) ([]byte, error) {
 	raw, err := s.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("%w; run this command in Kafka's working directory, as a user who may read that", err)
@@ -115,7 +115,7 @@ func (s Surroundings) read(path string) ([]byte, error) {
 var beyondASCII = regexp.MustCompile(`\\\\|\\?[^\x00-\x7f]`)
 
 // fromFile emulates FileConfigProvider, which reads UTF-8, whereas server.properties is ISO 8859-1.
-func (s Surroundings) fromFile(path, key string) (string, error) {
+func (s ProviderInputs) fromFile(path, key string) (string, error) {
 	raw, err := s.read(path)
 	if err != nil {
 		return "", err

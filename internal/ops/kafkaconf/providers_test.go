@@ -18,8 +18,8 @@ config.providers.unlisted.class=org.apache.kafka.common.config.provider.EnvVarCo
 
 const secrets = "store=old\r\nstore : sesame\r\nurl\\:a=b\nutf=é\\😀\\\\é\\u00e9\nagain=${env:HOST}\nblank=a \n"
 
-func surroundings(file string) Surroundings {
-	return Surroundings{
+func surroundings(file string) ProviderInputs {
+	return ProviderInputs{
 		LookupEnv: func(name string) (string, bool) { return "kafka.example", name == "HOST" },
 		ReadFile: func(path string) ([]byte, error) {
 			if text, ok := map[string]string{"/secrets": file, "/run/store": "sesame\n"}[path]; ok {

@@ -144,7 +144,7 @@ func (m *migration) examine(ctx context.Context) ([]doctor.Finding, error) {
 
 	running := m.Running
 	running.DryRun, running.WillCutOff = m.DryRun, true
-	running.CutOff = func(ctx context.Context) error {
+	running.CheckCutOff = func(ctx context.Context) error {
 		b, err := cutoff.Find(ctx, cfg.Listeners, 0)
 		if err == nil {
 			b.Close()

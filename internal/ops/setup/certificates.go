@@ -149,7 +149,7 @@ func (t tree) validUntil() string {
 			all = append(all, cert)
 		}
 	}
-	return tlsfiles.FirstToEnd(all).NotAfter.UTC().Format(time.DateOnly) // every folder has a node's certificate
+	return tlsfiles.FirstToExpire(all).NotAfter.UTC().Format(time.DateOnly) // every folder has a node's certificate
 }
 
 func hostsOf(c *x509.Certificate) []string {

@@ -35,30 +35,30 @@ type machine struct {
 // putCompose adds a machine's Compose file to its folder, with the files that it mounts.
 func (p *Plan) putCompose(t tree, n Node, password, storePassword string) (err error) {
 	c := p.Containers
-	node := container.Node{Image: c.Image, Config: p.installed(n, configFile), OwnPorts: []int{p.RaftPort, p.AdminPort}}
+	node := container.Node{Image: c.Image, Config: p.installed(n, configFile), AdditionalPorts: []int{p.RaftPort, p.AdminPort}}
 	if p.aliased(n) {
 		node.Alias = n.Name
 	}
 	for _, l := range p.Listeners {
-		node.Listeners = append(node.Listeners, container.Listener{Port: l.Bound.Port, Published: l.published(), Loopback: kafkaconf.IsLoopback(l.Bound.Host),
-			Private: slices.Equal(l.Allowed, []string{allowCluster, allowLocal}), Restricted: l.Allowed != nil})
+		node.Listeners = append(node.Listeners, container.Listener{Port: l.Bound.Port, HostPort: l.published(), IsLoopback: kafkaconf.IsLoopback(l.Bound.Host),
+			IsPrivate: slices.Equal(l.Allowed, []string{allowCluster, allowLocal}), IsRestricted: l.Allowed != nil})
 	}
 	if !n.Witness {
 		node.Broker = &container.EmptyBroker{Image: c.BrokerImage, Settings: p.freshBroker(n, password, storePassword),
-			At: p.brokerAddress(n, p.OwnPort), Files: p.brokerStores(n)}
-		if node.Broker.Segments, err = p.allowsSegments(n); err != nil {
+			Address: p.brokerAddress(n, p.OwnPort), Files: p.brokerStores(n)}
+		if node.Broker.AllowsSegmentFiles, err = p.allowsSegments(n); err != nil {
 			return err
 		}
 		if c.JAAS != "" {
-			t[jaasFile], node.Broker.JAAS = []byte(c.JAAS), p.installed(n, jaasFile)
-			node.Broker.Files = append(node.Broker.Files, node.Broker.JAAS)
+			t[jaasFile], node.Broker.JAASFile = []byte(c.JAAS), p.installed(n, jaasFile)
+			node.Broker.Files = append(node.Broker.Files, node.Broker.JAASFile)
 		}
 	}
 	m := machine{Image: c.Image}
 	if p.isFirst(n) {
 		err = p.putMove(t, &m, node, p.brokerLines(n, password, storePassword))
 	} else {
-		t[container.StandaloneFile], err = c.Broker.OtherCompose(node)
+		t[container.StandaloneFile], err = c.Broker.OtherMachineCompose(node)
 	}
 	text, jsonErr := json.MarshalIndent(m, "", "  ")
 	t[containersFile] = append(text, '\n')
@@ -82,7 +82,7 @@ func (p *Plan) brokerStores(n Node) []string {
 func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf.Properties) error {
 	c, n := p.Containers, p.Nodes[0]
 	m := container.Migration{Node: node, Storage: c.records, ClusterID: cmp.Or(c.clusterID, p.ClusterID), Settings: c.settings, NewSettings: lines, Files: p.brokerStores(n),
-		Relay: p.path(n, "usr/local/lib/lockstep/relay"), CopyDir: p.path(n, "var/lib/lockstep-records"), StartScript: p.installed(n, starterFile),
+		BinaryPath: p.path(n, "usr/local/lib/lockstep/relay"), CopyDir: p.path(n, "var/lib/lockstep-records"), StartScript: p.installed(n, starterFile),
 		DoctorFlags: c.source.scriptFlags()}
 	for _, n := range p.Nodes {
 		m.Machines = append(m.Machines, n.Name)
@@ -91,13 +91,13 @@ func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf
 		t[secretsFile] = secrets
 	}
 	if p.bridged() {
-		on.Relay, on.Broker, on.Hosts = m.Relay, new(c.Broker.Ref()), map[int]string{}
+		on.Relay, on.Broker, on.Hosts = m.BinaryPath, new(c.Broker.Ref()), map[int]string{}
 		old, _, _ := c.settings.Listeners() // they were checked when the broker was read
 		for _, l := range old {
 			on.Hosts[l.Bound.Port] = l.Advertised.Host
 		}
 	}
-	file, starter, err := c.Broker.FirstCompose(m)
+	file, starter, err := c.Broker.FirstMachineCompose(m)
 	if err != nil {
 		return err
 	}

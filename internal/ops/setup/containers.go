@@ -46,7 +46,7 @@ func readContainer(ctx context.Context, s Source, raw []byte) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := newBroker(written, c.Surroundings())
+	b, err := newBroker(written, c.ProviderInputs())
 	if b.Container = c; err == nil && c.Kind() != "" {
 		err = b.setKind(c.Kind())
 	}
@@ -100,7 +100,7 @@ func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 			notes = append(notes, fmt.Sprintf("%s adds %s to the project's .env. Without that line clients "+
 				"bypass the node.", container.MoveScript, line))
 		}
-		if len(c.Files) > 0 {
+		if len(c.ComposeFiles) > 0 {
 			notes = append(notes, "After each change to the project's files, run lockstep init update before docker compose up.")
 		}
 	}
@@ -120,7 +120,7 @@ func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 			return nil, fmt.Errorf("the service %q publishes port %d: choose another %s", service, port, flag)
 		}
 	}
-	around, err := c.CheckNeighbours(b.Settings)
+	around, err := c.CheckOtherServices(b.Settings)
 	return append(notes, around...), errors.Join(err, forgetAddresses(b))
 }
 
@@ -156,7 +156,7 @@ func (p *Plan) publish(c *container.Broker) {
 		l := &p.Listeners[i]
 		var hosts []string
 		for _, mapped := range c.Ports {
-			if mapped.Is(l.Bound.Port) && !kafkaconf.IsLoopback(l.Bound.Host) && !kafkaconf.IsLoopback(mapped.HostIP) {
+			if mapped.TargetsTCP(l.Bound.Port) && !kafkaconf.IsLoopback(l.Bound.Host) && !kafkaconf.IsLoopback(mapped.HostIP) {
 				hosts = append(hosts, mapped.HostIP)
 			}
 		}
@@ -166,7 +166,7 @@ func (p *Plan) publish(c *container.Broker) {
 		if l.Allowed != nil && hosts != nil {
 			l.Allowed = append(l.Allowed, privateNetworks...)
 		}
-		if l.Published = c.Published(l.Bound.Port).Port; l.Published == 0 {
+		if l.Published = c.PublishedAddress(l.Bound.Port).Port; l.Published == 0 {
 			l.Published = p.freePort(c, l.Bound.Port)
 		}
 		// A name without a dot only resolves in Docker's DNS, or through /etc/hosts.
@@ -179,7 +179,7 @@ func (p *Plan) publish(c *container.Broker) {
 		blocked = blocked || !kafkaconf.IsLoopback(old) && l.Published != l.Bound.Port
 	}
 	// No alias if a service uses a machine's name: it may want another port of the host, and would reach the node.
-	p.Containers.Aliased = aliased && !blocked && !slices.ContainsFunc(p.Nodes, func(n Node) bool { return c.Mentions(n.Name) })
+	p.Containers.Aliased = aliased && !blocked && !slices.ContainsFunc(p.Nodes, func(n Node) bool { return c.MentionsHost(n.Name) })
 }
 
 // freePort returns the first port, starting at own, that is neither published nor in use on the first machine.

@@ -96,7 +96,7 @@ func readSettings(ctx context.Context, s Source) (*Broker, error) {
 }
 
 // newBroker builds a Broker from its startup settings. around is the environment that resolves config providers.
-func newBroker(written map[string]string, around kafkaconf.Surroundings) (*Broker, error) {
+func newBroker(written map[string]string, around kafkaconf.ProviderInputs) (*Broker, error) {
 	b := &Broker{HasFile: true}
 	b.Settings, b.References = kafkaconf.Properties(written).Resolve(around)
 	if b.References.Need(kafkaconf.KeyAdvertised) != nil {

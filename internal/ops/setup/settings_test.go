@@ -117,7 +117,7 @@ func TestLimitsMoveToTheNodes(t *testing.T) {
 func TestSettingsFromElsewhere(t *testing.T) {
 	written := kafkaconf.Collect(must(kafkaconf.Parse([]byte(plainBroker + providers + "num.partitions=${env:PARTITIONS}"))))
 	s := newSite(t, "")
-	must(Create(*s.Options, must(newBroker(written, kafkaconf.Surroundings{LookupEnv: func(string) (string, bool) { return "7", true }}))))
+	must(Create(*s.Options, must(newBroker(written, kafkaconf.ProviderInputs{LookupEnv: func(string) (string, bool) { return "7", true }}))))
 	wantLines(t, s.lines(2), "num.partitions=7\nconfig.providers=")
 }
 

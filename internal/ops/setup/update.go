@@ -44,7 +44,7 @@ func Update(ctx context.Context, o UpdateOptions) (string, error) {
 	}
 
 	var secrets []byte
-	if in.FollowsProject() && in.Broker.Kind() == "" {
+	if in.UsesProjectDefinition() && in.Broker.Kind() == "" {
 		in.Notes = append(in.Notes, followSettings(in.Broker, m, cfg)...)
 		secrets = fitLines(in.Broker, &m, filepath.Join(dir, secretsFile))
 	}
@@ -54,7 +54,7 @@ func Update(ctx context.Context, o UpdateOptions) (string, error) {
 	}
 
 	changes, err := changed(
-		change{path: m.Secrets, data: secrets, mode: 0o640, uid: -1, gid: container.NodeGroup},
+		change{path: m.SecretsFile, data: secrets, mode: 0o640, uid: -1, gid: container.NodeGroup},
 		change{path: m.StartScript, data: starter, mode: 0o755, uid: -1, gid: -1},
 		change{path: in.Path, data: file, mode: 0o600, uid: -1, gid: -1})
 	if err == nil {
@@ -74,11 +74,11 @@ func Update(ctx context.Context, o UpdateOptions) (string, error) {
 func moveOf(cfg configs.Config, dir string) container.Migration {
 	m := container.Migration{ClusterID: cfg.Cluster.ID, StartScript: filepath.Join(dir, starterFile)}
 	m.Config = filepath.Join(dir, configFile)
-	m.Broker = &container.EmptyBroker{At: looseEndpoint(cfg.Broker.BootstrapServer)}
+	m.Broker = &container.EmptyBroker{Address: looseEndpoint(cfg.Broker.BootstrapServer)}
 
-	m.OwnPorts = []int{looseEndpoint(cfg.Raft.Listen).Port, looseEndpoint(cfg.Admin.Listen).Port}
+	m.AdditionalPorts = []int{looseEndpoint(cfg.Raft.Listen).Port, looseEndpoint(cfg.Admin.Listen).Port}
 	for _, l := range cfg.Listeners {
-		m.OwnPorts = append(m.OwnPorts, l.Port)
+		m.AdditionalPorts = append(m.AdditionalPorts, l.Port)
 		m.Listeners = append(m.Listeners, container.Listener{Port: l.Port})
 	}
 
@@ -94,12 +94,12 @@ func moveOf(cfg configs.Config, dir string) container.Migration {
 func (o UpdateOptions) checkProgram(ctx context.Context, m container.Migration) error {
 	const next = "so nothing is changed: run sudo lockstep init install first, which upgrades this machine's node at its next start"
 
-	if m.Relay != "" {
+	if m.BinaryPath != "" {
 		own, err := os.ReadFile(o.Program)
 		if err != nil {
 			return err
 		}
-		if relay, _ := os.ReadFile(m.Relay); !bytes.Equal(relay, own) {
+		if relay, _ := os.ReadFile(m.BinaryPath); !bytes.Equal(relay, own) {
 			return fmt.Errorf("the containers have a different lockstep binary than this one, %s", next)
 		}
 	}
@@ -169,7 +169,7 @@ func listenerNotes(clients []kafkaconf.Listener, cfg configs.Config) (notes []st
 func fitLines(b *container.Broker, m *container.Migration, file string) (secrets []byte) {
 	for _, key := range slices.Sorted(maps.Keys(m.Settings)) {
 		if conflicts(key, m.Settings, m.NewSettings) {
-			m.Unset = append(m.Unset, key)
+			m.RemovedSettings = append(m.RemovedSettings, key)
 		}
 	}
 
@@ -177,7 +177,7 @@ func fitLines(b *container.Broker, m *container.Migration, file string) (secrets
 		secrets = moveSecrets(m.NewSettings, m.Settings, file)
 	}
 	if secrets != nil {
-		m.Secrets = file
+		m.SecretsFile = file
 		m.Files = append(m.Files, file)
 	}
 	return secrets
@@ -203,7 +203,7 @@ func changed(wanted ...change) (all []change, _ error) {
 	return all, nil
 }
 
-func (o UpdateOptions) finish(ctx context.Context, in *container.Installed, file []byte, changes []change) (string, error) {
+func (o UpdateOptions) finish(ctx context.Context, in *container.InstalledFile, file []byte, changes []change) (string, error) {
 	said, err := in.Register(ctx)
 	if err != nil {
 		return "", err
@@ -215,7 +215,7 @@ func (o UpdateOptions) finish(ctx context.Context, in *container.Installed, file
 	}
 
 	w := new(page)
-	for _, read := range in.Broker.Files {
+	for _, read := range in.Broker.ComposeFiles {
 		w.line("read %s", shellWord(read))
 	}
 	for _, c := range changes {

@@ -277,11 +277,11 @@ func TestUpdateLosesNothingThatWasWrittenPastTheNode(t *testing.T) {
 	}
 
 	write(t, s.override, textOf(s.override)+textOf(s.file(1, container.ExchangeFile)))
-	s.refuses("other storage")
+	s.refuses("storage that the override does not mount")
 
 	s = newMovedSite(t, securedBitnami, container.OverrideFile)
 	s.engine.start("bus", "A=b", s.Source.File)
-	s.refuses("other storage")
+	s.refuses("storage that the override does not mount")
 }
 
 func TestUpdateAsksForTheMountOfTheRecords(t *testing.T) {

@@ -68,13 +68,13 @@ func (h Host) String() string {
 // Result is how a node's configuration relates to this machine.
 type Result struct {
 	Own Host
-	// Instead is the id of the node that this machine really is, if that is not the configured node; else 0.
-	Instead     int32
-	InsteadHost Host
-	// Alone says that no other node is on another machine, so loopback does no harm.
-	Alone bool
-	// Hidden are the settings that bind the node's name although it resolves to loopback, so no other machine can connect.
-	Hidden []string
+	// ActualNode is the id of the node that this machine really is, if that is not the configured node; else 0.
+	ActualNode int32
+	ActualHost Host
+	// IsSingleMachine says that no other node is on another machine, so loopback does no harm.
+	IsSingleMachine bool
+	// LoopbackSettings are the settings that bind the node's name although it resolves to loopback, so no other machine can connect.
+	LoopbackSettings []string
 }
 
 // lookupLimit bounds all lookups together.
@@ -90,22 +90,22 @@ func (m *Machine) Find(ctx context.Context, cfg configs.Config) Result {
 		wg.Go(func() { hosts[i] = m.locate(ctx, hostOf(p.Address)) })
 	}
 	wg.Wait()
-	r := Result{Alone: true}
+	r := Result{IsSingleMachine: true}
 	for i, p := range cfg.Raft.Peers {
 		switch h := hosts[i]; {
 		case p.ID == cfg.Node.ID:
 			r.Own = h
 		case h.Place == Unknown || h.Place == Elsewhere:
-			r.Alone = false
+			r.IsSingleMachine = false
 		case !meansLoopback(h.Name): // that may be a tunnel to the other machine
-			r.Instead, r.InsteadHost = p.ID, h
+			r.ActualNode, r.ActualHost = p.ID, h
 		}
 	}
 	if r.Own.Place == Here || r.Own.Place == Loopback {
-		r.Instead, r.InsteadHost = 0, Host{}
+		r.ActualNode, r.ActualHost = 0, Host{}
 	}
-	if r.Own.Place == Loopback && !r.Alone {
-		r.Hidden = boundTo(cfg, r.Own.Name)
+	if r.Own.Place == Loopback && !r.IsSingleMachine {
+		r.LoopbackSettings = boundTo(cfg, r.Own.Name)
 	}
 	return r
 }

@@ -54,7 +54,7 @@ func TestFind(t *testing.T) {
 		for i, host := range strings.Fields(tt.peers) {
 			cfg.Raft.Peers = append(cfg.Raft.Peers, configs.Peer{ID: int32(i + 1), Address: host + ":7400"})
 		}
-		if r := machine(tt.names).Find(t.Context(), cfg); r.Own.Place != tt.place || r.Instead != tt.instead || fmt.Sprint(r.Hidden) != tt.hidden {
+		if r := machine(tt.names).Find(t.Context(), cfg); r.Own.Place != tt.place || r.ActualNode != tt.instead || fmt.Sprint(r.LoopbackSettings) != tt.hidden {
 			t.Errorf("%+v: %+v", tt, r)
 		}
 	}

@@ -104,8 +104,8 @@ func TestWriteOldData(t *testing.T) {
 		begin := consumers.BeginGeneration{Term: term, Group: "classic", Number: 1, Roster: consumers.Roster{ProtocolType: "consumer", Protocol: "range", Leader: "a",
 			Members: []consumers.GroupMember{{ID: "a", Protocols: []consumers.OfferedProtocol{{Name: "range"}}}}}}
 		assign := consumers.AssignGeneration{Term: term, Group: "classic", Number: 1, Assignments: [][]byte{{1}}}
-		epochs := consumers.UpdateMembers{Term: term, Group: "epochs", Epochs: consumers.Epochs{Group: 2, Target: 2},
-			Changed: []consumers.EpochMember{{ID: "b", Topics: []string{"t"}, Epoch: 2, Assigned: []fsm.TP{{Topic: 1}}, Target: []fsm.TP{{Topic: 1}}, SinceEpoch: []int32{2}}}}
+		epochs := consumers.UpdateMembers{Term: term, Group: "epochs", Metadata: consumers.GroupMetadata{GroupEpoch: 2, AssignmentEpoch: 2},
+			Changed: []consumers.ModernMember{{ID: "b", Topics: []string{"t"}, Epoch: 2, Assigned: []fsm.TP{{Topic: 1}}, Target: []fsm.TP{{Topic: 1}}, AssignedEpochs: []int32{2}}}}
 		for _, cmd := range []fsm.Command{
 			fsm.Control(fsm.KindRaiseFeatureLevel, fsm.RaiseFeatureLevel{Level: fsm.FeatureLevel, Seed: 1 << 40}),
 			fsm.CommitCommand([]consumers.OffsetCommit{{Group: "g", Epoch: int64(term), RetentionMs: -1,

@@ -36,17 +36,17 @@ func Pool(cas []*x509.Certificate) *x509.CertPool {
 	return pool
 }
 
-// FirstToEnd returns the certificate of a chain that expires first, nil if there is none.
-func FirstToEnd(chain []*x509.Certificate) *x509.Certificate {
+// FirstToExpire returns the certificate of a chain that expires first, nil if there is none.
+func FirstToExpire(chain []*x509.Certificate) *x509.Certificate {
 	if len(chain) == 0 {
 		return nil
 	}
 	return slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
 }
 
-// NextCAToEnd returns the CA that expires next. CA files often keep expired ones, so those count only if the node's own chain
+// NextCAToExpire returns the CA that expires next. CA files often keep expired ones, so those count only if the node's own chain
 // needs one, or if all have expired.
-func NextCAToEnd(cas, own []*x509.Certificate, now time.Time) *x509.Certificate {
+func NextCAToExpire(cas, own []*x509.Certificate, now time.Time) *x509.Certificate {
 	valid := slices.DeleteFunc(slices.Clone(cas), func(ca *x509.Certificate) bool { return now.After(ca.NotAfter) })
 	if len(own) > 0 {
 		signs := func(ca *x509.Certificate) bool { return own[len(own)-1].CheckSignatureFrom(ca) == nil }
@@ -55,13 +55,13 @@ func NextCAToEnd(cas, own []*x509.Certificate, now time.Time) *x509.Certificate 
 		}
 	}
 	if len(valid) == 0 {
-		return FirstToEnd(cas)
+		return FirstToExpire(cas)
 	}
-	return FirstToEnd(valid)
+	return FirstToExpire(valid)
 }
 
 // Ends returns the certificate of the server's chain, and the CA (nil if none), that expire first.
 func (s *Server) Ends(now time.Time) (own, ca *x509.Certificate) {
 	l := s.current()
-	return FirstToEnd(l.chain), NextCAToEnd(l.cas, l.chain, now)
+	return FirstToExpire(l.chain), NextCAToExpire(l.cas, l.chain, now)
 }

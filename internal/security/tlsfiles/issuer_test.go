@@ -88,7 +88,7 @@ func TestWhichCAEndsNext(t *testing.T) {
 		for _, ca := range c.cas {
 			cas = append(cas, ca.Leaf)
 		}
-		if got := NextCAToEnd(cas, []*x509.Certificate{c.signer.Issue(t, "node").Leaf}, now); got != c.want.Leaf {
+		if got := NextCAToExpire(cas, []*x509.Certificate{c.signer.Issue(t, "node").Leaf}, now); got != c.want.Leaf {
 			t.Errorf("of %d CAs %s ends next, want %s", len(cas), got.Subject, c.want.Leaf.Subject)
 		}
 	}

@@ -160,7 +160,7 @@ func (r *Rig) Join(id int32, n *raftnode.Node) *Member {
 		Lease:  time.Minute, // so that a loaded machine does not count as suspended
 		Broker: m.Broker.Get, BrokerChanged: func() <-chan struct{} { _, c := m.Broker.Changed(); return c },
 		GroupSettings: func() coordinator.Settings {
-			return coordinator.Settings{MaxSession: time.Hour, MaxSize: 100, MaxBytes: 8 << 20, MaxAssigned: 1 << 20}
+			return coordinator.Settings{MaxSession: time.Hour, MaxSize: 100, MaxEntryBytes: 8 << 20, MaxAssignedPartitions: 1 << 20}
 		},
 		Auto: Automation{ReplicationFactor: 3}, Offsets: Offsets{Retention: 7 * 24 * time.Hour},
 		UnreachableAfter: 100 * time.Millisecond, RebalanceDelay: time.Hour, Logger: logger(id)}

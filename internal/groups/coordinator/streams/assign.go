@@ -13,26 +13,26 @@ import (
 type assignor struct {
 	threads        []*thread
 	processes      []*process
-	previousOwners map[fsm.TP][]*thread // by active or standby task
-	hosted         map[placement]bool
+	previousOwners map[fsm.TP][]*thread // the members that had each active or standby task in the previous assignment
+	isHosted       map[placement]bool
 	busyMembers    int  // how many members had a task before
 	activeMoved    bool // some active task could not stay with its previous owner
 }
 
 // thread is a member of the group, which is one stream thread. Its Target grows as tasks are assigned.
 type thread struct {
-	*consumers.EpochMember
+	*consumers.ModernMember
 	heapIndex
 	process       *process
-	standbysOfSet int // how many tasks it has of the standbySet that spreadStandbys is placing
+	standbysOfSet int // how many standbys it has from the set that spreadStandbys is placing
 }
 
 // process is an instance of the application. It has one state store per task, so it hosts at most one copy of a task.
 type process struct {
 	heapIndex
-	id      string
-	threads loadHeap[*thread]
-	tasks   int
+	id        string
+	threads   loadHeap[*thread]
+	taskCount int
 }
 
 type placement struct {
@@ -41,7 +41,7 @@ type placement struct {
 }
 
 // Assign replaces each member's Target, and moves few tasks. The result does not depend on the order of the members.
-func (p *Plan) Assign(members []*consumers.EpochMember, standbys int) {
+func (p *Plan) Assign(members []*consumers.ModernMember, standbys int) {
 	a := newAssignor(members)
 	if !p.Ready() || len(members) == 0 {
 		return
@@ -63,8 +63,8 @@ func (p *Plan) Assign(members []*consumers.EpochMember, standbys int) {
 }
 
 // TaskCount returns how many active and standby tasks Assign will distribute. It works even before the internal topics exist.
-func (p *Plan) TaskCount(members []*consumers.EpochMember, standbys int) (n int) {
-	if p.Invalid != nil || len(members) == 0 {
+func (p *Plan) TaskCount(members []*consumers.ModernMember, standbys int) (n int) {
+	if p.TopologyError != nil || len(members) == 0 {
 		return 0
 	}
 	processes := make(map[string]bool)
@@ -80,16 +80,16 @@ func (p *Plan) TaskCount(members []*consumers.EpochMember, standbys int) (n int)
 	return n
 }
 
-func newAssignor(members []*consumers.EpochMember) *assignor {
-	a := &assignor{previousOwners: make(map[fsm.TP][]*thread), hosted: make(map[placement]bool)}
+func newAssignor(members []*consumers.ModernMember) *assignor {
+	a := &assignor{previousOwners: make(map[fsm.TP][]*thread), isHosted: make(map[placement]bool)}
 	byID := make(map[string]*process)
-	for _, m := range slices.SortedFunc(slices.Values(members), func(a, b *consumers.EpochMember) int { return cmp.Compare(a.ID, b.ID) }) {
+	for _, m := range slices.SortedFunc(slices.Values(members), func(a, b *consumers.ModernMember) int { return cmp.Compare(a.ID, b.ID) }) {
 		id := m.Streams.Process
 		if byID[id] == nil {
 			byID[id] = &process{id: id}
 			a.processes = append(a.processes, byID[id])
 		}
-		t := &thread{EpochMember: m, process: byID[id]}
+		t := &thread{ModernMember: m, process: byID[id]}
 		a.threads, t.process.threads = append(a.threads, t), append(t.process.threads, t)
 		for _, task := range m.Target {
 			a.previousOwners[task] = append(a.previousOwners[task], t)
@@ -101,15 +101,15 @@ func newAssignor(members []*consumers.EpochMember) *assignor {
 }
 
 func (a *assignor) assign(t *thread, task fsm.TP) {
-	t.Target, t.process.tasks = append(t.Target, task), t.process.tasks+1
-	a.hosted[placement{ActiveOf(task), t.process}] = true
+	t.Target, t.process.taskCount = append(t.Target, task), t.process.taskCount+1
+	a.isHosted[placement{ActiveOf(task), t.process}] = true
 }
 
 func (a *assignor) assignActive(tasks []fsm.TP) {
 	quota, extra := len(tasks)/len(a.threads), len(tasks)%len(a.threads)
 	byLoad := newQueue(a.processes)
 
-	// keep assigns each task to its least loaded candidate if that is below its quota, and returns the remaining tasks.
+	// keep assigns each task to its least loaded candidate if that member is below its quota, and returns the remaining tasks.
 	keep := func(tasks []fsm.TP, candidates func(fsm.TP) []*thread) []fsm.TP {
 		return slices.DeleteFunc(tasks, func(task fsm.TP) bool {
 			if len(candidates(task)) == 0 {
@@ -151,5 +151,5 @@ func (a *assignor) threadsWithState(task fsm.TP) (idlest []*thread) {
 
 // leastLoadedWithout returns the least loaded thread whose process does not host the task. Such a process must exist.
 func (a *assignor) leastLoadedWithout(task fsm.TP, byLoad *queue) *thread {
-	return byLoad.first(func(p *process) bool { return !a.hosted[placement{task, p}] })
+	return byLoad.first(func(p *process) bool { return !a.isHosted[placement{task, p}] })
 }

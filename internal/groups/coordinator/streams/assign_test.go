@@ -10,12 +10,12 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-func threadOf(id, process string) *consumers.EpochMember {
-	return &consumers.EpochMember{ID: id, Streams: &consumers.StreamsMember{Process: process, Endpoint: consumers.Endpoint{Host: process}}}
+func threadOf(id, process string) *consumers.ModernMember {
+	return &consumers.ModernMember{ID: id, Streams: &consumers.StreamsMember{Process: process, Endpoint: consumers.Endpoint{Host: process}}}
 }
 
 // owners checks the targets, and returns the owner of each active task.
-func owners(t *testing.T, p *Plan, members []*consumers.EpochMember, standbys int) map[fsm.TP]string {
+func owners(t *testing.T, p *Plan, members []*consumers.ModernMember, standbys int) map[fsm.TP]string {
 	t.Helper()
 	active, copies, processes := make(map[fsm.TP]string), make(map[fsm.TP][]string), make(map[string]bool)
 	var loads []int
@@ -55,7 +55,7 @@ func TestAssignorKeepsItsProperties(t *testing.T) {
 			parts = append(parts, part(fmt.Sprint(i), fmt.Sprint("t", n), "", []string{"", fmt.Sprint("c", n)}[rng.IntN(2)], false))
 		}
 		p, standbys := planOf(t, parts...), rng.IntN(3)
-		var members []*consumers.EpochMember
+		var members []*consumers.ModernMember
 		var before map[fsm.TP]string
 		for step := range 30 {
 			changed := fmt.Sprint("m", step)
@@ -86,7 +86,7 @@ func TestAssignorKeepsItsProperties(t *testing.T) {
 }
 
 // expectAtRest runs the assignor again, and checks that no task moves.
-func expectAtRest(t *testing.T, p *Plan, members []*consumers.EpochMember, standbys int) {
+func expectAtRest(t *testing.T, p *Plan, members []*consumers.ModernMember, standbys int) {
 	t.Helper()
 	targets := func() (all [][]fsm.TP) {
 		for _, m := range members {
@@ -105,10 +105,10 @@ func expectAtRest(t *testing.T, p *Plan, members []*consumers.EpochMember, stand
 func TestStandbyTakesOver(t *testing.T) {
 	p := planOf(t, part("0", "t3", "", "c3", false))
 	for gone := range 3 {
-		members := []*consumers.EpochMember{threadOf("a", "a"), threadOf("b", "b"), threadOf("c", "c")}
+		members := []*consumers.ModernMember{threadOf("a", "a"), threadOf("b", "b"), threadOf("c", "c")}
 		p.Assign(members, 1)
 		task := members[gone].Target[0]
-		standby := slices.IndexFunc(members, func(m *consumers.EpochMember) bool { return slices.Contains(m.Target, standbyOf(task)) })
+		standby := slices.IndexFunc(members, func(m *consumers.ModernMember) bool { return slices.Contains(m.Target, standbyOf(task)) })
 		want := members[standby].ID
 		members = slices.Delete(members, gone, gone+1)
 		p.Assign(members, 1)

@@ -10,7 +10,7 @@ import (
 )
 
 // Describe returns a group's topology and members. As in Kafka, derived partition counts appear only once all topics exist.
-func (p *Plan) Describe(members []*consumers.EpochMember) kmsg.StreamsGroupDescribeResponseGroup {
+func (p *Plan) Describe(members []*consumers.ModernMember) kmsg.StreamsGroupDescribeResponseGroup {
 	d := kmsg.NewStreamsGroupDescribeResponseGroup()
 	d.Topology = &kmsg.StreamsGroupDescribeResponseGroupTopology{Epoch: p.Epoch,
 		Subtopologies: []kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{}}
@@ -37,14 +37,14 @@ func (p *Plan) Describe(members []*consumers.EpochMember) kmsg.StreamsGroupDescr
 // staticLeaveEpoch is the member epoch that Kafka shows for a static member that has left temporarily.
 const staticLeaveEpoch = -2
 
-func (t *Topology) describeMember(m *consumers.EpochMember) kmsg.StreamsGroupDescribeResponseGroupMember {
+func (t *Topology) describeMember(m *consumers.ModernMember) kmsg.StreamsGroupDescribeResponseGroupMember {
 	d := kmsg.StreamsGroupDescribeResponseGroupMember{MemberID: m.ID, MemberEpoch: m.Epoch, ClientID: m.ClientID, ClientHost: m.ClientHost,
 		TopologyEpoch: m.Streams.TopologyEpoch, ProcessID: m.Streams.Process, Assignment: t.toAssignment(m.Assigned),
 		TargetAssignment: t.toAssignment(m.Target)}
 	if m.Instance != "" {
 		d.InstanceID = new(m.Instance)
 	}
-	if m.Away {
+	if m.LeftTemporarily {
 		d.MemberEpoch = staticLeaveEpoch
 	}
 	if m.Rack != "" {

@@ -23,7 +23,7 @@ type Endpoints struct {
 
 // Endpoints returns the members' endpoints. Each host is listed once for all its threads, because Kafka Streams keeps only a
 // host's last entry.
-func (p *Plan) Endpoints(members []*consumers.EpochMember) *Endpoints {
+func (p *Plan) Endpoints(members []*consumers.ModernMember) *Endpoints {
 	tasks := make(map[consumers.Endpoint][]fsm.TP)
 	for _, m := range members {
 		if at := m.Streams.Endpoint; at.Host != "" && p.inputs != nil {

@@ -19,10 +19,10 @@ type Heartbeat struct {
 	MemberTopology *Topology // nil unless the member is joining
 }
 
-// Read validates the streams-specific fields. It rejects what Kafka 4.4 rejects, with the same messages.
-func Read(req *kmsg.StreamsGroupHeartbeatRequest) (*Heartbeat, *Rejection) {
-	if problem := cmp.Or(unsupported(req), malformed(req)); problem != "" {
-		return nil, reject(kerr.InvalidRequest, "%s", problem)
+// ParseHeartbeat validates the streams-specific fields. It refuses what Kafka 4.4 refuses, with the same messages.
+func ParseHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest) (*Heartbeat, *Refusal) {
+	if problem := cmp.Or(unsupportedReason(req), malformedReason(req)); problem != "" {
+		return nil, refusalf(kerr.InvalidRequest, "%s", problem)
 	}
 	if req.Topology == nil {
 		return &Heartbeat{req, nil}, nil
@@ -35,11 +35,11 @@ func Read(req *kmsg.StreamsGroupHeartbeatRequest) (*Heartbeat, *Rejection) {
 			}
 		}
 	}
-	t, rejection := newTopology(req.Topology)
-	return &Heartbeat{req, t}, rejection
+	t, refusal := newTopology(req.Topology)
+	return &Heartbeat{req, t}, refusal
 }
 
-func unsupported(req *kmsg.StreamsGroupHeartbeatRequest) string {
+func unsupportedReason(req *kmsg.StreamsGroupHeartbeatRequest) string {
 	hasRegex := func(s subtopology) bool { return len(s.SourceTopicRegex) > 0 }
 	if req.Topology != nil && slices.ContainsFunc(req.Topology.Subtopologies, hasRegex) {
 		return "Regular expressions for source topics are not supported yet."
@@ -47,7 +47,7 @@ func unsupported(req *kmsg.StreamsGroupHeartbeatRequest) string {
 	return ""
 }
 
-func malformed(req *kmsg.StreamsGroupHeartbeatRequest) string {
+func malformedReason(req *kmsg.StreamsGroupHeartbeatRequest) string {
 	joins, present := req.MemberEpoch == 0, 0
 	for i, tasks := range [][]kmsg.TaskIDs{req.ActiveTasks, req.StandbyTasks, req.WarmupTasks} {
 		if joins && (tasks == nil || len(tasks) > 0) {
@@ -68,26 +68,26 @@ func malformed(req *kmsg.StreamsGroupHeartbeatRequest) string {
 	return ""
 }
 
-// Admit validates a heartbeat against the group's topology and tasks.
-func (p *Plan) Admit(h *Heartbeat) *Rejection {
+// ValidateHeartbeat validates a heartbeat against the group's topology and tasks.
+func (p *Plan) ValidateHeartbeat(h *Heartbeat) *Refusal {
 	switch {
 	case h.MemberTopology != nil && h.MemberTopology.Epoch >= p.Epoch && !bytes.Equal(h.MemberTopology.Encoded, p.Encoded):
-		return reject(kerr.InvalidRequest, "Topology updates are not supported yet.")
+		return refusalf(kerr.InvalidRequest, "Topology updates are not supported yet.")
 	case p.Ready():
 		return p.checkOwned(h.StreamsGroupHeartbeatRequest)
 	}
-	return p.Invalid
+	return p.TopologyError
 }
 
-// Update returns a copy of before with this heartbeat's fields applied, or before itself if nothing changed. before may be nil.
-func (h *Heartbeat) Update(before *consumers.StreamsMember) *consumers.StreamsMember {
+// ApplyTo returns a copy of before with this heartbeat's fields applied, or before itself if nothing changed. before may be nil.
+func (h *Heartbeat) ApplyTo(before *consumers.StreamsMember) *consumers.StreamsMember {
 	var m consumers.StreamsMember
 	if before != nil {
 		m = *before
 	}
 	if h.MemberTopology != nil {
 		m.TopologyEpoch = h.MemberTopology.Epoch
-		m.Endpoint = consumers.Endpoint{} // a static member may return without one
+		m.Endpoint = consumers.Endpoint{} // a static member may rejoin without an endpoint
 	}
 	if h.ProcessID != nil {
 		m.Process = *h.ProcessID
@@ -117,19 +117,19 @@ func Interchangeable(a, b *consumers.StreamsMember) bool {
 
 // ResponseInput is the coordinator's input to a heartbeat response.
 type ResponseInput struct {
-	Member    *consumers.EpochMember
-	Tasks     bool   // include the member's tasks
-	Delay     string // the config that delays the assignment, if any
-	Shutdown  string // the member that requested a shutdown, if any
-	Endpoints *Endpoints
+	Member           *consumers.ModernMember
+	WithTasks        bool   // include the member's tasks
+	DelayReason      string // the config that delays the assignment, if any
+	ShutdownMemberID string // the member that requested a shutdown, if any
+	Endpoints        *Endpoints
 }
 
-// Response returns the response to a heartbeat, without its interval.
+// Response returns the response to a heartbeat. The caller sets its heartbeat interval.
 func (p *Plan) Response(h *Heartbeat, in ResponseInput) *kmsg.StreamsGroupHeartbeatResponse {
 	m := in.Member
 	resp := &kmsg.StreamsGroupHeartbeatResponse{MemberID: m.ID, MemberEpoch: m.Epoch, EndpointInformationEpoch: in.Endpoints.epoch,
 		Status: []status{}}
-	if in.Tasks {
+	if in.WithTasks {
 		a := p.toAssignment(m.Assigned)
 		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = a.ActiveTasks, a.StandbyTasks, a.WarmupTasks
 	}
@@ -143,15 +143,15 @@ func (p *Plan) Response(h *Heartbeat, in ResponseInput) *kmsg.StreamsGroupHeartb
 		addStatus(kafkawire.StaleTopology, "The member's topology epoch %d is behind the group's topology epoch %d.",
 			m.Streams.TopologyEpoch, p.Epoch)
 	}
-	if in.Delay != "" {
-		addStatus(kafkawire.AssignmentDelayed, "Assignment delayed due to the configured %s.", in.Delay)
+	if in.DelayReason != "" {
+		addStatus(kafkawire.AssignmentDelayed, "Assignment delayed due to the configured %s.", in.DelayReason)
 	}
-	if p.notReady != nil {
-		addStatus(p.notReady.StatusCode, "%s", p.notReady.StatusDetail)
+	if p.notReadyStatus != nil {
+		addStatus(p.notReadyStatus.StatusCode, "%s", p.notReadyStatus.StatusDetail)
 	}
-	if in.Shutdown != "" {
+	if in.ShutdownMemberID != "" {
 		addStatus(kafkawire.ShutdownApplication, "Streams group member %s encountered a fatal error and requested "+
-			"a shutdown for the entire application.", in.Shutdown)
+			"a shutdown for the entire application.", in.ShutdownMemberID)
 	}
 	return resp
 }

@@ -12,7 +12,7 @@ func TestTaskOffsetsAreAccepted(t *testing.T) {
 	req.TaskOffsets = []kmsg.TaskOffset{{SubtopologyID: "0", Offset: 7}}
 	req.TaskEndOffsets = req.TaskOffsets
 
-	if _, refused := Read(req); refused != nil {
+	if _, refused := ParseHeartbeat(req); refused != nil {
 		t.Error(refused)
 	}
 }

@@ -17,14 +17,14 @@ type status = kmsg.StreamsGroupHeartbeatResponseStatus
 // Plan is a topology resolved against the existing topics: task counts and missing internal topics. It is never modified.
 type Plan struct {
 	*Topology
-	// Invalid is set if the topology cannot be resolved. Every heartbeat then gets this error, unless its member is leaving.
-	Invalid *Rejection
-	// Missing are the internal topics to create.
-	Missing []kmsg.CreateTopicsRequestTopic
+	// TopologyError is set if the topology cannot be resolved. Every heartbeat then gets this error, unless its member is leaving.
+	TopologyError *Refusal
+	// MissingTopics are the internal topics to create.
+	MissingTopics []kmsg.CreateTopicsRequestTopic
 
-	notReady *status          // the status that tells members why no tasks are assigned yet
-	derived  map[string]int32 // derived partition counts of internal topics
-	inputs   [][]input        // by subtopology index; each list starts with the topic that has the most partitions
+	notReadyStatus *status          // the status that tells members why no tasks are assigned yet
+	derivedCounts  map[string]int32 // derived partition counts of internal topics
+	inputs         [][]input        // by subtopology index; each list starts with the topic that has the most partitions
 }
 
 type input struct {
@@ -33,7 +33,7 @@ type input struct {
 }
 
 // Ready reports whether all topics exist with the partition counts that the topology needs. Until then no task is assigned.
-func (p *Plan) Ready() bool { return p.Invalid == nil && p.notReady == nil }
+func (p *Plan) Ready() bool { return p.TopologyError == nil && p.notReadyStatus == nil }
 
 // taskCount returns the number of a subtopology's tasks.
 func (p *Plan) taskCount(subtopology int) int32 { return p.inputs[subtopology][0].partitions }
@@ -42,13 +42,13 @@ func (p *Plan) taskCount(subtopology int) int32 { return p.inputs[subtopology][0
 // internal topics, and stops if a count differs.
 type planner struct {
 	*Plan
-	existing func(topic string) int32 // returns a topic's partition count, or 0 if the topic does not exist
-	order    []*subtopology
+	existingCount func(topic string) int32 // returns a topic's partition count, or 0 if the topic does not exist
+	ordered       []*subtopology
 }
 
 // Plan resolves the topology. partitions returns a topic's partition count, 0 if it does not exist.
 func (t *Topology) Plan(partitions func(topic string) int32) *Plan {
-	p := planner{&Plan{Topology: t, derived: make(map[string]int32)}, partitions, t.inHashMapOrder()}
+	p := planner{&Plan{Topology: t, derivedCounts: make(map[string]int32)}, partitions, t.inHashMapOrder()}
 	for _, step := range []func(){p.checkSourceTopics, p.deriveRepartitions, p.copartition, p.countTasks, p.checkInternalTopics} {
 		step()
 		if !p.Ready() {
@@ -77,10 +77,12 @@ func (t *Topology) inHashMapOrder() (all []*subtopology) {
 }
 
 func (p planner) setNotReady(code int8, format string, args ...any) {
-	p.notReady = &status{StatusCode: code, StatusDetail: fmt.Sprintf(format, args...)}
+	p.notReadyStatus = &status{StatusCode: code, StatusDetail: fmt.Sprintf(format, args...)}
 }
 
-func (p planner) partitions(topic string) int32 { return cmp.Or(p.existing(topic), p.derived[topic]) }
+func (p planner) partitions(topic string) int32 {
+	return cmp.Or(p.existingCount(topic), p.derivedCounts[topic])
+}
 
 // summary lists the first three topics and counts the rest.
 func summary(topics []string) string {
@@ -94,9 +96,9 @@ func summary(topics []string) string {
 
 func (p planner) checkSourceTopics() {
 	var missing []string
-	for _, s := range p.order {
+	for _, s := range p.ordered {
 		for _, name := range s.SourceTopics {
-			if p.existing(name) == 0 {
+			if p.existingCount(name) == 0 {
 				missing = append(missing, name)
 			}
 		}
@@ -108,19 +110,19 @@ func (p planner) checkSourceTopics() {
 
 // deriveRepartitions gives a repartition topic as many partitions as the largest known input of its first writer.
 func (p planner) deriveRepartitions() {
-	largest, readers := make([]int32, len(p.order)), make(map[string][]int)
+	largest, readers := make([]int32, len(p.ordered)), make(map[string][]int)
 	derive := func(topic string, partitions int32) {
-		if p.derived[topic] == 0 && partitions > 0 {
-			p.derived[topic] = partitions
+		if p.derivedCounts[topic] == 0 && partitions > 0 {
+			p.derivedCounts[topic] = partitions
 			for _, i := range readers[topic] {
 				largest[i] = max(largest[i], partitions)
 			}
 		}
 	}
 	var repartitions []kmsg.TopicInfo
-	for i, s := range p.order {
+	for i, s := range p.ordered {
 		for _, name := range s.SourceTopics {
-			largest[i] = max(largest[i], p.existing(name))
+			largest[i] = max(largest[i], p.existingCount(name))
 		}
 		for _, t := range s.RepartitionSourceTopics {
 			readers[t.Topic], repartitions = append(readers[t.Topic], i), append(repartitions, t)
@@ -129,10 +131,10 @@ func (p planner) deriveRepartitions() {
 	for _, t := range repartitions {
 		derive(t.Topic, t.NumPartitions)
 	}
-	done := make([]bool, len(p.order))
+	done := make([]bool, len(p.ordered))
 	for more := true; more; {
 		more = false
-		for i, s := range p.order {
+		for i, s := range p.ordered {
 			if !done[i] && largest[i] > 0 {
 				done[i], more = true, true
 				for _, name := range s.RepartitionSinkTopics {
@@ -146,25 +148,25 @@ func (p planner) deriveRepartitions() {
 
 func (p planner) checkDerived(repartitions []kmsg.TopicInfo) {
 	const failed = "Failed to compute number of partitions for all repartition topics"
-	unknown := func(topic string) bool { return p.derived[topic] == 0 }
-	if slices.ContainsFunc(p.order, func(s *subtopology) bool { return slices.ContainsFunc(s.RepartitionSinkTopics, unknown) }) {
-		p.Invalid = invalidTopology(failed + ". There may be loops in the topology that cannot be resolved.")
+	unknown := func(topic string) bool { return p.derivedCounts[topic] == 0 }
+	if slices.ContainsFunc(p.ordered, func(s *subtopology) bool { return slices.ContainsFunc(s.RepartitionSinkTopics, unknown) }) {
+		p.TopologyError = invalidTopology(failed + ". There may be loops in the topology that cannot be resolved.")
 	} else if slices.ContainsFunc(namesOf(repartitions), unknown) {
-		p.Invalid = invalidTopology(failed + ", because a repartition source topic is never used as a sink topic.")
+		p.TopologyError = invalidTopology(failed + ", because a repartition source topic is never used as a sink topic.")
 	}
 }
 
 // copartition gives a join's repartition topics the partition count of the topics that they are joined with.
 func (p planner) copartition() {
 	fixed, fixedCounts := make(map[string]bool), make(map[int32]bool) // fixed has a key for every repartition topic
-	for _, s := range p.order {
+	for _, s := range p.ordered {
 		for _, t := range s.RepartitionSourceTopics {
 			if fixed[t.Topic] = fixed[t.Topic] || t.NumPartitions != 0; t.NumPartitions != 0 {
 				fixedCounts[p.partitions(t.Topic)] = true
 			}
 		}
 	}
-	for _, s := range p.order {
+	for _, s := range p.ordered {
 		for _, g := range s.CopartitionGroups {
 			var names []string
 			for _, i := range g.SourceTopics {
@@ -218,37 +220,37 @@ func (p planner) enforceCopartitioning(names []string, fixed map[string]bool, fi
 				"doesn't match number of partitions [%d] of the source topic.", actual, name, required)
 			return
 		}
-		p.derived[name] = cmp.Or(required, largest)
+		p.derivedCounts[name] = cmp.Or(required, largest)
 	}
 }
 
 // countTasks gives each subtopology as many tasks, and its changelogs as many partitions, as its largest input has partitions.
 func (p planner) countTasks() {
-	p.inputs = make([][]input, len(p.order))
+	p.inputs = make([][]input, len(p.ordered))
 	total := 0
-	for _, s := range p.order {
+	for _, s := range p.ordered {
 		var all []input
 		for _, name := range slices.Compact(slices.Sorted(slices.Values(inputsOf(s)))) {
 			all, total = append(all, input{name, p.partitions(name)}), total+int(p.partitions(name))
 		}
 		if all == nil {
-			p.Invalid = invalidTopology("No source topics found for subtopology %.100s", s.SubtopologyID)
+			p.TopologyError = invalidTopology("No source topics found for subtopology %.100s", s.SubtopologyID)
 			return
 		}
 		slices.SortStableFunc(all, func(a, b input) int { return cmp.Compare(b.partitions, a.partitions) })
 		p.inputs[p.byID[s.SubtopologyID]] = all
 		for _, t := range s.StateChangelogTopics {
-			p.derived[t.Topic] = all[0].partitions
+			p.derivedCounts[t.Topic] = all[0].partitions
 		}
 	}
 	if total > MaxPartitions {
-		p.Invalid = invalidTopology("The topology reads %d partitions, but the limit is %d: split the application.", total, MaxPartitions)
+		p.TopologyError = invalidTopology("The topology reads %d partitions, but the limit is %d: split the application.", total, MaxPartitions)
 	}
 }
 
 // withPartitionCount returns an internal topic with its derived partition count, unless the topology fixes the count.
 func (p *Plan) withPartitionCount(t kmsg.TopicInfo) kmsg.TopicInfo {
-	t.NumPartitions = cmp.Or(t.NumPartitions, p.derived[t.Topic])
+	t.NumPartitions = cmp.Or(t.NumPartitions, p.derivedCounts[t.Topic])
 	return t
 }
 
@@ -261,7 +263,7 @@ func (p planner) checkInternalTopics() {
 	}
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(internal)) {
-		switch actual, expected := p.existing(name), internal[name].NumPartitions; actual {
+		switch actual, expected := p.existingCount(name), internal[name].NumPartitions; actual {
 		case 0:
 			names = append(names, name)
 		case expected:
@@ -278,7 +280,7 @@ func (p planner) checkInternalTopics() {
 		for _, c := range t.Configs {
 			one.Configs = append(one.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: c.Key, Value: &c.Value})
 		}
-		p.Missing = append(p.Missing, one)
+		p.MissingTopics = append(p.MissingTopics, one)
 	}
 	if names != nil {
 		p.setNotReady(kafkawire.MissingInternalTopics, "Internal topics are missing: %s", summary(names))

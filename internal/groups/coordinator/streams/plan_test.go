@@ -45,7 +45,7 @@ func existing(topic string) (n int32) {
 
 func planOf(t testing.TB, parts ...subtopology) *Plan {
 	t.Helper()
-	h, p := Read(joinWith(parts...))
+	h, p := ParseHeartbeat(joinWith(parts...))
 	if p != nil {
 		t.Fatal(p)
 	}
@@ -72,15 +72,15 @@ func TestPlans(t *testing.T) {
 	} {
 		p, got := planOf(t, parts...), "ready"
 		switch {
-		case p.Invalid != nil:
-			got = p.Invalid.Message
-		case p.Missing != nil:
+		case p.TopologyError != nil:
+			got = p.TopologyError.Message
+		case p.MissingTopics != nil:
 			got = "create"
-			for _, topic := range p.Missing {
+			for _, topic := range p.MissingTopics {
 				got += fmt.Sprintf(" %s=%d", topic.Topic, topic.NumPartitions)
 			}
-		case p.notReady != nil:
-			got = fmt.Sprint(p.notReady.StatusCode, " ", p.notReady.StatusDetail)
+		case p.notReadyStatus != nil:
+			got = fmt.Sprint(p.notReadyStatus.StatusCode, " ", p.notReadyStatus.StatusDetail)
 		}
 		if !strings.Contains(got, want) || p.Ready() != (want == "ready") {
 			t.Errorf("%s, want %s", got, want)
@@ -98,7 +98,7 @@ func TestTopologiesThatAreRefused(t *testing.T) {
 		"1000 subtopologies":  make([]subtopology, MaxSubtopologies+1),
 		"the limit is 262144": {part("0", strings.Repeat("t1 ", MaxTopologyBytes/3+1), "", "", false)},
 	} {
-		if _, p := Read(joinWith(parts...)); p == nil || !strings.Contains(p.Message, want) {
+		if _, p := ParseHeartbeat(joinWith(parts...)); p == nil || !strings.Contains(p.Message, want) {
 			t.Errorf("%v, want %s", p, want)
 		}
 	}
@@ -106,7 +106,7 @@ func TestTopologiesThatAreRefused(t *testing.T) {
 
 func TestHostIsNamedOnceWithThePartitionsOfAllItsThreads(t *testing.T) {
 	p := planOf(t, part("0", "t3 t2", "", "c3", false))
-	members := []*consumers.EpochMember{threadOf("a", "one"), threadOf("b", "one"), threadOf("c", "other")}
+	members := []*consumers.ModernMember{threadOf("a", "one"), threadOf("b", "one"), threadOf("c", "other")}
 	members[0].Assigned = append(members[0].Assigned, activeTask(0, 2))
 	members[1].Assigned = append(members[1].Assigned, activeTask(0, 0), standbyOf(activeTask(0, 1)))
 	members[2].Streams.Endpoint = consumers.Endpoint{}
@@ -137,7 +137,7 @@ func FuzzTopology(f *testing.F) {
 		if req.ReadFrom(raw) != nil {
 			return
 		}
-		h, refused := Read(req)
+		h, refused := ParseHeartbeat(req)
 		if refused != nil || h.MemberTopology == nil {
 			return
 		}
@@ -146,13 +146,13 @@ func FuzzTopology(f *testing.F) {
 			t.Fatal(err)
 		}
 		p := stored.Plan(func(topic string) int32 { return max(existing(topic), 0) })
-		if refused = p.Admit(h); refused != p.Invalid {
+		if refused = p.ValidateHeartbeat(h); refused != p.TopologyError {
 			t.Fatalf("its own topology: %v", refused)
 		}
-		members := []*consumers.EpochMember{threadOf("a", "one"), threadOf("b", "other")}
+		members := []*consumers.ModernMember{threadOf("a", "one"), threadOf("b", "other")}
 		p.Assign(members, 1)
 		members[0].Assigned = members[0].Target
-		p.Response(h, ResponseInput{Member: members[0], Tasks: true, Endpoints: p.Endpoints(members)})
+		p.Response(h, ResponseInput{Member: members[0], WithTasks: true, Endpoints: p.Endpoints(members)})
 		p.Describe(members)
 	})
 }

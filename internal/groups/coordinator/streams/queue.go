@@ -51,7 +51,7 @@ func (t *thread) compare(o *thread) int {
 // compare prefers the process with the least loaded thread, and then the one with fewer tasks per thread.
 func (p *process) compare(o *process) int {
 	return cmp.Or(p.threads[0].compareLoad(o.threads[0]),
-		cmp.Compare(p.tasks*len(o.threads), o.tasks*len(p.threads)), cmp.Compare(p.id, o.id))
+		cmp.Compare(p.taskCount*len(o.threads), o.taskCount*len(p.threads)), cmp.Compare(p.id, o.id))
 }
 
 // heapIndex is an element's place in its heap.

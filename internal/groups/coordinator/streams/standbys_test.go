@@ -13,7 +13,7 @@ import (
 type application struct {
 	plan    *Plan
 	threads int
-	members []*consumers.EpochMember
+	members []*consumers.ModernMember
 }
 
 func newApplication(t *testing.T, tasks, threads int) *application {
@@ -27,7 +27,7 @@ func (a *application) start(process int) {
 }
 
 func (a *application) stop(process int) {
-	a.members = slices.DeleteFunc(a.members, func(m *consumers.EpochMember) bool { return m.Streams.Process == fmt.Sprint(process) })
+	a.members = slices.DeleteFunc(a.members, func(m *consumers.ModernMember) bool { return m.Streams.Process == fmt.Sprint(process) })
 }
 
 // assign returns how many active tasks have gone to a member without their state.
@@ -87,7 +87,7 @@ func TestStandbysAreBalanced(t *testing.T) {
 }
 
 func TestTaskGoesToAnotherThreadBesideItsStandby(t *testing.T) {
-	members := []*consumers.EpochMember{threadOf("a", "a"), threadOf("b1", "b"), threadOf("b2", "b")}
+	members := []*consumers.ModernMember{threadOf("a", "a"), threadOf("b1", "b"), threadOf("b2", "b")}
 	members[1].Target = []fsm.TP{activeTask(0, 0), standbyOf(activeTask(0, 1))}
 
 	p := planOf(t, part("0", "t2", "", "c2", false))

@@ -32,8 +32,8 @@ func (t *Topology) TaskOf(topic string, partition int32) (fsm.TP, bool) {
 	return activeTask(i, partition), reads
 }
 
-// Owned returns the sorted tasks that a heartbeat reports as owned, or nil if it omits them.
-func (t *Topology) Owned(req *kmsg.StreamsGroupHeartbeatRequest) []fsm.TP {
+// OwnedTasks returns the sorted tasks that a heartbeat reports as owned, or nil if it omits them.
+func (t *Topology) OwnedTasks(req *kmsg.StreamsGroupHeartbeatRequest) []fsm.TP {
 	if req.ActiveTasks == nil {
 		return nil
 	}
@@ -54,15 +54,15 @@ func (t *Topology) Owned(req *kmsg.StreamsGroupHeartbeatRequest) []fsm.TP {
 }
 
 // checkOwned refuses tasks that do not exist.
-func (p *Plan) checkOwned(req *kmsg.StreamsGroupHeartbeatRequest) *Rejection {
+func (p *Plan) checkOwned(req *kmsg.StreamsGroupHeartbeatRequest) *Refusal {
 	for _, ids := range slices.Concat(req.ActiveTasks, req.StandbyTasks, req.WarmupTasks) {
 		i, known := p.byID[ids.SubtopologyID]
 		if !known {
-			return reject(kerr.InvalidRequest, "Subtopology %.100s does not exist in the topology.", ids.SubtopologyID)
+			return refusalf(kerr.InvalidRequest, "Subtopology %.100s does not exist in the topology.", ids.SubtopologyID)
 		}
 		for _, n := range ids.Partitions {
 			if n < 0 || n >= p.taskCount(i) {
-				return reject(kerr.InvalidRequest, "Task %d for subtopology %.100s is invalid. Number of tasks for this subtopology: %d",
+				return refusalf(kerr.InvalidRequest, "Task %d for subtopology %.100s is invalid. Number of tasks for this subtopology: %d",
 					n, ids.SubtopologyID, p.taskCount(i))
 			}
 		}

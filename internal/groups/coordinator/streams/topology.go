@@ -36,22 +36,22 @@ type Topology struct {
 	readers       map[string]int // by topic, the index of the subtopology that reads it
 }
 
-// Rejection is the error code and message of a heartbeat's response.
-type Rejection struct {
+// Refusal is the error code and message of a heartbeat's response.
+type Refusal struct {
 	Code    int16
 	Message string
 }
 
-func reject(err *kerr.Error, format string, args ...any) *Rejection {
-	return &Rejection{err.Code, fmt.Sprintf(format, args...)}
+func refusalf(err *kerr.Error, format string, args ...any) *Refusal {
+	return &Refusal{err.Code, fmt.Sprintf(format, args...)}
 }
 
-func invalidTopology(format string, args ...any) *Rejection {
-	return reject(kerr.StreamsInvalidTopology, format, args...)
+func invalidTopology(format string, args ...any) *Refusal {
+	return refusalf(kerr.StreamsInvalidTopology, format, args...)
 }
 
 // newTopology validates and normalizes a member's topology. The result does not alias sent.
-func newTopology(sent *kmsg.StreamsGroupHeartbeatRequestTopology) (*Topology, *Rejection) {
+func newTopology(sent *kmsg.StreamsGroupHeartbeatRequestTopology) (*Topology, *Refusal) {
 	switch {
 	case sent.Epoch < 0:
 		return nil, invalidTopology("Topology epoch must be non-negative.")
