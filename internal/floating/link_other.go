@@ -9,7 +9,7 @@ import (
 
 var errNotLinux = errors.New("floating addresses need Linux")
 
-// Interface returns the name of the network interface on which this machine would hold an address.
-func Interface(netip.Addr) (string, error) { return "", errNotLinux }
+// InterfaceFor returns the name of the network interface on which this machine would hold an address.
+func InterfaceFor(netip.Addr) (string, error) { return "", errNotLinux }
 
 func openLink(netip.Addr, chan<- claim) (link, bool, error) { return nil, false, errNotLinux }
