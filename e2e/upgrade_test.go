@@ -67,9 +67,7 @@ func TestRollingUpgrade(t *testing.T) {
 		t.Logf("with %d nodes upgraded, node %d, leader of partitions %v, was killed and came back", i+1, victim, led)
 	}
 	t.Logf("longest pause of any partition while each node was upgraded: %s; worst %s", list(gaps), harness.Ms(slices.Max(gaps)))
-	if worst := slices.Max(gaps); worst > worstGap {
-		t.Errorf("producing stood still for %s", harness.Ms(worst))
-	}
+	harness.WantPause(t, "producers", slices.Max(gaps), worstGap)
 	small.waitMerged()
 	waitTransactions(t, c)
 	g.joinOnce(ctx)
