@@ -51,10 +51,12 @@ func (c *Transactions) followLeadership() {
 	}
 }
 
-// every repeats a task until the context ends.
+// every repeats a task until the context ends. Like all changes, the tasks wait for fsm.MinServingLevel.
 func (c *Transactions) every(ctx context.Context, pause time.Duration, duty func(context.Context)) {
 	for range watch.Polls(ctx, pause) {
-		duty(ctx)
+		if c.node.FeatureLevel() >= fsm.MinServingLevel {
+			duty(ctx)
+		}
 	}
 }
 
