@@ -132,7 +132,6 @@ type scope struct {
 	runs      []testRun // some tests with that tag
 	manual    bool
 	testData  bool
-	mutants   bool
 }
 
 type testRun struct {
@@ -155,8 +154,6 @@ func (s *scope) includes(f *sourceFile) bool {
 		return s.unitTests || s.testData
 	case strings.HasSuffix(f.name, ".md"), strings.HasPrefix(f.name, "docs/images/"):
 		return s.unitTests || s.manual
-	case strings.HasSuffix(f.name, ".patch"):
-		return s.mutants
 	}
 	return true
 }
@@ -191,7 +188,6 @@ func (s *sources) scopeOf(of step) (scope, error) {
 	}
 
 	found := scopeOfCommands(commands)
-	found.mutants = strings.Contains(of.command, "MUTANT")
 	if s.scopes == nil {
 		s.scopes = map[string]scope{}
 	}

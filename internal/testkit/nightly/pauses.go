@@ -47,7 +47,7 @@ func (p pause) clearlyLonger(before pause) bool {
 }
 
 // comparePauses runs a step's command with the previous release if the step's output asks for it. That run may fail, as long as
-// it has measured the same pauses.
+// it has measured the same pauses, and this build's are within their limits.
 func (r *runner) comparePauses(ctx context.Context, s step, line string, output []byte) error {
 	now := pausesIn(output)
 	maps.DeleteFunc(now, func(_ string, p pause) bool { return !p.needsComparison() })
@@ -78,7 +78,9 @@ func (r *runner) comparePauses(ctx context.Context, s step, line string, output 
 			verdict = fmt.Errorf("%s is %s, and the previous release has no result in %s", name, now[name].took, log)
 		}
 		fmt.Fprintf(r.out, "    %v\n", verdict)
-		if !measured || now[name].clearlyLonger(before) {
+		// In a run that has failed, a pause may never have ended. It then says nothing about the machine.
+		unexcused := runErr != nil && now[name].took > now[name].limit
+		if !measured || unexcused || now[name].clearlyLonger(before) {
 			err = errors.Join(err, verdict)
 		}
 	}

@@ -25,6 +25,14 @@ func TestPausesAreJudgedBesideThePreviousRelease(t *testing.T) {
 	}
 }
 
+func TestFailedRunOfThePreviousReleaseExcusesNothing(t *testing.T) {
+	g := newRig(t)
+	g.add("kill", `echo 'longest pause of "TestKill": 60s (limit 3s)'; test -z "$LOCKSTEP_BIN"`)
+	r := g.release(time.Hour)
+	r.buildPrevious = "true"
+	g.expect(r, "kill kill", "failed: kill")
+}
+
 func TestFailedCheckOfSafetyIsNotComparedAway(t *testing.T) {
 	g := newRig(t)
 	g.add("kill", `echo 'median pause of "TestKill": 1s (limit 3s)'; echo a record is lost; false`)

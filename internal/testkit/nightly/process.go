@@ -21,8 +21,9 @@ import (
 const guarded = `(read -r _ <&3; kill -TERM 0) & exec sh -c "$1" 3<&-`
 
 // narrowing are the variables that would make a step test less than its name says, or another build.
-var narrowing = regexp.MustCompile(`^(MAKEFLAGS|MFLAGS|MAKELEVEL|OLD|ONLY|SKIP|QUICK|ON|WRITE|FAULTS|DURATION|BROKER|WITNESS|MUTANT|LOCKSTEP_BIN|OLD_CLIENTS\w*|` +
-	`E2E_(PAUSES|SLICE|POINT|MUTANT|FAULT|API|AS|BROKER)|(COMPAT|STRANGERS|LOSS|MOVE|CUTOFF)_(ONLY|QUICK|ON|WAY|WRITE|TABLE))=`)
+var narrowing = regexp.MustCompile(`^(MAKEFLAGS|MFLAGS|MAKELEVEL|OLD|ONLY|SKIP|QUICK|ON|WRITE|FAULTS|DURATION|BROKER|WITNESS|MUTANT|OLD_CLIENTS\w*|` +
+	`LOCKSTEP_\w*BIN|UPGRADE_FROM|ROUNDS|ROWS|MIB|CLIENTS|CUT_OFF|` +
+	`E2E_(PAUSES|KAFKA|ROUNDS|KILLS|SLICE|POINT|MUTANT|FAULT|API|AS|BROKER)|(COMPAT|STRANGERS|LOSS|MOVE|CUTOFF)_(ONLY|QUICK|ON|WAY|WRITE|TABLE))=`)
 
 // execute runs a line of the shell in dir until it or ctx ends, and then ends all that it started.
 func execute(ctx context.Context, dir, line, log string, grace time.Duration) error {

@@ -34,8 +34,9 @@ type history struct {
 	Takes   time.Duration `json:"takes,omitempty"`
 	Passed  result        `json:"passed,omitzero"`
 	Failed  result        `json:"failed,omitzero"`
-	// FailedSeeds have failed and not passed since. They outlive every change of the sources, which may not have fixed the cause.
-	FailedSeeds []string `json:"failed_seeds,omitempty"`
+	// OpenSeeds have been begun and have not passed. A run that was stopped may already have found a bug, so its seed stays too.
+	// They outlive every change of the sources, which may not have fixed the cause.
+	OpenSeeds []string `json:"open_seeds,omitempty"`
 }
 
 // result says when a step passed or failed, and with which sources.
@@ -45,9 +46,9 @@ type result struct {
 	At          time.Time `json:"at"`
 }
 
-// validFor reports whether the step has passed with these sources, and whether every seed that ever failed has passed since.
+// validFor reports whether the step has passed with these sources, and whether every seed that it has begun has passed.
 func (h history) validFor(fingerprint string) bool {
-	return h.Passed.Fingerprint == fingerprint && len(h.FailedSeeds) == 0
+	return h.Passed.Fingerprint == fingerprint && len(h.OpenSeeds) == 0
 }
 
 // note records a run with one seed.
@@ -55,12 +56,9 @@ func (h *history) note(seed string, run result) {
 	switch h.Outcome {
 	case passed:
 		h.Passed = run
-		h.FailedSeeds = slices.DeleteFunc(slices.Clone(h.FailedSeeds), func(s string) bool { return s == seed })
+		h.OpenSeeds = slices.DeleteFunc(slices.Clone(h.OpenSeeds), func(s string) bool { return s == seed })
 	case failed:
 		h.Failed = run
-		if !slices.Contains(h.FailedSeeds, seed) {
-			h.FailedSeeds = append(h.FailedSeeds, seed)
-		}
 	}
 }
 

@@ -22,8 +22,8 @@ func (r *runner) report(at checkout) {
 		} else if h.Outcome == passed && h.Failed.Fingerprint == h.Passed.Fingerprint {
 			last += ", after a failure with the same sources; see " + r.logOf(s, ".failed.log")
 		}
-		if len(h.FailedSeeds) > 0 {
-			last += "; must pass with SEED=" + strings.Join(h.FailedSeeds, " and SEED=")
+		if len(h.OpenSeeds) > 0 {
+			last += "; must pass with SEED=" + strings.Join(h.OpenSeeds, " and SEED=")
 		}
 		valid := "no"
 		if r.hasValidPass(s) {

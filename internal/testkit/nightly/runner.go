@@ -121,9 +121,9 @@ func (r *runner) hasValidPass(s step) bool {
 	return err == nil && h.validFor(fingerprint)
 }
 
-// seedsOf returns the seeds that have failed, and the caller's. A new seed is drawn only if there is no other.
+// seedsOf returns the seeds that have not passed, and the caller's. A new seed is drawn only if there is no other.
 func (r *runner) seedsOf(s step) []string {
-	seeds := slices.Clone(r.record[s.name].FailedSeeds)
+	seeds := slices.Clone(r.record[s.name].OpenSeeds)
 	if r.seed != "" && !slices.Contains(seeds, r.seed) {
 		seeds = append(seeds, r.seed)
 	}
@@ -159,6 +159,9 @@ func (r *runner) runWithSeed(ctx context.Context, s step, seed string, left time
 	h := r.record[s.name]
 	waitsSince, began := h.Turn, r.now()
 	h.Turn, h.Outcome, h.Reason = began, killed, ""
+	if !slices.Contains(h.OpenSeeds, seed) {
+		h.OpenSeeds = append(h.OpenSeeds, seed)
+	}
 	r.record[s.name] = h
 	if err := r.record.save(r.dir); err != nil {
 		return err

@@ -182,6 +182,7 @@ func TestBudgetStopsAStepAndLimitFailsIt(t *testing.T) {
 	if h := r.record["slow"]; !h.Turn.IsZero() {
 		t.Errorf("it has lost its turn: %+v", h)
 	}
+	g.shows(`slow +never .*must pass with SEED=\d+$`) // it may have found a bug before it was stopped
 	r = g.runner(time.Hour)
 	r.limit = 50 * time.Millisecond
 	g.expect(r, "", "failed: slow")
