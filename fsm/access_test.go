@@ -14,7 +14,7 @@ import (
 
 // accessOf returns the catalog's ACLs and quotas as JSON, which has no structs as keys.
 func accessOf(c *Catalog) []string {
-	out := []string{fmt.Sprint("revision ", c.Access.Revision, " live ", c.Access.Live())}
+	out := []string{fmt.Sprint("revision ", c.Access.Revision, " live ", c.Access.RuleCount())}
 	for k, r := range c.Access.ACLs {
 		out = append(out, fmt.Sprintf("%+v %+v", k, r))
 	}

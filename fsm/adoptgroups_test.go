@@ -90,7 +90,7 @@ func TestRestoredRulesOnlyFillGaps(t *testing.T) {
 	acls, quota := []kafkawire.ACL{{Name: "before"}, {Name: "after"}}, kafkawire.Quota{Key: "rate"}
 	m.entry(0, Control(KindAlterUsers, AlterUsers{Changes: []EncryptedUser{user("alice", 1, "fresh"), user("alice", 2, ""), user("bob", 1, "")}}),
 		Control(KindDeleteACLs, DeleteACLs{ACLs: acls[:1]}))
-	restore := Control(KindRestoreAccess, RestoreAccess{Since: m.Catalog.Access.Revision, ACLs: acls, Quotas: []kafkawire.QuotaChange{{Quota: quota, Value: 1}},
+	restore := Control(KindRestoreAccess, RestoreAccess{PlanRevision: m.Catalog.Access.Revision, ACLs: acls, Quotas: []kafkawire.QuotaChange{{Quota: quota, Value: 1}},
 		Users: []EncryptedUser{user("alice", 1, "leaked"), user("alice", 2, "leaked"), user("bob", 1, "old"), user("bob", 2, "old")}})
 	m.entry(0, Control(KindDeleteACLs, DeleteACLs{ACLs: acls[1:]}), Control(KindAlterQuotas, AlterQuotas{Changes: []kafkawire.QuotaChange{{Quota: quota, Value: 2}}}))
 	check := func(when, bob string) {

@@ -19,7 +19,7 @@ func TestUsers(t *testing.T) {
 	alter(EncryptedUser{User: alice, Encrypted: []byte("one")}, EncryptedUser{User: bob, Encrypted: []byte("two")})
 	r := alter(EncryptedUser{User: alice, Encrypted: []byte("three")}, EncryptedUser{User: bob})
 	want := map[kafkawire.User]Rule{alice: {Revision: 3, Encrypted: "three"}, bob: {Revision: 4, Deleted: true}}
-	if got := reload(t, m.Group).Catalog.Access; r.Revision != 4 || !maps.Equal(got.Users, want) || got.Live() != 1 {
+	if got := reload(t, m.Group).Catalog.Access; r.Revision != 4 || !maps.Equal(got.Users, want) || got.RuleCount() != 1 {
 		t.Errorf("revision %d, %+v", r.Revision, got)
 	}
 }

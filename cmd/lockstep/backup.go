@@ -65,7 +65,7 @@ since the last point, the command reports that point.`,
 	return cmd
 }
 
-func printTaken(w io.Writer, t *backup.Taken) (err error) {
+func printTaken(w io.Writer, t *backup.NowResult) (err error) {
 	if t.Point == "" {
 		_, err = fmt.Fprintln(w, "the cluster has no topics, so nothing is stored")
 	} else {
@@ -169,7 +169,7 @@ cluster.`,
 				if err != nil {
 					return err
 				}
-				verdict := r.Verdict(time.Now(), maxAge)
+				verdict := r.Evaluate(time.Now(), maxAge)
 				return errors.Join(printResult(cmd.OutOrStdout(), output, r, printBackup), verdict)
 			})
 		},
@@ -204,7 +204,7 @@ func printBackup(w io.Writer, r *archive.Report) error {
 	for _, warning := range r.Warnings {
 		fmt.Fprintln(w, "warning:", warning)
 	}
-	for _, name := range r.Foreign {
+	for _, name := range r.UnknownObjects {
 		fmt.Fprintf(w, "warning: %.300q is not part of a backup, and is ignored\n", name)
 	}
 	if r.Topic == nil {
@@ -232,7 +232,7 @@ func printHistory(w io.Writer, h *archive.History) error {
 	fmt.Fprintln(w)
 	t = newTable(w, "TOPIC ID\tSEEN\tLAST POINT BEFORE\tWHAT")
 	for _, e := range h.Events {
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", e.Topic, timeText(e.Time), timeText(e.Before), e.What)
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", e.Topic, timeText(e.Time), timeText(e.PreviousTime), e.What)
 	}
 	return t.Flush()
 }

@@ -64,7 +64,7 @@ func handOver(cmd *cobra.Command, dir string) (int, error) {
 
 	r := loaded.Examine(dir)
 	switch {
-	case len(r.Denied) > 0:
+	case len(r.DeniedFolders) > 0:
 		return folders, fmt.Errorf("the broker may not write %s, and would not start: as root, run %s", r.Names(), r.Command())
 	case r.Folders == 0:
 		return folders, err

@@ -205,7 +205,7 @@ func printPlan(w io.Writer, p *restore.Plan) error {
 		if p.Segments && (p.CopySegments || p.CopySeconds == 0) {
 			topic.Fillers = topic.FileFillers
 		}
-		fmt.Fprintf(t, "%s\t%d\t%d\t%s\t%s\t%d\t%d\t%s\n", topic.Name, topic.Partitions, topic.Offsets, progress.Bytes(topic.Bytes), progress.Bytes(topic.Expired),
+		fmt.Fprintf(t, "%s\t%d\t%d\t%s\t%s\t%d\t%d\t%s\n", topic.Name, topic.Partitions, topic.Offsets, progress.Bytes(topic.Bytes), progress.Bytes(topic.ExpiredBytes),
 			topic.Groups, topic.Fillers, dash(strings.Join(configs, " ")))
 	}
 	if err := t.Flush(); err != nil {
@@ -218,11 +218,11 @@ func printPlan(w io.Writer, p *restore.Plan) error {
 	if p.Request.Topic == "" {
 		fmt.Fprintf(w, "the point has %d ACLs, %d quotas, %d SCRAM users\n", p.ACLs, p.Quotas, p.Users)
 	}
-	rules := cmp.Or(p.Rules, new(restore.Rules))
-	for _, line := range rules.Return {
+	rules := cmp.Or(p.Rules, new(restore.RuleReport))
+	for _, line := range rules.Restored {
 		fmt.Fprintln(w, "returns:", line)
 	}
-	for _, line := range rules.Stay {
+	for _, line := range rules.Kept {
 		fmt.Fprintln(w, "stays:", line)
 	}
 	for _, warning := range p.Warnings {
@@ -233,8 +233,8 @@ func printPlan(w io.Writer, p *restore.Plan) error {
 
 func printCost(w io.Writer, p *restore.Plan) {
 	room := "their free space is not known"
-	if p.Room >= 0 {
-		room = "the fullest has " + progress.Bytes(p.Room) + " above its reserve"
+	if p.FreeSpace >= 0 {
+		room = "the fullest has " + progress.Bytes(p.FreeSpace) + " above its reserve"
 	}
 	fmt.Fprintf(w, "\n%s for each broker; %s\n", progress.Bytes(max(p.Space, p.Bytes)), room)
 	if p.Seconds == 0 { // there are no records to restore

@@ -157,7 +157,7 @@ func TestRestoreKeepsUsersAndQuotas(t *testing.T) {
 	c.awaitOutput(2, restoreCommand, []string{"--all", "--at", at.Format("2006-01-02T15:04:05.999Z07:00"), "--dry-run"}, 0,
 		`returns: user "gone\\n\\x1b\[2J" \(SCRAM-SHA-256\)`, `returns: quota producer_byte_rate of user "late" = 1000`, `returns: configs of group "late"`,
 		`stays: user "alice" \(SCRAM-SHA-256\): its password was set again`, `stays: user "alice": .* SCRAM-SHA-512`,
-		`stays: quota producer_byte_rate of user "alice" = 2000: at the point 1000`, `stays: configs of group "alice": .*latest.*earliest`,
+		`stays: quota producer_byte_rate of user "alice" = 2000: the restore point has 1000`, `stays: configs of group "alice": .*latest.*earliest`,
 		`warning: user "late" .* was deleted in this cluster`, `^[^\x1b]*$`)
 
 	p := c.plan(restore.Request{At: at})
@@ -174,7 +174,7 @@ func TestRestoreKeepsUsersAndQuotas(t *testing.T) {
 	}
 	c.deleteTopic(1, "payroll")
 	left := c.plan(restore.Request{At: at}).Rules
-	if !slices.Contains(left.Return, `configs of group "revoked"`) || slices.Contains(left.Return, `configs of group "late"`) {
-		t.Errorf("the cluster lacks %q", left.Return)
+	if !slices.Contains(left.Restored, `configs of group "revoked"`) || slices.Contains(left.Restored, `configs of group "late"`) {
+		t.Errorf("the cluster lacks %q", left.Restored)
 	}
 }

@@ -96,18 +96,18 @@ func (c *inCluster) damageLastRecords(p *restore.Plan) (mend func()) {
 		c.t.Fatal(err)
 	}
 	name, _ := format.ParseName(p.Point)
-	chosen, err := a.Choose(c.ctx, archive.Wanted{Cluster: name.Generation.Cluster, Branch: archive.Branch(name), At: name.Time(), Incomplete: true})
+	chosen, err := a.Choose(c.ctx, archive.Selector{Cluster: name.Generation.ClusterFolder, Branch: archive.Branch(name), At: name.Time(), Incomplete: true})
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	file, at := "", int64(0)
-	for o, err := range a.Objects(c.ctx, chosen.Chain) {
+	for o, err := range a.Headers(c.ctx, chosen.Chain) {
 		if err != nil {
 			c.t.Fatal(err)
 		}
 		for i, f := range o.Frames {
 			if slices.ContainsFunc(p.Topics, func(t restore.Topic) bool { return t.ID == f.Topic }) {
-				file, at = filepath.Join(cfg.To, o.Name.String()), o.Start(i)
+				file, at = filepath.Join(cfg.To, o.Name.String()), o.FrameStart(i)
 			}
 		}
 	}
@@ -225,7 +225,7 @@ func TestTopicsAreServedAsTheyFinish(t *testing.T) {
 	c.losePlan()
 	mend()
 	again := c.plan(all)
-	if len(again.Topics) != 2 || !slices.Equal(again.Kept, []string{"small"}) {
+	if len(again.Topics) != 2 || !slices.Equal(again.KeptTopics, []string{"small"}) {
 		t.Fatalf("after the loss of its node: %+v", again)
 	}
 	c.begin(again)

@@ -51,8 +51,8 @@ func (a *Access) Clone() *Access {
 	return &Access{Revision: a.Revision, ACLs: maps.Clone(a.ACLs), Quotas: maps.Clone(a.Quotas), Users: maps.Clone(a.Users), deleted: a.deleted}
 }
 
-// Live counts the rules that are not deleted.
-func (a *Access) Live() int { return len(a.ACLs) + len(a.Quotas) + len(a.Users) - a.deleted }
+// RuleCount counts the rules that are not deleted.
+func (a *Access) RuleCount() int { return len(a.ACLs) + len(a.Quotas) + len(a.Users) - a.deleted }
 
 // EncryptedUser is a user with its encrypted credential, which is opaque here. An empty credential deletes the user.
 type EncryptedUser struct {
@@ -85,7 +85,7 @@ func setRule[K comparable](a *Access, rules map[K]Rule, k K, r Rule) {
 
 // checkSize refuses a change that adds rules beyond MaxRules.
 func (a *Access) checkSize(added int) error {
-	if added == 0 || a.Live()+added <= MaxRules {
+	if added == 0 || a.RuleCount()+added <= MaxRules {
 		return nil
 	}
 	return ErrTooMany

@@ -71,8 +71,8 @@ func Read(r *codec.Reader, withUsers bool) *Access {
 	if withUsers {
 		readUsers(r, a, seen)
 	}
-	if a.deleted > MaxDeletedRules || a.Live() > MaxRules {
-		r.Fail("%d ACLs, quotas and users, and %d that are gone", a.Live(), a.deleted)
+	if a.deleted > MaxDeletedRules || a.RuleCount() > MaxRules {
+		r.Fail("%d ACLs, quotas and users, and %d that are gone", a.RuleCount(), a.deleted)
 	}
 	return a
 }

@@ -9,9 +9,9 @@ import (
 // Restore adds a backup's ACLs, quotas and users. It never overwrites an existing rule, nor revives one that was deleted after
 // the operator saw the restore plan. So it is idempotent.
 type Restore struct {
-	Since  uint64                  `json:"since"` // Access.Revision when the plan was made
-	ACLs   []kafkawire.ACL         `json:"acls,omitempty"`
-	Quotas []kafkawire.QuotaChange `json:"quotas,omitempty"`
+	PlanRevision uint64                  `json:"since"` // Access.Revision when the plan was made
+	ACLs         []kafkawire.ACL         `json:"acls,omitempty"`
+	Quotas       []kafkawire.QuotaChange `json:"quotas,omitempty"`
 	// Users has all credentials of each of its users.
 	Users []EncryptedUser `json:"users,omitempty"`
 }
@@ -27,11 +27,11 @@ func stays[K comparable](rules map[K]Rule, k K, since uint64) bool {
 // Missing returns the rules that a Restore would add. It skips a user that has any credential, because restoring the other SCRAM
 // mechanism would bring an old password back.
 func (a *Access) Missing(r Restore) Restore {
-	r.ACLs = slices.DeleteFunc(slices.Clone(r.ACLs), func(acl kafkawire.ACL) bool { return stays(a.ACLs, acl, r.Since) })
-	r.Quotas = slices.DeleteFunc(slices.Clone(r.Quotas), func(c kafkawire.QuotaChange) bool { return c.Delete || stays(a.Quotas, c.Quota, r.Since) })
+	r.ACLs = slices.DeleteFunc(slices.Clone(r.ACLs), func(acl kafkawire.ACL) bool { return stays(a.ACLs, acl, r.PlanRevision) })
+	r.Quotas = slices.DeleteFunc(slices.Clone(r.Quotas), func(c kafkawire.QuotaChange) bool { return c.Delete || stays(a.Quotas, c.Quota, r.PlanRevision) })
 	r.Users = slices.DeleteFunc(slices.Clone(r.Users), func(u EncryptedUser) bool {
-		return len(u.Encrypted) == 0 || stays(a.Users, kafkawire.User{Name: u.User.Name, Mechanism: kafkawire.ScramSHA256}, r.Since) ||
-			stays(a.Users, kafkawire.User{Name: u.User.Name, Mechanism: kafkawire.ScramSHA512}, r.Since)
+		return len(u.Encrypted) == 0 || stays(a.Users, kafkawire.User{Name: u.User.Name, Mechanism: kafkawire.ScramSHA256}, r.PlanRevision) ||
+			stays(a.Users, kafkawire.User{Name: u.User.Name, Mechanism: kafkawire.ScramSHA512}, r.PlanRevision)
 	})
 	return r
 }

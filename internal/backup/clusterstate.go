@@ -30,9 +30,9 @@ type Cluster interface {
 
 // Catalog is a copy of the cluster's replicated metadata.
 type Catalog struct {
-	Origin string       // see format.ClusterFolder
-	State  format.State // without Partitions, Skipped and ShareOffsets
-	// LatestTxns has the newest transaction of each producer id that the brokers see. The next transaction gets NextWriter.
+	Origin string       // the cluster's folder in the store, without the suffix of a fork
+	State  format.State // without Partitions, UncommittedTxns and ShareOffsets
+	// LatestTxns has the newest transaction of each producer id on the brokers. NextWriter identifies the next transaction to begin.
 	LatestTxns map[int64]LatestTxn
 	NextWriter partlog.Writer
 
@@ -49,30 +49,30 @@ type LatestTxn struct {
 
 // Log describes a partition's committed log. Peers exchange it as JSON.
 type Log struct {
-	TP       fsm.TP `json:"tp"`
-	Start    int64  `json:"s,omitempty"`
-	End      int64  `json:"e,omitempty"`
-	Hash     uint64 `json:"h,omitempty"`
-	Unhashed int64  `json:"u,omitempty"` // see fsm.Adopted
-	// FromHash is the log's running hash at From, the first offset at which it is known.
-	From     int64  `json:"f,omitempty"`
-	FromHash uint64 `json:"fh,omitempty"`
-	// ShareOffsets are the start offsets of its share groups. They were read before End.
+	TP            fsm.TP `json:"tp"`
+	Start         int64  `json:"s,omitempty"`
+	End           int64  `json:"e,omitempty"`
+	Hash          uint64 `json:"h,omitempty"`
+	UnhashedBelow int64  `json:"u,omitempty"` // no hash covers the offsets below it; see fsm.Adopted
+	// FirstHash is the log's running hash at FirstHashOffset, the first offset at which that hash is known.
+	FirstHashOffset int64  `json:"f,omitempty"`
+	FirstHash       uint64 `json:"fh,omitempty"`
+	// ShareOffsets are the share groups' start offsets in this partition. They were read before End.
 	ShareOffsets []format.Entry[format.Bytes, int64] `json:"q,omitempty"`
 }
 
 // clusterState is the input of a point: the catalog, and the bounds of the logs.
 type clusterState struct {
 	*Catalog
-	at        time.Time
+	readAt    time.Time
 	logs      map[fsm.TP]Log
 	logsErr   error          // why some partitions are missing from logs
 	shareLogs map[fsm.TP]Log // the source of the share groups' start offsets
 }
 
-// clusterState returns a state whose log start offsets were all read before its catalog. A consumer may commit an offset and then
-// delete the records below it, so a log start offset that was read later could drop records that the point still needs.
-func (u *Uploader) clusterState(ctx context.Context) (*clusterState, error) {
+// readStateForPoint returns a state whose log start offsets were all read before its catalog. A consumer may commit an offset and
+// then delete the records below it, so a log start offset that was read later could drop records that the point still needs.
+func (u *Uploader) readStateForPoint(ctx context.Context) (*clusterState, error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	c, err := readClusterState(ctx, u.cluster)
@@ -83,8 +83,8 @@ func (u *Uploader) clusterState(ctx context.Context) (*clusterState, error) {
 		return nil, err
 	}
 	for tp, log := range c.logs {
-		if log.Start > u.starts[tp] {
-			log.Start = u.starts[tp]
+		if log.Start > u.logStarts[tp] {
+			log.Start = u.logStarts[tp]
 			c.logs[tp] = log
 		}
 	}
@@ -97,13 +97,13 @@ func (u *Uploader) clusterState(ctx context.Context) (*clusterState, error) {
 
 // updateLogStarts caches the log start offsets, and reports whether any has changed since the last call.
 func (u *Uploader) updateLogStarts(c *clusterState) (moved bool) {
-	if u.starts == nil {
-		u.starts = make(map[fsm.TP]int64)
+	if u.logStarts == nil {
+		u.logStarts = make(map[fsm.TP]int64)
 	}
-	maps.DeleteFunc(u.starts, func(tp fsm.TP, _ int64) bool { return c.State.Topics[tp.Topic].Partitions == 0 })
+	maps.DeleteFunc(u.logStarts, func(tp fsm.TP, _ int64) bool { return c.State.Topics[tp.Topic].Partitions == 0 })
 	for tp, log := range c.logs {
-		if log.Start != u.starts[tp] && c.State.Topics[tp.Topic].Partitions > 0 {
-			u.starts[tp], moved = log.Start, true
+		if log.Start != u.logStarts[tp] && c.State.Topics[tp.Topic].Partitions > 0 {
+			u.logStarts[tp], moved = log.Start, true
 		}
 	}
 	return moved
@@ -113,11 +113,11 @@ func (u *Uploader) updateLogStarts(c *clusterState) (moved bool) {
 // transaction in that copy refers to is therefore below a log end offset.
 func readClusterState(ctx context.Context, cluster Cluster) (c *clusterState, err error) {
 	c = new(clusterState)
-	c.at, _ = cluster.Now()
+	c.readAt, _ = cluster.Now()
 
 	c.Catalog, err = cluster.Catalog(ctx)
 	if err == nil && c.hasDeadLetterTopics() {
-		// A share group's start offset implies dead letters in another, possibly new, topic. Read it before the catalog and the ends.
+		// Records below a share group's start offset may be in a new dead-letter topic, so read that offset before the catalog.
 		early, cancel := context.WithTimeout(ctx, clusterTimeout/4)
 		c.shareLogs, _ = cluster.Logs(early) // shareOffsets handles missing partitions
 		cancel()
@@ -143,9 +143,9 @@ func (c *Catalog) hasDeadLetterTopics() bool {
 	return false
 }
 
-// shareOffsets returns the share groups' start offsets. A partition whose leader did not respond keeps its offsets from last.
-func (c *clusterState) shareOffsets(last map[format.GroupTP]int64) map[format.GroupTP]int64 {
-	all := cloneMap(last)
+// shareOffsets returns the share groups' start offsets. A partition whose leader did not respond keeps its previous offsets.
+func (c *clusterState) shareOffsets(previous map[format.GroupTP]int64) map[format.GroupTP]int64 {
+	all := cloneMap(previous)
 	maps.DeleteFunc(all, func(at format.GroupTP, _ int64) bool {
 		_, responded := c.shareLogs[fsm.TP(at.TP)]
 		return responded || c.State.Topics[at.Topic].Partitions == 0

@@ -25,17 +25,17 @@ import (
 
 // reread is the state of reading a compacted partition again from its log start offset.
 type reread struct {
-	node            int32
-	began           time.Time
-	from            int64
+	node            int32 // the only node from which the partition is read
+	startedAt       time.Time
+	startOffset     int64
 	records         int64
 	compactedRanges int // how many ranges were compacted before they were read
 }
 
-// maxImmediatePoints limits how often the next point is taken without a pause, to read new records before they are compacted.
+// maxImmediatePoints is how many points in a row may follow without a pause, to read new records before they are compacted.
 const maxImmediatePoints = 8
 
-// needsUncompactedRange reports whether a reread has reached the log end, and only needs one more range that is not compacted.
+// needsUncompactedRange reports whether a reread has reached the log end, and only needs the next point's range to be uncompacted.
 func (p *pointWriter) needsUncompactedRange() bool {
 	for _, r := range p.rereads {
 		if r.compactedRanges > 0 && r.compactedRanges <= maxImmediatePoints {
@@ -48,9 +48,9 @@ func (p *pointWriter) needsUncompactedRange() bool {
 // pinSource makes the reread of a compacted partition use a single node. It returns false if the reread had to be restarted.
 func (p *pointWriter) pinSource(at format.TP, part *format.Partition, node int32) bool {
 	switch r := p.rereads[at]; {
-	case part.WasFullyStored, r.node == node && part.Stored > part.Start:
-	case part.Stored == part.Start:
-		p.rereads[at] = reread{node: node, began: time.Now(), from: part.Start}
+	case part.WasFullyStored, r.node == node && part.StoredEnd > part.Start:
+	case part.StoredEnd == part.Start:
+		p.rereads[at] = reread{node: node, startedAt: time.Now(), startOffset: part.Start}
 	default:
 		*part = p.restart(at, *part)
 		return false
@@ -58,7 +58,7 @@ func (p *pointWriter) pinSource(at format.TP, part *format.Partition, node int32
 	return true
 }
 
-func (p *pointWriter) countRecords(at format.TP, b kafkawire.Batch) {
+func (p *pointWriter) addToRereadCount(at format.TP, b kafkawire.Batch) {
 	if r, ok := p.rereads[at]; ok {
 		r.records += int64(b.Count())
 		p.rereads[at] = r
@@ -69,7 +69,7 @@ func (p *pointWriter) countRecords(at format.TP, b kafkawire.Batch) {
 // tombstone may have been missed.
 func (p *pointWriter) checkCompacted(ctx context.Context, at format.TP, part *format.Partition) (err error) {
 	r, intact := p.rereads[at]
-	if intact && time.Since(r.began) >= p.tombstoneRetention(at.Topic)/2 {
+	if intact && time.Since(r.startedAt) >= p.tombstoneRetention(at.Topic)/2 {
 		intact, err = p.sameRecordCount(ctx, at, r, part.End)
 	}
 	if !intact {
@@ -77,11 +77,11 @@ func (p *pointWriter) checkCompacted(ctx context.Context, at format.TP, part *fo
 		return err
 	}
 	r.compactedRanges++
-	p.rereads[at], part.Hash, part.Hashed = r, p.c.logs[fsm.TP(at)].Hash, true
+	p.rereads[at], part.Hash, part.HasHash = r, p.c.logs[fsm.TP(at)].Hash, true
 	return nil
 }
 
-// tombstoneRetention returns delete.retention.ms, or the lower value if it has just changed. An unknown value counts as 0.
+// tombstoneRetention returns the lower delete.retention.ms of this point and the previous one, at most a day. It is 0 if unknown.
 func (p *pointWriter) tombstoneRetention(topic uint64) time.Duration {
 	const name = kafkaconfig.DeleteRetentionMs
 	shortest := int64(24 * time.Hour / time.Millisecond)
@@ -96,7 +96,7 @@ func (p *pointWriter) tombstoneRetention(topic uint64) time.Duration {
 
 // sameRecordCount reads a log again, and reports whether its record count is unchanged, which means that nothing was compacted.
 func (p *pointWriter) sameRecordCount(ctx context.Context, at format.TP, r reread, end int64) (bool, error) {
-	for from := r.from; from < end; {
+	for from := r.startOffset; from < end; {
 		s, err := p.read(ctx, r.node, at, from)
 		if err != nil {
 			return false, fmt.Errorf("node %d: %w", r.node, err)

@@ -80,10 +80,10 @@ func (w *world) checkDamage(a *archive.Archive, name, how string) {
 		}
 	}
 	last := g.Points[len(g.Points)-1]
-	if c, err := a.Choose(ctx, archive.Wanted{Topic: "plain"}); err == nil && c.Chain[len(c.Chain)-1].ID != last.ID {
+	if c, err := a.Choose(ctx, archive.Selector{Topic: "plain"}); err == nil && c.Chain[len(c.Chain)-1].ID != last.ID {
 		t.Fatalf("%s %s: an earlier point is taken without a word: %s", name, how, c.Chain[len(c.Chain)-1])
 	}
-	if c, err := a.Choose(ctx, archive.Wanted{AcceptGaps: true}); err == nil {
+	if c, err := a.Choose(ctx, archive.Selector{AcceptGaps: true}); err == nil {
 		w.checkGaps(a, c)
 	} else if bad.ID != last.ID {
 		t.Fatalf("%s %s: nothing is restored with gaps: %v", name, how, err)
@@ -100,7 +100,7 @@ func TestKeys(t *testing.T) {
 	}
 	other := format.Keys{strings.Repeat("x", 32)}
 	for _, keys := range []format.Keys{other, nil} {
-		_, _, err := restore.MakePlan(t.Context(), &archive.Archive{Store: m, Keys: keys}, restore.Request{}, restore.Setting{})
+		_, _, err := restore.MakePlan(t.Context(), &archive.Archive{Store: m, Keys: keys}, restore.Request{}, restore.Target{})
 		if !errors.Is(err, format.ErrKey) {
 			t.Errorf("with the keys %q: %v", keys, err)
 		}
@@ -114,7 +114,7 @@ func TestKeys(t *testing.T) {
 	// Anyone with write access to the store could plant an unencrypted backup.
 	m, a = newMemoryStore()
 	someBackup(t, &archive.Archive{Store: m})
-	if _, _, err := restore.MakePlan(t.Context(), a, restore.Request{}, restore.Setting{}); !errors.Is(err, format.ErrKey) {
+	if _, _, err := restore.MakePlan(t.Context(), a, restore.Request{}, restore.Target{}); !errors.Is(err, format.ErrKey) {
 		t.Errorf("a plain store with a key: %v", err)
 	}
 }
@@ -128,7 +128,7 @@ func TestChoiceOfThePoint(t *testing.T) {
 	configured := w.catchUp(u).point
 	delete(w.topics, 1)
 	w.catchUp(u)
-	here := restore.Setting{Folder: testFolder, Now: time.UnixMilli(w.nowMs).Add(time.Hour), Defaults: map[string]string{"cleanup.policy": "delete"}}
+	here := restore.Target{Folder: testFolder, Now: time.UnixMilli(w.nowMs).Add(time.Hour), Defaults: map[string]string{"cleanup.policy": "delete"}}
 	plan := func(o restore.Request) string {
 		p, _, err := restore.MakePlan(t.Context(), a, o, here)
 		if err != nil {
@@ -154,7 +154,7 @@ func TestChoiceOfThePoint(t *testing.T) {
 	expect(plan(restore.Request{Topic: "plain"}), "2 topics have had the name", "--at "+archive.FormatTime(configured.Time()))
 	expect(plan(restore.Request{Topic: "plain", At: good.Time()}), good.String())
 	events := must(a.Describe(t.Context(), "plain", "", "")).Topic.Events
-	if len(events) != 4 || events[1].What != `configured: retention.ms="1000"` || !events[1].Before.Equal(good.Time()) || events[2].What != "deleted" {
+	if len(events) != 4 || events[1].What != `configured: retention.ms="1000"` || !events[1].PreviousTime.Equal(good.Time()) || events[2].What != "deleted" {
 		t.Errorf("%+v", events)
 	}
 
@@ -167,7 +167,7 @@ func TestChoiceOfThePoint(t *testing.T) {
 	expect(plan(restore.Request{Cluster: "second"}), "was not written under this name")
 	expect(plan(restore.Request{Topic: "table"}), testFolder)
 	expect(plan(restore.Request{Topic: "other"}), "--cluster chooses among second-")
-	expect(fmt.Sprint(must(a.Describe(t.Context(), "", "", "")).Foreign), "notes.txt")
+	expect(fmt.Sprint(must(a.Describe(t.Context(), "", "", "")).UnknownObjects), "notes.txt")
 }
 
 // racyListStore is a store whose first listing misses an object, as can happen if the object is written during the listing.

@@ -62,7 +62,7 @@ func TestRestoreAllLeadsToThePointBeforeAMassDeletion(t *testing.T) {
 			_, a := newMemoryStore()
 			before := w.play(newUploader(a, w), script)
 
-			_, _, err := restore.MakePlan(t.Context(), a, restore.Request{}, restore.Setting{})
+			_, _, err := restore.MakePlan(t.Context(), a, restore.Request{}, restore.Target{})
 			if err == nil {
 				t.Fatal("the point after the deletion is taken")
 			}
@@ -71,13 +71,13 @@ func TestRestoreAllLeadsToThePointBeforeAMassDeletion(t *testing.T) {
 				t.Fatalf("%v; want --at %s first", err, archive.FormatTime(before))
 			}
 
-			p, _, err := restore.MakePlan(t.Context(), a, restore.Request{At: before}, restore.Setting{})
+			p, _, err := restore.MakePlan(t.Context(), a, restore.Request{At: before}, restore.Target{})
 			if err != nil || len(p.Topics) < 2 || p.Topics[0].Offsets != 5 || p.Topics[1].Offsets != 5 {
 				t.Errorf("the point before: %+v, %v", p, err)
 			}
 
 			last := must(time.Parse(time.RFC3339, advised[len(advised)-1][1]))
-			p, _, err = restore.MakePlan(t.Context(), a, restore.Request{At: last}, restore.Setting{})
+			p, _, err = restore.MakePlan(t.Context(), a, restore.Request{At: last}, restore.Target{})
 			if err != nil || len(p.Topics) != len(w.topics) || !strings.Contains(strings.Join(p.Warnings, "\n"), advised[0][0]) {
 				t.Errorf("the last point, on purpose: %+v, %v", p, err)
 			}
@@ -97,7 +97,7 @@ func TestRestoreAllTakesTheLastPointAfterOtherDeletions(t *testing.T) {
 			_, a := newMemoryStore()
 			before := w.play(newUploader(a, w), c.script)
 
-			p, _, err := restore.MakePlan(t.Context(), a, restore.Request{}, restore.Setting{})
+			p, _, err := restore.MakePlan(t.Context(), a, restore.Request{}, restore.Target{})
 			if err != nil || len(p.Topics) != len(w.topics) {
 				t.Fatalf("%+v, %v", p, err)
 			}

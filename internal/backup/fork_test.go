@@ -49,26 +49,26 @@ func TestCopyNeverWritesOrDeletesInTheOriginsFolder(t *testing.T) {
 					w.maintain(u)
 					w.advanceTime(testKeep)
 				}
-				folder := w.catchUp(u).point.Generation.Cluster
+				folder := w.catchUp(u).point.Generation.ClusterFolder
 				if !slices.Equal(m.namesIn(testFolder), before) || folder == testFolder {
 					t.Fatalf("the copy writes %s, and has left of %d objects\n%v", folder, len(before), m.namesIn(testFolder))
 				}
-				if again := w.catchUp(newUploader(a, r)).point.Generation.Cluster; again != folder {
+				if again := w.catchUp(newUploader(a, r)).point.Generation.ClusterFolder; again != folder {
 					t.Errorf("its next uploader writes %s, and not %s", again, folder)
 				}
-				if err := must(a.Verify(t.Context(), "", func(int64, int64, string) {})).Verdict(time.UnixMilli(w.nowMs), testKeep); err == nil {
+				if err := must(a.Verify(t.Context(), "", func(int64, int64, string) {})).Evaluate(time.UnixMilli(w.nowMs), testKeep); err == nil {
 					t.Error("the copy's points make up for the origin's, which have stopped")
 				}
-				if last = w.catchUp(origin).point; last.Generation.Cluster != testFolder {
+				if last = w.catchUp(origin).point; last.Generation.ClusterFolder != testFolder {
 					t.Errorf("the origin writes %s", last)
 				}
 			})
 			for _, cluster := range []string{"", "test"} {
-				if _, err := a.Choose(t.Context(), archive.Wanted{Cluster: cluster}); err == nil || !strings.Contains(err.Error(), "choose one with --cluster") {
+				if _, err := a.Choose(t.Context(), archive.Selector{Cluster: cluster}); err == nil || !strings.Contains(err.Error(), "choose one with --cluster") {
 					t.Errorf("--cluster %q: %v", cluster, err)
 				}
 			}
-			if c := must(a.Choose(t.Context(), archive.Wanted{Cluster: testFolder})); c.Chain[len(c.Chain)-1].ID != last.ID || w.check(a, c.Chain) != nil {
+			if c := must(a.Choose(t.Context(), archive.Selector{Cluster: testFolder})); c.Chain[len(c.Chain)-1].ID != last.ID || w.check(a, c.Chain) != nil {
 				t.Errorf("%+v", c)
 			}
 		})
@@ -81,7 +81,7 @@ func TestNodesThatMoveOneByOneKeepTheirFolder(t *testing.T) {
 	threePoints(w, a)
 	for _, places := range []map[int32]string{{1: "x", 2: "b"}, {1: "x", 2: ""}, {1: "x", 2: "y"}, {2: "y", 3: "z"}, {3: "z"}} {
 		w.places = places
-		if p := w.catchUp(newUploader(a, w)).point; p.Generation.Cluster != testFolder || p.Generation.Number != 1 {
+		if p := w.catchUp(newUploader(a, w)).point; p.Generation.ClusterFolder != testFolder || p.Generation.Number != 1 {
 			t.Fatalf("with %v: %s", places, p)
 		}
 	}
@@ -96,7 +96,7 @@ func TestClusterThatFindsForeignObjectsSwitchesFolder(t *testing.T) {
 	before := m.namesIn(testFolder)
 	w.write(plain, nil)
 	p := w.maintain(u).point
-	if r := u.Report(); !strings.HasPrefix(p.Generation.Cluster, testFolder+".copy-") || !slices.Equal(m.namesIn(testFolder), before) || len(r.ForkFindings) != 1 || !strings.Contains(r.Forked, "another cluster has written") {
+	if r := u.Report(); !strings.HasPrefix(p.Generation.ClusterFolder, testFolder+".copy-") || !slices.Equal(m.namesIn(testFolder), before) || len(r.ForkFindings) != 1 || !strings.Contains(r.Forked, "another cluster has written") {
 		t.Errorf("%s, %+v", p, r)
 	}
 }
@@ -114,7 +114,7 @@ func TestRolledBackClusterSwitchesFolder(t *testing.T) {
 		t.Errorf("%+v", u.Report())
 	}
 	w.older = false
-	if p := w.catchUp(u).point; p.Generation.Cluster == testFolder {
+	if p := w.catchUp(u).point; p.Generation.ClusterFolder == testFolder {
 		t.Error(p)
 	}
 }
@@ -139,19 +139,19 @@ func TestHistoriesThatDivergeNeedAChoice(t *testing.T) {
 	}
 	maps.Copy(m.objects, own.objects)
 	for _, topic := range []string{"", "plain"} {
-		_, err := a.Choose(t.Context(), archive.Wanted{Topic: topic})
+		_, err := a.Choose(t.Context(), archive.Selector{Topic: topic})
 		if _, ok := errors.AsType[*archive.DivergedError](err); !ok || !strings.Contains(err.Error(), "--branch "+archive.Branch(last)) {
 			t.Fatalf("%q: %v", topic, err)
 		}
-		if c := must(a.Choose(t.Context(), archive.Wanted{Topic: topic, Branch: archive.Branch(last)})); c.Chain[len(c.Chain)-1].ID != last.ID || w.check(a, c.Chain) != nil {
+		if c := must(a.Choose(t.Context(), archive.Selector{Topic: topic, Branch: archive.Branch(last)})); c.Chain[len(c.Chain)-1].ID != last.ID || w.check(a, c.Chain) != nil {
 			t.Errorf("%q: %+v", topic, c)
 		}
-		must(a.Choose(t.Context(), archive.Wanted{Topic: topic, At: shared}))
+		must(a.Choose(t.Context(), archive.Selector{Topic: topic, At: shared}))
 	}
 	if r := must(a.Describe(t.Context(), "", "", "")); len(r.Warnings) != 1 {
 		t.Errorf("the list warns of %q", r.Warnings)
 	}
-	if _, err := a.Choose(t.Context(), archive.Wanted{Branch: "x"}); err == nil || !strings.Contains(err.Error(), "no branch") {
+	if _, err := a.Choose(t.Context(), archive.Selector{Branch: "x"}); err == nil || !strings.Contains(err.Error(), "no branch") {
 		t.Error(err)
 	}
 }
@@ -164,12 +164,12 @@ func TestGenerationOfADrillIsNeitherContinuedNorDeleted(t *testing.T) {
 	m, a := newMemoryStore()
 	w.older = true
 	u := threePoints(w, a)
-	drill := format.Name{Generation: &format.Generation{Cluster: testFolder, Number: 2, BeganMs: w.nowMs}}.Next(time.UnixMilli(w.nowMs), true)
-	m.objects[drill.String()] = must(must(format.NewWriter(testKeys)).Finish(drill, &format.Header{Changes: format.Changes{Cluster: &format.Cluster{Recovery: 1}}}, nil))
+	drill := format.Name{Generation: &format.Generation{ClusterFolder: testFolder, Number: 2, BeganMs: w.nowMs}}.Next(time.UnixMilli(w.nowMs), true)
+	m.objects[drill.String()] = must(must(format.NewWriter(testKeys)).Finish(drill, &format.Header{Changes: format.Changes{Cluster: &format.Cluster{RecoveryNumber: 1}}}, nil))
 	w.older = false
 	for i := range 6 {
 		w.write(plain, nil)
-		if p := w.maintain(u).point; p.Generation.Cluster != testFolder || p.Generation.Number == 2 || i == 0 && p.Generation.Number != 1 {
+		if p := w.maintain(u).point; p.Generation.ClusterFolder != testFolder || p.Generation.Number == 2 || i == 0 && p.Generation.Number != 1 {
 			t.Fatal(p)
 		}
 		w.nowMs += testKeep.Milliseconds()
@@ -187,12 +187,12 @@ func TestRecoveredClusterKeepsTheFolderThatItHasWritten(t *testing.T) {
 		first := w.catchUp(newUploader(a, w)).point
 		w.recovery++
 		if written { // by a build that did not switch folders
-			first = format.Name{Generation: &format.Generation{Cluster: testFolder, Number: 2, BeganMs: w.nowMs}}.Next(time.UnixMilli(w.nowMs), true)
-			m.objects[first.String()] = must(must(format.NewWriter(testKeys)).Finish(first, &format.Header{Changes: format.Changes{Cluster: &format.Cluster{Recovery: 1}}}, nil))
+			first = format.Name{Generation: &format.Generation{ClusterFolder: testFolder, Number: 2, BeganMs: w.nowMs}}.Next(time.UnixMilli(w.nowMs), true)
+			m.objects[first.String()] = must(must(format.NewWriter(testKeys)).Finish(first, &format.Header{Changes: format.Changes{Cluster: &format.Cluster{RecoveryNumber: 1}}}, nil))
 		}
 		w.older = false
 		w.catchUp(newUploader(a, w))
-		if p := w.catchUp(newUploader(a, w)).point; (*p.Generation == *first.Generation) != written || (p.Generation.Cluster == testFolder) != written {
+		if p := w.catchUp(newUploader(a, w)).point; (*p.Generation == *first.Generation) != written || (p.Generation.ClusterFolder == testFolder) != written {
 			t.Errorf("%s follows %s", p, first)
 		}
 	}

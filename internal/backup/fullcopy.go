@@ -13,11 +13,11 @@ import (
 const (
 	// fullCopyStallTimeout is how long a full copy may make no net progress before lockstep status warns.
 	fullCopyStallTimeout = time.Hour
-	// manyObjects is the size of a listing that causes a warning. It takes about 100 MiB of memory, and a thousand S3 requests.
+	// manyObjects is the object count above which status warns. Listing so many takes about 100 MiB, and a thousand S3 requests.
 	manyObjects = 1_000_000
 )
 
-// throttle limits a full copy's backlog to backup.bytes_per_second, averaged over the whole round including its other reads.
+// throttle limits the reads of a full copy's backlog to backup.bytes_per_second, averaged over the time since the round began.
 func (p *pointWriter) throttle(ctx context.Context, bytes int) {
 	p.throttledUntil = p.throttledUntil.Add(time.Duration(bytes) * time.Second / time.Duration(p.u.cfg.BytesPerSecond))
 	if wait := time.Until(p.throttledUntil); wait > 0 {
@@ -25,41 +25,41 @@ func (p *pointWriter) throttle(ctx context.Context, bytes int) {
 	}
 }
 
-// remainder is how many offsets a full copy still had to read at some time: of its initial backlog, and up to the current log ends.
-type remainder struct {
-	at           time.Time
-	backlog, all int64
+// remainingOffsets is how many offsets a full copy still had to read at one time.
+type remainingOffsets struct {
+	at             time.Time
+	backlog, total int64 // up to the log end offsets when the copy began, and up to the current ones
 }
 
 // copyTrend tracks the progress of a full copy since its first point on this node.
 type copyTrend struct {
-	first, lastProgress remainder
+	first, lastProgress remainingOffsets
 }
 
 type copyForecast struct {
-	seconds       float64 // until the backlog is stored; 0 if unknown
+	secondsLeft   float64 // the time until the backlog is stored; 0 if unknown
 	fallingBehind bool    // producers write faster than the backup is stored
 }
 
-func (g *generation) remainder() remainder {
-	r := remainder{at: time.Now()}
+func (g *generation) remainingOffsets() remainingOffsets {
+	r := remainingOffsets{at: time.Now()}
 	for at, part := range g.progress.state.Partitions {
-		r.backlog += max(0, g.backlog[at]-part.Stored)
-		r.all += part.End - part.Stored
+		r.backlog += max(0, g.backlogEnds[at]-part.StoredEnd)
+		r.total += part.End - part.StoredEnd
 	}
 	return r
 }
 
-func (t *copyTrend) update(now remainder) (f copyForecast) {
+func (t *copyTrend) update(now remainingOffsets) (f copyForecast) {
 	if t.first.at.IsZero() {
 		t.first, t.lastProgress = now, now
 	}
-	if now.backlog < t.lastProgress.backlog || now.all < t.lastProgress.all {
+	if now.backlog < t.lastProgress.backlog || now.total < t.lastProgress.total {
 		t.lastProgress = now
 	}
 
 	left, _ := meter.Left(now.at.Sub(t.first.at), float64(t.first.backlog-now.backlog), float64(now.backlog))
-	f.seconds = left.Seconds()
+	f.secondsLeft = left.Seconds()
 	f.fallingBehind = now.at.Sub(t.lastProgress.at) > fullCopyStallTimeout
 	return f
 }
@@ -77,8 +77,9 @@ func sizeWarnings(s *session, f copyForecast) (all []finding.Finding) {
 		all = append(all, finding.New(finding.BackupFailing, "has a full copy that has come no closer to completion for an hour").
 			WithNext("let the uploader and the store take more than twice what producers write"))
 	}
-	if s != nil && s.objects > manyObjects {
-		all = append(all, finding.New(finding.BackupStore, "has %d objects, whose listing takes the uploader's memory and delays points by %s", s.objects, meter.Span(s.listingTime)).
+	if s != nil && s.listedObjects > manyObjects {
+		all = append(all, finding.New(finding.BackupStore, "has %d objects, whose listing takes the uploader's memory and delays points by %s",
+			s.listedObjects, meter.Span(s.listingTime)).
 			WithNext("if nobody needs the oldest restore points, lower backup.keep").WithPage("docs/operating/backup.md#limits"))
 	}
 	return all

@@ -59,22 +59,22 @@ func TestLostObjectCostsOnlyItsTopics(t *testing.T) {
 	m, a := newMemoryStore()
 	names := pointsOfOneTopicEach(w, a)
 	delete(m.objects, names[2])
-	p, _, err := restore.MakePlan(t.Context(), a, restore.Request{Topic: "plain"}, restore.Setting{})
+	p, _, err := restore.MakePlan(t.Context(), a, restore.Request{Topic: "plain"}, restore.Target{})
 	if err != nil || p.Point != names[4] || len(p.Gaps) != 0 {
 		t.Fatalf("%+v, %v", p, err)
 	}
 	lost := w.logs[fsm.TP{Topic: 4}].items[1]
 	gap := fmt.Sprintf("topic other may be missing the offsets %d to %d of partition 0, because object %s", lost.Base, lost.End()-1, names[2])
 	for _, o := range []restore.Request{{Topic: "other"}, {}} {
-		if _, _, err := restore.MakePlan(t.Context(), a, o, restore.Setting{}); !errors.Is(err, format.ErrDamaged) || !strings.Contains(err.Error(), gap) || !strings.Contains(err.Error(), "--accept-gaps") {
+		if _, _, err := restore.MakePlan(t.Context(), a, o, restore.Target{}); !errors.Is(err, format.ErrDamaged) || !strings.Contains(err.Error(), gap) || !strings.Contains(err.Error(), "--accept-gaps") {
 			t.Errorf("%+v: %v", o, err)
 		}
 		o.AcceptGaps = true
-		if p, _, err := restore.MakePlan(t.Context(), a, o, restore.Setting{}); err != nil || p.Point != names[4] || !strings.Contains(p.Warnings[0], gap) {
+		if p, _, err := restore.MakePlan(t.Context(), a, o, restore.Target{}); err != nil || p.Point != names[4] || !strings.Contains(p.Warnings[0], gap) {
 			t.Errorf("%+v: %+v, %v", o, p, err)
 		}
 	}
-	if missing := w.checkGaps(a, must(a.Choose(t.Context(), archive.Wanted{AcceptGaps: true}))); missing != len(lost.records) {
+	if missing := w.checkGaps(a, must(a.Choose(t.Context(), archive.Selector{AcceptGaps: true}))); missing != len(lost.records) {
 		t.Errorf("%d records are missing, and the object had %d", missing, len(lost.records))
 	}
 }
@@ -87,15 +87,15 @@ func TestGapWithoutAHeader(t *testing.T) {
 	delete(m.objects, names[1])
 	clear(m.objects[names[2]])
 	for _, topic := range []string{"", "plain"} {
-		if _, err := a.Choose(t.Context(), archive.Wanted{Topic: topic}); !archive.IsPermanent(err) || !strings.Contains(err.Error(), "--accept-gaps") {
+		if _, err := a.Choose(t.Context(), archive.Selector{Topic: topic}); !archive.IsPermanent(err) || !strings.Contains(err.Error(), "--accept-gaps") {
 			t.Errorf("%q: %v", topic, err)
 		}
-		c := must(a.Choose(t.Context(), archive.Wanted{Topic: topic, AcceptGaps: true}))
+		c := must(a.Choose(t.Context(), archive.Selector{Topic: topic, AcceptGaps: true}))
 		if c.Chain[len(c.Chain)-1].String() != names[4] || !strings.Contains(c.Warnings[0], "any topic may be missing records") {
 			t.Errorf("%q: %+v", topic, c)
 		}
 	}
-	if w.checkGaps(a, must(a.Choose(t.Context(), archive.Wanted{AcceptGaps: true}))) == 0 {
+	if w.checkGaps(a, must(a.Choose(t.Context(), archive.Selector{AcceptGaps: true}))) == 0 {
 		t.Error("no record is missing")
 	}
 }
@@ -130,7 +130,7 @@ func TestObjectStoredBeforeItsParentIsNotDamage(t *testing.T) {
 	}
 	w.nowMs += 2 * testKeep.Milliseconds()
 	w.maintain(u)
-	if len(must(a.List(t.Context(), "")).Unfinished) != 0 {
+	if len(must(a.List(t.Context(), "")).FailedUploads) != 0 {
 		t.Error("it stays for ever")
 	}
 }
@@ -143,7 +143,7 @@ func TestPlanNamesNewerPoints(t *testing.T) {
 	w.write(plain, nil)
 	w.down[1], w.down[2], u.cfg.readRetryDelay = true, true, 1
 	u.round(t.Context())
-	for want, wanted := range map[string]archive.Wanted{
+	for want, wanted := range map[string]archive.Selector{
 		"because they are missing some of plain: --incomplete": {},
 		"because they are missing part of topic plain":         {Topic: "plain"},
 		"skipped, as you asked":                                {Topic: "table", At: first.Time()},
@@ -152,7 +152,7 @@ func TestPlanNamesNewerPoints(t *testing.T) {
 			t.Errorf("%+v: %q", wanted, c.Warnings)
 		}
 	}
-	if c := must(a.Choose(t.Context(), archive.Wanted{Topic: "table"})); c.Warnings != nil {
+	if c := must(a.Choose(t.Context(), archive.Selector{Topic: "table"})); c.Warnings != nil {
 		t.Errorf("for the newest point: %q", c.Warnings)
 	}
 }

@@ -14,49 +14,51 @@ import (
 // probeTimeout bounds the check whether the store has an object.
 const probeTimeout = 30 * time.Second
 
-// generation is the upload state of a generation: a full backup and its increments, the points.
+// generation is the upload state of a generation: a full copy and the points that follow it.
 type generation struct {
 	position
-	first         format.Name // its Number is 0 before the first object
-	lastComplete  format.Name // the last point that has every partition up to its log end offset
-	firstComplete int64       // the number of its first complete point, 0 if there is none
-	// recent are the earlier positions, to resume from if an upload in progress fails.
-	recent []position
+	firstPoint          format.Name // its Number is 0 before the first object
+	lastComplete        format.Name // the last point that has every partition up to its log end offset
+	firstCompleteNumber int64       // the number of its first complete point, 0 if there is none
+	// recentPositions are the earlier positions, to resume from if an upload in progress fails.
+	recentPositions []position
 
-	backlog    map[format.TP]int64 // log end offsets when this node began the full copy; reads below them are throttled
-	trend      copyTrend
-	purges     purges
-	mismatches map[format.TP]hashMismatch // partitions whose batches did not match the committed hash
-	// unreadTopics are the topics with a partition whose read failed during the last point.
-	unreadTopics map[uint64]bool
+	backlogEnds map[format.TP]int64 // log end offsets when this node began the full copy; reads below them are throttled
+	trend       copyTrend
+	purges      purges
+	mismatches  map[format.TP]hashMismatch // partitions whose batches did not match the committed hash
+	// failedTopics are the topics with a partition whose read failed during the last point.
+	failedTopics map[uint64]bool
 }
 
 // position is the upload state as of one object of a generation.
 type position struct {
-	last       format.Name // its Number is 0 before the first object
-	progress   progress
-	headerCopy *format.HeaderCopy // the next object repeats this header, in case this object is lost
-	unchanged  int64              // consecutive points without changes, up to this one
+	last            format.Name // its Number is 0 before the first object
+	progress        progress
+	headerCopy      *format.HeaderCopy // the next object repeats this header, in case this object is lost
+	unchangedPoints int64              // how many consecutive points, up to this one, had no changes
 }
 
-// chooseGenerations decides which generations get the next point. It begins a new generation if full is set or there is none, if
-// the newest is damaged, or if the newest is older than backup.keep and has changed since its first complete point.
+// chooseGenerations decides which generations get the next point. It begins a new generation if the operator has asked for one (full),
+// if there is none, if the newest is damaged, or if the newest is older than backup.keep and has changed since its first complete point.
 func (u *Uploader) chooseGenerations(s *session, c *clusterState, full bool) {
 	notes, _ := u.notes.read()
-	s.writing = slices.DeleteFunc(s.writing, func(g *generation) bool { return g.firstComplete == 0 && (full || notes.damaged(g.last.Generation.ID)) })
-	if n := len(s.writing); n > 0 {
-		g := s.writing[n-1]
-		old := c.at.Sub(time.UnixMilli(g.last.Generation.BeganMs)).Abs() > u.cfg.Keep
-		if g.firstComplete == 0 || !full && !notes.damaged(g.last.Generation.ID) && !(old && g.last.Number-g.unchanged > g.firstComplete) {
+	s.activeGenerations = slices.DeleteFunc(s.activeGenerations, func(g *generation) bool {
+		return g.firstCompleteNumber == 0 && (full || notes.isDamaged(g.last.Generation.ID))
+	})
+	if n := len(s.activeGenerations); n > 0 {
+		g := s.activeGenerations[n-1]
+		old := c.readAt.Sub(time.UnixMilli(g.last.Generation.BeganMs)).Abs() > u.cfg.Keep
+		if g.firstCompleteNumber == 0 || !full && !notes.isDamaged(g.last.Generation.ID) && !(old && g.last.Number-g.unchangedPoints > g.firstCompleteNumber) {
 			return
 		}
 	}
 	for _, d := range notes.Damage { // never reuse the number of a generation that the store has lost
-		s.newest = max(s.newest, d.Number)
+		s.highestNumber = max(s.highestNumber, d.GenerationNumber)
 	}
-	s.newest++
-	g := &format.Generation{Cluster: s.folder, Number: s.newest, BeganMs: c.at.UnixMilli(), ID: format.NewID()}
-	s.writing = append(s.writing, &generation{position: position{last: format.Name{Generation: g}, progress: progress{state: new(format.State)}},
+	s.highestNumber++
+	g := &format.Generation{ClusterFolder: s.folder, Number: s.highestNumber, BeganMs: c.readAt.UnixMilli(), ID: format.NewID()}
+	s.activeGenerations = append(s.activeGenerations, &generation{position: position{last: format.Name{Generation: g}, progress: progress{state: new(format.State)}},
 		mismatches: map[format.TP]hashMismatch{}})
 	u.log.Info("the backup begins a full copy", "generation", g.String())
 }
@@ -66,11 +68,11 @@ func (u *Uploader) recordDamage(g *format.Generation, at time.Time, err error) {
 	if err == nil {
 		return
 	}
-	d := damage{Generation: g.ID, Number: g.Number, AtMs: at.UnixMilli(), Why: fmt.Sprintf("%.600s", err)}
+	d := damage{GenerationID: g.ID, GenerationNumber: g.Number, AtMs: at.UnixMilli(), Reason: fmt.Sprintf("%.600s", err)}
 	if of, ok := errors.AsType[*archive.ObjectError](err); ok {
 		d.Object = of.Name
 	}
-	u.notes.edit(g.Cluster, func(n *notes) {
+	u.notes.edit(g.ClusterFolder, func(n *notes) {
 		if n.addDamage(d) {
 			u.log.Warn("a generation of the backup is damaged", "generation", g.String(), "error", err)
 		}
@@ -89,9 +91,9 @@ func (u *Uploader) checkExists(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// lostObjects reports whether an undamaged generation has lost its first object, which a lifecycle rule would delete first. If
+// hasLostObjects reports whether an undamaged generation has lost its first object, which a lifecycle rule would delete first. If
 // checkLast is set, it checks the last object too. It also returns true if the directory may have been unmounted.
-func (u *Uploader) lostObjects(ctx context.Context, s *session, checkLast bool) (bool, error) {
+func (u *Uploader) hasLostObjects(ctx context.Context, s *session, checkLast bool) (bool, error) {
 	if err := u.checkMounted(ctx, s); isEmptied(err) {
 		return true, nil
 	} else if err != nil {
@@ -99,11 +101,11 @@ func (u *Uploader) lostObjects(ctx context.Context, s *session, checkLast bool) 
 	}
 
 	notes, _ := u.notes.read()
-	for _, g := range s.writing {
-		if g.last.Number == 0 || notes.damaged(g.last.Generation.ID) {
+	for _, g := range s.activeGenerations {
+		if g.last.Number == 0 || notes.isDamaged(g.last.Generation.ID) {
 			continue
 		}
-		names := []string{g.first.String()}
+		names := []string{g.firstPoint.String()}
 		if checkLast {
 			names = append(names, g.last.String())
 		}

@@ -22,7 +22,7 @@ var testFolder = format.ClusterFolder("test", 1)
 func TestNoPointWithinKeepIsDeleted(t *testing.T) {
 	w := newWorld(t, 1)
 	m, a := newMemoryStore()
-	other := strings.Replace(format.Name{Generation: &format.Generation{Cluster: testFolder, Number: 1}, Number: 1}.String(), testFolder, format.ClusterFolder("test", 2), 1)
+	other := strings.Replace(format.Name{Generation: &format.Generation{ClusterFolder: testFolder, Number: 1}, Number: 1}.String(), testFolder, format.ClusterFolder("test", 2), 1)
 	m.objects[other] = []byte("x")
 	u, began := newUploader(a, w), w.nowMs
 	const year = 365 * 24 * 3600 * 1000
@@ -52,7 +52,7 @@ func TestNoPointWithinKeepIsDeleted(t *testing.T) {
 		generations := must(a.List(t.Context(), testFolder)).Generations
 		for ago := int64(0); ago <= testKeep.Milliseconds() && w.nowMs-ago > began+testKeep.Milliseconds()/7+1; ago += testKeep.Milliseconds() / 4 {
 			at := time.UnixMilli(w.nowMs - ago)
-			c, err := a.Choose(t.Context(), archive.Wanted{At: at, Own: testFolder})
+			c, err := a.Choose(t.Context(), archive.Selector{At: at, DefaultFolder: testFolder})
 			if err != nil || w.check(a, c.Chain) != nil || at.Sub(c.Chain[len(c.Chain)-1].Time()) > testKeep/3 {
 				t.Fatalf("step %d, %d ms ago: %v, %v", step, ago, err, c)
 			}
@@ -107,7 +107,7 @@ func TestUploaderThatWasCutOffContinuesFromTheStore(t *testing.T) {
 			between := w.catchUp(other).point
 			link.cut = false
 			w.write(plain, nil)
-			if last := w.catchUp(away).point; last.Parent != between.ID {
+			if last := w.catchUp(away).point; last.ParentID != between.ID {
 				t.Errorf("%s does not follow %s", last, between)
 			}
 		}
@@ -178,12 +178,12 @@ func TestUploaderWaitsForItsTurnAndForTheStore(t *testing.T) {
 			t.Errorf("beside node 1: %+v", r)
 		}
 		reports.Set(map[int32]Report{1: {}, 2: {IntervalMs: 1}})
-		if _, err := u.Now(t.Context(), false); err == nil || u.Report().Problem == "" || u.Report().CompleteMs != 5 {
+		if _, err := u.BackUpNow(t.Context(), false); err == nil || u.Report().Problem == "" || u.Report().CompleteMs != 5 {
 			t.Errorf("with a store that hangs: %v, %+v", err, u.Report())
 		}
 		close(h.back)
 		asked := time.Now()
-		taken, err := u.Now(t.Context(), false)
+		taken, err := u.BackUpNow(t.Context(), false)
 		watch.Pause(t.Context(), time.Minute)
 		if r := u.Report(); err != nil || taken.Point == "" || r.CompleteMs < asked.UnixMilli() || r.OldestMs != taken.Time.UnixMilli() || r.VerifiedMs == 0 || r.Problem != "" {
 			t.Errorf("%+v, %v, %+v", taken, err, r)

@@ -93,9 +93,9 @@ var errAway = errors.New("the store is away")
 const testKeep = time.Hour
 
 func newUploader(a *archive.Archive, c Cluster) *Uploader {
-	u := New(Config{Self: 1, Interval: 10 * time.Second, Keep: testKeep, Logger: hclog.NewNullLogger(), objectBytes: 2 << 10, Store: "memory",
+	u := New(Config{Self: 1, Interval: 10 * time.Second, Keep: testKeep, Logger: hclog.NewNullLogger(), objectBytes: 2 << 10, StoreID: "memory",
 		Reports: func() map[int32]Report { return map[int32]Report{1: {IntervalMs: 1}} }}, a, c)
-	u.update(func(r *Report) { r.Uploading = true })
+	u.updateReport(func(r *Report) { r.Uploading = true })
 	return u
 }
 
@@ -106,7 +106,7 @@ func (w *world) catchUp(u *Uploader) outcome {
 	defer func() { w.busy = busy }()
 	w.busy = 0
 	o := u.round(w.t.Context())
-	if o.unfinished || o.deletedUnread {
+	if o.hasMoreToRead || o.missedRecords {
 		o = u.round(w.t.Context())
 	}
 	if !o.complete || o.copying {
@@ -133,7 +133,7 @@ func (w *world) advanceTime(d time.Duration) {
 // lastPoint returns the chain that restore --all takes.
 func (w *world) lastPoint(a *archive.Archive) []archive.Point {
 	w.t.Helper()
-	c, err := a.Choose(w.t.Context(), archive.Wanted{})
+	c, err := a.Choose(w.t.Context(), archive.Selector{})
 	if err != nil {
 		w.t.Fatal(err)
 	}

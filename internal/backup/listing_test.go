@@ -72,7 +72,7 @@ func TestShareUnmountedDuringTheFirstCopy(t *testing.T) {
 		w.write(plain, nil)
 	}
 	u := newUploader(a, w)
-	u.cfg.Directory, u.cfg.readRetryDelay = true, 1
+	u.cfg.IsDirectory, u.cfg.readRetryDelay = true, 1
 	w.meanwhile = func() { w.down[1], w.down[2] = w.reads > 10, w.reads > 10 }
 	u.round(t.Context())
 	w.meanwhile, w.down = nil, nil
@@ -87,7 +87,7 @@ func TestShareUnmountedRightAfterItWasListed(t *testing.T) {
 	m, a := newMemoryStore()
 	threePoints(w, a)
 	u := newUploader(&archive.Archive{Keys: testKeys, Store: &slowListStore{memoryStore: m, then: func() { clear(m.objects) }}}, w)
-	if u.cfg.Directory = true; u.round(t.Context()).complete || len(m.objects) > 0 {
+	if u.cfg.IsDirectory = true; u.round(t.Context()).complete || len(m.objects) > 0 {
 		t.Errorf("%+v, and %d objects", u.Report(), len(m.objects))
 	}
 }
@@ -136,7 +136,7 @@ func TestVerificationAppliesToOneStore(t *testing.T) {
 	moved, b := newMemoryStore()
 	moved.objects = maps.Clone(m.objects)
 	u := newUploader(b, w)
-	u.cfg.Store = "another"
+	u.cfg.StoreID = "another"
 	w.catchUp(u)
 	if u.Report().VerifiedMs != 0 {
 		t.Errorf("%+v", u.Report())
@@ -173,7 +173,7 @@ func TestPointsOfAClockThatWasAheadAreNotTheNewest(t *testing.T) {
 	_, a := newMemoryStore()
 	u := threePoints(w, a)
 	verdict := func(after time.Duration) error {
-		return must(a.Verify(t.Context(), "", func(int64, int64, string) {})).Verdict(time.UnixMilli(w.nowMs).Add(after), time.Hour)
+		return must(a.Verify(t.Context(), "", func(int64, int64, string) {})).Evaluate(time.UnixMilli(w.nowMs).Add(after), time.Hour)
 	}
 	var last format.Name
 	for _, jump := range []time.Duration{year, 0, 0, time.Minute - year, time.Minute, time.Minute} {
@@ -202,7 +202,7 @@ func TestIncompleteSkipsAnUnfinishedFullCopyOfAnIdleCluster(t *testing.T) {
 		delete(m.objects, name)
 	}
 	for _, incomplete := range []bool{false, true} {
-		if c := must(a.Choose(t.Context(), archive.Wanted{Incomplete: incomplete})); !c.State.Complete() || c.Warnings != nil {
+		if c := must(a.Choose(t.Context(), archive.Selector{Incomplete: incomplete})); !c.State.Complete() || c.Warnings != nil {
 			t.Errorf("%s, %q", c.Chain[len(c.Chain)-1], c.Warnings)
 		}
 	}

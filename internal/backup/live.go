@@ -35,8 +35,8 @@ type Live struct {
 	SharePartitions *sharepartition.Manager
 	// Defaults returns the default topic configs, or nil while they are unknown.
 	Defaults func() map[string]string
-	// Stretch reads consecutive batches from a node's replica (apply.Applier.Read).
-	Stretch func(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error)
+	// ReadStretch reads consecutive batches from a node's replica (apply.Applier.Read).
+	ReadStretch func(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error)
 }
 
 // Serve registers the peer call for log ends. Every node serves it, with or without backup.to.
@@ -44,7 +44,7 @@ func (l *Live) Serve() {
 	l.Node.Handle(transport.MethodLogEnds, peercall.Handler("a request for log ends", l.groupLogs))
 }
 
-// Folder returns the cluster's folder in the store, or "" before the catalog has its random seed.
+// Folder returns the cluster's folder in the store, or "" until the catalog has the random seed that is part of the folder's name.
 func (l *Live) Folder() (folder string) {
 	var stored fsm.BackupNotes
 	l.Node.Catalog().Read(func(g *fsm.Group) { folder, stored = l.origin(g.Catalog), g.Catalog.Backup })
@@ -108,14 +108,14 @@ var errNotInitialized = errors.New("the cluster has not begun yet, or the broker
 // copyCatalog returns the part of a point's state that comes from the catalog. term is monitor.Published.HighestTerm.
 func copyCatalog(g *fsm.Group, term uint64) format.State {
 	c := g.Catalog
-	s := format.State{Cluster: format.Cluster{Recovery: g.Recovery, Version: c.Version, NextProducer: c.NextProducer()},
+	s := format.State{Cluster: format.Cluster{RecoveryNumber: g.Recovery, CatalogVersion: c.Version, NextProducer: c.NextProducer()},
 		Topics: make(map[uint64]format.Topic, len(c.Topics)), ACLs: make(map[kafkawire.ACL]bool),
 		Quotas: make(map[kafkawire.Quota]float64), Users: make(map[kafkawire.User]format.Bytes)}
 	for id, t := range c.Topics {
 		if t.State == fsm.TopicDeleting || t.Opened == 0 {
 			continue
 		}
-		copied := format.Topic{Name: t.Name, Partitions: t.Opened, Config: t.Config, Factor: t.ShownFactor()}
+		copied := format.Topic{Name: t.Name, Partitions: t.Opened, Config: t.Config, ReplicationFactor: t.ShownFactor()}
 		if t.KnownAs != nil {
 			copied.Epochs = t.KnownAs.Epochs
 		}
@@ -142,7 +142,7 @@ func copyRules[K comparable, V any](to map[K]V, rules map[K]fsm.Rule, value func
 	}
 }
 
-func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, missing error) {
+func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, lastErr error) {
 	published, _ := l.Monitor.Published()
 	var groups []int32
 	for _, g := range l.Node.Groups() {
@@ -161,13 +161,13 @@ func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, missing error) {
 	all = make(map[fsm.TP]Log)
 	for _, group := range groups {
 		if errs[group] != nil {
-			missing = fmt.Errorf("ask Raft group %d for its log ends: %w", group, errs[group])
+			lastErr = fmt.Errorf("ask Raft group %d for its log ends: %w", group, errs[group])
 		}
 		for _, log := range logs[group] {
 			all[log.TP] = log
 		}
 	}
-	return all, missing
+	return all, lastErr
 }
 
 // groupLogs returns the log bounds of a Raft group's partitions, once a majority has confirmed that this node is its leader.
@@ -185,10 +185,10 @@ func (l *Live) groupLogs(ctx context.Context, group uint32) (logs []Log, err err
 		for tp, p := range g.Partitions {
 			log := Log{TP: tp, Start: p.LogStart, End: p.NextOffset, Hash: p.Hash, ShareOffsets: starts[tp]}
 			if o := g.Topics[tp.Topic]; o != nil {
-				log.Unhashed = o.Adopted.Unhashed(tp.Partition)
+				log.UnhashedBelow = o.Adopted.Unhashed(tp.Partition)
 			}
 			if i := slices.IndexFunc(p.HashPoints, func(h partlog.HashPoint) bool { return h.Offset >= p.LogStart }); i >= 0 {
-				log.From, log.FromHash = p.HashPoints[i].Offset, p.HashPoints[i].Hash
+				log.FirstHashOffset, log.FirstHash = p.HashPoints[i].Offset, p.HashPoints[i].Hash
 			}
 			logs = append(logs, log)
 		}
@@ -199,7 +199,7 @@ func (l *Live) groupLogs(ctx context.Context, group uint32) (logs []Log, err err
 func (l *Live) Sources(tp fsm.TP) []int32 { return append([]int32{l.Self}, l.Monitor.Complete(tp)...) }
 
 func (l *Live) Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error) {
-	return l.Stretch(ctx, node, tp, from)
+	return l.ReadStretch(ctx, node, tp, from)
 }
 
 func (l *Live) Now() (time.Time, bool) { return l.Monitor.ClusterTime() }

@@ -26,23 +26,23 @@ const (
 // It keeps running while uploads fail, because deleting may free space in a full store.
 type maintainer struct {
 	u       *Uploader
-	listing watch.Value[*ownListing] // nil while this node is not the uploader
-	// freeing means that a generation has expired, and will be deleted once its successor is verified.
-	freeing atomic.Bool
+	listing watch.Value[*clusterListing] // nil while this node is not the uploader
+	// deletionPending means that a generation has expired, and will be deleted once its successor is verified.
+	deletionPending atomic.Bool
 
-	// Only the goroutine of run uses these fields. successor verifies the generation that replaces the expired ones.
-	successor, daily *verifyPass
-	inspectedAt      time.Time
+	// Only the goroutine of run uses these fields. successorPass verifies the generation that replaces the expired ones.
+	successorPass, dailyPass *verifyPass
+	inspectedAt              time.Time
 }
 
-// ownListing is the cluster's own part of a listing of the store.
-type ownListing struct {
-	folder      string
-	at          time.Time
-	generations []*archive.Generation
-	unfinished  []archive.Point
-	rechecked   bool // recheckDamage has run
-	verified    bool // no daily pass is due
+// clusterListing is the part of a listing of the store that this cluster has written.
+type clusterListing struct {
+	folder          string
+	listedAt        time.Time
+	generations     []*archive.Generation
+	failedUploads   []archive.Point
+	damageRechecked bool // recheckDamage has run
+	noPassDue       bool // dueDaily has found no daily pass to run
 
 	// expiryDone means that expire has nothing more to do for this listing. expiryErr is the error of its last call.
 	expiryDone bool
@@ -52,7 +52,7 @@ type ownListing struct {
 var errVerifyTooSlow = errors.New("the next generation must be read back first, and that takes more than half of backup.keep: " +
 	"raise backup.bytes_per_second")
 
-func (k *maintainer) setListing(c *ownListing) { k.listing.Set(c) }
+func (k *maintainer) setListing(c *clusterListing) { k.listing.Set(c) }
 
 func (k *maintainer) run(ctx context.Context) {
 	for {
@@ -60,15 +60,15 @@ func (k *maintainer) run(ctx context.Context) {
 		var again <-chan time.Time
 		switch {
 		case c == nil:
-			k.successor, k.daily = nil, nil
+			k.successorPass, k.dailyPass = nil, nil
 		case k.step(ctx, c) && ctx.Err() == nil:
 			continue
-		case k.daily.inProgress() || k.successor.inProgress():
+		case k.dailyPass.inProgress() || k.successorPass.inProgress():
 			again = time.After(verifyRetryDelay)
 		default:
 			c.generations = nil // free the large listing; the next one comes within the hour
 		}
-		k.freeing.Store(false)
+		k.deletionPending.Store(false)
 		select {
 		case <-changed:
 		case <-again:
@@ -79,33 +79,33 @@ func (k *maintainer) run(ctx context.Context) {
 }
 
 // step does the next unit of work, and reports whether more work remains.
-func (k *maintainer) step(ctx context.Context, c *ownListing) bool {
-	if !c.expiryDone || !k.daily.canContinue(c) {
+func (k *maintainer) step(ctx context.Context, c *clusterListing) bool {
+	if !c.expiryDone || !k.dailyPass.canContinue(c) {
 		more, err := k.expire(ctx, c)
 		c.expiryDone, c.expiryErr = !more, err
 	}
-	k.freeing.Store(!c.expiryDone)
+	k.deletionPending.Store(!c.expiryDone)
 
 	// Verifying a successor may take most of a day, so the daily pass is interleaved with it.
 	var due []time.Time
-	if !c.expiryDone && k.successor.canContinue(c) {
-		due = append(due, k.successor.due)
+	if !c.expiryDone && k.successorPass.canContinue(c) {
+		due = append(due, k.successorPass.nextStepAt)
 	}
 
 	var verifying bool
 	var verifyErr error
 	if c.expiryDone || due != nil {
-		k.inspect(ctx)
+		k.inspectBucket(ctx)
 		k.recheckDamage(ctx, c)
 		verifying, verifyErr = k.verifyNewest(ctx, c)
 	}
-	if verifying && k.daily.inProgress() {
-		due = append(due, k.daily.due)
+	if verifying && k.dailyPass.inProgress() {
+		due = append(due, k.dailyPass.nextStepAt)
 	}
 
 	if ctx.Err() == nil {
-		k.u.update(func(r *Report) { r.Undeleted, r.Unverified = errorText(c.expiryErr), errorText(verifyErr) })
-		k.u.announceNotes(c.at)
+		k.u.updateReport(func(r *Report) { r.Undeleted, r.Unverified = errorText(c.expiryErr), errorText(verifyErr) })
+		k.u.reportNotes(c.listedAt)
 	}
 	if due != nil {
 		watch.Pause(ctx, time.Until(slices.MinFunc(due, time.Time.Compare)))
@@ -120,8 +120,8 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// inspect periodically checks the bucket's versioning and lifecycle rules for settings that harm the backup.
-func (k *maintainer) inspect(ctx context.Context) {
+// inspectBucket periodically checks the bucket's versioning and lifecycle rules for settings that harm the backup.
+func (k *maintainer) inspectBucket(ctx context.Context) {
 	if time.Since(k.inspectedAt) < min(time.Hour, k.u.cfg.Keep/4) {
 		return
 	}
@@ -136,27 +136,27 @@ func (k *maintainer) inspect(ctx context.Context) {
 	}
 
 	k.inspectedAt = time.Now()
-	k.u.update(func(r *Report) { r.OfStore, r.StoreFindings = warnings, findings })
+	k.u.updateReport(func(r *Report) { r.OfStore, r.StoreFindings = warnings, findings })
 }
 
 // recheckDamage clears a damage record if its object is readable again, as after fixing a key or removing a delete marker.
-func (k *maintainer) recheckDamage(ctx context.Context, c *ownListing) {
-	if c.rechecked {
+func (k *maintainer) recheckDamage(ctx context.Context, c *clusterListing) {
+	if c.damageRechecked {
 		return
 	}
-	c.rechecked = true
+	c.damageRechecked = true
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	n, _ := k.u.notes.read()
 	for _, d := range n.Damage {
-		i := slices.IndexFunc(c.generations, func(g *archive.Generation) bool { return g.ID == d.Generation })
-		if i < 0 || d.AtMs >= c.at.UnixMilli() || c.generations[i].CheckMissing() != nil {
+		i := slices.IndexFunc(c.generations, func(g *archive.Generation) bool { return g.ID == d.GenerationID })
+		if i < 0 || d.AtMs >= c.listedAt.UnixMilli() || c.generations[i].CheckMissing() != nil {
 			continue
 		}
 		points := c.generations[i].Points
 		at := slices.IndexFunc(points, func(p archive.Point) bool {
-			named, _ := path.Match(d.Object, p.String()) // names contain no wildcard other than the * of a missing parent
-			return named
+			matches, _ := path.Match(d.Object, p.String()) // d.Object is a pattern if only the object's child reveals its name
+			return matches
 		})
 		if at < 0 {
 			continue
@@ -164,7 +164,7 @@ func (k *maintainer) recheckDamage(ctx context.Context, c *ownListing) {
 		for checked, err := range k.u.archive.Check(ctx, points[at:at+1]) {
 			if err == nil && checked.Damage == nil {
 				k.u.notes.edit(c.folder, func(n *notes) {
-					n.Damage = without(n.Damage, func(other damage) bool { return other.Generation == d.Generation })
+					n.Damage = without(n.Damage, func(other damage) bool { return other.GenerationID == d.GenerationID })
 				})
 				k.u.log.Info("an object of the backup can be read again", "object", checked.Point.String())
 				k.u.listingDue.Store(true)
@@ -174,39 +174,39 @@ func (k *maintainer) recheckDamage(ctx context.Context, c *ownListing) {
 }
 
 // expire deletes the generations that no point within backup.keep needs, as soon as their successor has been verified.
-func (k *maintainer) expire(ctx context.Context, c *ownListing) (more bool, err error) {
+func (k *maintainer) expire(ctx context.Context, c *clusterListing) (more bool, err error) {
 	now, clockAgreed := k.u.cluster.Now()
 	if _, folder := k.u.notes.read(); !clockAgreed || folder != c.folder {
 		return false, nil
 	}
-	if k.successor.canContinue(c) {
+	if k.successorPass.canContinue(c) {
 		return k.readSuccessor(ctx, now)
 	}
 
-	expired, successor := k.expired(c.generations, now)
-	if r := k.successor; r != nil { // finish the pass in progress, or a slow pass would restart forever
+	expired, successor := k.findExpired(c.generations, now)
+	if r := k.successorPass; r != nil { // keep to the pass in progress, or a slow pass would restart with each new generation
 		i := slices.IndexFunc(c.generations, func(g *archive.Generation) bool { return g.ID == r.generation.ID })
-		if before, begun := k.expired(c.generations[:i+1], now); len(before) > 0 && begun.ID == r.generation.ID {
-			expired, successor = before, begun
+		if expiredBefore, passGeneration := k.findExpired(c.generations[:i+1], now); len(expiredBefore) > 0 && passGeneration.ID == r.generation.ID {
+			expired, successor = expiredBefore, passGeneration
 		}
 	}
 	if len(expired) == 0 {
-		k.successor = nil
+		k.successorPass = nil
 		return false, k.deleteUnfinished(ctx, c, now)
 	}
-	// Reuse a recent verification, or a store that rejects deletions would be reread every hour.
-	if r := k.successor; r == nil || r.generation.ID != successor.ID || len(r.remaining) == 0 && c.at.Sub(r.ended) > readBackEvery {
-		k.successor = k.planSuccessor(successor, c)
+	// Reuse a recent verification. Otherwise the successor would be reread every hour while the store rejects deletions.
+	if r := k.successorPass; r == nil || r.generation.ID != successor.ID || len(r.remaining) == 0 && c.listedAt.Sub(r.lastStepAt) > readBackEvery {
+		k.successorPass = k.planSuccessor(successor, c)
 		return true, nil
 	}
-	if k.successor.inProgress() {
-		k.successor.listing = c
+	if k.successorPass.inProgress() {
+		k.successorPass.listing = c
 		return k.readSuccessor(ctx, now)
 	}
 
 	g := expired[0]
-	if k.daily != nil && k.daily.generation.ID == g.ID { // the daily pass would report the deleted objects as damage
-		k.daily = nil
+	if k.dailyPass != nil && k.dailyPass.generation.ID == g.ID { // the daily pass would report the deleted objects as damage
+		k.dailyPass = nil
 	}
 	if err := k.delete(ctx, g.Points); err != nil {
 		return false, err
@@ -218,42 +218,42 @@ func (k *maintainer) expire(ctx context.Context, c *ownListing) (more bool, err 
 }
 
 func (k *maintainer) readSuccessor(ctx context.Context, now time.Time) (more bool, err error) {
-	k.freeing.Store(true)
-	if err := k.verifyStep(ctx, k.successor); err != nil {
+	k.deletionPending.Store(true)
+	if err := k.verifyStep(ctx, k.successorPass); err != nil {
 		return false, err
 	}
 
-	k.successor.ended = now
-	if now.Sub(k.successor.began()) > k.u.cfg.Keep/2 {
+	k.successorPass.lastStepAt = now
+	if now.Sub(k.successorPass.began()) > k.u.cfg.Keep/2 {
 		return true, errVerifyTooSlow
 	}
 	return true, nil
 }
 
-// expired returns the generations that can be deleted, and their successor: an undamaged generation that covers all of backup.keep.
-func (k *maintainer) expired(generations []*archive.Generation, now time.Time) ([]*archive.Generation, *archive.Generation) {
+// findExpired returns the generations that can be deleted, and their successor: an undamaged generation that covers all of backup.keep.
+func (k *maintainer) findExpired(generations []*archive.Generation, now time.Time) ([]*archive.Generation, *archive.Generation) {
 	n, _ := k.u.notes.read()
 	keep := k.u.longestKeep()
 	limit := now.Add(-keep).UnixMilli()
 	for i, g := range slices.Backward(generations) {
-		if first, ok := g.FirstComplete(); !ok || first.TimeMs >= limit || n.damaged(g.ID) || g.CheckMissing() != nil {
+		if first, ok := g.FirstComplete(); !ok || first.TimeMs >= limit || n.isDamaged(g.ID) || g.CheckMissing() != nil {
 			continue
 		}
-		young := slices.IndexFunc(generations[:i], func(g *archive.Generation) bool {
+		firstNeeded := slices.IndexFunc(generations[:i], func(g *archive.Generation) bool {
 			return slices.ContainsFunc(g.Points, func(p archive.Point) bool { return p.TimeMs >= limit && p.TimeMs <= now.Add(keep).UnixMilli() })
 		})
-		if young >= 0 {
-			i = young
+		if firstNeeded >= 0 {
+			i = firstNeeded
 		}
 		return generations[:i], g
 	}
 	return nil, nil
 }
 
-// deleteUnfinished deletes the leftovers of failed uploads, but only after backup.keep: they may belong to a damaged chain.
-func (k *maintainer) deleteUnfinished(ctx context.Context, c *ownListing, now time.Time) error {
-	limit, all := now.Add(-k.u.longestKeep()).UnixMilli(), c.unfinished
-	c.unfinished = nil
+// deleteUnfinished deletes the leftovers of failed uploads. It waits for backup.keep, because points after a lost object look the same.
+func (k *maintainer) deleteUnfinished(ctx context.Context, c *clusterListing, now time.Time) error {
+	limit, all := now.Add(-k.u.longestKeep()).UnixMilli(), c.failedUploads
+	c.failedUploads = nil
 	return k.delete(ctx, without(all, func(p archive.Point) bool { return p.TimeMs >= limit }))
 }
 

@@ -80,7 +80,7 @@ func TestDamageBeginsAGenerationAndWarns(t *testing.T) {
 			if err := w.check(a, w.lastPoint(a)); err != nil {
 				t.Error(err)
 			}
-			if err := must(a.Verify(t.Context(), "", func(int64, int64, string) {})).Verdict(time.UnixMilli(w.nowMs), time.Hour); err != nil {
+			if err := must(a.Verify(t.Context(), "", func(int64, int64, string) {})).Evaluate(time.UnixMilli(w.nowMs), time.Hour); err != nil {
 				t.Errorf("verify fails after the new copy: %v", err)
 			}
 		})
@@ -100,7 +100,7 @@ func TestEmptiedDirectoryIsAnError(t *testing.T) {
 			empty(w, m)
 			w.write(plain, nil)
 			for i := range 3 {
-				if u.cfg.Directory = true; u.round(t.Context()).complete {
+				if u.cfg.IsDirectory = true; u.round(t.Context()).complete {
 					t.Fatalf("round %d is complete", i)
 				}
 				if i == 1 {
@@ -143,7 +143,7 @@ func TestNowChecksItsChainInTheStore(t *testing.T) {
 		u := newUploader(a, idleWorld{w})
 		u.Open()
 		defer u.Close()
-		taken, err := u.Now(t.Context(), false)
+		taken, err := u.BackUpNow(t.Context(), false)
 		if name, _ := format.ParseName(taken.Point); err != nil || name.Generation.Number != 2 {
 			t.Errorf("%+v, %v", taken, err)
 		}

@@ -48,7 +48,7 @@ func (u *Uploader) Collect(out chan<- prometheus.Metric) {
 	out <- prometheus.MustNewConstMetric(ageDesc, prometheus.GaugeValue, age(r.CompleteMs))
 	out <- prometheus.MustNewConstMetric(verifiedDesc, prometheus.GaugeValue, age(r.VerifiedMs))
 	out <- prometheus.MustNewConstMetric(damagedDesc, prometheus.GaugeValue, float64(len(r.Damage)))
-	out <- prometheus.MustNewConstMetric(readBackDesc, prometheus.CounterValue, float64(u.readBack.Load()))
-	out <- prometheus.MustNewConstMetric(uploadedDesc, prometheus.CounterValue, float64(u.uploaded.Load()))
+	out <- prometheus.MustNewConstMetric(readBackDesc, prometheus.CounterValue, float64(u.readBackBytes.Load()))
+	out <- prometheus.MustNewConstMetric(uploadedDesc, prometheus.CounterValue, float64(u.uploadedBytes.Load()))
 	out <- prometheus.MustNewConstMetric(unstoredDesc, prometheus.CounterValue, float64(r.Unstored))
 }

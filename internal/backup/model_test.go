@@ -194,7 +194,7 @@ func (m *model) audit() {
 	var o outcome
 	verified := func() bool {
 		n, _ := u.notes.read()
-		return o.complete && !o.copying && n.Verified.Generation == o.point.Generation.ID && u.Report().VerifiedMs > w.nowMs-idlePointInterval.Milliseconds()
+		return o.complete && !o.copying && n.LastVerification.GenerationID == o.point.Generation.ID && u.Report().VerifiedMs > w.nowMs-idlePointInterval.Milliseconds()
 	}
 	for i := 0; i < 12 && !verified(); i++ { // enough to finish a full copy, verify it, and make another
 		o = w.maintain(u)
@@ -209,8 +209,8 @@ func (m *model) audit() {
 // checkAudit is the test's oracle.
 func (m *model) checkAudit(at audit) {
 	t, a := m.w.t, &archive.Archive{Store: &memoryStore{objects: at.objects}, Keys: testKeys}
-	folder := at.newest.Generation.Cluster
-	if err := m.restore(a, at.newest, archive.Wanted{Cluster: folder}); err != nil {
+	folder := at.newest.Generation.ClusterFolder
+	if err := m.restore(a, at.newest, archive.Selector{Cluster: folder}); err != nil {
 		t.Fatalf("a broken promise: the newest point, which is proven: %v", err)
 	}
 	verified := must(a.Verify(t.Context(), "", func(int64, int64, string) {}))
@@ -219,7 +219,7 @@ func (m *model) checkAudit(at audit) {
 		if at.newest.Time().Sub(p.Time()) > modelKeep-idlePointInterval {
 			continue
 		}
-		err := m.restore(a, p, archive.Wanted{Cluster: p.Generation.Cluster, At: p.Time()})
+		err := m.restore(a, p, archive.Selector{Cluster: p.Generation.ClusterFolder, At: p.Time()})
 		if err == nil {
 			continue
 		}
@@ -231,17 +231,17 @@ func (m *model) checkAudit(at audit) {
 			}
 		}
 		reported := slices.ContainsFunc(same, func(p format.Name) bool {
-			if p.Generation.Cluster == folder && slices.ContainsFunc(at.reported, func(d string) bool { return strings.Contains(d, p.Generation.String()) }) {
+			if p.Generation.ClusterFolder == folder && slices.ContainsFunc(at.reported, func(d string) bool { return strings.Contains(d, p.Generation.String()) }) {
 				return true
 			}
 			// Status reports objects that are missing from the cluster's own folder, but only the newest point is verified.
 			lost := slices.ContainsFunc(m.store.chain(p), func(name string) bool { return at.objects[name] == nil })
-			return (!lost || p.Generation.Cluster != folder) && slices.ContainsFunc(verified.Generations, func(g archive.Summary) bool {
-				return g.Cluster == p.Generation.Cluster && g.Generation == p.Generation.Number && g.Problems != nil
+			return (!lost || p.Generation.ClusterFolder != folder) && slices.ContainsFunc(verified.Generations, func(g archive.Summary) bool {
+				return g.Cluster == p.Generation.ClusterFolder && g.Generation == p.Generation.Number && g.Problems != nil
 			})
 		})
 		// The loss of a last point is undetectable, unless the point was in the notes of the folder's cluster.
-		untold := at.objects[name] == nil && (!noted || p.Generation.Cluster != folder)
+		untold := at.objects[name] == nil && (!noted || p.Generation.ClusterFolder != folder)
 		if len(same) == 0 || !reported && !untold {
 			t.Fatalf("a broken promise: %s: %v; harmed: %v; reported: %q", p, err, same, at.reported)
 		}
@@ -249,7 +249,7 @@ func (m *model) checkAudit(at audit) {
 }
 
 // restore returns an error unless it restores everything that the point had.
-func (m *model) restore(a *archive.Archive, p format.Name, wanted archive.Wanted) error {
+func (m *model) restore(a *archive.Archive, p format.Name, wanted archive.Selector) error {
 	c, err := a.Choose(m.w.t.Context(), wanted)
 	if err != nil {
 		return err
@@ -318,7 +318,7 @@ func (s *modelStore) Delete(ctx context.Context, name string) error {
 	if _, called := s.m.called[name]; called {
 		succeeded := false
 		for _, next := range s.written {
-			succeeded = succeeded || next.Complete && next.Generation.Cluster == p.Generation.Cluster && *next.Generation != *p.Generation &&
+			succeeded = succeeded || next.Complete && next.Generation.ClusterFolder == p.Generation.ClusterFolder && *next.Generation != *p.Generation &&
 				next.TimeMs >= p.TimeMs && !slices.ContainsFunc(s.chain(next), func(name string) bool { return !s.read[name] })
 		}
 		if age := time.UnixMilli(s.m.w.nowMs).Sub(p.Time()); !succeeded || age < modelKeep {
@@ -335,7 +335,7 @@ func (s *modelStore) Delete(ctx context.Context, name string) error {
 
 // chain returns the names of the objects that a point needs, as far as they were ever stored.
 func (s *modelStore) chain(p format.Name) (names []string) {
-	for ; p.Number > 0; p = s.written[p.Parent] {
+	for ; p.Number > 0; p = s.written[p.ParentID] {
 		names = append(names, p.String())
 	}
 	return names

@@ -21,73 +21,73 @@ const readTimeout = 5 * time.Second
 
 var (
 	errBehind = errors.New("its broker does not have the newest records yet")
-	// errDeletedUnread makes a point incomplete: its consumer offsets predate the deletion, so a consumer would miss records.
-	errDeletedUnread = errors.New("records were deleted before they could be stored")
-	errNoSource      = errors.New("no node that serves it responds")
+	// errDeletedBeforeRead makes a point incomplete: its consumer offsets predate the deletion, so a consumer would miss records.
+	errDeletedBeforeRead = errors.New("records were deleted before they could be stored")
+	errNoSource          = errors.New("no node that serves it responds")
 )
 
 // hashMismatch records that a partition's batches did not match the committed hash.
 type hashMismatch struct {
-	node  int32 // the node that served the last batch
-	times int
-	until time.Time // the partition is skipped until then, to avoid uploading it over and over
+	node    int32 // the node that served the last batch
+	count   int
+	retryAt time.Time // the partition is skipped until then, to avoid uploading it over and over
 }
 
 // beginPartition updates a partition's bounds from the cluster's state, and returns how many offsets must be read.
 func (p *pointWriter) beginPartition(at format.TP) int64 {
 	part, known := p.state.Partitions[at]
 	defer func() { p.state.Partitions[at] = part }()
-	log, described := p.c.logs[fsm.TP(at)]
-	if part.FullyStored = false; !described {
+	log, hasLog := p.c.logs[fsm.TP(at)]
+	if part.FullyStored = false; !hasLog {
 		return 0
 	}
 	p.g.purges.observe(at.Topic, part, log.Start)
-	if !known || part.Stored > log.End || part.Stored == log.End && part.Hashed && part.Hash != log.Hash {
+	if !known || part.StoredEnd > log.End || part.StoredEnd == log.End && part.HasHash && part.Hash != log.Hash {
 		part.Start = log.Start
 		part = p.restart(at, part)
 	}
 	part.End = log.End
-	p.moveStart(&part, log.Start)
-	if part.Stored == part.End {
+	p.advanceStart(&part, log.Start)
+	if part.StoredEnd == part.End {
 		p.markFullyStored(at, &part)
 	}
-	return part.End - part.Stored
+	return part.End - part.StoredEnd
 }
 
-// restart begins a new run: an upload from the log start, which supersedes the batches stored so far.
+// restart begins a new run (see format.Partition): it uploads the partition again from the log start, and supersedes its stored batches.
 func (p *pointWriter) restart(at format.TP, old format.Partition) format.Partition {
 	if old.Run > 0 {
-		maps.DeleteFunc(p.state.Skipped, func(t format.Transaction, _ format.Skipped) bool { return t.TP == at })
+		maps.DeleteFunc(p.state.UncommittedTxns, func(t format.Transaction, _ format.UncommittedTxn) bool { return t.TP == at })
 	}
 	delete(p.rereads, at)
-	return format.Partition{Start: old.Start, End: old.End, Run: old.Run + 1, Stored: old.Start, Hashed: old.Start == 0}
+	return format.Partition{Start: old.Start, End: old.End, Run: old.Run + 1, StoredEnd: old.Start, HasHash: old.Start == 0}
 }
 
-// moveStart advances the log start, and counts the offsets that retention deleted before they were backed up.
-func (p *pointWriter) moveStart(part *format.Partition, start int64) {
-	if part.Start = min(max(part.Start, start), part.End); part.Stored >= part.Start {
+// advanceStart advances the log start, and counts the offsets that retention deleted before they were backed up.
+func (p *pointWriter) advanceStart(part *format.Partition, start int64) {
+	if part.Start = min(max(part.Start, start), part.End); part.StoredEnd >= part.Start {
 		return
 	}
 	if part.WasFullyStored {
-		p.unstored += part.Start - part.Stored
+		p.missedOffsets += part.Start - part.StoredEnd
 	}
-	part.Stored, part.Hash, part.Hashed = part.Start, 0, false
+	part.StoredEnd, part.Hash, part.HasHash = part.Start, 0, false
 }
 
 func (p *pointWriter) markFullyStored(at format.TP, part *format.Partition) {
-	part.FullyStored, part.WasFullyStored, part.Hash, part.Hashed = true, true, p.c.logs[fsm.TP(at)].Hash, true
+	part.FullyStored, part.WasFullyStored, part.Hash, part.HasHash = true, true, p.c.logs[fsm.TP(at)].Hash, true
 	delete(p.rereads, at)
 	delete(p.g.mismatches, at)
 }
 
 // readPartition reads a partition to its end, or until the point's deadline. readErr comes from the brokers, err from the store.
 func (p *pointWriter) readPartition(ctx context.Context, at format.TP, lastTry bool) (readErr, err error) {
-	if w := p.g.mismatches[at]; time.Now().Before(w.until) {
+	if w := p.g.mismatches[at]; time.Now().Before(w.retryAt) {
 		return mismatchError(w.node), nil
 	}
-	for part := p.state.Partitions[at]; part.Stored < part.End; part = p.state.Partitions[at] {
+	for part := p.state.Partitions[at]; part.StoredEnd < part.End; part = p.state.Partitions[at] {
 		if time.Now().After(p.deadline) {
-			p.unfinished = true
+			p.hasMoreToRead = true
 			return nil, nil
 		}
 		began := time.Now()
@@ -99,8 +99,8 @@ func (p *pointWriter) readPartition(ctx context.Context, at format.TP, lastTry b
 		if readErr != nil {
 			return readErr, context.Cause(ctx)
 		}
-		if p.state.Partitions[at].Stored >= part.End {
-			p.extend(answeredIn)
+		if p.state.Partitions[at].StoredEnd >= part.End {
+			p.extendDeadline(answeredIn)
 		}
 		if p.u.writer.Len() >= p.u.cfg.objectBytes {
 			if err := p.store(ctx); err != nil {
@@ -108,7 +108,7 @@ func (p *pointWriter) readPartition(ctx context.Context, at format.TP, lastTry b
 			}
 		}
 		// Only the backlog is throttled. Otherwise a full copy would never catch up with faster producers.
-		if p.u.cfg.BytesPerSecond > 0 && part.Stored < p.g.backlog[at] {
+		if p.u.cfg.BytesPerSecond > 0 && part.StoredEnd < p.g.backlogEnds[at] {
 			p.throttle(ctx, len(s.Batches))
 		}
 	}
@@ -131,19 +131,19 @@ func (p *pointWriter) readAny(ctx context.Context, at format.TP, part format.Par
 		if p.timedOut[node] {
 			continue
 		}
-		s, failed := p.read(ctx, node, at, part.Stored)
+		s, nodeErr := p.read(ctx, node, at, part.StoredEnd)
 		switch {
-		case failed != nil:
-		case len(s.Batches) == 0 && s.Start > part.Stored:
-			err = errDeletedUnread
+		case nodeErr != nil:
+		case len(s.Batches) == 0 && s.Start > part.StoredEnd:
+			err = errDeletedBeforeRead
 			continue
 		case len(s.Batches) == 0 && s.End < part.End:
-			failed = errBehind
+			nodeErr = errBehind
 		default:
 			return node, s, nil
 		}
-		if !errors.Is(err, errDeletedUnread) {
-			err = fmt.Errorf("node %d: %w", node, failed)
+		if !errors.Is(err, errDeletedBeforeRead) {
+			err = fmt.Errorf("node %d: %w", node, nodeErr)
 		}
 	}
 	return 0, s, err
@@ -165,17 +165,17 @@ func (p *pointWriter) addStretch(ctx context.Context, at format.TP, node int32, 
 		return nil
 	}
 	if err := p.addBatches(at, &part, s); err != nil {
-		p.g.mismatches[at] = hashMismatch{node: node, times: p.g.mismatches[at].times}
+		p.g.mismatches[at] = hashMismatch{node: node, count: p.g.mismatches[at].count}
 		return fmt.Errorf("node %d: %w", node, err)
 	}
-	switch hashMatches := part.Hashed && part.Hash == log.Hash; {
-	case part.Stored < part.End:
-	case hashMatches, !part.Hashed && !s.Gaps:
+	switch hashMatches := part.HasHash && part.Hash == log.Hash; {
+	case part.StoredEnd < part.End:
+	case hashMatches, !part.HasHash && !s.Gaps:
 		p.markFullyStored(at, &part)
 	case s.Gaps:
 		return p.checkCompacted(ctx, at, &part)
 	default:
-		times := p.g.mismatches[at].times + 1
+		times := p.g.mismatches[at].count + 1
 		p.g.mismatches[at] = hashMismatch{node, times, time.Now().Add(min(time.Hour, time.Second<<min(times, 12)-2*time.Second))}
 		part = p.restart(at, part)
 		return mismatchError(node)
@@ -190,16 +190,16 @@ func mismatchError(node int32) error {
 // addBatches adds batches to the object, except transaction markers, fillers (placeholders for empty offsets) and aborted batches.
 func (p *pointWriter) addBatches(at format.TP, part *format.Partition, s *repair.Stretch) (err error) {
 	log := p.c.logs[fsm.TP(at)]
-	kept, newestMs := s.Batches[:0], int64(0) // filters in place
+	keptBatches, newestMs := s.Batches[:0], int64(0) // filters in place
 	defer func() {
-		if len(kept) > 0 {
-			p.u.writer.Add(at, part.Run, kept, newestMs)
+		if len(keptBatches) > 0 {
+			p.u.writer.Add(at, part.Run, keptBatches, newestMs)
 		}
 	}()
 	if len(s.Batches) == 0 {
-		return skipOffsetGap(part, part.End, s.Gaps || part.End <= log.Unhashed)
+		return skipOffsetGap(part, part.End, s.Gaps || part.End <= log.UnhashedBelow)
 	}
-	for raw := s.Batches; len(raw) > 0 && part.Stored < part.End; {
+	for raw := s.Batches; len(raw) > 0 && part.StoredEnd < part.End; {
 		var b kafkawire.Batch
 		var it partlog.Item
 		if b, raw, err = kafkawire.ParseBatch(raw); err == nil {
@@ -209,52 +209,52 @@ func (p *pointWriter) addBatches(at format.TP, part *format.Partition, s *repair
 			return err
 		}
 		status := s.TxnStatuses.Of(b)
-		if status == broker.Open && it.Base < log.Unhashed {
+		if status == broker.Open && it.Base < log.UnhashedBelow {
 			return fmt.Errorf("the transaction at offset %d is still open on that broker", it.Base)
 		}
 		if err := advance(part, it, log, s.Gaps); err != nil || it.Base >= part.End {
 			return err
 		}
-		p.countRecords(at, b)
+		p.addToRereadCount(at, b)
 		keep := it.Kind != partlog.Marker && it.Kind != partlog.Filler && b.Count() > 0 && status != broker.Aborted
-		if partlog.OfTransaction(b) && it.Base >= log.Unhashed {
+		if partlog.OfTransaction(b) && it.Base >= log.UnhashedBelow {
 			p.trackTransaction(at, it, keep, status)
 		}
 		if keep {
 			newestMs = max(newestMs, b.MaxTimestamp())
-			kept = append(kept, b...)
+			keptBatches = append(keptBatches, b...)
 		}
 	}
 	return nil
 }
 
-// advance moves the position and the hash past a batch or marker.
+// advance moves a partition's StoredEnd and hash past a batch or marker.
 func advance(part *format.Partition, it partlog.Item, log Log, offsetGaps bool) error {
 	switch {
-	case it.End() <= part.Stored:
-		return fmt.Errorf("got the batch at offset %d in response to a read from offset %d", it.Base, part.Stored)
+	case it.End() <= part.StoredEnd:
+		return fmt.Errorf("got the batch at offset %d in response to a read from offset %d", it.Base, part.StoredEnd)
 	case it.Base < part.End && it.End() > part.End && it.Kind != partlog.Filler:
 		return fmt.Errorf("the batch at offset %d extends beyond the log end offset %d", it.Base, part.End) // as after a truncation
-	case it.Base > part.Stored:
-		if err := skipOffsetGap(part, min(it.Base, part.End), offsetGaps || it.Base <= log.Unhashed); err != nil || part.Stored == part.End {
+	case it.Base > part.StoredEnd:
+		if err := skipOffsetGap(part, min(it.Base, part.End), offsetGaps || it.Base <= log.UnhashedBelow); err != nil || part.StoredEnd == part.End {
 			return err
 		}
 	}
-	if !part.Hashed && !offsetGaps && it.Base == log.From && it.Base > 0 {
-		part.Hash, part.Hashed = log.FromHash, true
+	if !part.HasHash && !offsetGaps && it.Base == log.FirstHashOffset && it.Base > 0 {
+		part.Hash, part.HasHash = log.FirstHash, true
 	}
 	part.Hash = partlog.Position{Offset: it.Base, Hash: part.Hash}.Advance(it).Hash
-	if !part.Hashed || !it.Kind.Committed() || it.ByCopyProducer() || it.Base < log.Unhashed {
-		part.Hash, part.Hashed = 0, false
+	if !part.HasHash || !it.Kind.Committed() || it.ByCopyProducer() || it.Base < log.UnhashedBelow {
+		part.Hash, part.HasHash = 0, false
 	}
-	part.Stored = min(it.End(), part.End)
+	part.StoredEnd = min(it.End(), part.End)
 	return nil
 }
 
 func skipOffsetGap(part *format.Partition, to int64, allowed bool) error {
 	if !allowed {
-		return fmt.Errorf("there is nothing at offset %d", part.Stored)
+		return fmt.Errorf("there is nothing at offset %d", part.StoredEnd)
 	}
-	part.Stored, part.Hash, part.Hashed = to, 0, false
+	part.StoredEnd, part.Hash, part.HasHash = to, 0, false
 	return nil
 }

@@ -41,7 +41,7 @@ func TestIdleClusterStoresAPointEveryHour(t *testing.T) {
 	}
 	w.checkAll(a)
 	r, now := must(a.Verify(t.Context(), "", func(int64, int64, string) {})), time.UnixMilli(w.nowMs)
-	if fresh, old := r.Verdict(now, time.Hour), r.Verdict(now.Add(2*time.Hour), time.Hour); fresh != nil || old == nil || r.Verdict(now.Add(2*time.Hour), 0) != nil {
+	if fresh, old := r.Evaluate(now, time.Hour), r.Evaluate(now.Add(2*time.Hour), time.Hour); fresh != nil || old == nil || r.Evaluate(now.Add(2*time.Hour), 0) != nil {
 		t.Errorf("verify says %v at once, and %v after two hours", fresh, old)
 	}
 }
@@ -212,13 +212,13 @@ func TestUnreadablePartitionDoesNotBlockOthers(t *testing.T) {
 		for range 2 { // the first round spends its time on the unreadable partition
 			u.round(t.Context())
 		}
-		if _, err := a.Choose(t.Context(), archive.Wanted{}); err == nil || !strings.Contains(u.Report().Problem, "plain/0") {
+		if _, err := a.Choose(t.Context(), archive.Selector{}); err == nil || !strings.Contains(u.Report().Problem, "plain/0") {
 			t.Errorf("%v, %+v", err, u.Report())
 		}
-		if _, err := a.Choose(t.Context(), archive.Wanted{Topic: "plain"}); err == nil {
+		if _, err := a.Choose(t.Context(), archive.Selector{Topic: "plain"}); err == nil {
 			t.Error("half a topic can be restored")
 		}
-		if _, err := a.Choose(t.Context(), archive.Wanted{Topic: "table"}); err != nil {
+		if _, err := a.Choose(t.Context(), archive.Selector{Topic: "table"}); err != nil {
 			t.Error(err)
 		}
 	})

@@ -34,8 +34,8 @@ func BenchmarkTopicOutOfAWeek(b *testing.B) {
 	}
 	a.Store = distantStore{m}
 	for b.Loop() {
-		c := must(a.Choose(ctx, archive.Wanted{Topic: "plain"}))
-		chain, topic := c.Chain, c.Topic
+		c := must(a.Choose(ctx, archive.Selector{Topic: "plain"}))
+		chain, topic := c.Chain, c.TopicID
 		if len(chain) != points {
 			b.Fatal(len(chain))
 		}

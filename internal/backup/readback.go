@@ -10,16 +10,16 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// A generation grows with everything that is produced, up to many times the brokers' size. A verification pass therefore reads the
-// required objects, and only as many others as backup.bytes_per_second allows in passTime. A small generation is read in full.
+// A generation grows with everything that is produced, up to many times the brokers' size. One verification (a pass) therefore reads
+// the objects that it must (see planSuccessor and planDaily), and only as many others as backup.bytes_per_second allows in passTime.
 const (
 	// readBackEvery is one day minus the interval between two listings of the store.
 	readBackEvery = 23 * time.Hour
 	// passTime is the target duration of a pass. It leaves a few hours before the next pass is due.
 	passTime = 20 * time.Hour
-	// lateObjectMargin is how long before a listing an object may be dated and still be missing from it, as with a second uploader.
+	// lateObjectMargin is how long after its time an object may appear in the store, for example if a second uploader has written it.
 	lateObjectMargin = 10 * time.Minute
-	// readBackRate applies if backup.bytes_per_second is 0. An object counts as at least minObjectBytes, to limit the request rate.
+	// readBackRate replaces a backup.bytes_per_second of 0. An object counts as at least minObjectBytes, to limit the request rate.
 	readBackRate   = 32 << 20
 	minObjectBytes = 128 << 10
 	// One step reads stepBytes, or as much as the rate allows in half a second if that is more, up to maxStepBytes.
@@ -35,27 +35,27 @@ type verifyPass struct {
 	coversAll  bool         // the pass reads every object
 	remaining  []archive.Point
 
-	rate    float64     // bytes per second
-	due     time.Time   // when the next step may run
-	ended   time.Time   // when its last step finished
-	listing *ownListing // the newest listing that showed the pass to be still needed
+	rate       float64 // bytes per second
+	nextStepAt time.Time
+	lastStepAt time.Time
+	listing    *clusterListing // the newest listing that showed the pass to be still needed
 }
 
 func (r *verifyPass) inProgress() bool { return r != nil && len(r.remaining) > 0 }
 
 // canContinue reports whether the pass was already checked against listing c, so that its next step need not scan all objects.
-func (r *verifyPass) canContinue(c *ownListing) bool { return r.inProgress() && r.listing == c }
+func (r *verifyPass) canContinue(c *clusterListing) bool { return r.inProgress() && r.listing == c }
 
 func (r *verifyPass) began() time.Time { return time.UnixMilli(r.result.AtMs) }
 
-func weight(p *archive.Point) float64 { return float64(max(p.Size, minObjectBytes)) }
+func countedBytes(p *archive.Point) float64 { return float64(max(p.Size, minObjectBytes)) }
 
-// plan returns a pass over the objects up to result.Through. It includes all required objects, and as many others as the budget
-// allows, round-robin from the number result.Next.
+// plan returns a pass over the objects up to result.LastNumber. It includes all required objects, and as many others as the
+// budget allows, round-robin from result.RereadNumber.
 func (k *maintainer) plan(g *archive.Generation, result verification, required func(*archive.Point) bool) *verifyPass {
 	r := &verifyPass{generation: g, result: result, rate: float64(cmp.Or(k.u.cfg.BytesPerSecond, readBackRate))}
-	points := g.Points[:firstFrom(g.Points, result.Through+1)]
-	start, budget := firstFrom(points, result.Next), r.rate*passTime.Seconds()
+	points := g.Points[:indexOfNumber(g.Points, result.LastNumber+1)]
+	start, budget := indexOfNumber(points, result.RereadNumber), r.rate*passTime.Seconds()
 
 	var bytes float64
 	var firstMs, lastMs int64
@@ -65,76 +65,76 @@ func (k *maintainer) plan(g *archive.Generation, result verification, required f
 		case required(p):
 			firstMs, lastMs = min(cmp.Or(firstMs, p.TimeMs), p.TimeMs), max(lastMs, p.TimeMs)
 		case budget > 0:
-			budget -= weight(p)
-			r.result.Next = p.Number
+			budget -= countedBytes(p)
+			r.result.RereadNumber = p.Number
 		default:
 			continue
 		}
 		r.remaining = append(r.remaining, *p)
-		bytes += weight(p)
+		bytes += countedBytes(p)
 	}
 	slices.SortFunc(r.remaining, func(a, b archive.Point) int { return cmp.Compare(a.Number, b.Number) })
 	r.coversAll = len(r.remaining) == len(points)
 
-	// Verification must be faster than the upload, so it may take at most passTime for each day of uploads.
+	// Verification must keep up with the upload, so raise the rate until a day of uploads takes at most passTime to read.
 	days := (time.Duration(lastMs-firstMs) * time.Millisecond).Hours() / 24
 	r.rate = max(r.rate, bytes/(max(1, days)*passTime.Seconds()))
 	return r
 }
 
-// firstFrom returns the index of the first point whose number is at least number.
-func firstFrom(points []archive.Point, number int64) int {
+// indexOfNumber returns the index of the first point whose number is at least number.
+func indexOfNumber(points []archive.Point, number int64) int {
 	i, _ := slices.BinarySearchFunc(points, number, func(p archive.Point, n int64) int { return cmp.Compare(p.Number, n) })
 	return i
 }
 
-func (k *maintainer) newVerification(g *archive.Generation, c *ownListing) verification {
-	return verification{Store: k.u.cfg.Store, Generation: g.ID, AtMs: c.at.UnixMilli(), Through: g.Points[len(g.Points)-1].Number}
+func (k *maintainer) newVerification(g *archive.Generation, c *clusterListing) verification {
+	return verification{StoreID: k.u.cfg.StoreID, GenerationID: g.ID, AtMs: c.listedAt.UnixMilli(), LastNumber: g.Points[len(g.Points)-1].Number}
 }
 
 // planSuccessor plans a pass that requires all objects up to the first complete point, which supersedes the earlier generations.
-func (k *maintainer) planSuccessor(g *archive.Generation, c *ownListing) *verifyPass {
+func (k *maintainer) planSuccessor(g *archive.Generation, c *clusterListing) *verifyPass {
 	first, _ := g.FirstComplete()
 	return k.plan(g, k.newVerification(g, c), func(p *archive.Point) bool { return p.Number <= first.Number })
 }
 
 // planDaily plans a pass that requires the objects which were never verified. It resumes an earlier uploader's unfinished pass.
-func (k *maintainer) planDaily(g *archive.Generation, c *ownListing, n *notes) *verifyPass {
+func (k *maintainer) planDaily(g *archive.Generation, c *clusterListing, n *notes) *verifyPass {
 	var last verification
-	if n.Verified.Generation == g.ID {
-		last = n.Verified
+	if n.LastVerification.GenerationID == g.ID {
+		last = n.LastVerification
 	}
 
-	begun := n.Pass
-	if begun.Result.Generation != g.ID || begun.Result.Store != k.u.cfg.Store {
-		begun = passProgress{Result: k.newVerification(g, c)}
+	pass := n.DailyPass
+	if pass.Result.GenerationID != g.ID || pass.Result.StoreID != k.u.cfg.StoreID {
+		pass = passProgress{Result: k.newVerification(g, c)}
 	}
-	begun.Result.Next = last.Next
+	pass.Result.RereadNumber = last.RereadNumber
 
-	r := k.plan(g, begun.Result, func(p *archive.Point) bool {
-		return p.Number > last.Through || p.TimeMs > last.AtMs-lateObjectMargin.Milliseconds()
+	r := k.plan(g, pass.Result, func(p *archive.Point) bool {
+		return p.Number > last.LastNumber || p.TimeMs > last.AtMs-lateObjectMargin.Milliseconds()
 	})
-	r.remaining = r.remaining[firstFrom(r.remaining, begun.Reached):]
+	r.remaining = r.remaining[indexOfNumber(r.remaining, pass.ResumeNumber):]
 	return r
 }
 
 // verifyNewest runs one step of the daily verification of the newest complete point.
-func (k *maintainer) verifyNewest(ctx context.Context, c *ownListing) (more bool, err error) {
-	if !k.daily.canContinue(c) && !c.verified {
-		k.daily = k.dueDaily(c)
-		c.verified = k.daily == nil
+func (k *maintainer) verifyNewest(ctx context.Context, c *clusterListing) (more bool, err error) {
+	if !k.dailyPass.canContinue(c) && !c.noPassDue {
+		k.dailyPass = k.dueDaily(c)
+		c.noPassDue = k.dailyPass == nil
 	}
-	if k.daily == nil {
+	if k.dailyPass == nil {
 		return false, nil
 	}
 
-	k.daily.listing = c
-	err = k.verifyStep(ctx, k.daily)
+	k.dailyPass.listing = c
+	err = k.verifyStep(ctx, k.dailyPass)
 	return err == nil, err
 }
 
 // dueDaily returns the daily pass to run, or nil. A pass in progress is finished first, even if its generation has a successor.
-func (k *maintainer) dueDaily(c *ownListing) *verifyPass {
+func (k *maintainer) dueDaily(c *clusterListing) *verifyPass {
 	n, folder := k.u.notes.read()
 	if folder != c.folder {
 		return nil
@@ -142,16 +142,16 @@ func (k *maintainer) dueDaily(c *ownListing) *verifyPass {
 
 	var newest *archive.Generation
 	for _, g := range c.generations {
-		if k.daily.inProgress() && k.daily.generation.ID == g.ID && !n.damaged(g.ID) {
-			return k.daily
+		if k.dailyPass.inProgress() && k.dailyPass.generation.ID == g.ID && !n.isDamaged(g.ID) {
+			return k.dailyPass
 		}
 		if _, complete := g.Newest(time.Time{}, true); complete {
 			newest = g
 		}
 	}
 
-	recent := c.at.Sub(time.UnixMilli(n.Verified.AtMs)).Abs() < readBackEvery
-	if newest == nil || n.damaged(newest.ID) || n.Verified.Generation == newest.ID && recent {
+	recent := c.listedAt.Sub(time.UnixMilli(n.LastVerification.AtMs)).Abs() < readBackEvery
+	if newest == nil || n.isDamaged(newest.ID) || n.LastVerification.GenerationID == newest.ID && recent {
 		return nil
 	}
 	return k.planDaily(newest, c, &n)
@@ -160,13 +160,13 @@ func (k *maintainer) dueDaily(c *ownListing) *verifyPass {
 // verifyStep verifies the next objects of a pass, if they are due. It returns an error if the store does not respond.
 func (k *maintainer) verifyStep(ctx context.Context, r *verifyPass) error {
 	began := time.Now()
-	if began.Before(r.due) {
+	if began.Before(r.nextStepAt) {
 		return nil
 	}
 
 	n, bytes := 0, 0.0
 	for ; n < len(r.remaining) && bytes < min(max(stepBytes, r.rate/2), maxStepBytes); n++ {
-		bytes += weight(&r.remaining[n])
+		bytes += countedBytes(&r.remaining[n])
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
@@ -176,7 +176,7 @@ func (k *maintainer) verifyStep(ctx context.Context, r *verifyPass) error {
 			return err
 		}
 
-		k.u.readBack.Add(c.Point.Size)
+		k.u.readBackBytes.Add(c.Point.Size)
 		if c.Damage != nil {
 			k.u.recordDamage(r.generation.Generation, r.began(), c.Damage)
 			k.u.listingDue.Store(true)
@@ -187,21 +187,21 @@ func (k *maintainer) verifyStep(ctx context.Context, r *verifyPass) error {
 	}
 
 	r.remaining = r.remaining[n:]
-	r.due = began.Add(time.Duration(bytes / r.rate * float64(time.Second)))
+	r.nextStepAt = began.Add(time.Duration(bytes / r.rate * float64(time.Second)))
 	k.recordProgress(r)
 	return nil
 }
 
 func (k *maintainer) recordProgress(r *verifyPass) {
-	k.u.notes.edit(r.generation.Cluster, func(n *notes) {
+	k.u.notes.edit(r.generation.ClusterFolder, func(n *notes) {
 		switch {
-		case n.damaged(r.generation.ID):
-		case r == k.daily && r.inProgress():
-			n.Pass = passProgress{Result: r.result, Reached: r.remaining[0].Number}
-		case r == k.daily:
-			n.Verified, n.Pass = r.result, passProgress{}
-		case r.coversAll && !r.inProgress() && n.Verified.Generation == r.generation.ID:
-			n.Verified = r.result
+		case n.isDamaged(r.generation.ID):
+		case r == k.dailyPass && r.inProgress():
+			n.DailyPass = passProgress{Result: r.result, ResumeNumber: r.remaining[0].Number}
+		case r == k.dailyPass:
+			n.LastVerification, n.DailyPass = r.result, passProgress{}
+		case r.coversAll && !r.inProgress() && n.LastVerification.GenerationID == r.generation.ID:
+			n.LastVerification = r.result
 		}
 	})
 }

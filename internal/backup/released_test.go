@@ -75,7 +75,7 @@ func describeReleased(t *testing.T, s *format.State, records map[format.TP][]rec
 	return text
 }
 
-func releasedRecords(t *testing.T, a *archive.Archive, w archive.Wanted) int {
+func releasedRecords(t *testing.T, a *archive.Archive, w archive.Selector) int {
 	t.Helper()
 	c, err := a.Choose(t.Context(), w)
 	if err != nil {
@@ -90,7 +90,7 @@ func releasedRecords(t *testing.T, a *archive.Archive, w archive.Wanted) int {
 
 func TestBranchesOfTheReleaseAreReadWhole(t *testing.T) {
 	a := must(archive.New(configs.Backup{To: released + "branches", KeyFile: configs.NoKey}))
-	if n := releasedRecords(t, a, archive.Wanted{Topic: "orders"}); n != 200 {
+	if n := releasedRecords(t, a, archive.Selector{Topic: "orders"}); n != 200 {
 		t.Errorf("%d of 200 records come back", n)
 	}
 	if r := must(a.Describe(t.Context(), "orders", "", "")); len(r.Topic.Events) != 2 || r.Warnings != nil {
@@ -101,13 +101,13 @@ func TestBranchesOfTheReleaseAreReadWhole(t *testing.T) {
 func TestDrillOfTheReleaseNeedsAChoice(t *testing.T) {
 	a := must(archive.New(configs.Backup{To: released + "drill", KeyFile: configs.NoKey}))
 	for _, topic := range []string{"", "orders"} {
-		_, err := a.Choose(t.Context(), archive.Wanted{Topic: topic})
+		_, err := a.Choose(t.Context(), archive.Selector{Topic: topic})
 		diverged, ok := errors.AsType[*archive.DivergedError](err)
 		if !ok {
 			t.Fatalf("%q: %v", topic, err)
 		}
 		for branch, want := range map[string]int{archive.Branch(diverged.Last): 100, archive.Branch(diverged.Other): 10} {
-			if n := releasedRecords(t, a, archive.Wanted{Topic: topic, Branch: branch}); n != want {
+			if n := releasedRecords(t, a, archive.Selector{Topic: topic, Branch: branch}); n != want {
 				t.Errorf("%q on branch %s has %d records, want %d", topic, branch, n, want)
 			}
 		}

@@ -25,9 +25,9 @@ const (
 // Report returns the status that this node announces. It is safe for concurrent use.
 func (u *Uploader) Report() Report { return u.report.Get() }
 
-func (u *Uploader) update(change func(*Report)) {
-	u.reporting.Lock()
-	defer u.reporting.Unlock()
+func (u *Uploader) updateReport(change func(*Report)) {
+	u.reportMu.Lock()
+	defer u.reportMu.Unlock()
 	r := u.report.Get()
 	change(&r)
 	u.report.Set(r)
@@ -36,22 +36,22 @@ func (u *Uploader) update(change func(*Report)) {
 // startupRounds is how many rounds may fail with errNotInitialized before that is reported as a problem.
 const startupRounds = 3
 
-// announce updates the report with a round's outcome.
-func (u *Uploader) announce(o *outcome) {
-	problem, others := errorText(cmp.Or(o.storeErr, o.readErr)), []string(nil)
+// reportOutcome updates the report with a round's outcome.
+func (u *Uploader) reportOutcome(o *outcome) {
+	problem, otherGenerations := errorText(cmp.Or(o.storeErr, o.readErr)), []string(nil)
 	if errors.Is(o.readErr, errNotInitialized) && o.round <= startupRounds {
 		problem = ""
 	}
 	if u.session != nil {
-		others = u.session.others
+		otherGenerations = u.session.otherGenerations
 	}
 	emptied := isEmptied(o.storeErr)
-	u.update(func(r *Report) {
+	u.updateReport(func(r *Report) {
 		if problem != "" && r.Problem == "" {
 			u.log.Warn("the backup has no new complete point", "error", problem)
 		}
-		r.Problem, r.Copying, r.Unstored, r.Others = problem, o.copying, r.Unstored+o.unstored, others
-		r.CopySeconds, r.SizeFindings = o.forecast.seconds, sizeWarnings(u.session, o.forecast)
+		r.Problem, r.Copying, r.Unstored, r.Others = problem, o.copying, r.Unstored+o.missedOffsets, otherGenerations
+		r.CopySeconds, r.SizeFindings = o.forecast.secondsLeft, sizeWarnings(u.session, o.forecast)
 		_, r.OfSize = finding.Messages(r.SizeFindings)
 		if o.complete {
 			r.CompleteMs, r.Point, r.Incomplete = o.at.UnixMilli(), "", false
@@ -64,30 +64,31 @@ func (u *Uploader) announce(o *outcome) {
 			r.Incomplete, r.OldestMs = true, 0
 		}
 	})
-	u.announceNotes(o.at)
+	u.reportNotes(o.at)
 }
 
-// announceNotes copies verification, damage and folder changes from the notes to the report. It is safe for concurrent use.
-func (u *Uploader) announceNotes(at time.Time) {
-	u.update(func(r *Report) {
+// reportNotes copies verification, damage and folder changes from the notes to the report. It is safe for concurrent use.
+func (u *Uploader) reportNotes(at time.Time) {
+	u.updateReport(func(r *Report) {
 		if !r.Uploading {
 			return
 		}
 		n, folder := u.notes.read()
-		r.VerifiedMs, r.Damage = n.Verified.AtMs, nil
+		r.VerifiedMs, r.Damage = n.LastVerification.AtMs, nil
 		for _, d := range n.Damage {
-			r.Damage = append(r.Damage, fmt.Sprintf("generation %d: %s", d.Number, d.Why))
-			r.Incomplete = r.Incomplete || inGeneration(r.Point, d.Generation)
+			r.Damage = append(r.Damage, fmt.Sprintf("generation %d: %s", d.GenerationNumber, d.Reason))
+			r.Incomplete = r.Incomplete || inGeneration(r.Point, d.GenerationID)
 		}
 		if r.Incomplete {
 			r.VerifiedMs = 0
 		}
-		if f := n.Fork; f.From == "" || at.Sub(time.UnixMilli(f.AtMs)) >= u.cfg.Keep {
+		if f := n.Fork; f.PreviousFolder == "" || at.Sub(time.UnixMilli(f.AtMs)) >= u.cfg.Keep {
 			r.Forked, r.ForkFindings = "", nil
 		} else if !at.IsZero() {
-			moved := finding.New(finding.BackupStore, "has taken the folder %s, because %s; this cluster no longer writes or deletes in %s", folder, f.Why, f.From).
+			forkFinding := finding.New(finding.BackupStore, "has taken the folder %s, because %s; this cluster no longer writes or deletes in %s",
+				folder, f.Reason, f.PreviousFolder).
 				WithNext("keep the former folder while somebody may need it: lockstep restore --cluster FOLDER reads it").WithPage("docs/operating/backup.md#recovered-and-copied-clusters")
-			r.Forked, r.ForkFindings = moved.What+", and lockstep restore --cluster reads it", []finding.Finding{moved}
+			r.Forked, r.ForkFindings = forkFinding.What+", and lockstep restore --cluster reads it", []finding.Finding{forkFinding}
 		}
 	})
 }
@@ -99,7 +100,7 @@ func inGeneration(point string, generation uint64) bool {
 
 // mergeReports caches the uploader's report, so that the age of the last restore point is known while the uploader is down.
 func (u *Uploader) mergeReports(uploader int32, reports map[int32]Report) {
-	u.update(func(r *Report) {
+	u.updateReport(func(r *Report) {
 		if r.Uploading = uploader == u.cfg.Self; r.Uploading {
 			r.Unreached = ""
 		} else {
@@ -118,27 +119,27 @@ func (u *Uploader) mergeReports(uploader int32, reports map[int32]Report) {
 	})
 }
 
-// giveUp lets another node become the uploader, if there is one. If the store fails on every node, the nodes take turns.
+// giveUp raises this node's Turn, so that another node, if there is one, becomes the uploader. If all fail, the nodes take turns.
 func (u *Uploader) giveUp(why error) {
 	turn, reports := u.Report().Turn, u.cfg.Reports()
 	for _, r := range reports {
 		turn = max(turn, r.Turn)
 	}
-	own := reports[u.cfg.Self]
-	own.Turn = turn + 1
-	others := cloneMap(reports)
-	if others[u.cfg.Self] = own; monitor.Uploader(others) == u.cfg.Self {
+	ownReport := reports[u.cfg.Self]
+	ownReport.Turn = turn + 1
+	updatedReports := cloneMap(reports)
+	if updatedReports[u.cfg.Self] = ownReport; monitor.Uploader(updatedReports) == u.cfg.Self {
 		return
 	}
 	u.log.Warn("this node cannot use the store, so another node takes over the backup", "error", why)
-	u.update(func(r *Report) { r.Turn, r.Unreached = own.Turn, why.Error() })
+	u.updateReport(func(r *Report) { r.Turn, r.Unreached = ownReport.Turn, why.Error() })
 }
 
 // probe checks that this standby node can reach the store, before it has to take over.
 func (u *Uploader) probe(ctx context.Context) {
 	if r := u.Report(); r.Point != "" && !r.Incomplete {
 		if err := u.checkExists(ctx, r.Point); ctx.Err() == nil {
-			u.update(func(r *Report) { r.Unreached = errorText(err) })
+			u.updateReport(func(r *Report) { r.Unreached = errorText(err) })
 		}
 	}
 }

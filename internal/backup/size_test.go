@@ -101,11 +101,11 @@ func TestFullCopyThatFallsBehindWarns(t *testing.T) {
 func TestManyObjectsWarn(t *testing.T) {
 	m, a := newMemoryStore()
 	s := threePoints(newWorld(t, 1), a).session
-	if s.objects != len(m.objects) {
-		t.Errorf("it counts %d of %d objects", s.objects, len(m.objects))
+	if s.listedObjects != len(m.objects) {
+		t.Errorf("it counts %d of %d objects", s.listedObjects, len(m.objects))
 	}
 
-	s.objects += manyObjects
+	s.listedObjects += manyObjects
 	if got := sizeWarnings(s, copyForecast{}); len(got) != 1 || !strings.Contains(got[0].String(), "lower backup.keep") {
 		t.Errorf("%q", got)
 	}
@@ -117,11 +117,11 @@ func TestReadBackOfAWeekOfHeavyWrites(t *testing.T) {
 	_, a := newMemoryStore()
 	k := &newUploader(a, newWorld(t, 1)).maintainer
 	g := &archive.Generation{Generation: &format.Generation{ID: 1}}
-	c := &ownListing{at: time.UnixMilli(1_800_000_000_000)}
+	c := &clusterListing{listedAt: time.UnixMilli(1_800_000_000_000)}
 	name := format.Name{Generation: g.Generation}
 	add := func(size int64, complete bool) {
-		c.at = c.at.Add(time.Minute)
-		name = name.Next(c.at, complete)
+		c.listedAt = c.listedAt.Add(time.Minute)
+		name = name.Next(c.listedAt, complete)
 		g.Points = append(g.Points, archive.Point{Name: name, Size: size})
 	}
 	for range 512 {
@@ -147,7 +147,7 @@ func TestReadBackOfAWeekOfHeavyWrites(t *testing.T) {
 		}
 		r := k.planDaily(g, c, &n)
 		read(r)
-		n.Verified = r.result
+		n.LastVerification = r.result
 		if len(reads) != len(g.Points) {
 			t.Fatalf("day %d: verified with %d of %d objects", day, len(reads), len(g.Points))
 		}
@@ -168,7 +168,7 @@ func TestReadBackOfAWeekOfHeavyWrites(t *testing.T) {
 }
 
 // manyPoints stores enough objects for three verification steps, and lists them.
-func (w *world) manyPoints(u *Uploader) *ownListing {
+func (w *world) manyPoints(u *Uploader) *clusterListing {
 	for range 3 * stepBytes / minObjectBytes {
 		w.write(plain, nil)
 		w.catchUp(u)
@@ -194,7 +194,7 @@ func TestNextUploaderContinuesTheReadBack(t *testing.T) {
 		requests = 0
 		for u.maintainer.step(t.Context(), u.maintainer.listing.Get()) {
 		}
-		if requests != 2*stepBytes/minObjectBytes || u.Report().VerifiedMs != first.at.UnixMilli() {
+		if requests != 2*stepBytes/minObjectBytes || u.Report().VerifiedMs != first.listedAt.UnixMilli() {
 			t.Errorf("%d requests for %d objects: %+v", requests, len(m.objects), u.Report())
 		}
 	})
@@ -214,7 +214,7 @@ func TestDailyReadBackDoesNotWaitForASuccessor(t *testing.T) {
 		c := u.maintainer.listing.Get()
 		u.maintainer.step(t.Context(), c)
 		u.maintainer.step(t.Context(), c)
-		if !u.maintainer.successor.inProgress() || u.Report().VerifiedMs != c.at.UnixMilli() {
+		if !u.maintainer.successorPass.inProgress() || u.Report().VerifiedMs != c.listedAt.UnixMilli() {
 			t.Errorf("%+v", u.Report())
 		}
 	})
@@ -307,7 +307,7 @@ func TestBackupEndsBesideATopicThatIsPurgedInEveryPoint(t *testing.T) {
 			var err error
 			go func() {
 				defer cancel()
-				_, err = u.Now(ctx, full)
+				_, err = u.BackUpNow(ctx, full)
 			}()
 
 			var o outcome

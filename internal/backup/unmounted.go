@@ -26,36 +26,36 @@ func isEmptied(err error) bool {
 // checkDirectory returns an emptiedError if the backup vanished before or during the scan. If full is set, the operator has
 // accepted that the directory was already empty.
 func (s *storeScan) checkDirectory(ctx context.Context, full bool) error {
-	if !s.u.cfg.Directory {
+	if !s.u.cfg.IsDirectory {
 		return nil
 	}
-	if !full && s.emptied() {
+	if !full && s.wasEmptied() {
 		return &emptiedError{s.folder}
 	}
-	if len(s.own) == 0 {
+	if len(s.generations) == 0 {
 		return nil
 	}
 
-	points := s.own[len(s.own)-1].Points
+	points := s.generations[len(s.generations)-1].Points
 	s.lastListed = points[len(points)-1].String()
 	return s.u.checkMounted(ctx, &s.session)
 }
 
-// emptied reports whether the backup has vanished. It ignores the objects that one round wrote before the loss was noticed.
-func (s *storeScan) emptied() bool {
-	for _, g := range s.own {
+// wasEmptied reports whether the backup has vanished. It ignores the objects that one round wrote before the loss was noticed.
+func (s *storeScan) wasEmptied() bool {
+	for _, g := range s.generations {
 		last := g.Points[len(g.Points)-1]
 		if slices.ContainsFunc(g.Points, func(p archive.Point) bool { return !p.Missing && (p.Number == 1 || p.TimeMs != last.TimeMs) }) {
 			return false
 		}
 	}
-	return len(s.ends()) > 0
+	return len(s.expectedObjects()) > 0
 }
 
 // checkMounted returns an emptiedError if a directory has lost the newest object of its listing. The next listing tells whether
 // all the others are gone too.
 //
-// A share can be unmounted at any time, and its readers then report damage. This check thus also applies to damaged generations.
+// Reads from an unmounted share are recorded as damage, so this check must not skip damaged generations as hasLostObjects does.
 func (u *Uploader) checkMounted(ctx context.Context, s *session) error {
 	if s.lastListed == "" {
 		return nil

@@ -48,7 +48,7 @@ func onShare(w *world) (*networkShare, *Uploader) {
 	m, _ := newMemoryStore()
 	s := &networkShare{memoryStore: m}
 	u := newUploader(&archive.Archive{Store: s, Keys: testKeys}, w)
-	u.cfg.Directory = true
+	u.cfg.IsDirectory = true
 	for range 3 {
 		w.write(plain, nil)
 		w.catchUp(u)

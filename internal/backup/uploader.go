@@ -20,10 +20,10 @@ import (
 type Config struct {
 	Self           int32
 	Interval, Keep time.Duration
-	BytesPerSecond int64 // limits full copies and verification; 0: no limit for a full copy
-	// Store is the store.ID, which changes with backup.to. Directory is false for a bucket.
-	Store     string
-	Directory bool
+	BytesPerSecond int64 // limits full copies and verification; if 0, only verification is limited, by readBackRate
+	// StoreID is the store.ID, which changes with backup.to. IsDirectory is false for a bucket.
+	StoreID     string
+	IsDirectory bool
 	// Reports returns the backup status of each running node that has a broker.
 	Reports func() map[int32]Report
 	Logger  hclog.Logger
@@ -56,17 +56,17 @@ type Uploader struct {
 	// Only the goroutine of run uses these fields, except that the uploads which it waits for may read session.
 	session          *session
 	writer           *format.Writer
-	starts           map[fsm.TP]int64 // the log start offsets that were last read; zeros are omitted
+	logStarts        map[fsm.TP]int64 // the log start offsets that were last read; zeros are omitted
 	cloneSuspectedAt time.Time        // since when all members seem to run on copied data_dirs
 
-	wake                chan struct{} // capacity 1
-	rounds              atomic.Int64  // the number of rounds that have begun
-	fullDue, listingDue atomic.Bool
-	outcome             watch.Value[outcome]
-	uploaded, readBack  atomic.Int64 // bytes
+	wake                         chan struct{} // capacity 1
+	rounds                       atomic.Int64  // the number of rounds that have begun
+	fullDue, listingDue          atomic.Bool
+	outcome                      watch.Value[outcome]
+	uploadedBytes, readBackBytes atomic.Int64
 
-	reporting sync.Mutex // held while report is changed
-	report    watch.Value[Report]
+	reportMu sync.Mutex // held while report is changed
+	report   watch.Value[Report]
 
 	stop func()
 }
@@ -75,7 +75,7 @@ type Uploader struct {
 func New(cfg Config, a *archive.Archive, c Cluster) *Uploader {
 	cfg.objectBytes, cfg.readRetryDelay = cmp.Or(cfg.objectBytes, format.ObjectBytes), cmp.Or(cfg.readRetryDelay, readRetryDelay)
 	u := &Uploader{cfg: cfg, log: cfg.Logger, archive: a, cluster: c, wake: make(chan struct{}, 1), stop: func() {}}
-	u.maintainer.u, u.notes.tag.Writer = u, format.NewID()
+	u.maintainer.u, u.notes.tag.UploaderID = u, format.NewID()
 	u.report.Set(Report{IntervalMs: cfg.Interval.Milliseconds(), KeepMs: cfg.Keep.Milliseconds(), Key: a.Keys.ID()})
 	return u
 }
@@ -98,7 +98,7 @@ func (u *Uploader) Open() {
 func (u *Uploader) Close() { u.stop() }
 
 func (u *Uploader) run(ctx context.Context) {
-	var due, failing, probed time.Time
+	var nextRoundAt, failingSince, probedAt time.Time
 	for {
 		reports := u.cfg.Reports()
 		uploader := monitor.Uploader(reports)
@@ -106,22 +106,22 @@ func (u *Uploader) run(ctx context.Context) {
 		pause := roleCheckInterval
 		if began := time.Now(); uploader != u.cfg.Self {
 			u.stepDown()
-			if due, failing = (time.Time{}), (time.Time{}); began.Sub(probed) > probeEvery || u.Report().Unreached != "" && began.Sub(probed) > maxRoundTime {
+			if nextRoundAt, failingSince = (time.Time{}), (time.Time{}); began.Sub(probedAt) > probeEvery || u.Report().Unreached != "" && began.Sub(probedAt) > maxRoundTime {
 				u.probe(ctx)
-				probed = began
+				probedAt = began
 			}
-		} else if !began.Before(due) {
-			before := u.outcome.Get()
+		} else if !began.Before(nextRoundAt) {
+			previous := u.outcome.Get()
 			o := u.round(ctx)
-			due, failing = began.Add(u.pauseAfter(before, o)), u.trackFailure(failing, began, o)
+			nextRoundAt, failingSince = began.Add(u.pauseAfter(previous, o)), u.trackFailure(failingSince, began, o)
 		}
-		if !due.IsZero() {
-			pause = max(catchUpPause, min(pause, time.Until(due)))
+		if !nextRoundAt.IsZero() {
+			pause = max(catchUpPause, min(pause, time.Until(nextRoundAt)))
 		}
 		select {
 		case <-time.After(pause):
 		case <-u.wake:
-			due = time.Time{}
+			nextRoundAt = time.Time{}
 		case <-ctx.Done():
 			return
 		}
@@ -131,12 +131,13 @@ func (u *Uploader) run(ctx context.Context) {
 // stepDown frees the state that only the active uploader needs.
 func (u *Uploader) stepDown() {
 	u.fullDue.Store(false)
-	if u.session, u.writer, u.starts = nil, nil, nil; u.maintainer.listing.Get() != nil {
+	if u.session, u.writer, u.logStarts = nil, nil, nil; u.maintainer.listing.Get() != nil {
 		u.maintainer.setListing(nil)
 	}
 }
 
-// trackFailure returns when the store began to fail. After giveUpAfter another node takes over, unless this one is freeing space.
+// trackFailure returns the time at which the store began to fail, or zero. After giveUpAfter it lets another node take over,
+// unless the maintainer is about to delete a generation, which may free space in a full store.
 func (u *Uploader) trackFailure(since, began time.Time, o outcome) time.Time {
 	switch {
 	case o.storeErr == nil:
@@ -144,16 +145,16 @@ func (u *Uploader) trackFailure(since, began time.Time, o outcome) time.Time {
 	case since.IsZero():
 		since = began
 	}
-	if time.Since(since) < giveUpAfter || u.maintainer.freeing.Load() {
+	if time.Since(since) < giveUpAfter || u.maintainer.deletionPending.Load() {
 		return since
 	}
 	u.giveUp(o.storeErr)
 	return time.Time{}
 }
 
-func (u *Uploader) pauseAfter(before, o outcome) time.Duration {
+func (u *Uploader) pauseAfter(previous, o outcome) time.Duration {
 	switch {
-	case o.storeErr == nil && (o.unfinished || o.deletedUnread && !before.deletedUnread || u.listingDue.Load()):
+	case o.storeErr == nil && (o.hasMoreToRead || o.missedRecords && !previous.missedRecords || u.listingDue.Load()):
 		return 0
 	case o.complete:
 		return u.cfg.Interval

@@ -54,7 +54,7 @@ func (f *uploadQueue) await(maxPending int) error {
 		if f.pending[0], f.pending = nil, f.pending[1:]; up.err != nil {
 			return up.err // the buffer is not reused: the store may still read it
 		}
-		f.u.uploaded.Add(int64(len(up.object)))
+		f.u.uploadedBytes.Add(int64(len(up.object)))
 		f.u.writer.Reuse(up.object)
 	}
 	return nil

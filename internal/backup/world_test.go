@@ -65,7 +65,7 @@ func (r *clonedCluster) Catalog(ctx context.Context) (*Catalog, error) {
 }
 
 func (s *cloneState) describe(c *Catalog) {
-	c.State.Cluster.Recovery, c.Notes, c.DataDirs = s.recovery, s.notes, s.places
+	c.State.Cluster.RecoveryNumber, c.Notes, c.DataDirs = s.recovery, s.notes, s.places
 	c.DataDirMoved = s.moved
 }
 
@@ -267,7 +267,7 @@ func (w *world) truth() *truth {
 func (w *world) Catalog(context.Context) (*Catalog, error) {
 	w.runRandomSteps()
 	c := &Catalog{Origin: testFolder, LatestTxns: map[int64]LatestTxn{}, NextWriter: partlog.NewWriter(worldSeed + w.number + 1),
-		State: format.State{Cluster: format.Cluster{Version: w.version, Defaults: map[string]string{"delete.retention.ms": "86400000"}},
+		State: format.State{Cluster: format.Cluster{CatalogVersion: w.version, Defaults: map[string]string{"delete.retention.ms": "86400000"}},
 			Topics: maps.Clone(w.topics), Offsets: map[format.GroupTP]format.Offset{bankOffset: {Offset: w.commits, Metadata: "\xfe"}}}}
 	for _, id := range w.ids {
 		if id.current != nil {

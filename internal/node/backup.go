@@ -39,7 +39,7 @@ type safeguards struct {
 func (n *Node) newSafeguards() (s *safeguards, err error) {
 	cfg, self, m := n.cfg, n.cfg.Node.ID, n.parts.Monitor
 	s = &safeguards{n: n, live: &backup.Live{Self: self, ClusterID: cfg.Cluster.ID, Node: n.raft, Monitor: m, Requests: n.parts.Requests,
-		Defaults: n.topicDefaults, Stretch: n.applier.Read, SharePartitions: n.parts.SharePartitions}}
+		Defaults: n.topicDefaults, ReadStretch: n.applier.Read, SharePartitions: n.parts.SharePartitions}}
 	if s.saved, err = n.newSavedRecords(); err != nil {
 		return nil, err
 	}
@@ -56,12 +56,12 @@ func (n *Node) newSafeguards() (s *safeguards, err error) {
 			s.archive.Store = store.NewLimitedDirectory(cfg.Backup.To, s.disk.BackupSpare)
 		}
 		s.uploader = backup.New(backup.Config{Self: self, Interval: cfg.Backup.Interval, Keep: cfg.Backup.Keep,
-			Store: store.ID(cfg.Backup), Directory: isDirectory,
+			StoreID: store.ID(cfg.Backup), IsDirectory: isDirectory,
 			BytesPerSecond: int64(cfg.Backup.BytesPerSecond), Reports: m.BackupReports, Logger: n.log.Named("backup")}, s.archive, s.live)
 	}
-	s.Restorer, err = restore.New(restore.Config{Self: self, DataDir: cfg.DataDir, Archive: s.archive, Setting: s.setting, Adopter: n.parts.Adopter,
-		Segments: n.segments, Broker: n.broker, Access: restoredAccess{n.parts.Requests, n}, Room: s.room, Whole: m.HasCompleteReplica,
-		Take: n.admitRestored, Gate: n.throttle.Writes, Logger: n.log.Named("restore")})
+	s.Restorer, err = restore.New(restore.Config{Self: self, DataDir: cfg.DataDir, Archive: s.archive, Target: s.restoreTarget, Adopter: n.parts.Adopter,
+		Segments: n.segments, Broker: n.broker, Access: restoredAccess{n.parts.Requests, n}, FreeSpace: s.freeSpace, HasFullReplica: m.HasCompleteReplica,
+		ReserveSpace: n.admitRestored, Gate: n.throttle.Writes, Logger: n.log.Named("restore")})
 	return s, err
 }
 
@@ -94,18 +94,18 @@ func (s *safeguards) announce(a *monitor.Announcement) {
 	}
 }
 
-func (s *safeguards) setting() restore.Setting {
+func (s *safeguards) restoreTarget() restore.Target {
 	now, _ := s.live.Now()
-	return restore.Setting{Folder: s.live.Folder(), Defaults: s.n.topicDefaults(), Now: now, Spool: s.n.spoolLimit(0),
+	return restore.Target{Folder: s.live.Folder(), Defaults: s.n.topicDefaults(), Now: now, SpoolBytes: s.n.spoolLimit(0),
 		Segments: s.n.segmentsReport().Expected(), CopySegments: s.n.othersWriteSegments(),
-		OtherBrokers: len(s.n.brokerNodes()) > 1, CopyRate: int64(s.n.cfg.Recovery.CopyBytesPerSecond)}
+		HasOtherBrokers: len(s.n.brokerNodes()) > 1, CopyRate: int64(s.n.cfg.Recovery.CopyBytesPerSecond)}
 }
 
-func (s *safeguards) room(others bool) restore.Room {
-	least := restore.Room{Bytes: -1}
+func (s *safeguards) freeSpace(excludeSelf bool) restore.FreeSpace {
+	least := restore.FreeSpace{Bytes: -1}
 	for id, d := range s.n.parts.Monitor.Disks() {
-		if spare := d.Spare; spare != nil && (!others || id != s.n.cfg.Node.ID) && (least.Bytes < 0 || *spare < least.Bytes) {
-			least = restore.Room{Node: id, Bytes: *spare}
+		if spare := d.Spare; spare != nil && (!excludeSelf || id != s.n.cfg.Node.ID) && (least.Bytes < 0 || *spare < least.Bytes) {
+			least = restore.FreeSpace{Node: id, Bytes: *spare}
 		}
 	}
 	return least
@@ -121,22 +121,22 @@ func (n *Node) topicDefaults() map[string]string {
 }
 
 // Now takes a backup point on the uploader, the one node that writes the backup.
-func (s *safeguards) Now(ctx context.Context, full bool) (backup.Taken, error) {
+func (s *safeguards) Now(ctx context.Context, full bool) (backup.NowResult, error) {
 	switch id := monitor.Uploader(s.n.parts.Monitor.BackupReports()); id {
 	case 0:
-		return backup.Taken{}, errors.New("no node that is up, with its broker, has backup.to and a backup.interval: see docs/operating/backup.md")
+		return backup.NowResult{}, errors.New("no node that is up, with its broker, has backup.to and a backup.interval: see docs/operating/backup.md")
 	case s.n.cfg.Node.ID:
 		return s.nowHere(ctx, full)
 	default:
-		return peercall.Ask[backup.Taken](ctx, s.n.raft, id, transport.MethodBackupNow, full)
+		return peercall.Ask[backup.NowResult](ctx, s.n.raft, id, transport.MethodBackupNow, full)
 	}
 }
 
-func (s *safeguards) nowHere(ctx context.Context, full bool) (backup.Taken, error) {
+func (s *safeguards) nowHere(ctx context.Context, full bool) (backup.NowResult, error) {
 	if err := s.hasStore(); err != nil {
-		return backup.Taken{}, err
+		return backup.NowResult{}, err
 	}
-	return s.uploader.Now(ctx, full)
+	return s.uploader.BackUpNow(ctx, full)
 }
 
 func (s *safeguards) hasStore() error {
@@ -171,10 +171,12 @@ type restoredAccess struct {
 	n *Node
 }
 
-func (a restoredAccess) Opens(u fsm.EncryptedUser) error { return a.n.access.Opens(u) }
+func (a restoredAccess) CheckDecryptable(u fsm.EncryptedUser) error {
+	return a.n.access.CheckDecryptable(u)
+}
 
-func (a restoredAccess) OnBrokers(ctx context.Context) (aclsync.OnBrokers, error) {
-	return a.n.access.OnBrokers(ctx)
+func (a restoredAccess) ReadDirectRules(ctx context.Context) (aclsync.DirectRules, error) {
+	return a.n.access.ReadDirectRules(ctx)
 }
 
 func (a restoredAccess) ReadCatalog(ctx context.Context, read func(*fsm.Catalog)) error {

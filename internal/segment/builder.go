@@ -26,7 +26,7 @@ const (
 // Limits are the topic configs that decide when a segment is rolled and how it is indexed.
 type Limits struct {
 	Bytes         int64 // segment.bytes
-	Ms            int64 // segment.ms
+	RollMs        int64 // segment.ms
 	IndexBytes    int64 // segment.index.bytes
 	IndexInterval int64 // index.interval.bytes
 	OnlyCompacted bool  // cleanup.policy is compact, without delete
@@ -34,17 +34,17 @@ type Limits struct {
 
 // Extent is the range of offsets and bytes in a segment.
 type Extent struct {
-	Base, End    int64 // its base offset, and the offset after its last batch; equal if it is empty
-	Size, LastAt int64 // its length, and the position of its last batch
+	Base, End          int64 // its base offset, and the offset after its last batch; equal if it is empty
+	Size, LastPosition int64 // its length, and the position of its last batch
 }
 
 // indexState is what a Builder must remember of earlier batches to index and roll a segment.
 type indexState struct {
-	Number         int64 // the number of segments before this one
-	IndexedAt      int64 // the position in the last index entry
-	FirstTimestamp int64 // -1: none
-	MaxTimestamp   int64 // -1: none
-	MaxAt          int64 // the last offset of the first batch with MaxTimestamp
+	EarlierSegments    int64 // the number of segments before this one in the log
+	IndexedPosition    int64 // the position in the last index entry
+	FirstTimestamp     int64 // -1: none
+	MaxTimestamp       int64 // -1: none
+	MaxTimestampOffset int64 // the last offset of the first batch with MaxTimestamp
 }
 
 // Builder receives the batches of a segment, and builds the indexes and the producer snapshot for its .log file. With these files
@@ -67,7 +67,7 @@ func NewBuilder(base int64, limits Limits) *Builder {
 // Next begins the following segment, which inherits the producer state. Do not use b afterwards.
 func (b *Builder) Next(base int64) *Builder {
 	next := NewBuilder(base, b.limits)
-	next.producers, next.state.Number = b.producers, b.state.Number+1
+	next.producers, next.state.EarlierSegments = b.producers, b.state.EarlierSegments+1
 	return next
 }
 
@@ -92,12 +92,12 @@ func (b *Builder) canIndex(header kafkawire.Batch) bool {
 
 func (b *Builder) tooOldFor(header kafkawire.Batch) bool {
 	switch {
-	case b.state.FirstTimestamp < 0 || header.MaxTimestamp()-b.state.FirstTimestamp <= b.limits.Ms:
+	case b.state.FirstTimestamp < 0 || header.MaxTimestamp()-b.state.FirstTimestamp <= b.limits.RollMs:
 		return false
 	case b.limits.OnlyCompacted:
 		return b.Size >= minCompactedBytes
 	}
-	return b.state.Number < maxSmallSegments || b.Size >= minTimeRollBytes
+	return b.state.EarlierSegments < maxSmallSegments || b.Size >= minTimeRollBytes
 }
 
 // Add indexes the segment's next batch. If the batch would break a broker's log recovery, it returns ErrInvalid and changes nothing.
@@ -119,36 +119,36 @@ func (b *Builder) Add(header kafkawire.Batch, body []byte) error {
 
 	last := LastOffset(header)
 	if header.MaxTimestamp() > b.state.MaxTimestamp {
-		b.state.MaxTimestamp, b.state.MaxAt = header.MaxTimestamp(), last
+		b.state.MaxTimestamp, b.state.MaxTimestampOffset = header.MaxTimestamp(), last
 	}
 	if b.state.FirstTimestamp < 0 && !header.MayBeFiller() {
 		b.state.FirstTimestamp = header.MaxTimestamp()
 	}
 
-	if b.Size-b.state.IndexedAt > b.limits.IndexInterval {
+	if b.Size-b.state.IndexedPosition > b.limits.IndexInterval {
 		b.index = binary.BigEndian.AppendUint32(b.index, uint32(last-b.Base))
 		b.index = binary.BigEndian.AppendUint32(b.index, uint32(b.Size))
 		b.timeIndex = b.withMaxTimestamp(b.timeIndex)
-		b.state.IndexedAt = b.Size
+		b.state.IndexedPosition = b.Size
 	}
 
-	b.End, b.LastAt = last+1, b.Size
+	b.End, b.LastPosition = last+1, b.Size
 	b.Size += sizeOf(header)
 	return nil
 }
 
 // withMaxTimestamp returns a time index that ends with the highest timestamp. A broker reads that for retention and lookups.
 func (b *Builder) withMaxTimestamp(timeIndex []byte) []byte {
-	indexed := int64(-1)
+	indexedTimestamp := int64(-1)
 	if len(timeIndex) > 0 {
-		indexed = int64(binary.BigEndian.Uint64(timeIndex[len(timeIndex)-timeIndexEntryLen:]))
+		indexedTimestamp = int64(binary.BigEndian.Uint64(timeIndex[len(timeIndex)-timeIndexEntryLen:]))
 	}
-	if b.state.MaxTimestamp <= indexed {
+	if b.state.MaxTimestamp <= indexedTimestamp {
 		return timeIndex
 	}
 
 	timeIndex = binary.BigEndian.AppendUint64(timeIndex, uint64(b.state.MaxTimestamp))
-	return binary.BigEndian.AppendUint32(timeIndex, uint32(b.state.MaxAt-b.Base))
+	return binary.BigEndian.AppendUint32(timeIndex, uint32(b.state.MaxTimestampOffset-b.Base))
 }
 
 // Recover adds the batches that follow position b.Size in a .log file of the given size. It stops at the first invalid batch.
@@ -170,13 +170,13 @@ func (b *Builder) Recover(file io.ReaderAt, size int64) (err error) {
 
 // Position returns a position in the .log file from which a scan finds the offset.
 func (b *Builder) Position(offset int64) int64 {
-	above := sort.Search(len(b.index)/indexEntryLen, func(i int) bool {
+	firstAbove := sort.Search(len(b.index)/indexEntryLen, func(i int) bool {
 		return b.Base+int64(binary.BigEndian.Uint32(b.index[i*indexEntryLen:])) > offset
 	})
-	if above == 0 {
+	if firstAbove == 0 {
 		return 0
 	}
-	return int64(binary.BigEndian.Uint32(b.index[above*indexEntryLen-4:]))
+	return int64(binary.BigEndian.Uint32(b.index[firstAbove*indexEntryLen-4:]))
 }
 
 // StableOffset returns the last stable offset: the first offset of the oldest open transaction, or End if none is open.

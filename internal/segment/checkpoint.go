@@ -11,8 +11,8 @@ import (
 type checkpointHead struct {
 	Version                    int16
 	Extent                     Extent
-	Marks                      indexState
-	Index, TimeIndex, TxnIndex uint32 // lengths
+	State                      indexState
+	Index, TimeIndex, TxnIndex uint32 // the lengths of the three indexes, in bytes
 }
 
 const checkpointVersion = 1
@@ -21,7 +21,7 @@ var errCheckpoint = fmt.Errorf("%w: a damaged checkpoint", ErrInvalid)
 
 // Checkpoint encodes the Builder's state, so that Resume can continue without reading the batches again.
 func (b *Builder) Checkpoint() []byte {
-	head := appendFields(nil, checkpointHead{Version: checkpointVersion, Extent: b.Extent, Marks: b.state,
+	head := appendFields(nil, checkpointHead{Version: checkpointVersion, Extent: b.Extent, State: b.state,
 		Index: uint32(len(b.index)), TimeIndex: uint32(len(b.timeIndex)), TxnIndex: uint32(len(b.txnIndex))})
 	raw := slices.Concat(head, b.index, b.timeIndex, b.txnIndex, b.producers.snapshot())
 	return binary.BigEndian.AppendUint32(raw, crc32.Checksum(raw, castagnoli))
@@ -45,7 +45,7 @@ func Resume(checkpoint []byte, limits Limits) (*Builder, error) {
 		part, rest = rest[:n:n], rest[n:]
 		return part
 	}
-	b := &Builder{Extent: head.Extent, limits: limits, state: head.Marks}
+	b := &Builder{Extent: head.Extent, limits: limits, state: head.State}
 	b.index = take(head.Index)
 	b.timeIndex = take(head.TimeIndex)
 	b.txnIndex = take(head.TxnIndex)
@@ -57,7 +57,7 @@ func Resume(checkpoint []byte, limits Limits) (*Builder, error) {
 	return b, nil
 }
 
-func (h checkpointHead) valid(following int) bool {
+func (h checkpointHead) valid(remainingBytes int) bool {
 	return h.Version == checkpointVersion && h.Index%indexEntryLen == 0 && h.TimeIndex%timeIndexEntryLen == 0 &&
-		int64(h.Index)+int64(h.TimeIndex)+int64(h.TxnIndex) <= int64(following)
+		int64(h.Index)+int64(h.TimeIndex)+int64(h.TxnIndex) <= int64(remainingBytes)
 }

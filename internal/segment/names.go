@@ -15,7 +15,7 @@ const (
 	TimeIndexSuffix = ".timeindex"
 	TxnIndexSuffix  = ".txnindex"
 	SnapshotSuffix  = ".snapshot"
-	SwapSuffix      = ".swap" // replaces other segments at the broker's next start
+	SwapSuffix      = ".swap" // such a file replaces other segments at the broker's next start
 )
 
 // The files that only the broker writes.
@@ -36,7 +36,7 @@ func Folder(logDir, topic string, partition int32) string {
 	return filepath.Join(logDir, fmt.Sprintf("%s-%d", topic, partition))
 }
 
-// LogDirsAt returns the paths and the log directories directly below them, because broker.log_dirs may name a parent volume.
+// LogDirsAt returns the given paths, and any log directories directly below them, because broker.log_dirs may name a parent volume.
 func LogDirsAt(paths []string) (dirs []string) {
 	isLogDir := func(path string) bool {
 		_, err := os.Lstat(filepath.Join(path, MetaProperties))
@@ -49,10 +49,10 @@ func LogDirsAt(paths []string) (dirs []string) {
 			continue
 		}
 
-		entries, _ := os.ReadDir(path) // the caller reads it too
+		entries, _ := os.ReadDir(path) // the caller reads path too, and gets the same error
 		for _, e := range entries {
-			if below := filepath.Join(path, e.Name()); isLogDir(below) {
-				dirs = append(dirs, below)
+			if subdir := filepath.Join(path, e.Name()); isLogDir(subdir) {
+				dirs = append(dirs, subdir)
 			}
 		}
 	}

@@ -39,12 +39,12 @@ const (
 
 // producers tracks the producer state of a log, as Kafka's ProducerStateManager does on a follower.
 type producers struct {
-	all  map[int64]producer
-	open map[int64]int64 // the first offset of each open transaction, so that an abort need not scan all producers
+	byID     map[int64]producer
+	openTxns map[int64]int64 // the first offset of each open transaction, so that an abort need not scan all producers
 }
 
 func newProducers() producers {
-	return producers{all: make(map[int64]producer), open: make(map[int64]int64)}
+	return producers{byID: make(map[int64]producer), openTxns: make(map[int64]int64)}
 }
 
 // add applies a batch, and returns the transaction that it aborts, if any. After an error the state is unchanged.
@@ -53,7 +53,7 @@ func (ps producers) add(header kafkawire.Batch, body []byte) (*abortedTxn, error
 		return nil, nil
 	}
 
-	p, known := ps.all[header.ProducerID()]
+	p, known := ps.byID[header.ProducerID()]
 	if !known {
 		p = producer{ID: header.ProducerID(), CoordinatorEpoch: -1, TxnFirstOffset: -1}
 	}
@@ -98,16 +98,16 @@ func (ps producers) applyMarker(p producer, header kafkawire.Batch, body []byte)
 }
 
 func (ps producers) set(p producer) {
-	ps.all[p.ID] = p
+	ps.byID[p.ID] = p
 	if p.TxnFirstOffset >= 0 {
-		ps.open[p.ID] = p.TxnFirstOffset
+		ps.openTxns[p.ID] = p.TxnFirstOffset
 	} else {
-		delete(ps.open, p.ID)
+		delete(ps.openTxns, p.ID)
 	}
 }
 
 func (ps producers) stableOffset(end int64) int64 {
-	for _, first := range ps.open {
+	for _, first := range ps.openTxns {
 		end = min(end, first)
 	}
 	return end
@@ -115,12 +115,12 @@ func (ps producers) stableOffset(end int64) int64 {
 
 func (ps producers) snapshot() []byte {
 	raw := make([]byte, snapshotEntriesAt)
-	for _, id := range slices.Sorted(maps.Keys(ps.all)) {
-		raw = appendFields(raw, ps.all[id])
+	for _, id := range slices.Sorted(maps.Keys(ps.byID)) {
+		raw = appendFields(raw, ps.byID[id])
 	}
 
 	binary.BigEndian.PutUint16(raw, snapshotVersion)
-	binary.BigEndian.PutUint32(raw[snapshotCountAt:], uint32(len(ps.all)))
+	binary.BigEndian.PutUint32(raw[snapshotCountAt:], uint32(len(ps.byID)))
 	binary.BigEndian.PutUint32(raw[snapshotCRCAt:], crc32.Checksum(raw[snapshotCountAt:], castagnoli))
 	return raw
 }
@@ -131,8 +131,8 @@ func decodeSnapshot(raw []byte) (producers, error) {
 	}
 
 	count := int64(binary.BigEndian.Uint32(raw[snapshotCountAt:]))
-	whole := int64(len(raw)) == snapshotEntriesAt+count*int64(binary.Size(producer{}))
-	if !whole || binary.BigEndian.Uint32(raw[snapshotCRCAt:]) != crc32.Checksum(raw[snapshotCountAt:], castagnoli) {
+	sizeMatches := int64(len(raw)) == snapshotEntriesAt+count*int64(binary.Size(producer{}))
+	if !sizeMatches || binary.BigEndian.Uint32(raw[snapshotCRCAt:]) != crc32.Checksum(raw[snapshotCountAt:], castagnoli) {
 		return producers{}, fmt.Errorf("%w: a damaged producer snapshot", ErrInvalid)
 	}
 

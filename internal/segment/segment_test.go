@@ -17,7 +17,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-var wide = Limits{Bytes: 1 << 30, Ms: math.MaxInt64, IndexBytes: 1 << 20, IndexInterval: 100}
+var wide = Limits{Bytes: 1 << 30, RollMs: math.MaxInt64, IndexBytes: 1 << 20, IndexInterval: 100}
 
 // batch has two records, and is 75 bytes long.
 func batch(offset, producer int64, sequence int32, ms int64) kafkawire.Batch {
@@ -89,9 +89,9 @@ func TestWhereSegmentsEnd(t *testing.T) {
 		"one more":            {func(*Limits) {}, math.MaxInt32, 100},
 		"segment.bytes":       {func(l *Limits) { l.Bytes = 750 }, 2, 10},
 		"segment.index.bytes": {func(l *Limits) { l.IndexBytes = 36 }, 2, 20},
-		"segment.ms":          {func(l *Limits) { l.Ms = 240 }, 2, 4},
-		"tiny segments":       {func(l *Limits) { l.Ms = 1 }, 2, maxSmallSegments + 1},
-		"compacted":           {func(l *Limits) { l.Ms, l.OnlyCompacted = 1, true }, 2, 1},
+		"segment.ms":          {func(l *Limits) { l.RollMs = 240 }, 2, 4},
+		"tiny segments":       {func(l *Limits) { l.RollMs = 1 }, 2, maxSmallSegments + 1},
+		"compacted":           {func(l *Limits) { l.RollMs, l.OnlyCompacted = 1, true }, 2, 1},
 	} {
 		limits := wide
 		c.change(&limits)

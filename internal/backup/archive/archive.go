@@ -1,5 +1,5 @@
-// Package archive reads a backup without a cluster. It lists the generations (a full backup and its increments) and their restore
-// points, and reads the metadata and the batches of a point.
+// Package archive reads a backup without a cluster. It lists the restore points ("points"), each of which is one object of the store,
+// and reads their metadata and batches. A generation is a full copy of the cluster's records, and the points that follow that copy.
 //
 // Each point names its parent, so points form chains, and two concurrent uploaders create two branches. The newest point is
 // chosen automatically only if it is consistent with the last point of every other branch. It must not have a lower recovery
@@ -66,23 +66,23 @@ type Point struct {
 
 // Listing is the store's objects, grouped by generation.
 type Listing struct {
-	Generations []*Generation // by cluster, the oldest first
-	Foreign     []string      // a sample of the objects that are not named like points
-	// Unfinished are objects whose parent's upload never finished. No restore needs them.
-	Unfinished []Point
+	Generations    []*Generation // by cluster, the oldest first
+	UnknownObjects []string      // a sample of the objects that are not named like points
+	// FailedUploads are the objects that follow an upload which never finished. No restore needs them.
+	FailedUploads []Point
 }
 
 const (
-	maxForeign = 20
+	maxUnknownObjects = 20
 	// listIdleTimeout limits the wait for the next name of a listing. The listing as a whole has no time limit.
 	listIdleTimeout = 5 * time.Minute
 )
 
 var errListTimeout = errors.New("the store does not respond")
 
-// List lists the folder of a cluster, or the whole store for "".
-func (a *Archive) List(ctx context.Context, cluster string) (*Listing, error) {
-	l, err := a.list(ctx, cluster)
+// List lists the folder of a cluster or a generation, or the whole store for "".
+func (a *Archive) List(ctx context.Context, folder string) (*Listing, error) {
+	l, err := a.list(ctx, folder)
 	for i := 0; err == nil && i < len(l.Generations); i++ {
 		// A listing is not atomic: it may show an object that was written meanwhile, and miss its parent.
 		if g := l.Generations[i]; g.hasGap() {
@@ -92,7 +92,7 @@ func (a *Archive) List(ctx context.Context, cluster string) (*Listing, error) {
 	for i := 0; err == nil && i < len(l.Generations); i++ {
 		g := l.Generations[i]
 		if g.hasGap() {
-			l.Unfinished = append(l.Unfinished, g.dropUnfinished()...)
+			l.FailedUploads = append(l.FailedUploads, g.dropUnfinished()...)
 			err = a.addMissing(ctx, g)
 		}
 		g.link()
@@ -106,7 +106,7 @@ func (a *Archive) List(ctx context.Context, cluster string) (*Listing, error) {
 }
 
 // markWrongClocks detects that the cluster's clock was set back, so that a generation's last point is much older than its earlier
-// points. It then sets untilMs on the preceding generations, whose points are dated in the future and would otherwise seem newest.
+// points. It then sets validUntilMs on the preceding generations, whose points are dated in the future and would otherwise seem newest.
 func (l *Listing) markWrongClocks() {
 	for i, g := range l.Generations {
 		last := g.Points[len(g.Points)-1].TimeMs
@@ -114,8 +114,8 @@ func (l *Listing) markWrongClocks() {
 			continue
 		}
 		for _, earlier := range l.Generations[:i] {
-			if earlier.Cluster == g.Cluster {
-				earlier.untilMs = min(cmp.Or(earlier.untilMs, last), last)
+			if earlier.ClusterFolder == g.ClusterFolder {
+				earlier.validUntilMs = min(cmp.Or(earlier.validUntilMs, last), last)
 			}
 		}
 	}
@@ -134,18 +134,18 @@ func (a *Archive) listAgain(ctx context.Context, g *Generation) error {
 	return nil
 }
 
-func (a *Archive) list(ctx context.Context, cluster string) (*Listing, error) {
+func (a *Archive) list(ctx context.Context, folder string) (*Listing, error) {
 	l, found := new(Listing), make(map[format.Generation]*Generation)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	idle := time.AfterFunc(listIdleTimeout, func() { cancel(errListTimeout) })
 	defer idle.Stop()
-	err := a.Store.List(ctx, cluster, func(text string, size int64) {
+	err := a.Store.List(ctx, folder, func(text string, size int64) {
 		idle.Reset(listIdleTimeout)
 		name, ok := format.ParseName(text)
 		if !ok {
-			if len(l.Foreign) < maxForeign {
-				l.Foreign = append(l.Foreign, text)
+			if len(l.UnknownObjects) < maxUnknownObjects {
+				l.UnknownObjects = append(l.UnknownObjects, text)
 			}
 			return
 		}
@@ -161,7 +161,8 @@ func (a *Archive) list(ctx context.Context, cluster string) (*Listing, error) {
 		return nil, fmt.Errorf("list the backup: %w", err)
 	}
 	l.Generations = slices.SortedFunc(maps.Values(found), func(a, b *Generation) int {
-		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Number, b.Number), cmp.Compare(a.BeganMs, b.BeganMs), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(a.ClusterFolder, b.ClusterFolder), cmp.Compare(a.Number, b.Number),
+			cmp.Compare(a.BeganMs, b.BeganMs), cmp.Compare(a.ID, b.ID))
 	})
 	for _, g := range l.Generations {
 		g.sort()
@@ -169,23 +170,23 @@ func (a *Archive) list(ctx context.Context, cluster string) (*Listing, error) {
 	return l, nil
 }
 
-// Clusters returns the folders of the clusters.
-func (l *Listing) Clusters() (all []string) {
+// ClusterFolders returns the folders that have a generation.
+func (l *Listing) ClusterFolders() (all []string) {
 	for _, g := range l.Generations {
-		all = append(all, g.Cluster)
+		all = append(all, g.ClusterFolder)
 	}
 	return slices.Compact(all)
 }
 
-// Of returns the generations of one cluster. It selects the cluster by named (a folder or cluster id) if that is set, and
-// otherwise by the folder own. If the store has no such folder, it must hold exactly one cluster.
-func (l *Listing) Of(named, own string) ([]*Generation, error) {
-	all := l.Clusters()
+// GenerationsOf returns the generations of one cluster, given by its folder or its cluster id. If cluster is "", it takes
+// defaultFolder, or the store's only folder if defaultFolder is not in the store.
+func (l *Listing) GenerationsOf(cluster, defaultFolder string) ([]*Generation, error) {
+	all := l.ClusterFolders()
 	matches := slices.DeleteFunc(slices.Clone(all), func(folder string) bool {
-		if named == "" {
-			return folder != own && slices.Contains(all, own)
+		if cluster == "" {
+			return folder != defaultFolder && slices.Contains(all, defaultFolder)
 		}
-		return folder != named && format.ClusterID(folder) != named
+		return folder != cluster && format.ClusterID(folder) != cluster
 	})
 	switch {
 	case len(all) == 0:
@@ -193,7 +194,7 @@ func (l *Listing) Of(named, own string) ([]*Generation, error) {
 	case len(matches) != 1:
 		return nil, fmt.Errorf("the store has the backups of %s: choose one with --cluster; lockstep backup list shows their times", strings.Join(all, ", "))
 	}
-	return slices.DeleteFunc(slices.Clone(l.Generations), func(g *Generation) bool { return g.Cluster != matches[0] }), nil
+	return slices.DeleteFunc(slices.Clone(l.Generations), func(g *Generation) bool { return g.ClusterFolder != matches[0] }), nil
 }
 
 func (l *Listing) Find(name string) (*Generation, Point, error) {
@@ -211,13 +212,13 @@ func (a *Archive) addMissing(ctx context.Context, g *Generation) error {
 	ctx, cancel := context.WithTimeout(ctx, listIdleTimeout)
 	defer cancel()
 	added := make(map[uint64]bool)
-	for o, err := range a.Objects(ctx, g.orphans()) {
+	for o, err := range a.Headers(ctx, g.orphans()) {
 		if err != nil && !IsPermanent(err) {
 			return err
 		} else if err != nil {
 			continue
 		}
-		if parent := o.Parent(store.ErrNotFound); parent != nil && !added[parent.Name.ID] {
+		if parent := o.RecoverParent(store.ErrNotFound); parent != nil && !added[parent.Name.ID] {
 			added[parent.Name.ID], g.Points = true, append(g.Points, Point{Name: parent.Name, Missing: true})
 		}
 	}

@@ -17,7 +17,7 @@ import (
 //
 //   - A partition is FullyStored if all its records up to the log end offset are stored.
 //   - A point is Complete if all its partitions are FullyStored.
-//   - A point IsSnapshot if its header has all metadata instead of a delta. This says nothing about its records.
+//   - A point is a snapshot if its header has all metadata instead of a delta. This says nothing about its records.
 
 const (
 	// stateReadTime is how long an uploader may take to read the cluster's state. If two points are closer in time than this, the
@@ -45,20 +45,20 @@ func onBranch(generations []*Generation, branch string) ([]*Generation, error) {
 			continue
 		}
 		chain, _ := g.chain(g.Points[i], func(string) bool { return true }) // every gap is accepted
-		line, other, only := make(map[int64]uint64), make(map[uint64]bool), &Generation{Generation: g.Generation}
+		idByNumber, offBranch, branchOnly := make(map[int64]uint64), make(map[uint64]bool), &Generation{Generation: g.Generation}
 		for _, p := range chain {
-			line[p.Number] = p.ID
+			idByNumber[p.Number] = p.ID
 		}
 		for _, p := range g.Points {
-			if own, known := line[p.Number]; other[p.Parent] || known && own != p.ID {
-				other[p.ID] = true
+			if branchID, known := idByNumber[p.Number]; offBranch[p.ParentID] || known && branchID != p.ID {
+				offBranch[p.ID] = true
 			} else {
-				only.Points = append(only.Points, p)
+				branchOnly.Points = append(branchOnly.Points, p)
 			}
 		}
-		return []*Generation{only}, nil
+		return []*Generation{branchOnly}, nil
 	}
-	return nil, fmt.Errorf("the backup of %s has no branch %.100q: lockstep backup list shows them", generations[0].Cluster, branch)
+	return nil, fmt.Errorf("the backup of %s has no branch %.100q: lockstep backup list shows them", generations[0].ClusterFolder, branch)
 }
 
 func tipsOf(generations []*Generation, at time.Time, complete bool) (tips []tip) {
@@ -70,7 +70,7 @@ func tipsOf(generations []*Generation, at time.Time, complete bool) (tips []tip)
 	return tips
 }
 
-// latest returns the newest tip. On a tie a complete one wins: during a full backup, two generations get points of the same time.
+// latest returns the newest tip. On a tie a complete one wins: during a full copy, two generations get points of the same time.
 func latest(generations []*Generation, at time.Time, complete bool) (last tip, found bool) {
 	for _, t := range tipsOf(generations, at, complete) {
 		if !found || t.TimeMs > last.TimeMs || t.TimeMs == last.TimeMs && t.Complete {
@@ -82,13 +82,13 @@ func latest(generations []*Generation, at time.Time, complete bool) (last tip, f
 
 // DivergedError is returned if a folder has two conflicting histories, so that the operator must choose one.
 type DivergedError struct {
-	Why         string
+	Reason      string
 	Last, Other format.Name
 }
 
 func (e *DivergedError) Error() string {
 	return fmt.Sprintf("the backup of %s has two histories, because %s: pass --branch %s for the one that ends at %s (generation %d), "+
-		"--branch %s for the one that ends at %s (generation %d), or --at for a time before they diverged", e.Last.Generation.Cluster, e.Why,
+		"--branch %s for the one that ends at %s (generation %d), or --at for a time before they diverged", e.Last.Generation.ClusterFolder, e.Reason,
 		Branch(e.Last), FormatTime(e.Last.Time()), e.Last.Generation.Number, Branch(e.Other), FormatTime(e.Other.Time()), e.Other.Generation.Number)
 }
 
@@ -116,10 +116,10 @@ func (a *Archive) checkSingleHistory(ctx context.Context, generations []*Generat
 			last = tipState{t, state}
 			continue
 		}
-		if why := diverges(last.tip, t, last.state, state); why != "" {
+		if why := whyDiverged(last.tip, t, last.state, state); why != "" {
 			return "", &DivergedError{why, last.Name, t.Name}
 		}
-		if state.Cluster.Recovery < last.state.Cluster.Recovery && warning == "" {
+		if state.Cluster.RecoveryNumber < last.state.Cluster.RecoveryNumber && warning == "" {
 			warning = fmt.Sprintf("this point follows a lockstep recover: if that was a drill on a copy, pass --branch %s for the point of %s",
 				Branch(t.Name), FormatTime(t.Time()))
 		}
@@ -136,19 +136,19 @@ func (a *Archive) stateAt(ctx context.Context, t tip) (*format.State, error) {
 	return a.State(ctx, chain)
 }
 
-// diverges returns why the later point (with state now) cannot descend from the earlier one (with state was), or "" if it can.
-func diverges(later, earlier tip, now, was *format.State) string {
+// whyDiverged returns why the later point (with state now) cannot descend from the earlier one (with state was), or "" if it can.
+func whyDiverged(later, earlier tip, now, was *format.State) string {
 	const recovered = "a copy of the cluster was recovered while the cluster kept running"
 	switch earlierEnd, _ := earlier.generation.Newest(time.Time{}, false); {
-	case now.Cluster.Recovery < was.Cluster.Recovery,
-		now.Cluster.Recovery > was.Cluster.Recovery && earlierEnd.TimeMs > later.generation.BeganMs:
+	case now.Cluster.RecoveryNumber < was.Cluster.RecoveryNumber,
+		now.Cluster.RecoveryNumber > was.Cluster.RecoveryNumber && earlierEnd.TimeMs > later.generation.BeganMs:
 		return recovered
-	case now.Cluster.Recovery > was.Cluster.Recovery:
+	case now.Cluster.RecoveryNumber > was.Cluster.RecoveryNumber:
 		return ""
 	case interleaved(later, earlier):
 		return "two clusters have written it at the same time"
 	}
-	apart := later.Time().Sub(earlier.Time()) > stateReadTime
+	farApart := later.Time().Sub(earlier.Time()) > stateReadTime
 	for id, t := range was.Topics {
 		if other, known := now.Topics[id]; known && other.Name != t.Name {
 			return "they have different topics"
@@ -156,13 +156,13 @@ func diverges(later, earlier tip, now, was *format.State) string {
 	}
 	for at, old := range was.Partitions {
 		switch part := now.Partitions[at]; {
-		case part.Hashed && old.Hashed && part.Stored == old.Stored && part.Hash != old.Hash:
+		case part.HasHash && old.HasHash && part.StoredEnd == old.StoredEnd && part.Hash != old.Hash:
 			return "they have different records in topic " + was.Topics[at.Topic].Name
-		case apart && part.FullyStored && part.End < old.Stored:
+		case farApart && part.FullyStored && part.End < old.StoredEnd:
 			return "the one that ends earlier has more records in topic " + was.Topics[at.Topic].Name
 		}
 	}
-	if apart && now.Cluster.Version < was.Cluster.Version {
+	if farApart && now.Cluster.CatalogVersion < was.Cluster.CatalogVersion {
 		return "the one that ends earlier has newer topic metadata"
 	}
 	return ""
@@ -177,20 +177,20 @@ func interleaved(a, b tip) bool {
 	for len(chains[0]) > 0 && len(chains[1]) > 0 && chains[0][0].ID == chains[1][0].ID {
 		chains[0], chains[1] = chains[0][1:], chains[1][1:]
 	}
-	type mark struct {
+	type completePoint struct {
 		ms   int64
 		side int
 	}
-	var marks []mark
+	var points []completePoint
 	for side, chain := range chains {
 		for _, p := range chain {
 			if p.Complete {
-				marks = append(marks, mark{p.TimeMs, side})
+				points = append(points, completePoint{p.TimeMs, side})
 			}
 		}
 	}
-	slices.SortStableFunc(marks, func(x, y mark) int { return cmp.Compare(x.ms, y.ms) })
+	slices.SortStableFunc(points, func(x, y completePoint) int { return cmp.Compare(x.ms, y.ms) })
 	// Ignore the first and last alternations, which can be caused by a node that goes down and comes back.
-	turns := slices.CompactFunc(marks, func(x, y mark) bool { return x.side == y.side })
+	turns := slices.CompactFunc(points, func(x, y completePoint) bool { return x.side == y.side })
 	return len(turns) > 4 && turns[len(turns)-2].ms-turns[2].ms > maxUploaderOverlap.Milliseconds()
 }

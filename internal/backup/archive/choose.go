@@ -12,13 +12,13 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// Wanted selects a restore point. Its fields come from the flags of lockstep restore.
-type Wanted struct {
-	Topic   string    // empty: all
-	At      time.Time // zero: the last
-	Cluster string    // see Listing.Of
-	Own     string    // this cluster's folder; see Listing.Of
-	Branch  string
+// Selector selects a restore point. Its fields come from the flags of lockstep restore.
+type Selector struct {
+	Topic         string    // empty: all
+	At            time.Time // zero: the newest point
+	Cluster       string    // a folder or cluster id
+	DefaultFolder string    // applies if Cluster is empty; see Listing.GenerationsOf
+	Branch        string
 	// Incomplete takes the newest point even if some topics are not fully stored in it.
 	Incomplete bool
 	AcceptGaps bool
@@ -26,10 +26,10 @@ type Wanted struct {
 
 // Choice is the restore point that Choose has selected.
 type Choice struct {
-	Chain []Point // the objects to read, ending with the chosen point
-	State *format.State
-	Topic uint64 // the id of Wanted.Topic
-	Gaps  []Gap  // for Generation.ChainWith
+	Chain   []Point // the objects to read, ending with the chosen point
+	State   *format.State
+	TopicID uint64 // the id of Selector.Topic
+	Gaps    []Gap  // the unreadable objects to skip; see Generation.ChainWith
 	// Warnings describe data that is lost with unreadable objects (gaps), and newer points that were skipped.
 	Warnings []string
 
@@ -39,18 +39,18 @@ type Choice struct {
 const damageAdvice = "--accept-gaps restores what is left and names what is not; lockstep backup verify says which points are intact, and --at or --branch takes one"
 
 // Choose finds the point to restore. If it skips newer points or finds lost data, it always returns a warning or an error.
-func (a *Archive) Choose(ctx context.Context, w Wanted) (*Choice, error) {
+func (a *Archive) Choose(ctx context.Context, w Selector) (*Choice, error) {
 	l, err := a.List(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	generations, err := l.Of(w.Cluster, w.Own)
+	generations, err := l.GenerationsOf(w.Cluster, w.DefaultFolder)
 	if err != nil {
 		return nil, a.explainEmpty(ctx, err)
 	}
 	c, err := a.chooseAmong(ctx, generations, w)
-	if all := l.Clusters(); err != nil && len(all) > 1 {
-		return nil, fmt.Errorf("in the backup of %s, %w; --cluster chooses among %s", generations[0].Cluster, err, strings.Join(all, ", "))
+	if all := l.ClusterFolders(); err != nil && len(all) > 1 {
+		return nil, fmt.Errorf("in the backup of %s, %w; --cluster chooses among %s", generations[0].ClusterFolder, err, strings.Join(all, ", "))
 	} else if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (a *Archive) Choose(ctx context.Context, w Wanted) (*Choice, error) {
 	return c, nil
 }
 
-func (a *Archive) chooseAmong(ctx context.Context, generations []*Generation, w Wanted) (c *Choice, err error) {
+func (a *Archive) chooseAmong(ctx context.Context, generations []*Generation, w Selector) (c *Choice, err error) {
 	if w.Branch != "" {
 		if generations, err = onBranch(generations, w.Branch); err != nil {
 			return nil, err
@@ -77,7 +77,7 @@ func (a *Archive) chooseAmong(ctx context.Context, generations []*Generation, w 
 }
 
 // chooseForTopic selects the last point from which a topic can be restored.
-func (a *Archive) chooseForTopic(ctx context.Context, c *Choice, generations []*Generation, w Wanted) error {
+func (a *Archive) chooseForTopic(ctx context.Context, c *Choice, generations []*Generation, w Selector) error {
 	h, err := a.History(ctx, generations, w.Topic, w.At, w.AcceptGaps)
 	if err != nil {
 		return err
@@ -88,10 +88,10 @@ func (a *Archive) chooseForTopic(ctx context.Context, c *Choice, generations []*
 		return fmt.Errorf("%w; %s", h.damage, damageAdvice)
 	case len(incarnations) == 0 && len(h.Incarnations) > 0:
 		return fmt.Errorf("no point%s has all partitions of topic %q: lockstep backup list --topic shows its points",
-			describeLimit(w.At), w.Topic)
+			describeTimeLimit(w.At), w.Topic)
 	case len(incarnations) == 0:
-		return fmt.Errorf("no point%s has a topic %q; %s", describeLimit(w.At), w.Topic, describeExtent(generations))
-	case len(h.Incarnations) > 1 && w.At.IsZero(): // a client may have recreated the topic empty after its deletion
+		return fmt.Errorf("no point%s has a topic %q; %s", describeTimeLimit(w.At), w.Topic, describeExtent(generations))
+	case len(h.Incarnations) > 1 && w.At.IsZero(): // the newest may be an empty topic that a client recreated, so do not guess
 		var all []string
 		for _, l := range incarnations {
 			all = append(all, fmt.Sprintf("--at %s for the one since %s", FormatTime(l.Last), FormatTime(l.First)))
@@ -102,22 +102,22 @@ func (a *Archive) chooseForTopic(ctx context.Context, c *Choice, generations []*
 	if h.damagedAt.After(l.Last) {
 		return fmt.Errorf("%w; pass --at %s for the last point before it, or --accept-gaps for what is left of later ones", h.damage, FormatTime(l.Last))
 	}
-	if newest := h.Incarnations[len(h.Incarnations)-1]; newest.existsTo.After(l.Last) {
+	if newest := h.Incarnations[len(h.Incarnations)-1]; newest.lastSeenAt.After(l.Last) {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("newer points, up to %s, are skipped, because they are missing "+
-			"part of topic %s", FormatTime(newest.existsTo), w.Topic))
+			"part of topic %s", FormatTime(newest.lastSeenAt), w.Topic))
 	}
-	c.Topic = l.Topic
-	return a.setPoint(ctx, c, l.last, w, h.usedHeaderCopy)
+	c.TopicID = l.Topic
+	return a.setPoint(ctx, c, l.lastPoint, w, h.usedHeaderCopy)
 }
 
 // chooseForAll selects the newest complete point. With w.Incomplete, it selects a later incomplete point if that has newer data.
-func (a *Archive) chooseForAll(ctx context.Context, c *Choice, generations []*Generation, w Wanted) error {
+func (a *Archive) chooseForAll(ctx context.Context, c *Choice, generations []*Generation, w Selector) error {
 	t, found := latest(generations, w.At, true)
 	newer, _ := latest(generations, w.At, false)
 	if newer.generation != nil && (!found || newer.TimeMs > t.TimeMs) {
 		state, _ := a.stateAt(ctx, newer) // if unreadable, assume that it has newer data
 		switch {
-		case found && state != nil && a.sameContents(ctx, t, state): // a full backup of an idle cluster is in progress
+		case found && state != nil && a.sameContents(ctx, t, state): // a full copy of an idle cluster is in progress
 		case w.Incomplete:
 			t, found = newer, true
 		case found:
@@ -126,7 +126,7 @@ func (a *Archive) chooseForAll(ctx context.Context, c *Choice, generations []*Ge
 		}
 	}
 	if !found {
-		return fmt.Errorf("there is no complete point%s; %s", describeLimit(w.At), describeExtent(generations))
+		return fmt.Errorf("there is no complete point%s; %s", describeTimeLimit(w.At), describeExtent(generations))
 	}
 	return a.setPoint(ctx, c, t, w, true)
 }
@@ -137,8 +137,8 @@ func (a *Archive) sameContents(ctx context.Context, t tip, later *format.State) 
 	if err != nil || !maps.EqualFunc(was.Partitions, later.Partitions, func(a, b format.Partition) bool { return a.End == b.End }) {
 		return false
 	}
-	was.Partitions, was.Skipped = later.Partitions, later.Skipped
-	changes := later.Since(was)
+	was.Partitions, was.UncommittedTxns = later.Partitions, later.UncommittedTxns
+	changes := later.ChangesSince(was)
 	return changes.IsEmpty()
 }
 
@@ -156,8 +156,8 @@ func describeIncomplete(s *format.State) string {
 }
 
 // setPoint fills in c for point t. It searches for gaps if mayHaveGaps is set, or if the operator accepts gaps.
-func (a *Archive) setPoint(ctx context.Context, c *Choice, t tip, w Wanted, mayHaveGaps bool) (err error) {
-	s := &gapFinder{a: a, topic: c.Topic, readBatches: w.AcceptGaps}
+func (a *Archive) setPoint(ctx context.Context, c *Choice, t tip, w Selector, mayHaveGaps bool) (err error) {
+	s := &gapFinder{a: a, topic: c.TopicID, readBatches: w.AcceptGaps}
 	if mayHaveGaps || w.AcceptGaps {
 		if err := s.run(ctx, t); IsPermanent(err) {
 			return fmt.Errorf("%w; lockstep backup verify says which points are intact, and --at or --branch takes one", err)
@@ -171,20 +171,20 @@ func (a *Archive) setPoint(ctx context.Context, c *Choice, t tip, w Wanted, mayH
 	if c.State, err = a.State(ctx, c.Chain); err != nil {
 		return err
 	}
-	var named []string
+	var losses []string
 	c.Gaps = s.relevantGaps(c.State)
 	for _, g := range c.Gaps {
 		if g.LosesData() {
-			named = append(named, g.String())
+			losses = append(losses, g.String())
 		}
 	}
 	switch {
-	case len(named) > 0 && len(c.State.Topics) == 0:
-		return fmt.Errorf("%s, and the readable objects contain no topic", joinFirst(named, "; "))
-	case len(named) > 0 && !w.AcceptGaps:
-		return &GapError{joinFirst(named, "; ")}
+	case len(losses) > 0 && len(c.State.Topics) == 0:
+		return fmt.Errorf("%s, and the readable objects contain no topic", joinFirst(losses, "; "))
+	case len(losses) > 0 && !w.AcceptGaps:
+		return &GapError{joinFirst(losses, "; ")}
 	}
-	c.Warnings = append(c.Warnings, named...)
+	c.Warnings = append(c.Warnings, losses...)
 	c.Chain, err = t.generation.ChainWith(t.Point, c.Gaps)
 	return err
 }
@@ -198,13 +198,13 @@ func (e *GapError) Error() string { return e.gaps + "; " + damageAdvice }
 func (e *GapError) Is(target error) bool { return errors.Is(target, format.ErrDamaged) }
 
 // warnOfNewerPoints adds a warning about newer points that the operator's flags have excluded.
-func (c *Choice) warnOfNewerPoints(l *Listing, w Wanted) {
+func (c *Choice) warnOfNewerPoints(l *Listing, w Selector) {
 	chosen := c.Chain[len(c.Chain)-1]
-	for _, folder := range l.Clusters() {
-		generations, _ := l.Of(folder, "") // cannot fail: the folder is from this listing
+	for _, folder := range l.ClusterFolders() {
+		generations, _ := l.GenerationsOf(folder, "") // cannot fail: the folder is from this listing
 		switch t, _ := latest(generations, time.Time{}, false); {
-		case t.TimeMs <= chosen.TimeMs || format.ClusterID(folder) != format.ClusterID(chosen.Generation.Cluster):
-		case folder != chosen.Generation.Cluster:
+		case t.TimeMs <= chosen.TimeMs || format.ClusterID(folder) != format.ClusterID(chosen.Generation.ClusterFolder):
+		case folder != chosen.Generation.ClusterFolder:
 			c.Warnings = append(c.Warnings, fmt.Sprintf("the backup of %s has newer points, up to %s: --cluster takes it",
 				folder, FormatTime(t.Time())))
 		case w.Branch != "" || !w.At.IsZero() && t.Time().After(w.At):
@@ -213,7 +213,7 @@ func (c *Choice) warnOfNewerPoints(l *Listing, w Wanted) {
 	}
 }
 
-func describeLimit(at time.Time) string {
+func describeTimeLimit(at time.Time) string {
 	if at.IsZero() {
 		return ""
 	}

@@ -30,7 +30,7 @@ var internalTopic = regexp.MustCompile(`^_|-(changelog|repartition)$|connect.*[-
 type lifetime struct {
 	name            string
 	firstMs, lastMs int64
-	end             int64 // the sum of its partitions' end offsets
+	offsets         int64 // the sum of its partitions' end offsets
 	internal        bool
 	deleted         bool // the topic is not in the chosen point
 }
@@ -42,7 +42,7 @@ type deletion struct {
 	beforeMs int64    // the time of the last point before the deletion began
 	names    []string // the topics that are in that point, but not in the chosen one
 	offsets  int64    // the sum of these topics' log end offsets
-	mass     bool     // they are over half of that point's topics, not counting internal ones
+	isMass   bool     // these topics are over half of that point's topics, not counting internal ones
 }
 
 func (d deletion) weight() int64 { return d.offsets + int64(len(d.names)) }
@@ -53,9 +53,9 @@ func (d deletion) String() string {
 
 // CheckDeletions adds a warning that lists the topics deleted shortly before the chosen point. If most topics were deleted and
 // the operator has not passed --at, it returns an error instead, because only the operator knows whether that was a mistake.
-func (a *Archive) CheckDeletions(ctx context.Context, c *Choice, w Wanted) error {
+func (a *Archive) CheckDeletions(ctx context.Context, c *Choice, w Selector) error {
 	chosen := c.Chain[len(c.Chain)-1]
-	s := &topicScan{a: a, incomplete: w.Incomplete, topics: make(map[uint64]*lifetime), seen: make(map[uint64]bool)}
+	s := &topicScan{a: a, includeIncomplete: w.Incomplete, topics: make(map[uint64]*lifetime), seen: make(map[uint64]bool)}
 	if hasRecords(c.State) {
 		s.sinceMs = chosen.TimeMs - deletionWindow.Milliseconds()
 	}
@@ -71,7 +71,7 @@ func (a *Archive) CheckDeletions(ctx context.Context, c *Choice, w Wanted) error
 	mass := false
 	for _, d := range s.deletions() {
 		lines = append(lines, d.String())
-		mass = mass || d.mass
+		mass = mass || d.isMass
 	}
 
 	switch {
@@ -87,14 +87,14 @@ func (a *Archive) CheckDeletions(ctx context.Context, c *Choice, w Wanted) error
 // hasRecords reports whether a topic that is not internal was ever written to.
 func hasRecords(s *format.State) bool {
 	for id, t := range s.Topics {
-		if endOf(s, id) > 0 && !internalTopic.MatchString(t.Name) {
+		if sumOfEndOffsets(s, id) > 0 && !internalTopic.MatchString(t.Name) {
 			return true
 		}
 	}
 	return false
 }
 
-func endOf(s *format.State, topic uint64) (sum int64) {
+func sumOfEndOffsets(s *format.State, topic uint64) (sum int64) {
 	for n := range s.Topics[topic].Partitions {
 		sum += s.Partitions[format.TP{Topic: topic, Partition: n}].End
 	}
@@ -103,9 +103,9 @@ func endOf(s *format.State, topic uint64) (sum int64) {
 
 // topicScan reads the lifetimes of topics from the headers of points.
 type topicScan struct {
-	a          *Archive
-	sinceMs    int64
-	incomplete bool // whether to include incomplete points
+	a                 *Archive
+	sinceMs           int64
+	includeIncomplete bool // incomplete points count too
 
 	topics map[uint64]*lifetime
 	times  []int64         // the times of the included points
@@ -115,32 +115,32 @@ type topicScan struct {
 // scanBranch reads the recent points up to t, except those that were already read as part of another branch.
 func (s *topicScan) scanBranch(ctx context.Context, t tip) error {
 	chain, _ := t.generation.chain(t.Point, func(string) bool { return true }) // every gap is accepted
-	fresh := slices.IndexFunc(chain, func(p Point) bool { return p.TimeMs >= s.sinceMs && !s.seen[p.ID] })
-	if fresh < 0 {
+	firstUnseen := slices.IndexFunc(chain, func(p Point) bool { return p.TimeMs >= s.sinceMs && !s.seen[p.ID] })
+	if firstUnseen < 0 {
 		return nil
 	}
 
 	state := new(format.State)
-	var unchanged []int64 // the times of the consecutive points that have the same topics as state
-	for o, err := range s.a.Objects(ctx, chain[lastSnapshot(chain[:fresh+1]):]) {
+	var times []int64 // the times of the consecutive points that have the same topics as state
+	for o, err := range s.a.Headers(ctx, chain[lastSnapshot(chain[:firstUnseen+1]):]) {
 		if IsPermanent(err) { // a restore that needs this object reports it
 			continue
 		} else if err != nil {
 			return err
 		}
 
-		if o.Name.IsSnapshot() || len(o.Topics.Set)+len(o.Topics.Gone) > 0 {
-			s.add(state, unchanged)
-			unchanged = nil
+		if o.Name.IsSnapshot() || len(o.Topics.Set)+len(o.Topics.Deleted) > 0 {
+			s.add(state, times)
+			times = nil
 		}
 		state.Apply(o)
 		s.seen[o.Name.ID] = true
-		if o.Name.Complete || s.incomplete {
-			unchanged = append(unchanged, o.Name.TimeMs)
+		if o.Name.Complete || s.includeIncomplete {
+			times = append(times, o.Name.TimeMs)
 		}
 	}
 
-	s.add(state, unchanged)
+	s.add(state, times)
 	return nil
 }
 
@@ -159,7 +159,7 @@ func (s *topicScan) add(state *format.State, times []int64) {
 		}
 		l.firstMs = min(l.firstMs, times[0])
 		l.lastMs = max(l.lastMs, times[len(times)-1])
-		l.end = max(l.end, endOf(state, id))
+		l.offsets = max(l.offsets, sumOfEndOffsets(state, id))
 	}
 }
 
@@ -168,13 +168,13 @@ func (s *topicScan) add(state *format.State, times []int64) {
 func (s *topicScan) markDeleted(chosen *format.State) {
 	ends := make(map[string]int64, len(chosen.Topics))
 	for id, t := range chosen.Topics {
-		ends[t.Name] = endOf(chosen, id)
+		ends[t.Name] = sumOfEndOffsets(chosen, id)
 	}
 
 	for id, l := range s.topics {
 		_, exists := chosen.Topics[id]
-		end, named := ends[l.name]
-		restored := named && end >= l.end
+		end, nameExists := ends[l.name]
+		restored := nameExists && end >= l.offsets
 		l.deleted = !exists && !restored
 	}
 }
@@ -182,21 +182,21 @@ func (s *topicScan) markDeleted(chosen *format.State) {
 // deletions returns the deletions, largest first. A deletion is extended backwards only while an earlier point has more of the
 // missing data, so that applications which create and delete topics all day do not extend it indefinitely.
 func (s *topicScan) deletions() (all []deletion) {
-	lasts := make(map[int64]bool)
+	lastSeenTimes := make(map[int64]bool)
 	for _, l := range s.topics {
 		if l.deleted && l.lastMs >= s.sinceMs {
-			lasts[l.lastMs] = true
+			lastSeenTimes[l.lastMs] = true
 		}
 	}
 	slices.Sort(s.times)
 
-	for _, ms := range slices.Backward(slices.Sorted(maps.Keys(lasts))) {
+	for _, ms := range slices.Backward(slices.Sorted(maps.Keys(lastSeenTimes))) {
 		d := s.deletionAfter(ms)
 		switch n := len(all) - 1; {
 		case n < 0 || s.nextPointTime(all[n].beforeMs)-s.nextPointTime(ms) > maxDeletionPause.Milliseconds():
 			all = append(all, d)
 		case d.weight() > all[n].weight():
-			d.mass = d.mass || all[n].mass
+			d.isMass = d.isMass || all[n].isMass
 			all[n] = d
 		}
 	}
@@ -207,18 +207,18 @@ func (s *topicScan) deletions() (all []deletion) {
 // largestFirst takes deletions with the newest first, and sorts them by the amount that each one removed by itself. The point
 // before an early small deletion also has the topics of a later large one, but not their newest records.
 func largestFirst(all []deletion) []deletion {
-	own := make(map[int64]int64, len(all))
-	var later int64
+	ownWeight := make(map[int64]int64, len(all))
+	var laterWeight int64
 	for _, d := range all {
-		own[d.beforeMs] = d.weight() - later
-		later = d.weight()
+		ownWeight[d.beforeMs] = d.weight() - laterWeight
+		laterWeight = d.weight()
 	}
 
-	slices.SortStableFunc(all, func(a, b deletion) int { return cmp.Compare(own[b.beforeMs], own[a.beforeMs]) })
+	slices.SortStableFunc(all, func(a, b deletion) int { return cmp.Compare(ownWeight[b.beforeMs], ownWeight[a.beforeMs]) })
 	return all
 }
 
-// nextPointTime returns the time of the first point after ms. It dates a deletion better than ms, which may be an hour earlier.
+// nextPointTime returns the time of the first point after ms. That dates a deletion better, as idle points are an hour apart.
 func (s *topicScan) nextPointTime(ms int64) int64 {
 	i, _ := slices.BinarySearch(s.times, ms+1)
 	return s.times[min(i, len(s.times)-1)]
@@ -226,7 +226,7 @@ func (s *topicScan) nextPointTime(ms int64) int64 {
 
 func (s *topicScan) deletionAfter(ms int64) deletion {
 	d := deletion{beforeMs: ms}
-	var gone, left int
+	var deletedCount, keptCount int
 	for _, l := range s.topics {
 		if !l.covers(ms) {
 			continue
@@ -234,18 +234,18 @@ func (s *topicScan) deletionAfter(ms int64) deletion {
 
 		if l.deleted {
 			d.names = append(d.names, l.name)
-			d.offsets += l.end
+			d.offsets += l.offsets
 		}
 		switch {
 		case l.internal:
 		case l.deleted:
-			gone++
+			deletedCount++
 		default:
-			left++
+			keptCount++
 		}
 	}
 
 	slices.Sort(d.names)
-	d.mass = gone > left
+	d.isMass = deletedCount > keptCount
 	return d
 }

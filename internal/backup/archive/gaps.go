@@ -63,46 +63,46 @@ func joinFirst(all []string, separator string) string {
 
 // ChainWith returns the objects that a restore point needs, skipping the gaps that the operator has accepted.
 func (g *Generation) ChainWith(last Point, gaps []Gap) ([]Point, error) {
-	unknown, skipped := make(map[string]bool), make(map[string][]uint64)
+	lostHeaders, skippedTopics := make(map[string]bool), make(map[string][]uint64)
 	for _, gap := range gaps {
 		if gap.Topic == "" {
-			unknown[gap.Object] = true
+			lostHeaders[gap.Object] = true
 		} else {
-			skipped[gap.Object] = append(skipped[gap.Object], gap.TopicID)
+			skippedTopics[gap.Object] = append(skippedTopics[gap.Object], gap.TopicID)
 		}
 	}
-	chain, err := g.chain(last, func(name string) bool { return unknown[name] })
+	chain, err := g.chain(last, func(name string) bool { return lostHeaders[name] })
 	if err != nil || len(gaps) == 0 {
 		return chain, err
 	}
 	for i := range chain {
-		chain[i].skippedTopics = skipped[chain[i].String()]
+		chain[i].skippedTopics = skippedTopics[chain[i].String()]
 	}
-	return slices.DeleteFunc(chain, func(p Point) bool { return unknown[p.String()] }), nil
+	return slices.DeleteFunc(chain, func(p Point) bool { return lostHeaders[p.String()] }), nil
 }
 
-// gapFinder finds a point's gaps in one topic, or in all if topic is 0. It reads every header, and every batch if batches is set.
+// gapFinder finds a point's gaps in one topic, or in all if topic is 0. It reads every header, and with readBatches every batch.
 type gapFinder struct {
 	a           *Archive
 	topic       uint64
 	readBatches bool
 
-	gaps   []Gap
-	stored map[format.TP]format.Partition // as of the last header read
-	runs   [][]uint64                     // runs[i][n] is the Partition.Run of gaps[i].Ranges[n]
+	gaps       []Gap
+	partitions map[format.TP]format.Partition // as of the last header read
+	runs       [][]uint64                     // runs[i][n] is the Partition.Run of gaps[i].Ranges[n]
 }
 
 func (f *gapFinder) run(ctx context.Context, t tip) error {
 	chain, _ := t.generation.chain(t.Point, func(string) bool { return true }) // the loop reports the missing objects
-	f.stored = make(map[format.TP]format.Partition)
-	var before Point
+	f.partitions = make(map[format.TP]format.Partition)
+	var previous Point
 	for c, err := range f.read(ctx, chain) {
 		if err != nil {
 			return err
 		}
 		p := c.Point
-		if p.Parent != before.ID {
-			f.addHeaderGap(parentPattern(p), before, p)
+		if p.ParentID != previous.ID {
+			f.addHeaderGap(parentPattern(p), previous, p)
 		}
 		switch {
 		case c.Object != nil:
@@ -110,27 +110,27 @@ func (f *gapFinder) run(ctx context.Context, t tip) error {
 		case p.ID == t.ID:
 			return c.Damage
 		default:
-			f.addHeaderGap(p.String(), before, p)
+			f.addHeaderGap(p.String(), previous, p)
 		}
-		before = p
+		previous = p
 	}
 	return nil
 }
 
-func (f *gapFinder) read(ctx context.Context, chain []Point) iter.Seq2[Checked, error] {
+func (f *gapFinder) read(ctx context.Context, chain []Point) iter.Seq2[CheckResult, error] {
 	if f.readBatches {
 		return f.a.Check(ctx, chain)
 	}
-	return func(yield func(Checked, error) bool) {
+	return func(yield func(CheckResult, error) bool) {
 		n := 0
-		for o, err := range f.a.Objects(ctx, chain) {
-			c := Checked{Point: chain[min(n, len(chain)-1)], Object: o}
+		for o, err := range f.a.Headers(ctx, chain) {
+			c := CheckResult{Point: chain[min(n, len(chain)-1)], Object: o}
 			n++
 			if IsPermanent(err) {
 				c.Damage, err = err, nil
 			}
-			for i := 0; o != nil && o.Lost != nil && i < len(o.Frames); i++ {
-				c.Topics = append(c.Topics, o.Frames[i].Topic)
+			for i := 0; o != nil && o.ReadErr != nil && i < len(o.Frames); i++ {
+				c.DamagedTopics = append(c.DamagedTopics, o.Frames[i].Topic)
 			}
 			if !yield(c, err) {
 				return
@@ -148,9 +148,9 @@ func (f *gapFinder) addHeaderGap(object string, before, after Point) {
 }
 
 // addBatchGaps records which offsets an object held for each of its damaged topics.
-func (f *gapFinder) addBatchGaps(c Checked) {
+func (f *gapFinder) addBatchGaps(c CheckResult) {
 	gaps := make(map[uint64]int)
-	for _, topic := range c.Topics {
+	for _, topic := range c.DamagedTopics {
 		if _, has := gaps[topic]; !has && (f.topic == 0 || f.topic == topic) {
 			gaps[topic] = len(f.gaps)
 			f.gaps, f.runs = append(f.gaps, Gap{Object: c.Point.String(), TopicID: topic}), append(f.runs, nil)
@@ -158,13 +158,13 @@ func (f *gapFinder) addBatchGaps(c Checked) {
 	}
 	for _, e := range c.Object.Partitions.Set {
 		from := int64(0)
-		if was := f.stored[e.Key]; was.Run == e.Value.Run {
-			from = was.Stored
+		if was := f.partitions[e.Key]; was.Run == e.Value.Run {
+			from = was.StoredEnd
 		}
-		if i, damaged := gaps[e.Key.Topic]; damaged && from < e.Value.Stored {
-			f.gaps[i].Ranges, f.runs[i] = append(f.gaps[i].Ranges, Range{e.Key.Partition, from, e.Value.Stored - 1}), append(f.runs[i], e.Value.Run)
+		if i, damaged := gaps[e.Key.Topic]; damaged && from < e.Value.StoredEnd {
+			f.gaps[i].Ranges, f.runs[i] = append(f.gaps[i].Ranges, Range{e.Key.Partition, from, e.Value.StoredEnd - 1}), append(f.runs[i], e.Value.Run)
 		}
-		f.stored[e.Key] = e.Value
+		f.partitions[e.Key] = e.Value
 	}
 }
 

@@ -10,13 +10,13 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// Generation is a full backup and its increments. Its points are sorted by number, and then by time. Each point names its parent,
-// and two concurrent uploaders create two valid branches.
+// Generation is a full copy and the points that follow it. Points has the points of both, sorted by number and then by time. Each
+// point names its parent, and two concurrent uploaders create two valid branches.
 type Generation struct {
 	*format.Generation
 	Points []Point
 
-	untilMs int64 // if not 0, points after this time were dated by a wrong clock, and are ignored
+	validUntilMs int64 // if not 0, points after this time were dated by a wrong clock, and are ignored
 }
 
 func (g *Generation) sort() {
@@ -31,7 +31,7 @@ func (g *Generation) link() {
 		p.child = children[p.ID]
 		delete(children, p.ID)
 		if !p.Missing {
-			children[p.Parent] = p
+			children[p.ParentID] = p
 		}
 	}
 }
@@ -40,7 +40,7 @@ func (g *Generation) link() {
 func (g *Generation) orphans() (all []Point) {
 	listed := map[uint64]bool{0: true}
 	for _, p := range g.Points {
-		if listed[p.ID] = true; !listed[p.Parent] {
+		if listed[p.ID] = true; !listed[p.ParentID] {
 			all = append(all, p)
 		}
 	}
@@ -53,21 +53,21 @@ func (g *Generation) hasGap() bool { return len(g.orphans()) > 0 }
 // to have been stored and then lost if it is followed by a complete point, or by more objects than are uploaded concurrently.
 func (g *Generation) dropUnfinished() (dropped []Point) {
 	missing := map[uint64]int64{0: 0} // by point id: the number of its last missing ancestor, or 0
-	certain := int64(0)               // missing objects up to this number were stored, then lost
+	lostUpTo := int64(0)              // missing objects up to this number were stored, then lost
 	for _, p := range g.Points {
-		gap, listed := missing[p.Parent]
+		gap, listed := missing[p.ParentID]
 		if !listed {
 			gap = p.Number - 1
 		}
 		if missing[p.ID] = gap; gap > 0 && (p.Complete || p.Number-gap >= format.MaxInFlight) {
-			certain = max(certain, gap)
+			lostUpTo = max(lostUpTo, gap)
 		}
 	}
 	g.Points = slices.DeleteFunc(g.Points, func(p Point) bool {
-		if missing[p.ID] > certain {
+		if missing[p.ID] > lostUpTo {
 			dropped = append(dropped, p)
 		}
-		return missing[p.ID] > certain
+		return missing[p.ID] > lostUpTo
 	})
 	return dropped
 }
@@ -75,16 +75,16 @@ func (g *Generation) dropUnfinished() (dropped []Point) {
 // Tips returns each branch's last point up to the time at (zero: no limit). If complete is set, only complete points count.
 // Within a branch, points are ordered by number, so that a temporarily wrong clock hides no later point.
 func (g *Generation) Tips(at time.Time, complete bool) (tips []Point) {
-	passed := make(map[uint64]bool) // ancestors of a tip
+	isAncestor := make(map[uint64]bool) // by point id: whether the point precedes a tip
 	for _, p := range slices.Backward(g.Points) {
-		counts := (p.Complete || !complete) && (at.IsZero() || p.TimeMs <= at.UnixMilli()) && (g.untilMs == 0 || p.TimeMs <= g.untilMs)
-		if counts && !passed[p.ID] {
+		eligible := (p.Complete || !complete) && (at.IsZero() || p.TimeMs <= at.UnixMilli()) && (g.validUntilMs == 0 || p.TimeMs <= g.validUntilMs)
+		if eligible && !isAncestor[p.ID] {
 			tips = append(tips, p)
 		}
-		if counts || passed[p.ID] {
-			passed[p.Parent] = true
+		if eligible || isAncestor[p.ID] {
+			isAncestor[p.ParentID] = true
 		}
-		delete(passed, p.ID)
+		delete(isAncestor, p.ID)
 	}
 	return tips
 }
@@ -111,7 +111,7 @@ func (g *Generation) chain(last Point, accepted func(name string) bool) ([]Point
 			rest = rest[:len(rest)-1]
 		}
 		i := len(rest) - 1
-		for i >= 0 && rest[i].Number == at.Number-1 && rest[i].ID != at.Parent {
+		for i >= 0 && rest[i].Number == at.Number-1 && rest[i].ID != at.ParentID {
 			i--
 		}
 		if i < 0 || rest[i].Number != at.Number-1 {
@@ -129,7 +129,7 @@ func (g *Generation) chain(last Point, accepted func(name string) bool) ([]Point
 
 // parentPattern returns a glob pattern for the name of a point's parent, because the parent's time is unknown.
 func parentPattern(p Point) string {
-	return fmt.Sprintf("%s/%010d-*-%012x-*", p.Generation, p.Number-1, p.Parent)
+	return fmt.Sprintf("%s/%010d-*-%012x-*", p.Generation, p.Number-1, p.ParentID)
 }
 
 // IntactChain is like Chain, but fails if an object is Missing.

@@ -15,10 +15,10 @@ import (
 
 // Event is the creation, change or deletion of a topic, seen between two points.
 type Event struct {
-	Time   time.Time `json:"time"`            // of the first point that shows the change
-	Before time.Time `json:"before,omitzero"` // of the last point that restores the topic as it was before
-	Topic  uint64    `json:"topic_id"`
-	What   string    `json:"what"`
+	Time         time.Time `json:"time"`            // the time of the first point that shows the change
+	PreviousTime time.Time `json:"before,omitzero"` // the time of the last point that restores the unchanged topic
+	Topic        uint64    `json:"topic_id"`
+	What         string    `json:"what"`
 }
 
 // Incarnation is one of the topics that have had a name. Deleting and recreating a topic starts a new incarnation.
@@ -28,8 +28,8 @@ type Incarnation struct {
 	Last   time.Time `json:"last,omitzero"`
 	Points int       `json:"points"`
 
-	last     tip       // the point at Last
-	existsTo time.Time // the last point that lists the topic, even if not fully stored
+	lastPoint  tip       // the point at Last
+	lastSeenAt time.Time // the time of the last point that lists the topic, even if not fully stored
 }
 
 // History describes all topics that have had one name in the backup.
@@ -40,7 +40,7 @@ type History struct {
 	Damage string `json:"damage,omitempty"`
 
 	damage         error
-	damagedAt      time.Time // the newest point that the damage makes unreadable
+	damagedAt      time.Time // the time of the newest point that the damage makes unreadable
 	usedHeaderCopy bool      // a header was unreadable, and its copy in the next point was used
 }
 
@@ -53,7 +53,7 @@ type observation struct {
 	fullyStored bool
 }
 
-// History reads a cluster's points up to the time at (zero: all). With acrossGaps it continues past lost headers.
+// History follows a topic name through a cluster's points up to the time at (zero: all). With acrossGaps it skips lost headers.
 func (a *Archive) History(ctx context.Context, generations []*Generation, name string, at time.Time, acrossGaps bool) (*History, error) {
 	w := &historyScan{a: a, h: new(History), name: name, acrossGaps: acrossGaps, seen: make(map[uint64]bool)}
 	for _, g := range generations {
@@ -89,18 +89,18 @@ type historyScan struct {
 // scanBranch records an observation for each point up to t that it has not seen yet.
 func (w *historyScan) scanBranch(ctx context.Context, t tip) error {
 	chain, err := t.generation.chain(t.Point, func(string) bool { return w.acrossGaps })
-	fresh := slices.IndexFunc(chain, func(p Point) bool { return !w.seen[p.ID] })
-	if err != nil || fresh < 0 { // the last point before a gap is a tip too
+	firstUnseen := slices.IndexFunc(chain, func(p Point) bool { return !w.seen[p.ID] })
+	if err != nil || firstUnseen < 0 { // the points before a gap are still scanned, because the last of them is a tip too
 		return err
 	}
-	chain = chain[lastSnapshot(chain[:fresh+1]):]
+	chain = chain[lastSnapshot(chain[:firstUnseen+1]):]
 	from, n, state, s := len(w.observations), -1, new(format.State), observation{topic: new(format.Topic)}
 	defer func() { // keep the branch's order even if the clock was temporarily ahead
 		for i := len(w.observations) - 2; i >= from; i-- {
 			w.observations[i].order = min(w.observations[i].order, w.observations[i+1].order)
 		}
 	}()
-	for o, err := range w.a.Objects(ctx, chain) {
+	for o, err := range w.a.Headers(ctx, chain) {
 		n++
 		if w.acrossGaps && IsPermanent(err) && n < len(chain)-1 {
 			continue
@@ -108,10 +108,10 @@ func (w *historyScan) scanBranch(ctx context.Context, t tip) error {
 			return err
 		}
 		state.Apply(o)
-		if o.Name.IsSnapshot() || len(o.Topics.Set)+len(o.Topics.Gone) > 0 {
+		if o.Name.IsSnapshot() || len(o.Topics.Set)+len(o.Topics.Deleted) > 0 {
 			s.id, s.topic = topicByName(state, w.name)
 		}
-		if w.h.usedHeaderCopy = w.h.usedHeaderCopy || o.Lost != nil; !w.seen[o.Name.ID] {
+		if w.h.usedHeaderCopy = w.h.usedHeaderCopy || o.ReadErr != nil; !w.seen[o.Name.ID] {
 			s.tip, s.order, s.fullyStored = tip{t.generation, chain[n]}, o.Name.TimeMs, state.FullyStored(s.id)
 			w.seen[o.Name.ID], w.observations = true, append(w.observations, s)
 		}
@@ -136,32 +136,32 @@ func (h *History) incarnation(id uint64) *Incarnation {
 	return h.Incarnations[i]
 }
 
-// add records observation s, and an event if the topic has changed since the previous observation was.
-func (h *History) add(was, s observation) {
+// add records observation s, and an event if the topic has changed since the previous observation.
+func (h *History) add(previous, s observation) {
 	addEvent := func(id uint64, what string) {
 		h.Events = append(h.Events, Event{s.Time(), h.incarnation(id).Last, id, what})
 	}
-	if was.id != 0 && s.id != was.id {
-		addEvent(was.id, "deleted")
+	if previous.id != 0 && s.id != previous.id {
+		addEvent(previous.id, "deleted")
 	}
 	switch {
 	case s.id == 0:
 		return
-	case s.id != was.id:
+	case s.id != previous.id:
 		addEvent(s.id, fmt.Sprintf("first seen, with %d partitions", s.topic.Partitions))
-	case !maps.Equal(s.topic.Config, was.topic.Config):
-		addEvent(s.id, "configured: "+configChanges(was.topic.Config, s.topic.Config))
-	case s.topic.Partitions != was.topic.Partitions:
+	case !maps.Equal(s.topic.Config, previous.topic.Config):
+		addEvent(s.id, "configured: "+configChanges(previous.topic.Config, s.topic.Config))
+	case s.topic.Partitions != previous.topic.Partitions:
 		addEvent(s.id, fmt.Sprintf("has %d partitions", s.topic.Partitions))
 	}
 	l := h.incarnation(s.id)
-	if l.existsTo = s.Time(); !s.fullyStored {
+	if l.lastSeenAt = s.Time(); !s.fullyStored {
 		return
 	}
 	if l.Points == 0 {
 		l.First = s.Time()
 	}
-	l.Last, l.last = s.Time(), s.tip
+	l.Last, l.lastPoint = s.Time(), s.tip
 	l.Points++
 }
 

@@ -23,9 +23,9 @@ const (
 	unpackedBytes = 1 << 20
 )
 
-// Objects yields the headers of points in order, and continues after an error. For an unreadable object it yields the copy of
-// its header that the next point holds, if any.
-func (a *Archive) Objects(ctx context.Context, points []Point) iter.Seq2[*format.Object, error] {
+// Headers reads the header of each point's object, and yields them in order, continuing after an error. If an object is
+// unreadable, it yields the copy of that header from the next object, if there is one.
+func (a *Archive) Headers(ctx context.Context, points []Point) iter.Seq2[*format.Object, error] {
 	return prefetch(ctx, prefetchBytes, func(yield func(request[*format.Object]) bool) {
 		for _, p := range points {
 			if !yield(request[*format.Object]{0, func(ctx context.Context) (*format.Object, error) { return a.open(ctx, p) }}) {
@@ -52,11 +52,11 @@ func (a *Archive) openFrom(ctx context.Context, p Point, read reader) (o *format
 		o, err = format.Open(p.Name, p.Size, a.Keys, read)
 	}
 	if IsPermanent(err) && p.child != nil {
-		child, failed := format.Open(p.child.Name, p.child.Size, a.Keys, a.reader(ctx, *p.child))
-		if failed != nil && !IsPermanent(failed) {
-			return nil, &ObjectError{p.child.String(), failed}
-		} else if failed == nil {
-			o = child.Parent(&ObjectError{p.String(), err})
+		child, childErr := format.Open(p.child.Name, p.child.Size, a.Keys, a.reader(ctx, *p.child))
+		if childErr != nil && !IsPermanent(childErr) {
+			return nil, &ObjectError{p.child.String(), childErr}
+		} else if childErr == nil {
+			o = child.RecoverParent(&ObjectError{p.String(), err})
 		}
 	}
 	if o == nil {
@@ -68,7 +68,7 @@ func (a *Archive) openFrom(ctx context.Context, p Point, read reader) (o *format
 // State returns the state at the last point of a chain.
 func (a *Archive) State(ctx context.Context, chain []Point) (*format.State, error) {
 	s := new(format.State)
-	for o, err := range a.Objects(ctx, chain[lastSnapshot(chain):]) {
+	for o, err := range a.Headers(ctx, chain[lastSnapshot(chain):]) {
 		if err != nil {
 			return nil, err
 		}
@@ -92,14 +92,15 @@ type Frame struct {
 	Sections []format.Section
 }
 
-// Frames yields the frames of points in order. wanted returns an object's topic filter, and is called serially in another goroutine.
-func (a *Archive) Frames(ctx context.Context, points []Point, wanted func(*format.Object) func(topic uint64) bool) iter.Seq2[Frame, error] {
+// Frames yields the frames of points in order. For each object it calls newFilter, and reads the frames whose topic the returned
+// filter accepts. Both functions are called serially, in another goroutine.
+func (a *Archive) Frames(ctx context.Context, points []Point, newFilter func(*format.Object) func(topic uint64) bool) iter.Seq2[Frame, error] {
 	return func(yield func(Frame, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		requests := func(yield func(request[Frame]) bool) {
 			n := -1
-			for o, err := range a.Objects(ctx, points) {
+			for o, err := range a.Headers(ctx, points) {
 				n++
 				if err != nil {
 					if !yield(request[Frame]{0, func(context.Context) (Frame, error) { return Frame{}, err }}) {
@@ -107,9 +108,9 @@ func (a *Archive) Frames(ctx context.Context, points []Point, wanted func(*forma
 					}
 					continue
 				}
-				wants, p := wanted(o), points[n]
+				filter, p := newFilter(o), points[n]
 				for i, f := range o.Frames {
-					if wants(f.Topic) && !yield(request[Frame]{f.Size + f.Bytes, func(ctx context.Context) (Frame, error) { return a.frame(ctx, p, o, i) }}) {
+					if filter(f.Topic) && !yield(request[Frame]{f.StoredBytes + f.PlainBytes, func(ctx context.Context) (Frame, error) { return a.frame(ctx, p, o, i) }}) {
 						return
 					}
 				}
@@ -134,10 +135,10 @@ func (a *Archive) frame(ctx context.Context, p Point, o *format.Object, i int) (
 
 func readFrame(o *format.Object, i int, read reader) (Frame, error) {
 	f := Frame{Frame: o.Frames[i]}
-	if o.Lost != nil {
-		return f, o.Lost
+	if o.ReadErr != nil {
+		return f, o.ReadErr
 	}
-	encrypted, err := read(o.Start(i), f.Size)
+	encrypted, err := read(o.FrameStart(i), f.StoredBytes)
 	if err == nil {
 		f.Sections, err = o.Sections(i, encrypted)
 	}
@@ -147,27 +148,27 @@ func readFrame(o *format.Object, i int, read reader) (Frame, error) {
 	return f, nil
 }
 
-// Checked is the result of reading and verifying a whole object.
-type Checked struct {
-	Point  Point
-	Object *format.Object // nil if the header is lost too
-	Damage error          // the first error found
-	Topics []uint64       // whose batches cannot be read
+// CheckResult is the result of reading and verifying a whole object.
+type CheckResult struct {
+	Point         Point
+	Object        *format.Object // nil if the header is lost too
+	Damage        error          // the first error found
+	DamagedTopics []uint64       // the topics whose batches cannot be read
 }
 
 // Check reads the points in order, normally with one request each, and verifies every batch. It yields an error only if the store
-// fails; damage is reported in Checked.
-func (a *Archive) Check(ctx context.Context, points []Point) iter.Seq2[Checked, error] {
-	return prefetch(ctx, checkPrefetchBytes, func(yield func(request[Checked]) bool) {
+// fails; damage is reported in the CheckResult.
+func (a *Archive) Check(ctx context.Context, points []Point) iter.Seq2[CheckResult, error] {
+	return prefetch(ctx, checkPrefetchBytes, func(yield func(request[CheckResult]) bool) {
 		for _, p := range points {
-			if !yield(request[Checked]{p.Size + min(p.Size, unpackedBytes), func(ctx context.Context) (Checked, error) { return a.check(ctx, p) }}) {
+			if !yield(request[CheckResult]{p.Size + min(p.Size, unpackedBytes), func(ctx context.Context) (CheckResult, error) { return a.check(ctx, p) }}) {
 				return
 			}
 		}
 	})
 }
 
-func (a *Archive) check(ctx context.Context, p Point) (c Checked, err error) {
+func (a *Archive) check(ctx context.Context, p Point) (c CheckResult, err error) {
 	read := a.reader(ctx, p)
 	if 0 < p.Size && p.Size <= prefetchBytes {
 		data, err := read(0, p.Size)
@@ -182,10 +183,10 @@ func (a *Archive) check(ctx context.Context, p Point) (c Checked, err error) {
 	} else if err != nil {
 		return c, err
 	}
-	c.Damage = c.Object.Lost
+	c.Damage = c.Object.ReadErr
 	for i := range c.Object.Frames {
 		if f, err := readFrame(c.Object, i, read); IsPermanent(err) {
-			c.Damage, c.Topics = cmp.Or(c.Damage, err), append(c.Topics, f.Topic)
+			c.Damage, c.DamagedTopics = cmp.Or(c.Damage, err), append(c.DamagedTopics, f.Topic)
 		} else if err != nil {
 			return c, err
 		}

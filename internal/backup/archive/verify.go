@@ -11,8 +11,8 @@ import (
 	"lockstep/internal/backup/store"
 )
 
-// Summary describes a generation: a full backup and its increments, the points. A point is complete if it has
-// every partition up to its log end.
+// Summary describes a generation: a full copy and the points that follow it. Both are stored as points, and Points counts them
+// all. A point is complete if the backup has every partition up to its log end offset.
 type Summary struct {
 	Cluster    string    `json:"cluster"`
 	Generation int       `json:"generation"`
@@ -21,16 +21,16 @@ type Summary struct {
 	First      time.Time `json:"first,omitzero"` // First and Last bound the complete, undamaged points
 	Last       time.Time `json:"last,omitzero"`
 	Branch     string    `json:"branch,omitempty"`   // the id of the point at Last, for --branch
-	Problems   []string  `json:"problems,omitempty"` // the first few
+	Problems   []string  `json:"problems,omitempty"` // the first few read errors
 
-	newest time.Time // of the newest complete point, readable or not
+	newestCompleteAt time.Time // unlike Last, it also counts points that cannot be read
 }
 
 // Report describes a store.
 type Report struct {
-	Generations []Summary `json:"generations"`
-	Foreign     []string  `json:"foreign,omitempty"` // a sample of the objects that are not restore points
-	Warnings    []string  `json:"warnings,omitempty"`
+	Generations    []Summary `json:"generations"`
+	UnknownObjects []string  `json:"foreign,omitempty"` // a sample of the objects that are not restore points
+	Warnings       []string  `json:"warnings,omitempty"`
 	// Topic is set if the caller asked for a topic's history.
 	Topic *History `json:"topic,omitempty"`
 }
@@ -38,9 +38,9 @@ type Report struct {
 const maxProblems = 10
 
 // Describe reports on a store from its listing and the last point of each branch. If topic is set, it adds that topic's history
-// in the cluster that Listing.Of selects with cluster and own.
-func (a *Archive) Describe(ctx context.Context, topic, cluster, own string) (*Report, error) {
-	l, r, err := a.report(ctx)
+// in one cluster; see Listing.GenerationsOf for cluster and defaultFolder.
+func (a *Archive) Describe(ctx context.Context, topic, cluster, defaultFolder string) (*Report, error) {
+	l, r, err := a.beginReport(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (a *Archive) Describe(ctx context.Context, topic, cluster, own string) (*Re
 	if topic == "" {
 		return r, nil
 	}
-	generations, err := l.Of(cluster, own)
+	generations, err := l.GenerationsOf(cluster, defaultFolder)
 	if err != nil {
 		return nil, a.explainEmpty(ctx, err)
 	}
@@ -58,15 +58,15 @@ func (a *Archive) Describe(ctx context.Context, topic, cluster, own string) (*Re
 	return r, err
 }
 
-// report lists the store, and starts a Report with the warnings.
-func (a *Archive) report(ctx context.Context) (*Listing, *Report, error) {
+// beginReport lists the store, and returns a Report that has only the warnings and the unknown objects.
+func (a *Archive) beginReport(ctx context.Context) (*Listing, *Report, error) {
 	l, err := a.List(ctx, "")
 	if err != nil {
 		return nil, nil, err
 	}
-	r := &Report{Generations: []Summary{}, Foreign: l.Foreign, Warnings: a.inspect(ctx)}
-	for _, folder := range l.Clusters() {
-		generations, _ := l.Of(folder, "") // the folder is from this listing
+	r := &Report{Generations: []Summary{}, UnknownObjects: l.UnknownObjects, Warnings: a.bucketWarnings(ctx)}
+	for _, folder := range l.ClusterFolders() {
+		generations, _ := l.GenerationsOf(folder, "") // the folder is from this listing
 		_, err := a.checkSingleHistory(ctx, generations, time.Time{})
 		if diverged, ok := errors.AsType[*DivergedError](err); ok {
 			r.Warnings = append(r.Warnings, diverged.Error())
@@ -77,7 +77,7 @@ func (a *Archive) report(ctx context.Context) (*Listing, *Report, error) {
 	return l, r, nil
 }
 
-func (a *Archive) inspect(ctx context.Context) (warnings []string) {
+func (a *Archive) bucketWarnings(ctx context.Context) (warnings []string) {
 	for _, w := range store.Inspect(ctx, a.Store) {
 		warnings = append(warnings, "the backup "+w)
 	}
@@ -89,15 +89,15 @@ func (a *Archive) explainEmpty(ctx context.Context, err error) error {
 	if !errors.Is(err, ErrEmpty) {
 		return err
 	}
-	if warnings := a.inspect(ctx); len(warnings) > 0 {
+	if warnings := a.bucketWarnings(ctx); len(warnings) > 0 {
 		return fmt.Errorf("%w; %s", err, strings.Join(warnings, "; "))
 	}
 	return err
 }
 
-// summary describes all branches of the generation. bad has the errors of unreadable objects, by id.
-func (g *Generation) summary(bad map[uint64]error) Summary {
-	s := Summary{Cluster: g.Cluster, Generation: g.Number}
+// summary describes all branches of the generation. readErrs has the errors of unreadable objects, by id.
+func (g *Generation) summary(readErrs map[uint64]error) Summary {
+	s := Summary{Cluster: g.ClusterFolder, Generation: g.Number}
 	problem := func(err error) {
 		if len(s.Problems) < maxProblems {
 			s.Problems = append(s.Problems, err.Error())
@@ -105,15 +105,15 @@ func (g *Generation) summary(bad map[uint64]error) Summary {
 	}
 	intact := map[uint64]bool{0: true} // by id: whether the point and all before it can be read
 	for _, p := range g.Points {
-		parent, known := intact[p.Parent]
-		if !known {
+		parentIntact, parentListed := intact[p.ParentID]
+		if !parentListed {
 			problem(&ObjectError{parentPattern(p), store.ErrNotFound})
 		}
-		if intact[p.ID] = parent && !p.Missing && bad[p.ID] == nil; p.Missing {
+		if intact[p.ID] = parentIntact && !p.Missing && readErrs[p.ID] == nil; p.Missing {
 			problem(&ObjectError{p.String(), store.ErrNotFound})
 			continue
-		} else if bad[p.ID] != nil {
-			problem(bad[p.ID])
+		} else if readErrs[p.ID] != nil {
+			problem(readErrs[p.ID])
 		}
 		s.Points, s.Bytes = s.Points+1, s.Bytes+p.Size
 		if intact[p.ID] && p.Complete && s.First.IsZero() {
@@ -121,10 +121,10 @@ func (g *Generation) summary(bad map[uint64]error) Summary {
 		}
 	}
 	if p, found := g.Newest(time.Time{}, true); found {
-		s.newest = p.Time()
+		s.newestCompleteAt = p.Time()
 	}
-	left := &Generation{untilMs: g.untilMs, Points: slices.DeleteFunc(slices.Clone(g.Points), func(p Point) bool { return !intact[p.ID] })}
-	if p, found := left.Newest(time.Time{}, true); found {
+	intactPart := &Generation{validUntilMs: g.validUntilMs, Points: slices.DeleteFunc(slices.Clone(g.Points), func(p Point) bool { return !intact[p.ID] })}
+	if p, found := intactPart.Newest(time.Time{}, true); found {
 		s.Last, s.Branch = p.Time(), Branch(p.Name)
 	}
 	return s
@@ -133,9 +133,9 @@ func (g *Generation) summary(bad map[uint64]error) Summary {
 // Verify reads every byte of a store, or of one cluster's folder, and checks every batch. It fails only if the
 // store cannot be read.
 func (a *Archive) Verify(ctx context.Context, cluster string, progress func(done, total int64, what string)) (*Report, error) {
-	l, r, err := a.report(ctx)
+	l, r, err := a.beginReport(ctx)
 	if err == nil && cluster != "" {
-		l.Generations, err = l.Of(cluster, "")
+		l.Generations, err = l.GenerationsOf(cluster, "")
 	}
 	if err != nil {
 		return nil, err
@@ -145,23 +145,23 @@ func (a *Archive) Verify(ctx context.Context, cluster string, progress func(done
 		total += g.summary(nil).Bytes
 	}
 	for _, g := range l.Generations {
-		bad := make(map[uint64]error)
+		readErrs := make(map[uint64]error)
 		for c, err := range a.Check(ctx, g.Points) {
 			if err != nil {
 				return nil, err
 			} else if c.Damage != nil {
-				bad[c.Point.ID] = c.Damage
+				readErrs[c.Point.ID] = c.Damage
 			}
 			done += c.Point.Size
 			progress(done, total, g.String())
 		}
-		if len(bad) > 0 { // the uploader may be deleting the generation, newest first
+		if len(readErrs) > 0 { // an object that the uploader has deleted since the listing, as expired, is not damage
 			if g, err = a.withoutDeleted(ctx, g); err != nil {
 				return nil, err
 			}
 		}
 		if len(g.Points) > 0 {
-			r.Generations = append(r.Generations, g.summary(bad))
+			r.Generations = append(r.Generations, g.summary(readErrs))
 		}
 	}
 	return r, nil
@@ -170,23 +170,23 @@ func (a *Archive) Verify(ctx context.Context, cluster string, progress func(done
 // withoutDeleted lists a generation again, to drop the objects that were deleted meanwhile.
 func (a *Archive) withoutDeleted(ctx context.Context, g *Generation) (*Generation, error) {
 	l, err := a.List(ctx, g.String())
-	left := &Generation{Generation: g.Generation, untilMs: g.untilMs}
+	remaining := &Generation{Generation: g.Generation, validUntilMs: g.validUntilMs}
 	if err == nil && len(l.Generations) > 0 {
 		last := g.Points[len(g.Points)-1].Number
-		left.Points = slices.DeleteFunc(l.Generations[0].Points, func(p Point) bool { return p.Number > last })
+		remaining.Points = slices.DeleteFunc(l.Generations[0].Points, func(p Point) bool { return p.Number > last })
 	}
-	return left, err
+	return remaining, err
 }
 
-// Verdict returns an error unless the newest complete point of each cluster is intact and no older than maxAge (0: any age).
-// Damage that affects only older points adds a warning.
-func (r *Report) Verdict(now time.Time, maxAge time.Duration) error {
+// Evaluate returns an error unless the newest complete point of each cluster is intact and no older than maxAge (0: any age). If
+// damage affects only older points, it adds a warning to r.Warnings.
+func (r *Report) Evaluate(now time.Time, maxAge time.Duration) error {
 	var clusters []Summary // for each cluster, the generation with the newest complete point
 	for _, g := range r.Generations {
 		switch n := len(clusters) - 1; {
 		case n < 0 || clusters[n].Cluster != g.Cluster:
 			clusters = append(clusters, g)
-		case !g.newest.Before(clusters[n].newest):
+		case !g.newestCompleteAt.Before(clusters[n].newestCompleteAt):
 			clusters[n] = g
 		}
 	}
@@ -195,8 +195,8 @@ func (r *Report) Verdict(now time.Time, maxAge time.Duration) error {
 	}
 	var errs []error
 	for _, g := range clusters {
-		if err := g.verdict(now, maxAge); err != nil && len(clusters) > 1 {
-			errs = append(errs, fmt.Errorf("in the backup of %s, %w; --cluster checks only one", g.Cluster, err))
+		if err := g.checkNewestPoint(now, maxAge); err != nil && len(clusters) > 1 {
+			errs = append(errs, fmt.Errorf("in the backup of %s, %w; to check only one cluster's backup, pass --cluster", g.Cluster, err))
 		} else if err != nil {
 			return err
 		}
@@ -207,18 +207,19 @@ func (r *Report) Verdict(now time.Time, maxAge time.Duration) error {
 	return errors.Join(errs...)
 }
 
-func (s Summary) verdict(now time.Time, maxAge time.Duration) error {
-	switch age := now.Sub(s.newest); {
-	case s.newest.IsZero():
+func (s Summary) checkNewestPoint(now time.Time, maxAge time.Duration) error {
+	switch age := now.Sub(s.newestCompleteAt); {
+	case s.newestCompleteAt.IsZero():
 		return errors.New("the store has no complete point: check backup.to, and see lockstep status")
-	case !s.Last.Equal(s.newest):
-		return errors.New("the newest complete point needs objects that cannot be read: unless the key is wrong, run lockstep backup now --full")
+	case !s.Last.Equal(s.newestCompleteAt):
+		return errors.New("the newest complete point needs objects that cannot be read: check that backup.key_file has the key that " +
+			"encrypted them; if it does, begin a new full copy with lockstep backup now --full")
 	case maxAge > 0 && age < -time.Hour:
 		return fmt.Errorf("the newest complete point is from %s, which is in the future, so its age is unknown: "+
-			"check the clocks", FormatTime(s.newest))
+			"check the clocks", FormatTime(s.newestCompleteAt))
 	case maxAge > 0 && age > maxAge:
 		return fmt.Errorf("the newest complete point is from %s, and so older than --max-age %s: see lockstep status, or pass --max-age "+
-			"0 if the cluster is gone", FormatTime(s.newest), maxAge)
+			"0 if the cluster is gone", FormatTime(s.newestCompleteAt), maxAge)
 	}
 	return nil
 }

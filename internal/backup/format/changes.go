@@ -8,14 +8,14 @@ import (
 
 // Changes are the delta between the states of two consecutive restore points.
 type Changes struct {
-	Cluster    *Cluster                        `json:"cluster,omitempty"`
-	Topics     Edits[uint64, Topic]            `json:"topics,omitzero"`
-	Partitions Edits[TP, Partition]            `json:"partitions,omitzero"`
-	Skipped    Edits[Transaction, Skipped]     `json:"skipped,omitzero"`
-	Offsets    Edits[GroupTP, Offset]          `json:"offsets,omitzero"`
-	ACLs       Edits[kafkawire.ACL, bool]      `json:"acls,omitzero"`
-	Quotas     Edits[kafkawire.Quota, float64] `json:"quotas,omitzero"`
-	Users      Edits[kafkawire.User, Bytes]    `json:"users,omitzero"`
+	Cluster         *Cluster                           `json:"cluster,omitempty"`
+	Topics          Edits[uint64, Topic]               `json:"topics,omitzero"`
+	Partitions      Edits[TP, Partition]               `json:"partitions,omitzero"`
+	UncommittedTxns Edits[Transaction, UncommittedTxn] `json:"skipped,omitzero"`
+	Offsets         Edits[GroupTP, Offset]             `json:"offsets,omitzero"`
+	ACLs            Edits[kafkawire.ACL, bool]         `json:"acls,omitzero"`
+	Quotas          Edits[kafkawire.Quota, float64]    `json:"quotas,omitzero"`
+	Users           Edits[kafkawire.User, Bytes]       `json:"users,omitzero"`
 
 	ShareOffsets Edits[GroupTP, int64]           `json:"queues,omitzero"`
 	GroupConfigs Edits[Bytes, map[string]string] `json:"group_configs,omitzero"`
@@ -23,8 +23,8 @@ type Changes struct {
 
 // Edits are the changes of one map.
 type Edits[K comparable, V any] struct {
-	Set  []Entry[K, V] `json:"set,omitempty"`
-	Gone []K           `json:"gone,omitempty"`
+	Set     []Entry[K, V] `json:"set,omitempty"`
+	Deleted []K           `json:"gone,omitempty"`
 }
 
 // Entry is a key with its new value.
@@ -33,10 +33,10 @@ type Entry[K comparable, V any] struct {
 	Value V `json:"value"`
 }
 
-// Since returns the changes from an earlier state to s.
-func (s *State) Since(old *State) Changes {
+// ChangesSince returns the changes from an earlier state to s.
+func (s *State) ChangesSince(old *State) Changes {
 	c := Changes{Topics: edits(old.Topics, s.Topics, Topic.equal), Partitions: edits(old.Partitions, s.Partitions, same),
-		Skipped: edits(old.Skipped, s.Skipped, same), Offsets: edits(old.Offsets, s.Offsets, same),
+		UncommittedTxns: edits(old.UncommittedTxns, s.UncommittedTxns, same), Offsets: edits(old.Offsets, s.Offsets, same),
 		ACLs: edits(old.ACLs, s.ACLs, same), Quotas: edits(old.Quotas, s.Quotas, same), Users: edits(old.Users, s.Users, same),
 		ShareOffsets: edits(old.ShareOffsets, s.ShareOffsets, same), GroupConfigs: edits(old.GroupConfigs, s.GroupConfigs, maps.Equal)}
 	if !s.Cluster.equal(old.Cluster) {
@@ -62,17 +62,17 @@ func edits[K comparable, V any](old, now map[K]V, equal func(V, V) bool) (e Edit
 		return e
 	}
 	for k := range old {
-		if _, stays := now[k]; !stays {
-			e.Gone = append(e.Gone, k)
+		if _, exists := now[k]; !exists {
+			e.Deleted = append(e.Deleted, k)
 		}
 	}
 	return e
 }
 
-func (e Edits[K, V]) count() int { return len(e.Set) + len(e.Gone) }
+func (e Edits[K, V]) count() int { return len(e.Set) + len(e.Deleted) }
 
 func (c *Changes) IsEmpty() bool {
-	return c.Cluster == nil && c.Topics.count()+c.Partitions.count()+c.Skipped.count()+c.Offsets.count()+c.ACLs.count()+c.Quotas.count()+c.Users.count()+
+	return c.Cluster == nil && c.Topics.count()+c.Partitions.count()+c.UncommittedTxns.count()+c.Offsets.count()+c.ACLs.count()+c.Quotas.count()+c.Users.count()+
 		c.ShareOffsets.count()+c.GroupConfigs.count() == 0
 }
 
@@ -87,7 +87,7 @@ func (s *State) Apply(o *Object) {
 	}
 	c.Topics.apply(&s.Topics)
 	c.Partitions.apply(&s.Partitions)
-	c.Skipped.apply(&s.Skipped)
+	c.UncommittedTxns.apply(&s.UncommittedTxns)
 	c.Offsets.apply(&s.Offsets)
 	c.ACLs.apply(&s.ACLs)
 	c.Quotas.apply(&s.Quotas)
@@ -103,7 +103,7 @@ func (e Edits[K, V]) apply(m *map[K]V) {
 	for _, entry := range e.Set {
 		(*m)[entry.Key] = entry.Value
 	}
-	for _, k := range e.Gone {
+	for _, k := range e.Deleted {
 		delete(*m, k)
 	}
 }

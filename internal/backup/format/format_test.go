@@ -12,22 +12,22 @@ import (
 	"lockstep/kafkawire"
 )
 
-var testName = Name{Generation: &Generation{Cluster: ClusterFolder("a.b-c_d", 7), Number: 2, BeganMs: 1_800_000_000_123, ID: 9}}.Next(time.UnixMilli(1_800_000_001_000), true)
+var testName = Name{Generation: &Generation{ClusterFolder: ClusterFolder("a.b-c_d", 7), Number: 2, BeganMs: 1_800_000_000_123, ID: 9}}.Next(time.UnixMilli(1_800_000_001_000), true)
 
 var encoder = newEncoder()
 
 func everything() *State {
 	at := TP{3, 1}
 	return &State{Cluster: Cluster{1, 2, 3, map[string]string{"retention.ms": "5"}, 0},
-		Topics:       map[uint64]Topic{3: {"orders", 2, map[string]string{"cleanup.policy": "compact"}, []int32{4, 5}, 0}},
-		Partitions:   map[TP]Partition{at: {1, 9, true, 2, 9, 1<<64 - 1, true, true}},
-		Skipped:      map[Transaction]Skipped{{at, 1<<62 + 1, 7}: {8, 2}},
-		Offsets:      map[GroupTP]Offset{{"\xff", at}: {6, "\x00\xfe"}},
-		ACLs:         map[kafkawire.ACL]bool{{Resource: 2, Name: "orders", Pattern: 3, Principal: "User:a", Host: "*", Operation: 3, Permission: 3}: true},
-		Quotas:       map[kafkawire.Quota]float64{{UserIs: 2, User: "a", Key: "producer_byte_rate"}: 1.5},
-		Users:        map[kafkawire.User]Bytes{{Name: "a", Mechanism: 1}: "\x01\x80"},
-		ShareOffsets: map[GroupTP]int64{{"s", at}: 4},
-		GroupConfigs: map[Bytes]map[string]string{"s": {"share.delivery.count.limit": "7"}}}
+		Topics:          map[uint64]Topic{3: {"orders", 2, map[string]string{"cleanup.policy": "compact"}, []int32{4, 5}, 0}},
+		Partitions:      map[TP]Partition{at: {1, 9, true, 2, 9, 1<<64 - 1, true, true}},
+		UncommittedTxns: map[Transaction]UncommittedTxn{{at, 1<<62 + 1, 7}: {8, 2}},
+		Offsets:         map[GroupTP]Offset{{"\xff", at}: {6, "\x00\xfe"}},
+		ACLs:            map[kafkawire.ACL]bool{{Resource: 2, Name: "orders", Pattern: 3, Principal: "User:a", Host: "*", Operation: 3, Permission: 3}: true},
+		Quotas:          map[kafkawire.Quota]float64{{UserIs: 2, User: "a", Key: "producer_byte_rate"}: 1.5},
+		Users:           map[kafkawire.User]Bytes{{Name: "a", Mechanism: 1}: "\x01\x80"},
+		ShareOffsets:    map[GroupTP]int64{{"s", at}: 4},
+		GroupConfigs:    map[Bytes]map[string]string{"s": {"share.delivery.count.limit": "7"}}}
 }
 
 func open(name Name, keys Keys, data []byte) (*Object, error) {
@@ -55,9 +55,9 @@ func TestHeaderOfVersion1(t *testing.T) {
 	if !reflect.DeepEqual(got, everything()) {
 		t.Errorf("%+v", got)
 	}
-	o.Name.Number, o.Changes = 2, new(State).Since(got)
+	o.Name.Number, o.Changes = 2, new(State).ChangesSince(got)
 	got.Apply(o)
-	if !new(got.Since(new(State))).IsEmpty() {
+	if !new(got.ChangesSince(new(State))).IsEmpty() {
 		t.Errorf("after everything is gone: %+v", got)
 	}
 }
@@ -84,12 +84,12 @@ func TestLargeObject(t *testing.T) {
 	batch, _ := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{Payload: make([]byte, frameBytes)}}, 1, 0, 0)
 	w.Add(TP{3, 0}, 1, batch, 5)
 	w.Add(TP{3, 1}, 2, batch, 6)
-	data, _ := w.Finish(testName, &Header{Changes: s.Since(new(State))}, nil)
+	data, _ := w.Finish(testName, &Header{Changes: s.ChangesSince(new(State))}, nil)
 	o, err := open(testName, keys, data)
-	if err != nil || len(o.Frames) != 2 || len(o.Partitions.Set) != 20_001 || o.Start(0) < firstReadBytes {
+	if err != nil || len(o.Frames) != 2 || len(o.Partitions.Set) != 20_001 || o.FrameStart(0) < firstReadBytes {
 		t.Fatalf("%v", err)
 	}
-	second := data[o.Start(1):]
+	second := data[o.FrameStart(1):]
 	if got, err := o.Sections(1, second); err != nil || got[0].TP != (TP{3, 1}) || got[0].Run != 2 || !bytes.Equal(got[0].Batches[0], batch) {
 		t.Errorf("%v", err)
 	}
@@ -104,7 +104,7 @@ func TestLargeObject(t *testing.T) {
 
 func TestChildRepeatsItsParent(t *testing.T) {
 	const want = `{"stamp":{"writer":1,"number":2},"quiet":3}`
-	parent, _ := (&Header{WriterTag: WriterTag{1, 2}, Unchanged: 3}).Copy(testName)
+	parent, _ := (&Header{WriterTag: WriterTag{1, 2}, UnchangedPoints: 3}).Copy(testName)
 	if string(parent.Header) != want {
 		t.Errorf("%s", parent.Header)
 	}
@@ -115,7 +115,7 @@ func TestChildRepeatsItsParent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p := o.Parent(ErrDamaged); (p != nil) != fits || fits && (p.Name != testName || p.Unchanged != 3 || !errors.Is(p.Lost, ErrDamaged)) {
+		if p := o.RecoverParent(ErrDamaged); (p != nil) != fits || fits && (p.Name != testName || p.UnchangedPoints != 3 || !errors.Is(p.ReadErr, ErrDamaged)) {
 			t.Errorf("the parent of %s is %+v", child, p)
 		}
 	}
@@ -123,8 +123,8 @@ func TestChildRepeatsItsParent(t *testing.T) {
 
 func TestFolderOfAFork(t *testing.T) {
 	name := testName
-	name.Generation = &Generation{Cluster: testName.Generation.Cluster + ForkSuffix("recovered")}
-	if got, ok := ParseName(name.String()); !ok || Origin(got.Generation.Cluster) != testName.Generation.Cluster || ClusterID(got.Generation.Cluster) != "a.b-c_d" {
+	name.Generation = &Generation{ClusterFolder: testName.Generation.ClusterFolder + ForkSuffix("recovered")}
+	if got, ok := ParseName(name.String()); !ok || Origin(got.Generation.ClusterFolder) != testName.Generation.ClusterFolder || ClusterID(got.Generation.ClusterFolder) != "a.b-c_d" {
 		t.Errorf("%s is read as %v, %v", name, got, ok)
 	}
 }
@@ -154,13 +154,13 @@ func FuzzOpen(f *testing.F) {
 			} else if err == nil {
 				s := new(State)
 				s.Apply(o)
-				if p := o.Parent(ErrDamaged); p != nil {
+				if p := o.RecoverParent(ErrDamaged); p != nil {
 					s.Apply(p)
 				}
 				s.Complete()
 			}
 		}
-		o := &Object{Header: Header{Frames: []Frame{{Bytes: int64(len(frame))}}}, partCipher: new(partCipher)}
+		o := &Object{Header: Header{Frames: []Frame{{PlainBytes: int64(len(frame))}}}, partCipher: new(partCipher)}
 		sections, _ := o.Sections(0, o.partCipher.encrypt(nil, 1, encoder.EncodeAll(frame, nil)))
 		for _, s := range sections {
 			if s.Partition < 0 || slices.ContainsFunc(s.Batches, func(b kafkawire.Batch) bool { return !b.ChecksumOK() }) {

@@ -1,8 +1,8 @@
 // Package format defines the backup's format: object names, the content of a restore point, and encryption.
 //
-// An object is one restore point. Its name has its own id and its parent's, and no name is written twice. Its header has the
-// changes to the parent's metadata, and its frames have Kafka record batches. The header and each frame are compressed and
-// authenticated separately, and are bound to their object and position, so that a part cannot be replaced unnoticed.
+// Each restore point ("point") is stored as one object. Its name has its own id and that of its parent, the previous point, and no name
+// is written twice. Its header has the changes to the parent's metadata, and its frames have Kafka record batches. The header and each
+// frame are compressed and authenticated separately, and are bound to their object and position, so none can be replaced unnoticed.
 //
 // Every later release must read version 1, which docs/internals/backup.md specifies.
 package format
@@ -17,17 +17,17 @@ import (
 	"time"
 )
 
-// SnapshotEvery is the interval of the points whose header is a snapshot of the State, starting with a generation's first point.
+// SnapshotEvery is the number of points from one header with the whole State to the next, starting with a generation's first point.
 const SnapshotEvery = 360
 
 const timeLayout = "20060102T150405.000Z"
 
-// Generation is a folder with one full backup and its increments.
+// Generation identifies a full copy and the points that follow it. They share a folder inside the cluster's folder.
 type Generation struct {
-	Cluster string // see ClusterFolder
-	Number  int    // increases with each generation, independently of clocks
-	BeganMs int64
-	ID      uint64 // random
+	ClusterFolder string // see the function ClusterFolder and ForkSuffix
+	Number        int    // increases with each generation, independently of clocks
+	BeganMs       int64
+	ID            uint64 // random
 }
 
 // ClusterFolder names a cluster's folder. The random seed tells apart clusters that were created with the same id.
@@ -35,8 +35,8 @@ func ClusterFolder(clusterID string, seed uint64) string {
 	return fmt.Sprintf("%s-%016x", clusterID, seed)
 }
 
-// ForkSuffix returns a new folder suffix for a recovered or cloned cluster. why is "recovered" or "copy".
-func ForkSuffix(why string) string { return fmt.Sprintf(".%s-%016x", why, NewID()) }
+// ForkSuffix returns the suffix that gives a recovered or cloned cluster a new folder. kind is "recovered" or "copy".
+func ForkSuffix(kind string) string { return fmt.Sprintf(".%s-%016x", kind, NewID()) }
 
 var forkPattern = regexp.MustCompile(`\.(recovered|copy)-[0-9a-f]{16}$`)
 
@@ -50,17 +50,17 @@ func ClusterID(folder string) string {
 }
 
 func (g Generation) String() string {
-	return fmt.Sprintf("%s/%06d-%s-%012x", g.Cluster, g.Number, formatTime(g.BeganMs), g.ID)
+	return fmt.Sprintf("%s/%06d-%s-%012x", g.ClusterFolder, g.Number, formatTime(g.BeganMs), g.ID)
 }
 
 // Name is the name of an object, which holds one restore point. The names alone show which earlier objects a point needs, so a
 // reader does not have to open the objects one by one to find them.
 type Name struct {
-	Generation *Generation
-	Number     int64 // starts at 1; the parent's number is one less
-	TimeMs     int64
-	ID, Parent uint64 // random, so that no name is ever used twice
-	Complete   bool   // every partition is stored up to its log end, so all topics can be restored
+	Generation   *Generation
+	Number       int64 // starts at 1; the parent's number is one less
+	TimeMs       int64
+	ID, ParentID uint64 // random, so that no name is ever used twice
+	Complete     bool   // every partition is stored up to its log end, so all topics can be restored
 }
 
 // Next returns a name for the child of this object. Call it on a Name with Number 0 to get a generation's first name.
@@ -86,7 +86,7 @@ func (n Name) String() string {
 	if n.Complete {
 		kind = "complete"
 	}
-	return fmt.Sprintf("%s/%010d-%s-%012x-%012x.%s", n.Generation, n.Number, formatTime(n.TimeMs), n.ID, n.Parent, kind)
+	return fmt.Sprintf("%s/%010d-%s-%012x-%012x.%s", n.Generation, n.Number, formatTime(n.TimeMs), n.ID, n.ParentID, kind)
 }
 
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(timeLayout) }

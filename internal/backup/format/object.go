@@ -10,16 +10,16 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Object is an object whose header has been read and verified.
+// Object is the verified header of a point's object, with what is needed to read its frames.
 type Object struct {
 	Name Name
 	Header
-	// Lost is the read error if the object is unreadable. Header then comes from the copy in the next object.
-	Lost error
+	// ReadErr is set if the object is unreadable. Header then comes from the copy in the next object.
+	ReadErr error
 
-	parent     *HeaderCopy
-	starts     []int64 // the frames' positions in the object
-	partCipher *partCipher
+	parent      *HeaderCopy
+	frameStarts []int64 // the frames' positions in the object
+	partCipher  *partCipher
 }
 
 // firstReadBytes is the size of the first read of an object, which usually covers its header.
@@ -66,7 +66,7 @@ func Open(name Name, size int64, keys Keys, read func(offset, length int64) ([]b
 		return nil, ErrDamaged
 	}
 	for _, f := range o.Frames {
-		o.starts, end = append(o.starts, end), end+f.Size
+		o.frameStarts, end = append(o.frameStarts, end), end+f.StoredBytes
 	}
 	if o.parent = stored.Parent; end != size {
 		return nil, ErrDamaged
@@ -74,17 +74,17 @@ func Open(name Name, size int64, keys Keys, read func(offset, length int64) ([]b
 	return o, nil
 }
 
-// Parent builds the previous object from the copy of its header in o, and sets its Lost to why. It returns nil without a valid copy.
-func (o *Object) Parent(why error) *Object {
+// RecoverParent builds the previous object, with its ReadErr, from the copy of its header in o. It returns nil without a valid copy.
+func (o *Object) RecoverParent(readErr error) *Object {
 	if o.parent == nil {
 		return nil
 	}
 	name, ok := ParseName(o.parent.Name)
-	if !ok || *name.Generation != *o.Name.Generation || name.Number != o.Name.Number-1 || name.ID != o.Name.Parent {
+	if !ok || *name.Generation != *o.Name.Generation || name.Number != o.Name.Number-1 || name.ID != o.Name.ParentID {
 		return nil
 	}
 	name.Generation = o.Name.Generation
-	p := &Object{Name: name, Lost: why}
+	p := &Object{Name: name, ReadErr: readErr}
 	if json.Unmarshal(o.parent.Header, &p.Header) != nil || !p.valid() {
 		return nil
 	}
@@ -94,7 +94,7 @@ func (o *Object) Parent(why error) *Object {
 // valid reports whether a Writer could have produced the header.
 func (h *Header) valid() bool {
 	for _, f := range h.Frames {
-		if f.Size <= 0 || f.Size > maxFrameBytes || f.Bytes <= 0 || f.Bytes > maxFrameBytes {
+		if f.StoredBytes <= 0 || f.StoredBytes > maxFrameBytes || f.PlainBytes <= 0 || f.PlainBytes > maxFrameBytes {
 			return false
 		}
 	}
@@ -119,8 +119,8 @@ func (o *Object) unpack(part int, encrypted []byte, bytes int64) ([]byte, error)
 	return decoder.DecodeAll(packed, make([]byte, 0, bytes))
 }
 
-// Start returns where a frame begins in the object.
-func (o *Object) Start(frame int) int64 { return o.starts[frame] }
+// FrameStart returns where a frame begins in the object.
+func (o *Object) FrameStart(frame int) int64 { return o.frameStarts[frame] }
 
 // Section is a sequence of consecutive batches of one partition.
 type Section struct {
@@ -132,8 +132,8 @@ type Section struct {
 // Sections decrypts and decompresses a frame, and verifies each of its batches.
 func (o *Object) Sections(frame int, encrypted []byte) (all []Section, err error) {
 	f := o.Frames[frame]
-	plain, err := o.unpack(frame+1, encrypted, f.Bytes)
-	if err != nil || int64(len(plain)) != f.Bytes {
+	plain, err := o.unpack(frame+1, encrypted, f.PlainBytes)
+	if err != nil || int64(len(plain)) != f.PlainBytes {
 		return nil, ErrDamaged
 	}
 	for len(plain) > 0 {

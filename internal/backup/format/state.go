@@ -13,12 +13,12 @@ type State struct {
 	Cluster    Cluster
 	Topics     map[uint64]Topic // by the catalog's id
 	Partitions map[TP]Partition
-	// Skipped are the transactions with stored batches that are not committed at this point. A restore omits them.
-	Skipped map[Transaction]Skipped
-	Offsets map[GroupTP]Offset
-	ACLs    map[kafkawire.ACL]bool
-	Quotas  map[kafkawire.Quota]float64
-	Users   map[kafkawire.User]Bytes // credentials, encrypted with scram.key_file
+	// UncommittedTxns are the transactions with stored batches that are open or aborted at this point. A restore omits them.
+	UncommittedTxns map[Transaction]UncommittedTxn
+	Offsets         map[GroupTP]Offset
+	ACLs            map[kafkawire.ACL]bool
+	Quotas          map[kafkawire.Quota]float64
+	Users           map[kafkawire.User]Bytes // credentials, encrypted with scram.key_file
 
 	ShareOffsets map[GroupTP]int64 // start offsets of share groups; -1: not decided yet
 	GroupConfigs map[Bytes]map[string]string
@@ -26,30 +26,31 @@ type State struct {
 
 // Cluster is the cluster-wide metadata.
 type Cluster struct {
-	Recovery     int16             `json:"recovery,omitempty"`
-	Version      uint64            `json:"version"` // of the catalog
-	NextProducer int64             `json:"next_producer"`
-	Defaults     map[string]string `json:"defaults,omitempty"` // the default topic configs
+	RecoveryNumber int16             `json:"recovery,omitempty"` // how many times the cluster was recovered from a lost quorum
+	CatalogVersion uint64            `json:"version"`
+	NextProducer   int64             `json:"next_producer"`
+	Defaults       map[string]string `json:"defaults,omitempty"` // the default topic configs
 	// LeaderEpoch is the highest leader epoch that clients saw of any partition, or 0 if the cluster's epochs were constant.
 	LeaderEpoch int32 `json:"leader_epoch,omitempty"`
 }
 
 func (c Cluster) equal(o Cluster) bool {
-	return c.Recovery == o.Recovery && c.Version == o.Version && c.NextProducer == o.NextProducer && c.LeaderEpoch == o.LeaderEpoch &&
+	return c.RecoveryNumber == o.RecoveryNumber && c.CatalogVersion == o.CatalogVersion && c.NextProducer == o.NextProducer && c.LeaderEpoch == o.LeaderEpoch &&
 		maps.Equal(c.Defaults, o.Defaults)
 }
 
 // Topic is a topic that was visible to clients at the point.
 type Topic struct {
-	Name       string            `json:"name"`
-	Partitions int32             `json:"partitions"`
-	Config     map[string]string `json:"config,omitempty"`
-	Epochs     []int32           `json:"epochs,omitempty"`             // the leader epochs that clients saw
-	Factor     int32             `json:"replication_factor,omitempty"` // as shown to clients; 0: all nodes
+	Name              string            `json:"name"`
+	Partitions        int32             `json:"partitions"`
+	Config            map[string]string `json:"config,omitempty"`
+	Epochs            []int32           `json:"epochs,omitempty"`             // the leader epochs that clients saw
+	ReplicationFactor int32             `json:"replication_factor,omitempty"` // as shown to clients; 0: all nodes
 }
 
 func (t Topic) equal(o Topic) bool {
-	return t.Name == o.Name && t.Partitions == o.Partitions && t.Factor == o.Factor && maps.Equal(t.Config, o.Config) && slices.Equal(t.Epochs, o.Epochs)
+	return t.Name == o.Name && t.Partitions == o.Partitions && t.ReplicationFactor == o.ReplicationFactor &&
+		maps.Equal(t.Config, o.Config) && slices.Equal(t.Epochs, o.Epochs)
 }
 
 // TP identifies a partition of a topic.
@@ -64,14 +65,14 @@ type Partition struct {
 	End   int64 `json:"end,omitempty"`
 	// FullyStored means that the backup has the log from Start to End, so the partition can be restored.
 	FullyStored bool `json:"whole,omitempty"`
-	// Run numbers the uploads of the partition, and increases when one restarts at the log start. Batches of other runs are ignored.
-	Run    uint64 `json:"run,omitempty"`
-	Stored int64  `json:"stored,omitempty"` // the next offset to read
+	// A run is one upload of the partition from its log start. Run increases with each new one, and batches of other runs are ignored.
+	Run       uint64 `json:"run,omitempty"`
+	StoredEnd int64  `json:"stored,omitempty"` // the next offset to read
 
 	// The remaining fields let another uploader resume.
-	Hash           uint64 `json:"hash,omitempty"` // the log's running hash at Stored, if Hashed
-	Hashed         bool   `json:"hashed,omitempty"`
-	WasFullyStored bool   `json:"was_whole,omitempty"` // at an earlier point of this run
+	Hash           uint64 `json:"hash,omitempty"` // the log's running hash at StoredEnd, if HasHash
+	HasHash        bool   `json:"hashed,omitempty"`
+	WasFullyStored bool   `json:"was_whole,omitempty"` // FullyStored was set at some point of this run
 }
 
 // Transaction identifies a transaction within a partition, by the producer id and epoch of its batches; see partlog.Writer.
@@ -81,10 +82,10 @@ type Transaction struct {
 	Turn     int16 `json:"turn"`
 }
 
-// Skipped is the uploader's record of an uncommitted transaction. A restore needs only the map's key.
-type Skipped struct {
+// UncommittedTxn is the uploader's record of an uncommitted transaction. A restore needs only the map's key.
+type UncommittedTxn struct {
 	End     int64 `json:"end"`               // the offset after its last stored batch
-	Outcome byte  `json:"outcome,omitempty"` // as in partlog
+	Outcome byte  `json:"outcome,omitempty"` // a partlog.Outcome
 }
 
 // GroupTP is the key of a committed offset.

@@ -12,7 +12,7 @@ import (
 
 // An object is a prelude, a header and frames. Numbers in the prelude are big-endian.
 //
-//	prelude   "LSBK" | version 2 | id of the key 8 | salt 16 | length of the header 4
+//	prelude   "LSBK" | version (2 bytes) | id of the key (8) | salt (16) | length of the header (4)
 //	header    JSON, compressed and encrypted
 //	frame     sections of one topic, compressed and encrypted
 //	section   partition | run | length, as varints | batches
@@ -37,15 +37,15 @@ type Header struct {
 	Changes
 	Frames    []Frame   `json:"frames,omitempty"`
 	WriterTag WriterTag `json:"stamp,omitzero"`
-	// Unchanged counts the consecutive restore points without changes, up to and including this one.
-	Unchanged int64 `json:"quiet,omitempty"`
+	// UnchangedPoints counts the consecutive restore points without changes, up to and including this one.
+	UnchangedPoints int64 `json:"quiet,omitempty"`
 }
 
 // WriterTag distinguishes a cluster's own objects from those of its clones. It is zero if the uploader could not commit the tag
 // to the catalog.
 type WriterTag struct {
-	Writer uint64 `json:"writer"` // random, for each uploader
-	Number uint64 `json:"number"` // of the uploader's last fsm.BackupNotes
+	UploaderID  uint64 `json:"writer"` // random
+	NotesNumber uint64 `json:"number"` // the Number of the last fsm.BackupNotes that this uploader committed
 }
 
 // HeaderCopy is an object's name and header, repeated in the next object, so that losing an object loses only its batches.
@@ -71,10 +71,10 @@ type storedHeader struct {
 
 // Frame is the header's entry for a frame, which holds batches of one topic.
 type Frame struct {
-	Topic    uint64 `json:"topic"`
-	Size     int64  `json:"size"`   // compressed and encrypted
-	Bytes    int64  `json:"bytes"`  // uncompressed
-	NewestMs int64  `json:"newest"` // the highest record timestamp
+	Topic       uint64 `json:"topic"`
+	StoredBytes int64  `json:"size"`   // compressed and encrypted
+	PlainBytes  int64  `json:"bytes"`  // uncompressed
+	NewestMs    int64  `json:"newest"` // the highest record timestamp
 }
 
 func newEncoder() *zstd.Encoder {
@@ -85,15 +85,15 @@ func newEncoder() *zstd.Encoder {
 
 // Writer encodes objects, one at a time.
 type Writer struct {
-	keys       Keys
-	encoder    *zstd.Encoder
-	partCipher *partCipher
-	frames     []Frame
-	body       []byte
-	open       Frame  // the frame that is being filled
-	plain      []byte // the uncompressed sections of that frame
-	packed     []byte
-	spare      [][]byte // buffers of finished uploads, for reuse
+	keys         Keys
+	encoder      *zstd.Encoder
+	partCipher   *partCipher
+	frames       []Frame
+	body         []byte
+	openFrame    Frame  // the frame that is being filled
+	plain        []byte // the uncompressed sections of that frame
+	compressed   []byte
+	spareBuffers [][]byte // buffers of finished uploads, for reuse
 }
 
 func NewWriter(keys Keys) (*Writer, error) {
@@ -116,16 +116,16 @@ func (w *Writer) Reset() (err error) {
 
 // Add adds consecutive batches of a partition.
 func (w *Writer) Add(at TP, run uint64, batches []byte, newestMs int64) {
-	if w.open.Topic != at.Topic {
+	if w.openFrame.Topic != at.Topic {
 		w.closeFrame()
 	}
 	if len(w.plain) == 0 {
-		w.open = Frame{Topic: at.Topic}
+		w.openFrame = Frame{Topic: at.Topic}
 	}
 	for _, n := range []uint64{uint64(at.Partition), run, uint64(len(batches))} {
 		w.plain = binary.AppendUvarint(w.plain, n)
 	}
-	w.plain, w.open.NewestMs = append(w.plain, batches...), max(w.open.NewestMs, newestMs)
+	w.plain, w.openFrame.NewestMs = append(w.plain, batches...), max(w.openFrame.NewestMs, newestMs)
 	if len(w.plain) >= frameBytes/2 {
 		w.closeFrame()
 	}
@@ -136,19 +136,19 @@ func (w *Writer) closeFrame() {
 		return
 	}
 	before := len(w.body)
-	w.packed = w.encoder.EncodeAll(w.plain, w.packed[:0])
-	if need := before + len(w.packed) + 64; need > cap(w.body) && (need > frameBytes || len(w.spare) > 0) {
+	w.compressed = w.encoder.EncodeAll(w.plain, w.compressed[:0])
+	if need := before + len(w.compressed) + 64; need > cap(w.body) && (need > frameBytes || len(w.spareBuffers) > 0) {
 		w.grow(need)
 	}
-	w.body = w.partCipher.encrypt(w.body, len(w.frames)+1, w.packed)
-	w.open.Size, w.open.Bytes = int64(len(w.body)-before), int64(len(w.plain))
-	w.frames, w.plain = append(w.frames, w.open), w.plain[:0]
+	w.body = w.partCipher.encrypt(w.body, len(w.frames)+1, w.compressed)
+	w.openFrame.StoredBytes, w.openFrame.PlainBytes = int64(len(w.body)-before), int64(len(w.plain))
+	w.frames, w.plain = append(w.frames, w.openFrame), w.plain[:0]
 }
 
 // grow enlarges the body in one step. Repeated appends would allocate four times its size as garbage.
 func (w *Writer) grow(need int) {
-	if n := len(w.spare) - 1; n >= 0 && cap(w.spare[n]) >= need {
-		w.body, w.spare = append(w.spare[n][:0], w.body...), slices.Delete(w.spare, n, n+1)
+	if n := len(w.spareBuffers) - 1; n >= 0 && cap(w.spareBuffers[n]) >= need {
+		w.body, w.spareBuffers = append(w.spareBuffers[n][:0], w.body...), slices.Delete(w.spareBuffers, n, n+1)
 		return
 	}
 	w.body = slices.Grow(w.body, max(need, ObjectBytes+2*frameBytes)-len(w.body))
@@ -156,8 +156,8 @@ func (w *Writer) grow(need int) {
 
 // Reuse recycles the buffer of an object. The store must have finished reading it.
 func (w *Writer) Reuse(object []byte) {
-	if cap(object) >= ObjectBytes && len(w.spare) <= MaxInFlight {
-		w.spare = append(w.spare, object)
+	if cap(object) >= ObjectBytes && len(w.spareBuffers) <= MaxInFlight {
+		w.spareBuffers = append(w.spareBuffers, object)
 	}
 }
 

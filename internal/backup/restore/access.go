@@ -19,39 +19,39 @@ import (
 	"lockstep/kafkawire"
 )
 
-// rulesEntryBytes is the approximate size of each Raft entry that carries restored rules (ACLs, quotas and users).
+// rulesEntryBytes is the approximate size of each Raft entry that carries restored ACLs, quotas and users.
 const rulesEntryBytes = 32 << 10
 
-// Rules lists what a plan does to ACLs, quotas, users and group configs, as lines for the operator with quoted names.
-type Rules struct {
+// RuleReport tells the operator what a plan does to the rules (ACLs, quotas, users and group configs), in one line for each rule.
+type RuleReport struct {
 	// Revision is the revision of the cluster's rules when the plan was made. Later changes are not overwritten.
 	Revision uint64   `json:"revision"`
-	Return   []string `json:"return,omitempty"` // rules to restore, because the cluster lacks them
-	Stay     []string `json:"stay,omitempty"`   // rules to keep, although the restore point differs
+	Restored []string `json:"return,omitempty"` // rules to restore, because the cluster lacks them
+	Kept     []string `json:"stay,omitempty"`   // rules to keep, although the restore point differs
 }
 
 // targetMetadata is the current metadata of the cluster that is restored into.
 type targetMetadata struct {
-	access       *fsm.Access
-	onBrokers    aclsync.OnBrokers
-	groupConfigs map[string]map[string]string
-	adopted      map[string]adoptedTopic
-	noTopics     bool
-	isShareGroup map[string]bool // by group name; it has every existing group
+	access        *fsm.Access
+	directRules   aclsync.DirectRules // the quotas and users that were set on a broker directly
+	groupConfigs  map[string]map[string]string
+	adoptedTopics map[string]adoptedTopic
+	hasNoTopics   bool
+	isShareGroup  map[string]bool // by group name; it has every existing group
 }
 
 func (r *Restorer) readTargetMetadata(ctx context.Context) (meta targetMetadata, err error) {
 	err = r.cfg.Access.ReadCatalog(ctx, func(c *fsm.Catalog) {
 		meta = targetMetadata{access: c.Access.Clone(), groupConfigs: maps.Clone(c.Consumers.Configs),
-			adopted: make(map[string]adoptedTopic), noTopics: len(c.Topics) == 0}
+			adoptedTopics: make(map[string]adoptedTopic), hasNoTopics: len(c.Topics) == 0}
 		meta.isShareGroup = make(map[string]bool, len(c.Consumers.Groups))
 		for name, g := range c.Consumers.Groups {
 			meta.isShareGroup[name] = g.Shared != nil
 		}
 		for _, t := range c.Topics {
 			if t.Adopted != nil && t.State != fsm.TopicDeleting {
-				meta.adopted[t.Name] = adoptedTopic{id: t.ID, logs: t.Adopted, knownAs: *cmp.Or(t.KnownAs, new(fsm.KnownAs)),
-					hasFullReplica: r.cfg.Whole}
+				meta.adoptedTopics[t.Name] = adoptedTopic{id: t.ID, logs: t.Adopted, clientView: *cmp.Or(t.KnownAs, new(fsm.KnownAs)),
+					hasFullReplica: r.cfg.HasFullReplica}
 			}
 		}
 	})
@@ -59,25 +59,25 @@ func (r *Restorer) readTargetMetadata(ctx context.Context) (meta targetMetadata,
 }
 
 // missingRules returns the restore point's rules that the cluster does not have, in the order in which they must be created.
-func (r *Restorer) missingRules(ctx context.Context, meta *targetMetadata, req Request, s *format.State, since uint64) (all fsm.RestoreAccess, err error) {
+func (r *Restorer) missingRules(ctx context.Context, meta *targetMetadata, req Request, s *format.State, planRevision uint64) (all fsm.RestoreAccess, err error) {
 	if req.Topic != "" {
 		return all, nil
 	}
 	if len(s.Quotas) > 0 || len(s.Users) > 0 && !req.WithoutUsers {
-		if meta.onBrokers, err = r.cfg.Access.OnBrokers(ctx); err != nil {
+		if meta.directRules, err = r.cfg.Access.ReadDirectRules(ctx); err != nil {
 			return all, err
 		}
 	}
-	all.Since, all.ACLs = since, slices.Collect(maps.Keys(s.ACLs))
+	all.PlanRevision, all.ACLs = planRevision, slices.Collect(maps.Keys(s.ACLs))
 	denyFirst := func(acl kafkawire.ACL) int { return cmp.Compare(acl.Permission, int8(kmsg.ACLPermissionTypeDeny)) }
 	slices.SortFunc(all.ACLs, func(a, b kafkawire.ACL) int { return denyFirst(a) - denyFirst(b) })
 	for q, value := range s.Quotas {
-		if !meta.onBrokers.HasQuota(q) {
+		if !meta.directRules.HasQuota(q) {
 			all.Quotas = append(all.Quotas, kafkawire.QuotaChange{Quota: q, Value: value})
 		}
 	}
 	for user, encrypted := range s.Users {
-		if !req.WithoutUsers && !meta.onBrokers.HasUser(user.Name) {
+		if !req.WithoutUsers && !meta.directRules.HasUser(user.Name) {
 			all.Users = append(all.Users, fsm.EncryptedUser{User: user, Encrypted: []byte(encrypted)})
 		}
 	}
@@ -101,61 +101,61 @@ func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, meta
 	switch {
 	case err != nil:
 		return err
-	case missing.Len() > 0 && meta.access.Live()+missing.Len() > access.MaxRules:
-		return fmt.Errorf("%w; it has %d, and %d would be restored: delete some first, or pass --topic",
-			access.ErrTooMany, meta.access.Live(), missing.Len())
+	case missing.Len() > 0 && meta.access.RuleCount()+missing.Len() > access.MaxRules:
+		return fmt.Errorf("%w, the cluster has %d of them, and the restore would add %d: delete some first, or pass --topic, which restores none",
+			access.ErrTooMany, meta.access.RuleCount(), missing.Len())
 	}
-	rules := &Rules{Revision: meta.access.Revision}
+	rules := &RuleReport{Revision: meta.access.Revision}
 	for _, acl := range missing.ACLs {
-		rules.Return = append(rules.Return, aclLine(acl))
+		rules.Restored = append(rules.Restored, aclLine(acl))
 	}
 	for _, c := range missing.Quotas {
-		rules.Return = append(rules.Return, quotaLine(c))
+		rules.Restored = append(rules.Restored, quotaLine(c))
 	}
 	for _, u := range missing.Users {
-		if err := r.cfg.Access.Opens(u); err != nil {
+		if err := r.cfg.Access.CheckDecryptable(u); err != nil {
 			return fmt.Errorf("the user %s: %w; give every node the old cluster's scram.key_file, or pass --without-users", u.User, err)
 		}
-		if rules.Return = append(rules.Return, userLine(u)); meta.access.Users[u.User].Deleted {
+		if rules.Restored = append(rules.Restored, userLine(u)); meta.access.Users[u.User].Deleted {
 			p.Warnings = append(p.Warnings, userLine(u)+" was deleted in this cluster, and is restored with its old password: "+
 				"--without-users prevents that")
 		}
 	}
 	if p.Request.Topic == "" {
-		rules.Stay = meta.differences(s, p.Request, missing)
+		rules.Kept = meta.differences(s, p.Request, missing)
 	}
-	for _, group := range groupsToRestore(p, s, meta.noTopics) {
-		if has := meta.groupConfigs[string(group)]; has == nil {
-			rules.Return = append(rules.Return, configsLine(group))
-		} else if !maps.Equal(has, s.GroupConfigs[group]) {
-			rules.Stay = append(rules.Stay, fmt.Sprintf("%s: %.100q, and at the point %.100q", configsLine(group), has, s.GroupConfigs[group]))
+	for _, group := range groupsToRestore(p, s, meta.hasNoTopics) {
+		if current := meta.groupConfigs[string(group)]; current == nil {
+			rules.Restored = append(rules.Restored, configsLine(group))
+		} else if !maps.Equal(current, s.GroupConfigs[group]) {
+			rules.Kept = append(rules.Kept, fmt.Sprintf("%s: %.100q, but the restore point has %.100q", configsLine(group), current, s.GroupConfigs[group]))
 		}
 	}
-	slices.Sort(rules.Return)
-	slices.Sort(rules.Stay)
+	slices.Sort(rules.Restored)
+	slices.Sort(rules.Kept)
 	p.Rules = rules
 	return nil
 }
 
 // differences lists the cluster's rules that are kept although the restore point has another value or does not have them.
 func (c *targetMetadata) differences(s *format.State, req Request, missing fsm.RestoreAccess) (lines []string) {
-	const onBroker, isNew = ": it was set on a broker directly", ": it is missing from the point"
-	for acl, has := range c.access.ACLs {
-		if !has.Deleted && !s.ACLs[acl] {
-			lines = append(lines, aclLine(acl)+isNew)
+	const directSuffix, newSuffix = ": it was set on a broker directly", ": it is missing from the restore point"
+	for acl, rule := range c.access.ACLs {
+		if !rule.Deleted && !s.ACLs[acl] {
+			lines = append(lines, aclLine(acl)+newSuffix)
 		}
 	}
-	for q, has := range c.access.Quotas {
-		line := quotaLine(kafkawire.QuotaChange{Quota: q, Value: has.Value})
-		if was, known := s.Quotas[q]; !has.Deleted && !known {
-			lines = append(lines, line+isNew)
-		} else if !has.Deleted && was != has.Value {
-			lines = append(lines, line+": at the point "+formatQuota(was))
+	for q, rule := range c.access.Quotas {
+		line := quotaLine(kafkawire.QuotaChange{Quota: q, Value: rule.Value})
+		if backedUp, known := s.Quotas[q]; !rule.Deleted && !known {
+			lines = append(lines, line+newSuffix)
+		} else if !rule.Deleted && backedUp != rule.Value {
+			lines = append(lines, line+": the restore point has "+formatQuota(backedUp))
 		}
 	}
 	for q := range s.Quotas {
-		if c.onBrokers.HasQuota(q) {
-			lines = append(lines, "quota "+q.String()+onBroker)
+		if c.directRules.HasQuota(q) {
+			lines = append(lines, "quota "+q.String()+directSuffix)
 		}
 	}
 	if req.WithoutUsers {
@@ -165,20 +165,20 @@ func (c *targetMetadata) differences(s *format.State, req Request, missing fsm.R
 	for _, u := range missing.Users {
 		restored[u.User] = true
 	}
-	for u, has := range c.access.Users {
-		if _, known := s.Users[u]; !has.Deleted && !known {
-			lines = append(lines, "user "+u.String()+isNew)
+	for u, rule := range c.access.Users {
+		if _, known := s.Users[u]; !rule.Deleted && !known {
+			lines = append(lines, "user "+u.String()+newSuffix)
 		}
 	}
-	for u, was := range s.Users {
-		switch has := c.access.Users[u]; {
-		case restored[u], has.Encrypted == string(was):
-		case has.Encrypted != "":
-			lines = append(lines, "user "+u.String()+": its password was set again since the point")
-		case c.onBrokers.HasUser(u.Name):
-			lines = append(lines, "user "+u.String()+onBroker)
+	for u, backedUp := range s.Users {
+		switch rule := c.access.Users[u]; {
+		case restored[u], rule.Encrypted == string(backedUp):
+		case rule.Encrypted != "":
+			lines = append(lines, "user "+u.String()+": its password was set again after the restore point")
+		case c.directRules.HasUser(u.Name):
+			lines = append(lines, "user "+u.String()+directSuffix)
 		default:
-			lines = append(lines, fmt.Sprintf("user %.100q: it does not get the point's credential for SCRAM-SHA-%d", u.Name, 256*int(u.Mechanism)))
+			lines = append(lines, fmt.Sprintf("user %.100q: it does not get the restore point's credential for SCRAM-SHA-%d", u.Name, 256*int(u.Mechanism)))
 		}
 	}
 	return lines
@@ -186,42 +186,45 @@ func (c *targetMetadata) differences(s *format.State, req Request, missing fsm.R
 
 // groupTypeConflicts warns about groups whose offsets cannot be restored, because a group of the other type now has their name.
 func (c *targetMetadata) groupTypeConflicts(topic string, offsets []fsm.AdoptedOffset) (warnings []string) {
-	lost := make(map[string]bool)
+	conflicts := make(map[string]bool)
 	for _, o := range offsets {
 		if share, exists := c.isShareGroup[string(o.Group)]; exists && share != o.Share {
-			lost[string(o.Group)] = true
+			conflicts[string(o.Group)] = true
 		}
 	}
-	for _, group := range slices.Sorted(maps.Keys(lost)) {
-		was, is := "share", "consumer"
+	for _, group := range slices.Sorted(maps.Keys(conflicts)) {
+		backupType, currentType := "share", "consumer"
 		if c.isShareGroup[group] {
-			was, is = is, was
+			backupType, currentType = currentType, backupType
 		}
-		warnings = append(warnings, fmt.Sprintf("%s group %.100q gets no offsets of topic %s, because a %s group has its name: delete that first", was, group, topic, is))
+		warnings = append(warnings, fmt.Sprintf("%s group %.100q gets no offsets of topic %s, because the cluster has a %s group of "+
+			"the same name: delete the cluster's group first", backupType, group, topic, currentType))
 	}
 	return warnings
 }
 
-// groupsToRestore returns the groups whose configs are restored: those that read the requested topic, or else all groups.
-func groupsToRestore(p *Plan, s *format.State, all bool) []format.Bytes {
+// groupsToRestore returns the groups whose configs are restored. A restore of one topic takes only the groups that read this
+// topic, unless allGroups is set: for a cluster without topics, or if the caller filters the groups by the plan's RuleReport.
+func groupsToRestore(p *Plan, s *format.State, allGroups bool) []format.Bytes {
 	if len(p.Topics) == 0 {
 		return nil
 	}
 	groups := slices.Sorted(maps.Keys(s.GroupConfigs))
-	if all || p.Request.Topic == "" {
+	if allGroups || p.Request.Topic == "" {
 		return groups
 	}
-	reads := groupsByTopic(s)[p.Topics[0].ID]
-	return slices.DeleteFunc(groups, func(group format.Bytes) bool { return !reads[group] })
+	readers := groupsByTopic(s)[p.Topics[0].ID]
+	return slices.DeleteFunc(groups, func(group format.Bytes) bool { return !readers[group] })
 }
 
-// omits reports whether the plan does not list a rule as restored. A plan from an older build has nil Rules, and omits nothing.
-func (r *Rules) omits(line string) bool {
+// omits reports whether a rule must be skipped, because the operator did not see it in the plan. An older build's plan has no
+// RuleReport, and all its rules are restored.
+func (r *RuleReport) omits(line string) bool {
 	if r == nil {
 		return false
 	}
-	_, named := slices.BinarySearch(r.Return, line)
-	return !named
+	_, listed := slices.BinarySearch(r.Restored, line)
+	return !listed
 }
 
 // groupConfigs returns the group configs to restore. The catalog does not overwrite configs that were set meanwhile.
@@ -242,7 +245,7 @@ func (r *Restorer) restoreAccess(ctx context.Context, p *Plan, s *format.State) 
 	if err != nil {
 		return err
 	}
-	all, err := r.missingRules(ctx, &meta, p.Request, s, cmp.Or(p.Rules, new(Rules)).Revision)
+	all, err := r.missingRules(ctx, &meta, p.Request, s, cmp.Or(p.Rules, new(RuleReport)).Revision)
 	if err != nil {
 		return err
 	}
@@ -254,25 +257,25 @@ func (r *Restorer) restoreAccess(ctx context.Context, p *Plan, s *format.State) 
 
 // splitIntoEntries splits rules into Raft entries. The credentials of a user stay in one entry.
 func splitIntoEntries(all fsm.RestoreAccess) (parts []fsm.RestoreAccess) {
-	room := 0
-	next := func(rule any, together bool) *fsm.RestoreAccess {
-		if room <= 0 && !together {
-			parts, room = append(parts, fsm.RestoreAccess{Since: all.Since}), rulesEntryBytes
+	bytesLeft := 0
+	entryFor := func(rule any, sameEntry bool) *fsm.RestoreAccess {
+		if bytesLeft <= 0 && !sameEntry {
+			parts, bytesLeft = append(parts, fsm.RestoreAccess{PlanRevision: all.PlanRevision}), rulesEntryBytes
 		}
 		text, _ := json.Marshal(rule) // cannot fail: the rule was decoded from JSON
-		room -= len(text)
+		bytesLeft -= len(text)
 		return &parts[len(parts)-1]
 	}
 	for _, acl := range all.ACLs {
-		part := next(acl, false)
+		part := entryFor(acl, false)
 		part.ACLs = append(part.ACLs, acl)
 	}
 	for _, c := range all.Quotas {
-		part := next(c, false)
+		part := entryFor(c, false)
 		part.Quotas = append(part.Quotas, c)
 	}
 	for i, u := range all.Users {
-		part := next(u, i > 0 && all.Users[i-1].User.Name == u.User.Name)
+		part := entryFor(u, i > 0 && all.Users[i-1].User.Name == u.User.Name)
 		part.Users = append(part.Users, u)
 	}
 	return parts

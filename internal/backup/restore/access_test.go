@@ -17,7 +17,7 @@ import (
 // fakeCatalog is a cluster's catalog, without Raft.
 type fakeCatalog struct {
 	*fsm.Catalog
-	onBrokers aclsync.OnBrokers
+	directRules aclsync.DirectRules
 }
 
 func (c fakeCatalog) ReadCatalog(_ context.Context, read func(*fsm.Catalog)) error {
@@ -25,8 +25,10 @@ func (c fakeCatalog) ReadCatalog(_ context.Context, read func(*fsm.Catalog)) err
 	return nil
 }
 
-func (c fakeCatalog) OnBrokers(context.Context) (aclsync.OnBrokers, error) { return c.onBrokers, nil }
-func (c fakeCatalog) Opens(fsm.EncryptedUser) error                        { return nil }
+func (c fakeCatalog) ReadDirectRules(context.Context) (aclsync.DirectRules, error) {
+	return c.directRules, nil
+}
+func (c fakeCatalog) CheckDecryptable(fsm.EncryptedUser) error { return nil }
 
 func (c fakeCatalog) RestoreAccess(_ context.Context, parts []fsm.RestoreAccess) (err error) {
 	for _, part := range parts {
@@ -41,7 +43,7 @@ func readOf(topic string) kafkawire.ACL {
 
 func TestPlanListsTheRestoredRules(t *testing.T) {
 	admin := kafkawire.User{Name: "admin", Mechanism: kafkawire.ScramSHA512}
-	c := fakeCatalog{fsm.NewGroup(fsm.CatalogGroup).Catalog, aclsync.OnBrokers{kafkawire.User{Name: "admin", Mechanism: kafkawire.ScramSHA256}.String(): true}}
+	c := fakeCatalog{fsm.NewGroup(fsm.CatalogGroup).Catalog, aclsync.DirectRules{kafkawire.User{Name: "admin", Mechanism: kafkawire.ScramSHA256}.String(): true}}
 	r, p := &Restorer{cfg: Config{Access: c}}, new(Plan)
 	s := &format.State{ACLs: map[kafkawire.ACL]bool{readOf("kept"): true, readOf("lost\n"): true}, Users: map[kafkawire.User]format.Bytes{admin: "old"}}
 	plan := func(acls ...kafkawire.ACL) error {
@@ -50,12 +52,12 @@ func TestPlanListsTheRestoredRules(t *testing.T) {
 		return errors.Join(err, unread, r.planRules(t.Context(), p, s, l))
 	}
 	err := plan(readOf("kept"), readOf("new"))
-	stay := []string{`ACL ALLOW "User:a" from "*" to READ LITERAL TOPIC "new": it is missing from the point`, `user "admin" (SCRAM-SHA-512): it was set on a broker directly`}
-	if err != nil || !slices.Equal(p.Rules.Return, []string{`ACL ALLOW "User:a" from "*" to READ LITERAL TOPIC "lost\n"`}) || !slices.Equal(p.Rules.Stay, stay) {
+	stay := []string{`ACL ALLOW "User:a" from "*" to READ LITERAL TOPIC "new": it is missing from the restore point`, `user "admin" (SCRAM-SHA-512): it was set on a broker directly`}
+	if err != nil || !slices.Equal(p.Rules.Restored, []string{`ACL ALLOW "User:a" from "*" to READ LITERAL TOPIC "lost\n"`}) || !slices.Equal(p.Rules.Kept, stay) {
 		t.Fatalf("%+v, %v", p.Rules, err)
 	}
 
-	clear(c.onBrokers) // the plan did not list the user as restored
+	clear(c.directRules) // the plan did not list the user as restored
 	if err := r.restoreAccess(t.Context(), p, s); err != nil || len(c.Access.ACLs) != 3 || len(c.Access.Users) != 0 {
 		t.Errorf("%+v, %v", c.Access, err)
 	}

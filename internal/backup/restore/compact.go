@@ -21,7 +21,7 @@ const (
 	maxKeys = 20_000_000
 	// recordOverhead is the approximate size of a record without its payload.
 	recordOverhead = 8
-	// offsetGapBytes is the cost of an offset gap: a filler, and the header of the next batch.
+	// offsetGapBytes is the disk space that an offset gap takes: a batch of placeholder records (a filler), and the next batch's header.
 	offsetGapBytes = 2*kafkawire.BatchHeaderLen + 2*recordOverhead
 )
 
@@ -29,9 +29,9 @@ var errTooManyKeys = fmt.Errorf("--compact takes at most %d keys at once: restor
 
 // lastRecords indexes the last record of each key in a partition. A nil *lastRecords keeps all records.
 type lastRecords struct {
-	byKey      map[[16]byte]lastRecord
-	bytes      int64 // uncompressed size of the records that are kept
-	superseded int64 // the number of records that are dropped
+	byKey           map[[16]byte]lastRecord
+	bytes           int64 // uncompressed size of the records that are kept
+	supersededCount int64 // the number of records that are dropped
 }
 
 type lastRecord struct{ offset, bytes int64 }
@@ -44,16 +44,16 @@ func hashOf(key []byte) [16]byte {
 // add indexes records with consecutive offsets, starting at base. Calls must be in offset order.
 func (l *lastRecords) add(base int64, records []kafkawire.Record) {
 	for i, r := range records {
-		now := lastRecord{base + int64(i), int64(len(r.Payload) + recordOverhead)}
-		l.bytes += now.bytes
+		record := lastRecord{base + int64(i), int64(len(r.Payload) + recordOverhead)}
+		l.bytes += record.bytes
 		if r.Key == nil {
 			continue
 		}
 		key := hashOf(r.Key)
-		if was, known := l.byKey[key]; known {
-			l.bytes, l.superseded = l.bytes-was.bytes, l.superseded+1
+		if previous, known := l.byKey[key]; known {
+			l.bytes, l.supersededCount = l.bytes-previous.bytes, l.supersededCount+1
 		}
-		l.byKey[key] = now
+		l.byKey[key] = record
 	}
 }
 
@@ -76,18 +76,18 @@ func (l *lastRecords) keepsAll(it partlog.Item) bool {
 
 // keptBatches yields the records that are kept, with the first one's offset. If gaps are allowed, they form one batch. Otherwise
 // each sequence of consecutive offsets is a batch.
-func (l *lastRecords) keptBatches(base int64, records []kafkawire.Record, gaps bool) iter.Seq2[int64, []kafkawire.Record] {
+func (l *lastRecords) keptBatches(base int64, records []kafkawire.Record, allowGaps bool) iter.Seq2[int64, []kafkawire.Record] {
 	offsetOf := func(r kafkawire.Record) int64 { return base + int64(r.OffsetDelta-records[0].OffsetDelta) }
 
 	return func(yield func(int64, []kafkawire.Record) bool) {
 		var run []kafkawire.Record
 		for i, r := range records {
-			stays := l.keeps(offsetOf(r), r)
-			if stays {
+			isKept := l.keeps(offsetOf(r), r)
+			if isKept {
 				run = append(run, r)
 			}
 
-			if len(run) > 0 && (i == len(records)-1 || !stays && !gaps) {
+			if len(run) > 0 && (i == len(records)-1 || !isKept && !allowGaps) {
 				if !yield(offsetOf(run[0]), run) {
 					return
 				}
@@ -101,9 +101,9 @@ func (l *lastRecords) keptBatches(base int64, records []kafkawire.Record, gaps b
 func (l *lastRecords) indexingLog(keys *int) *Log {
 	l.byKey = make(map[[16]byte]lastRecord)
 	return &Log{index: func(base int64, records []kafkawire.Record) error {
-		had := len(l.byKey)
+		keysBefore := len(l.byKey)
 		l.add(base, records)
-		*keys += len(l.byKey) - had
+		*keys += len(l.byKey) - keysBefore
 		if *keys > maxKeys {
 			return errTooManyKeys
 		}
@@ -111,8 +111,8 @@ func (l *lastRecords) indexingLog(keys *int) *Log {
 	}}
 }
 
-// findLastRecords finds each key's last record in the topics that have Compact set. It always reads from the log start offset, so
-// that a resumed restore keeps the same records.
+// findLastRecords finds each key's last record in the topics that have Compact set. It reads from the log start offset even if
+// part of a topic is already restored, so that every attempt chooses the same records.
 func findLastRecords(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, topics []Topic) (map[format.TP]*lastRecords, error) {
 	last, logs, keys := make(map[format.TP]*lastRecords), make(map[format.TP]*Log), 0
 	for _, t := range topics {
@@ -129,12 +129,12 @@ func findLastRecords(ctx context.Context, a *archive.Archive, chain []archive.Po
 }
 
 // planCompaction sets Compact on the topics that --compact applies to, and estimates their size after compaction.
-func (p *Plan) planCompaction(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, target Setting) error {
+func (p *Plan) planCompaction(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, target Target) error {
 	for i := range p.Topics {
 		t := &p.Topics[i]
 		compacted := strings.Contains(cmp.Or(t.Config[kafkaconfig.CleanupPolicy], target.Defaults[kafkaconfig.CleanupPolicy]), "compact")
 		if t.Compact = compacted && p.Request.Compact; compacted && !t.Compact {
-			p.Compactable += t.Bytes
+			p.CompactableBytes += t.Bytes
 		}
 	}
 	last, err := findLastRecords(ctx, a, chain, s, p.Topics)
@@ -150,13 +150,13 @@ func (p *Plan) planCompaction(ctx context.Context, a *archive.Archive, chain []a
 		var bytes, offsetGaps int64
 		for n := range t.Partitions {
 			l := last[format.TP{Topic: t.ID, Partition: n}]
-			bytes, offsetGaps = bytes+l.bytes, offsetGaps+min(l.superseded, int64(len(l.byKey)))
+			bytes, offsetGaps = bytes+l.bytes, offsetGaps+min(l.supersededCount, int64(len(l.byKey)))
 		}
 		bytes = min(bytes, t.Bytes) + offsetGaps*offsetGapBytes
 		p.Bytes += bytes - t.Bytes
 		t.Batches = int64(float64(t.Batches)*float64(bytes)/float64(max(1, t.Bytes))) + offsetGaps
-		t.Bytes, t.Superseded, t.Expired = bytes, max(0, t.Bytes-bytes), min(t.Expired, bytes)
-		superseded += t.Superseded
+		t.Bytes, t.SupersededBytes, t.ExpiredBytes = bytes, max(0, t.Bytes-bytes), min(t.ExpiredBytes, bytes)
+		superseded += t.SupersededBytes
 	}
 	if superseded > 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("--compact leaves out about %s of superseded records", progress.Bytes(superseded)))

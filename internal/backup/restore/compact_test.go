@@ -59,7 +59,7 @@ func TestCompactKeepsTheLastRecords(t *testing.T) {
 	}
 	for from := range int64(13) { // the log end offset at which a crash has left the broker
 		got, end := make(map[int64]string), from
-		replay(&Log{End: from, last: last, Append: func(it partlog.Item) error {
+		replay(&Log{End: from, lastRecords: last, Append: func(it partlog.Item) error {
 			if it.Base != end {
 				return fmt.Errorf("offset %d follows %d", it.Base, end)
 			}
@@ -85,8 +85,8 @@ func TestCompactKeepsTheLastRecords(t *testing.T) {
 func TestRefusalNamesCompactIfThatHelps(t *testing.T) {
 	var got []bool
 	for _, policy := range []string{"delete", "compact,delete"} {
-		here := Setting{FreeSpace: 100, Defaults: map[string]string{"cleanup.policy": policy}}
-		p := &Plan{Cost: Cost{Room: here.FreeSpace}, Topics: []Topic{{Bytes: 1000}}}
+		here := Target{FreeSpace: 100, Defaults: map[string]string{"cleanup.policy": policy}}
+		p := &Plan{Cost: Cost{FreeSpace: here.FreeSpace}, Topics: []Topic{{Bytes: 1000}}}
 		if err := p.planCompaction(t.Context(), nil, nil, nil, here); err != nil {
 			t.Fatal(err)
 		}

@@ -12,7 +12,7 @@ func TestConfigsAreRestoredAsTheyWereSet(t *testing.T) {
 	own := map[string]string{kafkaconfig.TimestampDifferenceMaxMs: "7", kafkaconfig.FormatVersion: "2.8"}
 	state := &format.State{Topics: map[uint64]format.Topic{1: {Name: "t", Config: own}}}
 	state.Cluster.Defaults = map[string]string{kafkaconfig.TimestampAfterMaxMs: "3600000"}
-	here := Setting{Segments: true, Defaults: map[string]string{kafkaconfig.CleanupPolicy: "compact"}}
+	here := Target{Segments: true, Defaults: map[string]string{kafkaconfig.CleanupPolicy: "compact"}}
 
 	p := new(Plan)
 	p.addTopics(state, []uint64{1}, here.Defaults)

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// fillersPerByte is how many empty offsets one byte of a filler (a batch of placeholder records) covers.
-	fillersPerByte = 12
+	// fillerOffsetsPerByte is how many empty offsets one byte of a filler (a batch of placeholder records) covers.
+	fillerOffsetsPerByte = 12
 	// warnAfter is the estimated duration of padding or copying above which a plan has a warning.
 	warnAfter = 10 * time.Second
 )
@@ -32,20 +32,20 @@ func (p *Plan) Refusal() error {
 		return errEmpty
 	case !p.TooLarge:
 		return nil
-	case p.Space-p.Compactable <= p.Room:
-		return fmt.Errorf("%w; compacted topics take %s with their superseded records, which --compact leaves out", ErrTooLarge, progress.Bytes(p.Compactable))
+	case p.Space-p.CompactableBytes <= p.FreeSpace:
+		return fmt.Errorf("%w; compacted topics take %s with their superseded records, which --compact leaves out", ErrTooLarge, progress.Bytes(p.CompactableBytes))
 	}
 	return ErrTooLarge
 }
 
-// Room is the free space above disk.reserve on the fullest broker.
-type Room struct {
+// FreeSpace is the free space above disk.reserve on the fullest broker.
+type FreeSpace struct {
 	Node  int32
 	Bytes int64 // -1 if no broker reports it
 }
 
 // shortage returns a message if the bytes do not fit on every broker, and "" if they do.
-func (r Room) shortage(bytes int64) string {
+func (r FreeSpace) shortage(bytes int64) string {
 	if r.Bytes < 0 || bytes <= r.Bytes {
 		return ""
 	}
@@ -53,11 +53,11 @@ func (r Room) shortage(bytes int64) string {
 		"disk.reserve", progress.Bytes(bytes), r.Node, progress.Bytes(r.Bytes))
 }
 
-// estimateFillers estimates how many offsets of a topic have no record. The backup does not count records, so it assumes that
+// estimateEmptyOffsets estimates how many offsets of a topic have no record. The backup does not count records, so it assumes that
 // every offset of a compacted topic is empty, and that another topic has at most one record per byte.
-func estimateFillers(s *format.State, t Topic, skip int64) (n int64) {
+func estimateEmptyOffsets(s *format.State, t Topic, skipOffsets int64) (n int64) {
 	for p := range t.Partitions {
-		n += s.Partitions[format.TP{Topic: t.ID, Partition: p}].Start + skip
+		n += s.Partitions[format.TP{Topic: t.ID, Partition: p}].Start + skipOffsets
 	}
 	config := make(map[string]string)
 	maps.Copy(config, s.Cluster.Defaults)
@@ -68,8 +68,8 @@ func estimateFillers(s *format.State, t Topic, skip int64) (n int64) {
 	return n + max(0, t.Offsets-t.Bytes)
 }
 
-func (t *Topic) countFillers(s *format.State, skip int64) {
-	t.Fillers, t.FileFillers = estimateFillers(s, *t, skip), 0
+func (t *Topic) setFillerEstimates(s *format.State, skipOffsets int64) {
+	t.Fillers, t.FileFillers = estimateEmptyOffsets(s, *t, skipOffsets), 0
 	if t.keepsGaps() {
 		return
 	}
@@ -85,7 +85,7 @@ func readsPerTopic(o *format.Object, s *format.State) map[uint64]int64 {
 	reads, counted := make(map[uint64]int64), make(map[format.TP]bool)
 	for _, e := range o.Partitions.Set {
 		now, chunk := s.Partitions[e.Key], format.TP{Topic: e.Key.Topic, Partition: e.Key.Partition / maxOpenLogs}
-		if e.Value.Run == now.Run && e.Value.Stored > now.Start && !counted[chunk] {
+		if e.Value.Run == now.Run && e.Value.StoredEnd > now.Start && !counted[chunk] {
 			counted[chunk] = true
 			reads[chunk.Topic]++
 		}
@@ -96,32 +96,32 @@ func readsPerTopic(o *format.Object, s *format.State) map[uint64]int64 {
 // space estimates the topic's size on a broker, including fillers that are deleted later.
 func (t Topic) space(asSegments bool) int64 {
 	if asSegments {
-		return t.Bytes + t.FileFillers/fillersPerByte
+		return t.Bytes + t.FileFillers/fillerOffsetsPerByte
 	}
-	return t.Bytes + t.Fillers/fillersPerByte
+	return t.Bytes + t.Fillers/fillerOffsetsPerByte
 }
 
 // writeTime estimates how long it takes to write the topic to one broker; see copytime.Work.Time.
-func (t Topic) writeTime(asSegments bool, limit int64) time.Duration {
+func (t Topic) writeTime(asSegments bool, bytesPerSecond int64) time.Duration {
 	w := copytime.Work{Bytes: t.Bytes, Batches: t.Batches, Fillers: t.Fillers, Partitions: int64(t.Partitions)}
 	if asSegments {
 		w.Bytes = t.space(true)
 	}
-	return w.Time(asSegments, limit)
+	return w.Time(asSegments, bytesPerSecond)
 }
 
 // seconds estimates how long the restoring node needs for the topic. With --compact it reads all records twice.
 func (t Topic) seconds(asSegments bool) float64 {
 	writing := t.writeTime(asSegments, 0)
 	if asSegments {
-		writing += copytime.Work{Bytes: t.Reread}.AsSegments()
+		writing += copytime.Work{Bytes: t.RereadBytes}.AsSegments()
 	}
 	if !t.Compact {
 		return writing.Seconds()
 	}
 
 	// The first pass decodes every record, which costs about as much as a broker's validation of a Produce request.
-	reading := copytime.Work{Bytes: t.Bytes + 2*t.Superseded}.ByProduce()
+	reading := copytime.Work{Bytes: t.Bytes + 2*t.SupersededBytes}.ByProduce()
 	return (writing + reading).Seconds()
 }
 
@@ -133,28 +133,29 @@ func spaceOf(topics []Topic, asSegments bool) (bytes int64) {
 }
 
 // estimateCost estimates the plan's disk space and duration, and adds warnings.
-func (p *Plan) estimateCost(s *format.State, target Setting) {
-	p.Segments, p.CopySegments = target.Segments, target.OtherBrokers && target.CopySegments
+func (p *Plan) estimateCost(s *format.State, target Target) {
+	p.Segments, p.CopySegments = target.Segments, target.HasOtherBrokers && target.CopySegments
 
 	var padding copytime.Work
 	for i := range p.Topics {
 		t := &p.Topics[i]
-		t.countFillers(s, p.Request.SkipOffsets)
+		t.setFillerEstimates(s, p.Request.SkipOffsets)
 		padding.Fillers += t.Fillers
 		p.Seconds += t.seconds(p.Segments)
-		if target.OtherBrokers {
+		if target.HasOtherBrokers {
 			p.CopySeconds += t.writeTime(p.CopySegments, target.CopyRate).Seconds()
 		}
 	}
 
-	everywhere := p.Segments && (p.CopySegments || !target.OtherBrokers)
-	if !everywhere && padding.ByProduce() > warnAfter {
+	segmentsEverywhere := p.Segments && (p.CopySegments || !target.HasOtherBrokers)
+	if !segmentsEverywhere && padding.ByProduce() > warnAfter {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("not every node writes segment files (recovery.write_segments), so up to %d offsets without a record are filled: "+
-			"that takes each such broker about %s and %s", padding.Fillers, progress.Estimate(padding.ByProduce().Seconds()), progress.Bytes(padding.Fillers/fillersPerByte)))
+			"that takes each such broker about %s and %s", padding.Fillers, progress.Estimate(padding.ByProduce().Seconds()),
+			progress.Bytes(padding.Fillers/fillerOffsetsPerByte)))
 	}
 
-	p.Space = spaceOf(p.Topics, everywhere)
-	if why := (Room{target.FullestNode, target.FreeSpace}).shortage(p.Space); why != "" {
+	p.Space = spaceOf(p.Topics, segmentsEverywhere)
+	if why := (FreeSpace{target.FullestNode, target.FreeSpace}).shortage(p.Space); why != "" {
 		p.TooLarge, p.Warnings = true, append(p.Warnings, why)
 	}
 }

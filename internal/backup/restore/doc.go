@@ -1,14 +1,14 @@
-// Package restore restores topics from a restore point of the backup. It writes the committed records to the node's own broker at
-// their original offsets, hidden from clients. It then adopts each topic: it adds the topic to the catalog (the cluster's
-// replicated metadata), and the other brokers copy it.
+// Package restore restores topics from a restore point ("point") of the backup. It writes the committed records to the node's own
+// broker at their original offsets, hidden from clients. It then adopts each topic: it adds the topic to the catalog (the cluster's
+// replicated metadata), and the other brokers copy it. A filler is a batch of placeholder records for offsets that have no record.
 //
 // The invariants are that no client sees a partly restored topic, and that no consumer sees a topic without its committed offsets.
 //
-// A restore never changes or deletes an existing ACL, quota, user or group config, including one that was set directly on a
-// running broker. An existing user keeps its credentials, and gets none for the other SCRAM mechanism. Restored committed offsets
-// have no leader epoch. A group's offsets are left out if a group of the other type (share or consumer) now has its name, and the
-// plan warns about that. A restore of one topic restores only the configs of that topic's groups. A topic default that differs in
-// the new cluster becomes the topic's own config.
+// A restore never changes or deletes an existing rule (an ACL, quota, user or group config), including one that was set directly
+// on a running broker. An existing user keeps its credentials, and gets none for the other SCRAM mechanism. Restored committed
+// offsets have no leader epoch. A group's offsets are left out if a group of the other type (share or consumer) now has its name,
+// and the plan warns about that. A restore of one topic restores only the configs of that topic's groups. A topic default that
+// differs in the new cluster becomes the topic's own config.
 //
 // A plan for all topics lists the topics that were deleted in the 24 hours before its restore point. Deletions within ten minutes
 // of each other count as one, and the plan suggests the point before the first of them. A mass deletion is one of more than half
@@ -26,10 +26,10 @@
 // staged files or of the broker's logs, and a new attempt to adopt drops the consumer offsets that were sent in advance. ACLs,
 // quotas and users are created again only while no topic is served yet.
 //
-// If data_dir is lost, a partly restored topic stays on the broker without a plan. The topic lockstep-scratch-restore therefore
-// gets a record when a topic's restore begins, and another when it ends. An unfinished topic that only a restore has written is
-// never adopted. It is not resumed either, because it may come from another restore point. A new restore deletes it. If the
-// broker with the unfinished topic is down while the topic is restored again, its node later sets the unfinished copy aside.
+// If data_dir is lost, a partly restored topic stays on the broker without a plan. The topic lockstep-scratch-restore therefore gets
+// a record (a mark) when a topic's restore begins, and another when it ends. An unfinished topic that only a restore has written is
+// never adopted. It is not resumed either, because it may come from another restore point. A new restore deletes it. If the broker
+// with the unfinished topic is down while the topic is restored again, its node later sets the unfinished copy aside.
 //
 // # Passes
 //
@@ -40,9 +40,9 @@
 // # Writing
 //
 // Topics are written as segment files if possible, and with Produce requests otherwise. Produce cannot skip offsets, so empty
-// offsets are padded with fillers (batches of placeholder records), which take 83 MB for 10^9 offsets. If segment files become
-// usable during a restore, a topic is restarted if its remaining fillers would take more than twice as long as the files. This
-// happens at most once per topic until the node restarts. Produce uses four connections, and pads the partitions round-robin.
+// offsets are padded with fillers, which take 83 MB for 10^9 offsets. If segment files become usable during a restore, a topic is
+// restarted if its remaining fillers would take more than twice as long as the files. This happens at most once per topic until
+// the node restarts. Produce uses four connections, and pads the partitions round-robin.
 //
 // Segment files begin at the log start offset. They have offset gaps only if the restored topic is compacted, and then one filler
 // if the last offset is empty. Any other topic gets fillers for all inner gaps, because replica verification, replica copies and

@@ -24,7 +24,7 @@ const (
 	maxOpenLogs = 512
 )
 
-var errStartsOver = errors.New("the node can write segment files now, so it restarts the restore of a topic")
+var errRestartAsSegments = errors.New("the node can write segment files now, so it restarts the restore of a topic")
 
 func (p *Plan) stagingKey(t Topic) staging.Key {
 	return staging.Key{Name: t.Name, Owner: ownerPrefix + p.ID}
@@ -41,7 +41,7 @@ func (a *attempt) writeFiles(ctx context.Context, topics []Topic, last map[forma
 		return nil
 	}
 
-	empty, err := a.emptyTopics(ctx, topics)
+	empty, err := a.prepareEmptyTopics(ctx, topics)
 	if err != nil || len(empty) == 0 {
 		return err
 	}
@@ -60,8 +60,8 @@ func (a *attempt) writeFiles(ctx context.Context, topics []Topic, last map[forma
 	}
 
 	a.plan.Segments = true
-	for some := range slices.Chunk(partitions, maxOpenLogs) {
-		if err := a.appendToFiles(ctx, some, last); err != nil {
+	for chunk := range slices.Chunk(partitions, maxOpenLogs) {
+		if err := a.appendToFiles(ctx, chunk, last); err != nil {
 			return err
 		}
 	}
@@ -94,7 +94,7 @@ func (a *attempt) appendToFiles(ctx context.Context, partitions []stagedPartitio
 		opened = append(opened, out)
 
 		at := p.topic.tp(p.number)
-		if out.End() == 0 { // even at offset 0, or the log would start at its first batch
+		if out.End() == 0 { // StartAt is needed even for offset 0, or the log would start at its first batch
 			if err := out.StartAt(a.state.Partitions[at].Start); err != nil {
 				return err
 			}
@@ -107,24 +107,24 @@ func (a *attempt) appendToFiles(ctx context.Context, partitions []stagedPartitio
 			head, body := it.Wire(noTopic)
 			return out.Append(it.Base, head, body)
 		})
-		logs[at].Gaps = p.topic.keepsGaps()
+		logs[at].AllowGaps = p.topic.keepsGaps()
 	}
 	return a.replay(ctx, logs)
 }
 
-// emptyTopics returns the topics that have no records on the broker yet. It first recreates those that should start over.
-func (a *attempt) emptyTopics(ctx context.Context, topics []Topic) (empty []Topic, _ error) {
+// prepareEmptyTopics returns the topics that have no records on the broker yet. It first recreates those that should start over.
+func (a *attempt) prepareEmptyTopics(ctx context.Context, topics []Topic) (empty []Topic, _ error) {
 	partial, err := a.partialTopics(ctx, topics)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, t := range partial {
-		if t.written > 0 && !a.shouldStartOver(t) {
+		if t.writtenOffsets > 0 && !a.shouldStartOver(t) {
 			continue
 		}
 
-		if t.written > 0 {
+		if t.writtenOffsets > 0 {
 			a.log.Info("restoring a topic again as segment files, which is faster than padding its empty offsets", "topic", t.Name)
 			a.discardFiles(func(key staging.Key) bool { return key.Name == t.Name })
 			if err := a.recreate(ctx, t.Topic); err != nil {
@@ -140,7 +140,7 @@ func (a *attempt) emptyTopics(ctx context.Context, topics []Topic) (empty []Topi
 // shouldStartOver reports whether a topic that is being written with Produce would finish sooner as segment files, for example
 // after an operator has enabled them. A topic starts over only once, so that failing files cannot block the restore forever.
 func (a *attempt) shouldStartOver(t partialTopic) bool {
-	fillers := copytime.Work{Fillers: min(t.Fillers, t.remaining)}
+	fillers := copytime.Work{Fillers: min(t.Fillers, t.remainingOffsets)}
 	return fillers.ByProduce() > 2*t.writeTime(true, 0)+warnAfter && !a.startedOver[t.Name] && a.cfg.Segments.Status().Usable
 }
 
@@ -151,7 +151,7 @@ func (a *attempt) stage(ctx context.Context, t Topic) (*staging.Topic, error) {
 	}
 
 	config := make(map[string]string)
-	maps.Copy(config, a.cfg.Setting().Defaults)
+	maps.Copy(config, a.cfg.Target().Defaults)
 	maps.Copy(config, t.Config)
 	return a.cfg.Segments.Stage(ctx, a.plan.stagingKey(t), empty, config)
 }
@@ -172,7 +172,7 @@ func (a *attempt) isLoaded(ctx context.Context, t Topic) (bool, error) {
 
 // recreate deletes a topic on the broker and creates it again, unless something else has written to it.
 func (a *attempt) recreate(ctx context.Context, t Topic) error {
-	if err := a.remove(ctx, t.Name); err != nil {
+	if err := a.removeUnadopted(ctx, t.Name); err != nil {
 		return err
 	}
 	failpoint.Hit(failpoint.SegmentsDeleted)

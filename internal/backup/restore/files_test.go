@@ -153,8 +153,8 @@ func TestPlanCountsTheWriteMethodOfEachNode(t *testing.T) {
 	const minute, day = 60, 24 * 3600
 	state := &format.State{Partitions: map[format.TP]format.Partition{{}: {Start: high}}}
 
-	for _, here := range []Setting{{}, {Segments: true}, {CopySegments: true}, {Segments: true, CopySegments: true}} {
-		here.OtherBrokers, here.FreeSpace, here.Defaults = true, 2<<30, map[string]string{"cleanup.policy": "compact"}
+	for _, here := range []Target{{}, {Segments: true}, {CopySegments: true}, {Segments: true, CopySegments: true}} {
+		here.HasOtherBrokers, here.FreeSpace, here.Defaults = true, 2<<30, map[string]string{"cleanup.policy": "compact"}
 		p := &Plan{Topics: []Topic{{Partitions: 1, Bytes: 1 << 30, Offsets: 1e11}}}
 		p.pinCompaction(here)
 		p.estimateCost(state, here)
@@ -174,7 +174,7 @@ func TestPlanCountsSmallBatches(t *testing.T) {
 	}
 
 	s := newTestNode(t, log)
-	if err := s.plan.measure(t.Context(), s.cfg.Archive, s.chain, s.state, Setting{}); err != nil {
+	if err := s.plan.measure(t.Context(), s.cfg.Archive, s.chain, s.state, Target{}); err != nil {
 		t.Fatal(err)
 	}
 	if got := s.plan.Topics[0].Batches; got < batches-1 || got > batches {

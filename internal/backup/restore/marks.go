@@ -28,7 +28,8 @@ const (
 // marksConfig disables retention for the marks (see mark), and flushes each one.
 var marksConfig = map[string]string{kafkaconfig.CleanupPolicy: "delete", kafkaconfig.RetentionMs: "-1", kafkaconfig.RetentionBytes: "-1", "flush.messages": "1"}
 
-// mark records in the broker's foreigntopics.MarksTopic whether topics are partly restored. Marks survive the loss of data_dir.
+// mark writes records (marks) to the broker's foreigntopics.MarksTopic that say whether topics are partly restored. Unlike the
+// plan, the marks survive the loss of data_dir.
 func (r *Restorer) mark(ctx context.Context, names []string, unfinished bool) error {
 	marked, err := foreigntopics.Marks(ctx, r.cfg.Broker)
 	if err != nil {
@@ -65,8 +66,8 @@ func (r *Restorer) appendMarks(ctx context.Context, records []kafkawire.Record) 
 	if err != nil {
 		return 0, err
 	}
-	for some := range slices.Chunk(records, marksPerBatch) {
-		raw, err := partlog.WithoutProducer(some, !session.Fences())
+	for chunk := range slices.Chunk(records, marksPerBatch) {
+		raw, err := partlog.WithoutProducer(chunk, !session.Fences())
 		if err != nil {
 			return 0, err
 		}
@@ -80,7 +81,7 @@ func (r *Restorer) appendMarks(ctx context.Context, records []kafkawire.Record) 
 			if err := cmp.Or(got.Err, kerr.ErrorForCode(got.Code)); err != nil {
 				return 0, err
 			}
-			end = got.BaseOffset + int64(len(some))
+			end = got.BaseOffset + int64(len(chunk))
 		}
 	}
 	return end, nil
@@ -95,15 +96,15 @@ func (r *Restorer) removeOrphans(ctx context.Context, wanted func(name string) b
 	}
 	names = slices.DeleteFunc(slices.Sorted(maps.Keys(marked)), func(name string) bool { return !wanted(name) })
 	for _, name := range names {
-		if err := r.remove(ctx, name); err != nil {
+		if err := r.removeUnadopted(ctx, name); err != nil {
 			return nil, fmt.Errorf("remove the part of topic %s that an unfinished restore has left on the broker: %w", name, err)
 		}
 	}
 	return names, r.mark(ctx, names, false)
 }
 
-// remove deletes a topic on the broker, but only if it belongs to no cluster and only a restore has written to it.
-func (r *Restorer) remove(ctx context.Context, name string) error {
+// removeUnadopted deletes a topic on the broker, but only if it belongs to no cluster and only a restore has written to it.
+func (r *Restorer) removeUnadopted(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
 	if unadopted, err := r.cfg.Adopter.Unadopted(ctx, name); !unadopted {
@@ -132,8 +133,8 @@ func (r *Restorer) checkedLogEnds(ctx context.Context, topic string, partitions 
 	for n := range partitions {
 		logs[n] = foreigntopics.ForeignPartition{Start: starts[n], End: ends[n]}
 	}
-	own, err := foreigntopics.OnlyRestored(ctx, r.cfg.Broker, topic, logs)
-	if err == nil && !own {
+	onlyRestored, err := foreigntopics.OnlyRestored(ctx, r.cfg.Broker, topic, logs)
+	if err == nil && !onlyRestored {
 		err = errForeignWrite
 	}
 	return ends, err

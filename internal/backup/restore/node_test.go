@@ -122,8 +122,8 @@ func newTestNode(t *testing.T, log backedUp) *testNode {
 
 	s := &testNode{t: t, broker: b, dataDir: t.TempDir(), beforeBatch: func() error { return nil }}
 	s.attempt = &attempt{Restorer: must(New(Config{DataDir: s.dataDir, Archive: &archive.Archive{Store: store.NewDirectory(t.TempDir())},
-		Setting: func() Setting { return Setting{} }, Adopter: emptyCatalog{broker: b}, Broker: b, Logger: cfg.Logger,
-		Take: func(context.Context, int64, func(string)) error {
+		Target: func() Target { return Target{} }, Adopter: emptyCatalog{broker: b}, Broker: b, Logger: cfg.Logger,
+		ReserveSpace: func(context.Context, int64, func(string)) error {
 			s.batches++
 			return s.beforeBatch()
 		}}))}
@@ -142,7 +142,7 @@ func (s *testNode) backUp(log backedUp) {
 	topic := Topic{ID: 1, Name: "t", Partitions: log.partitions, Config: map[string]string{"cleanup.policy": log.policy}}
 	s.state = &format.State{Topics: map[uint64]format.Topic{1: {Name: "t", Partitions: log.partitions}}, Partitions: map[format.TP]format.Partition{}}
 	for n := range log.partitions {
-		s.state.Partitions[topic.tp(n)] = format.Partition{Start: log.start, End: log.end, Stored: log.end, Run: 1, FullyStored: true}
+		s.state.Partitions[topic.tp(n)] = format.Partition{Start: log.start, End: log.end, StoredEnd: log.end, Run: 1, FullyStored: true}
 	}
 
 	w := must(format.NewWriter(nil))
@@ -152,13 +152,13 @@ func (s *testNode) backUp(log backedUp) {
 		}
 	}
 
-	name := format.Name{Generation: &format.Generation{Cluster: "c", Number: 1}}.Next(time.Now(), true)
-	object := must(w.Finish(name, &format.Header{Changes: s.state.Since(new(format.State))}, nil))
+	name := format.Name{Generation: &format.Generation{ClusterFolder: "c", Number: 1}}.Next(time.Now(), true)
+	object := must(w.Finish(name, &format.Header{Changes: s.state.ChangesSince(new(format.State))}, nil))
 	if err := s.cfg.Archive.Store.Put(s.t.Context(), name.String(), object); err != nil {
 		s.t.Fatal(err)
 	}
 
-	topic.countFillers(s.state, 0)
+	topic.setFillerEstimates(s.state, 0)
 	s.chain, s.plan = []archive.Point{{Name: name, Size: int64(len(object))}}, &Plan{ID: "1", Topics: []Topic{topic}}
 }
 

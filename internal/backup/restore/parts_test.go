@@ -33,14 +33,14 @@ func TestFillersAreCounted(t *testing.T) {
 		500 + 5 + 9000: {ID: 1, Partitions: 1, Offsets: 10_000, Bytes: 1000},
 		5 + 900:        {ID: 2, Partitions: 1, Offsets: 900, Bytes: 1000},
 	} {
-		if got := estimateFillers(s, topic, 5); got != want {
+		if got := estimateEmptyOffsets(s, topic, 5); got != want {
 			t.Errorf("%+v has %d, want %d", topic, got, want)
 		}
 	}
 }
 
 func TestRulesAreSplitIntoSmallEntries(t *testing.T) {
-	all, long := fsm.RestoreAccess{Since: 7}, strings.Repeat("\x01", 4000)
+	all, long := fsm.RestoreAccess{PlanRevision: 7}, strings.Repeat("\x01", 4000)
 	for n := range 50 {
 		all.ACLs = append(all.ACLs, kafkawire.ACL{Name: fmt.Sprint(long, n)})
 		all.Quotas = append(all.Quotas, kafkawire.QuotaChange{Quota: kafkawire.Quota{User: fmt.Sprint(long, n)}})
@@ -52,8 +52,8 @@ func TestRulesAreSplitIntoSmallEntries(t *testing.T) {
 	for _, part := range splitIntoEntries(all) {
 		size := fsm.Control(fsm.KindRestoreAccess, part).Size()
 		rules += part.Len()
-		if size > 4*rulesEntryBytes || len(part.Users)%2 != 0 || part.Since != 7 {
-			t.Errorf("a part of %d bytes with %d credentials, since %d", size, len(part.Users), part.Since)
+		if size > 4*rulesEntryBytes || len(part.Users)%2 != 0 || part.PlanRevision != 7 {
+			t.Errorf("a part of %d bytes with %d credentials, since %d", size, len(part.Users), part.PlanRevision)
 		}
 	}
 	if rules != all.Len() {
@@ -64,7 +64,7 @@ func TestRulesAreSplitIntoSmallEntries(t *testing.T) {
 func TestOffsetsOfAnotherTypeOfGroupAreNamed(t *testing.T) {
 	l := targetMetadata{isShareGroup: map[string]bool{"queue": true, "plain": false}}
 	got := l.groupTypeConflicts("t", []fsm.AdoptedOffset{{Group: []byte("queue")}, {Group: []byte("queue"), Partition: 1}, {Group: []byte("plain")}, {Group: []byte("new"), Share: true}})
-	if len(got) != 1 || !strings.HasPrefix(got[0], `consumer group "queue" gets no offsets of topic t, because a share group has`) {
+	if len(got) != 1 || !strings.HasPrefix(got[0], `consumer group "queue" gets no offsets of topic t, because the cluster has a share group`) {
 		t.Errorf("%q", got)
 	}
 }

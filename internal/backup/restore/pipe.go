@@ -21,9 +21,9 @@ const (
 	connections = 4
 )
 
-// pipe pipelines appends to the broker. The broker checks producer sequences, so after a failure no later batch is appended, and
-// the restore resumes from the log ends.
-type pipe struct {
+// pipeline sends appends to the broker without waiting for each. The broker checks producer sequences, so after a failure no
+// later batch is appended, and the restore resumes from the log ends.
+type pipeline struct {
 	appenders []*broker.Appender
 	sessions  []*broker.Session // each partition always uses the same session
 	gate      *throttle.Gate
@@ -33,11 +33,11 @@ type pipe struct {
 	err error // the first failed append
 }
 
-func newPipe(gate *throttle.Gate) *pipe {
-	return &pipe{gate: gate, inFlight: semaphore.NewWeighted(maxInFlightBytes)}
+func newPipeline(gate *throttle.Gate) *pipeline {
+	return &pipeline{gate: gate, inFlight: semaphore.NewWeighted(maxInFlightBytes)}
 }
 
-func (p *pipe) connect(ctx context.Context, b Broker) error {
+func (p *pipeline) connect(ctx context.Context, b Broker) error {
 	for i := range connections {
 		p.appenders = append(p.appenders, b.NewAppender())
 		s, err := p.appenders[i].Session(ctx)
@@ -49,19 +49,19 @@ func (p *pipe) connect(ctx context.Context, b Broker) error {
 	return nil
 }
 
-func (p *pipe) close() {
+func (p *pipeline) close() {
 	for _, a := range p.appenders {
 		_ = a.Close() // drain reports the errors of appends
 	}
 }
 
-func (p *pipe) append(ctx context.Context, session *broker.Session, topic string, partition int32, it partlog.Item) error {
+func (p *pipeline) append(ctx context.Context, session *broker.Session, topic string, partition int32, it partlog.Item) error {
 	if err := p.gate.Take(ctx, throttle.Cost(it.Length, int64(it.Count))); err != nil {
 		return err
 	}
 	// The broker parses every record, so each offset counts as at least one byte.
 	size := min(int64(max(it.Length, int(it.Count), minBatchBytes)), maxInFlightBytes)
-	if !session.Fences() {
+	if !session.Fences() { // this broker would accept a batch after a failed one, so send one at a time
 		size = maxInFlightBytes
 	}
 	if err := p.reserve(ctx, size); err != nil {
@@ -90,7 +90,7 @@ func (p *pipe) append(ctx context.Context, session *broker.Session, topic string
 }
 
 // reserve waits until size more bytes may be in flight. It returns an error if an earlier append has failed.
-func (p *pipe) reserve(ctx context.Context, size int64) error {
+func (p *pipeline) reserve(ctx context.Context, size int64) error {
 	if err := p.inFlight.Acquire(ctx, size); err != nil {
 		return err
 	}
@@ -99,5 +99,5 @@ func (p *pipe) reserve(ctx context.Context, size int64) error {
 	return p.err
 }
 
-// drain waits until the broker has acknowledged every append. The pipe cannot be used afterwards.
-func (p *pipe) drain(ctx context.Context) error { return p.reserve(ctx, maxInFlightBytes) }
+// drain waits until the broker has acknowledged every append. The pipeline cannot be used afterwards.
+func (p *pipeline) drain(ctx context.Context) error { return p.reserve(ctx, maxInFlightBytes) }

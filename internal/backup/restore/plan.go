@@ -29,33 +29,33 @@ type Plan struct {
 	Time    time.Time `json:"time"`
 	Topics  []Topic   `json:"topics"`
 	Bytes   int64     `json:"bytes"` // the total size of the records
-	// Kept are the point's topics that an earlier restore has finished.
-	Kept []string `json:"kept_topics,omitempty"`
-	// Served are the topics that this restore has finished. They are not restored again if a client deletes them. Only the
-	// restore's goroutine uses this field.
-	Served []string `json:"served,omitempty"`
+	// KeptTopics are the point's topics that an earlier restore has finished.
+	KeptTopics []string `json:"kept_topics,omitempty"`
+	// FinishedTopics are the topics that this restore has finished. They are not restored again if a client deletes them. Only
+	// the restore's goroutine uses this field.
+	FinishedTopics []string `json:"served,omitempty"`
 	// Gaps are the unreadable objects that the operator accepted, or that the restore does not need.
 	Gaps []archive.Gap `json:"gaps,omitempty"`
 
 	Cost
 
 	// The numbers of ACLs, quotas and users in the restore point.
-	ACLs   int    `json:"acls"`
-	Quotas int    `json:"quotas"`
-	Users  int    `json:"users"`
-	Rules  *Rules `json:"rules,omitempty"`
+	ACLs   int         `json:"acls"`
+	Quotas int         `json:"quotas"`
+	Users  int         `json:"users"`
+	Rules  *RuleReport `json:"rules,omitempty"`
 
 	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Cost estimates space and time, including the padding of offsets without a record.
 type Cost struct {
-	Space int64 `json:"space"` // on each broker
-	// Room is the free space above disk.reserve on the fullest broker, -1 if unknown.
-	Room     int64 `json:"room"`
-	TooLarge bool  `json:"too_large,omitempty"` // Space exceeds Room, so the plan is refused
-	// Compactable is the part of Space that belongs to compacted topics, and that Request.Compact could reduce.
-	Compactable int64 `json:"compactable_bytes,omitempty"`
+	Space int64 `json:"space"` // the bytes that each broker needs
+	// FreeSpace is the free space above disk.reserve on the fullest broker, -1 if unknown.
+	FreeSpace int64 `json:"room"`
+	TooLarge  bool  `json:"too_large,omitempty"` // Space exceeds FreeSpace, so the plan is refused
+	// CompactableBytes is the part of Space that belongs to compacted topics, and that Request.Compact could reduce.
+	CompactableBytes int64 `json:"compactable_bytes,omitempty"`
 	// Seconds is the time until the last topic is served. CopySeconds is the additional time until every broker has it.
 	Seconds     float64 `json:"seconds"`
 	CopySeconds float64 `json:"copy_seconds"`
@@ -67,24 +67,24 @@ type Cost struct {
 
 // Topic is one topic of a plan.
 type Topic struct {
-	ID         uint64            `json:"id"`   // in the backup
-	Name       string            `json:"name"` // after the restore
-	Partitions int32             `json:"partitions"`
-	Offsets    int64             `json:"offsets"`
-	Bytes      int64             `json:"bytes"`
-	Fillers    int64             `json:"fillers"`       // estimated number of offsets without a record
-	Expired    int64             `json:"expired_bytes"` // estimated bytes that retention deletes at once
-	Groups     int               `json:"groups"`
-	Config     map[string]string `json:"config,omitempty"`
-	// Compact means that only the last record of each key is restored. Bytes then excludes the Superseded bytes.
-	Compact    bool  `json:"compact,omitempty"`
-	Superseded int64 `json:"superseded_bytes,omitempty"`
+	ID           uint64            `json:"id"`   // the topic's id in the backup
+	Name         string            `json:"name"` // its name after the restore
+	Partitions   int32             `json:"partitions"`
+	Offsets      int64             `json:"offsets"`
+	Bytes        int64             `json:"bytes"`
+	Fillers      int64             `json:"fillers"`       // estimated number of offsets without a record
+	ExpiredBytes int64             `json:"expired_bytes"` // an estimate of what retention deletes at once
+	Groups       int               `json:"groups"`
+	Config       map[string]string `json:"config,omitempty"`
+	// Compact means that only the last record of each key is restored. Bytes then excludes SupersededBytes.
+	Compact         bool  `json:"compact,omitempty"`
+	SupersededBytes int64 `json:"superseded_bytes,omitempty"`
 	// Batches is the estimated number of batches, or 0 if the topic was not sampled.
 	Batches int64 `json:"batches,omitempty"`
 	// FileFillers is the part of Fillers that is also needed in segment files; see keepsGaps.
 	FileFillers int64 `json:"fillers_in_segments,omitempty"`
-	// Reread is the number of bytes that are read repeatedly to write segment files; see maxOpenLogs.
-	Reread int64 `json:"reread_bytes,omitempty"`
+	// RereadBytes is the number of bytes that are read repeatedly to write segment files; see maxOpenLogs.
+	RereadBytes int64 `json:"reread_bytes,omitempty"`
 }
 
 func (t Topic) tp(partition int32) format.TP {
@@ -93,7 +93,7 @@ func (t Topic) tp(partition int32) format.TP {
 
 func (p *Plan) names() []string { return namesOf(p.Topics) }
 
-var errEmpty = errors.New("there is nothing to restore: the point has no complete topic, and no access rule that is missing from " +
+var errEmpty = errors.New("there is nothing to restore: the restore point has no complete topic, and no access rule that is missing from " +
 	"the cluster; --at takes an earlier point, and lockstep backup list --topic NAME shows when a topic was deleted")
 
 // empty reports whether the plan would change nothing.
@@ -101,13 +101,13 @@ func (p *Plan) empty() bool {
 	if p.Rules == nil { // an older node does not list the rules that it restores
 		return len(p.Topics)+p.ACLs+p.Quotas+p.Users == 0
 	}
-	return len(p.Topics)+len(p.Rules.Return) == 0
+	return len(p.Topics)+len(p.Rules.Restored) == 0
 }
 
-// pending returns the topics that are not Served.
+// pending returns the topics that are not in FinishedTopics.
 func (p *Plan) pending() []Topic {
 	return slices.DeleteFunc(slices.Clone(p.Topics), func(t Topic) bool {
-		_, served := slices.BinarySearch(p.Served, t.Name)
+		_, served := slices.BinarySearch(p.FinishedTopics, t.Name)
 		return served
 	})
 }
@@ -122,34 +122,34 @@ func namesOf(topics []Topic) (names []string) {
 	return names
 }
 
-// Setting describes the cluster that is restored into.
-type Setting struct {
-	Folder   string            // the cluster's own folder in the store
-	Defaults map[string]string // the default topic configs
-	Now      time.Time
-	Spool    int64 // one Raft group's share of recovery.spool_bytes on this node
+// Target describes the cluster that is restored into.
+type Target struct {
+	Folder     string            // the cluster's own folder in the store
+	Defaults   map[string]string // the default topic configs
+	Now        time.Time
+	SpoolBytes int64 // one Raft group's share of recovery.spool_bytes on this node
 
 	FreeSpace   int64 // as in Cost
 	FullestNode int32 // the node whose broker has the least free space
 
-	OtherBrokers bool
-	CopyRate     int64 // recovery.copy_bytes_per_second
+	HasOtherBrokers bool
+	CopyRate        int64 // recovery.copy_bytes_per_second
 
 	Segments, CopySegments bool // as in Cost
 
-	adopted map[string]adoptedTopic // by topic name
+	adoptedTopics map[string]adoptedTopic // by topic name
 }
 
 // MakePlan plans a restore from the store's contents. It changes nothing.
-func MakePlan(ctx context.Context, a *archive.Archive, req Request, target Setting) (*Plan, *format.State, error) {
+func MakePlan(ctx context.Context, a *archive.Archive, req Request, target Target) (*Plan, *format.State, error) {
 	chosen, err := choosePoint(ctx, a, req, target.Folder)
 	if err != nil {
 		return nil, nil, err
 	}
-	chain, state, id := chosen.Chain, chosen.State, chosen.Topic
+	chain, state, id := chosen.Chain, chosen.State, chosen.TopicID
 	last := chain[len(chain)-1]
 	p := &Plan{ID: strconv.FormatUint(format.NewID(), 16), Request: req, Point: last.String(), Time: last.Time(),
-		Cost: Cost{Room: target.FreeSpace}}
+		Cost: Cost{FreeSpace: target.FreeSpace}}
 	p.Gaps, p.Warnings = chosen.Gaps, chosen.Warnings
 	ids := []uint64{id}
 	if req.Topic == "" {
@@ -157,7 +157,7 @@ func MakePlan(ctx context.Context, a *archive.Archive, req Request, target Setti
 		if !req.WithoutUsers {
 			p.Users = len(state.Users)
 		}
-		if ids, err = p.skipRestored(state, ids, target.adopted); err != nil {
+		if ids, err = p.skipRestored(state, ids, target.adoptedTopics); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -175,7 +175,7 @@ func MakePlan(ctx context.Context, a *archive.Archive, req Request, target Setti
 }
 
 func (p *Plan) needsEmptyCluster() bool {
-	return p.Request.Topic == "" && (len(p.Kept) == 0 || len(p.Topics) == 0)
+	return p.Request.Topic == "" && (len(p.KeptTopics) == 0 || len(p.Topics) == 0)
 }
 
 // groupsByTopic returns the groups that have offsets for each topic.
@@ -193,26 +193,26 @@ func groupsByTopic(s *format.State) map[uint64]map[format.Bytes]bool {
 func (p *Plan) addTopics(s *format.State, ids []uint64, defaults map[string]string) {
 	groups := groupsByTopic(s)
 	// A default that differs in this cluster becomes the topic's own config.
-	differ, _ := topicsettings.Adoptable(s.Cluster.Defaults)
-	maps.DeleteFunc(differ, func(name, value string) bool { return defaults[name] == value })
+	changedDefaults, _ := topicsettings.Adoptable(s.Cluster.Defaults)
+	maps.DeleteFunc(changedDefaults, func(name, value string) bool { return defaults[name] == value })
 	for _, id := range ids {
-		was := s.Topics[id]
+		backedUp := s.Topics[id]
 		if !s.FullyStored(id) {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("topic %s is left out, because this point is missing part of it: restore --topic "+
-				"uses the topic's own last point", was.Name))
+			p.Warnings = append(p.Warnings, fmt.Sprintf("topic %s is left out, because this restore point is missing part of it: restore --topic "+
+				"uses the topic's own last point", backedUp.Name))
 			continue
 		}
-		config := maps.Clone(differ)
-		for name := range synonyms.ForKafka4(was.Config) {
+		config := maps.Clone(changedDefaults)
+		for name := range synonyms.ForKafka4(backedUp.Config) {
 			delete(config, name) // a default must not override the topic's timestamp limit under its other name
 		}
-		maps.Copy(config, was.Config)
+		maps.Copy(config, backedUp.Config)
 		maps.Copy(config, p.Request.Config)
 		if _, set := p.Request.Config[kafkaconfig.CleanupPolicy]; set {
 			delete(config, kafkaconfig.InheritedPolicy)
 		}
 		config, dropped := topicsettings.Adoptable(config)
-		t := Topic{ID: id, Name: cmp.Or(p.Request.As, was.Name), Partitions: was.Partitions, Groups: len(groups[id]), Config: config}
+		t := Topic{ID: id, Name: cmp.Or(p.Request.As, backedUp.Name), Partitions: backedUp.Partitions, Groups: len(groups[id]), Config: config}
 		if len(dropped) > 0 {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("topic %s loses configs that this cluster cannot keep: %s", t.Name, strings.Join(dropped, ", ")))
 		}
@@ -225,14 +225,14 @@ func (p *Plan) addTopics(s *format.State, ids []uint64, defaults map[string]stri
 }
 
 // pinCompaction copies a default cleanup.policy of compact into each topic's config, as adoption does; see keepsGaps.
-func (p *Plan) pinCompaction(target Setting) {
+func (p *Plan) pinCompaction(target Target) {
 	if !target.Segments || !broker.NamesCompact(target.Defaults) {
 		return
 	}
 
 	policy := target.Defaults[kafkaconfig.CleanupPolicy]
 	for i := range p.Topics {
-		if _, own := p.Topics[i].Config[kafkaconfig.CleanupPolicy]; own {
+		if _, hasPolicy := p.Topics[i].Config[kafkaconfig.CleanupPolicy]; hasPolicy {
 			continue
 		}
 
@@ -243,14 +243,14 @@ func (p *Plan) pinCompaction(target Setting) {
 }
 
 // measure estimates each topic's total and already expired bytes from the objects' headers.
-func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, target Setting) error {
+func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, target Target) error {
 	topics := make(map[uint64]*Topic)
 	for i := range p.Topics {
 		topics[p.Topics[i].ID] = &p.Topics[i]
 	}
 
 	samples, point := make(map[*Topic]sample), -1
-	for o, err := range a.Objects(ctx, chain) {
+	for o, err := range a.Headers(ctx, chain) {
 		point++
 		if err != nil {
 			return fmt.Errorf("%w; lockstep backup verify says which points are left, and --at takes one", err)
@@ -262,13 +262,13 @@ func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.
 			if t == nil || !needed[f.Topic] {
 				continue
 			}
-			t.Bytes, p.Bytes = t.Bytes+f.Bytes, p.Bytes+f.Bytes
-			t.Reread += (reads[f.Topic] - 1) * f.Bytes
-			if f.Bytes > samples[t].bytes {
-				samples[t] = sample{chain[point], i, f.Bytes}
+			t.Bytes, p.Bytes = t.Bytes+f.PlainBytes, p.Bytes+f.PlainBytes
+			t.RereadBytes += (reads[f.Topic] - 1) * f.PlainBytes
+			if f.PlainBytes > samples[t].bytes {
+				samples[t] = sample{chain[point], i, f.PlainBytes}
 			}
 			if ms := t.retention(kafkaconfig.RetentionMs, target); ms >= 0 && f.NewestMs > 0 && f.NewestMs < target.Now.UnixMilli()-ms {
-				t.Expired += f.Bytes
+				t.ExpiredBytes += f.PlainBytes
 			}
 		}
 	}
@@ -278,7 +278,7 @@ func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.
 }
 
 // retention returns the value of retention.ms or retention.bytes for the restored topic, or -1 if no such limit applies.
-func (t *Topic) retention(name string, target Setting) int64 {
+func (t *Topic) retention(name string, target Target) int64 {
 	limit, err := strconv.ParseInt(strings.TrimSpace(cmp.Or(t.Config[name], target.Defaults[name])), 10, 64)
 	if err != nil || !strings.Contains(cmp.Or(t.Config[kafkaconfig.CleanupPolicy], target.Defaults[kafkaconfig.CleanupPolicy]), "delete") {
 		return -1
@@ -286,14 +286,14 @@ func (t *Topic) retention(name string, target Setting) int64 {
 	return limit
 }
 
-func (p *Plan) addWarnings(target Setting) {
+func (p *Plan) addWarnings(target Target) {
 	var expired int64
 	for i := range p.Topics {
 		t := &p.Topics[i]
 		if limit := t.retention(kafkaconfig.RetentionBytes, target); limit >= 0 && limit < t.Bytes/int64(t.Partitions) {
-			t.Expired = max(t.Expired, t.Bytes-limit*int64(t.Partitions))
+			t.ExpiredBytes = max(t.ExpiredBytes, t.Bytes-limit*int64(t.Partitions))
 		}
-		expired += t.Expired
+		expired += t.ExpiredBytes
 	}
 	if expired > 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("retention will delete about %s at once: --topic-config retention.ms=-1 and --topic-config retention.bytes=-1 keep it", progress.Bytes(expired)))
@@ -301,7 +301,7 @@ func (p *Plan) addWarnings(target Setting) {
 	if p.CopySeconds > warnAfter.Seconds() {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the restored records are on one broker for about %s, until the others have copied them; "+
 			"if the restored topics get more than about %s meanwhile (recovery.spool_bytes), their producers wait for the copy; other topics do not",
-			progress.Estimate(p.CopySeconds), progress.Bytes(target.Spool)))
+			progress.Estimate(p.CopySeconds), progress.Bytes(target.SpoolBytes)))
 	}
 	if p.Request.As == "" && p.Request.SkipOffsets == 0 {
 		p.Warnings = append(p.Warnings, "offsets beyond the restore point are assigned again: restart the clients that still use these topics, "+

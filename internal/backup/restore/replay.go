@@ -21,12 +21,12 @@ const noTopic = foreigntopics.RestoreWriter
 type Log struct {
 	End           int64 // its current log end offset
 	LogAppendTime bool  // whether the topic's message.timestamp.type is LogAppendTime
-	// Gaps means that Append accepts a batch beyond the log end offset. Only an empty last offset then needs a filler.
-	Gaps bool
+	// AllowGaps means that Append accepts a batch beyond the log end offset. Only an empty last offset then needs a filler.
+	AllowGaps bool
 	// Append receives the batches in offset order.
 	Append func(partlog.Item) error
 
-	last *lastRecords // for --compact; nil keeps all records
+	lastRecords *lastRecords // for --compact; nil keeps all records
 	// index, if set, receives the records instead of Append, and no fillers are written.
 	index func(base int64, records []kafkawire.Record) error
 }
@@ -35,7 +35,7 @@ type Log struct {
 func neededTopics(o *format.Object, s *format.State, from func(format.TP) int64) map[uint64]bool {
 	needed := make(map[uint64]bool)
 	for _, e := range o.Partitions.Set {
-		if at, known := s.Partitions[e.Key]; known && e.Value.Run == at.Run && e.Value.Stored > from(e.Key) {
+		if at, known := s.Partitions[e.Key]; known && e.Value.Run == at.Run && e.Value.StoredEnd > from(e.Key) {
 			needed[e.Key.Topic] = true
 		}
 	}
@@ -45,35 +45,35 @@ func neededTopics(o *format.Object, s *format.State, from func(format.TP) int64)
 // Replay appends to logs up to the last restore point of chain, whose state is s, and then adds skip empty offsets. It reports
 // progress in bytes to onRead, possibly from several goroutines. A topic's bytes are reported only if logs has its partition 0.
 func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, logs map[format.TP]*Log, skip int64, onRead func(bytes int64)) error {
-	from, restored := make(map[format.TP]int64, len(logs)), make(map[uint64]bool)
+	resumeAt, hasLogs := make(map[format.TP]int64, len(logs)), make(map[uint64]bool)
 	for at, l := range logs {
-		from[at] = max(l.End, s.Partitions[at].Start)
-		restored[at.Topic] = true
+		resumeAt[at] = max(l.End, s.Partitions[at].Start)
+		hasLogs[at.Topic] = true
 	}
-	done := func(f format.Frame) {
-		if l := logs[format.TP{Topic: f.Topic}]; l != nil && l.last == nil { // --compact counts written bytes instead
-			onRead(f.Bytes)
+	reportProgress := func(f format.Frame) {
+		if l := logs[format.TP{Topic: f.Topic}]; l != nil && l.lastRecords == nil { // --compact counts written bytes instead
+			onRead(f.PlainBytes)
 		}
 	}
-	wanted := func(o *format.Object) func(uint64) bool {
-		all := neededTopics(o, s, func(at format.TP) int64 { return s.Partitions[at].Start })
-		left := neededTopics(o, s, func(at format.TP) int64 {
-			if offset, written := from[at]; written {
+	newFilter := func(o *format.Object) func(uint64) bool {
+		inRestore := neededTopics(o, s, func(at format.TP) int64 { return s.Partitions[at].Start })
+		unwritten := neededTopics(o, s, func(at format.TP) int64 {
+			if offset, hasLog := resumeAt[at]; hasLog {
 				return offset
 			}
 			return math.MaxInt64
 		})
 		for _, f := range o.Frames {
-			if restored[f.Topic] && all[f.Topic] && !left[f.Topic] { // already written, or only for partitions that are not in logs
-				done(f)
+			if hasLogs[f.Topic] && inRestore[f.Topic] && !unwritten[f.Topic] { // already written, or only for partitions that are not in logs
+				reportProgress(f)
 			}
 		}
-		return func(topic uint64) bool { return restored[topic] && left[topic] }
+		return func(topic uint64) bool { return hasLogs[topic] && unwritten[topic] }
 	}
 	if err := fillAll(logs, func(at format.TP) int64 { return s.Partitions[at].Start }); err != nil {
 		return err
 	}
-	for f, err := range a.Frames(ctx, chain, wanted) {
+	for f, err := range a.Frames(ctx, chain, newFilter) {
 		for i := 0; err == nil && i < len(f.Sections); i++ {
 			if section := f.Sections[i]; logs[section.TP] != nil {
 				err = logs[section.TP].appendSection(section, s)
@@ -82,23 +82,23 @@ func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *f
 		if err != nil {
 			return err
 		}
-		done(f.Frame)
+		reportProgress(f.Frame)
 	}
 	return fillAll(logs, func(at format.TP) int64 { return s.Partitions[at].End + skip })
 }
 
 // fillAll pads the logs round-robin, so that the broker can write them in parallel.
 func fillAll(logs map[format.TP]*Log, to func(format.TP) int64) error {
-	for short := maps.Clone(logs); len(short) > 0; {
-		for at, l := range short {
-			if l.Gaps {
+	for unfilled := maps.Clone(logs); len(unfilled) > 0; {
+		for at, l := range unfilled {
+			if l.AllowGaps {
 				l.End = max(l.End, to(at)-1)
 			}
 			if err := l.fill(min(to(at), l.End+kafkawire.MaxFillerCount)); err != nil {
 				return err
 			}
 			if l.End >= to(at) || l.index != nil {
-				delete(short, at)
+				delete(unfilled, at)
 			}
 		}
 	}
@@ -110,16 +110,16 @@ func (l *Log) appendSection(section format.Section, s *format.State) error {
 	if section.Run != part.Run {
 		return nil
 	}
-	d := partlog.Destination{LogAppendTime: l.LogAppendTime, Gaps: l.Gaps}
+	d := partlog.Destination{LogAppendTime: l.LogAppendTime, Gaps: l.AllowGaps}
 	for _, b := range section.Batches {
 		it, from := partlog.Of(b), max(l.End, part.Start)
 		w := it.Writer()
-		if _, skipped := s.Skipped[format.Transaction{TP: section.TP, Producer: w.Producer, Turn: w.Turn}]; skipped || it.End() <= from || b.IsControl() {
+		if _, uncommitted := s.UncommittedTxns[format.Transaction{TP: section.TP, Producer: w.Producer, Turn: w.Turn}]; uncommitted || it.End() <= from || b.IsControl() {
 			continue
 		}
-		if l.index == nil && it.Base >= from && it.End() <= part.End && l.last.keepsAll(it) {
-			if flat, whole := it.Flattened(noTopic, d); whole {
-				if err := l.put(flat); err != nil {
+		if l.index == nil && it.Base >= from && it.End() <= part.End && l.lastRecords.keepsAll(it) {
+			if plain, ok := it.Flattened(noTopic, d); ok {
+				if err := l.put(plain); err != nil {
 					return err
 				}
 				continue
@@ -138,12 +138,12 @@ func (l *Log) putRecords(base int64, codec int8, records []kafkawire.Record) err
 		l.End = base + int64(len(records))
 		return l.index(base, records)
 	}
-	for offset, run := range l.last.keptBatches(base, records, l.Gaps) {
-		made, err := partlog.Position{Offset: offset, Flat: true}.NewRun(noTopic, codec, run)
+	for offset, run := range l.lastRecords.keptBatches(base, records, l.AllowGaps) {
+		batch, err := partlog.Position{Offset: offset, Flat: true}.NewRun(noTopic, codec, run)
 		if err != nil {
 			return err
 		}
-		if err := l.put(made); err != nil {
+		if err := l.put(batch); err != nil {
 			return err
 		}
 	}
@@ -151,7 +151,7 @@ func (l *Log) putRecords(base int64, codec int8, records []kafkawire.Record) err
 }
 
 func (l *Log) put(it partlog.Item) error {
-	if !l.Gaps {
+	if !l.AllowGaps {
 		if err := l.fill(it.Base); err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ func TestSurvivorsStayOneBatchInFiles(t *testing.T) {
 	b := kafkawire.Batch(must(kafkawire.AppendBatch(nil, 0, records, -1, -1, -1)))
 
 	var got []string
-	l := &Log{Gaps: true, last: &lastRecords{byKey: make(map[[16]byte]lastRecord)}, Append: func(it partlog.Item) error {
+	l := &Log{AllowGaps: true, lastRecords: &lastRecords{byKey: make(map[[16]byte]lastRecord)}, Append: func(it partlog.Item) error {
 		batch := fmt.Sprintf("%d+%d:", it.Base, it.Count)
 		err := kafkawire.VisitRecords(it.Batch, 1<<10, func(r kafkawire.Record) bool {
 			batch += fmt.Sprintf(" %s@%d", r.Key, it.Base+int64(r.OffsetDelta))
@@ -28,7 +28,7 @@ func TestSurvivorsStayOneBatchInFiles(t *testing.T) {
 		got = append(got, batch)
 		return err
 	}}
-	l.last.add(0, records)
+	l.lastRecords.add(0, records)
 
 	s := &format.State{Partitions: map[format.TP]format.Partition{{}: {End: 6}}}
 	err := l.appendSection(format.Section{Batches: []kafkawire.Batch{b}}, s)

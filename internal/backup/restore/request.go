@@ -20,7 +20,7 @@ const MaxSkipOffsets = 10_000_000_000
 // Request is what an operator asks for.
 type Request struct {
 	Topic   string    `json:"topic,omitempty"` // empty: all topics, with ACLs, quotas and users
-	As      string    `json:"as,omitempty"`
+	As      string    `json:"as,omitempty"`    // a new name for Topic
 	At      time.Time `json:"at,omitzero"`
 	Cluster string    `json:"cluster,omitempty"`
 	Branch  string    `json:"branch,omitempty"`
@@ -62,10 +62,10 @@ func (r Request) Check() error {
 }
 
 func choosePoint(ctx context.Context, a *archive.Archive, req Request, ownFolder string) (*archive.Choice, error) {
-	w := archive.Wanted{Topic: req.Topic, At: req.At, Cluster: req.Cluster, Branch: req.Branch,
+	w := archive.Selector{Topic: req.Topic, At: req.At, Cluster: req.Cluster, Branch: req.Branch,
 		Incomplete: req.Incomplete, AcceptGaps: req.AcceptGaps}
 	if req.Topic != "" {
-		w.Own = ownFolder // a full restore does not prefer this cluster's own backup
+		w.DefaultFolder = ownFolder // only a restore of one topic defaults to this cluster's backup
 		return a.Choose(ctx, w)
 	}
 

@@ -12,13 +12,13 @@ import (
 
 func TestPlanCountsEachReadOfAWideTopic(t *testing.T) {
 	s := newTestNode(t, backedUp{"delete", 2*maxOpenLogs + 1, 0, 2, []int64{0}})
-	if err := s.plan.measure(t.Context(), s.cfg.Archive, s.chain, s.state, Setting{}); err != nil {
+	if err := s.plan.measure(t.Context(), s.cfg.Archive, s.chain, s.state, Target{}); err != nil {
 		t.Fatal(err)
 	}
 
 	topic := s.plan.Topics[0]
-	if topic.Reread != 2*topic.Bytes || topic.seconds(true) <= topic.writeTime(true, 0).Seconds() {
-		t.Errorf("%d bytes are read three times, but the plan counts %d more, or no time for them", topic.Bytes, topic.Reread)
+	if topic.RereadBytes != 2*topic.Bytes || topic.seconds(true) <= topic.writeTime(true, 0).Seconds() {
+		t.Errorf("%d bytes are read three times, but the plan counts %d more, or no time for them", topic.Bytes, topic.RereadBytes)
 	}
 }
 

@@ -28,13 +28,13 @@ type Config struct {
 	DataDir string
 	// Archive is nil without backup.to. An unfinished restore can then only be cancelled.
 	Archive *archive.Archive
-	Setting func() Setting
-	// Room returns the free space of the fullest broker. If others is set, it ignores this node's broker.
-	Room func(others bool) Room
-	// Whole reports whether a running broker is known to have all records of a partition.
-	Whole func(fsm.TP) bool
-	// Take waits until the disk has space for the bytes, and passes the reason for a wait to show (diskspace.Guard.Take).
-	Take func(ctx context.Context, bytes int64, show func(why string)) error
+	Target  func() Target
+	// FreeSpace returns the free space of the fullest broker. If excludeSelf is set, it ignores this node's broker.
+	FreeSpace func(excludeSelf bool) FreeSpace
+	// HasFullReplica reports whether a running broker is known to have all records of a partition.
+	HasFullReplica func(fsm.TP) bool
+	// ReserveSpace waits until the disk has space for the bytes (diskspace.Guard.Take). It calls show with the reason for a wait.
+	ReserveSpace func(ctx context.Context, bytes int64, show func(why string)) error
 	// Gate slows the restore down in favour of clients; it may be nil.
 	Gate     *throttle.Gate
 	Adopter  Adopter
@@ -46,7 +46,7 @@ type Config struct {
 
 // Adopter reserves the topics' names, and enters the finished topics in the cluster's catalog (adopt.Adopter).
 type Adopter interface {
-	MayRestore(ctx context.Context, names []string, onlyOnes bool) error
+	MayRestore(ctx context.Context, names []string, needsEmptyCluster bool) error
 	Restoring(names []string)
 	AwaitRestored(ctx context.Context) error
 	AdoptRestored(ctx context.Context, t adopt.Restored) error
@@ -71,20 +71,20 @@ type Broker interface {
 type Access interface {
 	// ReadCatalog calls read with an up-to-date catalog. read must not keep or modify the catalog.
 	ReadCatalog(ctx context.Context, read func(*fsm.Catalog)) error
-	OnBrokers(ctx context.Context) (aclsync.OnBrokers, error)
+	ReadDirectRules(ctx context.Context) (aclsync.DirectRules, error)
 	// RestoreAccess returns when the local broker has the rules.
 	RestoreAccess(ctx context.Context, parts []fsm.RestoreAccess) error
-	// Opens returns an error unless scram.key_file decrypts the user.
-	Opens(user fsm.EncryptedUser) error
+	// CheckDecryptable returns an error unless scram.key_file decrypts the user's credential.
+	CheckDecryptable(user fsm.EncryptedUser) error
 }
 
 // Progress is the state of the node's current or last restore.
 type Progress struct {
-	Plan  string `json:"plan,omitempty"` // the plan's id; empty if there was no restore since the node started
-	Done  bool   `json:"done,omitempty"`
-	Ended bool   `json:"ended,omitempty"` // it has finished, failed or been cancelled
+	Plan  string `json:"plan,omitempty"`  // the plan's id; empty if there was no restore since the node started
+	Done  bool   `json:"done,omitempty"`  // the restore has succeeded
+	Ended bool   `json:"ended,omitempty"` // the restore has succeeded, failed or been cancelled
 	Bytes int64  `json:"bytes"`
-	Total int64  `json:"total"`
+	Total int64  `json:"total"` // the value of Bytes when the restore is done
 	Step  string `json:"step,omitempty"`
 	// Problem is why the restore is stalled. It keeps retrying, but a permanent problem needs an operator.
 	Problem   string `json:"problem,omitempty"`
@@ -96,15 +96,15 @@ type Restorer struct {
 	cfg Config
 	log hclog.Logger
 
-	progress watch.Value[Progress] // Bytes is kept in bytes instead
+	progress watch.Value[Progress] // its field Bytes is unused, because bytes has that value
 	bytes    atomic.Int64
-	plan     atomic.Pointer[Plan] // of the unfinished restore
+	plan     atomic.Pointer[Plan] // the plan of the unfinished restore, or nil
 
 	startedOver map[string]bool // see attempt.shouldStartOver; only the restore's goroutine uses it
 
-	mu      sync.Mutex // held while a restore starts or is cancelled
-	offered *Plan      // the last result of Plan
-	stop    func()     // returns when the goroutine has ended
+	mu          sync.Mutex // held while a restore starts or is cancelled
+	offeredPlan *Plan      // the last result of Plan
+	stop        func()     // returns when the goroutine has ended
 }
 
 // New reads the plan of an unfinished restore, if there is one, and prevents the adoption of its partly restored topics.
@@ -160,7 +160,7 @@ func (r *Restorer) Plan(ctx context.Context, req Request) (*Plan, error) {
 	if r.plan.Load() != nil {
 		return nil, errBusy
 	}
-	target := r.cfg.Setting()
+	target := r.cfg.Target()
 	if target.Defaults == nil {
 		return nil, errors.New("the broker has not reported its default topic configs yet: lockstep status --wait 5m")
 	}
@@ -171,15 +171,15 @@ func (r *Restorer) Plan(ctx context.Context, req Request) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	free := r.cfg.Room(false)
-	target.FreeSpace, target.FullestNode, target.adopted = free.Bytes, free.Node, meta.adopted
+	free := r.cfg.FreeSpace(false)
+	target.FreeSpace, target.FullestNode, target.adoptedTopics = free.Bytes, free.Node, meta.adoptedTopics
 	p, state, err := MakePlan(ctx, r.cfg.Archive, req, target)
 	if err != nil {
 		return nil, err
 	}
 	if err := r.cfg.Adopter.MayRestore(ctx, p.names(), p.needsEmptyCluster()); err != nil {
-		if len(p.Kept) > 0 && len(p.Topics) == 0 {
-			err = fmt.Errorf("every topic of the point was restored before, and a running broker has it; %w", err)
+		if len(p.KeptTopics) > 0 && len(p.Topics) == 0 {
+			err = fmt.Errorf("every topic of the restore point was restored before, and a running broker has it; %w", err)
 		}
 		return nil, err
 	}
@@ -192,7 +192,7 @@ func (r *Restorer) Plan(ctx context.Context, req Request) (*Plan, error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p.Node, r.offered = r.cfg.Self, p
+	p.Node, r.offeredPlan = r.cfg.Self, p
 	return p, nil
 }
 
@@ -200,7 +200,7 @@ func (r *Restorer) Plan(ctx context.Context, req Request) (*Plan, error) {
 func (r *Restorer) Start(ctx context.Context, id string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p := r.offered
+	p := r.offeredPlan
 	switch {
 	case r.plan.Load() != nil:
 		return errBusy
@@ -209,7 +209,7 @@ func (r *Restorer) Start(ctx context.Context, id string) error {
 	case p.empty():
 		return errEmpty
 	}
-	if why := r.cfg.Room(false).shortage(p.Space); why != "" {
+	if why := r.cfg.FreeSpace(false).shortage(p.Space); why != "" {
 		return fmt.Errorf("%s; %w", why, ErrTooLarge)
 	}
 	names := p.names()
@@ -223,8 +223,8 @@ func (r *Restorer) Start(ctx context.Context, id string) error {
 		return err
 	}
 	r.log.Info("restoring from the backup", "point", p.Point, "topics", len(p.Topics), "bytes", p.Bytes)
-	r.stop()                    // the previous restore's goroutine
-	r.offered, p = nil, new(*p) // the caller of Plan may still read it
+	r.stop()                        // the previous restore's goroutine
+	r.offeredPlan, p = nil, new(*p) // the caller of Plan may still read it
 	r.bytes.Store(0)
 	r.begin(p)
 	r.start()
@@ -239,14 +239,14 @@ func (r *Restorer) Cancel(ctx context.Context) error {
 	r.discardFiles(everyKey)
 	p := r.plan.Load()
 	if p == nil {
-		lost, err := r.removeOrphans(ctx, func(string) bool { return true })
-		if err == nil && len(lost) == 0 {
+		removed, err := r.removeOrphans(ctx, func(string) bool { return true })
+		if err == nil && len(removed) == 0 {
 			return errors.New("this node has no unfinished restore: lockstep status shows which node has one")
 		}
 		return err
 	}
 	for _, t := range p.pending() {
-		if err := r.remove(ctx, t.Name); err != nil {
+		if err := r.removeUnadopted(ctx, t.Name); err != nil {
 			r.progress.Set(Progress{Plan: p.ID, Total: p.totalBytes(), Problem: "it is being cancelled: " + err.Error(), Permanent: true})
 			return fmt.Errorf("remove topic %s from the broker: %w; run the command again", t.Name, err)
 		}

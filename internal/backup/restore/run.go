@@ -47,7 +47,7 @@ var noRetentionConfig = map[string]string{kafkaconfig.CleanupPolicy: "delete", k
 // run retries until the restore is done. Each attempt resumes from the state of the catalog and the broker.
 func (r *Restorer) run(ctx context.Context, p *Plan) {
 	r.startedOver = make(map[string]bool)
-	for pause, logged := minPause, ""; ; pause = min(2*pause, maxPause) {
+	for pause, lastLogged := minPause, ""; ; pause = min(2*pause, maxPause) {
 		err := r.try(ctx, p)
 		if err == nil || errors.Is(err, errNameTaken) {
 			last := Progress{Plan: p.ID, Total: p.totalBytes(), Done: err == nil}
@@ -62,8 +62,8 @@ func (r *Restorer) run(ctx context.Context, p *Plan) {
 		if ctx.Err() != nil {
 			return
 		}
-		if err.Error() != logged {
-			logged = err.Error()
+		if err.Error() != lastLogged {
+			lastLogged = err.Error()
 			r.log.Warn("the restore makes no progress, and is being retried", "error", err)
 		}
 		r.progress.Set(Progress{Plan: p.ID, Total: p.totalBytes(), Problem: err.Error(),
@@ -82,9 +82,9 @@ func (r *Restorer) try(ctx context.Context, p *Plan) error {
 	if err := r.cfg.Adopter.AwaitRestored(ctx); err != nil {
 		return err
 	}
-	todo, taken, err := r.unfinished(ctx, p)
+	todo, nameErr, err := r.resolvePending(ctx, p)
 	if err != nil || len(todo) == 0 && len(p.Topics) > 0 {
-		return cmp.Or(err, taken)
+		return cmp.Or(err, nameErr)
 	}
 	if err := r.mark(ctx, namesOf(todo), true); err != nil {
 		return err
@@ -94,8 +94,8 @@ func (r *Restorer) try(ctx context.Context, p *Plan) error {
 		return err
 	}
 	a := &attempt{Restorer: r, plan: p, chain: chain, state: state, offsets: committedOffsets(state)}
-	if len(p.Served) == 0 {
-		if a.configs = groupConfigs(p, state); p.Request.Topic == "" {
+	if len(p.FinishedTopics) == 0 {
+		if a.groupConfigs = groupConfigs(p, state); p.Request.Topic == "" {
 			err = r.restoreAccess(ctx, p, state)
 		}
 		if err != nil {
@@ -104,25 +104,25 @@ func (r *Restorer) try(ctx context.Context, p *Plan) error {
 	}
 	r.bytes.Store(max(0, p.totalBytes()-spaceOf(todo, p.Segments)))
 	for i := range todo { // a plan from an older build has no filler counts
-		todo[i].countFillers(state, p.Request.SkipOffsets)
+		todo[i].setFillerEstimates(state, p.Request.SkipOffsets)
 	}
-	for _, topics := range quickestFirst(todo, r.cfg.Setting().Segments) { // a failed pass does not stop the later ones
+	for _, topics := range quickestFirst(todo, r.cfg.Target().Segments) { // a failed pass does not stop the later ones
 		err = cmp.Or(err, a.pass(ctx, topics))
 	}
-	return cmp.Or(err, taken)
+	return cmp.Or(err, nameErr)
 }
 
 // attempt is the state that the passes of one attempt to restore share.
 type attempt struct {
 	*Restorer
-	plan    *Plan
-	chain   []archive.Point
-	state   *format.State
-	offsets map[uint64][]fsm.AdoptedOffset // by topic
-	configs []consumers.GroupConfig        // group configs, which are adopted with the first pass
+	plan         *Plan
+	chain        []archive.Point
+	state        *format.State
+	offsets      map[uint64][]fsm.AdoptedOffset // by topic
+	groupConfigs []consumers.GroupConfig        // adopted with the first pass
 }
 
-// pass writes some topics to the broker, and adopts them.
+// pass reads the backup for some of the topics, writes them to the broker, and adopts them.
 func (a *attempt) pass(ctx context.Context, topics []Topic) error {
 	if err := a.write(ctx, topics); err != nil {
 		return err
@@ -134,19 +134,19 @@ func (a *attempt) pass(ctx context.Context, topics []Topic) error {
 	if err := forEachTopic(topics, func(t Topic) error { return a.adopt(ctx, t) }); err != nil {
 		return err
 	}
-	a.configs = nil
-	return a.markServed(ctx, a.plan, namesOf(topics))
+	a.groupConfigs = nil
+	return a.markFinished(ctx, a.plan, namesOf(topics))
 }
 
-// markServed records topics as finished, and releases their reserved names.
-func (r *Restorer) markServed(ctx context.Context, p *Plan, names []string) error {
+// markFinished records topics as finished, and releases their reserved names.
+func (r *Restorer) markFinished(ctx context.Context, p *Plan, names []string) error {
 	if len(names) == 0 {
 		return nil
 	}
 	if err := r.mark(ctx, names, false); err != nil {
 		return err
 	}
-	p.Served = slices.Sorted(slices.Values(append(p.Served, names...)))
+	p.FinishedTopics = slices.Sorted(slices.Values(append(p.FinishedTopics, names...)))
 	r.cfg.Adopter.Restoring(namesOf(p.pending()))
 	r.discardFiles(func(key staging.Key) bool { return slices.Contains(names, key.Name) })
 	return writePlan(r.cfg.DataDir, p)
@@ -155,7 +155,7 @@ func (r *Restorer) markServed(ctx context.Context, p *Plan, names []string) erro
 // awaitFreeSpace waits until the other brokers have space to copy the topics. Otherwise the Raft logs would grow, and slow producers.
 func (a *attempt) awaitFreeSpace(ctx context.Context, topics []Topic) error {
 	for {
-		why := a.cfg.Room(true).shortage(spaceOf(topics, a.cfg.Setting().CopySegments))
+		why := a.cfg.FreeSpace(true).shortage(spaceOf(topics, a.cfg.Target().CopySegments))
 		if why == "" {
 			return nil
 		}
@@ -190,10 +190,10 @@ func forEachTopic(topics []Topic, do func(Topic) error) error {
 	return g.Wait()
 }
 
-// unfinished returns the topics that are not in the catalog yet. If another topic has taken a name, it deletes the partly
-// restored topic on this broker, which would block the new topic's replica, and reports the conflict in taken.
-func (r *Restorer) unfinished(ctx context.Context, p *Plan) (todo []Topic, taken, err error) {
-	var served []string
+// resolvePending returns the topics that are not in the catalog yet, and records adopted ones as finished. If another topic has taken
+// a name, it deletes the partly restored topic on this broker, which would block that topic's replica, and reports this in nameErr.
+func (r *Restorer) resolvePending(ctx context.Context, p *Plan) (todo []Topic, nameErr, err error) {
+	var finished []string
 	for _, t := range p.pending() {
 		if !r.cfg.Adopter.NameTaken(t.Name) {
 			todo = append(todo, t)
@@ -201,18 +201,18 @@ func (r *Restorer) unfinished(ctx context.Context, p *Plan) (todo []Topic, taken
 		}
 		unadopted, err := r.cfg.Adopter.Unadopted(ctx, t.Name)
 		if unadopted || !r.cfg.Adopter.Adopted(t.Name) {
-			taken = fmt.Errorf("topic %s: %w", t.Name, errNameTaken)
+			nameErr = fmt.Errorf("topic %s: %w", t.Name, errNameTaken)
 		} else {
-			served = append(served, t.Name)
+			finished = append(finished, t.Name)
 		}
 		if unadopted {
-			err = r.remove(ctx, t.Name)
+			err = r.removeUnadopted(ctx, t.Name)
 		}
 		if err != nil {
 			return nil, nil, err
 		}
 	}
-	return todo, taken, r.markServed(ctx, p, served)
+	return todo, nameErr, r.markFinished(ctx, p, finished)
 }
 
 func committedOffsets(s *format.State) map[uint64][]fsm.AdoptedOffset {
@@ -228,9 +228,9 @@ func committedOffsets(s *format.State) map[uint64][]fsm.AdoptedOffset {
 
 func (a *attempt) adopt(ctx context.Context, t Topic) error {
 	r, p, s := a.Restorer, a.plan, a.state
-	restored := adopt.Restored{Name: t.Name, Config: t.Config, Offsets: a.offsets[t.ID], GroupConfigs: a.configs,
-		Epochs: s.Topics[t.ID].Epochs, Factor: s.Topics[t.ID].Factor}
-	if name, _ := format.ParseName(p.Point); name.Generation.Cluster != r.cfg.Setting().Folder {
+	restored := adopt.Restored{Name: t.Name, Config: t.Config, Offsets: a.offsets[t.ID], GroupConfigs: a.groupConfigs,
+		Epochs: s.Topics[t.ID].Epochs, Factor: s.Topics[t.ID].ReplicationFactor}
+	if name, _ := format.ParseName(p.Point); name.Generation.ClusterFolder != r.cfg.Target().Folder {
 		restored.LastProducer = s.Cluster.NextProducer + producerIDGap
 		restored.EpochOffset = s.Cluster.LeaderEpoch + fsm.SkippedEpochs
 	}

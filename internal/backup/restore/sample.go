@@ -20,7 +20,7 @@ const (
 // sample is the largest frame of a topic.
 type sample struct {
 	point archive.Point
-	frame int // in the point's object
+	frame int // the frame's index in the point's object
 	bytes int64
 }
 
@@ -37,14 +37,14 @@ func estimateBatches(ctx context.Context, a *archive.Archive, samples map[*Topic
 // batches counts the frame's batches. It returns 0 if the frame cannot be read; the restore reports that error later.
 func (s sample) batches(ctx context.Context, a *archive.Archive) (n int) {
 	frame := -1
-	only := func(*format.Object) func(uint64) bool {
+	newFilter := func(*format.Object) func(uint64) bool {
 		return func(uint64) bool {
 			frame++
 			return frame == s.frame
 		}
 	}
 
-	for f, err := range a.Frames(ctx, []archive.Point{s.point}, only) {
+	for f, err := range a.Frames(ctx, []archive.Point{s.point}, newFilter) {
 		if err != nil {
 			return 0
 		}

@@ -36,17 +36,17 @@ func (a *attempt) write(ctx context.Context, topics []Topic) error {
 		return err
 	}
 
-	left, err := a.partialTopics(ctx, topics)
+	unfinished, err := a.partialTopics(ctx, topics)
 	if err != nil {
 		return err
 	}
 
-	a.plan.Segments = a.plan.Segments && len(left) == 0
+	a.plan.Segments = a.plan.Segments && len(unfinished) == 0
 	a.bytes.Store(before + spaceOf(topics, a.plan.Segments))
-	if len(left) == 0 {
+	if len(unfinished) == 0 {
 		return nil
 	}
-	return a.produce(ctx, left, last)
+	return a.produce(ctx, unfinished, last)
 }
 
 // create creates a topic on the broker, or completes an interrupted creation. The broker loads any files that are already sealed.
@@ -83,9 +83,9 @@ func (a *attempt) completeCreation(ctx context.Context, t Topic) error {
 // partialTopic is a topic that has not reached its final log end offsets on the broker.
 type partialTopic struct {
 	Topic
-	ends      map[int32]int64
-	written   int64 // offsets, summed over all partitions
-	remaining int64
+	ends             map[int32]int64
+	writtenOffsets   int64 // both counts are summed over all partitions
+	remainingOffsets int64
 }
 
 func (a *attempt) partialTopics(ctx context.Context, topics []Topic) (all []partialTopic, _ error) {
@@ -97,16 +97,16 @@ func (a *attempt) partialTopics(ctx context.Context, topics []Topic) (all []part
 
 		p := partialTopic{Topic: t, ends: ends}
 		for n := range t.Partitions {
-			p.written += ends[n]
-			p.remaining += max(0, a.state.Partitions[t.tp(n)].End+a.plan.Request.SkipOffsets-ends[n])
+			p.writtenOffsets += ends[n]
+			p.remainingOffsets += max(0, a.state.Partitions[t.tp(n)].End+a.plan.Request.SkipOffsets-ends[n])
 		}
 
-		if p.written > 0 {
+		if p.writtenOffsets > 0 {
 			if _, err := a.checkedLogEnds(ctx, t.Name, t.Partitions); err != nil {
 				return nil, fmt.Errorf("topic %s: %w", t.Name, err)
 			}
 		}
-		if p.remaining > 0 {
+		if p.remainingOffsets > 0 {
 			all = append(all, p)
 		}
 	}
@@ -115,7 +115,7 @@ func (a *attempt) partialTopics(ctx context.Context, topics []Topic) (all []part
 
 // produce writes the topics with Produce requests, resuming at the broker's log end offsets.
 func (a *attempt) produce(ctx context.Context, topics []partialTopic, last map[format.TP]*lastRecords) error {
-	out := newPipe(a.cfg.Gate)
+	out := newPipeline(a.cfg.Gate)
 	defer out.close()
 	if err := out.connect(ctx, a.cfg.Broker); err != nil {
 		return fmt.Errorf("connect to the broker: %w", err)
@@ -126,12 +126,12 @@ func (a *attempt) produce(ctx context.Context, topics []partialTopic, last map[f
 		a.bytes.Add(-t.space(false))
 		for n := range t.Partitions {
 			at, session := t.tp(n), out.sessions[len(logs)%len(out.sessions)]
-			a.bytes.Add(min(t.ends[n], a.state.Partitions[at].Start) / fillersPerByte)
+			a.bytes.Add(min(t.ends[n], a.state.Partitions[at].Start) / fillerOffsetsPerByte)
 			logs[at] = a.newLog(ctx, t.Topic, t.ends[n], last[at], func(it partlog.Item) error {
 				if it.Kind == partlog.Filler && a.shouldStartOver(t) {
-					return errStartsOver
+					return errRestartAsSegments
 				}
-				t.remaining -= int64(it.Count)
+				t.remainingOffsets -= int64(it.Count)
 				return out.append(ctx, session, t.Name, n, it)
 			})
 		}
@@ -148,8 +148,8 @@ func (a *attempt) newLog(ctx context.Context, t Topic, end int64, last *lastReco
 	timestamps := cmp.Or(a.state.Topics[t.ID].Config[kafkaconfig.TimestampType], a.state.Cluster.Defaults[kafkaconfig.TimestampType])
 	show := a.showWaiting
 
-	return &Log{End: end, LogAppendTime: timestamps == "LogAppendTime", last: last, Append: func(it partlog.Item) error {
-		if err := a.cfg.Take(ctx, int64(it.Length), show); err != nil {
+	return &Log{End: end, LogAppendTime: timestamps == "LogAppendTime", lastRecords: last, Append: func(it partlog.Item) error {
+		if err := a.cfg.ReserveSpace(ctx, int64(it.Length), show); err != nil {
 			return err
 		}
 		if a.cfg.Adopter.NameTaken(t.Name) { // a client created the topic just before the restore began
@@ -157,7 +157,7 @@ func (a *attempt) newLog(ctx context.Context, t Topic, end int64, last *lastReco
 		}
 
 		if it.Kind == partlog.Filler {
-			a.bytes.Add(int64(it.Count) / fillersPerByte)
+			a.bytes.Add(int64(it.Count) / fillerOffsetsPerByte)
 		} else if t.Compact {
 			a.bytes.Add(int64(it.Length))
 		}

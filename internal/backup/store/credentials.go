@@ -19,9 +19,9 @@ import (
 const (
 	// credentialsTTL is how long credentials are cached before their file is read again.
 	credentialsTTL = time.Minute
-	// renewEarly is how long before their expiry a role's credentials are renewed.
-	renewEarly  = 5 * time.Minute
-	roleTimeout = 30 * time.Second
+	// renewalMargin is how long before their expiry a role's credentials are renewed.
+	renewalMargin = 5 * time.Minute
+	roleTimeout   = 30 * time.Second
 )
 
 // credentials reads S3 credentials from the configured file, or else from the environment. It uses the machine's IAM role only if
@@ -41,14 +41,14 @@ func (c *credentials) Retrieve(ctx context.Context) (found aws.Credentials, err 
 		ctx, cancel := context.WithTimeout(ctx, roleTimeout)
 		defer cancel()
 		var chain aws.Config
-		quiet := config.WithLogger(logging.Nop{}) // the default logger writes to standard error, which may block
-		if chain, err = config.LoadDefaultConfig(ctx, config.WithRegion(c.region), config.WithHTTPClient(c.client), quiet); err == nil {
+		noLogging := config.WithLogger(logging.Nop{}) // the default logger writes to standard error, which may block
+		if chain, err = config.LoadDefaultConfig(ctx, config.WithRegion(c.region), config.WithHTTPClient(c.client), noLogging); err == nil {
 			found, err = chain.Credentials.Retrieve(ctx)
 		}
 		if err != nil {
 			err = fmt.Errorf("backup.s3.role: this machine's role gives no credentials: %w", err)
 		} else if found.CanExpire { // a request that is signed at the last moment would arrive too late
-			found.Expires = found.Expires.Add(-min(renewEarly, time.Until(found.Expires)/2))
+			found.Expires = found.Expires.Add(-min(renewalMargin, time.Until(found.Expires)/2))
 		}
 	case c.cfg.CredentialsFile != "":
 		found, err = readCredentials(c.cfg.CredentialsFile)
@@ -86,8 +86,8 @@ func CheckCredentialsFile(cfg configs.Backup) error {
 // readCredentials parses an AWS credentials file or an env file. Of several profiles it takes the default.
 func readCredentials(file string) (aws.Credentials, error) {
 	text, err := os.ReadFile(file)
-	if unread, ok := errors.AsType[*os.PathError](err); ok {
-		err = unread.Err // omit the path: status is public, and the setting may hold a secret by mistake
+	if pathErr, ok := errors.AsType[*os.PathError](err); ok {
+		err = pathErr.Err // omit the path: status is public, and the setting may hold a secret by mistake
 	}
 	if err != nil {
 		return aws.Credentials{}, fmt.Errorf("backup.s3.credentials_file: %w", err)
@@ -95,11 +95,11 @@ func readCredentials(file string) (aws.Credentials, error) {
 	profiles, name := map[string]map[string]string{}, "default"
 	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
 		line = strings.TrimPrefix(strings.TrimSpace(line), "export ")
-		key, value, assigns := strings.Cut(line, "=")
+		key, value, isAssignment := strings.Cut(line, "=")
 		switch {
 		case strings.HasPrefix(line, "["):
 			name = strings.Trim(line, "[] ")
-		case assigns && !strings.ContainsAny(key, "#;"):
+		case isAssignment && !strings.ContainsAny(key, "#;"):
 			if profiles[name] == nil {
 				profiles[name] = map[string]string{}
 			}
@@ -107,12 +107,12 @@ func readCredentials(file string) (aws.Credentials, error) {
 			profiles[name][strings.ToUpper(strings.TrimSpace(key))] = strings.Trim(value, `"'`)
 		}
 	}
-	only := ""
+	onlyProfile := ""
 	if len(profiles) == 1 {
-		for only = range profiles {
+		for onlyProfile = range profiles {
 		}
 	}
-	found := credentialsOf(func(key string) string { return profiles[cmp.Or(only, "default")][key] })
+	found := credentialsOf(func(key string) string { return profiles[cmp.Or(onlyProfile, "default")][key] })
 	if !found.HasKeys() {
 		return found, fmt.Errorf("backup.s3.credentials_file: %s needs the lines %s = … and %s = …, under [default] if it has several profiles",
 			file, strings.ToLower(keyVariable), strings.ToLower(secretVariable))

@@ -116,7 +116,7 @@ func (d *directory) Get(ctx context.Context, name string, offset, length int64) 
 	})
 }
 
-// wrapFileError wraps errors that indicate a damaged file in ErrUnreadable. The function call has already checked the directory.
+// wrapFileError wraps errors that indicate a damaged file in ErrUnreadable. call has checked the directory, so the store itself works.
 func wrapFileError(err error) error {
 	if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG) || errors.Is(err, syscall.EISDIR) {
 		return fmt.Errorf("%w: %w", ErrUnreadable, err)
@@ -136,17 +136,17 @@ func (d *directory) List(ctx context.Context, folder string, visit func(string, 
 	if f == nil {
 		return err
 	}
-	var reading sync.Mutex // an abandoned Readdir may still be running, and panics if its file is closed
+	var readMu sync.Mutex // an abandoned Readdir may still be running, and panics if its file is closed
 	defer func() {
-		if reading.TryLock() {
-			defer reading.Unlock()
+		if readMu.TryLock() {
+			defer readMu.Unlock()
 			f.Close()
 		} // else the garbage collector closes it
 	}()
 	for {
 		infos, err := call(ctx, d, func() ([]fs.FileInfo, error) {
-			reading.Lock()
-			defer reading.Unlock()
+			readMu.Lock()
+			defer readMu.Unlock()
 			return f.Readdir(1000)
 		})
 		if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) { // the folder may have been deleted meanwhile

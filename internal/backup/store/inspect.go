@@ -18,7 +18,7 @@ const (
 	seeManual       = "see docs/operating/backup.md#configure-the-bucket"
 )
 
-// Concern is a bucket setting that harms the backup. What completes a sentence that starts with "the backup ".
+// Concern is a bucket setting that harms the backup. Its field What continues "the backup ", Why is the harm, and Next the remedy.
 type Concern struct{ What, Why, Next string }
 
 func (c Concern) String() string { return c.What + ": " + c.Why + "; " + c.Step() }
@@ -47,15 +47,15 @@ func Concerns(ctx context.Context, s Store) (all []Concern) {
 			"the bucket lists no object, but has older versions of some", "remove the markers"})
 	}
 	rules := b.lifecycle(ctx)
-	if keeps := b.retainedVersions(ctx); keeps != "" && !rules.expiresVersions {
-		c := Concern{"is in a bucket that keeps " + keeps, "a deletion frees no space, and expired records stay readable",
+	if retained := b.retainedVersions(ctx); retained != "" && !rules.expiresVersions {
+		c := Concern{"is in a bucket that keeps " + retained, "a deletion frees no space, and expired records stay readable",
 			"add a lifecycle rule that expires noncurrent versions"}
 		if !rules.readable {
 			c.Next = "add a lifecycle rule that expires noncurrent versions, and allow the key to read the rules"
 		}
 		all = append(all, c)
 	}
-	if len(rules.concerns) == 0 && b.observed.expiresObjects() {
+	if len(rules.concerns) == 0 && b.observations.expiresObjects() {
 		rules.concerns = []Concern{expiryConcern("a lifecycle rule")}
 	}
 	return append(all, rules.concerns...)
@@ -68,7 +68,7 @@ func (b *bucket) retainedVersions(ctx context.Context) string {
 	if err == nil && lock.ObjectLockConfiguration != nil && lock.ObjectLockConfiguration.ObjectLockEnabled == types.ObjectLockEnabledEnabled {
 		return "versions under Object Lock" + retention(lock.ObjectLockConfiguration.Rule)
 	}
-	if b.observed.keepsVersions() {
+	if b.observations.keepsVersions() {
 		return "versions"
 	}
 	// A bucket with suspended versioning still retains the versions that were written earlier.
@@ -111,22 +111,22 @@ func (b *bucket) hiddenByDeleteMarkers(ctx context.Context) bool {
 
 // observations records what responses reveal about versioning and expiry, in case the bucket's configuration may not be read.
 type observations struct {
-	mu                 sync.Mutex
-	versioned, expires bool // of the last object that was written or read
-	deleted, marked    bool // whether there was a deletion, and whether the last one left a delete marker
-	rules              lifecycle
+	mu                      sync.Mutex
+	hasVersion, hasExpiry   bool // whether the last object that was written or read had a version id, and an expiry date
+	sawDeletion, leftMarker bool // whether there was a deletion, and whether the last one left a delete marker
+	rules                   lifecycle
 }
 
 func (s *observations) recordObject(version, expiration *string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.versioned, s.expires = isVersion(version), aws.ToString(expiration) != ""
+	s.hasVersion, s.hasExpiry = isVersion(version), aws.ToString(expiration) != ""
 }
 
 func (s *observations) recordDeletion(marker *bool, version *string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.deleted, s.marked = true, aws.ToBool(marker) || isVersion(version)
+	s.sawDeletion, s.leftMarker = true, aws.ToBool(marker) || isVersion(version)
 }
 
 func isVersion(id *string) bool { return id != nil && *id != "" && *id != "null" }
@@ -135,11 +135,11 @@ func isVersion(id *string) bool { return id != nil && *id != "" && *id != "null"
 func (s *observations) keepsVersions() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.marked || s.versioned && !s.deleted
+	return s.leftMarker || s.hasVersion && !s.sawDeletion
 }
 
 func (s *observations) expiresObjects() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.expires
+	return s.hasExpiry
 }

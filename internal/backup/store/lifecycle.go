@@ -25,17 +25,17 @@ type lifecycle struct {
 // lifecycle reads the bucket's rules. After a transient error it returns the cached ones, so that warnings do not flap.
 func (b *bucket) lifecycle(ctx context.Context) lifecycle {
 	out, err := b.client.GetBucketLifecycleConfiguration(ctx, &s3.GetBucketLifecycleConfigurationInput{Bucket: &b.name})
-	b.observed.mu.Lock()
-	defer b.observed.mu.Unlock()
+	b.observations.mu.Lock()
+	defer b.observations.mu.Unlock()
 	switch {
 	case err == nil:
-		b.observed.rules = evaluateRules(out.Rules, b.folderPrefix(""))
+		b.observations.rules = evaluateRules(out.Rules, b.folderPrefix(""))
 	case errorCode(err) == "NoSuchLifecycleConfiguration":
-		b.observed.rules = lifecycle{readable: true}
+		b.observations.rules = lifecycle{readable: true}
 	case errorCode(err) == "AccessDenied":
-		b.observed.rules = lifecycle{}
+		b.observations.rules = lifecycle{}
 	}
-	return b.observed.rules
+	return b.observations.rules
 }
 
 func evaluateRules(rules []types.LifecycleRule, keyPrefix string) lifecycle {

@@ -107,7 +107,7 @@ func TestRole(t *testing.T) {
 			}
 			rotate("second")
 			got, err := role.Retrieve(t.Context())
-			if err != nil || got.AccessKeyID != "key-second" || !got.CanExpire || ends.Sub(got.Expires) < renewEarly || time.Until(got.Expires) < 30*time.Minute {
+			if err != nil || got.AccessKeyID != "key-second" || !got.CanExpire || ends.Sub(got.Expires) < renewalMargin || time.Until(got.Expires) < 30*time.Minute {
 				t.Errorf("%s is used until %s, and ends at %s: %v", got.AccessKeyID, got.Expires, ends, err)
 			}
 		})

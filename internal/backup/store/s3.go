@@ -32,7 +32,7 @@ const (
 type bucket struct {
 	client       *s3.Client
 	name, prefix string
-	observed     observations
+	observations observations
 }
 
 func newS3(name, prefix string, cfg configs.S3) *bucket {
@@ -62,7 +62,7 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
 	out, err := b.client.PutObject(ctx, &s3.PutObjectInput{Bucket: &b.name, Key: b.key(name), Body: bytes.NewReader(data),
 		ContentMD5: new(base64.StdEncoding.EncodeToString(sum[:]))})
 	if err == nil {
-		b.observed.recordObject(out.VersionId, out.Expiration)
+		b.observations.recordObject(out.VersionId, out.Expiration)
 	}
 	return b.explain(err)
 }
@@ -81,7 +81,7 @@ func (b *bucket) Get(ctx context.Context, name string, offset, length int64) ([]
 		return nil, b.explain(err)
 	}
 	defer out.Body.Close()
-	b.observed.recordObject(out.VersionId, out.Expiration)
+	b.observations.recordObject(out.VersionId, out.Expiration)
 	data := bytes.NewBuffer(make([]byte, 0, length+bytes.MinRead))
 	_, err = data.ReadFrom(io.LimitReader(out.Body, length))
 	return data.Bytes(), b.explain(err)
@@ -107,7 +107,7 @@ func (b *bucket) List(ctx context.Context, folder string, visit func(string, int
 func (b *bucket) Delete(ctx context.Context, name string) error {
 	out, err := b.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b.name, Key: b.key(name)})
 	if err == nil {
-		b.observed.recordDeletion(out.DeleteMarker, out.VersionId)
+		b.observations.recordDeletion(out.DeleteMarker, out.VersionId)
 	} else if errorCode(err) == "NoSuchKey" {
 		return nil
 	}
@@ -115,8 +115,8 @@ func (b *bucket) Delete(ctx context.Context, name string) error {
 }
 
 func errorCode(err error) string {
-	if refused, ok := errors.AsType[smithy.APIError](err); ok {
-		return refused.ErrorCode()
+	if apiErr, ok := errors.AsType[smithy.APIError](err); ok {
+		return apiErr.ErrorCode()
 	}
 	return ""
 }
@@ -135,8 +135,8 @@ var remedies = map[string]string{
 
 // explain adds advice to an error. It omits the store's own message, which may quote the request with its credentials.
 func (b *bucket) explain(err error) error {
-	if missing, ok := errors.AsType[*credentialsError](err); ok {
-		return missing
+	if credentialsErr, ok := errors.AsType[*credentialsError](err); ok {
+		return credentialsErr
 	}
 	switch code := errorCode(err); {
 	case err == nil:

@@ -71,11 +71,11 @@ func inspectRealBucket(t *testing.T, open func() *bucket) {
 	must(b.client.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b.name, ObjectLockEnabledForBucket: new(true)}))
 	warns("a new bucket", "Object Lock")
 	must(nil, b.Put(ctx, "c/g/1", []byte{1}))
-	if !b.observed.keepsVersions() {
+	if !b.observations.keepsVersions() {
 		t.Error("the response to a put shows no version")
 	}
 	must(nil, b.Delete(ctx, "c/g/1"))
-	if !b.observed.keepsVersions() {
+	if !b.observations.keepsVersions() {
 		t.Error("the response to a deletion shows no marker")
 	}
 	warns("after the deletion", "hidden by delete markers", "Object Lock")

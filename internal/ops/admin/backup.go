@@ -16,7 +16,7 @@ import (
 
 // Backups executes the admin requests about the continuous backup.
 type Backups interface {
-	Now(ctx context.Context, full bool) (backup.Taken, error)
+	Now(ctx context.Context, full bool) (backup.NowResult, error)
 	List(ctx context.Context, topic, cluster string) (*archive.Report, error)
 	Plan(ctx context.Context, o restore.Request) (*restore.Plan, error)
 	Start(ctx context.Context, plan string) error
@@ -29,7 +29,7 @@ type Backups interface {
 func (s *Server) handleBackups(mux *http.ServeMux) {
 	b := s.cfg.Backups
 	route := func(pattern string, h http.HandlerFunc) { mux.HandleFunc(pattern, s.needsBroker(h)) }
-	route("POST /backup/now", handleLong(func(ctx context.Context, q url.Values) (backup.Taken, error) {
+	route("POST /backup/now", handleLong(func(ctx context.Context, q url.Values) (backup.NowResult, error) {
 		return b.Now(ctx, q.Get("full") == "true")
 	}))
 	route("POST /backup/list", handleLong(func(ctx context.Context, q url.Values) (*archive.Report, error) {
@@ -48,8 +48,8 @@ func (s *Server) handleBackups(mux *http.ServeMux) {
 }
 
 // BackupNow takes a backup, and returns when the complete point is stored.
-func (c *Client) BackupNow(ctx context.Context, addr string, full bool) (*backup.Taken, error) {
-	return askLong[backup.Taken](ctx, c, addr, "/backup/now", url.Values{"full": {strconv.FormatBool(full)}})
+func (c *Client) BackupNow(ctx context.Context, addr string, full bool) (*backup.NowResult, error) {
+	return askLong[backup.NowResult](ctx, c, addr, "/backup/now", url.Values{"full": {strconv.FormatBool(full)}})
 }
 
 // ListBackup describes a node's backup store and, if topic is set, that topic's restore points.

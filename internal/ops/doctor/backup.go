@@ -57,7 +57,7 @@ func storeFindings(ctx context.Context, a *archive.Archive, to string) []Finding
 			newest = p
 		}
 	}
-	for _, err := range a.Objects(ctx, []archive.Point{newest}) {
+	for _, err := range a.Headers(ctx, []archive.Point{newest}) {
 		if err != nil {
 			return []Finding{{Severity: Warning, What: err.Error(), Why: "this node could not restore the newest restore point", Next: "run lockstep backup verify"}}
 		}

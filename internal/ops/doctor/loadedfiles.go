@@ -49,7 +49,7 @@ func loadedFindings(dirs []string, expectsFolders bool) (found []Finding) {
 
 	for _, dir := range segment.LogDirsAt(dirs) {
 		switch r := loaded.Examine(dir); {
-		case len(r.Denied) > 0:
+		case len(r.DeniedFolders) > 0:
 			found = append(found, Finding{Severity: Error, What: "the broker may not write " + r.Names(),
 				Why: "the node created these folders, and a chmod or a copy has removed the broker's write permission; " +
 					"Kafka exits when it rolls the next segment, and does not start with such a folder",

@@ -97,8 +97,8 @@ func (keys Keys) decrypt(u kafkawire.User, encrypted []byte) (kafkawire.Credenti
 	return kafkawire.Credential{}, errNoKey
 }
 
-// Opens returns an error unless this node can decrypt a user's credential.
-func (e *Enforcer) Opens(u fsm.EncryptedUser) error {
+// CheckDecryptable returns an error unless this node can decrypt a user's credential.
+func (e *Enforcer) CheckDecryptable(u fsm.EncryptedUser) error {
 	_, err := e.cfg.Keys.decrypt(u.User, u.Encrypted)
 	return err
 }

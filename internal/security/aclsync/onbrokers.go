@@ -12,19 +12,19 @@ import (
 	"lockstep/kafkawire"
 )
 
-// OnBrokers are the users and quotas that were set on a broker directly, by their descriptions.
-type OnBrokers map[string]bool
+// DirectRules are the users and quotas that were set on a broker directly, by their descriptions.
+type DirectRules map[string]bool
 
 // HasUser reports whether a user of that name has a credential.
-func (o OnBrokers) HasUser(name string) bool {
+func (o DirectRules) HasUser(name string) bool {
 	return o[kafkawire.User{Name: name, Mechanism: kafkawire.ScramSHA256}.String()] || o[kafkawire.User{Name: name, Mechanism: kafkawire.ScramSHA512}.String()]
 }
 
 // HasQuota reports whether the quota has a value.
-func (o OnBrokers) HasQuota(q kafkawire.Quota) bool { return o[q.String()] }
+func (o DirectRules) HasQuota(q kafkawire.Quota) bool { return o[q.String()] }
 
-// OnBrokers asks the local broker, and the other nodes that respond.
-func (e *Enforcer) OnBrokers(ctx context.Context) (OnBrokers, error) {
+// ReadDirectRules asks the local broker, and the other nodes that respond.
+func (e *Enforcer) ReadDirectRules(ctx context.Context) (DirectRules, error) {
 	users, err := e.cfg.Broker.Users(ctx)
 	if err != nil && !broker.IsPermanent(err) { // it may have no SCRAM at all
 		return nil, fmt.Errorf("ask the broker for its users: %w", err)
@@ -44,7 +44,7 @@ func (e *Enforcer) OnBrokers(ctx context.Context) (OnBrokers, error) {
 			names = append(names, q[:max(0, strings.LastIndex(q, " = "))]) // without its value
 		}
 	}
-	all := make(OnBrokers)
+	all := make(DirectRules)
 	for _, name := range names {
 		all[name] = true
 	}

@@ -14,7 +14,7 @@ func TestWhatWasSetOnAnyBrokerIsKnown(t *testing.T) {
 	w.finds(`"carol"`, "consumer_byte_rate")
 	w.alter(password("replicated", "x"))
 	w.broker.edit(func() { w.broker.users[user("dave")], w.broker.quotas[own] = "x", 5 })
-	got, err := w.access.OnBrokers(t.Context())
+	got, err := w.access.ReadDirectRules(t.Context())
 	if err != nil || !got.HasUser("carol") || !got.HasUser("dave") || got.HasUser("replicated") || !got.HasQuota(own) || !got.HasQuota(theirs) {
 		t.Errorf("%v, %v", got, err)
 	}

@@ -1,11 +1,11 @@
-// Package loaded ensures that a broker can still write the partition directories that its node has created from segment files.
+// Package loaded ensures that a broker can still write loaded folders: the partition folders that its node has created from segment files.
 //
-// Such a directory belongs to the node's user, because only root can change a file's owner, so the broker writes it through a POSIX ACL.
+// Such a folder belongs to the node's user, because only root can change a file's owner, so the broker writes it through a POSIX ACL.
 // A chmod restricts that ACL, and a plain copy drops it. Kafka then exits when it rolls its next segment, and does not start again. A
-// Guard restores the ACL, and reports the directories for which it cannot. HandOver changes the owner, which makes the ACL unnecessary.
+// Guard restores the ACL, and reports the folders for which it cannot. HandOver changes the owner, which makes the ACL unnecessary.
 //
-// A directory counts as loaded if its partition.metadata has a different owner than the directory. Only the broker writes that file,
-// so it also identifies the broker's user. A directory without the file is unfinished, and the node completes or removes it.
+// A folder counts as loaded if its partition.metadata has a different owner than the folder. Only the broker writes that file, so
+// it also identifies the broker's user. A folder without the file is unfinished, and the node completes or removes it.
 //
 // A broker that does not start cannot report its log directories, so the node keeps them in log-dirs.json in data_dir. The Guard
 // polls, and so also notices a directory that was replaced. To use at most 1% of a core, it pauses for a second between polls,
@@ -14,7 +14,7 @@
 // lockstep doctor makes the same check, even while the broker and the node are down. It takes the log directories from
 // broker.log_dirs, or else from the broker, or else from log-dirs.json.
 //
-// A node in a container does not simply run as the broker's user, because an existing data_dir and the directories loaded earlier
+// A node in a container does not simply run as the broker's user, because an existing data_dir and the folders loaded earlier
 // belong to the node's user.
 //
 // The Guard restores only the broker's access, and adds no rights for other users. It cannot restore the ACL on a read-only mount, on

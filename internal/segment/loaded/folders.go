@@ -70,11 +70,11 @@ func (f folder) visit(do func(name string, info fs.FileInfo) error) error {
 	}
 
 	for _, name := range append(names, f.name) {
-		info, failed := os.Lstat(filepath.Join(f.dir, name))
-		if failed == nil && ownerOf(info).uid != f.broker.uid {
-			failed = do(name, info)
+		info, fileErr := os.Lstat(filepath.Join(f.dir, name))
+		if fileErr == nil && ownerOf(info).uid != f.broker.uid {
+			fileErr = do(name, info)
 		}
-		err = firstRealError(err, failed)
+		err = firstRealError(err, fileErr)
 	}
 	return err
 }
@@ -94,7 +94,7 @@ func (f folder) mayWrite(name string, info fs.FileInfo, fix func(name string, l 
 	}
 
 	needed := requiredRights(info)
-	rights, named := list.Rights(acl.User, f.broker.uid)
+	rights, hasEntry := list.Rights(acl.User, f.broker.uid)
 	if rights&needed == needed {
 		return true, nil
 	}
@@ -103,7 +103,7 @@ func (f folder) mayWrite(name string, info fs.FileInfo, fix func(name string, l 
 	}
 
 	switch {
-	case named:
+	case hasEntry:
 	case ownerOf(info).gid == f.broker.gid:
 		rights, _ = list.Rights(acl.OwnGroup, 0)
 	default:
@@ -114,11 +114,11 @@ func (f folder) mayWrite(name string, info fs.FileInfo, fix func(name string, l 
 
 // Report is the result of checking one log directory.
 type Report struct {
-	Dir     string
-	Folders int      // how many folders the broker has loaded but does not own
-	Denied  []string // those folders in which the broker lacks some write permission
-	Broker  uint32   // the broker's user id, if Folders is not 0
-	Err     error    // why some files could not be checked
+	Dir           string
+	Folders       int      // how many folders the broker has loaded but does not own
+	DeniedFolders []string // those folders in which the broker lacks some write permission
+	Broker        uint32   // the broker's user id, if Folders is not 0
+	Err           error    // why some files could not be checked
 }
 
 // Examine checks a log directory without changing anything. The broker need not be running.
@@ -137,7 +137,7 @@ func examine(dir string, fix func(name string, l acl.List) bool) Report {
 
 		r.Broker, r.Err = f.broker.uid, firstRealError(r.Err, err)
 		if !writable {
-			r.Denied = append(r.Denied, f.name)
+			r.DeniedFolders = append(r.DeniedFolders, f.name)
 		}
 	}
 	return r
@@ -145,8 +145,8 @@ func examine(dir string, fix func(name string, l acl.List) bool) Report {
 
 // Names lists the first few denied folders.
 func (r Report) Names() string {
-	const named = 3
-	return words.List(r.Denied, named) + " in " + r.Dir
+	const maxListed = 3
+	return words.List(r.DeniedFolders, maxListed) + " in " + r.Dir
 }
 
 // Command returns a shell command that makes the broker the owner of its files. It needs root, and is safe while the broker runs.
@@ -174,8 +174,8 @@ func HandOver(dir string) (int, error) {
 
 	folders, err := foldersIn(dir)
 	for i, f := range folders {
-		give := func(name string, _ fs.FileInfo) error { return root.Lchown(name, int(f.broker.uid), int(f.broker.gid)) }
-		if err := f.visit(give); err != nil {
+		chown := func(name string, _ fs.FileInfo) error { return root.Lchown(name, int(f.broker.uid), int(f.broker.gid)) }
+		if err := f.visit(chown); err != nil {
 			return i, err
 		}
 	}

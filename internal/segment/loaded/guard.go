@@ -31,7 +31,7 @@ type Guard struct {
 	dataDir string
 	log     hclog.Logger
 
-	dirs    watch.Value[[]string] // empty: not known
+	dirs    watch.Value[[]string] // the log directories to check; empty while they are unknown
 	loads   chan struct{}
 	reports watch.Value[[]Report]
 }
@@ -43,15 +43,15 @@ func NewGuard(dataDir string, dirs []string, log hclog.Logger) *Guard {
 	return g
 }
 
-// Watch replaces the log directories to check. An empty list is ignored.
-func (g *Guard) Watch(dirs []string) {
+// SetDirs replaces the log directories to check. An empty list is ignored.
+func (g *Guard) SetDirs(dirs []string) {
 	if len(dirs) > 0 && !slices.Equal(dirs, g.dirs.Get()) {
 		g.dirs.Set(dirs)
 	}
 }
 
-// NoteLoad tells the Guard that the broker has loaded more folders.
-func (g *Guard) NoteLoad() {
+// NotifyLoad tells the Guard that the broker has loaded more folders.
+func (g *Guard) NotifyLoad() {
 	watch.Signal(g.loads)
 }
 
@@ -63,16 +63,16 @@ func StoredDirs(dataDir string) []string {
 
 // Run polls the log directories until ctx ends.
 func (g *Guard) Run(ctx context.Context) {
-	stored := StoredDirs(g.dataDir)
+	storedDirs := StoredDirs(g.dataDir)
 	for {
 		dirs, changed := g.dirs.Changed()
 		if len(dirs) == 0 {
-			dirs = stored
+			dirs = storedDirs
 		}
 
 		began := time.Now()
-		if g.check(dirs, stored) && !slices.Equal(dirs, stored) {
-			stored = dirs
+		if g.repairAll(dirs, storedDirs) && !slices.Equal(dirs, storedDirs) {
+			storedDirs = dirs
 			g.store(dirs)
 		}
 
@@ -80,7 +80,7 @@ func (g *Guard) Run(ctx context.Context) {
 		if !watch.Pause(ctx, pause) {
 			return
 		}
-		if len(stored) > 0 {
+		if len(storedDirs) > 0 {
 			continue
 		}
 
@@ -100,12 +100,12 @@ func (g *Guard) store(dirs []string) {
 	}
 }
 
-// check repairs the log directories, updates the reports, and returns whether there are loaded folders.
-func (g *Guard) check(dirs, stored []string) (found bool) {
+// repairAll repairs the log directories, updates the reports, and returns whether there are loaded folders.
+func (g *Guard) repairAll(dirs, storedDirs []string) (found bool) {
 	var reports []Report
 	for _, dir := range segment.LogDirsAt(dirs) {
 		r := g.repair(dir)
-		if r.Folders == 0 && !slices.Equal(dirs, stored) { // without loaded folders, an unreadable directory is no problem
+		if r.Folders == 0 && !slices.Equal(dirs, storedDirs) { // without loaded folders, an unreadable directory is no problem
 			continue
 		}
 		reports, found = append(reports, r), found || r.Folders > 0
@@ -149,7 +149,7 @@ func (g *Guard) Folders() (n int) {
 func (g *Guard) Findings() (all []finding.Finding) {
 	for _, r := range g.reports.Get() {
 		switch {
-		case len(r.Denied) > 0:
+		case len(r.DeniedFolders) > 0:
 			all = append(all, finding.New(finding.FilesDenied, "its broker may not write %s, so it will exit and not start again", r.Names()).
 				WithNext("as root on that machine, run %s", r.Command()))
 		case r.Err != nil:

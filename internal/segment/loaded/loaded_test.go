@@ -79,7 +79,7 @@ func TestGuardNeedsNoRunningBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, dataDir := loadedtest.New(t, thisNode), t.TempDir()
 		g, stop := guard(t, dataDir)
-		g.Watch([]string{d.Path})
+		g.SetDirs([]string{d.Path})
 		awaitCheck(t)
 		stop()
 
@@ -122,7 +122,7 @@ func TestGuardReportsWhatItCannotRepair(t *testing.T) {
 func TestGroupPermissionIsSufficient(t *testing.T) {
 	d := loadedtest.New(t, loadedtest.OtherNode)
 	d.Run(fmt.Sprint(loadedtest.PlainTar, " && chgrp -R ", loadedtest.Broker, " ."))
-	if r := Examine(d.Path); r.Folders != 1 || r.Denied != nil || !d.BrokerMayWrite() {
+	if r := Examine(d.Path); r.Folders != 1 || r.DeniedFolders != nil || !d.BrokerMayWrite() {
 		t.Errorf("%+v", r)
 	}
 }

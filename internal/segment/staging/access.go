@@ -112,23 +112,23 @@ func (ac access) grantPath(path string) error {
 	return errors.Join(ac.grant(f), f.Close())
 }
 
-// explain turns a write error into a message with advice, for Status.
-func explain(err error) string {
+// explainWriteError turns a write error into a message with advice, for Status.
+func explainWriteError(err error) string {
 	where, cause := "", err
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
 		where, cause = " in "+filepath.Dir(pathErr.Path), pathErr.Err // omit the file's name, which differs every time
 	}
 
-	next := ""
+	advice := ""
 	switch {
 	case errors.Is(err, errNoACL):
-		next = ": run the node as the broker's user, or use a file system with ACLs"
+		advice = ": run the node as the broker's user, or use a file system with ACLs"
 	case errors.Is(err, syscall.EROFS):
-		next = ": mount it writable for this node, or add it to the unit's ReadWritePaths"
+		advice = ": mount it writable for this node, or add it to the unit's ReadWritePaths"
 	case errors.Is(err, fs.ErrPermission):
-		next = ": let this node's user write to the log directory"
+		advice = ": let this node's user write to the log directory"
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		next = ": free space on that disk"
+		advice = ": free space on that disk"
 	}
-	return fmt.Sprintf("cannot write segment files%s (%v)%s", where, cause, next)
+	return fmt.Sprintf("cannot write segment files%s (%v)%s", where, cause, advice)
 }

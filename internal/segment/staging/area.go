@@ -29,7 +29,7 @@ var (
 // Key identifies the staged files of one topic.
 type Key struct {
 	Name  string `json:"name"`  // the broker's topic
-	Owner string `json:"owner"` // "topic-<catalog id>" or "restore-<id>"
+	Owner string `json:"owner"` // what the files are staged for: "topic-<catalog id>" for a copy, or "restore-<id>"
 }
 
 // Broker is the local broker. Its methods are those of broker.Admin and broker.Reader.
@@ -73,23 +73,23 @@ type Area struct {
 	wg     sync.WaitGroup
 	guard  *loaded.Guard
 
-	usability      watch.Value[usability] // set under mu
-	loads, bytes   atomic.Int64
-	blocks         atomic.Int32  // the number of buffers in use for direct I/O
-	orphansScanned atomic.Bool   // findOrphans has succeeded
-	diskSlots      chan struct{} // one for each file operation in progress
+	usability                 watch.Value[usability] // set under mu
+	loadedTopics, loadedBytes atomic.Int64
+	directBuffers             atomic.Int32  // the number of buffers in use for direct I/O
+	orphansScanned            atomic.Bool   // registerOrphans has succeeded
+	diskSlots                 chan struct{} // one for each file operation in progress
 
-	mu       sync.Mutex // guards the fields below, and is never held during I/O
-	topics   map[Key]*Topic
-	busy     map[string]chan struct{} // by topic name; closed when the name is unlocked
-	defaults map[string]string        // the broker's topic defaults; nil: not read yet
+	mu        sync.Mutex // guards the fields below, and is never held during I/O
+	topics    map[Key]*Topic
+	nameLocks map[string]chan struct{} // by topic name; closed when the name is unlocked
+	defaults  map[string]string        // the broker's topic defaults; nil: not read yet
 }
 
 // Open reads the manifests of staged files, and starts the self-test of the broker, which need not be running yet. The Area works
 // until ctx ends or Close is called.
 func Open(ctx context.Context, cfg Config) (*Area, error) {
 	cfg.Logger = cmp.Or(cfg.Logger, hclog.NewNullLogger())
-	a := &Area{cfg: cfg, topics: make(map[Key]*Topic), busy: make(map[string]chan struct{}), diskSlots: make(chan struct{}, diskSlots)}
+	a := &Area{cfg: cfg, topics: make(map[Key]*Topic), nameLocks: make(map[string]chan struct{}), diskSlots: make(chan struct{}, diskSlots)}
 	if err := a.readManifests(); err != nil {
 		return nil, fmt.Errorf("read the manifests of staged segment files: %w", err)
 	}
@@ -152,12 +152,12 @@ func (a *Area) topicsWhere(wanted func(*Topic) bool) (found []*Topic) {
 
 // lock gives the caller exclusive access to the folders and manifests of a topic name, for all owners.
 func (a *Area) lock(ctx context.Context, name string) (unlock func(), err error) {
-	mine := make(chan struct{})
+	released := make(chan struct{})
 	for {
 		a.mu.Lock()
-		other, taken := a.busy[name]
+		otherReleased, taken := a.nameLocks[name]
 		if !taken {
-			a.busy[name] = mine
+			a.nameLocks[name] = released
 		}
 		a.mu.Unlock()
 		if !taken {
@@ -165,7 +165,7 @@ func (a *Area) lock(ctx context.Context, name string) (unlock func(), err error)
 		}
 
 		select {
-		case <-other:
+		case <-otherReleased:
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
@@ -174,7 +174,7 @@ func (a *Area) lock(ctx context.Context, name string) (unlock func(), err error)
 	return func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		delete(a.busy, name)
-		close(mine)
+		delete(a.nameLocks, name)
+		close(released)
 	}, nil
 }

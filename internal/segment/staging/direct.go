@@ -9,9 +9,9 @@ import (
 // Large files are written with direct I/O, which bypasses the page cache. That saves the kernel a copy of each page, and does not
 // evict the pages that the broker's consumers read.
 const (
-	// directAfter is how much of a file goes through the page cache first. Most partitions are smaller, and need no block buffer.
-	directAfter = 1 << 20
-	blockBytes  = 1 << 20
+	// directAfterBytes is how much of a file goes through the page cache first. Most partitions are smaller, and need no block buffer.
+	directAfterBytes = 1 << 20
+	blockBytes       = 1 << 20
 	// maxBlocks limits the number of block buffers, however many files are open.
 	maxBlocks = 32
 	// alignment satisfies direct I/O's requirements for the address, file position and length on nearly every disk.
@@ -33,15 +33,15 @@ func (w *writer) beginDirect(data []byte) (rest []byte, err error) {
 		return nil, err
 	}
 
-	if w.blocks.Add(1) > maxBlocks {
-		w.blocks.Add(-1)
-		w.written = 0 // try again after another directAfter bytes
+	if w.directBuffers.Add(1) > maxBlocks {
+		w.directBuffers.Add(-1)
+		w.cachedBytes = 0 // try again after another directAfterBytes bytes
 		return data[unaligned:], nil
 	}
 
 	w.cachedOnly = setDirect(w.file, true) != nil
 	if w.cachedOnly {
-		w.blocks.Add(-1)
+		w.directBuffers.Add(-1)
 	} else {
 		memory := make([]byte, blockBytes+alignment)
 		skip := int(-uintptr(unsafe.Pointer(unsafe.SliceData(memory))) % alignment)
@@ -53,9 +53,9 @@ func (w *writer) beginDirect(data []byte) (rest []byte, err error) {
 // writeBlocks writes data with direct I/O. It returns the part that must go through the page cache because direct I/O is off.
 func (w *writer) writeBlocks(data []byte) (rest []byte, err error) {
 	for w.block != nil && len(data) > 0 {
-		taken := min(len(data), blockBytes-len(w.block))
-		w.block = append(w.block, data[:taken]...)
-		data = data[taken:]
+		count := min(len(data), blockBytes-len(w.block))
+		w.block = append(w.block, data[:count]...)
+		data = data[count:]
 		if len(w.block) < blockBytes {
 			break
 		}
@@ -91,6 +91,6 @@ func (w *writer) endDirect() error {
 func (w *writer) dropBlock() {
 	if w.block != nil {
 		w.block = nil
-		w.blocks.Add(-1)
+		w.directBuffers.Add(-1)
 	}
 }

@@ -50,7 +50,7 @@ func (t *Topic) discard(ctx context.Context) error {
 		return fmt.Errorf("remove the staged folders of topic %s: %w", t.key.Name, err)
 	}
 
-	// Leftover plain files are harmless, so they must not block a copy with Produce. findOrphans removes them later.
+	// Leftover plain files are harmless, so they must not block a copy with Produce. registerOrphans removes them later.
 	if err := t.removeFiles(); err != nil {
 		t.area.cfg.Logger.Warn("cannot remove staged segment files", "topic", t.key.Name, "error", err)
 	}
@@ -80,7 +80,7 @@ func (t *Topic) removeFiles() error {
 			}
 		}
 		if err == nil {
-			err = remove(t.tag(dir.Path))
+			err = remove(t.tagPath(dir.Path))
 		}
 		if err != nil {
 			return err
@@ -89,7 +89,7 @@ func (t *Topic) removeFiles() error {
 	return nil
 }
 
-// listIfNeeded lists a log directory only if needsListing is set. Otherwise thousands of topics would each list thousands of names.
+// listIfNeeded lists a log directory only if needsListing is set, so that thousands of topics do not each list thousands of names.
 func (t *Topic) listIfNeeded(dir logDir) ([]string, error) {
 	if !t.needsListing {
 		return nil, nil
@@ -114,7 +114,7 @@ func (t *Topic) cleanFolders(ctx context.Context) error {
 	}
 
 	if n.isLoaded() {
-		for _, p := range n.nonEmpty(0, int32(len(n.Logs))) {
+		for _, p := range n.stagedPartitions(0, int32(len(n.Logs))) {
 			folder := t.log(p).folder()
 			if !t.needsListing || !t.awaitsLoad(folder) {
 				t.untag(folder)
@@ -132,28 +132,28 @@ func (t *Topic) cleanFolders(ctx context.Context) error {
 
 // untag removes the tag file from a folder, which then belongs to the broker alone.
 func (t *Topic) untag(folder string) {
-	if err := remove(t.tag(folder)); err != nil {
+	if err := remove(t.tagPath(folder)); err != nil {
 		t.area.cfg.Logger.Warn("cannot remove an empty file from a partition's folder", "error", err)
 	}
 }
 
 func (t *Topic) cleanFoldersIn(ctx context.Context, dir logDir) error {
-	folders, err := t.findFolders(dir)
+	folders, err := t.sweepFolders(dir)
 	if err != nil || len(folders) == 0 {
 		return err
 	}
 
-	// A broker shuts down if a folder disappears while it is being opened. Wait for its startup and for any earlier request.
-	if err := t.area.barrier(ctx); err != nil {
+	// A broker shuts down if a folder disappears while it is being opened, so wait until it has started and executed all earlier requests.
+	if err := t.area.awaitBrokerBarrier(ctx); err != nil {
 		return err
 	}
-	info, err := t.existing(ctx)
+	info, err := t.brokerTopic(ctx)
 	var ends map[int32]int64
 	if err == nil && info.Partitions > 0 {
 		_, ends, err = t.area.cfg.Broker.LogEnds(ctx, t.key.Name, info.Partitions)
 	}
 	if err == nil {
-		folders, err = t.findFolders(dir) // the broker may have renamed some
+		folders, err = t.sweepFolders(dir) // the broker may have renamed some
 	}
 	if err != nil {
 		return err
@@ -172,8 +172,8 @@ func (t *Topic) cleanFoldersIn(ctx context.Context, dir logDir) error {
 	return t.removeFolders(dir, unused)
 }
 
-// removeFolders renames all folders to work folders before it deletes any. The broker thus never sees a partly deleted folder,
-// even after a power failure, and has no time to restart between the barrier and the last rename.
+// removeFolders gives all folders names that Kafka skips before it deletes any. The broker thus never sees a partly deleted
+// folder, even after a power failure, and has no time to restart between awaitBrokerBarrier and the last rename.
 func (t *Topic) removeFolders(dir logDir, folders []string) error {
 	var n int32
 	for _, folder := range folders {
@@ -194,12 +194,12 @@ func (t *Topic) removeFolders(dir logDir, folders []string) error {
 	if err := syncPath(dir.Path); err != nil {
 		return err
 	}
-	_, err := t.findFolders(dir)
+	_, err := t.sweepFolders(dir) // this deletes the renamed folders
 	return err
 }
 
-// findFolders returns the partition folders and stray folders that have the topic's tag. It also removes the topic's work folders.
-func (t *Topic) findFolders(dir logDir) (folders []string, err error) {
+// sweepFolders removes the topic's work folders, and returns the partition folders and stray folders that have the topic's tag.
+func (t *Topic) sweepFolders(dir logDir) (folders []string, err error) {
 	names, err := t.listIfNeeded(dir)
 	for _, name := range names {
 		path := filepath.Join(dir.Path, name)
@@ -209,7 +209,7 @@ func (t *Topic) findFolders(dir logDir) (folders []string, err error) {
 			if err := os.RemoveAll(path); err != nil {
 				t.area.cfg.Logger.Warn("cannot remove staged segment files", "topic", t.key.Name, "error", err)
 			}
-		case (isPartition || strings.HasSuffix(name, segment.StraySuffix)) && exists(t.tag(path)):
+		case (isPartition || strings.HasSuffix(name, segment.StraySuffix)) && exists(t.tagPath(path)):
 			folders = append(folders, path)
 		}
 	}
@@ -222,9 +222,9 @@ func (t *Topic) partitionOf(folderName string) (int32, bool) {
 	return int32(partition), ok && err == nil
 }
 
-// barrier waits until the broker has started, and has applied all earlier requests to its folders. The broker applies topic
+// awaitBrokerBarrier waits until the broker has started, and has applied all earlier requests to its folders. The broker applies topic
 // changes in order, so it is enough to wait for the creation of one more topic.
-func (a *Area) barrier(ctx context.Context) error {
+func (a *Area) awaitBrokerBarrier(ctx context.Context) error {
 	unlock, err := a.lock(ctx, barrierTopic)
 	if err != nil {
 		return err

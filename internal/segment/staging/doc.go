@@ -1,6 +1,6 @@
-// Package staging gives the local broker a new replica as segment files. When Kafka creates a topic, it loads the segments that
-// are already in the partitions' folders. Offset gaps cost nothing in such files, while Produce requests would need a filler (a
-// placeholder record) for each missing offset.
+// Package staging gives the local broker a new replica as segment files. When Kafka creates a topic, it loads the segments that are
+// already in the partitions' folders. Offset gaps cost nothing in such files, while Produce requests would need fillers (batches of
+// placeholder records) for the missing offsets. Files are staged while they are written, and sealed once they are ready to load.
 //
 // The invariants are that no crash at any step keeps the broker from starting, and that no topic with other records is deleted.
 //
@@ -11,16 +11,16 @@
 //   - A folder that Kafka may not write takes the whole log directory offline. Each folder is therefore built as a work folder, under
 //     a name that Kafka skips, and renamed when it is complete. Kafka skips every folder of the topic __cluster_metadata, so the name
 //     is __cluster_metadata-N.lockstep-staged-ID-stray, with N above 0. A folder also gets such a name before it is emptied.
-//   - At its start, Kafka renames the folder of an unknown partition with the suffix -stray, and 3.7.0 does not start at all.
-//     Files are therefore written only for tested releases, and kept until the load is confirmed.
+//   - At its start, Kafka renames the folder of an unknown partition with the suffix -stray, and Kafka 3.7.0 then does not start
+//     at all. Files are therefore written only for tested releases, and kept until the load is confirmed.
 //   - A folder that disappears while Kafka opens it takes the log directory offline. The node therefore first has the broker
 //     create a scratch topic, which shows that it has started and executed all earlier requests.
 //
 // # Steps
 //
-//  1. Stage. The empty topic's folders show the broker's user and each partition's log directory, and their topic id proves that
-//     the paths are this broker's. A manifest is written to segments/ in data_dir, and then a tag file, lockstep-staged-ID, to
-//     each directory. If the tags are missing later, as in a wiped directory, the copy starts again.
+//  1. Stage. The caller has created the topic empty. Its folders show the broker's user and each partition's log directory, and
+//     their topic id proves that the paths are this broker's. A manifest is written to segments/ in data_dir, and then a tag
+//     file, lockstep-staged-ID, to each directory. If the tags are missing later, as in a wiped directory, the copy starts again.
 //  2. Append. Each segment is a plain file next to the tag. Each batch's checksum and its place in a transaction are checked,
 //     because Kafka checks nothing at a load. After a crash, the log continues after its last valid batch.
 //  3. Seal. The directories are checked again, the files are synced, and the manifest gets each log's start and end offsets. The

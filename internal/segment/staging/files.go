@@ -65,8 +65,8 @@ func remove(path string) error {
 	return err
 }
 
-// stagedIn returns the names of the staged files in a log directory, by id.
-func stagedIn(dir string) (map[string][]string, error) {
+// listStagedFiles returns the names of the staged files in a log directory, by id.
+func listStagedFiles(dir string) (map[string][]string, error) {
 	entries, err := os.ReadDir(dir)
 	staged := make(map[string][]string)
 	for _, e := range entries {

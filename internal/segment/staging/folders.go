@@ -19,10 +19,10 @@ func (l *Log) workFolder() string { return segment.SkippedFolder(l.dir.Path, l.t
 
 // awaitsLoad reports whether a folder has the topic's tag, and has not been loaded by the broker yet.
 func (t *Topic) awaitsLoad(folder string) bool {
-	return exists(t.tag(folder)) && missing(filepath.Join(folder, segment.PartitionMetadata))
+	return exists(t.tagPath(folder)) && missing(filepath.Join(folder, segment.PartitionMetadata))
 }
 
-// place creates the folders of partitions that the broker does not have yet. Each appears atomically, durable and writable.
+// place creates the folders of partitions that the broker does not have yet. Each appears atomically, already synced and writable.
 func (t *Topic) place(ctx context.Context, partitions []int32) error {
 	if err := t.awaitDeleted(ctx, partitions); err != nil {
 		return err
@@ -61,18 +61,18 @@ func (t *Topic) awaitDeleted(ctx context.Context, partitions []int32) error {
 			folders = append(folders, segment.Folder(dir.Path, t.key.Name, p))
 		}
 	}
-	gone := func() bool {
+	allGone := func() bool {
 		folders = slices.DeleteFunc(folders, func(folder string) bool { return missing(folder) || t.awaitsLoad(folder) })
 		return len(folders) == 0
 	}
-	if poll(ctx, renameWait, gone) {
+	if poll(ctx, renameWait, allGone) {
 		return nil
 	}
 
-	if err := t.area.barrier(ctx); err != nil || gone() {
+	if err := t.area.awaitBrokerBarrier(ctx); err != nil || allGone() {
 		return err
 	}
-	if exists(t.tag(folders[0])) {
+	if exists(t.tagPath(folders[0])) {
 		return errors.New("the broker has executed an earlier request to create the topic")
 	}
 	return writeFailed("%s is still there after its topic was deleted: see the broker's log", folders[0])
@@ -83,8 +83,8 @@ func (t *Topic) assemble(logs []*Log) error {
 	var paths []string
 	for _, l := range logs {
 		err := l.do(func() error {
-			made, err := l.assemble()
-			paths = append(paths, made...)
+			written, err := l.assemble()
+			paths = append(paths, written...)
 			return err
 		})
 		if err != nil {
@@ -109,7 +109,7 @@ func (l *Log) assemble() ([]string, error) {
 	}
 	l.topic.hit(failpoint.SegmentsFolderMade)
 
-	paths := []string{folder, l.topic.tag(folder)}
+	paths := []string{folder, l.topic.tagPath(folder)}
 	var b *segment.Builder
 	for i, s := range l.segments {
 		var err error
@@ -121,17 +121,17 @@ func (l *Log) assemble() ([]string, error) {
 		if i+1 < len(l.segments) {
 			next = l.segments[i+1].Base
 		}
-		made, err := l.export(s, b.Files(next))
+		written, err := l.linkSegment(s, b.Files(next))
 		if err != nil {
 			return nil, err
 		}
-		paths = append(paths, made...)
+		paths = append(paths, written...)
 	}
-	return paths, errors.Join(l.dir.Access.writeFile(l.topic.tag(folder), nil), l.dir.Access.grantPath(folder))
+	return paths, errors.Join(l.dir.Access.writeFile(l.topic.tagPath(folder), nil), l.dir.Access.grantPath(folder))
 }
 
-// export links a segment into the work folder. The staged file is kept, in case the broker renames the folder as a stray.
-func (l *Log) export(s stagedSegment, files map[string][]byte) (paths []string, err error) {
+// linkSegment links a segment into the work folder, and writes its other files. The staged file stays, in case the folder becomes a stray.
+func (l *Log) linkSegment(s stagedSegment, files map[string][]byte) (paths []string, err error) {
 	log := filepath.Join(l.workFolder(), segment.FileName(s.Base, segment.LogSuffix))
 	if err := os.Link(l.path(s), log); err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ const (
 )
 
 // kafkaLimits are Kafka's own defaults.
-var kafkaLimits = segment.Limits{Bytes: 1 << 30, Ms: 7 * 24 * 3600 * 1000, IndexBytes: 10 << 20, IndexInterval: 4096}
+var kafkaLimits = segment.Limits{Bytes: 1 << 30, RollMs: 7 * 24 * 3600 * 1000, IndexBytes: 10 << 20, IndexInterval: 4096}
 
 // limits returns the limits of a topic with these configs.
 func (a *Area) limits(ctx context.Context, config map[string]string) (segment.Limits, error) {
@@ -28,10 +28,10 @@ func (a *Area) limits(ctx context.Context, config map[string]string) (segment.Li
 		return segment.Limits{}, err
 	}
 
-	ofBroker := withConfig(kafkaLimits, defaults)
-	l := withConfig(ofBroker, config)
+	brokerLimits := withConfig(kafkaLimits, defaults)
+	l := withConfig(brokerLimits, config)
 	l.Bytes = max(l.Bytes, minSegmentBytes)
-	l.IndexBytes = min(l.IndexBytes, ofBroker.IndexBytes) // a starting broker opens a stray folder with its defaults
+	l.IndexBytes = min(l.IndexBytes, brokerLimits.IndexBytes) // a starting broker applies its default limit to the indexes of a stray folder
 
 	policy := cmp.Or(config[kafkaconfig.CleanupPolicy], defaults[kafkaconfig.CleanupPolicy])
 	l.OnlyCompacted = strings.TrimSpace(policy) == "compact"
@@ -39,7 +39,7 @@ func (a *Area) limits(ctx context.Context, config map[string]string) (segment.Li
 }
 
 func withConfig(l segment.Limits, config map[string]string) segment.Limits {
-	fields := map[string]*int64{kafkaconfig.SegmentBytes: &l.Bytes, kafkaconfig.SegmentMs: &l.Ms,
+	fields := map[string]*int64{kafkaconfig.SegmentBytes: &l.Bytes, kafkaconfig.SegmentMs: &l.RollMs,
 		indexBytesConfig: &l.IndexBytes, indexIntervalConfig: &l.IndexInterval}
 	for name, field := range fields {
 		n, err := strconv.ParseInt(strings.TrimSpace(config[name]), 10, 64)
@@ -61,7 +61,7 @@ func (a *Area) topicDefaults(ctx context.Context) (map[string]string, error) {
 
 	defaults, err := a.cfg.Broker.TopicDefaults(ctx)
 	if err != nil {
-		return nil, refusedByBroker(err)
+		return nil, unusableIfPermanent(err)
 	}
 	a.setDefaults(defaults)
 	return defaults, nil

@@ -25,7 +25,7 @@ var errNotLoaded = writeFailed("the broker did not load the segment files of a n
 // topic. If the files cannot be loaded, it still returns a topic, in which each partition is either empty or completely loaded.
 func (a *Area) CreateTopic(ctx context.Context, key Key, partitions int32, config map[string]string) (broker.TopicInfo, error) {
 	if a.cfg.Enabled && !a.orphansScanned.Load() {
-		if err := a.findOrphans(ctx); err != nil {
+		if err := a.registerOrphans(ctx); err != nil {
 			return broker.TopicInfo{}, err
 		}
 	}
@@ -72,15 +72,15 @@ func (a *Area) Loaded(key Key, info broker.TopicInfo) bool {
 	if n.isLoaded() {
 		return n.LoadedTopicID == info.UUID
 	}
-	return n.Sealed && n.EmptyTopicID != info.UUID && slices.ContainsFunc(n.nonEmpty(0, info.Partitions), t.hasFolder)
+	return n.Sealed && n.EmptyTopicID != info.UUID && slices.ContainsFunc(n.stagedPartitions(0, info.Partitions), t.hasFolder)
 }
 
-func (t *Topic) hasFolder(partition int32) bool { return exists(t.tag(t.log(partition).folder())) }
+func (t *Topic) hasFolder(partition int32) bool { return exists(t.tagPath(t.log(partition).folder())) }
 
 // load creates the topic from sealed files. The caller must hold the name's lock.
 func (t *Topic) load(ctx context.Context, partitions int32, config map[string]string) (broker.TopicInfo, error) {
 	if t.manifest.Get().isLoaded() {
-		return t.loadedBefore(ctx, partitions)
+		return t.reuseLoadedTopic(ctx, partitions)
 	}
 	t.hit(failpoint.SegmentsLoadBefore)
 
@@ -92,7 +92,7 @@ func (t *Topic) load(ctx context.Context, partitions int32, config map[string]st
 			return broker.TopicInfo{}, err
 		}
 
-		complete, err := t.compare(ctx, info)
+		complete, err := t.compareWithBroker(ctx, info)
 		if err == nil && complete {
 			err = t.awaitTopicID(ctx, info)
 		}
@@ -114,9 +114,9 @@ func (t *Topic) load(ctx context.Context, partitions int32, config map[string]st
 	return broker.TopicInfo{}, errNotLoaded
 }
 
-// loadedBefore returns the topic that has loaded the files. Files are never loaded twice, because the broker may have changed them.
-func (t *Topic) loadedBefore(ctx context.Context, partitions int32) (broker.TopicInfo, error) {
-	info, err := t.existing(ctx)
+// reuseLoadedTopic returns the topic that has loaded the files. Files are never loaded twice, because the broker may have changed them.
+func (t *Topic) reuseLoadedTopic(ctx context.Context, partitions int32) (broker.TopicInfo, error) {
+	info, err := t.brokerTopic(ctx)
 	if err != nil {
 		return info, err
 	}
@@ -126,8 +126,8 @@ func (t *Topic) loadedBefore(ctx context.Context, partitions int32) (broker.Topi
 	return t.grow(ctx, max(partitions, info.Partitions))
 }
 
-// existing returns the broker's topic, or a TopicInfo without partitions if the topic does not exist.
-func (t *Topic) existing(ctx context.Context) (broker.TopicInfo, error) {
+// brokerTopic returns the broker's topic, or a TopicInfo without partitions if the topic does not exist.
+func (t *Topic) brokerTopic(ctx context.Context) (broker.TopicInfo, error) {
 	info, err := t.area.cfg.Broker.Topic(ctx, t.key.Name)
 	if errors.Is(err, broker.ErrNoTopic) {
 		return broker.TopicInfo{}, nil
@@ -144,12 +144,12 @@ func (t *Topic) grow(ctx context.Context, partitions int32) (broker.TopicInfo, e
 
 // create places the folders and creates the topic. It skips the steps that an earlier call has completed.
 func (t *Topic) create(ctx context.Context, partitions int32, config map[string]string) (broker.TopicInfo, error) {
-	info, err := t.existing(ctx)
+	info, err := t.brokerTopic(ctx)
 	if err == nil && info.Partitions > 0 {
-		_, err = t.compare(ctx, info)
+		_, err = t.compareWithBroker(ctx, info)
 	}
 	if err == nil && info.Partitions < partitions {
-		err = t.prepare(ctx, t.manifest.Get().nonEmpty(info.Partitions, partitions), config)
+		err = t.prepare(ctx, t.manifest.Get().stagedPartitions(info.Partitions, partitions), config)
 	}
 	if err != nil {
 		return broker.TopicInfo{}, err
@@ -167,7 +167,7 @@ func (t *Topic) create(ctx context.Context, partitions int32, config map[string]
 
 // prepare places the partitions' folders, and tells a broker with several log directories which one to use for each.
 func (t *Topic) prepare(ctx context.Context, partitions []int32, config map[string]string) error {
-	if t.err() != nil || t.wiped() {
+	if t.err() != nil || t.isWiped() {
 		return t.fail(ErrLost)
 	}
 	if _, err := t.area.checkRelease(ctx); err != nil {
@@ -186,20 +186,20 @@ func (t *Topic) prepare(ctx context.Context, partitions []int32, config map[stri
 
 	byDir := make(map[string][]int32)
 	for _, p := range partitions {
-		dir := l.dirOf(p).OnBroker
+		dir := l.dirOf(p).BrokerPath
 		byDir[dir] = append(byDir[dir], p)
 	}
 	for dir, inDir := range byDir {
 		if err := t.area.cfg.Broker.PreferLogDir(ctx, dir, t.key.Name, inDir); err != nil {
-			return refusedByBroker(err)
+			return unusableIfPermanent(err)
 		}
 	}
 	return nil
 }
 
-// compare reports whether every partition of the broker's topic has its staged log. If it returns false without an error, the
+// compareWithBroker reports whether every partition of the broker's topic has its staged log. If it returns false without an error, the
 // topic has no records other than the staged ones, and may be deleted.
-func (t *Topic) compare(ctx context.Context, info broker.TopicInfo) (complete bool, err error) {
+func (t *Topic) compareWithBroker(ctx context.Context, info broker.TopicInfo) (complete bool, err error) {
 	n := t.manifest.Get()
 	errExists := fmt.Errorf("create topic %s: %w", t.key.Name, &broker.CodeError{Code: kerr.TopicAlreadyExists.Code})
 	if info.UUID == n.EmptyTopicID {
@@ -211,20 +211,20 @@ func (t *Topic) compare(ctx context.Context, info broker.TopicInfo) (complete bo
 	}
 
 	complete = true
-	hasOthers := false
+	hasOtherRecords := false
 	for p := range info.Partitions {
 		var want bounds
 		if int(p) < len(n.Logs) {
 			want = n.Logs[p]
 		}
 
-		ours := want.End > 0 && t.hasFolder(p)
-		hasOthers = hasOthers || ends[p] > want.End || ends[p] > 0 && !ours
+		isStaged := want.End > 0 && t.hasFolder(p)
+		hasOtherRecords = hasOtherRecords || ends[p] > want.End || ends[p] > 0 && !isStaged
 		// The broker's retention may have moved the start already.
-		complete = complete && (want.End == 0 || ours && starts[p] >= want.Start && ends[p] >= want.End)
+		complete = complete && (want.End == 0 || isStaged && starts[p] >= want.Start && ends[p] >= want.End)
 	}
 
-	if hasOthers && (!complete || len(n.nonEmpty(0, info.Partitions)) == 0) {
+	if hasOtherRecords && (!complete || len(n.stagedPartitions(0, info.Partitions)) == 0) {
 		return false, errExists
 	}
 	return complete, nil
@@ -233,7 +233,7 @@ func (t *Topic) compare(ctx context.Context, info broker.TopicInfo) (complete bo
 // awaitTopicID waits until the loaded folders would survive a crash of the broker. The broker serves a log before it has written
 // the topic id, and at startup it replaces a folder without a topic id by an empty log.
 func (t *Topic) awaitTopicID(ctx context.Context, info broker.TopicInfo) error {
-	for _, p := range t.manifest.Get().nonEmpty(0, info.Partitions) {
+	for _, p := range t.manifest.Get().stagedPartitions(0, info.Partitions) {
 		folder := t.log(p).folder()
 		if !poll(ctx, topicIDWait, func() bool { return !t.awaitsLoad(folder) }) || !t.hasFolder(p) {
 			return fmt.Errorf("%s: %w", folder, errNoTopicID)
@@ -250,12 +250,12 @@ func (t *Topic) recordLoaded(info broker.TopicInfo) error {
 	}
 
 	var bytes int64
-	for _, p := range n.nonEmpty(0, info.Partitions) {
+	for _, p := range n.stagedPartitions(0, info.Partitions) {
 		bytes += n.Logs[p].Bytes
 	}
-	t.area.loads.Add(1)
-	t.area.bytes.Add(bytes)
-	t.area.guard.NoteLoad()
+	t.area.loadedTopics.Add(1)
+	t.area.loadedBytes.Add(bytes)
+	t.area.guard.NotifyLoad()
 	t.area.cfg.Logger.Info("loaded segment files", "topic", t.key.Name, "partitions", info.Partitions, "bytes", bytes)
 	t.hit(failpoint.SegmentsLoaded)
 	return nil
@@ -265,7 +265,7 @@ func (t *Topic) recordLoaded(info broker.TopicInfo) error {
 func (t *Topic) abandon(ctx context.Context, cause error, partitions int32, config map[string]string) (broker.TopicInfo, error) {
 	_ = t.fail(cause) // the caller already knows the cause
 
-	info, err := t.existing(ctx)
+	info, err := t.brokerTopic(ctx)
 	if err == nil {
 		err = t.discard(ctx)
 	}
@@ -273,7 +273,7 @@ func (t *Topic) abandon(ctx context.Context, cause error, partitions int32, conf
 		return broker.TopicInfo{}, err
 	}
 
-	if info.Partitions > 0 && !t.manifest.Get().isLoaded() { // load has checked that it has no other records
+	if info.Partitions > 0 && !t.manifest.Get().isLoaded() { // load has checked that the topic has only staged records
 		return t.grow(ctx, max(partitions, info.Partitions))
 	}
 	return t.area.cfg.Broker.CreateTopic(ctx, t.key.Name, partitions, config)

@@ -141,7 +141,7 @@ func TestBrokerThatDoesNotLoad(t *testing.T) {
 		r.finishEmpty()
 
 		r.wantUnusable("did not load")
-		r.wantUsableAfter(pauseAfterFailure)
+		r.wantUsableAfter(pauseAfterFailedWrite)
 	})
 }
 
@@ -250,7 +250,7 @@ func TestFixedMountIsNoticed(t *testing.T) {
 		r.wantUnusable("set broker.log_dirs")
 
 		r.check(os.Symlink(filepath.Dir(r.broker.Dirs[0]), mount))
-		r.wantUsableAfter(pauseAfterCheck)
+		r.wantUsableAfter(pauseAfterFailedCheck)
 		r.fill()
 		r.seal()
 		r.finish()
@@ -283,7 +283,7 @@ func FuzzManifestAndName(f *testing.F) {
 	f.Add("_3_-1_1000")
 	f.Fuzz(func(t *testing.T, text string) {
 		if n, ok := decodeManifest([]byte(text)); ok {
-			for _, p := range n.nonEmpty(0, 1<<30) {
+			for _, p := range n.stagedPartitions(0, 1<<30) {
 				n.Layout.dirOf(p)
 			}
 		}

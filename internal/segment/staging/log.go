@@ -11,7 +11,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// checkpointBytes is the amount of new data from which a sync and a checkpoint are cheaper than reading it again after a restart.
+// checkpointBytes is the amount of new data at which a sync and a checkpoint become cheaper than rereading it after a restart.
 const checkpointBytes = 1 << 20
 
 var errSealed = errors.New("the staged segment files are sealed")
@@ -25,8 +25,8 @@ type Log struct {
 
 	mu        sync.Mutex // guards the fields below, because the Topic may be discarded at any time
 	segments  []stagedSegment
-	recovered bool             // segments has been compared with the files
-	builder   *segment.Builder // of the last segment; nil while the log is closed
+	recovered bool             // whether recover has compared segments with the files
+	builder   *segment.Builder // indexes the last segment; nil while the log is closed
 	out       *writer          // nil while the log is closed
 	lastRead  cursor
 }
@@ -130,7 +130,7 @@ func (l *Log) reopen() error {
 	}
 
 	from := len(l.segments) - 1
-	for from > 0 && l.segments[from].checkpointed == 0 {
+	for from > 0 && l.segments[from].checkpointedSize == 0 {
 		from--
 	}
 	var b *segment.Builder
@@ -145,7 +145,7 @@ func (l *Log) reopen() error {
 	if err != nil {
 		return err
 	}
-	l.builder, l.out = b, newWriter(f, &l.topic.area.blocks)
+	l.builder, l.out = b, newWriter(f, &l.topic.area.directBuffers)
 	return nil
 }
 
@@ -172,7 +172,7 @@ func (l *Log) roll(base int64) error {
 	}
 
 	l.segments = append(l.segments, s)
-	l.builder, l.out = b, newWriter(f, &l.topic.area.blocks)
+	l.builder, l.out = b, newWriter(f, &l.topic.area.directBuffers)
 	return nil
 }
 

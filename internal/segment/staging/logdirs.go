@@ -23,16 +23,16 @@ const (
 	renameWait  = time.Second      // to rename a deleted partition's folder
 )
 
-// abandonedAfter is the age at which a folder without a topic id is assumed to belong to another broker.
-const abandonedAfter = 5 * time.Minute
+// maxNewFolderAge is the age at which a folder without a topic id is assumed to belong to another broker.
+const maxNewFolderAge = 5 * time.Minute
 
 var errNoTopicID = errors.New("the broker has not written the topic id yet")
 
 // logDir is a directory that is confirmed to be one of the broker's log directories.
 type logDir struct {
-	Path     string `json:"path"`      // as this node sees it
-	OnBroker string `json:"on_broker"` // as the broker sees it
-	Access   access `json:"access"`
+	Path       string `json:"path"`      // as this node sees it
+	BrokerPath string `json:"on_broker"` // as the broker sees it
+	Access     access `json:"access"`
 }
 
 // layout records the log directory of each partition of a topic.
@@ -60,11 +60,11 @@ func (a *Area) locate(ctx context.Context, info broker.TopicInfo) (layout, error
 	if _, _, err := a.cfg.Broker.LogEnds(ctx, info.Name, info.Partitions); err != nil {
 		return l, err
 	}
-	now, askErr := a.cfg.Broker.Topic(ctx, info.Name)
+	current, askErr := a.cfg.Broker.Topic(ctx, info.Name)
 	if askErr != nil {
 		return l, askErr
 	}
-	if now.UUID != info.UUID {
+	if current.UUID != info.UUID {
 		return l, fmt.Errorf("the broker's topic %s was replaced", info.Name)
 	}
 	return a.findFolders(ctx, info) // the broker may have just finished opening the logs
@@ -73,11 +73,11 @@ func (a *Area) locate(ctx context.Context, info broker.TopicInfo) (layout, error
 func (a *Area) findFolders(ctx context.Context, info broker.TopicInfo) (layout, error) {
 	reported, err := a.cfg.Broker.LogDirs(ctx, info.Name, info.Partitions)
 	if err != nil {
-		return layout{}, refusedByBroker(err)
+		return layout{}, unusableIfPermanent(err)
 	}
 
 	l := layout{Partitions: slices.Repeat([]int{-1}, int(info.Partitions)), MultipleDirs: len(reported) > 1}
-	candidates := a.candidates(reported)
+	candidates := a.candidateDirs(reported)
 	for _, r := range reported {
 		if len(r.Partitions) == 0 {
 			continue
@@ -101,16 +101,16 @@ func (a *Area) findFolders(ctx context.Context, info broker.TopicInfo) (layout, 
 	return l, nil
 }
 
-// refusedByBroker converts a broker error that a retry would not fix into ErrUnusable.
-func refusedByBroker(err error) error {
+// unusableIfPermanent converts a broker error that a retry would not fix into ErrUnusable.
+func unusableIfPermanent(err error) error {
 	if broker.IsPermanent(err) || broker.HasCode(err, kerr.KafkaStorageError) {
 		return checkFailed("%v", err)
 	}
 	return err
 }
 
-// candidates returns the paths at which this node may see the broker's log directories.
-func (a *Area) candidates(reported []broker.LogDir) (paths []string) {
+// candidateDirs returns the paths at which this node may see the broker's log directories.
+func (a *Area) candidateDirs(reported []broker.LogDir) (paths []string) {
 	if len(a.cfg.LogDirs) > 0 {
 		return segment.LogDirsAt(a.cfg.LogDirs)
 	}
@@ -136,7 +136,7 @@ func findLogDir(ctx context.Context, candidates []string, r broker.LogDir, info 
 		switch {
 		case id == info.UUID && id != [16]byte{}:
 			access, err := accessOf(folder)
-			return logDir{Path: path, OnBroker: r.Path, Access: access}, err
+			return logDir{Path: path, BrokerPath: r.Path, Access: access}, err
 		case errors.Is(err, fs.ErrPermission):
 			notFound = checkFailed("this node may not read the broker's folders in %s: add its user to the broker's group", path)
 		case errors.Is(err, fs.ErrNotExist) && isNew(folder):
@@ -148,7 +148,7 @@ func findLogDir(ctx context.Context, candidates []string, r broker.LogDir, info 
 
 func isNew(folder string) bool {
 	info, err := os.Stat(folder)
-	return err == nil && time.Since(info.ModTime()) < abandonedAfter
+	return err == nil && time.Since(info.ModTime()) < maxNewFolderAge
 }
 
 // poll reports whether a condition became true within limit. It polls because a broker does not announce changes to its files.

@@ -36,8 +36,8 @@ type bounds struct {
 
 func (n manifest) isLoaded() bool { return n.LoadedTopicID != [16]byte{} }
 
-// nonEmpty returns the partitions in [from, to) that have a staged log, and so get a folder.
-func (n manifest) nonEmpty(from, to int32) (partitions []int32) {
+// stagedPartitions returns the partitions in [from, to) that have a staged log, and so get a folder.
+func (n manifest) stagedPartitions(from, to int32) (partitions []int32) {
 	for p := from; p < min(to, int32(len(n.Logs))); p++ {
 		if n.Logs[p].End > 0 {
 			partitions = append(partitions, p)
@@ -87,7 +87,7 @@ func (t *Topic) removeManifest() error {
 	return nil
 }
 
-// readManifests loads all manifests. It deletes a damaged one, whose files findOrphans then removes.
+// readManifests loads all manifests. It deletes a damaged one, whose files registerOrphans then removes.
 func (a *Area) readManifests() error {
 	dir := filepath.Join(a.cfg.DataDir, manifestDir)
 	entries, err := os.ReadDir(dir)
@@ -118,7 +118,7 @@ func (t *Topic) resume(listings map[string]map[string][]string) {
 	l := t.manifest.Get().Layout
 	for _, dir := range l.Dirs {
 		if listings[dir.Path] == nil {
-			staged, err := stagedIn(dir.Path)
+			staged, err := listStagedFiles(dir.Path)
 			if err != nil {
 				t.invalidate(ErrLost)
 				return

@@ -11,11 +11,11 @@ import (
 	"lockstep/internal/segment"
 )
 
-// orphansLock is the lock name of findOrphans. No topic can have this name.
+// orphansLock is the lock name of registerOrphans. No topic can have this name.
 const orphansLock = "/orphans"
 
-// findOrphans finds staged files without a manifest, as after the loss of data_dir, and registers them so that sweep discards them.
-func (a *Area) findOrphans(ctx context.Context) error {
+// registerOrphans finds staged files without a manifest, as after the loss of data_dir, and registers them for sweep to discard.
+func (a *Area) registerOrphans(ctx context.Context) error {
 	unlock, err := a.lock(ctx, orphansLock)
 	if err != nil {
 		return err
@@ -27,14 +27,14 @@ func (a *Area) findOrphans(ctx context.Context) error {
 		if _, err = a.checkRelease(ctx); err == nil {
 			reported, err = a.cfg.Broker.LogDirs(ctx, broker.ScratchTopic, 0)
 		}
-		if err != nil && !errors.Is(refusedByBroker(err), ErrUnusable) {
+		if err != nil && !errors.Is(unusableIfPermanent(err), ErrUnusable) {
 			return err
 		}
-		a.guard.Watch(a.candidates(reported))
+		a.guard.SetDirs(a.candidateDirs(reported))
 	}
 
 	orphans := make(map[string]manifest)
-	for _, dir := range a.candidates(reported) {
+	for _, dir := range a.candidateDirs(reported) {
 		if err := a.addOrphansIn(ctx, dir, orphans); err != nil {
 			return err
 		}
@@ -47,7 +47,7 @@ func (a *Area) findOrphans(ctx context.Context) error {
 }
 
 func (a *Area) addOrphansIn(ctx context.Context, dir string, orphans map[string]manifest) error {
-	staged, _ := stagedIn(dir) // the self-test reports an unreadable directory
+	staged, _ := listStagedFiles(dir) // the self-test reports an unreadable directory
 	for _, t := range a.topicsWhere(func(*Topic) bool { return true }) {
 		delete(staged, t.id)
 	}
@@ -56,8 +56,8 @@ func (a *Area) addOrphansIn(ctx context.Context, dir string, orphans map[string]
 	}
 
 	// If broker.log_dirs is wrong, the files may belong to another node.
-	ours, err := a.belongsToBroker(ctx, dir)
-	if err != nil || !ours {
+	isBrokerDir, err := a.belongsToBroker(ctx, dir)
+	if err != nil || !isBrokerDir {
 		return err
 	}
 
@@ -98,7 +98,7 @@ func (a *Area) belongsToBroker(ctx context.Context, dir string) (bool, error) {
 
 // sweep discards the files that no caller knows of.
 func (a *Area) sweep(ctx context.Context) error {
-	err := a.findOrphans(ctx)
+	err := a.registerOrphans(ctx)
 	for _, t := range a.topicsWhere((*Topic).ownedByArea) {
 		err = errors.Join(err, a.Discard(t.key))
 	}

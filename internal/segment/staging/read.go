@@ -18,7 +18,7 @@ func (l *Log) Last() (last kafkawire.Batch) {
 	err := l.do(func() (err error) {
 		if len(l.segments) > 0 {
 			s := *l.active()
-			last, err = l.read(s, s.LastAt, s.Base, s.End, 0)
+			last, err = l.read(s, s.LastPosition, s.Base, s.End, 0)
 		}
 		return err
 	})
@@ -31,17 +31,17 @@ func (l *Log) Last() (last kafkawire.Batch) {
 // Read returns up to maxBytes of whole batches, but at least one, as broker.Reader.Range does. It starts with the batch that
 // contains or follows offset from, and stops before offset to. It returns broker.ErrNoBatch if from is outside the log.
 func (l *Log) Read(from, to int64, maxBytes int32) (batches []byte, err error) {
-	outside := false
+	outOfRange := false
 	err = l.do(func() (err error) {
-		outside = from < l.bounds().Start || from > l.end()
+		outOfRange = from < l.bounds().Start || from > l.end()
 		i := slices.IndexFunc(l.segments, func(s stagedSegment) bool { return s.End > from })
-		if !outside && i >= 0 && from < to {
+		if !outOfRange && i >= 0 && from < to {
 			s := l.segments[i]
 			batches, err = l.read(s, l.position(s, from), from, to, int64(maxBytes))
 		}
 		return err
 	})
-	if outside {
+	if outOfRange {
 		return nil, fmt.Errorf("read staged batches of %s/%d from %d: %w", l.topic.key.Name, l.partition, from, broker.ErrNoBatch)
 	}
 	return batches, err

@@ -15,8 +15,8 @@ import (
 type stagedSegment struct {
 	segment.Extent
 	// previousEnd is the end offset of the previous segment. It is in the file's name, so lost batches are never mistaken for a gap.
-	previousEnd  int64
-	checkpointed int64 // the size that its checkpoint covers
+	previousEnd      int64
+	checkpointedSize int64 // the size that its checkpoint covers
 }
 
 const (
@@ -38,14 +38,14 @@ func parseStagedName(name string) (partition int32, s stagedSegment, ok bool) {
 
 // checkpoint syncs the segment and saves b's state, so that a restart need not read it again. The checkpoint itself is not synced.
 func (l *Log) checkpoint(s *stagedSegment, b *segment.Builder, file *os.File) error {
-	if s.Size-s.checkpointed < checkpointBytes {
+	if s.Size-s.checkpointedSize < checkpointBytes {
 		return nil
 	}
 	if err := file.Sync(); err != nil {
 		return err
 	}
 
-	s.checkpointed = s.Size
+	s.checkpointedSize = s.Size
 	return l.dir.Access.writeFile(l.path(*s)+checkpointSuffix, b.Checkpoint())
 }
 
@@ -91,7 +91,7 @@ func (l *Log) rebuild(s *stagedSegment, previous *segment.Builder) (*segment.Bui
 		b = l.builderAfter(previous, s.Base)
 	}
 
-	s.checkpointed = b.Size
+	s.checkpointedSize = b.Size
 	err = b.Recover(f, info.Size())
 	s.Extent = b.Extent
 	return b, info.Size(), err
@@ -138,7 +138,7 @@ func (l *Log) recover() error {
 	return nil
 }
 
-// trim removes a partly written batch from a recovered segment. It also grants access again, in case a crash prevented that.
+// trim removes a partly written batch from a recovered segment. It also grants the broker access again, in case a crash prevented that.
 func (l *Log) trim(s *stagedSegment, b *segment.Builder, size int64) error {
 	if l.topic.manifest.Get().Sealed {
 		return nil

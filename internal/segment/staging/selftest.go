@@ -15,7 +15,7 @@ import (
 const (
 	selfTestStart    = int64(1) << 40
 	selfTestOffset   = selfTestStart + 1<<32
-	selfTestProducer = int64(1)<<61 - 1 // as in package examine
+	selfTestProducer = int64(1)<<61 - 1 // the producer id that package examine uses too
 )
 
 var (
@@ -26,7 +26,7 @@ var (
 const (
 	checkInterval         = time.Minute    // while nothing fails
 	disabledCheckInterval = 24 * time.Hour // no new files appear while the Area is disabled
-	firstRetry            = 100 * time.Millisecond
+	firstRetryDelay       = 100 * time.Millisecond
 	// maxInconclusive is how many self-tests in a row may end without a result. After that, copies no longer wait for one.
 	maxInconclusive = 9
 )
@@ -34,14 +34,14 @@ const (
 // selfTester is the state of the goroutine that runs the self-test.
 type selfTester struct {
 	*Area
-	lastPassed   brokerIdentity
-	inconclusive int
+	lastPassedBroker  brokerIdentity
+	inconclusiveCount int
 }
 
 // brokerIdentity changes when the broker is wiped, replaced or upgraded.
 type brokerIdentity struct {
-	scratch [16]byte
-	release string
+	scratchTopicID [16]byte
+	release        string
 }
 
 // watchBroker removes orphaned files and runs the self-test whenever the broker comes up, and when the pause after a failure ends.
@@ -59,7 +59,7 @@ func (a *Area) watchBroker() {
 
 		select {
 		case <-changed:
-			e.inconclusive = 0
+			e.inconclusiveCount = 0
 			a.updateUsability(func(v *usability) { *v = usability{} })
 		case <-again:
 		case <-a.ctx.Done():
@@ -79,15 +79,15 @@ func (e *selfTester) round(brokerChanged <-chan struct{}) time.Duration {
 	e.setDefaults(nil)
 	if err := e.sweep(ctx); err != nil {
 		e.cfg.Logger.Debug("cannot remove leftover segment files yet", "error", err)
-		next = pauseAfterCheck
+		next = pauseAfterFailedCheck
 	}
 
 	v := e.usability.Get()
 	switch {
-	case !e.cfg.Enabled || v.passed && v.reason == "":
+	case !e.cfg.Enabled || v.selfTestPassed && v.reason == "":
 		return next
-	case time.Now().Before(v.until):
-		return min(next, time.Until(v.until))
+	case time.Now().Before(v.pausedUntil):
+		return min(next, time.Until(v.pausedUntil))
 	}
 
 	err := e.selfTest(ctx)
@@ -95,24 +95,24 @@ func (e *selfTester) round(brokerChanged <-chan struct{}) time.Duration {
 	case e.ctx.Err() != nil || watch.Closed(brokerChanged):
 		return next
 	case err == nil:
-		e.recordPass()
+		e.recordSuccess()
 		return next
 	case errors.Is(err, ErrUnusable):
-		e.report(err, 0)
-	case e.inconclusive < maxInconclusive:
-		e.inconclusive++
-		return firstRetry << (e.inconclusive - 1)
+		e.pauseIfUnusable(err, 0)
+	case e.inconclusiveCount < maxInconclusive:
+		e.inconclusiveCount++
+		return firstRetryDelay << (e.inconclusiveCount - 1)
 	default:
-		e.report(checkFailed("the broker cannot be examined: %v", err), pauseAfterTopic)
+		e.pauseIfUnusable(checkFailed("the broker cannot be examined: %v", err), pauseAfterFailedTopic)
 	}
-	return pauseAfterCheck
+	return pauseAfterFailedCheck
 }
 
-func (e *selfTester) recordPass() {
-	e.inconclusive = 0
+func (e *selfTester) recordSuccess() {
+	e.inconclusiveCount = 0
 	e.updateUsability(func(v *usability) {
-		v.passed = true
-		if !time.Now().Before(v.until) { // otherwise a copy has failed meanwhile, and its pause still applies
+		v.selfTestPassed = true
+		if !time.Now().Before(v.pausedUntil) { // otherwise a copy has failed meanwhile, and its pause still applies
 			v.reason = ""
 		}
 	})
@@ -139,14 +139,14 @@ func (e *selfTester) selfTest(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	current := brokerIdentity{scratch: scratch.UUID, release: release}
-	if e.lastPassed == current {
+	current := brokerIdentity{scratchTopicID: scratch.UUID, release: release}
+	if e.lastPassedBroker == current {
 		return t.discard(ctx)
 	}
 
 	err = errors.Join(e.loadScratch(ctx, t), t.discard(ctx), e.dropScratch(ctx, selfTestKey.Name))
 	if err == nil {
-		e.lastPassed = current
+		e.lastPassedBroker = current
 		e.cfg.Logger.Info("the broker loads segment files", "release", release)
 	}
 	return err
@@ -154,10 +154,10 @@ func (e *selfTester) selfTest(ctx context.Context) (err error) {
 
 func (e *selfTester) loadScratch(ctx context.Context, t *Topic) error {
 	if err := errors.Join(e.dropScratch(ctx, selfTestKey.Name), e.cleanOtherOwners(ctx, selfTestKey)); err != nil {
-		return refusedByBroker(err)
+		return unusableIfPermanent(err)
 	}
 	if _, err := e.cfg.Broker.Topic(ctx, barrierTopic); err == nil { // left over from a crash
-		if err := e.barrier(ctx); err != nil {
+		if err := e.awaitBrokerBarrier(ctx); err != nil {
 			return err
 		}
 	}

@@ -16,23 +16,23 @@ type Status struct {
 	Usable   bool   // the broker has passed the self-test, and nothing has failed recently
 	Reason   string // why Usable is false, and what to do
 
-	Topics, Bytes int64 // loaded since the node started
+	Topics, Bytes int64 // what the broker has loaded from segment files since the node started
 }
 
 // How long segment files are not used after a failure. A restart of the broker ends each pause.
 const (
-	pauseAfterCheck   = 5 * time.Second  // the self-test's checks are cheap, and the operator may be fixing the cause
-	pauseAfterTopic   = time.Minute      // the cause may be in a log directory that the self-test does not use
-	pauseAfterFailure = 10 * time.Minute // the work of a whole copy may have been wasted
+	pauseAfterFailedCheck = 5 * time.Second  // the self-test's checks are cheap, and the operator may be fixing the cause
+	pauseAfterFailedTopic = time.Minute      // the cause may be in a log directory that the self-test does not use
+	pauseAfterFailedWrite = 10 * time.Minute // the work of a whole copy may have been wasted
 )
 
 const reasonOff = "recovery.write_segments is off"
 
 // usability records whether segment files can be used with the broker.
 type usability struct {
-	passed bool   // the broker has passed the self-test
-	reason string // why no copy may begin
-	until  time.Time
+	selfTestPassed bool
+	reason         string // why no copy may begin
+	pausedUntil    time.Time
 }
 
 // unusableError is an ErrUnusable with its reason, and with the time for which segment files are not used.
@@ -46,12 +46,12 @@ func (u *unusableError) Unwrap() error { return ErrUnusable }
 
 // checkFailed returns the ErrUnusable for a failed check of a precondition.
 func checkFailed(format string, args ...any) error {
-	return &unusableError{reason: fmt.Sprintf(format, args...), pause: pauseAfterCheck}
+	return &unusableError{reason: fmt.Sprintf(format, args...), pause: pauseAfterFailedCheck}
 }
 
 // writeFailed returns the ErrUnusable for a failed write or load, which causes the longest pause.
 func writeFailed(format string, args ...any) error {
-	return &unusableError{reason: fmt.Sprintf(format, args...), pause: pauseAfterFailure}
+	return &unusableError{reason: fmt.Sprintf(format, args...), pause: pauseAfterFailedWrite}
 }
 
 // Status returns the current status. It never blocks.
@@ -61,8 +61,8 @@ func (a *Area) Status() Status {
 	}
 
 	v := a.usability.Get()
-	return Status{Enabled: true, Examined: v.passed || v.reason != "", Usable: v.passed && v.reason == "", Reason: v.reason,
-		Topics: a.loads.Load(), Bytes: a.bytes.Load()}
+	return Status{Enabled: true, Examined: v.selfTestPassed || v.reason != "", Usable: v.selfTestPassed && v.reason == "", Reason: v.reason,
+		Topics: a.loadedTopics.Load(), Bytes: a.loadedBytes.Load()}
 }
 
 // Findings reports the loaded folders that the broker may not write. It never blocks.
@@ -76,15 +76,15 @@ func (a *Area) Usable(ctx context.Context) bool {
 	return a.Status().Enabled && a.awaitSelfTest(ctx) == nil && a.Status().Usable
 }
 
-// report shows an ErrUnusable in Status for the error's pause, or for atLeast if that is longer. It ignores other errors.
-func (a *Area) report(err error, atLeast time.Duration) {
+// pauseIfUnusable stops new copies from using segment files if err is an ErrUnusable, for the error's pause or at least for minPause.
+func (a *Area) pauseIfUnusable(err error, minPause time.Duration) {
 	u, ok := errors.AsType[*unusableError](err)
 	if !ok {
 		return
 	}
 
 	before := a.updateUsability(func(v *usability) {
-		v.reason, v.until = u.reason, time.Now().Add(max(u.pause, atLeast, time.Until(v.until)))
+		v.reason, v.pausedUntil = u.reason, time.Now().Add(max(u.pause, minPause, time.Until(v.pausedUntil)))
 	})
 	if before.reason != u.reason {
 		a.cfg.Logger.Warn("new replicas are copied by Produce, not as segment files", "reason", u.reason)
@@ -107,7 +107,7 @@ func (a *Area) awaitSelfTest(ctx context.Context) error {
 	for {
 		v, changed := a.usability.Changed()
 		switch {
-		case v.passed:
+		case v.selfTestPassed:
 			return nil
 		case v.reason != "":
 			return checkFailed("%s", v.reason)

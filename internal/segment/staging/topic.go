@@ -16,7 +16,7 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// errLongName is not shown in Status, because all other topics would then be copied with Produce too.
+// errLongName does not pause the use of segment files, because it concerns one topic and all others can still use them.
 var errLongName = fmt.Errorf("%w: the broker has several log directories, and cannot be told which one to use for so long a name", ErrUnusable)
 
 // Topic manages the staged files of one topic. It is safe for concurrent use.
@@ -52,7 +52,7 @@ func (a *Area) add(n manifest, needsListing bool) *Topic {
 // topic configs. After ErrUnusable, the topic must be copied with Produce requests. After other errors, try again.
 func (a *Area) Stage(ctx context.Context, key Key, empty broker.TopicInfo, config map[string]string) (*Topic, error) {
 	status, t := a.Status(), a.topic(key)
-	inProgress := t != nil && t.err() == nil && a.usability.Get().passed
+	inProgress := t != nil && t.err() == nil && a.usability.Get().selfTestPassed
 	if status.Reason != "" && !inProgress {
 		return nil, checkFailed("%s", status.Reason)
 	}
@@ -64,11 +64,11 @@ func (a *Area) Stage(ctx context.Context, key Key, empty broker.TopicInfo, confi
 	defer unlock()
 
 	t, err = a.stage(ctx, key, empty, config)
-	a.report(err, pauseAfterTopic)
+	a.pauseIfUnusable(err, pauseAfterFailedTopic)
 	return t, err
 }
 
-// stage stages files in the log directories of the topic template. The caller must hold the name's lock.
+// stage implements Stage, in the log directories that hold the partitions of template. The caller must hold the name's lock.
 func (a *Area) stage(ctx context.Context, key Key, template broker.TopicInfo, config map[string]string) (*Topic, error) {
 	if _, err := a.checkRelease(ctx); err != nil {
 		return nil, err
@@ -77,11 +77,11 @@ func (a *Area) stage(ctx context.Context, key Key, template broker.TopicInfo, co
 	if err != nil {
 		return nil, err
 	}
-	found, err := a.locate(ctx, template)
+	brokerLayout, err := a.locate(ctx, template)
 	if err != nil {
 		return nil, err
 	}
-	if found.MultipleDirs && !segment.CanChooseLogDir(key.Name, template.Partitions-1) {
+	if brokerLayout.MultipleDirs && !segment.CanChooseLogDir(key.Name, template.Partitions-1) {
 		a.cfg.Logger.Warn("a topic is copied by Produce, not as segment files", "topic", key.Name, "error", errLongName)
 		return nil, errLongName
 	}
@@ -92,7 +92,7 @@ func (a *Area) stage(ctx context.Context, key Key, template broker.TopicInfo, co
 			return nil, err
 		}
 	}
-	if t != nil && !t.canResumeIn(found) {
+	if t != nil && !t.canResumeIn(brokerLayout) {
 		if err := t.discard(ctx); err != nil {
 			return nil, err
 		}
@@ -103,45 +103,45 @@ func (a *Area) stage(ctx context.Context, key Key, template broker.TopicInfo, co
 	}
 
 	t.limits.Set(limits)
-	if err := t.extend(found, template.UUID); err != nil {
-		return nil, errors.Join(checkFailed("%s", explain(err)), t.discard(ctx))
+	if err := t.extend(brokerLayout, template.UUID); err != nil {
+		return nil, errors.Join(checkFailed("%s", explainWriteError(err)), t.discard(ctx))
 	}
 	return t, nil
 }
 
-func (t *Topic) canResumeIn(found layout) bool {
+func (t *Topic) canResumeIn(brokerLayout layout) bool {
 	n := t.manifest.Get()
-	return t.err() == nil && !n.isLoaded() && found.covers(n.Layout) && !t.wiped()
+	return t.err() == nil && !n.isLoaded() && brokerLayout.covers(n.Layout) && !t.isWiped()
 }
 
-func (t *Topic) wiped() bool {
-	return slices.ContainsFunc(t.manifest.Get().Layout.Dirs, func(d logDir) bool { return missing(t.tag(d.Path)) })
+func (t *Topic) isWiped() bool {
+	return slices.ContainsFunc(t.manifest.Get().Layout.Dirs, func(d logDir) bool { return missing(t.tagPath(d.Path)) })
 }
 
-func (t *Topic) tag(dir string) string { return filepath.Join(dir, t.id) }
+func (t *Topic) tagPath(dir string) string { return filepath.Join(dir, t.id) }
 
 // extend unseals the manifest, and adds missing partitions and directories to it. Writing a tag also tests the permissions.
-func (t *Topic) extend(found layout, empty [16]byte) error {
+func (t *Topic) extend(brokerLayout layout, emptyTopicID [16]byte) error {
 	old := t.manifest.Get()
-	if !old.Sealed && old.EmptyTopicID == empty && len(old.Layout.Partitions) >= len(found.Partitions) {
+	if !old.Sealed && old.EmptyTopicID == emptyTopicID && len(old.Layout.Partitions) >= len(brokerLayout.Partitions) {
 		return nil
 	}
 
-	l := layout{Dirs: slices.Clone(old.Layout.Dirs), Partitions: slices.Clone(old.Layout.Partitions), MultipleDirs: found.MultipleDirs}
-	for p := len(l.Partitions); p < len(found.Partitions); p++ {
-		dir := found.dirOf(int32(p))
+	l := layout{Dirs: slices.Clone(old.Layout.Dirs), Partitions: slices.Clone(old.Layout.Partitions), MultipleDirs: brokerLayout.MultipleDirs}
+	for p := len(l.Partitions); p < len(brokerLayout.Partitions); p++ {
+		dir := brokerLayout.dirOf(int32(p))
 		if !slices.Contains(l.Dirs, dir) {
 			l.Dirs = append(l.Dirs, dir)
 		}
 		l.Partitions = append(l.Partitions, slices.Index(l.Dirs, dir))
 	}
-	if err := t.save(manifest{Key: t.key, ID: t.id, Layout: l, EmptyTopicID: empty}); err != nil {
+	if err := t.save(manifest{Key: t.key, ID: t.id, Layout: l, EmptyTopicID: emptyTopicID}); err != nil {
 		return err
 	}
 	t.hit(failpoint.SegmentsNoted)
 
 	for _, dir := range l.Dirs[len(old.Layout.Dirs):] {
-		if err := dir.Access.writeFile(t.tag(dir.Path), []byte(t.key.Name)); err != nil {
+		if err := dir.Access.writeFile(t.tagPath(dir.Path), []byte(t.key.Name)); err != nil {
 			return err
 		}
 	}
@@ -200,14 +200,14 @@ func (t *Topic) invalidate(why error) bool { return t.failure.CompareAndSwap(nil
 // returns ErrLost or an ErrUnusable. The caller must not hold the lock of any Log.
 func (t *Topic) fail(cause error) error {
 	switch {
-	case errors.Is(cause, ErrLost) || t.wiped():
+	case errors.Is(cause, ErrLost) || t.isWiped():
 		cause = ErrLost
 	case !errors.Is(cause, ErrUnusable):
-		cause = writeFailed("%s", explain(cause))
+		cause = writeFailed("%s", explainWriteError(cause))
 	}
 
 	if t.invalidate(cause) {
-		t.area.report(cause, pauseAfterTopic)
+		t.area.pauseIfUnusable(cause, pauseAfterFailedTopic)
 		_ = t.removeLogs() // discard tries again
 	}
 	return t.err()
@@ -233,21 +233,21 @@ func (t *Topic) Seal(ctx context.Context) error {
 		return err
 	}
 
-	found, err := t.area.locate(ctx, empty)
+	brokerLayout, err := t.area.locate(ctx, empty)
 	switch {
 	case errors.Is(err, ErrUnusable):
 		return t.fail(err)
 	case err != nil:
 		return err
-	case !t.canResumeIn(found):
+	case !t.canResumeIn(brokerLayout):
 		return t.fail(ErrLost)
 	}
-	return t.seal(empty.UUID, found.MultipleDirs)
+	return t.seal(empty.UUID, brokerLayout.MultipleDirs)
 }
 
-func (t *Topic) seal(empty [16]byte, several bool) error {
+func (t *Topic) seal(emptyTopicID [16]byte, multipleDirs bool) error {
 	n := t.manifest.Get()
-	n.Sealed, n.EmptyTopicID, n.Layout.MultipleDirs = true, empty, several
+	n.Sealed, n.EmptyTopicID, n.Layout.MultipleDirs = true, emptyTopicID, multipleDirs
 
 	var paths []string
 	for _, l := range t.allLogs() {
@@ -264,7 +264,7 @@ func (t *Topic) seal(empty [16]byte, several bool) error {
 		}
 	}
 	for _, dir := range n.Layout.Dirs {
-		paths = append(paths, t.tag(dir.Path), dir.Path)
+		paths = append(paths, t.tagPath(dir.Path), dir.Path)
 	}
 
 	if err := inParallel(t.area, paths, syncPath); err != nil {

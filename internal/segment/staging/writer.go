@@ -15,17 +15,19 @@ const (
 
 // writer appends batches to a file.
 type writer struct {
-	file    *os.File
-	buffer  []byte
-	written int64 // bytes written through the page cache
-	dirty   int   // bytes for which write-back has not been started
+	file        *os.File
+	buffer      []byte
+	cachedBytes int64 // bytes written through the page cache
+	dirtyBytes  int   // bytes for which write-back has not been started
 
-	blocks     *atomic.Int32 // counts the block buffers of all writers
-	block      []byte        // see direct.go; nil while writes go through the page cache
-	cachedOnly bool          // the file system refuses direct writes
+	directBuffers *atomic.Int32 // counts the block buffers of all writers
+	block         []byte        // see direct.go; nil while writes go through the page cache
+	cachedOnly    bool          // the file system refuses direct writes
 }
 
-func newWriter(f *os.File, blocks *atomic.Int32) *writer { return &writer{file: f, blocks: blocks} }
+func newWriter(f *os.File, blocks *atomic.Int32) *writer {
+	return &writer{file: f, directBuffers: blocks}
+}
 
 func (w *writer) write(header, body []byte) error {
 	if err := w.add(header); err != nil {
@@ -35,7 +37,7 @@ func (w *writer) write(header, body []byte) error {
 }
 
 func (w *writer) add(data []byte) (err error) {
-	if w.block == nil && !w.cachedOnly && w.written >= directAfter {
+	if w.block == nil && !w.cachedOnly && w.cachedBytes >= directAfterBytes {
 		if err := w.flush(); err != nil {
 			return err
 		}
@@ -69,12 +71,12 @@ func (w *writer) flush() error {
 
 func (w *writer) writeCached(data []byte) error {
 	n, err := w.file.Write(data)
-	w.written += int64(n)
-	w.dirty += n
-	if err != nil || w.dirty < writeBackBytes {
+	w.cachedBytes += int64(n)
+	w.dirtyBytes += n
+	if err != nil || w.dirtyBytes < writeBackBytes {
 		return err
 	}
 
-	w.dirty = 0
+	w.dirtyBytes = 0
 	return writeBack(w.file)
 }

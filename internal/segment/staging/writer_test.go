@@ -13,7 +13,7 @@ import (
 
 // A file has its bytes in order, however they are split between the buffer, the page cache and direct writes.
 func TestWriterKeepsTheOrderOfBytes(t *testing.T) {
-	want := make([]byte, directAfter+4*blockBytes)
+	want := make([]byte, directAfterBytes+4*blockBytes)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(want) // it never fails
 
 	for _, largest := range []int{200, 3 * bufferBytes, 2 * blockBytes} {
@@ -48,7 +48,7 @@ func TestWritersShareFewBlocks(t *testing.T) {
 	defer f.Close()
 
 	var blocks atomic.Int32
-	w, data := newWriter(f, &blocks), make([]byte, directAfter)
+	w, data := newWriter(f, &blocks), make([]byte, directAfterBytes)
 	for _, others := range []int32{maxBlocks, 0} {
 		blocks.Store(others)
 		if err := w.write(data, data); err != nil || others == maxBlocks && w.block != nil {
@@ -72,15 +72,15 @@ func TestRefusedDirectWriteLosesNothing(t *testing.T) {
 		t.Skipf("not run: the temporary folder has no direct writes: %v", err)
 	}
 
-	want := make([]byte, directAfter+2*blockBytes)
+	want := make([]byte, directAfterBytes+2*blockBytes)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(want) // it never fails
 
 	w := newWriter(f, new(atomic.Int32))
-	if err := w.write(want[:directAfter], nil); err != nil || w.block == nil {
+	if err := w.write(want[:directAfterBytes], nil); err != nil || w.block == nil {
 		t.Fatalf("a large file is not written directly: %v", err)
 	}
 
-	const odd = directAfter - 1
+	const odd = directAfterBytes - 1
 	if _, err := f.Seek(odd, io.SeekStart); err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func TestRefusedDirectWriteLosesNothing(t *testing.T) {
 	}
 
 	got, err := os.ReadFile(f.Name())
-	if !bytes.Equal(got, want) || w.blocks.Load() != 0 {
-		t.Errorf("%d of %d bytes, or others; %d blocks are in use: %v", len(got), len(want), w.blocks.Load(), err)
+	if !bytes.Equal(got, want) || w.directBuffers.Load() != 0 {
+		t.Errorf("%d of %d bytes, or others; %d blocks are in use: %v", len(got), len(want), w.directBuffers.Load(), err)
 	}
 }
