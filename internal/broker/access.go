@@ -52,11 +52,9 @@ func (a *Admin) CreateACLs(ctx context.Context, acls []kafkawire.ACL, refused fu
 	for part := range slices.Chunk(acls, accessPerRequest) {
 		req := kmsg.NewPtrCreateACLsRequest()
 		for _, acl := range part {
-			c := kmsg.NewCreateACLsRequestCreation()
-			c.ResourceType, c.ResourceName, c.ResourcePatternType = kmsg.ACLResourceType(acl.Resource), acl.Name, kmsg.ACLResourcePatternType(acl.Pattern)
-			c.Principal, c.Host = acl.Principal, acl.Host
-			c.Operation, c.PermissionType = kmsg.ACLOperation(acl.Operation), kmsg.ACLPermissionType(acl.Permission)
-			req.Creations = append(req.Creations, c)
+			req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
+				ResourceType: kmsg.ACLResourceType(acl.Resource), ResourceName: acl.Name, ResourcePatternType: kmsg.ACLResourcePatternType(acl.Pattern),
+				Principal: acl.Principal, Host: acl.Host, Operation: kmsg.ACLOperation(acl.Operation), PermissionType: kmsg.ACLPermissionType(acl.Permission)})
 		}
 		resp, err := req.RequestWith(ctx, a.caller)
 		if err != nil {
@@ -80,11 +78,9 @@ func (a *Admin) DeleteACLs(ctx context.Context, acls []kafkawire.ACL, refused fu
 	for part := range slices.Chunk(acls, accessPerRequest) {
 		req := kmsg.NewPtrDeleteACLsRequest()
 		for _, acl := range part {
-			f := kmsg.NewDeleteACLsRequestFilter()
-			f.ResourceType, f.ResourceName, f.ResourcePatternType = kmsg.ACLResourceType(acl.Resource), &acl.Name, kmsg.ACLResourcePatternType(acl.Pattern)
-			f.Principal, f.Host = &acl.Principal, &acl.Host
-			f.Operation, f.PermissionType = kmsg.ACLOperation(acl.Operation), kmsg.ACLPermissionType(acl.Permission)
-			req.Filters = append(req.Filters, f)
+			req.Filters = append(req.Filters, kmsg.DeleteACLsRequestFilter{
+				ResourceType: kmsg.ACLResourceType(acl.Resource), ResourceName: &acl.Name, ResourcePatternType: kmsg.ACLResourcePatternType(acl.Pattern),
+				Principal: &acl.Principal, Host: &acl.Host, Operation: kmsg.ACLOperation(acl.Operation), PermissionType: kmsg.ACLPermissionType(acl.Permission)})
 		}
 		resp, err := req.RequestWith(ctx, a.caller)
 		if err != nil {
@@ -159,12 +155,9 @@ func (a *Admin) AlterQuotas(ctx context.Context, changes []kafkawire.QuotaChange
 				i = len(entities)
 				entities, entries = append(entities, entity), append(entries, quotaEntry(entity))
 			}
-			op := kmsg.NewAlterClientQuotasRequestEntryOp()
-			op.Key, op.Value, op.Remove = c.Quota.Key, c.Value, c.Delete
-			entries[i].Ops = append(entries[i].Ops, op)
+			entries[i].Ops = append(entries[i].Ops, kmsg.AlterClientQuotasRequestEntryOp{Key: c.Quota.Key, Value: c.Value, Remove: c.Delete})
 		}
-		req := kmsg.NewPtrAlterClientQuotasRequest()
-		req.Entries = entries
+		req := kmsg.AlterClientQuotasRequest{Entries: entries}
 		resp, err := req.RequestWith(ctx, a.caller)
 		if err != nil {
 			return fmt.Errorf("alter quotas of %d entities: %w", len(entries), err)
@@ -202,8 +195,8 @@ func quotaEntry(q kafkawire.Quota) kmsg.AlterClientQuotasRequestEntry {
 		if is == kafkawire.NameAbsent {
 			return
 		}
-		part := kmsg.NewAlterClientQuotasRequestEntryEntity()
-		if part.Type = kind; is == kafkawire.NameGiven {
+		part := kmsg.AlterClientQuotasRequestEntryEntity{Type: kind}
+		if is == kafkawire.NameGiven {
 			part.Name = &name
 		}
 		e.Entity = append(e.Entity, part)

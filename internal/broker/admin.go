@@ -95,9 +95,7 @@ func (a *Admin) Offered(ctx context.Context) (*kmsg.ApiVersionsResponse, error) 
 // Topic describes one topic, or returns ErrNoTopic. It asks the broker not to create
 // the topic.
 func (a *Admin) Topic(ctx context.Context, name string) (TopicInfo, error) {
-	t := kmsg.NewMetadataRequestTopic()
-	t.Topic = kmsg.StringPtr(name)
-	resp, err := a.metadata(ctx, []kmsg.MetadataRequestTopic{t})
+	resp, err := a.metadata(ctx, []kmsg.MetadataRequestTopic{{Topic: &name}})
 	if err != nil {
 		return TopicInfo{}, fmt.Errorf("describe topic %s: %w", name, err)
 	}
@@ -239,12 +237,9 @@ func (a *Admin) acceptedValue(ctx context.Context, name string, partitions int32
 }
 
 func (a *Admin) createTopic(ctx context.Context, kind changeKind, name string, partitions int32, config map[string]string) error {
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = name, partitions, 1
+	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: partitions, ReplicationFactor: 1}
 	for k, v := range config {
-		c := kmsg.NewCreateTopicsRequestTopicConfig()
-		c.Name, c.Value = k, kmsg.StringPtr(v)
-		t.Configs = append(t.Configs, c)
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: k, Value: &v})
 	}
 	return a.changes.do(ctx, kind, t)
 }
@@ -270,9 +265,7 @@ func (a *Admin) ExtendTopic(ctx context.Context, name string, total int32) error
 func (a *Admin) createPartitions(ctx context.Context, name string, total int32) error {
 	req := kmsg.NewPtrCreatePartitionsRequest()
 	req.TimeoutMillis = int32(adminTimeout / time.Millisecond)
-	t := kmsg.NewCreatePartitionsRequestTopic()
-	t.Topic, t.Count = name, total
-	req.Topics = append(req.Topics, t)
+	req.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: name, Count: total}}
 	resp, err := req.RequestWith(ctx, once{a.caller})
 	if err != nil {
 		return err

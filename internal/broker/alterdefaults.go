@@ -39,18 +39,13 @@ func (a *Admin) DynamicDefaults(ctx context.Context) (map[string]string, error) 
 
 func (a *Admin) alter(ctx context.Context, kind kmsg.ConfigResourceType, name string, c SettingsChange) error {
 	if c.Replace {
-		return a.replaceSettings(ctx, kind, name, c)
+		return replaceSettings(ctx, once{a.caller}, kind, name, c)
 	}
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.ValidateOnly = c.ValidateOnly
-	r := kmsg.NewIncrementalAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName = kind, name
+	r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: name}
 	for _, s := range c.Settings {
-		e := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		e.Name, e.Op, e.Value = s.Name, s.Op, s.Value
-		r.Configs = append(r.Configs, e)
+		r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: s.Name, Op: s.Op, Value: s.Value})
 	}
-	req.Resources = append(req.Resources, r)
+	req := kmsg.IncrementalAlterConfigsRequest{ValidateOnly: c.ValidateOnly, Resources: []kmsg.IncrementalAlterConfigsRequestResource{r}}
 	resp, err := req.RequestWith(ctx, once{a.caller})
 	if err != nil {
 		return err
@@ -61,22 +56,17 @@ func (a *Admin) alter(ctx context.Context, kind kmsg.ConfigResourceType, name st
 	return codeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 }
 
-func (a *Admin) replaceSettings(ctx context.Context, kind kmsg.ConfigResourceType, name string, c SettingsChange) error {
-	req := kmsg.NewPtrAlterConfigsRequest()
-	req.ValidateOnly = c.ValidateOnly
-	r := kmsg.NewAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName = kind, name
+func replaceSettings(ctx context.Context, to kmsg.Requestor, kind kmsg.ConfigResourceType, name string, c SettingsChange) error {
+	r := kmsg.AlterConfigsRequestResource{ResourceType: kind, ResourceName: name}
 	for _, s := range c.Settings {
-		e := kmsg.NewAlterConfigsRequestResourceConfig()
-		e.Name, e.Value = s.Name, s.Value
-		r.Configs = append(r.Configs, e)
+		r.Configs = append(r.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: s.Name, Value: s.Value})
 	}
-	req.Resources = append(req.Resources, r)
-	resp, err := req.RequestWith(ctx, once{a.caller})
+	req := kmsg.AlterConfigsRequest{ValidateOnly: c.ValidateOnly, Resources: []kmsg.AlterConfigsRequestResource{r}}
+	resp, err := req.RequestWith(ctx, to)
 	if err != nil {
 		return err
 	}
-	if len(resp.Resources) == 0 {
+	if len(resp.Resources) != 1 {
 		return fmt.Errorf("%w: AlterConfigs without the resource", ErrMalformed)
 	}
 	return codeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)

@@ -2,9 +2,9 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,9 +15,9 @@ import (
 // CheckSettings takes back what earlier releases set, and checks the settings that only the broker's configuration file can
 // set. Each warning names a problem and the next step. err is set only if the broker does not respond.
 func (a *Admin) CheckSettings(ctx context.Context) (warnings []string, err error) {
-	meta, err := a.metadata(ctx, []kmsg.MetadataRequestTopic{})
+	meta, err := a.identity(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("ask who the broker is: %w", err)
+		return nil, err
 	}
 	if n := len(meta.Brokers); n > 1 {
 		warnings = append(warnings, fmt.Sprintf("the broker belongs to a cluster of %d nodes; put each lockstep node in front of a broker of its own", n))
@@ -59,16 +59,16 @@ func (a *Admin) Authorizer(ctx context.Context) (string, error) {
 	return config["authorizer.class.name"], nil
 }
 
-// nodeID returns the broker's id in its own cluster.
-func (a *Admin) nodeID(ctx context.Context) (int32, error) {
-	meta, err := a.metadata(ctx, []kmsg.MetadataRequestTopic{})
-	if err != nil {
-		return 0, fmt.Errorf("ask who the broker is: %w", err)
-	}
-	if len(meta.Brokers) == 0 {
-		return 0, errors.New("the broker does not list itself yet: it is starting")
-	}
-	return meta.Brokers[0].NodeID, nil
+// Settings returns the settings of a broker, by its node id.
+func (a *Admin) Settings(ctx context.Context, node int32) (map[string]string, error) {
+	return a.readSettings(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)), anySetting)
+}
+
+// SettingsFrom returns the settings of a broker whose values come from one of the sources.
+func (a *Admin) SettingsFrom(ctx context.Context, node int32, sources ...kmsg.ConfigSource) (map[string]string, error) {
+	return a.readSettings(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)), func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+		return slices.Contains(sources, c.Source)
+	})
 }
 
 // TopicConfig returns the settings in effect for the topic.
@@ -275,9 +275,7 @@ func (a *Admin) readTopicSettings(ctx context.Context, topics, settings []string
 func (a *Admin) describeConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names, settings []string) ([]kmsg.DescribeConfigsResponseResource, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range names {
-		r := kmsg.NewDescribeConfigsRequestResource()
-		r.ResourceType, r.ResourceName, r.ConfigNames = kind, name, settings
-		req.Resources = append(req.Resources, r)
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: settings})
 	}
 	resp, err := req.RequestWith(ctx, a.caller)
 	if err != nil {

@@ -44,9 +44,8 @@ func (a *Admin) commitOffsets(ctx context.Context, group string, offsets []Topic
 	for _, o := range offsets {
 		i, known := indexes[o.Topic]
 		if !known {
-			t := kmsg.NewOffsetCommitRequestTopic()
-			t.Topic, i = o.Topic, len(req.Topics)
-			req.Topics, indexes[o.Topic] = append(req.Topics, t), i
+			i = len(req.Topics)
+			req.Topics, indexes[o.Topic] = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: o.Topic}), i
 		}
 		// No leader epoch: the broker's epochs differ from the cluster's, so a consumer would detect a truncation.
 		p := kmsg.NewOffsetCommitRequestTopicPartition()

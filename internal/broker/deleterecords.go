@@ -18,12 +18,7 @@ import (
 func (a *Admin) DeleteRecords(ctx context.Context, topic string, partition int32, offset int64) (start int64, err error) {
 	req := kmsg.NewPtrDeleteRecordsRequest()
 	req.TimeoutMillis = int32(adminTimeout / time.Millisecond)
-	t := kmsg.NewDeleteRecordsRequestTopic()
-	t.Topic = topic
-	p := kmsg.NewDeleteRecordsRequestTopicPartition()
-	p.Partition, p.Offset = partition, offset
-	t.Partitions = append(t.Partitions, p)
-	req.Topics = append(req.Topics, t)
+	req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: partition, Offset: offset}}}}
 	resp, err := req.RequestWith(ctx, a.caller)
 	if err == nil {
 		start, err = newLogStart(resp, topic, partition)

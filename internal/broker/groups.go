@@ -17,8 +17,7 @@ const probeGroup = "lockstep-probe"
 // up.
 func (a *Admin) PrepareGroups(ctx context.Context) error {
 	err := await(ctx, func() (bool, error) {
-		req := kmsg.NewPtrFindCoordinatorRequest()
-		req.CoordinatorKey = probeGroup
+		req := kmsg.FindCoordinatorRequest{CoordinatorKey: probeGroup}
 		resp, err := req.RequestWith(ctx, a.caller)
 		if err != nil {
 			return false, err

@@ -31,8 +31,7 @@ func requestOffsets(ctx context.Context, to kmsg.Requestor, partitions map[strin
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID, req.IsolationLevel = -1, isolation
 	for topic, asked := range partitions {
-		t := kmsg.NewListOffsetsRequestTopic()
-		t.Topic = topic
+		t := kmsg.ListOffsetsRequestTopic{Topic: topic}
 		// Kafka refuses a partition that is named twice.
 		for _, partition := range slices.Compact(slices.Sorted(slices.Values(asked))) {
 			p := kmsg.NewListOffsetsRequestTopicPartition()

@@ -20,10 +20,10 @@ func TestDefaultsOfBrokersThatAreNotKafka(t *testing.T) {
 			t.Errorf("%v: %v, %v", c.weak, got, err)
 		}
 	}
-	if isKafka, truthful := judgeDefaults(nil, map[string]bool{"log.retention.hours": true}); isKafka || truthful {
+	if isKafka, truthful := judgeDefaults("", map[string]bool{"log.retention.hours": true}); isKafka || truthful {
 		t.Error("an unknown broker is believed")
 	}
-	if _, truthful := judgeDefaults(new("chronik-stream"), map[string]bool{"process.roles": true}); !truthful {
+	if _, truthful := judgeDefaults("chronik-stream", map[string]bool{"process.roles": true}); !truthful {
 		t.Error("a Kafka with Chronik's cluster id is not believed")
 	}
 }

@@ -45,6 +45,33 @@ func (r *Readers) RangeWithTxnStatus(ctx context.Context, topic string, partitio
 	return batches, start, f, err
 }
 
+// LogEnd is Reader.LogEnd, once a reader is free.
+func (r *Readers) LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error) {
+	err = r.with(ctx, func(one *Reader) error {
+		start, end, err = one.LogEnd(ctx, topic, partition)
+		return err
+	})
+	return start, end, err
+}
+
+// StableOffset is Reader.StableOffset, once a reader is free.
+func (r *Readers) StableOffset(ctx context.Context, topic string, partition int32) (offset int64, err error) {
+	err = r.with(ctx, func(one *Reader) error {
+		offset, err = one.StableOffset(ctx, topic, partition)
+		return err
+	})
+	return offset, err
+}
+
+// LastBatch is Reader.LastBatch, once a reader is free.
+func (r *Readers) LastBatch(ctx context.Context, topic string, partition int32, end int64) (batch []byte, err error) {
+	err = r.with(ctx, func(one *Reader) error {
+		batch, err = one.LastBatch(ctx, topic, partition, end)
+		return err
+	})
+	return batch, err
+}
+
 func (r *Readers) with(ctx context.Context, read func(*Reader) error) error {
 	select {
 	case one := <-r.free:

@@ -104,16 +104,11 @@ func (a *Admin) ReplaceGroupConfig(ctx context.Context, group string, config map
 		}
 	}
 
-	res := kmsg.AlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}
+	var c SettingsChange
 	for name, value := range config {
-		res.Configs = append(res.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: name, Value: &value})
+		c.Settings = append(c.Settings, SettingEdit{Name: name, Value: &value})
 	}
-	resp, err := (&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{res}}).RequestWith(ctx, a.caller)
-	if err == nil && len(resp.Resources) != 1 {
-		err = fmt.Errorf("%w: AlterConfigs without the resource", ErrMalformed)
-	} else if err == nil {
-		err = codeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
-	}
+	err := replaceSettings(ctx, a.caller, kmsg.ConfigResourceTypeGroupConfig, group, c)
 	// Only the error message distinguishes an unknown name from a value out of range.
 	if HasCode(err, kerr.InvalidRequest) || HasCode(err, kerr.InvalidConfig) && strings.Contains(err.Error(), "Unknown group config name") {
 		return ErrUnsupported

@@ -108,7 +108,7 @@ func (a *Admin) offsetReset(ctx context.Context, group string) (string, error) {
 	var config groupconfig.Config
 	resources, err := a.describeConfigs(ctx, kmsg.ConfigResourceTypeGroupConfig, []string{group}, []string{groupconfig.OffsetReset})
 	if err == nil && len(resources) > 0 {
-		config.Own, err = settingsOf(resources[0], func(kmsg.DescribeConfigsResponseResourceConfig) bool { return true })
+		config.Own, err = settingsOf(resources[0], anySetting)
 	}
 	return config.Value(groupconfig.OffsetReset), err
 }

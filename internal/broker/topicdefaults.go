@@ -21,18 +21,8 @@ const usualRequestBytes = "104857600"
 // TopicDefaults returns the broker's default topic configs, by topic config name. Extra keys (package synonyms) say where the
 // timestamp limits and the retention come from.
 func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
-	node, err := a.nodeID(ctx)
-	if err != nil {
-		return nil, err
-	}
-	meta, err := a.metadata(ctx, []kmsg.MetadataRequestTopic{})
-	if err != nil {
-		return nil, fmt.Errorf("ask for the broker's cluster id: %w", err)
-	}
 	var unset []string
-	described := make(map[string]bool)
-	config, err := a.readSettings(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)), func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
-		described[c.Name] = true
+	config, isKafka, truthful, err := a.judgeSettings(ctx, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
 		if name := strings.TrimPrefix(c.Name, "log."); c.Source == kmsg.ConfigSourceDefaultConfig && slices.Contains(synonyms.TimestampLimits, name) {
 			unset = append(unset, name)
 		}
@@ -41,12 +31,11 @@ func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
 		return !unusable || c.Source != kmsg.ConfigSourceDefaultConfig
 	})
 	if err != nil {
-		return nil, fmt.Errorf("read the broker's settings: %w", err)
+		return nil, err
 	}
 	a.noteProducerExpiry(config)
 	earlier := synonyms.SplitTimestampDifference(config, "log.")
 	defaults := synonyms.DefaultsOf(config)
-	isKafka, truthful := judgeDefaults(meta.ClusterID, described)
 	if !isKafka {
 		for _, name := range synonyms.TimestampLimits {
 			if defaults[name] == "" || !earlier && slices.Contains(unset, name) {
@@ -72,35 +61,44 @@ func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
 // IsApacheKafka reports whether the broker is Apache Kafka, or is built from it. Confluent Server does not count, because it may
 // validate records against their schemas.
 func (a *Admin) IsApacheKafka(ctx context.Context) (bool, error) {
+	ofConfluent, isKafka, _, err := a.judgeSettings(ctx, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+		return strings.HasPrefix(c.Name, "confluent.")
+	})
+	return isKafka && len(ofConfluent) == 0, err
+}
+
+// judgeSettings returns the selected settings of the broker, and the result of judgeDefaults for all of its settings.
+func (a *Admin) judgeSettings(ctx context.Context, keep settingFilter) (config map[string]string, isKafka, truthful bool, err error) {
 	node, err := a.nodeID(ctx)
 	if err != nil {
-		return false, err
+		return nil, false, false, err
 	}
-	meta, err := a.metadata(ctx, []kmsg.MetadataRequestTopic{})
+	clusterID, err := a.ClusterID(ctx)
 	if err != nil {
-		return false, fmt.Errorf("ask for the broker's cluster id: %w", err)
+		return nil, false, false, err
 	}
-
-	described, isConfluent := make(map[string]bool), false
-	_, err = a.readSettings(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)), func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
-		described[c.Name], isConfluent = true, isConfluent || strings.HasPrefix(c.Name, "confluent.")
-		return false
+	described := make(map[string]bool)
+	config, err = a.readSettings(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)), func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+		described[c.Name] = true
+		return keep(c)
 	})
-	isKafka, _ := judgeDefaults(meta.ClusterID, described)
-	return isKafka && !isConfluent && err == nil, err
+	if err != nil {
+		return nil, false, false, fmt.Errorf("read the broker's settings: %w", err)
+	}
+	isKafka, truthful = judgeDefaults(clusterID, described)
+	return config, isKafka, truthful, nil
 }
 
 // judgeDefaults reports whether a broker is Apache Kafka, and whether it obeys the settings that it reports. No request can test
 // that: Chronik (a Kafka-compatible broker) reports Kafka's 168 hours, and keeps records for ever. Every Kafka describes log.dir
 // and broker.id, and one that was formatted with another broker's cluster id has process.roles.
-func judgeDefaults(clusterID *string, described map[string]bool) (isKafka, truthful bool) {
-	begins := func(prefix string) bool { return clusterID != nil && strings.HasPrefix(*clusterID, prefix) }
+func judgeDefaults(clusterID string, described map[string]bool) (isKafka, truthful bool) {
 	switch {
 	case described["process.roles"]:
 		return true, true
-	case begins("redpanda."):
+	case strings.HasPrefix(clusterID, "redpanda."):
 		return false, true
 	}
-	isKafka = !begins("chronik-stream") && (described["log.dir"] || described["broker.id"])
+	isKafka = !strings.HasPrefix(clusterID, "chronik-stream") && (described["log.dir"] || described["broker.id"])
 	return isKafka, isKafka
 }

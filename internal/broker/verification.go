@@ -47,7 +47,8 @@ func (a *Admin) RestoreVerification(ctx context.Context) error {
 	own, err := a.readSettings(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)), func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
 		return c.Source == kmsg.ConfigSourceDynamicBrokerConfig
 	})
-	if hidesSettings(err) { // then no node could change them either
+	// If the broker shows no settings of its own, or none to Lockstep's user, no node could change them either.
+	if HasCode(err, kerr.ClusterAuthorizationFailed) || errors.Is(err, ErrUnsupported) {
 		return nil
 	}
 	if err == nil && own[Verification] == "false" { // a broker without this setting may refuse to delete it
@@ -57,12 +58,6 @@ func (a *Admin) RestoreVerification(ctx context.Context) error {
 		return fmt.Errorf("delete the broker's dynamic setting %s: %w", Verification, err)
 	}
 	return nil
-}
-
-// hidesSettings reports whether the broker shows no settings of its own, or none to Lockstep's user.
-func hidesSettings(err error) bool {
-	code, ok := errors.AsType[*CodeError](err)
-	return ok && code.Code == kerr.ClusterAuthorizationFailed.Code || errors.Is(err, ErrUnsupported)
 }
 
 // StillVerifies reports whether the broker shows Verification as on.
