@@ -24,7 +24,7 @@ import (
 func incrementalAlterConfigs(r *client.Request, req *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
 	c := &configChange{r: r, validateOnly: req.ValidateOnly}
 	for _, asked := range req.Resources {
-		res := &alteredResource{kind: asked.ResourceType, name: asked.ResourceName}
+		res := &alteredResource{resource: resource{asked.ResourceType, asked.ResourceName}}
 		for _, s := range asked.Configs {
 			res.edits = append(res.edits, proxy.SettingEdit{Name: s.Name, Op: s.Op, Value: s.Value})
 		}
@@ -41,7 +41,7 @@ func incrementalAlterConfigs(r *client.Request, req *kmsg.IncrementalAlterConfig
 func alterConfigs(r *client.Request, req *kmsg.AlterConfigsRequest) (kmsg.Response, error) {
 	c := &configChange{r: r, validateOnly: req.ValidateOnly, replace: true}
 	for _, asked := range req.Resources {
-		res := &alteredResource{kind: asked.ResourceType, name: asked.ResourceName}
+		res := &alteredResource{resource: resource{asked.ResourceType, asked.ResourceName}}
 		for _, s := range asked.Configs {
 			res.edits = append(res.edits, proxy.SettingEdit{Name: s.Name, Op: kmsg.IncrementalAlterConfigOpSet, Value: s.Value})
 		}
@@ -72,8 +72,7 @@ type resource struct {
 }
 
 type alteredResource struct {
-	kind    kmsg.ConfigResourceType
-	name    string
+	resource
 	edits   []proxy.SettingEdit
 	problem *proxy.KafkaError
 }
@@ -84,8 +83,7 @@ func (c *configChange) run() ([]kmsg.IncrementalAlterConfigsResponseResource, er
 	var results []kmsg.IncrementalAlterConfigsResponseResource
 	var problems []*proxy.KafkaError
 	for _, res := range c.resources {
-		out := kmsg.NewIncrementalAlterConfigsResponseResource()
-		out.ResourceType, out.ResourceName = res.kind, res.name
+		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: res.kind, ResourceName: res.name}
 		out.ErrorCode, out.ErrorMessage = res.problem.Wire()
 		results, problems = append(results, out), append(problems, res.problem)
 	}
@@ -135,7 +133,7 @@ func (c *configChange) open(is func(*alteredResource) bool) (open []*alteredReso
 func (c *configChange) refuse(ctx context.Context) {
 	v, count := c.r.Cluster.View(), make(map[resource]int)
 	for _, res := range c.resources {
-		count[resource{res.kind, res.name}]++
+		count[res.resource]++
 	}
 	var others []*alteredResource
 	hosts := c.r.May().Hosts(ctx)
@@ -143,7 +141,7 @@ func (c *configChange) refuse(ctx context.Context) {
 		switch may := hosts.Settings(rights.AlterConfigs, res.kind, res.name); {
 		case !may.Yes():
 			res.problem = may.Problem()
-		case count[resource{res.kind, res.name}] > 1:
+		case count[res.resource] > 1:
 			res.problem = proxy.Errorf(kerr.InvalidRequest, "Each resource must appear at most once.")
 		case isBroker(res.kind):
 			if !isSelf(v, res.name) && (res.name != "" || res.kind != kmsg.ConfigResourceTypeBroker) {
@@ -174,9 +172,8 @@ func (c *configChange) ask(ctx context.Context, resources []*alteredResource, br
 	incremental, replacing := kmsg.NewPtrIncrementalAlterConfigsRequest(), kmsg.NewPtrAlterConfigsRequest()
 	incremental.ValidateOnly, replacing.ValidateOnly = validateOnly, validateOnly
 	for _, res := range resources {
-		i, a := kmsg.NewIncrementalAlterConfigsRequestResource(), kmsg.NewAlterConfigsRequestResource()
-		i.ResourceType, i.ResourceName = res.kind, nameOf(res)
-		a.ResourceType, a.ResourceName = res.kind, nameOf(res)
+		i := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: res.kind, ResourceName: nameOf(res)}
+		a := kmsg.AlterConfigsRequestResource{ResourceType: res.kind, ResourceName: nameOf(res)}
 		for _, e := range res.edits {
 			if res.kind == kmsg.ConfigResourceTypeTopic && (topicsettings.Retired(e.Name) || e.Name == kafkaconfig.DeadLetterEnable) {
 				continue // the node validates it, because some releases of Kafka would refuse it

@@ -112,9 +112,7 @@ func createdTopic(v *proxy.View, spec proxy.TopicSpec, p *proxy.KafkaError) kmsg
 		}
 	}
 	for name, value := range spec.Config {
-		c := kmsg.NewCreateTopicsResponseTopicConfig()
-		c.Name, c.Value, c.Source = name, kmsg.StringPtr(value), int8(kmsg.ConfigSourceDynamicTopicConfig)
-		rt.Configs = append(rt.Configs, c)
+		rt.Configs = append(rt.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: name, Value: &value, Source: int8(kmsg.ConfigSourceDynamicTopicConfig)})
 	}
 	slices.SortFunc(rt.Configs, func(a, b kmsg.CreateTopicsResponseTopicConfig) int { return strings.Compare(a.Name, b.Name) })
 	return rt

@@ -36,8 +36,7 @@ func describeCluster(r *client.Request, req *kmsg.DescribeClusterRequest) (kmsg.
 		if !live && !(known && req.IncludeFencedBrokers) {
 			continue
 		}
-		b := kmsg.NewDescribeClusterResponseBroker()
-		b.NodeID, b.Host, b.Port, b.IsFenced = n.ID, ep.Host, ep.Port, !live
+		b := kmsg.DescribeClusterResponseBroker{NodeID: n.ID, Host: ep.Host, Port: ep.Port, IsFenced: !live}
 		if n.Rack != "" {
 			b.Rack = kmsg.StringPtr(n.Rack)
 		}

@@ -123,20 +123,17 @@ func hideOtherBrokerErrors(r *client.Request, resp *kmsg.DescribeConfigsResponse
 		return nil
 	}
 	denied, err := r.Denied(r.May().DescribeBrokers(r.Context))
-	if err != nil {
+	if denied == nil {
 		return err
 	}
 	for i := range resp.Resources {
-		if denied != nil {
-			resp.Resources[i].ErrorCode, resp.Resources[i].ErrorMessage = denied.Wire()
-		}
+		resp.Resources[i].ErrorCode, resp.Resources[i].ErrorMessage = denied.Wire()
 	}
 	return nil
 }
 
 func configErrorResult(kind kmsg.ConfigResourceType, name string, p *proxy.KafkaError) kmsg.DescribeConfigsResponseResource {
-	res := kmsg.NewDescribeConfigsResponseResource()
-	res.ResourceType, res.ResourceName = kind, name
+	res := kmsg.DescribeConfigsResponseResource{ResourceType: kind, ResourceName: name}
 	res.ErrorCode, res.ErrorMessage = p.Wire()
 	return res
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"lockstep/proxy"
 )
 
@@ -27,4 +29,23 @@ func (r *Request) CoordinatorView() *proxy.View {
 		r.AwaitView(time.Until(deadline), func(v *proxy.View) bool { return ready(v) || r.Cluster.Coordinator() == nil })
 	}
 	return r.Cluster.View()
+}
+
+// CoordinatorCode returns 0 if this node is the coordinator in v, or else the error after which clients look for it again.
+func (r *Request) CoordinatorCode(v *proxy.View) int16 {
+	switch {
+	case v.Coordinator == -1, !v.CatalogReady:
+		return kerr.CoordinatorNotAvailable.Code
+	case v.Coordinator != v.Self, r.MustMove:
+		return kerr.NotCoordinator.Code
+	}
+	return 0
+}
+
+// MissingPartition is a coordinator's error for a partition that the View does not have.
+func MissingPartition(v *proxy.View, topic string) int16 {
+	if v.MayLack(topic) {
+		return kerr.CoordinatorNotAvailable.Code
+	}
+	return kerr.UnknownTopicOrPartition.Code
 }

@@ -57,12 +57,8 @@ func (a *API) Handlers() map[kmsg.Key]client.Handler {
 // coordinatorHere returns the coordinator, if this node is the catalog's leader, or else
 // the error after which clients look for it again.
 func coordinatorHere(r *client.Request) (proxy.Coordinator, int16) {
-	v := r.CoordinatorView()
-	switch id := v.Coordinator; {
-	case id == -1, !v.CatalogReady:
-		return nil, kerr.CoordinatorNotAvailable.Code
-	case id != v.Self, r.MustMove:
-		return nil, kerr.NotCoordinator.Code
+	if code := r.CoordinatorCode(r.CoordinatorView()); code != 0 {
+		return nil, code
 	}
 	c := r.Cluster.Coordinator()
 	if c == nil {
@@ -78,14 +74,6 @@ func coordinatorFor(r *client.Request, op rights.Operations, group string) (prox
 		code = r.May().Group(r.Context, op, group).Code(kerr.CoordinatorNotAvailable)
 	}
 	return c, code
-}
-
-// missingPartition is the error of a partition that the View does not have.
-func missingPartition(v *proxy.View, topic string) int16 {
-	if v.MayLack(topic) {
-		return kerr.CoordinatorNotAvailable.Code
-	}
-	return kerr.UnknownTopicOrPartition.Code
 }
 
 // groupPermissions returns a lookup of each group's authorization error for op. If code is not 0, every group gets that code, and

@@ -80,7 +80,7 @@ func toCommit(v *proxy.View, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCom
 				*code = kerr.UnknownTopicID.Code
 			case t.Topic == proxy.OffsetsTopic && p.Partition == 0: // not stored; an error would stop a consumer whose pattern matches it
 			case !topic.Has(p.Partition):
-				*code = missingPartition(v, t.Topic)
+				*code = client.MissingPartition(v, t.Topic)
 			default:
 				o := proxy.OffsetToCommit{Partition: topic.At(p.Partition), Offset: p.Offset, LeaderEpoch: p.LeaderEpoch}
 				if p.Metadata != nil {

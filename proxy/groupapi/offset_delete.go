@@ -60,7 +60,7 @@ func deletableOffsets(r *client.Request, v *proxy.View, req *kmsg.OffsetDeleteRe
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
 			if p.ErrorCode = denied; p.ErrorCode == 0 && !topic.Has(p.Partition) {
-				p.ErrorCode = missingPartition(v, t.Topic)
+				p.ErrorCode = client.MissingPartition(v, t.Topic)
 			}
 		}
 	}

@@ -67,19 +67,14 @@ func awaitsOffsets(v *proxy.View, asked []kmsg.OffsetFetchRequestGroupTopic) boo
 
 // fetchDenied returns for each consumer group why the client may not fetch its offsets here, or 0.
 func fetchDenied(r *client.Request, asked []kmsg.OffsetFetchRequestGroup) []int16 {
-	codes := make([]int16, len(asked))
 	c, code := coordinatorHere(r)
-	var names []string
+	names := make([]string, len(asked))
 	for i, g := range asked {
-		if codes[i] = code; code == 0 {
-			names = append(names, g.Group)
-		}
+		names[i] = g.Group
 	}
-	allowed := groupPermissions(r, 0, rights.Describe, names)
+	allowed, codes := groupPermissions(r, code, rights.Describe, names), make([]int16, len(asked))
 	for i, g := range asked {
-		if codes[i] == 0 {
-			codes[i] = allowed(g.Group)
-		}
+		codes[i] = allowed(g.Group)
 		if codes[i] == 0 && g.MemberID != nil && g.MemberEpoch >= 0 {
 			codes[i] = c.ValidateOffsetFetch(g.Group, *g.MemberID, g.MemberEpoch)
 		}

@@ -33,7 +33,7 @@ func beginShareOffsetChange(r *client.Request, op rights.Operations, group strin
 func (c shareOffsetChange) find(topic string, partition int32) (*proxy.Topic, *proxy.KafkaError) {
 	t, denied := c.view.Topics[topic], c.allowed.May(rights.Read, topic).Problem()
 	if denied != nil || !t.Has(partition) {
-		return nil, cmp.Or(denied, proxy.ReadError(missingPartition(c.view, topic), nil))
+		return nil, cmp.Or(denied, proxy.ReadError(client.MissingPartition(c.view, topic), nil))
 	}
 	return t, nil
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/proxy"
-	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
 )
 
@@ -139,7 +138,7 @@ func (f *fetchState) confirmEnds() {
 	}
 	ctx, cancel := context.WithTimeout(f.r.Context, endOffsetTimeout)
 	defer cancel()
-	for i, ok := range confirmed(ctx, &f.r.Request, keys) {
+	for i, ok := range f.r.Cluster.Confirmed(ctx, keys) {
 		if !ok {
 			unconfirmed[i].code = kerr.NotLeaderForPartition.Code
 		}
@@ -150,12 +149,4 @@ func (f *fetchState) confirmEnds() {
 func (f *fetchState) atEnd(p *fetchPart) bool {
 	e, known := f.endsOf(f.r.Context, p)
 	return !known || p.offset >= f.readable(e)
-}
-
-// confirmed reports for each partition whether a majority confirms that this node leads it.
-func confirmed(ctx context.Context, r *client.Request, partitions []proxy.TopicPartition) []bool {
-	if len(partitions) == 0 {
-		return nil
-	}
-	return r.Cluster.Confirmed(ctx, partitions)
 }

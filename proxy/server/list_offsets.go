@@ -144,9 +144,11 @@ func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest)
 	}
 	ctx, cancel := context.WithTimeout(r.Context, endOffsetTimeout)
 	defer cancel()
-	for i, ok := range confirmed(ctx, r, ids) {
-		if !ok {
-			refused[led[i]] = kerr.NotLeaderForPartition.Code
+	if len(ids) > 0 {
+		for i, ok := range r.Cluster.Confirmed(ctx, ids) {
+			if !ok {
+				refused[led[i]] = kerr.NotLeaderForPartition.Code
+			}
 		}
 	}
 	for _, i := range r.Cluster.AwaitBroker(ctx, endIDs, 0) {

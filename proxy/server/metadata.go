@@ -129,9 +129,7 @@ func shownBroker(n proxy.Node, at proxy.Endpoint) kmsg.MetadataResponseBroker {
 func (r *request) onlyThisNode(v *proxy.View) []kmsg.MetadataResponseBroker {
 	for _, l := range r.c.srv.cfg.Listeners {
 		if l.Name == r.Listener && l.Advertised.Host != "" {
-			b := kmsg.NewMetadataResponseBroker()
-			b.NodeID, b.Host, b.Port = v.Self, l.Advertised.Host, l.Advertised.Port
-			return []kmsg.MetadataResponseBroker{b}
+			return []kmsg.MetadataResponseBroker{shownBroker(proxy.Node{ID: v.Self}, l.Advertised)}
 		}
 	}
 	return nil

@@ -284,8 +284,7 @@ func (s *Server) Close() error {
 // autoCreate creates a topic with the defaults, as CreateTopics does for -1 partitions and
 // replicas.
 func (s *Server) autoCreate(ctx context.Context, name string) error {
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = name, -1, -1
+	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1, ReplicationFactor: -1}
 	spec, wrong := adminapi.NewTopic(&s.settings, s.cluster.View(), &t)
 	if wrong != nil {
 		return wrong

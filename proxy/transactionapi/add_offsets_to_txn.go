@@ -12,7 +12,7 @@ import (
 
 // AddOffsetsToTxn 0 to 4.
 func addOffsetsToTxn(r *client.Request, req *kmsg.AddOffsetsToTxnRequest) (kmsg.Response, error) {
-	if code := cmp.Or(mayCommit(r, req.TransactionalID, req.Group), coordinates(r, r.CoordinatorView())); code != 0 {
+	if code := cmp.Or(mayCommit(r, req.TransactionalID, req.Group), r.CoordinatorCode(r.CoordinatorView())); code != 0 {
 		return client.CodeResponse(req, code), nil
 	}
 	r.Transactions.AddConsumerGroup(producer(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch), req.Group, replyToAdd(r, req))

@@ -30,7 +30,7 @@ func addPartitionsToTxn(r *client.Request, req *kmsg.AddPartitionsToTxnRequest) 
 	if refusal != nil && v.CatalogReady {
 		return refusal, nil
 	}
-	if code := coordinates(r, v); code != 0 { // also if the View may lack a partition that exists
+	if code := r.CoordinatorCode(v); code != 0 { // also if the View may lack a partition that exists
 		return client.CodeResponse(req, code), nil
 	}
 	r.Transactions.AddPartitions(producer(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch), partitions, replyToAdd(r, req))

@@ -56,18 +56,6 @@ func mayWrite(r *client.Request, id string) int16 {
 	return code
 }
 
-// coordinates returns 0 if this node is the catalog's leader, or else the error after which clients
-// look for it again.
-func coordinates(r *client.Request, v *proxy.View) int16 {
-	switch {
-	case v.Coordinator == -1, !v.CatalogReady:
-		return kerr.CoordinatorNotAvailable.Code
-	case v.Coordinator != v.Self, r.MustMove:
-		return kerr.NotCoordinator.Code
-	}
-	return 0
-}
-
 // errConnectAgain closes a connection whose transactional requests the coordinator no longer accepts.
 var errConnectAgain = errors.New("the client must connect to its transaction's coordinator again")
 

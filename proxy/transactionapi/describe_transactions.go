@@ -49,7 +49,7 @@ func describeTransactions(r *client.Request, req *kmsg.DescribeTransactionsReque
 
 // lookUp returns those of the ids that exist, and the names of their topics that the client may describe.
 func lookUp(r *client.Request, ids []string) (states map[string]proxy.TransactionState, topics map[uint64]string, ok bool) {
-	if len(ids) == 0 || coordinates(r, r.CoordinatorView()) != 0 {
+	if len(ids) == 0 || r.CoordinatorCode(r.CoordinatorView()) != 0 {
 		return nil, nil, false
 	}
 	ctx, cancel := context.WithTimeout(r.Context, catalogTimeout)

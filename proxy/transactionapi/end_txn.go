@@ -15,7 +15,7 @@ import (
 // Deviation from Kafka: a delayed EndTxn on a connection that its client has abandoned does not end the next transaction
 // (proxy.Origin).
 func endTxn(r *client.Request, req *kmsg.EndTxnRequest) (kmsg.Response, error) {
-	if code := cmp.Or(mayWrite(r, req.TransactionalID), coordinates(r, r.CoordinatorView())); code != 0 {
+	if code := cmp.Or(mayWrite(r, req.TransactionalID), r.CoordinatorCode(r.CoordinatorView())); code != 0 {
 		return client.CodeResponse(req, code), nil
 	}
 	p := producer(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch)

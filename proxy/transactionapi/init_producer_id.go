@@ -68,7 +68,7 @@ func mayBegin(r *client.Request, req *kmsg.InitProducerIDRequest, timeout time.D
 			"timeout", timeout, "limit", most, "next", "change the producer's transaction.timeout.ms, or raise the brokers' transaction.max.timeout.ms")
 		return kerr.InvalidTransactionTimeout.Code
 	}
-	return coordinates(r, v)
+	return r.CoordinatorCode(v)
 }
 
 // initIdempotent gives a producer without transactions an id. The epoch is always 0: one that starts again gets another

@@ -27,7 +27,7 @@ func listTransactions(r *client.Request, req *kmsg.ListTransactionsRequest) (kms
 		return client.CodeResponse(req, kerr.InvalidRegularExpression.Code), nil
 	}
 	resp := &kmsg.ListTransactionsResponse{UnknownStateFilters: unknownStates}
-	code := coordinates(r, r.CoordinatorView())
+	code := r.CoordinatorCode(r.CoordinatorView())
 	if code == kerr.NotCoordinator.Code { // only the coordinator has transactions
 		return resp, nil
 	}

@@ -14,7 +14,7 @@ import (
 
 // TxnOffsetCommit 0 to 4 (5 is transaction protocol v2).
 func txnOffsetCommit(r *client.Request, req *kmsg.TxnOffsetCommitRequest) (kmsg.Response, error) {
-	if code := cmp.Or(mayCommit(r, req.TransactionalID, req.Group), coordinates(r, r.CoordinatorView())); code != 0 {
+	if code := cmp.Or(mayCommit(r, req.TransactionalID, req.Group), r.CoordinatorCode(r.CoordinatorView())); code != 0 {
 		return client.CodeResponse(req, code), nil
 	}
 	allowed := r.May().Topics(r.Context, client.TopicNames(req))
@@ -47,15 +47,11 @@ func txnOffsetCommit(r *client.Request, req *kmsg.TxnOffsetCommitRequest) (kmsg.
 // toStage sets the partitions' errors in resp. It returns the other partitions' offsets, and pointers to their error codes.
 func toStage(v *proxy.View, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse, allowed rights.Topics) (offsets []proxy.OffsetToCommit, codes []*int16) {
 	for i, t := range req.Topics {
-		missing := kerr.UnknownTopicOrPartition.Code
-		if v.MayLack(t.Topic) {
-			missing = kerr.CoordinatorNotAvailable.Code
-		}
 		topic, denied := v.Topics[t.Topic], allowed.May(rights.Read, t.Topic).Code(kerr.CoordinatorNotAvailable)
 		for j, p := range t.Partitions {
 			code := &resp.Topics[i].Partitions[j].ErrorCode
 			if denied != 0 || !topic.Has(p.Partition) {
-				*code = cmp.Or(denied, missing)
+				*code = cmp.Or(denied, client.MissingPartition(v, t.Topic))
 				continue
 			}
 			o := proxy.OffsetToCommit{Partition: topic.At(p.Partition), Offset: p.Offset, LeaderEpoch: p.LeaderEpoch}
