@@ -82,9 +82,6 @@ func checkNodeName(cert *x509.Certificate, node int32, host string) error {
 
 // hostOf returns the host of host:port, or "".
 func hostOf(addr string) string {
-	host, _, err := net.SplitHostPort(addr)
-	if err != nil {
-		return ""
-	}
+	host, _, _ := net.SplitHostPort(addr) // empty after an error
 	return host
 }

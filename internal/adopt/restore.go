@@ -161,9 +161,7 @@ func (a *Adopter) AwaitRestored(ctx context.Context) error {
 	if slices.Equal(waiting, known.Waiting) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
-	defer cancel()
-	_, err := a.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindNoteBrokerTopics, fsm.NoteBrokerTopics{Waiting: waiting})
+	_, err := a.submit(ctx, fsm.KindNoteBrokerTopics, fsm.NoteBrokerTopics{Waiting: waiting})
 	return err
 }
 

@@ -279,21 +279,14 @@ func (a *Adopter) adoptProducers(ctx context.Context, name string, content *fore
 
 // awaitLeaders waits until all partitions have leaders, because some clients retry rarely, or back off for seconds.
 func (a *Adopter) awaitLeaders(ctx context.Context) {
-	late := time.After(leadersTimeout)
-	for {
-		v, changed := a.view.Changed()
+	ctx, cancel := context.WithTimeout(ctx, leadersTimeout)
+	defer cancel()
+	for v := range watch.Changes(ctx, a.view.Changed) {
 		ready := v.CatalogReady && !v.Adoption.Unlisted && v.Coordinator >= 0 && (!v.Adoption.Transactional || v.Transactions || v.NoTransactions != "")
 		for _, t := range v.Topics {
 			ready = ready && !slices.ContainsFunc(t.Partitions, func(p proxy.Partition) bool { return p.Leader < 0 })
 		}
 		if ready {
-			return
-		}
-		select {
-		case <-changed:
-		case <-late:
-			return
-		case <-ctx.Done():
 			return
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/proposer"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/proxy"
@@ -85,13 +86,8 @@ func (rq *Requests) EndOffset(ctx context.Context, topic *proxy.Topic, partition
 			return 0, &proxy.KafkaError{Code: kerr.NotLeaderForPartition.Code, Message: err.Error()}
 		}
 	}
-	end := int64(-1)
-	g.Read(func(s *fsm.Group) {
-		if p := s.Partitions[fsm.TP{Topic: topic.ID, Partition: partition}]; p != nil {
-			end = p.NextOffset
-		}
-	})
-	if end < 0 {
+	_, end, found := monitor.CommittedOffsets(g, fsm.TP{Topic: topic.ID, Partition: partition})
+	if !found {
 		return 0, &proxy.KafkaError{Code: kerr.UnknownTopicOrPartition.Code}
 	}
 	return end, nil

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
 	"lockstep/proxy"
 )
 
@@ -56,11 +57,7 @@ func (rq *Requests) DeleteRecords(ctx context.Context, topic *proxy.Topic, parti
 // LogStart implements proxy.Cluster.
 func (rq *Requests) LogStart(p proxy.TopicPartition) (start int64) {
 	if g := rq.view.GroupOf(p.Topic, p.Partition); g != nil {
-		g.Read(func(s *fsm.Group) {
-			if part := s.Partitions[fsm.TP{Topic: p.Topic, Partition: p.Partition}]; part != nil {
-				start = part.LogStart
-			}
-		})
+		start, _, _ = monitor.CommittedOffsets(g, fsm.TP(p))
 	}
 	return start
 }

@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
@@ -116,7 +117,7 @@ type Controller struct {
 
 	overdueLogs atomic.Int32 // Raft logs with entries beyond raft.log_max_age
 
-	missingPartitions atomic.Pointer[[]finding.Finding]
+	missingPartitions watch.Value[[]finding.Finding]
 
 	ctx    context.Context
 	cancel context.CancelFunc

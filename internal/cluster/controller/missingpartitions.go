@@ -20,12 +20,7 @@ const missingPartitionsEvery = 2 * time.Second
 
 // MissingPartitionFindings reports the topics whose partitions are missing from a Raft group that this node leads. Any goroutine
 // may call it.
-func (c *Controller) MissingPartitionFindings() []finding.Finding {
-	if found := c.missingPartitions.Load(); found != nil {
-		return *found
-	}
-	return nil
-}
+func (c *Controller) MissingPartitionFindings() []finding.Finding { return c.missingPartitions.Get() }
 
 func (c *Controller) missingPartitionsLoop(ctx context.Context) {
 	for watch.Pause(ctx, missingPartitionsEvery) {
@@ -35,7 +30,7 @@ func (c *Controller) missingPartitionsLoop(ctx context.Context) {
 				found = append(found, missingPartitionsFinding(g.ID, names))
 			}
 		}
-		c.missingPartitions.Store(&found)
+		c.missingPartitions.Set(found)
 	}
 }
 

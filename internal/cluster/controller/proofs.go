@@ -165,11 +165,7 @@ func (r *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
 			continue
 		}
 		h := localPartition{topic: topic, number: int32(n), others: raftnode.Without(r.node.WithBroker(g.Voters()), r.cfg.Self)}
-		g.Read(func(s *fsm.Group) {
-			if p := s.Partitions[fsm.TP{Topic: topic, Partition: h.number}]; p != nil {
-				h.start, h.end = p.LogStart, p.NextOffset
-			}
-		})
+		h.start, h.end, _ = monitor.CommittedOffsets(g, h.tp())
 		local = append(local, h)
 	}
 	if len(local) == 0 {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"slices"
 	"time"
 
 	"lockstep/internal/cluster/fitness"
@@ -43,13 +44,8 @@ func (s succession) best(m fitness.TransferReason) int32 {
 
 // among keeps the candidates for which keep is true.
 func (s succession) among(keep func(id int32) bool) succession {
-	out := succession{own: s.own}
-	for _, c := range s.candidates {
-		if keep(c.ID) {
-			out.candidates = append(out.candidates, c)
-		}
-	}
-	return out
+	s.candidates = slices.DeleteFunc(slices.Clone(s.candidates), func(c fitness.Candidate) bool { return !keep(c.ID) })
+	return s
 }
 
 // bestFollower returns the best successor for a leader that must step down, 0 if there is none. It is safe for concurrent use.

@@ -67,11 +67,8 @@ func (r *Rescuer) Save(ctx context.Context, losses []monitor.LastReplica) (repor
 			return report, fmt.Errorf("topic %s was deleted", l.Topic)
 		}
 
-		g.Read(func(s *fsm.Group) {
-			if p := s.Partitions[l.TP]; p != nil { // deleted records stay deleted
-				l.From = max(l.From, p.LogStart)
-			}
-		})
+		start, _, _ := monitor.CommittedOffsets(g, l.TP)
+		l.From = max(l.From, start) // deleted records stay deleted
 		if l.From < l.To {
 			byGroup[g] = append(byGroup[g], l)
 		}

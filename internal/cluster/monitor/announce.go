@@ -55,9 +55,8 @@ func (m *Monitor) ownAnnouncement() *Announcement {
 	m.addClock(a)
 	m.addCommitPace(a)
 	a.Place, a.Moved = m.node.Place()
-	if former := m.own.formerTopics.Load(); former != nil {
-		a.FormerTopics = (*former)[:min(maxFormerTopics, len(*former))]
-	}
+	former := m.own.formerTopics.Get()
+	a.FormerTopics = former[:min(maxFormerTopics, len(former))]
 	a.Broker.Topics = m.applier.BoundTopics(maxBoundTopics)
 	announced := m.Announcements()
 	announced[m.cfg.Self] = a // the store has none before the first announcement and after a suspension
@@ -192,23 +191,18 @@ func (m *Monitor) peerOutboxes() map[int32]*outbox {
 
 // send delivers announcements to one peer, only the newest.
 func (m *Monitor) send(ctx context.Context, peer int32, mail <-chan []byte) {
-	for {
-		select {
-		case raw := <-mail:
-			call, cancel := context.WithTimeout(ctx, announcementTTL)
-			asked := time.Now()
-			response, err := m.node.Call(call, peer, transport.MethodAnnounce, raw)
-			if err == nil {
-				m.own.roundTrips.note(peer, time.Now(), time.Since(asked))
-				err = m.takeRelayed(peer, asked, response)
-			}
-			if err != nil {
-				m.log.Trace("an announcement was not delivered", "node", peer, "error", err)
-			}
-			cancel()
-		case <-ctx.Done():
-			return
+	for raw := range watch.Each(ctx, mail) {
+		call, cancel := context.WithTimeout(ctx, announcementTTL)
+		asked := time.Now()
+		response, err := m.node.Call(call, peer, transport.MethodAnnounce, raw)
+		if err == nil {
+			m.own.roundTrips.note(peer, time.Now(), time.Since(asked))
+			err = m.takeRelayed(peer, asked, response)
 		}
+		if err != nil {
+			m.log.Trace("an announcement was not delivered", "node", peer, "error", err)
+		}
+		cancel()
 	}
 }
 

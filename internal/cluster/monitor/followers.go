@@ -100,11 +100,7 @@ func (m *Monitor) hasLostOffsets(tp fsm.TP) bool {
 
 	var start int64
 	if g := m.GroupOf(tp.Topic, tp.Partition); g != nil {
-		g.Read(func(s *fsm.Group) {
-			if p := s.Partitions[tp]; p != nil {
-				start = p.LogStart
-			}
-		})
+		start, _, _ = CommittedOffsets(g, tp)
 	}
 	return slices.ContainsFunc(lost, func(l fsm.Loss) bool { return l.To > start })
 }

@@ -3,8 +3,6 @@ package monitor
 import (
 	"slices"
 	"time"
-
-	"lockstep/internal/cluster/fitness"
 )
 
 // A node that restarts forgets its own failures. Every node therefore counts and announces the leadership losses of all nodes, and
@@ -74,6 +72,3 @@ func (m *Monitor) countLosses(now time.Time) {
 		}
 	}
 }
-
-// lossesByNode belongs to announceLoop.
-type lossesByNode map[int32]fitness.Losses

@@ -113,7 +113,7 @@ type announcer struct {
 	process      string // random
 	number       atomic.Uint64
 	stopping     atomic.Bool
-	formerTopics atomic.Pointer[[]string] // topics of the local broker that an earlier cluster wrote
+	formerTopics watch.Value[[]string] // topics of the local broker that an earlier cluster wrote
 
 	announceDue chan struct{}     // capacity 1
 	outboxes    map[int32]*outbox // by peer; owned by announceLoop
@@ -121,7 +121,7 @@ type announcer struct {
 	dueIndexes  []dueIndex        // by group; owned by announceLoop
 	paces       []pace            // by group; owned by announceLoop
 	disk        diskPace
-	losses      lossesByNode
+	losses      map[int32]fitness.Losses // by node; owned by announceLoop
 	roundTrips  roundTrips
 	unreached   watch.Value[[]finding.Finding] // set by watchReach
 }
@@ -157,7 +157,7 @@ func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 	if cfg.DiskPace == nil {
 		m.cfg.DiskPace = n.DiskPace
 	}
-	m.own.losses, m.views.terms = make(lossesByNode), make([]uint64, len(n.Groups()))
+	m.own.losses, m.views.terms = make(map[int32]fitness.Losses), make([]uint64, len(n.Groups()))
 	m.suspension.limit, m.suspension.now = cfg.Lease/2, m.cfg.Clock
 	m.clocks.judged.Store(new(fitness.Clock))
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -307,4 +307,4 @@ func (m *Monitor) Published() (*Published, <-chan struct{}) { return m.views.pub
 func (m *Monitor) LeadershipConfirmed() bool { return m.suspension.leadershipConfirmed() }
 
 // SetFormerTopics sets the topics of the local broker that an earlier cluster wrote.
-func (m *Monitor) SetFormerTopics(names []string) { m.own.formerTopics.Store(&names) }
+func (m *Monitor) SetFormerTopics(names []string) { m.own.formerTopics.Set(names) }

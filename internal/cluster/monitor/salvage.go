@@ -38,12 +38,8 @@ func (m *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatu
 		}
 		r := LastReplica{Topic: p.Topic, Loss: fsm.Loss{TP: tp, Node: m.cfg.Self, From: left.Kept, To: left.Resumes}, NeedsBroker: left.Resumes < 0}
 		if r.NeedsBroker {
-			r.To = r.From
-			g.Read(func(s *fsm.Group) {
-				if part := s.Partitions[tp]; part != nil {
-					r.To = max(r.From, part.NextOffset)
-				}
-			})
+			_, end, _ := CommittedOffsets(g, tp)
+			r.To = max(r.From, end)
 		}
 		l, accepted := m.node.AcceptedLoss(tp)
 		r.Accepted = accepted && l.Covers(r.Loss)

@@ -174,6 +174,17 @@ func (m *Monitor) GroupOf(topic uint64, partition int32) *raftnode.Group {
 	return m.node.Group(groups[partition])
 }
 
+// CommittedOffsets returns a partition's log start offset and log end offset in the local state machine of its Raft group. They are
+// 0 if the group does not have the partition.
+func CommittedOffsets(g *raftnode.Group, tp fsm.TP) (start, end int64, found bool) {
+	g.Read(func(s *fsm.Group) {
+		if p := s.Partitions[tp]; p != nil {
+			start, end, found = p.LogStart, p.NextOffset, true
+		}
+	})
+	return start, end, found
+}
+
 // CatalogVersion is the version of the catalog that the view was built from.
 func (pub *Published) CatalogVersion() uint64 { return pub.topics.inputs.version }
 

@@ -67,16 +67,12 @@ func (e *Enforcer) renew(ctx context.Context, l *validity) {
 
 // awaitConfirmation reports false if ctx ends before the first confirmation.
 func (e *Enforcer) awaitConfirmation(ctx context.Context) bool {
-	c, changed := e.confirmed.Changed()
-	if c != nil {
-		return true
+	for c := range watch.Changes(ctx, e.confirmed.Changed) {
+		if c != nil {
+			return true
+		}
 	}
-	select {
-	case <-changed:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return false
 }
 
 // unconfirmed returns the problem of a node whose ACLs and users have expired for lack of a confirmation.
