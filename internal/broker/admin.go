@@ -130,6 +130,17 @@ func (a *Admin) Topics(ctx context.Context) ([]TopicInfo, error) {
 	return infos, nil
 }
 
+// UserTopicNames returns the names of the broker's topics that are not internal.
+func (a *Admin) UserTopicNames(ctx context.Context) (names []string, err error) {
+	topics, err := a.Topics(ctx)
+	for _, t := range topics {
+		if !t.Internal {
+			names = append(names, t.Name)
+		}
+	}
+	return names, err
+}
+
 func (a *Admin) metadata(ctx context.Context, topics []kmsg.MetadataRequestTopic) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics, req.AllowAutoTopicCreation = topics, false

@@ -12,6 +12,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/kafkaconfig/synonyms"
+	"lockstep/internal/sys/words"
 	"lockstep/proxy"
 )
 
@@ -57,9 +58,9 @@ func fixedSettings(cfg configs.Config) map[string]proxy.Override {
 		"node.id":                        cfg.Node.ID,
 		"broker.id":                      cfg.Node.ID,
 		"broker.rack":                    cfg.Node.Rack,
-		"listeners":                      joinListeners(cfg.Listeners, configs.Listener.String),
-		"advertised.listeners":           joinListeners(cfg.AdvertisedListeners, configs.Listener.String),
-		"listener.security.protocol.map": joinListeners(cfg.Listeners, withProtocol),
+		"listeners":                      strings.Join(words.Each(cfg.Listeners), ","),
+		"advertised.listeners":           strings.Join(words.Each(cfg.AdvertisedListeners), ","),
+		"listener.security.protocol.map": protocolMap(cfg.Listeners),
 		"ssl.client.auth":                cfg.SSL.ClientAuth,
 
 		"auto.create.topics.enable": cfg.Topics.AutoCreateTopicsEnable,
@@ -96,12 +97,10 @@ func fixedSettings(cfg configs.Config) map[string]proxy.Override {
 	return all
 }
 
-func joinListeners(listeners []configs.Listener, text func(configs.Listener) string) string {
+func protocolMap(listeners []configs.Listener) string {
 	var all []string
 	for _, l := range listeners {
-		all = append(all, text(l))
+		all = append(all, l.Name+":"+l.SecurityProtocol())
 	}
 	return strings.Join(all, ",")
 }
-
-func withProtocol(l configs.Listener) string { return l.Name + ":" + l.SecurityProtocol() }

@@ -7,6 +7,7 @@ import (
 
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/words"
 )
 
 // addAuthorizerSettings compares the running brokers that have an authorizer. The most lenient of them decides for all, because
@@ -47,9 +48,5 @@ func brokersOf(nodes []int32) string {
 		return "the broker of node " + itoa(nodes[0])
 	}
 
-	var ids []string
-	for _, id := range nodes {
-		ids = append(ids, itoa(id))
-	}
-	return "the brokers of nodes " + strings.Join(ids, ", ")
+	return "the brokers of nodes " + strings.Join(words.Each(nodes), ", ")
 }

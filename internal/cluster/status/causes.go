@@ -44,7 +44,7 @@ func (s *Cluster) addClusterCause() {
 	switch {
 	case s.has(finding.TwoClusters):
 	case s.AskedIsOutside():
-		s.addCause(s.node(s.NodeID).problemCause().At(s.NodeID), all)
+		s.addCause(s.AskedNode().problemCause().At(s.NodeID), all)
 	case s.Counted().Tolerates < 0 && missing != nil:
 		s.addCause(s.majorityCause(missing), all)
 	}

@@ -71,12 +71,11 @@ func (n *Node) problemKind() finding.Kind {
 }
 
 func (n *Node) problemCause() finding.Finding {
-	switch kind := n.problemKind(); kind {
-	case finding.StandsStill:
+	kind := n.problemKind()
+	if kind == finding.StandsStill {
 		return finding.New(kind, "node %d runs, but a Raft group makes no progress on it, for example because its disk has stalled", n.ID)
-	default:
-		return because(finding.New(kind, "node %d runs, but does not vote", n.ID), n.Problem)
 	}
+	return because(finding.New(kind, "node %d runs, but does not vote", n.ID), n.Problem)
 }
 
 // awaitedCause reports a node that has not joined yet. If a process runs under that id, it adds why the process is not admitted. It

@@ -9,6 +9,7 @@ import (
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/progress"
+	"lockstep/internal/sys/words"
 )
 
 // StateText returns a node's state in words, such as "up, drained" or "down for 58 s".
@@ -116,6 +117,9 @@ func (s *Cluster) node(id int32) *Node {
 	return new(Node)
 }
 
+// AskedNode returns the node that made the report, or an empty one if it is not listed yet.
+func (s *Cluster) AskedNode() *Node { return s.node(s.NodeID) }
+
 // nodesWhere returns the ids of the nodes that match.
 func (s *Cluster) nodesWhere(match func(*Node) bool) (ids []int32) {
 	for i := range s.Nodes {
@@ -128,17 +132,13 @@ func (s *Cluster) nodesWhere(match func(*Node) bool) (ids []int32) {
 
 // NodeList returns words such as "node 2" or "nodes 1, 2 and 3".
 func NodeList(ids []int32) string {
-	var words []string
-	for _, id := range ids {
-		words = append(words, itoa(id))
-	}
-
-	last := len(words) - 1
+	names := words.Each(ids)
+	last := len(names) - 1
 	switch last {
 	case -1:
 		return "no node"
 	case 0:
-		return "node " + words[0]
+		return "node " + names[0]
 	}
-	return "nodes " + strings.Join(words[:last], ", ") + " and " + words[last]
+	return "nodes " + strings.Join(names[:last], ", ") + " and " + names[last]
 }

@@ -233,7 +233,7 @@ func (s *Cluster) catalogIsStale() bool { return !s.Healthy && s.Safety != nil &
 func (s *Cluster) hasCoordinator() bool { return len(s.Groups) > 0 && s.Groups[0].Leader > 0 }
 
 // AskedIsOutside reports whether the asked node does not take part in the cluster, and therefore knows little about it.
-func (s *Cluster) AskedIsOutside() bool { return s.node(s.NodeID).isOutside() }
+func (s *Cluster) AskedIsOutside() bool { return s.AskedNode().isOutside() }
 
 // hasStrayRecords reports whether a node has records that the cluster does not.
 func (n *Node) hasStrayRecords() bool {

@@ -13,14 +13,7 @@ const ignoredCheckName = "configs in use"
 // ignoredConfigsCheck reports broker, group and topic configs that Lockstep ignores, and a broker release that has not been tested.
 func ignoredConfigsCheck(name string, b *broker.Admin) Check {
 	return Check{name, func(ctx context.Context) (out []Finding) {
-		infos, listErr := b.Topics(ctx)
-		var names []string
-		for _, t := range infos {
-			if !t.Internal {
-				names = append(names, t.Name)
-			}
-		}
-
+		names, listErr := b.UserTopicNames(ctx)
 		notes, err := ignored.Find(ctx, b, names)
 		for _, n := range notes {
 			out = append(out, Finding{Severity: Warning, What: n.What,

@@ -71,7 +71,7 @@ func Leave(ctx context.Context, o LeaveOptions) error {
 	if err != nil {
 		return err
 	}
-	l := &departure{LeaveOptions: o, admins: state.Admins, untold: make(map[int32]error)}
+	l := &departure{LeaveOptions: o, admins: state.Admins}
 	if state.Stage != leaving.Open && state.Kept != l.self() {
 		return fmt.Errorf("the broker of node %d is the one that is kept: run the command on that machine", state.Kept)
 	}

@@ -202,9 +202,7 @@ func (l *departure) reopen(ctx context.Context) error {
 
 // stopNodes tells the nodes that they have left. One that misses it stays closed to clients, so the broker need not wait for it.
 func (l *departure) stopNodes(ctx context.Context) error {
-	for id, err := range l.tellOthers(ctx, leaving.Left) {
-		l.untold[id] = err
-	}
+	l.untold = l.tellOthers(ctx, leaving.Left)
 	if err := l.setStage(ctx, l.self(), leaving.Left); err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
 		l.untold[l.self()] = err
 	}

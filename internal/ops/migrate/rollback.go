@@ -104,13 +104,7 @@ func ownConfigs(ctx context.Context, bc broker.Config) (configs map[string]map[s
 	own := broker.NewAdmin(bc)
 	defer func() { err = errors.Join(err, own.Close()) }()
 
-	topics, err := own.Topics(ctx)
-	var names []string
-	for _, t := range topics {
-		if !t.Internal {
-			names = append(names, t.Name)
-		}
-	}
+	names, err := own.UserTopicNames(ctx)
 	if err == nil {
 		configs, err = own.OwnTopicConfigs(ctx, names)
 	}

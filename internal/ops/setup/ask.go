@@ -65,13 +65,7 @@ func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol st
 
 // askTopics stores the largest max.message.bytes of any topic in b.Dynamic, or adds a note if it cannot be read.
 func (b *Broker) askTopics(ctx context.Context, admin *broker.Admin) {
-	topics, err := admin.Topics(ctx)
-	var names []string
-	for _, t := range topics {
-		if !t.Internal {
-			names = append(names, t.Name)
-		}
-	}
+	names, err := admin.UserTopicNames(ctx)
 	var settings map[string]map[string]string
 	if err == nil {
 		settings, err = admin.TopicSettings(ctx, names, []string{kafkaconfig.MaxMessageBytes})
