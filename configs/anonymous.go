@@ -12,5 +12,5 @@ func (c Config) ServesAnyone() bool {
 	}
 
 	adminHost, _, _ := net.SplitHostPort(c.Admin.Listen) // it has been validated
-	return isLoopback(adminHost) || slices.ContainsFunc(c.Listeners, func(l Listener) bool { return !isLoopback(l.Host) })
+	return IsLoopback(adminHost) || slices.ContainsFunc(c.Listeners, func(l Listener) bool { return !IsLoopback(l.Host) })
 }

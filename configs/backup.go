@@ -97,13 +97,9 @@ func (c Config) validateBackup(p *problems) {
 	} else if b.KeyFile != NoKey && c.inDataDir(b.KeyFile) {
 		p.add("backup.key_file", b.KeyFile, "it would be lost with data_dir, and the backup with it", "move it, and keep a copy elsewhere")
 	}
-	if b.Interval != 0 {
-		between(p, "backup.interval", b.Interval, 100*time.Millisecond, 24*time.Hour)
-	}
+	zeroOrBetween(p, "backup.interval", b.Interval, 100*time.Millisecond, 24*time.Hour)
 	between(p, "backup.keep", b.Keep, max(time.Second, b.Interval), 100*365*24*time.Hour)
-	if b.BytesPerSecond != 0 {
-		between(p, "backup.bytes_per_second", b.BytesPerSecond, 64*KiB, maxLogBytes)
-	}
+	zeroOrBetween(p, "backup.bytes_per_second", b.BytesPerSecond, 64*KiB, maxLogBytes)
 }
 
 func (c Config) inDataDir(path string) bool {

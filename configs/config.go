@@ -8,6 +8,7 @@
 package configs
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -308,12 +309,8 @@ func (c Config) Resolve() Config {
 	}
 	c.Listeners, c.AdvertisedListeners = c.withProtocols(c.Listeners), c.withProtocols(c.AdvertisedListeners)
 	own, _ := c.ownPeer()
-	if c.Raft.Advertise == "" {
-		c.Raft.Advertise = own.Address
-	}
-	if c.Raft.Listen == "" {
-		c.Raft.Listen = c.Raft.Advertise
-	}
+	c.Raft.Advertise = cmp.Or(c.Raft.Advertise, own.Address)
+	c.Raft.Listen = cmp.Or(c.Raft.Listen, c.Raft.Advertise)
 	if c.Raft.MaxEntryBytes == 0 {
 		c.Raft.MaxEntryBytes = UsualEntryBytes
 		c.padsEntries = true

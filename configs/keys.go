@@ -96,40 +96,31 @@ func (l leaf) parseInto(c *Config, text string) error {
 	switch field := l.in(c).Addr().Interface().(type) {
 	case *string:
 		*field = choice(l.path, text)
-		return nil
 	case *bool:
-		return setScalar(field, text, parseBool)
+		*field, err = parseBool(text)
 	case *int:
-		return setScalar(field, text, parseInt)
+		*field, err = parseInt(text)
 	case *int32:
-		return setScalar(field, text, parseInt32)
+		*field, err = parseInt32(text)
 	case *Size:
-		return setScalar(field, text, ParseSize)
+		*field, err = ParseSize(text)
 	case *time.Duration:
-		return setScalar(field, text, parseDuration)
+		*field, err = parseDuration(text)
 	case *[]string:
-		return setList(field, text, func(s string) (string, error) { return s, nil })
+		*field, err = parseList(text, func(s string) (string, error) { return s, nil })
 	case *[]int32:
-		return setList(field, text, parseInt32)
+		*field, err = parseList(text, parseInt32)
 	case *[]Listener:
-		return setList(field, text, ParseListener)
+		*field, err = parseList(text, ParseListener)
 	case *[]Peer:
-		return setList(field, text, ParsePeer)
+		*field, err = parseList(text, ParsePeer)
 	default:
-		return fmt.Errorf("%s has the type %T, which cannot be set", l.path, field)
+		err = fmt.Errorf("%s has the type %T, which cannot be set", l.path, field)
 	}
+	return err
 }
 
-func setScalar[T any](field *T, text string, parse func(string) (T, error)) error {
-	v, err := parse(text)
-	if err != nil {
-		return err
-	}
-	*field = v
-	return nil
-}
-
-func setList[T any](field *[]T, text string, parse func(string) (T, error)) error {
+func parseList[T any](text string, parse func(string) (T, error)) ([]T, error) {
 	list := []T{}
 	for item := range strings.SplitSeq(text, ",") {
 		if item = trimQuotes(item); item == "" {
@@ -137,10 +128,9 @@ func setList[T any](field *[]T, text string, parse func(string) (T, error)) erro
 		}
 		v, err := parse(item)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		list = append(list, v)
 	}
-	*field = list
-	return nil
+	return list, nil
 }

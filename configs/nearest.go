@@ -1,6 +1,9 @@
 package configs
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // maxComparedKey limits the work of nearest. It is more than twice the longest key.
 const maxComparedKey = 100
@@ -9,16 +12,8 @@ const maxComparedKey = 100
 // its end, or with dots for underscores as in Kafka, counts as nearer than one with as many
 // wrong letters. The first of equal candidates wins.
 func nearest(name string, candidates []string) string {
-	if len(name) > maxComparedKey {
-		name = name[:maxComparedKey]
-	}
-	best, bestDistance := "", -1
-	for _, candidate := range candidates {
-		if d := keyDistance(name, candidate); bestDistance < 0 || d < bestDistance {
-			best, bestDistance = candidate, d
-		}
-	}
-	return best
+	name = name[:min(len(name), maxComparedKey)]
+	return slices.MinFunc(candidates, func(a, b string) int { return keyDistance(name, a) - keyDistance(name, b) })
 }
 
 // nearMiss returns the key that name, without its prefix, seems to misspell.

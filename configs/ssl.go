@@ -1,8 +1,6 @@
 package configs
 
-import (
-	"fmt"
-)
+import "fmt"
 
 // SSL names the PEM files of the client listeners that use TLS, and says whether
 // clients must present a certificate (in Kafka ssl.keystore, ssl.truststore and
@@ -60,7 +58,7 @@ func (c Config) validateAdmin(p *problems) {
 			"TLS needs a certificate and its key", "set admin.tls.cert_file and admin.tls.key_file, or remove admin.tls")
 	case restricted && a.Insecure:
 		p.add("admin.insecure", true, "admin.token_file or admin.tls.ca_file is set as well", "remove one of the two")
-	case !isLoopback(host) && !restricted && !a.Insecure:
+	case !IsLoopback(host) && !restricted && !a.Insecure:
 		p.add("admin.listen", a.Listen, "outside loopback whoever reaches the admin port could change the cluster",
 			"set admin.token_file (openssl rand -hex 32 makes a token), or admin.tls with ca_file to ask for clients' certificates, or admin.insecure: true if the network is closed to everybody else")
 	}
@@ -70,5 +68,5 @@ func (c Config) validateAdmin(p *problems) {
 // open network.
 func (a Admin) ReadableToken() bool {
 	host, _, err := splitAddress(a.Listen)
-	return a.TokenFile != "" && !a.TLS.Enabled() && (err != nil || !isLoopback(host))
+	return a.TokenFile != "" && !a.TLS.Enabled() && (err != nil || !IsLoopback(host))
 }

@@ -84,6 +84,13 @@ func between[T int | int32 | Size | time.Duration](p *problems, key string, v, l
 	return false
 }
 
+// zeroOrBetween is between for a setting in which 0 has a meaning of its own.
+func zeroOrBetween[T Size | time.Duration](p *problems, key string, v, low, high T) {
+	if v != 0 {
+		between(p, key, v, low, high)
+	}
+}
+
 // oneOf reports whether value is among the choices of key, and records a problem if not.
 func (p *problems) oneOf(key, value string) bool {
 	ok := slices.Contains(choices[key], value)
@@ -194,9 +201,7 @@ func (c Config) validateBroker(p *problems) {
 	between(p, "broker.unreachable_after", c.Broker.UnreachableAfter, 100*time.Millisecond, time.Hour)
 	p.oneOf("broker.forward_clients", c.Broker.ForwardClients)
 	between(p, "broker.wait_at_start", c.Broker.WaitAtStart, 0, time.Hour)
-	if c.Broker.TrustAfter != 0 {
-		between(p, "broker.trust_after", c.Broker.TrustAfter, time.Second, 24*time.Hour)
-	}
+	zeroOrBetween(p, "broker.trust_after", c.Broker.TrustAfter, time.Second, 24*time.Hour)
 	for _, dir := range c.Broker.LogDirs {
 		if !filepath.IsAbs(dir) {
 			p.add("broker.log_dirs", dir, "not an absolute path", "write each of the broker's log.dirs as the node sees it, starting with /")
@@ -264,9 +269,9 @@ func (c Config) validateRaftTraffic(p *problems) {
 		return
 	}
 	next := "set raft.tls, or raft.insecure: true if the network between the nodes is closed to everybody else"
-	if !isLoopback(listenHost) {
+	if !IsLoopback(listenHost) {
 		p.add("raft.listen", c.Raft.Listen, "outside loopback the internode port needs mutual TLS", next)
-	} else if !isLoopback(advertiseHost) {
+	} else if !IsLoopback(advertiseHost) {
 		p.add("raft.advertise", c.Raft.Advertise, "outside loopback the internode port needs mutual TLS", next)
 	}
 }
@@ -275,13 +280,9 @@ func (c Config) validateRaftTiming(p *problems) {
 	r := c.Raft
 	between(p, "raft.commit_timeout", r.CommitTimeout, time.Millisecond, time.Minute)
 	between(p, "raft.log_max_age", r.Log.LogMaxAge, time.Minute, 365*24*time.Hour)
-	if r.Log.StoreTimeout != 0 {
-		between(p, "raft.store_timeout", r.Log.StoreTimeout, 10*time.Millisecond, time.Hour)
-	}
+	zeroOrBetween(p, "raft.store_timeout", r.Log.StoreTimeout, 10*time.Millisecond, time.Hour)
 	between(p, "raft.leader_rebalance_delay", r.LeaderRebalanceDelay, 0, time.Hour)
-	if r.ReapAfter != 0 {
-		between(p, "raft.reap_after", r.ReapAfter, minReapAfter, maxReapAfter)
-	}
+	zeroOrBetween(p, "raft.reap_after", r.ReapAfter, minReapAfter, maxReapAfter)
 	ok := between(p, "raft.heartbeat_timeout", r.HeartbeatTimeout, minRaftTimeout, time.Minute)
 	ok = between(p, "raft.election_timeout", r.ElectionTimeout, minRaftTimeout, time.Minute) && ok
 	ok = between(p, "raft.leader_lease_timeout", r.LeaderLeaseTimeout, minRaftTimeout, time.Minute) && ok
@@ -377,16 +378,10 @@ func (c Config) validateRest(p *problems) {
 		p.add("replication.factor", f, "an even number tolerates no more failures than the odd number below it", fmt.Sprintf("set it to %d or %d", f-1, f+1))
 	}
 	r := c.Recovery
-	if r.CopyBytesPerSecond != 0 {
-		between(p, "recovery.copy_bytes_per_second", r.CopyBytesPerSecond, 64*KiB, maxLogBytes)
-	}
-	if r.SpoolBytes != 0 {
-		between(p, "recovery.spool_bytes", r.SpoolBytes, MiB, maxLogBytes)
-	}
+	zeroOrBetween(p, "recovery.copy_bytes_per_second", r.CopyBytesPerSecond, 64*KiB, maxLogBytes)
+	zeroOrBetween(p, "recovery.spool_bytes", r.SpoolBytes, MiB, maxLogBytes)
 	between(p, "recovery.scrub_bytes_per_second", r.ScrubBytesPerSecond, 64*KiB, maxLogBytes)
-	if r.ScrubInterval != 0 {
-		between(p, "recovery.scrub_interval", r.ScrubInterval, time.Second, 30*24*time.Hour)
-	}
+	zeroOrBetween(p, "recovery.scrub_interval", r.ScrubInterval, time.Second, 30*24*time.Hour)
 	between(p, "recovery.save_bytes", r.SaveBytes, 0, maxLogBytes)
 	p.oneOf("recovery.rebuild", r.Rebuild)
 	p.oneOf("recovery.replace", r.Replace)

@@ -122,9 +122,9 @@ func splitAddress(address string) (host string, port int, err error) {
 	return host, int(n), nil
 }
 
-// isLoopback reports whether the host is certainly this machine. Names other than localhost
+// IsLoopback reports whether the host is certainly this machine. Names other than localhost
 // do not count, because their addresses can change.
-func isLoopback(host string) bool {
+func IsLoopback(host string) bool {
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 

@@ -1,5 +1,7 @@
 package configs
 
+import "slices"
+
 // validateRole checks what depends on node.witness. A witness ignores the settings for clients and for
 // the broker, so that one file may serve all nodes.
 func (c Config) validateRole(p *problems) {
@@ -13,11 +15,7 @@ func (c Config) validateRole(p *problems) {
 		c.validateBrokerSecurity(p)
 		return
 	}
-	founders := c.Raft.Founders
-	if len(founders) == 0 && len(c.Raft.Peers) == 1 {
-		founders = []int32{c.Raft.Peers[0].ID}
-	}
-	if !c.Raft.Join && len(founders) == 1 && founders[0] == c.Node.ID {
+	if !c.Raft.Join && slices.Equal(c.founders(), []int32{c.Node.ID}) {
 		p.add("node.witness", true, "this node alone would bootstrap the cluster, which then "+
 			"has no broker", "list the other nodes in raft.peers and raft.founders, or set raft.join: true")
 	}
