@@ -109,8 +109,6 @@ func (p *Plan) linesOf(n Node, inService bool, password, storePassword string) k
 	lines, listeners, controllers := kafkaconf.Properties{}, p.brokerListeners(n), p.Controllers
 	if !inService {
 		maps.Copy(lines, p.Shared)
-	}
-	if !inService {
 		controllers = []kafkaconf.Listener{p.newController(n)}
 	}
 	for _, key := range brokersettings.Lifted() { // for the first broker, too

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/configs"
 	"lockstep/internal/node/prescanfile"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
@@ -41,7 +42,7 @@ func (p *Plan) putCompose(t tree, n Node, password, storePassword string) (err e
 	}
 	for _, l := range p.Listeners {
 		node.Listeners = append(node.Listeners, container.Listener{Port: l.Bound.Port, HostPort: l.published(), IsLoopback: kafkaconf.IsLoopback(l.Bound.Host),
-			IsPrivate: slices.Equal(l.Allowed, []string{allowCluster, allowLocal}), IsRestricted: l.Allowed != nil})
+			IsPrivate: slices.Equal(l.Allowed, []string{configs.AllowCluster, configs.AllowLocal}), IsRestricted: l.Allowed != nil})
 	}
 	if !n.Witness {
 		node.Broker = &container.EmptyBroker{Image: c.BrokerImage, Settings: p.freshBroker(n, password, storePassword),

@@ -32,6 +32,14 @@ func readMachine(dir string) (m *machine, err error) {
 	return m, nil
 }
 
+// installedMachine is readMachine for the installed node. cfg was read from file, which may be empty.
+func installedMachine(cfg configs.Config, file string) (*machine, error) {
+	if dir := installedDir(cfg, file); dir != "" {
+		return readMachine(dir)
+	}
+	return nil, nil
+}
+
 // prepareContainers plans the files that the containers mount, and builds the node's Docker image if needed.
 func (in *installer) prepareContainers() error {
 	m, err := readMachine(in.Folder)
@@ -84,11 +92,7 @@ var ErrInContainer = errors.New("the node runs in a container, and the broker is
 // FindContainer returns the address and TLS host name of a broker that is not behind its node yet. The address is empty unless
 // the broker runs in a container on this machine. cfg was read from file, which may be empty.
 func FindContainer(ctx context.Context, e container.Engine, cfg configs.Config, file, commandConfig string) (addr, name string, err error) {
-	dir := installedDir(cfg, file)
-	if dir == "" {
-		return "", "", nil
-	}
-	m, err := readMachine(dir)
+	m, err := installedMachine(cfg, file)
 	if m == nil || m.Broker == nil {
 		return "", "", err
 	}
@@ -122,21 +126,13 @@ func FindContainer(ctx context.Context, e container.Engine, cfg configs.Config, 
 
 // MovesContainer reports whether init has found this machine's broker in a container.
 func MovesContainer(cfg configs.Config, file string) bool {
-	dir := installedDir(cfg, file)
-	if dir == "" {
-		return false
-	}
-	m, _ := readMachine(dir) // ContainerProcess reports the error
+	m, _ := installedMachine(cfg, file) // ContainerProcess reports the error
 	return m != nil && m.Broker != nil
 }
 
 // ContainerProcess returns a process of the container whose broker is to be moved, or 0 if this machine's broker is in none.
 func ContainerProcess(ctx context.Context, e container.Engine, cfg configs.Config, file string) (int, error) {
-	dir := installedDir(cfg, file)
-	if dir == "" {
-		return 0, nil
-	}
-	m, err := readMachine(dir)
+	m, err := installedMachine(cfg, file)
 	if m == nil || m.Broker == nil {
 		return 0, err
 	}

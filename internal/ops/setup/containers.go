@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/configs"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
 )
@@ -161,7 +162,7 @@ func (p *Plan) publish(c *container.Broker) {
 			}
 		}
 		if l.Allowed = nil; !slices.ContainsFunc(hosts, func(host string) bool { return !isPrivate(host) }) {
-			l.Allowed = []string{allowCluster, allowLocal}
+			l.Allowed = []string{configs.AllowCluster, configs.AllowLocal}
 		}
 		if l.Allowed != nil && hosts != nil {
 			l.Allowed = append(l.Allowed, privateNetworks...)

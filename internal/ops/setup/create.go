@@ -37,8 +37,11 @@ type Certificates struct {
 	ListenerCA, ListenerCAKey string
 }
 
-func (c Certificates) signers(ca *tls.Certificate, trust []byte) (s signers, err error) {
-	s = signers{ca: ca, trust: trust, life: c.Life}
+func (c Certificates) signers(p *Plan, ca *tls.Certificate) (s signers, err error) {
+	if c.ListenerCA != "" && !p.encrypted() {
+		return s, errors.New("--listener-ca: no listener uses TLS; leave it out")
+	}
+	s = signers{ca: ca, trust: certificatePEM(ca.Certificate...), life: c.Life}
 	if c.ListenerCA != "" {
 		s.listenerCA, err = loadCA(c.ListenerCA, c.ListenerCAKey)
 	}
@@ -210,10 +213,7 @@ func newSecrets(p *Plan, c Certificates) (tree, signers, error) {
 	if err != nil {
 		return nil, signers{}, err
 	}
-	if c.ListenerCA != "" && !p.encrypted() {
-		return nil, signers{}, errors.New("--listener-ca: no listener uses TLS; leave it out")
-	}
-	s, err := c.signers(ca, files[ownCA])
+	s, err := c.signers(p, ca)
 	return files, s, err
 }
 

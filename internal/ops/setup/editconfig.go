@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"go.yaml.in/yaml/v3"
+
+	"lockstep/configs"
 )
 
 // editConfig edits the configuration that is planned, or else plans an edit of the installed one.
@@ -33,6 +35,23 @@ func (in *installer) editConfig(edit func([]byte) ([]byte, error)) (err error) {
 
 	replace, err := replacing(path, edited)
 	in.changes = append(in.changes, replace...)
+	return err
+}
+
+// keepInstalledSettings adds segmentsKey and joinKey to the folder's configuration if the installed one has them turned on. A folder
+// cannot know whose broker it will get, so segmentsKey alone does not make the two differ. No later run may take joinKey away.
+func (in *installer) keepInstalledSettings(files tree) (err error) {
+	own, unread := configs.Read(filepath.Join(in.dir, configFile), nil, nil)
+	if same := unread == nil && files[configFile] != nil && in.installed(); !same {
+		return nil
+	}
+	if own.Recovery.WriteSegments {
+		files[configFile], _, err = withSegments(files[configFile])
+	}
+	if err == nil && own.Raft.Join {
+		in.cfg.Raft.Join = true
+		files[configFile], err = withJoin(files[configFile])
+	}
 	return err
 }
 

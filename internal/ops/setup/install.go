@@ -102,10 +102,7 @@ func (in *installer) plan() error {
 	if err != nil {
 		return err
 	}
-	if err := in.keepSegments(files); err != nil {
-		return err
-	}
-	if err := in.keepJoin(files); err != nil {
+	if err := in.keepInstalledSettings(files); err != nil {
 		return err
 	}
 

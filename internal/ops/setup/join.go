@@ -6,8 +6,6 @@ import (
 	"path/filepath"
 
 	"go.yaml.in/yaml/v3"
-
-	"lockstep/configs"
 )
 
 // A founder's folder still names it as one when its machine is replaced. Two such machines with empty disks are a majority of
@@ -32,17 +30,6 @@ func withJoin(config []byte) ([]byte, error) {
 		return edited, nil
 	}
 	return turnedOn(config, joinKey, "")
-}
-
-// keepJoin adds joinKey to the folder's configuration if the installed one has it, so that no later run takes it away.
-func (in *installer) keepJoin(files tree) error {
-	own, err := configs.Read(filepath.Join(in.dir, configFile), nil, nil)
-	if err == nil && own.Raft.Join && files[configFile] != nil && in.installed() {
-		in.cfg.Raft.Join = true
-		files[configFile], err = withJoin(files[configFile])
-		return err
-	}
-	return nil
 }
 
 // planJoin plans the edit that InstallOptions.Join asks for.

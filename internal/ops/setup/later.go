@@ -45,10 +45,7 @@ func (d *directory) read(c Certificates) error {
 	if err != nil {
 		return err
 	}
-	if c.ListenerCA != "" && !d.plan.encrypted() {
-		return errors.New("--listener-ca: no listener uses TLS; leave it out")
-	}
-	d.signers, err = c.signers(ca, certificatePEM(ca.Certificate...))
+	d.signers, err = c.signers(d.plan, ca)
 	return err
 }
 

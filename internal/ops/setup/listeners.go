@@ -44,9 +44,9 @@ func (p *Plan) takeListeners(b *Broker, o Options) (notes []string, err error) {
 			// A node's listener is reachable from other machines, so a private listener is restricted, or else closed.
 			hidden := kafkaconf.IsLoopback(l.Bound.Host) && !kafkaconf.IsLoopback(p.Nodes[0].Name)
 			if take = !hidden || !secured || needsLogin(b, taken); hidden {
-				taken.Allowed = []string{allowCluster}
+				taken.Allowed = []string{configs.AllowCluster}
 			} else if host, _ := cleanHost(l.Bound.Host); isPrivate(host) {
-				taken.Allowed = append([]string{allowCluster}, privateNetworks...)
+				taken.Allowed = append([]string{configs.AllowCluster}, privateNetworks...)
 			}
 		}
 		if take && len(o.Listeners) > 0 && p.floats() && !taken.floats() {

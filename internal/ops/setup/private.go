@@ -9,12 +9,6 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Keywords of allowed_clients.
-const (
-	allowCluster = "cluster"
-	allowLocal   = "local"
-)
-
 // privateNetworks are the ranges from which clients can reach a private address.
 var privateNetworks = []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"}
 
@@ -39,7 +33,7 @@ func (p *Plan) privateNotes() (notes []string) {
 			continue
 		}
 		who := "the cluster's machines"
-		if slices.Contains(l.Allowed, allowLocal) {
+		if slices.Contains(l.Allowed, configs.AllowLocal) {
 			who += " and their containers"
 		}
 		if slices.Contains(l.Allowed, privateNetworks[0]) {

@@ -69,17 +69,6 @@ func withSegments(config []byte) (edited []byte, on bool, err error) {
 	return edited, true, err
 }
 
-// keepSegments adds segmentsKey to the folder's configuration if the installed one has it turned on. A folder cannot know whose
-// broker it will get, so that key alone does not make the two differ.
-func (in *installer) keepSegments(files tree) error {
-	own, err := configs.Read(filepath.Join(in.dir, configFile), nil, nil)
-	if err == nil && own.Recovery.WriteSegments && files[configFile] != nil && in.installed() {
-		files[configFile], _, err = withSegments(files[configFile])
-		return err
-	}
-	return nil
-}
-
 // allowSegments plans that the node may write segment files into the log directory of its new broker.
 func (in *installer) allowSegments() error {
 	var on bool

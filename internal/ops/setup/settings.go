@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -94,10 +95,7 @@ func (b *Broker) dynamicNotes(lifted map[string]string) (notes []string) {
 
 // advertisedNote warns if node 1 will advertise a different address for a listener than the broker did.
 func (p *Plan) advertisedNote(l Listener) []string {
-	old := l.Advertised
-	if old.Port == 0 {
-		old = l.Bound
-	}
+	old := cmp.Or(l.Advertised, l.Bound)
 	_, advertised := p.addresses(p.Nodes[0], l)
 	host, _ := cleanHost(old.Host)
 	if !p.Moved || old.Port == advertised.Port && (old.Everywhere() || host == advertised.Host || host == p.BootstrapName) {
