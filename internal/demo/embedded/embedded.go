@@ -94,7 +94,7 @@ func serve(cfg Config) (addr string, stop func(), err error) {
 		}
 		return b.Addr(), b.Close, nil
 	}
-	ln, err := listen("tcp", cfg.Listen, cfg.Logger)
+	ln, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
 		return "", nil, err
 	}
@@ -117,16 +117,16 @@ type Broker struct {
 
 // Open starts a broker with Listen, DataDir and Logger of cfg. It does not lock the directory.
 func Open(cfg Config) (*Broker, error) {
-	ln, err := listen("tcp", cfg.Listen, cfg.Logger)
+	ln, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
 		return nil, err
 	}
 	return OpenOn(ln, cfg)
 }
 
-// OpenOn is Open on a listener that only well-formed requests reach. The broker closes it.
+// OpenOn is Open on the caller's listener. The broker closes it.
 func OpenOn(ln net.Listener, cfg Config) (b *Broker, err error) {
-	b = &Broker{front: newFront(ln)}
+	b = &Broker{front: newFront(ln, cfg.Logger)}
 	if b.Cluster, err = openKfake(cfg, b.front.inner); err != nil {
 		b.front.close()
 		return nil, err

@@ -304,9 +304,10 @@ func TestGuardPassesFramesUnchanged(t *testing.T) {
 			}
 			_ = a.Close()
 		}()
-		got, err := io.ReadAll(&guardConn{Conn: b})
-		if err != nil || !bytes.Equal(got, frames) {
-			t.Fatalf("in chunks of %d: %x, %v", chunk, got, err)
+		for _, want := range [][]byte{frames[:14], frames[14:]} {
+			if got, err := readRequest(b); err != nil || !bytes.Equal(got, want) {
+				t.Fatalf("in chunks of %d: %x, %v", chunk, got, err)
+			}
 		}
 	}
 }

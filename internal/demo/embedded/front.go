@@ -3,11 +3,13 @@ package embedded
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"io"
 	"net"
 	"sync"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -22,6 +24,7 @@ import (
 // at each start. Other transactions are left to kfake.
 type front struct {
 	ln      net.Listener
+	log     hclog.Logger
 	inner   *pipeListener
 	cluster *kfake.Cluster
 	ctx     context.Context // ended by close
@@ -35,8 +38,8 @@ type front struct {
 	topics map[string]*topic // those with transactions
 }
 
-func newFront(ln net.Listener) *front {
-	f := &front{ln: ln, topics: make(map[string]*topic)}
+func newFront(ln net.Listener, log hclog.Logger) *front {
+	f := &front{ln: ln, log: log, topics: make(map[string]*topic)}
 	f.inner = &pipeListener{addr: ln.Addr(), conns: make(chan net.Conn), closed: make(chan struct{})}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	return f
@@ -84,7 +87,10 @@ func (f *front) serve(client net.Conn) {
 		defer cancel()
 		defer close(frames)
 		for {
-			frame, err := readFrame(client)
+			frame, err := readRequest(client)
+			if errors.Is(err, errBadFrame) {
+				f.log.Warn("refused a frame", "remote", client.RemoteAddr().String(), "error", err)
+			}
 			if err != nil {
 				return
 			}
@@ -166,7 +172,7 @@ func decodeIntercepted(frame []byte) (kafkawire.RequestHeader, kmsg.Request) {
 // sizeLen is the length of a frame's size field.
 const sizeLen = 4
 
-// readFrame reads a frame with its size field. The guard has checked the size of a client's.
+// readFrame reads one of kfake's frames with its size field.
 func readFrame(r io.Reader) ([]byte, error) {
 	var size [sizeLen]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {
