@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/internal/adopt/exchange"
-	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
@@ -107,7 +106,7 @@ func (s *exchangeStep) run(ctx context.Context, cmd *cobra.Command, client *admi
 		return err
 	}
 	id := st.NodeID
-	if n := ownNode(&st); n != nil && n.Witness {
+	if st.AskedNode().Witness {
 		return fmt.Errorf("node %d is a witness, and has no broker: run this on the machine of the broker", id)
 	}
 	result, err := s.await(ctx, cmd, client)
@@ -187,12 +186,4 @@ func (s *exchangeStep) showProgress(ctx context.Context, client *admin.Client, b
 			bar.Set(0, 0, waiting())
 		}
 	}
-}
-
-// ownNode returns the status of the node that responded, nil if it is not listed yet.
-func ownNode(st *status.Cluster) *status.Node {
-	if i := slices.IndexFunc(st.Nodes, func(n status.Node) bool { return n.ID == st.NodeID }); i >= 0 {
-		return &st.Nodes[i]
-	}
-	return nil
 }

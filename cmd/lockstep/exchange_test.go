@@ -158,18 +158,14 @@ func TestExchangeIsRefusedWhileOnlyThisBrokerHasSomething(t *testing.T) {
 	c.awaitOutput(1, exchangeCommand, anyway, 0, "node 1 is drained")
 }
 
-func TestExchangeNeedsANodeWithABrokerAndTheRoute(t *testing.T) {
-	for status, want := range map[string]string{
-		`{"node_id": 3, "nodes": [{"id": 3, "witness": true}]}`: "node 3 is a witness",
-		`{"node_id": 1, "nodes": [{"id": 1}]}`:                  "a release that does not have lockstep exchange",
-	} {
-		mux := http.NewServeMux()
-		mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(status)) })
-		s := httptest.NewServer(mux)
-		if _, code, err := runCommand(exchangeCommand(), "begin", "--admin", s.URL); code != exitFailed || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: exit %d, %v", status, code, err)
-		}
-		s.Close()
+func TestExchangeNeedsANodeWithABroker(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = w.Write([]byte(`{"node_id": 3, "nodes": [{"id": 3, "witness": true}]}`))
+	}))
+	defer s.Close()
+
+	if _, code, err := runCommand(exchangeCommand(), "begin", "--admin", s.URL); code != exitFailed || !strings.Contains(err.Error(), "node 3 is a witness") {
+		t.Errorf("exit %d, %v", code, err)
 	}
 }
 

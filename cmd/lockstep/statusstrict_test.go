@@ -24,8 +24,6 @@ func TestStatusReadyStrict(t *testing.T) {
 		{joining, "--ready --strict", exitFailed, "node 2 is joining"},
 		{joining, "--strict", exitUsage, "needs --ready"},
 		{readyNode(t, http.StatusOK, "[+]voter ok\n"), "--ready --strict", 0, ""},
-		// An older node ignores ?strict, so its success says nothing.
-		{readyNode(t, http.StatusOK, "[+]broker ok\n"), "--ready --strict", exitFailed, "does not have the strict check"},
 	} {
 		_, code, err := runCommand(statusCommand(), append(strings.Fields(c.flags), "--admin", c.addr)...)
 		if code != c.code || err != nil && !strings.Contains(err.Error(), c.text) {

@@ -25,7 +25,7 @@ func scrubText(s repair.ScrubStatus) string {
 
 // exchangeProgress describes the copy or else the slowest scrub. what is empty if there is neither.
 func exchangeProgress(st *status.Cluster) (percent float64, what string) {
-	if n := ownNode(st); n != nil && n.Recovery != nil && n.Recovery.Copy != nil {
+	if n := st.AskedNode(); n.Recovery != nil && n.Recovery.Copy != nil {
 		return n.Recovery.Copy.Percent, "the broker copies " + copyText(n.Recovery.Copy)
 	}
 

@@ -32,6 +32,7 @@ import (
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/lookup"
 )
 
 type Config struct {
@@ -113,14 +114,11 @@ type Server struct {
 	broker  Broker
 	http    *http.Server
 	done    chan struct{} // closed when Serve has returned; nil before Open
-
-	reaching chan struct{} // capacity 1: held while the other nodes are asked
-	logging  chan struct{} // semaphore for concurrent readers of /log
 }
 
 // New returns a server. It serves nothing before Open.
 func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
-	s := &Server{cfg: cfg, cluster: c, node: n, broker: b, reaching: make(chan struct{}, 1), logging: make(chan struct{}, logReaders)}
+	s := &Server{cfg: cfg, cluster: c, node: n, broker: b}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", s.livez)
 	mux.HandleFunc("GET /readyz", s.readyz)
@@ -137,7 +135,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /loss", s.needsBroker(s.losses))
 	mux.HandleFunc("POST /loss", s.needsBroker(handleChange(s.acceptLoss)))
 	mux.HandleFunc("GET /foreign", s.needsBroker(s.foreign))
-	mux.HandleFunc("GET /reach", s.reach)
+	mux.HandleFunc("GET /reach", limitConcurrency(1, s.reach))
 	mux.HandleFunc("GET /differences", s.needsBroker(serveJSON(cfg.Differences)))
 	mux.HandleFunc("POST /adopt", s.needsBroker(s.adopt))
 	mux.HandleFunc("POST /before-move", s.needsBroker(s.storePrescan))
@@ -156,7 +154,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("POST /log-level", handleChange(s.setLogLevel))
 	mux.HandleFunc("GET /goroutines", s.goroutines)
 	mux.HandleFunc("GET /profile", s.profile)
-	mux.HandleFunc("GET /log", s.log)
+	mux.HandleFunc("GET /log", limitConcurrency(logReaders, s.log))
 	mux.Handle("GET /metrics", promhttp.HandlerFor(newRegistry(c, cfg), promhttp.HandlerOpts{}))
 	s.http = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
 	if cfg.MaxConnections > 0 {
@@ -173,16 +171,9 @@ type Network interface {
 	Listen(ctx context.Context, address string) (net.Listener, error)
 }
 
-func (s *Server) listen() (net.Listener, error) {
-	if s.cfg.Network != nil {
-		return s.cfg.Network.Listen(context.Background(), s.cfg.Listen)
-	}
-	return net.Listen("tcp", s.cfg.Listen)
-}
-
 // Open binds the port and starts to serve.
 func (s *Server) Open() error {
-	ln, err := s.listen()
+	ln, err := cmp.Or[Network](s.cfg.Network, lookup.TCP{}).Listen(context.Background(), s.cfg.Listen)
 	if err != nil {
 		return fmt.Errorf("listen for admin requests on %s: %w", s.cfg.Listen, err)
 	}
@@ -263,12 +254,7 @@ func (cs checks) write(w http.ResponseWriter) {
 
 // reach reports whether the other nodes can connect to this one. Each request makes them dial, so requests are serialized.
 func (s *Server) reach(w http.ResponseWriter, r *http.Request) {
-	select {
-	case s.reaching <- struct{}{}:
-		defer func() { <-s.reaching }()
-		writeJSON(w, http.StatusOK, s.cluster.Reach(r.Context()))
-	case <-r.Context().Done():
-	}
+	writeJSON(w, http.StatusOK, s.cluster.Reach(r.Context()))
 }
 
 // rebuild has this node delete its broker's replica of a topic and copy it again from a peer.
@@ -284,6 +270,19 @@ func (s *Server) rebuild(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	writeJSON(w, http.StatusOK, map[string]string{"ordered": topic})
+}
+
+// limitConcurrency serves at most n requests at a time. The others wait for as long as their clients do.
+func limitConcurrency(n int, handle http.HandlerFunc) http.HandlerFunc {
+	running := make(chan struct{}, n)
+	return func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case running <- struct{}{}:
+			defer func() { <-running }()
+			handle(w, r)
+		case <-r.Context().Done():
+		}
+	}
 }
 
 func serveJSON[T any](report func() T) http.HandlerFunc {

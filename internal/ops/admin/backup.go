@@ -79,7 +79,6 @@ func (c *Client) CancelRestore(ctx context.Context, addr string) error {
 }
 
 // RestoreProgress says how far a node's last restore is.
-func (c *Client) RestoreProgress(ctx context.Context, addr string) (p restore.Progress, err error) {
-	_, err = c.askFor(ctx, &p, addr, "how far its restore is", "/restore", nil)
-	return p, err
+func (c *Client) RestoreProgress(ctx context.Context, addr string) (restore.Progress, error) {
+	return get[restore.Progress](ctx, c, addr, "how far its restore is", "/restore", nil)
 }

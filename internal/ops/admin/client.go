@@ -80,32 +80,24 @@ func (c *Client) Status(ctx context.Context, addr string) (st status.Cluster, ra
 
 // Reach returns whether the other nodes can connect to the node at addr.
 func (c *Client) Reach(ctx context.Context, addr string) (map[int32]monitor.PeerReach, error) {
-	var out map[int32]monitor.PeerReach
-	_, err := c.askFor(ctx, &out, addr, "whether the others reach it", "/reach", nil)
-	return out, err
+	return get[map[int32]monitor.PeerReach](ctx, c, addr, "whether the others reach it", "/reach", nil)
 }
 
 // Differences returns the settings that differ between the nodes' brokers.
 func (c *Client) Differences(ctx context.Context, addr string) ([]topicdefaults.Difference, error) {
-	var out []topicdefaults.Difference
-	_, err := c.askFor(ctx, &out, addr, "which of the brokers' settings differ", "/differences", nil)
-	return out, err
+	return get[[]topicdefaults.Difference](ctx, c, addr, "which of the brokers' settings differ", "/differences", nil)
 }
 
 // Partitions returns the partitions of a node's state machines.
 func (c *Client) Partitions(ctx context.Context, addr string) ([]PartitionInfo, error) {
-	var out []PartitionInfo
-	_, err := c.askFor(ctx, &out, addr, "for its partitions", "/partitions", nil)
-	return out, err
+	return get[[]PartitionInfo](ctx, c, addr, "for its partitions", "/partitions", nil)
 }
 
 // LogEnds returns the log start and log end offset of a partition on the node's broker.
 func (c *Client) LogEnds(ctx context.Context, addr, topic string, partition int32) (LogDigest, error) {
-	var out LogDigest
 	q := digestQuery(topic, partition)
 	q.Set("ends", "true")
-	_, err := c.askFor(ctx, &out, addr, fmt.Sprintf("for the ends of %s/%d", topic, partition), "/digest", q)
-	return out, err
+	return get[LogDigest](ctx, c, addr, fmt.Sprintf("for the ends of %s/%d", topic, partition), "/digest", q)
 }
 
 // Rebuild requests the rebuild of a topic on the node's broker.
@@ -134,6 +126,12 @@ func (c *Client) askFor(ctx context.Context, out any, addr, what, path string, q
 		return nil, fmt.Errorf("ask %s %s: %w", addr, what, err)
 	}
 	return raw, nil
+}
+
+// get is askFor for a caller that does not need the raw body.
+func get[T any](ctx context.Context, c *Client, addr, what, path string, q url.Values) (out T, err error) {
+	_, err = c.askFor(ctx, &out, addr, what, path, q)
+	return out, err
 }
 
 func (c *Client) ask(ctx context.Context, addr, path string, q url.Values) ([]byte, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
 	"runtime/pprof"
 	"time"
 )
@@ -20,13 +21,7 @@ const (
 )
 
 // log writes the newest lines of this process's log.
-func (s *Server) log(w http.ResponseWriter, r *http.Request) {
-	select {
-	case s.logging <- struct{}{}:
-		defer func() { <-s.logging }()
-	case <-r.Context().Done():
-		return
-	}
+func (s *Server) log(w http.ResponseWriter, _ *http.Request) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(logReadTimeout)) // fails only in tests
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	_, _ = w.Write(s.cfg.Log()) // fails if the client is gone
@@ -34,7 +29,11 @@ func (s *Server) log(w http.ResponseWriter, r *http.Request) {
 
 // Raw returns a node's response body. If the status is not 200, as for a failed /readyz, the error contains the body.
 func (c *Client) Raw(ctx context.Context, addr, path string) ([]byte, error) {
-	raw, err := c.ask(ctx, addr, path, nil)
+	return c.getRaw(ctx, addr, path, nil)
+}
+
+func (c *Client) getRaw(ctx context.Context, addr, path string, q url.Values) ([]byte, error) {
+	raw, err := c.ask(ctx, addr, path, q)
 	if err != nil {
 		return nil, fmt.Errorf("ask %s for %s: %w", addr, path, err)
 	}

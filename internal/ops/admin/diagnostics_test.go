@@ -36,7 +36,7 @@ func TestLogReadersAreBounded(t *testing.T) {
 	for range logReaders {
 		go func() {
 			w := &stalled{ResponseWriter: httptest.NewRecorder(), reached: reached, release: release}
-			s.log(w, httptest.NewRequest("GET", "/log", nil))
+			s.http.Handler.ServeHTTP(w, httptest.NewRequest("GET", "/log", nil))
 			done <- w
 		}()
 	}
@@ -46,7 +46,7 @@ func TestLogReadersAreBounded(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // it waits for as long as its client does
 	late := httptest.NewRecorder()
-	s.log(late, httptest.NewRequestWithContext(ctx, "GET", "/log", nil))
+	s.http.Handler.ServeHTTP(late, httptest.NewRequestWithContext(ctx, "GET", "/log", nil))
 	if n := copies.Load(); n != logReaders || late.Body.Len() != 0 {
 		t.Errorf("%d copies were made for %d readers at a time", n, logReaders)
 	}
@@ -58,7 +58,7 @@ func TestLogReadersAreBounded(t *testing.T) {
 		}
 	}
 	next := httptest.NewRecorder()
-	s.log(next, httptest.NewRequest("GET", "/log", nil))
+	s.http.Handler.ServeHTTP(next, httptest.NewRequest("GET", "/log", nil))
 	if got := next.Body.String(); got != "line" {
 		t.Errorf("after the other clients: %q", got)
 	}

@@ -36,7 +36,7 @@ type PartitionInfo struct {
 	NoLongerCompacted bool `json:"no_longer_compacted,omitempty"`
 	// Lost are the offset ranges that an operator wrote off with accept-loss.
 	Lost fsm.LostRanges `json:"lost,omitempty"`
-	// ComparesKeys is true if the partition is compacted and the node has /keys.
+	// ComparesKeys equals Compacted. The command of an earlier release compares keys only at a node that sets it.
 	ComparesKeys bool `json:"compares_keys,omitempty"`
 	// KeepsDeleted is true if the node's broker cannot delete the records below Start.
 	KeepsDeleted bool `json:"keeps_deleted,omitempty"`

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/url"
 
@@ -25,14 +24,7 @@ func (s *Server) exchange(ctx context.Context, q url.Values) (exchange.Result, e
 	return exchange.Result{}, fmt.Errorf("%w: ?step= is %s or %s", errBadRequest, ExchangeBegin, ExchangeFinish)
 }
 
-// ErrNoExchange is returned for a node whose release lacks the route.
-var ErrNoExchange = errors.New("the node runs a release that does not have lockstep exchange: upgrade it first")
-
 // Exchange has the node check the step's preconditions once, and execute the step if they hold.
 func (c *Client) Exchange(ctx context.Context, addr, step string, leaveBehind []string) (*exchange.Result, error) {
-	a, err := askLong[exchange.Result](ctx, c, addr, "/exchange", url.Values{"step": {step}, "leave_behind": leaveBehind})
-	if errors.Is(err, errNoRoute) {
-		err = ErrNoExchange
-	}
-	return a, err
+	return askLong[exchange.Result](ctx, c, addr, "/exchange", url.Values{"step": {step}, "leave_behind": leaveBehind})
 }

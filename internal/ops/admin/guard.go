@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"os"
 	"strings"
+
+	"lockstep/configs"
 )
 
 var (
@@ -44,7 +46,7 @@ func ReadToken(file string) (string, error) {
 // web page whose name resolves to 127.0.0.1 (DNS rebinding) would have the same origin as the node.
 func (s *Server) guard(next http.Handler) http.Handler {
 	host, _, _ := net.SplitHostPort(s.cfg.Listen) // Open has listened there
-	local := isLocal(host)
+	local := configs.IsLoopback(host)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if local && !namesLocal(r.Host) {
 			writeError(w, http.StatusForbidden, errHost)
@@ -101,10 +103,6 @@ func hasToken(r *http.Request, token string) bool {
 	scheme, got, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	a, b := sha256.Sum256([]byte(strings.TrimSpace(got))), sha256.Sum256([]byte(token))
 	return strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare(a[:], b[:]) == 1
-}
-
-func isLocal(host string) bool {
-	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
 // namesLocal reports whether a Host header is localhost or an IP address, which DNS rebinding cannot produce.

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"time"
 
+	"lockstep/configs"
 	"lockstep/internal/ops/inventory"
 	"lockstep/internal/sys/watch"
 )
@@ -42,7 +43,7 @@ func (s *Server) authorizeInventory(r *http.Request) (code int, err error) {
 	}
 
 	host, _, _ := net.SplitHostPort(s.cfg.Listen) // Open has listened there
-	code, err = s.authorizeChange(r, isLocal(host))
+	code, err = s.authorizeChange(r, configs.IsLoopback(host))
 
 	// Loopback and admin.insecure allow changes without credentials. They do not override ACLs.
 	if s.cfg.Token == "" && !s.cfg.Certificates && (err != nil || readers != inventory.Operators) {
@@ -72,32 +73,11 @@ func selectGroups(snapshot *inventory.Snapshot, q url.Values) (any, error) {
 }
 
 func (s *Server) serveInventory(pick selection) http.HandlerFunc {
-	writers := make(chan struct{}, inventoryWriters)
-	return func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Cache-Control", "no-store")
-		w.Header().Set("X-Content-Type-Options", "nosniff")
-		if s.refusesInventory(w, r) {
-			return
-		}
-
-		q, err := url.ParseQuery(r.URL.RawQuery)
-		if err != nil {
-			writeError(w, http.StatusBadRequest, fmt.Errorf("the name must be URL-encoded: %w", err))
-			return
-		}
-
-		select {
-		case writers <- struct{}{}:
-			defer func() { <-writers }()
-		case <-r.Context().Done():
-			return
-		}
-
-		result, err := s.readInventory(r.Context(), pick, q)
+	respond := limitConcurrency(inventoryWriters, func(w http.ResponseWriter, r *http.Request) {
+		result, err := s.readInventory(r.Context(), pick, r.URL.Query())
 		if s.refusesInventory(w, r) { // the catalog may have caught up with an authorizer meanwhile
 			return
 		}
-
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(askTimeout)) // fails only in tests
 		switch {
 		case errors.Is(err, inventory.ErrNotFound):
@@ -107,6 +87,19 @@ func (s *Server) serveInventory(pick selection) http.HandlerFunc {
 		default:
 			writeJSON(w, http.StatusOK, result)
 		}
+	})
+
+	return func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-store")
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		if s.refusesInventory(w, r) {
+			return
+		}
+		if _, err := url.ParseQuery(r.URL.RawQuery); err != nil {
+			writeError(w, http.StatusBadRequest, fmt.Errorf("the name must be URL-encoded: %w", err))
+			return
+		}
+		respond(w, r)
 	}
 }
 

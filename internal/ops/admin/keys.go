@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -31,15 +30,13 @@ func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadRequest, errors.New("keys needs ?topic_id=, ?partition= and ?node="))
 		return
 	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(http.StatusOK)
-	_ = http.NewResponseController(w).Flush() // fails if the client is gone
-	var reply keysResponse
-	var err error
-	if reply.Difference, err = s.cfg.CompareKeys(r.Context(), fsm.TP{Topic: topic, Partition: int32(partition)}, node); err != nil {
-		reply.Error = err.Error()
-	}
-	_ = json.NewEncoder(w).Encode(reply) // likewise
+	respondLater(w, func() any {
+		difference, err := s.cfg.CompareKeys(r.Context(), fsm.TP{Topic: topic, Partition: int32(partition)}, node)
+		if err != nil {
+			return keysResponse{difference, err.Error()}
+		}
+		return keysResponse{Difference: difference}
+	})
 }
 
 // CompareKeys compares the latest value of each key in a partition between the node at addr and another node. It returns nil if

@@ -17,7 +17,7 @@ import (
 
 // losses lists what accept-loss would give up.
 func (s *Server) losses(w http.ResponseWriter, r *http.Request) {
-	serveJSON(func() []monitor.LastReplica { return s.cluster.Losses(r.Context()) })(w, r)
+	writeJSON(w, http.StatusOK, s.cluster.Losses(r.Context()))
 }
 
 // acceptLoss accepts the loss of a partition's offsets [from, to).
@@ -70,9 +70,8 @@ func (c *Client) SaveLosses(ctx context.Context, addr string, losses []controlle
 }
 
 // LastReplicas returns the partitions whose only remaining replica is incomplete and on the node at addr.
-func (c *Client) LastReplicas(ctx context.Context, addr string) (all []monitor.LastReplica, err error) {
-	_, err = c.askFor(ctx, &all, addr, "for the partitions without a complete replica", "/loss", nil)
-	return all, err
+func (c *Client) LastReplicas(ctx context.Context, addr string) ([]monitor.LastReplica, error) {
+	return get[[]monitor.LastReplica](ctx, c, addr, "for the partitions without a complete replica", "/loss", nil)
 }
 
 // AcceptLoss marks the offsets [from, to) of a partition as permanently lost.

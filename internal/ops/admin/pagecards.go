@@ -2,11 +2,16 @@ package admin
 
 import (
 	"fmt"
+	"slices"
+	"time"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
+	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/progress"
 )
 
 func (p *page) copiesCard() g.Node {
@@ -33,23 +38,56 @@ func (p *page) groupsCard() g.Node {
 	c := card{id: "groups", title: "Raft groups", caption: "Raft groups: leader, term, and the role and lag of each node", empty: "None runs yet.",
 		about: "Lag is the number of entries by which the node's broker trails the highest commit index of any node. Behind is the age " +
 			"and size of committed data not yet on the broker. Raft group 0 also holds the catalog."}
-	columns := []column[pageGroup]{
-		{"Group", "", func(r pageGroup) g.Node { return g.Textf("group %d", r.ID) }},
-		{"Leader", "", func(r pageGroup) g.Node { return r.Leader.html() }},
-		{"Term", "num", func(r pageGroup) g.Node { return g.Textf("%d", r.Term) }},
+	columns := []column[status.Group]{
+		{"Group", "", func(r status.Group) g.Node { return g.Textf("group %d", r.Group) }},
+		{"Leader", "", groupLeaderCell},
+		{"Term", "num", func(r status.Group) g.Node { return g.Textf("%d", r.Term) }},
 	}
-	for i, n := range p.Status.Nodes {
-		columns = append(columns, column[pageGroup]{nodeLabel(n.ID), "wide", func(r pageGroup) g.Node { return r.Members[i].html() }})
+	for _, n := range p.Status.Nodes {
+		columns = append(columns, column[status.Group]{nodeLabel(n.ID), "wide", func(r status.Group) g.Node { return replicaCell(r, n.ID) }})
 	}
-	return table(c, p.Groups, columns, leftOut(p.MoreGroups, "more groups"))
+	groups, more := atMost(p.Status.Groups, maxPageGroups)
+	return table(c, groups, columns, leftOut(more, "more groups"))
 }
 
-func (m pageMember) html() g.Node {
-	if m.Role == "" {
+func groupLeaderCell(group status.Group) g.Node {
+	if group.Leader > 0 {
+		return calm(nodeLabel(group.Leader)).html()
+	}
+	return bad("none").html()
+}
+
+func replicaCell(group status.Group, node int32) g.Node {
+	i := slices.IndexFunc(group.Members, func(m status.Replica) bool { return m.Node == node && m.Role != "" })
+	if i < 0 {
 		return span("soft", "unreachable")
 	}
+
+	m := &group.Members[i]
+	onBroker, behind := count(m.Broker), ""
+	if m.Witness {
+		onBroker = unknown
+	}
+	if m.LagSeconds >= 1 {
+		behind = fineSpan(time.Duration(m.LagSeconds*float64(time.Second))) + " behind · " + progress.Bytes(m.LagBytes) + m.TimeLeft()
+	}
 	const line = "sub num nowrap"
-	return g.Group{m.Chip.html(), span(line, "commit "+m.Commit+" · applied "+m.Applied), span(line, "broker "+m.Broker+" · lag "+m.Lag), span(line, m.Behind)}
+	return g.Group{roleChip(m).html(), span(line, "commit "+count(m.Commit)+" · applied "+count(m.Applied)),
+		span(line, "broker "+onBroker+" · lag "+count(m.Lag)), span(line, behind)}
+}
+
+func roleChip(m *status.Replica) chip {
+	switch {
+	case m.Lag > fitness.FarBehind:
+		return warn(m.Role + ", far behind")
+	case m.Slow:
+		return warn(m.Role + ", slow")
+	case m.Role == "leader":
+		return calm(m.Role)
+	case m.Role == "follower":
+		return plain(m.Role)
+	}
+	return warn(m.Role)
 }
 
 func (p *page) sharesCard() g.Node {
@@ -67,16 +105,28 @@ func (p *page) sharesCard() g.Node {
 func (p *page) changesCard() g.Node {
 	c := card{id: "changes", title: "Last leader changes", caption: "Last leader changes and their causes", empty: "None yet.",
 		about: fmt.Sprintf("As seen by node %d since it started, newest first. Each node's log has its own.", p.Status.NodeID)}
-	return table(c, p.Changes, []column[pageChange]{
-		{"When", "", func(c pageChange) g.Node {
-			return g.Group{h.Class("when"), h.Time(h.DateTime(c.At), g.Text(c.Clock)), g.Text(" "), span("soft small", c.Ago)}
+	type change = raftnode.LeaderChange
+	return table(c, p.Status.LeaderChanges, []column[change]{
+		{"When", "", func(c change) g.Node {
+			clock := h.Time(h.DateTime(c.At.UTC().Format(time.RFC3339Nano)), g.Text(c.At.UTC().Format(time.TimeOnly)))
+			return g.Group{h.Class("when"), clock, g.Text(" "), span("soft small", ago(p.Now.Sub(c.At)))}
 		}},
-		{"Group", "nowrap", func(c pageChange) g.Node { return g.Textf("group %d", c.Group) }},
-		{"Leader", "nowrap", func(c pageChange) g.Node { return g.Text(c.Move) }},
-		{"Why", "wide", func(c pageChange) g.Node { return g.Text(c.Why) }},
-		{"Term", "num", func(c pageChange) g.Node { return g.Textf("%d", c.Term) }},
-		{"Without a leader", "num", func(c pageChange) g.Node { return g.Text(c.Gap) }},
+		{"Group", "nowrap", func(c change) g.Node { return g.Textf("group %d", c.Group) }},
+		{"Leader", "nowrap", leaderChangeCell},
+		{"Why", "wide", func(c change) g.Node { return g.Text(c.Why) }},
+		{"Term", "num", func(c change) g.Node { return g.Textf("%d", c.Term) }},
+		{"Without a leader", "num", func(c change) g.Node { return g.Text(fineSpan(c.Gap)) }},
 	})
+}
+
+func leaderChangeCell(c raftnode.LeaderChange) g.Node {
+	switch c.From {
+	case 0:
+		return g.Textf("node %d", c.To)
+	case c.To:
+		return g.Textf("node %d again", c.To)
+	}
+	return g.Textf("node %d → node %d", c.From, c.To)
 }
 
 func (p *page) offlineCard() g.Node {

@@ -54,11 +54,7 @@ func namedIDs[N int32 | uint32](noun string, ids []N) string {
 		noun += "s"
 	}
 
-	var names []string
-	for _, id := range ids {
-		names = append(names, fmt.Sprint(id))
-	}
-	return noun + " " + words.List(names, 7)
+	return noun + " " + words.List(words.Each(ids), 7)
 }
 
 // shownName makes a name that a client chose readable. It is quoted if it has what a browser would hide or reorder.

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
-	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/cluster/lasthour"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
@@ -35,12 +33,9 @@ type page struct {
 	Verdict   chip
 	Tolerance string
 
-	Groups      []pageGroup
-	MoreGroups  int
 	Copies      []pageCopy
 	Offline     []pageOffline
 	MoreOffline int
-	Changes     []pageChange
 }
 
 // chip is a state shown as a colour, a sign and a word.
@@ -51,20 +46,6 @@ func warn(text string) chip  { return chip{"warn", "▲", text} }
 func bad(text string) chip   { return chip{"bad", "✕", text} }
 func calm(text string) chip  { return chip{"calm", "★", text} }
 func plain(text string) chip { return chip{"plain", "○", text} }
-
-type pageGroup struct {
-	ID      uint32
-	Leader  chip
-	Term    uint64
-	Members []pageMember // one for each node, in the nodes' order
-}
-
-type pageMember struct {
-	Role                         string // empty if unknown
-	Chip                         chip
-	Commit, Applied, Broker, Lag string
-	Behind                       string // empty if the broker is not far behind
-}
 
 type pageCopy struct {
 	Node                    int32
@@ -81,44 +62,12 @@ type pageOffline struct {
 	Since, Why string
 }
 
-type pageChange struct {
-	At, Clock, Ago string
-	Group          uint32
-	Move, Why      string
-	Term           uint64
-	Gap            string
-}
-
 func newPage(st status.Cluster, now time.Time) *page {
-	p := &page{Status: st, Summary: st.Summary(), Now: now}
+	p := &page{Status: st, Summary: st.Summary(), Version: st.AskedNode().Version, Now: now}
 	for i := range st.Nodes {
-		n := &st.Nodes[i]
-		if n.ID == st.NodeID {
-			p.Version = n.Version
-		}
-		p.addCopies(n)
+		p.addCopies(&st.Nodes[i])
 	}
-
-	groups, more := atMost(st.Groups, maxPageGroups)
-	p.MoreGroups = more
-	for i := range groups {
-		p.Groups = append(p.Groups, newPageGroup(&groups[i], st.Nodes))
-	}
-
 	p.addOffline(&st, now)
-
-	for _, l := range st.LeaderChanges {
-		move := fmt.Sprintf("node %d → node %d", l.From, l.To)
-		switch l.From {
-		case 0:
-			move = fmt.Sprintf("node %d", l.To)
-		case l.To:
-			move = fmt.Sprintf("node %d again", l.To)
-		}
-		p.Changes = append(p.Changes, pageChange{At: l.At.UTC().Format(time.RFC3339Nano), Clock: l.At.UTC().Format("15:04:05"),
-			Ago: ago(now.Sub(l.At)), Group: l.Group, Move: move, Why: l.Why, Term: l.Term, Gap: fineSpan(l.Gap)})
-	}
-
 	p.judge()
 	return p
 }
@@ -126,41 +75,6 @@ func newPage(st status.Cluster, now time.Time) *page {
 func atMost[T any](all []T, limit int) (shown []T, more int) {
 	n := min(len(all), limit)
 	return all[:n], len(all) - n
-}
-
-func newPageGroup(g *status.Group, nodes []status.Node) pageGroup {
-	out := pageGroup{ID: g.Group, Term: g.Term, Leader: bad("none")}
-	if g.Leader > 0 {
-		out.Leader = calm("node " + strconv.Itoa(int(g.Leader)))
-	}
-	for i := range nodes {
-		var m pageMember
-		for _, s := range g.Members {
-			if s.Node != nodes[i].ID {
-				continue
-			}
-			m = pageMember{Role: s.Role, Chip: warn(s.Role), Commit: count(s.Commit), Applied: count(s.Applied), Broker: count(s.Broker), Lag: count(s.Lag)}
-			if s.Witness {
-				m.Broker = "–"
-			}
-			switch s.Role {
-			case "leader":
-				m.Chip = calm(s.Role)
-			case "follower":
-				m.Chip = plain(s.Role)
-			}
-			if s.LagSeconds >= 1 {
-				m.Behind = fineSpan(time.Duration(s.LagSeconds*float64(time.Second))) + " behind · " + progress.Bytes(s.LagBytes) + s.TimeLeft()
-			}
-			if s.Lag > fitness.FarBehind {
-				m.Chip = warn(s.Role + ", far behind")
-			} else if s.Slow {
-				m.Chip = warn(s.Role + ", slow")
-			}
-		}
-		out.Members = append(out.Members, m)
-	}
-	return out
 }
 
 func (p *page) addCopies(n *status.Node) {
@@ -189,7 +103,7 @@ func (p *page) addCopies(n *status.Node) {
 			line.Percent = fmt.Sprintf("%.1f", 100*float64(w.At-w.From)/float64(w.To-w.From))
 		}
 		if w.Peer > 0 {
-			line.From = "node " + strconv.Itoa(int(w.Peer))
+			line.From = nodeLabel(w.Peer)
 		}
 		p.Copies = append(p.Copies, line)
 	}

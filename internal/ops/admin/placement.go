@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"lockstep/internal/cluster/controller"
+	"lockstep/internal/sys/words"
 )
 
 // placeGroup moves a Raft group to a set of nodes.
@@ -41,10 +42,7 @@ func (c *Client) Placement(ctx context.Context, addr string) (p controller.Place
 // PlaceGroup moves a Raft group to a set of nodes. since is the version of the placement that the caller has
 // seen.
 func (c *Client) PlaceGroup(ctx context.Context, addr string, group uint32, nodes []int32, since uint64) error {
-	var ids []string
-	for _, id := range nodes {
-		ids = append(ids, strconv.Itoa(int(id)))
-	}
+	ids := words.Each(nodes)
 	return c.post(ctx, addr, "/placement", url.Values{"group": {strconv.Itoa(int(group))}, "nodes": {strings.Join(ids, ",")},
 		"since": {strconv.FormatUint(since, 10)}})
 }

@@ -38,9 +38,8 @@ func (s *Server) discardSaved(_ context.Context, q url.Values) (saved.Result, er
 }
 
 // Saved lists the records that the node at addr has saved.
-func (c *Client) Saved(ctx context.Context, addr string) (all []saved.Entry, err error) {
-	_, err = c.askFor(ctx, &all, addr, "for its saved records", "/saved", nil)
-	return all, err
+func (c *Client) Saved(ctx context.Context, addr string) ([]saved.Entry, error) {
+	return get[[]saved.Entry](ctx, c, addr, "for its saved records", "/saved", nil)
 }
 
 // ProduceSaved has a node append its saved records of a topic to the topic named to. A compacted one needs overwrite.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -99,16 +100,8 @@ func mayBeRefused(t *tls.Config, err error) bool {
 // hasCertificate reports whether the client showed a certificate that TLS verified and that
 // has not expired.
 func hasCertificate(r *http.Request) bool {
-	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
-		return false
-	}
-	now := time.Now()
-	for _, cert := range r.TLS.VerifiedChains[0] {
-		if now.After(cert.NotAfter) {
-			return false // it expired during the connection
-		}
-	}
-	return true
+	// A certificate may expire during a connection.
+	return r.TLS != nil && len(r.TLS.VerifiedChains) > 0 && !slices.ContainsFunc(r.TLS.VerifiedChains[0], hasExpired)
 }
 
 const (

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"net/url"
@@ -43,12 +42,5 @@ func (c *Client) Ready(ctx context.Context, addr string, strict bool) ([]byte, e
 	if strict {
 		q = url.Values{"strict": {"true"}}
 	}
-	text, err := c.ask(ctx, addr, "/readyz", q)
-	if err != nil {
-		return nil, fmt.Errorf("ask %s for /readyz: %w", addr, err)
-	}
-	if strict && !bytes.Contains(text, []byte("[+]voter")) {
-		return nil, fmt.Errorf("the node at %s runs a release that does not have the strict check: use lockstep status --wait", addr)
-	}
-	return text, nil
+	return c.getRaw(ctx, addr, "/readyz", q)
 }
