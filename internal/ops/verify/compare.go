@@ -74,7 +74,6 @@ func (r *run) readLogs(ctx context.Context, p *Partition) (logs []*log, unreacha
 
 		logs = append(logs, &log{node: n.id, addr: n.addr, digest: d})
 		p.Nodes = append(p.Nodes, n.id)
-		p.run.starts[n.id], p.run.ends[n.id] = d.Start, d.End
 		p.run.heads[n.id] = d.LogDigest
 	}
 

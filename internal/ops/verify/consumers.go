@@ -25,8 +25,8 @@ func (r *run) checkLogStarts(fsms map[int32]state) {
 		}
 		var starts []int64
 		var texts []string
-		for _, node := range slices.Sorted(maps.Keys(p.run.starts)) {
-			start := max(p.run.starts[node], committed)
+		for _, node := range slices.Sorted(maps.Keys(p.run.heads)) {
+			start := max(p.run.heads[node].Start, committed)
 			starts, texts = append(starts, start), append(texts, fmt.Sprintf("at %d on node %d", start, node))
 		}
 		if len(starts) > 0 && slices.Min(starts) != slices.Max(starts) {
@@ -39,11 +39,8 @@ func (r *run) checkLogStarts(fsms map[int32]state) {
 // as behind.
 func (r *run) compareKeys(ctx context.Context, p *Partition) {
 	read := r.replicaNodes(p)
-	i := slices.IndexFunc(read, func(n target) bool { return p.run.comparesKeys[n.id] })
-	if i < 0 {
-		p.run.problem("the last values of its keys were not compared: that needs one node of this release")
-		return
-	}
+	// The caller has checked that a node reports the partition as compacted.
+	i := slices.IndexFunc(read, func(n target) bool { return slices.Contains(p.run.gaps.anywhere, n.id) })
 	for _, other := range read {
 		if other.id == read[i].id {
 			continue

@@ -10,7 +10,7 @@ import (
 func TestWhatConsumersWouldGet(t *testing.T) {
 	compacted := func(nodes []*fakeNode, response map[string]any) {
 		for _, n := range nodes {
-			n.info.Compacted, n.info.ComparesKeys = true, n.id > 1 // node 1 runs an older build
+			n.info.Compacted, n.info.OnlyLost = true, n.id == 1 // node 1 has not learned of the compaction, so node 2 is asked
 		}
 		nodes[1].keys = map[string]map[string]any{"3": response}
 	}

@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,12 +20,8 @@ type target struct {
 
 // newTarget returns the node that responded at addr with st.
 func newTarget(addr string, st *status.Cluster) target {
-	t := target{id: st.NodeID, addr: addr, broker: status.Broker{State: "unknown"}}
-	for _, n := range st.Nodes {
-		if n.ID == t.id {
-			t.broker = n.Broker
-		}
-	}
+	t := target{id: st.NodeID, addr: addr, broker: st.AskedNode().Broker}
+	t.broker.State = cmp.Or(t.broker.State, "unknown")
 	return t
 }
 

@@ -89,22 +89,19 @@ type Partition struct {
 
 // comparison is the state of a partition during the comparison.
 type comparison struct {
-	group        uint32
-	gaps         gaps
-	flat         bool                      // compare by record: batches may differ, as in transactional data from before Lockstep
-	stable       int64                     // highest last stable offset of any state machine when the comparison began
-	heads        map[int32]admin.LogDigest // of the brokers' logs
-	committed    int64                     // highest end of any state machine when the comparison began
-	start        int64                     // and their highest log start
-	starts       map[int32]int64           // of the brokers' logs
-	comparesKeys map[int32]bool            // nodes that support /keys
-	marks        map[int64]mark            // state machines' hashes, by end offset
-	met          map[int64]bool            // marks at which a batch of the brokers ends
-	lateWhy      map[int32]string          // nodes that lack committed records, with the reason
-	ends         map[int32]int64           // of the brokers' logs
-	differences  int                       // found so far; the first is FirstDiff
-	problem      func(string, ...any)      // adds a problem to the report
-	reached      func(offset int64)        // reports the progress
+	group       uint32
+	gaps        gaps
+	flat        bool                      // compare by record: batches may differ, as in transactional data from before Lockstep
+	stable      int64                     // highest last stable offset of any state machine when the comparison began
+	heads       map[int32]admin.LogDigest // of the brokers' logs
+	committed   int64                     // highest end of any state machine when the comparison began
+	start       int64                     // and their highest log start
+	marks       map[int64]mark            // state machines' hashes, by end offset
+	met         map[int64]bool            // marks at which a batch of the brokers ends
+	lateWhy     map[int32]string          // nodes that lack committed records, with the reason
+	differences int                       // found so far; the first is FirstDiff
+	problem     func(string, ...any)      // adds a problem to the report
+	reached     func(offset int64)        // reports the progress
 }
 
 // mark is the running hash of a partition at its end offset, according to one node's state machine.
@@ -222,7 +219,7 @@ func (r *run) begin(fsms map[int32]state) {
 			if p == nil {
 				p = &Partition{Topic: i.Topic, TopicID: i.TopicID, Partition: i.Partition, Nodes: []int32{},
 					run: comparison{group: i.Group, marks: make(map[int64]mark), met: make(map[int64]bool), heads: make(map[int32]admin.LogDigest),
-						lateWhy: make(map[int32]string), ends: make(map[int32]int64), starts: make(map[int32]int64), comparesKeys: make(map[int32]bool)}}
+						lateWhy: make(map[int32]string)}}
 				p.run.problem = func(format string, args ...any) {
 					r.problem("%s/%d: %s", p.Topic, p.Partition, fmt.Sprintf(format, args...))
 				}
@@ -230,7 +227,6 @@ func (r *run) begin(fsms map[int32]state) {
 				r.parts[k] = p
 			}
 			p.run.start, p.run.committed = max(p.run.start, i.Start), max(p.run.committed, i.End)
-			p.run.comparesKeys[n.id] = i.ComparesKeys
 			p.run.gaps.note(n.id, &i)
 			p.run.noteTransactions(&i)
 		}
@@ -297,9 +293,9 @@ func (r *run) dropDeleted(fsms map[int32]state) {
 func (r *run) checkCommitted(fsms map[int32]state) {
 	for k, p := range r.parts {
 		for _, n := range r.nodes {
-			end, ok := p.run.ends[n.id]
-			if i, known := fsms[n.id][k]; ok && known && end > i.End {
-				p.differ(i.End, "the broker of node %d ends at %d, beyond all that its state machine says is committed", n.id, end)
+			head, ok := p.run.heads[n.id]
+			if i, known := fsms[n.id][k]; ok && known && head.End > i.End {
+				p.differ(i.End, "the broker of node %d ends at %d, beyond all that its state machine says is committed", n.id, head.End)
 			}
 		}
 	}
