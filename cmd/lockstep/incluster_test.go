@@ -145,7 +145,7 @@ func (c *inCluster) start(id int32) {
 	}
 	r := &n.cfg.Raft
 	r.HeartbeatTimeout, r.ElectionTimeout, r.LeaderLeaseTimeout = raftTimeout, raftTimeout, raftTimeout
-	a, err := node.NewProcess(n.cfg, version, log, node.LogOutput{Recent: recent.lines})
+	a, err := node.NewProcess(nil, n.cfg, version, log, node.LogOutput{Recent: recent.lines})
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -77,7 +77,7 @@ producers, and the consumers that keep their offsets outside a consumer group.`,
 }
 
 func recoverNode(cfg configs.Config, output string, w io.Writer) error {
-	r, err := node.Recover(cfg, version, newLogger(cfg.Log, os.Stderr))
+	r, err := node.Recover(nil, cfg, version, newLogger(cfg.Log, os.Stderr))
 
 	// Also after a refusal, because opening the logs may have made files.
 	if os.Geteuid() == 0 {

@@ -117,7 +117,7 @@ func serve(cfg configs.Config, queue *logqueue.Queue) error {
 	logNotices(log, cfg.Notices(os.Environ()))
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
-	n, err := node.NewProcess(cfg, version, log, output)
+	n, err := node.NewProcess(nil, cfg, version, log, output)
 	if err != nil {
 		return err
 	}

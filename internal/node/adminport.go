@@ -13,10 +13,9 @@ type adminPort struct {
 
 // newAdminPort takes a nil broker on a witness.
 func newAdminPort(cfg admin.Config, of inventory.Config, broker admin.Broker) *adminPort {
-	inv := inventory.New(of)
-	cluster := adminCluster(of.Parts)
-	cluster.Inventory = inv
-
+	inv, p := inventory.New(of), of.Parts
+	cluster := &admin.Cluster{Monitor: p.Monitor, Controller: p.Controller, Adopter: p.Adopter, Reporter: p.Reporter, LastHour: p.LastHour,
+		Divergence: p.Divergence, Inventory: inv}
 	return &adminPort{admin.New(cfg, cluster, of.Node, broker), inv}
 }
 

@@ -162,16 +162,16 @@ func ports(cfg *configs.Config) monitor.Ports {
 	return p
 }
 
-func (n *Node) partsConfig(groups uint32, output LogOutput) parts.Config {
-	cfg, self := n.cfg, n.cfg.Node.ID
+func (n *Node) partsConfig() parts.Config {
+	cfg, self, groups := n.cfg, n.cfg.Node.ID, uint32(n.cfg.Raft.Groups)
 	control := controllerConfig(cfg, n.broker.Report, n.log)
 	control.BrokerTopics = n.broker.countTopics
 	return parts.Config{
 		StateLimits: statesize.Limits{Memory: cfg.StateBytes()},
-		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: n.version, Settings: cfg.Shared(),
+		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: n.program.version, Settings: cfg.Shared(),
 			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery, Reports: n.announce,
 			Findings: []func() []finding.Finding{n.access.Findings, n.certs.Findings, n.retentionFindings, n.topicFindings, n.batchFindings, n.savedFindings,
-				n.segments.Findings, n.broker.network.Findings, n.floatingFindings, n.ports.stage.Findings, output.findings},
+				n.segments.Findings, n.broker.network.Findings, n.floatingFindings, n.stage.Findings, n.program.output.findings},
 			Lease: cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log},
 		Requests: requests.Config{Self: self, Groups: groups, Acknowledged: n.throttle.Acknowledged, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
 			AcknowledgeAtCommit: cfg.Acknowledge == configs.AcknowledgeCommit,

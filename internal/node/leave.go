@@ -66,8 +66,3 @@ func (l *leaver) KeepBroker(ctx context.Context) adopt.LeaveReport {
 	}
 	return r
 }
-
-// Left is closed when the node has left its cluster, and the process must end.
-func (n *Node) Left() <-chan struct{} { return n.ports.stage.Stopped() }
-
-func (w *witness) Left() <-chan struct{} { return w.stage.Stopped() }

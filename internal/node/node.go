@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lockstep/configs"
@@ -19,13 +18,10 @@ import (
 	"lockstep/internal/adopt/exchange"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/monitor"
-	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/floating"
 	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/node/firstwrite"
-	"lockstep/internal/node/leaving"
-	"lockstep/internal/node/parts"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
@@ -48,20 +44,12 @@ const StopTimeout = 15 * time.Second
 
 // Node is a node with a broker. It owns all components, and wires them together.
 type Node struct {
-	cfg     configs.Config
-	version string
-	log     hclog.Logger
+	core
 	broker  *localBroker
-	raft    *raftnode.Node
 	applier *apply.Applier
 	access  *aclsync.Enforcer
-	gate    *authgate.Gate
-	topics  *topicdefaults.Defaults
 	proxy   *server.Server
 	ports   clientPorts
-	admin   *adminPort
-	certs   certificates
-	parts   *parts.Parts
 
 	retention *retention.Enforcer
 	safe      *safeguards
@@ -75,9 +63,9 @@ type Node struct {
 // clientPorts says who may reach the listeners, when, and at which addresses.
 type clientPorts struct {
 	allowed  *allowlist.List
+	gate     *authgate.Gate
 	floating *floating.Keeper // nil without floating.addresses
 	writes   *firstwrite.Guard
-	stage    *leaving.Switch
 }
 
 // background tracks the goroutines that no component owns.
@@ -89,9 +77,10 @@ type background struct {
 }
 
 // newNode creates the parts of a node.
-func newNode(network transport.Network, cfg configs.Config, stage *leaving.Switch, version string, log hclog.Logger, output LogOutput) (*Node, error) {
-	n := &Node{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls")), background: background{stopPassing: func() {}, stopLinger: func() {}}}
-	n.ports = clientPorts{stage: stage, writes: firstwrite.NewGuard(cfg.DataDir)}
+func newNode(c core) (Process, error) {
+	cfg, log := c.cfg, c.log
+	n := &Node{core: c, background: background{stopPassing: func() {}, stopLinger: func() {}}}
+	n.ports.writes = firstwrite.NewGuard(cfg.DataDir)
 	n.throttle = throttle.New(cfg.Recovery.CopyBytesPerSecond > 0)
 	brokerTLS, brokerSASL, err := BrokerSecurity(cfg.Broker)
 	if err != nil {
@@ -99,20 +88,13 @@ func newNode(network transport.Network, cfg configs.Config, stage *leaving.Switc
 	}
 	n.certs.watchBroker(cfg.Broker.SSL)
 	n.certs.watchPresented("broker.bootstrap_server", brokerTLS)
-	toBroker := newBrokerNetwork(network, cfg, log.Named("broker"))
+	toBroker := newBrokerNetwork(n.program.network, cfg, log.Named("broker"))
 	n.broker = newLocalBroker(broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: brokerTLS, SASL: brokerSASL,
 		Network: toBroker, RequestTimeout: cfg.Broker.RequestTimeout, Logger: log.Named("broker")})
 	n.broker.network = toBroker
 	n.broker.transactions.enabled = cfg.Transactions.Enabled
 	n.broker.auth.knowsPrincipals = clientsHavePrincipals(cfg)
-	nodeCfg, err := raftConfig(cfg, version, n.certs, log)
-	if err != nil {
-		return nil, err
-	}
-	nodeCfg.Broker = brokerCheck{n.broker, cfg, func(tp fsm.TP) bool { return n.applier.Diverged(tp) }}
-	n.raft = raftnode.New(nodeCfg)
-	n.raft.UseNetwork(network)
-	if err := n.raft.Init(); err != nil {
+	if err := n.initRaft(brokerCheck{n.broker, cfg, func(tp fsm.TP) bool { return n.applier.Diverged(tp) }}); err != nil {
 		return nil, err
 	}
 
@@ -121,14 +103,14 @@ func newNode(network transport.Network, cfg configs.Config, stage *leaving.Switc
 	if err != nil {
 		return nil, err
 	}
-	if err := n.build(network, nodeCfg, output); err != nil {
+	if err := n.build(); err != nil {
 		return nil, errors.Join(err, n.segments.Close())
 	}
 	return n, nil
 }
 
 // build creates the components that need the broker's clients and Raft.
-func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output LogOutput) (err error) {
+func (n *Node) build() (err error) {
 	cfg, log := n.cfg, n.log
 	n.applier = apply.New(apply.Config{Self: cfg.Node.ID, Broker: n.broker, DataDir: cfg.DataDir, Segments: n.segments, Away: n.hostedElsewhere,
 		GroupBytes: cfg.ApplierBytes(), CopySession: n.broker.copySession, Refills: n.throttle.Writes, SpoolLimit: n.spoolLimit,
@@ -143,11 +125,11 @@ func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output 
 	if n.access, err = n.newAccess(); err != nil {
 		return err
 	}
-	ofParts := n.partsConfig(nodeCfg.Groups, output)
+	ofParts := n.partsConfig()
 	ofParts.SharePartitions.DeadLetters = deadLetterCluster{n}
 	ofParts.Replicas = n.applier
 	n.connectParts(ofParts)
-	n.gate = n.newGate()
+	n.ports.gate = n.newGate()
 	n.retention = n.newRetention()
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: copiedBroker{n.broker}, Method: transport.MethodCopyBatches,
 		Reads: n.throttle.Reads, Writes: n.throttle.Writes, Memory: cfg.CopyBytes(), Sizes: n.applier.LogSizes, RebuildPeers: n.rebuildPeers,
@@ -167,16 +149,14 @@ func (n *Node) build(network transport.Network, nodeCfg raftnode.Config, output 
 		return err
 	}
 	n.parts.LastHour.Measure(n.proxy)
-	if n.admin, err = n.newAdmin(network, output); err != nil {
-		return err
-	}
-	return nil
+	n.admin, err = n.newAdmin()
+	return err
 }
 
 func (n *Node) newProxy() (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
-	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Admission.Refuses = n.gate.Authorizes, n.gate.HostRules, n.gate.Refuses
-	cfg.Admission.Closed, cfg.Admission.BeforeChange = n.ports.stage.RefusesClients, n.ports.writes.BeforeChange
+	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Admission.Refuses = n.ports.gate.Authorizes, n.ports.gate.HostRules, n.ports.gate.Refuses
+	cfg.Admission.Closed, cfg.Admission.BeforeChange = n.stage.RefusesClients, n.ports.writes.BeforeChange
 	cfg.Admission.LocalBroker = n.broker.forListings(n.cfg.Broker.AuthorizerHasACLs)
 	cfg.Quotas, cfg.OutdatedUsers = n.access.Quotas, n.access.OutdatedUsers
 	cfg.Transactions, cfg.Admission.AwaitOpening = n.parts.Transactions, n.parts.Adopter.AwaitTakeOver
@@ -213,17 +193,16 @@ func (n *Node) newProxy() (*server.Server, error) {
 	return s, nil
 }
 
-func (n *Node) newAdmin(network transport.Network, output LogOutput) (*adminPort, error) {
-	cfg, err := adminConfig(n.cfg, n.version, n.certs, n.raft, n.log, output)
+func (n *Node) newAdmin() (*adminPort, error) {
+	cfg, err := n.adminConfig()
 	if err != nil {
 		return nil, err
 	}
-	cfg.Network = network
 	cfg.Gaps, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Gaps, n.applier.CompareKeys, n.broker.keepsDeletedRecords
 	cfg.Transactions = n.applier.Transactions
 	n.exchange = n.newExchange()
 	cfg.Saved = n.safe.saved
-	cfg.Migration = admin.Migration{Exchange: n.exchange, Leaver: &leaver{stage: n.ports.stage, node: n}, BeforeChange: n.ports.writes.BeforeChange}
+	cfg.Migration = admin.Migration{Exchange: n.exchange, Leaver: &leaver{stage: n.stage, node: n}, BeforeChange: n.ports.writes.BeforeChange}
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
 	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.parts.Divergence, n.proxy, n.parts.Transactions, n.parts.SharePartitions, n.parts.StateSize,
 		n.broker.network.Metric())
@@ -234,17 +213,17 @@ func (n *Node) newAdmin(network transport.Network, output LogOutput) (*adminPort
 }
 
 // adminConfig returns the settings of the admin port that need no broker.
-func adminConfig(c configs.Config, version string, certs certificates, raft *raftnode.Node, log hclog.Logger, output LogOutput) (admin.Config, error) {
-	cfg := c.Admin
+func (c *core) adminConfig() (admin.Config, error) {
+	cfg := c.cfg.Admin
 	token, err := adminToken(cfg)
 	if err != nil {
 		return admin.Config{}, err
 	}
 	if cfg.ReadableToken() {
-		log.Warn("the admin token is sent in cleartext: anyone on the network can read it and change the cluster", "admin", cfg.Listen,
+		c.log.Warn("the admin token is sent in cleartext: anyone on the network can read it and change the cluster", "admin", cfg.Listen,
 			"next", "set admin.tls, or bind admin.listen to loopback")
 	}
-	secure, err := certs.adminTLS(cfg.TLS)
+	secure, err := c.certs.adminTLS(cfg.TLS)
 	if err != nil {
 		return admin.Config{}, err
 	}
@@ -252,17 +231,13 @@ func adminConfig(c configs.Config, version string, certs certificates, raft *raf
 	if err != nil {
 		return admin.Config{}, err
 	}
-	metrics := []prometheus.Collector{raft.Metrics(), raft.Lookups().Metric(), ofRaft, certs}
-	if output.Queue != nil {
-		metrics = append(metrics, output.Queue)
+	metrics := []prometheus.Collector{c.raft.Metrics(), c.raft.Lookups().Metric(), ofRaft, c.certs}
+	if c.program.output.Queue != nil {
+		metrics = append(metrics, c.program.output.Queue)
 	}
-	return admin.Config{Listen: cfg.Listen, Token: token, TLS: secure, Certificates: cfg.TLS.CAFile != "", Insecure: cfg.Insecure,
-		MaxConnections: c.ShareFiles(openFiles()).Admin, Self: c.Node.ID, Version: version, Logger: log.Named("admin"), Log: output.Recent, Metrics: metrics}, nil
-}
-
-func adminCluster(p *parts.Parts) *admin.Cluster {
-	return &admin.Cluster{Monitor: p.Monitor, Controller: p.Controller, Adopter: p.Adopter, Reporter: p.Reporter, LastHour: p.LastHour,
-		Divergence: p.Divergence}
+	return admin.Config{Listen: cfg.Listen, Network: c.program.network, Token: token, TLS: secure, Certificates: cfg.TLS.CAFile != "", Insecure: cfg.Insecure,
+		MaxConnections: c.cfg.ShareFiles(openFiles()).Admin, Self: c.cfg.Node.ID, Version: c.program.version, Logger: c.log.Named("admin"),
+		Log: c.program.output.Recent, Metrics: metrics}, nil
 }
 
 // brokerCheck implements raftnode.LocalBroker.
@@ -341,7 +316,7 @@ func (n *Node) Open() error {
 		return err
 	}
 	n.background.passing.Go(func() { n.ports.allowed.Run(ctx) })
-	n.background.passing.Go(func() { n.gate.Run(ctx) })
+	n.background.passing.Go(func() { n.ports.gate.Run(ctx) })
 	n.background.passing.Go(func() { n.runThrottle(ctx) })
 	n.background.passing.Go(func() { n.exchange.Run(ctx) })
 	n.background.passing.Go(func() { n.safe.saved.countWaiting(ctx) })
@@ -352,7 +327,7 @@ func (n *Node) Open() error {
 	if n.ports.floating != nil { // not before the ports are open
 		n.background.passing.Go(func() { n.ports.floating.Run(ctx) })
 	}
-	n.log.Info("serving", "node", n.cfg.Node.ID, "version", n.version, "kafka", fmt.Sprint(n.proxy.Addrs()),
+	n.log.Info("serving", "node", n.cfg.Node.ID, "version", n.program.version, "kafka", fmt.Sprint(n.proxy.Addrs()),
 		"broker", n.cfg.Broker.BootstrapServer, "raft", n.cfg.Raft.Listen, "admin", n.cfg.Admin.Listen)
 	n.background.serving = make(chan error, 1)
 	go func() { n.background.serving <- n.proxy.Serve() }()
@@ -406,9 +381,6 @@ func (n *Node) Close() error {
 	return errors.Join(errs...)
 }
 
-// Monitor returns what the node knows of the cluster.
-func (n *Node) Monitor() *monitor.Monitor { return n.parts.Monitor }
-
 // Addrs returns where the open node listens for clients.
 func (n *Node) Addrs() []net.Addr { return n.proxy.Addrs() }
 
@@ -417,6 +389,3 @@ func (n *Node) Failed() (raft, applier <-chan struct{}) { return n.raft.Failed()
 
 // Err returns why the node cannot continue, or nil.
 func (n *Node) Err() error { return cmp.Or(n.raft.Err(), n.applier.Err()) }
-
-// Status reports on the cluster as the node sees it.
-func (n *Node) Status() status.Cluster { return n.parts.Reporter.Status() }

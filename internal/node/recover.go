@@ -13,13 +13,8 @@ import (
 	"lockstep/transport"
 )
 
-// Recover turns the stopped node into a single-node cluster, for use after the majority is lost.
-func Recover(cfg configs.Config, version string, log hclog.Logger) (*raftnode.Recovered, error) {
-	return RecoverOn(nil, cfg, version, log)
-}
-
-// RecoverOn is Recover for a node on another network than TCP, as in tests that run in simulated time.
-func RecoverOn(network transport.Network, cfg configs.Config, version string, log hclog.Logger) (*raftnode.Recovered, error) {
+// Recover turns the stopped node into a single-node cluster, for use after the majority is lost. network is nil for TCP.
+func Recover(network transport.Network, cfg configs.Config, version string, log hclog.Logger) (*raftnode.Recovered, error) {
 	c, err := raftConfig(cfg, version, newCertificates(log), log)
 	if err != nil {
 		return nil, err

@@ -163,7 +163,7 @@ func (r *recoveryRound) useUpProducerIDs() {
 func (r *recoveryRound) recoverSurvivor() {
 	m := r.survivor
 	for range 1 + r.rnd.IntN(5)/4 { // an operator who is not sure runs the command again
-		recovered, err := node.RecoverOn(m.host, m.config(), "test", r.log.Named("recover"))
+		recovered, err := node.Recover(m.host, m.config(), "test", r.log.Named("recover"))
 		r.must(err)
 		r.tell("node %s is recovered: %+v", m, *recovered)
 	}

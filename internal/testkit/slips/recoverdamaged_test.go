@@ -91,7 +91,7 @@ func (r *recoveryRound) stopAllButSurvivorsBroker() {
 }
 
 func (r *recoveryRound) runRecover() error {
-	_, err := node.RecoverOn(r.survivor.host, r.survivor.config(), "test", r.log.Named("recover"))
+	_, err := node.Recover(r.survivor.host, r.survivor.config(), "test", r.log.Named("recover"))
 	return err
 }
 
