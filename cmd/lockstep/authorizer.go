@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -42,15 +41,8 @@ an authorizer is already required.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
-				warnings, err := client.ChangeAuthorizer(ctx, addr, fsm.AuthorizerAdding)
-				if err != nil {
-					return err
-				}
-
-				printWarnings(cmd, warnings)
-				_, err = fmt.Fprintln(cmd.OutOrStdout(), "accepted: set authorizer.class.name on each broker that does not have it, and "+
-					"restart one at a time")
-				return err
+				return changeAuthorizer(ctx, cmd, client, addr, fsm.AuthorizerAdding,
+					"set authorizer.class.name on each broker that does not have it, and restart one at a time")
 			})
 		},
 	}
@@ -92,16 +84,21 @@ func removeAuthorizer(ctx context.Context, cmd *cobra.Command, client *admin.Cli
 
 	printWarnings(cmd, openedByRemoval(&st))
 	if declined(ctx, cmd, yes, "Turn authorization off?") {
-		return errors.New("nothing was changed: answer yes, or pass --yes")
+		return errNotCancelled
 	}
 
-	warnings, err := client.ChangeAuthorizer(ctx, addr, fsm.AuthorizerRemoving)
+	return changeAuthorizer(ctx, cmd, client, addr, fsm.AuthorizerRemoving,
+		"delete authorizer.class.name on each broker that has it, and restart one at a time")
+}
+
+func changeAuthorizer(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string, to fsm.Authorizer, next string) error {
+	warnings, err := client.ChangeAuthorizer(ctx, addr, to)
 	if err != nil {
 		return err
 	}
 
 	printWarnings(cmd, warnings)
-	_, err = fmt.Fprintln(cmd.OutOrStdout(), "accepted: delete authorizer.class.name on each broker that has it, and restart one at a time")
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), "accepted:", next)
 	return err
 }
 

@@ -124,9 +124,6 @@ func backupListCommand() *cobra.Command {
 					return show(client.ListBackup(ctx, addr, topic, cluster))
 				})
 			}
-			if err := checkOutput(f.output); err != nil {
-				return err
-			}
 			return direct.read(cmd, func(ctx context.Context, a *archive.Archive) error { return show(a.Describe(ctx, topic, cluster, "")) })
 		},
 	}
@@ -156,9 +153,6 @@ cluster.`,
 		Example: `  lockstep backup verify --config /etc/lockstep/lockstep.yaml`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkOutput(output); err != nil {
-				return err
-			}
 			if maxAge < 0 {
 				return errors.New("--max-age must not be negative: 0 allows any age")
 			}

@@ -60,7 +60,6 @@ names and addresses, but no records.`,
 			})
 		},
 	}
-	f.output = outputTable
 	connectToAny(cmd, &f.addrs)
 	configFlag(cmd, "configuration file of this machine's node, to include in the archive")
 	cmd.Flags().StringVar(&out, "out", "", "file to write, which must not exist yet")

@@ -44,10 +44,6 @@ writes nothing. To check the broker, the machine and the network too, use lockst
   lockstep config --config new.yaml --set node.id=2 -o json`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkOutput(output); err != nil {
-				return err
-			}
-
 			report, invalid := checkConfig(cmd, sets, changed)
 			err := printResult(cmd.OutOrStdout(), output, report, printConfig)
 			printWarnings(cmd, report.Warnings)

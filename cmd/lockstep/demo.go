@@ -64,7 +64,7 @@ lost, duplicated or out of order, or if the command could not finish.`,
 		Example: `  lockstep demo kill-leader --rate 2000`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := errors.Join(of.Check(), checkOutput(output), cfg.Check()); err != nil {
+			if err := errors.Join(of.Check(), cfg.Check()); err != nil {
 				return err
 			}
 			ctx, cancel := stopSignals()

@@ -62,9 +62,6 @@ func doctorCommand() *cobra.Command {
 		Example: "  sudo lockstep doctor\n  sudo lockstep doctor --command-config client.properties",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkOutput(output); err != nil {
-				return err
-			}
 			effective, err := loadToCheck(cmd, sets)
 			if err != nil {
 				return err

@@ -14,9 +14,6 @@ import (
 	"lockstep/internal/ops/setup"
 )
 
-// operatorDir is the default of --dir.
-const operatorDir = setup.OperatorDir
-
 func initCommand() *cobra.Command {
 	var o setup.Options
 	var source setup.Source
@@ -71,7 +68,7 @@ key of the cluster's CA. Keep it safe, and not on any of the cluster's machines.
 
 func initFlags(cmd *cobra.Command, o *setup.Options, source *setup.Source) {
 	f := cmd.Flags()
-	f.StringVar(&o.Dir, "dir", operatorDir, "the directory to write")
+	f.StringVar(&o.Dir, "dir", setup.OperatorDir, "the directory to write")
 	f.StringVar(&o.Witness, "witness", "", "name of a machine for a witness, which votes but has no broker")
 	f.BoolVar(&o.New, "new", false, "create a new cluster without an existing broker; --broker-config is then a template for all brokers")
 	f.StringVar(&source.File, "broker-config", "", "the broker's server.properties, its Compose file, or the output of docker inspect; needed if it has users or keystores")
@@ -172,7 +169,7 @@ the new node.`,
 			return printSteps(cmd.OutOrStdout())(setup.Add(dir, args[0], witness, c, floating...))
 		},
 	}
-	cmd.Flags().StringVar(&dir, "dir", operatorDir, "the directory that lockstep init wrote")
+	cmd.Flags().StringVar(&dir, "dir", setup.OperatorDir, "the directory that lockstep init wrote")
 	cmd.Flags().BoolVar(&witness, "witness", false, "the new node is a witness, which votes but has no broker")
 	cmd.Flags().StringSliceVar(&floating, "floating", nil, "the new node's floating address, as [NAME=]ADDRESS, if the other nodes "+
 		"have floating addresses")
@@ -204,7 +201,7 @@ including those of nodes that you add later. These flags do not change any node'
 		},
 	}
 	clientNameFlags(cmd, &names)
-	cmd.Flags().StringVar(&dir, "dir", operatorDir, "the directory that lockstep init wrote")
+	cmd.Flags().StringVar(&dir, "dir", setup.OperatorDir, "the directory that lockstep init wrote")
 	certs.add(cmd)
 	return cmd
 }

@@ -24,9 +24,6 @@ type leftDir struct {
 // leaveLogDirs is lockstep leave --log-dir: it removes the fillers from a stopped broker's files, and gives the
 // broker those that its node has made.
 func leaveLogDirs(cmd *cobra.Command, dirs []string, output string) error {
-	if err := checkOutput(output); err != nil {
-		return err
-	}
 	ctx, cancel := interruptible()
 	defer cancel()
 	return failed(prepareLogDirs(ctx, cmd, dirs, true, output))

@@ -28,7 +28,10 @@ func manCommand() *cobra.Command {
 			if format != formatMan && format != formatMarkdown {
 				return fmt.Errorf("--format %q: must be man or markdown", format)
 			}
-			return failed(writeManual(cmd.Root(), dir, format))
+			if err := writeManual(cmd.Root(), dir, format); err != nil {
+				return failed(fmt.Errorf("write the manual: %w", err))
+			}
+			return nil
 		},
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "directory to write to")
@@ -39,18 +42,12 @@ func manCommand() *cobra.Command {
 // writeManual writes one file per visible command. Its output is reproducible.
 func writeManual(root *cobra.Command, dir, format string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("write the manual: %w", err)
+		return err
 	}
 	root.DisableAutoGenTag = true
 	root.InitDefaultCompletionCmd()
-	var err error
 	if format == formatMan {
-		err = doc.GenManTree(root, &doc.GenManHeader{Title: "LOCKSTEP", Section: "1", Source: "Lockstep"}, dir)
-	} else {
-		err = doc.GenMarkdownTree(root, dir)
+		return doc.GenManTree(root, &doc.GenManHeader{Title: "LOCKSTEP", Section: "1", Source: "Lockstep"}, dir)
 	}
-	if err != nil {
-		return fmt.Errorf("write the manual: %w", err)
-	}
-	return nil
+	return doc.GenMarkdownTree(root, dir)
 }

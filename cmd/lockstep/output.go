@@ -5,11 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+
+	"lockstep/internal/sys/words"
 )
 
 // Values of --output.
@@ -18,15 +19,15 @@ const (
 	outputJSON  = "json"
 )
 
+// outputFlag adds --output, and checks its value before the command runs.
 func outputFlag(cmd *cobra.Command, output *string) {
 	cmd.Flags().StringVarP(output, "output", "o", outputTable, "table or json")
-}
-
-func checkOutput(output string) error {
-	if output != outputTable && output != outputJSON {
-		return fmt.Errorf("-o %q: must be table or json", output)
+	cmd.PersistentPreRunE = func(*cobra.Command, []string) error { // acceptTopicArgument sets PreRunE
+		if *output != outputTable && *output != outputJSON {
+			return fmt.Errorf("-o %q: must be table or json", *output)
+		}
+		return nil
 	}
-	return nil
 }
 
 // printResult writes a command's result as JSON, or with table for people.
@@ -52,12 +53,6 @@ func newTable(w io.Writer, header string) *tabwriter.Writer {
 }
 
 // idList joins the ids of nodes or groups with commas.
-func idList[T int32 | uint32](ids []T) string {
-	var out []string
-	for _, id := range ids {
-		out = append(out, strconv.Itoa(int(id)))
-	}
-	return strings.Join(out, ",")
-}
+func idList[T int32 | uint32](ids []T) string { return strings.Join(words.Each(ids), ",") }
 
 func dash(s string) string { return cmp.Or(s, "-") }

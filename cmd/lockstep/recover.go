@@ -55,9 +55,6 @@ producers, and the consumers that keep their offsets outside a consumer group.`,
 		Example: `  lockstep recover --accept-data-loss`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkOutput(output); err != nil {
-				return err
-			}
 			cfg, err := loadConfig(cmd, sets)
 			if err != nil {
 				return err

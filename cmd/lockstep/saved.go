@@ -30,9 +30,6 @@ counts them, until you produce or discard them.`,
 		Example: `  lockstep saved --admin kafka-1.example:7501`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkOutput(output); err != nil {
-				return err
-			}
 			return askOne(cmd, addr, func(ctx context.Context, client *admin.Client) error {
 				entries, err := client.Saved(ctx, addr)
 				if err != nil {

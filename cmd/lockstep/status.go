@@ -38,9 +38,6 @@ func (f *adminFlags) add(cmd *cobra.Command) {
 }
 
 func (f *adminFlags) check() error {
-	if err := checkOutput(f.output); err != nil {
-		return err
-	}
 	if len(f.addrs) == 0 {
 		return errors.New("--admin: no address given")
 	}
@@ -157,8 +154,7 @@ func showReady(ctx context.Context, client *admin.Client, addr string, strict bo
 }
 
 func (f *statusFlags) showStatus(ctx context.Context, client *admin.Client, w io.Writer) error {
-	var seen seenStatus
-	seen.Cluster, seen.raw, seen.err = anyStatus(ctx, client, f.addrs)
+	seen := anyStatus(ctx, client, f.addrs)
 	if err := seen.print(w, f.output); err != nil {
 		return err
 	}
@@ -170,16 +166,16 @@ func (f *statusFlags) showStatus(ctx context.Context, client *admin.Client, w io
 }
 
 // anyStatus asks the nodes one after the other until one responds.
-func anyStatus(ctx context.Context, client *admin.Client, addrs []string) (status.Cluster, []byte, error) {
+func anyStatus(ctx context.Context, client *admin.Client, addrs []string) seenStatus {
 	var errs []error
 	for _, addr := range addrs {
 		st, raw, err := client.Status(ctx, addr)
 		if err == nil {
-			return st, raw, nil
+			return seenStatus{Cluster: st, raw: raw}
 		}
 		errs = append(errs, err)
 	}
-	return status.Cluster{}, nil, fmt.Errorf("%w\n%w", errNoNode, errors.Join(errs...))
+	return seenStatus{err: fmt.Errorf("%w\n%w", errNoNode, errors.Join(errs...))}
 }
 
 // printStatus writes the tables for people.

@@ -39,7 +39,7 @@ type seenStatus struct {
 // was still pending then. A second request might contradict the exit code, so callers print this one.
 func awaitStatus(ctx context.Context, client *admin.Client, addrs []string, wait time.Duration, pending func(*seenStatus) string) (seen seenStatus, left string) {
 	for end := time.Now().Add(wait); ; {
-		seen.Cluster, seen.raw, seen.err = anyStatus(ctx, client, addrs)
+		seen = anyStatus(ctx, client, addrs)
 		left = pending(&seen)
 		if left == "" || !time.Now().Before(end) {
 			return seen, left

@@ -20,14 +20,11 @@ func versionCommand() *cobra.Command {
 		Example: `  lockstep version -o json`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			switch output {
-			case outputJSON:
+			if output == outputJSON {
 				return failed(json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]string{"version": version, "go": runtime.Version()}))
-			case outputTable:
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "lockstep %s (%s)\n", version, runtime.Version())
-				return failed(err)
 			}
-			return checkOutput(output)
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "lockstep %s (%s)\n", version, runtime.Version())
+			return failed(err)
 		},
 	}
 	outputFlag(cmd, &output)
