@@ -18,12 +18,8 @@ import (
 
 // Broker is the part of the local broker's API that a scan uses. Any goroutine may call its methods.
 type Broker interface {
-	Topics(ctx context.Context) ([]broker.TopicInfo, error)
-	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
-	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
-	LogEnds(ctx context.Context, topic string, partitions int32) (starts, ends map[int32]int64, err error)
-	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
-	Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte) error) error
+	Listed
+	LogReader
 	OwnTopicConfig(ctx context.Context, name string) (map[string]string, error)
 	TopicConfig(ctx context.Context, name string) (map[string]string, error)
 	TopicOffsets(ctx context.Context, topic string, partitions int32) ([]broker.GroupOffset, error)

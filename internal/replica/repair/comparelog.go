@@ -50,12 +50,10 @@ func (lc *logComparison) step(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 
-	select {
-	case lc.fetcher.reading <- struct{}{}:
-		defer func() { <-lc.fetcher.reading }()
-	case <-ctx.Done():
-		return false, context.Cause(ctx)
+	if err := acquire(ctx, lc.fetcher.reading); err != nil {
+		return false, err
 	}
+	defer func() { <-lc.fetcher.reading }()
 
 	start, err := lc.logStart(ctx)
 	if err != nil {

@@ -105,11 +105,7 @@ func (r copyResponse) encode() []byte {
 }
 
 func appendTxnStatuses(b []byte, f *broker.TxnStatuses) []byte {
-	var decided byte
-	if f.Decided {
-		decided = 1
-	}
-	b = append(binary.BigEndian.AppendUint64(b, uint64(f.Stable)), decided)
+	b = append(binary.BigEndian.AppendUint64(b, uint64(f.Stable)), flagByte(f.Decided))
 	b = binary.BigEndian.AppendUint32(b, uint32(len(f.Aborted)))
 	for _, base := range f.Aborted {
 		b = binary.BigEndian.AppendUint64(b, uint64(base))

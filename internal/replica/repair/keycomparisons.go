@@ -44,12 +44,10 @@ type keyFileFailure struct {
 
 // inTurn calls runComparison, for at most comparedAtOnce callers at a time.
 func (f *Fetcher) inTurn(ctx context.Context, p Partition, node int32, here, there keyLog, compare func(*keyComparison) error) error {
-	select {
-	case f.comparing.turns <- struct{}{}:
-		defer func() { <-f.comparing.turns }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := acquire(ctx, f.comparing.turns); err != nil {
+		return err
 	}
+	defer func() { <-f.comparing.turns }()
 	return f.runComparison(p, node, here, there, compare)
 }
 

@@ -37,9 +37,7 @@ func (v keyVote) confirms(others []int32, known bool) bool {
 		highest = max(highest, peer.weight)
 	}
 
-	absent := func(node int32) bool {
-		return !slices.ContainsFunc(v.peers, func(peer comparedPeer) bool { return peer.node == node })
-	}
+	absent := func(node int32) bool { return !slices.Contains(nodesOf(v.peers), node) }
 	return v.own+highest > weightConfirmed || known && !slices.ContainsFunc(others, absent)
 }
 

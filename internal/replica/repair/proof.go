@@ -169,12 +169,10 @@ func (v *verification) step(ctx context.Context, sl *scrubbedLog, end int64, out
 		budget = verifyBytes
 	}
 
-	select {
-	case v.s.reading <- struct{}{}:
-		defer func() { <-v.s.reading }()
-	case <-ctx.Done():
-		return false, context.Cause(ctx)
+	if err := acquire(ctx, v.s.reading); err != nil {
+		return false, err
 	}
+	defer func() { <-v.s.reading }()
 
 	more, err = v.s.step(ctx, sl, budget)
 	out.read += sl.takeUncharged()

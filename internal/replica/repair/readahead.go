@@ -62,12 +62,10 @@ type request struct {
 func (a *readAhead) read(ctx context.Context, from int64) (copyResponse, error) {
 	a.release() // copies of large batches take turns with those that wait for their first response
 	if !a.small {
-		select {
-		case a.r.fetcher.large <- struct{}{}:
-			a.holds = true
-		case <-ctx.Done():
-			return copyResponse{}, context.Cause(ctx)
+		if err := acquire(ctx, a.r.fetcher.large); err != nil {
+			return copyResponse{}, err
 		}
+		a.holds = true
 	}
 	if a.next == nil || a.next.from != from {
 		a.begin(ctx, from)

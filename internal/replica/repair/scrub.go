@@ -1,7 +1,6 @@
 package repair
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -183,14 +182,7 @@ func newScrubbedLog(p ScrubTarget) *scrubbedLog {
 }
 
 // lock returns false if ctx ends first. The holder of the lock must not wait for a rate limit.
-func (sl *scrubbedLog) lock(ctx context.Context) bool {
-	select {
-	case sl.busy <- struct{}{}:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+func (sl *scrubbedLog) lock(ctx context.Context) bool { return acquire(ctx, sl.busy) == nil }
 
 func (sl *scrubbedLog) unlock() { <-sl.busy }
 
@@ -239,9 +231,7 @@ func (s *Scrubber) Run(ctx context.Context) {
 			storedAt = time.Now()
 		}
 
-		if !watch.Pause(ctx, time.Until(next)) {
-			return
-		}
+		watch.Pause(ctx, time.Until(next))
 	}
 }
 
@@ -266,9 +256,7 @@ func (s *Scrubber) all() []*scrubbedLog {
 	for p := range partitions {
 		out = append(out, s.logLocked(p))
 	}
-	slices.SortFunc(out, func(a, b *scrubbedLog) int {
-		return cmp.Or(cmp.Compare(a.p.TP().Topic, b.p.TP().Topic), cmp.Compare(a.p.TP().Partition, b.p.TP().Partition))
-	})
+	slices.SortFunc(out, func(a, b *scrubbedLog) int { return a.p.TP().Compare(b.p.TP()) })
 	return out
 }
 

@@ -54,10 +54,7 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 	if f == nil && err == nil {
 		f, err = s.checkStable(ctx, sl, max(start, want.LogStart))
 	}
-	if err != nil {
-		return false, err
-	}
-	if f == nil && budget > 0 {
+	if f == nil && err == nil && budget > 0 {
 		// A broker may have deleted records, and report its old log start after a restart.
 		f, err = s.readToGoal(ctx, sl, want, max(start, min(want.LogStart, to)), to, max(budget, scrubBytes))
 	}

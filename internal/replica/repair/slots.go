@@ -27,20 +27,16 @@ type slot struct {
 func (r *copyRun) takeSlot(ctx context.Context) (*slot, error) {
 	s := &slot{r: r, long: r.isLong()}
 	if s.long {
-		select {
-		case r.fetcher.longSlots <- struct{}{}:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		if err := acquire(ctx, r.fetcher.longSlots); err != nil {
+			return nil, err
 		}
 	}
 
-	select {
-	case r.fetcher.slots <- struct{}{}:
-		return s, nil
-	case <-ctx.Done():
+	if err := acquire(ctx, r.fetcher.slots); err != nil {
 		s.releaseLong()
-		return nil, context.Cause(ctx)
+		return nil, err
 	}
+	return s, nil
 }
 
 // check returns errLong if the copy must give its slot back. The size of an adopted log is unknown until some of it was read.
@@ -81,4 +77,14 @@ func (r *copyRun) isLong() bool {
 		return float64(r.read.bytes)+left > longCopy
 	}
 	return float64(r.read.cost)+left > longCopy
+}
+
+// acquire puts a token into a semaphore. It waits for room until the context ends.
+func acquire(ctx context.Context, semaphore chan<- struct{}) error {
+	select {
+	case semaphore <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -113,18 +112,8 @@ func (p *producer) run(ctx context.Context, to string) error {
 }
 
 func (p *producer) sendFile(ctx context.Context) error {
-	path := p.store.path(p.entry.ID, logFile)
-	if err := p.entry.checkPrefixOf(path); err != nil {
-		return err
-	}
-	file, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-
 	skip := p.entry.Produced
-	err = eachCommitted(file, p.entry.Bytes, func(b kafkawire.Batch) (failed error) {
+	err := p.store.readFile(p.entry, eachCommitted, func(b kafkawire.Batch) (failed error) {
 		if b.Codec() != 0 { // records may fit the topic's limit only when compressed
 			p.codec = b.Codec()
 		}
