@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/raft/proposer"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/watch"
 )
 
 // The coordinator retries an endRequest for as long as a broker is down. So a Raft group's leader deduplicates them: it proposes
@@ -50,22 +51,15 @@ func newPending() *pending { return &pending{done: make(chan struct{})} }
 
 func (p *pending) end(err error) { p.err = err; close(p.done) }
 
-func (p *pending) failed() bool {
-	select {
-	case <-p.done:
-		return p.err != nil
-	default:
-		return false
-	}
-}
+func (p *pending) failed() bool { return watch.Closed(p.done) && p.err != nil }
 
-// wait returns the result, or the error late if the context ends first.
-func (p *pending) wait(ctx context.Context, late error) error {
+// wait returns the result, or errNotWritten if the context ends first.
+func (p *pending) wait(ctx context.Context) error {
 	select {
 	case <-p.done:
 		return p.err
 	case <-ctx.Done():
-		return late
+		return errNotWritten
 	}
 }
 
@@ -161,7 +155,7 @@ func (c *Transactions) awaitMarkers(ctx context.Context, e *proposedEnd, result 
 		c.applier.WhenBatchVisible(markers[i].TP, markers[i].Offset+1, result.At, visible[i].end)
 	}
 	for i, m := range markers {
-		if err := visible[i].wait(ctx, errNotWritten); err != nil {
+		if err := visible[i].wait(ctx); err != nil {
 			return fmt.Errorf("the broker of node %d does not have the marker in %s: %w", c.cfg.Self, c.partitionName(m.TP), err)
 		}
 	}

@@ -3,7 +3,6 @@ package transactions
 import (
 	"cmp"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -43,12 +42,6 @@ func (c *Transactions) noteForgotten(r fsm.TransactionResult) {
 	}
 }
 
-// ages tracks when this node first saw each group's oldest open transaction. The state machine does not record that.
-type ages struct {
-	mu     sync.Mutex
-	oldest map[uint32]time.Time // by group; missing if it has no open transaction
-}
-
 // watchPartitions notes the age of open transactions every second, until the node closes.
 func (c *Transactions) watchPartitions() {
 	type openIn struct {
@@ -78,19 +71,8 @@ func (c *Transactions) watchPartitions() {
 			}
 		}
 		seen = open
-		c.ages.mu.Lock()
-		c.ages.oldest = oldest
-		c.ages.mu.Unlock()
+		c.oldestOpen.Set(oldest)
 	}
-}
-
-func (a *ages) of(group uint32) time.Duration {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if since, ok := a.oldest[group]; ok {
-		return time.Since(since)
-	}
-	return 0
 }
 
 // slowestEnd returns a copy of the transaction that has been prepared longest, and for how long; 0 if there is none.
@@ -177,8 +159,8 @@ func (c *Transactions) Collect(ch chan<- prometheus.Metric) {
 	counter(forgottenDesc, &c.counts.forgotten)
 	for _, g := range c.node.Groups() {
 		age := time.Duration(0)
-		if g.Leading.Get() != nil {
-			age = c.ages.of(g.ID)
+		if since, hasOpen := c.oldestOpen.Get()[g.ID]; hasOpen && g.Leading.Get() != nil {
+			age = time.Since(since)
 		}
 		gauge(oldestDesc, age.Seconds(), strconv.FormatUint(uint64(g.ID), 10))
 	}

@@ -144,9 +144,7 @@ func (c *Transactions) rewriteMarkers(g *raftnode.Group) {
 	ctx, cancel := context.WithTimeout(c.ctx, rewriteTimeout)
 	defer cancel()
 	for _, end := range ends {
-		written := proposer.NewFuture()
-		g.Propose(fsm.Control(fsm.KindEndTransaction, end), written.Complete)
-		if err := failure(written.Wait(ctx)); err != nil {
+		if err := failure(g.ProposeAndWait(ctx, fsm.Control(fsm.KindEndTransaction, end))); err != nil {
 			c.log.Debug("cannot write a truncated marker again yet", "group", g.ID, "error", err)
 			return
 		}

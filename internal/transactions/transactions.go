@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/groups/coordinator"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/transport"
@@ -73,9 +74,11 @@ type Transactions struct {
 	verified  verified
 	putOff    putOff
 	ends      proposedEnds
-	ages      ages
 	counts    counts
 	throttled throttled
+
+	// oldestOpen has the time at which this node first saw each group's oldest open transaction. The state machine does not record that.
+	oldestOpen watch.Value[map[uint32]time.Time]
 
 	mu      sync.Mutex          // guards the fields below; taken before the catalog's lock
 	leading context.Context     // ends with the leadership of the catalog; nil without one
