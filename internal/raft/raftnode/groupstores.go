@@ -11,11 +11,7 @@ import (
 	"lockstep/internal/sys/durable"
 )
 
-// openStores opens the stores without the snapshots. fatal is called when the disk fails.
-func (g *Group) openStores(fatal func(error)) (*stores, error) {
-	return openStores(g.storeConfig(fatal))
-}
-
+// storeConfig describes the stores without the snapshots. fatal is called when the disk fails.
 func (g *Group) storeConfig(fatal func(error)) storeConfig {
 	cfg := g.n.cfg
 	return storeConfig{dir: groupDir(cfg.DataDir, g.ID), kind: cfg.LogStore, segmentBytes: cfg.SegmentBytes,
@@ -60,7 +56,7 @@ func (g *Group) openSnapshots(s *stores) error {
 // prepare creates the stores of a node that is not a member yet. A bootstrap node writes the initial configuration to them. On any
 // other node they stay empty until the leader replicates its log. prepare may be repeated until identity.json has Member set.
 func (g *Group) prepare(initialConfig *raft.Configuration) (err error) {
-	s, err := g.openStores(g.n.diskFailed)
+	s, err := openStores(g.storeConfig(g.n.diskFailed))
 	if err != nil {
 		return err
 	}

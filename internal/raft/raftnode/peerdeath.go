@@ -48,8 +48,7 @@ func (n *Node) watchPeer(ctx context.Context, peer int32) {
 		accepted := time.AfterFunc(watchAccepted, func() { n.noteRemovalClaim(peer, nil) })
 		_, err := n.transport.Call(ctx, peer, transport.MethodWatch, nil)
 		accepted.Stop()
-		var refusal *transport.RemoteError
-		if errors.As(err, &refusal) {
+		if refusal, ok := errors.AsType[*transport.RemoteError](err); ok {
 			n.noteRemovalClaim(peer, refusal)
 		}
 		if recovered, ok := errors.AsType[*recovery.Error](err); ok {

@@ -183,7 +183,7 @@ func (n *Node) planRecovery(logs []survivingLog, number int16) ([][]byte, error)
 // withStores opens the stores of a group that does not run, calls f, and closes them.
 func (g *Group) withStores(f func(*stores) error) error {
 	var disk error
-	s, err := g.openStores(func(err error) { disk = err })
+	s, err := openStores(g.storeConfig(func(err error) { disk = err }))
 	if err != nil {
 		return err
 	}

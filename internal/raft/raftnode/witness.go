@@ -49,10 +49,7 @@ func (n *Node) Witness() int32 {
 func (n *Node) IsWitness(id int32) bool { return id != 0 && id == n.Witness() }
 
 // WithBroker returns a copy of ids without the witness.
-func (n *Node) WithBroker(ids []int32) []int32 {
-	witness := n.Witness()
-	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return id == witness })
-}
+func (n *Node) WithBroker(ids []int32) []int32 { return Without(ids, n.Witness()) }
 
 // NoteRole notes whether a peer reports being the witness.
 func (n *Node) NoteRole(id int32, witness bool) {

@@ -15,6 +15,7 @@ import (
 	"sync"
 
 	"lockstep/internal/sys/durable"
+	"lockstep/internal/sys/watch"
 )
 
 // file exists in data_dir while there are notes. The notes must survive a restart, because the other node may be stopped by then.
@@ -31,17 +32,15 @@ type Note struct {
 // Notes are a node's notes, by peer. The zero value has none, and must be loaded before it is changed. It is safe for concurrent
 // use.
 type Notes struct {
-	saving sync.Mutex // held while the notes change, so that readers do not wait for the disk
-
-	mu    sync.Mutex // guards what follows
-	path  string
-	notes map[int32]Note // replaced, never modified
+	saving sync.Mutex // guards path, and is held while the notes change; readers do not take it, so they do not wait for the disk
+	path   string
+	notes  watch.Value[map[int32]Note] // replaced, never modified
 }
 
 // Load reads the notes of a data_dir. After an error there are none.
 func (s *Notes) Load(dataDir string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.saving.Lock()
+	defer s.saving.Unlock()
 	s.path = filepath.Join(dataDir, file)
 
 	notes, _, err := durable.ReadJSON[map[int32]Note](s.path)
@@ -49,16 +48,12 @@ func (s *Notes) Load(dataDir string) error {
 		return fmt.Errorf("read %s: %w", s.path, err)
 	}
 
-	s.notes = notes
+	s.notes.Set(notes)
 	return nil
 }
 
 // All returns the notes. The caller must not change them.
-func (s *Notes) All() map[int32]Note {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.notes
-}
+func (s *Notes) All() map[int32]Note { return s.notes.Get() }
 
 // Nodes returns the peers that have a note.
 func (s *Notes) Nodes() []int32 { return slices.Collect(maps.Keys(s.All())) }
@@ -90,17 +85,13 @@ func (s *Notes) change(edit func(map[int32]Note)) error {
 		return nil
 	}
 
-	s.mu.Lock()
-	s.notes = next
-	path := s.path
-	s.mu.Unlock()
-
+	s.notes.Set(next)
 	if len(next) == 0 {
-		return os.Remove(path)
+		return os.Remove(s.path)
 	}
 	raw, err := json.MarshalIndent(next, "", "  ")
 	if err != nil {
 		return err
 	}
-	return durable.WriteFile(path, raw)
+	return durable.WriteFile(s.path, raw)
 }

@@ -145,7 +145,7 @@ func Read(r io.Reader) (*Snapshot, error) {
 // Persist implements raft.FSMSnapshot. The sink has the snapshot's index, which may be above the last entry with commands.
 func (s *Snapshot) Persist(to raft.SnapshotSink) error {
 	if sink, ok := to.(*snapshotSink); ok {
-		s.Index = max(s.Index, sink.index)
+		s.Index = max(s.Index, sink.meta.Index)
 		sink.own = true
 	}
 	raw := s.Encode()

@@ -144,10 +144,7 @@ func IsDiskError(err error) bool {
 // clearUnfinished removes incomplete snapshots after a crash.
 func clearUnfinished(dir string) error {
 	entries, err := os.ReadDir(dir)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	for _, e := range entries {
@@ -228,7 +225,7 @@ func (s *Store) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Con
 	if err != nil {
 		return nil, err
 	}
-	return &snapshotSink{SnapshotSink: inner, store: s, index: index, term: term,
+	return &snapshotSink{SnapshotSink: inner, store: s,
 		meta: raft.SnapshotMeta{Version: v, Index: index, Term: term, Configuration: conf, ConfigurationIndex: confIndex}}, nil
 }
 
@@ -236,8 +233,6 @@ func (s *Store) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Con
 type snapshotSink struct {
 	raft.SnapshotSink
 	store  *Store
-	index  uint64
-	term   uint64
 	meta   raft.SnapshotMeta
 	own    bool   // taken by this node, not sent by a leader
 	header []byte // at least the header, as far as it was written
@@ -265,7 +260,7 @@ func (k *snapshotSink) Close() error {
 	}
 	k.done = true
 	if !k.own {
-		if err := k.store.BeforeInstall(k.index, k.term); err != nil {
+		if err := k.store.BeforeInstall(k.meta.Index, k.meta.Term); err != nil {
 			return errors.Join(err, k.Cancel())
 		}
 	}
@@ -273,7 +268,7 @@ func (k *snapshotSink) Close() error {
 		return err
 	}
 	if !k.own {
-		k.store.OnInstalled(k.index)
+		k.store.OnInstalled(k.meta.Index)
 	}
 	return nil
 }
@@ -307,13 +302,13 @@ func (s *Store) NewestFiles() []string {
 func (s *Store) add(k *snapshotSink) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.newest = max(s.newest, k.index)
+	s.newest = max(s.newest, k.meta.Index)
 	h, _, err := parseSnapshotHeader(k.header)
 	if err != nil {
 		return // a leader sent it: Raft reports the damage when it restores it
 	}
-	h.Index = k.index
-	s.keep(Stored{Header: h, Term: k.term, ID: k.ID()})
+	h.Index = k.meta.Index
+	s.keep(Stored{Header: h, Term: k.meta.Term, ID: k.ID()})
 }
 
 // keep is called with s.mu held, or before the store is shared.
