@@ -203,7 +203,7 @@ func (b *Broker) flagSettings() (kafkaconf.Properties, error) {
 	var protocols []string
 	for key, flag := range map[string]string{kafkaconf.KeyListeners: f.listenFlag, kafkaconf.KeyAdvertised: f.advertiseFlag} {
 		values, _ := extractFlag(args, flag)
-		list := kafkaconf.Properties{"": strings.Join(values, ",")}.List("")
+		list := kafkaconf.Split(strings.Join(values, ","), ",")
 		for i, item := range list {
 			name, addr, ok := strings.Cut(item, "://")
 			if !ok {

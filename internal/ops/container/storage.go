@@ -33,7 +33,7 @@ func (b *Broker) logDirs(settings kafkaconf.Properties) []string {
 		}
 		return cmp.Or(b.Hostname, oldHostname)
 	})
-	return kafkaconf.Properties{"": cmp.Or(settings[keyLogDirs], settings["log.dir"], fallback)}.List("")
+	return kafkaconf.Split(cmp.Or(settings[keyLogDirs], settings["log.dir"], fallback), ",")
 }
 
 // Storage locates the broker's data, and returns notes for the operator. A directory on a volume of unknown name is copied too.

@@ -14,6 +14,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/broker"
+	"lockstep/internal/node"
 	"lockstep/internal/security/aclsync"
 	"lockstep/internal/security/hostrules"
 	"lockstep/kafkawire"
@@ -178,12 +179,12 @@ func usersCheck(brokers map[int32]UserLister, nodeUser string) Check {
 	}}
 }
 
-// keyFileCheck checks scram.key_file. err is the error from reading the file.
-func keyFileCheck(file, dataDir string, err error) Check {
+func keyFileCheck(cfg configs.Config) Check {
 	return Check{"scram.key_file", func(context.Context) []Finding {
+		file := cfg.SCRAM.KeyFile
 		abs, _ := filepath.Abs(file)
-		dir, _ := filepath.Abs(dataDir)
-		switch {
+		dir, _ := filepath.Abs(cfg.DataDir)
+		switch _, err := node.SCRAMKeys(cfg); {
 		case file == "":
 			return ok("no key file is set, so SCRAM users must be set on each broker")
 		case err != nil:

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"sync"
 	"syscall"
 
 	"lockstep/configs"
@@ -92,13 +91,8 @@ func (a *testClient) tryAll(ctx context.Context) []Finding {
 		return unknown("run doctor again when the cluster has formed", "not checked: no node advertises an address yet")
 	}
 
-	found := make([][]Finding, len(advertised))
-	var wg sync.WaitGroup
-	for i, name := range slices.Sorted(maps.Keys(advertised)) {
-		wg.Go(func() { found[i] = a.tryListener(ctx, name, advertised[name]) })
-	}
-	wg.Wait()
-	return slices.Concat(found...)
+	names := slices.Sorted(maps.Keys(advertised))
+	return findConcurrently(names, func(name string) []Finding { return a.tryListener(ctx, name, advertised[name]) })
 }
 
 // tryListener tries one listener on all nodes. It uses --command-config only if the protocols match, so that a password meant for a
@@ -118,15 +112,8 @@ func (a *testClient) tryListener(ctx context.Context, name string, addrs map[int
 		return unknown("pass an application's properties as --command-config", "not checked: the listener %s needs security.protocol=%s", name, protocol)
 	}
 
-	found := make([][]Finding, len(a.cluster.Nodes))
-	var wg sync.WaitGroup
-	for i, n := range a.cluster.Nodes {
-		if addrs[n.ID] != "" {
-			wg.Go(func() { found[i] = l.try(ctx, n, a.cluster.Nodes) })
-		}
-	}
-	wg.Wait()
-	return slices.Concat(found...)
+	nodes := slices.DeleteFunc(slices.Clone(a.cluster.Nodes), func(n status.Node) bool { return addrs[n.ID] == "" })
+	return findConcurrently(nodes, func(n status.Node) []Finding { return l.try(ctx, n, nodes) })
 }
 
 // clusterListener is one listener on all nodes.

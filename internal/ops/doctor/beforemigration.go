@@ -15,7 +15,6 @@ import (
 	"lockstep/configs"
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/node"
 	"lockstep/internal/node/prescanfile"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/kafkawire"
@@ -115,8 +114,7 @@ func (r RunningBroker) ExamineBeforeMigration(ctx context.Context, cfg configs.C
 	checks := append(machineChecks(cfg, local.Admin),
 		runningNodeCheck(func(ctx context.Context) (*NodeReport, error) { return askNodeReport(ctx, cfg.Admin) }, ports))
 	if cfg.Broker.AuthenticatesClients() {
-		_, err := node.SCRAMKeys(cfg)
-		checks = append(checks, keyFileCheck(cfg.SCRAM.KeyFile, cfg.DataDir, err))
+		checks = append(checks, keyFileCheck(cfg))
 	}
 	head := Finding{Check: "broker", Severity: OK,
 		What: "the broker still serves its clients at " + bc.BootstrapServer + ", the node's future address"}

@@ -13,6 +13,7 @@ import (
 
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/ops/container"
+	"lockstep/internal/ops/kafkaconf"
 )
 
 type Broker interface {
@@ -180,5 +181,5 @@ func bypassFindings(ctx context.Context, b Broker, advertised []string) []Findin
 
 func isLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
-	return err == nil && (strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback())
+	return err == nil && kafkaconf.IsLoopback(host)
 }

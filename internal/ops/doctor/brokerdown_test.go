@@ -38,7 +38,7 @@ func TestNodeWithoutItsPeers(t *testing.T) {
 	st := status.Cluster{NodeID: 1, Safety: &safety.Report{Tolerates: -1},
 		Findings: []finding.Finding{finding.New(finding.NoMajority, "the majority is lost")},
 		Nodes:    []status.Node{{ID: 1, Alive: true}, {ID: 2}, {ID: 3}}}
-	check := runningNodeCheck(func(context.Context) (*NodeReport, error) { return reportFromStatus(&st), nil }, nil)
+	check := runningNodeCheck(func(context.Context) (*NodeReport, error) { return &NodeReport{Status: st}, nil }, nil)
 	has(t, check.Run(t.Context()), Error, "the majority is lost")
 
 	st.Nodes[0].Problem = "its data_dir is new; run `lockstep members replace 1`"

@@ -39,8 +39,7 @@ func accessChecks(cfg configs.Config, set *brokerSet) (checks []Check) {
 		for id, other := range set.others {
 			brokers[id] = other.Admin
 		}
-		_, err := node.SCRAMKeys(cfg)
-		checks = append(checks, usersCheck(brokers, b.SASL.Username), keyFileCheck(cfg.SCRAM.KeyFile, cfg.DataDir, err))
+		checks = append(checks, usersCheck(brokers, b.SASL.Username), keyFileCheck(cfg))
 	}
 	return checks
 }

@@ -60,28 +60,30 @@ const startBrokerAdvice = "start the broker, then run doctor again"
 
 // runChecks returns the findings in the order of the checks. A check that times out yields Unknown.
 func runChecks(ctx context.Context, checks []Check) []Finding {
-	return runWithin(ctx, checks, checkTimeout)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+
+	return findConcurrently(checks, func(c Check) (found []Finding) {
+		done := make(chan []Finding, 1)
+		go func() { done <- c.Run(ctx) }()
+		select {
+		case found = <-done:
+		case <-time.After(checkTimeout + checkTimeout/4):
+			found = unknown("find out why the component that this check examines hangs", "no response within %s", checkTimeout)
+		}
+		for i := range found {
+			found[i].Check = cmp.Or(found[i].Check, c.Name)
+		}
+		return found
+	})
 }
 
-func runWithin(ctx context.Context, checks []Check, limit time.Duration) []Finding {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	found := make([][]Finding, len(checks))
+// findConcurrently examines all items at once, and returns the findings in the order of the items.
+func findConcurrently[T any](items []T, find func(T) []Finding) []Finding {
+	found := make([][]Finding, len(items))
 	var wg sync.WaitGroup
-	for i, c := range checks {
-		wg.Go(func() {
-			done := make(chan []Finding, 1)
-			go func() { done <- c.Run(ctx) }()
-			select {
-			case found[i] = <-done:
-			case <-time.After(limit + limit/4):
-				found[i] = []Finding{{Severity: Unknown, What: fmt.Sprintf("no response within %s", limit),
-					Next: "find out why the component that this check examines hangs"}}
-			}
-			for j := range found[i] {
-				found[i][j].Check = cmp.Or(found[i][j].Check, c.Name)
-			}
-		})
+	for i, item := range items {
+		wg.Go(func() { found[i] = find(item) })
 	}
 	wg.Wait()
 	return slices.Concat(found...)

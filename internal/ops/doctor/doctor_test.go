@@ -153,9 +153,15 @@ func TestNetwork(t *testing.T) {
 	has(t, running(nil, syscall.ECONNREFUSED, map[string]string{"raft.listen": closed}), OK, "does not run")
 	has(t, running(nil, syscall.ECONNREFUSED, map[string]string{"raft.listen": taken}), Error, "raft.listen")
 	has(t, running(nil, errors.New("odd"), nil), Unknown, "odd")
-	has(t, running(&NodeReport{Findings: []finding.Finding{finding.New(finding.NoLeader, "group 1 has no leader")}}, nil, nil), Error, "group 1 has no leader")
-	has(t, running(&NodeReport{Versions: map[int32]string{1: "a", 2: "b"}}, nil, nil), Warning, "2 versions")
-	has(t, running(&NodeReport{Versions: map[int32]string{1: "a", 2: "a"}}, nil, nil), OK, "healthy")
+	noLeader := finding.New(finding.NoLeader, "group 1 has no leader")
+	has(t, running(&NodeReport{Status: status.Cluster{Findings: []finding.Finding{noLeader}}}, nil, nil), Error, "group 1 has no leader")
+	withSecond := func(version string, alive bool) *NodeReport {
+		nodes := []status.Node{{ID: 1, Alive: true, Version: "a"}, {ID: 2, Alive: alive, Version: version}}
+		return &NodeReport{Status: status.Cluster{NodeID: 1, Healthy: true, Nodes: nodes}}
+	}
+	has(t, running(withSecond("b", false), nil, nil), OK, "healthy")
+	has(t, running(withSecond("b", true), nil, nil), Warning, "2 versions")
+	has(t, running(withSecond("a", true), nil, nil), OK, "healthy")
 	has(t, running(&NodeReport{ReachError: "404"}, nil, nil), Unknown, "404")
 }
 
@@ -163,7 +169,7 @@ func TestPeers(t *testing.T) {
 	t.Parallel()
 	peers := func(v monitor.PeerReach) []Finding {
 		return runChecks(t.Context(), []Check{runningNodeCheck(func(context.Context) (*NodeReport, error) {
-			return &NodeReport{Nodes: []status.Node{{ID: 1, Kafka: map[string]string{"APPS": "here:9092"}}},
+			return &NodeReport{Status: status.Cluster{Healthy: true, Nodes: []status.Node{{ID: 1, Kafka: map[string]string{"APPS": "here:9092"}}}},
 				PeerViews: map[int32]monitor.PeerReach{2: v, 3: {DialErrors: map[string]string{"here:9092": ""}}}}, nil
 		}, nil)})
 	}
@@ -182,10 +188,10 @@ func TestHangingCheckIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})
 		defer close(hang)
-		found := runWithin(t.Context(), []Check{
+		found := runChecks(t.Context(), []Check{
 			{"hangs", func(context.Context) []Finding { <-hang; return nil }},
 			{"well", func(context.Context) []Finding { return ok("fine") }},
-		}, 50*time.Millisecond)
+		})
 		if len(found) != 2 || found[0].Severity != Unknown || found[0].Check != "hangs" || found[1].What != "fine" {
 			t.Errorf("%+v", found)
 		}

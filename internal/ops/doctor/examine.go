@@ -40,7 +40,10 @@ func Examine(ctx context.Context, cfg configs.Config, others []string, commandCo
 	if set.others, err = otherBrokers(others, cfg.Node.ID, cfg.Broker, bc); err != nil {
 		return nil, err
 	}
-	checks := append(nodeChecks(cfg, set), ownProfileCheck(cfg, bc, set.local.Admin), segmentsCheck(cfg, set.local), loadedFilesCheck(cfg, set.local.Admin))
+	profile := func(ctx context.Context) (*broker.Profile, error) {
+		return brokerProfile(ctx, cfg, bc, set.local.Admin)
+	}
+	checks := append(nodeChecks(cfg, set), profileCheck(profile), segmentsCheck(cfg, set.local), loadedFilesCheck(cfg, set.local.Admin))
 	checks = append(checks, Check{"broker's release", func(ctx context.Context) []Finding { return releaseFindings(ctx, set.local.CheckRelease) }})
 	checks = append(checks, ignoredConfigsCheck(ignoredCheckName, set.local.Admin), leaderEpochsCheck(cfg.Admin))
 	if migrationPending(cfg) {
@@ -151,24 +154,11 @@ func askNodeReport(ctx context.Context, cfg configs.Admin) (*NodeReport, error) 
 		return nil, err
 	}
 
-	out := reportFromStatus(&st)
+	out := &NodeReport{Status: st}
 	if out.PeerViews, err = client.Reach(ctx, cfg.Listen); err != nil {
 		out.ReachError = err.Error()
 	}
 	return out, nil
-}
-
-func reportFromStatus(st *status.Cluster) *NodeReport {
-	out := &NodeReport{Findings: st.Shown(), Nodes: st.Nodes, Versions: make(map[int32]string)}
-	for _, n := range st.Nodes {
-		if n.Alive {
-			out.Versions[n.ID] = n.Version
-		}
-		if n.ID == st.NodeID && n.MustBeReplaced() {
-			out.RejectionReason = n.Problem
-		}
-	}
-	return out
 }
 
 // noticeCheck reports settings that are probably mistakes.

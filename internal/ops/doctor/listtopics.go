@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 
 	"lockstep/configs"
@@ -17,6 +18,7 @@ import (
 	"lockstep/internal/node"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/replica/foreigntopics"
+	"lockstep/transport/peercall"
 )
 
 // brokerSet compares the topics and settings of the nodes' brokers. It asks the node, or the brokers themselves if the node is down.
@@ -91,23 +93,15 @@ func (set *brokerSet) listTopics(ctx context.Context) (*Topics, error) {
 	if !set.firstStart {
 		return &Topics{UnclassifiedCount: len(localTopics)}, nil
 	}
-	byNode := map[int32][]foreigntopics.ForeignTopic{set.self: localTopics}
+
+	byNode, errs := peercall.AskAll(slices.Collect(maps.Keys(set.others)), func(id int32) ([]foreigntopics.ForeignTopic, error) {
+		return foreigntopics.AllTopics(ctx, set.others[id])
+	})
+	byNode[set.self] = localTopics
 	unreachable := make(map[int32]string)
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for id, b := range set.others {
-		wg.Go(func() {
-			topics, err := foreigntopics.AllTopics(ctx, b)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				unreachable[id] = err.Error()
-				return
-			}
-			byNode[id] = topics
-		})
+	for id, err := range errs {
+		unreachable[id] = err.Error()
 	}
-	wg.Wait()
 	out := topicsOf(adopt.CompareForeign(byNode), unreachable)
 	out.AskedOnlyLocal = len(set.others) == 0 && set.peerCount > 0
 	return out, nil
@@ -142,10 +136,9 @@ func topicsOf(found []adopt.ForeignTopic, unreachable map[int32]string) *Topics 
 		out.BrokerErrors[nodeName(id)] = why
 	}
 	for _, f := range found {
-		h := UnmanagedTopic{Topic: f.Name, OffsetCounts: make(map[string]int64), HasConflict: f.State == adopt.CopyConflict,
-			NameTaken: f.State == adopt.CopyAside, MayBeDeleted: f.State == adopt.CopyDeleted, IsPartialRestore: f.State == adopt.CopyUnfinished}
+		h := UnmanagedTopic{Topic: f.Name, OffsetCounts: make(map[string]int64), State: f.State}
 		for _, c := range f.Copies {
-			if c.End > 0 || f.State == adopt.CopyEmpty || h.IsPartialRestore {
+			if c.End > 0 || f.State == adopt.CopyEmpty || f.State == adopt.CopyUnfinished {
 				h.OffsetCounts[nodeName(c.Node)] = c.Offsets
 			}
 		}

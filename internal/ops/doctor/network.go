@@ -100,48 +100,50 @@ func readableTokenCheck(listen string) Check {
 
 // NodeReport is what a running node reports.
 type NodeReport struct {
-	Findings        []finding.Finding
-	Nodes           []status.Node
-	Versions        map[int32]string            // the versions of the live nodes
-	PeerViews       map[int32]monitor.PeerReach // by node id, whether that node reaches this node, and the offset of its clock
-	ReachError      string                      // why PeerViews could not be fetched
-	RejectionReason string                      // why the cluster rejects this node's data_dir, or ""
+	Status     status.Cluster
+	PeerViews  map[int32]monitor.PeerReach // by node id, whether that node reaches this node, and the offset of its clock
+	ReachError string                      // why PeerViews could not be fetched
 }
 
 // runningNodeCheck reports the findings of the running node. If the node is not running, it checks that the node's ports are free.
 func runningNodeCheck(ask func(ctx context.Context) (*NodeReport, error), ports map[string]string) Check {
 	return Check{"node", func(ctx context.Context) []Finding {
-		st, err := ask(ctx)
+		report, err := ask(ctx)
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			return portFindings(ctx, ports)
 		case err != nil:
 			return unknown("check the node's log", "the admin port does not respond: %v", err)
-		case st.RejectionReason != "": // the node's other findings would only be consequences of this one
-			return []Finding{{Severity: Error, What: st.RejectionReason,
+		}
+
+		st := &report.Status
+		if self := st.AskedNode(); self.MustBeReplaced() { // the node's other findings would only be consequences of this one
+			return []Finding{{Severity: Error, What: self.Problem,
 				Why:  "this node takes no part in the cluster; run lockstep status on another node to see the cluster's state",
 				Next: "check that data_dir is the right one, and mounted; if it is lost, keep the broker's data: " + lostDataDirPage}}
 		}
 
 		var out []Finding
-		for _, f := range st.Findings {
+		for _, f := range st.Shown() {
 			out = append(out, fromStatusFinding(f))
 		}
-		seen := make(map[string]int32)
-		for id, v := range st.Versions {
-			seen[v] = id
+		versions, seen := make(map[int32]string), make(map[string]bool)
+		for _, n := range st.Nodes {
+			if n.Alive {
+				versions[n.ID], seen[n.Version] = n.Version, true
+			}
 		}
 		if len(seen) > 1 {
-			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the nodes run %d versions: %v", len(seen), st.Versions),
+			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the nodes run %d versions: %v", len(seen), versions),
 				Why: "an older node stops at the first command that it does not know", Next: "finish the upgrade"})
 		}
-		out = slices.Concat(out, reachFindings(st.PeerViews, st.Nodes), witnessFindings(st.Nodes))
-		if st.ReachError != "" {
-			out = append(out, unknown("upgrade the node", "whether other nodes reach this one is not known: %s", st.ReachError)...)
+		out = slices.Concat(out, reachFindings(report.PeerViews, st.Nodes), witnessFindings(st.Nodes))
+		if report.ReachError != "" {
+			out = append(out, unknown("upgrade the node", "whether other nodes reach this one is not known: %s", report.ReachError)...)
 		}
 		if out == nil {
 			out = ok("the node runs, and the cluster is healthy")
-			if n := len(st.PeerViews); n > 0 {
+			if n := len(report.PeerViews); n > 0 {
 				out = append(out, ok("%d other nodes reach its advertised addresses; their clocks are within %s", n, maxClockSkew)...)
 			}
 		}

@@ -80,14 +80,5 @@ func runningNode(ctx context.Context, cfg configs.Admin) status.Node {
 	if err != nil {
 		return status.Node{}
 	}
-	for _, n := range st.Nodes {
-		if n.ID == st.NodeID {
-			return n
-		}
-	}
-	return status.Node{}
-}
-
-func ownProfileCheck(cfg configs.Config, bc broker.Config, local *broker.Admin) Check {
-	return profileCheck(func(ctx context.Context) (*broker.Profile, error) { return brokerProfile(ctx, cfg, bc, local) })
+	return *st.AskedNode()
 }

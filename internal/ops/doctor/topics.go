@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/internal/adopt"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/sys/words"
 )
@@ -23,12 +24,9 @@ type Topics struct {
 
 // UnmanagedTopic is a topic that a broker had before Lockstep, and that is not replicated yet.
 type UnmanagedTopic struct {
-	Topic            string
-	OffsetCounts     map[string]int64 // by node name, how many offsets the topic has on that node's broker
-	HasConflict      bool             // the brokers have different logs
-	MayBeDeleted     bool             // the cluster may have deleted this topic
-	IsPartialRestore bool             // an interrupted restore left the topic behind
-	NameTaken        bool             // the cluster has another topic of that name
+	Topic        string
+	OffsetCounts map[string]int64 // by node name, how many offsets the topic has on that node's broker
+	State        string           // one of the Copy constants of package adopt
 }
 
 func topicChecks(b Broker, list func(ctx context.Context) (*Topics, error), maxBatch int64) []Check {
@@ -66,7 +64,7 @@ func (t *Topics) unadoptedFindings() (out []Finding) {
 	names, records := make(map[string][]string), make(map[string]int64)
 	for _, h := range t.UnmanagedTopics {
 		for who, n := range h.OffsetCounts {
-			if !h.NameTaken && !h.MayBeDeleted && !h.IsPartialRestore {
+			if h.State != adopt.CopyAside && h.State != adopt.CopyDeleted && h.State != adopt.CopyUnfinished {
 				names[who] = append(names[who], h.Topic)
 				records[who] += n
 			}
@@ -87,7 +85,7 @@ func (t *Topics) unadoptedFindings() (out []Finding) {
 func (t *Topics) deletedFindings() []Finding {
 	var names []string
 	for _, h := range t.UnmanagedTopics {
-		if h.MayBeDeleted {
+		if h.State == adopt.CopyDeleted {
 			names = append(names, h.Topic)
 		}
 	}
@@ -102,15 +100,15 @@ func (t *Topics) deletedFindings() []Finding {
 func (t *Topics) conflictFindings() (out []Finding) {
 	for _, h := range t.UnmanagedTopics {
 		who := slices.Sorted(maps.Keys(h.OffsetCounts))
-		switch {
-		case h.NameTaken:
+		switch h.State {
+		case adopt.CopyAside:
 			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the broker of %s has a topic %s that differs from the cluster's", strings.Join(who, " and "), h.Topic),
 				Why: "that node has no replica of the cluster's topic", Next: fmt.Sprintf("copy what you need from it, then delete it with `lockstep rebuild %s --force --admin THAT-NODE`", h.Topic)})
-		case h.IsPartialRestore:
+		case adopt.CopyUnfinished:
 			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the broker of %s holds a part of topic %s, from a restore that was not finished", strings.Join(who, " and "), h.Topic),
 				Why:  "the topic is never adopted, and its clients wait",
 				Next: "restore it again, or run `lockstep restore --cancel` at that node"})
-		case h.HasConflict:
+		case adopt.CopyConflict:
 			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("topic %s is in conflict: the brokers of %s hold different logs under that name", h.Topic, strings.Join(who, " and ")),
 				Why: "records are not merged: one copy becomes the cluster's", Next: fmt.Sprintf("when all nodes run, choose one with `lockstep adopt %s --from NODE`; the others are kept aside, unchanged", h.Topic)})
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"testing"
+
+	"lockstep/internal/adopt"
 )
 
 func findTopics(t *testing.T, p fakeBroker, list *Topics, err error) []Finding {
@@ -19,8 +21,8 @@ func TestTopics(t *testing.T) {
 	many := &Topics{BrokerErrors: map[string]string{"node 3": "refused"}, UnmanagedTopics: []UnmanagedTopic{
 		{Topic: "a", OffsetCounts: map[string]int64{"node 1": 5}},
 		{Topic: "b", OffsetCounts: map[string]int64{"node 1": 7, "node 2": 7}},
-		{Topic: "c", OffsetCounts: map[string]int64{"node 1": 1, "node 2": 9}, HasConflict: true},
-		{Topic: "d", OffsetCounts: map[string]int64{"node 2": 9}, NameTaken: true},
+		{Topic: "c", OffsetCounts: map[string]int64{"node 1": 1, "node 2": 9}, State: adopt.CopyConflict},
+		{Topic: "d", OffsetCounts: map[string]int64{"node 2": 9}, State: adopt.CopyAside},
 	}}
 	found := findTopics(t, fakeBroker{}, many, nil)
 	has(t, found, Warning, "the broker of node 1 holds 3 topics from before lockstep, 13 records: a, b, c")
@@ -69,7 +71,7 @@ func TestTopicSettings(t *testing.T) {
 // The doctor does not advise to adopt what was deleted.
 func TestDeletedTopicIsNotOfferedForAdoption(t *testing.T) {
 	held := &Topics{UnmanagedTopics: foreignTopics("customers")}
-	held.UnmanagedTopics[0].MayBeDeleted = true
+	held.UnmanagedTopics[0].State = adopt.CopyDeleted
 	if before, deleted := held.unadoptedFindings(), held.deletedFindings(); len(before) != 0 || len(deleted) != 1 {
 		t.Errorf("from before: %+v; deleted: %+v", before, deleted)
 	}
