@@ -52,8 +52,6 @@ type clusterListing struct {
 var errVerifyTooSlow = errors.New("the next generation must be read back first, and that takes more than half of backup.keep: " +
 	"raise backup.bytes_per_second")
 
-func (k *maintainer) setListing(c *clusterListing) { k.listing.Set(c) }
-
 func (k *maintainer) run(ctx context.Context) {
 	for {
 		c, changed := k.listing.Changed()

@@ -206,13 +206,9 @@ func (p *pointWriter) trackTransaction(at format.TP, it partlog.Item, stored boo
 	default:
 		return
 	}
-	if p.state.UncommittedTxns[key] = s; p.isCommitted(w, s) {
+	if p.state.UncommittedTxns[key] = s; p.c.committed(w, partlog.Outcome(s.Outcome)) {
 		delete(p.state.UncommittedTxns, key)
 	}
-}
-
-func (p *pointWriter) isCommitted(w partlog.Writer, s format.UncommittedTxn) bool {
-	return p.c.committed(w, partlog.Outcome(s.Outcome))
 }
 
 // resolveTransactions removes those UncommittedTxns that the catalog shows as committed, or whose records have been deleted.
@@ -221,7 +217,7 @@ func (p *pointWriter) resolveTransactions() {
 		part, known := p.state.Partitions[key.TP]
 		w := partlog.Writer{Producer: key.Producer, Turn: key.Turn}
 		switch {
-		case !known, s.End <= part.Start, p.isCommitted(w, s):
+		case !known, s.End <= part.Start, p.c.committed(w, partlog.Outcome(s.Outcome)):
 			delete(p.state.UncommittedTxns, key)
 		case s.Outcome == 0 && part.FullyStored && p.c.endedBefore(w):
 			// The transaction has ended, but a rebuild of the replica has removed its marker. Its outcome is unknown, so reread the log.

@@ -119,7 +119,7 @@ func (u *Uploader) refreshSession(ctx context.Context, c *clusterState, full boo
 	// If the notes changed during the listing, another node may have stored a point that the listing lacks.
 	u.session.stale = l.c.Notes.Number != c.Notes.Number
 	u.updateReport(func(r *Report) { r.OldestMs = l.oldestPointMs() })
-	u.maintainer.setListing(&clusterListing{folder: folder, listedAt: l.c.readAt, generations: l.generations, failedUploads: l.listing.FailedUploads})
+	u.maintainer.listing.Set(&clusterListing{folder: folder, listedAt: l.c.readAt, generations: l.generations, failedUploads: l.listing.FailedUploads})
 	return l.c, nil
 }
 

@@ -132,7 +132,7 @@ func (u *Uploader) run(ctx context.Context) {
 func (u *Uploader) stepDown() {
 	u.fullDue.Store(false)
 	if u.session, u.writer, u.logStarts = nil, nil, nil; u.maintainer.listing.Get() != nil {
-		u.maintainer.setListing(nil)
+		u.maintainer.listing.Set(nil)
 	}
 }
 

@@ -28,15 +28,12 @@ const (
 func (a *Archive) Headers(ctx context.Context, points []Point) iter.Seq2[*format.Object, error] {
 	return prefetch(ctx, prefetchBytes, func(yield func(request[*format.Object]) bool) {
 		for _, p := range points {
-			if !yield(request[*format.Object]{0, func(ctx context.Context) (*format.Object, error) { return a.open(ctx, p) }}) {
+			open := func(ctx context.Context) (*format.Object, error) { return a.open(ctx, p, a.reader(ctx, p)) }
+			if !yield(request[*format.Object]{0, open}) {
 				return
 			}
 		}
 	})
-}
-
-func (a *Archive) open(ctx context.Context, p Point) (*format.Object, error) {
-	return a.openFrom(ctx, p, a.reader(ctx, p))
 }
 
 // reader reads a byte range of an object. The result is short at the object's end.
@@ -47,7 +44,7 @@ func (a *Archive) reader(ctx context.Context, p Point) reader {
 	return func(offset, length int64) ([]byte, error) { return a.Store.Get(ctx, name, offset, length) }
 }
 
-func (a *Archive) openFrom(ctx context.Context, p Point, read reader) (o *format.Object, err error) {
+func (a *Archive) open(ctx context.Context, p Point, read reader) (o *format.Object, err error) {
 	if err = store.ErrNotFound; !p.Missing {
 		o, err = format.Open(p.Name, p.Size, a.Keys, read)
 	}
@@ -177,7 +174,7 @@ func (a *Archive) check(ctx context.Context, p Point) (c CheckResult, err error)
 		}
 	}
 	c.Point = p
-	if c.Object, err = a.openFrom(ctx, p, read); IsPermanent(err) {
+	if c.Object, err = a.open(ctx, p, read); IsPermanent(err) {
 		c.Damage = err
 		return c, nil
 	} else if err != nil {

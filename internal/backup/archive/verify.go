@@ -78,8 +78,8 @@ func (a *Archive) beginReport(ctx context.Context) (*Listing, *Report, error) {
 }
 
 func (a *Archive) bucketWarnings(ctx context.Context) (warnings []string) {
-	for _, w := range store.Inspect(ctx, a.Store) {
-		warnings = append(warnings, "the backup "+w)
+	for _, c := range store.Concerns(ctx, a.Store) {
+		warnings = append(warnings, "the backup "+c.String())
 	}
 	return warnings
 }

@@ -114,7 +114,7 @@ func (r *Restorer) removeUnadopted(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if _, err := r.checkedLogEnds(ctx, name, info.Partitions); errors.Is(err, errForeignWrite) {
+	if err := r.checkOnlyRestored(ctx, name, info.Partitions); errors.Is(err, errForeignWrite) {
 		r.log.Warn("a topic of the restore stays on the broker", "topic", name, "reason", err)
 		return nil
 	} else if err != nil {
@@ -123,11 +123,11 @@ func (r *Restorer) removeUnadopted(ctx context.Context, name string) error {
 	return r.cfg.Broker.DeleteTopic(ctx, name)
 }
 
-// checkedLogEnds returns a topic's log end offsets on the broker, or errForeignWrite if anything but a restore wrote to it.
-func (r *Restorer) checkedLogEnds(ctx context.Context, topic string, partitions int32) (map[int32]int64, error) {
+// checkOnlyRestored returns errForeignWrite if anything but a restore wrote to a topic on the broker.
+func (r *Restorer) checkOnlyRestored(ctx context.Context, topic string, partitions int32) error {
 	starts, ends, err := r.cfg.Broker.LogEnds(ctx, topic, partitions)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	logs := make([]foreigntopics.ForeignPartition, partitions)
 	for n := range partitions {
@@ -137,5 +137,5 @@ func (r *Restorer) checkedLogEnds(ctx context.Context, topic string, partitions 
 	if err == nil && !onlyRestored {
 		err = errForeignWrite
 	}
-	return ends, err
+	return err
 }

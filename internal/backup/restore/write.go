@@ -56,26 +56,16 @@ func (a *attempt) create(ctx context.Context, t Topic) error {
 	case err != nil:
 		return err
 	case unadopted:
-		return a.completeCreation(ctx, t)
+		if loaded, err := a.isLoaded(ctx, t); err != nil {
+			return err
+		} else if !loaded { // add the partitions that an interrupted creation did not create
+			return a.cfg.Broker.ExtendTopic(ctx, t.Name, t.Partitions)
+		}
 	case a.cfg.Adopter.NameTaken(t.Name):
 		return errCreatedMeanwhile
 	}
 
 	// This fails while the broker is still deleting an earlier topic with this name.
-	_, err = a.cfg.Segments.CreateTopic(ctx, a.plan.stagingKey(t), t.Partitions, noRetentionConfig)
-	return err
-}
-
-// completeCreation adds the partitions that an interrupted creation did not create.
-func (a *attempt) completeCreation(ctx context.Context, t Topic) error {
-	loaded, err := a.isLoaded(ctx, t)
-	switch {
-	case err != nil:
-		return err
-	case !loaded:
-		return a.cfg.Broker.ExtendTopic(ctx, t.Name, t.Partitions)
-	}
-
 	_, err = a.cfg.Segments.CreateTopic(ctx, a.plan.stagingKey(t), t.Partitions, noRetentionConfig)
 	return err
 }
@@ -102,7 +92,7 @@ func (a *attempt) partialTopics(ctx context.Context, topics []Topic) (all []part
 		}
 
 		if p.writtenOffsets > 0 {
-			if _, err := a.checkedLogEnds(ctx, t.Name, t.Partitions); err != nil {
+			if err := a.checkOnlyRestored(ctx, t.Name, t.Partitions); err != nil {
 				return nil, fmt.Errorf("topic %s: %w", t.Name, err)
 			}
 		}

@@ -26,14 +26,6 @@ func (c Concern) String() string { return c.What + ": " + c.Why + "; " + c.Step(
 // Step returns the next step, with a reference to the manual.
 func (c Concern) Step() string { return c.Next + ", " + seeManual }
 
-// Inspect returns the store's concerns as warnings. Each completes a sentence that starts with "the backup ".
-func Inspect(ctx context.Context, s Store) (warnings []string) {
-	for _, c := range Concerns(ctx, s) {
-		warnings = append(warnings, c.String())
-	}
-	return warnings
-}
-
 // Concerns checks a bucket, using its recent responses and whatever configuration may be read. A directory has no concerns.
 func Concerns(ctx context.Context, s Store) (all []Concern) {
 	b, ok := s.(*bucket)

@@ -120,8 +120,8 @@ func TestInspect(t *testing.T) {
 			if c.responses["DELETE"] != "" {
 				err = errors.Join(err, s.Delete(ctx, "a"))
 			}
-			got := Inspect(ctx, s)
-			if err != nil || len(got) != min(len(c.want), 1) || !strings.Contains(strings.Join(got, ""), c.want) {
+			got := Concerns(ctx, s)
+			if err != nil || len(got) != min(len(c.want), 1) || !strings.Contains(fmt.Sprint(got), c.want) {
 				t.Errorf("%q, %v; want %q", got, err, c.want)
 			}
 			for _, concern := range Concerns(ctx, s) {
@@ -131,7 +131,7 @@ func TestInspect(t *testing.T) {
 			}
 		})
 	}
-	if got := Inspect(t.Context(), NewDirectory(t.TempDir())); got != nil {
+	if got := Concerns(t.Context(), NewDirectory(t.TempDir())); got != nil {
 		t.Errorf("a directory: %q", got)
 	}
 }
@@ -146,7 +146,7 @@ func TestRulesAreRememberedWhileTheStoreFails(t *testing.T) {
 		warnings int
 	}{{rule("", frees), 0}, {"Trouble", 0}, {"AccessDenied", 1}, {rule("", frees), 0}, {"NoSuchLifecycleConfiguration", 1}} {
 		rules.Store(step.rules)
-		if got := Inspect(t.Context(), s); len(got) != step.warnings {
+		if got := Concerns(t.Context(), s); len(got) != step.warnings {
 			t.Errorf("after %s: %q", step.rules, got)
 		}
 	}

@@ -30,7 +30,7 @@ func TestS3(t *testing.T) {
 	}
 	storetest.Run(t, open(), ErrNotFound, 1100) // more than one page
 	inspectRealBucket(t, func() *bucket { return open("backup.to=s3://locked/kafka").(*bucket) })
-	if got := Inspect(t.Context(), open()); got != nil {
+	if got := Concerns(t.Context(), open()); got != nil {
 		t.Errorf("a plain bucket: %q", got)
 	}
 	credentials := func(text string) string {
@@ -64,7 +64,8 @@ func inspectRealBucket(t *testing.T, open func() *bucket) {
 	}
 	warns := func(when string, want ...string) {
 		t.Helper()
-		if got := Inspect(ctx, open()); !slices.EqualFunc(got, want, strings.Contains) {
+		says := func(c Concern, text string) bool { return strings.Contains(c.String(), text) }
+		if got := Concerns(ctx, open()); !slices.EqualFunc(got, want, says) {
 			t.Errorf("%s: %q, want %q", when, got, want)
 		}
 	}

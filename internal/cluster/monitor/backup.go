@@ -37,7 +37,7 @@ type BackupReport struct {
 	Unverified string   `json:"unproven,omitempty"`
 	Damage     []string `json:"damage,omitempty"`   // one message per damaged generation
 	Others     []string `json:"others,omitempty"`   // generations from another history (a drill, or before a recover)
-	OfStore    []string `json:"of_store,omitempty"` // warnings about the store; see store.Inspect
+	OfStore    []string `json:"of_store,omitempty"` // warnings about the store; see store.Concerns
 	Forked     string   `json:"forked,omitempty"`   // set for a while after the backup moved to a new folder
 
 	// These findings correspond to OfStore, OfSize and Forked. Each What continues the words "the backup ". Older builds do not send

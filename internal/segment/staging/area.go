@@ -73,7 +73,8 @@ type Area struct {
 	wg     sync.WaitGroup
 	guard  *loaded.Guard
 
-	usability                 watch.Value[usability] // set under mu
+	defaults                  watch.Value[map[string]string] // the broker's topic defaults; nil: not read yet
+	usability                 watch.Value[usability]         // set under mu
 	loadedTopics, loadedBytes atomic.Int64
 	directBuffers             atomic.Int32  // the number of buffers in use for direct I/O
 	orphansScanned            atomic.Bool   // registerOrphans has succeeded
@@ -82,7 +83,6 @@ type Area struct {
 	mu        sync.Mutex // guards the fields below, and is never held during I/O
 	topics    map[Key]*Topic
 	nameLocks map[string]chan struct{} // by topic name; closed when the name is unlocked
-	defaults  map[string]string        // the broker's topic defaults; nil: not read yet
 }
 
 // Open reads the manifests of staged files, and starts the self-test of the broker, which need not be running yet. The Area works

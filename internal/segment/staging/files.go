@@ -19,14 +19,14 @@ const (
 // diskSlots limits the concurrent file operations. Concurrent fsyncs are faster, because they share a commit of the journal.
 const diskSlots = 16
 
-// inParallel calls do for all items, and returns the first error. do must not call inParallel.
-func inParallel[T any](a *Area, items []T, do func(T) error) error {
+// syncAll flushes files and directories concurrently, and returns the first error.
+func (a *Area) syncAll(paths []string) error {
 	var group errgroup.Group
-	for _, item := range items {
+	for _, path := range paths {
 		a.diskSlots <- struct{}{}
 		group.Go(func() error {
 			defer func() { <-a.diskSlots }()
-			return do(item)
+			return syncPath(path)
 		})
 	}
 	return group.Wait()

@@ -91,7 +91,7 @@ func (t *Topic) assemble(logs []*Log) error {
 			return err
 		}
 	}
-	return inParallel(t.area, paths, syncPath)
+	return t.area.syncAll(paths)
 }
 
 // assemble builds the log's work folder, and returns the paths to sync.

@@ -52,10 +52,7 @@ func withConfig(l segment.Limits, config map[string]string) segment.Limits {
 
 // topicDefaults caches the broker's defaults for one round of watchBroker, instead of asking for each of thousands of topics.
 func (a *Area) topicDefaults(ctx context.Context) (map[string]string, error) {
-	a.mu.Lock()
-	defaults := a.defaults
-	a.mu.Unlock()
-	if defaults != nil {
+	if defaults := a.defaults.Get(); defaults != nil {
 		return defaults, nil
 	}
 
@@ -63,12 +60,6 @@ func (a *Area) topicDefaults(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, unusableIfPermanent(err)
 	}
-	a.setDefaults(defaults)
+	a.defaults.Set(defaults)
 	return defaults, nil
-}
-
-func (a *Area) setDefaults(defaults map[string]string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.defaults = defaults
 }

@@ -76,7 +76,7 @@ func (e *selfTester) round(brokerChanged <-chan struct{}) time.Duration {
 	if !e.cfg.Enabled {
 		next = disabledCheckInterval
 	}
-	e.setDefaults(nil)
+	e.defaults.Set(nil)
 	if err := e.sweep(ctx); err != nil {
 		e.cfg.Logger.Debug("cannot remove leftover segment files yet", "error", err)
 		next = pauseAfterFailedCheck

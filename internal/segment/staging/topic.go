@@ -267,7 +267,7 @@ func (t *Topic) seal(emptyTopicID [16]byte, multipleDirs bool) error {
 		paths = append(paths, t.tagPath(dir.Path), dir.Path)
 	}
 
-	if err := inParallel(t.area, paths, syncPath); err != nil {
+	if err := t.area.syncAll(paths); err != nil {
 		return t.fail(err)
 	}
 	t.hit(failpoint.SegmentsSynced)
