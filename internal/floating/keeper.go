@@ -212,7 +212,7 @@ func (k *Keeper) publishAndPlan(status helperStatus, helperErr error) (req helpe
 	status, req.Occupants = k.markForeignOccupants(status, reports)
 
 	// A node without a majority may be the one that is cut off. It keeps its own address, and takes no other.
-	_, alive := slices.BinarySearch(aliveNodes(v), k.self)
+	alive := slices.ContainsFunc(v.Nodes, func(n proxy.Node) bool { return n.ID == k.self && n.Alive })
 	serves, hasQuorum := alive || k.cluster.BrokerServes(), v.Contact != proxy.CutOff
 	report := k.buildReport(status, helperErr == nil && serves && hasQuorum)
 
@@ -280,15 +280,6 @@ func allLedByOtherNodes(v *proxy.View, node int32) bool {
 		}
 	}
 	return v.Coordinator >= 0 && v.Coordinator != node
-}
-
-func aliveNodes(v *proxy.View) (ids []int32) {
-	for _, n := range v.Nodes {
-		if n.Alive {
-			ids = append(ids, n.ID)
-		}
-	}
-	return ids
 }
 
 // buildReport builds the node's report. With canStandIn, the node offers to stand in at every address that its helper can use.

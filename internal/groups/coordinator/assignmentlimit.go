@@ -3,7 +3,6 @@ package coordinator
 import (
 	"fmt"
 	"maps"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -59,7 +58,7 @@ func (c *Coordinator) checkAssignmentLimit(group string, extra int, isRunning bo
 	if extra <= 0 || reserved+extra <= limit {
 		return nil
 	}
-	c.refusals.recordAssignment(limit - extra)
+	c.assignmentRefusal.Store(&pastRefusal{time.Now(), limit - extra})
 	if time.Since(c.refusalLoggedAt) >= time.Minute {
 		c.refusalLoggedAt = time.Now()
 		c.logger.Warn("refused to assign more partitions", "consumer-group", hclog.Quote(group), "needs", extra, "assigned", reserved,
@@ -72,21 +71,11 @@ func (c *Coordinator) checkAssignmentLimit(group string, extra int, isRunning bo
 // refusalReportPeriod is how long status reports a refused group. Most clients do not retry, so an operator needs time to notice.
 const refusalReportPeriod = 5 * time.Minute
 
-// lastRefusals records the latest refusal at each cluster-wide limit, because a refused group leaves no trace in the totals.
-type lastRefusals struct {
-	assignment, shareGroup atomic.Pointer[pastRefusal]
-}
-
+// pastRefusal is the latest refusal at a cluster-wide limit. It is kept because a refused group leaves no trace in the totals.
 type pastRefusal struct {
 	at          time.Time
 	maxReserved int // the highest Coordinator.totalReserved at which the group would have been accepted
 }
-
-func (r *lastRefusals) recordAssignment(maxReserved int) {
-	r.assignment.Store(&pastRefusal{time.Now(), maxReserved})
-}
-
-func (r *lastRefusals) recordShareGroup() { r.shareGroup.Store(&pastRefusal{at: time.Now()}) }
 
 func (r *pastRefusal) isRecent() bool { return r != nil && time.Since(r.at) < refusalReportPeriod }
 
@@ -97,7 +86,7 @@ func (c *Coordinator) Findings() (all []finding.Finding) {
 		"and running groups cannot grow above %d", reserved, limit/2, limit)
 	const next = "raise limits.memory_budget on all nodes"
 
-	switch last := c.refusals.assignment.Load(); {
+	switch last := c.assignmentRefusal.Load(); {
 	case last.isRecent() && reserved > last.maxReserved:
 		all = append(all, finding.New(finding.LimitReached, "a group was refused (the log has its name): %s", text).WithNext(next))
 	case reserved >= limit/2:
@@ -106,7 +95,7 @@ func (c *Coordinator) Findings() (all []finding.Finding) {
 		all = append(all, finding.New(finding.LimitNear, "%s", text).WithNext(next))
 	}
 
-	if c.refusals.shareGroup.Load().isRecent() {
+	if c.shareGroupRefusal.Load().isRecent() {
 		all = append(all, finding.New(finding.LimitReached,
 			"a share group was refused, because share groups would read more than %d partitions together", consumers.MaxSharePartitions).
 			WithNext("ask the owners which share groups are unused, and delete those"))

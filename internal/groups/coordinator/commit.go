@@ -31,13 +31,7 @@ func (c *Coordinator) Commit(sender Committer, commit consumers.OffsetCommit, do
 			return
 		}
 		if m := g.memberWithOlderEpoch(sender); m != nil {
-			topics := c.latestTopics()
-			c.commitAccepted(g, commit, func(o *consumers.OffsetToCommit) (bool, int16) {
-				if !g.modern.hasOwnedSince(m, topics, o.TP, sender.Generation) {
-					return false, kerr.StaleMemberEpoch.Code
-				}
-				return true, codeNone
-			}, done)
+			c.commitOwned(g, m, sender.Generation, commit, done)
 			return
 		}
 		if code := g.validateCommit(sender); code != codeNone {
@@ -99,17 +93,18 @@ func (g *group) validateCommit(sender Committer) int16 {
 	return codeNone
 }
 
-// commitAccepted commits the offsets that accept approves. The others get the error code that accept returns.
-func (c *Coordinator) commitAccepted(g *group, commit consumers.OffsetCommit, accept func(*consumers.OffsetToCommit) (bool, int16),
+// commitOwned commits the offsets of the partitions that m has owned since the given epoch. The others get STALE_MEMBER_EPOCH.
+func (c *Coordinator) commitOwned(g *group, m *modernMember, epoch int32, commit consumers.OffsetCommit,
 	done func(code int16, codes []int16)) {
+	topics := c.latestTopics()
 	codes := make([]int16, len(commit.Offsets))
 	var offsets []consumers.OffsetToCommit
 	var indexes []int // the index in commit.Offsets of each accepted offset
-	for i := range commit.Offsets {
-		o := &commit.Offsets[i]
-		ok, code := accept(o)
-		if codes[i] = code; ok {
-			offsets, indexes = append(offsets, *o), append(indexes, i)
+	for i, o := range commit.Offsets {
+		if g.modern.hasOwnedSince(m, topics, o.TP, epoch) {
+			offsets, indexes = append(offsets, o), append(indexes, i)
+		} else {
+			codes[i] = kerr.StaleMemberEpoch.Code
 		}
 	}
 	if len(offsets) == 0 {

@@ -65,6 +65,8 @@ type Coordinator struct {
 	nonMemberCommits atomic.Int64 // offset commits in flight from clients that are not members; each may create a group
 	totalReserved    atomic.Int64 // partitions that all modern groups and upgrades in flight have reserved; changed only under mu
 
+	assignmentRefusal, shareGroupRefusal atomic.Pointer[pastRefusal]
+
 	mu                    sync.Mutex // guards the following fields and every group
 	groups                map[string]*group
 	topics                *Topics // cached by latestTopics
@@ -72,8 +74,7 @@ type Coordinator struct {
 	unknownGroupDeletions []func(code int16) // deletions that wait in respondUnknown
 	closed                bool
 
-	refusalLoggedAt time.Time    // when checkAssignmentLimit last logged a refusal
-	refusals        lastRefusals // safe for concurrent use
+	refusalLoggedAt time.Time // when checkAssignmentLimit last logged a refusal
 }
 
 // Committed holds a group's committed members: Generation for a classic group, or Members for a modern group. If both are nil, the

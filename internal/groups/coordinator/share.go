@@ -3,6 +3,7 @@ package coordinator
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -102,7 +103,7 @@ func (c *Coordinator) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, clien
 func (c *Coordinator) checkSharePartitionLimit(name string, topics []uint64) (r *refusal) {
 	c.log.Read(func(s *fsm.Group) {
 		if !s.Catalog.Consumers.SharePartitionsFit(s.Catalog, name, topics) {
-			c.refusals.recordShareGroup()
+			c.shareGroupRefusal.Store(&pastRefusal{at: time.Now()})
 			r = refusalf(kerr.GroupMaxSizeReached,
 				"Share groups would read more than %d partitions together: delete unused share groups.", consumers.MaxSharePartitions)
 		}

@@ -45,23 +45,17 @@ func (c *Coordinator) Sync(req *kmsg.SyncGroupRequest, respond func(*kmsg.SyncGr
 		default:
 			m.failSync(kerr.RebalanceInProgress.Code) // fail any earlier SyncGroup, whose connection is gone
 			m.awaitingSync, m.pendingSync = respond, false
-			c.sync(g, m, req)
+			if g.state == stable {
+				c.syncStableGroup(g, m)
+			} else if g.leader == m.ID { // the other members wait for the group leader's assignments
+				c.commitAssignments(g, req)
+			}
 		}
 	}, func() { refuse(kerr.NotCoordinator.Code) })
 }
 
 // differs reports whether an optional field of a request is set, and differs from the group's value.
 func differs(requested *string, actual string) bool { return requested != nil && *requested != actual }
-
-// sync responds at once in a stable group. Otherwise it commits the group leader's assignments, for which the other members wait.
-func (c *Coordinator) sync(g *group, m *classicMember, req *kmsg.SyncGroupRequest) {
-	switch {
-	case g.state == stable:
-		c.syncStableGroup(g, m)
-	case g.leader == m.ID:
-		c.commitAssignments(g, req)
-	}
-}
 
 // syncStableGroup sends the stored assignment after a quorum check, because a deposed coordinator's assignment may be stale.
 func (c *Coordinator) syncStableGroup(g *group, m *classicMember) {
