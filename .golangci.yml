@@ -285,7 +285,7 @@ linters:
         container:
           list-mode: lax
           files: ["${base-path}/internal/ops/container/**"]
-          allow: [lockstep/internal/ops/kafkaconf, lockstep/internal/ops/relay]
+          allow: [lockstep/internal/ops/kafkaconf, lockstep/internal/ops/relay, lockstep/internal/sys/shell]
           deny:
             - {pkg: lockstep/, desc: "container knows images and Compose, and nothing of nodes"}
         whereis:

@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"lockstep/internal/sys/durable"
+	"lockstep/internal/sys/shell"
 )
 
 const (
@@ -77,7 +78,7 @@ func (c *Config) brokers() int {
 // errNoWitness is returned if --witness names a demo that began without one.
 func (c *Config) errNoWitness() error {
 	return fmt.Errorf("the demo in %s has three brokers, and a node keeps its role: for a witness stop that demo if it runs, and name another directory, as in --data-dir %s",
-		c.Dir, shellWord(filepath.Clean(c.Dir)+"-witness"))
+		c.Dir, shell.Quote(filepath.Clean(c.Dir)+"-witness"))
 }
 
 // demoPorts are the ports between the demo's own processes. A witness has none for a broker.

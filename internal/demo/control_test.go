@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -18,19 +17,6 @@ import (
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/demo/drill"
 )
-
-// What is printed to be pasted into a shell is one command there.
-func TestShellWord(t *testing.T) {
-	for _, s := range []string{"data/demo", "", "a b", "it's", "$HOME", "a;b", "é", "--x=1,2", "a\nb"} {
-		out, err := exec.CommandContext(t.Context(), "sh", "-c", "printf %s "+shellWord(s)).Output()
-		if err != nil || string(out) != s {
-			t.Errorf("%q is %q in a shell, as %s: %v", s, out, shellWord(s), err)
-		}
-	}
-	if got := shellWord("data/demo"); got != "data/demo" {
-		t.Errorf("unnecessary quotes: %s", got)
-	}
-}
 
 // A control file that a killed demo left behind, and one of another program.
 func TestFindDemo(t *testing.T) {

@@ -3,27 +3,14 @@ package demo
 import (
 	"bytes"
 	"os"
-	"regexp"
 	"strings"
+
+	"lockstep/internal/sys/shell"
 )
 
 // command returns a shell command that calls this program with other arguments.
 func command(args ...string) string {
-	words := []string{shellWord(os.Args[0])}
-	for _, a := range args {
-		words = append(words, shellWord(a))
-	}
-	return strings.Join(words, " ")
-}
-
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:,=@%+-]+$`)
-
-// shellWord quotes a word if the shell would split or expand it.
-func shellWord(s string) string {
-	if plainWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	return shell.Quote(append([]string{os.Args[0]}, args...)...)
 }
 
 // endOfLog returns the end of a log file, for an error message.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/shell"
 )
 
 // startCommand returns the container's entrypoint and command: from the Compose file, else from Docker, else the image family's default.
@@ -126,7 +127,7 @@ func (c *invocation) withAppendedArgs(more []string) []string {
 		return slices.Concat(c.words[:c.prefixLen], c.args, more)
 	}
 	words, script := slices.Clone(c.words), c.words[c.scriptIndex]
-	words[c.scriptIndex] = script[:c.argsEnd] + " " + quote(more...) + script[c.argsEnd:]
+	words[c.scriptIndex] = script[:c.argsEnd] + " " + shell.Quote(more...) + script[c.argsEnd:]
 	return words
 }
 
@@ -235,7 +236,7 @@ var (
 func makeFormatRepeatable(words []string, clusterID string) []string {
 	words = slices.Clone(words)
 	for i, word := range words {
-		words[i] = formatCall.ReplaceAllString(randomUUIDCall.ReplaceAllLiteralString(word, quote(clusterID)), "$1 --ignore-formatted")
+		words[i] = formatCall.ReplaceAllString(randomUUIDCall.ReplaceAllLiteralString(word, shell.Quote(clusterID)), "$1 --ignore-formatted")
 	}
 	return words
 }
@@ -246,17 +247,4 @@ func (b *Broker) absPath(file string) string {
 		return file
 	}
 	return path.Join("/", b.WorkingDir, file)
-}
-
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:=,@+-]+$`)
-
-// quote joins words, quoted for a shell.
-func quote(words ...string) string {
-	quoted := make([]string, len(words))
-	for i, word := range words {
-		if quoted[i] = word; !plainWord.MatchString(word) {
-			quoted[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(quoted, " ")
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/shell"
 )
 
 // EmptyBroker describes a new, empty Kafka in combined KRaft mode (broker and controller).
@@ -38,7 +39,7 @@ func (b *Broker) CheckImage(name string, hasUsers bool) (notes []string, err err
 		return nil, nil
 	}
 	for _, m := range b.sharedMounts() {
-		notes = append(notes, fmt.Sprintf("The new brokers mount %s too: copy it to their machines first.", quote(m.Source)))
+		notes = append(notes, fmt.Sprintf("The new brokers mount %s too: copy it to their machines first.", shell.Quote(m.Source)))
 	}
 	return notes, nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/shell"
 )
 
 // Migration describes how the existing broker is put behind its node.
@@ -97,7 +98,7 @@ func (b *Broker) configureStart(p *project, m Migration) (startScript []byte, _ 
 	}
 
 	if b.needsPatchedScript() {
-		startScript = []byte(strings.ReplaceAll(b.docker.startScriptText, kafkaMainCall, kafkaMainCall+" "+quote(args...)))
+		startScript = []byte(strings.ReplaceAll(b.docker.startScriptText, kafkaMainCall, kafkaMainCall+" "+shell.Quote(args...)))
 		s.Volumes = append(s.Volumes, Mount{Type: bind, Source: m.StartScript, Target: b.docker.startScript, ReadOnly: true})
 	}
 	m.mountStorage(p, s)

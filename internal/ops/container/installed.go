@@ -17,6 +17,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/consts"
 
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/shell"
 )
 
 // InstalledFile is the Compose file that move.sh installed, together with the current state of its project. The file records all decisions
@@ -144,7 +145,7 @@ func (in *InstalledFile) readProject(ctx context.Context, e Engine, service stri
 	s, found := p.model.Services[service]
 	if !found {
 		return fmt.Errorf("%s has no service %q: name the broker's service with --service, or the project's files in %s",
-			quote(p.files...), service, consts.ComposeFilePath)
+			shell.Quote(p.files...), service, consts.ComposeFilePath)
 	}
 	if _, taken := p.model.Services[NodeService]; taken {
 		return fmt.Errorf("the project has a service %q, and the node needs that name: rename it", NodeService)

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/shell"
 )
 
 // LoadMigration completes m from the installed file. The caller sets the node's ports, Alias (the machine's name), ClusterID and
@@ -102,7 +103,7 @@ func (in *InstalledFile) readImage(ctx context.Context, e Engine, startScript st
 	}
 	if err != nil {
 		in.Notes = append(in.Notes, fmt.Sprintf("Docker does not have the image %s, so its start command is assumed from its name. "+
-			"Run this again after docker compose pull.", quote(name)))
+			"Run this again after docker compose pull.", shell.Quote(name)))
 		return nil
 	}
 

@@ -11,6 +11,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/compose-spec/compose-go/v2/consts"
 	"github.com/compose-spec/compose-go/v2/dotenv"
+
+	"lockstep/internal/sys/shell"
 )
 
 // explicitOverrideFile is the override's name in a project where Compose does not load an override automatically.
@@ -30,7 +32,7 @@ func (p *Project) envLine(override string) string {
 	}
 
 	value := strings.Join(names, separator(p.model.Environment))
-	if quote(value) != value {
+	if shell.Quote(value) != value {
 		value = `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`).Replace(value) + `"`
 	}
 	return consts.ComposeFilePath + "=" + value
@@ -80,5 +82,5 @@ var registerFunction = regexp.MustCompile(`(?ms)^register\(\) \{$.*?^\}$`)
 
 // registerScript returns the commands of move.sh that make Compose read a file, and keep it out of git. envLine may be empty.
 func registerScript(file, envLine string) string {
-	return "file=" + quote(file) + "\nenv_line=" + quote(envLine) + "\n" + registerFunction.FindString(moveScript) + "\nregister\n"
+	return "file=" + shell.Quote(file) + "\nenv_line=" + shell.Quote(envLine) + "\n" + registerFunction.FindString(moveScript) + "\nregister\n"
 }

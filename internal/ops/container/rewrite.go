@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/shell"
 )
 
 // Rewrite regenerates the installed file for the current project. It also returns the text of Migration.StartScript if one is needed.
@@ -153,7 +154,7 @@ func (in *InstalledFile) rewriteExchange(generated mapping) error {
 	in.exchangeDoc.get("services").rename(in.service, in.Broker.Service)
 
 	in.Notes = append(in.Notes, fmt.Sprintf("The broker has been exchanged, and is %s. Its image, command, variables and mounts are those in the second document of %s. Those in your own files have no effect.",
-		quote(s.get("image").text()), quote(in.Path)))
+		shell.Quote(s.get("image").text()), shell.Quote(in.Path)))
 	return nil
 }
 
@@ -173,7 +174,7 @@ func (in *InstalledFile) warnOfUnmountedLogDirs(m Migration) {
 		if mount := b.mountOf(b.absPath(dir)); mount == nil || mount.Source == "" {
 			in.Notes = append(in.Notes, fmt.Sprintf("The broker's log directory is now %s, which is on no named volume. "+
 				"A new container starts empty, and only other nodes can fill it. "+
-				"Mount the volume with the broker's records at that path.", quote(dir)))
+				"Mount the volume with the broker's records at that path.", shell.Quote(dir)))
 		}
 	}
 }
@@ -193,7 +194,7 @@ func (in *InstalledFile) adviseUserMounts() {
 
 		in.Notes = append(in.Notes, fmt.Sprintf("Only the override mounts %s at %s. Mount it in your own file too. "+
 			"Otherwise a broker without the override starts empty, and the next docker compose up deletes its new records.",
-			quote(kept.Source), quote(kept.Target)))
+			shell.Quote(kept.Source), shell.Quote(kept.Target)))
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/compose-spec/compose-go/v2/consts"
+
+	"lockstep/internal/sys/shell"
 )
 
 // These files are in the folder that lockstep init writes for the first machine.
@@ -48,7 +50,7 @@ func (b *Broker) InstallPath() string {
 func (b *Broker) OverrideAdvice() string { return b.overrideAdvice(b.InstallPath()) }
 
 func (b *Broker) overrideAdvice(installed string) string {
-	file := quote(installed)
+	file := shell.Quote(installed)
 	switch {
 	case len(b.ComposeFiles) == 0:
 		return "After the migration, manage the broker with docker compose --file " + file + ". Do not start the old container again."
@@ -75,13 +77,13 @@ func (b *Broker) MoveScript(m Migration) []byte {
 
 	relayOptions, relayCommand := relayTrialArgs(m)
 	return b.render(moveScript, m, placeholders{
-		"source":          quote(b.ComposeFileName()),
-		"env_line":        quote(b.EnvLine()),
-		"config":          quote(m.Config),
-		"image":           quote(m.Image),
-		"secrets":         quote(m.SecretsFile),
-		"copies":          quote(copies),
-		"assumed_command": quote(strings.TrimRight(b.startLine(), "\n")),
+		"source":          shell.Quote(b.ComposeFileName()),
+		"env_line":        shell.Quote(b.EnvLine()),
+		"config":          shell.Quote(m.Config),
+		"image":           shell.Quote(m.Image),
+		"secrets":         shell.Quote(m.SecretsFile),
+		"copies":          shell.Quote(copies),
+		"assumed_command": shell.Quote(strings.TrimRight(b.startLine(), "\n")),
 
 		"start_is_assumed":     yesIf(b.docker == nil && b.Entrypoint == nil),
 		"has_compose_file":     yesIf(len(b.ComposeFiles) > 0),
@@ -90,25 +92,25 @@ func (b *Broker) MoveScript(m Migration) []byte {
 		"on_host_network":      yesIf(b.HostNetwork),
 		"image_is_in_registry": yesIf(InRegistry(m.Image)),
 
-		"doctor_flags":  quote(m.DoctorFlags...),
-		"relay_options": quote(relayOptions...),
-		"relay_command": quote(relayCommand...),
-		"node_trial":    quote(b.nodeTrialArgs(m)...),
-		"unused_check":  quote(b.initTryArgs(nil, "--unused")...),
+		"doctor_flags":  shell.Quote(m.DoctorFlags...),
+		"relay_options": shell.Quote(relayOptions...),
+		"relay_command": shell.Quote(relayCommand...),
+		"node_trial":    shell.Quote(b.nodeTrialArgs(m)...),
+		"unused_check":  shell.Quote(b.initTryArgs(nil, "--unused")...),
 
-		"mounted_files":   forEachBody(append([]string{m.BinaryPath}, m.Files...), func(file string) string { return quote(file) }),
+		"mounted_files":   forEachBody(append([]string{m.BinaryPath}, m.Files...), func(file string) string { return shell.Quote(file) }),
 		"inner_dirs":      forEachBody(b.innerDirs(m), quoteContainerPath),
 		"kept_mounts":     forEachBody(m.Storage.keptMounts, b.sourceAndTarget),
 		"log_dirs":        forEachBody(b.formattedDirs(m), quoteContainerPath),
 		"copied_dirs":     forEachBody(m.Storage.copiedDirs, quoteContainerPath),
 		"copied_log_dirs": forEachBody(b.copiedFormattedDirs(m), quoteContainerPath),
-		"preparations":    forEachBody(preparations, func(words []string) string { return quote(words...) }),
+		"preparations":    forEachBody(preparations, func(words []string) string { return shell.Quote(words...) }),
 	})
 }
 
 // ExchangeScript returns the commands that replace the first broker with an empty one.
 func (b *Broker) ExchangeScript(m Migration) []byte {
-	return b.render(exchangeScript, m, placeholders{"image": quote(b.imageName(m.Broker.Image))})
+	return b.render(exchangeScript, m, placeholders{"image": shell.Quote(b.imageName(m.Broker.Image))})
 }
 
 // placeholders maps placeholders to shell code, so any text in a value must already be quoted.
@@ -122,12 +124,12 @@ func (b *Broker) render(script string, m Migration, specific placeholders) []byt
 	}
 
 	pairs := []string{
-		"@project@", quote(b.Project.Name),
-		"@project_dir@", quote(b.Project.Dir),
-		"@project_flags@", quote(flags...),
-		"@service@", quote(b.Service),
-		"@file@", quote(b.InstallPath()),
-		"@override_copy@", quote(OverrideCopyPath(m.Config)),
+		"@project@", shell.Quote(b.Project.Name),
+		"@project_dir@", shell.Quote(b.Project.Dir),
+		"@project_flags@", shell.Quote(flags...),
+		"@service@", shell.Quote(b.Service),
+		"@file@", shell.Quote(b.InstallPath()),
+		"@override_copy@", shell.Quote(OverrideCopyPath(m.Config)),
 	}
 	for name, value := range specific {
 		pairs = append(pairs, "@"+name+"@", value)
@@ -157,10 +159,10 @@ func forEachBody[T any](items []T, words func(T) string) string {
 
 // quoteContainerPath quotes a path for the script, and replaces oldHostname with the script's variable $host.
 func quoteContainerPath(dir string) string {
-	if quote(dir) == dir {
+	if shell.Quote(dir) == dir {
 		return strings.ReplaceAll(dir, oldHostname, `"$host"`)
 	}
-	return strings.ReplaceAll(quote(dir), oldHostname, `'"$host"'`)
+	return strings.ReplaceAll(shell.Quote(dir), oldHostname, `'"$host"'`)
 }
 
 // innerDirs returns the directories between each log directory and the user's mount above it. If the image declares a volume at one of
@@ -183,7 +185,7 @@ func (b *Broker) sourceAndTarget(kept Mount) string {
 	if kept.Type == volume && !kept.anonymous && b.Project.model != nil {
 		kept.Source = b.Project.model.Volumes[kept.Source].Name
 	}
-	return quote(path.Clean(kept.Source)) + " " + quoteContainerPath(path.Clean(kept.Target))
+	return shell.Quote(path.Clean(kept.Source)) + " " + quoteContainerPath(path.Clean(kept.Target))
 }
 
 // formattedDirs returns the log directories that have a meta.properties, which only Kafka writes.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"lockstep/configs"
@@ -141,6 +142,8 @@ func (d DropIn) Remove() error {
 	}
 	return nil
 }
+
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:=,@+-]+$`)
 
 // UnitWord quotes a path or an argument for a systemd unit, in which % begins a specifier.
 func UnitWord(text string) string {

@@ -4,28 +4,23 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/shell"
 )
 
 const usualConfig = "/etc/lockstep/" + configFile
-
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:=,@+-]+$`)
 
 // shellWord quotes text for a command that the operator copies.
 func shellWord(text string) string {
 	if strings.HasPrefix(text, "-") {
 		text = "./" + text
 	}
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	return shell.Quote(text)
 }
 
 // page collects the instructions that are printed for the operator. It replaces unprintable characters.

@@ -11,6 +11,7 @@ import (
 
 	"lockstep/internal/segment"
 	"lockstep/internal/sys/acl"
+	"lockstep/internal/sys/shell"
 	"lockstep/internal/sys/words"
 )
 
@@ -152,15 +153,7 @@ func (r Report) Names() string {
 // Command returns a shell command that makes the broker the owner of its files. It needs root, and is safe while the broker runs.
 func (r Report) Command() string {
 	dir := strings.TrimSuffix(r.Dir, "/") + "/" // without the slash, chown would change only a symbolic link
-	if strings.ContainsFunc(dir, needsQuotes) {
-		dir = "'" + strings.ReplaceAll(dir, "'", `'\''`) + "'"
-	}
-	return fmt.Sprintf("chown -R %d %s", r.Broker, dir)
-}
-
-func needsQuotes(c rune) bool {
-	isPlain := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.ContainsRune("_./+-", c)
-	return !isPlain
+	return fmt.Sprintf("chown -R %d %s", r.Broker, shell.Quote(dir))
 }
 
 // HandOver makes the broker's user the owner of the loaded folders in a log directory, and returns their number. It needs root,
