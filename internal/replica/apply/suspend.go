@@ -10,6 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/replica/apply/store"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/saved"
@@ -81,7 +82,7 @@ func (f *feeder) suspend(ctx context.Context) {
 func (a *Applier) QuarantineDiverged(group uint32, partitions []fsm.TP) error {
 	defer a.feeders[group].requestRestart() // a feeder that hangs may have missed the whole suspension
 	for _, tp := range partitions {
-		if _, _, err := a.notes.quarantines.Begin(tp, divergedReason, 0); err != nil {
+		if _, _, err := a.notes.quarantines.Begin(tp, divergedReason, 0, store.Kept{}); err != nil {
 			return fmt.Errorf("store a quarantine: %w", err)
 		}
 	}

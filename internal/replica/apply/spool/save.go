@@ -1,14 +1,14 @@
 package spool
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/backlog"
@@ -200,21 +200,10 @@ func (all writers) addEntry(entries Entries, index uint64) (bytes int, err error
 }
 
 func (all writers) sync() error {
-	var wg sync.WaitGroup
-	var failed [syncsAtOnce]error
-	work := make(chan *writer)
-	for i := range failed {
-		wg.Go(func() {
-			for w := range work {
-				failed[i] = cmp.Or(failed[i], w.write(true))
-			}
-		})
-	}
-
+	var syncs errgroup.Group
+	syncs.SetLimit(syncsAtOnce)
 	for _, w := range all {
-		work <- w
+		syncs.Go(func() error { return w.write(true) })
 	}
-	close(work)
-	wg.Wait()
-	return cmp.Or(failed[:]...)
+	return syncs.Wait()
 }

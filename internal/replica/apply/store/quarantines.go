@@ -51,15 +51,10 @@ func (q *Quarantines) Get(tp fsm.TP) (Quarantine, bool) {
 	return q.parts.Get(tp)
 }
 
-// Begin stores a quarantine. from is the newest entry of which the broker may have a batch. If the
-// partition is quarantined already, Begin returns what is stored. After an error the quarantine
-// holds until the process ends.
-func (q *Quarantines) Begin(tp fsm.TP, reason string, from uint64) (v Quarantine, known bool, err error) {
-	return q.BeginKeeping(tp, reason, from, Kept{})
-}
-
-// BeginKeeping is Begin for a replica whose node must keep batches in its Raft log.
-func (q *Quarantines) BeginKeeping(tp fsm.TP, reason string, from uint64, keeps Kept) (v Quarantine, known bool, err error) {
+// Begin stores a quarantine. from is the newest entry of which the broker may have a batch, and keeps is the first batch that the
+// node must keep in its Raft log. If the partition is quarantined already, Begin returns what is stored. After an error the
+// quarantine holds until the process ends.
+func (q *Quarantines) Begin(tp fsm.TP, reason string, from uint64, keeps Kept) (v Quarantine, known bool, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if old, ok := q.parts.Get(tp); ok {

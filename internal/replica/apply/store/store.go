@@ -15,6 +15,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"os"
 	"slices"
 	"sync"
@@ -139,11 +140,7 @@ func (t *Table[K, V]) All() iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		for k, v := range t.by {
-			if !yield(k, v) {
-				return
-			}
-		}
+		maps.All(t.by)(yield)
 	}
 }
 

@@ -82,10 +82,10 @@ func TestQuarantineHoldsThoughItCannotBeStored(t *testing.T) {
 	q, err := OpenQuarantines(f)
 	must(t, err)
 	must(t, f.Close())
-	if _, _, err := q.Begin(tp, "first", 5); err == nil {
+	if _, _, err := q.Begin(tp, "first", 5, Kept{}); err == nil {
 		t.Error("no error from a closed file")
 	}
-	if v, known, _ := q.Begin(tp, "second", 7); !known || v.Reason != "first" || v.From != 5 {
+	if v, known, _ := q.Begin(tp, "second", 7, Kept{}); !known || v.Reason != "first" || v.From != 5 {
 		t.Errorf("the quarantine is %+v, known: %t", v, known)
 	}
 }
@@ -95,7 +95,7 @@ func TestEndTopicLeavesOtherTopics(t *testing.T) {
 	q, err := OpenQuarantines(f)
 	must(t, err)
 	for _, tp := range []fsm.TP{{Topic: 1}, {Topic: 1, Partition: 1}, {Topic: 2}} {
-		_, _, err := q.Begin(tp, "wrong", 0)
+		_, _, err := q.Begin(tp, "wrong", 0, Kept{})
 		must(t, err)
 	}
 	must(t, q.BeginRebuild(1))

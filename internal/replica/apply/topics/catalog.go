@@ -36,7 +36,7 @@ func (k *Keeper) CreateCatalogTopics(c *fsm.Catalog) {
 	}
 	k.wg.Go(func() {
 		for _, o := range todo {
-			k.retry(func() error { return k.createCatalogTopic(o) }, "cannot create a topic on the broker yet", "topic", o.Name)
+			k.retry(k.ctx, func() error { return k.createCatalogTopic(o) }, "cannot create a topic on the broker yet", "topic", o.Name)
 		}
 	})
 }

@@ -129,7 +129,7 @@ func (k *Keeper) reconfigure(id uint64) {
 			}
 		}
 	}
-	k.wg.Go(func() { k.retry(try, "cannot change a topic's settings on the broker yet", "topic-id", id) })
+	k.wg.Go(func() { k.retry(k.ctx, try, "cannot change a topic's settings on the broker yet", "topic-id", id) })
 }
 
 // sendNewerConfig sends settings that changed while the topic was being created. reconfigure skipped them, as the topic did not

@@ -39,7 +39,7 @@ func (k *Keeper) Remove(r LogReader, c *fsm.Close, done func()) bool {
 	}
 	k.wg.Go(func() {
 		try := func() error { return k.delete(r, c.Name, c.Topic) }
-		if k.retryUntil(r.Context, try, "cannot delete a topic on the broker yet", "topic", c.Name) {
+		if k.retry(r.Context, try, "cannot delete a topic on the broker yet", "topic", c.Name) {
 			done()
 			k.prune()
 		}

@@ -70,15 +70,9 @@ func (k *Keeper) HoldBound(ctx context.Context, id uint64, name string) (*Locked
 // Unbind deletes the topic on the broker, and forgets that its id was ever used.
 func (lk *Locked) Unbind(ctx context.Context) error {
 	k, id := lk.k, lk.Open.Topic
-	if err := k.revoke(ctx, id); err != nil {
+	if err := lk.deleteOnBroker(ctx); err != nil {
 		return err
 	}
-	if !lk.Absent {
-		if err := k.broker.DeleteTopic(ctx, lk.Open.Name); err != nil {
-			return err
-		}
-	}
-	lk.undo = nil
 	if err := k.bound.Delete(id); err != nil {
 		return err
 	}

@@ -125,7 +125,7 @@ func (k *Keeper) setShown(ctx context.Context, topic string, config map[string]*
 
 // endFreeing resets retention.bytes to -1, and unblocks appends.
 func (k *Keeper) endFreeing(id uint64, name string, freed int64) {
-	if !k.retry(func() error { return k.resetRetentionBytes(id, name, freed) }, "cannot make the broker keep a topic's records yet", "topic", name) ||
+	if !k.retry(k.ctx, func() error { return k.resetRetentionBytes(id, name, freed) }, "cannot make the broker keep a topic's records yet", "topic", name) ||
 		!watch.Pause(k.ctx, settingDelay) {
 		return
 	}

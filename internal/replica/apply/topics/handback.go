@@ -123,7 +123,7 @@ func (d *brokerDefaults) ownSettings(o *fsm.Open) map[string]string {
 
 // restoreLockstepConfig restores Lockstep's config on the broker's topic, and unblocks appends.
 func (k *Keeper) restoreLockstepConfig(id uint64) {
-	if !k.retry(func() error { return k.configureAgain(id) }, "cannot restore lockstep's settings on a topic yet", "topic-id", id) ||
+	if !k.retry(k.ctx, func() error { return k.configureAgain(id) }, "cannot restore lockstep's settings on a topic yet", "topic-id", id) ||
 		!watch.Pause(k.ctx, settingDelay) {
 		return
 	}

@@ -141,6 +141,14 @@ func (lk *Locked) MayDelete(ctx context.Context) error {
 
 // Recreate deletes the topic on the broker, creates it again and stores its new topic id.
 func (lk *Locked) Recreate(ctx context.Context) error {
+	if err := lk.deleteOnBroker(ctx); err != nil {
+		return err
+	}
+	failpoint.Hit(failpoint.RebuildDeleted)
+	return lk.k.create(ctx, lk.Open.Topic, lk.Open)
+}
+
+func (lk *Locked) deleteOnBroker(ctx context.Context) error {
 	if err := lk.k.revoke(ctx, lk.Open.Topic); err != nil {
 		return err
 	}
@@ -150,6 +158,5 @@ func (lk *Locked) Recreate(ctx context.Context) error {
 		}
 	}
 	lk.undo = nil
-	failpoint.Hit(failpoint.RebuildDeleted)
-	return lk.k.create(ctx, lk.Open.Topic, lk.Open)
+	return nil
 }

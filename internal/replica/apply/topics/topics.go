@@ -142,13 +142,8 @@ func (k *Keeper) Wait() { k.wg.Wait() }
 // Pauses of retry.
 const minBackoff, maxBackoff = 20 * time.Millisecond, time.Second
 
-// retry calls try until it succeeds, and logs each error. It reports false if the keeper stops first.
-func (k *Keeper) retry(try func() error, message string, args ...any) bool {
-	return k.retryUntil(k.ctx, try, message, args...)
-}
-
-// retryUntil is retry for work that ends with ctx.
-func (k *Keeper) retryUntil(ctx context.Context, try func() error, message string, args ...any) bool {
+// retry calls try until it succeeds, and logs each error. It reports false if ctx ends first.
+func (k *Keeper) retry(ctx context.Context, try func() error, message string, args ...any) bool {
 	for backoff := minBackoff; ctx.Err() == nil; backoff = min(2*backoff, maxBackoff) {
 		err := try()
 		if err == nil {
