@@ -17,6 +17,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/security/quota"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
@@ -100,7 +101,7 @@ type Enforcer struct {
 
 	compared atomic.Pointer[comparison]
 	peers    watch.Value[map[int32]*Holdings]
-	lacking  atomic.Pointer[findings]
+	lacking  watch.Value[[]finding.Finding]
 
 	// Only run uses these.
 	warned   map[string]bool // warnings logged

@@ -1,7 +1,6 @@
 package aclsync
 
 import (
-	"cmp"
 	"slices"
 
 	"lockstep/internal/sys/finding"
@@ -13,19 +12,16 @@ import (
 // maxNamed is how many ACLs, quotas or users a finding names.
 const maxNamed = 5
 
-// findings are shown by lockstep status.
-type findings struct{ found []finding.Finding }
-
-func (f *findings) report(found finding.Finding) { f.found = append(f.found, found) }
-
 // comparison is the result of comparing the broker with the catalog once.
 type comparison struct {
 	Holdings
-	findings
+	found    []finding.Finding       // shown by lockstep status
 	outdated map[kafkawire.User]bool // users whose last change the broker rejected
 	whole    bool                    // the reconciliation ended without an error
 	run      <-chan struct{}         // closed when the broker goes down: it may come back from a backup
 }
+
+func (c *comparison) report(found finding.Finding) { c.found = append(c.found, found) }
 
 func (c *comparison) current() bool { return c != nil && !watch.Closed(c.run) }
 
@@ -35,9 +31,7 @@ func (e *Enforcer) Findings() []finding.Finding {
 	if !s.current() {
 		return nil
 	}
-
-	lacking := cmp.Or(e.lacking.Load(), new(findings))
-	return slices.Concat(e.unconfirmed(), s.found, lacking.found)
+	return slices.Concat(e.unconfirmed(), s.found, e.lacking.Get())
 }
 
 // joinFirst joins the first maxNamed names, and counts the rest.

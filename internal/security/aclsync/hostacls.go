@@ -1,8 +1,6 @@
 package aclsync
 
 import (
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -45,7 +43,7 @@ func (seen hostACLs) rules(acls []kafkawire.ACL, want *fsm.Access, reconciled bo
 			all = append(all, atHost(acl, "0.0.0.0/0"), atHost(acl, "::/0"))
 		}
 	}
-	for _, acl := range slices.Collect(maps.Keys(seen)) {
+	for acl := range seen {
 		if has[acl] {
 			continue
 		}

@@ -117,32 +117,32 @@ func (e *Enforcer) askPeers(ctx context.Context) map[int32]*Holdings {
 // compareWithPeers finds what this node's broker lacks, until ctx ends.
 func (e *Enforcer) compareWithPeers(ctx context.Context) {
 	for watch.Pause(ctx, e.cfg.Interval) {
-		e.lacking.Store(e.findLacking(e.askPeers(ctx)))
+		e.lacking.Set(e.findLacking(e.askPeers(ctx)))
 	}
 }
 
-func (e *Enforcer) findLacking(peers map[int32]*Holdings) *findings {
-	f, own := new(findings), e.compared.Load()
+func (e *Enforcer) findLacking(peers map[int32]*Holdings) (found []finding.Finding) {
+	own := e.compared.Load()
 	if !own.current() {
-		return f
+		return nil
 	}
 	for _, id := range slices.Sorted(maps.Keys(peers)) {
 		users, acls, quotas := own.Lacks(peers[id])
 		if users != "" {
-			f.report(finding.New(finding.AccessDiffers, "its broker is missing SCRAM users that node %d has, who cannot log "+
+			found = append(found, finding.New(finding.AccessDiffers, "its broker is missing SCRAM users that node %d has, who cannot log "+
 				"in there: %s", id, users).
 				As(finding.Problem).WithNext("set their passwords through a node"))
 		}
 		if acls != "" {
-			f.report(finding.New(finding.AccessDiffers, "its broker is missing ACLs that node %d has: %s", id, acls).
+			found = append(found, finding.New(finding.AccessDiffers, "its broker is missing ACLs that node %d has: %s", id, acls).
 				WithNext("find out who made them; if they are wanted, create them through a node"))
 		}
 		if quotas != "" {
-			f.report(finding.New(finding.AccessDiffers, "its broker is missing quotas that node %d has: %s", id, quotas))
+			found = append(found, finding.New(finding.AccessDiffers, "its broker is missing quotas that node %d has: %s", id, quotas))
 		}
 	}
 	if id := e.lacksFirstKey(peers); id != 0 {
-		f.report(finding.New(finding.AccessDiffers, lacksKey, id).WithNext(sameKeyFile))
+		found = append(found, finding.New(finding.AccessDiffers, lacksKey, id).WithNext(sameKeyFile))
 	}
-	return f
+	return found
 }

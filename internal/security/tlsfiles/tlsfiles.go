@@ -92,7 +92,7 @@ func (s *Server) current() *content {
 	defer s.mu.Unlock()
 	seen, err := s.stat()
 	if err == nil {
-		if s.same(seen) {
+		if slices.EqualFunc(s.seen, seen, unchanged) {
 			s.reported = "" // the previous files may have been restored
 			return s.loaded
 		}
@@ -130,14 +130,8 @@ func (s *Server) stat() ([]os.FileInfo, error) {
 	return infos, nil
 }
 
-func (s *Server) same(now []os.FileInfo) bool {
-	for i, info := range now {
-		old := s.seen[i]
-		if !os.SameFile(old, info) || !old.ModTime().Equal(info.ModTime()) || old.Size() != info.Size() {
-			return false
-		}
-	}
-	return true
+func unchanged(old, now os.FileInfo) bool {
+	return os.SameFile(old, now) && old.ModTime().Equal(now.ModTime()) && old.Size() == now.Size()
 }
 
 func (s *Server) read() (*content, error) {
