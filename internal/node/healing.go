@@ -72,7 +72,7 @@ func (b copiedBroker) RangeWithTxnStatus(ctx context.Context, topic string, part
 // throttleReports returns the client load that the other nodes with a broker report. It drives the throttling of replica copies.
 func (n *Node) throttleReports() (all []*throttle.Report) {
 	for id, a := range n.parts.Monitor.Announcements() {
-		if id != n.cfg.Node.ID && !a.Broker.Witness && a.Recovery != nil {
+		if id != n.cfg.Node.ID && !a.Broker.Witness && a.Recovery != nil && a.Recovery.Throttle != nil {
 			all = append(all, a.Recovery.Throttle)
 		}
 	}

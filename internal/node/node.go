@@ -81,7 +81,7 @@ func newNode(c core) (Process, error) {
 	cfg, log := c.cfg, c.log
 	n := &Node{core: c, background: background{stopPassing: func() {}, stopLinger: func() {}}}
 	n.ports.writes = firstwrite.NewGuard(cfg.DataDir)
-	n.throttle = throttle.New(cfg.Recovery.CopyBytesPerSecond > 0)
+	n.throttle = throttle.New()
 	brokerTLS, brokerSASL, err := BrokerSecurity(cfg.Broker)
 	if err != nil {
 		return nil, err

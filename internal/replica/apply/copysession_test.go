@@ -82,7 +82,7 @@ func TestCopySessionReadsTheLogEndAgain(t *testing.T) {
 
 func TestFollowersRefillFromTheLogIsThrottled(t *testing.T) {
 	for _, follows := range []bool{true, false} {
-		th := throttle.New(false)
+		th := throttle.New()
 		w := newWorld(t, 1, func(c *Config) { c.Refills = th.Writes })
 		w.open(1, 1, "a", 0)
 		w.send(tpA, 9)

@@ -127,7 +127,7 @@ func TestWhatIsHealedBesideClientsIsFlushedAtOnce(t *testing.T) {
 		w.edit = func(a *Applier) { a.flusher.sync, a.flusher.gap = g.sync, time.Hour }
 		w.setUp(t, 1, func(c *Config) {
 			if c.LogDirs = []string{"/where/the/broker/writes"}; clients {
-				c.Refills = throttle.New(false).Writes
+				c.Refills = throttle.New().Writes
 			}
 		})
 		for range 2 {

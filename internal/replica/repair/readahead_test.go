@@ -99,9 +99,9 @@ func TestCopyKeepsToItsLimits(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			switch cfg.Peers, cfg.Memory = w.peers, 128<<20; name {
 			case "reads":
-				cfg.Reads = throttle.New(false).Reads // the least rate until it runs
+				cfg.Reads = throttle.New().Reads // the least rate until it runs
 			case "writes":
-				cfg.Writes = throttle.New(false).Writes
+				cfg.Writes = throttle.New().Writes
 			}
 			if took := w.timedCopy(t, cfg, func(kafkawire.Batch) time.Duration { return 0 }); took < 1800*time.Millisecond || took > 2300*time.Millisecond {
 				t.Errorf("%s: %v, want 2 s", name, took)

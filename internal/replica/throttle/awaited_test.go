@@ -1,12 +1,14 @@
 package throttle
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
 func TestAwaitedCopyIsNotSlowed(t *testing.T) {
-	th := New(false)
+	th := New()
 	for _, awaited := range []bool{false, true, true, false} {
 		th.Awaited = func() bool { return awaited }
 		th.step([]*Report{{Clients: true, Slow: true}}, false)
@@ -20,7 +22,7 @@ func TestAwaitedCopyIsNotSlowed(t *testing.T) {
 func TestTwoCopiesShareTheMinimumRate(t *testing.T) {
 	source := &Report{Clients: true, Slow: true}
 	for other, want := range map[Report]int64{{}: LeastRate, {Holds: true}: LeastRate / 2, {Healing: true}: LeastRate / 2} {
-		th := New(false)
+		th := New()
 		th.step([]*Report{source, &other}, false)
 		if got := th.Writes.Rate(); got != want {
 			t.Errorf("while another node reports %+v: %d MiB/s, want %d", other, got/mib, want/mib)
@@ -29,8 +31,11 @@ func TestTwoCopiesShareTheMinimumRate(t *testing.T) {
 }
 
 func TestSmallBatchesAreNotStarved(t *testing.T) {
-	inWorld(t, false, func(t *testing.T, w *world) {
-		w.old.Store(true)
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		w := &world{ctx: ctx, healer: New()} // a Throttle that does not run stays at SharedRate
+		defer w.wg.Wait()
+		defer cancel()
 		for range 15 {
 			w.heal()
 		}

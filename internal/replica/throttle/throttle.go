@@ -20,7 +20,7 @@ const (
 	LeastRate = 64 << 20
 
 	// SharedRate replaces LeastRate while another node copies too, because both may read from one broker, as in the migration
-	// from one broker to three. It is also the fixed rate while a node of an older build reports no latency.
+	// from one broker to three.
 	SharedRate = LeastRate / 2
 
 	// openRate makes nothing wait. Unlike no limit, it still says that there are clients.
@@ -56,7 +56,6 @@ type Throttle struct {
 	// Awaited reports whether producers wait for a copy to this node. Slowing it would not help them. It is set before Run; nil: never.
 	Awaited func() bool
 
-	bounded bool
 	latency latency
 	rate    atomic.Int64 // Cost in a second; 0: no limit
 
@@ -64,10 +63,9 @@ type Throttle struct {
 	report Report
 }
 
-// New returns a Throttle that starts at a cautious rate. bounded says that the operator has set a limit, so the rate may rise even if a
-// node sends no reports.
-func New(bounded bool) *Throttle {
-	t := &Throttle{bounded: bounded}
+// New returns a Throttle that starts at a cautious rate.
+func New() *Throttle {
+	t := new(Throttle)
 	t.rate.Store(SharedRate)
 	t.Reads, t.Writes = newGate(&t.rate), newGate(&t.rate)
 	return t
@@ -85,8 +83,8 @@ func (t *Throttle) Report() Report {
 	return t.report
 }
 
-// Run sets the rate until ctx ends. others returns the reports of the other nodes with a broker, and
-// nil for one that sends none. waiting reports whether a producer waits for its response.
+// Run sets the rate until ctx ends. others returns the reports of the other nodes with a broker.
+// waiting reports whether a producer waits for its response.
 func (t *Throttle) Run(ctx context.Context, others func() []*Report, waiting func() bool) {
 	for range watch.Each(ctx, time.Tick(step)) {
 		t.step(others(), waiting())
@@ -94,13 +92,9 @@ func (t *Throttle) Run(ctx context.Context, others func() []*Report, waiting fun
 }
 
 func (t *Throttle) step(others []*Report, waiting bool) {
-	all, blind := Report{Healing: t.Report().Healing}, false
+	all := Report{Healing: t.Report().Healing}
 	for _, r := range others {
-		if r == nil {
-			blind = true
-		} else {
-			all.add(r)
-		}
+		all.add(r)
 	}
 	own := t.latency.judge(!all.Healing, waiting)
 	all.add(&own)
@@ -112,9 +106,6 @@ func (t *Throttle) step(others []*Report, waiting bool) {
 	rate := int64(0)
 	if all.Clients {
 		rate = max(least, nextRate(t.rate.Load(), used, own.Holds, all.Slow))
-	}
-	if blind && !t.bounded {
-		rate = SharedRate + all.Written
 	}
 	if rate > 0 && t.Awaited != nil && t.Awaited() {
 		rate = max(rate, openRate)
@@ -129,7 +120,7 @@ func (t *Throttle) step(others []*Report, waiting bool) {
 
 // leastRate returns this node's minimum rate, without what the clients write.
 func leastRate(others []*Report) int64 {
-	if slices.ContainsFunc(others, func(r *Report) bool { return r != nil && (r.Holds || r.Healing) }) {
+	if slices.ContainsFunc(others, func(r *Report) bool { return r.Holds || r.Healing }) {
 		return SharedRate
 	}
 	return LeastRate

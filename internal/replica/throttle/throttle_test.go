@@ -19,26 +19,20 @@ type world struct {
 	wg             sync.WaitGroup
 	healer, leader *Throttle
 	healed         atomic.Int64
-	old            atomic.Bool // the leader sends no report
 	stalled        atomic.Bool // the clients wait
 	// latency is the clients' at a rate of healing in MiB/s; nil: there are none.
 	latency atomic.Pointer[func(rate int64) time.Duration]
 	writes  atomic.Int64 // of the clients, in a second
 }
 
-func inWorld(t *testing.T, bounded bool, test func(*testing.T, *world)) {
+func inWorld(t *testing.T, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		w := &world{ctx: ctx, healer: New(bounded), leader: New(false)}
+		w := &world{ctx: ctx, healer: New(), leader: New()}
 		defer w.wg.Wait()
 		defer cancel()
 		w.wg.Go(func() {
-			w.healer.Run(ctx, func() []*Report {
-				if w.old.Load() {
-					return []*Report{nil}
-				}
-				return []*Report{new(w.leader.Report())}
-			}, func() bool { return false })
+			w.healer.Run(ctx, func() []*Report { return []*Report{new(w.leader.Report())} }, func() bool { return false })
 		})
 		w.pass(step / 3)
 		w.wg.Go(func() {
@@ -91,7 +85,7 @@ func hurtAbove(limit int64, usual time.Duration) func(int64) time.Duration {
 }
 
 func TestHealingTakesWhatClientsLeave(t *testing.T) {
-	inWorld(t, false, func(t *testing.T, w *world) {
+	inWorld(t, func(t *testing.T, w *world) {
 		w.pass(time.Second)
 		w.heal()
 		w.expect(t, "without clients", 0, 195, 200)
@@ -108,7 +102,7 @@ func TestHealingTakesWhatClientsLeave(t *testing.T) {
 }
 
 func TestAnElectionBeforeTheCopyIsNotUsual(t *testing.T) {
-	inWorld(t, false, func(t *testing.T, w *world) {
+	inWorld(t, func(t *testing.T, w *world) {
 		w.clients(hurtAbove(120, 5*time.Millisecond))
 		w.pass(time.Minute)
 		w.clients(hurtAbove(120, time.Second))
@@ -123,7 +117,7 @@ func TestAnElectionBeforeTheCopyIsNotUsual(t *testing.T) {
 // A bulk load has long waits, and the clients that come after it do not.
 func TestAnEarlierLoadIsNotUsual(t *testing.T) {
 	for _, c := range []struct{ pause, light time.Duration }{{30 * time.Second, 3 * time.Second}, {0, 12 * time.Second}} {
-		inWorld(t, false, func(t *testing.T, w *world) {
+		inWorld(t, func(t *testing.T, w *world) {
 			w.clients(hurtAbove(120, time.Second))
 			w.pass(time.Minute)
 			w.latency.Store(nil)
@@ -148,7 +142,7 @@ func TestAFewSlowAnswersAreSlow(t *testing.T) {
 }
 
 func TestHealingOutrunsTheClients(t *testing.T) {
-	inWorld(t, false, func(t *testing.T, w *world) {
+	inWorld(t, func(t *testing.T, w *world) {
 		w.writes.Store(50 * mib)
 		w.clients(hurtAbove(1, 5*time.Millisecond))
 		w.pass(time.Minute)
@@ -162,19 +156,9 @@ func TestHealingOutrunsTheClients(t *testing.T) {
 	})
 }
 
-func TestBesideANodeThatDoesNotReport(t *testing.T) {
-	for bounded, want := range map[bool]int64{false: 32, true: 200} {
-		inWorld(t, bounded, func(t *testing.T, w *world) {
-			w.old.Store(true)
-			w.heal()
-			w.expect(t, "beside an older node", time.Second, want-2, want)
-		})
-	}
-}
-
 // If what healing causes became usual, the limit would rise step by step.
 func TestLatencyDoesNotCreepUp(t *testing.T) {
-	inWorld(t, false, func(t *testing.T, w *world) {
+	inWorld(t, func(t *testing.T, w *world) {
 		w.clients(func(rate int64) time.Duration { return 5*time.Millisecond + time.Duration(rate)*50*time.Microsecond })
 		w.pass(time.Minute)
 		w.heal()
@@ -184,7 +168,7 @@ func TestLatencyDoesNotCreepUp(t *testing.T) {
 
 func TestLatencyThatVariesByItselfDoesNotHoldHealingBack(t *testing.T) {
 	for _, period := range []time.Duration{4 * time.Second, 6 * time.Second} {
-		inWorld(t, false, func(t *testing.T, w *world) {
+		inWorld(t, func(t *testing.T, w *world) {
 			began := time.Now()
 			w.clients(func(int64) time.Duration {
 				if time.Since(began)%period < 2*time.Second {
@@ -200,7 +184,7 @@ func TestLatencyThatVariesByItselfDoesNotHoldHealingBack(t *testing.T) {
 }
 
 func TestProducersWithoutAnyAnswerAreSlow(t *testing.T) {
-	inWorld(t, false, func(t *testing.T, w *world) {
+	inWorld(t, func(t *testing.T, w *world) {
 		w.clients(hurtAbove(1000, 5*time.Millisecond))
 		w.pass(time.Minute)
 		w.heal()
