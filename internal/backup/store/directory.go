@@ -38,7 +38,7 @@ func NewDirectory(root string) Store { return NewLimitedDirectory(root, nil) }
 // NewLimitedDirectory is NewDirectory for a directory that may share a disk with the node or its broker. freeSpace returns how
 // many bytes may still be written to a directory. Put fails for a larger object.
 func NewLimitedDirectory(root string, freeSpace func(dir string) int64) Store {
-	return &directory{root, make(chan struct{}, maxConcurrentCalls), durable.SyncDir, freeSpace}
+	return &directory{root, make(chan struct{}, maxConcurrentCalls), durable.Sync, freeSpace}
 }
 
 // call runs do in a goroutine, and abandons it when ctx ends: a system call on a lost network share cannot be interrupted.

@@ -29,7 +29,7 @@ func Create(dataDir string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Close(), durable.SyncDir(dataDir))
+	return errors.Join(f.Close(), durable.Sync(dataDir))
 }
 
 // IsAwaited reports whether the node is known to have had no write.

@@ -70,7 +70,7 @@ func (f File) Save(encoded []byte) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(tmp.Name()))
 	}
-	return durable.SyncDir(dir)
+	return durable.Sync(dir)
 }
 
 // Remove deletes the file.
@@ -95,7 +95,7 @@ func makeDir(dir string) error {
 	if err := ownLike(parent, func(uid, gid int) error { return os.Lchown(dir, uid, gid) }); err != nil {
 		return err
 	}
-	return durable.SyncDir(parent)
+	return durable.Sync(parent)
 }
 
 // othersMayWrite reports whether a directory is writable for more users than its owner.

@@ -118,7 +118,7 @@ func replace(path, with string) error {
 	if err := os.Rename(with, path); err != nil {
 		return err
 	}
-	return durable.SyncDir(filepath.Dir(path))
+	return durable.Sync(filepath.Dir(path))
 }
 
 // removeIndexes deletes a segment's offset and time indexes, and its files with the further suffixes. Kafka then builds all indexes
@@ -129,7 +129,7 @@ func removeIndexes(path string, more ...string) error {
 			return err
 		}
 	}
-	return durable.SyncDir(filepath.Dir(path))
+	return durable.Sync(filepath.Dir(path))
 }
 
 // write copies a segment without its fillers. It preserves the modification time, which retention may use.

@@ -62,7 +62,7 @@ func (m *migration) setStateAside() error {
 		return err
 	}
 	for _, name := range names {
-		if err := errors.Join(root.Rename(name, filepath.Join(aside, name)), durable.SyncDir(dir)); err != nil {
+		if err := errors.Join(root.Rename(name, filepath.Join(aside, name)), durable.Sync(dir)); err != nil {
 			return fmt.Errorf("set the node's earlier state aside: %w", err)
 		}
 	}

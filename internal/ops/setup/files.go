@@ -48,7 +48,7 @@ func (t tree) create(dir string, check func(staged string) error) error {
 	if err == nil {
 		// Unlike os.Rename, syscall.Rename can replace an empty directory.
 		if err = syscall.Rename(staged, dir); err == nil {
-			return durable.SyncDir(filepath.Dir(dir))
+			return durable.Sync(filepath.Dir(dir))
 		}
 		err = fmt.Errorf("make %s: %w", dir, err)
 	}
@@ -135,7 +135,7 @@ func apply(changes []change, dirMode fs.FileMode) (err error) {
 		dirs[filepath.Dir(c.path)] = true
 	}
 	for dir := range dirs {
-		err = errors.Join(err, durable.SyncDir(dir))
+		err = errors.Join(err, durable.Sync(dir))
 	}
 	return err
 }

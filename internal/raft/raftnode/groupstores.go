@@ -64,7 +64,7 @@ func (g *Group) prepare(initialConfig *raft.Configuration) (err error) {
 	// cannot lose the stores but keep identity.json, which is written next.
 	defer func() {
 		dir := groupDir(g.n.cfg.DataDir, g.ID)
-		err = errors.Join(err, s.close(), durable.SyncDir(dir), durable.SyncDir(filepath.Dir(dir)), durable.SyncDir(g.n.cfg.DataDir))
+		err = errors.Join(err, s.close(), durable.Sync(dir), durable.Sync(filepath.Dir(dir)), durable.Sync(g.n.cfg.DataDir))
 	}()
 
 	err = s.stable.Set([]byte(incarnationKey), []byte(g.n.identity.Load().Incarnation))

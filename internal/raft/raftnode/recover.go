@@ -191,7 +191,7 @@ func (g *Group) withStores(f func(*stores) error) error {
 		err = fmt.Errorf("recover Raft group %d: %w", g.ID, err)
 	}
 	dir := groupDir(g.n.cfg.DataDir, g.ID)
-	return errors.Join(err, disk, s.close(), durable.SyncDir(dir), durable.SyncDir(filepath.Dir(dir)))
+	return errors.Join(err, disk, s.close(), durable.Sync(dir), durable.Sync(filepath.Dir(dir)))
 }
 
 func (g *Group) readLog(s *stores, r *survivingLog) (err error) {

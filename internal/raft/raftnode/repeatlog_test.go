@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -47,9 +48,7 @@ func TestRepeatedElectionsOfAnIsolatedNodeAreCounted(t *testing.T) {
 		c.start(1, 2, 3)
 		c.waitReady()
 		c.stop(2, 3)
-		for _, g := range c.nodes[1].groups {
-			c.eventually("elections are counted", func() (bool, string) { return g.raftLog.Repeats(line) >= 2, fmt.Sprint(out.with(line)) })
-		}
+		<-time.After(20 * time.Second) // simulated time, in which several elections time out
 		c.stop(1)
 		for group := range 2 {
 			got := out.with(fmt.Sprintf("raft.g%d: %s", group, line))

@@ -147,7 +147,7 @@ func (f *diskFile) Sync() error {
 	if err := f.File.Sync(); err != nil {
 		return err
 	}
-	err := durable.SyncDir(filepath.Dir(f.Name()))
+	err := durable.Sync(filepath.Dir(f.Name()))
 	f.dirSynced = err == nil
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/fsm/codec"
 	"lockstep/internal/broker"
 )
 
@@ -105,7 +106,7 @@ func (r copyResponse) encode() []byte {
 }
 
 func appendTxnStatuses(b []byte, f *broker.TxnStatuses) []byte {
-	b = append(binary.BigEndian.AppendUint64(b, uint64(f.Stable)), flagByte(f.Decided))
+	b = append(binary.BigEndian.AppendUint64(b, uint64(f.Stable)), codec.Flag(f.Decided))
 	b = binary.BigEndian.AppendUint32(b, uint32(len(f.Aborted)))
 	for _, base := range f.Aborted {
 		b = binary.BigEndian.AppendUint64(b, uint64(base))

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/fsm/codec"
 )
 
 // A conflict is a difference in the last values of keys that the vote has not decided against the local replica. It is stored on
@@ -49,7 +50,7 @@ type Conflicts interface {
 // ListConflicts sets the conflicts of a status. Replicas that are missing a record come first, because they do not count as complete.
 func (s *ScrubStatus) ListConflicts(conflicts iter.Seq[KeyConflict]) {
 	all := slices.SortedFunc(conflicts, func(a, b KeyConflict) int {
-		return cmp.Or(cmp.Compare(flagByte(b.MissingLocally), flagByte(a.MissingLocally)), a.TP().Compare(b.TP()))
+		return cmp.Or(cmp.Compare(codec.Flag(b.MissingLocally), codec.Flag(a.MissingLocally)), a.TP().Compare(b.TP()))
 	})
 	s.KeyConflictCount, s.KeyConflicts = len(all), all[:min(len(all), maxListedConflicts)]
 }

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"sync"
 
+	"lockstep/fsm/codec"
 	"lockstep/internal/sys/progress"
 )
 
@@ -144,7 +145,7 @@ func encodeRun(records []keyed, base int64) []byte {
 	data := make([]byte, 0, usualBytes*len(records))
 	var upper uint64
 	for _, r := range records {
-		flags := flagLocal*flagByte(r.in[local]) | flagRemote*flagByte(r.in[remote]) | flagTombstone*flagByte(r.tombstone)
+		flags := flagLocal*codec.Flag(r.in[local]) | flagRemote*codec.Flag(r.in[remote]) | flagTombstone*codec.Flag(r.tombstone)
 		data = binary.AppendUvarint(data, (r.key>>32-upper)<<flagBits|uint64(flags))
 		data = binary.BigEndian.AppendUint32(data, uint32(r.key))
 		data = binary.AppendUvarint(data, uint64(r.offset-base))

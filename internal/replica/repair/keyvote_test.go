@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/fsm/codec"
 )
 
 // memReplicas stands in for the table in bindings.db.
@@ -71,7 +72,7 @@ func (p *memPeers) respondTrust(node int32, payload []byte) ([]byte, error) {
 		r.disputed = true
 		p.peerTrusts[node] = r
 	}
-	return binary.BigEndian.AppendUint64([]byte{byte(r.weight), flagByte(r.disputed)}, r.period), nil
+	return binary.BigEndian.AppendUint64([]byte{byte(r.weight), codec.Flag(r.disputed)}, r.period), nil
 }
 
 // replicaOf is a replica in a test: the offsets that it has lost, and its weight.

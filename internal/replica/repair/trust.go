@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/codec"
 )
 
 // No hash covers a compacted log, so replicas are compared by the last value of each key. If one replica has a value for a key and
@@ -221,13 +222,6 @@ type trustReport struct {
 // trusted reports whether a key that is absent from the replica can be assumed to have been deleted.
 func (r trustReport) trusted() bool { return r.weight == weightConfirmed && !r.disputed }
 
-func flagByte(set bool) byte {
-	if set {
-		return 1
-	}
-	return 0
-}
-
 func serveTrust(payload []byte, find func(fsm.TP) KeySource) ([]byte, error) {
 	if len(payload) != trustRequestLen {
 		return nil, fmt.Errorf("%w: a request of %d bytes", errCopyMessage, len(payload))
@@ -243,7 +237,7 @@ func serveTrust(payload []byte, find func(fsm.TP) KeySource) ([]byte, error) {
 			r = p.Trust().report()
 		}
 	}
-	return binary.BigEndian.AppendUint64([]byte{byte(r.weight), flagByte(r.disputed)}, r.period), nil
+	return binary.BigEndian.AppendUint64([]byte{byte(r.weight), codec.Flag(r.disputed)}, r.period), nil
 }
 
 func decodeTrust(raw []byte) (trustReport, error) {
@@ -260,7 +254,7 @@ func (f *Fetcher) askTrust(ctx context.Context, node int32, tp fsm.TP, differs b
 	defer cancel()
 
 	req := binary.BigEndian.AppendUint64([]byte{trustVersion}, tp.Topic)
-	req = append(binary.BigEndian.AppendUint32(req, uint32(tp.Partition)), flagByte(differs))
+	req = append(binary.BigEndian.AppendUint32(req, uint32(tp.Partition)), codec.Flag(differs))
 
 	var r trustReport
 	raw, err := f.cfg.Peers.Call(ctx, node, f.cfg.Method, req)

@@ -25,7 +25,7 @@ func (s *Store) newDraft() (*draft, error) {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return nil, err
 	}
-	if err := durable.SyncDir(s.cfg.DataDir); err != nil {
+	if err := durable.Sync(s.cfg.DataDir); err != nil {
 		return nil, err
 	}
 
@@ -69,7 +69,7 @@ func (s *Store) add(d *draft, e Entry, earlier []Entry) error {
 		return err
 	}
 	s.remember(e)
-	if err := durable.SyncDir(s.dir); err != nil {
+	if err := durable.Sync(s.dir); err != nil {
 		return err
 	}
 

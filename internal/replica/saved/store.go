@@ -200,7 +200,7 @@ func (s *Store) remove(id string) error {
 	delete(s.entries, id)
 	s.mu.Unlock()
 
-	if err := durable.SyncDir(s.dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := durable.Sync(s.dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return os.RemoveAll(gone)

@@ -13,6 +13,7 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/segment"
+	"lockstep/internal/sys/durable"
 	"lockstep/internal/sys/failpoint"
 )
 
@@ -191,7 +192,7 @@ func (t *Topic) removeFolders(dir logDir, folders []string) error {
 		}
 	}
 
-	if err := syncPath(dir.Path); err != nil {
+	if err := durable.Sync(dir.Path); err != nil {
 		return err
 	}
 	_, err := t.sweepFolders(dir) // this deletes the renamed folders

@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sync/errgroup"
+
+	"lockstep/internal/sys/durable"
 )
 
 // prefix begins the name of every staged file. A random id follows instead of the topic's name, which could be too long.
@@ -26,7 +28,7 @@ func (a *Area) syncAll(paths []string) error {
 		a.diskSlots <- struct{}{}
 		group.Go(func() error {
 			defer func() { <-a.diskSlots }()
-			return syncPath(path)
+			return durable.Sync(path)
 		})
 	}
 	return group.Wait()
@@ -35,14 +37,6 @@ func (a *Area) syncAll(paths []string) error {
 // open does not follow a symbolic link, because another user can write to the directory.
 func open(path string, flag int) (*os.File, error) {
 	return os.OpenFile(path, flag|syscall.O_NOFOLLOW, 0)
-}
-
-func syncPath(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }
 
 func exists(path string) bool {

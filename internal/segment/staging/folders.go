@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/internal/segment"
+	"lockstep/internal/sys/durable"
 	"lockstep/internal/sys/failpoint"
 )
 
@@ -46,7 +47,7 @@ func (t *Topic) place(ctx context.Context, partitions []int32) error {
 		t.hit(failpoint.SegmentsFolderPlaced)
 	}
 	for _, dir := range t.manifest.Get().Layout.Dirs {
-		if err := syncPath(dir.Path); err != nil {
+		if err := durable.Sync(dir.Path); err != nil {
 			return t.fail(err)
 		}
 	}

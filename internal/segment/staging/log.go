@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"lockstep/internal/segment"
+	"lockstep/internal/sys/durable"
 	"lockstep/internal/sys/failpoint"
 	"lockstep/kafkawire"
 )
@@ -211,7 +212,7 @@ func (l *Log) truncate(n int) error {
 	if n == len(l.segments) {
 		return nil
 	}
-	return errors.Join(l.unlink(n), syncPath(l.dir.Path))
+	return errors.Join(l.unlink(n), durable.Sync(l.dir.Path))
 }
 
 func (l *Log) unlink(keep int) error {

@@ -60,7 +60,7 @@ func (a *Area) manifestPath(id string) string {
 func (t *Topic) save(n manifest) error {
 	path := t.area.manifestPath(t.id)
 	if !exists(filepath.Dir(path)) {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), durable.SyncDir(t.area.cfg.DataDir)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), durable.Sync(t.area.cfg.DataDir)); err != nil {
 			return err
 		}
 	}
@@ -76,7 +76,7 @@ func (t *Topic) save(n manifest) error {
 func (t *Topic) removeManifest() error {
 	path := t.area.manifestPath(t.id)
 	if !missing(path) {
-		if err := errors.Join(os.Remove(path), durable.SyncDir(filepath.Dir(path))); err != nil {
+		if err := errors.Join(os.Remove(path), durable.Sync(filepath.Dir(path))); err != nil {
 			return err
 		}
 	}

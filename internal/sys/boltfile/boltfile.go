@@ -90,7 +90,7 @@ func create(path string, buckets []string) error {
 	if err := os.Rename(tmp, path); err != nil {
 		return err
 	}
-	return durable.SyncDir(filepath.Dir(path))
+	return durable.Sync(filepath.Dir(path))
 }
 
 // begin writes the first sum.

@@ -153,7 +153,7 @@ func (w *Watch) writeCopy(path string) error {
 		return err
 	}
 	f.copy = written
-	return durable.SyncDir(filepath.Dir(path))
+	return durable.Sync(filepath.Dir(path))
 }
 
 func (c *writtenCopy) fill(path string, from io.ReaderAt) (err error) {
@@ -215,5 +215,5 @@ func makeDir(dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	return durable.SyncDir(parent)
+	return durable.Sync(parent)
 }

@@ -5,7 +5,6 @@ package repeatlog
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -81,18 +80,6 @@ func (l *Logger) Log(level hclog.Level, msg string, args ...any) {
 	}
 	l.lines = append(l.lines, &repeatedLine{key: key, level: level, msg: msg, args: args, logged: now})
 	l.Logger.Log(level, msg, args...)
-}
-
-// Repeats returns the highest count that is not written yet, of the lines that begin with prefix.
-func (l *Logger) Repeats(prefix string) (n int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, r := range l.lines {
-		if strings.HasPrefix(r.msg, prefix) {
-			n = max(n, r.count)
-		}
-	}
-	return n
 }
 
 // Flush writes all counts and forgets the lines.

@@ -61,7 +61,7 @@ func (s *Spool) Save(ctx context.Context, entries Entries, partitions []Partitio
 	err := all.addEntries(ctx, entries)
 	if err == nil {
 		parent := filepath.Dir(s.dir) // both may be new
-		err = errors.Join(all.sync(), durable.SyncDir(s.dir), durable.SyncDir(parent), durable.SyncDir(filepath.Dir(parent)))
+		err = errors.Join(all.sync(), durable.Sync(s.dir), durable.Sync(parent), durable.Sync(filepath.Dir(parent)))
 	}
 	if err != nil {
 		all.undo()

@@ -194,7 +194,7 @@ func (s *Spool) remove(unwanted []segment) error {
 			failed = cmp.Or(failed, err)
 		}
 	}
-	return errors.Join(failed, durable.SyncDir(s.dir))
+	return errors.Join(failed, durable.Sync(s.dir))
 }
 
 // endingAt returns the segments of a partition that lead to end, or nil if the spool does not lead to end. It compares hashes as
