@@ -156,6 +156,6 @@ func askTheDoctor(s *harness.Site) {
 
 	harness.Says(t, found, "error", "this machine does not reach it")
 	harness.Says(t, found, "error", "no network interface of this machine is in its subnet")
-	harness.Says(t, found, "error", "reserved in its subnet")
+	harness.Says(t, found, "error", "reserved in the subnet")
 	harness.Says(t, found, "error", "this machine's own address")
 }
