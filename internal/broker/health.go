@@ -77,10 +77,8 @@ func (h *Health) Changed() <-chan struct{} {
 
 // WaitUp returns when the broker is up, or the cause why ctx ended.
 func (h *Health) WaitUp(ctx context.Context) error {
-	for state := range watch.Changes(ctx, h.state.Changed) {
-		if state.Up {
-			return nil
-		}
+	if watch.Until(ctx, h.state.Changed, func(state HealthState) bool { return state.Up }) {
+		return nil
 	}
 	return context.Cause(ctx)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/sys/watch"
 )
 
@@ -47,11 +48,10 @@ func (ga *groupAppends) awaitSuccessor(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, successorWait)
 	defer cancel()
 
-	for published := range watch.Changes(ctx, ga.requests.view.Published) {
-		if leader := published.Leaders[ga.group.ID]; leader > 0 && leader != ga.requests.cfg.Self {
-			return
-		}
-	}
+	watch.Until(ctx, ga.requests.view.Published, func(published *monitor.Published) bool {
+		leader := published.Leaders[ga.group.ID]
+		return leader > 0 && leader != ga.requests.cfg.Self
+	})
 }
 
 // release responds for the batches that wait. all includes those whose outcome is unknown, and whose retry may be a duplicate.

@@ -158,12 +158,7 @@ func (r *Request) CloseAfterReply(cause error) error {
 func (r *Request) AwaitView(timeout time.Duration, fits func(*proxy.View) bool) bool {
 	ctx, cancel := context.WithTimeout(r.Context, timeout)
 	defer cancel()
-	for v := range watch.Changes(ctx, r.Cluster.Changed) {
-		if fits(v) {
-			return true
-		}
-	}
-	return false
+	return watch.Until(ctx, r.Cluster.Changed, fits)
 }
 
 // Each runs fn for 0 to n-1, several at a time, and returns when all have returned.

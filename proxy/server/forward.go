@@ -80,11 +80,10 @@ func (s *Server) forward(client net.Conn, l Listener, to proxy.Endpoint) {
 }
 
 func (s *Server) awaitServing(ctx context.Context, l Listener) {
-	for v := range watch.Changes(ctx, s.cluster.Changed) {
-		if _, live := v.LiveNodes(l.Name)[v.Self]; live {
-			return
-		}
-	}
+	watch.Until(ctx, s.cluster.Changed, func(v *proxy.View) bool {
+		_, live := v.LiveNodes(l.Name)[v.Self]
+		return live
+	})
 }
 
 var errHelloRead = errors.New("the client's hello has been read")

@@ -46,9 +46,5 @@ func (m *Monitor) awaitAfter(ctx context.Context, event time.Time, fits func(*Pu
 	ctx, cancel := context.WithDeadline(ctx, event.Add(transferWait))
 	defer cancel()
 
-	for s := range watch.Changes(ctx, m.Published) {
-		if fits(s) {
-			return
-		}
-	}
+	watch.Until(ctx, m.Published, fits)
 }

@@ -212,10 +212,8 @@ func (g *Group) Confirm(ctx context.Context) error {
 // awaitStepDown waits until Leading no longer has a given leadership. Raft reports the
 // loss shortly after a transfer.
 func (g *Group) awaitStepDown(ctx context.Context, old *Leadership) error {
-	for l := range watch.Changes(ctx, g.Leading.Changed) {
-		if l == nil || l != old {
-			return nil
-		}
+	if watch.Until(ctx, g.Leading.Changed, func(l *Leadership) bool { return l == nil || l != old }) {
+		return nil
 	}
 	return fmt.Errorf("lose the leadership of Raft group %d: %w", g.ID, context.Cause(ctx))
 }

@@ -71,11 +71,7 @@ func (f *feeder) suspend(ctx context.Context) {
 	f.mu.Unlock()
 	f.a.bump()
 
-	for suspended := range watch.Changes(ctx, f.log.Suspended().Changed) {
-		if !suspended {
-			return
-		}
-	}
+	watch.Until(ctx, f.log.Suspended().Changed, func(suspended bool) bool { return !suspended })
 }
 
 // QuarantineDiverged stores a quarantine for partitions of a suspended Raft group. Their new lanes begin with it.

@@ -67,12 +67,7 @@ func (e *Enforcer) renew(ctx context.Context, l *validity) {
 
 // awaitConfirmation reports false if ctx ends before the first confirmation.
 func (e *Enforcer) awaitConfirmation(ctx context.Context) bool {
-	for c := range watch.Changes(ctx, e.confirmed.Changed) {
-		if c != nil {
-			return true
-		}
-	}
-	return false
+	return watch.Until(ctx, e.confirmed.Changed, func(c *confirmation) bool { return c != nil })
 }
 
 // unconfirmed returns the problem of a node whose ACLs and users have expired for lack of a confirmation.

@@ -27,6 +27,16 @@ func Changes[T any](ctx context.Context, next func() (T, <-chan struct{})) iter.
 	}
 }
 
+// Until waits until ok accepts the value that next returns, and reports false if ctx ends first.
+func Until[T any](ctx context.Context, next func() (T, <-chan struct{}), ok func(T) bool) bool {
+	for v := range Changes(ctx, next) {
+		if ok(v) {
+			return true
+		}
+	}
+	return false
+}
+
 // Each yields what a channel delivers, until ctx ends. The channel, such as that of a ticker or of Signal, must never be closed.
 func Each[T any](ctx context.Context, ch <-chan T) iter.Seq[T] {
 	return func(yield func(T) bool) {

@@ -175,10 +175,8 @@ func (w *Watch) AwaitInPlace(path string) error {
 }
 
 func (w *Watch) await() error {
-	for problem := range watch.Changes(w.ctx, w.problem.Changed) {
-		if problem.Text == "" {
-			return nil
-		}
+	if watch.Until(w.ctx, w.problem.Changed, func(problem finding.Reason) bool { return problem.Text == "" }) {
+		return nil
 	}
 	return ErrStopped
 }
