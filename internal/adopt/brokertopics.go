@@ -179,7 +179,7 @@ func (b *BrokerTopics) CheckName(ctx context.Context, name string) *proxy.KafkaE
 		}
 	}
 	if len(nodes) == 0 {
-		return b.refuseUntilListed(name, silent)
+		return b.refuseUntilListed(ctx, name, silent)
 	}
 	if wasDeleted(b.node, name) {
 		return proxy.Errorf(kerr.TopicAlreadyExists, "the broker of node %s still holds a topic %q, and one of that name was deleted: "+

@@ -70,8 +70,7 @@ func (a *Adopter) AwaitTakeOver(ctx context.Context) {
 
 // mustTakeOver reports whether the takeover is pending. While the catalog is still unread, only a single node assumes so.
 func (a *Adopter) mustTakeOver() bool {
-	unlisted := false
-	a.node.Catalog().Read(func(g *fsm.Group) { unlisted = g.Catalog.BrokersUnasked() })
+	_, unlisted := topicListing(a.node)
 	return unlisted && (len(a.node.Catalog().Servers()) <= 1 || a.node.FeatureLevel() > 0)
 }
 

@@ -89,6 +89,35 @@ func TestNothingIsCreatedBeforeEveryBrokerIsSurveyed(t *testing.T) {
 	})
 }
 
+// A node is ready before the initial listing, so a client may ask for a topic just before the last broker responds.
+func TestCreationWaitsForTheInitialListing(t *testing.T) {
+	t.Parallel()
+	for name, wantCode := range map[string]int16{"new": 0, "orders": kerr.NotController.Code} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				slow := &slowBroker{ForeignBroker: new(clustertest.ForeignBroker)}
+				slow.Put("orders", 5, 1)
+				r := clustertest.Running(t, func(c *clustertest.Config) {
+					if c.Auto.Foreign = new(clustertest.ForeignBroker); c.Self == 3 {
+						c.Auto.Foreign = slow
+					}
+				})
+
+				start := time.AfterFunc(300*time.Millisecond, func() { slow.started.Store(true) })
+				defer start.Stop()
+				began := time.Now()
+				err := r.Members[2].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: 1})
+				if code, _ := proxy.AsKafkaError(err).Wire(); code != wantCode {
+					t.Errorf("got %v, want error code %d", err, wantCode)
+				}
+				if took := time.Since(began); took >= time.Second {
+					t.Errorf("the request took %s, so it did not notice the listing", took)
+				}
+			})
+		})
+	}
+}
+
 // formerBroker has a producer in each topic, and a topic that cannot be adopted.
 type formerBroker struct {
 	*clustertest.ForeignBroker

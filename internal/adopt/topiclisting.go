@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
 
@@ -24,6 +25,8 @@ import (
 const (
 	// firstListingEvery is the pause between attempts in a new cluster, whose clients wait.
 	firstListingEvery = 100 * time.Millisecond
+	// firstListingWait is how long the creation of a topic waits for the initial listing. It covers a node that has just joined.
+	firstListingWait = time.Second
 	// quietListingEvery applies while no topic awaits adoption. Only a client that bypasses the nodes can add one then.
 	quietListingEvery = time.Minute
 	// maxWaitingBytes bounds the names in the catalog. Names beyond it are protected only while their broker is up.
@@ -124,22 +127,33 @@ func (b *BrokerTopics) unlisted(silent map[int32]string) string {
 
 // refuseUntilListed refuses a new topic for now if an unreachable broker may hold one of that name. Admin clients retry after
 // NOT_CONTROLLER.
-func (b *BrokerTopics) refuseUntilListed(name string, silent map[int32]string) *proxy.KafkaError {
+func (b *BrokerTopics) refuseUntilListed(ctx context.Context, name string, silent map[int32]string) *proxy.KafkaError {
 	if len(silent) == 0 {
 		return nil
 	}
-	var unlisted, waiting bool
-	b.node.Catalog().Read(func(g *fsm.Group) {
-		unlisted = g.Catalog.BrokersUnasked()
-		_, waiting = slices.BinarySearch(g.Catalog.Adoption.Waiting, name)
-	})
-	if waiting {
+	missing := b.unlisted(silent)
+	if missing != "" {
+		b.awaitFirstListing(ctx)
+	}
+
+	known, unlisted := topicListing(b.node)
+	if _, waiting := slices.BinarySearch(known.Waiting, name); waiting {
 		return proxy.Errorf(kerr.NotController, "a broker that is down now holds a topic %q from before lockstep", name)
 	}
-	if missing := b.unlisted(silent); unlisted && missing != "" {
+	if unlisted && missing != "" {
 		return proxy.Errorf(kerr.NotController, "no topic is created before every broker has been asked for its existing topics (%s)", missing)
 	}
 	return nil
+}
+
+// awaitFirstListing waits briefly for the initial listing. A node can be ready before that, and before it has heard of its peers' brokers.
+func (b *BrokerTopics) awaitFirstListing(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, firstListingWait)
+	defer cancel()
+	watch.Until(ctx, b.node.Catalog().CatalogChanged().Changed, func(uint64) bool {
+		_, awaited := topicListing(b.node)
+		return !awaited
+	})
 }
 
 // Findings reports pending adoptions for lockstep status. Only the catalog's leader does, so that they appear once.
