@@ -71,6 +71,7 @@ var allSteps = []step{
 		r.countRequests()
 	}},
 	{deletedTopic, func(r *run) {
+		r.avoidPeriodicRefresh()
 		r.fleet.deleteSecondTopics()
 		// Some consumers stall only when they have noticed the deletion, so the count comes first.
 		r.countRequests()
@@ -78,9 +79,9 @@ var allSteps = []step{
 	}},
 	{"topic created again", func(r *run) {
 		if !r.fleet.deleted {
+			r.avoidPeriodicRefresh()
 			r.fleet.deleteSecondTopics()
 		}
-		r.avoidPeriodicRefresh()
 		r.fleet.createSecondTopics()
 		r.observe()
 		r.countRequests()
@@ -170,18 +171,17 @@ func (r *run) awaits(p part) bool {
 	return !r.kafka.excuses(r.step, p) || r.step == plainBroker && !r.kafka.stoppedIn(r.step, p)
 }
 
-// avoidPeriodicRefresh puts a step on Kafka between two periodic refreshes of the clients' metadata, which come every five minutes
-// from their start. A client that finds a new topic only in this way would otherwise pass on Kafka by chance.
+// avoidPeriodicRefresh puts the steps with the second topics between two periodic refreshes of the clients' metadata, which come
+// every five minutes from their start. A refresh while a topic is deleted stops librdkafka 1.9.2 to 2.1.0 on any cluster. A refresh
+// after its creation would let a client pass on Kafka by chance, so the observation there ends before it.
 func (r *run) avoidPeriodicRefresh() {
-	if r.kafka != nil {
-		return
-	}
-
-	const period, slowestStart, shortestStep = 5 * time.Minute, 20 * time.Second, 40 * time.Second
+	const period, slowestStart, bothSteps = 5 * time.Minute, 20 * time.Second, 150 * time.Second
 	running := time.Since(r.fleet.began)
-	last := (running + shortestStep).Truncate(period)
+	last := (running + bothSteps).Truncate(period)
 	harness.Pause(r.t.Context(), last+slowestStart-running)
-	r.fleet.observeUntil = r.fleet.began.Add(last + period)
+	if r.kafka == nil {
+		r.fleet.observeUntil = r.fleet.began.Add(last + period)
+	}
 }
 
 func (r *run) countRequests() {
