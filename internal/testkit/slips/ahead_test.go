@@ -36,14 +36,17 @@ func TestRefusedBatchIsKeptUntilTheCauseIsRemoved(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			playAhead(t, seed, func(r aheadRound) {
 				r.compressed = 0
-				before := r.counts.Acknowledged
+				began := time.Now()
 				var repairs []func()
 				for _, m := range r.machines[:r.plan.brokers()] {
+					// A leader that already knows of the refusal does not acknowledge the batch. A broker that responds in no time
+					// would leave the order of the two to the scheduler.
+					m.faults.delay.Set(time.Millisecond)
 					repairs = append(repairs, r.refuse(m))
 				}
 				r.produceFor(20 * time.Second)
-				if r.counts.Acknowledged == before {
-					r.fail("coverage", "no refused batch was acknowledged")
+				if !r.producers.servedSince(began) {
+					r.fail("coverage", "some partition has acknowledged no refused batch")
 				}
 				for _, m := range r.machines {
 					if st := m.status(); !showsRefusal(&st) {
