@@ -3,8 +3,8 @@ package node
 import (
 	"sync"
 
-	gometrics "github.com/hashicorp/go-metrics"
-	goprometheus "github.com/hashicorp/go-metrics/prometheus"
+	gometrics "github.com/hashicorp/go-metrics/compat"
+	goprometheus "github.com/hashicorp/go-metrics/compat/prometheus"
 	"github.com/prometheus/client_golang/prometheus"
 )
 

@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"sync"
 
-	gometrics "github.com/hashicorp/go-metrics"
-	goprometheus "github.com/hashicorp/go-metrics/prometheus"
+	gometrics "github.com/hashicorp/go-metrics/compat"
+	goprometheus "github.com/hashicorp/go-metrics/compat/prometheus"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
 // raftMetrics returns the metrics of hashicorp/raft. The library has one global sink, so they cover all Raft groups together. It
-// is safe for concurrent use.
+// is safe for concurrent use. The sink must come from go-metrics/compat, because Raft reports to the module that compat selects.
 var raftMetrics = sync.OnceValues(func() (prometheus.Collector, error) {
 	// The sink keeps metrics that are no longer updated. A counter that disappears
 	// and starts again at zero would look like a restart.

@@ -1,5 +1,5 @@
 // Package filter sits between hashicorp/raft and the network, and corrects the messages that the library sends and receives. The
-// library is an unmodified dependency. A filter exists for each place where version 1.8.0 departs from the Raft paper, or does not
+// library is an unmodified dependency. A filter exists for each place where version 1.7.3 departs from the Raft paper, or does not
 // provide something that Lockstep needs, such as read leases.
 //
 // Transport is the only raft.Transport. Every request passes the same ordered list of filters, whether it is sent alone, in a

@@ -70,7 +70,7 @@
 // Check these when you upgrade a library. Package filter has the workarounds for Raft's messages, and package walstore lists those
 // for raft-wal.
 //
-//   - hashicorp/raft 1.8.0 limits a request by entries, not by bytes (TestSmallEntriesCatchUpInFewRequests). Package pipeline
+//   - hashicorp/raft 1.7.3 limits a request by entries, not by bytes (TestSmallEntriesCatchUpInFewRequests). Package pipeline
 //     resizes requests, and package proposer surrounds very large entries with empty ones.
 //   - Its pipeline may block the sender after failed responses (TestRefusalEndsThePipeline). Package pipeline closes itself.
 //   - It panics if a vote cannot be written or an entry cannot be read (TestLeaderWithBrokenDiskStepsDown). The node shuts down

@@ -26,7 +26,7 @@
 // the page cache, and small entries share the last 16 blocks that were read. A block that may still be written is never served from
 // those blocks.
 //
-// # Workarounds for raft-wal 0.4.1
+// # Workarounds for raft-wal 0.4.2
 //
 // Check these when you upgrade the library. The tests are in this package or in package raftnode.
 //
@@ -39,9 +39,6 @@
 //     it.
 //   - It takes a missing or empty newest segment for a crash, and deletes all segments if their list is missing
 //     (TestEachFileDamaged). The node refuses to start.
-//
-// raft-wal 0.4.2 and raft-boltdb 2.3.1 differ from the versions in use only in their import of go-metrics. They import a package
-// that go-metrics no longer has in the version that hashicorp/raft requires, so they do not build beside it.
 //
 // # Rejected optimizations
 //

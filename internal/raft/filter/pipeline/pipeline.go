@@ -31,7 +31,7 @@ const (
 // Pipeline implements raft.AppendPipeline. At most two requests are in flight, as with raft.DefaultMaxRPCsInFlight. The memory
 // budget depends on this limit.
 //
-// In hashicorp/raft 1.8.0 the goroutine that reads responses ends at the first bad one, while the sender
+// In hashicorp/raft 1.7.3 the goroutine that reads responses ends at the first bad one, while the sender
 // may wait for room in the pipeline. So the pipeline closes itself at a bad response: otherwise the sender
 // would wait for ever, and the follower would get no more entries.
 type Pipeline struct {

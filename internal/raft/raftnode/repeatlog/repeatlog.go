@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 const (
@@ -54,8 +55,15 @@ func (l *Logger) Info(msg string, args ...any) { l.Log(hclog.Info, msg, args...)
 // Warn logs or counts a line.
 func (l *Logger) Warn(msg string, args ...any) { l.Log(hclog.Warn, msg, args...) }
 
-// Error logs or counts a line.
-func (l *Logger) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
+// Error logs or counts a line. Raft also reports an error if it is asked for a snapshot before it has applied an entry. That is
+// no fault, so it is logged at level debug.
+func (l *Logger) Error(msg string, args ...any) {
+	if slices.Contains(args, any(raft.ErrNothingNewToSnapshot)) {
+		l.Debug(msg, args...)
+		return
+	}
+	l.Log(hclog.Error, msg, args...)
+}
 
 // Log logs or counts a line.
 func (l *Logger) Log(level hclog.Level, msg string, args ...any) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // loggedLines collects what a logger writes.
@@ -79,5 +80,18 @@ func TestRepeatedLinesAreAllLoggedForDebugging(t *testing.T) {
 	l.Warn("lost")
 	if got := out.with("lost"); len(got) != 2 {
 		t.Errorf("logged %q", got)
+	}
+}
+
+func TestSnapshotWithNothingNewIsNoError(t *testing.T) {
+	var out strings.Builder
+	log := New(hclog.New(&hclog.LoggerOptions{Output: &out}))
+	log.Error("failed to take snapshot", "error", raft.ErrNothingNewToSnapshot, "servers", []string{"values need not be comparable"})
+	if out.Len() > 0 {
+		t.Errorf("logged %q", out.String())
+	}
+	log.Error("failed to take snapshot", "error", raft.ErrRaftShutdown)
+	if !strings.Contains(out.String(), "[ERROR]") {
+		t.Errorf("another failure is logged as %q", out.String())
 	}
 }
