@@ -15,7 +15,7 @@ import (
 )
 
 // newestLevel is the feature level of this build.
-const newestLevel = 13
+const newestLevel = 14
 
 // TestUpgradeAfterAFullStop takes a cluster of each release before 1.0.0 to this build. First one node is upgraded alone, which is
 // not supported, and must do no harm. Then all nodes are stopped, and only two are started again. Records and committed offsets stay.
