@@ -9,6 +9,7 @@
 //   - throttle limits the rate of copies, and copytime estimates their duration.
 //   - saved preserves records that only the local broker has, before its replica is deleted.
 //   - retention deletes records at the same offsets on all brokers.
+//   - offsetgap decides how many offsets a recovery or a restore leaves unused.
 //   - timesearch finds a record by its timestamp.
 //   - foreigntopics reads the broker's topics that Lockstep does not replicate.
 //
