@@ -249,7 +249,7 @@ func Default() Config {
 			RequestTimeout: 30 * time.Second, UnreachableAfter: time.Second, ForwardClients: ForwardNone},
 		Raft: Raft{
 			Groups:             3,
-			BootstrapQuorum:    QuorumMajority,
+			BootstrapQuorum:    QuorumAll,
 			LogStore:           LogStoreWAL,
 			HeartbeatTimeout:   500 * time.Millisecond,
 			ElectionTimeout:    500 * time.Millisecond,

@@ -3,7 +3,6 @@ package configs
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 )
 
@@ -14,17 +13,6 @@ const (
 )
 
 const quorumKey = "raft.bootstrap_quorum"
-
-// earlierInitHeader is the first line of a file that lockstep init wrote up to release 1.2.0.
-var earlierInitHeader = regexp.MustCompile(`(?m)^# Node \d+ on \S+, written by lockstep init\.`)
-
-// keepEarlierQuorum gives those files the quorum all, as 1.2.0 did. They do not have the key, and only their header
-// distinguishes them from hand-written files, which may rely on a majority. Newer files have the key and another header.
-func (c *Config) keepEarlierQuorum(text []byte, from origins) {
-	if _, set := from[quorumKey]; !set && earlierInitHeader.MatchString(decodeText(text)) {
-		c.Raft.BootstrapQuorum, from[quorumKey] = QuorumAll, Origin{Source: Derived}
-	}
-}
 
 // MayFound reports whether this node may bootstrap a cluster.
 func (c Config) MayFound() bool { return !c.Raft.Join && slices.Contains(c.founders(), c.Node.ID) }

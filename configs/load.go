@@ -93,7 +93,6 @@ func readSources(path string, sets []string, environ []string) (Config, origins,
 	}
 
 	c.Node.finalID = 0
-	c.keepEarlierQuorum(text, from)
 	if path != "" && c.DataDir == inFile {
 		c.anchorDataDir(path)
 	}

@@ -241,10 +241,8 @@ raft:
 
   # Which nodes must report that they are empty before a new cluster starts. With all, every node
   # of raft.peers must. With majority, most of raft.founders suffice, so two nodes of three that
-  # lost their disks can start a second cluster while the third is unreachable. lockstep init,
-  # the Helm chart and docker-compose.yml set all. In a file that lockstep init wrote before
-  # 1.3.0, the default is all as long as the file keeps its first comment.
-  bootstrap_quorum: majority
+  # lost their disks can start a second cluster while the third is unreachable.
+  bootstrap_quorum: all
 
   # How many Raft groups share the partitions, 1 to 64. It cannot change after the
   # first start of the cluster. Each Raft group has its own fsync and heartbeats,

@@ -191,6 +191,7 @@ func TestLoneFounderWaitsBeforeAnEmptyOrSilentBroker(t *testing.T) {
 	c.waits("waiting for the broker, which shows")
 	c.startBroker(1, filepath.Join(filepath.Dir(c.nodes[1].cfg.DataDir), "broker"))
 	c.waits("no topic to take over")
+	c.startBroker(2, c.nodes[2].cfg.DataDir+"-broker")
 	c.start(2)
 	c.founds()
 }
@@ -232,9 +233,9 @@ func TestFoundersWaitAfterTheLossOfAllDataDirs(t *testing.T) {
 	}
 }
 
-// The nodes of a chart or of lockstep init --new. The first start waits too, and the operator's file ends that.
+// The first start waits too, and the operator's file ends that.
 func TestAllPeersOrTheFileStartACluster(t *testing.T) {
-	c := newFounderCluster(t, 3, []string{"raft.bootstrap_quorum=all"})
+	c := newFounderCluster(t, 3, nil)
 	c.startBroker(2, c.nodes[2].cfg.DataDir+"-broker")
 	c.start(1)
 	c.start(2)
@@ -249,7 +250,7 @@ func TestAllPeersOrTheFileStartACluster(t *testing.T) {
 
 // With the files of lockstep init, node 1 takes over while the others do not run. After the loss of its machine it waits for them.
 func TestTakeoverStartsAloneOnlyOnce(t *testing.T) {
-	c := newFounderCluster(t, 3, slices.Concat(moveSettings, []string{"raft.bootstrap_quorum=all"}))
+	c := newFounderCluster(t, 3, moveSettings)
 	c.move()
 
 	c.stop(1)

@@ -35,7 +35,7 @@ func (c founderCluster) startThree() {
 
 // twoClusters lets nodes 2 and 3, whose hand-written files allow it, start a second cluster while node 1 is away. Then node 1 returns.
 func twoClusters(t *testing.T) founderCluster {
-	c := newFounderCluster(t, 3, nil)
+	c := newFounderCluster(t, 3, []string{"raft.bootstrap_quorum=majority"})
 	c.startThree()
 	c.awaitOutput(1, statusCommand, nil, 0, "3/3 nodes")
 	c.createTopic(1, "orders", 1)
@@ -118,7 +118,7 @@ func TestOlderClusterGetsItsDisksBack(t *testing.T) {
 
 // The younger cluster does not list node 3, which calls it, and is then switched off for good.
 func TestUnlistedMemberIsDiscarded(t *testing.T) {
-	c := newFounderCluster(t, 3, []string{"raft.bootstrap_quorum=all"})
+	c := newFounderCluster(t, 3, nil)
 	c.startThree()
 	c.awaitOutput(3, statusCommand, nil, 0, "3/3 nodes")
 	c.createTopic(3, "orders", 1)

@@ -34,8 +34,6 @@ raft:
   #   - {id: 2, address: node-2.example:7400}
   #   - {id: 3, address: node-3.example:7400}
   peers:
-  # Empty nodes wait for every peer, so that they cannot start a second cluster.
-  bootstrap_quorum: all
   # How to make these files, and the token below, is in
   # /usr/share/doc/lockstep/docs/operating/certificates.md, "Make certificates". The group lockstep
   # must be able to read them. On a closed network, remove tls and write

@@ -33,7 +33,7 @@ var readElsewhere = strings.Fields(`
 
 // otherValues has a value other than the default for the settings that are a choice of words.
 var otherValues = map[string]string{
-	"raft.bootstrap_quorum": configs.QuorumAll,
+	"raft.bootstrap_quorum": configs.QuorumMajority,
 	"recovery.rebuild":      configs.RebuildManual,
 	"recovery.replace":      configs.ReplaceAuto,
 	"reads":                 configs.ReadsLinearizable,

@@ -28,7 +28,7 @@ func secondClusterFindings(cfg configs.Config, members []status.Node) (out []Fin
 			What: fmt.Sprintf("%d of the %d nodes in raft.peers can start a cluster without the others", needed, len(cfg.Raft.Peers)),
 			Why: "if they start with empty disks while the others are unreachable, they start a second cluster (split brain), " +
 				"which has none of the old records and accepts new ones",
-			Next: "set raft.bootstrap_quorum: all on every node" + rule})
+			Next: "remove raft.bootstrap_quorum: majority from every node" + rule})
 	}
 
 	var unlisted []int32

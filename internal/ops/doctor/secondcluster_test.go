@@ -9,7 +9,7 @@ import (
 )
 
 func TestRiskOfASecondCluster(t *testing.T) {
-	const all = "raft.bootstrap_quorum=all"
+	const majority = "raft.bootstrap_quorum=majority"
 	three, four := []status.Node{{ID: 1}, {ID: 2}, {ID: 3}}, []status.Node{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4}}
 	for _, c := range []struct {
 		sets     string
@@ -17,10 +17,10 @@ func TestRiskOfASecondCluster(t *testing.T) {
 		severity Severity
 		what     string
 	}{
-		{"", nil, Warning, "2 of the 3 nodes"},
-		{"raft.founders=1", three, Warning, "1 of the 3 nodes"},
-		{all, three, OK, "wait for all"},
-		{all, four, Warning, "raft.peers does not list node 4"},
+		{majority, nil, Warning, "2 of the 3 nodes"},
+		{majority + " raft.founders=1", three, Warning, "1 of the 3 nodes"},
+		{"", three, OK, "wait for all"},
+		{"", four, Warning, "raft.peers does not list node 4"},
 		{"raft.peers=1=a:1,2=b:1", nil, OK, "wait for all"},
 		{"raft.founders=1 topics.adopt=all", three, OK, "wait for all"},
 		{"raft.join=true", four, OK, "only joins"},

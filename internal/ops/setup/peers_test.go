@@ -45,13 +45,10 @@ func TestCommentsOfNewFilesSelectNothing(t *testing.T) {
 		if got := without(id, `(?m)^ *#.*\n`); got.Raft.BootstrapQuorum != configs.QuorumAll || !reflect.DeepEqual(got, s.config(id)) {
 			t.Errorf("node %d has other settings without its comments; the quorum is %s", id, got.Raft.BootstrapQuorum)
 		}
-		if got := without(id, `(?m)^  bootstrap_quorum:.*\n`).Raft.BootstrapQuorum; got != configs.QuorumMajority {
-			t.Errorf("without the key, the comments of node %d select the quorum %s", id, got)
-		}
 	}
 }
 
-// The file is what lockstep init of 1.2.0 wrote. Only its header selects the quorum, so every edit must keep the header.
+// The file is what lockstep init of 1.2.0 wrote. It does not have raft.bootstrap_quorum.
 func TestFileOfAnEarlierInitKeepsItsQuorum(t *testing.T) {
 	old := must(os.ReadFile("testdata/1.2.0/lockstep.yaml"))
 	for name, text := range map[string][]byte{
