@@ -14,18 +14,37 @@ import (
 // searchByTime serves ListOffsets by timestamp. It fetches as the node's user, because the client may lack the Read permission.
 func searchByTime(v *monitor.Monitor, b *localBroker) server.TimeSearch {
 	return func(ctx context.Context, topic *proxy.Topic, partition int32, ms int64, committed bool) (server.Found, error) {
-		var log *timesearch.Log
-		if g := v.GroupOf(topic.ID, partition); g != nil {
-			g.Read(func(s *fsm.Group) {
-				if p := s.Partitions[fsm.TP{Topic: topic.ID, Partition: partition}]; p != nil {
-					log = new(timesearch.LogOf(topic.Name, p, committed))
-				}
-			})
-		}
+		log, _ := logToSearch(v, topic, partition, committed)
 		if log == nil {
 			return server.Found{}, fmt.Errorf("search %s/%d by time: the partition is closed", topic.Name, partition)
 		}
 		found, err := log.First(ctx, b, ms)
 		return server.Found(found), err
 	}
+}
+
+// searchPastMarker corrects a broker's search by timestamp in a partition that has had transactions.
+func searchPastMarker(v *monitor.Monitor, b *localBroker) server.MarkerSearch {
+	return func(ctx context.Context, topic *proxy.Topic, partition int32, ms int64, committed bool, brokers server.Found) server.Found {
+		log, hadTransactions := logToSearch(v, topic, partition, committed)
+		if !hadTransactions {
+			return brokers
+		}
+		return server.Found(log.PastMarker(ctx, b, ms, timesearch.Found(brokers)))
+	}
+}
+
+// logToSearch returns nil if the partition is closed.
+func logToSearch(v *monitor.Monitor, topic *proxy.Topic, partition int32, committed bool) (log *timesearch.Log, hadTransactions bool) {
+	g := v.GroupOf(topic.ID, partition)
+	if g == nil {
+		return nil, false
+	}
+	g.Read(func(s *fsm.Group) {
+		if p := s.Partitions[fsm.TP{Topic: topic.ID, Partition: partition}]; p != nil {
+			log = new(timesearch.LogOf(topic.Name, p, committed))
+			hadTransactions = p.HadTransactions()
+		}
+	})
+	return log, hadTransactions
 }

@@ -95,6 +95,7 @@ type search struct {
 	broker Broker
 	ms     int64
 	found  Found
+	next   int64 // the offset after the last batch that was read
 }
 
 // read looks for the record between two offsets, in about budget bytes.
@@ -114,17 +115,21 @@ func (s *search) read(ctx context.Context, from, to, budget int64) error {
 			if err == nil && partlog.LastOffset(b) < from {
 				err = errors.New("the broker returned an earlier batch")
 			}
-			if err == nil && b.MaxTimestamp() >= s.ms && !b.IsFiller() {
+			if err == nil && b.MaxTimestamp() >= s.ms && holdsRecords(b) {
 				err = s.lookInto(b, from, to)
 			}
 			if err != nil || s.found.Offset >= 0 {
 				return err
 			}
 			from, raw = partlog.LastOffset(b)+1, rest
+			s.next = from
 		}
 	}
 	return nil
 }
+
+// holdsRecords reports whether a batch has the records of a client, whose timestamps are the same on all brokers.
+func holdsRecords(b kafkawire.Batch) bool { return !b.IsFiller() && !b.IsControl() }
 
 func (s *search) lookInto(b kafkawire.Batch, from, to int64) error {
 	return kafkawire.VisitRecords(b, partlog.MaxRecordBytes, func(r kafkawire.Record) bool {
