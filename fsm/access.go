@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"errors"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -38,6 +39,15 @@ type AlterUsers struct {
 	Changes []EncryptedUser `json:"changes"`
 }
 
+// ForgetRulesLevel is the feature level from which only ForgetDeletedRules forgets a deleted rule. Below it, the oldest are
+// forgotten even if a broker still has them.
+const ForgetRulesLevel = 14
+
+// ForgetDeletedRules forgets old deletions of ACLs, quotas and users. It needs ForgetRulesLevel.
+type ForgetDeletedRules struct {
+	UpTo uint64 `json:"up_to"` // a revision that every member's broker has
+}
+
 // applyAccess applies the commands of this file, and returns false for any other command.
 // The result has the revision with which the change takes effect.
 func (c *Catalog) applyAccess(index uint64, args any) (r Result, ok bool) {
@@ -62,10 +72,17 @@ func (c *Catalog) applyAccess(index uint64, args any) (r Result, ok bool) {
 		} else {
 			err = a.Restore(*cmd)
 		}
+	case *ForgetDeletedRules:
+		if a.ForgetDeleted(cmd.UpTo) {
+			c.Version = index
+		}
 	case *SetAuthorizer:
 		r = c.setAuthorizer(cmd)
 	default:
 		return Result{}, false
+	}
+	if c.FeatureLevel < ForgetRulesLevel {
+		a.ForgetDeleted(math.MaxUint64)
 	}
 	if errors.Is(err, access.ErrTooMany) {
 		r = rejected(kerr.PolicyViolation.Code, "%v", err)

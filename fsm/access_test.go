@@ -140,8 +140,8 @@ func TestAccessIsBounded(t *testing.T) {
 	if r := applyOne(t, g, KindCreateACLs, CreateACLs{ACLs: numbered(5, 9)}); r.Verdict != Done {
 		t.Errorf("what is there already: %+v", r)
 	}
-	applyOne(t, g, KindDeleteACLs, DeleteACLs{ACLs: numbered(0, access.MaxDeletedRules)})
-	applyOne(t, g, KindDeleteACLs, DeleteACLs{ACLs: numbered(access.MaxDeletedRules, access.MaxDeletedRules+3)})
+	applyOne(t, g, KindDeleteACLs, DeleteACLs{ACLs: numbered(0, access.KeptDeletedRules)})
+	applyOne(t, g, KindDeleteACLs, DeleteACLs{ACLs: numbered(access.KeptDeletedRules, access.KeptDeletedRules+3)})
 	applyOne(t, g, KindAlterQuotas, AlterQuotas{Changes: []kafkawire.QuotaChange{{Quota: aQuota("u"), Delete: true}}})
 	_, gone := aclNames(g.Catalog.Access)
 	for n := range 5 {
@@ -149,10 +149,34 @@ func TestAccessIsBounded(t *testing.T) {
 			t.Errorf("deletion %d is known: %t", n, known)
 		}
 	}
-	if len(gone) != access.MaxDeletedRules-1 || !g.Catalog.Access.Quotas[aQuota("u")].Deleted {
+	if len(gone) != access.KeptDeletedRules-1 || !g.Catalog.Access.Quotas[aQuota("u")].Deleted {
 		t.Errorf("%d gone", len(gone))
 	}
 	reload(t, g)
+}
+
+// A broker that is down still has a deleted ACL, and would keep it for ever if the catalog forgot the deletion.
+func TestDeletedRulesStayUntilEveryBrokerHasDeletedThem(t *testing.T) {
+	g := NewGroup(CatalogGroup)
+	applyOne(t, g, KindRaiseFeatureLevel, RaiseFeatureLevel{Level: ForgetRulesLevel, Seed: seedA})
+	var acls []kafkawire.ACL
+	for n := range access.KeptDeletedRules + 5 {
+		acls = append(acls, anACL(fmt.Sprint("t", n)))
+	}
+	applyOne(t, g, KindDeleteACLs, DeleteACLs{ACLs: acls})
+	for _, step := range []struct {
+		upTo      uint64
+		forgotten int
+	}{{0, 0}, {2, 2}, {1, 2}, {uint64(len(acls)), 5}} {
+		applyOne(t, g, KindForgetDeletedRules, ForgetDeletedRules{UpTo: step.upTo})
+		a := reload(t, g).Catalog.Access
+		if len(a.ACLs) != len(acls)-step.forgotten || !a.ACLs[acls[step.forgotten]].Deleted {
+			t.Errorf("after revision %d, %d of %d deletions are known", step.upTo, len(a.ACLs), len(acls))
+		}
+		if n := g.Catalog.Access.RuleCount(); n != 0 {
+			t.Errorf("after revision %d, %d rules count as existing", step.upTo, n)
+		}
+	}
 }
 
 // Groups without a catalog refuse the commands.

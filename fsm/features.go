@@ -40,7 +40,8 @@ import (
 //	13 leader epochs rise; the catalog keeps the ids and leader epochs of deleted topics;
 //	   a consumer group remembers the clients that a recovery has removed;
 //	   a node that enlarges the cluster differs from one that replaces a member; no node votes to truncate a certain batch
-//	14 a recovery leaves a gap in the offsets
+//	14 a recovery leaves a gap in the offsets;
+//	   a deleted ACL, quota or user is remembered until every broker has deleted it
 const FeatureLevel = 14
 
 // MinServingLevel is the feature level of release 1.0.0. A node serves no client and changes nothing but the membership until the

@@ -95,6 +95,8 @@ const (
 	KindRestoreAccess Kind = 59
 	KindSetAuthorizer Kind = 120
 
+	KindForgetDeletedRules Kind = 121
+
 	// Transactions: the requests of clients, then the coordinator's own steps.
 	KindInitProducer           Kind = 64
 	KindAddToTransaction       Kind = 65
@@ -201,6 +203,8 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindAlterUsers:    decodeJSON[AlterUsers],
 	KindRestoreAccess: decodeJSON[RestoreAccess],
 	KindSetAuthorizer: decodeJSON[SetAuthorizer],
+
+	KindForgetDeletedRules: decodeJSON[ForgetDeletedRules],
 
 	KindInitProducer:           decodeBinary(txnids.ReadInitProducer),
 	KindAddToTransaction:       decodeBinary(txnids.ReadAddToTransaction),

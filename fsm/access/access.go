@@ -15,12 +15,11 @@ import (
 	"lockstep/kafkawire"
 )
 
-// MaxRules is the most ACLs, quotas and users that the catalog holds. MaxDeletedRules is the most
-// deleted ones that it remembers; the oldest are forgotten first. A broker that was down
-// for more deletions than that keeps some deleted rules.
+// MaxRules is the most ACLs, quotas and users that the catalog holds. The newest KeptDeletedRules deleted ones are always
+// remembered, for a broker that is restored from a backup. Older ones stay until ForgetDeleted.
 const (
-	MaxRules        = 20_000
-	MaxDeletedRules = 10_000
+	MaxRules         = 20_000
+	KeptDeletedRules = 10_000
 )
 
 // Rule is the catalog's record of one ACL, quota or user.
@@ -105,7 +104,6 @@ func (a *Access) CreateACLs(acls []kafkawire.ACL) error {
 	for _, acl := range acls {
 		setRule(a, a.ACLs, acl, Rule{})
 	}
-	a.dropOldestDeleted()
 	return nil
 }
 
@@ -114,7 +112,6 @@ func (a *Access) DeleteACLs(acls []kafkawire.ACL) {
 	for _, acl := range acls {
 		setRule(a, a.ACLs, acl, Rule{Deleted: true})
 	}
-	a.dropOldestDeleted()
 }
 
 // AlterQuotas sets and deletes quotas, in this order.
@@ -141,7 +138,6 @@ func (a *Access) AlterQuotas(changes []kafkawire.QuotaChange) error {
 			setRule(a, a.Quotas, c.Quota, Rule{Value: c.Value})
 		}
 	}
-	a.dropOldestDeleted()
 	return nil
 }
 
@@ -159,23 +155,32 @@ func (a *Access) AlterUsers(changes []EncryptedUser) error {
 	for _, u := range changes {
 		setRule(a, a.Users, u.User, Rule{Deleted: len(u.Encrypted) == 0, Encrypted: string(u.Encrypted)})
 	}
-	a.dropOldestDeleted()
 	return nil
 }
 
-// dropOldestDeleted forgets the oldest deleted rules beyond MaxDeletedRules.
-func (a *Access) dropOldestDeleted() {
-	excess := a.deleted - MaxDeletedRules
+// Forgettable returns the revision up to which ForgetDeleted would forget deleted rules, or 0 if it would forget none.
+func (a *Access) Forgettable(upTo uint64) uint64 {
+	excess := a.deleted - KeptDeletedRules
 	if excess <= 0 {
-		return
+		return 0
 	}
 	revisions := slices.Concat(deletedAt(a.ACLs), deletedAt(a.Quotas), deletedAt(a.Users))
 	slices.Sort(revisions)
-	last := revisions[excess-1]
-	dropDeleted(a.ACLs, last)
-	dropDeleted(a.Quotas, last)
-	dropDeleted(a.Users, last)
-	a.deleted -= excess
+	if revisions[0] > upTo {
+		return 0
+	}
+	return min(revisions[excess-1], upTo)
+}
+
+// ForgetDeleted forgets the rules that were deleted at or before a revision, except for the newest KeptDeletedRules. It reports
+// whether it forgot any.
+func (a *Access) ForgetDeleted(upTo uint64) bool {
+	last := a.Forgettable(upTo)
+	if last == 0 {
+		return false
+	}
+	a.deleted -= dropDeleted(a.ACLs, last) + dropDeleted(a.Quotas, last) + dropDeleted(a.Users, last)
+	return true
 }
 
 func deletedAt[K comparable](rules map[K]Rule) (revisions []uint64) {
@@ -187,8 +192,10 @@ func deletedAt[K comparable](rules map[K]Rule) (revisions []uint64) {
 	return revisions
 }
 
-func dropDeleted[K comparable](rules map[K]Rule, upTo uint64) {
+func dropDeleted[K comparable](rules map[K]Rule, upTo uint64) (dropped int) {
+	before := len(rules)
 	maps.DeleteFunc(rules, func(_ K, r Rule) bool { return r.Deleted && r.Revision <= upTo })
+	return before - len(rules)
 }
 
 func compareACL(a, b kafkawire.ACL) int {

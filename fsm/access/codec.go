@@ -71,7 +71,7 @@ func Read(r *codec.Reader, withUsers bool) *Access {
 	if withUsers {
 		readUsers(r, a, seen)
 	}
-	if a.deleted > MaxDeletedRules || a.RuleCount() > MaxRules {
+	if a.RuleCount() > MaxRules {
 		r.Fail("%d ACLs, quotas and users, and %d that are gone", a.RuleCount(), a.deleted)
 	}
 	return a

@@ -176,6 +176,7 @@ func (n *Node) partsConfig() parts.Config {
 			Lease: cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log},
 		Requests: requests.Config{Self: self, Groups: groups, Acknowledged: n.throttle.Acknowledged, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
 			AcknowledgeAtCommit: cfg.Acknowledge == configs.AcknowledgeCommit,
+			AccessEverywhere:    n.access.AppliedEverywhere,
 			LargestBatch:        n.largestBatch,
 			GroupSettings:       n.coordinatorSettings,
 			OffsetsRetention:    cfg.Groups.OffsetsRetention, AccessApplied: n.access.Applied(), EncryptUsers: n.access.Encrypt, Logger: n.log},

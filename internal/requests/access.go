@@ -83,6 +83,9 @@ func (rq *Requests) alterUsers(ctx context.Context, changes []kafkawire.UserChan
 
 // changeAccess proposes ACL, quota or user changes in chunks, and waits until the local broker has applied them.
 func changeAccess[T any](ctx context.Context, rq *Requests, changes []T, command func([]T) (fsm.Kind, any)) error {
+	if err := rq.forgetDeletedRules(ctx); err != nil {
+		return err
+	}
 	var revision uint64
 	for part := range slices.Chunk(changes, maxAccessPerEntry) {
 		kind, body := command(part)
@@ -93,6 +96,26 @@ func changeAccess[T any](ctx context.Context, rq *Requests, changes []T, command
 		revision = r.Revision
 	}
 	return rq.awaitAccess(ctx, revision)
+}
+
+// forgetDeletedRules bounds the number of deleted rules in the catalog. A deletion is kept until every broker has applied it,
+// because a broker would otherwise keep a revoked permission for ever.
+func (rq *Requests) forgetDeletedRules(ctx context.Context) error {
+	if rq.cfg.AccessEverywhere == nil {
+		return nil
+	}
+	everywhere := rq.cfg.AccessEverywhere()
+	var upTo uint64
+	rq.node.Catalog().Read(func(g *fsm.Group) {
+		if g.Catalog.FeatureLevel >= fsm.ForgetRulesLevel {
+			upTo = g.Catalog.Access.Forgettable(everywhere)
+		}
+	})
+	if upTo == 0 {
+		return nil
+	}
+	_, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindForgetDeletedRules, fsm.ForgetDeletedRules{UpTo: upTo})
+	return err
 }
 
 // RestoreAccess proposes backed-up ACLs, quotas and users, and waits until the local broker has applied all changes so far.

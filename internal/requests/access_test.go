@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
 	"lockstep/fsm"
+	"lockstep/fsm/access"
 	"lockstep/internal/requests"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
@@ -85,6 +87,29 @@ func TestAccessIsWaitedFor(t *testing.T) {
 		m.Cluster.Requests.Close()
 		if err := <-done; !errors.Is(err, requests.ErrClosing) {
 			t.Errorf("while the node stops: %v", err)
+		}
+	})
+}
+
+func TestDeletionsAreForgottenOnlyWhenEveryBrokerHasThem(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var everywhere atomic.Uint64
+		r := clustertest.Running(t, func(cfg *clustertest.Config) { cfg.AccessEverywhere = everywhere.Load })
+		m := r.Members[1]
+		r.Holds(m, fsm.CatalogGroup, "the feature level", func(g *fsm.Group) bool { return g.Catalog.FeatureLevel >= fsm.ForgetRulesLevel })
+		deleted := someACLs("t", access.KeptDeletedRules+5)
+		if _, err := m.Cluster.DeleteACLs(r.Ctx(), func(kafkawire.ACL) bool { return false }, deleted); err != nil {
+			t.Fatal(err)
+		}
+		for _, revision := range []int{0, 3} {
+			everywhere.Store(uint64(revision))
+			if err := m.Cluster.CreateACLs(r.Ctx(), someACLs("new", 1)); err != nil {
+				t.Fatal(err)
+			}
+			r.Holds(m, fsm.CatalogGroup, "the deletions that a broker has missed", func(g *fsm.Group) bool {
+				return len(g.Catalog.Access.ACLs) == len(deleted)+1-revision
+			})
 		}
 	})
 }

@@ -45,6 +45,8 @@ type Config struct {
 	// AccessApplied is the revision of the catalog's ACLs and quotas that the local broker has;
 	// nil: changes do not wait for it.
 	AccessApplied *watch.Index
+	// AccessEverywhere returns a revision that every member's broker has; nil: no deleted rule is forgotten.
+	AccessEverywhere func() uint64
 	// EncryptUsers encrypts SCRAM credentials: see aclsync.Enforcer.
 	EncryptUsers func(context.Context, []kafkawire.UserChange) ([]fsm.EncryptedUser, []*aclsync.Refusal, error)
 

@@ -25,6 +25,9 @@ type Holdings struct {
 	User string   `json:"user,omitempty"` // the node's own SASL user
 	Keys []string `json:"keys,omitempty"` // the ids of its node's Keys
 
+	// Revision is that of the catalog's rules which the broker has.
+	Revision uint64 `json:"revision,omitempty"`
+
 	// Each list is sorted, and nil if the broker was not asked.
 	Users  []string `json:"users"`
 	ACLs   []string `json:"acls"`
@@ -70,7 +73,7 @@ func lacks(own, theirs []string) string {
 
 // HandleCall returns this node's Holdings to a peer, or nothing if known is their digest.
 func (e *Enforcer) HandleCall(known []byte) ([]byte, error) {
-	h := Holdings{User: e.cfg.User, Keys: e.cfg.Keys.ids()}
+	h := Holdings{User: e.cfg.User, Keys: e.cfg.Keys.ids(), Revision: e.applied.Get()}
 	if s := e.compared.Load(); s.current() {
 		h.Users, h.ACLs, h.Quotas = s.Users, s.ACLs, s.Quotas
 	}
@@ -112,6 +115,19 @@ func (e *Enforcer) askPeers(ctx context.Context) map[int32]*Holdings {
 	maps.DeleteFunc(all, func(_ int32, h *Holdings) bool { return h == nil })
 	e.peers.Set(all)
 	return all
+}
+
+// AppliedEverywhere returns a revision of the catalog's rules that every member's broker has. It is 0 while a node does not respond.
+func (e *Enforcer) AppliedEverywhere() uint64 {
+	revision := e.applied.Get()
+	known := e.peers.Get()
+	for _, node := range e.cfg.Peers() {
+		if known[node] == nil {
+			return 0
+		}
+		revision = min(revision, known[node].Revision)
+	}
+	return revision
 }
 
 // compareWithPeers finds what this node's broker lacks, until ctx ends.

@@ -46,7 +46,9 @@ type Config struct {
 	GroupSettings func() coordinator.Settings
 	Offsets       Offsets
 	AccessApplied *watch.Index
-	StateLimits   statesize.Limits
+	// AccessEverywhere is that of requests.Config.
+	AccessEverywhere func() uint64
+	StateLimits      statesize.Limits
 
 	Transactions transactions.Config // without Self and Logger
 }
@@ -104,7 +106,7 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 			Clock: cfg.Machine.Clock, DiskPace: cfg.Machine.DiskPace, Reports: cfg.Machine.Reports, UnknownLevels: cfg.UnknownLevels},
 		Requests: requests.Config{Self: cfg.Self, Groups: cfg.Groups, MaxBatchBytes: maxBatchBytes,
 			GroupSettings: cfg.GroupSettings, OffsetsRetention: cfg.Offsets.Retention,
-			AccessApplied: cfg.AccessApplied, Logger: cfg.Logger, IdleAfter: cfg.Offsets.IdleAfter},
+			AccessApplied: cfg.AccessApplied, AccessEverywhere: cfg.AccessEverywhere, Logger: cfg.Logger, IdleAfter: cfg.Offsets.IdleAfter},
 		Controller: controller.Config{Self: cfg.Self, AutoRebuild: cfg.Auto.AutoRebuild, ReplicationFactor: cfg.Auto.ReplicationFactor,
 			ReapAfter: cfg.Auto.ReapAfter, ExcuseAtLimit: cfg.Auto.ExcuseAtLimit, Broker: cfg.Broker, UnreachableAfter: cfg.UnreachableAfter, RebalanceDelay: cfg.RebalanceDelay,
 			AutoReplace: cfg.Auto.AutoReplace, BrokerTopics: cfg.Auto.BrokerTopics, Logger: cfg.Logger},
