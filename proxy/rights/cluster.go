@@ -37,7 +37,7 @@ func (c Checker) ClusterOperations(ctx context.Context) (Operations, error) {
 		return AllOfCluster, nil
 	}
 	now := time.Now()
-	allowed, ok := c.cluster.get(struct{}{}, now)
+	allowed, ok := c.cluster.get(struct{}{}, now, c.aclsChanged())
 	if !ok {
 		req := noTopics()
 		req.IncludeClusterAuthorizedOperations = true

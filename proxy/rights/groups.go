@@ -39,7 +39,7 @@ func (c Checker) Groups(ctx context.Context, op Operations, names []string) Deci
 	vs := Decisions{each: make(map[string]Decision, len(names))}
 	var missing []string
 	for _, name := range distinct(names) {
-		if _, ok := c.groups.get(groupPermission{op, name}, now); ok {
+		if _, ok := c.groups.get(groupPermission{op, name}, now, c.aclsChanged()); ok {
 			vs.each[name] = yes
 		} else if op == Describe && !utf8.ValidString(name) { // the broker would check another name
 			vs.each[name] = noGroup

@@ -39,7 +39,7 @@ func (c Checker) ListedTopics(ctx context.Context, names []string) Topics {
 
 func (c Checker) learnListed(ctx context.Context, names []string, allowed map[string]Operations) error {
 	now := time.Now()
-	if !slices.ContainsFunc(names, func(name string) bool { _, cached := c.topics.get(name, now); return !cached }) {
+	if !slices.ContainsFunc(names, func(name string) bool { _, cached := c.topics.get(name, now, c.aclsChanged()); return !cached }) {
 		return c.learnTopics(ctx, names, allowed)
 	}
 	l, err := c.list(ctx)
@@ -71,7 +71,7 @@ func (c Checker) ListedGroups(ctx context.Context, names []string) (Decisions, e
 	if !c.Authorizes {
 		return allYes, nil
 	}
-	_, cached := c.cluster.get(struct{}{}, time.Now())
+	_, cached := c.cluster.get(struct{}{}, time.Now(), c.aclsChanged())
 	if cached && c.DescribeCluster(ctx).Yes() {
 		return allYes, nil
 	}
@@ -137,7 +137,7 @@ func (c Checker) noteDenial(ctx context.Context, l *listing, kind kmsg.ACLResour
 // list returns the client's listing, which is cached for Lifetime or until the ACLs change.
 func (c Checker) list(ctx context.Context) (*listing, error) {
 	now, rules := time.Now(), c.HostRules(ctx)
-	if l, ok := c.listing.get(struct{}{}, now); ok && l.rules == rules {
+	if l, ok := c.listing.get(struct{}{}, now, c.aclsChanged()); ok && l.rules == rules {
 		return l, nil
 	}
 

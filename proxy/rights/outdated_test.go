@@ -3,6 +3,8 @@ package rights
 import (
 	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -42,4 +44,41 @@ func TestOutdatedACLsDecideNothing(t *testing.T) {
 	if v := may("revoked"); !v.No() {
 		t.Errorf("after the broker got the revocation: %+v", v)
 	}
+}
+
+func TestChangeOfACLsEndsCachedPermissions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var changed time.Time
+		b := new(fixedBroker)
+		j := Checker{Broker: b, Authorizes: true, Client: &Client{
+			HostRules:   func(context.Context) *hostrules.Rules { return new(hostrules.Rules) },
+			ACLsChanged: func() time.Time { return changed },
+		}}
+		expect := func(when string, after time.Duration, want bool) {
+			t.Helper()
+			time.Sleep(after)
+			if got := j.Group(t.Context(), Read, "billing").Yes(); got != want {
+				t.Errorf("%s: allowed is %t, want %t", when, got, want)
+			}
+		}
+		denied := kerr.GroupAuthorizationFailed.Code
+
+		expect("at first", 0, true)
+		b.code = denied
+		expect("from the cache", time.Second, true)
+		changed = time.Now()
+		expect("after the revocation", 0, false)
+
+		b.code = 0
+		changed = time.Now()
+		expect("while the broker has not applied the next revocation", time.Millisecond, true)
+		b.code = denied
+		expect("when it has", time.Millisecond, false)
+
+		b.code = 0
+		expect("long after the last change", time.Minute, true)
+		b.code = denied
+		expect("within the lifetime", Lifetime-time.Second, true)
+		expect("after the lifetime", time.Second, false)
+	})
 }

@@ -57,6 +57,8 @@ type Client struct {
 
 	// HostRules returns the broker's ACLs, nil if the node does not know them before ctx ends.
 	HostRules func(ctx context.Context) *hostrules.Rules
+	// ACLsChanged, if not nil, returns when the node last changed its broker's ACLs.
+	ACLsChanged func() time.Time
 	// Offered reports whether the broker has an API.
 	Offered func(kmsg.Key) bool
 	// Local describes the local broker for listings.
@@ -224,7 +226,8 @@ func askWithoutACLCheck[T kmsg.Response](ctx context.Context, j Checker, version
 }
 
 const (
-	// Lifetime is how long a connection caches a probe's result: a revoked permission ends within that time.
+	// Lifetime is the longest time for which a connection caches a probe's result. A change that the node does not know of, such
+	// as one in a policy server, takes effect within that time.
 	Lifetime = 5 * time.Second
 
 	maxRemembered = 4096 // results of each kind
@@ -252,9 +255,18 @@ type timed[V any] struct {
 	asked time.Time
 }
 
-func (c ttlCache[K, V]) get(k K, now time.Time) (V, bool) {
+func (c *Client) aclsChanged() time.Time {
+	if c.ACLsChanged == nil {
+		return time.Time{}
+	}
+	return c.ACLsChanged()
+}
+
+// get returns no result from before the ACLs changed. A broker may apply a change after it has confirmed it, so a later result
+// is kept only for as long as the ACLs had been unchanged when it was asked for.
+func (c ttlCache[K, V]) get(k K, now, aclsChanged time.Time) (V, bool) {
 	t, ok := c[k]
-	return t.value, ok && now.Sub(t.asked) < Lifetime
+	return t.value, ok && now.Sub(t.asked) < min(Lifetime, t.asked.Sub(aclsChanged))
 }
 
 func (c *ttlCache[K, V]) put(k K, v V, asked time.Time) {

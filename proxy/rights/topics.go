@@ -96,7 +96,7 @@ func (c Checker) learnTopics(ctx context.Context, names []string, allowed map[st
 	missing := make(map[string]bool)
 	var asked []kmsg.MetadataRequestTopic
 	for i, name := range names {
-		if o, ok := c.topics.get(name, now); ok {
+		if o, ok := c.topics.get(name, now, c.aclsChanged()); ok {
 			allowed[name] = o.allowed
 		} else if !missing[name] {
 			missing[name], asked = true, append(asked, kmsg.MetadataRequestTopic{Topic: &names[i]})

@@ -52,6 +52,8 @@ type Config struct {
 
 	// HostRules returns the broker's ACLs, nil if they are not known before ctx ends.
 	HostRules func(ctx context.Context) *hostrules.Rules
+	// ACLsChanged, if not nil, returns when the node last changed the broker's ACLs.
+	ACLsChanged func() time.Time
 
 	// OutdatedUsers, if not nil, returns the SCRAM users whose credential on the broker may be stale, and false if they
 	// are not known before ctx ends.

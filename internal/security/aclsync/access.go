@@ -94,6 +94,8 @@ type Enforcer struct {
 	acls   watch.Value[*knownACLs] // nil before the first comparison
 	quotas atomic.Pointer[quota.Table]
 
+	aclsChanged atomic.Pointer[time.Time] // nil before the first change
+
 	made                        time.Time
 	confirmed                   watch.Value[*confirmation] // the newest; nil before the first
 	aclsValidity, usersValidity validity

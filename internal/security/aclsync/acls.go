@@ -61,6 +61,14 @@ func (e *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
 	}
 }
 
+// ACLsChanged returns when this node last changed its broker's ACLs, or the zero time. It advances before Applied does.
+func (e *Enforcer) ACLsChanged() time.Time {
+	if at := e.aclsChanged.Load(); at != nil {
+		return *at
+	}
+	return time.Time{}
+}
+
 // enforceACLs reconciles the broker's ACLs, and publishes the result for HostRules.
 func (e *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *comparison) error {
 	if len(want.ACLs) == 0 && !e.cfg.Authorizes() {
@@ -129,6 +137,9 @@ func (e *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafk
 		}
 		e.warnOnce("this node's broker refuses an ACL that the others have", "resource", acl.Name, "principal", acl.Principal, "error", err,
 			"next", "compare the brokers' releases")
+	}
+	if len(create)+len(remove) > 0 {
+		defer func() { e.aclsChanged.Store(new(time.Now())) }() // also after an error, because the outcome is then unknown
 	}
 	if len(create) > 0 {
 		if err := e.cfg.Broker.CreateACLs(ctx, create, refused); err != nil {

@@ -62,3 +62,23 @@ func TestProducersQuotas(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAChangeOfACLsIsReported(t *testing.T) {
+	w := newAccessWorld(t)
+	before := time.Now()
+	w.has("created", w.catalog.commit(fsm.KindCreateACLs, fsm.CreateACLs{ACLs: readACL("a")}), "a")
+	created := w.access.ACLsChanged()
+	if created.Before(before) {
+		t.Errorf("the creation is reported for %v", created)
+	}
+
+	w.has("nothing to delete", w.catalog.commit(fsm.KindDeleteACLs, fsm.DeleteACLs{ACLs: readACL("b")}), "a")
+	if at := w.access.ACLsChanged(); !at.Equal(created) {
+		t.Errorf("a change is reported for %v, although the broker's ACLs are the same", at)
+	}
+
+	w.has("deleted", w.catalog.commit(fsm.KindDeleteACLs, fsm.DeleteACLs{ACLs: readACL("a")}))
+	if at := w.access.ACLsChanged(); !at.After(created) {
+		t.Errorf("the deletion is reported for %v", at)
+	}
+}
