@@ -20,7 +20,7 @@ const everything = `
 replicas: 2
 witness: {enabled: true}
 tls: {source: cert-manager, listenersSecret: public}
-external: {enabled: true, type: NodePort, host: kafka.example}
+external: {enabled: true, type: NodePort, host: kafka.example, insecure: true}
 networkPolicy: {adminFrom: [{namespaceSelector: {}}], clientsFrom: [{podSelector: {}}]}
 podMonitor: {enabled: true, labels: {release: prometheus}}
 prometheusRule: {enabled: true}
@@ -65,7 +65,7 @@ func TestDefaults(t *testing.T) {
 	}
 	equal(t, "before an upgrade", same.steps("pre-upgrade"), "healthy")
 	equal(t, "an upgrade may raise a limit", same["Job/kafka-pre-upgrade"].at("spec", "template", "spec", "containers", 0, "env", 2, "name"), "LOCKSTEP_IGNORE_LIMITS")
-	checkCertificate(t, render(t, after(t, r), `external: {enabled: true, host: "kafka-{id}.example"}`), r, "kafka-3.example")
+	checkCertificate(t, render(t, after(t, r), `external: {enabled: true, host: "kafka-{id}.example", insecure: true}`), r, "kafka-3.example")
 }
 
 // checkCertificate verifies the certificate of a release with the CA of another.

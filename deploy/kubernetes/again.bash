@@ -24,7 +24,7 @@ scenario_refused() {
 }
 
 scenario_again() {
-  local values='external.enabled=true,external.host=again-{id}.again-nodes.default.svc.cluster.local' away
+  local values='external.enabled=true,external.insecure=true,external.host=again-{id}.again-nodes.default.svc.cluster.local' away
   use again "$values"
   kubectl get secret again-tls -o 'jsonpath={.data.ca\.crt}' | base64 -d >"$work/ca.crt"
   start_load

@@ -16,7 +16,7 @@ use() {
   healthy
 }
 
-three() { use three 'external.enabled=true,external.host=three-{id}.three-nodes.default.svc.cluster.local'; }
+three() { use three 'external.enabled=true,external.insecure=true,external.host=three-{id}.three-nodes.default.svc.cluster.local'; }
 
 change() { helm upgrade "$release" deploy/helm/lockstep --reuse-values --wait --timeout 8m "$@" >/dev/null; }
 

@@ -81,7 +81,10 @@ external:
   # Node N has this port plus N.
   nodePortBase: 30090
   annotations: {}
+  # Required unless clients log in, by SASL or with a certificate. It does not apply to a NodePort.
   loadBalancerSourceRanges: []
+  # Publish the listener even if everyone who reaches it may read, write and delete every topic.
+  insecure: false
 
 # Node 1 takes the place of a single broker in this namespace: docs/start/kubernetes.md#migrate-an-existing-broker.
 takeover:
@@ -166,7 +169,7 @@ networkPolicy:
   enabled: true
   # Peers of a NetworkPolicy that may reach port 9092. Empty: all.
   clientsFrom: []
-  # Those that may read the admin port, such as Prometheus. Empty: only this release's pods.
+  # Those that may reach the admin port, such as Prometheus. Empty: only this release's pods.
   adminFrom: []
 
 # Both need the Prometheus operator.

@@ -38,6 +38,15 @@
 {{- if and .enabled (eq .type "LoadBalancer") (gt (int $v.replicas) 1) (not (contains "{id}" .host)) }}
 {{- fail "external.host must contain {id}: each node has a load balancer of its own" }}
 {{- end }}
+{{- if and .enabled (not .insecure) (not (include "lockstep.externalHasLogin" $)) }}
+{{- $login := "set external.protocol: SASL_SSL, or require client certificates (docs/start/kubernetes.md#clients)" }}
+{{- $accept := "if everyone who can reach the listener may do that, set external.insecure: true" }}
+{{- if eq .type "NodePort" }}
+{{- fail (printf "external.enabled would let anyone read, write and delete every topic, and no source range applies to a NodePort: %s; %s" $login $accept) }}
+{{- else if not (join "" .loadBalancerSourceRanges | trim) }}
+{{- fail (printf "external.enabled would let anyone read, write and delete every topic: list the clients' networks in external.loadBalancerSourceRanges, or %s; %s" $login $accept) }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- if and (contains "SASL" (print $v.internal.protocol ($v.external.enabled | ternary $v.external.protocol ""))) (not (contains "broker.client_server " (include "lockstep.paths" (list "" $v.config)))) }}
 {{- fail "a protocol with SASL needs a SASL listener in broker.config, and its address in config.broker.client_server: see docs/start/kubernetes.md" }}

@@ -25,3 +25,10 @@ with --reuse-values does not read.
 {{- $defaults := dict "runAsUser" (int .Values.broker.runAsUser) "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
 {{- include "lockstep.securityContext" (list . $defaults .Values.broker.securityContext) }}
 {{- end }}
+
+{{/* Not empty if clients of the external listener must log in, by SASL or with a certificate. */}}
+{{- define "lockstep.externalHasLogin" -}}
+{{- $protocol := .Values.external.protocol }}
+{{- $needsCertificate := eq (dig "ssl" "client_auth" "" .Values.config | toString) "required" }}
+{{- if or (hasPrefix "SASL" $protocol) (and (eq $protocol "SSL") $needsCertificate) }}true{{ end }}
+{{- end }}

@@ -49,6 +49,10 @@ spec:
   {{- else }}
   {{- with $.Values.external.loadBalancerSourceRanges }}
   loadBalancerSourceRanges: {{ toJson . }}
+  {{- if not (or $.Values.external.insecure (has "0.0.0.0/0" .) (include "lockstep.externalHasLogin" $)) }}
+  {{- /* A load balancer's node ports would accept clients from outside the ranges. */}}
+  allocateLoadBalancerNodePorts: false
+  {{- end }}
   {{- end }}
   ports:
     - {name: external, port: {{ int $.Values.external.port }}, targetPort: external}
