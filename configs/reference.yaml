@@ -581,17 +581,18 @@ acknowledge: commit
 
 admin:
   # The address on which the node serves /livez, /readyz, /status and /metrics over
-  # HTTP, as host:port. Reading needs no authentication. On an address other than
-  # loopback, you must set token_file, tls with ca_file, or insecure.
+  # HTTP, as host:port. On an address other than loopback, you must set token_file,
+  # tls with ca_file, or insecure.
   listen: 127.0.0.1:7501
 
-  # A file with a token of at least 16 characters. Commands that change something
-  # must send it (--token-file, or LOCKSTEP_ADMIN_TOKEN). Without tls the token is
-  # sent in plain HTTP.
+  # A file with a token of at least 16 characters, the same on every node. Every request
+  # needs it, except for the health checks, /metrics and the manual. Commands read this
+  # file, or take --token-file or LOCKSTEP_ADMIN_TOKEN. Without tls the token is sent in
+  # plain HTTP.
   token_file: ""
 
-  # Allows changes without a token or a certificate on an address other than loopback.
-  # Use this only in a closed network.
+  # Allows every request without a token or a certificate on an address other than
+  # loopback. Use this only in a closed network.
   insecure: false
 
   # PEM files that make the admin port use HTTPS instead of plain HTTP. Commands then
@@ -602,9 +603,9 @@ admin:
     cert_file: ""
     # The private key of cert_file, as a PEM file.
     key_file: ""
-    # The CAs that sign the client certificates (--admin-cert and --admin-key) that
-    # authorize changes. If token_file is also set, either the token or a certificate is
-    # enough. Without ca_file, no certificate is requested.
+    # The CAs that sign the client certificates (--admin-cert and --admin-key) with
+    # which operators log in. If token_file is also set, either the token or a certificate
+    # is enough. Without ca_file, no certificate is requested.
     ca_file: ""
 
 log:

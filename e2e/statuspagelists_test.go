@@ -78,7 +78,6 @@ func TestStatusPageWithManyPartitions(t *testing.T) {
 	}
 }
 
-// A witness shows topics only to those who may change the cluster, so this needs no broker with ACLs.
 func TestStatusPageTakesTheToken(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(file, []byte(pageToken), 0o600); err != nil {
@@ -100,7 +99,7 @@ func TestStatusPageTakesTheToken(t *testing.T) {
 	w.waitText("#partitions", "2 of 2")
 
 	w.click("#forget")
-	w.waitText("#locked", "These lists need the admin token")
+	w.waitText("#locked", "This page needs the admin token")
 	w.unnoticed()
 
 	var kept int

@@ -68,7 +68,6 @@ into a separate topic.`,
 	}
 	connectToOne(cmd, &addr, "the node whose broker has the remaining records")
 	cmd.Flags().BoolVar(&discard, "discard", false, "do not save the lost records that are still in the Raft logs")
-	needsToken(cmd)
 	return cmd
 }
 

@@ -6,9 +6,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -18,14 +18,8 @@ import (
 	"lockstep/internal/ops/admin"
 )
 
-// Environment variables in place of flags. The first holds the token itself, the others name files.
-const (
-	adminTokenVariable     = "LOCKSTEP_ADMIN_TOKEN"
-	adminTokenFileVariable = "LOCKSTEP_ADMIN_TOKEN_FILE"
-	adminCAVariable        = "LOCKSTEP_ADMIN_CA"
-	adminCertVariable      = "LOCKSTEP_ADMIN_CERT"
-	adminKeyVariable       = "LOCKSTEP_ADMIN_KEY"
-)
+// adminCAVariable stands for --admin-ca.
+const adminCAVariable = "LOCKSTEP_ADMIN_CA"
 
 // adminClient returns a client for nodes, configured by the flags and the environment. What they leave unset
 // comes from this machine's node, which also replaces the default of --admin.
@@ -42,34 +36,37 @@ func adminClient(cmd *cobra.Command) (*admin.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := admin.NewClient(cmp.Or(secure, own.tls))
-	if c.Token, err = adminToken(cmd, own.tokenFile); err != nil {
-		return nil, err
+	if secure != nil && secure.RootCAs == nil && own.tls != nil { // a client certificate without --admin-ca
+		secure.RootCAs = own.tls.RootCAs
+		secure.ServerName = own.tls.ServerName
 	}
-	return c, nil
+
+	c := admin.NewClient(cmp.Or(secure, own.tls))
+	c.FindToken(own.tokenFile)
+	return c, useTokenFlag(cmd, c)
 }
 
-// adminToken returns the token of a command that changes something, or reads what ACLs may hide.
-func adminToken(cmd *cobra.Command, ownFile string) (string, error) {
+// useTokenFlag replaces the client's token by that of --token-file, if the flag is given.
+func useTokenFlag(cmd *cobra.Command, c *admin.Client) (err error) {
 	if file := textFlag(cmd, "token-file"); file != "" {
-		return admin.ReadToken(file)
+		c.Token, err = admin.ReadToken(file)
 	}
-	token, file := os.Getenv(adminTokenVariable), cmp.Or(os.Getenv(adminTokenFileVariable), ownFile)
-	if token != "" || file == "" || cmd.Annotations[changesCluster] == "" {
-		return token, nil
+	return err
+}
+
+// noNodeError says why no node gave its status. A node that asks for a login does respond, so its refusal is the whole error.
+func noNodeError(errs []error) error {
+	if i := slices.IndexFunc(errs, admin.NeedsLogin); i >= 0 {
+		return errs[i]
 	}
-	token, err := admin.ReadToken(file)
-	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
-		return "", nil // the node says so if it needs one
-	}
-	return token, err
+	return fmt.Errorf("%w\n%w", errNoNode, errors.Join(errs...))
 }
 
 // adminClientTLS returns nil if neither a CA nor a certificate is given.
 func adminClientTLS(cmd *cobra.Command) (*tls.Config, error) {
 	ca := cmp.Or(textFlag(cmd, "admin-ca"), os.Getenv(adminCAVariable))
-	cert := cmp.Or(textFlag(cmd, "admin-cert"), os.Getenv(adminCertVariable))
-	key := cmp.Or(textFlag(cmd, "admin-key"), os.Getenv(adminKeyVariable))
+	cert := cmp.Or(textFlag(cmd, "admin-cert"), os.Getenv(admin.CertVariable))
+	key := cmp.Or(textFlag(cmd, "admin-key"), os.Getenv(admin.KeyVariable))
 	if ca == "" && cert == "" && key == "" {
 		return nil, nil
 	}

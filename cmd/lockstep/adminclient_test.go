@@ -107,8 +107,8 @@ func TestCommandsAskByTLS(t *testing.T) {
 		t.Errorf("without a key: exit %d, %v", code, err)
 	}
 	t.Setenv(adminCAVariable, cert)
-	t.Setenv(adminCertVariable, cert)
-	t.Setenv(adminKeyVariable, key)
+	t.Setenv(admin.CertVariable, cert)
+	t.Setenv(admin.KeyVariable, key)
 	for _, args := range commands[:len(commands)-1] {
 		if out, code, err := run(args); code != 0 {
 			t.Errorf("%q by the environment: exit %d, %v\n%s", args, code, err, out)

@@ -67,7 +67,6 @@ adoption. Let its producer finish it, or abort it with --abort-open.`,
 	cmd.Flags().Int32Var(&o.From, "from", 0, "id of the node whose broker has the correct copy")
 	cmd.Flags().Int32SliceVar(&o.Discard, "discard", nil, "ids of the nodes whose differing copies are to be deleted")
 	cmd.Flags().BoolVar(&o.AbortOpen, "abort-open", false, "abort the transactions that are open in the topics")
-	needsToken(cmd)
 	return cmd
 }
 

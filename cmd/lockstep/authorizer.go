@@ -47,7 +47,6 @@ an authorizer is already required.`,
 		},
 	}
 	f.add(cmd)
-	needsToken(cmd)
 	return cmd
 }
 
@@ -72,7 +71,6 @@ The command lists the affected nodes. On a terminal, it asks for confirmation.`,
 	}
 	f.add(cmd)
 	yesFlag(cmd, &yes)
-	needsToken(cmd)
 	return cmd
 }
 

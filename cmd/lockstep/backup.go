@@ -28,7 +28,7 @@ func (f *adminFlags) withNode(cmd *cobra.Command, do func(ctx context.Context, c
 			}
 			errs = append(errs, err)
 		}
-		return fmt.Errorf("no node responds\n%w", errors.Join(errs...))
+		return noNodeError(errs)
 	})
 }
 
@@ -61,7 +61,6 @@ since the last point, the command reports that point.`,
 	f.add(cmd)
 	cmd.Flags().BoolVar(&full, "full", false, "upload everything again as a new generation; use it if backup verify finds damage, or "+
 		"if the store was emptied")
-	needsToken(cmd)
 	return cmd
 }
 
@@ -131,7 +130,6 @@ func backupListCommand() *cobra.Command {
 	direct.add(cmd, "read the store named in this configuration file directly, without asking a node")
 	cmd.Flags().StringVar(&topic, "topic", "", "also read every restore point, and show the history of this topic")
 	cmd.Flags().StringVar(&cluster, "cluster", "", "id of the cluster that --topic belongs to, if the store holds several clusters")
-	needsToken(cmd)
 	return cmd
 }
 

@@ -48,6 +48,5 @@ continuous backup instead, without stopping anything, use lockstep backup now.`,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return handBack(cmd, &f, adopt.LeaveRequest{Backup: true}) },
 	}
 	f.add(cmd)
-	needsToken(cmd)
 	return cmd
 }

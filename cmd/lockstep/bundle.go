@@ -118,6 +118,9 @@ func (b *bundle) collect(ctx context.Context) (nodes int, err error) {
 		}
 		asked[at] = true
 		st, _, err := b.client.Status(ctx, addr)
+		if admin.NeedsLogin(err) && nodes == 0 {
+			return 0, err
+		}
 		if err != nil {
 			fmt.Fprintf(b.messages, "%s does not respond: %v\n", addr, err)
 			if err := b.add("away/"+strings.ReplaceAll(at.Host, ":", "_")+".txt", []byte(err.Error()+"\n")); err != nil {

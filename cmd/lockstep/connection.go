@@ -2,6 +2,8 @@ package main
 
 import (
 	"github.com/spf13/cobra"
+
+	"lockstep/internal/ops/admin"
 )
 
 // Every command that contacts a node has the same connection flags, so a shell alias can put them first. Other commands reject
@@ -10,11 +12,7 @@ import (
 // defaultAdmin are the admin ports of the demo's nodes. The first is a node's default.
 var defaultAdmin = []string{"127.0.0.1:7501", "127.0.0.1:7502", "127.0.0.1:7503"}
 
-const (
-	ownNodeFirst = "; default: this machine's node, or else the demo's"
-	// changesCluster marks a command that takes the token from this machine's node, if no flag names one.
-	changesCluster = "changes-cluster"
-)
+const ownNodeFirst = "; default: this machine's node, or else the demo's"
 
 // connectToAny adds the connection flags to a command that any node can serve.
 func connectToAny(cmd *cobra.Command, addrs *[]string) {
@@ -33,10 +31,7 @@ func connectToOne(cmd *cobra.Command, addr *string, node string) {
 func credentialFlags(cmd *cobra.Command) {
 	configFlag(cmd, ownFileUsage)
 	cmd.Flags().String("admin-ca", "", "PEM file with the CA of the nodes' admin certificates; enables https; default: "+adminCAVariable)
-	cmd.Flags().String("admin-cert", "", "PEM file with a client certificate, for nodes with admin.tls.ca_file; default: "+adminCertVariable)
-	cmd.Flags().String("admin-key", "", "private key of --admin-cert; default: "+adminKeyVariable)
-	cmd.Flags().String("token-file", "", "file with the nodes' admin token; default: the token in "+adminTokenVariable+", or admin.token_file of this machine's node")
+	cmd.Flags().String("admin-cert", "", "PEM file with a client certificate, for nodes with admin.tls.ca_file; default: "+admin.CertVariable)
+	cmd.Flags().String("admin-key", "", "private key of --admin-cert; default: "+admin.KeyVariable)
+	cmd.Flags().String("token-file", "", "file with the nodes' admin token; default: the token in "+admin.TokenVariable+", or admin.token_file of this machine's node")
 }
-
-// needsToken marks a command that changes something, or reads what ACLs may hide.
-func needsToken(cmd *cobra.Command) { cmd.Annotations = map[string]string{changesCluster: "true"} }

@@ -55,7 +55,6 @@ the broker.`,
 		},
 	}
 	f.add(cmd)
-	needsToken(cmd)
 	cmd.Flags().DurationVar(&wait, "wait", time.Minute, "how long to wait for the other nodes to take over all leadership")
 	return cmd
 }

@@ -95,7 +95,6 @@ func (s *exchangeStep) command(cmd *cobra.Command, wait time.Duration, waitUsage
 		return askOne(cmd, s.addr, func(ctx context.Context, client *admin.Client) error { return s.run(ctx, cmd, client) })
 	}
 	connectToOne(cmd, &s.addr, "the node whose broker is exchanged")
-	needsToken(cmd)
 	cmd.Flags().DurationVar(&s.wait, "wait", wait, waitUsage+"; by default, the timeout restarts whenever there is progress")
 	return cmd
 }

@@ -37,7 +37,6 @@ the admin token. For Raft groups, see lockstep status.`,
 	}
 
 	f.add(cmd)
-	needsToken(cmd)
 	return cmd
 }
 

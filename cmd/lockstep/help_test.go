@@ -61,9 +61,8 @@ func TestConnectionFlagsBeforeAndAfterTheCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	flags := []string{"--admin", s.Listener.Addr().String(), "--token-file", file}
-	const bearer = "Bearer " + token // only changes carry it
-	for line, want := range map[string]string{"status": "", "verify": "", "members list": "",
-		"members remove 2": bearer, "drain 2": bearer, "rebuild t": bearer, "log-level info": bearer} {
+	const want = "Bearer " + token
+	for _, line := range []string{"status", "verify", "members list", "members remove 2", "drain 2", "rebuild t", "log-level info"} {
 		command := strings.Fields(line)
 		for _, args := range [][]string{slices.Concat(flags, command), slices.Concat(command, flags), slices.Concat(flags[:2], command, flags[2:])} {
 			asked.Store("nothing")

@@ -105,12 +105,12 @@ func TestTopicsAndGroupsBehindACLs(t *testing.T) {
 	token := filepath.Join(t.TempDir(), "token")
 	writeFile(t, token, []byte("0123456789abcdef"))
 	c := startConfigured(t, 3, func(cfg *configs.Config) { cfg.Admin.TokenFile = token }, weakbroker.LaxAuthorizer)
-	c.awaitOutput(3, statusCommand, []string{"--output", "json"}, 0, `"authorizer": ?"required"`)
+	c.awaitOutput(3, statusCommand, []string{"--output", "json", "--token-file", token}, 0, `"authorizer": ?"required"`)
 	c.createTopic(1, "payroll", 3)
 
 	for _, id := range []int32{1, 3} {
-		c.prints(id, topicsCommand, nil, exitFailed, "ACLs may hide .* --token-file")
-		c.prints(id, groupsCommand, []string{"none"}, exitFailed, "ACLs may hide .* --token-file")
+		c.prints(id, topicsCommand, nil, exitFailed, "with sudo .* --token-file")
+		c.prints(id, groupsCommand, []string{"none"}, exitFailed, "with sudo .* --token-file")
 		c.awaitOutput(id, topicsCommand, []string{"--token-file", token}, 0, `payroll +3 +0 B .* 2/2 +-`)
 	}
 	c.awaitOutput(3, groupsCommand, []string{"none", "--token-file", token}, exitFailed, `group "none" does not exist`)

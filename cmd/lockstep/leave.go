@@ -79,7 +79,6 @@ func leaveCommand() *cobra.Command {
 		"broker's user the owner of the node's files")
 	cmd.MarkFlagsMutuallyExclusive("end-transactions", "log-dir")
 	keep.add(cmd)
-	needsToken(cmd)
 	return cmd
 }
 

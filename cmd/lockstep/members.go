@@ -153,7 +153,6 @@ func memberRequest(cmd *cobra.Command, action, done string) *cobra.Command {
 		})
 	}
 	f.add(cmd)
-	needsToken(cmd)
 	if slices.Contains([]string{admin.MemberAdd, admin.MemberRemove, admin.MemberReplace}, action) {
 		cmd.Flags().BoolVar(&discard, "discard", false, "discard the node's records if it is a member of another cluster")
 	}
@@ -181,7 +180,6 @@ func logLevelCommand() *cobra.Command {
 			})
 		},
 	}
-	needsToken(cmd)
 	connectToOne(cmd, &addr, "the node")
 	return cmd
 }

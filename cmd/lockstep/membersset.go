@@ -68,7 +68,6 @@ they are gone. The exit code is 0 when all changes are complete, and 1 if --wait
 		},
 	}
 	f.add(cmd)
-	needsToken(cmd)
 	cmd.Flags().Int32Var(&f.witness, "witness", 0, "id of the node in the list that is the witness")
 	cmd.Flags().DurationVar(&f.wait, "wait", 10*time.Minute, "give up after this time; by default, the timeout restarts whenever "+
 		"there is progress")

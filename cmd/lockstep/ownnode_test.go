@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"lockstep/internal/ops/admin"
 	"lockstep/internal/testkit/testaddr"
 )
 
@@ -33,7 +34,7 @@ func TestCommandsUseTheOwnNode(t *testing.T) {
 		{env: token, admin: "c.example:7600", want: "c.example:7600 true"},
 	} {
 		writeFile(t, installedConfig, []byte(strings.Replace(tt.file, "%q", strconv.Quote(token), 1)))
-		t.Setenv(adminTokenFileVariable, tt.env)
+		t.Setenv(admin.TokenFileVariable, tt.env)
 		cmd := transferCommand()
 		if tt.admin != "" {
 			if err := cmd.ParseFlags([]string{"--admin", tt.admin}); err != nil {

@@ -57,7 +57,6 @@ you add later get no Raft group until the next rebalance.`,
 		},
 	}
 	f.add(cmd)
-	needsToken(cmd)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show which Raft groups would move")
 	return cmd
 }

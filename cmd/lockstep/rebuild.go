@@ -67,7 +67,6 @@ in --from, and rebuilds the topics that differ.`,
 	cmd.MarkFlagsRequiredTogether("group", "from")
 	cmd.MarkFlagsMutuallyExclusive("group", "force")
 	cmd.MarkFlagsMutuallyExclusive("group", "discard")
-	needsToken(cmd)
 	return cmd
 }
 

@@ -92,7 +92,6 @@ command exits, and resumes if the node restarts.`,
 	set.BoolVar(&f.dryRun, "dry-run", false, "only print the plan")
 	cmd.MarkFlagsMutuallyExclusive("topic", "all", "cancel")
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "cancel")
-	needsToken(cmd)
 	return cmd
 }
 

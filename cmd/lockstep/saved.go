@@ -99,7 +99,6 @@ If the command is interrupted, run it again. A retry within a day produces no du
 	cmd.Flags().StringVar(&to, "to", "", "produce the records to this existing topic instead")
 	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "allow a compacted topic, in which the records overwrite newer values and "+
 		"tombstones of their keys")
-	needsToken(cmd)
 	return cmd
 }
 
@@ -123,6 +122,5 @@ func savedDiscardCommand() *cobra.Command {
 		},
 	}
 	connectToOne(cmd, &addr, nodeWithSaved)
-	needsToken(cmd)
 	return cmd
 }

@@ -140,7 +140,7 @@ func (f *adminFlags) client(cmd *cobra.Command) (*admin.Client, error) {
 		return nil, failed(err)
 	}
 	c.CAFile = cfg.Raft.TLS.CAFile
-	return c, nil
+	return c, failed(useTokenFlag(cmd, c))
 }
 
 // showReady prints the node's checks. A failed check is an error with that text, which a
@@ -175,7 +175,7 @@ func anyStatus(ctx context.Context, client *admin.Client, addrs []string) seenSt
 		}
 		errs = append(errs, err)
 	}
-	return seenStatus{err: fmt.Errorf("%w\n%w", errNoNode, errors.Join(errs...))}
+	return seenStatus{err: noNodeError(errs)}
 }
 
 // printStatus writes the tables for people.

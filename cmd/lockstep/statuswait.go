@@ -32,7 +32,7 @@ func checkStatusWait(wait time.Duration) error {
 type seenStatus struct {
 	status.Cluster
 	raw []byte // as the node sent it
-	err error  // no node responded
+	err error  // no node responded, or one asks for a login
 }
 
 // awaitStatus asks for the status until pending returns "", or wait is over. It returns the status on which it decided, and what
@@ -42,6 +42,9 @@ func awaitStatus(ctx context.Context, client *admin.Client, addrs []string, wait
 		seen = anyStatus(ctx, client, addrs)
 		left = pending(&seen)
 		if left == "" || !time.Now().Before(end) {
+			return seen, left
+		}
+		if admin.NeedsLogin(seen.err) { // waiting does not help
 			return seen, left
 		}
 
@@ -69,6 +72,9 @@ func (f *statusFlags) awaitHealthy(ctx context.Context, client *admin.Client, w,
 	var creating bool
 	seen, left := awaitStatus(ctx, client, f.addrs, f.wait, func(s *seenStatus) string {
 		percent, what := int64(0), "no node responds"
+		if admin.NeedsLogin(s.err) {
+			return "the node asks for a login"
+		}
 		if s.err == nil {
 			percent, what = f.unfinished(&s.Cluster)
 		}

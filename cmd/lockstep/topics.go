@@ -35,7 +35,6 @@ and "-" means none. If the cluster has ACLs or logins, the command needs the adm
 	}
 
 	f.add(cmd)
-	needsToken(cmd)
 	return cmd
 }
 

@@ -41,7 +41,6 @@ Raft group 0 holds the catalog. Its leader coordinates all consumer groups and t
 		},
 	}
 	f.add(cmd)
-	needsToken(cmd)
 	cmd.Flags().Uint32Var(&group, "group", 0, "the Raft group")
 	cmd.Flags().Int32Var(&to, "to", 0, "the new leader; default: the healthy follower whose broker is most up to date")
 	return cmd

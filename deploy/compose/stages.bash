@@ -4,7 +4,7 @@
 
 compose() { as_operator 1 docker compose --progress quiet "$@"; }
 node_of() { on "$1" docker ps --quiet --filter label=com.docker.compose.service=lockstep; }
-is_healthy() { as_operator 1 lockstep status --wait 8m >"$dir/status" || fail "the cluster is not healthy: $(<"$dir/status")"; }
+is_healthy() { as_operator 1 sudo lockstep status --wait 8m >"$dir/status" || fail "the cluster is not healthy: $(<"$dir/status")"; }
 
 commit() {
   as_operator 1 git add "$@"

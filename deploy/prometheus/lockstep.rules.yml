@@ -204,7 +204,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} dead letters of share group {{ $labels.share_group }} cannot be written"
+          summary: "{{ $value }} dead letters {{ with $labels.share_group }}of share group {{ . }} {{ end }}cannot be written"
           description: "A share group's dead letters cannot be written. Once share.partition.max.record.locks of them wait in a partition, the group gets no new records from it. `lockstep status` names the cause and the next step."
           runbook: docs/applications/queues.md#when-dead-letters-are-stuck
       - alert: LockstepDiskFillsSoon

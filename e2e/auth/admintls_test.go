@@ -41,7 +41,7 @@ func TestAdminOverTLS(t *testing.T) {
 	defer cancel()
 	first := c.Nodes[0]
 	change := func(flags ...string) error {
-		_, err := first.CLI(ctx, append([]string{"log-level", "debug"}, flags...)...)
+		_, err := first.CLIWithoutToken(ctx, append([]string{"log-level", "debug"}, flags...)...)
 		return err
 	}
 	for _, test := range []struct {
@@ -49,7 +49,7 @@ func TestAdminOverTLS(t *testing.T) {
 		flags []string
 		want  string // a part of what is said; empty: it works
 	}{
-		{"nothing", nil, "--token-file FILE or LOCKSTEP_ADMIN_TOKEN), or a certificate"},
+		{"nothing", nil, "Bearer TOKEN. Or use a certificate"},
 		{"the wrong authority's certificate", []string{"--admin-cert", wrongCert, "--admin-key", wrongKey}, "admin.tls.ca_file"},
 		{"the nodes' own certificate", []string{"--admin-cert", certFile, "--admin-key", keyFile}, "admin.tls.ca_file"},
 		{"the right certificate", []string{"--admin-cert", rightCert, "--admin-key", rightKey}, ""},
@@ -91,7 +91,7 @@ func TestAdminOverTLS(t *testing.T) {
 	}
 }
 
-// adminTLSReads asks all that can be read without a certificate or a token.
+// adminTLSReads runs the commands that read, and loads the page, with the token.
 func adminTLSReads(c *harness.Cluster, ctx context.Context, n *harness.Node) {
 	c.T.Helper()
 	if out, err := n.CLI(ctx, "members", "list"); err != nil || strings.Count(out, "\n") != 4 {

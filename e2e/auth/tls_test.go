@@ -92,7 +92,7 @@ func TestSASLOverTLSEndToEnd(t *testing.T) {
 	if after := serialAt(t, ca, c.Nodes[1].KafkaAddr()); after.Cmp(before) == 0 {
 		t.Error("a new connection got the old certificate")
 	}
-	if _, err := c.Nodes[0].CLI(ctx, "rebuild", "orders", "--admin", c.Nodes[0].AdminAddr()); err == nil {
+	if _, err := c.Nodes[0].CLIWithoutToken(ctx, "rebuild", "orders", "--admin", c.Nodes[0].AdminAddr()); err == nil {
 		t.Error("a rebuild was ordered without the token")
 	}
 	c.Verify()

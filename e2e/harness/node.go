@@ -191,13 +191,6 @@ func (n *Node) AdminURL() string {
 	return "http://" + n.AdminAddr()
 }
 
-func (n *Node) AdminClient() *http.Client {
-	if n.Secure != nil {
-		return n.Secure.Client
-	}
-	return AdminClient
-}
-
 // adminFlags are what a command that asks this node is given.
 func (n *Node) adminFlags() []string {
 	flags := []string{"--admin", n.AdminAddr()}

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -127,6 +128,14 @@ func (n *Node) Status(ctx context.Context) (*Status, error) {
 // CLI runs a lockstep command against this node and returns its standard
 // output; a non-zero exit is an error that holds standard error.
 func (n *Node) CLI(ctx context.Context, args ...string) (string, error) {
+	if file := n.tokenFile(); file != "" {
+		args = slices.Concat(args, []string{"--token-file", file})
+	}
+	return n.CLIWithoutToken(ctx, args...)
+}
+
+// CLIWithoutToken is CLI for a user who does not have the node's admin token.
+func (n *Node) CLIWithoutToken(ctx context.Context, args ...string) (string, error) {
 	stdout, stderr := NewLines(), NewLines()
 	cmd := exec.Command(n.Bin, append(args, n.adminFlags()...)...)
 	cmd.Stdout, cmd.Stderr = stdout, stderr

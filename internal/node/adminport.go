@@ -30,6 +30,5 @@ func (p *adminPort) Close() error {
 }
 
 func (n *Node) inventoryConfig() inventory.Config {
-	return inventory.Config{Self: n.cfg.Node.ID, Node: n.raft, Parts: n.parts, Sizes: n.broker.space.PartitionSizes,
-		AnonymousClients: n.cfg.ServesAnyone()}
+	return inventory.Config{Self: n.cfg.Node.ID, Node: n.raft, Parts: n.parts, Sizes: n.broker.space.PartitionSizes}
 }

@@ -179,7 +179,7 @@ func (c certificates) adminTLS(cfg configs.TLS) (*tls.Config, error) {
 	return files.Config(), nil
 }
 
-// adminToken returns the token that the node's admin port requires for changes, "" if none.
+// adminToken returns the token that the node's admin port requires, "" if none.
 func adminToken(cfg configs.Admin) (string, error) {
 	if cfg.TokenFile == "" {
 		return "", nil

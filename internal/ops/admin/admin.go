@@ -17,7 +17,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
@@ -42,16 +41,16 @@ type Config struct {
 	// MaxConnections is 0 for no limit.
 	MaxConnections int
 
-	// Token, if not empty, is required for requests that change something, or that read what ACLs may hide.
+	// Token, if not empty, is required for all routes but openRoutes.
 	// It is sent as Authorization: Bearer, and is never logged.
 	Token string
 
 	// TLS is nil for plain HTTP. With Certificates the port asks clients for a certificate
-	// and verifies it. A verified certificate authorizes changes, like the token.
+	// and verifies it. A verified certificate takes the place of the token.
 	TLS          *tls.Config
 	Certificates bool
 
-	// Insecure allows changes without token and certificate although Listen is not loopback.
+	// Insecure allows every request without token and certificate although Listen is not loopback.
 	Insecure bool
 
 	// Log returns the newest lines of the process's log.
@@ -112,14 +111,15 @@ type Server struct {
 	cluster *Cluster
 	node    *raftnode.Node
 	broker  Broker
+	routes  *http.ServeMux
 	http    *http.Server
 	done    chan struct{} // closed when Serve has returned; nil before Open
 }
 
 // New returns a server. It serves nothing before Open.
 func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
-	s := &Server{cfg: cfg, cluster: c, node: n, broker: b}
 	mux := http.NewServeMux()
+	s := &Server{cfg: cfg, cluster: c, node: n, broker: b, routes: mux}
 	mux.HandleFunc("GET /livez", s.livez)
 	mux.HandleFunc("GET /readyz", s.readyz)
 	mux.HandleFunc("GET /status", serveJSON(func() status.Cluster { return c.Status() }))
@@ -155,7 +155,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /goroutines", s.goroutines)
 	mux.HandleFunc("GET /profile", s.profile)
 	mux.HandleFunc("GET /log", limitConcurrency(logReaders, s.log))
-	mux.Handle("GET /metrics", promhttp.HandlerFor(newRegistry(c, cfg), promhttp.HandlerOpts{}))
+	mux.HandleFunc("GET /metrics", s.serveMetrics(newRegistry(c, cfg)))
 	s.http = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
 	if cfg.MaxConnections > 0 {
 		s.http.ConnState = (&connections{limit: cfg.MaxConnections, log: cfg.Logger, open: make(map[net.Conn]time.Time)}).track
@@ -181,7 +181,7 @@ func (s *Server) Open() error {
 		ln = tls.NewListener(ln, s.cfg.TLS)
 	}
 	s.done = make(chan struct{})
-	s.http.Handler = s.guard(s.http.Handler)
+	s.http.Handler = s.guard(s.routes)
 	go func() {
 		defer close(s.done)
 		if err := s.http.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
@@ -228,7 +228,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 			cs[2].err = fmt.Errorf("Raft group %d has no leader", g.Group)
 		}
 	}
-	append(cs, strict...).write(w)
+	s.writeChecks(w, r, append(cs, strict...))
 }
 
 type checks []struct {
@@ -236,7 +236,15 @@ type checks []struct {
 	err  error
 }
 
-func (cs checks) write(w http.ResponseWriter) {
+// reasonFor returns why a health check failed. The reason may name a topic, so it needs a login.
+func (s *Server) reasonFor(r *http.Request, reason string) string {
+	if s.isAuthorized(r) {
+		return reason
+	}
+	return "the reason needs a login: run sudo lockstep status"
+}
+
+func (s *Server) writeChecks(w http.ResponseWriter, r *http.Request, cs checks) {
 	var b strings.Builder
 	code := http.StatusOK
 	for _, c := range cs {
@@ -245,7 +253,7 @@ func (cs checks) write(w http.ResponseWriter) {
 			continue
 		}
 		code = http.StatusServiceUnavailable
-		fmt.Fprintf(&b, "[-]%s failed: %v\n", c.name, c.err)
+		fmt.Fprintf(&b, "[-]%s failed: %s\n", c.name, s.reasonFor(r, c.err.Error()))
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.WriteHeader(code)

@@ -54,8 +54,10 @@ type Client struct {
 	// CAFile may name the CAs of a node whose certificate is trusted directly. It only serves to report that the CA has expired.
 	CAFile string
 
-	// Token is sent with every request that may need it. Set it before the first one.
+	// Token is sent with every request. Set it before the first one.
 	Token string
+	// tokenErr is why FindToken could not read the token.
+	tokenErr error
 
 	http *http.Client
 	tls  *tls.Config // nil: plain HTTP, unless an address begins with https://
@@ -183,7 +185,7 @@ func (c *Client) send(ctx context.Context, method, addr, path string, q url.Valu
 	if err != nil {
 		return nil, err
 	}
-	if c.Token != "" && needsToken(method, path) {
+	if c.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.Token)
 	}
 	resp, err := c.http.Do(req)
@@ -200,6 +202,9 @@ func (c *Client) send(ctx context.Context, method, addr, path string, q url.Valu
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxLine)) // as much as arrived
 	var body errorBody
 	if json.Unmarshal(text, &body) == nil && body.Error != "" {
+		if resp.StatusCode == http.StatusUnauthorized {
+			body.Error = c.explainRefusal(body.Error)
+		}
 		return nil, &ResponseError{Status: resp.StatusCode, Text: body.Error, Kind: cmp.Or(body.Kind, finding.OfOlderRefusal(body.Error))}
 	}
 	if u.Scheme == "http" && resp.StatusCode == http.StatusBadRequest && bytes.Contains(text, []byte("HTTPS server")) { // net/http's text

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 
 	"lockstep/configs"
@@ -15,12 +16,20 @@ import (
 
 var (
 	errWebPage = errors.New("requests from web pages are refused")
-	errToken   = errors.New("this needs the node's admin token: pass --token-file FILE or set LOCKSTEP_ADMIN_TOKEN, with what the node's admin.token_file holds")
-	errCert    = errors.New("this needs a certificate from a CA in the node's admin.tls.ca_file: pass --admin-cert FILE and --admin-key FILE, or set LOCKSTEP_ADMIN_CERT and LOCKSTEP_ADMIN_KEY")
-	errEither  = errors.New("this needs the node's admin token (--token-file FILE or LOCKSTEP_ADMIN_TOKEN), or a certificate from a CA in the node's admin.tls.ca_file (--admin-cert FILE and --admin-key FILE, or LOCKSTEP_ADMIN_CERT and LOCKSTEP_ADMIN_KEY)")
-	errNoToken = errors.New("changes are refused here: this admin port is not on loopback; set admin.token_file, or admin.tls with ca_file, on the node")
+	errNoToken = errors.New("this is refused, because the admin port is not on loopback: set admin.token_file, or admin.tls with ca_file, on the node")
 	errHost    = errors.New("refused: the request names a host other than this node; ask by address (127.0.0.1) or as localhost")
 )
+
+// How to log in, for the text of a refusal. Older commands send the token with few requests, whatever their flags.
+const (
+	withToken = "the token in the node's admin.token_file: run the command with sudo on the node's machine, pass --token-file FILE, " +
+		"or set " + TokenVariable + " (with lockstep 1.5.0 or later); other programs send the header Authorization: Bearer TOKEN"
+	withCertificate = "a certificate from a CA in the node's admin.tls.ca_file: pass --admin-cert FILE and --admin-key FILE, " +
+		"or set " + CertVariable + " and " + KeyVariable
+)
+
+// openRoutes are the only routes that need no login. Without one, their handlers must not name a topic, a group or a user.
+var openRoutes = []string{"GET /livez", "GET /readyz", "GET /metrics", "GET /docs/{page...}", "GET /{$}"}
 
 // Bounds on the token's length. The minimum prevents guessing.
 const (
@@ -41,60 +50,81 @@ func ReadToken(file string) (string, error) {
 	return token, nil
 }
 
-// guard checks every request. A change needs the token or a certificate, if one of them is configured, and must
+// guard checks every request. All but openRoutes need the token or a certificate, if one of them is configured. A change must
 // not come from a web page. A port on loopback only serves requests that name the machine itself. Otherwise a
 // web page whose name resolves to 127.0.0.1 (DNS rebinding) would have the same origin as the node.
-func (s *Server) guard(next http.Handler) http.Handler {
-	host, _, _ := net.SplitHostPort(s.cfg.Listen) // Open has listened there
-	local := configs.IsLoopback(host)
+func (s *Server) guard(routes *http.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if local && !namesLocal(r.Host) {
+		if s.onLoopback() && !namesLocal(r.Host) {
 			writeError(w, http.StatusForbidden, errHost)
 			return
 		}
-		if r.Method == http.MethodGet || r.Method == http.MethodHead {
-			next.ServeHTTP(w, r)
-			return
-		}
-		if r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") == "cross-site" {
+
+		changes := r.Method != http.MethodGet && r.Method != http.MethodHead
+		if changes && isFromWebPage(r) {
 			writeError(w, http.StatusForbidden, errWebPage)
 			return
 		}
-		if code, err := s.authorizeChange(r, local); err != nil {
-			s.writeRefusal(w, code, err)
+
+		_, route := routes.Handler(r)
+		if !slices.Contains(openRoutes, route) && !s.isAuthorized(r) {
+			s.refuse(w, r)
 			return
 		}
-		if s.cfg.Migration.BeforeChange != nil {
+
+		if changes && s.cfg.Migration.BeforeChange != nil {
 			if err := s.cfg.Migration.BeforeChange(); err != nil {
 				writeError(w, http.StatusInternalServerError, err)
 				return
 			}
 		}
-		next.ServeHTTP(w, r)
+		routes.ServeHTTP(w, r)
 	})
 }
 
-func (s *Server) writeRefusal(w http.ResponseWriter, code int, err error) {
-	if s.cfg.Token != "" {
-		w.Header().Set("WWW-Authenticate", "Bearer")
-	}
-	writeError(w, code, err)
+func isFromWebPage(r *http.Request) bool {
+	return r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") == "cross-site"
 }
 
-// authorizeChange authorizes a mutating request. Either the token or a client certificate is enough.
-func (s *Server) authorizeChange(r *http.Request, local bool) (code int, err error) {
-	token, certificates := s.cfg.Token != "", s.cfg.Certificates
+func (s *Server) onLoopback() bool {
+	host, _, _ := net.SplitHostPort(s.cfg.Listen) // Open has listened there
+	return configs.IsLoopback(host)
+}
+
+// hasCredentials reports whether the port has a token or a CA by which clients can log in.
+func (s *Server) hasCredentials() bool { return s.cfg.Token != "" || s.cfg.Certificates }
+
+// isAuthorized reports whether a request may read and change everything. Either the token or a client certificate is enough.
+func (s *Server) isAuthorized(r *http.Request) bool {
 	switch {
-	case !token && !certificates && !local && !s.cfg.Insecure:
-		return http.StatusForbidden, errNoToken
-	case !token && !certificates, token && hasToken(r, s.cfg.Token), certificates && hasCertificate(r):
-		return 0, nil
-	case token && certificates:
-		return http.StatusUnauthorized, errEither
-	case certificates:
-		return http.StatusUnauthorized, errCert
+	case !s.hasCredentials():
+		return s.onLoopback() || s.cfg.Insecure
+	case s.cfg.Token != "" && hasToken(r, s.cfg.Token):
+		return true
 	}
-	return http.StatusUnauthorized, errToken
+	return s.cfg.Certificates && hasCertificate(r)
+}
+
+// refuse responds to a request that is not authorized, and says how to log in.
+func (s *Server) refuse(w http.ResponseWriter, r *http.Request) {
+	if !s.hasCredentials() {
+		writeError(w, http.StatusForbidden, errNoToken)
+		return
+	}
+
+	problem := "this needs"
+	var ways []string
+	if s.cfg.Token != "" {
+		w.Header().Set("WWW-Authenticate", "Bearer")
+		ways = append(ways, withToken)
+		if r.Header.Get("Authorization") != "" {
+			problem = "the token is wrong; this needs"
+		}
+	}
+	if s.cfg.Certificates {
+		ways = append(ways, withCertificate)
+	}
+	writeError(w, http.StatusUnauthorized, fmt.Errorf("%s %s", problem, strings.Join(ways, ". Or use ")))
 }
 
 // hasToken reports whether the request carries the token. It compares hashes, so that timing reveals neither the token's length

@@ -41,7 +41,8 @@ func TestGuard(t *testing.T) {
 		{"token empty", Config{Listen: "127.0.0.1:1", Token: token}, "POST", "127.0.0.1:1", bearer("Bearer "), 401},
 		{"other scheme", Config{Listen: "127.0.0.1:1", Token: token}, "POST", "127.0.0.1:1", bearer("Basic " + token), 401},
 		{"token right", Config{Listen: "127.0.0.1:1", Token: token}, "POST", "127.0.0.1:1", bearer("bearer " + token), 200},
-		{"reads need no token", Config{Listen: "0.0.0.0:1", Token: token}, "GET", "node-1:1", nil, 200},
+		{"reads need the token", Config{Listen: "0.0.0.0:1", Token: token}, "GET", "node-1:1", nil, 401},
+		{"read with the token", Config{Listen: "0.0.0.0:1", Token: token}, "GET", "node-1:1", bearer("Bearer " + token), 200},
 		{"open, token right", Config{Listen: "0.0.0.0:1", Token: token}, "POST", "node-1:1", bearer("Bearer " + token), 200},
 		{"open, token missing", Config{Listen: "0.0.0.0:1", Token: token, Insecure: true}, "POST", "node-1:1", nil, 401},
 		{"open without token", Config{Listen: "0.0.0.0:1"}, "POST", "node-1:1", nil, 403},
@@ -57,7 +58,9 @@ func TestGuard(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			reached := false
 			s := &Server{cfg: test.cfg}
-			h := s.guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { reached = true }))
+			routes := http.NewServeMux()
+			routes.HandleFunc("/rebuild", func(http.ResponseWriter, *http.Request) { reached = true })
+			h := s.guard(routes)
 			r := httptest.NewRequest(test.method, "http://x/rebuild", nil)
 			r.Host = test.host
 			for k, v := range test.header {

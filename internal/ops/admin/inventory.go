@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
 	"time"
 
-	"lockstep/configs"
 	"lockstep/internal/ops/inventory"
 	"lockstep/internal/sys/watch"
 )
@@ -22,37 +20,9 @@ const (
 	inventoryWriters = 4
 )
 
-var errNoCredentials = errors.New("this needs an admin token, and the node has none: set admin.token_file, or admin.tls with ca_file")
-
-// Inventory lists the cluster's topics and groups. inventory.Inventory documents the methods.
+// Inventory lists the cluster's topics and groups. inventory.Inventory documents the method.
 type Inventory interface {
 	Snapshot(ctx context.Context) (*inventory.Snapshot, error)
-	Readers() inventory.Readers
-}
-
-// authorizeInventory returns an error, with its HTTP status, unless the request may read topics and groups.
-func (s *Server) authorizeInventory(r *http.Request) (code int, err error) {
-	readers := s.cluster.Inventory.Readers()
-	if readers == inventory.Anyone {
-		return 0, nil
-	}
-
-	why := "ACLs may hide topics and groups"
-	if readers == inventory.Operators {
-		why = "the cluster may not be open to every client"
-	}
-
-	host, _, _ := net.SplitHostPort(s.cfg.Listen) // Open has listened there
-	code, err = s.authorizeChange(r, configs.IsLoopback(host))
-
-	// Loopback and admin.insecure allow changes without credentials. They do not override ACLs.
-	if s.cfg.Token == "" && !s.cfg.Certificates && (err != nil || readers != inventory.Operators) {
-		return http.StatusForbidden, fmt.Errorf("%s, so %w", why, errNoCredentials)
-	}
-	if err != nil {
-		return code, fmt.Errorf("%s, so %w", why, err)
-	}
-	return 0, nil
 }
 
 // selection picks a response from a snapshot.
@@ -75,9 +45,6 @@ func selectGroups(snapshot *inventory.Snapshot, q url.Values) (any, error) {
 func (s *Server) serveInventory(pick selection) http.HandlerFunc {
 	respond := limitConcurrency(inventoryWriters, func(w http.ResponseWriter, r *http.Request) {
 		result, err := s.readInventory(r.Context(), pick, r.URL.Query())
-		if s.refusesInventory(w, r) { // the catalog may have caught up with an authorizer meanwhile
-			return
-		}
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(askTimeout)) // fails only in tests
 		switch {
 		case errors.Is(err, inventory.ErrNotFound):
@@ -92,23 +59,12 @@ func (s *Server) serveInventory(pick selection) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
-		if s.refusesInventory(w, r) {
-			return
-		}
 		if _, err := url.ParseQuery(r.URL.RawQuery); err != nil {
 			writeError(w, http.StatusBadRequest, fmt.Errorf("the name must be URL-encoded: %w", err))
 			return
 		}
 		respond(w, r)
 	}
-}
-
-func (s *Server) refusesInventory(w http.ResponseWriter, r *http.Request) bool {
-	code, err := s.authorizeInventory(r)
-	if err != nil {
-		s.writeRefusal(w, code, err)
-	}
-	return err != nil
 }
 
 // readInventory says that a name does not exist only by a snapshot that is younger than the request.
@@ -154,9 +110,4 @@ func askInventory[T any](ctx context.Context, c *Client, addr, path string, q ur
 		return result, fmt.Errorf("%s cannot list topics and groups: name a node of release 1.1.0 or later with --admin", addr)
 	}
 	return result, err
-}
-
-// needsToken reports whether a node may ask for the token. Other requests do not carry it.
-func needsToken(method, path string) bool {
-	return method != http.MethodGet || path == topicsPath || path == groupsPath
 }

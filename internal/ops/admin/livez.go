@@ -11,16 +11,17 @@ import (
 // livez succeeds while the process and its disk work. A supervisor responds to a failure with a restart. So while the process has
 // the only copy of deleted files, the text reports the failure and the status code does not. Moved files count too, because NFS
 // renames an open file that is deleted.
-func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) livez(w http.ResponseWriter, r *http.Request) {
 	files, disk := s.node.FilesProblem(), s.node.Err()
 	if disk == nil && (files.Kind == finding.DataDirDeleted || files.Kind == finding.DataDirMoved) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		_, _ = fmt.Fprintf(w, "[+]process ok\n[-]disk failed, and a restart would lose its files: %s\n", files.Text) // fails if the client is gone
+		reason := s.reasonFor(r, files.Text)
+		_, _ = fmt.Fprintf(w, "[+]process ok\n[-]disk failed, and a restart would lose its files: %s\n", reason) // fails if the client is gone
 		return
 	}
 
 	if disk == nil && files.Text != "" {
 		disk = errors.New(files.Text)
 	}
-	checks{{"process", nil}, {"disk", disk}}.write(w)
+	s.writeChecks(w, r, checks{{"process", nil}, {"disk", disk}})
 }

@@ -10,16 +10,37 @@ import (
 	"lockstep/configs"
 )
 
-// OwnClient returns a client for the node's own admin port, pinned to the configured certificate.
+// OwnClient returns a client for the node's own admin port, pinned to the configured certificate. It logs in with the node's
+// token, or else with the credentials in the environment, which may be meant for another cluster.
 func OwnClient(cfg configs.Admin) (*Client, error) {
-	if !cfg.TLS.Enabled() {
-		return NewClient(nil), nil
-	}
-	own, err := OwnTLS(cfg.TLS.CertFile)
+	secure, err := ownClientTLS(cfg.TLS)
 	if err != nil {
 		return nil, err
 	}
-	return NewClient(own), nil
+
+	c := NewClient(secure)
+	if c.Token, err = ReadToken(cfg.TokenFile); err != nil {
+		c.FindToken(cfg.TokenFile)
+	}
+	return c, nil
+}
+
+// ownClientTLS returns nil for plain HTTP.
+func ownClientTLS(cfg configs.TLS) (*tls.Config, error) {
+	if !cfg.Enabled() {
+		return nil, nil
+	}
+	own, err := OwnTLS(cfg.CertFile)
+	if err != nil || cfg.CAFile == "" {
+		return own, err
+	}
+
+	login, err := ClientTLS("", os.Getenv(CertVariable), os.Getenv(KeyVariable))
+	if err != nil {
+		return nil, err
+	}
+	own.GetClientCertificate = login.GetClientCertificate
+	return own, nil
 }
 
 // OwnTLS returns a client configuration that trusts only the certificate in certFile, whatever host name it has.

@@ -15,14 +15,19 @@ func (p *page) document() g.Node {
 	return h.Doctype(h.HTML(h.Lang("en"),
 		documentHead(p.Verdict.Text+" · "+p.Status.ClusterID+" · Lockstep",
 			h.NoScript(h.Meta(g.Attr("http-equiv", "refresh"), h.Content("5")))),
-		// data-build lets the script detect an upgraded node, and reload the whole page.
-		h.Body(h.Data("node", nodeLabel(p.Status.NodeID)), h.Data("build", cspHash(p.Version+pagePolicy)),
-			h.Div(h.ID("stale"), h.Class("stale"), h.Role("alert"), g.Attr("hidden")),
-			h.Div(h.ID("live"), p.top(), h.Main(h.Class("wrap"), p.content())),
-			h.Footer(h.Class("wrap"),
-				h.Span(g.Text("Read-only. Times are in UTC.")),
-				link(manualRoute, "manual"), link("status", "status (JSON)"), link("readyz", "readyz"), link("livez", "livez"), link("metrics", "metrics")),
-			h.Script(g.Raw(pageJS)))))
+		pageBody(p.Status.NodeID, p.Version, p.top(), p.content(), link("status", "status (JSON)"))))
+}
+
+// pageBody is the frame of the status page. The script replaces top and content, and leaves the footer with its links as it is.
+func pageBody(node int32, version string, top, content g.Node, links ...g.Node) g.Node {
+	// data-build lets the script detect an upgraded node, and reload the whole page.
+	return h.Body(h.Data("node", nodeLabel(node)), h.Data("build", cspHash(version+pagePolicy)),
+		h.Div(h.ID("stale"), h.Class("stale"), h.Role("alert"), g.Attr("hidden")),
+		h.Div(h.ID("live"), top, h.Main(h.Class("wrap"), content)),
+		h.Footer(h.Class("wrap"),
+			h.Span(g.Text("Read-only. Times are in UTC.")),
+			link(manualRoute, "manual"), g.Group(links), link("readyz", "readyz"), link("livez", "livez"), link("metrics", "metrics")),
+		h.Script(g.Raw(pageJS)))
 }
 
 func documentHead(title string, more ...g.Node) g.Node {
@@ -36,14 +41,18 @@ func documentHead(title string, more ...g.Node) g.Node {
 }
 
 func (p *page) top() g.Node {
+	seen := g.Textf("as node %d sees it · %s", p.Status.NodeID, p.Now.UTC().Format("2006-01-02 15:04:05 UTC"))
+	return pageHeader(p.Query, p.Status.ClusterID, p.Verdict.html(), h.P(h.Class("seen soft small"), seen))
+}
+
+func pageHeader(query pageQuery, title string, state ...g.Node) g.Node {
 	tab := func(view, text string) g.Node {
-		return h.A(h.ID("tab-"+view), h.Href(pageURL("view", view)), g.If(view == p.Query.view(), h.Aria("current", "page")), g.Text(text))
+		return h.A(h.ID("tab-"+view), h.Href(pageURL("view", view)), g.If(view == query.view(), h.Aria("current", "page")), g.Text(text))
 	}
 
 	return h.Header(h.Class("top"), h.Div(h.Class("wrap"),
-		h.H1(h.Small(g.Text("Lockstep")), g.Text(p.Status.ClusterID)),
-		p.Verdict.html(),
-		h.P(h.Class("seen soft small"), g.Textf("as node %d sees it · %s", p.Status.NodeID, p.Now.UTC().Format("2006-01-02 15:04:05 UTC"))),
+		h.H1(h.Small(g.Text("Lockstep")), g.Text(title)),
+		g.Group(state),
 		h.Button(h.ID("forget"), h.Type("button"), g.Text("Forget the token")),
 		h.Nav(h.Aria("label", "Views"),
 			tab(viewOverview, "Overview"), tab(viewTopics, "Topics"), tab(viewGroups, "Consumer groups"), tab(viewRaft, "Raft"))))
@@ -133,7 +142,7 @@ func toneIf(trouble bool, tone string) string {
 
 // leftOut says how many rows a table does not show.
 func leftOut(n int, what string) g.Node {
-	return g.If(n > 0, h.P(h.Class("soft"), g.Textf("%d %s: see ", n, what), link("status", "/status"), g.Text(".")))
+	return g.If(n > 0, h.P(h.Class("soft"), g.Textf("%d %s: see ", n, what), h.Code(g.Text("lockstep status -o json")), g.Text(".")))
 }
 
 func (c chip) html() g.Node {

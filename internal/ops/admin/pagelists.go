@@ -28,13 +28,9 @@ type topicsAndGroups interface {
 	Group(name string) (inventory.GroupDetail, error)
 }
 
-// pageLists has the topics and groups, or the reason why the reader does not get them.
+// pageLists has the topics and groups.
 type pageLists struct {
-	topicsAndGroups // nil if refused, or not there yet
-
-	refusal    error
-	takesToken bool
-	triedToken bool
+	topicsAndGroups // nil if they are not there yet
 }
 
 func (s *Server) listsFor(r *http.Request, view string) pageLists {
@@ -42,20 +38,11 @@ func (s *Server) listsFor(r *http.Request, view string) pageLists {
 		return pageLists{}
 	}
 
-	var snapshot *inventory.Snapshot
-	_, refusal := s.authorizeInventory(r)
-	if refusal == nil {
-		ctx, cancel := context.WithTimeout(r.Context(), listsWait)
-		defer cancel()
+	ctx, cancel := context.WithTimeout(r.Context(), listsWait)
+	defer cancel()
 
-		snapshot, _ = s.cluster.Inventory.Snapshot(ctx) // after the wait, the one before will do
-		_, refusal = s.authorizeInventory(r)            // the catalog may have caught up with an authorizer meanwhile
-	}
-
-	switch {
-	case refusal != nil:
-		return pageLists{refusal: refusal, takesToken: s.cfg.Token != "", triedToken: r.Header.Get("Authorization") != ""}
-	case snapshot == nil:
+	snapshot, _ := s.cluster.Inventory.Snapshot(ctx) // after the wait, the one before will do
+	if snapshot == nil {
 		return pageLists{}
 	}
 	return pageLists{topicsAndGroups: snapshot}
@@ -63,34 +50,11 @@ func (s *Server) listsFor(r *http.Request, view string) pageLists {
 
 // show draws a view that needs the lists.
 func (l pageLists) show(view func() g.Node) g.Node {
-	const title = "Topics and consumer groups"
-
-	switch {
-	case l.refusal != nil:
-		return card{id: "locked", title: title}.html(l.unlockForm())
-	case l.topicsAndGroups == nil:
-		return card{id: "waiting", title: title}.html(h.P(h.Class("soft"), g.Text("Waiting for the other nodes and the brokers.")))
+	if l.topicsAndGroups == nil {
+		waiting := card{id: "waiting", title: "Topics and consumer groups"}
+		return waiting.html(h.P(h.Class("soft"), g.Text("Waiting for the other nodes and the brokers.")))
 	}
 	return g.Group{l.notice(), view()}
-}
-
-func (l pageLists) unlockForm() g.Node {
-	if !l.takesToken {
-		return h.P(h.Class("soft"), g.Text(l.refusal.Error()))
-	}
-
-	return g.Group{
-		h.P(h.Class("soft"), g.Text("These lists need the admin token, which is in this node's admin.token_file. The token is kept only "+
-			"in this browser tab.")),
-		// The field has no name, so that no browser can put it into a URL.
-		h.Form(h.ID("unlock"),
-			h.Input(h.ID("token"), h.Type("password"), h.AutoComplete("off"), h.Required(), h.MaxLength("4096"),
-				h.Placeholder("Admin token"), h.Aria("label", "Admin token")),
-			h.Button(g.Text("Show"))),
-		h.P(h.Class("cleartext"), warn("No TLS").html(), g.Text(" Anyone on the network can read the token, and change the cluster with it.")),
-		g.If(l.triedToken, h.P(h.Role("alert"), bad("Refused").html(), g.Text(" That is not this node's token."))),
-		h.P(h.Class("scriptless"), g.Text("This form needs JavaScript.")),
-	}
 }
 
 // notice says what the lists lack.

@@ -114,47 +114,22 @@ func TestPageListsKeepNamesAsText(t *testing.T) {
 	}
 }
 
-// hangingInventory has only an earlier snapshot. While it hangs, its readers change.
-type hangingInventory struct{ readers, later inventory.Readers }
+// hangingInventory has only an earlier snapshot.
+type hangingInventory struct{}
 
-func (i *hangingInventory) Readers() inventory.Readers { return i.readers }
-
-func (i *hangingInventory) Snapshot(ctx context.Context) (*inventory.Snapshot, error) {
+func (hangingInventory) Snapshot(ctx context.Context) (*inventory.Snapshot, error) {
 	<-ctx.Done()
-	i.readers = i.later
 	return new(inventory.Snapshot), ctx.Err()
 }
 
-func TestPageListsNeedTheToken(t *testing.T) {
-	const anyone, hidden = inventory.Anyone, inventory.Authenticated
+func TestPageListsDoNotWaitForAHangingPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &Server{cluster: &Cluster{Inventory: hangingInventory{}}}
+		begin := time.Now()
+		lists := s.listsFor(mustRequest(t, http.MethodGet, "/"), viewOverview)
 
-	for _, tt := range []struct {
-		inventory     hangingInventory
-		token, header string
-		refusal       string
-	}{
-		{hangingInventory{anyone, anyone}, "secret", "", ""},
-		{hangingInventory{hidden, hidden}, "secret", "Bearer secret", ""},
-		{hangingInventory{hidden, hidden}, "secret", "", "These lists need the admin token"},
-		{hangingInventory{anyone, hidden}, "secret", "", "These lists need the admin token"},
-		{hangingInventory{hidden, hidden}, "secret", "Bearer other", "Refused"},
-		{hangingInventory{hidden, hidden}, "", "", "set admin.token_file"},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			s := &Server{cfg: Config{Listen: "127.0.0.1:1", Token: tt.token}, cluster: &Cluster{Inventory: &tt.inventory}}
-			r := mustRequest(t, http.MethodGet, "/?token=secret")
-			r.Header.Set("Authorization", tt.header)
-
-			begin := time.Now()
-			p := newPage(offlineStatus(), pageNow)
-			p.Lists = s.listsFor(r, viewOverview)
-
-			if shown := p.Lists.topicsAndGroups != nil; shown != (tt.refusal == "") || time.Since(begin) > time.Second {
-				t.Fatalf("%+v: shown is %t after %v", tt, shown, time.Since(begin))
-			}
-			if tt.refusal != "" {
-				wantText(t, renderedView(t, p, ""), tt.refusal, "No majority")
-			}
-		})
-	}
+		if lists.topicsAndGroups == nil || time.Since(begin) > time.Second {
+			t.Errorf("got %v after %v", lists, time.Since(begin))
+		}
+	})
 }

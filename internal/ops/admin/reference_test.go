@@ -53,15 +53,14 @@ func compareWithReference(t *testing.T, page string, documented, existing []stri
 	}
 }
 
-// A ServeMux does not list its patterns, so the test reads them from the source.
-func TestEveryRouteIsDocumented(t *testing.T) {
-	t.Parallel()
+// routesInSource returns the port's routes. A ServeMux does not list its patterns, so they are read from the source.
+func routesInSource(t *testing.T) (routes []string) {
+	t.Helper()
 	files, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	var routes []string
 	for _, file := range files {
 		if strings.HasSuffix(file, "_test.go") {
 			continue
@@ -71,9 +70,13 @@ func TestEveryRouteIsDocumented(t *testing.T) {
 		routes = append(routes, captured(`"([A-Z]+ /[^" ]*)"`, source)...)
 		routes = append(routes, captured(`\.Handle(?:Func)?\("(/[^"]*)"`, source)...)
 	}
+	return routes
+}
 
+func TestEveryRouteIsDocumented(t *testing.T) {
+	t.Parallel()
 	const page = "admin-port.md"
-	compareWithReference(t, page, captured("(?m)^\\| `([^`]+)`", fileText(t, referenceDir+page)), routes)
+	compareWithReference(t, page, captured("(?m)^\\| `([^`]+)`", fileText(t, referenceDir+page)), routesInSource(t))
 }
 
 func TestEveryStatusFieldIsDocumented(t *testing.T) {

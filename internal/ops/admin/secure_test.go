@@ -152,7 +152,7 @@ func openTLS(t *testing.T, nodes, clients *testCA, cfg Config) (addr string, log
 		writeJSON(w, http.StatusOK, []PartitionInfo{{Topic: "read"}})
 	})
 	mux.HandleFunc("POST /rebuild", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, "changed") })
-	s.http.Handler = mux
+	s.routes = mux
 	if err := s.Open(); err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +178,7 @@ func asks(t *testing.T, addr, ca, cert, key, token string) (read, change error) 
 	return read, c.Rebuild(t.Context(), addr, "orders", apply.RebuildOptions{})
 }
 
-func TestCertificateOrTokenChanges(t *testing.T) {
+func TestCertificateOrTokenLogsIn(t *testing.T) {
 	const token = "0123456789abcdef-secret"
 	nodes, clients, strangers := newTestCA(t), newTestCA(t), newTestCA(t)
 	cert := func(a *testCA, use x509.ExtKeyUsage, holds time.Duration) [2]string {
@@ -188,37 +188,35 @@ func TestCertificateOrTokenChanges(t *testing.T) {
 	right := cert(clients, x509.ExtKeyUsageClientAuth, time.Hour)
 	both := Config{Token: token}
 	for _, test := range []struct {
-		name         string
-		cfg          Config
-		clients      *testCA
-		show         [2]string
-		token        string
-		read, change string // a part of what is said; empty: it works
+		name        string
+		cfg         Config
+		clients     *testCA
+		show        [2]string
+		token       string
+		refusal     string // a part of what is said; empty: it works
+		inHandshake bool
 	}{
-		{"nothing", both, clients, [2]string{}, "", "", "--token-file FILE or LOCKSTEP_ADMIN_TOKEN), or a certificate"},
-		{"certificate", both, clients, right, "", "", ""},
-		{"token", both, clients, [2]string{}, token, "", ""},
-		{"both", both, clients, right, token, "", ""},
-		{"certificate and a wrong token", both, clients, right, "0123456789abcdef-wrong", "", ""},
-		{"of another authority", both, clients, cert(strangers, x509.ExtKeyUsageClientAuth, time.Hour), "", "admin.tls.ca_file", "admin.tls.ca_file"},
-		{"of the nodes' authority", both, clients, cert(nodes, x509.ExtKeyUsageClientAuth, time.Hour), "", "admin.tls.ca_file", "admin.tls.ca_file"},
-		{"a server's", both, clients, cert(clients, x509.ExtKeyUsageServerAuth, time.Hour), "", "admin.tls.ca_file", "admin.tls.ca_file"},
-		{"expired", both, clients, cert(clients, x509.ExtKeyUsageClientAuth, -time.Minute), "", "has expired", "has expired"},
-		{"no token configured, nothing", Config{}, clients, [2]string{}, "", "", "--admin-cert"},
-		{"no token configured, token", Config{}, clients, [2]string{}, token, "", "--admin-cert"},
-		{"no token configured, certificate", Config{}, clients, right, "", "", ""},
-		{"no authority configured, certificate", both, nil, right, "", "", "--token-file"},
-		{"no authority configured, token", both, nil, [2]string{}, token, "", ""},
-		{"nothing configured on loopback", Config{}, nil, [2]string{}, "", "", ""},
+		{"nothing", both, clients, [2]string{}, "", "Bearer TOKEN. Or use a certificate", false},
+		{"certificate", both, clients, right, "", "", false},
+		{"token", both, clients, [2]string{}, token, "", false},
+		{"both", both, clients, right, token, "", false},
+		{"certificate and a wrong token", both, clients, right, "0123456789abcdef-wrong", "", false},
+		{"of another authority", both, clients, cert(strangers, x509.ExtKeyUsageClientAuth, time.Hour), "", "admin.tls.ca_file", true},
+		{"of the nodes' authority", both, clients, cert(nodes, x509.ExtKeyUsageClientAuth, time.Hour), "", "admin.tls.ca_file", true},
+		{"a server's", both, clients, cert(clients, x509.ExtKeyUsageServerAuth, time.Hour), "", "admin.tls.ca_file", true},
+		{"expired", both, clients, cert(clients, x509.ExtKeyUsageClientAuth, -time.Minute), "", "has expired", true},
+		{"no token configured, nothing", Config{}, clients, [2]string{}, "", "--admin-cert", false},
+		{"no token configured, token", Config{}, clients, [2]string{}, token, "--admin-cert", false},
+		{"no token configured, certificate", Config{}, clients, right, "", "", false},
+		{"no authority configured, certificate", both, nil, right, "", "--token-file", false},
+		{"no authority configured, token", both, nil, [2]string{}, token, "", false},
+		{"nothing configured on loopback", Config{}, nil, [2]string{}, "", "", false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			addr, log := openTLS(t, nodes, test.clients, test.cfg)
 			read, change := asks(t, addr, nodes.file, test.show[0], test.show[1], test.token)
 			for what, got := range map[string]error{"read": read, "change": change} {
-				want := test.read
-				if what == "change" {
-					want = test.change
-				}
+				want := test.refusal
 				if want == "" && got != nil || want != "" && (got == nil || !strings.Contains(got.Error(), want)) {
 					t.Errorf("%s: got %v, want %q", what, got, want)
 				}
@@ -226,7 +224,7 @@ func TestCertificateOrTokenChanges(t *testing.T) {
 					t.Errorf("the error contains the token: %v", got)
 				}
 			}
-			if test.read != "" && !log.gets("refused a connection to the admin port") {
+			if test.inHandshake && !log.gets("refused a connection to the admin port") {
 				t.Error("the log lacks the refused certificate")
 			}
 		})

@@ -34,10 +34,16 @@ func cspHash(s string) string {
 }
 
 func (s *Server) page(w http.ResponseWriter, r *http.Request) {
+	if !s.isAuthorized(r) {
+		s.writeDocument(w, http.StatusOK, s.loginDocument(r))
+		return
+	}
+
 	query := pageQuery{r.URL.Query()}
 	lists := s.listsFor(r, query.view()) // first, because it may wait
 
 	p := newPage(s.cluster.Status(), time.Now())
+	p.Version = s.cfg.Version // as in the login document, also before the node has reported its status
 	p.Query = query
 	p.Lists = lists
 	p.Hour = s.cluster.LastHour.Hour()

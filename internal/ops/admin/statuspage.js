@@ -100,6 +100,8 @@
     tell();
     if (sent !== token) return ask();
 
+    // The browser looked for the link's target while the page was still empty.
+    if (document.body.classList.contains("is-unlocking")) document.getElementById(location.hash.slice(1))?.scrollIntoView();
     document.body.classList.remove("is-unlocking");
     timer = setTimeout(ask, document.hidden ? 5 * every : every);
   };

@@ -13,6 +13,7 @@ import (
 
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/finding"
 )
 
@@ -112,6 +113,8 @@ func runningNodeCheck(ask func(ctx context.Context) (*NodeReport, error), ports 
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			return portFindings(ctx, ports)
+		case admin.NeedsLogin(err):
+			return unknown("log in, and run lockstep doctor again", "the node runs, but does not show its status: %v", err)
 		case err != nil:
 			return unknown("check the node's log", "the admin port does not respond: %v", err)
 		}

@@ -32,11 +32,9 @@ type Config struct {
 	Parts *parts.Parts
 	// Sizes asks the local broker. It is nil on a witness.
 	Sizes func(context.Context) (Sizes, error)
-	// AnonymousClients is set if the node is known to serve any client that reaches its admin port.
-	AnonymousClients bool
 }
 
-// Inventory takes snapshots on demand. Any goroutine may call Snapshot and Readers.
+// Inventory takes snapshots on demand. Any goroutine may call Snapshot.
 type Inventory struct {
 	cfg       Config
 	snapshots *cache[Snapshot]

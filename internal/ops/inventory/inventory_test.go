@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -64,7 +63,6 @@ func start(r *clustertest.Rig, older ...int32) *cluster {
 func (c *cluster) addInventory(m *clustertest.Member) {
 	cfg := Config{Self: m.ID, Node: m.Node, Parts: m.Cluster}
 	if m.ID != c.Witness {
-		cfg.AnonymousClients = true
 		cfg.Sizes = func(ctx context.Context) (Sizes, error) {
 			c.asked.Add(1)
 			if c.hung.Load() == m.ID {
@@ -189,40 +187,6 @@ func TestManyReadersShareTheBrokersAndSeeTheRate(t *testing.T) {
 			t.Errorf("%d requests to three brokers in %d seconds", n, seconds)
 		}
 		c.shows(1, "records_per_second:2,")
-	})
-}
-
-func TestReaders(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.NewRig(t, nil)
-		r.Witness = 3
-		c := start(r)
-
-		silent := monitor.BrokerReport{Up: true}
-		without := monitor.BrokerReport{Up: true, Authorizer: new(false)}
-		with := monitor.BrokerReport{Up: true, Authorizer: new(true)}
-		for _, step := range []struct {
-			name     string
-			one, two monitor.BrokerReport
-			want     Readers
-		}{
-			{name: "no broker has been up", want: Authenticated},
-			{"one does not say", without, silent, Authenticated},
-			{"none has an authorizer", without, without, Anyone},
-			{name: "one has none, and one is down", two: without, want: Anyone},
-			{"one had an authorizer, and is down", without, monitor.BrokerReport{Authorizer: new(true)}, Authenticated},
-			{"both have one", with, with, Authenticated},
-			{"the catalog still requires one", without, without, Authenticated},
-		} {
-			c.Members[1].Broker.Set(step.one)
-			c.Members[2].Broker.Set(step.two)
-			c.pass(2 * time.Second)
-
-			got := fmt.Sprint(c.at[1].Readers(), c.at[3].Readers())
-			if want := fmt.Sprint(step.want, min(step.want, Operators)); got != want {
-				t.Errorf("%s: node and witness have %s, want %s", step.name, got, want)
-			}
-		}
 	})
 }
 

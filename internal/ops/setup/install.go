@@ -246,7 +246,7 @@ func (in *installer) trusts(cert *x509.Certificate) bool {
 }
 
 // place plans the copy of a file. Certificates and the configuration are public, so that every
-// user can run lockstep status. The broker's stores are protected by their passwords.
+// user can run lockstep status --ready. The broker's stores are protected by their passwords.
 func (in *installer) place(name string, data []byte) error {
 	c := change{path: filepath.Join(in.dir, name), data: data, mode: 0o600, uid: -1, gid: in.Group}
 	switch public := slices.Contains([]string{configFile, caFile, nodeCert, listenerCert, clientsCA, issuerCert, brokerKeystore, brokerTrust}, name); {

@@ -187,6 +187,7 @@ func (w *page) moveBroker(program string) {
 func (w *page) statusPage(p *Plan, dir string) {
 	w.head("The status page is then at https://%s/", kafkaconf.Endpoint{Host: p.Nodes[0].Name, Port: p.AdminPort})
 	w.line("Its certificate is from the CA in %s. Import that file into your browser, or accept its warning.", shellWord(filepath.Join(dir, ownCA)))
+	w.line("Log in with the token in %s.", shellWord(p.installed(p.Nodes[0], tokenFile)))
 }
 
 // flags returns the flags with which doctor reaches the broker before its restart.

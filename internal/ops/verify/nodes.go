@@ -44,6 +44,9 @@ func (r *run) findNodes(ctx context.Context) (missing []string, err error) {
 		}
 		found[st.NodeID] = newTarget(addr, &st)
 	}
+	if i := slices.IndexFunc(errs, admin.NeedsLogin); i >= 0 && known == nil {
+		return nil, errs[i]
+	}
 	if known == nil {
 		return nil, fmt.Errorf("%w\n%w", ErrNoNode, errors.Join(errs...))
 	}
