@@ -36,15 +36,17 @@ raft:
   peers:
   # How to make these files, and the token below, is in
   # /usr/share/doc/lockstep/docs/operating/certificates.md, "Make certificates". The group lockstep
-  # must be able to read them. On a closed network, remove tls and write
-  # insecure: true.
+  # must be able to read them.
   tls:
     cert_file: /etc/lockstep/tls/node.pem
     key_file: /etc/lockstep/tls/node.key
     ca_file: /etc/lockstep/tls/ca.pem
 
-# Status, metrics and admin commands. On a closed network insecure: true
-# can replace the token.
+# Status, metrics and admin commands. Every node needs the same token, and TLS
+# keeps it secret on the network.
 admin:
   listen: 0.0.0.0:7501
   token_file: /etc/lockstep/admin.token
+  tls:
+    cert_file: /etc/lockstep/tls/node.pem
+    key_file: /etc/lockstep/tls/node.key
