@@ -109,6 +109,9 @@ func Read(ctx context.Context, s Source) (b *Broker, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if s.Engine != nil {
+		b.Project.HidesClients = s.Engine.hidesClients(ctx)
+	}
 	return b, b.check()
 }
 

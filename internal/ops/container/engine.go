@@ -72,6 +72,13 @@ func (e Engine) containers(ctx context.Context, filters ...string) ([]*Broker, e
 	return readInspect(raw)
 }
 
+// hidesClients reports whether the engine is known to pass published ports on from an address of its own, as rootless Docker and
+// Docker Desktop do.
+func (e Engine) hidesClients(ctx context.Context) bool {
+	info, _ := e(ctx, nil, "info", "--format", "{{.OperatingSystem}} {{.SecurityOptions}}")
+	return bytes.Contains(info, []byte("name=rootless")) || bytes.Contains(info, []byte("Docker Desktop"))
+}
+
 func (e Engine) readFile(ctx context.Context, id, file string) ([]byte, error) {
 	raw, err := e(ctx, nil, "cp", "--follow-link", id+":"+file, "-")
 	if err != nil {

@@ -27,6 +27,8 @@ type Project struct {
 	Dir string
 	// EngineErr is the error from querying Docker, if any.
 	EngineErr error
+	// HidesClients is true if a container cannot see the address of a client that connects to a published port.
+	HidesClients bool
 
 	files []string
 	// needsNoFlags is true if a plain docker compose finds the project in Dir. Otherwise it needs flags, and --file for each file.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"lockstep/configs"
 	"lockstep/internal/ops/kafkaconf"
@@ -27,6 +28,34 @@ func isSecured(b *Broker, all []kafkaconf.Listener) bool {
 	return b.Settings[keyAuthorizer] != "" || slices.ContainsFunc(all, func(l kafkaconf.Listener) bool { return needsLogin(b, Listener{Listener: l}) })
 }
 
+// hidesClients reports whether node 1 sees all clients at its engine's address, so that allowed_clients admits everyone.
+func (p *Plan) hidesClients() bool {
+	if !p.bridged() {
+		return false
+	}
+	project := p.Containers.Broker.Project
+	return project != nil && project.HidesClients
+}
+
+// checkFilterable refuses to publish a private listener without a login if node 1 could not keep it private, unless the operator has
+// named the listener in --listeners (chosen).
+func (p *Plan) checkFilterable(b *Broker, chosen []string) error {
+	if !p.hidesClients() {
+		return nil
+	}
+	for _, l := range p.Listeners {
+		if slices.ContainsFunc(chosen, func(name string) bool { return strings.EqualFold(name, l.Name) }) {
+			continue
+		}
+		if l.Allowed != nil && !needsLogin(b, l) {
+			return fmt.Errorf("the listener %q is private and needs no login, but the migration would open port %d to the network, because "+
+				"rootless Docker and Docker Desktop hide the clients' addresses: close that port with a firewall and name the listener in "+
+				"--listeners, or leave it out of --listeners, which closes it", l.Name, l.published())
+		}
+	}
+	return nil
+}
+
 func (p *Plan) privateNotes() (notes []string) {
 	for _, l := range p.Listeners {
 		if l.Allowed == nil {
@@ -40,6 +69,10 @@ func (p *Plan) privateNotes() (notes []string) {
 			who = "private addresses, " + who
 		}
 		p.Version = privateVersion
+		if p.hidesClients() {
+			notes = append(notes, fmt.Sprintf("Docker hides the clients' addresses on this machine, so only a firewall can keep the listener %q at port %d private.", l.Name, l.published()))
+			continue
+		}
 		notes = append(notes, fmt.Sprintf("The listener %q stays private: at port %d the nodes admit only %s. allowed_clients in %s admits more.", l.Name, l.published(), who, configFile))
 	}
 	return notes
