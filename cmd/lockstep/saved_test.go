@@ -67,10 +67,13 @@ func TestWritesPastANodeAreSavedAndProduced(t *testing.T) {
 	c.wantProduced(written)
 }
 
+// A running node with saved records stays. Once it is down, its machine may be gone, so the operator is only warned.
 func TestRemovalNamesSavedRecords(t *testing.T) {
 	c, _ := writePastNode(t, configs.MiB)
 	c.start(1)
 	c.awaitOutput(2, statusCommand, nil, 0, `node 1: 6 records`)
+	c.awaitOutput(2, membersCommand, []string{"replace", "1"}, 1, `node 1 has 6 records that no other node has: produce or discard`)
+	c.stop(1)
 
 	var warnings strings.Builder
 	members := func() *cobra.Command {

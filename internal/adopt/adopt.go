@@ -74,6 +74,24 @@ func (a *Adopter) Foreign(ctx context.Context) (*ForeignReport, error) {
 	return a.report(a.brokers.byNode(ctx, "")), nil
 }
 
+// OnlyAt returns the topics that wait for adoption, and of which a node's broker has records that no other broker has. It returns
+// none if that broker does not respond. Any goroutine.
+func (a *Adopter) OnlyAt(ctx context.Context, node int32) (names []string) {
+	report, err := a.Foreign(ctx)
+	if err != nil {
+		return nil
+	}
+	for _, t := range report.Topics {
+		if t.State != CopySingle && t.State != CopyConflict {
+			continue
+		}
+		if slices.ContainsFunc(t.Copies, func(c ForeignCopy) bool { return c.Node == node && c.Offsets > 0 }) {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
 func (a *Adopter) report(byNode map[int32][]foreigntopics.ForeignTopic, silent map[int32]string) *ForeignReport {
 	out := &ForeignReport{Topics: CompareForeign(byNode), Silent: silent}
 	for i := range out.Topics {

@@ -43,6 +43,8 @@ type Config struct {
 
 	// AbsentVoters is divergence.Checker.AbsentCatalogVoters.
 	AbsentVoters func() []int32
+	// UnadoptedOnlyAt is adopt.Adopter.OnlyAt.
+	UnadoptedOnlyAt func(ctx context.Context, node int32) []string
 
 	Logger hclog.Logger
 }

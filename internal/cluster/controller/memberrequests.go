@@ -76,6 +76,9 @@ func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warn
 	if err := c.checkLeave(id); err != nil {
 		return nil, err
 	}
+	if err := c.checkOwnRecords(ctx, id); err != nil {
+		return nil, err
+	}
 	refused := c.refusedPartitions(id)
 	warnings = c.ownTopicsWarnings(id)
 	warnings = append(warnings, unreplicatedWarnings(c.view.LastKnown(id))...)

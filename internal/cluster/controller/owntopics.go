@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -9,8 +10,31 @@ import (
 	"lockstep/internal/sys/words"
 )
 
+// checkOwnRecords refuses to give up a running node that has the only copy of some records, because they can still be replicated.
+func (c *Controller) checkOwnRecords(ctx context.Context, id int32) error {
+	a := c.view.Announcements()[id]
+	if a == nil {
+		return nil
+	}
+	if r := a.Recovery; r != nil && r.Saved+r.Unsaved > 0 {
+		return fmt.Errorf("node %d has %d records that no other node has: produce or discard them as in "+
+			"docs/operating/quarantine.md#saved-records, or stop that node to go on without them", id, r.Saved+r.Unsaved)
+	}
+
+	var waiting []string
+	c.node.Catalog().Read(func(g *fsm.Group) { waiting = g.Catalog.Adoption.Waiting })
+	if len(waiting) == 0 {
+		return nil
+	}
+	if topics := c.cfg.UnadoptedOnlyAt(ctx, id); len(topics) > 0 {
+		return fmt.Errorf("the broker of node %d has the only copy of topics that wait for adoption: %s; run lockstep adopt, "+
+			"or stop that node to go on without them", id, words.List(topics, maxNamed))
+	}
+	return nil
+}
+
 // ownTopicsWarnings warns of topics in which a node's broker may have unreplicated records: topics not yet adopted by the
-// cluster, or written to directly. They do not block a removal, because the machine may be gone.
+// cluster, or written to directly. They do not block the removal of a node that is down, because its machine may be gone.
 func (c *Controller) ownTopicsWarnings(id int32) (warnings []string) {
 	if len(c.node.WithBroker([]int32{id})) == 0 {
 		return nil

@@ -41,3 +41,23 @@ func removeNodeWithOwnTopics(t *testing.T, replace bool) {
 		}
 	})
 }
+
+func TestRunningNodeWithUnadoptedTopicsStays(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r, brokers := clustertest.ForeignRig(t)
+		one := r.Members[1]
+		brokers[3].Put("legacy", 10, 1)
+		watch.Pause(t.Context(), 2*time.Minute) // the brokers are listed again
+		r.Holds(one, fsm.CatalogGroup, "the waiting topic", func(g *fsm.Group) bool { return len(g.Catalog.Adoption.Waiting) == 1 })
+
+		for _, replace := range []bool{false, true} {
+			if _, err := one.Cluster.RemoveNode(r.Ctx(), 3, replace); err == nil || !strings.Contains(err.Error(), ": legacy; run lockstep adopt") {
+				t.Errorf("the node with the topic, replace %t: %v", replace, err)
+			}
+		}
+		if _, err := one.Cluster.RemoveNode(r.Ctx(), 2, false); err != nil {
+			t.Errorf("another node: %v", err)
+		}
+	})
+}

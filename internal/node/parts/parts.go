@@ -2,6 +2,7 @@
 package parts
 
 import (
+	"context"
 	"slices"
 
 	"lockstep/fsm"
@@ -93,6 +94,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	p.SharePartitions = sharepartition.New(cfg.SharePartitions, n, p.Monitor, p.Requests)
 	cfg.Adopter.SharePositions = p.SharePartitions.SharePositions
 	cfg.Controller.AbsentVoters = p.Divergence.AbsentCatalogVoters
+	cfg.Controller.UnadoptedOnlyAt = func(ctx context.Context, node int32) []string { return p.Adopter.OnlyAt(ctx, node) }
 	p.Controller = controller.New(cfg.Controller, n, a, p.Monitor, p.Requests)
 	p.Adopter = adopt.New(cfg.Adopter, n, p.Monitor, p.Requests, p.Transactions, brokers)
 	p.Reporter = status.NewReporter(cfg.Monitor.Self, cfg.Monitor.ClusterID, n, p.Monitor, p.Controller.Rebuilds, cfg.Transactions.BrokerSettings)
