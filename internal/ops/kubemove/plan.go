@@ -235,8 +235,8 @@ func (p *planner) checkOwnNames() {
 func (p *planner) checkPolicies() {
 	for _, n := range p.policies {
 		if p.desired.requirePolicy && slices.ContainsFunc(p.listeners, func(l kafkaconf.Listener) bool { return n.admits(&p.pod, l.Bound.Port) }) {
-			p.refuse("NetworkPolicy %s lets clients reach pod %s, bypassing the nodes: delete it, or let it leave "+
-				"that pod out", n.Metadata.Name, p.plan.Pod)
+			p.refuse("NetworkPolicy %s lets clients reach pod %s, bypassing the nodes: if it admits only some clients, list them in "+
+				"networkPolicy.clientsFrom; then delete it, or let it leave that pod out", n.Metadata.Name, p.plan.Pod)
 		}
 	}
 }
