@@ -160,6 +160,7 @@ type Limits struct {
 // Topics has the defaults for new topics.
 type Topics struct {
 	AutoCreateTopicsEnable bool `yaml:"auto_create_topics_enable"`
+	DeleteTopicEnable      bool `yaml:"delete_topic_enable"`
 	NumPartitions          int  `yaml:"num_partitions"`
 	MaxMessageBytes        Size `yaml:"max_message_bytes"`
 
@@ -282,15 +283,14 @@ func Default() Config {
 		},
 		// Kafka's default of message.max.bytes: 1 MiB, and 12 bytes for the header of the
 		// old format.
-		Topics: Topics{AutoCreateTopicsEnable: true, MaxMessageBytes: MiB + 12, Adopt: AdoptAsk},
+		Topics: Topics{AutoCreateTopicsEnable: true, DeleteTopicEnable: true, MaxMessageBytes: MiB + 12, Adopt: AdoptAsk},
 		Reads:  ReadsLeader,
 
 		Acknowledge: AcknowledgeCommit,
 
-		Groups: Groups{OffsetsRetention: 7 * 24 * time.Hour},
-		Admin:  Admin{Listen: "127.0.0.1:7501"},
-		SSL:    SSL{ClientAuth: ClientAuthNone},
-		Log:    Log{Level: "info", Format: LogFormatText},
+		Admin: Admin{Listen: "127.0.0.1:7501"},
+		SSL:   SSL{ClientAuth: ClientAuthNone},
+		Log:   Log{Level: "info", Format: LogFormatText},
 
 		Floating:     Floating{Socket: "/run/lockstep-floating/socket"},
 		Transactions: Transactions{Enabled: true, MaxIDs: 100_000},

@@ -463,6 +463,11 @@ topics:
   # brokers' own auto.create.topics.enable must be false, and is not used.
   auto_create_topics_enable: true
 
+  # Whether clients may delete topics (Kafka: delete.topic.enable). If it is false on any
+  # node, all nodes refuse. The brokers' own delete.topic.enable must be true, because a
+  # node deletes a damaged replica to rebuild it.
+  delete_topic_enable: true
+
   # The number of partitions of a new topic if the client does not specify one. 0 means
   # the brokers' own num.partitions.
   num_partitions: 0
@@ -492,9 +497,10 @@ topics:
 
 groups:
   # How long a consumer group's committed offsets are kept after its last member has
-  # left (Kafka: offsets.retention.minutes). Offsets expire only when the leader of Raft
+  # left. 0s means the largest offsets.retention.minutes of the brokers; no offset expires
+  # while a broker has not reported that setting. Offsets expire only when the leader of Raft
   # group 0 and a majority of the nodes allow it, so set the same value on all nodes.
-  offsets_retention: 168h
+  offsets_retention: 0s
 
 transactions:
   # Whether this node supports transactions. The cluster accepts transactions only if

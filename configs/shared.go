@@ -14,6 +14,9 @@ import (
 // members are addresses that the keyword cluster of allowed_clients admits.
 func (c Config) Shared(members ...netip.Addr) string {
 	paths := sharedByAll
+	if c.Groups.OffsetsRetention != 0 { // otherwise the brokers decide
+		paths = slices.Concat(paths, []string{"groups.offsets_retention"})
+	}
 	if !c.Node.Witness {
 		paths = slices.Concat(paths, sharedByBrokerNodes)
 		if c.Backup.To != "" {
@@ -69,8 +72,8 @@ func sortedSet(entries []string) string {
 
 var (
 	sharedByAll = []string{"raft.heartbeat_timeout", "raft.election_timeout", "raft.leader_lease_timeout", "raft.excuse_at_limit", "raft.reap_after",
-		"replication.factor", "recovery.replace", "groups.offsets_retention", "transactions.max_ids"}
-	sharedByBrokerNodes = []string{"raft.max_entry_bytes", "topics.auto_create_topics_enable", "topics.num_partitions", "topics.max_message_bytes",
-		"transactions.enabled", "reads", "acknowledge", "ssl.client_auth"}
+		"replication.factor", "recovery.replace", "transactions.max_ids"}
+	sharedByBrokerNodes = []string{"raft.max_entry_bytes", "topics.auto_create_topics_enable", "topics.delete_topic_enable", "topics.num_partitions",
+		"topics.max_message_bytes", "transactions.enabled", "reads", "acknowledge", "ssl.client_auth"}
 	sharedByUploaders = []string{"backup.interval", "backup.keep"}
 )

@@ -371,7 +371,9 @@ func (c Config) validateRest(p *problems) {
 	c.validateAdopt(p)
 	p.oneOf("reads", c.Reads)
 	p.oneOf("acknowledge", c.Acknowledge)
-	between(p, "groups.offsets_retention", c.Groups.OffsetsRetention, time.Minute, 100*365*24*time.Hour)
+	if c.Groups.OffsetsRetention != 0 {
+		between(p, "groups.offsets_retention", c.Groups.OffsetsRetention, time.Minute, 100*365*24*time.Hour)
+	}
 	between(p, "transactions.max_ids", c.Transactions.MaxIDs, 1, 10_000_000)
 	c.validateAdmin(p)
 	if f := c.Replication.Factor; between(p, "replication.factor", f, 1, 15) && f%2 == 0 {

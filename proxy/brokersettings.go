@@ -18,6 +18,10 @@ type BrokerSettings interface {
 	// called for every batch.
 	RefusedCodecs() kafkawire.Codecs
 
+	// MayDeleteTopics reports whether clients may delete topics (delete.topic.enable). It fails if that is still unknown when
+	// ctx ends.
+	MayDeleteTopics(ctx context.Context) (bool, error)
+
 	// Compacted reports whether a topic's local logs may have fillers. That is so if they may have been compacted,
 	// or are flat copies.
 	Compacted(topic uint64) bool

@@ -114,7 +114,7 @@ scenario_takeover() {
   kubectl logs job/lockstep-takeover-check | awk '/^---/ { inside = !inside; next } inside' |
     sed 's/COPY_FROM_THE_OLD_BROKER/User:inter_broker_user;User:user1/' >"$work/kept.yaml"
   cat "$work/kept.yaml"
-  expect "the values to add" "$(grep -c -e 'log.retention.ms: "-1"' -e 'offsets_retention: 525600m' -e StandardAuthorizer -e 'user1;User:ANONYMOUS' "$work/kept.yaml")" 4
+  expect "the values to add" "$(grep -c -e 'log.retention.ms: "-1"' -e 'offsets.retention.minutes: "525600"' -e StandardAuthorizer -e 'user1;User:ANONYMOUS' "$work/kept.yaml")" 4
 
   step "a policy that is not enforced is found out"
   refused takeover-check "does not keep other pods" 1 --values "$work/kept.yaml"

@@ -41,7 +41,7 @@ func (a *Admin) CheckSettings(ctx context.Context) (warnings []string, err error
 		warnings = append(warnings, fmt.Sprintf("the broker has an authorizer (%s), which lockstep asks about each client on the client's own connection: set broker.client_server to a listener where clients authenticate as themselves, and allow only lockstep to use its own listener", name))
 	}
 	if config["delete.topic.enable"] == "false" {
-		warnings = append(warnings, "delete.topic.enable is false, so topics cannot be deleted; set it to true in the broker's configuration file and restart it")
+		warnings = append(warnings, "delete.topic.enable is false, so topics cannot be deleted, and no replica can be rebuilt; to protect topics from clients, set topics.delete_topic_enable to false, and then set this one to true in the broker's configuration file and restart it")
 	}
 	return warnings, nil
 }

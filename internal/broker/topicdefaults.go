@@ -45,6 +45,11 @@ func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
 	}
 	if truthful {
 		defaults[synonyms.RequestBytes] = cmp.Or(config["socket.request.max.bytes"], usualRequestBytes)
+	} else {
+		delete(defaults, synonyms.OffsetsRetention)
+	}
+	if config[synonyms.DeleteTopicEnable] == "false" {
+		defaults[synonyms.DeletionDisabled] = "true"
 	}
 	if !truthful || defaults[kafkaconfig.RetentionMs] == "" {
 		defaults[synonyms.RetentionUnknown] = "true"

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -173,13 +174,14 @@ func (n *Node) partsConfig() parts.Config {
 			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery, Reports: n.announce,
 			Findings: []func() []finding.Finding{n.access.Findings, n.certs.Findings, n.retentionFindings, n.topicFindings, n.batchFindings, n.savedFindings,
 				n.segments.Findings, n.broker.network.Findings, n.floatingFindings, n.stage.Findings, n.program.output.findings},
-			Lease: cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log},
+			OffsetsRetention: func() time.Duration { return offsetsRetention(cfg.Groups, n.topics) },
+			Lease:            cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log},
 		Requests: requests.Config{Self: self, Groups: groups, Acknowledged: n.throttle.Acknowledged, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
 			AcknowledgeAtCommit: cfg.Acknowledge == configs.AcknowledgeCommit,
 			AccessEverywhere:    n.access.AppliedEverywhere,
 			LargestBatch:        n.largestBatch,
 			GroupSettings:       n.coordinatorSettings,
-			OffsetsRetention:    cfg.Groups.OffsetsRetention, AccessApplied: n.access.Applied(), EncryptUsers: n.access.Encrypt, Logger: n.log},
+			AccessApplied:       n.access.Applied(), EncryptUsers: n.access.Encrypt, Logger: n.log},
 		Controller:      control,
 		SharePartitions: sharepartition.Config{Broker: n.broker.shares, Applier: n.applier, ReadAheadBytes: cfg.ReadAheadBytes(), Linearizable: cfg.Reads == configs.ReadsLinearizable},
 		Transactions: transactions.Config{Self: self, MaxIDs: cfg.Transactions.MaxIDs, MaxCommandBytes: int(cfg.Raft.MaxEntryBytes),

@@ -26,7 +26,7 @@ var readElsewhere = strings.Fields(`
 	raft.advertise raft.insecure raft.tls.cert_file raft.tls.key_file raft.tls.ca_file
 	recovery.copy_bytes_per_second recovery.spool_bytes recovery.write_segments recovery.scrub_interval
 	recovery.scrub_bytes_per_second recovery.save_bytes
-	topics.retention_check_interval topics.adopt groups.offsets_retention transactions.enabled transactions.max_ids
+	topics.retention_check_interval topics.adopt topics.delete_topic_enable groups.offsets_retention transactions.enabled transactions.max_ids
 	backup.to backup.key_file backup.interval backup.keep backup.bytes_per_second
 	backup.s3.endpoint backup.s3.region backup.s3.virtual_host backup.s3.credentials_file backup.s3.role
 	disk.reserve admin.token_file admin.insecure admin.tls.key_file admin.tls.cert_file admin.tls.ca_file log.level log.format`)

@@ -121,7 +121,7 @@ func (n *Node) build() (err error) {
 		LagsAsFollower: func(group uint32) bool { return n.parts.Monitor.LagsAsFollower(group) },
 		Awaited:        func(group uint32) bool { return n.raft.Group(group).Awaited() },
 		Logger:         log})
-	n.topics = newTopicDefaults(cfg.Node.ID, n.broker, n.raft, log)
+	n.topics = newTopicDefaults(cfg, n.broker, n.raft, log)
 	if n.access, err = n.newAccess(); err != nil {
 		return err
 	}

@@ -40,6 +40,9 @@ func othersSettings(s *topicdefaults.State, coordinator int32) map[string]proxy.
 			all[behind] = proxy.Override{Value: value}
 		}
 	}
+	if s.DeletionDisabled {
+		all[synonyms.DeleteTopicEnable] = proxy.Override{Value: new("false"), Fixed: true}
+	}
 	return all
 }
 
@@ -68,7 +71,6 @@ func fixedSettings(cfg configs.Config) map[string]proxy.Override {
 		"max.connections":           cfg.Limits.MaxConnections,
 		"queued.max.request.bytes":  int64(cfg.Limits.MaxInflightBytes),
 		"socket.request.max.bytes":  int64(cfg.Limits.MaxFrameBytes),
-		"offsets.retention.minutes": int64(cfg.Groups.OffsetsRetention / time.Minute),
 
 		"auto.leader.rebalance.enable":              true,
 		"group.consumer.assignors":                  "uniform,range",
@@ -90,6 +92,9 @@ func fixedSettings(cfg configs.Config) map[string]proxy.Override {
 	}
 	if every := cfg.Topics.RetentionCheckInterval; every > 0 {
 		all[synonyms.RetentionCheckInterval] = proxy.Override{Value: new(fmt.Sprint(every.Milliseconds())), Fixed: true}
+	}
+	if kept := cfg.Groups.OffsetsRetention; kept > 0 {
+		all[synonyms.OffsetsRetention] = proxy.Override{Value: new(fmt.Sprint(int64(kept / time.Minute))), Fixed: true}
 	}
 	for _, name := range privateSettings {
 		all[name] = proxy.Override{Fixed: true}

@@ -23,10 +23,10 @@ func shown(all map[string]proxy.Override) map[string]string {
 
 func TestOtherBrokersSettingsAreDescribed(t *testing.T) {
 	own := map[string]string{"retention.ms": "3600000", "num.partitions": "2", "segment.ms": "5", synonyms.GroupMaxSize: "10"}
-	s := &topicdefaults.State{Own: own, Nodes: map[int32]map[string]string{1: own, 2: {synonyms.GroupMaxSize: "20"}},
+	s := &topicdefaults.State{DeletionDisabled: true, Own: own, Nodes: map[int32]map[string]string{1: own, 2: {synonyms.GroupMaxSize: "20"}},
 		Merged: map[string]string{"retention.ms": "5400000", "num.partitions": "3", "segment.ms": "5", synonyms.GroupMaxSize: "30"}}
 	want := map[string]string{"log.retention.ms": "5400000", "log.retention.minutes": "90", "log.retention.hours": "null",
-		"num.partitions": "3", synonyms.GroupMaxSize: "20"}
+		"num.partitions": "3", synonyms.GroupMaxSize: "20", "delete.topic.enable": "false"}
 	if got := shown(othersSettings(s, 2)); !maps.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}

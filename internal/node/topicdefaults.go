@@ -1,12 +1,15 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/configs"
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/topicdefaults"
@@ -20,18 +23,24 @@ import (
 )
 
 // newTopicDefaults returns the part that compares the brokers' defaults for topics.
-func newTopicDefaults(self int32, b *localBroker, n *raftnode.Node, log hclog.Logger) *topicdefaults.Defaults {
+func newTopicDefaults(cfg configs.Config, b *localBroker, n *raftnode.Node, log hclog.Logger) *topicdefaults.Defaults {
 	return exchangeDefaults(topicdefaults.New, n, log, topicdefaults.Config{
-		Self:          self,
-		Ask:           b.TopicDefaults,
-		AskDynamic:    b.DynamicDefaults,
-		Alter:         b.AlterDefaults,
-		RefusedCodecs: b.refusedCodecs,
+		Self:             cfg.Node.ID,
+		DisablesDeletion: !cfg.Topics.DeleteTopicEnable,
+		Ask:              b.TopicDefaults,
+		AskDynamic:       b.DynamicDefaults,
+		Alter:            b.AlterDefaults,
+		RefusedCodecs:    b.refusedCodecs,
 		Up: func() (bool, <-chan struct{}) {
 			changed := b.health.Changed()
 			return b.health.State().Up, changed
 		},
 	})
+}
+
+// offsetsRetention returns how long this node lets committed offsets be kept, or 0 while that is unknown.
+func offsetsRetention(cfg configs.Groups, d *topicdefaults.Defaults) time.Duration {
+	return cmp.Or(cfg.OffsetsRetention, d.State().OffsetsRetention)
 }
 
 // catalogDefaults implements topicdefaults.Catalog.
@@ -100,6 +109,11 @@ func (b brokerSettings) TopicDefaults() (all, own map[string]string) {
 
 // RefusedCodecs implements proxy.BrokerSettings.
 func (b brokerSettings) RefusedCodecs() kafkawire.Codecs { return b.defaults.State().RefusedCodecs }
+
+// MayDeleteTopics implements proxy.BrokerSettings.
+func (b brokerSettings) MayDeleteTopics(ctx context.Context) (bool, error) {
+	return b.defaults.MayDeleteTopics(ctx)
+}
 
 // Compacted implements proxy.BrokerSettings.
 func (b brokerSettings) Compacted(topic uint64) bool { return b.applier.MayHaveFillers(topic) }

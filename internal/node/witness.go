@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"time"
 
 	"lockstep/internal/adopt"
 	"lockstep/internal/cluster/logrescue"
@@ -48,10 +49,11 @@ func (w *witness) partsConfig() parts.Config {
 		StateLimits: statesize.Limits{Memory: cfg.StateBytes()},
 		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: w.program.version, Settings: cfg.Shared(),
 			Broker: noBroker, BrokerChanged: func() <-chan struct{} { return nil },
-			Recovery: func() monitor.RecoveryReport { return monitor.RecoveryReport{Log: logReport(w.raft)} },
-			Findings: []func() []finding.Finding{w.certs.Findings, w.program.output.findings},
-			Lease:    cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: w.log},
-		Requests: requests.Config{Self: self, Groups: uint32(cfg.Raft.Groups), MaxBatchBytes: largest, OffsetsRetention: cfg.Groups.OffsetsRetention,
+			Recovery:         func() monitor.RecoveryReport { return monitor.RecoveryReport{Log: logReport(w.raft)} },
+			Findings:         []func() []finding.Finding{w.certs.Findings, w.program.output.findings},
+			OffsetsRetention: func() time.Duration { return offsetsRetention(cfg.Groups, w.topics) },
+			Lease:            cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: w.log},
+		Requests: requests.Config{Self: self, Groups: uint32(cfg.Raft.Groups), MaxBatchBytes: largest,
 			GroupSettings: func() coordinator.Settings { return groupSettings(nil, largest) }, Logger: w.log},
 		Controller:   controllerConfig(cfg, noBroker, w.log),
 		Transactions: transactions.Config{Self: self, MaxIDs: cfg.Transactions.MaxIDs, MaxCommandBytes: largest, Logger: w.log},

@@ -46,6 +46,24 @@ func TestOneNodesRetentionDeletesNoOffsets(t *testing.T) {
 	})
 }
 
+func TestUnknownRetentionDeletesNoOffsets(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, func(c *clustertest.Config) {
+			c.Offsets.Retention = 0
+			c.Offsets.IdleAfter = time.Millisecond
+		})
+		r.Commit("g", offsetOf(r.Create(r.Members[1], "orders", 1), 5))
+		leader, _ := r.Coordinator()
+
+		for range 3 {
+			if !keptAfterExpiry(r, leader, "g") {
+				t.Fatal("the offsets are gone")
+			}
+		}
+	})
+}
+
 func TestConsumerGroupsAtTheirLimit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -38,9 +38,6 @@ type Config struct {
 
 	// GroupSettings returns the local broker's settings for consumer groups.
 	GroupSettings func() coordinator.Settings
-	// OffsetsRetention is how long offsets are kept after the consumer group's last commit and
-	// its last member, on the replicated clock.
-	OffsetsRetention time.Duration
 
 	// AccessApplied is the revision of the catalog's ACLs and quotas that the local broker has;
 	// nil: changes do not wait for it.

@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,6 +19,10 @@ import (
 func deleteTopics(r *client.Request, req *kmsg.DeleteTopicsRequest) (kmsg.Response, error) {
 	ctx, cancel := withTimeout(r, req.TimeoutMillis)
 	defer cancel()
+	if p := checkDeletionEnabled(ctx, r, req.Version); p != nil {
+		return refuseDeletion(req, p), nil
+	}
+
 	v := r.ViewFor(ctx, func(v *proxy.View) bool {
 		return !slices.ContainsFunc(topicsToDelete(v, req), func(t topicToDelete) bool { return t.wrong != nil || v.Topics[t.name] == nil })
 	})
@@ -56,6 +61,33 @@ func deleteTopics(r *client.Request, req *kmsg.DeleteTopicsRequest) (kmsg.Respon
 	return resp, nil
 }
 
+// checkDeletionEnabled comes before all other checks, even those of permissions (ControllerApis.deleteTopics).
+func checkDeletionEnabled(ctx context.Context, r *client.Request, version int16) *proxy.KafkaError {
+	const disabled = "Topic deletion is disabled."
+	switch enabled, err := r.Settings.Brokers.MayDeleteTopics(ctx); {
+	case err != nil:
+		return proxy.Errorf(kerr.NotController, "%v", err)
+	case enabled:
+		return nil
+	case version < 3: // these clients do not know TOPIC_DELETION_DISABLED
+		return proxy.Errorf(kerr.InvalidRequest, disabled)
+	}
+	return proxy.Errorf(kerr.TopicDeletionDisabled, disabled)
+}
+
+// refuseDeletion repeats the topics as the client has named them, so it reveals nothing about them.
+func refuseDeletion(req *kmsg.DeleteTopicsRequest, p *proxy.KafkaError) kmsg.Response {
+	resp := kmsg.NewPtrDeleteTopicsResponse()
+	for _, t := range namedTopics(req) {
+		rt := kmsg.NewDeleteTopicsResponseTopic()
+		rt.Topic = t.given
+		rt.TopicID = t.id
+		rt.ErrorCode, rt.ErrorMessage = p.Wire()
+		resp.Topics = append(resp.Topics, rt)
+	}
+	return resp
+}
+
 // topicToDelete is a topic as a client names it: by its name or by its id.
 type topicToDelete struct {
 	given *string
@@ -64,15 +96,19 @@ type topicToDelete struct {
 	wrong *proxy.KafkaError
 }
 
-// topicsToDelete reads which topics a request names, each once.
-func topicsToDelete(v *proxy.View, req *kmsg.DeleteTopicsRequest) []topicToDelete {
-	var asked []topicToDelete
+func namedTopics(req *kmsg.DeleteTopicsRequest) (asked []topicToDelete) {
 	for i := range req.TopicNames {
 		asked = append(asked, topicToDelete{given: &req.TopicNames[i]})
 	}
 	for _, t := range req.Topics {
 		asked = append(asked, topicToDelete{given: t.Topic, id: t.TopicID})
 	}
+	return asked
+}
+
+// topicsToDelete reads which topics a request names, each once.
+func topicsToDelete(v *proxy.View, req *kmsg.DeleteTopicsRequest) []topicToDelete {
+	asked := namedTopics(req)
 	byID := v.TopicsByID()
 	at := make(map[topicKey]int)
 	out := asked[:0]

@@ -22,6 +22,8 @@ func (noSettings) TopicDefaults() (all, own map[string]string) { return nil, map
 func (noSettings) Compacted(uint64) bool                       { return false }
 func (noSettings) Altered()                                    {}
 
+func (noSettings) MayDeleteTopics(context.Context) (bool, error) { return true, nil }
+
 func (noSettings) Overrides(*proxy.View) map[string]proxy.Override {
 	return map[string]proxy.Override{}
 }

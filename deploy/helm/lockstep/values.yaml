@@ -108,7 +108,7 @@ takeover:
     key: passwords
   # Refuse unless a NetworkPolicy is seen to keep other pods from that broker.
   requireNetworkPolicy: true
-  # Settings that are meant to differ from that broker's: [log.retention.ms, groups.offsets_retention].
+  # Settings that are meant to differ from that broker's: [log.retention.ms, limits.idle_timeout].
   changedSettings: []
   # Stop the installation after its checks.
   checkOnly: false

@@ -10,8 +10,9 @@ import (
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
-// retentionConfigs are the topic configs that govern the deletion of records.
-var retentionConfigs = []string{kafkaconfig.CleanupPolicy, kafkaconfig.DeleteRetentionMs, kafkaconfig.MaxCompactionLagMs, kafkaconfig.MinCompactionLagMs, kafkaconfig.RetentionBytes, kafkaconfig.RetentionMs}
+// retentionConfigs are the defaults that govern the deletion of records and of committed offsets.
+var retentionConfigs = []string{kafkaconfig.CleanupPolicy, kafkaconfig.DeleteRetentionMs, kafkaconfig.MaxCompactionLagMs,
+	kafkaconfig.MinCompactionLagMs, kafkaconfig.RetentionBytes, kafkaconfig.RetentionMs, synonyms.OffsetsRetention}
 
 // shortened lists the topic defaults that would retain less without the local broker. The cluster uses the value that retains
 // most, and the new broker's settings are not known yet.

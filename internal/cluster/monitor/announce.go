@@ -47,7 +47,7 @@ func (m *Monitor) ownAnnouncement() *Announcement {
 		a.Recovery = &r
 	}
 	a.Findings = m.ownFindings()
-	a.Host, a.RetentionSettings, a.Settings = m.own.host, m.cfg.RetentionSettings, m.cfg.Settings
+	a.Host, a.RetentionSettings, a.Settings = m.own.host, m.ownRetention(), m.cfg.Settings
 	if m.cfg.Reports != nil {
 		m.cfg.Reports(a)
 	}

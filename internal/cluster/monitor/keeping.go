@@ -17,6 +17,12 @@ type RetentionSettings struct {
 // keepEverything is assumed for a node whose settings are unknown. The duration is halved so that sums do not overflow.
 var keepEverything = RetentionSettings{Offsets: math.MaxInt64 / 2, TransactionalIDs: math.MaxInt32}
 
+func (m *Monitor) ownRetention() RetentionSettings {
+	own := m.cfg.RetentionSettings
+	own.Offsets = cmp.Or(m.cfg.OffsetsRetention(), keepEverything.Offsets)
+	return own
+}
+
 // RetentionSettings returns the larger of this node's settings and the median of the catalog's voters, so that one misconfigured node
 // cannot expire anything early. Any goroutine.
 func (m *Monitor) RetentionSettings() RetentionSettings {
@@ -26,7 +32,7 @@ func (m *Monitor) RetentionSettings() RetentionSettings {
 	for _, id := range m.node.Catalog().Voters() {
 		k := keepEverything
 		if a := announced[id]; id == m.cfg.Self {
-			k = m.cfg.RetentionSettings
+			k = m.ownRetention()
 		} else if a != nil && a.RetentionSettings != (RetentionSettings{}) {
 			k = a.RetentionSettings
 		}
@@ -40,7 +46,7 @@ func (m *Monitor) RetentionSettings() RetentionSettings {
 	slices.Sort(ids)
 	slices.Sort(memory)
 
-	majority, own := len(ids)/2, m.cfg.RetentionSettings
+	majority, own := len(ids)/2, m.ownRetention()
 	agreed := RetentionSettings{Offsets: max(offsets[majority], own.Offsets), TransactionalIDs: max(ids[majority], own.TransactionalIDs)}
 	if memory[majority] < math.MaxInt {
 		agreed.StateMemory = max(memory[majority], own.StateMemory)

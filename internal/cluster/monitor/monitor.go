@@ -48,6 +48,9 @@ type Config struct {
 	RetentionSettings RetentionSettings
 	Settings          string
 
+	// OffsetsRetention returns RetentionSettings.Offsets, which may follow the brokers. It returns 0 while that is unknown.
+	OffsetsRetention func() time.Duration
+
 	// ListsTopics says that a new cluster lists the topics that its brokers had before Lockstep.
 	ListsTopics bool
 

@@ -18,7 +18,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -68,6 +67,8 @@ type Config struct {
 	Catalog Catalog
 	// RefusedCodecs returns the names of the compression codecs that the local broker refuses.
 	RefusedCodecs func() []string
+	// DisablesDeletion says that this node's topics.delete_topic_enable is false.
+	DisablesDeletion bool
 	// Alter changes the local broker's settings.
 	Alter func(ctx context.Context, c broker.SettingsChange) error
 	// Up says whether the broker is up, and returns a channel that is closed when that
@@ -92,6 +93,10 @@ type State struct {
 	Deferred []string
 	// RefusedCodecs are the compression codecs that at least one broker refuses.
 	RefusedCodecs kafkawire.Codecs
+	// DeletionDisabled says that at least one node or broker forbids clients to delete topics.
+	DeletionDisabled bool
+	// OffsetsRetention is the longest that a broker keeps committed offsets. It is 0 until every broker has reported it.
+	OffsetsRetention time.Duration
 	// Complete is set once no node's settings are awaited. Until then Merged is provisional.
 	Complete bool
 }
@@ -196,11 +201,7 @@ func (d *Defaults) ask(ctx context.Context) (again time.Duration) {
 		}
 		got = map[string]string{synonyms.RetentionUnknown: "true"} // other configs fall back to Kafka's defaults
 	}
-	if refused := d.cfg.RefusedCodecs(); len(refused) > 0 {
-		got = maps.Clone(got)
-		got[refusedCodecs] = strings.Join(refused, ",")
-	}
-	if d.noteReport(d.cfg.Self, got, r) {
+	if d.noteReport(d.cfg.Self, d.withRefusals(got), r) {
 		d.tell(ctx)
 	}
 	switch {
@@ -234,9 +235,6 @@ func responded(err error) bool {
 	var code *broker.CodeError
 	return errors.As(err, &code) || broker.IsPermanent(err)
 }
-
-// refusedCodecs is the key of a pseudo-entry in the settings that nodes exchange. It is not a topic config.
-const refusedCodecs = "lockstep.refused.codecs"
 
 func (d *Defaults) tellLoop(ctx context.Context) {
 	for {
@@ -375,9 +373,12 @@ func (d *Defaults) publish() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	k := d.knowledge(members, brokers)
-	s := &State{Nodes: k.nodes}
+	s := &State{Nodes: k.nodes, OffsetsRetention: k.offsetsRetention()}
 	for _, settings := range s.Nodes {
 		s.RefusedCodecs |= kafkawire.ParseCodecs(settings[refusedCodecs])
+		if settings[synonyms.DeletionDisabled] != "" {
+			s.DeletionDisabled = true
+		}
 	}
 	if own, ok := d.nodes[d.cfg.Self]; ok {
 		s.Own = maps.Clone(own)

@@ -33,6 +33,7 @@ var topicDefaults = map[string][]brokerSetting{
 	GroupMaxSession:                   {{name: GroupMaxSession}},
 	GroupMaxSize:                      {{name: GroupMaxSize}},
 	GroupMinSession:                   {{name: GroupMinSession}},
+	OffsetsRetention:                  {{name: OffsetsRetention}},
 	TransactionMaxTimeout:             {{name: TransactionMaxTimeout}},
 	TransactionAbortInterval:          {{name: TransactionAbortInterval}},
 	TransactionRemoveInterval:         {{name: TransactionRemoveInterval}},
@@ -75,6 +76,16 @@ const ReplicationFactor = "default.replication.factor"
 
 // RetentionCheckInterval is how often a broker applies retention. In Lockstep the partitions' leaders do that instead.
 const RetentionCheckInterval = "log.retention.check.interval.ms"
+
+// OffsetsRetention is how many minutes the offsets of a consumer group without members are kept.
+const OffsetsRetention = "offsets.retention.minutes"
+
+// DeleteTopicEnable says whether clients may delete topics. If it is false on a broker or on its node, the broker's topic defaults
+// have the pseudo-setting DeletionDisabled.
+const (
+	DeleteTopicEnable = "delete.topic.enable"
+	DeletionDisabled  = "lockstep.deletion.disabled"
+)
 
 // TransactionMaxTimeout is the largest transaction.timeout.ms of a producer.
 const TransactionMaxTimeout = "transaction.max.timeout.ms"

@@ -69,7 +69,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 		s.GroupLimitReached, s.CatalogFull = p.StateSize.ConsumerGroupsFull(), p.StateSize.CatalogFull()
 		return s
 	}
-	cfg.Monitor.RetentionSettings = monitor.RetentionSettings{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs),
+	cfg.Monitor.RetentionSettings = monitor.RetentionSettings{TransactionalIDs: int32(cfg.Transactions.MaxIDs),
 		StateMemory: p.StateSize.MemoryLimit()}
 	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), n.Findings, n.Lookups().Findings, p.Divergence.Findings, p.findings)
 	ofNode := cfg.Monitor.Reports

@@ -21,8 +21,6 @@ var changed = []row{
 			"allow more sessions."},
 	{treatment: Lost, names: `max.request.partition.size.limit=2000`,
 		change: "A page of DescribeTopicPartitions has at most 2000 partitions. Clients ask for the next one, and need no change."},
-	{treatment: Node, names: `delete.topic.enable=true`,
-		change: "It becomes true, because Lockstep rebuilds a replica by deleting it. ACLs can forbid clients to delete topics."},
 	{treatment: Node, names: `min.insync.replicas=1`,
 		change: "It becomes 1, because each broker is a single-node cluster. A majority of the nodes has every acknowledged record; set " +
 			"it on a topic to ask for more brokers."},
@@ -52,7 +50,7 @@ var changed = []row{
 	{treatment: Lost, names: `offset.metadata.max.bytes=4096`,
 		change: "A committed offset may have 4096 characters of metadata. Consumers that commit more get OFFSET_METADATA_TOO_LARGE: keep it elsewhere."},
 	{treatment: Lost, names: `offsets.retention.check.interval.ms=600000`,
-		change: "Offsets are kept for half an hour beyond their retention. Lower groups.offsets_retention if that is too long."},
+		change: "Offsets are kept for half an hour beyond their retention. Lower offsets.retention.minutes if that is too long."},
 	{treatment: Lost, names: `group.coordinator.rebalance.protocols=classic,consumer|consumer,classic|classic,consumer,share|classic,consumer,streams|classic,consumer,share,streams`,
 		change: "The nodes always offer the protocols classic, consumer, share and streams. To avoid a protocol, set group.protocol in " +
 			"the clients."},

@@ -42,7 +42,7 @@ func TestTableIsSound(t *testing.T) {
 func TestEveryChangeIsNamedWithoutItsValue(t *testing.T) {
 	for name, e := range table {
 		notes := strings.Join(judgeText(name+"=hunter2").Notes, "\n")
-		if named := strings.HasPrefix(notes, name+": "); named != (e.change != "" || slices.Contains(Translated(), name) && name != keyAutoCreate) || strings.Contains(notes, "hunter2") {
+		if named := strings.HasPrefix(notes, name+": "); named != (e.change != "" || slices.Contains(Translated(), name) && name != keyAutoCreate && name != keyDelete) || strings.Contains(notes, "hunter2") {
 			t.Errorf("%s: %q", name, notes)
 		}
 		for _, value := range e.same {
@@ -55,7 +55,7 @@ func TestEveryChangeIsNamedWithoutItsValue(t *testing.T) {
 
 func TestJudge(t *testing.T) {
 	for settings, want := range map[string]struct{ sets, lines, note string }{
-		"auto.create.topics.enable=FALSE\noffsets.retention.minutes=+60": {sets: "topics.auto_create_topics_enable=false groups.offsets_retention=60m"},
+		"auto.create.topics.enable=FALSE\ndelete.topic.enable=False":     {sets: "topics.auto_create_topics_enable=false topics.delete_topic_enable=false"},
 		"connections.max.idle.ms=90500":                                  {sets: "limits.idle_timeout=90s"},
 		"connections.max.idle.ms=-1":                                     {sets: "limits.idle_timeout=86400s", note: "after 86400 s"},
 		"max.connections=500":                                            {sets: "limits.max_connections=500", lines: "max.connections:2147483647"},

@@ -3,7 +3,7 @@ package brokersettings
 // kept lists the settings that behave the same for clients behind a node, or whose changes other code reports.
 var kept = []row{
 	// node.go turns these into settings of the nodes.
-	{treatment: Node, names: `auto.create.topics.enable connections.max.idle.ms max.connections offsets.retention.minutes`},
+	{treatment: Node, names: `auto.create.topics.enable connections.max.idle.ms delete.topic.enable max.connections`},
 	// size.go adjusts the nodes' size limits to these.
 	{treatment: Copied, names: `message.max.bytes socket.request.max.bytes`},
 	// The nodes take over the listeners. Package setup does that, and reports what it cannot preserve.
@@ -25,7 +25,7 @@ var kept = []row{
 		group.share.heartbeat.interval.ms group.share.max.share.sessions group.share.max.size group.share.partition.max.record.locks
 		group.share.record.lock.duration.ms group.share.session.timeout.ms group.streams.assignment.interval.ms
 		group.streams.heartbeat.interval.ms group.streams.initial.rebalance.delay.ms group.streams.max.size
-		group.streams.num.standby.replicas group.streams.session.timeout.ms`},
+		group.streams.num.standby.replicas group.streams.session.timeout.ms offsets.retention.minutes`},
 	// The nodes add these to a transaction's timeout, and to the expiry of its id.
 	{treatment: Copied, names: `transaction.abort.timed.out.transaction.cleanup.interval.ms
 		transaction.remove.expired.transaction.cleanup.interval.ms`},

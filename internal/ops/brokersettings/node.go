@@ -6,11 +6,12 @@ import (
 	"strings"
 
 	"lockstep/configs"
+	"lockstep/internal/kafkaconfig/synonyms"
 )
 
 const (
 	keyAutoCreate  = "auto.create.topics.enable"
-	keyOffsets     = "offsets.retention.minutes"
+	keyDelete      = synonyms.DeleteTopicEnable
 	keyIdle        = "connections.max.idle.ms"
 	keyConnections = "max.connections"
 	keyPerAddress  = "max.connections.per.ip"
@@ -21,7 +22,7 @@ const (
 
 // Translated returns the broker settings from which the nodes' configuration is derived.
 func Translated() []string {
-	return []string{keyAutoCreate, keyOffsets, keyIdle, keyConnections, keyBatch, keyRequest}
+	return []string{keyAutoCreate, keyDelete, keyIdle, keyConnections, keyBatch, keyRequest}
 }
 
 // Lifted returns the broker limits that Verdict.Lines may raise or remove, because the nodes enforce them.
@@ -34,9 +35,8 @@ func IsLifted(value string) bool {
 
 // The highest values that a node's configuration accepts.
 const (
-	mostConnections    = 1_000_000
-	mostIdleSeconds    = 24 * 60 * 60
-	mostOffsetsMinutes = 100 * 365 * 24 * 60
+	mostConnections = 1_000_000
+	mostIdleSeconds = 24 * 60 * 60
 )
 
 // number returns 0 for a setting that is not set.
@@ -55,8 +55,8 @@ func (j *judge) nodeSettings() {
 	if strings.EqualFold(j.move.Settings[keyAutoCreate], "false") {
 		j.set("topics.auto_create_topics_enable=false")
 	}
-	if n := j.number(keyOffsets); n > 0 {
-		j.set("groups.offsets_retention=%dm", min(n, mostOffsetsMinutes))
+	if strings.EqualFold(j.move.Settings[keyDelete], "false") {
+		j.set("topics.delete_topic_enable=false")
 	}
 	if n := j.number(keyIdle); n != 0 {
 		seconds := min(max(n/1000, 1), mostIdleSeconds)

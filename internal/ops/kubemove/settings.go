@@ -20,7 +20,6 @@ const (
 	keyAuthorizer = "authorizer.class.name"
 	keySuperUsers = "super.users"
 	keyEveryone   = "allow.everyone.if.no.acl.found"
-	keyOffsets    = "offsets.retention.minutes"
 	anonymous     = "User:ANONYMOUS"
 	// hidden stands for a sensitive value, which the broker does not return.
 	hidden = "COPY_FROM_THE_OLD_BROKER"
@@ -112,14 +111,16 @@ func (o oldSettings) compare(v Values) (err error) {
 		}
 	}
 	c.has = v.Brokers.Of(c.listener)
-	settings := maps.Clone(o.Set)
-	if settings[keyOffsets] == "" && o.Defaults[keyOffsets] != "" { // config may have a shorter one
-		settings[keyOffsets] = o.Defaults[keyOffsets]
+	verdict := brokersettings.Judge(brokersettings.Move{Settings: o.Set, Nodes: 3, Sets: []string{"limits.memory_budget=" + c.nodes.Limits.MemoryBudget.String()}})
+	if minutes := cmp.Or(o.Set[synonyms.OffsetsRetention], o.Defaults[synonyms.OffsetsRetention]); minutes != "" && c.overridesOffsetsRetention() {
+		verdict.Sets = append(verdict.Sets, "groups.offsets_retention="+minutes+"m")
 	}
-	verdict := brokersettings.Judge(brokersettings.Move{Settings: settings, Nodes: 3, Sets: []string{"limits.memory_budget=" + c.nodes.Limits.MemoryBudget.String()}})
 	c.compareBrokers(verdict.Lines)
 	return errors.Join(c.compareNodes(verdict.Sets), c.compareSuperUsers(), c.missing())
 }
+
+// overridesOffsetsRetention reports whether the nodes ignore their brokers' offsets.retention.minutes.
+func (c *comparison) overridesOffsetsRetention() bool { return c.nodes.Groups.OffsetsRetention != 0 }
 
 func (c *comparison) readNodes(sets ...string) (configs.Config, error) {
 	return configs.Read(c.values.NodesFile, append(sets, "node.id=1"), c.values.Environ)
@@ -153,6 +154,9 @@ func (c *comparison) compareBrokers(lifted map[string]string) {
 		got, given := c.has[key]
 		_, isLifted := lifted[key]
 		idle := key == keyEveryone && inEffect[keyAuthorizer] == ""
+		if key == synonyms.OffsetsRetention {
+			idle = c.overridesOffsetsRetention()
+		}
 		if !c.old.shares(key) || key == keySuperUsers || idle || isLifted && !given || slices.Contains(c.values.Changed, key) {
 			continue
 		}

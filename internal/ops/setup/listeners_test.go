@@ -41,9 +41,9 @@ func keystore(t *testing.T, ca *testcert.Cert, names ...string) string {
 
 func TestDefaultsOfTopicsReachAllMachines(t *testing.T) {
 	s := newSite(t, plainBroker+"num.partitions=12\nlog.retention.hours=48\nauto.create.topics.enable=FALSE\noffsets.retention.minutes=60\nmessage.max.bytes=10000000\nlog.dirs=/data").create()
-	wantLines(t, s.lines(2), "num.partitions=12\nlog.retention.hours=48\nmessage.max.bytes=10000000\nlog.dirs=\noffsets.topic.replication.factor=1")
+	wantLines(t, s.lines(2), "offsets.retention.minutes=60\nnum.partitions=12\nlog.retention.hours=48\nmessage.max.bytes=10000000\nlog.dirs=\noffsets.topic.replication.factor=1")
 	c := s.config(1)
-	wantText(t, "false 1h0m0s 16MiB all [PLAINTEXT://0.0.0.0:9092] [PLAINTEXT://kafka-1.example:9092] 127.0.0.1:19092",
+	wantText(t, "false 0s 16MiB all [PLAINTEXT://0.0.0.0:9092] [PLAINTEXT://kafka-1.example:9092] 127.0.0.1:19092",
 		c.Topics.AutoCreateTopicsEnable, c.Groups.OffsetsRetention, c.Raft.MaxEntryBytes, c.Topics.Adopt, c.Listeners, c.AdvertisedListeners, c.Broker.BootstrapServer)
 }
 

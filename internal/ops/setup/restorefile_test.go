@@ -91,6 +91,26 @@ func TestRestoredFileKeepsTheOperatorsChanges(t *testing.T) {
 	same(t, want, resolvedSettings(restored))
 }
 
+func TestTopicsStayProtectedAfterLeaving(t *testing.T) {
+	const protected = plainBroker + "delete.topic.enable=false\n"
+	s := migrated(t, protected)
+	if s.config(3).Topics.DeleteTopicEnable {
+		t.Error("a new node lets clients delete topics")
+	}
+	if got := must(s.brokerFile().WithoutNode(s.config(1), true)); string(got) != protected {
+		t.Errorf("the broker gets this file back:\n%s", got)
+	}
+
+	s = migrated(t, plainBroker)
+	node := s.config(1)
+	node.Topics.DeleteTopicEnable = false
+	for _, wasInService := range []bool{true, false} {
+		if got := must(s.brokerFile().WithoutNode(node, wasInService)); !disablesDeletion(resolvedSettings(got)) {
+			t.Errorf("the node's setting is lost:\n%s", got)
+		}
+	}
+}
+
 func TestLeavingOpensNothingThatWasClosedSince(t *testing.T) {
 	twoListeners := strings.NewReplacer("listeners=SASL_PLAINTEXT://:9092,", "listeners=SASL_PLAINTEXT://:9092,OPEN://:9094,",
 		"protocol.map=", "protocol.map=OPEN:PLAINTEXT,").Replace(securedBroker)

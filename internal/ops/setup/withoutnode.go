@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lockstep/configs"
+	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/ops/kafkaconf"
 )
 
@@ -30,10 +31,24 @@ func (f *BrokerFile) WithoutNode(node configs.Config, wasInService bool) (conten
 		return nil, err
 	}
 
+	content = withDeletionOf(node, content)
 	if err := f.checkListeners(resolvedSettings(content), node); err != nil {
 		return nil, fmt.Errorf("%s without Lockstep's lines: %w", f.Path, err)
 	}
 	return content, nil
+}
+
+// withDeletionOf forbids the broker to delete topics if the node does.
+func withDeletionOf(node configs.Config, content []byte) []byte {
+	if node.Topics.DeleteTopicEnable || disablesDeletion(resolvedSettings(content)) {
+		return content
+	}
+	added := []string{"", "", kafkaconf.Line(synonyms.DeleteTopicEnable, "false"), ""}
+	return slices.Concat(content, []byte(strings.Join(added, lineEnd(content))))
+}
+
+func disablesDeletion(settings kafkaconf.Properties) bool {
+	return strings.EqualFold(settings[synonyms.DeleteTopicEnable], "false")
 }
 
 // checkListeners fails unless the broker would serve the node's clients, and nobody else. What the operator has closed or secured

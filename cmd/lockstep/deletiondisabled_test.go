@@ -1,0 +1,27 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/configs"
+)
+
+// Only node 3 has the setting, as if the others had been added with files that were written by hand.
+func TestOneNodesSettingProtectsTopicsOnAll(t *testing.T) {
+	c := startConfigured(t, 0, func(cfg *configs.Config) { cfg.Topics.DeleteTopicEnable = cfg.Node.ID != 3 })
+	c.awaitOutput(1, statusCommand, nil, 0, "3/3 nodes", "topics.delete_topic_enable differs")
+	c.createTopic(1, "orders", 1)
+
+	req := kmsg.NewPtrDeleteTopicsRequest()
+	req.TimeoutMillis = 30_000
+	req.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: new("orders")}}
+	for id := range c.nodes {
+		resp, err := req.RequestWith(c.ctx, c.client(c.kafka(id)).SeedBrokers()[0])
+		if err != nil || resp.Topics[0].ErrorCode != kerr.TopicDeletionDisabled.Code {
+			t.Errorf("node %d: %+v, %v", id, resp, err)
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package topicdefaults
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"strconv"
+	"strings"
+	"time"
+
+	"lockstep/internal/kafkaconfig/synonyms"
+	"lockstep/internal/sys/watch"
+)
+
+// refusedCodecs is the key of a pseudo-entry in the settings that nodes exchange. It is not a topic config.
+const refusedCodecs = "lockstep.refused.codecs"
+
+// maxOffsetsMinutes is a century. Kafka accepts more minutes than a time.Duration can hold.
+const maxOffsetsMinutes = 100 * 365 * 24 * 60
+
+// withRefusals adds pseudo-entries to the local broker's settings, for what all nodes must refuse because this one does.
+func (d *Defaults) withRefusals(settings map[string]string) map[string]string {
+	all := make(map[string]string)
+	maps.Copy(all, settings)
+
+	if refused := d.cfg.RefusedCodecs(); len(refused) > 0 {
+		all[refusedCodecs] = strings.Join(refused, ",")
+	}
+	if d.cfg.DisablesDeletion {
+		all[synonyms.DeletionDisabled] = "true"
+	}
+	return all
+}
+
+// MayDeleteTopics reports whether clients may delete topics. After a start it waits for the other nodes' settings, because a node
+// that was added later may lack the setting that protects the topics.
+func (d *Defaults) MayDeleteTopics(ctx context.Context) (bool, error) {
+	for s := range watch.Changes(ctx, d.Changed) {
+		if s.DeletionDisabled {
+			return false, nil
+		}
+		if s.Complete {
+			return true, nil
+		}
+	}
+	return false, fmt.Errorf("this node does not know yet whether the other nodes allow topics to be deleted: %w", ctx.Err())
+}
+
+// offsetsRetention returns 0 if a broker's value is unknown, because that may be the longest.
+func (k knowledge) offsetsRetention() time.Duration {
+	var longest int64
+	for _, id := range k.brokers {
+		minutes, err := strconv.ParseInt(k.nodes[id][synonyms.OffsetsRetention], 10, 64)
+		if err != nil || minutes < 1 {
+			return 0
+		}
+		longest = max(longest, minutes)
+	}
+	return time.Duration(min(longest, maxOffsetsMinutes)) * time.Minute
+}
