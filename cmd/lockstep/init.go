@@ -30,6 +30,9 @@ reads the broker's configuration, so that clients find the same ports, cluster i
 settings and topic defaults after the migration. If you have no broker yet, pass --new, and the
 nodes bootstrap an empty cluster.
 
+If the broker has a setting that protects data or restricts clients, and the cluster cannot keep
+it, the command stops and names the setting. Pass that name to --give-up to go on without it.
+
 If the broker runs in a container, pass its Compose file as --broker-config. Each folder then also
 has a Compose file: an override for the first machine, and a complete file for the others.
 
@@ -91,11 +94,17 @@ func initFlags(cmd *cobra.Command, o *setup.Options, source *setup.Source) {
 	f.IntVar(&o.PortOffset, "broker-port-offset", 10000, "number to add to the brokers' ports when they move to loopback")
 	f.StringVar(&o.Root, "root", "", "to run several nodes on one machine: put each node's /etc and /var under node-ID in this directory")
 	f.StringArrayVar(&o.Sets, "set", nil, "override a setting on all nodes, for example --set raft.groups=1 (may be repeated)")
+	giveUpFlag(cmd, &o.GiveUp)
 	clientNameFlags(cmd, &o.ClientNames)
 	for _, without := range []string{"new", "offline"} {
 		cmd.MarkFlagsMutuallyExclusive(without, "broker")
 		cmd.MarkFlagsMutuallyExclusive(without, "command-config")
 	}
+}
+
+func giveUpFlag(cmd *cobra.Command, names *[]string) {
+	cmd.Flags().StringSliceVar(names, "give-up", nil, "a protective setting of the broker that the cluster does not keep, and that you "+
+		"accept to lose (may be repeated)")
 }
 
 func clientNameFlags(cmd *cobra.Command, names *setup.ClientNames) {

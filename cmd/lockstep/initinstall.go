@@ -30,7 +30,7 @@ and no FOLDER. Only the systemd unit changes. See docs/operating/reboot.md for t
 With --broker-config, the command instead adds the required settings to an existing broker's file,
 and keeps a copy whose name ends with .before-lockstep. If the broker's storage is empty, it is
 formatted. For the broker that you migrate, use lockstep migrate instead, which changes the file
-only at the restart.
+only at the restart. A file that gets a password is made readable only by the broker's user.
 
 With --join, the node never bootstraps a new cluster (raft.join). Pass it when you replace a
 machine or a data_dir. See docs/operating/lost-machine.md for the steps.
@@ -76,6 +76,7 @@ func initInstallCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&o.BrokerFile, "broker-config", "", "the server.properties of this machine's broker, to add the settings to")
 	newBrokerFlags(cmd, &o.NewBroker)
+	giveUpFlag(cmd, &o.GiveUp)
 	configFlag(cmd, "without FOLDER: "+ownFileUsage)
 	cmd.Flags().StringVar(&group, "group", "lockstep", "the Unix group of the node")
 	cmd.Flags().BoolVar(&o.Join, "join", false, "the node replaces a lost node, and never bootstraps a new cluster")

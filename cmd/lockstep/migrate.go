@@ -38,6 +38,7 @@ broker, use lockstep leave --keep-this-broker.`
 func migrateCommand() *cobra.Command {
 	var o migrate.Options
 	var yes, anyMachine bool
+	install := setup.InstallOptions{Folder: setup.FirstFolder}
 	cmd := &cobra.Command{
 		Use:     "migrate [FOLDER]",
 		Short:   "Put the first node in front of a broker that systemd runs",
@@ -48,7 +49,7 @@ func migrateCommand() *cobra.Command {
 			if o.Timeout <= 0 {
 				return fmt.Errorf("--timeout %s: must be positive", o.Timeout)
 			}
-			if err := openFirstNode(cmd, args, anyMachine, &o); err != nil {
+			if err := openFirstNode(cmd, args, anyMachine, install, &o); err != nil {
 				return failed(err)
 			}
 
@@ -60,6 +61,7 @@ func migrateCommand() *cobra.Command {
 		},
 	}
 	yesFlag(cmd, &yes)
+	giveUpFlag(cmd, &install.GiveUp)
 	brokerFlags(cmd, &o.Broker, &o.Running)
 	configFlag(cmd, "without FOLDER: "+ownFileUsage)
 	cmd.Flags().StringVar(&o.Running.Addr, "broker", "", "the HOST:PORT at which the broker serves its clients; default: the node's port on this machine")
@@ -76,8 +78,7 @@ func brokerFlags(cmd *cobra.Command, b *migrate.Broker, running *doctor.RunningB
 }
 
 // openFirstNode uses the installed node if the default folder is gone, because the operator is told to move it off the machine.
-func openFirstNode(cmd *cobra.Command, args []string, anyMachine bool, o *migrate.Options) (err error) {
-	install := setup.InstallOptions{Folder: setup.FirstFolder}
+func openFirstNode(cmd *cobra.Command, args []string, anyMachine bool, install setup.InstallOptions, o *migrate.Options) (err error) {
 	if len(args) > 0 {
 		install.Folder = args[0]
 	} else if _, err := os.Stat(install.Folder); errors.Is(err, os.ErrNotExist) {

@@ -108,7 +108,8 @@ takeover:
     key: passwords
   # Refuse unless a NetworkPolicy is seen to keep other pods from that broker.
   requireNetworkPolicy: true
-  # Settings that are meant to differ from that broker's: [log.retention.ms, limits.idle_timeout].
+  # Settings that are meant to differ from that broker's, and its protections that you give up:
+  # [log.retention.ms, max.connections.per.ip].
   changedSettings: []
   # Stop the installation after its checks.
   checkOnly: false

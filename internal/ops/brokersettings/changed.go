@@ -1,13 +1,8 @@
 package brokersettings
 
-// changed lists the settings that behave differently once the broker is behind a node, at least with some values.
+// changed lists the settings that behave differently once the broker is behind a node, at least with some values. No data is less
+// safe for it, and no client gains access; otherwise the setting belongs in protections.
 var changed = []row{
-	{treatment: Node, names: `max.connections.per.ip=2147483647 max.connections.per.ip.overrides`,
-		change: "Behind a node, all clients have the same address, so the broker's new settings lift this limit. The nodes have no limit " +
-			"per address: use a firewall, or limits.max_connections for all clients together."},
-	{treatment: Lost, names: `max.connection.creation.rate=2147483647`,
-		change: "The nodes accept connections at any rate. Limit that with a firewall, and remove the setting: it can only delay the node's connections " +
-			"to its broker."},
 	// The file that Kafka ships sets the buffers to their defaults.
 	{treatment: Lost, names: `socket.send.buffer.bytes=102400|-1 socket.receive.buffer.bytes=102400|-1 socket.listen.backlog.size=50`,
 		change: "Clients connect to the node, whose sockets the kernel sizes. Set net.ipv4.tcp_rmem, net.ipv4.tcp_wmem or net.core.somaxconn if they " +
@@ -21,9 +16,6 @@ var changed = []row{
 			"allow more sessions."},
 	{treatment: Lost, names: `max.request.partition.size.limit=2000`,
 		change: "A page of DescribeTopicPartitions has at most 2000 partitions. Clients ask for the next one, and need no change."},
-	{treatment: Node, names: `min.insync.replicas=1`,
-		change: "It becomes 1, because each broker is a single-node cluster. A majority of the nodes has every acknowledged record; set " +
-			"it on a topic to ask for more brokers."},
 	{treatment: Copied, names: `unclean.leader.election.enable=false`,
 		change: "No node leads without all committed records. If a majority is lost permanently, run lockstep recover."},
 	{treatment: Lost, names: `auto.leader.rebalance.enable=true`,
@@ -34,21 +26,11 @@ var changed = []row{
 		change: "Segments roll without jitter, so that they are alike on all brokers. Remove the setting."},
 	{treatment: Lost, names: `log.message.downconversion.enable=false`,
 		change: "Like Kafka 4, the nodes do not serve clients that need message format 0 or 1. Upgrade clients of Kafka 0.10 and older."},
-	{treatment: Lost, names: `remote.log.storage.system.enable=false`,
-		change: "A cluster has no tiered storage, and topics that use it cannot be adopted. lockstep doctor names them, with the remedy."},
-	{treatment: Lost, names: `producer.id.expiration.ms=86400000`,
-		change: "The cluster forgets a producer that has been idle for a day. Check producers that pause for longer: a batch that they " +
-			"retry after such a pause is not recognized as a duplicate."},
-	{treatment: Lost, names: `transactional.id.expiration.ms=604800000`,
-		change: "The cluster forgets a transactional id that is unused for seven days, or earlier above transactions.max_ids. A producer that pauses for" +
-			" longer must be created again."},
 	{treatment: Lost, names: `transaction.partition.verification.enable=true`,
 		change: "The nodes always refuse a batch for a partition that its producer has not added to the transaction. Upgrade clients that send such " +
 			"batches."},
 	{treatment: Lost, names: `transaction.two.phase.commit.enable=false`,
 		change: "The nodes offer no two-phase commit. Turn it off in the producers."},
-	{treatment: Lost, names: `offset.metadata.max.bytes=4096`,
-		change: "A committed offset may have 4096 characters of metadata. Consumers that commit more get OFFSET_METADATA_TOO_LARGE: keep it elsewhere."},
 	{treatment: Lost, names: `offsets.retention.check.interval.ms=600000`,
 		change: "Offsets are kept for half an hour beyond their retention. Lower offsets.retention.minutes if that is too long."},
 	{treatment: Lost, names: `group.coordinator.rebalance.protocols=classic,consumer|consumer,classic|classic,consumer,share|classic,consumer,streams|classic,consumer,share,streams`,
@@ -75,25 +57,14 @@ var changed = []row{
 			"group.protocol=classic."},
 	{treatment: Lost, names: `group.streams.topology.description.plugin.class`,
 		change: "The nodes collect no descriptions of topologies. Call Topology.describe in the applications."},
-	{treatment: Lost, names: `max.decompressed.message.bytes=2147483639`,
-		change: "The nodes limit a decompressed batch to 1 GiB, and no single record. Limit records with max.request.size in the producers."},
 	{treatment: Lost, names: `delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms delegation.token.master.key
 		delegation.token.max.lifetime.ms delegation.token.secret.key`,
 		change: "The nodes offer no delegation tokens, and only this broker knows the existing ones. Give their clients SCRAM users."},
 	{treatment: Copied, names: `quota.window.num=11 quota.window.size.seconds=1`,
 		change: "The nodes enforce producer_byte_rate, and allow ten seconds' worth at once; the other quotas keep these windows. Lower the rate if such" +
 			" a burst is too much."},
-	{treatment: Lost, names: `quota.producer.default=9223372036854775807 quota.consumer.default=9223372036854775807`,
-		change: "Only Kafka 2 has this setting, and it slows the node down too. Remove it, and set a default quota with kafka-configs.sh " +
-			"--entity-type clients --entity-default through a node."},
 	{treatment: Lost, names: `controller.quota.window.num=11 controller.quota.window.size.seconds=1`,
 		change: "controller_mutation_rate is not enforced. Use ACLs to limit who creates and deletes topics."},
-	{treatment: Lost, names: `client.quota.callback.class`,
-		change: "The nodes enforce producer_byte_rate without this plug-in, which sees them as the only producers. Set the quotas with " +
-			"kafka-configs.sh, and configure the plug-in not to limit the nodes."},
-	{treatment: Own, names: `create.topic.policy.class.name alter.config.policy.class.name`,
-		change: "The policy also applies to what the nodes create and change on the broker, and must allow those requests. Give the new " +
-			"brokers the same setting and its jar."},
 	{treatment: Access, harmless: comesWithKafka, names: `authorizer.class.name principal.builder.class`,
 		change: "Copy the plug-in's jar and settings to the new brokers. It sees every client at its node's address. If an authorizer has no ACLs, set " +
 			"broker.authorizer_has_acls to false. It must work with Kafka 4 and KRaft."},
@@ -103,20 +74,13 @@ var changed = []row{
 	{treatment: Access, harmless: comesWithKafka, names: `sasl.client.callback.handler.class sasl.login.callback.handler.class sasl.login.class sasl.oauthbearer.jwt.retriever.class
 		sasl.oauthbearer.jwt.validator.class sasl.server.callback.handler.class`,
 		change: "The new brokers get this setting: copy the plug-in's jar and its own settings to them."},
-	{treatment: Own, names: `security.providers`,
-		change: "TLS ends at the node, which uses no Java provider. If logins need it, give the new brokers the same setting and its jar."},
 	{treatment: Own, harmless: comesWithKafka, names: `metric.reporters kafka.metrics.reporters`,
 		change: "Each broker reports only itself, with its node as the only producer, and without consumer groups and clients' " +
 			"telemetry. Give the new brokers the same setting, and read the nodes' /metrics too."},
 	{treatment: Lost, names: `telemetry.max.bytes`,
 		change: "The nodes accept no telemetry from clients. Read their metrics at the clients."},
-	{treatment: Lost, names: `ssl.enabled.protocols=TLSv1.2,TLSv1.3|TLSv1.3,TLSv1.2 ssl.protocol=TLSv1.3|TLS ssl.cipher.suites`,
-		change: "TLS ends at the node, which offers TLS 1.2 and 1.3 with Go's cipher suites. Upgrade clients that need others; if fewer are required, " +
-			"restrict them in the clients."},
-	{treatment: Lost, names: `ssl.provider ssl.engine.factory.class ssl.secure.random.implementation ssl.keymanager.algorithm=SunX509|PKIX
-		ssl.trustmanager.algorithm=PKIX|SunX509`,
-		change: "TLS ends at the node, which runs no Java code for it and checks no revocation. Check that the PEM files in each folder's tls are what " +
-			"clients need."},
+	{treatment: Lost, names: `ssl.protocol=TLSv1.3|TLS`, change: tlsOfNodes},
+	{treatment: Lost, names: `ssl.secure.random.implementation ssl.keymanager.algorithm=SunX509|PKIX`, change: tlsWithoutJava},
 	{treatment: Lost, names: `ssl.allow.dn.changes=true ssl.allow.san.changes=true`,
 		change: "A node accepts a new certificate regardless of the names in it. Check the names before you replace the certificate files."},
 	{treatment: Lost, names: `node.id=1|-1 broker.id=1|-1`,

@@ -21,7 +21,7 @@ func judgeText(settings string, sets ...string) Verdict {
 
 func TestTableIsSound(t *testing.T) {
 	seen := map[string]bool{}
-	for _, r := range slices.Concat(changed, kept) {
+	for _, r := range slices.Concat(protections, changed, kept) {
 		if r.treatment == Unknown || r.treatment == Lost && r.change == "" {
 			t.Errorf("%s: lost without a word", r.names)
 		}

@@ -1,5 +1,6 @@
 // Package brokersettings knows what happens to each setting of Kafka 2.5 to 4.4 when the broker is put behind a node (the
-// "move"). Either the setting keeps its effect, or Judge reports what changes and what to do.
+// "move"). Each setting is in one of three lists. It keeps its effect (kept), or Judge reports a harmless change (changed), or
+// the migration stops until the operator gives the setting up (protections).
 //
 // Notes only quote numeric values, because any other value may be a secret.
 package brokersettings
@@ -32,24 +33,33 @@ type row struct {
 	names    string
 	harmless func(value string) bool // the same for values that cannot be listed; may be nil
 	change   string                  // what changes and what to do; empty if nothing does
+	// noWeaker finds the values of a protection that the cluster's own rule is at least as safe as. It may be nil.
+	noWeaker func(value string) bool
 }
 
 // entry is one setting of a row.
 type entry struct {
 	*row
-	same []string
+	same     []string
+	protects bool
 }
 
-var table = index(slices.Concat(changed, kept))
+var table = index()
 
-func index(rows []row) map[string]entry {
+func index() map[string]entry {
 	all := make(map[string]entry)
-	for i := range rows {
-		for word := range strings.FieldsSeq(rows[i].names) {
-			name, values, _ := strings.Cut(word, "=")
-			all[name] = entry{&rows[i], strings.Split(strings.ToLower(values), "|")}
+	add := func(rows []row, protects bool) {
+		for i := range rows {
+			for word := range strings.FieldsSeq(rows[i].names) {
+				name, values, _ := strings.Cut(word, "=")
+				all[name] = entry{&rows[i], strings.Split(strings.ToLower(values), "|"), protects}
+			}
 		}
 	}
+
+	add(kept, false)
+	add(changed, false)
+	add(protections, true)
 	return all
 }
 
@@ -103,7 +113,7 @@ func lookup(key string, listeners []string) entry {
 		}
 		name = mechanism.ReplaceAllString(key[len(listenerPrefix+strings.ToLower(listeners[i])+"."):], "$1")
 		if name == keyConnections {
-			return entry{row: &limitOfListener}
+			return entry{row: &limitOfListener, same: []string{"2147483647"}, protects: true}
 		}
 	}
 	if strings.HasPrefix(name, "config.providers.") {

@@ -152,6 +152,15 @@ func (b *Broker) ReachableAddress(ctx context.Context, port int) kafkaconf.Endpo
 	return kafkaconf.Endpoint{}
 }
 
+// rootlessLine matches what docker info prints for Docker, and for Podman.
+var rootlessLine = regexp.MustCompile(`(?m)^\s*rootless(: true)?\s*$`)
+
+// IsRootless reports whether the engine runs without root. Its published ports then hide the addresses of their clients.
+func (e Engine) IsRootless(ctx context.Context) bool {
+	info, _ := e(ctx, nil, "info") // the engine has just listed its containers
+	return rootlessLine.Match(info)
+}
+
 // Ref identifies a broker's container, for Engine.Find.
 type Ref struct {
 	Project string `json:"project,omitempty"` // empty for a container started with docker run

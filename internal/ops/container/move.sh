@@ -352,7 +352,7 @@ recreate() {
 fail_recreate() { fail "the old container cannot be recreated. Its records are where $file mounts them: fix the cause above, and run this again"; }
 
 copy_dir_back() {
-  : >"$file.new"
+  (umask 077 && : >"$file.new")
   { root tar -c --numeric-owner -C "$copies" "./${1#/}" || rm "$file.new"; } | docker cp - "$old":/ || fail_recreate
   rm "$file.new" || fail_recreate
 }

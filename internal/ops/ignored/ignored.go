@@ -85,15 +85,7 @@ func ofRelease(ctx context.Context, b Broker) ([]Note, error) {
 }
 
 func ofBroker(ctx context.Context, b Broker) (notes []Note, err error) {
-	nodes, err := b.Nodes(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if len(nodes) != 1 {
-		return nil, errors.New("the broker does not list itself alone")
-	}
-
-	set, err := settingsInUse(ctx, b, slices.Collect(maps.Keys(nodes))[0])
+	set, err := SettingsInUse(ctx, b)
 	if err != nil {
 		return nil, fmt.Errorf("read the broker's settings: %w", err)
 	}
@@ -112,8 +104,17 @@ func ofBroker(ctx context.Context, b Broker) (notes []Note, err error) {
 	return notes, nil
 }
 
-// settingsInUse returns the settings of a broker's file and its dynamic configs.
-func settingsInUse(ctx context.Context, b Broker, node int32) (map[string]string, error) {
+// SettingsInUse returns the settings of a broker's file and its dynamic configs.
+func SettingsInUse(ctx context.Context, b Broker) (map[string]string, error) {
+	nodes, err := b.Nodes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(nodes) != 1 {
+		return nil, errors.New("the broker does not list itself alone")
+	}
+
+	node := slices.Collect(maps.Keys(nodes))[0]
 	set, err := b.SettingsFrom(ctx, node, kmsg.ConfigSourceStaticBrokerConfig, kmsg.ConfigSourceDynamicBrokerConfig, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
 	if err != nil {
 		return nil, err
@@ -139,16 +140,33 @@ func ofClients(ctx context.Context, b Broker) (notes []Note, err error) {
 		notes = append(notes, Note{fmt.Sprintf("the cluster does not obey the subscription to client metrics %.255q", name), "Read the metrics at the clients." + toEnd})
 	}
 
+	keys, err := unenforcedQuotas(ctx, b)
+	for _, key := range keys {
+		notes = append(notes, Note{fmt.Sprintf("the cluster does not obey the quota %q", key), insteadOfQuota + toEnd})
+	}
+	return notes, err
+}
+
+const insteadOfQuota = "Limit those clients with a firewall or ACLs."
+
+func unenforcedQuotas(ctx context.Context, b Broker) ([]string, error) {
 	keys, err := b.QuotaKeys(ctx)
 	if err != nil && !errors.Is(err, broker.ErrUnsupported) {
-		return notes, err
+		return nil, err
 	}
-	for _, key := range slices.Sorted(maps.Keys(keys)) {
-		if !slices.Contains([]string{"producer_byte_rate", "consumer_byte_rate", "request_percentage"}, key) {
-			notes = append(notes, Note{fmt.Sprintf("the cluster does not obey the quota %q", key), "Limit those clients with a firewall or ACLs." + toEnd})
-		}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(keys)), func(key string) bool {
+		return slices.Contains([]string{"producer_byte_rate", "consumer_byte_rate", "request_percentage"}, key)
+	}), nil
+}
+
+// LostQuotas returns the kinds of quota that a broker has and that a cluster does not enforce.
+func LostQuotas(ctx context.Context, b Broker) (brokersettings.Losses, error) {
+	keys, err := unenforcedQuotas(ctx, b)
+	lost := brokersettings.Losses{}
+	for _, key := range keys {
+		lost[key] = "The nodes do not enforce this quota. " + insteadOfQuota
 	}
-	return notes, nil
+	return lost, err
 }
 
 func ofGroup(config map[string]string) (names []string) {

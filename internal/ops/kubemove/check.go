@@ -20,6 +20,7 @@ import (
 	"lockstep/internal/node"
 	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/doctor"
+	"lockstep/internal/ops/ignored"
 )
 
 // Takeover migrates the clients of an existing broker to node 1 of a Helm release.
@@ -206,6 +207,9 @@ func (inv *inventory) askBroker(ctx context.Context, bc broker.Config) (err erro
 		return err
 	}
 	if inv.hidden, err = admin.HiddenSettings(ctx, id); err != nil {
+		return err
+	}
+	if inv.lostQuotas, err = ignored.LostQuotas(ctx, admin); err != nil {
 		return err
 	}
 	inv.users, _ = admin.Users(ctx) // a broker before 2.7 cannot list them, and the doctor says so

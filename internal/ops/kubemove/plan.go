@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"lockstep/configs"
+	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/kafkawire"
 )
@@ -18,15 +19,16 @@ const nodePort = 9092
 
 // inventory is what Kubernetes and the broker report before the move.
 type inventory struct {
-	namespace string
-	pod       pod
-	services  []service // all of the namespace
-	policies  []policy  // all but the move's own
-	clusterID string
-	settings  kafkaconf.Properties
-	builtIn   kafkaconf.Properties // the settings that have their default value
-	hidden    []string             // the names of the sensitive ones, which have no value
-	users     []kafkawire.User
+	namespace  string
+	pod        pod
+	services   []service // all of the namespace
+	policies   []policy  // all but the move's own
+	clusterID  string
+	settings   kafkaconf.Properties
+	builtIn    kafkaconf.Properties // the settings that have their default value
+	hidden     []string             // the names of the sensitive ones, which have no value
+	lostQuotas brokersettings.Losses
+	users      []kafkawire.User
 }
 
 // desired is what the chart's values ask for.
@@ -86,6 +88,7 @@ func makePlan(s *inventory, w desired) (plan, error) {
 	p.checkAdvertised()
 	p.checkOwnNames()
 	p.checkPolicies()
+	p.checkProtections()
 	p.plan.Settings = s.oldSettings(p.listenerAt(w.port), w.login)
 	return p.plan, errors.Join(append(p.obstacles, p.plan.Settings.compare(w.values))...)
 }

@@ -78,6 +78,23 @@ func (inv *inventory) oldSettings(clients *kafkaconf.Listener, login bool) oldSe
 	return old
 }
 
+// checkProtections refuses if the cluster would be less safe than the broker in a way that the operator has not accepted.
+func (p *planner) checkProtections() {
+	set := p.set()
+	for _, key := range p.hidden {
+		set[key] = hidden
+	}
+	lost := brokersettings.LostProtections(set, []string{p.listenerAt(p.desired.port).Name})
+	maps.Copy(lost, p.lostQuotas)
+
+	err := lost.CheckWith(p.desired.values.Changed, func(names []string) string {
+		return "add " + strings.Join(names, ", ") + " to takeover.changedSettings"
+	})
+	if err != nil {
+		p.obstacles = append(p.obstacles, err)
+	}
+}
+
 // shares reports whether all brokers need the same value for key. Config providers are skipped: values arrive resolved.
 func (o oldSettings) shares(key string) bool {
 	treatment := treatmentOf(key)

@@ -56,7 +56,7 @@ func (b Broker) complete(listeners []configs.Listener) (Broker, error) {
 	}
 
 	if b.File == "" {
-		if b.File, err = fileOf(pid); err != nil {
+		if b.File, err = cutoff.PropertiesFile(pid); err != nil {
 			return b, fmt.Errorf("%w: name it with --broker-config", err)
 		}
 	}
@@ -70,27 +70,6 @@ func (b Broker) complete(listeners []configs.Listener) (Broker, error) {
 	}
 	b.Unit, err = unitOf(pid, units, b.Unit != "")
 	return b, err
-}
-
-// fileOf returns the argument after the main class.
-func fileOf(pid int) (string, error) {
-	proc := "/proc/" + strconv.Itoa(pid)
-	line, err := os.ReadFile(proc + "/cmdline")
-	if err != nil {
-		return "", err
-	}
-
-	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
-	i := slices.IndexFunc(args, func(arg string) bool { return arg == "kafka.Kafka" || strings.HasSuffix(arg, ".SupportedKafka") })
-	if i < 0 || i+1 == len(args) {
-		return "", fmt.Errorf("the command line of the broker (process %d) does not show its server.properties", pid)
-	}
-	if filepath.IsAbs(args[i+1]) {
-		return args[i+1], nil
-	}
-
-	dir, err := os.Readlink(proc + "/cwd")
-	return filepath.Join(dir, args[i+1]), err
 }
 
 // wrappers are programs that a unit may use to start Kafka, and that do nothing else. A supervisor of many programs is none.

@@ -81,7 +81,15 @@ func (m *migration) check(ctx context.Context) (err error) {
 	if err := m.checkDisks(ctx); err != nil {
 		return err
 	}
+	if err := m.checkProtections(ctx, file); err != nil {
+		return err
+	}
 	return m.printPlan(file, found)
+}
+
+func (m *migration) checkProtections(ctx context.Context, file *setup.BrokerFile) error {
+	own := broker.NewAdmin(m.access)
+	return errors.Join(m.Node.CheckProtections(ctx, file, own), own.Close())
 }
 
 func checkUnits(broker string, ofNode []string) error {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lockstep/internal/ops/cutoff"
 )
 
 const shownUnits = `MainPID=812
@@ -102,7 +104,7 @@ func TestBrokersUnitAndFileAreFound(t *testing.T) {
 	dir := t.TempDir()
 	shell, broker := startWrapped(t, dir)
 
-	if file, err := fileOf(broker); err != nil || file != filepath.Join(dir, "config/server.properties") {
+	if file, err := cutoff.PropertiesFile(broker); err != nil || file != filepath.Join(dir, "config/server.properties") {
 		t.Errorf("the file is %q: %v", file, err)
 	}
 

@@ -14,6 +14,7 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/ops/ignored"
 	"lockstep/internal/ops/kafkaconf"
 )
 
@@ -48,6 +49,9 @@ func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol st
 		_, port, _ := net.SplitHostPort(addr) // it was dialled
 		b.Settings[kafkaconf.KeyListeners] = protocol + "://:" + port
 		b.Settings[kafkaconf.KeyAdvertised] = protocol + "://" + nodes[id]
+	}
+	if b.lostQuotas, err = ignored.LostQuotas(ctx, admin); err != nil {
+		return fmt.Errorf("%s; pass --command-config of a user with DESCRIBE_CONFIGS on the cluster, or --offline", err.Error())
 	}
 	b.askTopics(ctx, admin)
 	users, err := admin.Users(ctx) // only for advice, and many brokers have none

@@ -59,7 +59,8 @@ type Options struct {
 	Listeners []string // to take over; default: all that other machines reach
 	Root      string
 	Sets      []string
-	Image     string // of the nodes, if the broker runs in a container
+	GiveUp    []string // the broker's protections that may end
+	Image     string   // of the nodes, if the broker runs in a container
 	// BrokerImage is that of new brokers in containers. It may be empty.
 	BrokerImage string
 	// Resolve returns the addresses of a machine. It may be nil.
@@ -131,6 +132,9 @@ func Create(o Options, b *Broker) (string, error) {
 		return "", err
 	}
 	ofListeners, err := p.takeListeners(b, o)
+	if err == nil {
+		err = p.checkProtections(b, o.GiveUp)
+	}
 	if err != nil {
 		return "", err
 	}
@@ -163,17 +167,21 @@ func Create(o Options, b *Broker) (string, error) {
 	notes = append(notes, p.putOtherSteps(files, o.Source)...)
 	steps := p.firstSteps(o, b, files, notes)
 	files[readmeFile] = []byte(steps)
+	files.putGivenUp(p.Nodes[0], o.GiveUp)
 	if files[planFile], err = p.encode(); err != nil {
 		return "", err
 	}
-	return steps, files.create(o.Dir, func(staged string) error {
-		for _, n := range p.Nodes {
-			if err := p.checkConfig(n, filepath.Join(staged, n.Folder())); err != nil {
-				return err
-			}
+	return steps, files.create(o.Dir, p.checkConfigs)
+}
+
+// checkConfigs checks the folders of all nodes in dir.
+func (p *Plan) checkConfigs(dir string) error {
+	for _, n := range p.Nodes {
+		if err := p.checkConfig(n, filepath.Join(dir, n.Folder())); err != nil {
+			return err
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // takeOverrides adds the settings that come after those of the broker.

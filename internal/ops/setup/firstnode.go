@@ -108,6 +108,9 @@ func (n *FirstNode) Migrated(f *BrokerFile) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", f.Path, err)
 	}
+	if _, err := replacingBrokerFile(f.Path, content, nil); err != nil { // so that the checks refuse before clients pause
+		return nil, err
+	}
 	return content, nil
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/node/prescanfile"
+	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/ops/whereis"
@@ -33,6 +34,8 @@ type InstallOptions struct {
 	Force, Certificates bool
 	// Join sets raft.join, for a node that takes the place of a lost one.
 	Join bool
+	// GiveUp names protections of the migrated broker that may end, in addition to those that init was given.
+	GiveUp []string
 	// Machine is used to verify that the folder is meant for this machine. Nil skips the check.
 	Machine *whereis.Machine
 	// Program is the path of the lockstep binary for containers. If it is empty, Docker is not used.
@@ -259,7 +262,7 @@ func (in *installer) place(name string, data []byte) error {
 		in.changes = append(in.changes, c)
 		return nil
 	}
-	replace, err := replacing(c.path, data)
+	replace, err := c.replacing()
 	if err != nil {
 		return err
 	}
@@ -321,21 +324,36 @@ func (in *installer) editBroker() error {
 	if key := firstChange(settings, raw); key != "" && blockMark.Match(old) && !in.Force {
 		return fmt.Errorf("%s has Lockstep's lines already, and its %q differs from the folder's, so nothing is changed: leave out --broker-config; --force replaces the lines and all files of the node that differ, and keeps copies", in.BrokerFile, key)
 	}
-	replace, err := replacing(in.BrokerFile, raw)
+	if in.inService() && !in.hasRun() && !blockMark.Match(old) {
+		if err := in.checkProtections(resolvedSettings(old), brokersettings.Losses{}); err != nil {
+			return err
+		}
+	}
+	if err := in.formatOwn(raw); err != nil {
+		return err
+	}
+	return in.replaceBrokerFile(raw, settings)
+}
+
+func (in *installer) replaceBrokerFile(raw []byte, settings kafkaconf.Properties) error {
+	var owner *account
+	if in.storage != nil {
+		owner = &in.owner
+	}
+	replace, err := replacingBrokerFile(in.BrokerFile, raw, owner)
 	if err != nil {
 		return err
 	}
+
 	in.changes = append(in.changes, replace...)
 	in.notes = append(in.notes, in.brokerFileNotes(in.BrokerFile, settings)...)
-	return in.formatOwn(raw)
+	return nil
 }
 
 func (in *installer) brokerFileNotes(file string, settings kafkaconf.Properties) []string {
 	notes := controllerNote(settings, in.cfg.Broker.SASL.Username)
-	// Warn instead of changing the mode: the broker's user may depend on the file being world-readable.
-	if info, _ := os.Stat(file); info != nil && info.Mode()&0o004 != 0 && in.cfg.Broker.SASL.Username != "" {
-		notes = append(notes, fmt.Sprintf("With Lockstep's lines, %s has the password of a super user, and every user of this machine can read it. "+
-			"Let only the broker's user read it.", shellWord(file)))
+	if info, _ := os.Stat(file); info != nil && isPublic(info.Mode()) && in.cfg.Broker.SASL.Username != "" {
+		notes = append(notes, fmt.Sprintf("Lockstep's lines have a password, so from now on only root and the broker's user can read %s.", shellWord(file)))
 	}
 	return notes
 }

@@ -146,11 +146,12 @@ func (in *installer) planNewBroker() error {
 
 // placeBrokerFile plans the broker's properties file, and returns its content. It has a password, so its mode is 0640.
 func (in *installer) placeBrokerFile(file string, text []byte) ([]byte, error) {
+	c := change{path: file, data: text, mode: 0o640, uid: -1, gid: -1}
 	if !exists(file) {
-		in.changes = append(in.changes, change{path: file, data: text, mode: 0o640, uid: -1, gid: -1})
+		in.changes = append(in.changes, c)
 		return text, nil
 	}
-	replace, err := replacing(file, text)
+	replace, err := c.replacing()
 	switch {
 	case err != nil || replace == nil:
 		return text, err

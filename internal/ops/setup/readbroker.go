@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
 )
@@ -49,6 +50,9 @@ type Broker struct {
 	notes     []string // on its file
 	askedAt   string
 	kindGiven bool // by the operator
+
+	lostQuotas brokersettings.Losses
+	rootless   bool // its container engine is
 }
 
 const askTimeout = 10 * time.Second

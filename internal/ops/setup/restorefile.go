@@ -51,25 +51,57 @@ func (f *BrokerFile) IsMigrated() bool { return blockMark.Match(f.raw) }
 func (f *BrokerFile) Has(content []byte) bool { return bytes.Equal(f.raw, content) }
 
 // Replace gives the file a new content in one step. With keepCopy it first copies the old content. Otherwise it then removes the
-// copies that equal the new content.
+// copies that equal the new content, and the file gets their owner and mode back.
 func (f *BrokerFile) Replace(content []byte, keepCopy bool) error {
-	changes, err := replacing(f.Path, content)
+	changes, err := replacingBrokerFile(f.Path, content, nil)
 	if err != nil || changes == nil {
 		return err
 	}
 	if !keepCopy || f.IsMigrated() {
-		changes = changes[1:]
+		changes = changes[len(changes)-1:]
+	}
+
+	var obsolete []string
+	for path, kept := range f.copies() {
+		if keepCopy || !bytes.Equal(kept, content) {
+			continue
+		}
+		obsolete = append(obsolete, path)
+		if info, err := os.Stat(path); err == nil {
+			changes[0] = changes[0].like(info)
+		}
 	}
 	if err := apply(changes, 0o755); err != nil {
 		return err
 	}
 
-	for path, kept := range f.copies() {
-		if !keepCopy && bytes.Equal(kept, content) {
-			err = errors.Join(err, os.Remove(path))
-		}
+	for _, path := range obsolete {
+		err = errors.Join(err, os.Remove(path))
 	}
 	return err
+}
+
+// ForbadeDeletion returns the copy of the file from before the migration if that has delete.topic.enable=false, and otherwise "".
+func (f *BrokerFile) ForbadeDeletion() string {
+	for path, kept := range f.copies() {
+		if disablesDeletion(resolvedSettings(kept)) {
+			return path
+		}
+	}
+	return ""
+}
+
+// PublicFiles returns those of the file and its copies in which everyone can read the node's password.
+func (f *BrokerFile) PublicFiles() (paths []string) {
+	all := f.copies()
+	all[f.Path] = f.raw
+	for path, content := range all {
+		if found, _ := exposed(path, content); found != nil { // it was just read
+			paths = append(paths, path)
+		}
+	}
+	slices.Sort(paths)
+	return paths
 }
 
 // copies returns what replacing has kept of the file, by path.

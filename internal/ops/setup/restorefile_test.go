@@ -27,7 +27,7 @@ max.connections.per.ip=50
 // migrated returns a site whose broker's file has Lockstep's lines.
 func migrated(t *testing.T, original string) *site {
 	t.Helper()
-	s := newSite(t, original).create()
+	s := newSite(t, original).givingUp(perAddress).create()
 	node := must(OpenFirstNode(InstallOptions{Folder: s.file(1, ""), Group: -1}))
 	file := s.brokerFile()
 	if err := file.Replace(must(node.Migrated(file)), true); err != nil || !s.brokerFile().IsMigrated() {

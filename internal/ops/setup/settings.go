@@ -43,10 +43,7 @@ func (b *Broker) check() error {
 // takeSettings derives the node and broker settings that preserve the existing broker's behaviour. It returns notes on the
 // settings whose effect changes.
 func (p *Plan) takeSettings(b *Broker, sets []string) (notes []string) {
-	var listeners []string
-	for _, l := range p.Listeners {
-		listeners = append(listeners, l.Name)
-	}
+	listeners := p.listenerNames()
 	topicBatch, _ := strconv.ParseInt(b.Dynamic[kafkaconfig.MaxMessageBytes], 10, 64) // 0 if no topic has one
 	v := brokersettings.Judge(brokersettings.Move{Settings: b.Settings, Listeners: listeners, Nodes: len(p.Nodes), TopicBatch: topicBatch, Sets: sets})
 	p.Settings, p.Shared = v.Sets, kafkaconf.Properties{}

@@ -97,13 +97,14 @@ func TestRunningBrokerTellsWhatTheFileCannot(t *testing.T) {
 	write(t, s.Source.File, providers+"advertised.listeners=${env:SETUP_UNSET}\n"+string(must(os.ReadFile(s.Source.File))))
 	t.Setenv("SETUP_PASSWORD", "admin-secret")
 	write(t, s.Source.CommandConfig, providers+strings.Replace(string(must(os.ReadFile(s.Source.CommandConfig))), "admin-secret", "${env:SETUP_PASSWORD}", 1))
-	s.create().says("max.connections.per.ip is a dynamic config")
+	wantError(t, s.try(), "--give-up max.connections.per.ip")
+	s.givingUp(perAddress).create().says("max.connections.per.ip is a dynamic config")
 	wantText(t, "[SASL_SSL://localhost:443]", s.config(1).AdvertisedListeners)
 }
 
 func TestLimitsMoveToTheNodes(t *testing.T) {
 	s := newSite(t, plainBroker+"max.connections=500\nmax.connections.per.ip=100\nsocket.request.max.bytes=60000000\nmessage.max.bytes=50000000\n"+
-		"group.consumer.session.timeout.ms=10000\ngroup.consumer.min.session.timeout.ms=10000\nnum.io.threads=3\nvendor.feature=on").create()
+		"group.consumer.session.timeout.ms=10000\ngroup.consumer.min.session.timeout.ms=10000\nnum.io.threads=3\nvendor.feature=on").givingUp(perAddress).create()
 	for id := range int32(3) {
 		wantLines(t, s.lines(id+1), "max.connections=2147483647\nmax.connections.per.ip=2147483647\nsocket.request.max.bytes=104857600")
 		c := s.config(id + 1)
@@ -124,7 +125,7 @@ func TestSettingsFromElsewhere(t *testing.T) {
 func TestFilesAsPeopleSaveThem(t *testing.T) {
 	const file = "# One broker\n" + plainBroker + "num.partitions=12\nmax.connections.per.ip=9\nsocket.send.buffer.bytes=102400\nshare.coordinator.state.topic.min.isr=1\n"
 	result := func(text string) (kafkaconf.Properties, string) {
-		s := newSite(t, text).create()
+		s := newSite(t, text).givingUp(perAddress).create()
 		must(Install(InstallOptions{Folder: s.file(1, ""), Group: -1, BrokerFile: s.Source.File}))
 		all := must(kafkaconf.Read(s.Source.File))
 		maps.Copy(all, s.lines(2))

@@ -194,7 +194,7 @@ func changed(wanted ...change) (all []change, _ error) {
 			continue
 		}
 
-		replace, err := replacing(c.path, c.data)
+		replace, err := c.replacing()
 		if err != nil {
 			return nil, err
 		}

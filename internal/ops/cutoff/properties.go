@@ -1,0 +1,29 @@
+package cutoff
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// PropertiesFile returns the server.properties of a Kafka process, which is the argument after the main class.
+func PropertiesFile(pid int) (string, error) {
+	line, err := os.ReadFile(procFile(pid, "cmdline"))
+	if err != nil {
+		return "", err
+	}
+
+	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
+	i := slices.IndexFunc(args, func(arg string) bool { return arg == "kafka.Kafka" || strings.HasSuffix(arg, ".SupportedKafka") })
+	if i < 0 || i+1 == len(args) {
+		return "", fmt.Errorf("the command line of the broker (process %d) does not show its server.properties", pid)
+	}
+	if filepath.IsAbs(args[i+1]) {
+		return args[i+1], nil
+	}
+
+	dir, err := os.Readlink(procFile(pid, "cwd"))
+	return filepath.Join(dir, args[i+1]), err
+}
