@@ -234,7 +234,7 @@ linters:
         configs:
           list-mode: lax
           files: ["${base-path}/configs/**"]
-          allow: [lockstep/configs]
+          allow: [lockstep/configs, lockstep/internal/sys/smallfile]
           deny:
             - {pkg: lockstep/, desc: "configs is a leaf: each package is handed its own settings by internal/node"}
         floating:
@@ -272,20 +272,20 @@ linters:
         brokersettings:
           list-mode: lax
           files: ["${base-path}/internal/ops/brokersettings/**", "!$test"]
-          allow: [lockstep/configs, lockstep/internal/kafkaconfig]
+          allow: [lockstep/configs, lockstep/internal/kafkaconfig, lockstep/internal/sys/shell]
           deny:
             - {pkg: lockstep/, desc: "brokersettings judges a map, wherever it came from"}
             - {pkg: os, desc: "brokersettings judges a map, wherever it came from"}
         backup-reading:
           list-mode: lax
           files: ["${base-path}/internal/backup/format/**", "${base-path}/internal/backup/store/**", "${base-path}/internal/backup/archive/**"]
-          allow: [lockstep/internal/backup/, lockstep/internal/security/keyfile, lockstep/internal/sys/durable, lockstep/internal/testkit/storetest, lockstep/e2e/harness/stores, lockstep/configs, lockstep/internal/kafkaconfig, lockstep/kafkawire]
+          allow: [lockstep/internal/backup/, lockstep/internal/security/keyfile, lockstep/internal/sys/durable, lockstep/internal/sys/smallfile, lockstep/internal/testkit/storetest, lockstep/e2e/harness/stores, lockstep/configs, lockstep/internal/kafkaconfig, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "a backup is read without a cluster, and its format must not follow the state machine's"}
         container:
           list-mode: lax
           files: ["${base-path}/internal/ops/container/**"]
-          allow: [lockstep/internal/ops/kafkaconf, lockstep/internal/ops/relay, lockstep/internal/sys/shell]
+          allow: [lockstep/internal/ops/kafkaconf, lockstep/internal/ops/relay, lockstep/internal/sys/shell, lockstep/internal/sys/smallfile]
           deny:
             - {pkg: lockstep/, desc: "container knows images and Compose, and nothing of nodes"}
         whereis:

@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"lockstep/internal/sys/smallfile"
 )
 
 var (
@@ -24,8 +25,11 @@ var (
 	ErrInvalid = errors.New("invalid configuration")
 )
 
-// maxFileBytes is the largest configuration file.
-const maxFileBytes = 1 << 20
+// maxFileMiB is the size of the largest configuration file.
+const maxFileMiB = 1
+
+// maxMistakes is how many mistakes of a file are reported. Finding the most similar key for each of thousands would take minutes.
+const maxMistakes = 20
 
 // Load reads the settings of a node. The YAML file at path overrides the defaults, the
 // LOCKSTEP_* variables in environ (as from os.Environ) override the file, and sets override
@@ -100,17 +104,12 @@ func readSources(path string, sets []string, environ []string) (Config, origins,
 }
 
 func readFile(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
+	text, err := smallfile.ReadUpTo(path, maxFileMiB)
+	switch {
+	case errors.Is(err, smallfile.ErrTooLarge):
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+	case err != nil:
 		return nil, fmt.Errorf("open configuration file: %w", err)
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
-	if err != nil {
-		return nil, fmt.Errorf("read configuration file: %w", err)
-	}
-	if len(text) > maxFileBytes {
-		return nil, fmt.Errorf("%w: %s is larger than 1 MiB: is this the configuration file?", ErrInvalid, path)
 	}
 	return text, nil
 }
@@ -125,6 +124,9 @@ func (c *Config) applyYAML(text []byte, from origins) error {
 	}
 	w := fileWalk{config: c, keys: knownKeys(), seen: map[string]int{}, from: from}
 	w.mapping(doc, "")
+	if len(w.errs) > maxMistakes {
+		w.errs = append(w.errs[:maxMistakes], errors.New("the file has more mistakes: is this the configuration file?"))
+	}
 	return errors.Join(w.errs...)
 }
 
@@ -171,6 +173,9 @@ func (w *fileWalk) mapping(n *yaml.Node, prefix string) {
 		return
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
+		if len(w.errs) > maxMistakes {
+			return
+		}
 		w.pair(n.Content[i], n.Content[i+1], prefix)
 	}
 }

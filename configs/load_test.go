@@ -209,7 +209,7 @@ func TestLoadMissingFile(t *testing.T) {
 }
 
 func TestLoadHugeFile(t *testing.T) {
-	text := minimal + strings.Repeat("# filler\n", maxFileBytes/9+1)
+	text := minimal + strings.Repeat("# filler\n", maxFileMiB<<20/9+1)
 	if _, err := Load(write(t, text), nil, nil); !errors.Is(err, ErrInvalid) {
 		t.Errorf("got %v, want %v", err, ErrInvalid)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/sys/smallfile"
 )
 
 // bundled are the paths that are fetched from every node. None contains records or secrets.
@@ -100,7 +101,7 @@ func (b *bundle) collect(ctx context.Context) (nodes int, err error) {
 		return 0, err
 	}
 	if b.config != "" {
-		raw, err := os.ReadFile(b.config)
+		raw, err := smallfile.Read(b.config)
 		if err != nil {
 			return 0, fmt.Errorf("read the configuration: %w", err)
 		}

@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/doctor"
 	"lockstep/internal/ops/kubemove"
+	"lockstep/internal/sys/smallfile"
 )
 
 // takeoverCommand is what the Helm chart's Jobs run with takeover.service.
@@ -95,7 +96,7 @@ func prescanSender(first configs.Config) func(context.Context, []byte) error {
 // readBrokers loads the brokers' settings into v, and the environment, which the Job shares with the nodes.
 func readBrokers(file string, v *kubemove.Values) error {
 	v.Environ = os.Environ()
-	raw, err := os.ReadFile(file)
+	raw, err := smallfile.Read(file)
 	if err == nil {
 		err = json.Unmarshal(raw, &v.Brokers)
 	}

@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net"
-	"os"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -13,6 +12,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/security/tlsfiles"
+	"lockstep/internal/sys/smallfile"
 )
 
 // BrokerSecurity returns the TLS and SASL settings of the node's own broker connections. Each is nil if unused.
@@ -27,7 +27,7 @@ func BrokerSecurity(b configs.Broker) (*tls.Config, sasl.Mechanism, error) {
 	if !configs.Authenticated(b.SecurityProtocol) {
 		return secure, nil, nil
 	}
-	text, err := os.ReadFile(b.SASL.PasswordFile)
+	text, err := smallfile.Read(b.SASL.PasswordFile)
 	if err != nil {
 		return nil, nil, fmt.Errorf("broker.sasl.password_file: %w", err)
 	}
@@ -71,7 +71,7 @@ func BrokerTLS(files configs.TLS, addr string) (*tls.Config, error) {
 		}
 	}
 	if files.CertFile != "" {
-		cert, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
+		cert, err := smallfile.KeyPair(files.CertFile, files.KeyFile)
 		if err != nil {
 			return nil, fmt.Errorf("broker.ssl: %w", err)
 		}

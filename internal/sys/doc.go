@@ -1,5 +1,5 @@
 // Package sys holds small helpers: watch (waiting for changes), stall (timeouts), lookup (dialing while DNS fails),
-// durable, boltfile and acl (files), quorum (majorities), shell (quoting),
+// durable, smallfile, boltfile and acl (files), quorum (majorities), shell (quoting),
 // logqueue, progress and words (output, rates and estimates), finding (what status reports),
 // advice (risky operator instructions), maxprocs (GOMAXPROCS) and timerslack (fewer wake-ups). failpoint and poison
 // are test hooks that do nothing without their build tag.

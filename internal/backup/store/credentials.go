@@ -14,6 +14,7 @@ import (
 	"github.com/aws/smithy-go/logging"
 
 	"lockstep/configs"
+	"lockstep/internal/sys/smallfile"
 )
 
 const (
@@ -85,7 +86,7 @@ func CheckCredentialsFile(cfg configs.Backup) error {
 
 // readCredentials parses an AWS credentials file or an env file. Of several profiles it takes the default.
 func readCredentials(file string) (aws.Credentials, error) {
-	text, err := os.ReadFile(file)
+	text, err := smallfile.Read(file)
 	if pathErr, ok := errors.AsType[*os.PathError](err); ok {
 		err = pathErr.Err // omit the path: status is public, and the setting may hold a secret by mistake
 	}

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 
 	"lockstep/configs"
+	"lockstep/internal/sys/smallfile"
 )
 
 var (
@@ -39,7 +39,7 @@ const (
 
 // ReadToken reads the single line of a token file. An error names the file, never its content.
 func ReadToken(file string) (string, error) {
-	text, err := os.ReadFile(file)
+	text, err := smallfile.Read(file)
 	if err != nil {
 		return "", fmt.Errorf("admin token: %w", err)
 	}

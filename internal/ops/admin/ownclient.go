@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"lockstep/configs"
+	"lockstep/internal/sys/smallfile"
 )
 
 // OwnClient returns a client for the node's own admin port, pinned to the configured certificate. It logs in with the node's
@@ -45,7 +46,7 @@ func ownClientTLS(cfg configs.TLS) (*tls.Config, error) {
 
 // OwnTLS returns a client configuration that trusts only the certificate in certFile, whatever host name it has.
 func OwnTLS(certFile string) (*tls.Config, error) {
-	raw, err := os.ReadFile(certFile)
+	raw, err := smallfile.Read(certFile)
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/internal/security/tlsfiles"
+	"lockstep/internal/sys/smallfile"
 )
 
 var (
@@ -49,7 +50,7 @@ func ClientTLS(ca, cert, key string) (*tls.Config, error) {
 	if cert == "" {
 		return c, nil
 	}
-	pair, err := tls.LoadX509KeyPair(cert, key)
+	pair, err := smallfile.KeyPair(cert, key)
 	if err != nil {
 		return nil, fmt.Errorf("certificate for the admin port: %s with key %s: %w", cert, key, err)
 	}

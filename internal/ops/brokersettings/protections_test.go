@@ -1,21 +1,18 @@
 package brokersettings
 
 import (
-	"os"
+	_ "embed"
 	"strings"
 	"testing"
-
-	"lockstep/internal/broker"
 )
 
-// The file has what e2e/testdata/BrokerSettings.java prints. TestSettingsTableIsKafkas in e2e asks the brokers themselves.
-func TestEverySettingOfTheNewestKafkaIsDecided(t *testing.T) {
-	names, err := os.ReadFile("testdata/kafka-" + broker.NewestTested + ".txt")
-	if err != nil {
-		t.Fatal(err)
-	}
+// newestKafka is what e2e/testdata/BrokerSettings.java prints. TestSettingsTableIsKafkas in e2e asks the brokers themselves.
+//
+//go:embed testdata/kafka-4.4.0.txt
+var newestKafka string
 
-	for name := range strings.FieldsSeq(string(names)) {
+func TestEverySettingOfTheNewestKafkaIsDecided(t *testing.T) {
+	for name := range strings.FieldsSeq(newestKafka) {
 		if _, decided := table[name]; !decided {
 			t.Errorf("%s is in none of kept, changed and protections", name)
 		}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/smallfile"
 )
 
 func readCompose(ctx context.Context, s Source) (*Broker, error) {
@@ -127,7 +127,7 @@ func baseImage(build *types.BuildConfig) string {
 		if !filepath.IsAbs(file) {
 			file = filepath.Join(build.Context, file)
 		}
-		text, _ = kafkaconf.ReadFile(file) // fails if the build context is a URL
+		text, _ = smallfile.Read(file) // fails if the build context is a URL
 	}
 	if all := fromLine.FindAllSubmatch(text, -1); all != nil {
 		return string(all[len(all)-1][1])

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/smallfile"
 )
 
 // Broker describes the container of a broker. It is stored as JSON, so that nodes can be added later.
@@ -259,7 +260,7 @@ func (b *Broker) ReadFile(file string) (raw []byte, err error) {
 		return []byte(text), nil
 	}
 	if here := b.HostPath(file); here != "" {
-		raw, err = kafkaconf.ReadFile(here)
+		raw, err = smallfile.Read(here)
 	}
 	if err != nil && b.docker != nil && b.docker.readFile != nil {
 		return b.docker.readFile(file)

@@ -16,8 +16,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/compose-spec/compose-go/v2/consts"
 
-	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/sys/shell"
+	"lockstep/internal/sys/smallfile"
 )
 
 // InstalledFile is the Compose file that move.sh installed, together with the current state of its project. The file records all decisions
@@ -49,7 +49,7 @@ func ReadInstalled(ctx context.Context, e Engine, config, service string) (*Inst
 	in := &InstalledFile{Path: filepath.Join(dir, explicitOverrideFile), isFromCopy: true}
 	source := OverrideCopyPath(config)
 	for _, name := range append([]string{explicitOverrideFile}, cli.DefaultOverrideFileNames...) {
-		raw, err := kafkaconf.ReadFile(name)
+		raw, err := smallfile.Read(name)
 		if errors.Is(err, os.ErrPermission) {
 			return nil, fmt.Errorf("%w: run this as the user who runs docker compose", err)
 		}
@@ -61,7 +61,7 @@ func ReadInstalled(ctx context.Context, e Engine, config, service string) (*Inst
 		}
 	}
 
-	raw, err := kafkaconf.ReadFile(source)
+	raw, err := smallfile.Read(source)
 	if err != nil {
 		return nil, fmt.Errorf("%s has no Compose file of %s, and the copy of that file cannot be read: %w; "+
 			"run this in the project of the first machine", dir, MoveScript, err)
@@ -122,7 +122,7 @@ func (in *InstalledFile) UsesProjectDefinition() bool {
 
 func (in *InstalledFile) readStandalone(ctx context.Context, file string) error {
 	p := &Project{files: []string{file}}
-	if err := p.load(ctx, cli.WithOsEnv, cli.WithEnvFiles(), cli.WithDotEnv); err != nil {
+	if err := p.load(ctx, cli.WithOsEnv, cli.WithEnvFiles(), withDotEnv); err != nil {
 		return err
 	}
 

@@ -15,6 +15,7 @@ import (
 
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/sys/shell"
+	"lockstep/internal/sys/smallfile"
 )
 
 // LoadMigration completes m from the installed file. The caller sets the node's ports, Alias (the machine's name), ClusterID and
@@ -177,7 +178,7 @@ func (in *InstalledFile) loadNewSettings(m Migration) (kafkaconf.Properties, err
 
 	words := in.commandLine()
 	if in.startScriptTarget(m) != "" {
-		text, err := kafkaconf.ReadFile(m.StartScript)
+		text, err := smallfile.Read(m.StartScript)
 		if err != nil {
 			return nil, err
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/smallfile"
 )
 
 // Project is the Compose project of a broker, as the user runs it.
@@ -72,7 +73,7 @@ func findProject(ctx context.Context, file, excluded string, containers []*Broke
 	for _, envFile := range envFiles {
 		p.flags = append(p.flags, "--env-file", envFile)
 	}
-	return p, p.load(ctx, cli.WithWorkingDirectory(base), cli.WithOsEnv, cli.WithEnvFiles(envFiles...), cli.WithDotEnv, cli.WithName(p.Name))
+	return p, p.load(ctx, cli.WithWorkingDirectory(base), cli.WithOsEnv, cli.WithEnvFiles(envFiles...), withDotEnv, cli.WithName(p.Name))
 }
 
 // hasContainer reports whether c belongs to this project, and was started only from the project's files.
@@ -98,7 +99,7 @@ func candidateDirs(file string) (dirs []string) {
 // defaultFiles returns the Compose files and variables that apply in dir. Without byName, only the files in COMPOSE_FILE count.
 func defaultFiles(dir string, byName bool) (files []string, env types.Mapping) {
 	envFiles := kafkaconf.Split(os.Getenv("COMPOSE_ENV_FILES"), ",")
-	o, err := cli.NewProjectOptions(nil, cli.WithWorkingDirectory(dir), cli.WithOsEnv, cli.WithEnvFiles(envFiles...), cli.WithDotEnv)
+	o, err := cli.NewProjectOptions(nil, cli.WithWorkingDirectory(dir), cli.WithOsEnv, cli.WithEnvFiles(envFiles...), withDotEnv)
 	if err != nil { // Project.load reads .env again, and reports the error
 		return nil, nil
 	}
@@ -132,7 +133,7 @@ func defaultProject(ctx context.Context, dir, file, excluded string) (*Project, 
 		return nil, nil //nolint:nilnil // no project is not an error
 	}
 	// Compose reads the .env of the current directory, and then the .env next to the first file.
-	if err := p.load(ctx, cli.WithEnv(env.Values()), cli.WithEnvFiles(), cli.WithDotEnv); err != nil {
+	if err := p.load(ctx, cli.WithEnv(env.Values()), cli.WithEnvFiles(), withDotEnv); err != nil {
 		return nil, err
 	}
 	return p, nil
@@ -140,10 +141,38 @@ func defaultProject(ctx context.Context, dir, file, excluded string) (*Project, 
 
 func separator(env types.Mapping) string { return cmp.Or(env[consts.ComposePathSeparator], ":") }
 
+// withDotEnv is cli.WithDotEnv for files that are not too large.
+func withDotEnv(o *cli.ProjectOptions) error {
+	if err := smallfile.Check(o.EnvFiles...); err != nil {
+		return err
+	}
+	return cli.WithDotEnv(o)
+}
+
+// loadModel checks the size of the project's files, and of the services' env_file, before Compose's library reads them whole.
+func loadModel(ctx context.Context, o *cli.ProjectOptions) (*types.Project, error) {
+	if err := smallfile.Check(o.ConfigPaths...); err != nil {
+		return nil, err
+	}
+	model, err := o.LoadProject(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, s := range model.Services {
+		for _, file := range s.EnvFiles {
+			if err := smallfile.Check(file.Path); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return model.WithServicesEnvironmentResolved(false)
+}
+
 func (p *Project) load(ctx context.Context, options ...cli.ProjectOptionsFn) error {
-	o, err := cli.NewProjectOptions(p.files, append(options, cli.WithProfiles([]string{"*"}))...)
+	o, err := cli.NewProjectOptions(p.files, append(options, cli.WithProfiles([]string{"*"}), cli.WithoutEnvironmentResolution)...)
 	if err == nil {
-		p.model, err = o.LoadProject(ctx)
+		p.model, err = loadModel(ctx, o)
 	}
 	if errors.Is(err, errdefs.ErrInvalid) && len(p.files) == 1 {
 		err = fmt.Errorf("%w; if the project has several files, name them all, as in %s=a.yaml:b.yaml", err, consts.ComposeFilePath)

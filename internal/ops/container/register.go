@@ -13,6 +13,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/dotenv"
 
 	"lockstep/internal/sys/shell"
+	"lockstep/internal/sys/smallfile"
 )
 
 // explicitOverrideFile is the override's name in a project where Compose does not load an override automatically.
@@ -54,7 +55,7 @@ func userFiles(dir, override string) []string {
 		return slices.DeleteFunc(listed, func(file string) bool { return file == override })
 	}
 
-	text, _ := os.ReadFile(filepath.Join(dir, ".env")) // the file may not exist
+	text, _ := smallfile.Read(filepath.Join(dir, ".env")) // the file may not exist
 	added := regexp.MustCompile(`(?m)^COMPOSE_FILE=.*` + regexp.QuoteMeta(filepath.Base(override)) + `.*$`)
 	userEnv, _ := dotenv.UnmarshalBytesWithLookup(added.ReplaceAll(text, nil), env.Resolve) // defaultFiles has already parsed it
 	files := listedFiles(dir, userEnv)

@@ -16,6 +16,7 @@ import (
 
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/sys/shell"
+	"lockstep/internal/sys/smallfile"
 )
 
 // Rewrite regenerates the installed file for the current project. It also returns the text of Migration.StartScript if one is needed.
@@ -232,7 +233,7 @@ func Relocate(ctx context.Context, file, dir string) ([]byte, error) {
 	var models []*types.Project
 	for _, workDir := range []string{filepath.Dir(file), dir} {
 		p := &Project{files: []string{file}}
-		if err := p.load(ctx, cli.WithWorkingDirectory(workDir), cli.WithEnvFiles(), cli.WithDotEnv); err != nil {
+		if err := p.load(ctx, cli.WithWorkingDirectory(workDir), cli.WithEnvFiles(), withDotEnv); err != nil {
 			return nil, err
 		}
 		models = append(models, p.model)
@@ -241,7 +242,7 @@ func Relocate(ctx context.Context, file, dir string) ([]byte, error) {
 		return nil, errors.New("it depends on other files in its folder")
 	}
 
-	raw, err := kafkaconf.ReadFile(file)
+	raw, err := smallfile.Read(file)
 	if err != nil {
 		return nil, err
 	}

@@ -6,15 +6,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"strconv"
 	"strings"
 	"unicode/utf16"
-)
 
-// maxFileBytes bounds a file of properties and a keystore.
-const maxFileBytes = 4 << 20
+	"lockstep/internal/sys/smallfile"
+)
 
 // Properties are settings by name. The values are trimmed, as by Kafka.
 type Properties map[string]string
@@ -27,7 +24,7 @@ type Entry struct {
 
 // Read returns the settings of a file. Of two with the same name the last counts.
 func Read(path string) (Properties, error) {
-	raw, err := ReadFile(path)
+	raw, err := smallfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
@@ -36,20 +33,6 @@ func Read(path string) (Properties, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return Collect(entries), nil
-}
-
-// ReadFile returns a file that is not too large to be a configuration.
-func ReadFile(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
-	if err == nil && len(raw) > maxFileBytes {
-		err = fmt.Errorf("%s is larger than 4 MiB: is this the right file?", path)
-	}
-	return raw, err
 }
 
 // Collect returns the last value of each key, trimmed.

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"lockstep/internal/sys/smallfile"
 )
 
 // KeyProviders lists the config providers (KIP-421). Their own settings begin with it.
@@ -21,7 +23,7 @@ type ProviderInputs struct {
 }
 
 // Here returns this program's own surroundings.
-func Here() ProviderInputs { return ProviderInputs{ReadFile: ReadFile, LookupEnv: os.LookupEnv} }
+func Here() ProviderInputs { return ProviderInputs{ReadFile: smallfile.Read, LookupEnv: os.LookupEnv} }
 
 // Reference is a setting's value that contains config provider variables.
 type Reference struct {

@@ -15,6 +15,8 @@ import (
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
 	"software.sslmate.com/src/go-pkcs12"
+
+	"lockstep/internal/sys/smallfile"
 )
 
 // store is the content of a keystore or a truststore.
@@ -75,7 +77,7 @@ func (p Properties) openStore(prefix, inline string, withKey bool) (s *store, na
 		if passwordSetting.MatchString(location) { // an error with the path would show it
 			return nil, "", fmt.Errorf("%s.location has a password in its line: write one setting a line", prefix)
 		}
-		if raw, err = ReadFile(location); err != nil {
+		if raw, err = smallfile.Read(location); err != nil {
 			return nil, "", fmt.Errorf("%s.location: %w", prefix, err)
 		}
 		name = fmt.Sprintf("%s %q", prefix, location)

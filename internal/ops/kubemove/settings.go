@@ -84,7 +84,7 @@ func (p *planner) checkProtections() {
 	for _, key := range p.hidden {
 		set[key] = hidden
 	}
-	lost := brokersettings.LostProtections(set, []string{p.listenerAt(p.desired.port).Name})
+	lost := brokersettings.LostProtections(set.Of(p.listenerAt(p.desired.port).Name), nil)
 	maps.Copy(lost, p.lostQuotas)
 
 	err := lost.CheckWith(p.desired.values.Changed, func(names []string) string {

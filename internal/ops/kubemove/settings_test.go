@@ -94,15 +94,15 @@ func TestSettingsAreCompared(t *testing.T) {
 }
 
 func TestProtectionsMustBeGivenUp(t *testing.T) {
-	const old = "create.topic.policy.class.name=a.B listener.name.client.max.connections=5"
+	const old = "create.topic.policy.class.name=a.B listener.name.client.max.connection.creation.rate=5"
 	w := usualDesired
 	w.values = Values{Brokers: kafkaconf.Properties{}, Changed: []string{"create.topic.policy.class.name"}}
 	_, err := makePlan(withSettings(t, old), w)
-	if err == nil || !strings.Contains(err.Error(), "add listener.name.client.max.connections to takeover.changedSettings") {
+	if err == nil || !strings.Contains(err.Error(), "add max.connection.creation.rate to takeover.changedSettings") {
 		t.Errorf("with one of the two given up: %v", err)
 	}
 
-	w.values.Changed = append(w.values.Changed, "listener.name.client.max.connections")
+	w.values.Changed = append(w.values.Changed, "max.connection.creation.rate")
 	if _, err := makePlan(withSettings(t, old), w); err != nil {
 		t.Error(err)
 	}

@@ -8,12 +8,12 @@ import (
 	"crypto/sha512"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/sys/smallfile"
 	"lockstep/kafkawire"
 )
 
@@ -27,7 +27,7 @@ func ReadPasswords(names []string, file string) (map[string]string, error) {
 	if len(names) == 0 {
 		return nil, nil
 	}
-	raw, err := os.ReadFile(file)
+	raw, err := smallfile.Read(file)
 	if err != nil {
 		return nil, err
 	}

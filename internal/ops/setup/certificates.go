@@ -18,6 +18,7 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 
 	"lockstep/internal/security/tlsfiles"
+	"lockstep/internal/sys/smallfile"
 )
 
 const (
@@ -79,7 +80,7 @@ func issue(ca *tls.Certificate, life time.Duration, hosts []string, usage ...x50
 
 // loadCA reads a CA that can still sign.
 func loadCA(certFile, keyFile string) (*tls.Certificate, error) {
-	ca, err := tls.LoadX509KeyPair(certFile, keyFile)
+	ca, err := smallfile.KeyPair(certFile, keyFile)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the CA %s with its key %s: %w", certFile, keyFile, err)

@@ -15,11 +15,12 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/smallfile"
 )
 
 // readMachine reads the containersFile of a directory. It returns nil if there is none.
 func readMachine(dir string) (m *machine, err error) {
-	raw, err := kafkaconf.ReadFile(filepath.Join(dir, containersFile))
+	raw, err := smallfile.Read(filepath.Join(dir, containersFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return m, nil
 	}
@@ -47,7 +48,7 @@ func (in *installer) prepareContainers() error {
 		return err
 	}
 	for _, name := range []string{containersFile, jaasFile, secretsFile, starterFile} {
-		data, err := kafkaconf.ReadFile(filepath.Join(in.Folder, name))
+		data, err := smallfile.Read(filepath.Join(in.Folder, name))
 		if err == nil {
 			err = in.place(name, data)
 		}

@@ -283,3 +283,14 @@ func TestStepsForContainersRunAsPrinted(t *testing.T) {
 		}
 	}
 }
+
+func TestLargeFilesOfAProjectAreRefused(t *testing.T) {
+	for _, name := range []string{".env", "web.env"} {
+		s := newComposeSite(t, strings.Replace(shopCompose, "image: shop,", "image: shop, env_file: web.env,", 1))
+		dir := filepath.Dir(s.Source.File)
+		write(t, filepath.Join(dir, "web.env"), "A=b\n")
+		write(t, filepath.Join(dir, name), strings.Repeat("# a comment\n", 400_000))
+
+		wantError(t, s.try(), name+" is larger than 4 MiB")
+	}
+}

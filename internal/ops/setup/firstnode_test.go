@@ -8,7 +8,7 @@ import (
 )
 
 func TestFirstNodeIsCheckedBeforeItIsInstalled(t *testing.T) {
-	s := newSite(t, securedBroker).create()
+	s := newSite(t, securedBroker).givingUp(perAddress).create()
 	before := contents(s.Root)
 	node := must(OpenFirstNode(InstallOptions{Folder: s.file(1, ""), Group: -1}))
 

@@ -20,6 +20,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/ops/whereis"
 	"lockstep/internal/security/tlsfiles"
+	"lockstep/internal/sys/smallfile"
 )
 
 // InstallOptions are the choices of lockstep init install.
@@ -165,8 +166,8 @@ func (in *installer) installed() bool {
 		return false
 	}
 	// Two runs of init for the same broker have the same cluster id, so compare their secrets.
-	mine, errMine := os.ReadFile(filepath.Join(in.dir, passwordFile))
-	theirs, errTheirs := os.ReadFile(filepath.Join(in.Folder, passwordFile))
+	mine, errMine := smallfile.Read(filepath.Join(in.dir, passwordFile))
+	theirs, errTheirs := smallfile.Read(filepath.Join(in.Folder, passwordFile))
 	cert, err := tlsfiles.ReadCertificates(filepath.Join(in.Folder, nodeCert))
 	return err == nil && in.trusts(cert[0]) && bytes.Equal(mine, theirs) && (errMine == nil) == (errTheirs == nil)
 }
@@ -197,7 +198,7 @@ func (in *installer) readFolder() (tree, error) {
 		if !below {
 			continue // not set, or the operator's own
 		}
-		data, err := kafkaconf.ReadFile(filepath.Join(in.Folder, name))
+		data, err := smallfile.Read(filepath.Join(in.Folder, name))
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && exists(path): // the operator has put it there
 		case errors.Is(err, fs.ErrNotExist):
@@ -231,7 +232,7 @@ func (in *installer) checkPairs(files tree) error {
 			}
 		}
 		// Keep an installed listener certificate that is newer: the operator may have renewed it in place.
-		if now, err := tls.LoadX509KeyPair(filepath.Join(in.dir, cert), filepath.Join(in.dir, key)); in.Certificates && cert == listenerCert &&
+		if now, err := smallfile.KeyPair(filepath.Join(in.dir, cert), filepath.Join(in.dir, key)); in.Certificates && cert == listenerCert &&
 			err == nil && now.Leaf.NotBefore.After(pair.Leaf.NotBefore) {
 			in.notes = append(in.notes, cert+" stays: the installed one is newer.")
 			delete(files, cert)

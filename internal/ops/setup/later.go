@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/security/tlsfiles"
+	"lockstep/internal/sys/smallfile"
 )
 
 // directory is the output directory of lockstep init, locked against concurrent commands.
@@ -34,7 +34,7 @@ func open(path string, c Certificates) (d *directory, err error) {
 }
 
 func (d *directory) read(c Certificates) error {
-	raw, err := kafkaconf.ReadFile(filepath.Join(d.path, planFile))
+	raw, err := smallfile.Read(filepath.Join(d.path, planFile))
 	if err != nil {
 		return fmt.Errorf("--dir must be the directory that lockstep init wrote: %w", err)
 	}
@@ -122,7 +122,7 @@ func Add(dir, name string, witness bool, c Certificates, floating ...string) (st
 	shared := tree{}
 	for _, name := range []string{tokenFile, scramFile, backupKeyFile, listenerCert, listenerKey, clientsCA} {
 		optional := filepath.Dir(name) != "." || name == backupKeyFile && !p.makesBackupKey()
-		if shared[name], err = os.ReadFile(filepath.Join(dir, name)); err != nil && (!optional || !errors.Is(err, fs.ErrNotExist)) {
+		if shared[name], err = smallfile.Read(filepath.Join(dir, name)); err != nil && (!optional || !errors.Is(err, fs.ErrNotExist)) {
 			return "", fmt.Errorf("copy this file from a node: %w", err)
 		}
 	}

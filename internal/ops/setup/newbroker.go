@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/smallfile"
 )
 
 // DefaultUnit is the new broker's systemd unit. It is not "kafka", so that it can be installed next to a running broker.
@@ -108,7 +109,7 @@ func (in *installer) planNewBroker() error {
 	if err := checkRelease(b.Kafka); err != nil {
 		return err
 	}
-	text, err := kafkaconf.ReadFile(filepath.Join(in.Folder, freshFile))
+	text, err := smallfile.Read(filepath.Join(in.Folder, freshFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s has no %s, because an earlier release wrote it: add --broker-config with a file of your own", in.Folder, freshFile)
 	} else if err != nil {

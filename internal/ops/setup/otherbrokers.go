@@ -9,6 +9,7 @@ import (
 
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/smallfile"
 )
 
 // kind describes a broker implementation other than Kafka. In its texts, {host} and {port} stand for the broker's new address,
@@ -196,7 +197,7 @@ func (p *Plan) putOtherSteps(files tree, s Source) (notes []string) {
 
 // otherStepsIn returns a folder's otherStepsFile, nil if its broker is Kafka.
 func otherStepsIn(folder string) []byte {
-	raw, _ := kafkaconf.ReadFile(filepath.Join(folder, otherStepsFile))
+	raw, _ := smallfile.Read(filepath.Join(folder, otherStepsFile))
 	return raw
 }
 

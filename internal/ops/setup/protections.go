@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/ignored"
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/smallfile"
 )
 
 // givenUpFile lists, in the folder of node 1, what the operator has given up at init. The broker is checked again when its file is
@@ -49,7 +50,7 @@ func (t tree) putGivenUp(n Node, names []string) {
 
 // checkProtections is the check of init, for the settings that the broker has when it is migrated. lost are further losses.
 func (in *installer) checkProtections(settings kafkaconf.Properties, lost brokersettings.Losses) error {
-	atInit, err := kafkaconf.ReadFile(filepath.Join(in.Folder, givenUpFile))
+	atInit, err := smallfile.Read(filepath.Join(in.Folder, givenUpFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

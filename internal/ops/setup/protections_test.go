@@ -36,6 +36,19 @@ func TestInitStopsUntilEachProtectionIsGivenUp(t *testing.T) {
 	must(Install(InstallOptions{Folder: s.file(1, ""), Group: -1, BrokerFile: s.Source.File}))
 }
 
+// These are the values of the files that Kafka 3 and 4 ship, and what images and operators usually add.
+func TestUsualSettingsNeedNoFlag(t *testing.T) {
+	const usual = `node.id=1 num.network.threads=3 num.io.threads=8 socket.send.buffer.bytes=102400 socket.receive.buffer.bytes=102400
+		socket.request.max.bytes=104857600 log.dirs=/tmp/kraft-combined-logs num.partitions=1 num.recovery.threads.per.data.dir=2
+		offsets.topic.replication.factor=1 share.coordinator.state.topic.replication.factor=1 share.coordinator.state.topic.min.isr=1
+		transaction.state.log.replication.factor=1 transaction.state.log.min.isr=1 log.retention.hours=168 log.segment.bytes=1073741824
+		log.retention.check.interval.ms=300000 group.initial.rebalance.delay.ms=0 zookeeper.connection.timeout.ms=18000
+		min.insync.replicas=1 delete.topic.enable=true confluent.support.metrics.enable=false ssl.endpoint.identification.algorithm=
+		ssl.secure.random.implementation=SHA1PRNG ssl.enabled.protocols=TLSv1.2,TLSv1.1,TLSv1`
+	s := newSite(t, plainBroker+strings.Join(strings.Fields(usual), "\n")).create()
+	must(Install(InstallOptions{Folder: s.file(1, ""), Group: -1, BrokerFile: s.Source.File}))
+}
+
 func TestProtectionsOfAContainer(t *testing.T) {
 	limited := strings.Replace(shopCompose, "KAFKA_NUM_PARTITIONS", "KAFKA_MAX_CONNECTIONS_PER_IP", 1)
 	wantError(t, newComposeSite(t, limited).try(), "--give-up max.connections.per.ip")

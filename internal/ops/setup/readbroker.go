@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/smallfile"
 )
 
 // Source says where the first broker is read.
@@ -73,7 +74,7 @@ func readSettings(ctx context.Context, s Source) (*Broker, error) {
 	if s.File == "" {
 		return &Broker{Settings: kafkaconf.Properties{}}, nil
 	}
-	if raw, _ := kafkaconf.ReadFile(s.File); isRedpandaFile(raw) { // readBrokerFile reports an error
+	if raw, _ := smallfile.Read(s.File); isRedpandaFile(raw) { // readBrokerFile reports an error
 		return readRedpanda(s.File, raw)
 	} else if container.IsContainerFile(raw) {
 		b, err := readContainer(ctx, s, raw)
@@ -143,7 +144,7 @@ func (b *Broker) complete(ctx context.Context, s Source) error {
 
 // readBrokerFile reads a server.properties, and refuses other files.
 func readBrokerFile(path string) ([]byte, kafkaconf.Properties, error) {
-	raw, err := kafkaconf.ReadFile(path)
+	raw, err := smallfile.Read(path)
 	if err != nil {
 		return nil, nil, fmt.Errorf("--broker-config: %w", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/smallfile"
 )
 
 var (
@@ -114,7 +115,7 @@ func (f *BrokerFile) copies() map[string][]byte {
 
 	path := target + backupSuffix
 	for n := 2; exists(path); n++ {
-		if raw, err := kafkaconf.ReadFile(path); err == nil { // the file can be restored without its copy
+		if raw, err := smallfile.Read(path); err == nil { // the file can be restored without its copy
 			all[path] = raw
 		}
 		path = fmt.Sprintf("%s%s.%d", target, backupSuffix, n)

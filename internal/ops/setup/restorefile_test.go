@@ -156,7 +156,7 @@ func TestLeavingNamesAnotherAdvertisedHost(t *testing.T) {
 func TestNewBrokerGetsTheNodesListeners(t *testing.T) {
 	for name, original := range map[string]string{"plain": plainBroker, "logins": securedBroker} {
 		t.Run(name, func(t *testing.T) {
-			s := newSite(t, original).create()
+			s := newSite(t, original).givingUp(perAddress).create()
 			file := must(OpenBrokerFile(s.file(2, freshFile)))
 			content := must(file.WithoutNode(s.config(2), false))
 

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/smallfile"
 )
 
 const (
@@ -74,7 +75,7 @@ func (s *storage) used() string {
 
 // dirsIn returns the directories that a broker's file names, nil if it cannot be read.
 func dirsIn(file string) []string {
-	text, _ := kafkaconf.ReadFile(file) // without it no directory is known to be that broker's
+	text, _ := smallfile.Read(file) // without it no directory is known to be that broker's
 	if s, err := storageOf(text); err == nil {
 		return s.dirs
 	}

@@ -12,6 +12,7 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/smallfile"
 )
 
 // TryNode runs in the node's container before the move stops anything. It returns all that would keep the node from serving.
@@ -47,7 +48,7 @@ func TryNode(cfg configs.Config, names []string, resolve func(string) ([]string,
 func TryFiles(files ...string) error {
 	var errs []error
 	for _, file := range slices.Compact(slices.Sorted(slices.Values(files))) {
-		if _, err := kafkaconf.ReadFile(file); err != nil && file != "" {
+		if _, err := smallfile.Read(file); err != nil && file != "" {
 			errs = append(errs, fmt.Errorf("%w: the container must mount that file, and its user %d must be able to read it", err, os.Geteuid()))
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"lockstep/internal/ops/container"
-	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/smallfile"
 )
 
 // InstallProgram gives the containers of an installed node o.Program, and returns what it did. It needs no folder.
@@ -54,7 +54,7 @@ func (in *installer) keepOverride(files []string) {
 	old, _ := os.ReadFile(kept) // 1.0.0 has made none
 
 	for _, file := range files {
-		text, _ := kafkaconf.ReadFile(file) // a release may have deleted it
+		text, _ := smallfile.Read(file) // a release may have deleted it
 		info, err := os.Stat(file)
 		if err != nil || !container.IsMigrationFile(text) || bytes.Equal(text, old) {
 			continue

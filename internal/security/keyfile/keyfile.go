@@ -3,8 +3,9 @@ package keyfile
 
 import (
 	"fmt"
-	"os"
 	"strings"
+
+	"lockstep/internal/sys/smallfile"
 )
 
 const minChars = 32
@@ -12,7 +13,7 @@ const minChars = 32
 // Read returns the secret of each line, and at least one. Empty lines and comments are skipped. An error
 // never quotes the file.
 func Read(file string) (secrets []string, err error) {
-	text, err := os.ReadFile(file)
+	text, err := smallfile.Read(file)
 	if err != nil {
 		return nil, err
 	}

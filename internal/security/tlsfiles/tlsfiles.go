@@ -10,6 +10,8 @@ import (
 	"os"
 	"slices"
 	"sync"
+
+	"lockstep/internal/sys/smallfile"
 )
 
 // ErrClientAuth is returned by Load for an unknown client authentication.
@@ -135,7 +137,7 @@ func unchanged(old, now os.FileInfo) bool {
 }
 
 func (s *Server) read() (*content, error) {
-	cert, err := tls.LoadX509KeyPair(s.files.CertFile, s.files.KeyFile)
+	cert, err := smallfile.KeyPair(s.files.CertFile, s.files.KeyFile)
 	if err != nil {
 		return nil, fmt.Errorf("certificate %s with key %s: %w", s.files.CertFile, s.files.KeyFile, err)
 	}

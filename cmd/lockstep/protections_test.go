@@ -2,11 +2,13 @@ package main
 
 import (
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/configs"
+	"lockstep/internal/sys/watch"
 )
 
 // Only node 3 has the setting, as if the others had been added with files that were written by hand.
@@ -22,6 +24,18 @@ func TestOneNodesSettingProtectsTopicsOnAll(t *testing.T) {
 		resp, err := req.RequestWith(c.ctx, c.client(c.kafka(id)).SeedBrokers()[0])
 		if err != nil || resp.Topics[0].ErrorCode != kerr.TopicDeletionDisabled.Code {
 			t.Errorf("node %d: %+v, %v", id, resp, err)
+		}
+	}
+}
+
+// The embedded broker reports Kafka's seven days. Node 3 is a witness, and has no broker of its own.
+func TestNodesFollowTheBrokersOffsetsRetention(t *testing.T) {
+	c := startConfigured(t, 3, func(*configs.Config) {})
+	for id, n := range c.nodes {
+		for n.app.Monitor().RetentionSettings().Offsets != 7*24*time.Hour {
+			if !watch.Pause(c.ctx, 20*time.Millisecond) {
+				t.Fatalf("node %d keeps offsets for %v", id, n.app.Monitor().RetentionSettings().Offsets)
+			}
 		}
 	}
 }
