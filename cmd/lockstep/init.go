@@ -53,7 +53,7 @@ key of the cluster's CA. Keep it safe, and not on any of the cluster's machines.
 			ctx, cancel := interruptible()
 			defer cancel()
 			if source.Offline, source.Engine = source.Offline || o.New, container.Docker; !source.Offline {
-				o.Resolve = func(host string) ([]string, error) { return net.DefaultResolver.LookupHost(ctx, host) }
+				o.Source.Resolve = func(host string) ([]string, error) { return net.DefaultResolver.LookupHost(ctx, host) }
 				o.Source.InUse = setup.PortInUse
 			}
 			b, err := setup.ReadBroker(ctx, source)

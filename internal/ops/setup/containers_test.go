@@ -115,7 +115,7 @@ func TestEveryNodeAdvertisesWhatItPublishesAndStaysPrivate(t *testing.T) {
 	} {
 		s := newComposeSite(t, fmt.Sprintf("services:\n  web: {image: web, %s}\n  bus: {image: confluentinc/cp-kafka, ports: [%s], environment: "+
 			"{KAFKA_ZOOKEEPER_CONNECT: k, KAFKA_LISTENERS: 'PLAINTEXT://:9092', KAFKA_ADVERTISED_LISTENERS: 'PLAINTEXT://%s'}}", c.others, c.ports, c.told))
-		s.Resolve = func(host string) ([]string, error) { return []string{"127.0.1.1", "192.0.2." + host[6:7]}, nil }
+		s.Source.Resolve = func(host string) ([]string, error) { return []string{"127.0.1.1", "192.0.2." + host[6:7]}, nil }
 		s.create()
 		for i, files := range [][]string{{s.Source.File, s.file(1, "compose.override.yaml")}, {s.file(2, "compose.yaml")}} {
 			host := s.Names[i]

@@ -63,9 +63,7 @@ type Options struct {
 	Image     string   // of the nodes, if the broker runs in a container
 	// BrokerImage is that of new brokers in containers. It may be empty.
 	BrokerImage string
-	// Resolve returns the addresses of a machine. It may be nil.
-	Resolve func(host string) ([]string, error)
-	Source  Source // only for the printed commands
+	Source      Source // for the printed commands, and for what it knows of this machine
 
 	RaftPort, AdminPort, PortOffset int
 	Certificates
@@ -149,7 +147,7 @@ func Create(o Options, b *Broker) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	notes = append(notes, p.resolveNames(o.Resolve)...)
+	notes = append(notes, p.resolveNames(o.Source.Resolve)...)
 	p.takeOverrides(o.Sets)
 	files, s, err := newSecrets(p, o.Certificates)
 	if err != nil {

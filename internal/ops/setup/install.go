@@ -55,10 +55,15 @@ type installer struct {
 
 	gainsPeers bool // the installed configuration changes only by nodes that were added
 
-	brokerFile string   // of a new broker
-	storage    []string // directories to chown to owner
-	owner      account
+	brokerFile string // of a new broker
+	storage    ownedDirs
 	newDisk    bool // the broker was installed earlier, and its storage is formatted again
+}
+
+// ownedDirs are the directories that Install gives to the broker's user.
+type ownedDirs struct {
+	dirs  []string
+	owner account
 }
 
 // Install copies a node's folder into place, all or nothing, and returns what it did and the next steps. It starts nothing, and
@@ -338,8 +343,8 @@ func (in *installer) editBroker() error {
 
 func (in *installer) replaceBrokerFile(raw []byte, settings kafkaconf.Properties) error {
 	var owner *account
-	if in.storage != nil {
-		owner = &in.owner
+	if in.storage.dirs != nil {
+		owner = &in.storage.owner
 	}
 	replace, err := replacingBrokerFile(in.BrokerFile, raw, owner)
 	if err != nil {

@@ -139,7 +139,7 @@ func (in *installer) planNewBroker() error {
 	case !slices.Equal(own, s.dirs) || !exists(filepath.Join(used, metaFile)):
 		return fmt.Errorf("%s is not empty, so nothing is changed: a new broker gets a directory of its own; name one with --log-dir", used)
 	}
-	in.storage, in.brokerFile = s.dirs, file
+	in.storage.dirs, in.brokerFile = s.dirs, file
 	in.placeHandOver()
 	in.placeBrokerLogConfig()
 	return in.placeUnit(file)
@@ -252,19 +252,19 @@ func (in *installer) addUser() error {
 		}
 		in.did = append(in.did, "created the user "+name)
 	}
-	in.owner = lookUpAccount(name)
+	in.storage.owner = lookUpAccount(name)
 	return nil
 }
 
 // handOver chowns the storage and the properties file for the broker's user. A rerun fixes files that a crash left to root.
 func (in *installer) handOver() error {
 	if in.brokerFile != "" {
-		if err := os.Chown(in.brokerFile, -1, in.owner.gid); err != nil {
+		if err := os.Chown(in.brokerFile, -1, in.storage.owner.gid); err != nil {
 			return err
 		}
 	}
-	for _, dir := range in.storage {
-		if err := chownTree(dir, in.owner); err != nil {
+	for _, dir := range in.storage.dirs {
+		if err := chownTree(dir, in.storage.owner); err != nil {
 			return fmt.Errorf("give %s to the broker's user: %w", dir, err)
 		}
 	}

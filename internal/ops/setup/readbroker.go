@@ -30,6 +30,8 @@ type Source struct {
 	Offline bool // read only File, and the cluster id in its log directory
 	// InUse reports whether a program of this machine has a port. It may be nil.
 	InUse func(port int) bool
+	// Resolve returns the addresses of a machine. It may be nil.
+	Resolve func(host string) ([]string, error)
 }
 
 // Broker is what is known of the first broker.

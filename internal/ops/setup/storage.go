@@ -221,7 +221,7 @@ func (in *installer) formatOwn(text []byte) error {
 	}
 	switch {
 	case err == nil:
-		in.storage, in.owner = s.dirs, owner
+		in.storage.dirs, in.storage.owner = s.dirs, owner
 	case in.NewBroker.Kafka != "":
 		return err
 	default:

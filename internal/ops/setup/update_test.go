@@ -67,7 +67,7 @@ func textOf(file string) string { return string(must(os.ReadFile(file))) }
 
 func newMovedSite(t *testing.T, text, override string) *movedSite {
 	s := &movedSite{site: newComposeSite(t, text), override: override, engine: &fakeEngine{images: map[string]string{container.NodeImage: "{}"}}}
-	s.Resolve = func(string) ([]string, error) { return []string{"192.0.2.1"}, nil }
+	s.Source.Resolve = func(string) ([]string, error) { return []string{"192.0.2.1"}, nil }
 	t.Chdir(filepath.Dir(s.Source.File))
 	must(Install(InstallOptions{Folder: s.create().file(1, ""), Group: -1}))
 
