@@ -116,6 +116,9 @@ func followSettings(b *container.Broker, m container.Migration, cfg configs.Conf
 	if m.Settings[keyAuthorizer] != "" && m.NewSettings["super.users"] == "" {
 		notes = append(notes, "Your files add an authorizer, which only this broker gets. Before docker compose up, follow docs/operating/security.md#the-authorizer.")
 	}
+	if disablesDeletion(m.Settings) && cfg.Topics.DeleteTopicEnable {
+		notes = append(notes, "Your files have delete.topic.enable=false, but clients can delete topics. Set topics.delete_topic_enable: false on the nodes.")
+	}
 
 	authorizes := m.Settings[keyAuthorizer] != "" || m.NewSettings["super.users"] != ""
 	declared := m.Settings["super.users"] != "" || !b.TakesArguments() // or else a file of the image may have them

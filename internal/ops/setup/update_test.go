@@ -338,3 +338,11 @@ func TestNodeTakesNoStaticAddressOfOthers(t *testing.T) {
 		t.Error("the node may start before the broker")
 	}
 }
+
+func TestUpdateFindsDeletionThatOnlyTheProjectForbids(t *testing.T) {
+	s := newMovedSite(t, shopCompose, container.OverrideFile)
+	s.edit(s.Source.File, "KAFKA_NUM_PARTITIONS: 6", `KAFKA_DELETE_TOPIC_ENABLE: "false"`)
+	if said := s.update(); !strings.Contains(said, "topics.delete_topic_enable") {
+		t.Error(said)
+	}
+}
