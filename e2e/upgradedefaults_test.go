@@ -47,6 +47,11 @@ func TestRollingUpgradeOfTheSeventhRelease(t *testing.T) {
 	upgradeKeepsEverything(t, harness.SeventhRelease, harness.SeventhReleaseLevel)
 }
 
+// TestRollingUpgradeOfTheNinthRelease is the same from harness.NinthRelease.
+func TestRollingUpgradeOfTheNinthRelease(t *testing.T) {
+	upgradeKeepsEverything(t, harness.NinthRelease, harness.NinthReleaseLevel)
+}
+
 // remembersProducersFor waits until a node's broker has this producer.id.expiration.ms as a dynamic default; "": none.
 func remembersProducersFor(t *testing.T, n *harness.Node, want string) {
 	t.Helper()

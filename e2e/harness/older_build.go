@@ -20,6 +20,9 @@ const (
 	SixthRelease   = "36b4554f260a7bff0c3ee7d60c0a9a7a1c6163a8"
 	SeventhRelease = "313c7fe165d6743400bafcb88d966e64fe1d27d1"
 	EighthRelease  = "46f36cafa35f30ed963eff7b609fafb7b24be64a"
+	// NinthRelease is the commit after 1.4.0. It differs from the release only in the versions of the Raft libraries, because
+	// hashicorp/raft 1.8.0 is not approved for use.
+	NinthRelease = "501b906d2cfe0c98ca1b5d4b6b1a793f1617b2d6"
 
 	// The newest feature levels that they know.
 	ThirdReleaseLevel   = 8
@@ -27,6 +30,7 @@ const (
 	SixthReleaseLevel   = 11
 	SeventhReleaseLevel = 11
 	EighthReleaseLevel  = 12
+	NinthReleaseLevel   = 13
 )
 
 // OlderBinary builds lockstep as it was at a commit of this repository.
