@@ -5,7 +5,7 @@ package e2e
 import (
 	"context"
 	"errors"
-	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,20 +30,12 @@ func TestQuorumLost(t *testing.T) {
 	c.KillNode(3)
 	c.KillNode(1)
 
-	recoverCmd := func(args ...string) (string, error) {
-		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-		defer cancel()
-		out, err := exec.CommandContext(ctx, left.Bin, append([]string{"recover", "--config", left.ConfFile()}, args...)...).CombinedOutput()
-		return string(out), err
+	plan, err := harness.RunTool(ctx, left.Bin, "recover", "--config", left.ConfFile())
+	if err == nil || !strings.Contains(plan, "LONGEST GAP") || !strings.Contains(plan, "nothing was changed") {
+		t.Errorf("recover without consent: %v: %s", err, plan)
 	}
-	if out, err := recoverCmd(); err == nil {
-		t.Errorf("recover without consent did something: %s", out)
-	}
-	out, err := recoverCmd("--accept-data-loss")
-	if err != nil {
-		t.Fatalf("recover: %v: %s", err, out)
-	}
-	t.Log(out)
+	t.Log(plan)
+	h.ExpectGaps(left.Recover(t)[topic])
 	c.RestartNode(1)
 	harness.WaitFor(t, "leaders on the node that is left", harness.HealthyWithin, func(ctx context.Context) error {
 		_, err := harness.PartitionLeaders(ctx, left, topic, partitions)
@@ -67,5 +59,9 @@ func TestQuorumLost(t *testing.T) {
 	})
 	harness.ProduceAll(t, h, []string{left.KafkaAddr()}, "after", partitions, 20)
 	c.WaitBrokersHold([]*harness.Node{left}, topic, h.Ends())
-	h.Check(c.ReadBrokers([]*harness.Node{left}, topic, partitions), partitions).Report(t)
+	served, err := harness.ReadTo(ctx, []string{left.KafkaAddr()}, topic, h.Ends())
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.Check(map[int]harness.Dump{left.ID: served}, partitions).Report(t)
 }

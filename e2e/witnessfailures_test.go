@@ -366,9 +366,7 @@ func (r *witnessRun) witnessAndBrokerLost() {
 	r.says(r.b, "has no leader")
 	noAck(r.t, r.b, r.h.Topic)
 	r.b.StopProxy(r.t)
-	if out, err := r.recoverOn(r.b); err != nil {
-		r.t.Fatalf("recover: %v: %s", err, out)
-	}
+	r.h.ExpectGaps(r.b.Recover(r.t)[r.h.Topic])
 	r.b.StartProxy(r.t)
 	r.goesOnAt(r.b)
 	r.bulk(witnessLimit / 2) // no log waits for the lost nodes any more

@@ -174,6 +174,22 @@ type Open struct {
 	Adopted      *Adopted          `json:"adopted,omitempty"`  // with KindOpenAdopted
 	// Recreated is CatalogTopic.Recreated. Only from feature level 1 on.
 	Recreated bool `json:"recreated,omitempty"`
+	// HasGap says that a SkipOffsets has left fillers in one of the topic's partitions in this group. Only the state has it.
+	HasGap bool `json:"has_gap,omitempty"`
+}
+
+// Open returns the command that creates some of the topic's partitions. catalogIndex is the catalog version that the proposer read.
+func (t *CatalogTopic) Open(catalogIndex uint64, partitions []int32) Open {
+	return Open{CatalogIndex: catalogIndex, Topic: t.ID, Name: t.Name, Total: int32(len(t.Groups)),
+		Partitions: partitions, Config: t.Config, Revision: t.Revision, Adopted: t.Adopted, Recreated: t.Recreated}
+}
+
+// OpenKind returns the kind of the commands that Open returns.
+func (t *CatalogTopic) OpenKind() Kind {
+	if t.Adopted != nil {
+		return KindOpenAdopted
+	}
+	return KindOpen
 }
 
 // Close deletes all partitions of a topic in a group.

@@ -30,7 +30,7 @@ func (c *Catalog) consumersEnv(clockMs int64) consumers.Env {
 	return consumers.Env{Catalog: c, ClockMs: clockMs, Generations: c.FeatureLevel >= CoordinatorLevel,
 		ConsumerProtocol: c.FeatureLevel >= ConsumerProtocolLevel, LeaderEpochs: c.FeatureLevel >= LeaderEpochLevel,
 		Shares: c.FeatureLevel >= ShareLevel, Streams: c.FeatureLevel >= StreamsLevel,
-		Deletions: c.FeatureLevel >= DeletionsLevel, RemovedClients: c.FeatureLevel >= RisingEpochsLevel, StateEpoch: c.entry.stateEpoch}
+		Deletions: c.FeatureLevel >= DeletionsLevel, RemovedClients: c.FeatureLevel == RisingEpochsLevel, StateEpoch: c.entry.stateEpoch}
 }
 
 // applyConsumers applies the commands of consumer groups, and returns false for any other command.

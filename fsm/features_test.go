@@ -95,15 +95,23 @@ func TestLeveledStateFormat(t *testing.T) {
 	compareWithFile(t, g, "testdata/state-v10.hex")
 }
 
-func compareWithFile(t *testing.T, g *Group, file string) {
+func readHex(t *testing.T, file string) []byte {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want, err := hex.DecodeString(strings.Join(strings.Fields(string(text)), ""))
-	if got := g.Encode(); err != nil || !bytes.Equal(got, want) {
-		t.Fatalf("%s has other bytes than a state of this build (%v):\n%x", file, err, got)
+	raw, err := hex.DecodeString(strings.Join(strings.Fields(string(text)), ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return raw
+}
+
+func compareWithFile(t *testing.T, g *Group, file string) {
+	t.Helper()
+	if got := g.Encode(); !bytes.Equal(got, readHex(t, file)) {
+		t.Fatalf("%s has other bytes than a state of this build:\n%x", file, got)
 	}
 	if dump(reload(t, g)) != dump(g) {
 		t.Error("the state does not come back")

@@ -49,7 +49,7 @@ type Result struct {
 
 	Open       *Open  // KindOpen, KindOpenAdopted; KindConfig: with the new settings, nil if nothing changed
 	Close      *Close // KindClose
-	Partitions []TP   // KindOpen, KindOpenAdopted: those that were opened; KindClose: those that were closed
+	Partitions []TP   // KindOpen, KindOpenAdopted: those that were opened; KindClose: those that were closed; KindSkipOffsets: those with a gap
 
 	Topic           uint64 // KindCreateTopic, KindReserveTopic, KindAdoptTopic: the new topic's id
 	FirstProducerID int64  // KindAllocateProducers: the block's first id
@@ -229,6 +229,8 @@ func (g *Group) apply(term uint64, args any, log gains) Result {
 		return g.truncate(a)
 	case *Recover:
 		return g.recover(a)
+	case *SkipOffsets:
+		return g.skipOffsets(a, log)
 	case *Config:
 		return g.config(a)
 	case *ExpireProducers:
@@ -314,7 +316,9 @@ func (g *Group) open(a *Open) Result {
 	if len(r.Partitions) > 0 {
 		g.PartitionsVersion++
 	}
-	if len(r.Partitions) > 0 || g.Topics[a.Topic] != nil {
+	old := g.Topics[a.Topic]
+	a.HasGap = old != nil && old.HasGap
+	if len(r.Partitions) > 0 || old != nil {
 		g.Topics[a.Topic] = a
 	}
 	return r

@@ -23,7 +23,7 @@ func TestEveryKindOfItem(t *testing.T) {
 			if err != nil || a.Results[0].Verdict == fsm.Rejected {
 				t.Fatalf("%+v, %v", a.Results, err)
 			}
-			if len(a.Items) > 0 && !cmd.Kind.OfPartition() && cmd.Kind != fsm.KindEndTransaction {
+			if len(a.Items) > 0 && !cmd.Kind.OfPartition() && cmd.Kind != fsm.KindEndTransaction && cmd.Kind != fsm.KindSkipOffsets {
 				t.Errorf("command %d adds items, and is not OfPartition: it could overtake others", cmd.Kind)
 			}
 			return a.Items

@@ -36,6 +36,7 @@ const (
 	KindUpdateSharePartition Kind = 95 // a share group has acknowledged or released records
 	KindDropSharePartition   Kind = 96 // delete a share-partition
 	KindEvictProducers       Kind = 97 // drop idle producers early, to free memory
+	KindSkipOffsets          Kind = 98 // leave a gap after a lost quorum
 )
 
 // The commands of the catalog, in group 0 only.
@@ -134,6 +135,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindLogStart:          decodeJSON[LogStart],
 	KindTruncate:          decodeJSON[Truncate],
 	KindRecover:           decodeJSON[Recover],
+	KindSkipOffsets:       decodeJSON[SkipOffsets],
 	KindConfig:            decodeJSON[Config],
 	KindRefusedBatch:      decodeJSON[RefusedBatch],
 	KindOpenAdopted:       decodeJSON[Open],

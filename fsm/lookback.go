@@ -166,7 +166,9 @@ func (l *Lookback) markUncertain() (found bool) {
 func (l *Lookback) Apply(index uint64, data []byte) (items []Item, err error) {
 	err = eachCommand(index, data, func(at LogPosition, args any) {
 		log := gains{l.replayed, at, &items}
-		if tp, senders := sendersOf(args); senders == nil {
+		if a, ok := args.(*SkipOffsets); ok {
+			l.replayed.skipOffsets(a, gains{l.replayed, at, nil}) // the fillers move later offsets, and are not worth saving
+		} else if tp, senders := sendersOf(args); senders == nil {
 			l.replayed.applyInPartitions(args, log)
 		} else if p := l.partitions[tp]; p != nil {
 			p.expect(l.replayed.Partitions[tp], senders)

@@ -31,6 +31,8 @@ type Reconciliation struct {
 	Changed []CatalogTopic `json:"changed,omitempty"`
 	// Ends has the log end offset of every partition, by topic id.
 	Ends map[uint64][]int64 `json:"ends,omitempty"`
+	// Gaps has the number of offsets that every partition skips after its end, by topic id.
+	Gaps map[uint64][]int64 `json:"gaps,omitempty"`
 
 	// Committed are the numbers of the transactions that are open in the catalog, and committed in a partition.
 	Committed []uint64 `json:"committed,omitempty"`
@@ -43,6 +45,19 @@ func (r *Reconciliation) end(tp TP) (int64, bool) {
 		return 0, false
 	}
 	return max(ends[tp.Partition], 0), true
+}
+
+// resume returns the offset at which a consumer continues. One that has read all surviving records continues after the gap.
+func (r *Reconciliation) resume(tp TP, offset int64) int64 {
+	end, known := r.end(tp)
+	if !known || offset < end {
+		return offset
+	}
+	gaps := r.Gaps[tp.Topic]
+	if int(tp.Partition) >= len(gaps) {
+		return end
+	}
+	return max(end, end+gaps[tp.Partition])
 }
 
 func (g *Group) recover(a *Recover) Result {
@@ -107,8 +122,9 @@ func (c *Catalog) reconcile(r *Reconciliation, clockMs int64) {
 		c.putTopic(t, clockMs)
 	}
 
-	// New records will get the offsets beyond the log ends, so nothing may say that they were consumed or lost.
-	c.Consumers.Recover(c.consumersEnv(clockMs), r.end)
+	c.Consumers.Recover(c.consumersEnv(clockMs), r.resume)
+
+	// The offsets beyond the log ends are committed again, and every replica will have them.
 	c.Lost = r.belowEnds(c.Lost)
 	for _, t := range c.Topics {
 		if len(t.Losses) > 0 {

@@ -72,22 +72,6 @@ func TestRecoveryLowersOffsetsAndRemovesMembers(t *testing.T) {
 	}
 }
 
-func TestRemovedClientsNeedTheirLevel(t *testing.T) {
-	lost := []consumers.OffsetToCommit{{TP: TP{Topic: 1}, Offset: 100}}
-	for level, want := range map[int]bool{RisingEpochsLevel - 1: false, RisingEpochsLevel: true} {
-		m := groupsBeyondTheEnd(t)
-		m.Catalog.FeatureLevel = level
-		m.inTerm(2, recoverWithEnds(60))
-		m.inTerm(3, Control(KindRecover, Recover{Number: 2, Reconcile: &Reconciliation{}})) // as after an interruption
-
-		for _, g := range []*Group{m.Group, reload(t, m.Group)} {
-			if got := g.Catalog.Consumers.Groups["classic"].MayPredateRecovery("app", "/127.0.0.1", lost); got != want {
-				t.Errorf("at level %d the client is remembered: %t", level, got)
-			}
-		}
-	}
-}
-
 // Logs of released builds must replay as before.
 func TestRecoveryWithoutReconciliationKeepsGroups(t *testing.T) {
 	m := groupsBeyondTheEnd(t)

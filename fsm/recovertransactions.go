@@ -13,8 +13,13 @@ import (
 //
 // A state remembers only each producer's newest transaction, so the commits are collected from the entries and from every snapshot.
 
-// NoteState adds the commits that a state of the group remembers.
+// NoteState adds the commits that an earlier state of the group remembers, and its log end offsets.
 func (g *LoggedGroup) NoteState(state *Group) {
+	g.noteEnds(state)
+	g.noteCommits(state)
+}
+
+func (g *LoggedGroup) noteCommits(state *Group) {
 	if state.Catalog != nil {
 		for t := range state.Catalog.Transactions.All() {
 			g.noteOutcome(t.Current.Number, t.Outcome)
@@ -48,7 +53,7 @@ func (p *RecoveryPlan) commitTransactions(s survivor) {
 	var all LoggedGroup
 	for _, g := range s.groups {
 		all.committed = append(all.committed, g.committed...)
-		all.NoteState(g.State)
+		all.noteCommits(g.State)
 	}
 	slices.Sort(all.committed)
 	committed := func(number uint64) bool {

@@ -26,7 +26,10 @@ type LoggedGroup struct {
 	// never opened.
 	Closed map[uint64]string
 
-	committed []uint64 // numbers of transactions, in no order; the logs may hold millions
+	lastEntryMs int64       // see NoteLeaderEntry
+	skipped     map[TP]bool // the partitions that got a gap after the newest entry of a leader
+	earlierEnds map[TP][]loggedEnd
+	committed   []uint64 // numbers of transactions, in no order; the logs may hold millions
 }
 
 // NoteEntry adds the topics that an entry closes, and the transactions that it commits in partitions. Call it for all entries, in
@@ -35,7 +38,7 @@ func (g *LoggedGroup) NoteEntry(data []byte) error {
 	if g.Closed == nil {
 		g.Closed = make(map[uint64]string)
 	}
-	return eachCommandOf(data, []Kind{KindClose, KindRecover, KindEndTransaction}, func(args any) {
+	return eachCommandOf(data, []Kind{KindClose, KindRecover, KindEndTransaction, KindSkipOffsets}, func(args any) {
 		switch a := args.(type) {
 		case *Close:
 			g.Closed[a.Topic] = a.Name
@@ -43,6 +46,8 @@ func (g *LoggedGroup) NoteEntry(data []byte) error {
 			if a.Reconcile == nil { // the ids of earlier topics may have been given out again since
 				clear(g.Closed)
 			}
+		case *SkipOffsets:
+			g.noteSkipped(a)
 		case *EndTransaction:
 			g.noteOutcome(a.Number, a.Outcome)
 		}
@@ -70,23 +75,31 @@ type RecoveryPlan struct {
 	Catalog Reconciliation
 	// Restored names the topics that only the Raft groups had, and Deleted those whose deletion the recovery completes.
 	Restored, Deleted []string
+	// Partitions are those of the topics that stay, sorted.
+	Partitions []SurvivingPartition
 
+	groups  []LoggedGroup
+	kept    map[uint64]CatalogTopic     // by id
+	gaps    map[uint32][]Gap            // by group
 	closes  map[uint32][]Close          // by group
 	commits map[uint32][]EndTransaction // by group
 }
 
 // Commands returns the commands of a group's entry. Write the catalog's entry first: it holds every decision, so a recovery that
-// is repeated after a crash comes to the same result.
-func (p *RecoveryPlan) Commands(group uint32, number int16, survivor int32) []Command {
-	first := Recover{Number: number, Survivor: survivor, Reconcile: &Reconciliation{}}
-	if group == CatalogGroup {
-		first.Reconcile = &p.Catalog
-	}
-
-	commands := []Command{Control(KindRecover, first)}
+// is repeated after a crash keeps the same topics and transactions.
+//
+// The gaps precede the Recover, because they stand for lost batches of the applier's old epoch.
+func (p *RecoveryPlan) Commands(group uint32, number int16, survivor int32) (commands []Command) {
 	for _, c := range p.closes[group] {
 		commands = append(commands, Control(KindClose, c))
 	}
+	commands = append(commands, p.gapCommands(group)...)
+
+	recovery := Recover{Number: number, Survivor: survivor, Reconcile: &Reconciliation{}}
+	if group == CatalogGroup {
+		recovery.Reconcile = &p.Catalog
+	}
+	commands = append(commands, Control(KindRecover, recovery))
 	for _, c := range p.commits[group] {
 		commands = append(commands, Control(KindEndTransaction, c))
 	}
@@ -96,11 +109,19 @@ func (p *RecoveryPlan) Commands(group uint32, number int16, survivor int32) []Co
 // PlanRecovery compares the Raft groups of a survivor, which are listed by id.
 func PlanRecovery(groups []LoggedGroup) *RecoveryPlan {
 	s := survivor{groups: groups, catalog: groups[CatalogGroup].State.Catalog, catalogIndex: groups[CatalogGroup].State.Index}
-	p := &RecoveryPlan{closes: make(map[uint32][]Close), commits: make(map[uint32][]EndTransaction), Catalog: Reconciliation{
-		NextProducer: s.nextProducer() + skippedProducers,
-		NextTopic:    s.catalog.counters.nextTopic + skippedTopics,
-		Ends:         make(map[uint64][]int64),
-	}}
+	s.commits = s.catalog.highestCommits()
+	p := &RecoveryPlan{
+		Catalog: Reconciliation{
+			NextProducer: s.nextProducer() + skippedProducers,
+			NextTopic:    s.catalog.counters.nextTopic + skippedTopics,
+			Ends:         make(map[uint64][]int64),
+		},
+		groups:  groups,
+		kept:    make(map[uint64]CatalogTopic),
+		gaps:    make(map[uint32][]Gap),
+		closes:  make(map[uint32][]Close),
+		commits: make(map[uint32][]EndTransaction),
+	}
 
 	newest := s.newestByName()
 	for _, id := range s.topicIDs() {
@@ -127,7 +148,7 @@ func (p *RecoveryPlan) delete(s survivor, t *CatalogTopic) {
 	}
 	for _, g := range s.groups {
 		if g.State.Topics[t.ID] != nil {
-			p.closes[g.State.ID] = append(p.closes[g.State.ID], Close{Topic: t.ID, Name: t.Name})
+			p.closes[g.State.ID] = append(p.closes[g.State.ID], Close{CatalogIndex: g.State.CatalogIndex, Topic: t.ID, Name: t.Name})
 		}
 	}
 }
@@ -148,6 +169,7 @@ func (p *RecoveryPlan) keep(s survivor, t *CatalogTopic) {
 		ends[n] = (&Open{Adopted: t.Adopted}).AdoptedEnd(n)
 	}
 	p.Catalog.Ends[t.ID] = ends
+	p.notePartitions(s, t)
 
 	listed := s.catalog.Topics[t.ID]
 	if listed != nil {
@@ -162,7 +184,8 @@ func (p *RecoveryPlan) keep(s survivor, t *CatalogTopic) {
 type survivor struct {
 	groups       []LoggedGroup
 	catalog      *Catalog
-	catalogIndex uint64 // of the catalog's last command
+	catalogIndex uint64       // of the catalog's last command
+	commits      map[TP]int64 // see Catalog.highestCommits
 }
 
 // nextProducer returns a producer id above all that the catalog or a partition knows. A lost adoption may have brought the ids

@@ -62,14 +62,27 @@ func UnreadSpan(end, nowMs int64) Span {
 	return Span{End: end, Unread: true, BeganMs: nowMs, UntimedMs: nowMs + 1}
 }
 
-// addToSpans accounts for a batch or marker that was just appended.
-func (p *Partition) addToSpans(it partlog.Item, nowMs int64) {
+// IsGap reports whether a span has only offsets without records. It has no size and no age. A consumer's position may lie in it,
+// so retention removes it only together with a later record.
+func (s Span) IsGap() bool { return !s.Unread && s.Bytes == 0 && s.NewestMs == 0 && s.UntimedMs == 0 }
+
+// spanOf returns the span of one item.
+func spanOf(it partlog.Item, nowMs int64) Span {
+	if it.IsGap() {
+		return Span{End: it.End(), BeganMs: nowMs}
+	}
 	timestamp := it.Batch.MaxTimestamp()
 	s := Span{End: it.End(), Bytes: int64(it.Length), FirstMs: max(timestamp, 0), NewestMs: max(timestamp, 0), BeganMs: nowMs}
 	if timestamp < 0 {
 		s.UntimedMs = nowMs + 1
 	}
-	if n := len(p.Spans); n > 0 && !p.lastSpanIsFull(nowMs) {
+	return s
+}
+
+// addToSpans accounts for a batch or marker that was just appended.
+func (p *Partition) addToSpans(it partlog.Item, nowMs int64) {
+	s := spanOf(it, nowMs)
+	if n := len(p.Spans); n > 0 && p.lastSpanTakes(s, nowMs) {
 		p.Spans[n-1].join(s)
 		return
 	}
@@ -93,10 +106,14 @@ func (p *Partition) spanLimits(nowMs int64) (bytes, ms int64) {
 	return max(bytes/spanFraction, minSpanBytes), max((nowMs-p.Spans[0].BeganMs)/spanFraction, minSpanMs)
 }
 
-func (p *Partition) lastSpanIsFull(nowMs int64) bool {
+// lastSpanTakes reports whether the next span is joined to the last one. A gap has a span of its own.
+func (p *Partition) lastSpanTakes(next Span, nowMs int64) bool {
 	last := &p.Spans[len(p.Spans)-1]
+	if last.IsGap() || next.IsGap() {
+		return last.IsGap() && next.IsGap()
+	}
 	bytes, ms := p.spanLimits(nowMs)
-	return last.Unread || last.Bytes >= bytes || nowMs-last.BeganMs >= ms
+	return !last.Unread && last.Bytes < bytes && nowMs-last.BeganMs < ms
 }
 
 // joinSmallestSpans joins the two neighbours that together are least full.
@@ -106,6 +123,9 @@ func (p *Partition) joinSmallestSpans(nowMs int64) {
 	for i := 0; i+2 < len(p.Spans); i++ {
 		a, b := &p.Spans[i], &p.Spans[i+1]
 		full := max((a.Bytes+b.Bytes)/(bytes/100), (p.Spans[i+2].BeganMs-a.BeganMs)/(ms/100)) // in percent
+		if a.IsGap() || b.IsGap() {
+			full = math.MaxInt64 - 1 // only if there is no other pair
+		}
 		if full < least && !a.Unread {
 			best, least = i, full
 		}

@@ -30,30 +30,42 @@ const (
 // producer. It appends nothing unless count is 1 to MaxFillerCount. A record costs about
 // 0.1 bytes in large fillers.
 func AppendFiller(dst []byte, count int32, producerID int64, epoch int16, baseSequence int32) []byte {
-	if count < 1 || count > MaxFillerCount {
+	return fillerShape{count: int(count), baseTimestampMs: fillerTimestampMs}.appendBatch(dst, producerID, epoch, baseSequence)
+}
+
+// fillerShape decides the bytes of a filler's records.
+type fillerShape struct {
+	count           int
+	baseTimestampMs int64
+}
+
+func (s fillerShape) appendBatch(dst []byte, producerID int64, epoch int16, baseSequence int32) []byte {
+	if s.count < 1 || s.count > MaxFillerCount {
 		return dst
 	}
-	codec, body := int8(codecNone), []byte(nil)
-	if count < minCompressedFiller {
-		body = appendFillerRecords(nil, int(count))
-	} else {
-		codec, body = codecZstd, fillerFrame(int(count))
-	}
-	return appendNewBatch(dst, kmsg.RecordBatch{
-		Attributes: int16(codec), FirstTimestamp: fillerTimestampMs, MaxTimestamp: fillerTimestampMs,
+	b := kmsg.RecordBatch{
+		FirstTimestamp: s.baseTimestampMs, MaxTimestamp: fillerTimestampMs,
 		ProducerID: producerID, ProducerEpoch: epoch, FirstSequence: baseSequence,
-		NumRecords: count, Records: body,
-	})
+		NumRecords: int32(s.count),
+	}
+	if s.count < minCompressedFiller {
+		b.Records = s.records()
+	} else {
+		b.Attributes = int16(codecZstd)
+		b.Records = s.frame()
+	}
+	return appendNewBatch(dst, b)
 }
 
 // minCompressedFiller is the count from which fillers are compressed.
 const minCompressedFiller = 8
 
-// appendFillerRecords appends the uncompressed records of a filler.
-func appendFillerRecords(dst []byte, count int) []byte {
+// records returns the uncompressed records.
+func (s fillerShape) records() (dst []byte) {
 	var record []byte
-	for i := range count {
-		record = append(record[:0], 0, 0) // attributes, timestamp delta
+	for i := range s.count {
+		record = append(record[:0], 0) // attributes
+		record = binary.AppendVarint(record, fillerTimestampMs-s.baseTimestampMs)
 		record = binary.AppendVarint(record, int64(i))
 		record = binary.AppendVarint(record, int64(len(fillerKey)))
 		record = append(record, fillerKey...)
@@ -86,6 +98,9 @@ func (b Batch) IsFiller() bool {
 	if !b.MayBeFiller() || b.Count() < 1 {
 		return false
 	}
+	if b.isFullGapFiller() {
+		return true
+	}
 	found := false
 	err := VisitRecords(b, DefaultMaxDecompressedBytes, func(r Record) bool {
 		found = string(r.Key) == fillerKey && r.Value == nil && r.TimestampMs == fillerTimestampMs
@@ -115,18 +130,21 @@ const (
 	rawBlock     = 64 << 10
 )
 
-// The compressed records of a full filler, which is what most of a long gap consists of.
-var fullFiller = sync.OnceValue(func() []byte { return encodeFillerFrame(MaxFillerCount) })
+var fullFillerShape = fillerShape{count: MaxFillerCount, baseTimestampMs: fillerTimestampMs}
 
-func fillerFrame(count int) []byte {
-	if count == MaxFillerCount {
+// The compressed records of a full filler, which is what most of a long gap consists of.
+var fullFiller = sync.OnceValue(fullFillerShape.encodeFrame)
+
+// frame returns the compressed records.
+func (s fillerShape) frame() []byte {
+	if s == fullFillerShape {
 		return fullFiller()
 	}
-	return encodeFillerFrame(count)
+	return s.encodeFrame()
 }
 
-func encodeFillerFrame(count int) []byte {
-	f := fillerLayout{body: appendFillerRecords(nil, count), count: count}
+func (s fillerShape) encodeFrame() []byte {
+	f := fillerLayout{body: s.records(), count: s.count}
 	// Magic number, no content size, no checksum, and a window of 256 KiB, which has room
 	// for farRecords records.
 	f.out = []byte{0x28, 0xb5, 0x2f, 0xfd, 0x00, 8 << 3}
@@ -137,7 +155,7 @@ func encodeFillerFrame(count int) []byte {
 	f.raw(f.at(farRecords+nearRecords, 4))
 	f.repeated(2*farRecords, 4, nearRecords)
 	f.raw(f.at(2*farRecords, 5))
-	f.repeated(count, 5, farRecords)
+	f.repeated(s.count, 5, farRecords)
 	f.raw(len(f.body))
 	f.block(0, 1, nil, 0) // an empty raw block, the last
 	return f.out

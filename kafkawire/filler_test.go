@@ -39,7 +39,7 @@ func TestFillersHaveTheirRecords(t *testing.T) {
 				t.Fatalf("%d records: %v", n, err)
 			}
 		}
-		if !bytes.Equal(body, appendFillerRecords(nil, n)) {
+		if !bytes.Equal(body, fillerShape{count: n, baseTimestampMs: fillerTimestampMs}.records()) {
 			t.Fatalf("%d records: the frame holds something else", n)
 		}
 		if !b.IsFiller() {

@@ -40,6 +40,8 @@ type LogEnd struct {
 	Offset int64 // the client may read up to it
 	// NoEmptyBatch says that the client cannot read an empty batch even there. Its position then stays below the end.
 	NoEmptyBatch bool
+	// NeedsMarker says that the client's position passes a marker, but not an empty batch.
+	NeedsMarker bool
 }
 
 // WithoutFillers removes the fillers and the empty batches from records, as in a Fetch response, and an incomplete last batch with
@@ -59,6 +61,8 @@ func WithoutFillers(records []byte, end LogEnd) (shown []byte, next int64) {
 			return shown, next
 		case !b.isHidden():
 			shown = append(shown, b...)
+		case b.Offsets().End >= end.Offset && end.NeedsMarker && b.IsGapFiller():
+			return appendMarkerAtEnd(shown, b), next
 		case b.Offsets().End >= end.Offset && (b.standsForMarker() || !end.NoEmptyBatch):
 			return append(shown, AppendLogEnd(nil, b)...), next
 		default:
@@ -83,9 +87,7 @@ func AppendLogEnd(dst []byte, b Batch) []byte {
 	start := len(dst)
 	switch {
 	case b.standsForMarker():
-		dst = AppendMarker(dst, b.unmaskedProducer(), b.ProducerEpoch(), true)
-		binary.BigEndian.PutUint64(dst[start+offBaseOffset:], uint64(b.Offsets().End-1))
-		copy(dst[start+offLeaderEpoch:], b[offLeaderEpoch:offMagic])
+		dst = appendMarkerAtEnd(dst, b)
 	case b.Count() == 0:
 		dst = append(dst, b...)
 	default:
@@ -95,6 +97,14 @@ func AppendLogEnd(dst []byte, b Batch) []byte {
 		}
 	}
 	return dst
+}
+
+// appendMarkerAtEnd appends a marker at the last offset of b. The marker may overwrite b.
+func appendMarkerAtEnd(dst []byte, b Batch) []byte {
+	marker := AppendMarker(nil, b.unmaskedProducer(), b.ProducerEpoch(), true)
+	binary.BigEndian.PutUint64(marker[offBaseOffset:], uint64(b.Offsets().End-1))
+	copy(marker[offLeaderEpoch:], b[offLeaderEpoch:offMagic])
+	return append(dst, marker...)
 }
 
 // AppendEmptied appends b without its records, and outside any transaction.

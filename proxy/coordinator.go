@@ -31,7 +31,7 @@ type Coordinator interface {
 
 	ValidateOffsetFetch(group, member string, epoch int32) int16
 	// Commit calls done with one code for the whole request, or with one for each offset.
-	Commit(req *kmsg.OffsetCommitRequest, from Sender, retentionMs int64, offsets []OffsetToCommit, done func(code int16, each []int16))
+	Commit(req *kmsg.OffsetCommitRequest, retentionMs int64, offsets []OffsetToCommit, done func(code int16, each []int16))
 	// DeleteOffsets skips the topics that members subscribe to, and reports them in subscribed.
 	DeleteOffsets(group string, topics []TopicOffsets, done func(code int16, subscribed map[string]bool))
 }

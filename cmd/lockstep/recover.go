@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
 	"lockstep/internal/node"
+	"lockstep/internal/replica/offsetgap"
 )
 
 // recoveryRisks is shown before a recovery begins, and in place of one that the operator has not accepted.
@@ -31,6 +34,7 @@ func recoverCommand() *cobra.Command {
 	var output string
 	var sets []string
 	var accepted bool
+	var skipOffsets int64
 	cmd := &cobra.Command{
 		Use:   "recover --accept-data-loss",
 		Short: "Turn one stopped node into a cluster, after the majority is permanently lost",
@@ -50,31 +54,62 @@ cluster. If old nodes return, they are refused and shut down. Keep their data, w
 lost records, and add them again with new disks. If a majority of the old nodes is still running,
 it refuses this node and keeps serving, and you have a split brain.
 
-The node must be stopped. Start it afterwards with the same configuration. Then restart all
-producers, and the consumers that keep their offsets outside a consumer group.`,
-		Example: `  lockstep recover --accept-data-loss`,
-		Args:    cobra.NoArgs,
+New records never get the offsets of lost ones, because a consumer may have read those already.
+Every partition therefore continues after a gap, which covers what its producers can have written
+since this node's last Raft entry. Without --accept-data-loss, the command only shows the gaps,
+and how long the broker will need to write them.
+
+The node must be stopped. Start it afterwards with the same configuration, and restart all
+producers.`,
+		Example: `  lockstep recover
+  lockstep recover --accept-data-loss`,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := loadConfig(cmd, sets)
 			if err != nil {
 				return err
 			}
+			var options node.RecoverOptions
+			if cmd.Flags().Changed("skip-offsets") {
+				if skipOffsets < 0 || skipOffsets > offsetgap.Max {
+					return fmt.Errorf("--skip-offsets must be between 0 and %d", offsetgap.Max)
+				}
+				options.SkipOffsets = &skipOffsets
+			}
+
 			fmt.Fprintf(cmd.ErrOrStderr(), "%s\n\n", recoveryRisks)
 			if !accepted {
+				showRecoveryPlan(cmd, cfg, options, output)
 				return errNotAccepted
 			}
-			return failed(recoverNode(cfg, output, cmd.OutOrStdout()))
+			return failed(recoverNode(cfg, options, output, cmd.OutOrStdout()))
 		},
 	}
 	configFlag(cmd, ownFileUsage)
 	cmd.Flags().StringArrayVar(&sets, "set", nil, "override a setting (may be repeated)")
 	cmd.Flags().BoolVar(&accepted, "accept-data-loss", false, "continue although acknowledged records may be lost")
+	cmd.Flags().Int64Var(&skipOffsets, "skip-offsets", 0,
+		"leave at least this many offsets unused in each partition, instead of the estimate; with too few, consumers skip new records")
 	outputFlag(cmd, &output)
 	return cmd
 }
 
-func recoverNode(cfg configs.Config, output string, w io.Writer) error {
-	r, err := node.Recover(nil, cfg, version, newLogger(cfg.Log, os.Stderr))
+// showRecoveryPlan prints the gaps that a recovery would leave, or why it would be refused.
+func showRecoveryPlan(cmd *cobra.Command, cfg configs.Config, options node.RecoverOptions, output string) {
+	options.Confirm = func(plan offsetgap.Plan) error {
+		if output == outputJSON {
+			return errors.Join(json.NewEncoder(cmd.OutOrStdout()).Encode(node.Recovered{Gaps: plan}), errNotAccepted)
+		}
+		return errors.Join(printGaps(cmd.OutOrStdout(), plan), errNotAccepted)
+	}
+	if _, err := recoverAsOwner(cfg, options); !errors.Is(err, errNotAccepted) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "A recovery would be refused now: %v\n\n", err)
+	}
+}
+
+// recoverAsOwner runs a recovery, and leaves the files of data_dir to the node's user.
+func recoverAsOwner(cfg configs.Config, options node.RecoverOptions) (*node.Recovered, error) {
+	r, err := node.Recover(nil, cfg, version, newLogger(cfg.Log, os.Stderr), options)
 
 	// Also after a refusal, because opening the logs may have made files.
 	if os.Geteuid() == 0 {
@@ -82,6 +117,11 @@ func recoverNode(cfg configs.Config, output string, w io.Writer) error {
 			err = fmt.Errorf("the node is recovered; give all files in %s to its user before you start it: %w", cfg.DataDir, ownerErr)
 		}
 	}
+	return r, err
+}
+
+func recoverNode(cfg configs.Config, options node.RecoverOptions, output string, w io.Writer) error {
+	r, err := recoverAsOwner(cfg, options)
 	if err != nil {
 		return err
 	}
@@ -93,5 +133,33 @@ func recoverNode(cfg configs.Config, output string, w io.Writer) error {
 	for _, g := range r.Groups {
 		fmt.Fprintf(t, "%d\t%d\t%d\t%d\t%d\n", g.Group, g.LastIndex, g.LastTerm, g.SnapshotIndex, g.Servers)
 	}
-	return t.Flush()
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	fmt.Fprintln(w)
+	return printGaps(w, r.Gaps)
+}
+
+// longGaps is the time to write the gaps from which the plan says how to shorten them.
+const longGaps = 10 * time.Minute
+
+func printGaps(w io.Writer, plan offsetgap.Plan) error {
+	if len(plan.Topics) == 0 {
+		return nil
+	}
+	t := newTable(w, "TOPIC\tPARTITIONS\tSHORTEST GAP\tLONGEST GAP")
+	for _, topic := range plan.Topics {
+		fmt.Fprintf(t, "%s\t%d\t%d\t%d\n", topic.Name, len(topic.Gaps), slices.Min(topic.Gaps), slices.Max(topic.Gaps))
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+
+	lost := time.Duration(plan.LostSeconds) * time.Second
+	write := time.Duration(plan.WriteSeconds) * time.Second
+	fmt.Fprintf(w, "\nThe records of up to %s may be lost. After the node's start, its broker needs about %s to write the gaps.\n", lost, write)
+	if write > longGaps {
+		fmt.Fprintln(w, "If you know how many offsets a partition can have lost at most, --skip-offsets shortens the gaps.")
+	}
+	return nil
 }

@@ -32,7 +32,7 @@ func (f *Findings) add(kind, format string, args ...any) {
 //	lost        an acknowledged record is not at its offset
 //	duplicate   a payload is at two offsets of one broker
 //	foreign     a value that no producer sent, or in another partition
-//	gap         offsets do not count 0, 1, 2, ...
+//	gap         offsets do not count 0, 1, 2, ..., apart from ExpectGaps
 //	different   two brokers hold different records
 //	order       a producer's records are in another order than it sent them
 //	real-time   a record got an offset below one acknowledged before it was sent
@@ -54,7 +54,7 @@ func (h *History) Check(dumps map[int]Dump, partitions int32) Findings {
 	for _, id := range ids {
 		name := fmt.Sprintf("broker of node %d", id)
 		h.checkAcks(&f, name, dumps[id])
-		checkStored(&f, name, dumps[id], sentAt)
+		h.checkStored(&f, name, dumps[id], sentAt)
 		if err := SameDump(dumps[ids[0]], dumps[id], partitions); err != nil {
 			f.add("different", "brokers of node %d and %d: %v", ids[0], id, err)
 		}
@@ -83,12 +83,12 @@ func (h *History) checkAcks(f *Findings, name string, d Dump) {
 	}
 }
 
-func checkStored(f *Findings, name string, d Dump, sentAt map[string]int32) {
+func (h *History) checkStored(f *Findings, name string, d Dump, sentAt map[string]int32) {
 	seen := map[string]int64{}
 	for p, records := range d {
 		lastCounter := map[string]int{}
 		for i, r := range records {
-			if r.Offset != int64(i) {
+			if r.Offset != h.offsetOf(p, i) {
 				f.add("gap", "%s: record number %d of partition %d has offset %d", name, i, p, r.Offset)
 			}
 			if at, ok := sentAt[r.Value]; !ok || at != p {
@@ -117,7 +117,7 @@ func checkStored(f *Findings, name string, d Dump, sentAt map[string]int32) {
 func (h *History) checkConsumer(f *Findings, d Dump) {
 	for p, seen := range h.consumed {
 		for i, s := range seen {
-			if s.Offset != int64(i) {
+			if s.Offset != h.offsetOf(p, i) {
 				f.add("consumer", "record number %d of partition %d came with offset %d", i, p, s.Offset)
 				break
 			}

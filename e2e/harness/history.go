@@ -38,6 +38,7 @@ type History struct {
 	maxAcked map[int32]int64
 	consumed map[int32][]Stored
 	changed  chan struct{} // closed and replaced at every acknowledgement and read
+	gaps     []Gap         // see ExpectGaps
 }
 
 func NewHistory(topic string) *History {

@@ -177,7 +177,9 @@ func (s *State) updateMembers(env Env, a *UpdateMembers) Result {
 	if g.Shared != nil {
 		g.Shared.addTargets(env, a.Changed)
 	}
-	g.Generation, g.Members, g.LastMemberMs, g.removed = nil, next, env.ClockMs, nil
+	g.Generation = nil
+	g.Members = next
+	g.LastMemberMs = env.ClockMs
 	s.Groups[a.Group] = g
 	return Result{}
 }

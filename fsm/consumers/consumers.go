@@ -50,7 +50,9 @@ type Env struct {
 	StateEpoch sharestate.StateEpoch // of the entry
 
 	// What the catalog's feature level allows.
-	Generations, ConsumerProtocol, LeaderEpochs, Shares, Streams, Deletions, RemovedClients bool
+	Generations, ConsumerProtocol, LeaderEpochs, Shares, Streams, Deletions bool
+	// RemovedClients says that each encoded group has a list of client ids. Only feature level 13 has it, and nothing uses it.
+	RemovedClients bool
 }
 
 // Result is the outcome of a command.
@@ -146,7 +148,6 @@ type Group struct {
 	Members    *ModernMembers // of the consumer protocol; nil if the last members used the classic one
 	Shared     SharedTopics   // nil unless it is a share group, which always has Members
 
-	removed []string // sorted: the clients that a recovery has removed, until a member joins; see MayPredateRecovery
 }
 
 // HasMembers says whether a consumer group has members.
@@ -169,9 +170,6 @@ func (g *Group) size() int {
 	}
 	for _, o := range g.Offsets {
 		n += offsetBytes + len(o.Metadata)
-	}
-	for _, client := range g.removed {
-		n += nameBytes + len(client)
 	}
 	if g.Generation != nil {
 		n += len(g.Generation.roster) + len(g.Generation.assignments)

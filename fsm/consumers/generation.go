@@ -110,7 +110,7 @@ func (s *State) beginGeneration(env Env, a *BeginGeneration) Result {
 	case g.Members.Size() > 0:
 		return rejected(kerr.IllegalGeneration.Code, "the consumer group has members of the consumer protocol")
 	}
-	g.Members, g.removed = nil, nil
+	g.Members = nil
 	g.Generation = &Generation{Number: a.Number, Size: len(a.Roster.Members), roster: bytes.Clone(a.encoded)}
 	g.LastMemberMs = env.ClockMs
 	s.Groups[a.Group] = g

@@ -29,7 +29,7 @@ import (
 //	               commit, clock at the expiry or 0; from LeaderEpochLevel on, leader epoch plus 1
 //	  generation   from CoordinatorLevel on: see generationcodec.go
 //	  members      from ConsumerProtocolLevel on: see consumerprotocolcodec.go
-//	  count        from RisingEpochsLevel on: clients that a recovery has removed, sorted: string
+//	  count        only at RisingEpochsLevel: client ids, which are ignored: string
 
 // The smallest encodings in bytes, by which counts are checked before memory is allocated.
 const (
@@ -115,7 +115,7 @@ func (s *State) AppendTo(b []byte, env Env) []byte {
 			b = g.Members.appendTo(b)
 		}
 		if env.RemovedClients {
-			b = codec.AppendStrings(b, g.removed)
+			b = codec.AppendStrings(b, nil)
 		}
 	}
 	return b
@@ -141,7 +141,7 @@ func (s *State) Read(r *codec.Reader, env Env) {
 			g.Members = readEpochMembers(r, env)
 		}
 		if env.RemovedClients {
-			g.removed = r.Strings("removed clients")
+			r.Strings("removed clients")
 		}
 		if g.Generation != nil && g.Members != nil {
 			r.Fail("a consumer group with members of both protocols")

@@ -16,7 +16,7 @@ import (
 type Kind byte
 
 const (
-	Records       Kind = iota // a batch of clients' records
+	Records       Kind = iota // a batch of clients' records, or a part of a committed gap: see gap.go
 	Filler                    // a placeholder batch that fills an offset gap in one broker's replica
 	Transactional             // a batch of clients' records in a transaction
 	Marker                    // commits or aborts a transaction
@@ -92,7 +92,7 @@ func Of(b kafkawire.Batch) Item {
 	if OfTransaction(b) {
 		return ofTransaction(it)
 	}
-	if b.IsFiller() {
+	if b.IsFiller() && !b.IsGapFiller() {
 		it.Kind = Filler
 	}
 	if isCopyProducer(b.ProducerID()) {

@@ -27,6 +27,9 @@ func (it Item) FillerAt(topic uint64, offset int64, count int32) (Item, error) {
 
 // From returns the rest of the item, from an offset inside it on.
 func (it Item) From(topic uint64, offset int64) (Item, error) {
+	if it.Batch.IsGapFiller() {
+		return it.At(offset).newGapFiller(topic, int32(it.End()-offset))
+	}
 	var records []kafkawire.Record
 	err := kafkawire.VisitRecords(it.Batch, MaxRecordBytes, func(r kafkawire.Record) bool {
 		if it.Base+int64(r.OffsetDelta) >= offset {

@@ -216,7 +216,7 @@ func (p *pointWriter) addBatches(at format.TP, part *format.Partition, s *repair
 			return err
 		}
 		p.addToRereadCount(at, b)
-		keep := it.Kind != partlog.Marker && it.Kind != partlog.Filler && b.Count() > 0 && status != broker.Aborted
+		keep := it.Kind != partlog.Marker && !b.IsFiller() && b.Count() > 0 && status != broker.Aborted
 		if partlog.OfTransaction(b) && it.Base >= log.UnhashedBelow {
 			p.trackTransaction(at, it, keep, status)
 		}

@@ -43,7 +43,7 @@ func (c forClients) ConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, f
 	c.ModernHeartbeat(h)
 }
 
-func (c forClients) Commit(req *kmsg.OffsetCommitRequest, from proxy.Sender, retentionMs int64, offsets []proxy.OffsetToCommit, done func(int16, []int16)) {
+func (c forClients) Commit(req *kmsg.OffsetCommitRequest, retentionMs int64, offsets []proxy.OffsetToCommit, done func(int16, []int16)) {
 	grace := idleAfter.Milliseconds()
 	if retentionMs >= 0 && retentionMs < math.MaxInt64-grace {
 		retentionMs += grace
@@ -53,7 +53,7 @@ func (c forClients) Commit(req *kmsg.OffsetCommitRequest, from proxy.Sender, ret
 	for i, o := range offsets {
 		commit.Offsets[i] = consumers.OffsetToCommit{TP: fsm.TP(o.Partition), Offset: o.Offset, Metadata: o.Metadata, LeaderEpoch: consumers.LeaderEpochOf(o.LeaderEpoch)}
 	}
-	by := coordinator.Committer{MemberID: req.MemberID, Instance: req.InstanceID, Generation: req.Generation, Version: req.Version, Client: coordinator.Client(from)}
+	by := coordinator.Committer{MemberID: req.MemberID, Instance: req.InstanceID, Generation: req.Generation, Version: req.Version}
 	c.Coordinator.Commit(by, commit, done)
 }
 

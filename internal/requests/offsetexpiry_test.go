@@ -61,7 +61,7 @@ func TestOffsetOutlastsTheRetentionOfItsCommit(t *testing.T) {
 
 		for _, retentionMs := range []int64{0, math.MaxInt64 - 1} {
 			done := make(chan int16, 1)
-			requests.ForClients(c).Commit(&kmsg.OffsetCommitRequest{Version: 2, Group: "g", Generation: -1}, proxy.Sender{}, retentionMs,
+			requests.ForClients(c).Commit(&kmsg.OffsetCommitRequest{Version: 2, Group: "g", Generation: -1}, retentionMs,
 				[]proxy.OffsetToCommit{{Partition: topic.At(0), Offset: 7}}, func(code int16, _ []int16) { done <- code })
 
 			if code := <-done; code != 0 || !keptAfterExpiry(r, leader, "g") {

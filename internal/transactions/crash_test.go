@@ -107,7 +107,7 @@ func (r *rig) recover(id int32) {
 	n := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: id, DataDir: r.DataDir(id), Peers: r.Peers, Groups: clustertest.Groups,
 		LogStore: raftnode.StoreWAL, SegmentBytes: 1 << 20, Timing: raftnode.Timing{StoreTimeout: clustertest.Wait}, Logger: hclog.NewNullLogger()})
 	n.UseNetwork(r.Net.Host(id))
-	if _, err := n.Recover(); err != nil {
+	if _, err := n.Recover(func(*fsm.RecoveryPlan, *fsm.Catalog) error { return nil }); err != nil {
 		r.T.Fatal(err)
 	}
 	r.Start(id)

@@ -31,7 +31,7 @@ func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Respon
 	if len(offsets) == 0 {
 		return resp, nil
 	}
-	c.Commit(req, sender(r), retention(r, req), offsets, func(code int16, each []int16) {
+	c.Commit(req, retention(r, req), offsets, func(code int16, each []int16) {
 		// Adoption does not import group members, which may still be running. Java's consumer rejoins on UNKNOWN_MEMBER_ID, but
 		// fails on GROUP_ID_NOT_FOUND.
 		if code == kerr.GroupIDNotFound.Code && hasAdopted(v, resp) {

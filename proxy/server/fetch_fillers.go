@@ -9,6 +9,7 @@ import (
 
 	"lockstep/kafkawire"
 	"lockstep/proxy"
+	"lockstep/proxy/client"
 )
 
 // Clients never see a filler (kafkawire/withoutfillers.go). A broker responds from one segment and up to a size, so its response
@@ -47,6 +48,8 @@ func (f *fetchState) hideFillers(resp *kmsg.FetchResponse) {
 // removeFillers applies kafkawire.WithoutFillers to a partition.
 func (f *fetchState) removeFillers(p *kmsg.FetchResponseTopicPartition) (next int64) {
 	end := kafkawire.LogEnd{Offset: f.readable(ends{p.LastStableOffset, p.HighWatermark}), NoEmptyBatch: f.readsNoEmptyBatch()}
+	_, library := f.r.Producer.Get()
+	end.NeedsMarker = library == client.Librdkafka
 	if end.Offset < 0 { // a broker without transactions may name no stable offset
 		end.Offset = p.HighWatermark
 	}

@@ -177,7 +177,7 @@ func TestOldClusterIsRecovered(t *testing.T) {
 		survivor := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: 1, DataDir: r.DataDir(1), Peers: r.Peers, Groups: clustertest.Groups,
 			LogStore: raftnode.StoreWAL, SegmentBytes: 1 << 20, Timing: raftnode.Timing{StoreTimeout: clustertest.Wait}, Logger: hclog.NewNullLogger()})
 		survivor.UseNetwork(r.Net.Host(1))
-		if _, err := survivor.Recover(); err != nil {
+		if _, err := survivor.Recover(func(*fsm.RecoveryPlan, *fsm.Catalog) error { return nil }); err != nil {
 			t.Fatal(err)
 		}
 

@@ -119,14 +119,7 @@ func (c *Controller) openTopic(ctx context.Context, index uint64, t *fsm.Catalog
 	for n := int(t.Opened); n < len(t.Groups); n++ {
 		byGroup[t.Groups[n]] = append(byGroup[t.Groups[n]], int32(n))
 	}
-	kind := fsm.KindOpen
-	if t.Adopted != nil {
-		kind = fsm.KindOpenAdopted
-	}
-	err := c.inGroups(ctx, t.Groups[t.Opened:], kind, func(group uint32) any {
-		return fsm.Open{CatalogIndex: index, Topic: t.ID, Name: t.Name, Total: int32(len(t.Groups)),
-			Partitions: byGroup[group], Config: t.Config, Revision: t.Revision, Adopted: t.Adopted, Recreated: t.Recreated}
-	})
+	err := c.inGroups(ctx, t.Groups[t.Opened:], t.OpenKind(), func(group uint32) any { return t.Open(index, byGroup[group]) })
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,6 @@ type Committer struct {
 	Instance   *string
 	Generation int32 // the generation or member epoch; negative if MemberID is ""
 	Version    int16 // the version of the OffsetCommit request
-	Client     Client
 }
 
 // Commit validates the committer and commits its offsets. done gets one error code for all partitions, or one for each.
@@ -38,10 +37,6 @@ func (c *Coordinator) Commit(sender Committer, commit consumers.OffsetCommit, do
 			done(code, nil)
 			return
 		}
-		if g != nil && !commit.Member && c.mayPredateRecovery(sender.Client, commit) {
-			done(kerr.UnknownMemberID.Code, nil) // the sender may have been a member before a recovery, and must rejoin
-			return
-		}
 		if !commit.Member {
 			c.nonMemberCommits.Add(1)
 		}
@@ -56,13 +51,6 @@ func (c *Coordinator) Commit(sender Committer, commit consumers.OffsetCommit, do
 			done(r.Code, r.Codes)
 		})
 	}, func() { done(kerr.NotCoordinator.Code, nil) })
-}
-
-func (c *Coordinator) mayPredateRecovery(client Client, commit consumers.OffsetCommit) (predates bool) {
-	c.log.Read(func(s *fsm.Group) {
-		predates = s.Catalog.Consumers.Groups[commit.Group].MayPredateRecovery(client.ID, client.Host, commit.Offsets)
-	})
-	return predates
 }
 
 // validateCommit returns the error code if the client may not commit offsets. g may be nil.

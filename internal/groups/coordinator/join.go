@@ -108,24 +108,9 @@ func (c *Coordinator) join(g *group, j *joinRequest) {
 		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
 	case j.MemberID != "":
 		c.joinExistingMember(g, j)
-	case j.ownsPartitionsFromBeforeRecovery(g):
-		j.refuse(kerr.IllegalGeneration.Code, "")
 	default:
 		c.joinNewMember(g, j)
 	}
-}
-
-// ownsPartitionsFromBeforeRecovery reports whether a new member still owns partitions from before a recovery from a lost quorum. Its
-// fetch positions may be beyond the end of the recovered logs.
-//
-// The Java consumer drops its partitions after UNKNOWN_MEMBER_ID. The cooperative consumers of franz-go and librdkafka can keep them,
-// and would then skip new records. Both drop their partitions after ILLEGAL_GENERATION.
-func (j *joinRequest) ownsPartitionsFromBeforeRecovery(g *group) bool {
-	if j.ProtocolType != consumerProtocol {
-		return false
-	}
-	s, err := subscriptionOf(j.offeredProtocols())
-	return err == nil && len(s.OwnedPartitions) > 0 && consumers.PrecedesRecovery(s.Generation, g.generation)
 }
 
 // hasRoom reports whether group.max.size lets a member join. In preparingRebalance only members that have rejoined count, so an oversized

@@ -35,6 +35,9 @@ type RecoveredGroup struct {
 	NewTerm       uint64 `json:"new_term"` // of the two appended entries
 }
 
+// RecoveryDecision completes the plan of a recovery. catalog is the survivor's, and must not be changed.
+type RecoveryDecision func(plan *fsm.RecoveryPlan, catalog *fsm.Catalog) error
+
 // Recover turns this node into a single-node cluster after the majority has been lost permanently. The node must be stopped. Entries
 // that were committed on other nodes but never reached this node are lost. Uncommitted entries in this node's log become committed,
 // because no node can tell how far the log was committed.
@@ -43,9 +46,11 @@ type RecoveredGroup struct {
 // producer epoch for writes to the broker. The second entry also makes the groups agree with each other; see fsm.PlanRecovery.
 // raft.RecoverCluster is not used, because it deletes the log that the broker may still need.
 //
+// decide is called after all checks, and before anything changes. It may add gaps to the plan, or end the recovery with an error.
+//
 // The recovery number is saved first. From then on, nodes of the old cluster are rejected, and they stop unless they still form a
 // majority. If Recover is interrupted, the node does not start until Recover has been run again.
-func (n *Node) Recover() (*Recovered, error) {
+func (n *Node) Recover(decide RecoveryDecision) (*Recovered, error) {
 	cfg := n.cfg
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, identityFile)); err != nil {
 		return nil, fmt.Errorf("recover from %s: this node has never been a member of the cluster: %w", cfg.DataDir, err)
@@ -72,7 +77,7 @@ func (n *Node) Recover() (*Recovered, error) {
 	if err := n.checkBroker(logs); err != nil {
 		return nil, err
 	}
-	entries, err := n.planRecovery(logs, id.Recovery+1)
+	entries, err := n.planRecovery(logs, id.Recovery+1, decide)
 	if err != nil {
 		return nil, err
 	}
@@ -155,13 +160,23 @@ func votersIn(conf raft.Configuration) (voters []int32) {
 const maxRecoveryEntry = 60 << 20
 
 // planRecovery returns the entry for each group that makes the groups agree, and logs the topics that this concerns.
-func (n *Node) planRecovery(logs []survivingLog, number int16) ([][]byte, error) {
+func (n *Node) planRecovery(logs []survivingLog, number int16, decide RecoveryDecision) ([][]byte, error) {
 	groups := make([]fsm.LoggedGroup, len(logs))
 	for i := range logs {
 		groups[i] = logs[i].LoggedGroup
 	}
 
 	plan := fsm.PlanRecovery(groups)
+	for _, name := range plan.Restored {
+		n.log.Warn("the recovery keeps a topic whose creation the catalog had not received: its committed offsets may be lost", "topic", name)
+	}
+	for _, name := range plan.Deleted {
+		n.log.Warn("the recovery completes the deletion of a topic, which not every Raft group had received", "topic", name)
+	}
+	if err := decide(plan, logs[fsm.CatalogGroup].State.Catalog); err != nil {
+		return nil, err
+	}
+
 	entries := make([][]byte, len(logs))
 	for i, g := range n.groups {
 		entries[i] = fsm.EncodeEntry(0, plan.Commands(g.ID, number, n.cfg.NodeID))
@@ -171,12 +186,6 @@ func (n *Node) planRecovery(logs []survivingLog, number int16) ([][]byte, error)
 		}
 	}
 
-	for _, name := range plan.Restored {
-		n.log.Warn("the recovery keeps a topic whose creation the catalog had not received: its committed offsets may be lost", "topic", name)
-	}
-	for _, name := range plan.Deleted {
-		n.log.Warn("the recovery completes the deletion of a topic, which not every Raft group had received", "topic", name)
-	}
 	return entries, nil
 }
 
@@ -241,6 +250,9 @@ func (g *Group) readLog(s *stores, r *survivingLog) (err error) {
 // note takes the entries of the log in order.
 func (r *survivingLog) note(l *raft.Log) error {
 	r.LastTerm = max(r.LastTerm, l.Term)
+	if !l.AppendedAt.IsZero() {
+		r.NoteLeaderEntry(l.AppendedAt.UnixMilli())
+	}
 	if l.Type == raft.LogConfiguration && l.Index > r.SnapshotIndex {
 		r.configuration = raft.DecodeConfiguration(l.Data)
 	}

@@ -44,7 +44,7 @@ func TestRecoverFromLostQuorum(t *testing.T) {
 			end := c.nodes[3].loadEnd()
 			c.stop(1, 2, 3)
 
-			r, err := c.newNode(c.config(3)).Recover()
+			r, err := c.newNode(c.config(3)).Recover(withoutGaps)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -84,7 +84,7 @@ func TestRecoverFromLostQuorum(t *testing.T) {
 
 			// recover a second time; a restart keeps the number
 			c.stop(1, 3)
-			if r, err := c.newNode(c.config(3)).Recover(); err != nil || r.Number != 2 || r.Groups[0].Servers != 1 {
+			if r, err := c.newNode(c.config(3)).Recover(withoutGaps); err != nil || r.Number != 2 || r.Groups[0].Servers != 1 {
 				t.Fatalf("%+v, %v", r, err)
 			}
 			c.start(3)
@@ -103,7 +103,7 @@ func TestRecoverRefuses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, func(cfg *Config) { cfg.EntryBytes = 8 << 10 })
-		if _, err := c.newNode(c.config(1)).Recover(); err == nil || !strings.Contains(err.Error(), "never been a member") {
+		if _, err := c.newNode(c.config(1)).Recover(withoutGaps); err == nil || !strings.Contains(err.Error(), "never been a member") {
 			t.Fatalf("an empty data_dir is recovered: %v", err)
 		}
 		c.start(1)
@@ -113,7 +113,7 @@ func TestRecoverRefuses(t *testing.T) {
 		c.stop(1)
 		path, at := walEntry(t, groupDir(c.dataDir(1), 1), 10)
 		flip(t, path, at)
-		if _, err := c.newNode(c.config(1)).Recover(); err == nil {
+		if _, err := c.newNode(c.config(1)).Recover(withoutGaps); err == nil {
 			t.Fatal("a damaged log is recovered")
 		}
 		if id, err := loadIdentity(c.dataDir(1), "test", 1, 2); err != nil || id.Recovery != 0 {
@@ -131,7 +131,7 @@ func TestJoinAfterRecovery(t *testing.T) {
 		id := c.createTopic(c.nodes[1], "kept")
 		c.waitState(c.nodes[1].Catalog(), "node 1 has the topic", hasTopic(id, "kept"))
 		c.stop(1, 2)
-		if _, err := c.newNode(c.config(1)).Recover(); err != nil {
+		if _, err := c.newNode(c.config(1)).Recover(withoutGaps); err != nil {
 			t.Fatal(err)
 		}
 		c.start(1)
@@ -156,3 +156,6 @@ func TestJoinAfterRecovery(t *testing.T) {
 		}
 	})
 }
+
+// withoutGaps accepts the plan of a recovery as it is.
+func withoutGaps(*fsm.RecoveryPlan, *fsm.Catalog) error { return nil }

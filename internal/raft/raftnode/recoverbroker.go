@@ -46,7 +46,7 @@ func (n *Node) checkBroker(logs []survivingLog) error {
 	}
 	if err != nil {
 		n.log.Warn("the recovery has not checked that data_dir is as new as the broker's records", "error", err,
-			"next", "if status later reports a replica that is longer than the committed log, "+adviceBootstrap)
+			"next", "if status later reports a replica that differs from the committed log, "+adviceBootstrap)
 	}
 	return nil
 }

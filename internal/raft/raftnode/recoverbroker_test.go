@@ -34,7 +34,7 @@ func TestRecoverAsksTheBroker(t *testing.T) {
 		recoverBeside := func(b fixedBroker) (*identity, error) {
 			cfg := c.config(1)
 			cfg.Broker = b
-			_, refusal := c.newNode(cfg).Recover()
+			_, refusal := c.newNode(cfg).Recover(withoutGaps)
 			id, err := loadIdentity(c.dataDir(1), "test", 1, 2)
 			if err != nil {
 				t.Fatal(err)
@@ -71,7 +71,7 @@ func TestRecoveryEntryMustFitTheLog(t *testing.T) {
 		}
 		logs[1].State.Topics[1] = &fsm.Open{Topic: 1, Name: "t", Total: 1, Config: map[string]string{"large": strings.Repeat("x", maxRecoveryEntry)}}
 
-		if _, err := c.newNode(c.config(1)).planRecovery(logs, 1); err == nil || !strings.Contains(err.Error(), "differ too much") {
+		if _, err := c.newNode(c.config(1)).planRecovery(logs, 1, withoutGaps); err == nil || !strings.Contains(err.Error(), "differ too much") {
 			t.Errorf("the result is %v", err)
 		}
 	})

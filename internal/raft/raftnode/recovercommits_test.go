@@ -160,7 +160,7 @@ func TestRecoveryFindsACommitThatTheStateHasForgotten(t *testing.T) {
 func (b *bank) recoverAndWant(t partlog.Transaction, want partlog.Outcome) {
 	b.t.Helper()
 	b.stop(1)
-	if _, err := b.newNode(b.config(1)).Recover(); err != nil {
+	if _, err := b.newNode(b.config(1)).Recover(withoutGaps); err != nil {
 		b.t.Fatal(err)
 	}
 	b.start(1)

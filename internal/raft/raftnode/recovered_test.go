@@ -33,7 +33,7 @@ func (c *testCluster) recoverUnheard(cfg Config) {
 	c.t.Helper()
 	n := New(cfg)
 	n.UseNetwork(simnet.New(1).Host(cfg.NodeID))
-	if _, err := n.Recover(); err != nil {
+	if _, err := n.Recover(withoutGaps); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -64,7 +64,7 @@ func TestRecoverRefusesBesideAMajority(t *testing.T) {
 		backup := c.backUp(1)
 		refused := func(want string) {
 			t.Helper()
-			if _, err := c.newNode(backup).Recover(); err == nil || !strings.Contains(err.Error(), want) {
+			if _, err := c.newNode(backup).Recover(withoutGaps); err == nil || !strings.Contains(err.Error(), want) {
 				t.Fatalf("want a refusal with %q, got %v", want, err)
 			}
 			if id, err := loadIdentity(backup.DataDir, "test", 1, 2); err != nil || id.Recovery != 0 {
@@ -75,7 +75,7 @@ func TestRecoverRefusesBesideAMajority(t *testing.T) {
 		c.stop(3)
 		refused("nodes [1 2] of this cluster respond") // the original counts
 		c.stop(1)
-		if _, err := c.newNode(c.config(3)).Recover(); err != nil {
+		if _, err := c.newNode(c.config(3)).Recover(withoutGaps); err != nil {
 			t.Fatalf("one node of three responds: %v", err)
 		}
 		c.start(3)
@@ -140,7 +140,7 @@ func TestOldMajorityGivesWayAtItsStart(t *testing.T) {
 		c.start(1, 2, 3)
 		c.waitReady()
 		c.stop(1, 2, 3)
-		if _, err := c.newNode(c.config(1)).Recover(); err != nil {
+		if _, err := c.newNode(c.config(1)).Recover(withoutGaps); err != nil {
 			t.Fatal(err)
 		}
 		c.start(1)
@@ -230,7 +230,7 @@ func TestRecoverOfALearnerIsRefusedBesideItsVoter(t *testing.T) {
 		}
 		c.stop(2)
 
-		if _, err := c.newNode(c.config(2)).Recover(); err == nil || !strings.Contains(err.Error(), "a majority of its 1 voters") {
+		if _, err := c.newNode(c.config(2)).Recover(withoutGaps); err == nil || !strings.Contains(err.Error(), "a majority of its 1 voters") {
 			t.Errorf("the recovery of a learner: %v", err)
 		}
 	})
@@ -250,7 +250,7 @@ func TestRecoverRefusesBesideAMajorityThatItDoesNotKnow(t *testing.T) {
 		c.removeNode(c.nodes[1], c.nodes[1].catalogNode(2))
 		c.stop(2)
 
-		if _, err := c.newNode(c.config(3)).Recover(); err == nil || !strings.Contains(err.Error(), "in contact with a majority") {
+		if _, err := c.newNode(c.config(3)).Recover(withoutGaps); err == nil || !strings.Contains(err.Error(), "in contact with a majority") {
 			t.Errorf("the recovery beside a running cluster: %v", err)
 		}
 	})

@@ -36,7 +36,7 @@ func (w *simWorld) knock(ctx context.Context, m *simMachine, e simEvent) {
 	<-started
 	n := New(cfg)
 	n.UseNetwork(simnet.New(w.plan.Seed).Host(m.id))
-	if _, err := n.Recover(); err != nil {
+	if _, err := n.Recover(withoutGaps); err != nil {
 		return // another fault has left nothing to recover
 	}
 	n = New(cfg)

@@ -41,7 +41,7 @@ func TestTwoClustersWithoutSeeds(t *testing.T) {
 		var said strings.Builder
 		cfg := c.config(2)
 		cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: &said})
-		if _, err := c.newNode(cfg).Recover(); err != nil || !strings.Contains(said.String(), "there are two clusters") {
+		if _, err := c.newNode(cfg).Recover(withoutGaps); err != nil || !strings.Contains(said.String(), "there are two clusters") {
 			t.Errorf("recover: %v; it says: %s", err, &said)
 		}
 	})
@@ -58,7 +58,7 @@ func TestYoungerClusterMeetsARecoveredOne(t *testing.T) {
 		c.start(1, 2, 3)
 		c.waitReady()
 		c.stop(1, 2, 3)
-		if _, err := c.newNode(c.config(1)).Recover(); err != nil {
+		if _, err := c.newNode(c.config(1)).Recover(withoutGaps); err != nil {
 			t.Fatal(err)
 		}
 		c.start(1)

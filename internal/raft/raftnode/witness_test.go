@@ -128,7 +128,7 @@ func TestRoleIsFixed(t *testing.T) {
 		}
 		cfg := c.config(3)
 		cfg.Self.Witness = false
-		if _, err := c.newNode(cfg).Recover(); err == nil || !strings.Contains(err.Error(), "recover on a node with a broker") {
+		if _, err := c.newNode(cfg).Recover(withoutGaps); err == nil || !strings.Contains(err.Error(), "recover on a node with a broker") {
 			t.Errorf("the witness is recovered: %v", err)
 		}
 		c.start(1) // alone, so it cannot read its catalog

@@ -257,6 +257,8 @@ func (f *feeder) dispatchCommand(index uint64, r *fsm.Result) {
 		}
 	case r.Kind == fsm.KindConfig && r.Verdict == fsm.Done && r.Open != nil:
 		f.a.topics.NoteOpened(r.Open)
+	case r.Kind == fsm.KindSkipOffsets:
+		f.noteGaps(r.Partitions)
 	case r.Kind == fsm.KindClose && r.Verdict == fsm.Done:
 		for _, tp := range r.Partitions {
 			f.removeLane(tp)
@@ -272,6 +274,15 @@ func (f *feeder) dispatchCommand(index uint64, r *fsm.Result) {
 		f.a.topics.RemoveDeleted(f.suspension.reader, f.machine.Catalog.WasDeleted)
 	case (r.Kind == fsm.KindTopicOpened || r.Kind == fsm.KindTopicConfigured || r.Kind == fsm.KindPlaceGroup) && r.Verdict == fsm.Done:
 		f.a.topics.CreateCatalogTopics(f.machine.Catalog)
+	}
+}
+
+// noteGaps tells the topic keeper of the fillers that follow, so that no client gets one. f.mu is held.
+func (f *feeder) noteGaps(partitions []fsm.TP) {
+	for _, tp := range partitions {
+		if o := f.machine.Topics[tp.Topic]; o != nil {
+			f.a.topics.NoteOpened(o)
+		}
 	}
 }
 

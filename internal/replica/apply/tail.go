@@ -35,7 +35,7 @@ type laneTail struct {
 func (l *lane) keepInTail(it *backlog.Item, now time.Time) {
 	t := &l.clients.tail
 	wanted := len(t.readers) > 0 || now.Before(t.wantedUntil)
-	if !wanted || it.Kind != partlog.Records || l.history.transactions || !l.f.promises.allowed.Load() {
+	if !wanted || it.Kind != partlog.Records || it.IsGap() || l.history.transactions || !l.f.promises.allowed.Load() {
 		t.Clear()
 		return
 	}

@@ -32,12 +32,13 @@ func TestEveryKindOfItem(t *testing.T) {
 				t.Fatalf("the log %s", why)
 			}
 		}
-		flat := kind != partlog.Records
+		transactions := kind != partlog.Records
+		flat := transactions || a.Items[0].IsGap()
 		if !flat && (r.p.Hash != want.Hash || r.p.Last != want.LastBatch) {
 			t.Errorf("found %+v, committed is %+v", r.p, want.End())
 		}
 		// Behind a transaction the applier's sequence is not the offset, so it needs another topic id.
-		if r.transactions != flat || r.idTaken != flat {
+		if r.transactions != flat || r.idTaken != transactions {
 			t.Errorf("it needs a flat copy: %t; its topic id is taken: %t", r.transactions, r.idTaken)
 		}
 	})

@@ -98,7 +98,7 @@ func (f *Fetcher) checkLastWriter(ctx context.Context, p Partition, end int64) e
 }
 
 // afterFillers returns the first offset from start on that is not in a filler. The caller deletes everything below it, so every
-// batch is checked: an adopted log may have records between fillers.
+// batch is checked: an adopted log may have records between fillers. A committed gap stays, like the records.
 func (f *Fetcher) afterFillers(ctx context.Context, p Partition, start, end int64) (int64, error) {
 	at := start
 	for size := int32(1); at < end; size = copyBytes { // nearly every log has no filler, and one batch shows that
@@ -111,7 +111,7 @@ func (f *Fetcher) afterFillers(ctx context.Context, p Partition, start, end int6
 		}
 		for more := true; more; more = len(raw) > 0 {
 			var b kafkawire.Batch
-			if b, raw, err = kafkawire.ParseBatch(raw); err != nil || !b.IsFiller() || b.BaseOffset() > at || partlog.LastOffset(b) < at {
+			if b, raw, err = kafkawire.ParseBatch(raw); err != nil || partlog.Of(b).Kind != partlog.Filler || b.BaseOffset() > at || partlog.LastOffset(b) < at {
 				return at, nil
 			}
 			at = min(partlog.LastOffset(b)+1, end)

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"testing"
 
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -43,6 +45,43 @@ func TestFillersDoNotExpireByTheirTimestamp(t *testing.T) {
 		w.pass(step.passMs)
 		if start := w.check(retention(1000, -1)); start != step.start {
 			t.Errorf("when %s, the log starts at offset %d, want %d", step.why, start, step.start)
+		}
+	}
+}
+
+// writeGap appends what a recovery leaves.
+func (w *world) writeGap() {
+	w.apply(0, fsm.Control(fsm.KindSkipOffsets, fsm.SkipOffsets{Gaps: []fsm.Gap{{TP: testTP, Fillers: 1}}}))
+	filler := kafkawire.AppendGapFiller(nil, partlog.GapStep, 1<<61, 0, 0)
+	binary.BigEndian.PutUint64(filler, uint64(len(w.log.batches)))
+	w.log.batches = append(w.log.batches, make([]kafkawire.Batch, partlog.GapStep)...)
+	w.log.batches[len(w.log.batches)-1] = filler
+}
+
+// A consumer that had read the lost records is still inside the gap.
+func TestGapStaysUntilALaterRecordExpires(t *testing.T) {
+	for _, config := range []map[string]string{retention(1000, -1), retention(1000, 100)} {
+		w := newWorld(t, true)
+		w.write(w.nowMs(), 10)
+		w.writeGap()
+		if start := w.check(config); start != 0 {
+			t.Errorf("%v: the gap has moved the log start to %d", config, start)
+		}
+
+		w.pass(5000)
+		for range 2 {
+			if start := w.check(config); start != 1 {
+				t.Errorf("%v: when the record before the gap has expired, the log starts at %d", config, start)
+			}
+		}
+		w.write(w.nowMs(), 1000)
+		if start := w.check(config); start != 1 {
+			t.Errorf("%v: with a new record after the gap, the log starts at %d", config, start)
+		}
+
+		w.pass(5000)
+		if start := w.check(config); start != partlog.GapStep+2 {
+			t.Errorf("%v: when the new record has expired, the log starts at %d", config, start)
 		}
 	}
 }

@@ -87,10 +87,15 @@ func limitedLogs(s *fsm.Group, defaults map[string]string) (logs []*partitionLog
 	for tp, p := range s.Partitions {
 		o := s.Topics[tp.Topic]
 		limits := limitsOf(o.Config, defaults)
-		if !s.KeepsSpans || limits.none() || p.NextOffset == p.LogStart {
+		if limits.none() {
 			continue
 		}
-		logs = append(logs, &partitionLog{tp: tp, topic: p.Name, revision: o.Revision, limits: limits, start: p.LogStart, spans: slices.Clone(p.Spans),
+		// A consumer's position may lie in a gap, so a gap counts as part of the span that follows it.
+		spans := slices.DeleteFunc(slices.Clone(p.Spans), fsm.Span.IsGap)
+		if len(spans) == 0 {
+			continue
+		}
+		logs = append(logs, &partitionLog{tp: tp, topic: p.Name, revision: o.Revision, limits: limits, start: p.LogStart, spans: spans,
 			stable: p.StableOffset(), deadLetter: firstDeadLetter(s, tp), transactions: p.HadTransactions() || o.Adopted.Unhashed(tp.Partition) > 0})
 	}
 	return logs

@@ -82,12 +82,8 @@ func table(root fs.FS) ([]step, error) {
 			{"cutoff/native", 7 * minute, clients, "make cutoff ONLY='native/(peers|power)'"},
 			{"sick/faults", 9 * minute, "root nft " + kafka, "make sick ROWS='^[^go]'"},
 			{"sick/compared", 15 * minute, "root nft", "make sick ROWS='^(good-kill|overload)'"},
-			// These measure, or are for trying things. One short run shows that they still work.
-			{"lab", minute, "kcat " + kafka, "make lab RUN='kcat -b $NODE -L'"},
-			{"bench/large", 9 * minute, kafka, "make bench ROWS='large|transactions|apart200|far|refill|refill-plain' ROUNDS=1 WARM=5"},
-			{"bench/restart", 3 * minute, "", "make bench-restart"},
-			{"bench/limits", 3 * minute, "", "make bench-limits ROUNDS=1"},
 		},
+		measuringSteps(),
 		each(append(mutant.OfSimulator(), "ignore-floor"), step{"simulator-finds/%", 4 * minute, "", simulatorFinds}),
 		silentMachineSteps(),
 		kafkaReleaseSteps(),
@@ -185,11 +181,23 @@ func compatSteps() []step {
 	return append(features, step{"compat/copied-logs", 6 * minute, clients, "make copied-logs"})
 }
 
+// measuringSteps measure, or are for trying things. One short run shows that they still work.
+func measuringSteps() []step {
+	return []step{
+		{"lab", minute, "kcat " + kafka, "make lab RUN='kcat -b $NODE -L'"},
+		{"bench/large", 9 * minute, kafka, "make bench ROWS='large|transactions|apart200|far|refill|refill-plain' ROUNDS=1 WARM=5"},
+		{"bench/restart", 3 * minute, "", "make bench-restart"},
+		{"bench/recover", 6 * minute, "", "make bench-recover"},
+		{"bench/limits", 3 * minute, "", "make bench-limits ROUNDS=1"},
+	}
+}
+
 // oldClientSteps do not use make old-clients, which would change a page of the tree.
 func oldClientSteps() []step {
 	const needs = "nft micromamba " + clients
 	return []step{
 		{"old-clients", 18 * minute, needs, strings.Replace(e2e("releases", "TestOldClients"), "19m", "35m", 1)},
+		{"old-clients/losses", 8 * minute, needs, "make old-clients-losses"},
 		{"old-clients/upgrade", 3 * minute, needs, e2e("releases", "TestClientsThroughAnUpgrade")},
 		{"old-clients/transfers", 4 * minute, needs, "make transfer-pauses"},
 	}
@@ -218,6 +226,7 @@ func slipsSteps() []step {
 	seeds := each([]string{"1", "2"}, step{"slips/%", 13 * minute, "", "make slips SEED=$((SEED + 100 * %)) ROUNDS=100 ONLY=Slips"})
 	seeds = append(seeds, step{"slips/recover", 10 * minute, "", "make slips SEED=$SEED ROUNDS=200 ONLY=Recover"})
 	seeds = append(seeds, finds("Recover", "reuse-producer-ids", "producer ids"), finds("Recover", "reuse-topic-ids", "topic ids"))
+	seeds = append(seeds, finds("Recover", "reuse-offsets", "offsets"))
 	seeds = append(seeds, step{"slips/ahead", 8 * minute, "", "make slips SEED=$SEED ROUNDS=200 ONLY=AheadOfBrokers"})
 	seeds = append(seeds, finds("AheadOfBrokers", "truncate-certain", "kept records"), finds("AheadOfBrokers", "read-without-waiting", "fresh reads"))
 	seeds = append(seeds, finds("AheadOfBrokers", "former-leader-serves-tail", "fresh reads"))

@@ -4,6 +4,7 @@ package slips
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -18,6 +19,7 @@ import (
 
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/node"
+	"lockstep/internal/replica/offsetgap"
 	"lockstep/internal/testkit/raftwire"
 	"lockstep/internal/testkit/simnet"
 	"lockstep/internal/testkit/testdir"
@@ -46,8 +48,10 @@ const longestLag = 8 * time.Second
 // recoveryRound is a round in which all machines but one are lost.
 type recoveryRound struct {
 	*round
-	survivor *machine
-	apps     *applications
+	survivor    *machine
+	apps        *applications
+	lostRecords map[position]string // what the lost brokers had
+	gaps        offsetgap.Plan
 
 	mu      sync.Mutex           // guards lagFrom
 	lagFrom map[uint32]time.Time // by Raft group, when its messages stop reaching the survivor
@@ -140,7 +144,11 @@ func (r *recoveryRound) loseMajority() {
 	for _, m := range r.lost() {
 		m.stopNode()
 	}
+	r.lostRecords = make(map[position]string)
 	for _, m := range r.lost() {
+		if !m.witness {
+			maps.Copy(r.lostRecords, m.readAll(brokerPort))
+		}
 		m.stopBroker()
 	}
 	r.pass(time.Duration(1+r.rnd.IntN(6)) * tick)
@@ -163,9 +171,12 @@ func (r *recoveryRound) useUpProducerIDs() {
 func (r *recoveryRound) recoverSurvivor() {
 	m := r.survivor
 	for range 1 + r.rnd.IntN(5)/4 { // an operator who is not sure runs the command again
-		recovered, err := node.Recover(m.host, m.config(), "test", r.log.Named("recover"))
+		recovered, err := node.Recover(m.host, m.config(), "test", r.log.Named("recover"), node.RecoverOptions{})
 		r.must(err)
-		r.tell("node %s is recovered: %+v", m, *recovered)
+		r.tell("node %s is recovered: %+v, %+v", m, *recovered.Recovered, recovered.Gaps)
+		if recovered.Number == 1 {
+			r.gaps = recovered.Gaps
+		}
 	}
 
 	// Unlike Kafka, the embedded broker keeps one epoch for a producer in all partitions. After a record of the new epoch it

@@ -77,8 +77,32 @@ func (r *recoveryRound) checkRecovery(kept map[position]string) {
 			r.fail("old records", "the survivor's broker had %q at %v, and the node serves %q there", value, at, served[at])
 		}
 	}
+	r.checkOffsets(served)
 	r.checkNewRecords(served)
 	r.checkRunningGroup()
+}
+
+// checkOffsets wants no record after the end of a surviving log to have an offset that a lost broker has used.
+//
+// Below that end, the survivor may have uncommitted entries that another leader had replaced. A partition that no log of the
+// survivor knows is lost as a whole, and one that is created in its place is another partition.
+func (r *recoveryRound) checkOffsets(served map[position]string) {
+	ends := make(map[partition]int64)
+	for _, t := range r.gaps.Topics {
+		for n, end := range t.Ends {
+			ends[partition{t.Name, int32(n)}] = end
+		}
+	}
+
+	for at, lost := range r.lostRecords {
+		end, survived := ends[at.partition]
+		if !survived || at.offset < end || r.apps.mayBeDeleted(at.topic) {
+			continue
+		}
+		if value, used := served[at]; used && value != lost {
+			r.fail("offsets", "%v named %q before the recovery, and names %q now", at, lost, value)
+		}
+	}
 }
 
 func (r *recoveryRound) checkNewRecords(served map[position]string) {

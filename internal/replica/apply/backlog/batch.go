@@ -54,6 +54,9 @@ func Known(h partlog.Header) Item {
 // HoldIn accounts for the Raft entry that the batch keeps in memory. If share is false and the batch is less than half of the
 // entry, it is cloned instead.
 func (it *Item) HoldIn(entryBytes int, share bool) {
+	if it.IsGap() {
+		return // its batch is no part of the entry
+	}
 	if !share && 2*len(it.Batch) < entryBytes {
 		it.Batch = bytes.Clone(it.Batch)
 		return

@@ -57,6 +57,11 @@ func (r *Ref) Read(log Log) (it fsm.Item, err error) {
 		return it, nil
 	}
 
+	if gap := partlog.GapFiller(); r.at == 0 && r.Count == partlog.GapStep && r.headSum == headSum(gap) {
+		it.Batch = gap
+		return it, nil
+	}
+
 	if r.at > 0 {
 		it.Batch = make([]byte, r.Length)
 		if log.EntryPart(r.Command.Index, r.at, it.Batch) && headSum(it.Batch) == r.headSum && it.Batch.ChecksumOK() {

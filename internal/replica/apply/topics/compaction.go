@@ -123,12 +123,15 @@ func (k *Keeper) Compacted(topic uint64) bool {
 }
 
 // MayHaveFillers reports whether the local replica may have fillers above its log start: the topic is
-// compacted, or was adopted with transactions.
+// compacted, has the gap of a recovery, or was adopted with transactions.
 func (k *Keeper) MayHaveFillers(topic uint64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	m, o := k.compacted[topic], k.want[topic]
-	return m != nil && m.Load() || o != nil && o.Adopted != nil && o.Adopted.Transactions
+	if m != nil && m.Load() {
+		return true
+	}
+	return o != nil && (o.HasGap || o.Adopted != nil && o.Adopted.Transactions)
 }
 
 // CompactsNow reports whether a topic's config enables compaction, and when the broker was seen to have that config (or zero).

@@ -51,6 +51,7 @@ func MergeOpens(old, o *fsm.Open) *fsm.Open {
 	}
 	merged := *o
 	merged.Total = max(old.Total, o.Total)
+	merged.HasGap = old.HasGap || o.HasGap
 	if old.Revision > o.Revision {
 		merged.Config, merged.Revision = old.Config, old.Revision
 	}

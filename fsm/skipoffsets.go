@@ -1,0 +1,64 @@
+package fsm
+
+import (
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// gapsStateVersion is the snapshot format with Open.HasGap.
+const gapsStateVersion = placesStateVersion + 14
+
+// maxGapFillers bounds the items that one partition gains by a command.
+const maxGapFillers = 1 << 16
+
+// SkipOffsets appends a gap to partitions: offsets that no record will ever have. Only a recovery writes it. It needs no feature
+// level, because the node that writes it is the only member afterwards.
+type SkipOffsets struct {
+	Gaps []Gap `json:"gaps"`
+}
+
+// Gap is the part of a SkipOffsets for one partition.
+type Gap struct {
+	TP TP `json:"tp"`
+	// Fillers is the length of the gap, in batches of partlog.GapStep offsets.
+	Fillers int64 `json:"fillers"`
+}
+
+// skipOffsets ignores partitions that are not open. The result lists the others.
+func (g *Group) skipOffsets(a *SkipOffsets, log gains) (r Result) {
+	for _, gap := range a.Gaps {
+		if gap.Fillers < 1 || gap.Fillers > maxGapFillers {
+			return rejected(kerr.InvalidRequest.Code, "partition %s cannot have a gap of %d fillers", gap.TP, gap.Fillers)
+		}
+	}
+
+	for _, gap := range a.Gaps {
+		p := g.Partitions[gap.TP]
+		if p == nil {
+			continue
+		}
+		for range gap.Fillers {
+			log.append(p, p.End().PlaceGap(p.TP.Topic))
+		}
+		g.noteGap(p.TP.Topic)
+		r.Partitions = append(r.Partitions, p.TP)
+	}
+	return r
+}
+
+func (g *Group) noteGap(topic uint64) {
+	if old := g.Topics[topic]; old != nil && !old.HasGap {
+		changed := *old
+		changed.HasGap = true
+		g.Topics[topic] = &changed
+	}
+}
+
+// hasGaps reports whether any partition of the group has had a gap.
+func (g *Group) hasGaps() bool {
+	for _, o := range g.Topics {
+		if o.HasGap {
+			return true
+		}
+	}
+	return false
+}

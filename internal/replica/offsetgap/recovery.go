@@ -1,0 +1,124 @@
+package offsetgap
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/copytime"
+)
+
+// unknownLoss is the lost time of a Raft log that does not say when its last entry was written.
+const unknownLoss = 24 * time.Hour
+
+// Recovery is what decides the gaps of a recovery from a lost quorum.
+type Recovery struct {
+	Partitions []fsm.SurvivingPartition
+	// Now ends the lost time. A survivor cannot tell whether the other nodes have failed, or have gone on without it.
+	Now time.Time
+	// BackupEnds are the log end offsets at the backup's newest restore point, if there is one.
+	BackupEnds map[fsm.TP]int64
+}
+
+// Gaps returns how many offsets each partition must skip. No source knows that an end is final, so the gap is the distance to the
+// highest known end, plus a Bound for the rest.
+func (r Recovery) Gaps() map[fsm.TP]int64 {
+	rates := make([]float64, len(r.Partitions))
+	topicRates := make(map[uint64]float64)
+	topicSizes := make(map[uint64]float64)
+	for i, p := range r.Partitions {
+		rates[i] = peakRate(p.Growth, r.lostTime(p)+timeMargin)
+		topicRates[p.TP.Topic] += rates[i]
+		topicSizes[p.TP.Topic]++
+	}
+
+	gaps := make(map[fsm.TP]int64, len(r.Partitions))
+	for i, p := range r.Partitions {
+		if p.HasGap {
+			continue
+		}
+		// Producers move between the partitions of a topic, so one that was idle may have had its share since.
+		average := topicRates[p.TP.Topic] / topicSizes[p.TP.Topic]
+		gaps[p.TP] = min(r.knownLoss(p)+Bound(max(rates[i], average), r.lostTime(p)), Max)
+	}
+	return gaps
+}
+
+// SameGaps returns a gap of the given length for each partition.
+func (r Recovery) SameGaps(offsets int64) map[fsm.TP]int64 {
+	gaps := make(map[fsm.TP]int64, len(r.Partitions))
+	for _, p := range r.Partitions {
+		gaps[p.TP] = offsets
+	}
+	return gaps
+}
+
+func (r Recovery) lostTime(p fsm.SurvivingPartition) time.Duration {
+	if p.LastEntryMs == 0 {
+		return unknownLoss
+	}
+	return max(r.Now.Sub(time.UnixMilli(p.LastEntryMs)), 0)
+}
+
+// knownLoss returns how far the lost log is known to have reached beyond the surviving one.
+func (r Recovery) knownLoss(p fsm.SurvivingPartition) int64 {
+	lost := max(r.BackupEnds[p.TP]-p.End, 0)
+	if p.Committed > p.End && p.Committed-p.End <= Max { // a client may commit any number
+		lost = max(lost, p.Committed-p.End)
+	}
+	return min(lost, Max)
+}
+
+// peakRate returns the most offsets per second that a log has gained in a period of the given length. If the samples cover less
+// time, it is their average.
+func peakRate(growth []fsm.Growth, period time.Duration) (peak float64) {
+	if len(growth) == 0 {
+		return 0
+	}
+	coveredMs := growth[len(growth)-1].ClockMs - growth[0].ClockMs
+	shortestMs := max(min(period.Milliseconds(), coveredMs), time.Second.Milliseconds())
+
+	for i, from := range growth {
+		for _, to := range growth[i+1:] {
+			seconds := float64(max(to.ClockMs-from.ClockMs, shortestMs)) / 1000
+			peak = max(peak, float64(to.Offsets-from.Offsets)/seconds)
+		}
+	}
+	return peak
+}
+
+// Plan describes the gaps of a recovery to an operator.
+type Plan struct {
+	Topics []Topic `json:"topics"` // sorted by name
+	// LostSeconds is the longest time for which a partition's records may be lost.
+	LostSeconds int64 `json:"lost_seconds"`
+	// WriteSeconds is about how long a broker needs to write all gaps.
+	WriteSeconds int64 `json:"write_seconds"`
+}
+
+// Topic has the gaps of one topic.
+type Topic struct {
+	Name string  `json:"name"`
+	Ends []int64 `json:"ends"` // by partition: the log end offset before the gap
+	Gaps []int64 `json:"gaps"` // by partition: the number of skipped offsets
+}
+
+// Describe returns the plan for the given gaps, each rounded up as the state machine will.
+func (r Recovery) Describe(gaps map[fsm.TP]int64) Plan {
+	var plan Plan
+	var work copytime.Work
+	topics := make(map[uint64]Topic)
+	for _, p := range r.Partitions {
+		gap := fsm.GapLength(gaps[p.TP])
+		t := topics[p.TP.Topic]
+		topics[p.TP.Topic] = Topic{Name: p.Topic, Ends: append(t.Ends, p.End), Gaps: append(t.Gaps, gap)}
+		work.Fillers += gap
+		plan.LostSeconds = max(plan.LostSeconds, int64(r.lostTime(p).Seconds()))
+	}
+
+	plan.Topics = slices.SortedFunc(maps.Values(topics), func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) })
+	plan.WriteSeconds = int64(work.ByProduce().Round(time.Second).Seconds())
+	return plan
+}
