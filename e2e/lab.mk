@@ -209,6 +209,9 @@ bench-verify: ## lockstep verify beside a consumer that reads each broker: make 
 bench-restart: ## the CPU time of a planned restart after 500,000 small Raft entries: make bench-restart OLD=COMMIT
 	E2E_DIR="$${E2E_DIR:-/dev/shm}" BENCH_OLD='$(OLD)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchRestart$$' ./e2e/bench
 
+bench-recover: ## lockstep recover with its gap and without: make bench-recover PARTITIONS=1000
+	BENCH_PARTITIONS='$(or $(PARTITIONS),1000)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchRecover$$' ./e2e/bench
+
 bench-backlog: ## share consumers that ask the nodes in turn, beside one broker: make bench-backlog ROUNDS=1
 	BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 20m -run '^TestBenchBacklog$$' ./e2e/compat
 
@@ -227,6 +230,9 @@ copied-logs: ## every client reads copied replicas, and must get what Kafka gave
 old-clients: ## old client releases on Kafka and on Lockstep; a full run writes its table: make old-clients CLIENTS='librdkafka-2.6|Java' ONLY='kill|drain'
 	OLD_CLIENTS='$(CLIENTS)' OLD_CLIENTS_STEPS='$(ONLY)' OLD_CLIENTS_PAGE='$(if $(LOCKSTEP_BIN),,$(CURDIR)/docs/reference/compat.md)' \
 	  $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestOldClients$$' ./e2e/releases
+
+old-clients-losses: ## those releases skip no new record after recover and each kind of restore: make old-clients-losses CLIENTS=Java ONLY=recover
+	OLD_CLIENTS='$(CLIENTS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestOldClientsAfterALoss$$/$(ONLY)' ./e2e/releases
 
 transfer-pauses: ## how long default producers pause in twenty planned transfers, beside 1.3.0
 	$(GO) test -tags e2e -count=1 -v -timeout 19m -run '^TestPausesInPlannedTransfers$$' ./e2e/releases

@@ -31,13 +31,14 @@ type application struct {
 
 func (r release) secondTopic() string { return r.name() + "-second" }
 
-// startApplication also writes the program's output to a file in dir.
-func startApplication(t *testing.T, p program, dir string, addrs, env []string) *application {
+// startApplication also writes the program's output to a file in dir. name is that of the consumer group, and begins with the
+// library's. env may replace the topics.
+func startApplication(t *testing.T, p program, name, dir string, addrs, env []string) *application {
 	a := &application{program: p, said: harness.NewLines(), events: map[string][]harness.OrdinaryEvent{}}
-	output, err := os.Create(filepath.Join(dir, p.name()+".txt"))
+	output, err := os.Create(filepath.Join(dir, name+".txt"))
 	check(t, err)
-	cmd := harness.CommandTo(io.MultiWriter(a.said, output), p.command[0], slices.Concat(p.command[1:], []string{strings.Join(addrs, ","), p.name()})...)
-	cmd.Env = slices.Concat(os.Environ(), p.env, env, []string{"ORDINARY_TOPIC=" + p.name(), "ORDINARY_SECOND_TOPIC=" + p.secondTopic()})
+	cmd := harness.CommandTo(io.MultiWriter(a.said, output), p.command[0], slices.Concat(p.command[1:], []string{strings.Join(addrs, ","), name})...)
+	cmd.Env = slices.Concat(os.Environ(), p.env, []string{"ORDINARY_TOPIC=" + p.name(), "ORDINARY_SECOND_TOPIC=" + p.secondTopic()}, env)
 
 	a.proc, err = harness.StartProcess(p.name(), cmd)
 	check(t, err)

@@ -45,7 +45,7 @@ func startFleet(t *testing.T, programs []program, addrs []string, tick time.Dura
 	env := []string{"ORDINARY_IDLE_FILE=" + f.idleFile, "ORDINARY_TRANSACTION_MS=5000", fmt.Sprint("ORDINARY_RECORD_MS=", tick.Milliseconds())}
 	f.began = time.Now()
 	for _, p := range programs {
-		f.apps = append(f.apps, startApplication(t, p, dir, addrs, env))
+		f.apps = append(f.apps, startApplication(t, p, p.name(), dir, addrs, env))
 	}
 	f.feed()
 	t.Cleanup(func() { f.stopFeeding() })

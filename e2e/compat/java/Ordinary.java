@@ -5,6 +5,7 @@ import java.util.*;
 import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.KafkaException;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.TimeoutException;
 import org.apache.kafka.common.serialization.*;
 
@@ -60,11 +61,24 @@ public class Ordinary {
     static void consume() {
         var consumer = new KafkaConsumer<>(with("consumer", Map.of("bootstrap.servers", bootstrap, "group.id", name)), new StringDeserializer(), new StringDeserializer());
         consumer.subscribe(topics);
+        read(consumer, "consumer");
+    }
+
+    static void assign(String[] offsets) {
+        var consumer = new KafkaConsumer<>(with("assigned", Map.of("bootstrap.servers", bootstrap)), new StringDeserializer(), new StringDeserializer());
+        var positions = new HashMap<TopicPartition, Long>();
+        for (int p = 0; p < offsets.length; p++) positions.put(new TopicPartition(firstTopic, p), Long.parseLong(offsets[p]));
+        consumer.assign(positions.keySet());
+        positions.forEach((partition, offset) -> consumer.seek(partition, offset.longValue()));
+        read(consumer, "assigned");
+    }
+
+    static void read(Consumer<String, String> consumer, String role) {
         while (true) {
             try {
-                for (var r : consumer.poll(Duration.ofSeconds(1))) say(roleOn(r.topic(), "consumer") + " ok " + r.value() + " " + r.partition() + " " + r.offset());
+                for (var r : consumer.poll(Duration.ofSeconds(1))) say(roleOn(r.topic(), role) + " ok " + r.value() + " " + r.partition() + " " + r.offset());
             } catch (KafkaException e) {
-                say("consumer failed " + e);
+                say(role + " failed " + e);
                 pause(1000);
             }
         }
@@ -112,7 +126,13 @@ public class Ordinary {
         if (a.length > 2) login.load(new java.io.FileReader(a[2]));
         bootstrap = a[0];
         name = a[1];
+        new Thread(Ordinary::consume).start();
+        String offsets = setting("OFFSETS", "");
+        if (!offsets.isEmpty()) {
+            assign(offsets.split(","));
+            return;
+        }
         for (String topic : topics) new Thread(() -> produce(topic)).start();
-        for (Runnable role : List.<Runnable>of(Ordinary::consume, Ordinary::transact)) new Thread(role).start();
+        new Thread(Ordinary::transact).start();
     }
 }

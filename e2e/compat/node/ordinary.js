@@ -51,6 +51,20 @@ async function consume() {
   await consumer.run({ eachMessage })
 }
 
+// The library reads only in a group. Its manual says that an application with its own offsets commits nothing, and seeks.
+async function assign(offsets) {
+  const consumer = kafka('assigned').consumer({ groupId: `${name}-unused` })
+  const eachMessage = async ({ partition, message }) => {
+    say('assigned ok', message.value, partition, message.offset)
+    offsets[partition] = String(Number(message.offset) + 1)
+  }
+  consumer.on(consumer.events.CRASH, ({ payload }) => say('assigned failed', payload.error))
+  consumer.on(consumer.events.GROUP_JOIN, () => offsets.forEach((offset, partition) => consumer.seek({ topic: topics[0], partition, offset })))
+  await consumer.connect()
+  await consumer.subscribe({ topics })
+  await consumer.run({ autoCommit: false, eachMessage })
+}
+
 async function transaction(producer, id) {
   const open = await producer.transaction()
   for (const half of [`${id}/a`, `${id}/b`]) {
@@ -80,6 +94,10 @@ async function transact() {
   }
 }
 
-topics.forEach(produce)
 consume()
-transact()
+if (setting('OFFSETS', '')) {
+  assign(setting('OFFSETS').split(','))
+} else {
+  topics.forEach(produce)
+  transact()
+}

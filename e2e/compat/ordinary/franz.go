@@ -14,13 +14,7 @@ import (
 )
 
 func init() {
-	libraries["franz-go"] = func(c client) {
-		for _, topic := range topics() {
-			go c.franzProduce(topic)
-		}
-		go c.franzTransact()
-		go c.franzConsume()
-	}
+	libraries["franz-go"] = library{produce: client.franzProduce, consume: client.franzConsume, transact: client.franzTransact, assign: client.franzAssign}
 }
 
 func (c client) franz(role string, opts ...kgo.Opt) *kgo.Client {
@@ -53,6 +47,15 @@ func (c client) franzConsume() {
 		fetches := cl.PollFetches(context.Background())
 		fetches.EachError(func(_ string, _ int32, err error) { say("consumer failed", err) })
 		fetches.EachRecord(func(r *kgo.Record) { say(roleOn(r.Topic, "consumer"), "ok", string(r.Value), r.Partition, r.Offset) })
+	}
+}
+
+func (c client) franzAssign(partition int32, offset int64) {
+	cl := c.franz("assigned", kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{firstTopic: {partition: kgo.NewOffset().At(offset)}}))
+	for {
+		fetches := cl.PollFetches(context.Background())
+		fetches.EachError(func(_ string, _ int32, err error) { say("assigned failed", err) })
+		fetches.EachRecord(func(r *kgo.Record) { say("assigned ok", string(r.Value), r.Partition, r.Offset) })
 	}
 }
 

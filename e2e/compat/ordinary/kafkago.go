@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"log"
 	"time"
 
 	"github.com/segmentio/kafka-go"
@@ -11,12 +12,7 @@ import (
 
 // kafka-go has no transactional producer.
 func init() {
-	libraries["kafka-go"] = func(c client) {
-		for _, topic := range topics() {
-			go c.kafkaGoProduce(topic)
-		}
-		go c.kafkaGoConsume()
-	}
+	libraries["kafka-go"] = library{produce: client.kafkaGoProduce, consume: client.kafkaGoConsume, assign: client.kafkaGoAssign}
 }
 
 func (c client) kafkaGoProduce(topic string) {
@@ -58,5 +54,21 @@ func (c client) kafkaGoConsume() {
 			say("consumer failed", err)
 			<-time.After(100 * time.Millisecond)
 		}
+	}
+}
+
+func (c client) kafkaGoAssign(partition int32, offset int64) {
+	r := kafka.NewReader(kafka.ReaderConfig{Brokers: c.bootstrap, Topic: firstTopic, Partition: int(partition)})
+	if err := r.SetOffset(offset); err != nil {
+		log.Fatal(err)
+	}
+	for {
+		m, err := r.ReadMessage(context.Background())
+		if err != nil {
+			say("assigned failed", err)
+			<-time.After(100 * time.Millisecond)
+			continue
+		}
+		say("assigned ok", string(m.Value), m.Partition, m.Offset)
 	}
 }

@@ -15,8 +15,34 @@ import (
 	"time"
 )
 
-// libraries start the roles of an application, and return.
-var libraries = map[string]func(client){}
+// library has the roles of an application. Each runs in a goroutine.
+type library struct {
+	produce  func(c client, topic string)
+	consume  func(client)
+	transact func(client) // nil if the library has no transactions
+	// assign reads one partition of the first topic from an offset on, outside any group.
+	assign func(c client, partition int32, offset int64)
+}
+
+var libraries = map[string]library{}
+
+// start runs only the consumers if the test has given them offsets.
+func (l library) start(c client) {
+	go l.consume(c)
+	if offsets := os.Getenv("ORDINARY_OFFSETS"); offsets != "" {
+		for partition, offset := range strings.Split(offsets, ",") {
+			go l.assign(c, int32(partition), must(strconv.ParseInt(offset, 10, 64)))
+		}
+		return
+	}
+
+	for _, topic := range topics() {
+		go l.produce(c, topic)
+	}
+	if l.transact != nil {
+		go l.transact(c)
+	}
+}
 
 var (
 	firstTopic  = cmp.Or(os.Getenv("ORDINARY_TOPIC"), "orders")
@@ -36,9 +62,9 @@ func main() {
 		log.Fatal("usage: ordinary BOOTSTRAP NAME")
 	}
 	c := client{strings.Split(os.Args[1], ","), os.Args[2]}
-	for library, start := range libraries {
-		if strings.HasPrefix(c.name, library) {
-			start(c)
+	for name, l := range libraries {
+		if strings.HasPrefix(c.name, name) {
+			l.start(c)
 			select {}
 		}
 	}

@@ -10,16 +10,7 @@ import (
 )
 
 func init() {
-	libraries["sarama"] = func(c client) {
-		for _, topic := range topics() {
-			go c.saramaProduce(topic)
-		}
-		go c.saramaConsume()
-		// The two applications of docs/start/from-one-to-three.md have no transactions.
-		if c.name != "sarama" && c.name != "sarama-patient" {
-			go c.saramaTransact()
-		}
-	}
+	libraries["sarama"] = library{produce: client.saramaProduce, consume: client.saramaConsume, transact: client.saramaTransact, assign: client.saramaAssign}
 }
 
 func (c client) saramaConfig(role string) *sarama.Config {
@@ -71,6 +62,9 @@ func (c client) saramaProduce(topic string) {
 
 // saramaTransact makes a new producer after every error.
 func (c client) saramaTransact() {
+	if c.name == "sarama" || c.name == "sarama-patient" {
+		return // the two applications of docs/start/from-one-to-three.md have no transactions
+	}
 	conf := c.saramaConfig("transactions")
 	// The library refuses a transactional id without these settings.
 	conf.Producer.Idempotent = true
@@ -118,6 +112,14 @@ func (c client) saramaConsume() {
 			<-time.After(time.Second)
 		}
 	}
+}
+
+func (c client) saramaAssign(partition int32, offset int64) {
+	consumer := must(sarama.NewConsumer(c.bootstrap, c.saramaConfig("assigned")))
+	for m := range must(consumer.ConsumePartition(firstTopic, partition, offset)).Messages() {
+		say("assigned ok", string(m.Value), m.Partition, m.Offset)
+	}
+	say("assigned failed", "the library has closed partition", partition)
 }
 
 type claims struct{}

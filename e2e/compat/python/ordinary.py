@@ -2,9 +2,9 @@
 import time
 from collections.abc import Callable
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
-from ordinary_common import bootstrap, client_id, every, halfway, ids, name, role_on, say, start, topics
+from ordinary_common import bootstrap, client_id, every, halfway, ids, name, offsets, role_on, say, start, topics
 
 
 def conf(role: str) -> dict[str, str]:
@@ -33,6 +33,14 @@ def consume() -> None:
     while True:
         if (m := consumer.poll(1)) is not None:
             report(role_on(m.topic(), "consumer"), m.error(), m)
+
+
+def assign() -> None:
+    consumer = Consumer({**conf("assigned"), "group.id": f"{name}-unused", "enable.auto.commit": False})
+    consumer.assign([TopicPartition(topics[0], partition, offset) for partition, offset in enumerate(offsets)])
+    while True:
+        if (m := consumer.poll(1)) is not None:
+            report("assigned", m.error(), m)
 
 
 def insist(call: Callable[[], None]) -> None:
@@ -72,4 +80,4 @@ def transact() -> None:
             time.sleep(1)
 
 
-start(produce, consume, transact)
+start(produce, consume, transact, assign)

@@ -7,10 +7,10 @@ import logging
 from collections.abc import AsyncIterator
 from typing import Any
 
-from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
+from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.errors import KafkaError
 
-from ordinary_common import bootstrap, client_id, every, halfway, idle, name, role_on, say, start, topics
+from ordinary_common import bootstrap, client_id, every, halfway, idle, name, offsets, role_on, say, start, topics
 
 
 def conf(role: str) -> dict[str, Any]:
@@ -47,12 +47,26 @@ async def produce(topic: str) -> None:
 async def consume() -> None:
     consumer = AIOKafkaConsumer(*topics, group_id=name, **conf("consumer"))
     await consumer.start()
+    await read(consumer, "consumer")
+
+
+async def assign() -> None:
+    consumer = AIOKafkaConsumer(**conf("assigned"))
+    await consumer.start()
+    partitions = [TopicPartition(topics[0], partition) for partition in range(len(offsets))]
+    consumer.assign(partitions)
+    for partition, offset in zip(partitions, offsets):
+        consumer.seek(partition, offset)
+    await read(consumer, "assigned")
+
+
+async def read(consumer: AIOKafkaConsumer, role: str) -> None:
     while True:
         try:
             m = await consumer.getone()
-            say(f"{role_on(m.topic, 'consumer')} ok {m.value.decode()} {m.partition} {m.offset}")
+            say(f"{role_on(m.topic, role)} ok {m.value.decode()} {m.partition} {m.offset}")
         except KafkaError as e:
-            say(f"consumer failed {e!r}")
+            say(f"{role} failed {e!r}")
             await asyncio.sleep(1)
 
 
@@ -85,4 +99,4 @@ async def transact() -> None:
 
 
 logging.basicConfig(format="%(asctime)s %(name)s %(message)s")
-start(lambda topic: asyncio.run(produce(topic)), lambda: asyncio.run(consume()), lambda: asyncio.run(transact()))
+start(lambda topic: asyncio.run(produce(topic)), lambda: asyncio.run(consume()), lambda: asyncio.run(transact()), lambda: asyncio.run(assign()))

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 bootstrap, name = sys.argv[1:3]
 second_topic = os.environ.get("ORDINARY_SECOND_TOPIC", "")
 topics = [os.environ.get("ORDINARY_TOPIC", "orders"), *second_topic.split()]
+offsets = [int(offset) for offset in os.environ.get("ORDINARY_OFFSETS", "").replace(",", " ").split()]
 every = int(os.environ.get("ORDINARY_RECORD_MS", "50")) / 1000
 halfway = int(os.environ.get("ORDINARY_TRANSACTION_MS", "500")) / 2000
 
@@ -39,10 +40,13 @@ def ids() -> Iterator[str]:
         yield f"{name}-{n}"
 
 
-def start(produce: Callable[[str], None], *others: Callable[[], None]) -> None:
-    """Runs a producer for each topic, and the other roles, each in a thread."""
-    threads = [threading.Thread(target=produce, args=[topic]) for topic in topics]
-    threads += [threading.Thread(target=role) for role in others]
+def start(produce: Callable[[str], None], consume: Callable[[], None], transact: Callable[[], None], assign: Callable[[], None]) -> None:
+    """Runs each role in a thread. If the test has given the consumers offsets, only they run."""
+    if offsets:
+        threads = [threading.Thread(target=role) for role in (consume, assign)]
+    else:
+        threads = [threading.Thread(target=produce, args=[topic]) for topic in topics]
+        threads += [threading.Thread(target=role) for role in (consume, transact)]
     for thread in threads:
         thread.start()
     for thread in threads:

@@ -7,10 +7,10 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Any
 
-from kafka import KafkaConsumer, KafkaProducer
+from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.errors import KafkaError
 
-from ordinary_common import bootstrap, client_id, every, halfway, ids, name, role_on, say, start, topics
+from ordinary_common import bootstrap, client_id, every, halfway, ids, name, offsets, role_on, say, start, topics
 
 
 def connect(kind: Any, role: str, **settings: str) -> Any:
@@ -39,12 +39,25 @@ def produce(topic: str) -> None:
 def consume() -> None:
     consumer = connect(KafkaConsumer, "consumer", group_id=name)
     consumer.subscribe(topics)
+    read(consumer, "consumer")
+
+
+def assign() -> None:
+    consumer = connect(KafkaConsumer, "assigned")
+    partitions = [TopicPartition(topics[0], partition) for partition in range(len(offsets))]
+    consumer.assign(partitions)
+    for partition, offset in zip(partitions, offsets):
+        consumer.seek(partition, offset)
+    read(consumer, "assigned")
+
+
+def read(consumer: KafkaConsumer, role: str) -> None:
     while True:
         try:
             for m in consumer:
-                say(f"{role_on(m.topic, 'consumer')} ok {m.value.decode()} {m.partition} {m.offset}")
+                say(f"{role_on(m.topic, role)} ok {m.value.decode()} {m.partition} {m.offset}")
         except KafkaError as e:
-            say(f"consumer failed {e!r}")
+            say(f"{role} failed {e!r}")
             time.sleep(1)
 
 
@@ -96,4 +109,4 @@ def transact() -> None:
 
 
 logging.basicConfig(format="%(asctime)s %(name)s %(message)s")
-start(produce, consume, transact)
+start(produce, consume, transact, assign)
