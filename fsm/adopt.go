@@ -237,7 +237,7 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	delete(c.names.reserved.names, a.Topic)
 	// Revision 1 makes the nodes send the settings to the brokers that hold the topic.
 	t := &CatalogTopic{ID: a.Topic, Name: a.Name, State: TopicOpening, Config: a.Config, Revision: 1, Configured: 1, Adopted: a.Adopted, KnownAs: a.KnownAs, Factor: a.Factor}
-	t.EpochOffset = c.epochOffset(a.Name, a.EpochOffset)
+	t.EpochOffset = c.adoptedEpochOffset(a)
 	t.Groups = c.spread(nil, t.ID, int32(len(a.Adopted.Partitions)), a.Groups)
 	c.Topics[t.ID] = t
 	c.names.ids[t.Name] = t.ID

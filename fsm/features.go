@@ -41,7 +41,8 @@ import (
 //	   a consumer group remembers the clients that a recovery has removed;
 //	   a node that enlarges the cluster differs from one that replaces a member; no node votes to truncate a certain batch
 //	14 a recovery leaves a gap in the offsets;
-//	   a deleted ACL, quota or user is remembered until every broker has deleted it
+//	   a deleted ACL, quota or user is remembered until every broker has deleted it;
+//	   a new topic begins at leader epoch 1
 const FeatureLevel = 14
 
 // MinServingLevel is the feature level of release 1.0.0. A node serves no client and changes nothing but the membership until the

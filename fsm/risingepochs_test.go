@@ -69,6 +69,26 @@ func TestEpochsContinueUnderTheSameName(t *testing.T) {
 	}
 }
 
+func TestNewTopicsBeginAtEpochOne(t *testing.T) {
+	for level, want := range map[int]int32{epochOneLevel - 1: 0, epochOneLevel: 1} {
+		m := catalogAt(t, level)
+		if got := createdOffset(m, "orders"); got != want {
+			t.Errorf("level %d: a new topic begins at epoch %d, want %d", level, got, want)
+		}
+		deleteInTerm(m, "orders", 1<<40)
+		if got := createdOffset(m, "orders"); got != want {
+			t.Errorf("level %d: after the highest offset, a topic begins at epoch %d, want %d", level, got, want)
+		}
+		m.want("adopt", adoption(m, "adopted", 0), Done, 0)
+		if got := m.Catalog.TopicByName("adopted").EpochOffset; got != 0 {
+			t.Errorf("level %d: the epochs of an adopted topic rise by %d", level, got)
+		}
+		if dump(reload(t, m.Group)) != dump(m.Group) {
+			t.Errorf("level %d: the state does not come back", level)
+		}
+	}
+}
+
 func TestEpochOffsetsNeedTheirLevel(t *testing.T) {
 	m := catalogAt(t, RisingEpochsLevel-1)
 	m.want("restore", adoption(m, "orders", 5), Rejected, kerr.InvalidRequest.Code)

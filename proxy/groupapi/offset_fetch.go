@@ -181,11 +181,14 @@ func shownOffset(r *client.Request, partition int32, c *proxy.CommittedOffset, d
 // shownEpoch returns the committed leader epoch, or -1 where it would stop a consumer.
 //
 // A committed epoch above that of fetched batches comes from Metadata, another cluster or an older version. No batch ever reaches
-// it, so librdkafka would treat every new position as stale and stop committing. An epoch below the topic's offset may be a client's
-// default of 0, and a consumer that validated it would be sent back to the start of the log.
+// it, so librdkafka would treat every new position as stale and stop committing. A consumer that validated an epoch below the topic's
+// offset might be sent back to the start of the log. An offset of 1 continues no deleted topic, so a client's default of 0 stays.
 func shownEpoch(r *client.Request, c *proxy.CommittedOffset) int32 {
 	t := r.Cluster.View().Topics[c.Topic]
-	if c.LeaderEpoch > t.BatchEpoch(c.Partition) || t != nil && c.LeaderEpoch < t.EpochOffset {
+	if c.LeaderEpoch > t.BatchEpoch(c.Partition) {
+		return -1
+	}
+	if t != nil && t.EpochOffset > 1 && c.LeaderEpoch < t.EpochOffset {
 		return -1
 	}
 	return c.LeaderEpoch

@@ -99,6 +99,7 @@ func TestEndOfAnEpochThatNoBatchHas(t *testing.T) {
 	}{
 		{"a position in this topic", "apache-kafka-java", false, 7, 7, 2},
 		{"a position in the deleted topic", "apache-kafka-java", false, 6, 6, 1},
+		{"a position whose epoch was left at 0", "kgo", false, 0, 0, 2},
 		{"a position in a topic that was restored", "apache-kafka-java", true, 6, 6, 2},
 		{"a client that waits for the epoch of Metadata", "kafka-python", false, 7, 10, 2},
 	} {
