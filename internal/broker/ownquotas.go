@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 
 	"lockstep/kafkawire"
@@ -34,4 +35,27 @@ func (a *Admin) OwnQuotas(ctx context.Context, user string) (map[string]float64,
 	}
 	maps.DeleteFunc(out, func(_ string, v float64) bool { return v >= NoLimit })
 	return out, nil
+}
+
+// LimitsBySettings reports whether the broker's settings may give its clients quotas that Quotas does not list.
+func (a *Admin) LimitsBySettings(ctx context.Context) (bool, error) {
+	node, err := a.nodeID(ctx)
+	if err != nil {
+		return false, err
+	}
+	config, err := a.Settings(ctx, node)
+	if err != nil {
+		return false, fmt.Errorf("read the broker's settings: %w", err)
+	}
+	return limitsBySettings(config), nil
+}
+
+func limitsBySettings(config map[string]string) bool {
+	const unlimited = "9223372036854775807"
+	for _, name := range []string{"quota.consumer.default", "quota.producer.default"} { // only Kafka 2 has these
+		if cmp.Or(config[name], unlimited) != unlimited {
+			return true
+		}
+	}
+	return config["client.quota.callback.class"] != ""
 }

@@ -73,6 +73,8 @@ type brokerFeatures struct {
 	apis     watch.Value[[][3]int16] // key, lowest and highest version of each API
 	metadata watch.Value[int16]      // its metadata.version
 	isKafka  atomic.Bool             // false until the running broker is known to be Apache Kafka
+
+	limitsBySettings atomic.Bool // see broker.Admin.LimitsBySettings; valid while isKafka is true
 }
 
 func newLocalBroker(cfg broker.Config) *localBroker {
@@ -239,6 +241,13 @@ func (b *localBroker) readFeatures(ctx context.Context, run <-chan struct{}) err
 	isKafka, err := b.IsApacheKafka(ctx)
 	if _, refused := errors.AsType[*broker.CodeError](err); err != nil && !refused && !errors.Is(err, broker.ErrUnsupported) {
 		return err
+	}
+	if isKafka {
+		limits, err := b.LimitsBySettings(ctx)
+		if err != nil {
+			return err
+		}
+		b.features.limitsBySettings.Store(limits)
 	}
 	b.features.isKafka.Store(isKafka && !watch.Closed(run) && b.profile.Get().AppendMode == broker.Pipelined)
 	return nil

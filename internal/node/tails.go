@@ -30,11 +30,14 @@ func (t tails) AwaitBroker(ctx context.Context, partitions []proxy.TopicPartitio
 	return t.n.applier.AwaitPromised(ctx, asTPs(partitions), poll)
 }
 
-// MayReadTails leaves the reads to an authorizer without ACLs, because the node never hears of a change there.
+// MayReadTails leaves the reads to an authorizer without ACLs, because the node never hears of a change there. It also leaves
+// them to a broker that may have a quota, which the broker can enforce only on the requests that it gets.
 func (t tails) MayReadTails(authorizes bool) bool {
 	n := t.n
 	switch {
 	case n.cfg.Acknowledge != configs.AcknowledgeCommit, !n.broker.features.isKafka.Load():
+		return false
+	case n.broker.features.limitsBySettings.Load(), !n.access.HasNoQuotas():
 		return false
 	case !authorizes:
 		return n.access.SettledFor(0) // the quotas are known

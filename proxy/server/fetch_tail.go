@@ -97,7 +97,7 @@ func (f *fetchState) mayUseMemory() bool {
 		return false
 	case all.read > all.written.Get()+2: // a client that reads no responses must not make the node hold many
 		return false
-	case c.srv.cfg.Quotas().LimitsConsumers(), !f.r.Cluster.MayReadTails(f.r.Authorizes):
+	case !f.r.Cluster.MayReadTails(f.r.Authorizes):
 		return false
 	case c.session.mechanism != "" && time.Since(all.loginKept) > keepLoginEvery:
 		all.loginKept = time.Now()

@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/security/quota"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
@@ -24,25 +23,18 @@ func tailFixture(t *testing.T, configure func(*Config)) (*fixture, proxy.TopicPa
 const endOfBroker, endOfTail = 1, 2
 
 func TestOnlyPlainResponsesComeFromMemory(t *testing.T) {
-	limited := func(c *Config) {
-		c.Quotas = func() *quota.Table {
-			return quota.NewTable(map[kafkawire.Quota]float64{{UserIs: kafkawire.NameDefault, Key: "consumer_byte_rate"}: 1})
-		}
-	}
 	for name, c := range map[string]struct {
-		configure func(*Config)
-		change    func(*kmsg.FetchRequest)
-		want      int64
+		change func(*kmsg.FetchRequest)
+		want   int64
 	}{
-		"at the end":          {nil, func(*kmsg.FetchRequest) {}, endOfTail},
-		"with a quota":        {limited, func(*kmsg.FetchRequest) {}, endOfBroker},
-		"a partition's limit": {nil, func(r *kmsg.FetchRequest) { r.Topics[0].Partitions[0].PartitionMaxBytes = 10 }, endOfBroker},
-		"the request's limit": {nil, func(r *kmsg.FetchRequest) { r.MaxBytes = 10 }, endOfBroker},
-		"an unknown topic": {nil, func(r *kmsg.FetchRequest) {
+		"at the end":          {func(*kmsg.FetchRequest) {}, endOfTail},
+		"a partition's limit": {func(r *kmsg.FetchRequest) { r.Topics[0].Partitions[0].PartitionMaxBytes = 10 }, endOfBroker},
+		"the request's limit": {func(r *kmsg.FetchRequest) { r.MaxBytes = 10 }, endOfBroker},
+		"an unknown topic": {func(r *kmsg.FetchRequest) {
 			r.Topics = append(r.Topics, fetchOf(0, fetchPart{name: "unknown"}).Topics...)
 		}, endOfBroker},
 	} {
-		f, _ := tailFixture(t, c.configure)
+		f, _ := tailFixture(t, nil)
 		req := fetchOf(0, fetchPart{name: "orders"})
 		c.change(req)
 		if p := fetched(do[*kmsg.FetchResponse](f.dial(), 12, req))[partitionKey{"orders", 0}]; p.ErrorCode != 0 || p.HighWatermark != c.want {

@@ -21,6 +21,7 @@ type accessBroker struct {
 	up       bool
 	changed  chan struct{}
 	authless bool
+	unlisted bool   // it cannot list its quotas
 	refuses  string // resource whose ACLs it refuses
 	failures int    // how many more changes fail
 	acls     map[kafkawire.ACL]bool
@@ -137,6 +138,9 @@ func (b *accessBroker) DeleteACLs(_ context.Context, acls []kafkawire.ACL, _ fun
 func (b *accessBroker) Quotas(context.Context) (map[kafkawire.Quota]float64, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.unlisted {
+		return nil, broker.ErrUnsupported
+	}
 	return maps.Clone(b.quotas), nil
 }
 

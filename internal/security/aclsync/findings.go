@@ -18,6 +18,7 @@ type comparison struct {
 	found    []finding.Finding       // shown by lockstep status
 	outdated map[kafkawire.User]bool // users whose last change the broker rejected
 	whole    bool                    // the reconciliation ended without an error
+	noQuotas bool                    // the broker has listed its quotas, and none is for a client
 	run      <-chan struct{}         // closed when the broker goes down: it may come back from a backup
 }
 

@@ -17,6 +17,13 @@ import (
 // Quotas returns the producers' quotas that the broker had when it was last asked.
 func (e *Enforcer) Quotas() *quota.Table { return e.quotas.Load() }
 
+// HasNoQuotas reports whether the running broker was last seen to have no quota of any kind for users or client ids. It is false
+// for a broker that cannot list its quotas.
+func (e *Enforcer) HasNoQuotas() bool {
+	s := e.compared.Load()
+	return s.current() && s.noQuotas
+}
+
 // enforceQuotas reconciles the broker's quotas with the cluster's, and publishes the result for Quotas.
 func (e *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access, s *comparison) error {
 	has, err := e.cfg.Broker.Quotas(ctx)
@@ -41,6 +48,7 @@ func (e *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access, s *compa
 		delete(has, q)
 	}
 	s.Quotas = direct(maps.Keys(has), want.Quotas, func(q kafkawire.Quota) string { return fmt.Sprintf("%s = %g", q, has[q]) })
+	s.noQuotas = len(has) == 0
 	e.quotas.Store(quota.NewTable(has))
 	return nil
 }

@@ -26,8 +26,8 @@ const (
 
 // Table has the byte rates. It is immutable. A nil Table has none.
 type Table struct {
-	rates            map[kafkawire.Quota]float64
-	users, consumers bool
+	rates map[kafkawire.Quota]float64
+	users bool
 }
 
 // NewTable picks the byte rates from all of a broker's quotas.
@@ -36,7 +36,6 @@ func NewTable(all map[kafkawire.Quota]float64) *Table {
 	for q, rate := range all {
 		if (q.Key == producerKey || q.Key == consumerKey) && rate > 0 {
 			t.rates[q], t.users = rate, t.users || q.UserIs != kafkawire.NameAbsent
-			t.consumers = t.consumers || q.Key == consumerKey
 		}
 	}
 	if len(t.rates) == 0 {
@@ -47,9 +46,6 @@ func NewTable(all map[kafkawire.Quota]float64) *Table {
 
 // HasUsers reports whether a quota depends on the client's user.
 func (t *Table) HasUsers() bool { return t != nil && t.users }
-
-// LimitsConsumers reports whether any client has a consumer_byte_rate, which only the broker enforces for a Fetch.
-func (t *Table) LimitsConsumers() bool { return t != nil && t.consumers }
 
 // Client is who produces or consumes.
 type Client struct {
