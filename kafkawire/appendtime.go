@@ -58,7 +58,8 @@ func ShowLostAppendTime(records []byte) {
 
 // MarkAppendTime converts a LogAppendTime batch read from a broker to attrLeaderTime, in place, so that other brokers accept it.
 // The records still hold the producers' timestamps, which consumers do not see, and the receiving broker recomputes the max
-// timestamp from them. So all record timestamps are shifted until the newest equals the append time.
+// timestamp from them. So all record timestamps are shifted until the newest equals the append time. The broker's lookup by
+// time then finds the right batch, but may find a later record in it; package timesearch corrects that.
 //
 // The checksum must be correct. MarkAppendTime returns false and changes nothing if the
 // records cannot be read or shifted.
@@ -87,4 +88,9 @@ func MarkAppendTime(b Batch) bool {
 // batch's, which consumers see.
 func (b Batch) TimesMoved() bool {
 	return uint16(b.Attributes())&attrLeaderTime != 0 && b.BaseTimestamp() != b.MaxTimestamp()
+}
+
+// HasAppendTime reports whether consumers see the batch's max timestamp on each of its records.
+func (b Batch) HasAppendTime() bool {
+	return uint16(b.Attributes())&(attrLeaderTime|attrLogAppendTime) != 0
 }

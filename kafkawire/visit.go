@@ -24,7 +24,7 @@ type Record struct {
 // keep a record's bytes. VisitRecords returns ErrMalformed if the batch cannot be parsed or
 // has more than bound decompressed bytes.
 func VisitRecords(b Batch, bound int64, visit func(Record) bool) error {
-	if uint16(b.Attributes())&(attrLeaderTime|attrLogAppendTime) == 0 {
+	if !b.HasAppendTime() {
 		return visitWithOwnTimestamps(b, bound, visit)
 	}
 	return visitWithOwnTimestamps(b, bound, func(r Record) bool {

@@ -99,7 +99,7 @@ func proxyConfig(cfg configs.Config, log hclog.Logger, v *monitor.Monitor, b *lo
 		BrokerDefects:       b.readDefects,
 		BrokerVersions:      func() []kmsg.ApiVersionsResponseApiKey { return offeredByAll(v.BrokerAPIs()) },
 		SearchByTime:        searchByTime(v, b),
-		SearchPastMarker:    searchPastMarker(v, b),
+		CorrectByTime:       correctByTime(v, b),
 		LinearizableReads:   cfg.Reads == configs.ReadsLinearizable,
 		Limits: server.Limits{
 			MaxFrameBytes:           int(cfg.Limits.MaxFrameBytes),

@@ -23,14 +23,21 @@ func searchByTime(v *monitor.Monitor, b *localBroker) server.TimeSearch {
 	}
 }
 
-// searchPastMarker corrects a broker's search by timestamp in a partition that has had transactions.
-func searchPastMarker(v *monitor.Monitor, b *localBroker) server.MarkerSearch {
-	return func(ctx context.Context, topic *proxy.Topic, partition int32, ms int64, committed bool, brokers server.Found) server.Found {
+// correctByTime corrects a broker's search by timestamp in a partition that has had transactions, or was adopted or restored.
+func correctByTime(v *monitor.Monitor, b *localBroker) server.TimeCorrection {
+	return func(ctx context.Context, topic *proxy.Topic, partition int32, ms int64, committed bool, brokers server.Found) (server.Found, error) {
 		log, hadTransactions := logToSearch(v, topic, partition, committed)
-		if !hadTransactions {
-			return brokers
+		if log == nil {
+			return brokers, nil
 		}
-		return server.Found(log.PastMarker(ctx, b, ms, timesearch.Found(brokers)))
+		found := timesearch.Found(brokers)
+		if ms < 0 { // MAX_TIMESTAMP
+			ms = brokers.TimestampMs
+		} else if hadTransactions {
+			found = log.PastMarker(ctx, b, ms, found)
+		}
+		found, err := log.Correct(ctx, b, ms, found)
+		return server.Found(found), err
 	}
 }
 
@@ -43,6 +50,7 @@ func logToSearch(v *monitor.Monitor, topic *proxy.Topic, partition int32, commit
 	g.Read(func(s *fsm.Group) {
 		if p := s.Partitions[fsm.TP{Topic: topic.ID, Partition: partition}]; p != nil {
 			log = new(timesearch.LogOf(topic.Name, p, committed))
+			log.AdoptedEnd = s.Topics[topic.ID].AdoptedEnd(partition)
 			hadTransactions = p.HadTransactions()
 		}
 	})

@@ -71,8 +71,8 @@ type Config struct {
 
 	// SearchByTime, if not nil, searches logs in which deleted records may mislead the broker.
 	SearchByTime TimeSearch
-	// SearchPastMarker, if not nil, continues a search that a transaction marker has ended too early.
-	SearchPastMarker MarkerSearch
+	// CorrectByTime, if not nil, checks what the broker has found by time.
+	CorrectByTime TimeCorrection
 
 	// Brokers are the brokers' own settings.
 	Brokers proxy.BrokerSettings

@@ -66,7 +66,7 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 		}
 		return resp.ListOffsetsResponse, nil
 	}
-	s.passMarkers(r, req, got)
+	s.correctSearches(r, req, got)
 	for _, t := range got.Topics {
 		for _, p := range t.Partitions {
 			p.LeaderEpoch, p.ErrorCode, p.UnknownTags = -1, brokerCode(p.ErrorCode), kmsg.Tags{}

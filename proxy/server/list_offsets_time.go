@@ -28,12 +28,17 @@ func (s *Server) searchAgain(r *client.Request, req *kmsg.ListOffsetsRequest, lo
 	defer cancel()
 	found, err := s.cfg.SearchByTime(ctx, log.topic, p.Partition, log.timestamp, req.IsolationLevel == kafkawire.ReadCommitted)
 	switch {
-	case err != nil: // "not found" would make a consumer skip to the end
-		r.Warn("", "time search", "cannot search a log by time; the client gets a retriable error", "error", err)
-		*p = unknownOffset(p.Partition, kerr.NotLeaderForPartition.Code)
+	case err != nil:
+		failSearch(r, p, err)
 	case found.Partial && p.Offset >= 0:
 		// The record may be in the unsearched part. Keep the broker's result, raised to the log start, so nothing is skipped.
 	default:
 		p.Offset, p.Timestamp = found.Offset, found.TimestampMs
 	}
+}
+
+// failSearch makes the client ask again. "Not found" would make a consumer skip to the end.
+func failSearch(r *client.Request, p *kmsg.ListOffsetsResponseTopicPartition, err error) {
+	r.Warn("", "time search", "cannot search a log by time; the client gets a retriable error", "error", err)
+	*p = unknownOffset(p.Partition, kerr.NotLeaderForPartition.Code)
 }

@@ -1,5 +1,5 @@
 // Package timesearch finds the first record at or after a timestamp, as ListOffsets does, in a log whose beginning has been
-// deleted.
+// deleted. It also corrects the broker's own search in a copy of an adopted log.
 //
 // Kafka searches only the first segment that has a matching record, even if that record is deleted. If all matches in that
 // segment lie below the log start offset, Kafka reports that there is no record. This is common here, because retention uses
@@ -42,6 +42,7 @@ type Log struct {
 	Topic      string
 	Partition  int32
 	Start, End int64
+	AdoptedEnd int64 // the records below it were adopted or restored
 	Spans      []fsm.Span
 	Thorough   bool // ignore the read limits
 }
