@@ -112,6 +112,9 @@ func (p *pipe) step(ctx context.Context, conn *connection) (awaited <-chan struc
 	if err := conn.skipPresent(); err != nil {
 		return nil, err
 	}
+	if p.hasRequests() { // the broker has a batch that it had refused, and nothing would wake the lane to read the later ones
+		return nil, errReconnect
+	}
 	if conn.agreed {
 		if awaited, err = p.work(ctx, conn); err != nil {
 			return nil, err

@@ -216,6 +216,23 @@ func TestBrokerAcceptsARefusedBatchLater(t *testing.T) {
 	w.settled()
 }
 
+// Kafka may write a batch to its segment, fail on the index, and find the batch when it restarts. The lane then sees the
+// refused batch in the broker's log, and never gets a response for it.
+func TestRefusedBatchIsFoundOnTheBroker(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, nil)
+	w.open(1, 1, "a", 0)
+	_, cure := w.poison(tpA, 8)
+	w.local.once(1, lostAfter)
+	cure()
+	w.await("the refusal ends", func() bool {
+		watch.Signal(w.applier.lane(tpA).requests.retryNow) // each try comes after a few seconds
+		return len(w.applier.Refusals()) == 0
+	})
+	w.await("the later batches are appended", func() bool { return len(w.local.brokerLog(t, "a", 0)) == 3+1+8 })
+	w.settled()
+}
+
 // Other goroutines may quarantine a partition at any time, and end that.
 func TestQuarantineFromOutside(t *testing.T) {
 	t.Parallel()
