@@ -57,6 +57,7 @@ func TestAcknowledgementAtTheCommit(t *testing.T) {
 	}{
 		{"FetchFromTheBroker", (*earlyTopic).fetchFromTheBroker},
 		{"FetchFromMemory", (*earlyTopic).fetchFromMemory},
+		{"FetchWithAQuota", (*earlyTopic).fetchWithAQuota},
 		{"ListOffsets", (*earlyTopic).listOffsets},
 		{"ShareFetch", (*earlyTopic).shareFetch},
 		{"DeleteRecords", (*earlyTopic).deleteRecords},
@@ -205,6 +206,35 @@ func (e *earlyTopic) fetchFromMemory() {
 			e.t.Error("the Fetch was not served from memory")
 		}
 	}
+}
+
+// fetchWithAQuota sets the quota directly on the broker, so that the node must notice it by itself.
+func (e *earlyTopic) fetchWithAQuota() {
+	noError(e.t, e.produce(5*time.Second))
+	e.awaitFetchFromMemory(true)
+	e.alterQuota(kmsg.AlterClientQuotasRequestEntryOp{Key: "request_percentage", Value: 1})
+	e.awaitFetchFromMemory(false)
+	e.alterQuota(kmsg.AlterClientQuotasRequestEntryOp{Key: "request_percentage", Remove: true})
+	e.awaitFetchFromMemory(true)
+}
+
+func (e *earlyTopic) alterQuota(op kmsg.AlterClientQuotasRequestEntryOp) {
+	req := &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
+		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "client-id", Name: new("busy")}},
+		Ops:    []kmsg.AlterClientQuotasRequestEntryOp{op}}}}
+	resp, err := harness.RawCall[*kmsg.AlterClientQuotasResponse](e.t.Context(), e.lead.Broker.Addr(), req)
+	noError(e.t, err)
+	noError(e.t, kerr.ErrorForCode(resp.Entries[0].ErrorCode))
+}
+
+func (e *earlyTopic) awaitFetchFromMemory(want bool) {
+	harness.WaitFor(e.t, "the path of a Fetch at the log end", 20*time.Second, func(context.Context) error {
+		e.fetch(e.end) // a node keeps batches only while consumers ask
+		if got := e.fetch(e.end); got != want {
+			return fmt.Errorf("served from memory: %t", got)
+		}
+		return nil
+	})
 }
 
 func (e *earlyTopic) listOffsets() {
