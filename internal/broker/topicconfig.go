@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"lockstep/internal/kafkaconfig"
@@ -19,10 +18,6 @@ type setting struct {
 
 // forever is the largest value of a setting in milliseconds.
 const forever = "9223372036854775807"
-
-// minSegmentBytes is larger than any batch that may be committed (30 MiB). A broker
-// refuses a batch that is larger than a segment (RECORD_LIST_TOO_LARGE).
-const minSegmentBytes = 32 << 20
 
 // permissive are the settings with which a broker never refuses or rewrites a committed
 // batch, now or when it is replayed. A client cannot change them on the broker.
@@ -91,9 +86,9 @@ func (a *Admin) withSettings(ctx context.Context, client map[string]string, do f
 	return settings, err
 }
 
-// passedOn are the client's settings that the broker gets unchanged. They decide when
+// passedOn are the client's settings that the broker gets, within passedBounds. They decide when
 // data is deleted, how it is stored and when it is flushed, never whether a batch is
-// accepted or what its bytes are.
+// accepted or what its bytes are. TestExtremeTopicConfigs in e2e checks that on Kafka.
 //
 // cleanup.policy is one of them, although a compacted topic refuses records without a key: the proxy refuses such batches before
 // they are proposed. A topic that became compacted later may hold older records without a key; internal/replica/apply/keyless.go
@@ -101,23 +96,26 @@ func (a *Admin) withSettings(ctx context.Context, client map[string]string, do f
 var passedOn = map[string]bool{
 	kafkaconfig.CleanupPolicy:      true,
 	kafkaconfig.DeleteRetentionMs:  true,
-	"file.delete.delay.ms":         true,
+	kafkaconfig.FileDeleteDelayMs:  true,
 	"flush.messages":               true,
 	"flush.ms":                     true,
-	"index.interval.bytes":         true,
+	kafkaconfig.IndexIntervalBytes: true,
 	kafkaconfig.MaxCompactionLagMs: true,
 	"min.cleanable.dirty.ratio":    true,
 	kafkaconfig.MinCompactionLagMs: true,
 	kafkaconfig.RetentionBytes:     true,
 	kafkaconfig.RetentionMs:        true,
 	kafkaconfig.SegmentBytes:       true,
-	"segment.index.bytes":          true,
+	kafkaconfig.SegmentIndexBytes:  true,
 	kafkaconfig.SegmentMs:          true,
 }
 
 // PassedOn reports whether the broker gets this topic setting of a client. The catalog
 // alone holds all others.
 func PassedOn(name string) bool { return passedOn[name] }
+
+// PassedOnNames returns the settings for which PassedOn is true, in alphabetical order.
+func PassedOnNames() []string { return slices.Sorted(maps.Keys(passedOn)) }
 
 // NeedsSetting reports whether a topic on the broker needs the setting even if the value
 // is the broker's default.
@@ -132,10 +130,9 @@ func Overridden(name, value string) bool {
 		return value == "true"
 	case "segment.jitter.ms":
 		return value != "0"
-	case kafkaconfig.SegmentBytes:
-		return passedValue(name, value) != value
 	}
-	return false
+	_, bounded := passedBounds[name]
+	return bounded && passedValue(name, value) != value
 }
 
 // topicSettings returns the settings with which a topic is created, in a fixed order.
@@ -159,17 +156,6 @@ func replaceEmptyPolicy(client map[string]string) map[string]string {
 	out := maps.Clone(client)
 	out[kafkaconfig.CleanupPolicy], out[kafkaconfig.RetentionMs], out[kafkaconfig.RetentionBytes] = "delete", "-1", "-1"
 	return out
-}
-
-func passedValue(name, value string) string {
-	value = strings.ReplaceAll(value, " ", "") // the broker returns it without spaces
-	if name != kafkaconfig.SegmentBytes {
-		return value
-	}
-	if n, err := strconv.ParseInt(value, 10, 64); err == nil && n < minSegmentBytes {
-		return strconv.Itoa(minSegmentBytes)
-	}
-	return value
 }
 
 // NamesCompact reports whether cleanup.policy includes compact.

@@ -27,7 +27,7 @@ type appendError struct {
 }
 
 func (e *appendError) Error() string {
-	s := fmt.Sprintf("the broker refused an append with error %d %s", e.code, advice.Defuse(e.message))
+	s := fmt.Sprintf("the broker refused an append with error %s %s", codeAndName(e.code), advice.Defuse(e.message))
 	if e.ofTransaction && broker.Verifies(e.code) {
 		s += "; the broker seems to verify transactions, which the node turns off" +
 			advice.Next + "if the error persists, run lockstep doctor on that machine"

@@ -37,7 +37,15 @@ type Refusal struct {
 }
 
 func (r *Refusal) String() string {
-	return fmt.Sprintf("the broker refuses the batch at offset %d with error %d %s", r.Offset, r.Code, r.Message)
+	return fmt.Sprintf("the broker refuses the batch at offset %d with error %s %s", r.Offset, codeAndName(r.Code), r.Message)
+}
+
+// codeAndName describes a Kafka error code, such as "-1 (UNKNOWN_SERVER_ERROR)".
+func codeAndName(code int16) string {
+	if known := kerr.TypedErrorForCode(code); known != nil && known.Code == code {
+		return fmt.Sprintf("%d (%s)", code, known.Message)
+	}
+	return fmt.Sprint(code)
 }
 
 func (r *Refusal) Batch() Batch { return Batch{TP: r.TP, Offset: r.Offset, Index: r.Index} }
@@ -83,7 +91,7 @@ func (l *lane) logRefusal(offset int64, ref *appendError, certain bool) {
 	args := []any{"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "offset", offset, "code", ref.code, "message", ref.message}
 	if certain {
 		l.a.log.Error("the broker permanently refuses a committed batch: it may have been acknowledged, so it is kept, and this node does not serve the partition",
-			append(args, "next", "remove what makes the broker refuse it; lockstep status shows whether the other brokers do too")...)
+			append(args, "next", "find the cause in Kafka's log; lockstep status shows whether the other brokers refuse it too")...)
 		return
 	}
 	l.a.log.Error("the broker permanently refuses a committed batch: this node does not serve the partition until the batch is truncated, because every broker refused it, or the topic is rebuilt here",

@@ -6,16 +6,9 @@ import (
 	"strconv"
 	"strings"
 
+	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/segment"
-)
-
-const (
-	indexBytesConfig    = "segment.index.bytes"
-	indexIntervalConfig = "index.interval.bytes"
-
-	// minSegmentBytes is the lowest segment.bytes that package broker sets, so the other replicas' segments are no smaller.
-	minSegmentBytes = 32 << 20
 )
 
 // kafkaLimits are Kafka's own defaults.
@@ -30,7 +23,9 @@ func (a *Area) limits(ctx context.Context, config map[string]string) (segment.Li
 
 	brokerLimits := withConfig(kafkaLimits, defaults)
 	l := withConfig(brokerLimits, config)
-	l.Bytes = max(l.Bytes, minSegmentBytes)
+	l.Bytes = broker.Bounded(kafkaconfig.SegmentBytes, l.Bytes)
+	l.IndexInterval = broker.Bounded(kafkaconfig.IndexIntervalBytes, l.IndexInterval)
+	l.IndexBytes = broker.Bounded(kafkaconfig.SegmentIndexBytes, l.IndexBytes)
 	l.IndexBytes = min(l.IndexBytes, brokerLimits.IndexBytes) // a starting broker applies its default limit to the indexes of a stray folder
 
 	policy := cmp.Or(config[kafkaconfig.CleanupPolicy], defaults[kafkaconfig.CleanupPolicy])
@@ -40,7 +35,7 @@ func (a *Area) limits(ctx context.Context, config map[string]string) (segment.Li
 
 func withConfig(l segment.Limits, config map[string]string) segment.Limits {
 	fields := map[string]*int64{kafkaconfig.SegmentBytes: &l.Bytes, kafkaconfig.SegmentMs: &l.RollMs,
-		indexBytesConfig: &l.IndexBytes, indexIntervalConfig: &l.IndexInterval}
+		kafkaconfig.SegmentIndexBytes: &l.IndexBytes, kafkaconfig.IndexIntervalBytes: &l.IndexInterval}
 	for name, field := range fields {
 		n, err := strconv.ParseInt(strings.TrimSpace(config[name]), 10, 64)
 		if err == nil && n >= 0 {

@@ -51,7 +51,7 @@ var ofReplicas = []Description{
 		"read Kafka's log on that machine, and fix the error that the broker reports; if the broker hangs, restart it with its files",
 		troubleshooting + "#a-broker-is-down-or-slow"},
 	{BatchRefused, Problem, "Brokers refuse a batch that may have been acknowledged. The Raft logs keep it, and its partition waits.",
-		"remove what makes the brokers refuse it, such as a plug-in or a config that was set directly on them; the nodes try again every 5 s",
+		"find the cause in Kafka's log on those machines, and remove it on every broker; the nodes try again every 5 s",
 		"docs/operating/quarantine.md#a-batch-that-every-broker-refuses"},
 	{SharedBroker, Problem, "Two nodes are configured with the same broker.",
 		"give each node a broker of its own (broker.bootstrap_server)",

@@ -205,7 +205,7 @@ func refuseCertainBatch(s *site) {
 }
 
 var acceptCertainBatch = []step{
-	by("remove what makes the brokers refuse it, such as a plug-in or a config that was set directly on them", repairEachBroker),
+	by("find the cause in Kafka's log on those machines, and remove it on every broker", repairEachBroker),
 	skip("; the nodes try again every 5 s"),
 }
 

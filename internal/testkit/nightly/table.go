@@ -162,7 +162,9 @@ func silentMachineSteps() []step {
 // kafkaReleaseSteps run on other releases of Kafka than most tests do.
 func kafkaReleaseSteps() []step {
 	certain := step{"certain-batches/%", 2 * minute, kafka, e2e("protocol", "TestKafkaAcceptsCertainBatches/%")}
-	return append(each([]string{"oldest", "newest"}, certain), newestKafkaSteps()...)
+	configs := step{"extreme-configs/%", 3 * minute, kafka, e2e(".", "TestExtremeTopicConfigs/%")}
+	releases := []string{"oldest", "newest"}
+	return slices.Concat(each(releases, certain), each(releases, configs), newestKafkaSteps())
 }
 
 // newestKafkaSteps repeat, on the release of harness.NewestKafka, the tests that depend most on the broker.
@@ -269,6 +271,7 @@ var ownSteps = []string{
 	"TestAnsibleComesToRest", "TestRunbooks", "TestTutorial", "TestDrill", "TestSick", "TestFloatingFaults", "TestFloatingBesideNetworkManagers",
 	"TestCompat", "TestCopiedLogs", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestBenchRestart", "TestStrangers",
 	"TestOldClients", "TestClientsThroughAnUpgrade", "TestPausesInPlannedTransfers", "TestReboots", "TestMachineByHand", "TestKafkaAcceptsCertainBatches",
+	"TestExtremeTopicConfigs",
 }
 
 // longer has the minutes of the tests of e2e that take more than two.
