@@ -25,10 +25,12 @@ import (
 const (
 	maxInt32 = "2147483647"
 	maxInt64 = "9223372036854775807"
+
+	segmentBytesOfKafka3 = "14" // Kafka 4 refuses it
 )
 
-// extremeValues has, for each topic config that reaches a broker, the lowest value that a node accepts, values at which Kafka's
-// behaviour changes, and the highest value.
+// extremeValues has, for each topic config that reaches a broker, first the lowest value that a node accepts on any broker. Values
+// at which Kafka's behaviour changes and the highest value follow.
 var extremeValues = map[string][]string{
 	"cleanup.policy":            {"compact", "", "delete", "compact,delete"},
 	"delete.retention.ms":       {"0", "9223370000000000000", maxInt64}, // the sum with the time almost overflows, or does
@@ -41,7 +43,7 @@ var extremeValues = map[string][]string{
 	"min.compaction.lag.ms":     {"0", maxInt64},
 	"retention.bytes":           {"-9223372036854775808", "0", maxInt64},
 	"retention.ms":              {"-1", "0", maxInt64},
-	"segment.bytes":             {"14", maxInt32},
+	"segment.bytes":             {"1048576", segmentBytesOfKafka3, maxInt32},
 	"segment.index.bytes":       {"4", "8", "12", "24", maxInt32}, // an index entry has 8 or 12 bytes
 	"segment.ms":                {"1", maxInt64},
 }
@@ -59,10 +61,11 @@ func TestExtremeTopicConfigs(t *testing.T) {
 		t.Fatalf("extremeValues has %v, but brokers get %v: add the extremes of each config", tried, broker.PassedOnNames())
 	}
 	t.Run("oldest", func(t *testing.T) {
-		tryExtremeConfigs(t, harness.ClusterOpts{Begin: 1, Other: oldestKafkaCommand(t)})
+		tryExtremeConfigs(t, extremeTopics(), harness.ClusterOpts{Begin: 1, Other: oldestKafkaCommand(t)})
 	})
 	t.Run("newest", func(t *testing.T) {
-		tryExtremeConfigs(t, harness.ClusterOpts{Begin: 1, Prepare: func(t *testing.T, n *harness.Node) {
+		topics := slices.DeleteFunc(extremeTopics(), func(e *extremeTopic) bool { return e.extremes["segment.bytes"] == segmentBytesOfKafka3 })
+		tryExtremeConfigs(t, topics, harness.ClusterOpts{Begin: 1, Prepare: func(t *testing.T, n *harness.Node) {
 			n.Broker.Dist = harness.KafkaRelease(t, harness.NewestKafka)
 			n.Broker.Settings = quickCleaner
 		}})
@@ -90,7 +93,8 @@ func oldestKafkaCommand(t *testing.T) string {
 	t.Cleanup(func() { noError(t, zooKeeper.Kill9()) })
 
 	settings := append([]string{"broker.id=1", "zookeeper.connect=" + harness.Loopback(port), "auto.create.topics.enable=false",
-		"offsets.topic.replication.factor=1", "offsets.topic.num.partitions=4", "log.cleaner.dedupe.buffer.size=8388608"}, quickCleaner...)
+		"offsets.topic.replication.factor=1", "offsets.topic.num.partitions=4", "controlled.shutdown.enable=false",
+		"log.cleaner.dedupe.buffer.size=8388608"}, quickCleaner...)
 	return fmt.Sprintf("%s kafka.Kafka '%s' --override listeners=PLAINTEXT://{addr} --override 'log.dirs={data}'",
 		java("{data}.log"), write("server.properties", settings...))
 }
@@ -156,16 +160,12 @@ type extremeSite struct {
 	topics []*extremeTopic
 }
 
-func tryExtremeConfigs(t *testing.T, opts harness.ClusterOpts) {
+func tryExtremeConfigs(t *testing.T, topics []*extremeTopic, opts harness.ClusterOpts) {
 	c := harness.NewClusterWith(t, opts)
-	s := &extremeSite{Cluster: c, node: c.Node(1), topics: extremeTopics()}
+	s := &extremeSite{Cluster: c, node: c.Node(1), topics: topics}
 	s.createTopics()
 	s.produceToAll(0) // the active segments get index entries
-	for _, e := range s.topics {
-		if e.altered {
-			alterTopic(t, t.Context(), s.node, e.name, 0, e.extremes)
-		}
-	}
+	s.alterTopics()
 	s.restartBroker()
 
 	s.produceToAll(2 * rollAfter)
@@ -192,6 +192,20 @@ func (s *extremeSite) createTopics() {
 		createWith(s.T.Context(), s.T, s.node.KafkaAddr(), e.name, settings...)
 	}
 	s.awaitLeaders()
+}
+
+// alterTopics returns when the broker has the same configs for each altered topic as for the one that was created with them.
+func (s *extremeSite) alterTopics() {
+	for _, e := range s.topics {
+		if e.altered {
+			alterTopic(s.T, s.T.Context(), s.node, e.name, 0, e.extremes)
+		}
+	}
+	for pair := range slices.Chunk(s.keepingTopics(), 2) {
+		want, err := topicConfig(s.T.Context(), s.node.Broker.Addr(), pair[0].name)
+		noError(s.T, err)
+		brokersSay(s.Cluster, pair[1].name, want, s.node)
+	}
 }
 
 func (s *extremeSite) awaitLeaders() {
@@ -295,7 +309,9 @@ func (s *extremeSite) wantNoErrorInBrokersLog() {
 	if !strings.Contains(string(all), "Recovering unflushed segment") {
 		s.T.Error("the broker's log does not show that it has recovered segments")
 	}
-	for _, line := range regexp.MustCompile(`.*( ERROR | FATAL |as uncleanable).*`).FindAll(all, 10) {
-		s.T.Errorf("the broker has logged: %s", line)
+	for _, line := range regexp.MustCompile(`.*( ERROR | FATAL |as uncleanable).*`).FindAllString(string(all), -1) {
+		if !strings.Contains(line, broker.ScratchTopic) { // a node provokes errors there, to examine its broker
+			s.T.Errorf("the broker has logged: %s", line)
+		}
 	}
 }
