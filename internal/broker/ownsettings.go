@@ -43,6 +43,10 @@ func (a *Admin) SetOwnTopicConfig(ctx context.Context, name string, own map[stri
 	for n, value := range replaceEmptyPolicy(own) {
 		config[n] = &value
 	}
+	// The indexes have grown within the current limit, and a broker does not start with a limit below their size.
+	if _, set := has[kafkaconfig.SegmentIndexBytes]; set {
+		delete(config, kafkaconfig.SegmentIndexBytes)
+	}
 	if len(config) == 0 {
 		return nil, nil
 	}

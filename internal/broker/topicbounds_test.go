@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/testkit/brokertest"
 )
 
 func TestBrokerGetsConfigsWithinBounds(t *testing.T) {
@@ -34,6 +35,24 @@ func TestBrokerGetsConfigsWithinBounds(t *testing.T) {
 		onBroker[c.name] = c.asked // as an earlier release has set it
 		if sameSettings(onBroker, settings) == replaced {
 			t.Errorf("%s=%s on the broker: sameSettings is %t", c.name, c.asked, replaced)
+		}
+	}
+}
+
+func TestOwnConfigNeverLowersTheIndexLimit(t *testing.T) {
+	_, addr := brokertest.New(t)
+	a := newAdmin(t, addr)
+	ctx := brokertest.Context(t)
+	small := map[string]string{kafkaconfig.SegmentIndexBytes: "1024"}
+	for topic, own := range map[string]map[string]string{"from-the-topic": small, "from-the-default": nil} {
+		if _, err := a.CreateTopic(ctx, topic, 1, small); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := a.SetOwnTopicConfig(ctx, topic, own); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := a.OwnTopicConfig(ctx, topic); err != nil || got[kafkaconfig.SegmentIndexBytes] != "10485760" {
+			t.Errorf("%s: %v, %v", topic, got, err)
 		}
 	}
 }
