@@ -301,7 +301,7 @@ func (w *statusPage) checkSemantics() {
 		const ids = [...document.querySelectorAll("[id]")].map((e) => e.id);
 		for (const id of ids) if (ids.indexOf(id) !== ids.lastIndexOf(id)) wrong.push("two of " + id);
 		if (document.documentElement.lang !== "en") wrong.push("no language");
-		if (document.querySelectorAll("table").length < 1) wrong.push("tables are missing");
+		if (!document.querySelector("table, #locked")) wrong.push("tables are missing");
 		return wrong`, &wrong)
 	for _, line := range wrong {
 		w.t.Error(line)

@@ -91,10 +91,13 @@ func TestStatusPageTakesTheToken(t *testing.T) {
 	w.typeInto("#token", "not-this-€"+enterKey)
 	w.waitText("#locked", "Refused")
 	w.waitMatch("#topics", "^$")
+	w.waitMatch("#nodes", "^$")
 	w.look("status-token")
 
 	w.typeInto("#token", pageToken+enterKey)
 	w.waitText("#topics", "payroll")
+	w.waitText(".top", "as node 3 sees it")
+	w.look("status-logged-in")
 	w.click("#topics tbody a")
 	w.waitText("#partitions", "2 of 2")
 
