@@ -22,7 +22,7 @@ func topicsCommand() *cobra.Command {
 its partitions.
 
 Sizes are for one replica. Rates are averages over the last 15 seconds. "?" means unknown,
-and "-" means none. If the cluster has ACLs or logins, the command needs the admin token.`,
+and "-" means none.`,
 		Example: `  lockstep topics
   lockstep topics orders -o json`,
 		Args: cobra.MaximumNArgs(1),
