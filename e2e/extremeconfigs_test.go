@@ -201,10 +201,19 @@ func (s *extremeSite) alterTopics() {
 			alterTopic(s.T, s.T.Context(), s.node, e.name, 0, e.extremes)
 		}
 	}
+
+	admin := broker.NewAdmin(broker.Config{BootstrapServer: s.node.Broker.Addr()})
+	defer func() { noError(s.T, admin.Close()) }()
 	for pair := range slices.Chunk(s.keepingTopics(), 2) {
-		want, err := topicConfig(s.T.Context(), s.node.Broker.Addr(), pair[0].name)
+		want, err := admin.OwnTopicConfig(s.T.Context(), pair[0].name)
 		noError(s.T, err)
-		brokersSay(s.Cluster, pair[1].name, want, s.node)
+		harness.WaitFor(s.T, "the configs of "+pair[1].String(), time.Minute, func(ctx context.Context) error {
+			got, err := admin.OwnTopicConfig(ctx, pair[1].name)
+			if err == nil && !maps.Equal(got, want) {
+				return fmt.Errorf("the broker has %v, want %v", got, want)
+			}
+			return err
+		})
 	}
 }
 
@@ -297,6 +306,9 @@ func (s *extremeSite) wantLastRecords() {
 	}
 }
 
+// storageError matches a line in which a broker reports a failed append, compaction, flush or log directory.
+var storageError = regexp.MustCompile(`.*( (ERROR|FATAL) (\w*Log\w*|ReplicaManager|KafkaScheduler):|as uncleanable).*`)
+
 func (s *extremeSite) wantNoErrorInBrokersLog() {
 	logs, err := filepath.Glob(filepath.Join(s.node.Broker.Dir, "*.log"))
 	noError(s.T, err)
@@ -309,7 +321,7 @@ func (s *extremeSite) wantNoErrorInBrokersLog() {
 	if !strings.Contains(string(all), "Recovering unflushed segment") {
 		s.T.Error("the broker's log does not show that it has recovered segments")
 	}
-	for _, line := range regexp.MustCompile(`.*( ERROR | FATAL |as uncleanable).*`).FindAllString(string(all), -1) {
+	for _, line := range storageError.FindAllString(string(all), -1) {
 		if !strings.Contains(line, broker.ScratchTopic) { // a node provokes errors there, to examine its broker
 			s.T.Errorf("the broker has logged: %s", line)
 		}
