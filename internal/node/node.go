@@ -156,10 +156,10 @@ func (n *Node) build() (err error) {
 func (n *Node) newProxy() (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
 	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Admission.Refuses = n.ports.gate.Authorizes, n.ports.gate.HostRules, n.ports.gate.Refuses
-	cfg.ACLsChanged = n.access.ACLsChanged
+	cfg.Admission.ACLsChanged = n.access.ACLsChanged
 	cfg.Admission.Closed, cfg.Admission.BeforeChange = n.stage.RefusesClients, n.ports.writes.BeforeChange
 	cfg.Admission.LocalBroker = n.broker.forListings(n.cfg.Broker.AuthorizerHasACLs)
-	cfg.Quotas, cfg.OutdatedUsers = n.access.Quotas, n.access.OutdatedUsers
+	cfg.Quotas, cfg.Admission.OutdatedUsers = n.access.Quotas, n.access.OutdatedUsers
 	cfg.Transactions, cfg.Admission.AwaitOpening = n.parts.Transactions, n.parts.Adopter.AwaitTakeOver
 	cfg.Brokers = brokerSettings{n.topics, n.applier, fixedSettings(n.cfg)}
 	var err error

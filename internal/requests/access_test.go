@@ -67,7 +67,7 @@ func TestAccessIsWaitedFor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var applied [4]watch.Index
-		r := clustertest.Running(t, func(cfg *clustertest.Config) { cfg.AccessApplied = &applied[cfg.Self] })
+		r := clustertest.Running(t, func(cfg *clustertest.Config) { cfg.Access.Applied = &applied[cfg.Self] })
 		m := r.Members[r.LeaderOf(fsm.CatalogGroup).ID%3+1] // not the leader itself
 		done := make(chan error, 1)
 		go func() { done <- m.Cluster.CreateACLs(r.Ctx(), someACLs("a", 2)) }()
@@ -95,7 +95,7 @@ func TestDeletionsAreForgottenOnlyWhenEveryBrokerHasThem(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var everywhere atomic.Uint64
-		r := clustertest.Running(t, func(cfg *clustertest.Config) { cfg.AccessEverywhere = everywhere.Load })
+		r := clustertest.Running(t, func(cfg *clustertest.Config) { cfg.Access.Everywhere = everywhere.Load })
 		m := r.Members[1]
 		r.Holds(m, fsm.CatalogGroup, "the feature level", func(g *fsm.Group) bool { return g.Catalog.FeatureLevel >= fsm.ForgetRulesLevel })
 		deleted := someACLs("t", access.KeptDeletedRules+5)

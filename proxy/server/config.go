@@ -52,12 +52,6 @@ type Config struct {
 
 	// HostRules returns the broker's ACLs, nil if they are not known before ctx ends.
 	HostRules func(ctx context.Context) *hostrules.Rules
-	// ACLsChanged, if not nil, returns when the node last changed the broker's ACLs.
-	ACLsChanged func() time.Time
-
-	// OutdatedUsers, if not nil, returns the SCRAM users whose credential on the broker may be stale, and false if they
-	// are not known before ctx ends.
-	OutdatedUsers func(ctx context.Context) (map[kafkawire.User]bool, bool)
 
 	// Quotas returns the clients' quotas. It is called for every Produce.
 	Quotas func() *quota.Table
@@ -110,6 +104,13 @@ type Admission struct {
 
 	// StandsIn, if not nil, says whether an address of this machine is another node's. It must not wait.
 	StandsIn func(local net.Addr) bool
+
+	// OutdatedUsers, if not nil, returns the SCRAM users whose credential on the broker may be stale, and false if they
+	// are not known before ctx ends.
+	OutdatedUsers func(ctx context.Context) (map[kafkawire.User]bool, bool)
+
+	// ACLsChanged, if not nil, returns when the node last changed the broker's ACLs.
+	ACLsChanged func() time.Time
 
 	// IsRelay is rights.Client.IsRelay.
 	IsRelay func(context.Context, netip.Addr) (bool, error)

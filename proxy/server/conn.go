@@ -81,7 +81,7 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	}
 	from, _ := netip.ParseAddrPort(remote) // if that fails, every DENY ACL that names a host applies
 	c.Permissions = rights.Client{Addr: from.Addr(), IsRelay: s.cfg.Admission.IsRelay, HostRules: s.cfg.HostRules, Offered: s.brokerOffers,
-		Local: s.cfg.Admission.LocalBroker, ACLsChanged: s.cfg.ACLsChanged}
+		Local: s.cfg.Admission.LocalBroker, ACLsChanged: s.cfg.Admission.ACLsChanged}
 	c.Context, c.cancel = context.WithCancelCause(s.stopCtx)
 	c.Broker = &upstream.Conn{Addr: cmp.Or(l.Upstream, s.cfg.Upstream), Dial: l.on().Dial, TLS: s.cfg.UpstreamTLS,
 		Timeout: limits.UpstreamTimeout, MaxResponse: limits.MaxResponseBytes,

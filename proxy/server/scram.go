@@ -24,7 +24,7 @@ var (
 // on the broker may be stale. Other users can still log in.
 func (r *request) checkSCRAMUser(token []byte) error {
 	mechanism, isSCRAM := scramMechanisms[r.c.session.mechanism]
-	ask := r.c.srv.cfg.OutdatedUsers
+	ask := r.c.srv.cfg.Admission.OutdatedUsers
 	if !isSCRAM || ask == nil || bytes.HasPrefix(token, []byte("c=")) { // the final message names nobody
 		return nil
 	}

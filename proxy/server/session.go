@@ -136,7 +136,7 @@ func (r *request) mayLogIn(mechanism string) error {
 	if err := r.May().Ready(r.Context); err != nil {
 		return r.BrokerFailed(err)
 	}
-	if ask := r.c.srv.cfg.OutdatedUsers; ask != nil && strings.HasPrefix(mechanism, "SCRAM-") {
+	if ask := r.c.srv.cfg.Admission.OutdatedUsers; ask != nil && strings.HasPrefix(mechanism, "SCRAM-") {
 		if _, known := ask(r.Context); !known {
 			return r.BrokerFailed(errUsersUnknown)
 		}

@@ -16,7 +16,7 @@ func TestNoSCRAMLoginByOutdatedUsers(t *testing.T) {
 	var outdated atomic.Bool
 	k := newTokens(t, func(c *Config) {
 		noAuthorizer(c)
-		c.OutdatedUsers = func(context.Context) (map[kafkawire.User]bool, bool) { return nil, !outdated.Load() }
+		c.Admission.OutdatedUsers = func(context.Context) (map[kafkawire.User]bool, bool) { return nil, !outdated.Load() }
 	})
 	k.mu.Lock()
 	k.say = []string{"r=xy,s=c2FsdA==,i=4096"}
@@ -40,7 +40,7 @@ func TestNoSCRAMLoginByOutdatedUsers(t *testing.T) {
 func TestNoSCRAMLoginOfAnOutdatedUser(t *testing.T) {
 	k := newTokens(t, func(c *Config) {
 		noAuthorizer(c)
-		c.OutdatedUsers = func(context.Context) (map[kafkawire.User]bool, bool) {
+		c.Admission.OutdatedUsers = func(context.Context) (map[kafkawire.User]bool, bool) {
 			return map[kafkawire.User]bool{{Name: "a,b=", Mechanism: kafkawire.ScramSHA256}: true}, true
 		}
 	})

@@ -45,12 +45,16 @@ type Config struct {
 	GroupBroker   adopt.OffsetBroker
 	GroupSettings func() coordinator.Settings
 	Offsets       Offsets
-	AccessApplied *watch.Index
-	// AccessEverywhere is that of requests.Config.
-	AccessEverywhere func() uint64
-	StateLimits      statesize.Limits
+	Access        Access
+	StateLimits   statesize.Limits
 
 	Transactions transactions.Config // without Self and Logger
+}
+
+// Access has the revisions of the ACLs, quotas and users that the brokers have, as in requests.Config.
+type Access struct {
+	Applied    *watch.Index
+	Everywhere func() uint64
 }
 
 // Machine lets a test play a node's clock and disk. Each may be nil.
@@ -107,7 +111,7 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 			OffsetsRetention: func() time.Duration { return cfg.Offsets.Retention }},
 		Requests: requests.Config{Self: cfg.Self, Groups: cfg.Groups, MaxBatchBytes: maxBatchBytes,
 			GroupSettings: cfg.GroupSettings,
-			AccessApplied: cfg.AccessApplied, AccessEverywhere: cfg.AccessEverywhere, Logger: cfg.Logger, IdleAfter: cfg.Offsets.IdleAfter},
+			AccessApplied: cfg.Access.Applied, AccessEverywhere: cfg.Access.Everywhere, Logger: cfg.Logger, IdleAfter: cfg.Offsets.IdleAfter},
 		Controller: controller.Config{Self: cfg.Self, AutoRebuild: cfg.Auto.AutoRebuild, ReplicationFactor: cfg.Auto.ReplicationFactor,
 			ReapAfter: cfg.Auto.ReapAfter, ExcuseAtLimit: cfg.Auto.ExcuseAtLimit, Broker: cfg.Broker, UnreachableAfter: cfg.UnreachableAfter, RebalanceDelay: cfg.RebalanceDelay,
 			AutoReplace: cfg.Auto.AutoReplace, BrokerTopics: cfg.Auto.BrokerTopics, Logger: cfg.Logger},
