@@ -129,6 +129,8 @@ type AdoptTopic struct {
 
 	// EpochOffset is the lowest CatalogTopic.EpochOffset, for a topic whose clients knew another cluster. From RisingEpochsLevel on.
 	EpochOffset int32 `json:"epoch_offset,omitempty"`
+
+	RestoredFrom string `json:"restored_from,omitempty"` // CatalogTopic.RestoredFrom; from FinalEndsLevel on
 }
 
 // AdoptedOffset is an offset that a consumer group had committed.
@@ -229,6 +231,9 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	if a.EpochOffset != 0 && c.FeatureLevel < RisingEpochsLevel {
 		return belowRisingEpochsLevel()
 	}
+	if a.RestoredFrom != "" && c.FeatureLevel < FinalEndsLevel {
+		return belowFinalEndsLevel()
+	}
 	for i := range a.Adopted.Partitions {
 		if why := a.Adopted.Partitions[i].problem(); why != "" {
 			return rejected(kerr.InvalidRequest.Code, "partition %d of topic %q: %s", i, a.Name, why)
@@ -238,6 +243,7 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	// Revision 1 makes the nodes send the settings to the brokers that hold the topic.
 	t := &CatalogTopic{ID: a.Topic, Name: a.Name, State: TopicOpening, Config: a.Config, Revision: 1, Configured: 1, Adopted: a.Adopted, KnownAs: a.KnownAs, Factor: a.Factor}
 	t.EpochOffset = c.adoptedEpochOffset(a)
+	t.RestoredFrom = a.RestoredFrom
 	t.Groups = c.spread(nil, t.ID, int32(len(a.Adopted.Partitions)), a.Groups)
 	c.Topics[t.ID] = t
 	c.names.ids[t.Name] = t.ID

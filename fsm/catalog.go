@@ -59,6 +59,8 @@ type CatalogTopic struct {
 	Factor int32 `json:"factor,omitempty"` // shown to clients in place of Replicas; from DeclaredLevel on
 
 	EpochOffset int32 `json:"epoch_offset,omitempty"` // added to the partitions' leader epochs; from RisingEpochsLevel on
+
+	RestoredFrom string `json:"restored_from,omitempty"` // the name of the backup's restore point; from FinalEndsLevel on
 }
 
 // CatalogNode is a node in the catalog.
@@ -126,6 +128,7 @@ type topicNames struct {
 	ids        map[string]uint64
 	deleted    []string                // the newest last
 	remembered map[string]DeletedTopic // by name; from RisingEpochsLevel on
+	finalEnds  []FinalEnds             // the newest last; from FinalEndsLevel on
 	reserved   reservations
 }
 
@@ -182,6 +185,8 @@ type DeleteTopic struct {
 // TopicClosed records that every group has closed a topic.
 type TopicClosed struct {
 	Topic uint64 `json:"topic"`
+	// Ends is FinalEnds.Ends. From FinalEndsLevel on.
+	Ends []int64 `json:"ends,omitempty"`
 }
 
 // CreatePartitions raises a topic's number of partitions.
@@ -365,6 +370,10 @@ func (c *Catalog) topicClosed(a *TopicClosed) (Result, bool) {
 	if t == nil || t.State != TopicDeleting {
 		return Result{}, false
 	}
+	if len(a.Ends) > 0 && c.FeatureLevel < FinalEndsLevel {
+		return belowFinalEndsLevel(), false
+	}
+	c.rememberEnds(t, a.Ends)
 	delete(c.Topics, t.ID)
 	delete(c.names.ids, t.Name)
 	c.noteDeletedName(t.Name)

@@ -47,9 +47,10 @@ type Result struct {
 	PartCount int32
 	Parts     []PartResult // nil if all parts have the command's verdict
 
-	Open       *Open  // KindOpen, KindOpenAdopted; KindConfig: with the new settings, nil if nothing changed
-	Close      *Close // KindClose
-	Partitions []TP   // KindOpen, KindOpenAdopted: those that were opened; KindClose: those that were closed; KindSkipOffsets: those with a gap
+	Open       *Open // KindOpen, KindOpenAdopted; KindConfig: with the new settings, nil if nothing changed
+	Partitions []TP  // KindOpen, KindOpenAdopted: those that were opened; KindClose: those that were closed; KindSkipOffsets: those with a gap
+
+	Closed CloseResult // KindClose
 
 	Topic           uint64 // KindCreateTopic, KindReserveTopic, KindAdoptTopic: the new topic's id
 	FirstProducerID int64  // KindAllocateProducers: the block's first id
@@ -57,6 +58,12 @@ type Result struct {
 	Revision uint64 // KindCreateACLs, KindDeleteACLs, KindAlterQuotas, KindAlterUsers: Access.Revision afterwards
 
 	Codes []int16 // KindCommitOffsets: Kafka's error code for each partition of each commit; nil if all are 0
+}
+
+// CloseResult is the part of a Result that describes a Close.
+type CloseResult struct {
+	Close   *Close
+	LogEnds map[int32]int64 // the log end offset of each partition that was closed
 }
 
 // Item is a batch or transaction marker that a command appended to a partition. A command may append several.
@@ -325,9 +332,9 @@ func (g *Group) open(a *Open) Result {
 }
 
 func (g *Group) close(a *Close) Result {
-	r := Result{Close: a}
+	r := Result{Closed: CloseResult{Close: a}}
 	if a.CatalogIndex < g.CatalogIndex {
-		return Result{Verdict: Rejected, Code: CodeStaleCatalog, Message: "older than the catalog this group has seen", Close: a}
+		return Result{Verdict: Rejected, Code: CodeStaleCatalog, Message: "older than the catalog this group has seen", Closed: r.Closed}
 	}
 	g.CatalogIndex = a.CatalogIndex
 	for tp := range g.Partitions {
@@ -336,7 +343,9 @@ func (g *Group) close(a *Close) Result {
 		}
 	}
 	slices.SortFunc(r.Partitions, TP.Compare)
+	r.Closed.LogEnds = make(map[int32]int64, len(r.Partitions))
 	for _, tp := range r.Partitions {
+		r.Closed.LogEnds[tp.Partition] = g.Partitions[tp].NextOffset
 		delete(g.Partitions, tp)
 		delete(g.SharePartitions, tp)
 	}

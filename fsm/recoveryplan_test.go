@@ -61,7 +61,7 @@ func (h *history) reconcile(t *CatalogTopic) {
 	switch {
 	case t.State == TopicDeleting:
 		inGroups(func([]int32) Command { return Control(KindClose, Close{index, t.ID, t.Name}) })
-		h.submit(CatalogGroup, Control(KindTopicClosed, TopicClosed{t.ID}))
+		h.submit(CatalogGroup, Control(KindTopicClosed, TopicClosed{Topic: t.ID}))
 	case t.State == TopicOpening:
 		inGroups(func(partitions []int32) Command {
 			return Control(KindOpen, Open{CatalogIndex: index, Topic: t.ID, Name: t.Name, Total: total, Partitions: partitions, Config: t.Config, Revision: t.Revision})

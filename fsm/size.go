@@ -6,10 +6,13 @@ func (g *Group) Size() (all, consumerGroups int) {
 	if c := g.Catalog; c != nil {
 		all += 100*(len(c.Access.ACLs)+len(c.Access.Quotas)+len(c.Lost)) + c.Transactions.Size() + len(c.Backup.Text)
 		for _, t := range c.Topics {
-			all += 256 + len(t.Name) + 4*len(t.Groups)
+			all += 256 + len(t.Name) + len(t.RestoredFrom) + 4*len(t.Groups)
 			for name, value := range t.Config {
 				all += 8 + len(name) + 2*len(value)
 			}
+		}
+		for _, t := range c.names.finalEnds {
+			all += 64 + len(t.Name) + 20*len(t.Ends)
 		}
 		for _, part := range c.reservedParts() {
 			all += part.size()

@@ -270,6 +270,7 @@ type catalogState struct {
 	Authorizer       Authorizer           `json:"authorizer,omitempty"`
 
 	DeletedTopics map[string]DeletedTopic `json:"deleted_topics,omitempty"` // from RisingEpochsLevel on
+	FinalEnds     []FinalEnds             `json:"final_ends,omitempty"`     // from FinalEndsLevel on
 }
 
 func (c *Catalog) state() *catalogState {
@@ -293,6 +294,7 @@ func (c *Catalog) state() *catalogState {
 		DeletedOffsets:   c.Consumers.Deletions(),
 		Authorizer:       c.Authorizer,
 		DeletedTopics:    c.names.remembered,
+		FinalEnds:        c.names.finalEnds,
 	}
 	for slot, number := range c.counters.proposalNumbers {
 		if number != 0 {
@@ -355,6 +357,7 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 	}
 	c.decodeAuthorizer(r, s.Authorizer)
 	c.decodeDeletedTopics(r, s.DeletedTopics)
+	c.decodeFinalEnds(r, s.FinalEnds)
 	c.decodeReservations(r, s)
 	if c.FeatureLevel >= DeletionsLevel { // below that level, any deletions fail the comparison that follows
 		c.Consumers.Remember(s.DeletedOffsets)

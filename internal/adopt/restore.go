@@ -48,6 +48,7 @@ const holdsAPart = "the broker of node %d holds a part of topic %q, from a resto
 // Restored is a topic that a restore has written onto the local broker.
 type Restored struct {
 	Name         string
+	Point        string  // the name of the restore point
 	Ends         []int64 // by partition
 	Config       map[string]string
 	Factor       int32 // as in fsm.CatalogTopic
@@ -218,6 +219,9 @@ func (a *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 	command.Adopted.Discard = a.unfinishedCopies(ctx, t.Name)
 	if a.node.FeatureLevel() >= fsm.RisingEpochsLevel {
 		command.EpochOffset = t.EpochOffset
+	}
+	if a.node.FeatureLevel() >= fsm.FinalEndsLevel {
+		command.RestoredFrom = t.Point
 	}
 	if t.Epochs != nil {
 		command.KnownAs = &fsm.KnownAs{Epochs: t.Epochs}

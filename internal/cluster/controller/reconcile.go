@@ -119,7 +119,7 @@ func (c *Controller) openTopic(ctx context.Context, index uint64, t *fsm.Catalog
 	for n := int(t.Opened); n < len(t.Groups); n++ {
 		byGroup[t.Groups[n]] = append(byGroup[t.Groups[n]], int32(n))
 	}
-	err := c.inGroups(ctx, t.Groups[t.Opened:], t.OpenKind(), func(group uint32) any { return t.Open(index, byGroup[group]) })
+	_, err := c.inGroups(ctx, t.Groups[t.Opened:], t.OpenKind(), func(group uint32) any { return t.Open(index, byGroup[group]) })
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (c *Controller) openTopic(ctx context.Context, index uint64, t *fsm.Catalog
 
 // configureTopic proposes a topic's config to all of its groups, then records that in the catalog.
 func (c *Controller) configureTopic(ctx context.Context, index uint64, t *fsm.CatalogTopic) error {
-	err := c.inGroups(ctx, t.Groups, fsm.KindConfig, func(uint32) any {
+	_, err := c.inGroups(ctx, t.Groups, fsm.KindConfig, func(uint32) any {
 		return fsm.Config{CatalogIndex: index, Topic: t.ID, Name: t.Name, Revision: t.Revision, Config: t.Config}
 	})
 	if err != nil {
@@ -137,29 +137,20 @@ func (c *Controller) configureTopic(ctx context.Context, index uint64, t *fsm.Ca
 	return c.submit(ctx, fsm.KindTopicConfigured, fsm.TopicConfigured{Topic: t.ID, Revision: t.Revision})
 }
 
-// closeTopic closes a topic in all of its groups, then frees its name.
-func (c *Controller) closeTopic(ctx context.Context, index uint64, t *fsm.CatalogTopic) error {
-	err := c.inGroups(ctx, t.Groups, fsm.KindClose, func(uint32) any {
-		return fsm.Close{CatalogIndex: index, Topic: t.ID, Name: t.Name}
-	})
-	if err != nil {
-		return err
-	}
-	return c.submit(ctx, fsm.KindTopicClosed, fsm.TopicClosed{Topic: t.ID})
-}
-
-// inGroups proposes a command once to each distinct group, in parallel. It returns the first error.
-func (c *Controller) inGroups(ctx context.Context, groups []uint32, kind fsm.Kind, body func(group uint32) any) error {
+// inGroups proposes a command once to each distinct group, in parallel. It returns their results, or the first error.
+func (c *Controller) inGroups(ctx context.Context, groups []uint32, kind fsm.Kind, body func(group uint32) any) ([]fsm.Result, error) {
 	ctx, cancel := c.withTimeout(ctx, submitTimeout)
 	defer cancel()
+	groups = slices.Compact(slices.Sorted(slices.Values(groups)))
+	results := make([]fsm.Result, len(groups))
 	var all errgroup.Group
-	for _, g := range slices.Compact(slices.Sorted(slices.Values(groups))) {
-		all.Go(func() error {
-			_, err := c.requests.Submit(ctx, g, kind, body(g))
+	for i, g := range groups {
+		all.Go(func() (err error) {
+			results[i], err = c.requests.Submit(ctx, g, kind, body(g))
 			return err
 		})
 	}
-	return all.Wait()
+	return results, all.Wait()
 }
 
 // advanceMembers moves joining and leaving nodes to their next state when all groups are

@@ -39,13 +39,14 @@ func (g *Group) refusal(cmd fsm.Command, err error) fsm.Result {
 
 // wireResult is the part of an fsm.Result that is sent between nodes.
 type wireResult struct {
-	Verdict  fsm.Verdict `json:"v"`
-	Code     int16       `json:"c,omitempty"`
-	Message  string      `json:"m,omitempty"`
-	Topic    uint64      `json:"t,omitempty"`
-	FirstN   int64       `json:"n,omitempty"`
-	Revision uint64      `json:"r,omitempty"`
-	Codes    []int16     `json:"k,omitempty"`
+	Verdict  fsm.Verdict     `json:"v"`
+	Code     int16           `json:"c,omitempty"`
+	Message  string          `json:"m,omitempty"`
+	Topic    uint64          `json:"t,omitempty"`
+	FirstN   int64           `json:"n,omitempty"`
+	Revision uint64          `json:"r,omitempty"`
+	Codes    []int16         `json:"k,omitempty"`
+	LogEnds  map[int32]int64 `json:"e,omitempty"`
 	// NotLeader: the command was certainly not proposed.
 	NotLeader bool `json:"x,omitempty"`
 }
@@ -105,7 +106,7 @@ func (n *Node) submitTo(ctx context.Context, g *Group, leader int32, leading boo
 		return fsm.Result{}, proposer.ErrNotLeader
 	}
 	return fsm.Result{Kind: cmd.Kind, Verdict: v.Verdict, Code: v.Code, Message: v.Message, Topic: v.Topic, FirstProducerID: v.FirstN,
-		Revision: v.Revision, Codes: v.Codes}, nil
+		Revision: v.Revision, Codes: v.Codes, Closed: fsm.CloseResult{LogEnds: v.LogEnds}}, nil
 }
 
 // ProposeAndWait proposes on this node only, and waits for the result. After
@@ -141,5 +142,5 @@ func (n *Node) handleSubmit(ctx context.Context, from transport.Hello, payload [
 		return nil, err
 	}
 	return json.Marshal(wireResult{Verdict: r.Verdict, Code: r.Code, Message: r.Message, Topic: r.Topic, FirstN: r.FirstProducerID,
-		Revision: r.Revision, Codes: r.Codes})
+		Revision: r.Revision, Codes: r.Codes, LogEnds: r.Closed.LogEnds})
 }

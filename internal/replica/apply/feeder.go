@@ -263,7 +263,7 @@ func (f *feeder) dispatchCommand(index uint64, r *fsm.Result) {
 		for _, tp := range r.Partitions {
 			f.removeLane(tp)
 		}
-		f.deleteTopic(r.Close, index)
+		f.deleteTopic(r.Closed.Close, index)
 	case r.Kind == fsm.KindLogStart && r.Verdict == fsm.Done:
 		if l, ok := f.lanes[r.TP]; ok {
 			l.raiseLogStart(r.BaseOffset)
