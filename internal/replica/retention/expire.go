@@ -240,7 +240,10 @@ func (x *expiry) measure(ctx context.Context, from, to int64) error {
 			x.pieces = append(x.pieces, piece{})
 		}
 		last := &x.pieces[len(x.pieces)-1]
-		last.end, last.bytes = partlog.LastOffset(b)+1, last.bytes+int64(len(b))
+		last.end = partlog.LastOffset(b) + 1
+		if !b.IsOrWasFiller() { // a long gap must not displace the records before it
+			last.bytes += int64(len(b))
+		}
 		return true
 	})
 	if len(x.pieces) > maxPieces {

@@ -85,3 +85,18 @@ func TestGapStaysUntilALaterRecordExpires(t *testing.T) {
 		}
 	}
 }
+
+// The gap that a restore leaves may be larger than retention.bytes.
+func TestFillersDoNotCountTowardsTheSize(t *testing.T) {
+	for _, compacted := range []bool{false, true} {
+		w := newWorld(t, false)
+		w.compacted = compacted
+		w.write(w.nowMs(), 1000)
+		w.writeFillers(1000)
+		w.keepSpans()
+
+		if start := w.check(retention(-1, 10_000)); start != 0 {
+			t.Errorf("compacted %v: the log has one record of 1,000 bytes, and starts at offset %d", compacted, start)
+		}
+	}
+}
