@@ -215,7 +215,7 @@ bench-recover: ## lockstep recover with its gap and without: make bench-recover 
 bench-backlog: ## share consumers that ask the nodes in turn, beside one broker: make bench-backlog ROUNDS=1
 	BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 20m -run '^TestBenchBacklog$$' ./e2e/compat
 
-bench-backup: ## what the backup costs, beside its goals: make bench-backup ONLY='age|throughput|hung|memory|restore|idle|far' OLD=COMMIT
+bench-backup: ## what the backup costs, beside its goals: make bench-backup ONLY='age|throughput|hung|memory|restore|idle|far|gap' OLD=COMMIT
 	BENCH_OLD='$(OLD)' BENCH_MIB='$(MIB)' BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchBackup$$/($(ONLY))' ./e2e/bench
 	$(if $(ONLY),,$(GO) test -run '^$$' -bench TopicOutOfAWeek -benchtime 1x ./internal/backup)
 

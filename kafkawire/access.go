@@ -2,6 +2,7 @@ package kafkawire
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -15,6 +16,17 @@ type ACL struct {
 	Host       string `json:"host"`
 	Operation  int8   `json:"operation"`
 	Permission int8   `json:"permission"`
+}
+
+// AppliesToTopic reports whether the ACL names a topic, literally, by a prefix or by the wildcard.
+func (a ACL) AppliesToTopic(name string) bool {
+	switch {
+	case a.Resource != int8(kmsg.ACLResourceTypeTopic):
+		return false
+	case a.Pattern == int8(kmsg.ACLResourcePatternTypePrefixed):
+		return strings.HasPrefix(name, a.Name)
+	}
+	return a.Name == name || a.Name == "*"
 }
 
 // String describes the ACL for operators. Names are quoted and cut short, because users chose them.

@@ -34,7 +34,8 @@ const (
 type restoreFlags struct {
 	adminFlags
 	request                  restore.Request
-	at                       string
+	at, lostAt               string
+	skipOffsets              int64
 	configs                  []string
 	all, cancel, yes, dryRun bool
 }
@@ -52,14 +53,21 @@ too. --all also restores the ACLs, quotas and SCRAM users that the cluster does 
 is overwritten. Small topics are restored first, and clients see each topic as soon as it is
 complete.
 
+Under the old name, new records get offsets above those that were lost, so that no consumer skips
+a new record. The offsets in between stay unused.
+
 The command prints its plan and asks for confirmation. It refuses a plan that does not fit on
-every broker's disk. The restore runs on the node that the command contacts. It continues if the
-command exits, and resumes if the node restarts.`,
+every broker's disk, or that brings protected topics into a cluster without an authorizer. The
+restore runs on the node that the command contacts. It continues if the command exits, and resumes
+if the node restarts.`,
 		Example: `  lockstep restore orders
   lockstep restore --topic orders --at 2026-12-27T09:30:00Z --as orders-0930
   lockstep restore --all`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("skip-offsets") {
+				f.request.SkipOffsets = &f.skipOffsets
+			}
 			if err := f.read(time.Now()); err != nil {
 				return err
 			}
@@ -69,6 +77,11 @@ command exits, and resumes if the node restarts.`,
 		},
 	}
 	f.add(cmd)
+	f.addRestoreFlags(cmd)
+	return cmd
+}
+
+func (f *restoreFlags) addRestoreFlags(cmd *cobra.Command) {
 	set, o := cmd.Flags(), &f.request
 	set.StringVar(&o.Topic, "topic", "", "the topic to restore, which may have been deleted")
 	set.BoolVar(&f.all, "all", false, "restore all topics and access rules; the cluster must have no topics except those restored "+
@@ -84,7 +97,12 @@ command exits, and resumes if the node restarts.`,
 	set.BoolVar(&o.Compact, "compact", false, "restore only the last record of each key in compacted topics; planning then reads all "+
 		"their records")
 	set.StringArrayVar(&f.configs, "topic-config", nil, "override a topic config, such as retention.ms=-1; may be repeated")
-	set.Int64Var(&o.SkipOffsets, "skip-offsets", 0, "leave this many offsets unused at the end of each partition")
+	set.Int64Var(&f.skipOffsets, "skip-offsets", 0, "leave exactly this many offsets unused at the end of each partition; default: "+
+		"enough that no consumer skips a new record, and none with --as")
+	set.StringVar(&f.lostAt, "lost-at", "", "a time after which the lost cluster certainly took no records, written as for --at; it "+
+		"shortens the gap in the offsets; default: now")
+	set.BoolVar(&o.AcceptOpenTopics, "accept-open-topics", false, "restore topics although they lose the protection of their ACLs, as "+
+		"in a drill without an authorizer")
 	set.BoolVar(&o.WithoutUsers, "without-users", false, "with --all: leave out the SCRAM users, which need the old scram.key_file")
 	set.BoolVar(&o.Incomplete, "incomplete", false, "with --all: accept an incomplete restore point, and skip the topics that are "+
 		"missing from it")
@@ -92,7 +110,6 @@ command exits, and resumes if the node restarts.`,
 	set.BoolVar(&f.dryRun, "dry-run", false, "only print the plan")
 	cmd.MarkFlagsMutuallyExclusive("topic", "all", "cancel")
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "cancel")
-	return cmd
 }
 
 func (f *restoreFlags) read(now time.Time) (err error) {
@@ -100,7 +117,10 @@ func (f *restoreFlags) read(now time.Time) (err error) {
 		return errors.New("name a topic with --topic, or pass --all")
 	}
 	if f.request.At, err = parseMoment(f.at, now); err != nil {
-		return err
+		return fmt.Errorf("--at %w", err)
+	}
+	if f.request.LostAt, err = parseMoment(f.lostAt, now); err != nil {
+		return fmt.Errorf("--lost-at %w", err)
 	}
 	f.request.Config = make(map[string]string)
 	for _, c := range f.configs {
@@ -126,7 +146,7 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("--at %q is not a valid time: write 2026-12-27T09:30:00Z, \"2026-12-27 09:30\" for local time, or "+
+	return time.Time{}, fmt.Errorf("%q is not a valid time: write 2026-12-27T09:30:00Z, \"2026-12-27 09:30\" for local time, or "+
 		"90m for 90 minutes ago", text)
 }
 
@@ -192,7 +212,7 @@ func (f *restoreFlags) cancelRestore(ctx context.Context, cmd *cobra.Command, cl
 func printPlan(w io.Writer, p *restore.Plan) error {
 	cluster, _, _ := strings.Cut(p.Point, "/")
 	fmt.Fprintf(w, "the point of %s, of cluster %s, through node %d\n\n", archive.FormatTime(p.Time), cluster, p.Node)
-	t := newTable(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tEXPIRED\tGROUPS\tFILLERS\tCONFIGS")
+	t := newTable(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tEXPIRED\tGROUPS\tGAP\tFILLERS\tCONFIGS")
 	for _, topic := range p.Topics[:min(len(p.Topics), plannedTopics)] {
 		var configs []string
 		for _, name := range slices.Sorted(maps.Keys(topic.Config)) {
@@ -204,8 +224,8 @@ func printPlan(w io.Writer, p *restore.Plan) error {
 		if p.Segments && (p.CopySegments || p.CopySeconds == 0) {
 			topic.Fillers = topic.FileFillers
 		}
-		fmt.Fprintf(t, "%s\t%d\t%d\t%s\t%s\t%d\t%d\t%s\n", topic.Name, topic.Partitions, topic.Offsets, progress.Bytes(topic.Bytes), progress.Bytes(topic.ExpiredBytes),
-			topic.Groups, topic.Fillers, dash(strings.Join(configs, " ")))
+		fmt.Fprintf(t, "%s\t%d\t%d\t%s\t%s\t%d\t%d\t%d\t%s\n", topic.Name, topic.Partitions, topic.Offsets, progress.Bytes(topic.Bytes), progress.Bytes(topic.ExpiredBytes),
+			topic.Groups, topic.SkippedOffsets(), topic.Fillers, dash(strings.Join(configs, " ")))
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -214,6 +234,7 @@ func printPlan(w io.Writer, p *restore.Plan) error {
 		fmt.Fprintf(w, "and %d more, which -o json lists\n", more)
 	}
 	printCost(w, p)
+	printOffsetGap(w, p.OffsetGap)
 	if p.Request.Topic == "" {
 		fmt.Fprintf(w, "the point has %d ACLs, %d quotas, %d SCRAM users\n", p.ACLs, p.Quotas, p.Users)
 	}
@@ -247,6 +268,29 @@ func printCost(w io.Writer, p *restore.Plan) {
 		fmt.Fprintf(w, "; each step takes %s if it is slowed for the clients", progress.Estimate(throttled))
 	}
 	fmt.Fprintln(w)
+}
+
+func printOffsetGap(w io.Writer, g restore.GapSummary) {
+	if g.Offsets() == 0 {
+		return
+	}
+
+	fmt.Fprintf(w, "a gap of %d offsets precedes the new records; writing it takes about %s of that time\n", g.Offsets(), progress.Estimate(g.Seconds))
+	estimate := fmt.Sprintf("are an estimate for up to %s after the last known log ends, from a peak of %.0f records a second in a partition",
+		progress.Estimate(g.LostSeconds), g.Rate)
+	for _, part := range []struct {
+		offsets int64
+		source  string
+	}{
+		{g.Requested, "are from --skip-offsets"},
+		{g.Final, "reach the log ends that this cluster recorded at the deletion"},
+		{g.Seen, "reach the log ends of later restore points"},
+		{g.Estimated, estimate},
+	} {
+		if part.offsets > 0 {
+			fmt.Fprintf(w, "  %d %s\n", part.offsets, part.source)
+		}
+	}
 }
 
 // awaitRestore keeps waiting through a restart of the node.

@@ -10,7 +10,8 @@ import (
 	"lockstep/e2e/harness/stores"
 )
 
-// TestAccessIsRestored loses a cluster with ACLs, a quota and a SCRAM user. A new one has them all.
+// TestAccessIsRestored loses a cluster with ACLs, a quota and a SCRAM user. A new one has them all, and one without an
+// authorizer is refused.
 func TestAccessIsRestored(t *testing.T) {
 	ctx, store := t.Context(), stores.Directory(t)
 	lost := newUsersCluster(t, store.Settings...)
@@ -28,6 +29,8 @@ func TestAccessIsRestored(t *testing.T) {
 		lost.KillNode(n.ID)
 	}
 
+	refusesOpenTopics(t, store)
+
 	c := newUsersCluster(t, store.Settings...)
 	t.Log(c.Node(2).Must(t, "restore", "--all", "--yes"))
 	brokersList(c, "orders")
@@ -38,4 +41,18 @@ func TestAccessIsRestored(t *testing.T) {
 	if err := harness.SendAs(ctx, clientAs(c, t, "writer"), "orders", "allowed"); err != nil {
 		t.Error(err)
 	}
+}
+
+// refusesOpenTopics restores the protected topic orders into a cluster without an authorizer, which only a drill may do.
+func refusesOpenTopics(t *testing.T, store *stores.Store) {
+	open := harness.NewClusterWith(t, harness.ClusterOpts{Begin: 1, Embedded: true, Settings: store.With("backup.interval=0s")})
+	defer open.KillNode(1)
+
+	for _, flags := range [][]string{{"--all", "--without-users"}, {"--topic", "orders"}, {"--topic", "orders", "--as", "copy"}} {
+		out, err := open.Node(1).CLI(t.Context(), append([]string{"restore", "--yes"}, flags...)...)
+		if err == nil || !strings.Contains(err.Error(), "set authorizer.class.name on every broker") {
+			t.Fatalf("restore %q: %v\n%s", flags, err, out)
+		}
+	}
+	open.Node(1).Must(t, "restore", "--topic", "orders", "--accept-open-topics", "--yes")
 }

@@ -5,9 +5,7 @@ package compat
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -17,12 +15,12 @@ import (
 )
 
 // TestClientsThroughARestore deletes the topic of running applications, and restores an earlier point.
-// The manual says to restart clients. These run on, and must be told nothing wrong.
+// The manual says to restart clients. These run on, and must be told nothing wrong. By default they also skip no record.
 func TestClientsThroughARestore(t *testing.T) {
 	python, err := harness.VirtualEnv(t.Context(), "python", "compat/python/requirements.txt")
 	check(t, err)
-	for _, skip := range []int64{0, 100_000} {
-		t.Run(fmt.Sprint("skip-", skip), func(t *testing.T) {
+	for name, flags := range map[string][]string{"default": nil, "skip-0": {"--skip-offsets", "0"}} {
+		t.Run(name, func(t *testing.T) {
 			c := harness.NewClusterWith(t, harness.ClusterOpts{Settings: stores.Directory(t).With("backup.interval=1s", "topics.auto_create_topics_enable=false")})
 			c.CreateTopic(c.Node(1), "orders", orderPartitions)
 			c.CreateTopic(c.Node(1), "payments", orderPartitions)
@@ -32,11 +30,11 @@ func TestClientsThroughARestore(t *testing.T) {
 			point := time.Now()
 			c.Node(1).Must(t, "backup", "now")
 			at := stores.FormatTime(time.Now())
-			harness.Pause(t.Context(), 5*time.Second) // offsets that are given again
+			harness.Pause(t.Context(), 5*time.Second) // the records of this time are lost
 			check(t, harness.DeleteTopic(t.Context(), c.Node(1).KafkaAddr(), "orders"))
 			harness.Pause(t.Context(), 2*time.Second)
 			deleted := time.Now()
-			c.Node(1).Must(t, "restore", "--topic", "orders", "--at", at, "--skip-offsets", strconv.FormatInt(skip, 10), "--yes")
+			c.Node(1).Must(t, append([]string{"restore", "--topic", "orders", "--at", at, "--yes"}, flags...)...)
 			// As before Kafka, franz-go keeps a topic's first id. Its application is told, and starts again.
 			franz := m.apps[len(m.apps)-1]
 			harness.WaitFor(t, "franz-go's error", time.Minute, func(context.Context) error {
@@ -50,7 +48,7 @@ func TestClientsThroughARestore(t *testing.T) {
 			m.startOrdinary(python, "franz-go")
 			m.busy("after the restore", time.Now())
 			m.apps = append(m.apps, franz)
-			m.judgeRestored(c, point, deleted, skip > 0)
+			m.judgeRestored(c, point, deleted, flags == nil)
 			c.WaitHealthy()
 			c.Verify()
 		})
@@ -74,7 +72,7 @@ func (m *moveRun) busy(when string, since time.Time) {
 }
 
 // judgeRestored wants what was acknowledged or read before the point, or after the deletion, at its offset.
-func (m *moveRun) judgeRestored(c *harness.Cluster, point, deleted time.Time, noGaps bool) {
+func (m *moveRun) judgeRestored(c *harness.Cluster, point, deleted time.Time, noSkips bool) {
 	t, events := m.t, map[*ordinary][2][]harness.OrdinaryEvent{}
 	for _, o := range m.apps {
 		events[o] = [2][]harness.OrdinaryEvent{o.with("producer", "ok"), o.with("consumer", "ok")}
@@ -100,7 +98,7 @@ func (m *moveRun) judgeRestored(c *harness.Cluster, point, deleted time.Time, no
 		next := map[int32]int{}
 		for _, e := range both[1] {
 			i, there := find(e)
-			if want, began := next[e.Partition]; noGaps && there && began && i > want {
+			if want, began := next[e.Partition]; noSkips && there && began && i > want {
 				t.Fatalf("%s skipped %d records before %d/%d", o.name, i-want, e.Partition, e.Offset)
 			}
 			if there {

@@ -166,7 +166,7 @@ func restored(ctx context.Context, a *archive.Archive, chain []archive.Point) (*
 			})
 		}}
 	}
-	return s, got, restore.Replay(ctx, a, chain, s, logs, 0, func(int64) {})
+	return s, got, restore.Replay(ctx, a, chain, s, logs, func(int64) {})
 }
 
 func lastValues(records []record) map[string]record {

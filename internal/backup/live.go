@@ -111,6 +111,7 @@ func copyCatalog(g *fsm.Group, term uint64) format.State {
 	s := format.State{Cluster: format.Cluster{RecoveryNumber: g.Recovery, CatalogVersion: c.Version, NextProducer: c.NextProducer()},
 		Topics: make(map[uint64]format.Topic, len(c.Topics)), ACLs: make(map[kafkawire.ACL]bool),
 		Quotas: make(map[kafkawire.Quota]float64), Users: make(map[kafkawire.User]format.Bytes)}
+	s.Cluster.Authorizer = c.Authorizer != fsm.AuthorizerNone
 	for id, t := range c.Topics {
 		if t.State == fsm.TopicDeleting || t.Opened == 0 {
 			continue

@@ -22,7 +22,8 @@ var seeds = flag.Uint64("seeds", 4, "how many worlds TestEveryPointIsRight runs"
 
 const modelKeep = 72 * time.Hour
 
-// Every unexpired point that was ever reported as complete restores exactly, unless damage was reported before the restore.
+// Every unexpired point that was ever reported as complete restores exactly, unless damage was reported before the restore. Its
+// logs then continue above every offset that the cluster has used.
 // Transactions, DeleteRecords and the log cleaners run at every step. Uploaders crash, are partitioned and return, and write
 // concurrently. Clones of the cluster write too. Brokers are down. The store fails before and after it has stored an object,
 // reorders uploads, is full, and loses or corrupts objects. Days pass, and generations expire meanwhile.
@@ -221,6 +222,7 @@ func (m *model) checkAudit(at audit) {
 		}
 		err := m.restore(a, p, archive.Selector{Cluster: p.Generation.ClusterFolder, At: p.Time()})
 		if err == nil {
+			m.checkGap(a, p, at)
 			continue
 		}
 		// A full copy's first point has the time of a point of the generation before it.

@@ -98,7 +98,20 @@ func (s *safeguards) restoreTarget() restore.Target {
 	now, _ := s.live.Now()
 	return restore.Target{Folder: s.live.Folder(), Defaults: s.n.topicDefaults(), Now: now, SpoolBytes: s.n.spoolLimit(0),
 		Segments: s.n.segmentsReport().Expected(), CopySegments: s.n.othersWriteSegments(),
-		HasOtherBrokers: len(s.n.brokerNodes()) > 1, CopyRate: int64(s.n.cfg.Recovery.CopyBytesPerSecond)}
+		HasOtherBrokers: len(s.n.brokerNodes()) > 1, CopyRate: int64(s.n.cfg.Recovery.CopyBytesPerSecond),
+		MayAllowEveryone: s.mayAllowEveryone()}
+}
+
+// mayAllowEveryone is false only if no broker has allow.everyone.if.no.acl.found in its file, or had it when it was last seen.
+// Kafka hides the setting's value.
+func (s *safeguards) mayAllowEveryone() bool {
+	for _, id := range s.n.brokerNodes() {
+		a := s.n.parts.Monitor.LastKnown(id)
+		if a == nil || a.Broker.AuthorizerSettings == nil || a.Broker.AuthorizerSettings[keyAllowEveryone] {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *safeguards) freeSpace(excludeSelf bool) restore.FreeSpace {

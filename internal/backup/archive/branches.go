@@ -33,6 +33,16 @@ type tip struct {
 	Point
 }
 
+// unseenChain returns the points that lead to t, from the snapshot before the first one that is recent and not seen yet.
+func (t tip) unseenChain(sinceMs int64, seen map[uint64]bool) []Point {
+	chain, _ := t.generation.chain(t.Point, func(string) bool { return true }) // every gap is accepted
+	firstUnseen := slices.IndexFunc(chain, func(p Point) bool { return p.TimeMs >= sinceMs && !seen[p.ID] })
+	if firstUnseen < 0 {
+		return nil
+	}
+	return chain[lastSnapshot(chain[:firstUnseen+1]):]
+}
+
 // Branch returns the value of --branch that selects a point's branch.
 func Branch(p format.Name) string { return fmt.Sprintf("%012x", p.ID) }
 

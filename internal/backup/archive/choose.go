@@ -34,6 +34,7 @@ type Choice struct {
 	Warnings []string
 
 	generations []*Generation // the candidates from which the point was chosen
+	listing     *Listing
 }
 
 const damageAdvice = "--accept-gaps restores what is left and names what is not; lockstep backup verify says which points are intact, and --at or --branch takes one"
@@ -54,6 +55,7 @@ func (a *Archive) Choose(ctx context.Context, w Selector) (*Choice, error) {
 	} else if err != nil {
 		return nil, err
 	}
+	c.listing = l
 	c.warnOfNewerPoints(l, w)
 	return c, nil
 }

@@ -114,15 +114,9 @@ type topicScan struct {
 
 // scanBranch reads the recent points up to t, except those that were already read as part of another branch.
 func (s *topicScan) scanBranch(ctx context.Context, t tip) error {
-	chain, _ := t.generation.chain(t.Point, func(string) bool { return true }) // every gap is accepted
-	firstUnseen := slices.IndexFunc(chain, func(p Point) bool { return p.TimeMs >= s.sinceMs && !s.seen[p.ID] })
-	if firstUnseen < 0 {
-		return nil
-	}
-
 	state := new(format.State)
 	var times []int64 // the times of the consecutive points that have the same topics as state
-	for o, err := range s.a.Headers(ctx, chain[lastSnapshot(chain[:firstUnseen+1]):]) {
+	for o, err := range s.a.Headers(ctx, t.unseenChain(s.sinceMs, s.seen)) {
 		if IsPermanent(err) { // a restore that needs this object reports it
 			continue
 		} else if err != nil {

@@ -32,11 +32,13 @@ type Cluster struct {
 	Defaults       map[string]string `json:"defaults,omitempty"` // the default topic configs
 	// LeaderEpoch is the highest leader epoch that clients saw of any partition, or 0 if the cluster's epochs were constant.
 	LeaderEpoch int32 `json:"leader_epoch,omitempty"`
+	// Authorizer means that some or all brokers had an authorizer. Releases before 1.5.0 did not store it.
+	Authorizer bool `json:"authorizer,omitempty"`
 }
 
 func (c Cluster) equal(o Cluster) bool {
 	return c.RecoveryNumber == o.RecoveryNumber && c.CatalogVersion == o.CatalogVersion && c.NextProducer == o.NextProducer && c.LeaderEpoch == o.LeaderEpoch &&
-		maps.Equal(c.Defaults, o.Defaults)
+		c.Authorizer == o.Authorizer && maps.Equal(c.Defaults, o.Defaults)
 }
 
 // Topic is a topic that was visible to clients at the point.

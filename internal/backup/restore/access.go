@@ -36,6 +36,8 @@ type targetMetadata struct {
 	directRules   aclsync.DirectRules // the quotas and users that were set on a broker directly
 	groupConfigs  map[string]map[string]string
 	adoptedTopics map[string]adoptedTopic
+	finalEnds     []fsm.FinalEnds
+	authorizer    fsm.Authorizer
 	hasNoTopics   bool
 	isShareGroup  map[string]bool // by group name; it has every existing group
 }
@@ -43,7 +45,7 @@ type targetMetadata struct {
 func (r *Restorer) readTargetMetadata(ctx context.Context) (meta targetMetadata, err error) {
 	err = r.cfg.Access.ReadCatalog(ctx, func(c *fsm.Catalog) {
 		meta = targetMetadata{access: c.Access.Clone(), groupConfigs: maps.Clone(c.Consumers.Configs),
-			adoptedTopics: make(map[string]adoptedTopic), hasNoTopics: len(c.Topics) == 0}
+			adoptedTopics: make(map[string]adoptedTopic), hasNoTopics: len(c.Topics) == 0, finalEnds: c.FinalEnds(), authorizer: c.Authorizer}
 		meta.isShareGroup = make(map[string]bool, len(c.Consumers.Groups))
 		for name, g := range c.Consumers.Groups {
 			meta.isShareGroup[name] = g.Shared != nil
@@ -51,7 +53,7 @@ func (r *Restorer) readTargetMetadata(ctx context.Context) (meta targetMetadata,
 		for _, t := range c.Topics {
 			if t.Adopted != nil && t.State != fsm.TopicDeleting {
 				meta.adoptedTopics[t.Name] = adoptedTopic{id: t.ID, logs: t.Adopted, clientView: *cmp.Or(t.KnownAs, new(fsm.KnownAs)),
-					hasFullReplica: r.cfg.HasFullReplica}
+					point: t.RestoredFrom, hasFullReplica: r.cfg.HasFullReplica}
 			}
 		}
 	})

@@ -125,7 +125,7 @@ func findLastRecords(ctx context.Context, a *archive.Archive, chain []archive.Po
 	if len(logs) == 0 {
 		return last, nil
 	}
-	return last, Replay(ctx, a, chain, s, logs, 0, func(int64) {})
+	return last, Replay(ctx, a, chain, s, logs, func(int64) {})
 }
 
 // planCompaction sets Compact on the topics that --compact applies to, and estimates their size after compaction.

@@ -30,8 +30,13 @@ func (p *Plan) Refusal() error {
 	switch {
 	case p.empty():
 		return errEmpty
+	case p.Exposure != "":
+		return errors.New(p.Exposure)
 	case !p.TooLarge:
 		return nil
+	case p.OffsetGap.Estimated > 0 && p.Space-p.OffsetGap.Estimated/fillerOffsetsPerByte <= p.FreeSpace:
+		return fmt.Errorf("%w; the estimated gap takes %s, and is smaller if --lost-at says when the old cluster stopped", ErrTooLarge,
+			progress.Bytes(p.OffsetGap.Estimated/fillerOffsetsPerByte))
 	case p.Space-p.CompactableBytes <= p.FreeSpace:
 		return fmt.Errorf("%w; compacted topics take %s with their superseded records, which --compact leaves out", ErrTooLarge, progress.Bytes(p.CompactableBytes))
 	}
@@ -55,9 +60,9 @@ func (r FreeSpace) shortage(bytes int64) string {
 
 // estimateEmptyOffsets estimates how many offsets of a topic have no record. The backup does not count records, so it assumes that
 // every offset of a compacted topic is empty, and that another topic has at most one record per byte.
-func estimateEmptyOffsets(s *format.State, t Topic, skipOffsets int64) (n int64) {
+func estimateEmptyOffsets(s *format.State, t Topic) (n int64) {
 	for p := range t.Partitions {
-		n += s.Partitions[format.TP{Topic: t.ID, Partition: p}].Start + skipOffsets
+		n += s.Partitions[format.TP{Topic: t.ID, Partition: p}].Start + t.skipped(p)
 	}
 	config := make(map[string]string)
 	maps.Copy(config, s.Cluster.Defaults)
@@ -68,8 +73,8 @@ func estimateEmptyOffsets(s *format.State, t Topic, skipOffsets int64) (n int64)
 	return n + max(0, t.Offsets-t.Bytes)
 }
 
-func (t *Topic) setFillerEstimates(s *format.State, skipOffsets int64) {
-	t.Fillers, t.FileFillers = estimateEmptyOffsets(s, *t, skipOffsets), 0
+func (t *Topic) setFillerEstimates(s *format.State) {
+	t.Fillers, t.FileFillers = estimateEmptyOffsets(s, *t), 0
 	if t.keepsGaps() {
 		return
 	}
@@ -139,7 +144,11 @@ func (p *Plan) estimateCost(s *format.State, target Target) {
 	var padding copytime.Work
 	for i := range p.Topics {
 		t := &p.Topics[i]
-		t.setFillerEstimates(s, p.Request.SkipOffsets)
+		t.setFillerEstimates(s)
+		withoutGap := *t
+		withoutGap.Skipped = nil
+		withoutGap.setFillerEstimates(s)
+		p.OffsetGap.Seconds += t.seconds(p.Segments) - withoutGap.seconds(p.Segments)
 		padding.Fillers += t.Fillers
 		p.Seconds += t.seconds(p.Segments)
 		if target.HasOtherBrokers {

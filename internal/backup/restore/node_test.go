@@ -158,7 +158,7 @@ func (s *testNode) backUp(log backedUp) {
 		s.t.Fatal(err)
 	}
 
-	topic.setFillerEstimates(s.state, 0)
+	topic.setFillerEstimates(s.state)
 	s.chain, s.plan = []archive.Point{{Name: name, Size: int64(len(object))}}, &Plan{ID: "1", Topics: []Topic{topic}}
 }
 

@@ -33,7 +33,8 @@ func TestFillersAreCounted(t *testing.T) {
 		500 + 5 + 9000: {ID: 1, Partitions: 1, Offsets: 10_000, Bytes: 1000},
 		5 + 900:        {ID: 2, Partitions: 1, Offsets: 900, Bytes: 1000},
 	} {
-		if got := estimateEmptyOffsets(s, topic, 5); got != want {
+		topic.Skipped = slices.Repeat([]int64{5}, int(topic.Partitions))
+		if got := estimateEmptyOffsets(s, topic); got != want {
 			t.Errorf("%+v has %d, want %d", topic, got, want)
 		}
 	}
@@ -76,7 +77,7 @@ func TestPartitionsArePaddedRoundRobin(t *testing.T) {
 	for n := range int32(3) {
 		at := format.TP{Topic: 1, Partition: n}
 		s.Partitions[at], written[at] = format.Partition{Start: start, End: start}, 0
-		logs[at] = &Log{Append: func(partlog.Item) error {
+		logs[at] = &Log{Skip: start, Append: func(partlog.Item) error {
 			if written[at] > slices.Min(slices.Collect(maps.Values(written))) {
 				return fmt.Errorf("partition %d is ahead: %v", n, written)
 			}
@@ -84,7 +85,7 @@ func TestPartitionsArePaddedRoundRobin(t *testing.T) {
 			return nil
 		}}
 	}
-	if err := Replay(t.Context(), &archive.Archive{}, nil, s, logs, start, func(int64) {}); err != nil {
+	if err := Replay(t.Context(), &archive.Archive{}, nil, s, logs, func(int64) {}); err != nil {
 		t.Fatal(err)
 	}
 	for at, l := range logs {

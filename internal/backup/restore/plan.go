@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/fsm"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/broker"
@@ -38,6 +39,9 @@ type Plan struct {
 	Gaps []archive.Gap `json:"gaps,omitempty"`
 
 	Cost
+	OffsetGap GapSummary `json:"offset_gap,omitzero"`
+	// Exposure, if set, is why the plan is refused: the topics would lose the protection of their ACLs.
+	Exposure string `json:"exposure,omitempty"`
 
 	// The numbers of ACLs, quotas and users in the restore point.
 	ACLs   int         `json:"acls"`
@@ -85,6 +89,8 @@ type Topic struct {
 	FileFillers int64 `json:"fillers_in_segments,omitempty"`
 	// RereadBytes is the number of bytes that are read repeatedly to write segment files; see maxOpenLogs.
 	RereadBytes int64 `json:"reread_bytes,omitempty"`
+	// Skipped is the number of offsets that each partition leaves unused after the restore point's log end. nil means none.
+	Skipped []int64 `json:"skipped,omitempty"`
 }
 
 func (t Topic) tp(partition int32) format.TP {
@@ -137,6 +143,10 @@ type Target struct {
 
 	Segments, CopySegments bool // as in Cost
 
+	// MayAllowEveryone means that some broker may grant access to a topic without ACLs.
+	MayAllowEveryone bool
+
+	FinalEnds     []fsm.FinalEnds         // of the topics that the cluster has deleted
 	adoptedTopics map[string]adoptedTopic // by topic name
 }
 
@@ -162,6 +172,9 @@ func MakePlan(ctx context.Context, a *archive.Archive, req Request, target Targe
 		}
 	}
 	p.addTopics(state, ids, target.Defaults)
+	if err := p.planOffsetGaps(ctx, a, chosen, target); err != nil {
+		return nil, nil, err
+	}
 	p.pinCompaction(target)
 	if err := p.measure(ctx, a, chain, state, target); err != nil {
 		return nil, nil, err
@@ -302,9 +315,5 @@ func (p *Plan) addWarnings(target Target) {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the restored records are on one broker for about %s, until the others have copied them; "+
 			"if the restored topics get more than about %s meanwhile (recovery.spool_bytes), their producers wait for the copy; other topics do not",
 			progress.Estimate(p.CopySeconds), progress.Bytes(target.SpoolBytes)))
-	}
-	if p.Request.As == "" && p.Request.SkipOffsets == 0 {
-		p.Warnings = append(p.Warnings, "offsets beyond the restore point are assigned again: restart the clients that still use these topics, "+
-			"and pass --skip-offsets if one keeps its position outside Kafka")
 	}
 }

@@ -32,6 +32,9 @@ func readPlan(dataDir string) (*Plan, error) {
 	if _, text, _ := bytes.Cut(raw, []byte("\n")); !bytes.HasPrefix(raw, checksumLine(text)) || json.Unmarshal(text, p) != nil {
 		return nil, fmt.Errorf("%s is damaged, and it names the topics of an unfinished restore: delete those directly on this node's broker, delete the file, and restore again", file)
 	}
+	if p.Request.SkipOffsets != nil { // releases before 1.5.0 stored the gap only in the request
+		p.skipRequested()
+	}
 	return p, nil
 }
 

@@ -23,6 +23,8 @@ type Log struct {
 	LogAppendTime bool  // whether the topic's message.timestamp.type is LogAppendTime
 	// AllowGaps means that Append accepts a batch beyond the log end offset. Only an empty last offset then needs a filler.
 	AllowGaps bool
+	// Skip is the number of empty offsets that follow the restore point's log end.
+	Skip int64
 	// Append receives the batches in offset order.
 	Append func(partlog.Item) error
 
@@ -42,9 +44,9 @@ func neededTopics(o *format.Object, s *format.State, from func(format.TP) int64)
 	return needed
 }
 
-// Replay appends to logs up to the last restore point of chain, whose state is s, and then adds skip empty offsets. It reports
+// Replay appends to logs up to the last restore point of chain, whose state is s, and then adds their empty offsets. It reports
 // progress in bytes to onRead, possibly from several goroutines. A topic's bytes are reported only if logs has its partition 0.
-func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, logs map[format.TP]*Log, skip int64, onRead func(bytes int64)) error {
+func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, logs map[format.TP]*Log, onRead func(bytes int64)) error {
 	resumeAt, hasLogs := make(map[format.TP]int64, len(logs)), make(map[uint64]bool)
 	for at, l := range logs {
 		resumeAt[at] = max(l.End, s.Partitions[at].Start)
@@ -84,7 +86,7 @@ func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *f
 		}
 		reportProgress(f.Frame)
 	}
-	return fillAll(logs, func(at format.TP) int64 { return s.Partitions[at].End + skip })
+	return fillAll(logs, func(at format.TP) int64 { return s.Partitions[at].End + logs[at].Skip })
 }
 
 // fillAll pads the logs round-robin, so that the broker can write them in parallel.

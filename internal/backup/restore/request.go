@@ -11,11 +11,9 @@ import (
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/kafkaconfig/topicsettings"
+	"lockstep/internal/replica/offsetgap"
 	"lockstep/kafkawire"
 )
-
-// MaxSkipOffsets limits --skip-offsets. With Produce, padding this many takes a broker about half an hour per partition.
-const MaxSkipOffsets = 10_000_000_000
 
 // Request is what an operator asks for.
 type Request struct {
@@ -30,10 +28,15 @@ type Request struct {
 	Compact bool `json:"compact,omitempty"`
 	// Config overrides the topics' configs.
 	Config map[string]string `json:"config,omitempty"`
-	// SkipOffsets is the number of empty offsets that are appended to each partition.
-	SkipOffsets  int64 `json:"skip_offsets,omitempty"`
-	WithoutUsers bool  `json:"without_users,omitempty"`
-	Incomplete   bool  `json:"incomplete,omitempty"` // take the newest point, and omit topics that are not fully stored
+	// SkipOffsets, if set, is the number of empty offsets that are appended to each partition, in place of the default gap.
+	SkipOffsets *int64 `json:"skip_offsets,omitempty"`
+	// LostAt is a time after which the lost cluster took no records. If it is zero, that cluster may have run until now.
+	LostAt time.Time `json:"lost_at,omitzero"`
+	// AcceptOpenTopics restores topics although they lose the protection of their ACLs.
+	AcceptOpenTopics bool `json:"accept_open_topics,omitempty"`
+
+	WithoutUsers bool `json:"without_users,omitempty"`
+	Incomplete   bool `json:"incomplete,omitempty"` // take the newest point, and omit topics that are not fully stored
 }
 
 // Check validates the request without reading the store.
@@ -51,14 +54,24 @@ func (r Request) Check() error {
 	switch {
 	case kafkawire.IsScratchTopic(r.As) || r.As == "__consumer_offsets" || r.As == "__transaction_state":
 		return fmt.Errorf("--as %s: brokers use that name themselves", r.As)
-	case r.SkipOffsets < 0 || r.SkipOffsets > MaxSkipOffsets:
-		return fmt.Errorf("--skip-offsets must be between 0 and %d", MaxSkipOffsets)
+	case r.requestedGap() < 0 || r.requestedGap() > offsetgap.Max:
+		return fmt.Errorf("--skip-offsets must be between 0 and %d", int64(offsetgap.Max))
+	case r.SkipOffsets != nil && !r.LostAt.IsZero():
+		return errors.New("--skip-offsets replaces the gap that --lost-at would limit: pass only one of them")
 	case r.Topic == "" && r.As != "":
 		return errors.New("--as needs --topic")
 	case r.Topic != "" && (r.WithoutUsers || r.Incomplete):
 		return errors.New("--without-users and --incomplete need --all")
 	}
 	return nil
+}
+
+// requestedGap returns the value of SkipOffsets, or 0 if it is not set.
+func (r Request) requestedGap() int64 {
+	if r.SkipOffsets == nil {
+		return 0
+	}
+	return *r.SkipOffsets
 }
 
 func choosePoint(ctx context.Context, a *archive.Archive, req Request, ownFolder string) (*archive.Choice, error) {

@@ -173,6 +173,7 @@ func (r *Restorer) Plan(ctx context.Context, req Request) (*Plan, error) {
 	}
 	free := r.cfg.FreeSpace(false)
 	target.FreeSpace, target.FullestNode, target.adoptedTopics = free.Bytes, free.Node, meta.adoptedTopics
+	target.FinalEnds = meta.finalEnds
 	p, state, err := MakePlan(ctx, r.cfg.Archive, req, target)
 	if err != nil {
 		return nil, err
@@ -186,6 +187,7 @@ func (r *Restorer) Plan(ctx context.Context, req Request) (*Plan, error) {
 	if err := r.planRules(ctx, p, state, meta); err != nil {
 		return nil, err
 	}
+	p.planProtection(state, meta, target)
 	offsets := committedOffsets(state)
 	for _, t := range p.Topics {
 		p.Warnings = append(p.Warnings, meta.groupTypeConflicts(t.Name, offsets[t.ID])...)
@@ -208,6 +210,8 @@ func (r *Restorer) Start(ctx context.Context, id string) error {
 		return errors.New("the node has made another plan since, or was restarted: run the command again")
 	case p.empty():
 		return errEmpty
+	case p.Exposure != "":
+		return errors.New(p.Exposure)
 	}
 	if why := r.cfg.FreeSpace(false).shortage(p.Space); why != "" {
 		return fmt.Errorf("%s; %w", why, ErrTooLarge)

@@ -15,21 +15,26 @@ const maxListedTopics = 20
 // adoptedTopic is a topic that entered the cluster from one broker's log, either by a migration or by a restore.
 type adoptedTopic struct {
 	id             uint64
+	point          string // see fsm.CatalogTopic.RestoredFrom
 	logs           *fsm.Adopted
 	clientView     fsm.KnownAs // the topic id and leader epochs that clients had before the adoption
 	hasFullReplica func(fsm.TP) bool
 }
 
-// restoredFrom reports whether the topic was restored from state s. The catalog does not record where a topic came from, so this
-// compares the topic's leader epochs and log end offsets with those that a restore would have given it.
-func (t adoptedTopic) restoredFrom(s *format.State, id uint64, skipOffsets int64) bool {
+// restoredFrom reports whether the topic was restored from the plan's point, whose state is s. Below fsm.FinalEndsLevel the catalog
+// did not record the point, so this then compares the topic's leader epochs and log end offsets with those of such a restore.
+func (t adoptedTopic) restoredFrom(p *Plan, s *format.State, id uint64) bool {
+	if t.point != "" {
+		return t.point == p.Point
+	}
+
 	backedUp := s.Topics[id]
 	if t.clientView.ID != [16]byte{} || !slices.Equal(t.clientView.Epochs, backedUp.Epochs) || len(t.logs.Partitions) != int(backedUp.Partitions) {
 		return false
 	}
 	for n, log := range t.logs.Partitions {
 		looksRestored := t.logs.Transactions || log.Start == log.End // adoption sets Transactions for any batch that a restore wrote
-		if !looksRestored || log.End != s.Partitions[format.TP{Topic: id, Partition: int32(n)}].End+skipOffsets {
+		if !looksRestored || log.End != s.Partitions[format.TP{Topic: id, Partition: int32(n)}].End+p.Request.requestedGap() {
 			return false
 		}
 	}
@@ -53,7 +58,7 @@ func (p *Plan) skipRestored(s *format.State, ids []uint64, adopted map[string]ad
 		switch t, exists := adopted[name]; {
 		case !exists:
 			others = append(others, id)
-		case !t.restoredFrom(s, id, p.Request.SkipOffsets):
+		case !t.restoredFrom(p, s, id):
 			unrelated = append(unrelated, name)
 		case t.lacksFullReplica():
 			incomplete = append(incomplete, name)
@@ -68,7 +73,7 @@ func (p *Plan) skipRestored(s *format.State, ids []uint64, adopted map[string]ad
 			"otherwise delete these topics, and restore again", joinFirst(incomplete))
 	case len(unrelated) > 0:
 		return nil, fmt.Errorf("--all needs a cluster without topics, but these topics exist and were not restored from this restore point: %s; "+
-			"to continue an earlier restore, pass the same --at and --skip-offsets; otherwise delete these topics, or restore the missing ones "+
+			"to continue an earlier restore, pass the same options; otherwise delete these topics, or restore the missing ones "+
 			"with --topic", joinFirst(unrelated))
 	case len(p.KeptTopics) > 0:
 		p.Warnings = append(p.Warnings, "these topics were restored before, and stay as they are: "+joinFirst(p.KeptTopics))

@@ -67,11 +67,15 @@ func (r *Restorer) run(ctx context.Context, p *Plan) {
 			r.log.Warn("the restore makes no progress, and is being retried", "error", err)
 		}
 		r.progress.Set(Progress{Plan: p.ID, Total: p.totalBytes(), Problem: err.Error(),
-			Permanent: archive.IsPermanent(err) || errors.Is(err, errForeignWrite) || errors.Is(err, errNoStore)})
+			Permanent: needsOperator(err)})
 		if !watch.Pause(ctx, pause) {
 			return
 		}
 	}
+}
+
+func needsOperator(err error) bool {
+	return archive.IsPermanent(err) || errors.Is(err, errForeignWrite) || errors.Is(err, errNoStore) || errors.Is(err, errNoAuthorizer)
 }
 
 func (r *Restorer) setStep(p *Plan, what string) {
@@ -102,9 +106,10 @@ func (r *Restorer) try(ctx context.Context, p *Plan) error {
 			return fmt.Errorf("restore the ACLs, quotas and users: %w", err)
 		}
 	}
+	a.aclsInForceAt = aclsInForceAt(p, state, r.cfg.Target())
 	r.bytes.Store(max(0, p.totalBytes()-spaceOf(todo, p.Segments)))
 	for i := range todo { // a plan from an older build has no filler counts
-		todo[i].setFillerEstimates(state, p.Request.SkipOffsets)
+		todo[i].setFillerEstimates(state)
 	}
 	for _, topics := range quickestFirst(todo, r.cfg.Target().Segments) { // a failed pass does not stop the later ones
 		err = cmp.Or(err, a.pass(ctx, topics))
@@ -120,6 +125,8 @@ type attempt struct {
 	state        *format.State
 	offsets      map[uint64][]fsm.AdoptedOffset // by topic
 	groupConfigs []consumers.GroupConfig        // adopted with the first pass
+
+	aclsInForceAt time.Time
 }
 
 // pass reads the backup for some of the topics, writes them to the broker, and adopts them.
@@ -128,6 +135,9 @@ func (a *attempt) pass(ctx context.Context, topics []Topic) error {
 		return err
 	}
 	if err := a.awaitFreeSpace(ctx, topics); err != nil {
+		return err
+	}
+	if err := a.awaitProtection(ctx); err != nil {
 		return err
 	}
 	a.setStep(a.plan, "adopting")
@@ -228,8 +238,9 @@ func committedOffsets(s *format.State) map[uint64][]fsm.AdoptedOffset {
 
 func (a *attempt) adopt(ctx context.Context, t Topic) error {
 	r, p, s := a.Restorer, a.plan, a.state
-	restored := adopt.Restored{Name: t.Name, Config: t.Config, Offsets: a.offsets[t.ID], GroupConfigs: a.groupConfigs,
+	restored := adopt.Restored{Name: t.Name, Point: p.Point, Config: t.Config, GroupConfigs: a.groupConfigs,
 		Epochs: s.Topics[t.ID].Epochs, Factor: s.Topics[t.ID].ReplicationFactor}
+	restored.Offsets = withAddedPartitions(a.offsets[t.ID], s.Topics[t.ID].Partitions, t.Partitions)
 	if name, _ := format.ParseName(p.Point); name.Generation.ClusterFolder != r.cfg.Target().Folder {
 		restored.LastProducer = s.Cluster.NextProducer + producerIDGap
 		restored.EpochOffset = s.Cluster.LeaderEpoch + fsm.SkippedEpochs
@@ -247,7 +258,7 @@ func (a *attempt) adopt(ctx context.Context, t Topic) error {
 	}
 	for n := range t.Partitions {
 		part := s.Partitions[t.tp(n)]
-		restored.Ends = append(restored.Ends, part.End+p.Request.SkipOffsets)
+		restored.Ends = append(restored.Ends, t.logEnd(s, n))
 		if part.Start <= starts[n] {
 			continue
 		}

@@ -88,7 +88,7 @@ func (a *attempt) partialTopics(ctx context.Context, topics []Topic) (all []part
 		p := partialTopic{Topic: t, ends: ends}
 		for n := range t.Partitions {
 			p.writtenOffsets += ends[n]
-			p.remainingOffsets += max(0, a.state.Partitions[t.tp(n)].End+a.plan.Request.SkipOffsets-ends[n])
+			p.remainingOffsets += max(0, t.logEnd(a.state, n)-ends[n])
 		}
 
 		if p.writtenOffsets > 0 {
@@ -124,6 +124,7 @@ func (a *attempt) produce(ctx context.Context, topics []partialTopic, last map[f
 				t.remainingOffsets -= int64(it.Count)
 				return out.append(ctx, session, t.Name, n, it)
 			})
+			logs[at].Skip = t.skipped(n)
 		}
 	}
 
@@ -157,5 +158,5 @@ func (a *attempt) newLog(ctx context.Context, t Topic, end int64, last *lastReco
 
 func (a *attempt) replay(ctx context.Context, logs map[format.TP]*Log) error {
 	a.showWaiting("")
-	return Replay(ctx, a.cfg.Archive, a.chain, a.state, logs, a.plan.Request.SkipOffsets, func(n int64) { a.bytes.Add(n) })
+	return Replay(ctx, a.cfg.Archive, a.chain, a.state, logs, func(n int64) { a.bytes.Add(n) })
 }

@@ -77,7 +77,7 @@ type Config struct {
 	Call  func(ctx context.Context, node int32, payload []byte) ([]byte, error)
 
 	Interval   time.Duration // 0: reconcileInterval; shorter in tests
-	CurrentFor time.Duration // 0: currentFor; shorter in tests
+	CurrentFor time.Duration // 0: LeaseTime; shorter in tests
 	Logger     hclog.Logger
 }
 
@@ -113,7 +113,7 @@ type Enforcer struct {
 
 // New returns an Enforcer that does nothing until Open.
 func New(cfg Config) *Enforcer {
-	cfg.Interval, cfg.CurrentFor = cmp.Or(cfg.Interval, reconcileInterval), cmp.Or(cfg.CurrentFor, currentFor)
+	cfg.Interval, cfg.CurrentFor = cmp.Or(cfg.Interval, reconcileInterval), cmp.Or(cfg.CurrentFor, LeaseTime)
 	return &Enforcer{cfg: cfg, made: time.Now(), log: cfg.Logger.Named("access"), warned: make(map[string]bool), hostACLs: make(hostACLs)}
 }
 

@@ -13,8 +13,8 @@ import (
 // trusted only under a lease, renewed when a majority confirms that they are up to date.
 
 const (
-	// currentFor is the lease's length. It outlasts several elections, so that clients notice none.
-	currentFor = 10 * time.Second
+	// LeaseTime is the lease's length. It outlasts several elections, so that clients notice none.
+	LeaseTime = 10 * time.Second
 	// confirmations is the number of renewals within one lease.
 	confirmations = 10
 )
