@@ -128,17 +128,23 @@ func (x *expiry) byTime(ctx context.Context) (start int64, err error) {
 		if overdueMs := x.now.wallMs - s.FirstMs - x.limits.ms; !s.Unread && overdueMs <= x.limits.ms/leeway {
 			break
 		}
-		if start, err = x.readByTime(ctx, start, s); start < s.End {
+		start, err = x.readByTime(ctx, start, s)
+		if start < s.End && !x.onlyFillers(start, s.End) {
 			break
 		}
 	}
 	return start, err
 }
 
+// onlyFillers reports whether a range of offsets is known to have nothing but fillers.
+func (x *expiry) onlyFillers(from, to int64) bool {
+	return x.fillers.First == from && x.fillers.End >= to
+}
+
 // readByTime returns the start of a span's first unexpired batch.
 //
 // A filler does not show the age of the records that it replaces, and a consumer's committed offset may point into it. A filler is
-// therefore deleted only when a later record has expired, or when retention.ms has passed since the log was adopted.
+// therefore deleted only when a later record has expired.
 func (x *expiry) readByTime(ctx context.Context, start int64, s fsm.Span) (int64, error) {
 	if x.firstFrom <= start && start < x.firstEnd && !x.limits.expired(x.firstMs, x.now) {
 		return start, nil
@@ -161,19 +167,14 @@ func (x *expiry) readByTime(ctx context.Context, start int64, s fsm.Span) (int64
 		return true
 	})
 
-	fillersExpired := s.Unread && end >= s.End && x.limits.untimedExpired(s.UntimedMs, x.now)
-	if x.fillers.End > x.fillers.First && !fillersExpired {
-		return x.fillers.First, err
-	}
-	return end, err
+	x.fillers.End = end // the log cleaner may have removed the last fillers
+	return x.fillers.First, err
 }
 
-// waitsForClock reports whether the log begins with a batch without timestamps, or has only fillers of its adoption. These age
-// by the Raft group's clock.
+// waitsForClock reports whether the log begins with a batch without timestamps, which ages by the Raft group's clock.
 func (x *expiry) waitsForClock() bool {
 	first := x.spans[0]
-	onlyFillers := first.Unread && x.fillers.End >= first.End
-	return x.limits.ms >= 0 && (!first.Unread && first.UntimedMs > 0 || x.firstEnd > x.start && x.firstMs < 0 || onlyFillers)
+	return x.limits.ms >= 0 && (!first.Unread && first.UntimedMs > 0 || x.firstEnd > x.start && x.firstMs < 0)
 }
 
 func (x *expiry) bySize(ctx context.Context) (int64, error) {

@@ -40,7 +40,7 @@ func TestFillersDoNotExpireByTheirTimestamp(t *testing.T) {
 		{0, 0, "no record has expired"},
 		{300, long + 1, "the first record has expired"},
 		{500, long + 3, "the second record has expired"},
-		{300, long + 4, "the retention has passed since the adoption"},
+		{300, long + 3, "the retention has passed since the adoption, and no record follows the last filler"},
 	} {
 		w.pass(step.passMs)
 		if start := w.check(retention(1000, -1)); start != step.start {
@@ -83,6 +83,36 @@ func TestGapStaysUntilALaterRecordExpires(t *testing.T) {
 		if start := w.check(config); start != partlog.GapStep+2 {
 			t.Errorf("%v: when the new record has expired, the log starts at %d", config, start)
 		}
+	}
+}
+
+// A consumer that was stopped before a restore is inside the restore's gap, however long the topic stays idle afterwards.
+func TestGapOfARestoreStaysUntilALaterRecordExpires(t *testing.T) {
+	w := newWorld(t, false)
+	w.write(w.nowMs(), 10)
+	w.writeFillers(3000)
+	w.keepSpans()
+	w.pass(5000)
+	if start := w.check(retention(1000, -1)); start != 1 {
+		t.Errorf("when the restored record has expired, the log starts at offset %d", start)
+	}
+
+	w.write(w.nowMs(), 10)
+	w.pass(900)
+	if start := w.check(retention(1000, -1)); start != 1 {
+		t.Errorf("with a new record after the gap, the log starts at offset %d", start)
+	}
+
+	clear(w.log.batches[1:3001])
+	w.readings = readings{}
+	if start := w.check(retention(1000, -1)); start != 1 {
+		t.Errorf("when the log cleaner has removed the fillers, the log starts at offset %d", start)
+	}
+
+	w.write(w.nowMs(), 10)
+	w.pass(500)
+	if start := w.check(retention(1000, -1)); start != 3002 {
+		t.Errorf("when the first new record has expired, the log starts at offset %d", start)
 	}
 }
 
