@@ -24,7 +24,7 @@ func TestOffsetsAreKeptAsLongAsAnyBrokerMayKeepThem(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			all := three(t, []map[string]string{minutes("60"), minutes("60"), c.third})
-			time.Sleep(2 * nodeTimeout)
+			<-time.After(2 * nodeTimeout) // in simulated time
 
 			if got := all[0].State().OffsetsRetention; got != c.want {
 				t.Errorf("%s: %v, want %v", name, got, c.want)
