@@ -15,7 +15,7 @@ func TestEveryKindOfQuotaIsNoticed(t *testing.T) {
 		w := newAccessWorld(t)
 		expect := func(situation string, want bool) {
 			t.Helper()
-			time.Sleep(reconcileInterval)
+			<-time.After(reconcileInterval) // in simulated time
 			synctest.Wait()
 			if got := w.access.HasNoQuotas(); got != want {
 				t.Errorf("%s: HasNoQuotas is %t", situation, got)
