@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/security/hostrules"
+	"lockstep/internal/sys/watch"
 )
 
 // fixedBroker responds to every probe about a consumer group with one code.
@@ -56,7 +57,7 @@ func TestChangeOfACLsEndsCachedPermissions(t *testing.T) {
 		}}
 		expect := func(when string, after time.Duration, want bool) {
 			t.Helper()
-			time.Sleep(after)
+			watch.Pause(t.Context(), after)
 			if got := j.Group(t.Context(), Read, "billing").Yes(); got != want {
 				t.Errorf("%s: allowed is %t, want %t", when, got, want)
 			}
