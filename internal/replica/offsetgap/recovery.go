@@ -3,6 +3,7 @@ package offsetgap
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -115,7 +116,7 @@ func (r Recovery) Describe(gaps map[fsm.TP]int64) Plan {
 		t := topics[p.TP.Topic]
 		topics[p.TP.Topic] = Topic{Name: p.Topic, Ends: append(t.Ends, p.End), Gaps: append(t.Gaps, gap)}
 		work.Fillers += gap
-		plan.LostSeconds = max(plan.LostSeconds, int64(r.lostTime(p).Seconds()))
+		plan.LostSeconds = max(plan.LostSeconds, int64(math.Ceil(r.lostTime(p).Seconds())))
 	}
 
 	plan.Topics = slices.SortedFunc(maps.Values(topics), func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) })

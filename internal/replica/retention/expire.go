@@ -234,9 +234,6 @@ func (x *expiry) measure(ctx context.Context, from, to int64) error {
 	}
 	most := max(x.limits.bytes/(4*leeway), firstBytes/4)
 	_, err := x.read(ctx, from, to, func(b kafkawire.Batch) bool {
-		if b.IsGapFiller() {
-			return true // it has no records, and must not make retention.bytes delete any
-		}
 		if n := len(x.pieces); n == 0 || x.pieces[n-1].bytes >= most {
 			x.pieces = append(x.pieces, piece{})
 		}
