@@ -4,9 +4,7 @@ package e2e
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -69,7 +67,7 @@ func TestRecoveryGap(t *testing.T) {
 	survivor.Must(t, "status", "--wait", "2m")
 	check("after a restart")
 
-	r.growToThree()
+	c.GrowAfterRecovery(survivor)
 	c.Verify()
 	survivor.Must(t, "drain", "1")
 	check("on the new replicas")
@@ -152,17 +150,4 @@ func (r *gapRun) readUntilNew(cl *kgo.Client) (values []string, lastOffset int64
 		}
 	}
 	return values, lastOffset
-}
-
-func (r *gapRun) growToThree() {
-	var members []string
-	for _, n := range r.Nodes {
-		members = append(members, fmt.Sprintf("%d=%s", n.ID, n.RaftAddr()))
-	}
-	for _, n := range r.Others(1) {
-		n.Settings = append(slices.Clip(n.Settings), "raft.join=true")
-		r.RestartNode(n.ID)
-	}
-	r.Node(1).Must(r.t, "members", "set", strings.Join(members, ","), "--wait", "5m")
-	r.WaitHealthy()
 }

@@ -15,7 +15,10 @@ func TestBenchRecover(t *testing.T) {
 	partitions := int32(harness.EnvInt(t, "BENCH_PARTITIONS", 1000))
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Begin: 1})
 	n := c.Node(1)
-	c.CreateTopic(n, "wide", partitions)
+	if err := harness.CreateTopic(t.Context(), n.KafkaAddr(), "wide", partitions, 1); err != nil {
+		t.Fatal(err)
+	}
+	n.Must(t, "status", "--wait", "5m")
 	harness.ProduceAll(t, harness.NewHistory("wide"), c.Bootstrap(), "bench", partitions, 1)
 
 	for _, flags := range [][]string{{"--skip-offsets", "0"}, nil} {

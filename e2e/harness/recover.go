@@ -4,6 +4,8 @@ package harness
 
 import (
 	"encoding/json"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -42,6 +44,21 @@ func (n *Node) Recover(t *testing.T, flags ...string) map[string][]Gap {
 		}
 	}
 	return gaps
+}
+
+// GrowAfterRecovery lets all other nodes join the survivor, as the runbook says. They must have been given to Lose.
+func (c *Cluster) GrowAfterRecovery(survivor *Node) {
+	c.T.Helper()
+	var members []string
+	for _, n := range c.Nodes {
+		members = append(members, fmt.Sprintf("%d=%s", n.ID, n.RaftAddr()))
+	}
+	for _, n := range c.Others(survivor.ID) {
+		n.Settings = append(slices.Clip(n.Settings), "raft.join=true")
+		c.RestartNode(n.ID)
+	}
+	survivor.Must(c.T, "members", "set", strings.Join(members, ","), "--wait", "5m")
+	c.WaitHealthy()
 }
 
 // ExpectGaps makes Check want exactly these gaps, by partition, in logs that have no other.

@@ -55,16 +55,17 @@ func TestOldClientsAfterALoss(t *testing.T) {
 type losses struct {
 	t        *testing.T
 	cluster  *harness.Cluster
+	store    string // of the backup
 	programs []program
 	running  []*application
 	ends     [partitions]int64 // of the records that were written last
 }
 
 func newLosses(t *testing.T, programs []program, nodes int) *losses {
-	settings := []string{noAutoCreation, "backup.to=" + t.TempDir(), "backup.key_file=none", "backup.interval=1h"}
-	l := &losses{t: t, programs: programs}
+	l := &losses{t: t, programs: programs, store: t.TempDir()}
+	settings := []string{noAutoCreation, "backup.to=" + l.store, "backup.key_file=none"}
 	l.cluster = harness.NewClusterWith(t, harness.ClusterOpts{Begin: nodes, Settings: func(*harness.Node) []string { return settings }})
-	l.cluster.CreateTopic(l.cluster.Node(1), lossTopic, partitions)
+	check(t, harness.CreateTopic(t.Context(), l.cluster.Node(1).KafkaAddr(), lossTopic, partitions, -1))
 	l.commit("first")
 	l.start("first", l.ends)
 	return l
@@ -84,6 +85,7 @@ func (l *losses) play(name string, mustContinue bool, lose func(l *losses, write
 
 	fresh := l.write(name+"-new", newRecords)
 	l.t.Logf("%s: the consumers are at %v, and the new records end at %v", name, stored, l.ends)
+	l.wantLost(name + "-lost-0-0")
 	l.signal(syscall.SIGCONT)
 	limit := kafkaLimit
 	if mustContinue {
@@ -104,18 +106,22 @@ func (l *losses) recoverSurvivor(writeLost func()) {
 	c.WaitHealthy()
 	survivor.StopProxy(l.t)
 	writeLost()
-	c.KillNode(2)
-	c.KillNode(3)
+	c.Lose(c.Node(2))
+	c.Lose(c.Node(3))
 	survivor.Recover(l.t)
 	survivor.StartProxy(l.t)
 	survivor.Must(l.t, "status", "--wait", "2m")
+	// While the survivor was down, Metadata listed only the other nodes, and most libraries never return to their bootstrap servers.
+	c.GrowAfterRecovery(survivor)
 }
 
 func (l *losses) restoreDeletedTopic(writeLost func()) {
 	l.takePoint()
-	writeLost()
-	l.deleteTopic()
-	l.restore("--topic", lossTopic, "--at", "0s")
+	l.withoutStore(func() {
+		writeLost()
+		l.deleteTopic()
+	})
+	l.restore("--topic", lossTopic)
 }
 
 func (l *losses) restoreEarlierPoint(writeLost func()) {
@@ -129,14 +135,36 @@ func (l *losses) restoreEarlierPoint(writeLost func()) {
 
 func (l *losses) restoreLostSite(writeLost func()) {
 	l.takePoint()
-	writeLost()
-	l.cluster.Lose(l.cluster.Node(1))
+	l.withoutStore(func() {
+		writeLost()
+		l.cluster.Lose(l.cluster.Node(1))
+	})
 	l.cluster.RestartNode(1)
 	l.cluster.WaitHealthy()
 	l.restore("--all")
 }
 
 func (l *losses) takePoint() { l.cluster.Node(1).Must(l.t, "backup", "now") }
+
+// withoutStore makes the backup stall during f, so that it knows nothing of what f writes.
+func (l *losses) withoutStore(f func()) {
+	check(l.t, os.Rename(l.store, l.store+".away"))
+	check(l.t, os.WriteFile(l.store, nil, 0o600))
+	f()
+	check(l.t, os.Remove(l.store))
+	check(l.t, os.Rename(l.store+".away", l.store))
+}
+
+// wantLost fails the test if the cluster still has a value, because the consumers then had nothing to skip.
+func (l *losses) wantLost(value string) {
+	ctx, cancel := context.WithTimeout(l.t.Context(), time.Minute)
+	defer cancel()
+	stored, err := harness.ReadTo(ctx, []string{l.runningNode().KafkaAddr()}, lossTopic, map[int32]int64{0: l.ends[0]})
+	check(l.t, err)
+	if slices.ContainsFunc(stored[0], func(r harness.Stored) bool { return r.Value == value }) {
+		l.t.Errorf("%s was not lost", value)
+	}
+}
 
 func (l *losses) deleteTopic() {
 	check(l.t, harness.DeleteTopic(l.t.Context(), l.cluster.Node(1).KafkaAddr(), lossTopic))
