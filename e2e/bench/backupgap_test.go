@@ -22,11 +22,13 @@ func (b *backupBench) gapByProduce()  { b.gap("by Produce", false) }
 func (b *backupBench) gap(how string, segments bool) {
 	const topics, partitions = 10, 100
 	store := stores.Directory(b.t)
-	lost := harness.NewClusterWith(b.t, harness.ClusterOpts{Begin: 1, Embedded: true, Settings: store.With()})
+	lost := harness.NewClusterWith(b.t, harness.ClusterOpts{Embedded: true, Settings: store.With()})
 	scaleTopics(b.t, lost.Node(1), 0, topics, partitions)
 	b.writeToEach(lost, topics, partitions)
 	lost.Node(1).Must(b.t, "backup", "now")
-	lost.KillNode(1)
+	for _, n := range lost.Nodes {
+		lost.KillNode(n.ID)
+	}
 
 	restore := func(flags ...string) (plan string, took time.Duration) {
 		c := harness.NewClusterWith(b.t, harness.ClusterOpts{Begin: 1, Program: b.old, Segments: segments, Settings: store.With("backup.interval=0s")})

@@ -82,7 +82,9 @@ func TestSingleTopicKeepsItsRestrictions(t *testing.T) {
 		{"a DENY covers the new name", acls{allow("*"), deny("hr-pay")}, acls{allow("*"), deny("copy-")}, false, false},
 	} {
 		meta := targetMetadata{access: access.New(), authorizer: fsm.AuthorizerRequired}
-		meta.access.CreateACLs(c.has)
+		if err := meta.access.CreateACLs(c.has); err != nil {
+			t.Fatal(err)
+		}
 		p := &Plan{Request: Request{Topic: "hr-pay", As: "copy-1"}, Topics: []Topic{{ID: 1, Name: "copy-1"}}}
 		p.planProtection(stateWithACLs(c.had...), meta, Target{MayAllowEveryone: c.allowEveryone})
 		if (p.Refusal() != nil) != c.refused {
