@@ -3,6 +3,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -137,10 +138,7 @@ func TestInstallWritesNoPasswordIntoAPublicFile(t *testing.T) {
 
 func TestMigrateWritesNoPasswordIntoAPublicFile(t *testing.T) {
 	logDir := formattedDir(t)
-	brokersUID := os.Geteuid()
-	if brokersUID == 0 {
-		brokersUID = nobody.uid
-	}
+	brokersUID := otherUserIfRoot()
 	if err := os.Chown(logDir, brokersUID, -1); err != nil {
 		t.Fatal(err)
 	}
@@ -158,6 +156,28 @@ func TestMigrateWritesNoPasswordIntoAPublicFile(t *testing.T) {
 	replace(must(node.Migrated(s.brokerFile())), true, "-rw-------", brokersUID)
 	replace(must(s.brokerFile().Restored(s.config(1))), false, "-rw-r--r--", os.Geteuid())
 }
+
+// The broker may write to its log directory through a group, and could not read a file of the directory's owner.
+func TestPrivateFileBelongsToTheUserWhoWritesTheLogs(t *testing.T) {
+	logDir := formattedDir(t)
+	if err := os.Chmod(logDir, 0o770); err != nil {
+		t.Fatal(err)
+	}
+	s := publicSite(t, logDir)
+	o := InstallOptions{Folder: s.file(1, ""), Group: -1, BrokerFile: s.Source.File}
+	_, err := Install(o)
+	wantError(t, err, "chmod")
+
+	brokersUID := otherUserIfRoot()
+	if err := os.Chown(write(t, filepath.Join(logDir, recoveryPointFile), "0\n0\n"), brokersUID, -1); err != nil {
+		t.Fatal(err)
+	}
+	must(Install(o))
+	wantText(t, fmt.Sprint("-rw------- ", brokersUID), mode(s.Source.File), ownerOf(must(os.Stat(s.Source.File))).uid)
+}
+
+// otherUserIfRoot returns a user to whom the test may give a file.
+func otherUserIfRoot() int { return cmp.Or(os.Geteuid(), nobody.uid) }
 
 func TestPublicFileOfAnUnknownUserIsRefused(t *testing.T) {
 	s := publicSite(t, filepath.Join(t.TempDir(), "missing"))

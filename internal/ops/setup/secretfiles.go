@@ -36,7 +36,7 @@ func hasNodesPassword(content []byte) bool {
 }
 
 // replacingBrokerFile is replacing for a server.properties, which Kafka ships readable by everyone. If such a file or its copy has
-// the node's password, only the broker's user can read it afterwards. With a nil owner, that is the owner of the log directory.
+// the node's password, only the broker's user can read it afterwards. With a nil owner, the log directory shows that user.
 func replacingBrokerFile(path string, content []byte, owner *account) ([]change, error) {
 	changes, err := replacing(path, content)
 	if err == nil && changes == nil {
@@ -74,8 +74,12 @@ func exposed(path string, content []byte) ([]change, error) {
 	return []change{change{path: target, data: content}.like(info)}, nil
 }
 
-// brokersUser returns the owner of the log directory, which the broker must be able to write. A directory of root that others may
-// write too does not show who the broker is.
+// recoveryPointFile is in every log directory. A broker replaces it each minute and at its shutdown, so it belongs to the user as
+// whom the broker has last run.
+const recoveryPointFile = "recovery-point-offset-checkpoint"
+
+// brokersUser finds the broker's user in its log directory. The directory's owner counts only if no broker has run there, and nobody
+// else may write to it.
 func brokersUser(path string, content []byte) (*account, error) {
 	unknown := fmt.Errorf("%s would get a password, every user of this machine can read it, and its log.dirs does not show the broker's "+
 		"user, so nothing is changed: give the file the broker's group with chgrp, and then the mode 640 with chmod", shellWord(path))
@@ -83,14 +87,13 @@ func brokersUser(path string, content []byte) (*account, error) {
 	if err != nil {
 		return nil, unknown
 	}
-	info, err := os.Stat(s.dirs[0])
-	if err != nil {
-		return nil, unknown
+	if written, err := os.Lstat(filepath.Join(s.dirs[0], recoveryPointFile)); err == nil {
+		return new(ownerOf(written)), nil
 	}
 
-	owner := ownerOf(info)
-	if owner.uid == 0 && info.Mode()&0o022 != 0 {
+	dir, err := os.Stat(s.dirs[0])
+	if err != nil || dir.Mode()&0o022 != 0 {
 		return nil, unknown
 	}
-	return &owner, nil
+	return new(ownerOf(dir)), nil
 }
