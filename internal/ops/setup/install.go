@@ -15,7 +15,6 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/node/prescanfile"
-	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/ops/whereis"
@@ -330,8 +329,8 @@ func (in *installer) editBroker() error {
 	if key := firstChange(settings, raw); key != "" && blockMark.Match(old) && !in.Force {
 		return fmt.Errorf("%s has Lockstep's lines already, and its %q differs from the folder's, so nothing is changed: leave out --broker-config; --force replaces the lines and all files of the node that differ, and keeps copies", in.BrokerFile, key)
 	}
-	if in.inService() && !in.hasRun() && !blockMark.Match(old) {
-		if err := in.checkProtections(resolvedSettings(old), brokersettings.Losses{}); err != nil {
+	if !in.hasRun() && !blockMark.Match(old) {
+		if err := in.checkBrokerFile(resolvedSettings(old)); err != nil {
 			return err
 		}
 	}

@@ -48,14 +48,28 @@ func (t tree) putGivenUp(n Node, names []string) {
 	}
 }
 
+// checkBrokerFile checks a file that is about to get Lockstep's lines. A broker without clients has only delete.topic.enable to
+// lose, which those lines override.
+func (in *installer) checkBrokerFile(settings kafkaconf.Properties) error {
+	if in.inService() {
+		return in.checkProtections(settings, brokersettings.Losses{})
+	}
+	return in.checkLosses(settings, brokersettings.Losses{})
+}
+
 // checkProtections is the check of init, for the settings that the broker has when it is migrated. lost are further losses.
 func (in *installer) checkProtections(settings kafkaconf.Properties, lost brokersettings.Losses) error {
+	maps.Copy(lost, brokersettings.LostProtections(settings, takenOver(settings, in.cfg)))
+	return in.checkLosses(settings, lost)
+}
+
+// checkLosses adds delete.topic.enable to lost if the node would not keep it, and fails unless all of them are given up.
+func (in *installer) checkLosses(settings kafkaconf.Properties, lost brokersettings.Losses) error {
 	atInit, err := smallfile.Read(filepath.Join(in.Folder, givenUpFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 
-	maps.Copy(lost, brokersettings.LostProtections(settings, takenOver(settings, in.cfg)))
 	if disablesDeletion(settings) && in.cfg.Topics.DeleteTopicEnable {
 		lost[synonyms.DeleteTopicEnable] = "Clients could delete topics. To prevent that, set topics.delete_topic_enable: false in " + configFile + "."
 	}

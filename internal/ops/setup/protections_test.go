@@ -94,6 +94,17 @@ func TestProtectionThatInitHasNotSeen(t *testing.T) {
 	}
 }
 
+func TestNewBrokerKeepsItsTopicsFromDeletion(t *testing.T) {
+	s := newSite(t, plainBroker).create()
+	own := write(t, filepath.Join(t.TempDir(), "server.properties"), plainBroker+"max.connections.per.ip=500\ndelete.topic.enable=false\n")
+	o := InstallOptions{Folder: s.file(2, ""), Group: -1, BrokerFile: own}
+
+	_, err := Install(o)
+	wantError(t, err, "set topics.delete_topic_enable: false")
+	o.GiveUp = []string{"delete.topic.enable"}
+	must(Install(o))
+}
+
 func TestMigrateAsksTheRunningBroker(t *testing.T) {
 	running := must(kfake.NewCluster(kfake.NumBrokers(1), kfake.BrokerConfigs(map[string]string{"min.insync.replicas": "2"})))
 	defer running.Close()
