@@ -72,11 +72,13 @@ func (e Engine) containers(ctx context.Context, filters ...string) ([]*Broker, e
 	return readInspect(raw)
 }
 
-// hidesClients reports whether the engine is known to pass published ports on from an address of its own, as rootless Docker and
-// Docker Desktop do.
+// hidingEngine matches the line that docker info prints for rootless Docker, for rootless Podman, and for Docker Desktop.
+var hidingEngine = regexp.MustCompile(`(?m)^\s*(rootless|rootless: true|Operating System: Docker Desktop.*)\s*$`)
+
+// hidesClients reports whether the engine is known to pass published ports on from an address of its own.
 func (e Engine) hidesClients(ctx context.Context) bool {
-	info, _ := e(ctx, nil, "info", "--format", "{{.OperatingSystem}} {{.SecurityOptions}}")
-	return bytes.Contains(info, []byte("name=rootless")) || bytes.Contains(info, []byte("Docker Desktop"))
+	info, _ := e(ctx, nil, "info") // the engine has just listed its containers
+	return hidingEngine.Match(info)
 }
 
 func (e Engine) readFile(ctx context.Context, id, file string) ([]byte, error) {
@@ -150,15 +152,6 @@ func (b *Broker) ReachableAddress(ctx context.Context, port int) kafkaconf.Endpo
 		}
 	}
 	return kafkaconf.Endpoint{}
-}
-
-// rootlessLine matches what docker info prints for Docker, and for Podman.
-var rootlessLine = regexp.MustCompile(`(?m)^\s*rootless(: true)?\s*$`)
-
-// IsRootless reports whether the engine runs without root. Its published ports then hide the addresses of their clients.
-func (e Engine) IsRootless(ctx context.Context) bool {
-	info, _ := e(ctx, nil, "info") // the engine has just listed its containers
-	return rootlessLine.Match(info)
 }
 
 // Ref identifies a broker's container, for Engine.Find.

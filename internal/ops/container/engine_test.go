@@ -26,6 +26,8 @@ func fakeEngine(t *testing.T, config map[string]any, mounts []map[string]any, ja
 			return []byte("c1\n"), nil
 		case "inspect":
 			return inspected, nil
+		case "info":
+			return nil, nil
 		case "top":
 			return []byte("PID COMMAND\n7 " + java + "\n"), nil
 		}

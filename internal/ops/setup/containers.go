@@ -53,8 +53,6 @@ func readContainer(ctx context.Context, s Source, raw []byte) (*Broker, error) {
 	}
 	if c.Project.EngineErr != nil {
 		b.notes = append(b.notes, fmt.Sprintf("The engine was not asked, so the image is only known by its name: %v.", c.Project.EngineErr))
-	} else if source.Engine != nil {
-		b.rootless = source.Engine.IsRootless(ctx)
 	}
 	return b, err
 }

@@ -72,9 +72,6 @@ func (p *Plan) takeListeners(b *Broker, o Options) (notes []string, err error) {
 	}
 	if p.bridged() {
 		p.publish(b.Container)
-		if err := p.checkFilterable(b, o.Listeners); err != nil {
-			return nil, err
-		}
 	}
 	return slices.Concat(notes, moved, p.privateNotes()), p.choosePorts(slices.Concat(all, controllers), o.PortOffset)
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"lockstep/configs"
 	"lockstep/internal/ops/kafkaconf"
@@ -35,25 +34,6 @@ func (p *Plan) hidesClients() bool {
 	}
 	project := p.Containers.Broker.Project
 	return project != nil && project.HidesClients
-}
-
-// checkFilterable refuses to publish a private listener without a login if node 1 could not keep it private, unless the operator has
-// named the listener in --listeners (chosen).
-func (p *Plan) checkFilterable(b *Broker, chosen []string) error {
-	if !p.hidesClients() {
-		return nil
-	}
-	for _, l := range p.Listeners {
-		if slices.ContainsFunc(chosen, func(name string) bool { return strings.EqualFold(name, l.Name) }) {
-			continue
-		}
-		if l.Allowed != nil && !needsLogin(b, l) {
-			return fmt.Errorf("the listener %q is private and needs no login, but the migration would open port %d to the network, because "+
-				"rootless Docker and Docker Desktop hide the clients' addresses: close that port with a firewall and name the listener in "+
-				"--listeners, or leave it out of --listeners, which closes it", l.Name, l.published())
-		}
-	}
-	return nil
 }
 
 func (p *Plan) privateNotes() (notes []string) {

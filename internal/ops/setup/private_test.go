@@ -3,9 +3,10 @@ package setup
 import (
 	"context"
 	"io"
-	"os"
 	"strings"
 	"testing"
+
+	"lockstep/internal/ops/container"
 )
 
 func TestPrivateListenerOfAMachineStaysPrivate(t *testing.T) {
@@ -27,33 +28,34 @@ func TestPrivateListenerOfAMachineStaysPrivate(t *testing.T) {
 }
 
 func TestPrivateListenerIsNotPublishedWhereDockerHidesClients(t *testing.T) {
-	const rootless = "Debian GNU/Linux 12 (bookworm) [name=seccomp,profile=builtin name=rootless name=cgroupns]"
-	for name, c := range map[string]struct {
-		info      string
-		listeners []string
-		want      string
-	}{
-		"rootless":         {rootless, nil, `"PLAINTEXT" is private and needs no login`},
-		"Docker Desktop":   {"Docker Desktop [name=seccomp,profile=unconfined]", nil, `"PLAINTEXT" is private and needs no login`},
-		"as root":          {"Ubuntu 24.04 LTS [name=apparmor name=cgroupns]", nil, "stays private"},
-		"named on purpose": {rootless, []string{"plaintext", "HOST"}, "only a firewall"},
+	for info, hides := range map[string]bool{
+		" Security Options:\n  seccomp\n  rootless\n":                     true,
+		"  security:\n    rootless: true\n":                               true,
+		" Operating System: Docker Desktop\n":                             true,
+		"  security:\n    rootless: false\n":                              false,
+		"  desktop: Docker Desktop commands\n Operating System: Debian\n": false,
 	} {
 		s := newComposeSite(t, shopCompose)
-		s.Listeners = c.listeners
-		raw := must(os.ReadFile(s.Source.File))
-		engine := func(_ context.Context, _ io.Reader, args ...string) ([]byte, error) {
-			if args[0] == "info" {
-				return []byte(c.info), nil
-			}
-			return nil, nil
+		b := must(readContainer(t.Context(), Source{File: s.Source.File, Engine: engineWithInfo(info)}, []byte(shopCompose)))
+		want := "stays private"
+		if hides {
+			_, err := Create(*s.Options, b)
+			wantError(t, err, "--give-up allowed_clients")
+			wantError(t, err, `"PLAINTEXT" at port`)
+			s.GiveUp = []string{"allowed_clients"}
+			want = "only a firewall"
 		}
-		b := must(readContainer(t.Context(), Source{File: s.Source.File, Engine: engine}, raw))
-		said, err := Create(*s.Options, b)
-		if err != nil {
-			said = err.Error()
+		if said := must(Create(*s.Options, b)); !strings.Contains(strings.Join(strings.Fields(said), " "), want) {
+			t.Errorf("%q: init does not say %q: %s", info, want, said)
 		}
-		if !strings.Contains(strings.Join(strings.Fields(said), " "), c.want) {
-			t.Errorf("%s: init does not say %q: %s", name, c.want, said)
+	}
+}
+
+func engineWithInfo(info string) container.Engine {
+	return func(_ context.Context, _ io.Reader, args ...string) ([]byte, error) {
+		if args[0] == "info" {
+			return []byte(info), nil
 		}
+		return nil, nil
 	}
 }

@@ -27,10 +27,15 @@ func (p *Plan) checkProtections(b *Broker, givenUp []string) error {
 	lost := brokersettings.LostProtections(b.Settings, p.listenerNames())
 	maps.Copy(lost, b.lostQuotas)
 
-	isPrivate := func(l Listener) bool { return l.Allowed != nil }
-	if b.rootless && p.bridged() && slices.ContainsFunc(p.Listeners, isPrivate) {
-		lost["allowed_clients"] = "A rootless container engine hides the clients' addresses from the node, so a private listener would be " +
-			"open to the network. Protect its port with a firewall, or leave the listener out of --listeners."
+	var private []string
+	for _, l := range p.Listeners {
+		if l.Allowed != nil {
+			private = append(private, fmt.Sprintf("%q at port %d", l.Name, l.published()))
+		}
+	}
+	if private != nil && p.hidesClients() {
+		lost["allowed_clients"] = "Rootless container engines and Docker Desktop hide the clients' addresses, so these private listeners " +
+			"would be open to the network: " + strings.Join(private, ", ") + ". Protect their ports with a firewall, or leave them out of --listeners."
 	}
 	return lost.Check(givenUp)
 }

@@ -4,9 +4,7 @@ package setup
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -53,29 +51,6 @@ func TestUsualSettingsNeedNoFlag(t *testing.T) {
 func TestProtectionsOfAContainer(t *testing.T) {
 	limited := strings.Replace(shopCompose, "KAFKA_NUM_PARTITIONS", "KAFKA_MAX_CONNECTIONS_PER_IP", 1)
 	wantError(t, newComposeSite(t, limited).try(), "--give-up max.connections.per.ip")
-
-	for info, want := range map[string]bool{
-		" Security Options:\n  seccomp\n  rootless\n": true,
-		"  security:\n    rootless: true\n":           true,
-		"  security:\n    rootless: false\n":          false,
-	} {
-		s := newComposeSite(t, shopCompose)
-		b := must(readContainer(t.Context(), Source{File: s.Source.File, Engine: engineWithInfo(info)}, []byte(shopCompose)))
-		if _, err := Create(*s.Options, b); want {
-			wantError(t, err, "--give-up allowed_clients")
-		} else if err != nil {
-			t.Errorf("%q: %v", info, err)
-		}
-	}
-}
-
-func engineWithInfo(info string) container.Engine {
-	return func(_ context.Context, _ io.Reader, args ...string) ([]byte, error) {
-		if args[0] == "info" {
-			return []byte(info), nil
-		}
-		return nil, nil
-	}
 }
 
 func TestProtectionThatInitHasNotSeen(t *testing.T) {

@@ -55,7 +55,6 @@ type Broker struct {
 	kindGiven bool // by the operator
 
 	lostQuotas brokersettings.Losses
-	rootless   bool // its container engine is
 }
 
 const askTimeout = 10 * time.Second
