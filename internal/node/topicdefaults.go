@@ -27,6 +27,7 @@ func newTopicDefaults(cfg configs.Config, b *localBroker, n *raftnode.Node, log 
 	return exchangeDefaults(topicdefaults.New, n, log, topicdefaults.Config{
 		Self:             cfg.Node.ID,
 		DisablesDeletion: !cfg.Topics.DeleteTopicEnable,
+		OffsetsRetention: cfg.Groups.OffsetsRetention,
 		Ask:              b.TopicDefaults,
 		AskDynamic:       b.DynamicDefaults,
 		Alter:            b.AlterDefaults,

@@ -10,13 +10,33 @@ import (
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
-// retentionConfigs are the defaults that govern the deletion of records and of committed offsets.
+// retentionConfigs are the defaults that govern the deletion of records.
 var retentionConfigs = []string{kafkaconfig.CleanupPolicy, kafkaconfig.DeleteRetentionMs, kafkaconfig.MaxCompactionLagMs,
-	kafkaconfig.MinCompactionLagMs, kafkaconfig.RetentionBytes, kafkaconfig.RetentionMs, synonyms.OffsetsRetention}
+	kafkaconfig.MinCompactionLagMs, kafkaconfig.RetentionBytes, kafkaconfig.RetentionMs}
 
-// shortened lists the topic defaults that would retain less without the local broker. The cluster uses the value that retains
+// checkDefaults reports the defaults under which the other brokers would delete records or committed offsets earlier.
+func checkDefaults(s *topicdefaults.State, others []int32, found func(kind, what, next string)) error {
+	records, err := shortened(s, others, retentionConfigs...)
+	if err != nil {
+		return err
+	}
+	if records != "" {
+		found(Defaults, "the other brokers have a shorter retention, so topics without a value of their own would lose records by "+
+			"a change of "+records,
+			"set the present value for all brokers, through a node, with kafka-configs.sh --alter --entity-type brokers --entity-default --add-config")
+	}
+
+	offsets, err := shortened(s, others, synonyms.OffsetsRetention)
+	if offsets != "" { // Kafka cannot change this setting while it runs
+		found(Defaults, "the other brokers keep committed offsets for a shorter time, so idle groups would lose them by a change of "+offsets,
+			"set the present value in the other brokers' files, or as groups.offsets_retention on all nodes, and restart them one at a time")
+	}
+	return err
+}
+
+// shortened lists those of the named defaults that would retain less without the local broker. The cluster uses the value that retains
 // most, and the new broker's settings are not known yet.
-func shortened(s *topicdefaults.State, others []int32) (string, error) {
+func shortened(s *topicdefaults.State, others []int32, names ...string) (string, error) {
 	if !s.Complete {
 		return "", errors.New("the brokers' defaults for topics are not known yet")
 	}
@@ -26,7 +46,7 @@ func shortened(s *topicdefaults.State, others []int32) (string, error) {
 		}
 	}
 	var changes []string
-	for _, name := range retentionConfigs {
+	for _, name := range names {
 		var values []string
 		for _, id := range others {
 			if value, known := s.Nodes[id][name]; known {

@@ -228,13 +228,7 @@ func (e *Exchange) checkBroker(ctx context.Context, a *Result, s controller.Exch
 				"have them: %s", k.name, k.Names), k.next)
 		}
 	}
-	changes, err := shortened(e.cfg.Defaults(), s.Brokers)
-	if changes != "" {
-		found(Defaults, "the other brokers have a shorter retention, so topics without a value of their own would lose records by "+
-			"a change of "+changes,
-			"set the present value for all brokers, through a node, with kafka-configs.sh --alter --entity-type brokers --entity-default --add-config")
-	}
-	return err
+	return checkDefaults(e.cfg.Defaults(), s.Brokers, found)
 }
 
 // foreignTopics names some of the local broker's topics that are not the cluster's.

@@ -36,12 +36,23 @@ func TestOnlyDefaultsThatDeleteMoreCount(t *testing.T) {
 				s.Nodes[id][c.name] = value
 			}
 		}
-		if got, err := shortened(s, []int32{2, 3}); err != nil || (got != "") != c.refused {
+		if got, err := shortened(s, []int32{2, 3}, retentionConfigs...); err != nil || (got != "") != c.refused {
 			t.Errorf("%v: %q, %v", c, got, err)
 		}
 		if _, err := shortened(s, []int32{2, 4}); err == nil {
 			t.Error("a broker that is not known is not waited for")
 		}
+	}
+}
+
+func TestShorterOffsetsRetentionIsNotLeftToKafkaConfigs(t *testing.T) {
+	const name = "offsets.retention.minutes"
+	s := &topicdefaults.State{Complete: true, Merged: map[string]string{name: "43200"}, Nodes: map[int32]map[string]string{2: {name: "10080"}}}
+
+	var advice string
+	err := checkDefaults(s, []int32{2}, func(_, _, next string) { advice += next })
+	if err != nil || !strings.Contains(advice, "groups.offsets_retention") || strings.Contains(advice, "kafka-configs") {
+		t.Errorf("%q, %v", advice, err)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -18,8 +19,9 @@ const refusedCodecs = "lockstep.refused.codecs"
 // maxOffsetsMinutes is a century. Kafka accepts more minutes than a time.Duration can hold.
 const maxOffsetsMinutes = 100 * 365 * 24 * 60
 
-// withRefusals adds pseudo-entries to the local broker's settings, for what all nodes must refuse because this one does.
-func (d *Defaults) withRefusals(settings map[string]string) map[string]string {
+// withNodeSettings adds pseudo-entries to the local broker's settings, for what all nodes must refuse because this one does. It also
+// replaces a setting that the node overrides, so that nobody compares or relies on a value that has no effect.
+func (d *Defaults) withNodeSettings(settings map[string]string) map[string]string {
 	all := make(map[string]string)
 	maps.Copy(all, settings)
 
@@ -28,6 +30,9 @@ func (d *Defaults) withRefusals(settings map[string]string) map[string]string {
 	}
 	if d.cfg.DisablesDeletion {
 		all[synonyms.DeletionDisabled] = "true"
+	}
+	if kept := d.cfg.OffsetsRetention; kept > 0 {
+		all[synonyms.OffsetsRetention] = strconv.Itoa(int(math.Ceil(kept.Minutes())))
 	}
 	return all
 }

@@ -33,9 +33,22 @@ func TestOffsetsAreKeptAsLongAsAnyBrokerMayKeepThem(t *testing.T) {
 	}
 }
 
+// Up to 1.4.0, a migration gave the first broker's value to the nodes, and not to the new brokers.
+func TestOverriddenOffsetsRetentionIsNoDifference(t *testing.T) {
+	overriding := New(Config{OffsetsRetention: 30 * 24 * time.Hour, RefusedCodecs: func() []string { return nil }})
+	reported := make(map[int32]map[string]string)
+	for id, minutes := range map[int32]string{1: "43200", 2: "10080"} {
+		reported[id] = overriding.withNodeSettings(map[string]string{synonyms.OffsetsRetention: minutes})
+	}
+
+	if got := Differences(reported); len(got) > 0 {
+		t.Errorf("the brokers differ in %v", got)
+	}
+}
+
 func TestOneNodeForbidsDeletionOnAll(t *testing.T) {
 	forbidding := New(Config{DisablesDeletion: true, RefusedCodecs: func() []string { return nil }})
-	for want, third := range map[bool]map[string]string{true: {}, false: forbidding.withRefusals(nil)} {
+	for want, third := range map[bool]map[string]string{true: {}, false: forbidding.withNodeSettings(nil)} {
 		for i, d := range three(t, []map[string]string{{}, {}, third}) {
 			if got, err := d.MayDeleteTopics(t.Context()); got != want || err != nil {
 				t.Errorf("node %d: %v, %v; want %v", i+1, got, err, want)

@@ -69,6 +69,8 @@ type Config struct {
 	RefusedCodecs func() []string
 	// DisablesDeletion says that this node's topics.delete_topic_enable is false.
 	DisablesDeletion bool
+	// OffsetsRetention is this node's groups.offsets_retention, or 0 if the node follows the brokers.
+	OffsetsRetention time.Duration
 	// Alter changes the local broker's settings.
 	Alter func(ctx context.Context, c broker.SettingsChange) error
 	// Up says whether the broker is up, and returns a channel that is closed when that
@@ -201,7 +203,7 @@ func (d *Defaults) ask(ctx context.Context) (again time.Duration) {
 		}
 		got = map[string]string{synonyms.RetentionUnknown: "true"} // other configs fall back to Kafka's defaults
 	}
-	if d.noteReport(d.cfg.Self, d.withRefusals(got), r) {
+	if d.noteReport(d.cfg.Self, d.withNodeSettings(got), r) {
 		d.tell(ctx)
 	}
 	switch {
