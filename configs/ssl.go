@@ -49,7 +49,7 @@ func (c Config) validateTrust(p *problems) {
 func (c Config) validateAdmin(p *problems) {
 	a := c.Admin
 	host, _, err := splitAddress(a.Listen)
-	restricted := a.TokenFile != "" || a.TLS.CAFile != ""
+	restricted := a.HasLogin()
 	switch {
 	case err != nil:
 		p.add("admin.listen", a.Listen, "not an address", "write host:port, such as 127.0.0.1:7501")
@@ -63,6 +63,9 @@ func (c Config) validateAdmin(p *problems) {
 			"set admin.token_file (openssl rand -hex 32 makes a token), or admin.tls with ca_file to ask for clients' certificates, or admin.insecure: true if the network is closed to everybody else")
 	}
 }
+
+// HasLogin reports whether the admin port asks for a token or a certificate.
+func (a Admin) HasLogin() bool { return a.TokenFile != "" || a.TLS.CAFile != "" }
 
 // ReadableToken reports whether the admin token is sent in plain HTTP, possibly over an
 // open network.
