@@ -254,7 +254,7 @@ func backupSteps() []step {
 		{"bank/s3", 9 * minute, "micromamba " + kafka, "E2E_STORE=s3 " + e2e("backup", "TestBank")},
 		{"backup-model", 8 * minute, "", "make backup-model ROUNDS=500"},
 		{"s3", 2 * minute, "micromamba", "go test -tags e2e -count=1 -v -run '^TestS3$' ./internal/backup/store"},
-		{"bench/backup", 22 * minute, "micromamba " + kafka, "make bench-backup ROUNDS=1 MIB=256"},
+		{"bench/backup", 20 * minute, "micromamba " + kafka, "make bench-backup ROUNDS=1 MIB=256"},
 	}, each(mutant.OfBackup(), step{"backup-finds/%", minute, "", backupFinds})...)
 }
 
