@@ -48,7 +48,7 @@ func Recover(network transport.Network, cfg configs.Config, version string, log 
 		if o.SkipOffsets != nil {
 			gaps = r.SameGaps(*o.SkipOffsets)
 		} else {
-			r.BackupEnds = backupEnds(cfg, catalog, log)
+			r.BackupEnds = backupEnds(cfg, catalog, r.LostSince(), log)
 			gaps = r.Gaps()
 		}
 		plan.LeaveGaps(gaps)
@@ -68,7 +68,7 @@ func Recover(network transport.Network, cfg configs.Config, version string, log 
 const backupEndsTimeout = 30 * time.Second
 
 // backupEnds returns the log end offsets that the backup knows. The gaps have a margin without them, so a failure only warns.
-func backupEnds(cfg configs.Config, catalog *fsm.Catalog, log hclog.Logger) (ends map[fsm.TP]int64) {
+func backupEnds(cfg configs.Config, catalog *fsm.Catalog, since time.Time, log hclog.Logger) (ends map[fsm.TP]int64) {
 	if cfg.Backup.To == "" {
 		return nil
 	}
@@ -77,7 +77,7 @@ func backupEnds(cfg configs.Config, catalog *fsm.Catalog, log hclog.Logger) (end
 
 	store, err := archive.New(cfg.Backup)
 	if err == nil {
-		ends, err = backup.NewestEnds(ctx, store, cfg.Cluster.ID, catalog)
+		ends, err = backup.NewestEnds(ctx, store, cfg.Cluster.ID, catalog, since)
 	}
 	if err != nil {
 		log.Warn("the recovery cannot read how far the logs had reached in the backup, so the gaps follow from the partitions' rates", "error", err)

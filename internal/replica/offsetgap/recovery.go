@@ -19,7 +19,7 @@ type Recovery struct {
 	Partitions []fsm.SurvivingPartition
 	// Now ends the lost time. A survivor cannot tell whether the other nodes have failed, or have gone on without it.
 	Now time.Time
-	// BackupEnds are the log end offsets at the backup's newest restore point, if there is one.
+	// BackupEnds are the log end offsets at the backup's newest restore points, if there are any.
 	BackupEnds map[fsm.TP]int64
 }
 
@@ -54,6 +54,15 @@ func (r Recovery) SameGaps(offsets int64) map[fsm.TP]int64 {
 		gaps[p.TP] = offsets
 	}
 	return gaps
+}
+
+// LostSince returns the earliest time from which a partition's records may be lost.
+func (r Recovery) LostSince() time.Time {
+	var longest time.Duration
+	for _, p := range r.Partitions {
+		longest = max(longest, r.lostTime(p))
+	}
+	return r.Now.Add(-longest)
 }
 
 func (r Recovery) lostTime(p fsm.SurvivingPartition) time.Duration {
