@@ -202,6 +202,19 @@ func TestLaterRestoreOfASlowTopicEndsHigher(t *testing.T) {
 	}
 }
 
+// The cluster was recovered at second 100, wrote records at the old rate, and was lost before it had a backup.
+func TestRestoreOfASlowTopicEndsAboveARecovery(t *testing.T) {
+	s := newEndsStore(t)
+	s.point(oldFolder, 0, 1, 0)
+	s.point(oldFolder, 10, 1, 100)
+
+	recovered := 100 + fsm.GapLength(offsetgap.Bound(10, 90*time.Second))
+	restored := s.firstNewOffsets(restore.Request{}, restore.Target{Now: second(700)})[0]
+	if used := recovered + 600*10; restored < used {
+		t.Errorf("the restore continues at offset %d, and the recovered cluster has used the offsets below %d", restored, used)
+	}
+}
+
 func TestLostAtMustFollowTheLastPoint(t *testing.T) {
 	s := newEndsStore(t)
 	s.busy()

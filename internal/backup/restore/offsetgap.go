@@ -123,10 +123,11 @@ type oldEnd struct {
 func (e oldEnd) bound() int64 { return e.offset + e.margin }
 
 // estimateEnd adds a margin that grows with the lost time even for a slow partition. A cluster that was restored from a point may be
-// lost before it has a backup, and the next restore from that point must then end above the first one and its new records.
+// lost before it has a backup, and the next restore from that point must then end above the first one and its new records. The same
+// holds for a recovered cluster, whose gaps are rounded up.
 func estimateEnd(offset int64, rate float64, lost time.Duration) oldEnd {
 	lost = max(lost, 0)
-	growing := min(offsetgap.Min+2*max(rate, 1)*lost.Seconds(), offsetgap.Max)
+	growing := min(float64(fsm.GapLength(offsetgap.Min))+2*max(rate, 1)*lost.Seconds(), offsetgap.Max)
 	return oldEnd{offset: offset, margin: max(offsetgap.Bound(rate, lost), int64(growing)), lost: lost, rate: rate}
 }
 
