@@ -30,13 +30,13 @@ func correctByTime(v *monitor.Monitor, b *localBroker) server.TimeCorrection {
 		if log == nil {
 			return brokers, nil
 		}
-		found := timesearch.Found(brokers)
 		if ms < 0 { // MAX_TIMESTAMP
 			ms = brokers.TimestampMs
 		} else if hadTransactions {
-			found = log.PastMarker(ctx, b, ms, found)
+			found, err := log.CorrectWithMarkers(ctx, b, ms, timesearch.Found(brokers))
+			return server.Found(found), err
 		}
-		found, err := log.Correct(ctx, b, ms, found)
+		found, err := log.Correct(ctx, b, ms, timesearch.Found(brokers))
 		return server.Found(found), err
 	}
 }

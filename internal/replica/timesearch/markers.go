@@ -7,6 +7,16 @@ import (
 	"lockstep/kafkawire"
 )
 
+// CorrectWithMarkers is Correct for a log that has had transactions. PastMarker comes last, because it may use up all the time of
+// ctx and still has a result then.
+func (l Log) CorrectWithMarkers(ctx context.Context, b Broker, ms int64, brokers Found) (Found, error) {
+	found, err := l.Correct(ctx, b, ms, brokers)
+	if err != nil {
+		return Found{}, err
+	}
+	return l.PastMarker(ctx, b, ms, found), nil
+}
+
 // PastMarker corrects a broker's result if it is a transaction marker. A broker stamps a marker when it receives it, so on a broker
 // that had to catch up, a marker is younger than the records after it, and the broker's search ends too early.
 //

@@ -89,3 +89,13 @@ func TestInterruptedSearchSkipsNoMatch(t *testing.T) {
 		}
 	}
 }
+
+// An error would make the client repeat the search, which would end at the same place each time.
+func TestInterruptedSearchOfAnAdoptedLogHasAResult(t *testing.T) {
+	m, l := transactions(t, func(int64) int64 { return 5000 })
+	l.AdoptedEnd = l.End
+	got, err := l.CorrectWithMarkers(t.Context(), &failingLog{m, 2}, 700, m.brokersResult(700))
+	if err != nil || !got.Partial || got.Offset != 8 {
+		t.Errorf("%+v, %v", got, err)
+	}
+}

@@ -25,9 +25,9 @@ const (
 	firstBytes = 16 << 10 // usually the first batch has the record
 	readBytes  = 1 << 20
 
-	// A search for a time after the last record is common, and must not read much. Reads are therefore limited in two kinds of
-	// span that may well have no match: a span whose timestamps are unknown, and a span that extends beyond what the client may
-	// see.
+	// A search for a time after the last record is common, and must not read much. Reads are therefore limited in the spans
+	// that may well have no match: a span whose timestamps are unknown, the gap of a recovery, and a span that extends beyond what
+	// the client may see.
 	unreadBytes = 256 << 10
 	lastBytes   = 4 << 20
 )
@@ -74,7 +74,7 @@ func (l Log) First(ctx context.Context, b Broker, ms int64) (Found, error) {
 		budget := int64(math.MaxInt64)
 		switch {
 		case l.Thorough:
-		case span.Unread:
+		case span.Unread, span.IsGap():
 			budget = unreadBytes
 		case span.End >= l.End:
 			budget = lastBytes

@@ -99,6 +99,21 @@ func TestSearchAfterTheLastRecordReadsLittle(t *testing.T) {
 	}
 }
 
+// The gap of a recovery can have 800 MB, which a search would not pass before its deadline.
+func TestSearchForTimeZeroReadsLittleOfAGap(t *testing.T) {
+	const fillers = 100
+	m := &memLog{spans: []fsm.Span{{End: fillers * partlog.GapStep}, {End: fillers*partlog.GapStep + 1, Bytes: 70, NewestMs: 5}}}
+	for i := range uint64(fillers) {
+		b := kafkawire.AppendGapFiller(nil, partlog.GapStep, partlog.ProducerID(1), 0, 0)
+		binary.BigEndian.PutUint64(b, i*partlog.GapStep)
+		m.batches = append(m.batches, b)
+	}
+	l := Log{End: m.spans[1].End, Spans: m.spans}
+	if got, err := l.First(t.Context(), m, 0); err != nil || !got.Partial || m.read > 2*unreadBytes {
+		t.Errorf("%+v, %v, after %d bytes", got, err, m.read)
+	}
+}
+
 // That no record was found would make a consumer skip the log.
 func TestBrokerFails(t *testing.T) {
 	m := &memLog{err: errors.New("it is down")}
