@@ -1,13 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -34,7 +33,7 @@ func recoverCommand() *cobra.Command {
 	var output string
 	var sets []string
 	var accepted bool
-	var skipOffsets int64
+	var gaps gapFlags
 	cmd := &cobra.Command{
 		Use:   "recover --accept-data-loss",
 		Short: "Turn one stopped node into a cluster, after the majority is permanently lost",
@@ -69,12 +68,9 @@ producers.`,
 			if err != nil {
 				return err
 			}
-			var options node.RecoverOptions
-			if cmd.Flags().Changed("skip-offsets") {
-				if skipOffsets < 0 || skipOffsets > offsetgap.Max {
-					return fmt.Errorf("--skip-offsets must be between 0 and %d", offsetgap.Max)
-				}
-				options.SkipOffsets = &skipOffsets
+			options, err := gaps.options(cmd)
+			if err != nil {
+				return err
 			}
 
 			fmt.Fprintf(cmd.ErrOrStderr(), "%s\n\n", recoveryRisks)
@@ -88,19 +84,24 @@ producers.`,
 	configFlag(cmd, ownFileUsage)
 	cmd.Flags().StringArrayVar(&sets, "set", nil, "override a setting (may be repeated)")
 	cmd.Flags().BoolVar(&accepted, "accept-data-loss", false, "continue although acknowledged records may be lost")
-	cmd.Flags().Int64Var(&skipOffsets, "skip-offsets", 0,
-		"leave at least this many offsets unused in each partition, instead of the estimate; with too few, consumers skip new records")
+	gaps.register(cmd)
 	outputFlag(cmd, &output)
 	return cmd
 }
 
 // showRecoveryPlan prints the gaps that a recovery would leave, or why it would be refused.
 func showRecoveryPlan(cmd *cobra.Command, cfg configs.Config, options node.RecoverOptions, output string) {
-	options.Confirm = func(plan offsetgap.Plan) error {
+	confirm := options.Confirm
+	options.Confirm = func(plan offsetgap.Plan) (err error) {
 		if output == outputJSON {
-			return errors.Join(json.NewEncoder(cmd.OutOrStdout()).Encode(node.Recovered{Gaps: plan}), errNotAccepted)
+			err = json.NewEncoder(cmd.OutOrStdout()).Encode(node.Recovered{Gaps: plan})
+		} else {
+			err = printGaps(cmd.OutOrStdout(), plan)
 		}
-		return errors.Join(printGaps(cmd.OutOrStdout(), plan), errNotAccepted)
+		if err == nil && confirm != nil {
+			err = confirm(plan)
+		}
+		return cmp.Or(err, errNotAccepted)
 	}
 	if _, err := recoverAsOwner(cfg, options); !errors.Is(err, errNotAccepted) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "A recovery would be refused now: %v\n\n", err)
@@ -138,28 +139,4 @@ func recoverNode(cfg configs.Config, options node.RecoverOptions, output string,
 	}
 	fmt.Fprintln(w)
 	return printGaps(w, r.Gaps)
-}
-
-// longGaps is the time to write the gaps from which the plan says how to shorten them.
-const longGaps = 10 * time.Minute
-
-func printGaps(w io.Writer, plan offsetgap.Plan) error {
-	if len(plan.Topics) == 0 {
-		return nil
-	}
-	t := newTable(w, "TOPIC\tPARTITIONS\tSHORTEST GAP\tLONGEST GAP")
-	for _, topic := range plan.Topics {
-		fmt.Fprintf(t, "%s\t%d\t%d\t%d\n", topic.Name, len(topic.Gaps), slices.Min(topic.Gaps), slices.Max(topic.Gaps))
-	}
-	if err := t.Flush(); err != nil {
-		return err
-	}
-
-	lost := time.Duration(plan.LostSeconds) * time.Second
-	write := time.Duration(plan.WriteSeconds) * time.Second
-	fmt.Fprintf(w, "\nThe records of up to %s may be lost. After the node's start, its broker needs about %s to write the gaps.\n", lost, write)
-	if write > longGaps {
-		fmt.Fprintln(w, "If you know how many offsets a partition can have lost at most, --skip-offsets shortens the gaps.")
-	}
-	return nil
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -21,6 +22,8 @@ import (
 type RecoverOptions struct {
 	// SkipOffsets is the gap of every partition. If it is nil, the recovery chooses gaps that cover the lost offsets.
 	SkipOffsets *int64
+	// LostAt is a time after which the lost nodes took no records. If it is zero, they may have taken records until now.
+	LostAt time.Time
 	// Confirm, if set, sees the gaps before anything changes. Its error ends the recovery.
 	Confirm func(offsetgap.Plan) error
 }
@@ -43,7 +46,7 @@ func Recover(network transport.Network, cfg configs.Config, version string, log 
 
 	var out Recovered
 	out.Recovered, err = n.Recover(func(plan *fsm.RecoveryPlan, catalog *fsm.Catalog) error {
-		r := offsetgap.Recovery{Partitions: plan.Partitions, Now: time.Now()}
+		r := offsetgap.Recovery{Partitions: plan.Partitions, Until: cmp.Or(o.LostAt, time.Now())}
 		var gaps map[fsm.TP]int64
 		if o.SkipOffsets != nil {
 			gaps = r.SameGaps(*o.SkipOffsets)

@@ -17,8 +17,8 @@ const unknownLoss = 24 * time.Hour
 // Recovery is what decides the gaps of a recovery from a lost quorum.
 type Recovery struct {
 	Partitions []fsm.SurvivingPartition
-	// Now ends the lost time. A survivor cannot tell whether the other nodes have failed, or have gone on without it.
-	Now time.Time
+	// Until ends the lost time. A survivor cannot tell whether the other nodes have failed, or have gone on without it.
+	Until time.Time
 	// BackupEnds are the log end offsets at the backup's newest restore points, if there are any.
 	BackupEnds map[fsm.TP]int64
 }
@@ -62,14 +62,14 @@ func (r Recovery) LostSince() time.Time {
 	for _, p := range r.Partitions {
 		longest = max(longest, r.lostTime(p))
 	}
-	return r.Now.Add(-longest)
+	return r.Until.Add(-longest)
 }
 
 func (r Recovery) lostTime(p fsm.SurvivingPartition) time.Duration {
 	if p.LastEntryMs == 0 {
 		return unknownLoss
 	}
-	return max(r.Now.Sub(time.UnixMilli(p.LastEntryMs)), 0)
+	return max(r.Until.Sub(time.UnixMilli(p.LastEntryMs)), 0)
 }
 
 // knownLoss returns how far the lost log is known to have reached beyond the surviving one.

@@ -38,7 +38,7 @@ func TestGapCoversTheLostOffsets(t *testing.T) {
 		{"a repeated recovery", func(p *fsm.SurvivingPartition, _ *Recovery) { p.HasGap = true }, 0},
 		{"more than any gap", func(p *fsm.SurvivingPartition, r *Recovery) { r.BackupEnds = map[fsm.TP]int64{p.TP: math.MaxInt64} }, Max},
 	} {
-		r := Recovery{Now: now, Partitions: []fsm.SurvivingPartition{steady(0, 0, 0)}}
+		r := Recovery{Until: now, Partitions: []fsm.SurvivingPartition{steady(0, 0, 0)}}
 		c.change(&r.Partitions[0], &r)
 		if got := r.Gaps()[fsm.TP{Topic: 1}]; got != c.want {
 			t.Errorf("%s: the gap is %d, want %d", c.name, got, c.want)
@@ -47,7 +47,7 @@ func TestGapCoversTheLostOffsets(t *testing.T) {
 }
 
 func TestIdlePartitionGetsItsShareOfTheTopicsRate(t *testing.T) {
-	r := Recovery{Now: now, Partitions: []fsm.SurvivingPartition{steady(0, 20_000, 9*time.Minute), steady(1, 0, 9*time.Minute)}}
+	r := Recovery{Until: now, Partitions: []fsm.SurvivingPartition{steady(0, 20_000, 9*time.Minute), steady(1, 0, 9*time.Minute)}}
 	want := Plan{
 		Topics:       []Topic{{Name: "orders", Ends: []int64{5000, 5000}, Gaps: []int64{48_234_496, 24_117_248}}}, // multiples of 2^18
 		LostSeconds:  540,
