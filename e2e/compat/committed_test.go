@@ -70,6 +70,8 @@ func fetchCommitted(ctx context.Context, conn *harness.KeptConn, topic string, p
 
 // add takes in what was fetched from an offset, and returns where to go on.
 func (l *committedLog) add(got *kmsg.FetchResponseTopicPartition, from int64) (int64, error) {
+	var fillersEnd int64
+	got.RecordBatches, fillersEnd = withoutLongFillers(got.RecordBatches)
 	opts := kgo.ProcessFetchPartitionOpts{Partition: got.Partition, Offset: from, IsolationLevel: kgo.ReadUncommitted(), KeepControlRecords: true}
 	all, _ := kgo.ProcessFetchPartition(opts, got, kgo.DefaultDecompressor(), nil)
 	opts.IsolationLevel = kgo.ReadCommitted()
@@ -82,7 +84,26 @@ func (l *committedLog) add(got *kmsg.FetchResponseTopicPartition, from int64) (i
 			l.records = append(l.records, toFull(r))
 		}
 	}
-	return next, errors.Join(all.Err, shown.Err)
+	return max(next, fillersEnd), errors.Join(all.Err, shown.Err)
+}
+
+// withoutLongFillers leaves out the fillers of a gap by their headers, because decoding millions of their records takes minutes. It
+// also returns where the last of them ends.
+func withoutLongFillers(batches []byte) (kept []byte, fillersEnd int64) {
+	const prefix, fillerTimestamp, longFiller = 12, 1, 1000
+	for {
+		var b kmsg.RecordBatch
+		if b.ReadFrom(batches) != nil { // the end, or an incomplete last batch
+			return kept, fillersEnd
+		}
+		size := prefix + int(b.Length)
+		if b.MaxTimestamp == fillerTimestamp && b.NumRecords > longFiller {
+			fillersEnd = b.FirstOffset + int64(b.LastOffsetDelta) + 1
+		} else {
+			kept = append(kept, batches[:size]...)
+		}
+		batches = batches[size:]
+	}
 }
 
 // readLiving is readCommitted from a broker that runs, as does its node.
