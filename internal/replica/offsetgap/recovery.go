@@ -129,6 +129,6 @@ func (r Recovery) Describe(gaps map[fsm.TP]int64) Plan {
 	}
 
 	plan.Topics = slices.SortedFunc(maps.Values(topics), func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) })
-	plan.WriteSeconds = int64(work.ByProduce().Round(time.Second).Seconds())
+	plan.WriteSeconds = int64(math.Ceil(work.ByProduce().Seconds()))
 	return plan
 }

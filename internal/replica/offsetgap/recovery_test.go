@@ -51,7 +51,7 @@ func TestIdlePartitionGetsItsShareOfTheTopicsRate(t *testing.T) {
 	want := Plan{
 		Topics:       []Topic{{Name: "orders", Ends: []int64{5000, 5000}, Gaps: []int64{48_234_496, 24_117_248}}}, // multiples of 2^18
 		LostSeconds:  540,
-		WriteSeconds: 14,
+		WriteSeconds: 15,
 	}
 	if got := r.Describe(r.Gaps()); !reflect.DeepEqual(got, want) {
 		t.Errorf("the plan is %+v, want %+v", got, want)
