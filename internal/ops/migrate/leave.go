@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"time"
@@ -21,9 +20,6 @@ import (
 	"lockstep/internal/ops/doctor"
 	"lockstep/internal/ops/setup"
 )
-
-// brokerWithin is how long the kept broker may take to start. Nothing is undone afterwards.
-const brokerWithin = 30 * time.Minute
 
 // LeaveOptions are the choices of lockstep leave --keep-this-broker.
 type LeaveOptions struct {
@@ -239,12 +235,7 @@ func (l *departure) noteBroker(context.Context) error {
 func (l *departure) finish(ctx context.Context) error {
 	steps := []step{{"", l.noteBroker}, {"Stopping the nodes.", l.stopNodes}}
 	if l.record != nil {
-		steps = append(steps,
-			step{"", func(context.Context) error { return control("disable --now", nodeUnits(l.Config)...) }},
-			step{"Restarting the broker on the clients' port.", l.prepareBroker},
-			step{"", l.restoreBroker},
-			step{"", l.startBroker},
-			step{"", func(context.Context) error { return removeRecord(l.ConfigFile) }})
+		steps = append(steps, l.brokerSteps()...)
 	}
 	if err := l.run(ctx, steps...); err != nil {
 		return err
@@ -255,66 +246,4 @@ func (l *departure) finish(ctx context.Context) error {
 	}
 	l.say("The nodes have left their cluster, and do not start again.")
 	return l.tellAgain(ctx)
-}
-
-func (l *departure) brokerFile() (file *setup.BrokerFile, content []byte, err error) {
-	if file, err = setup.OpenBrokerFile(l.record.File); err != nil {
-		return nil, nil, err
-	}
-	content, err = file.WithoutNode(l.Config, l.record.WasInService)
-	return file, content, err
-}
-
-// prepareBroker leaves the broker alone if an earlier run has changed its file, because it may serve clients then.
-func (l *departure) prepareBroker(ctx context.Context) error {
-	file, content, err := l.brokerFile()
-	if err != nil || file.Has(content) && hasPort(l.Config.Listeners) {
-		return err
-	}
-
-	if err := control("stop", l.record.Unit); err != nil {
-		return err
-	}
-	return l.PrepareLogDirs(ctx, l.record.LogDirs, !l.record.NoFillers && !file.Has(content))
-}
-
-func (l *departure) restoreBroker(context.Context) error {
-	file, content, err := l.brokerFile()
-	if err != nil {
-		return err
-	}
-	return file.Replace(content, !l.record.WasInService)
-}
-
-func (l *departure) startBroker(ctx context.Context) error {
-	access, fits, err := l.Running.ClientConfig(l.Config)
-	if err != nil {
-		return err
-	}
-	if err := launch("start", append([]string{l.record.Unit}, l.record.Dependants...)...); err != nil {
-		return err
-	}
-
-	units := []string{l.record.Unit}
-	if err := l.awaitUnits(ctx, brokerWithin, units, func(context.Context) string { return whyClosed(access.BootstrapServer) }); err != nil {
-		return err
-	}
-	if !fits {
-		l.say("The broker listens at %s. No client was tried, because that needs --command-config.", access.BootstrapServer)
-		return nil
-	}
-	if err := l.awaitUnits(ctx, brokerWithin, units, newClient(access).pending); err != nil {
-		return err
-	}
-	l.say("The broker serves the clients itself. A client was tried at %s.", access.BootstrapServer)
-	return nil
-}
-
-func whyClosed(addr string) string {
-	conn, err := net.DialTimeout("tcp", addr, clientTimeout)
-	if err != nil {
-		return "the broker is starting"
-	}
-	_ = conn.Close() // nothing was sent
-	return ""
 }
