@@ -4,14 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -24,23 +25,37 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
+// machineFile returns the configuration file on the machine of a node.
+func (c *inCluster) machineFile(id int32) string {
+	cfg := c.nodes[id].cfg
+	file := cfg.DataDir + ".yaml"
+	writeFile(c.t, file, fmt.Appendf(nil, "node: {id: %d}\ncluster: {id: %s}\ndata_dir: %s\nlisteners: [%s]\nbroker: {bootstrap_server: %s}\n"+
+		"admin: {listen: %s}\nraft: {peers: [{id: %[1]d, address: %[7]s}]}\n", id, cfg.Cluster.ID, cfg.DataDir, cfg.Listeners[0],
+		cfg.Broker.BootstrapServer, cfg.Admin.Listen, cfg.Raft.Advertise))
+	return file
+}
+
 // keepBroker runs lockstep leave --keep-this-broker on the machine of a node.
 func (c *inCluster) keepBroker(id int32, flags ...string) (string, error) {
-	cfg := c.nodes[id].cfg
-	file := filepath.Join(c.t.TempDir(), "lockstep.yaml")
-	writeFile(c.t, file, fmt.Appendf(nil, "node: {id: %d}\ncluster: {id: test}\ndata_dir: %s\nlisteners: [%s]\nbroker: {bootstrap_server: %s}\n"+
-		"admin: {listen: %s}\nraft: {peers: [{id: %[1]d, address: %[6]s}]}\n", id, cfg.DataDir, cfg.Listeners[0], cfg.Broker.BootstrapServer, cfg.Admin.Listen, cfg.Raft.Advertise))
+	var out strings.Builder
+	err := c.keepCommand(id, &out, flags...).Execute()
+	return out.String(), err
+}
 
+func (c *inCluster) keepCommand(id int32, out io.Writer, flags ...string) *cobra.Command {
 	root := rootCommand()
 	root.SetIn(strings.NewReader(""))
-	out, _, err := runCommand(root, append([]string{"leave", "--keep-this-broker", "--nodes-only", "--config", file}, flags...)...)
-	return out, err
+	root.SetOut(out)
+	root.SetArgs(append([]string{"leave", "--keep-this-broker", "--nodes-only", "--config", c.machineFile(id)}, flags...))
+	root.SilenceErrors = true
+	root.SilenceUsage = true
+	return root
 }
 
 func (c *inCluster) setStage(id int32, stage leaving.Stage, kept int32) error {
 	client := admin.NewClient(nil)
 	defer client.Close()
-	return client.SetStage(c.ctx, c.nodes[id].cfg.Admin.Listen, id, leaving.State{Stage: stage, Kept: kept})
+	return client.SetStage(c.ctx, c.nodes[id].cfg.Admin.Listen, id, leaving.State{Stage: stage, Kept: kept}, true)
 }
 
 // keepWriting writes to every partition of a topic until the returned function is called, which returns the acknowledged records.
@@ -83,7 +98,7 @@ func TestKeptBrokerHasEverythingAndNoNodeReturns(t *testing.T) {
 	if _, err := c.keepBroker(2); err == nil || watch.Closed(c.nodes[2].app.Left()) {
 		t.Fatalf("the command did not wait for a yes: %v", err)
 	}
-	if out, err := c.keepBroker(2, "--yes"); err != nil {
+	if out, err := c.keepBroker(2, "--yes", "--disconnect-clients"); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	acknowledged := stop()

@@ -20,6 +20,8 @@ type keepFlags struct {
 func (k *keepFlags) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&k.keep, "keep-this-broker", false, "end the cluster for good, and let this machine's broker serve the clients")
 	cmd.Flags().BoolVar(&k.NodesOnly, "nodes-only", false, "with --keep-this-broker: do not change or restart the broker, as in a container")
+	cmd.Flags().BoolVar(&k.DisconnectClients, "disconnect-clients", false, "with --keep-this-broker: do not wait until the clients have stopped, "+
+		"although they may then skip or repeat records")
 	brokerFlags(cmd, &k.Broker, &k.Running)
 	yesFlag(cmd, &k.yes)
 	for _, other := range []string{"log-dir", "output"} {
@@ -32,7 +34,7 @@ func (k *keepFlags) add(cmd *cobra.Command) {
 
 // checkUnused rejects the flags that would have no effect.
 func (k *keepFlags) checkUnused(cmd *cobra.Command) error {
-	for _, name := range []string{"nodes-only", "unit", "broker-config", "command-config", "yes"} {
+	for _, name := range []string{"nodes-only", "disconnect-clients", "unit", "broker-config", "command-config", "yes"} {
 		if cmd.Flags().Changed(name) {
 			return fmt.Errorf("--%s needs --keep-this-broker", name)
 		}

@@ -1,14 +1,20 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
 	"syscall"
+	"time"
 
 	"lockstep/internal/adopt"
 	"lockstep/internal/node/leaving"
+	"lockstep/internal/ops/admin"
 )
+
+// checkWithin is below the time for which the client of the admin port waits.
+const checkWithin = 8 * time.Second
 
 // leaver implements admin.Leaver.
 type leaver struct {
@@ -19,7 +25,16 @@ type leaver struct {
 	mu sync.Mutex
 }
 
-func (l *leaver) SetStage(ctx context.Context, next leaving.State) error {
+func (l *leaver) Status() admin.LeaveStatus {
+	state := l.stage.State()
+	status := admin.LeaveStatus{Stage: state.Stage, Kept: state.Kept}
+	if l.node != nil && state.Stage == leaving.Open {
+		status.Clients = l.node.proxy.Clients()
+	}
+	return status
+}
+
+func (l *leaver) SetStage(ctx context.Context, next leaving.State, disconnect bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -27,14 +42,44 @@ func (l *leaver) SetStage(ctx context.Context, next leaving.State) error {
 	if isKept && next.Stage == leaving.Left && l.stage.State().Stage != leaving.Left {
 		return fmt.Errorf("the broker of node %d is not ready to be kept: run lockstep leave --keep-this-broker on its machine", next.Kept)
 	}
-	if err := l.stage.Set(next); err != nil {
-		return err
+	if l.node == nil || next.Stage != leaving.Closed {
+		return l.stage.Set(next)
+	}
+	return l.close(ctx, next, disconnect)
+}
+
+// close counts the clients twice. The first count spares them the interruption, and the second finds one that has come in between.
+func (l *leaver) close(ctx context.Context, closed leaving.State, disconnect bool) error {
+	mustBeIdle := !disconnect && l.stage.State().Stage == leaving.Open
+	if mustBeIdle && !l.node.proxy.Clients().HaveStopped() {
+		return admin.ErrHasClients
 	}
 
-	if l.node != nil && next.Stage == leaving.Closed {
-		l.node.proxy.DisconnectClients(ctx)
+	if err := l.stage.Set(closed); err != nil {
+		return err
+	}
+	l.node.proxy.DisconnectClients(ctx)
+
+	if mustBeIdle && !l.node.proxy.Clients().HaveStopped() {
+		return cmp.Or(l.stage.Set(leaving.State{Stage: leaving.Open, Kept: closed.Kept}), admin.ErrHasClients)
 	}
 	return nil
+}
+
+func (l *leaver) CheckBroker(ctx context.Context, clientsStopped bool) error {
+	n := l.node
+	for _, g := range n.raft.Groups() {
+		if n.parts.Monitor.Away(g) {
+			return fmt.Errorf("the broker does not have the partitions of Raft group %d: keep another broker, or reassign them", g.ID)
+		}
+	}
+	if !clientsStopped {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, checkWithin)
+	defer cancel()
+	return n.applier.AwaitAll(ctx)
 }
 
 func (l *leaver) StopIfLeft() { l.stage.Stop() }
@@ -47,10 +92,8 @@ func (l *leaver) KeepBroker(ctx context.Context) adopt.LeaveReport {
 	if state.Stage != leaving.Closed || state.Kept != n.cfg.Node.ID {
 		return adopt.LeaveReport{Error: "the node is not closed to clients: run lockstep leave --keep-this-broker"}
 	}
-	for _, g := range n.raft.Groups() {
-		if n.parts.Monitor.Away(g) {
-			return adopt.LeaveReport{Error: fmt.Sprintf("the broker does not have the partitions of Raft group %d: keep another broker", g.ID)}
-		}
+	if err := l.CheckBroker(ctx, false); err != nil {
+		return adopt.LeaveReport{Error: err.Error()}
 	}
 
 	r := n.parts.Adopter.LeaveForGood(ctx, n.applier.AwaitAll)

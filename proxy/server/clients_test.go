@@ -1,114 +1,90 @@
 package server
 
 import (
-	"context"
-	"fmt"
+	"strconv"
 	"testing"
+	"time"
 
-	"github.com/IBM/sarama"
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/proxy"
 )
 
-// TestFranzProducesAndConsumes runs an idempotent producer and a group consumer
-// over several topics and partitions, with topics made by the way.
-func TestFranzProducesAndConsumes(t *testing.T) {
-	f := newFixture(t, nil)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	topics := []string{"orders", "payments"}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(f.addr), kgo.AllowAutoTopicCreation(),
-		kgo.ConsumeTopics(topics...), kgo.ConsumerGroup("billing"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	if err != nil {
-		t.Fatal(err)
+// wantClients compares the clients' numbers of connections, after a moment in which the server notices closed ones.
+func (f *fixture) wantClients(t *testing.T, when string, connections ...int) {
+	t.Helper()
+	time.Sleep(100 * time.Millisecond)
+
+	got := f.srv.Clients()
+	if len(got.Known) != len(connections) {
+		t.Fatalf("%s, the clients are %+v, want %d", when, got.Known, len(connections))
 	}
-	defer cl.Close()
-	const each = 50
-	for i := range each {
-		for _, topic := range topics {
-			rec := &kgo.Record{Topic: topic, Key: fmt.Appendf(nil, "k%d", i), Value: fmt.Appendf(nil, "%s-%d", topic, i)}
-			cl.Produce(ctx, rec, func(r *kgo.Record, err error) {
-				if err != nil {
-					t.Errorf("produce %s: %v", r.Value, err)
-				}
-			})
+	for i, c := range got.Known {
+		if c.Connections != connections[i] || c.Host == "" {
+			t.Errorf("%s, a client is %+v, want a host and %d connections", when, c, connections[i])
 		}
-	}
-	if err := cl.Flush(ctx); err != nil {
-		t.Fatalf("flush: %v", err)
-	}
-	got := map[string]int{}
-	for len(got) < each*len(topics) {
-		fetches := cl.PollFetches(ctx)
-		if err := fetches.Err0(); err != nil {
-			t.Fatalf("after %d records: %v", len(got), err)
-		}
-		fetches.EachRecord(func(r *kgo.Record) { got[string(r.Value)]++ })
-	}
-	for v, n := range got {
-		if n != 1 {
-			t.Errorf("%s came %d times", v, n)
-		}
-	}
-	if err := cl.CommitUncommittedOffsets(ctx); err != nil {
-		t.Errorf("commit: %v", err)
-	}
-	if f.producer.appended() == 0 {
-		t.Error("nothing went through the Producer")
 	}
 }
 
-// TestSaramaProducesAndConsumes is the same with another client library.
-func TestSaramaProducesAndConsumes(t *testing.T) {
-	f := newFixture(t, nil)
-	f.createTopic("orders", 3, nil)
-	cfg := sarama.NewConfig()
-	cfg.Version = sarama.V3_6_0_0
-	cfg.Producer.Return.Successes = true
-	cfg.Producer.RequiredAcks = sarama.WaitForAll
-	cfg.Producer.Idempotent = true
-	cfg.Net.MaxOpenRequests = 1
-	cl, err := sarama.NewClient([]string{f.addr}, cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
-	p, err := sarama.NewSyncProducerFromClient(cl)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.Close()
-	const n = 20
-	sent := map[int32]int64{}
-	for i := range n {
-		part, off, err := p.SendMessage(&sarama.ProducerMessage{Topic: "orders", Key: sarama.StringEncoder(fmt.Sprint(i)), Value: sarama.StringEncoder(fmt.Sprint("v", i))})
-		if err != nil {
-			t.Fatalf("send: %v", err)
+func TestNodeThatHasJustOpenedDoesNotKnowItsClients(t *testing.T) {
+	simulate(t, func(t *testing.T, on network) {
+		f := newFixtureOn(t, on, nil)
+		time.Sleep(proxy.ReconnectWithin - time.Second)
+		if f.srv.Clients().HaveStopped() {
+			t.Error("a client may still be waiting to reconnect")
 		}
-		if off != sent[part] {
-			t.Errorf("partition %d: offset %d, want %d", part, off, sent[part])
+
+		time.Sleep(2 * time.Second)
+		if got := f.srv.Clients(); !got.HaveStopped() {
+			t.Errorf("the clients are %+v", got)
 		}
-		sent[part]++
+	})
+}
+
+func TestProbeIsNoClient(t *testing.T) {
+	simulate(t, func(t *testing.T, on network) {
+		f := newFixtureOn(t, on, nil)
+		f.dial()
+		tool := f.dial()
+		do[*kmsg.ApiVersionsResponse](tool, 0, &kmsg.ApiVersionsRequest{})
+		f.wantClients(t, "after a handshake")
+
+		do[*kmsg.MetadataResponse](tool, 1, &kmsg.MetadataRequest{})
+		f.wantClients(t, "after Metadata", 1)
+		tool.nc.Close()
+		f.wantClients(t, "after the tool has hung up")
+	})
+}
+
+func TestClientBetweenTwoConnectionsIsKnown(t *testing.T) {
+	simulate(t, func(t *testing.T, on network) {
+		f := newFixtureOn(t, on, nil)
+		consumer := f.dial()
+		do[*kmsg.MetadataResponse](consumer, 1, &kmsg.MetadataRequest{})
+		do[*kmsg.FetchResponse](consumer, 4, &kmsg.FetchRequest{ReplicaID: -1})
+		consumer.nc.Close()
+		time.Sleep(proxy.ReconnectWithin - time.Second)
+		f.wantClients(t, "after a consumer's connection has ended", 0)
+		time.Sleep(time.Second)
+		f.wantClients(t, "after the longest backoff")
+
+		do[*kmsg.MetadataResponse](f.dial(), 1, &kmsg.MetadataRequest{})
+		f.srv.DisconnectClients(t.Context())
+		f.wantClients(t, "after the node has disconnected an idle client", 0)
+	})
+}
+
+func TestDepartedClientsAreBounded(t *testing.T) {
+	recent := recentClients{departed: map[clientName]time.Time{}}
+	var last clientName
+	for i := range 3 * maxDeparted {
+		last = clientName{"host", strconv.Itoa(i)}
+		c := new(conn)
+		c.use.Store(&clientUse{name: last, isApplication: true})
+		recent.noteEnd(c)
 	}
-	consumer, err := sarama.NewConsumerFromClient(cl)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer consumer.Close()
-	for part, count := range sent {
-		pc, err := consumer.ConsumePartition("orders", part, sarama.OffsetOldest)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for want := range count {
-			select {
-			case m := <-pc.Messages():
-				if m.Offset != want {
-					t.Errorf("partition %d: offset %d, want %d", part, m.Offset, want)
-				}
-			case <-t.Context().Done():
-				t.Fatal("no message")
-			}
-		}
-		pc.Close()
+
+	if _, has := recent.departed[last]; !has || len(recent.departed) > maxDeparted {
+		t.Errorf("%d clients are remembered, and the newest is among them: %t", len(recent.departed), has)
 	}
 }

@@ -17,11 +17,16 @@ const maxShownClientID = 200
 // its id is logged, once.
 func (r *request) noteOutdated() {
 	r.c.srv.metrics.outdated.Inc()
-	id := ""
-	if r.ClientID != nil {
-		id = strings.Clone((*r.ClientID)[:min(len(*r.ClientID), maxShownClientID)])
-	}
+	id := r.shownClientID()
 	r.c.srv.notices.once(r.Host, id, "refused a client whose protocol is older than Kafka 0.11: upgrade its library, "+
 		"or remove the setting that names an old broker version (such as api_version, Version or broker.version.fallback)",
 		"client-id", hclog.Quote(id), "remote", r.Remote, "listener", r.Listener, "api", r.API, "version", r.Version)
+}
+
+// shownClientID returns a bounded copy of the request's client id.
+func (r *request) shownClientID() string {
+	if r.ClientID == nil {
+		return ""
+	}
+	return strings.Clone((*r.ClientID)[:min(len(*r.ClientID), maxShownClientID)])
 }

@@ -170,6 +170,7 @@ func (c *conn) dispatch(frame []byte, s *slot) error {
 		return err
 	}
 	c.noteRequest(h.Key)
+	r.noteClient()
 	var failed error = errPanic
 	c.guard(api.Name, func() { failed = c.srv.handlers[h.Key](r) })
 	r.logDenials()

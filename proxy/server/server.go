@@ -53,6 +53,7 @@ type Server struct {
 	mu        sync.Mutex
 	listeners []net.Listener
 	conns     map[*conn]struct{}
+	recent    recentClients
 	wg        sync.WaitGroup // accept loops, connections, recheckCalls
 }
 
@@ -68,6 +69,7 @@ func New(cfg Config, cluster proxy.Cluster, producer proxy.Producer) (*Server, e
 		requests:  memory.NewRequests(cfg.Limits.MaxInflightBytes, int64(cfg.Limits.MaxFrameBytes)),
 		responses: memory.NewResponses(int64(cfg.Limits.MaxResponseBytes)),
 		conns:     make(map[*conn]struct{}),
+		recent:    recentClients{departed: make(map[clientName]time.Time)},
 		settings:  topicsettings.Effective{Brokers: cfg.Brokers, NumPartitions: cfg.Topics.NumPartitions, MaxMessageBytes: cfg.Topics.MaxMessageBytes},
 		groups:    groupapi.New(adminapi.CreateTopics),
 		quotas:    quota.NewMeter(),
@@ -130,6 +132,7 @@ func (s *Server) Serve() error {
 	}
 	early.release(s.admit)
 	s.mu.Lock()
+	s.recent.opened = time.Now()
 	if s.stopCtx.Err() == nil {
 		for i, ln := range s.listeners {
 			s.cfg.Logger.Info("serving kafka clients", "listener", s.cfg.Listeners[i].Name, "address", ln.Addr().String(), "broker", s.cfg.Upstream)
@@ -215,6 +218,7 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 		c.serve(l)
 		s.mu.Lock()
 		delete(s.conns, c)
+		s.recent.noteEnd(c)
 		s.mu.Unlock()
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/adopt"
 	"lockstep/internal/adopt/exchange"
 	"lockstep/internal/node/leaving"
+	"lockstep/proxy"
 )
 
 // Migration has what puts a node in front of a broker, replaces that broker, or takes the node away.
@@ -26,13 +27,28 @@ type Migration struct {
 
 // Leaver executes the stages of leaving for good on one node. Any goroutine may use it.
 type Leaver interface {
-	// SetStage returns when the stage is on disk and in force.
-	SetStage(ctx context.Context, next leaving.State) error
+	Status() LeaveStatus
+	// SetStage returns when the stage is on disk and in force. Without disconnect, a node that may have clients stays open, and
+	// returns ErrHasClients.
+	SetStage(ctx context.Context, next leaving.State, disconnect bool) error
+	// CheckBroker returns what would keep KeepBroker from succeeding. It changes nothing, and the node may be open. If the
+	// clients have stopped, the broker must also have every record.
+	CheckBroker(ctx context.Context, clientsStopped bool) error
 	// StopIfLeft ends the process of a node that has left.
 	StopIfLeft()
 	// KeepBroker gives the closed node's broker all that it needs to run alone. If nothing is missing, the node has left.
 	KeepBroker(ctx context.Context) adopt.LeaveReport
 }
+
+// LeaveStatus is how far a node has come in leaving, and who still uses it.
+type LeaveStatus struct {
+	Stage leaving.Stage `json:"stage"`
+	Kept  int32         `json:"kept,omitempty"`
+	proxy.Clients
+}
+
+// ErrHasClients is why a node does not close.
+var ErrHasClients = errors.New("the node may still have clients: stop them, and run lockstep leave --keep-this-broker of this release")
 
 // leave writes the committed offsets of consumer groups to every broker. The header is sent at once, so that the
 // client does not time out.
@@ -44,6 +60,16 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) keepBroker(w http.ResponseWriter, r *http.Request) {
 	respondLater(w, func() any { return s.cfg.Migration.Leaver.KeepBroker(r.Context()) })
+}
+
+func (s *Server) leaveStatus(w http.ResponseWriter, _ *http.Request) {
+	writeJSON(w, http.StatusOK, s.cfg.Migration.Leaver.Status())
+}
+
+func (s *Server) checkBroker(w http.ResponseWriter, r *http.Request) {
+	handleChange(func(ctx context.Context, q url.Values) ([]string, error) {
+		return nil, s.cfg.Migration.Leaver.CheckBroker(ctx, q.Get("clients_stopped") == "true")
+	})(w, r)
 }
 
 func respondLater(w http.ResponseWriter, result func() any) {
@@ -87,7 +113,7 @@ func (s *Server) setStage(ctx context.Context, q url.Values) ([]string, error) {
 	}
 
 	s.cfg.Logger.Warn("command to leave the cluster", "stage", next.Stage, "kept-node", next.Kept)
-	return nil, s.cfg.Migration.Leaver.SetStage(ctx, next)
+	return nil, s.cfg.Migration.Leaver.SetStage(ctx, next, q.Get("disconnect") == "true")
 }
 
 // Leave writes the committed offsets of consumer groups to every broker.
@@ -101,12 +127,27 @@ func (c *Client) Leave(ctx context.Context, addr string, o adopt.LeaveRequest) (
 }
 
 // SetStage is Leaver.SetStage on the node with this id.
-func (c *Client) SetStage(ctx context.Context, addr string, node int32, next leaving.State) error {
+func (c *Client) SetStage(ctx context.Context, addr string, node int32, next leaving.State, disconnect bool) error {
 	q := url.Values{"node": {fmt.Sprint(node)}, "stage": {string(next.Stage)}, "kept": {fmt.Sprint(next.Kept)}}
+	q.Set("disconnect", strconv.FormatBool(disconnect))
 	for id, admin := range next.Admins {
 		q.Add("admin", fmt.Sprintf("%d=%s", id, admin))
 	}
 	_, err := c.postWithWarnings(ctx, addr, "/leave/stage", q)
+	if refusal, ok := errors.AsType[*ResponseError](err); ok && refusal.Text == ErrHasClients.Error() {
+		return ErrHasClients
+	}
+	return err
+}
+
+// LeaveStatus is Leaver.Status.
+func (c *Client) LeaveStatus(ctx context.Context, addr string) (LeaveStatus, error) {
+	return get[LeaveStatus](ctx, c, addr, "for its clients", "/leave/stage", nil)
+}
+
+// CheckBroker is Leaver.CheckBroker.
+func (c *Client) CheckBroker(ctx context.Context, addr string, clientsStopped bool) error {
+	_, err := c.ask(ctx, addr, "/leave/keep", url.Values{"clients_stopped": {strconv.FormatBool(clientsStopped)}})
 	return err
 }
 

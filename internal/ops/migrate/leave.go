@@ -30,6 +30,9 @@ type LeaveOptions struct {
 	Client *admin.Client
 	Addr   string
 
+	// DisconnectClients ends the clients' connections instead of waiting until they have stopped.
+	DisconnectClients bool
+
 	// NodesOnly leaves the broker and systemd to the operator.
 	NodesOnly bool
 	Broker    Broker // what is empty is found out
@@ -46,6 +49,8 @@ type departure struct {
 	admins map[int32]string   // of all nodes
 	report *adopt.LeaveReport // nil if an earlier run has taken the decision
 	untold map[int32]error    // the nodes that have not confirmed that they have left
+
+	clientsStopped bool // no node had a client at the last look
 }
 
 func (l *departure) self() int32 { return l.Config.Node.ID }
@@ -175,13 +180,16 @@ func (l *departure) decide(ctx context.Context, stage leaving.Stage) error {
 	if err == nil && !l.confirm() {
 		err = errDeclined
 	}
+	if err == nil && stage == leaving.Open {
+		err = l.awaitReady(ctx)
+	}
 	if err != nil && stage == leaving.Open {
 		return err
 	}
 	if err == nil {
 		err = l.run(ctx,
 			step{"", l.noteBroker},
-			step{"Closing the nodes to clients.", l.closeNodes},
+			step{"Closing the nodes to clients.", l.closeWhenIdle},
 			step{"Giving the broker the last records, the committed offsets and the topics' configs.", l.keepBroker})
 	}
 	if err == nil {
@@ -201,10 +209,10 @@ func (l *departure) decide(ctx context.Context, stage leaving.Stage) error {
 	return fmt.Errorf("%w\nThe cluster serves its clients as before", err)
 }
 
-// patience is how long to wait for the nodes. A first run tells the operator soon what is wrong.
+// patience is how long to wait for the nodes.
 func (l *departure) patience(stage leaving.Stage) time.Duration {
 	if stage == leaving.Open && !hasRecord(l.ConfigFile) {
-		return nodesWithin / 8
+		return firstNodesWithin
 	}
 	return nodesWithin
 }
@@ -212,12 +220,16 @@ func (l *departure) patience(stage leaving.Stage) time.Duration {
 func (l *departure) confirm() bool {
 	l.say("The cluster ends for good, and only the broker of node %d is kept. Open transactions are aborted.", l.self())
 	if l.record != nil {
-		l.say("The command changes %q, and restarts %s. Clients pause until the broker is back.", l.record.File, l.record.Unit)
+		l.say("The command changes %q, and restarts %s.", l.record.File, l.record.Unit)
 	}
 	if l.Config.FloatingAddresses() != nil {
 		l.say("The floating addresses end too, so the clients' host names must lead to this machine afterwards.")
 	}
-	l.say("Applications that are still running must be restarted afterwards.")
+	if l.DisconnectClients {
+		l.say("Clients that still run are disconnected. They may skip records, repeat them or stall, and a restart does not undo that.")
+	} else {
+		l.say("First, the command lists the clients, and waits until you have stopped them.")
+	}
 	return l.Confirm("Leave Lockstep now?")
 }
 

@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/node/leaving"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )
@@ -21,6 +22,8 @@ import (
 const (
 	// nodesWithin is how long the nodes get to come up, as after a reboot.
 	nodesWithin = 2 * time.Minute
+	// firstNodesWithin is shorter, so that a first run tells the operator soon what is wrong.
+	firstNodesWithin = 15 * time.Second
 	// readyWithin is how long the hand-back is repeated while clients wait. The broker remembers the members of groups from before
 	// the migration for a session timeout after each of its starts.
 	readyWithin = 2 * time.Minute
@@ -68,7 +71,13 @@ func (l *departure) findNodes(ctx context.Context) (map[int32]string, error) {
 			return nil, fmt.Errorf("node %d does not respond at %s: let this machine reach its admin port", n.ID, admins[n.ID])
 		}
 	}
-	return admins, checkKept(&st)
+	if err := checkKept(&st); err != nil {
+		return nil, err
+	}
+	if err := l.Client.CheckBroker(ctx, l.Addr, l.clientsStopped); err != nil {
+		return nil, fmt.Errorf("the broker is not ready to run alone: %s", err.Error())
+	}
+	return admins, nil
 }
 
 // checkNode demands every node, because one that is not told could serve clients later.
@@ -86,16 +95,18 @@ func checkNode(st *status.Cluster, n *status.Node) error {
 	return nil
 }
 
-// leavingLevel is the feature level of the first release whose nodes know the stages of leaving.
-const leavingLevel = 13
+// leavingLevel is the feature level of the first release whose nodes list their clients.
+const leavingLevel = 14
 
 func checkKept(st *status.Cluster) error {
 	if st.FeatureLevel < leavingLevel {
-		return errors.New("not every node is known to run a release with this command: upgrade all nodes")
+		return errors.New("not every node is known to run release 1.5.0 or later: upgrade all nodes")
 	}
 	for _, g := range st.Groups {
-		if g.Placed != nil && !slices.Contains(g.Placed, st.NodeID) {
-			return fmt.Errorf("this broker does not have the partitions of Raft group %d: keep another broker, or reassign them", g.Group)
+		for _, m := range g.Members {
+			if m.Node == st.NodeID && len(m.Quarantined) > 0 {
+				return quarantineRefusal(st, m)
+			}
 		}
 	}
 	if why := st.Counted().IncompleteReason(st.NodeID); why != "" {
@@ -104,13 +115,35 @@ func checkKept(st *status.Cluster) error {
 	return nil
 }
 
+// quarantineRefusal refuses even if the broker has every record so far, because one more write would wait in the Raft log for ever.
+func quarantineRefusal(st *status.Cluster, own status.Replica) error {
+	topic := "TOPIC"
+	if i := slices.IndexFunc(own.Offline, func(p apply.PartitionStatus) bool { return p.State == string(apply.StateQuarantined) }); i >= 0 {
+		topic = own.Offline[i].Topic
+	}
+
+	next := "run lockstep rebuild " + topic + " on this machine"
+	if len(st.Nodes) > 1 {
+		next += ", or keep another broker"
+	}
+	return fmt.Errorf("this node quarantines %s\nNothing is changed. To serve the topic again, %s. lockstep status has the details", own.Quarantined[0], next)
+}
+
+// addrOf prefers the address of this machine's node that the operator has named.
+func (l *departure) addrOf(id int32) string {
+	if id == l.self() {
+		return l.Addr
+	}
+	return l.admins[id]
+}
+
 // setStage tells one node. Only the kept node needs the addresses.
 func (l *departure) setStage(ctx context.Context, id int32, stage leaving.Stage) error {
-	next, addr := leaving.State{Stage: stage, Kept: l.self()}, l.admins[id]
+	next := leaving.State{Stage: stage, Kept: l.self()}
 	if id == l.self() {
-		next.Admins, addr = l.admins, l.Addr
+		next.Admins = l.admins
 	}
-	return l.Client.SetStage(ctx, addr, id, next)
+	return l.Client.SetStage(ctx, l.addrOf(id), id, next, l.DisconnectClients)
 }
 
 // tellOthers tells all other nodes at once, and returns the failures by node.
@@ -128,12 +161,40 @@ func joinByNode(failures map[int32]error) (err error) {
 	return err
 }
 
+// closeWhenIdle lets the cluster serve again, and waits, if a client has come since the last look.
+func (l *departure) closeWhenIdle(ctx context.Context) error {
+	for {
+		if err := l.closeNodes(ctx); !errors.Is(err, admin.ErrHasClients) {
+			return err
+		}
+		if err := l.reopen(ctx); err != nil {
+			return err
+		}
+		l.say("A node may have a new client, so the nodes stay open.")
+		if err := l.awaitReady(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// awaitReady checks the cluster again after the wait for the clients, which may have taken hours.
+func (l *departure) awaitReady(ctx context.Context) error {
+	if err := l.awaitClients(ctx); err != nil {
+		return err
+	}
+	return l.awaitNodes(ctx, firstNodesWithin)
+}
+
 // closeNodes closes the kept node first, so that its file names the others before any of them is closed.
 func (l *departure) closeNodes(ctx context.Context) error {
 	if err := l.setStage(ctx, l.self(), leaving.Closed); err != nil {
 		return err
 	}
-	if err := joinByNode(l.tellOthers(ctx, leaving.Closed)); err != nil {
+	failures := l.tellOthers(ctx, leaving.Closed)
+	if slices.Contains(slices.Collect(maps.Values(failures)), admin.ErrHasClients) {
+		return admin.ErrHasClients
+	}
+	if err := joinByNode(failures); err != nil {
 		return err
 	}
 
