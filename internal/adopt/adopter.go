@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/watch"
@@ -29,10 +30,8 @@ type Config struct {
 	// Ignored returns a line for each config of the local broker, its groups and a topic that the cluster will not obey. It may be
 	// nil. Any goroutine.
 	Ignored func(ctx context.Context, topic string) []string
-	// Offsets is the local broker's consumer group API; nil: it has none.
-	Offsets        OffsetBroker
-	Shares         ShareBroker
-	SharePositions func(ctx context.Context, group string) ([]proxy.SharePosition, error)
+	// Flush gives the local broker the committed offsets and the groups' configs (standalone.Keeper). It is nil without a broker.
+	Flush func(ctx context.Context) (standalone.Flushed, error)
 	// HandBackRetention lets the local broker enforce its topics' retention again; nil: it already does.
 	HandBackRetention func(ctx context.Context) error
 	// HandBackSettings writes all topic configs to the local broker, and returns the topics that are still being written to.

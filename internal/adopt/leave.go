@@ -4,30 +4,17 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/broker"
 	"lockstep/internal/sys/stall"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
 
-// When Lockstep is removed (lockstep leave), every broker has all records, but consumer groups' committed offsets are only in
-// the catalog. So each node commits them to its broker, and hands retention back to the broker.
-
-// OffsetBroker is the part of the local broker's consumer group API that commits offsets. Any
-// goroutine; a call may take as long as its context allows.
-type OffsetBroker interface {
-	// OccupiedGroups returns the consumer groups that have members.
-	OccupiedGroups(ctx context.Context) ([]string, error)
-	// CommitOffsets commits for a consumer group without members. If it has any, it returns
-	// broker.ErrGroupOccupied. missing counts the partitions that the broker does not have.
-	CommitOffsets(ctx context.Context, group string, offsets []broker.TopicOffset) (missing int, err error)
-}
+// Each broker has the records, and package standalone keeps its committed offsets current. When Lockstep is removed (lockstep
+// leave), a node writes those once more, ends the transactions, and gives the broker's topics their own configs.
 
 // leaveTimeout is how long a node may take for one consumer group or topic.
 const leaveTimeout = 5 * time.Minute
@@ -162,65 +149,33 @@ func (a *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {
 	return r
 }
 
-// commitToBroker commits the catalog's offsets to the local broker. It skips groups with members, which will commit again. With
-// ignoreMembers it skips only the groups that have members on the broker itself.
-func (a *Adopter) commitToBroker(ctx context.Context, ignoreMembers bool) (r LeaveReport, err error) {
-	b := a.cfg.Offsets
-	if b == nil {
-		return r, errors.New("the broker has no consumer groups")
+// commitToBroker gives the local broker the catalog's offsets. Unless ignoreMembers is set, it reports the groups with members,
+// which will commit again.
+func (a *Adopter) commitToBroker(ctx context.Context, ignoreMembers bool) (LeaveReport, error) {
+	if a.cfg.Flush == nil {
+		return LeaveReport{}, errors.New("the node has no broker")
 	}
-	if err := a.requests.CatalogCurrent(ctx); err != nil {
-		return r, fmt.Errorf("read the catalog: %w", err)
-	}
-	occupied, err := b.OccupiedGroups(ctx)
+	f, err := a.cfg.Flush(ctx)
+	r := LeaveReport{Groups: f.Groups, Offsets: f.Offsets, Missing: f.Missing, Again: f.Again, Occupied: f.Occupied, Unsupported: f.Unsupported}
 	if err != nil {
-		return r, fmt.Errorf("ask the broker which consumer groups have members: %w", err)
+		return r, err
 	}
-	all, members := a.committedOffsets()
+
 	if !ignoreMembers {
-		occupied = append(occupied, members...)
-	}
-	for _, group := range slices.Sorted(maps.Keys(all)) {
-		if slices.Contains(occupied, group) {
-			r.Occupied = append(r.Occupied, group)
-			continue
-		}
-		missing, err := b.CommitOffsets(ctx, group, all[group])
-		stall.Progress(ctx)
-		switch {
-		case errors.Is(err, broker.ErrGroupOccupied):
-			r.Occupied = append(r.Occupied, group)
-			continue
-		case err != nil:
-			return r, err
-		}
-		r.Groups, r.Missing, r.Offsets = r.Groups+1, r.Missing+missing, r.Offsets+len(all[group])-missing
+		r.Occupied = slices.Compact(slices.Sorted(slices.Values(append(r.Occupied, a.groupsWithMembers()...))))
 	}
 	a.log.Info("wrote the consumer groups' committed offsets to the broker", "groups", r.Groups, "offsets", r.Offsets, "groups-with-members", len(r.Occupied))
-	err = a.handBackShares(ctx, ignoreMembers, &r)
-	return r, err
+	return r, nil
 }
 
-// committedOffsets returns the offsets in the catalog by consumer group, sorted by topic and
-// partition, and the consumer groups that have members there.
-func (a *Adopter) committedOffsets() (out map[string][]broker.TopicOffset, occupied []string) {
-	out = make(map[string][]broker.TopicOffset)
+// groupsWithMembers leaves out those that have nothing to hand over.
+func (a *Adopter) groupsWithMembers() (names []string) {
 	a.node.Catalog().Read(func(g *fsm.Group) {
 		for name, group := range g.Catalog.Consumers.Groups {
-			if group.HasMembers() {
-				occupied = append(occupied, name)
-			}
-			for tp, o := range group.Offsets {
-				if t := g.Catalog.Topics[tp.Topic]; t != nil && t.State != fsm.TopicDeleting {
-					out[name] = append(out[name], broker.TopicOffset{Topic: t.Name, Partition: tp.Partition, Offset: o.Offset, Metadata: o.Metadata})
-				}
+			if group.HasMembers() && len(group.Offsets)+len(group.Shared) > 0 {
+				names = append(names, name)
 			}
 		}
 	})
-	for _, offsets := range out {
-		slices.SortFunc(offsets, func(x, y broker.TopicOffset) int {
-			return cmp.Or(cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition))
-		})
-	}
-	return out, occupied
+	return names
 }

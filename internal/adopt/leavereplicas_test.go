@@ -13,7 +13,7 @@ import (
 func TestLeaveNamesAnIncompleteBroker(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.Running(t, func(c *clustertest.Config) { c.GroupBroker = &clustertest.FakeGroupBroker{} })
+		r := clustertest.Running(t, func(c *clustertest.Config) { c.Auto.Flush = clustertest.FlushNothing })
 		topic := r.Create(r.Members[1], "t", 1)
 		copying := r.Members[3].Applier
 		copying.Edit(func() {

@@ -16,7 +16,8 @@ func TestAdoptAndLeaveWithAWitness(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		held := map[int32]*clustertest.ForeignBroker{1: {}, 2: {}}
 		r := clustertest.Witnessed(t, func(c *clustertest.Config) {
-			c.Auto.Foreign, c.GroupBroker = held[c.Self], new(clustertest.FakeGroupBroker)
+			c.Auto.Foreign = held[c.Self]
+			c.Auto.Flush = clustertest.FlushNothing
 		})
 		one := r.Members[1].Cluster
 		held[1].Put("old", 5, 77)

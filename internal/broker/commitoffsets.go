@@ -32,7 +32,7 @@ func (a *Admin) CommitOffsets(ctx context.Context, group string, offsets []Topic
 		err = ErrGroupOccupied
 	}
 	if err != nil {
-		return 0, fmt.Errorf("commit offsets of consumer group %s: %w", group, err)
+		return 0, fmt.Errorf("commit offsets of consumer group %.100q: %w", group, err)
 	}
 	return missing, nil
 }

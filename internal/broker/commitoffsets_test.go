@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/testkit/brokertest"
@@ -29,19 +28,7 @@ func TestCommitOffsets(t *testing.T) {
 		t.Errorf("committed is %v, want %v (%v)", got, want, err)
 	}
 
-	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.ConsumerGroup("busy"), kgo.ConsumeTopics(brokertest.Topic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
-	for occupied := []string(nil); !slices.Contains(occupied, "busy"); {
-		if err := ctx.Err(); err != nil {
-			t.Fatal(err)
-		}
-		if occupied, err = a.OccupiedGroups(ctx); err != nil {
-			t.Fatal(err)
-		}
-	}
+	joinGroup(t, ctx, a, "busy")
 	if _, err := a.CommitOffsets(ctx, "busy", []TopicOffset{{brokertest.Topic, 0, 7, ""}}); !errors.Is(err, ErrGroupOccupied) {
 		t.Errorf("a group with members: %v", err)
 	}

@@ -14,9 +14,10 @@ import (
 // After a restart, ListGroups and ListTransactions silently omit the partitions that the coordinators have not begun to load.
 // Only a request for a group or transactional id that maps to such a partition returns an error.
 
-// Kafka's topics of the two coordinators.
+// Kafka's topics of the coordinators.
 const (
 	groupsLog       = "__consumer_offsets"
+	sharesLog       = "__share_group_state"
 	transactionsLog = "__transaction_state"
 )
 

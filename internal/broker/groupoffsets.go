@@ -43,23 +43,35 @@ func (a *Admin) committed(ctx context.Context, topics []kmsg.OffsetFetchRequestT
 	}
 	all := make(map[string][]GroupOffset)
 	for _, g := range groups {
-		var offsets map[string][]GroupOffset
-		err := await(ctx, func() (done bool, err error) { // the broker may still be loading the group
-			if g.ProtocolType == shareProtocol {
-				offsets, err = a.shareOffsets(ctx, g.Group, topics)
-			} else {
-				offsets, err = a.groupOffsets(ctx, g.Group, topics)
-			}
-			return err == nil, err
-		})
-		if err != nil && !HasCode(err, kerr.GroupIDNotFound) {
-			return nil, fmt.Errorf("read what consumer group %s has committed: %w", g.Group, err)
+		offsets, err := a.offsetsOf(ctx, g.Group, g.ProtocolType, topics)
+		if err != nil {
+			return nil, err
 		}
 		for topic, some := range offsets {
 			all[topic] = append(all[topic], some...)
 		}
 	}
 	return all, nil
+}
+
+// GroupOffsets returns what one group has committed, by topic. protocol is its type, as GroupProtocols returns it.
+func (a *Admin) GroupOffsets(ctx context.Context, group, protocol string) (map[string][]GroupOffset, error) {
+	return a.offsetsOf(ctx, group, protocol, nil)
+}
+
+func (a *Admin) offsetsOf(ctx context.Context, group, protocol string, topics []kmsg.OffsetFetchRequestTopic) (offsets map[string][]GroupOffset, err error) {
+	err = await(ctx, func() (done bool, err error) { // the broker may still be loading the group
+		if protocol == ShareProtocol {
+			offsets, err = a.shareOffsets(ctx, group, topics)
+		} else {
+			offsets, err = a.groupOffsets(ctx, group, topics)
+		}
+		return err == nil, err
+	})
+	if err != nil && !HasCode(err, kerr.GroupIDNotFound) {
+		return nil, fmt.Errorf("read what consumer group %s has committed: %w", group, err)
+	}
+	return offsets, nil
 }
 
 func (a *Admin) groupOffsets(ctx context.Context, group string, topics []kmsg.OffsetFetchRequestTopic) (map[string][]GroupOffset, error) {

@@ -30,23 +30,18 @@ func (a *Admin) PrepareGroups(ctx context.Context) error {
 	return nil
 }
 
-// groupEmpty is Kafka's name for the state of a group without members.
-const groupEmpty = "Empty"
-
-// OccupiedGroups returns the consumer groups that have members. If the broker does not return
-// the groups' states, it returns all groups.
-func (a *Admin) OccupiedGroups(ctx context.Context) ([]string, error) {
-	list, err := a.listGroups(ctx)
-	if err != nil {
+// GroupProtocols returns the protocol type of each group, once the broker has loaded them all. A group that has never had members
+// has the empty type.
+func (a *Admin) GroupProtocols(ctx context.Context) (map[string]string, error) {
+	if err := a.awaitGroups(ctx); err != nil {
 		return nil, err
 	}
-	var groups []string
+	list, err := a.listGroups(ctx)
+	protocols := make(map[string]string, len(list))
 	for _, g := range list {
-		if g.GroupState != groupEmpty {
-			groups = append(groups, g.Group)
-		}
+		protocols[g.Group] = g.ProtocolType
 	}
-	return groups, nil
+	return protocols, err
 }
 
 func (a *Admin) listGroups(ctx context.Context) ([]kmsg.ListGroupsResponseGroup, error) {

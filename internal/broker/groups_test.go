@@ -2,7 +2,8 @@ package broker
 
 import (
 	"context"
-	"slices"
+	"errors"
+	"maps"
 	"testing"
 	"time"
 
@@ -42,7 +43,7 @@ func TestPrepareGroupsWaitsForCoordinator(t *testing.T) {
 	}
 }
 
-func TestOccupiedGroups(t *testing.T) {
+func TestAGroupIsDeletedOnceItsMembersAreRemoved(t *testing.T) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.MaxVersions(kversion.V4_0_0()), kfake.SeedTopics(1, "orders"))
 	if err != nil {
 		t.Fatal(err)
@@ -53,14 +54,21 @@ func TestOccupiedGroups(t *testing.T) {
 	defer func() { _ = a.Close() }()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	if groups, err := a.OccupiedGroups(ctx); err != nil || len(groups) != 0 {
-		t.Fatalf("a broker without groups: %v, %v", groups, err)
-	}
 	joinGroup(t, ctx, a, "g")
 	joinGroup(t, ctx, a, "other")
-	groups, err := a.OccupiedGroups(ctx)
-	slices.Sort(groups)
-	if err != nil || !slices.Equal(groups, []string{"g", "other"}) {
+	if err := a.DeleteGroup(ctx, "g"); !errors.Is(err, ErrGroupOccupied) {
+		t.Fatalf("a group with a member: %v", err)
+	}
+
+	if err := a.RemoveMembers(ctx, "g"); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if err := a.DeleteGroup(ctx, "g"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if groups, err := a.GroupProtocols(ctx); err != nil || !maps.Equal(groups, map[string]string{"other": "consumer"}) {
 		t.Fatalf("%v, %v", groups, err)
 	}
 }

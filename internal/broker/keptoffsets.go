@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/sys/advice"
 	"lockstep/kafkawire"
@@ -86,13 +85,10 @@ func (a *Admin) keepsOffsets(ctx context.Context, name string) (bool, error) {
 
 // appendScratch appends one record. It does not read the result: a refused record leaves no offset.
 func (a *Admin) appendScratch(ctx context.Context, name string) error {
-	batch, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{TimestampMs: time.Now().UnixMilli(), Payload: ScratchRecord()}}, -1, -1, -1)
+	req, err := plainProduce(name, []kafkawire.Record{{TimestampMs: time.Now().UnixMilli(), Payload: ScratchRecord()}})
 	if err != nil {
 		return err
 	}
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = -1, int32(produceTimeout/time.Millisecond)
-	req.Topics = []kmsg.ProduceRequestTopic{{Topic: name, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
 	_, err = req.RequestWith(ctx, once{a.caller})
 	return err
 }

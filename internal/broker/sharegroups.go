@@ -14,12 +14,16 @@ import (
 	"lockstep/internal/kafkaconfig/groupconfig"
 )
 
-// shareProtocol is the protocol type of share groups.
-const shareProtocol = "share"
+// ShareProtocol is the protocol type of share groups.
+const ShareProtocol = "share"
 
 // AlterShareOffsets is CommitOffsets for a share group. The offsets are sorted by topic. A broker without share
 // groups returns ErrUnsupported.
 func (a *Admin) AlterShareOffsets(ctx context.Context, group string, offsets []TopicOffset) (missing int, err error) {
+	if err := a.checkShareLog(ctx); err != nil {
+		return 0, err
+	}
+
 	req := kmsg.AlterShareGroupOffsetsRequest{GroupID: group}
 	for i, o := range offsets {
 		if i == 0 || offsets[i-1].Topic != o.Topic {
@@ -38,10 +42,25 @@ func (a *Admin) AlterShareOffsets(ctx context.Context, group string, offsets []T
 	case HasCode(err, kerr.UnsupportedVersion):
 		return 0, ErrUnsupported
 	case err != nil:
-		return 0, fmt.Errorf("set the offsets of share group %q: %w; a single broker needs share.coordinator.state.topic.replication.factor=1 "+
-			"and share.coordinator.state.topic.min.isr=1", group, err)
+		return 0, fmt.Errorf("set the offsets of share group %.100q: %w", group, err)
 	}
 	return missing, nil
+}
+
+// checkShareLog fails at once if the broker cannot create the topic of its share coordinator, which it would keep trying.
+func (a *Admin) checkShareLog(ctx context.Context) error {
+	if _, err := a.Topic(ctx, sharesLog); !errors.Is(err, ErrNoTopic) {
+		return err
+	}
+	factor, err := a.Setting(ctx, "share.coordinator.state.topic.replication.factor")
+	if err != nil && !IsPermanent(err) {
+		return err
+	}
+	if factor == "" || factor == "1" {
+		return nil
+	}
+	return fmt.Errorf("a single broker stores the offsets of share groups only with share.coordinator.state.topic.replication.factor=1 and "+
+		"share.coordinator.state.topic.min.isr=1, so add those lines to its file and restart it: %w", &CodeError{Code: kerr.InvalidReplicationFactor.Code})
 }
 
 func (a *Admin) alterShareOffsets(ctx context.Context, req *kmsg.AlterShareGroupOffsetsRequest) (missing int, err error) {

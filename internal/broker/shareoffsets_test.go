@@ -24,7 +24,7 @@ func TestShareGroupIsReadWhenItsCoordinatorHasLoaded(t *testing.T) {
 			}
 			return resp, nil, true
 		case *kmsg.ListGroupsResponse:
-			resp.Groups = []kmsg.ListGroupsResponseGroup{{Group: "workers", ProtocolType: shareProtocol}}
+			resp.Groups = []kmsg.ListGroupsResponseGroup{{Group: "workers", ProtocolType: ShareProtocol}}
 			return resp, nil, true
 		case *kmsg.DescribeShareGroupOffsetsResponse:
 			p := kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{StartOffset: 7}

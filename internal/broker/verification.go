@@ -60,15 +60,21 @@ func (a *Admin) RestoreVerification(ctx context.Context) error {
 	return nil
 }
 
-// StillVerifies reports whether the broker shows Verification as on.
-func (a *Admin) StillVerifies(ctx context.Context) (bool, error) {
+// Setting returns one of the broker's own settings, or "" if it shows none with that name.
+func (a *Admin) Setting(ctx context.Context, name string) (string, error) {
 	node, err := a.nodeID(ctx)
 	if err != nil {
-		return false, err
+		return "", err
 	}
 	settings, err := a.Settings(ctx, node)
+	return settings[name], err
+}
+
+// StillVerifies reports whether the broker shows Verification as on.
+func (a *Admin) StillVerifies(ctx context.Context) (bool, error) {
+	value, err := a.Setting(ctx, Verification)
 	if IsPermanent(err) {
 		return false, nil
 	}
-	return settings[Verification] == "true", err
+	return value == "true", err
 }

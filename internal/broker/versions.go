@@ -15,11 +15,13 @@ var usable = map[kmsg.Key][2]int16{
 	kmsg.AlterUserSCRAMCredentials:    {0, 0},
 	kmsg.DescribeUserSCRAMCredentials: {0, 0},
 	kmsg.ApiVersions:                  {0, 3},
+	kmsg.ConsumerGroupDescribe:        {0, 1},
 	kmsg.CreateACLs:                   {1, 3}, // v1 is the first with pattern types (KIP-290)
 	kmsg.CreateDelegationToken:        {1, 1}, // only for kafkawire.WhoAmI
 	kmsg.CreatePartitions:             {0, 2},
 	kmsg.CreateTopics:                 {1, 6}, // v1 is the first with validate_only
 	kmsg.DeleteACLs:                   {1, 3},
+	kmsg.DeleteGroups:                 {0, 2},
 	kmsg.DeleteRecords:                {0, 2},
 	kmsg.DeleteTopics:                 {0, 5}, // v6 names topics in another field
 	kmsg.DescribeACLs:                 {1, 3},
@@ -41,6 +43,7 @@ var usable = map[kmsg.Key][2]int16{
 	kmsg.ListTransactions:             {0, 0},
 	kmsg.Metadata:                     {4, 12}, // v4 is the first that can forbid the creation of topics
 	kmsg.OffsetCommit:                 {2, 7},  // v2 is the first with a retention
+	kmsg.OffsetDelete:                 {0, 0},
 	kmsg.OffsetFetch:                  {1, 7},  // v8 has several groups
 	kmsg.Produce:                      {3, 11}, // v3 is the first with v2 batches, v12 brings KIP-890, v13 topic ids
 	kmsg.ReadShareGroupStateSummary:   {0, 0},

@@ -16,6 +16,7 @@ import (
 	"lockstep/configs"
 	"lockstep/fsm"
 	"lockstep/internal/adopt/exchange"
+	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/topicdefaults"
@@ -51,11 +52,12 @@ type Node struct {
 	proxy   *server.Server
 	ports   clientPorts
 
-	retention *retention.Enforcer
-	safe      *safeguards
-	exchange  *exchange.Exchange
-	throttle  *throttle.Throttle
-	segments  *staging.Area
+	retention  *retention.Enforcer
+	safe       *safeguards
+	exchange   *exchange.Exchange
+	throttle   *throttle.Throttle
+	segments   *staging.Area
+	standalone *standalone.Keeper
 
 	background background
 }
@@ -125,6 +127,7 @@ func (n *Node) build() (err error) {
 	if n.access, err = n.newAccess(); err != nil {
 		return err
 	}
+	n.standalone = standalone.NewKeeper(keptNode{n}, n.broker.cfg, log.Named("broker"))
 	ofParts := n.partsConfig()
 	ofParts.SharePartitions.DeadLetters = deadLetterCluster{n}
 	ofParts.Replicas = n.applier
@@ -320,6 +323,7 @@ func (n *Node) Open() error {
 	n.background.passing.Go(func() { n.ports.gate.Run(ctx) })
 	n.background.passing.Go(func() { n.runThrottle(ctx) })
 	n.background.passing.Go(func() { n.exchange.Run(ctx) })
+	n.background.passing.Go(func() { n.standalone.Run(ctx) })
 	n.background.passing.Go(func() { n.safe.saved.countWaiting(ctx) })
 	n.background.passing.Go(func() { n.safe.saved.KeepPruning(ctx, n.applier.TopicToSearch) })
 	if err := n.proxy.Listen(); err != nil {
@@ -377,7 +381,7 @@ func (n *Node) Close() error {
 	n.retention.Close()
 	n.parts.Close()
 	n.certs.Close()
-	errs = append(errs, n.access.Close(), n.applier.Close(), n.segments.Close(), n.raft.Close(), n.broker.Close())
+	errs = append(errs, n.standalone.Close(), n.access.Close(), n.applier.Close(), n.segments.Close(), n.raft.Close(), n.broker.Close())
 	n.broker.network.Close()
 	return errors.Join(errs...)
 }

@@ -20,7 +20,7 @@ func TestLeaveEndsTransactions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var restored [4]atomic.Bool
 		r := start(t, clustertest.Running, func(c *clustertest.Config) {
-			c.GroupBroker = new(clustertest.FakeGroupBroker)
+			c.Auto.Flush = clustertest.FlushNothing
 			c.Auto.RestoreVerification = func(context.Context) error { restored[c.Self].Store(true); return nil }
 			c.Auto.AwaitMarkers = func(context.Context) error { return map[int32]error{3: errors.New("it lacks markers")}[c.Self] }
 		})

@@ -44,21 +44,14 @@ func (l *Letter) payload(from Source) []byte {
 		{"__dlq.errors.message", l.message()},
 	}
 
-	b := appendField(nil, l.Key)
-	b = appendField(b, l.Value)
+	b := kafkawire.AppendField(nil, l.Key)
+	b = kafkawire.AppendField(b, l.Value)
 	b = binary.AppendVarint(b, int64(len(headers)))
 	for _, h := range headers {
-		b = appendField(b, []byte(h[0]))
-		b = appendField(b, []byte(h[1]))
+		b = kafkawire.AppendField(b, []byte(h[0]))
+		b = kafkawire.AppendField(b, []byte(h[1]))
 	}
 	return b
-}
-
-func appendField(b, field []byte) []byte {
-	if field == nil {
-		return binary.AppendVarint(b, -1)
-	}
-	return append(binary.AppendVarint(b, int64(len(field))), field...)
 }
 
 // batchBytes fits Kafka's default of max.message.bytes.

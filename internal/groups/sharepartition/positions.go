@@ -100,6 +100,15 @@ func (m *Manager) LedPositions(ctx context.Context, group uint32, name *string) 
 	return positionsIn(m.node.Group(group), entries), nil
 }
 
+// LocalPositions returns a share group's positions as this node has applied them, in no order. They may lag behind the leaders'.
+func (m *Manager) LocalPositions(name string) (all []proxy.SharePosition) {
+	entries, _ := m.catalogEntries(&name)
+	for _, g := range m.node.Groups() {
+		all = slices.AppendSeq(all, maps.Values(positionsIn(g, entries)))
+	}
+	return all
+}
+
 // positionsRequest is the request of transport.MethodSharePositions.
 type positionsRequest struct {
 	RaftGroup  uint32 `json:"raft_group"`

@@ -58,6 +58,9 @@ func NewGuard(dataDir string) *Guard {
 	return g
 }
 
+// IsAwaited is the function of that name, which also notices that the migration has removed the file.
+func (g *Guard) IsAwaited() bool { return !g.gone.Load() && IsAwaited(g.dataDir) }
+
 // BeforeChange must succeed before the node handles a request that may change something.
 func (g *Guard) BeforeChange() error {
 	if g.gone.Load() {

@@ -92,7 +92,6 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	p.Transactions = transactions.New(cfg.Transactions, n, a, p.Monitor, p.Requests)
 	cfg.SharePartitions.Self, cfg.SharePartitions.Logger = cfg.Requests.Self, cfg.Requests.Logger
 	p.SharePartitions = sharepartition.New(cfg.SharePartitions, n, p.Monitor, p.Requests)
-	cfg.Adopter.SharePositions = p.SharePartitions.SharePositions
 	cfg.Controller.AbsentVoters = p.Divergence.AbsentCatalogVoters
 	cfg.Controller.UnadoptedOnlyAt = func(ctx context.Context, node int32) []string { return p.Adopter.OnlyAt(ctx, node) }
 	p.Controller = controller.New(cfg.Controller, n, a, p.Monitor, p.Requests)

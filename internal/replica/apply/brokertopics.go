@@ -63,5 +63,10 @@ func (a *Applier) HandBackSettings(ctx context.Context) (busy []string, err erro
 	})
 }
 
+// OwnSettings returns the id of the broker's topic, and the configs that it would have without a node.
+func (a *Applier) OwnSettings(topic uint64, config map[string]string) (uuid [16]byte, own map[string]string, exists bool) {
+	return a.topics.OwnSettings(topic, config)
+}
+
 // WithFillers counts the broker's topics that may have fillers.
 func (a *Applier) WithFillers() int { return a.topics.WithFillers() }

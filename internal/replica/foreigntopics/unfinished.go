@@ -2,8 +2,6 @@ package foreigntopics
 
 import (
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"time"
 
@@ -24,50 +22,28 @@ const RestoreWriter = 0
 
 // MarkRecord returns the record that sets or clears the mark of a topic.
 func MarkRecord(name string, unfinished bool) kafkawire.Record {
-	payload := append(binary.AppendVarint(nil, int64(len(name))), name...)
+	var value []byte
 	if unfinished {
-		payload = append(binary.AppendVarint(payload, int64(len("unfinished"))), "unfinished"...)
-	} else {
-		payload = binary.AppendVarint(payload, -1)
+		value = []byte("unfinished")
 	}
-	return kafkawire.Record{TimestampMs: time.Now().UnixMilli(), Payload: append(payload, 0)} // no headers
+	return kafkawire.Record{TimestampMs: time.Now().UnixMilli(), Payload: kafkawire.KeyValuePayload([]byte(name), value)}
 }
 
 // LogReader reads a broker's topics.
 type LogReader interface {
-	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
-	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
+	broker.LogReader
 	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
-	Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte) error) error
 }
 
 // Marks returns the names that are marked.
 func Marks(ctx context.Context, b LogReader) (map[string]bool, error) {
-	marked := make(map[string]bool)
-	_, err := b.Topic(ctx, MarksTopic)
-	if errors.Is(err, broker.ErrNoTopic) {
-		return marked, nil
-	}
-	var start, end int64
-	if err == nil {
-		start, end, err = b.LogEnd(ctx, MarksTopic, 0)
-	}
-	if err == nil && start < end {
-		err = b.Batches(ctx, MarksTopic, 0, start, end, func(raw []byte) error {
-			batch, _, err := kafkawire.ParseBatch(raw)
-			if err != nil {
-				return err
-			}
-			return kafkawire.VisitRecords(batch, partlog.MaxRecordBytes, func(r kafkawire.Record) bool {
-				if marked[string(r.Key)] = true; r.Value == nil {
-					delete(marked, string(r.Key))
-				}
-				return true
-			})
-		})
-	}
+	values, err := broker.LastValues(ctx, b, MarksTopic)
 	if err != nil {
 		return nil, fmt.Errorf("look for unfinished restores in topic %s: %w", MarksTopic, err)
+	}
+	marked := make(map[string]bool, len(values))
+	for name := range values {
+		marked[name] = true
 	}
 	return marked, nil
 }

@@ -30,6 +30,7 @@ const (
 	Drained              Kind = "drained"
 	Exchanging           Kind = "exchanging"
 	Leaving              Kind = "leaving"
+	BrokerCannotGoAlone  Kind = "broker-cannot-go-alone"
 	LogOutputBlocked     Kind = "log-output-blocked"
 )
 
@@ -127,6 +128,9 @@ var ofNodes = []Description{
 	{Leaving, Clients, "A node refuses clients, because `lockstep leave --keep-this-broker` has begun and has not finished.",
 		"unless it still runs there, repeat lockstep leave --keep-this-broker on the machine whose broker is kept",
 		LeavingPage + "#if-the-command-does-not-finish"},
+	{BrokerCannotGoAlone, Warning, "A node cannot keep the committed offsets or the topics' own configs on its broker, which would need them to go on alone.",
+		"remove the cause that the broker reports; the node tries again by itself",
+		LeavingPage + "#what-each-broker-has"},
 	{LogOutputBlocked, Warning, "A node is dropping log lines, because its log output is blocked.",
 		"check what reads its standard error, or the disk of its log file; lockstep bundle has the newest lines",
 		"docs/operating/monitoring.md"},

@@ -3,41 +3,15 @@ package clustertest
 import (
 	"cmp"
 	"context"
-	"slices"
-	"sync"
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/internal/broker"
+	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/groups/coordinator"
 )
 
-// FakeGroupBroker is the consumer group API of a broker.
-type FakeGroupBroker struct {
-	Mu       sync.Mutex
-	Occupied []string
-	Err      error
-	Told     map[string][]broker.TopicOffset
-}
-
-func (b *FakeGroupBroker) CommitOffsets(_ context.Context, group string, offsets []broker.TopicOffset) (int, error) {
-	b.Mu.Lock()
-	defer b.Mu.Unlock()
-	if b.Err != nil {
-		return 0, b.Err
-	}
-	if b.Told == nil {
-		b.Told = make(map[string][]broker.TopicOffset)
-	}
-	b.Told[group] = offsets
-	return 0, nil
-}
-
-func (b *FakeGroupBroker) OccupiedGroups(context.Context) ([]string, error) {
-	b.Mu.Lock()
-	defer b.Mu.Unlock()
-	return slices.Clone(b.Occupied), nil
-}
+// FlushNothing is the Automation.Flush of a node whose broker has all committed offsets already.
+func FlushNothing(context.Context) (standalone.Flushed, error) { return standalone.Flushed{}, nil }
 
 // Coordinator waits until the catalog's leader coordinates consumer groups.
 func (r *Rig) Coordinator() (m *Member, c *coordinator.Coordinator) {

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/internal/adopt"
+	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/statesize"
@@ -42,7 +43,6 @@ type Config struct {
 	UnreachableAfter time.Duration
 	RebalanceDelay   time.Duration
 
-	GroupBroker   adopt.OffsetBroker
 	GroupSettings func() coordinator.Settings
 	Offsets       Offsets
 	Access        Access
@@ -82,11 +82,11 @@ type Automation struct {
 	BrokerTopics      func(context.Context) (int, error)
 
 	Foreign    adopt.ForeignTopics
-	Shares     adopt.ShareBroker
 	AutoAdopt  bool            // replicates topics that the brokers had before
 	TakeOver   *adopt.TakeOver // also adopts the first broker's clients, ACLs and offsets
 	AdoptEvery time.Duration
 
+	Flush                             func(context.Context) (standalone.Flushed, error)
 	AwaitMarkers, RestoreVerification func(context.Context) error
 }
 
@@ -115,8 +115,8 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 		Controller: controller.Config{Self: cfg.Self, AutoRebuild: cfg.Auto.AutoRebuild, ReplicationFactor: cfg.Auto.ReplicationFactor,
 			ReapAfter: cfg.Auto.ReapAfter, ExcuseAtLimit: cfg.Auto.ExcuseAtLimit, Broker: cfg.Broker, UnreachableAfter: cfg.UnreachableAfter, RebalanceDelay: cfg.RebalanceDelay,
 			AutoReplace: cfg.Auto.AutoReplace, BrokerTopics: cfg.Auto.BrokerTopics, Logger: cfg.Logger},
-		Adopter: adopt.Config{Shares: cfg.Auto.Shares, Self: cfg.Self, Groups: cfg.Groups, AutoAdopt: cfg.Auto.AutoAdopt, TakeOver: cfg.Auto.TakeOver, Broker: cfg.Broker,
-			Offsets: cfg.GroupBroker, Logger: cfg.Logger, AdoptEvery: cfg.Auto.AdoptEvery,
+		Adopter: adopt.Config{Self: cfg.Self, Groups: cfg.Groups, AutoAdopt: cfg.Auto.AutoAdopt, TakeOver: cfg.Auto.TakeOver, Broker: cfg.Broker,
+			Flush: cfg.Auto.Flush, Logger: cfg.Logger, AdoptEvery: cfg.Auto.AdoptEvery,
 			AwaitMarkers: cfg.Auto.AwaitMarkers, RestoreVerification: cfg.Auto.RestoreVerification},
 	}, n, a, cfg.Auto.Foreign)
 }

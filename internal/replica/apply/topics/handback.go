@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/sys/stall"
@@ -75,7 +74,7 @@ func (k *Keeper) handBack(ctx context.Context, b OwnSettings, id uint64, idle fu
 		return true, err // a different topic has the name now
 	}
 	k.mu.Lock()
-	f, own := k.configs.handedBack[id], k.defaults.ownSettings(h.Open)
+	f, own := k.configs.handedBack[id], k.defaults.ownSettings(h.Open.Config)
 	again := f != nil
 	if !again && k.freeing[id] == nil && idle(id) {
 		f = newAppendBlock()
@@ -105,15 +104,27 @@ func (k *Keeper) handBack(ctx context.Context, b OwnSettings, id uint64, idle fu
 	return true, err
 }
 
+// OwnSettings returns the id of the broker's topic, and the settings that HandBack would give it if it had this config. They are nil
+// while the defaults are unknown.
+func (k *Keeper) OwnSettings(id uint64, config map[string]string) (uuid [16]byte, own map[string]string, exists bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	binding, exists := k.live[id]
+	if k.defaults.awaited && k.defaults.number == 0 {
+		return binding.UUID, nil, exists
+	}
+	return binding.UUID, k.defaults.ownSettings(config), exists
+}
+
 // ownSettings returns a topic's settings, and the cluster's defaults where the broker's differ.
-func (d *brokerDefaults) ownSettings(o *fsm.Open) map[string]string {
+func (d *brokerDefaults) ownSettings(config map[string]string) map[string]string {
 	own := make(map[string]string)
 	for name, value := range d.all {
 		if broker.PassedOn(name) && d.own[name] != value {
 			own[name] = value
 		}
 	}
-	maps.Copy(own, o.Config)
+	maps.Copy(own, config)
 	delete(own, kafkaconfig.InheritedPolicy)
 	if own[kafkaconfig.MinInSyncReplicas] != "1" { // a single broker may refuse every write with more
 		delete(own, kafkaconfig.MinInSyncReplicas)

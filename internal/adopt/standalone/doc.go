@@ -1,0 +1,21 @@
+// Package standalone keeps on a node's broker what that broker needs to go on alone, even if the node and its data_dir are lost.
+//
+// Committed offsets and group configs go to the broker's own coordinator, where clients find them without any further step. A topic's
+// own configs cannot be in force while a node writes to it, so they wait in a hidden topic (State), until HandBack applies them.
+//
+// The broker is only ever written from this node's replicated state, and the cluster reads it back only when it adopts a topic. The
+// offsets of a topic that is not the cluster's, or whose replica this node does not serve, are therefore never changed.
+//
+// # Timing
+//
+// The groups are divided into shards by their names, and the shards take turns. Each group is thus written at most once in a period,
+// however often it commits, and the broker gets an even load. A shard is written a moment after it was read. By then the broker
+// normally has the records and transaction markers that were committed before those offsets. An offset that is still beyond the
+// broker's log is lowered to the log's end, and written again in the next period.
+//
+// # Expiry
+//
+// Kafka expires the offsets of a group that has had members by the time at which it became empty, whatever is committed later. Such
+// a group is therefore deleted and written anew once. Its offsets then expire by the time of their commit, which the node repeats
+// well within offsets.retention.minutes.
+package standalone

@@ -1,0 +1,90 @@
+package standalone
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+	"lockstep/internal/broker"
+	"lockstep/internal/sys/stall"
+)
+
+// configBroker is the part of broker.Admin that has the configs of groups.
+type configBroker interface {
+	GroupConfigs(ctx context.Context) (map[string]map[string]string, error)
+	ReplaceGroupConfig(ctx context.Context, group string, config map[string]string) error
+}
+
+// configsCopy has the configs of groups as the broker has them.
+type configsCopy struct {
+	onBroker map[string]map[string]string // nil until the cluster has a group that needs them read
+	// sent has what the broker was given, also if it does not support that.
+	sent        map[string]map[string]string
+	unsupported []string
+
+	checked time.Time
+	err     error
+}
+
+func (c *configsCopy) isDue() bool { return time.Since(c.checked) >= period }
+
+// write leaves the broker's configs of a consumer group that has none in the cluster, because those may never have been adopted.
+func (c *configsCopy) write(ctx context.Context, node Node, b configBroker) {
+	c.checked = time.Now()
+	c.err = nil
+
+	want := make(map[string]map[string]string)
+	for name := range c.sent {
+		want[name] = nil
+	}
+	node.ReadCatalog(func(g *fsm.Group) {
+		for name, group := range g.Catalog.Consumers.Groups {
+			if group.UpdateType() != consumers.ConsumerGroupUpdate {
+				want[name] = nil
+			}
+		}
+		maps.Copy(want, g.Catalog.Consumers.Configs)
+	})
+	if len(want) == 0 {
+		return
+	}
+
+	ctx, cancel := stall.WithTimeout(ctx, requestsWithin)
+	defer cancel()
+	if c.sent == nil {
+		if c.onBroker, c.err = b.GroupConfigs(ctx); c.err != nil {
+			return
+		}
+		c.sent = make(map[string]map[string]string)
+	}
+	for name, config := range want {
+		c.err = cmp.Or(c.err, c.replace(ctx, b, name, config))
+		stall.Progress(ctx)
+	}
+}
+
+func (c *configsCopy) replace(ctx context.Context, b configBroker, group string, config map[string]string) error {
+	has, sent := c.sent[group]
+	if !sent {
+		has = c.onBroker[group]
+	}
+	if !maps.Equal(has, config) {
+		err := b.ReplaceGroupConfig(ctx, group, config)
+		if errors.Is(err, broker.ErrUnsupported) {
+			c.unsupported = sortedOnce(append(c.unsupported, group))
+		} else if err != nil {
+			return err
+		}
+	}
+
+	delete(c.onBroker, group)
+	c.sent[group] = config
+	if len(config) == 0 {
+		delete(c.sent, group)
+	}
+	return nil
+}

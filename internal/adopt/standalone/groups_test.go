@@ -1,0 +1,225 @@
+package standalone
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+)
+
+func TestTheBrokerFollowsCommitsAndDeletions(t *testing.T) {
+	inRig(t, func(r *rig) {
+		r.serve(1, r.createTopic("t"), nil)
+		r.commit("a", 1, 0, 5)
+		r.commit("a", 1, 1, 6)
+		r.commit("b", 1, 0, 7)
+		r.expectSoon("a t/0=5", "a t/1=6", "b t/0=7")
+
+		r.commit("a", 1, 0, 2)
+		r.expectSoon("a t/0=2", "a t/1=6", "b t/0=7")
+
+		r.change(func(c *fsm.Catalog) {
+			delete(c.Consumers.Groups["a"].Offsets, fsm.TP{Topic: 1})
+			delete(c.Consumers.Groups, "b")
+		})
+		r.expectSoon("a t/1=6")
+		if groups, err := r.admin.GroupProtocols(r.t.Context()); err != nil || len(groups) != 1 {
+			r.t.Errorf("the broker lists %v, %v", groups, err)
+		}
+	})
+}
+
+func TestAnOffsetIsNeverBeyondTheBrokersLog(t *testing.T) {
+	inRig(t, func(r *rig) {
+		r.serve(1, r.createTopic("t"), nil)
+		r.commit("a", 1, 0, 150)
+		r.expectSoon("a t/0=100")
+
+		r.mu.Lock()
+		r.ends[fsm.TP{Topic: 1}] = 200 // no version says so
+		r.mu.Unlock()
+		r.expectSoon("a t/0=150")
+	})
+}
+
+func TestOffsetsOfTopicsThatAreNotServedStay(t *testing.T) {
+	inRig(t, func(r *rig) {
+		r.stop()
+		r.serve(1, r.createTopic("t"), nil)
+		later := r.createTopic("later")
+		r.commitOnBroker("deleted", "t", 1)
+		r.commitOnBroker("mixed", "t", 2)
+		r.commitOnBroker("mixed", "later", 3)
+		r.commitOnBroker("other", "later", 4)
+		r.start()
+		r.expectSoon("mixed later/0=3", "other later/0=4")
+
+		r.commit("other", 2, 0, 9)
+		r.serve(2, later, nil)
+		r.expectSoon("other later/0=9")
+	})
+}
+
+func TestNothingIsWrittenFromACatalogThatMayBeOld(t *testing.T) {
+	inRig(t, func(r *rig) {
+		r.stop()
+		r.serve(1, r.createTopic("t"), nil)
+		r.commitOnBroker("new", "t", 8)
+		r.commit("old", 1, 0, 1)
+		r.noQuorum = true
+		r.start()
+		time.Sleep(2 * warnAfter)
+		r.expect("new t/0=8")
+		if found := r.keeper.Findings(); found != nil {
+			r.t.Errorf("a missing quorum is reported as %v", found)
+		}
+	})
+}
+
+func TestOffsetsStayWhileAMigrationMayBeRolledBack(t *testing.T) {
+	inRig(t, func(r *rig) {
+		r.change(func(*fsm.Catalog) { r.mayRollBack = true })
+		r.serve(1, r.createTopic("t"), nil)
+		r.commitOnBroker("a", "t", 8)
+		r.commit("a", 1, 0, 9)
+		r.expectSoon("a t/0=8")
+
+		r.change(func(*fsm.Catalog) { r.mayRollBack = false })
+		r.expectSoon("a t/0=9")
+	})
+}
+
+func TestOffsetsReturnAfterARebuildAndARestartOfTheBroker(t *testing.T) {
+	inRig(t, func(r *rig) {
+		r.serve(1, r.createTopic("t"), nil)
+		r.commit("a", 1, 0, 5)
+		r.expectSoon("a t/0=5")
+
+		r.must(r.admin.DeleteTopic(r.t.Context(), "t"))
+		r.must(r.admin.DeleteGroup(r.t.Context(), "a"))
+		r.serve(1, r.createTopic("t"), nil)
+		r.expectSoon("a t/0=5")
+
+		r.must(r.admin.DeleteGroup(r.t.Context(), "a"))
+		r.change(func(*fsm.Catalog) { r.since = time.Now() })
+		r.expectSoon("a t/0=5")
+	})
+}
+
+// Kafka expires the offsets of a group that has had members a fixed time after they left, whatever is committed later.
+func TestAGroupWithFormerMembersIsWrittenAnew(t *testing.T) {
+	inRig(t, func(r *rig) {
+		r.stop()
+		r.serve(1, r.createTopic("t"), nil)
+		client, err := kgo.NewClient(kgo.SeedBrokers("broker:19092"), kgo.Dialer(r.dial))
+		r.must(err)
+		defer client.Close()
+		join := kmsg.NewPtrJoinGroupRequest()
+		join.Group, join.ProtocolType, join.InstanceID = "a", "consumer", new("static")
+		join.SessionTimeoutMillis, join.RebalanceTimeoutMillis = 300_000, 1000
+		join.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
+		joined, err := join.RequestWith(r.t.Context(), client)
+		r.must(err)
+		r.must(kerr.ErrorForCode(joined.ErrorCode))
+
+		r.commit("a", 1, 0, 5)
+		r.start()
+		r.expectSoon("a t/0=5")
+		if groups, err := r.admin.GroupProtocols(r.t.Context()); err != nil || groups["a"] != "" {
+			r.t.Errorf("the broker lists %v, %v", groups, err)
+		}
+	})
+}
+
+func TestAnIdleClusterSendsOnlyWhatKeepsOffsetsFromExpiring(t *testing.T) {
+	inRig(t, func(r *rig) {
+		r.serve(1, r.createTopic("t"), nil)
+		r.commit("a", 1, 0, 5)
+		time.Sleep(2 * promised)
+
+		before := r.allRequests()
+		for range 100 { // entries that change no offset
+			r.commit("a", 1, 0, 5)
+			time.Sleep(5 * time.Second)
+		}
+		if n := r.allRequests() - before; n != 0 {
+			r.t.Errorf("%d requests were sent", n)
+		}
+
+		r.stop()
+		r.must(r.admin.AlterConfig(r.t.Context(), kmsg.ConfigResourceTypeBroker, "0", map[string]*string{"offsets.retention.minutes": new("4")}))
+		r.start()
+		time.Sleep(promised)
+		for range 3 {
+			commits := r.requests[kmsg.OffsetCommit].Load()
+			time.Sleep(2 * time.Minute)
+			if n := r.requests[kmsg.OffsetCommit].Load() - commits; n < 1 || n > 2 {
+				r.t.Errorf("the offset was committed %d times in half of its retention", n)
+			}
+		}
+	})
+}
+
+func TestABusyGroupIsWrittenOnceInAPeriod(t *testing.T) {
+	inRig(t, func(r *rig) {
+		const groups, periods = 100, 3
+		r.serve(1, r.createTopic("t"), nil)
+		var want []string
+		for g := range groups {
+			want = append(want, fmt.Sprintf("g%02d t/0=%d", g, periods*7-1))
+		}
+		for second := range int64(periods * 7) {
+			for g := range groups {
+				r.commit(fmt.Sprintf("g%02d", g), 1, 0, second)
+			}
+			time.Sleep(time.Second)
+		}
+		r.expectSoon(want...)
+		if n := r.requests[kmsg.OffsetCommit].Load(); n > groups*(periods+1) {
+			r.t.Errorf("the broker got %d commits", n)
+		}
+	})
+}
+
+func TestARefusedGroupIsReportedAndDelaysNoOther(t *testing.T) {
+	inRig(t, func(r *rig) {
+		r.fake.ControlKey(int16(kmsg.OffsetFetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.fake.KeepControl()
+			resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
+			resp.ErrorCode = kerr.GroupAuthorizationFailed.Code
+			return resp, nil, req.(*kmsg.OffsetFetchRequest).Group == "denied"
+		})
+		r.serve(1, r.createTopic("t"), nil)
+		r.commit("denied", 1, 0, 5)
+		time.Sleep(warnAfter + promised)
+		r.commit("a", 1, 0, 6)
+		r.expectSoon("a t/0=6")
+
+		if found := r.keeper.Findings(); len(found) != 1 || !strings.Contains(found[0].What, "GROUP_AUTHORIZATION_FAILED") {
+			r.t.Errorf("status shows %v", found)
+		}
+		if _, err := r.keeper.Flush(r.t.Context()); err == nil {
+			r.t.Error("Flush succeeds")
+		}
+	})
+}
+
+func TestFlushWritesAtOnceAndCounts(t *testing.T) {
+	inRig(t, func(r *rig) {
+		r.serve(1, r.createTopic("t"), nil)
+		r.commit("a", 1, 0, 5)
+		r.commit("a", 1, 2, 5) // not served
+		r.commit("b", 1, 1, 6)
+		f, err := r.keeper.Flush(r.t.Context())
+		if err != nil || f.Groups != 2 || f.Offsets != 2 || f.Missing != 1 {
+			r.t.Errorf("%+v, %v", f, err)
+		}
+		r.expect("a t/0=5", "b t/1=6")
+	})
+}

@@ -1,0 +1,153 @@
+package standalone
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+)
+
+// stateCopy is the State as the broker has it.
+type stateCopy struct {
+	rows    map[string][]byte
+	cluster Cluster
+
+	checked        time.Time
+	version        uint64 // Node.TopicsVersion at that time
+	offsetsChanged bool   // since Cluster.Written
+	err            error
+}
+
+func loadState(ctx context.Context, b *broker.Admin) (stateCopy, error) {
+	rows, err := b.ReadTable(ctx, StateTopic)
+	if err != nil {
+		return stateCopy{}, err
+	}
+	s := stateCopy{rows: rows}
+	_ = json.Unmarshal(rows[clusterKey], &s.cluster) // a missing or damaged record is written again
+	return s, nil
+}
+
+// isDue is true soon after a topic has changed. Defaults and terms have no version, so they are compared once in a period.
+func (s *stateCopy) isDue(version uint64) bool {
+	if version != s.version && s.err == nil {
+		return time.Since(s.checked) >= 2*turnEvery
+	}
+	return time.Since(s.checked) >= period
+}
+
+// writeState sends only the records that differ.
+func (k *Keeper) writeState(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, requestsWithin)
+	defer cancel()
+
+	s := &k.copy.state
+	version := k.node.TopicsVersion()
+	topicsChanged := version != s.version || s.checked.IsZero() || s.err != nil
+	s.checked = time.Now()
+	s.version = version
+
+	cluster, want := k.readState()
+	cluster.Term = max(cluster.Term, s.cluster.Term)
+	changes := maps.Clone(want)
+	maps.DeleteFunc(changes, func(key string, value []byte) bool { return value == nil || bytes.Equal(value, s.rows[key]) })
+	if topicsChanged {
+		if s.err = k.addTombstones(ctx, want, changes); s.err != nil {
+			return
+		}
+	}
+	s.err = s.write(ctx, k.admins[0], cluster, changes)
+}
+
+func (s *stateCopy) write(ctx context.Context, b *broker.Admin, cluster Cluster, changes map[string][]byte) error {
+	cluster.Written = s.cluster.Written
+	if len(changes) == 0 && !s.offsetsChanged && bytes.Equal(encode(cluster), s.rows[clusterKey]) {
+		return nil
+	}
+
+	cluster.Written = time.Now().UTC().Truncate(time.Second)
+	changes[clusterKey] = encode(cluster)
+	if err := b.WriteTable(ctx, StateTopic, changes); err != nil {
+		for key := range changes { // the outcome is unknown, so no value equals the broker's
+			s.rows[key] = []byte{}
+		}
+		return err
+	}
+
+	maps.Copy(s.rows, changes)
+	maps.DeleteFunc(s.rows, func(_ string, value []byte) bool { return value == nil })
+	s.cluster = cluster
+	s.offsetsChanged = false
+	return nil
+}
+
+// readState returns a record for each topic that the broker has. It is nil if the topic's configs are not known yet.
+func (k *Keeper) readState() (Cluster, map[string][]byte) {
+	type listed struct {
+		id     uint64
+		name   string
+		config map[string]string
+		epoch  int32
+	}
+	var topics []listed
+	cluster := k.node.Cluster()
+	k.node.ReadCatalog(func(g *fsm.Group) {
+		for _, n := range g.Catalog.Nodes {
+			if n.State != fsm.NodeGone {
+				cluster.Members = append(cluster.Members, Member{ID: n.ID, Admin: n.Admin, Raft: n.Raft, Witness: n.Witness})
+			}
+		}
+		for _, t := range g.Catalog.Topics {
+			if t.State != fsm.TopicDeleting {
+				topics = append(topics, listed{t.ID, t.Name, t.Config, t.HighestEpoch(0)})
+			}
+		}
+	})
+	slices.SortFunc(cluster.Members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+
+	rows := make(map[string][]byte, len(topics))
+	for _, t := range topics {
+		switch r, exists := k.node.Replica(t.id, t.config); {
+		case exists && r.Config == nil:
+			rows[topicPrefix+t.name] = nil
+		case exists:
+			rows[topicPrefix+t.name] = encode(Topic{UUID: hex.EncodeToString(r.UUID[:]), Config: r.Config, Epoch: t.epoch})
+		}
+	}
+	return cluster, rows
+}
+
+// addTombstones deletes the records of topics that are gone from the broker. A topic of an earlier cluster keeps its record until
+// this cluster adopts it.
+func (k *Keeper) addTombstones(ctx context.Context, want, changes map[string][]byte) error {
+	others := make(map[string]bool)
+	for key := range k.copy.state.rows {
+		_, wanted := want[key]
+		if name, isTopic := strings.CutPrefix(key, topicPrefix); isTopic && !wanted {
+			others[name] = true
+		}
+	}
+	if len(others) == 0 {
+		return nil
+	}
+
+	topics, err := k.admins[0].Topics(ctx)
+	if err != nil {
+		return err
+	}
+	for _, t := range topics {
+		delete(others, t.Name)
+	}
+	for name := range others {
+		changes[topicPrefix+name] = nil
+	}
+	return nil
+}

@@ -1,0 +1,137 @@
+package standalone
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"lockstep/internal/broker"
+	"lockstep/kafkawire"
+)
+
+// StateTopic is the table that holds a State. Its values are JSON. Readers skip the keys and fields that they do not know.
+const StateTopic = kafkawire.ScratchTopic + "-state"
+
+const (
+	clusterKey  = "cluster"
+	topicPrefix = "topic/"
+)
+
+// ErrNoState says that no node has written a State to the broker, or that it was deleted when the node left.
+var ErrNoState = errors.New("the broker has no state from a node")
+
+// State is what a node has noted on its broker.
+type State struct {
+	Cluster
+	Topics map[string]Topic // by name
+}
+
+// Cluster describes the cluster as the node last saw it.
+type Cluster struct {
+	ID      string   `json:"id"`
+	Node    int32    `json:"node"`
+	Members []Member `json:"members"` // by id, including this node
+	// Term is the highest term of any Raft group, in this cluster or an earlier one on this broker.
+	Term uint64 `json:"term"`
+	// Incomplete says what the broker lacked, to follow the words "the broker". It is empty if it lacked nothing.
+	Incomplete string `json:"incomplete,omitempty"`
+	// Written is the time of the last change of the state or of a committed offset. It does not advance in an idle cluster.
+	Written time.Time `json:"written,omitzero"`
+}
+
+// Member is a node of the cluster.
+type Member struct {
+	ID      int32  `json:"id"`
+	Admin   string `json:"admin,omitempty"` // as the catalog has it
+	Raft    string `json:"raft,omitempty"`
+	Witness bool   `json:"witness,omitempty"`
+}
+
+// Topic describes one of the cluster's topics.
+type Topic struct {
+	// UUID is the id of the broker's topic in hexadecimal, all zeros if the broker has no topic ids.
+	UUID string `json:"uuid"`
+	// Config is what the topic has on a broker without a node.
+	Config map[string]string `json:"config,omitempty"`
+	// Epoch is the highest leader epoch of its partitions, without the term of their Raft groups.
+	Epoch int32 `json:"epoch"`
+}
+
+// TopicOf returns what is noted about a topic of the broker. An earlier topic with the same name does not count.
+func (s State) TopicOf(info broker.TopicInfo) (Topic, bool) {
+	t, noted := s.Topics[info.Name]
+	if !noted || t.UUID != hex.EncodeToString(info.UUID[:]) {
+		return Topic{}, false
+	}
+	return t, true
+}
+
+// TableReader is the part of broker.Admin that Read needs.
+type TableReader interface {
+	ReadTable(ctx context.Context, topic string) (map[string][]byte, error)
+}
+
+// Read returns the state of a broker, or ErrNoState.
+func Read(ctx context.Context, b TableReader) (State, error) {
+	rows, err := b.ReadTable(ctx, StateTopic)
+	if err != nil {
+		return State{}, err
+	}
+	return decode(rows)
+}
+
+func decode(rows map[string][]byte) (State, error) {
+	if rows[clusterKey] == nil {
+		return State{}, ErrNoState
+	}
+
+	s := State{Topics: make(map[string]Topic)}
+	if err := json.Unmarshal(rows[clusterKey], &s.Cluster); err != nil {
+		return State{}, damaged(clusterKey, err)
+	}
+	for key, value := range rows {
+		name, isTopic := strings.CutPrefix(key, topicPrefix)
+		if !isTopic {
+			continue
+		}
+		var t Topic
+		if err := json.Unmarshal(value, &t); err != nil {
+			return State{}, damaged(key, err)
+		}
+		s.Topics[name] = t
+	}
+	return s, nil
+}
+
+func damaged(key string, cause error) error {
+	return fmt.Errorf("the record %.300q in the broker's topic %s is damaged: %w; restart the node, which writes it again, or "+
+		"delete that topic on the broker", key, StateTopic, cause)
+}
+
+func encode(value any) []byte {
+	raw, _ := json.Marshal(value) // plain data always marshals
+	return raw
+}
+
+// Forget deletes the state, which would be outdated once the broker has served clients itself. No node may run on the broker.
+func Forget(ctx context.Context, b *broker.Admin) error {
+	rows, err := b.ReadTable(ctx, StateTopic)
+	if err != nil {
+		return err
+	}
+	// Tombstones also work on a broker that deletes no topics.
+	for key := range rows {
+		rows[key] = nil
+	}
+	if err := b.WriteTable(ctx, StateTopic, rows); err != nil {
+		return err
+	}
+	if err := b.DropScratch(ctx, StateTopic); err != nil && !broker.IsPermanent(err) && !errors.Is(err, broker.ErrNoTopic) {
+		return fmt.Errorf("delete topic %s: %w", StateTopic, err)
+	}
+	return nil
+}
