@@ -20,11 +20,17 @@ var errIncompleteLeave = errors.New("some brokers are missing committed offsets,
 	"command again; it does not change correct offsets")
 
 const leaveHelp = `With --keep-this-broker, end the cluster for good, and let this machine's broker serve the clients.
-Run the command as root, while all nodes are up. It asks first. It closes every node to clients,
-aborts the open transactions, and gives the broker the last records, the committed offsets and the
-topics' configs. The nodes then stop, and never start again. Last, the command takes Lockstep's
-lines out of the broker's file, and restarts the broker on the clients' port. After a crash or a
-reboot, the same command continues. Restart the applications afterwards.
+Run the command as root, while all nodes are up. It checks the cluster and asks. It then lists the
+clients, and waits until you have stopped them, also with --yes: a client that keeps running may
+skip or repeat records. It closes every node, aborts the open transactions, and gives the broker the
+last records, the committed offsets and the topics' configs. The nodes then stop, and never start
+again. Last, the command takes Lockstep's lines out of the broker's file, and restarts the broker on
+the clients' port. After a crash or a reboot, the same command continues.
+
+If this machine's node cannot start, or the majority of the nodes is lost, stop the applications and
+add --force. The command then needs neither the node nor its data_dir. The broker goes on with its
+records, and with the offsets and configs that the node had kept on it, which are normally at most
+10 s behind. The command says what may be missing, and refuses if it finds a node that still serves.
 
 If systemd does not run the broker, add --nodes-only. Then stop the broker yourself, run the command
 as root with --log-dir, and give the broker its listeners. With --log-dir, the command contacts no
@@ -53,6 +59,7 @@ func leaveCommand() *cobra.Command {
 		Short: "Return to a single broker",
 		Long:  leaveHelp,
 		Example: `  sudo lockstep leave --keep-this-broker
+  sudo lockstep leave --keep-this-broker --force
   lockstep leave --keep-this-broker --nodes-only
   lockstep leave --log-dir /var/lib/kafka`,
 		Args: cobra.NoArgs,

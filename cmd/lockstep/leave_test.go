@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
 	"lockstep/internal/node"
 	"lockstep/internal/node/firstwrite"
@@ -118,8 +119,10 @@ func TestKeptBrokerHasEverythingAndNoNodeReturns(t *testing.T) {
 
 // wantAlone checks the records, the committed offset and the configs of the topic orders on a broker.
 func (c *inCluster) wantAlone(id int32, acknowledged []*kgo.Record) {
-	own := broker.NewAdmin(broker.Config{BootstrapServer: c.nodes[id].cfg.Broker.BootstrapServer, RequestTimeout: patience, Logger: hclog.NewNullLogger()})
-	defer func() { c.must(own.Close()) }()
+	own := c.onBroker(id)
+	if _, err := standalone.Read(c.ctx, own); !errors.Is(err, standalone.ErrNoState) {
+		c.t.Errorf("the broker keeps a state that will be outdated: %v", err)
+	}
 
 	offsets, err := own.TopicOffsets(c.ctx, "orders", 3)
 	if err != nil || len(offsets) != 1 || offsets[0].Offset != 7 {

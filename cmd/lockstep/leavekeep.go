@@ -22,6 +22,8 @@ func (k *keepFlags) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&k.NodesOnly, "nodes-only", false, "with --keep-this-broker: do not change or restart the broker, as in a container")
 	cmd.Flags().BoolVar(&k.DisconnectClients, "disconnect-clients", false, "with --keep-this-broker: do not wait until the clients have stopped, "+
 		"although they may then skip or repeat records")
+	cmd.Flags().BoolVar(&k.Force, "force", false, "with --keep-this-broker: do without this machine's node and its data_dir, and keep what the broker has")
+	cmd.MarkFlagsMutuallyExclusive("force", "disconnect-clients")
 	brokerFlags(cmd, &k.Broker, &k.Running)
 	yesFlag(cmd, &k.yes)
 	for _, other := range []string{"log-dir", "output"} {
@@ -34,7 +36,7 @@ func (k *keepFlags) add(cmd *cobra.Command) {
 
 // checkUnused rejects the flags that would have no effect.
 func (k *keepFlags) checkUnused(cmd *cobra.Command) error {
-	for _, name := range []string{"nodes-only", "disconnect-clients", "unit", "broker-config", "command-config", "yes"} {
+	for _, name := range []string{"nodes-only", "force", "disconnect-clients", "unit", "broker-config", "command-config", "yes"} {
 		if cmd.Flags().Changed(name) {
 			return fmt.Errorf("--%s needs --keep-this-broker", name)
 		}
@@ -84,7 +86,8 @@ func afterLeaving(cmd *cobra.Command, failure error) string {
 	if err != nil || effective.File == "" {
 		return ""
 	}
-	if state, err := leaving.Read(effective.Config.DataDir); err != nil || state.Stage != leaving.Left {
+	machine := leaving.Machine{DataDir: effective.Config.DataDir, ConfigFile: effective.File}
+	if state, err := machine.Read(); err != nil || state.Stage != leaving.Left {
 		return ""
 	}
 	return "this machine's node has left its cluster, and does not start again; see docs/operating/leave.md"

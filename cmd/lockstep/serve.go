@@ -36,10 +36,15 @@ init writes the file, and lockstep config prints and checks the resulting config
 		Example: `  lockstep serve --config /etc/lockstep/lockstep.yaml --set log.level=debug`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := loadConfig(cmd, sets)
+			effective, err := loadEffective(cmd, sets)
 			if err != nil {
 				return err
 			}
+			if err := (leaving.Machine{ConfigFile: effective.File}).CheckStart(); err != nil {
+				return err
+			}
+
+			cfg := effective.Config
 			queue := queueFor(cfg.Log, cmd.ErrOrStderr())
 			cmd.SetErr(queue) // main writes the last error there, and closes it
 			err = serve(cfg, queue)

@@ -25,13 +25,15 @@ type application struct {
 	name string
 	said *harness.Lines
 	proc *harness.Process
+	// distrusted has, by role, the time from which the reports need not hold, because the cluster was about to be lost.
+	distrusted map[string]time.Time
 }
 
 // startApplications returns when one application of each library works, and has committed offsets.
 func (s *site) startApplications() {
 	s.t.Helper()
 	for _, library := range s.libraries {
-		a := &application{name: fmt.Sprintf("%s-%d", library, len(s.ledger.applications)), said: harness.NewLines()}
+		a := &application{name: fmt.Sprintf("%s-%d", library, len(s.ledger.applications)), said: harness.NewLines(), distrusted: map[string]time.Time{}}
 		cmd := s.applicationCommand(library, a.name)
 		cmd.Stdout, cmd.Stderr = a.said, a.said
 
@@ -95,11 +97,19 @@ func (s *site) awaitApplications(when string) {
 	})
 }
 
-// stopApplications kills the applications, and aborts their open transactions as their next start would.
-func (s *site) stopApplications() {
+// killApplications leaves their transactions open, and their members in the groups.
+func (s *site) killApplications() {
 	s.t.Helper()
 	for _, a := range s.running {
 		check(s.t, a.proc.Kill9())
+	}
+}
+
+// stopApplications kills the applications, and aborts their open transactions as their next start would.
+func (s *site) stopApplications() {
+	s.t.Helper()
+	s.killApplications()
+	for _, a := range s.running {
 		s.eventually("a new epoch of "+a.name, shop, func(ctx context.Context, cl *kgo.Client) error {
 			_, _, err := cl.ProducerID(ctx)
 			return err
@@ -108,35 +118,32 @@ func (s *site) stopApplications() {
 	s.running = nil
 }
 
-// reportSurvivors logs which applications work a minute after leaving, or sooner if all do. None has to.
-func (s *site) reportSurvivors() {
-	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
-	defer cancel()
-
-	since := time.Now()
-	err := harness.WaitUntil(ctx, time.Second, func(context.Context) (idle error) {
-		for _, a := range s.running {
-			for role := range roles {
-				idle = errors.Join(idle, a.busySince(role, since))
-			}
-		}
-		return idle
-	})
-	if err != nil {
-		s.t.Logf("for information, these parts of the applications did not continue by themselves after leaving: %v", err)
-		return
-	}
-	s.t.Logf("for information, all of %v continued by themselves after leaving, within %s", s.libraries, time.Since(since).Round(time.Second))
-}
-
 // events returns what a role has reported so far.
 func (a *application) events(role string) (events []harness.OrdinaryEvent) {
+	from, isDistrusted := a.distrusted[role]
 	for _, line := range a.said.Snapshot() {
-		if e, ok := harness.ParseOrdinary(line); ok && e.Role == role {
+		e, ok := harness.ParseOrdinary(line)
+		if ok && e.Role == role && (!isDistrusted || e.At.Before(from)) {
 			events = append(events, e)
 		}
 	}
 	return events
+}
+
+func (a *application) distrust(from time.Time, roles ...string) {
+	for _, role := range roles {
+		a.distrusted[role] = from
+	}
+}
+
+// position returns the offsets after all records that the consumer has read.
+func (a *application) position() (next offsets) {
+	for _, line := range a.said.Snapshot() {
+		if e, ok := harness.ParseOrdinary(line); ok && e.Role == "consumer" && e.What == "ok" {
+			next[e.Partition] = max(next[e.Partition], e.Offset+1)
+		}
+	}
+	return next
 }
 
 func (a *application) busySince(role string, since time.Time) error {

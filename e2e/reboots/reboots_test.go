@@ -3,9 +3,14 @@
 package reboots
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // fewestSteps is a lower bound for either command. With fewer, the failpoint is missing and the case would show nothing.
@@ -25,6 +30,10 @@ func TestReboots(t *testing.T) {
 		{"kills-orderly", alone, func(s *site) { s.killAfterEveryStep(orderly) }},
 		{"kills-crash", alone, func(s *site) { s.killAfterEveryStep(crash) }},
 		{"kills-three", options{machines: 3, failpoints: true, libraries: lightLibraries}, (*site).killLeavingOfThree},
+		{"force-one", options{machines: 1, libraries: lightLibraries}, (*site).forceOnOneMachine},
+		{"force-secure", options{machines: 1, secure: true, libraries: []string{"Java"}}, (*site).forceOnOneMachine},
+		{"force-three", options{machines: 3, libraries: lightLibraries}, (*site).forceOnTheLastOfThree},
+		{"force-kills", alone, (*site).forceThroughKills},
 		{"rollback-interrupt", alone, (*site).interruptAfterEveryStep},
 		{"rollback-failure", alone, (*site).migrateWithBrokenNode},
 		{"round-trip-secure", options{machines: 3, secure: true, libraries: []string{"Java"}}, (*site).roundTrip},
@@ -89,6 +98,7 @@ func (s *site) migrateThroughKill(step int, how shutdown) (killed bool) {
 
 // leaveThroughKill repeats the command after the reboot, because clients need not be served before.
 func (s *site) leaveThroughKill(step int, how shutdown) (killed bool) {
+	s.killApplications()
 	if killed = s.killAfter(step, s.leaveLine()); killed {
 		s.reboot(how, s.first)
 		s.first.run(s.leaveLine())
@@ -101,6 +111,7 @@ func (s *site) killLeavingOfThree() {
 	s.startApplications()
 	s.migrateAndGrow()
 
+	s.killApplications()
 	hasLeft := false
 	for step := 1; s.killAfter(step, s.leaveLine()); step++ {
 		s.reboot(inTurn(s.kills), s.machines...)
@@ -129,13 +140,32 @@ func (s *site) roundTrip() {
 		s.verifyRefused(guest)
 	}
 
-	s.first.run(s.leaveLine())
+	s.leaveBesideApplications()
 	s.verifyBrokerAlone("after leaving")
-	s.reportSurvivors()
 	s.verifyLeavingLasts(orderly)
 	if s.ca != nil {
 		s.write(latecomer, "a write of a user who was made in the cluster, after leaving")
 		s.verifyRefused(guest)
+	}
+}
+
+// leaveBesideApplications wants the command to name the applications' host, and the cluster to serve them until they have stopped.
+func (s *site) leaveBesideApplications() {
+	leave := s.first.start(s.leaveLine())
+	harness.WaitFor(s.t, "the list of clients", patience, func(context.Context) error {
+		if leave.proc.Exited() {
+			s.t.Fatalf("leave has not waited:\n%s", leave.said.Text())
+		}
+		if !strings.Contains(leave.said.Text(), "  host 192.0.2.") {
+			return errors.New("no client is named")
+		}
+		return nil
+	})
+	s.awaitApplications("while leave waits")
+
+	s.killApplications()
+	if code := leave.finish(); code != 0 {
+		s.t.Fatalf("leave has the exit code %d", code)
 	}
 }
 

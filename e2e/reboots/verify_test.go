@@ -64,8 +64,8 @@ func (s *site) write(user, what string) (next offsets) {
 	return next
 }
 
-// verifyCommits wants the test's own last commit, and no application's group below the commit that was last seen.
-func (s *site) verifyCommits(when string) {
+// committedByGroup returns the offsets of the test's own group, and of all applications.
+func (s *site) committedByGroup(when string) map[string]offsets {
 	s.t.Helper()
 	groups := []string{bookmarks}
 	for _, a := range s.ledger.applications {
@@ -81,7 +81,13 @@ func (s *site) verifyCommits(when string) {
 		}
 		return nil
 	})
+	return now
+}
 
+// verifyCommits wants the test's own last commit, and no application's group below the commit that was last seen.
+func (s *site) verifyCommits(when string) {
+	s.t.Helper()
+	now := s.committedByGroup(when)
 	for group, before := range s.ledger.committed {
 		if !now[group].reach(before) || group == bookmarks && now[group] != before {
 			s.t.Fatalf("%s, the group %s has the offsets %v, but it had committed %v", when, group, now[group], before)

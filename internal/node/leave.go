@@ -6,15 +6,11 @@ import (
 	"fmt"
 	"sync"
 	"syscall"
-	"time"
 
 	"lockstep/internal/adopt"
 	"lockstep/internal/node/leaving"
 	"lockstep/internal/ops/admin"
 )
-
-// checkWithin is below the time for which the client of the admin port waits.
-const checkWithin = 8 * time.Second
 
 // leaver implements admin.Leaver.
 type leaver struct {
@@ -38,6 +34,9 @@ func (l *leaver) SetStage(ctx context.Context, next leaving.State, disconnect bo
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
+	if next.Stage == leaving.Left {
+		l.stage.NoticeForced()
+	}
 	isKept := l.node != nil && l.node.cfg.Node.ID == next.Kept
 	if isKept && next.Stage == leaving.Left && l.stage.State().Stage != leaving.Left {
 		return fmt.Errorf("the broker of node %d is not ready to be kept: run lockstep leave --keep-this-broker on its machine", next.Kept)
@@ -66,20 +65,11 @@ func (l *leaver) close(ctx context.Context, closed leaving.State, disconnect boo
 	return nil
 }
 
-func (l *leaver) CheckBroker(ctx context.Context, clientsStopped bool) error {
-	n := l.node
-	for _, g := range n.raft.Groups() {
-		if n.parts.Monitor.Away(g) {
-			return fmt.Errorf("the broker does not have the partitions of Raft group %d: keep another broker, or reassign them", g.ID)
-		}
+func (l *leaver) CheckBroker(ctx context.Context, clientsStopped bool) adopt.LeaveReport {
+	if clientsStopped {
+		return l.node.parts.Adopter.CheckLeave(ctx, l.node.applier.AwaitAll)
 	}
-	if !clientsStopped {
-		return nil
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, checkWithin)
-	defer cancel()
-	return n.applier.AwaitAll(ctx)
+	return l.node.parts.Adopter.CheckLeave(ctx, nil)
 }
 
 func (l *leaver) StopIfLeft() { l.stage.Stop() }
@@ -92,8 +82,10 @@ func (l *leaver) KeepBroker(ctx context.Context) adopt.LeaveReport {
 	if state.Stage != leaving.Closed || state.Kept != n.cfg.Node.ID {
 		return adopt.LeaveReport{Error: "the node is not closed to clients: run lockstep leave --keep-this-broker"}
 	}
-	if err := l.CheckBroker(ctx, false); err != nil {
-		return adopt.LeaveReport{Error: err.Error()}
+	for _, g := range n.raft.Groups() {
+		if n.parts.Monitor.Away(g) {
+			return adopt.LeaveReport{Error: fmt.Sprintf("the broker does not have the partitions of Raft group %d: keep another broker", g.ID)}
+		}
 	}
 
 	r := n.parts.Adopter.LeaveForGood(ctx, n.applier.AwaitAll)
@@ -104,6 +96,7 @@ func (l *leaver) KeepBroker(ctx context.Context) adopt.LeaveReport {
 	// Kafka does not fsync, and no Raft log will bring back what the broker loses in a power cut from now on.
 	syscall.Sync()
 	state.Stage = leaving.Left
+	state.HandBack = true
 	if err := l.stage.Set(state); err != nil {
 		r.Error = err.Error()
 	}

@@ -4,6 +4,8 @@
 // left. This note is the decision: before it the nodes may be opened again, and after it no node ever serves again. The other
 // nodes are told last. Each stage is on disk before it is reported, so a reboot never lets a client write to a cluster whose
 // records the kept broker no longer gets.
+//
+// If the kept node cannot take part, the command writes that note itself (Machine), once it has found no member that serves.
 package leaving
 
 import (
@@ -39,14 +41,25 @@ type State struct {
 	Kept int32 `json:"kept"`
 	// Admins has the admin addresses of all nodes, on the kept node only. They are needed when that node no longer runs.
 	Admins map[int32]string `json:"admins,omitempty"`
+	// Forced says that the command took the decision without the kept node.
+	Forced bool `json:"forced,omitempty"`
+	// HandBack says that the command has yet to finish with the state on the kept broker (package standalone).
+	HandBack bool `json:"hand_back,omitempty"`
+}
+
+// refusal is why a node that has left does not start.
+func (s State) refusal() error {
+	return fmt.Errorf("%w, and the broker of node %d has the records: disable this service, for example with systemctl "+
+		"disable lockstep; see %s", ErrLeft, s.Kept, finding.LeavingPage)
 }
 
 // ErrLeft is why a node does not start.
 var ErrLeft = errors.New("this node has left its cluster")
 
 // Read returns the state of a data_dir.
-func Read(dataDir string) (State, error) {
-	path := filepath.Join(dataDir, FileName)
+func Read(dataDir string) (State, error) { return readFile(filepath.Join(dataDir, FileName)) }
+
+func readFile(path string) (State, error) {
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return State{Stage: Open}, nil
@@ -87,8 +100,7 @@ func OpenSwitch(dataDir string) (*Switch, error) {
 		return nil, err
 	}
 	if state.Stage == Left {
-		return nil, fmt.Errorf("%w, and the broker of node %d has the records: disable this service, for example with systemctl "+
-			"disable lockstep; see %s", ErrLeft, state.Kept, finding.LeavingPage)
+		return nil, state.refusal()
 	}
 
 	s := &Switch{dataDir: dataDir, stop: make(chan struct{})}
@@ -123,6 +135,15 @@ func (s *Switch) Set(next State) error {
 	}
 	s.state.Set(next)
 	return nil
+}
+
+// NoticeForced takes over the stage Left if a command has written it to data_dir behind the node's back.
+func (s *Switch) NoticeForced() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if state, err := Read(s.dataDir); err == nil && state.Stage == Left {
+		s.state.Set(state)
+	}
 }
 
 func write(dataDir string, s State) error {

@@ -142,7 +142,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("POST /leave", s.needsBroker(s.leave))
 	mux.HandleFunc("GET /leave/stage", s.leaveStatus)
 	mux.HandleFunc("POST /leave/stage", s.changeStage)
-	mux.HandleFunc("GET /leave/keep", s.needsBroker(s.checkBroker))
+	mux.HandleFunc("POST /leave/check", s.needsBroker(s.checkBroker))
 	mux.HandleFunc("POST /leave/keep", s.needsBroker(s.keepBroker))
 	mux.HandleFunc("POST /exchange", s.needsBroker(handleLong(s.exchange)))
 	s.handleBackups(mux)

@@ -31,9 +31,9 @@ type Leaver interface {
 	// SetStage returns when the stage is on disk and in force. Without disconnect, a node that may have clients stays open, and
 	// returns ErrHasClients.
 	SetStage(ctx context.Context, next leaving.State, disconnect bool) error
-	// CheckBroker returns what would keep KeepBroker from succeeding. It changes nothing, and the node may be open. If the
-	// clients have stopped, the broker must also have every record.
-	CheckBroker(ctx context.Context, clientsStopped bool) error
+	// CheckBroker reports what would keep KeepBroker from succeeding, while the node may be open. If the clients have stopped, the
+	// broker must also have every record.
+	CheckBroker(ctx context.Context, clientsStopped bool) adopt.LeaveReport
 	// StopIfLeft ends the process of a node that has left.
 	StopIfLeft()
 	// KeepBroker gives the closed node's broker all that it needs to run alone. If nothing is missing, the node has left.
@@ -67,9 +67,8 @@ func (s *Server) leaveStatus(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (s *Server) checkBroker(w http.ResponseWriter, r *http.Request) {
-	handleChange(func(ctx context.Context, q url.Values) ([]string, error) {
-		return nil, s.cfg.Migration.Leaver.CheckBroker(ctx, q.Get("clients_stopped") == "true")
-	})(w, r)
+	clientsStopped := r.URL.Query().Get("clients_stopped") == "true"
+	respondLater(w, func() any { return s.cfg.Migration.Leaver.CheckBroker(r.Context(), clientsStopped) })
 }
 
 func respondLater(w http.ResponseWriter, result func() any) {
@@ -146,9 +145,12 @@ func (c *Client) LeaveStatus(ctx context.Context, addr string) (LeaveStatus, err
 }
 
 // CheckBroker is Leaver.CheckBroker.
-func (c *Client) CheckBroker(ctx context.Context, addr string, clientsStopped bool) error {
-	_, err := c.ask(ctx, addr, "/leave/keep", url.Values{"clients_stopped": {strconv.FormatBool(clientsStopped)}})
-	return err
+func (c *Client) CheckBroker(ctx context.Context, addr string, clientsStopped bool) (r adopt.LeaveReport, err error) {
+	q := url.Values{"clients_stopped": {strconv.FormatBool(clientsStopped)}}
+	if err := c.decode(ctx, &r, http.MethodPost, addr, "/leave/check", q); err != nil {
+		return r, fmt.Errorf("have %s check its broker: %w", addr, err)
+	}
+	return r, nil
 }
 
 // KeepBroker is Leaver.KeepBroker.

@@ -9,12 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"lockstep/configs"
 	"lockstep/internal/adopt"
-	"lockstep/internal/broker"
-	"lockstep/internal/node"
 	"lockstep/internal/node/leaving"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/doctor"
@@ -30,6 +26,8 @@ type LeaveOptions struct {
 	Client *admin.Client
 	Addr   string
 
+	// Force does without this machine's node and its data_dir.
+	Force bool
 	// DisconnectClients ends the clients' connections instead of waiting until they have stopped.
 	DisconnectClients bool
 
@@ -44,16 +42,19 @@ type LeaveOptions struct {
 // departure is one run of the command.
 type departure struct {
 	LeaveOptions
-	record *record // nil with NodesOnly
+	record *record       // nil with NodesOnly
+	state  leaving.State // as it was at the start, and from the decision on as it is stored
 
 	admins map[int32]string   // of all nodes
 	report *adopt.LeaveReport // nil if an earlier run has taken the decision
 	untold map[int32]error    // the nodes that have not confirmed that they have left
-
-	clientsStopped bool // no node had a client at the last look
 }
 
 func (l *departure) self() int32 { return l.Config.Node.ID }
+
+func (l *departure) machine() leaving.Machine {
+	return leaving.Machine{DataDir: l.Config.DataDir, ConfigFile: l.ConfigFile}
+}
 
 // Leave returns nil when the nodes have left, and the broker serves a client.
 func Leave(ctx context.Context, o LeaveOptions) error {
@@ -68,26 +69,47 @@ func Leave(ctx context.Context, o LeaveOptions) error {
 		defer lock.Close()
 	}
 
-	state, err := leaving.Read(o.Config.DataDir)
+	l := &departure{LeaveOptions: o}
+	if err := l.readState(); err != nil {
+		return err
+	}
+	if err := l.findBroker(ctx, l.state.Stage); err != nil {
+		return err
+	}
+
+	var err error
+	switch {
+	case l.state.Stage == leaving.Left:
+	case l.Force:
+		err = l.decideAlone(ctx)
+	default:
+		err = l.decide(ctx, l.state.Stage)
+	}
 	if err != nil {
 		return err
 	}
-	l := &departure{LeaveOptions: o, admins: state.Admins}
+
+	if err := l.finish(context.WithoutCancel(ctx)); err != nil {
+		return fmt.Errorf("%w\nThe cluster has ended, and this broker has its records. Remove that cause, and run the command again", err)
+	}
+	return nil
+}
+
+// readState tolerates a damaged data_dir with Force. The other members then say whether another broker is kept.
+func (l *departure) readState() error {
+	state, err := l.machine().Read()
+	if err != nil && !l.Force {
+		return fmt.Errorf("%w\nIf data_dir is damaged, add --force", err)
+	}
+	if err != nil {
+		state = leaving.State{Stage: leaving.Open}
+	}
 	if state.Stage != leaving.Open && state.Kept != l.self() {
 		return fmt.Errorf("the broker of node %d is the one that is kept: run the command on that machine", state.Kept)
 	}
 
-	if err := l.findBroker(ctx, state.Stage); err != nil {
-		return err
-	}
-	if state.Stage != leaving.Left {
-		if err := l.decide(ctx, state.Stage); err != nil {
-			return err
-		}
-	}
-	if err := l.finish(context.WithoutCancel(ctx)); err != nil {
-		return fmt.Errorf("%w\nThe cluster has ended, and this broker has its records. Remove that cause, and run the command again", err)
-	}
+	l.state = state
+	l.admins = state.Admins
 	return nil
 }
 
@@ -110,6 +132,11 @@ func (l *departure) findBroker(ctx context.Context, stage leaving.Stage) (err er
 	}
 	if stage == leaving.Left && (hasPort(l.Config.Listeners) || !hasPort([]configs.Listener{private})) {
 		return nil
+	}
+	if l.Force && !hasPort([]configs.Listener{private}) {
+		if err := l.startStoppedBroker(ctx); err != nil {
+			return fmt.Errorf("nothing is changed: %w", err)
+		}
 	}
 	b, err := l.Broker.complete([]configs.Listener{private})
 	if err != nil {
@@ -141,7 +168,7 @@ func (l *departure) checkBroker(ctx context.Context, file *setup.BrokerFile, sta
 	}
 
 	access, fits, err := l.Running.ClientConfig(l.Config)
-	if err == nil && fits && stage == leaving.Open && l.Running.CommandConfig != "" {
+	if err == nil && fits && stage == leaving.Open && !l.Force && l.Running.CommandConfig != "" {
 		if err = newClient(access).try(ctx); err != nil {
 			err = fmt.Errorf("%w; check --command-config, and lockstep status", err)
 		}
@@ -153,11 +180,16 @@ func (l *departure) checkBroker(ctx context.Context, file *setup.BrokerFile, sta
 }
 
 func (l *departure) logDirs(ctx context.Context) ([]string, error) {
-	secure, login, err := node.BrokerSecurity(l.Config.Broker)
+	access, err := l.privateAccess()
 	if err != nil {
 		return nil, err
 	}
-	dirs, err := askLogDirs(ctx, broker.Config{BootstrapServer: l.Config.Broker.BootstrapServer, TLS: secure, SASL: login, Logger: hclog.NewNullLogger()})
+
+	var dirs []string
+	err = l.retry(ctx, firstNodesWithin, func() (err error) { // the broker may have just opened its port
+		dirs, err = askLogDirs(ctx, access)
+		return err
+	})
 
 	for _, dir := range dirs {
 		if _, err := os.Stat(filepath.Join(dir, "meta.properties")); err != nil {
@@ -176,7 +208,7 @@ func (l *departure) isFounder() bool {
 
 // decide returns nil when this machine's node has left. Otherwise it tries to let the cluster serve again.
 func (l *departure) decide(ctx context.Context, stage leaving.Stage) error {
-	err := l.awaitNodes(ctx, l.patience(stage))
+	err := l.checkCluster(ctx, l.patience(stage), false)
 	if err == nil && !l.confirm() {
 		err = errDeclined
 	}
@@ -219,18 +251,22 @@ func (l *departure) patience(stage leaving.Stage) time.Duration {
 
 func (l *departure) confirm() bool {
 	l.say("The cluster ends for good, and only the broker of node %d is kept. Open transactions are aborted.", l.self())
-	if l.record != nil {
-		l.say("The command changes %q, and restarts %s.", l.record.File, l.record.Unit)
-	}
-	if l.Config.FloatingAddresses() != nil {
-		l.say("The floating addresses end too, so the clients' host names must lead to this machine afterwards.")
-	}
+	l.sayChanges()
 	if l.DisconnectClients {
 		l.say("Clients that still run are disconnected. They may skip records, repeat them or stall, and a restart does not undo that.")
 	} else {
 		l.say("First, the command lists the clients, and waits until you have stopped them.")
 	}
 	return l.Confirm("Leave Lockstep now?")
+}
+
+func (l *departure) sayChanges() {
+	if l.record != nil {
+		l.say("The command changes %q, and restarts %s.", l.record.File, l.record.Unit)
+	}
+	if l.Config.FloatingAddresses() != nil {
+		l.say("The floating addresses end too, so the clients' host names must lead to this machine afterwards.")
+	}
 }
 
 func (l *departure) noteBroker(context.Context) error {
@@ -245,6 +281,10 @@ func (l *departure) noteBroker(context.Context) error {
 
 // finish is not interrupted, because nobody serves the clients meanwhile.
 func (l *departure) finish(ctx context.Context) error {
+	if err := l.readState(); err != nil {
+		return err
+	}
+
 	steps := []step{{"", l.noteBroker}, {"Stopping the nodes.", l.stopNodes}}
 	if l.record != nil {
 		steps = append(steps, l.brokerSteps()...)

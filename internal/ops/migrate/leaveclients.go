@@ -64,7 +64,6 @@ func (l *departure) awaitClients(ctx context.Context) error {
 	for {
 		s := l.surveyClients(ctx)
 		if s.names == nil && s.unknown == "" {
-			l.clientsStopped = true
 			return nil
 		}
 

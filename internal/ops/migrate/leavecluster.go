@@ -24,35 +24,46 @@ const (
 	nodesWithin = 2 * time.Minute
 	// firstNodesWithin is shorter, so that a first run tells the operator soon what is wrong.
 	firstNodesWithin = 15 * time.Second
-	// readyWithin is how long the hand-back is repeated while clients wait. The broker remembers the members of groups from before
+	// readyWithin is how long the kept broker may take to become ready. The broker remembers the members of groups from before
 	// the migration for a session timeout after each of its starts.
 	readyWithin = 2 * time.Minute
 	repeatEvery = time.Second
 )
 
-// awaitNodes finds the admin addresses of all nodes, once all are up and the kept broker is complete.
-func (l *departure) awaitNodes(ctx context.Context, timeout time.Duration) error {
+// retry returns nil as soon as try does. It shows the failures as progress, and returns the last one after the timeout.
+func (l *departure) retry(ctx context.Context, timeout time.Duration, try func() error) error {
 	bar := progress.Start(l.Progress, "waiting")
 	defer bar.Done()
 
 	for end := time.Now().Add(timeout); ; {
-		admins, err := l.findNodes(ctx)
+		err := try()
 		if err == nil {
-			l.admins = admins
 			return nil
 		}
-		bar.Set(0, 0, err.Error())
+		why, _, _ := strings.Cut(err.Error(), "\n")
+		bar.Set(0, 0, why)
 		if time.Now().After(end) || !watch.Pause(ctx, repeatEvery) {
 			return err
 		}
 	}
 }
 
+// awaitNodes finds the admin addresses of all nodes, once all are up and the kept broker is complete.
+func (l *departure) awaitNodes(ctx context.Context, timeout time.Duration) error {
+	return l.retry(ctx, timeout, func() error {
+		admins, err := l.findNodes(ctx)
+		if err == nil {
+			l.admins = admins
+		}
+		return err
+	})
+}
+
 func (l *departure) findNodes(ctx context.Context) (map[int32]string, error) {
 	st, _, err := l.Client.Status(ctx, l.Addr)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("this machine's node does not respond, so start it: %s", err.Error())
+		return nil, fmt.Errorf("this machine's node does not respond, so start it: %s\nIf it cannot start, add --force", err.Error())
 	case st.NodeID != l.self():
 		return nil, fmt.Errorf("%s belongs to node %d, and this machine has node %d: leave out --admin", l.Addr, st.NodeID, l.self())
 	}
@@ -71,13 +82,7 @@ func (l *departure) findNodes(ctx context.Context) (map[int32]string, error) {
 			return nil, fmt.Errorf("node %d does not respond at %s: let this machine reach its admin port", n.ID, admins[n.ID])
 		}
 	}
-	if err := checkKept(&st); err != nil {
-		return nil, err
-	}
-	if err := l.Client.CheckBroker(ctx, l.Addr, l.clientsStopped); err != nil {
-		return nil, fmt.Errorf("the broker is not ready to run alone: %s", err.Error())
-	}
-	return admins, nil
+	return admins, checkKept(&st)
 }
 
 // checkNode demands every node, because one that is not told could serve clients later.
@@ -86,9 +91,9 @@ func checkNode(st *status.Cluster, n *status.Node) error {
 	case n.Membership != "":
 		return fmt.Errorf("node %d is %s: wait for that, or run lockstep members remove %[1]d", n.ID, n.Membership)
 	case !n.Alive:
-		return fmt.Errorf("node %d is down: start it, or run lockstep members remove %[1]d if it is lost", n.ID)
+		return fmt.Errorf("node %d is down: start it, or run lockstep members remove %[1]d if it is lost; if a majority is lost, add --force", n.ID)
 	case n.Problem != "":
-		return fmt.Errorf("node %d takes no part in the cluster: %s", n.ID, n.Problem)
+		return fmt.Errorf("node %d takes no part in the cluster: %s\nIf the cluster cannot be repaired, add --force", n.ID, n.Problem)
 	case n.ID == st.NodeID && n.Broker.State != "up":
 		return fmt.Errorf("the broker of node %d is %s: start it", n.ID, n.Broker.State)
 	}
@@ -103,6 +108,9 @@ func checkKept(st *status.Cluster) error {
 		return errors.New("not every node is known to run release 1.5.0 or later: upgrade all nodes")
 	}
 	for _, g := range st.Groups {
+		if g.Placed != nil && !slices.Contains(g.Placed, st.NodeID) {
+			return fmt.Errorf("this broker does not have the partitions of Raft group %d: keep another broker, or reassign them", g.Group)
+		}
 		for _, m := range g.Members {
 			if m.Node == st.NodeID && len(m.Quarantined) > 0 {
 				return quarantineRefusal(st, m)
@@ -139,6 +147,12 @@ func (l *departure) addrOf(id int32) string {
 
 // setStage tells one node. Only the kept node needs the addresses.
 func (l *departure) setStage(ctx context.Context, id int32, stage leaving.Stage) error {
+	if l.state.Forced && id != l.self() {
+		if err := l.closeIfIdle(ctx, id); err != nil {
+			return err
+		}
+	}
+
 	next := leaving.State{Stage: stage, Kept: l.self()}
 	if id == l.self() {
 		next.Admins = l.admins
@@ -148,8 +162,7 @@ func (l *departure) setStage(ctx context.Context, id int32, stage leaving.Stage)
 
 // tellOthers tells all other nodes at once, and returns the failures by node.
 func (l *departure) tellOthers(ctx context.Context, stage leaving.Stage) map[int32]error {
-	others := slices.DeleteFunc(slices.Collect(maps.Keys(l.admins)), func(id int32) bool { return id == l.self() })
-	failures := watch.Gather(others, func(id int32) error { return l.setStage(ctx, id, stage) })
+	failures := watch.Gather(l.others(), func(id int32) error { return l.setStage(ctx, id, stage) })
 	maps.DeleteFunc(failures, func(_ int32, err error) bool { return err == nil })
 	return failures
 }
@@ -182,7 +195,16 @@ func (l *departure) awaitReady(ctx context.Context) error {
 	if err := l.awaitClients(ctx); err != nil {
 		return err
 	}
-	return l.awaitNodes(ctx, firstNodesWithin)
+	return l.checkCluster(ctx, firstNodesWithin, !l.DisconnectClients)
+}
+
+// checkCluster finds what would otherwise fail when the nodes are closed.
+func (l *departure) checkCluster(ctx context.Context, patience time.Duration, clientsStopped bool) error {
+	if err := l.awaitNodes(ctx, patience); err != nil {
+		return err
+	}
+	_, err := l.awaitComplete(ctx, func() (adopt.LeaveReport, error) { return l.Client.CheckBroker(ctx, l.Addr, clientsStopped) })
+	return err
 }
 
 // closeNodes closes the kept node first, so that its file names the others before any of them is closed.
@@ -210,27 +232,32 @@ func (l *departure) closeNodes(ctx context.Context) error {
 }
 
 // keepBroker ends with the decision.
-func (l *departure) keepBroker(ctx context.Context) error {
+func (l *departure) keepBroker(ctx context.Context) (err error) {
+	l.report, err = l.awaitComplete(ctx, func() (adopt.LeaveReport, error) { return l.Client.KeepBroker(ctx, l.Addr) })
+	return err
+}
+
+// awaitComplete repeats a request to the kept node while its obstacles may pass.
+func (l *departure) awaitComplete(ctx context.Context, ask func() (adopt.LeaveReport, error)) (*adopt.LeaveReport, error) {
 	bar := progress.Start(l.Progress, "waiting")
 	defer bar.Done()
 
 	for end := time.Now().Add(readyWithin); ; {
-		report, err := l.Client.KeepBroker(ctx, l.Addr)
+		report, err := ask()
 		if err == nil && report.IsComplete() {
-			l.report = &report
-			return nil
+			return &report, nil
 		}
 		if ctx.Err() != nil {
-			return errInterrupted
+			return nil, errInterrupted
 		}
 		if err != nil {
-			return errors.New(err.Error()) // its cause would get advice on --admin
+			return nil, errors.New(err.Error()) // its cause would get advice on --admin
 		}
 
 		why := obstacles(report)
 		bar.Set(0, 0, why)
 		if len(report.Unsupported) > 0 || time.Now().After(end) || !watch.Pause(ctx, repeatEvery) {
-			return fmt.Errorf("the broker is not ready to run alone: %s", why)
+			return nil, fmt.Errorf("the broker is not ready to run alone: %s", why)
 		}
 	}
 }
@@ -261,9 +288,20 @@ func (l *departure) reopen(ctx context.Context) error {
 	return joinByNode(l.tellOthers(ctx, leaving.Open))
 }
 
-// stopNodes tells the nodes that they have left. One that misses it stays closed to clients, so the broker need not wait for it.
+// stopNodes tells the nodes that they have left, and hands the broker back. A node that misses it does not serve, so the broker need not
+// wait for it. In a container this command ends with the node, so an ordinary departure tells that one last. It writes nothing by then.
 func (l *departure) stopNodes(ctx context.Context) error {
 	l.untold = l.tellOthers(ctx, leaving.Left)
+	if l.state.Forced {
+		if err := l.stopOwnNode(ctx); err != nil {
+			return err
+		}
+		return l.handBack(ctx)
+	}
+
+	if err := l.handBack(ctx); err != nil {
+		return err
+	}
 	if err := l.setStage(ctx, l.self(), leaving.Left); err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
 		l.untold[l.self()] = err
 	}
@@ -275,7 +313,9 @@ func (l *departure) tellAgain(ctx context.Context) (refusal error) {
 	for _, id := range slices.Sorted(maps.Keys(l.untold)) {
 		err := l.setStage(ctx, id, leaving.Left)
 		if _, refused := errors.AsType[*admin.ResponseError](err); refused {
-			refusal = errors.Join(refusal, fmt.Errorf("node %d has not left: %w", id, err))
+			refusal = errors.Join(refusal, fmt.Errorf("node %d has not left, so run systemctl disable --now lockstep on its machine: %w", id, err))
+		} else if err != nil && l.state.Forced {
+			l.say("Node %d does not know that the cluster has ended. Keep it from starting: on its machine, run systemctl disable --now lockstep.", id)
 		} else if err != nil && id != l.self() {
 			l.say("Node %d does not respond. It has left, or at least refuses clients. To be sure that it has left, repeat this command when its machine is up.", id)
 		}

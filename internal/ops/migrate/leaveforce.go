@@ -1,0 +1,156 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"lockstep/internal/adopt/standalone"
+	"lockstep/internal/node/leaving"
+	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/apply/store"
+)
+
+// stoppedWithin is how long a node that has left may take to end.
+const stoppedWithin = 20 * time.Second
+
+// decideAlone is decide for a machine whose node cannot take part. The command itself notes that the node has left.
+func (l *departure) decideAlone(ctx context.Context) error {
+	kept, err := l.readKept(ctx)
+	if errors.Is(err, standalone.ErrNoState) {
+		return fmt.Errorf("%w, so nothing is changed. Only release 1.5.0 and later write it. Start the node, or begin a new cluster on "+
+			"the broker's records as docs/operating/restore.md says, and leave without --force", err)
+	}
+	if err != nil {
+		return fmt.Errorf("nothing is changed: %w", err)
+	}
+	l.admins = l.adminsOf(kept.Members)
+
+	reports, err := l.checkEnded(ctx, kept.Members)
+	if err != nil {
+		return err
+	}
+	l.sayWhatIsMissing(kept, reports)
+	if !l.Confirm("Leave Lockstep now?") {
+		return errDeclined
+	}
+	if _, err := l.checkEnded(ctx, kept.Members); err != nil { // the answer may have taken hours
+		return err
+	}
+
+	return l.run(ctx, step{"", func(ctx context.Context) error {
+		if err := l.noteBroker(ctx); err != nil {
+			return err
+		}
+		left := leaving.State{Stage: leaving.Left, Kept: l.self(), Admins: l.admins, Forced: true, HandBack: true}
+		if err := l.machine().Write(left); err != nil {
+			return fmt.Errorf("the node cannot be kept from starting, so nothing is changed: %w; make data_dir writable", err)
+		}
+		return nil
+	}})
+}
+
+// startStoppedBroker comes before the checks, which need the broker's process.
+func (l *departure) startStoppedBroker(ctx context.Context) error {
+	unit := l.Broker.Unit
+	if unit == "" {
+		return errors.New("the broker does not run: start it, or name its unit with --unit; if systemd does not run it, pass --nodes-only")
+	}
+	return l.awaitPrivatePort(ctx, unit)
+}
+
+// checkEnded fails if the cluster may still serve. It asks for a while, because nodes need a moment to notice a failure.
+func (l *departure) checkEnded(ctx context.Context, members []standalone.Member) (reports map[int32]memberReport, err error) {
+	err = l.retry(ctx, firstNodesWithin, func() (err error) {
+		if l.ownNodeServes(ctx) {
+			return errors.New("this machine's node serves clients: leave out --force, or stop the node if that does not succeed")
+		}
+		reports, err = l.askMembers(ctx, members)
+		return err
+	})
+	if ctx.Err() != nil {
+		return nil, errInterrupted
+	}
+	if err != nil {
+		return nil, fmt.Errorf("nothing is changed: %w", err)
+	}
+	return reports, nil
+}
+
+func (l *departure) ownNodeServes(ctx context.Context) bool {
+	st, _, err := l.Client.Status(ctx, l.Addr)
+	if err != nil || !hasLeader(&st) {
+		return false
+	}
+	own, err := l.Client.LeaveStatus(ctx, l.Addr)
+	return err != nil || own.Stage == leaving.Open
+}
+
+func (l *departure) sayWhatIsMissing(kept standalone.State, reports map[int32]memberReport) {
+	l.say("The cluster ends for good, and the broker of node %d goes on with what it has. Open transactions are aborted.", l.self())
+	l.say("The node last noted a change on the broker at %s.", kept.Written.Local().Format("2006-01-02 15:04:05 MST"))
+	l.say("The broker may lack:")
+	l.say("  - the offsets, configs, users and ACLs of the node's last 10 s, so consumers may repeat records")
+	l.say("  - acknowledged records that it had not got yet, or that it has lost in a power cut")
+	if len(reports) > 0 {
+		l.say("  - all that the other nodes accepted while this node or its broker was down")
+	}
+	l.say("A transaction that was committed in the last moment may be aborted in some of its partitions.")
+	if kept.Incomplete != "" {
+		l.say("Take care: at that time the broker %s.", kept.Incomplete)
+	}
+
+	l.sayWhatBecomesOf(reports)
+	cfg := l.Config
+	if was, _ := raftnode.WasMember(cfg.DataDir, cfg.Cluster.ID, cfg.Node.ID, uint32(cfg.Raft.Groups)); was { // a damaged one does not count
+		l.say("%q still has the node's state. You lose least if you start the cluster's nodes, and leave without --force.", cfg.DataDir)
+	}
+	l.sayChanges()
+	l.say("Stop all applications before you answer, because no node can list them. One that keeps running may skip records or stall.")
+}
+
+func (l *departure) sayWhatBecomesOf(reports map[int32]memberReport) {
+	unreachable := 0
+	for _, id := range l.others() {
+		if why := reports[id].unreachable; why != nil {
+			unreachable++
+			l.say("Node %d could not be asked: %s", id, why.Error())
+		} else {
+			l.say("Node %d runs, and serves no client. It ends too. It may have newer records, which lockstep recover there would keep.", id)
+		}
+	}
+	if l.isMajority(unreachable) {
+		l.say("Take care: those nodes are a majority. If they run now or start later, they serve clients as a cluster, beside this broker. " +
+			"Continue only if you know that they are stopped, and keep them from starting.")
+	}
+}
+
+// stopOwnNode fails while a process may still write to the broker. In another container, only its lock shows it.
+func (l *departure) stopOwnNode(ctx context.Context) error {
+	_ = l.setStage(ctx, l.self(), leaving.Left) // only a node that works follows this
+	if l.record != nil {
+		if err := control("stop", nodeUnit); err != nil {
+			return err
+		}
+	}
+
+	return l.retry(ctx, stoppedWithin, func() error {
+		if accepts(ctx, hostPort(l.Addr)) || isLocked(filepath.Join(l.Config.DataDir, store.FileName)) {
+			return errors.New("this machine's node still runs: kill its process, which does not start again")
+		}
+		return nil
+	})
+}
+
+func isLocked(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
+}

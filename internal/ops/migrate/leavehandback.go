@@ -1,0 +1,122 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/internal/adopt/standalone"
+	"lockstep/internal/broker"
+	"lockstep/internal/node"
+)
+
+// privateAccess is how the node reaches its broker.
+func (l *departure) privateAccess() (broker.Config, error) {
+	secure, login, err := node.BrokerSecurity(l.Config.Broker)
+	return broker.Config{BootstrapServer: l.Config.Broker.BootstrapServer, TLS: secure, SASL: login, Logger: hclog.NewNullLogger()}, err
+}
+
+// withBroker wraps no error but standalone.ErrNoState, because a cause would get advice on the admin port.
+func (l *departure) withBroker(use func(*broker.Admin) error) error {
+	access, err := l.privateAccess()
+	if err != nil {
+		return err
+	}
+
+	own := broker.NewAdmin(access)
+	err = errors.Join(use(own), own.Close())
+	if err == nil || errors.Is(err, standalone.ErrNoState) {
+		return err
+	}
+	return fmt.Errorf("the broker at %s: %s", access.BootstrapServer, err.Error())
+}
+
+// awaitPrivatePort returns when the broker has opened its private port. With systemd, it starts a broker that is stopped.
+func (l *departure) awaitPrivatePort(ctx context.Context, unit string) error {
+	addr := l.Config.Broker.BootstrapServer
+	if accepts(ctx, addr) {
+		return nil
+	}
+	if unit == "" {
+		return l.retry(ctx, nodesWithin, func() error {
+			if accepts(ctx, addr) {
+				return nil
+			}
+			return fmt.Errorf("the broker does not listen at %s: start it with the settings that it had behind the node", addr)
+		})
+	}
+	if hasPort(l.Config.Listeners) {
+		return fmt.Errorf("the broker has the clients' port, and does not listen at %s: put Lockstep's lines back into its file, and restart it", addr)
+	}
+
+	l.say("Starting %s, which serves no client yet.", unit)
+	if err := launch("start", unit); err != nil {
+		return err
+	}
+	return l.awaitUnits(ctx, brokerWithin, []string{unit}, func(context.Context) string { return whyClosed(addr) })
+}
+
+// readKept returns what the node has noted on the broker. A broker that has just started may not know its topics yet.
+func (l *departure) readKept(ctx context.Context) (kept standalone.State, err error) {
+	unit := ""
+	if l.record != nil {
+		unit = l.record.Unit
+	}
+	if err := l.awaitPrivatePort(ctx, unit); err != nil {
+		return kept, err
+	}
+
+	err = l.retry(ctx, firstNodesWithin, func() error {
+		return l.withBroker(func(b *broker.Admin) (err error) {
+			kept, err = standalone.Read(ctx, b)
+			return err
+		})
+	})
+	if err == nil && (kept.ID != l.Config.Cluster.ID || kept.Node != l.self()) {
+		err = fmt.Errorf("the broker belongs to node %d of the cluster %q, and this is node %d of %q: check broker.bootstrap_server",
+			kept.Node, kept.ID, l.self(), l.Config.Cluster.ID)
+	}
+	return kept, err
+}
+
+// handBack gives the broker what it cannot have while a node writes to it, and deletes the state that would be outdated from now on.
+func (l *departure) handBack(ctx context.Context) error {
+	if !l.state.HandBack {
+		return nil
+	}
+	kept, err := l.readKept(ctx)
+	if err != nil && !errors.Is(err, standalone.ErrNoState) { // an earlier run may have deleted it
+		return err
+	}
+
+	err = l.withBroker(func(b *broker.Admin) error {
+		report, err := standalone.HandBack(ctx, b, kept)
+		if err != nil {
+			return err
+		}
+		l.sayHandedBack(report)
+		syscall.Sync() // Kafka does not fsync, and no Raft log brings back what a power cut takes from now on
+		return standalone.Forget(ctx, b)
+	})
+	if err != nil {
+		return err
+	}
+
+	l.state.HandBack = false
+	return l.machine().Write(l.state)
+}
+
+func (l *departure) sayHandedBack(r standalone.Report) {
+	if len(r.Aborted) > 0 {
+		l.say("Open transactions were aborted in the topics %q.", r.Aborted)
+	}
+	if len(r.Unknown) > 0 {
+		l.say("Take care: the configs of the topics %q are not known. They keep all records until you set their retention.", r.Unknown)
+	}
+	if len(r.Refused) > 0 {
+		l.say("Take care: the broker has refused a config of the topics %q. Check them with kafka-configs.sh.", r.Refused)
+	}
+}
