@@ -25,9 +25,13 @@ func (m *migration) wasMember() (bool, error) {
 	return raftnode.WasMember(cfg.DataDir, cfg.Cluster.ID, cfg.Node.ID, uint32(cfg.Raft.Groups))
 }
 
+func (m *migration) machine() leaving.Machine {
+	return leaving.Machine{DataDir: m.Config.DataDir, ConfigFile: m.ConfigFile}
+}
+
 // isOver reports whether the state in data_dir is known to have nothing that the broker lacks.
 func (m *migration) isOver() (bool, error) {
-	state, err := leaving.Read(m.Config.DataDir)
+	state, err := m.machine().Read()
 	return err == nil && (state.Stage == leaving.Left || firstwrite.IsAwaited(m.Config.DataDir)), err
 }
 
@@ -39,13 +43,20 @@ func (m *migration) hasCluster() (bool, error) {
 	return m.wasMember()
 }
 
-// setStateAside lets the node begin a new cluster after a rollback or after leaving. It deletes nothing. The two files that show the
-// state to be over go last, so that a crash leaves them.
+// setStateAside lets the node begin a new cluster after a rollback or after leaving. The files that show the state to be over go
+// last, so that a crash leaves them.
 func (m *migration) setStateAside() error {
-	dir := m.Config.DataDir
 	if over, err := m.isOver(); err != nil || !over {
 		return err
 	}
+	if err := m.moveStateFiles(); err != nil {
+		return err
+	}
+	return m.machine().RemoveMark()
+}
+
+func (m *migration) moveStateFiles() error {
+	dir := m.Config.DataDir
 	names, err := m.stateFiles()
 	if err != nil || len(names) == 0 {
 		return err

@@ -18,7 +18,7 @@ import (
 // withFiles returns a migration whose data_dir has these files, and also holds the broker's records and the backup.
 func withFiles(t *testing.T, files map[string]string) *migration {
 	dir := t.TempDir()
-	m := &migration{Options: Options{Console: Console{Out: io.Discard}, Config: configs.Default(), ConfigFile: "/etc/lockstep/lockstep.yaml"}}
+	m := &migration{Options: Options{Console: Console{Out: io.Discard}, Config: configs.Default(), ConfigFile: filepath.Join(t.TempDir(), "lockstep.yaml")}}
 	m.Config.DataDir, m.Config.Backup.To, m.Broker.LogDirs = dir, filepath.Join(dir, "backup"), []string{filepath.Join(dir, "kafka/logs")}
 
 	all := make(map[string]string)
@@ -108,5 +108,22 @@ func TestBackupNeedsRoomForItsFirstCopy(t *testing.T) {
 	}
 	if err := m.checkBackupRoom(1 << 60); err == nil {
 		t.Error("a backup that is larger than the disk is accepted")
+	}
+}
+
+func TestNodeMayStartAgainAfterAForcedDepartureIsSetAside(t *testing.T) {
+	m := withFiles(t, nil)
+	if err := m.machine().Write(leaving.State{Stage: leaving.Left, Kept: 1, Forced: true}); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.RemoveAll(m.Config.DataDir); err != nil {
+		t.Fatal(err)
+	}
+
+	if err := m.setStateAside(); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.machine().CheckStart(); err != nil {
+		t.Error(err)
 	}
 }
