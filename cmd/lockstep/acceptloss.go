@@ -139,7 +139,7 @@ func acceptLosses(ctx context.Context, client *admin.Client, addr string, losses
 		}
 		fmt.Fprintf(w, "accepted: %s/%d loses offsets %s\n", l.topic, l.partition, l.offsets())
 	}
-	_, err := fmt.Fprintln(w, "next: lockstep members replace for the lost node; lockstep status --wait 1h shows the progress")
+	_, err := fmt.Fprintln(w, "next: if a node is lost, run lockstep members replace for it; lockstep status --wait 1h shows the progress")
 	return err
 }
 

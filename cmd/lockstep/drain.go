@@ -29,7 +29,7 @@ The exit code is 0 when it is safe to stop the node: the other nodes lead every 
 complete replicas and form a majority, and no node reports a problem that would prevent a restart,
 such as failing DNS. The exit code is 1 if --wait expires first. In both cases the node stays
 drained. A cluster of two nodes needs both votes, so exit code 0 then means only that you may stop
-the broker.`,
+the broker. The only node of a cluster cannot be drained.`,
 		Example: `  lockstep drain 2`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -43,7 +43,7 @@ the broker.`,
 			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 				warnings, err := client.ChangeMember(ctx, addr, admin.MemberChange{Action: admin.MemberDrain, Node: id})
 				if err != nil {
-					return err
+					return explainRefusedDrain(ctx, client, addr, id, err)
 				}
 				printWarnings(cmd, warnings)
 				if err := awaitDrained(ctx, cmd, client, addr, id, wait); err != nil {
@@ -57,6 +57,19 @@ the broker.`,
 	f.add(cmd)
 	cmd.Flags().DurationVar(&wait, "wait", time.Minute, "how long to wait for the other nodes to take over all leadership")
 	return cmd
+}
+
+// explainRefusedDrain replaces the cluster's advice if the node is its only one.
+func explainRefusedDrain(ctx context.Context, client *admin.Client, addr string, id int32, refusal error) error {
+	if admin.NeedsLogin(refusal) {
+		return refusal
+	}
+	st, _, err := client.Status(ctx, addr)
+	if err != nil || len(st.Nodes) != 1 || st.Nodes[0].ID != id {
+		return refusal
+	}
+	return fmt.Errorf("node %d is the only node, so no other can take over its clients: restart it or its broker without lockstep drain, "+
+		"and the clients wait meanwhile; see docs/operating/reboot.md#with-one-node", id)
 }
 
 // awaitDrained waits until the cluster can do without node id. If the wait runs out, it prints the status and fails.

@@ -59,3 +59,12 @@ func TestTransferWithoutAGroup(t *testing.T) {
 		t.Errorf("with --to alone: exit %d, %v, %q, %q", code, err, *orders, said)
 	}
 }
+
+func TestClusterOfOneGetsAdviceThatItCanFollow(t *testing.T) {
+	c := newFounderCluster(t, 1, nil)
+	c.start(1)
+	c.founds()
+	c.awaitOutput(1, drainCommand, []string{"1"}, exitFailed, `without lockstep drain.*#with-one-node`)
+	c.awaitOutput(1, membersCommand, []string{"remove", "1"}, exitFailed, `only voter.*lockstep leave --keep-this-broker`)
+	c.awaitOutput(1, statusCommand, nil, 0, `keep a backup on another machine.*add two nodes`)
+}

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/quorum"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
@@ -133,6 +134,10 @@ func (c *Controller) checkLeave(id int32) error {
 	}
 	announced := c.view.Announcements()
 	stay := raftnode.Without(c.node.Remaining(c.node.Catalog().Voters()), id)
+	if len(stay) == 0 {
+		return fmt.Errorf("node %d is the only voter, so it can be neither removed nor replaced, and its broker has the only copy: "+
+			"to go on without Lockstep, run lockstep leave --keep-this-broker; if a disk is lost, see %s", id, finding.OnlyNodePage)
+	}
 	unfit := func(ids []int32) []error { return c.unfit(ids, announced) }
 	if c.view.Known()[id] == nil { // only if the node is down: a running one could still restore the lost records
 		unfit = func(ids []int32) []error { return c.unfit(c.withoutWrittenOff(ids, announced), announced) }

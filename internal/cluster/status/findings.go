@@ -60,6 +60,9 @@ func (s *Cluster) forRole(f finding.Finding) finding.Finding {
 	if s.node(f.Node).Witness {
 		return f.OfWitness()
 	}
+	if len(s.Nodes) == 1 && !s.AskedIsOutside() {
+		return f.OfOnlyNode()
+	}
 	return f
 }
 

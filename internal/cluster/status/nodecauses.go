@@ -10,6 +10,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
@@ -108,13 +109,13 @@ func (s *Cluster) absenceCause(n *Node) finding.Finding {
 			WithNext("check the network and firewalls between nodes %d and %d", s.NodeID, n.ID)
 	case a.Fault == transport.FaultNoListener:
 		return s.withReplacementAdvice(n, say(finding.NodeDown, "nothing listens at "+n.Raft).
-			WithNext("start Lockstep on that machine, and read its log if it fails"))
+			WithNext("start Lockstep on that machine, and read its log if it fails; %s", advice.Firewall))
 	case a.Fault == transport.FaultName:
 		return s.withReplacementAdvice(n, say(finding.NodeDown, "the host of "+n.Raft+" does not resolve").
 			WithNext("start that machine or container, or correct its name in DNS"))
 	case a.Fault == transport.FaultOther:
 		return say(finding.NodeDown, "connections to "+n.Raft+" fail: "+a.Reason).
-			WithNext("check what listens at that address, and read that node's log")
+			WithNext("check what listens at that address, and read that node's log; %s", advice.Firewall)
 	}
 	return s.withReplacementAdvice(n, say(finding.NodeDown, n.Raft+" does not respond, so its machine is off, hangs or is cut off"))
 }

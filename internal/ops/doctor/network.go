@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 )
 
@@ -80,7 +81,7 @@ func probePeer(ctx context.Context, p Peer) (peerProbe, []Finding) {
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", p.Address)
 	if err != nil {
 		return peerProbe{}, []Finding{{Severity: Warning, What: fmt.Sprintf("%s: %v", p.Address, err), Why: "without a majority of the nodes nothing is acknowledged",
-			Next: "start that node, or open its internode port to this machine", isPeerDown: true}}
+			Next: "start that node; " + advice.Firewall, isPeerDown: true}}
 	}
 	defer c.Close()
 

@@ -12,6 +12,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/sys/advice"
 )
 
 // Node is an entry of the list.
@@ -211,7 +212,7 @@ func unfinished(n Node, m *status.Member) (why string) {
 		// Do not cancel the removal automatically: it may be part of a replacement.
 		why = fmt.Sprintf("node %d is leaving; lockstep members add %[1]d cancels that", n.ID)
 	case m.State == stateAwaited || m.Incarnation == "":
-		why = fmt.Sprintf("node %d has not joined yet: start it at %s", n.ID, n.Address)
+		why = fmt.Sprintf("node %d has not joined yet: start it at %s; %s", n.ID, n.Address, advice.Firewall)
 	case m.State != stateMember:
 		why = fmt.Sprintf("node %d is %s", n.ID, m.State)
 	case m.Raft != n.Address:

@@ -51,7 +51,7 @@ func TestNext(t *testing.T) {
 		{"1 2:joining", "1 2 3w", "", "add node 3"},
 		{"1 2:joining", "1 2 3", "older", "node 2 is joining"},
 		{"1 2:joining 3:awaited", "1 2 3 4 5", "", "node 2 is joining; node 3 has not joined"},
-		{"1 2 3 4:awaited", "1 2 3 4 5", "", "node 4 has not joined"},
+		{"1 2 3 4:awaited", "1 2 3 4 5", "", "node 4 has not joined yet: start it at n4:7400; if it runs, open the nodes' ports (by default 7400 and 7501)"},
 		{"1 2:joining 3:awaited", "1 2 4", "remove", "add node 4"},
 		{"1 2:joining 3:awaited 4:awaited", "1 2 4", "remove", "remove node 3"},
 		{"1 2:joining 3:awaited", "1 2", "remove", "remove node 3"},

@@ -163,7 +163,7 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 	}
 	if setting := n.joinOnlySetting(); setting != "" {
 		n.setJoinProblem(notVoting("waiting for a member of the cluster: " + setting + " this node does not start a new cluster" +
-			advice.Next + "start the members, and check that raft.peers lists one of them"))
+			advice.Next + "check that raft.peers lists a member, and start that member; " + advice.Firewall))
 		return false, nil
 	}
 	if unsure != nil {

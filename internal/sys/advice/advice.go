@@ -27,6 +27,9 @@ func Defuse(text string) string { return strings.ReplaceAll(text, Next, ", next:
 const Replace = "keep the broker's data, which may be the only copy; stop this node, and run `lockstep members replace` with its id at another node, as in docs/operating/lost-machine.md. " +
 	"If there is no other node, or the command refuses, see docs/operating/restore.md#if-no-other-broker-has-everything"
 
+// Firewall follows the advice to start a node that cannot be reached. The blocking firewall may be that of either machine.
+const Firewall = "if it runs, open the nodes' ports (by default 7400 and 7501) in the firewall of every machine"
+
 // ReplaceWitness is the advice for a witness that needs a new data_dir. The Raft log in the old data_dir may have entries that a
 // broker has not stored yet.
 func ReplaceWitness(id int32) string {

@@ -1,5 +1,7 @@
 package finding
 
+import "lockstep/internal/sys/advice"
+
 // Kinds of findings about nodes and their elections.
 const (
 	TwoClusters          Kind = "two-clusters"
@@ -50,7 +52,7 @@ var ofNodes = []Description{
 		"run lockstep status on those machines, and start the nodes that are down; recover only if their disks are permanently lost",
 		"docs/operating/lost-majority.md"},
 	{NodeDown, Problem, "A node is not running, or its machine is off, hangs or cannot be reached.",
-		"check that machine, its Lockstep process and the network",
+		"check that machine, its Lockstep process and the network; " + advice.Firewall,
 		troubleshooting + "#a-node-or-a-machine-is-down"},
 	{CertificateRefused, Problem, "Two nodes cannot connect, because one has a wrong or expired certificate, or a different CA.",
 		"check raft.tls with lockstep doctor on both nodes",
@@ -86,7 +88,7 @@ var ofNodes = []Description{
 		"check that machine, its network and its broker; the other nodes log the reason for each change of leader",
 		troubleshooting + "#a-disk-is-slow-or-a-node-keeps-failing"},
 	{NodeAwaited, Problem, "A node was added or replaced, but the new node has not joined yet.",
-		"start the new node with an empty data_dir, a broker without data, and raft.join: true",
+		"start the new node with an empty data_dir, a broker without data, and raft.join: true; " + advice.Firewall,
 		"docs/operating/add-node.md"},
 	{NodeStopping, Problem, "A node is shutting down.",
 		"start it again when it has stopped",

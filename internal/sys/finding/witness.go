@@ -16,7 +16,7 @@ func (f Finding) OfWitness() Finding {
 	case WrongDataDir:
 		return f.WithNext("check that its data_dir is the right one and is mounted; if the directory is lost or was moved, %s", advice.ReplaceWitness(f.Node))
 	case NodeAwaited:
-		return f.WithNext("start the new witness with an empty data_dir, node.witness: true and raft.join: true")
+		return f.WithNext("start the new witness with an empty data_dir, node.witness: true and raft.join: true; %s", advice.Firewall)
 	default:
 		return f
 	}

@@ -9,6 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 )
 
@@ -62,8 +63,10 @@ var ofMembers = []scenario{
 		replace(s)
 	}, steps: []step{
 		by("start the new node with an empty data_dir, a broker without data, and raft.join: true", startEmpty),
+		skip("; " + advice.Firewall),
 	}, witnessSteps: []step{
-		by("start the new witness with an empty data_dir, node.witness: true and raft.join: true", startEmpty)}},
+		by("start the new witness with an empty data_dir, node.witness: true and raft.join: true", startEmpty),
+		skip("; " + advice.Firewall)}},
 
 	{kind: finding.NodeJoining, only: onBroker, fault: func(s *site) {
 		s.write("old")

@@ -10,6 +10,7 @@ import (
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/simnet"
 )
@@ -17,7 +18,7 @@ import (
 var ofNodes = []scenario{
 	{kind: finding.NodeDown, fault: stop, symptoms: []finding.Kind{finding.NodeUnavailable}, steps: []step{
 		by("start Lockstep on that machine", start),
-		skip(", and read its log if it fails; replace it only if the machine or its disk is lost")}},
+		skip(", and read its log if it fails; " + advice.Firewall + "; replace it only if the machine or its disk is lost")}},
 
 	{kind: finding.NoMajority, fault: func(s *site) { s.Stop(2, subject) },
 		symptoms: []finding.Kind{finding.NoLeader, finding.PartitionsOffline}, steps: []step{

@@ -134,7 +134,7 @@ var ofReplicas = []scenario{
 		s.Excuse(subject)
 	}, steps: []step{
 		by("start Lockstep on that machine", startAndFlush),
-		skip(", and read its log if it fails; replace it only if the machine or its disk is lost")}},
+		skip(", and read its log if it fails; " + advice.Firewall + "; replace it only if the machine or its disk is lost")}},
 
 	{kind: finding.LogGrowing, only: besideWitness, fault: func(s *site) {
 		flush(s)
