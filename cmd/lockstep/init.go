@@ -27,7 +27,8 @@ nodes get the ids 1, 2, 3 in the order of the names.
 
 The first name must be the machine of your existing broker. Run the command on that machine. It
 reads the broker's configuration, so that clients find the same ports, cluster id, security
-settings and topic defaults after the migration. If you have no broker yet, pass --new, and the
+settings and topic defaults after the migration. With sudo, it finds the broker's file by itself,
+and gives the folders to the user who called sudo. If you have no broker yet, pass --new, and the
 nodes bootstrap an empty cluster.
 
 If the broker has a setting that protects data or restricts clients, and the cluster cannot keep
@@ -38,7 +39,8 @@ has a Compose file: an override for the first machine, and a complete file for t
 
 The command writes only to --dir, which must be new or empty. The directory also holds the private
 key of the cluster's CA. Keep it safe, and not on any of the cluster's machines.`,
-		Example: `  lockstep init kafka-1.example kafka-2.example kafka-3.example --broker-config /etc/kafka/server.properties
+		Example: `  sudo lockstep init kafka-1.example --set backup.to=/var/backups/kafka
+  lockstep init kafka-1.example kafka-2.example kafka-3.example --broker-config /etc/kafka/server.properties
   lockstep init kafka-1.example kafka-2.example kafka-3.example --broker-config compose.yaml
   lockstep init --new kafka-1.example kafka-2.example --witness small.example`,
 		Args: cobra.MinimumNArgs(1),
@@ -56,6 +58,11 @@ key of the cluster's CA. Keep it safe, and not on any of the cluster's machines.
 				o.Source.Resolve = func(host string) ([]string, error) { return net.DefaultResolver.LookupHost(ctx, host) }
 				o.Source.InUse = setup.PortInUse
 			}
+			if source.File == "" && !source.Offline && source.Kind == "" {
+				if source.File = setup.FindBrokerFile(ctx, source.Address); source.File != "" {
+					fmt.Fprintf(cmd.OutOrStdout(), "The broker's file is %q.\n", source.File)
+				}
+			}
 			b, err := setup.ReadBroker(ctx, source)
 			if err != nil {
 				return failed(err)
@@ -65,7 +72,7 @@ key of the cluster's CA. Keep it safe, and not on any of the cluster's machines.
 	}
 	initFlags(cmd, &o, &source)
 	certs.add(cmd)
-	cmd.AddCommand(initInstallCommand(), initAddCommand(), initRenewCommand(), initUpdateCommand(), initTryCommand())
+	cmd.AddCommand(initInstallCommand(), initAddCommand(), initRenewCommand(), initUpdateCommand(), initTryCommand(), initRemovableCommand())
 	return cmd
 }
 
@@ -74,7 +81,8 @@ func initFlags(cmd *cobra.Command, o *setup.Options, source *setup.Source) {
 	f.StringVar(&o.Dir, "dir", setup.OperatorDir, "the directory to write")
 	f.StringVar(&o.Witness, "witness", "", "name of a machine for a witness, which votes but has no broker")
 	f.BoolVar(&o.New, "new", false, "create a new cluster without an existing broker; --broker-config is then a template for all brokers")
-	f.StringVar(&source.File, "broker-config", "", "the broker's server.properties, its Compose file, or the output of docker inspect; needed if it has users or keystores")
+	f.StringVar(&source.File, "broker-config", "", "the broker's server.properties, its Compose file, or the output of docker inspect; "+
+		"default: with sudo, the file on the command line of the running Kafka")
 	f.StringVar(&source.Kind, "broker-kind", "", "the kind of broker: "+strings.Join(setup.BrokerKinds(), ", ")+"; default: detected from "+
 		"its file or its responses")
 	f.StringVar(&source.Service, "service", "", "the broker's service or container, if --broker-config has several")

@@ -17,7 +17,8 @@ import (
 
 const installHelp = `Copy a node's folder to /etc/lockstep, and make its secrets readable only by root and the node.
 The command does not start or restart anything, and you can repeat it. It replaces the package's
-empty configuration. If any other file already exists with different content, it changes nothing.
+empty configuration. The configuration of an installed node keeps your edits, and only gains the
+nodes of lockstep init add. If any other file exists with different content, nothing is changed.
 
 With --kafka, the command also prepares a new broker: its configuration file, its user, its
 formatted storage and the systemd unit lockstep-kafka. The node is allowed to create files in the

@@ -169,7 +169,10 @@ func Create(o Options, b *Broker) (string, error) {
 	if files[planFile], err = p.encode(); err != nil {
 		return "", err
 	}
-	return steps, files.create(o.Dir, p.checkConfigs)
+	if err := files.create(o.Dir, p.checkConfigs); err != nil {
+		return "", err
+	}
+	return steps, giveToCaller(o.Dir)
 }
 
 // checkConfigs checks the folders of all nodes in dir.

@@ -3,8 +3,10 @@ package setup
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
@@ -38,8 +40,9 @@ func (in *installer) editConfig(edit func([]byte) ([]byte, error)) (err error) {
 	return err
 }
 
-// keepInstalledSettings adds segmentsKey and joinKey to the folder's configuration if the installed one has them turned on. A folder
-// cannot know whose broker it will get, so segmentsKey alone does not make the two differ. No later run may take joinKey away.
+// keepInstalledSettings decides what becomes of the configuration of a node that is installed already. That file is the operator's,
+// so it only gains peers. If Force replaces it, segmentsKey stays on, because a folder cannot know whose broker it will get. No
+// later run may take joinKey away.
 func (in *installer) keepInstalledSettings(files tree) (err error) {
 	own, unread := configs.Read(filepath.Join(in.dir, configFile), nil, nil)
 	if same := unread == nil && files[configFile] != nil && in.installed(); !same {
@@ -52,11 +55,42 @@ func (in *installer) keepInstalledSettings(files tree) (err error) {
 		in.cfg.Raft.Join = true
 		files[configFile], err = withJoin(files[configFile])
 	}
-	return err
+	if err != nil || in.forcesNodeFiles() {
+		return err
+	}
+
+	if err := in.planPeers(own); err != nil {
+		return err
+	}
+	in.noteKeptSettings(own)
+	in.cfg.Backup = own.Backup
+	delete(files, configFile)
+	return nil
 }
 
-// turnedOn returns a configuration in which key is true. It keeps the other keys' comments, but not the layout.
+// forcesNodeFiles reports whether Force covers the files of an installed node. With a new broker it covers only the broker's.
+func (in *installer) forcesNodeFiles() bool { return in.Force && in.NewBroker.Kafka == "" }
+
+// noteKeptSettings says so if the folder has other values, which the operator may have meant to install.
+func (in *installer) noteKeptSettings(own configs.Config) {
+	own.Raft.Peers = in.cfg.Raft.Peers
+	own.Recovery.WriteSegments = in.cfg.Recovery.WriteSegments
+	folder, err := configs.Read(filepath.Join(in.Folder, configFile), nil, nil)
+	folder.Raft.Join = own.Raft.Join
+	if err == nil && reflect.DeepEqual(own, folder) {
+		return
+	}
+	in.notes = append(in.notes, fmt.Sprintf("%s has other settings than the folder's file, and they stay. To change a setting, edit the installed file.",
+		filepath.Join(in.dir, configFile)))
+}
+
+// turnedOn returns a configuration in which key is true.
 func turnedOn(config []byte, key, comment string) ([]byte, error) {
+	return withValue(config, key, true, comment)
+}
+
+// withValue returns a configuration in which key has a value. It keeps the other keys' comments, but not the layout.
+func withValue(config []byte, key string, value any, comment string) ([]byte, error) {
 	var file yaml.Node
 	if err := yaml.Unmarshal(config, &file); err != nil {
 		return nil, err
@@ -66,7 +100,7 @@ func turnedOn(config []byte, key, comment string) ([]byte, error) {
 	}
 
 	d := document{root: *file.Content[0]}
-	d.set(key, true).HeadComment = comment
+	d.set(key, value).HeadComment = comment
 	file.Content[0] = &d.root
 
 	var out bytes.Buffer

@@ -52,7 +52,7 @@ type installer struct {
 	notes   []string
 	did     []string // actions other than file changes, for the output
 
-	gainsPeers bool // the installed configuration changes only by nodes that were added
+	gainsPeers bool // the installed configuration gets nodes that were added
 
 	brokerFile string // of a new broker
 	storage    ownedDirs
@@ -139,6 +139,7 @@ func (in *installer) commit() error {
 	if err := in.makeBackupDir(); err != nil {
 		return err
 	}
+	in.takeBackupDir()
 	return in.handOver()
 }
 
@@ -283,17 +284,14 @@ func (in *installer) place(name string, data []byte) error {
 	case replace == nil:
 	case in.Certificates:
 		in.changes = append(in.changes, replace[1]) // an old key is not worth a copy
-	case name == configFile && onlyGainsPeers(c.path, data):
-		in.changes = append(in.changes, replace[1])
-		in.gainsPeers = true
-	case in.NewBroker.Kafka != "" && in.installed(): // a new broker for an installed node: Force covers only the broker's files
+	case in.gainsPeers, in.NewBroker.Kafka != "" && in.installed(): // neither new peers nor a new broker undo the rotation of a key
 		in.notes = append(in.notes, c.path+" has changed since it was installed, and those changes stay.")
 	case in.Force || name == configFile && unfilled(c.path):
 		c.path = replace[1].path
 		in.changes = append(in.changes, replace[0], c)
 	default:
 		return fmt.Errorf("%s exists and differs, so nothing is changed: lockstep init install --certificates installs renewed certificates; "+
-			"lockstep init install --force %s replaces all files, and keeps copies", c.path, shellWord(in.Folder))
+			"lockstep init install --force %s replaces all files, including your edits of %s, and keeps copies", c.path, shellWord(in.Folder), configFile)
 	}
 	return nil
 }

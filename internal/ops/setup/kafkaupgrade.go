@@ -110,10 +110,16 @@ func (in *installer) upgradeKafka(u *unit) (string, error) {
 			"as they are.", b.Unit, b.Kafka, u.kafka())
 	}
 
-	w.head("Nothing is restarted yet. Next, if this broker is in service, on one machine at a time:")
-	w.command("systemctl daemon-reload")
-	w.command("%s drain %d && systemctl restart %s", program, in.cfg.Node.ID, b.Unit)
-	w.command("%s undrain %d", program, in.cfg.Node.ID)
+	if in.isOnlyNode() {
+		w.head("Nothing is restarted yet. raft.peers lists no other node, so clients will wait while the broker restarts. Next:")
+		w.command("systemctl daemon-reload")
+		w.command("systemctl restart %s", b.Unit)
+	} else {
+		w.head("Nothing is restarted yet. Next, if this broker is in service, on one machine at a time:")
+		w.command("systemctl daemon-reload")
+		w.command("%s drain %d && systemctl restart %s", program, in.cfg.Node.ID, b.Unit)
+		w.command("%s undrain %d", program, in.cfg.Node.ID)
+	}
 	w.command("%s status --wait 10m", program)
 	w.notes(in.notes)
 	return w.String(), nil

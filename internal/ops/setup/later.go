@@ -142,7 +142,7 @@ func Add(dir, name string, witness bool, c Certificates, floating ...string) (st
 	if err := apply(append(edited.changes(dir), ignoreKeys(dir)...), 0o700); err != nil {
 		return "", errors.Join(err, os.RemoveAll(place))
 	}
-	return p.addSteps(dir, n, folder, notes), nil
+	return p.addSteps(dir, n, folder, notes), keepOwner(dir)
 }
 
 // Renew gives every node's folder new certificates and keys, and returns the next steps. Any ClientNames go into the certificates
@@ -192,7 +192,10 @@ func Renew(dir string, c Certificates, names ClientNames) (string, error) {
 	if p.encrypted() && d.listenerCA == nil {
 		notes = append(notes, "The certificates for clients are not renewed: pass --listener-ca and --listener-ca-key, or replace "+listenerCert+" and its key yourself.")
 	}
-	return p.renewSteps(dir, renewed, files.validUntil(), notes), apply(append(files.changes(dir), ignoreKeys(dir)...), 0o700)
+	if err := apply(append(files.changes(dir), ignoreKeys(dir)...), 0o700); err != nil {
+		return "", err
+	}
+	return p.renewSteps(dir, renewed, files.validUntil(), notes), keepOwner(dir)
 }
 
 // ignoreKeys returns the .gitignore that a directory of 1.0.0 lacks.

@@ -270,30 +270,3 @@ func (in *installer) handOver() error {
 	}
 	return in.shareLogDir()
 }
-
-// chownTree chowns the files in dir that this process's user owns. It does not follow symlinks.
-func chownTree(dir string, to account) error {
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = root.Close() }() // nothing was written through it
-	if info, err := root.Stat("."); err != nil || ownerOf(info).uid == to.uid && formattedFor(root, to) {
-		return err
-	}
-	return fs.WalkDir(root.FS(), ".", func(name string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		if info, err := d.Info(); err != nil || ownerOf(info).uid != os.Geteuid() {
-			return err
-		}
-		return root.Lchown(name, to.uid, to.gid)
-	})
-}
-
-// formattedFor reports whether the user already owns the formatted storage, in which case the broker may be running.
-func formattedFor(root *os.Root, to account) bool {
-	info, err := root.Stat(metaFile)
-	return err == nil && ownerOf(info).uid == to.uid
-}

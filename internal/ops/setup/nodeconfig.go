@@ -185,12 +185,11 @@ func (p *Plan) setBroker(d *document, n Node) {
 
 func (p *Plan) setRaft(d *document, n Node) {
 	d.set("raft.listen", kafkaconf.Endpoint{Host: n.bind(), Port: p.RaftPort}.String())
-	peers := list[string]()
+	var peers []configs.Peer
 	for _, peer := range p.Nodes {
-		peers.Content = append(peers.Content, &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle,
-			Content: []*yaml.Node{scalar("id"), scalar(peer.ID), scalar("address"), scalar(p.raftAddress(peer))}})
+		peers = append(peers, configs.Peer{ID: peer.ID, Address: p.raftAddress(peer)})
 	}
-	d.set("raft.peers", peers)
+	d.set("raft.peers", peerList(peers))
 	founders := list(p.Founders...)
 	founders.Style = yaml.FlowStyle
 	d.set("raft.founders", founders).HeadComment = "Only these nodes may start a new cluster. All other nodes join it."

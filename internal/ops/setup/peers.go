@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"lockstep/configs"
 	"lockstep/internal/cluster/status"
 )
 
@@ -57,14 +58,42 @@ func (p *Plan) tellFounders(dir string, added []byte) tree {
 	return edited
 }
 
-// onlyGainsPeers reports whether a folder's configuration is the installed one, with nodes that were added since.
-func onlyGainsPeers(installed string, config []byte) bool {
-	old, err := os.ReadFile(installed)
-	return err == nil && bytes.Equal(withPeers(old, config), config)
+// planPeers plans that the configuration of an installed node lists the folder's peers. The rest of that file is the operator's.
+func (in *installer) planPeers(own configs.Config) error {
+	added := slices.DeleteFunc(slices.Clone(in.cfg.Raft.Peers), func(peer configs.Peer) bool {
+		return slices.ContainsFunc(own.Raft.Peers, func(listed configs.Peer) bool { return listed.ID == peer.ID })
+	})
+	if len(added) == 0 {
+		return nil
+	}
+
+	in.gainsPeers = true
+	return in.editConfig(func(config []byte) ([]byte, error) { return withAllPeers(config, own.Raft.Peers, added) })
+}
+
+// withAllPeers adds peers to a configuration in any layout. It keeps the layout if that is the one of init.
+func withAllPeers(config []byte, listed, added []configs.Peer) ([]byte, error) {
+	var lines []byte
+	for _, peer := range added {
+		lines = fmt.Appendf(lines, "    - {id: %d, address: %q}\n", peer.ID, peer.Address)
+	}
+	if edited := withPeers(config, lines); !bytes.Equal(edited, config) {
+		return edited, nil
+	}
+	return withValue(config, "raft.peers", peerList(slices.Concat(listed, added)), "")
+}
+
+func peerList(peers []configs.Peer) *yaml.Node {
+	all := list[string]()
+	for _, peer := range peers {
+		all.Content = append(all.Content, &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle,
+			Content: []*yaml.Node{scalar("id"), scalar(peer.ID), scalar("address"), scalar(peer.Address)}})
+	}
+	return all
 }
 
 func (p *Plan) peerNote(n Node) string {
-	return fmt.Sprintf("Add {id: %d, address: %q} to raft.peers in the installed %s of %s. It needs no restart. A node that has lost "+
-		"its disks waits only for the nodes that it lists before it bootstraps a "+
-		"new cluster.", n.ID, p.raftAddress(n), configFile, status.NodeList(p.Founders))
+	return fmt.Sprintf("Add {id: %d, address: %q} to raft.peers in the installed %s of %s. lockstep init install with that node's "+
+		"folder does so, and keeps your edits. It needs no restart. A node that has lost its disks waits only for the nodes that it "+
+		"lists before it bootstraps a new cluster.", n.ID, p.raftAddress(n), configFile, status.NodeList(p.Founders))
 }

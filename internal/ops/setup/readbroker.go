@@ -182,7 +182,7 @@ func (b *Broker) address(ctx context.Context, given string, client kafkaconf.Pro
 		given = servers[0]
 	}
 	if given != "" || !b.HasFile {
-		addr = cmp.Or(given, "127.0.0.1:9092")
+		addr = cmp.Or(given, usualAddress)
 		if host, _, err = net.SplitHostPort(addr); err != nil {
 			return "", "", fmt.Errorf("the broker's address %q: write host:port", addr)
 		}

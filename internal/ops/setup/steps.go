@@ -10,6 +10,7 @@ import (
 
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/shell"
 )
 
@@ -226,6 +227,7 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 	w.command("%s members add %d --address %s%s", p.sudo()+p.program(p.Nodes[0]), n.ID, shellWord(p.raftAddress(n)), flag)
 	w.command("%s status --wait 24h", p.sudo()+p.program(p.Nodes[0]))
 
+	notes = append(notes, fmt.Sprintf("Every firewall, also that of the first machine, must let the nodes reach each other's ports %d and %d.", p.RaftPort, p.AdminPort))
 	if len(p.Nodes) == 2 {
 		notes = append(notes, "A cluster of two stops when either node is down. If a third node is to follow, write its folder too, "+
 			"and run `members add` for both nodes before you start either.")
@@ -273,14 +275,29 @@ func (in *installer) steps() string {
 	if len(in.changes) == 0 && in.did == nil {
 		w.line("Everything is in place already.")
 	}
+	in.nextSteps(w, program)
+	if in.cfg.FloatingAddresses() != nil && !in.Certificates {
+		w.head("Before the node starts, for its floating address:")
+		w.command(startFloating)
+	}
+	w.notes(in.notes)
+	return w.String()
+}
+
+func (in *installer) nextSteps(w *page, program string) {
 	switch {
 	case in.Certificates:
 		w.line("The node uses the certificates for new connections.")
 	case in.Folder == "" || IsForCompose(in.Folder):
 		w.line("Nothing is started or restarted yet.")
-	case in.brokerFile != "" && !in.newDisk && (in.inService() || in.hasRun()):
+	case in.brokerFile != "" && !in.hasRun() && in.isOnlyNode() && in.cfg.Backup.To != "":
+		w.restoreOnlyNode(program, in.NewBroker.Unit)
+	case in.brokerFile != "" && !in.newDisk && !in.isOnlyNode() && (in.inService() || in.hasRun()):
 		w.head("Nothing is stopped or started yet. Unless %s is in service already, next, with the name of the old broker's unit:", in.NewBroker.Unit)
 		w.swapBroker(program, "kafka", in.NewBroker.Unit)
+	case in.brokerFile != "" && in.hasRun() && in.isOnlyNode():
+		w.head("Nothing is stopped or started yet. raft.peers lists no other node, so no other broker could fill %s.", in.NewBroker.Unit)
+		w.line("To replace a working broker, first add nodes: docs/operating/exchange.md. If its files are lost, see %s.", finding.OnlyNodePage)
 	case in.newDisk && in.hasRun():
 		w.head("Nothing is restarted yet. Next, so that the node fills its broker:")
 		w.command("systemctl daemon-reload") // the unit may name another Kafka now
@@ -296,6 +313,7 @@ func (in *installer) steps() string {
 		w.command("systemctl enable --now lockstep")
 	case in.gainsPeers && in.hasRun():
 		w.line("The node needs no restart for its new peers.")
+	case in.BrokerFile == "" && len(in.changes) == 0 && in.hasRun(): // nothing is left to do
 	case in.BrokerFile == "" && in.inService() && !in.hasRun():
 		w.head("Nothing is started or restarted yet. Next:")
 		w.migrate(in.Folder, "")
@@ -313,10 +331,4 @@ func (in *installer) steps() string {
 		}
 		w.command(restartBroker)
 	}
-	if in.cfg.FloatingAddresses() != nil && !in.Certificates {
-		w.head("Before the node starts, for its floating address:")
-		w.command(startFloating)
-	}
-	w.notes(in.notes)
-	return w.String()
 }
