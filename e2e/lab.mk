@@ -42,7 +42,7 @@ KEEP     ?=
 TRY      ?=
 RESUME   ?=
 FROM     ?= data/bench
-LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestReboots|TestMachineByHand|TestRunbooks|TestTutorial|TestDrill|TestLateEndTxn|TestStreamsThroughKills|TestOldClients|TestClientsThroughAnUpgrade|TestPausesInPlannedTransfers)$$
+LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestReboots|TestMachineByHand|TestRunbooks|TestTutorial.*|TestDrill|TestLateEndTxn|TestStreamsThroughKills|TestOldClients|TestClientsThroughAnUpgrade|TestPausesInPlannedTransfers)$$
 
 # sick: how long the row overload lasts. It also takes ROWS and OLD.
 OVERLOAD ?= 10m
@@ -164,7 +164,7 @@ machine: ## a machine with systemd and a running Kafka, to try the manual on; ne
 	MACHINE_DEB='$(abspath $(DEB))' MACHINE_RUN="$$RUN" $(AS_BUILT) $(GO) test -tags e2e -vet=off -count=1 -v -timeout 12h -run '^TestMachineByHand$$' ./e2e/reboots
 
 runbooks: ## break a cluster, and heal it by the commands of each runbook; needs root: make runbooks ONLY=full-disk
-	RUNBOOKS_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 30m -run '^(TestRunbooks|TestTutorial)$$' ./e2e/compat
+	RUNBOOKS_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 30m -run '^(TestRunbooks|TestTutorial.*)$$' ./e2e/compat
 
 drill: ## five broken clusters for a person to heal through e2e/compat/drill; needs root: make drill FAULT=3
 	DRILL_FAULT='$(FAULT)' DRILL_RUN="$$RUN" $(GO) test -tags e2e -count=1 -v -timeout 12h -run '^TestDrill$$' ./e2e/compat
