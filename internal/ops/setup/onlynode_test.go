@@ -57,7 +57,8 @@ func TestAddingMachinesKeepsTheOperatorsEdits(t *testing.T) {
 			}
 
 			o.Force = true
-			if must(Install(o)); s.installedConfig().Backup.To == share {
+			must(Install(o))
+			if s.installedConfig().Backup.To == share {
 				t.Error("--force does not install the folder's file")
 			}
 		})
