@@ -52,7 +52,7 @@ You seldom need them on a node's machine, where the defaults come from the node'
 	addGroup(root, "Bring data in and out", adoptCommand(), cutOffCommand(), backupCommand(), restoreCommand(), leaveCommand())
 	addGroup(root, "Repair (these can lose records)", rebuildCommand(), savedCommand(), acceptLossCommand(), recoverCommand())
 	addGroup(root, "Advanced", floatingCommand(), authorizerCommand(), transferCommand(), rebalanceCommand())
-	addGroup(root, otherCommands, versionCommand(), embeddedBrokerCommand(), relayCommand(), mirrorCommand(), takeoverCommand(), manCommand())
+	addGroup(root, otherCommands, versionCommand(), embeddedBrokerCommand(), relayCommand(), brokerUnitCommand(), mirrorCommand(), takeoverCommand(), manCommand())
 	root.SetHelpCommandGroupID(otherCommands)
 	root.SetCompletionCommandGroupID(otherCommands)
 	root.AddCommand(testCommands()...)

@@ -32,6 +32,11 @@ If the command fails or is interrupted before the node has received a write, the
 own file back, and serves as before. After a crash or a reboot, either the broker or the node
 serves the clients, and the same command continues.
 
+The broker's unit gets two drop-ins. One adds Lockstep's lines again at each start, if another tool
+has written the file. The other orders the node before every service that is ordered after the
+broker. On a machine whose node has a cluster already, the command needs no FOLDER, adds what is
+missing of these drop-ins and lines, and restarts nothing.
+
 For a broker in a container, lockstep init writes the script move.sh instead. To return to a single
 broker, use lockstep leave --keep-this-broker.`
 
@@ -65,6 +70,7 @@ func migrateCommand() *cobra.Command {
 	brokerFlags(cmd, &o.Broker, &o.Running)
 	configFlag(cmd, "without FOLDER: "+ownFileUsage)
 	cmd.Flags().StringVar(&o.Running.Addr, "broker", "", "the HOST:PORT at which the broker serves its clients; default: the node's port on this machine")
+	cmd.Flags().StringSliceVar(&o.Closing, "close-listeners", nil, "names of the broker's listeners that the node does not take over, and that may end")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only run the checks, and say what would be done")
 	cmd.Flags().DurationVar(&o.Timeout, "timeout", 10*time.Minute, "how long the broker and the node may take to start, before the migration is rolled back")
 	cmd.Flags().BoolVar(&anyMachine, "any-machine", false, "migrate even if the node's name does not resolve to this machine, as behind NAT")

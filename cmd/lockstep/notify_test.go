@@ -146,8 +146,8 @@ func TestSystemdUnit(t *testing.T) {
 			t.Errorf("%s is %q, want %q", key, got, want)
 		}
 	}
-	if !strings.Contains(u["Unit.After"][0], "kafka.service") || u["Unit.Requires"] != nil {
-		t.Errorf("After=%q Requires=%q: it is ordered after the broker and does not need it", u["Unit.After"], u["Unit.Requires"])
+	if strings.Contains(u["Unit.After"][0], "kafka") || u["Unit.Requires"] != nil {
+		t.Errorf("After=%q Requires=%q: it must not need the broker, and no drop-in could reverse an order after it", u["Unit.After"], u["Unit.Requires"])
 	}
 }
 

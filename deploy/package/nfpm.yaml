@@ -27,6 +27,8 @@ contents:
     file_info: {mode: 0644}
   - src: bin/package/lockstep.service
     dst: /usr/lib/systemd/system/lockstep.service
+  - src: deploy/systemd/after-kafka.conf
+    dst: /usr/lib/systemd/system/lockstep.service.d/after-kafka.conf
   - src: bin/package/lockstep-floating.service
     dst: /usr/lib/systemd/system/lockstep-floating.service
   - src: deploy/package/sysusers.conf

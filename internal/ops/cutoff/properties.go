@@ -5,8 +5,28 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 )
+
+// ProcessesWithFile returns the Kafka processes that were started with a server.properties. It leaves out those in other network
+// namespaces, because the same path means another file in a container.
+func ProcessesWithFile(path string) (pids []int) {
+	ownNetwork, _ := os.Readlink(procFile(0, "ns/net")) // without /proc, no process is found
+	processes, _ := os.ReadDir("/proc")
+	for _, p := range processes {
+		pid, err := strconv.Atoi(p.Name())
+		if err != nil || !isKafka(pid) {
+			continue
+		}
+
+		network, _ := os.Readlink(procFile(pid, "ns/net")) // a process that has ended matches nothing
+		if file, _ := PropertiesFile(pid); file == path && network == ownNetwork {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
 
 // PropertiesFile returns the server.properties of a Kafka process, which is the argument after the main class.
 func PropertiesFile(pid int) (string, error) {

@@ -14,6 +14,7 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/broker"
 	"lockstep/internal/ops/cutoff"
+	"lockstep/internal/ops/setup"
 )
 
 // Broker names a broker's systemd unit, its server.properties and its log directories.
@@ -22,6 +23,10 @@ type Broker struct {
 	File string `json:"file"`
 	// LogDirs come from the broker, because its command line or its environment may override the file.
 	LogDirs []string `json:"log_dirs,omitempty"`
+}
+
+func (b Broker) service(configFile string) setup.BrokerService {
+	return setup.BrokerService{Unit: b.Unit, File: b.File, LogDirs: b.LogDirs, ConfigFile: configFile}
 }
 
 // askLogDirs returns the directories with the broker's records.
@@ -115,9 +120,23 @@ func descends(pid, ancestor int) bool {
 
 // parentOf returns 0 for a process that has ended.
 func parentOf(pid int) int {
-	text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
-	_, rest, _ := strings.Cut(string(text), "\nPPid:")
-	parent, _, _ := strings.Cut(rest, "\n")
-	id, _ := strconv.Atoi(strings.TrimSpace(parent))
+	id, _ := strconv.Atoi(processStatus(pid, "PPid"))
 	return id
+}
+
+// isRunning is false for a zombie, unless its other threads still hold its files and ports.
+func isRunning(pid int) bool {
+	state := processStatus(pid, "State")
+	if strings.HasPrefix(state, "Z") {
+		return processStatus(pid, "Threads") != "1"
+	}
+	return state != ""
+}
+
+// processStatus returns a field of /proc/PID/status, or "" for a process that has ended.
+func processStatus(pid int, field string) string {
+	text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
+	_, rest, _ := strings.Cut(string(text), "\n"+field+":")
+	value, _, _ := strings.Cut(rest, "\n")
+	return strings.TrimSpace(value)
 }

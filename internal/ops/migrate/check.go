@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"lockstep/internal/broker"
@@ -21,29 +22,6 @@ import (
 // checkAgainAfter is the age from which the checks are repeated before the restart, so that the node has little left to read.
 const checkAgainAfter = 30 * time.Second
 
-// isDone reports whether the node has a cluster already. It fails if that cluster does not serve the client.
-func (m *migration) isDone(ctx context.Context) (bool, error) {
-	if inUse, err := m.hasCluster(); err != nil || !inUse {
-		return false, err
-	}
-	if hasPort(m.Config.Listeners) {
-		return true, m.brokerHasPort()
-	}
-	if err := m.client.try(ctx); err != nil {
-		return true, fmt.Errorf("the migration has finished earlier, but %w; lockstep status says why", err)
-	}
-
-	m.say("The migration has finished earlier, and the node serves the clients. A client was tried at %s.", m.client.Addr)
-	return true, nil
-}
-
-// brokerHasPort is the error for a node that has had writes, and whose broker serves the clients itself.
-func (m *migration) brokerHasPort() error {
-	return fmt.Errorf("the broker has the clients' port, although the node has a cluster in %s, so nothing is changed.\n"+
-		"If the broker's file was overwritten, run lockstep init install with --broker-config, and restart the broker.\n"+
-		"If you have left Lockstep with release 1.3.0 or earlier, the node's files are outdated: move them out of that directory", m.Config.DataDir)
-}
-
 // check examines the machine and the broker, reads the records ahead, and prints what the command will do.
 func (m *migration) check(ctx context.Context) (err error) {
 	if m.Node == nil {
@@ -56,7 +34,7 @@ func (m *migration) check(ctx context.Context) (err error) {
 	if m.Broker, err = m.Broker.complete(m.Config.Listeners); err != nil {
 		return err
 	}
-	if err := checkUnits(m.Broker.Unit, nodeUnits(m.Config)); err != nil {
+	if err := checkUnits(append(nodeUnits(m.Config), m.Broker.Unit)); err != nil {
 		return err
 	}
 	file, err := setup.OpenBrokerFile(m.Broker.File)
@@ -81,26 +59,32 @@ func (m *migration) check(ctx context.Context) (err error) {
 	if err := m.checkDisks(ctx); err != nil {
 		return err
 	}
-	if err := m.checkProtections(ctx, file); err != nil {
+	if err := m.checkSettings(ctx, file); err != nil {
 		return err
 	}
 	return m.printPlan(file, found)
 }
 
-func (m *migration) checkProtections(ctx context.Context, file *setup.BrokerFile) error {
+// checkSettings fails if the broker's clients would lose an address or a protection.
+func (m *migration) checkSettings(ctx context.Context, file *setup.BrokerFile) (err error) {
 	own := broker.NewAdmin(m.access)
-	return errors.Join(m.Node.CheckProtections(ctx, file, own), own.Close())
+	defer func() { err = errors.Join(err, own.Close()) }()
+
+	if err := m.Node.CheckAddresses(ctx, file, own, m.Closing); err != nil {
+		return err
+	}
+	return m.Node.CheckProtections(ctx, file, own)
 }
 
-func checkUnits(broker string, ofNode []string) error {
-	units, err := showUnits(append([]string{broker}, ofNode...)...)
-	if err != nil || len(units) == 0 {
+func checkUnits(names []string) error {
+	units, err := showUnits(names...)
+	if err != nil {
 		return err
 	}
 	if i := slices.IndexFunc(units, func(u unitState) bool { return u.missing }); i >= 0 {
 		return fmt.Errorf("%s is missing or masked, so nothing is changed: install the package, as docs/start/install.md shows", units[i].name)
 	}
-	return checkOrder(units[0])
+	return nil
 }
 
 // checkDisks notes the broker's directories, and fails if a backup directory has no room for the first copy of its records.
@@ -211,6 +195,13 @@ func (m *migration) printPlan(file *setup.BrokerFile, found []doctor.Finding) er
 		m.say("Take care: %s", note)
 	}
 	m.say("\nThe command adds Lockstep's lines to %q, restarts %s, and starts the node on the broker's old port.", file.Path, m.Broker.Unit)
+	dependants, err := runningDependants(m.Broker.Unit)
+	if err != nil {
+		return err
+	}
+	if dependants != nil {
+		m.say("These units restart with the broker: %s.", strings.Join(dependants, ", "))
+	}
 	m.say("Clients pause for as long as the broker takes to restart, and for about %s more.", progress.Estimate((pause + fixedPause).Seconds()))
 	return nil
 }

@@ -5,8 +5,11 @@
 // # Migrating
 //
 // The broker's file decides who gets the clients' port at a boot. Before that file changes, the node's unit is enabled with a
-// condition that the file has Lockstep's lines. One rename then moves the broker to loopback and lets the node start. The condition
-// is removed at the end, because a file that is overwritten later must not let clients write past the cluster.
+// condition that the file has Lockstep's lines. One rename then moves the broker to loopback and lets the node start. From then on a
+// drop-in of the broker's unit, the guard, adds the lines again before each start. The condition is removed at the end.
+//
+// The node starts before the broker, so a service that is ordered after the broker finds the node. StopNodeBefore stops the node
+// between those services and the broker.
 //
 // A failure or an interrupt is rolled back as long as the stopped node is known to have had no write (package firstwrite). The node
 // may have overridden the topics' configs by then, so they are noted before the restart.
@@ -14,5 +17,5 @@
 // # Leaving
 //
 // Package leaving describes the stages of the nodes. Until the kept node has left, a failure or an interrupt opens the nodes again.
-// From then on the command only goes forward. The broker's file changes last, so clients never see fillers.
+// From then on the command only goes forward. The guard goes and the broker's file changes last, so clients never see fillers.
 package migrate

@@ -147,7 +147,7 @@ func (l *departure) findBroker(ctx context.Context, stage leaving.Stage) (err er
 	if err != nil {
 		return err
 	}
-	l.record = &record{Command: leaveCommand, Broker: b, WasInService: file.IsMigrated() && l.Config.Topics.Adopt == configs.AdoptAll && l.isFounder()}
+	l.record = &record{Command: leaveCommand, Broker: b, WasInService: l.hasServedClients(file) && l.Config.Topics.Adopt == configs.AdoptAll && l.isFounder()}
 	if err := l.checkBroker(ctx, file, stage); err != nil {
 		return fmt.Errorf("nothing is changed: %w", err)
 	}
@@ -158,9 +158,6 @@ func (l *departure) findBroker(ctx context.Context, stage leaving.Stage) (err er
 func (l *departure) checkBroker(ctx context.Context, file *setup.BrokerFile, stage leaving.Stage) error {
 	content, err := file.WithoutNode(l.Config, l.record.WasInService)
 	if err != nil {
-		return err
-	}
-	if l.record.Dependants, err = runningDependants(l.record.Unit); err != nil {
 		return err
 	}
 	if l.record.LogDirs, err = l.logDirs(ctx); err != nil {
@@ -288,6 +285,8 @@ func (l *departure) finish(ctx context.Context) error {
 	steps := []step{{"", l.noteBroker}, {"Stopping the nodes.", l.stopNodes}}
 	if l.record != nil {
 		steps = append(steps, l.brokerSteps()...)
+	} else if l.NodesOnly {
+		steps = append(steps, step{"", l.releaseBrokers})
 	}
 	if err := l.run(ctx, steps...); err != nil {
 		return err

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"errors"
 	"net"
 	"time"
 
@@ -15,9 +16,7 @@ const brokerWithin = 30 * time.Minute
 func (l *departure) brokerSteps() []step {
 	return []step{
 		{"", func(context.Context) error { return control("disable --now", nodeUnits(l.Config)...) }},
-		{"Restarting the broker on the clients' port.", l.prepareBroker},
-		{"", l.restoreBroker},
-		{"", l.startBroker},
+		{"Restarting the broker on the clients' port.", l.restartBroker},
 		{"", func(context.Context) error { return removeRecord(l.ConfigFile) }},
 	}
 }
@@ -30,20 +29,38 @@ func (l *departure) brokerFile() (file *setup.BrokerFile, content []byte, err er
 	return file, content, err
 }
 
-// prepareBroker leaves the broker alone if an earlier run has changed its file, because it may serve clients then.
-func (l *departure) prepareBroker(ctx context.Context) error {
+// restartBroker does not stop a broker that an earlier run has given the clients' port, because it serves them.
+func (l *departure) restartBroker(ctx context.Context) error {
 	file, content, err := l.brokerFile()
-	if err != nil || file.Has(content) && hasPort(l.Config.Listeners) {
+	if err != nil {
 		return err
 	}
 
-	if err := control("stop", l.record.Unit); err != nil {
+	r := restart{Console: l.Console, record: l.record, configFile: l.ConfigFile, node: l.Config, whileStopped: l.freeBroker}
+	if file.Has(content) && hasPort(l.Config.Listeners) {
+		err = errors.Join(release(l.record.service(l.ConfigFile)), r.start())
+	} else {
+		err = r.do(ctx)
+	}
+	if err != nil {
 		return err
 	}
-	return l.PrepareLogDirs(ctx, l.record.LogDirs, !l.record.NoFillers && !file.Has(content))
+	return l.awaitBroker(ctx)
 }
 
-func (l *departure) restoreBroker(context.Context) error {
+// freeBroker keeps the guard until the logs are prepared, so that clients see no fillers after a boot, whoever has written the file.
+func (l *departure) freeBroker(ctx context.Context) error {
+	if err := l.PrepareLogDirs(ctx, l.record.LogDirs, !l.record.NoFillers && !l.record.LogsPrepared); err != nil {
+		return err
+	}
+	l.record.LogsPrepared = true
+	if err := l.record.write(l.ConfigFile); err != nil {
+		return err
+	}
+
+	if err := release(l.record.service(l.ConfigFile)); err != nil {
+		return err
+	}
 	file, content, err := l.brokerFile()
 	if err != nil {
 		return err
@@ -51,12 +68,26 @@ func (l *departure) restoreBroker(context.Context) error {
 	return file.Replace(content, !l.record.WasInService)
 }
 
-func (l *departure) startBroker(ctx context.Context) error {
+// releaseBrokers lets an operator who has passed --nodes-only give the broker its listeners. A container has no such files.
+func (l *departure) releaseBrokers(context.Context) error {
+	if l.ConfigFile == "" {
+		return nil
+	}
+	all, err := setup.BrokerServices(l.ConfigFile)
+	for _, s := range all {
+		err = errors.Join(err, release(s))
+	}
+	return err
+}
+
+// hasServedClients reports whether the file has, or once had, the listeners from before a migration.
+func (l *departure) hasServedClients(file *setup.BrokerFile) bool {
+	return file.IsMigrated() || !file.IsBehind(l.Config)
+}
+
+func (l *departure) awaitBroker(ctx context.Context) error {
 	access, fits, err := l.Running.ClientConfig(l.Config)
 	if err != nil {
-		return err
-	}
-	if err := launch("start", append([]string{l.record.Unit}, l.record.Dependants...)...); err != nil {
 		return err
 	}
 

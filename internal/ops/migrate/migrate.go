@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -24,17 +23,12 @@ import (
 // servedWithin is how long a node that is ready may take to serve the client.
 const servedWithin = 30 * time.Second
 
-// The drop-ins of the node's unit.
+// A drop-in of the node's unit.
 const (
-	orderName = "after-broker.conf"
-	orderText = `# Written by lockstep migrate. The node starts after its broker, and stops before it.
-[Unit]
-After=%s
-`
 	conditionName = "migration.conf"
 	conditionText = `# Written by lockstep migrate, which removes this file at its end. The node starts only if the broker has made room for it.
 [Service]
-ExecCondition=+/bin/grep -qF %s %s
+ExecCondition=+%s
 `
 )
 
@@ -52,6 +46,9 @@ type Options struct {
 	// Show prints findings, and fails if one is an error.
 	Show func([]doctor.Finding) error
 
+	// Closing names the broker's listeners that may end.
+	Closing []string
+
 	DryRun  bool
 	Timeout time.Duration // from the restart until a client is served
 }
@@ -64,7 +61,7 @@ type migration struct {
 	record *record // nil until the checks have passed
 
 	checked   time.Time
-	restarted bool // systemd may have been told to restart the broker
+	restarted bool // systemd may have been told to stop the broker
 }
 
 // Migrate returns nil when a client is served by the node, or after the checks of a dry run.
@@ -92,8 +89,10 @@ func Migrate(ctx context.Context, o Options) (err error) {
 }
 
 func (m *migration) begin(ctx context.Context) error {
-	if done, err := m.isDone(ctx); done || err != nil {
+	if inUse, err := m.hasCluster(); err != nil {
 		return err
+	} else if inUse {
+		return m.maintain(ctx)
 	}
 	if err := m.check(ctx); err != nil {
 		return err
@@ -125,10 +124,10 @@ func (m *migration) resume(ctx context.Context) error {
 	case m.DryRun:
 		m.say("An earlier run has not finished. Without --dry-run, the command continues it.")
 		return nil
-	case !file.IsMigrated() || hasPort(m.Config.Listeners):
+	case !file.IsMigrated() && !m.service().IsGuarded(), hasPort(m.Config.Listeners):
 		m.say("An earlier run has not finished, so the migration begins again.")
 		if err := m.rollBack(context.WithoutCancel(ctx)); errors.Is(err, errWritten) {
-			return m.brokerHasPort()
+			return errors.Join(m.forget(), m.maintain(ctx))
 		} else if err != nil {
 			return err
 		}
@@ -138,8 +137,22 @@ func (m *migration) resume(ctx context.Context) error {
 
 	m.restarted = true
 	return m.finish(ctx, m.run(ctx,
-		step{"Continuing an earlier run, which has changed the broker's file.", func(context.Context) error { return launch("start", m.units()...) }},
+		step{"Continuing an earlier run, which has changed the broker's file.", m.startAgain},
 		step{"Waiting for the broker and the node.", m.awaitServed}))
+}
+
+func (m *migration) startAgain(context.Context) error {
+	if err := m.guard(m.service()); err != nil {
+		return err
+	}
+	return m.newRestart(nodeUnits(m.Config)).start()
+}
+
+func (m *migration) service() setup.BrokerService { return m.Broker.service(m.ConfigFile) }
+
+// newRestart takes the units that start before the broker.
+func (m *migration) newRestart(first []string) restart {
+	return restart{Console: m.Console, record: m.record, configFile: m.ConfigFile, node: m.Config, first: first}
 }
 
 // nodeUnits are in the order in which they start.
@@ -154,6 +167,9 @@ func (m *migration) units() []string { return append([]string{m.record.Unit}, no
 
 func (m *migration) install(ctx context.Context) error {
 	if err := m.Node.Install(); err != nil {
+		return err
+	}
+	if err := release(m.service()); err != nil { // the guard of an earlier cluster would move the broker too early
 		return err
 	}
 	if err := m.setStateAside(); err != nil {
@@ -177,15 +193,13 @@ func (m *migration) noteBroker(ctx context.Context) error {
 }
 
 func (m *migration) enableNode(context.Context) error {
-	// In a command line, systemd also expands variables.
-	file := strings.ReplaceAll(setup.UnitWord(m.record.File), "$", "$$")
-	err := errors.Join(
-		setup.NodeDropIn(m.ConfigFile, conditionName).Write(fmt.Sprintf(conditionText, setup.UnitWord(setup.MigratedLine), file)),
-		setup.NodeDropIn(m.ConfigFile, orderName).Write(fmt.Sprintf(orderText, m.record.Unit)))
-	if err != nil {
+	if err := setup.NodeDropIn(m.ConfigFile, conditionName).Write(fmt.Sprintf(conditionText, m.service().MigratedCondition())); err != nil {
 		return err
 	}
-	if err := control("enable", nodeUnits(m.Config)...); err != nil { // it also reloads the units
+	if err := order(m.service()); err != nil {
+		return err
+	}
+	if err := control("enable", nodeUnits(m.Config)...); err != nil {
 		return err
 	}
 
@@ -193,26 +207,31 @@ func (m *migration) enableNode(context.Context) error {
 	return nil
 }
 
-// restart changes the broker's file at the last moment, while the clients are cut off.
 func (m *migration) restart(ctx context.Context) error {
-	switchOver := func() error {
-		return m.run(ctx, step{"", m.changeFile}, step{"", func(context.Context) error {
+	r := m.newRestart(nodeUnits(m.Config))
+	r.whileStopped = m.changeFile
+	r.aroundStop = func(stop func() error) error {
+		return m.cutOff(ctx, func() error {
 			m.restarted = true
-			return launch("restart", m.units()...)
-		}})
+			return stop()
+		})
 	}
-
-	b, err := cutoff.Find(ctx, m.Config.Listeners, 0)
-	if err != nil { // the checks have refused unless the restart is safe without it
-		return m.withoutCutOff(ctx, err, switchOver)
-	}
-	defer b.Close()
-	return b.Stop(ctx, switchOver)
+	return r.do(ctx)
 }
 
-func (m *migration) withoutCutOff(ctx context.Context, why error, switchOver func() error) error {
+// cutOff stops the broker while no client reaches it.
+func (m *migration) cutOff(ctx context.Context, stop func() error) error {
+	b, err := cutoff.Find(ctx, m.Config.Listeners, 0)
+	if err != nil { // the checks have refused unless the restart is safe without it
+		return m.withoutCutOff(ctx, err, stop)
+	}
+	defer b.Close()
+	return b.Stop(ctx, stop)
+}
+
+func (m *migration) withoutCutOff(ctx context.Context, why error, stop func() error) error {
 	if errors.Is(why, cutoff.ErrNotNeeded) {
-		return switchOver()
+		return stop()
 	}
 
 	own := broker.NewAdmin(m.access)
@@ -220,7 +239,7 @@ func (m *migration) withoutCutOff(ctx context.Context, why error, switchOver fun
 	if err = errors.Join(err, own.Close()); err != nil || len(active) > 0 {
 		return fmt.Errorf("the clients cannot be cut off (%s), and transactional producers may be active: remove that cause, or stop them", why.Error())
 	}
-	return switchOver()
+	return stop()
 }
 
 func (m *migration) changeFile(context.Context) error {
@@ -232,7 +251,10 @@ func (m *migration) changeFile(context.Context) error {
 	if err != nil {
 		return err
 	}
-	return file.Replace(content, true)
+	if err := file.Replace(content, true); err != nil {
+		return err
+	}
+	return m.guard(m.service())
 }
 
 // awaitServed asks the client only when the node is ready, because the old broker may still have the port.
@@ -291,7 +313,7 @@ func (m *migration) finish(ctx context.Context, failure error) error {
 	if err := firstwrite.Remove(m.Config.DataDir); err != nil {
 		return err
 	}
-	if err := m.forget(conditionName); err != nil {
+	if err := m.forget(); err != nil {
 		return fmt.Errorf("the node serves the clients, but the migration has not finished: %w; run the command again", err)
 	}
 
@@ -302,14 +324,12 @@ func (m *migration) finish(ctx context.Context, failure error) error {
 	return nil
 }
 
-// forget removes some drop-ins, and then the record.
-func (m *migration) forget(dropIns ...string) error {
-	for _, name := range dropIns {
-		if err := setup.NodeDropIn(m.ConfigFile, name).Remove(); err != nil {
-			return err
-		}
+// forget removes the node's condition, and then the record.
+func (m *migration) forget() error {
+	if err := setup.NodeDropIn(m.ConfigFile, conditionName).Remove(); err != nil {
+		return err
 	}
-	if _, err := systemctl("daemon-reload"); err != nil {
+	if err := reloadUnits(); err != nil {
 		return err
 	}
 	return removeRecord(m.ConfigFile)

@@ -33,6 +33,8 @@ type record struct {
 	// WasInService says that the broker gets its own listeners back. NoFillers says that its segments need not be read.
 	WasInService bool `json:"was_in_service,omitempty"`
 	NoFillers    bool `json:"no_fillers,omitempty"`
+	// LogsPrepared says that the broker's files are fit for use without a node, so it may have served clients since.
+	LogsPrepared bool `json:"logs_prepared,omitempty"`
 	// Dependants are the services that stop with the broker.
 	Dependants []string `json:"dependants,omitempty"`
 }

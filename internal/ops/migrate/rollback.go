@@ -21,6 +21,9 @@ func (m *migration) undo(ctx context.Context, failure error) error {
 		return fmt.Errorf("%w\nThe broker was not touched", failure)
 	}
 
+	if errors.Is(failure, errStillRuns) {
+		m.restarted = false // a second attempt would fail too
+	}
 	m.say("Rolling back: %v", failure)
 	switch err := m.rollBack(ctx); {
 	case errors.Is(err, errWritten):
@@ -36,19 +39,13 @@ func (m *migration) rollBack(ctx context.Context) error {
 	if err := m.stopUnusedNode(); err != nil {
 		return err
 	}
-	if err := m.restoreFile(); err != nil {
+	if err := m.restoreBroker(ctx); err != nil {
 		return err
-	}
-
-	if m.restarted || !hasPort(m.Config.Listeners) {
-		if err := launch("restart", m.record.Unit); err != nil {
-			return err
-		}
 	}
 	if err := control("disable --now", nodeUnits(m.Config)...); err != nil {
 		return err
 	}
-	if err := m.awaitUnits(ctx, m.Timeout, []string{m.record.Unit}, m.whyNotBack); err != nil {
+	if err := m.awaitUnits(ctx, m.Timeout, []string{m.record.Unit}, m.client.pending); err != nil {
 		return err
 	}
 	m.restarted = false
@@ -59,7 +56,7 @@ func (m *migration) rollBack(ctx context.Context) error {
 	if err := m.setStateAside(); err != nil {
 		return err
 	}
-	return m.forget(conditionName, orderName)
+	return m.forget()
 }
 
 // stopUnusedNode looks twice, because only a stopped node's answer is final, and a node in use must not be stopped for it.
@@ -79,7 +76,25 @@ func (m *migration) stopUnusedNode() error {
 	return nil
 }
 
-func (m *migration) restoreFile() error {
+// restoreBroker does not stop a broker that still serves its clients.
+func (m *migration) restoreBroker(ctx context.Context) error {
+	r := m.newRestart(nil)
+	r.whileStopped = m.restoreFile
+	if m.restarted || !hasPort(m.Config.Listeners) {
+		return r.do(ctx)
+	}
+
+	if err := m.restoreFile(ctx); err != nil {
+		return err
+	}
+	return r.start()
+}
+
+// restoreFile removes the guard first, which would add the lines again at a boot.
+func (m *migration) restoreFile(context.Context) error {
+	if err := release(m.service()); err != nil {
+		return err
+	}
 	file, err := setup.OpenBrokerFile(m.record.File)
 	if err != nil {
 		return err
@@ -89,14 +104,6 @@ func (m *migration) restoreFile() error {
 		return err
 	}
 	return file.Replace(content, false)
-}
-
-// whyNotBack waits for the restart first, because the process that is about to stop may still respond.
-func (m *migration) whyNotBack(ctx context.Context) string {
-	if units, err := showUnits(m.record.Unit); err != nil || slices.ContainsFunc(units, func(u unitState) bool { return u.hasJob }) {
-		return "the broker restarts"
-	}
-	return m.client.pending(ctx)
 }
 
 // ownConfigs returns the configs that are set on each of the broker's topics, except for the internal ones.

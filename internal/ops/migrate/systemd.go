@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"lockstep/internal/ops/setup"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )
@@ -60,14 +61,15 @@ type unitState struct {
 	active   string
 	hasJob   bool
 	missing  bool
+	enabled  bool
 
-	after      string // the units that start before it
+	before     string // the units that start after it
 	dependants string // the units that stop with it
 }
 
 // showUnits takes names or patterns.
 func showUnits(units ...string) ([]unitState, error) {
-	const properties = "--property=Id,MainPID,NRestarts,LoadState,ActiveState,Job,After,RequiredBy,BoundBy,ConsistsOf"
+	const properties = "--property=Id,MainPID,NRestarts,LoadState,ActiveState,Job,UnitFileState,Before,RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo"
 	out, err := systemctl(append([]string{"show", properties, "--"}, units...)...)
 	return parseUnits(out), err
 }
@@ -82,7 +84,11 @@ func parseUnits(text string) (all []unitState) {
 
 		u := unitState{name: values["Id"], active: values["ActiveState"], hasJob: values["Job"] != "" && values["Job"] != "0"}
 		u.missing = values["LoadState"] != "loaded"
-		u.after, u.dependants = values["After"], strings.TrimSpace(values["RequiredBy"]+" "+values["BoundBy"]+" "+values["ConsistsOf"])
+		u.enabled = values["UnitFileState"] == "enabled"
+		u.before = values["Before"]
+		for _, key := range []string{"RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "PropagatesStopTo"} {
+			u.dependants = strings.TrimSpace(u.dependants + " " + values[key])
+		}
 		u.mainPID, _ = strconv.Atoi(values["MainPID"])    // 0 means that there is none
 		u.restarts, _ = strconv.Atoi(values["NRestarts"]) // an old systemd does not count them
 		if u.name != "" {
@@ -92,32 +98,43 @@ func parseUnits(text string) (all []unitState) {
 	return all
 }
 
-// checkOrder fails if the node cannot start after the broker's unit. systemd would break that cycle at each boot, by starting only
-// one of the two.
-func checkOrder(broker unitState) error {
-	for _, target := range strings.Fields(broker.after) {
-		if slices.Contains([]string{"multi-user.target", "graphical.target", "default.target"}, target) {
-			return fmt.Errorf("%s starts after %s, which waits for the node, so nothing is changed: replace that target by network.target in "+
-				"the unit's After= line, and run systemctl daemon-reload", broker.name, target)
-		}
-	}
-	return nil
+func reloadUnits() error {
+	_, err := systemctl("daemon-reload")
+	return err
 }
 
-// runningDependants returns the services that systemd stops with a unit, and does not start with it again.
-func runningDependants(unit string) (names []string, err error) {
-	units, err := showUnits(unit)
-	if err != nil || len(units) != 1 || units[0].dependants == "" {
-		return nil, err
-	}
+// isEnabled is false if systemd does not respond.
+func isEnabled(unit string) bool {
+	units, _ := showUnits(unit)
+	return len(units) == 1 && units[0].enabled
+}
 
-	units, err = showUnits(strings.Fields(units[0].dependants)...)
-	for _, u := range units {
-		if u.active == "active" && strings.HasSuffix(u.name, ".service") && u.name != nodeUnit && u.name != floatingUnit {
-			names = append(names, u.name)
+// runningDependants returns the units that systemd stops with a unit, also through others, and does not start with it again.
+func runningDependants(unit string) ([]string, error) { return walkDependants(unit, showUnits) }
+
+func walkDependants(unit string, show func(...string) ([]unitState, error)) (running []string, err error) {
+	own := []string{unit, nodeUnit, floatingUnit, setup.BrokerService{Unit: unit}.StopUnit()}
+	seen := map[string]bool{unit: true}
+	for level := []string{unit}; len(level) > 0; {
+		units, err := show(level...)
+		if err != nil {
+			return nil, err
+		}
+
+		level = nil
+		for _, u := range units {
+			if slices.Contains([]string{"active", "activating", "reloading"}, u.active) && !slices.Contains(own, u.name) {
+				running = append(running, u.name)
+			}
+			for name := range strings.FieldsSeq(u.dependants) {
+				if !seen[name] {
+					seen[name] = true
+					level = append(level, name)
+				}
+			}
 		}
 	}
-	return names, err
+	return running, nil
 }
 
 // unitWatch tells a unit that will not come up from one that is starting.

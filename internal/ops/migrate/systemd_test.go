@@ -123,10 +123,63 @@ func TestBrokersUnitAndFileAreFound(t *testing.T) {
 	}
 }
 
-func TestBrokerThatStartsAfterTheNodesTargetIsRefused(t *testing.T) {
-	for after, refused := range map[string]bool{"network.target basic.target": false, "network.target multi-user.target": true} {
-		if err := checkOrder(parseUnits("Id=kafka.service\nAfter=" + after)[0]); (err != nil) != refused {
-			t.Errorf("After=%s: %v", after, err)
+func TestIndirectDependantsAreNoted(t *testing.T) {
+	shown := map[string]string{
+		"kafka.service":               "ActiveState=active\nRequiredBy=connect.service idle.service\nConsistsOf=lockstep-stop-kafka.service",
+		"connect.service":             "ActiveState=active\nBoundBy=shop.service\nRequiredBy=kafka.service",
+		"idle.service":                "ActiveState=inactive\nConsistsOf=report.timer",
+		"shop.service":                "ActiveState=activating\nRequiredBy=connect.service",
+		"report.timer":                "ActiveState=active",
+		"lockstep-stop-kafka.service": "ActiveState=active",
+	}
+	got, err := walkDependants("kafka.service", func(names ...string) (units []unitState, _ error) {
+		for _, name := range names {
+			units = append(units, parseUnits("Id="+name+"\n"+shown[name])...)
 		}
+		return units, nil
+	})
+	if want := "connect.service shop.service report.timer"; err != nil || strings.Join(got, " ") != want {
+		t.Errorf("got %q, want %s: %v", got, want, err)
+	}
+}
+
+const listedJobs = `311 shutdown.target  start   waiting
+340 lockstep.service stop    waiting
+352 shop.service     restart running
+`
+
+func FuzzParseStops(f *testing.F) {
+	if got := parseStops(listedJobs); len(got) != 2 || got[nodeUnit] != "waiting" || got["shop.service"] != "running" {
+		f.Errorf("the jobs that stop a unit are %v", got)
+	}
+
+	f.Add(listedJobs)
+	f.Fuzz(func(t *testing.T, text string) {
+		for unit, state := range parseStops(text) {
+			if unit == "" || state == "" {
+				t.Errorf("the job of %q has the state %q", unit, state)
+			}
+		}
+	})
+}
+
+func TestProcessThatHasEndedIsNotAwaited(t *testing.T) {
+	cmd := exec.Command("cat")
+	input, err := cmd.StdinPipe()
+	if err != nil || cmd.Start() != nil {
+		t.Fatal("cat does not start")
+	}
+	if !isRunning(cmd.Process.Pid) {
+		t.Error("a process that runs counts as ended")
+	}
+
+	_ = input.Close() // it becomes a zombie, as under a parent that is slow to reap it
+	for deadline := time.Now().Add(10 * time.Second); isRunning(cmd.Process.Pid); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("a zombie counts as running")
+		}
+	}
+	if err := cmd.Wait(); err != nil || isRunning(cmd.Process.Pid) {
+		t.Errorf("a process that is gone counts as running: %v", err)
 	}
 }

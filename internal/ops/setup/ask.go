@@ -49,6 +49,8 @@ func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol st
 		_, port, _ := net.SplitHostPort(addr) // it was dialled
 		b.Settings[kafkaconf.KeyListeners] = protocol + "://:" + port
 		b.Settings[kafkaconf.KeyAdvertised] = protocol + "://" + nodes[id]
+	} else if b.Container == nil { // a container's own name means nothing outside it
+		setOwnHostName(b.Settings, nodes[id])
 	}
 	if b.lostQuotas, err = ignored.LostQuotas(ctx, admin); err != nil {
 		return fmt.Errorf("%s; pass --command-config of a user with DESCRIBE_CONFIGS on the cluster, or --offline", err.Error())

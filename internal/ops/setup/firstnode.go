@@ -2,9 +2,7 @@ package setup
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -98,9 +96,13 @@ func (n *FirstNode) configInFolder() (cfg configs.Config, err error) {
 	return cfg, nil
 }
 
+func (n *FirstNode) lines() (kafkaconf.Properties, error) {
+	return kafkaconf.Read(filepath.Join(n.in.Folder, brokerFile))
+}
+
 // Migrated returns the content of a broker's file with Lockstep's lines.
 func (n *FirstNode) Migrated(f *BrokerFile) ([]byte, error) {
-	lines, err := kafkaconf.Read(filepath.Join(n.in.Folder, brokerFile))
+	lines, err := n.lines()
 	if err != nil {
 		return nil, err
 	}
@@ -131,20 +133,13 @@ func NodeDropIn(configFile, name string) DropIn {
 	return DropIn{filepath.Join(root, "etc/systemd/system/lockstep.service.d", name)}
 }
 
-func (d DropIn) change(text string) change {
-	return change{path: d.path, data: []byte(text), mode: 0o644, uid: -1, gid: -1}
-}
+func (d DropIn) change(text string) change { return publicFile(d.path, text) }
 
 // Write replaces the drop-in in one step.
 func (d DropIn) Write(text string) error { return apply([]change{d.change(text)}, 0o755) }
 
 // Remove does nothing if there is no such drop-in.
-func (d DropIn) Remove() error {
-	if err := os.Remove(d.path); !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
-}
+func (d DropIn) Remove() error { return removeAll(d.path) }
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:=,@+-]+$`)
 

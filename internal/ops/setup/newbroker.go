@@ -41,8 +41,6 @@ const unitText = `# Written by lockstep init install. Change it with systemctl e
 Description=Apache Kafka behind a Lockstep node
 Wants=network-online.target
 After=network-online.target
-# A stop of the machine stops the node first, so that it hands over its leaderships.
-Before=lockstep.service
 RequiresMountsFor=%[5]s
 
 [Service]
@@ -179,6 +177,8 @@ func (in *installer) placeUnit(file string) error {
 	case err != nil:
 		return err
 	case u == nil:
+		service := BrokerService{Unit: b.Unit + ".service", File: file, LogDirs: []string{b.LogDir}, ConfigFile: filepath.Join(in.dir, configFile)}
+		in.changes = append(in.changes, service.ordering()...)
 		in.changes = append(in.changes, change{path: in.unitFile(), data: text, mode: 0o644, uid: -1, gid: -1})
 	case !bytes.Contains(u.files[0].text, []byte(file)):
 		return fmt.Errorf("%s starts another broker, so nothing is changed: choose another --unit, or pass that broker's file as --broker-config", u.files[0].path)

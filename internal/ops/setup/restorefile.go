@@ -42,9 +42,6 @@ func OpenBrokerFile(path string) (*BrokerFile, error) {
 	return &BrokerFile{Path: path, raw: raw, settings: settings}, nil
 }
 
-// MigratedLine is in a broker's file exactly while the file has Lockstep's lines.
-const MigratedLine = blockBegin
-
 // IsMigrated reports whether the file has Lockstep's lines.
 func (f *BrokerFile) IsMigrated() bool { return blockMark.Match(f.raw) }
 

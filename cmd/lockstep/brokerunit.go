@@ -1,0 +1,59 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/configs"
+	"lockstep/internal/ops/migrate"
+	"lockstep/internal/ops/setup"
+)
+
+// brokerUnitCommand has the commands of the units and drop-ins that Lockstep writes. Those outlive an upgrade, so the commands'
+// arguments must not change.
+func brokerUnitCommand() *cobra.Command {
+	guard := &cobra.Command{
+		Use:   "guard UNIT",
+		Short: "Add Lockstep's lines to the broker's file, if they are missing",
+		Args:  cobra.ExactArgs(1),
+		RunE:  func(cmd *cobra.Command, args []string) error { return failed(guardBroker(cmd, args[0])) },
+	}
+	configFlag(guard, ownFileUsage)
+
+	stopNode := &cobra.Command{
+		Use:   "stop-node UNIT",
+		Short: "Stop the node before the broker, if systemd is about to stop both",
+		Args:  cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return failed(migrate.StopNodeBefore(cmd.Context(), args[0]))
+		},
+	}
+
+	cmd := &cobra.Command{Use: "broker-unit", Short: "Commands that systemd runs around the broker", Hidden: true}
+	cmd.AddCommand(guard, stopNode)
+	return cmd
+}
+
+func guardBroker(cmd *cobra.Command, unit string) error {
+	const refusal = "the broker does not start, because clients might bypass its node: %w"
+
+	file, _ := configFile(cmd)
+	cfg, err := configs.Read(file, nil, nil)
+	if err != nil {
+		return fmt.Errorf(refusal, err)
+	}
+	s, err := setup.ReadBrokerService(file, unit)
+	if err != nil {
+		return fmt.Errorf(refusal, err)
+	}
+	changed, err := s.KeepPrivate(cfg)
+	if err != nil {
+		return fmt.Errorf(refusal, err)
+	}
+
+	if changed {
+		fmt.Fprintf(cmd.OutOrStdout(), "%q had lost Lockstep's lines, and has them again: see docs/operating/adopt.md#tools-that-write-serverproperties\n", s.File)
+	}
+	return nil
+}

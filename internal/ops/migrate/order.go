@@ -1,0 +1,109 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"lockstep/internal/ops/setup"
+	"lockstep/internal/sys/watch"
+)
+
+// nodeStopWithin is the TimeoutStopSec of the node's unit.
+const nodeStopWithin = 45 * time.Second
+
+// order lets the node start before the broker, unless a unit demands the opposite.
+func order(s setup.BrokerService) error {
+	if err := s.RemoveOppositeOrder(); err != nil {
+		return err
+	}
+	if err := reloadUnits(); err != nil {
+		return err
+	}
+
+	units, err := showUnits(s.Unit)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(units, func(u unitState) bool { return slices.Contains(strings.Fields(u.before), nodeUnit) }) {
+		return fmt.Errorf("the node must start before %[1]s, and a unit demands the opposite: systemctl cat %[2]s %[1]s shows an After= or "+
+			"Before= that names the other unit; remove that name, and run the command again", s.Unit, nodeUnit)
+	}
+
+	if err := s.Order(); err != nil {
+		return err
+	}
+	return reloadUnits()
+}
+
+// release gives the broker's unit back as it was before the migration.
+func release(s setup.BrokerService) error {
+	if err := s.Release(); err != nil {
+		return err
+	}
+	return reloadUnits()
+}
+
+// StopNodeBefore is the stop command of setup.BrokerService.StopUnit. It does nothing unless systemd is about to stop the node, so a
+// restart of the broker alone leaves the node running.
+func StopNodeBefore(ctx context.Context, broker string) error {
+	pid, err := awaitNodesTurn(ctx, broker)
+	if err != nil || pid == 0 {
+		return err
+	}
+
+	// systemctl stop would wait for the broker, which waits for this command.
+	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
+		return fmt.Errorf("stop the node (process %d): %w", pid, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, nodeStopWithin)
+	defer cancel()
+	for isRunning(pid) {
+		if !watch.Pause(ctx, pollEvery/5) {
+			return fmt.Errorf("the node (process %d) has not stopped, so the broker stops first", pid)
+		}
+	}
+	return nil
+}
+
+// awaitNodesTurn returns the node's process when the units that are ordered after the broker have stopped, or 0 if the node stays.
+func awaitNodesTurn(ctx context.Context, broker string) (int, error) {
+	for {
+		units, err := showUnits(broker, nodeUnit)
+		if err != nil || len(units) != 2 {
+			return 0, err
+		}
+		jobs, err := systemctl("list-jobs", "--no-legend", "--full")
+		if err != nil {
+			return 0, err
+		}
+
+		stops := parseStops(jobs)
+		if stops[nodeUnit] != "waiting" { // a second signal would end a stopping node at once
+			return 0, nil
+		}
+		delete(stops, setup.BrokerService{Unit: broker}.StopUnit())
+		if !slices.ContainsFunc(strings.Fields(units[0].before), func(unit string) bool { return stops[unit] != "" }) {
+			return units[1].mainPID, nil
+		}
+		if !watch.Pause(ctx, pollEvery) {
+			return 0, errInterrupted
+		}
+	}
+}
+
+// parseStops returns the states of the jobs that stop a unit, by unit. A restart becomes a start when its unit has stopped.
+func parseStops(jobs string) map[string]string {
+	const unit, kind, state = 1, 2, 3
+
+	stops := make(map[string]string)
+	for line := range strings.Lines(jobs) {
+		if job := strings.Fields(line); len(job) > state && slices.Contains([]string{"stop", "restart"}, job[kind]) {
+			stops[job[unit]] = job[state]
+		}
+	}
+	return stops
+}

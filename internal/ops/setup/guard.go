@@ -1,0 +1,213 @@
+package setup
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"lockstep/configs"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// The guard is a drop-in of the broker's unit that runs KeepPrivate before each start.
+const (
+	// guardName sorts last, so that the guard runs after the commands that write the broker's file, and no other drop-in resets it.
+	guardName = "zz-lockstep-guard.conf"
+	// The plus sign lifts the unit's User= and its restrictions of the file system.
+	guardText = `# Written by lockstep migrate, and removed by lockstep leave --keep-this-broker. If another tool has written the broker's file,
+# Lockstep's lines are added again. The broker does not start without them, because clients would then bypass the node.
+[Service]
+ExecStartPre=+%s
+`
+	// An exit code above 1 means that lockstep is missing, or too old to have the command.
+	guardScript = `lockstep broker-unit guard --config "$1" "$2"; code=$?; [ $code -le 1 ] && exit $code; exec grep -qF "$3" "$4"`
+
+	linesSuffix = ".properties"
+	linesHead   = "# Lockstep's lines, as the broker's file had them at the broker's last start. To change them, edit that file.\n"
+)
+
+// ErrLinesLost means that only the node's folder has the lines for the broker's file.
+var ErrLinesLost = errors.New("this machine has no copy of Lockstep's lines: bring the node's folder back from lockstep-cluster, and run " +
+	"lockstep migrate FOLDER; on another node than the first, run lockstep init install FOLDER --broker-config FILE before lockstep migrate")
+
+func (s BrokerService) guardPath() string { return s.unitPath(s.Unit+".d", guardName) }
+
+// IsGuarded reports whether Guard has finished.
+func (s BrokerService) IsGuarded() bool {
+	return exists(s.guardPath()) && exists(s.stored(linesSuffix))
+}
+
+// NeedsGuard is false for a broker that Install has prepared, whose file is beside the node's and belongs to no other tool.
+func (s BrokerService) NeedsGuard() bool {
+	return filepath.Dir(s.File) != filepath.Dir(s.ConfigFile)
+}
+
+// MigratedCondition is a unit's command that succeeds once the broker is certain to start with Lockstep's lines. The guard's drop-in
+// contains the comment that it looks for.
+func (s BrokerService) MigratedCondition() string {
+	return CommandLine("/bin/grep", "-qsF", blockBegin, s.File, s.guardPath())
+}
+
+// Guard stores Lockstep's lines, and lets the broker's unit add them before each start. first may be nil.
+func (s BrokerService) Guard(node configs.Config, first *FirstNode) error {
+	lines, err := s.findLines(node, first)
+	if err != nil {
+		return err
+	}
+
+	command := s.script(guardScript, s.ConfigFile, s.Unit, blockBegin, s.File)
+	return apply([]change{s.storing(lines), s.record(), publicFile(s.guardPath(), fmt.Sprintf(guardText, command))}, 0o755)
+}
+
+// findLines prefers the latest source, because the operator may have changed the lines.
+func (s BrokerService) findLines(node configs.Config, first *FirstNode) (kafkaconf.Properties, error) {
+	f, err := OpenBrokerFile(s.File)
+	if err != nil {
+		return nil, err
+	}
+
+	isPrivate := f.WhyOpen(node) == ""
+	switch {
+	case isPrivate && f.lines() != nil:
+		return f.lines(), nil
+	case exists(s.stored(linesSuffix)):
+		return kafkaconf.Read(s.stored(linesSuffix))
+	case isPrivate && f.servesNode(node): // its template has the lines, without their comments
+		return f.unmarkedLines(node), nil
+	case first != nil:
+		return first.lines()
+	case node.Broker.SecurityProtocol == configs.ProtocolPlaintext:
+		return plaintextLines(node), nil
+	}
+	return nil, ErrLinesLost
+}
+
+// plaintextLines are the lines of a broker without logins, which follow from the node's configuration.
+func plaintextLines(node configs.Config) kafkaconf.Properties {
+	at := looseEndpoint(node.Broker.BootstrapServer)
+	lines := maps.Clone(singleBroker)
+	lines.SetListeners([]kafkaconf.Listener{{Name: configs.ProtocolPlaintext, Protocol: configs.ProtocolPlaintext, Bound: at, Advertised: at}})
+	lines["inter.broker.listener.name"] = configs.ProtocolPlaintext
+	return lines
+}
+
+// storing keeps the lines from other users, because they may have the node's password.
+func (s BrokerService) storing(lines kafkaconf.Properties) change {
+	text := linesHead + strings.Join(formatLines(lines, false), "\n") + "\n"
+	return change{path: s.stored(linesSuffix), data: []byte(text), mode: 0o600, uid: -1, gid: -1}
+}
+
+// KeepPrivate returns nil only if the broker's file now keeps the broker behind its node. It leaves a file alone that does so
+// already, and stores that file's lines for the next time.
+func (s BrokerService) KeepPrivate(node configs.Config) (changed bool, err error) {
+	f, err := OpenBrokerFile(s.File)
+	if err != nil {
+		return false, err
+	}
+	if f.IsBehind(node) {
+		if lines := f.lines(); lines != nil && !isInPlace(s.storing(lines)) {
+			_ = apply([]change{s.storing(lines)}, 0o755) // a full disk must not stop a broker whose file is right
+		}
+		return false, nil
+	}
+
+	stored, err := kafkaconf.Read(s.stored(linesSuffix))
+	if err != nil {
+		return false, err
+	}
+	content, err := editBrokerFile(f.raw, f.updated(stored, node), node)
+	if err != nil {
+		return false, fmt.Errorf("%s: %w", f.Path, err)
+	}
+	if why := whyOpen(resolvedSettings(content), node); why != "" {
+		return false, fmt.Errorf("with the lines in %s, %s: correct them", s.stored(linesSuffix), why)
+	}
+	return true, f.Replace(content, false)
+}
+
+// updated returns the stored lines with what has changed in the file since. A tool that sets one setting changes its last line,
+// which may be Lockstep's.
+func (f *BrokerFile) updated(stored kafkaconf.Properties, node configs.Config) kafkaconf.Properties {
+	lines := maps.Clone(stored)
+	if lines["super.users"] != "" { // a super user whom the tool has removed must not return
+		others := slices.DeleteFunc(kafkaconf.Split(f.settings["super.users"], ";"), func(name string) bool { return name == "User:"+node.Broker.SASL.Username })
+		lines["super.users"] = withSuperUser(strings.Join(others, ";"), node.Broker.SASL.Username)
+	}
+
+	for key, value := range f.lines() {
+		if key != "super.users" && !slices.Contains(addressKeys, key) {
+			lines[key] = value
+		}
+	}
+	return lines
+}
+
+// lines returns the settings between Lockstep's two comments, or nil.
+func (f *BrokerFile) lines() kafkaconf.Properties {
+	marks := blockMark.FindAllIndex(f.raw, -1)
+	if len(marks) != 2 {
+		return nil
+	}
+	entries, _ := kafkaconf.Parse(f.raw[marks[0][1]:marks[1][0]]) // the whole file has been parsed
+	lines := kafkaconf.Collect(entries)
+	if lines[kafkaconf.KeyListeners] == "" {
+		return nil
+	}
+
+	for _, key := range addressKeys { // a later line overrides them
+		if value, isSet := f.settings[key]; isSet {
+			lines[key] = value
+		}
+	}
+	return lines
+}
+
+func (f *BrokerFile) unmarkedLines(node configs.Config) kafkaconf.Properties {
+	lines := maps.Clone(f.settings)
+	maps.DeleteFunc(lines, func(key, value string) bool {
+		if key == "super.users" {
+			return node.Broker.SASL.Username == ""
+		}
+		return !isLocksteps(key, value, nil, node)
+	})
+	return lines
+}
+
+// IsBehind reports whether a broker with this file would be reached only through the node.
+func (f *BrokerFile) IsBehind(node configs.Config) bool {
+	return f.WhyOpen(node) == "" && (f.IsMigrated() || f.servesNode(node))
+}
+
+func (f *BrokerFile) servesNode(node configs.Config) bool {
+	clients, _, _ := resolvedSettings(f.raw).Listeners() // WhyOpen reports an error
+	port := looseEndpoint(node.Broker.BootstrapServer).Port
+	return slices.ContainsFunc(clients, func(l kafkaconf.Listener) bool { return l.Bound.Port == port })
+}
+
+// WhyOpen says how clients would reach a broker with this file directly. It returns "" if they would not.
+func (f *BrokerFile) WhyOpen(node configs.Config) string {
+	return whyOpen(resolvedSettings(f.raw), node)
+}
+
+func whyOpen(settings kafkaconf.Properties, node configs.Config) string {
+	clients, _, err := settings.Listeners()
+	if err != nil {
+		return "the listeners cannot be read (" + err.Error() + ")"
+	}
+
+	isPrivate := func(at kafkaconf.Endpoint) bool {
+		return kafkaconf.IsLoopback(at.Host) && !slices.ContainsFunc(node.Listeners, func(l configs.Listener) bool { return l.Port == at.Port })
+	}
+	for _, l := range clients {
+		if !isPrivate(l.Bound) {
+			return fmt.Sprintf("the listener %s is at %s", l.Name, l.Bound)
+		}
+		if l.Advertised.Port != 0 && !isPrivate(l.Advertised) {
+			return fmt.Sprintf("the listener %s is advertised as %s", l.Name, l.Advertised)
+		}
+	}
+	return ""
+}
