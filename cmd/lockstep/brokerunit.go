@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
+	"lockstep/internal/ops/doctor"
 	"lockstep/internal/ops/migrate"
 	"lockstep/internal/ops/setup"
 )
@@ -56,4 +57,16 @@ func guardBroker(cmd *cobra.Command, unit string) error {
 		fmt.Fprintf(cmd.OutOrStdout(), "%q had lost Lockstep's lines, and has them again: see docs/operating/adopt.md#tools-that-write-serverproperties\n", s.File)
 	}
 	return nil
+}
+
+// noteBypass adds to status what no node can see, because it may neither read the broker's file nor look at its process.
+func noteBypass(cmd *cobra.Command) {
+	effective, err := loadEffective(cmd, nil)
+	if err != nil {
+		return
+	}
+	if found := doctor.FindBypass(effective.Config, effective.File); found != nil {
+		cmd.PrintErrln("\nOn this machine:")
+		_ = printFindings(cmd.ErrOrStderr(), found) // the status itself decides the exit code
+	}
 }

@@ -89,6 +89,7 @@ func doctorCommand() *cobra.Command {
 				if err != nil {
 					return failed(err)
 				}
+				found = append(doctor.ExamineBrokerUnit(cfg, effective.File), found...)
 				return failed(showFindings(cmd.OutOrStdout(), output, cfg, found))
 			}
 			running.InContainer = setup.MovesContainer(cfg, effective.File)

@@ -101,6 +101,7 @@ func statusCommand() *cobra.Command {
 			if ready {
 				return failed(showReady(ctx, client, f.addrs[0], strict, cmd.OutOrStdout()))
 			}
+			defer noteBypass(cmd)
 			if f.wait > 0 {
 				f.ignoreLimits = f.ignoreLimits || !cmd.Flags().Changed("ignore-limits")
 				return failed(namePeers(cmd, f.awaitHealthy(ctx, client, cmd.OutOrStdout(), cmd.ErrOrStderr())))

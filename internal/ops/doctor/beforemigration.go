@@ -137,7 +137,7 @@ func (r RunningBroker) ExamineBeforeMigration(ctx context.Context, cfg configs.C
 		m.Profile = examineInAdvance(ctx, cfg, bc, local.Admin)
 		migration = append(migrationChecks(m), ignoredConfigsCheck(ignoredCheckName, local.Admin), deadLettersCheck(local.Admin))
 		checks = append(checks, settingsAtRestartCheck(local.Admin, int64(cfg.Raft.MaxEntryBytes)), profileCheck(m.Profile))
-		migration = append(migration, lostAPIsCheck(local.Offered), expiredRecordsCheck(local.Admin, m.Topics))
+		migration = append(migration, lostAPIsOfTopics(local.Offered, m.Topics), expiredRecordsCheck(local.Admin, m.Topics))
 		if cfg.Broker.AuthorizerHasACLs {
 			checks = append(checks, hostACLCheck(local.Admin, cfg.Broker, true))
 		}

@@ -101,7 +101,8 @@ func brokerChecks(b Broker, bootstrap, user string, advertised []string, maxBatc
 			kind, err := b.Describe(ctx)
 			if err != nil {
 				return []Finding{{Severity: Error, What: fmt.Sprintf("no Kafka broker responds at %s: %v", bootstrap, err),
-					Why: "this node cannot serve clients without its broker", Next: "start the broker, or correct broker.bootstrap_server"}}
+					Why: "this node cannot serve clients without its broker", Next: "start the broker, and read its journal if it does not start; if it runs at another address, follow the findings on its file, " +
+						"or else correct broker.bootstrap_server"}}
 			}
 			return ok("%s responds at %s", kind, bootstrap)
 		}},

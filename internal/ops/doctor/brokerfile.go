@@ -3,10 +3,11 @@ package doctor
 import (
 	"context"
 	"fmt"
-	"net/netip"
+	"net"
 
 	"lockstep/configs"
 	"lockstep/internal/ops/cutoff"
+	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/ops/setup"
 	"lockstep/internal/sys/shell"
 )
@@ -14,7 +15,7 @@ import (
 // brokerFileCheck finds the protections that a migration by release 1.4.0 or earlier has removed. It has no finding unless the
 // broker is a process of this machine whose file this user can read.
 func brokerFileCheck(cfg configs.Config) Check {
-	return Check{"broker's file", func(context.Context) []Finding {
+	return Check{brokerFileName, func(context.Context) []Finding {
 		file, err := openBrokerFile(cfg.Broker.BootstrapServer)
 		if err != nil {
 			return nil
@@ -23,12 +24,20 @@ func brokerFileCheck(cfg configs.Config) Check {
 	}}
 }
 
-func openBrokerFile(address string) (*setup.BrokerFile, error) {
-	at, err := netip.ParseAddrPort(address)
+// brokerProcess returns the Kafka process of this machine that listens at an address.
+func brokerProcess(address string) (int, error) {
+	private, err := configs.ParseListener("BROKER://" + address)
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
-	pid, err := cutoff.Process([]configs.Listener{{Host: at.Addr().String(), Port: int(at.Port())}})
+	if !kafkaconf.IsLoopback(private.Host) && net.ParseIP(private.Host) == nil {
+		return 0, fmt.Errorf("%s may be another machine", private.Host)
+	}
+	return cutoff.Process([]configs.Listener{private})
+}
+
+func openBrokerFile(address string) (*setup.BrokerFile, error) {
+	pid, err := brokerProcess(address)
 	if err != nil {
 		return nil, err
 	}

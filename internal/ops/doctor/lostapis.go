@@ -57,6 +57,24 @@ var interBrokerAPIs = &lossCategory{title: "what only brokers and controllers us
 // lastKIP890Version has, for each API, the last version that KIP-890 added.
 var lastKIP890Version = map[kmsg.Key]int16{kmsg.InitProducerID: 5, kmsg.AddPartitionsToTxn: 5, kmsg.TxnOffsetCommit: 5}
 
+// lostAPIsOfTopics is lostAPIsCheck without the warning about transactions, unless a topic has had one.
+func lostAPIsOfTopics(ask func(context.Context) (*kmsg.ApiVersionsResponse, error), topics []ScannedTopic) Check {
+	all := lostAPIsCheck(ask)
+	if slices.ContainsFunc(topics, func(t ScannedTopic) bool { return t.HadTransactions }) {
+		return all
+	}
+
+	return Check{all.Name, func(ctx context.Context) []Finding {
+		found := all.Run(ctx)
+		for i, f := range found {
+			if strings.HasPrefix(f.What, secondTransactionProtocol.title) {
+				found[i] = Finding{Severity: OK, What: f.What, Why: "no topic has had a transaction"}
+			}
+		}
+		return found
+	}}
+}
+
 // lostAPIsCheck names the API versions and features that the broker offers and the nodes do not.
 func lostAPIsCheck(ask func(context.Context) (*kmsg.ApiVersionsResponse, error)) Check {
 	return Check{"ends with the migration", func(ctx context.Context) []Finding {

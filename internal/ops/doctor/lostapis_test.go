@@ -63,3 +63,13 @@ func TestUnknownVersionsDoNotBlockTheMigration(t *testing.T) {
 		t.Errorf("%+v", found)
 	}
 }
+
+func TestTransactionProtocolMattersOnlyWithTransactions(t *testing.T) {
+	offered := &kmsg.ApiVersionsResponse{FinalizedFeatures: []kmsg.ApiVersionsResponseFinalizedFeature{{Name: "transaction.version", MaxVersionLevel: 2}}}
+	ask := func(context.Context) (*kmsg.ApiVersionsResponse, error) { return offered, nil }
+	for had, want := range map[bool]Severity{false: OK, true: Warning} {
+		if found := lostAPIsOfTopics(ask, []ScannedTopic{{HadTransactions: had}}).Run(t.Context()); len(found) != 1 || found[0].Severity != want {
+			t.Errorf("a topic has had a transaction: %t: %+v", had, found)
+		}
+	}
+}

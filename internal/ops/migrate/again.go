@@ -73,10 +73,10 @@ func (m *migration) describe(s setup.BrokerService, isBypassed bool) error {
 	if isBypassed {
 		m.say("The broker has the clients' port, so clients bypass the node.")
 	}
-	if !file.IsBehind(m.Config) {
+	if s.NeedsGuard(m.Config) && !file.IsBehind(m.Config) {
 		m.say("%q has lost Lockstep's lines. Without --dry-run, the command adds them again.", s.File)
 	}
-	if !s.IsOrdered() || s.NeedsGuard() && !s.IsGuarded() {
+	if !s.IsOrdered() || s.NeedsGuard(m.Config) && !s.IsGuarded() {
 		m.say("Without --dry-run, the command adds Lockstep's drop-ins to %s. It restarts nothing.", s.Unit)
 	}
 	return nil
@@ -84,7 +84,7 @@ func (m *migration) describe(s setup.BrokerService, isBypassed bool) error {
 
 // secure restarts nothing. The guard comes first, because it must not wait for the operator to remove an opposite order.
 func (m *migration) secure(s setup.BrokerService) error {
-	if s.NeedsGuard() {
+	if s.NeedsGuard(m.Config) {
 		if err := m.guard(s); err != nil {
 			return err
 		}

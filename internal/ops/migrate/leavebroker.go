@@ -80,9 +80,9 @@ func (l *departure) releaseBrokers(context.Context) error {
 	return err
 }
 
-// hasServedClients reports whether the file has, or once had, the listeners from before a migration.
+// hasServedClients reports whether the file has the listeners from before a migration, behind Lockstep's lines or after a rewrite.
 func (l *departure) hasServedClients(file *setup.BrokerFile) bool {
-	return file.IsMigrated() || !file.IsBehind(l.Config)
+	return file.IsMigrated() || !file.ServesNode(l.Config)
 }
 
 func (l *departure) awaitBroker(ctx context.Context) error {

@@ -15,6 +15,9 @@ import (
 // nodeStopWithin is the TimeoutStopSec of the node's unit.
 const nodeStopWithin = 45 * time.Second
 
+// jobWaits is the state of a job that systemd has not begun.
+const jobWaits = "waiting"
+
 // order lets the node start before the broker, unless a unit demands the opposite.
 func order(s setup.BrokerService) error {
 	if err := s.RemoveOppositeOrder(); err != nil {
@@ -50,14 +53,17 @@ func release(s setup.BrokerService) error {
 // StopNodeBefore is the stop command of setup.BrokerService.StopUnit. It does nothing unless systemd is about to stop the node, so a
 // restart of the broker alone leaves the node running.
 func StopNodeBefore(ctx context.Context, broker string) error {
-	pid, err := awaitNodesTurn(ctx, broker)
-	if err != nil || pid == 0 {
+	pid, job, err := awaitNodesTurn(ctx, broker)
+	if err != nil || job == "" || pid == 0 {
 		return err
 	}
 
-	// systemctl stop would wait for the broker, which waits for this command.
-	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
-		return fmt.Errorf("stop the node (process %d): %w", pid, err)
+	// systemctl stop would wait for the broker, which waits for this command. A node whose job runs has its signal already, and a
+	// second one would end it at once.
+	if job == jobWaits {
+		if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
+			return fmt.Errorf("stop the node (process %d): %w", pid, err)
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, nodeStopWithin)
 	defer cancel()
@@ -69,28 +75,27 @@ func StopNodeBefore(ctx context.Context, broker string) error {
 	return nil
 }
 
-// awaitNodesTurn returns the node's process when the units that are ordered after the broker have stopped, or 0 if the node stays.
-func awaitNodesTurn(ctx context.Context, broker string) (int, error) {
+// awaitNodesTurn returns the node's process, and the state of the job that stops it, if any. If that job waits, it first waits for
+// the units that are ordered after the broker.
+func awaitNodesTurn(ctx context.Context, broker string) (pid int, job string, err error) {
 	for {
 		units, err := showUnits(broker, nodeUnit)
 		if err != nil || len(units) != 2 {
-			return 0, err
+			return 0, "", err
 		}
 		jobs, err := systemctl("list-jobs", "--no-legend", "--full")
 		if err != nil {
-			return 0, err
+			return 0, "", err
 		}
 
 		stops := parseStops(jobs)
-		if stops[nodeUnit] != "waiting" { // a second signal would end a stopping node at once
-			return 0, nil
-		}
 		delete(stops, setup.BrokerService{Unit: broker}.StopUnit())
-		if !slices.ContainsFunc(strings.Fields(units[0].before), func(unit string) bool { return stops[unit] != "" }) {
-			return units[1].mainPID, nil
+		othersRemain := slices.ContainsFunc(strings.Fields(units[0].before), func(unit string) bool { return stops[unit] != "" })
+		if stops[nodeUnit] != jobWaits || !othersRemain {
+			return units[1].mainPID, stops[nodeUnit], nil
 		}
 		if !watch.Pause(ctx, pollEvery) {
-			return 0, errInterrupted
+			return 0, "", errInterrupted
 		}
 	}
 }

@@ -29,8 +29,8 @@ ExecStartPre=+%s
 	linesHead   = "# Lockstep's lines, as the broker's file had them at the broker's last start. To change them, edit that file.\n"
 )
 
-// ErrLinesLost means that only the node's folder has the lines for the broker's file.
-var ErrLinesLost = errors.New("this machine has no copy of Lockstep's lines: bring the node's folder back from lockstep-cluster, and run " +
+// errLinesLost means that only the node's folder has the lines for the broker's file.
+var errLinesLost = errors.New("this machine has no copy of Lockstep's lines: bring the node's folder back from lockstep-cluster, and run " +
 	"lockstep migrate FOLDER; on another node than the first, run lockstep init install FOLDER --broker-config FILE before lockstep migrate")
 
 func (s BrokerService) guardPath() string { return s.unitPath(s.Unit+".d", guardName) }
@@ -40,9 +40,17 @@ func (s BrokerService) IsGuarded() bool {
 	return exists(s.guardPath()) && exists(s.stored(linesSuffix))
 }
 
-// NeedsGuard is false for a broker that Install has prepared, whose file is beside the node's and belongs to no other tool.
-func (s BrokerService) NeedsGuard() bool {
-	return filepath.Dir(s.File) != filepath.Dir(s.ConfigFile)
+// NeedsGuard is false for a broker that Install has prepared, whose file is beside the node's and belongs to no other tool. It is also
+// false if the operator has configured the node by hand, with a broker that other machines can reach.
+func (s BrokerService) NeedsGuard(node configs.Config) bool {
+	if filepath.Dir(s.File) == filepath.Dir(s.ConfigFile) || !kafkaconf.IsLoopback(looseEndpoint(node.Broker.BootstrapServer).Host) {
+		return false
+	}
+	f, err := OpenBrokerFile(s.File)
+	if err != nil || f.IsMigrated() || s.IsGuarded() {
+		return true
+	}
+	return !f.ServesNode(node) || f.whyOpen(node) == ""
 }
 
 // MigratedCondition is a unit's command that succeeds once the broker is certain to start with Lockstep's lines. The guard's drop-in
@@ -69,20 +77,20 @@ func (s BrokerService) findLines(node configs.Config, first *FirstNode) (kafkaco
 		return nil, err
 	}
 
-	isPrivate := f.WhyOpen(node) == ""
+	isPrivate := f.whyOpen(node) == ""
 	switch {
 	case isPrivate && f.lines() != nil:
 		return f.lines(), nil
 	case exists(s.stored(linesSuffix)):
 		return kafkaconf.Read(s.stored(linesSuffix))
-	case isPrivate && f.servesNode(node): // its template has the lines, without their comments
+	case isPrivate && f.ServesNode(node): // its template has the lines, without their comments
 		return f.unmarkedLines(node), nil
 	case first != nil:
 		return first.lines()
 	case node.Broker.SecurityProtocol == configs.ProtocolPlaintext:
 		return plaintextLines(node), nil
 	}
-	return nil, ErrLinesLost
+	return nil, errLinesLost
 }
 
 // plaintextLines are the lines of a broker without logins, which follow from the node's configuration.
@@ -178,17 +186,18 @@ func (f *BrokerFile) unmarkedLines(node configs.Config) kafkaconf.Properties {
 
 // IsBehind reports whether a broker with this file would be reached only through the node.
 func (f *BrokerFile) IsBehind(node configs.Config) bool {
-	return f.WhyOpen(node) == "" && (f.IsMigrated() || f.servesNode(node))
+	return f.whyOpen(node) == "" && (f.IsMigrated() || f.ServesNode(node))
 }
 
-func (f *BrokerFile) servesNode(node configs.Config) bool {
-	clients, _, _ := resolvedSettings(f.raw).Listeners() // WhyOpen reports an error
+// ServesNode reports whether the file has a listener at the port of broker.bootstrap_server.
+func (f *BrokerFile) ServesNode(node configs.Config) bool {
+	clients, _, _ := resolvedSettings(f.raw).Listeners() // whyOpen reports an error
 	port := looseEndpoint(node.Broker.BootstrapServer).Port
 	return slices.ContainsFunc(clients, func(l kafkaconf.Listener) bool { return l.Bound.Port == port })
 }
 
-// WhyOpen says how clients would reach a broker with this file directly. It returns "" if they would not.
-func (f *BrokerFile) WhyOpen(node configs.Config) string {
+// whyOpen says how clients would reach a broker with this file directly. It returns "" if they would not.
+func (f *BrokerFile) whyOpen(node configs.Config) string {
 	return whyOpen(resolvedSettings(f.raw), node)
 }
 

@@ -39,7 +39,7 @@ var ofReplicas = []Description{
 		"keep every disk, and start all nodes and brokers with their files",
 		"docs/operating/quarantine.md"},
 	{BrokerDown, Problem, "Nothing listens at a node's `broker.bootstrap_server`.",
-		"start Kafka there with its files, and the node writes the missing records; if Kafka is already running, correct broker.bootstrap_server; if Kafka does not start, run lockstep doctor on that machine",
+		"start Kafka there with its files, and the node writes the missing records; if Kafka is already running or does not start, run sudo lockstep doctor on that machine, which checks its server.properties and broker.bootstrap_server",
 		troubleshooting + "#a-broker-is-down-or-slow"},
 	{BrokerHangs, Problem, "A broker does not respond.",
 		"check that machine's load and disk, and Kafka's log; if Kafka hangs, restart it with its files",

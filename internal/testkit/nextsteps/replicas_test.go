@@ -32,7 +32,7 @@ var ofReplicas = []scenario{
 	{kind: finding.BrokerDown, only: onBroker, fault: breakBroker(finding.BrokerDown, "connection refused"),
 		steps: []step{
 			by("start Kafka there with its files, and the node writes the missing records", startBroker),
-			skip("; if Kafka is already running, correct broker.bootstrap_server; if Kafka does not start, run lockstep doctor on that machine")}},
+			skip("; if Kafka is already running or does not start, run sudo lockstep doctor on that machine, which checks its server.properties and broker.bootstrap_server")}},
 
 	{kind: finding.BrokerHangs, only: onBroker, fault: breakBroker(finding.BrokerHangs, "i/o timeout"), steps: []step{
 		skip("check that machine's load and disk, and Kafka's log; "),

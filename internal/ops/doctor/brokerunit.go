@@ -1,0 +1,126 @@
+package doctor
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"lockstep/configs"
+	"lockstep/internal/node/leaving"
+	"lockstep/internal/ops/cutoff"
+	"lockstep/internal/ops/setup"
+	"lockstep/internal/sys/shell"
+)
+
+const (
+	brokerFileName = "broker's file"
+	brokerUnitName = "broker's unit"
+
+	toolsPage = "docs/operating/adopt.md#tools-that-write-serverproperties"
+)
+
+// localBroker is what this machine shows of the node's broker. Only root sees the broker's process.
+type localBroker struct {
+	node configs.Config
+	// service has no unit if Lockstep has stored none, and no file if the broker is not found at all.
+	service setup.BrokerService
+	file    *setup.BrokerFile // nil if this user cannot read it
+
+	hasClientsPort bool
+	isInUnit       bool
+}
+
+// findLocalBroker returns nil unless the node is installed, and has a cluster.
+func findLocalBroker(cfg configs.Config, configFile string) *localBroker {
+	state, _ := leaving.Read(cfg.DataDir) // only root and the node's user can read it
+	if configFile == "" || cfg.Node.Witness || neverStarted(cfg.DataDir) || state.Stage == leaving.Left {
+		return nil
+	}
+
+	b := &localBroker{node: cfg, service: setup.BrokerService{ConfigFile: configFile}}
+	pid, err := cutoff.Process(cfg.Listeners)
+	if b.hasClientsPort = err == nil; !b.hasClientsPort {
+		pid, _ = brokerProcess(cfg.Broker.BootstrapServer) // 0 if it is stopped
+	}
+	if pid != 0 {
+		b.service.File, _ = cutoff.PropertiesFile(pid) // some command lines do not show it
+	}
+
+	stored, _ := setup.BrokerServices(configFile) // the advice for a missing one leads to that error
+	if i := slices.IndexFunc(stored, func(s setup.BrokerService) bool { return s.File == b.service.File }); i >= 0 {
+		b.service = stored[i]
+	} else if b.service.File == "" && len(stored) == 1 {
+		b.service = stored[0]
+	}
+
+	b.isInUnit = b.service.Unit != "" || setup.EarlierBrokerUnit(configFile) != "" || pid != 0 && isInService(pid)
+	b.file, _ = setup.OpenBrokerFile(b.service.File)
+	return b
+}
+
+// isInService reports whether a system service of systemd runs a process.
+func isInService(pid int) bool {
+	cgroups, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid)) // a process that has ended is in none
+	return strings.Contains(string(cgroups), ".service\n") && !strings.Contains(string(cgroups), "/user.slice/")
+}
+
+// FindBypass reports a broker on this machine that has the clients' port, or whose file has lost Lockstep's lines.
+func FindBypass(cfg configs.Config, configFile string) []Finding {
+	if b := findLocalBroker(cfg, configFile); b != nil {
+		return b.bypassFindings()
+	}
+	return nil
+}
+
+// ExamineBrokerUnit is FindBypass, and also reports what is missing from the broker's unit.
+func ExamineBrokerUnit(cfg configs.Config, configFile string) []Finding {
+	if b := findLocalBroker(cfg, configFile); b != nil {
+		return append(b.bypassFindings(), b.unitFindings()...)
+	}
+	return nil
+}
+
+func (b *localBroker) bypassFindings() (found []Finding) {
+	if b.hasClientsPort {
+		found = append(found, Finding{Check: "clients' port", Severity: Error, What: "Kafka has the port of this machine's node",
+			Why:  "clients bypass the node, so their writes are not replicated or backed up, and they get outdated committed offsets",
+			Next: "run sudo lockstep migrate, and then restart the broker and the node"})
+	}
+	if b.file == nil || b.file.IsBehind(b.node) || !b.service.NeedsGuard(b.node) {
+		return found
+	}
+
+	lost := Finding{Check: brokerFileName, Severity: Error, What: shell.Quote(b.file.Path) + " has lost Lockstep's lines",
+		Why:  "with this file the broker does not start behind its node: it fails, or clients reach it directly",
+		Next: "run sudo lockstep migrate, which adds them now and at each start of the broker: " + toolsPage}
+	if b.service.IsGuarded() {
+		lost.Severity = Warning
+		lost.Why = "another tool has written the file; " + b.service.Unit + " adds the lines again before the broker starts"
+		lost.Next = "if that tool restarts the broker whenever the file differs, add the lines to its template: " + toolsPage
+	}
+	return append(found, lost)
+}
+
+func (b *localBroker) unitFindings() []Finding {
+	if !b.isInUnit {
+		return nil
+	}
+
+	var why []string
+	if b.service.NeedsGuard(b.node) && !b.service.IsGuarded() {
+		why = append(why, "if another tool writes the broker's file, clients can bypass the node")
+	}
+	if !b.service.IsOrdered() {
+		why = append(why, "a shutdown stops the node before the services that are ordered after the broker, which can lose their last records")
+	}
+	if why == nil {
+		return []Finding{{Check: brokerUnitName, Severity: OK, What: b.service.Unit + " has Lockstep's drop-ins"}}
+	}
+
+	next := "run sudo lockstep migrate, which adds them and restarts nothing"
+	if b.service.File == "" {
+		next += "; while the broker is stopped, pass its server.properties as --broker-config"
+	}
+	return []Finding{{Check: brokerUnitName, Severity: Warning, What: "the broker's unit does not have Lockstep's drop-ins", Why: strings.Join(why, "; "), Next: next}}
+}
