@@ -75,7 +75,7 @@ KARAPACE ?=
 KAFDROP  ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips progress backup-model mutant-overlay aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange reboots machine runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-restart bench-backlog bench-backup compat copied-logs old-clients transfer-pauses strangers fuzz
+.PHONY: test-busy matrix largest simulate slips progress backup-model mutant-overlay aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange reboots machine runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-restart bench-commits bench-backlog bench-backup compat copied-logs old-clients transfer-pauses strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -211,6 +211,9 @@ bench-restart: ## the CPU time of a planned restart after 500,000 small Raft ent
 
 bench-recover: ## lockstep recover with its gap and without: make bench-recover PARTITIONS=1000
 	BENCH_PARTITIONS='$(or $(PARTITIONS),1000)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchRecover$$' ./e2e/bench
+
+bench-commits: ## what the offsets on the brokers cost, beside 1.4.0: make bench-commits CONSUMER_GROUPS=2000 ROUNDS=3
+	BENCH_GROUPS='$(CONSUMER_GROUPS)' BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchCommits$$' ./e2e/bench
 
 bench-backlog: ## share consumers that ask the nodes in turn, beside one broker: make bench-backlog ROUNDS=1
 	BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 20m -run '^TestBenchBacklog$$' ./e2e/compat

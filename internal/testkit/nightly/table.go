@@ -189,6 +189,7 @@ func measuringSteps() []step {
 		{"lab", minute, "kcat " + kafka, "make lab RUN='kcat -b $NODE -L'"},
 		{"bench/large", 9 * minute, kafka, "make bench ROWS='large|transactions|apart200|far|refill|refill-plain' ROUNDS=1 WARM=5"},
 		{"bench/restart", 3 * minute, "", "make bench-restart"},
+		{"bench/commits", 8 * minute, "", "make bench-commits"},
 		{"bench/recover", 6 * minute, "", "make bench-recover"},
 		{"bench/limits", 3 * minute, "", "make bench-limits ROUNDS=1"},
 	}
