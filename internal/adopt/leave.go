@@ -78,8 +78,8 @@ func (r LeaveReport) IsComplete() bool {
 	return r.Error == "" && len(r.Occupied)+len(r.Unsupported)+len(r.Transactions)+len(r.Busy) == 0
 }
 
-// LeaveForGood is Leave for this node's broker alone, while no node serves clients. awaitRecords returns when the broker has every
-// committed record.
+// LeaveForGood gives this node's broker the last records and offsets, while no node serves clients. The broker's configs stay until
+// the node has ended (standalone.HandBack). awaitRecords returns when the broker has every committed record.
 func (a *Adopter) LeaveForGood(ctx context.Context, awaitRecords func(context.Context) error) LeaveReport {
 	if err := a.abortAll(ctx); err != nil {
 		return LeaveReport{Error: err.Error()}
@@ -91,7 +91,15 @@ func (a *Adopter) LeaveForGood(ctx context.Context, awaitRecords func(context.Co
 		return LeaveReport{Error: err.Error()}
 	}
 
-	r := a.leaveHere(ctx, LeaveRequest{EndTransactions: true, closed: true})
+	ctx, cancel = stall.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+	r, err := a.commitToBroker(ctx, true)
+	if err = errors.Join(err, a.checkDeadLettersWritten(), a.awaitComplete(ctx)); err != nil {
+		r.Error = err.Error()
+	}
+	if a.cfg.NeedsLogDir != nil {
+		r.WithFillers, r.Loaded = a.cfg.NeedsLogDir()
+	}
 	a.noteOpenTransactions(ctx, &r)
 	return r
 }
@@ -130,7 +138,7 @@ func (a *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {
 	defer cancel()
 
 	ended := a.handBackTransactions(ctx, o)
-	r, err := a.commitToBroker(ctx, o.ignoresMembers())
+	r, err := a.commitToBroker(ctx, o.Backup)
 	err = errors.Join(ended, err)
 	if !o.Backup {
 		err = errors.Join(err, a.awaitComplete(ctx))

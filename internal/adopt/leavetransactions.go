@@ -26,12 +26,7 @@ type LeaveRequest struct {
 	// Backup means that the cluster keeps running: offsets of groups with members are written too, and of the topic configs only
 	// retention is handed back.
 	Backup bool `json:"backup,omitempty"`
-
-	closed bool // no node serves clients, so the members that the catalog remembers will not commit again
 }
-
-// ignoresMembers reports whether the offsets of a group are written although it has members in the cluster.
-func (o LeaveRequest) ignoresMembers() bool { return o.Backup || o.closed }
 
 // markersTimeout bounds each wait for markers, so that time is left for the other steps.
 const markersTimeout = time.Minute

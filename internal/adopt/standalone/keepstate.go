@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -14,6 +15,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 )
+
+var errNoDefaults = errors.New("the topics' default configs are not known yet")
 
 // stateCopy is the State as the broker has it.
 type stateCopy struct {
@@ -65,6 +68,12 @@ func (k *Keeper) writeState(ctx context.Context) {
 		}
 	}
 	s.err = s.write(ctx, k.admins[0], cluster, changes)
+
+	for _, value := range want {
+		if value == nil {
+			s.err = cmp.Or(s.err, errNoDefaults)
+		}
+	}
 }
 
 func (s *stateCopy) write(ctx context.Context, b *broker.Admin, cluster Cluster, changes map[string][]byte) error {

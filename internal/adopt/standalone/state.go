@@ -39,7 +39,7 @@ type Cluster struct {
 	Term uint64 `json:"term"`
 	// Incomplete says what the broker lacked, to follow the words "the broker". It is empty if it lacked nothing.
 	Incomplete string `json:"incomplete,omitempty"`
-	// Written is the time of the last change of the state or of a committed offset. It does not advance in an idle cluster.
+	// Written is when the node last noted a change of the state or of a committed offset. It does not advance in an idle cluster.
 	Written time.Time `json:"written,omitzero"`
 }
 

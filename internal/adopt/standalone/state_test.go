@@ -39,6 +39,7 @@ func TestTheStateFollowsTheCatalog(t *testing.T) {
 		}
 
 		r.commit("a", 1, 0, 5)
+		time.Sleep(period) // the time is noted in the period after the offset
 		if later := r.stateSoon(); !later.Written.After(s.Written) {
 			r.t.Errorf("a commit has left the time at %v", later.Written)
 		}

@@ -276,7 +276,6 @@ func obstacles(r adopt.LeaveReport) string {
 	add("the broker still lists members of the groups %q, which expire by themselves", r.Occupied)
 	add("the broker does not support the share groups or group configs of %q: upgrade it, or delete them", r.Unsupported)
 	add("the transactions %q are still open", r.Transactions)
-	add("the topics %q are still being written to", r.Busy)
 	return strings.Join(all, "; ")
 }
 

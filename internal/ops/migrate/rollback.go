@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
 	"lockstep/internal/ops/setup"
 )
@@ -145,7 +146,7 @@ func (m *migration) restoreConfigs(ctx context.Context) (err error) {
 			}
 		}
 	}
-	return own.RestoreVerification(ctx)
+	return errors.Join(own.RestoreVerification(ctx), standalone.Forget(ctx, own))
 }
 
 // configChanges returns what turns one set of configs into another. A nil value deletes a config.

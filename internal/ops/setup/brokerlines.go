@@ -13,12 +13,14 @@ import (
 
 // singleBroker are the settings that a standalone broker needs behind a node.
 var singleBroker = kafkaconf.Properties{
-	"auto.create.topics.enable":                "false",
-	"delete.topic.enable":                      "true",
-	"min.insync.replicas":                      "1",
-	"offsets.topic.replication.factor":         "1",
-	"transaction.state.log.min.isr":            "1",
-	"transaction.state.log.replication.factor": "1",
+	"auto.create.topics.enable":                        "false",
+	"delete.topic.enable":                              "true",
+	"min.insync.replicas":                              "1",
+	"offsets.topic.replication.factor":                 "1",
+	"share.coordinator.state.topic.min.isr":            "1",
+	"share.coordinator.state.topic.replication.factor": "1",
+	"transaction.state.log.min.isr":                    "1",
+	"transaction.state.log.replication.factor":         "1",
 }
 
 // brokerListeners returns the listeners of a node's broker, except the controller's. They keep their names, so that per-listener
