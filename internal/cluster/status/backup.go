@@ -99,6 +99,9 @@ func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader 
 		b.Verified = &verified
 	}
 	b.Age = age(newest.CompleteMs)
+	if hasNoPoint := newest.Point == "" && newest.OldestMs == 0; hasNoPoint && s.Topics > 0 {
+		b.Age = -1 // the backup was up to date only while the cluster had no topics, as before a migration has adopted them
+	}
 	if newest.OldestMs != 0 {
 		b.Oldest = time.UnixMilli(newest.OldestMs).UTC()
 	}

@@ -50,3 +50,15 @@ func TestBackupOfAnOlderNodeIsNotVerified(t *testing.T) {
 		t.Errorf("%s, %v", &b, err)
 	}
 }
+
+func TestBackupFromBeforeTheFirstTopicIsNotComplete(t *testing.T) {
+	now := time.Now()
+	announced := map[int32]*monitor.Announcement{1: {Backup: &monitor.BackupReport{IntervalMs: 10_000, CompleteMs: now.UnixMilli()}}}
+	for topics, want := range []string{"complete 0 s ago", "no complete point yet"} {
+		s := &Cluster{Topics: topics}
+		s.addBackup(announced, 1, now)
+		if !strings.HasPrefix(s.Backup.String(), want) {
+			t.Errorf("with %d topics: %s", topics, s.Backup)
+		}
+	}
+}
