@@ -3,7 +3,6 @@ package setup
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -62,7 +61,7 @@ func (in *installer) keepInstalledSettings(files tree) (err error) {
 	if err := in.planPeers(own); err != nil {
 		return err
 	}
-	in.noteKeptSettings(own)
+	in.noteKeptSettings(files[configFile])
 	in.cfg.Backup = own.Backup
 	delete(files, configFile)
 	return nil
@@ -72,16 +71,20 @@ func (in *installer) keepInstalledSettings(files tree) (err error) {
 func (in *installer) forcesNodeFiles() bool { return in.Force && in.NewBroker.Kafka == "" }
 
 // noteKeptSettings says so if the folder has other values, which the operator may have meant to install.
-func (in *installer) noteKeptSettings(own configs.Config) {
-	own.Raft.Peers = in.cfg.Raft.Peers
-	own.Recovery.WriteSegments = in.cfg.Recovery.WriteSegments
-	folder, err := configs.Read(filepath.Join(in.Folder, configFile), nil, nil)
-	folder.Raft.Join = own.Raft.Join
-	if err == nil && reflect.DeepEqual(own, folder) {
-		return
+func (in *installer) noteKeptSettings(ofFolder []byte) {
+	path := filepath.Join(in.dir, configFile)
+	installed, _ := os.ReadFile(path) // it was just read
+	if !reflect.DeepEqual(settingsBesidePeers(installed), settingsBesidePeers(ofFolder)) {
+		in.notes = append(in.notes, path+" has other settings than the folder's file, and they stay. To change a setting, edit the installed file.")
 	}
-	in.notes = append(in.notes, fmt.Sprintf("%s has other settings than the folder's file, and they stay. To change a setting, edit the installed file.",
-		filepath.Join(in.dir, configFile)))
+}
+
+func settingsBesidePeers(config []byte) (settings map[string]any) {
+	_ = yaml.Unmarshal(config, &settings) // the node's reader has accepted it
+	if raft, ok := settings["raft"].(map[string]any); ok {
+		delete(raft, "peers")
+	}
+	return settings
 }
 
 // turnedOn returns a configuration in which key is true.

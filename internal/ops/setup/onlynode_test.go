@@ -68,8 +68,9 @@ func TestAddingMachinesKeepsTheOperatorsEdits(t *testing.T) {
 func TestUneditedFileGetsNoNote(t *testing.T) {
 	s := newOnlyNode(t)
 	o := InstallOptions{Folder: s.file(1, ""), Group: -1}
-	must(Install(o))
+	must(Install(s.withKafka(1)))
 	must(Add(s.Dir, "kafka-2.example", false, s.Certificates))
+	must(Add(s.Dir, "kafka-3.example", false, s.Certificates))
 	if steps := must(Install(o)); strings.Contains(steps, "has other settings") {
 		t.Errorf("the steps:\n%s", steps)
 	}
