@@ -34,6 +34,7 @@ func TestReboots(t *testing.T) {
 		{"force-secure", options{machines: 1, secure: true, libraries: []string{"Java"}}, (*site).forceOnOneMachine},
 		{"force-three", options{machines: 3, libraries: lightLibraries}, (*site).forceOnTheLastOfThree},
 		{"force-kills", alone, (*site).forceThroughKills},
+		{"rewritten-file", options{machines: 3, libraries: lightLibraries}, (*site).rewriteBrokerFile},
 		{"rollback-interrupt", alone, (*site).interruptAfterEveryStep},
 		{"rollback-failure", alone, (*site).migrateWithBrokenNode},
 		{"round-trip-secure", options{machines: 3, secure: true, libraries: []string{"Java"}}, (*site).roundTrip},

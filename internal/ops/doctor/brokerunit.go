@@ -33,7 +33,7 @@ type localBroker struct {
 
 // findLocalBroker returns nil unless the node is installed, and has a cluster.
 func findLocalBroker(cfg configs.Config, configFile string) *localBroker {
-	state, _ := leaving.Read(cfg.DataDir) // only root and the node's user can read it
+	state, _ := leaving.Machine{DataDir: cfg.DataDir, ConfigFile: configFile}.Read() // only root and the node's user can read it
 	if configFile == "" || cfg.Node.Witness || neverStarted(cfg.DataDir) || state.Stage == leaving.Left {
 		return nil
 	}

@@ -53,14 +53,14 @@ func release(s setup.BrokerService) error {
 // StopNodeBefore is the stop command of setup.BrokerService.StopUnit. It does nothing unless systemd is about to stop the node, so a
 // restart of the broker alone leaves the node running.
 func StopNodeBefore(ctx context.Context, broker string) error {
-	pid, job, err := awaitNodesTurn(ctx, broker)
+	node, job, err := awaitNodesTurn(ctx, broker)
+	pid := node.mainPID
 	if err != nil || job == "" || pid == 0 {
 		return err
 	}
 
-	// systemctl stop would wait for the broker, which waits for this command. A node whose job runs has its signal already, and a
-	// second one would end it at once.
-	if job == jobWaits {
+	// systemctl stop would wait for the broker, which waits for this command. A second signal would end a stopping node at once.
+	if job == jobWaits && node.active != "deactivating" {
 		if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
 			return fmt.Errorf("stop the node (process %d): %w", pid, err)
 		}
@@ -75,29 +75,40 @@ func StopNodeBefore(ctx context.Context, broker string) error {
 	return nil
 }
 
-// awaitNodesTurn returns the node's process, and the state of the job that stops it, if any. If that job waits, it first waits for
-// the units that are ordered after the broker.
-func awaitNodesTurn(ctx context.Context, broker string) (pid int, job string, err error) {
+// awaitNodesTurn returns the node's unit, and the state of the job that stops it, if any.
+func awaitNodesTurn(ctx context.Context, broker string) (node unitState, job string, err error) {
 	for {
 		units, err := showUnits(broker, nodeUnit)
 		if err != nil || len(units) != 2 {
-			return 0, "", err
+			return node, "", err
 		}
 		jobs, err := systemctl("list-jobs", "--no-legend", "--full")
 		if err != nil {
-			return 0, "", err
+			return node, "", err
 		}
 
 		stops := parseStops(jobs)
-		delete(stops, setup.BrokerService{Unit: broker}.StopUnit())
-		othersRemain := slices.ContainsFunc(strings.Fields(units[0].before), func(unit string) bool { return stops[unit] != "" })
-		if stops[nodeUnit] != jobWaits || !othersRemain {
-			return units[1].mainPID, stops[nodeUnit], nil
+		if stops[nodeUnit] != jobWaits || !clientsRemain(units[0], units[1], stops) {
+			return units[1], stops[nodeUnit], nil
 		}
 		if !watch.Pause(ctx, pollEvery) {
-			return 0, "", errInterrupted
+			return node, "", errInterrupted
 		}
 	}
+}
+
+// clientsRemain reports whether a unit that is ordered after the broker or the node has yet to stop. It must not count a unit that
+// waits for this command: a broker, what starts before this broker, and a target, through which any of them may wait.
+func clientsRemain(broker, node unitState, stops map[string]string) bool {
+	stopUnitOf := func(unit string) string { return setup.BrokerService{Unit: unit}.StopUnit() }
+	waitsForBroker := func(unit string) bool {
+		return stops[stopUnitOf(unit)] != "" || slices.Contains(strings.Fields(broker.after), unit) || strings.HasSuffix(unit, ".target")
+	}
+
+	clients := append(strings.Fields(broker.before), slices.DeleteFunc(strings.Fields(node.before), waitsForBroker)...)
+	return slices.ContainsFunc(clients, func(unit string) bool {
+		return stops[unit] != "" && unit != broker.name && unit != stopUnitOf(broker.name)
+	})
 }
 
 // parseStops returns the states of the jobs that stop a unit, by unit. A restart becomes a start when its unit has stopped.

@@ -63,13 +63,14 @@ type unitState struct {
 	missing  bool
 	enabled  bool
 
+	after      string // the units that start before it
 	before     string // the units that start after it
 	dependants string // the units that stop with it
 }
 
 // showUnits takes names or patterns.
 func showUnits(units ...string) ([]unitState, error) {
-	const properties = "--property=Id,MainPID,NRestarts,LoadState,ActiveState,Job,UnitFileState,Before,RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo"
+	const properties = "--property=Id,MainPID,NRestarts,LoadState,ActiveState,Job,UnitFileState,After,Before,RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo"
 	out, err := systemctl(append([]string{"show", properties, "--"}, units...)...)
 	return parseUnits(out), err
 }
@@ -85,6 +86,7 @@ func parseUnits(text string) (all []unitState) {
 		u := unitState{name: values["Id"], active: values["ActiveState"], hasJob: values["Job"] != "" && values["Job"] != "0"}
 		u.missing = values["LoadState"] != "loaded"
 		u.enabled = values["UnitFileState"] == "enabled"
+		u.after = values["After"]
 		u.before = values["Before"]
 		for _, key := range []string{"RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "PropagatesStopTo"} {
 			u.dependants = strings.TrimSpace(u.dependants + " " + values[key])

@@ -163,6 +163,19 @@ func FuzzParseStops(f *testing.F) {
 	})
 }
 
+func TestNodeStopsAfterItsClientsAndBeforeItsBroker(t *testing.T) {
+	broker := unitState{name: "kafka.service", after: "lockstep.service mount.service", before: "lockstep-stop-kafka.service shop.service"}
+	node := unitState{name: nodeUnit, before: "kafka.service lockstep-kafka.service mount.service multi-user.target exporter.service"}
+	for unit, want := range map[string]bool{"shop.service": true, "exporter.service": true, "ssh.service": false, "mount.service": false,
+		"multi-user.target": false, "lockstep-kafka.service": false} {
+		stops := map[string]string{unit: "running", "kafka.service": jobWaits, nodeUnit: jobWaits, "lockstep-stop-kafka.service": "running",
+			"lockstep-stop-lockstep-kafka.service": "running"}
+		if got := clientsRemain(broker, node, stops); got != want {
+			t.Errorf("the node waits for %s: %t", unit, got)
+		}
+	}
+}
+
 func TestProcessThatHasEndedIsNotAwaited(t *testing.T) {
 	cmd := exec.Command("cat")
 	input, err := cmd.StdinPipe()
