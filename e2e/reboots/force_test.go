@@ -4,6 +4,7 @@ package reboots
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -42,6 +43,13 @@ func (s *site) forceOnOneMachine() {
 	s.wantRefusal("leave out --force")
 
 	history := s.failAfterCommits(func() { s.first.run(killNode + "; " + deleteDataDir) })
+	harness.WaitFor(s.t, "the node to find data_dir empty", patience, func(context.Context) error {
+		if said := s.first.ask("lockstep status"); !strings.Contains(said, "data_dir") {
+			return errors.New(said)
+		}
+		return nil
+	})
+	s.first.start("lockstep status").finish()
 	s.first.run(s.forceLine())
 	s.verifyForced(history)
 }
