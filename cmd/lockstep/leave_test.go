@@ -39,8 +39,25 @@ func (c *inCluster) machineFile(id int32) string {
 // keepBroker runs lockstep leave --keep-this-broker on the machine of a node.
 func (c *inCluster) keepBroker(id int32, flags ...string) (string, error) {
 	var out strings.Builder
-	err := c.keepCommand(id, &out, flags...).Execute()
+	done := make(chan error, 1)
+	cmd := c.keepCommand(id, &out, flags...)
+	go func() { done <- cmd.Execute() }()
+
+	err := c.stopWhenLeft(id, done)
 	return out.String(), err
+}
+
+// stopWhenLeft does what the node's process would, until the command is done.
+func (c *inCluster) stopWhenLeft(id int32, done <-chan error) error {
+	if app := c.nodes[id].app; app != nil {
+		select {
+		case <-app.Left():
+			c.stop(id)
+		case err := <-done:
+			return err
+		}
+	}
+	return <-done
 }
 
 func (c *inCluster) keepCommand(id int32, out io.Writer, flags ...string) *cobra.Command {
@@ -105,8 +122,10 @@ func TestKeptBrokerHasEverythingAndNoNodeReturns(t *testing.T) {
 	acknowledged := stop()
 
 	for id, n := range c.nodes {
-		<-n.app.Left()
-		c.stop(id)
+		if id != 2 {
+			<-n.app.Left()
+			c.stop(id)
+		}
 		if _, err := node.NewProcess(nil, n.cfg, version, hclog.NewNullLogger(), node.LogOutput{}); !errors.Is(err, leaving.ErrLeft) {
 			t.Errorf("node %d starts again: %v", id, err)
 		}

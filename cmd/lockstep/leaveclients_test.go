@@ -62,11 +62,14 @@ func TestLeaveWaitsUntilTheClientsHaveStopped(t *testing.T) {
 	awaitListed(`"late"`)
 	late.Close()
 
-	_, err := io.Copy(io.Discard, said)
-	c.must(err)
-	for _, n := range c.nodes {
-		<-n.app.Left()
-	}
+	done := make(chan error, 1)
+	go func() {
+		_, err := io.Copy(io.Discard, said)
+		done <- err
+	}()
+	c.must(c.stopWhenLeft(1, done))
+	<-c.nodes[2].app.Left()
+	<-c.nodes[3].app.Left()
 }
 
 func (c *inCluster) wantOpen() {

@@ -104,19 +104,9 @@ func TestForcedLeaveEndsANodeWithoutMajority(t *testing.T) {
 	c.stop(2)
 	c.stop(3)
 
-	done := make(chan error, 1)
-	var out strings.Builder
-	cmd := c.keepCommand(1, &out, "--force", "--yes")
-	go func() { done <- cmd.Execute() }()
-	select {
-	case <-c.nodes[1].app.Left():
-		c.stop(1)
-	case err := <-done:
-		t.Fatalf("the command has ended while the node runs: %v\n%s", err, &out)
-	}
-
-	if err := <-done; err != nil || !strings.Contains(out.String(), "those nodes are a majority") {
-		t.Fatalf("%v\n%s", err, &out)
+	out, err := c.keepBroker(1, "--force", "--yes")
+	if err != nil || !strings.Contains(out, "those nodes are a majority") || c.nodes[1].app != nil {
+		t.Fatalf("%v\n%s", err, out)
 	}
 	c.wantAlone(1, acknowledged)
 }

@@ -152,7 +152,30 @@ func serve(cfg configs.Config, queue *logqueue.Queue) error {
 		}
 		done <- n.Close()
 	}()
-	return errors.Join(why, awaitStop(done, signals))
+	err = errors.Join(why, awaitStop(done, signals))
+	if err == nil && watch.Closed(n.Left()) {
+		awaitHandBack(cfg.DataDir, signals)
+	}
+	return err
+}
+
+// awaitHandBack ends at any signal, because the node has stopped already. Under systemd no command depends on this process.
+func awaitHandBack(dataDir string, signals <-chan os.Signal) {
+	if os.Getenv("NOTIFY_SOCKET") != "" {
+		return
+	}
+
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		leaving.AwaitHandBack(ctx, dataDir)
+		cancel()
+	}()
+
+	select {
+	case <-signals:
+		cancel()
+	case <-ctx.Done():
+	}
 }
 
 // awaitStop waits until a stop is done, takes too long or is ended by a second signal. It

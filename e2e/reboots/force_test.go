@@ -44,12 +44,11 @@ func (s *site) forceOnOneMachine() {
 
 	history := s.failAfterCommits(func() { s.first.run(killNode + "; " + deleteDataDir) })
 	harness.WaitFor(s.t, "the node to find data_dir empty", patience, func(context.Context) error {
-		if said := s.first.ask("lockstep status"); !strings.Contains(said, "data_dir") {
+		if said := s.first.ask("lockstep status"); !strings.Contains(said, "may have lost its data_dir") {
 			return errors.New(said)
 		}
 		return nil
 	})
-	s.first.start("lockstep status").finish()
 	s.first.run(s.forceLine())
 	s.verifyForced(history)
 }

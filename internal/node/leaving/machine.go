@@ -1,17 +1,23 @@
 package leaving
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"lockstep/internal/sys/durable"
+	"lockstep/internal/sys/watch"
 )
 
 // markSuffix is appended to the name of the node's configuration file.
 const markSuffix = ".left"
+
+// handBackWithin bounds the wait for a command that may have been killed.
+const handBackWithin = 10 * time.Minute
 
 // Machine is the state as a command sees it, which also has to deal with a data_dir that is lost or cannot be written. A forced
 // departure is therefore noted beside the configuration file too, and that note prevails.
@@ -59,6 +65,19 @@ func (m Machine) Write(s State) error {
 		return nil
 	}
 	return errors.Join(inDataDir, beside)
+}
+
+// AwaitHandBack returns when the command has finished with the broker. The process of a node that has left and closed everything
+// waits for that, because its end would kill a command that runs in the same container.
+func AwaitHandBack(ctx context.Context, dataDir string) {
+	ctx, cancel := context.WithTimeout(ctx, handBackWithin)
+	defer cancel()
+
+	for range watch.Polls(ctx, time.Second) {
+		if state, err := Read(dataDir); err != nil || !state.HandBack {
+			return
+		}
+	}
 }
 
 // RemoveMark lets a node start with this configuration file again, unless its data_dir forbids that.

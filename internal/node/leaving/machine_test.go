@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 var forced = State{Stage: Left, Kept: 1, Forced: true}
@@ -48,4 +50,18 @@ func TestRootFollowsNoLinkInDataDir(t *testing.T) {
 	if _, err := os.Stat(other); err == nil {
 		t.Error("a file outside data_dir was written")
 	}
+}
+
+func TestProcessWaitsForTheHandBack(t *testing.T) {
+	m := Machine{DataDir: t.TempDir()}
+	must(t, m.Write(State{Stage: Left, Kept: 1, HandBack: true}))
+
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		time.AfterFunc(time.Minute, func() { must(t, m.Write(State{Stage: Left, Kept: 1})) })
+		AwaitHandBack(t.Context(), m.DataDir)
+		if took := time.Since(began); took < time.Minute || took > time.Minute+time.Second {
+			t.Errorf("the process has waited for %s, and the command for a minute", took)
+		}
+	})
 }

@@ -126,9 +126,9 @@ func (l *departure) findBroker(ctx context.Context, stage leaving.Stage) (err er
 		return err
 	}
 
-	private, err := configs.ParseListener("BROKER://" + l.Config.Broker.BootstrapServer)
+	private, err := privateListener(l.Config)
 	if err != nil {
-		return fmt.Errorf("broker.bootstrap_server: %w", err)
+		return err
 	}
 	if stage == leaving.Left && (hasPort(l.Config.Listeners) || !hasPort([]configs.Listener{private})) {
 		return nil
@@ -219,7 +219,7 @@ func (l *departure) decide(ctx context.Context, stage leaving.Stage) error {
 		err = l.run(ctx,
 			step{"", l.noteBroker},
 			step{"Closing the nodes to clients.", l.closeWhenIdle},
-			step{"Giving the broker the last records, the committed offsets and the topics' configs.", l.keepBroker})
+			step{"Giving the broker the last records and committed offsets.", l.keepBroker})
 	}
 	if err == nil {
 		return nil
@@ -282,7 +282,7 @@ func (l *departure) finish(ctx context.Context) error {
 		return err
 	}
 
-	steps := []step{{"", l.noteBroker}, {"Stopping the nodes.", l.stopNodes}}
+	steps := []step{{"", l.noteBroker}, {"Stopping the nodes, and giving the topics their own configs.", l.stopNodes}}
 	if l.record != nil {
 		steps = append(steps, l.brokerSteps()...)
 	} else if l.NodesOnly {

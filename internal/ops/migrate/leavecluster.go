@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"lockstep/internal/adopt"
@@ -287,24 +286,14 @@ func (l *departure) reopen(ctx context.Context) error {
 	return joinByNode(l.tellOthers(ctx, leaving.Open))
 }
 
-// stopNodes tells the nodes that they have left, and hands the broker back. A node that misses it does not serve, so the broker need not
-// wait for it. In a container this command ends with the node, so an ordinary departure tells that one last. It writes nothing by then.
+// stopNodes tells the nodes that they have left, and hands the broker back. Another node that misses it does not serve, so the broker
+// need not wait for that.
 func (l *departure) stopNodes(ctx context.Context) error {
 	l.untold = l.tellOthers(ctx, leaving.Left)
-	if l.state.Forced {
-		if err := l.stopOwnNode(ctx); err != nil {
-			return err
-		}
-		return l.handBack(ctx)
-	}
-
-	if err := l.handBack(ctx); err != nil {
+	if err := l.stopOwnNode(ctx); err != nil {
 		return err
 	}
-	if err := l.setStage(ctx, l.self(), leaving.Left); err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
-		l.untold[l.self()] = err
-	}
-	return nil
+	return l.handBack(ctx)
 }
 
 // tellAgain reaches the nodes that were still starting, and names those that it does not reach.
@@ -315,7 +304,7 @@ func (l *departure) tellAgain(ctx context.Context) (refusal error) {
 			refusal = errors.Join(refusal, fmt.Errorf("node %d has not left, so run systemctl disable --now lockstep on its machine: %w", id, err))
 		} else if err != nil && l.state.Forced {
 			l.say("Node %d does not know that the cluster has ended. Keep it from starting: on its machine, run systemctl disable --now lockstep.", id)
-		} else if err != nil && id != l.self() {
+		} else if err != nil {
 			l.say("Node %d does not respond. It has left, or at least refuses clients. To be sure that it has left, repeat this command when its machine is up.", id)
 		}
 	}

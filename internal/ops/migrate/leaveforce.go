@@ -4,19 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"syscall"
-	"time"
 
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/node/leaving"
 	"lockstep/internal/raft/raftnode"
-	"lockstep/internal/replica/apply/store"
 )
-
-// stoppedWithin is how long a node that has left may take to end.
-const stoppedWithin = 20 * time.Second
 
 // decideAlone is decide for a machine whose node cannot take part. The command itself notes that the node has left.
 func (l *departure) decideAlone(ctx context.Context) error {
@@ -56,11 +48,12 @@ func (l *departure) decideAlone(ctx context.Context) error {
 
 // startStoppedBroker comes before the checks, which need the broker's process.
 func (l *departure) startStoppedBroker(ctx context.Context) error {
-	unit := l.Broker.Unit
-	if unit == "" {
-		return errors.New("the broker does not run: start it, or name its unit with --unit; if systemd does not run it, pass --nodes-only")
+	b, err := findOwnBroker(l.Broker, l.Config, l.ConfigFile)
+	if err != nil {
+		return fmt.Errorf("the broker is not found: %w\nIf systemd does not run it, pass --nodes-only", err)
 	}
-	return l.awaitPrivatePort(ctx, unit)
+	l.Broker = Broker{Unit: b.Unit, File: b.File}
+	return l.awaitPrivatePort(ctx, b.Unit)
 }
 
 // checkEnded fails if the cluster may still serve. It asks for a while, because nodes need a moment to notice a failure.
@@ -127,30 +120,4 @@ func (l *departure) sayWhatBecomesOf(reports map[int32]memberReport) {
 		l.say("Take care: those nodes are a majority. If they run now or start later, they serve clients as a cluster, beside this broker. " +
 			"Continue only if you know that they are stopped, and keep them from starting.")
 	}
-}
-
-// stopOwnNode fails while a process may still write to the broker. In another container, only its lock shows it.
-func (l *departure) stopOwnNode(ctx context.Context) error {
-	_ = l.setStage(ctx, l.self(), leaving.Left) // only a node that works follows this
-	if l.record != nil {
-		if err := control("stop", nodeUnit); err != nil {
-			return err
-		}
-	}
-
-	return l.retry(ctx, stoppedWithin, func() error {
-		if accepts(ctx, hostPort(l.Addr)) || isLocked(filepath.Join(l.Config.DataDir, store.FileName)) {
-			return errors.New("this machine's node still runs: kill its process, which does not start again")
-		}
-		return nil
-	})
-}
-
-func isLocked(path string) bool {
-	f, err := os.Open(path)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 }

@@ -4,14 +4,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
 	"lockstep/internal/node"
+	"lockstep/internal/node/leaving"
+	"lockstep/internal/replica/apply/store"
 )
+
+// stoppedWithin is how long a node that has left may take to end.
+const stoppedWithin = 30 * time.Second
 
 // privateAccess is how the node reaches its broker.
 func (l *departure) privateAccess() (broker.Config, error) {
@@ -49,7 +57,7 @@ func (l *departure) awaitPrivatePort(ctx context.Context, unit string) error {
 		})
 	}
 	if hasPort(l.Config.Listeners) {
-		return fmt.Errorf("the broker has the clients' port, and does not listen at %s: put Lockstep's lines back into its file, and restart it", addr)
+		return fmt.Errorf("the broker has the clients' port, and does not listen at %s: run lockstep migrate, which puts Lockstep's lines back into its file, and restart it", addr)
 	}
 
 	l.say("Starting %s, which serves no client yet.", unit)
@@ -82,6 +90,32 @@ func (l *departure) readKept(ctx context.Context) (kept standalone.State, err er
 	return kept, err
 }
 
+// stopOwnNode fails while a process may still write to the broker. In another container, only its lock shows it.
+func (l *departure) stopOwnNode(ctx context.Context) error {
+	_ = l.setStage(ctx, l.self(), leaving.Left) // only a node that works follows this
+	if l.record != nil && l.state.Forced {      // it may hang, or be about to start again
+		if err := control("stop", nodeUnit); err != nil {
+			return err
+		}
+	}
+
+	return l.retry(ctx, stoppedWithin, func() error {
+		if accepts(ctx, hostPort(l.Addr)) || isLocked(filepath.Join(l.Config.DataDir, store.FileName)) {
+			return errors.New("this machine's node still runs: kill its process, which does not start again")
+		}
+		return nil
+	})
+}
+
+func isLocked(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
+}
+
 // handBack gives the broker what it cannot have while a node writes to it, and deletes the state that would be outdated from now on.
 func (l *departure) handBack(ctx context.Context) error {
 	if !l.state.HandBack {
@@ -106,7 +140,7 @@ func (l *departure) handBack(ctx context.Context) error {
 	}
 
 	l.state.HandBack = false
-	return l.machine().Write(l.state)
+	return l.machine().Write(l.state) // this also lets the node's process end
 }
 
 func (l *departure) sayHandedBack(r standalone.Report) {
