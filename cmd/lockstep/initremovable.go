@@ -10,6 +10,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/ops/migrate"
 	"lockstep/internal/ops/roster"
 	"lockstep/internal/ops/setup"
 )
@@ -19,8 +20,12 @@ const askPeersWithin = 10 * time.Second
 
 var errStandsBeforeBroker = errors.New(`the package is not removed, because clients reach this machine's broker only through its node.
 To give the clients the broker back, first run: sudo lockstep leave --keep-this-broker
+If the node cannot run, add --force to that command.
 To take only this machine out of a larger cluster, first run lockstep members remove with its id.
 If no client needs this machine any more, see docs/start/install.md#uninstall`)
+
+var errUnfinished = errors.New("the package is not removed, because lockstep migrate or lockstep leave --keep-this-broker has not finished " +
+	"on this machine: run that command again first")
 
 func initRemovableCommand() *cobra.Command {
 	var f adminFlags
@@ -31,10 +36,13 @@ func initRemovableCommand() *cobra.Command {
 		Args:   cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			file, _ := configFile(cmd)
-			if file == "" || !setup.StandsBeforeBroker(file) {
+			if file == "" {
 				return nil
 			}
-			if wasRemoved(cmd) {
+			if migrate.IsUnfinished(file) {
+				return failed(errUnfinished)
+			}
+			if !setup.StandsBeforeBroker(file) || wasRemoved(cmd) {
 				return nil
 			}
 			return failed(errStandsBeforeBroker)

@@ -57,3 +57,19 @@ func TestPackageIsRemovableOnlyAfterItsNode(t *testing.T) {
 		}
 	}
 }
+
+// The node has left, but the broker does not have the clients' port yet.
+func TestPackageStaysUntilLeavingHasFinished(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv(configVariable, filepath.Join(dir, "lockstep.yaml"))
+	writeFile(t, filepath.Join(dir, "lockstep.yaml"), fmt.Appendf(nil, "{node: {id: 1}, data_dir: %q}", dir))
+	writeFile(t, filepath.Join(dir, "leaving.json"), []byte(`{"stage":"left","kept":1}`))
+	if _, code, err := runCommand(initRemovableCommand()); code != 0 {
+		t.Errorf("after leaving: exit %d, %v", code, err)
+	}
+
+	writeFile(t, filepath.Join(dir, "unfinished.json"), nil)
+	if _, code, err := runCommand(initRemovableCommand()); code != exitFailed {
+		t.Errorf("while leaving: exit %d, %v", code, err)
+	}
+}

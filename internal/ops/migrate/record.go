@@ -103,6 +103,9 @@ func lockMachine(configFile string) (*os.File, error) {
 	return f, nil
 }
 
+// IsUnfinished reports whether lockstep migrate or lockstep leave must be run again before the broker is certain to serve.
+func IsUnfinished(configFile string) bool { return hasRecord(configFile) }
+
 func hasRecord(configFile string) bool {
 	_, err := os.Lstat(recordPath(configFile))
 	return err == nil

@@ -155,6 +155,7 @@ func TestNodeStandsBeforeItsBrokerUntilItHasLeft(t *testing.T) {
 		isEnabled bool
 		dataDir   map[string]string
 		config    string
+		mark      string
 		want      bool
 	}{
 		"never started":           {},
@@ -164,6 +165,7 @@ func TestNodeStandsBeforeItsBrokerUntilItHasLeft(t *testing.T) {
 		"the package's template":  {isEnabled: true, config: "node: {id: }"},
 		"a witness":               {isEnabled: true, config: "node: {id: 1, witness: true}"},
 		"leaving is not finished": {isEnabled: true, dataDir: map[string]string{leaving.FileName: `{"stage":"closed","kept":1}`}, want: true},
+		"it has left by force":    {isEnabled: true, mark: `{"stage":"left","kept":1}`},
 		"it has left":             {isEnabled: true, dataDir: map[string]string{leaving.FileName: `{"stage":"left","kept":2}`}},
 	} {
 		s := newOnlyNode(t)
@@ -173,6 +175,9 @@ func TestNodeStandsBeforeItsBrokerUntilItHasLeft(t *testing.T) {
 		}
 		if c.isEnabled {
 			write(t, s.onMachine(1, enabled), "")
+		}
+		if c.mark != "" {
+			write(t, s.installed(1, configFile+".left"), c.mark)
 		}
 		if c.config != "" {
 			write(t, s.installed(1, configFile), c.config)

@@ -19,7 +19,8 @@ func StandsBeforeBroker(file string) bool {
 	if cfg.Node.ID == 0 || cfg.Node.Witness {
 		return false
 	}
-	if state, err := leaving.Read(cfg.DataDir); err == nil && state.Stage == leaving.Left {
+	machine := leaving.Machine{DataDir: cfg.DataDir, ConfigFile: file}
+	if state, err := machine.Read(); err == nil && state.Stage == leaving.Left {
 		return false
 	}
 	if isEnabled(file) { // data_dir may be lost
