@@ -9,8 +9,6 @@ import (
 	"strings"
 
 	"lockstep/configs"
-	"lockstep/internal/broker"
-	"lockstep/internal/node"
 	"lockstep/internal/ops/setup"
 )
 
@@ -57,9 +55,9 @@ func (m *migration) findService(ctx context.Context) (setup.BrokerService, error
 		return b.service(m.ConfigFile), err
 	}
 
-	secure, login, err := node.BrokerSecurity(m.Config.Broker)
-	if err == nil { // a stopped broker does not tell them, and its file then stands in
-		b.LogDirs, _ = askLogDirs(ctx, broker.Config{BootstrapServer: m.Config.Broker.BootstrapServer, TLS: secure, SASL: login, Logger: m.access.Logger})
+	access, err := privateAccess(m.Config)
+	if err == nil {
+		b.LogDirs, _ = askLogDirs(ctx, access) // a stopped broker does not tell them
 	}
 	return b.service(m.ConfigFile), err
 }
@@ -150,7 +148,7 @@ func findOwnBroker(given Broker, cfg configs.Config, configFile string) (b Broke
 
 	b = Broker{Unit: cmp.Or(given.Unit, known.Unit), File: cmp.Or(given.File, known.File), LogDirs: known.LogDirs}
 	if ports := append([]configs.Listener{private}, cfg.Listeners...); hasPort(ports) {
-		if found, err := given.complete(ports); err == nil && found.Unit != known.Unit {
+		if found, err := given.complete(ports); err == nil && found.Unit != known.Unit { // what is stored belongs to another broker
 			return found, nil
 		}
 		return b.complete(ports)

@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/ops/cutoff"
 	"lockstep/internal/ops/setup"
+	"lockstep/internal/sys/watch"
 )
 
 // Broker names a broker's systemd unit, its server.properties and its log directories.
@@ -122,6 +123,16 @@ func descends(pid, ancestor int) bool {
 func parentOf(pid int) int {
 	id, _ := strconv.Atoi(processStatus(pid, "PPid"))
 	return id
+}
+
+// awaitExit reports whether the processes have ended before ctx.
+func awaitExit(ctx context.Context, pids ...int) bool {
+	for slices.ContainsFunc(pids, isRunning) {
+		if !watch.Pause(ctx, pollEvery/5) {
+			return false
+		}
+	}
+	return true
 }
 
 // isRunning is false for a zombie, unless its other threads still hold its files and ports.

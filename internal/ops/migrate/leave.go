@@ -177,7 +177,7 @@ func (l *departure) checkBroker(ctx context.Context, file *setup.BrokerFile, sta
 }
 
 func (l *departure) logDirs(ctx context.Context) ([]string, error) {
-	access, err := l.privateAccess()
+	access, err := privateAccess(l.Config)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"lockstep/configs"
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
 	"lockstep/internal/node"
@@ -22,14 +23,14 @@ import (
 const stoppedWithin = 30 * time.Second
 
 // privateAccess is how the node reaches its broker.
-func (l *departure) privateAccess() (broker.Config, error) {
-	secure, login, err := node.BrokerSecurity(l.Config.Broker)
-	return broker.Config{BootstrapServer: l.Config.Broker.BootstrapServer, TLS: secure, SASL: login, Logger: hclog.NewNullLogger()}, err
+func privateAccess(cfg configs.Config) (broker.Config, error) {
+	secure, login, err := node.BrokerSecurity(cfg.Broker)
+	return broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: secure, SASL: login, Logger: hclog.NewNullLogger()}, err
 }
 
 // withBroker wraps no error but standalone.ErrNoState, because a cause would get advice on the admin port.
 func (l *departure) withBroker(use func(*broker.Admin) error) error {
-	access, err := l.privateAccess()
+	access, err := privateAccess(l.Config)
 	if err != nil {
 		return err
 	}

@@ -67,10 +67,8 @@ func StopNodeBefore(ctx context.Context, broker string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, nodeStopWithin)
 	defer cancel()
-	for isRunning(pid) {
-		if !watch.Pause(ctx, pollEvery/5) {
-			return fmt.Errorf("the node (process %d) has not stopped, so the broker stops first", pid)
-		}
+	if !awaitExit(ctx, pid) {
+		return fmt.Errorf("the node (process %d) has not stopped, so the broker stops first", pid)
 	}
 	return nil
 }

@@ -10,7 +10,6 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/ops/cutoff"
 	"lockstep/internal/sys/progress"
-	"lockstep/internal/sys/watch"
 )
 
 // exitWithin is how long the broker's process may outlive its unit. The stop command of an init script often only sends a signal.
@@ -80,15 +79,15 @@ func (r restart) stopBroker(ctx context.Context) error {
 		return err
 	}
 
-	for began := time.Now(); slices.ContainsFunc(pids, isRunning); {
-		if time.Since(began) > exitWithin {
-			return fmt.Errorf("the broker (process %d) still runs %s after %s has stopped: %w", pids[0], progress.Span(exitWithin), r.record.Unit, errStillRuns)
-		}
-		if !watch.Pause(ctx, pollEvery/5) {
-			return errInterrupted
-		}
+	bounded, cancel := context.WithTimeout(ctx, exitWithin)
+	defer cancel()
+	switch {
+	case awaitExit(bounded, pids...):
+		return nil
+	case ctx.Err() != nil:
+		return errInterrupted
 	}
-	return nil
+	return fmt.Errorf("the broker (process %d) still runs %s after %s has stopped: %w", pids[0], progress.Span(exitWithin), r.record.Unit, errStillRuns)
 }
 
 // start does nothing to the units that run.

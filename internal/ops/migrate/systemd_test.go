@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -187,10 +188,10 @@ func TestProcessThatHasEndedIsNotAwaited(t *testing.T) {
 	}
 
 	_ = input.Close() // it becomes a zombie, as under a parent that is slow to reap it
-	for deadline := time.Now().Add(10 * time.Second); isRunning(cmd.Process.Pid); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("a zombie counts as running")
-		}
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	if !awaitExit(ctx, cmd.Process.Pid) {
+		t.Fatal("a zombie counts as running")
 	}
 	if err := cmd.Wait(); err != nil || isRunning(cmd.Process.Pid) {
 		t.Errorf("a process that is gone counts as running: %v", err)
