@@ -36,6 +36,8 @@ type Adopted struct {
 	// Transactions says that the logs have had transactions. The source brokers keep their bytes and the others get flat copies,
 	// so no hash describes the adopted part. It needs TransactionLevel.
 	Transactions bool `json:"transactions,omitempty"`
+	// OwnProducers says that the Senders may have producer ids of this cluster, which has had the topic before. It needs ReadoptLevel.
+	OwnProducers bool `json:"own_producers,omitempty"`
 }
 
 // Unhashed returns the offset below which no hash describes a partition's log, and brokers differ in
@@ -92,6 +94,8 @@ type ReserveTopic struct {
 	// Topic is the id under which the logs were hashed before the cluster began. If it cannot be had, the next one is
 	// reserved. From ChosenTopicLevel on.
 	Topic uint64 `json:"topic,omitempty"`
+	// Replaces is the topic that has the name now, and is to be adopted again. From ReadoptLevel on.
+	Replaces uint64 `json:"replaces,omitempty"`
 }
 
 const (
@@ -131,6 +135,9 @@ type AdoptTopic struct {
 	EpochOffset int32 `json:"epoch_offset,omitempty"`
 
 	RestoredFrom string `json:"restored_from,omitempty"` // CatalogTopic.RestoredFrom; from FinalEndsLevel on
+
+	// Replaces is set if a topic is adopted again. Config, KnownAs and the like then come from that topic. From ReadoptLevel on.
+	Replaces *Replaced `json:"replaces,omitempty"`
 }
 
 // AdoptedOffset is an offset that a consumer group had committed.
@@ -164,12 +171,7 @@ func (a *AdoptedPartition) problem() string {
 }
 
 func (c *Catalog) reserveTopic(a *ReserveTopic) Result {
-	if len(c.Placements) > 0 {
-		return rejected(kerr.InvalidRequest.Code, "topics are adopted while every node holds every Raft group: this cluster already has a placement (lockstep rebalance)")
-	}
-	if t := c.TopicByName(a.Name); t != nil {
-		r := rejected(kerr.TopicAlreadyExists.Code, "topic %q already exists", a.Name)
-		r.Topic = t.ID
+	if r := c.mayReserve(a); r.Verdict == Rejected {
 		return r
 	}
 	if a.Name == "" || len(c.names.reserved.names) >= maxReserved {
@@ -239,12 +241,18 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 			return rejected(kerr.InvalidRequest.Code, "partition %d of topic %q: %s", i, a.Name, why)
 		}
 	}
+	if r := c.mayTakeName(a); r.Verdict == Rejected {
+		return r
+	}
 	delete(c.names.reserved.names, a.Topic)
 	// Revision 1 makes the nodes send the settings to the brokers that hold the topic.
 	t := &CatalogTopic{ID: a.Topic, Name: a.Name, State: TopicOpening, Config: a.Config, Revision: 1, Configured: 1, Adopted: a.Adopted, KnownAs: a.KnownAs, Factor: a.Factor}
 	t.EpochOffset = c.adoptedEpochOffset(a)
 	t.RestoredFrom = a.RestoredFrom
 	t.Groups = c.spread(nil, t.ID, int32(len(a.Adopted.Partitions)), a.Groups)
+	if a.Replaces != nil {
+		c.replaceTopic(t, a)
+	}
 	c.Topics[t.ID] = t
 	c.names.ids[t.Name] = t.ID
 	c.setWaiting(c.Adoption.Waiting)

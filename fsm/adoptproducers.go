@@ -35,16 +35,20 @@ func (g *Group) adoptProducers(a *AdoptProducers) Result {
 		return g.notOpen(a.TP)
 	}
 	if p.NextOffset == a.End && p.producers.len() == 0 {
-		p.remember(a.Batches, g.ClockMs)
+		p.remember(a.Batches, false, g.ClockMs)
 	}
 	return Result{TP: a.TP}
 }
 
-// remember rebuilds the producer state from batches that the log had when it was adopted.
-func (p *Partition) remember(batches []AdoptedBatch, clockMs int64) {
+// remember rebuilds the producer state from batches that the log had when it was adopted. A producer id in the range of this
+// cluster's clients counts only with ownProducers, because an earlier cluster may have given it out.
+func (p *Partition) remember(batches []AdoptedBatch, ownProducers bool, clockMs int64) {
 	next := int64(0)
 	for _, b := range batches {
-		if b.Producer < 0 || b.Producer >= ClientProducerBase || b.Count < 1 || b.Offset < next || b.Offset > p.NextOffset-int64(b.Count) {
+		if b.Producer >= ClientProducerBase && !ownProducers {
+			continue
+		}
+		if b.Producer < 0 || b.Count < 1 || b.Offset < next || b.Offset > p.NextOffset-int64(b.Count) {
 			continue
 		}
 		p.judge(kafkawire.Sender{ID: b.Producer, Epoch: b.Epoch, Sequence: b.Sequence, Count: b.Count}, b.Offset, clockMs)

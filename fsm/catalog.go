@@ -61,6 +61,8 @@ type CatalogTopic struct {
 	EpochOffset int32 `json:"epoch_offset,omitempty"` // added to the partitions' leader epochs; from RisingEpochsLevel on
 
 	RestoredFrom string `json:"restored_from,omitempty"` // the name of the backup's restore point; from FinalEndsLevel on
+
+	Replaces *Replaced `json:"replaces,omitempty"` // set until a topic that was adopted again is open; from ReadoptLevel on
 }
 
 // CatalogNode is a node in the catalog.
@@ -344,6 +346,7 @@ func (c *Catalog) topicOpened(a *TopicOpened) (Result, bool) {
 	}
 	c.edit(t, func(t *CatalogTopic) {
 		t.Opened = a.Partitions
+		t.Replaces = nil
 		if int(t.Opened) == len(t.Groups) {
 			t.State = TopicLive
 		}

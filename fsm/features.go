@@ -43,7 +43,8 @@ import (
 //	14 a recovery leaves a gap in the offsets;
 //	   a deleted ACL, quota or user is remembered until every broker has deleted it;
 //	   a new topic begins at leader epoch 1;
-//	   the catalog keeps the log end offsets of deleted topics, and the restore point of a restored topic
+//	   the catalog keeps the log end offsets of deleted topics, and the restore point of a restored topic;
+//	   a cluster of one adopts a quarantined topic again
 const FeatureLevel = 14
 
 // MinServingLevel is the feature level of release 1.0.0. A node serves no client and changes nothing but the membership until the

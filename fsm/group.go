@@ -312,7 +312,7 @@ func (g *Group) open(a *Open) Result {
 			g.Partitions[tp] = openPartition(a, tp, g.Recovery)
 			g.Partitions[tp].producers.protected = g.ProtectsProducers
 			if log := a.Adopted.partition(n); log != nil {
-				g.Partitions[tp].remember(log.Senders, g.ClockMs)
+				g.Partitions[tp].remember(log.Senders, a.Adopted.OwnProducers, g.ClockMs)
 			}
 			if g.KeepsSpans {
 				g.Partitions[tp].beginSpans(g.ClockMs)

@@ -10,8 +10,8 @@ const gapsStateVersion = placesStateVersion + 14
 // maxGapFillers bounds the items that one partition gains by a command.
 const maxGapFillers = 1 << 16
 
-// SkipOffsets appends a gap to partitions: offsets that no record will ever have. Only a recovery writes it. It needs no feature
-// level, because the node that writes it is the only member afterwards.
+// SkipOffsets appends a gap to partitions: offsets that no record will ever have. A recovery writes it at any feature
+// level, because its node is the only member afterwards. From ReadoptLevel on, it also follows the Open of a topic that is adopted again.
 type SkipOffsets struct {
 	Gaps []Gap `json:"gaps"`
 }
@@ -21,6 +21,8 @@ type Gap struct {
 	TP TP `json:"tp"`
 	// Fillers is the length of the gap, in batches of partlog.GapStep offsets.
 	Fillers int64 `json:"fillers"`
+	// Below, unless it is 0, leaves the gap only in a log that ends below this offset. The command can then be repeated.
+	Below int64 `json:"below,omitempty"`
 }
 
 // skipOffsets ignores partitions that are not open. The result lists the others.
@@ -34,6 +36,9 @@ func (g *Group) skipOffsets(a *SkipOffsets, log gains) (r Result) {
 	for _, gap := range a.Gaps {
 		p := g.Partitions[gap.TP]
 		if p == nil {
+			continue
+		}
+		if gap.Below > 0 && p.NextOffset >= gap.Below {
 			continue
 		}
 		for range gap.Fillers {

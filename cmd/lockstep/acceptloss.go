@@ -13,8 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/internal/cluster/controller"
+	"lockstep/internal/cluster/logrescue"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/sys/advice"
 )
 
 func acceptLossCommand() *cobra.Command {
@@ -117,12 +119,16 @@ func saveLosses(ctx context.Context, client *admin.Client, addr string, losses [
 		return err
 	}
 
+	printRescued(cmd, report)
+	return nil
+}
+
+func printRescued(cmd *cobra.Command, report logrescue.Report) {
 	for _, e := range report.Saved {
 		fmt.Fprintf(cmd.OutOrStdout(), "saved: %d records of %s/%d from a Raft log; when the partition is served, "+
 			"lockstep saved produce %[2]s at this node appends them\n", e.Records, e.Topic, e.Partition)
 	}
 	printWarnings(cmd, report.Warnings)
-	return nil
 }
 
 func acceptLosses(ctx context.Context, client *admin.Client, addr string, losses []namedLoss, w io.Writer) error {
@@ -162,6 +168,10 @@ func printLastReplicas(w io.Writer, addr string, all []monitor.LastReplica) erro
 			served = "when another broker has copied it"
 		}
 		switch {
+		case r.NeedsRebuild:
+			served = "after lockstep rebuild"
+			accepted = "no"
+			obstacles = append(obstacles, "the cluster has no other broker: "+advice.Readopt(r.Topic))
 		case r.Accepted:
 		case r.Obstacle != "":
 			accepted, obstacles = "no", append(obstacles, r.Obstacle)
@@ -174,7 +184,7 @@ func printLastReplicas(w io.Writer, addr string, all []monitor.LastReplica) erro
 		return err
 	}
 
-	for _, why := range obstacles {
+	for _, why := range slices.Compact(obstacles) {
 		fmt.Fprintf(w, "  ! %s\n", why)
 	}
 	if len(open) == 0 {

@@ -2,10 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/adopt/readopt"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/replica/apply"
 )
@@ -13,6 +15,7 @@ import (
 func rebuildCommand() *cobra.Command {
 	var addr string
 	var o apply.RebuildOptions
+	var acceptLoss bool
 	var group uint32
 	var from int32
 	cmd := &cobra.Command{
@@ -31,6 +34,10 @@ size: see lockstep saved. With --discard, they are deleted instead.
 
 With --force, one complete replica on another node is enough, and topics from before Lockstep are
 replaced too.
+
+A cluster of one node has no other replica. There the command deletes nothing, and serves the topic
+again as the broker has it, including records that were written directly. If acknowledged records
+may be missing, it lists their offsets, and continues only with --accept-loss.
 
 If status reports a key conflict (the brokers disagree on the latest values of keys, and the nodes
 cannot tell which is right), run this command against the node whose broker is wrong.
@@ -51,23 +58,52 @@ in --from, and rebuilds the topics that differ.`,
 				if len(args) == 0 {
 					return takeState(ctx, cmd, client, addr, group, from)
 				}
-				if err := client.Rebuild(ctx, addr, args[0], o); err != nil {
-					return fmt.Errorf("%w (lockstep status names what is quarantined, and on which node)", err)
-				}
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "accepted: topic %s is rebuilt as soon as the other nodes' replicas are scrubbed; lockstep status --wait 1h shows the progress\n", args[0])
-				return err
+				return rebuildTopic(ctx, cmd, client, addr, readopt.Request{Topic: args[0], AcceptLoss: acceptLoss, Discard: o.Discard}, o)
 			})
 		},
 	}
 	connectToOne(cmd, &addr, "the node whose broker has the bad replica")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "accept one complete replica elsewhere, and also replace topics from before lockstep")
 	cmd.Flags().BoolVar(&o.Discard, "discard", false, "delete the records that only this broker has, without saving them")
+	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "in a cluster of one: give up acknowledged records that the broker no longer has")
 	cmd.Flags().Uint32Var(&group, "group", 0, "the Raft group whose state has diverged, instead of a topic")
 	cmd.Flags().Int32Var(&from, "from", 0, "with --group: id of the node whose state is correct")
 	cmd.MarkFlagsRequiredTogether("group", "from")
 	cmd.MarkFlagsMutuallyExclusive("group", "force")
 	cmd.MarkFlagsMutuallyExclusive("group", "discard")
+	cmd.MarkFlagsMutuallyExclusive("group", "accept-loss")
 	return cmd
+}
+
+func rebuildTopic(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string, q readopt.Request, o apply.RebuildOptions) error {
+	result, err := client.Readopt(ctx, addr, q)
+	switch {
+	case err != nil:
+		return err
+	case !result.HasPeers:
+		return printReadopted(cmd, q.Topic, result)
+	case q.AcceptLoss:
+		return errors.New("--accept-loss is for a cluster of one node: in this cluster, run lockstep accept-loss")
+	}
+
+	if err := client.Rebuild(ctx, addr, q.Topic, o); err != nil {
+		return fmt.Errorf("%w (lockstep status names what is quarantined, and on which node)", err)
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "accepted: topic %s is rebuilt as soon as the other nodes' replicas are scrubbed; lockstep status --wait 1h shows the progress\n", q.Topic)
+	return err
+}
+
+func printReadopted(cmd *cobra.Command, topic string, result *readopt.Result) error {
+	w := cmd.OutOrStdout()
+	for _, l := range result.Losses {
+		fmt.Fprintf(w, "given up: %s, unless the broker has them\n", l)
+	}
+	printRescued(cmd, result.Saved)
+	if result.Aborted > 0 {
+		fmt.Fprintf(w, "aborted: %d transactions that were open in the topic\n", result.Aborted)
+	}
+	_, err := fmt.Fprintf(w, "topic %s is served again from the broker's log, with its configs and committed offsets\n", topic)
+	return err
 }
 
 func takeState(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string, group uint32, from int32) error {

@@ -104,6 +104,14 @@ func (a *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 	r := &p.result
 	command := fsm.AdoptTopic{Topic: r.TopicID, Name: r.Topic, Groups: a.cfg.Groups, Config: config, Adopted: p.adopted(), Offsets: p.scan.Offsets}
 	command.Factor = 1 // as on its single broker, so that tools which declare topics find no change
+
+	if p.scan.EpochOffset > 0 { // an earlier cluster had the topic
+		if !a.view.AwaitFeatureLevel(ctx, fsm.RisingEpochsLevel) {
+			return nil, fmt.Errorf("adopt topic %s: not every node can continue its leader epochs: upgrade all nodes first", r.Topic)
+		}
+		command.EpochOffset = p.scan.EpochOffset
+		command.Factor = p.scan.Factor
+	}
 	command.KnownAs, command.LastProducer = &p.scan.KnownAs, p.scan.LastProducer
 	a.addGroupConfigs(&command, p.scan.GroupConfigs)
 	if err := a.submitAdoption(ctx, command); err != nil {
@@ -283,14 +291,11 @@ func (p *adoptPlan) decide(nodes []int32) error {
 	return nil
 }
 
-// noCopy is the copy id of an empty topic on a broker without topic ids. The topic is recreated there.
-const noCopy = "none"
-
 // adopted is the part of the plan that the catalog stores.
 func (p *adoptPlan) adopted() *fsm.Adopted {
 	a := &fsm.Adopted{Discard: p.discard, Partitions: p.scan.Partitions, Transactions: p.scan.Transactions}
 	for _, id := range p.result.Sources {
-		a.Sources = append(a.Sources, cmp.Or(p.same[id].CopyID, noCopy))
+		a.Sources = append(a.Sources, cmp.Or(p.same[id].CopyID, foreigntopics.NoCopy))
 	}
 	return a
 }

@@ -214,7 +214,7 @@ func (a *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 		return errors.New("the broker has lost some of what it was given") // the retry rewrites it
 	}
 	command := fsm.AdoptTopic{Topic: reserved.Topic, Name: t.Name, Groups: a.cfg.Groups, Config: t.Config, Offsets: t.Offsets, GroupConfigs: t.GroupConfigs,
-		LastProducer: t.LastProducer, Adopted: &fsm.Adopted{Sources: []string{cmp.Or(scan.CopyID, noCopy)}, Partitions: scan.Partitions, Transactions: scan.Transactions}}
+		LastProducer: t.LastProducer, Adopted: &fsm.Adopted{Sources: []string{cmp.Or(scan.CopyID, foreigntopics.NoCopy)}, Partitions: scan.Partitions, Transactions: scan.Transactions}}
 	command.Factor = t.Factor
 	command.Adopted.Discard = a.unfinishedCopies(ctx, t.Name)
 	if a.node.FeatureLevel() >= fsm.RisingEpochsLevel {

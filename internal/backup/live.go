@@ -72,7 +72,9 @@ func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 	announced := l.Monitor.Announcements()
 	var offsets []format.Entry[format.GroupTP, format.Offset] // filling a map would hold the catalog's lock for longer
 	published, _ := l.Monitor.Published()
+	var replacing bool
 	l.Node.Catalog().Read(func(g *fsm.Group) {
+		replacing = g.Catalog.ReplacesTopic()
 		c.Origin, c.NextWriter = l.origin(g.Catalog), g.Catalog.Transactions.NextWriter(uint64(g.Catalog.TopicSeed), g.Recovery)
 		c.State, c.Notes = copyCatalog(g, published.HighestTerm()), g.Catalog.Backup
 		for id := range g.Catalog.Nodes {
@@ -93,6 +95,9 @@ func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 			}
 		}
 	})
+	if replacing {
+		return nil, errReplacing
+	}
 	c.State.Offsets = make(map[format.GroupTP]format.Offset, len(offsets))
 	for _, e := range offsets {
 		c.State.Offsets[e.Key] = e.Value
@@ -102,6 +107,9 @@ func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 	}
 	return c, nil
 }
+
+// errReplacing postpones a point that would have neither the old topic nor the new one, and would yet be complete.
+var errReplacing = errors.New("lockstep rebuild is adopting a topic again")
 
 var errNotInitialized = errors.New("the cluster has not begun yet, or the broker has not reported its default topic configs")
 

@@ -139,15 +139,23 @@ func (a *Admin) abortHanging(ctx context.Context, topic string, p Producer) erro
 
 	a.cfg.Logger.Warn("aborting a hanging transaction, which may have been committed", "topic", topic, "partition", p.Partition, "producer", p.ID, "offset", p.OpenFrom)
 	for p.CoordinatorEpoch = max(p.CoordinatorEpoch, 0); ; p.CoordinatorEpoch++ {
-		if err := a.writeAbort(ctx, topic, p); !HasCode(err, kerr.TransactionCoordinatorFenced) {
+		if err := a.writeMarker(ctx, topic, p, false); !HasCode(err, kerr.TransactionCoordinatorFenced) {
 			return err
 		}
 	}
 }
 
-func (a *Admin) writeAbort(ctx context.Context, topic string, p Producer) error {
+// CommitHanging writes the commit marker of a transaction that the cluster has committed, and that is still open on the broker.
+func (a *Admin) CommitHanging(ctx context.Context, topic string, p Producer) error {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	p.CoordinatorEpoch = max(p.CoordinatorEpoch, int32(p.Epoch)) // as in the first attempt of partlog.Writer.MarkerEpochs
+	return a.writeMarker(ctx, topic, p, true)
+}
+
+func (a *Admin) writeMarker(ctx context.Context, topic string, p Producer, commit bool) error {
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
-	req.Markers = []kmsg.WriteTxnMarkersRequestMarker{{ProducerID: p.ID, ProducerEpoch: p.Epoch, CoordinatorEpoch: p.CoordinatorEpoch,
+	req.Markers = []kmsg.WriteTxnMarkersRequestMarker{{ProducerID: p.ID, ProducerEpoch: p.Epoch, CoordinatorEpoch: p.CoordinatorEpoch, Committed: commit,
 		Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: topic, Partitions: []int32{p.Partition}}}}}
 	resp, err := req.RequestWith(ctx, once{a.caller})
 	if err != nil {

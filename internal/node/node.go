@@ -207,6 +207,7 @@ func (n *Node) newAdmin() (*adminPort, error) {
 	n.exchange = n.newExchange()
 	cfg.Saved = n.safe.saved
 	cfg.Migration = admin.Migration{Exchange: n.exchange, Leaver: &leaver{stage: n.stage, node: n}, BeforeChange: n.ports.writes.BeforeChange}
+	cfg.Migration.Readopter = n.newReadopter()
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
 	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.parts.Divergence, n.proxy, n.parts.Transactions, n.parts.SharePartitions, n.parts.StateSize,
 		n.broker.network.Metric())

@@ -126,6 +126,35 @@ func (c *Transactions) OpenTransactions(ctx context.Context) (open []proxy.Trans
 	return open, nil
 }
 
+// AbortIn aborts the open transactions that have a partition of a topic, and counts them. As after a timeout, their producers may
+// abort and continue. It does not wait for the markers. Only the coordinator's node may call it.
+func (c *Transactions) AbortIn(ctx context.Context, topic uint64) (count int, err error) {
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return 0, fmt.Errorf("read the open transactions: %w", err)
+	}
+	ofTopic := func(tp fsm.TP) bool { return tp.Topic == topic }
+	open := make(map[string]uint64)
+	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
+		for t := range ts.Uncompleted() {
+			if t.State == txnids.TransactionOpen && slices.ContainsFunc(t.Partitions, ofTopic) {
+				open[t.Name] = t.Current.Number
+			}
+		}
+	})
+
+	for id, number := range open {
+		aborted, err := c.submit(ctx, fsm.KindAbortTransaction, txnids.AbortTransaction{Number: number, TimedOut: true})
+		if err != nil {
+			return 0, fmt.Errorf("abort a transaction: %w", err)
+		}
+		if aborted {
+			count++
+		}
+		c.followID(id)
+	}
+	return count, nil
+}
+
 // AbortAll aborts the open transactions and fences their producers. It returns when these, and those that were
 // prepared, have their markers on the brokers of their partitions' leaders. Any node may call it.
 func (c *Transactions) AbortAll(ctx context.Context) error {

@@ -78,6 +78,7 @@ type Applier interface {
 	OnlyHere(ctx context.Context, tp fsm.TP) (*repair.Offsets, error)
 	QuarantineConflicts(topic string) (id uint64, yielded bool)
 	Rebuild(ctx context.Context, topic uint64, o apply.RebuildOptions) error
+	NoteAcknowledged(tp fsm.TP, earlier int64) error
 	ReleaseEmpty(ctx context.Context, topic uint64) error
 	GivenUp(ctx context.Context, ranges fsm.LostRanges) (bool, error)
 

@@ -39,6 +39,9 @@ const (
 // ErrNoDamage rejects a rebuild request for a topic that is not damaged on this node.
 var ErrNoDamage = errors.New("the topic has no quarantined partition on this node")
 
+// errNoPeer rejects a rebuild request that would wait for ever. A cluster of one adopts the topic again instead.
+var errNoPeer = errors.New("no other broker has a replica to copy: finish or cancel the change of members, and run the command again")
+
 // rebuilder rebuilds the topics that this node has in quarantine.
 type rebuilder struct {
 	links
@@ -127,6 +130,9 @@ func (r *rebuilder) Rebuild(topic string, o apply.RebuildOptions) error {
 	}
 	if !damaged {
 		return fmt.Errorf("rebuild topic %s: %w", topic, ErrNoDamage)
+	}
+	if len(r.node.WithBroker(r.node.Catalog().Voters())) == 1 {
+		return fmt.Errorf("rebuild topic %s: %w", topic, errNoPeer)
 	}
 
 	o.Requested = true

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
@@ -117,11 +118,14 @@ func (jobs *rebuildJobs) close() {
 }
 
 func (r *rebuilder) startIfDue(ctx context.Context, d apply.Damage, jobs *rebuildJobs) {
+	if r.node.IsAlone() && !d.Begun {
+		r.noteAcknowledged(d)
+		r.awaitRequest(d, "the cluster has no other broker"+advice.Next+advice.Readopt(d.Name))
+		return
+	}
 	o, requested := r.rebuilds.request(d.Topic)
 	if (!r.cfg.AutoRebuild || d.Conflict != "") && !requested && !d.Begun {
-		if r.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, cmp.Or(d.Conflict, whyManual(d))) {
-			r.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions))
-		}
+		r.awaitRequest(d, cmp.Or(d.Conflict, whyManual(d)))
 		return
 	}
 
@@ -151,6 +155,31 @@ func (r *rebuilder) startIfDue(ctx context.Context, d apply.Damage, jobs *rebuil
 		defer cancel()
 		jobs.done <- attempt{d, r.rebuild(ctx, d, o, j)}
 	}()
+}
+
+// noteAcknowledged stores what lockstep rebuild must know in a cluster of one, even if the node restarts before it is run.
+func (r *rebuilder) noteAcknowledged(d apply.Damage) {
+	for _, p := range d.Partitions {
+		tp := fsm.TP{Topic: p.TopicID, Partition: p.Partition}
+		g := r.view.GroupOf(tp.Topic, tp.Partition)
+		if g == nil {
+			continue
+		}
+		term := g.Leading.Get()
+		if term == nil {
+			continue
+		}
+		if err := r.applier.NoteAcknowledged(tp, term.Required[tp]); err != nil {
+			r.log.Debug("cannot store how far a quarantined partition was acknowledged", "partition", tp, "error", err)
+		}
+	}
+}
+
+// awaitRequest shows that a topic waits for lockstep rebuild.
+func (r *rebuilder) awaitRequest(d apply.Damage, why string) {
+	if r.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, why) {
+		r.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions))
+	}
 }
 
 // whyManual explains why a rebuild waits for an operator, and names the command to run. A topic that the broker held before it

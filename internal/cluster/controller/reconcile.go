@@ -99,6 +99,9 @@ func (c *Controller) reconcileConfirmed(ctx context.Context, index uint64, claim
 }
 
 func (c *Controller) reconcileTopic(ctx context.Context, index uint64, t *fsm.CatalogTopic) error {
+	if err := c.closeReplaced(ctx, index, t); err != nil {
+		return err
+	}
 	if t.State == fsm.TopicDeleting {
 		return c.closeTopic(ctx, index, t)
 	}
@@ -121,6 +124,9 @@ func (c *Controller) openTopic(ctx context.Context, index uint64, t *fsm.Catalog
 	}
 	_, err := c.inGroups(ctx, t.Groups[t.Opened:], t.OpenKind(), func(group uint32) any { return t.Open(index, byGroup[group]) })
 	if err != nil {
+		return err
+	}
+	if err := c.skipUsedOffsets(ctx, t); err != nil {
 		return err
 	}
 	return c.submit(ctx, fsm.KindTopicOpened, fsm.TopicOpened{Topic: t.ID, Partitions: int32(len(t.Groups))})

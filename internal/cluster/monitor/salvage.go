@@ -16,6 +16,8 @@ type LastReplica struct {
 	Unacknowledged bool `json:"unacknowledged"`
 	// NeedsBroker is set if the surviving records are served only after another broker has copied them.
 	NeedsBroker bool `json:"needs_broker"`
+	// NeedsRebuild is set as well if there is no such broker, so that only lockstep rebuild serves them again.
+	NeedsRebuild bool `json:"needs_rebuild,omitempty"`
 	// Obstacle is why the loss cannot be accepted at this node now. The controller sets it after asking the other nodes.
 	Obstacle string `json:"obstacle,omitempty"`
 }
@@ -40,6 +42,7 @@ func (m *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatu
 		if r.NeedsBroker {
 			_, end, _ := CommittedOffsets(g, tp)
 			r.To = max(r.From, end)
+			r.NeedsRebuild = m.node.IsAlone()
 		}
 		l, accepted := m.node.AcceptedLoss(tp)
 		r.Accepted = accepted && l.Covers(r.Loss)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply"
@@ -60,6 +61,9 @@ func (s *Cluster) quarantinedOn(n *Node) (all []apply.PartitionStatus) {
 	for _, m := range s.replicasOf(n) {
 		for _, p := range m.Offline {
 			if p.State == string(apply.StateQuarantined) {
+				if len(s.Nodes) == 1 { // no other node can return
+					p.Reason = strings.TrimSuffix(p.Reason, apply.LastReplicaHint)
+				}
 				all = append(all, p)
 			}
 		}

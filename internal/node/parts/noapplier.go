@@ -45,6 +45,7 @@ func (*noApplier) WhenBatchVisible(_ fsm.TP, _ int64, _ fsm.LogPosition, fn func
 
 func (*noApplier) Damaged() []apply.Damage                                     { return nil }
 func (*noApplier) Verified(context.Context, uint64) []repair.PartitionProof    { return nil }
+func (*noApplier) NoteAcknowledged(fsm.TP, int64) error                        { return errNoBroker }
 func (*noApplier) Rebuild(context.Context, uint64, apply.RebuildOptions) error { return errNoBroker }
 func (*noApplier) Dispensable(context.Context, uint64) []int32                 { return nil }
 func (*noApplier) GivenUp(context.Context, fsm.LostRanges) (bool, error)       { return false, nil }

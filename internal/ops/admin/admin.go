@@ -131,6 +131,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /keys", s.needsBroker(s.keys))
 	mux.HandleFunc("GET /partitions", s.needsBroker(s.partitions))
 	mux.HandleFunc("POST /rebuild", s.needsBroker(s.rebuild))
+	mux.HandleFunc("POST /readopt", s.needsBroker(handleLong(s.readopt)))
 	mux.HandleFunc("POST /state", handleChange(s.replaceState))
 	mux.HandleFunc("GET /loss", s.needsBroker(s.losses))
 	mux.HandleFunc("POST /loss", s.needsBroker(handleChange(s.acceptLoss)))

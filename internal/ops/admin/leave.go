@@ -12,12 +12,16 @@ import (
 
 	"lockstep/internal/adopt"
 	"lockstep/internal/adopt/exchange"
+	"lockstep/internal/adopt/readopt"
 	"lockstep/internal/node/leaving"
 	"lockstep/proxy"
 )
 
 // Migration has what puts a node in front of a broker, replaces that broker, or takes the node away.
 type Migration struct {
+	// Readopter is nil on a witness.
+	Readopter *readopt.Readopter
+
 	// BeforeChange, if not nil, must succeed before a request that changes something is executed.
 	BeforeChange func() error
 	// Exchange is nil on a witness.

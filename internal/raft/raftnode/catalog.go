@@ -51,6 +51,12 @@ func (n *Node) Placements() (places map[uint32]*fsm.Placement) {
 	return places
 }
 
+// IsAlone reports whether this node is the whole cluster.
+func (n *Node) IsAlone() (alone bool) {
+	n.Catalog().Read(func(g *fsm.Group) { alone = g.Catalog.HasOneNode() })
+	return alone && len(n.Catalog().Servers()) == 1
+}
+
 // TopicNamed returns the topic with that name, nil if there is none.
 func (n *Node) TopicNamed(name string) (t *fsm.CatalogTopic) {
 	n.Catalog().Read(func(g *fsm.Group) {

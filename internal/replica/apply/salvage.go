@@ -13,8 +13,8 @@ type Salvage struct {
 	Short bool `json:"short,omitempty"`
 }
 
-// lastReplica is appended to the status reason of a partition that has a Salvage.
-const lastReplica = "; no other node has a complete replica: " +
+// LastReplicaHint is appended to the status reason of a partition that has a Salvage.
+const LastReplicaHint = "; no other node has a complete replica: " +
 	"bring back a node that has one, restore a broker's earlier files, or see lockstep accept-loss"
 
 // addSalvage adds the Salvage, if any, to the status of a quarantined or copying partition. l.mu is held.
@@ -24,7 +24,7 @@ func (l *lane) addSalvage(p *PartitionStatus) *PartitionStatus {
 	}
 	if left := l.a.fetcher.Salvage(l.tp); left != nil {
 		short := left.Kept < max(l.progress.maxAcked, l.clients.promises.End) || l.f.promises.orphaned.Load() > 0
-		p.Salvage, p.Reason = &Salvage{*left, short}, p.Reason+lastReplica
+		p.Salvage, p.Reason = &Salvage{*left, short}, p.Reason+LastReplicaHint
 	}
 	return p
 }

@@ -48,6 +48,9 @@ type Content struct {
 
 	KnownAs      fsm.KnownAs `json:"known_as,omitzero"`
 	LastProducer int64       `json:"last_producer,omitempty"` // the highest producer id of a client
+	// EpochOffset and Factor are those of fsm.AdoptTopic. The adoption fills them in if an earlier cluster had the topic.
+	EpochOffset int32 `json:"epoch_offset,omitempty"`
+	Factor      int32 `json:"factor,omitempty"`
 	// Senders are the last batches of each partition's idempotent producers, and Bytes the logs' size. They are not sent to other
 	// nodes.
 	Senders [][]fsm.AdoptedBatch `json:"-"`
@@ -96,6 +99,22 @@ func (s *Scanner) scanOnce(ctx context.Context, name string, topic uint64) (*Con
 	if s.owner.IsBound(info) {
 		return &Content{Problem: "it already belongs to the cluster"}, nil
 	}
+	out, err := s.readCopy(ctx, info, topic)
+	if err != nil || out.Problem != "" {
+		return out, err
+	}
+	if err := s.addOffsets(ctx, out, name, info.Partitions); err != nil {
+		return nil, err
+	}
+	configs, err := s.groupConfigs(ctx)
+	for group, config := range configs {
+		out.GroupConfigs = append(out.GroupConfigs, consumers.GroupConfig{Group: []byte(group), Set: config})
+	}
+	return out, err
+}
+
+// readCopy reads a topic's logs, and describes them as the catalog does.
+func (s *Scanner) readCopy(ctx context.Context, info broker.TopicInfo, topic uint64) (*Content, error) {
 	out, err := s.readTopic(ctx, info, topic)
 	if err != nil || out.Problem != "" {
 		return out, err
@@ -107,14 +126,7 @@ func (s *Scanner) scanOnce(ctx context.Context, name string, topic uint64) (*Con
 		}
 	}
 	out.CopyID = CopyID(s.self, info.UUID, ends)
-	if err := s.addOffsets(ctx, out, name, info.Partitions); err != nil {
-		return nil, err
-	}
-	configs, err := s.groupConfigs(ctx)
-	for group, config := range configs {
-		out.GroupConfigs = append(out.GroupConfigs, consumers.GroupConfig{Group: []byte(group), Set: config})
-	}
-	return out, err
+	return out, nil
 }
 
 // Inspect reads a whole topic to find its settings, its producers and any obstacle to its adoption. Clients may write to the topic

@@ -28,6 +28,9 @@ func CopyID(node int32, uuid [16]byte, ends []int64) string {
 	return fmt.Sprintf("%s/%.8x", OfNode(node), digest.Sum(nil))
 }
 
+// NoCopy stands for the id of an empty topic on a broker without topic ids. An adoption creates such a topic again.
+const NoCopy = "none"
+
 const nodePrefix = "node-"
 
 // OfNode is the prefix of all ids of a node's copies, if its broker has no topic ids. IsSource accepts it as an id.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/kafkawire"
 )
@@ -28,6 +29,9 @@ type senders struct {
 const clientsBelow = 1 << 60
 
 func (s *senders) note(b kafkawire.Batch) {
+	if partlog.ByNode(b) { // any producer may have continued through a node since, under the node's producer id
+		clear(s.last)
+	}
 	sender := b.Sender()
 	id := sender.ID
 	if id < 0 || id >= clientsBelow {

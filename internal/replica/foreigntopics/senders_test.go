@@ -29,6 +29,7 @@ func TestLastBatchesOfProducers(t *testing.T) {
 			offset++
 		}
 	}
+	write(1<<61, 0, 0)
 	for id := range int64(3 * maxSenders) {
 		write(100+id, 0, 0)
 	}
@@ -37,13 +38,17 @@ func TestLastBatchesOfProducers(t *testing.T) {
 	write(3, 0, 5)
 	write(3, 1, 0)
 	write(4, 0, 0) // its last batch is gone
-	write(1<<61, 0, 0)
 	var got [][2]int64
 	for _, b := range s.batches(0, []broker.Producer{{ID: 1, LastSequence: 6}, {ID: 2, LastSequence: 8}, {ID: 3, Epoch: 1}, {ID: 4, LastSequence: 9}, {ID: 100}}) {
 		got = append(got, [2]int64{b.Producer, int64(b.Sequence)})
 	}
 	if want := [][2]int64{{1, 2}, {1, 3}, {1, 4}, {1, 5}, {1, 6}, {2, 7}, {2, 8}, {3, 0}}; !slices.Equal(got, want) || s.highest != 99+3*maxSenders {
 		t.Errorf("producers and sequences: %v, want %v; the highest id is %d", got, want, s.highest)
+	}
+
+	write(1<<61, 0, 1)
+	if got := s.batches(0, []broker.Producer{{ID: 1, LastSequence: 6}}); len(got) > 0 {
+		t.Errorf("%v is remembered, although its producer may have continued through a node", got)
 	}
 }
 

@@ -34,6 +34,8 @@ type Salvage struct {
 	Kept int64 `json:"kept"`
 	// Resumes is the offset from which the Raft log continues the replica, or -1 if it does not.
 	Resumes int64 `json:"resumes"`
+	// Intact is Kept, but includes the transactions that are open on the broker. It is not sent to other nodes.
+	Intact int64 `json:"-"`
 }
 
 // salvaged is a Salvage that is valid until ctx ends.
@@ -95,25 +97,34 @@ func (f *Fetcher) sources(tp fsm.TP) []int32 {
 // Examine keeps a quarantined replica's Salvage up to date while no peer has the partition, until ctx ends.
 func (f *Fetcher) Examine(ctx context.Context, p ScrubTarget, cause Cause) {
 	defer f.forgetSalvage(p.TP())
-	kept, began := int64(-1), p.Now()
+	left, began := Salvage{Kept: -1}, p.Now()
 	for f.cfg.Loss != nil && watch.Pause(ctx, salvageEvery) {
 		if len(f.cfg.Peers.Complete(p.TP())) > 0 {
 			f.forgetSalvage(p.TP())
 			continue
 		}
-		if kept < 0 {
+		if left.Kept < 0 {
 			if !p.ReadUpTo(began) { // during Raft log replay the broker is ahead of the state machine
 				continue
 			}
-			end, err := f.intactEnd(ctx, p, cause)
+			found, err := f.examine(ctx, p, cause)
 			if err != nil {
 				f.log.Debug("cannot read a quarantined replica yet", "topic", p.Topic(), "partition", p.TP().Partition, "reason", err)
 				continue
 			}
-			kept = end
+			left = found
 		}
-		f.noteSalvage(ctx, p.TP(), Salvage{Kept: kept, Resumes: -1})
+		f.noteSalvage(ctx, p.TP(), left)
 	}
+}
+
+func (f *Fetcher) examine(ctx context.Context, p ScrubTarget, cause Cause) (Salvage, error) {
+	intact, err := f.intactEnd(ctx, p, cause)
+	if err != nil {
+		return Salvage{}, err
+	}
+	kept, err := f.decidedEnd(ctx, p, intact)
+	return Salvage{Kept: kept, Resumes: -1, Intact: intact}, err
 }
 
 // intactEnd verifies the local log batch by batch, and returns the offset from which it differs from the committed log.
@@ -135,7 +146,7 @@ func (f *Fetcher) intactEnd(ctx context.Context, p ScrubTarget, cause Cause) (in
 	if cause == CauseDivergent { // the batches look valid, so only the part that a hash covers is intact
 		to = min(to, r.proved())
 	}
-	return f.decidedEnd(ctx, p, max(to, first))
+	return max(to, first), nil
 }
 
 // readIntact returns the offset of the first damage below to, or to if there is none.
@@ -195,6 +206,7 @@ func (r *copyRun) fillAcceptedLoss(ctx context.Context) error {
 		}
 		left = Salvage{Kept: kept, Resumes: -1}
 	}
+	left.Intact = r.at.Offset
 	c.noteSalvage(ctx, tp, left)
 	l, accepted := c.loss(tp)
 	if !accepted || l.Node != c.cfg.Self || l.From > left.Kept || l.To < r.want.NextOffset {

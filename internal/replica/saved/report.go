@@ -110,7 +110,7 @@ func (s *Store) Findings() (warnings []finding.Finding) {
 
 	if len(onBroker) > 0 {
 		warnings = append(warnings, finding.New(finding.SavedRecords, "its broker has %d records that no other broker has (%s)", sum(onBroker), names(onBroker)).
-			WithNext("keep that broker's data until they are saved, which a rebuild does first"))
+			WithNext("keep that broker's data until a rebuild has saved or adopted them"))
 	}
 
 	if len(s.unreadable) > 0 {

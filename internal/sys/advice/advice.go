@@ -43,12 +43,21 @@ func Rejoin(command string) string {
 		"run `lockstep members %s`, and start it with raft.join: true", command)
 }
 
-// Rebuild is the step that replaces a node's replica of a topic. A topic's name has no character that a shell interprets, but it
-// may look like a flag.
+// Rebuild is the step that replaces a node's replica of a topic.
 func Rebuild(topic string, flags ...string) string {
+	return "run " + RebuildCommand(topic, flags...) + " on that node's machine, which first saves the records that only its broker has"
+}
+
+// Readopt is the step that ends a quarantine in a cluster of one.
+func Readopt(topic string) string {
+	return "run " + RebuildCommand(topic) + ", which serves the topic again from the broker's log, and deletes nothing"
+}
+
+// RebuildCommand returns a command line. A topic's name has no character that a shell interprets, but it may look like a flag.
+func RebuildCommand(topic string, flags ...string) string {
 	args := append([]string{topic}, flags...)
 	if strings.HasPrefix(topic, "-") {
 		args = append(args[1:], "--", topic)
 	}
-	return "run lockstep rebuild " + strings.Join(args, " ") + " on that node's machine, which first saves the records that only its broker has"
+	return "lockstep rebuild " + strings.Join(args, " ")
 }

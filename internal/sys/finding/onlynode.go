@@ -7,7 +7,8 @@ const OnlyNodePage = "docs/operating/lost-machine.md#if-the-cluster-has-one-node
 func (f Finding) OfOnlyNode() Finding {
 	switch f.Kind {
 	case NoCompleteReplica:
-		return f.WithNext("keep every disk, and start the broker with its files; only if they are lost, restore the backup into a new cluster").
+		return f.WithNext("keep every disk, and start the broker with its files; if it has them, run lockstep rebuild with the topic's name; " +
+			"only if they are lost, restore the backup into a new cluster").
 			WithPage(OnlyNodePage)
 	case SingleBroker: // a cluster of two would stop when either node fails
 		return f.WithNext("keep a backup on another machine; for clients to continue when this one fails, add two nodes").

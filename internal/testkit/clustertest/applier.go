@@ -245,3 +245,6 @@ func (a *FakeApplier) ReleaseVote(fsm.TP, int32) {
 	defer a.Mu.Unlock()
 	a.Refused.Released++
 }
+
+// NoteAcknowledged stores nothing, because a fake has no broker's log to adopt.
+func (*FakeApplier) NoteAcknowledged(fsm.TP, int64) error { return nil }

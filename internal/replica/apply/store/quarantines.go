@@ -17,6 +17,8 @@ type Quarantine struct {
 	Since  time.Time `json:"since"`
 	From   uint64    `json:"from,omitempty"` // the broker has no batch from Raft entries after it; 0: unknown
 	Keeps  Kept      `json:"keeps,omitzero"`
+	// Acknowledged is above every offset that this node had acknowledged. It is nil unless the node was the whole cluster.
+	Acknowledged *int64 `json:"acknowledged,omitempty"`
 }
 
 // Kept is the first batch that may have been acknowledged, and that the quarantined broker never got. The zero value means none.
@@ -64,6 +66,18 @@ func (q *Quarantines) Begin(tp fsm.TP, reason string, from uint64, keeps Kept) (
 	q.counts[repair.CauseOf(reason)]++
 	q.parts.show(tp, v) // also if the write fails
 	return v, false, q.parts.Put(tp, v)
+}
+
+// NoteAcknowledged sets Quarantine.Acknowledged, unless it is set or the partition is not quarantined.
+func (q *Quarantines) NoteAcknowledged(tp fsm.TP, end int64) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	v, quarantined := q.parts.Get(tp)
+	if !quarantined || v.Acknowledged != nil {
+		return nil
+	}
+	v.Acknowledged = &end
+	return q.parts.Put(tp, v)
 }
 
 // Count returns how many quarantines of a cause began since the start.

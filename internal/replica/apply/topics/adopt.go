@@ -42,7 +42,7 @@ func (k *Keeper) handleAdopted(ctx context.Context, id uint64, want *fsm.Open, i
 		discard = last == nil || partlog.Foreign(id, last) != ""
 	}
 	switch {
-	case foreigntopics.IsSource(want.Adopted, here):
+	case k.isSource(want, info, ends):
 		return true, k.bindExisting(ctx, id, want, info, ends)
 	case discard:
 		k.log.Warn("deleting the broker's own topic of that name: the operator discarded it in favor of another broker's", "topic", want.Name, "topic-id", id)
@@ -54,6 +54,11 @@ func (k *Keeper) handleAdopted(ctx context.Context, id uint64, want *fsm.Open, i
 		return true, repair.CauseForeign.Errorf(nameConflictReason, want.Name, forcedRebuild(want.Name))
 	}
 	return false, nil
+}
+
+// isSource reports whether an adoption has chosen the broker's topic.
+func (k *Keeper) isSource(want *fsm.Open, info broker.TopicInfo, ends []int64) bool {
+	return want.Adopted != nil && foreigntopics.IsSource(want.Adopted, foreigntopics.CopyID(k.self, info.UUID, ends))
 }
 
 // bindExisting binds a topic that the broker held before the adoption, with all its records.

@@ -38,6 +38,8 @@ type Binding struct {
 	BatchLimit string `json:"batch_limit,omitempty"`
 	// HandedBack says that the broker's topic may have the user's config instead of Lockstep's. See handback.go.
 	HandedBack bool `json:"handed_back,omitempty"`
+	// Released says that the broker's topic is left to an adoption under another id. See release.go.
+	Released bool `json:"released,omitempty"`
 }
 
 // storedBindings is the table of bindings, by catalog topic id. notesOf supplies the FormerNotes of a binding.
@@ -74,7 +76,11 @@ func (k *Keeper) Binding(id uint64) (b Binding, bound bool) { return k.bound.Get
 // bind stores the binding of a topic. The name is locked.
 func (k *Keeper) bind(id uint64, b Binding) error {
 	old, bound := k.bound.Table.Get(id)
-	b = b.withFormer(old)
+	if b.Gone && old.Released { // the broker's topic outlives this id, and is foreign unless it has been adopted
+		b = Binding{Name: b.Name, Gone: true}
+	} else {
+		b = b.withFormer(old)
+	}
 	if b.Gone {
 		b.Deletion = k.bound.pruned.lastDeletion.Add(1)
 	}

@@ -104,7 +104,7 @@ func (k *Keeper) deleteLocked(ctx context.Context, name string, id uint64, suspe
 		return nil
 	case suspended():
 		return errSuspended
-	case !bound: // never created here; store a tombstone, so that a replay does not create it
+	case !bound, b.Released: // the broker has no topic that belongs to this id; store a tombstone, so that a replay does not create it
 		return k.bind(id, Binding{Name: name, Gone: true})
 	}
 	if err := k.revoke(ctx, id); err != nil {

@@ -185,6 +185,9 @@ func (k *Keeper) Ensure(ctx context.Context, tp fsm.TP) (*Permit, error) {
 	}
 	defer h.Release()
 	b, bound, want := h.binding, h.bound, h.Open
+	if b.Released {
+		return nil, errReleased
+	}
 	if err := k.deleteOlder(ctx, want.Name, tp.Topic); err != nil {
 		return nil, err
 	}
@@ -293,7 +296,10 @@ func (k *Keeper) handleUnbound(ctx context.Context, id uint64, want *fsm.Open) e
 	if err != nil {
 		return err
 	}
-	b, _ := k.bound.Get(id)
+	b, bound := k.bound.Get(id)
+	if !bound && k.isSource(want, info, ends) { // a topic that is adopted again may once have belonged to a deleted topic
+		return k.bindExisting(ctx, id, want, info, ends)
+	}
 	if earlier, err := k.isEarlierReplica(ctx, b, want, info); err != nil {
 		return err
 	} else if earlier && foreigntopics.HasRecords(ends) {

@@ -1,0 +1,38 @@
+package consumers
+
+import (
+	"maps"
+	"slices"
+
+	"lockstep/fsm/partlog"
+)
+
+// MoveTopic gives a new topic id all committed offsets, staged offsets and share groups of another.
+func (s *State) MoveTopic(from, to uint64) {
+	for _, g := range s.Groups {
+		for _, tp := range partitionsOf(g.Offsets, from) {
+			g.Offsets[partlog.TP{Topic: to, Partition: tp.Partition}] = g.Offsets[tp]
+			delete(g.Offsets, tp)
+		}
+		if shared := g.Shared[from]; shared != nil {
+			g.Shared[to] = shared
+			delete(g.Shared, from)
+		}
+	}
+
+	for group, staged := range s.staged {
+		for _, tp := range partitionsOf(staged, from) {
+			offsets := slices.Clone(staged[tp])
+			s.dropStaged(group, tp)
+			for _, o := range offsets {
+				o.TP.Topic = to
+				s.stage(o)
+			}
+		}
+	}
+}
+
+// partitionsOf returns the keys that belong to a topic.
+func partitionsOf[V any](all map[partlog.TP]V, topic uint64) []partlog.TP {
+	return slices.DeleteFunc(slices.Collect(maps.Keys(all)), func(tp partlog.TP) bool { return tp.Topic != topic })
+}

@@ -1,0 +1,20 @@
+package node
+
+import (
+	"lockstep/internal/adopt/readopt"
+	"lockstep/internal/replica/foreigntopics"
+)
+
+func (n *Node) newReadopter() *readopt.Readopter {
+	return &readopt.Readopter{
+		Self:     n.cfg.Node.ID,
+		Node:     n.raft,
+		Requests: n.parts.Requests,
+		Applier:  n.applier,
+		Broker:   n.broker,
+		Scanner:  foreigntopics.New(n.cfg.Node.ID, n.applier, scannedBroker{n.broker}),
+		AbortIn:  n.parts.Transactions.AbortIn,
+		Save:     n.safe.saved.SaveLosses,
+		Log:      n.log.Named("cluster"),
+	}
+}
