@@ -36,12 +36,9 @@ func useOwnNode(cmd *cobra.Command) (ownAccess, error) {
 	if flag.Changed && slices.ContainsFunc(adminAddrs(cmd), func(addr string) bool { return !isPeerAdmin(cfg, addr) }) {
 		return ownAccess{}, nil
 	}
-	host, port, err := net.SplitHostPort(cfg.Admin.Listen)
+	host, port, err := ownAdmin(cfg)
 	if err != nil {
 		return ownAccess{}, fmt.Errorf("admin.listen of this machine's node: %w", err)
-	}
-	if host == "" || net.ParseIP(host).IsUnspecified() {
-		host = "127.0.0.1"
 	}
 	own := ownAccess{tokenFile: cfg.Admin.TokenFile}
 	if cfg.Admin.TLS.Enabled() {
@@ -55,6 +52,15 @@ func useOwnNode(cmd *cobra.Command) (ownAccess, error) {
 		return own, nil
 	}
 	return own, flag.Value.Set(net.JoinHostPort(host, port))
+}
+
+// ownAdmin returns where this machine reaches its node's admin port.
+func ownAdmin(cfg configs.Config) (host, port string, err error) {
+	host, port, err = net.SplitHostPort(cfg.Admin.Listen)
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		host = "127.0.0.1"
+	}
+	return host, port, err
 }
 
 // namePeers adds the other machines to the error that this machine's node does not respond. They can say what became of it.
@@ -77,14 +83,21 @@ func namePeers(cmd *cobra.Command, err error) error {
 	return fmt.Errorf("%w\nonly this machine's node was asked, and the others may still serve: run lockstep status on %s", err, strings.Join(hosts, " or "))
 }
 
-// isPeerAdmin reports whether addr is the admin port of a node in raft.peers.
+// isPeerAdmin reports whether addr is the admin port of this machine's node, or of a node in raft.peers.
 func isPeerAdmin(cfg configs.Config, addr string) bool {
 	if cfg.Admin.TLS.Enabled() {
 		addr = strings.TrimPrefix(addr, admin.TLSScheme)
 	}
 	host, port, err := net.SplitHostPort(addr)
-	_, ownPort, _ := net.SplitHostPort(cfg.Admin.Listen)
-	return err == nil && port == ownPort && slices.ContainsFunc(cfg.Raft.Peers, func(p configs.Peer) bool {
+	ownHost, ownPort, _ := ownAdmin(cfg)
+	if err != nil || port != ownPort {
+		return false
+	}
+	advertised, _, _ := net.SplitHostPort(cfg.Raft.Advertise)
+	if strings.EqualFold(host, ownHost) || host != "" && strings.EqualFold(host, advertised) { // the defaults of --admin, which commands print
+		return true
+	}
+	return slices.ContainsFunc(cfg.Raft.Peers, func(p configs.Peer) bool {
 		peer, _, _ := net.SplitHostPort(p.Address)
 		return strings.EqualFold(peer, host)
 	})
