@@ -30,6 +30,8 @@ type Config struct {
 	// Ignored returns a line for each config of the local broker, its groups and a topic that the cluster will not obey. It may be
 	// nil. Any goroutine.
 	Ignored func(ctx context.Context, topic string) []string
+	// Tables reads what an earlier cluster has noted on the local broker. It may be nil.
+	Tables standalone.TableReader
 	// Flush gives the local broker the committed offsets and the groups' configs (standalone.Keeper). It is nil without a broker.
 	Flush func(ctx context.Context) (standalone.Flushed, error)
 	// HandBackRetention lets the local broker enforce its topics' retention again; nil: it already does.
@@ -100,6 +102,7 @@ func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions T
 	if brokers != nil {
 		brokers.awaitAll, brokers.adopt = cfg.AutoAdopt, adopter.Adopt
 		brokers.ignored = cfg.Ignored
+		brokers.earlier.broker = cfg.Tables
 		brokers.tookOver = cfg.TakeOver != nil && cfg.TakeOver.Founder
 	}
 	adopter.ctx, adopter.cancel = context.WithCancel(context.Background())

@@ -46,6 +46,7 @@ type BrokerTopics struct {
 	ignored  func(context.Context, string) []string                    // Config.Ignored
 
 	restoring watch.Value[[]string] // sorted; see restore.go
+	earlier   earlierState
 }
 
 // NewBrokerTopics returns BrokerTopics, and registers the peer calls by which other nodes ask this
@@ -86,6 +87,9 @@ func (b *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntop
 		}
 	}
 	content, err := b.foreign.Scan(ctx, q.Name, q.Topic)
+	if err == nil && broker.HasPermissive(content.Config) { // a node has had the topic, and has not handed it back
+		err = b.earlier.applyTo(ctx, q.Name, content)
+	}
 	switch {
 	case err != nil:
 	case !q.Gaps && fsm.HasGaps(content.Partitions):

@@ -27,6 +27,11 @@
 // compacted are refused, unless they lie next to a batch that Lockstep wrote, as the gaps of lockstep leave do. With
 // topics.adopt: ask, a new cluster does not wait for the topic list of a founder that has never been up.
 //
+// # Adopting from an earlier cluster
+//
+// If the chosen broker has a standalone.State for the topic, the topic id and the configs come from there, and the leader epochs and
+// producer ids continue above those of the earlier cluster. Package readopt adopts a topic of the running cluster again.
+//
 // # Comparing adopted records
 //
 // Brokers compare adopted records as if Lockstep had written them (partlog.AsCommitted). New replicas are written in that form, and

@@ -60,6 +60,7 @@ func (k *Keeper) writeState(ctx context.Context) {
 
 	cluster, want := k.readState()
 	cluster.Term = max(cluster.Term, s.cluster.Term)
+	cluster.NextProducer = max(cluster.NextProducer, s.cluster.NextProducer)
 	changes := maps.Clone(want)
 	maps.DeleteFunc(changes, func(key string, value []byte) bool { return value == nil || bytes.Equal(value, s.rows[key]) })
 	if topicsChanged {
@@ -100,15 +101,12 @@ func (s *stateCopy) write(ctx context.Context, b *broker.Admin, cluster Cluster,
 
 // readState returns a record for each topic that the broker has. It is nil if the topic's configs are not known yet.
 func (k *Keeper) readState() (Cluster, map[string][]byte) {
-	type listed struct {
-		id     uint64
-		name   string
-		config map[string]string
-		epoch  int32
-	}
-	var topics []listed
+	var topics []*fsm.CatalogTopic
+	var seed fsm.TopicSeed
 	cluster := k.node.Cluster()
 	k.node.ReadCatalog(func(g *fsm.Group) {
+		seed = g.Catalog.TopicSeed
+		cluster.NextProducer = g.Catalog.NextProducer()
 		for _, n := range g.Catalog.Nodes {
 			if n.State != fsm.NodeGone {
 				cluster.Members = append(cluster.Members, Member{ID: n.ID, Admin: n.Admin, Raft: n.Raft, Witness: n.Witness})
@@ -116,7 +114,7 @@ func (k *Keeper) readState() (Cluster, map[string][]byte) {
 		}
 		for _, t := range g.Catalog.Topics {
 			if t.State != fsm.TopicDeleting {
-				topics = append(topics, listed{t.ID, t.Name, t.Config, t.HighestEpoch(0)})
+				topics = append(topics, t)
 			}
 		}
 	})
@@ -124,11 +122,13 @@ func (k *Keeper) readState() (Cluster, map[string][]byte) {
 
 	rows := make(map[string][]byte, len(topics))
 	for _, t := range topics {
-		switch r, exists := k.node.Replica(t.id, t.config); {
+		switch r, exists := k.node.Replica(t.ID, t.Config); {
 		case exists && r.Config == nil:
-			rows[topicPrefix+t.name] = nil
+			rows[topicPrefix+t.Name] = nil
 		case exists:
-			rows[topicPrefix+t.name] = encode(Topic{UUID: hex.EncodeToString(r.UUID[:]), Config: r.Config, Epoch: t.epoch})
+			id := t.KafkaID(seed)
+			rows[topicPrefix+t.Name] = encode(Topic{UUID: hex.EncodeToString(r.UUID[:]), Config: r.Config, Epoch: t.HighestEpoch(0),
+				KafkaID: hex.EncodeToString(id[:]), Declared: t.Config, Factor: t.ShownFactor()})
 		}
 	}
 	return cluster, rows

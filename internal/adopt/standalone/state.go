@@ -37,6 +37,8 @@ type Cluster struct {
 	Members []Member `json:"members"` // by id, including this node
 	// Term is the highest term of any Raft group, in this cluster or an earlier one on this broker.
 	Term uint64 `json:"term"`
+	// NextProducer is above the producer ids that these clusters have given out.
+	NextProducer int64 `json:"next_producer,omitempty"`
 	// Incomplete says what the broker lacked, to follow the words "the broker". It is empty if it lacked nothing.
 	Incomplete string `json:"incomplete,omitempty"`
 	// Written is when the node last noted a change of the state or of a committed offset. It does not advance in an idle cluster.
@@ -59,6 +61,11 @@ type Topic struct {
 	Config map[string]string `json:"config,omitempty"`
 	// Epoch is the highest leader epoch of its partitions, without the term of their Raft groups.
 	Epoch int32 `json:"epoch"`
+
+	// A new cluster gives the topic the following, which the catalog has.
+	KafkaID  string            `json:"kafka_id,omitempty"` // the id that clients know, in hexadecimal
+	Declared map[string]string `json:"declared,omitempty"` // its own configs
+	Factor   int32             `json:"factor,omitempty"`   // the replication factor that clients see; 0: all nodes
 }
 
 // TopicOf returns what is noted about a topic of the broker. An earlier topic with the same name does not count.

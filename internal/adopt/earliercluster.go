@@ -1,0 +1,88 @@
+package adopt
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/adopt/standalone"
+	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/replica/foreigntopics"
+)
+
+// A new cluster may begin on the brokers of an earlier one. Their topics have Lockstep's overrides in place of their own configs, and
+// running clients know the earlier cluster's topic ids and leader epochs, not the broker's. The earlier nodes have noted all of that
+// on their brokers.
+
+const (
+	// skippedProducers covers the producer ids that the earlier cluster gave out after it last wrote its state.
+	skippedProducers = 1 << 32
+	// earlierStateFor is how long one reading of the state serves. Only the records of adopted topics change.
+	earlierStateFor = time.Minute
+)
+
+// earlierState reads what an earlier cluster has left on the local broker. Any goroutine may call its methods.
+type earlierState struct {
+	broker standalone.TableReader // nil: there is no such state
+
+	mu     sync.Mutex
+	state  standalone.State
+	readAt time.Time
+}
+
+func (e *earlierState) read(ctx context.Context) (standalone.State, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.broker == nil || time.Since(e.readAt) < earlierStateFor {
+		return e.state, nil
+	}
+
+	state, err := standalone.Read(ctx, e.broker)
+	if err != nil && !errors.Is(err, standalone.ErrNoState) {
+		return state, fmt.Errorf("read what an earlier cluster has noted on the broker: %w", err)
+	}
+	e.state = state
+	e.readAt = time.Now()
+	return state, nil
+}
+
+// applyTo makes a scanned topic look to clients as it did in the earlier cluster.
+func (e *earlierState) applyTo(ctx context.Context, name string, c *foreigntopics.Content) error {
+	state, err := e.read(ctx)
+	if err != nil {
+		return err
+	}
+	continueEarlier(state, name, c)
+	return nil
+}
+
+func continueEarlier(state standalone.State, name string, c *foreigntopics.Content) {
+	noted, found := state.TopicOf(broker.TopicInfo{Name: name, UUID: c.KnownAs.ID})
+	if !found {
+		c.EpochOffset = fsm.SkippedEpochs // releases before 1.5.0 noted nothing
+		return
+	}
+
+	highest := (&fsm.CatalogTopic{EpochOffset: max(noted.Epoch, 0)}).HighestEpoch(state.Term)
+	c.EpochOffset = highest + fsm.SkippedEpochs
+	c.LastProducer = max(c.LastProducer, state.NextProducer+skippedProducers)
+	c.Factor = noted.Factor
+	if id, err := hex.DecodeString(noted.KafkaID); err == nil && len(id) == len(c.KnownAs.ID) {
+		c.KnownAs.ID = [16]byte(id)
+	}
+
+	declared := make(map[string]string)
+	maps.Copy(declared, noted.Declared)
+	if _, own := declared[kafkaconfig.CleanupPolicy]; !own && broker.NamesCompact(c.Config) { // the new default may differ
+		declared[kafkaconfig.CleanupPolicy] = c.Config[kafkaconfig.CleanupPolicy]
+		declared[kafkaconfig.InheritedPolicy] = c.Config[kafkaconfig.CleanupPolicy]
+	}
+	c.Declared = declared
+	c.Config = declared // an empty Declared is not sent to other nodes
+}
