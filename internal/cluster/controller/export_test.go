@@ -43,7 +43,7 @@ func (c *Controller) CheckCatalogLast(id int32, announced map[int32]*monitor.Ann
 	return c.checkCatalogLast(c.node.Catalog(), id, announced)
 }
 
-func (c *Controller) CheckLeave(id int32) error { return c.checkLeave(id) }
+func (c *Controller) CheckRemoval(id int32) error { return c.checkLeave(id) }
 
 func (c *Controller) ReconciledSince(index uint64) bool { return c.reconciledSince(index) }
 

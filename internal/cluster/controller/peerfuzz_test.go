@@ -66,7 +66,7 @@ func FuzzPeerCalls(f *testing.F) {
 			}
 		}
 		c.ReconciledSince(1)
-		if err := c.CheckLeave(2); err != nil && err.Error() == "" {
+		if err := c.CheckRemoval(2); err != nil && err.Error() == "" {
 			t.Error("a refusal without a reason")
 		}
 	})

@@ -138,7 +138,7 @@ func TestReplaceBesideAWitness(t *testing.T) {
 		refused := func(id int32, words string) {
 			t.Helper()
 			r.Until("the refusal "+words, func() bool {
-				err := two.Cluster.CheckLeave(id)
+				err := two.Cluster.CheckRemoval(id)
 				return err != nil && strings.Contains(err.Error(), words)
 			})
 		}
@@ -161,7 +161,7 @@ func TestNoRemovalReliesOnAnExcusedNode(t *testing.T) {
 		two.Applier.Edit(func() { two.Applier.Stuck = map[uint32]uint64{0: 0, 1: 0, 2: 0} })
 		r.Excuse(2)
 		r.Settle()
-		if err := r.Members[1].Cluster.CheckLeave(1); err == nil || !strings.Contains(err.Error(), "node 2 is excused") {
+		if err := r.Members[1].Cluster.CheckRemoval(1); err == nil || !strings.Contains(err.Error(), "node 2 is excused") {
 			t.Errorf("node 1 leaves: %v", err)
 		}
 	})
