@@ -114,7 +114,8 @@ func (r *aloneRun) compareOffsets(want []string) error {
 	for _, o := range all["orders"] {
 		got = append(got, fmt.Sprintf("%s=%d", o.Group, o.Offset))
 	}
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		return fmt.Errorf("the broker has %v, want %v", got, want)
 	}
 	return nil

@@ -10,12 +10,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/fsm/partlog"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/kafkawire"
 )
 
 // A node keeps small tables on its broker, where they outlive data_dir. Each is a compacted scratch topic with one partition.
+
+// maxTableBatch bounds the decompressed size of a batch. It is far above what a node writes.
+const maxTableBatch = 64 << 20
 
 // LogReader reads a broker's topics.
 type LogReader interface {
@@ -44,7 +46,7 @@ func LastValues(ctx context.Context, b LogReader, topic string) (map[string][]by
 		if err != nil {
 			return err
 		}
-		return kafkawire.VisitRecords(batch, partlog.MaxRecordBytes, func(r kafkawire.Record) bool {
+		return kafkawire.VisitRecords(batch, maxTableBatch, func(r kafkawire.Record) bool {
 			if r.Value == nil {
 				delete(values, string(r.Key))
 			} else {

@@ -143,7 +143,7 @@ func (n *Node) announce(a *monitor.Announcement) {
 	n.announceAllowed(a)
 	a.Segments, a.Ports = n.segmentsReport(), ports(&n.cfg)
 	a.Traffic.Served, a.Traffic.Awaited = n.proxy.Traffic()
-	a.Exchange = new(n.exchange.Running())
+	a.Exchange = new(n.departures.exchange.Running())
 	if n.ports.floating != nil {
 		a.Floating = n.ports.floating.Report()
 	}
@@ -173,7 +173,7 @@ func (n *Node) partsConfig() parts.Config {
 		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: n.program.version, Settings: cfg.Shared(),
 			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery, Reports: n.announce,
 			Findings: []func() []finding.Finding{n.access.Findings, n.certs.Findings, n.retentionFindings, n.topicFindings, n.batchFindings, n.savedFindings,
-				n.segments.Findings, n.broker.network.Findings, n.floatingFindings, n.stage.Findings, n.standalone.Findings, n.program.output.findings},
+				n.segments.Findings, n.broker.network.Findings, n.floatingFindings, n.stage.Findings, n.departures.standalone.Findings, n.program.output.findings},
 			OffsetsRetention: func() time.Duration { return offsetsRetention(cfg.Groups, n.topics) },
 			Lease:            cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log},
 		Requests: requests.Config{Self: self, Groups: groups, Acknowledged: n.throttle.Acknowledged, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
@@ -187,7 +187,7 @@ func (n *Node) partsConfig() parts.Config {
 		Transactions: transactions.Config{Self: self, MaxIDs: cfg.Transactions.MaxIDs, MaxCommandBytes: int(cfg.Raft.MaxEntryBytes),
 			BrokerSettings: func() map[string]string { return n.topics.State().Merged }, Logger: n.log},
 		Adopter: adopt.Config{Self: self, Groups: groups, AutoAdopt: cfg.Topics.Adopt != configs.AdoptAsk,
-			Broker: n.broker.Report, Flush: n.standalone.Flush, HandBackRetention: n.handBackRetention,
+			Broker: n.broker.Report, Flush: n.departures.standalone.Flush, HandBackRetention: n.handBackRetention,
 			AwaitMarkers: n.awaitMarkers, RestoreVerification: n.broker.RestoreVerification, Logger: n.log},
 	}
 }

@@ -54,12 +54,17 @@ type Node struct {
 
 	retention  *retention.Enforcer
 	safe       *safeguards
-	exchange   *exchange.Exchange
 	throttle   *throttle.Throttle
 	segments   *staging.Area
-	standalone *standalone.Keeper
+	departures departures
 
 	background background
+}
+
+// departures has the parts that separate the broker from its node: to replace it, or to let it go on alone.
+type departures struct {
+	exchange   *exchange.Exchange
+	standalone *standalone.Keeper
 }
 
 // clientPorts says who may reach the listeners, when, and at which addresses.
@@ -127,7 +132,7 @@ func (n *Node) build() (err error) {
 	if n.access, err = n.newAccess(); err != nil {
 		return err
 	}
-	n.standalone = standalone.NewKeeper(keptNode{n}, n.broker.cfg, log.Named("broker"))
+	n.departures.standalone = standalone.NewKeeper(keptNode{n}, n.broker.cfg, log.Named("broker"))
 	ofParts := n.partsConfig()
 	ofParts.SharePartitions.DeadLetters = deadLetterCluster{n}
 	ofParts.Replicas = n.applier
@@ -204,9 +209,9 @@ func (n *Node) newAdmin() (*adminPort, error) {
 	}
 	cfg.Gaps, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Gaps, n.applier.CompareKeys, n.broker.keepsDeletedRecords
 	cfg.Transactions = n.applier.Transactions
-	n.exchange = n.newExchange()
+	n.departures.exchange = n.newExchange()
 	cfg.Saved = n.safe.saved
-	cfg.Migration = admin.Migration{Exchange: n.exchange, Leaver: &leaver{stage: n.stage, node: n}, BeforeChange: n.ports.writes.BeforeChange}
+	cfg.Migration = admin.Migration{Exchange: n.departures.exchange, Leaver: &leaver{stage: n.stage, node: n}, BeforeChange: n.ports.writes.BeforeChange}
 	cfg.Migration.Readopter = n.newReadopter()
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
 	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.parts.Divergence, n.proxy, n.parts.Transactions, n.parts.SharePartitions, n.parts.StateSize,
@@ -323,8 +328,8 @@ func (n *Node) Open() error {
 	n.background.passing.Go(func() { n.ports.allowed.Run(ctx) })
 	n.background.passing.Go(func() { n.ports.gate.Run(ctx) })
 	n.background.passing.Go(func() { n.runThrottle(ctx) })
-	n.background.passing.Go(func() { n.exchange.Run(ctx) })
-	n.background.passing.Go(func() { n.standalone.Run(ctx) })
+	n.background.passing.Go(func() { n.departures.exchange.Run(ctx) })
+	n.background.passing.Go(func() { n.departures.standalone.Run(ctx) })
 	n.background.passing.Go(func() { n.safe.saved.countWaiting(ctx) })
 	n.background.passing.Go(func() { n.safe.saved.KeepPruning(ctx, n.applier.TopicToSearch) })
 	if err := n.proxy.Listen(); err != nil {
@@ -382,7 +387,7 @@ func (n *Node) Close() error {
 	n.retention.Close()
 	n.parts.Close()
 	n.certs.Close()
-	errs = append(errs, n.standalone.Close(), n.access.Close(), n.applier.Close(), n.segments.Close(), n.raft.Close(), n.broker.Close())
+	errs = append(errs, n.departures.standalone.Close(), n.access.Close(), n.applier.Close(), n.segments.Close(), n.raft.Close(), n.broker.Close())
 	n.broker.network.Close()
 	return errors.Join(errs...)
 }

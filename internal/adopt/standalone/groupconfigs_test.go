@@ -48,7 +48,8 @@ func TestTheBrokerFollowsTheConfigsOfGroups(t *testing.T) {
 		}
 
 		before := b.requests
-		if c.write(t.Context(), node, b); b.requests != before {
+		c.write(t.Context(), node, b)
+		if b.requests != before {
 			t.Errorf("%d requests were sent without a change", b.requests-before)
 		}
 	}

@@ -149,7 +149,8 @@ func (r *rig) expect(want ...string) {
 			got = append(got, fmt.Sprintf("%s %s/%d=%d", o.Group, topic, o.Partition, o.Offset))
 		}
 	}
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		r.t.Fatalf("the broker has [%s], want [%s]", strings.Join(got, ", "), strings.Join(want, ", "))
 	}
 }

@@ -10,11 +10,10 @@ import (
 	"time"
 
 	"lockstep/internal/broker"
-	"lockstep/kafkawire"
 )
 
 // StateTopic is the table that holds a State. Its values are JSON. Readers skip the keys and fields that they do not know.
-const StateTopic = kafkawire.ScratchTopic + "-state"
+const StateTopic = broker.ScratchTopic + "-state"
 
 const (
 	clusterKey  = "cluster"

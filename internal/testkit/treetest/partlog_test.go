@@ -13,7 +13,7 @@ import (
 var ofClients = []string{
 	"fsm/partition.go", "fsm/statepartition.go", // the table of clients' producers
 	"proxy/server/produce_refused.go",                                                                                 // tells that table of refused batches
-	"internal/broker/examine/examine.go", "internal/broker/examine/transactions.go", "internal/broker/keptoffsets.go", // write to a scratch topic
+	"internal/broker/examine/examine.go", "internal/broker/examine/transactions.go", "internal/broker/lastvalues.go", // write to a scratch topic
 	"internal/groups/offsetslog/encode.go", // its batches are in no log, and have no producer
 	"internal/replica/saved/produce.go",    // produces as a client does
 	"internal/groups/deadletter/letter.go", // so do dead letters
