@@ -161,7 +161,7 @@ func serve(cfg configs.Config, queue *logqueue.Queue) error {
 
 // awaitHandBack ends at any signal, because the node has stopped already. Under systemd no command depends on this process.
 func awaitHandBack(dataDir string, signals <-chan os.Signal) {
-	if os.Getenv("NOTIFY_SOCKET") != "" {
+	if os.Getenv(notifyEnv) != "" {
 		return
 	}
 

@@ -18,4 +18,7 @@
 //
 // Package leaving describes the stages of the nodes. Until the kept node has left, a failure or an interrupt opens the nodes again.
 // From then on the command only goes forward. The guard goes and the broker's file changes last, so clients never see fillers.
+//
+// With Force, the command takes that decision itself, from the state that the node has kept on its broker (package standalone). Both
+// forms then do the same: they end the nodes, apply and delete that state, and restart the broker.
 package migrate
