@@ -1,6 +1,7 @@
 package server
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -10,9 +11,10 @@ import (
 )
 
 // clientState is what a connection remembers of its client. The reader owns it, except that memory.Responses guards
-// claim, and the writer counts Fetch responses.
+// claim, the writer counts Fetch responses, and anyone reads use.
 type clientState struct {
 	metadata metadataRequests
+	use      atomic.Pointer[clientUse] // nil until the client has asked for more than a handshake
 
 	java       bool                                        // Kafka's Java client, judging by ApiVersions
 	redirected map[proxy.TopicPartition]int64              // fetch offset at which the client was redirected to a follower

@@ -35,7 +35,7 @@ type recentClients struct {
 // noteClient runs for every request. A connection that has only shaken hands has learnt nothing about the cluster, and so has no
 // client yet. This leaves out port probes and failed logins.
 func (r *request) noteClient() {
-	known := r.c.use.Load()
+	known := r.c.clientState.use.Load()
 	if known != nil && known.isApplication {
 		return
 	}
@@ -44,10 +44,10 @@ func (r *request) noteClient() {
 	case kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate:
 	case kmsg.Produce, kmsg.InitProducerID, kmsg.Fetch, kmsg.ShareFetch, kmsg.OffsetCommit, kmsg.JoinGroup, kmsg.Heartbeat,
 		kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat, kmsg.StreamsGroupHeartbeat:
-		r.c.use.Store(&clientUse{name: clientName{r.Host, r.shownClientID()}, isApplication: true})
+		r.c.clientState.use.Store(&clientUse{name: clientName{r.Host, r.shownClientID()}, isApplication: true})
 	default:
 		if known == nil {
-			r.c.use.Store(&clientUse{name: clientName{r.Host, r.shownClientID()}})
+			r.c.clientState.use.Store(&clientUse{name: clientName{r.Host, r.shownClientID()}})
 		}
 	}
 }
@@ -55,7 +55,7 @@ func (r *request) noteClient() {
 // noteEnd remembers a client that may connect again. A tool that has asked something and hung up is not remembered, because a
 // periodic health check would otherwise never be gone.
 func (rc *recentClients) noteEnd(c *conn) {
-	use := c.use.Load()
+	use := c.clientState.use.Load()
 	if use == nil {
 		return
 	}
@@ -78,18 +78,18 @@ func (s *Server) Clients() proxy.Clients {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	maps.DeleteFunc(s.recent.departed, func(_ clientName, at time.Time) bool { return time.Since(at) >= proxy.ReconnectWithin })
+	maps.DeleteFunc(s.slots.recent.departed, func(_ clientName, at time.Time) bool { return time.Since(at) >= proxy.ReconnectWithin })
 	connections := make(map[clientName]int)
-	for name := range s.recent.departed {
+	for name := range s.slots.recent.departed {
 		connections[name] = 0
 	}
 	for c := range s.conns {
-		if use := c.use.Load(); use != nil {
+		if use := c.clientState.use.Load(); use != nil {
 			connections[use.name]++
 		}
 	}
 
-	all := proxy.Clients{JustOpened: s.recent.opened.IsZero() || time.Since(s.recent.opened) < proxy.ReconnectWithin}
+	all := proxy.Clients{JustOpened: s.slots.recent.opened.IsZero() || time.Since(s.slots.recent.opened) < proxy.ReconnectWithin}
 	for name, count := range connections {
 		all.Known = append(all.Known, proxy.KnownClient{Host: name.host, ClientID: name.id, Connections: count})
 	}

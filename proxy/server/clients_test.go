@@ -80,7 +80,7 @@ func TestDepartedClientsAreBounded(t *testing.T) {
 	for i := range 3 * maxDeparted {
 		last = clientName{"host", strconv.Itoa(i)}
 		c := new(conn)
-		c.use.Store(&clientUse{name: last, isApplication: true})
+		c.clientState.use.Store(&clientUse{name: last, isApplication: true})
 		recent.noteEnd(c)
 	}
 

@@ -46,8 +46,6 @@ type conn struct {
 	lastDone atomic.Int64         // UnixNano of the last response
 	inFlight atomic.Int32         // slots that the writer has not released
 
-	use atomic.Pointer[clientUse] // nil until a client has asked for more than a handshake
-
 	// Owned by the reader.
 	clientState clientState
 	session     session

@@ -14,6 +14,7 @@ type clientSlots struct {
 	gaps              knownGaps
 	refusedConnection watch.Recent // at Limits.MaxConnections
 	forwarded         int          // connections that lead to another node; guarded by Server.mu
+	recent            recentClients
 }
 
 // LimitsReached names the limits at which this node has refused a client lately, for lockstep status. It does not block.

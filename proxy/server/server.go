@@ -53,7 +53,6 @@ type Server struct {
 	mu        sync.Mutex
 	listeners []net.Listener
 	conns     map[*conn]struct{}
-	recent    recentClients
 	wg        sync.WaitGroup // accept loops, connections, recheckCalls
 }
 
@@ -69,13 +68,13 @@ func New(cfg Config, cluster proxy.Cluster, producer proxy.Producer) (*Server, e
 		requests:  memory.NewRequests(cfg.Limits.MaxInflightBytes, int64(cfg.Limits.MaxFrameBytes)),
 		responses: memory.NewResponses(int64(cfg.Limits.MaxResponseBytes)),
 		conns:     make(map[*conn]struct{}),
-		recent:    recentClients{departed: make(map[clientName]time.Time)},
 		settings:  topicsettings.Effective{Brokers: cfg.Brokers, NumPartitions: cfg.Topics.NumPartitions, MaxMessageBytes: cfg.Topics.MaxMessageBytes},
 		groups:    groupapi.New(adminapi.CreateTopics),
 		quotas:    quota.NewMeter(),
 	}
 	s.metrics.traffic = newTraffic(cfg.Listeners)
 	s.slots.fetchSessions = fetchsession.NewCache(cfg.Limits.FetchSessionBytes)
+	s.slots.recent.departed = make(map[clientName]time.Time)
 	s.slots.shares = shareapi.New(s.responses, cfg.Limits.FetchSessionBytes)
 	s.handlers = s.newHandlers()
 	s.stopCtx, s.stop = context.WithCancelCause(context.Background())
@@ -132,7 +131,7 @@ func (s *Server) Serve() error {
 	}
 	early.release(s.admit)
 	s.mu.Lock()
-	s.recent.opened = time.Now()
+	s.slots.recent.opened = time.Now()
 	if s.stopCtx.Err() == nil {
 		for i, ln := range s.listeners {
 			s.cfg.Logger.Info("serving kafka clients", "listener", s.cfg.Listeners[i].Name, "address", ln.Addr().String(), "broker", s.cfg.Upstream)
@@ -218,7 +217,7 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 		c.serve(l)
 		s.mu.Lock()
 		delete(s.conns, c)
-		s.recent.noteEnd(c)
+		s.slots.recent.noteEnd(c)
 		s.mu.Unlock()
 	})
 }
