@@ -64,7 +64,7 @@ func (a *Admin) ReadTable(ctx context.Context, topic string) (values map[string]
 		*Admin
 		*Reader
 	}{a, NewReader(a.cfg)}
-	defer log.Reader.Close()
+	defer func() { err = errors.Join(err, log.Reader.Close()) }()
 
 	err = await(ctx, func() (bool, error) {
 		values, err = LastValues(ctx, log, topic)

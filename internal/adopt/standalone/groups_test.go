@@ -74,7 +74,7 @@ func TestNothingIsWrittenFromACatalogThatMayBeOld(t *testing.T) {
 		r.commit("old", 1, 0, 1)
 		r.noQuorum = true
 		r.start()
-		time.Sleep(2 * warnAfter)
+		r.pass(2 * warnAfter)
 		r.expect("new t/0=8")
 		if found := r.keeper.Findings(); found != nil {
 			r.t.Errorf("a missing quorum is reported as %v", found)
@@ -141,12 +141,12 @@ func TestAnIdleClusterSendsOnlyWhatKeepsOffsetsFromExpiring(t *testing.T) {
 	inRig(t, func(r *rig) {
 		r.serve(1, r.createTopic("t"), nil)
 		r.commit("a", 1, 0, 5)
-		time.Sleep(2 * promised)
+		r.pass(2 * promised)
 
 		before := r.allRequests()
 		for range 100 { // entries that change no offset
 			r.commit("a", 1, 0, 5)
-			time.Sleep(5 * time.Second)
+			r.pass(5 * time.Second)
 		}
 		if n := r.allRequests() - before; n != 0 {
 			r.t.Errorf("%d requests were sent", n)
@@ -155,10 +155,10 @@ func TestAnIdleClusterSendsOnlyWhatKeepsOffsetsFromExpiring(t *testing.T) {
 		r.stop()
 		r.must(r.admin.AlterConfig(r.t.Context(), kmsg.ConfigResourceTypeBroker, "0", map[string]*string{"offsets.retention.minutes": new("4")}))
 		r.start()
-		time.Sleep(promised)
+		r.pass(promised)
 		for range 3 {
 			commits := r.requests[kmsg.OffsetCommit].Load()
-			time.Sleep(2 * time.Minute)
+			r.pass(2 * time.Minute)
 			if n := r.requests[kmsg.OffsetCommit].Load() - commits; n < 1 || n > 2 {
 				r.t.Errorf("the offset was committed %d times in half of its retention", n)
 			}
@@ -178,7 +178,7 @@ func TestABusyGroupIsWrittenOnceInAPeriod(t *testing.T) {
 			for g := range groups {
 				r.commit(fmt.Sprintf("g%02d", g), 1, 0, second)
 			}
-			time.Sleep(time.Second)
+			r.pass(time.Second)
 		}
 		r.expectSoon(want...)
 		if n := r.requests[kmsg.OffsetCommit].Load(); n > groups*(periods+1) {
@@ -197,7 +197,7 @@ func TestARefusedGroupIsReportedAndDelaysNoOther(t *testing.T) {
 		})
 		r.serve(1, r.createTopic("t"), nil)
 		r.commit("denied", 1, 0, 5)
-		time.Sleep(warnAfter + promised)
+		r.pass(warnAfter + promised)
 		r.commit("a", 1, 0, 6)
 		r.expectSoon("a t/0=6")
 

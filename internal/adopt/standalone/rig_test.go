@@ -20,6 +20,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/broker"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/brokertest"
 	"lockstep/proxy"
 )
@@ -83,6 +84,9 @@ func (r *rig) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	return r.toBroker.Network.Dial(ctx, addr)
 }
 
+// pass lets simulated time pass.
+func (r *rig) pass(d time.Duration) { watch.Pause(r.t.Context(), d) }
+
 func (r *rig) must(err error) {
 	r.t.Helper()
 	if err != nil {
@@ -135,7 +139,7 @@ func (r *rig) commitOnBroker(group, topic string, offset int64) {
 // expectSoon checks all of the broker's offsets after the promised time.
 func (r *rig) expectSoon(want ...string) {
 	r.t.Helper()
-	time.Sleep(promised)
+	r.pass(promised)
 	r.expect(want...)
 }
 

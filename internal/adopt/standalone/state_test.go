@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"testing"
-	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -14,7 +13,7 @@ import (
 
 func (r *rig) stateSoon() State {
 	r.t.Helper()
-	time.Sleep(promised)
+	r.pass(promised)
 	s, err := Read(r.t.Context(), r.admin)
 	r.must(err)
 	return s
@@ -39,7 +38,7 @@ func TestTheStateFollowsTheCatalog(t *testing.T) {
 		}
 
 		r.commit("a", 1, 0, 5)
-		time.Sleep(period) // the time is noted in the period after the offset
+		r.pass(period) // the time is noted in the period after the offset
 		if later := r.stateSoon(); !later.Written.After(s.Written) {
 			r.t.Errorf("a commit has left the time at %v", later.Written)
 		}
