@@ -169,6 +169,23 @@ func TestReleaseRemovesWhatGuardAndOrderHaveWritten(t *testing.T) {
 	}
 }
 
+func TestOrderOfAnEarlierReleaseIsRemoved(t *testing.T) {
+	s := BrokerService{Unit: "lockstep-kafka.service", ConfigFile: filepath.Join(t.TempDir(), "etc/lockstep", configFile)}
+	const head, tail = "[Unit]\nAfter=network-online.target\n", "RequiresMountsFor=/var/lib/lockstep-kafka\n"
+	earlier := []change{publicFile(s.unitPath(s.Unit), head+earlierOrderLines+tail),
+		NodeDropIn(s.ConfigFile, earlierOrderName).change("[Unit]\nAfter=broker.service\n")}
+	if err := apply(earlier, 0o755); err != nil || EarlierBrokerUnit(s.ConfigFile) != "broker.service" {
+		t.Fatalf("the earlier unit is %q: %v", EarlierBrokerUnit(s.ConfigFile), err)
+	}
+
+	if err := s.RemoveOppositeOrder(); err != nil {
+		t.Fatal(err)
+	}
+	if text := string(must(os.ReadFile(s.unitPath(s.Unit)))); text != head+tail || EarlierBrokerUnit(s.ConfigFile) != "" {
+		t.Errorf("the node still starts after %q, or after this unit:\n%s", EarlierBrokerUnit(s.ConfigFile), text)
+	}
+}
+
 func TestNodeMayNotBindOrAdvertiseLess(t *testing.T) {
 	const plain = "listeners=PLAINTEXT://:9092\n"
 	for _, c := range []struct{ broker, inMetadata, bind, advertise, refusal string }{
