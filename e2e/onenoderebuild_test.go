@@ -222,7 +222,9 @@ func TestOneNodeRebuildAfterALoss(t *testing.T) {
 // TestOneNodeRebuildThroughKills kills the node at ever later Raft entries of the rebuild, until one runs to its end. Each time a
 // batch waits that the broker has appended at the wrong offset, and that its producer retries.
 func TestOneNodeRebuildThroughKills(t *testing.T) {
-	r := newOneNodeRun(t, harness.ClusterOpts{Embedded: true, Program: &harness.Sabotaged})
+	r := newOneNodeRun(t, harness.ClusterOpts{Embedded: true, Program: &harness.Sabotaged, Prepare: func(_ *testing.T, n *harness.Node) {
+		n.Env = []string{harness.FailpointVariable + "=" + n.FailpointFile()}
+	}})
 	const topic, partitions = "orders", 3
 	r.create(topic, partitions)
 	producer := r.client(r.Bootstrap(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1), kgo.AlwaysRetryEOF())
@@ -240,6 +242,9 @@ func TestOneNodeRebuildThroughKills(t *testing.T) {
 		r.node.ArmFailpoint(t, "apply-after", nth, "kill")
 		_, _ = r.node.CLI(r.ctx, "rebuild", topic) // it fails if the node is killed
 		killed = r.node.FailpointHit() != ""
+		if entries := 2*partitions + 3; !killed && nth <= entries { // a Close and an Open in each group, and three in the catalog
+			t.Fatalf("the node was not killed at entry %d of at least %d", nth, entries)
+		}
 		r.must(r.node.Proc.Kill9())
 		r.must(os.RemoveAll(r.node.FailpointFile()))
 		r.node.StartProxy(t)

@@ -39,7 +39,9 @@ func (g *LoggedGroup) noteSkipped(a *SkipOffsets) {
 		g.skipped = make(map[TP]bool)
 	}
 	for _, gap := range a.Gaps {
-		g.skipped[gap.TP] = true
+		if gap.Below == 0 { // otherwise the gap is not a recovery's
+			g.skipped[gap.TP] = true
+		}
 	}
 }
 

@@ -12,6 +12,10 @@ import (
 func TestRebuildCommand(t *testing.T) {
 	var got []string
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/readopt" {
+			_, _ = w.Write([]byte(`{"result": {"has_peers": true}}`))
+			return
+		}
 		got = append(got, r.Method+" "+r.URL.String())
 		if r.URL.Query().Get("topic") == "sound" {
 			w.WriteHeader(http.StatusConflict)
@@ -25,6 +29,9 @@ func TestRebuildCommand(t *testing.T) {
 	}
 	if _, code, err := runCommand(rebuildCommand(), "sound", "--admin", addr); code != exitFailed || !strings.Contains(err.Error(), "no damage") {
 		t.Errorf("a refusal: exit %d, %v", code, err)
+	}
+	if _, code, err := runCommand(rebuildCommand(), "orders", "--accept-loss", "--admin", addr); code != exitFailed {
+		t.Errorf("--accept-loss beside other nodes: exit %d, %v", code, err)
 	}
 	if want := []string{"POST /rebuild?discard=false&force=true&topic=orders", "POST /rebuild?discard=false&force=false&topic=sound"}; strings.Join(got, ",") != strings.Join(want, ",") {
 		t.Errorf("asked %q, want %q", got, want)

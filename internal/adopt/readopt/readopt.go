@@ -87,8 +87,8 @@ type Result struct {
 
 // Readopt adopts a quarantined topic again, and returns when clients see it.
 func (r *Readopter) Readopt(ctx context.Context, q Request) (Result, error) {
-	if !r.Node.IsAlone() {
-		return Result{HasPeers: true}, nil
+	if alone, err := r.isAlone(ctx); err != nil || !alone {
+		return Result{HasPeers: true}, err
 	}
 	if !r.running.TryLock() {
 		return Result{}, errors.New("another lockstep rebuild is running on this node: wait until it has ended")
@@ -103,6 +103,19 @@ func (r *Readopter) Readopt(ctx context.Context, q Request) (Result, error) {
 		return Result{}, fmt.Errorf("rebuild topic %s: %w", q.Topic, err)
 	}
 	return j.result, nil
+}
+
+// isAlone waits for the catalog of a single node, which may have just started.
+func (r *Readopter) isAlone(ctx context.Context) (bool, error) {
+	if len(r.Node.Catalog().Servers()) > 1 {
+		return false, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	if err := r.Requests.CatalogCurrent(ctx); err != nil {
+		return false, fmt.Errorf("the node has not finished its start: %w", err)
+	}
+	return r.Node.IsAlone(), nil
 }
 
 // job is the state of one request.
