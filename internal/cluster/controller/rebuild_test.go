@@ -383,8 +383,11 @@ func TestRebuildOfTheOnlyCopy(t *testing.T) {
 		m.Applier.Edit(func() {
 			m.Applier.Damage = []apply.Damage{{Topic: topic, Name: "t", Partitions: []apply.PartitionStatus{{Topic: "t", TopicID: topic}}}}
 		})
-		if s := awaitStage(r, m, monitor.StageFrozen); !strings.Contains(s.Reason, "only copy") {
+		if s := awaitStage(r, m, monitor.StageRequest); !strings.Contains(s.Reason, "run lockstep rebuild t, which serves") {
 			t.Errorf("%+v", s)
+		}
+		if err := m.Cluster.Rebuild("t", apply.RebuildOptions{Force: true}); err == nil {
+			t.Error("a request to copy the topic from a peer was accepted")
 		}
 		if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {
 			t.Error("it was given up")
