@@ -8,17 +8,17 @@ const ReconnectWithin = 11 * time.Second
 
 // Clients are the clients of one node.
 type Clients struct {
-	Known []KnownClient `json:"clients,omitempty"`
+	Known []KnownClient
 	// JustOpened says that the node has served for less than ReconnectWithin, so it may have clients that it has not seen yet.
-	JustOpened bool `json:"just_opened,omitempty"`
+	JustOpened bool
 }
 
 // KnownClient stands for all clients on one host that have the same client id.
 type KnownClient struct {
-	Host     string `json:"host"`
-	ClientID string `json:"client_id"`
+	Host     string
+	ClientID string
 	// Connections is 0 if the last one ended less than ReconnectWithin ago.
-	Connections int `json:"connections"`
+	Connections int
 }
 
 // HaveStopped reports whether the node is known to have no client.

@@ -95,7 +95,7 @@ func TestNodeWithAClientStaysOpen(t *testing.T) {
 	}
 
 	st, err := client.LeaveStatus(c.ctx, addr)
-	if err != nil || st.Stage != leaving.Open || len(st.Known) != 1 || st.Known[0].Connections != 1 {
+	if err != nil || st.Stage != leaving.Open || len(st.Clients) != 1 || st.Clients[0].Connections != 1 {
 		t.Errorf("the client has lost its connection: %+v, %v", st, err)
 	}
 }

@@ -24,8 +24,14 @@ type leaver struct {
 func (l *leaver) Status() admin.LeaveStatus {
 	state := l.stage.State()
 	status := admin.LeaveStatus{Stage: state.Stage, Kept: state.Kept}
-	if l.node != nil && state.Stage == leaving.Open {
-		status.Clients = l.node.proxy.Clients()
+	if l.node == nil || state.Stage != leaving.Open {
+		return status
+	}
+
+	clients := l.node.proxy.Clients()
+	status.JustOpened = clients.JustOpened
+	for _, c := range clients.Known {
+		status.Clients = append(status.Clients, admin.KnownClient(c))
 	}
 	return status
 }

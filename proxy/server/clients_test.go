@@ -3,17 +3,19 @@ package server
 import (
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
 
-// wantClients compares the clients' numbers of connections, after a moment in which the server notices closed ones.
+// wantClients compares the clients' numbers of connections, once the server has noticed the closed ones.
 func (f *fixture) wantClients(t *testing.T, when string, connections ...int) {
 	t.Helper()
-	time.Sleep(100 * time.Millisecond)
+	synctest.Wait()
 
 	got := f.srv.Clients()
 	if len(got.Known) != len(connections) {
@@ -29,12 +31,12 @@ func (f *fixture) wantClients(t *testing.T, when string, connections ...int) {
 func TestNodeThatHasJustOpenedDoesNotKnowItsClients(t *testing.T) {
 	simulate(t, func(t *testing.T, on network) {
 		f := newFixtureOn(t, on, nil)
-		time.Sleep(proxy.ReconnectWithin - time.Second)
+		watch.Pause(t.Context(), proxy.ReconnectWithin - time.Second)
 		if f.srv.Clients().HaveStopped() {
 			t.Error("a client may still be waiting to reconnect")
 		}
 
-		time.Sleep(2 * time.Second)
+		watch.Pause(t.Context(), 2 * time.Second)
 		if got := f.srv.Clients(); !got.HaveStopped() {
 			t.Errorf("the clients are %+v", got)
 		}
@@ -63,9 +65,9 @@ func TestClientBetweenTwoConnectionsIsKnown(t *testing.T) {
 		do[*kmsg.MetadataResponse](consumer, 1, &kmsg.MetadataRequest{})
 		do[*kmsg.FetchResponse](consumer, 4, &kmsg.FetchRequest{ReplicaID: -1})
 		consumer.nc.Close()
-		time.Sleep(proxy.ReconnectWithin - time.Second)
+		watch.Pause(t.Context(), proxy.ReconnectWithin - time.Second)
 		f.wantClients(t, "after a consumer's connection has ended", 0)
-		time.Sleep(time.Second)
+		watch.Pause(t.Context(), time.Second)
 		f.wantClients(t, "after the longest backoff")
 
 		do[*kmsg.MetadataResponse](f.dial(), 1, &kmsg.MetadataRequest{})

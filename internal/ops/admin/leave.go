@@ -14,7 +14,6 @@ import (
 	"lockstep/internal/adopt/exchange"
 	"lockstep/internal/adopt/readopt"
 	"lockstep/internal/node/leaving"
-	"lockstep/proxy"
 )
 
 // Migration has what puts a node in front of a broker, replaces that broker, or takes the node away.
@@ -46,9 +45,18 @@ type Leaver interface {
 
 // LeaveStatus is how far a node has come in leaving, and who still uses it.
 type LeaveStatus struct {
-	Stage leaving.Stage `json:"stage"`
-	Kept  int32         `json:"kept,omitempty"`
-	proxy.Clients
+	Stage   leaving.Stage `json:"stage"`
+	Kept    int32         `json:"kept,omitempty"`
+	Clients []KnownClient `json:"clients,omitempty"`
+	// JustOpened says that the node may have clients that have not connected again since its start.
+	JustOpened bool `json:"just_opened,omitempty"`
+}
+
+// KnownClient stands for all clients on one host that have the same client id. It has no connection if it may be about to reconnect.
+type KnownClient struct {
+	Host        string `json:"host"`
+	ClientID    string `json:"client_id"`
+	Connections int    `json:"connections"`
 }
 
 // ErrHasClients is why a node does not close.

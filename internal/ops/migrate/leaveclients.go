@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
@@ -26,22 +27,22 @@ type clientSurvey struct {
 
 func (l *departure) surveyClients(ctx context.Context) (s clientSurvey) {
 	type response struct {
-		clients proxy.Clients
-		err     error
+		node admin.LeaveStatus
+		err  error
 	}
 	responses := watch.Gather(slices.Collect(maps.Keys(l.admins)), func(id int32) response {
 		node, err := l.Client.LeaveStatus(ctx, l.addrOf(id))
-		return response{node.Clients, err}
+		return response{node, err}
 	})
 
 	for _, id := range slices.Sorted(maps.Keys(responses)) {
 		r := responses[id]
 		if r.err != nil {
 			s.unknown = fmt.Sprintf("node %d does not list its clients: %s", id, r.err.Error())
-		} else if r.clients.JustOpened {
+		} else if r.node.JustOpened {
 			s.unknown = fmt.Sprintf("node %d has just started, so its clients may not have connected yet", id)
 		}
-		for _, c := range r.clients.Known {
+		for _, c := range r.node.Clients {
 			s.names = append(s.names, fmt.Sprintf("host %s, client id %q", c.Host, c.ClientID))
 		}
 	}
