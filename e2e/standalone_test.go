@@ -5,7 +5,9 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,15 +17,10 @@ import (
 
 	"lockstep/e2e/harness"
 	"lockstep/e2e/harness/shares"
-	"lockstep/internal/adopt/standalone"
-	"lockstep/internal/broker"
 )
 
 // aloneRun is a cluster of one, on a broker that has served the topic "orders" before.
-type aloneRun struct {
-	gapRun
-	own *broker.Admin
-}
+type aloneRun struct{ gapRun }
 
 // TestTheBrokerGoesOnAlone checks against Kafka's own coordinators what package standalone assumes of them.
 func TestTheBrokerGoesOnAlone(t *testing.T) {
@@ -37,7 +34,6 @@ func TestTheBrokerGoesOnAlone(t *testing.T) {
 				"group.consumer.session.timeout.ms=600000", "group.consumer.max.session.timeout.ms=600000")
 		}})
 	node := r.Node(1)
-	defer r.own.Close()
 
 	r.write(r.Bootstrap(), "new", "orders")
 	for group, offset := range map[string]int64{"classic": 2, "modern": 2, "ahead": 1000, "deleted": 1} {
@@ -50,7 +46,7 @@ func TestTheBrokerGoesOnAlone(t *testing.T) {
 	r.must(err)
 	kept := []string{"ahead=2", "classic=2", "modern=2", "queue=1"}
 	r.awaitOffsets(kept...)
-	for end := time.Now().Add(80 * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
+	for end := time.Now().Add(80 * time.Second); time.Now().Before(end); harness.Pause(ctx, time.Second) {
 		if err := r.compareOffsets(kept); err != nil {
 			t.Fatalf("while the broker's retention of a minute passes: %v", err)
 		}
@@ -68,10 +64,12 @@ func TestTheBrokerGoesOnAlone(t *testing.T) {
 func (r *aloneRun) seed(c *harness.Cluster) {
 	r.Cluster = c
 	addr := c.Node(1).Broker.Addr()
-	r.own = broker.NewAdmin(broker.Config{BootstrapServer: addr})
 	createWith(r.ctx, r.t, addr, "orders", "retention.ms", "3600000")
 	r.write([]string{addr}, "old", "orders")
-	r.must(r.own.PrepareGroups(r.ctx))
+	harness.WaitFor(r.t, "the broker's group coordinator", time.Minute, func(ctx context.Context) error {
+		_, err := shares.Coordinator(ctx, addr, "classic")
+		return err
+	})
 
 	join := &kmsg.JoinGroupRequest{Version: 5, Group: "classic", ProtocolType: "consumer", InstanceID: new("static"),
 		SessionTimeoutMillis: 600_000, RebalanceTimeoutMillis: 600_000, Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}}}
@@ -106,15 +104,25 @@ func (r *aloneRun) awaitOffsets(want ...string) {
 }
 
 func (r *aloneRun) compareOffsets(want []string) error {
-	all, err := r.own.AllOffsets(r.ctx)
+	addr := r.Node(1).Broker.Addr()
+	var got []string
+	for _, group := range []string{"ahead", "classic", "deleted", "modern"} {
+		offsets, err := harness.CommittedOffsets(r.ctx, addr, group, "orders", 1)
+		if err != nil {
+			return err
+		}
+		if offsets[0] > 0 {
+			got = append(got, fmt.Sprintf("%s=%d", group, offsets[0]))
+		}
+	}
+	positions, err := shares.Positions(r.ctx, addr, "queue")
 	if err != nil {
 		return err
 	}
-	var got []string
-	for _, o := range all["orders"] {
-		got = append(got, fmt.Sprintf("%s=%d", o.Group, o.Offset))
+	for _, p := range positions {
+		got = append(got, fmt.Sprintf("queue=%d", p.Start))
 	}
-	slices.Sort(got)
+
 	if !slices.Equal(got, want) {
 		return fmt.Errorf("the broker has %v, want %v", got, want)
 	}
@@ -122,14 +130,12 @@ func (r *aloneRun) compareOffsets(want []string) error {
 }
 
 func (r *aloneRun) goOnAlone() {
-	state, err := standalone.Read(r.ctx, r.own)
-	r.must(err)
-	report, err := standalone.HandBack(r.ctx, r.own, state)
-	r.must(err)
-	if report.Topics != 1 || !slices.Equal(report.Aborted, []string{"orders"}) {
-		r.t.Errorf("the report is %+v", report)
+	node := r.Node(1)
+	r.must(os.RemoveAll(node.DataDir()))
+	said := node.Must(r.t, "leave", "--keep-this-broker", "--force", "--nodes-only", "--yes", "--config", node.ConfFile())
+	if !strings.Contains(said, `aborted in the topics ["orders"]`) {
+		r.t.Errorf("leave does not name the open transaction:\n%s", said)
 	}
-	r.must(standalone.Forget(r.ctx, r.own))
 	brokersSay(r.Cluster, "orders", map[string]string{"retention.ms": "3600000", "max.message.bytes": "1048588"}, r.Node(1))
 
 	direct := []string{r.Node(1).Broker.Addr()}

@@ -369,6 +369,7 @@ func (n *Node) Drain(ctx context.Context) {
 	if !n.applier.FlushPromised(ctx) {
 		n.log.Warn("the broker is missing acknowledged records, which the Raft logs keep", "next", "start this node again before you use its broker without it")
 	}
+	n.departures.standalone.CatchUp(ctx)
 }
 
 // Close stops the components in reverse order. The applier stops before Raft, because it reads the Raft logs.

@@ -31,6 +31,13 @@ const (
 
 var seed = maphash.MakeSeed()
 
+var allShards = func() (all []int) {
+	for i := range shards {
+		all = append(all, i)
+	}
+	return all
+}()
+
 // groupsCopy has the groups that the broker has or is to have.
 type groupsCopy struct {
 	shards   [shards]shard
@@ -116,12 +123,8 @@ func (k *Keeper) version() version {
 
 // writeAllGroups is for a copy that has just been loaded.
 func (k *Keeper) writeAllGroups(ctx context.Context) (f Flushed, err error) {
-	all := make([]int, shards)
-	for i := range all {
-		all[i] = i
-	}
-	groups := k.readShards(all, k.version())
-	k.writeShards(ctx, all, groups)
+	groups := k.readShards(allShards, k.version())
+	k.writeShards(ctx, allShards, groups)
 
 	for _, g := range groups {
 		switch failed := g.copy.err; {
@@ -239,4 +242,26 @@ func (k *Keeper) writeGroups(ctx context.Context, groups []*group, replicas *rep
 		})
 	}
 	writers.Wait()
+}
+
+// lastWriteWithin bounds what CatchUp adds to a planned stop.
+const lastWriteWithin = time.Second
+
+// CatchUp gives every shard its turn now, so that a node that stops leaves current offsets behind. Unlike Flush, it needs no quorum,
+// and writes only what has changed. Any goroutine may call it.
+func (k *Keeper) CatchUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, lastWriteWithin)
+	defer cancel()
+	if !k.lock(ctx) {
+		return
+	}
+	defer k.unlock()
+
+	since, writable := k.node.BrokerRun()
+	if !writable || k.node.MayRollBack() {
+		return
+	}
+	if k.copy != nil && k.copy.since.Equal(since) {
+		k.writeShards(ctx, allShards, k.readShards(allShards, k.version()))
+	}
 }

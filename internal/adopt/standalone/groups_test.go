@@ -223,3 +223,16 @@ func TestFlushWritesAtOnceAndCounts(t *testing.T) {
 		r.expect("a t/0=5", "b t/1=6")
 	})
 }
+
+func TestANodeThatStopsLeavesCurrentOffsets(t *testing.T) {
+	inRig(t, func(r *rig) {
+		r.serve(1, r.createTopic("t"), nil)
+		r.commit("a", 1, 0, 5)
+		r.expectSoon("a t/0=5")
+
+		r.change(func(*fsm.Catalog) { r.noQuorum = true })
+		r.commit("a", 1, 0, 6)
+		r.keeper.CatchUp(r.t.Context())
+		r.expect("a t/0=6")
+	})
+}
