@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 
 	"lockstep/configs"
 	"lockstep/internal/ops/brokersettings"
@@ -69,7 +71,7 @@ func (f *BrokerFile) Replace(content []byte, keepCopy bool) error {
 			changes[0] = changes[0].like(info)
 		}
 	}
-	if err := apply(changes, 0o755); err != nil {
+	if err := f.applyInPlace(changes); err != nil {
 		return err
 	}
 
@@ -77,6 +79,35 @@ func (f *BrokerFile) Replace(content []byte, keepCopy bool) error {
 		err = errors.Join(err, os.Remove(path))
 	}
 	return err
+}
+
+// applyInPlace makes changes in the file's directory, the last of which replaces the file. It fails unless that file still has the
+// content that was read. The broker's user may own the directory or its parents, and must not redirect root's write with a link, so
+// the check and the write use one open directory.
+func (f *BrokerFile) applyInPlace(changes []change) error {
+	last := &changes[len(changes)-1]
+	dir, err := os.OpenFile(filepath.Dir(last.path), os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	for i, c := range changes {
+		changes[i].path = fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(c.path))
+	}
+
+	file, err := os.OpenFile(last.path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return fmt.Errorf("%s: %w", f.Path, err)
+	}
+	defer file.Close()
+	if current, err := io.ReadAll(io.LimitReader(file, int64(len(f.raw))+1)); err != nil || !f.Has(current) {
+		return fmt.Errorf("%s was changed while Lockstep edited it: try again", f.Path)
+	}
+
+	if err := apply(changes, 0o755); err != nil {
+		return fmt.Errorf("%s: %w", f.Path, err)
+	}
+	return nil
 }
 
 // ForbadeDeletion returns the copy of the file from before the migration if that has delete.topic.enable=false, and otherwise "".
