@@ -35,6 +35,15 @@ type restart struct {
 
 // do returns when systemd has been told to start the broker, and every service that has stopped with it.
 func (r restart) do(ctx context.Context) error {
+	if err := r.noteDependants(); err != nil {
+		return err
+	}
+	cancel, err := startIfKilled(slices.Concat(r.first, []string{r.record.Unit}, r.record.Dependants))
+	if err != nil {
+		return err
+	}
+	defer cancel()
+
 	if err := r.run(ctx, step{"", r.stop}, step{"", r.whileStopped}); err != nil {
 		return err
 	}
@@ -42,9 +51,6 @@ func (r restart) do(ctx context.Context) error {
 }
 
 func (r restart) stop(ctx context.Context) error {
-	if err := r.noteDependants(); err != nil {
-		return err
-	}
 	if len(r.record.Dependants) > 0 {
 		// They go first, so that they can finish their work before clients are cut off. One that refuses stops with the broker.
 		_ = control("stop", r.record.Dependants...)

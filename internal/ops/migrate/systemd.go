@@ -53,6 +53,27 @@ func launch(verb string, units ...string) error {
 	return control(verb+" --no-block", units...)
 }
 
+// startIfKilled leaves a process behind that starts the units if this one ends before it has called cancel. The units then find the
+// files as they would after a reboot.
+func startIfKilled(units []string) (cancel func(), err error) {
+	const script = `read -r line || exec systemctl start --no-block -- "$@"`
+
+	cmd := exec.Command("/bin/sh", append([]string{"-c", script, "sh"}, units...)...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // a signal to the command's process group must not reach it
+	input, err := cmd.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+
+	return func() {
+		_, _ = input.Write([]byte("\n")) // both fail only if the process has ended already
+		_ = cmd.Wait()
+	}, nil
+}
+
 // unitState is what systemctl show says of a unit.
 type unitState struct {
 	name     string
