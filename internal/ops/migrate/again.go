@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -148,8 +149,14 @@ func findOwnBroker(given Broker, cfg configs.Config, configFile string) (b Broke
 
 	b = Broker{Unit: cmp.Or(given.Unit, known.Unit), File: cmp.Or(given.File, known.File), LogDirs: known.LogDirs}
 	if ports := append([]configs.Listener{private}, cfg.Listeners...); hasPort(ports) {
-		if found, err := given.complete(ports); err == nil && found.Unit != known.Unit { // what is stored belongs to another broker
+		found, err := given.complete(ports)
+		if err == nil && found.Unit != known.Unit { // what is stored belongs to another broker
 			return found, nil
+		}
+		if err == nil && b.File != "" {
+			if err := checkSameFile(found.File, b.File); err != nil {
+				return b, err
+			}
 		}
 		return b.complete(ports)
 	}
@@ -169,6 +176,16 @@ func findOwnBroker(given Broker, cfg configs.Config, configFile string) (b Broke
 	return b, err
 }
 
+// checkSameFile leaves the choice to the operator, because the unit may generate the running broker's file from the stored one.
+func checkSameFile(running, stored string) error {
+	a, errRunning := os.Stat(running)
+	b, errStored := os.Stat(stored)
+	if errRunning == nil && errStored == nil && os.SameFile(a, b) {
+		return nil
+	}
+	return fmt.Errorf("it runs with %q, and its file was %q: name the one that must have Lockstep's lines with --broker-config", running, stored)
+}
+
 // storedBroker returns what this machine has stored of the broker of a unit. Without a unit, it returns the only broker, or the one
 // whose unit is enabled. The result is empty if there is none.
 func storedBroker(unit, configFile string) (Broker, error) {
@@ -177,18 +194,21 @@ func storedBroker(unit, configFile string) (Broker, error) {
 		return Broker{}, err
 	}
 
+	earlier := setup.EarlierBrokerUnit(configFile) // release 1.4.0 stored nothing else of its broker
+	isOnly := len(all) == 1 && earlier == ""
+
 	var found []Broker
 	for _, s := range all {
 		isNamed := strings.TrimSuffix(unit, ".service")+".service" == s.Unit
-		if isNamed || unit == "" && (len(all) == 1 || isEnabled(s.Unit)) {
+		if isNamed || unit == "" && (isOnly || isEnabled(s.Unit)) {
 			found = append(found, Broker{Unit: s.Unit, File: s.File, LogDirs: s.LogDirs})
 		}
 	}
 	switch {
 	case len(found) == 1:
 		return found[0], nil
-	case unit == "" && len(all) == 0:
-		return Broker{Unit: setup.EarlierBrokerUnit(configFile)}, nil
+	case unit == "" && len(found) == 0:
+		return Broker{Unit: earlier}, nil
 	}
 	return Broker{}, nil
 }
