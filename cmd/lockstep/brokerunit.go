@@ -37,14 +37,19 @@ func brokerUnitCommand() *cobra.Command {
 }
 
 func guardBroker(cmd *cobra.Command, unit string) error {
-	const refusal = "the broker does not start, because clients might bypass its node: %w"
+	const refusal = "the broker does not start, because clients might bypass its node: %w\n" +
+		"If the broker's file has moved, run lockstep migrate with --unit and --broker-config. " +
+		"See docs/operating/adopt.md#tools-that-write-serverproperties"
 
 	file, _ := configFile(cmd)
-	cfg, err := configs.Read(file, nil, nil)
+	s, err := setup.ReadBrokerService(file, unit)
 	if err != nil {
 		return fmt.Errorf(refusal, err)
 	}
-	s, err := setup.ReadBrokerService(file, unit)
+	cfg, err := configs.Read(file, nil, nil)
+	if err != nil && s.IsPrivate() { // a node that runs does not notice a mistake in its file
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf(refusal, err)
 	}

@@ -23,7 +23,8 @@ const (
 ExecStartPre=+%s
 `
 	// An exit code above 1 means that lockstep is missing, or too old to have the command.
-	guardScript = `lockstep broker-unit guard --config "$1" "$2"; code=$?; [ $code -le 1 ] && exit $code; exec grep -qF "$3" "$4"`
+	guardScript = `lockstep broker-unit guard --config "$1" "$2"; code=$?; [ $code -le 1 ] && exit $code; grep -qF "$3" "$4" && exit; ` +
+		`echo "$4 lacks the lines of Lockstep. To start this broker without a node, delete its drop-in ` + guardName + `" >&2; exit 1`
 
 	linesSuffix = ".properties"
 	linesHead   = "# Lockstep's lines, as the broker's file had them at the broker's last start. To change them, edit that file.\n"
@@ -108,6 +109,12 @@ func (s BrokerService) storing(lines kafkaconf.Properties) change {
 	return change{path: s.stored(linesSuffix), data: []byte(text), mode: 0o600, uid: -1, gid: -1}
 }
 
+// IsPrivate is what can be checked without the node's configuration: the file has Lockstep's lines, and its listeners are on loopback.
+func (s BrokerService) IsPrivate() bool {
+	f, err := OpenBrokerFile(s.File)
+	return err == nil && f.IsMigrated() && f.whyOpen(configs.Config{}) == ""
+}
+
 // KeepPrivate returns nil only if the broker's file now keeps the broker behind its node. It leaves a file alone that does so
 // already, and stores that file's lines for the next time.
 func (s BrokerService) KeepPrivate(node configs.Config) (changed bool, err error) {
@@ -130,10 +137,31 @@ func (s BrokerService) KeepPrivate(node configs.Config) (changed bool, err error
 	if err != nil {
 		return false, fmt.Errorf("%s: %w", f.Path, err)
 	}
+	if err := f.checkNothingRevealed(content, stored); err != nil {
+		return false, err
+	}
 	if why := whyOpen(resolvedSettings(content), node); why != "" {
 		return false, fmt.Errorf("with the lines in %s, %s: correct them", s.stored(linesSuffix), why)
 	}
 	return true, f.Replace(content, false)
+}
+
+// checkNothingRevealed fails if content has a new listener that may come from a config provider. The guard resolves those as root, for
+// a file that the broker's user may be able to write and read.
+func (f *BrokerFile) checkNothingRevealed(content []byte, stored kafkaconf.Properties) error {
+	own, _ := withoutBlock(f.raw) // editBrokerFile has parsed both
+	ownEntries, _ := kafkaconf.Parse(own)
+	entries, _ := kafkaconf.Parse(content)
+	future := kafkaconf.Collect(entries)
+
+	hasVariable := func(e kafkaconf.Entry) bool {
+		return slices.Contains(listenerKeys, e.Key) && strings.Contains(e.Value, "${")
+	}
+	isNew := func(key string) bool { return future[key] != stored[key] }
+	if slices.ContainsFunc(ownEntries, hasVariable) && slices.ContainsFunc(listenerKeys, isNew) {
+		return fmt.Errorf("%s: the controller's listener has changed, and the listeners have a config provider's variable: write them without it", f.Path)
+	}
+	return nil
 }
 
 // updated returns the stored lines with what has changed in the file since. A tool that sets one setting changes its last line,

@@ -209,3 +209,39 @@ func TestNodeMayNotBindOrAdvertiseLess(t *testing.T) {
 		}
 	}
 }
+
+func TestReplaceWritesOnlyTheFileThatWasRead(t *testing.T) {
+	const first, other = "listeners=PLAINTEXT://:9092\n", "another file\n"
+	dir := t.TempDir()
+	link := filepath.Join(dir, "server.properties")
+	if err := os.Symlink(write(t, filepath.Join(dir, "first"), first), link); err != nil {
+		t.Fatal(err)
+	}
+	f := must(OpenBrokerFile(link))
+
+	target := write(t, filepath.Join(t.TempDir(), "other"), other)
+	if err := errors.Join(os.Remove(link), os.Symlink(target, link)); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Replace([]byte(first+"node.id=1\n"), false); err == nil || string(must(os.ReadFile(target))) != other {
+		t.Errorf("a file that was never read has %q: %v", must(os.ReadFile(target)), err)
+	}
+}
+
+func TestGuardCopiesNoNewValueOfAConfigProvider(t *testing.T) {
+	original := withOwnUser(t)
+	s := guarded(t, original)
+	dir := t.TempDir()
+	template := strings.Replace(original, "CONTROLLER://localhost:9093", "CONTROLLER://${dir:"+dir+":host}:9093", 1) +
+		"config.providers=dir\nconfig.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider\n"
+
+	write(t, filepath.Join(dir, "host"), "localhost")
+	write(t, s.Source.File, template)
+	s.start(true)
+
+	write(t, filepath.Join(dir, "host"), "only-root-reads-this")
+	write(t, s.Source.File, template)
+	if _, err := s.service().KeepPrivate(s.config(1)); err == nil || !s.brokerFile().Has([]byte(template)) {
+		t.Errorf("the file has\n%s\n%v", s.brokerFile().raw, err)
+	}
+}
