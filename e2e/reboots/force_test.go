@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
-	"lockstep/internal/sys/watch"
 )
 
 const (
@@ -134,7 +133,8 @@ func (s *site) migrateWithRetention() {
 
 // failAfterCommits notes the groups' commits for longer than maxAge, lets the cluster fail under load, and then kills the applications.
 func (s *site) failAfterCommits(fail func()) (history []commitsAt) {
-	for began := time.Now(); time.Since(began) < maxAge+5*time.Second; watch.Pause(s.t.Context(), 200*time.Millisecond) {
+	pace := time.Tick(200 * time.Millisecond)
+	for began := time.Now(); time.Since(began) < maxAge+5*time.Second; <-pace {
 		next := s.write(shop, "a write before the failure")
 		s.eventually("a commit before the failure", shop, func(ctx context.Context, cl *kgo.Client) error {
 			return commitOffsets(ctx, cl, bookmarks, next)
