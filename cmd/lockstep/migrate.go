@@ -83,19 +83,37 @@ func brokerFlags(cmd *cobra.Command, b *migrate.Broker, running *doctor.RunningB
 	cmd.Flags().StringVar(&running.CommandConfig, "command-config", "", "a super user's client properties for TLS and SASL, as for Kafka's tools")
 }
 
-// openFirstNode uses the installed node if the default folder is gone, because the operator is told to move it off the machine.
-func openFirstNode(cmd *cobra.Command, args []string, anyMachine bool, install setup.InstallOptions, o *migrate.Options) (err error) {
+// openFirstNode uses the installed node if the default folder is gone, because the operator is told to move it off the machine. It also
+// does so if that folder has nothing to migrate on a machine whose node is in service, as after lockstep init --new.
+func openFirstNode(cmd *cobra.Command, args []string, anyMachine bool, install setup.InstallOptions, o *migrate.Options) error {
 	if len(args) > 0 {
 		install.Folder = args[0]
-	} else if _, err := os.Stat(install.Folder); errors.Is(err, os.ErrNotExist) {
-		effective, err := loadEffective(cmd, nil)
-		if err != nil || effective.File == "" {
-			return fmt.Errorf("there is no folder %s here: run lockstep init first, or name the folder of node 1", install.Folder)
-		}
-		o.Config, o.ConfigFile = effective.Config, effective.File
-		return needRoot(o.ConfigFile)
+		return openFolder(cmd, anyMachine, install, o)
 	}
 
+	why := fmt.Errorf("there is no folder %s here: run lockstep init first, or name the folder of node 1", install.Folder)
+	if _, err := os.Stat(install.Folder); !errors.Is(err, os.ErrNotExist) {
+		if why = openFolder(cmd, anyMachine, install, o); why == nil || !isInService(cmd) {
+			return why
+		}
+	}
+
+	effective, err := loadEffective(cmd, nil)
+	if err != nil || effective.File == "" {
+		return why
+	}
+	o.Node = nil
+	o.Config, o.ConfigFile = effective.Config, effective.File
+	return needRoot(o.ConfigFile)
+}
+
+// isInService reports whether this machine's node stands in front of a broker, and no migration is under way.
+func isInService(cmd *cobra.Command) bool {
+	file, _ := configFile(cmd)
+	return file != "" && !migrate.IsUnfinished(file) && setup.StandsBeforeBroker(file)
+}
+
+func openFolder(cmd *cobra.Command, anyMachine bool, install setup.InstallOptions, o *migrate.Options) (err error) {
 	if !anyMachine {
 		install.Machine = whereis.This()
 	}
