@@ -24,10 +24,15 @@ type TopicOffset struct {
 // CommitOffsets commits offsets for a consumer group without members. It leaves out
 // partitions that the broker does not have, and returns their number.
 func (a *Admin) CommitOffsets(ctx context.Context, group string, offsets []TopicOffset) (missing int, err error) {
-	err = await(ctx, func() (done bool, err error) { // the broker may still be loading the group
-		missing, err = a.commitOffsets(ctx, group, offsets)
-		return err == nil, err
-	})
+	for len(offsets) > 0 && err == nil {
+		count := offsetsPerCommit(group, offsets)
+		err = await(ctx, func() (done bool, err error) { // the broker may still be loading the group
+			n, err := a.commitOffsets(ctx, group, offsets[:count])
+			missing += n
+			return err == nil, err
+		})
+		offsets = offsets[count:]
+	}
 	if HasCode(err, kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress) {
 		err = ErrGroupOccupied
 	}
@@ -35,6 +40,24 @@ func (a *Admin) CommitOffsets(ctx context.Context, group string, offsets []Topic
 		return 0, fmt.Errorf("commit offsets of consumer group %.100q: %w", group, err)
 	}
 	return missing, nil
+}
+
+// Kafka stores a commit as one batch, and refuses it above message.max.bytes. Each offset is a record with its group and topic.
+const (
+	commitBytes       = 64 << 10
+	offsetRecordBytes = 64 // without the names and the metadata
+)
+
+// offsetsPerCommit returns how many of the first offsets go into one request, which is at least one.
+func offsetsPerCommit(group string, offsets []TopicOffset) int {
+	size := 0
+	for i, o := range offsets {
+		if size >= commitBytes {
+			return i
+		}
+		size += offsetRecordBytes + len(group) + len(o.Topic) + len(o.Metadata)
+	}
+	return len(offsets)
 }
 
 func (a *Admin) commitOffsets(ctx context.Context, group string, offsets []TopicOffset) (missing int, err error) {

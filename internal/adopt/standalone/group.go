@@ -26,6 +26,7 @@ type groupCopy struct {
 
 	err      error
 	failedAt time.Time
+	timedOut bool // the last requests that were sent for this group did
 }
 
 // isEmpty reports whether nothing needs to be remembered about a group that the cluster does not have.
@@ -145,6 +146,7 @@ func (g *group) write(ctx context.Context, b *broker.Admin, r *replicas) {
 		ctx, cancel := watch.WithGrace(ctx, time.Second)
 		defer cancel()
 		c.err = g.writeWithoutMembers(ctx, b, r)
+		c.timedOut = errors.Is(c.err, context.DeadlineExceeded)
 	}
 
 	if c.err != nil {

@@ -219,8 +219,12 @@ func (s *shard) note(g *group) {
 // writeGroups uses more connections only for more groups, so that a small cluster keeps one.
 func (k *Keeper) writeGroups(ctx context.Context, groups []*group, replicas *replicas) {
 	queue := make(chan *group, len(groups))
-	for _, g := range groups {
-		queue <- g
+	for _, timedOut := range []bool{false, true} { // a group that always times out must not come before the others
+		for _, g := range groups {
+			if g.copy.timedOut == timedOut {
+				queue <- g
+			}
+		}
 	}
 	close(queue)
 

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 func TestTheBrokerFollowsCommitsAndDeletions(t *testing.T) {
@@ -235,4 +236,65 @@ func TestANodeThatStopsLeavesCurrentOffsets(t *testing.T) {
 		r.keeper.CatchUp(r.t.Context())
 		r.expect("a t/0=6")
 	})
+}
+
+// Each member commits only its own partitions, so Kafka accepts a group whose offsets together exceed message.max.bytes.
+func TestAGroupMayBeLargerThanABatch(t *testing.T) {
+	inRig(t, func(r *rig) {
+		const partitions, maxBatch = 600, 1 << 20
+		r.fake.ControlKey(int16(kmsg.OffsetCommit), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.fake.KeepControl()
+			resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)
+			resp.Topics = []kmsg.OffsetCommitResponseTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitResponseTopicPartition{{ErrorCode: kerr.InvalidCommitOffsetSize.Code}}}}
+			return resp, nil, len(req.AppendTo(nil)) > maxBatch
+		})
+		info, err := r.admin.CreateTopic(r.t.Context(), "t", partitions, nil)
+		r.must(err)
+		r.serve(1, info, nil)
+		r.commit("a", 1, 0, 0)
+		r.change(func(c *fsm.Catalog) {
+			for n := range int32(partitions) {
+				tp := fsm.TP{Topic: 1, Partition: n}
+				r.ends[tp] = 100
+				c.Consumers.Groups["a"].Offsets[tp] = consumers.CommittedOffset{Offset: 5, Metadata: strings.Repeat("m", 4000)}
+			}
+		})
+
+		r.pass(promised)
+		if has, err := r.admin.GroupOffsets(r.t.Context(), "a", ""); err != nil || len(has["t"]) != partitions {
+			r.t.Errorf("the broker has %d offsets: %v", len(has["t"]), err)
+		}
+	})
+}
+
+func TestAGroupThatTimesOutKeepsNoOtherFromItsTurn(t *testing.T) {
+	inRig(t, func(r *rig) {
+		stuck := groupIn(0)
+		other := groupIn(shards - 1)
+		r.fake.ControlKey(int16(kmsg.OffsetFetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.fake.KeepControl()
+			resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
+			resp.ErrorCode = kerr.CoordinatorNotAvailable.Code
+			return resp, nil, req.(*kmsg.OffsetFetchRequest).Group == stuck
+		})
+		r.serve(1, r.createTopic("t"), nil)
+		r.commit(stuck, 1, 0, 5)
+		r.pass(warnAfter + promised)
+
+		r.commit(other, 1, 0, 6)
+		r.pass(requestsWithin)
+		r.expectSoon(other + " t/0=6")
+		if found := r.keeper.Findings(); len(found) != 1 {
+			r.t.Errorf("status shows %v", found)
+		}
+	})
+}
+
+// groupIn returns a group name that belongs to a shard.
+func groupIn(shard int) string {
+	for i := 0; ; i++ {
+		if name := fmt.Sprint("g", i); shardOf(name) == shard {
+			return name
+		}
+	}
 }
