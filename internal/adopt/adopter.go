@@ -32,6 +32,8 @@ type Config struct {
 	Ignored func(ctx context.Context, topic string) []string
 	// Tables reads what an earlier cluster has noted on the local broker. It may be nil.
 	Tables standalone.TableReader
+	// Defaults returns the cluster's default topic configs, as far as they are known. It is set if Tables is. Any goroutine.
+	Defaults func() map[string]string
 	// Flush gives the local broker the committed offsets and the groups' configs (standalone.Keeper). It is nil without a broker.
 	Flush func(ctx context.Context) (standalone.Flushed, error)
 	// HandBackRetention lets the local broker enforce its topics' retention again; nil: it already does.
@@ -103,6 +105,7 @@ func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions T
 		brokers.awaitAll, brokers.adopt = cfg.AutoAdopt, adopter.Adopt
 		brokers.ignored = cfg.Ignored
 		brokers.earlier.broker = cfg.Tables
+		brokers.earlier.defaults = cfg.Defaults
 		brokers.tookOver = cfg.TakeOver != nil && cfg.TakeOver.Founder
 	}
 	adopter.ctx, adopter.cancel = context.WithCancel(context.Background())

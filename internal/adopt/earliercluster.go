@@ -29,7 +29,8 @@ const (
 
 // earlierState reads what an earlier cluster has left on the local broker. Any goroutine may call its methods.
 type earlierState struct {
-	broker standalone.TableReader // nil: there is no such state
+	broker   standalone.TableReader   // nil: there is no such state
+	defaults func() map[string]string // Config.Defaults
 
 	mu     sync.Mutex
 	state  standalone.State
@@ -58,11 +59,17 @@ func (e *earlierState) applyTo(ctx context.Context, name string, c *foreigntopic
 	if err != nil {
 		return err
 	}
-	continueEarlier(state, name, c)
+	var defaults map[string]string
+	if e.defaults != nil {
+		defaults = e.defaults()
+	}
+	continueEarlier(state, defaults, name, c)
 	return nil
 }
 
-func continueEarlier(state standalone.State, name string, c *foreigntopics.Content) {
+func continueEarlier(state standalone.State, defaults map[string]string, name string, c *foreigntopics.Content) {
+	lowerOffsets(c)
+
 	noted, found := state.TopicOf(broker.TopicInfo{Name: name, UUID: c.KnownAs.ID})
 	if !found {
 		c.EpochOffset = fsm.SkippedEpochs // releases before 1.5.0 noted nothing
@@ -83,6 +90,20 @@ func continueEarlier(state standalone.State, name string, c *foreigntopics.Conte
 		declared[kafkaconfig.CleanupPolicy] = c.Config[kafkaconfig.CleanupPolicy]
 		declared[kafkaconfig.InheritedPolicy] = c.Config[kafkaconfig.CleanupPolicy]
 	}
+	for config, value := range noted.Inherited { // the new default might delete what the earlier one kept
+		if _, own := declared[config]; !own && value != defaults[config] {
+			declared[config] = value
+		}
+	}
 	c.Declared = declared
 	c.Config = declared // an empty Declared is not sent to other nodes
+}
+
+// lowerOffsets is for a log that has lost its end in a power cut. A group that had read that end would skip the next records.
+func lowerOffsets(c *foreigntopics.Content) {
+	for i, o := range c.Offsets {
+		if o.Partition >= 0 && int(o.Partition) < len(c.Partitions) {
+			c.Offsets[i].Offset = min(o.Offset, c.Partitions[o.Partition].End)
+		}
+	}
 }

@@ -18,14 +18,35 @@ func TestTopicContinuesThatOfAnEarlierCluster(t *testing.T) {
 	overrides := map[string]string{"retention.ms": "-1"}
 
 	c := &foreigntopics.Content{KnownAs: fsm.KnownAs{ID: brokerID}, Config: overrides}
-	continueEarlier(state, "orders", c)
+	continueEarlier(state, nil, "orders", c)
 	if c.KnownAs.ID != knownID || c.EpochOffset <= 30_007 || c.LastProducer < state.NextProducer || !maps.Equal(c.ConfigToAdopt(), own) {
 		t.Errorf("the topic is adopted as %+v", c)
 	}
 
 	c = &foreigntopics.Content{KnownAs: fsm.KnownAs{ID: [16]byte{3}}, Config: overrides}
-	continueEarlier(state, "orders", c)
+	continueEarlier(state, nil, "orders", c)
 	if c.KnownAs.ID != [16]byte{3} || c.EpochOffset != fsm.SkippedEpochs || !maps.Equal(c.ConfigToAdopt(), overrides) {
 		t.Errorf("another topic with that name is adopted as %+v", c)
+	}
+}
+
+// An archive may be restored on a broker whose file has Kafka's seven days in place of the earlier broker's retention.
+func TestANewClustersDefaultsDeleteNothingThatTheEarlierOnesKept(t *testing.T) {
+	id := [16]byte{1}
+	state := standalone.State{Topics: map[string]standalone.Topic{
+		"orders": {UUID: hex.EncodeToString(id[:]), Inherited: map[string]string{"retention.ms": "-1", "retention.bytes": "-1"}}}}
+
+	c := &foreigntopics.Content{KnownAs: fsm.KnownAs{ID: id}}
+	continueEarlier(state, map[string]string{"retention.ms": "604800000", "retention.bytes": "-1"}, "orders", c)
+	if want := map[string]string{"retention.ms": "-1"}; !maps.Equal(c.ConfigToAdopt(), want) {
+		t.Errorf("the topic has %v, want %v", c.ConfigToAdopt(), want)
+	}
+}
+
+func TestAnEarlierClustersOffsetsEndWithTheLog(t *testing.T) {
+	c := &foreigntopics.Content{Partitions: []fsm.AdoptedPartition{{End: 10}, {End: 10}}, Offsets: []fsm.AdoptedOffset{{Offset: 12}, {Partition: 1, Offset: 3}}}
+	continueEarlier(standalone.State{}, nil, "orders", c)
+	if c.Offsets[0].Offset != 10 || c.Offsets[1].Offset != 3 {
+		t.Errorf("the offsets are %+v", c.Offsets)
 	}
 }

@@ -28,6 +28,7 @@ func (n *Node) connectParts(cfg parts.Config) {
 	own := foreigntopics.New(n.cfg.Node.ID, n.applier, scannedBroker{n.broker}).Continuing(prescan)
 	cfg.Adopter.TakeOver, cfg.Adopter.HandBackSettings = n.takeOver(own, prescan), n.handBackSettings
 	cfg.Adopter.Tables = n.broker.Admin
+	cfg.Adopter.Defaults = keptNode{n}.Defaults
 	cfg.Adopter.NeedsLogDir = func() (int, int) { return n.applier.WithFillers(), n.segments.LoadedFolders() }
 	cfg.Adopter.Ignored = func(ctx context.Context, topic string) []string { return ignored.Lines(ctx, n.broker.Admin, topic) }
 	// The proxy is created after the monitor.

@@ -41,6 +41,8 @@ type Node interface {
 	SharePositions(group string) []proxy.SharePosition
 	// Cluster returns all but the members and the time.
 	Cluster() Cluster
+	// Defaults returns the cluster's default topic configs. They are final once a Replica has a Config.
+	Defaults() map[string]string
 
 	// Replica describes the broker's copy of a topic that has the given configs in the catalog.
 	Replica(topic uint64, config map[string]string) (r Replica, exists bool)

@@ -14,6 +14,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/kafkaconfig"
 )
 
 var errNoDefaults = errors.New("the topics' default configs are not known yet")
@@ -128,10 +129,27 @@ func (k *Keeper) readState() (Cluster, map[string][]byte) {
 		case exists:
 			id := t.KafkaID(seed)
 			rows[topicPrefix+t.Name] = encode(Topic{UUID: hex.EncodeToString(r.UUID[:]), Config: r.Config, Epoch: t.HighestEpoch(0),
-				KafkaID: hex.EncodeToString(id[:]), Declared: t.Config, Factor: t.ShownFactor()})
+				KafkaID: hex.EncodeToString(id[:]), Declared: t.Config, Factor: t.ShownFactor(), Inherited: inherited(k.node.Defaults(), t.Config)})
 		}
 	}
 	return cluster, rows
+}
+
+// deleting are the configs that decide which records are deleted.
+var deleting = []string{kafkaconfig.CleanupPolicy, kafkaconfig.RetentionMs, kafkaconfig.RetentionBytes, kafkaconfig.MinCompactionLagMs, kafkaconfig.DeleteRetentionMs}
+
+// inherited returns Topic.Inherited. Each topic has its own copy, because a new cluster replaces the cluster's record at once.
+func inherited(defaults, own map[string]string) map[string]string {
+	all := make(map[string]string)
+	for _, name := range deleting {
+		if _, isOwn := own[name]; isOwn {
+			continue
+		}
+		if value, known := defaults[name]; known {
+			all[name] = value
+		}
+	}
+	return all
 }
 
 // addTombstones deletes the records of topics that are gone from the broker. A topic of an earlier cluster keeps its record until

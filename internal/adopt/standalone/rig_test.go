@@ -189,6 +189,10 @@ func (r *rig) Cluster() Cluster {
 	return Cluster{ID: "c", Node: 1, Term: r.term}
 }
 
+func (r *rig) Defaults() map[string]string {
+	return map[string]string{"retention.ms": "-1", "retention.bytes": "-1", "segment.ms": "1000"}
+}
+
 func (r *rig) Replica(topic uint64, config map[string]string) (Replica, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -65,6 +65,8 @@ type Topic struct {
 	KafkaID  string            `json:"kafka_id,omitempty"` // the id that clients know, in hexadecimal
 	Declared map[string]string `json:"declared,omitempty"` // its own configs
 	Factor   int32             `json:"factor,omitempty"`   // the replication factor that clients see; 0: all nodes
+	// Inherited has the cluster's defaults that decide which of its records are deleted.
+	Inherited map[string]string `json:"inherited,omitempty"`
 }
 
 // TopicOf returns what is noted about a topic of the broker. An earlier topic with the same name does not count.

@@ -33,6 +33,9 @@ func TestTheStateFollowsTheCatalog(t *testing.T) {
 		if !noted || topic.Config["retention.ms"] != "1000" || topic.Epoch != 7 {
 			r.t.Errorf("the topic is %+v", topic)
 		}
+		if want := map[string]string{"retention.bytes": "-1"}; !maps.Equal(topic.Inherited, want) {
+			r.t.Errorf("the topic inherits %v, want %v", topic.Inherited, want)
+		}
 		if s.Term != 3 || !slices.Equal(s.Members, []Member{{ID: 1, Admin: "one:9650"}}) {
 			r.t.Errorf("the cluster is %+v", s.Cluster)
 		}
@@ -105,6 +108,21 @@ func TestHandBackNeedsOnlyTheBroker(t *testing.T) {
 				r.t.Errorf("after Forget: %v", err)
 			}
 		}
+	})
+}
+
+func TestOffsetsBeyondALogThatHasLostItsEndAreLowered(t *testing.T) {
+	inRig(t, func(r *rig) {
+		r.serve(1, r.createTopic("t"), nil) // the broker's log is empty
+		r.createTopic("foreign")
+		r.commit("a", 1, 0, 5)
+		r.commitOnBroker("b", "foreign", 6)
+		s := r.stateSoon()
+		r.stop()
+		r.stop = func() {}
+
+		r.must(LowerOffsets(r.t.Context(), r.toBroker, s))
+		r.expect("a t/0=0", "b foreign/0=6")
 	})
 }
 

@@ -133,6 +133,7 @@ func (l *departure) handBack(ctx context.Context) error {
 			return err
 		}
 		l.sayHandedBack(report)
+		l.lowerOffsets(ctx, kept)
 		syscall.Sync() // Kafka does not fsync, and no Raft log brings back what a power cut takes from now on
 		return standalone.Forget(ctx, b)
 	})
@@ -142,6 +143,20 @@ func (l *departure) handBack(ctx context.Context) error {
 
 	l.state.HandBack = false
 	return l.machine().Write(l.state) // this also lets the node's process end
+}
+
+// lowerOffsets only warns, because a group that cannot be read must not keep the broker from serving.
+func (l *departure) lowerOffsets(ctx context.Context, kept standalone.State) {
+	if !l.state.Forced { // the node has just compared every offset with its log
+		return
+	}
+	access, err := privateAccess(l.Config)
+	if err == nil {
+		err = standalone.LowerOffsets(ctx, access, kept)
+	}
+	if err != nil {
+		l.say("Take care: a committed offset may be beyond the end of its log: %v. Before producers start, look for a negative lag with kafka-consumer-groups.sh.", err)
+	}
 }
 
 func (l *departure) sayHandedBack(r standalone.Report) {
