@@ -41,12 +41,7 @@ func TestNewClusterOnABrokersRecords(t *testing.T) {
 	r.must(err)
 
 	r.node.StopProxy(t)
-	r.must(os.Rename(r.node.DataDir(), r.node.DataDir()+"-aside"))
-	r.must(os.Mkdir(r.node.DataDir(), 0o700))
-	r.must(os.WriteFile(filepath.Join(r.node.DataDir(), "new-cluster"), nil, 0o600))
-	r.node.StartProxy(t)
-	harness.WaitFor(t, "the new cluster", time.Minute, r.node.Ready)
-	r.node.Must(t, "adopt", "--all", "--abort-open")
+	r.beginNewCluster()
 
 	r.must(w.H.WaitAcks(r.ctx, partitions, time.Now(), 10))
 	r.must(w.StopProducing(r.ctx))
@@ -62,6 +57,32 @@ func TestNewClusterOnABrokersRecords(t *testing.T) {
 	if next, err := harness.ProducerID(r.ctx, r.node.KafkaAddr()); err != nil || next <= producer {
 		t.Errorf("producer id %d follows %d: %v", next, producer, err)
 	}
+}
+
+// TestNewClusterWithAShorterDefaultRetention stands for an archive that is restored on a broker with another file.
+func TestNewClusterWithAShorterDefaultRetention(t *testing.T) {
+	r := newOneNodeRun(t, harness.ClusterOpts{})
+	const topic = "orders"
+	alterBrokers(r.ctx, t, r.node.KafkaAddr(), map[string]string{"log.retention.ms": "-1"})
+	r.create(topic, 1)
+	r.node.Must(t, "backup", "prepare")
+
+	r.node.StopProxy(t)
+	alterBrokers(r.ctx, t, r.node.Broker.Addr(), map[string]string{"log.retention.ms": "60000"})
+	r.beginNewCluster()
+	if own := r.ownConfigs(topic); own != "map[retention.ms:-1]" {
+		t.Errorf("the topic's own configs are %s", own)
+	}
+}
+
+// beginNewCluster starts the stopped node on an empty data_dir, and adopts the broker's topics.
+func (r *oneNodeRun) beginNewCluster() {
+	r.must(os.Rename(r.node.DataDir(), r.node.DataDir()+"-aside"))
+	r.must(os.Mkdir(r.node.DataDir(), 0o700))
+	r.must(os.WriteFile(filepath.Join(r.node.DataDir(), "new-cluster"), nil, 0o600))
+	r.node.StartProxy(r.t)
+	harness.WaitFor(r.t, "the new cluster", time.Minute, r.node.Ready)
+	r.node.Must(r.t, "adopt", "--all", "--abort-open")
 }
 
 func (r *oneNodeRun) ownConfigs(topic string) string {
