@@ -35,6 +35,8 @@ func tlsNode(t *testing.T) (addr, cert, key string) {
 			_ = json.NewEncoder(w).Encode(&st)
 		case r.URL.Path == "/partitions":
 			_ = json.NewEncoder(w).Encode([]admin.PartitionInfo{{Topic: "orders"}})
+		case r.URL.Path == "/readopt" && len(r.TLS.PeerCertificates) == 1:
+			http.NotFound(w, r)
 		case len(r.TLS.PeerCertificates) == 1:
 			_, _ = w.Write([]byte(`{"ordered":true}`))
 		default:

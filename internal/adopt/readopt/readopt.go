@@ -133,7 +133,7 @@ type job struct {
 func (r *Readopter) begin(ctx context.Context, q Request) (*job, error) {
 	j := &job{Readopter: r, request: q, old: r.Node.TopicNamed(q.Topic)}
 	if j.old == nil {
-		return nil, errors.New("there is no such topic")
+		return nil, errors.New("there is no such topic, so it has no quarantined partition (lockstep status names what is quarantined)")
 	}
 	if !anyDamaged(r.Applier.Remains(j.old.ID)) {
 		return nil, errors.New("it has no quarantined partition (lockstep status names what is quarantined)")

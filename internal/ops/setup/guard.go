@@ -16,15 +16,14 @@ import (
 const (
 	// guardName sorts last, so that the guard runs after the commands that write the broker's file, and no other drop-in resets it.
 	guardName = "zz-lockstep-guard.conf"
-	// The plus sign lifts the unit's User= and its restrictions of the file system.
+	// The plus sign lifts the unit's User= and its restrictions of the file system. The command gets the unit's environment, which the
+	// broker's user may control. It therefore runs no shell and no other program that would obey variables such as LD_PRELOAD.
 	guardText = `# Written by lockstep migrate, and removed by lockstep leave --keep-this-broker. If another tool has written the broker's file,
 # Lockstep's lines are added again. The broker does not start without them, because clients would then bypass the node.
+# If Lockstep is gone from this machine, delete this file, and run systemctl daemon-reload.
 [Service]
 ExecStartPre=+%s
 `
-	// An exit code above 1 means that lockstep is missing, or too old to have the command.
-	guardScript = `lockstep broker-unit guard --config "$1" "$2"; code=$?; [ $code -le 1 ] && exit $code; grep -qF "$3" "$4" && exit; ` +
-		`echo "$4 lacks the lines of Lockstep. To start this broker without a node, delete its drop-in ` + guardName + `" >&2; exit 1`
 
 	linesSuffix = ".properties"
 	linesHead   = "# Lockstep's lines, as the broker's file had them at the broker's last start. To change them, edit that file.\n"
@@ -67,7 +66,7 @@ func (s BrokerService) Guard(node configs.Config, first *FirstNode) error {
 		return err
 	}
 
-	command := s.script(guardScript, s.ConfigFile, s.Unit, blockBegin, s.File)
+	command := CommandLine(s.program(), "broker-unit", "guard", "--config", s.ConfigFile, s.Unit)
 	return apply([]change{s.storing(lines), s.record(), publicFile(s.guardPath(), fmt.Sprintf(guardText, command))}, 0o755)
 }
 
@@ -133,6 +132,14 @@ func (s BrokerService) KeepPrivate(node configs.Config) (changed bool, err error
 	if err != nil {
 		return false, err
 	}
+	changed, err = s.addLines(f, stored, node)
+	if err != nil && f.listenersHaveVariable() { // the error may quote what root has resolved
+		return false, fmt.Errorf("%s cannot get Lockstep's lines, and its listeners have a config provider's variable: write them without it", f.Path)
+	}
+	return changed, err
+}
+
+func (s BrokerService) addLines(f *BrokerFile, stored kafkaconf.Properties, node configs.Config) (changed bool, err error) {
 	content, err := editBrokerFile(f.raw, f.updated(stored, node), node)
 	if err != nil {
 		return false, fmt.Errorf("%s: %w", f.Path, err)
@@ -149,19 +156,23 @@ func (s BrokerService) KeepPrivate(node configs.Config) (changed bool, err error
 // checkNothingRevealed fails if content has a new listener that may come from a config provider. The guard resolves those as root, for
 // a file that the broker's user may be able to write and read.
 func (f *BrokerFile) checkNothingRevealed(content []byte, stored kafkaconf.Properties) error {
-	own, _ := withoutBlock(f.raw) // editBrokerFile has parsed both
-	ownEntries, _ := kafkaconf.Parse(own)
-	entries, _ := kafkaconf.Parse(content)
+	entries, _ := kafkaconf.Parse(content) // editBrokerFile has parsed it
 	future := kafkaconf.Collect(entries)
 
-	hasVariable := func(e kafkaconf.Entry) bool {
-		return slices.Contains(listenerKeys, e.Key) && strings.Contains(e.Value, "${")
-	}
 	isNew := func(key string) bool { return future[key] != stored[key] }
-	if slices.ContainsFunc(ownEntries, hasVariable) && slices.ContainsFunc(listenerKeys, isNew) {
+	if f.listenersHaveVariable() && slices.ContainsFunc(listenerKeys, isNew) {
 		return fmt.Errorf("%s: the controller's listener has changed, and the listeners have a config provider's variable: write them without it", f.Path)
 	}
 	return nil
+}
+
+// listenersHaveVariable looks at the lines outside Lockstep's block. A file that cannot be parsed has no resolved value either.
+func (f *BrokerFile) listenersHaveVariable() bool {
+	own, _ := withoutBlock(f.raw)
+	entries, _ := kafkaconf.Parse(own)
+	return slices.ContainsFunc(entries, func(e kafkaconf.Entry) bool {
+		return slices.Contains(listenerKeys, e.Key) && strings.Contains(e.Value, "${")
+	})
 }
 
 // updated returns the stored lines with what has changed in the file since. A tool that sets one setting changes its last line,

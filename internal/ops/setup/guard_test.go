@@ -4,7 +4,6 @@ import (
 	"errors"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -135,17 +134,11 @@ func TestBrokerThatTheOperatorHasOpenedGetsNoGuard(t *testing.T) {
 	}
 }
 
-func TestGuardWithoutItsProgramStartsOnlyAFileWithTheLines(t *testing.T) {
-	dir := t.TempDir()
-	for _, c := range []struct {
-		exit, file string
-		starts     bool
-	}{{"0", "", true}, {"1", blockBegin, false}, {"2", blockBegin, true}, {"2", "", false}, {"127", blockBegin, true}, {"127", "", false}} {
-		file := write(t, filepath.Join(dir, "server.properties"), c.file)
-		err := exec.Command("sh", "-c", "lockstep() { return "+c.exit+"; }; "+guardScript, "sh", "config", "unit", blockBegin, file).Run()
-		if (err == nil) != c.starts {
-			t.Errorf("after the exit code %s, with %q in the file: %v", c.exit, c.file, err)
-		}
+// A shell would obey LD_PRELOAD from the unit's environment, as root.
+func TestGuardRunsNoShell(t *testing.T) {
+	service := guarded(t, withOwnUser(t)).service()
+	if text := string(must(os.ReadFile(service.guardPath()))); !strings.Contains(text, "\nExecStartPre=+lockstep broker-unit guard --config ") {
+		t.Errorf("the drop-in is:\n%s", text)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"lockstep/internal/sys/durable"
@@ -122,16 +123,19 @@ func (s BrokerService) StopUnit() string {
 	return "lockstep-stop-" + strings.ReplaceAll(s.Unit, "@", "-")
 }
 
-// script returns a unit's command line that runs a shell script, which finds lockstep even after it was installed in another way.
-func (s BrokerService) script(text string, args ...string) string {
-	path := "/usr/local/bin:/usr/bin:/bin"
-	if node, _ := readUnit(s.root(), "lockstep"); node != nil { // without it, the usual directories remain
-		program, _, _ := strings.Cut(node.setting("ExecStart").value(), " ")
-		if dir, isLockstep := strings.CutSuffix(program, "/lockstep"); isLockstep && plainPath.MatchString(dir) {
-			path = dir + ":" + path
-		}
+// program returns lockstep as the first word of a unit's command. systemd finds the bare name in the usual directories, also after
+// the package has replaced a program that was installed by hand.
+func (s BrokerService) program() string {
+	node, _ := readUnit(s.root(), "lockstep") // without it, the usual directories remain
+	if node == nil {
+		return "lockstep"
 	}
-	return CommandLine(append([]string{"/bin/sh", "-c", "PATH=" + path + "; " + text, "sh"}, args...)...)
+	program, _, _ := strings.Cut(node.setting("ExecStart").value(), " ")
+	dir, isLockstep := strings.CutSuffix(program, "/lockstep")
+	if !isLockstep || !plainPath.MatchString(dir) || slices.Contains([]string{"/usr/local/bin", "/usr/bin"}, dir) {
+		return "lockstep"
+	}
+	return program
 }
 
 // CommandLine quotes the words of a unit's command, in which systemd also expands variables.
@@ -153,7 +157,7 @@ func (s BrokerService) hidingDefaultOrder() []change {
 
 // ordering returns the files that start the node before the broker.
 func (s BrokerService) ordering() []change {
-	stop := s.script(`exec lockstep broker-unit stop-node "$1"`, s.Unit)
+	stop := CommandLine(s.program(), "broker-unit", "stop-node", s.Unit)
 	return append(s.hidingDefaultOrder(), s.record(),
 		publicFile(s.unitPath(s.StopUnit()), fmt.Sprintf(stopUnitText, s.Unit, stop)),
 		publicFile(s.unitPath(s.Unit+".d", orderName), fmt.Sprintf(orderText, s.StopUnit())))
