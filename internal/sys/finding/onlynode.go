@@ -7,7 +7,7 @@ const OnlyNodePage = "docs/operating/lost-machine.md#if-the-cluster-has-one-node
 func (f Finding) OfOnlyNode() Finding {
 	switch f.Kind {
 	case NoCompleteReplica:
-		return f.WithNext("keep every disk, and start the broker with its files; if it has them, run lockstep rebuild with the topic's name; " +
+		return f.WithNext("keep every disk, and start the broker with its files; if it has them, the manual shows how to serve the topic again; " +
 			"only if they are lost, restore the backup into a new cluster").
 			WithPage(OnlyNodePage)
 	case SingleBroker: // a cluster of two would stop when either node fails

@@ -55,6 +55,7 @@ var notShown = map[finding.Kind]string{
 	finding.DeletedNames:         "it takes 800 deleted topics, which is too slow for every run",
 	finding.RecoveredNodeRefused: "it stays for ten minutes after its step, which is too slow for every run",
 	finding.RecoveredTransaction: "it records what lockstep recover has done, and its step is to tell people",
+	finding.BrokerCannotGoAlone:  "the simulated nodes write no offsets to their brokers",
 	finding.Leaving:              "lockstep leave hands the cluster's state to a real broker",
 	finding.Exchanging:           "lockstep exchange works on two real brokers",
 	finding.TopicDefaults:        "the fake brokers have no configs",
