@@ -12,7 +12,7 @@ import (
 // ofClients are the files that handle producer ids and sequences that are not the applier's.
 var ofClients = []string{
 	"fsm/partition.go", "fsm/statepartition.go", // the table of clients' producers
-	"proxy/server/produce_refused.go",                                                                                 // tells that table of refused batches
+	"proxy/server/produce_refused.go",                                                                                // tells that table of refused batches
 	"internal/broker/examine/examine.go", "internal/broker/examine/transactions.go", "internal/broker/lastvalues.go", // write to a scratch topic
 	"internal/groups/offsetslog/encode.go", // its batches are in no log, and have no producer
 	"internal/replica/saved/produce.go",    // produces as a client does
