@@ -20,7 +20,11 @@ import (
 
 const (
 	// settleFor is the time between reading a shard and writing it.
-	settleFor = 300 * time.Millisecond
+	settleFor = 200 * time.Millisecond
+	// spreadOver is the time over which a turn's commits are sent. In a burst, they would delay the broker's records.
+	spreadOver = 750 * time.Millisecond
+	// longestPause between two commits lets a turn with few groups end early.
+	longestPause = 10 * time.Millisecond
 	// groupsPerRead bounds how long the catalog's next entry waits for the Keeper.
 	groupsPerRead = 64
 	// retryAfter is the pause after the broker has refused a group for good, as it does without a permission.
@@ -112,7 +116,7 @@ func (k *Keeper) writeDueGroups(ctx context.Context) (changed bool) {
 	if len(groups) > 0 && !watch.Pause(ctx, settleFor) {
 		return false
 	}
-	return k.writeShards(ctx, due, groups)
+	return k.writeShards(ctx, due, groups, spreadOver)
 }
 
 func (k *Keeper) version() version {
@@ -124,7 +128,7 @@ func (k *Keeper) version() version {
 // writeAllGroups is for a copy that has just been loaded.
 func (k *Keeper) writeAllGroups(ctx context.Context) (f Flushed, err error) {
 	groups := k.readShards(allShards, k.version())
-	k.writeShards(ctx, allShards, groups)
+	k.writeShards(ctx, allShards, groups, 0)
 
 	for _, g := range groups {
 		switch failed := g.copy.err; {
@@ -180,7 +184,7 @@ func (k *Keeper) readShards(due []int, current version) (groups []*group) {
 }
 
 // writeShards reports whether the broker was changed.
-func (k *Keeper) writeShards(ctx context.Context, due []int, groups []*group) (changed bool) {
+func (k *Keeper) writeShards(ctx context.Context, due []int, groups []*group, spread time.Duration) (changed bool) {
 	c := &k.copy.groups
 	var outdated []*group
 	for _, g := range groups {
@@ -189,7 +193,7 @@ func (k *Keeper) writeShards(ctx context.Context, due []int, groups []*group) (c
 			outdated = append(outdated, g)
 		}
 	}
-	k.writeGroups(ctx, outdated, c.replicas)
+	k.writeGroups(ctx, outdated, c.replicas, spread)
 
 	for _, i := range due {
 		c.shards[i].settledUntil = time.Now().Add(c.refreshAfter / 2)
@@ -217,16 +221,16 @@ func (s *shard) note(g *group) {
 }
 
 // writeGroups uses more connections only for more groups, so that a small cluster keeps one.
-func (k *Keeper) writeGroups(ctx context.Context, groups []*group, replicas *replicas) {
-	queue := make(chan *group, len(groups))
-	for _, timedOut := range []bool{false, true} { // a group that always times out must not come before the others
-		for _, g := range groups {
-			if g.copy.timedOut == timedOut {
-				queue <- g
-			}
+func (k *Keeper) writeGroups(ctx context.Context, groups []*group, replicas *replicas, spread time.Duration) {
+	var first, last []*group
+	for _, g := range groups {
+		if g.copy.timedOut { // a group that always times out must not come before the others
+			last = append(last, g)
+		} else {
+			first = append(first, g)
 		}
 	}
-	close(queue)
+	queue := make(chan *group)
 
 	// After one timeout, the other groups do not wait for theirs.
 	ctx, giveUp := context.WithCancelCause(ctx)
@@ -245,11 +249,19 @@ func (k *Keeper) writeGroups(ctx context.Context, groups []*group, replicas *rep
 			}
 		})
 	}
+
+	began := time.Now()
+	pause := min(spread/time.Duration(max(len(groups), 1)), longestPause)
+	for i, g := range append(first, last...) {
+		watch.Pause(ctx, time.Until(began.Add(time.Duration(i)*pause)))
+		queue <- g
+	}
+	close(queue)
 	writers.Wait()
 }
 
-// lastWriteWithin bounds what CatchUp adds to a planned stop.
-const lastWriteWithin = time.Second
+// lastWriteWithin bounds what CatchUp adds to a planned stop, including the rest of a turn that has begun.
+const lastWriteWithin = 2 * time.Second
 
 // CatchUp gives every shard its turn now, so that a node that stops leaves current offsets behind. Unlike Flush, it needs no quorum,
 // and writes only what has changed. Any goroutine may call it.
@@ -266,6 +278,6 @@ func (k *Keeper) CatchUp(ctx context.Context) {
 		return
 	}
 	if k.copy != nil && k.copy.since.Equal(since) {
-		k.writeShards(ctx, allShards, k.readShards(allShards, k.version()))
+		k.writeShards(ctx, allShards, k.readShards(allShards, k.version()), 0)
 	}
 }

@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// A group's turn comes every shards*turnEvery, which is 7 s. That leaves 3 s of the promised ten for the broker.
-	shards    = 14
-	turnEvery = 500 * time.Millisecond
+	// A group's turn comes every shards*turnEvery, which is 7 s. A turn takes a second, which leaves two of the promised ten.
+	shards    = 7
+	turnEvery = time.Second
 	period    = shards * turnEvery
 
 	// requestsWithin bounds the requests for one group, or for one write of the state.

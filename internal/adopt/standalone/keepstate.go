@@ -43,7 +43,7 @@ func loadState(ctx context.Context, b *broker.Admin) (stateCopy, error) {
 // isDue is true soon after a topic has changed. Defaults and terms have no version, so they are compared once in a period.
 func (s *stateCopy) isDue(version uint64) bool {
 	if version != s.version && s.err == nil {
-		return time.Since(s.checked) >= 2*turnEvery
+		return time.Since(s.checked) >= turnEvery/2
 	}
 	return time.Since(s.checked) >= period
 }
