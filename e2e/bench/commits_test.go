@@ -43,7 +43,7 @@ type committing struct {
 // TestBenchCommits is make bench-commits: what it costs clients and brokers that the nodes keep committed offsets on their
 // brokers. This build and 1.4.0 take turns. Environment: BENCH_GROUPS (2,000), BENCH_ROUNDS (3).
 func TestBenchCommits(t *testing.T) {
-	const warm, span = 40 * time.Second, 20 * time.Second
+	const warm, span = 60 * time.Second, 20 * time.Second
 	rounds := harness.EnvInt(t, "BENCH_ROUNDS", 3)
 	sides := []*committing{newCommitting(t, "1.4.0", harness.OlderBinary(t, harness.NinthRelease)), newCommitting(t, "this build", nil)}
 	sides[1].warmCoordinators(t)

@@ -23,8 +23,8 @@ const (
 	settleFor = 200 * time.Millisecond
 	// spreadOver is the time over which a turn's commits are sent. In a burst, they would delay the broker's records.
 	spreadOver = 750 * time.Millisecond
-	// longestPause between two commits lets a turn with few groups end early.
-	longestPause = 10 * time.Millisecond
+	// longestPause between commits lets a turn with few groups end early.
+	longestPause = 50 * time.Millisecond
 	// groupsPerRead bounds how long the catalog's next entry waits for the Keeper.
 	groupsPerRead = 64
 	// retryAfter is the pause after the broker has refused a group for good, as it does without a permission.
@@ -250,11 +250,15 @@ func (k *Keeper) writeGroups(ctx context.Context, groups []*group, replicas *rep
 		})
 	}
 
-	began := time.Now()
-	pause := min(spread/time.Duration(max(len(groups), 1)), longestPause)
-	for i, g := range append(first, last...) {
-		watch.Pause(ctx, time.Until(began.Add(time.Duration(i)*pause)))
-		queue <- g
+	due := time.Now()
+	pause := min(spread*connections/time.Duration(max(len(groups), 1)), longestPause)
+	// The broker needs less CPU for a few commits that arrive together than for each on its own.
+	for together := range slices.Chunk(append(first, last...), connections) {
+		watch.Pause(ctx, time.Until(due))
+		due = due.Add(pause)
+		for _, g := range together {
+			queue <- g
+		}
 	}
 	close(queue)
 	writers.Wait()
