@@ -158,7 +158,7 @@ func (p *pipe) mayBeTruncated(it *backlog.Item) bool {
 	}
 	m := l.f.leaderApplied.Get()
 	p.oldRefusal = m.n == 0 || l.f.dispatchedIndex.Get() < m.index
-	return p.oldRefusal
+	return p.oldRefusal || p.hasRequests() // the truncation may have been read since this step looked for requests
 }
 
 // storedRefusal is a refused batch, with what its truncation needs.
