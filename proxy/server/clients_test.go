@@ -31,12 +31,12 @@ func (f *fixture) wantClients(t *testing.T, when string, connections ...int) {
 func TestNodeThatHasJustOpenedDoesNotKnowItsClients(t *testing.T) {
 	simulate(t, func(t *testing.T, on network) {
 		f := newFixtureOn(t, on, nil)
-		watch.Pause(t.Context(), proxy.ReconnectWithin - time.Second)
+		watch.Pause(t.Context(), proxy.ReconnectWithin-time.Second)
 		if f.srv.Clients().HaveStopped() {
 			t.Error("a client may still be waiting to reconnect")
 		}
 
-		watch.Pause(t.Context(), 2 * time.Second)
+		watch.Pause(t.Context(), 2*time.Second)
 		if got := f.srv.Clients(); !got.HaveStopped() {
 			t.Errorf("the clients are %+v", got)
 		}
@@ -65,7 +65,7 @@ func TestClientBetweenTwoConnectionsIsKnown(t *testing.T) {
 		do[*kmsg.MetadataResponse](consumer, 1, &kmsg.MetadataRequest{})
 		do[*kmsg.FetchResponse](consumer, 4, &kmsg.FetchRequest{ReplicaID: -1})
 		consumer.nc.Close()
-		watch.Pause(t.Context(), proxy.ReconnectWithin - time.Second)
+		watch.Pause(t.Context(), proxy.ReconnectWithin-time.Second)
 		f.wantClients(t, "after a consumer's connection has ended", 0)
 		watch.Pause(t.Context(), time.Second)
 		f.wantClients(t, "after the longest backoff")
