@@ -111,14 +111,14 @@ func (s *committing) run(t *testing.T, span time.Duration) {
 	for i := range committers {
 		load.Go(func() { s.commit(ctx, t, i, from) })
 	}
-	time.Sleep(time.Until(from))
+	harness.Pause(ctx, time.Until(from))
 	s.addCPU(-1)
 	<-ctx.Done()
 	s.addCPU(1)
 	load.Wait()
 
 	s.offset += int64(span/commitEvery) + 2
-	time.Sleep(catchUp)
+	harness.Pause(t.Context(), catchUp)
 }
 
 func (s *committing) addCPU(sign float64) {
