@@ -10,13 +10,11 @@ import (
 	"lockstep/internal/replica/foreigntopics"
 )
 
-// maxReservations bounds the topic ids that one adoption tries.
-const maxReservations = 8
-
-// readCopies reserves a topic id, and compares the brokers' copies. It retries if an earlier cluster wrote them under that id.
+// readCopies reserves a topic id, and compares the brokers' copies. It retries if an earlier cluster wrote them under that id. The ids
+// rise, so it retries at most once for each earlier cluster.
 func (a *Adopter) readCopies(ctx context.Context, p *adoptPlan) (topic uint64, err error) {
-	for try := range maxReservations {
-		r, err := a.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, a.reservation(p, try > 0))
+	for again := false; ; again = true {
+		r, err := a.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, a.reservation(p, again))
 		if err != nil {
 			return 0, err
 		}
@@ -27,7 +25,6 @@ func (a *Adopter) readCopies(ctx context.Context, p *adoptPlan) (topic uint64, e
 			return r.Topic, nil
 		}
 	}
-	return 0, fmt.Errorf("%w: earlier clusters wrote it under each of %d topic ids that were tried; run the command again", ErrNotAdoptable, maxReservations)
 }
 
 // withOpen returns the source nodes whose copy has an open transaction.

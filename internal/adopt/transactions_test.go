@@ -21,7 +21,7 @@ func TestOpenTransactionIsAnObstacle(t *testing.T) {
 			held[id].Put("old", 5, hash)
 			held[id].Transactions, held[id].Open = true, "producer 9 has an open transaction"
 		}
-		held[3].TakenID = 3
+		held[3].TakenID = 30
 		m := r.Members[1]
 		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old", AbortOpen: true}); !errors.Is(err, adopt.ErrConflict) {
 			t.Errorf("in a conflict: %v", err)
@@ -34,8 +34,8 @@ func TestOpenTransactionIsAnObstacle(t *testing.T) {
 		if err != nil || !slices.Equal(got.AbortedOn, []int32{2, 3}) || !slices.Equal(got.Sources, []int32{2, 3}) || got.Offsets != 6 || held[1].Open == "" {
 			t.Fatalf("with --abort-open: %+v, %v", got, err)
 		}
-		if got.TopicID != 4 {
-			t.Errorf("it has topic id %d, and a broker knows an applier of id 3", got.TopicID)
+		if got.TopicID != 31 {
+			t.Errorf("it has topic id %d, and a broker knows appliers up to id 30", got.TopicID)
 		}
 		r.Holds(m, 0, "that its hash begins at the end", func(g *fsm.Group) bool { return g.Catalog.TopicByName("old").Adopted.Unhashed(0) == 6 })
 	})

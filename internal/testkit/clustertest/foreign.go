@@ -23,7 +23,7 @@ type ForeignBroker struct {
 
 	Transactions bool   // its topics have had some
 	Open         string // the open one; AbortOpen ends it
-	TakenID      uint64 // an earlier cluster wrote them under this topic id
+	TakenID      uint64 // earlier clusters wrote them under all topic ids up to this one
 
 	obstacles map[string]*foreigntopics.Obstacle // by name of the new topic
 	later     map[string]*foreigntopics.Obstacle // from the second call on
@@ -106,7 +106,7 @@ func (b *ForeignBroker) Scan(_ context.Context, name string, topic uint64) (*for
 	return &foreigntopics.Content{CopyID: t.CopyID, Problem: b.Why, Config: map[string]string{"retention.ms": "9", "remote.storage.enable": "true"},
 		Partitions:   append([]fsm.AdoptedPartition{{End: t.Partitions[0].End, Hash: b.hash[name]}}, make([]fsm.AdoptedPartition, len(t.Partitions)-1)...),
 		Offsets:      append([]fsm.AdoptedOffset{{Group: []byte("g"), Offset: 2}}, b.Offsets...),
-		Transactions: b.Transactions, Open: b.Open, IDTaken: topic == b.TakenID}, nil
+		Transactions: b.Transactions, Open: b.Open, IDTaken: topic <= b.TakenID}, nil
 }
 
 // AbortOpen appends a marker.
