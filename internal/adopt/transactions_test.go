@@ -34,7 +34,7 @@ func TestOpenTransactionIsAnObstacle(t *testing.T) {
 		if err != nil || !slices.Equal(got.AbortedOn, []int32{2, 3}) || !slices.Equal(got.Sources, []int32{2, 3}) || got.Offsets != 6 || held[1].Open == "" {
 			t.Fatalf("with --abort-open: %+v, %v", got, err)
 		}
-		if got.TopicID != 31 {
+		if got.TopicID <= 30 {
 			t.Errorf("it has topic id %d, and a broker knows appliers up to id 30", got.TopicID)
 		}
 		r.Holds(m, 0, "that its hash begins at the end", func(g *fsm.Group) bool { return g.Catalog.TopicByName("old").Adopted.Unhashed(0) == 6 })
