@@ -72,10 +72,10 @@ type Cluster interface {
 	// topic before the broker has it.
 	TopicHere(ctx context.Context, topic *Topic)
 
-	// Confirmed reports for each partition whether a majority confirmed, after the call, that
-	// this node leads it. If so, every batch that any node acknowledged before the call is in
-	// this node's broker after AwaitBroker.
-	Confirmed(ctx context.Context, partitions []TopicPartition) []bool
+	// Confirmed reports for each partition whether a majority confirmed, after a request arrived, that
+	// this node leads it. If so, every batch that any node acknowledged before the arrival is in
+	// this node's broker after AwaitBroker. It needs no round trip if another request's check began late enough.
+	Confirmed(ctx context.Context, arrived time.Time, partitions []TopicPartition) []bool
 
 	// Leads is Confirmed without a round trip: it relies on the leader's lease. A leader that has tried to transfer its
 	// leadership has none, and needs Confirmed.

@@ -2,6 +2,7 @@ package requests
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -15,7 +16,7 @@ import (
 // Confirmed implements proxy.Cluster. A leader's broker has every record acknowledged before the leadership began, and the leader
 // acknowledges only records that it has promised or that its broker has. So if a quorum confirms that this node still leads, it can
 // serve every acknowledged record.
-func (rq *Requests) Confirmed(ctx context.Context, partitions []proxy.TopicPartition) []bool {
+func (rq *Requests) Confirmed(ctx context.Context, arrived time.Time, partitions []proxy.TopicPartition) []bool {
 	verdicts := make(map[*sharedCheck]chan error)
 	asked := make([]chan error, len(partitions))
 	for i, p := range partitions {
@@ -27,7 +28,7 @@ func (rq *Requests) Confirmed(ctx context.Context, partitions []proxy.TopicParti
 		if verdicts[b] == nil {
 			verdict := make(chan error, 1)
 			verdicts[b] = verdict
-			go func() { verdict <- b.wait(ctx, rq.ctx.Done()) }()
+			go func() { verdict <- b.waitSince(ctx, arrived, rq.ctx.Done()) }()
 		}
 		asked[i] = verdicts[b]
 	}

@@ -24,7 +24,7 @@ func TestConfirmed(t *testing.T) {
 		const n = 200
 		answers := make(chan bool, n)
 		for range n {
-			go func() { answers <- leader.Cluster.Confirmed(r.Ctx(), here)[0] }()
+			go func() { answers <- leader.Cluster.Confirmed(r.Ctx(), time.Now(), here)[0] }()
 		}
 		for range n {
 			if !<-answers {
@@ -32,7 +32,7 @@ func TestConfirmed(t *testing.T) {
 			}
 		}
 		other := r.Members[leader.ID%3+1]
-		got := other.Cluster.Confirmed(r.Ctx(), append(here, proxy.TopicPartition{Topic: topic.ID, Partition: 7}, proxy.TopicPartition{Topic: 99}))
+		got := other.Cluster.Confirmed(r.Ctx(), time.Now(), append(here, proxy.TopicPartition{Topic: topic.ID, Partition: 7}, proxy.TopicPartition{Topic: 99}))
 		for i, confirmed := range got {
 			if confirmed {
 				t.Errorf("partition %d is confirmed on a node that does not lead it", i)
@@ -42,12 +42,46 @@ func TestConfirmed(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), clustertest.Wait)
 		defer cancel()
 		for range 100 {
-			if leader.Cluster.Confirmed(ctx, here)[0] {
+			if leader.Cluster.Confirmed(ctx, time.Now(), here)[0] {
 				t.Fatal("a leader that is cut off is confirmed")
 			}
 		}
 		if ctx.Err() != nil {
 			t.Fatal("who asks a leader that is cut off is not answered")
+		}
+	})
+}
+
+// A leader that is cut off can make no new check, so it is confirmed only for the requests that an earlier check covers.
+func TestCheckCoversOnlyRequestsThatArrivedBeforeItBegan(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Linked(t, nil)
+		topic := r.Create(r.Members[1], "t", 1)
+		leader := r.LeaderOf(clustertest.TopicGroup(topic, 0))
+		confirmed := func(arrived time.Time) bool {
+			return leader.Cluster.Confirmed(r.Ctx(), arrived, []proxy.TopicPartition{{Topic: topic.ID}})[0]
+		}
+		r.DelayResponses(leader.ID, 30*time.Millisecond)
+		before := time.Now()
+		watch.Pause(r.Ctx(), time.Millisecond)
+		during := time.Now().Add(time.Millisecond)
+		if !confirmed(before) {
+			t.Fatal("the leader is not confirmed")
+		}
+
+		r.Cut(leader.ID, leader.ID%3+1, (leader.ID+1)%3+1)
+		if !confirmed(before) {
+			t.Error("a second request that arrived before the check needs another")
+		}
+		if confirmed(during) {
+			t.Error("a request that arrived during the check relies on it")
+		}
+		if confirmed(during) {
+			t.Error("a request relies on a check that failed")
+		}
+		if confirmed(time.Time{}) {
+			t.Error("a request with an unknown arrival relies on an earlier check")
 		}
 	})
 }
@@ -75,7 +109,7 @@ func TestTransferEndsTheLease(t *testing.T) {
 				if next.Cluster.Leads(here) && old.Cluster.Leads(here) {
 					t.Errorf("nodes %d and %d both hold the lease", old.ID, next.ID)
 				}
-				if next.Cluster.Leads(here) && old.Cluster.Confirmed(r.Ctx(), []proxy.TopicPartition{here})[0] {
+				if next.Cluster.Leads(here) && old.Cluster.Confirmed(r.Ctx(), time.Now(), []proxy.TopicPartition{here})[0] {
 					t.Errorf("node %d is confirmed while node %d leads", old.ID, next.ID)
 				}
 				if <-ended == nil {
@@ -107,7 +141,7 @@ func TestAnswersOnTheirWayConfirmNoLeader(t *testing.T) {
 		r.DelayResponses(leader.ID, 250*time.Millisecond)
 		watch.Pause(r.Ctx(), 125*time.Millisecond) // a heartbeat leaves at least every 100 ms
 		r.Cut(leader.ID, leader.ID%3+1, (leader.ID+1)%3+1)
-		if leader.Cluster.Confirmed(r.Ctx(), []proxy.TopicPartition{{Topic: topic.ID}})[0] {
+		if leader.Cluster.Confirmed(r.Ctx(), time.Now(), []proxy.TopicPartition{{Topic: topic.ID}})[0] {
 			t.Error("answers from before the question confirm the leader")
 		}
 	})
@@ -142,7 +176,7 @@ func TestFailedTransferGivesNoLeaseBack(t *testing.T) {
 			if old.Cluster.Leads(here) && g.Leading.Get() == term {
 				t.Fatal("the leader has its lease again")
 			}
-			return old.Cluster.Confirmed(r.Ctx(), []proxy.TopicPartition{here})[0] && g.Leading.Get() == term
+			return old.Cluster.Confirmed(r.Ctx(), time.Now(), []proxy.TopicPartition{here})[0] && g.Leading.Get() == term
 		})
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"lockstep/internal/raft/proposer"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/watch"
+	"lockstep/proxy"
 	"lockstep/transport"
 )
 
@@ -28,6 +29,7 @@ var errCatalogDiverged = errors.New("this node's catalog has diverged from that 
 // arrives. So callers that arrive during one wait for the next, which serves them all.
 type sharedCheck struct {
 	wake chan struct{} // capacity 1
+	last proxy.LastCheck
 
 	mu      sync.Mutex // guards waiting
 	waiting []chan error
@@ -52,6 +54,14 @@ func (c *sharedCheck) wait(ctx context.Context, closing <-chan struct{}) error {
 	}
 }
 
+// waitSince is wait for a request that arrived earlier. It returns at once if a check that began since then has passed.
+func (c *sharedCheck) waitSince(ctx context.Context, arrived time.Time, closing <-chan struct{}) error {
+	if c.last.Covers(arrived) {
+		return nil
+	}
+	return c.wait(ctx, closing)
+}
+
 // run makes checks until the context ends.
 func (c *sharedCheck) run(ctx context.Context, round func(context.Context) error) {
 	for range watch.Each(ctx, c.wake) {
@@ -62,7 +72,11 @@ func (c *sharedCheck) run(ctx context.Context, round func(context.Context) error
 		if len(asked) == 0 {
 			continue
 		}
+		began := time.Now()
 		err := round(ctx)
+		if err == nil {
+			c.last.Passed(began)
+		}
 		for _, ch := range asked {
 			ch <- err
 		}

@@ -48,14 +48,17 @@ func (r *Request) ViewFor(ctx context.Context, fits func(*proxy.View) bool) *pro
 }
 
 func (r *Request) viewFor(ctx context.Context, look func() *proxy.View, fits func(*proxy.View) bool) *proxy.View {
+	caughtUp := r.waits.caughtUp.Covers(r.Arrived) // before look, so that the View is as new as that check
 	v := look()
-	if fits(v) || v.Contact != proxy.InTouch {
+	if caughtUp || fits(v) || v.Contact != proxy.InTouch {
 		return v
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
+	began := time.Now()
 	err := r.Cluster.UpToDate(ctx)
 	if v = look(); err == nil {
+		r.waits.caughtUp.Passed(began)
 		return v
 	}
 	doubtful := *v

@@ -29,7 +29,7 @@ func AllCreated(asked Partitions) func(*proxy.View) bool {
 
 // awaitCreated waits at most for limit until the local broker has created the partitions.
 func (r *Request) awaitCreated(limit time.Duration, v *proxy.View, asked Partitions) {
-	if time.Since(r.waitedInVain) < noWaitAfterTimeout {
+	if time.Since(r.waits.inVain) < noWaitAfterTimeout {
 		return
 	}
 
@@ -41,6 +41,6 @@ func (r *Request) awaitCreated(limit time.Duration, v *proxy.View, asked Partiti
 	}
 
 	if !r.AwaitView(limit, AllCreated(asked)) {
-		r.waitedInVain = time.Now()
+		r.waits.inVain = time.Now()
 	}
 }

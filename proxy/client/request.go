@@ -48,7 +48,13 @@ type Conn struct {
 	Permissions rights.Client
 	topicNames  map[[16]byte]string // see NamesOf
 
-	waitedInVain time.Time // see awaitCreated
+	waits viewWaits
+}
+
+// viewWaits is what a connection remembers of its waits for a newer View.
+type viewWaits struct {
+	inVain   time.Time       // see awaitCreated
+	caughtUp proxy.LastCheck // see viewFor
 }
 
 // Request is one request of a client. Its handler runs on the connection's reader
@@ -58,6 +64,9 @@ type Request struct {
 	kafkawire.RequestHeader
 	API  string // its name
 	Body []byte // what follows the header
+
+	// Arrived is when the node had read the whole request, or later. A read must reflect all that was acknowledged before then.
+	Arrived time.Time
 
 	// Authorizes says that the broker may have an authorizer, which is then asked what
 	// the client may do. It is fixed when the request arrives.

@@ -22,6 +22,7 @@ type clientState struct {
 	rules      *topicRules                                 // see rulesOf
 	claim      memory.Claim                                // of its newest Fetch
 	standsIn   time.Time                                   // when it connected to another node's floating address, or zero
+	lastRead   time.Time                                   // from the socket
 	fetches    fetches
 	refresh    refresh
 }

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -54,11 +53,7 @@ type conn struct {
 	earlier     earlier
 }
 
-func newConn(s *Server, nc net.Conn, l Listener) *conn {
-	raw := nc
-	if l.TLS != nil {
-		nc = tls.Server(raw, l.TLS)
-	}
+func newConn(s *Server, raw net.Conn, l Listener) *conn {
 	remote := raw.RemoteAddr().String()
 	host, _, err := net.SplitHostPort(remote)
 	if err != nil {
@@ -66,12 +61,14 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	}
 	limits := s.cfg.Limits
 	c := &conn{
-		srv: s, nc: nc, raw: raw, br: bufio.NewReaderSize(nc, 16<<10),
+		srv:    s,
+		raw:    raw,
 		log:    s.cfg.Logger.With("remote", remote, "listener", l.Name),
 		deadCh: make(chan struct{}),
 		slots:  make(chan *slot, maxRequestsInFlight),
 		budget: memory.NewBudget(limits.MaxInflightBytesPerConn),
 	}
+	c.setUpReading(l)
 	c.Conn = client.Conn{
 		Listener: l.Name, Remote: remote, Host: host, Cluster: s.cluster, Settings: &s.settings,
 		BrokerTimeout: limits.UpstreamTimeout, ProbeTimeout: limits.ProbeTimeout,

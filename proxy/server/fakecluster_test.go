@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -24,8 +25,7 @@ type fakeCluster struct {
 	view    *proxy.View
 	changed chan struct{}
 	last    lastIDs
-	ends    map[partitionKey]int64 // EndOffset; what is missing is asked of the broker
-	verify  func(partitionKey) (int64, error)
+	ends    map[partitionKey]int64      // EndOffset; what is missing is asked of the broker
 	create  func(proxy.TopicSpec) error // before a topic is created
 	here    func(*proxy.Topic)          // called for what is waited for
 	catalog *fakeCatalog                // coordinates consumer groups; nil: not yet
@@ -57,6 +57,10 @@ type fakeReads struct {
 	nearest func(rack string, partitions []proxy.TopicPartition) []int32 // ReadReplicas; nil: none
 	starts  map[proxy.TopicPartition]int64                               // committed log starts
 	follows map[proxy.TopicPartition]bool                                // what is left out, not
+
+	checks        int // round trips of Confirmed and UpToDate
+	lastCheck     proxy.LastCheck
+	confirmedEnds map[partitionKey]int64 // replace the ends at a check
 }
 
 func newFakeCluster(upstream endpoint) *fakeCluster {
@@ -134,6 +138,7 @@ func (c *fakeCluster) UpToDate(context.Context) error {
 	c.mu.Lock()
 	news, err := c.elsewhere, c.reads.lag.unreachable
 	c.elsewhere = nil
+	c.reads.checks++
 	c.mu.Unlock()
 	if err != nil {
 		return err
@@ -233,15 +238,25 @@ func (c *fakeCluster) AlterTopicConfig(_ context.Context, name string, change fu
 	return nil
 }
 
-func (c *fakeCluster) Confirmed(_ context.Context, partitions []proxy.TopicPartition) []bool {
+func (c *fakeCluster) Confirmed(_ context.Context, arrived time.Time, partitions []proxy.TopicPartition) []bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if len(partitions) > 0 && !c.reads.lastCheck.Covers(arrived) {
+		c.reads.checks++
+		c.reads.lastCheck.Passed(time.Now())
+		maps.Copy(c.ends, c.reads.confirmedEnds)
+	}
 	c.reads.asked = append(c.reads.asked, partitions...)
 	out := make([]bool, len(partitions))
 	for i, p := range partitions {
 		out[i] = !c.reads.deposed[p.Topic]
 	}
 	return out
+}
+
+func (c *fakeCluster) checks() (n int) {
+	c.behave(func() { n = c.reads.checks })
+	return n
 }
 
 func (c *fakeCluster) Leads(proxy.TopicPartition) bool {
@@ -305,15 +320,11 @@ func (c *fakeCluster) ProducerID(context.Context) (int64, error) {
 	return c.last.producer, nil
 }
 
-func (c *fakeCluster) EndOffset(ctx context.Context, topic *proxy.Topic, partition int32, verify bool) (int64, error) {
+func (c *fakeCluster) EndOffset(ctx context.Context, topic *proxy.Topic, partition int32, _ bool) (int64, error) {
 	key := partitionKey{topic.Name, partition}
 	c.mu.Lock()
 	end, ok := c.ends[key]
-	confirm := c.verify
 	c.mu.Unlock()
-	if verify && confirm != nil {
-		return confirm(key)
-	}
 	if ok {
 		return end, nil
 	}

@@ -138,7 +138,7 @@ func (f *fetchState) confirmEnds() {
 	}
 	ctx, cancel := context.WithTimeout(f.r.Context, endOffsetTimeout)
 	defer cancel()
-	for i, ok := range f.r.Cluster.Confirmed(ctx, keys) {
+	for i, ok := range f.r.Cluster.Confirmed(ctx, f.r.Arrived, keys) {
 		if !ok {
 			unconfirmed[i].code = kerr.NotLeaderForPartition.Code
 		}

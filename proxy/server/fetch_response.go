@@ -11,6 +11,7 @@ import (
 
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
+	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/rights"
@@ -363,7 +364,10 @@ func (f *fetchState) outOfRange(p *fetchPart) (code int16, start int64) {
 	}
 	end, err := f.r.Cluster.EndOffset(ctx, p.topic, p.partition, false)
 	if err == nil && p.offset > end {
-		end, err = f.r.Cluster.EndOffset(ctx, p.topic, p.partition, true)
+		if !f.r.Cluster.Confirmed(ctx, f.r.Arrived, []proxy.TopicPartition{p.topic.At(p.partition)})[0] {
+			return kerr.NotLeaderForPartition.Code, -1
+		}
+		end, err = f.r.Cluster.EndOffset(ctx, p.topic, p.partition, false)
 	}
 	switch {
 	case err != nil:

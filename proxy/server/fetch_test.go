@@ -2,7 +2,6 @@ package server
 
 import (
 	"bytes"
-	"errors"
 	"net"
 	"slices"
 	"strings"
@@ -134,15 +133,15 @@ func TestOffsetOutOfRange(t *testing.T) {
 		name          string
 		offset        int64
 		end, verified int64
-		verifyErr     error
+		deposed       bool
 		want          int16
 	}{
-		{"below the log start", 1, 100, 100, nil, outOfRange},
-		{"the broker lags", 50, 100, 100, nil, notAvailable},
-		{"the broker lags at the end", 100, 100, 100, nil, notAvailable},
-		{"beyond the end", 101, 100, 100, nil, outOfRange},
-		{"beyond what this node knew", 101, 100, 200, nil, notAvailable},
-		{"no majority to ask", 101, 100, 0, errors.New("no quorum"), notLeader},
+		{"below the log start", 1, 100, 100, false, outOfRange},
+		{"the broker lags", 50, 100, 100, false, notAvailable},
+		{"the broker lags at the end", 100, 100, 100, false, notAvailable},
+		{"beyond the end", 101, 100, 100, false, outOfRange},
+		{"beyond what this node knew", 101, 100, 200, false, notAvailable},
+		{"no majority to ask", 101, 100, 0, true, notLeader},
 	}
 	for _, foreign := range []bool{false, true} {
 		for _, tc := range cases {
@@ -151,10 +150,10 @@ func TestOffsetOutOfRange(t *testing.T) {
 				f.createTopic("orders", 2, nil)
 				f.fill("orders", 0, "a", "b", "c", "d", "e")
 				f.deleteRecords("orders", 0, 2)
-				verifications := 0
 				f.cluster.behave(func() {
 					f.cluster.ends[partitionKey{"orders", 0}] = tc.end
-					f.cluster.verify = func(partitionKey) (int64, error) { verifications++; return tc.verified, tc.verifyErr }
+					f.cluster.reads.confirmedEnds = map[partitionKey]int64{{"orders", 0}: tc.verified}
+					f.cluster.reads.deposed = map[uint64]bool{1: tc.deposed}
 				})
 				parts := []fetchPart{{name: "orders", offset: tc.offset}}
 				if foreign { // the slow path
@@ -166,8 +165,8 @@ func TestOffsetOutOfRange(t *testing.T) {
 					t.Errorf("foreign %t: code %d, want %d", foreign, code, tc.want)
 				}
 				f.srv.Close()
-				if want := tc.offset > tc.end; (verifications > 0) != want {
-					t.Errorf("%d verifications", verifications)
+				if want := tc.offset > tc.end; (f.cluster.checks() > 0) != want {
+					t.Errorf("%d quorum checks", f.cluster.checks())
 				}
 			})
 		}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -200,8 +201,10 @@ func TestFollowerServes(t *testing.T) {
 			if tc.prepare != nil {
 				tc.prepare(f, p)
 			}
-			f.cluster.behave(func() {
-				f.cluster.verify = func(partitionKey) (int64, error) { t.Error("a follower asked for a verdict on the end"); return 0, nil }
+			defer f.cluster.behave(func() {
+				if slices.Contains(f.cluster.reads.asked, p) {
+					t.Error("a follower asked for a quorum check")
+				}
 			})
 			for _, parts := range [][]fetchPart{
 				{{name: "orders", offset: tc.offset}},

@@ -146,7 +146,7 @@ func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest)
 	ctx, cancel := context.WithTimeout(r.Context, endOffsetTimeout)
 	defer cancel()
 	if len(ids) > 0 {
-		for i, ok := range r.Cluster.Confirmed(ctx, ids) {
+		for i, ok := range r.Cluster.Confirmed(ctx, r.Arrived, ids) {
 			if !ok {
 				refused[led[i]] = kerr.NotLeaderForPartition.Code
 			}

@@ -16,9 +16,9 @@ import (
 // OffsetForLeaderEpoch 2 to 4.
 //
 // A client asks where the log of an epoch ended, to see whether its position was truncated. Only a recovery or a restore
-// removes committed records from the end, so the response has the log end offset. A majority confirms that this node
-// leads: a consumer that is told of an older end goes back there, and reads records twice. Deviation from Kafka:
-// current leader epochs are not checked; replica ids are refused.
+// removes committed records from the end, so the response has the log end offset. It must not be a deposed leader's: a consumer
+// that is told of an older end goes back there, and reads records twice. Deviation from Kafka: no current leader epoch is
+// fenced; replica ids are refused.
 func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLeaderEpochRequest) (kmsg.Response, error) {
 	v := r.ViewServing(r.Cluster.View, client.PartitionsOf(req))
 	ctx, cancel := context.WithTimeout(r.Context, endOffsetTimeout)
@@ -26,7 +26,7 @@ func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLead
 	allowed := r.May().LogEnds(ctx, client.TopicNames(req))
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	client.Outline(resp, req)
-	led := make(map[proxy.TopicPartition]*proxy.Topic)
+	unconfirmed := make(map[proxy.TopicPartition]bool)
 	for i, t := range req.Topics {
 		for j, asked := range t.Partitions {
 			topic, code := v.Serves(t.Topic, asked.Partition)
@@ -34,26 +34,45 @@ func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLead
 				code = kerr.InvalidRequest.Code
 			}
 			code = cmp.Or(allowed.Of(t.Topic).Code(kerr.NotLeaderForPartition), code)
-			if resp.Topics[i].Partitions[j].ErrorCode = code; code == 0 {
-				led[topic.At(asked.Partition)] = topic
+			resp.Topics[i].Partitions[j].ErrorCode = code
+			if code == 0 && !s.leaseSuffices(topic, asked) {
+				unconfirmed[topic.At(asked.Partition)] = true
 			}
 		}
 	}
-	ends := confirmedEnds(ctx, r.Cluster, led)
+
+	doubtful := slices.Collect(maps.Keys(unconfirmed))
+	for i, confirmed := range r.Cluster.Confirmed(ctx, r.Arrived, doubtful) {
+		unconfirmed[doubtful[i]] = !confirmed
+	}
+
 	for i, t := range req.Topics {
+		topic := v.Topics[t.Topic]
 		for j, asked := range t.Partitions {
 			p := &resp.Topics[i].Partitions[j]
 			if p.ErrorCode != 0 {
 				continue
 			}
-			if end, known := ends[partitionKey{t.Topic, asked.Partition}]; known {
-				p.LeaderEpoch, p.EndOffset = endOfEpoch(r, v.Topics[t.Topic], asked, end)
-			} else {
+			end, err := r.Cluster.EndOffset(ctx, topic, asked.Partition, false)
+			if err != nil || unconfirmed[topic.At(asked.Partition)] {
 				p.ErrorCode = kerr.NotLeaderForPartition.Code
+				continue
 			}
+			p.LeaderEpoch, p.EndOffset = endOfEpoch(r, topic, asked, end)
 		}
 	}
 	return resp, nil
+}
+
+// leaseSuffices reports whether the log end offset needs no quorum check. A lease depends on clocks, so the request must also show
+// that the client knows no later leader. It cannot show that if epochs do not rise yet, or if the client has set none (-1 or 0).
+func (s *Server) leaseSuffices(t *proxy.Topic, asked kmsg.OffsetForLeaderEpochRequestTopicPartition) bool {
+	known := asked.CurrentLeaderEpoch
+	meaningful := known > 0 && t.Partitions[asked.Partition].EpochRise > 0
+	if s.cfg.LinearizableReads || !meaningful || known > t.LeaderEpoch(asked.Partition) {
+		return false
+	}
+	return s.cluster.Leads(t.At(asked.Partition))
 }
 
 // endOfEpoch returns the epoch and the offset for the response.
@@ -69,20 +88,4 @@ func endOfEpoch(r *client.Request, t *proxy.Topic, asked kmsg.OffsetForLeaderEpo
 		epoch = max(epoch, t.LeaderEpoch(asked.Partition))
 	}
 	return epoch, end
-}
-
-// confirmedEnds returns the log end offsets of the partitions whose leadership a majority confirms.
-func confirmedEnds(ctx context.Context, c proxy.Cluster, led map[proxy.TopicPartition]*proxy.Topic) map[partitionKey]int64 {
-	ends := make(map[partitionKey]int64, len(led))
-	partitions := slices.Collect(maps.Keys(led))
-	for i, confirmed := range c.Confirmed(ctx, partitions) {
-		if !confirmed {
-			continue
-		}
-		topic, n := led[partitions[i]], partitions[i].Partition
-		if end, err := c.EndOffset(ctx, topic, n, false); err == nil {
-			ends[partitionKey{topic.Name, n}] = end
-		}
-	}
-	return ends
 }

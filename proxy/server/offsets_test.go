@@ -117,14 +117,48 @@ func TestEndOfAnEpochThatNoBatchHas(t *testing.T) {
 	}
 }
 
+func endOfEpochRequest(currentEpoch int32) *kmsg.OffsetForLeaderEpochRequest {
+	return &kmsg.OffsetForLeaderEpochRequest{Version: 4, ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{
+		{Topic: "orders", Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: currentEpoch}}}}}
+}
+
 // A deposed leader's log may end below a consumer's committed offset. The consumer would go back there.
-func TestDeposedLeaderNamesNoEndOfAnEpoch(t *testing.T) {
-	f := newFixture(t, nil)
-	f.createTopic("orders", 1, nil)
-	f.cluster.behave(func() { f.cluster.reads.deposed = map[uint64]bool{1: true} })
-	req := &kmsg.OffsetForLeaderEpochRequest{ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{
-		{Topic: "orders", Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: -1}}}}}
-	if p := do[*kmsg.OffsetForLeaderEpochResponse](f.dial(), 4, req).Topics[0].Partitions[0]; p.ErrorCode != kerr.NotLeaderForPartition.Code || p.EndOffset != -1 {
-		t.Errorf("%+v", p)
+func TestEndOfAnEpochNeedsALeaseOrAMajority(t *testing.T) {
+	for name, tc := range map[string]struct {
+		currentEpoch                               int32
+		constant, noLease, linearizable, wantCheck bool
+	}{
+		"this leader's epoch":      {currentEpoch: 10},
+		"an earlier epoch":         {currentEpoch: 9},
+		"a later leader's epoch":   {currentEpoch: 11, wantCheck: true},
+		"no epoch":                 {currentEpoch: -1, wantCheck: true},
+		"an epoch left at 0":       {currentEpoch: 0, wantCheck: true},
+		"epochs that do not rise":  {currentEpoch: 7, constant: true, wantCheck: true},
+		"a leader without a lease": {currentEpoch: 10, noLease: true, wantCheck: true},
+		"linearizable reads":       {currentEpoch: 10, linearizable: true, wantCheck: true},
+	} {
+		f := newFixture(t, func(c *Config) { c.LinearizableReads = tc.linearizable })
+		f.createTopic("orders", 1, nil)
+		f.cluster.update(func(v *proxy.View) {
+			orders := *v.Topics["orders"]
+			orders.Epochs = []int32{7}
+			if !tc.constant {
+				orders.Partitions = []proxy.Partition{{Leader: 1, EpochRise: 3}}
+			}
+			v.Topics["orders"] = &orders
+		})
+		for _, deposed := range []bool{false, true} {
+			f.cluster.behave(func() {
+				f.cluster.reads.noLease = tc.noLease
+				f.cluster.reads.deposed = map[uint64]bool{1: deposed}
+			})
+			p := do[*kmsg.OffsetForLeaderEpochResponse](f.dial(), 4, endOfEpochRequest(tc.currentEpoch)).Topics[0].Partitions[0]
+			if refused := deposed && tc.wantCheck; refused != (p.ErrorCode == notLeader) || refused != (p.EndOffset == -1) {
+				t.Errorf("%s, deposed %t: %+v", name, deposed, p)
+			}
+		}
+		if checks := f.cluster.checks(); (checks > 0) != tc.wantCheck {
+			t.Errorf("%s: %d quorum checks", name, checks)
+		}
 	}
 }

@@ -63,7 +63,7 @@ func handle[T kmsg.Request](serve func(*request, T) (kmsg.Response, error)) hand
 
 func (c *conn) newRequest(h kafkawire.RequestHeader, api string, frame, body []byte, s *slot) *request {
 	r := &request{c: c, frame: frame, slot: s}
-	r.Request = client.Request{Conn: &c.Conn, RequestHeader: h, API: api, Body: body,
+	r.Request = client.Request{Conn: &c.Conn, RequestHeader: h, API: api, Body: body, Arrived: c.clientState.lastRead,
 		Authorizes: c.srv.cfg.BrokerAuthorizes(), Java: c.clientState.java, MustMove: c.mustMove(), Finish: r.finish}
 	return r
 }
