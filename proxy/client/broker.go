@@ -90,9 +90,16 @@ func decodeResponse[T kmsg.Response](req kmsg.Request, raw []byte, err error) br
 	return brokerResult[T]{resp: resp}
 }
 
+// isBrokersFault is false once the connection has ended for a reason of its own. Its end also interrupts the waits for the broker's
+// ACLs and users, which cannot tell that from a broker that is late.
+func (r *Request) isBrokersFault(err error) bool {
+	ended := context.Cause(r.Context)
+	return upstream.IsFault(err) && (ended == nil || errors.Is(ended, upstream.ErrSessionLost))
+}
+
 // NoteBroker records a broker failure for this request, and logs a rate-limited warning.
 func (r *Request) NoteBroker(err error) {
-	if upstream.IsFault(err) {
+	if r.isBrokersFault(err) {
 		r.brokerErr = err
 		r.Warn("", "upstream", "broker did not respond; clients get retriable errors until it does",
 			"api", r.API, "broker", r.Broker.Addr, "error", err)
@@ -102,7 +109,7 @@ func (r *Request) NoteBroker(err error) {
 // BrokerFailed logs that the broker failed a request whose response has no place for such an error. It returns the cause
 // to close the connection with.
 func (r *Request) BrokerFailed(err error) error {
-	if upstream.IsFault(err) {
+	if r.isBrokersFault(err) {
 		r.Warn(r.Host, "upstream "+r.API, "broker did not respond; closing the client's connection",
 			"api", r.API, "remote", r.Remote, "broker", r.Broker.Addr, "error", err)
 	}

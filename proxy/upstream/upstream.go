@@ -165,7 +165,7 @@ func (u *Conn) link(ctx context.Context) (*link, error) {
 	nc, err := u.Dial(dctx, u.Addr)
 	done()
 	if err != nil {
-		return nil, fmt.Errorf("%w: dial %s: %w", ErrUnreachable, u.Addr, err)
+		return nil, u.connectError(ctx, "dial", err)
 	}
 	socket := nc
 	if u.TLS != nil {
@@ -175,7 +175,7 @@ func (u *Conn) link(ctx context.Context) (*link, error) {
 		done()
 		if err != nil {
 			nc.Close()
-			return nil, fmt.Errorf("%w: tls handshake with %s: %w", ErrUnreachable, u.Addr, err)
+			return nil, u.connectError(ctx, "tls handshake with", err)
 		}
 		nc = secured
 	}
@@ -200,6 +200,14 @@ func (u *Conn) link(ctx context.Context) (*link, error) {
 		}
 	})
 	return l, nil
+}
+
+// connectError blames the broker unless the caller has cancelled the attempt. A deadline that passes does count against the broker.
+func (u *Conn) connectError(ctx context.Context, step string, err error) error {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return context.Cause(ctx)
+	}
+	return fmt.Errorf("%w: %s %s: %w", ErrUnreachable, step, u.Addr, err)
 }
 
 // dialTimeout bounds the wait for a broker on the same machine or beside it.

@@ -1,6 +1,36 @@
 package upstream
 
-import "testing"
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"testing"
+	"time"
+)
+
+func TestCancelledConnectIsNoFaultOfTheBroker(t *testing.T) {
+	gone := errors.New("the client is gone")
+	cancelled, cancel := context.WithCancelCause(t.Context())
+	cancel(gone)
+	overdue, stop := context.WithTimeout(t.Context(), 0)
+	defer stop()
+
+	for step, u := range map[string]*Conn{
+		"dial": {Timeout: time.Minute, Dial: func(ctx context.Context, _ string) (net.Conn, error) { return nil, ctx.Err() }},
+		"handshake": {Timeout: time.Minute, TLS: &tls.Config{ServerName: "broker"}, Dial: func(context.Context, string) (net.Conn, error) {
+			near, _ := net.Pipe()
+			return near, nil
+		}},
+	} {
+		if _, err := u.link(cancelled); !errors.Is(err, gone) || IsFault(err) {
+			t.Errorf("cancelled %s: %v", step, err)
+		}
+		if _, err := u.link(overdue); !errors.Is(err, ErrUnreachable) {
+			t.Errorf("overdue %s: %v", step, err)
+		}
+	}
+}
 
 // TestLinkIsBusyWhileItPassesOn: a probe then waits for the client that takes the response
 // slowly, and not for the broker.
