@@ -25,6 +25,7 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 		return client.CodeResponse(req, kerr.InvalidRequest.Code), nil
 	}
 	r.c.clientState.noteSoftware(req)
+	r.Producer.NoteHandshake(r.CorrelationID)
 	r.Producer.NoteLibrary(req)
 	v := r.Cluster.View()
 	resp := kafkawire.ApiVersionsResponse(r.Version, r.c.srv.offered())
@@ -62,6 +63,7 @@ const newestFeatures = 1 << 62
 // unsupportedAPIVersions responds to an ApiVersions request that is too new: in version 0, with UNSUPPORTED_VERSION and
 // the range that is served (KIP-511).
 func (r *request) unsupportedAPIVersions() error {
+	r.Producer.NoteHandshake(r.CorrelationID)
 	frame := kafkawire.AppendResponse(nil, r.Key, 0, r.CorrelationID, kafkawire.UnsupportedApiVersionsResponse())
 	r.slot.finish(kerr.UnsupportedVersion.Code, frame[4:], nil, nil)
 	return nil

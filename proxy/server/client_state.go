@@ -31,5 +31,4 @@ type clientState struct {
 // 2, while most other unnamed clients send version 0.
 func (s *clientState) noteSoftware(req *kmsg.ApiVersionsRequest) {
 	s.java = s.java || req.Version == 1 || req.Version == 2 || req.ClientSoftwareName == "apache-kafka-java"
-	s.refresh.noteSoftware(req.ClientSoftwareName)
 }

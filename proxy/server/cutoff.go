@@ -55,7 +55,7 @@ func (s *Server) abandonProduces(olderThan time.Duration) {
 // every 5 s, so each time that it chose this node would prolong its pause. Unlike librdkafka and aiokafka, it returns to its seeds
 // when the listed brokers fail, and so finds this node after a recovery.
 func (r *request) hideFromFranzGo(v *proxy.View, resp *kmsg.MetadataResponse) *kmsg.MetadataResponse {
-	if r.c.clientState.refresh.franz && slices.ContainsFunc(v.Nodes, func(n proxy.Node) bool { return n.Bypassed }) {
+	if r.isFrom(client.FranzGo) && slices.ContainsFunc(v.Nodes, func(n proxy.Node) bool { return n.Bypassed }) {
 		resp.Brokers = slices.DeleteFunc(resp.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == v.Self })
 	}
 	return resp

@@ -114,7 +114,7 @@ func TestNoHintWithoutAKnownPermission(t *testing.T) {
 func TestEpochOfAPartitionWithoutALeader(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
-	for software, want := range map[string][]int32{"apache-kafka-java": {9, 9, 9, 4}, "confluent-kafka-python": {9, 8, 8, 4}} {
+	for software, want := range map[string][]int32{"apache-kafka-java": {9, 9, 9, 4}, "confluent-kafka-python": {9, 8, 8, 4}, "ClickHouse": {9, 8, 8, 4}} {
 		c := f.dialAs(3, software)
 		var got []int32
 		for _, change := range []func(*proxy.View, *proxy.Partition){

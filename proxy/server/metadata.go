@@ -9,6 +9,7 @@ import (
 
 	"lockstep/kafkawire"
 	"lockstep/proxy"
+	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
 	"lockstep/proxy/upstream"
 )
@@ -211,7 +212,7 @@ func metadataTopic(v *proxy.View, nodes map[int32]proxy.Endpoint, name string, c
 // term, for example when the leader's broker has restarted. librdkafka 2.4.0 to 2.6.1 would never accept that leader if it had
 // already seen the epoch. Every release ignores an epoch below the one that it has.
 func (r *request) saveEpochsForLeaders(t *proxy.Topic, shown []kmsg.MetadataResponseTopicPartition) {
-	if !r.isLibrdkafka() {
+	if !r.isFrom(client.Librdkafka) {
 		return
 	}
 	for i := range shown {

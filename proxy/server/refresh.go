@@ -1,6 +1,7 @@
 package server
 
 import (
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,18 +28,10 @@ const (
 
 // refresh is what a connection's client has been told of silent failures. The reader owns it.
 type refresh struct {
-	javaOrFranz bool
-	franz       bool
-	told        uint64 // View.SilentFailures when the connection began, or at its last error
+	told uint64 // View.SilentFailures when the connection began, or at its last error
 
 	turnedAway proxy.RefusedBatch // the batch that got the error
 	behind     int                // how many more batches may be in flight behind it
-}
-
-// noteSoftware goes by the name alone. KafkaJS looks like an old Java client, and would rejoin its group after the error.
-func (r *refresh) noteSoftware(name string) {
-	r.franz = name == "kgo"
-	r.javaOrFranz = r.franz || name == "apache-kafka-java"
 }
 
 // due reports whether the client has yet to be told of a failure, and counts it as told.
@@ -48,13 +41,14 @@ func (r *refresh) due(v *proxy.View) bool {
 	return due
 }
 
-func (r *request) isLibrdkafka() bool {
+func (r *request) isFrom(libraries ...client.Library) bool {
 	_, library := r.Producer.Get()
-	return library == client.Librdkafka
+	return slices.Contains(libraries, library)
 }
 
+// gainsByRefresh leaves out Java clients that send no name. KafkaJS looks like them, and would rejoin its group after the error.
 func (f *fetchState) gainsByRefresh() bool {
-	return f.r.c.clientState.refresh.javaOrFranz || f.r.isLibrdkafka()
+	return f.r.isFrom(client.Java, client.Librdkafka, client.FranzGo)
 }
 
 // promptRefresh fails the partitions that this node would serve, once after each silent failure, or if the client must move to
@@ -93,7 +87,7 @@ func (p *produceState) promptRefresh(v *proxy.View, topic *proxy.Topic, partitio
 	if r.behind > 0 && idempotent && r.follows(b) {
 		return true
 	}
-	if !r.due(v) || !idempotent || p.acks != -1 || !p.r.isLibrdkafka() {
+	if !r.due(v) || !idempotent || p.acks != -1 || !p.r.isFrom(client.Librdkafka) {
 		return false
 	}
 

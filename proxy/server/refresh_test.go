@@ -5,9 +5,12 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"lockstep/proxy"
+	"lockstep/proxy/client"
 )
 
 var notLeader = kerr.NotLeaderForPartition.Code
@@ -39,6 +42,7 @@ func TestConsumersRefreshOnceAfterASilentFailure(t *testing.T) {
 
 	for software, code := range map[string]int16{
 		"apache-kafka-java": notLeader, "librdkafka": notLeader, "confluent-kafka-python": notLeader, "kgo": notLeader, "sarama": 0,
+		"ClickHouse": notLeader,
 	} {
 		older := f.dialAs(3, software)
 		for failure := range 2 {
@@ -50,6 +54,25 @@ func TestConsumersRefreshOnceAfterASilentFailure(t *testing.T) {
 
 		if got := fetchCodes(f.dialAs(3, software), 1); got[0] != 0 {
 			t.Errorf("%s on a newer connection: code %d", software, got[0])
+		}
+	}
+}
+
+// The real library runs here, so that a release with another handshake fails the test.
+func TestRenamedFranzGoIsRecognized(t *testing.T) {
+	for release, versions := range map[string]*kversion.Versions{"newest": kversion.Tip(), "3.6": kversion.V3_6_0()} {
+		f := newFixture(t, nil)
+		cl, err := kgo.NewClient(kgo.SeedBrokers(f.addr), kgo.SoftwareNameAndVersion("peerdb", "1"), kgo.MaxVersions(versions))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(cl.Close)
+		if err := cl.Ping(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+
+		if _, library := f.srv.snapshot()[0].Producer.Get(); library != client.FranzGo {
+			t.Errorf("with the versions of Kafka %s, franz-go is taken for library %d", release, library)
 		}
 	}
 }
@@ -90,16 +113,17 @@ func TestOnlyFreeRetriesAreAskedOfProducers(t *testing.T) {
 		want     int16
 	}{
 		"idempotent librdkafka": {"librdkafka", batchOfProducer(0, "a"), notLeader},
+		"renamed librdkafka":    {"ClickHouse", batchOfProducer(0, "a"), notLeader},
 		"default librdkafka":    {"librdkafka", batchOf("a"), 0},
 		"Java":                  {"apache-kafka-java", batchOfProducer(0, "a"), 0},
 		"franz-go":              {"kgo", batchOfProducer(0, "a"), 0},
 	} {
 		f := newFixture(t, nil)
 		f.createTopic("orders", 1, nil)
-		client := f.dialAs(3, c.software)
+		producer := f.dialAs(3, c.software)
 
 		f.failSilently()
-		if got := produceCodes(client, 0, c.batch); got[0] != c.want {
+		if got := produceCodes(producer, 0, c.batch); got[0] != c.want {
 			t.Errorf("%s: code %d, want %d", name, got[0], c.want)
 		}
 
