@@ -237,8 +237,8 @@ old-clients: ## old client releases on Kafka and on Lockstep; a full run writes 
 old-clients-losses: ## those releases skip no new record after recover and each kind of restore: make old-clients-losses CLIENTS=Java ONLY=recover
 	OLD_CLIENTS='$(CLIENTS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestOldClientsAfterALoss$$/$(ONLY)' ./e2e/releases
 
-transfer-pauses: ## how long default producers pause in twenty planned transfers, beside 1.3.0
-	$(GO) test -tags e2e -count=1 -v -timeout 19m -run '^TestPausesInPlannedTransfers$$' ./e2e/releases
+transfer-pauses: ## how long default producers pause in planned transfers, and a consumer of 1,000 partitions: make transfer-pauses ONLY=Consumers
+	$(GO) test -tags e2e -count=1 -v -timeout 19m -run '^TestPauses.*($(ONLY))' ./e2e/releases
 
 strangers: ## the client libraries' own test suites: make strangers QUICK=1 ONLY=kgo/TestPing
 	STRANGERS_QUICK='$(QUICK)' STRANGERS_ONLY='$(ONLY)' STRANGERS_ON='$(ON)' STRANGERS_WRITE='$(WRITE)' \

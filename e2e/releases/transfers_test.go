@@ -49,12 +49,9 @@ func measurePauses(t *testing.T, lockstep *harness.Program, programs []program) 
 
 	var starts []time.Time
 	for i := range transfers {
-		group := i % raftGroups
-		status, err := c.Node(1).Status(t.Context())
-		check(t, err)
-		to := status.Leaders()[group]%len(c.Nodes) + 1
+		group, to := nextTransfer(t, c.Cluster, i)
 		starts = append(starts, time.Now())
-		c.Node(1).Must(t, "transfer", "--group", strconv.Itoa(group), "--to", strconv.Itoa(to))
+		transfer(t, c.Cluster, group, to)
 		harness.Pause(t.Context(), transferEvery)
 	}
 	end := time.Now()
@@ -79,6 +76,18 @@ func measurePauses(t *testing.T, lockstep *harness.Program, programs []program) 
 		t.Logf("%s: %v", a.name(), longest)
 	}
 	return pauses
+}
+
+// nextTransfer chooses one Raft group after the other, and the node after its leader.
+func nextTransfer(t *testing.T, c *harness.Cluster, turn int) (group, to int) {
+	group = turn % raftGroups
+	status, err := c.Node(1).Status(t.Context())
+	check(t, err)
+	return group, status.Leaders()[group]%len(c.Nodes) + 1
+}
+
+func transfer(t *testing.T, c *harness.Cluster, group, to int) {
+	c.Node(1).Must(t, "transfer", "--group", strconv.Itoa(group), "--to", strconv.Itoa(to))
 }
 
 func pauseRow(name, build string, pauses []time.Duration) string {

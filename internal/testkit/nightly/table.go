@@ -203,7 +203,7 @@ func oldClientSteps() []step {
 		{"old-clients", 18 * minute, needs, strings.Replace(e2e("releases", "TestOldClients"), "19m", "35m", 1)},
 		{"old-clients/losses", 8 * minute, needs, "make old-clients-losses"},
 		{"old-clients/upgrade", 3 * minute, needs, e2e("releases", "TestClientsThroughAnUpgrade")},
-		{"old-clients/transfers", 4 * minute, needs, "make transfer-pauses"},
+		{"old-clients/transfers", 6 * minute, needs, "make transfer-pauses"},
 	}
 }
 
