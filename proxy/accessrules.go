@@ -11,9 +11,12 @@ type AccessRules interface {
 	// CreateACLs adds ACLs and returns when this node's broker has them.
 	CreateACLs(ctx context.Context, acls []kafkawire.ACL) error
 
-	// DeleteACLs deletes, on every broker, the matching replicated ACLs and the ACLs in the argument brokers (the matches found
-	// on the local broker). It returns the deleted ACLs once the local broker has applied the deletion.
-	DeleteACLs(ctx context.Context, match func(kafkawire.ACL) bool, brokers []kafkawire.ACL) ([]kafkawire.ACL, error)
+	// ACLs returns the replicated ACLs that match, with every change that any node acknowledged before the call. match must be
+	// fast, because the catalog is locked meanwhile.
+	ACLs(ctx context.Context, match func(kafkawire.ACL) bool) ([]kafkawire.ACL, error)
+
+	// DeleteACLs deletes ACLs on every broker, also if they are not replicated. It returns when this node's broker has done so.
+	DeleteACLs(ctx context.Context, acls []kafkawire.ACL) error
 
 	// AlterQuotas makes changes, in order, and returns when this node's broker has them.
 	AlterQuotas(ctx context.Context, changes []kafkawire.QuotaChange) error

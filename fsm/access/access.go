@@ -38,6 +38,7 @@ type Access struct {
 	Quotas   map[kafkawire.Quota]Rule
 	Users    map[kafkawire.User]Rule
 	deleted  int // how many rules are marked as deleted
+	recent   recentChanges
 }
 
 // New returns an Access without rules.
@@ -80,6 +81,7 @@ func setRule[K comparable](a *Access, rules map[K]Rule, k K, r Rule) {
 	a.Revision++
 	r.Revision = a.Revision
 	rules[k] = r
+	a.recent.add(k, a.Revision)
 }
 
 // checkSize refuses a change that adds rules beyond MaxRules.
@@ -158,18 +160,24 @@ func (a *Access) AlterUsers(changes []EncryptedUser) error {
 	return nil
 }
 
+// ExcessDeleted counts the deleted rules beyond KeptDeletedRules.
+func (a *Access) ExcessDeleted() int { return max(0, a.deleted-KeptDeletedRules) }
+
 // Forgettable returns the revision up to which ForgetDeleted would forget deleted rules, or 0 if it would forget none.
 func (a *Access) Forgettable(upTo uint64) uint64 {
-	excess := a.deleted - KeptDeletedRules
-	if excess <= 0 {
+	excess := a.ExcessDeleted()
+	if excess == 0 {
 		return 0
 	}
-	revisions := slices.Concat(deletedAt(a.ACLs), deletedAt(a.Quotas), deletedAt(a.Users))
+	revisions := slices.Concat(deletedAt(a.ACLs, upTo), deletedAt(a.Quotas, upTo), deletedAt(a.Users, upTo))
+	switch {
+	case len(revisions) == 0:
+		return 0
+	case len(revisions) < excess:
+		return upTo
+	}
 	slices.Sort(revisions)
-	if revisions[0] > upTo {
-		return 0
-	}
-	return min(revisions[excess-1], upTo)
+	return revisions[excess-1]
 }
 
 // ForgetDeleted forgets the rules that were deleted at or before a revision, except for the newest KeptDeletedRules. It reports
@@ -183,9 +191,9 @@ func (a *Access) ForgetDeleted(upTo uint64) bool {
 	return true
 }
 
-func deletedAt[K comparable](rules map[K]Rule) (revisions []uint64) {
+func deletedAt[K comparable](rules map[K]Rule, upTo uint64) (revisions []uint64) {
 	for _, r := range rules {
-		if r.Deleted {
+		if r.Deleted && r.Revision <= upTo {
 			revisions = append(revisions, r.Revision)
 		}
 	}

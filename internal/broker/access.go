@@ -12,7 +12,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// accessPerRequest is how many ACLs or quotas one request changes.
+// accessPerRequest is how many ACLs, quotas or users one request changes. Kafka's controller refuses a request that makes more
+// than 10,000 metadata records, and serves nothing else while it searches all its ACLs for each one that is deleted.
 const accessPerRequest = 500
 
 // ErrNoAuthorizer is returned when the broker has no authorizer, and so no ACLs.
@@ -145,15 +146,16 @@ func (a *Admin) Quotas(ctx context.Context) (map[kafkawire.Quota]float64, error)
 // refuses an entity's changes, AlterQuotas passes the entity to refused.
 func (a *Admin) AlterQuotas(ctx context.Context, changes []kafkawire.QuotaChange, refused func(kafkawire.Quota, error)) error {
 	for part := range slices.Chunk(changes, accessPerRequest) {
-		var entities []kafkawire.Quota
+		positions := make(map[kafkawire.Quota]int) // of the entities in entries
 		var entries []kmsg.AlterClientQuotasRequestEntry
 		for _, c := range part {
 			entity := c.Quota
 			entity.Key = ""
-			i := slices.Index(entities, entity)
-			if i < 0 {
-				i = len(entities)
-				entities, entries = append(entities, entity), append(entries, quotaEntry(entity))
+			i, known := positions[entity]
+			if !known {
+				i = len(entries)
+				positions[entity] = i
+				entries = append(entries, quotaEntry(entity))
 			}
 			entries[i].Ops = append(entries[i].Ops, kmsg.AlterClientQuotasRequestEntryOp{Key: c.Quota.Key, Value: c.Value, Remove: c.Delete})
 		}

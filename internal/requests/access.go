@@ -2,6 +2,7 @@ package requests
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -12,8 +13,15 @@ import (
 	"lockstep/proxy"
 )
 
-// maxAccessPerEntry caps the ACLs or quotas in one Raft entry, to keep the entry far below the maximum size.
-const maxAccessPerEntry = 100
+const (
+	// maxAccessBytes bounds the ACLs, quotas or users in one command, which are about 2,000 usual ACLs. The catalog's other commands
+	// wait for only a few milliseconds behind it.
+	maxAccessBytes = 256 << 10
+
+	// forgetAtOnce is how many deleted rules must be due before they are forgotten. That takes a Raft entry and a search of all
+	// rules, which would otherwise follow every deletion.
+	forgetAtOnce = 1000
+)
 
 // CreateACLs implements proxy.AccessRules.
 func (rq *Requests) CreateACLs(ctx context.Context, acls []kafkawire.ACL) error {
@@ -22,31 +30,27 @@ func (rq *Requests) CreateACLs(ctx context.Context, acls []kafkawire.ACL) error 
 	})
 }
 
-// DeleteACLs implements proxy.AccessRules. It first waits until this node's catalog has every
-// acknowledged ACL.
-func (rq *Requests) DeleteACLs(ctx context.Context, match func(kafkawire.ACL) bool, brokers []kafkawire.ACL) ([]kafkawire.ACL, error) {
+// ACLs implements proxy.AccessRules.
+func (rq *Requests) ACLs(ctx context.Context, match func(kafkawire.ACL) bool) ([]kafkawire.ACL, error) {
 	if err := rq.CatalogCurrent(ctx); err != nil {
 		return nil, &proxy.KafkaError{Code: kerr.NotController.Code, Message: err.Error()}
 	}
-	acls := slices.Clone(brokers)
-	known := make(map[kafkawire.ACL]bool, len(acls))
-	for _, acl := range acls {
-		known[acl] = true
-	}
+	var acls []kafkawire.ACL
 	rq.node.Catalog().Read(func(g *fsm.Group) {
 		for acl, r := range g.Catalog.Access.ACLs {
-			if !r.Deleted && !known[acl] && match(acl) {
+			if !r.Deleted && match(acl) {
 				acls = append(acls, acl)
 			}
 		}
 	})
-	err := changeAccess(ctx, rq, acls, func(part []kafkawire.ACL) (fsm.Kind, any) {
+	return acls, nil
+}
+
+// DeleteACLs implements proxy.AccessRules.
+func (rq *Requests) DeleteACLs(ctx context.Context, acls []kafkawire.ACL) error {
+	return changeAccess(ctx, rq, acls, func(part []kafkawire.ACL) (fsm.Kind, any) {
 		return fsm.KindDeleteACLs, fsm.DeleteACLs{ACLs: part}
 	})
-	if err != nil {
-		return nil, err
-	}
-	return acls, nil
 }
 
 // AlterQuotas implements proxy.AccessRules.
@@ -81,13 +85,18 @@ func (rq *Requests) alterUsers(ctx context.Context, changes []kafkawire.UserChan
 	})
 }
 
-// changeAccess proposes ACL, quota or user changes in chunks, and waits until the local broker has applied them.
+// changeAccess proposes ACL, quota or user changes, and waits once, until the local broker has applied them all. Several
+// commands are proposed one after the other, so that an ALLOW cannot overtake the DENY that precedes it.
 func changeAccess[T any](ctx context.Context, rq *Requests, changes []T, command func([]T) (fsm.Kind, any)) error {
+	parts, err := splitBySize(changes, min(maxAccessBytes, rq.cfg.MaxBatchBytes/2))
+	if err != nil {
+		return err
+	}
 	if err := rq.forgetDeletedRules(ctx); err != nil {
 		return err
 	}
 	var revision uint64
-	for part := range slices.Chunk(changes, maxAccessPerEntry) {
+	for _, part := range parts {
 		kind, body := command(part)
 		r, err := rq.Submit(ctx, fsm.CatalogGroup, kind, body)
 		if err != nil {
@@ -96,6 +105,25 @@ func changeAccess[T any](ctx context.Context, rq *Requests, changes []T, command
 		revision = r.Revision
 	}
 	return rq.awaitAccess(ctx, revision)
+}
+
+// splitBySize splits changes into parts with at most limit bytes of JSON. A larger change is a part of its own.
+func splitBySize[T any](changes []T, limit int) (parts [][]T, _ error) {
+	room := 0
+	for _, c := range changes {
+		encoded, err := json.Marshal(c)
+		if err != nil {
+			return nil, proxy.Errorf(kerr.InvalidRequest, "the change cannot be replicated: %v", err)
+		}
+		size := len(encoded) + len(",")
+		if size > room {
+			parts = append(parts, nil)
+			room = limit
+		}
+		room -= size
+		parts[len(parts)-1] = append(parts[len(parts)-1], c)
+	}
+	return parts, nil
 }
 
 // forgetDeletedRules bounds the number of deleted rules in the catalog. A deletion is kept until every broker has applied it,
@@ -107,7 +135,7 @@ func (rq *Requests) forgetDeletedRules(ctx context.Context) error {
 	everywhere := rq.cfg.AccessEverywhere()
 	var upTo uint64
 	rq.node.Catalog().Read(func(g *fsm.Group) {
-		if g.Catalog.FeatureLevel >= fsm.ForgetRulesLevel {
+		if g.Catalog.FeatureLevel >= fsm.ForgetRulesLevel && g.Catalog.Access.ExcessDeleted() >= forgetAtOnce {
 			upTo = g.Catalog.Access.Forgettable(everywhere)
 		}
 	})

@@ -3,6 +3,7 @@ package requests_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -28,10 +29,11 @@ func TestAccessFromEveryNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.Running(t, nil)
+		const each = 201
 		var wg sync.WaitGroup
 		for _, m := range r.Members {
 			wg.Go(func() {
-				if err := m.Cluster.CreateACLs(r.Ctx(), someACLs(fmt.Sprint("n", m.ID, "-"), 2*requests.AccessAtOnce+1)); err != nil {
+				if err := m.Cluster.CreateACLs(r.Ctx(), someACLs(fmt.Sprint("n", m.ID, "-"), each)); err != nil {
 					t.Errorf("node %d: %v", m.ID, err)
 				}
 			})
@@ -44,9 +46,12 @@ func TestAccessFromEveryNode(t *testing.T) {
 				t.Fatal(err)
 			}
 			through := r.Members[m.ID%3+1]
-			deleted, err := through.Cluster.DeleteACLs(r.Ctx(), func(acl kafkawire.ACL) bool { return acl == just[0] }, theirs)
-			if err != nil || len(deleted) != 2 || deleted[0] != theirs[0] || deleted[1] != just[0] {
-				t.Fatalf("deleted %+v, %v", deleted, err)
+			found, err := through.Cluster.ACLs(r.Ctx(), func(acl kafkawire.ACL) bool { return acl == just[0] || acl == theirs[0] })
+			if err != nil || !slices.Equal(found, just) {
+				t.Fatalf("found %+v, %v", found, err)
+			}
+			if err := through.Cluster.DeleteACLs(r.Ctx(), slices.Concat(theirs, found)); err != nil {
+				t.Fatal(err)
 			}
 		}
 		quota := kafkawire.Quota{UserIs: 2, User: "u", Key: "consumer_byte_rate"}
@@ -56,7 +61,7 @@ func TestAccessFromEveryNode(t *testing.T) {
 		for _, m := range r.Members {
 			r.Holds(m, fsm.CatalogGroup, "all ACLs", func(g *fsm.Group) bool {
 				a := g.Catalog.Access
-				return len(a.ACLs) == 3*(2*requests.AccessAtOnce+1)+4 && a.ACLs[theirs[0]].Deleted && a.Quotas[quota].Value == 3
+				return len(a.ACLs) == 3*each+4 && a.ACLs[theirs[0]].Deleted && a.Quotas[quota].Value == 3
 			})
 		}
 	})
@@ -98,18 +103,52 @@ func TestDeletionsAreForgottenOnlyWhenEveryBrokerHasThem(t *testing.T) {
 		r := clustertest.Running(t, func(cfg *clustertest.Config) { cfg.Access.Everywhere = everywhere.Load })
 		m := r.Members[1]
 		r.Holds(m, fsm.CatalogGroup, "the feature level", func(g *fsm.Group) bool { return g.Catalog.FeatureLevel >= fsm.ForgetRulesLevel })
-		deleted := someACLs("t", access.KeptDeletedRules+5)
-		if _, err := m.Cluster.DeleteACLs(r.Ctx(), func(kafkawire.ACL) bool { return false }, deleted); err != nil {
+		deleted := someACLs("t", access.KeptDeletedRules+requests.ForgetAtOnce)
+		if err := m.Cluster.DeleteACLs(r.Ctx(), deleted); err != nil {
 			t.Fatal(err)
 		}
-		for _, revision := range []int{0, 3} {
-			everywhere.Store(uint64(revision))
+		// At the last step, too few deletions are due for a search of all rules.
+		for _, step := range []struct{ everywhere, forgotten int }{{0, 0}, {3, 3}, {10, 3}} {
+			everywhere.Store(uint64(step.everywhere))
 			if err := m.Cluster.CreateACLs(r.Ctx(), someACLs("new", 1)); err != nil {
 				t.Fatal(err)
 			}
 			r.Holds(m, fsm.CatalogGroup, "the deletions that a broker has missed", func(g *fsm.Group) bool {
-				return len(g.Catalog.Access.ACLs) == len(deleted)+1-revision
+				return len(g.Catalog.Access.ACLs) == len(deleted)+1-step.forgotten
 			})
+		}
+	})
+}
+
+func TestManyACLsAreFewEntriesInTheirOrder(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		m := r.LeaderOf(fsm.CatalogGroup)
+		var before uint64
+		r.Holds(m, fsm.CatalogGroup, "the feature level", func(g *fsm.Group) bool {
+			before = g.Index
+			return g.Catalog.FeatureLevel >= fsm.ForgetRulesLevel
+		})
+		acls := someACLs("t", 10_000)
+		if err := m.Cluster.CreateACLs(r.Ctx(), acls); err != nil {
+			t.Fatal(err)
+		}
+
+		var after uint64
+		var got *fsm.Access
+		r.Holds(m, fsm.CatalogGroup, "all ACLs", func(g *fsm.Group) bool {
+			after = g.Index
+			got = g.Catalog.Access.Clone()
+			return len(got.ACLs) == len(acls)
+		})
+		if entries := after - before; entries < 4 || entries > 15 {
+			t.Errorf("%d Raft entries for about 1 MiB of ACLs", entries)
+		}
+		for i, acl := range acls {
+			if revision := got.ACLs[acl].Revision; revision != uint64(i+1) {
+				t.Fatalf("ACL %d has revision %d", i, revision)
+			}
 		}
 	})
 }

@@ -7,7 +7,7 @@ import (
 // The tests that run whole nodes see this much of the inside.
 
 const (
-	AccessAtOnce  = maxAccessPerEntry
+	ForgetAtOnce  = forgetAtOnce
 	ProducerBlock = producerBlock
 )
 

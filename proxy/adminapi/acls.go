@@ -58,11 +58,16 @@ func createACLs(r *client.Request, req *kmsg.CreateACLsRequest) (kmsg.Response, 
 	return resp, nil
 }
 
-// Each filter costs a request to the broker and a search of the catalog, and its matches are in the response.
-const maxFilters, maxMatches = 10_000, 100_000
+// The limits of one DeleteAcls request. They bound the search, and the response, which has the matches of each filter.
+const (
+	maxFilters = 10_000
+	maxMatches = 100_000
+)
 
 var tooManyFilters = proxy.Errorf(kerr.PolicyViolation, "one request may have %d filters, which match %d ACLs together", maxFilters, maxMatches)
 
+// deleteACLs follows AclControlManager.deleteAcls: every filter sees the ACLs from before the request, so several filters may
+// report the same ACL.
 func deleteACLs(r *client.Request, req *kmsg.DeleteACLsRequest) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(r.Context, client.ChangeTimeout)
 	defer cancel()
@@ -70,41 +75,84 @@ func deleteACLs(r *client.Request, req *kmsg.DeleteACLsRequest) (kmsg.Response, 
 	if err := r.CloseIfBrokerDown(denied); err != nil {
 		return nil, err
 	}
-	resp := kmsg.NewPtrDeleteACLsResponse()
-	resp.Results = make([]kmsg.DeleteACLsResponseResult, len(req.Filters))
-	brokers := make([][]kafkawire.ACL, len(req.Filters))
-	matched := 0
-	for i := range req.Filters { // before any deletion: filters may match the same ACL
-		p := cmp.Or(denied, filterProblem(&req.Filters[i]))
-		if p == nil && (i >= maxFilters || matched > maxMatches) {
-			p = tooManyFilters
+
+	problems := make([]*proxy.KafkaError, len(req.Filters))
+	var valid []*aclFilter
+	for i := range req.Filters {
+		problems[i] = cmp.Or(denied, filterProblem(&req.Filters[i]))
+		if problems[i] == nil && i >= maxFilters {
+			problems[i] = tooManyFilters
 		}
-		if p == nil {
-			brokers[i], p = brokerACLs(ctx, r, &req.Filters[i])
-			matched += len(brokers[i])
+		if problems[i] == nil {
+			valid = append(valid, &req.Filters[i])
 		}
-		resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = p.Wire()
 	}
-	for i := range resp.Results {
-		result := &resp.Results[i]
-		if result.ErrorCode != 0 {
-			continue
+	deleted, failed := deleteMatches(ctx, r, valid)
+
+	resp := kmsg.NewPtrDeleteACLsResponse()
+	for i, p := range problems {
+		result := kmsg.NewDeleteACLsResponseResult()
+		acls, searched := deleted[&req.Filters[i]]
+		if !searched {
+			result.ErrorCode, result.ErrorMessage = cmp.Or(p, failed, tooManyFilters).Wire()
 		}
-		deleted, err := r.Cluster.DeleteACLs(ctx, func(acl kafkawire.ACL) bool { return matches(&req.Filters[i], &acl) }, brokers[i])
-		if result.ErrorCode, result.ErrorMessage = proxy.AsKafkaError(err).Wire(); err != nil {
-			continue
-		}
-		for _, acl := range deleted {
+		for _, acl := range acls {
 			result.MatchingACLs = append(result.MatchingACLs, kmsg.DeleteACLsResponseResultMatchingACL{
 				ResourceType: kmsg.ACLResourceType(acl.Resource), ResourceName: acl.Name, ResourcePatternType: kmsg.ACLResourcePatternType(acl.Pattern),
 				Principal: acl.Principal, Host: acl.Host, Operation: kmsg.ACLOperation(acl.Operation), PermissionType: kmsg.ACLPermissionType(acl.Permission)})
 		}
+		resp.Results = append(resp.Results, result)
 	}
 	return resp, nil
 }
 
+// deleteMatches deletes the matches of all filters together, and returns those of each. It leaves out the filters that follow
+// maxMatches.
+func deleteMatches(ctx context.Context, r *client.Request, filters []*aclFilter) (map[*aclFilter][]kafkawire.ACL, *proxy.KafkaError) {
+	if len(filters) == 0 {
+		return nil, nil
+	}
+	covering := coveringFilter(filters)
+	ofBroker, p := brokerACLs(ctx, r, covering)
+	if p != nil {
+		return nil, p
+	}
+	ofCatalog, err := r.Cluster.ACLs(ctx, func(acl kafkawire.ACL) bool { return matches(covering, &acl) })
+	if err != nil {
+		return nil, proxy.AsKafkaError(err)
+	}
+
+	index := newACLIndex(distinctACLs(slices.Concat(ofBroker, ofCatalog)))
+	byFilter := make(map[*aclFilter][]kafkawire.ACL, len(filters))
+	var all []kafkawire.ACL
+	for _, f := range filters {
+		if len(all) > maxMatches {
+			break
+		}
+		if ctx.Err() != nil {
+			return nil, proxy.Errorf(kerr.RequestTimedOut, "the search for the ACLs took too long, and none was deleted: send fewer filters")
+		}
+		byFilter[f] = index.find(f)
+		all = append(all, byFilter[f]...)
+	}
+	if err := r.Cluster.DeleteACLs(ctx, distinctACLs(all)); err != nil {
+		return nil, proxy.AsKafkaError(err)
+	}
+	return byFilter, nil
+}
+
+// distinctACLs removes repetitions in place, and keeps the order.
+func distinctACLs(acls []kafkawire.ACL) []kafkawire.ACL {
+	seen := make(map[kafkawire.ACL]bool)
+	return slices.DeleteFunc(acls, func(acl kafkawire.ACL) bool {
+		repeated := seen[acl]
+		seen[acl] = true
+		return repeated
+	})
+}
+
 // brokerACLs asks the broker which of its ACLs match.
-func brokerACLs(ctx context.Context, r *client.Request, f *kmsg.DeleteACLsRequestFilter) ([]kafkawire.ACL, *proxy.KafkaError) {
+func brokerACLs(ctx context.Context, r *client.Request, f *aclFilter) ([]kafkawire.ACL, *proxy.KafkaError) {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.SetVersion(r.Version)
 	req.ResourceType, req.ResourceName, req.ResourcePatternType = f.ResourceType, f.ResourceName, f.ResourcePatternType
@@ -114,8 +162,7 @@ func brokerACLs(ctx context.Context, r *client.Request, f *kmsg.DeleteACLsReques
 		r.NoteBroker(err)
 		return nil, rights.ErrPermissionsUnknown
 	}
-	acls := slices.DeleteFunc(kafkawire.DescribedACLs(resp), func(acl kafkawire.ACL) bool { return !matches(f, &acl) })
-	return acls, proxy.ReadError(resp.ErrorCode, resp.ErrorMessage)
+	return kafkawire.DescribedACLs(resp), proxy.ReadError(resp.ErrorCode, resp.ErrorMessage)
 }
 
 // The highest enum values that every broker knows. A broker that does not know a value treats the whole request as
@@ -147,44 +194,6 @@ func aclProblem(acl *kafkawire.ACL) *proxy.KafkaError {
 		return proxy.Errorf(kerr.InvalidRequest, "%s", why)
 	}
 	return namesProblem(acl.Name, acl.Principal, acl.Host)
-}
-
-func filterProblem(f *kmsg.DeleteACLsRequestFilter) *proxy.KafkaError {
-	if f.ResourceType <= kmsg.ACLResourceTypeUnknown || f.ResourceType > lastACLResource ||
-		f.ResourcePatternType <= kmsg.ACLResourcePatternTypeUnknown || f.ResourcePatternType > kmsg.ACLResourcePatternTypePrefixed ||
-		f.Operation <= kmsg.ACLOperationUnknown || f.Operation > lastACLOperation ||
-		f.PermissionType <= kmsg.ACLPermissionTypeUnknown || f.PermissionType > kmsg.ACLPermissionTypeAllow {
-		return proxy.Errorf(kerr.InvalidRequest, "The filter has a kind, an operation or a permission that is not known here")
-	}
-	return nil
-}
-
-// matches reports whether a filter selects an ACL (AclBindingFilter.matches).
-func matches(f *kmsg.DeleteACLsRequestFilter, acl *kafkawire.ACL) bool {
-	return (f.ResourceType == kmsg.ACLResourceTypeAny || int8(f.ResourceType) == acl.Resource) &&
-		(f.Operation == kmsg.ACLOperationAny || int8(f.Operation) == acl.Operation) &&
-		(f.PermissionType == kmsg.ACLPermissionTypeAny || int8(f.PermissionType) == acl.Permission) &&
-		(f.Principal == nil || *f.Principal == acl.Principal) &&
-		(f.Host == nil || *f.Host == acl.Host) &&
-		matchesResource(f, acl)
-}
-
-// matchesResource follows ResourcePatternFilter.matches: MATCH stands for every pattern
-// that applies to a resource of the name.
-func matchesResource(f *kmsg.DeleteACLsRequestFilter, acl *kafkawire.ACL) bool {
-	pattern := kmsg.ACLResourcePatternType(acl.Pattern)
-	anyPattern, match := f.ResourcePatternType == kmsg.ACLResourcePatternTypeAny, f.ResourcePatternType == kmsg.ACLResourcePatternTypeMatch
-	switch {
-	case !anyPattern && !match && f.ResourcePatternType != pattern:
-		return false
-	case f.ResourceName == nil:
-		return true
-	case !match:
-		return *f.ResourceName == acl.Name
-	case pattern == kmsg.ACLResourcePatternTypePrefixed:
-		return strings.HasPrefix(*f.ResourceName, acl.Name)
-	}
-	return *f.ResourceName == acl.Name || acl.Name == "*"
 }
 
 // maxRuleBytes bounds the names of one ACL or quota, because every node keeps them in

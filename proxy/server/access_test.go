@@ -24,6 +24,8 @@ type fakeAccess struct {
 	quotas   []kafkawire.QuotaChange
 	users    []kafkawire.UserChange
 	refusal  error // in place of a change
+
+	deletions []int // how many ACLs each call of DeleteACLs had
 }
 
 func (a *fakeAccess) CreateACLs(_ context.Context, acls []kafkawire.ACL) error {
@@ -35,19 +37,20 @@ func (a *fakeAccess) CreateACLs(_ context.Context, acls []kafkawire.ACL) error {
 	return a.refusal
 }
 
-func (a *fakeAccess) DeleteACLs(_ context.Context, match func(kafkawire.ACL) bool, brokers []kafkawire.ACL) ([]kafkawire.ACL, error) {
+func (a *fakeAccess) ACLs(_ context.Context, match func(kafkawire.ACL) bool) ([]kafkawire.ACL, error) {
 	a.accessMu.Lock()
 	defer a.accessMu.Unlock()
-	deleted := slices.Clone(brokers)
-	for _, acl := range a.acls {
-		if match(acl) {
-			deleted = append(deleted, acl)
-		}
-	}
+	return slices.DeleteFunc(slices.Clone(a.acls), func(acl kafkawire.ACL) bool { return !match(acl) }), nil
+}
+
+func (a *fakeAccess) DeleteACLs(_ context.Context, acls []kafkawire.ACL) error {
+	a.accessMu.Lock()
+	defer a.accessMu.Unlock()
 	if a.refusal == nil {
-		a.acls = slices.DeleteFunc(a.acls, match)
+		a.deletions = append(a.deletions, len(acls))
+		a.acls = slices.DeleteFunc(a.acls, func(acl kafkawire.ACL) bool { return slices.Contains(acls, acl) })
 	}
-	return deleted, a.refusal
+	return a.refusal
 }
 
 func (a *fakeAccess) AlterQuotas(_ context.Context, changes []kafkawire.QuotaChange) error {

@@ -81,9 +81,11 @@ func (c *countingCluster) DeleteRecords(context.Context, *proxy.Topic, int32, in
 	return 0, c.count()
 }
 
-func (c *countingCluster) DeleteACLs(context.Context, func(kafkawire.ACL) bool, []kafkawire.ACL) ([]kafkawire.ACL, error) {
-	return nil, c.count()
+func (c *countingCluster) ACLs(context.Context, func(kafkawire.ACL) bool) ([]kafkawire.ACL, error) {
+	return nil, nil
 }
+
+func (c *countingCluster) DeleteACLs(context.Context, []kafkawire.ACL) error { return c.count() }
 
 func (c *countingCluster) AlterUsers(_ context.Context, changes []kafkawire.UserChange) []*proxy.KafkaError {
 	c.changes.Add(1)
