@@ -7,7 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -24,7 +24,7 @@ import (
 
 const minBackoff = 20 * time.Millisecond
 
-// reconcileInterval applies while nothing changes, because an operator or a delayed request may have altered the broker.
+// reconcileInterval is the time between two comparisons of all rules. An operator or a delayed request may have altered the broker.
 const reconcileInterval = 5 * time.Second
 
 // Broker is the local broker's ACLs, quotas and users. Any goroutine may call its methods. They
@@ -82,8 +82,8 @@ type Config struct {
 }
 
 // Enforcer gives the local broker the catalog's ACLs, quotas and users, and removes those that the
-// catalog has deleted. It compares the actual state with the desired one, so it may be
-// interrupted anywhere and repeat any step. It leaves rules that the catalog does not know.
+// catalog has deleted. It sends each change as it comes. At intervals, and whenever it is in doubt, it compares the actual state
+// with the desired one, so it may be interrupted anywhere and repeat any step. It leaves rules that the catalog does not know.
 type Enforcer struct {
 	cfg     Config
 	log     hclog.Logger
@@ -109,6 +109,7 @@ type Enforcer struct {
 	warned   map[string]bool // warnings logged
 	hostACLs hostACLs
 	written  written
+	last     *comparison // nil unless the last attempt to change the broker ended without an error
 }
 
 // New returns an Enforcer that does nothing until Open.
@@ -151,7 +152,10 @@ func (e *Enforcer) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		brokerChanged := e.cfg.BrokerChanged()
 		_, changed := e.cfg.Catalog.CatalogChanged().Changed()
-		if due || e.revision() > e.applied.Get() {
+		if !due && e.revision() > e.applied.Get() {
+			due = !e.sendChanges(ctx)
+		}
+		if due {
 			wait := e.cfg.Interval
 			if err := e.enforce(ctx); err != nil {
 				e.log.Debug("cannot synchronize the broker's ACLs and quotas yet", "error", err)
@@ -183,9 +187,17 @@ func (e *Enforcer) enforce(ctx context.Context) error {
 	if err := e.cfg.Broker.WaitUp(ctx); err != nil {
 		return err
 	}
-	s := &comparison{run: e.cfg.BrokerChanged()}
+	s := &comparison{run: e.cfg.BrokerChanged(), newAfter: math.MaxUint64}
 	var want *fsm.Access
-	e.cfg.Catalog.Read(func(g *fsm.Group) { want = g.Catalog.Access.Clone() })
+	e.cfg.Catalog.Read(func(g *fsm.Group) {
+		s.source = g.Catalog.Access
+		want = s.source.Clone()
+	})
+	if e.last.continuesWith(s.source) {
+		s.newAfter = e.last.revision
+	}
+	e.last = nil
+
 	err := e.enforceUsers(ctx, want, s)
 	if err == nil {
 		e.outdated.Set(&outdatedUsers{s.run, s.outdated})
@@ -199,17 +211,33 @@ func (e *Enforcer) enforce(ctx context.Context) error {
 	}
 	// A failure with users, ACLs or quotas does not stop the other two.
 	err = errors.Join(err, ofACLs, e.enforceQuotas(ctx, want, s))
-	s.whole = err == nil
-	e.compared.Store(s)
-	if err == nil {
-		e.applied.note(want.Revision)
+	if err != nil {
+		e.compared.Store(s)
+		return err
 	}
-	return err
+	e.complete(s, want.Revision)
+	return nil
 }
 
-// byRevision returns rules in the order in which they were made.
-func byRevision[K comparable](rules map[K]fsm.Rule) []K {
-	return slices.SortedFunc(maps.Keys(rules), func(x, y K) int { return cmp.Compare(rules[x].Revision, rules[y].Revision) })
+// complete publishes that the broker has a revision.
+func (e *Enforcer) complete(s *comparison, revision uint64) {
+	s.whole = true
+	s.revision = revision
+	e.last = s
+	e.compared.Store(s)
+	e.applied.note(revision)
+}
+
+// toSend returns the rules that are new or that differ on the broker, in the order in which they were made. A new rule is sent
+// whatever the broker has listed, because a listing may lack the change that the broker has confirmed just before.
+func toSend[K comparable](rules map[K]fsm.Rule, s *comparison, differs func(K, fsm.Rule) bool) (keys []K) {
+	for k, rule := range rules {
+		if s.isNew(rule) || differs(k, rule) {
+			keys = append(keys, k)
+		}
+	}
+	slices.SortFunc(keys, func(x, y K) int { return cmp.Compare(rules[x].Revision, rules[y].Revision) })
+	return keys
 }
 
 // warnOnce logs a warning once per process.

@@ -95,9 +95,12 @@ func (e *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *compari
 		}
 		return err
 	default:
-		if acls, err = e.changeACLs(ctx, want, acls, s); err != nil {
+		s.acls = heldACLs{listed: acls}
+		if err := e.changeACLs(ctx, want, acls, s); err != nil {
 			return err
 		}
+		acls = s.acls.list()
+		s.acls = heldACLs{listed: acls}
 		s.ACLs = direct(slices.Values(acls), want.ACLs, kafkawire.ACL.String)
 	}
 	if named := unenforceable(acls); named != "" {
@@ -108,48 +111,38 @@ func (e *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *compari
 }
 
 // changeACLs creates ACLs before it deletes any, in the order of the log: if one permission replaces another, the client
-// always has one. It returns the broker's ACLs afterwards.
-func (e *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafkawire.ACL, s *comparison) ([]kafkawire.ACL, error) {
-	has := make(map[kafkawire.ACL]bool, len(acls))
-	for _, acl := range acls {
-		has[acl] = true
-	}
+// always has one. listed is what the broker has just listed, and may be nil if all of want is new. s.acls gets the changes.
+func (e *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, listed []kafkawire.ACL, s *comparison) error {
+	has := setOf(listed)
 	var create, remove []kafkawire.ACL
-	for _, acl := range byRevision(want.ACLs) {
-		switch gone := want.ACLs[acl].Deleted; {
-		case gone && has[acl]:
-			remove = append(remove, acl)
-			delete(has, acl)
-		case !gone && !has[acl]:
-			create = append(create, acl)
-			has[acl] = true
-		}
-	}
-	if k := e.acls.Get(); len(create) > 0 && k.valid() { // enforce a host's DENY before the broker gets a new ALLOW
-		e.acls.Set(&knownACLs{hosts: e.hostACLs.rules(acls, want, false, time.Now()), read: k.read, run: k.run})
-	}
-	var refusals []string
-	refused := func(acl kafkawire.ACL, err error) {
-		refusals = append(refusals, acl.String())
-		delete(has, acl)
+	for _, acl := range toSend(want.ACLs, s, func(acl kafkawire.ACL, rule fsm.Rule) bool { return has[acl] == rule.Deleted }) {
 		if want.ACLs[acl].Deleted {
-			has[acl] = true
-		}
-		e.warnOnce("this node's broker refuses an ACL that the others have", "resource", acl.Name, "principal", acl.Principal, "error", err,
-			"next", "compare the brokers' releases")
-	}
-	if len(create)+len(remove) > 0 {
-		defer func() { e.aclsChanged.Store(new(time.Now())) }() // also after an error, because the outcome is then unknown
-	}
-	if len(create) > 0 {
-		if err := e.cfg.Broker.CreateACLs(ctx, create, refused); err != nil {
-			return nil, err
+			remove = append(remove, acl)
+		} else {
+			create = append(create, acl)
 		}
 	}
-	if len(remove) > 0 {
-		if err := e.cfg.Broker.DeleteACLs(ctx, remove, refused); err != nil {
-			return nil, err
+	if len(create)+len(remove) == 0 {
+		return nil
+	}
+
+	// Enforce a host's DENY before the broker gets a new ALLOW.
+	if k := e.acls.Get(); len(create) > 0 && k.valid() && (e.hostACLs.lacksAny(create) || e.hostACLs.lacksAny(listed)) {
+		e.acls.Set(&knownACLs{hosts: e.hostACLs.rules(s.acls.list(), want, false, time.Now()), read: k.read, run: k.run})
+	}
+	refused, err := e.sendACLs(ctx, create, remove)
+	if err != nil {
+		return err
+	}
+
+	var refusals []string
+	for _, acl := range slices.Concat(create, remove) {
+		held := !want.ACLs[acl].Deleted
+		if refused[acl] {
+			held = !held
+			refusals = append(refusals, acl.String())
 		}
+		s.acls.changes = append(s.acls.changes, aclChange{acl, held})
 	}
 	if len(refusals) > 0 {
 		s.report(finding.New(finding.AccessRefused, "its broker refuses to create or delete these ACLs: %s", joinFirst(refusals)))
@@ -157,7 +150,65 @@ func (e *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafk
 	if len(create)+len(remove) > len(refusals) {
 		e.log.Info("changed the broker's ACLs", "created", len(create), "deleted", len(remove), "revision", want.Revision)
 	}
-	return slices.Collect(maps.Keys(has)), nil
+	return nil
+}
+
+// sendACLs returns the ACLs that the broker refuses to create or to delete.
+func (e *Enforcer) sendACLs(ctx context.Context, create, remove []kafkawire.ACL) (map[kafkawire.ACL]bool, error) {
+	defer func() { e.aclsChanged.Store(new(time.Now())) }() // also after an error, because the outcome is then unknown
+	refused := make(map[kafkawire.ACL]bool)
+	note := func(acl kafkawire.ACL, err error) {
+		refused[acl] = true
+		e.warnOnce("this node's broker refuses an ACL that the others have", "resource", acl.Name, "principal", acl.Principal, "error", err,
+			"next", "compare the brokers' releases")
+	}
+
+	if len(create) > 0 {
+		if err := e.cfg.Broker.CreateACLs(ctx, create, note); err != nil {
+			return nil, err
+		}
+	}
+	if len(remove) > 0 {
+		if err := e.cfg.Broker.DeleteACLs(ctx, remove, note); err != nil {
+			return nil, err
+		}
+	}
+	return refused, nil
+}
+
+// heldACLs are the broker's ACLs. Changes are only appended, so a copy stays as it is, and any goroutine may list it.
+type heldACLs struct {
+	listed  []kafkawire.ACL
+	changes []aclChange // since the listing
+}
+
+type aclChange struct {
+	acl  kafkawire.ACL
+	held bool
+}
+
+// list returns the ACLs, which the caller must not change.
+func (h heldACLs) list() []kafkawire.ACL {
+	if len(h.changes) == 0 {
+		return h.listed
+	}
+	has := setOf(h.listed)
+	for _, c := range h.changes {
+		if c.held {
+			has[c.acl] = true
+		} else {
+			delete(has, c.acl)
+		}
+	}
+	return slices.Collect(maps.Keys(has))
+}
+
+func setOf[K comparable](keys []K) map[K]bool {
+	set := make(map[K]bool, len(keys))
+	for _, k := range keys {
+		set[k] = true
+	}
+	return set
 }
 
 // unenforceable lists the host ACLs that cannot work because the broker sees every client at the node's address.

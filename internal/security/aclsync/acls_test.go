@@ -72,7 +72,7 @@ func TestOnlyAChangeOfACLsIsReported(t *testing.T) {
 		t.Errorf("the creation is reported for %v", created)
 	}
 
-	w.has("nothing to delete", w.catalog.commit(fsm.KindDeleteACLs, fsm.DeleteACLs{ACLs: readACL("b")}), "a")
+	w.has("a quota", w.setQuota("c", 1), "a")
 	if at := w.access.ACLsChanged(); !at.Equal(created) {
 		t.Errorf("a change is reported for %v, although the broker's ACLs are the same", at)
 	}

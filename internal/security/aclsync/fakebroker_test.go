@@ -28,8 +28,10 @@ type accessBroker struct {
 	quotas   map[kafkawire.Quota]float64
 	users    map[kafkawire.User]string // their salted passwords
 	log      []string                  // changes in order
-	asked    int
-	did      watch.Index // counts log
+	asked    int                       // for its ACLs
+	listings int                       // of ACLs, quotas and users
+	lagging  bool                      // it lists no ACLs, as if it had not applied them yet
+	did      watch.Index               // counts log
 }
 
 func newAccessBroker() *accessBroker {
@@ -47,6 +49,7 @@ func (b *accessBroker) edit(f func()) {
 // brokerState is a copy, which a test may read while the Enforcer runs.
 type brokerState struct {
 	failures, asked int
+	listings        int
 	quotas          map[kafkawire.Quota]float64
 	log             []string
 }
@@ -54,7 +57,7 @@ type brokerState struct {
 func (b *accessBroker) state() brokerState {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return brokerState{failures: b.failures, asked: b.asked, quotas: maps.Clone(b.quotas), log: slices.Clone(b.log)}
+	return brokerState{failures: b.failures, asked: b.asked, listings: b.listings, quotas: maps.Clone(b.quotas), log: slices.Clone(b.log)}
 }
 
 func (b *accessBroker) setUp(up bool) {
@@ -96,6 +99,10 @@ func (b *accessBroker) ACLs(context.Context) ([]kafkawire.ACL, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.asked++
+	b.listings++
+	if b.lagging {
+		return nil, nil
+	}
 	if b.authless {
 		return nil, fmt.Errorf("list: %w", broker.ErrNoAuthorizer)
 	}
@@ -138,6 +145,7 @@ func (b *accessBroker) DeleteACLs(_ context.Context, acls []kafkawire.ACL, _ fun
 func (b *accessBroker) Quotas(context.Context) (map[kafkawire.Quota]float64, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.listings++
 	if b.unlisted {
 		return nil, broker.ErrUnsupported
 	}

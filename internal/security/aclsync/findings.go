@@ -3,6 +3,7 @@ package aclsync
 import (
 	"slices"
 
+	"lockstep/fsm"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/sys/words"
@@ -12,7 +13,7 @@ import (
 // maxNamed is how many ACLs, quotas or users a finding names.
 const maxNamed = 5
 
-// comparison is the result of comparing the broker with the catalog once.
+// comparison is the result of comparing the broker with the catalog once, and of the changes that were sent since.
 type comparison struct {
 	Holdings
 	found    []finding.Finding       // shown by lockstep status
@@ -20,7 +21,20 @@ type comparison struct {
 	whole    bool                    // the reconciliation ended without an error
 	noQuotas bool                    // the broker has listed its quotas, and none is for a client
 	run      <-chan struct{}         // closed when the broker goes down: it may come back from a backup
+
+	// Only run uses these.
+	source   *fsm.Access                 // only for its identity: a snapshot replaces it
+	newAfter uint64                      // rules with a higher revision have not been sent to the broker yet
+	revision uint64                      // that the broker has, if whole
+	acls     heldACLs                    // of the broker
+	quotas   map[kafkawire.Quota]float64 // of the broker's clients
+	exempt   bool                        // the node's own quotas have been sent
 }
+
+func (c *comparison) isNew(rule fsm.Rule) bool { return rule.Revision > c.newAfter }
+
+// continuesWith reports whether the broker has kept running since the comparison, and no snapshot has replaced the catalog.
+func (c *comparison) continuesWith(rules *fsm.Access) bool { return c.current() && c.source == rules }
 
 func (c *comparison) report(found finding.Finding) { c.found = append(c.found, found) }
 

@@ -1,6 +1,7 @@
 package aclsync
 
 import (
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -57,6 +58,17 @@ func (seen hostACLs) rules(acls []kafkawire.ACL, want *fsm.Access, reconciled bo
 		}
 	}
 	return hostrules.New(all)
+}
+
+// lacksAny reports whether one of the ACLs names a host, and is not in force in the rules.
+func (seen hostACLs) lacksAny(acls []kafkawire.ACL) bool {
+	return slices.ContainsFunc(acls, func(acl kafkawire.ACL) bool {
+		if !hostrules.NamesHost(acl) {
+			return false
+		}
+		removed, known := seen[acl]
+		return !known || !removed.IsZero()
+	})
 }
 
 func denies(acl kafkawire.ACL) bool { return acl.Permission == int8(kmsg.ACLPermissionTypeDeny) }

@@ -48,6 +48,15 @@ func direct[K comparable](has iter.Seq[K], catalog map[K]fsm.Rule, describe func
 	return names
 }
 
+// isListed reports whether a result of direct has a rule.
+func isListed[K any](names []string, k K, describe func(K) string) bool {
+	if len(names) == 0 {
+		return false
+	}
+	_, found := slices.BinarySearch(names, describe(k))
+	return found
+}
+
 // HoldingUsers returns the Holdings of a broker with these users, before there is a catalog.
 func HoldingUsers(own string, users []kafkawire.User) *Holdings {
 	return &Holdings{User: own, Users: direct(slices.Values(users), nil, kafkawire.User.String)}

@@ -24,7 +24,7 @@ func (e *Enforcer) HasNoQuotas() bool {
 	return s.current() && s.noQuotas
 }
 
-// enforceQuotas reconciles the broker's quotas with the cluster's, and publishes the result for Quotas.
+// enforceQuotas reconciles the broker's quotas with the cluster's.
 func (e *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access, s *comparison) error {
 	has, err := e.cfg.Broker.Quotas(ctx)
 	switch {
@@ -34,59 +34,78 @@ func (e *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access, s *compa
 		e.warnOnce("this node's broker does not accept quotas, but other brokers do", "error", err, "next", "compare the brokers' releases")
 		return nil
 	case err == nil && len(want.Quotas) > 0:
-		err = e.changeQuotas(ctx, want, has)
+		err = e.exemptOwnConnections(ctx, has)
+		s.exempt = true
 	}
 	if err != nil {
 		return err
 	}
-	for q, rule := range want.Quotas {
-		if has[q] = rule.Value; rule.Deleted {
-			delete(has, q)
-		}
-	}
 	for _, q := range e.ownQuotas() { // or a client could use the node's client id to escape its quota
 		delete(has, q)
 	}
-	s.Quotas = direct(maps.Keys(has), want.Quotas, func(q kafkawire.Quota) string { return fmt.Sprintf("%s = %g", q, has[q]) })
-	s.noQuotas = len(has) == 0
-	e.quotas.Store(quota.NewTable(has))
+	s.quotas = has
+	if err := e.changeQuotas(ctx, want, s); err != nil {
+		return err
+	}
+	s.Quotas = direct(maps.Keys(has), want.Quotas, s.describeQuota)
 	return nil
 }
 
-// changeQuotas first exempts this node's own connections, so that a default quota cannot throttle replication.
-func (e *Enforcer) changeQuotas(ctx context.Context, want *fsm.Access, has map[kafkawire.Quota]float64) error {
-	unlimited := e.ownQuotas()
-	var own, clients []kafkawire.QuotaChange
-	for _, q := range unlimited {
-		if v, ok := has[q]; !ok || v != broker.NoLimit {
-			own = append(own, kafkawire.QuotaChange{Quota: q, Value: broker.NoLimit})
+func (c *comparison) describeQuota(q kafkawire.Quota) string {
+	return fmt.Sprintf("%s = %g", q, c.quotas[q])
+}
+
+// exemptOwnConnections precedes the clients' quotas, so that a default quota cannot throttle replication.
+func (e *Enforcer) exemptOwnConnections(ctx context.Context, has map[kafkawire.Quota]float64) error {
+	var changes []kafkawire.QuotaChange
+	for _, q := range e.ownQuotas() {
+		if has[q] != broker.NoLimit {
+			changes = append(changes, kafkawire.QuotaChange{Quota: q, Value: broker.NoLimit})
 		}
 	}
-	for _, q := range byRevision(want.Quotas) {
-		rule := want.Quotas[q]
-		if slices.Contains(unlimited, q) {
-			continue
-		}
-		if v, ok := has[q]; ok == rule.Deleted || ok && v != rule.Value {
-			clients = append(clients, kafkawire.QuotaChange{Quota: q, Delete: rule.Deleted, Value: rule.Value})
+	return e.sendQuotas(ctx, changes)
+}
+
+// changeQuotas gives the broker and s.quotas the clients' quotas, and publishes the result for Quotas.
+func (e *Enforcer) changeQuotas(ctx context.Context, want *fsm.Access, s *comparison) error {
+	differs := func(q kafkawire.Quota, rule fsm.Rule) bool {
+		value, has := s.quotas[q]
+		return has == rule.Deleted || has && value != rule.Value
+	}
+	own := e.ownQuotas()
+	var changes []kafkawire.QuotaChange
+	for _, q := range toSend(want.Quotas, s, differs) {
+		if rule := want.Quotas[q]; !slices.Contains(own, q) {
+			changes = append(changes, kafkawire.QuotaChange{Quota: q, Delete: rule.Deleted, Value: rule.Value})
 		}
 	}
-	refused := func(q kafkawire.Quota, err error) {
-		e.warnOnce("this node's broker refuses a quota that the others have", "user", q.User, "client-id", q.Client, "error", err,
-			"next", "compare the brokers' releases")
+	if err := e.sendQuotas(ctx, changes); err != nil {
+		return err
 	}
-	for _, changes := range [][]kafkawire.QuotaChange{own, clients} {
-		if len(changes) == 0 {
-			continue
-		}
-		if err := e.cfg.Broker.AlterQuotas(ctx, changes, refused); err != nil {
-			return err
+
+	for _, c := range changes {
+		if c.Delete {
+			delete(s.quotas, c.Quota)
+		} else {
+			s.quotas[c.Quota] = c.Value
 		}
 	}
-	if len(clients) > 0 {
-		e.log.Info("changed the broker's quotas", "changed", len(clients), "revision", want.Revision)
+	s.noQuotas = len(s.quotas) == 0
+	e.quotas.Store(quota.NewTable(s.quotas))
+	if len(changes) > 0 {
+		e.log.Info("changed the broker's quotas", "changed", len(changes), "revision", want.Revision)
 	}
 	return nil
+}
+
+func (e *Enforcer) sendQuotas(ctx context.Context, changes []kafkawire.QuotaChange) error {
+	if len(changes) == 0 {
+		return nil
+	}
+	return e.cfg.Broker.AlterQuotas(ctx, changes, func(q kafkawire.Quota, err error) {
+		e.warnOnce("this node's broker refuses a quota that the others have", "user", q.User, "client-id", q.Client, "error", err,
+			"next", "compare the brokers' releases")
+	})
 }
 
 // ownQuotas returns the quotas of this node's own connections, set as soon as there is any quota.

@@ -46,11 +46,12 @@ func (e *Enforcer) enforceUsers(ctx context.Context, want *fsm.Access, s *compar
 	return err
 }
 
+// changeUsers takes the users that the broker has just listed, which may be nil if all of want is new.
 func (e *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []kafkawire.User, s *comparison) error {
 	if e.written.run != s.run {
 		e.written = written{s.run, make(map[kafkawire.User]uint64)}
 	}
-	changes, undecryptable := e.userChanges(want, users)
+	changes, undecryptable := e.userChanges(want, users, s)
 	if len(undecryptable) > 0 {
 		s.report(finding.New(finding.AccessDiffers, "scram.key_file does not have the key of these users, who cannot log "+
 			"in there: %s", joinFirst(undecryptable)).
@@ -84,14 +85,17 @@ func (e *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []ka
 
 // userChanges returns what the broker needs. A user whose credential cannot be decrypted is deleted there, because the
 // broker may have an earlier password.
-func (e *Enforcer) userChanges(want *fsm.Access, users []kafkawire.User) (changes []kafkawire.UserChange, undecryptable []string) {
-	has := make(map[kafkawire.User]bool, len(users))
-	for _, u := range users {
-		has[u] = true
+func (e *Enforcer) userChanges(want *fsm.Access, users []kafkawire.User, s *comparison) (changes []kafkawire.UserChange, undecryptable []string) {
+	has := setOf(users)
+	differs := func(u kafkawire.User, rule fsm.Rule) bool {
+		if rule.Deleted {
+			return has[u]
+		}
+		return !has[u] || e.written.revisions[u] != rule.Revision
 	}
-	for _, u := range byRevision(want.Users) {
+	for _, u := range toSend(want.Users, s, differs) {
 		rule := want.Users[u]
-		if u.Name == e.cfg.User || !rule.Deleted && has[u] && e.written.revisions[u] == rule.Revision {
+		if u.Name == e.cfg.User {
 			continue
 		}
 		c := kafkawire.UserChange{User: u, Delete: rule.Deleted}
@@ -101,7 +105,7 @@ func (e *Enforcer) userChanges(want *fsm.Access, users []kafkawire.User) (change
 				c.Delete, undecryptable = true, append(undecryptable, u.String())
 			}
 		}
-		if !c.Delete || has[u] {
+		if !c.Delete || has[u] || s.isNew(rule) {
 			changes = append(changes, c)
 		}
 	}
@@ -117,7 +121,7 @@ type Refusal struct {
 // Encrypt encrypts credential changes for the catalog, and returns a Refusal or nil for each. The catalog must be up to date.
 func (e *Enforcer) Encrypt(ctx context.Context, changes []kafkawire.UserChange) ([]fsm.EncryptedUser, []*Refusal, error) {
 	peers := e.askPeers(ctx)
-	exists, err := e.existingUsers(ctx, peers)
+	exists, err := e.existingUsers(ctx, changes, peers)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -132,7 +136,7 @@ func (e *Enforcer) Encrypt(ctx context.Context, changes []kafkawire.UserChange) 
 		switch {
 		case own[c.Name]:
 			refusals[i] = &Refusal{kerr.UnacceptableCredential.Code, "a node logs in to its broker as this user (broker.sasl.username): change it on that broker, together with broker.sasl.password_file"}
-		case c.Delete && !exists(c.User):
+		case c.Delete && !exists[c.User]:
 			refusals[i] = &Refusal{kerr.ResourceNotFound.Code, "Attempt to delete a user credential that does not exist"}
 		case c.Delete:
 			encrypted = append(encrypted, fsm.EncryptedUser{User: c.User})
@@ -145,27 +149,40 @@ func (e *Enforcer) Encrypt(ctx context.Context, changes []kafkawire.UserChange) 
 	return encrypted, refusals, nil
 }
 
-// existingUsers returns a predicate: whether the catalog or any broker has a user.
-func (e *Enforcer) existingUsers(ctx context.Context, peers map[int32]*Holdings) (func(kafkawire.User) bool, error) {
-	users, err := e.cfg.Broker.Users(ctx)
-	if err != nil {
-		return nil, err
-	}
-	here, elsewhere := make(map[kafkawire.User]bool), make(map[string]bool)
-	for _, u := range users {
-		here[u] = true
-	}
-	for _, h := range peers {
-		for _, name := range h.Users {
-			elsewhere[name] = true
-		}
-	}
+// existingUsers reports for each user that is to be deleted whether the catalog or any broker has it. It fails if the local broker
+// cannot list its users, because such a broker would not accept the changes either.
+func (e *Enforcer) existingUsers(ctx context.Context, changes []kafkawire.UserChange, peers map[int32]*Holdings) (map[kafkawire.User]bool, error) {
+	exists := make(map[kafkawire.User]bool)
+	var unknown []kafkawire.User // to the catalog
 	e.cfg.Catalog.Read(func(g *fsm.Group) {
-		for u, rule := range g.Catalog.Access.Users {
-			here[u] = !rule.Deleted
+		for _, c := range changes {
+			if !c.Delete {
+				continue
+			}
+			rule, known := g.Catalog.Access.Users[c.User]
+			exists[c.User] = known && !rule.Deleted
+			if !known {
+				unknown = append(unknown, c.User)
+			}
 		}
 	})
-	return func(u kafkawire.User) bool { return here[u] || elsewhere[u.String()] }, nil
+
+	if s := e.compared.Load(); len(unknown) > 0 || !s.current() || s.Users == nil {
+		users, err := e.cfg.Broker.Users(ctx)
+		if err != nil {
+			return nil, err
+		}
+		here := setOf(users)
+		for _, u := range unknown {
+			exists[u] = here[u]
+		}
+	}
+	for u := range exists {
+		for _, h := range peers {
+			exists[u] = exists[u] || isListed(h.Users, u, kafkawire.User.String)
+		}
+	}
+	return exists, nil
 }
 
 // keyProblem says why a password cannot be set now, "" if it can.

@@ -26,6 +26,7 @@ import (
 func (b *accessBroker) Users(context.Context) ([]kafkawire.User, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.listings++
 	return slices.Collect(maps.Keys(b.users)), nil
 }
 

@@ -68,8 +68,15 @@ func New(acls []kafkawire.ACL) *Rules {
 		// The broker applies any other DENY to every client, or it matches none.
 		r = index(acls, func(u rule) bool { return u.allow || u.denies.IsValid() })
 	}
-	r.all = sync.OnceValue(func() *Rules { return index(acls, func(rule) bool { return true }) })
+	r.all = indexAtFirstUse(func() []kafkawire.ACL { return acls })
 	return r
+}
+
+// NewWithoutHosts is New for ACLs of which none names a host. Any goroutine may call list later, if Expect needs the ACLs.
+func NewWithoutHosts(list func() []kafkawire.ACL) *Rules { return &Rules{all: indexAtFirstUse(list)} }
+
+func indexAtFirstUse(list func() []kafkawire.ACL) func() *Rules {
+	return sync.OnceValue(func() *Rules { return index(list(), func(rule) bool { return true }) })
 }
 
 func index(acls []kafkawire.ACL, keep func(rule) bool) *Rules {
