@@ -22,7 +22,6 @@ type fakeAccess struct {
 	accessMu sync.Mutex
 	acls     []kafkawire.ACL
 	quotas   []kafkawire.QuotaChange
-	users    []kafkawire.UserChange
 	refusal  error // in place of a change
 
 	deletions []int // how many ACLs each call of DeleteACLs had
@@ -63,9 +62,6 @@ func (a *fakeAccess) AlterQuotas(_ context.Context, changes []kafkawire.QuotaCha
 }
 
 func (a *fakeAccess) AlterUsers(_ context.Context, changes []kafkawire.UserChange) []*proxy.KafkaError {
-	a.accessMu.Lock()
-	defer a.accessMu.Unlock()
-	a.users = append(a.users, changes...)
 	return make([]*proxy.KafkaError, len(changes))
 }
 
