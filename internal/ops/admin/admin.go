@@ -89,6 +89,8 @@ type Broker interface {
 	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
 	Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte) error) error
 	BatchesWithTxnStatus(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte, f broker.TxnStatus) error) error
+	Range(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, err error)
+	RangeWithTxnStatus(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, f broker.TxnStatuses, err error)
 	StableOffset(ctx context.Context, topic string, partition int32) (int64, error)
 	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
 }
@@ -128,6 +130,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /topics", s.serveInventory(selectTopics))
 	mux.HandleFunc("GET /groups", s.serveInventory(selectGroups))
 	mux.HandleFunc("GET /digest", s.needsBroker(s.digest))
+	mux.HandleFunc("GET /digests", s.needsBroker(limitConcurrency(digestsAtOnce, s.digests)))
 	mux.HandleFunc("GET /keys", s.needsBroker(s.keys))
 	mux.HandleFunc("GET /partitions", s.needsBroker(s.partitions))
 	mux.HandleFunc("POST /rebuild", s.needsBroker(s.rebuild))

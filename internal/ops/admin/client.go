@@ -219,6 +219,8 @@ func (c *Client) send(ctx context.Context, method, addr, path string, q url.Valu
 // Digest streams the offsets and hashes of a partition's log on a node's broker, batch by batch. It is not goroutine-safe.
 type Digest struct {
 	LogDigest
+	unread []BatchDigest // of a log that has arrived whole; the fields below are then nil
+
 	cancel context.CancelCauseFunc
 	ctx    context.Context
 	body   io.Closer
@@ -256,6 +258,15 @@ func (c *Client) DigestBelow(ctx context.Context, addr, topic string, partition 
 
 // Next returns the next batch, or io.EOF after the last.
 func (d *Digest) Next() (BatchDigest, error) {
+	if d.lines == nil {
+		if len(d.unread) == 0 {
+			return BatchDigest{}, io.EOF
+		}
+		next := d.unread[0]
+		d.unread = d.unread[1:]
+		return next, nil
+	}
+
 	var l digestLine
 	if err := d.line(&l); err != nil {
 		return BatchDigest{}, err
@@ -290,6 +301,9 @@ func (d *Digest) line(v any) error {
 
 // Close ends the request.
 func (d *Digest) Close() {
+	if d.lines == nil {
+		return
+	}
 	d.stall.Stop()
 	d.cancel(nil)
 	_ = d.body.Close()

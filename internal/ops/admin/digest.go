@@ -192,8 +192,17 @@ func (l *digestedLog) ends(ctx context.Context, transactions func(fsm.TP) (bool,
 
 // batches emits a line for each batch in [head.Start, head.End).
 func (l *digestedLog) batches(ctx context.Context, head LogDigest, h *hasher, records bool, emit func(BatchDigest) error) error {
+	one := l.describer(head, h, records, emit)
+	if head.Transactions {
+		return l.broker.BatchesWithTxnStatus(ctx, l.topic, l.tp.Partition, head.Start, head.End, one)
+	}
+	return l.broker.Batches(ctx, l.topic, l.tp.Partition, head.Start, head.End, func(raw []byte) error { return one(raw, broker.Committed) })
+}
+
+// describer returns a function that takes the log's batches in their order, and emits their lines.
+func (l *digestedLog) describer(head LogDigest, h *hasher, records bool, emit func(BatchDigest) error) func([]byte, broker.TxnStatus) error {
 	var at partlog.Position
-	one := func(raw []byte, txnStatus broker.TxnStatus) error {
+	return func(raw []byte, txnStatus broker.TxnStatus) error {
 		b, rest, err := kafkawire.ParseBatch(partlog.AsCommitted(l.tp.Topic, l.adoptedEnd, raw))
 		if err != nil {
 			return fmt.Errorf("unreadable batch: %w", err)
@@ -213,8 +222,4 @@ func (l *digestedLog) batches(ctx context.Context, head LogDigest, h *hasher, re
 		}
 		return emit(d)
 	}
-	if head.Transactions {
-		return l.broker.BatchesWithTxnStatus(ctx, l.topic, l.tp.Partition, head.Start, head.End, one)
-	}
-	return l.broker.Batches(ctx, l.topic, l.tp.Partition, head.Start, head.End, func(raw []byte) error { return one(raw, broker.Committed) })
 }

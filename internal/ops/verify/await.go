@@ -3,9 +3,8 @@ package verify
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"lockstep/internal/ops/admin"
 )
@@ -45,42 +44,34 @@ func (r *run) awaitCommitted(ctx context.Context, fsms map[int32]state) error {
 
 // askLate asks about the replicas that were behind, and reports whether one still is.
 func (r *run) askLate(ctx context.Context, fsms map[int32]state) bool {
-	var partitions errgroup.Group
-	partitions.SetLimit(partitionsAtOnce)
-	for k, p := range r.parts {
-		partitions.Go(func() error {
-			for _, n := range r.replicaNodes(p) {
-				if p.run.lateWhy[n.id] == "" {
-					continue
-				}
-
-				delete(p.run.lateWhy, n.id)
-				if why := r.late(ctx, n, p, fsms[n.id][k]); why != "" {
-					p.run.lateWhy[n.id] = why
-				}
+	behind := slices.DeleteFunc(r.sorted(), func(p *Partition) bool { return !p.isLate() })
+	_ = r.forEach(ctx, behind, endsQuery, func(p *Partition, ahead readAhead) error { // errors are in lateWhy
+		for _, n := range r.replicaNodes(p) {
+			if p.run.lateWhy[n.id] == "" {
+				continue
 			}
-			return nil
-		})
-	}
-	_ = partitions.Wait() // errors are in lateWhy
 
-	for _, p := range r.parts {
-		if len(p.run.lateWhy) > 0 {
-			return true
+			delete(p.run.lateWhy, n.id)
+			if why := r.late(ctx, n, p, fsms[n.id][key{p.TopicID, p.Partition}], ahead); why != "" {
+				p.run.lateWhy[n.id] = why
+			}
 		}
-	}
-	return false
+		return nil
+	})
+	return slices.ContainsFunc(behind, (*Partition).isLate)
 }
 
+func (p *Partition) isLate() bool { return len(p.run.lateWhy) > 0 }
+
 // late returns why a node's replica is behind, or "" if it has caught up.
-func (r *run) late(ctx context.Context, n target, p *Partition, i admin.PartitionInfo) string {
+func (r *run) late(ctx context.Context, n target, p *Partition, i admin.PartitionInfo, ahead readAhead) string {
 	if i.Topic == "" && p.run.committed > 0 {
 		return "its state machine does not have the partition yet"
 	}
 	if i.End < p.run.committed {
 		return fmt.Sprintf("its state machine ends at %d of %d", i.End, p.run.committed)
 	}
-	ends, err := r.client.LogEnds(ctx, n.addr, p.Topic, p.Partition)
+	ends, err := r.logEnds(ctx, n, p, ahead)
 	switch {
 	case err != nil:
 		return err.Error()

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
-
 	"lockstep/fsm/partlog"
 	"lockstep/internal/ops/admin"
 )
@@ -51,21 +49,15 @@ func (l *log) step(p *Partition) error {
 // compareAll compares several partitions at a time.
 func (r *run) compareAll(ctx context.Context) error {
 	r.countTotal()
-
-	var partitions errgroup.Group
-	partitions.SetLimit(partitionsAtOnce)
-	for _, p := range r.sorted() {
-		partitions.Go(func() error { return r.compare(ctx, p) })
-	}
-	return partitions.Wait()
+	return r.forEach(ctx, r.sorted(), logQuery, func(p *Partition, ahead readAhead) error { return r.compare(ctx, p, ahead) })
 }
 
 // readLogs reads all replicas of a partition side by side over their common offset range (the overlap), up to the first
 // difference. It returns the logs, closed, and why they could not be read.
-func (r *run) readLogs(ctx context.Context, p *Partition) (logs []*log, unreachable []error, err error) {
+func (r *run) readLogs(ctx context.Context, p *Partition, ahead readAhead) (logs []*log, unreachable []error, err error) {
 	p.Nodes, p.Batches = []int32{}, 0
 	for _, n := range r.replicaNodes(p) {
-		d, err := r.client.DigestBelow(ctx, n.addr, p.Topic, p.Partition, p.run.lastMark(), p.run.byRecords())
+		d, err := r.openLog(ctx, n, p, ahead)
 		if err != nil {
 			unreachable = append(unreachable, fmt.Errorf("node %d: %w", n.id, err))
 			continue
@@ -91,9 +83,9 @@ func (r *run) readLogs(ctx context.Context, p *Partition) (logs []*log, unreacha
 
 // compareLogs reports whether all logs were readable. If retention overtakes the read, it continues at the new log start.
 // That ends, because the end is fixed. checkLogStarts finds a deletion that was not committed.
-func (r *run) compareLogs(ctx context.Context, p *Partition) bool {
+func (r *run) compareLogs(ctx context.Context, p *Partition, ahead readAhead) bool {
 	for {
-		logs, failures, err := r.readLogs(ctx, p)
+		logs, failures, err := r.readLogs(ctx, p, ahead)
 		switch {
 		case errors.Is(err, errStartInsideBatch):
 			p.run.flat = true
@@ -120,8 +112,8 @@ func (r *run) overtaken(ctx context.Context, p *Partition, logs []*log) bool {
 }
 
 // compare sets the result of a partition. It returns an error only if ctx ends.
-func (r *run) compare(ctx context.Context, p *Partition) error {
-	unreadable := !r.compareLogs(ctx, p)
+func (r *run) compare(ctx context.Context, p *Partition, ahead readAhead) error {
+	unreadable := !r.compareLogs(ctx, p, ahead)
 	p.run.reached(p.run.committed)
 
 	if len(p.run.gaps.anywhere) > 0 && !unreadable && p.Result != Differs && len(p.run.lateWhy) == 0 {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -33,6 +34,10 @@ type fakeNode struct {
 	keys     map[string]map[string]any // responses to /keys, by the other node
 	keysOnce bool                      // after the first about node 3, the keys agree
 	onAsk    func(n *fakeNode)
+
+	more     int32          // further partitions, which have the same log
+	streams  bool           // it does not know /digests, like a node of 1.4.0
+	requests map[string]int // by path
 }
 
 func (n *fakeNode) addr() string { return strings.TrimPrefix(n.server.URL, "http://") }
@@ -41,6 +46,7 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	lines := json.NewEncoder(w)
+	n.requests[r.URL.Path]++
 	switch r.URL.Path {
 	case "/status":
 		_ = lines.Encode(n.st)
@@ -49,7 +55,24 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if n.onAsk != nil {
 			n.onAsk(n)
 		}
-		_ = lines.Encode([]admin.PartitionInfo{n.info})
+		infos := []admin.PartitionInfo{n.info}
+		for i := range n.more {
+			infos = append(infos, n.info)
+			infos[i+1].Partition = i + 1
+		}
+		_ = lines.Encode(infos)
+	case "/digests":
+		if n.streams {
+			http.NotFound(w, r)
+			return
+		}
+		n.head.Start = n.start
+		n.head.End = n.end
+		var whole map[string]any
+		if n.fail == "" {
+			whole = map[string]any{"head": n.head, "batches": n.batches}
+		}
+		_ = lines.Encode(slices.Repeat([]map[string]any{whole}, len(r.URL.Query()["log"])))
 	case "/keys":
 		_ = lines.Encode(n.keys[r.URL.Query().Get("node")])
 		if n.keysOnce && r.URL.Query().Get("node") == "3" {
@@ -92,12 +115,12 @@ func chain(batches []admin.BatchDigest) {
 	}
 }
 
-// three starts three nodes that hold the same log of 4 batches and 10 records.
+// three starts three nodes that hold the same log of 4 batches and 10 records. Node 2 streams it, and the others send it whole.
 func three(t *testing.T) []*fakeNode {
 	t.Helper()
 	var nodes []*fakeNode
 	for id := int32(1); id <= 3; id++ {
-		n := &fakeNode{id: id, batches: logOf(3, 1, 4, 2), end: 10}
+		n := &fakeNode{id: id, batches: logOf(3, 1, 4, 2), end: 10, streams: id == 2, requests: make(map[string]int)}
 		n.info = admin.PartitionInfo{Topic: "t", TopicID: 7, End: 10, Hash: n.batches[3].Hash}
 		n.server = httptest.NewServer(n)
 		t.Cleanup(n.server.Close)

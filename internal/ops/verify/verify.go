@@ -1,5 +1,5 @@
 // Package verify compares the logs of all brokers, batch by batch, with each other and with the nodes' Raft state machines. It
-// streams hashes from the nodes' admin ports, and holds no log in memory.
+// streams hashes from the nodes' admin ports, and holds only those of small logs in memory.
 package verify
 
 import (
