@@ -100,14 +100,15 @@ func (t *Transport) runLink(node int32, l *link) {
 
 // callConn is the dialling side of a call connection.
 type callConn struct {
-	t    *Transport
-	c    *conn
-	peer Hello
-	w    *writer
-	ping *time.Ticker
-	idle idleCalls
-	done chan struct{} // closed when the connection ended; err is set before that
-	err  error
+	t     *Transport
+	c     *conn
+	peer  Hello
+	w     *writer
+	ping  *time.Ticker
+	idle  idleCalls
+	slots *callSlots
+	done  chan struct{} // closed when the connection ended; err is set before that
+	err   error
 
 	mu      sync.Mutex
 	nextID  uint64
@@ -115,7 +116,7 @@ type callConn struct {
 }
 
 func newCallConn(t *Transport, c *conn, peer Hello) *callConn {
-	cc := &callConn{t: t, c: c, peer: peer, done: make(chan struct{}), pending: make(map[uint64]chan message)}
+	cc := &callConn{t: t, c: c, peer: peer, slots: newCallSlots(peer), done: make(chan struct{}), pending: make(map[uint64]chan message)}
 	cc.ping = time.NewTicker(t.limits.ping)
 	cc.w = newWriter(c, t.limits.write, cc.ping.C, cc.done)
 	cc.w.onPart = cc.idle.notePart
@@ -173,6 +174,12 @@ func (cc *callConn) read() error {
 
 // call sends one request on this connection and waits for its response.
 func (cc *callConn) call(ctx context.Context, method uint8, payload []byte) ([]byte, error) {
+	slots := cc.slots.of(method)
+	if err := enqueue(ctx, cc, slots, struct{}{}); err != nil {
+		return nil, err
+	}
+	defer func() { <-slots }()
+
 	ch := make(chan message, 1)
 	cc.mu.Lock()
 	cc.nextID++
@@ -191,12 +198,8 @@ func (cc *callConn) call(ctx context.Context, method uint8, payload []byte) ([]b
 	}
 
 	o := &outgoing{message: message{id: id, kind: frameRequest, method: method, payload: payload}}
-	select {
-	case cc.w.queue(o) <- o:
-	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: %w", ErrNotSent, ctx.Err())
-	case <-cc.done:
-		return nil, fmt.Errorf("%w: %w: %w", ErrNotSent, ErrConnLost, cc.err)
+	if err := enqueue(ctx, cc, cc.w.queue(o), o); err != nil {
+		return nil, err
 	}
 	select {
 	case m := <-ch:
@@ -214,6 +217,18 @@ func (cc *callConn) call(ctx context.Context, method uint8, payload []byte) ([]b
 		return nil, fmt.Errorf("%w: %w: %w", ErrNotSent, ErrConnLost, cc.err)
 	}
 	return nil, fmt.Errorf("%w: %w: %w", ErrOutcomeUnknown, ErrConnLost, cc.err)
+}
+
+// enqueue waits for room in a queue that a call passes before it is sent.
+func enqueue[T any](ctx context.Context, cc *callConn, queue chan<- T, value T) error {
+	select {
+	case queue <- value:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %w", ErrNotSent, ctx.Err())
+	case <-cc.done:
+		return fmt.Errorf("%w: %w: %w", ErrNotSent, ErrConnLost, cc.err)
+	}
 }
 
 // result turns a response into what Call returns.

@@ -134,6 +134,45 @@ func TestCallPassesSlowHandlers(t *testing.T) {
 	}
 }
 
+// More calls of one method than the peer has handlers all succeed, and leave room for other methods.
+func TestCallsOfOneMethodWaitForTheirTurn(t *testing.T) {
+	const handlers, calls = 40, 500
+	a, b := pair(t)
+	b.limits.handlers = handlers
+	h := newHeld()
+	b.Handle(methodHold, h.handle)
+	b.Handle(methodEcho, echo)
+	serveAll(t, a, b)
+	ctx := testContext(t)
+
+	var waiting []<-chan error
+	for range calls {
+		waiting = append(waiting, callAsync(ctx, a, 2, methodHold, nil))
+	}
+	for range handlers / methodsAtOnce {
+		within(t, h.running, "a handler to start")
+	}
+	if _, err := a.Call(ctx, 2, methodEcho, nil); err != nil {
+		t.Errorf("a call of another method: %v", err)
+	}
+	if len(h.running) > 0 {
+		t.Errorf("%d calls more than the method's share are running", len(h.running))
+	}
+
+	brief, cancel := context.WithTimeout(ctx, time.Millisecond)
+	defer cancel()
+	if _, err := a.Call(brief, 2, methodHold, nil); !errors.Is(err, ErrNotSent) {
+		t.Errorf("a call that gave up before its turn: %v", err)
+	}
+
+	close(h.release)
+	for _, ch := range waiting {
+		if err := within(t, ch, "a call that waited"); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 func TestCallLargePayload(t *testing.T) {
 	a, b := pair(t)
 	b.Handle(methodEcho, echo)

@@ -76,6 +76,8 @@ type Hello struct {
 	RaftProgress bool `json:"raft_progress,omitempty"`
 	// TimeoutNowTerm is set if the node accepts a term in TimeoutNow. A node without it would close the connection.
 	TimeoutNowTerm bool `json:"timeout_now_term,omitempty"`
+	// Handlers is how many calls of one connection the node handles at once; 0: defaultHandlers. The transport sets it.
+	Handlers int `json:"handlers,omitempty"`
 
 	// HeartbeatTimeout is the node's raft.heartbeat_timeout.
 	HeartbeatTimeout time.Duration `json:"heartbeat_timeout,omitempty"`
@@ -91,6 +93,8 @@ func (h Hello) validate() error {
 		return fmt.Errorf("recovery number %d is negative", h.Recovery)
 	case h.HeartbeatTimeout < 0, h.ReadLease < 0:
 		return errors.New("a timeout is negative")
+	case h.Handlers < 0:
+		return fmt.Errorf("%d handlers", h.Handlers)
 	case h.NodeID < 0:
 		return fmt.Errorf("node id %d is negative", h.NodeID)
 	case h.ClusterID == "":

@@ -186,8 +186,8 @@ func dialAs(t *testing.T, n *testNode, h Hello, kind streamKind, group uint32) n
 	}
 	mustWrite(t, c, b)
 	a, err := readResponse(c)
-	if err != nil || a.refused || a.hello != n.cfg.Self {
-		t.Fatalf("answer %+v, %v; want a welcome by %+v", a, err, n.cfg.Self)
+	if err != nil || a.refused || a.hello != n.self() {
+		t.Fatalf("answer %+v, %v; want a welcome by %+v", a, err, n.self())
 	}
 	return c
 }

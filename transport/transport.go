@@ -62,13 +62,13 @@ type limits struct {
 	response  int           // bytes of the largest response
 
 	// handlers that may run for one connection. Further calls are refused with ErrBusy,
-	// never queued: two nodes that call each other would wait for each other.
+	// never queued: two nodes that call each other would wait for each other. See callSlots.
 	handlers int
 }
 
 func defaultLimits() limits {
 	return limits{handshake: 5 * time.Second, ping: 3 * time.Second, idle: 10 * time.Second, write: 10 * time.Second,
-		message: MaxMessage, response: MaxResponse, handlers: 256}
+		message: MaxMessage, response: MaxResponse, handlers: maxHandlers}
 }
 
 // Gate decides which peers get a stream. Admit is called in every handshake, incoming and
@@ -262,6 +262,7 @@ func (t *Transport) peerAddr(node int32) (string, error) {
 // self is the Hello of this node.
 func (t *Transport) self() Hello {
 	h := t.cfg.Self
+	h.Handlers = t.limits.handlers
 	h.Recovery = max(h.Recovery, int16(t.recovery.Load()))
 	if t.cfg.Describe != nil {
 		t.cfg.Describe(&h)
