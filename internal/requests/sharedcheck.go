@@ -163,5 +163,6 @@ func (rq *Requests) handleReadIndex(ctx context.Context, _ transport.Hello, _ []
 	if err != nil {
 		return nil, err
 	}
+	rq.node.Catalog().SendCommit() // the caller waits until it has applied that index
 	return binary.BigEndian.AppendUint64(nil, index), nil
 }

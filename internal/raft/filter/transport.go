@@ -297,6 +297,13 @@ func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
 	runtime.Gosched() // with GOMAXPROCS 1, send before the local write: replication takes longer
 }
 
+// SendCommit tells the followers Raft's commit index at once, if this node leads. It reads the term last: the leader of that term
+// has every entry that was committed before.
+func (t *Transport) SendCommit() {
+	commit := t.raft.CommitIndex()
+	t.pipelines.SendCommit(t.raft.CurrentTerm(), commit)
+}
+
 // AppendEntriesPipeline implements raft.Transport.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, address raft.ServerAddress) (raft.AppendPipeline, error) {
 	to := raft.Server{ID: id, Address: address}

@@ -83,7 +83,7 @@ func (n *Node) Submit(ctx context.Context, group uint32, cmd fsm.Command) (fsm.R
 func (n *Node) submitTo(ctx context.Context, g *Group, leader int32, leading bool, cmd fsm.Command) (fsm.Result, error) {
 	switch {
 	case leading:
-		return g.ProposeAndWait(ctx, cmd)
+		return g.commitForAll(ctx, cmd)
 	case leader == 0 || leader == n.cfg.NodeID:
 		return fsm.Result{}, proposer.ErrNotLeader
 	}
@@ -117,6 +117,23 @@ func (g *Group) ProposeAndWait(ctx context.Context, cmd fsm.Command) (fsm.Result
 	return f.Wait(ctx)
 }
 
+// commitForAll is ProposeAndWait for a command whose effect other nodes wait for.
+func (g *Group) commitForAll(ctx context.Context, cmd fsm.Command) (fsm.Result, error) {
+	result, err := g.ProposeAndWait(ctx, cmd)
+	if err == nil {
+		g.SendCommit()
+	}
+	return result, err
+}
+
+// SendCommit tells the followers what is committed, if this node leads. They would otherwise learn it with the next entry, or after
+// raft.commit_timeout. Records and committed offsets do without it, because it costs one more request to each follower.
+func (g *Group) SendCommit() {
+	if i := g.running.Load(); i != nil {
+		i.trans.SendCommit()
+	}
+}
+
 // handleSubmit serves transport.MethodSubmit.
 func (n *Node) handleSubmit(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
 	if err := n.Admit(from, true); err != nil {
@@ -134,7 +151,7 @@ func (n *Node) handleSubmit(ctx context.Context, from transport.Hello, payload [
 	if err != nil || len(cmds) != 1 || cmds[0].Kind.OfPartition() {
 		return nil, errors.New("a submit carries one control command")
 	}
-	r, err := g.ProposeAndWait(ctx, cmds[0])
+	r, err := g.commitForAll(ctx, cmds[0])
 	switch {
 	case errors.Is(err, proposer.ErrNotLeader), errors.Is(err, proposer.ErrStopped):
 		return json.Marshal(wireResult{NotLeader: true})

@@ -5,6 +5,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"lockstep/internal/sys/watch"
 )
 
 // Config is what the pipelines of one Raft group share.
@@ -52,6 +54,20 @@ func (l *Leader) SendAhead(entries []*raft.Log, commit uint64) {
 		last := entries[len(entries)-1]
 		if p.next.Term == last.Term && p.queuedBytes < fullBytes && last.Index <= p.reported+uint64(2*l.cfg.MaxEntries) {
 			p.queue(entries, commit)
+		}
+	}
+}
+
+// SendCommit tells the followers of a term that the log is committed up to an index, without waiting for the next entry. The index
+// must have been committed in that term or an earlier one. It does not block.
+func (l *Leader) SendCommit(term, commit uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, p := range l.open {
+		if p.next.Term == term && p.sentCommit < min(commit, lastIndex(&p.next)) {
+			p.queue(nil, commit)
+			p.due = true
+			watch.Signal(p.wake)
 		}
 	}
 }
