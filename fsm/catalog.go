@@ -364,7 +364,7 @@ func (c *Catalog) deleteTopic(a *DeleteTopic, clockMs int64) (Result, bool) {
 	}
 	c.edit(t, func(t *CatalogTopic) { t.State = TopicDeleting })
 	c.rememberDeleted(t, a.Term)
-	c.Consumers.DeleteTopic(c.consumersEnv(clockMs), t.ID)
+	c.Consumers.DeleteTopic(c.consumersEnv(clockMs), t.ID, len(t.Groups))
 	return Result{}, true
 }
 

@@ -1,7 +1,6 @@
 package consumers
 
 import (
-	"maps"
 	"slices"
 
 	"lockstep/fsm/partlog"
@@ -33,6 +32,11 @@ func (s *State) MoveTopic(from, to uint64) {
 }
 
 // partitionsOf returns the keys that belong to a topic.
-func partitionsOf[V any](all map[partlog.TP]V, topic uint64) []partlog.TP {
-	return slices.DeleteFunc(slices.Collect(maps.Keys(all)), func(tp partlog.TP) bool { return tp.Topic != topic })
+func partitionsOf[V any](all map[partlog.TP]V, topic uint64) (found []partlog.TP) {
+	for tp := range all {
+		if tp.Topic == topic {
+			found = append(found, tp)
+		}
+	}
+	return found
 }

@@ -249,13 +249,32 @@ func (s *State) expireOffsets(env Env, a *ExpireOffsets) Result {
 	return Result{}
 }
 
-// DeleteTopic deletes all committed and staged offsets of a topic.
-func (s *State) DeleteTopic(env Env, topic uint64) {
+// DeleteTopic deletes all committed and staged offsets of a topic with that many partitions.
+func (s *State) DeleteTopic(env Env, topic uint64, partitions int) {
 	s.dropStagedOfTopic(topic)
 	for name, g := range s.Groups {
-		s.deleteOffsetsIf(env, name, func(tp partlog.TP, _ CommittedOffset) bool { return tp.Topic == topic })
+		for _, tp := range g.offsetsIn(topic, partitions) {
+			s.deleteOffset(env, name, tp)
+		}
 		delete(g.Shared, topic)
-		s.dropIfEmpty(env, name)
+		if len(g.Offsets) == 0 {
+			s.dropIfEmpty(env, name)
+		}
 	}
 	s.endDeletions(env)
+}
+
+// offsetsIn returns the partitions of a topic in which the group has an offset. It searches the smaller of the two, because one Raft
+// entry may delete a thousand topics. An offset exists only in a partition that the catalog has.
+func (g *Group) offsetsIn(topic uint64, partitions int) (found []partlog.TP) {
+	if len(g.Offsets) < partitions {
+		return partitionsOf(g.Offsets, topic)
+	}
+	for n := range int32(partitions) {
+		tp := partlog.TP{Topic: topic, Partition: n}
+		if _, has := g.Offsets[tp]; has {
+			found = append(found, tp)
+		}
+	}
+	return found
 }
