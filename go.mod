@@ -36,6 +36,7 @@ require (
 	golang.org/x/net v0.59.0
 	golang.org/x/sync v0.23.0
 	golang.org/x/sys v0.48.0
+	golang.org/x/time v0.16.0
 	golang.org/x/term v0.46.0
 	maragu.dev/gomponents v1.4.0
 	software.sslmate.com/src/go-pkcs12 v0.8.0

@@ -257,6 +257,16 @@ func (t *Topic) Has(partition int32) bool {
 	return t != nil && partition >= 0 && int(partition) < len(t.Partitions)
 }
 
+// Leaderless counts the partitions that no node serves.
+func (t *Topic) Leaderless() (n int) {
+	for i := range t.Partitions {
+		if t.Partitions[i].Leader < 0 {
+			n++
+		}
+	}
+	return n
+}
+
 // AdoptedEpoch returns the leader epoch that a partition had on its broker, or -1 if it was not adopted.
 func (t *Topic) AdoptedEpoch(partition int32) int32 {
 	if t == nil || partition < 0 || int(partition) >= len(t.Epochs) {

@@ -56,8 +56,8 @@ func (rq *Requests) awaitCreated(ctx context.Context, id uint64, spec proxy.Topi
 	defer cancel()
 	err := rq.awaitTopic(moment, id, func(s *monitor.Published) bool {
 		t := s.Topic(id, spec.Name)
-		led = t != nil && leaderless(t) == 0
-		return led || brokersBusy(s.View)
+		led = t != nil && t.Leaderless() == 0
+		return led || s.Leaderless() > maxLeaderlessToWait
 	})
 	switch {
 	case led, err != nil && moment.Err() == nil:
@@ -93,24 +93,6 @@ func (rq *Requests) removeIfRefused(id uint64, spec proxy.TopicSpec) error {
 	}
 	rq.log.Warn("deleted a new topic that a broker refuses", "topic", spec.Name, "topic-id", id, "error", why)
 	return why
-}
-
-func leaderless(t *proxy.Topic) (n int) {
-	for i := range t.Partitions {
-		if t.Partitions[i].Leader < 0 {
-			n++
-		}
-	}
-	return n
-}
-
-// brokersBusy reports whether so many partitions wait for their brokers that a new one may wait long.
-func brokersBusy(v *proxy.View) bool {
-	n := 0
-	for _, t := range v.Topics {
-		n += leaderless(t)
-	}
-	return n > maxLeaderlessToWait
 }
 
 // removeUnwritten deletes a new topic that no client can have written to.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"lockstep/fsm"
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/raft/raftnode"
@@ -23,6 +25,9 @@ const (
 	// After each pass over all partitions the loop sleeps pauseFactor times the pass's duration, at most maxPause.
 	pauseFactor = 4
 	maxPause    = 200 * time.Millisecond
+	// The first partitionBurst changes of partitions are announced at once. Further ones share an announcement every partitionPace.
+	partitionBurst = 8
+	partitionPace  = 40 * time.Millisecond
 )
 
 // maxBoundTopics bounds the topics whose ids an announcement lists.
@@ -126,6 +131,19 @@ func (m *Monitor) announceLoop(ctx context.Context) {
 		case <-t.C:
 		case <-ctx.Done():
 			return
+		}
+	}
+}
+
+// notePartitions asks for an announcement because the state of a partition has changed. Any goroutine.
+func (m *Monitor) notePartitions() { watch.Signal(m.own.partitionsDue) }
+
+// announcePartitions lets the changes of many partitions share announcements, each of which makes every node build a view.
+func (m *Monitor) announcePartitions(ctx context.Context) {
+	pace := rate.NewLimiter(rate.Every(partitionPace), partitionBurst)
+	for range watch.Each(ctx, m.own.partitionsDue) {
+		if pace.Wait(ctx) == nil {
+			m.Announce()
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package monitor
 
 import (
-	"maps"
 	"slices"
 
 	"lockstep/fsm"
@@ -25,8 +24,6 @@ func (s partitionSet) has(tp fsm.TP) bool {
 	_, found := slices.BinarySearch(s[tp.Topic], tp.Partition)
 	return found
 }
-
-func (s partitionSet) equal(other partitionSet) bool { return maps.EqualFunc(s, other, slices.Equal) }
 
 // ownCreating returns the partitions in notReady that only wait for the local broker to create them, and have never had a record.
 // notReady must be sorted. A partition is left out once it is stuck or damaged, because it is then listed as missing. Any goroutine.

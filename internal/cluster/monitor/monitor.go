@@ -118,15 +118,16 @@ type announcer struct {
 	stopping     atomic.Bool
 	formerTopics watch.Value[[]string] // topics of the local broker that an earlier cluster wrote
 
-	announceDue chan struct{}     // capacity 1
-	outboxes    map[int32]*outbox // by peer; owned by announceLoop
-	commitMarks []commitMarks     // by group; owned by announceLoop
-	dueIndexes  []dueIndex        // by group; owned by announceLoop
-	paces       []pace            // by group; owned by announceLoop
-	disk        diskPace
-	losses      map[int32]fitness.Losses // by node; owned by announceLoop
-	roundTrips  roundTrips
-	unreached   watch.Value[[]finding.Finding] // set by watchReach
+	announceDue   chan struct{}     // capacity 1
+	partitionsDue chan struct{}     // capacity 1; see announcePartitions
+	outboxes      map[int32]*outbox // by peer; owned by announceLoop
+	commitMarks   []commitMarks     // by group; owned by announceLoop
+	dueIndexes    []dueIndex        // by group; owned by announceLoop
+	paces         []pace            // by group; owned by announceLoop
+	disk          diskPace
+	losses        map[int32]fitness.Losses // by node; owned by announceLoop
+	roundTrips    roundTrips
+	unreached     watch.Value[[]finding.Finding] // set by watchReach
 }
 
 // publisher is the state for building views. The fields from catalogSeen on belong to publishLoop.
@@ -149,7 +150,8 @@ type publisher struct {
 func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 	host, _ := os.Hostname() // only shown to operators, and may be empty
 	m := &Monitor{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, applier: a,
-		own: announcer{host: host, process: rand.Text(), announceDue: make(chan struct{}, 1), outboxes: make(map[int32]*outbox),
+		own: announcer{host: host, process: rand.Text(), outboxes: make(map[int32]*outbox),
+			announceDue: make(chan struct{}, 1), partitionsDue: make(chan struct{}, 1),
 			commitMarks: make([]commitMarks, len(n.Groups())), dueIndexes: make([]dueIndex, len(n.Groups())), paces: make([]pace, len(n.Groups()))},
 		views:     publisher{viewStale: make(chan struct{}, 1), visibility: visibility{hideAfter: cfg.UnreachableAfter, nodes: make(map[int32]*brokerVisibility)}},
 		store:     newStore(),
@@ -175,12 +177,13 @@ func (m *Monitor) Open(changes Changes) {
 	m.changes = changes
 	for _, g := range m.node.Groups() {
 		m.wg.Go(func() { m.watchGroup(m.ctx, g) })
-		m.wg.Go(func() { m.announceChanges(m.ctx, g.LogFullChanged) })
+		m.wg.Go(func() { onChanges(m.ctx, g.LogFullChanged, m.Announce) })
 	}
 	m.suspension.begin()
 	m.wg.Go(func() { m.watchSuspensions(m.ctx) })
-	m.wg.Go(func() { m.announceChanges(m.ctx, m.cfg.BrokerChanged) })
-	m.wg.Go(func() { m.announceChanges(m.ctx, m.applierChanged) })
+	m.wg.Go(func() { onChanges(m.ctx, m.cfg.BrokerChanged, m.Announce) })
+	m.wg.Go(func() { onChanges(m.ctx, m.applierChanged, m.notePartitions) })
+	m.wg.Go(func() { m.announcePartitions(m.ctx) })
 	m.wg.Go(func() { m.announceLoop(m.ctx) })
 	m.wg.Go(func() { m.publishLoop(m.ctx) })
 	m.wg.Go(func() { m.watchReach(m.ctx) })
@@ -218,7 +221,7 @@ func (m *Monitor) watchGroup(ctx context.Context, g *raftnode.Group) {
 			}
 		case <-leaderChanged:
 		case <-shapeChanged:
-			m.Announce()
+			m.notePartitions()
 		case <-catalogChanged:
 		case <-ctx.Done():
 			return
@@ -231,16 +234,16 @@ func (m *Monitor) watchGroup(ctx context.Context, g *raftnode.Group) {
 func (m *Monitor) announceWhenReady(l *raftnode.Leadership) {
 	for tp, end := range l.Required {
 		if !m.applier.Ready(tp, end) {
-			m.applier.WhenVisible(tp, end, func(error) { m.Announce() })
+			m.applier.WhenVisible(tp, end, func(error) { m.notePartitions() })
 		}
 	}
 }
 
-// announceChanges announces each time next's channel fires. It gets the channel before announcing, to miss no change.
-func (m *Monitor) announceChanges(ctx context.Context, next func() <-chan struct{}) {
+// onChanges calls f each time next's channel fires. It gets the channel before the call, to miss no change.
+func onChanges(ctx context.Context, next func() <-chan struct{}, f func()) {
 	for {
 		changed := next()
-		m.Announce()
+		f()
 		select {
 		case <-changed:
 		case <-ctx.Done():

@@ -59,8 +59,8 @@ func TestBrokenLinks(t *testing.T) {
 
 func TestGrowingTopics(t *testing.T) {
 	two := []uint32{0, 1}
-	got := growingTopics([]*fsm.CatalogTopic{{Name: "new", Groups: two}, {Name: "open", Groups: two, Opened: 2},
-		{Name: "larger", Groups: two, Opened: 1}, {Name: "deleted", Groups: two, State: fsm.TopicDeleting}})
+	got := growingTopics(map[uint64]*fsm.CatalogTopic{1: {Name: "new", Groups: two}, 2: {Name: "open", Groups: two, Opened: 2},
+		3: {Name: "larger", Groups: two, Opened: 1}, 4: {Name: "deleted", Groups: two, State: fsm.TopicDeleting}})
 	if !slices.Equal(got, []string{"larger", "new"}) {
 		t.Errorf("%q", got)
 	}

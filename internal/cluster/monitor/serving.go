@@ -29,7 +29,7 @@ func (m *Monitor) AboutToLead(p proxy.TopicPartition) bool {
 }
 
 // growingTopics returns the sorted names of the topics with new partitions that Metadata does not show yet.
-func growingTopics(catalog []*fsm.CatalogTopic) (names []string) {
+func growingTopics(catalog map[uint64]*fsm.CatalogTopic) (names []string) {
 	for _, t := range catalog {
 		if t.State != fsm.TopicDeleting && int(t.Opened) < len(t.Groups) {
 			names = append(names, t.Name)

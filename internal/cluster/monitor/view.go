@@ -90,7 +90,7 @@ func (m *Monitor) buildView() *Published {
 	withholdBelowMinLevel(s, &from)
 	slices.SortFunc(from.notReady, fsm.TP.Compare)
 	if m.views.lastTopics == nil || !from.same(&m.views.lastTopics.inputs) {
-		m.views.lastTopics = from.build(m.previousSettings)
+		m.views.lastTopics = from.build(m.views.lastTopics, m.previousSettings)
 	}
 	v.Adoption.Waiting = withOpening(v.Adoption.Waiting, m.views.lastTopics)
 	s.topics, v.Topics, v.Growing = m.views.lastTopics, m.views.lastTopics.topics, m.views.lastTopics.growing
@@ -187,6 +187,9 @@ func CommittedOffsets(g *raftnode.Group, tp fsm.TP) (start, end int64, found boo
 
 // CatalogVersion is the version of the catalog that the view was built from.
 func (pub *Published) CatalogVersion() uint64 { return pub.topics.inputs.version }
+
+// Leaderless counts the partitions that no node serves.
+func (pub *Published) Leaderless() int { return pub.topics.leaderless }
 
 // Topic returns the topic with that id, nil if the view has none.
 func (pub *Published) Topic(id uint64, name string) *proxy.Topic {

@@ -9,11 +9,13 @@ import (
 )
 
 // publishedTopics are the topics of a view. They are immutable. With ten thousand partitions
-// they are expensive to build, so they are only built again when their inputs have changed.
+// they are expensive to build, so a topic is only built again when its inputs have changed.
 type publishedTopics struct {
 	inputs topicInputs
 	topics map[string]*proxy.Topic
 	routes map[uint64][]uint32 // group by partition, by topic id
+
+	leaderless int // partitions
 
 	growing  []string
 	adopting []string // topics imported from the brokers, and not open yet
@@ -45,24 +47,20 @@ type catalogInputs struct {
 	version    uint64
 	seed       fsm.TopicSeed
 	epochsRise bool
-	catalog    []*fsm.CatalogTopic
+	catalog    map[uint64]*fsm.CatalogTopic
 	deletedIDs map[[16]byte]bool
 }
 
 func catalogInputsOf(c *fsm.Catalog) catalogInputs {
 	return catalogInputs{version: c.Version, seed: c.TopicSeed, epochsRise: c.FeatureLevel >= fsm.RisingEpochsLevel,
-		catalog: slices.Collect(maps.Values(c.Topics)), deletedIDs: c.DeletedIDs()}
+		catalog: maps.Clone(c.Topics), deletedIDs: c.DeletedIDs()}
 }
 
-func (in *topicInputs) same(old *topicInputs) bool {
-	sameGroups := slices.Equal(in.leaders, old.leaders) && slices.Equal(in.terms, old.terms) && slices.Equal(in.witnessed, old.witnessed) &&
-		slices.EqualFunc(in.groupISR, old.groupISR, slices.Equal) && slices.EqualFunc(in.groupReplicas, old.groupReplicas, slices.Equal) &&
-		slices.Equal(in.full, old.full) && slices.EqualFunc(in.creating, old.creating, partitionSet.equal)
-	sameNodes := slices.Equal(in.replicas, old.replicas) && slices.Equal(in.isr, old.isr) && slices.Equal(in.members, old.members) &&
-		in.witness == old.witness
-	samePartitions := slices.Equal(in.notReady, old.notReady) && slices.Equal(in.incompleteReplicas, old.incompleteReplicas) &&
-		slices.Equal(in.held, old.held)
-	return in.version == old.version && sameGroups && sameNodes && samePartitions
+func (in *topicInputs) creatingIn(group uint32) partitionSet {
+	if int(group) >= len(in.creating) {
+		return nil
+	}
+	return in.creating[group]
 }
 
 // previousSettings returns a lookup of the old topic config that a partition uses until its Raft group has applied the new
@@ -81,10 +79,11 @@ func (m *Monitor) previousSettings(t *fsm.CatalogTopic) func(int32) (map[string]
 	}
 }
 
-// build builds the topics that clients see.
-func (in *topicInputs) build(before func(*fsm.CatalogTopic) func(int32) (map[string]string, bool)) *publishedTopics {
+// build builds the topics that clients see, and takes the unchanged ones from old, which may be nil.
+func (in *topicInputs) build(old *publishedTopics, before func(*fsm.CatalogTopic) func(int32) (map[string]string, bool)) *publishedTopics {
 	out := &publishedTopics{inputs: *in, topics: make(map[string]*proxy.Topic, len(in.catalog)), routes: make(map[uint64][]uint32, len(in.catalog))}
 	out.growing = growingTopics(in.catalog)
+	unchanged := in.unchangedIn(old)
 	for _, t := range in.catalog {
 		if t.Adopted != nil && t.Opened == 0 && t.State != fsm.TopicDeleting {
 			out.adopting = append(out.adopting, t.Name)
@@ -92,9 +91,14 @@ func (in *topicInputs) build(before func(*fsm.CatalogTopic) func(int32) (map[str
 		if t.State == fsm.TopicDeleting || t.Opened == 0 {
 			continue
 		}
+		topic := unchanged(t)
+		if topic == nil {
+			topic = in.buildTopic(t)
+			topic.Before = before(t)
+		}
 		out.routes[t.ID] = t.Groups
-		out.topics[t.Name] = in.buildTopic(t)
-		out.topics[t.Name].Before = before(t)
+		out.topics[t.Name] = topic
+		out.leaderless += topic.Leaderless()
 	}
 	return out
 }
@@ -122,7 +126,7 @@ func (in *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
 		}
 		tp := fsm.TP{Topic: t.ID, Partition: int32(n)}
 		if _, bad := slices.BinarySearchFunc(in.notReady, tp, fsm.TP.Compare); bad {
-			if int(g) < len(in.creating) && in.creating[g].has(tp) {
+			if in.creatingIn(g).has(tp) {
 				p.NextLeader = p.Leader
 			}
 			p.Leader = -1
