@@ -83,7 +83,7 @@ func (rq *Requests) EndOffset(ctx context.Context, topic *proxy.Topic, partition
 		return 0, &proxy.KafkaError{Code: kerr.NotLeaderForPartition.Code, Message: "this process was suspended, and it is not confirmed yet that it leads"}
 	}
 	if verify {
-		if err := g.VerifyLeader(ctx); err != nil {
+		if err := rq.ConfirmLeader(ctx, g.ID); err != nil {
 			return 0, &proxy.KafkaError{Code: kerr.NotLeaderForPartition.Code, Message: err.Error()}
 		}
 	}

@@ -79,11 +79,14 @@ func (rq *Requests) CheckSettingsKnown(ctx context.Context, config map[string]st
 
 // awaitConfigured waits until the topic's Raft groups and the metadata that clients see have the given config revision.
 func (rq *Requests) awaitConfigured(ctx context.Context, id, revision uint64) error {
-	return rq.awaitTopic(ctx, id, func(s *monitor.Published) (done bool) {
+	// The first version in which the revision was seen is enough. The view may never catch up with a catalog that keeps changing.
+	var version uint64
+	return rq.awaitTopic(ctx, id, func(s *monitor.Published) bool {
 		rq.node.Catalog().Read(func(g *fsm.Group) {
-			t := g.Catalog.Topics[id]
-			done = t != nil && t.Configured >= revision && s.CatalogVersion() >= g.Catalog.Version
+			if t := g.Catalog.Topics[id]; version == 0 && t != nil && t.Configured >= revision {
+				version = g.Catalog.Version
+			}
 		})
-		return done
+		return version != 0 && s.CatalogVersion() >= version
 	})
 }

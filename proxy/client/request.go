@@ -170,11 +170,14 @@ func (r *Request) AwaitView(timeout time.Duration, fits func(*proxy.View) bool) 
 	return watch.Until(ctx, r.Cluster.Changed, fits)
 }
 
-// Each runs fn for 0 to n-1, several at a time, and returns when all have returned.
+// ItemsAtOnce is how many items of a request are worked on at once. They share Raft entries, quorum checks and broker requests. The
+// limit only bounds the goroutines of a request, and the work that another client's request may find ahead of it.
+const ItemsAtOnce = 1000
+
+// Each runs fn for 0 to n-1, up to ItemsAtOnce at a time, and returns when all have returned.
 func (r *Request) Each(n int, fn func(int)) {
-	const together = 32 // as many topics as the controller works on at once
 	var wg sync.WaitGroup
-	free := make(chan struct{}, together)
+	free := make(chan struct{}, ItemsAtOnce)
 	for i := range n {
 		free <- struct{}{}
 		wg.Go(func() {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"lockstep/proxy/client"
 )
 
 const (
@@ -14,7 +16,7 @@ const (
 	autoCreateTimeout = 30 * time.Second
 	// maxAutoCreating bounds the creations under way. Others are not started, and the client
 	// asks again.
-	maxAutoCreating = 8
+	maxAutoCreating = client.ItemsAtOnce
 )
 
 // autoCreator auto-creates topics for Metadata requests. Concurrent requests for a name share one creation.

@@ -96,7 +96,7 @@ type confirmation struct {
 
 // unconfirmedTopics asks the voters to confirm the changes of topics. For each change that must wait, it returns the voters that
 // have not confirmed it. It returns as soon as every change is confirmed, so an unreachable voter causes no delay.
-func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, topics []*fsm.CatalogTopic, anyNew bool) map[uint64][]int32 {
+func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, topics []*fsm.CatalogTopic) map[uint64][]int32 {
 	voters := slices.Sorted(slices.Values(c.node.Catalog().Voters()))
 	if slices.Equal(voters, []int32{c.cfg.Self}) || c.node.FeatureLevel() < confirmTopicsLevel {
 		return nil
@@ -106,11 +106,6 @@ func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, topics
 	defer asking.Wait()
 	ctx, cancel := c.withTimeout(ctx, submitTimeout)
 	defer cancel()
-	// Without a further entry, the followers would learn only after raft.commit_timeout that the change is committed. The entry is a
-	// command and not a barrier, because only commands determine the indexes at which nodes compare their states.
-	if anyNew {
-		asking.Go(func() { _ = c.node.Catalog().Advance(ctx) })
-	}
 	responses := make(chan confirmation, len(voters))
 	for _, id := range voters {
 		asking.Go(func() { responses <- c.askToConfirm(ctx, id, index, topics) })
@@ -124,8 +119,9 @@ func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, topics
 	isPresent := func(id int32) bool { return !slices.Contains(absent, id) }
 	for n := 0; n < len(voters) && len(missing) > 0; n++ {
 		r := <-responses
-		for id, others := range missing {
-			if !slices.Contains(r.topics, id) {
+		for _, id := range r.topics {
+			others, waits := missing[id]
+			if !waits || !slices.Contains(others, r.voter) {
 				continue
 			}
 			if !r.copied {

@@ -29,6 +29,7 @@ func TestMajorityConfirmsADeletionAtOnce(t *testing.T) {
 			r.Witness = 3
 			r.RunWitnessed()
 			r.Stop(2)
+			r.Settle() // a command that is still forwarded to node 2 has an unknown outcome
 		}},
 		"a node that does not respond": {newRig: clustertest.NewLinked, cutOff: true, start: func(r *clustertest.Rig) {
 			r.Start(1, 2, 3)

@@ -5,11 +5,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"lockstep/fsm"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
 
@@ -70,32 +73,59 @@ func (c *Controller) pendingTopics() (index uint64, topics []*fsm.CatalogTopic) 
 	return index, topics
 }
 
+// reconcileTopics runs one round for the pending topics. A group rejects the commands of a round once a later round has overtaken
+// them, so the next round waits for this one. It waits only briefly, because a group without a leader must not delay the others.
 func (c *Controller) reconcileTopics(ctx context.Context) {
 	index, pending := c.pendingTopics()
-	if claimed, anyNew := c.topics.claim(pending); len(claimed) > 0 {
-		c.topics.wg.Go(func() { c.reconcileConfirmed(ctx, index, claimed, anyNew) })
+	claimed := c.topics.claim(pending)
+	if len(claimed) == 0 {
+		return
+	}
+
+	done := make(chan struct{})
+	c.topics.wg.Go(func() {
+		defer close(done)
+		if c.reconcileConfirmed(ctx, index, claimed) {
+			watch.Signal(c.topics.ended) // there may be more to do; topics that failed wait for the ticker
+		}
+	})
+	select {
+	case <-done:
+	case <-time.After(retryEvery):
 	}
 }
 
-// reconcileConfirmed starts the work on those claimed topics whose change the voters confirm, and releases the others.
-func (c *Controller) reconcileConfirmed(ctx context.Context, index uint64, claimed []*fsm.CatalogTopic, anyNew bool) {
-	work, unconfirmed := &c.topics, c.unconfirmedTopics(ctx, index, claimed, anyNew)
+// reconcileConfirmed works on those claimed topics whose change the voters confirm, and releases all. It reports whether another
+// round is worthwhile at once.
+func (c *Controller) reconcileConfirmed(ctx context.Context, index uint64, claimed []*fsm.CatalogTopic) bool {
+	unconfirmed := c.unconfirmedTopics(ctx, index, claimed)
+	var round sync.WaitGroup
+	var again atomic.Bool
 	for _, t := range claimed {
-		work.noteWait(t, unconfirmed[t.ID], c.log)
+		c.topics.noteWait(t, unconfirmed[t.ID], c.log)
 		if _, waits := unconfirmed[t.ID]; waits {
-			work.end(t.ID, false)
+			c.topics.release(t.ID)
 			continue
 		}
-		work.wg.Go(func() {
+		round.Go(func() {
+			defer c.topics.release(t.ID)
 			err := c.reconcileTopic(ctx, index, t)
-			var ke *proxy.KafkaError
-			stale := errors.As(err, &ke) && ke.Code == fsm.CodeStaleCatalog
-			work.end(t.ID, err == nil || stale)
+			if err == nil || isStale(err) {
+				again.Store(true)
+			}
 			if err != nil && ctx.Err() == nil {
 				c.log.Debug("a topic does not match the catalog yet", "topic", t.Name, "state", t.State, "error", err)
 			}
 		})
 	}
+	round.Wait()
+	return again.Load()
+}
+
+// isStale reports whether a group has rejected a command because it has seen a later catalog.
+func isStale(err error) bool {
+	refusal, ok := errors.AsType[*proxy.KafkaError](err)
+	return ok && refusal.Code == fsm.CodeStaleCatalog
 }
 
 func (c *Controller) reconcileTopic(ctx context.Context, index uint64, t *fsm.CatalogTopic) error {

@@ -73,6 +73,7 @@ func TestStatusBlamesTheDiskAndNotTheBroker(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r, disks := withDisks(t)
+		r.Settle()
 		one := r.Members[1]
 		topic := one.Cluster.View().Topics["t"]
 		group := clustertest.TopicGroup(topic, 1)
@@ -80,7 +81,9 @@ func TestStatusBlamesTheDiskAndNotTheBroker(t *testing.T) {
 
 		disks[1].Set(diskguard.Pace{Waiting: 4 * time.Second})
 		one.Applier.Edit(func() { one.Applier.Stuck = map[uint32]uint64{group: at} })
-		r.Produce(r.LeaderOf(group), topic, 1, clustertest.Batch(-1, 0, "late"))
+		if result := r.Produce(r.LeaderOf(group), topic, 1, clustertest.Batch(-1, 0, "late")); result.Code != 0 {
+			t.Fatalf("produce: %+v", result)
+		}
 		watch.Pause(t.Context(), 6*time.Second)
 
 		s := r.Members[2].Cluster.Status()

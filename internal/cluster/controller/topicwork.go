@@ -11,12 +11,11 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/finding"
-	"lockstep/internal/sys/watch"
 )
 
 const (
-	// topicWorkers is how many topics are opened, configured or closed at once.
-	topicWorkers = 32
+	// topicWorkers is how many topics are opened, configured or closed at once. Their commands share Raft entries.
+	topicWorkers = 1000
 	// reportWaitAfter is how long a change may wait for its confirmations before the leader reports it.
 	reportWaitAfter = 5 * time.Second
 )
@@ -24,7 +23,7 @@ const (
 // topicWork has the unfinished topic changes that this node knows as the catalog's leader.
 type topicWork struct {
 	wg    sync.WaitGroup
-	ended chan struct{} // a topic is done; capacity 1
+	ended chan struct{} // a round has completed a change; capacity 1
 
 	mu      sync.Mutex // guards the fields below, and those of each pendingChange
 	claimed map[uint64]struct{}
@@ -51,8 +50,8 @@ type pendingChange struct {
 }
 
 // claim forgets all changes but those of the pending topics, and claims as many of these topics as there are free workers. The
-// changes take turns, so those that cannot complete do not block the others. anyNew says that a change has its first attempt.
-func (w *topicWork) claim(pending []*fsm.CatalogTopic) (claimed []*fsm.CatalogTopic, anyNew bool) {
+// changes take turns, so those that cannot complete do not block the others.
+func (w *topicWork) claim(pending []*fsm.CatalogTopic) (claimed []*fsm.CatalogTopic) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
@@ -68,20 +67,18 @@ func (w *topicWork) claim(pending []*fsm.CatalogTopic) (claimed []*fsm.CatalogTo
 
 	for _, change := range queue {
 		if _, busy := w.claimed[change.topic.ID]; !busy && len(w.claimed) < topicWorkers {
-			claimed, anyNew = append(claimed, change.topic), anyNew || change.claimedAt.IsZero()
-			w.claimed[change.topic.ID], change.claimedAt = struct{}{}, time.Now()
+			claimed = append(claimed, change.topic)
+			w.claimed[change.topic.ID] = struct{}{}
+			change.claimedAt = time.Now()
 		}
 	}
-	return claimed, anyNew
+	return claimed
 }
 
-func (w *topicWork) end(id uint64, ok bool) {
+func (w *topicWork) release(id uint64) {
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	delete(w.claimed, id)
-	w.mu.Unlock()
-	if ok {
-		watch.Signal(w.ended) // there may be more to do; a failed topic waits for the ticker
-	}
 }
 
 // noteWait records the voters for which a claimed topic's change waits, which are none if it is confirmed. It logs one warning for

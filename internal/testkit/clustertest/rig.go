@@ -24,6 +24,7 @@ import (
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/simnet"
+	"lockstep/internal/testkit/slowdisk"
 	"lockstep/internal/testkit/testdir"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
@@ -67,6 +68,7 @@ type Rig struct {
 	Net      *simnet.Network
 	Peers    map[int32]string
 	Edit     func(*Config)
+	Sync     time.Duration // of the disks; 0: writes take no time
 	Members  map[int32]*Member
 	LogLimit int64                  // raft.log_limit_bytes; 0: the default
 	Clients  map[int32]string       // advertised to clients; the default is a port that no node listens on
@@ -142,6 +144,11 @@ func (r *Rig) NewNode(id int32) *raftnode.Node {
 	}
 	n := raftnode.New(cfg)
 	n.UseNetwork(r.Net.Host(id))
+	if r.Sync > 0 {
+		disk := slowdisk.New(1, id)
+		disk.SetSync(r.Sync)
+		n.WrapStores(slowdisk.Stores(disk.Wait))
+	}
 	if err := n.Init(); err != nil {
 		r.T.Fatal(err)
 	}
