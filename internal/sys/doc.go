@@ -1,4 +1,5 @@
 // Package sys holds small helpers: watch (waiting for changes), stall (timeouts), lookup (dialing while DNS fails),
+// coalesce (many callers share one request or fsync),
 // durable, smallfile, boltfile and acl (files), quorum (majorities), shell (quoting),
 // logqueue, progress and words (output, rates and estimates), finding (what status reports),
 // advice (risky operator instructions), maxprocs (GOMAXPROCS) and timerslack (fewer wake-ups). failpoint and poison

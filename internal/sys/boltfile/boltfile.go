@@ -7,6 +7,7 @@ package boltfile
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"lockstep/internal/sys/coalesce"
 	"lockstep/internal/sys/durable"
 )
 
@@ -35,7 +37,8 @@ var table = crc64.MakeTable(crc64.ECMA)
 
 // File is a bbolt file with a checksum. Any goroutine may call its methods.
 type File struct {
-	db *bbolt.DB
+	db     *bbolt.DB
+	writes coalesce.Queue[func(*Tx) error, struct{}] // of Batch
 	// Migrated says that an older build wrote the file last. Only its structure could be checked.
 	Migrated bool
 }
@@ -66,6 +69,8 @@ func Open(path string, buckets ...string) (*File, error) {
 	if f.db, err = bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockWait}); err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
+	f.writes.Send = f.updateAll
+	f.writes.Split = func(error) bool { return true }
 	if f.Migrated {
 		if err := f.db.Update(func(tx *bbolt.Tx) error { return begin(tx, sum, buckets) }); err != nil {
 			return nil, errors.Join(fmt.Errorf("add a checksum to %s: %w", path, err), f.Close())
@@ -183,8 +188,24 @@ func (f *File) Each(bucket string, visit func(key, value []byte) error) error {
 // Update makes the changes of write durable, all or none.
 func (f *File) Update(write func(*Tx) error) error { return f.db.Update(summed(write)) }
 
-// Batch is Update for many goroutines, which share one transaction. It may call write twice.
-func (f *File) Batch(write func(*Tx) error) error { return f.db.Batch(summed(write)) }
+// Batch is Update for many goroutines. Those that arrive during one transaction share the next. It may call write more than once.
+//
+// bbolt's own Batch would make each write wait 10 ms for others.
+func (f *File) Batch(write func(*Tx) error) error {
+	_, err := f.writes.Do(context.Background(), write, coalesce.Traits{})
+	return err
+}
+
+func (f *File) updateAll(_ context.Context, writes []func(*Tx) error) (struct{}, error) {
+	return struct{}{}, f.Update(func(tx *Tx) error {
+		for _, write := range writes {
+			if err := write(tx); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
 
 func summed(write func(*Tx) error) func(*bbolt.Tx) error {
 	return func(tx *bbolt.Tx) error {
