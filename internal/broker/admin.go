@@ -10,34 +10,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/sys/coalesce"
 	"lockstep/internal/sys/watch"
-	"lockstep/kafkawire"
 )
 
 // adminTimeout is how long the broker may take for a change of a topic.
 const adminTimeout = 15 * time.Second
 
-// TopicInfo is a topic as the broker has it.
-type TopicInfo struct {
-	Name string
-	// UUID is the broker's own topic id. It is zero if the broker has no topic ids.
-	UUID       [16]byte
-	Partitions int32
-	// Internal marks Kafka's own topics, such as __consumer_offsets, and Lockstep's scratch topics for testing the broker.
-	Internal bool
-	// Ready is true when every partition has a leader.
-	Ready bool
-	// Epochs are the partitions' leader epochs, -1 if the broker reports none.
-	Epochs []int32
-
-	hasOffsets bool // a log end offset is above 0; only awaitWritable sets it
-}
-
 // Admin administers the local broker. Safe for use by many goroutines.
+//
+// It has up to four connections, because a broker serves the requests of one connection in order. A request about the broker as a
+// whole must not wait for thousands of topics, and a read must not wait for the broker's controller or for deleted segments.
 type Admin struct {
-	cfg     Config
-	caller  *caller
-	changes topicChanges
+	cfg    Config
+	caller *caller // for requests about the broker as a whole
+	logs   *Reader // its connection carries all reads about topics
+
+	topicReads      topicReads
+	changes         *shared[topicChange, changeResults]
+	recordDeletions *shared[partitionOffset, newLogStarts]
+	connections     []*caller
+
+	// Topics that wait for these facts about the broker share one request.
+	offeredAPIs coalesce.Queue[struct{}, *kmsg.ApiVersionsResponse]
+	configNames coalesce.Queue[struct{}, struct{}]
 
 	keptOffsets    keptOffsets
 	coordinatorLog coordinatorLog
@@ -47,17 +43,43 @@ type Admin struct {
 	producerExpiry atomic.Int64
 }
 
-// NewAdmin returns an Admin. The first call connects.
+// topicReads are the shared requests that describe topics.
+type topicReads struct {
+	metadata  *shared[string, describedTopics]
+	configs   *shared[string, describedConfigs]
+	producers *shared[topicPartitions, describedProducers]
+	logDirs   *shared[topicPartitions, []describedLogDir]
+}
+
+// NewAdmin returns an Admin. Each connection is made by the first call that needs it.
 func NewAdmin(cfg Config) *Admin {
-	a := &Admin{cfg: cfg.WithDefaults()}
-	a.caller, a.changes.caller = newCaller(&a.cfg), newCaller(&a.cfg)
+	a := &Admin{cfg: cfg.WithDefaults(), logs: NewReader(cfg)}
+	a.caller = newCaller(&a.cfg)
+	changes := newCaller(&a.cfg)
+	recordDeletions := newCaller(&a.cfg)
+	a.connections = []*caller{a.caller, a.logs.caller, changes, recordDeletions}
+
+	a.topicReads = topicReads{
+		metadata:  newShared(a.logs.caller, topicsPerRequest, requestTopics),
+		configs:   newShared(a.logs.caller, topicsPerRequest, requestTopicConfigs),
+		producers: newShared(a.logs.caller, producerPartitionsPerRequest, requestProducers),
+		logDirs:   newShared(a.logs.caller, partitionsPerRequest, requestLogDirs),
+	}
+	a.changes = newSharedChanges(changes, maxChangeRecords, requestChanges)
+	a.recordDeletions = newShared(recordDeletions, deletionsPerRequest, requestRecordDeletions)
+	a.recordDeletions.queue.Finish = true // see DeleteTopic
+
+	a.offeredAPIs.Send = func(ctx context.Context, _ []struct{}) (*kmsg.ApiVersionsResponse, error) { return a.Offered(ctx) }
+	a.configNames.Send = func(ctx context.Context, _ []struct{}) (struct{}, error) { return struct{}{}, a.LearnConfigNames(ctx) }
+	a.caller.queues = append(a.caller.queues, &a.offeredAPIs, &a.configNames)
 	return a
 }
 
 // Close aborts the requests in progress and closes the connections. Idempotent.
 func (a *Admin) Close() error {
-	a.caller.close()
-	a.changes.close()
+	for _, c := range a.connections {
+		c.close()
+	}
 	return nil
 }
 
@@ -90,79 +112,6 @@ func (a *Admin) Offered(ctx context.Context) (*kmsg.ApiVersionsResponse, error) 
 		return nil, fmt.Errorf("ask for API versions: %w", err)
 	}
 	return resp, nil
-}
-
-// Topic describes one topic, or returns ErrNoTopic. It asks the broker not to create
-// the topic.
-func (a *Admin) Topic(ctx context.Context, name string) (TopicInfo, error) {
-	resp, err := a.metadata(ctx, []kmsg.MetadataRequestTopic{{Topic: &name}})
-	if err != nil {
-		return TopicInfo{}, fmt.Errorf("describe topic %s: %w", name, err)
-	}
-	for i := range resp.Topics {
-		if t := &resp.Topics[i]; t.Topic != nil && *t.Topic == name {
-			if err := codeError(t.ErrorCode, nil); err != nil {
-				return TopicInfo{}, fmt.Errorf("describe topic %s: %w", name, err)
-			}
-			return topicInfo(t), nil
-		}
-	}
-	return TopicInfo{}, fmt.Errorf("describe topic %s: %w", name, ErrNoTopic)
-}
-
-// Topics describes all topics of the broker, internal ones included.
-func (a *Admin) Topics(ctx context.Context) ([]TopicInfo, error) {
-	resp, err := a.metadata(ctx, nil) // nil: all topics
-	if err != nil {
-		return nil, fmt.Errorf("list topics: %w", err)
-	}
-	infos := make([]TopicInfo, 0, len(resp.Topics))
-	for i := range resp.Topics {
-		t := &resp.Topics[i]
-		if t.Topic == nil {
-			continue
-		}
-		if err := codeError(t.ErrorCode, nil); err != nil {
-			return nil, fmt.Errorf("list topics: %s: %w", *t.Topic, err)
-		}
-		infos = append(infos, topicInfo(t))
-	}
-	return infos, nil
-}
-
-// UserTopicNames returns the names of the broker's topics that are not internal.
-func (a *Admin) UserTopicNames(ctx context.Context) (names []string, err error) {
-	topics, err := a.Topics(ctx)
-	for _, t := range topics {
-		if !t.Internal {
-			names = append(names, t.Name)
-		}
-	}
-	return names, err
-}
-
-func (a *Admin) metadata(ctx context.Context, topics []kmsg.MetadataRequestTopic) (*kmsg.MetadataResponse, error) {
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics, req.AllowAutoTopicCreation = topics, false
-	return req.RequestWith(ctx, a.caller)
-}
-
-func topicInfo(t *kmsg.MetadataResponseTopic) TopicInfo {
-	info := TopicInfo{
-		Name:       *t.Topic,
-		UUID:       t.TopicID,
-		Partitions: int32(len(t.Partitions)),
-		Internal:   t.IsInternal || kafkawire.IsScratchTopic(*t.Topic),
-		Ready:      len(t.Partitions) > 0,
-		Epochs:     make([]int32, len(t.Partitions)),
-	}
-	for _, p := range t.Partitions {
-		info.Ready = info.Ready && p.ErrorCode == 0 && p.Leader >= 0
-		if p.Partition >= 0 && p.Partition < info.Partitions {
-			info.Epochs[p.Partition] = max(p.LeaderEpoch, -1)
-		}
-	}
-	return info
 }
 
 // CreateTopic creates a topic with replication factor 1. The topic gets the
@@ -248,11 +197,11 @@ func (a *Admin) acceptedValue(ctx context.Context, name string, partitions int32
 }
 
 func (a *Admin) createTopic(ctx context.Context, kind changeKind, name string, partitions int32, config map[string]string) error {
-	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: partitions, ReplicationFactor: 1}
-	for k, v := range config {
-		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: k, Value: &v})
+	c := topicChange{kind: kind, name: name, partitions: partitions, config: make(map[string]*string, len(config))}
+	for setting, value := range config {
+		c.config[setting] = &value
 	}
-	return a.changes.do(ctx, kind, t)
+	return a.change(ctx, c)
 }
 
 // ExtendTopic raises the number of partitions to total. It returns when the broker can
@@ -273,26 +222,14 @@ func (a *Admin) ExtendTopic(ctx context.Context, name string, total int32) error
 	return nil
 }
 
-func (a *Admin) createPartitions(ctx context.Context, name string, total int32) error {
-	req := kmsg.NewPtrCreatePartitionsRequest()
-	req.TimeoutMillis = int32(adminTimeout / time.Millisecond)
-	req.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: name, Count: total}}
-	resp, err := req.RequestWith(ctx, once{a.caller})
-	if err != nil {
-		return err
-	}
-	for _, t := range resp.Topics {
-		if t.Topic == name {
-			return codeError(t.ErrorCode, t.ErrorMessage)
-		}
-	}
-	return fmt.Errorf("%w: CreatePartitions without the topic", ErrMalformed)
-}
-
 // DeleteTopic deletes a topic and returns when the broker no longer lists it. A topic
 // that does not exist is success.
 func (a *Admin) DeleteTopic(ctx context.Context, name string) error {
-	err := a.changes.do(ctx, changeDelete, kmsg.CreateTopicsRequestTopic{Topic: name})
+	// DeleteRecords names a topic only by its name. One whose caller has left must not reach the next topic of that name.
+	err := a.recordDeletions.queue.AwaitAbandoned(ctx)
+	if err == nil {
+		err = a.change(ctx, topicChange{kind: changeDelete, name: name})
+	}
 	if err == nil {
 		err = a.awaitGone(ctx, name)
 	}

@@ -41,10 +41,7 @@ func (a *Admin) alter(ctx context.Context, kind kmsg.ConfigResourceType, name st
 	if c.Replace {
 		return replaceSettings(ctx, once{a.caller}, kind, name, c)
 	}
-	r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: name}
-	for _, s := range c.Settings {
-		r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: s.Name, Op: s.Op, Value: s.Value})
-	}
+	r := alteredResource(kind, name, c.Settings)
 	req := kmsg.IncrementalAlterConfigsRequest{ValidateOnly: c.ValidateOnly, Resources: []kmsg.IncrementalAlterConfigsRequestResource{r}}
 	resp, err := req.RequestWith(ctx, once{a.caller})
 	if err != nil {
@@ -54,6 +51,26 @@ func (a *Admin) alter(ctx context.Context, kind kmsg.ConfigResourceType, name st
 		return fmt.Errorf("%w: IncrementalAlterConfigs without the resource", ErrMalformed)
 	}
 	return codeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
+}
+
+// settingEdits sets each setting that has a value, and returns the others to their defaults.
+func settingEdits(config map[string]*string) (edits []SettingEdit) {
+	for name, value := range config {
+		op := kmsg.IncrementalAlterConfigOpSet
+		if value == nil {
+			op = kmsg.IncrementalAlterConfigOpDelete
+		}
+		edits = append(edits, SettingEdit{Name: name, Op: op, Value: value})
+	}
+	return edits
+}
+
+func alteredResource(kind kmsg.ConfigResourceType, name string, edits []SettingEdit) kmsg.IncrementalAlterConfigsRequestResource {
+	r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: name}
+	for _, s := range edits {
+		r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: s.Name, Op: s.Op, Value: s.Value})
+	}
+	return r
 }
 
 func replaceSettings(ctx context.Context, to kmsg.Requestor, kind kmsg.ConfigResourceType, name string, c SettingsChange) error {

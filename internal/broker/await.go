@@ -21,7 +21,7 @@ func (a *Admin) awaitWritable(ctx context.Context, name string, total int32) (To
 		if info, err = a.Topic(ctx, name); err != nil || !info.Ready || info.Partitions < total {
 			return false, err
 		}
-		ends, err := listOffsets(ctx, a.caller, name, allPartitions(info.Partitions), latestTimestamp)
+		ends, err := a.logs.listOffsets(ctx, logEnds, name, allPartitions(info.Partitions)...)
 		for _, end := range ends {
 			info.hasOffsets = info.hasOffsets || end > 0
 		}
@@ -46,15 +46,18 @@ func (a *Admin) awaitGone(ctx context.Context, name string) error {
 	})
 }
 
-// Back-off of await.
+// Pauses of await. Each is a multiple of the shorter ones.
 const (
 	minAwait = 2 * time.Millisecond
-	maxAwait = 200 * time.Millisecond
+	maxAwait = 128 * time.Millisecond
 )
 
-// await polls until the condition holds, an error is permanent or ctx ends. It backs off between polls. A broker does
-// not announce changes of its metadata.
+// await polls until the condition holds, an error is permanent or ctx ends. A broker does not announce changes of its metadata.
+//
+// The pauses grow to half of the time that has passed. Each ends at a multiple of its length, so that all topics that wait poll
+// at the same moments, and share their requests.
 func await(ctx context.Context, ask func() (bool, error)) error {
+	began := time.Now()
 	wait := minAwait
 	for {
 		done, err := ask()
@@ -64,9 +67,13 @@ func await(ctx context.Context, ask func() (bool, error)) error {
 		if code, ok := errors.AsType[*CodeError](err); err != nil && (!ok || !code.Retriable()) {
 			return err
 		}
-		if !watch.Pause(ctx, wait) {
+
+		now := time.Now()
+		for wait < maxAwait && 4*wait <= now.Sub(began) {
+			wait *= 2
+		}
+		if !watch.Pause(ctx, wait-time.Duration(now.UnixNano())%wait) {
 			return fmt.Errorf("wait for the broker's metadata: %w", context.Cause(ctx))
 		}
-		wait = min(2*wait, maxAwait)
 	}
 }

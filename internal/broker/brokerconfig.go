@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/sys/coalesce"
 )
 
 // CheckSettings takes back what earlier releases set, and checks the settings that only the broker's configuration file can
@@ -189,15 +191,11 @@ func (a *Admin) OwnTopicConfig(ctx context.Context, name string) (map[string]str
 // AlterConfig sets the given settings of a resource. A nil value returns a setting to its
 // default (IncrementalAlterConfigs, KIP-339). Other settings do not change.
 func (a *Admin) AlterConfig(ctx context.Context, kind kmsg.ConfigResourceType, name string, config map[string]*string) error {
-	var c SettingsChange
-	for k, v := range config {
-		op := kmsg.IncrementalAlterConfigOpSet
-		if v == nil {
-			op = kmsg.IncrementalAlterConfigOpDelete
-		}
-		c.Settings = append(c.Settings, SettingEdit{Name: k, Op: op, Value: v})
+	if kind == kmsg.ConfigResourceTypeTopic {
+		// The request may be built after this call has returned.
+		return a.change(ctx, topicChange{kind: changeConfigure, name: name, config: maps.Clone(config)})
 	}
-	return a.alter(ctx, kind, name, c)
+	return a.alter(ctx, kind, name, SettingsChange{Settings: settingEdits(config)})
 }
 
 // settingFilter selects settings of a resource.
@@ -211,14 +209,22 @@ func setOnTopic(c kmsg.DescribeConfigsResponseResourceConfig) bool {
 
 // readSettings returns the selected settings of one resource.
 func (a *Admin) readSettings(ctx context.Context, kind kmsg.ConfigResourceType, name string, keep settingFilter) (map[string]string, error) {
-	resources, err := a.describeConfigs(ctx, kind, []string{name}, nil)
+	var described describedConfigs
+	var err error
+	if kind == kmsg.ConfigResourceTypeTopic {
+		described, err = a.topicReads.configs.ask(ctx, name, coalesce.Traits{Weight: 1})
+	} else {
+		described, err = requestConfigs(ctx, a.caller, kind, []string{name}, nil)
+	}
 	if err != nil {
 		return nil, err
 	}
-	if len(resources) == 0 {
+
+	resource, listed := described[name]
+	if !listed {
 		return nil, fmt.Errorf("%w: DescribeConfigs without the resource", ErrMalformed)
 	}
-	return settingsOf(resources[0], keep)
+	return settingsOf(resource, keep)
 }
 
 // settingsOf returns the selected settings that have a value, or the resource's error.
@@ -238,9 +244,6 @@ func settingsOf(r kmsg.DescribeConfigsResponseResource, keep settingFilter) (map
 	return values, nil
 }
 
-// topicsPerRequest is how many topics' settings one request asks for.
-const topicsPerRequest = 500
-
 // TopicSettings returns the named settings in effect for topics. It leaves out topics that
 // do not exist.
 func (a *Admin) TopicSettings(ctx context.Context, topics, settings []string) (map[string]map[string]string, error) {
@@ -255,7 +258,7 @@ func (a *Admin) OwnTopicConfigs(ctx context.Context, topics []string) (map[strin
 func (a *Admin) readTopicSettings(ctx context.Context, topics, settings []string, keep settingFilter) (map[string]map[string]string, error) {
 	out := make(map[string]map[string]string, len(topics))
 	for part := range slices.Chunk(topics, topicsPerRequest) {
-		resources, err := a.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, part, settings)
+		resources, err := requestConfigs(ctx, a.logs.caller, kmsg.ConfigResourceTypeTopic, part, settings)
 		if err != nil {
 			return nil, fmt.Errorf("read topics' settings: %w", err)
 		}
@@ -271,17 +274,30 @@ func (a *Admin) readTopicSettings(ctx context.Context, topics, settings []string
 	return out, nil
 }
 
-// describeConfigs describes the named resources. If settings is nil, it asks for all settings.
-func (a *Admin) describeConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names, settings []string) ([]kmsg.DescribeConfigsResponseResource, error) {
+// describedConfigs is a response to DescribeConfigs, by resource name.
+type describedConfigs map[string]kmsg.DescribeConfigsResponseResource
+
+func requestTopicConfigs(ctx context.Context, to kmsg.Requestor, topics []string) (describedConfigs, error) {
+	return requestConfigs(ctx, to, kmsg.ConfigResourceTypeTopic, topics, nil)
+}
+
+// requestConfigs describes the named resources. If settings is nil, it asks for all settings.
+func requestConfigs(ctx context.Context, to kmsg.Requestor, kind kmsg.ConfigResourceType, names, settings []string) (describedConfigs, error) {
+	names = distinct(names)
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range names {
 		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: settings})
 	}
-	resp, err := req.RequestWith(ctx, a.caller)
+
+	resp, err := req.RequestWith(ctx, to)
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(resp.Resources, func(r kmsg.DescribeConfigsResponseResource) bool {
-		return r.ResourceType != kind || !slices.Contains(names, r.ResourceName)
-	}), nil
+	described := make(describedConfigs, len(names))
+	for _, r := range resp.Resources {
+		if _, asked := slices.BinarySearch(names, r.ResourceName); asked && r.ResourceType == kind {
+			described[r.ResourceName] = r
+		}
+	}
+	return described, nil
 }

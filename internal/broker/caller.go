@@ -13,6 +13,15 @@ import (
 // instead of finding out whether the broker has closed it.
 const maxIdle = 30 * time.Second
 
+// connectionReuse says whether a request may use a connection that was kept, and may have died since.
+type connectionReuse uint8
+
+const (
+	reuseAndRepeat connectionReuse = iota // if the connection is dead, the request is sent again
+	reuseIfAlive                          // the connection is probed first, and the request is never sent again
+	reuseNever
+)
+
 // caller sends one request at a time over a connection that it keeps. It implements
 // kmsg.Requestor for requests that the broker may execute twice: if a kept connection turns
 // out to be dead, caller repeats the request. Safe for use by many goroutines.
@@ -20,7 +29,8 @@ type caller struct {
 	cfg    *Config
 	ctx    context.Context // ended by close, with cause ErrClosed
 	cancel context.CancelCauseFunc
-	sem    chan struct{} // one token; its holder owns the fields below
+	queues []interface{ Wait() } // of the shared requests that use it; set before the first call
+	sem    chan struct{}         // one token; its holder owns the fields below
 	conn   *conn
 	usedAt time.Time // of the last response
 }
@@ -33,7 +43,7 @@ func newCaller(cfg *Config) *caller {
 
 // Request implements kmsg.Requestor.
 func (c *caller) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return c.call(ctx, true, req)
+	return c.call(ctx, reuseAndRepeat, time.Now(), req)
 }
 
 // once is a caller for requests that the broker must not execute twice. It uses a new
@@ -42,16 +52,15 @@ type once struct{ *caller }
 
 // Request implements kmsg.Requestor.
 func (o once) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return o.call(ctx, false, req)
+	return o.call(ctx, reuseNever, time.Now(), req)
 }
 
-func (c *caller) call(ctx context.Context, repeatable bool, req kmsg.Request) (kmsg.Response, error) {
+func (c *caller) call(ctx context.Context, reuse connectionReuse, asked time.Time, req kmsg.Request) (kmsg.Response, error) {
 	ctx, cancelCause := context.WithCancelCause(ctx)
 	defer cancelCause(nil)
 	defer context.AfterFunc(c.ctx, func() { cancelCause(ErrClosed) })()
 
 	// The wait needs no timer: the requests ahead have earlier deadlines.
-	asked := time.Now()
 	select {
 	case c.sem <- struct{}{}:
 	case <-ctx.Done():
@@ -64,15 +73,31 @@ func (c *caller) call(ctx context.Context, repeatable bool, req kmsg.Request) (k
 	if c.ctx.Err() != nil {
 		return nil, ErrClosed
 	}
-	if !repeatable || time.Since(c.usedAt) > maxIdle {
+	if c.conn != nil && !c.mayReuse(ctx, reuse) {
 		c.drop()
 	}
-	kept := c.conn != nil
+	mayRepeat := c.conn != nil && reuse == reuseAndRepeat
 	resp, err := c.try(ctx, req)
-	if err != nil && kept && c.conn == nil && ctx.Err() == nil {
+	if err != nil && mayRepeat && c.conn == nil && ctx.Err() == nil {
 		resp, err = c.try(ctx, req)
 	}
 	return resp, err
+}
+
+// mayReuse reports whether a request may be sent over the kept connection. The token of c.sem is held.
+func (c *caller) mayReuse(ctx context.Context, reuse connectionReuse) bool {
+	if reuse == reuseNever || time.Since(c.usedAt) > maxIdle {
+		return false
+	}
+	if reuse == reuseAndRepeat {
+		return true
+	}
+
+	// A probe proves as much as a new connection, without the handshakes of TLS and SASL.
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.ProbeTimeout)
+	defer cancel()
+	_, err := c.conn.apiVersions(ctx, 0)
+	return err == nil
 }
 
 // deadline gives a request its whole time after the broker's last response. Otherwise each request of a long queue would
@@ -118,10 +143,13 @@ func (c *caller) drop() {
 	}
 }
 
-// close aborts the request in progress and closes the connection. Idempotent.
+// close fails the requests that are in progress or queued, and closes the connection. Idempotent.
 func (c *caller) close() {
 	c.cancel(ErrClosed)
 	c.sem <- struct{}{}
 	c.drop()
 	<-c.sem
+	for _, q := range c.queues {
+		q.Wait()
+	}
 }

@@ -27,7 +27,7 @@ func (a *Admin) awaitCoordinator(ctx context.Context, topic string, ask func(nam
 	ctx, cancel := context.WithTimeout(ctx, 4*adminTimeout)
 	defer cancel()
 	err := await(ctx, func() (bool, error) {
-		info, err := a.Topic(ctx, topic)
+		info, err := a.coordinatorTopic(ctx, topic)
 		if err != nil {
 			return errors.Is(err, ErrNoTopic), err
 		}
@@ -103,7 +103,7 @@ const describedAtOnce = 1000
 // TransactionalIDs returns the ids of the broker's coordinator, once it has loaded them and has written the markers of all
 // prepared transactions. A broker without transactions has none.
 func (a *Admin) TransactionalIDs(ctx context.Context) (all []TransactionalID, err error) {
-	if _, err := a.Topic(ctx, transactionsLog); errors.Is(err, ErrNoTopic) {
+	if _, err := a.coordinatorTopic(ctx, transactionsLog); errors.Is(err, ErrNoTopic) {
 		return nil, nil
 	}
 	err = a.awaitCoordinator(ctx, transactionsLog, func(names []string) (codes []int16, err error) {

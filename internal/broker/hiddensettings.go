@@ -10,7 +10,7 @@ import (
 // HiddenSettings lists the settings that are set, but whose values DescribeConfigs hides: its secrets, and those that only a
 // plug-in or the authorizer reads, such as super.users.
 func (a *Admin) HiddenSettings(ctx context.Context, node int32) (names []string, err error) {
-	resources, err := a.describeConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{strconv.Itoa(int(node))}, nil)
+	resources, err := requestConfigs(ctx, a.caller, kmsg.ConfigResourceTypeBroker, []string{strconv.Itoa(int(node))}, nil)
 	for _, r := range resources {
 		if err := codeError(r.ErrorCode, r.ErrorMessage); err != nil {
 			return nil, err

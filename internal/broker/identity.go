@@ -12,7 +12,7 @@ import (
 
 // identity returns the broker's Metadata without topics.
 func (a *Admin) identity(ctx context.Context) (*kmsg.MetadataResponse, error) {
-	meta, err := a.metadata(ctx, []kmsg.MetadataRequestTopic{})
+	meta, err := requestMetadata(ctx, a.caller, []kmsg.MetadataRequestTopic{})
 	if err != nil {
 		return nil, fmt.Errorf("ask who the broker is: %w", err)
 	}

@@ -73,7 +73,7 @@ func TestKafkaBrokerDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	meta, err := a.metadata(brokertest.Context(t), []kmsg.MetadataRequestTopic{})
+	meta, err := requestMetadata(brokertest.Context(t), a.caller, []kmsg.MetadataRequestTopic{})
 	if err != nil {
 		t.Fatal(err)
 	}

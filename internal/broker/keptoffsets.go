@@ -89,6 +89,6 @@ func (a *Admin) appendScratch(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	_, err = req.RequestWith(ctx, once{a.caller})
+	_, err = req.RequestWith(ctx, once{a.logs.caller})
 	return err
 }

@@ -3,11 +3,10 @@ package broker
 import (
 	"context"
 	"fmt"
-	"slices"
-	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/sys/coalesce"
 )
 
 // listedOffsets is a response to ListOffsets, by topic and partition.
@@ -27,15 +26,14 @@ func (l listedOffsets) offset(topic string, partition int32) (int64, error) {
 	return p.Offset, nil
 }
 
-func requestOffsets(ctx context.Context, to kmsg.Requestor, partitions map[string][]int32, timestamp int64, isolation int8) (listedOffsets, error) {
+func requestOffsets(ctx context.Context, to kmsg.Requestor, partitions map[string][]int32, query offsetQuery) (listedOffsets, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID, req.IsolationLevel = -1, isolation
+	req.ReplicaID, req.IsolationLevel = -1, query.isolation
 	for topic, asked := range partitions {
 		t := kmsg.ListOffsetsRequestTopic{Topic: topic}
-		// Kafka refuses a partition that is named twice.
-		for _, partition := range slices.Compact(slices.Sorted(slices.Values(asked))) {
+		for _, partition := range asked {
 			p := kmsg.NewListOffsetsRequestTopicPartition()
-			p.Partition, p.CurrentLeaderEpoch, p.Timestamp = partition, -1, timestamp
+			p.Partition, p.CurrentLeaderEpoch, p.Timestamp = partition, -1, query.timestamp
 			t.Partitions = append(t.Partitions, p)
 		}
 		req.Topics = append(req.Topics, t)
@@ -58,15 +56,36 @@ func requestOffsets(ctx context.Context, to kmsg.Requestor, partitions map[strin
 	return listed, nil
 }
 
-// listOffsets returns the offset at a timestamp for several partitions of a topic. If one
-// partition has an error, listOffsets returns it.
-func listOffsets(ctx context.Context, c *caller, topic string, partitions []int32, timestamp int64) (map[int32]int64, error) {
-	return listOffsetsIn(ctx, c, topic, partitions, timestamp, listUncommitted)
+// offsetQuery is what one ListOffsets request asks of all its partitions.
+type offsetQuery struct {
+	timestamp int64
+	isolation int8
 }
 
-// listOffsetsIn is listOffsets with an isolation level.
-func listOffsetsIn(ctx context.Context, c *caller, topic string, partitions []int32, timestamp int64, isolation int8) (map[int32]int64, error) {
-	listed, err := requestOffsets(ctx, c, map[string][]int32{topic: partitions}, timestamp, isolation)
+var (
+	logStarts     = offsetQuery{earliestTimestamp, listUncommitted}
+	logEnds       = offsetQuery{latestTimestamp, listUncommitted}
+	stableOffsets = offsetQuery{latestTimestamp, listCommitted}
+)
+
+type offsetQuestion struct {
+	offsetQuery
+	topicPartitions
+}
+
+// requestSharedOffsets sends questions that have the same offsetQuery.
+func requestSharedOffsets(ctx context.Context, to kmsg.Requestor, questions []offsetQuestion) (listedOffsets, error) {
+	items := make([]topicPartitions, len(questions))
+	for i, q := range questions {
+		items[i] = q.topicPartitions
+	}
+	return requestOffsets(ctx, to, partitionsByTopic(items), questions[0].offsetQuery)
+}
+
+// listOffsets returns an offset for each of several partitions of a topic. If one partition has an error, listOffsets returns it.
+func (r *Reader) listOffsets(ctx context.Context, query offsetQuery, topic string, partitions ...int32) (map[int32]int64, error) {
+	q := offsetQuestion{query, topicPartitions{topic, partitions}}
+	listed, err := r.offsets.ask(ctx, q, coalesce.Traits{Kind: query, Weight: q.weight()})
 	if err != nil {
 		return nil, err
 	}
@@ -81,83 +100,7 @@ func listOffsetsIn(ctx context.Context, c *caller, topic string, partitions []in
 	return offsets, nil
 }
 
-// offsetQueue puts all who ask for one kind of offset while a request is under way into the next
-// request. After a broker's restart, thousands of partitions ask at the same time. Nobody gets a
-// response to a request that was sent before they asked. Safe for use by many goroutines.
-type offsetQueue struct {
-	to        kmsg.Requestor
-	timestamp int64
-	isolation int8
-	sending   chan struct{} // one token
-
-	mu   sync.Mutex
-	next *sharedListing // nil if nobody waits
-}
-
-// sharedListing is one request of an offsetQueue. The first of its waiters to get the token sends it.
-type sharedListing struct {
-	partitions map[string][]int32
-	done       chan struct{} // closed when the fields below are set
-	listed     listedOffsets
-	err        error
-	abandoned  bool // the sender's context ended, which is no error of the others
-}
-
-func newOffsetQueue(to kmsg.Requestor, timestamp int64, isolation int8) *offsetQueue {
-	return &offsetQueue{to: to, timestamp: timestamp, isolation: isolation, sending: make(chan struct{}, 1)}
-}
-
-func (q *offsetQueue) offset(ctx context.Context, topic string, partition int32) (int64, error) {
-	for {
-		l := q.join(topic, partition)
-		select {
-		case q.sending <- struct{}{}:
-			q.send(ctx, l)
-			<-q.sending
-		case <-l.done:
-		case <-ctx.Done():
-			return 0, fmt.Errorf("wait for the broker connection: %w", context.Cause(ctx))
-		}
-
-		if l.err == nil {
-			return l.listed.offset(topic, partition)
-		}
-		if !l.abandoned || expired(ctx) {
-			return 0, l.err
-		}
-	}
-}
-
-func (q *offsetQueue) join(topic string, partition int32) *sharedListing {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-
-	if q.next == nil {
-		q.next = &sharedListing{partitions: map[string][]int32{}, done: make(chan struct{})}
-	}
-	q.next.partitions[topic] = append(q.next.partitions[topic], partition)
-	return q.next
-}
-
-// send makes the request, unless another waiter has done so. The token is held.
-func (q *offsetQueue) send(ctx context.Context, l *sharedListing) {
-	q.mu.Lock()
-	unsent := q.next == l
-	if unsent {
-		q.next = nil
-	}
-	q.mu.Unlock()
-	if !unsent {
-		return
-	}
-
-	l.listed, l.err = requestOffsets(ctx, q.to, l.partitions, q.timestamp, q.isolation)
-	l.abandoned = expired(ctx)
-	close(l.done)
-}
-
-// expired reports whether a context is over. A connection may notice the deadline before the context does.
-func expired(ctx context.Context) bool {
-	deadline, bounded := ctx.Deadline()
-	return ctx.Err() != nil || bounded && !time.Now().Before(deadline)
+func (r *Reader) listOffset(ctx context.Context, query offsetQuery, topic string, partition int32) (int64, error) {
+	offsets, err := r.listOffsets(ctx, query, topic, partition)
+	return offsets[partition], err
 }

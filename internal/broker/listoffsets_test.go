@@ -101,8 +101,8 @@ func TestAQueueTimesOutOnlyWithoutResponses(t *testing.T) {
 			var failed atomic.Int64
 			var all sync.WaitGroup
 			for p := range int32(100) {
-				all.Go(func() {
-					if _, err := r.OffsetAt(t.Context(), "orders", p, 1); err != nil {
+				all.Go(func() { // each timestamp needs a request of its own
+					if _, err := r.OffsetAt(t.Context(), "orders", p, int64(p)); err != nil {
 						failed.Add(1)
 					}
 				})

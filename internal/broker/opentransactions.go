@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/sys/coalesce"
 )
 
 // A broker that served clients itself, or was restored from a backup, may have open transactions. This file finds and aborts
@@ -25,25 +27,48 @@ type Producer struct {
 	lastMs           int64 // the timestamp of its last batch or marker; 0 if it is not known
 }
 
+// producerPartitionsPerRequest bounds a shared request. Each partition may list thousands of producers.
+const producerPartitionsPerRequest = 500
+
 // Producers returns the producers of a topic's partitions, ordered by partition and id.
 func (a *Admin) Producers(ctx context.Context, topic string, partitions int32) (all []Producer, err error) {
-	req := kmsg.NewPtrDescribeProducersRequest()
-	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: topic, Partitions: allPartitions(partitions)}}
-	resp, err := req.RequestWith(ctx, a.caller)
+	item := topicPartitions{topic, allPartitions(partitions)}
+	described, err := a.topicReads.producers.ask(ctx, item, coalesce.Traits{Weight: item.weight()})
 	if err != nil {
 		return nil, fmt.Errorf("ask for the producers of %s: %w", topic, err)
 	}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			if err := codeError(p.ErrorCode, p.ErrorMessage); err != nil {
-				return nil, fmt.Errorf("ask for the producers of %s/%d: %w", topic, p.Partition, err)
-			}
-			for _, pr := range p.ActiveProducers {
-				all = append(all, Producer{p.Partition, pr.ProducerID, int16(pr.ProducerEpoch), pr.LastSequence, pr.CoordinatorEpoch, pr.CurrentTxnStartOffset, pr.LastTimestamp})
-			}
+	for _, n := range item.partitions {
+		p := described[partitionKey{topic, n}]
+		if err := codeError(p.ErrorCode, p.ErrorMessage); err != nil {
+			return nil, fmt.Errorf("ask for the producers of %s/%d: %w", topic, n, err)
+		}
+		for _, pr := range p.ActiveProducers {
+			all = append(all, Producer{n, pr.ProducerID, int16(pr.ProducerEpoch), pr.LastSequence, pr.CoordinatorEpoch, pr.CurrentTxnStartOffset, pr.LastTimestamp})
 		}
 	}
 	return sortProducers(all), nil
+}
+
+// describedProducers is a response to DescribeProducers, by partition.
+type describedProducers map[partitionKey]kmsg.DescribeProducersResponseTopicPartition
+
+func requestProducers(ctx context.Context, to kmsg.Requestor, items []topicPartitions) (describedProducers, error) {
+	req := kmsg.NewPtrDescribeProducersRequest()
+	for topic, partitions := range partitionsByTopic(items) {
+		req.Topics = append(req.Topics, kmsg.DescribeProducersRequestTopic{Topic: topic, Partitions: partitions})
+	}
+
+	resp, err := req.RequestWith(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	described := make(describedProducers)
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			described[partitionKey{t.Topic, p.Partition}] = p
+		}
+	}
+	return described, nil
 }
 
 func sortProducers(all []Producer) []Producer {
@@ -122,7 +147,7 @@ func (a *Admin) fence(ctx context.Context, t Coordinated) error {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	return await(ctx, func() (bool, error) { // the coordinator may still load the id
-		resp, err := req.RequestWith(ctx, a.caller)
+		resp, err := req.RequestWith(ctx, a.logs.caller)
 		if err == nil && resp.ErrorCode != kerr.ConcurrentTransactions.Code { // with that code the abort has begun
 			err = codeError(resp.ErrorCode, nil)
 		}
@@ -157,7 +182,7 @@ func (a *Admin) writeMarker(ctx context.Context, topic string, p Producer, commi
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
 	req.Markers = []kmsg.WriteTxnMarkersRequestMarker{{ProducerID: p.ID, ProducerEpoch: p.Epoch, CoordinatorEpoch: p.CoordinatorEpoch, Committed: commit,
 		Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: topic, Partitions: []int32{p.Partition}}}}}
-	resp, err := req.RequestWith(ctx, once{a.caller})
+	resp, err := req.RequestWith(ctx, once{a.logs.caller})
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ func (a *Admin) PreferLogDir(ctx context.Context, dir, topic string, partitions 
 	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{Dir: dir,
 		Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: topic, Partitions: partitions}}}}
-	resp, err := req.RequestWith(ctx, a.caller)
+	resp, err := req.RequestWith(ctx, a.logs.caller)
 	if err != nil {
 		return fmt.Errorf("choose log directory %s: %w", dir, err)
 	}

@@ -4,9 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"lockstep/kafkawire"
 )
 
@@ -28,16 +25,16 @@ type Reader struct {
 	cfg    Config
 	caller *caller
 
-	starts, ends, stable *offsetQueue
+	offsets      *shared[offsetQuestion, listedOffsets]
+	smallFetches *shared[scanRange, fetchedPartitions]
 }
 
 // NewReader returns a Reader. The first call connects.
 func NewReader(cfg Config) *Reader {
 	r := &Reader{cfg: cfg.WithDefaults()}
 	r.caller = newCaller(&r.cfg)
-	r.starts = newOffsetQueue(r.caller, earliestTimestamp, listUncommitted)
-	r.ends = newOffsetQueue(r.caller, latestTimestamp, listUncommitted)
-	r.stable = newOffsetQueue(r.caller, latestTimestamp, listCommitted)
+	r.offsets = newShared(r.caller, partitionsPerRequest, requestSharedOffsets)
+	r.smallFetches = newShared(r.caller, sharedFetchBytes, requestRecords)
 	return r
 }
 
@@ -54,8 +51,8 @@ func (r *Reader) Close() error {
 func (r *Reader) LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error) {
 	// Both offsets only grow, so start <= end holds if start is read first. Kafka refuses
 	// a request for both as a duplicate partition.
-	if start, err = r.starts.offset(ctx, topic, partition); err == nil {
-		end, err = r.ends.offset(ctx, topic, partition)
+	if start, err = r.listOffset(ctx, logStarts, topic, partition); err == nil {
+		end, err = r.listOffset(ctx, logEnds, topic, partition)
 	}
 	if err != nil {
 		return 0, 0, fmt.Errorf("read log end of %s/%d: %w", topic, partition, err)
@@ -66,8 +63,8 @@ func (r *Reader) LogEnd(ctx context.Context, topic string, partition int32) (sta
 // LogEnds is LogEnd for partitions [0, partitions) of a topic.
 func (r *Reader) LogEnds(ctx context.Context, topic string, partitions int32) (starts, ends map[int32]int64, err error) {
 	all := allPartitions(partitions)
-	if starts, err = listOffsets(ctx, r.caller, topic, all, earliestTimestamp); err == nil {
-		ends, err = listOffsets(ctx, r.caller, topic, all, latestTimestamp)
+	if starts, err = r.listOffsets(ctx, logStarts, topic, all...); err == nil {
+		ends, err = r.listOffsets(ctx, logEnds, topic, all...)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("read log ends of %s: %w", topic, err)
@@ -77,8 +74,7 @@ func (r *Reader) LogEnds(ctx context.Context, topic string, partitions int32) (s
 
 // OffsetAt returns the offset at a timestamp.
 func (r *Reader) OffsetAt(ctx context.Context, topic string, partition int32, timestamp int64) (int64, error) {
-	offsets, err := listOffsets(ctx, r.caller, topic, []int32{partition}, timestamp)
-	return offsets[partition], err
+	return r.listOffset(ctx, offsetQuery{timestamp, listUncommitted}, topic, partition)
 }
 
 // LastBatch returns the batch that holds offset end-1, where end is the log end offset.
@@ -206,47 +202,4 @@ func walk(records []byte, want scanRange, fn func([]byte) error) (next int64, ne
 		records = records[s.size:]
 	}
 	return next, 0, nil
-}
-
-// fetched is a broker's response about one partition. Offsets that the response lacks are -1.
-type fetched = kmsg.FetchResponseTopicPartition
-
-// fetch reads records from an offset on, without a fetch session and without waiting.
-func (r *Reader) fetch(ctx context.Context, want scanRange) (fetched, error) {
-	resp, err := fetchRequest(want).RequestWith(ctx, r.caller)
-	if err == nil {
-		err = codeError(resp.ErrorCode, nil)
-	}
-	if err != nil {
-		return fetched{}, err
-	}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			if t.Topic != want.topic || p.Partition != want.partition {
-				continue
-			}
-			err := codeError(p.ErrorCode, nil)
-			if p.ErrorCode == kerr.OffsetOutOfRange.Code {
-				err = fmt.Errorf("%w: %w", ErrNoBatch, err)
-			}
-			return p, err
-		}
-	}
-	return fetched{}, fmt.Errorf("%w: Fetch without the partition", ErrMalformed)
-}
-
-func fetchRequest(want scanRange) *kmsg.FetchRequest {
-	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID, req.MaxWaitMillis, req.MinBytes, req.MaxBytes = -1, 0, 1, want.maxBytes
-	req.SessionEpoch = -1 // no session (KIP-227)
-	if want.committed {
-		req.IsolationLevel = 1
-	}
-	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = want.partition, want.from, want.maxBytes
-	p.CurrentLeaderEpoch, p.LastFetchedEpoch, p.LogStartOffset = -1, -1, -1
-	t := kmsg.NewFetchRequestTopic()
-	t.Topic, t.Partitions = want.topic, append(t.Partitions, p)
-	req.Topics = append(req.Topics, t)
-	return req
 }

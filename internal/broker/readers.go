@@ -3,13 +3,15 @@ package broker
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 )
 
 // Readers read several logs at the same time, each over a connection of its own. Safe for use by many
 // goroutines.
 type Readers struct {
-	all  []*Reader
-	free chan *Reader
+	all   []*Reader
+	free  chan *Reader
+	turns atomic.Uint32
 }
 
 // NewReaders returns a pool of n readers. Each connects at its first call.
@@ -27,8 +29,11 @@ func (r *Readers) Batches(ctx context.Context, topic string, partition int32, fr
 	return r.with(ctx, func(one *Reader) error { return one.Batches(ctx, topic, partition, from, to, fn) })
 }
 
-// Range is Reader.Range, once a reader is free.
+// Range is Reader.Range. A large read waits until a reader is free.
 func (r *Readers) Range(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, err error) {
+	if maxBytes <= smallFetch {
+		return r.next().Range(ctx, topic, partition, from, to, maxBytes)
+	}
 	err = r.with(ctx, func(one *Reader) error {
 		batches, start, err = one.Range(ctx, topic, partition, from, to, maxBytes)
 		return err
@@ -45,31 +50,24 @@ func (r *Readers) RangeWithTxnStatus(ctx context.Context, topic string, partitio
 	return batches, start, f, err
 }
 
-// LogEnd is Reader.LogEnd, once a reader is free.
+// LogEnd is Reader.LogEnd.
 func (r *Readers) LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error) {
-	err = r.with(ctx, func(one *Reader) error {
-		start, end, err = one.LogEnd(ctx, topic, partition)
-		return err
-	})
-	return start, end, err
+	return r.next().LogEnd(ctx, topic, partition)
 }
 
-// StableOffset is Reader.StableOffset, once a reader is free.
-func (r *Readers) StableOffset(ctx context.Context, topic string, partition int32) (offset int64, err error) {
-	err = r.with(ctx, func(one *Reader) error {
-		offset, err = one.StableOffset(ctx, topic, partition)
-		return err
-	})
-	return offset, err
+// StableOffset is Reader.StableOffset.
+func (r *Readers) StableOffset(ctx context.Context, topic string, partition int32) (int64, error) {
+	return r.next().StableOffset(ctx, topic, partition)
 }
 
-// LastBatch is Reader.LastBatch, once a reader is free.
-func (r *Readers) LastBatch(ctx context.Context, topic string, partition int32, end int64) (batch []byte, err error) {
-	err = r.with(ctx, func(one *Reader) error {
-		batch, err = one.LastBatch(ctx, topic, partition, end)
-		return err
-	})
-	return batch, err
+// LastBatch is Reader.LastBatch.
+func (r *Readers) LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error) {
+	return r.next().LastBatch(ctx, topic, partition, end)
+}
+
+// next returns the readers in turn. It is for calls that share their requests, which they could not if each had a reader to itself.
+func (r *Readers) next() *Reader {
+	return r.all[r.turns.Add(1)%uint32(len(r.all))]
 }
 
 func (r *Readers) with(ctx context.Context, read func(*Reader) error) error {

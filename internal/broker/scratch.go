@@ -31,16 +31,16 @@ func (a *Admin) OpenScratch(ctx context.Context, name string, partitions, needed
 
 // DropScratch asks the broker to delete a scratch topic, and does not wait until it is gone.
 func (a *Admin) DropScratch(ctx context.Context, name string) error {
-	return a.changes.do(ctx, changeDelete, kmsg.CreateTopicsRequestTopic{Topic: name})
+	return a.change(ctx, topicChange{kind: changeDelete, name: name})
 }
 
 // AwaitRecords sends one Fetch that waits at the ends of a topic's first partitions.
 func (r *Reader) AwaitRecords(ctx context.Context, topic string, ends []int64, wait time.Duration) error {
-	req := fetchRequest(scanRange{topic: topic, from: ends[0], maxBytes: smallFetch})
-	for i, end := range ends[1:] {
-		more := fetchRequest(scanRange{partition: int32(i + 1), from: end, maxBytes: smallFetch}).Topics[0].Partitions
-		req.Topics[0].Partitions = append(req.Topics[0].Partitions, more...)
+	wants := make([]scanRange, len(ends))
+	for i, end := range ends {
+		wants[i] = scanRange{topic: topic, partition: int32(i), from: end, maxBytes: smallFetch}
 	}
+	req := fetchRequest(wants...)
 	req.MaxWaitMillis = int32(wait.Milliseconds())
 	_, err := req.RequestWith(ctx, r.caller)
 	return err

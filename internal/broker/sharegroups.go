@@ -49,7 +49,7 @@ func (a *Admin) AlterShareOffsets(ctx context.Context, group string, offsets []T
 
 // checkShareLog fails at once if the broker cannot create the topic of its share coordinator, which it would keep trying.
 func (a *Admin) checkShareLog(ctx context.Context) error {
-	if _, err := a.Topic(ctx, sharesLog); !errors.Is(err, ErrNoTopic) {
+	if _, err := a.coordinatorTopic(ctx, sharesLog); !errors.Is(err, ErrNoTopic) {
 		return err
 	}
 	factor, err := a.Setting(ctx, "share.coordinator.state.topic.replication.factor")
@@ -96,14 +96,17 @@ func (a *Admin) GroupConfigs(ctx context.Context) (map[string]map[string]string,
 func (a *Admin) configsOfGroups(ctx context.Context, names []string) (map[string]map[string]string, error) {
 	all := make(map[string]map[string]string)
 	for part := range slices.Chunk(names, topicsPerRequest) {
-		resources, err := a.describeConfigs(ctx, kmsg.ConfigResourceTypeGroupConfig, part, nil)
-		for i := 0; err == nil && i < len(resources); i++ {
-			all[resources[i].ResourceName], err = settingsOf(resources[i], func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
-				return c.Source == kmsg.ConfigSourceGroupConfig
-			})
-		}
+		resources, err := requestConfigs(ctx, a.caller, kmsg.ConfigResourceTypeGroupConfig, part, nil)
 		if err != nil {
 			return nil, fmt.Errorf("read the configs of groups: %w", err)
+		}
+		for name, resource := range resources {
+			all[name], err = settingsOf(resource, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+				return c.Source == kmsg.ConfigSourceGroupConfig
+			})
+			if err != nil {
+				return nil, fmt.Errorf("read the configs of group %s: %w", name, err)
+			}
 		}
 	}
 

@@ -32,10 +32,10 @@ func (a *Admin) shareOffsets(ctx context.Context, group string, topics []kmsg.Of
 		for _, p := range t.Partitions {
 			partitions = append(partitions, p.Partition)
 		}
-		if starts[t.Topic], err = listOffsets(ctx, a.caller, t.Topic, partitions, earliestTimestamp); err != nil {
+		if starts[t.Topic], err = a.logs.listOffsets(ctx, logStarts, t.Topic, partitions...); err != nil {
 			return nil, err
 		}
-		if ends[t.Topic], err = listOffsets(ctx, a.caller, t.Topic, partitions, latestTimestamp); err != nil {
+		if ends[t.Topic], err = a.logs.listOffsets(ctx, logEnds, t.Topic, partitions...); err != nil {
 			return nil, err
 		}
 	}
@@ -106,9 +106,9 @@ func continueAt(start, lag, logStart, logEnd int64, reset string) GroupOffset {
 
 func (a *Admin) offsetReset(ctx context.Context, group string) (string, error) {
 	var config groupconfig.Config
-	resources, err := a.describeConfigs(ctx, kmsg.ConfigResourceTypeGroupConfig, []string{group}, []string{groupconfig.OffsetReset})
-	if err == nil && len(resources) > 0 {
-		config.Own, err = settingsOf(resources[0], anySetting)
+	resources, err := requestConfigs(ctx, a.caller, kmsg.ConfigResourceTypeGroupConfig, []string{group}, []string{groupconfig.OffsetReset})
+	if resource, listed := resources[group]; listed {
+		config.Own, err = settingsOf(resource, anySetting)
 	}
 	return config.Value(groupconfig.OffsetReset), err
 }

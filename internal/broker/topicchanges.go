@@ -3,17 +3,24 @@ package broker
 import (
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/sys/coalesce"
 	"lockstep/kafkawire"
 )
 
+// Kafka forwards one request at a time to its controller, and each waits for an fsync. All changes of topics go through one queue,
+// so that the changes of one name keep their order.
+
 // maxChangeRecords bounds the metadata records that one request causes. Kafka refuses a
 // whole request above 10,000, and one topic must not be refused because of others.
-const maxChangeRecords = 1000
+const maxChangeRecords = 2000
+
+// maxSharedValue is the longest config value that shares a request. Kafka closes the connection if a string exceeds 32,767 bytes,
+// and a change is never sent twice, so the other topics of the request would fail too.
+const maxSharedValue = 256
 
 type changeKind uint8
 
@@ -21,141 +28,133 @@ const (
 	changeValidate changeKind = iota
 	changeCreate
 	changeDelete
+	changeExtend
+	changeConfigure
 )
 
-// topicChange is a validation, creation or deletion of one topic.
+// topicChange is one change of one topic.
 type topicChange struct {
-	kind    changeKind
-	topic   kmsg.CreateTopicsRequestTopic // a deletion has only the name
-	waiting context.Context
-	done    chan error // capacity 1
+	kind       changeKind
+	name       string
+	partitions int32 // that it adds
+	total      int32 // partitions after changeExtend
+	config     map[string]*string
 }
 
-// topicChanges batches concurrent topic changes into one request. Kafka forwards one request at a time to its controller, and
-// each waits for an fsync. Changes of one name keep their order. Safe for use by many goroutines.
-type topicChanges struct {
-	caller *caller // a separate connection, so that reads do not wait for the controller
-	sender sync.WaitGroup
-
-	mu      sync.Mutex // guards the fields below
-	queue   []*topicChange
-	sending bool
-	closed  bool
+func (c topicChange) traits() coalesce.Traits {
+	weight := 1 + max(int(c.partitions), 0) + len(c.config)
+	for name, value := range c.config {
+		if len(name) > maxSharedValue || value != nil && len(*value) > maxSharedValue {
+			weight = maxChangeRecords
+		}
+	}
+	return coalesce.Traits{Kind: c.kind, Key: kafkawire.FoldTopicName(c.name), Weight: weight}
 }
 
-// do returns the broker's response. If ctx ends first, the change may or may not be made.
-func (c *topicChanges) do(ctx context.Context, kind changeKind, topic kmsg.CreateTopicsRequestTopic) error {
-	ctx, cancel := context.WithTimeout(ctx, c.caller.cfg.RequestTimeout)
-	defer cancel()
-	change := &topicChange{kind: kind, topic: topic, waiting: ctx, done: make(chan error, 1)}
-	c.add(change)
-	select {
-	case err := <-change.done:
+// changeResults has the broker's result for each topic of a request.
+type changeResults map[string]error
+
+// change returns the broker's response. If ctx ends first, the change may or may not be made.
+func (a *Admin) change(ctx context.Context, c topicChange) error {
+	results, err := a.changes.ask(ctx, c, c.traits())
+	if err != nil {
 		return err
-	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", ErrConnLost, context.Cause(ctx))
+	}
+	result, listed := results[c.name]
+	if !listed {
+		return fmt.Errorf("%w: the topic is missing from the response", ErrMalformed)
+	}
+	return result
+}
+
+// requestChanges sends changes of one kind.
+func requestChanges(ctx context.Context, to kmsg.Requestor, changes []topicChange) (changeResults, error) {
+	switch changes[0].kind {
+	case changeDelete:
+		return requestDeletions(ctx, to, changes)
+	case changeExtend:
+		return requestPartitions(ctx, to, changes)
+	case changeConfigure:
+		return requestConfigChanges(ctx, to, changes)
+	default:
+		return requestCreations(ctx, to, changes)
 	}
 }
 
-func (c *topicChanges) add(change *topicChange) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed {
-		change.done <- ErrClosed
-		return
-	}
-	c.queue = append(c.queue, change)
-	if !c.sending {
-		c.sending = true
-		c.sender.Go(c.sendAll)
-	}
-}
-
-func (c *topicChanges) sendAll() {
-	for changes := c.next(); len(changes) > 0; changes = c.next() {
-		send := c.create
-		if changes[0].kind == changeDelete {
-			send = c.delete
-		}
-		answers, err := send(changes)
-		if err == nil {
-			err = fmt.Errorf("%w: the topic is missing from the response", ErrMalformed)
-		}
-		for _, change := range changes {
-			answer, ok := answers[change.topic.Topic]
-			if !ok {
-				answer = err
-			}
-			change.done <- answer
-		}
-	}
-}
-
-// next takes the oldest change from the queue, with the changes that can share its request.
-func (c *topicChanges) next() (taken []*topicChange) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	var left []*topicChange
-	named := make(map[string]bool)
-	records := 0
-	for _, change := range c.queue {
-		if change.waiting.Err() != nil {
-			continue
-		}
-		name := kafkawire.FoldTopicName(change.topic.Topic)
-		more := 1 + int(change.topic.NumPartitions) + len(change.topic.Configs)
-		if len(taken) == 0 || change.kind == taken[0].kind && !named[name] && records+more <= maxChangeRecords {
-			taken, records = append(taken, change), records+more
-		} else {
-			left = append(left, change)
-		}
-		named[name] = true
-	}
-	c.queue, c.sending = left, len(taken) > 0
-	return taken
-}
-
-func (c *topicChanges) create(changes []*topicChange) (map[string]error, error) {
+func requestCreations(ctx context.Context, to kmsg.Requestor, changes []topicChange) (changeResults, error) {
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis, req.ValidateOnly = int32(adminTimeout/time.Millisecond), changes[0].kind == changeValidate
-	for _, change := range changes {
-		req.Topics = append(req.Topics, change.topic)
+	req.TimeoutMillis = int32(adminTimeout / time.Millisecond)
+	req.ValidateOnly = changes[0].kind == changeValidate
+	for _, c := range changes {
+		t := kmsg.CreateTopicsRequestTopic{Topic: c.name, NumPartitions: c.partitions, ReplicationFactor: 1}
+		for name, value := range c.config {
+			t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: value})
+		}
+		req.Topics = append(req.Topics, t)
 	}
-	resp, err := req.RequestWith(c.caller.ctx, once{c.caller})
+
+	resp, err := req.RequestWith(ctx, to)
 	if err != nil {
 		return nil, err
 	}
-	answers := make(map[string]error, len(changes))
+	results := make(changeResults, len(changes))
 	for _, t := range resp.Topics {
-		answers[t.Topic] = codeError(t.ErrorCode, t.ErrorMessage)
+		results[t.Topic] = codeError(t.ErrorCode, t.ErrorMessage)
 	}
-	return answers, nil
+	return results, nil
 }
 
-func (c *topicChanges) delete(changes []*topicChange) (map[string]error, error) {
+func requestDeletions(ctx context.Context, to kmsg.Requestor, changes []topicChange) (changeResults, error) {
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.TimeoutMillis = int32(adminTimeout / time.Millisecond)
-	for _, change := range changes {
-		req.TopicNames = append(req.TopicNames, change.topic.Topic)
+	for _, c := range changes {
+		req.TopicNames = append(req.TopicNames, c.name)
 	}
-	resp, err := req.RequestWith(c.caller.ctx, once{c.caller})
+
+	resp, err := req.RequestWith(ctx, to)
 	if err != nil {
 		return nil, err
 	}
-	answers := make(map[string]error, len(changes))
+	results := make(changeResults, len(changes))
 	for _, t := range resp.Topics {
 		if t.Topic != nil {
-			answers[*t.Topic] = codeError(t.ErrorCode, t.ErrorMessage)
+			results[*t.Topic] = codeError(t.ErrorCode, t.ErrorMessage)
 		}
 	}
-	return answers, nil
+	return results, nil
 }
 
-// close fails all changes and returns when the sender has ended. Idempotent.
-func (c *topicChanges) close() {
-	c.mu.Lock()
-	c.closed = true
-	c.mu.Unlock()
-	c.caller.close()
-	c.sender.Wait()
+func requestPartitions(ctx context.Context, to kmsg.Requestor, changes []topicChange) (changeResults, error) {
+	req := kmsg.NewPtrCreatePartitionsRequest()
+	req.TimeoutMillis = int32(adminTimeout / time.Millisecond)
+	for _, c := range changes {
+		req.Topics = append(req.Topics, kmsg.CreatePartitionsRequestTopic{Topic: c.name, Count: c.total})
+	}
+
+	resp, err := req.RequestWith(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	results := make(changeResults, len(changes))
+	for _, t := range resp.Topics {
+		results[t.Topic] = codeError(t.ErrorCode, t.ErrorMessage)
+	}
+	return results, nil
+}
+
+func requestConfigChanges(ctx context.Context, to kmsg.Requestor, changes []topicChange) (changeResults, error) {
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	for _, c := range changes {
+		req.Resources = append(req.Resources, alteredResource(kmsg.ConfigResourceTypeTopic, c.name, settingEdits(c.config)))
+	}
+
+	resp, err := req.RequestWith(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	results := make(changeResults, len(changes))
+	for _, r := range resp.Resources {
+		results[r.ResourceName] = codeError(r.ErrorCode, r.ErrorMessage)
+	}
+	return results, nil
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/sys/coalesce"
 )
 
 // setting is one topic setting with the values to try, best first.
@@ -77,7 +78,7 @@ func (a *Admin) withSettings(ctx context.Context, client map[string]string, do f
 	if !refusedConfig(err) {
 		return settings, err
 	}
-	if err := a.LearnConfigNames(ctx); err != nil {
+	if _, err := a.configNames.Do(ctx, struct{}{}, coalesce.Traits{}); err != nil {
 		return nil, err
 	}
 	if now := a.topicSettings(client); !slices.EqualFunc(now, settings, func(a, b setting) bool { return a.name == b.name }) {

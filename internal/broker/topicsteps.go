@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/sys/coalesce"
 )
 
 // Kafka opens new logs one after the other, and every later change of a topic waits for them. So a
@@ -23,18 +25,21 @@ func (a *Admin) firstStep(ctx context.Context, total int32) (int32, error) {
 	if total <= stepOf(total) {
 		return total, nil
 	}
-	offered, err := a.ApiVersions(ctx)
-	if slices.ContainsFunc(offered, func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey == int16(kmsg.CreatePartitions) }) {
+	offered, err := a.offeredAPIs.Do(ctx, struct{}{}, coalesce.Traits{})
+	if err != nil {
+		return total, err
+	}
+	if slices.ContainsFunc(offered.ApiKeys, func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey == int16(kmsg.CreatePartitions) }) {
 		return stepOf(total), nil
 	}
-	return total, err
+	return total, nil
 }
 
 // extendInSteps grows a topic from have to total partitions, and returns when the broker can append to all.
 func (a *Admin) extendInSteps(ctx context.Context, name string, have, total int32) (info TopicInfo, err error) {
 	for err == nil && have != total {
 		have = min(have+stepOf(total), total)
-		if err = a.createPartitions(ctx, name, have); err == nil {
+		if err = a.change(ctx, topicChange{kind: changeExtend, name: name, partitions: stepOf(total), total: have}); err == nil {
 			info, err = a.awaitWritable(ctx, name, have)
 		}
 	}

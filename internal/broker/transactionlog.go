@@ -25,7 +25,7 @@ type coordinatorLog struct {
 
 // loggedTransactionalIDs returns the last state of each id in the coordinator's log.
 func (a *Admin) loggedTransactionalIDs(ctx context.Context, keep func(state string) bool) (all []TransactionalID, err error) {
-	info, err := a.Topic(ctx, transactionsLog)
+	info, err := a.coordinatorTopic(ctx, transactionsLog)
 	if errors.Is(err, ErrNoTopic) {
 		return nil, nil
 	} else if err != nil {
@@ -37,7 +37,7 @@ func (a *Admin) loggedTransactionalIDs(ctx context.Context, keep func(state stri
 	if time.Since(l.readAt) > maxIdle { // it may be another broker by now
 		l.next, l.ids = make(map[int32]int64), make(map[string]TransactionalID)
 	}
-	if err := l.catchUp(ctx, a.reader(), info.Partitions); err != nil {
+	if err := l.catchUp(ctx, a.logs, info.Partitions); err != nil {
 		l.readAt = time.Time{}
 		return nil, fmt.Errorf("read %s: %w", transactionsLog, err)
 	}
@@ -49,9 +49,6 @@ func (a *Admin) loggedTransactionalIDs(ctx context.Context, keep func(state stri
 	}
 	return all, nil
 }
-
-// reader reads logs over the Admin's connection.
-func (a *Admin) reader() *Reader { return &Reader{cfg: a.cfg, caller: a.caller} }
 
 func (l *coordinatorLog) catchUp(ctx context.Context, r *Reader, partitions int32) error {
 	starts, ends, err := r.LogEnds(ctx, transactionsLog, partitions)
@@ -119,17 +116,17 @@ func (l *coordinatorLog) take(key, value []byte) error {
 // transaction begins below the stable offset, so it reads from there.
 func (a *Admin) openProducersFromLog(ctx context.Context, topic string, partitions int32) (all []Producer, err error) {
 	// Read the log ends first: a transaction that holds back the stable offset below them was then open there too.
-	ends, err := listOffsets(ctx, a.caller, topic, allPartitions(partitions), latestTimestamp)
+	ends, err := a.logs.listOffsets(ctx, logEnds, topic, allPartitions(partitions)...)
 	if err != nil {
 		return nil, err
 	}
-	stable, err := listOffsetsIn(ctx, a.caller, topic, allPartitions(partitions), latestTimestamp, listCommitted)
+	stable, err := a.logs.listOffsets(ctx, stableOffsets, topic, allPartitions(partitions)...)
 	if err != nil {
 		return nil, err
 	}
 	for n := range partitions {
 		open := make(map[int64]Producer)
-		err := a.reader().Batches(ctx, topic, n, stable[n], ends[n], func(raw []byte) error {
+		err := a.logs.Batches(ctx, topic, n, stable[n], ends[n], func(raw []byte) error {
 			b, _, err := kafkawire.ParseBatch(raw)
 			if err != nil {
 				return fmt.Errorf("%w: %w", ErrMalformed, err)

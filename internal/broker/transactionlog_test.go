@@ -102,8 +102,12 @@ func asKafka25(t *testing.T, a *Admin) {
 	if _, err := a.Topics(brokertest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
+	if _, err := a.ClusterID(brokertest.Context(t)); err != nil {
+		t.Fatal(err)
+	}
 	for _, key := range []kmsg.Key{kmsg.DescribeProducers, kmsg.DescribeTransactions, kmsg.ListTransactions} {
 		delete(a.caller.conn.versions, int16(key))
+		delete(a.logs.caller.conn.versions, int16(key))
 	}
 }
 
